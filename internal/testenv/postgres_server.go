@@ -128,6 +128,8 @@ func (p *PG) configure(settings map[string]string) error {
 		"shared_buffers":             "64MB",
 		"max_connections":            "100",
 		"wal_level":                  "logical",
+		"max_wal_senders":            "50", // tests that tail share a server
+		"max_replication_slots":      "50",
 		"max_wal_size":               "1GB",
 		"wal_keep_size":              "256MB", // a standby may connect late
 		"hot_standby":                "on",

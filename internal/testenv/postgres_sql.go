@@ -85,3 +85,11 @@ func (p *PG) TerminateBackends(t testing.TB, filter string) int {
 	}
 	return len(pids)
 }
+
+// TerminateWalsenders ends the sessions that hold a logical replication slot of the
+// database of url, a superuser's, and returns their number.
+func (p *PG) TerminateWalsenders(t testing.TB, url string) int {
+	t.Helper()
+	return len(p.Query(t, url, `WITH victim AS MATERIALIZED (SELECT active_pid FROM pg_replication_slots WHERE database = current_database())
+		SELECT active_pid FROM victim WHERE pg_terminate_backend(active_pid)`))
+}
