@@ -16,6 +16,7 @@ import (
 
 func (c *command) grants() *cobra.Command {
 	var roles postgres.Roles
+	var tail bool
 	cmd := &cobra.Command{
 		Use:   "grants",
 		Short: "Print the GRANTs for writers, relays and monitors",
@@ -39,7 +40,11 @@ pattern.`,
 				if err != nil {
 					return err
 				}
-				for _, statement := range statements {
+				more, err := tailGrantsOf(d, roles.Relay, tail)
+				if err != nil {
+					return err
+				}
+				for _, statement := range append(statements, more...) {
 					fmt.Fprintln(c.stdout, statement+";")
 				}
 			}
@@ -49,6 +54,7 @@ pattern.`,
 	cmd.Flags().StringVar(&roles.Writer, "writer", "", "role of the applications that write events")
 	cmd.Flags().StringVar(&roles.Relay, "relay", "", "role of the relays")
 	cmd.Flags().StringVar(&roles.Monitor, "monitor", "", "role of monitoring")
+	cmd.Flags().BoolVar(&tail, "tail", false, "also what relays need to tail the log (PostgreSQL); implied by read: tail")
 	return cmd
 }
 
@@ -75,6 +81,19 @@ func grantsOf(d namedDatabase, roles postgres.Roles) ([]string, error) {
 	}
 	theirs, err := adopted.Grant(d.dialect, d.Schema, d.Table, mapping, d.Claim == relay.ClaimCompeting, roles.Relay)
 	return append(statements, theirs), err
+}
+
+// tailGrantsOf are the statements that let a role tail the log. The publication of an
+// existing table is among them: its owner may be another than that of ours.
+func tailGrantsOf(d namedDatabase, role string, asked bool) (statements []string, _ error) {
+	publication, err := publicationOf(d.Database, d.dialect, asked)
+	if publication == nil || role == "" {
+		return nil, err
+	}
+	if d.Columns != nil {
+		statements = append(statements, publication.CreateSQL())
+	}
+	return append(statements, "-- As an administrator. On Amazon RDS and Aurora, grant the role rds_replication instead.\n"+postgres.TailGrant(role)), nil
 }
 
 // namedDatabase is a database with roles.

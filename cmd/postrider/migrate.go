@@ -16,6 +16,7 @@ import (
 
 func (c *command) migrate() *cobra.Command {
 	cmd := &cobra.Command{Use: "migrate", Short: "Make, change, list or remove Postrider's own tables"}
+	cmd.PersistentFlags().Bool("tail", false, "with the publication that tailing the log needs (PostgreSQL); implied by read: tail")
 	cmd.AddCommand(
 		&cobra.Command{
 			Use:   "up",
@@ -74,7 +75,13 @@ func (c *command) eachMigrator(create bool, do func(*cobra.Command, *migrate.Mig
 			}
 			defer db.Close() //nolint:errcheck // the work is done or has failed
 			options := outbox.MigrationOptions{Doorbell: outbox.Doorbell(d.Doorbell)}
-			if err := do(cmd, migrate.New(db.DB, db.dialect, db.names, options).WithHub(d.Hub), d.Name); err != nil {
+			tail, _ := cmd.Flags().GetBool("tail")
+			publication, err := publicationOf(d, db.dialect, tail)
+			if err != nil {
+				return explain(d, err)
+			}
+			m := migrate.New(db.DB, db.dialect, db.names, options).WithHub(d.Hub).WithPublication(publication)
+			if err := do(cmd, m, d.Name); err != nil {
 				return explain(d, err)
 			}
 			return nil
@@ -121,7 +128,7 @@ func (c *command) migratePrint() *cobra.Command {
 		Use:   "print",
 		Short: "Print the migrations for another tool, with the configured names",
 		Args:  cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
 			var d config.Database
 			if c.flags.database == "" && dialect != "" {
 				d = config.Database{Schema: c.flags.schema, Table: c.flags.table, Prefix: c.flags.prefix}
@@ -150,9 +157,17 @@ func (c *command) migratePrint() *cobra.Command {
 			if hub != "" {
 				return c.printAttachment(d, outbox.Dialect(dialect), hub)
 			}
+			tail, _ := cmd.Flags().GetBool("tail")
+			publication, err := publicationOf(d, outbox.Dialect(dialect), tail)
+			if err != nil {
+				return err
+			}
 			options := outbox.MigrationOptions{Doorbell: outbox.Doorbell(d.Doorbell)}
 			if err := outbox.Print(c.stdout, outbox.Format(format), outbox.Dialect(dialect), namesOf(d), options); err != nil {
 				return mistake{err}
+			}
+			if publication != nil {
+				return publication.Print(c.stdout, outbox.Format(format))
 			}
 			return nil
 		},

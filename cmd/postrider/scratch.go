@@ -30,7 +30,11 @@ func (c *command) withScratchTables(ctx context.Context, d config.Database, pref
 	}
 	defer db.Close()                   //nolint:errcheck // it has nothing to lose
 	db.names.Inbox = prefix + "_inbox" // not the one that the schema's outboxes share
-	m := migrate.New(db.DB, db.dialect, db.names, outbox.MigrationOptions{})
+	publication, err := publicationOf(d, db.dialect, false)
+	if err != nil {
+		return err
+	}
+	m := migrate.New(db.DB, db.dialect, db.names, outbox.MigrationOptions{}).WithPublication(publication)
 	if _, err := m.Up(ctx); err != nil {
 		return explain(d, err)
 	}

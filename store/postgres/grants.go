@@ -53,4 +53,9 @@ func Grants(names outbox.Names, roles Roles) []string {
 	return out
 }
 
+// TailGrant is the statement that lets a relay's role tail the log, for an administrator
+// to run. PostgreSQL has no narrower right: with it a role can read the changes of
+// every table.
+func TailGrant(role string) string { return "ALTER ROLE " + identifier(role) + " REPLICATION" }
+
 func identifier(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }

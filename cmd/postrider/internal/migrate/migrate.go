@@ -25,6 +25,8 @@ type Migrator struct {
 	options outbox.MigrationOptions
 	record  *record
 	hub     string
+	// publication is nil where the log is not tailed.
+	publication *outbox.Publication
 	// wait is how long a run waits for another one. A test shortens it.
 	wait time.Duration
 }
@@ -73,6 +75,9 @@ func (m *Migrator) Up(ctx context.Context) (ran []string, err error) {
 		}
 		if ran, err = m.up(ctx); err == nil && m.hub != "" {
 			ran, err = m.attach(ctx, ran)
+		}
+		if err == nil && m.publication != nil {
+			ran, err = m.publish(ctx, ran)
 		}
 		return err
 	})
@@ -147,7 +152,9 @@ func (m *Migrator) Down(ctx context.Context) (ran []string, err error) {
 		if m.isHub() {
 			down = m.downHub
 		}
-		ran, err = down(ctx)
+		if ran, err = down(ctx); err == nil && m.dialect == outbox.Postgres {
+			err = m.unpublish(ctx)
+		}
 		return err
 	})
 	return ran, m.explain(ctx, err)
@@ -250,7 +257,14 @@ func (m *Migrator) Status(ctx context.Context) ([]State, error) {
 	}
 	if m.hub != "" {
 		is, _, err := m.attached(ctx)
-		return append(states, State{Name: attachment, Applied: is}), err
+		if err != nil {
+			return nil, err
+		}
+		states = append(states, State{Name: attachment, Applied: is})
+	}
+	if m.publication != nil {
+		state, err := m.published(ctx)
+		return append(states, state), err
 	}
 	return states, nil
 }

@@ -1,0 +1,26 @@
+package main
+
+import (
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/outbox"
+)
+
+// publicationOf is the publication that a database needs, because it has read: tail or
+// --tail asked for it; else nil.
+func publicationOf(d config.Database, dialect outbox.Dialect, asked bool) (*outbox.Publication, error) {
+	names := namesOf(d).WithDefaults(dialect)
+	switch {
+	case !asked && d.Read != "tail":
+		return nil, nil
+	case dialect != outbox.Postgres:
+		return nil, wrongWithHint("leave --tail out, or choose the databases with --only", "only the log of PostgreSQL can be tailed")
+	case d.Columns != nil:
+		return new(names.Publication(d.Table)), nil
+	case d.Hub == "":
+		return new(names.Publication("")), nil
+	case d.Hub == d.Schema || d.IsPattern(): // the hub's notes speak for all its schemas
+		names.Schema = d.Hub
+		return new(names.Publication(names.Prefix + "_note")), nil
+	}
+	return nil, nil
+}
