@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/existing"
 	"github.com/postrider/postrider/internal/doctor"
@@ -52,11 +54,43 @@ func (c *command) examineDatabase(ctx context.Context, d config.Database, maxAge
 	} else {
 		patient.Adopted = &doctor.Adopted{Table: d.Table, Faults: func(ctx context.Context) ([]relay.Finding, error) { return faultsOf(ctx, d, db) }}
 	}
+	publication, err := publicationOf(d, db.dialect, false)
+	if err != nil {
+		return unreachable(err)
+	}
+	if publication != nil {
+		patient.Tail = &doctor.Tail{Publication: *publication, Connect: func(ctx context.Context) error { return c.tryReplication(ctx, d) }}
+	}
 	found := databaseCheckup{Name: d.Name, State: "fine", Checkup: doctor.Examine(ctx, patient)}
 	if found.Actions() > 0 {
 		found.State = "findings"
 	}
 	return found
+}
+
+// tryReplication sends a command that only a walsender knows, since a pooler may accept
+// the connection as an ordinary one.
+func (c *command) tryReplication(ctx context.Context, d config.Database) error {
+	read := d.Connect
+	if d.DirectURL != "" || d.DirectURLFile != "" {
+		read = d.ConnectDirect
+	}
+	text, err := read()
+	if err != nil {
+		return err
+	}
+	c.remember(text, nil)
+	cfg, err := postgresConfig(text)
+	if err != nil {
+		return err
+	}
+	cfg.RuntimeParams["replication"] = "database"
+	conn, err := pgconn.ConnectConfig(ctx, &cfg.Config)
+	if err != nil {
+		return err
+	}
+	defer conn.Close(ctx) //nolint:errcheck // it only read
+	return conn.Exec(ctx, "IDENTIFY_SYSTEM").Close()
 }
 
 // faultsOf is the worst of what adopt would say of a table.

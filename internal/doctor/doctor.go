@@ -28,6 +28,8 @@ type Database struct {
 	Store relay.Store
 	// Adopted is the outbox where that is a team's own table, else nil.
 	Adopted *Adopted
+	// Tail is nil unless the log is to be tailed (PostgreSQL).
+	Tail *Tail
 	// History says that delivered events are to be kept, Doorbell that an idle relay is
 	// to be woken.
 	History, Doorbell bool
@@ -104,6 +106,9 @@ func Examine(ctx context.Context, d Database) Checkup {
 		if e.opened || !c.ofTables {
 			e.make(ctx, c)
 		}
+	}
+	if d.Tail != nil {
+		e.make(ctx, check{name: "tail", run: (*exam).postgresTail})
 	}
 	slices.SortStableFunc(e.Findings, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) })
 	return e.Checkup
