@@ -59,11 +59,15 @@ type Database struct {
 	Store Store
 	// Claim is ClaimLanes or ClaimCompeting. Default ClaimLanes.
 	Claim string
+	// Read is ReadPoll or ReadTail. ReadTail needs ClaimLanes and a store that is a
+	// [Tailer]; while something is in its way the relay polls. Default ReadPoll.
+	Read string
 	// PollInterval is the longest time between two looks at the table.
 	// Default 500ms.
 	PollInterval time.Duration
 	// SweepInterval is how often held keys and housekeeping are looked after
-	// when nothing else asks for it. Default 2s.
+	// when nothing else asks for it, and how often the table is read while the log
+	// brings the events. Default 2s.
 	SweepInterval time.Duration
 	// Batch is the number of events of one fetch. Default 4000, and 100 with
 	// ClaimCompeting.
@@ -80,8 +84,10 @@ type Database struct {
 	DiskBudget int64
 }
 
-// The values of [Database].Claim, WhenFull and OnError.
+// The values of [Database].Read, Claim, WhenFull and OnError.
 const (
+	ReadPoll        = "poll"
+	ReadTail        = "tail"
 	ClaimLanes      = "lanes"
 	ClaimCompeting  = "competing"
 	WhenFullAgain   = "again"
@@ -161,6 +167,7 @@ func (c Config) withDefaults() Config {
 }
 
 func (d Database) withDefaults() Database {
+	d.Read = orDefault(d.Read, ReadPoll)
 	d.Claim = orDefault(d.Claim, ClaimLanes)
 	d.PollInterval = orDefault(d.PollInterval, 500*time.Millisecond)
 	d.SweepInterval = orDefault(d.SweepInterval, 2*time.Second)
@@ -211,6 +218,9 @@ func (c Config) validate() error {
 		}
 		if _, ok := d.Store.(Sizer); d.DiskBudget < 0 || d.DiskBudget > 0 && d.Store != nil && !ok {
 			bad(path+".disk_budget", "negative, or this store cannot measure its tables")
+		}
+		if err := d.canRead(d.Read); err != nil {
+			bad(path+".read", "%v", err)
 		}
 		oneOf(bad, path+".claim", d.Claim, ClaimLanes, ClaimCompeting)
 		oneOf(bad, path+".when_full", d.WhenFull, WhenFullAgain, WhenFullWait)

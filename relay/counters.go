@@ -18,6 +18,7 @@ type counters struct {
 	delivered, failedEvents, deadEvents, held, missed atomic.Int64
 	fetches, fetchedRows, settles, wakeups, kept      atomic.Int64
 	lanesMoved, leaseLosses, historyLost, attempts    atomic.Int64
+	tailed, tailStarts                                atomic.Int64
 	publishTime, fetchTime, settleTime, commitToAck   Histogram
 	lastSettle                                        atomic.Int64 // unix nanoseconds
 	lastLoop                                          atomic.Int64

@@ -25,7 +25,7 @@ import (
 //     view.lost and are dropped, also when the lane came back meanwhile, since
 //     another relay may have sent them in between.
 //
-// When a fetch is sent is decided in pace.go.
+// When a fetch is sent is decided in pace.go, and in tail.go while the log is tailed.
 type fetcher struct {
 	view       *view // the fetch on its way
 	again      bool  // fetch as soon as there is room
@@ -48,6 +48,7 @@ type view struct {
 	touched map[Key]struct{}
 	lost    Lanes
 	change  int
+	gaps    int
 	query   FetchQuery
 	sent    time.Time
 }
@@ -69,6 +70,7 @@ func (f *fetcher) onView(do func(*view)) {
 // touch drops the rows of a key from the fetches on their way.
 func (p *pump) touch(k Key) {
 	p.change++
+	p.gap()
 	if k.Key == "" {
 		return // rows without a key do not wait for each other
 	}
@@ -85,6 +87,10 @@ func (p *pump) stepFetch(now time.Time) {
 	}
 	if rows == 0 {
 		return // a settle makes room
+	}
+	if p.tail.up {
+		p.stepRead(now, rows, bytes)
+		return
 	}
 	if !p.again && !p.ringing && now.Before(p.nextFetch) {
 		p.wakeBy(p.nextFetch)
@@ -127,9 +133,13 @@ func (p *pump) inFlight() []RowID {
 
 const fetchTimeout = 30 * time.Second
 
+func (p *pump) newView(q FetchQuery, now time.Time) *view {
+	return &view{touched: map[Key]struct{}{}, change: p.change, gaps: p.tail.gaps, query: q, sent: now}
+}
+
 // ask starts a fetch.
 func (p *pump) ask(q FetchQuery, now time.Time, back func()) *view {
-	v := &view{touched: map[Key]struct{}{}, change: p.change, query: q, sent: now}
+	v := p.newView(q, now)
 	history := p.history
 	p.spawn(func() func() {
 		ctx, cancel := p.withTimeout(fetchTimeout)
@@ -150,6 +160,7 @@ func (p *pump) fetched(v *view, f Fetched, err error) {
 	now := time.Now()
 	p.observeFetch(now.Sub(v.sent), len(f.Rows))
 	p.noteDatabase("fetch", err)
+	p.tail.failing = err != nil
 	if err != nil {
 		p.emptyFetch = false
 		p.nextFetch = now.Add(p.fetchErrs.next())
@@ -177,6 +188,7 @@ func (p *pump) fetched(v *view, f Fetched, err error) {
 	}
 	p.promoteNow = p.promoteNow || f.Scheduled
 	p.schedule(v, f, taken, dropped, now)
+	p.swept(v, f, taken, now)
 }
 
 // take brings the rows of a reply into memory. It returns how many, and whether
@@ -216,6 +228,9 @@ func (p *pump) take(v *view, f Fetched) (taken int, dropped bool) {
 		case later:
 			dropped = true
 		}
+	}
+	if taken < len(f.Rows)+len(f.Closed) {
+		p.gap()
 	}
 	p.closeOverfull()
 	return taken, dropped

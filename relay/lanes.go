@@ -58,19 +58,20 @@ func (p *pump) share(members []Member) int {
 	slices.SortFunc(active, func(a, b Member) int {
 		return cmp.Or(cmp.Compare(boolInt(b.Lanes != Lanes{}), boolInt(a.Lanes != Lanes{})), cmp.Compare(a.Instance, b.Instance))
 	})
-	if n := p.r.cfg.Active; n > 0 && len(active) > n {
-		active = active[:n]
+	most := p.mostActive(members)
+	if most > 0 && len(active) > most {
+		active = active[:most]
 	}
 	slices.SortFunc(active, func(a, b Member) int { return cmp.Compare(a.Instance, b.Instance) })
 	i := slices.IndexFunc(active, func(m Member) bool { return m.Instance == p.fence.Instance })
 	if i < 0 {
-		if p.server.Lanes && p.r.cfg.Active == 0 && slices.ContainsFunc(scouts, func(m Member) bool { return m.Instance == p.fence.Instance }) {
+		if p.server.Lanes && most == 0 && slices.ContainsFunc(scouts, func(m Member) bool { return m.Instance == p.fence.Instance }) {
 			return 1
 		}
 		return 0
 	}
 	lanes := 256
-	if p.server.Lanes && p.r.cfg.Active == 0 {
+	if p.server.Lanes && most == 0 {
 		lanes -= len(scouts)
 	}
 	share := lanes / len(active)

@@ -165,7 +165,7 @@ func (p *pump) join(now time.Time) {
 func (p *pump) renew(now time.Time) {
 	p.nextRenew = now.Add(p.tick())
 	var members []Member
-	fence, unreachable := p.fence, p.noteUnreachable(now)
+	fence, unreachable := p.fence, p.withRead(p.noteUnreachable(now))
 	p.leaseWork(func(ctx context.Context) (err error) {
 		members, err = p.leaser.Renew(ctx, fence, unreachable)
 		return err
@@ -185,6 +185,10 @@ func (p *pump) renew(now time.Time) {
 
 // renewed takes in who owns what, and does the next thing about it.
 func (p *pump) renewed(members []Member) {
+	for i := range members {
+		m := &members[i]
+		m.Unreachable, m.Read = CutRead(m.Unreachable)
+	}
 	p.members = members
 	if len(members) == 0 {
 		return

@@ -17,6 +17,7 @@ type Leaser interface {
 	// in f, writes into it which destinations the caller cannot reach, and
 	// returns all relays with the lanes they own, the caller first. The names of
 	// destinations are not empty and hold no line break; there are at most 64.
+	// One more line may follow them, which a store keeps like a name: see [CutRead].
 	// It returns [ErrLeaseLost] if the row is gone or has another epoch.
 	Renew(ctx context.Context, f Fence, unreachable []string) ([]Member, error)
 
@@ -56,4 +57,6 @@ type Member struct {
 	// time, as it said with its last Renew; a new lease has none. Hashes, since
 	// a name may hold a key.
 	Unreachable []string
+	// Read is its [DatabaseStatus].Read. The relay fills it in, not the store.
+	Read string
 }

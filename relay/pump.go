@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 )
 
@@ -59,6 +60,8 @@ type pump struct {
 	member
 	counters
 	pulse
+	tail      tailing
+	wantsTail atomic.Bool // Database.Read as it is now
 
 	stopping   bool      // no new work
 	stopBy     time.Time // calls are cut then
@@ -79,6 +82,7 @@ func newPump(r *Relay, db Database) *pump {
 		commands: make(chan func()),
 	}
 	p.schemas, _ = db.Store.(MultiSchema)
+	p.wantsTail.Store(db.Read == ReadTail)
 	p.reserve()
 	return p
 }
@@ -91,6 +95,7 @@ func (p *pump) reset() {
 			p.returned(c)
 		}
 	}
+	p.gap()
 	p.memory.reset()
 	p.fetcher.reset()
 	p.dispatcher.reset()
@@ -105,6 +110,7 @@ func (p *pump) run(ctx context.Context, once bool) (DrainReport, error) {
 	p.done, p.abandoned, p.running = make(chan func(), 64), make(chan struct{}), 0
 	p.dispatcher = dispatcher{}
 	p.initMember()
+	p.initTail()
 	p.reset()
 	if err := p.open(ctx); err != nil || ctx.Err() != nil {
 		return DrainReport{}, err
@@ -250,6 +256,7 @@ func (p *pump) step() {
 	p.stepKeys(now)
 	p.stepDispatch(now)
 	p.stepSettle(now)
+	p.stepTail(now)
 	p.stepFetch(now)
 	p.stepChores(now)
 	if p.stopping {

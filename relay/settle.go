@@ -208,6 +208,7 @@ func (p *pump) committed(b *batch) {
 	}
 	for _, it := range b.others {
 		p.release(it)
+		p.gap() // it may still be in the table, and only a fetch tells when it is due
 	}
 	p.change++
 	for _, then := range b.then {

@@ -21,8 +21,15 @@ type DatabaseStatus struct {
 	Report *Report `json:"report,omitempty"`
 	// Error is why the database cannot be used just now, "" if it can.
 	Error string `json:"error,omitempty"`
-	// Wakeup is "bell", or why it is "poll".
+	// Wakeup is "log", "bell", or why it is "poll".
 	Wakeup string `json:"wakeup"`
+	// Read is "poll" where that is configured. Otherwise it is "tail", "tail: wake-up only",
+	// "tail: standing by", or "poll: " and what is in the way.
+	Read string `json:"read"`
+	// Tailing says that the log is being read.
+	Tailing bool `json:"tailing"`
+	// TailFallback is the kind of what is in the way, in a word or two; "" if nothing is.
+	TailFallback string `json:"tail_fallback,omitempty"`
 	// Reached says that the database was reached since Run began.
 	Reached bool `json:"reached"`
 	// DiskBytes is the size of the tables when they were last measured against
@@ -80,6 +87,8 @@ type Counts struct {
 	Fetches     int64 `json:"fetches"`
 	Settles     int64 `json:"settles"`
 	Wakeups     int64 `json:"wakeups"`
+	Tailed      int64 `json:"tailed"`
+	TailStarts  int64 `json:"tail_starts"`
 	Kept        int64 `json:"kept"`
 	LanesMoved  int64 `json:"lanes_moved"`
 	LeaseLosses int64 `json:"lease_losses"`
@@ -100,7 +109,10 @@ func (r *Relay) Status(ctx context.Context) Status {
 }
 
 func (p *pump) status(ctx context.Context) DatabaseStatus {
-	d := DatabaseStatus{Name: p.db.Name}
+	d := DatabaseStatus{Name: p.db.Name, Read: ReadPoll}
+	if p.wantsTail.Load() {
+		d.Read = "poll: the database is not open"
+	}
 	p.counters.fill(&d)
 	reports := true
 	p.ask1(ctx, func() { reports = p.fill(&d) })
@@ -124,6 +136,7 @@ func (c *counters) fill(d *DatabaseStatus) {
 		Held: c.held.Load(), Missed: c.missed.Load(), Fetches: c.fetches.Load(), Settles: c.settles.Load(),
 		Wakeups: c.wakeups.Load(), Kept: c.kept.Load(), LanesMoved: c.lanesMoved.Load(),
 		LeaseLosses: c.leaseLosses.Load(), HistoryLost: c.historyLost.Load(), Attempts: c.attempts.Load(),
+		Tailed: c.tailed.Load(), TailStarts: c.tailStarts.Load(),
 	}
 	d.Delivered = c.tally.counts()
 	d.PublishSeconds, d.FetchSeconds = c.publishTime.Snapshot(), c.fetchTime.Snapshot()
@@ -162,7 +175,13 @@ func (p *pump) ask1(ctx context.Context, do func()) {
 func (p *pump) fill(d *DatabaseStatus) bool {
 	d.Server = p.server.Describe
 	d.Error = safeError(p.databaseErr)
+	d.Read, d.Tailing = p.readState(), p.tail.up
+	if why := p.fallback(); why != nil {
+		d.TailFallback = TroubleOf(why)
+	}
 	switch {
+	case p.tail.up:
+		d.Wakeup = "log"
 	case p.listening:
 		d.Wakeup = "bell"
 	case p.wakeupErr != nil:

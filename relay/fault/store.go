@@ -109,6 +109,31 @@ func (s *store) Arm(ctx context.Context) error {
 	return err
 }
 
+func (s *store) Tail(ctx context.Context, t relay.Tail) error {
+	tailer, ok := s.inner.(relay.Tailer)
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	started := t.Started
+	t.Started = func(inner relay.Stream) {
+		if inner != nil {
+			inner = &stream{inner, s.in}
+		}
+		started(inner)
+	}
+	_, err := do(ctx, s.in, "Tail", 0, func(ctx context.Context) (none, error) { return none{}, tailer.Tail(ctx, t) })
+	return err
+}
+
+type stream struct {
+	inner relay.Stream
+	in    *Injector
+}
+
+func (s *stream) Next(ctx context.Context, rows int, bytes int64) (relay.Tailed, error) {
+	return do(ctx, s.in, "Next", 0, func(ctx context.Context) (relay.Tailed, error) { return s.inner.Next(ctx, rows, bytes) })
+}
+
 func (s *store) Floors(ctx context.Context, q relay.FloorQuery) (floors map[string]relay.RowID, upTo relay.RowID, err error) {
 	f, ok := s.inner.(relay.Floorer)
 	if !ok {

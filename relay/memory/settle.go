@@ -85,6 +85,7 @@ func (d *Database) Replay(refs ...relay.Ref) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	t, now := &d.tables, time.Now()
+	defer d.logAbove(t.sequence)
 	slices.SortFunc(refs, func(a, b relay.Ref) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
 	n := 0
 	again := func(row relay.Row) {

@@ -37,6 +37,7 @@ type Database struct {
 	tables    tables
 	events    uint64 // event ids made
 	listeners map[*listener]struct{}
+	streams   map[*stream]struct{}
 	armed     time.Time // the doorbell rings for inserts before it
 	open      map[*Tx]struct{}
 }
@@ -54,6 +55,7 @@ var (
 	_ relay.Store    = (*Store)(nil)
 	_ relay.Leaser   = (*Store)(nil)
 	_ relay.Waker    = (*Store)(nil)
+	_ relay.Tailer   = (*Store)(nil)
 	_ relay.Claimer  = (*Store)(nil)
 	_ relay.Pauser   = (*Store)(nil)
 	_ relay.Floorer  = (*Store)(nil)
@@ -64,6 +66,7 @@ var (
 // New makes an empty database and returns a store of it.
 func New(cfg Config) *Store {
 	d := &Database{cfg: cfg, identity: "memory/" + cfg.Name, listeners: map[*listener]struct{}{}, open: map[*Tx]struct{}{}}
+	d.streams = map[*stream]struct{}{}
 	d.tables.members = map[string]*member{}
 	return d.Connect()
 }
@@ -155,7 +158,10 @@ func (s *Store) Settle(ctx context.Context, b relay.Settlement) (relay.Settled, 
 
 // Promote implements [relay.Store].
 func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
-	return call(ctx, s, "Promote", func() (int, error) { return s.tables.promote(limit, time.Now()), nil })
+	return call(ctx, s, "Promote", func() (int, error) {
+		defer s.logAbove(s.tables.sequence)
+		return s.tables.promote(limit, time.Now()), nil
+	})
 }
 
 // Keep implements [relay.Store].

@@ -10,10 +10,11 @@ import (
 // Tx is a writer's transaction. It is not safe for concurrent use; any number
 // of transactions may be open at once.
 type Tx struct {
-	d    *Database
-	rows []*record
-	ring bool
-	done bool
+	d      *Database
+	rows   []*record
+	ring   bool
+	logged bool
+	done   bool
 }
 
 // ErrTxDone is returned by Commit of a transaction that has ended.
@@ -61,6 +62,7 @@ func (tx *Tx) Commit() error {
 	for _, r := range tx.rows {
 		tx.d.tables.add(r)
 	}
+	tx.d.log(tx)
 	if tx.ring {
 		tx.d.ring()
 	}

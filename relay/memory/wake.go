@@ -71,7 +71,7 @@ func (d *Database) ring() {
 	}
 }
 
-// HangUp ends every Listen that is under way with an error, as a lost
+// HangUp ends every Listen and Tail that is under way with an error, as a lost
 // connection does.
 func (d *Database) HangUp() {
 	d.mu.Lock()
@@ -79,5 +79,9 @@ func (d *Database) HangUp() {
 	for l := range d.listeners {
 		close(l.lost)
 		delete(d.listeners, l)
+	}
+	for st := range d.streams {
+		close(st.lost)
+		delete(d.streams, st)
 	}
 }

@@ -98,8 +98,8 @@ func (h history) shrink(t *testing.T) (history, []string) {
 
 func (h history) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "relays %d, leases %v, policy %q, max attempts %d, batch %d, %v per call, %v per event, destination per topic %v, mixes %v, lag %v, resolves %v\n",
-		h.relays, h.leases, h.policy, h.maxAttempts, h.batch, h.perCall, h.perEvent, h.perTopic, h.mixes, h.lag, h.resolves)
+	fmt.Fprintf(&b, "relays %d, leases %v, policy %q, max attempts %d, batch %d, %v per call, %v per event, destination per topic %v, mixes %v, lag %v, resolves %v, tails %v\n",
+		h.relays, h.leases, h.policy, h.maxAttempts, h.batch, h.perCall, h.perEvent, h.perTopic, h.mixes, h.lag, h.resolves, h.tails)
 	for _, s := range h.steps {
 		fmt.Fprintf(&b, "  +%v %s %d %s/%s", s.wait, s.op, s.slot, s.topic, s.key)
 		if s.op == "write" || s.op == "insert" {

@@ -12,6 +12,7 @@ import (
 
 // process is one relay with its own clients of the database and the broker.
 type process struct {
+	relay  *relay.Relay
 	in     *fault.Injector
 	calm   fault.Plan // without faults
 	cancel context.CancelFunc
@@ -27,6 +28,8 @@ func (w *world) disturb(ctx context.Context, p *process, s step) {
 		p.in.Use(p.calm) // a drain that its faults outlast ends like a crash
 		p.in.Release()
 		p.cancel()
+	case relay.ReadPoll, relay.ReadTail:
+		p.setRead(s.op)
 	case "crash":
 		w.model.faulty, p.gone = true, true
 		p.in.Crash()
@@ -46,7 +49,7 @@ func (w *world) disturb(ctx context.Context, p *process, s step) {
 	case "errors": // without effect, which is no fault that excuses a duplicate
 		// Leases are left alone: a lost one does excuse a duplicate.
 		p.in.Use(w.watch(fault.Random(s.seed, fault.Rates{Fail: 0.2, Hang: 0.05, Err: errors.New("connection refused"), Methods: []string{
-			"Fetch", "ReadKeys", "HeldKeys", "Settle", "Promote", "Keep", "Listen", "Arm", "Publish", "Resolve",
+			"Fetch", "ReadKeys", "HeldKeys", "Settle", "Promote", "Keep", "Listen", "Arm", "Publish", "Resolve", "Tail", "Next",
 		}})))
 		time.AfterFunc(s.lasts, func() { p.in.Use(p.calm) })
 	case "losses":
@@ -55,6 +58,12 @@ func (w *world) disturb(ctx context.Context, p *process, s step) {
 		time.AfterFunc(s.lasts, func() { p.in.Use(p.calm) })
 	default:
 		panic("no such step: " + s.op)
+	}
+}
+
+func (p *process) setRead(read string) {
+	if err := p.relay.SetRead("db", read); err != nil {
+		panic(err)
 	}
 }
 
@@ -114,6 +123,9 @@ func (w *world) start(ctx context.Context) {
 	})
 	if err != nil {
 		panic(err)
+	}
+	if p.relay = r; w.h.tails {
+		p.setRead(relay.ReadTail)
 	}
 	ctx, p.cancel = context.WithCancel(ctx)
 	go func() { p.done <- r.Run(ctx) }()

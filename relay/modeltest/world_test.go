@@ -48,6 +48,7 @@ type history struct {
 	mixes       bool
 	lag         bool // requests and replies take up to 300 ms each, which is no fault
 	resolves    bool // the database makes the payloads of topic b when they are sent
+	tails       bool // relays start with read: tail
 	steps       []step
 	open        func(*testing.T) database // nil: in memory
 }
@@ -96,6 +97,7 @@ func (l *lines) last(n int) string {
 type openTx struct {
 	transaction
 	number int
+	logged bool // only its commit may follow
 	events []*written
 }
 
@@ -217,7 +219,9 @@ func (w *world) play(ctx context.Context, s step) {
 			tx = &openTx{transaction: w.db.begin(), number: w.n}
 			w.txs[s.slot] = tx
 		}
-		w.insert(tx, s)
+		if !tx.logged {
+			w.insert(tx, s)
+		}
 	case "write": // in a transaction of its own
 		w.n++
 		tx := &openTx{transaction: w.db.begin(), number: w.n}
@@ -229,10 +233,17 @@ func (w *world) play(ctx context.Context, s step) {
 			delete(w.txs, s.slot)
 		}
 	case "rollback":
-		if tx := w.txs[s.slot]; tx != nil {
+		if tx := w.txs[s.slot]; tx != nil && !tx.logged {
 			tx.Rollback()
 			delete(w.txs, s.slot)
 		}
+	case "log": // the commit is in the log, and waits for a standby
+		if tx := w.txs[s.slot]; tx != nil {
+			tx.logged = true
+			tx.transaction.(*memory.Tx).Log()
+		}
+	case "overflow":
+		w.db.(inMemory).Overflow()
 	case "outage":
 		w.mu.Lock()
 		w.down[s.topic] = time.Now().Add(s.lasts)

@@ -1,0 +1,34 @@
+package modeltest
+
+import (
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+)
+
+// tailing is what can happen between a log and its table.
+var tailing = []string{"log", "log", "overflow", "poll", "tail", "tail"}
+
+// The three checks of check_test.go, with relays that tail.
+func TestModel_TailingKeepsTheGuarantees(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(rt *rapid.T) {
+		var h history
+		switch rapid.SampledFrom([]string{"faultless", "faults", "leaseless"}).Draw(rt, "kind") {
+		case "faultless":
+			h = drawHistory(rt, writing, writing, tailing, joining, failing)
+			h.leases = true
+		case "faults":
+			h = drawHistory(rt, writing, writing, tailing, joining, failing, breaking)
+			h.leases = true
+		case "leaseless":
+			h = drawHistory(rt, writing, writing, tailing, failing, []string{"restart", "losses", "pause"})
+			h.relays = 3
+			h.steps = append([]step{{op: "losses", lasts: time.Second}}, h.steps...)
+		}
+		h.tails = true
+		h.steps[0].wait += rapid.SampledFrom([]time.Duration{5 * time.Second, 0}).Draw(rt, "head_start")
+		h.must(t, rt)
+	})
+}

@@ -1,0 +1,222 @@
+package relay_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+func tails(c *relay.Config) { c.Databases[0].Read = relay.ReadTail }
+
+// noSweeps leaves to the stream what a sweep would make good.
+func noSweeps(c *relay.Config) { c.Databases[0].SweepInterval = time.Hour }
+
+// tailing starts a relay that tails, and lets it come to rest.
+func (w *world) tailing(plan fault.Plan, change ...func(*relay.Config)) *node {
+	n := w.node(plan, append(change, tails)...)
+	time.Sleep(5 * time.Second)
+	return n
+}
+
+// expect lets a second pass, and compares what the broker has accepted.
+func (w *world) expect(payloads ...string) {
+	w.t.Helper()
+	time.Sleep(time.Second)
+	if got := w.accepted(); !slices.Equal(got, payloads) {
+		w.t.Fatalf("accepted %q, want %q", got, payloads)
+	}
+}
+
+// logged begins a transaction of key k whose commit is in the log and not visible.
+func (w *world) logged(payload string) *memory.Tx {
+	tx := w.db.Begin()
+	tx.Insert(relay.Row{Key: relay.Key{Topic: "t", Key: "k"}, Payload: []byte(payload)})
+	tx.Log()
+	return tx
+}
+
+func TestTail_EventsLeaveAtOnceAndTheTableIsOnlySwept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		n := w.tailing(nil)
+		time.Sleep(time.Microsecond) // no event at the moment of a sweep
+		before := n.status().Counts
+		for i := range 500 {
+			w.put("t", "k", fmt.Sprint("k ", i))
+			if synctest.Wait(); len(w.broker.Log()) != i+1 {
+				t.Fatalf("event %d waits for a timer", i)
+			}
+			time.Sleep(20 * time.Millisecond)
+		}
+		w.check([]string{"k"}, 500)
+		if s := n.status(); s.Read != "tail" || s.Counts.Tailed != 500 || s.Counts.Fetches-before.Fetches != 5 {
+			t.Errorf("read %q, %d events from the stream, %d fetches in 10 s", s.Read, s.Counts.Tailed, s.Counts.Fetches-before.Fetches)
+		}
+	})
+}
+
+func TestTail_ACommitThatIsNotVisibleIsNeitherSentNorOvertaken(t *testing.T) {
+	for name, meanwhile := range map[string]func(*memory.Database){
+		"in the stream":         func(*memory.Database) {},
+		"dropped for room":      (*memory.Database).Overflow,
+		"older than the stream": (*memory.Database).HangUp,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, memory.ServerConfig{})
+				w.tailing(nil, noSweeps)
+				tx := w.logged("first")
+				meanwhile(w.db.Database)
+				w.put("t", "other", "other")
+				time.Sleep(time.Minute)
+				w.expect("other")
+				_ = tx.Commit()
+				w.put("t", "k", "second")
+				w.expect("other", "first", "second")
+
+				tx = w.logged("last") // nothing rings behind it
+				meanwhile(w.db.Database)
+				time.Sleep(time.Minute)
+				_ = tx.Commit()
+				w.expect("other", "first", "second", "last")
+			})
+		})
+	}
+}
+
+func TestTail_RetriesAndScheduledEventsNeedNoSweep(t *testing.T) {
+	for _, key := range []string{"k", ""} {
+		synctest.Test(t, func(t *testing.T) {
+			var refused atomic.Bool
+			w := newWorld(t, memory.ServerConfig{Verdict: func(relay.Event) error {
+				if !refused.Swap(true) {
+					return relay.Rejected(errRefused)
+				}
+				return nil
+			}})
+			w.tailing(nil, noSweeps)
+			w.put("t", key, "refused once")
+			time.Sleep(time.Second)
+			w.expect("refused once")
+			w.db.Insert(relay.Row{Key: relay.Key{Topic: "t", Key: key}, Payload: []byte("scheduled"), Available: time.Now().Add(1500 * time.Millisecond)})
+			w.expect("refused once")
+			w.expect("refused once", "scheduled")
+		})
+	}
+}
+
+func TestTail_WhatWaitedForADestinationIsNotOvertaken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var down atomic.Bool
+		w := newWorld(t, memory.ServerConfig{Verdict: func(relay.Event) error {
+			if down.Load() {
+				return relay.Unavailable(errDown)
+			}
+			return nil
+		}})
+		n := w.tailing(nil, noSweeps)
+		for i := range 300 {
+			down.Store(i%100 < 30)
+			w.put("t", "k", fmt.Sprint("k ", i))
+			time.Sleep(100 * time.Millisecond)
+		}
+		w.drained(time.Minute)
+		w.check([]string{"k"}, 300)
+		if starts := n.status().Counts.TailStarts; starts != 1 {
+			t.Errorf("%d streams: an outage of the broker ended one", starts)
+		}
+	})
+}
+
+func TestTail_S58_PollsSaysWhyAndTriesAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		w.put("t", "k", "before")
+		n := w.tailing(func(c fault.Call) (f fault.Fault) {
+			if c.Method == "Tail" {
+				f.Err = relay.Trouble(relay.Hint(errRefused, "ask"), "right")
+			}
+			return f
+		})
+		w.put("t", "k", "polled")
+		w.expect("before", "polled")
+		s := n.status()
+		if s.Tailing || s.TailFallback != "right" || s.Read != "poll: refused (hint: ask)" || s.Relays[0].Read != s.Read {
+			t.Errorf("tailing %v, fallback %q, read %q, in the lease %q", s.Tailing, s.TailFallback, s.Read, s.Relays[0].Read)
+		}
+		n.in.Use(nil)
+		w.until(15*time.Second, "tailing", func() bool { return n.status().Tailing })
+	})
+}
+
+func TestTail_AStandbyTakesOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		leader, standby := w.tailing(nil), w.tailing(nil)
+		if l, s := leader.status(), standby.status(); l.Counts.TailStarts != 1 || !l.Tailing || s.Read != "tail: standing by" {
+			t.Fatalf("leader %q after %d starts, standby %q", l.Read, l.Counts.TailStarts, s.Read)
+		}
+		leader.kill()
+		w.put("t", "k", "between")
+		w.until(12*time.Second, "a lease and a renewal", func() bool { return standby.status().Tailing })
+		w.expect("between")
+	})
+}
+
+func TestTail_RelaysThatDifferInReadLeaveNoLaneUnserved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		polling, tailing := w.node(nil), w.tailing(nil)
+		time.Sleep(10 * time.Second)
+		if p, s := polling.status(), tailing.status(); p.Lanes != 128 || s.Lanes != 128 || s.TailFallback != "shared lanes" {
+			t.Fatalf("%d and %d lanes, %q", p.Lanes, s.Lanes, s.Read)
+		}
+		if err := polling.relay.SetRead("db", relay.ReadTail); err != nil {
+			t.Fatal(err)
+		}
+		w.until(10*time.Second, "one tails", func() bool { return polling.status().Tailing != tailing.status().Tailing })
+	})
+}
+
+func TestTail_ReadIsSwitchedUnderLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{PerCall: 3 * time.Millisecond})
+		n := w.tailing(fault.Random(1, fault.Rates{Delay: 0.5, MaxDelay: 10 * time.Millisecond}))
+		for i := range 1000 {
+			if err := n.relay.SetRead("db", []string{"tail", "poll"}[i/100%2]); err != nil {
+				t.Fatal(err)
+			}
+			w.put("t", "k", fmt.Sprint("k ", i))
+			time.Sleep(5 * time.Millisecond)
+		}
+		w.drained(time.Second)
+		w.check([]string{"k"}, 1000)
+		if s := n.status(); s.Read != "poll" || s.Counts.TailStarts != 5 || s.Counts.Tailed == 0 {
+			t.Errorf("read %q, %d starts, %d events from the stream", s.Read, s.Counts.TailStarts, s.Counts.Tailed)
+		}
+	})
+}
+
+func TestSetRead_RefusesWhatCannotWork(t *testing.T) {
+	w := newWorld(t, memory.ServerConfig{})
+	competing := w.relay(func(c *relay.Config) { c.Databases[0].Claim = relay.ClaimCompeting })
+	plain := w.relay(func(c *relay.Config) { c.Databases[0].Store = struct{ relay.Store }{w.db} })
+	for want, err := range map[string]error{
+		"no database":  plain.SetRead("other", "tail"),
+		"not one of":   plain.SetRead("db", "cdc"),
+		"cannot tail":  plain.SetRead("db", "tail"),
+		"claim: lanes": competing.SetRead("db", "tail"),
+	} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+	}
+}
