@@ -32,6 +32,7 @@ type Store struct {
 var (
 	_ relay.Store    = (*Store)(nil)
 	_ relay.Leaser   = (*Store)(nil)
+	_ relay.Tailer   = (*Store)(nil)
 	_ relay.Claimer  = (*Store)(nil)
 	_ relay.Pauser   = (*Store)(nil)
 	_ relay.Reporter = (*Store)(nil)

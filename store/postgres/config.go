@@ -47,8 +47,8 @@ type Config struct {
 	// connection, so that a rotated password needs no restart. Called
 	// concurrently.
 	URLFunc func(context.Context) (string, error)
-	// DirectURL is where the doorbell listens if a pooler stands behind URL.
-	// Default: as URL.
+	// DirectURL is where the doorbell listens and the log is tailed if a pooler
+	// stands behind URL. Default: as URL.
 	DirectURL string
 	// DirectURLFunc is to DirectURL what URLFunc is to URL. Default: as URL.
 	DirectURLFunc func(context.Context) (string, error)

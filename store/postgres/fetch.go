@@ -152,6 +152,15 @@ type fetchStatusRow struct {
 	} `json:"paused"`
 }
 
+func (st *fetchStatusRow) controls() (paused []relay.Control) {
+	for _, c := range st.Paused {
+		paused = append(paused, relay.Control{
+			Kind: c.Kind, Name: c.Name, By: c.By, Reason: c.Reason, Since: time.UnixMicro(c.Since).UTC(),
+		})
+	}
+	return paused
+}
+
 func (f *fetchReader) finish(s *Store, q relay.FetchQuery) error {
 	var st fetchStatusRow
 	if err := json.Unmarshal(f.status, &st); err != nil {
@@ -175,11 +184,7 @@ func (f *fetchReader) finish(s *Store, q relay.FetchQuery) error {
 	if st.Next != nil {
 		f.out.Next = max(time.Duration(*st.Next)*time.Microsecond, time.Microsecond)
 	}
-	for _, c := range st.Paused {
-		f.out.Paused = append(f.out.Paused, relay.Control{
-			Kind: c.Kind, Name: c.Name, By: c.By, Reason: c.Reason, Since: time.UnixMicro(c.Since).UTC(),
-		})
-	}
+	f.out.Paused = st.controls()
 	if st.Server != "" { // a peek does not say
 		f.out.Server = s.lineage.identity(st.Server, f.written)
 	}

@@ -60,3 +60,8 @@ func HubGrants(hub outbox.Names, roles Roles) []string {
 	}
 	return []string{hub.Expand(outbox.Postgres, "GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE {{outbox_note}} TO ") + identifier(roles.Relay)}
 }
+
+// HubPublication is the publication that [Schemas] tails: that of the hub's notes.
+func HubPublication(hub outbox.Names) outbox.Publication {
+	return hub.Publication(Config{Names: hub}.bare("{{name:outbox_note}}"))
+}

@@ -126,7 +126,21 @@ func (c Config) url(ctx context.Context) (string, error) {
 	return c.URL, nil
 }
 
-// direct returns the connection string for LISTEN.
+// directConfig is that of a connection outside the pool.
+func (c Config) directConfig(ctx context.Context) (*pgconn.Config, error) {
+	url, err := c.direct(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("connection string: %w", err)
+	}
+	cc, err := pgconn.ParseConfig(url)
+	if err != nil {
+		return nil, fmt.Errorf("connection string: %w", redact(err))
+	}
+	c.prepare(cc)
+	return cc, nil
+}
+
+// direct returns the connection string for LISTEN and for tailing.
 func (c Config) direct(ctx context.Context) (string, error) {
 	if c.DirectURLFunc != nil {
 		return c.DirectURLFunc(ctx)

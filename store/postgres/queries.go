@@ -18,7 +18,7 @@ type queries struct {
 	forgetBeat                           string
 	orphanLanes                          string
 	compete, arm, pause                  string
-	report                               string
+	report, lookUp                       string
 	writers, highest, floors             string
 }
 
@@ -37,7 +37,7 @@ func newQueries(c Config) queries {
 		ringState: x(queryRingState), ring: newRingQueries(c), allLanes: x(queryAllLanes), pair: x(queryPair),
 		pruneDead: x(queryPruneDead), beats: x(queryBeats), forget: x(queryForget), lockLanes: x(queryLockLanes),
 		orphanLanes: x(queryOrphanLanes), forgetBeat: x(queryForgetBeat),
-		compete: x(queryCompete), arm: x(queryArm), pause: x(queryPause),
+		compete: x(queryCompete), arm: x(queryArm), pause: x(queryPause), lookUp: x(queryLookUp),
 		report: x(queryReport), writers: x(queryWriters), highest: x(queryHighest), floors: x(queryFloors),
 	}
 }

@@ -1,8 +1,9 @@
 package postgres
 
 // queryPromote gives scheduled rows that fell due their place. The ids are drawn
-// in the order of due: the rows are locked first, all of them, and then updated in
-// that order by a nested loop (settleSettings). Without SKIP LOCKED: a second
+// in the order of due: the rows are locked first, all of them, and then moved in
+// that order. They are inserted anew because a relay that tails is told of inserts
+// only, and must not let a later event of their key pass. Without SKIP LOCKED: a second
 // promoter that passed over the first one's rows could give the later event of a
 // key the lower id.
 //
@@ -12,9 +13,13 @@ WITH due AS MATERIALIZED (
 	SELECT o.id FROM {{outbox}} o
 	WHERE o.held IS NULL AND o.available_at > o.queued_at AND o.available_at <= statement_timestamp()
 	ORDER BY o.available_at, o.id LIMIT $1::int FOR UPDATE
-)
-UPDATE {{outbox}} o SET id = DEFAULT, queued_at = greatest(clock_timestamp(), o.available_at)
-FROM due WHERE o.id = ANY (ARRAY[due.id])`
+),
+moved AS (DELETE FROM {{outbox}} o USING due WHERE o.id = ANY (ARRAY[due.id]) RETURNING /columns/)
+INSERT INTO {{outbox}} (event_id, generation, topic, key, type, schema_version, subject_version,
+	payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error)
+SELECT event_id, generation, topic, key, type, schema_version, subject_version,
+	payload, content_type, headers, created_at, greatest(clock_timestamp(), available_at), available_at, attempts, last_error
+FROM moved ORDER BY available_at, id`
 
 // queryRingState finds a part of the history whose newest row is older than the
 // retention. Index: the parts' primary keys, backwards. Locks: ACCESS SHARE.

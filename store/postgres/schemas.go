@@ -134,5 +134,11 @@ func (s *Schemas) Join(ctx context.Context, m relay.Member) (relay.Fence, error)
 	return s.hub.Join(ctx, m)
 }
 
+// Tail implements relay.Tailer. The log of the hub's notes is the wake-up and a fetch brings
+// the rows, so that schemas come and go without a change of the publication: [HubPublication].
+func (s *Schemas) Tail(ctx context.Context, t relay.Tail) error {
+	return s.hub.TailTable(ctx, t, HubPublication(s.hub.cfg.Names))
+}
+
 // Close implements relay.Store.
 func (s *Schemas) Close() error { return s.hub.Close() }

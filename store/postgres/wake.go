@@ -83,15 +83,10 @@ func (s *Store) Listen(ctx context.Context, ring func()) error {
 	if err := s.haveBell(); err != nil {
 		return err
 	}
-	url, err := s.cfg.direct(ctx)
+	cc, err := s.cfg.directConfig(ctx)
 	if err != nil {
-		return fmt.Errorf("connection string: %w", err)
+		return err
 	}
-	cc, err := pgconn.ParseConfig(url)
-	if err != nil {
-		return fmt.Errorf("connection string: %w", redact(err))
-	}
-	s.cfg.prepare(cc)
 	heard := make(chan string, 16)
 	channel := "postrider_" + strconv.FormatUint(uint64(s.opened.Load().table), 10)
 	cc.OnNotification = func(_ *pgconn.PgConn, n *pgconn.Notification) {

@@ -1,0 +1,239 @@
+package postgres
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+// # Logged is not visible
+//
+// A commit is in the log before any session sees its rows: for microseconds, or for as long
+// as a synchronous standby is away. A row that the stream has waits in it until then. But a
+// row that it lacks, from before the slot or dropped for room, is in neither place meanwhile,
+// and a fetch that finds nothing proves nothing.
+//
+//	dropping ── Next ──► keeping, with a gap ── its writers have ended ──► whole
+//	    ▲                        │                                           │
+//	    └──────── full ──────────┴───────────────────────────────────────────┘
+//
+// A transaction holds its lock on the outbox until it is visible. So those that the stream
+// lacks are among the holders of that lock at the time when it keeps rows again, and the gap is
+// reported until all of these have ended. A new stream is dropping: one rule serves both cases.
+type stream struct {
+	store *Store
+	limit int64
+
+	mu       sync.Mutex
+	rows     []logged
+	bytes    int64
+	dropping bool
+
+	// Of Next alone:
+	gap     bool
+	writers map[string]bool // that the gap waits for; nil until they were looked for
+}
+
+// logged is a row as the log has it.
+type logged struct {
+	relay.Row
+	xid  uint32
+	size int64
+}
+
+// What a row and each of its headers cost in memory beside their bytes.
+const (
+	loggedOverhead = 512
+	headerOverhead = 64
+)
+
+func newStream(s *Store, limit int64) *stream { return &stream{store: s, limit: limit, dropping: true} }
+
+// keeps reports whether the rows of a transaction that begins are wanted.
+func (st *stream) keeps() bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return !st.dropping
+}
+
+// add keeps a row, or drops all if it does not fit, and reports which.
+func (st *stream) add(e logged) bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if st.bytes += e.size; st.bytes > st.limit {
+		st.rows, st.bytes, st.dropping = nil, 0, true
+		return false
+	}
+	st.rows = append(st.rows, e)
+	return true
+}
+
+// first returns the first rows, which stay in the stream.
+func (st *stream) first(rows int, bytes int64) []logged {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if st.dropping {
+		st.dropping, st.gap, st.writers = false, true, nil
+	}
+	n := 0
+	for ; n < min(rows, len(st.rows)); n++ {
+		if bytes -= st.rows[n].size; bytes < 0 && n > 0 {
+			break
+		}
+	}
+	return st.rows[:n:n]
+}
+
+// remove takes those of the first n rows out that a snapshot sees. It reports whether others
+// follow, and whether some stay.
+func (st *stream) remove(n int, s snapshot) (more, waiting bool) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if st.dropping {
+		return true, false
+	}
+	stay := len(slices.DeleteFunc(st.rows[:n], func(e logged) bool {
+		if !s.sees(e.xid) {
+			return false
+		}
+		st.bytes -= e.size
+		return true
+	}))
+	st.rows = slices.Delete(st.rows, stay, n)
+	return stay < n && stay < len(st.rows), stay > 0
+}
+
+// Next implements relay.Stream.
+func (st *stream) Next(ctx context.Context, rows int, bytes int64) (out relay.Tailed, err error) {
+	first := st.first(rows, bytes)
+	if st.gap {
+		err := st.awaitWriters(ctx)
+		return relay.Tailed{Gap: true, Waiting: st.gap}, wrap("tail", err)
+	}
+	if len(first) == 0 {
+		return out, nil
+	}
+	table, err := st.store.lookUp(ctx, first)
+	if err != nil {
+		return out, wrap("tail", err)
+	}
+	out.Now, out.Paused = table.now, table.paused
+	for _, e := range first {
+		switch state, found := table.rows[e.ID]; {
+		case !found || state.event != e.EventID || state.held:
+		case e.Available.After(e.Queued):
+			if wait := max(e.Available.Sub(table.now), time.Microsecond); out.Next == 0 || wait < out.Next {
+				out.Next = wait
+			}
+		case state.closed:
+			out.Closed = append(out.Closed, relay.Row{Ref: e.Ref, Key: e.Key})
+		default:
+			e.Attempts, e.LastError = state.attempts, state.lastError
+			out.Rows = append(out.Rows, e.Row)
+		}
+	}
+	out.More, out.Waiting = st.remove(len(first), table.snapshot)
+	return out, nil
+}
+
+// awaitWriters looks who of the gap's writers is left, and closes it if nobody is.
+func (st *stream) awaitWriters(ctx context.Context) error {
+	now := map[string]bool{}
+	err := st.store.run(ctx, nil, statement{sql: st.store.sql.writers, row: func(v [][]byte) error {
+		now[string(v[0])] = true
+		return nil
+	}})
+	if err != nil {
+		return err
+	}
+	if st.writers == nil {
+		st.writers = now
+	}
+	maps.DeleteFunc(st.writers, func(tx string, _ bool) bool { return !now[tx] })
+	st.gap = len(st.writers) > 0
+	return nil
+}
+
+// lookedUp is the answer of queryLookUp.
+type lookedUp struct {
+	rows     map[relay.RowID]rowState
+	snapshot snapshot
+	paused   []relay.Control
+	now      time.Time
+}
+
+// rowState is what the table knows of a row and the log does not.
+type rowState struct {
+	event        outbox.ID
+	held, closed bool
+	attempts     int
+	lastError    string
+}
+
+// lookUpSettings are those of fetchSettings that matter without a join.
+var lookUpSettings = []setting{{"enable_seqscan", "off"}, {"enable_bitmapscan", "off"}, {"jit", "off"}}
+
+func (s *Store) lookUp(ctx context.Context, rows []logged) (lookedUp, error) {
+	out := lookedUp{rows: make(map[relay.RowID]rowState, len(rows))}
+	var status struct {
+		fetchStatusRow
+		Snapshot string
+	}
+	ids := int8Array(len(rows), func(i int) int64 { return rows[i].ID.Int() })
+	err := s.run(ctx, lookUpSettings, statement{sql: s.sql.lookUp, params: []param{ids}, row: func(v [][]byte) error {
+		if v[0] == nil {
+			out.now = timestamp(v[6])
+			return json.Unmarshal(v[5], &status)
+		}
+		state := rowState{held: boolValue(v[2]), closed: boolValue(v[3]), attempts: int(int4Value(v[4])), lastError: string(v[5])}
+		copy(state.event[:], v[1])
+		out.rows[relay.IntID(int8Value(v[0]))] = state
+		return nil
+	}})
+	if err != nil {
+		return out, err
+	}
+	if !status.Primary {
+		s.distrust()
+		return out, errNotPrimary
+	}
+	out.paused = status.controls()
+	out.snapshot, err = parseSnapshot(status.Snapshot)
+	return out, err
+}
+
+// snapshot is a pg_snapshot, with transaction ids cut to the 32 bits that the log has.
+type snapshot struct {
+	xmax    uint32
+	running []uint32
+}
+
+// parseSnapshot reads "xmin:xmax:running,running".
+func parseSnapshot(text string) (snapshot, error) {
+	var xids []uint32
+	for field := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ':' || r == ',' }) {
+		xid, err := strconv.ParseUint(field, 10, 64)
+		if err != nil {
+			return snapshot{}, fmt.Errorf("snapshot: %w", errResult)
+		}
+		xids = append(xids, uint32(xid))
+	}
+	if len(xids) < 2 {
+		return snapshot{}, fmt.Errorf("snapshot: %w", errResult)
+	}
+	return snapshot{xmax: xids[1], running: xids[2:]}, nil
+}
+
+// sees reports whether a committed transaction is visible. Ids wrap around.
+func (s snapshot) sees(xid uint32) bool {
+	return int32(xid-s.xmax) < 0 && !slices.Contains(s.running, xid)
+}
