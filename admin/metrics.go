@@ -71,6 +71,17 @@ var metrics = []metric{
 	},
 	number("outbox_relays", "Relays that have a lease on the outbox.", func(d relay.DatabaseStatus) float64 { return float64(len(d.Relays)) }),
 	number("outbox_lanes", "Lanes that this relay owns, of 256.", func(d relay.DatabaseStatus) float64 { return float64(d.Lanes) }),
+	number("outbox_tailing", "1 while this relay reads the database's log.", func(d relay.DatabaseStatus) float64 { return truth(d.Tailing) }),
+	{
+		name: "outbox_tail_fallback", help: "1 while this relay polls although it should tail; absent otherwise.",
+		kind: gauge, labels: []string{"reason"},
+		read: func(d relay.DatabaseStatus) []sample {
+			if d.TailFallback == "" {
+				return nil
+			}
+			return []sample{{labels: []string{d.TailFallback}, value: 1}}
+		},
+	},
 	number("outbox_in_memory_events", "Events in this relay's memory.", func(d relay.DatabaseStatus) float64 { return float64(d.InMemory) }),
 	number("outbox_memory_bytes", "Payload bytes in this relay's memory.", func(d relay.DatabaseStatus) float64 { return float64(d.MemoryBytes) }),
 	number("outbox_topics_without_route", "Topics with events that no route takes.", func(d relay.DatabaseStatus) float64 { return float64(len(d.NoRoute)) }),
@@ -101,6 +112,8 @@ var metrics = []metric{
 	total("outbox_fetches_total", "Fetches.", func(c relay.Counts) int64 { return c.Fetches }),
 	total("outbox_settles_total", "Settling statements.", func(c relay.Counts) int64 { return c.Settles }),
 	total("outbox_wakeups_total", "Wake-ups by the database's bell.", func(c relay.Counts) int64 { return c.Wakeups }),
+	total("outbox_tailed_total", "Events taken from the stream of the database's log.", func(c relay.Counts) int64 { return c.Tailed }),
+	total("outbox_tail_starts_total", "Streams of the log that were started.", func(c relay.Counts) int64 { return c.TailStarts }),
 	total("outbox_kept_total", "Rows that housekeeping removed.", func(c relay.Counts) int64 { return c.Kept }),
 	total("outbox_lanes_moved_total", "Lanes gained.", func(c relay.Counts) int64 { return c.LanesMoved }),
 	total("outbox_lease_losses_total", "Leases that another relay took over.", func(c relay.Counts) int64 { return c.LeaseLosses }),

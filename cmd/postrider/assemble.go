@@ -50,7 +50,7 @@ func (c *command) assemble(cfg *config.Config, log *slog.Logger) (*assembled, er
 		}
 		a.stores = append(a.stores, store)
 		rc.Databases = append(rc.Databases, relay.Database{
-			Name: d.Name, Store: store, Claim: d.Claim,
+			Name: d.Name, Store: store, Read: d.Read, Claim: d.Claim,
 			PollInterval: time.Duration(d.PollInterval), SweepInterval: time.Duration(d.SweepInterval),
 			Batch: d.Batch, WhenFull: d.WhenFull, OnError: d.OnError, DiskBudget: int64(d.DiskBudget),
 		})

@@ -21,11 +21,12 @@ func (c *command) bench() *cobra.Command {
 The tables ` + bench.Prefix + `* and the destination ` + bench.Topic + ` are made for it and
 removed; the outbox itself is not touched. It loads the servers: not for production.`,
 	}
-	cmd.AddCommand(c.benchDrain(), c.benchLatency(), c.benchWrite())
+	read := cmd.PersistentFlags().String("read", relay.ReadPoll, "how the relay reads: poll or tail")
+	cmd.AddCommand(c.benchDrain(read), c.benchLatency(read), c.benchWrite(read))
 	return cmd
 }
 
-func (c *command) benchDrain() *cobra.Command {
+func (c *command) benchDrain(read *string) *cobra.Command {
 	var d bench.Drain
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -36,7 +37,7 @@ func (c *command) benchDrain() *cobra.Command {
 			if d.Events < 1 || d.Keys < 1 || d.Payload < 0 {
 				return wrong("--events and --keys must be at least 1, --payload at least 0")
 			}
-			return c.withBench(cmd.Context(), func(ctx context.Context, e *bench.Env) error {
+			return c.withBench(cmd.Context(), *read, func(ctx context.Context, e *bench.Env) error {
 				res, err := d.Run(ctx, e)
 				if err != nil {
 					return err
@@ -58,9 +59,8 @@ func (c *command) benchDrain() *cobra.Command {
 	return cmd
 }
 
-func (c *command) benchLatency() *cobra.Command {
+func (c *command) benchLatency(read *string) *cobra.Command {
 	var l bench.Latency
-	var read string
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "latency",
@@ -70,10 +70,7 @@ func (c *command) benchLatency() *cobra.Command {
 			if l.Rate <= 0 || l.Duration <= 0 || l.Payload < 0 {
 				return wrong("--rate and --duration must be above 0, --payload at least 0")
 			}
-			if read != "poll" {
-				return wrong("--read %s: this version reads with poll", read)
-			}
-			return c.withBench(cmd.Context(), func(ctx context.Context, e *bench.Env) error {
+			return c.withBench(cmd.Context(), *read, func(ctx context.Context, e *bench.Env) error {
 				res, err := l.Run(ctx, e)
 				if err != nil {
 					return err
@@ -90,12 +87,11 @@ func (c *command) benchLatency() *cobra.Command {
 	flags.Float64Var(&l.Rate, "rate", 500, "events a second")
 	flags.DurationVar(&l.Duration, "duration", 30*time.Second, "how long")
 	flags.IntVar(&l.Payload, "payload", 300, "bytes of a payload")
-	flags.StringVar(&read, "read", "poll", "how the relay reads: poll")
 	flags.BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func (c *command) benchWrite() *cobra.Command {
+func (c *command) benchWrite(read *string) *cobra.Command {
 	var w bench.Write
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -106,7 +102,7 @@ func (c *command) benchWrite() *cobra.Command {
 			if w.Writers < 1 || w.Duration <= 0 || w.Payload < 0 {
 				return wrong("--writers must be at least 1, --duration above 0, --payload at least 0")
 			}
-			return c.withBench(cmd.Context(), func(ctx context.Context, e *bench.Env) error {
+			return c.withBench(cmd.Context(), *read, func(ctx context.Context, e *bench.Env) error {
 				res, err := w.Run(ctx, e)
 				if err != nil {
 					return err
@@ -128,7 +124,10 @@ func (c *command) benchWrite() *cobra.Command {
 }
 
 // withBench makes the bench's tables, calls do, and removes them.
-func (c *command) withBench(ctx context.Context, do func(context.Context, *bench.Env) error) error {
+func (c *command) withBench(ctx context.Context, read string, do func(context.Context, *bench.Env) error) error {
+	if read != relay.ReadPoll && read != relay.ReadTail {
+		return wrong("--read: must be poll or tail")
+	}
 	d, cfg, err := c.oneDatabase()
 	if err != nil {
 		return err
@@ -136,6 +135,7 @@ func (c *command) withBench(ctx context.Context, do func(context.Context, *bench
 	if len(cfg.Brokers) == 0 {
 		return wrongWithHint("name one with --broker URL", "no broker")
 	}
+	d.Read = read
 	return c.withScratchTables(ctx, d, bench.Prefix, func(d config.Database, db *connection) error {
 		b := cfg.Brokers[0]
 		destination, err := newScratch(ctx, &b, bench.Topic)
@@ -144,7 +144,7 @@ func (c *command) withBench(ctx context.Context, do func(context.Context, *bench
 		}
 		defer destination.remove()
 		return do(ctx, &bench.Env{
-			DB: db.DB, Dialect: db.dialect, Names: db.names, Raw: destination.raw,
+			DB: db.DB, Dialect: db.dialect, Names: db.names, Raw: destination.raw, Read: read,
 			Store: func(retention time.Duration) (relay.Store, error) {
 				own := d
 				own.Retention = config.Duration(retention)

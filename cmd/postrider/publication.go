@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/store/postgres"
 )
 
 // publicationOf is the publication that a database needs, because it has read: tail or
@@ -20,7 +21,7 @@ func publicationOf(d config.Database, dialect outbox.Dialect, asked bool) (*outb
 		return new(names.Publication("")), nil
 	case d.Hub == d.Schema || d.IsPattern(): // the hub's notes speak for all its schemas
 		names.Schema = d.Hub
-		return new(names.Publication(names.Prefix + "_note")), nil
+		return new(postgres.HubPublication(names)), nil
 	}
 	return nil, nil
 }

@@ -29,7 +29,9 @@ again for ever. A database that answers but cannot be served ends the relay.
 
 SIGTERM or SIGINT: take no new events, wait up to relay.drain_timeout for what is
 on its way. A second one: stop at once; nothing is lost, some events may be sent
-again.`,
+again.
+
+SIGHUP: take over each database's read (poll or tail) from the configuration.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := c.load()
@@ -107,6 +109,7 @@ func (c *command) serve(ctx context.Context, a *assembled, cfg *config.Config, l
 		return err
 	}
 	defer stopAdmin()
+	defer c.reloadOnHangUp(ctx, a.relay, log)()
 	log.Info("relay started", "version", versionName(), "databases", len(cfg.Databases), "brokers", len(cfg.Brokers))
 	if err := a.relay.Run(ctx); err != nil {
 		return err

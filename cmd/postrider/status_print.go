@@ -67,10 +67,10 @@ func (c *command) printOne(s outboxStatus) error {
 	case len(s.Relays) == 0:
 		fmt.Fprintln(w, "\n  no relay")
 	default:
-		fmt.Fprintln(w, "\n  RELAY\tHOST\tVERSION\tRUNNING FOR\tLANES")
+		fmt.Fprintln(w, "\n  RELAY\tHOST\tVERSION\tRUNNING FOR\tLANES\tREAD")
 	}
 	for _, r := range s.Relays {
-		fmt.Fprintf(w, "  %s\t%s\t%s\t%s\t%d\n", oneLine(r.Instance), oneLine(r.Host), oneLine(r.Version), span(r.StartedSeconds), r.Lanes)
+		fmt.Fprintf(w, "  %s\t%s\t%s\t%s\t%d\t%s\n", oneLine(r.Instance), oneLine(r.Host), oneLine(r.Version), span(r.StartedSeconds), r.Lanes, oneLine(r.Read))
 	}
 	return w.Flush()
 }

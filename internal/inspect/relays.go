@@ -3,6 +3,7 @@ package inspect
 import (
 	"context"
 	"database/sql"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -14,6 +15,8 @@ type Relay struct {
 	Host     string `json:"host"`
 	Version  string `json:"version"`
 	Claim    string `json:"claim"`
+	// Read is how it reads, and why it polls if it should tail: relay.DatabaseStatus.Read.
+	Read string `json:"read"`
 	// StartedSeconds is how long ago it joined.
 	StartedSeconds float64 `json:"started_seconds"`
 	// Beat is its counter. It grows while the relay lives; one look cannot tell.
@@ -63,7 +66,7 @@ type LaneGroup struct {
 
 // selectRelays reads every lease row: a handful.
 const selectRelays = `
-SELECT instance, host, version, claim, -{{until:started_at}}, beat FROM {{relay}} ORDER BY started_at, instance`
+SELECT instance, host, version, claim, -{{until:started_at}}, beat, unreachable FROM {{relay}} ORDER BY started_at, instance`
 
 // selectLanes reads the lane table: at most 256 rows.
 const selectLanes = `SELECT lane, coalesce(owner, '') FROM {{lane}}`
@@ -73,7 +76,9 @@ func (o Outbox) Relays(ctx context.Context) ([]Relay, Lanes, error) {
 	relays := []Relay{}
 	err := o.hub().each(ctx, "relays", selectRelays, nil, func(rows *sql.Rows) error {
 		var r Relay
-		err := rows.Scan(&r.Instance, &r.Host, &r.Version, &r.Claim, &r.StartedSeconds, &r.Beat)
+		var lines string
+		err := rows.Scan(&r.Instance, &r.Host, &r.Version, &r.Claim, &r.StartedSeconds, &r.Beat, &lines)
+		_, r.Read = relay.CutRead(strings.Split(lines, "\n"))
 		relays = append(relays, r)
 		return err
 	})

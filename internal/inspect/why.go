@@ -150,7 +150,11 @@ func (o Outbox) laneReason(ctx context.Context, e Event) (Reason, error) {
 	}
 	for _, r := range relays {
 		if r.Instance == owner {
-			return Reason{Code: "lane_owned", Text: fmt.Sprintf("%s is owned by relay %s on %s", name, r.Instance, r.Host), Relay: owner}, nil
+			text := fmt.Sprintf("%s is owned by relay %s on %s", name, r.Instance, r.Host)
+			if why, fellBack := strings.CutPrefix(r.Read, relay.ReadPoll+": "); fellBack {
+				text += " (not tailing: " + why + ")"
+			}
+			return Reason{Code: "lane_owned", Text: text, Relay: owner}, nil
 		}
 	}
 	return Reason{Code: "lane_owned", Text: fmt.Sprintf("%s is owned by relay %s, whose lease row is gone", name, owner), Relay: owner}, nil

@@ -28,6 +28,8 @@ type Env struct {
 	DB      *sql.DB
 	Dialect outbox.Dialect
 	Names   outbox.Names
+	// Read is relay.Database.Read.
+	Read string
 	// Store makes a relay's store of the bench's tables that keeps its history
 	// for retention; 0 is none.
 	Store func(retention time.Duration) (relay.Store, error)
@@ -52,7 +54,7 @@ func (e *Env) serve(ctx context.Context, retention time.Duration, broker relay.B
 		return nil, nil, err
 	}
 	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "bench", Store: store}},
+		Databases: []relay.Database{{Name: "bench", Store: store, Read: e.Read}},
 		Brokers:   map[string]relay.Broker{"default": broker},
 		Routes:    []relay.Route{{}},
 	})
@@ -68,6 +70,29 @@ func (e *Env) serve(ctx context.Context, retention time.Duration, broker relay.B
 		store.Close() //nolint:errcheck // it has nothing to lose
 		return err
 	}, nil
+}
+
+// awaitTail returns when a relay that should tail does: one that fell back would give the
+// figures of polling.
+func (e *Env) awaitTail(ctx context.Context, r *relay.Relay) error {
+	if e.Read != relay.ReadTail {
+		return nil
+	}
+	said := false
+	return waitFor(ctx, 20*time.Millisecond, func() (bool, error) {
+		d := r.Status(ctx).Databases[0]
+		switch d.TailFallback {
+		case "", "starting", "backlog":
+		case "old transaction":
+			if !said {
+				said = true
+				e.Log("waiting: %s", d.Read)
+			}
+		default:
+			return false, fmt.Errorf("--read tail: the relay has to %s", d.Read)
+		}
+		return d.Tailing, nil
+	})
 }
 
 func perSecond(n int, d time.Duration) float64 { return float64(n) / max(d, time.Nanosecond).Seconds() }

@@ -40,9 +40,12 @@ func (l Latency) Run(ctx context.Context, e *Env) (LatencyResult, error) {
 		return res, err
 	}
 	watch := &watchedBroker{Broker: inner, acked: map[string]time.Time{}}
-	_, stop, err := e.serve(ctx, 24*time.Hour, watch)
+	r, stop, err := e.serve(ctx, 24*time.Hour, watch)
 	if err != nil {
 		return res, err
+	}
+	if err := e.awaitTail(ctx, r); err != nil {
+		return res, errors.Join(err, stop())
 	}
 	e.Log("writing %.0f events/s for %v", l.Rate, l.Duration)
 	began := time.Now()

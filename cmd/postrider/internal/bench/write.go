@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -57,9 +58,12 @@ func (w Write) Run(ctx context.Context, e *Env) (WriteResult, error) {
 		if err := e.Empty(ctx); err != nil {
 			return res, err
 		}
-		_, stop, err := e.serve(ctx, 24*time.Hour, broker)
+		r, stop, err := e.serve(ctx, 24*time.Hour, broker)
 		if err != nil {
 			return res, err
+		}
+		if err := e.awaitTail(ctx, r); err != nil {
+			return res, errors.Join(err, stop())
 		}
 		with, err := w.commits(ctx, e, e.Names.Expand(e.Dialect, "INSERT INTO {{outbox}}"), each)
 		if stopErr := stop(); err == nil {

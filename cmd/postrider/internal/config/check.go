@@ -66,6 +66,12 @@ func (c *Config) checkDatabases(known Known, problems *Problems) {
 		if scheme == "sqlite" && d.Doorbell == "on" {
 			problems.add(path+".doorbell", "on is for PostgreSQL; SQLite wakes relays of the same process by itself")
 		}
+		if d.Read == "tail" && (scheme == "mysql" || scheme == "sqlite") {
+			problems.add(path+".read", "tail is for PostgreSQL (say poll)")
+		}
+		if d.Read == "tail" && d.Claim == "competing" {
+			problems.add(path+".read", "tail needs claim: lanes")
+		}
 		if d.Claim != "competing" {
 			onlyCompeting(d.WhenFull == "wait", path+".when_full", problems)
 			onlyCompeting(d.OnError == "continue", path+".on_error", problems)

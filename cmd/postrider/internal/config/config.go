@@ -31,10 +31,10 @@ type Database struct {
 	Prefix        string   `yaml:"prefix" default:"outbox" doc:"Begins the names of all other tables: <prefix>_delivered, <prefix>_dead and so on."`
 	Columns       any      `yaml:"columns" doc:"Relay a table that exists already: which of its columns are what. Or debezium."`
 	Where         string   `yaml:"where" doc:"Condition in SQL that rows of an existing table have to meet. Only with columns."`
-	Read          string   `yaml:"read" default:"poll" enum:"poll,tail" later:"tail" doc:"How rows are noticed."`
+	Read          string   `yaml:"read" default:"poll" enum:"poll,tail" doc:"How rows are noticed: tail follows the log of PostgreSQL. SIGHUP applies a change."`
 	Claim         string   `yaml:"claim" default:"lanes" enum:"lanes,competing" doc:"How several relays share one outbox."`
 	PollInterval  Duration `yaml:"poll_interval" default:"500ms" doc:"The longest wait between two fetches of an idle relay."`
-	SweepInterval Duration `yaml:"sweep_interval" default:"2s" doc:"How often held keys and housekeeping are looked after when nothing else asks for it."`
+	SweepInterval Duration `yaml:"sweep_interval" default:"2s" doc:"How often held keys and housekeeping are looked after when nothing else asks for it, and how often the table is read while the log brings the events."`
 	Batch         int      `yaml:"batch" default:"0" doc:"Events of one fetch; 0 is 4000, and 100 with competing claims."`
 	WhenFull      string   `yaml:"when_full" default:"again" enum:"again,wait" doc:"Competing claims: after a full batch, claim again at once or wait for poll_interval."`
 	OnError       string   `yaml:"on_error" default:"stop" enum:"stop,continue" doc:"Competing claims: what happens to the rest of a batch after a failure."`
