@@ -19,6 +19,12 @@
 // What was committed is read from a table that the writers fill in the same
 // transactions, so that a COMMIT whose answer was lost has an outcome too.
 //
+// # Tailing
+//
+// Polling alone would pass the checker. So a round with read: tail also wants
+// outbox_tailed_total to rise before its fault and after it. A fault of the
+// replication connection alone excuses no duplicate.
+//
 // # Lengths
 //
 // "go test" plays one round for each fault; with POSTRIDER_SOAK=1 also 50 rounds

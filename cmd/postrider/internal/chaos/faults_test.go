@@ -67,6 +67,10 @@ var faults = []fault{
 		return s.toNATS.Resume
 	}},
 	{name: "a relay's network to the database is half-open", leases: 1.5, needs: ownProxies, strike: halfOpen},
+	{name: "the walsender is terminated", uses: []string{"database"}, needs: tailing, strike: func(s *stage) func() {
+		s.terminateWalsenders(5)
+		return func() {}
+	}},
 	{name: promotion, uses: []string{"database", "broker"}, needs: withStandby, strike: promote},
 	{name: "relays join and leave", alone: true, strike: joinAndLeave},
 }
@@ -87,9 +91,11 @@ func (s *stage) server() interface {
 
 func pooled(p *plan)      { p.pooled = true }
 func ownProxies(p *plan)  { p.ownProxies = true }
+func tailing(p *plan)     { p.tail = true }
 func withStandby(p *plan) { p.standby = true }
 
-// take draws a relay that runs and that no other fault holds.
+// take draws a relay that runs and that no other fault holds: the one that tails, if
+// there is one.
 func (s *stage) take() *process {
 	s.Helper()
 	var free []*process
@@ -102,6 +108,9 @@ func (s *stage) take() *process {
 		s.Fatal("no relay is left to break")
 	}
 	r := free[s.rng.IntN(len(free))]
+	if s.plan.tail {
+		r = or(tailer(free), r)
+	}
 	s.taken[r] = true
 	s.note("it is %s", r.name)
 	return r

@@ -35,16 +35,28 @@ func (s *stage) startRelays() {
 	s.awaitOwners(len(s.relays))
 }
 
-// awaitOwners returns when n relays share the lanes.
+// awaitOwners returns when n relays share the lanes; of those that tail, one has all.
 func (s *stage) awaitOwners(n int) {
 	s.Helper()
+	if s.plan.tail {
+		n = 1
+	}
 	s.until(strconv.Itoa(n)+" relays share the lanes", func() bool {
 		return s.ask(`SELECT CASE WHEN count(owner) < count(*) THEN 0 ELSE count(DISTINCT owner) END FROM outbox_lane`) == n
 	})
 }
 
-// flow returns when n more events were committed and others settled since.
+// flow returns when n more events were committed and others settled since; where
+// the relays tail, when some have come by the log.
 func (s *stage) flow(n int) {
+	s.Helper()
+	s.flowAnyhow(n)
+	if s.plan.tail {
+		s.awaitTailed()
+	}
+}
+
+func (s *stage) flowAnyhow(n int) {
 	s.Helper()
 	goal := s.ledger.written() + n
 	s.until("the writers commit", func() bool { return s.ledger.written() >= goal })
@@ -79,7 +91,7 @@ func (s *stage) finish(stopWriters func()) tally {
 func (s *stage) play(f fault) {
 	s.Helper()
 	s.startRelays()
-	stop := s.write(6)
+	stop := s.write(s.plan.writers)
 	s.flow(200)
 	s.broken = true
 	s.note("strikes: %s", f.name)

@@ -40,6 +40,7 @@ func TestChaos_RandomFaults(t *testing.T) {
 			if rng.IntN(3) == 0 {
 				p.retention = time.Second
 			}
+			p.tail = n/len(versions)%2 == 1
 			newStage(t, p).playRandom()
 		})
 	}
@@ -113,7 +114,7 @@ func (s *stage) possible(f fault, active []struck) bool {
 	if f.needs != nil {
 		f.needs(&needs)
 	}
-	if needs.pooled && s.bouncer == nil || needs.ownProxies && len(s.toPG) == 0 || needs.standby && s.standby == nil {
+	if needs.pooled && s.bouncer == nil || needs.ownProxies && len(s.toPG) == 0 || needs.standby && s.standby == nil || needs.tail && !s.plan.tail {
 		return false
 	}
 	if f.alone && len(active) > 0 {

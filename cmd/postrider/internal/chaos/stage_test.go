@@ -27,6 +27,8 @@ type plan struct {
 	version int
 	// relays is the number of relay processes. Default 4.
 	relays int
+	// writers is the number of writers in a round of one fault. Default 6.
+	writers int
 	// lease and publish are their lease and publish_timeout. Default 2s and 1s.
 	lease, publish time.Duration
 	// drain is their drain_timeout. Default 5s.
@@ -44,6 +46,12 @@ type plan struct {
 	ownProxies bool
 	// maria puts the outbox into MariaDB; there is neither pooler nor standby.
 	maria bool
+	// tail makes the relays tail the log: one is active, the others stand by.
+	tail bool
+	// proxiedStream puts a proxy before the relays' direct connections alone.
+	proxiedStream bool
+	// settings are added to PostgreSQL's.
+	settings map[string]string
 	// seed draws faults and transactions. Default: a random one.
 	seed uint64
 }
@@ -51,6 +59,7 @@ type plan struct {
 func (p plan) withDefaults() plan {
 	p.version = or(p.version, testenv.DefaultPostgres)
 	p.relays = or(p.relays, 4)
+	p.writers = or(p.writers, 6)
 	p.lease = or(p.lease, 2*time.Second)
 	p.publish = or(p.publish, time.Second)
 	p.drain = or(p.drain, 5*time.Second)
@@ -84,6 +93,7 @@ type stage struct {
 	nats     *testenv.NATSServer
 	toNATS   *testenv.FaultProxy
 	toPG     []*testenv.FaultProxy
+	toStream *testenv.FaultProxy
 	database string // its name
 	writer   string // role that may insert events
 	relayer  string // role of the relays
@@ -116,7 +126,7 @@ func newStage(t *testing.T, p plan) *stage {
 	if p.maria {
 		s.maria = newMariaDB(s)
 	} else {
-		s.pg = testenv.StartPostgres(t, testenv.PGConfig{Version: p.version})
+		s.pg = testenv.StartPostgres(t, testenv.PGConfig{Version: p.version, Settings: p.settings})
 		s.primary.Store(s.pg)
 		s.makeTables()
 	}
@@ -125,6 +135,9 @@ func newStage(t *testing.T, p plan) *stage {
 	}
 	if p.pooled {
 		s.bouncer = testenv.PgBouncer(t, s.pg, testenv.PgBouncerConfig{})
+	}
+	if p.proxiedStream {
+		s.toStream = testenv.Proxy(t, s.pg.Addr())
 	}
 	for i := range p.relays {
 		s.addRelay(i)
@@ -169,8 +182,9 @@ func (s *stage) makeTables() {
 	s.database = url[strings.LastIndexByte(url, '/')+1:]
 	s.database, _, _ = strings.Cut(s.database, "?")
 	s.writer, s.relayer = s.pg.Role(s.T, "LOGIN"), s.pg.Role(s.T, "LOGIN")
-	postrider(s.T, "migrate", "up", "--database", url)
-	s.pg.Exec(s.T, url, postrider(s.T, "grants", "--writer", s.writer, "--relay", s.relayer))
+	tail := fmt.Sprint("--tail=", s.plan.tail)
+	postrider(s.T, "migrate", "up", tail, "--database", url)
+	s.pg.Exec(s.T, url, postrider(s.T, "grants", tail, "--writer", s.writer, "--relay", s.relayer))
 	s.pg.Exec(s.T, url, `CREATE TABLE account (name text PRIMARY KEY, version bigint NOT NULL);
 		CREATE TABLE truth (event_id uuid PRIMARY KEY, topic text NOT NULL, key text NOT NULL, version bigint NOT NULL, due timestamptz);
 		INSERT INTO account SELECT 'account-' || n, 0 FROM generate_series(1, `+fmt.Sprint(accounts)+`) n;
@@ -206,6 +220,8 @@ func (s *stage) addRelay(i int) {
 	}
 	database := fmt.Sprintf("url: %q", direct)
 	switch {
+	case s.plan.proxiedStream:
+		database += fmt.Sprintf(", direct_url: %q", s.toStream.URL(s.T, direct))
 	case s.plan.ownProxies && i%2 == 0:
 		proxy := testenv.Proxy(s.T, s.pg.Addr())
 		s.toPG = append(s.toPG, proxy)
@@ -221,14 +237,18 @@ func (s *stage) addRelay(i int) {
 	if s.plan.batch > 0 {
 		database += fmt.Sprintf(", batch: %d", s.plan.batch)
 	}
+	listen := "off"
+	if s.plan.tail {
+		database, listen = database+", read: tail", "127.0.0.1:0"
+	}
 	s.relays = append(s.relays, newProcess(s.T, s.dir, name, fmt.Sprintf(`
 databases: [{name: app, %s, retention: %v, sweep_interval: 1s}]
-brokers: [{name: default, url: %q, options: {name: %s, ping_interval: 1s}}]
+brokers: [{name: default, url: %q, options: {name: %s, ping_interval: %v}}]
 routes: [{headers: {relay: %s}}]
 relay: {lease: %v, publish_timeout: %v, drain_timeout: %v}
-admin: {listen: "off"}
+admin: {listen: %q}
 log: {level: debug, keys: plain}
-`, database, s.plan.retention, s.toNATS.URL(s.T, s.nats.URL()), name, name, s.plan.lease, s.plan.publish, s.plan.drain)))
+`, database, s.plan.retention, s.toNATS.URL(s.T, s.nats.URL()), name, s.plan.publish, name, s.plan.lease, s.plan.publish, s.plan.drain, listen)))
 }
 
 // urlFile writes the file that some relays read the database's address from.

@@ -36,7 +36,7 @@ func (s *stage) read() (all []message) {
 		if last == 0 {
 			return nil
 		}
-		consumer, err := js.OrderedConsumer(ctx, streamName, jetstream.OrderedConsumerConfig{})
+		consumer, err := js.OrderedConsumer(ctx, streamName, jetstream.OrderedConsumerConfig{HeadersOnly: true})
 		if err != nil {
 			return err
 		}
