@@ -18,6 +18,10 @@ SELECT json_build_object(
 // old transactions as for a lock, and does not notice meanwhile that its relay was killed.
 const queryTailSession = `SET wal_sender_timeout = %s; SET lock_timeout = '1min'; SET statement_timeout = 0`
 
+// queryTailWatch lets it notice sooner than by that time-out. Only SQL starts the server's
+// timer, no replication command does, hence the SELECT. A server on Windows refuses it.
+const queryTailWatch = `SET client_connection_check_interval = '1s'; SELECT`
+
 // queryLookUp says what has become of rows of the stream, and in its last row which
 // transactions its snapshot sees. It reads no payload and walks over no settled row.
 //

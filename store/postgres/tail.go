@@ -96,6 +96,7 @@ func startSlot(ctx context.Context, pg *pgconn.PgConn, t relay.Tail, slot, publi
 	if _, err := pg.Exec(ctx, fmt.Sprintf(queryTailSession, milliseconds(t.Timeout))).ReadAll(); err != nil {
 		return err
 	}
+	_ = pg.Exec(ctx, queryTailWatch).Close() // a broken connection fails the next command too
 	told := make(chan struct{})
 	slow := time.AfterFunc(slotPatience, func() { t.Waiting(errOldTransaction); close(told) })
 	_, err := pglogrepl.CreateReplicationSlot(ctx, pg, slot, "pgoutput", pglogrepl.CreateReplicationSlotOptions{
