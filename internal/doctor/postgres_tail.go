@@ -27,7 +27,8 @@ const ourSlots = `(SELECT * FROM pg_replication_slots WHERE temporary AND databa
 func (e *exam) postgresTail(ctx context.Context) error {
 	const query = `
 SELECT current_setting('wal_level'), current_setting('max_replication_slots')::int, (SELECT count(*) FROM pg_replication_slots),
-	EXISTS (SELECT FROM ` + ourSlots + `), strpos(current_setting('synchronous_standby_names'), '*') > 0`
+	EXISTS (SELECT FROM ` + ourSlots + `),
+	ARRAY['*', lower(current_setting('application_name'))] && regexp_split_to_array(lower(current_setting('synchronous_standby_names')), '[[:space:],()"]+')`
 	var level, problem string
 	var slots, used int
 	var served, anyStandby bool
@@ -39,7 +40,7 @@ SELECT current_setting('wal_level'), current_setting('max_replication_slots')::i
 			"wal_level is %s"+polls, level)
 	}
 	if anyStandby {
-		e.find(Action, "name the standbys in it", "synchronous_standby_names has a *, by which a reader of the log would count as a synchronous standby"+polls)
+		e.find(Action, "name only the standbys there: neither * nor the relay's application_name", "synchronous_standby_names would take a reader of the log for a standby"+polls)
 	}
 	if used >= slots {
 		e.exhausted(served, "replication slot", "max_replication_slots")
