@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/relay"
 )
 
 // The parts of the chaos are processes of their own: this test binary, told what to be.
@@ -38,7 +39,7 @@ func play(part string) error {
 		if err != nil {
 			return err
 		}
-		return publish(ctx, shopURL, UUID(), broker, topic)
+		return publish(ctx, shopURL, UUID(), relay.ReadPoll, broker, topic)
 	}
 	url := shopURL
 	if part != "shop" {

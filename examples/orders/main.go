@@ -24,7 +24,8 @@ import (
 type system struct {
 	shop, ledger, kafka string // URLs
 	topic               string
-	orders              int // to place; the run ends when the ledger has them
+	read                string // poll or tail
+	orders              int    // to place; the run ends when the ledger has them
 	table               Table
 }
 
@@ -34,6 +35,7 @@ func main() {
 	flag.StringVar(&s.ledger, "ledger", "postgres://localhost/ledger", "database of the consumers")
 	flag.StringVar(&s.kafka, "kafka", "kafka://localhost:9092", "Kafka")
 	flag.StringVar(&s.topic, "topic", "orders", "Kafka topic, made where it is missing")
+	flag.StringVar(&s.read, "read", "poll", "poll the table, or tail the transaction log")
 	flag.IntVar(&s.orders, "orders", 100, "orders to place")
 	serial := flag.Bool("serial", false, "use the outbox with numbers, not that with uuids")
 	flag.Parse()
@@ -73,7 +75,7 @@ func (s system) run(ctx context.Context, out io.Writer) error {
 	defer parts.Wait()
 	defer cancel(nil)
 	for _, part := range []func() error{
-		func() error { return publish(ctx, s.shop, s.table, broker, s.topic) },
+		func() error { return publish(ctx, s.shop, s.table, s.read, broker, s.topic) },
 		func() error { return consume(ctx, s.kafka, s.topic, "ledger", books, ledger("ledger")) },
 		func() error { return consume(ctx, s.kafka, s.topic, "board", books, board) },
 	} {

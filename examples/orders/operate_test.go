@@ -26,7 +26,7 @@ func TestRun_EveryOrderIsInTheLedgerOnce(t *testing.T) {
 		shop: pg.Database(t), ledger: pg.Database(t), kafka: testenv.Kafka(t).URL(),
 		topic: newTopic(t).name, orders: 20, table: UUID(),
 	}
-	for range 2 { // the second time everything is there already
+	for _, s.read = range []string{relay.ReadPoll, relay.ReadTail} { // the second time everything is there already
 		var out strings.Builder
 		if err := s.run(t.Context(), &out); err != nil {
 			t.Fatal(err)

@@ -27,15 +27,15 @@ func openStore(url string, t Table, timeout time.Duration) (relay.Store, error) 
 	})
 }
 
-// publish moves events to a Kafka topic until ctx ends.
-func publish(ctx context.Context, url string, t Table, broker relay.Broker, topic string) error {
+// publish moves events to a Kafka topic until ctx ends. read is how it notices them.
+func publish(ctx context.Context, url string, t Table, read string, broker relay.Broker, topic string) error {
 	store, err := openStore(url, t, 0)
 	if err != nil {
 		return err
 	}
 	defer store.Close() //nolint:errcheck // nothing is left to be said
 	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "shop", Store: store}},
+		Databases: []relay.Database{{Name: "shop", Store: store, Read: read}},
 		Brokers:   map[string]relay.Broker{"default": broker},
 		Routes:    []relay.Route{{Destination: topic}},
 	})

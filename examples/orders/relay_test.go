@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"database/sql"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -59,22 +60,79 @@ func TestRelay_BothTablesRun(t *testing.T) {
 	}
 }
 
+// relayBy runs a relay, and returns when it reads as it was told.
+func (s *shop) relayBy(t testing.TB, read string, to *topic) (status func() relay.DatabaseStatus, stop func()) {
+	t.Helper()
+	r, stop := s.relay(t, to, func(c *relay.Config) { c.Databases[0].Read = read })
+	status = func() relay.DatabaseStatus { return r.Status(t.Context()).Databases[0] }
+	eventually(t, "the relay reads by "+read, func() bool { return status().Tailing == (read == relay.ReadTail) })
+	return status, stop
+}
+
+// The very same rows are relayed twice: tailed as they are written, then reset and polled.
+func TestRelay_PollingAndTailingBringTheSame(t *testing.T) {
+	t.Parallel()
+	for name, table := range map[string]Table{"uuid": UUID(), "serial": Serial()} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, tailed, polled := newShop(t, table), newTopic(t), newTopic(t)
+			status, stop := s.relayBy(t, relay.ReadTail, tailed)
+			const orders = 10
+			for n := range orders {
+				s.place(t, fmt.Sprint(n), int64(100+n))
+			}
+			for n := range orders {
+				before := status().Counts.Wakeups
+				s.cancel(t, fmt.Sprint(n))
+				eventually(t, "the log wakes the relay", func() bool { return status().Counts.Wakeups > before })
+			}
+			byLog := received(t, tailed, 3*orders)
+			stop()
+			execute(t, s.db, `UPDATE outbox SET `+table.Mapping.Sent.Column+` = NULL`)
+			s.relayBy(t, relay.ReadPoll, polled)
+			if byTable := received(t, polled, 3*orders); !slices.Equal(byLog, byTable) {
+				t.Errorf("tailed:\n%s\npolled:\n%s", strings.Join(byLog, "\n"), strings.Join(byTable, "\n"))
+			}
+		})
+	}
+}
+
+// received waits for n events of a topic, and returns them by key, those of a key as they came.
+func received(t testing.TB, from *topic, n int) (events []string) {
+	t.Helper()
+	b := newBooks(t)
+	b.consume(t, from, "note", func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
+		e.Type = fmt.Sprintf("%s %s %s", e.ID, e.Type, e.Payload)
+		return note(ctx, tx, e)
+	})
+	eventually(t, "all events", func() bool {
+		events = column(t, b, `SELECT order_id || ' ' || event_id FROM ledger ORDER BY order_id, n`)
+		return len(events) >= n
+	})
+	return events
+}
+
 // A reader that remembers the largest id it has seen would pass over 100 for ever.
 func TestRelay_ATakes100BTakes101BCommitsFirst(t *testing.T) {
 	t.Parallel()
-	s, to, b := newShop(t, Serial()), newTopic(t), newBooks(t)
-	s.relay(t, to)
-	b.consume(t, to, "note", note)
-	execute(t, s.db, `SELECT setval('outbox_id_seq', 99)`)
-	first, second := s.begin(t), s.begin(t)
-	execute(t, first, s.Outbox.Insert, "A", typeCancelled, `{}`)
-	execute(t, second, s.Outbox.Insert, "B", typeCancelled, `{}`)
-	commit(t, second)
-	eventually(t, "101 is applied", func() bool { return b.story(t, "B") == "cancelled" })
-	commit(t, first)
-	eventually(t, "100 is applied", func() bool { return b.story(t, "A") == "cancelled" })
-	if got := column(t, s.db, `SELECT id || aggregate_id FROM outbox ORDER BY id`); !slices.Equal(got, []string{"100A", "101B"}) {
-		t.Errorf("the transactions took %v", got)
+	for _, read := range []string{relay.ReadPoll, relay.ReadTail} {
+		t.Run(read, func(t *testing.T) {
+			t.Parallel()
+			s, to, b := newShop(t, Serial()), newTopic(t), newBooks(t)
+			s.relayBy(t, read, to)
+			b.consume(t, to, "note", note)
+			execute(t, s.db, `SELECT setval('outbox_id_seq', 99)`)
+			first, second := s.begin(t), s.begin(t)
+			execute(t, first, s.Outbox.Insert, "A", typeCancelled, `{}`)
+			execute(t, second, s.Outbox.Insert, "B", typeCancelled, `{}`)
+			commit(t, second)
+			eventually(t, "101 is applied", func() bool { return b.story(t, "B") == "cancelled" })
+			commit(t, first)
+			eventually(t, "100 is applied", func() bool { return b.story(t, "A") == "cancelled" })
+			if got := column(t, s.db, `SELECT id || aggregate_id FROM outbox ORDER BY id`); !slices.Equal(got, []string{"100A", "101B"}) {
+				t.Errorf("the transactions took %v", got)
+			}
+		})
 	}
 }
 

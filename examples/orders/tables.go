@@ -53,10 +53,11 @@ func Serial() Table {
 // taken.
 func own() outbox.Names { return outbox.Names{Prefix: "postrider"} }
 
-// shopScript makes the shop's tables and Postrider's; "postrider migrate up --prefix
-// postrider" makes the latter too.
+// shopScript makes the shop's tables and Postrider's, with the publication for a relay that
+// tails; "postrider migrate up --tail" with the README's configuration makes the latter too.
 func shopScript(t Table) (string, error) {
-	return script([]string{"orders.sql", t.Schema}, own(), outbox.MigrationOptions{})
+	tables, err := script([]string{"orders.sql", t.Schema}, own(), outbox.MigrationOptions{})
+	return tables + own().Publication("outbox").CreateSQL(), err
 }
 
 // ledgerScript makes the ledger's tables and those of its inbox.
