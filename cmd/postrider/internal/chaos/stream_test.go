@@ -47,7 +47,7 @@ func (s *stage) read() (all []message) {
 		}
 		defer messages.Stop()
 		for {
-			m, err := messages.Next(jetstream.NextContext(ctx))
+			m, err := messages.Next(jetstream.NextMaxWait(patience)) // for each: there may be a million
 			if err != nil {
 				return fmt.Errorf("after %d of %d messages: %w", len(all), last, err)
 			}

@@ -126,6 +126,26 @@ func TestTail_BothEndsGiveAHalfOpenConnectionUp(t *testing.T) {
 	})
 }
 
+// Both leave rows to the table alone, while later rows of their keys come by the log.
+func TestTail_TheBufferOverflowsAndATopicIsPausedUnderLoad(t *testing.T) {
+	t.Parallel()
+	onEachVersion(t, calm(plan{}), func(s *stage) {
+		s.configure("relay: {", "relay: {memory: 1MiB, ")
+		s.playOnce(func() {
+			defer s.write(4)()
+			for range scaled(30, 2) {
+				s.put(600, 0, 0)
+				s.flow(30)
+				postrider(s.T, "pause", "--topic", "orders", "--database", s.admin())
+				s.until("events wait", func() bool { return s.ask(`SELECT count(*) FROM outbox WHERE topic = 'orders'`) >= 100 })
+				s.awaitTailed()
+				postrider(s.T, "resume", "--topic", "orders", "--database", s.admin())
+				s.flow(30)
+			}
+		})
+	})
+}
+
 func TestTail_ReadIsSwitchedTenTimesUnderLoad(t *testing.T) {
 	t.Parallel()
 	onEachVersion(t, calm(plan{}), func(s *stage) {

@@ -36,7 +36,7 @@ var obstacles = []obstacle{
 		},
 	},
 	{
-		name: "no right", status: "replication", doctor: "lacks the REPLICATION attribute",
+		name: "no right", status: "needs REPLICATION", doctor: "lacks the REPLICATION attribute",
 		raise: func(s *stage) func() {
 			s.exec(`ALTER ROLE ` + s.relayer + ` NOREPLICATION`)
 			return func() { s.exec(postrider(s.T, "grants", "--relay", s.relayer, "--config", s.relays[0].config)) }
@@ -53,7 +53,7 @@ var obstacles = []obstacle{
 		},
 	},
 	{
-		name: "no free slot", status: "slot", doctor: "max_replication_slots", settings: map[string]string{"max_replication_slots": "1"},
+		name: "no free slot", status: "max_replication_slots", doctor: "max_replication_slots", settings: map[string]string{"max_replication_slots": "1"},
 		raise: func(s *stage) func() {
 			s.exec(`SELECT pg_create_physical_replication_slot('other')`)
 			return func() { s.exec(`SELECT pg_drop_replication_slot('other')`) }
@@ -66,7 +66,7 @@ var obstacles = []obstacle{
 			return func() { s.must(other.Close(s.Context())) }
 		},
 	},
-	{name: "an old transaction", status: "transaction", doctor: "slot from being created", raise: (*stage).oldTransaction},
+	{name: "an old transaction", status: "old transaction", doctor: "slot from being created", raise: (*stage).oldTransaction},
 	// A slot that is older than its publication would fail for ever.
 	{name: "no publication", status: "publication", doctor: "does not exist", raise: alterPublication(`DROP PUBLICATION postrider_outbox`)},
 	// The stream falls silent without an error.
@@ -115,8 +115,12 @@ func (o obstacle) play(s *stage) {
 	s.put(20, 0, 0)
 	s.until("events are polled", s.empty)
 	s.awaitTailing(false)
-	s.seldom("status says "+o.status, func() bool { return strings.Contains(strings.ToLower(s.reading()), o.status) })
+	s.seldom("status says "+o.status, func() bool { return strings.Contains(s.reading(), o.status) })
 	s.seldom("doctor says "+o.doctor, func() bool { return strings.Contains(s.tailActions(), o.doctor) })
+	s.seldom("a metric says so", func() bool { return s.relays[0].metric("outbox_tail_fallback") == 1 })
+	s.exec(`INSERT INTO outbox (topic, key, held) VALUES ('orders', 'asked', 'blocked')`)
+	s.seldom("why says "+o.status, func() bool { return strings.Contains(string(s.operate("why", "--key", "asked")), o.status) })
+	s.exec(`DELETE FROM outbox WHERE key = 'asked'`)
 	remove()
 	s.burst()
 	s.seldom("status and doctor are content", func() bool { return s.reading() == "tail" && s.tailActions() == "" })
@@ -129,7 +133,7 @@ func TestTail_ASlotThatIsStillBeingCreatedGoesWithItsRelay(t *testing.T) {
 	t.Parallel()
 	onEachVersion(t, plan{relays: 1, drain: time.Minute}, func(s *stage) {
 		s.oldTransaction()
-		for _, end := range []func(*process){s.stop, (*process).kill} {
+		startAnd := func(end func(*process)) {
 			s.startRelays()
 			s.until("the slot waits", func() bool {
 				return s.ask(`SELECT count(*) FROM `+slots+` AND pg_blocking_pids(active_pid) <> '{}'`) > 0
@@ -137,6 +141,11 @@ func TestTail_ASlotThatIsStillBeingCreatedGoesWithItsRelay(t *testing.T) {
 			end(s.relays[0])
 			s.awaitNoSlot()
 		}
+		s.until("the server notices a kill, and waits for no time-out", func() bool {
+			startAnd((*process).kill)
+			return s.serverSaid("connection to client lost")
+		})
+		startAnd(s.stop)
 	})
 }
 
@@ -146,14 +155,19 @@ type answer struct {
 	doctor.Checkup
 }
 
-// consult runs a command with a relay's configuration, whatever its exit code.
-func (s *stage) consult(command string) answer {
+// operate runs a command with a relay's configuration, whatever its exit code.
+func (s *stage) operate(args ...string) []byte {
 	s.Helper()
 	file, err := binary()
 	s.must(err)
-	out, _ := exec.Command(file, command, "--json", "--config", s.relays[0].config).Output()
+	out, _ := exec.Command(file, append(args, "--config", s.relays[0].config)...).Output()
+	return out
+}
+
+func (s *stage) consult(command string) answer {
+	s.Helper()
 	var all struct{ Databases []answer }
-	if json.Unmarshal(out, &all) != nil || len(all.Databases) == 0 {
+	if json.Unmarshal(s.operate(command, "--json"), &all) != nil || len(all.Databases) == 0 {
 		return answer{}
 	}
 	return all.Databases[0]
