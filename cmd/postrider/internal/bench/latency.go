@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,36 +69,60 @@ func (l Latency) Run(ctx context.Context, e *Env) (LatencyResult, error) {
 	return res, e.Empty(ctx)
 }
 
+// One writer waits for the disk at each commit and would not reach a high rate, so there is one
+// for each writerRate events a second.
+const (
+	writerRate  = 125
+	mostWriters = 32
+)
+
 // write commits events at the rate, and returns when each commit returned.
 func (l Latency) write(ctx context.Context, e *Env) (map[string]time.Time, error) {
 	writer, err := outbox.NewWriter(e.Dialect, outbox.Config{Names: e.Names})
 	if err != nil {
 		return nil, err
 	}
-	payload := []byte(strings.Repeat("x", l.Payload))
-	committed := map[string]time.Time{}
-	began := time.Now()
-	for i := 0; ; i++ {
-		due := began.Add(time.Duration(float64(i) / l.Rate * float64(time.Second)))
-		if due.Sub(began) >= l.Duration {
-			return committed, nil
-		}
-		if wait := time.Until(due); wait > 0 {
-			time.Sleep(wait)
-		}
-		tx, err := e.DB.BeginTx(ctx, nil)
-		if err != nil {
-			return nil, err
-		}
-		event := outbox.Event{ID: outbox.NewID(), Topic: Topic, Key: fmt.Sprintf("key-%d", i%1000), Type: "bench", Payload: payload}
-		if err := writer.Write(ctx, tx, event); err != nil {
-			return nil, errors.Join(err, tx.Rollback())
-		}
-		if err := tx.Commit(); err != nil {
-			return nil, err
-		}
-		committed[event.ID.String()] = time.Now()
+	writers := 1
+	if e.Dialect != outbox.SQLite {
+		writers = int(min(max(l.Rate/writerRate, 1), mostWriters))
+		e.DB.SetMaxOpenConns(writers)
+		e.DB.SetMaxIdleConns(writers)
 	}
+	var (
+		writing   sync.WaitGroup
+		mu        sync.Mutex
+		committed = map[string]time.Time{}
+		errs      = make([]error, writers)
+		payload   = []byte(strings.Repeat("x", l.Payload))
+		began     = time.Now()
+	)
+	for w := range writers {
+		writing.Go(func() {
+			for i := w; errs[w] == nil && float64(i) < l.Rate*l.Duration.Seconds(); i += writers {
+				time.Sleep(time.Until(began.Add(time.Duration(float64(i) / l.Rate * float64(time.Second)))))
+				event := outbox.Event{ID: outbox.NewID(), Topic: Topic, Key: fmt.Sprintf("key-%d", i%1000), Type: "bench", Payload: payload}
+				errs[w] = e.commit(ctx, writer, event)
+				now := time.Now()
+				mu.Lock()
+				committed[event.ID.String()] = now
+				mu.Unlock()
+			}
+		})
+	}
+	writing.Wait()
+	return committed, cmp.Or(errs...)
+}
+
+// commit writes an event in a transaction of its own.
+func (e *Env) commit(ctx context.Context, writer *outbox.Writer, event outbox.Event) error {
+	tx, err := e.DB.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	if err := writer.Write(ctx, tx, event); err != nil {
+		return errors.Join(err, tx.Rollback())
+	}
+	return tx.Commit()
 }
 
 // percentile is a percentile of sorted durations, in milliseconds.
