@@ -1,6 +1,7 @@
 package relay_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -219,4 +220,29 @@ func TestSetRead_RefusesWhatCannotWork(t *testing.T) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
+}
+
+// ringsOnly is a store that cannot make events of its log.
+type ringsOnly struct{ *memory.Store }
+
+func (s ringsOnly) Tail(ctx context.Context, t relay.Tail) error {
+	started := t.Started
+	t.Started = func(relay.Stream) { started(nil) }
+	return s.Store.Tail(ctx, t)
+}
+
+func TestTail_ALogWithoutAStreamIsTheWakeUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		n := w.tailing(nil, noSweeps, func(c *relay.Config) { c.Databases[0].Store = ringsOnly{w.db} })
+		w.put("t", "k", "rung")
+		if synctest.Wait(); !w.has("rung") || n.status().Read != "tail: wake-up only" {
+			t.Errorf("accepted %q, read %q", w.accepted(), n.status().Read)
+		}
+		time.Sleep(time.Minute)
+		tx := w.logged("rung too early")
+		synctest.Wait()
+		_ = tx.Commit()
+		w.until(10*time.Millisecond, "the next look", func() bool { return w.has("rung too early") })
+	})
 }

@@ -48,7 +48,11 @@ type database struct {
 // newPostgres makes a database. Its relays have a role of their own.
 func newPostgres(t testing.TB) *database {
 	t.Helper()
-	pg := testenv.Postgres(t)
+	return postgresOn(t, testenv.Postgres(t))
+}
+
+func postgresOn(t testing.TB, pg *testenv.PG) *database {
+	t.Helper()
 	admin, role := pg.Database(t), pg.Role(t, "")
 	url := testenv.As(t, admin, role)
 	db := openPostgres(t, admin)

@@ -16,7 +16,8 @@ SELECT json_build_object(
 // queryTailSession prepares the replication connection. A relay that is frozen or cut off
 // loses its slot after %s milliseconds, whatever the server's own setting is. A slot waits for
 // old transactions as for a lock, and does not notice meanwhile that its relay was killed.
-const queryTailSession = `SET wal_sender_timeout = %s; SET lock_timeout = '1min'; SET statement_timeout = 0`
+const queryTailSession = `
+SET wal_sender_timeout = %[1]s; SET idle_session_timeout = %[1]s; SET lock_timeout = '1min'; SET statement_timeout = 0`
 
 // queryLookUp says what has become of rows of the stream, and in its last row which
 // transactions its snapshot sees. It reads no payload and walks over no settled row.

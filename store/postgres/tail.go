@@ -58,11 +58,15 @@ func (s *Store) tail(ctx context.Context, t relay.Tail, p outbox.Publication, in
 	}
 	defer hangUp(pg)
 	check.slot = "postrider_" + randomName()
+	if err := makeSlot(ctx, pg, t, check.slot); err != nil {
+		return wrapTail("replication slot", err)
+	}
+	found := check.run(ctx) // counts only if the connection, and so the slot, has outlived it
 	if err := startSlot(ctx, pg, t, check.slot, p.Name, into != nil); err != nil {
 		return wrapTail("replication slot", err)
 	}
-	if err := check.run(ctx); err != nil {
-		return err
+	if found != nil {
+		return found
 	}
 	if into == nil {
 		t.Started(nil)
@@ -88,9 +92,7 @@ func hangUp(pg *pgconn.PgConn) {
 	}
 }
 
-// startSlot makes a slot and starts its stream. Values come in binary only where they are
-// read: a type of an adopted table may have no binary form.
-func startSlot(ctx context.Context, pg *pgconn.PgConn, t relay.Tail, slot, publication string, binary bool) error {
+func makeSlot(ctx context.Context, pg *pgconn.PgConn, t relay.Tail, slot string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute+t.Timeout) // a slot waits in two rounds
 	defer cancel()
 	if _, err := pg.Exec(ctx, fmt.Sprintf(queryTailSession, milliseconds(t.Timeout))).ReadAll(); err != nil {
@@ -104,9 +106,13 @@ func startSlot(ctx context.Context, pg *pgconn.PgConn, t relay.Tail, slot, publi
 	if !slow.Stop() {
 		<-told
 	}
-	if err != nil {
-		return err
-	}
+	return err
+}
+
+// startSlot starts the stream of a slot. Values come in binary only where they are read.
+func startSlot(ctx context.Context, pg *pgconn.PgConn, t relay.Tail, slot, publication string, binary bool) error {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
 	return pglogrepl.StartReplication(ctx, pg, slot, 0, pglogrepl.StartReplicationOptions{
 		Mode:       pglogrepl.LogicalReplication,
 		PluginArgs: []string{"proto_version '1'", "publication_names " + literal(publication), fmt.Sprintf("binary '%t'", binary)},

@@ -25,6 +25,7 @@ var (
 	notDirect       = obstacle{"direct_url", "give direct_url: the same database on the primary, without a pooler"}
 	oldTransaction  = obstacle{"old transaction", `"postrider doctor" names old transactions; those of other databases of the server count too`}
 
+	errNoSlot         = notDirect.of(errors.New("the replication slot is not in the database of the outbox"))
 	errOldTransaction = oldTransaction.of(errors.New("the replication slot waits for an old transaction to end"))
 )
 
@@ -63,7 +64,10 @@ func (c tailCheck) repeat(ctx context.Context, every time.Duration) error {
 			return ctx.Err()
 		case <-time.After(every):
 		}
-		if err := c.run(ctx); err != nil {
+		switch err := c.run(ctx); {
+		case errors.Is(err, errNoSlot): // it was there, so the address is right
+			return wrapTail("replication slot", errors.New("gone"))
+		case err != nil:
 			return err
 		}
 	}
@@ -92,7 +96,7 @@ func (c tailCheck) run(ctx context.Context) error {
 	case countsAsStandby(facts.Standbys, c.application):
 		return takenForStandby.of(errors.New("synchronous_standby_names would take the relay for a standby"))
 	case c.slot != "" && !facts.Slot:
-		return notDirect.of(errors.New("the replication slot is gone, or in another database than the outbox"))
+		return errNoSlot
 	}
 	return nil
 }
