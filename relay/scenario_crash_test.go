@@ -302,3 +302,21 @@ func TestS17_WhatIsInFlightIsNotSentAgain(t *testing.T) {
 		}
 	})
 }
+
+// A relay that dies while the broker is away leaves its note behind, with no outcome to
+// take it back.
+func TestSlowStart_CrashesInAnOutageUseUpNoAttempts(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		w.put("orders", "k", "k 0")
+		for range 3 {
+			n := w.node(func(c fault.Call) fault.Fault { return fault.Fault{Hang: c.Method == "Publish"} })
+			w.until(time.Minute, "a call", func() bool { return n.in.Calls("Publish") > 0 })
+			n.kill()
+		}
+		if row := w.db.Pending()[0]; row.Attempts != 0 || !strings.Contains(row.LastError, "sent alone") {
+			t.Errorf("%d attempts and the note %q", row.Attempts, row.LastError)
+		}
+	})
+}

@@ -14,7 +14,8 @@ import (
 // before has been settled. While a call holds one event, a note that it is sent
 // alone is committed before it, and taken back by its outcome. An event that is
 // found with the note of its third time alone killed three relays: it is
-// blocked as a suspect. It is never a dead letter, since nobody refused it.
+// blocked as a suspect. It is never a dead letter, since nobody refused it; for
+// the same reason the note counts the crashes, and the attempts stay as they are.
 type slowStart struct{ size int } // 0: off
 
 // suspectAfter is the number of crashes with an event alone in flight.
@@ -61,7 +62,7 @@ func (p *pump) sendAlone(c *call) {
 		return
 	}
 	it.alone = true
-	note := Mark{Ref: it.row.Ref, Attempts: saturated(it.row.Attempts), Error: aloneNote + strconv.Itoa(crashes+1)}
+	note := Mark{Ref: it.row.Ref, Attempts: it.row.Attempts, Error: aloneNote + strconv.Itoa(crashes+1)}
 	c.noting = true
 	p.mark(nil, note, func() { p.sendNoted(c) })
 }

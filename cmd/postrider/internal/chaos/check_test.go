@@ -179,8 +179,7 @@ func (s *stage) checkTables(o *offences, events int) {
 	if n := s.ask(`SELECT count(*) FROM outbox_dead`); n != 0 {
 		o.add("dead letters", "%d, from outages", n)
 	}
-	// The note of an event that is sent alone after a crash is not an attempt.
-	if n := s.ask(`SELECT count(*) FROM outbox_delivered WHERE attempts > 0 AND last_error NOT LIKE 'sent alone after a crash%'`); n != 0 {
+	if n := s.ask(`SELECT count(*) FROM outbox_delivered WHERE attempts > 0`); n != 0 {
 		o.add("attempts counted", "for %d events, from outages", n)
 	}
 	if n := s.ask(`SELECT count(*) - count(DISTINCT event_id) FROM outbox_delivered`); n != 0 {
