@@ -113,6 +113,8 @@ func (p *pump) makeReady(q *queue) {
 func (p *pump) release(it *item) {
 	delete(p.items, it.row.ID)
 	p.bytes -= it.bytes
+	// The items of a fetch are allocated together, and live as long as the last of them.
+	it.row.Payload, it.row.Headers = nil, nil
 	if ck := it.closed; ck != nil {
 		it.closed = nil
 		ck.items--
