@@ -27,6 +27,7 @@ type floors struct {
 	high    RowID            // everything up to it is decided
 	inUse   bool
 	seen    RowID // the highest id fetched
+	streak  int   // fetches without floors that were slow, one after the other
 	slow    bool
 	nextAsk time.Time
 	proven  time.Time // when they last were
@@ -39,6 +40,9 @@ const (
 	// slowFetch and slowRow are what a fetch may take before it counts as slow.
 	slowFetch = 20 * time.Millisecond
 	slowRow   = 50 * time.Microsecond
+	// slowStreak of them call for floors. A single one was planned or met a busy
+	// moment, and floors cost round trips and rule out peeks.
+	slowStreak = 3
 	// floorEvery is how often floors move up.
 	floorEvery = 2 * time.Second
 	// firstLife is how long floors are used before a fetch without them tells
@@ -72,9 +76,10 @@ func (f *floors) learn(v *view, r Fetched, now time.Time) {
 	switch {
 	case v.query.Floors != nil:
 	case took > slowFetch && took > time.Duration(len(r.Rows)+len(r.Closed))*slowRow:
-		f.slow = true
+		f.streak++
+		f.slow = f.slow || f.streak >= slowStreak
 	case !f.slow:
-		f.life = 0
+		f.life, f.streak = 0, 0
 	}
 }
 

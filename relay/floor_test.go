@@ -171,3 +171,28 @@ func TestFloors_HideNothingFromADrain(t *testing.T) {
 		}
 	})
 }
+
+// The first fetch of a connection is planned, and any may meet a busy moment.
+func TestFloors_AreNotUsedForOneSlowFetch(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		var fetches atomic.Int64
+		w.db = memory.New(memory.Config{Name: "db", Hook: func(_ context.Context, method string, done bool) error {
+			if method == "Fetch" && !done && fetches.Add(1)%10 == 1 {
+				time.Sleep(50 * time.Millisecond)
+			}
+			return nil
+		}})
+		store := &floorsSeen{Store: w.db.Connect()}
+		stop := w.start(w.relay(func(c *relay.Config) { c.Databases[0].Store = store }))
+		for range 20 {
+			w.put("orders", "", "filler")
+			time.Sleep(time.Second)
+		}
+		stop()
+		if n := store.given.Load(); n > 0 {
+			t.Errorf("%d fetches with floors", n)
+		}
+	})
+}
