@@ -33,7 +33,8 @@ func (p *pump) compete(ctx context.Context) (DrainReport, error) {
 		if p.once && p.keptOut() {
 			return DrainReport{Left: p.leftovers()}, nil
 		}
-		if p.once && !p.admitted() {
+		admitted := p.leaseErr == nil || p.admitted() // attend has waited for one of them
+		if p.once && !admitted {
 			return p.competed(before), p.leaseErr
 		}
 		round := competingRound{passing: passing}
@@ -41,7 +42,7 @@ func (p *pump) compete(ctx context.Context) (DrainReport, error) {
 		p.reopen(now)
 		claimed, without := 0, []string(nil)
 		look, err := p.store.Fetch(ctx, FetchQuery{Peek: true, Rows: 1, Bytes: 1})
-		if err == nil && p.admitted() {
+		if err == nil && admitted {
 			p.setPaused(look.Paused)
 			without = p.without()
 			p.fetches.Add(1)

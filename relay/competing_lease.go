@@ -47,8 +47,9 @@ func (p *pump) attend(ctx context.Context, wait time.Duration, ready func() bool
 	return false
 }
 
-// admitted reports whether this relay may claim events.
-func (p *pump) admitted() bool { return p.leaser == nil || p.joined }
+// admitted reports whether this relay may claim events: once its lease has run out,
+// relays of another kind may have been let in.
+func (p *pump) admitted() bool { return p.leaser == nil || time.Now().Before(p.goodUntil) }
 
 // introduced reports whether joining has come to an end, good or bad. That includes
 // asking for the lanes, by which a store knows later that a relay was here.

@@ -152,3 +152,23 @@ func TestDrain_EndsAlthoughHousekeepingIsSlow(t *testing.T) {
 		})
 	}
 }
+
+// Who cannot renew is taken for dead, and relays with lanes may be let in.
+func TestCompeting_NothingIsClaimedOnALeaseThatRanOut(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		mended := time.Now().Add(time.Minute)
+		n := w.node(func(c fault.Call) fault.Fault {
+			return fault.Fault{Hang: c.Method == "Renew" && c.Number > 2 && time.Now().Before(mended)}
+		}, competing())
+		time.Sleep(20 * time.Second)
+		w.put("orders", "k", "k 0")
+		time.Sleep(20 * time.Second)
+		if w.has("k 0") {
+			t.Error("sent without a lease")
+		}
+		w.drained(time.Minute)
+		n.stop()
+	})
+}
