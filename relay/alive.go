@@ -8,7 +8,10 @@ import (
 
 // pulse says whether a pump's loop runs, so that its silence means something:
 // before the database was opened, and with competing claims, there is no loop.
-type pulse struct{ looping atomic.Bool }
+type pulse struct {
+	looping    atomic.Bool
+	leftStatus atomic.Pointer[DatabaseStatus] // left between competing claims, since nobody answers during one
+}
 
 // Alive asks the loop of each database for a sign of life and returns an error
 // if one gives none before ctx is done. It needs no database and no broker:

@@ -26,6 +26,7 @@ import (
 // those that operators paused, which a look at the table tells before each claim.
 func (p *pump) compete(ctx context.Context) (DrainReport, error) {
 	claimer := p.store.(Claimer) // checked by Config.validate
+	defer p.leftStatus.Store(nil)
 	before := p.snapshotTotals()
 	failing := backoff{base: 100 * time.Millisecond, cap: 5 * time.Second}
 	var wait, passing time.Duration

@@ -32,6 +32,9 @@ func (p *pump) attend(ctx context.Context, wait time.Duration, ready func() bool
 		if !p.choreRunning && p.serves() {
 			p.stepKeep(now)
 		}
+		var status DatabaseStatus
+		p.fill(&status)
+		p.leftStatus.Store(&status)
 		if now.Before(until) {
 			p.wakeBy(until)
 		} else if ready() {

@@ -172,3 +172,31 @@ func TestCompeting_NothingIsClaimedOnALeaseThatRanOut(t *testing.T) {
 		n.stop()
 	})
 }
+
+func TestStatus_SaysWhyARelayIsKeptOut(t *testing.T) {
+	t.Parallel()
+	lanes := func(*relay.Config) {}
+	for _, modes := range [][2]func(*relay.Config){{lanes, competing()}, {competing(), lanes}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, memory.ServerConfig{})
+			first := w.node(nil, modes[0])
+			time.Sleep(time.Second)
+			second := w.node(nil, modes[1])
+			w.until(time.Minute, "the reason", func() bool { return strings.Contains(second.status().Error, "another claim mode") })
+			first.stop()
+			w.until(time.Minute, "no error", func() bool { return second.status().Error == "" })
+			second.stop()
+		})
+	}
+}
+
+func TestCompeting_StatusNamesADestinationThatIsDown(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		n := w.node(func(c fault.Call) fault.Fault { return fault.Fault{Hang: c.Method == "Publish"} }, competing())
+		w.put("orders", "k", "k 0")
+		w.until(time.Minute, "the destination", func() bool { return len(n.status().Destinations) == 1 })
+		n.stop()
+	})
+}

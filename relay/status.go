@@ -1,7 +1,9 @@
 package relay
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 )
@@ -101,6 +103,10 @@ func (r *Relay) Status(ctx context.Context) Status {
 
 func (p *pump) status(ctx context.Context) DatabaseStatus {
 	d := DatabaseStatus{Name: p.db.Name}
+	if left := p.leftStatus.Load(); left != nil {
+		d.Server, d.Instance, d.Error = left.Server, left.Instance, left.Error
+		d.Destinations, d.NoRoute, d.Paused = slices.Clone(left.Destinations), slices.Clone(left.NoRoute), slices.Clone(left.Paused)
+	}
 	p.counters.fill(&d)
 	reports := true
 	p.ask1(ctx, func() { reports = p.fill(&d) })
@@ -161,7 +167,7 @@ func (p *pump) ask1(ctx context.Context, do func()) {
 // count the tables.
 func (p *pump) fill(d *DatabaseStatus) bool {
 	d.Server = p.server.Describe
-	d.Error = safeError(p.databaseErr)
+	d.Error = safeError(cmp.Or(p.databaseErr, p.leaseErr))
 	switch {
 	case p.listening:
 		d.Wakeup = "bell"
