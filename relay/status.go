@@ -1,7 +1,9 @@
 package relay
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 )
@@ -113,6 +115,10 @@ func (p *pump) status(ctx context.Context) DatabaseStatus {
 	if p.wantsTail.Load() {
 		d.Read = "poll: the database is not open"
 	}
+	if left := p.leftStatus.Load(); left != nil {
+		d.Server, d.Instance, d.Error = left.Server, left.Instance, left.Error
+		d.Destinations, d.NoRoute, d.Paused = slices.Clone(left.Destinations), slices.Clone(left.NoRoute), slices.Clone(left.Paused)
+	}
 	p.counters.fill(&d)
 	reports := true
 	p.ask1(ctx, func() { reports = p.fill(&d) })
@@ -174,7 +180,7 @@ func (p *pump) ask1(ctx context.Context, do func()) {
 // count the tables.
 func (p *pump) fill(d *DatabaseStatus) bool {
 	d.Server = p.server.Describe
-	d.Error = safeError(p.databaseErr)
+	d.Error = safeError(cmp.Or(p.databaseErr, p.leaseErr))
 	d.Read, d.Tailing = p.readState(), p.tail.up
 	if why := p.fallback(); why != nil {
 		d.TailFallback = TroubleOf(why)
