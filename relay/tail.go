@@ -43,6 +43,7 @@ type streamer struct {
 	askAt     time.Time // when the stream is read without a ring; zero: not
 	waits     int       // reads in a row that met a transaction which was not visible
 	gapOpen   bool      // the last read said that its gap cannot be closed yet
+	hadTurn   bool      // the last read was of the stream
 	lastRead  time.Time
 	pollUntil time.Time // a fetch was ahead of the stream
 	nextScan  time.Time // of a fetch that does without floors
@@ -93,7 +94,7 @@ func (p *pump) stepRead(now time.Time, rows int, bytes int64) {
 		p.delay = 0 // should a fetch not see the row yet, the next follows soon
 	}
 	p.ringing, t.lastRead = false, now
-	if t.inStep && !p.again && now.Before(p.nextFetch) && (!t.gapOpen || !now.Before(t.askAt)) {
+	if t.hadTurn = p.streamsNext(now); t.hadTurn {
 		p.readStream(q, now)
 		return
 	}
@@ -124,6 +125,16 @@ func (p *pump) nextRead(now time.Time) time.Time {
 		return minTime(t.askAt, p.nextFetch)
 	}
 	return p.nextFetch
+}
+
+// streamsNext reports whether the next read is of the stream. While fetches are due all the
+// time the two take turns, or the stream could never be first again.
+func (p *pump) streamsNext(now time.Time) bool {
+	t := &p.tail
+	if !t.inStep || p.again || t.gapOpen && now.Before(t.askAt) {
+		return false
+	}
+	return !t.hadTurn || now.Before(p.nextFetch)
 }
 
 func (p *pump) readStream(q FetchQuery, now time.Time) {

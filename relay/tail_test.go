@@ -246,3 +246,23 @@ func TestTail_ALogWithoutAStreamIsTheWakeUp(t *testing.T) {
 		w.until(10*time.Millisecond, "the next look", func() bool { return w.has("rung too early") })
 	})
 }
+
+// A fetch with floors may miss a topic, so the relay needs one without to come in step.
+func TestTail_ComesInStepWhileFetchesAreSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		n := w.tailing(fault.Script{{Method: "Fetch", Fault: fault.Fault{After: 50 * time.Millisecond}}}.Plan())
+		for i := range 1000 {
+			if i%250 == 100 {
+				w.db.Overflow()
+			}
+			w.put("t", "k", fmt.Sprint("k ", i))
+			time.Sleep(20 * time.Millisecond)
+		}
+		w.drained(time.Second)
+		w.check([]string{"k"}, 1000)
+		if tailed := n.status().Counts.Tailed; tailed < 800 {
+			t.Errorf("%d of 1000 events from the stream", tailed)
+		}
+	})
+}

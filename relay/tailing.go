@@ -33,7 +33,7 @@ type tailing struct {
 }
 
 const (
-	// streamShare is the part of the memory budget that a stream may fill, beside it.
+	// streamShare is the part of the memory budget that a stream may fill on top of it.
 	streamShare = 8
 	// retrySweeps is the longest wait for another try, in sweep intervals.
 	retrySweeps = 5

@@ -30,7 +30,7 @@ func TestTail_ACommitWaitsForItsSynchronousStandby(t *testing.T) {
 				INSERT INTO {{outbox}} (topic, key, payload) VALUES ('t', 'k', 'second')`))
 		}()
 		eventually(t, "the commit waits", func() bool {
-			return s.Count(t, `SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'`) == 1
+			return s.Count(t, `SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = $1`, s.writerRole) == 1
 		})
 		return func(r served) {
 			s.Exec(t, `INSERT INTO {{outbox}} (topic) VALUES ('other')`)
