@@ -1,6 +1,7 @@
 package relay_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -219,4 +220,49 @@ func TestSetRead_RefusesWhatCannotWork(t *testing.T) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
+}
+
+// ringsOnly is a store that cannot make events of its log.
+type ringsOnly struct{ *memory.Store }
+
+func (s ringsOnly) Tail(ctx context.Context, t relay.Tail) error {
+	started := t.Started
+	t.Started = func(relay.Stream) { started(nil) }
+	return s.Store.Tail(ctx, t)
+}
+
+func TestTail_ALogWithoutAStreamIsTheWakeUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		n := w.tailing(nil, noSweeps, func(c *relay.Config) { c.Databases[0].Store = ringsOnly{w.db} })
+		w.put("t", "k", "rung")
+		if synctest.Wait(); !w.has("rung") || n.status().Read != "tail: wake-up only" {
+			t.Errorf("accepted %q, read %q", w.accepted(), n.status().Read)
+		}
+		time.Sleep(time.Minute)
+		tx := w.logged("rung too early")
+		synctest.Wait()
+		_ = tx.Commit()
+		w.until(10*time.Millisecond, "the next look", func() bool { return w.has("rung too early") })
+	})
+}
+
+// A fetch with floors may miss a topic, so the relay needs one without to come in step.
+func TestTail_ComesInStepWhileFetchesAreSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		n := w.tailing(fault.Script{{Method: "Fetch", Fault: fault.Fault{After: 50 * time.Millisecond}}}.Plan())
+		for i := range 1000 {
+			if i%250 == 100 {
+				w.db.Overflow()
+			}
+			w.put("t", "k", fmt.Sprint("k ", i))
+			time.Sleep(20 * time.Millisecond)
+		}
+		w.drained(time.Second)
+		w.check([]string{"k"}, 1000)
+		if tailed := n.status().Counts.Tailed; tailed < 800 {
+			t.Errorf("%d of 1000 events from the stream", tailed)
+		}
+	})
 }
