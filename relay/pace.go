@@ -12,7 +12,7 @@ import (
 // brought something and doubles with each that did not, up to poll_interval.
 // Where the store can ring, the pump goes to sleep instead (wake.go).
 
-// firstDelay is the shortest wait between two fetches.
+// firstDelay is the shortest time from one fetch to the next.
 const firstDelay = 500 * time.Microsecond
 
 // peek makes a query ask for rows alone. A whole fetch also tells what waits or is
@@ -51,6 +51,8 @@ func (p *pump) schedule(v *view, f Fetched, taken int, dropped bool, now time.Ti
 	case dropped:
 		// What held them back is on its way to commit: soon, but not in a spin.
 		p.delay = max(min(p.delay, 5*time.Millisecond), 2*firstDelay)
+	case p.expectsRow(now):
+		p.delay = max(p.delayAt(p.lastSecond(now))-now.Sub(v.sent), 0)
 	default:
 		p.delay = min(max(2*p.delay, firstDelay), p.db.PollInterval)
 	}
@@ -72,6 +74,12 @@ func (p *pump) schedule(v *view, f Fetched, taken int, dropped bool, now time.Ti
 		delay = max(min(delay, p.dueAt.Sub(now)), 0)
 	}
 	p.nextFetch = now.Add(jitter(delay))
+}
+
+// expectsRow reports whether rows come less than busyDelay apart, and the last one did
+// too. No bell rings at that rate, so backing off would be the next row's latency.
+func (p *pump) expectsRow(now time.Time) bool {
+	return p.listening && now.Sub(p.lastRow) < busyDelay && p.lastSecond(now) > int(time.Second/busyDelay)
 }
 
 // noteDue keeps the time since which something has always been due in the lanes of
