@@ -98,6 +98,7 @@ type stage struct {
 	writer   string // role that may insert events
 	relayer  string // role of the relays
 	primary  atomic.Pointer[testenv.PG]
+	asker    *pgx.Conn // kept, since a login costs far more than a question
 
 	relays []*process
 	taken  map[*process]bool // relays that a fault holds
@@ -274,12 +275,20 @@ func (s *stage) ask(sql string) int {
 		if s.maria != nil {
 			return s.maria.db.QueryRowContext(ctx, sql).Scan(&n) == nil
 		}
-		conn, err := pgx.Connect(ctx, s.admin())
-		if err != nil {
-			return false
+		if s.asker == nil {
+			conn, err := pgx.Connect(ctx, s.admin())
+			if err != nil {
+				return false
+			}
+			s.Cleanup(func() { _ = conn.Close(context.Background()) })
+			s.asker = conn
 		}
-		defer conn.Close(ctx)
-		return conn.QueryRow(ctx, sql).Scan(&n) == nil
+		err := s.asker.QueryRow(ctx, sql).Scan(&n)
+		if err != nil {
+			_ = s.asker.Close(ctx)
+			s.asker = nil
+		}
+		return err == nil
 	})
 	return n
 }

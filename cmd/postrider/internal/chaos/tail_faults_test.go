@@ -126,6 +126,12 @@ func TestTail_BothEndsGiveAHalfOpenConnectionUp(t *testing.T) {
 	})
 }
 
+// longStory is a transaction with more events of one account than the smallest buffer takes.
+const longStory = `
+WITH changed AS (UPDATE account SET version = version + 600 WHERE name = 'account-1' RETURNING *),
+noted AS (INSERT INTO truth SELECT gen_random_uuid(), 'orders', name, generate_series(version - 599, version) FROM changed RETURNING *)
+INSERT INTO outbox (event_id, topic, key) SELECT event_id, topic, key FROM noted ORDER BY version`
+
 // Both leave rows to the table alone, while later rows of their keys come by the log.
 func TestTail_TheBufferOverflowsAndATopicIsPausedUnderLoad(t *testing.T) {
 	t.Parallel()
@@ -134,7 +140,7 @@ func TestTail_TheBufferOverflowsAndATopicIsPausedUnderLoad(t *testing.T) {
 		s.playOnce(func() {
 			defer s.write(4)()
 			for range scaled(30, 2) {
-				s.put(600, 0, 0)
+				s.exec(longStory)
 				s.flow(30)
 				postrider(s.T, "pause", "--topic", "orders", "--database", s.admin())
 				s.until("events wait", func() bool { return s.ask(`SELECT count(*) FROM outbox WHERE topic = 'orders'`) >= 100 })
