@@ -12,7 +12,7 @@ func publicationOf(d config.Database, dialect outbox.Dialect, asked bool) (*outb
 	names := namesOf(d).WithDefaults(dialect)
 	switch {
 	case !asked && d.Read != "tail":
-		return nil, nil
+		return nil, nil //nolint:nilnil // to need none is no error
 	case dialect != outbox.Postgres:
 		return nil, wrongWithHint("leave --tail out, or choose the databases with --only", "only the log of PostgreSQL can be tailed")
 	case d.Columns != nil:
@@ -23,5 +23,5 @@ func publicationOf(d config.Database, dialect outbox.Dialect, asked bool) (*outb
 		names.Schema = d.Hub
 		return new(postgres.HubPublication(names)), nil
 	}
-	return nil, nil
+	return nil, nil //nolint:nilnil // its hub has it
 }
