@@ -69,6 +69,10 @@ var metrics = []metric{
 			return samples
 		},
 	},
+	{
+		name: "outbox_max_rate", help: "The ceiling on this relay's sends a second; 0 without one.", kind: gauge,
+		ofRelay: func(s relay.Status) []sample { return one(float64(s.MaxRate)) },
+	},
 	number("outbox_relays", "Relays that have a lease on the outbox.", func(d relay.DatabaseStatus) float64 { return float64(len(d.Relays)) }),
 	number("outbox_lanes", "Lanes that this relay owns, of 256.", func(d relay.DatabaseStatus) float64 { return float64(d.Lanes) }),
 	number("outbox_in_memory_events", "Events in this relay's memory.", func(d relay.DatabaseStatus) float64 { return float64(d.InMemory) }),

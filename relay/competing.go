@@ -29,7 +29,7 @@ func (p *pump) compete(ctx context.Context) (DrainReport, error) {
 	before := p.snapshotTotals()
 	failing := backoff{base: 100 * time.Millisecond, cap: 5 * time.Second}
 	var wait, passing time.Duration
-	for p.attend(ctx, wait, p.introduced) {
+	for p.attend(ctx, max(wait, time.Until(p.nextCall)), p.introduced) {
 		if p.once && p.keptOut() {
 			return DrainReport{Left: p.leftovers()}, nil
 		}
@@ -203,6 +203,7 @@ func (p *pump) competingCall(ctx context.Context, c *call, s *Settlement, round 
 	}
 	began := time.Now()
 	c.seq = p.failSeq
+	p.nextCall = p.r.ceiling.book(len(c.items), began)
 	errs := p.publish(ctx, c)
 	failed, unsent := 0, 0
 	for i, err := range errs {

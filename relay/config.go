@@ -37,6 +37,9 @@ type Config struct {
 	// Active bounds how many relays of an outbox own lanes; the others stand by.
 	// 1 is a leader with standbys. Default 0: all of them share.
 	Active int
+	// MaxRate is the most events a second that this relay sends, over all its databases,
+	// failed sends included. It also bounds each Database.Batch. Default 0: no ceiling.
+	MaxRate int
 
 	// Host and Version describe this relay to people. Default: the host's name;
 	// "devel".
@@ -147,6 +150,9 @@ func (c Config) withDefaults() Config {
 	databases := make([]Database, len(c.Databases))
 	for i, d := range c.Databases {
 		databases[i] = d.withDefaults()
+		if c.MaxRate > 0 {
+			databases[i].Batch = min(databases[i].Batch, c.MaxRate)
+		}
 	}
 	c.Databases = databases
 	routes := make([]Route, len(c.Routes))
@@ -257,6 +263,9 @@ func (c Config) validate() error {
 	}
 	if c.Memory < 1<<20 {
 		bad("relay.memory", "%d bytes are less than 1 MiB", c.Memory)
+	}
+	if c.MaxRate < 0 {
+		bad("relay.max_rate", "negative (0 is no ceiling)")
 	}
 	if c.Active < 0 {
 		bad("relay.active", "negative")

@@ -94,7 +94,7 @@ func (p *pump) activate(d *destination) {
 
 func (p *pump) stepDispatch(now time.Time) {
 	p.reopen(now)
-	if p.stopping || !p.serves() {
+	if p.stopping || !p.serves() || !p.belowCeiling(now) {
 		return
 	}
 	if !p.mayPublish(now) {
@@ -102,11 +102,12 @@ func (p *pump) stepDispatch(now time.Time) {
 	}
 	for i := 0; i < len(p.active); i++ {
 		o := p.active[i]
-		for o.calls < callsPerOutlet && p.calls < maxCalls && p.admitsCall() && p.admitsResolving(o) {
+		for p.belowCeiling(now) && o.calls < callsPerOutlet && p.calls < maxCalls && p.admitsCall() && p.admitsResolving(o) {
 			c := p.form(o)
 			if c == nil {
 				break
 			}
+			p.nextCall = p.r.ceiling.book(len(c.items), now)
 			p.start(c)
 		}
 		if len(o.waiting) == 0 {
@@ -123,7 +124,7 @@ func (p *pump) stepDispatch(now time.Time) {
 // form makes a call of what waits at an outlet, or returns nil.
 func (p *pump) form(o *outlet) *call {
 	c := &call{outlet: o, broker: o.broker, seq: p.failSeq, term: p.term}
-	limit := p.slow.limit(p.db.Batch)
+	limit := p.r.ceiling.limit(p.slow.limit(p.db.Batch))
 	for range len(o.waiting) {
 		d := o.waiting[0]
 		o.waiting = o.waiting[1:]

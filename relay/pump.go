@@ -45,6 +45,7 @@ type pump struct {
 	// resolveRoom is what is set aside of it for a call that resolves payloads.
 	resolveRoom int64
 	started     time.Time
+	nextCall    time.Time // none before it (ceiling.go)
 
 	done     chan func()
 	running  int

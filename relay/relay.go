@@ -17,6 +17,7 @@ type Relay struct {
 	routes []*route
 	pumps  []*pump
 	contact
+	ceiling ceiling
 }
 
 // New makes a relay. It does no network I/O. Its error joins one for each
@@ -26,7 +27,7 @@ func New(cfg Config) (*Relay, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	r := &Relay{cfg: cfg}
+	r := &Relay{cfg: cfg, ceiling: ceiling{rate: cfg.MaxRate}}
 	for _, rt := range cfg.Routes {
 		compiled, err := compileRoute(rt)
 		if err != nil {

@@ -12,6 +12,8 @@ import (
 type Status struct {
 	Databases []DatabaseStatus `json:"databases"`
 	Brokers   []BrokerStatus   `json:"brokers,omitempty"`
+	// MaxRate is that of the configuration.
+	MaxRate int `json:"max_rate,omitempty"`
 }
 
 // DatabaseStatus is the status of one outbox.
@@ -90,7 +92,7 @@ type Counts struct {
 // the counts of its tables. It never fails: what could not be had is said in
 // the fields.
 func (r *Relay) Status(ctx context.Context) Status {
-	s := Status{Brokers: r.Brokers(), Databases: make([]DatabaseStatus, len(r.pumps))}
+	s := Status{Brokers: r.Brokers(), MaxRate: r.cfg.MaxRate, Databases: make([]DatabaseStatus, len(r.pumps))}
 	var asking sync.WaitGroup // all at once: one that hangs would use up the others' time
 	for i, p := range r.pumps {
 		asking.Go(func() { s.Databases[i] = p.status(ctx) })

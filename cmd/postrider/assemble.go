@@ -38,6 +38,7 @@ func (c *command) assemble(cfg *config.Config, log *slog.Logger) (*assembled, er
 		DrainTimeout:   time.Duration(cfg.Relay.DrainTimeout),
 		Memory:         int64(cfg.Relay.Memory),
 		Active:         cfg.Relay.Active,
+		MaxRate:        cfg.Relay.MaxRate,
 		Version:        versionName(),
 		Logger:         log,
 		PlainKeys:      cfg.Log.Keys == "plain",

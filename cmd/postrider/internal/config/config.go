@@ -79,6 +79,7 @@ type Route struct {
 // Relay is how a relay process works.
 type Relay struct {
 	Active         int      `yaml:"active" default:"0" doc:"How many relays work at once, the others stand by; 0 is all of them."`
+	MaxRate        int      `yaml:"max_rate" default:"0" doc:"The most events a second that each relay sends; 0 is no ceiling."`
 	Lease          Duration `yaml:"lease" default:"10s" doc:"After this silence a relay is taken as dead. At least twice publish_timeout."`
 	PublishTimeout Duration `yaml:"publish_timeout" default:"5s" doc:"The longest that one call to a broker may take."`
 	DrainTimeout   Duration `yaml:"drain_timeout" default:"20s" doc:"How long a stopping relay waits for calls and settles on their way."`
