@@ -37,6 +37,11 @@ type served struct {
 	from []int
 }
 
+// Collector returns the metrics of a relay for a registry of the application's own. Of cfg
+// it uses Aliases and MaxLabelValues. It is safe for concurrent use; each collection
+// asks the databases.
+func Collector(r Relay, cfg Config) prometheus.Collector { return newCollector(r, cfg.withDefaults()) }
+
 func newCollector(r Relay, cfg Config) *collector {
 	c := &collector{relay: r, max: cfg.MaxLabelValues}
 	for _, m := range metrics {

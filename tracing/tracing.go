@@ -34,7 +34,7 @@ type Tracer struct{ spans trace.Tracer }
 
 // New returns a Tracer whose spans go to provider: otel.GetTracerProvider(), for example.
 func New(provider trace.TracerProvider) *Tracer {
-	return &Tracer{provider.Tracer("github.com/postrider/postrider/tracing")}
+	return &Tracer{provider.Tracer("github.com/postrider/postrider/tracing", trace.WithSchemaURL(conventions))}
 }
 
 // Write is for outbox.Config: it puts the trace of ctx into an event's headers.
@@ -60,7 +60,7 @@ func (t *Tracer) Publish(events []relay.Event, results []error, began time.Time)
 			waited.End(trace.WithTimestamp(began))
 		}
 		_, sent := t.spans.Start(ctx, "send "+e.Topic, about, trace.WithTimestamp(began), trace.WithSpanKind(trace.SpanKindProducer),
-			trace.WithAttributes(operation.String("send"), bodySize.Int(len(e.Payload))))
+			trace.WithLinks(trace.LinkFromContext(ctx)), messaging("send", e.Payload), trace.WithAttributes(destination.String(e.Topic)))
 		end(sent, results[i], ended)
 	}
 }
@@ -71,20 +71,31 @@ func (t *Tracer) Apply(ctx context.Context, e consumer.Event) (context.Context, 
 	if !traced {
 		return ctx, func(bool, error) {}
 	}
-	ctx, span := t.spans.Start(ctx, "process "+e.Type, trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(
-		messageID.String(e.ID), operation.String("process"), bodySize.Int(len(e.Payload)), attribute.Int("postrider.attempt", e.Attempt)))
+	ctx, span := t.spans.Start(ctx, "process "+e.Type, trace.WithSpanKind(trace.SpanKindConsumer), messaging("process", e.Payload),
+		trace.WithAttributes(messageID.String(e.ID), attribute.Int("postrider.attempt", e.Attempt)))
 	return ctx, func(applied bool, err error) {
 		span.SetAttributes(attribute.Bool("postrider.applied", applied))
 		end(span, err, time.Now())
 	}
 }
 
-// Names of the semantic conventions for messaging.
+// conventions is the version of the semantic conventions whose names the spans have.
+const conventions = "https://opentelemetry.io/schemas/1.37.0"
+
 const (
-	messageID attribute.Key = "messaging.message.id"
-	bodySize  attribute.Key = "messaging.message.body.size"
-	operation attribute.Key = "messaging.operation.type"
+	messageID   attribute.Key = "messaging.message.id"
+	destination attribute.Key = "messaging.destination.name"
 )
+
+// messaging is what the conventions ask of every span. The system is the outbox, whose
+// destinations are topics: the name at the broker may hold a key.
+func messaging(operation string, payload []byte) trace.SpanStartOption {
+	return trace.WithAttributes(
+		attribute.String("messaging.system", "postrider"),
+		attribute.String("messaging.operation.name", operation),
+		attribute.String("messaging.operation.type", operation),
+		attribute.Int("messaging.message.body.size", len(payload)))
+}
 
 func writerOf(ctx context.Context, headers map[string]string) (_ context.Context, traced bool) {
 	ctx = propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier(headers))
@@ -94,6 +105,19 @@ func writerOf(ctx context.Context, headers map[string]string) (_ context.Context
 func end(span trace.Span, err error, at time.Time) {
 	if err != nil {
 		span.SetStatus(codes.Error, "")
+		span.SetAttributes(attribute.String("error.type", classOf(err)))
 	}
 	span.End(trace.WithTimestamp(at))
+}
+
+func classOf(err error) string {
+	switch {
+	case relay.IsPermanent(err):
+		return "permanent"
+	case relay.IsRejected(err):
+		return "rejected"
+	case relay.IsUnavailable(err):
+		return "unavailable"
+	}
+	return "_OTHER" // as the conventions spell it
 }

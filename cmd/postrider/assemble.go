@@ -22,7 +22,7 @@ type assembled struct {
 // assemble makes a relay of the configuration. It connects to nothing. What the
 // adapters find wrong with their part comes back as problems with paths, all at
 // once.
-func (c *command) assemble(cfg *config.Config, log *slog.Logger) (*assembled, error) {
+func (c *command) assemble(cfg *config.Config, log *slog.Logger, changes ...func(*relay.Config)) (*assembled, error) {
 	a := &assembled{brokers: map[string]relay.Broker{}}
 	problems := &config.Problems{}
 	if len(cfg.Databases) == 0 {
@@ -69,6 +69,9 @@ func (c *command) assemble(cfg *config.Config, log *slog.Logger) (*assembled, er
 			Topic: r.Topic, Database: r.Database, Schema: r.Schema, Broker: r.Broker, Destination: r.Destination,
 			Format: r.Format, Source: r.Source, Headers: r.Headers, OnFailure: r.OnFailure, MaxAttempts: r.MaxAttempts, Resolve: r.Resolve,
 		})
+	}
+	for _, change := range changes {
+		change(&rc)
 	}
 	err := problems.Err()
 	if err == nil {

@@ -12,7 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/telemetry"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -48,12 +50,16 @@ again.`,
 			}
 			c.limitMemory(cfg)
 			log := c.logger(cfg.Log)
-			a, err := c.assemble(cfg, log)
+			otlp := telemetry.New(c.env, versionName(), log)
+			a, err := c.assemble(cfg, log, func(rc *relay.Config) { rc.Trace = otlp.Trace(cmd.Context()) })
 			if err != nil {
+				otlp.Stop()
 				return err
 			}
 			return c.untilStopped(cmd.Context(), log, func(ctx context.Context) error {
 				defer a.close()
+				otlp.Measure(ctx, a.relay, admin.Config{Aliases: aliases(cfg.Metrics.Aliases), MaxLabelValues: cfg.Metrics.MaxLabelValues})
+				defer otlp.Stop()
 				if once {
 					return c.drain(ctx, a)
 				}
