@@ -48,6 +48,12 @@ func (c *ceiling) book(events int, now time.Time) time.Time {
 	return c.booked
 }
 
+// throttle is a pump's part of the ceiling.
+type throttle struct {
+	nextCall      time.Time
+	fetchesAtRead int64 // when closed keys were last read
+}
+
 // belowCeiling reports whether a call may begin. Otherwise the loop is woken when it may.
 func (p *pump) belowCeiling(now time.Time) bool {
 	if now.Before(p.nextCall) {
@@ -55,4 +61,17 @@ func (p *pump) belowCeiling(now time.Time) bool {
 		return false
 	}
 	return true
+}
+
+// admitRead returns how many rows of closed keys may be read now. Under a ceiling a backlog
+// keeps the memory full for long, so these reads take turns with the fetches.
+func (p *pump) admitRead() int {
+	if p.r.ceiling.rate == 0 {
+		return rowsPerRead
+	}
+	if room, _ := p.room(); room == 0 && p.fetchesAtRead == p.fetches.Load() {
+		return 0
+	}
+	p.fetchesAtRead = p.fetches.Load()
+	return min(rowsPerRead, max(p.db.Batch/2, 1))
 }

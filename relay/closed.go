@@ -165,7 +165,11 @@ func (p *pump) readKeys() {
 	if p.reading || len(p.toRead) == 0 || len(p.items) >= 4*p.db.Batch || p.spare() <= 0 {
 		return
 	}
-	n := min(len(p.toRead), keysPerRead)
+	rows := p.admitRead()
+	if rows == 0 {
+		return
+	}
+	n := min(len(p.toRead), keysPerRead, rows)
 	cks := slices.Clone(p.toRead[:n])
 	p.toRead = slices.Delete(p.toRead, 0, n)
 	keys := make([]Key, n)
@@ -178,7 +182,7 @@ func (p *pump) readKeys() {
 	p.spawn(func() func() {
 		ctx, cancel := p.withTimeout(fetchTimeout)
 		defer cancel()
-		reads, err := p.store.ReadKeys(ctx, keys, max(1, rowsPerRead/n))
+		reads, err := p.store.ReadKeys(ctx, keys, rows/n)
 		return func() {
 			if p.history != history {
 				return

@@ -45,7 +45,6 @@ type pump struct {
 	// resolveRoom is what is set aside of it for a call that resolves payloads.
 	resolveRoom int64
 	started     time.Time
-	nextCall    time.Time // none before it (ceiling.go)
 
 	done     chan func()
 	running  int
@@ -60,6 +59,7 @@ type pump struct {
 	member
 	counters
 	pulse
+	throttle
 
 	stopping   bool      // no new work
 	stopBy     time.Time // calls are cut then
