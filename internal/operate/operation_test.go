@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/adopted"
 )
 
 // later waits until the database's clock has moved on, and returns it. SQLite's counts
@@ -302,5 +303,30 @@ func TestRun_WaitsForNoOpenWriter(t *testing.T) {
 		w.do(operate.Replay, all, 18)
 		w.deliver()
 		w.do(operate.Prune, operate.Filter{Until: w.later()}, 18)
+	})
+}
+
+func TestReplay_ContinuedPassesOverWhatAnotherHasSentMeanwhile(t *testing.T) {
+	on(t, ownTables, func(w *world) {
+		story := func() {
+			w.write("orders", "a1 b1 c1")
+			w.deliver()
+			w.later()
+			id := w.start(operate.Replay, all)
+			ok(w.Abort(w.t.Context(), id, ann))(w)
+			urgent := w.start(operate.Replay, operate.Filter{Key: "b"})
+			if err := w.Continue(w.t.Context(), id, ann); !errors.Is(err, operate.ErrOverlap) {
+				w.t.Fatalf("beside one that runs: %v", err)
+			}
+			w.run(urgent)
+			w.deliver()
+			w.check(w.Continue(w.t.Context(), id, ann))
+			w.equal("account", []any{w.run(id), w.outcomes(id)}, "[total=3 done=2 missed=1 left=0 [done missed done]]")
+			w.equal("sent", payloads(w.deliver()), "[a1 c1]")
+		}
+		story()
+		// A row with a flag looks the same after each delivery.
+		w.adopt(w.serial()+", sent boolean", "", adopted.Mapping{Sent: adopted.Sent{Column: "sent", As: adopted.SentFlag}})
+		story()
 	})
 }

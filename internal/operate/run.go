@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -146,21 +144,30 @@ func (o Outbox) nextOfRange(ctx context.Context, op Operation, size int) (b batc
 
 // apply changes the events and the account.
 func (o Outbox) apply(ctx context.Context, tx *sql.Tx, op Operation, b batch, by Actor) error {
-	done, err := o.table().Apply(ctx, tx, op, b.refs)
+	taken, err := collect(ctx, o, tx, whole[int64], "SELECT place FROM {{outbox_operation_item}}"+between+" AND missed",
+		op.ID, op.passed(), op.passed()+int64(len(b.refs))) // by another operation (start.go)
 	if err != nil {
 		return err
 	}
-	var missed []string
+	place := func(i int) int64 { return op.passed() + int64(i) + 1 }
+	var refs []Ref
 	for i, r := range b.refs {
-		if !slices.Contains(done, r) {
-			missed = append(missed, strconv.FormatInt(op.passed()+int64(i)+1, 10))
+		if !slices.Contains(taken, place(i)) {
+			refs = append(refs, r)
 		}
 	}
-	if missed != nil {
-		_, err := o.exec(ctx, tx, "UPDATE {{outbox_operation_item}} SET missed = TRUE WHERE operation = $1 AND place IN ("+strings.Join(missed, ", ")+")", op.ID)
-		if err != nil {
-			return err
+	done, err := o.table().Apply(ctx, tx, op, refs)
+	if err != nil {
+		return err
+	}
+	var missed []int64
+	for i, r := range b.refs {
+		if !slices.Contains(done, r) {
+			missed = append(missed, place(i))
 		}
+	}
+	if err := o.miss(ctx, tx, op.ID, missed); err != nil {
+		return err
 	}
 	op.Done += int64(len(b.refs) - len(missed))
 	op.Missed += int64(len(missed))

@@ -2,6 +2,7 @@ package operate
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,6 +35,21 @@ func (o Outbox) freeze(ctx context.Context, id int64, set []member) error {
 			return fmt.Errorf("set of operation %d: %w", id, err)
 		}
 		o.yield(ctx, began)
+	}
+	return nil
+}
+
+// miss notes events as missed. One whose turn is still to come will be passed over.
+func (o Outbox) miss(ctx context.Context, tx *sql.Tx, id int64, places []int64) error {
+	for some := range slices.Chunk(places, batchRows) {
+		list := make([]string, len(some))
+		for i, place := range some {
+			list[i] = fmt.Sprint(place)
+		}
+		_, err := o.exec(ctx, tx, "UPDATE {{outbox_operation_item}} SET missed = TRUE WHERE operation = $1 AND place IN ("+strings.Join(list, ", ")+")", id)
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -19,6 +20,8 @@ import (
 // again, and it goes out twice; or the two take turns within a key and break its order.
 // So an operation is refused if it shares an event with another of its action that is
 // running, or that has moved this event and was still at work when the plan was made.
+// One that is continued cannot be planned anew without repeating its first part. It is
+// refused only while the other runs; afterwards it misses what the other has sent.
 //
 // The check locks the rows of all those operations, in order, and its own. Each row is
 // committed before its check, so of two checks at once one waits for the other.
@@ -101,7 +104,7 @@ func (o Outbox) begin(ctx context.Context, id int64, by Actor, from ...Stage) er
 			return relay.Hint(fmt.Errorf("operation %d is %s", id, op.Stage), "only one that is running or aborted can go on; start a new one")
 		}
 		if op.Action.Sends() {
-			if err := o.refuseOverlap(ctx, tx, op, peers); err != nil {
+			if err := o.avoidOverlap(ctx, tx, op, peers); err != nil {
 				return err
 			}
 		}
@@ -109,35 +112,46 @@ func (o Outbox) begin(ctx context.Context, id int64, by Actor, from ...Stage) er
 	})
 }
 
-func (o Outbox) refuseOverlap(ctx context.Context, tx *sql.Tx, op Operation, peers []Operation) error {
+func (o Outbox) avoidOverlap(ctx context.Context, tx *sql.Tx, op Operation, peers []Operation) error {
 	peers = slices.DeleteFunc(peers, func(p Operation) bool {
 		return p.ID == op.ID || p.Stage != Running && (p.Done == 0 || p.Updated.Before(op.Planned))
 	})
 	if len(peers) == 0 {
 		return nil
 	}
-	identities := func(id, after, upTo int64) ([]string, error) {
-		return collect(ctx, o, tx, whole[string], "SELECT identity FROM {{outbox_operation_item}}"+between+" AND NOT missed", id, after, upTo)
+	type placed struct {
+		identity string
+		place    int64
 	}
-	mine, err := identities(op.ID, op.passed(), op.Total)
+	read := func(id, after, upTo int64) ([]placed, error) {
+		return collect(ctx, o, tx, func(p *placed) []any { return []any{&p.identity, &p.place} },
+			"SELECT identity, place FROM {{outbox_operation_item}}"+between+" AND NOT missed", id, after, upTo)
+	}
+	byIdentity := func(a, b placed) int { return strings.Compare(a.identity, b.identity) }
+	mine, err := read(op.ID, op.passed(), op.Total)
 	if err != nil {
 		return err
 	}
-	slices.Sort(mine)
+	var sent []int64
 	for _, p := range peers {
 		upTo, hint := p.passed(), `see "postrider operations show %d"; the same command once more sends them once more`
 		if p.Stage == Running {
 			upTo, hint = p.Total, `let it finish; if its process is gone, "postrider operations continue %[1]d" or "postrider operations abort %[1]d"`
 		}
-		theirs, err := identities(p.ID, 0, upTo)
+		theirs, err := read(p.ID, 0, upTo)
 		if err != nil {
 			return err
 		}
-		for _, identity := range theirs {
-			if _, shared := slices.BinarySearch(mine, identity); shared {
+		slices.SortFunc(theirs, byIdentity)
+		for _, event := range mine {
+			if _, shared := slices.BinarySearchFunc(theirs, event, byIdentity); !shared {
+				continue
+			}
+			if op.Stage == Freezing || p.Stage == Running {
 				return relay.Hint(fmt.Errorf("%w: %s %d by %s is %s (%s)", ErrOverlap, p.Action, p.ID, p.By, p.Stage, p.Account()), fmt.Sprintf(hint, p.ID))
 			}
+			sent = append(sent, event.place)
 		}
 	}
-	return nil
+	return o.miss(ctx, tx, op.ID, sent)
 }
