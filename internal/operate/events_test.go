@@ -179,3 +179,24 @@ func TestDiscard_TheIDOfAnotherDatabaseNamesNoRowOfThisOne(t *testing.T) {
 		w.equal("kept", w.list(operate.Dead, all), "[a1 c1]")
 	})
 }
+
+func TestAdopted_AUUIDIsFoundHoweverItIsSpelled(t *testing.T) {
+	on(t, ownTables, func(w *world) {
+		const odd = "0190C8e2-7d11-7B0e-9d4b-3f1c2a5e8a10"
+		named := operate.Filter{EventIDs: []outbox.ID{ok(outbox.ParseID(strings.ToLower(odd)))(w)}}
+		text := w.spell("text", "varchar(36) COLLATE utf8mb4_bin", "text") + " DEFAULT '" + odd + "'"
+		for eventID, columns := range map[string]string{"": "id " + text + " PRIMARY KEY", "event": w.serial() + ", event " + text} {
+			w.adopt(columns+", sent boolean", "", adopted.Mapping{EventID: eventID, Sent: adopted.Sent{Column: "sent", As: adopted.SentFlag}})
+			w.write("orders", "a1")
+			w.bury()
+			for _, a := range []operate.Action{operate.RetryDead, operate.Replay} {
+				w.store = nil // as a command's, which has not read the row
+				w.Outbox = ok(w.open().(*adopted.Store).Operate(false))(w)
+				w.later()
+				w.do(a, named, 1)
+				w.equal("sent", payloads(w.deliver()), "[a1]")
+			}
+			w.exec("DROP TABLE theirs")
+		}
+	})
+}

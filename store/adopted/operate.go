@@ -47,14 +47,45 @@ func (o *operated) Page(ctx context.Context, s operate.Search) ([]operate.Event,
 		}
 		return events, err
 	}
-	st := o.selectEvents(s.State)
-	o.narrow(st, s)
-	st.add(" ORDER BY ", o.sortable())
-	if o.composite {
-		st.add(", ", o.ref(o.s.cfg.Mapping.CreatedAt))
-	}
-	events, err := o.events(ctx, o.s.cfg.DB, st.add(" LIMIT ", strconv.Itoa(s.Limit)), s.State, s.Now)
+	events, err := o.search(ctx, o.s.cfg.DB, s)
 	return events, o.s.wrap("read", err)
+}
+
+// search reads rows of their table; all that are selected if there is no limit. An index
+// finds a uuid that is kept as text by its usual spellings only (id.go). Where that leaves
+// a named event unfound, the rows are read through.
+func (o *operated) search(ctx context.Context, q querier, s operate.Search) ([]operate.Event, error) {
+	read := func(texts []string) ([]operate.Event, error) {
+		st := o.selectEvents(s.State)
+		o.narrow(st, s)
+		if s.Named() {
+			o.addNamed(st, s.Rows, s.EventIDs, texts)
+		}
+		st.add(" ORDER BY ", o.sortable())
+		if o.composite {
+			st.add(", ", o.ref(o.s.cfg.Mapping.CreatedAt))
+		}
+		if s.Limit > 0 {
+			st.add(" LIMIT ", strconv.Itoa(s.Limit))
+		}
+		return o.events(ctx, q, st, s.State, s.Now)
+	}
+	events, err := read(nil)
+	if texts := o.uuidTexts(); err == nil && texts != nil && len(s.EventIDs) > 0 && len(events) < len(s.EventIDs)+len(s.Rows) {
+		return read(texts)
+	}
+	return events, err
+}
+
+// uuidTexts are the columns that may hold an event's uuid as a text.
+func (o *operated) uuidTexts() (columns []string) {
+	if o.uuids && o.idsAreTexts() {
+		columns = append(columns, o.id.name)
+	}
+	if name := o.s.cfg.Mapping.EventID; name != "" && (o.column(name).kind == kindText || o.s.cfg.Dialect == outbox.SQLite) {
+		columns = append(columns, name)
+	}
+	return columns
 }
 
 func (o *operated) checkSearch(s operate.Search) error {
@@ -201,9 +232,6 @@ func (o *operated) narrow(st *stmt, s operate.Search) {
 	if s.State == operate.Held {
 		st.add(" AND ", o.held("h.held"), " IS NOT NULL")
 	}
-	if s.Named() {
-		o.addNamed(st, s.Rows, s.EventIDs)
-	}
 	for _, bound := range []struct {
 		is   string
 		row  int64
@@ -225,8 +253,9 @@ func (o *operated) narrow(st *stmt, s operate.Search) {
 	}
 }
 
-// addNamed is for rows by their numbers and events by their uuids.
-func (o *operated) addNamed(st *stmt, rows []int64, events []outbox.ID) {
+// addNamed is for rows by their numbers and events by their uuids, in any spelling in the
+// columns texts.
+func (o *operated) addNamed(st *stmt, rows []int64, events []outbox.ID, texts []string) {
 	var ids []relay.RowID
 	for _, row := range rows {
 		ids = append(ids, relay.IntID(row))
@@ -247,6 +276,9 @@ func (o *operated) addNamed(st *stmt, rows []int64, events []outbox.ID) {
 	}
 	if column := o.s.cfg.Mapping.EventID; column != "" && len(spelled) > 0 {
 		st.add(" OR ", o.text(column), " IN (", strings.Join(spelled, ", "), ")")
+	}
+	for _, column := range texts {
+		st.add(" OR lower(replace(", o.ref(column), ", '-', '')) IN (", strings.Join(spelled, ", "), ")")
 	}
 	st.add(")")
 }

@@ -181,10 +181,8 @@ func (o *operated) revive(ctx context.Context, tx *sql.Tx, op operate.Operation,
 			numbers = append(numbers, l.ID.Int())
 		}
 	}
-	st := o.selectEvents(operate.Delivered)
-	o.addNamed(st, numbers, ids)
 	// Without a lock: a search by event id may read the whole table.
-	seen, err := o.events(ctx, tx, st, operate.Delivered, time.Time{})
+	seen, err := o.search(ctx, tx, operate.Search{State: operate.Delivered, Filter: operate.Filter{Rows: numbers, EventIDs: ids}})
 	if err != nil {
 		return nil, err
 	}
