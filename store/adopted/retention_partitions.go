@@ -24,6 +24,7 @@ import (
 //	dropped                        the next partition is looked at soon
 //	busy                           a finding; tried again with the next housekeeping
 //	has undelivered rows           a finding; it stays, later ones may go
+//	a view needs it, or not ours   likewise, and seen without the lock
 //
 // Partitions are made by the team. That the last one is in use is a finding too.
 
@@ -44,6 +45,18 @@ SELECT CAST(c.oid AS bigint), format('%I.%I', n.nspname, c.relname), CAST(greate
 	CAST(ceil(extract(epoch FROM CAST(substring(pg_get_expr(c.relpartbound, 0) FROM ' TO [(]''([0-9][^'']*)''[)]$') AS timestamptz))) AS bigint) AS ends
 FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE i.inhparent = CAST($1 AS text)::regclass AND c.relkind IN ('r', 'p') ORDER BY ends`
+
+// queryPinned is whether DROP would be refused for the partition of oid $1: neither it nor
+// its schema is the role's, or something depends on it that would not go with it, as its
+// own constraints and indexes do.
+const queryPinned = `
+SELECT NOT pg_has_role(c.relowner, 'USAGE') AND NOT pg_has_role(n.nspowner, 'USAGE') OR EXISTS (
+	SELECT FROM pg_depend d
+	WHERE d.deptype = 'n' AND (d.refclassid, d.refobjid) IN (('pg_class'::regclass, c.oid), ('pg_type'::regclass, c.reltype))
+		AND (d.classid, d.objid) <> ('pg_class'::regclass, c.oid)
+		AND NOT EXISTS (SELECT FROM pg_depend own WHERE own.classid = d.classid AND own.objid = d.objid
+			AND own.refclassid = 'pg_class'::regclass AND own.refobjid = c.oid AND own.deptype <> 'n'))
+FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = CAST(CAST($1 AS bigint) AS oid)`
 
 // scriptDrop is one transaction, as all statements of one text are. In READ COMMITTED
 // the check sees what those committed whom the lock waited for.
@@ -75,6 +88,8 @@ type partition struct {
 
 // obstacle is why a partition stays; the zero one is none.
 type obstacle struct{ what, hint string }
+
+var pinned = obstacle{"something depends on it, or it has another owner", "see its owner, and views and foreign keys that refer to it"}
 
 func (sh *shape) checkPartitioned(ctx context.Context) error {
 	var ranges, owner bool
@@ -141,10 +156,14 @@ func (sh *shape) dropExpired(ctx context.Context, now time.Time) (kept relay.Kep
 	return kept, nil
 }
 
-// expired is whether all rows of a partition are. Each condition has a query of its
-// own, so that an index can answer it. A row that is still young is no obstacle to
-// speak of.
+// expired is whether a partition can be dropped and all its rows have expired. Each
+// condition has a query of its own, so that an index can answer it. A row that is still
+// young is no obstacle to speak of.
 func (sh *shape) expired(ctx context.Context, p partition, now time.Time) (bool, obstacle, error) {
+	var stays bool
+	if err := sh.s.cfg.DB.QueryRowContext(ctx, queryPinned, p.oid).Scan(&stays); err != nil || stays {
+		return false, pinned, err
+	}
 	c := sh.aged()
 	since := func(at time.Time) string {
 		return sh.ref(c.name) + " >= " + sh.s.d.time(c.kind, fmt.Sprint(at.UnixMicro()))
@@ -180,7 +199,7 @@ func (sh *shape) drop(ctx context.Context, p partition) (obstacle, error) {
 	case "P0001":
 		return obstacle{"it has changed meanwhile", "it is looked at again"}, nil
 	case "2BP01", "42501":
-		return obstacle{"something depends on it, or it has another owner", "see its owner, and views and foreign keys that refer to it"}, nil
+		return pinned, nil
 	}
 	return obstacle{}, err
 }

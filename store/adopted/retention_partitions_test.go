@@ -95,3 +95,17 @@ func TestKeep_S30_RowsOfPartitionsAreDeletedByTheirWholeKey(t *testing.T) {
 		t.Errorf("%+v, left: %s", kept, left)
 	}
 }
+
+func TestKeep_S34_APartitionThatCannotBeDroppedHoldsUpNoLaterOne(t *testing.T) {
+	t.Parallel()
+	d, s := partitioned(t, PrunePartitions, "'viewed', '2020-01-02'", "'foreign', '2020-01-03'", "'expired', '2020-01-04'")
+	d.exec(t, "CREATE VIEW "+d.table("report")+" AS SELECT payload FROM "+d.table("Day's 1"))
+	d.exec(t, "ALTER TABLE "+d.table("Day's 2")+" OWNER TO CURRENT_USER")
+	// These depend on each partition too, and go with it.
+	d.exec(t, "ALTER TABLE "+d.table("events")+" ADD CHECK (id > 0), ADD twice int GENERATED ALWAYS AS (2 * id) STORED")
+	d.exec(t, "CREATE INDEX ON "+d.table("events")+" (id) WHERE sent_at IS NULL")
+	said := unhurried(t, func() string { return fmt.Sprintf("%+v", keep(t, s)) })
+	if left := d.left(t, "events"); left != "foreign viewed" || strings.Count(said, "something depends on it") != 2 {
+		t.Errorf("left: %s; %s", left, said)
+	}
+}
