@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -40,12 +41,23 @@ func (c *command) prune() *cobra.Command {
 	return cmd
 }
 
+// noBareNumbers refuses "dead discard 30", which reads as a count or as days.
+func noBareNumbers(_ *cobra.Command, args []string) error {
+	for _, arg := range args {
+		if _, err := strconv.ParseInt(arg, 10, 64); err == nil {
+			return wrongWithHint("--id "+arg+" is the row of that number; --since and --until select by age", "%s could be a row, a count or an age", arg)
+		}
+	}
+	return nil
+}
+
 // acting makes a command that plans an operation, shows the plan and runs it.
 func (c *command) acting(action operate.Action, use, short string) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Long: short + `.
 
 Shows what is selected first, and asks on a terminal. Ctrl-C aborts between two
 batches; "postrider operations" has the account, and continues. See docs/acting.md.`}
+	cmd.Args = noBareNumbers
 	selected, run, flags := selectionFlags(cmd), runFlags(cmd), cmd.Flags()
 	dryRun := flags.Bool("dry-run", false, "show what is selected and change nothing")
 	yes := flags.BoolP("yes", "y", false, "do not ask")

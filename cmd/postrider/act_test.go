@@ -85,6 +85,8 @@ func TestActing_BadInputChangesNothing(t *testing.T) {
 		"replay --all --rate -1":            "rate",
 		"replay --since 0001-01-01":         "no time",
 		"prune":                             "--until",
+		"dead discard 30":                   "--id 30",
+		"replay 30":                         "--id 30",
 		"prune 30":                          "--id ID",
 		"replay --topic a --topic b":        "given twice",
 		"dead discard --key a --key b":      "given twice",
