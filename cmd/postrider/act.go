@@ -66,6 +66,9 @@ batches; "postrider operations" has the account, and continues. See docs/acting.
 		flags.BoolVar(&all, "all", false, "every event, where no other flag selects")
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := c.takeSchemaOff(cmd.Context(), &selected.filter.Topic); err != nil {
+			return err
+		}
 		return c.atDesk(cmd, func(ctx context.Context, d desk) error {
 			filter, err := selected.read(ctx, d, args)
 			if err != nil {

@@ -50,6 +50,9 @@ func (c *command) listing(cmd *cobra.Command, state *string, detail bool) *cobra
 	payload := flags.Bool("payload", false, "print payload and headers")
 	plainKeys := flags.Bool("plain-keys", false, "print keys as they are, not hashed")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := c.takeSchemaOff(cmd.Context(), &selected.filter.Topic); err != nil {
+			return err
+		}
 		return c.atDesk(cmd, func(ctx context.Context, d desk) error {
 			filter, err := selected.read(ctx, d, args)
 			if err != nil {

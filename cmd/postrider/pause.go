@@ -39,6 +39,9 @@ func (c *command) pausing(verb, short string) *cobra.Command {
 	dryRun := flags.Bool("dry-run", false, "say what would change")
 	cmd.MarkFlagsMutuallyExclusive("topic", "destination")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := c.takeSchemaOff(cmd.Context(), topic); err != nil {
+			return err
+		}
 		target := operate.Target{Kind: "topic", Name: *topic}
 		if *destination != "" {
 			target = operate.Target{Kind: "destination", Name: *destination}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/outbox"
@@ -27,6 +28,49 @@ func (c *command) refusePatterns(databases []config.Database) error {
 		return wrongWithHint("name one with --schema SCHEMA, or with --only DATABASE/SCHEMA",
 			"schema %q is a pattern, and this command works on one schema", databases[i].Schema)
 	}
+	return nil
+}
+
+// takeSchemaOff lets --topic be given as status and alerts show it, SCHEMA/TOPIC: the
+// command then works on that schema. Topics may have slashes of their own, so the schema
+// has to exist.
+func (c *command) takeSchemaOff(ctx context.Context, topic *string) error {
+	schema, rest := relay.SplitTopic(*topic)
+	if schema == "" || rest == "" {
+		return nil
+	}
+	whole := *c // sees the patterns of which the flags name one schema
+	whole.manySchemas = true
+	whole.flags.only, _, _ = strings.Cut(c.flags.only, "/")
+	if !strings.Contains(c.flags.schema, "*") {
+		whole.flags.schema = ""
+	}
+	databases, _, err := whole.databases()
+	if err != nil {
+		return err
+	}
+	var owners []string
+	for _, d := range databases {
+		if !d.IsPattern() || !relay.MatchTopic(d.Schema, schema) {
+			continue
+		}
+		schemas, err := c.schemas(ctx, d)
+		if err != nil {
+			return explain(d, err)
+		}
+		if slices.Contains(schemas, schema) {
+			owners = append(owners, d.Name)
+		}
+	}
+	switch {
+	case len(owners) == 0:
+		return nil
+	case whole.flags != c.flags:
+		return wrongWithHint("name the schema either in --topic or by its flag", "--topic %q begins with a schema, and another flag names one too", *topic)
+	case len(owners) > 1:
+		return wrongWithHint("name one with --only", "schema %q is in the databases %s", schema, strings.Join(owners, ", "))
+	}
+	c.flags.only, *topic = owners[0]+"/"+schema, rest
 	return nil
 }
 

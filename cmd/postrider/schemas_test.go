@@ -62,7 +62,12 @@ routes: [{database: shop, schema: "*_a", destination: "{schema}.{topic}"}, {sche
 		t.Errorf("why:\n%s", why)
 	}
 	contains(t, must(t, as(monitorRole), "status"), "relays: unknown")
-	must(t, relayer, "pause", "--schema", "tenant_a", "--topic", "orders")
+	for _, schema := range []string{"tenant_a", "postrider"} {
+		complains(t, relayer, exitMistake, []string{"begins with a schema"}, "pause", "--schema", schema, "--topic", "tenant_a/orders")
+	}
+	contains(t, must(t, relayer, "pause", "--schema", "tenant_a", "--topic", "tenant_x/y", "--dry-run"), `"tenant_x/y" would be paused`)
+	contains(t, must(t, relayer, "events", "--topic", "tenant_b/orders"), "orders")
+	must(t, relayer, "pause", "--topic", "tenant_a/orders")
 	contains(t, must(t, relayer, "status"), "paused: topic orders, topic orders in schema tenant_a\n")
 	contains(t, fails(relayer, "resume", "--schema", "tenant_a", "--topic", "orders"), "still paused", "--schema postrider")
 	contains(t, program(t, relayer, "doctor", "--only", "shop/tenant_a", "--topic", "orders").shown(), `topic "orders"`)
