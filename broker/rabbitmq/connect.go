@@ -95,6 +95,20 @@ func (b *Broker) connect(ctx context.Context) (*link, error) {
 	return l, nil
 }
 
+// Connect makes a plain client of the configured server with the same login and TLS as a
+// Broker, for who looks at queues beside one. The caller closes it.
+func (c Config) Connect(ctx context.Context) (*amqp.Connection, error) {
+	b, err := New(c)
+	if err != nil {
+		return nil, err
+	}
+	l, err := b.connect(ctx)
+	if l == nil {
+		return nil, err
+	}
+	return l.conn, nil
+}
+
 func connectError(ctx context.Context, err error) error {
 	hint := ""
 	var refused *amqp.Error

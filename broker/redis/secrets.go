@@ -11,6 +11,8 @@ import (
 	"os"
 	"strconv"
 	"strings"
+
+	goredis "github.com/redis/go-redis/v9"
 )
 
 // address is a parsed URL.
@@ -105,6 +107,22 @@ func (c *Config) sentinelLogin(context.Context) (user, password string, err erro
 		}
 	}
 	return c.SentinelUser, password, nil
+}
+
+// ClientOptions are those of a go-redis client with the same login and TLS as a Broker,
+// for who looks at streams beside one. It fails unless the URL names one server.
+func (c Config) ClientOptions() (*goredis.Options, error) {
+	a, err := c.address()
+	if err != nil {
+		return nil, err
+	}
+	if len(a.hosts) > 1 || c.SentinelMaster != "" {
+		return nil, errors.New("url: a plain client needs that of one server, the master")
+	}
+	return &goredis.Options{
+		Addr: a.hosts[0], DB: a.db, CredentialsProviderContext: c.login,
+		Dialer: func(ctx context.Context, _, addr string) (net.Conn, error) { return c.dial(ctx, addr) },
+	}, nil
 }
 
 // dial connects to a host:port.

@@ -9,15 +9,23 @@ import (
 )
 
 func newRabbitMQ(b config.Broker, options map[string]string, _ io.Writer) (relay.Broker, error) {
+	cfg, err := rabbitmqConfig(b, options)
+	if err != nil {
+		return nil, err
+	}
+	return rabbitmq.New(cfg)
+}
+
+func rabbitmqConfig(b config.Broker, options map[string]string) (rabbitmq.Config, error) {
 	text := ""
 	if b.URLFile == "" {
 		text, _ = b.Connect() // without url_file there is nothing that can fail
 	}
 	cfg, err := rabbitmq.Parse(text, options)
 	if err != nil {
-		return nil, err
+		return cfg, err
 	}
 	cfg.URLFile = b.URLFile
 	cfg.TLS = rabbitmq.TLS{CAFile: b.TLS.CAFile, CertFile: b.TLS.CertFile, KeyFile: b.TLS.KeyFile}
-	return rabbitmq.New(cfg)
+	return cfg, nil
 }

@@ -70,7 +70,7 @@ func newScratch(ctx context.Context, b *config.Broker, name string) (scratch, er
 	}
 	switch scheme, _ := config.SchemeOf(text); scheme {
 	case "amqp", "amqps":
-		s, err = scratchRabbitMQ(text, name)
+		s, err = scratchRabbitMQ(ctx, *b, options, name)
 	case "file":
 		s, text, err = scratchFile(text, name)
 	case "kafka":
@@ -78,7 +78,7 @@ func newScratch(ctx context.Context, b *config.Broker, name string) (scratch, er
 	case "nats", "tls":
 		s, err = scratchNATS(ctx, *b, options, name)
 	case "redis", "rediss":
-		s, err = scratchRedis(ctx, text, options, name)
+		s, err = scratchRedis(ctx, *b, options, name)
 	default:
 		return s, nil
 	}

@@ -7,11 +7,16 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
 )
 
 // scratchRabbitMQ makes a durable queue.
-func scratchRabbitMQ(url, name string) (scratch, error) {
-	conn, err := amqp.Dial(url)
+func scratchRabbitMQ(ctx context.Context, b config.Broker, options map[string]string, name string) (scratch, error) {
+	cfg, err := rabbitmqConfig(b, options)
+	if err != nil {
+		return scratch{}, err
+	}
+	conn, err := cfg.Connect(ctx)
 	if err != nil {
 		return scratch{}, err
 	}

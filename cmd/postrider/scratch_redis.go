@@ -3,29 +3,24 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
-	"strings"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
 )
 
 // scratchRedis empties a stream, which its first entry makes.
-func scratchRedis(ctx context.Context, url string, settings map[string]string, name string) (scratch, error) {
-	options, err := redis.ParseURL(url)
+func scratchRedis(ctx context.Context, b config.Broker, options map[string]string, name string) (scratch, error) {
+	cfg, err := redisConfig(b, options)
 	if err != nil {
-		return scratch{}, errors.New("this command needs the url of one server: redis://[user:password@]host[:port]") // its text may hold a secret
+		return scratch{}, err
 	}
-	if file := settings["password_file"]; file != "" {
-		password, err := os.ReadFile(file)
-		if err != nil {
-			return scratch{}, fmt.Errorf("password_file: %w", err)
-		}
-		options.Password = strings.TrimSpace(string(password))
+	opts, err := cfg.ClientOptions()
+	if err != nil {
+		return scratch{}, err
 	}
-	client := redis.NewClient(options)
+	client := redis.NewClient(opts)
 	if err := client.Del(ctx, name).Err(); err != nil {
 		return scratch{}, errors.Join(err, client.Close())
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/verify"
 	"github.com/postrider/postrider/internal/testenv"
 )
@@ -68,6 +69,29 @@ func TestVerify_KillsCountsAndLeavesTheOutboxAlone(t *testing.T) {
 			contains(t, must(t, d.env(), "status", "--json"), `"pending_events": 1,`)
 			d.requireNoCheckTables(t)
 		})
+	}
+}
+
+func TestVerify_ReadsBackWithTheBrokersTLS(t *testing.T) {
+	t.Parallel()
+	readBack := func(url, ca string, client func() (cert, key string)) {
+		b := config.Broker{URL: url, TLS: config.TLS{CAFile: ca}}
+		b.TLS.CertFile, b.TLS.KeyFile = client()
+		var s scratch
+		var err error
+		eventually(t, func() bool { // a handshake has a few seconds
+			if s, err = newScratch(t.Context(), &b, "postrider_check_tls"); err == nil {
+				defer s.remove()
+				err = s.read(t.Context(), func([]byte) {})
+			}
+			return err == nil
+		}, func() string { return err.Error() })
+	}
+	redis := testenv.StartRedis(t, testenv.RedisConfig{TLS: true, VerifyClients: true})
+	readBack(redis.URL(), redis.CAFile(), redis.ClientCert)
+	if os.Getenv("POSTRIDER_SOAK") != "" { // it is slow to start
+		rabbit := testenv.RabbitMQ(t)
+		readBack(rabbit.TLSURL(), rabbit.CAFile(), rabbit.ClientCert)
 	}
 }
 
