@@ -80,6 +80,8 @@ var metrics = []metric{
 	number("outbox_topics_without_route", "Topics with events that no route takes.", func(d relay.DatabaseStatus) float64 { return float64(len(d.NoRoute)) }),
 	number("outbox_schemas_in_trouble", "Schemas of a pattern that are not served, or not as they should be.",
 		func(d relay.DatabaseStatus) float64 { return float64(len(d.SchemaTroubles)) }),
+	number("outbox_housekeeping_findings", "What was in the way of the last housekeeping, such as a partition that cannot be dropped.",
+		func(d relay.DatabaseStatus) float64 { return float64(len(d.Housekeeping)) }),
 	number("outbox_last_settle_timestamp_seconds", "When a settle last committed, in seconds since 1970; 0 before the first.",
 		func(d relay.DatabaseStatus) float64 { return unix(d.LastSettle) }),
 	{

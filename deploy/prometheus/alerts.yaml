@@ -99,6 +99,14 @@ groups:
           summary: "The tables of {{ $labels.database }} take {{ $value | humanizePercentage }} of their disk budget."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxoverdiskbudget
 
+      - alert: OutboxHousekeepingHindered
+        expr: max by (job, database) (outbox_housekeeping_findings) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Old events of {{ $labels.database }} cannot be removed, or its partitions run out."
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxhousekeepinghindered
+
       - alert: OutboxHistoryLost
         expr: sum by (job, database) (increase(outbox_history_lost_total[15m])) > 0
         labels: {severity: warning}

@@ -144,3 +144,15 @@ tests:
         exp_samples:
           - {labels: '{alertname="OutboxHistoryLost"}', value: 1}
           - {labels: '{alertname="OutboxLeasesLost"}', value: 1}
+
+  - name: a partition cannot be dropped
+    interval: 1m
+    input_series:
+      - {series: 'outbox_database_up{database="shop"}', values: 1+0x40}
+      - {series: 'outbox_blocked_keys{database="shop"}', values: 0+0x40}
+      - {series: 'outbox_housekeeping_findings{database="shop"}', values: 1+0x40}
+    promql_expr_test:
+      - eval_time: 35m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="OutboxHousekeepingHindered"}', value: 1}

@@ -74,6 +74,9 @@ func TestKeep_NeverWaitsForAReader(t *testing.T) {
 			t.Fatalf("under a reader: %+v, %v", k, err)
 		}
 	}
+	if k, err := store.Keep(t.Context()); err != nil || len(k.Findings) != 1 {
+		t.Errorf("the reader is not reported: %+v, %v", k, err)
+	}
 	if err := reader.Rollback(); err != nil {
 		t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	}
 	var out relay.Kept
 	history, err := s.keepHistory(ctx)
-	out.Removed += history.Removed
+	out.Removed, out.Findings = history.Removed, history.Findings
 	dead, deadErr := s.keepDead(ctx)
 	out.Removed += dead.Removed
 	out.More = history.More || dead.More
@@ -58,7 +58,10 @@ func (s *Store) keepHistory(ctx context.Context) (relay.Kept, error) {
 	}
 	removed, err := s.emptyPart(ctx, slot, look.params)
 	if sqlState(err) == stateLockNotAvailable {
-		return relay.Kept{}, nil // somebody reads it; the next Keep tries again
+		return relay.Kept{Findings: []relay.Finding{{
+			Problem: "an expired part of " + s.cfg.expand("{{delivered}}") + " is not emptied: another session uses it",
+			Hint:    `it is tried again; if this lasts, "postrider doctor" names old transactions`,
+		}}}, nil
 	}
 	return relay.Kept{Removed: removed, More: removed > 0}, err
 }

@@ -54,6 +54,7 @@ func (s *Schemas) Keep(ctx context.Context) (relay.Kept, error) {
 			}
 			history, historyErr := store.keepHistory(ctx)
 			dead, deadErr := store.keepDead(ctx)
+			out.Findings = append(out.Findings, history.Findings...)
 			more := history.More || dead.More
 			out.Removed, out.More = out.Removed+history.Removed+dead.Removed, out.More || more
 			s.locked(func() {
