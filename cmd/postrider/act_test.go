@@ -142,6 +142,9 @@ func TestReplay_KilledLeavesAnExactAccount(t *testing.T) {
 	contains(t, line, "running: total=600 done=1")
 
 	complains(t, d.env(), exitFailed, []string{"another operation", "operations continue 1"}, "replay", "--all")
+	d.exec(t, "UPDATE outbox_operation SET updated_at = now() - interval '2 minutes'")
+	contains(t, must(t, d.env(), "status"), "stalled: replay", "operations continue 1")
+	contains(t, must(t, d.env(), "status", "--json"), `"stalled_operations"`)
 	must(t, d.env(), "operations", "abort", "1") // waits for a commit that the kill left on its way
 	var done []string
 	account := act(t, d.env(), "operations", "show", "1", "--events")

@@ -179,8 +179,8 @@ func (c *command) reportSchemas(ctx context.Context, d config.Database, hub *con
 	return err
 }
 
-// addTenantPauses adds what is paused in single schemas of a pattern, as far as it can be read.
-func (c *command) addTenantPauses(ctx context.Context, d config.Database, hub *connection, s *outboxStatus) {
+// addTenants adds what is paused or stalled in single schemas of a pattern, as far as it can be read.
+func (c *command) addTenants(ctx context.Context, d config.Database, hub *connection, s *outboxStatus) {
 	schemas, err := c.schemas(ctx, d)
 	if err != nil {
 		return
@@ -192,6 +192,7 @@ func (c *command) addTenantPauses(ctx context.Context, d config.Database, hub *c
 			continue // it may be locked
 		}
 		o.Names.Schema = schema
+		s.addStalled(ctx, o, schema)
 		if paused, err := o.Paused(ctx); err == nil {
 			for _, p := range paused {
 				s.Paused = append(s.Paused, fmt.Sprintf("%s %s in schema %s", p.Kind, p.Name, schema))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/inspect"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -26,11 +27,18 @@ type outboxStatus struct {
 	Paused []string            `json:"paused,omitempty"`
 	// SchemaTroubles are those of a pattern of schemas.
 	SchemaTroubles []relay.SchemaTrouble `json:"schema_troubles,omitempty"`
+	// StalledOperations wait for somebody to continue or abort them.
+	StalledOperations []stalledOperation `json:"stalled_operations,omitempty"`
 	// Error is why nothing, or not all, could be read.
 	Error string `json:"error,omitempty"`
 	Hint  string `json:"hint,omitempty"`
 
 	relaysRead bool // without it, no relays does not mean that none runs
+}
+
+type stalledOperation struct {
+	operate.Operation
+	Schema string `json:"schema,omitempty"` // of a pattern
 }
 
 func (c *command) status() *cobra.Command {
@@ -136,14 +144,23 @@ func (c *command) statusOf(ctx context.Context, d config.Database) outboxStatus 
 		for _, p := range paused {
 			s.Paused = append(s.Paused, p.Kind+" "+p.Name)
 		}
+		s.addStalled(ctx, db.outbox(), "")
 		if d.IsPattern() {
-			c.addTenantPauses(ctx, d, db, &s)
+			c.addTenants(ctx, d, db, &s)
 		}
 	}
 	for i := range s.Relays {
 		s.Relays[i].Host = oneLine(s.Relays[i].Host)
 	}
 	return s
+}
+
+// addStalled adds nothing where the tables have no operations yet, or the role may not read them.
+func (s *outboxStatus) addStalled(ctx context.Context, o inspect.Outbox, schema string) {
+	stalled, _ := operate.Outbox{DB: o.DB, Dialect: o.Dialect, Names: o.Names}.Stalled(ctx)
+	for _, op := range stalled {
+		s.StalledOperations = append(s.StalledOperations, stalledOperation{op, schema})
+	}
 }
 
 func (s *outboxStatus) fail(d config.Database, err error) {

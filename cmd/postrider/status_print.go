@@ -49,6 +49,14 @@ func (c *command) printOne(s outboxStatus) error {
 	for _, t := range s.SchemaTroubles {
 		fmt.Fprintln(c.stdout, oneLine(fmt.Sprintf("schema %s: %s", t.Schema, t.Problem)))
 	}
+	for _, op := range s.StalledOperations {
+		which := fmt.Sprint(op.ID)
+		if op.Schema != "" {
+			which += " --schema " + op.Schema
+		}
+		fmt.Fprintln(c.stdout, oneLine(fmt.Sprintf(`stalled: %s by %s since %s, %s; "postrider operations continue %s", or abort`,
+			op.Action, op.By, op.Updated.Format(time.RFC3339), op.Account(), which)))
+	}
 	w := tabwriter.NewWriter(c.stdout, 0, 0, 2, ' ', 0)
 	if len(s.Topics) > 0 {
 		fmt.Fprintln(w, "\n  TOPIC\tPENDING\tOLDEST\tHELD\tSCHEDULED\tDEAD")

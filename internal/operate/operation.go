@@ -59,6 +59,19 @@ func (o Outbox) Operations(ctx context.Context, before int64, limit int) ([]Oper
 	return o.operations(ctx, o.DB, page)
 }
 
+// stallAfter is far more than lies between two batches at the lowest rate.
+const stallAfter = time.Minute
+
+// Stalled returns up to 20 running operations that have not moved for a minute, the oldest
+// first. Most likely their process has died.
+func (o Outbox) Stalled(ctx context.Context) ([]Operation, error) {
+	now, err := o.Now(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return o.operations(ctx, o.DB, "WHERE state = 'running' AND updated_at < "+o.literal(now.Add(-stallAfter))+" ORDER BY id LIMIT 20")
+}
+
 // newest ends a query for a page of operations or of the audit.
 func (o Outbox) newest(ctx context.Context, before int64, limit int) (string, error) {
 	if err := checkLimit(limit); err != nil {
