@@ -3,11 +3,13 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/postrider/postrider/internal/testenv"
 )
@@ -153,6 +155,10 @@ func lookAtEverything(t *testing.T, env []string) {
 	program(t, env, "why", "--key", whisper+" key")
 	program(t, env, "why", "--key", whisper+" key", "--json")
 	program(t, env, "why", "--key", whisper+"-unknown")
+	for _, command := range []string{"events", "events --state delivered", "dead list", "dead retry --dry-run", "retry --dry-run", "skip --dry-run", "replay --dry-run"} {
+		program(t, env, append(strings.Fields(command), "--key", whisper+" key", "--json")...)
+	}
+	program(t, env, "doctor", "--json")
 	for i := range 20 {
 		program(t, env, "why", fmt.Sprint(i+1))
 		program(t, env, "why", fmt.Sprint(i+1), "--json")
@@ -246,6 +252,48 @@ func TestS69_Guarantee10_NothingSecretIsShownInAnOutage(t *testing.T) {
 	})
 }
 
+// Each client library words its errors in its own way, and a server may repeat what it was
+// told: the mirror answers every login with that login.
+func TestS69_Guarantee10_NoAdapterQuotesItsLogin(t *testing.T) {
+	t.Parallel()
+	mirror, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { mirror.Close() })
+	go func() {
+		for conn, err := mirror.Accept(); err == nil; conn, err = mirror.Accept() {
+			go func() {
+				defer conn.Close()
+				_ = conn.SetDeadline(time.Now().Add(200 * time.Millisecond))
+				_, _ = io.Copy(conn, conn)
+			}()
+		}
+	}()
+	for _, url := range []string{
+		"amqp://LOGIN@HOST", "redis://LOGIN@HOST", "mqtt://LOGIN@HOST", "kafka://LOGIN@HOST?sasl=plain",
+		"http://LOGIN@HOST/in?allow_private=true", "sql+postgres://LOGIN@HOST/d?apply=credit", "sql+mysql://LOGIN@HOST/d?apply=credit",
+	} {
+		scheme, _, _ := strings.Cut(url, ":")
+		t.Run(scheme, func(t *testing.T) {
+			t.Parallel()
+			d := newFileDB(t)
+			must(t, d.env(), "migrate", "up")
+			must(t, d.env(), secretEvent("orders", whisper, 1)...)
+			for _, host := range []string{"127.0.0.1:1", mirror.Addr().String()} {
+				env := append(d.env(), "POSTRIDER_LOG__LEVEL=debug", "POSTRIDER_BROKER="+strings.NewReplacer("LOGIN", "app:"+canary, "HOST", host).Replace(url))
+				must(t, env, "config", "check")
+				r := startRelay(t, env)
+				r.waitFor(t, "destination unavailable")
+				_, metrics := get(t, "http://"+adminAddress(t, r)+"/metrics")
+				_, progress := get(t, "http://"+adminAddress(t, r)+"/progressz")
+				r.stop()
+				silentOn(t, "a column or the admin address", metrics+progress+d.columns(t))
+			}
+		})
+	}
+}
+
 // hurry runs every command on what cannot work.
 func hurry(t *testing.T, env []string) {
 	t.Helper()
@@ -257,6 +305,9 @@ func hurry(t *testing.T, env []string) {
 		{"status"},
 		{"status", "--json"},
 		{"why", "1"},
+		{"events", "--key", whisper},
+		{"replay", "--key", whisper},
+		{"audit"},
 		{"write", "--topic", "t", "--payload", whisper},
 		{"relay", "--once"},
 	} {
