@@ -196,6 +196,12 @@ func TestUpgrade_ARelayRunsOnTheSchemaBeforeAndAfter(t *testing.T) {
 			w.t.Errorf("a replay without an audit: %v", err)
 		}
 		w.exec(up)
+		stopNewer := w.relay() // beside one that knows the tables as they were
+		w.await("2", func() any {
+			relays, _, err := inspect.Outbox{DB: w.DB, Dialect: w.Dialect}.Relays(w.t.Context())
+			w.check(err)
+			return min(len(relays), 2)
+		})
 		w.write("orders", "a2")
 		w.awaitPending("[]")
 		stop()
@@ -203,7 +209,10 @@ func TestUpgrade_ARelayRunsOnTheSchemaBeforeAndAfter(t *testing.T) {
 		w.relay()
 		w.write("orders", "a3")
 		w.awaitPending("[]")
-		w.equal("sent", w.sink.of("a"), "[a1 a2 a3]")
-		w.equal("kept", w.list(operate.Delivered, all), "[a1 a2 a3]")
+		stopNewer()
+		w.write("orders", "a4")
+		w.awaitPending("[]")
+		w.equal("sent", w.sink.of("a"), "[a1 a2 a3 a4]")
+		w.equal("kept", w.list(operate.Delivered, all), "[a1 a2 a3 a4]")
 	})
 }
