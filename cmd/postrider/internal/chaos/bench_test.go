@@ -115,7 +115,7 @@ func newRig(b *testing.B) *rig {
 	r.relay = newProcess(b, b.TempDir(), "relay", fmt.Sprintf(`
 databases: [{name: app, url: %q}]
 brokers: [{name: default, url: %q, options: {create_stream: true}}]
-admin: {listen: "off"}
+admin: {listen: "127.0.0.1:0"}
 `, r.url, testenv.StartNATS(b, testenv.NATSConfig{}).URL()))
 	r.relay.start()
 	r.drain(1, 1)
@@ -124,8 +124,16 @@ admin: {listen: "off"}
 
 // drain commits a backlog over 10,000 keys and returns how long it took to leave.
 func (r *rig) drain(events, payload int) time.Duration {
+	r.fill(events, payload)
+	return r.drained()
+}
+
+func (r *rig) fill(events, payload int) {
 	r.exec(fmt.Sprintf(`INSERT INTO outbox (topic, key, payload)
 		SELECT 'orders', 'key-' || n %% 10000, convert_to(repeat('x', %d), 'UTF8') FROM generate_series(1, %d) n`, payload, events))
+}
+
+func (r *rig) drained() time.Duration {
 	began := time.Now()
 	// The newest rows stand for all: counting all would be a burden itself.
 	for r.ask(`SELECT count(*) FROM outbox WHERE id = ANY (ARRAY(SELECT lastval() - generate_series(0, 99)))`) > 0 {
