@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/inspect"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -44,21 +45,24 @@ address, if it answers.`,
 			case topic != "" && !byKey:
 				return wrong("--topic goes with --key")
 			}
+			if err := c.takeSchemaOff(cmd.Context(), &topic); err != nil {
+				return err
+			}
 			databases, cfg, err := c.eachSchema(cmd.Context())
 			if err != nil {
 				return err
 			}
 			var all []finding
 			err = c.eachDatabase(databases, func(d config.Database) error {
-				if err := ownOutbox(d); err != nil {
+				ctx, cancel := context.WithTimeout(cmd.Context(), time.Minute)
+				defer cancel()
+				return c.withOutbox(ctx, d, func(tables operate.Outbox) error {
+					found, err := c.whyIn(ctx, tables, d, cfg, args, topic, key)
+					if err == nil {
+						all = append(all, found...)
+					}
 					return err
-				}
-				found, err := c.whyIn(cmd.Context(), d, cfg, args, topic, key)
-				if err != nil {
-					return explain(d, err)
-				}
-				all = append(all, found...)
-				return nil
+				})
 			})
 			if err != nil && len(all) == 0 { // else what the others know is still said
 				return err
@@ -100,15 +104,11 @@ func unknown(args []string) error {
 	return relay.Hint(errors.New("the key has no pending and no dead event"), "what was delivered is found by its id only")
 }
 
-func (c *command) whyIn(ctx context.Context, d config.Database, cfg *config.Config, args []string, topic, key string) ([]finding, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	db, err := c.open(ctx, d, false)
-	if err != nil {
-		return nil, err
+func (c *command) whyIn(ctx context.Context, tables operate.Outbox, d config.Database, cfg *config.Config, args []string, topic, key string) ([]finding, error) {
+	o := inspect.Outbox{DB: tables.DB, Dialect: tables.Dialect, Names: tables.Names, Hub: d.Hub}
+	if d.Columns != nil {
+		o.Adopted = &tables
 	}
-	defer db.Close() //nolint:errcheck // it only read
-	o := db.outbox()
 	if len(args) == 0 {
 		return c.whyKey(ctx, o, d, cfg, topic, key)
 	}
@@ -195,7 +195,7 @@ func (c *command) printFindings(all []finding) {
 		}
 		if f.Event != nil {
 			e := f.Event
-			fmt.Fprintln(c.stdout, c.secrets.Scrub(oneLine(fmt.Sprintf("event %s (row %d of %q, generation %d) of topic %q: %s",
+			fmt.Fprintln(c.stdout, c.secrets.Scrub(oneLine(fmt.Sprintf("event %s (row %s of %q, generation %d) of topic %q: %s",
 				e.EventID, e.ID, f.Database, e.Generation, e.Topic, e.State))))
 		} else {
 			fmt.Fprintln(c.stdout, oneLine(fmt.Sprintf("topic %q of %q", f.Topic, f.Database)))

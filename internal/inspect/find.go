@@ -15,7 +15,7 @@ var ErrNoID = errors.New("not an id: neither a UUID nor the number of a row")
 
 // Event is where one event is and what is known of it; never its payload.
 type Event struct {
-	ID         int64  `json:"id,string"`
+	ID         string `json:"id"` // of its row
 	EventID    string `json:"event_id"`
 	Generation int    `json:"generation"`
 	Topic      string `json:"topic"`
@@ -36,6 +36,9 @@ type Event struct {
 	CauseClass string `json:"cause_class,omitempty"`
 	// EndedSeconds is how long ago it was delivered or died.
 	EndedSeconds float64 `json:"ended_seconds,omitempty"`
+
+	place int64  // in the order of its key
+	uuid  string // EventID, or what stands for it where that is no uuid
 }
 
 // fromOutbox reads pending events. The row's state is decided by the database's
@@ -67,6 +70,9 @@ FROM {{dead}}`
 // Find returns all that is known of an event, by its event id or by the number
 // of its row. A replayed event has several entries; pending ones come first.
 func (o Outbox) Find(ctx context.Context, id string) ([]Event, error) {
+	if o.Adopted != nil {
+		return adopted{o.Adopted}.find(ctx, id)
+	}
 	var arg any
 	where := " WHERE event_id = {{uuid:$1}}"
 	if number, err := strconv.ParseInt(id, 10, 64); err == nil {
@@ -90,6 +96,9 @@ func (o Outbox) Find(ctx context.Context, id string) ([]Event, error) {
 // Head returns the event of a key that all others of it wait for: the lowest
 // row that is due. ok is false if the key has none.
 func (o Outbox) Head(ctx context.Context, topic, key string) (head Event, ok bool, err error) {
+	if o.Adopted != nil {
+		return adopted{o.Adopted}.head(ctx, topic, key)
+	}
 	query := fromOutbox + ` WHERE topic = $1 AND key = $2
 		AND (held IS NOT NULL OR available_at IS NULL OR {{until:available_at}} <= 0)
 		ORDER BY id LIMIT 1`
@@ -102,6 +111,9 @@ func (o Outbox) Head(ctx context.Context, topic, key string) (head Event, ok boo
 
 // TopicsOf returns the topics in which a key has something pending or dead.
 func (o Outbox) TopicsOf(ctx context.Context, key string) ([]string, error) {
+	if o.Adopted != nil {
+		return adopted{o.Adopted}.topicsOf(ctx, key)
+	}
 	var topics []string
 	err := o.each(ctx, "topics of a key", `
 		SELECT topic FROM {{outbox}} WHERE key = $1 UNION SELECT topic FROM {{dead}} WHERE key = $1 ORDER BY 1 LIMIT 100`,
@@ -116,6 +128,9 @@ func (o Outbox) TopicsOf(ctx context.Context, key string) ([]string, error) {
 
 // Waiting counts a key's pending events, up to 10,000, and its dead letters.
 func (o Outbox) Waiting(ctx context.Context, topic, key string) (pending, dead int64, err error) {
+	if o.Adopted != nil {
+		return adopted{o.Adopted}.waiting(ctx, topic, key)
+	}
 	query, args := o.sql(`
 		SELECT (SELECT count(*) FROM (SELECT 1 FROM {{outbox}} WHERE topic = $1 AND key = $2 LIMIT 10000) p),
 		       (SELECT count(*) FROM (SELECT 1 FROM {{dead}} WHERE topic = $1 AND key = $2 LIMIT 10000) d)`, topic, key)
@@ -130,8 +145,9 @@ func (o Outbox) events(ctx context.Context, query string, args ...any) ([]Event,
 	var events []Event
 	err := o.each(ctx, "events", query, args, func(rows *sql.Rows) error {
 		var e Event
-		err := rows.Scan(&e.ID, &e.EventID, &e.Generation, &e.Topic, &e.Key, &e.Type, &e.State, &e.Held,
+		err := rows.Scan(&e.place, &e.EventID, &e.Generation, &e.Topic, &e.Key, &e.Type, &e.State, &e.Held,
 			&e.QueuedSeconds, &e.DueInSeconds, &e.Attempts, &e.Cause, &e.CauseClass, &e.EndedSeconds)
+		e.ID, e.uuid = strconv.FormatInt(e.place, 10), e.EventID
 		events = append(events, e)
 		return err
 	})

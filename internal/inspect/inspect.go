@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/mysqltext"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -24,6 +25,8 @@ type Outbox struct {
 	Names   outbox.Names
 	// Hub is the schema of the leases where the outbox is one of a pattern; else "".
 	Hub string
+	// Adopted has the events where they are in a table that is not ours; else nil.
+	Adopted *operate.Outbox
 }
 
 // hub is the outbox that has the leases.

@@ -32,6 +32,9 @@ type Routed func(topic string) bool
 func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, error) {
 	switch e.State {
 	case "delivered":
+		if o.Adopted != nil && e.EndedSeconds == e.QueuedSeconds { // a flag does not say when
+			return []Reason{{Code: "delivered", Text: "marked as sent"}}, nil
+		}
 		return []Reason{{Code: "delivered", Text: "delivered " + ago(e.EndedSeconds)}}, nil
 	case "dead":
 		return []Reason{{
@@ -73,7 +76,7 @@ func (o Outbox) headOf(ctx context.Context, e Event) (Event, error) {
 		return e, nil
 	}
 	head, ok, err := o.Head(ctx, e.Topic, e.Key)
-	if err != nil || !ok || head.ID >= e.ID {
+	if err != nil || !ok || head.ID == e.ID || head.place > e.place {
 		return e, err
 	}
 	return head, nil
@@ -93,7 +96,7 @@ func headReasons(e, head Event) []Reason {
 		return []Reason{{
 			Code: code + "_blocked",
 			Text: fmt.Sprintf("%s blocks the key after %d attempts, queued %s: %s", subject, head.Attempts, ago(head.QueuedSeconds), head.Cause),
-			Hint: fmt.Sprintf(`mend the cause, then "postrider retry --id %[1]d"; or give it up with "postrider skip --id %[1]d"`, head.ID),
+			Hint: fmt.Sprintf(`mend the cause, then "postrider retry --id %[1]s"; or give it up with "postrider skip --id %[1]s"`, head.ID),
 		}}
 	case relay.HeldRetry:
 		when := "now"
@@ -104,8 +107,10 @@ func headReasons(e, head Event) []Reason {
 			Code: code + "_retry",
 			Text: fmt.Sprintf("%s failed %d times, next try %s: %s", subject, head.Attempts, when, head.Cause),
 		}}
+	case "", relay.HeldBehind:
+		return nil
 	}
-	return nil
+	return []Reason{{Code: code + "_" + head.Held, Text: fmt.Sprintf("%s is held as %s: %s", subject, head.Held, head.Cause)}}
 }
 
 func pauseReasons(e Event, paused []relay.Control) []Reason {
@@ -136,7 +141,7 @@ func (o Outbox) laneReason(ctx context.Context, e Event) (Reason, error) {
 	if len(relays) == 0 {
 		return Reason{Code: "no_relay", Text: "no relay serves this outbox", Hint: `start one: "postrider relay"`}, nil
 	}
-	id, err := outbox.ParseID(e.EventID)
+	id, err := outbox.ParseID(e.uuid)
 	if err != nil {
 		return Reason{}, fmt.Errorf("event id: %w", err)
 	}

@@ -216,3 +216,29 @@ func TestUpgrade_ARelayRunsOnTheSchemaBeforeAndAfter(t *testing.T) {
 		w.equal("kept", w.list(operate.Delivered, all), "[a1 a2 a3 a4]")
 	})
 }
+
+func TestWhy_S18_NamesTheHeadInOurTablesAndInAdoptedOnes(t *testing.T) {
+	on(t, "sqlite postgres-adopted mariadb-adopted sqlite-adopted", func(w *world) {
+		ctx, o := w.t.Context(), inspect.Outbox{DB: w.DB, Dialect: w.Dialect}
+		if w.mapping != nil {
+			o.Adopted = &w.Outbox
+		}
+		w.write("orders", "a1 a2 a3 a4 b1")
+		rows := w.fetch()
+		w.settle(relay.Settlement{
+			Delivered: []relay.Ref{rows[0].Ref},
+			Dead:      []relay.Death{{Ref: rows[1].Ref, Class: "permanent"}},
+			Marks:     []relay.Mark{{Ref: rows[2].Ref, Held: relay.HeldBlocked, Error: "too large"}},
+		})
+		w.exec("INSERT INTO outbox_relay (instance, epoch, beat, host, version) VALUES ('one', 1, 1, 'h', 'v')")
+		for i, want := range []string{"delivered", "dead letter", "it blocks the key", "before it blocks the key", "owned by no relay"} {
+			found := ok(o.Find(ctx, fmt.Sprint(i+1)))(w)
+			w.equal("found", len(found), "1")
+			if reasons := fmt.Sprint(ok(o.Why(ctx, found[0], nil))(w)); !strings.Contains(reasons, want) {
+				w.t.Errorf("row %d: %s, want %s", i+1, reasons, want)
+			}
+		}
+		w.equal("topics", ok(o.TopicsOf(ctx, "a"))(w), "[orders]")
+		w.equal("pending and dead", fmt.Sprint(o.Waiting(ctx, "orders", "a")), "2 1 <nil>")
+	})
+}
