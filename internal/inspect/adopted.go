@@ -32,6 +32,9 @@ func EventOf(e operate.Event, now time.Time) Event {
 	return out
 }
 
+// heldSent is how the store holds a row that was sent and cannot be marked. Nobody waits for it.
+const heldSent = "sent"
+
 // adopted answers for an adopted table what find.go does for ours.
 type adopted struct{ *operate.Outbox }
 
@@ -84,7 +87,7 @@ func (a adopted) eachOfKey(ctx context.Context, topic, key string, visit func(Ev
 // head reads all of the key: lists are in the order of ids, which need not be that of sending.
 func (a adopted) head(ctx context.Context, topic, key string) (head Event, ok bool, err error) {
 	err = a.eachOfKey(ctx, topic, key, func(e Event) {
-		if !ok || e.place < head.place {
+		if e.Held != heldSent && (!ok || e.place < head.place) {
 			head, ok = e, true
 		}
 	}, operate.Pending)

@@ -14,7 +14,7 @@ import (
 type Reason struct {
 	// Code is for programs: delivered, dead, scheduled, head_blocked, head_retry,
 	// behind, topic_paused, destination_paused, no_route, no_relay, lane_free,
-	// lane_owned, unknown.
+	// lane_owned, unmarked, unknown.
 	Code string `json:"code"`
 	// Text is the sentence for people.
 	Text string `json:"text"`
@@ -44,6 +44,9 @@ func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, erro
 		}}, nil
 	case "scheduled":
 		return []Reason{{Code: "scheduled", Text: "scheduled by its writer: due in " + length(e.DueInSeconds)}}, nil
+	}
+	if e.Held == heldSent {
+		return []Reason{{Code: "unmarked", Text: "not sent again, but its table refuses the mark: " + e.Cause, Hint: "see the constraints and triggers of the table"}}, nil
 	}
 	var reasons []Reason
 	if e.Key != "" || e.Held != "" {
@@ -107,10 +110,8 @@ func headReasons(e, head Event) []Reason {
 			Code: code + "_retry",
 			Text: fmt.Sprintf("%s failed %d times, next try %s: %s", subject, head.Attempts, when, head.Cause),
 		}}
-	case "", relay.HeldBehind:
-		return nil
 	}
-	return []Reason{{Code: code + "_" + head.Held, Text: fmt.Sprintf("%s is held as %s: %s", subject, head.Held, head.Cause)}}
+	return nil
 }
 
 func pauseReasons(e Event, paused []relay.Control) []Reason {

@@ -240,5 +240,11 @@ func TestWhy_S18_NamesTheHeadInOurTablesAndInAdoptedOnes(t *testing.T) {
 		}
 		w.equal("topics", ok(o.TopicsOf(ctx, "a"))(w), "[orders]")
 		w.equal("pending and dead", fmt.Sprint(o.Waiting(ctx, "orders", "a")), "2 1 <nil>")
+		if w.mapping != nil {
+			w.exec("UPDATE outbox_hold SET held = 'sent'")
+			for row, want := range map[string]string{"3": "unmarked", "4": "lane_free"} {
+				w.equal("with a row that refuses its mark", ok(o.Why(ctx, ok(o.Find(ctx, row))(w)[0], nil))(w)[0].Code, want)
+			}
+		}
 	})
 }
