@@ -1,7 +1,8 @@
 package postgres
 
 // queryReport counts per topic, at most $1 rows per topic and state; a count that
-// reached it says so.
+// reached it says so. Rows get their time with their id, so the oldest of a backlog is among
+// its first, and the rest is counted in the index alone.
 //
 // Index: outbox_hot, outbox_held, outbox_scheduled and outbox_dead_died for the
 // counts, loose scans of the first two for the topics. Locks: ACCESS SHARE.
@@ -20,8 +21,13 @@ closed(topic) AS (
 ),
 states AS (
 	SELECT t.topic, 1 AS kind, c.* FROM hot t CROSS JOIN LATERAL (
-		SELECT count(*) AS n, min(at) AS oldest, count(*) >= $1::int AS cut, 0::bigint AS blocked FROM (
-			SELECT greatest(o.queued_at, o.available_at) AS at FROM {{outbox}} o
+		SELECT count(*) AS n, (
+			SELECT min(at) FROM (
+				SELECT greatest(o.queued_at, o.available_at) AS at FROM {{outbox}} o
+				WHERE o.topic >= t.topic AND o.topic <= t.topic AND /hot/ ORDER BY o.topic, o.id LIMIT least($1::int, 500)
+			) first
+		) AS oldest, count(*) >= $1 AS cut, 0::bigint AS blocked FROM (
+			SELECT FROM {{outbox}} o
 			WHERE o.topic >= t.topic AND o.topic <= t.topic AND /hot/ ORDER BY o.topic, o.id LIMIT $1
 		) s
 	) c WHERE t.topic IS NOT NULL

@@ -11,8 +11,8 @@ import (
 const reportRows = 10000
 
 // Report implements relay.Reporter. A count that reached 10,000 is a lower bound
-// and sets Estimated; the oldest event is exact unless more than 10,000 rows of
-// its topic stand before it.
+// and sets Estimated; the oldest event is exact unless 500 pending rows of its topic,
+// or 10,000 held ones, stand before it.
 func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 	if s.opened.Load() == nil {
 		return relay.Report{}, errNotOpen
