@@ -74,9 +74,12 @@ func (r *rig) look() {
 		r.ReportMetric(percentile(times, 50), name+"-p50-ms")
 		r.ReportMetric(percentile(times, 100), name+"-max-ms")
 	}
-	measure("status", "pending 100000", func() string { return postrider(r, "status", "--database", r.url) })
 	admin := regexp.MustCompile(`http://[0-9.:]+`).FindString(r.relay.tail(1000))
-	measure("scrape", `topic="paused-9"} 10000`, func() string { return r.get(admin + "/metrics") })
+	for _, backlog := range []string{"fresh", "vacuumed"} {
+		measure(backlog+"-status", "pending 100000", func() string { return postrider(r, "status", "--database", r.url) })
+		measure(backlog+"-scrape", `topic="paused-9"} 10000`, func() string { return r.get(admin + "/metrics") })
+		r.exec(`VACUUM outbox`) // as autovacuum does to a backlog that stands for a minute
+	}
 }
 
 func (r *rig) get(url string) string {
@@ -97,7 +100,8 @@ func (r *rig) get(url string) string {
 // prune starts the command at its default rate, and returns when it has begun to remove rows.
 func (r *rig) prune() (end func()) {
 	until := time.Now().AddDate(0, 0, -10).Add(time.Minute).Format(time.RFC3339)
-	cmd := exec.CommandContext(r.Context(), r.relay.cmd.Path, "prune", "--database", r.url, "--until", until)
+	file, _ := binary() // the relay was started from it
+	cmd := exec.CommandContext(r.Context(), file, "prune", "--database", r.url, "--until", until)
 	if err := cmd.Start(); err != nil {
 		r.Fatal(err)
 	}
