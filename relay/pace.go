@@ -8,7 +8,7 @@ import (
 // # When to fetch
 //
 // At once after a full fetch, after a ring of the doorbell, and when lanes were
-// gained. Otherwise after a delay that starts at firstDelay behind a fetch that
+// gained. Otherwise after a delay that starts at a millisecond behind a fetch that
 // brought something and doubles with each that did not, up to poll_interval.
 // Where the store can ring, the pump goes to sleep instead (wake.go).
 
@@ -52,7 +52,7 @@ func (p *pump) schedule(v *view, f Fetched, taken int, dropped bool, now time.Ti
 		// What held them back is on its way to commit: soon, but not in a spin.
 		p.delay = max(min(p.delay, 5*time.Millisecond), 2*firstDelay)
 	case p.expectsRow(now):
-		p.delay = max(p.delayAt(p.lastSecond(now))-now.Sub(v.sent), 0)
+		p.delay = max(p.delayAt(p.lastSecond(now))/2-now.Sub(v.sent), 0)
 	default:
 		p.delay = min(max(2*p.delay, firstDelay), p.db.PollInterval)
 	}
@@ -96,9 +96,9 @@ func (p *pump) noteDue(v *view, some bool, now time.Time) {
 
 // delayAt is the wait behind a fetch that brought something: the faster rows
 // come, the more of them a fetch should bring, or the fetches take the processor
-// from the writers. Up to 500 rows/s it is firstDelay, from 4,000 on busyDelay.
+// from the writers. Up to 1,000 rows/s it is 1 ms, from 4,000 on busyDelay.
 func (p *pump) delayAt(rowsPerSecond int) time.Duration {
-	return min(max(time.Duration(rowsPerSecond)*time.Microsecond, firstDelay), busyDelay, p.db.PollInterval)
+	return min(max(time.Duration(rowsPerSecond)*time.Microsecond, time.Millisecond), busyDelay, p.db.PollInterval)
 }
 
 // jitter shortens d by up to a fifth, so that relays do not march in step and
