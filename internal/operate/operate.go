@@ -44,6 +44,7 @@ type Search struct {
 	After *Ref // the last of the page before
 	Limit int
 	Now   time.Time // by the database's clock
+	Heads bool      // of held events, those that merely wait behind another are not wanted
 }
 
 func (o Outbox) table() Table {

@@ -95,6 +95,7 @@ func (o own) narrow(s Search) (where string, args []any) {
 	}
 	and(s.Named(), "(id IN (NULL%s) OR event_id IN (NULL%s))", &rows, &ids)
 	and(s.State == Held, "held IS NOT NULL")
+	and(s.Heads, "held <> 'behind'")
 	and(s.State == Scheduled, "held IS NULL AND available_at > queued_at")
 	and(s.FromRow != 0, "id >= %d", s.FromRow)
 	and(s.ToRow != 0, "id <= %d", s.ToRow)
