@@ -41,11 +41,8 @@ func (c *command) askRelay(ctx context.Context, a config.Admin, database string)
 		if labels["database"] != database {
 			continue
 		}
-		reasons = append(reasons, inspect.Reason{
-			Code: "destination_down",
-			Text: fmt.Sprintf("destination %q of broker %q has been down for %s", labels["destination"], labels["broker"],
-				time.Duration(m.GetGauge().GetValue()*float64(time.Second)).Round(time.Second)),
-		})
+		since := time.Duration(m.GetGauge().GetValue() * float64(time.Second))
+		reasons = append(reasons, inspect.DestinationDown(labels["broker"], labels["destination"], since))
 	}
 	return reasons
 }

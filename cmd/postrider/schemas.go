@@ -192,7 +192,7 @@ func (c *command) addTenants(ctx context.Context, d config.Database, hub *connec
 			continue // it may be locked
 		}
 		o.Names.Schema = schema
-		s.addStalled(ctx, o, schema)
+		o.AddStalled(ctx, &s.Status, schema)
 		if paused, err := o.Paused(ctx); err == nil {
 			for _, p := range paused {
 				s.Paused = append(s.Paused, fmt.Sprintf("%s %s in schema %s", p.Kind, p.Name, schema))

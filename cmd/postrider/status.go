@@ -13,33 +13,11 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/inspect"
-	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
 
-// outboxStatus is one database in "status --json". The names of its fields are
-// those of the metrics and of the health view.
-type outboxStatus struct {
-	Name string `json:"name"`
-	relay.Report
-	Relays []inspect.Relay     `json:"relays"`
-	Lanes  []inspect.LaneGroup `json:"lanes"`
-	Paused []string            `json:"paused,omitempty"`
-	// SchemaTroubles are those of a pattern of schemas.
-	SchemaTroubles []relay.SchemaTrouble `json:"schema_troubles,omitempty"`
-	// StalledOperations wait for somebody to continue or abort them.
-	StalledOperations []stalledOperation `json:"stalled_operations,omitempty"`
-	// Error is why nothing, or not all, could be read.
-	Error string `json:"error,omitempty"`
-	Hint  string `json:"hint,omitempty"`
-
-	relaysRead bool // without it, no relays does not mean that none runs
-}
-
-type stalledOperation struct {
-	operate.Operation
-	Schema string `json:"schema,omitempty"` // of a pattern
-}
+// outboxStatus is one database in "status --json".
+type outboxStatus struct{ inspect.Status }
 
 func (c *command) status() *cobra.Command {
 	var asJSON bool
@@ -109,8 +87,7 @@ func (c *command) judge(statuses []outboxStatus, limited bool, limit time.Durati
 // statusOf reads one database. What cannot be read is said in Error, and what
 // can be is still there.
 func (c *command) statusOf(ctx context.Context, d config.Database) outboxStatus {
-	s := outboxStatus{Name: d.Name, Relays: []inspect.Relay{}, Lanes: []inspect.LaneGroup{}}
-	s.Topics = []relay.TopicReport{}
+	s := outboxStatus{inspect.NewStatus(d.Name)}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	db, err := c.open(ctx, d, false)
@@ -129,38 +106,15 @@ func (c *command) statusOf(ctx context.Context, d config.Database) outboxStatus 
 		s.fail(d, err)
 		return s
 	}
-	if s.Topics == nil {
-		s.Topics = []relay.TopicReport{}
-	}
 	// A role for monitoring may read the view alone: then there is nothing to say
 	// of relays, and that is no error.
-	if relays, lanes, err := db.outbox().Relays(ctx); err == nil {
-		s.Relays, s.Lanes, s.relaysRead = relays, lanes.Groups(), true
-		if s.Lanes == nil {
-			s.Lanes = []inspect.LaneGroup{}
-		}
-	}
-	if paused, err := db.outbox().Paused(ctx); err == nil {
-		for _, p := range paused {
-			s.Paused = append(s.Paused, p.Kind+" "+p.Name)
-		}
-		s.addStalled(ctx, db.outbox(), "")
-		if d.IsPattern() {
-			c.addTenants(ctx, d, db, &s)
-		}
+	if _, err := db.outbox().Complete(ctx, &s.Status); err == nil && d.IsPattern() {
+		c.addTenants(ctx, d, db, &s)
 	}
 	for i := range s.Relays {
 		s.Relays[i].Host = oneLine(s.Relays[i].Host)
 	}
 	return s
-}
-
-// addStalled adds nothing where the tables have no operations yet, or the role may not read them.
-func (s *outboxStatus) addStalled(ctx context.Context, o inspect.Outbox, schema string) {
-	stalled, _ := operate.Outbox{DB: o.DB, Dialect: o.Dialect, Names: o.Names}.Stalled(ctx)
-	for _, op := range stalled {
-		s.StalledOperations = append(s.StalledOperations, stalledOperation{op, schema})
-	}
 }
 
 func (s *outboxStatus) fail(d config.Database, err error) {

@@ -70,7 +70,7 @@ func (c *command) printOne(s outboxStatus) error {
 			t.HeldEvents, t.ScheduledEvents, t.DeadEvents)
 	}
 	switch {
-	case !s.relaysRead:
+	case !s.RelaysRead:
 		fmt.Fprintln(w, "\n  relays: unknown to this role")
 	case len(s.Relays) == 0:
 		fmt.Fprintln(w, "\n  no relay")

@@ -98,8 +98,7 @@ func hideKeys(all []finding, l config.Log) {
 
 func unknown(args []string) error {
 	if len(args) == 1 {
-		return relay.Hint(errors.New("no event of this id is known"),
-			"its transaction has not committed or was rolled back, it was delivered longer ago than the retention, or it is in another database")
+		return relay.Hint(errors.New("no event of this id is known"), inspect.UnknownHint)
 	}
 	return relay.Hint(errors.New("the key has no pending and no dead event"), "what was delivered is found by its id only")
 }
