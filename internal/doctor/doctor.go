@@ -26,6 +26,8 @@ type Database struct {
 	Names   outbox.Names
 	// Store is one that no relay uses. Examine opens it, the caller closes it.
 	Store relay.Store
+	// InUse says that Store is a running relay's after all. It is then not opened again.
+	InUse bool
 	// Adopted is the outbox where that is a team's own table, else nil.
 	Adopted *Adopted
 	// History says that delivered events are to be kept, Doorbell that an idle relay is
@@ -36,6 +38,9 @@ type Database struct {
 	// MaxAge is the age from which a pending event or an open transaction is a finding.
 	MaxAge time.Duration
 }
+
+// DefaultMaxAge is the usual [Database].MaxAge.
+const DefaultMaxAge = 5 * time.Minute
 
 // Adopted is an outbox table that is not ours, in the schema of ours.
 type Adopted struct {
@@ -98,9 +103,12 @@ const checkTime = 30 * time.Second
 // Examine makes all checks of the database's kind, one after the other.
 func Examine(ctx context.Context, d Database) Checkup {
 	d.Names = d.Names.WithDefaults(d.Dialect)
-	e := &exam{Database: d, Checkup: Checkup{Checked: []string{}, Findings: []Finding{}}}
+	e := &exam{Database: d, opened: d.InUse, Checkup: Checkup{Checked: []string{}, Findings: []Finding{}}}
 	ofServer := map[outbox.Dialect][]check{outbox.Postgres: postgresChecks, outbox.MySQL: mysqlChecks, outbox.SQLite: sqliteChecks}
 	for _, c := range slices.Concat(storeChecks, ofServer[d.Dialect]) {
+		if d.InUse && c.name == "setup" { // its relay has logged that
+			continue
+		}
 		if e.opened || !c.ofTables {
 			e.make(ctx, c)
 		}

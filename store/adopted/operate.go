@@ -28,6 +28,9 @@ func (s *Store) Operate(competing bool) (operate.Outbox, error) {
 	return o, nil
 }
 
+// Table returns the name of the table, without its schema.
+func (s *Store) Table() string { return s.cfg.Table }
+
 // operated is their table as an operate.Table. Its history is the rows that are marked as
 // sent, without those that have a dead letter.
 type operated struct {
