@@ -24,6 +24,7 @@ has_moto() { [ -f "$cache/moto/$MOTO" ]; }
 has_python() { [ -f "$cache/writers/python/$PSYCOPG" ]; }
 has_java() { [ -f "$cache/writers/java/$PGJDBC" ]; }
 has_typescript() { cmp -s examples/writers/typescript/package.json "$cache/writers/typescript/package.json"; }
+has_browser() { cmp -s admin/testdata/browser/package.json "$cache/browser/package.json"; }
 has_tool() { [ -f "$cache/tools/${1%-*}/${1##*-}" ]; }
 has_promtool() { [ -x "$cache/tools/promtool" ]; }
 has_linter() { "$cache/bin/golangci-lint" version 2>/dev/null | grep -q "${GOLANGCI#v} "; }
@@ -40,6 +41,7 @@ have mosquitto || packages="$packages mosquitto"
 have javac || packages="$packages default-jdk-headless" # runs Kafka
 # For examples/spatial. It fits Debian's own PostgreSQL 15 only.
 has_postgis || [ ! -x /usr/lib/postgresql/15/bin/initdb ] || packages="$packages postgresql-15-postgis-3 postgresql-15-postgis-3-scripts"
+have chromium || packages="$packages chromium fonts-liberation" # shows the web page
 have npm || packages="$packages npm"
 has_kafka && has_java || have mvn || packages="$packages maven"
 has_moto && has_python || python3 -c 'import ensurepip' 2>/dev/null || packages="$packages python3-venv"
@@ -65,6 +67,7 @@ has_moto || plan="$plan\n  moto $MOTO, an emulator of SNS and SQS (PyPI), into .
 has_python || plan="$plan\n  psycopg $PSYCOPG (PyPI) into .cache"
 has_java || plan="$plan\n  PostgreSQL's JDBC driver $PGJDBC (Maven) into .cache"
 has_typescript || plan="$plan\n  pg and TypeScript (npm) into .cache"
+has_browser || plan="$plan\n  Playwright's driver and axe-core (npm) into .cache"
 has_promtool || plan="$plan\n  promtool (of Debian's Prometheus) into .cache"
 has_old_go || plan="$plan\n  Go toolchain $GO_OLD"
 has_linter || plan="$plan\n  golangci-lint $GOLANGCI into .cache (built from source: minutes)"
@@ -131,13 +134,14 @@ if ! has_java; then
 	mvn -q -B dependency:copy -Dartifact="org.postgresql:postgresql:$PGJDBC" -Dmdep.stripVersion=true -DoutputDirectory="$dir"
 	touch "$dir/$PGJDBC"
 fi
-if ! has_typescript; then
-	dir=$cache/writers/typescript
-	rm -rf "$dir" "$dir.new"; mkdir -p "$dir.new"
-	cp examples/writers/typescript/package.json "$dir.new"
-	(cd "$dir.new" && npm install --silent --no-fund --no-audit --no-package-lock)
-	mv "$dir.new" "$dir"
-fi
+from_npm() { # from_npm FOLDER-OF-PACKAGE.JSON TARGET
+	rm -rf "$2" "$2.new"; mkdir -p "$2.new"
+	cp "$1/package.json" "$2.new"
+	(cd "$2.new" && npm install --silent --no-fund --no-audit --no-package-lock)
+	mv "$2.new" "$2"
+}
+has_typescript || from_npm examples/writers/typescript "$cache/writers/typescript"
+has_browser || from_npm admin/testdata/browser "$cache/browser"
 
 has_old_go || GOTOOLCHAIN=$GO_OLD go version
 has_linter || GOBIN=$cache/bin GOFLAGS= go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$GOLANGCI"
