@@ -1,4 +1,5 @@
-// Package admin is a relay's HTTP side: health checks and Prometheus metrics.
+// Package admin is a relay's HTTP side: health checks, Prometheus metrics, and a web
+// page with its JSON API. It imports no database driver.
 //
 //	http.ListenAndServe("127.0.0.1:9464", admin.Handler(r, admin.Config{}))
 //
@@ -10,9 +11,12 @@
 //	/progressz  503 when something is due and nothing was settled for StallAfter:
 //	            for alerts, not for restarts
 //	/metrics    Prometheus
+//	/           the page: what is late, stuck or dead, and what to do about it
+//	/api/…      what the page reads and does; docs/web.md lists the routes
 //
 // The health checks say no more than yes or no and a reason without names of
-// events. Everything else needs the token, where there is one; without one it is
+// events, and the page's own files are the same for everybody.
+// Everything else needs the token, where there is one; without one it is
 // served only to requests that were addressed to this machine itself, since a
 // page from elsewhere can make a browser send requests to a loopback address.
 //

@@ -185,7 +185,7 @@ func TestMetrics_WithoutATokenForThisMachineOnly(t *testing.T) {
 			t.Errorf("Host %s: %d, want %d", host, code, want)
 		}
 	}
-	wants(t, h, "/", 404)
+	wants(t, h, "/other", 404)
 }
 
 func TestMetrics_Token(t *testing.T) {

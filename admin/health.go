@@ -19,14 +19,11 @@ type health struct {
 	stallAfter time.Duration
 	started    time.Time
 	ready      atomic.Bool // latched: see readyz
-
-	turn  chan struct{} // held by the request that asks
-	began time.Time     // when it began to
-	last  relay.Status
+	statuses   shared[relay.Status]
 }
 
 func newHealth(r Relay, stallAfter time.Duration) *health {
-	return &health{relay: r, stallAfter: stallAfter, started: time.Now(), turn: make(chan struct{}, 1)}
+	return &health{relay: r, stallAfter: stallAfter, started: time.Now(), statuses: newShared[relay.Status]()}
 }
 
 func (h *health) healthz(w http.ResponseWriter, r *http.Request) {
@@ -101,20 +98,9 @@ func (h *health) stalled(d relay.DatabaseStatus) error {
 	return nil
 }
 
-// status asks the databases, one request at a time; those that waited meanwhile
-// share the next answer. The checks need no token, and each of many at once would
-// take a connection that settles and leases wait for.
+// status is shared because the checks need no token.
 func (h *health) status(ctx context.Context) relay.Status {
-	came := time.Now()
-	h.turn <- struct{}{}
-	defer func() { <-h.turn }()
-	if !h.began.After(came) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), statusTimeout)
-		defer cancel()
-		h.began = time.Now()
-		h.last = h.relay.Status(ctx)
-	}
-	return h.last
+	return h.statuses.get(ctx, statusTimeout, h.relay.Status)
 }
 
 func answer(w http.ResponseWriter, err error) {

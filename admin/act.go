@@ -1,0 +1,183 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/internal/operate"
+)
+
+// # Preview and confirmation
+//
+// The two requests may reach different relays, so nothing is kept between them. A preview
+// answers with the digest of its events. The confirmation searches again, and starts only
+// if it finds the same. So nothing is touched that the operator was not shown, and a
+// confirmation that is sent twice moves no event twice. Where events keep dying that
+// would never succeed; hence the preview also says until when to search.
+
+// pageActions leave replay and prune, which read the history at length, to the commands.
+var pageActions = []operate.Action{operate.Retry, operate.Skip, operate.RetryDead, operate.Discard}
+
+var errAction = failure{http.StatusBadRequest, "not an action of the page", "it has retry, skip, dead retry and dead discard; the command line has the others"}
+
+// defaultRate is in events a second, as the commands have it.
+const defaultRate = 1000
+
+func (r request) plan(ctx context.Context) (*operate.Plan, error) {
+	action := operate.Action(r.Get("action"))
+	if !slices.Contains(pageActions, action) {
+		return nil, errAction
+	}
+	f, err := r.filter(ctx, "action")
+	if err != nil {
+		return nil, err
+	}
+	return r.desk.Plan(ctx, action, f)
+}
+
+func (s *Server) preview(ctx context.Context, r request) (any, error) {
+	p, err := r.plan(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p.Sample = s.hideKeys(p.Sample...)
+	answer := object{"plan": p, "digest": p.Digest()}
+	if !p.First.IsZero() && !r.Has("id") {
+		answer["until"] = p.Last.Add(time.Microsecond)
+	}
+	return answer, nil
+}
+
+func (s *Server) start(ctx context.Context, r request) (any, error) {
+	by, err := r.actor()
+	if err != nil {
+		return nil, err
+	}
+	p, err := r.plan(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if p.Total == 0 || p.Digest() != r.body.Digest {
+		return nil, failure{http.StatusConflict, "the events are not those of the preview: nothing was changed", "look at a new preview"}
+	}
+	return s.work(ctx, r, by, func() (operate.Operation, error) { return r.desk.Start(ctx, p, by) })
+}
+
+func (s *Server) goOn(ctx context.Context, r request) (any, error) {
+	op, by, err := r.operationAndActor(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Contains(pageActions, op.Action) {
+		return nil, errAction
+	}
+	return s.work(ctx, r, by, func() (operate.Operation, error) {
+		op.Stage = operate.Running
+		return op, r.desk.Continue(ctx, op.ID, by)
+	})
+}
+
+// work begins an operation and leaves the rest to Run, so that it outlives the browser's
+// tab. It begins only once Run has taken it: else it would be running with nobody at it.
+func (s *Server) work(ctx context.Context, r request, by operate.Actor, begin func() (operate.Operation, error)) (any, error) {
+	begun := make(chan int64, 1)
+	defer close(begun)
+	job := func(ctx context.Context) {
+		if id, ok := <-begun; ok {
+			if _, err := r.desk.Run(ctx, id, by, operate.Pace{Rate: cmp.Or(int(r.body.Rate), defaultRate)}); err != nil {
+				s.cfg.Logger.Error("operation stopped", "database", r.Get("database"), "operation", id,
+					"error", s.cfg.Scrub(err.Error()), "hint", "continue or abort it")
+			}
+		}
+	}
+	select {
+	case s.jobs <- job:
+	case <-ctx.Done():
+		return nil, failure{http.StatusServiceUnavailable, "nothing runs operations here", "the relay is stopping, or its application does not call admin.Server.Run"}
+	}
+	op, err := begin()
+	if err != nil {
+		return nil, err
+	}
+	begun <- op.ID
+	s.logAction(r, by, string(op.Action))
+	return op, nil
+}
+
+func (s *Server) abort(ctx context.Context, r request) (any, error) {
+	op, by, err := r.operationAndActor(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if op, err = r.desk.Abort(ctx, op.ID, by); err == nil {
+		s.logAction(r, by, "abort")
+	}
+	return op, err
+}
+
+// control makes the route that pauses, or the one that resumes.
+func (s *Server) control(action string, do func(operate.Outbox, context.Context, operate.Target, operate.Actor) (bool, error)) answerFunc {
+	return func(ctx context.Context, r request) (any, error) {
+		by, err := r.actor()
+		if err != nil {
+			return nil, err
+		}
+		changed, err := do(r.desk.Outbox, ctx, operate.Target{Kind: r.Get("kind"), Name: r.Get("name")}, by)
+		if changed {
+			s.logAction(r, by, action)
+		}
+		return object{"changed": changed}, err
+	}
+}
+
+func (s *Server) logAction(r request, by operate.Actor, action string) {
+	s.cfg.Logger.Info("action on the page", "database", r.Get("database"), "action", action, "by", by.Name)
+}
+
+// actor is who has signed on or, where nobody does, who they say they are.
+func (r request) actor() (operate.Actor, error) {
+	name := cmp.Or(r.user, strings.TrimSpace(r.body.By))
+	if name == "" {
+		return operate.Actor{}, operate.Refuse(`say who you are in "by"`, "the audit needs a name")
+	}
+	return operate.Actor{Name: name + " (web)", Reason: r.body.Reason}, nil
+}
+
+func (r request) operationAndActor(ctx context.Context) (op operate.Operation, by operate.Actor, err error) {
+	if by, err = r.actor(); err == nil {
+		op, err = r.operation(ctx)
+	}
+	return op, by, err
+}
+
+func (r request) operation(ctx context.Context) (operate.Operation, error) {
+	id, err := r.number("operation")
+	if err != nil {
+		return operate.Operation{}, err
+	}
+	return r.desk.Operation(ctx, id)
+}
+
+func operation(ctx context.Context, r request) (any, error) { return r.operation(ctx) }
+
+func operations(ctx context.Context, r request) (any, error) {
+	return newest(ctx, r, "operations", r.desk.Operations)
+}
+
+func audit(ctx context.Context, r request) (any, error) {
+	return newest(ctx, r, "entries", r.desk.Audit)
+}
+
+// newest answers with a page of a list that is read from its end.
+func newest[T any](ctx context.Context, r request, name string, read func(context.Context, int64, int) ([]T, error)) (any, error) {
+	before, err := r.number("before")
+	if err != nil {
+		return nil, err
+	}
+	all, err := read(ctx, before, pageRows+1)
+	return object{name: all[:min(len(all), pageRows)], "more": len(all) > pageRows}, err
+}

@@ -1,0 +1,132 @@
+package admin_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/admin"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+func TestAPI_S18_S19_FromTroubleToCalm(t *testing.T) {
+	eachWorld(t, func(t *testing.T, w *world) {
+		w.serve(admin.Config{Actions: true})
+		w.trouble()
+		w.await("status", "concerns.*.kind databases.0.relays.*.host", "stuck dead relay-1")
+		head := w.get("held").has("events.*.id events.0.key more", "2 "+relay.HashKey(canary+"-order")+" false")
+		w.get("causes").has("causes.*.topic causes.*.events", "mails 2")
+		w.get("event?id=3").has("event.held reasons.0.code trace_id", "behind head_blocked "+trace)
+		w.get("neighbours?id=2").has("events.*.type events.*.state", "placed bad paid delivered held held")
+		w.get("event?id=99").fails(http.StatusNotFound)
+		if found := w.get("doctor").has("checkups.*.subject", "Database shop").at("checkups.0.findings.*.problem"); !strings.Contains(found, "wait for an operator: 1") {
+			t.Errorf("doctor: %s", found)
+		}
+
+		// A link follows its event from table to table.
+		id := "id=" + url.QueryEscape(head.at("events.0.event_id"))
+		link := "event?" + id + "&at=" + url.QueryEscape(head.at("events.0.at"))
+		w.act("action=retry&"+id, "1")
+		w.await(link, "event.held event.attempts", "blocked 2")
+		w.act("action=skip&"+id, "1")
+		w.get(link).has("event.cause_class reasons.*.code", "skipped dead")
+		w.await("event?id=3", "event.state", "delivered")
+		w.act("action=dead+discard&id=5", "1")
+		w.mended.Store(true)
+		w.act("action=dead+retry", "2")
+		w.await(link, "event.state", "delivered")
+		w.await("status", "concerns databases.0.pending_events", "[] 0")
+		if n := len(w.broker.Log()); n != 4 {
+			t.Errorf("%d events arrived, want all but the discarded one", n)
+		}
+
+		w.post("pause?kind=topic&name=orders", `{"by":"bob"}`).has("changed", "true")
+		w.await("status", "concerns.*.pause.by", "bob (web)")
+		w.post("resume?kind=topic&name=orders", `{"by":"bob"}`).has("changed", "true")
+		w.get("audit").has("entries.*.action", "resume pause dead retry dead retry dead discard dead discard skip skip retry retry")
+		w.get("operations?before=2").has("operations.*.by operations.*.reason", "ann (web) ticket 17")
+		past := "'2020-01-01'"
+		if w.outbox.Dialect == outbox.SQLite {
+			past = "0"
+		}
+		w.exec("UPDATE outbox_operation SET state = 'running', updated_at = " + past + " WHERE id = 1")
+		w.await("status", "concerns.*.text", "Operation 1 (retry by ann (web)) stands still")
+	})
+}
+
+func TestAPI_AConfirmationTouchesOnlyWhatWasPreviewed(t *testing.T) {
+	eachWorld(t, func(_ *testing.T, w *world) {
+		w.serve(admin.Config{Actions: true})
+		w.trouble()
+		const discard = "?action=dead+discard&topic=mails"
+		preview := w.post("preview"+discard, "{}").has("plan.total", "2")
+		until := "&until=" + url.QueryEscape(preview.at("until"))
+		w.await("events?state=dead&until=2ms", "events.*.topic", "mails mails") // SQLite's clock has moved on
+		w.write("mails", "", "bad")
+		w.await("causes", "causes.*.events", "3")
+
+		w.serve(admin.Config{Actions: true})
+		w.post("start"+discard, confirmed(preview, 0)).fails(http.StatusConflict)
+		w.post("start?action=dead+retry"+until, confirmed(preview, 0)).fails(http.StatusConflict)
+		w.post("start"+discard+until, `{"by":"ann"}`).fails(http.StatusConflict)
+		w.post("start"+discard+until, confirmed(preview, 0)).has("total", "2")
+		w.await("events?state=dead", "events.*.id", "6")
+		w.post("start"+discard+until, confirmed(preview, 0)).fails(http.StatusConflict)
+	})
+}
+
+func TestAPI_AnOperationThatIsStoppedCanGoOn(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "postgres")
+	stop := w.serve(admin.Config{Actions: true})
+	w.buryMany(3600) // an hour's work at one a second
+	w.post("start?action=dead+discard", confirmed(w.post("preview?action=dead+discard", "{}"), 1)).has("state", "running")
+	stop()
+	w.serve(admin.Config{Actions: true})
+	w.get("operation?operation=1").has("state left", "aborted "+w.post("preview?action=dead+discard", "{}").at("plan.total"))
+	w.post("continue?operation=1", `{"by":"bob","rate":1}`).has("state", "running")
+	w.post("abort?operation=1", `{"by":"bob"}`).has("state", "aborted")
+	w.post("continue?operation=1", `{"by":"bob","rate":60000}`).has("state", "running")
+	w.await("operation?operation=1", "state done", "finished 3600")
+}
+
+// buryMany makes dead letters in PostgreSQL, each with another cause.
+func (w *world) buryMany(n int) {
+	w.exec(fmt.Sprintf(`INSERT INTO outbox_dead (id, event_id, generation, topic, key, content_type, created_at, queued_at, attempts, cause_class, cause)
+		SELECT 9007199254740992 + n, gen_random_uuid(), 0, 'mails', '', '', now(), now(), 1, 'permanent', n || ' bytes' FROM generate_series(1, %d) n`, n))
+}
+
+func TestAPI_ListsAreBoundedAndIDsAreStrings(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "postgres")
+	w.serve(admin.Config{})
+	w.buryMany(1001)
+	w.get("causes").has("causes.*.events causes.*.various more", "1000 true true")
+	first := w.get("events?state=dead").has("events.0.id", "9007199254740993")
+	w.exec("DELETE FROM outbox_dead WHERE id < 9007199254741000")
+	w.get("events?state=dead&cursor="+first.at("next")).has("events.0.id", "9007199254741043")
+
+	w.write("orders", "k", slices.Repeat([]string{"t"}, 30)...)
+	w.get("neighbours?id=12").has("events.*.id", "7 8 9 10 11 12 13 14 15 16 17")
+	w.exec("UPDATE outbox SET held = CASE WHEN id > 15 THEN 'blocked' ELSE 'behind' END")
+	w.get("held").has("events.*.id more", "16 17 18 19 20 21 22 23 24 25 true")
+}
+
+func TestAPI_RefusesWhatWouldSelectTooMuch(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "sqlite")
+	w.serve(admin.Config{Actions: true})
+	for query := range strings.FieldsSeq("topik=a topic= topic=a&topic=b topic=%zz topic=a;b since=yesterday id=x key=%00") {
+		w.post("preview?action=dead+discard&"+query, "{}").fails(http.StatusBadRequest)
+	}
+	w.post("preview?action=prune&until=0s", "{}").fails(http.StatusBadRequest)
+	for _, body := range []string{"", "{}", `{"by":"a","topic":"t"}`, `{"by":"a","rate":-1}`, strings.Repeat(" ", 1<<15) + `{"by":"a"}`} {
+		w.post("pause?kind=topic&name=t", body).fails(http.StatusBadRequest)
+	}
+	w.get("events?state=dead&schema=other").fails(http.StatusNotFound)
+	w.get("audit").has("entries", "[]")
+}

@@ -1,0 +1,76 @@
+package admin
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"time"
+)
+
+// Config configures the handler. The zero value works on a loopback address, and
+// changes nothing. Its functions are called from many goroutines.
+type Config struct {
+	// TokenFile holds the token that requests to /metrics and /api must carry as
+	// "Authorization: Bearer TOKEN". It is read anew for each request, so that
+	// it can be rotated. Default: none, and only requests to this machine's own
+	// names are served.
+	TokenFile string
+	// BasePath is put before all paths, such as "/postrider". Default none.
+	BasePath string
+	// StallAfter: see /progressz. The page calls an event late from this age on.
+	// Default 60s.
+	StallAfter time.Duration
+	// Aliases serve metrics under further names, by their name.
+	Aliases map[string]Alias
+	// MaxLabelValues bounds the topics, the pairs of topic and type, and the destinations
+	// that have numbers of their own; the others are counted together as "other".
+	// Default 1000.
+	MaxLabelValues int
+	// Logger receives what goes wrong while serving, each action, and each look at a
+	// payload. Default: none.
+	Logger *slog.Logger
+
+	// Outboxes let the page read the tables of the relay's databases. Default: none,
+	// and it shows only what the relay's status says.
+	Outboxes []Outbox
+	// Actions lets the page retry, skip, discard, pause and resume. It needs
+	// [Server.Run]. Default false.
+	Actions bool
+	// Payloads lets the page show an event's payload and headers when asked.
+	// Default false.
+	Payloads bool
+	// Redact changes what Payloads lets through before it is shown. After an error
+	// nothing is shown, nor is the error, which may quote the payload. Default: none.
+	Redact func(*Content) error
+	// PlainKeys shows keys as they are, not hashed. Default false.
+	PlainKeys bool
+	// Authorize is the application's own sign-on. For /api, which has all data, it takes the
+	// place of the token and of the rule for localhost. Requests that are not GET
+	// change something or prepare to; user is whom the audit names. Default: none.
+	Authorize func(*http.Request) (user string, ok bool)
+	// UserHeader is the header in which an ingress names who has signed on. The ingress
+	// must overwrite what a client sent. Default: none, and operators type their name.
+	UserHeader string
+	// Scrub removes secrets from the texts of errors before the API answers with them.
+	// Default: none.
+	Scrub func(string) string
+	// Doctor makes the page's checks. Default: those that "postrider doctor" makes of a
+	// database's server and tables, for each of Outboxes.
+	Doctor func(context.Context) []Checkup
+}
+
+func (c Config) withDefaults() Config {
+	if c.StallAfter == 0 {
+		c.StallAfter = time.Minute
+	}
+	if c.MaxLabelValues == 0 {
+		c.MaxLabelValues = 1000
+	}
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c.Scrub == nil {
+		c.Scrub = func(text string) string { return text }
+	}
+	return c
+}

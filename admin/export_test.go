@@ -1,0 +1,9 @@
+package admin
+
+import (
+	"maps"
+	"slices"
+)
+
+// Routes lists the API, so that a new route is under the tests of all routes at once.
+func (s *Server) Routes() []string { return slices.Sorted(maps.Keys(s.routes())) }

@@ -1,0 +1,121 @@
+package admin
+
+import (
+	"crypto/sha256"
+	"crypto/subtle"
+	"mime"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+)
+
+// # Who gets in
+//
+//	another machine          needs the token. Without one the peer must be this machine,
+//	                         and no proxy, since anybody can write "Host: localhost"
+//	DNS rebinding            makes a foreign name lead here: without a token, Host must
+//	                         name this machine; with one, that origin does not have it
+//	a page of another site   has no token, but an ingress's cookie or loopback would let
+//	                         it in. What a browser marks as cross-origin is refused, and
+//	                         a change must be JSON, which no browser sends across origins
+//	                         without a preflight, which is never granted
+//	a topic, key or error    may hold markup. The page makes text nodes alone, and the
+//	                         policy lets no string become markup or script
+
+const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+
+// secure sets the headers that keep a browser from guessing, keeping and sharing.
+func secure(h http.Header) {
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Cache-Control", "no-store")
+	h.Set("Content-Security-Policy", contentPolicy)
+	h.Set("X-Frame-Options", "DENY")
+	h.Set("Referrer-Policy", "same-origin")
+	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+}
+
+// admit decides on a request to the API, and says who has signed on, if anybody.
+func (s *Server) admit(w http.ResponseWriter, r *http.Request) (user string, err error) {
+	if user, err = s.identify(w, r); err != nil {
+		return "", err
+	}
+	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	switch site := r.Header.Get("Sec-Fetch-Site"); {
+	case site == "cross-site", site == "same-site", new(http.CrossOriginProtection).Check(r) != nil:
+		return "", failure{http.StatusForbidden, "request from another origin", "a proxy in between must pass Host on as it is"}
+	case r.Method != http.MethodPost:
+		return user, nil
+	case !s.cfg.Actions:
+		return "", failure{http.StatusForbidden, "this page is read-only", "set admin.actions, or use the command line"}
+	case kind != "application/json":
+		return "", failure{http.StatusUnsupportedMediaType, "the request is not JSON", "send Content-Type: application/json"}
+	case user == "" && s.cfg.UserHeader != "":
+		return "", failure{http.StatusForbidden, "nobody has signed on", "come through the ingress, which sets " + s.cfg.UserHeader}
+	}
+	return user, nil
+}
+
+func (s *Server) identify(w http.ResponseWriter, r *http.Request) (user string, err error) {
+	if s.cfg.Authorize != nil {
+		user, ok := s.cfg.Authorize(r)
+		if !ok {
+			return "", failure{http.StatusForbidden, "not allowed", "sign on to the application, as somebody who may do this"}
+		}
+		return user, nil
+	}
+	proxied := r.Header.Get("Forwarded")+r.Header.Get("X-Forwarded-For")+r.Header.Get("X-Real-Ip") != ""
+	if s.cfg.TokenFile == "" && (proxied || !isLocal(r.RemoteAddr)) {
+		return "", errNotLocal
+	}
+	return r.Header.Get(s.cfg.UserHeader), s.checkToken(w, r)
+}
+
+var errNotLocal = failure{http.StatusForbidden, "without a token file this address answers to localhost only", "set admin.token_file"}
+
+// protect guards the metrics.
+func (s *Server) protect(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := s.checkToken(w, r); err != nil {
+			http.Error(w, err.Error(), failureOf(err).status)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// checkToken lets a request through that carries the token or, where there is
+// none, that is addressed to this machine itself.
+func (s *Server) checkToken(w http.ResponseWriter, r *http.Request) error {
+	if s.cfg.TokenFile == "" {
+		if !isLocal(r.Host) {
+			return errNotLocal
+		}
+		return nil
+	}
+	text, err := os.ReadFile(s.cfg.TokenFile)
+	want := strings.TrimSpace(string(text))
+	if err != nil || want == "" {
+		s.cfg.Logger.Error("token file unreadable or empty: request refused", "file", s.cfg.TokenFile)
+		return failure{http.StatusInternalServerError, "the server cannot read its token", "see the relay's log"}
+	}
+	given, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+	// Hashes, so that the comparison's time tells not even the length.
+	a, b := sha256.Sum256([]byte(given)), sha256.Sum256([]byte(want))
+	if subtle.ConstantTimeCompare(a[:], b[:]) != 1 {
+		w.Header().Set("WWW-Authenticate", "Bearer")
+		return failure{http.StatusUnauthorized, "token missing or wrong", "it is in the file that admin.token_file names"}
+	}
+	return nil
+}
+
+// isLocal reports whether a host, with or without a port, is this machine.
+func isLocal(host string) bool {
+	if name, _, err := net.SplitHostPort(host); err == nil {
+		host = name
+	}
+	host = strings.Trim(host, "[]")
+	ip := net.ParseIP(host)
+	return host == "localhost" || ip != nil && ip.IsLoopback()
+}

@@ -1,0 +1,59 @@
+// What operators did, here or with the commands: operations and the audit.
+
+import { account, confirm, isPageAction, pause } from "./act.js";
+import { scopeOf, session } from "./api.js";
+import { h } from "./dom.js";
+import { capital } from "./format.js";
+import { badge, button, card, code, field, form, heading, link, quiet, row, scopeFields, searchForm, table, time } from "./parts.js";
+
+export async function* activity(params, read) {
+  const scope = scopeOf(params);
+  const [started, audit] = await Promise.all(["operations", "audit"].map((list) => read(list, { ...scope, before: params[list] })));
+  const older = (list, items, text) => row(link("activity", { ...scope, [list]: items.at(-1).id }, text));
+  const choice = scopeFields(scope);
+  yield [
+    h("div", { class: "row spread" }, heading("Activity"), choice.length > 0 && searchForm("activity", scope, "Show", choice)),
+    session.actions && card("Pause a topic or a destination", pauseForm(scope)),
+    card("Operations", operations(scope, started.operations), started.more && older("operations", started.operations, "Older operations")),
+    card("Audit", entries(audit.entries), audit.more && older("audit", audit.entries, "Older entries")),
+  ];
+}
+
+function pauseForm(scope) {
+  return form((target) => pause({ ...scope, ...target }),
+    h("label", {}, "Kind", h("select", { name: "kind" }, h("option", {}, "topic"), h("option", {}, "destination"))),
+    field("Name", "name", "", { required: true }),
+    h("button", {}, "Pause…"));
+}
+
+function operations(scope, all) {
+  const control = (route, op, effect) => {
+    const title = `${capital(route)} operation ${op.id}`;
+    const open = () => confirm(route, title, `${capital(op.action)}: ${account(op)}. ${effect}`, { ...scope, operation: op.id });
+    return button(`${capital(route)}…`, open, { "aria-label": title });
+  };
+  // One whose process was killed is still called running.
+  const controls = (op) => [
+    op.state === "running" && control("abort", op, "What is done stays done."),
+    ["running", "aborted"].includes(op.state) && isPageAction(op.action) && control("continue", op, "The rest is done, in order."),
+  ];
+  if (all.length === 0) return quiet("None yet.");
+  return table("Operations", all, [
+    ["No.", (op) => op.id, "tight"],
+    ["What", (op) => [op.action, quiet(code(op.selection))], "wide"],
+    ["By", (op) => op.by],
+    ["State", (op) => [badge(op.state), quiet(account(op))]],
+    ["Last change", (op) => time(op.updated_at), "tight"],
+    session.actions && ["Action", controls, "actions"],
+  ]);
+}
+
+function entries(all) {
+  if (all.length === 0) return quiet("Nobody has changed anything yet.");
+  return table("Audit", all, [
+    ["When", (e) => time(e.at), "tight"],
+    ["Who", (e) => e.by],
+    ["What", (e) => [e.action, e.operation && ` (operation ${e.operation})`, quiet(code(e.detail))], "wide"],
+    ["Reason", (e) => e.reason],
+  ]);
+}

@@ -1,0 +1,53 @@
+// The JSON API. The token is kept for this tab alone and is sent in a header: a cookie
+// would go along with requests that other sites make.
+
+// What the server allows, from api/session.
+export const session = {};
+
+export const setToken = (token) => sessionStorage.setItem("postrider.token", token);
+export const getToken = () => sessionStorage.getItem("postrider.token");
+
+export const get = (route, params, signal) => call(route, params, { signal });
+export const post = (route, params, body = {}) => call(route, params, { method: "POST", body: JSON.stringify(body) });
+
+// query leaves out what is empty.
+export function query(params = {}) {
+  const text = new URLSearchParams(Object.entries(params).filter(([, value]) => value)).toString();
+  return text && `?${text}`;
+}
+
+// A little longer than the server takes to give up.
+const patience = 60_000;
+
+// call throws an Error with a hint and, if the server answered, its status.
+async function call(route, params, options) {
+  const headers = { "Content-Type": "application/json" };
+  if (getToken()) headers.Authorization = `Bearer ${getToken()}`;
+  const signal = AbortSignal.any([AbortSignal.timeout(patience), options.signal].filter(Boolean));
+  let response, answer;
+  try {
+    response = await fetch(`api/${route}${query(params)}`, { ...options, headers, signal });
+    answer = await response.json();
+  } catch {
+    const hint = options.body
+      ? "Activity shows whether anything was changed."
+      : 'If your sign-on has expired, reload. "postrider status" works without a relay.';
+    throw Object.assign(new Error("The relay does not answer"), { hint });
+  }
+  if (!response.ok) throw Object.assign(new Error(answer.error), { hint: answer.hint, status: response.status });
+  return answer;
+}
+
+export const outboxOf = (database) => session.outboxes.find((o) => o.name === database);
+
+// scopeOf is the outbox that a view is about.
+export function scopeOf({ database = session.outboxes[0]?.name, schema }) {
+  return { database, schema: outboxOf(database)?.many_schemas ? schema : undefined };
+}
+
+// topicScope takes apart the SCHEMA/TOPIC of a database with many schemas.
+export function topicScope(database, topic) {
+  if (!topic || !outboxOf(database)?.many_schemas) return { database, topic };
+  const slash = topic.indexOf("/");
+  return { database, schema: decodeURIComponent(topic.slice(0, slash)), topic: topic.slice(slash + 1) };
+}

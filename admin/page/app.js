@@ -1,0 +1,118 @@
+// Chooses the view by the address, #VIEW?PARAMETERS, and keeps it fresh.
+//
+// A view is an async generator of its parameters, a function that reads the API, and
+// whether it is on the screen already. It yields its whole content, and may do so again
+// as slower parts arrive.
+
+import { activity } from "./activity.js";
+import { get, getToken, session, setToken } from "./api.js";
+import { doctor } from "./doctor.js";
+import { h, show, update } from "./dom.js";
+import { event } from "./event.js";
+import { events } from "./events.js";
+import { capital } from "./format.js";
+import { overview } from "./overview.js";
+import { address, button, field, form, heading, problem, quiet } from "./parts.js";
+import { forgetDetails } from "./trouble.js";
+
+const views = new Map(Object.entries({ overview, events, event, activity, doctor }));
+// The others may read whole tables, and do so only when asked.
+const liveViews = ["overview", "activity"];
+const interval = 5000;
+
+const [content, alert, live, mode] = ["view", "alert", "live", "mode"].map((id) => document.getElementById(id));
+let loading, timer, onScreen;
+
+async function load({ focus = false, unasked = false } = {}) {
+  loading?.abort();
+  clearTimeout(timer);
+  const { signal } = (loading = new AbortController());
+  const [, wanted, search] = location.hash.match(/^#?([^?]*)(.*)/);
+  const name = views.has(wanted) ? wanted : "overview";
+  const params = Object.fromEntries(new URLSearchParams(search));
+  const read = (route, about) => get(route, about, signal);
+  const again = onScreen === location.hash;
+  const unwanted = () => signal.aborted || (again && unasked && !live.checked);
+  if (!again) blank(capital(name), quiet("Loading…"));
+  if (focus) content.querySelector("h1").focus();
+  const slow = setTimeout(() => stale({ message: "Still waiting for the relay" }), 3 * interval);
+  try {
+    if (!session.outboxes) Object.assign(session, await read("session"));
+    drawHeader(name, params);
+    for await (const nodes of views.get(name)(params, read, again)) {
+      if (unwanted()) return;
+      clearTimeout(slow);
+      onScreen = location.hash;
+      draw(nodes);
+      schedule(name); // now: a part that is slow must not hold up the next look
+    }
+  } catch (error) {
+    if (unwanted()) return;
+    if (error.status === 401) return signIn(error);
+    if (onScreen !== location.hash) blank(capital(name), button("Try again", () => load({ focus: true })));
+    stale(error);
+    schedule(name);
+  } finally {
+    clearTimeout(slow);
+  }
+}
+
+function schedule(name) {
+  clearTimeout(timer);
+  if (liveViews.includes(name)) timer = setTimeout(tick, interval);
+}
+
+function tick() {
+  if (live.checked) load({ unasked: true });
+}
+
+function draw(nodes) {
+  const hadFocus = content.contains(document.activeElement);
+  update(content, nodes);
+  show(alert);
+  content.classList.remove("stale");
+  const title = content.querySelector("h1");
+  document.title = `${title.textContent} · Postrider`;
+  if (hadFocus && !content.contains(document.activeElement)) title.focus({ preventScroll: true });
+}
+
+function blank(title, ...nodes) {
+  onScreen = undefined;
+  draw(h("div", { class: "blank" }, heading(title), nodes));
+}
+
+// stale keeps what was last known, but it must not pass for the present.
+function stale(error) {
+  update(alert, problem(error), onScreen !== undefined && quiet("What stands below is out of date."));
+  content.classList.add("stale");
+  document.title = `${capital(error.message)} · Postrider`;
+}
+
+function drawHeader(current, { database, schema }) {
+  const names = session.outboxes.length > 0 ? ["overview", "events", "activity", "doctor"] : ["overview"];
+  update(document.querySelector("nav"), names.map((name) =>
+    h("a", { href: address(name, { database, schema }), "aria-current": name === current && "page" }, capital(name))));
+  update(mode, [session.user, !session.actions && "Read-only"].filter(Boolean).join(" · "));
+  live.parentElement.hidden = !liveViews.includes(current);
+}
+
+function signIn(error) {
+  const submit = ({ token }) => {
+    setToken(token.trim());
+    load({ focus: true });
+  };
+  blank("Sign in",
+    quiet("Enter the token of admin.token_file. It is kept until you close this tab."),
+    // What is not ASCII cannot stand in a header.
+    form(submit, field("Token", "token", "", { type: "password", required: true, pattern: "[ -~]+" }), h("button", {}, "Sign in")));
+  if (getToken()) show(alert, problem(error));
+  content.querySelector("input").focus();
+}
+
+addEventListener("hashchange", () => load({ focus: true }));
+addEventListener("refresh", () => {
+  forgetDetails();
+  load();
+});
+live.onchange = tick;
+load();

@@ -1,0 +1,48 @@
+// Building the document. Whatever is no node becomes a text node, so a topic, key or error
+// is never read as markup.
+
+export const h = (tag, attributes, ...children) => fill(document.createElement(tag), attributes, children);
+
+export const svg = (tag, attributes, ...children) =>
+  fill(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes, children);
+
+// False, null and undefined are left out, so that "condition && child" works.
+const present = (value) => value !== false && value != null;
+
+function fill(element, attributes, children) {
+  for (const [name, value] of Object.entries(attributes)) {
+    if (name.startsWith("on")) element[name] = value;
+    else if (present(value)) element.setAttribute(name, value);
+  }
+  element.append(...children.flat(Infinity).filter(present));
+  return element;
+}
+
+export const show = (parent, ...children) => parent.replaceChildren(...h("div", {}, children).childNodes);
+
+// update is show that changes only what differs: a refresh must not take away the focus,
+// a selection, or a screen reader's place.
+export const update = (parent, ...children) => patchChildren(parent, h("div", {}, children));
+
+function patchChildren(parent, model) {
+  const wanted = [...model.childNodes];
+  while (parent.childNodes.length > wanted.length) parent.lastChild.remove();
+  wanted.forEach((node, i) => (parent.childNodes[i] ? patch(parent.childNodes[i], node) : parent.append(node)));
+}
+
+function patch(node, model) {
+  if (node.nodeName !== model.nodeName) return node.replaceWith(model);
+  if (node.nodeType === Node.TEXT_NODE) {
+    if (node.data !== model.data) node.data = model.data;
+    return;
+  }
+  for (const name of node.getAttributeNames()) {
+    if (!model.hasAttribute(name) && name !== "open") node.removeAttribute(name); // the reader opened it
+  }
+  for (const { name, value } of model.attributes) {
+    if (node.getAttribute(name) !== value) node.setAttribute(name, value);
+  }
+  node.onclick = model.onclick;
+  node.onsubmit = model.onsubmit;
+  patchChildren(node, model);
+}

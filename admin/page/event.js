@@ -1,0 +1,90 @@
+// One event: why it is where it is, what has happened to it, and the others of its key.
+
+import { eventButtons } from "./act.js";
+import { scopeOf, session } from "./api.js";
+import { h, show } from "./dom.js";
+import { capital, plural } from "./format.js";
+import { address, badge, button, card, code, eventLink, facts, heading, keyTitle, problem, quiet, row, shortID, table, time } from "./parts.js";
+
+export async function* event(params, read) {
+  const scope = scopeOf(params);
+  const { event: e, reasons, trace_id } = await read("event", { ...scope, id: params.id?.trim(), at: params.at });
+  const about = { ...scope, id: e.event_id, at: e.at };
+  history.replaceState(null, "", address("event", about)); // a retry gives it another row
+  let payload = payloadOffer;
+  const draw = (others) => [
+    row(heading(["Event ", code(e.event_id)]), badge(e.held ?? e.state)),
+    card("Where it is, and why",
+      h("ul", {}, reasons.map((r) => h("li", {}, capital(r.text), r.hint && quiet(r.hint)))),
+      row(eventButtons(scope, e))),
+    h("div", { class: "columns" },
+      card("Timeline", timeline(e)),
+      card("Details", facts([
+        ["Database", scope.database], ["Schema", scope.schema], ["Topic", e.topic], [keyTitle(), e.key && code(e.key)],
+        ["Type", e.type], ["Row", e.id], ["Trace id", trace_id && code(trace_id)], ["Size", plural(e.payload_bytes, "byte")],
+      ]))),
+    card("Events of the same key", h("div", {}, others)),
+    card("Payload and headers", h("div", { tabindex: -1 }, payload())),
+  ];
+
+  function payloadOffer() {
+    if (e.payload_omitted) return quiet("Erased, or not kept in the history.");
+    if (!session.payloads) return quiet("Hidden: admin.payloads is not set to show.");
+    return button("Show payload", async ({ target: { parentElement: place } }) => {
+      payload = await read("content", about).then((c) => () => content(c), (error) => () => problem(error));
+      show(place, payload());
+      place.focus();
+    });
+  }
+
+  yield draw(quiet(e.key ? "Loading…" : "It has no key, and so no place in an order."));
+  if (e.key) yield draw(await read("neighbours", about).then(({ events }) => neighbours(scope, e, events), problem));
+}
+
+function timeline(e) {
+  const step = (title, at, detail) => h("li", {}, h("strong", {}, title), " ", time(at), detail && h("p", {}, detail));
+  const ended = e.state === "delivered" || e.state === "dead";
+  return h("ol", { class: "timeline" },
+    step("Written", e.created_at),
+    e.generation > 0 && step("Queued again by an operator", !ended && e.at, `Generation ${e.generation}`),
+    (e.attempts > 0 || e.cause) && step(plural(e.attempts, "failed attempt"), null, e.cause && ["Latest cause: ", code(e.cause)]),
+    step(...{
+      pending: ["Waits to be sent"],
+      scheduled: ["Falls due", e.due_at],
+      retry: ["Next try", e.due_at],
+      blocked: ["Blocks its key until somebody acts"],
+      behind: ["Waits behind an earlier event of its key"],
+      dead: ["Became a dead letter", e.at, `Class: ${e.cause_class}`],
+      delivered: ["Delivered", e.at],
+    }[e.held ?? e.state] ?? [`Held: ${e.held}`]));
+}
+
+function neighbours(scope, self, events) {
+  return [
+    table("Events of the same key", events, [
+      ["Event", (e) => (e.id === self.id ? [shortID(e), " ", badge("this one")] : eventLink(scope, e))],
+      ["Type", (e) => e.type],
+      ["State", (e) => badge(e.held ?? e.state)],
+      ["Since", (e) => time(e.at), "tight"],
+    ]),
+    quiet("The nearest, in their order. Of delivered events, those within ten minutes."),
+  ];
+}
+
+function content({ content_type, headers, payload_base64, cut }) {
+  return [
+    facts([["Content type", content_type], ...Object.entries(headers ?? {}).map(([name, value]) => [name, code(value)])]),
+    payload_base64 === null ? quiet("No payload: a tombstone.") : bytes(payload_base64, cut),
+    cut && quiet('Only its beginning is shown. "postrider events --payload" prints all of it.'),
+  ];
+}
+
+// bytes does not parse JSON to indent it, which would round large numbers.
+function bytes(base64, cut) {
+  try {
+    const raw = Uint8Array.from(atob(base64), (c) => c.charCodeAt(0));
+    return h("pre", {}, new TextDecoder("utf-8", { fatal: true }).decode(raw, { stream: cut }));
+  } catch {
+    return [quiet("Not text. In base64:"), h("pre", {}, base64)];
+  }
+}

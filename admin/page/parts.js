@@ -1,0 +1,92 @@
+// What several views are made of.
+
+import { query, session } from "./api.js";
+import { h } from "./dom.js";
+import { capital, moment } from "./format.js";
+
+export const address = (view, params) => `#${view}${query(params)}`;
+export const link = (view, params, ...text) => h("a", { href: address(view, params) }, text);
+export const button = (text, onclick, attributes) => h("button", { type: "button", onclick, ...attributes }, text);
+export const heading = (text) => h("h1", { tabindex: -1 }, text);
+export const quiet = (...text) => h("p", { class: "quiet" }, text);
+export const code = (text) => h("code", {}, text);
+export const card = (title, ...content) => h("section", { class: "card" }, h("h2", {}, title), content);
+export const row = (...content) => h("div", { class: "row" }, content);
+export const time = (at) => at && h("time", { datetime: at, title: new Date(at).toString() }, moment(at));
+export const field = (label, name, value, attributes) => h("label", {}, label, h("input", { name, value, ...attributes }));
+
+// refresh has the view read anew.
+export const refresh = () => dispatchEvent(new Event("refresh"));
+
+const tones = {
+  bad: ["down", "stuck", "late", "blocked", "action", "refused"],
+  warn: ["dead", "paused", "unknown", "retry", "aborted"],
+  good: ["delivered", "finished"],
+};
+export const toneOf = (word) => Object.keys(tones).find((tone) => tones[tone].includes(word)) ?? "plain";
+export const badge = (word) => h("span", { class: `badge ${toneOf(word)}` }, word);
+
+export const problem = (error) =>
+  h("div", { class: "problem bad" }, h("strong", {}, capital(error.message)), error.hint && h("p", {}, capital(error.hint)));
+
+// finding is one line of a list that says what is wrong and what to do.
+export function finding(kind, { text, cause, hint }, action) {
+  return h("li", {},
+    badge(kind),
+    h("div", {}, h("strong", {}, text), cause && h("p", {}, code(cause)), hint && quiet(hint)),
+    action);
+}
+
+// table takes columns of [title, function of an item, class]. On a phone each row becomes
+// a block, and the style sheet puts data-title before each cell.
+export function table(label, items, columns) {
+  columns = columns.filter(Boolean);
+  const cells = (item) => columns.map(([title, cell, kind]) => h("td", { class: kind, "data-title": title }, cell(item)));
+  return h("table", { "aria-label": label },
+    h("thead", {}, h("tr", {}, columns.map(([title, , kind]) => h("th", { scope: "col", class: kind }, title)))),
+    h("tbody", {}, items.map((item) => h("tr", {}, cells(item)))));
+}
+
+// facts lists the pairs of [name, value] that have a value.
+export const facts = (pairs) =>
+  h("dl", {}, pairs.filter(([, value]) => value).map(([name, value]) => [h("dt", {}, name), h("dd", {}, value)]));
+
+// folded draws the first items, and the others on demand.
+export function folded(items, first, draw) {
+  const rest = items.slice(first);
+  return [draw(items.slice(0, first)), rest.length > 0 && h("details", {}, h("summary", {}, `${rest.length} more`), draw(rest))];
+}
+
+// form calls submit with the values of its fields.
+export function form(submit, ...content) {
+  const onsubmit = (event) => {
+    event.preventDefault();
+    submit(Object.fromEntries(new FormData(event.target)));
+  };
+  return h("form", { onsubmit }, content);
+}
+
+// searchForm leads to a view, with its fields beside the fixed parameters.
+export function searchForm(view, fixed, label, ...fields) {
+  const go = (values) => {
+    const target = address(view, { ...fixed, ...values });
+    if (location.hash === target) refresh();
+    else location.hash = target;
+  };
+  return form(go, fields, h("button", {}, label));
+}
+
+// scopeFields choose the outbox, where there are several.
+export function scopeFields({ database, schema }) {
+  const options = session.outboxes.map(({ name }) => h("option", { value: name, selected: name === database }, name));
+  return [
+    options.length > 1 && h("label", {}, "Database", h("select", { name: "database" }, options)),
+    session.outboxes.some((o) => o.many_schemas) && field("Schema", "schema", schema, { placeholder: "the hub" }),
+  ].filter(Boolean);
+}
+
+export const keyTitle = () => (session.plain_keys ? "Key" : "Key (hashed)");
+
+// shortID keeps the end: ids that are ordered by time all begin alike.
+export const shortID = (e) => code(`…${e.event_id.slice(-12)}`);
+export const eventLink = (scope, e) => link("event", { ...scope, id: e.event_id, at: e.at }, shortID(e));

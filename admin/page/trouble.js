@@ -1,0 +1,79 @@
+// Held keys and the causes of dead letters. They read rows, so they are asked for only
+// where the counts say that there are some, and less often than the counts.
+
+import { actionButtons, eventButtons } from "./act.js";
+import { get, outboxOf, session, topicScope } from "./api.js";
+import { h } from "./dom.js";
+import { number } from "./format.js";
+import { badge, code, eventLink, folded, keyTitle, link, problem, quiet, table, time } from "./parts.js";
+
+const keepFor = 30_000;
+const mostSchemas = 3;
+
+const kinds = [
+  { route: "held", count: "held_events", title: "Held keys", draw: heldKeys },
+  { route: "causes", count: "dead_events", title: "Dead letters by cause", draw: causes },
+];
+
+const known = new Map();
+
+export const forgetDetails = () => known.forEach((part) => (part.readAt = 0));
+
+// partsOf has one part for each kind of trouble, and schema, that a database has.
+function partsOf(d) {
+  if (!outboxOf(d.name)) return [];
+  return kinds.flatMap((kind) => {
+    const schemas = new Set(d.topics.filter((t) => t[kind.count] > 0).map((t) => topicScope(d.name, t.topic).schema));
+    return [...schemas].slice(0, mostSchemas).map((schema) => {
+      const key = JSON.stringify([kind.route, d.name, schema]);
+      if (!known.has(key)) known.set(key, { ...kind, scope: { database: d.name, schema }, readAt: 0 });
+      return known.get(key);
+    });
+  });
+}
+
+export const readDetails = (databases) => Promise.all(databases.flatMap((d) => partsOf(d).map((part) => read(part, d[part.count]))));
+
+// Fewer events than at the last reading: somebody has acted, and wants to see it.
+async function read(part, events) {
+  await part.reading;
+  if (Date.now() - part.readAt > keepFor || events < part.events) {
+    Object.assign(part, { readAt: Date.now(), events, reading: get(part.route, part.scope).catch((error) => error) });
+  }
+  part.answer = await part.reading;
+}
+
+export function details(d) {
+  return partsOf(d).map(({ title, scope, answer, draw }) => h("div", {},
+    h("h3", {}, title, scope.schema && ` in schema ${scope.schema}`),
+    answer instanceof Error ? problem(answer) : answer ? draw(scope, answer) : quiet("Loading…")));
+}
+
+function heldKeys(scope, { events, more }) {
+  const all = link("events", { ...scope, state: "held" }, "All held events");
+  if (events.length === 0) return quiet("None was found that has failed itself. ", all);
+  return [
+    table("Held keys", events, [
+      ["Failed event", (e) => eventLink(scope, e), "tight"],
+      ["Topic", (e) => e.topic],
+      [keyTitle(), (e) => code(e.key)],
+      ["Cause", (e) => [badge(e.held), " ", e.cause], "wide"],
+      ["Attempts", (e) => number(e.attempts), "number"],
+      session.actions && ["Action", (e) => eventButtons(scope, e), "actions"],
+    ]),
+    more && quiet("There are more. ", all),
+  ];
+}
+
+function causes(scope, { causes, more }) {
+  const filter = (c) => ({ ...scope, topic: c.topic, cause: (!c.various && c.cause) || c.cause_class });
+  const draw = (some) => table("Dead letters by cause", some, [
+    ["Topic", (c) => c.topic],
+    ["Cause", (c) => [badge(c.cause_class), c.various ? " various, such as: " : " ", c.cause], "wide"],
+    ["Latest", (c) => time(c.last_at), "tight"],
+    ["Events", (c) => link("events", { ...filter(c), state: "dead" }, number(c.events)), "number"],
+    session.actions && ["Action", (c) => actionButtons(["dead retry", "dead discard"], filter(c), `dead letters of ${c.topic}`), "actions"],
+  ]);
+  const grouped = causes.reduce((sum, c) => sum + c.events, 0);
+  return [folded(causes, 5, draw), more && quiet(`These are the oldest ${number(grouped)}.`)];
+}

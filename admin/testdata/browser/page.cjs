@@ -1,0 +1,209 @@
+// A night on call, in Chromium. browser_test.go sets the stage.
+
+const assert = require("node:assert/strict");
+const axe = require("axe-core");
+const { chromium } = require("playwright-core");
+
+const { ORIGIN, TOKEN, CANARY, MARKUP, TRACE, CHROMIUM, POSTRIDER_SCREENSHOTS, POSTRIDER_SOAK } = process.env;
+const patience = 180_000;
+const faults = [];
+let page;
+
+const role = (kind, name) => page.getByRole(kind, { name }).first();
+const see = (text) => page.getByText(text).first().waitFor();
+const focused = (target) => target.and(page.locator(":focus")).waitFor();
+
+async function view(title) {
+  await role("heading", title).waitFor();
+  await page.getByText("Loading…").first().waitFor({ state: "detached" });
+}
+
+// press reaches a control with Tab alone, and presses Enter.
+async function press(target) {
+  for (let tabs = 0; !(await target.evaluate((e) => e === document.activeElement)); tabs++) {
+    assert(tabs < 200, `the keyboard does not reach ${target}`);
+    await page.keyboard.press("Tab");
+  }
+  await page.keyboard.press("Enter");
+}
+
+// audit finds faults of accessibility, of any impact, and what sticks out sideways.
+async function audit(name) {
+  if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe.source);
+  const looks = [["dark", 360], ["light", 1200]];
+  if (POSTRIDER_SOAK) looks.unshift(["light", 360], ["dark", 1200]);
+  for (const [colorScheme, width] of looks) {
+    const look = `${name}-${colorScheme}-${width}`;
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize({ width, height: 800 });
+    const violations = await page.evaluate(async () => (await axe.run({ preload: false, resultTypes: ["violations"] })).violations);
+    faults.push(...violations.map((v) => `${look}: ${v.id}: ${v.nodes[0].html}: ${v.nodes[0].failureSummary}`));
+    if (await page.evaluate(() => [...document.querySelectorAll("html, dialog")].some((e) => e.scrollWidth > e.clientWidth))) faults.push(`${look}: too wide`);
+    if (POSTRIDER_SCREENSHOTS) await page.screenshot({ path: `${POSTRIDER_SCREENSHOTS}/${look}.png`, fullPage: true, caret: "initial" });
+  }
+  assert.equal(await page.locator("main img, dialog img, main b").count(), 0, "a text became markup");
+}
+
+async function confirm(label, done) {
+  await page.getByRole("dialog").getByRole("button", { name: label }).click();
+  if (done) {
+    await see(`finished: ${done} done, 0 missed, 0 left`);
+    await page.keyboard.press("Escape");
+  }
+  await page.locator("dialog").waitFor({ state: "detached" });
+}
+
+// still waits for a verdict and stops the refresh, so that nothing moves under the next steps.
+async function still(verdict) {
+  do {
+    await page.getByLabel("Live").check();
+    await view(verdict);
+    await page.getByLabel("Live").uncheck();
+  } while (!(await role("heading", verdict).isVisible()));
+}
+
+const steps = {
+  async "by default no view has a secret or an action"() {
+    for (const [hash, text] of [
+      ["", "is too large"], ["event?id=2", "this one"], ["events?state=dead", "Died"], ["activity", "None yet"],
+      ["events?since=never", "is no time"], ["event?id=999", "rolled back"], ["doctor", "wait for an operator"],
+    ]) {
+      await page.goto(`${ORIGIN}/plain/#${hash}`);
+      await see(text);
+      assert(!(await page.content()).includes(CANARY), hash);
+      assert.equal(await page.getByRole("button", { name: /Retry|Skip|Discard|Pause|payload/ }).count(), 0, hash);
+    }
+    await audit("doctor");
+  },
+
+  async "signing in under a base path"() {
+    await page.goto(`${ORIGIN}/ops/outbox`);
+    await page.getByLabel("Token").fill("wrong");
+    await page.keyboard.press("Enter");
+    await see("Token missing or wrong");
+    await audit("sign-in");
+    await page.getByLabel("Token").fill(TOKEN);
+    await page.keyboard.press("Enter");
+    await still("Events are stuck and dead letters wait");
+    assert(!(await page.content()).includes(TOKEN));
+  },
+
+  async "markup in topics, keys and errors stays text"() {
+    await see(`${MARKUP}key`);
+    await see(`bad${MARKUP} is too large`);
+    await audit("overview");
+    await role("table", "Topics").getByRole("row", { name: MARKUP }).getByRole("link").first().click();
+    await view("Pending events");
+    assert.equal(await page.getByLabel("Topic").inputValue(), MARKUP);
+    await audit("events");
+  },
+
+  async "lists are read page by page"() {
+    await page.goto(`${ORIGIN}/ops/outbox/#events?state=delivered`);
+    await view("Delivered events");
+    await page.getByLabel("Topic").fill("sto*");
+    await page.keyboard.press("Enter");
+    await page.locator('a[href*="topic=sto"]', { hasText: "Next page" }).click();
+    await see("First page");
+    assert.equal(await page.locator("tbody tr").count(), 10);
+  },
+
+  async "an event tells its story, and is skipped with the keyboard alone"() {
+    await page.getByLabel("Event id").fill("2");
+    await page.keyboard.press("Enter");
+    for (const text of ["this one", TRACE, "blocks the key", "1 failed attempt"]) await see(text);
+    await focused(page.locator("h1"));
+    await press(role("button", "Show payload"));
+    await see(`<b>${CANARY}-payload</b>`);
+    await audit("event");
+    await press(role("button", "Skip"));
+    await focused(role("heading", "Skip 1 failed event?"));
+    await page.keyboard.press("Escape");
+    await role("button", "Show payload").waitFor(); // the view was read anew, and kept the focus
+    await focused(role("button", "Skip"));
+    await page.keyboard.press("Enter");
+    await focused(role("heading", "Skip 1 failed event?"));
+    await page.keyboard.press("Tab");
+    await page.keyboard.type("ann\n");
+    await see("finished: 1 done");
+    await press(role("button", "Close"));
+    await see("Became a dead letter");
+  },
+
+  async "discarding asks twice"() {
+    await role("button", "Discard").click();
+    await role("button", "Discard 1 dead letter").click();
+    await focused(page.getByLabel("cannot be undone"));
+    await audit("dialog");
+    await page.getByLabel("cannot be undone").check();
+    await confirm("Discard 1 dead letter", 1);
+  },
+
+  async "retrying ends the trouble"() {
+    await fetch(`${ORIGIN}/mend`);
+    await role("link", "Overview").click();
+    await page.reload(); // the token stays
+    await still("Events are stuck and dead letters wait");
+    await role("button", "Retry dead letters of mails").press("Enter");
+    await confirm("Retry 2 dead letters", 2);
+    await still(/^Events are stuck$/);
+    await role("table", "Held keys").getByRole("row", { name: MARKUP }).getByRole("button", { name: "Retry" }).press("Enter");
+    await confirm("Retry 1 failed event", 1);
+  },
+
+  async "pausing and resuming, and the audit of it all"() {
+    await role("link", "Activity").click();
+    await still("Activity");
+    await page.getByLabel("Name").fill(MARKUP);
+    await page.keyboard.press("Enter");
+    await page.getByLabel("Reason").fill(`why${MARKUP}`);
+    await confirm("Pause");
+    await see(`why${MARKUP}`);
+    await audit("activity");
+    await role("link", "Overview").click();
+    await still(/^Something is paused/);
+    await role("button", "Resume").press("Enter");
+    await confirm("Resume");
+    await still("Nothing is late, stuck or dead");
+    await audit("calm");
+  },
+
+  async "calm that is out of date does not pass for calm"() {
+    await page.context().setOffline(true);
+    await page.getByLabel("Live").check();
+    await see("The relay does not answer");
+    await see("out of date");
+    assert.match(await page.title(), /does not answer/);
+    await page.context().setOffline(false);
+    await page.getByText("out of date").waitFor({ state: "detached" });
+  },
+
+  async "the policy refuses markup, and other sites get nothing"() {
+    assert.deepEqual(faults, []);
+    await assert.rejects(page.evaluate(() => (document.body.innerHTML = "<b></b>")), /TrustedHTML/);
+    await page.goto(`${ORIGIN.replace("127.0.0.1", "rebound.test")}/foreign`);
+    assert.equal(await page.evaluate(async () => (await fetch("/plain/api/status")).status), 403);
+    await assert.rejects(page.evaluate((url) => fetch(url), `${ORIGIN}/plain/api/status`));
+  },
+};
+
+(async () => {
+  const args = ["--disable-gpu", "--no-proxy-server", "--host-resolver-rules=MAP rebound.test 127.0.0.1"];
+  const browser = await chromium.launch({ executablePath: CHROMIUM, args, timeout: patience });
+  page = await browser.newPage();
+  page.setDefaultTimeout(patience);
+  page.on("pageerror", (error) => faults.push(error.stack));
+  page.on("console", (m) => m.type() === "error" && !m.text().startsWith("Failed to load resource") && faults.push(m.text()));
+  page.on("request", (r) => r.url().startsWith(`${ORIGIN}/`) || faults.push(`not offline: ${r.url()}`));
+  try {
+    for (const [name, step] of Object.entries(steps)) {
+      console.log(name);
+      await step();
+    }
+  } catch (error) {
+    console.log(error, faults, await page.innerText("body"));
+    process.exitCode = 1;
+  } finally {
+    await browser.close();
+  }
+})();
