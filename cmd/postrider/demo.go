@@ -6,9 +6,11 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/demo"
 	"github.com/postrider/postrider/cmd/postrider/internal/migrate"
 	"github.com/postrider/postrider/outbox"
@@ -19,20 +21,32 @@ const demoRelay = "demo-relay"
 
 func (c *command) demo() *cobra.Command {
 	var events int
+	var noUI bool
+	wait := config.Duration(30 * time.Second)
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "The whole story on this machine, without any server",
 		Long: `The whole story on this machine, without any server: writers with rollbacks, two
 relay processes of which one is killed between publish and settle and restarted,
 a stream, a consumer with an inbox. The last line is an account of every event;
-exits 1 if one was lost, invented or out of order.`,
+exits 1 if one was lost, invented or out of order.
+
+On a terminal the story is followed by the web page, with a blocked key and dead
+letters to act on. Once opened it stays until Ctrl-C.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if events < 10 {
 				return wrong("--events must be at least 10")
 			}
+			switch {
+			case noUI:
+				wait = 0
+			case !cmd.Flags().Changed("ui-wait") && (!attended(c.stdin) || !attended(c.stdout)):
+				wait = 0
+				fmt.Fprintln(c.stdout, "not on a terminal, so without the web page: --ui-wait 1m has it")
+			}
 			account, err := demo.Run(cmd.Context(), demo.Config{
-				Events: events, Out: c.stdout, Relay: relayProcess, Migrate: migrateFile,
+				Events: events, Out: c.stdout, Relay: relayProcess, Migrate: migrateFile, Page: time.Duration(wait),
 			})
 			if err != nil {
 				return err
@@ -45,7 +59,8 @@ exits 1 if one was lost, invented or out of order.`,
 		},
 	}
 	cmd.Flags().IntVar(&events, "events", 2000, "events to write, those rolled back included")
-	cmd.Flags().Bool("no-ui", false, "print lines only")
+	cmd.Flags().BoolVar(&noUI, "no-ui", false, "print lines only, without the web page")
+	cmd.Flags().Var(&wait, "ui-wait", "how long the web page waits to be opened; with this flag there is one without a terminal too")
 	return cmd
 }
 

@@ -14,7 +14,9 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
+	"syscall"
 	"time"
 )
 
@@ -28,6 +30,8 @@ type Config struct {
 	Relay func(ctx context.Context, file, url string, stall int) *exec.Cmd
 	// Migrate makes the tables in a SQLite file.
 	Migrate func(ctx context.Context, file string) error
+	// Page is how long the web page waits to be opened after the story; 0 is no page.
+	Page time.Duration
 }
 
 // Account is what became of every event.
@@ -111,7 +115,17 @@ func Run(ctx context.Context, c Config) (Account, error) {
 	}
 	relays.stop()
 	consumer.stop()
-	return account(ctx, server, consumer, &log)
+	a, err := account(ctx, server, consumer, &log)
+	if err != nil || !a.Fine() || c.Page == 0 {
+		return a, err
+	}
+	say("all %d committed events were applied once and in order; preparing the web page", a.Applied)
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := showPage(ctx, c, db, file, server); ctx.Err() == nil {
+		return a, err
+	}
+	return a, nil
 }
 
 // drained waits until the outbox is empty and the consumer has seen everything

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os/exec"
 	"sync"
 	"time"
@@ -134,18 +133,18 @@ func Serve(ctx context.Context, out io.Writer, file, url string, stall int) erro
 		return err
 	}
 	defer broker.Close(ctx) //nolint:errcheck // the process ends
-	r, err := relay.New(relay.Config{
-		Databases:      []relay.Database{{Name: "app", Store: &stallingStore{Store: inner, out: out, after: stall}}},
-		Brokers:        map[string]relay.Broker{"default": broker},
-		Routes:         []relay.Route{{}},
-		Lease:          lease,
-		PublishTimeout: publishTimeout,
-		Logger:         slog.New(slog.DiscardHandler),
-	})
+	r, err := relay.New(relayConfig(relay.Database{Name: "app", Store: &stallingStore{Store: inner, out: out, after: stall}}, broker))
 	if err != nil {
 		return err
 	}
 	return r.Run(ctx)
+}
+
+func relayConfig(d relay.Database, b relay.Broker) relay.Config {
+	return relay.Config{
+		Databases: []relay.Database{d}, Brokers: map[string]relay.Broker{"default": b}, Routes: []relay.Route{{}},
+		Lease: lease, PublishTimeout: publishTimeout,
+	}
 }
 
 // stallingStore is a SQLite store that does not settle at one moment.

@@ -28,7 +28,7 @@ func startStream(ctx context.Context, dir string) (*streamServer, error) {
 	}
 	server.Start()
 	s := &streamServer{server: server}
-	if !server.ReadyForConnections(10 * time.Second) {
+	if !server.ReadyForConnections(patience) {
 		s.stop()
 		return nil, errors.New("embedded jetstream: not ready")
 	}

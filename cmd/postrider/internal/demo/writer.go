@@ -63,6 +63,8 @@ type change struct {
 
 const accounts = 20
 
+func accountName(i int) string { return fmt.Sprintf("account-%02d", i%accounts) }
+
 // writeEvents changes accounts and writes an event about each change, in one
 // transaction. Every tenth transaction is rolled back, change and event.
 func writeEvents(ctx context.Context, db *database, n int, log *writeLog) error {
@@ -73,7 +75,7 @@ func writeEvents(ctx context.Context, db *database, n int, log *writeLog) error 
 	}
 	for i := range n {
 		id := outbox.NewID()
-		c, err := writeOne(ctx, db, writer, id, fmt.Sprintf("account-%02d", i%accounts), i%10 != 9)
+		c, err := writeOne(ctx, db, writer, id, accountName(i), i%10 != 9)
 		if err != nil {
 			return err
 		}
