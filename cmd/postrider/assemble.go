@@ -17,6 +17,8 @@ type assembled struct {
 	relay   *relay.Relay
 	stores  []relay.Store
 	brokers map[string]relay.Broker
+
+	databases []relay.Database // in the order of the configuration
 }
 
 // assemble makes a relay of the configuration. It connects to nothing. What the
@@ -84,6 +86,7 @@ func (c *command) assemble(cfg *config.Config, log *slog.Logger, changes ...func
 		a.close()
 		return nil, mistake{err}
 	}
+	a.databases = rc.Databases
 	return a, nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -48,7 +49,7 @@ const checkupTime = time.Minute
 func (c *command) doctor() *cobra.Command {
 	var topics []string
 	var asJSON, send bool
-	maxAge := config.Duration(5 * time.Minute)
+	maxAge := config.Duration(doctor.DefaultMaxAge)
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Look for what can lose an event, stop a relay or slow it, in databases and brokers",
@@ -112,19 +113,23 @@ something needs action.`,
 
 // examine asks one broker. An error is one of configuration.
 func (c *command) examine(ctx context.Context, cfg *config.Config, b config.Broker, topics []string, send bool) (checkup, error) {
-	found := checkup{Name: b.Name, State: "fine", Findings: []advice{}, Topics: []topicCheckup{}}
 	broker, err := newBroker(b, c.stdout)
 	if err != nil {
-		return found, mistake{fmt.Errorf("broker %q: %w", b.Name, err)}
+		return checkup{}, mistake{fmt.Errorf("broker %q: %w", b.Name, err)}
 	}
+	defer broker.Close(context.WithoutCancel(ctx)) //nolint:errcheck // everything was answered
+	return examineBroker(ctx, cfg, b, broker, topics, send), nil
+}
+
+func examineBroker(ctx context.Context, cfg *config.Config, b config.Broker, broker relay.Broker, topics []string, send bool) checkup {
+	found := checkup{Name: b.Name, State: "fine", Findings: []advice{}, Topics: []topicCheckup{}}
 	ctx, cancel := context.WithTimeout(ctx, checkupTime)
 	defer cancel()
-	defer broker.Close(context.WithoutCancel(ctx)) //nolint:errcheck // everything was answered
 	if checker, ok := broker.(relay.Checker); ok {
 		findings, err := checker.Check(ctx)
 		if err != nil {
 			found.State, found.Error, found.Hint = "unreachable", oneLine(err.Error()), relay.HintOf(err)
-			return found, nil
+			return found
 		}
 		found.Findings = advices(findings)
 	}
@@ -134,7 +139,7 @@ func (c *command) examine(ctx context.Context, cfg *config.Config, b config.Brok
 	if len(found.Findings) > 0 {
 		found.State = "findings"
 	}
-	return found, nil
+	return found
 }
 
 func advices(findings []relay.Finding) []advice {

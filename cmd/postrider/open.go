@@ -39,18 +39,9 @@ type connection struct {
 // open connects to a database and makes sure that it answers. create makes a
 // SQLite file that does not exist.
 func (c *command) open(ctx context.Context, d config.Database, create bool) (*connection, error) {
-	text, err := d.Connect()
+	text, plugin, err := c.pluginOf(d)
 	if err != nil {
-		return nil, fmt.Errorf("database %q: %w", d.Name, err)
-	}
-	c.remember(text, nil)
-	scheme, err := config.SchemeOf(text)
-	if err != nil {
-		return nil, mistake{fmt.Errorf("database %q: %w", d.Name, err)}
-	}
-	plugin, ok := databasePlugins[scheme]
-	if !ok { // url_file changed since the configuration was checked
-		return nil, wrong("database %q: no adapter for %s: in this build", d.Name, scheme)
+		return nil, err
 	}
 	db, err := plugin.open(text, create)
 	if err != nil {
@@ -63,6 +54,24 @@ func (c *command) open(ctx context.Context, d config.Database, create bool) (*co
 		return nil, relay.Hint(fmt.Errorf("database %q: connect: %w", d.Name, err), plugin.hint(text, err))
 	}
 	return &connection{DB: db, name: d.Name, dialect: plugin.dialect, names: namesOf(d).WithDefaults(plugin.dialect), hub: d.Hub}, nil
+}
+
+// pluginOf reads a database's URL, and finds its kind.
+func (c *command) pluginOf(d config.Database) (text string, plugin databasePlugin, err error) {
+	text, err = d.Connect()
+	if err != nil {
+		return "", plugin, fmt.Errorf("database %q: %w", d.Name, err)
+	}
+	c.remember(text, nil)
+	scheme, err := config.SchemeOf(text)
+	if err != nil {
+		return "", plugin, mistake{fmt.Errorf("database %q: %w", d.Name, err)}
+	}
+	plugin, ok := databasePlugins[scheme]
+	if !ok { // url_file changed since the configuration was checked
+		return "", plugin, wrong("database %q: no adapter for %s: in this build", d.Name, scheme)
+	}
+	return text, plugin, nil
 }
 
 // outbox is the connection as inspect wants it.

@@ -108,7 +108,7 @@ func (c *command) untilStopped(ctx context.Context, log *slog.Logger, work func(
 
 // serve runs the relay with its HTTP listener.
 func (c *command) serve(ctx context.Context, a *assembled, cfg *config.Config, log *slog.Logger) error {
-	stopAdmin, err := c.listen(cfg, a.relay, log)
+	stopAdmin, err := c.listen(ctx, cfg, a, log)
 	if err != nil {
 		return err
 	}

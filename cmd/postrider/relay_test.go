@@ -143,7 +143,7 @@ func TestRelay_UnreachableDatabaseAndBroker(t *testing.T) {
 		admin := adminAddress(t, r)
 		contains(t, must(t, append(env, "POSTRIDER_ADMIN__LISTEN="+admin), "why", id), "owned by relay", `destination "t" of broker "default" has been down for`)
 		contains(t, must(t, env, "status"), "pending 1", "RELAY")
-		for path, want := range map[string]int{"/healthz": 200, "/readyz": 200, "/progressz": 200, "/metrics": 200, "/": 404} {
+		for path, want := range map[string]int{"/healthz": 200, "/readyz": 200, "/progressz": 200, "/metrics": 200, "/": 200, "/other": 404} {
 			if code, _ := get(t, "http://"+admin+path); code != want {
 				t.Errorf("%s: %d", path, code)
 			}

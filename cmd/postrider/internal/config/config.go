@@ -89,10 +89,11 @@ type Relay struct {
 // Admin is the HTTP listener.
 type Admin struct {
 	Listen       string   `yaml:"listen" default:"127.0.0.1:9464" doc:"Address of the listener; off turns it off."`
-	TokenFile    string   `yaml:"token_file" doc:"File that holds the bearer token which every request but the health checks must carry."`
+	TokenFile    string   `yaml:"token_file" doc:"File that holds the bearer token which requests for metrics and for the web page's data must carry."`
 	InsecureHTTP bool     `yaml:"insecure_http" default:"false" doc:"Allow plain HTTP on an address that is not loopback."`
-	Actions      bool     `yaml:"actions" default:"false" later:"*" doc:"Allow actions on the web page."`
-	Payloads     string   `yaml:"payloads" default:"hide" enum:"hide,show" later:"show" doc:"Show payloads on the web page."`
+	Actions      bool     `yaml:"actions" default:"false" doc:"Allow actions on the web page."`
+	Payloads     string   `yaml:"payloads" default:"hide" enum:"hide,show" doc:"Show payloads on the web page."`
+	UserHeader   string   `yaml:"user_header" doc:"Header in which the ingress names who has signed on, for the audit."`
 	BasePath     string   `yaml:"base_path" doc:"Path that all addresses of the listener begin with."`
 	StallAfter   Duration `yaml:"stall_after" default:"60s" doc:"/progressz fails when something is due and nothing was settled for so long."`
 }
