@@ -122,7 +122,7 @@ func (d *database) waiting(late time.Duration) (all []concern) {
 	if age := time.Duration(d.OldestPendingSeconds * float64(time.Second)); age >= late && len(d.Topics) > 0 {
 		topic := d.Topics[0].Topic
 		all = append(all, concern{
-			Kind: "late", Text: fmt.Sprintf("The oldest event, of topic %q, has waited %s", topic, age.Round(time.Second)), State: "pending", Topic: topic,
+			Kind: "late", Text: fmt.Sprintf("The oldest event, of topic %q, has waited %s", topic, age.Truncate(time.Second)), State: "pending", Topic: topic,
 			Hint: "Open it to see what it waits for. If the backlog is falling, the relay is catching up.",
 		})
 	}

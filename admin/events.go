@@ -116,7 +116,9 @@ func (s *Server) why(ctx context.Context, r request, e operate.Event) ([]inspect
 		return !slices.Contains(live.NoRoute, topic)
 	})
 	for _, d := range live.Destinations {
-		reasons = append(reasons, inspect.DestinationDown(d.Broker, d.Name, time.Since(d.Since)))
+		down := inspect.DestinationDown(d.Broker, d.Name, time.Since(d.Since))
+		down.Hint = "this holds the event only if its route leads there"
+		reasons = append(reasons, down)
 	}
 	return reasons, err
 }

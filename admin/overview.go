@@ -102,14 +102,19 @@ func (s *Server) describe(ctx context.Context, live relay.DatabaseStatus) *datab
 		Wakeup: live.Wakeup, Pauses: []pause{}, History: list(s.history.add(live, time.Now())), live: live,
 	}
 	d.Error, d.SchemaTroubles = live.Error, live.SchemaTroubles
+	o := s.outboxes[d.Name]
 	if !d.Counted {
+		if o != nil && o.DB != nil && !live.Reached { // the store says only that it is not open
+			if err := o.DB.PingContext(ctx); err != nil {
+				d.Error = failureOf(err).Text
+			}
+		}
 		return d
 	}
 	d.Report = *live.Report
 	d.Topics = list(slices.SortedStableFunc(slices.Values(d.Topics), func(a, b relay.TopicReport) int {
 		return cmp.Or(cmp.Compare(b.OldestPendingSeconds, a.OldestPendingSeconds), cmp.Compare(b.DeadEvents, a.DeadEvents))
 	}))
-	o := s.outboxes[d.Name]
 	if o == nil {
 		d.Paused = slices.Sorted(slices.Values(live.Paused))
 	} else if err := o.complete(ctx, d); err != nil && d.Error == "" {

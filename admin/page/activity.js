@@ -6,13 +6,17 @@ import { h } from "./dom.js";
 import { capital } from "./format.js";
 import { badge, button, card, code, field, form, heading, link, quiet, row, scopeFields, searchForm, table, time } from "./parts.js";
 
-export async function* activity(params, read) {
+export async function* activity(params, read, again) {
   const scope = scopeOf(params);
+  const title = () => {
+    const choice = scopeFields(scope);
+    return h("div", { class: "row spread" }, heading("Activity"), choice.length > 0 && searchForm("activity", scope, "Show", choice));
+  };
+  if (!again) yield [title(), quiet("Loading…")]; // if this database is down, another can be chosen
   const [started, audit] = await Promise.all(["operations", "audit"].map((list) => read(list, { ...scope, before: params[list] })));
   const older = (list, items, text) => row(link("activity", { ...scope, [list]: items.at(-1).id }, text));
-  const choice = scopeFields(scope);
   yield [
-    h("div", { class: "row spread" }, heading("Activity"), choice.length > 0 && searchForm("activity", scope, "Show", choice)),
+    title(),
     session.actions && card("Pause a topic or a destination", pauseForm(scope)),
     card("Operations", operations(scope, started.operations), started.more && older("operations", started.operations, "Older operations")),
     card("Audit", entries(audit.entries), audit.more && older("audit", audit.entries, "Older entries")),

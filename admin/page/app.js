@@ -44,8 +44,9 @@ async function load({ focus = false, unasked = false } = {}) {
       clearTimeout(slow);
       onScreen = location.hash;
       draw(nodes);
-      schedule(name); // now: a part that is slow must not hold up the next look
+      if (name === "overview") schedule(name); // details that are slow must not hold up the next look
     }
+    schedule(name);
   } catch (error) {
     if (unwanted()) return;
     if (error.status === 401) return signIn(error);

@@ -19,7 +19,7 @@ export function charts(d, status) {
     return h("figure", {},
       h("figcaption", {}, title, h("strong", {}, (d.counted && current) || "–")),
       plot(points, (at) => width * (1 - (now - at) / span), (value) => height * (1 - value / Math.max(peak, 1))),
-      h("p", { class: "quiet axis" }, h("span", {}, `last ${duration(span / 1000)}`), h("span", {}, `peak ${spell(peak)}`)));
+      h("p", { class: "quiet axis" }, h("span", {}, `last ${duration(span / 1000)}`), h("span", {}, points.length > 0 ? `peak ${spell(peak)}` : "no samples yet")));
   };
   return h("div", { class: "charts" },
     chart("Age of the oldest event", duration(d.oldest_pending_seconds), series("oldest_pending_seconds"), duration),

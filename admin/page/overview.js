@@ -28,7 +28,8 @@ const headlines = {
 function verdict(status) {
   const kinds = [...new Set(status.concerns.map((c) => c.kind))].filter((kind) => kind in headlines);
   const tone = ["bad", "warn"].find((t) => kinds.some((kind) => toneOf(kind) === t)) ?? "good";
-  const answer = kinds.slice(0, 2).map((kind) => headlines[kind]).join(" and ") || "nothing is late, stuck or dead";
+  const told = kinds.filter((kind) => kind !== "late" || !kinds.includes("stuck")); // what is stuck is late
+  const answer = told.slice(0, 2).map((kind) => headlines[kind]).join(" and ") || "nothing is late, stuck or dead";
   const list = (some) => h("ul", { class: "findings" }, some.map((c) => concern(c, status.databases)));
   return h("section", { class: `card verdict ${tone}` },
     h("div", { "aria-live": "polite" }, heading(capital(answer))),

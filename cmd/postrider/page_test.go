@@ -64,6 +64,7 @@ func TestPage_S69_AnOutageShowsNoPassword(t *testing.T) {
 	})
 	api := "http://" + adminAddress(t, r) + "/api/"
 	answers(t, api+"status", `"kind":"down","database":"default"`)
+	answers(t, api+"status", "user=app")
 	answers(t, api+"status", "has not answered")
 	answers(t, api+"doctor", `"Broker default","findings"`)
 	for route := range strings.FieldsSeq("held causes events event neighbours operation operations audit") {
