@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"log"
 	"net/http"
 	"os"
 	"os/signal"
@@ -24,7 +23,7 @@ import (
 func ExampleHandler() {
 	check := func(err error) {
 		if err != nil {
-			log.Fatal(err)
+			panic(err)
 		}
 	}
 	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))

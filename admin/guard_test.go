@@ -135,7 +135,7 @@ func TestS69_NoRouteShowsTheCanary(t *testing.T) {
 		w.outbox.Names.Prefix, w.outbox.Names.Table = "missing", "missing"
 		w.serve(admin.Config{Actions: true, TokenFile: tokenFile(t)})
 		scan(body)
-		w.outbox.DB.Close()
+		ok(0, w.outbox.DB.Close())(w)
 		scan(`{"rate":"` + canary + `"}`)
 		w.headers[1] += "-wrong"
 		scan(body)

@@ -50,14 +50,14 @@ func TestPage_HasTroubleThatARetryEnds(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() {
 		ended <- showPage(ctx, Config{Out: out, Page: time.Hour}, db, file, server)
-		out.Close()
+		_ = out.Close()
 	}()
 	defer func() { stop(); check(t, <-ended) }()
 	var address string
 	for lines := bufio.NewScanner(said); !strings.HasPrefix(address, "http") && lines.Scan(); {
 		address = strings.TrimSpace(lines.Text())
 	}
-	said.Close()
+	check(t, said.Close())
 
 	call := func(method, path, body string) (answer map[string]any) {
 		request, err := http.NewRequestWithContext(ctx, method, address+"api/"+path+"&database=app", strings.NewReader(body))
