@@ -266,3 +266,26 @@ func TestTail_ComesInStepWhileFetchesAreSlow(t *testing.T) {
 		}
 	})
 }
+
+// The sweep leaves "second" out, as it is in memory, and comes back empty after it was forgotten.
+func TestTail_AFetchFromBeforeAGapDoesNotCloseIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{Verdict: func(e relay.Event) error {
+			if string(e.Payload) == "dies" {
+				return relay.Permanent(errRefused)
+			}
+			return nil
+		}})
+		n := w.tailing(nil, func(c *relay.Config) { c.Routes[0].OnFailure = relay.OnFailureDeadLetter })
+		n.in.Use(func(c fault.Call) fault.Fault {
+			return map[string]fault.Fault{"Publish": {Before: 2500 * time.Millisecond}, "Fetch": {After: 4 * time.Second}}[c.Method]
+		})
+		w.put("t", "k", "dies")
+		w.put("t", "k", "second")
+		time.Sleep(3 * time.Second)
+		n.in.Use(nil)
+		w.put("t", "k", "third")
+		w.drained(time.Minute)
+		w.expect("second", "third")
+	})
+}

@@ -20,6 +20,9 @@ type process struct {
 	gone   bool // was told to stop, or crashed
 }
 
+// longestDelay is how late a fault makes a reply.
+const longestDelay = 8 * time.Second
+
 // disturb does something to one relay.
 func (w *world) disturb(ctx context.Context, p *process, s step) {
 	switch s.op {
@@ -54,7 +57,7 @@ func (w *world) disturb(ctx context.Context, p *process, s step) {
 		time.AfterFunc(s.lasts, func() { p.in.Use(p.calm) })
 	case "losses":
 		w.model.faulty = true
-		p.in.Use(w.watch(fault.Random(s.seed, fault.Rates{Fail: 0.1, Lose: 0.2, Cut: 0.2, HangAfter: 0.05, Delay: 0.2, MaxDelay: 8 * time.Second})))
+		p.in.Use(w.watch(fault.Random(s.seed, fault.Rates{Fail: 0.1, Lose: 0.2, Cut: 0.2, HangAfter: 0.05, Delay: 0.2, MaxDelay: longestDelay})))
 		time.AfterFunc(s.lasts, func() { p.in.Use(p.calm) })
 	default:
 		panic("no such step: " + s.op)

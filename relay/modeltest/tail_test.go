@@ -1,6 +1,7 @@
 package modeltest
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -27,8 +28,18 @@ func TestModel_TailingKeepsTheGuarantees(t *testing.T) {
 			h.relays = 3
 			h.steps = append([]step{{op: "losses", lasts: time.Second}}, h.steps...)
 		}
-		h.tails = true
+		h.tails, h.steps = true, withTrickle(rt, h.steps)
 		h.steps[0].wait += rapid.SampledFrom([]time.Duration{5 * time.Second, 0}).Draw(rt, "head_start")
 		h.must(t, rt)
 	})
+}
+
+// withTrickle follows each step by a plain event of its key, about as much later as a read
+// or a call takes: the one that would overtake.
+func withTrickle(rt *rapid.T, steps []step) (out []step) {
+	for _, s := range steps {
+		wait := rapid.SampledFrom([]time.Duration{150, 400, 1, 0, 1000}).Draw(rt, "trickle") * time.Millisecond
+		out = append(out, s, step{wait: wait, op: "write", topic: cmp.Or(s.topic, "a"), key: cmp.Or(s.key, "k")})
+	}
+	return out
 }

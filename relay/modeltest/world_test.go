@@ -175,6 +175,7 @@ func (w *world) settleDown(ctx context.Context) (breaches []string) {
 			breaches = append(breaches, fmt.Sprintf("relay %d: Run does not return", i))
 		}
 	}
+	time.Sleep(longestDelay) // Run does not wait for a Tail whose end a fault delays
 	if w.spins != "" {
 		breaches = append(breaches, w.spins)
 	}
