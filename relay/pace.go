@@ -8,11 +8,11 @@ import (
 // # When to fetch
 //
 // At once after a full fetch, after a ring of the doorbell, and when lanes were
-// gained. Otherwise after a delay that starts at firstDelay behind a fetch that
+// gained. Otherwise after a delay that starts at a millisecond behind a fetch that
 // brought something and doubles with each that did not, up to poll_interval.
 // Where the store can ring, the pump goes to sleep instead (wake.go).
 
-// firstDelay is the shortest wait between two fetches.
+// firstDelay is the shortest time from one fetch to the next.
 const firstDelay = 500 * time.Microsecond
 
 // peek makes a query ask for rows alone. A whole fetch also tells what waits or is
@@ -51,6 +51,8 @@ func (p *pump) schedule(v *view, f Fetched, taken int, dropped bool, now time.Ti
 	case dropped:
 		// What held them back is on its way to commit: soon, but not in a spin.
 		p.delay = max(min(p.delay, 5*time.Millisecond), 2*firstDelay)
+	case p.expectsRow(now):
+		p.delay = max(p.delayAt(p.lastSecond(now))/2-now.Sub(v.sent), 0)
 	default:
 		p.delay = min(max(2*p.delay, firstDelay), p.db.PollInterval)
 	}
@@ -74,6 +76,12 @@ func (p *pump) schedule(v *view, f Fetched, taken int, dropped bool, now time.Ti
 	p.nextFetch = now.Add(jitter(delay))
 }
 
+// expectsRow reports whether rows come less than busyDelay apart, and the last one did
+// too. No bell rings at that rate, so backing off would be the next row's latency.
+func (p *pump) expectsRow(now time.Time) bool {
+	return p.listening && now.Sub(p.lastRow) < busyDelay && p.lastSecond(now) > int(time.Second/busyDelay)
+}
+
 // noteDue keeps the time since which something has always been due in the lanes of
 // this relay. What waits for a paused destination is left out of the fetch and is
 // due all the same; what operators paused is not.
@@ -88,9 +96,9 @@ func (p *pump) noteDue(v *view, some bool, now time.Time) {
 
 // delayAt is the wait behind a fetch that brought something: the faster rows
 // come, the more of them a fetch should bring, or the fetches take the processor
-// from the writers. Up to 500 rows/s it is firstDelay, from 4,000 on busyDelay.
+// from the writers. Up to 1,000 rows/s it is 1 ms, from 4,000 on busyDelay.
 func (p *pump) delayAt(rowsPerSecond int) time.Duration {
-	return min(max(time.Duration(rowsPerSecond)*time.Microsecond, firstDelay), busyDelay, p.db.PollInterval)
+	return min(max(time.Duration(rowsPerSecond)*time.Microsecond, time.Millisecond), busyDelay, p.db.PollInterval)
 }
 
 // jitter shortens d by up to a fifth, so that relays do not march in step and
