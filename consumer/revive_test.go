@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/pgxinbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
@@ -101,8 +102,25 @@ func TestRevive(t *testing.T) {
 	}
 }
 
+type pgxHandler = func(*pgxpool.Pool, func(context.Context, pgx.Tx, consumer.Event) error) consumer.Handler
+
+// eachPgx runs a test with both ways to make a handler for pgx.
+func eachPgx(t *testing.T, test func(*testing.T, pgxHandler)) {
+	t.Run("pipelined", func(t *testing.T) { test(t, pgxinbox.Handler) })
+	t.Run("plain", func(t *testing.T) {
+		test(t, func(pool *pgxpool.Pool, apply func(context.Context, pgx.Tx, consumer.Event) error) consumer.Handler {
+			return consumer.Pgx(pool.Begin, apply)
+		})
+	})
+}
+
 // TestPgx: a handler gets the transaction of its own driver.
 func TestPgx(t *testing.T) {
+	t.Parallel()
+	eachPgx(t, testPgx)
+}
+
+func testPgx(t *testing.T, handler pgxHandler) {
 	t.Parallel()
 	w := newWorld(t)
 	pool, err := pgxpool.New(t.Context(), w.url)
@@ -116,7 +134,7 @@ func TestPgx(t *testing.T) {
 	mended := false
 	c, stop := w.start(t, nil, func(c *consumer.Config) {
 		c.Dialect = outbox.Postgres
-		c.Handler = consumer.Pgx(pool.Begin, func(ctx context.Context, tx pgx.Tx, e consumer.Event) error {
+		c.Handler = handler(pool, func(ctx context.Context, tx pgx.Tx, e consumer.Event) error {
 			if e.ID == "2" && !mended {
 				return errors.New("no")
 			}

@@ -176,6 +176,11 @@ func TestLostConnection_Panics(t *testing.T) {
 // keeps its connection from the rollback. That is no outage, and would never end.
 func TestPgx_OpenRows(t *testing.T) {
 	t.Parallel()
+	eachPgx(t, testOpenRows)
+}
+
+func testOpenRows(t *testing.T, handler pgxHandler) {
+	t.Parallel()
 	w := newWorld(t)
 	pool, err := pgxpool.New(t.Context(), w.url)
 	if err != nil {
@@ -185,7 +190,7 @@ func TestPgx_OpenRows(t *testing.T) {
 	w.send("k", "1")
 	c, _ := w.start(t, nil, func(c *consumer.Config) {
 		c.MaxAttempts = 1
-		c.Handler = consumer.Pgx(pool.Begin, func(ctx context.Context, tx pgx.Tx, _ consumer.Event) error {
+		c.Handler = handler(pool, func(ctx context.Context, tx pgx.Tx, _ consumer.Event) error {
 			rows, err := tx.Query(ctx, `SELECT generate_series(1, 10)`)
 			if err != nil {
 				return err
