@@ -30,12 +30,16 @@ func (c *Consumer) finish(ctx, stop context.Context, j *job) bool {
 		dead = &refusal{classForeign, j.foreign}
 	}
 	for {
-		if !c.enter(stop, j.Lost) {
+		taken := c.places.enter(stop, j)
+		if taken == 0 {
 			return false
 		}
 		began := time.Now()
-		err := c.try(ctx, j, dead)
-		<-c.slots
+		err := c.tryNoted(ctx, j, dead)
+		c.places.leave(taken)
+		if errors.Is(err, errSuspect) {
+			continue
+		}
 		if err == nil {
 			c.database.over()
 			c.tries.forget(j.event.ID)
@@ -61,25 +65,6 @@ func (c *Consumer) finish(ctx, stop context.Context, j *job) bool {
 			return false
 		}
 	}
-}
-
-// enter waits for a handler's place. It has none for a message that must not begin.
-func (c *Consumer) enter(stop context.Context, lost <-chan struct{}) bool {
-	select {
-	case c.slots <- struct{}{}:
-	case <-stop.Done():
-		return false
-	case <-lost:
-		return false
-	}
-	select { // both may have been ready
-	case <-stop.Done():
-	case <-lost:
-	default:
-		return true
-	}
-	<-c.slots
-	return false
 }
 
 // try runs one transaction: the handler's, or the burial of an event that is dead.

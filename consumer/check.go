@@ -13,7 +13,7 @@ import (
 // errChecked ends the transaction of a check, so that nothing of it stays.
 var errChecked = errors.New("checked")
 
-// check writes to both tables as the consumer will, and rolls back. It waits while
+// check writes to the tables as the consumer will, and rolls back. It waits while
 // the database is away, and returns an error if it answers that it cannot be used.
 func (c *Consumer) check(ctx context.Context) error {
 	e := Event{ID: "postrider:check", Topic: "check"}
@@ -21,6 +21,9 @@ func (c *Consumer) check(ctx context.Context) error {
 		began := time.Now()
 		_, err := c.transact(ctx, &e, func(ctx context.Context, tx *transaction) error {
 			_, err := tx.ExecContext(ctx, c.graves.bury, c.cfg.Name, e.ID, e.Topic, "", nil, nil, nil, nil, int64(0), "check", "check")
+			if err == nil {
+				err = c.checkNotes(ctx, tx, e)
+			}
 			if err != nil {
 				return err
 			}
@@ -38,7 +41,11 @@ func (c *Consumer) check(ctx context.Context) error {
 			if _, explained := errors.AsType[*inbox.TableError](err); explained {
 				return err
 			}
-			return fmt.Errorf(`%w (hint: run "postrider migrate up" in the consumer's database, and GRANT INSERT ON inbox_dead TO its role)`, err)
+			rights := "INSERT ON inbox_dead"
+			if c.cfg.MaxCrashes > 0 {
+				rights += " and SELECT, INSERT, UPDATE, DELETE ON inbox_crash"
+			}
+			return fmt.Errorf(`%w (hint: run "postrider migrate up" in the consumer's database, and GRANT %s TO its role)`, err, rights)
 		}
 		wait(ctx, nil, c.database.add(began, err))
 	}

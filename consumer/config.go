@@ -45,6 +45,12 @@ type Config struct {
 	// letter. The waits between them are 1, 2, 4 … 60 seconds. Negative: never.
 	// Default 10.
 	MaxAttempts int
+	// MaxCrashes is how often the process may end (out of memory, os.Exit, a kill) while it
+	// handles one event and no other, before that event becomes a dead letter; 3 is a good
+	// choice. It costs two more transactions for each event that is older than the Consumer or
+	// has no time, and needs SELECT, INSERT, UPDATE and DELETE on inbox_crash. Default 0:
+	// crashes are not counted.
+	MaxCrashes int
 	// Timeout is how long one try may take, handler and commit included. After it the
 	// context of the handler ends, and the event is tried again, uncounted: a connection
 	// that fell silent is left by that. Default 5m.
@@ -109,7 +115,7 @@ func (c Config) validate() error {
 	if c.Inbox.Versions == inbox.VersionsInSequence {
 		bad("inbox: versions in sequence: an event would wait for one behind it (hint: use outbox/inbox with a loop of your own)")
 	}
-	if c.Concurrency < 0 || c.Messages < 0 || c.Memory < 0 || c.Timeout < 0 || c.DrainTimeout < 0 {
+	if c.Concurrency < 0 || c.Messages < 0 || c.Memory < 0 || c.MaxCrashes < 0 || c.Timeout < 0 || c.DrainTimeout < 0 {
 		bad("negative number or duration")
 	}
 	return errors.Join(errs...)

@@ -16,9 +16,12 @@ type Consumer struct {
 	inbox  *inbox.Inbox
 	graves graves
 	hand   *hand
-	slots  chan struct{} // one for each handler that runs
+	places places
 	tries  tries
 	counts counters
+
+	notes   crashNotes
+	started time.Time
 
 	// The two things that can be away.
 	source, database trouble
@@ -43,8 +46,9 @@ func New(cfg Config) (*Consumer, error) {
 	cfg.Logger = log
 	return &Consumer{
 		cfg: cfg, inbox: box, graves: graves,
-		hand:  newHand(cfg.Messages, cfg.Memory),
-		slots: make(chan struct{}, cfg.Concurrency),
+		hand:   newHand(cfg.Messages, cfg.Memory),
+		places: newPlaces(cfg.Concurrency),
+		notes:  crashNotesOf(cfg.Dialect, cfg.Inbox.Names), started: time.Now(),
 		tries: tries{of: map[string]int{}},
 		// A source that has nothing to say is no trouble, so both begin well.
 		source: trouble{what: "source", log: log}, database: trouble{what: "database", log: log},

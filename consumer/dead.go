@@ -17,6 +17,7 @@ const (
 	classRejected  class = "rejected"  // its handler refused it as often as MaxAttempts allows
 	classPermanent class = "permanent" // its handler said that no other try will help
 	classPanic     class = "panic"     // its handler panicked
+	classCrash     class = "crash"     // the process ended in its handler as often as MaxCrashes allows
 	classForeign   class = "foreign"   // it is no event of Postrider's
 )
 
@@ -55,9 +56,10 @@ func gravesOf(d outbox.Dialect, n outbox.Names) (graves, error) {
 // it succeeds, and the message is not acknowledged before.
 func (c *Consumer) buried(ctx context.Context, j *job, r *refusal) error {
 	e, cause := &j.event, conceal(r, &j.event)
+	attempts := c.tries.get(e.ID) + j.crashes
 	bury := func(ctx context.Context, tx *transaction) error {
 		_, err := tx.ExecContext(ctx, c.graves.bury, c.cfg.Name, e.ID, storable(e.Topic), storable(e.Key), orNull(storable(e.Type)),
-			orNull(storable(j.ContentType)), headersJSON(j.Headers), payloadArg(j.Payload), int64(c.tries.get(e.ID)), string(r.class), cause)
+			orNull(storable(j.ContentType)), headersJSON(j.Headers), payloadArg(j.Payload), int64(attempts), string(r.class), cause)
 		return err
 	}
 	buried, err := c.transact(ctx, e, bury)
@@ -76,7 +78,7 @@ func (c *Consumer) buried(ctx context.Context, j *job, r *refusal) error {
 	}
 	c.counts.dead.Add(1)
 	c.cfg.Logger.Error("dead letter", "topic", e.Topic, "key", c.safeKey(e), "event", e.ID,
-		"class", string(r.class), "attempts", c.tries.get(e.ID), "error", cause)
+		"class", string(r.class), "attempts", attempts, "error", cause)
 	return nil
 }
 

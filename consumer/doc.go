@@ -22,8 +22,8 @@
 //	dead                a row in the inbox and one in inbox_dead commit, acknowledge
 //
 // Dead is also what no further try can help: a handler's relay.Permanent or panic,
-// and a message that is no event of Postrider's. Nothing is acknowledged that is
-// neither applied nor in inbox_dead.
+// a message that is no event of Postrider's, and with Config.MaxCrashes one that kills
+// the process. Nothing is acknowledged that is neither applied nor in inbox_dead.
 //
 // A lost acknowledgement, a killed process or a second copy are all the same case: the
 // message comes again, and finds its row. Two copies at one moment take turns at that

@@ -17,6 +17,9 @@ type job struct {
 	// torn says that the transaction of a try ended under its handler. That may have been a
 	// commit, so an inbox row no longer proves that the whole event was applied.
 	torn bool
+	// crashes is the number of earlier tries that did not return, once it is counted.
+	crashes int
+	counted bool
 }
 
 // hand is what the consumer has received and not yet ended, in one line per key. Only

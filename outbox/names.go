@@ -15,7 +15,7 @@ type Names struct {
 	// <prefix>_dead and so on. Default "outbox".
 	Prefix string
 	// Inbox is the table of applied event ids; the consumers' other tables are
-	// <inbox>_version and <inbox>_dead. Default "inbox".
+	// <inbox>_version, <inbox>_crash and <inbox>_dead. Default "inbox".
 	Inbox string
 }
 

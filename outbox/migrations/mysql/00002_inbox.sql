@@ -22,6 +22,14 @@ CREATE TABLE IF NOT EXISTS {{inbox_version}} (
     PRIMARY KEY (consumer, topic, `key`)
 ) ENGINE=InnoDB ROW_FORMAT=DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
 
+-- Tries that have begun and not returned, for consumers that count crashes.
+CREATE TABLE IF NOT EXISTS {{inbox_crash}} (
+    consumer VARBINARY(255)  NOT NULL,
+    identity VARBINARY(1024) NOT NULL,
+    crashes  INT             NOT NULL DEFAULT 1,
+    PRIMARY KEY (consumer, identity)
+) ENGINE=InnoDB ROW_FORMAT=DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
+
 -- Consumers' dead letters: the message whole, as it came, with its cause. A
 -- payload that is NULL is a tombstone.
 CREATE TABLE IF NOT EXISTS {{inbox_dead}} (
@@ -42,5 +50,6 @@ CREATE TABLE IF NOT EXISTS {{inbox_dead}} (
 
 -- +goose Down
 DROP TABLE IF EXISTS {{inbox_dead}};
+DROP TABLE IF EXISTS {{inbox_crash}};
 DROP TABLE IF EXISTS {{inbox_version}};
 DROP TABLE IF EXISTS {{inbox}};

@@ -25,6 +25,14 @@ CREATE TABLE {{inbox_version}} (
     PRIMARY KEY (consumer, topic, key)
 );
 
+-- Tries that have begun and not returned, for consumers that count crashes.
+CREATE TABLE {{inbox_crash}} (
+    consumer text COLLATE "C" NOT NULL,
+    identity text COLLATE "C" NOT NULL,
+    crashes  integer          NOT NULL DEFAULT 1,
+    PRIMARY KEY (consumer, identity)
+);
+
 -- Consumers' dead letters: the message whole, as it came, with its cause. A
 -- payload that is NULL is a tombstone.
 CREATE TABLE {{inbox_dead}} (
@@ -62,5 +70,6 @@ END $postrider$;
 SET LOCAL lock_timeout = '3s';
 DROP FUNCTION {{inbox_claim}}(text, text);
 DROP TABLE {{inbox_dead}};
+DROP TABLE IF EXISTS {{inbox_crash}};
 DROP TABLE {{inbox_version}};
 DROP TABLE {{inbox}};

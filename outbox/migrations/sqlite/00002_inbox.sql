@@ -20,6 +20,14 @@ CREATE TABLE {{inbox_version}} (
     PRIMARY KEY (consumer, topic, key)
 ) WITHOUT ROWID;
 
+-- Tries that have begun and not returned, for consumers that count crashes.
+CREATE TABLE {{inbox_crash}} (
+    consumer TEXT    NOT NULL,
+    identity TEXT    NOT NULL,
+    crashes  INTEGER NOT NULL DEFAULT 1,
+    PRIMARY KEY (consumer, identity)
+) WITHOUT ROWID;
+
 -- Consumers' dead letters: the message whole, as it came, with its cause. A
 -- payload that is NULL is a tombstone.
 CREATE TABLE {{inbox_dead}} (
@@ -40,5 +48,6 @@ CREATE TABLE {{inbox_dead}} (
 
 -- +goose Down
 DROP TABLE {{inbox_dead}};
+DROP TABLE IF EXISTS {{inbox_crash}};
 DROP TABLE {{inbox_version}};
 DROP TABLE {{inbox}};

@@ -1,0 +1,133 @@
+package consumer
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+// # An event that kills the process
+//
+// A handler that runs out of memory leaves nothing behind: its transaction is rolled back, the
+// message comes again and kills the next process. With Config.MaxCrashes a try is therefore
+// noted in inbox_crash before it begins, and the note is removed when it returns, however it
+// went. A note that is found counts the tries that never returned.
+//
+//	no note                 try beside the others
+//	1 … MaxCrashes          try alone: the first crash may have been any handler's
+//	more                    dead
+//
+// Only events that are older than this process are noted. One that has killed an earlier
+// process is, and a consumer that keeps up pays nothing. A job reads its count once and writes
+// it as a value, so that a database which is away adds nothing to it.
+
+// crashNotes are the statements of a dialect for inbox_crash. All go by its primary key.
+type crashNotes struct{ add, find, set, remove string }
+
+func crashNotesOf(d outbox.Dialect, n outbox.Names) crashNotes {
+	s := crashNotes{
+		add:    `INSERT INTO {{inbox_crash}} (consumer, identity) VALUES (?, ?) ON CONFLICT DO NOTHING`,
+		find:   `SELECT crashes FROM {{inbox_crash}} WHERE consumer = ? AND identity = ?`,
+		set:    `UPDATE {{inbox_crash}} SET crashes = ? WHERE consumer = ? AND identity = ?`,
+		remove: `DELETE FROM {{inbox_crash}} WHERE consumer = ? AND identity = ?`,
+	}
+	switch d {
+	case outbox.MySQL:
+		s.add = `INSERT IGNORE INTO {{inbox_crash}} (consumer, identity) VALUES (?, ?)`
+	case outbox.Postgres:
+		s = crashNotes{
+			add:    `INSERT INTO {{inbox_crash}} (consumer, identity) VALUES ($1::text, $2::text) ON CONFLICT DO NOTHING`,
+			find:   `SELECT crashes FROM {{inbox_crash}} WHERE consumer = $1::text AND identity = $2::text`,
+			set:    `UPDATE {{inbox_crash}} SET crashes = $1::bigint WHERE consumer = $2::text AND identity = $3::text`,
+			remove: `DELETE FROM {{inbox_crash}} WHERE consumer = $1::text AND identity = $2::text`,
+		}
+	}
+	return crashNotes{n.Expand(d, s.add), n.Expand(d, s.find), n.Expand(d, s.set), n.Expand(d, s.remove)}
+}
+
+// errSuspect says that a note was found: the try is to be made again, alone.
+var errSuspect = errors.New("an earlier try did not return")
+
+// tryNoted is try, between a note and its removal where the event needs one.
+func (c *Consumer) tryNoted(ctx context.Context, j *job, dead *refusal) error {
+	if c.cfg.MaxCrashes == 0 || j.event.Created.After(c.started) {
+		return c.try(ctx, j, dead)
+	}
+	if j.crashes > c.cfg.MaxCrashes {
+		dead = &refusal{classCrash, fmt.Errorf("the process ended in %d tries of this event, %d of them alone", j.crashes, j.crashes-1)}
+	}
+	if dead == nil {
+		if err := c.onNotes(ctx, j, c.note); err != nil {
+			return err
+		}
+	}
+	err := c.try(ctx, j, dead)
+	if dead != nil && err != nil {
+		return err // the next process must not begin to count anew
+	}
+	// Also after a stop has cut the handler short: that is no crash.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
+	defer cancel()
+	if left := c.onNotes(ctx, j, c.removeNote); err == nil {
+		return left
+	}
+	return err
+}
+
+// onNotes runs do in a transaction of its own, whose failure is never the event's.
+func (c *Consumer) onNotes(ctx context.Context, j *job, do func(context.Context, *transaction, *job) error) error {
+	err := c.inTransaction(ctx, func(ctx context.Context, tx *transaction) error { return do(ctx, tx, j) })
+	if r, ok := errors.AsType[*refusal](err); ok {
+		err = r.err
+	}
+	if err != nil {
+		return fmt.Errorf("count crashes: %w", err)
+	}
+	return nil
+}
+
+// note writes what is true if the next try does not return.
+func (c *Consumer) note(ctx context.Context, tx *transaction, j *job) error {
+	result, err := tx.ExecContext(ctx, c.notes.add, c.cfg.Name, j.event.ID)
+	if err != nil {
+		return err
+	}
+	if j.counted {
+		_, err := tx.ExecContext(ctx, c.notes.set, int64(j.crashes+1), c.cfg.Name, j.event.ID)
+		return err
+	}
+	added, err := result.RowsAffected()
+	if err == nil && added == 0 {
+		err = tx.row(ctx, c.notes.find, c.cfg.Name, j.event.ID).Scan(&j.crashes)
+	}
+	if err != nil && !errors.Is(err, sql.ErrNoRows) { // a copy has just returned
+		return err
+	}
+	j.counted = true
+	if j.crashes > 0 {
+		c.cfg.Logger.Warn("an earlier try of an event did not return: it is handled alone", "topic", j.event.Topic,
+			"key", c.safeKey(&j.event), "event", j.event.ID, "crashes", j.crashes)
+		return errSuspect
+	}
+	return nil
+}
+
+func (c *Consumer) removeNote(ctx context.Context, tx *transaction, j *job) error {
+	_, err := tx.ExecContext(ctx, c.notes.remove, c.cfg.Name, j.event.ID)
+	return err
+}
+
+// checkNotes uses each right that counting crashes needs.
+func (c *Consumer) checkNotes(ctx context.Context, tx *transaction, e Event) error {
+	if c.cfg.MaxCrashes == 0 {
+		return nil
+	}
+	j := &job{event: e, counted: true}
+	if err := c.note(ctx, tx, j); err != nil {
+		return err
+	}
+	return c.removeNote(ctx, tx, j)
+}
