@@ -61,7 +61,7 @@ type Config struct {
 	// WakeInterval is how often the bell looks for new rows while the relay
 	// waits and inserts are frequent; when they are rare it looks up to five
 	// times less often. A shorter one lowers latency and costs processor time.
-	// Default 5ms.
+	// Not used where Linux tells of writes to the file. Default 5ms.
 	WakeInterval time.Duration
 }
 

@@ -18,6 +18,11 @@ import (
 // saw. `PRAGMA data_version` costs the same and also changes with the relay's
 // own settles and renewals.
 //
+// A timer that is fast enough for a few milliseconds costs too much when idle.
+// Linux tells of each write to the log, so there Listen looks only then. The commit
+// is visible only later, after its flush, and nothing tells of that: so more looks
+// follow, first each millisecond, then ever more rarely.
+//
 // While it is not armed nothing runs. An application in the same process can
 // call Ring after its commits and does not wait for the next look.
 type bell struct {
@@ -137,34 +142,51 @@ func (s *Store) Listen(ctx context.Context, ring func()) error {
 	defer look.close()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	lastWrite := time.Now() // one may have come before the watch
 	for {
 		var due <-chan time.Time
+		var written <-chan struct{}
 		if s.bell.isArmed() {
-			timer.Reset(s.bell.interval(s.cfg.WakeInterval))
+			since := time.Since(lastWrite)
+			next := max(since/2, afterWrite)
+			if look.written == nil {
+				next = s.bell.interval(s.cfg.WakeInterval)
+			}
+			timer.Reset(next)
 			due = timer.C
+			if since >= afterWrite {
+				written = look.written
+			}
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-rung:
 			ring()
+			continue
 		case <-s.bell.armed:
 			// The file is compared here and not at each look; whoever arms has
 			// just fetched, and that has noticed a new file first.
 			if p, err := s.connections(); err != nil || p != look.pool {
 				return s.explain("watch for new rows of outbox", errors.Join(errReplaced, err))
 			}
+		case <-written:
+			lastWrite = time.Now()
 		case <-due:
-			seq, err := look.sequence()
-			if err != nil && !isBusy(err) {
-				return s.explain("watch for new rows of outbox", err)
-			}
-			if err == nil && s.bell.noticed(seq) {
-				s.bell.ringAll()
-			}
+		}
+		seq, err := look.sequence()
+		if err != nil && !isBusy(err) {
+			return s.explain("watch for new rows of outbox", err)
+		}
+		if err == nil && s.bell.noticed(seq) {
+			s.bell.ringAll()
 		}
 	}
 }
+
+// afterWrite is the first wait after a write to the log. No other write is heard meanwhile,
+// which bounds the cost of an application that is busy with other tables.
+const afterWrite = time.Millisecond
 
 var errReplaced = errors.New("database file replaced")
 
@@ -174,6 +196,9 @@ type lookout struct {
 	conn *sql.Conn
 	stmt *sql.Stmt
 	name string
+
+	written <-chan struct{} // see watchLog
+	unwatch func()
 }
 
 func (s *Store) lookout(ctx context.Context) (*lookout, error) {
@@ -189,7 +214,8 @@ func (s *Store) lookout(ctx context.Context) (*lookout, error) {
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	return &lookout{p, conn, stmt, s.cfg.Names.Table}, nil
+	written, unwatch := watchLog(s.cfg.file()) // the log stays for as long as conn is open
+	return &lookout{p, conn, stmt, s.cfg.Names.Table, written, unwatch}, nil
 }
 
 // sequence has no context: watching one takes a goroutine for each look, which
@@ -202,6 +228,7 @@ func (l *lookout) sequence() (seq int64, err error) {
 }
 
 func (l *lookout) close() {
+	l.unwatch()
 	l.stmt.Close() //nolint:errcheck // a reader has nothing to lose
 	l.conn.Close() //nolint:errcheck // the same
 }
