@@ -13,8 +13,8 @@ import (
 const keepRows = 1000
 
 // Keep implements [relay.Store]. It removes what the history and the dead
-// letters hold beyond their retention; the outbox itself is not named in any
-// of its statements.
+// letters hold beyond their retention; none of its statements touches a row
+// of the outbox.
 func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	var kept relay.Kept
 	retention := max(s.cfg.Retention, 0).Milliseconds() // NoRetention empties it
@@ -37,6 +37,9 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	}
 	if err == nil {
 		err = s.removeGone(ctx, &kept)
+	}
+	if err == nil {
+		err = s.forgetStatistics(ctx)
 	}
 	if err != nil {
 		return relay.Kept{}, s.explain("housekeeping of outbox", err)

@@ -183,6 +183,15 @@ const (
 		OR (?2 > 0 AND EXISTS (SELECT 1 FROM {{dead}} WHERE died_at < ` + now + ` - ?2))`
 )
 
+// The planner's statistics: small tables, read whole; changed under the write lock.
+const (
+	selectAnalyzed   = `SELECT EXISTS (SELECT 1 FROM main.sqlite_schema WHERE name = 'sqlite_stat1')`
+	selectStatistics = `SELECT EXISTS (SELECT 1 FROM main.sqlite_stat1 WHERE tbl = ?1)`
+	deleteStatistics = `DELETE FROM main.sqlite_stat1 WHERE tbl = ?1`
+	// Connections read statistics with the schema, so only a change of that reaches them all.
+	reloadStatistics = `CREATE VIEW {{outbox_reload}} AS SELECT 1; DROP VIEW {{outbox_reload}}`
+)
+
 // Leases: under the write lock, by primary key or over the few rows of
 // outbox_relay.
 const (
