@@ -66,8 +66,8 @@ func (r *keyReader) waits(f *found) bool {
 func (r *keyReader) read(ctx context.Context, i int) error {
 	k := &r.reads[i]
 	st := &stmt{d: r.s.d}
-	st.add("SELECT ", r.rowColumns(r.noteOf()), ", h.held, coalesce(h.retry_at, 0) FROM ", r.hold, " h JOIN (SELECT * FROM ", r.name, " t WHERE ", r.filtered(),
-		") t ON ", r.match(), " WHERE ", r.holding(), " AND h.topic = ", st.arg(k.Topic))
+	st.add("SELECT ", r.rowColumns(r.noteOf()), ", h.held, coalesce(h.retry_at, 0) FROM ", r.hold, " h", r.joinAlive(),
+		" WHERE ", r.holding(), " AND h.topic = ", st.arg(k.Topic))
 	st.add(" AND h.key = ", st.arg(k.Key.Key), " ORDER BY ")
 	if k.Key.Key == "" { // each on its own: what may be sent comes first
 		st.add("CASE h.held WHEN 'blocked' THEN 2 ELSE 1 END, coalesce(h.retry_at, 0), ")

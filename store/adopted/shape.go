@@ -197,7 +197,29 @@ func (sh *shape) held(what string) string {
 // alive is whether the row that a held row h names exists unsent: else h counts for
 // nothing.
 func (sh *shape) alive() string {
-	return "EXISTS (SELECT 1 FROM " + sh.name + " t WHERE " + sh.match() + " AND " + sh.filtered() + ")"
+	return "EXISTS (SELECT 1" + sh.fromNamed() + ")"
+}
+
+// joinAlive joins the held rows h with the unsent rows t that they name.
+func (sh *shape) joinAlive() string {
+	if sh.s.cfg.Dialect == outbox.Postgres {
+		return " CROSS JOIN LATERAL (SELECT *" + sh.fromNamed() + ") t"
+	}
+	return " JOIN (SELECT * FROM " + sh.name + " t WHERE " + sh.filtered() + ") t ON " + sh.match()
+}
+
+// fromNamed ends a query for the unsent row that h names.
+//
+// By the statistics of a healthy table nothing is unsent, so PostgreSQL would read the whole
+// partial index of unsent rows for each held one. Where a unique index begins with the id,
+// coalesce hides the partial one, and OFFSET keeps the look-up from becoming a join.
+func (sh *shape) fromNamed() string {
+	from := " FROM " + sh.name + " t WHERE " + sh.match()
+	byID := slices.ContainsFunc(sh.t.unique, func(index []string) bool { return slices.Index(index, sh.id.name) == 0 })
+	if byID && sh.s.cfg.Dialect == outbox.Postgres {
+		return from + " AND coalesce(" + sh.filtered() + ", false) OFFSET 0"
+	}
+	return from + " AND " + sh.filtered()
 }
 
 // match is whether t is the row that h names.
