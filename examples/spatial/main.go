@@ -77,8 +77,7 @@ func (s system) run(ctx context.Context, out io.Writer) error {
 	var relayed, consumed error
 	parts.Go(func() { relayed = r.Run(running); cancel() })
 	parts.Go(func() { consumed = s.consume(running, db); cancel() })
-	parts.Go(func() { s.every(running, time.Second, "locate", db, locate) })
-	parts.Go(func() { s.every(running, time.Hour, "prune", db, prune) })
+	parts.Go(func() { s.keepLocating(running, db) })
 	if err = tour(running, db, out); err == nil && s.listen != "" {
 		err = serve(running, s.listen, metrics(r))
 	}
@@ -87,15 +86,15 @@ func (s system) run(ctx context.Context, out io.Writer) error {
 	return errors.Join(relayed, consumed, err)
 }
 
-// every runs a job on a schedule until ctx ends, in small batches while it finds full ones.
-func (s system) every(ctx context.Context, interval time.Duration, name string, db *sql.DB, job func(context.Context, *sql.DB, int) (int, error)) {
-	const batch = 1000
+// keepLocating runs locate every second until ctx ends, and at once after a full batch.
+func (s system) keepLocating(ctx context.Context, db *sql.DB) {
+	const batch, interval = 1000, time.Second
 	for ctx.Err() == nil {
-		switch n, err := job(ctx, db, batch); {
+		switch n, err := locate(ctx, db, batch); {
 		case err == nil && n == batch:
 			continue
 		case err != nil && ctx.Err() == nil:
-			s.log.Error("job failed", "job", name, "retry_in", interval, "error", err)
+			s.log.Error("events not located", "retry_in", interval, "error", err)
 		}
 		select {
 		case <-time.After(interval):

@@ -1,10 +1,10 @@
 package main
 
 import (
-	"context"
 	"database/sql"
 	"errors"
 	"net/http"
+	"time"
 
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/outbox"
@@ -15,6 +15,9 @@ import (
 
 // names are those of Postrider's own tables.
 var names = outbox.Names{Prefix: "postrider"}
+
+// retention is how long published rows stay: longer than anybody replays here.
+const retention = 7 * 24 * time.Hour
 
 // resolve makes the payloads of a batch when it is published. LEFT JOIN: the event of a
 // feature that is gone by then is sent too, without a geometry.
@@ -38,10 +41,10 @@ func (s system) newRelay(broker relay.Broker) (*relay.Relay, relay.Store, error)
 	}
 	store, err := adopted.New(adopted.Config{
 		Own: own, DB: db, Dialect: outbox.Postgres, Names: names, Database: "maps", Table: "feature_outbox",
-		Where: located, PublishTimeout: s.timeout,
+		Where: located, PublishTimeout: s.timeout, Retention: retention,
 		Mapping: adopted.Mapping{
 			ID: "id", Topic: "=features", Key: "routing_key", Type: "event_type", Payload: "=resolved",
-			CreatedAt: "created_at", Sent: adopted.Sent{Column: "published_at"},
+			CreatedAt: "created_at", Sent: adopted.Sent{Column: "published_at", Prune: adopted.PruneRows},
 		},
 	})
 	if err != nil {
@@ -68,16 +71,4 @@ func metrics(r *relay.Relay) http.Handler {
 		"outbox_unpublished_rows":           {Name: "outbox_pending_events"},
 		"outbox_oldest_unpublished_seconds": {Name: "outbox_oldest_pending_seconds"},
 	}})
-}
-
-// prune deletes up to limit rows that were published more than a week ago, which is longer
-// than anybody replays here, and returns how many.
-func prune(ctx context.Context, db *sql.DB, limit int) (int, error) {
-	done, err := db.ExecContext(ctx, `DELETE FROM feature_outbox WHERE id = ANY (ARRAY(
-		SELECT id FROM feature_outbox WHERE published_at < now() - interval '7 days' ORDER BY id LIMIT $1 FOR UPDATE SKIP LOCKED))`, limit)
-	if err != nil {
-		return 0, err
-	}
-	n, err := done.RowsAffected()
-	return int(n), err
 }

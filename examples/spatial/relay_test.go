@@ -120,14 +120,21 @@ func testOrderByVersion(t *testing.T, w *world) {
 	w.expect(t, "3", `SELECT version FROM tile_rebuilds`)
 }
 
+// Consumers go by the versions, and would take a second version 1 for an old one.
+func testComesBack(t *testing.T, w *world) {
+	w.edit(t, 1, Created, berlin)
+	w.exec(t, `DELETE FROM features`)
+	w.exec(t, `INSERT INTO features (id, geom) VALUES (1, ST_GeomFromGeoJSON($1::text))`, berlin)
+	w.exec(t, `DELETE FROM features`)
+	w.edit(t, 1, Created, berlin)
+	w.expect(t, "1 2 3 4 5", `SELECT string_agg(feature_version::text, ' ' ORDER BY id) FROM feature_outbox`)
+}
+
 func testPrune(t *testing.T, w *world) {
 	w.exec(t, `INSERT INTO feature_outbox (feature_id, feature_version, event_type, routing_key, created_at, published_at)
 		SELECT 1, 1, 'moved', 'none', now() - interval '30 days', now() - days * interval '1 day' FROM unnest(ARRAY[NULL, 6, 8, 9, 10]) AS days`)
-	for _, want := range []int{2, 1, 0} {
-		if n, err := prune(t.Context(), w.db, 2); n != want || err != nil {
-			t.Errorf("%d rows deleted, %v, want %d", n, err, want)
-		}
-	}
+	w.relay(t, refusing(new(atomic.Bool))) // the first row stays unpublished
+	eventually(t, "old rows are gone", func() bool { return w.text(t, `SELECT count(*) FROM feature_outbox WHERE id > 2`) == "0" })
 	w.expect(t, "1 2", `SELECT string_agg(id::text, ' ' ORDER BY id) FROM feature_outbox`)
 }
 

@@ -43,6 +43,7 @@ func TestSpatial(t *testing.T) {
 		"a failed publish leaves the row for the next pass":           testFailedPublish,
 		"400 edits and two relays at once publish disjoint batches":   testTwoRelays,
 		"consumers order by version":                                  testOrderByVersion,
+		"a feature that comes back goes on with its versions":         testComesBack,
 		"published rows are deleted after the window":                 testPrune,
 		"metrics have this system's names and show the oldest row":    testMetrics,
 		"S110 a shape over the antimeridian has a cell on it":         testAntimeridian,

@@ -10,6 +10,12 @@ CREATE TABLE features (
     updated_at timestamptz NOT NULL DEFAULT now()
 );
 
+-- The version of a deleted feature's last event.
+CREATE TABLE deleted_features (
+    id      bigint PRIMARY KEY,
+    version int    NOT NULL
+);
+
 -- No geometry here: a copy of each multipolygon would double the write volume of every
 -- edit. The relay joins features when it publishes.
 CREATE TABLE feature_outbox (
@@ -23,6 +29,7 @@ CREATE TABLE feature_outbox (
     published_at    timestamptz
 );
 CREATE INDEX feature_outbox_unpublished ON feature_outbox (id) WHERE published_at IS NULL;
+CREATE INDEX feature_outbox_published ON feature_outbox (published_at) WHERE published_at IS NOT NULL; -- for pruning
 
 -- The consumer's: a tile is rebuilt for the newest version of each feature that it heard of.
 CREATE TABLE tile_rebuilds (

@@ -32,3 +32,17 @@ CREATE TRIGGER stamp BEFORE INSERT OR UPDATE ON features FOR EACH ROW
     WHEN (current_setting('spatial.announced', true) IS DISTINCT FROM 'on') EXECUTE FUNCTION stamp_feature();
 CREATE TRIGGER announce AFTER INSERT OR UPDATE OR DELETE ON features FOR EACH ROW
     WHEN (current_setting('spatial.announced', true) IS DISTINCT FROM 'on') EXECUTE FUNCTION announce_feature();
+
+-- An import often deletes features and inserts them again. Their versions go on, whoever
+-- writes: consumers would take a second version 1 for an old event, and rebuild nothing.
+CREATE FUNCTION keep_version() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+    IF TG_OP = 'DELETE' THEN
+        INSERT INTO deleted_features VALUES (OLD.id, OLD.version + 1) ON CONFLICT (id) DO UPDATE SET version = excluded.version;
+        RETURN OLD;
+    END IF;
+    NEW.version := greatest(NEW.version, (SELECT version + 1 FROM deleted_features WHERE id = NEW.id));
+    RETURN NEW;
+END $$;
+
+CREATE TRIGGER keep_version BEFORE INSERT OR DELETE ON features FOR EACH ROW EXECUTE FUNCTION keep_version();
