@@ -5,6 +5,7 @@ databases:
     url: ${SHARD_1}
     table: outbox
     prefix: postrider
+    retention: 72h
     columns: &columns
       id: id
       topic: aggregate_type
@@ -13,9 +14,9 @@ databases:
       payload: payload
       created_at: created_at
       attempts: attempts
-      sent: {column: delivered_at, as: time}
-  - {name: shard-2, url: "${SHARD_2}", table: outbox, prefix: postrider, columns: *columns}
-  - {name: shard-3, url: "${SHARD_3}", table: outbox, prefix: postrider, columns: *columns}
+      sent: {column: delivered_at, as: time, prune: partitions}
+  - {name: shard-2, url: "${SHARD_2}", table: outbox, prefix: postrider, retention: 72h, columns: *columns}
+  - {name: shard-3, url: "${SHARD_3}", table: outbox, prefix: postrider, retention: 72h, columns: *columns}
 brokers:
   - name: nats
     url: ${NATS}

@@ -55,30 +55,6 @@ CREATE FUNCTION make_partitions(days_ahead int) RETURNS void LANGUAGE sql AS $$
     SELECT make_partition((now() AT TIME ZONE 'UTC')::date + n) FROM generate_series(0, days_ahead) n
 $$;
 
--- Drops whole partitions that ended more than `keep` ago, but none that has an
--- undelivered row. Returns how many it dropped.
-CREATE FUNCTION drop_partitions(keep interval) RETURNS int LANGUAGE plpgsql AS $$
-DECLARE
-    part    record;
-    waiting boolean;
-    dropped int := 0;
-BEGIN
-    SET LOCAL lock_timeout = '3s'; -- writers behind a waiting DROP would wait too
-    FOR part IN
-        SELECT c.relname AS name FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
-        WHERE i.inhparent = 'outbox'::regclass
-          AND to_date(right(c.relname, 8), 'YYYYMMDD') + 1 < (now() - keep) AT TIME ZONE 'UTC'
-    LOOP
-        EXECUTE format('LOCK TABLE %I IN ACCESS EXCLUSIVE MODE', part.name);
-        EXECUTE format('SELECT EXISTS (SELECT FROM %I WHERE delivered_at IS NULL)', part.name) INTO waiting;
-        IF NOT waiting THEN
-            EXECUTE format('DROP TABLE %I', part.name);
-            dropped := dropped + 1;
-        END IF;
-    END LOOP;
-    RETURN dropped;
-END $$;
-
 -- Takes the money from an account of this shard and tells the other one. The change
 -- comes first and the event last: the account's lock then puts its events in order.
 CREATE FUNCTION transfer(this_shard text, payer text, other_shard text, payee text, amount bigint) RETURNS uuid

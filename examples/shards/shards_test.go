@@ -134,7 +134,36 @@ func TestChangingTheNumberOfRelaysNeedsNoDrainingAndInvertsNothing(t *testing.T)
 	b.ordered(t)
 }
 
+// A shard that hangs is the worst one, and here a call to it may take an hour. The others make
+// one transfer after the other: had a single one to wait for such a call, or each for a
+// time-out of the database, the patience that they have together would not do.
 func TestOneShardDownDoesNotSlowTheOthers(t *testing.T) {
+	t.Parallel()
+	b := newBank(t, "direct.yaml")
+	b.relay(t, "POSTRIDER_RELAY__LEASE=2h", "POSTRIDER_RELAY__PUBLISH_TIMEOUT=1h")
+	const toTheThird = `SELECT count(transfer('shard-1', '1-9', 'shard-3', '3-0', 1))`
+	b.sum(t, toTheThird, 0)
+	b.settled(t) // the relay is connected to it, as a database and as a destination
+
+	b.own.Pause()
+	resume := sync.OnceFunc(b.own.Resume)
+	defer resume()
+	const rounds = 10
+	began := time.Now()
+	for range rounds {
+		b.sum(t, toTheThird, 0)
+		b.sum(t, `SELECT count(transfer('shard-1', '1-0', 'shard-2', '2-0', 1))`, 0)
+		b.await(t, 0, `SELECT count(*) FROM reservations WHERE account = '1-0'`, 0)
+		if time.Since(began) > patience {
+			t.Fatal("the others wait for the shard that hangs")
+		}
+	}
+	b.await(t, rounds, `SELECT count(*) FROM reservations`, 0) // it did hang
+	resume()
+	b.settled(t)
+}
+
+func TestStatusSaysWhichShardIsDownWhileTheOthersGoOn(t *testing.T) {
 	t.Parallel()
 	b := newBank(t, "direct.yaml")
 	b.relay(t)
@@ -241,16 +270,15 @@ func TestDeliveredRowsArePrunedByDroppingWholePartitions(t *testing.T) {
 	for _, query := range []string{
 		`SELECT make_partition((now() AT TIME ZONE 'UTC')::date - n) FROM generate_series(5, 8) n`,
 		`INSERT INTO outbox (aggregate_type, aggregate_id, event_type, payload, created_at, delivered_at)
-			SELECT 'account.shard-2', '1-0', 'credited', '{}', now() - n * interval '24 hours', CASE WHEN n <> 6 THEN now() END FROM generate_series(5, 8) n`,
+			SELECT 'account.nowhere', '1-0', 'credited', '{}', now() - n * interval '24 hours', CASE WHEN n <> 6 THEN now() - interval '4 days' END FROM generate_series(5, 8) n`,
 	} {
 		if _, err := b.shards[0].ExecContext(t.Context(), query); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n := b.sum(t, `SELECT drop_partitions('72 hours')`, 0); n != 3 {
-		t.Errorf("%d partitions were dropped, want all old ones but that with an undelivered row", n)
-	}
-	if n := b.sum(t, partitions, 0); n != 9 {
-		t.Errorf("%d partitions are left, want 9", n)
+	b.relay(t)
+	b.await(t, 9, partitions, 0)
+	if n := b.sum(t, `SELECT undelivered FROM v_outbox_health`, 0); n != 1 {
+		t.Errorf("%d undelivered rows are left, want the one that has no route", n)
 	}
 }
