@@ -26,6 +26,7 @@ import (
 // those that operators paused, which a look at the table tells before each claim.
 func (p *pump) compete(ctx context.Context) (DrainReport, error) {
 	claimer := p.store.(Claimer) // checked by Config.validate
+	defer p.leftStatus.Store(nil)
 	before := p.snapshotTotals()
 	failing := backoff{base: 100 * time.Millisecond, cap: 5 * time.Second}
 	var wait, passing time.Duration
@@ -33,7 +34,8 @@ func (p *pump) compete(ctx context.Context) (DrainReport, error) {
 		if p.once && p.keptOut() {
 			return DrainReport{Left: p.leftovers()}, nil
 		}
-		if p.once && !p.admitted() {
+		admitted := p.leaseErr == nil || p.admitted() // attend has waited for one of them
+		if p.once && !admitted {
 			return p.competed(before), p.leaseErr
 		}
 		round := competingRound{passing: passing}
@@ -41,7 +43,7 @@ func (p *pump) compete(ctx context.Context) (DrainReport, error) {
 		p.reopen(now)
 		claimed, without := 0, []string(nil)
 		look, err := p.store.Fetch(ctx, FetchQuery{Peek: true, Rows: 1, Bytes: 1})
-		if err == nil && p.admitted() {
+		if err == nil && admitted {
 			p.setPaused(look.Paused)
 			without = p.without()
 			p.fetches.Add(1)
