@@ -22,7 +22,7 @@ var nameTails = []string{
 }
 
 // inboxTails are the same for the inbox's name.
-var inboxTails = []string{"version", "dead", "claim"}
+var inboxTails = []string{"version", "crash", "dead", "claim"}
 
 // Validate returns a [*NameError] for the first name that cannot be used, with
 // the defaults for those that are empty. Any quoted name works ("My Tenant",

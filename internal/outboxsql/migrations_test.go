@@ -152,8 +152,8 @@ func TestMigrations_InboxOnly(t *testing.T) {
 	before := db.objects(t)
 	db.names.Inbox = "applied"
 	db.migrate(t, db.names, outbox.MigrationOptions{InboxOnly: true})
-	if n := db.objects(t); n != before+3 {
-		t.Fatalf("%d objects more, want 3", n-before)
+	if n := db.objects(t); n != before+4 {
+		t.Fatalf("%d objects more, want 4", n-before)
 	}
 }
 
