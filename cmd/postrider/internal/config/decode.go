@@ -67,13 +67,6 @@ func checkTags(f field, v reflect.Value, path string, problems *Problems) {
 	}
 	if f.enum != nil && !slices.Contains(f.enum, text) && text != f.byDefault {
 		problems.add(path, "must be %s", alternatives(f.enum))
-		return
-	}
-	switch {
-	case slices.Contains(f.later, "*") && !f.isDefault(v):
-		problems.add(path, "not supported by this version")
-	case text != "" && slices.Contains(f.later, text):
-		problems.add(path, "%s is not supported by this version", text)
 	}
 }
 

@@ -9,8 +9,6 @@
 //	yaml     its name
 //	default  its value when nothing is said (text, decoded like any other)
 //	enum     the allowed values, separated by commas
-//	later    values that are known but not supported by this version, separated
-//	         by commas; "*" is every value but the default
 //	secret   "true": never printed; has a twin with _file behind its name
 //	url      "true": printed without the password and the secret options in it
 //	doc      one sentence for people and for the JSON Schema

@@ -12,7 +12,7 @@ type field struct {
 	index       int
 	name        string
 	byDefault   string
-	enum, later []string
+	enum        []string
 	secret, url bool
 	doc         string
 }
@@ -27,7 +27,6 @@ func fieldsOf(t reflect.Type) []field {
 			name:      tag.Get("yaml"),
 			byDefault: tag.Get("default"),
 			enum:      list(tag.Get("enum")),
-			later:     list(tag.Get("later")),
 			secret:    tag.Get("secret") == "true",
 			url:       tag.Get("url") == "true",
 			doc:       tag.Get("doc"),
@@ -56,12 +55,6 @@ func setDefaults(fields []field, target reflect.Value) {
 			}
 		}
 	}
-}
-
-// isDefault reports whether a value is the one that the field's tag says.
-func (f field) isDefault(v reflect.Value) bool {
-	byDefault := reflect.New(v.Type()).Elem()
-	return setText(byDefault, f.byDefault) == nil && reflect.DeepEqual(v.Interface(), byDefault.Interface())
 }
 
 // sections are the top-level fields, in order.

@@ -21,9 +21,6 @@ func treeOf(v reflect.Value) any {
 	case v.Kind() == reflect.Struct:
 		tree := map[string]any{}
 		for _, f := range fieldsOf(v.Type()) {
-			if f.later != nil && f.later[0] == "*" {
-				continue
-			}
 			if slot := v.Field(f.index); !isEmpty(slot) {
 				tree[f.name] = treeOf(slot)
 			}

@@ -3,7 +3,6 @@ package config
 import (
 	"encoding/json"
 	"reflect"
-	"strings"
 )
 
 // Schema returns the JSON Schema of the configuration, for editors. It is made
@@ -54,9 +53,6 @@ func schemaOf(t reflect.Type) map[string]any {
 func fieldSchema(f field, t reflect.Type) map[string]any {
 	s := schemaOf(t)
 	s["description"] = f.doc
-	if f.later != nil && t.Kind() != reflect.Bool {
-		s["description"] = f.doc + " Not supported by this version: " + strings.ReplaceAll(strings.Join(f.later, ", "), "*", "any value") + "."
-	}
 	if f.enum != nil {
 		values := make([]any, len(f.enum))
 		for i, v := range f.enum {
