@@ -14,7 +14,7 @@ import (
 type Reason struct {
 	// Code is for programs: delivered, dead, scheduled, head_blocked, head_retry,
 	// behind, topic_paused, destination_paused, no_route, no_relay, lane_free,
-	// lane_owned, unknown.
+	// lane_owned, unmarked, unknown.
 	Code string `json:"code"`
 	// Text is the sentence for people.
 	Text string `json:"text"`
@@ -32,6 +32,9 @@ type Routed func(topic string) bool
 func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, error) {
 	switch e.State {
 	case "delivered":
+		if o.Adopted != nil && e.EndedSeconds == e.QueuedSeconds { // a flag does not say when
+			return []Reason{{Code: "delivered", Text: "marked as sent"}}, nil
+		}
 		return []Reason{{Code: "delivered", Text: "delivered " + ago(e.EndedSeconds)}}, nil
 	case "dead":
 		return []Reason{{
@@ -41,6 +44,9 @@ func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, erro
 		}}, nil
 	case "scheduled":
 		return []Reason{{Code: "scheduled", Text: "scheduled by its writer: due in " + length(e.DueInSeconds)}}, nil
+	}
+	if e.Held == heldSent {
+		return []Reason{{Code: "unmarked", Text: "not sent again, but its table refuses the mark: " + e.Cause, Hint: "see the constraints and triggers of the table"}}, nil
 	}
 	var reasons []Reason
 	if e.Key != "" || e.Held != "" {
@@ -73,7 +79,7 @@ func (o Outbox) headOf(ctx context.Context, e Event) (Event, error) {
 		return e, nil
 	}
 	head, ok, err := o.Head(ctx, e.Topic, e.Key)
-	if err != nil || !ok || head.ID >= e.ID {
+	if err != nil || !ok || head.ID == e.ID || head.place > e.place {
 		return e, err
 	}
 	return head, nil
@@ -93,7 +99,7 @@ func headReasons(e, head Event) []Reason {
 		return []Reason{{
 			Code: code + "_blocked",
 			Text: fmt.Sprintf("%s blocks the key after %d attempts, queued %s: %s", subject, head.Attempts, ago(head.QueuedSeconds), head.Cause),
-			Hint: fmt.Sprintf(`mend the cause, then "postrider retry --id %[1]d"; or give it up with "postrider skip --id %[1]d"`, head.ID),
+			Hint: fmt.Sprintf(`mend the cause, then "postrider retry --id %[1]s"; or give it up with "postrider skip --id %[1]s"`, head.ID),
 		}}
 	case relay.HeldRetry:
 		when := "now"
@@ -136,7 +142,7 @@ func (o Outbox) laneReason(ctx context.Context, e Event) (Reason, error) {
 	if len(relays) == 0 {
 		return Reason{Code: "no_relay", Text: "no relay serves this outbox", Hint: `start one: "postrider relay"`}, nil
 	}
-	id, err := outbox.ParseID(e.EventID)
+	id, err := outbox.ParseID(e.uuid)
 	if err != nil {
 		return Reason{}, fmt.Errorf("event id: %w", err)
 	}
