@@ -130,3 +130,15 @@ func TestAPI_RefusesWhatWouldSelectTooMuch(t *testing.T) {
 	w.get("events?state=dead&schema=other").fails(http.StatusNotFound)
 	w.get("audit").has("entries", "[]")
 }
+
+func TestAPI_LeavesAnAdoptedStoreItsConnections(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "postgres-adopted")
+	w.write("orders", "k", "placed")
+	ok(w.outbox.Database.Store.Open(t.Context()))(w)
+	ok(0, w.theirs.Close())(w)
+	w.serve(admin.Config{Payloads: true})
+	w.get("events?state=pending").has("events.*.id", "1")
+	w.get("content?id=1").has("cut", "false")
+	w.get("audit").has("entries", "[]")
+}

@@ -36,7 +36,7 @@ type source struct {
 
 // adoptedStore is the store of a table that is not ours.
 type adoptedStore interface {
-	Operate(competing bool) (operate.Outbox, error)
+	OperateOver(db *sql.DB, competing bool) (operate.Outbox, error)
 	Table() string
 }
 
@@ -63,7 +63,7 @@ func (o *source) desk(schema string) (d desk, err error) {
 	d.Outbox = operate.Outbox{DB: o.DB, Dialect: o.Dialect, Names: names, Competing: o.Database.Claim == relay.ClaimCompeting}
 	d.inspect = inspect.Outbox{DB: o.DB, Dialect: o.Dialect, Names: names, Hub: o.Hub}
 	if theirs, ok := o.Database.Store.(adoptedStore); ok {
-		d.Outbox, err = theirs.Operate(d.Competing)
+		d.Outbox, err = theirs.OperateOver(o.DB, d.Competing)
 		d.inspect.Adopted = &d.Outbox
 	}
 	return d, err

@@ -43,6 +43,7 @@ type world struct {
 	url     string
 	table   string
 	owner   *sql.DB
+	theirs  *sql.DB // the pool of an adopted table's store
 	outbox  admin.Outbox
 	relay   *relay.Relay
 	broker  *memory.Broker
@@ -148,7 +149,8 @@ func (w *world) newRelay() {
 	}
 	var store relay.Store = own
 	if w.table == "theirs" {
-		store = ok(adopted.New(adopted.Config{Own: own, DB: w.connect(), Dialect: w.outbox.Dialect, Database: "shop", Table: w.table, Mapping: adopted.Mapping{
+		w.theirs = w.connect()
+		store = ok(adopted.New(adopted.Config{Own: own, DB: w.theirs, Dialect: w.outbox.Dialect, Database: "shop", Table: w.table, Mapping: adopted.Mapping{
 			ID: "id", Topic: "topic", Key: "key", Type: "type", Payload: "payload", Headers: "headers", CreatedAt: "created", Sent: adopted.Sent{Column: "sent"},
 		}}))(w)
 	}

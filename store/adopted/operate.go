@@ -19,11 +19,17 @@ import (
 //
 // It serves Postrider's own command line and page; what it returns is not stable.
 func (s *Store) Operate(competing bool) (operate.Outbox, error) {
+	return s.OperateOver(s.cfg.DB, competing)
+}
+
+// OperateOver is [Store.Operate] over other connections to the same database, so that
+// nobody who searches takes those that a relay fetches and settles with.
+func (s *Store) OperateOver(db *sql.DB, competing bool) (operate.Outbox, error) {
 	sh, err := s.open()
 	if err != nil {
 		return operate.Outbox{}, err
 	}
-	o := operate.Outbox{DB: s.cfg.DB, Dialect: s.cfg.Dialect, Names: s.cfg.Names, Competing: competing}
+	o := operate.Outbox{DB: db, Dialect: s.cfg.Dialect, Names: s.cfg.Names, Competing: competing}
 	o.Table = &operated{shape: sh, ours: o}
 	return o, nil
 }
@@ -50,7 +56,7 @@ func (o *operated) Page(ctx context.Context, s operate.Search) ([]operate.Event,
 		}
 		return events, err
 	}
-	events, err := o.search(ctx, o.s.cfg.DB, s)
+	events, err := o.search(ctx, o.ours.DB, s)
 	return events, o.s.wrap("read", err)
 }
 
@@ -217,7 +223,7 @@ func (o *operated) Content(ctx context.Context, ref operate.Ref) (operate.Conten
 	o.among(st, relayRefs([]operate.Ref{ref}))
 	c := operate.Content{ContentType: "application/json"}
 	var headers string
-	err := o.s.cfg.DB.QueryRowContext(ctx, st.String(), st.args...).Scan(&headers, &c.Payload)
+	err := o.ours.DB.QueryRowContext(ctx, st.String(), st.args...).Scan(&headers, &c.Payload)
 	if parsed := parseHeaders(headers); err == nil && parsed != nil {
 		c.Headers, err = json.Marshal(parsed)
 	}
