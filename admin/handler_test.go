@@ -162,6 +162,7 @@ func TestProgressz_ManyAtOnceAskTheDatabasesTwice(t *testing.T) {
 		h := admin.Handler(s, admin.Config{})
 		go wants(t, h, "/progressz", 200)
 		time.Sleep(time.Millisecond)
+		go send(h, "GET /api/status", "")
 		for range 50 {
 			go wants(t, h, "/progressz", 200)
 		}

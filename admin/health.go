@@ -98,7 +98,8 @@ func (h *health) stalled(d relay.DatabaseStatus) error {
 	return nil
 }
 
-// status is shared because the checks need no token.
+// status is shared because the checks need no token. The page shares it too: two counts
+// at once are all the connections that PostgreSQL's store fetches and settles with.
 func (h *health) status(ctx context.Context) relay.Status {
 	return h.statuses.get(ctx, statusTimeout, h.relay.Status)
 }

@@ -64,10 +64,8 @@ func (s *Server) survey(ctx context.Context) overview {
 // eachDatabase calls do for all databases at once: one that hangs must not hide the others.
 // Of many relays only one has the counts in its status, and the page of each needs them.
 func (s *Server) eachDatabase(ctx context.Context, do func(context.Context, relay.DatabaseStatus)) {
-	first, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
 	var asking sync.WaitGroup
-	for _, d := range s.relay.Status(first).Databases {
+	for _, d := range s.health.status(ctx).Databases {
 		asking.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 			defer cancel()
