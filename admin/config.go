@@ -12,7 +12,7 @@ import (
 type Config struct {
 	// TokenFile holds the token that requests to /metrics and /api must carry as
 	// "Authorization: Bearer TOKEN". It is read anew for each request, so that
-	// it can be rotated. Default: none, and only requests to this machine's own
+	// it can be rotated. Default: none, and only requests from this machine to its own
 	// names are served.
 	TokenFile string
 	// BasePath is put before all paths, such as "/postrider". Default none.

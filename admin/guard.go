@@ -42,8 +42,8 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request) (user string, err
 		return "", err
 	}
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
-	switch site := r.Header.Get("Sec-Fetch-Site"); {
-	case site == "cross-site", site == "same-site", new(http.CrossOriginProtection).Check(r) != nil:
+	switch {
+	case isForeign(r), new(http.CrossOriginProtection).Check(r) != nil:
 		return "", failure{http.StatusForbidden, "request from another origin", "a proxy in between must pass Host on as it is"}
 	case r.Method != http.MethodPost:
 		return user, nil
@@ -66,13 +66,19 @@ func (s *Server) identify(w http.ResponseWriter, r *http.Request) (user string, 
 		return user, nil
 	}
 	proxied := r.Header.Get("Forwarded")+r.Header.Get("X-Forwarded-For")+r.Header.Get("X-Real-Ip") != ""
-	if s.cfg.TokenFile == "" && (proxied || !isLocal(r.RemoteAddr)) {
+	if s.cfg.TokenFile == "" && proxied {
 		return "", errNotLocal
 	}
 	return r.Header.Get(s.cfg.UserHeader), s.checkToken(w, r)
 }
 
 var errNotLocal = failure{http.StatusForbidden, "without a token file this address answers to localhost only", "set admin.token_file"}
+
+// isForeign reports whether a browser asks on behalf of a page of another origin.
+func isForeign(r *http.Request) bool {
+	site := r.Header.Get("Sec-Fetch-Site")
+	return site == "cross-site" || site == "same-site"
+}
 
 // protect guards the metrics.
 func (s *Server) protect(next http.Handler) http.Handler {
@@ -86,10 +92,10 @@ func (s *Server) protect(next http.Handler) http.Handler {
 }
 
 // checkToken lets a request through that carries the token or, where there is
-// none, that is addressed to this machine itself.
+// none, that this machine has addressed to itself.
 func (s *Server) checkToken(w http.ResponseWriter, r *http.Request) error {
 	if s.cfg.TokenFile == "" {
-		if !isLocal(r.Host) {
+		if !isLocal(r.Host) || !isLocal(r.RemoteAddr) {
 			return errNotLocal
 		}
 		return nil

@@ -39,6 +39,7 @@ func TestGuard_StandsBeforeEveryRoute(t *testing.T) {
 		"a forged Host":               {open, []string{"Peer", "192.0.2.1:4000"}, 403, 403},
 		"a proxy on this machine":     {open, []string{"X-Forwarded-For", "192.0.2.1"}, 403, 403},
 		"another site":                {open, []string{"Sec-Fetch-Site", "cross-site"}, 403, 403},
+		"a link on another site":      {open, []string{"Sec-Fetch-Site", "cross-site", "Sec-Fetch-Dest", "document"}, 403, 403},
 		"another port":                {open, []string{"Sec-Fetch-Site", "same-site"}, 403, 403},
 		"an old browser":              {open, []string{"Origin", "http://evil.example"}, admitted, 403},
 		"a form":                      {open, []string{"Content-Type", "text/plain; application/json"}, admitted, 415},
@@ -63,6 +64,23 @@ func TestGuard_StandsBeforeEveryRoute(t *testing.T) {
 			if got != want {
 				t.Errorf("%s: %s: %d, want %d", name, route, got, want)
 			}
+		}
+	}
+}
+
+func TestGuard_StandsBeforeTheMetrics(t *testing.T) {
+	t.Parallel()
+	h := admin.Handler(&fake{}, admin.Config{})
+	for request, want := range map[string]int{
+		"/metrics Peer 192.0.2.1:4000": 403,
+
+		"/metrics Sec-Fetch-Site cross-site Sec-Fetch-Dest image":    403,
+		"/progressz Sec-Fetch-Site cross-site Sec-Fetch-Dest iframe": 403,
+		"/ Sec-Fetch-Site cross-site Sec-Fetch-Dest document":        200,
+	} {
+		words := strings.Fields(request)
+		if got := send(h, "GET "+words[0], "", words[1:]...).Code; got != want {
+			t.Errorf("%s: %d, want %d", request, got, want)
 		}
 	}
 }

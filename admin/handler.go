@@ -76,6 +76,11 @@ func Handler(r Relay, cfg Config) *Server {
 // ServeHTTP implements [http.Handler].
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	secure(w.Header())
+	// Another site may link here. In images or frames it could keep the relay counting.
+	if isForeign(r) && r.Header.Get("Sec-Fetch-Dest") != "document" {
+		http.Error(w, "request from another origin", http.StatusForbidden)
+		return
+	}
 	s.mux.ServeHTTP(w, r)
 }
 

@@ -51,6 +51,7 @@ func (f *fake) set(d relay.DatabaseStatus) {
 // ask sends one request. Its Host is localhost unless a header says otherwise.
 func ask(h http.Handler, path string, headers ...string) (int, string) {
 	r := httptest.NewRequest(http.MethodGet, "http://localhost"+path, nil)
+	r.RemoteAddr = "127.0.0.1:50000"
 	for i := 0; i < len(headers); i += 2 {
 		if headers[i] == "Host" {
 			r.Host = headers[i+1]

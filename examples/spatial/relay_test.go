@@ -140,7 +140,9 @@ func testMetrics(t *testing.T, w *world) {
 	handler := metrics(r)
 	value := func(name string) (v float64) {
 		page := httptest.NewRecorder()
-		handler.ServeHTTP(page, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/metrics", nil))
+		scrape := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/metrics", nil)
+		scrape.RemoteAddr = "127.0.0.1:50000"
+		handler.ServeHTTP(page, scrape)
 		_, rest, _ := strings.Cut(page.Body.String(), "\n"+name+" ")
 		_, _ = fmt.Sscan(rest, &v) // 0 while it is absent
 		return v
