@@ -119,7 +119,8 @@ func (d *database) waiting(late time.Duration) (all []concern) {
 			Hint: "The relay tries again by itself. If they stay, look at their cause.",
 		})
 	}
-	if age := time.Duration(d.OldestPendingSeconds * float64(time.Second)); age >= late && len(d.Topics) > 0 {
+	const longest = 9e9 // seconds; an absurd date must not overflow into calm
+	if age := time.Duration(min(d.OldestPendingSeconds, longest) * float64(time.Second)); age >= late && len(d.Topics) > 0 {
 		topic := d.Topics[0].Topic
 		all = append(all, concern{
 			Kind: "late", Text: fmt.Sprintf("The oldest event, of topic %q, has waited %s", topic, age.Truncate(time.Second)), State: "pending", Topic: topic,

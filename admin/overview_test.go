@@ -25,6 +25,7 @@ func TestOverview_NoTroubleLooksLikeCalm(t *testing.T) {
 	}{
 		{"", status{Report: aged(59)}},
 		{"late", status{Report: aged(60)}},
+		{"late", status{Report: aged(1e10)}},
 		{"unknown", status{}},
 		{"down", status{Error: "refused"}},
 		{"down late", status{Report: aged(99), Destinations: []relay.DestinationStatus{{Name: "t"}}}},
