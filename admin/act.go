@@ -48,6 +48,9 @@ func (s *Server) preview(ctx context.Context, r request) (any, error) {
 	answer := object{"plan": p, "digest": p.Digest()}
 	if !p.First.IsZero() && !r.Has("id") {
 		answer["until"] = p.Last.Add(time.Microsecond)
+		if r.Has("since") { // "90m" would move on while the operator reads
+			answer["since"] = p.First
+		}
 	}
 	return answer, nil
 }

@@ -63,8 +63,8 @@ func TestAPI_AConfirmationTouchesOnlyWhatWasPreviewed(t *testing.T) {
 		w.serve(admin.Config{Actions: true})
 		w.trouble()
 		const discard = "?action=dead+discard&topic=mails"
-		preview := w.post("preview"+discard, "{}").has("plan.total", "2")
-		until := "&until=" + url.QueryEscape(preview.at("until"))
+		preview := w.post("preview"+discard+"&since=24h", "{}").has("plan.total", "2")
+		until := "&until=" + url.QueryEscape(preview.at("until")) + "&since=" + url.QueryEscape(preview.at("since"))
 		w.await("events?state=dead&until=2ms", "events.*.topic", "mails mails") // SQLite's clock has moved on
 		w.write("mails", "", "bad")
 		w.await("causes", "causes.*.events", "3")

@@ -55,12 +55,12 @@ async function operate(params) {
   const dialog = openDialog();
   draw(dialog, "Preview", quiet("Searching. Nothing is changed yet."), closer(dialog));
   try {
-    const { plan, digest, until = params.until } = await post("preview", params);
+    const { plan, digest, since = params.since, until = params.until } = await post("preview", params);
     if (plan.total === 0) return draw(dialog, "Nothing to do", quiet(`No ${action.noun} matches any more.`), closer(dialog));
     const title = `${action.verb} ${plural(plan.total, action.noun)}`;
     draw(dialog, `${title}?`, h("p", {}, action.effect), preview(plan, params),
       confirmation(dialog, title, action, async (body) => {
-        const operation = await post("start", { ...params, until }, { ...body, digest });
+        const operation = await post("start", { ...params, since, until }, { ...body, digest });
         follow(dialog, title, scopeOf(params), operation, body.by);
       }));
   } catch (error) {
