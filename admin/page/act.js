@@ -85,14 +85,14 @@ function preview(plan, params) {
 
 function confirmation(dialog, label, { final, paced }, send) {
   const errors = h("div", { role: "alert" });
-  let sending = false;
+  const cancel = button("Cancel", () => dialog.close());
   const submit = async ({ by, reason, rate }) => {
-    if (sending) return;
-    sending = true;
+    if (dialog.sending) return;
     if (by) localStorage.setItem("postrider.by", by);
-    show(errors, quiet("Sending…"));
+    dialog.sending = cancel.disabled = true;
+    show(errors, quiet("Confirmed. Waiting for the relay…"));
     await send({ by, reason, rate: rate && Number(rate) }).catch((error) => show(errors, problem(error)));
-    sending = false;
+    dialog.sending = cancel.disabled = false;
   };
   return form(submit,
     !session.user && field("Your name", "by", localStorage.getItem("postrider.by"), { required: true, maxlength: 60 }),
@@ -100,7 +100,7 @@ function confirmation(dialog, label, { final, paced }, send) {
     paced && field("Events a second", "rate", 1000, { type: "number", required: true, min: 1, max: 65535 }),
     final && h("label", { class: "check" }, h("input", { type: "checkbox", required: true }), "I know that this cannot be undone"),
     errors,
-    row(h("button", { class: final ? "primary bad" : "primary" }, label), button("Cancel", () => dialog.close())));
+    row(h("button", { class: final ? "primary bad" : "primary" }, label), cancel));
 }
 
 export const account = (op) => `${number(op.done)} done, ${number(op.missed)} missed, ${number(op.left)} left`;
@@ -126,6 +126,8 @@ async function follow(dialog, title, scope, op, by) {
 
 function openDialog() {
   const onclose = () => {
+    // A confirmation may wait long for its turn. Escape would seem to have taken it back.
+    if (dialog.sending) return dialog.showModal();
     dialog.remove();
     refresh();
   };

@@ -130,13 +130,28 @@ const steps = {
     await see("Became a dead letter");
   },
 
-  async "discarding asks twice"() {
+  async "discarding asks twice, is sent once, and cannot seem to be taken back"() {
     await role("button", "Discard").click();
     await role("button", "Discard 1 dead letter").click();
     await focused(page.getByLabel("cannot be undone"));
     await audit("dialog");
     await page.getByLabel("cannot be undone").check();
-    await confirm("Discard 1 dead letter", 1);
+    let release, sent = 0;
+    const released = new Promise((done) => (release = done));
+    await page.route(/api\/start/, async (route) => {
+      sent++;
+      await released;
+      await route.continue();
+    });
+    await role("button", "Discard 1 dead letter").press("Enter");
+    await page.keyboard.press("Enter");
+    assert(await role("button", "Cancel").isDisabled());
+    await page.keyboard.press("Escape");
+    await see("Waiting for the relay");
+    release();
+    await see("finished: 1 done");
+    assert.equal(sent, 1);
+    await confirm("Close");
   },
 
   async "retrying ends the trouble"() {
