@@ -34,6 +34,7 @@ function verdict(status) {
   return h("section", { class: `card verdict ${tone}` },
     h("div", { "aria-live": "polite" }, heading(capital(answer))),
     quiet(`As of ${clock(status.at)}. An event is late after ${duration(status.late_after_seconds)}.`),
+    h("p", { class: "frozen" }, "Live is off: this may no longer be true."),
     status.concerns.length > 0 && folded(status.concerns, 8, list));
 }
 

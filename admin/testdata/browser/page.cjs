@@ -184,8 +184,10 @@ const steps = {
   },
 
   async "calm that is out of date does not pass for calm"() {
+    await see("Live is off");
     await page.context().setOffline(true);
     await page.getByLabel("Live").check();
+    await page.getByText("Live is off").waitFor({ state: "hidden" });
     await see("The relay does not answer");
     await see("out of date");
     assert.match(await page.title(), /does not answer/);
