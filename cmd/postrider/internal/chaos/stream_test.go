@@ -36,7 +36,7 @@ func (s *stage) read() (all []message) {
 		if last == 0 {
 			return nil
 		}
-		consumer, err := js.OrderedConsumer(ctx, streamName, jetstream.OrderedConsumerConfig{})
+		consumer, err := js.OrderedConsumer(ctx, streamName, jetstream.OrderedConsumerConfig{HeadersOnly: true})
 		if err != nil {
 			return err
 		}
@@ -47,7 +47,7 @@ func (s *stage) read() (all []message) {
 		}
 		defer messages.Stop()
 		for {
-			m, err := messages.Next(jetstream.NextContext(ctx))
+			m, err := messages.Next(jetstream.NextMaxWait(patience)) // for each: there may be a million
 			if err != nil {
 				return fmt.Errorf("after %d of %d messages: %w", len(all), last, err)
 			}
