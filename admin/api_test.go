@@ -63,8 +63,8 @@ func TestAPI_AConfirmationTouchesOnlyWhatWasPreviewed(t *testing.T) {
 		w.serve(admin.Config{Actions: true})
 		w.trouble()
 		const discard = "?action=dead+discard&topic=mails"
-		preview := w.post("preview"+discard, "{}").has("plan.total", "2")
-		until := "&until=" + url.QueryEscape(preview.at("until"))
+		preview := w.post("preview"+discard+"&since=24h", "{}").has("plan.total", "2")
+		until := "&until=" + url.QueryEscape(preview.at("until")) + "&since=" + url.QueryEscape(preview.at("since"))
 		w.await("events?state=dead&until=2ms", "events.*.topic", "mails mails") // SQLite's clock has moved on
 		w.write("mails", "", "bad")
 		w.await("causes", "causes.*.events", "3")
@@ -128,5 +128,17 @@ func TestAPI_RefusesWhatWouldSelectTooMuch(t *testing.T) {
 		w.post("pause?kind=topic&name=t", body).fails(http.StatusBadRequest)
 	}
 	w.get("events?state=dead&schema=other").fails(http.StatusNotFound)
+	w.get("audit").has("entries", "[]")
+}
+
+func TestAPI_LeavesAnAdoptedStoreItsConnections(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "postgres-adopted")
+	w.write("orders", "k", "placed")
+	ok(w.outbox.Database.Store.Open(t.Context()))(w)
+	ok(0, w.theirs.Close())(w)
+	w.serve(admin.Config{Payloads: true})
+	w.get("events?state=pending").has("events.*.id", "1")
+	w.get("content?id=1").has("cut", "false")
 	w.get("audit").has("entries", "[]")
 }
