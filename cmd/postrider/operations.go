@@ -36,7 +36,7 @@ func (c *command) runOperation(ctx context.Context, d desk, o runOptions, report
 	if err != nil {
 		return err
 	}
-	goOn := fmt.Sprintf(`"postrider operations continue %d" goes on from there`, op.ID)
+	goOn := fmt.Sprintf(`"postrider operations continue %d --rate %d" goes on from there`, op.ID, *o.rate)
 	var told time.Time
 	op, err = d.Run(ctx, op.ID, o.by(), operate.Pace{Rate: int(*o.rate), Progress: func(op operate.Operation) {
 		if op.Stage == operate.Running && time.Since(told) >= 2*time.Second {

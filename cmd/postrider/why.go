@@ -100,7 +100,7 @@ func unknown(args []string) error {
 	if len(args) == 1 {
 		return relay.Hint(errors.New("no event of this id is known"), inspect.UnknownHint)
 	}
-	return relay.Hint(errors.New("the key has no pending and no dead event"), "what was delivered is found by its id only")
+	return relay.Hint(errors.New("the key has no pending and no dead event"), `"postrider events --state delivered --key KEY" lists what was delivered`)
 }
 
 func (c *command) whyIn(ctx context.Context, tables operate.Outbox, d config.Database, cfg *config.Config, args []string, topic, key string) ([]finding, error) {

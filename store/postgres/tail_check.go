@@ -31,7 +31,7 @@ var (
 
 // obstacles are those that a replication connection meets, by SQLSTATE.
 var obstacles = map[string]obstacle{
-	stateForbidden:        {"replication right", `the role needs REPLICATION: see "postrider grants --tail"`},
+	stateForbidden:        {"replication right", `the role needs REPLICATION: see "postrider grants --tail --relay ROLE"`},
 	stateLockNotAvailable: oldTransaction,
 
 	"53300": {"max_wal_senders", "raise max_wal_senders"},
