@@ -64,7 +64,10 @@ func TestParseTime_RefusesAbsurdDates(t *testing.T) {
 			t.Errorf("%s: %s, %v", text, got, err)
 		}
 	}
-	for _, text := range []string{"", "-1h", "2000000h", "9999999999h", "0001-01-01", "1970-01-01", "9999-12-31", "2026-02-30", "yesterday"} {
+	if got, err := operate.ParseTime("30d", now); err != nil || now.Sub(got) != 720*time.Hour {
+		t.Errorf("30d: %s, %v", got, err)
+	}
+	for _, text := range []string{"", "d", "-1d", "60000d", "213504d", "-1h", "2000000h", "9999999999h", "0001-01-01", "1970-01-01", "9999-12-31", "2026-02-30", "yesterday"} {
 		if got, err := operate.ParseTime(text, now); relay.HintOf(err) == "" {
 			t.Errorf("%q: %s, %v", text, got, err)
 		}

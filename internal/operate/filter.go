@@ -93,10 +93,16 @@ func checkText(what, text string, limit int) error {
 	return nil
 }
 
-// ParseTime reads a time of RFC 3339, a day in UTC, or a duration before now. The error
-// is a [Refusal].
+// ParseTime reads a time of RFC 3339, a day in UTC, or a duration before now (90m, 30d).
+// The error is a [Refusal].
 func ParseTime(text string, now time.Time) (time.Time, error) {
-	if d, err := time.ParseDuration(text); err == nil && d >= 0 && plausible(now.Add(-d)) {
+	d, err := time.ParseDuration(text)
+	if days, ok := strings.CutSuffix(text, "d"); ok {
+		var n uint64
+		n, err = strconv.ParseUint(days, 10, 16) // more would overflow
+		d = time.Duration(n) * 24 * time.Hour
+	}
+	if err == nil && d >= 0 && plausible(now.Add(-d)) {
 		return now.Add(-d), nil
 	}
 	for _, layout := range []string{time.RFC3339, time.DateOnly} {
