@@ -120,3 +120,11 @@ groups:
         annotations:
           summary: "Relays of {{ $labels.database }} keep losing their leases, which causes duplicates."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxleaseslost
+
+      - alert: OutboxNotTailing
+        expr: max by (job, database) (outbox_tail_fallback{reason!="backlog"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.database }} is polled although its log should be tailed."
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxnottailing

@@ -156,3 +156,15 @@ tests:
         expr: count by (alertname) (ALERTS{alertstate="firing"})
         exp_samples:
           - {labels: '{alertname="OutboxHousekeepingHindered"}', value: 1}
+
+  - name: the log cannot be tailed
+    interval: 1m
+    input_series:
+      - {series: 'outbox_database_up{database="shop"}', values: 1+0x40}
+      - {series: 'outbox_blocked_keys{database="shop"}', values: 0+0x40}
+      - {series: 'outbox_tail_fallback{database="shop", reason="replication right"}', values: 1+0x40}
+    promql_expr_test:
+      - eval_time: 35m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="OutboxNotTailing"}', value: 1}
