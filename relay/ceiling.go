@@ -25,12 +25,13 @@ type ceiling struct {
 // ceilingSteps is the number of calls over which a second's events are spread.
 const ceilingSteps = 10
 
-// limit cuts the size of a call.
-func (c *ceiling) limit(events int) int {
+// limit cuts the size of a call to a step's events, or to those of the time that the last call
+// took: few calls are out at once, so small ones to a slow broker would stay far below the rate.
+func (c *ceiling) limit(events int, took time.Duration) int {
 	if c.rate == 0 {
 		return events
 	}
-	return min(events, max(c.rate/ceilingSteps, 1))
+	return min(events, max(c.rate/ceilingSteps, int(float64(c.rate)*min(took.Seconds(), 1)), 1))
 }
 
 // book is told of a call, and returns when its pump may make the next one.

@@ -102,3 +102,20 @@ func TestMaxRate_ADrainWaitsForIt(t *testing.T) {
 		})
 	}
 }
+
+func TestMaxRate_ASlowBrokerReachesIt(t *testing.T) {
+	t.Parallel()
+	for _, call := range []time.Duration{400 * time.Millisecond, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, memory.ServerConfig{PerCall: call})
+			w.write("orders", []string{""}, 900)
+			defer w.start(w.relay(capped(20, relay.ClaimLanes)))()
+			time.Sleep(10 * time.Second) // calls begin small
+			before := len(w.broker.Log())
+			time.Sleep(30 * time.Second)
+			if n := len(w.broker.Log()) - before; n < 480 || n > 640 {
+				t.Errorf("calls of %v: %d events in 30 s, want about 600", call, n)
+			}
+		})
+	}
+}

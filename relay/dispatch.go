@@ -38,6 +38,7 @@ type outlet struct {
 	waiting []*destination // with a line, in turn
 	active  bool
 	calls   int
+	took    time.Duration // its last call
 }
 
 // callsPerOutlet keeps a call on its way while the next is being made.
@@ -124,7 +125,7 @@ func (p *pump) stepDispatch(now time.Time) {
 // form makes a call of what waits at an outlet, or returns nil.
 func (p *pump) form(o *outlet) *call {
 	c := &call{outlet: o, broker: o.broker, seq: p.failSeq, term: p.term}
-	limit := p.r.ceiling.limit(p.slow.limit(p.db.Batch))
+	limit := p.r.ceiling.limit(p.slow.limit(p.db.Batch), o.took)
 	for range len(o.waiting) {
 		d := o.waiting[0]
 		o.waiting = o.waiting[1:]

@@ -33,6 +33,7 @@ func (p *pump) send(c *call) {
 		errs := p.publish(ctx, c)
 		took := time.Since(began)
 		return func() {
+			c.outlet.took = took
 			p.returned(c)
 			if p.history == history {
 				p.published(c, errs, took)
