@@ -2,7 +2,8 @@
 // costs no round trip: its row is sent in one pipeline with BEGIN.
 //
 // For that it has to begin the transaction, which has the session's default isolation
-// level. In a transaction that you began yourself, use outbox/inbox.
+// level. In a transaction that you began yourself, use outbox/inbox; also if most of yours
+// call Begin or LargeObjects, which cost four more round trips here.
 package pgxinbox
 
 import (

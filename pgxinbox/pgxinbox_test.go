@@ -180,3 +180,31 @@ func TestProcess_TheTransactionHasSavepointsAndIsClosedAfterItsEnd(t *testing.T)
 		t.Errorf("without the table: %v", err)
 	}
 }
+
+func TestProcess_WhatATransactionHandedOutDoesNotReachTheNextOne(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, func(*pgxpool.Config) {})
+	for name, keep := range map[string]func(pgx.Tx) (use func() error){
+		"savepoint": func(tx pgx.Tx) func() error {
+			nested, err := tx.Begin(t.Context())
+			must(t, err)
+			return func() error { _, err := nested.Exec(t.Context(), `DELETE FROM applied`); return err }
+		},
+		"large objects": func(tx pgx.Tx) func() error {
+			objects := tx.LargeObjects()
+			return func() error { _, err := objects.Create(t.Context(), 0); return err }
+		},
+	} {
+		var use func() error
+		_, err := w.process(t, name, func(tx pgx.Tx) error { use = keep(tx); return nil })
+		must(t, err)
+		_, err = w.process(t, "after "+name, func(pgx.Tx) error {
+			if err := use(); !errors.Is(err, pgx.ErrTxClosed) {
+				t.Errorf("%s after the end: %v", name, err)
+			}
+			return nil
+		})
+		must(t, err)
+	}
+	w.expect(t, 4)
+}

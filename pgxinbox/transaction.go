@@ -15,11 +15,13 @@ import (
 // connection, so each connection gets two, once, by empty statements: one that stays open
 // and does the work of every transaction there, and one that is closed and answers whoever
 // uses a transaction after its end, when the connection may be another's.
+// Savepoints and large objects keep the open handle, so after those it is closed and made anew.
 type transaction struct {
 	pgx.Tx
 	closed pgx.Tx
 	conn   *pgxpool.Conn // nil after the end
 	begun  bool
+	lent   bool // something else has the open handle
 }
 
 type handles struct{ open, closed pgx.Tx }
@@ -79,6 +81,16 @@ func (t *transaction) Exec(ctx context.Context, query string, args ...any) (tag 
 	return tag, err
 }
 
+func (t *transaction) Begin(ctx context.Context) (pgx.Tx, error) {
+	t.lent = true
+	return t.Tx.Begin(ctx)
+}
+
+func (t *transaction) LargeObjects() pgx.LargeObjects {
+	t.lent = true
+	return t.Tx.LargeObjects()
+}
+
 func (t *transaction) Commit(ctx context.Context) error {
 	tag, err := t.end(ctx, "commit")
 	if err == nil && tag.String() == "ROLLBACK" { // a statement had failed
@@ -97,7 +109,13 @@ func (t *transaction) end(ctx context.Context, how string) (pgconn.CommandTag, e
 	if conn == nil {
 		return pgconn.CommandTag{}, pgx.ErrTxClosed
 	}
+	open := t.Tx
 	t.Tx, t.conn = t.closed, nil
 	defer conn.Release() // the pool closes a connection that is busy or still in a transaction
-	return conn.Exec(ctx, how)
+	tag, err := conn.Exec(ctx, how)
+	if t.lent {
+		delete(conn.Conn().PgConn().CustomData(), handlesKey)
+		_ = open.Commit(ctx) // an empty statement; the handle is closed even if it fails
+	}
+	return tag, err
 }
