@@ -20,6 +20,9 @@ import (
 //	1 … MaxCrashes          try alone: the first crash may have been any handler's
 //	more                    dead
 //
+// All other keys wait while a suspect runs. So one whose tries keep returning, with whatever
+// error, is cleared: it may wait for hours for a server that is down.
+//
 // Only events that are older than this process are noted. One that has killed an earlier
 // process is, and a consumer that keeps up pays nothing. A job reads its count once and writes
 // it as a value, so that a database which is away adds nothing to it.
@@ -48,6 +51,9 @@ func crashNotesOf(d outbox.Dialect, n outbox.Names) crashNotes {
 	return crashNotes{n.Expand(d, s.add), n.Expand(d, s.find), n.Expand(d, s.set), n.Expand(d, s.remove)}
 }
 
+// returnsToClear is above 1, or a killer that first fails in each new process would never be found.
+const returnsToClear = 3
+
 // errSuspect says that a note was found: the try is to be made again, alone.
 var errSuspect = errors.New("an earlier try did not return")
 
@@ -67,6 +73,9 @@ func (c *Consumer) tryNoted(ctx context.Context, j *job, dead *refusal) error {
 	err := c.try(ctx, j, dead)
 	if dead != nil && err != nil {
 		return err // the next process must not begin to count anew
+	}
+	if j.returns++; dead == nil && j.returns >= returnsToClear {
+		j.crashes = 0
 	}
 	// Also after a stop has cut the handler short: that is no crash.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)

@@ -123,3 +123,24 @@ func TestCrash_AMissingTableIsNamedAtTheStart(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// Any kill makes a suspect of an event that waits for a server which is down.
+func TestCrash_ASuspectThatKeepsFailingHoldsUpNoOtherKey(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.exec(t, `INSERT INTO inbox_crash (consumer, identity) VALUES ('billing', 'suspect')`)
+	w.send("a", "suspect", created(-time.Hour))
+	var tries atomic.Int64
+	c, _ := w.start(t, func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
+		if e.ID != "suspect" {
+			return note(ctx, tx, e)
+		}
+		if tries.Add(1) > 3 {
+			<-t.Context().Done()
+		}
+		return relay.Unavailable(errors.New("away"))
+	}, oneCrash, func(c *consumer.Config) { c.Concurrency = 2 })
+	eventually(t, "its fourth try hangs", func() bool { return tries.Load() > 3 })
+	w.send("b", "other")
+	eventually(t, "the other is applied", func() bool { return c.Status().Applied == 1 })
+}

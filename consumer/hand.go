@@ -20,6 +20,7 @@ type job struct {
 	// crashes is the number of earlier tries that did not return, once it is counted.
 	crashes int
 	counted bool
+	returns int // noted tries that did
 }
 
 // hand is what the consumer has received and not yet ended, in one line per key. Only
