@@ -17,6 +17,8 @@ type assembled struct {
 	relay   *relay.Relay
 	stores  []relay.Store
 	brokers map[string]relay.Broker
+
+	databases []relay.Database // in the order of the configuration
 }
 
 // assemble makes a relay of the configuration. It connects to nothing. What the
@@ -51,7 +53,7 @@ func (c *command) assemble(cfg *config.Config, log *slog.Logger, changes ...func
 		}
 		a.stores = append(a.stores, store)
 		rc.Databases = append(rc.Databases, relay.Database{
-			Name: d.Name, Store: store, Claim: d.Claim,
+			Name: d.Name, Store: store, Read: d.Read, Claim: d.Claim,
 			PollInterval: time.Duration(d.PollInterval), SweepInterval: time.Duration(d.SweepInterval),
 			Batch: d.Batch, WhenFull: d.WhenFull, OnError: d.OnError, DiskBudget: int64(d.DiskBudget),
 		})
@@ -84,6 +86,7 @@ func (c *command) assemble(cfg *config.Config, log *slog.Logger, changes ...func
 		a.close()
 		return nil, mistake{err}
 	}
+	a.databases = rc.Databases
 	return a, nil
 }
 

@@ -31,7 +31,9 @@ again for ever. A database that answers but cannot be served ends the relay.
 
 SIGTERM or SIGINT: take no new events, wait up to relay.drain_timeout for what is
 on its way. A second one: stop at once; nothing is lost, some events may be sent
-again.`,
+again.
+
+SIGHUP: take over each database's read (poll or tail) from the configuration.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := c.load()
@@ -108,11 +110,12 @@ func (c *command) untilStopped(ctx context.Context, log *slog.Logger, work func(
 
 // serve runs the relay with its HTTP listener.
 func (c *command) serve(ctx context.Context, a *assembled, cfg *config.Config, log *slog.Logger) error {
-	stopAdmin, err := c.listen(cfg, a.relay, log)
+	stopAdmin, err := c.listen(ctx, cfg, a, log)
 	if err != nil {
 		return err
 	}
 	defer stopAdmin()
+	defer c.reloadOnHangUp(ctx, a.relay, log)()
 	log.Info("relay started", "version", versionName(), "databases", len(cfg.Databases), "brokers", len(cfg.Brokers))
 	if err := a.relay.Run(ctx); err != nil {
 		return err

@@ -31,10 +31,10 @@ type Database struct {
 	Prefix        string   `yaml:"prefix" default:"outbox" doc:"Begins the names of all other tables: <prefix>_delivered, <prefix>_dead and so on."`
 	Columns       any      `yaml:"columns" doc:"Relay a table that exists already: which of its columns are what. Or debezium."`
 	Where         string   `yaml:"where" doc:"Condition in SQL that rows of an existing table have to meet. Only with columns."`
-	Read          string   `yaml:"read" default:"poll" enum:"poll,tail" later:"tail" doc:"How rows are noticed."`
+	Read          string   `yaml:"read" default:"poll" enum:"poll,tail" doc:"How rows are noticed: tail follows the log of PostgreSQL. SIGHUP applies a change."`
 	Claim         string   `yaml:"claim" default:"lanes" enum:"lanes,competing" doc:"How several relays share one outbox."`
 	PollInterval  Duration `yaml:"poll_interval" default:"500ms" doc:"The longest wait between two fetches of an idle relay."`
-	SweepInterval Duration `yaml:"sweep_interval" default:"2s" doc:"How often held keys and housekeeping are looked after when nothing else asks for it."`
+	SweepInterval Duration `yaml:"sweep_interval" default:"2s" doc:"How often held keys and housekeeping are looked after when nothing else asks for it, and how often the table is read while the log brings the events."`
 	Batch         int      `yaml:"batch" default:"0" doc:"Events of one fetch; 0 is 4000, and 100 with competing claims."`
 	WhenFull      string   `yaml:"when_full" default:"again" enum:"again,wait" doc:"Competing claims: after a full batch, claim again at once or wait for poll_interval."`
 	OnError       string   `yaml:"on_error" default:"stop" enum:"stop,continue" doc:"Competing claims: what happens to the rest of a batch after a failure."`
@@ -89,10 +89,11 @@ type Relay struct {
 // Admin is the HTTP listener.
 type Admin struct {
 	Listen       string   `yaml:"listen" default:"127.0.0.1:9464" doc:"Address of the listener; off turns it off."`
-	TokenFile    string   `yaml:"token_file" doc:"File that holds the bearer token which every request but the health checks must carry."`
+	TokenFile    string   `yaml:"token_file" doc:"File that holds the bearer token which requests for metrics and for the web page's data must carry."`
 	InsecureHTTP bool     `yaml:"insecure_http" default:"false" doc:"Allow plain HTTP on an address that is not loopback."`
-	Actions      bool     `yaml:"actions" default:"false" later:"*" doc:"Allow actions on the web page."`
-	Payloads     string   `yaml:"payloads" default:"hide" enum:"hide,show" later:"show" doc:"Show payloads on the web page."`
+	Actions      bool     `yaml:"actions" default:"false" doc:"Allow actions on the web page."`
+	Payloads     string   `yaml:"payloads" default:"hide" enum:"hide,show" doc:"Show payloads on the web page."`
+	UserHeader   string   `yaml:"user_header" doc:"Header in which the ingress names who has signed on, for the audit."`
 	BasePath     string   `yaml:"base_path" doc:"Path that all addresses of the listener begin with."`
 	StallAfter   Duration `yaml:"stall_after" default:"60s" doc:"/progressz fails when something is due and nothing was settled for so long."`
 }
