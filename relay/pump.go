@@ -60,6 +60,7 @@ type pump struct {
 	member
 	counters
 	pulse
+	throttle
 	tail      tailing
 	wantsTail atomic.Bool // Database.Read as it is now
 

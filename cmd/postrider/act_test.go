@@ -85,6 +85,8 @@ func TestActing_BadInputChangesNothing(t *testing.T) {
 		"replay --all --rate -1":            "rate",
 		"replay --since 0001-01-01":         "no time",
 		"prune":                             "--until",
+		"dead discard 30":                   "--id 30",
+		"replay 30":                         "--id 30",
 		"prune 30":                          "--id ID",
 		"replay --topic a --topic b":        "given twice",
 		"dead discard --key a --key b":      "given twice",
@@ -140,6 +142,9 @@ func TestReplay_KilledLeavesAnExactAccount(t *testing.T) {
 	contains(t, line, "running: total=600 done=1")
 
 	complains(t, d.env(), exitFailed, []string{"another operation", "operations continue 1"}, "replay", "--all")
+	d.exec(t, "UPDATE outbox_operation SET updated_at = now() - interval '2 minutes'")
+	contains(t, must(t, d.env(), "status"), "stalled: replay", "operations continue 1")
+	contains(t, must(t, d.env(), "status", "--json"), `"stalled_operations"`)
 	must(t, d.env(), "operations", "abort", "1") // waits for a commit that the kill left on its way
 	var done []string
 	account := act(t, d.env(), "operations", "show", "1", "--events")

@@ -17,12 +17,14 @@ type assembled struct {
 	relay   *relay.Relay
 	stores  []relay.Store
 	brokers map[string]relay.Broker
+
+	databases []relay.Database // in the order of the configuration
 }
 
 // assemble makes a relay of the configuration. It connects to nothing. What the
 // adapters find wrong with their part comes back as problems with paths, all at
 // once.
-func (c *command) assemble(cfg *config.Config, log *slog.Logger) (*assembled, error) {
+func (c *command) assemble(cfg *config.Config, log *slog.Logger, changes ...func(*relay.Config)) (*assembled, error) {
 	a := &assembled{brokers: map[string]relay.Broker{}}
 	problems := &config.Problems{}
 	if len(cfg.Databases) == 0 {
@@ -38,6 +40,7 @@ func (c *command) assemble(cfg *config.Config, log *slog.Logger) (*assembled, er
 		DrainTimeout:   time.Duration(cfg.Relay.DrainTimeout),
 		Memory:         int64(cfg.Relay.Memory),
 		Active:         cfg.Relay.Active,
+		MaxRate:        cfg.Relay.MaxRate,
 		Version:        versionName(),
 		Logger:         log,
 		PlainKeys:      cfg.Log.Keys == "plain",
@@ -69,6 +72,9 @@ func (c *command) assemble(cfg *config.Config, log *slog.Logger) (*assembled, er
 			Format: r.Format, Source: r.Source, Headers: r.Headers, OnFailure: r.OnFailure, MaxAttempts: r.MaxAttempts, Resolve: r.Resolve,
 		})
 	}
+	for _, change := range changes {
+		change(&rc)
+	}
 	err := problems.Err()
 	if err == nil {
 		if a.relay, err = relay.New(rc); err != nil {
@@ -80,6 +86,7 @@ func (c *command) assemble(cfg *config.Config, log *slog.Logger) (*assembled, er
 		a.close()
 		return nil, mistake{err}
 	}
+	a.databases = rc.Databases
 	return a, nil
 }
 
