@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -18,9 +19,17 @@ func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
 	if s.opened.Load() == nil {
 		return 0, errNotOpen
 	}
+	var promote string
+	err := s.run(ctx, nil, statement{sql: s.sql.added, params: []param{texts(outboxColumns)}, row: func(v [][]byte) error {
+		promote = strings.ReplaceAll(s.sql.promote, "/*added*/", string(v[0]))
+		return nil
+	}})
+	if err != nil {
+		return 0, wrap("promote", err)
+	}
 	var promoted int
-	err := s.run(ctx, settleSettings, statement{
-		sql: s.sql.promote, params: []param{int4Param(int32(min(max(limit, 1), 1<<20)))}, affected: &promoted,
+	err = s.run(ctx, settleSettings, statement{
+		sql: promote, params: []param{int4Param(int32(min(max(limit, 1), 1<<20)))}, affected: &promoted,
 	})
 	return promoted, wrap("promote", err)
 }

@@ -8,7 +8,7 @@ import "strings"
 type queries struct {
 	readKeys, heldKeys                   string
 	keep, drop, mark, bury               string
-	promote                              string
+	promote, added                       string
 	join, rivals, members, renew, fenced string
 	evict, evictLanes, claim, release    string
 	ringState                            string
@@ -31,8 +31,8 @@ func newQueries(c Config) queries {
 	return queries{
 		readKeys: x(queryReadKeys), heldKeys: x(queryHeldKeys),
 		keep: x(queryKeep), drop: x(queryDrop), mark: x(queryMark), bury: x(queryBury),
-		promote: x(queryPromote),
-		join:    x(queryJoin), rivals: x(queryRivals), members: x(queryMembers), renew: x(queryRenew), fenced: x(queryFenced),
+		promote: x(queryPromote), added: x(queryAdded),
+		join: x(queryJoin), rivals: x(queryRivals), members: x(queryMembers), renew: x(queryRenew), fenced: x(queryFenced),
 		evict: x(queryEvict), evictLanes: x(queryEvictLanes), claim: x(queryClaim), release: x(queryRelease),
 		ringState: x(queryRingState), ring: newRingQueries(c), allLanes: x(queryAllLanes), pair: x(queryPair),
 		pruneDead: x(queryPruneDead), beats: x(queryBeats), forget: x(queryForget), lockLanes: x(queryLockLanes),

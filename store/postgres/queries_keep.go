@@ -14,12 +14,22 @@ WITH due AS MATERIALIZED (
 	WHERE o.held IS NULL AND o.available_at > o.queued_at AND o.available_at <= statement_timestamp()
 	ORDER BY o.available_at, o.id LIMIT $1::int FOR UPDATE
 ),
-moved AS (DELETE FROM {{outbox}} o USING due WHERE o.id = ANY (ARRAY[due.id]) RETURNING /columns/)
+moved AS (DELETE FROM {{outbox}} o USING due WHERE o.id = ANY (ARRAY[due.id]) RETURNING /columns/ /*added*/)
 INSERT INTO {{outbox}} (event_id, generation, topic, key, type, schema_version, subject_version,
-	payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error)
+	payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error /*added*/)
+OVERRIDING SYSTEM VALUE
 SELECT event_id, generation, topic, key, type, schema_version, subject_version,
-	payload, content_type, headers, created_at, greatest(clock_timestamp(), available_at), available_at, attempts, last_error
+	payload, content_type, headers, created_at, greatest(clock_timestamp(), available_at), available_at, attempts, last_error /*added*/
 FROM moved ORDER BY available_at, id`
+
+// queryAdded lists the columns that the outbox's owner has added, each behind a comma, for
+// /*added*/ in queryPromote. Locks: none on tables.
+//
+// $1 outboxColumns.
+const queryAdded = `
+SELECT string_agg(', ' || quote_ident(attname), '' ORDER BY attnum) FROM pg_attribute
+WHERE attrelid = /table/::regclass AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
+	AND attname NOT IN (SELECT split_part(unnest($1::text[]), ' ', 1))`
 
 // queryRingState finds a part of the history whose newest row is older than the
 // retention. Index: the parts' primary keys, backwards. Locks: ACCESS SHARE.
