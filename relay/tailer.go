@@ -48,7 +48,7 @@ type Tailed struct {
 	// Of Fetched count Rows, Closed, More, Paused, Now, and Next for the scheduled rows
 	// that were dropped. Now is zero if nothing was looked up; Paused says nothing then.
 	Fetched
-	// Gap says that the stream lacks rows: those from before its start, or dropped ones.
+	// Gap says that the stream lacks rows: from before its start, dropped, or updated since.
 	// It is said, with no rows, up to and including the first call that finds all their
 	// transactions visible, so that the next fetch sees them.
 	Gap bool

@@ -2,6 +2,8 @@ package postgres
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -178,7 +180,7 @@ func (r *logReader) insert(tuple []*pglogrepl.TupleDataColumn) error {
 		}
 		values[i] = tuple[at].Data
 	}
-	e := logged{xid: r.xid}
+	e := logged{xid: r.xid, digest: digest(values[:digestColumns])}
 	if err := r.decoder.row(values[:], &e.Row); err != nil {
 		return err
 	}
@@ -190,4 +192,27 @@ func (r *logReader) insert(tuple []*pglogrepl.TupleDataColumn) error {
 		r.tail.Ring() // the rest of a huge transaction may take long to come
 	}
 	return nil
+}
+
+// digestColumns are the first of rowColumns: all but those that relays change.
+const digestColumns = 14
+
+// digest hashes values as record_send spells them: their number, then type, length and
+// bytes of each.
+func digest(values [][]byte) (sum [sha256.Size]byte) {
+	h := sha256.New()
+	var word [4]byte
+	number := func(n int) { h.Write(binary.BigEndian.AppendUint32(word[:0], uint32(n))) }
+	number(len(values))
+	for i, v := range values {
+		number(int(rowTypes[i]))
+		if v == nil {
+			number(-1)
+			continue
+		}
+		number(len(v))
+		h.Write(v)
+	}
+	h.Sum(sum[:0])
+	return sum
 }

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -46,8 +47,9 @@ type stream struct {
 // logged is a row as the log has it.
 type logged struct {
 	relay.Row
-	xid  uint32
-	size int64
+	xid    uint32
+	size   int64
+	digest [sha256.Size]byte
 }
 
 // What a row and each of its headers cost in memory beside their bytes.
@@ -130,6 +132,8 @@ func (st *stream) Next(ctx context.Context, rows int, bytes int64) (out relay.Ta
 	for _, e := range first {
 		switch state, found := table.rows[e.ID]; {
 		case !found || state.event != e.EventID || state.held:
+		case state.digest != e.digest: // updated, perhaps by its own transaction: the log has inserts only
+			out.Gap = true
 		case e.Available.After(e.Queued):
 			if wait := max(e.Available.Sub(table.now), time.Microsecond); out.Next == 0 || wait < out.Next {
 				out.Next = wait
@@ -140,6 +144,9 @@ func (st *stream) Next(ctx context.Context, rows int, bytes int64) (out relay.Ta
 			e.Attempts, e.LastError = state.attempts, state.lastError
 			out.Rows = append(out.Rows, e.Row)
 		}
+	}
+	if out.Gap { // none may pass it; all are visible, so the next fetch brings them
+		out.Rows, out.Closed = nil, nil
 	}
 	out.More, out.Waiting = st.remove(len(first), table.snapshot)
 	return out, nil
@@ -174,6 +181,7 @@ type lookedUp struct {
 // rowState is what the table knows of a row and the log does not.
 type rowState struct {
 	event        outbox.ID
+	digest       [sha256.Size]byte
 	held, closed bool
 	attempts     int
 	lastError    string
@@ -196,6 +204,7 @@ func (s *Store) lookUp(ctx context.Context, rows []logged) (lookedUp, error) {
 		}
 		state := rowState{held: boolValue(v[2]), closed: boolValue(v[3]), attempts: int(int4Value(v[4])), lastError: string(v[5])}
 		copy(state.event[:], v[1])
+		copy(state.digest[:], v[7])
 		out.rows[relay.IntID(int8Value(v[0]))] = state
 		return nil
 	}})

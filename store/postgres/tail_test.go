@@ -97,12 +97,14 @@ func (x *tailing) failed(t *testing.T, kind string) {
 func TestTail(t *testing.T) {
 	t.Parallel()
 	for _, version := range testenv.PGVersions() {
-		pg := testenv.StartPostgres(t, testenv.PGConfig{Version: version, Settings: map[string]string{"max_replication_slots": "10", "autovacuum": "off"}})
+		pg := testenv.StartPostgres(t, testenv.PGConfig{Version: version, Settings: map[string]string{"max_replication_slots": "10", "max_prepared_transactions": "1", "autovacuum": "off"}})
 		d := newDatabase(t, databaseOption{pg: pg, roles: "ALTER ROLE %s REPLICATION"})
 		for name, test := range map[string]func(*testing.T, *setup){
 			"S118 stream and fetch make the same events":    tailMakesTheSameEvents,
 			"rows come in commit order, within the bounds":  tailKeepsCommitOrder,
 			"the table decides what is sent":                tailAsksTheTable,
+			"a row that the table has otherwise is a gap":   tailLeavesChangedRows,
+			"savepoints and prepared transactions":          tailFollowsTransactions,
 			"a promoted row is in the stream":               tailBringsPromotions,
 			"S64 a transaction that does not fit is a gap":  tailOverflows,
 			"S62 the log is confirmed though nobody reads":  tailConfirms,
@@ -172,6 +174,47 @@ func tailAsksTheTable(t *testing.T, s *setup) {
 	if len(r.Rows) != 1 || r.Rows[0].Attempts != 2 || len(r.Closed) != 1 || r.Closed[0].ID.Int() != 3 || len(r.Paused) != 1 || r.Waiting {
 		t.Errorf("%+v", r)
 	}
+}
+
+// What a transaction inserts and then updates was never committed as the log has it.
+func tailLeavesChangedRows(t *testing.T, s *setup) {
+	x := whole(t, s.open(t, func(c *Config) { c.DirectURL = s.relay + "&client_encoding=LATIN1" }))
+	for i, change := range []string{
+		`UPDATE {{outbox}} SET payload = 'sealed'`,
+		`UPDATE {{outbox}} SET payload = NULL`,
+		`UPDATE {{outbox}} SET key = 'another'`,
+		`UPDATE {{outbox}} SET headers = '{"a": "b"}'`,
+		`UPDATE {{outbox}} SET available_at = 'infinity'`,
+		`INSERT INTO {{outbox}} (topic, key) VALUES ('t', 'spelled otherwise in LATIN1: ü')`,
+	} {
+		const insert = `INSERT INTO {{outbox}} (topic, key, payload) VALUES ('t', 'k', 'secret');`
+		s.pg.Exec(t, s.admin, s.names.Expand(outbox.Postgres, insert+change+";"+insert))
+		x.rung(t, int64(i+1))
+		if r := x.next(t); !r.Gap || len(r.Rows) > 0 {
+			t.Errorf("%s: gap %v, %d rows", change, r.Gap, len(r.Rows))
+		}
+		if x.next(t).Gap {
+			t.Errorf("%s: the gap stays", change)
+		}
+	}
+}
+
+func tailFollowsTransactions(t *testing.T, s *setup) {
+	x := whole(t, s.open(t))
+	s.pg.Exec(t, s.admin, s.names.Expand(outbox.Postgres, `BEGIN;
+		SAVEPOINT a; INSERT INTO {{outbox}} (topic) VALUES ('undone'); ROLLBACK TO a;
+		SAVEPOINT b; INSERT INTO {{outbox}} (topic) VALUES ('prepared'); RELEASE b;
+		PREPARE TRANSACTION 'tailed'`))
+	expect := func(rings int64, topic string) {
+		x.rung(t, rings)
+		if r := x.next(t); len(r.Rows) != 1 || r.Rows[0].Topic != topic || r.Waiting {
+			t.Errorf("%+v, want %s", r, topic)
+		}
+	}
+	s.Exec(t, `INSERT INTO {{outbox}} (topic) VALUES ('between')`)
+	expect(1, "between")
+	s.pg.Exec(t, s.admin, `COMMIT PREPARED 'tailed'`)
+	expect(2, "prepared")
 }
 
 func tailBringsPromotions(t *testing.T, s *setup) {
