@@ -34,8 +34,7 @@ func (p *pump) compete(ctx context.Context) (DrainReport, error) {
 		if p.once && p.keptOut() {
 			return DrainReport{Left: p.leftovers()}, nil
 		}
-		admitted := p.leaseErr == nil || p.admitted() // attend has waited for one of them
-		if p.once && !admitted {
+		if p.once && p.leaseErr != nil && !p.admitted() {
 			return p.competed(before), p.leaseErr
 		}
 		round := competingRound{passing: passing}
@@ -43,7 +42,12 @@ func (p *pump) compete(ctx context.Context) (DrainReport, error) {
 		p.reopen(now)
 		claimed, without := 0, []string(nil)
 		look, err := p.store.Fetch(ctx, FetchQuery{Peek: true, Rows: 1, Bytes: 1})
-		if err == nil && admitted {
+		if err == nil && !p.admitted() { // also when the look has outlasted the lease
+			p.lastLoop.Store(time.Now().UnixNano())
+			wait = jitter(p.db.PollInterval)
+			continue
+		}
+		if err == nil {
 			p.setPaused(look.Paused)
 			without = p.without()
 			p.fetches.Add(1)

@@ -200,3 +200,21 @@ func TestCompeting_StatusNamesADestinationThatIsDown(t *testing.T) {
 		n.stop()
 	})
 }
+
+func TestCompeting_NothingIsClaimedBehindALookThatOutlastedTheLease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		w.put("orders", "k", "k 0")
+		lapses := time.Now().Add(10 * time.Second)
+		n := w.node(func(c fault.Call) fault.Fault {
+			if c.Method == "Fetch" && c.Number == 1 {
+				return fault.Fault{After: 20 * time.Second}
+			}
+			return fault.Fault{Hang: c.Method == "Renew" && time.Now().After(lapses)}
+		}, competing())
+		time.Sleep(time.Minute)
+		w.expect()
+		n.stop()
+	})
+}
