@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/inspect"
+	"github.com/postrider/postrider/internal/pgtext"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -124,18 +125,7 @@ func poolPostgres(read func() (string, error)) (*sql.DB, error) {
 			*c = *cfg
 		}
 		return err
-	}), stdlib.OptionAfterConnect(speakUTF8)), nil
-}
-
-// speakUTF8 has the texts of a database in another encoding converted. SQL_ASCII is none:
-// one text that is not in UTF-8 would fail the query for all.
-func speakUTF8(ctx context.Context, conn *pgx.Conn) error {
-	switch conn.PgConn().ParameterStatus("server_encoding") {
-	case "UTF8", "SQL_ASCII":
-		return nil
-	}
-	_, err := conn.Exec(ctx, "SET client_encoding TO 'UTF8'")
-	return err
+	})), nil
 }
 
 func postgresConfig(text string) (*pgx.ConnConfig, error) {
@@ -144,6 +134,7 @@ func postgresConfig(text string) (*pgx.ConnConfig, error) {
 		return nil, checkPostgres(text)
 	}
 	cfg.DefaultQueryExecMode = pgx.QueryExecModeExec
+	pgtext.SpeakUTF8(&cfg.Config)
 	if cfg.RuntimeParams["application_name"] == "" {
 		cfg.RuntimeParams["application_name"] = "postrider"
 	}

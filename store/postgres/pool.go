@@ -8,6 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/postrider/postrider/internal/pgtext"
 )
 
 // pools are the connections of a store. One of them is the leases' alone: with a
@@ -114,6 +116,7 @@ func (c Config) prepare(cc *pgconn.Config) {
 	if cc.RuntimeParams["application_name"] == "" {
 		cc.RuntimeParams["application_name"] = c.ApplicationName
 	}
+	pgtext.SpeakUTF8(cc)
 	if cc.ConnectTimeout == 0 || cc.ConnectTimeout > c.ConnectTimeout {
 		cc.ConnectTimeout = c.ConnectTimeout
 	}
