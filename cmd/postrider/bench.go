@@ -67,8 +67,8 @@ func (c *command) benchLatency(read *string) *cobra.Command {
 		Short: "Time from commit to the broker's acknowledgement",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if l.Rate <= 0 || l.Duration <= 0 || l.Payload < 0 {
-				return wrong("--rate and --duration must be above 0, --payload at least 0")
+			if l.Rate <= 0 || l.PerCommit <= 0 || l.Duration <= 0 || l.Payload < 0 {
+				return wrong("--rate, --per-commit and --duration must be above 0, --payload at least 0")
 			}
 			return c.withBench(cmd.Context(), *read, func(ctx context.Context, e *bench.Env) error {
 				res, err := l.Run(ctx, e)
@@ -86,6 +86,7 @@ func (c *command) benchLatency(read *string) *cobra.Command {
 	flags := cmd.Flags()
 	flags.Float64Var(&l.Rate, "rate", 500, "events a second")
 	flags.DurationVar(&l.Duration, "duration", 30*time.Second, "how long")
+	flags.IntVar(&l.PerCommit, "per-commit", 1, "events of a transaction, for rates above what the database can commit")
 	flags.IntVar(&l.Payload, "payload", 300, "bytes of a payload")
 	flags.BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd

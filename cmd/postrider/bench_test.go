@@ -37,7 +37,7 @@ func TestBench_PrintsTheFieldsAndLeavesNothing(t *testing.T) {
 		fields []string
 	}{
 		"drain":   {[]string{"--events", "500", "--keys", "10"}, []string{"raw_per_second", "relay_per_second", "ratio"}},
-		"latency": {[]string{"--rate", "50", "--duration", "300ms"}, []string{"p50_ms", "p99_ms", "max_ms", "rate"}},
+		"latency": {[]string{"--rate", "50", "--per-commit", "2", "--duration", "300ms"}, []string{"p50_ms", "p99_ms", "max_ms", "rate"}},
 		"write": {
 			[]string{"--writers", "2", "--duration", "300ms"},
 			[]string{"commits_per_second_without_relay", "commits_per_second_with_relay", "ratio"},

@@ -16,9 +16,10 @@ import (
 
 // Latency is the time from a writer's commit to the broker's acknowledgement.
 type Latency struct {
-	Rate     float64 // events a second
-	Duration time.Duration
-	Payload  int
+	Rate      float64 // events a second
+	Duration  time.Duration
+	Payload   int
+	PerCommit int // events of a transaction, at least 1
 }
 
 // LatencyResult is what a Latency measured.
@@ -29,7 +30,7 @@ type LatencyResult struct {
 	Rate float64 `json:"rate"`
 }
 
-// Run writes one event a transaction at the rate while a relay runs.
+// Run writes events at the rate while a relay runs.
 func (l Latency) Run(ctx context.Context, e *Env) (LatencyResult, error) {
 	var res LatencyResult
 	inner, err := e.Broker()
@@ -70,7 +71,7 @@ func (l Latency) Run(ctx context.Context, e *Env) (LatencyResult, error) {
 }
 
 // One writer waits for the disk at each commit and would not reach a high rate, so there is one
-// for each writerRate events a second.
+// for each writerRate commits a second.
 const (
 	writerRate  = 125
 	mostWriters = 32
@@ -82,9 +83,9 @@ func (l Latency) write(ctx context.Context, e *Env) (map[string]time.Time, error
 	if err != nil {
 		return nil, err
 	}
-	writers := 1
+	writers, commits := 1, l.Rate/float64(l.PerCommit)
 	if e.Dialect != outbox.SQLite {
-		writers = int(min(max(l.Rate/writerRate, 1), mostWriters))
+		writers = int(min(max(commits/writerRate, 1), mostWriters))
 		e.DB.SetMaxOpenConns(writers)
 		e.DB.SetMaxIdleConns(writers)
 	}
@@ -98,13 +99,19 @@ func (l Latency) write(ctx context.Context, e *Env) (map[string]time.Time, error
 	)
 	for w := range writers {
 		writing.Go(func() {
-			for i := w; errs[w] == nil && float64(i) < l.Rate*l.Duration.Seconds(); i += writers {
-				time.Sleep(time.Until(began.Add(time.Duration(float64(i) / l.Rate * float64(time.Second)))))
-				event := outbox.Event{ID: outbox.NewID(), Topic: Topic, Key: fmt.Sprintf("key-%d", i%1000), Type: "bench", Payload: payload}
-				errs[w] = e.commit(ctx, writer, event)
+			for i := w; errs[w] == nil && float64(i) < commits*l.Duration.Seconds(); i += writers {
+				time.Sleep(time.Until(began.Add(time.Duration(float64(i) / commits * float64(time.Second)))))
+				events := make([]outbox.Event, l.PerCommit)
+				for j := range events {
+					key := fmt.Sprintf("key-%d", (i*l.PerCommit+j)%1000)
+					events[j] = outbox.Event{ID: outbox.NewID(), Topic: Topic, Key: key, Type: "bench", Payload: payload}
+				}
+				errs[w] = e.commit(ctx, writer, events)
 				now := time.Now()
 				mu.Lock()
-				committed[event.ID.String()] = now
+				for _, event := range events {
+					committed[event.ID.String()] = now
+				}
 				mu.Unlock()
 			}
 		})
@@ -113,13 +120,13 @@ func (l Latency) write(ctx context.Context, e *Env) (map[string]time.Time, error
 	return committed, cmp.Or(errs...)
 }
 
-// commit writes an event in a transaction of its own.
-func (e *Env) commit(ctx context.Context, writer *outbox.Writer, event outbox.Event) error {
+// commit writes events in a transaction of their own.
+func (e *Env) commit(ctx context.Context, writer *outbox.Writer, events []outbox.Event) error {
 	tx, err := e.DB.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
-	if err := writer.Write(ctx, tx, event); err != nil {
+	if err := writer.Write(ctx, tx, events...); err != nil {
 		return errors.Join(err, tx.Rollback())
 	}
 	return tx.Commit()
