@@ -49,13 +49,16 @@ func (c *claim) read(ctx context.Context, tx *sql.Tx) error {
 	if err := r.readClock(ctx); err != nil {
 		return err
 	}
+	if err := c.followIndex(ctx, tx); err != nil {
+		return err
+	}
 	now := r.now.UnixMicro()
 	free := "CASE WHEN h.held IS NULL OR h.held = 'behind' OR h.held = 'retry' AND (h.retry_at <= " + strconv.FormatInt(now, 10) +
 		" OR h.retry_at > " + strconv.FormatInt(now+relay.LongestWait.Microseconds(), 10) + ") THEN 1 ELSE 0 END"
 	st := &stmt{d: c.s.d}
 	st.add("SELECT ", c.rowColumns(c.held(c.noteOf())), ", 0 FROM ", c.name, " t WHERE ", c.eligible())
 	c.addDue(st, r.now)
-	st.add(" AND coalesce(", c.held(free), ", 1) = 1")
+	st.add(" AND ", mostly("coalesce("+c.held(free)+", 1) = 1"))
 	c.addTopics(st, c.topic(), c.without)
 	st.add(" ORDER BY ", c.order())
 	rows, _, err := c.collect(ctx, tx, st, r.now, c.limit, c.s.d.claim())

@@ -89,6 +89,8 @@ type dialect interface {
 	let(after time.Duration) (begin, end string)
 	// begin are statements for the start of a transaction that writes.
 	begin() []string
+	// beginReading are those for one that only reads.
+	beginReading() []string
 	// rowFault is whether an error is about the rows of a statement, so that the
 	// statement may succeed without one of them.
 	rowFault(err error) bool
@@ -140,6 +142,8 @@ type table struct {
 	lanes   bool       // keys can be spread over lanes
 	inserts int64      // rows that were ever inserted, where the database counts them
 	deletes int64      // rows that were ever deleted
+	// narrow are the columns with which partial indexes begin, and no others. PostgreSQL only.
+	narrow []string
 }
 
 func dialectOf(d outbox.Dialect) (dialect, error) {

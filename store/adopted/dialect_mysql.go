@@ -199,6 +199,7 @@ func (mysql) snapshot() sql.IsolationLevel  { return sql.LevelRepeatableRead }
 func (mysql) lazy() bool                    { return false }
 func (mysql) share() string                 { return " LOCK IN SHARE MODE" }
 func (mysql) claim() string                 { return " FOR UPDATE SKIP LOCKED" }
+func (mysql) beginReading() []string        { return nil }
 func (mysql) begin() []string               { return nil }
 func (mysql) remove(name string) string     { return "DELETE t FROM " + name + " AS t" }
 

@@ -25,6 +25,8 @@ SELECT json_build_object(
 	'unique', (SELECT json_agg((SELECT json_agg(a.attname ORDER BY array_position(i.indkey::int2[], a.attnum)) FROM pg_attribute a
 			WHERE a.attrelid = c.oid AND a.attnum = ANY((i.indkey::int2[])[0:i.indnkeyatts - 1])))
 		FROM pg_index i WHERE i.indrelid = c.oid AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL),
+	'narrow', (SELECT json_agg(a.attname) FROM pg_attribute a WHERE a.attrelid = c.oid
+		AND (SELECT bool_and(i.indpred IS NOT NULL) FROM pg_index i WHERE i.indrelid = c.oid AND i.indkey[0] = a.attnum)),
 	'partial', CASE WHEN c.relkind IN ('r', 'p') THEN row_security_active(c.oid) ELSE false END,
 	'lanes', (SELECT pg_encoding_to_char(encoding) = 'UTF8' FROM pg_database WHERE datname = current_database()),
 	'inserts', coalesce(pg_stat_get_tuples_inserted(c.oid), 0),
@@ -47,6 +49,7 @@ func (postgres) describe(ctx context.Context, q querier, schema, name string) (*
 			Nullable   bool
 		}
 		Unique           [][]string
+		Narrow           []string
 		Partial, Lanes   bool
 		Inserts, Deletes int64
 	}
@@ -55,7 +58,7 @@ func (postgres) describe(ctx context.Context, q querier, schema, name string) (*
 	}
 	t := &table{
 		columns: map[string]column{}, unique: found.Unique, partial: found.Partial, lanes: found.Lanes,
-		inserts: found.Inserts, deletes: found.Deletes,
+		inserts: found.Inserts, deletes: found.Deletes, narrow: found.Narrow,
 	}
 	for _, c := range found.Columns {
 		kind, largest := postgresKind(c.Type)
@@ -258,6 +261,8 @@ func (postgres) begin() []string {
 	return []string{`SELECT set_config('lock_timeout', '5000', true), set_config('enable_seqscan', 'off', true),
 		set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true), set_config('jit', 'off', true)`}
 }
+
+func (postgres) beginReading() []string { return []string{"SET LOCAL jit = off"} }
 
 func (postgres) let(after time.Duration) (begin, end string) {
 	return fmt.Sprintf("SET LOCAL idle_in_transaction_session_timeout = %d", after.Milliseconds()), ""

@@ -106,6 +106,7 @@ func (sqlite) now() string                           { return "strftime('%Y-%m-%
 func (sqlite) ownTime(param string) string           { return "CAST(" + param + " / 1000 AS INTEGER)" }
 func (sqlite) lazy() bool                            { return true }
 func (sqlite) claim() string                         { return "" }
+func (sqlite) beginReading() []string                { return nil }
 func (sqlite) begin() []string                       { return nil }
 func (sqlite) let(time.Duration) (begin, end string) { return "", "" }
 func (d sqlite) upsert(key, columns []string) string { return onConflict(d, key, columns) }

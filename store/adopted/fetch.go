@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -55,22 +56,17 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 }
 
 func (sh *shape) fetch(ctx context.Context, q relay.FetchQuery, out *relay.Fetched) error {
-	db, limit := sh.s.cfg.DB, max(q.Rows, 1)
-	rows, more, err := sh.pending(ctx, db, out.Now, q, limit, nil)
+	rows, more, err := sh.lowest(ctx, out.Now, q)
 	if err != nil {
 		return err
 	}
-	if more {
-		if rows, err = sh.fair(ctx, out.Now, q, limit, rows); err != nil {
-			return err
-		}
-	}
+	sh.s.busy.Store(more || len(rows) > fewRows)
 	bytes := q.Bytes
 	if bytes <= 0 {
 		bytes = 1 << 62
 	}
 	open := slices.DeleteFunc(slices.Clone(rows), func(f found) bool { return f.closed })
-	loaded, err := sh.load(ctx, db, open, bytes)
+	loaded, err := sh.load(ctx, sh.s.cfg.DB, open, bytes)
 	if err != nil {
 		return err
 	}
@@ -84,6 +80,29 @@ func (sh *shape) fetch(ctx context.Context, q relay.FetchQuery, out *relay.Fetch
 		}
 	}
 	return nil
+}
+
+// fewRows is a limit at which PostgreSQL finds no query worth compiling.
+const fewRows = 64
+
+// lowest returns the rows of a fetch. While they are few it saves the round trips of ask.
+func (sh *shape) lowest(ctx context.Context, now time.Time, q relay.FetchQuery) (rows []found, more bool, err error) {
+	limit := max(q.Rows, 1)
+	if sh.s.cfg.Dialect == outbox.Postgres && !sh.s.busy.Load() {
+		if rows, more, err = sh.pending(ctx, sh.s.cfg.DB, now, q, min(limit, fewRows), nil); err != nil || !more {
+			return rows, false, err
+		}
+	}
+	err = sh.s.ask(ctx, func(db querier) error {
+		if err := sh.followIndex(ctx, db); err != nil {
+			return err
+		}
+		if rows, more, err = sh.pending(ctx, db, now, q, limit, nil); err == nil && more {
+			rows, err = sh.fair(ctx, db, now, q, limit, rows)
+		}
+		return err
+	})
+	return rows, more, err
 }
 
 // pending returns the lowest rows that may be sent now, at most limit, and whether
@@ -100,7 +119,7 @@ func (sh *shape) selectPending(now time.Time, q relay.FetchQuery, without []stri
 	st := &stmt{d: sh.s.d}
 	st.add("SELECT ", sh.rowColumns(sh.held(sh.noteOf())), ", ", sh.isClosed(), " FROM ", sh.name, " t WHERE ", sh.eligible())
 	sh.addDue(st, now)
-	st.add(" AND ", sh.held("h.held"), " IS NULL")
+	st.add(" AND ", mostly(sh.held("h.held")+" IS NULL"))
 	if len(q.Skip) > 0 {
 		list := sh.list(len(q.Skip), func(i int) relay.RowID { return q.Skip[i] })
 		st.add(" AND ", sh.s.d.notIn(sh.ref(sh.id.name), sh.id, st.arg(list)))
@@ -242,7 +261,7 @@ const othersRest = 20
 
 // fair makes room for other topics in a fetch that is full: half of it, or what they
 // need.
-func (sh *shape) fair(ctx context.Context, now time.Time, q relay.FetchQuery, limit int, rows []found) ([]found, error) {
+func (sh *shape) fair(ctx context.Context, db querier, now time.Time, q relay.FetchQuery, limit int, rows []found) ([]found, error) {
 	if _, constant := sh.constantTopic(); constant {
 		return rows, nil
 	}
@@ -259,7 +278,7 @@ func (sh *shape) fair(ctx context.Context, now time.Time, q relay.FetchQuery, li
 			topics = append(topics, rows[i].Topic)
 		}
 	}
-	other, _, err := sh.pending(ctx, sh.s.cfg.DB, now, q, max(limit/2, 1), topics)
+	other, _, err := sh.pending(ctx, db, now, q, max(limit/2, 1), topics)
 	took := time.Since(began)
 	o.next = began.Add(took + othersRest*took)
 	if err != nil || len(other) == 0 {

@@ -22,7 +22,7 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	if err != nil {
 		return kept, err
 	}
-	orphans, err := query(ctx, s.cfg.DB, "SELECT h.id FROM "+sh.hold+" h WHERE h.source = "+s.d.literal(s.source)+
+	orphans, err := lookUp(ctx, s, "SELECT h.id FROM "+sh.hold+" h WHERE h.source = "+s.d.literal(s.source)+
 		" AND NOT "+sh.alive()+" LIMIT "+strconv.Itoa(sweepRows), nil, func(scan func(...any) error) (id string, err error) {
 		err = scan(&id)
 		return id, err

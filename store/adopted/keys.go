@@ -206,7 +206,7 @@ func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys 
 		relay.Key
 		ready bool
 	}
-	rows, err := query(ctx, s.cfg.DB, st.String(), st.args, func(scan func(...any) error) (r row, err error) {
+	rows, err := lookUp(ctx, s, st.String(), st.args, func(scan func(...any) error) (r row, err error) {
 		var f found
 		var now string
 		err = scan(&r.Topic, &r.Key.Key, &f.held, &f.retryAt, &now)

@@ -55,7 +55,7 @@ func (sh *shape) countPending(ctx context.Context, report *relay.Report) error {
 		topic, available, created string
 		past, n                   int64
 	}
-	groups, err := query(ctx, sh.s.cfg.DB, st.String(), st.args, func(scan func(...any) error) (g group, err error) {
+	groups, err := lookUp(ctx, sh.s, st.String(), st.args, func(scan func(...any) error) (g group, err error) {
 		err = scan(&g.topic, &g.past, &g.available, &g.created, &g.n)
 		return g, err
 	})
@@ -89,7 +89,7 @@ func (sh *shape) countHeld(ctx context.Context, report *relay.Report) error {
 		topic, held string
 		rows, keys  int64
 	}
-	groups, err := query(ctx, sh.s.cfg.DB, text, nil, func(scan func(...any) error) (g group, err error) {
+	groups, err := lookUp(ctx, sh.s, text, nil, func(scan func(...any) error) (g group, err error) {
 		err = scan(&g.topic, &g.held, &g.rows, &g.keys)
 		return g, err
 	})

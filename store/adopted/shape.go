@@ -122,7 +122,11 @@ func (sh *shape) unsent() string {
 // eligible are the rows that are events: unsent, of the filter, and such that an
 // event can be made of them.
 func (sh *shape) eligible() string {
-	return sh.filtered() + sh.and(sh.valid())
+	valid := sh.valid()
+	if len(valid) == 0 {
+		return sh.filtered()
+	}
+	return sh.filtered() + " AND " + mostly(strings.Join(valid, " AND "))
 }
 
 func (sh *shape) filtered() string { return sh.unsent() + sh.andWhere() }

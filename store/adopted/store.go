@@ -22,6 +22,8 @@ type Store struct {
 
 	// waiting says that rows may wait for a retry, which a fetch then looks for.
 	waiting atomic.Bool
+	// busy says that the last fetch found more than a few rows.
+	busy atomic.Bool
 	// example is a time of the table, in the form that its programs write.
 	example atomic.Pointer[string]
 	others  others
@@ -124,12 +126,21 @@ func (s *Store) clock(ctx context.Context, q querier) (time.Time, error) {
 
 // write runs f in a transaction.
 func (s *Store) write(ctx context.Context, f func(tx *sql.Tx) error) error {
-	tx, err := s.cfg.DB.BeginTx(ctx, &sql.TxOptions{Isolation: s.d.isolation()})
+	return s.transact(ctx, sql.TxOptions{Isolation: s.d.isolation()}, s.d.begin(), f)
+}
+
+// read runs f in one snapshot.
+func (s *Store) read(ctx context.Context, f func(tx *sql.Tx) error) error {
+	return s.transact(ctx, sql.TxOptions{Isolation: s.d.snapshot(), ReadOnly: true}, s.d.beginReading(), f)
+}
+
+func (s *Store) transact(ctx context.Context, options sql.TxOptions, begin []string, f func(tx *sql.Tx) error) error {
+	tx, err := s.cfg.DB.BeginTx(ctx, &options)
 	if err != nil {
 		return err
 	}
 	defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
-	for _, text := range s.d.begin() {
+	for _, text := range begin {
 		if _, err := tx.ExecContext(ctx, text); err != nil {
 			return err
 		}
@@ -138,16 +149,6 @@ func (s *Store) write(ctx context.Context, f func(tx *sql.Tx) error) error {
 		return err
 	}
 	return tx.Commit()
-}
-
-// read runs f in one snapshot.
-func (s *Store) read(ctx context.Context, f func(tx *sql.Tx) error) error {
-	tx, err := s.cfg.DB.BeginTx(ctx, &sql.TxOptions{Isolation: s.d.snapshot(), ReadOnly: true})
-	if err != nil {
-		return err
-	}
-	defer tx.Rollback() //nolint:errcheck // a reader has nothing to keep
-	return f(tx)
 }
 
 // wrap says what the store was doing and what to do next.

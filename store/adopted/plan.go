@@ -1,0 +1,52 @@
+package adopted
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+// The indexes of their table are not ours to know, so the way to its rows is left to the
+// planner. PostgreSQL's goes wrong in three ways when there is a backlog, which is when
+// it matters:
+//
+//   - It takes a condition that it has no statistics of to be true of one row in 200. Ours
+//     are true of nearly all. It expects no LIMIT to be reached then, and reads and sorts the
+//     whole backlog for each fetch. See mostly.
+//   - Where the statistics are from before the backlog it expects one row, and sorts as
+//     well, if the index has the time and lacks the id. See followIndex.
+//   - It compiles a query that it expects to be costly, each time anew: most of a second,
+//     also when the backlog is long gone. See ask.
+
+// mostly spells a condition so that the planner expects it to hold.
+func mostly(condition string) string { return "CASE WHEN " + condition + " THEN 1 ELSE 0 END <> 0" }
+
+// followIndex makes a transaction read rows in the order of an index. It does not where
+// that might be an index which has the sent rows too.
+func (sh *shape) followIndex(ctx context.Context, tx querier) error {
+	if !sh.byTime || !slices.Contains(sh.t.narrow, sh.column(sh.s.cfg.Mapping.CreatedAt).name) {
+		return nil
+	}
+	_, err := tx.ExecContext(ctx, "SET LOCAL enable_sort = off")
+	return err
+}
+
+// ask runs queries that need no common snapshot. On PostgreSQL they have a transaction
+// all the same: through a pooler a setting can be had in no other way.
+func (s *Store) ask(ctx context.Context, f func(db querier) error) error {
+	if s.cfg.Dialect != outbox.Postgres {
+		return f(s.cfg.DB)
+	}
+	return s.transact(ctx, sql.TxOptions{Isolation: s.d.isolation()}, s.d.beginReading(), func(tx *sql.Tx) error { return f(tx) })
+}
+
+// lookUp is [query] through ask.
+func lookUp[T any](ctx context.Context, s *Store, text string, args []any, read func(scan func(...any) error) (T, error)) (all []T, err error) {
+	err = s.ask(ctx, func(db querier) error {
+		all, err = query(ctx, db, text, args, read)
+		return err
+	})
+	return all, err
+}
