@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -188,22 +189,62 @@ func TestMQTT(t *testing.T) {
 	t.Cleanup(func() { b.Close(context.WithoutCancel(t.Context())) })
 	connected, topic := make(chan struct{}), name()
 	story(t, after{b, connected}, topic+"/orders", func(ctx context.Context, b *Billing) error {
-		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", server.Addr())
-		if err != nil {
-			return err
-		}
-		client := paho.NewClient(paho.ClientConfig{Conn: conn, OnPublishReceived: []func(paho.PublishReceived) (bool, error){b.MQTT(ctx)}})
-		session := uint32(3600)
-		if _, err := client.Connect(ctx, &paho.Connect{ClientID: topic, KeepAlive: 30, Properties: &paho.ConnectProperties{SessionExpiryInterval: &session}}); err != nil {
-			return err
-		}
-		if _, err := client.Subscribe(ctx, &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: topic + "/#", QoS: 1}}}); err != nil {
-			return err
-		}
-		close(connected)
-		<-ctx.Done()
-		return client.Disconnect(&paho.Disconnect{})
+		return consumeMQTT(ctx, server.Addr(), topic, connected, b.MQTT(ctx))
 	})
+}
+
+func TestMQTT_AnEventThatFailsAtTheStopComesAgain(t *testing.T) {
+	t.Parallel()
+	server, topic := testenv.Mosquitto(t), name()
+	b, err := mqtt.New(mqtt.Config{URL: server.URL()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { b.Close(context.WithoutCancel(t.Context())) })
+	db, err := sql.Open("pgx", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	db.Close() // so that every event fails
+	for round := range 2 {
+		ctx, stop := context.WithTimeout(t.Context(), 3*time.Minute)
+		subscribed, ended := make(chan struct{}), make(chan error, 1)
+		go func() {
+			ended <- consumeMQTT(ctx, server.Addr(), topic, subscribed, func(r paho.PublishReceived) (bool, error) {
+				stop()
+				return (&Billing{DB: db}).MQTT(ctx)(r)
+			})
+		}()
+		if round == 0 {
+			publish(t, after{b, subscribed}, topic+"/orders", "1", 0)
+		}
+		if err := <-ended; !errors.Is(ctx.Err(), context.Canceled) {
+			t.Errorf("connection %d did not get the event: %v", round, err)
+		}
+		stop()
+	}
+}
+
+// consumeMQTT receives in the topic's own session until ctx ends.
+func consumeMQTT(ctx context.Context, addr, topic string, subscribed chan struct{}, handle func(paho.PublishReceived) (bool, error)) error {
+	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return err
+	}
+	client := paho.NewClient(paho.ClientConfig{
+		Conn: conn, PacketTimeout: 3 * time.Minute,
+		EnableManualAcknowledgment: true, OnPublishReceived: []func(paho.PublishReceived) (bool, error){handle},
+	})
+	session := uint32(3600)
+	if _, err := client.Connect(ctx, &paho.Connect{ClientID: topic, KeepAlive: 30, Properties: &paho.ConnectProperties{SessionExpiryInterval: &session}}); err != nil {
+		return err
+	}
+	_, err = client.Subscribe(ctx, &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: topic + "/#", QoS: 1}}})
+	close(subscribed)
+	if err == nil {
+		<-ctx.Done()
+	}
+	return errors.Join(err, client.Disconnect(&paho.Disconnect{}))
 }
 
 // after publishes when somebody has subscribed: MQTT keeps nothing for those to come.
