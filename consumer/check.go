@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/postrider/postrider/outbox/inbox"
@@ -50,4 +51,25 @@ func (c *Consumer) check(ctx context.Context) error {
 		wait(ctx, nil, c.database.add(began, err))
 	}
 	return nil
+}
+
+// watchPool returns a check that warns, once, of a pool that closes connections as soon as
+// handlers are done with them. database/sql does so unless it is told otherwise, and a login
+// costs many times what an event does. The pool is the application's, and is not changed.
+func (c *Consumer) watchPool() (check func()) {
+	db := c.cfg.Handler.db
+	if db == nil {
+		return func() {}
+	}
+	const rounds = 10 // in which each handler lost its connection
+	limit := db.Stats().MaxIdleClosed + rounds*int64(c.cfg.Concurrency)
+	warn := sync.OnceFunc(func() {
+		c.cfg.Logger.Warn("the pool keeps too few connections: handlers log in again and again",
+			"hint", fmt.Sprintf("db.SetMaxIdleConns(%d), or more if others use the pool too", c.cfg.Concurrency))
+	})
+	return func() {
+		if db.Stats().MaxIdleClosed > limit {
+			warn()
+		}
+	}
 }

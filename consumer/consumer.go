@@ -77,7 +77,9 @@ func (c *Consumer) Run(ctx context.Context) error {
 		defer stop()
 		extending.Go(func() { c.extend(worked, e) })
 	}
+	checkPool := c.watchPool()
 	for ctx.Err() == nil {
+		checkPool()
 		c.receive(ctx, func(j *job) {
 			workers.Go(func() { c.work(life, ctx, j) })
 		})

@@ -146,3 +146,26 @@ func TestS109_WhatLiesOutsideSeesOneID(t *testing.T) {
 		}
 	}
 }
+
+func TestRun_WarnsOnceOfAPoolThatKeepsTooFewConnections(t *testing.T) {
+	t.Parallel()
+	for idle, want := range map[int]int{0: 1, 1: 0} {
+		w := newSQLiteWorld(t)
+		w.db.SetMaxIdleConns(idle)
+		last := make(chan struct{})
+		for _, id := range append(ids("e", 30), "last") {
+			w.send("key", id)
+		}
+		_, stop := w.start(t, func(_ context.Context, _ *sql.Tx, e consumer.Event) error {
+			if e.ID == "last" {
+				close(last)
+			}
+			return nil
+		}, func(c *consumer.Config) { c.Concurrency, c.Messages = 1, 1 })
+		<-last
+		stop()
+		if got := strings.Count(w.log.String(), "SetMaxIdleConns(1)"); got != want {
+			t.Errorf("%d idle connections: %d warnings, want %d", idle, got, want)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 // [Pgx].
 type Handler struct {
 	begin func(ctx context.Context, d outbox.Dialect) (*transaction, error)
+	db    *sql.DB // nil with another kind of pool
 }
 
 // transaction is one of the user's driver, with the handler bound to it.
@@ -35,7 +36,7 @@ type row interface{ Scan(dest ...any) error }
 //     long as it takes;
 //   - relay.Permanent: a dead letter at once.
 func SQL(db *sql.DB, apply func(ctx context.Context, tx *sql.Tx, e Event) error) Handler {
-	return Handler{func(ctx context.Context, d outbox.Dialect) (*transaction, error) {
+	return Handler{db: db, begin: func(ctx context.Context, d outbox.Dialect) (*transaction, error) {
 		tx, release, err := beginSQL(ctx, db, d)
 		if err != nil {
 			return nil, err
@@ -71,7 +72,7 @@ type PgxTx[R interface{ RowsAffected() int64 }, W interface{ Scan(dest ...any) e
 // Pgx makes a handler for pgx: begin is the method Begin of a pool. For the rest see
 // [SQL]. The type parameters are inferred.
 func Pgx[T PgxTx[R, W], R interface{ RowsAffected() int64 }, W interface{ Scan(dest ...any) error }](begin func(context.Context) (T, error), apply func(ctx context.Context, tx T, e Event) error) Handler {
-	return Handler{func(ctx context.Context, _ outbox.Dialect) (*transaction, error) {
+	return Handler{begin: func(ctx context.Context, _ outbox.Dialect) (*transaction, error) {
 		tx, err := begin(ctx)
 		if err != nil {
 			return nil, err

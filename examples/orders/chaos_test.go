@@ -154,6 +154,12 @@ func TestChaos_EachCommittedEventIsAppliedOnceAndInOrder(t *testing.T) {
 
 	orders := column(t, s.db, `SELECT count(*) FROM orders`)[0]
 	events := column(t, s.db, `SELECT count(*) FROM outbox`)[0]
+	defer func() {
+		if t.Failed() {
+			t.Logf("%s events were sent; applied: %s", column(t, s.db, `SELECT count(processed_at) FROM outbox`),
+				column(t, b, `SELECT concat(consumer, '=', count(*)) FROM ledger GROUP BY consumer`))
+		}
+	}()
 	eventually(t, events+" events are applied", func() bool {
 		return column(t, b, `SELECT count(*) FILTER (WHERE consumer = 'note') >= $1::int AND count(*) FILTER (WHERE consumer = 'sales') >= $2::int FROM ledger`,
 			events, orders)[0] == "true"

@@ -20,6 +20,7 @@ func consume(ctx context.Context, url, topic, name string, db *sql.DB, apply han
 	if err != nil {
 		return err
 	}
+	db.SetMaxIdleConns(16) // one for each handler
 	c, err := consumer.New(consumer.Config{Name: name, Client: client, Dialect: outbox.Postgres, Handler: consumer.SQL(db, apply)})
 	if err != nil {
 		return err
