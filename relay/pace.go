@@ -48,6 +48,9 @@ func (p *pump) schedule(v *view, f Fetched, taken int, dropped bool, now time.Ti
 		p.again = true
 	case taken > 0:
 		p.delay = p.delayAt(p.lastSecond(now))
+		if p.delay <= time.Millisecond && p.expectsRow(now) {
+			p.delay = max(p.delay-now.Sub(v.sent), 0) // rows have gathered during the fetch too
+		}
 	case dropped:
 		// What held them back is on its way to commit: soon, but not in a spin.
 		p.delay = max(min(p.delay, 5*time.Millisecond), 2*firstDelay)
