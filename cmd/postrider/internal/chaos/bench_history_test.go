@@ -36,7 +36,8 @@ func BenchmarkHistory(b *testing.B) {
 			measure()
 		})
 	}
-	part("look", r.look)
+	part("look at one topic", func() { r.look(1) })
+	part("look at ten topics", func() { r.look(10) })
 	part("prune", func() { r.compare(3, r.prune) })
 	part("empty", func() {
 		r.compare(expiringParts, func() func() {
@@ -56,11 +57,13 @@ const (
 
 // look times status, as a process from its start to its end, and a scrape, with 100,000
 // pending and 1,000 dead events. In ten topics no count reaches its bound before the last row.
-func (r *rig) look() {
+func (r *rig) look(topics int) {
 	r.exec(`INSERT INTO outbox_control (kind, name) SELECT 'topic', 'paused-' || n FROM generate_series(0, 9) n`)
-	r.exec(`INSERT INTO outbox (topic, key, payload)
-		SELECT 'paused-' || n % 10, 'key-' || n, convert_to(repeat('x', 300), 'UTF8') FROM generate_series(1, 100000) n`)
+	r.exec(fmt.Sprintf(`INSERT INTO outbox (topic, key, payload)
+		SELECT 'paused-' || n %% %d, 'key-' || n, convert_to(repeat('x', 300), 'UTF8') FROM generate_series(1, 100000) n`, topics))
 	r.exec(`INSERT INTO outbox_dead (cause_class, cause, ` + oldColumns + `) SELECT 'permanent', '', ` + oldValues + ` FROM generate_series(1, 1000) n`)
+	defer r.exec(`DELETE FROM outbox_control`)
+	defer r.exec(`TRUNCATE outbox_dead`)
 	defer r.exec(`TRUNCATE outbox`)
 	measure := func(name, want string, ask func() string) {
 		var times []time.Duration
@@ -76,8 +79,8 @@ func (r *rig) look() {
 	}
 	admin := regexp.MustCompile(`http://[0-9.:]+`).FindString(r.relay.tail(1000))
 	for _, backlog := range []string{"fresh", "vacuumed"} {
-		measure(backlog+"-status", "pending 100000", func() string { return postrider(r, "status", "--database", r.url) })
-		measure(backlog+"-scrape", `topic="paused-9"} 10000`, func() string { return r.get(admin + "/metrics") })
+		measure(backlog+"-status", fmt.Sprint("pending ", 10_000*topics), func() string { return postrider(r, "status", "--database", r.url) })
+		measure(backlog+"-scrape", `topic="paused-0"} 10000`, func() string { return r.get(admin + "/metrics") })
 		r.exec(`VACUUM outbox`) // as autovacuum does to a backlog that stands for a minute
 	}
 }
