@@ -205,7 +205,7 @@ func TestMQTT_AnEventThatFailsAtTheStopComesAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	db.Close() // so that every event fails
+	_ = db.Close() // so that every event fails
 	for round := range 2 {
 		ctx, stop := context.WithTimeout(t.Context(), 3*time.Minute)
 		subscribed, ended := make(chan struct{}), make(chan error, 1)

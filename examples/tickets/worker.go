@@ -21,6 +21,7 @@ func work(ctx context.Context, log *slog.Logger, db *sql.DB) error {
 		return err
 	}
 	defer client.Close(context.WithoutCancel(ctx)) //nolint:errcheck // what is not handed back comes again by itself
+
 	db.SetMaxIdleConns(16) // one for each handler
 	c, err := consumer.New(consumer.Config{
 		Name: "tickets", Client: client, Dialect: outbox.Postgres, Logger: log,
