@@ -88,7 +88,10 @@ func (p *pump) compete(ctx context.Context) (DrainReport, error) {
 			wait = 0
 		default:
 			failing.reset()
-			if claimed == p.db.Batch && p.db.WhenFull == WhenFullAgain && len(round.accepted) > 0 {
+			// Refused rows have stepped aside. With a rest after each batch of them, the oldest
+			// would be due again before the later ones were ever tried.
+			moved := len(round.accepted) > 0 || round.refused == claimed
+			if claimed == p.db.Batch && p.db.WhenFull == WhenFullAgain && moved {
 				wait = 0
 			}
 		}
@@ -107,6 +110,7 @@ func (p *pump) competed(before totals) DrainReport {
 // competingRound is what one batch met.
 type competingRound struct {
 	accepted []*Row
+	refused  int           // rows that were rejected, for now or for good
 	settled  bool          // something changed in the table
 	passed   bool          // rows of a paused destination were held without a try
 	timedOut bool          // a call was not answered in time
@@ -229,6 +233,7 @@ func (p *pump) competingCall(ctx context.Context, c *call, s *Settlement, round 
 		switch it := c.items[i]; {
 		case err == nil, errors.Is(err, ErrHeld), errors.Is(err, errNoRoom): // claimed again in order with the one before
 		case IsRejected(err), IsPermanent(err):
+			round.refused++
 			p.competingFailure(it.queue.topic.route, &it.row, err, s)
 		default:
 			round.timedOut = round.timedOut || ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded)
