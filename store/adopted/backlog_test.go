@@ -60,6 +60,20 @@ func TestS22_AFetchReadsTheHeadOfABacklogOnly(t *testing.T) {
 	}
 }
 
+func TestS22_APartialIndexThatHasTheSentRowsIsNotFollowed(t *testing.T) {
+	t.Parallel()
+	d := newPostgres(t).schema(t)
+	d.create(t, "events", `CREATE TABLE %s (id uuid PRIMARY KEY, at timestamptz, payload text, sent_at timestamptz, deleted_at timestamptz);
+		CREATE INDEX ON %s (at) WHERE deleted_at IS NULL;
+		CREATE INDEX ON %s (id) WHERE sent_at IS NULL;
+		INSERT INTO %s VALUES (gen_random_uuid(), now(), '')`, "SELECT, UPDATE")
+	c := pruned("events", "")
+	c.Mapping.CreatedAt, c.Where = "at", "deleted_at IS NULL AND current_setting('enable_sort') = 'on'"
+	if n, err := passes[relay.ClaimCompeting](t, d.open(t, c)); n != 1 || err != nil {
+		t.Errorf("the claim may not sort, so it reads all that was ever sent: %d rows, %v", n, err)
+	}
+}
+
 func TestS22_QueriesAreNotCompiled(t *testing.T) {
 	t.Parallel()
 	d := newPostgres(t).schema(t)

@@ -142,8 +142,9 @@ type table struct {
 	lanes   bool       // keys can be spread over lanes
 	inserts int64      // rows that were ever inserted, where the database counts them
 	deletes int64      // rows that were ever deleted
-	// narrow are the columns with which partial indexes begin, and no others. PostgreSQL only.
-	narrow []string
+	// predicates are those of the indexes that begin with a column; "" where one has
+	// all rows. PostgreSQL only.
+	predicates map[string][]string
 }
 
 func dialectOf(d outbox.Dialect) (dialect, error) {

@@ -25,8 +25,9 @@ SELECT json_build_object(
 	'unique', (SELECT json_agg((SELECT json_agg(a.attname ORDER BY array_position(i.indkey::int2[], a.attnum)) FROM pg_attribute a
 			WHERE a.attrelid = c.oid AND a.attnum = ANY((i.indkey::int2[])[0:i.indnkeyatts - 1])))
 		FROM pg_index i WHERE i.indrelid = c.oid AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL),
-	'narrow', (SELECT json_agg(a.attname) FROM pg_attribute a WHERE a.attrelid = c.oid
-		AND (SELECT bool_and(i.indpred IS NOT NULL) FROM pg_index i WHERE i.indrelid = c.oid AND i.indkey[0] = a.attnum)),
+	'predicates', (SELECT json_object_agg(a.attname, (SELECT json_agg(coalesce(pg_get_expr(i.indpred, c.oid), '')) FROM pg_index i
+			WHERE i.indrelid = c.oid AND i.indkey[0] = a.attnum))
+		FROM pg_attribute a WHERE a.attrelid = c.oid),
 	'partial', CASE WHEN c.relkind IN ('r', 'p') THEN row_security_active(c.oid) ELSE false END,
 	'lanes', (SELECT pg_encoding_to_char(encoding) = 'UTF8' FROM pg_database WHERE datname = current_database()),
 	'inserts', coalesce(pg_stat_get_tuples_inserted(c.oid), 0),
@@ -49,7 +50,7 @@ func (postgres) describe(ctx context.Context, q querier, schema, name string) (*
 			Nullable   bool
 		}
 		Unique           [][]string
-		Narrow           []string
+		Predicates       map[string][]string
 		Partial, Lanes   bool
 		Inserts, Deletes int64
 	}
@@ -58,7 +59,7 @@ func (postgres) describe(ctx context.Context, q querier, schema, name string) (*
 	}
 	t := &table{
 		columns: map[string]column{}, unique: found.Unique, partial: found.Partial, lanes: found.Lanes,
-		inserts: found.Inserts, deletes: found.Deletes, narrow: found.Narrow,
+		inserts: found.Inserts, deletes: found.Deletes, predicates: found.Predicates,
 	}
 	for _, c := range found.Columns {
 		kind, largest := postgresKind(c.Type)

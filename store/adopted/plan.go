@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"slices"
+	"strings"
 
 	"github.com/postrider/postrider/outbox"
 )
@@ -26,7 +27,10 @@ func mostly(condition string) string { return "CASE WHEN " + condition + " THEN 
 // followIndex makes a transaction read rows in the order of an index. It does not where
 // that might be an index which has the sent rows too.
 func (sh *shape) followIndex(ctx context.Context, tx querier) error {
-	if !sh.byTime || !slices.Contains(sh.t.narrow, sh.column(sh.s.cfg.Mapping.CreatedAt).name) {
+	m := sh.s.cfg.Mapping
+	indexes := sh.t.predicates[m.CreatedAt]
+	hasSent := func(condition string) bool { return condition == "" || !strings.Contains(condition, m.Sent.Column) }
+	if !sh.byTime || len(indexes) == 0 || slices.ContainsFunc(indexes, hasSent) {
 		return nil
 	}
 	_, err := tx.ExecContext(ctx, "SET LOCAL enable_sort = off")
