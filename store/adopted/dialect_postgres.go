@@ -260,10 +260,17 @@ func (postgres) claim() string { return " FOR UPDATE OF t SKIP LOCKED" }
 // statistics of a table that was empty a moment ago would have it so.
 func (postgres) begin() []string {
 	return []string{`SELECT set_config('lock_timeout', '5000', true), set_config('enable_seqscan', 'off', true),
-		set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true), set_config('jit', 'off', true)`}
+		set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true), set_config('jit', 'off', true), ` + setIdleLimit}
 }
 
-func (postgres) beginReading() []string { return []string{"SET LOCAL jit = off"} }
+func (postgres) beginReading() []string {
+	return []string{`SELECT set_config('jit', 'off', true), ` + setIdleLimit}
+}
+
+// setIdleLimit frees their table of the locks of a relay that froze between two
+// statements. A limit that the server has already is kept.
+const setIdleLimit = `set_config('idle_in_transaction_session_timeout',
+	coalesce(nullif(current_setting('idle_in_transaction_session_timeout'), '0'), '2min'), true)`
 
 func (postgres) let(after time.Duration) (begin, end string) {
 	return fmt.Sprintf("SET LOCAL idle_in_transaction_session_timeout = %d", after.Milliseconds()), ""
