@@ -66,6 +66,37 @@ func TestTickets_TheRelayRunsInsideEveryAPIProcess(t *testing.T) {
 	}
 }
 
+func TestTickets_ALoopTakesTenRowsWithSkipLockedAndCallsSNSForEach(t *testing.T) {
+	w := newWorld(t)
+	w.backlog(t, 25)
+	requests, release := w.sns.hang()
+	defer release()
+	for _, taken := range []int{10, 20} {
+		w.start(t, "api")
+		eventually(t, "a batch is on its way", func() bool { return w.sns.calls() >= taken })
+		if free := w.count(t, `SELECT count(*) FROM (SELECT FROM outbox FOR UPDATE SKIP LOCKED) o`); free != 25-taken {
+			t.Errorf("%d rows are locked, want %d", 25-free, taken)
+		}
+	}
+	release()
+	eventually(t, "all is sent", func() bool { return w.count(t, unsent) == 0 })
+	if n := requests.Load(); n != 25 {
+		t.Errorf("%d requests for 25 rows", n)
+	}
+}
+
+func TestTickets_ASlowSNSTimesOutAndTheRowGetsALaterAvailableAt(t *testing.T) {
+	w := newWorld(t)
+	_, release := w.sns.hang()
+	defer release()
+	api := w.start(t, "api", "SNS_TIMEOUT=") // the default
+	api.book("")
+	eventually(t, "the request ends by its own time-out", func() bool { return api.log.has("Client.Timeout") })
+	eventually(t, "the row waits, and is not locked", func() bool {
+		return w.count(t, `SELECT count(*) FROM (SELECT FROM outbox WHERE sent_at IS NULL AND available_at > created_at FOR UPDATE SKIP LOCKED) o`) == 1
+	})
+}
+
 func TestTickets_SNSIsCalledOncePerRowWithClientRetriesOff(t *testing.T) {
 	w := newWorld(t)
 	w.sns.set(func(rw http.ResponseWriter, _ func(http.ResponseWriter)) {
@@ -87,13 +118,20 @@ func TestTickets_SNSIsCalledOncePerRowWithClientRetriesOff(t *testing.T) {
 // With an hour between two looks only full batches can have gone on.
 func TestTickets_AFullBatchOfTenLoopsAgainAtOnce(t *testing.T) {
 	w := newWorld(t)
-	for range 35 {
-		if err := book(t.Context(), w.db, &confirmed{Email: email, Seats: 1}); err != nil {
-			t.Fatal(err)
-		}
-	}
+	w.backlog(t, 35)
 	w.start(t, "api", "INTERVAL=1h")
 	eventually(t, "all is sent", func() bool { return w.count(t, unsent) == 0 })
+}
+
+// Else an outage would allow ten tries a second, and rows would wait beyond their minute.
+func TestTickets_AFullBatchThatWasRefusedLoopsAgainAtOnce(t *testing.T) {
+	w := newWorld(t)
+	w.sns.set(refuse)
+	w.backlog(t, 15)
+	w.start(t, "api", "INTERVAL=1h")
+	eventually(t, "each has a later available_at", func() bool {
+		return w.count(t, `SELECT count(*) FROM outbox WHERE available_at > created_at`) == 15
+	})
 }
 
 // The hour passes by moving the times at which the row may be tried again.

@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -191,6 +192,17 @@ func refuse(w http.ResponseWriter, _ func(http.ResponseWriter)) {
 // away is a server that hangs up.
 func away(http.ResponseWriter, func(http.ResponseWriter)) { panic(http.ErrAbortHandler) }
 
+// hang leaves requests without an answer until release is called, and counts them.
+func (g *gate) hang() (requests *atomic.Int64, release func()) {
+	requests, released := new(atomic.Int64), make(chan struct{})
+	g.set(func(w http.ResponseWriter, through func(http.ResponseWriter)) {
+		requests.Add(1)
+		<-released
+		through(w)
+	})
+	return requests, sync.OnceFunc(func() { close(released) })
+}
+
 // process is an API process or a worker.
 type process struct {
 	t     *testing.T
@@ -309,6 +321,16 @@ func (l *log) lines(message string) (found []map[string]string) {
 		found = append(found, texts)
 	}
 	return found
+}
+
+// backlog makes bookings without an API process.
+func (w *world) backlog(t *testing.T, bookings int) {
+	t.Helper()
+	for range bookings {
+		if err := book(t.Context(), w.db, &confirmed{Email: email, Seats: 1}); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // count runs a query that returns a number.
