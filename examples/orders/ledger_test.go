@@ -43,6 +43,20 @@ func TestConsumer_ProcessedEventsAloneAbsorbsDuplicates(t *testing.T) {
 	b.expect(t, "sales", "17=12.50")
 }
 
+func TestConsumer_TheRecordAndTheLedgerAppendAreOneStatement(t *testing.T) {
+	t.Parallel()
+	b := newBooks(t)
+	execute(t, b, `ALTER TABLE ledger ADD CONSTRAINT closed CHECK (false)`)
+	if _, err := b.ExecContext(t.Context(), appendEntry, "sales", "e1", "17", "12.50"); err == nil {
+		t.Fatal("a closed ledger took an entry")
+	}
+	execute(t, b, `ALTER TABLE ledger DROP CONSTRAINT closed`)
+	execute(t, b, appendEntry, "sales", "e1", "17", "12.50")
+	if got := b.entries(t, "sales"); !slices.Equal(got, []string{"17=12.50"}) {
+		t.Errorf("after the second try: %v", got)
+	}
+}
+
 // apply runs a handler without an inbox.
 func (b books) apply(t testing.TB, h handler, e consumer.Event) {
 	t.Helper()
@@ -87,6 +101,19 @@ func TestContract_ConsumersOfBothVersionsRunSideBySide(t *testing.T) {
 	})
 	b.expect(t, "old", "17=12.50")
 	b.expect(t, "new", "17=12.50")
+}
+
+func TestContract_AnAddedFieldIsOptionalAndDisturbsNoOlderConsumer(t *testing.T) {
+	t.Parallel()
+	s, b := newShop(t, UUID()), newBooks(t)
+	s.place(t, "17", 1250)
+	const first = `{"cents": 1250, "order_id": "17", "schema_version": 1}`
+	if got := column(t, s.db, `SELECT payload::text FROM outbox WHERE event_type = $1`, typePlaced)[0]; got != first {
+		t.Errorf("without a coupon: %s, want %s", got, first)
+	}
+	const later = `{"cents": 1250, "order_id": "17", "schema_version": 1, "gift": true}`
+	b.apply(t, ledger("old"), consumer.Event{ID: "e1", Type: typePlaced, Payload: []byte(later)})
+	b.expect(t, "old", "17=12.50")
 }
 
 func TestContract_ConsumersRouteByTypeWithoutTheBody(t *testing.T) {

@@ -75,6 +75,41 @@ func TestPoison_IsADeadLetterWhereTheRouteSaysSo(t *testing.T) {
 	}
 }
 
+// picky is a broker that rejects one type of event, in a way that is worth another try.
+type picky struct {
+	relay.Broker
+	rejects string
+}
+
+func (p picky) Publish(ctx context.Context, events []relay.Event) []error {
+	errs := slices.Repeat([]error{relay.ErrHeld}, len(events))
+	for i, e := range events {
+		if e.Type == p.rejects {
+			errs[i] = relay.Rejected(errors.New("not now"))
+			break
+		}
+		if errs[i] = p.Broker.Publish(ctx, events[i:i+1])[0]; errs[i] != nil {
+			break
+		}
+	}
+	return errs
+}
+
+func TestPoison_AttemptsAreCountedAndItIsADeadLetterAfterN(t *testing.T) {
+	t.Parallel()
+	s, to, b := newShop(t, UUID()), newTopic(t), newBooks(t)
+	s.place(t, "17", 1250)
+	s.relay(t, to, func(c *relay.Config) {
+		c.Brokers["default"] = picky{to, typePlaced}
+		c.Routes[0].MaxAttempts, c.Routes[0].OnFailure = 2, relay.OnFailureDeadLetter
+	})
+	b.consume(t, to, "note", note)
+	eventually(t, "the event after it", func() bool { return b.story(t, "17") == "placed.v2" })
+	if got := column(t, s.db, `SELECT type || ' ' || attempts FROM postrider_dead`); !slices.Equal(got, []string{"order.placed 2"}) {
+		t.Errorf("dead letters: %v", got)
+	}
+}
+
 func TestPoison_OfAConsumerIsADeadLetterAfterNAttempts(t *testing.T) {
 	t.Parallel()
 	s, to, b := newShop(t, UUID()), newTopic(t), newBooks(t)

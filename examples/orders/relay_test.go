@@ -60,6 +60,17 @@ func TestRelay_BothTablesRun(t *testing.T) {
 	}
 }
 
+func TestRelay_TheEventIDIsTheApplicationsAndTheKeyIsTheAggregate(t *testing.T) {
+	t.Parallel()
+	s, to := newShop(t, UUID()), newTopic(t)
+	const id = "01980000-0000-7000-8000-000000000017"
+	execute(t, s.db, s.Outbox.Insert, "17", typeCancelled, `{}`, id)
+	s.relay(t, to)
+	if got, want := received(t, to, 1)[0], "order/17 "+id+" order.cancelled {}"; got != want {
+		t.Errorf("%s came, want %s", got, want)
+	}
+}
+
 // relayBy runs a relay, and returns when it reads as it was told.
 func (s *shop) relayBy(t testing.TB, read string, to *topic) (status func() relay.DatabaseStatus, stop func()) {
 	t.Helper()
