@@ -87,6 +87,16 @@ func TestDeploy_EachAlertFiresAndIsInTheRunbook(t *testing.T) {
 	runTool(t, "promtool", "test", "rules", "deploy/prometheus/alerts_test.yaml")
 }
 
+func TestDeploy_AlertsOnLagFirstBacklogSecond(t *testing.T) {
+	t.Parallel()
+	rules := shipped(t, "deploy/prometheus/alerts.yaml")
+	for metric, want := range map[string]string{"outbox_oldest_pending_seconds": "critical", "outbox_pending_events": "warning"} {
+		if m := regexp.MustCompile(`(?s)\(` + metric + `\).*?severity: (\w+)`).FindStringSubmatch(rules); m == nil || m[1] != want {
+			t.Errorf("the alert on %s is not %s: %q", metric, want, m)
+		}
+	}
+}
+
 func TestDeploy_TheDashboardAsksForWhatIsServed(t *testing.T) {
 	t.Parallel()
 	text := shipped(t, "deploy/grafana/postrider.json")
