@@ -48,11 +48,11 @@ const (
 // since been set back, and must not hold its key for so long.
 const LongestWait = max(longestRetry, longestRetryAfter) * 11 / 10
 
-// retryDelay is how long a key waits after its n-th rejection: 1, 2, 4 … 60 s,
-// with jitter.
+// retryDelay is how long a key waits after its n-th rejection: 1, 2, 4 … s with
+// jitter, and at last between 54 and 60 s.
 func retryDelay(n int) time.Duration {
-	b := backoff{base: firstRetry, cap: longestRetry, n: max(n-1, 0)}
-	return min(b.next(), longestRetry+longestRetry/10)
+	b := backoff{base: firstRetry, cap: longestRetry * 9 / 10, n: max(n-1, 0)}
+	return b.next()
 }
 
 // saturated is the next value of an attempt counter. It stops at the largest

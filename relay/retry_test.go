@@ -10,7 +10,7 @@ func TestLongestWait(t *testing.T) {
 	t.Parallel()
 	for n := range 200 {
 		for range 20 {
-			if d := retryDelay(n); d <= 0 || d >= LongestWait {
+			if d := retryDelay(n); d <= 0 || d > time.Minute || d >= LongestWait {
 				t.Fatalf("wait %d is %v", n, d)
 			}
 		}

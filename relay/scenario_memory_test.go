@@ -283,10 +283,10 @@ func TestRetryAt_GrowsFromOneSecondToAMinute(t *testing.T) {
 		stop() // at is the relay's until then
 		want := time.Second
 		for i := 1; i < len(at); i++ {
-			if wait := at[i].Sub(at[i-1]); wait < want || wait > want+want/8+200*time.Millisecond {
+			if wait := at[i].Sub(at[i-1]); wait < want || wait > min(want+want/8+200*time.Millisecond, time.Minute) {
 				t.Errorf("try %d after %v, want about %v", i+1, wait, want)
 			}
-			want = min(2*want, time.Minute)
+			want = min(2*want, 54*time.Second)
 		}
 		if held := w.db.Held(); held[0].Attempts != len(at) {
 			t.Errorf("%d attempts after %d refusals", held[0].Attempts, len(at))

@@ -162,7 +162,7 @@ func TestTickets_WaitsOneToSixtySecondsApartWithoutALimit(t *testing.T) {
 			}
 			return tries > last
 		})
-		wait := min(time.Second<<min(tries-1, 10), time.Minute)
+		wait := min(time.Second<<min(tries-1, 10), 54*time.Second) // with its jitter, a minute at most
 		if again.Sub(before) < wait || again.Sub(now) > wait*11/10 {
 			t.Errorf("try %d: the next is in %v, want %v", tries, again.Sub(now), wait)
 		}
