@@ -131,7 +131,23 @@ func TestS16_AStaleOwnerChangesNothing(t *testing.T) {
 		s.toNATS.Resume()
 		s.until("the other relay finishes", s.empty)
 		stale.signal(syscall.SIGCONT)
-		s.awaitOwners(2)
+		// Owning a lane is not enough. A relay that loses the broker again before it has
+		// delivered anything stands back for twice as long each time.
+		woken, version := s.streamed(), from+10
+		s.until("the woken relay delivers again", func() bool {
+			if s.ask(`SELECT count(*) FROM (SELECT FROM outbox_lane GROUP BY owner HAVING count(owner) = 128) halves`) < 2 {
+				return false
+			}
+			version++
+			s.put(20, version, version)
+			s.until("the outbox runs empty", s.empty)
+			for _, m := range s.read()[woken:] {
+				if m.relay == stale.name {
+					return true
+				}
+			}
+			return false
+		})
 	}
 	s.finish(func() {})
 }
