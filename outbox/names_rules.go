@@ -17,6 +17,7 @@ var nameTails = []string{
 	"delivered_4", "delivered_5", "delivered_6", "delivered_7",
 	"dead", "dead_died", "relay", "lane", "control", "health", "version",
 	"hold", "hold_key", "hold_retry", "operation", "operation_item", "audit",
+	"progress", "tracked", "tracked_place", "tracked_unsent", "json_text",
 	"write", "bell", "ring", "hot", "held", "retry", "scheduled", "check",
 	"topic_length", "topic_text", "key_length", "key_text", "headers_object", "held_state", "event_id_uuid",
 }

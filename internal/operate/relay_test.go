@@ -186,15 +186,18 @@ func (w *world) audit() (lines []string) {
 func TestUpgrade_ARelayRunsOnTheSchemaBeforeAndAfter(t *testing.T) {
 	on(t, ownTables, func(w *world) {
 		files := ok(outbox.Migrations(w.Dialect, w.Names, outbox.MigrationOptions{}))(w)
-		up, down, _ := strings.Cut(string(ok(fs.ReadFile(files, "00004_operation.sql"))(w)), "-- +goose Down")
+		auditUp, auditDown, _ := strings.Cut(string(ok(fs.ReadFile(files, "00004_operation.sql"))(w)), "-- +goose Down")
+		up, down, _ := strings.Cut(string(ok(fs.ReadFile(files, "00005_progress.sql"))(w)), "-- +goose Down")
 		w.exec(down)
-		w.equal("version", ok(w.newStore().Open(w.t.Context()))(w).Schema, "1")
+		w.equal("version", ok(w.newStore().Open(w.t.Context()))(w).Schema, "2")
 		stop := w.relay()
 		w.write("orders", "a1")
 		w.awaitPending("[]")
+		w.exec(auditDown)
 		if _, err := w.Start(w.t.Context(), ok(w.Plan(w.t.Context(), operate.Replay, all))(w), ann); !strings.Contains(relay.HintOf(err), "migrate up") {
 			w.t.Errorf("a replay without an audit: %v", err)
 		}
+		w.exec(auditUp)
 		w.exec(up)
 		stopNewer := w.relay() // beside one that knows the tables as they were
 		w.await("2", func() any {

@@ -52,6 +52,8 @@ func Grants(names outbox.Names, roles Roles) []string {
 		}
 		// For an outbox table that is not ours (store/adopted).
 		grant("SELECT,INSERT,UPDATE,DELETE", "hold", roles.Relay)
+		grant("SELECT,INSERT,UPDATE,DELETE", "outbox_progress", roles.Relay)
+		grant("SELECT,INSERT,UPDATE,DELETE", "outbox_tracked", roles.Relay)
 		grant("SELECT", "health", roles.Relay)
 		// For operators' commands, which can add to the audit but not change it.
 		grant("UPDATE", "delivered", roles.Relay)

@@ -39,6 +39,8 @@ func Grants(names outbox.Names, roles Roles) []string {
 		}
 		// For an outbox table that is not ours (store/adopted).
 		grant("SELECT,INSERT,UPDATE,DELETE", "TABLE {{hold}}", roles.Relay)
+		grant("SELECT,INSERT,UPDATE,DELETE", "TABLE {{outbox_progress}}", roles.Relay)
+		grant("SELECT,INSERT,UPDATE,DELETE", "TABLE {{outbox_tracked}}", roles.Relay)
 		grant("SELECT", "TABLE {{health}}", roles.Relay)
 		// For operators' commands, which can add to the audit but not change it.
 		grant("UPDATE", "TABLE {{delivered}}", roles.Relay)
