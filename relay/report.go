@@ -10,8 +10,22 @@ type Report struct {
 	ScheduledEvents      int64         `json:"scheduled_events"`
 	DeadEvents           int64         `json:"dead_events"`
 	Topics               []TopicReport `json:"topics"`
+	// LeftOutEvents counts the unsent rows of an adopted table that no relay will send as
+	// they are. PendingEvents does not include them. LeftOut gives the reasons.
+	LeftOutEvents int64     `json:"left_out_events"`
+	LeftOut       []LeftOut `json:"left_out,omitempty"`
+	// OldestLeftOutSeconds is the age of the oldest of them, 0 if the table has no time.
+	OldestLeftOutSeconds float64 `json:"oldest_left_out_seconds"`
 	// Estimated says that a count stopped at its bound and is a lower bound.
 	Estimated bool `json:"estimated,omitempty"`
+}
+
+// LeftOut is a number of unsent rows that are left out for one reason.
+type LeftOut struct {
+	Events int64 `json:"events"`
+	// Reason completes the sentence "N rows are left out: …". Hint says what to do.
+	Reason string `json:"reason"`
+	Hint   string `json:"hint"`
 }
 
 // TopicReport is the part of a report about one topic.
