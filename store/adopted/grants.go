@@ -10,11 +10,13 @@ import (
 // competing is whether claims compete: then rows are locked before they are deleted.
 func (m Mapping) Rights(competing bool) string {
 	switch {
+	case m.Sent.As == SentCursor:
+		return "SELECT"
 	case m.Sent.Prune == PruneRows:
 		return "SELECT, UPDATE, DELETE"
 	case m.withDefaults().Sent.As != SentDelete:
 		return "SELECT, UPDATE"
-	case competing:
+	case competing || m.RetryAt+m.Attempts+m.LastError != "":
 		return "SELECT, UPDATE, DELETE"
 	}
 	return "SELECT, DELETE"

@@ -1,12 +1,8 @@
 package adopted
 
 import (
-	"errors"
-	"fmt"
+	"maps"
 	"slices"
-	"strings"
-
-	"github.com/postrider/postrider/relay"
 )
 
 // Mapping says where in a table that a team already has the parts of an event
@@ -18,10 +14,16 @@ import (
 //	event_type                      a column
 //	=orders                         a constant
 //	{aggregate_type}.{event_type}   a text with columns in braces
+//	payload->order->id              a JSON path into a column, also in braces
 type Mapping struct {
-	// ID is the column that tells rows apart: an integer or a uuid, alone or
-	// together with CreatedAt the primary key or another unique index. Required.
+	// ID is the column that tells rows apart: an integer, a uuid or a text. It needs a
+	// unique index, alone or together with CreatedAt. This or IDOf is required.
 	ID string
+	// IDOf are the columns of a composite key. In the configuration: a list as id.
+	IDOf []string
+	// IDAs is IDText if ids that look like uuids are to reach the consumer as they were
+	// written. Default "": they arrive in lower case and with hyphens.
+	IDAs IDForm
 	// EventID is a uuid column with the event's identity in the world. Default: ID
 	// if that is a uuid; else the identity is made of the names of the database
 	// and the table, and ID.
@@ -38,11 +40,17 @@ type Mapping struct {
 	// PayloadOf are columns that the database makes a JSON object of, where the
 	// table has no payload. In the configuration: a list as payload.
 	PayloadOf []string
-	// Headers is a column that holds a JSON object of texts. Default none.
+	// ContentType is the value that the payload's media type is. Default: the row's
+	// Content-Type header, or else application/json.
+	ContentType string
+	// Headers is a column, or a JSON path, that holds a JSON object of texts. Default none.
 	Headers string
 	// HeadersOf are columns that each are a header of that name, where they are
 	// not NULL. In the configuration: a list as headers.
 	HeadersOf []string
+	// ExtraHeaders are further headers, each a name and a value. An empty value makes no
+	// header. They replace headers of the same name. Default none.
+	ExtraHeaders map[string]string
 	// CreatedAt is the column with the time at which the event was written. Age
 	// counts from it. Required where ID alone is not unique, and for OrderCreated.
 	CreatedAt string
@@ -55,12 +63,81 @@ type Mapping struct {
 	// Attempts is a column into which the relay writes how often an event failed.
 	// Default: likewise.
 	Attempts string
+	// LastError is a text column into which the relay writes why an event failed. It is
+	// cleared when the event is sent. Default none.
+	LastError string
+	// SentAt is a column into which the relay writes when the event was sent, beside a
+	// flag or a status. The relay does not decide by it. Default none.
+	SentAt string
+	// UpdatedAt is a column into which the relay writes the time whenever it changes the
+	// row. Default none.
+	UpdatedAt string
 	// Order is what rows are ordered by. Default OrderID for integer ids,
-	// OrderCreated for uuids if CreatedAt is given.
+	// OrderCreated for other ids if CreatedAt is given.
 	Order Order
-	// Sent is how a row shows that its event was sent. Required.
+	// OrderBy is an integer column that orders the rows in place of Order, such as a
+	// sequence beside a uuid. It need not be unique. Default none.
+	OrderBy string
+	// Sent is how a row shows that its event was sent. Required, unless Status says it.
 	Sent Sent
+	// Status is a column whose values say what state a row is in. Default none.
+	Status Status
+	// OnSent are further columns to write when an event was sent. Each value is "" for
+	// NULL, "=constant", "now", or "now+" and a duration. Default none.
+	OnSent map[string]string
+	// OnDead is the same for an event that became a dead letter. Default none.
+	OnDead map[string]string
+	// Start is where relaying begins with SentCursor. Required then.
+	Start Start
 }
+
+// IDForm is the form in which ids reach the consumer.
+type IDForm string
+
+// IDText sends every id as it was written.
+const IDText IDForm = "text"
+
+// Status describes a text, enum, integer or boolean column that holds a row's state.
+// Values are texts: "PENDING", "0", "false". The empty value stands for NULL.
+//
+// If Mapping.Sent names a column too, a row is pending only while both say so.
+type Status struct {
+	// Column holds the state.
+	Column string
+	// Pending are the values of rows to send. A replay writes the first. Required.
+	Pending []string
+	// Sent is written when the event was sent. Required with SentStatus.
+	Sent string
+	// Dead is written, in place of all marks of a sent row, when the event became a dead
+	// letter. Default "": such a row is marked as sent.
+	Dead string
+	// Processing are the values of rows that another relay has claimed. Such rows are
+	// reported as left out, unless TakeOver is set.
+	Processing []string
+	// Ignore are the values of rows that are not to be sent, such as cancelled ones. A row
+	// with a value that no field names is reported as left out.
+	Ignore []string
+	// TakeOver sends the rows in a Processing state like pending ones.
+	TakeOver bool
+}
+
+// Start is where relaying begins in a table that is never written. It takes effect once,
+// when the first relay runs. Set one of the fields.
+type Start struct {
+	// From is StartBeginning or StartNow.
+	From StartFrom
+	// After is the id of the last row that is not to be sent.
+	After string
+}
+
+// StartFrom is a start that needs no id.
+type StartFrom string
+
+// The starts.
+const (
+	StartBeginning StartFrom = "beginning" // every row is sent
+	StartNow       StartFrom = "now"       // the rows that are committed already are not sent
+)
 
 // Order is what the rows of a key are ordered by.
 type Order string
@@ -75,12 +152,13 @@ const (
 
 // Sent is how a row shows that its event was sent.
 type Sent struct {
-	// Column is written when the event was sent. Not for SentDelete.
+	// Column is written when the event was sent. Only for SentTime and SentFlag.
 	Column string
-	// As is how. Default SentTime, or SentDelete without a Column.
+	// As is how. Default SentTime; without a Column, SentStatus if there is a status and
+	// else SentDelete.
 	As SentAs
 	// Prune is how sent rows are removed once Config.Retention has passed: since they
-	// were sent, or with SentFlag since CreatedAt. Default "": they stay.
+	// were sent, or since CreatedAt if no column has that time. Default "": they stay.
 	Prune Prune
 }
 
@@ -101,149 +179,99 @@ const (
 	SentTime   SentAs = "time"   // the column is NULL until then, and the time after
 	SentFlag   SentAs = "flag"   // the column is false, 0 or NULL until then, and true after
 	SentDelete SentAs = "delete" // the row is deleted
+	SentStatus SentAs = "status" // the column of Mapping.Status gets the value Status.Sent
+	SentCursor SentAs = "cursor" // the table is never written; Postrider's tables keep the progress
 )
 
 func (m Mapping) withDefaults() Mapping {
-	if m.Sent.As == "" {
+	switch {
+	case m.Sent.As != "":
+	case m.Sent.Column != "":
 		m.Sent.As = SentTime
-		if m.Sent.Column == "" {
-			m.Sent.As = SentDelete
-		}
+	case m.Status.Column != "":
+		m.Sent.As = SentStatus
+	default:
+		m.Sent.As = SentDelete
 	}
 	return m
 }
 
-// Validate finds what is wrong with the mapping by itself, all of it at once,
-// each error beginning with the field's name in the configuration. Whether the
-// table has the columns is seen when the store is opened.
-func (m Mapping) Validate() error {
-	var errs []error
-	wrong := func(field, format string, args ...any) {
-		errs = append(errs, fmt.Errorf(field+": "+format, args...))
-	}
-	for _, f := range m.fields() {
-		switch {
-		case f.single != "" && f.list != nil:
-			wrong(f.name, "given twice, as one value and as a list")
-		case f.single == "" && f.list == nil && f.required:
-			wrong(f.name, "missing")
-		case f.column && (strings.HasPrefix(f.single, "=") || strings.ContainsAny(f.single, "{}")):
-			wrong(f.name, "%q is no column: a constant or a template cannot stand here", f.single)
-		case f.list != nil:
-			if problem := listProblem(f.list); problem != "" {
-				wrong(f.name, "%s", problem)
-			}
-		case !f.column:
-			if _, err := parseValue(f.single); err != nil {
-				wrong(f.name, "%v", err)
-			}
-		}
-	}
-	switch m.Order {
-	case "", OrderID:
-	case OrderCreated:
-		if m.CreatedAt == "" {
-			wrong("order", "created_at needs created_at: COLUMN")
-		}
-	default:
-		wrong("order", "%q is neither id nor created_at", string(m.Order))
-	}
-	switch as := m.withDefaults().Sent.As; as {
-	case SentTime, SentFlag:
-		if m.Sent.Column == "" {
-			wrong("sent.column", "missing: as: %s needs one", as)
-		}
-	case SentDelete:
-		if m.Sent.Column != "" {
-			wrong("sent.column", "as: delete has none")
-		}
-		if m.Sent.As == "" {
-			wrong("sent", "missing: say which column shows it, {column: sent_at, as: time}, or {as: delete}")
-		}
-	default:
-		wrong("sent.as", "%q is not time, flag or delete", string(m.Sent.As))
-	}
-	switch sent := m.withDefaults().Sent; {
-	case sent.Prune == "":
-	case sent.Prune != PruneRows && sent.Prune != PrunePartitions:
-		wrong("sent.prune", "%q is neither rows nor partitions", string(sent.Prune))
-	case sent.As == SentDelete:
-		wrong("sent.prune", "as: delete leaves no rows to prune")
-	case sent.As == SentFlag && m.CreatedAt == "":
-		wrong("sent.prune", "a flag has no age: it needs created_at: COLUMN")
-	}
-	if written := m.written(); len(written) > len(slices.Compact(slices.Sorted(slices.Values(written)))) {
-		wrong("sent", "sent, retry_at and attempts are written by the relay and must be different columns")
-	}
-	return relay.Misconfigured(errors.Join(errs...))
-}
-
 // field is a part of a mapping that names columns.
 type field struct {
-	name             string
-	single           string
-	list             []string
-	column, required bool // single names a column; the field must be given
+	name     string
+	single   string
+	list     []string
+	column   bool // single names a column and nothing else
+	required bool
 }
 
 // fields are the parts that name columns, in the order in which they are printed.
 func (m Mapping) fields() []field {
 	return []field{
-		{name: "id", single: m.ID, column: true, required: true},
+		{name: "id", single: m.ID, list: m.IDOf, column: true, required: true},
 		{name: "event_id", single: m.EventID, column: true},
 		{name: "topic", single: m.Topic, required: true},
 		{name: "key", single: m.Key},
 		{name: "type", single: m.Type},
 		{name: "payload", single: m.Payload, list: m.PayloadOf, required: true},
-		{name: "headers", single: m.Headers, list: m.HeadersOf, column: true},
+		{name: "content_type", single: m.ContentType},
+		{name: "headers", single: m.Headers, list: m.HeadersOf, column: !isPath(m.Headers)},
 		{name: "created_at", single: m.CreatedAt, column: true},
 		{name: "available_at", single: m.AvailableAt, column: true},
 		{name: "retry_at", single: m.RetryAt, column: true},
 		{name: "attempts", single: m.Attempts, column: true},
+		{name: "last_error", single: m.LastError, column: true},
+		{name: "sent_at", single: m.SentAt, column: true},
+		{name: "updated_at", single: m.UpdatedAt, column: true},
+		{name: "order_by", single: m.OrderBy, column: true},
 	}
 }
 
-// written are the columns that the relay writes.
+// written are the columns that the relay writes, apart from those of OnSent and OnDead.
 func (m Mapping) written() []string {
-	return slices.DeleteFunc([]string{m.Sent.Column, m.RetryAt, m.Attempts}, func(c string) bool { return c == "" })
+	all := []string{m.Sent.Column, m.Status.Column, m.RetryAt, m.Attempts, m.LastError, m.SentAt, m.UpdatedAt}
+	return slices.DeleteFunc(all, func(c string) bool { return c == "" })
+}
+
+// pieces are the columns and texts of all fields and extra headers.
+func (m Mapping) pieces() (all []piece) {
+	add := func(text string) {
+		v, _ := parseValue(text) // Validate reports what is wrong with it
+		all = append(all, v...)
+	}
+	for _, f := range m.fields() {
+		for _, column := range f.list {
+			all = append(all, piece{column: column})
+		}
+		if f.column {
+			all = append(all, piece{column: f.single})
+		} else {
+			add(f.single)
+		}
+	}
+	for _, name := range sortedKeys(m.ExtraHeaders) {
+		add(m.ExtraHeaders[name])
+	}
+	return all
 }
 
 // Columns are all columns that the mapping names, each once, in its order.
 func (m Mapping) Columns() []string {
 	var out []string
-	add := func(column string) {
-		if column != "" && !slices.Contains(out, column) {
-			out = append(out, column)
+	add := func(columns ...string) {
+		for _, column := range columns {
+			if column != "" && !slices.Contains(out, column) {
+				out = append(out, column)
+			}
 		}
 	}
-	for _, f := range m.fields() {
-		for _, column := range f.list {
-			add(column)
-		}
-		if f.column {
-			add(f.single)
-			continue
-		}
-		v, _ := parseValue(f.single) // Validate reports what is wrong with it
-		for _, p := range v {
-			add(p.column)
-		}
+	for _, p := range m.pieces() {
+		add(p.column)
 	}
-	add(m.Sent.Column)
+	add(m.Sent.Column, m.Status.Column)
+	add(sortedKeys(m.OnSent)...)
+	add(sortedKeys(m.OnDead)...)
 	return out
 }
 
-func listProblem(list []string) string {
-	if len(list) == 0 {
-		return "an empty list"
-	}
-	for i, column := range list {
-		switch {
-		case column == "":
-			return "an empty name in the list"
-		case slices.Contains(list[:i], column):
-			return fmt.Sprintf("%q stands twice in the list", column)
-		}
-	}
-	return ""
-}
+func sortedKeys(m map[string]string) []string { return slices.Sorted(maps.Keys(m)) }

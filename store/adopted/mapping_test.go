@@ -22,15 +22,67 @@ func TestParseMapping(t *testing.T) {
 	if got, err := ParseMapping(tree); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, %v", got, err)
 	}
-	if n := reflect.TypeFor[Mapping]().NumField(); n != len(tree)+2 { // payload and headers are two fields each
-		t.Errorf("Mapping has %d fields, this test knows %d", n, len(tree)+2)
-	}
 	if got, err := ParseMapping("debezium"); err != nil || got.Topic != "aggregatetype" || got.Sent.As != SentDelete {
 		t.Errorf("preset: %+v, %v", got, err)
 	}
 	columns := strings.Join(want.Columns(), " ")
 	if columns != "id event_id aggregate_type event_type aggregate_id a b tenant made due again tries sent" {
 		t.Errorf("columns %s", columns)
+	}
+}
+
+// Between them the two mappings use every field.
+func TestParseMapping_StatusMarksAndCursor(t *testing.T) {
+	cases := []struct {
+		tree map[string]any
+		want Mapping
+		yaml string
+	}{{
+		map[string]any{
+			"id": []any{"a", "b"}, "event_id": "e", "topic": "doc->to", "key": "{doc->order->id}", "type": "kind", "payload": []any{"x"},
+			"content_type": "ct", "headers": "doc->headers", "extra_headers": map[string]any{"event-type": "{kind}", "v": 2},
+			"created_at": "made", "available_at": "due", "retry_at": "again", "attempts": "tries", "last_error": "err",
+			"sent_at": "at", "updated_at": "changed", "order_by": "seq", "sent": map[string]any{"as": "status", "prune": "rows"},
+			"status": map[string]any{
+				"column": "state", "pending": []any{0, nil}, "sent": 2.0, "dead": "007", "processing": 1, "ignore": []any{"no"}, "take_over": true,
+			},
+			"on_sent": map[string]any{"lock": nil, "done": true, "expires": "now+24h"}, "on_dead": map[string]any{"note": "=gave up"},
+		},
+		Mapping{
+			IDOf: []string{"a", "b"}, EventID: "e", Topic: "doc->to", Key: "{doc->order->id}", Type: "kind", PayloadOf: []string{"x"},
+			ContentType: "ct", Headers: "doc->headers", ExtraHeaders: map[string]string{"event-type": "{kind}", "v": "=2"},
+			CreatedAt: "made", AvailableAt: "due", RetryAt: "again", Attempts: "tries", LastError: "err",
+			SentAt: "at", UpdatedAt: "changed", OrderBy: "seq", Sent: Sent{As: SentStatus, Prune: PruneRows},
+			Status: Status{Column: "state", Pending: []string{"0", ""}, Sent: "2", Dead: "007", Processing: []string{"1"}, Ignore: []string{"no"}, TakeOver: true},
+			OnSent: map[string]string{"lock": "", "done": "=true", "expires": "now+24h"}, OnDead: map[string]string{"note": "=gave up"},
+		},
+		`order_by: seq
+sent: {as: status, prune: rows}
+status: {column: state, pending: [0, null], sent: 2, dead: "007", processing: [1], ignore: ["no"], take_over: true}
+on_sent: {done: true, expires: "now+24h", lock: null}
+on_dead: {note: "=gave up"}
+`,
+	}, {
+		map[string]any{
+			"id": "id", "id_as": "text", "topic": "=t", "payload": "p", "headers": []any{"h"}, "order": "id",
+			"sent": map[string]any{"as": "cursor"}, "start": map[string]any{"after": 17},
+		},
+		Mapping{ID: "id", IDAs: IDText, Topic: "=t", Payload: "p", HeadersOf: []string{"h"}, Order: OrderID, Sent: Sent{As: SentCursor}, Start: Start{After: "17"}},
+		"sent: {as: cursor}\nstart: {after: 17}\n",
+	}}
+	for _, c := range cases {
+		if got, err := ParseMapping(c.tree); err != nil || !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%+v, %v", got, err)
+		}
+		if got := c.want.YAML(); !strings.HasSuffix(got, c.yaml) {
+			t.Errorf("got\n%s", got)
+		}
+	}
+	first, second := reflect.ValueOf(cases[0].want), reflect.ValueOf(cases[1].want)
+	for i := range first.NumField() {
+		if first.Field(i).IsZero() && second.Field(i).IsZero() {
+			t.Errorf("no case has the field %s", first.Type().Field(i).Name)
+		}
 	}
 }
 
@@ -70,6 +122,20 @@ func TestParseMapping_FindsEveryMistakeAtOnce(t *testing.T) {
 		"delete with a column": {
 			map[string]any{"id": "id", "topic": "=t", "payload": "p", "sent": map[string]any{"column": "x", "as": "delete"}},
 			[]string{"sent.column: as: delete has none"},
+		},
+		"a status that contradicts itself": {
+			map[string]any{
+				"id": "id", "topic": "a->", "payload": "p", "start": "now", "on_sent": map[string]any{"a": "yes", "id": nil},
+				"status": map[string]any{"column": "s", "pending": []any{"new"}, "ignore": "new", "take_over": true},
+			},
+			[]string{
+				"topic: a JSON path is", "status.sent: missing", `"new" stands for two states`, "status.take_over: it needs",
+				"on_sent.a: want null", `would overwrite "id"`, "start: it is for",
+			},
+		},
+		"a cursor that writes": {
+			map[string]any{"id": []any{"id"}, "topic": "=t", "payload": "p", "attempts": "n", "sent": map[string]any{"as": "cursor", "prune": "rows"}},
+			[]string{"id: a composite key has", "sent: as: cursor never changes", "sent.prune: as: cursor", "start: missing"},
 		},
 		"unknown words": {
 			map[string]any{"id": "id", "topic": "=t", "payload": "p", "order": "id desc", "sent": map[string]any{"column": "x", "as": "status"}},
@@ -132,4 +198,24 @@ func TestParseValue(t *testing.T) {
 			t.Errorf("%q: %+v", text, got)
 		}
 	}
+}
+
+func FuzzParseValue(f *testing.F) {
+	for _, seed := range []string{"a", "=a", "{a}.{b->c->0}", "a->b", "now+1h"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if a, err := parseAssigned(text); err == nil && a.after < 0 {
+			t.Errorf("%q: a time in the past", text)
+		}
+		v, err := parseValue(text)
+		if err != nil {
+			return
+		}
+		for _, p := range v {
+			if p.column != "" && p.text != "" || p.column == "" && p.path != nil || strings.ContainsAny(strings.Join(p.path, ""), `"\{}`) {
+				t.Errorf("%q: piece %+v", text, p)
+			}
+		}
+	})
 }

@@ -35,31 +35,46 @@ func ParseMapping(tree any) (Mapping, error) {
 	}
 	var m Mapping
 	r := reader{fields: fields}
-	r.text("id", &m.ID)
+	r.textOrList("id", &m.ID, &m.IDOf)
+	r.text("id_as", (*string)(&m.IDAs))
 	r.text("event_id", &m.EventID)
 	r.text("topic", &m.Topic)
 	r.text("key", &m.Key)
 	r.text("type", &m.Type)
 	r.textOrList("payload", &m.Payload, &m.PayloadOf)
+	r.text("content_type", &m.ContentType)
 	r.textOrList("headers", &m.Headers, &m.HeadersOf)
+	r.values("extra_headers", &m.ExtraHeaders)
 	r.text("created_at", &m.CreatedAt)
 	r.text("available_at", &m.AvailableAt)
 	r.text("retry_at", &m.RetryAt)
 	r.text("attempts", &m.Attempts)
+	r.text("last_error", &m.LastError)
+	r.text("sent_at", &m.SentAt)
+	r.text("updated_at", &m.UpdatedAt)
 	r.text("order", (*string)(&m.Order))
-	if sent, given := fields["sent"]; given {
-		if in, ok := sent.(map[string]any); ok {
-			inner := reader{fields: in, path: "sent."}
-			inner.text("column", &m.Sent.Column)
-			inner.text("as", (*string)(&m.Sent.As))
-			inner.text("prune", (*string)(&m.Sent.Prune))
-			inner.rest()
-			r.errs = append(r.errs, inner.errs...)
-		} else {
-			r.wrong("sent", "want {column: NAME, as: time}, {column: NAME, as: flag} or {as: delete}")
-		}
+	r.text("order_by", &m.OrderBy)
+	r.nested("sent", "{column: NAME, as: time}, {column: NAME, as: flag}, {as: delete} or {as: cursor}", func(r *reader) {
+		r.text("column", &m.Sent.Column)
+		r.text("as", (*string)(&m.Sent.As))
+		r.text("prune", (*string)(&m.Sent.Prune))
+	})
+	r.nested("status", "{column: NAME, pending: [VALUE], sent: VALUE}", func(r *reader) {
+		r.text("column", &m.Status.Column)
+		r.scalars("pending", &m.Status.Pending)
+		r.scalar("sent", &m.Status.Sent)
+		r.scalar("dead", &m.Status.Dead)
+		r.scalars("processing", &m.Status.Processing)
+		r.scalars("ignore", &m.Status.Ignore)
+		r.boolean("take_over", &m.Status.TakeOver)
+	})
+	r.values("on_sent", &m.OnSent)
+	r.values("on_dead", &m.OnDead)
+	if _, word := fields["start"].(string); word {
+		r.text("start", (*string)(&m.Start.From))
+	} else {
+		r.nested("start", "beginning, now or {after: ID}", func(r *reader) { r.scalar("after", &m.Start.After) })
 	}
-	r.known = append(r.known, "sent")
 	r.rest()
 	if len(r.errs) > 0 { // what could not be read would be called missing
 		return Mapping{}, relay.Misconfigured(errors.Join(r.errs...))
@@ -76,7 +91,7 @@ type reader struct {
 }
 
 func (r *reader) wrong(name, format string, args ...any) {
-	r.errs = append(r.errs, fmt.Errorf(r.path+name+": "+format, args...))
+	r.errs = append(r.errs, fmt.Errorf("%s%s: %s", r.path, name, fmt.Sprintf(format, args...)))
 }
 
 func (r *reader) text(name string, into *string) {
@@ -106,6 +121,87 @@ func (r *reader) textOrList(name string, into *string, list *[]string) {
 		}
 		*list = append(*list, text)
 	}
+}
+
+// nested reads a field that has fields of its own.
+func (r *reader) nested(name, want string, read func(*reader)) {
+	r.known = append(r.known, name)
+	tree, given := r.fields[name]
+	fields, ok := tree.(map[string]any)
+	if !ok {
+		if given {
+			r.wrong(name, "want %s", want)
+		}
+		return
+	}
+	inner := reader{fields: fields, path: r.path + name + "."}
+	read(&inner)
+	inner.rest()
+	r.errs = append(r.errs, inner.errs...)
+}
+
+// scalarText returns a text, an integer or a boolean as a text, and null as "".
+func scalarText(v any) (text string, ok bool) {
+	switch v := v.(type) {
+	case nil:
+		return "", true
+	case string, bool, int, int64, uint64:
+		return fmt.Sprint(v), true
+	case float64: // as JSON libraries read every number
+		return fmt.Sprint(int64(v)), v == float64(int64(v)) && max(v, -v) < 1<<53
+	}
+	return "", false
+}
+
+const wantScalar = "want a text, an integer, true or false"
+
+func (r *reader) scalar(name string, into *string) {
+	r.known = append(r.known, name)
+	var ok bool
+	if *into, ok = scalarText(r.fields[name]); !ok {
+		r.wrong(name, wantScalar)
+	}
+}
+
+// scalars reads a list. A single value is a list of one.
+func (r *reader) scalars(name string, into *[]string) {
+	r.known = append(r.known, name)
+	tree, given := r.fields[name]
+	items, isList := tree.([]any)
+	if given && !isList && tree != nil && tree != "" {
+		items = []any{tree}
+	}
+	for _, item := range items {
+		text, ok := scalarText(item)
+		if !ok {
+			r.wrong(name, wantScalar+", or a list of them")
+			return
+		}
+		*into = append(*into, text)
+	}
+}
+
+func (r *reader) boolean(name string, into *bool) {
+	var text string
+	r.scalar(name, &text)
+	if *into = text == "true"; !*into && text != "" && text != "false" {
+		r.wrong(name, "want true or false")
+	}
+}
+
+// values reads names with their values. A number or a boolean is a constant.
+func (r *reader) values(name string, into *map[string]string) {
+	r.nested(name, "{NAME: VALUE, …}", func(r *reader) {
+		*into = map[string]string{}
+		for _, name := range slices.Sorted(maps.Keys(r.fields)) {
+			var text string
+			r.scalar(name, &text)
+			if _, isText := r.fields[name].(string); !isText && text != "" {
+				text = "=" + text
+			}
+			(*into)[name] = text
+		}
+	})
 }
 
 // rest reports the fields that nobody asked for.

@@ -1,8 +1,10 @@
 package adopted
 
 import (
+	"cmp"
 	"encoding/json"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -11,33 +13,93 @@ import (
 func (m Mapping) YAML() string {
 	var b strings.Builder
 	line := func(name, text string) {
-		b.WriteString(name + ": " + text + "\n")
-	}
-	for _, f := range m.fields() {
-		switch {
-		case f.list != nil:
-			names := make([]string, len(f.list))
-			for i, column := range f.list {
-				names[i] = scalar(column)
-			}
-			line(f.name, "["+strings.Join(names, ", ")+"]")
-		case f.single != "":
-			line(f.name, scalar(f.single))
+		if text != "" {
+			b.WriteString(name + ": " + text + "\n")
 		}
 	}
-	if m.Order != "" {
-		line("order", scalar(string(m.Order)))
+	for _, f := range m.fields() {
+		line(f.name, cmp.Or(listOf(f.list, scalar), optional(f.single, scalar)))
+		switch f.name {
+		case "id":
+			line("id_as", optional(string(m.IDAs), scalar))
+		case "headers":
+			line("extra_headers", valuesOf(m.ExtraHeaders))
+		}
 	}
-	sent := m.withDefaults().Sent
-	how := "as: " + scalar(string(sent.As))
-	if sent.As != SentDelete {
-		how = "column: " + scalar(sent.Column) + ", " + how
+	line("order", optional(string(m.Order), scalar))
+	sent, status := m.withDefaults().Sent, m.Status
+	line("sent", braced("column", optional(sent.Column, scalar), "as", scalar(string(sent.As)), "prune", optional(string(sent.Prune), scalar)))
+	takeOver := ""
+	if status.TakeOver {
+		takeOver = "true"
 	}
-	if sent.Prune != "" {
-		how += ", prune: " + scalar(string(sent.Prune))
-	}
-	line("sent", "{"+how+"}")
+	line("status", braced("column", optional(status.Column, scalar), "pending", listOf(status.Pending, typed),
+		"sent", optional(status.Sent, typed), "dead", optional(status.Dead, typed),
+		"processing", listOf(status.Processing, typed), "ignore", listOf(status.Ignore, typed), "take_over", takeOver))
+	line("on_sent", valuesOf(m.OnSent))
+	line("on_dead", valuesOf(m.OnDead))
+	line("start", cmp.Or(optional(string(m.Start.From), scalar), braced("after", optional(m.Start.After, typed))))
 	return b.String()
+}
+
+func optional(text string, render func(string) string) string {
+	if text == "" {
+		return ""
+	}
+	return render(text)
+}
+
+func listOf(items []string, render func(string) string) string {
+	if items == nil {
+		return ""
+	}
+	texts := make([]string, len(items))
+	for i, item := range items {
+		texts[i] = render(item)
+	}
+	return "[" + strings.Join(texts, ", ") + "]"
+}
+
+// braced renders names and values, which alternate. It leaves out empty values.
+func braced(pairs ...string) string {
+	var parts []string
+	for pair := range slices.Chunk(pairs, 2) {
+		if pair[1] != "" {
+			parts = append(parts, pair[0]+": "+pair[1])
+		}
+	}
+	if parts == nil {
+		return ""
+	}
+	return "{" + strings.Join(parts, ", ") + "}"
+}
+
+func valuesOf(values map[string]string) string {
+	var pairs []string
+	for _, name := range sortedKeys(values) {
+		text := "null"
+		if constant, ok := strings.CutPrefix(values[name], "="); ok && plainValue.MatchString(constant) {
+			text = constant
+		} else if values[name] != "" {
+			text = scalar(values[name])
+		}
+		pairs = append(pairs, scalar(name), text)
+	}
+	return braced(pairs...)
+}
+
+// plainValue matches the integers and booleans that every YAML library reads exactly.
+var plainValue = regexp.MustCompile(`^(true|false|0|-?[1-9][0-9]{0,14})$`)
+
+// typed renders a value of a column: NULL, integers and booleans without quotes.
+func typed(s string) string {
+	switch {
+	case s == "":
+		return "null"
+	case plainValue.MatchString(s):
+		return s
+	}
+	return scalar(s)
 }
 
 // bare is what YAML reads as a text without quotes, wherever it stands.
