@@ -99,6 +99,9 @@ type Ref struct {
 	// Created narrows the search in adopted tables partitioned by time, and
 	// guards in place of EventID where the table has none.
 	Created time.Time
+	// Digest is a store's hash of the content that it returned, or 0. A store whose rows
+	// the application may change uses it to leave a changed row unsent.
+	Digest uint64
 }
 
 // Key is what events are ordered by: topic and key together.
