@@ -1,0 +1,9 @@
+package mysql
+
+import "time"
+
+// HistoryPolicy returns how long delivered events are kept, 0 if they are not, and whether
+// they keep their payloads and headers. The store of an adopted table follows it.
+func (s *Store) HistoryPolicy() (retention time.Duration, whole bool) {
+	return max(s.cfg.Retention, 0), s.cfg.History != HistoryHead
+}
