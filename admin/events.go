@@ -47,7 +47,7 @@ func (r request) filter(ctx context.Context, others ...string) (f operate.Filter
 	}
 	f = operate.Filter{Topic: r.Get("topic"), Key: r.Get("key"), Type: r.Get("type"), Cause: r.Get("cause")}
 	for _, id := range r.Values["id"] {
-		if err := f.AddID(id); err != nil {
+		if err := r.desk.AddID(&f, id); err != nil {
 			return f, err
 		}
 	}

@@ -119,7 +119,7 @@ func (s *selection) read(ctx context.Context, d desk, args []string) (operate.Fi
 		}
 	}
 	for _, id := range append(s.ids, args...) {
-		if err := f.AddID(id); err != nil {
+		if err := d.AddID(&f, id); err != nil {
 			return f, err
 		}
 	}

@@ -61,7 +61,7 @@ func (a adopted) each(ctx context.Context, f operate.Filter, visit func(Event), 
 // find looks in the order in which events move.
 func (a adopted) find(ctx context.Context, id string) (found []Event, err error) {
 	var named operate.Filter
-	if named.AddID(id) != nil {
+	if a.AddID(&named, id) != nil {
 		return nil, ErrNoID
 	}
 	add := func(e Event) { found = append(found, e) }

@@ -69,7 +69,7 @@ type Ref struct {
 	Created int64 `json:"c,omitempty"`
 	// Slot is the part of PostgreSQL's history.
 	Slot int `json:"p,omitempty"`
-	// Spelled is a uuid ID as it stands in an adopted table.
+	// Spelled is the ID as it stands in an adopted table.
 	Spelled string `json:"r,omitempty"`
 	Bytes   int64  `json:"b,omitempty"`
 }

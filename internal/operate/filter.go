@@ -21,6 +21,9 @@ type Filter struct {
 	// Identities has those of Rows that were named as DATABASE/TABLE/NUMBER. They must
 	// match in full: every shard has a row of that number.
 	Identities map[int64][]string
+	// Texts name events of an adopted table by ids that are texts or composite keys, as
+	// lists or the wire have them.
+	Texts []string `json:",omitempty"`
 	// FromRow and ToRow are a range of row numbers, both included.
 	FromRow, ToRow int64
 	// Topic is a pattern, in which * is any text.
@@ -52,8 +55,29 @@ func (f *Filter) AddID(text string) error {
 	return nil
 }
 
+// AddID is [Filter.AddID] that also takes the ids of a table whose ids are texts.
+func (o Outbox) AddID(f *Filter, text string) error {
+	if table, ok := o.Table.(interface{ TextIDs() bool }); !ok || !table.TextIDs() || text == "" {
+		return f.AddID(text)
+	}
+	if id, err := outbox.ParseID(text[strings.LastIndexByte(text, '/')+1:]); err == nil {
+		f.EventIDs = append(f.EventIDs, id)
+	}
+	f.Texts = append(f.Texts, text)
+	return checkText("id", text, 1024)
+}
+
+// texts are Texts and Rows together.
+func (f Filter) texts() []string {
+	all := slices.Clone(f.Texts)
+	for _, row := range f.Rows {
+		all = append(all, strconv.FormatInt(row, 10))
+	}
+	return all
+}
+
 // Named reports whether events are named one by one.
-func (f Filter) Named() bool { return len(f.EventIDs)+len(f.Rows) > 0 }
+func (f Filter) Named() bool { return len(f.EventIDs)+len(f.Rows)+len(f.Texts) > 0 }
 
 // IsZero reports whether the filter selects everything.
 func (f Filter) IsZero() bool { return f.String() == "all" }
@@ -71,7 +95,7 @@ const mostIDs = 1000
 
 func (f Filter) validate() error {
 	switch {
-	case len(f.EventIDs)+len(f.Rows) > mostIDs:
+	case max(len(f.EventIDs)+len(f.Rows), len(f.Texts)) > mostIDs:
 		return Refuse("select them by a range, or in several commands", "more than %d ids", mostIDs)
 	case !f.Until.IsZero() && !f.Since.Before(f.Until):
 		return Refuse("--since is the earlier time", "the range of times is empty")
@@ -126,7 +150,8 @@ func errTime(text string) error {
 func (f Filter) selects(e Event) bool {
 	row, err := strconv.ParseInt(e.Row, 10, 64)
 	numbered := err == nil
-	return (!f.Named() || slices.Contains(f.EventIDs, e.Ref.EventID) || numbered && f.namesRow(row, e.Identity)) &&
+	return (!f.Named() || slices.Contains(f.EventIDs, e.Ref.EventID) || numbered && f.namesRow(row, e.Identity) ||
+		slices.Contains(f.Texts, e.Row) || slices.Contains(f.Texts, e.Identity)) &&
 		(f.FromRow == 0 || numbered && row >= f.FromRow) &&
 		(f.ToRow == 0 || numbered && row <= f.ToRow) &&
 		(f.Topic == "" || relay.MatchTopic(f.Topic, e.Topic)) &&
@@ -164,6 +189,7 @@ func (f Filter) String() string {
 	}
 	add(len(f.EventIDs) > 0, "ids=%v", f.EventIDs)
 	add(len(f.Rows) > 0, "rows=%v", f.Rows)
+	add(len(f.Texts) > len(f.EventIDs), "texts=%q", f.Texts)
 	add(f.FromRow != 0, "from-row=%d", f.FromRow)
 	add(f.ToRow != 0, "to-row=%d", f.ToRow)
 	add(f.Topic != "", "topic=%q", f.Topic)

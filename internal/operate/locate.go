@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// Locate finds an event by an id that [Filter.AddID] takes, looking in the order in which
+// Locate finds an event by an id that [Outbox.AddID] takes, looking in the order in which
 // events move. seen is its [Event.At] when it was last listed, or zero. The history is
 // indexed by time alone, so without that all of it is read.
 func (o Outbox) Locate(ctx context.Context, id string, seen time.Time) (e Event, found bool, err error) {
 	var named Filter
-	if err := named.AddID(id); err != nil {
+	if err := o.AddID(&named, id); err != nil {
 		return e, false, err
 	}
 	then, later := named, named

@@ -21,6 +21,8 @@ type Outbox struct {
 	Table Table
 	// Competing says that the relays of this outbox make competing claims.
 	Competing bool
+	// Leased says that such a claim is a lease on the rows, as it always is on SQLite.
+	Leased bool
 }
 
 // Table is what differs between our own tables and an adopted one.

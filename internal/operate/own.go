@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -12,9 +13,33 @@ import (
 )
 
 // Own returns the outbox, the history and the dead letters that migrations make.
-func (o Outbox) Own() Table { return own{o} }
+func (o Outbox) Own() Table { return own{Outbox: o} }
 
-type own struct{ Outbox }
+// Copies is [Outbox.Own] where those tables hold copies of the events of an adopted table.
+// It lists a copy under the row id and the identity in the copy's headers.
+func (o Outbox) Copies() Table { return own{Outbox: o, copies: true} }
+
+// The headers in which a copy carries the id of its row and its identity.
+const (
+	RowHeader      = "postrider-row"
+	IdentityHeader = "postrider-identity"
+)
+
+type own struct {
+	Outbox
+	copies bool
+}
+
+// header is the value of a header that a copy carries, or the empty text.
+func (o own) header(name string) string {
+	if !o.copies {
+		return "''"
+	}
+	path := `'$."` + name + `"'`
+	// MariaDB's JSON_UNQUOTE loses characters of four bytes, and only MariaDB runs the comment.
+	return "coalesce(" + o.spell("headers ->> '"+name+"'",
+		"/*M! JSON_VALUE(headers, "+path+"), */ JSON_UNQUOTE(JSON_EXTRACT(headers, "+path+"))", "headers ->> '"+name+"'") + ", '')"
+}
 
 // home is the table of a state, and its column for [Event.At].
 func home(s State) (table, at string) {
@@ -30,7 +55,10 @@ func home(s State) (table, at string) {
 // omitted stands in place of the headers where the payload is no longer there, so that
 // the event is not sent again as a tombstone. A writer's headers are always an object.
 // The stores write the same under history: head.
-const omitted = `'"omitted"'`
+const omitted = "'" + OmittedHeaders + "'"
+
+// OmittedHeaders is that JSON text.
+const OmittedHeaders = `"omitted"`
 
 func (o own) isOmitted() string {
 	return "(payload IS NULL AND headers IS NOT NULL AND " +
@@ -93,12 +121,21 @@ func (o own) narrow(s Search) (where string, args []any) {
 	for _, id := range s.EventIDs {
 		fmt.Fprintf(&ids, ", '%s'", id)
 	}
-	and(s.Named(), "(id IN (NULL%s) OR event_id IN (NULL%s))", &rows, &ids)
+	copies := ""
+	if o.copies && len(s.Rows)+len(s.Texts) > 0 { // a copy has another number than its row
+		var texts strings.Builder
+		for _, text := range s.texts() {
+			args = append(args, text)
+			fmt.Fprintf(&texts, ", $%d", len(args))
+		}
+		copies = fmt.Sprintf(" OR %s IN (NULL%s) OR %s IN (NULL%[2]s)", o.header(RowHeader), &texts, o.header(IdentityHeader))
+	}
+	and(s.Named(), "(id IN (NULL%s) OR event_id IN (NULL%s)%s)", &rows, &ids, copies)
 	and(s.State == Held, "held IS NOT NULL")
 	and(s.Heads, "held <> 'behind'")
 	and(s.State == Scheduled, "held IS NULL AND available_at > queued_at")
-	and(s.FromRow != 0, "id >= %d", s.FromRow)
-	and(s.ToRow != 0, "id <= %d", s.ToRow)
+	and(s.FromRow != 0 && !o.copies, "id >= %d", s.FromRow)
+	and(s.ToRow != 0 && !o.copies, "id <= %d", s.ToRow)
 	and(!s.Since.IsZero(), "%s >= %s", at, o.literal(s.Since))
 	and(!s.Until.IsZero(), "%s <= %s", at, o.literal(s.Until))
 	if r := s.After; r != nil {
@@ -130,7 +167,7 @@ func (o own) columns(s State) string {
 	}
 	return strings.Join([]string{
 		"id, event_id, generation, topic, key, coalesce(type, ''), attempts, coalesce(octet_length(payload), 0)",
-		o.isOmitted(), o.micros(at), o.micros("created_at"), slot, standing,
+		o.isOmitted(), o.micros(at), o.micros("created_at"), slot, standing, o.header(RowHeader), o.header(IdentityHeader),
 	}, ", ")
 }
 
@@ -143,7 +180,7 @@ func (o own) read(ctx context.Context, q querier, text string, args ...any) ([]E
 			instant{&e.Created},
 			&e.Ref.Slot, &e.State, &e.Held,
 			instant{&e.Due},
-			&e.Cause, &e.CauseClass,
+			&e.Cause, &e.CauseClass, &e.Ref.Spelled, &e.Row,
 		}
 	}, text, args...)
 	for i := range events {
@@ -152,10 +189,11 @@ func (o own) read(ctx context.Context, q querier, text string, args ...any) ([]E
 		if err != nil {
 			return nil, fmt.Errorf("row %d: %w", e.Place, err)
 		}
-		e.Row = strconv.FormatInt(e.Place, 10)
+		// Until here, Row holds the identity that a copy carries.
+		e.Identity, e.Row = cmp.Or(e.Row, e.Identity), cmp.Or(e.Ref.Spelled, strconv.FormatInt(e.Place, 10))
 		e.Ref = Ref{
 			State: e.State, ID: relay.IntID(e.Place), EventID: id, Generation: e.Generation,
-			At: e.At.UnixMicro(), Created: e.Created.UnixMicro(), Slot: e.Ref.Slot, Bytes: e.Bytes,
+			At: e.At.UnixMicro(), Created: e.Created.UnixMicro(), Slot: e.Ref.Slot, Spelled: e.Ref.Spelled, Bytes: e.Bytes,
 		}
 	}
 	return events, err

@@ -47,7 +47,7 @@ func (o Outbox) Takes(a Action, e Event) bool {
 	switch {
 	case a.Sends():
 		return !e.Omitted
-	case a == Retry && o.Competing && o.Dialect == outbox.SQLite:
+	case a == Retry && o.Competing && (o.Leased || o.Dialect == outbox.SQLite):
 		// A claim looks like a retry there: making it due would send its rows twice.
 		return e.Held == relay.HeldBlocked
 	case a == Skip && e.Held == relay.HeldRetry:

@@ -81,7 +81,7 @@ func TestS22_QueriesAreNotCompiled(t *testing.T) {
 	const rows = 20_000
 	c := backlog(t, d, rows, true)
 
-	st := d.open(t, c).shape.Load().selectPending(time.Now(), relay.FetchQuery{}, nil)
+	st := fetchStatement(t, d.open(t, c), relay.FetchQuery{})
 	var plan string
 	if err := d.QueryRowContext(t.Context(), fmt.Sprint("EXPLAIN (FORMAT JSON) ", st, " LIMIT ", fewRows+1), st.args...).Scan(&plan); err != nil {
 		t.Fatal(err)

@@ -24,7 +24,7 @@ func TestS22_RowsOfACompositeKeyAreFoundWithoutAJoin(t *testing.T) {
 			refs = append(refs, relay.Ref{ID: relay.IntID(n + 1), Created: time.Unix(n+1+n%2, 0)}) // every other pair names no row
 		}
 		st := (&stmt{d: sh.s.d}).add("SELECT id FROM ", sh.name, " t WHERE ")
-		sh.among(st, refs)
+		st.add(sh.id.among(st, refs))
 		ask := func(text string) []string {
 			lines, err := query(t.Context(), d.DB, text, st.args, func(scan func(...any) error) (line string, err error) {
 				err = scan(&line)

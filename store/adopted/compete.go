@@ -15,8 +15,8 @@ import (
 // locks, published, and marked in the same transaction. A row that another relay has
 // locked is passed over.
 //
-// Where an open claim would lock out the application's writers, as in SQLite, the
-// claim is a lease on the rows in our table (lease below).
+// Where an open claim would lock out the application's writers, as in SQLite, or where
+// the table is only read, the claim is a lease on the rows in our table (lease below).
 func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (int, error) {
 	sh, err := s.open()
 	if err != nil {
@@ -28,12 +28,27 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 		defer cancel()
 		return publish(ctx, rows)
 	}
-	if s.d.claim() == "" {
-		err = c.lease(ctx, bounded)
-	} else {
-		err = c.lock(ctx, bounded)
+	table := func() (int, error) {
+		if sh.claimLock() == "" {
+			err = c.lease(ctx, bounded)
+		} else {
+			err = c.lock(ctx, bounded)
+		}
+		sh.cursor.settled(ctx, len(c.rows))
+		return len(c.rows), s.wrap("claim events of", err)
 	}
-	return len(c.rows), s.wrap("claim events of", err)
+	if s.replays != nil {
+		return s.replays.compete(ctx, limit, without, publish, table)
+	}
+	return table()
+}
+
+// claimLock ends the SELECT of a claim; it is "" where a claim is a lease.
+func (sh *shape) claimLock() string {
+	if sh.cursor != nil {
+		return ""
+	}
+	return sh.s.d.claim()
 }
 
 type claim struct {
@@ -45,6 +60,9 @@ type claim struct {
 
 // claimable rows are neither blocked nor wait for a retry, or for another's claim.
 func (c *claim) read(ctx context.Context, tx *sql.Tx) error {
+	if err := c.cursor.lock(ctx, tx); err != nil {
+		return err
+	}
 	r := &keyReader{shape: c.shape, tx: tx}
 	if err := r.readClock(ctx); err != nil {
 		return err
@@ -55,13 +73,13 @@ func (c *claim) read(ctx context.Context, tx *sql.Tx) error {
 	now := r.now.UnixMicro()
 	free := "CASE WHEN h.held IS NULL OR h.held = 'behind' OR h.held = 'retry' AND (h.retry_at <= " + strconv.FormatInt(now, 10) +
 		" OR h.retry_at > " + strconv.FormatInt(now+relay.LongestWait.Microseconds(), 10) + ") THEN 1 ELSE 0 END"
-	st := &stmt{d: c.s.d}
-	st.add("SELECT ", c.rowColumns(c.held(c.noteOf())), ", 0 FROM ", c.name, " t WHERE ", c.eligible())
-	c.addDue(st, r.now)
-	st.add(" AND ", mostly("coalesce("+c.held(free)+", 1) = 1"))
-	c.addTopics(st, c.topic(), c.without)
-	st.add(" ORDER BY ", c.order())
-	rows, _, err := c.collect(ctx, tx, st, r.now, c.limit, c.s.d.claim())
+	rows, _, err := c.collectAll(ctx, tx, func(way scan) *stmt {
+		st := (&stmt{d: c.s.d}).add("SELECT ", c.rowColumns(c.held(c.noteOf()), false), ", 0", way.from, c.andValid())
+		c.addDue(st, r.now)
+		st.add(" AND ", mostly("coalesce("+c.held(free)+", 1) = 1"))
+		c.addTopics(st, c.topic(), c.without)
+		return st.add(" ORDER BY ", way.order)
+	}, r.now, c.limit, c.claimLock())
 	if err != nil {
 		return err
 	}
@@ -99,7 +117,7 @@ func (c *claim) lock(ctx context.Context, publish func([]relay.Row) relay.Settle
 		if err := let(begin); err != nil {
 			return err
 		}
-		w := &settling{shape: c.shape, batch: publish(c.events()), careful: true, claimed: true}
+		w := &settling{shape: c.shape, batch: publish(c.events()), careful: true, claimed: true, locked: true}
 		if err := w.run(long, tx); err != nil {
 			return err
 		}
@@ -149,6 +167,9 @@ func (c *claim) lease(ctx context.Context, publish func([]relay.Row) relay.Settl
 	w := &settling{shape: c.shape, careful: true, claimed: true}
 	err = c.s.write(long, func(tx *sql.Tx) error {
 		w.tx, lost = tx, 0
+		if err := c.cursor.lock(long, tx); err != nil {
+			return err
+		}
 		if err := w.read(long, c.refs()); err != nil {
 			return err
 		}
@@ -173,7 +194,7 @@ func (c *claim) lease(ctx context.Context, publish func([]relay.Row) relay.Settl
 		if err := w.forget(long, tx, gone); err != nil {
 			return err
 		}
-		w.batch = only(batch, mine)
+		w.batch = only(batch, func(id relay.RowID) bool { return mine[id] })
 		return w.run(long, tx)
 	})
 	if err == nil && lost > 0 {
@@ -194,9 +215,9 @@ func (c *claim) refs() []relay.Ref {
 }
 
 // only leaves of a settlement what is about the given rows.
-func only(batch relay.Settlement, rows map[relay.RowID]bool) relay.Settlement {
-	batch.Delivered = slices.DeleteFunc(slices.Clone(batch.Delivered), func(r relay.Ref) bool { return !rows[r.ID] })
-	batch.Marks = slices.DeleteFunc(slices.Clone(batch.Marks), func(m relay.Mark) bool { return !rows[m.ID] })
-	batch.Dead = slices.DeleteFunc(slices.Clone(batch.Dead), func(d relay.Death) bool { return !rows[d.ID] })
+func only(batch relay.Settlement, has func(relay.RowID) bool) relay.Settlement {
+	batch.Delivered = slices.DeleteFunc(slices.Clone(batch.Delivered), func(r relay.Ref) bool { return !has(r.ID) })
+	batch.Marks = slices.DeleteFunc(slices.Clone(batch.Marks), func(m relay.Mark) bool { return !has(m.ID) })
+	batch.Dead = slices.DeleteFunc(slices.Clone(batch.Dead), func(d relay.Death) bool { return !has(d.ID) })
 	return batch
 }

@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/outbox"
@@ -45,7 +46,8 @@ type Config struct {
 	// are named as they are, or with t. before them.
 	Where string
 	// Retention is how long sent rows stay where Mapping.Sent.Prune is set. Required
-	// then, and at least a second.
+	// then, and at least a second. With SentCursor it is how long a row that appears late
+	// is still found, if it is longer than a day. With SentDelete, Own's retention counts.
 	Retention time.Duration
 	// PublishTimeout bounds the publish of a competing claim. Default 5s.
 	PublishTimeout time.Duration
@@ -62,11 +64,11 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
+// source is the table's name as messages and Postrider's tables have it.
+func (c Config) source() string { return strings.TrimPrefix(c.Schema+"."+c.Table, ".") }
+
 func (c Config) validate() error {
 	var errs []error
-	if c.Own == nil || c.DB == nil {
-		errs = append(errs, errors.New("own, db: missing"))
-	}
 	if c.Database == "" {
 		errs = append(errs, errors.New("database: empty"))
 	}

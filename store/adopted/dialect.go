@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -41,8 +43,22 @@ type dialect interface {
 	uuid(expr string) string
 	// length is the number of bytes of a text.
 	length(expr string) string
-	// lane is the lane of a key, or of a row without one; "" if there are no lanes.
-	lane(key, id string, k kind) string
+	// lane is the lane of a key, or of an event id's 16 bytes where the key is empty.
+	lane(key, event string) string
+	// idBytes makes 16 bytes of an integer or a uuid, and digest makes them of any text.
+	idBytes(expr string, k kind) string
+	digest(text string) string
+	// integer makes a 64-bit integer of a text.
+	integer(text string) string
+	// word is a literal that compares with a character column by the column's collation.
+	word(s string) string
+	// blob is bytes as a value for the payload column of Postrider's tables.
+	blob(expr string, k kind) string
+	// path is the text at a JSON path of a column. It is NULL if the path leads nowhere
+	// or the column holds no JSON. names locates Postrider's functions.
+	path(expr string, c column, steps []string, names outbox.Names) string
+	// part is the n-th part, from 0, of a text whose parts are separated by slashes.
+	part(text string, n int) string
 
 	// in is whether a column is among the ids of a list, found by the index; notIn
 	// is a filter that the index does not see. list is their parameter.
@@ -52,6 +68,9 @@ type dialect interface {
 	// pairs is whether an id and a time are side by side in two lists, whose
 	// arguments it adds to st.
 	pairs(st *stmt, t *table, id, at column, ids, times []string) string
+	// tuples is whether the columns of a composite key have the values of one of the rows.
+	// It may hold for further rows.
+	tuples(st *stmt, key []column, rows [][]string) string
 	// same is whether a column has the value whose text is in an expression.
 	same(expr string, c column, text string) string
 	// time is the value that is written into a column of times, of a number of
@@ -63,10 +82,10 @@ type dialect interface {
 	ownTime(param string) string
 	// remove begins a statement that deletes rows t of a table.
 	remove(name string) string
-	// removeListed is a statement that deletes the rows of a list of ids, where remove
-	// with in would wait for other rows; else it is nil. There are times where an id
-	// alone names no row.
-	removeListed(t *table, name string, id, at column, ids, times []string) *stmt
+	// listed begins a statement with verb and joins a list with the rows t by the index on
+	// key. The list s has the columns id, in hexadecimal digits, and created. The result is
+	// nil unless a statement with in would wait for other rows.
+	listed(verb string, t *table, name string, key []string, on string, ids, times []string) *stmt
 	// truth is the value that a flag gets.
 	truth(k kind) string
 	// upsert ends an INSERT into our table of held rows.
@@ -76,6 +95,14 @@ type dialect interface {
 	// reads several tables as of one moment.
 	isolation() sql.IsolationLevel
 	snapshot() sql.IsolationLevel
+	// uncommitted is the isolation that sees the rows of open transactions, where the
+	// database has one; else it is that of a transaction that writes.
+	uncommitted() sql.IsolationLevel
+	// writers lists the other open transactions that may have drawn a position in a table.
+	// It is empty where uncommitted, or a single write lock, makes that unnecessary.
+	writers(ctx context.Context, q querier, name string) ([]string, error)
+	// lock ends a SELECT whose rows must not change before the commit.
+	lock() string
 	// share ends a SELECT whose row must not be deleted before the commit.
 	share() string
 	// lazy is whether a query's rows are made while they are read, so that the
@@ -118,6 +145,7 @@ const (
 	kindTime                  // with a time zone, or always in UTC
 	kindLocalTime             // without a time zone: taken as UTC
 	kindDate                  //
+	kindLarge                 // the oid of a large object in PostgreSQL
 )
 
 // isTime is whether the database knows that a column holds times.
@@ -130,6 +158,10 @@ type column struct {
 	kind     kind
 	nullable bool
 	max      int64 // the largest value of an integer
+	// character is a column of a type for texts; enum is one with a fixed set of them.
+	character, enum bool
+	width           int      // the most characters that it takes, 0 if there is no small limit
+	labels          []string // of an enum, where a statement would not refuse other values
 }
 
 // table is what the catalog says.
@@ -145,6 +177,10 @@ type table struct {
 	// predicates are those of the indexes that begin with a column; "" where one has
 	// all rows. PostgreSQL only.
 	predicates map[string][]string
+	// heads are the first two columns of each index that has all rows. PostgreSQL only.
+	heads [][]string
+	// unlockable says that the role may not lock rows, which takes UPDATE in PostgreSQL.
+	unlockable bool
 }
 
 func dialectOf(d outbox.Dialect) (dialect, error) {
@@ -188,3 +224,49 @@ func (s *stmt) add(parts ...string) *stmt {
 
 // quoted puts a text between quotation marks and doubles those in it.
 func quoted(mark, s string) string { return mark + strings.ReplaceAll(s, mark, mark+mark) + mark }
+
+// jsonPath renders the steps of a path as MySQL and SQLite read them.
+func jsonPath(steps []string) string {
+	var path strings.Builder
+	path.WriteString("$")
+	for _, step := range steps {
+		if _, err := strconv.ParseUint(step, 10, 31); err == nil {
+			path.WriteString("[" + step + "]")
+		} else {
+			path.WriteString(`."` + step + `"`)
+		}
+	}
+	return path.String()
+}
+
+// isInteger reports whether a text is an integer in its shortest form.
+func isInteger(text string) bool {
+	n, err := strconv.ParseInt(text, 10, 64)
+	return err == nil && strconv.FormatInt(n, 10) == text
+}
+
+func mapped[T, U any](items []T, f func(T) U) []U {
+	out := make([]U, len(items))
+	for i, item := range items {
+		out[i] = f(item)
+	}
+	return out
+}
+
+// mostProbes bounds the combinations of values that one statement looks up in an index.
+const mostProbes = 100_000
+
+// eachIn narrows a search by the leading columns of a composite key, each with its own
+// list of values, for as many columns as the combinations stay few.
+func eachIn(d dialect, st *stmt, key []column, rows [][]string) string {
+	var conditions []string
+	probes := 1
+	for i, c := range key {
+		values := slices.Compact(slices.Sorted(slices.Values(mapped(rows, func(row []string) string { return row[i] }))))
+		if probes *= len(values); i > 0 && probes > mostProbes {
+			break
+		}
+		conditions = append(conditions, d.in("t."+d.quote(c.name), c, st.arg(d.list(c, values))))
+	}
+	return strings.Join(conditions, " AND ")
+}

@@ -8,11 +8,14 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	driver "github.com/go-sql-driver/mysql"
+
+	"github.com/postrider/postrider/outbox"
 )
 
 // mysql is the dialect of MySQL 8 and MariaDB 10.6 and later.
@@ -24,18 +27,27 @@ import (
 type mysql struct{}
 
 const (
-	mysqlColumns = `SELECT column_name, data_type, column_type, is_nullable = 'YES', coalesce(character_set_name, ''), coalesce(collation_name, '')
+	mysqlColumns = `SELECT column_name, data_type, column_type, is_nullable = 'YES', coalesce(character_set_name, ''), coalesce(collation_name, ''),
+		least(coalesce(character_maximum_length, 0), 1000000)
 		FROM information_schema.columns WHERE table_schema = coalesce(nullif(?, ''), database()) AND table_name = ?`
-	mysqlUnique = `SELECT index_name, CAST(concat('[', group_concat(json_quote(column_name)), ']') AS CHAR) FROM information_schema.statistics
+	mysqlUnique = `SELECT index_name, CAST(concat('[', group_concat(json_quote(column_name) ORDER BY seq_in_index), ']') AS CHAR) FROM information_schema.statistics
 		WHERE table_schema = coalesce(nullif(?, ''), database()) AND table_name = ? AND non_unique = 0 GROUP BY index_name HAVING max(sub_part) IS NULL`
 )
+
+// mysqlLabel matches a label in the type of an enum.
+var mysqlLabel = regexp.MustCompile(`'((?:[^']|'')*)'`)
 
 func (mysql) describe(ctx context.Context, q querier, schema, name string) (*table, error) {
 	columns, err := query(ctx, q, mysqlColumns, []any{schema, name}, func(scan func(...any) error) (c column, err error) {
 		var base, charset, collation string
-		err = scan(&c.name, &base, &c.typ, &c.nullable, &charset, &collation)
+		err = scan(&c.name, &base, &c.typ, &c.nullable, &charset, &collation, &c.width)
 		c.kind, c.max = mysqlKind(strings.ToLower(base))
-		if charset != "" { // what a text has to be made to be found by the column's index
+		if c.enum = strings.EqualFold(base, "enum"); c.enum {
+			for _, label := range mysqlLabel.FindAllStringSubmatch(c.typ, -1) {
+				c.labels = append(c.labels, strings.ReplaceAll(label[1], "''", "'"))
+			}
+		}
+		if c.character = charset != ""; c.character { // what a text has to be made to be found by the column's index
 			c.typ = charset + ") COLLATE " + collation
 		}
 		return c, err
@@ -108,6 +120,23 @@ func (d mysql) bytes(expr string, k kind) string {
 	return d.text(expr, k)
 }
 
+func (d mysql) blob(expr string, k kind) string { return d.bytes(expr, k) }
+func (d mysql) word(s string) string            { return "_utf8mb4 " + d.literal(s) }
+func (mysql) integer(text string) string        { return "CAST(" + text + " AS SIGNED)" }
+
+func (d mysql) path(expr string, _ column, steps []string, _ outbox.Names) string {
+	document, path := "CONVERT("+expr+" USING utf8mb4)", d.word(jsonPath(steps))
+	found := "JSON_EXTRACT(" + document + ", " + path + ")"
+	// MariaDB's JSON_UNQUOTE loses characters of four bytes, and only MariaDB runs the comment.
+	unquoted := "COALESCE(/*M! JSON_VALUE(" + document + ", " + path + "), */ JSON_UNQUOTE(" + found + "))"
+	return "CASE WHEN JSON_VALID(" + document + ") THEN CASE JSON_TYPE(" + found + ") WHEN 'NULL' THEN NULL WHEN 'STRING' THEN " +
+		d.text(unquoted, kindText) + " ELSE " + d.text(found, kindText) + " END END"
+}
+
+func (mysql) part(text string, n int) string {
+	return fmt.Sprintf("SUBSTRING_INDEX(SUBSTRING_INDEX(%s, '/', %d), '/', -1)", text, n+1)
+}
+
 func (mysql) size(expr string, _ kind) string { return "LENGTH(" + expr + ")" }
 
 func (d mysql) object(columns []column) string {
@@ -132,31 +161,60 @@ func (d mysql) micros(expr string, k kind) string {
 	return d.text(expr, k)
 }
 
-func (mysql) uuid(expr string) string   { return "LENGTH(UNHEX(REPLACE(" + expr + ", '-', ''))) = 16" }
+func (mysql) uuid(expr string) string {
+	bare := "REPLACE(" + expr + ", '-', '')"
+	return "LENGTH(" + bare + ") = 32 AND UNHEX(" + bare + ") IS NOT NULL"
+}
+
 func (mysql) length(expr string) string { return "LENGTH(" + expr + ")" }
 
-func (mysql) lane(key, id string, k kind) string {
+func (mysql) lane(key, event string) string {
+	return "ASCII(UNHEX(SHA2(CASE WHEN " + key + " = '' THEN " + event + " ELSE " + key + " END, 256)))"
+}
+
+func (mysql) idBytes(id string, k kind) string {
 	switch k {
 	case kindInt:
-		id = "UNHEX(LPAD(HEX(" + id + "), 32, '0'))"
+		return "UNHEX(LPAD(HEX(" + id + "), 32, '0'))"
 	case kindUUID, kindText:
-		id = "UNHEX(REPLACE(CAST(" + id + " AS CHAR), '-', ''))"
+		return "UNHEX(REPLACE(CAST(" + id + " AS CHAR), '-', ''))"
 	}
-	return "ASCII(UNHEX(SHA2(CASE WHEN " + key + " = '' THEN " + id + " ELSE " + key + " END, 256)))"
+	return id
 }
+
+func (mysql) digest(text string) string { return "UNHEX(LEFT(SHA2(" + text + ", 256), 32))" }
 
 func (mysql) in(expr string, _ column, list string) string    { return expr + " IN (" + list + ")" }
 func (mysql) notIn(expr string, _ column, list string) string { return expr + " NOT IN (" + list + ")" }
 
-// list is the ids themselves: digits, letters and hyphens.
-func (mysql) list(c column, ids []string) any {
-	switch c.kind {
-	case kindInt:
-		return raw(strings.Join(ids, ","))
-	case kindBytes:
-		return raw("x'" + strings.Join(ids, "',x'") + "'")
-	}
-	return raw("'" + strings.Join(ids, "','") + "'")
+// list is the ids themselves. Only texts have other characters than digits, letters and
+// the punctuation of a uuid or a time.
+func (d mysql) list(c column, ids []string) any {
+	return raw(strings.Join(mapped(ids, func(id string) string {
+		switch {
+		case c.kind == kindInt, c.kind == kindText && !c.character && mysqlDigits.MatchString(id):
+			return id
+		case c.kind == kindBytes:
+			return "x'" + id + "'"
+		case c.kind == kindText:
+			return d.word(id)
+		}
+		return "'" + strings.TrimSuffix(id, "Z") + "'"
+	}), ","))
+}
+
+// mysqlDigits matches a value of a DECIMAL column, which a text would match inexactly.
+var mysqlDigits = regexp.MustCompile(`^-?[0-9]+(\.[0-9]+)?$`)
+
+// Tuples are written out, so that each is a range of the index.
+func (d mysql) tuples(st *stmt, key []column, rows [][]string) string {
+	return "(" + strings.Join(mapped(rows, func(row []string) string {
+		equal := make([]string, len(key))
+		for i, c := range key {
+			equal[i] = "t." + d.quote(c.name) + " = " + st.arg(d.list(c, row[i:i+1]))
+		}
+		return strings.Join(equal, " AND ")
+	}), " OR ") + ")"
 }
 
 // Pairs are written out, so that each is a range of the index in one partition.
@@ -168,16 +226,21 @@ func (d mysql) pairs(st *stmt, _ *table, id, at column, ids, times []string) str
 	return "(" + strings.Join(each, " OR ") + ")"
 }
 
-func (mysql) same(expr string, c column, text string) string {
+func (d mysql) same(expr string, c column, text string) string {
 	switch c.kind {
 	case kindInt:
 		return expr + " = CAST(" + text + " AS SIGNED)"
 	case kindBytes:
 		return expr + " = UNHEX(" + text + ")"
 	case kindUUID:
-		return expr + " = CAST(" + text + " AS UUID)"
+		return expr + " = CAST(CONVERT(" + text + " USING ascii) AS UUID)" // bytes would have to be 16
+	case kindTime, kindLocalTime, kindDate:
+		return expr + " = " + d.time(c.kind, d.integer(text))
 	}
-	return expr + " = CONVERT(" + text + " USING " + c.typ // which ends the bracket
+	if !c.character {
+		return expr + " = CAST(" + text + " AS DECIMAL(65, 20))"
+	}
+	return expr + " = CONVERT(CONVERT(" + text + " USING utf8mb4) USING " + c.typ // which ends the bracket
 }
 
 func (mysql) time(k kind, param string) string {
@@ -191,37 +254,39 @@ func (mysql) time(k kind, param string) string {
 	return param
 }
 
-func (d mysql) now() string                 { return d.micros("UTC_TIMESTAMP(6)", kindTime) }
-func (d mysql) ownTime(param string) string { return d.time(kindTime, param) }
-func (mysql) truth(kind) string             { return "1" }
-func (mysql) isolation() sql.IsolationLevel { return sql.LevelReadCommitted }
-func (mysql) snapshot() sql.IsolationLevel  { return sql.LevelRepeatableRead }
-func (mysql) lazy() bool                    { return false }
-func (mysql) share() string                 { return " LOCK IN SHARE MODE" }
-func (mysql) claim() string                 { return " FOR UPDATE SKIP LOCKED" }
-func (mysql) beginReading() []string        { return nil }
-func (mysql) begin() []string               { return nil }
-func (mysql) remove(name string) string     { return "DELETE t FROM " + name + " AS t" }
+func (d mysql) now() string                   { return d.micros("UTC_TIMESTAMP(6)", kindTime) }
+func (d mysql) ownTime(param string) string   { return d.time(kindTime, param) }
+func (mysql) truth(kind) string               { return "1" }
+func (mysql) isolation() sql.IsolationLevel   { return sql.LevelReadCommitted }
+func (mysql) snapshot() sql.IsolationLevel    { return sql.LevelRepeatableRead }
+func (mysql) uncommitted() sql.IsolationLevel { return sql.LevelReadUncommitted }
+func (mysql) lock() string                    { return " FOR UPDATE" }
+func (mysql) lazy() bool                      { return false }
+func (mysql) share() string                   { return " LOCK IN SHARE MODE" }
+func (mysql) claim() string                   { return " FOR UPDATE SKIP LOCKED" }
+func (mysql) beginReading() []string          { return nil }
+func (mysql) begin() []string                 { return nil }
+func (mysql) remove(name string) string       { return "DELETE t FROM " + name + " AS t" }
 
 // The server's own wait for a silent connection is eight hours, if nobody changed it.
 func (mysql) let(after time.Duration) (begin, end string) {
 	return fmt.Sprintf("SET SESSION wait_timeout = %d", max(int(after.Seconds()), 1)), "SET SESSION wait_timeout = DEFAULT"
 }
 
-// removeListed looks each id up by itself. A DELETE of `id IN (…)` reads a short table
-// from end to end, and so waits for every row that a writer has not committed yet. An
-// UPDATE passes over those.
-func (d mysql) removeListed(t *table, name string, id, at column, ids, times []string) *stmt {
-	key, rows, on := []string{id.name}, slices.Clone(ids), d.same("t."+d.quote(id.name), id, "s.id")
-	if times != nil {
-		key, on = append(key, at.name), on+" AND t."+d.quote(at.name)+" = s.created"
-	}
+func (mysql) writers(context.Context, querier, string) ([]string, error) { return nil, nil }
+
+// listed looks each id up by itself. A DELETE or a locking SELECT of `id IN (…)` reads a
+// short table from end to end, and so waits for every row that a writer has not committed
+// yet. An UPDATE passes over those.
+func (d mysql) listed(verb string, t *table, name string, key []string, on string, ids, times []string) *stmt {
+	rows := mapped(ids, func(id string) []string { return []string{hex.EncodeToString([]byte(id))} })
 	for i := range times {
-		rows[i] += `","` + strings.TrimSuffix(times[i], "Z")
+		rows[i] = append(rows[i], strings.TrimSuffix(times[i], "Z"))
 	}
+	list, _ := json.Marshal(rows) // texts cannot fail
 	st := &stmt{d: d}
-	return st.add("DELETE t FROM JSON_TABLE(", st.arg(`[["`+strings.Join(rows, `"],["`)+`"]]`),
-		", '$[*]' COLUMNS (id VARCHAR(255) CHARACTER SET ascii PATH '$[0]', created DATETIME(6) PATH '$[1]')) s",
+	return st.add(verb, " FROM JSON_TABLE(", st.arg(string(list)),
+		", '$[*]' COLUMNS (id VARCHAR(2048) CHARACTER SET ascii PATH '$[0]', created DATETIME(6) PATH '$[1]')) s",
 		" STRAIGHT_JOIN ", name, " AS t FORCE INDEX (", d.quote(t.indexes[t.uniqueIndex(key)]), ") ON ", on)
 }
 

@@ -1,101 +1,18 @@
 package adopted
 
 import (
-	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/postrider/postrider/outbox"
 )
 
 // postgres is the dialect of PostgreSQL 14 and later.
 type postgres struct{}
-
-// postgresTable reads the catalog alone, so that it works without rights on the
-// table. $1 schema, $2 table.
-const postgresTable = `
-SELECT json_build_object(
-	'columns', (SELECT json_agg(json_build_object('name', a.attname, 'nullable', NOT a.attnotnull,
-			'type', format_type(coalesce(nullif(y.typbasetype, 0), y.oid), CASE WHEN y.typbasetype = 0 THEN a.atttypmod END)) ORDER BY a.attnum)
-		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped),
-	'unique', (SELECT json_agg((SELECT json_agg(a.attname ORDER BY array_position(i.indkey::int2[], a.attnum)) FROM pg_attribute a
-			WHERE a.attrelid = c.oid AND a.attnum = ANY((i.indkey::int2[])[0:i.indnkeyatts - 1])))
-		FROM pg_index i WHERE i.indrelid = c.oid AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL),
-	'predicates', (SELECT json_object_agg(a.attname, (SELECT json_agg(coalesce(pg_get_expr(i.indpred, c.oid), '')) FROM pg_index i
-			WHERE i.indrelid = c.oid AND i.indkey[0] = a.attnum))
-		FROM pg_attribute a WHERE a.attrelid = c.oid),
-	'partial', CASE WHEN c.relkind IN ('r', 'p') THEN row_security_active(c.oid) ELSE false END,
-	'lanes', (SELECT pg_encoding_to_char(encoding) = 'UTF8' FROM pg_database WHERE datname = current_database()),
-	'inserts', coalesce(pg_stat_get_tuples_inserted(c.oid), 0),
-	'deletes', coalesce(pg_stat_get_tuples_deleted(c.oid), 0)
-)::text
-FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE n.nspname = $1 AND c.relname = $2 AND c.relkind IN ('r', 'p', 'f', 'v')`
-
-func (postgres) describe(ctx context.Context, q querier, schema, name string) (*table, error) {
-	rows, err := query(ctx, q, postgresTable, []any{schema, name}, func(scan func(...any) error) (text string, err error) {
-		err = scan(&text)
-		return text, err
-	})
-	if err != nil || len(rows) == 0 {
-		return &table{}, err
-	}
-	var found struct {
-		Columns []struct {
-			Name, Type string
-			Nullable   bool
-		}
-		Unique           [][]string
-		Predicates       map[string][]string
-		Partial, Lanes   bool
-		Inserts, Deletes int64
-	}
-	if err := json.Unmarshal([]byte(rows[0]), &found); err != nil {
-		return nil, fmt.Errorf("catalog of PostgreSQL: %w", err)
-	}
-	t := &table{
-		columns: map[string]column{}, unique: found.Unique, partial: found.Partial, lanes: found.Lanes,
-		inserts: found.Inserts, deletes: found.Deletes, predicates: found.Predicates,
-	}
-	for _, c := range found.Columns {
-		kind, largest := postgresKind(c.Type)
-		t.columns[c.Name] = column{name: c.Name, typ: c.Type, kind: kind, nullable: c.Nullable, max: largest}
-	}
-	return t, nil
-}
-
-func postgresKind(typ string) (k kind, largest int64) {
-	switch base, _, _ := strings.Cut(typ, "("); base {
-	case "smallint":
-		return kindInt, math.MaxInt16
-	case "integer":
-		return kindInt, math.MaxInt32
-	case "bigint":
-		return kindInt, math.MaxInt64
-	case "uuid":
-		return kindUUID, 0
-	case "bytea":
-		return kindBytes, 0
-	case "json", "jsonb":
-		return kindJSON, 0
-	case "boolean":
-		return kindBool, 0
-	case "date":
-		return kindDate, 0
-	default:
-		switch {
-		case strings.HasPrefix(typ, "timestamp") && strings.HasSuffix(typ, "with time zone"):
-			return kindTime, 0
-		case strings.HasPrefix(typ, "timestamp"):
-			return kindLocalTime, 0
-		}
-		return kindText, 0
-	}
-}
 
 func (postgres) quote(name string) string { return quoted(`"`, name) }
 func (postgres) param(n int) string       { return fmt.Sprintf("$%d", n) }
@@ -113,15 +30,50 @@ func (postgres) text(expr string, k kind) string {
 }
 
 func (d postgres) bytes(expr string, k kind) string {
-	if k == kindBytes {
+	switch k {
+	case kindBytes:
 		return expr
+	case kindLarge:
+		return "CASE WHEN " + largeObjectExists(expr) + " THEN lo_get(" + expr + ") END"
 	}
 	return d.text(expr, k)
 }
 
+// largeObjectExists guards the functions of large objects, which fail the whole statement
+// for one that is gone.
+func largeObjectExists(oid string) string {
+	return "EXISTS (SELECT FROM pg_catalog.pg_largeobject_metadata l WHERE l.oid = " + oid + ")"
+}
+
+func (d postgres) blob(expr string, k kind) string {
+	if k == kindBytes || k == kindLarge {
+		return d.bytes(expr, k)
+	}
+	return "convert_to(" + d.text(expr, k) + ", 'UTF8')"
+}
+
+func (d postgres) path(expr string, c column, steps []string, names outbox.Names) string {
+	list := "ARRAY[" + strings.Join(mapped(steps, d.literal), ", ") + "]"
+	if c.typ == "jsonb" {
+		return "(" + expr + " #>> " + list + ")"
+	}
+	return names.Expand(outbox.Postgres, "{{outbox_json_text}}") + "(" + d.blob(expr, c.kind) + ", " + list + ")"
+}
+
+func (postgres) part(text string, n int) string {
+	return fmt.Sprintf("split_part(%s, '/', %d)", text, n+1)
+}
+func (postgres) integer(text string) string { return "CAST(" + text + " AS bigint)" }
+func (d postgres) word(s string) string     { return d.literal(s) }
+
 // size is that of the value as it is stored: reading a compressed document only to
 // know its length would cost as much as sending it.
-func (postgres) size(expr string, _ kind) string { return "pg_column_size(" + expr + ")" }
+func (postgres) size(expr string, k kind) string {
+	if k == kindLarge { // open it for reading, and seek its end
+		return "CASE WHEN " + largeObjectExists(expr) + " THEN lo_lseek64(lo_open(" + expr + ", 262144), 0, 2) END"
+	}
+	return "pg_column_size(" + expr + ")"
+}
 
 // row_to_json keeps the order of the columns and takes any number of them.
 func (d postgres) object(columns []column) string {
@@ -149,16 +101,24 @@ func (postgres) uuid(expr string) string {
 
 func (postgres) length(expr string) string { return "octet_length(" + expr + ")" }
 
-func (d postgres) lane(key, id string, k kind) string {
+func (postgres) lane(key, event string) string {
+	return "get_byte(sha256(CASE WHEN " + key + " = '' THEN " + event + " ELSE convert_to(" + key + ", 'UTF8') END), 0)"
+}
+
+func (postgres) idBytes(id string, k kind) string {
 	switch k {
 	case kindInt:
-		id = "decode(lpad(to_hex(CAST(" + id + " AS bigint)), 32, '0'), 'hex')"
+		return "decode(lpad(to_hex(CAST(" + id + " AS bigint)), 32, '0'), 'hex')"
 	case kindUUID:
-		id = "uuid_send(" + id + ")"
+		return "uuid_send(" + id + ")"
 	case kindText:
-		id = "decode(replace(" + id + ", '-', ''), 'hex')"
+		return "decode(replace(CAST(" + id + " AS text), '-', ''), 'hex')"
 	}
-	return "get_byte(sha256(CASE WHEN " + key + " = '' THEN " + id + " ELSE convert_to(" + key + ", 'UTF8') END), 0)"
+	return id
+}
+
+func (postgres) digest(text string) string {
+	return "substr(sha256(convert_to(" + text + ", 'UTF8')), 1, 16)"
 }
 
 func (postgres) in(expr string, c column, param string) string {
@@ -170,12 +130,20 @@ func (postgres) notIn(expr string, c column, param string) string {
 	return expr + " NOT IN (SELECT unnest(CAST(" + param + " AS " + c.typ + "[])))"
 }
 
-// list is an array's text. Ids are digits, letters and hyphens.
+// list is an array's text.
 func (postgres) list(c column, ids []string) any {
-	if c.kind == kindBytes {
+	switch {
+	case len(ids) == 0:
+	case c.kind == kindBytes:
 		return `{"\\x` + strings.Join(ids, `","\\x`) + `"}`
+	case c.kind == kindText:
+		return `{"` + strings.Join(mapped(ids, strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace), `","`) + `"}`
 	}
 	return "{" + strings.Join(ids, ",") + "}"
+}
+
+func (d postgres) tuples(st *stmt, key []column, rows [][]string) string {
+	return eachIn(d, st, key, rows)
 }
 
 // pairs finds rows by the first column of their key, and checks them by a hashed subplan.
@@ -199,7 +167,7 @@ func (d postgres) pairs(st *stmt, t *table, id, at column, ids, times []string) 
 
 // A text that is no such value, as the id of an earlier mapping, is NULL: the cast would
 // fail the statement, and with it every fetch.
-func (postgres) same(expr string, c column, text string) string {
+func (d postgres) same(expr string, c column, text string) string {
 	of := func(form string) string { return "CASE WHEN " + text + " ~ '^" + form + "$' THEN " + text + " END" }
 	switch c.kind {
 	case kindBytes:
@@ -208,6 +176,8 @@ func (postgres) same(expr string, c column, text string) string {
 		return expr + " = CAST(" + of("-?[0-9]+") + " AS bigint)"
 	case kindUUID:
 		return expr + " = CAST(" + of("[0-9a-f-]{36}") + " AS uuid)"
+	case kindTime, kindLocalTime, kindDate:
+		return expr + " = " + d.time(c.kind, of("-?[0-9]+"))
 	}
 	return expr + " = CAST(" + text + " AS " + c.typ + ")"
 }
@@ -230,7 +200,9 @@ func (d postgres) ownTime(param string) string { return d.time(kindTime, param) 
 
 func (postgres) remove(name string) string { return "DELETE FROM " + name + " AS t" }
 
-func (postgres) removeListed(*table, string, column, column, []string, []string) *stmt { return nil }
+func (postgres) listed(string, *table, string, []string, string, []string, []string) *stmt {
+	return nil
+}
 
 func (postgres) truth(k kind) string {
 	if k == kindBool {
@@ -249,10 +221,12 @@ func onConflict(d dialect, key, columns []string) string {
 	return " ON CONFLICT (" + strings.Join(key, ", ") + ") DO UPDATE SET " + strings.Join(set, ", ")
 }
 
-func (postgres) isolation() sql.IsolationLevel { return sql.LevelReadCommitted }
-func (postgres) snapshot() sql.IsolationLevel  { return sql.LevelRepeatableRead }
-func (postgres) lazy() bool                    { return false }
-func (postgres) share() string                 { return " FOR KEY SHARE" }
+func (postgres) isolation() sql.IsolationLevel   { return sql.LevelReadCommitted }
+func (postgres) snapshot() sql.IsolationLevel    { return sql.LevelRepeatableRead }
+func (postgres) uncommitted() sql.IsolationLevel { return sql.LevelReadCommitted }
+func (postgres) lock() string                    { return " FOR NO KEY UPDATE" }
+func (postgres) lazy() bool                      { return false }
+func (postgres) share() string                   { return " FOR KEY SHARE" }
 
 func (postgres) claim() string { return " FOR UPDATE OF t SKIP LOCKED" }
 

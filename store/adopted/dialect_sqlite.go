@@ -7,9 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/postrider/postrider/outbox"
 )
 
 // sqlite is the dialect of SQLite. It keeps any kind of value in any column, so
@@ -26,10 +29,14 @@ const (
 		FROM pragma_index_list(?1) l WHERE l."unique" AND NOT l.partial`
 )
 
+// sqliteCharacter matches the types whose columns store numbers as texts.
+var sqliteCharacter = regexp.MustCompile(`(?i)CHAR|CLOB|TEXT`)
+
 func (sqlite) describe(ctx context.Context, q querier, _, name string) (*table, error) {
 	columns, err := query(ctx, q, sqliteColumns, []any{name}, func(scan func(...any) error) (c column, err error) {
 		err = scan(&c.name, &c.typ, &c.nullable)
 		c.kind, c.max = sqliteKind(c.typ), math.MaxInt64
+		c.character = c.kind == kindText && sqliteCharacter.MatchString(c.typ)
 		return c, err
 	})
 	if err != nil || len(columns) == 0 {
@@ -96,7 +103,14 @@ func (d sqlite) object(columns []column) string {
 func (sqlite) join(texts []string) string            { return "(" + strings.Join(texts, " || ") + ")" }
 func (sqlite) micros(expr string, _ kind) string     { return "CAST(" + expr + " AS TEXT)" }
 func (sqlite) length(expr string) string             { return "octet_length(" + expr + ")" }
-func (sqlite) lane(string, string, kind) string      { return "" }
+func (sqlite) lane(string, string) string            { return "" }
+func (sqlite) idBytes(string, kind) string           { return "" }
+func (sqlite) digest(string) string                  { return "" }
+func (sqlite) integer(text string) string            { return "CAST(" + text + " AS INTEGER)" }
+func (d sqlite) word(s string) string                { return d.literal(s) }
+func (d sqlite) blob(expr string, k kind) string     { return d.bytes(expr, k) }
+func (sqlite) uncommitted() sql.IsolationLevel       { return sql.LevelDefault }
+func (sqlite) lock() string                          { return "" }
 func (sqlite) time(_ kind, param string) string      { return param }
 func (sqlite) truth(kind) string                     { return "1" }
 func (sqlite) isolation() sql.IsolationLevel         { return sql.LevelDefault }
@@ -112,7 +126,25 @@ func (sqlite) let(time.Duration) (begin, end string) { return "", "" }
 func (d sqlite) upsert(key, columns []string) string { return onConflict(d, key, columns) }
 func (sqlite) remove(name string) string             { return "DELETE FROM " + name + " AS t" }
 
-func (sqlite) removeListed(*table, string, column, column, []string, []string) *stmt { return nil }
+func (sqlite) listed(string, *table, string, []string, string, []string, []string) *stmt { return nil }
+
+func (sqlite) writers(context.Context, querier, string) ([]string, error) { return nil, nil }
+
+func (d sqlite) path(expr string, _ column, steps []string, _ outbox.Names) string {
+	document := "CAST(" + expr + " AS TEXT)"
+	return "CASE WHEN json_valid(" + document + ") THEN CAST(json_extract(" + document + ", " + d.literal(jsonPath(steps)) + ") AS TEXT) END"
+}
+
+func (sqlite) part(text string, n int) string {
+	for range n {
+		text = "substr(" + text + ", instr(" + text + ", '/') + 1)"
+	}
+	return "substr(" + text + ", 1, instr(" + text + " || '/', '/') - 1)"
+}
+
+func (d sqlite) tuples(st *stmt, key []column, rows [][]string) string {
+	return eachIn(d, st, key, rows)
+}
 
 func (sqlite) uuid(expr string) string {
 	bare := "replace(" + expr + ", '-', '')"
@@ -124,6 +156,9 @@ func (sqlite) in(expr string, c column, param string) string {
 	switch c.kind {
 	case kindText: // which a program may have written as bytes
 		values += " UNION ALL SELECT CAST(value AS BLOB) FROM json_each(" + param + ")"
+		if !c.character { // which keeps a number as a number
+			values += " UNION ALL SELECT CAST(value AS INTEGER) FROM json_each(" + param + ") WHERE CAST(CAST(value AS INTEGER) AS TEXT) = value"
+		}
 	case kindBytes: // which may hold texts all the same
 		values += " UNION ALL SELECT unhex(value, '-') FROM json_each(" + param + ")"
 	}
@@ -142,7 +177,8 @@ func (sqlite) list(c column, ids []string) any {
 	if len(ids) == 0 {
 		return "[]"
 	}
-	return `["` + strings.Join(ids, `","`) + `"]`
+	list, _ := json.Marshal(ids) // texts cannot fail
+	return string(list)
 }
 
 func (sqlite) same(expr string, c column, text string) string {
@@ -152,7 +188,11 @@ func (sqlite) same(expr string, c column, text string) string {
 	case kindBytes:
 		return expr + " IN (" + text + ", unhex(" + text + ", '-'))"
 	}
-	return expr + " IN (" + text + ", CAST(" + text + " AS BLOB))"
+	forms := text + ", CAST(" + text + " AS BLOB)"
+	if !c.character {
+		forms += ", CASE " + text + " WHEN CAST(CAST(" + text + " AS INTEGER) AS TEXT) THEN CAST(" + text + " AS INTEGER) END"
+	}
+	return expr + " IN (" + forms + ")"
 }
 
 // pairs is for partitioned tables, which SQLite has not.

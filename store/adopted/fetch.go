@@ -33,7 +33,7 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 	if err != nil {
 		return relay.Fetched{}, err
 	}
-	own, err := s.cfg.Own.Fetch(ctx, relay.FetchQuery{Rows: 1})
+	own, err := s.cfg.Own.Fetch(ctx, s.replays.query(q))
 	if err != nil {
 		return relay.Fetched{}, err
 	}
@@ -44,8 +44,10 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 	if q.Lanes != nil && q.Lanes.Len() == 0 {
 		return out, nil
 	}
-	if err := sh.fetch(ctx, q, &out); err != nil {
-		return relay.Fetched{}, s.wrap("fetch from", err)
+	if rest, room := s.replays.take(own, q, &out); room {
+		if err := sh.fetch(ctx, rest, &out); err != nil {
+			return relay.Fetched{}, s.wrap("fetch from", err)
+		}
 	}
 	if s.waiting.Load() {
 		if err := sh.waits(ctx, q, &out); err != nil {
@@ -70,7 +72,7 @@ func (sh *shape) fetch(ctx context.Context, q relay.FetchQuery, out *relay.Fetch
 	if err != nil {
 		return err
 	}
-	out.More = more || len(loaded) < len(open)
+	out.More = out.More || more || len(loaded) < len(open)
 	for i := range loaded {
 		out.Rows = append(out.Rows, loaded[i].Row)
 	}
@@ -112,23 +114,42 @@ func (sh *shape) pending(ctx context.Context, db querier, now time.Time, q relay
 	if topic, constant := sh.constantTopic(); constant && slices.Contains(without, topic) {
 		return nil, false, nil
 	}
-	return sh.collect(ctx, db, sh.selectPending(now, q, without), now, limit, "")
+	return sh.collectAll(ctx, db, func(way scan) *stmt { return sh.selectPending(way, now, q, without) }, now, limit, "")
 }
 
-func (sh *shape) selectPending(now time.Time, q relay.FetchQuery, without []string) *stmt {
+func (sh *shape) selectPending(way scan, now time.Time, q relay.FetchQuery, without []string) *stmt {
 	st := &stmt{d: sh.s.d}
-	st.add("SELECT ", sh.rowColumns(sh.held(sh.noteOf())), ", ", sh.isClosed(), " FROM ", sh.name, " t WHERE ", sh.eligible())
+	st.add("SELECT ", sh.rowColumns(sh.held(sh.noteOf()), false), ", ", sh.isClosed(), way.from, sh.andValid())
 	sh.addDue(st, now)
 	st.add(" AND ", mostly(sh.held("h.held")+" IS NULL"))
 	if len(q.Skip) > 0 {
-		list := sh.list(len(q.Skip), func(i int) relay.RowID { return q.Skip[i] })
-		st.add(" AND ", sh.s.d.notIn(sh.ref(sh.id.name), sh.id, st.arg(list)))
+		st.add(" AND ", sh.id.notIn(st, q.Skip))
 	}
 	sh.addTopics(st, sh.topic(), without)
 	if q.Lanes != nil && sh.t.lanes {
 		st.add(" AND ", sh.lane(), " IN (", laneList(*q.Lanes), ")")
 	}
-	return st.add(" ORDER BY ", sh.order())
+	return st.add(" ORDER BY ", way.order)
+}
+
+// collectAll is collect over all scans.
+func (sh *shape) collectAll(ctx context.Context, db querier, build func(scan) *stmt, now time.Time, limit int, lock string) (rows []found, more bool, err error) {
+	ways, err := sh.scans(ctx, db)
+	if err != nil {
+		return nil, false, err
+	}
+	for _, way := range ways {
+		some, cut, err := sh.collect(ctx, db, build(way), now, limit, lock)
+		if err != nil {
+			return nil, false, err
+		}
+		merge := len(rows) > 0 && len(some) > 0
+		if rows, more = append(rows, some...), more || cut; merge {
+			slices.SortStableFunc(rows, func(a, b found) int { return inOrder(&a, &b) })
+			rows = slices.CompactFunc(rows, func(a, b found) bool { return a.ID == b.ID })
+		}
+	}
+	return rows[:min(len(rows), limit)], more || len(rows) > limit, nil
 }
 
 // collect reads rows in order, up to a limit. lock ends the statement.
@@ -227,11 +248,11 @@ func (sh *shape) addTopics(st *stmt, topic string, without []string) {
 
 // lane goes by the event id that identify gives to a row: its own where it has one.
 func (sh *shape) lane() string {
-	lane := sh.s.d.lane(sh.key(), sh.ref(sh.id.name), sh.id.kind)
-	if event := sh.column(sh.s.cfg.Mapping.EventID); event.name != "" {
-		lane = "CASE WHEN " + sh.s.d.uuid(sh.text(event.name)) + " THEN " + sh.s.d.lane(sh.key(), sh.ref(event.name), event.kind) + " ELSE " + lane + " END"
+	d, event := sh.s.d, sh.id.eventBytes()
+	if c := sh.column(sh.s.cfg.Mapping.EventID); c.name != "" {
+		event = "CASE WHEN " + d.uuid(sh.text(c.name)) + " THEN " + d.idBytes(sh.ref(c.name), c.kind) + " ELSE " + event + " END"
 	}
-	return lane
+	return d.lane(sh.key(), event)
 }
 
 func laneList(lanes relay.Lanes) string {
@@ -245,8 +266,8 @@ func laneList(lanes relay.Lanes) string {
 // isClosed is whether an earlier row of the key is held: one look-up in the index of
 // keys, and one in their table to see that the row is still there.
 func (sh *shape) isClosed() string {
-	return "CASE WHEN " + sh.key() + " <> '' AND EXISTS (SELECT 1 FROM " + sh.hold + " h WHERE " + sh.holding() +
-		" AND h.topic = " + sh.topic() + " AND h.key = " + sh.key() + " AND " + sh.alive() + ") THEN 1 ELSE 0 END"
+	return "CASE WHEN " + sh.key() + " <> '' AND (EXISTS (SELECT 1 FROM " + sh.hold + " h WHERE " + sh.holding() +
+		" AND h.topic = " + sh.topic() + " AND h.key = " + sh.key() + " AND " + sh.alive() + ") OR " + sh.replayHeld(sh.topic(), sh.key()) + ") THEN 1 ELSE 0 END"
 }
 
 // others is when the next fetch may look past the topics that fill it.
@@ -285,48 +306,4 @@ func (sh *shape) fair(ctx context.Context, db querier, now time.Time, q relay.Fe
 		return rows, err
 	}
 	return append(rows[:max(limit-len(other), 0)], other...), nil
-}
-
-// maxDue bounds Fetched.Due.
-const maxDue = 256
-
-// waits finds the closed keys whose turn has come, and when the next one's does.
-func (sh *shape) waits(ctx context.Context, q relay.FetchQuery, out *relay.Fetched) error {
-	st := &stmt{d: sh.s.d}
-	st.add("SELECT h.topic, h.key, h.retry_at FROM ", sh.hold, " h WHERE h.source = ", sh.s.d.literal(sh.s.source), " AND h.held = 'retry'")
-	sh.addTopics(st, "h.topic", q.Without)
-	if q.Lanes != nil && sh.t.lanes {
-		st.add(" AND h.lane IN (", laneList(*q.Lanes), ")")
-	}
-	st.add(" AND ", sh.alive(), ` AND (h.key = '' OR NOT EXISTS (SELECT 1 FROM `, sh.hold, ` e WHERE e.source = h.source
-		AND e.topic = h.topic AND e.key = h.key AND e.held IS NOT NULL AND e.held <> 'sent' AND e.place < h.place))
-		ORDER BY h.retry_at LIMIT `, strconv.Itoa(maxDue+1))
-	type retry struct {
-		relay.Key
-		at int64
-	}
-	sh.s.waiting.Store(false) // before the query: whoever marks a row meanwhile sets it again
-	rows, err := query(ctx, sh.s.cfg.DB, st.String(), st.args, func(scan func(...any) error) (r retry, err error) {
-		err = scan(&r.Topic, &r.Key.Key, &r.at)
-		return r, err
-	})
-	if err != nil || len(rows) > 0 || len(q.Without) > 0 || q.Lanes != nil {
-		sh.s.waiting.Store(true)
-	}
-	if err != nil {
-		return err
-	}
-	for _, r := range rows {
-		wait := time.UnixMicro(r.at).Sub(out.Now)
-		if wait > 0 && wait <= relay.LongestWait {
-			if out.Next == 0 {
-				out.Next = wait
-			}
-			continue // a wait beyond the longest was written by a clock that was set back
-		}
-		if len(out.Due) < maxDue && !slices.Contains(out.Due, r.Key) {
-			out.Due = append(out.Due, r.Key)
-		}
-	}
-	return nil
 }

@@ -245,6 +245,17 @@ func fetch(t testing.TB, s *Store, q relay.FetchQuery) relay.Fetched {
 	return f
 }
 
+// fetchStatement is the first query of a fetch, without its limit.
+func fetchStatement(t testing.TB, s *Store, q relay.FetchQuery) *stmt {
+	t.Helper()
+	sh := s.shape.Load()
+	ways, err := sh.scans(t.Context(), s.cfg.DB)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return sh.selectPending(ways[0], time.Now(), q, nil)
+}
+
 func payloads(rows []relay.Row) (out []string) {
 	for _, r := range rows {
 		out = append(out, string(r.Payload))

@@ -1,63 +1,194 @@
 package adopted
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"time"
+	"unicode/utf8"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
-// # Ids and their spellings
+// # Row ids
 //
-// The relay names a row by a number; the table's index finds a uuid that is kept as
-// text only by that very text. So statements ask for the four usual spellings: upper
-// or lower case, with hyphens or without. Any other is remembered when its row is
-// read, which is before anybody can name it.
+// The relay names a row by 128 bits, a [relay.RowID]. The database names it by a text, the
+// raw id. Integers and uuids convert both ways. Any other id, and a composite key, is
+// hashed: its RowID is the first half of the SHA-256 of the raw id.
+//
+// The raw id of a composite key is its parts joined by slashes. A slash or a percent sign
+// inside a part is percent-encoded, and a time is its microseconds since 1970.
+//
+// An index finds a uuid that is kept as text only by that very text. So statements ask for
+// the four usual spellings: upper or lower case, with hyphens or without. Any other
+// spelling, and any hashed id, is remembered when its row is read, which is before anybody
+// can name it.
 
-// spellings are the unusual ones, in two generations, so that they take bounded
-// memory. To forget one of a row in flight costs a duplicate: it is read again.
-type spellings struct {
-	mu         sync.Mutex
-	young, old map[relay.RowID]string
+// rowIDs converts between the two names of a table's rows.
+type rowIDs struct {
+	key      []column // one column, or those of a composite key
+	anywhere bool     // any column may hold a text, as in SQLite
+	known    *spellings
 }
 
-// keptSpellings is the size of a generation: several times what a relay has in flight.
-const keptSpellings = 1 << 16
+func (r rowIDs) composite() bool { return len(r.key) > 1 }
+func (r rowIDs) integers() bool  { return !r.composite() && r.key[0].kind == kindInt }
 
-func (s *spellings) note(id relay.RowID, text string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.young == nil || len(s.young) >= keptSpellings {
-		s.young, s.old = map[relay.RowID]string{}, s.young
+// hashable reports whether the table may have ids that are neither integers nor uuids.
+func (r rowIDs) hashable() bool {
+	return r.composite() || r.key[0].kind == kindText || r.key[0].kind == kindBytes
+}
+
+// texts reports whether uuids may be kept as texts.
+func (r rowIDs) texts() bool {
+	return !r.composite() && !r.integers() && (r.key[0].kind == kindText || r.anywhere)
+}
+
+// hashed reports whether the RowID of a raw id is its hash.
+func (r rowIDs) hashed(raw string) bool {
+	if r.composite() || !r.hashable() {
+		return r.composite()
 	}
-	s.young[id] = text
+	_, isUUID := parseUUID(raw)
+	return !isUUID
 }
 
-func (s *spellings) of(id relay.RowID) (text string, ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if text, ok = s.young[id]; !ok {
-		text, ok = s.old[id]
+// parse converts a raw id, and remembers it if spell could not make it again.
+func (r rowIDs) parse(raw string) (relay.RowID, bool) {
+	if r.integers() {
+		n, err := strconv.ParseInt(raw, 10, 64)
+		return relay.IntID(n), err == nil
 	}
-	return text, ok
-}
-
-func (sh *shape) parseID(raw string) (relay.RowID, bool) {
-	if sh.uuids {
-		u, ok := parseUUID(raw)
-		id := relay.RowID{Hi: binary.BigEndian.Uint64(u[:8]), Lo: binary.BigEndian.Uint64(u[8:])}
-		if ok && sh.idsAreTexts() && !slices.Contains(usualSpellings(u), raw) {
-			sh.s.unusual.note(id, raw)
+	if r.hashed(raw) {
+		sum := sha256.Sum256([]byte(raw))
+		id := rowIDOf(outbox.ID(sum[:16]))
+		if !r.wellFormed(raw) {
+			return id, false
 		}
-		return id, ok
+		r.known.note(id, spelling{raw, true})
+		return id, true
 	}
-	n, err := strconv.ParseInt(raw, 10, 64)
-	return relay.IntID(n), err == nil
+	u, ok := parseUUID(raw)
+	if ok && r.texts() && !slices.Contains(usualSpellings(u), raw) {
+		r.known.note(rowIDOf(u), spelling{raw, false})
+	}
+	return rowIDOf(u), ok
+}
+
+// wellFormed reports whether each part of a raw id is a value of its column. A raw id that
+// an operator typed will stand in a statement.
+func (r rowIDs) wellFormed(raw string) bool {
+	parts := r.split(raw)
+	if len(parts) != len(r.key) || !utf8.ValidString(raw) || strings.ContainsRune(raw, 0) {
+		return false
+	}
+	for i, c := range r.key {
+		ok := true
+		switch {
+		case c.kind == kindInt || isTime(c.kind):
+			ok = isInteger(parts[i])
+		case c.kind == kindUUID:
+			_, ok = parseUUID(parts[i])
+		case c.kind == kindBytes && !r.anywhere:
+			_, err := hex.DecodeString(parts[i])
+			ok = err == nil
+		}
+		if !ok {
+			return false
+		}
+	}
+	return true
+}
+
+func (r rowIDs) split(raw string) []string {
+	if !r.composite() {
+		return []string{raw}
+	}
+	return mapped(strings.Split(raw, "/"), func(part string) string {
+		return strings.ReplaceAll(strings.ReplaceAll(part, "%2F", "/"), "%25", "%")
+	})
+}
+
+// values are the parts of a raw id as a dialect's list takes them.
+func (r rowIDs) values(raw string) []string {
+	parts := r.split(raw)
+	for i, c := range r.key {
+		if isTime(c.kind) {
+			micros, _ := strconv.ParseInt(parts[i], 10, 64) // parse has seen it
+			parts[i] = listedTime(time.UnixMicro(micros))
+		}
+	}
+	return parts
+}
+
+func listedTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000000Z") }
+
+// sortKey is a text whose bytes order hashed ids as their columns do.
+func (r rowIDs) sortKey(raw string) string {
+	parts := r.split(raw)
+	for i, c := range r.key[:min(len(r.key), len(parts))] {
+		if n, err := strconv.ParseInt(parts[i], 10, 64); err == nil && !c.character && c.kind != kindBytes {
+			parts[i] = fmt.Sprintf("%016x", uint64(n)^1<<63)
+		}
+	}
+	return strings.Join(parts, "\x00")
+}
+
+// spell returns the raw ids under which a row may stand in the table. It returns none for
+// a composite key that is not remembered.
+func (r rowIDs) spell(id relay.RowID) []string {
+	if r.integers() {
+		return []string{strconv.FormatInt(id.Int(), 10)}
+	}
+	u := eventIDOf(id)
+	if !r.hashable() {
+		return []string{u.String()}
+	}
+	remembered, ok := r.known.of(id)
+	switch {
+	case ok && remembered.hashed:
+		return []string{remembered.raw}
+	case r.composite(), !r.anywhere && r.key[0].kind == kindText && !r.key[0].character:
+		return nil
+	case !r.texts():
+		return []string{strings.ToUpper(hex.EncodeToString(u[:]))}
+	case ok:
+		return append(usualSpellings(u), remembered.raw)
+	}
+	return usualSpellings(u)
+}
+
+func (r rowIDs) spellAll(ids []relay.RowID) []string {
+	all := make([]string, 0, len(ids))
+	for _, id := range ids {
+		all = append(all, r.spell(id)...)
+	}
+	return all
+}
+
+// written returns an id as its writer gave it: bytes that are printable ASCII are a text.
+func (r rowIDs) written(raw string) string {
+	if b, err := hex.DecodeString(raw); err == nil && r.key[0].kind == kindBytes &&
+		!slices.ContainsFunc(b, func(c byte) bool { return c <= ' ' || c > '~' }) {
+		return string(b)
+	}
+	return raw
+}
+
+func rowIDOf(u outbox.ID) relay.RowID {
+	return relay.RowID{Hi: binary.BigEndian.Uint64(u[:8]), Lo: binary.BigEndian.Uint64(u[8:])}
+}
+
+func eventIDOf(id relay.RowID) (u outbox.ID) {
+	binary.BigEndian.PutUint64(u[:8], id.Hi)
+	binary.BigEndian.PutUint64(u[8:], id.Lo)
+	return u
 }
 
 // parseUUID reads 32 hexadecimal digits in either case, with hyphens or without.
@@ -69,24 +200,9 @@ func parseUUID(text string) (id outbox.ID, ok bool) {
 	return outbox.ID(b), true
 }
 
-// spell returns the texts under which a row's id may stand in the table.
-func (sh *shape) spell(id relay.RowID) []string {
-	if !sh.uuids {
-		return []string{strconv.FormatInt(id.Int(), 10)}
-	}
-	var u outbox.ID
-	binary.BigEndian.PutUint64(u[:8], id.Hi)
-	binary.BigEndian.PutUint64(u[8:], id.Lo)
-	switch {
-	case sh.id.kind == kindUUID:
-		return []string{u.String()}
-	case !sh.idsAreTexts():
-		return []string{strings.ToUpper(hex.EncodeToString(u[:]))}
-	}
-	if text, ok := sh.s.unusual.of(id); ok {
-		return append(usualSpellings(u), text)
-	}
-	return usualSpellings(u)
+// looksLikeUUID reports whether a text of 32 digits has no hyphens, or those of a uuid.
+func looksLikeUUID(text string) bool {
+	return len(text) == 32 || len(text) == 36 && text[8] == '-' && text[13] == '-' && text[18] == '-' && text[23] == '-'
 }
 
 func usualSpellings(u outbox.ID) []string {
@@ -94,20 +210,43 @@ func usualSpellings(u outbox.ID) []string {
 	return []string{text, strings.ToUpper(text), bare, strings.ToUpper(bare)}
 }
 
-// idsAreTexts is whether uuids may be: SQLite keeps a text in any column.
-func (sh *shape) idsAreTexts() bool {
-	return sh.id.kind == kindText || sh.s.cfg.Dialect == outbox.SQLite
+// spellings are the remembered raw ids, in two generations, so that they take bounded
+// memory. Each fetch asks for those of the rows in flight, which keeps them young. To
+// forget one of a row in flight costs a duplicate: it is read again.
+type spellings struct {
+	mu         sync.Mutex
+	young, old map[relay.RowID]spelling
 }
 
-// list is the parameter for a number of ids.
-func (sh *shape) list(n int, at func(int) relay.RowID) any {
-	return sh.s.d.list(sh.id, sh.spellAll(n, at))
+type spelling struct {
+	raw    string
+	hashed bool
 }
 
-func (sh *shape) spellAll(n int, at func(int) relay.RowID) []string {
-	ids := make([]string, 0, n)
-	for i := range n {
-		ids = append(ids, sh.spell(at(i))...)
+// keptSpellings is the size of a generation: several times what a relay has in flight.
+const keptSpellings = 1 << 16
+
+func (s *spellings) note(id relay.RowID, sp spelling) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.add(id, sp)
+}
+
+func (s *spellings) add(id relay.RowID, sp spelling) {
+	if s.young == nil || len(s.young) >= keptSpellings {
+		s.young, s.old = map[relay.RowID]spelling{}, s.young
 	}
-	return ids
+	s.young[id] = sp
+}
+
+func (s *spellings) of(id relay.RowID) (sp spelling, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if sp, ok = s.young[id]; ok {
+		return sp, true
+	}
+	if sp, ok = s.old[id]; ok {
+		s.add(id, sp)
+	}
+	return sp, ok
 }

@@ -23,17 +23,20 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 		return kept, err
 	}
 	orphans, err := lookUp(ctx, s, "SELECT h.id FROM "+sh.hold+" h WHERE h.source = "+s.d.literal(s.source)+
-		" AND NOT "+sh.alive()+" LIMIT "+strconv.Itoa(sweepRows), nil, func(scan func(...any) error) (id string, err error) {
-		err = scan(&id)
-		return id, err
-	})
+		" AND NOT "+sh.alive()+" LIMIT "+strconv.Itoa(sweepRows), nil, one[string])
 	if err == nil {
 		err = sh.forget(ctx, s.cfg.DB, orphans)
 	}
 	if err != nil {
 		return kept, s.wrap("sweep what is held of", err)
 	}
-	theirs, err := sh.prune(ctx)
+	var theirs relay.Kept
+	if sh.cursor != nil {
+		theirs, err = sh.cursor.maintain(ctx)
+		err = s.wrap("record the progress through", err)
+	} else {
+		theirs, err = sh.prune(ctx)
+	}
 	kept.Removed += int64(len(orphans)) + theirs.Removed
 	kept.More = kept.More || len(orphans) == sweepRows || theirs.More
 	kept.Findings = append(kept.Findings, theirs.Findings...)

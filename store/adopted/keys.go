@@ -22,6 +22,14 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) (out 
 	if err != nil || len(keys) == 0 {
 		return nil, err
 	}
+	if s.replays != nil {
+		return s.replays.readKeys(ctx, keys, limit, sh.readKeys)
+	}
+	return sh.readKeys(ctx, keys, limit)
+}
+
+func (sh *shape) readKeys(ctx context.Context, keys []relay.Key, limit int) (out []relay.KeyRead, err error) {
+	s := sh.s
 	err = s.read(ctx, func(tx *sql.Tx) error {
 		r := &keyReader{shape: sh, tx: tx, limit: max(limit, 1), reads: make([]relay.KeyRead, len(keys)), found: make([][]found, len(keys))}
 		if err := r.readClock(ctx); err != nil {
@@ -66,13 +74,13 @@ func (r *keyReader) waits(f *found) bool {
 func (r *keyReader) read(ctx context.Context, i int) error {
 	k := &r.reads[i]
 	st := &stmt{d: r.s.d}
-	st.add("SELECT ", r.rowColumns(r.noteOf()), ", h.held, coalesce(h.retry_at, 0) FROM ", r.hold, " h", r.joinAlive(),
+	st.add("SELECT ", r.rowColumns(r.noteOf(), false), ", h.held, coalesce(h.retry_at, 0) FROM ", r.hold, " h", r.joinAlive(),
 		" WHERE ", r.holding(), " AND h.topic = ", st.arg(k.Topic))
 	st.add(" AND h.key = ", st.arg(k.Key.Key), " ORDER BY ")
 	if k.Key.Key == "" { // each on its own: what may be sent comes first
 		st.add("CASE h.held WHEN 'blocked' THEN 2 ELSE 1 END, coalesce(h.retry_at, 0), ")
 	}
-	st.add("h.place, ", r.ref(r.id.name), " LIMIT ", strconv.Itoa(r.limit+1))
+	st.add("h.place, ", r.id.order(), " LIMIT ", strconv.Itoa(r.limit+1))
 	rows, err := query(ctx, r.tx, st.String(), st.args, func(scan func(...any) error) (f found, err error) {
 		var held relay.Held
 		var retryAt int64
@@ -127,21 +135,7 @@ func (r *keyReader) stopBeforeUnheld(ctx context.Context) error {
 	if len(names) == 0 {
 		return nil
 	}
-	st := &stmt{d: r.s.d}
-	m := r.s.cfg.Mapping
-	st.add("SELECT ", r.s.d.text(r.ref(r.id.name), r.id.kind), ", ", r.micros(m.CreatedAt), ", ", r.micros(m.AvailableAt), ", ", r.topic(), ", ", r.key(),
-		" FROM ", r.name, " t WHERE ", r.eligible())
-	r.addDue(st, r.now)
-	st.add(" AND ", r.key(), " IN (", strings.Join(names, ", "), ") AND ", r.held("h.held"), " IS NULL")
-	r.addUpTo(st, highest)
-	unheld, err := query(ctx, r.tx, st.String(), st.args, func(scan func(...any) error) (f found, err error) {
-		var available string
-		err = scan(&f.raw, &f.created, &available, &f.Topic, &f.Row.Key.Key)
-		f.ID, _ = r.parseID(f.raw)
-		f.Created, f.Available = r.parseCreated(f.created), parseTime(available)
-		f.place = r.place(&f)
-		return f, err
-	})
+	unheld, err := r.unheld(ctx, names, highest)
 	for n := range unheld {
 		i, ok := at[unheld[n].Row.Key]
 		if !ok || unheld[n].Available.After(r.now) {
@@ -155,6 +149,35 @@ func (r *keyReader) stopBeforeUnheld(ctx context.Context) error {
 	return err
 }
 
+// unheld finds the due rows of some keys that are not held, up to a row and perhaps beyond.
+func (r *keyReader) unheld(ctx context.Context, keys []string, last *found) (all []found, err error) {
+	ways, err := r.scans(ctx, r.tx)
+	if err != nil {
+		return nil, err
+	}
+	for _, way := range ways {
+		st, m := &stmt{d: r.s.d}, r.s.cfg.Mapping
+		st.add("SELECT ", r.id.raw(), ", ", r.micros(m.CreatedAt), ", ", r.micros(m.AvailableAt), ", ", r.text(m.OrderBy), ", ", r.topic(), ", ", r.key(),
+			way.from, r.andValid())
+		r.addDue(st, r.now)
+		st.add(" AND ", r.key(), " IN (", strings.Join(keys, ", "), ") AND ", r.held("h.held"), " IS NULL")
+		r.addUpTo(st, last)
+		some, err := query(ctx, r.tx, st.String(), st.args, func(scan func(...any) error) (f found, err error) {
+			var available string
+			err = scan(&f.raw, &f.created, &available, &f.ordinal, &f.Topic, &f.Row.Key.Key)
+			f.ID, _ = r.id.parse(f.raw)
+			f.Created, f.Available = r.parseCreated(f.created), parseTime(available)
+			r.locate(&f)
+			return f, err
+		})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, some...)
+	}
+	return all, nil
+}
+
 // addUpTo leaves out rows that are certainly behind another one: a key may have a long
 // backlog there.
 func (r *keyReader) addUpTo(st *stmt, last *found) {
@@ -164,10 +187,12 @@ func (r *keyReader) addUpTo(st *stmt, last *found) {
 		at := r.ref(created.name)
 		st.add(" AND (", at, " IS NULL OR ", at, " <= ", r.s.d.time(created.kind, st.arg(last.place)), ")")
 	case r.byTime:
-	case !r.uuids:
-		st.add(" AND ", r.ref(r.id.name), " <= ", strconv.FormatInt(last.place, 10))
-	case r.id.kind == kindUUID && r.s.cfg.Dialect == outbox.Postgres: // others may order them in another way
-		st.add(" AND ", r.ref(r.id.name), " <= CAST(", st.arg(last.raw), " AS uuid)")
+	case r.orderColumn() != "":
+		st.add(" AND ", r.ref(r.orderColumn()), " <= ", r.state.constant(r.column(r.orderColumn()), strconv.FormatInt(last.place, 10)))
+	case r.id.integers():
+		st.add(" AND ", r.id.order(), " <= ", strconv.FormatInt(last.place, 10))
+	case !r.id.hashable() && r.s.cfg.Dialect == outbox.Postgres: // others may order uuids in another way
+		st.add(" AND ", r.id.order(), " <= CAST(", st.arg(last.raw), " AS uuid)")
 	}
 }
 
@@ -197,6 +222,15 @@ func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys 
 	if err != nil {
 		return nil, next, err
 	}
+	if keys, next, err = sh.heldKeys(ctx, after, limit); err != nil || s.replays == nil || next != (relay.Key{}) {
+		return keys, next, err
+	}
+	replayed, err := s.replays.heldKeys(ctx, limit)
+	return append(keys, replayed...), next, err
+}
+
+func (sh *shape) heldKeys(ctx context.Context, after relay.Key, limit int) (keys []relay.Key, next relay.Key, err error) {
+	s := sh.s
 	st := &stmt{d: s.d}
 	st.add("SELECT h.topic, h.key, h.held, coalesce(h.retry_at, 0), ", s.d.now(), " FROM ", sh.hold, " h WHERE ", sh.holding(),
 		" AND (h.topic > ", st.arg(after.Topic))

@@ -21,12 +21,18 @@ func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 	if errors.Is(err, relay.ErrClaimMode) {
 		err = relay.Hint(err, "another relay reads this table with another claim, columns or where: give all the same configuration")
 	}
+	if sh := s.shape.Load(); err == nil && sh != nil && sh.cursor != nil {
+		// A relay that lives for a moment only may never get to its housekeeping.
+		if _, err := sh.cursor.maintain(ctx); err != nil {
+			return relay.Fence{}, errors.Join(s.wrap("record the progress through", err), s.cfg.Own.Leave(ctx, fence))
+		}
+	}
 	return fence, err
 }
 
 func (s *Store) reading() string {
 	m := s.cfg.Mapping
-	m.Sent.Prune = "" // which changes nothing about events
+	m.Sent.Prune, m.Start, m.Status.TakeOver, m.Status.Ignore = "", Start{}, false, nil // relays agree on events without these
 	sum := sha256.Sum256([]byte(s.source + "\n" + m.YAML() + "\n" + s.cfg.Where))
 	return fmt.Sprintf("%x", sum[:4])
 }

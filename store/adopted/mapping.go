@@ -21,8 +21,9 @@ type Mapping struct {
 	ID string
 	// IDOf are the columns of a composite key. In the configuration: a list as id.
 	IDOf []string
-	// IDAs is IDText if ids that look like uuids are to reach the consumer as they were
-	// written. Default "": they arrive in lower case and with hyphens.
+	// IDAs is IDText if the text in EventID, or else in ID, is to reach the consumer as it
+	// was written. Default "": a uuid arrives in lower case and with hyphens, and an
+	// EventID that is no uuid is passed over.
 	IDAs IDForm
 	// EventID is a uuid column with the event's identity in the world. Default: ID
 	// if that is a uuid; else the identity is made of the names of the database
@@ -152,7 +153,7 @@ const (
 
 // Sent is how a row shows that its event was sent.
 type Sent struct {
-	// Column is written when the event was sent. Only for SentTime and SentFlag.
+	// Column is written when the event was sent. Only for SentTime, SentEpoch and SentFlag.
 	Column string
 	// As is how. Default SentTime; without a Column, SentStatus if there is a status and
 	// else SentDelete.
@@ -177,11 +178,15 @@ type SentAs string
 // The marks.
 const (
 	SentTime   SentAs = "time"   // the column is NULL until then, and the time after
+	SentEpoch  SentAs = "epoch"  // the integer column is 0 or NULL until then, and the time after
 	SentFlag   SentAs = "flag"   // the column is false, 0 or NULL until then, and true after
 	SentDelete SentAs = "delete" // the row is deleted
 	SentStatus SentAs = "status" // the column of Mapping.Status gets the value Status.Sent
 	SentCursor SentAs = "cursor" // the table is never written; Postrider's tables keep the progress
 )
+
+// timed reports whether the mark is the time of sending.
+func (as SentAs) timed() bool { return as == SentTime || as == SentEpoch }
 
 func (m Mapping) withDefaults() Mapping {
 	switch {

@@ -36,7 +36,11 @@ func (w *settling) mark(ctx context.Context) error {
 		if m.Held == relay.HeldBehind {
 			continue
 		}
-		if err := w.tell(ctx, r); err != nil {
+		again := w.now
+		if r.retryAt > 0 {
+			again = time.UnixMicro(r.retryAt)
+		}
+		if err := w.tell(ctx, r, again); err != nil {
 			return err
 		}
 	}
@@ -44,17 +48,12 @@ func (w *settling) mark(ctx context.Context) error {
 }
 
 // tell writes into the team's own columns. That one of them refuses it hurts nobody.
-func (w *settling) tell(ctx context.Context, r *state) error {
-	again := w.now
-	if r.retryAt > 0 {
-		again = time.UnixMicro(r.retryAt)
-	}
-	st := w.markTried(again, r.Attempts)
+func (w *settling) tell(ctx context.Context, r *state, again time.Time) error {
+	st := w.update(w.now).failed(again, r.Attempts, r.LastError)
 	if st == nil {
 		return nil
 	}
-	st.add(" AND ")
-	w.among(st, []relay.Ref{r.Ref})
+	st.add(" AND ", w.id.among(st, []relay.Ref{r.Ref}))
 	do := func() error {
 		_, err := w.tx.ExecContext(ctx, st.String(), st.args...)
 		return err
@@ -66,38 +65,6 @@ func (w *settling) tell(ctx context.Context, r *state) error {
 		return err
 	}
 	return nil
-}
-
-// markTried is the statement that writes when a row is tried again and how often it
-// failed, or nil if the table has columns for neither; conditions follow.
-func (sh *shape) markTried(again time.Time, attempts int) *stmt {
-	m, st := sh.s.cfg.Mapping, &stmt{d: sh.s.d}
-	st.add("UPDATE ", sh.name, " AS t SET ")
-	if m.RetryAt != "" {
-		c := sh.column(m.RetryAt)
-		st.add(sh.s.d.quote(c.name), " = ", sh.s.d.time(c.kind, st.arg(sh.s.stamp(again, c))))
-	}
-	if m.RetryAt != "" && m.Attempts != "" {
-		st.add(", ")
-	}
-	if m.Attempts != "" {
-		c := sh.column(m.Attempts)
-		st.add(sh.s.d.quote(c.name), " = ", st.arg(saturate(attempts, c.max)))
-	}
-	if len(st.args) == 0 {
-		return nil
-	}
-	return st.add(sh.sameCreated(), " WHERE ", sh.unsent())
-}
-
-// sameCreated is an assignment that keeps MySQL from setting the time of creation anew,
-// as it does by itself with a timestamp: what is held is known by that time.
-func (sh *shape) sameCreated() string {
-	c := sh.column(sh.s.cfg.Mapping.CreatedAt)
-	if sh.s.cfg.Dialect != outbox.MySQL || !isTime(c.kind) {
-		return ""
-	}
-	return ", " + sh.s.d.quote(c.name) + " = " + sh.ref(c.name)
 }
 
 // saturate keeps a counter inside its column: one row at the limit must not fail the

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -21,7 +19,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	if err != nil {
 		return relay.Server{}, err
 	}
-	sh, err := s.look(ctx)
+	sh, err := s.look(ctx, server.Schema)
 	if err != nil {
 		return relay.Server{}, s.wrap("open", err)
 	}
@@ -37,7 +35,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	return server, nil
 }
 
-func (s *Store) look(ctx context.Context) (*shape, error) {
+func (s *Store) look(ctx context.Context, schema int) (*shape, error) {
 	t, err := s.d.describe(ctx, s.cfg.DB, s.cfg.Schema, s.cfg.Table)
 	if err != nil {
 		return nil, err
@@ -45,6 +43,14 @@ func (s *Store) look(ctx context.Context) (*shape, error) {
 	sh, err := s.newShape(t)
 	if err != nil {
 		return nil, err
+	}
+	if err := sh.checkSchema(schema); err != nil {
+		return nil, err
+	}
+	if sh.cursor != nil {
+		if err := sh.cursor.open(ctx); err != nil {
+			return nil, err
+		}
 	}
 	if err := sh.try(ctx); err != nil {
 		return nil, err
@@ -64,59 +70,6 @@ const adopt = `"postrider adopt" looks at the table and prints a mapping that fi
 
 func refuse(hint, format string, args ...any) error {
 	return relay.Misconfigured(relay.Hint(fmt.Errorf(format, args...), hint))
-}
-
-// newShape checks the mapping against the table.
-func (s *Store) newShape(t *table) (*shape, error) {
-	m := s.cfg.Mapping
-	if len(t.columns) == 0 {
-		return nil, refuse("correct schema and table", "not found")
-	}
-	var missing []string
-	for _, name := range m.Columns() {
-		if _, ok := t.columns[name]; !ok {
-			missing = append(missing, fmt.Sprintf("%q", name))
-		}
-	}
-	if missing != nil {
-		return nil, refuse(adopt, "no column %s", strings.Join(missing, ", "))
-	}
-	if t.partial {
-		return nil, refuse("ALTER ROLE … BYPASSRLS, or leave row-level security off this table", "row-level security hides rows from the relay")
-	}
-	sh := &shape{
-		s: s, t: t, id: t.columns[m.ID],
-		name: qualified(s.d, s.cfg.Schema, s.cfg.Table),
-		hold: s.cfg.Names.Expand(s.cfg.Dialect, "{{hold}}"),
-	}
-	if !slices.Contains([]kind{kindInt, kindUUID, kindText, kindBytes}, sh.id.kind) {
-		return nil, refuse(adopt, "column %q is of type %s: an id is an integer or a uuid", m.ID, sh.id.typ)
-	}
-	// MySQL finds a zero in a datetime or a date by IS NULL where the column has none.
-	sent := t.columns[m.Sent.Column]
-	zero := s.cfg.Dialect == outbox.MySQL && (sent.kind == kindLocalTime || sent.kind == kindDate)
-	if m.Sent.As == SentTime && !sent.nullable && !zero {
-		return nil, refuse("let it be NULL until the event is sent, or map a flag", "column %q is never NULL: every event would pass for sent", sent.name)
-	}
-	sh.uuids = sh.id.kind != kindInt
-	if t.reuses && !sh.uuids && m.Sent.As == SentDelete && m.EventID == "" && m.CreatedAt == "" {
-		return nil, refuse("map created_at or event_id, or make the id AUTOINCREMENT",
-			"column %q gives the ids of deleted rows to new ones: a late settlement would delete an event that was never sent", m.ID)
-	}
-	sh.byTime = m.Order == OrderCreated || m.Order == "" && sh.uuids && m.CreatedAt != ""
-	switch {
-	case t.isUnique(m.ID):
-	case m.CreatedAt != "" && t.isUnique(m.ID, m.CreatedAt) && s.cfg.Dialect != outbox.SQLite:
-		if created := t.columns[m.CreatedAt]; !isTime(created.kind) {
-			return nil, refuse("partition the table by a timestamp or a date",
-				"column %q is unique only together with %q, and %[2]q is of type %s: a sent row could not be named by it", m.ID, m.CreatedAt, created.typ)
-		}
-		sh.composite = true
-	default:
-		return nil, refuse("make a unique index on it, together with created_at where the table is partitioned by that",
-			"column %q is not unique: settling one event could settle another", m.ID)
-	}
-	return sh, nil
 }
 
 // qualified is a table's name. Without a schema, which only MySQL's can be, it is of
@@ -149,16 +102,30 @@ func (sh *shape) try(ctx context.Context) error {
 		return err
 	}
 	const grants = `run "postrider migrate up", and "postrider grants" for the relay's role`
-	own := (&stmt{d: sh.s.d}).add("DELETE FROM ", sh.hold, " WHERE 1 = 1")
-	if err := none(own); err != nil {
-		return relay.Misconfigured(relay.Hint(fmt.Errorf("our table %s: %w", sh.hold, err), grants))
+	ours := []string{sh.hold}
+	if sh.cursor != nil {
+		ours = append(ours, sh.cursor.progress, sh.cursor.tracked)
 	}
-	reads := (&stmt{d: sh.s.d}).add("SELECT ", sh.rowColumns("''"), " FROM ", sh.name, " t WHERE ", sh.eligible())
-	writes := []*stmt{reads, sh.markSent(time.Now())}
-	if tried := sh.markTried(time.Now(), 1); tried != nil {
-		writes = append(writes, tried)
+	for _, name := range ours {
+		if err := none((&stmt{d: sh.s.d}).add("DELETE FROM ", name, " WHERE 1 = 1")); err != nil {
+			return relay.Misconfigured(relay.Hint(fmt.Errorf("our table %s: %w", name, err), grants))
+		}
 	}
-	for _, st := range writes {
+	now := time.Now()
+	statements := []*stmt{
+		(&stmt{d: sh.s.d}).add("SELECT ", sh.rowColumns("''", false), " FROM ", sh.name, " t WHERE ", sh.eligible()),
+		sh.update(now).failed(now, 1, "a cause"),
+	}
+	switch {
+	case sh.s.replays != nil:
+		statements = append(statements, (&stmt{d: sh.s.d}).add(sh.s.d.remove(sh.name), " WHERE ", sh.unsent()))
+	case sh.cursor == nil:
+		statements = append(statements, sh.update(now).sent(), sh.update(now).dead())
+	}
+	for _, st := range statements {
+		if st == nil {
+			continue
+		}
 		if err := none(st); err != nil {
 			return relay.Misconfigured(relay.Hint(err, sh.s.granting()+"; the columns must take what the mapping says"))
 		}
@@ -188,14 +155,11 @@ func (sh *shape) checkEmptied(ctx context.Context) error {
 		sh.t.inserts, sh.t.deletes)
 }
 
-// countOdd bounds the count of rows that are no events.
-const countOdd = 1000
-
 // findings are what an operator should know about the table.
 func (sh *shape) findings(ctx context.Context) (out []relay.Finding, err error) {
 	add := func(problem, hint string) { out = append(out, relay.Finding{Problem: problem, Hint: hint}) }
 	m := sh.s.cfg.Mapping
-	if !sh.uuids && m.EventID == "" && sh.s.cfg.Database == "default" {
+	if (sh.id.integers() || sh.id.composite()) && m.EventID == "" && sh.s.cfg.Database == "default" {
 		add("events are named default/"+sh.s.source+"/ID: another database of the name default would send other events under the same names",
 			"give the database a name of its own in the configuration")
 	}
@@ -203,21 +167,19 @@ func (sh *shape) findings(ctx context.Context) (out []relay.Finding, err error) 
 		add("table "+sh.s.source+" is ordered by "+m.CreatedAt+": events of one key with the same time, or written by several servers, may be sent out of order",
 			"an id from a sequence orders them: order: id")
 	}
-	valid := sh.valid()
-	if len(valid) == 0 {
-		return out, nil
+	if sh.cursor != nil && sh.cursor.at.none() {
+		add("table "+sh.s.source+" has no integer or time that orders its rows: each fetch reads all of it, and the record of sent rows never shrinks",
+			"map created_at or order_by")
 	}
-	counts, err := query(ctx, sh.s.cfg.DB, fmt.Sprintf("SELECT count(*) FROM (SELECT 1 FROM %s t WHERE %s AND NOT coalesce(%s, false) LIMIT %d) o",
-		sh.name, sh.filtered(), strings.Join(valid, " AND "), countOdd), nil, func(scan func(...any) error) (n int, err error) {
-		err = scan(&n)
-		return n, err
-	})
-	if err != nil {
-		return nil, errors.Join(errors.New("count rows that are no events"), err)
+	if finding := sh.tryHistory(ctx); finding != nil {
+		out = append(out, *finding)
 	}
-	if n := counts[0]; n > 0 {
-		add(fmt.Sprintf("table %s: %d unsent rows are left out: without an id that is a number or a uuid (and a time, where it is unique only with that), without a topic of 1 to 255 bytes, or with a key above 1,024 bytes", sh.s.source, n),
-			"correct or delete them")
+	var report relay.Report
+	if err := sh.s.leftOut.count(ctx, sh, &report, false); err != nil {
+		return nil, errors.Join(errors.New("count the rows that are left out"), err)
+	}
+	for _, left := range report.LeftOut {
+		add(fmt.Sprintf("table %s: %d unsent rows are left out: %s", sh.s.source, left.Events, left.Reason), left.Hint)
 	}
 	return out, nil
 }

@@ -26,6 +26,9 @@ func (o *operated) Allows(a operate.Action) error {
 	case operate.Retry, operate.Skip, operate.Discard:
 		return nil
 	case operate.Replay, operate.RetryDead, operate.Prune:
+		if a == operate.Prune && o.cursor != nil {
+			return operate.Refuse("delete old rows with the application's own means", "Postrider never changes table %s", o.s.source)
+		}
 		return o.keepsSent()
 	}
 	return operate.Refuse(`change or delete the row with the application's own means; "postrider dead discard" removes the copy in a dead letter`,
@@ -34,11 +37,7 @@ func (o *operated) Allows(a operate.Action) error {
 
 // keepsSent refuses a table that has no history.
 func (o *operated) keepsSent() error {
-	switch sent := o.s.cfg.Mapping.Sent; {
-	case sent.As == SentDelete:
-		return operate.Refuse(`let the application write the event anew; "postrider dead show --payload" prints that of a dead letter`,
-			"table %s does not keep the rows that were sent", o.s.source)
-	case sent.As == SentTime && !o.column(sent.Column).nullable:
+	if sent := o.s.cfg.Mapping.Sent; sent.As == SentTime && !o.column(sent.Column).nullable {
 		return operate.Refuse("let it be NULL until the event is sent", "column %q marks unsent rows by a zero date", sent.Column)
 	}
 	return nil
@@ -49,11 +48,14 @@ func (o *operated) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, 
 		return nil, nil
 	}
 	for _, r := range refs {
-		o.parseID(r.Spelled) // notes an unusual spelling: another process may have read the row
+		o.id.parse(r.Spelled) // remembers it: another process may have read the row
+	}
+	if err := o.cursor.lock(ctx, tx); err != nil {
+		return nil, o.s.wrap("change", err)
 	}
 	switch op.Action {
 	case operate.Discard:
-		return o.ours.Own().Apply(ctx, tx, op, refs)
+		return o.ours.Copies().Apply(ctx, tx, op, refs)
 	case operate.Retry, operate.Skip:
 		done, err = o.release(ctx, tx, op.Action, refs)
 	case operate.RetryDead:
@@ -140,16 +142,18 @@ func (w *settling) named(ref operate.Ref) *state {
 
 func errUnchanged() error { return relay.Hint(errSilent, "see the triggers and rules of the table") }
 
-// lockMarked locks and returns those of the rows that are marked as sent.
-func (o *operated) lockMarked(ctx context.Context, tx *sql.Tx, refs []operate.Ref) (locked []operate.Event, err error) {
+// lockMarked locks and returns those of the rows that selectEvents selects for the state.
+func (o *operated) lockMarked(ctx context.Context, tx *sql.Tx, state operate.State, refs []operate.Ref) (locked []operate.Event, err error) {
 	size := max(len(refs), 1)
 	if o.s.cfg.Dialect == outbox.MySQL { // for a list it may scan the table, and wait for each open writer
 		size = 1
 	}
 	for some := range slices.Chunk(refs, size) {
-		st := o.selectEvents(operate.Delivered).add(" AND ")
-		o.among(st, relayRefs(some))
-		events, err := o.events(ctx, tx, st.add(o.forUpdate()), operate.Delivered, time.Time{})
+		st := o.selectEvents(state)
+		if st.add(" AND ", o.id.among(st, relayRefs(some))); o.cursor == nil { // else the lock on the progress serves
+			st.add(o.forUpdate())
+		}
+		events, err := o.events(ctx, tx, st, state, time.Time{})
 		if err != nil {
 			return nil, err
 		}
@@ -160,7 +164,7 @@ func (o *operated) lockMarked(ctx context.Context, tx *sql.Tx, refs []operate.Re
 
 // lockSent returns the rows that are still delivered as named, and keeps them so.
 func (o *operated) lockSent(ctx context.Context, tx *sql.Tx, refs []operate.Ref) (locked []operate.Ref, err error) {
-	events, err := o.lockMarked(ctx, tx, refs)
+	events, err := o.lockMarked(ctx, tx, operate.Delivered, refs)
 	for _, e := range events {
 		if e.State == operate.Delivered && slices.Contains(refs, e.Ref) {
 			locked = append(locked, e.Ref)
@@ -172,17 +176,19 @@ func (o *operated) lockSent(ctx context.Context, tx *sql.Tx, refs []operate.Ref)
 // revive trades dead letters for their rows. One whose row is gone stays: it is the last
 // copy of its event.
 func (o *operated) revive(ctx context.Context, tx *sql.Tx, op operate.Operation, letters []operate.Ref) ([]operate.Ref, error) {
-	var numbers []int64
-	var ids []outbox.ID
+	var named operate.Filter
 	for _, l := range letters {
-		if o.uuids {
-			ids = append(ids, l.EventID)
-		} else {
-			numbers = append(numbers, l.ID.Int())
+		switch {
+		case o.id.integers():
+			named.Rows = append(named.Rows, l.ID.Int())
+		case l.Spelled != "":
+			named.Texts = append(named.Texts, l.Spelled)
+		default:
+			named.EventIDs = append(named.EventIDs, l.EventID)
 		}
 	}
 	// Without a lock: a search by event id may read the whole table.
-	seen, err := o.search(ctx, tx, operate.Search{State: operate.Delivered, Filter: operate.Filter{Rows: numbers, EventIDs: ids}})
+	seen, err := o.search(ctx, tx, operate.Search{State: operate.Dead, Filter: named})
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +196,7 @@ func (o *operated) revive(ctx context.Context, tx *sql.Tx, op operate.Operation,
 	for i, e := range seen {
 		refs[i] = e.Ref
 	}
-	sent, err := o.lockMarked(ctx, tx, refs)
+	sent, err := o.lockMarked(ctx, tx, operate.Dead, refs)
 	if err != nil {
 		return nil, err
 	}
@@ -201,7 +207,7 @@ func (o *operated) revive(ctx context.Context, tx *sql.Tx, op operate.Operation,
 		})
 	}
 	letters = slices.DeleteFunc(slices.Clone(letters), func(l operate.Ref) bool { return rowOf(l) < 0 })
-	done, err := o.ours.Own().Apply(ctx, tx, operate.Operation{Action: operate.Discard}, letters)
+	done, err := o.ours.Copies().Apply(ctx, tx, operate.Operation{Action: operate.Discard}, letters)
 	if err != nil {
 		return nil, err
 	}
@@ -219,17 +225,7 @@ func (o *operated) unmark(ctx context.Context, tx *sql.Tx, op operate.Operation,
 	if len(refs) == 0 {
 		return nil
 	}
-	m, d := o.s.cfg.Mapping, o.s.d
-	value := "NULL"
-	if m.Sent.As == SentFlag {
-		value = "'0'" // of a boolean and of a number
-	}
-	st := (&stmt{d: d}).add("UPDATE ", o.name, " AS t SET ", d.quote(m.Sent.Column), " = ", value, o.sameCreated())
-	if m.Attempts != "" {
-		st.add(", ", d.quote(m.Attempts), " = 0")
-	}
-	o.among(st.add(" WHERE "), relayRefs(refs))
-	if _, err := tx.ExecContext(ctx, st.String(), st.args...); err != nil {
+	if err := o.makePending(ctx, tx, relayRefs(refs)); err != nil {
 		return err
 	}
 	w := &settling{shape: o.shape, tx: tx}
@@ -251,16 +247,25 @@ func (o *operated) unmark(ctx context.Context, tx *sql.Tx, op operate.Operation,
 	return w.keep(ctx, notes)
 }
 
+func (o *operated) makePending(ctx context.Context, tx *sql.Tx, refs []relay.Ref) error {
+	if o.cursor != nil {
+		return o.cursor.record(ctx, tx, refs, time.Time{})
+	}
+	now, err := o.s.clock(ctx, tx)
+	if err != nil {
+		return err
+	}
+	st := o.update(now).pending()
+	_, err = tx.ExecContext(ctx, st.add(" AND ", o.id.among(st, refs)).String(), st.args...)
+	return err
+}
+
 // remove deletes locked rows.
 func (o *operated) remove(ctx context.Context, tx *sql.Tx, refs []operate.Ref) error {
 	if len(refs) == 0 {
 		return nil
 	}
-	st := o.removeListed(relayRefs(refs))
-	if st == nil {
-		st = (&stmt{d: o.s.d}).add(o.s.d.remove(o.name), " WHERE ")
-		o.among(st, relayRefs(refs))
-	}
+	st := o.id.remove(relayRefs(refs))
 	result, err := tx.ExecContext(ctx, st.String(), st.args...)
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@ func TestFetch_OddIdsAreLeftOutAndCounted(t *testing.T) {
 	eachKind(t, func(t *testing.T, d *database) {
 		d.create(t, "events", `CREATE TABLE %s (id VARCHAR(40) UNIQUE, topic TEXT, payload TEXT, sent_at TEXT)`, "SELECT, UPDATE")
 		for _, row := range []string{
-			`NULL, 't', 'no id'`, `NULL, 't', 'no id'`, `'17', 't', 'no uuid'`, `'0190c8e2-0000-7000-8000-000000000003', '', 'no topic'`,
+			`NULL, 't', 'no id'`, `NULL, 't', 'no id'`, `'', 't', 'empty id'`, `'0190c8e2-0000-7000-8000-000000000003', '', 'no topic'`,
 			`'0190C8E2-0000-7000-8000-000000000001', 't', 'upper'`, `'0190c8e2000070008000000000000002', 't', 'bare'`,
 		} {
 			d.exec(t, "INSERT INTO "+d.table("events")+" (id, topic, payload) VALUES ("+row+")")
@@ -146,18 +146,9 @@ func TestS22_TheIndexOfUnsentRowsIsUsed(t *testing.T) {
 		s := d.open(t, Config{Table: "events", Mapping: Mapping{
 			ID: "id", Topic: "=t", Payload: "payload", CreatedAt: "at", Order: OrderCreated, Sent: Sent{Column: "sent_at"},
 		}})
-		st := s.shape.Load().selectPending(time.Now(), relay.FetchQuery{Skip: []relay.RowID{{Lo: 100}, {Lo: 200}}}, nil)
-		plan, err := query(t.Context(), d.DB, on.explain+st.String()+on.limit, st.args, func(scan func(...any) error) (line string, err error) {
-			var a, b, c any
-			if d.dialect == outbox.SQLite {
-				err = scan(&a, &b, &c, &line)
-			} else {
-				err = scan(&line)
-			}
-			return line, err
-		})
-		if text := strings.Join(plan, "\n"); err != nil || !strings.Contains(text, on.used) {
-			t.Errorf("%v\n%s", err, text)
+		st := fetchStatement(t, s, relay.FetchQuery{Skip: []relay.RowID{{Lo: 100}, {Lo: 200}}})
+		if plan := d.plan(t, on.explain+st.String()+on.limit, st.args); !strings.Contains(plan, on.used) {
+			t.Error(plan)
 		}
 	})
 }

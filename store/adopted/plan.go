@@ -27,10 +27,19 @@ func mostly(condition string) string { return "CASE WHEN " + condition + " THEN 
 // followIndex makes a transaction read rows in the order of an index. It does not where
 // that might be an index which has the sent rows too.
 func (sh *shape) followIndex(ctx context.Context, tx querier) error {
-	m := sh.s.cfg.Mapping
-	indexes := sh.t.predicates[m.CreatedAt]
-	hasSent := func(condition string) bool { return condition == "" || !strings.Contains(condition, m.Sent.Column) }
-	if !sh.byTime || len(indexes) == 0 || slices.ContainsFunc(indexes, hasSent) {
+	m, order := sh.s.cfg.Mapping, sh.orderColumn()
+	indexes := sh.t.predicates[order]
+	hasSent := func(condition string) bool {
+		if m.Status.Column != "" && strings.Contains(condition, m.Status.Column) {
+			return false
+		}
+		return condition == "" || !strings.Contains(condition, m.Sent.Column) || m.Sent.As == SentStatus || m.Sent.As == SentCursor
+	}
+	// An index on the status and the order has the rows of one status in order.
+	byStatus := len(m.Status.Pending) == 1 && !m.Status.TakeOver && slices.ContainsFunc(sh.t.heads, func(head []string) bool {
+		return slices.Equal(head, []string{m.Status.Column, order})
+	})
+	if order == "" || len(indexes) == 0 && !byStatus || slices.ContainsFunc(indexes, hasSent) {
 		return nil
 	}
 	_, err := tx.ExecContext(ctx, "SET LOCAL enable_sort = off")

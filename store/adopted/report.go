@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -26,6 +27,9 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 	if err == nil {
 		err = sh.countHeld(ctx, &report)
 	}
+	if err == nil {
+		err = s.leftOut.count(ctx, sh, &report, true)
+	}
 	slices.SortFunc(report.Topics, func(a, b relay.TopicReport) int { return cmp.Compare(a.Topic, b.Topic) })
 	return report, s.wrap("report on", err)
 }
@@ -41,16 +45,26 @@ func topicOf(r *relay.Report, name string) *relay.TopicReport {
 }
 
 func (sh *shape) countPending(ctx context.Context, report *relay.Report) error {
-	m := sh.s.cfg.Mapping
 	now, err := sh.s.clock(ctx, sh.s.cfg.DB)
 	if err != nil {
 		return err
 	}
+	ways, err := sh.scans(ctx, sh.s.cfg.DB)
+	for _, way := range ways {
+		if err := sh.countScan(ctx, way, now, report); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+func (sh *shape) countScan(ctx context.Context, way scan, now time.Time, report *relay.Report) error {
+	m := sh.s.cfg.Mapping
 	st := &stmt{d: sh.s.d}
 	st.add("SELECT topic, past, available, min(created), count(*) FROM (SELECT ", sh.topic(), " AS topic, CASE WHEN ")
 	sh.addPast(st, m.AvailableAt, now)
-	st.add(" THEN 1 ELSE 0 END AS past, ", sh.micros(m.AvailableAt), " AS available, ", sh.micros(m.CreatedAt), " AS created FROM ", sh.name, " t WHERE ", sh.eligible(),
-		" ORDER BY ", sh.order(), " LIMIT ", strconv.Itoa(reportRows), ") o GROUP BY topic, past, available")
+	st.add(" THEN 1 ELSE 0 END AS past, ", sh.micros(m.AvailableAt), " AS available, ", sh.micros(m.CreatedAt), " AS created", way.from, sh.andValid(),
+		" ORDER BY ", way.order, " LIMIT ", strconv.Itoa(reportRows), ") o GROUP BY topic, past, available")
 	type group struct {
 		topic, available, created string
 		past, n                   int64

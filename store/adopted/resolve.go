@@ -2,6 +2,8 @@ package adopted
 
 import (
 	"context"
+	"errors"
+	"slices"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -22,10 +24,14 @@ func (s *Store) Resolve(ctx context.Context, query string, ids []relay.RowID, ro
 	}
 	own, ints := s.cfg.Own.(relay.Resolver)
 	byUUID, uuids := s.cfg.Own.(uuidResolver)
+	// The row of a replayed event is gone, and the query could not name a hashed id.
+	ids = slices.DeleteFunc(slices.Clone(ids), isReplay)
 	switch {
-	case sh.uuids && uuids:
+	case slices.ContainsFunc(sh.id.spellAll(ids), sh.id.hashed):
+		return "", relay.Misconfigured(relay.Hint(errors.New("resolve needs ids that are integers or uuids"), "send the payload that is in the table"))
+	case !sh.id.integers() && uuids:
 		return byUUID.ResolveUUIDs(ctx, query, ids, row)
-	case !sh.uuids && ints:
+	case sh.id.integers() && ints:
 		return own.Resolve(ctx, query, ids, row)
 	}
 	return "", relay.Hint(errNoResolve, "send the payload that is in the table")

@@ -1,6 +1,7 @@
 package adopted
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -74,10 +76,10 @@ func (sh *shape) prune(ctx context.Context) (kept relay.Kept, err error) {
 // aged is the column from whose time the retention counts.
 func (sh *shape) aged() column {
 	m := sh.s.cfg.Mapping
-	if m.Sent.As == SentTime {
+	if m.Sent.As.timed() {
 		return sh.column(m.Sent.Column)
 	}
-	return sh.column(m.CreatedAt)
+	return sh.column(cmp.Or(m.SentAt, m.CreatedAt))
 }
 
 // checkPrune refuses a table that cannot be pruned as the mapping says.
@@ -107,8 +109,8 @@ func (sh *shape) deleteExpired(ctx context.Context, cut time.Time) (kept relay.K
 	}
 	var removed int64
 	err = sh.s.write(ctx, func(tx *sql.Tx) error {
-		st := sh.selectExpired(cut).add(" AND ")
-		sh.among(st, old)
+		st := sh.selectExpired(cut)
+		st.add(" AND ", sh.id.among(st, old))
 		locked, err := sh.named(ctx, tx, st.add(d.claim()))
 		if err != nil || len(locked) == 0 {
 			return err
@@ -134,12 +136,7 @@ func (sh *shape) deleteExpired(ctx context.Context, cut time.Time) (kept relay.K
 
 // deleteLocked repeats the condition: an id's other spellings may name another row.
 func (sh *shape) deleteLocked(ctx context.Context, tx *sql.Tx, rows []relay.Ref, cut time.Time) (sql.Result, error) {
-	d := sh.s.d
-	st := sh.removeListed(rows)
-	if st == nil {
-		st = (&stmt{d: d}).add(d.remove(sh.name), " WHERE ")
-		sh.among(st, rows)
-	}
+	st := sh.id.remove(rows)
 	sh.addSentBefore(st.add(" AND "), cut)
 	return tx.ExecContext(ctx, st.String(), st.args...)
 }
@@ -147,9 +144,9 @@ func (sh *shape) deleteLocked(ctx context.Context, tx *sql.Tx, rows []relay.Ref,
 // selectExpired is a query for named; conditions may follow.
 func (sh *shape) selectExpired(cut time.Time) *stmt {
 	st := &stmt{d: sh.s.d}
-	st.add("SELECT ", sh.text(sh.id.name), ", ", sh.micros(sh.s.cfg.Mapping.CreatedAt), " FROM ", sh.name, " t WHERE ")
+	st.add("SELECT ", sh.id.raw(), ", ", sh.micros(sh.s.cfg.Mapping.CreatedAt), " FROM ", sh.name, " t WHERE ")
 	sh.addSentBefore(st, cut)
-	return st.add(sh.andWhere(), sh.and(sh.valid()), " AND NOT (", sh.isDead(), ")")
+	return st.add(sh.andWhere(), sh.andValid(), " AND NOT (", sh.isDead(), ")")
 }
 
 // named reads ids and times of creation.
@@ -157,7 +154,7 @@ func (sh *shape) named(ctx context.Context, q querier, st *stmt) ([]relay.Ref, e
 	return query(ctx, q, st.String(), st.args, func(scan func(...any) error) (relay.Ref, error) {
 		var raw, created string
 		err := scan(&raw, &created)
-		id, _ := sh.parseID(raw)
+		id, _ := sh.id.parse(raw)
 		return relay.Ref{ID: id, Created: sh.parseCreated(created)}, err
 	})
 }
@@ -168,6 +165,9 @@ func (sh *shape) addSentBefore(st *stmt, cut time.Time) {
 	d, c := sh.s.d, sh.aged()
 	if sent := sh.s.cfg.Mapping.Sent; sent.As == SentFlag {
 		st.add(sh.ref(sent.Column), " = ", d.truth(sh.column(sent.Column).kind), " AND ")
+	}
+	if sh.state.values.Sent != "" {
+		st.add(sh.state.has(sh.state.values.Sent), " AND ")
 	}
 	switch at := sh.ref(c.name); {
 	case isTime(c.kind):
@@ -183,8 +183,8 @@ func (sh *shape) addSentBefore(st *stmt, cut time.Time) {
 // isDead is whether a row has a dead letter, which names it as insertDead says.
 func (sh *shape) isDead() string {
 	dead := sh.s.cfg.Names.Expand(sh.s.cfg.Dialect, " FROM {{dead}} d)")
-	if !sh.uuids {
-		return sh.ref(sh.id.name) + " IN (SELECT d.id" + dead
+	if sh.id.integers() {
+		return sh.id.order() + " IN (SELECT d.id" + dead
 	}
 	digits := func(text string) string {
 		if sh.s.cfg.Dialect == outbox.MySQL { // where bytes have no case
@@ -196,5 +196,9 @@ func (sh *shape) isDead() string {
 	if event := sh.s.cfg.Mapping.EventID; event != "" {
 		among += " OR " + digits(sh.text(event)) + among
 	}
-	return digits(sh.text(sh.id.name)) + among
+	if sh.id.hashable() {
+		row := sh.s.d.path("d.headers", column{typ: "jsonb", kind: kindJSON}, []string{operate.RowHeader}, sh.s.cfg.Names)
+		among += " OR " + sh.id.raw() + " IN (SELECT coalesce(" + row + ", '')" + dead
+	}
+	return digits(sh.id.raw()) + among
 }

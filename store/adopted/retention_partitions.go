@@ -169,14 +169,18 @@ func (sh *shape) expired(ctx context.Context, p partition, now time.Time) (bool,
 		return sh.ref(c.name) + " >= " + sh.s.d.time(c.kind, fmt.Sprint(at.UnixMicro()))
 	}
 	odd := since(now.AddDate(0, 0, 2)) + " OR NOT " + since(time.Unix(plausible, 0))
-	if sent := sh.s.cfg.Mapping.Sent; sent.As == SentFlag {
-		odd += " OR " + sh.ref(c.name) + " IS NULL OR " + sh.ref(sent.Column) + " <> " + sh.s.d.truth(sh.column(sent.Column).kind)
+	sent := sh.s.cfg.Mapping.Sent
+	if sent.As != SentTime {
+		odd += " OR " + sh.ref(c.name) + " IS NULL"
+	}
+	if sent.As == SentFlag {
+		odd += " OR " + sh.ref(sent.Column) + " <> " + sh.s.d.truth(sh.column(sent.Column).kind)
 	}
 	for _, check := range []struct {
 		row string
 		obstacle
 	}{
-		{sh.unsent(), obstacle{"it has unsent rows", `"postrider status" says what they wait for`}},
+		{sh.state.undelivered(), obstacle{"it has unsent rows", `"postrider status" says what they wait for`}},
 		{sh.isDead(), obstacle{"it has rows that are dead letters", "retry or discard them"}},
 		{odd, obstacle{"it has rows with a time or a flag that no relay writes", "correct or delete them"}},
 		{row: since(now.Add(-sh.s.cfg.Retention))},
@@ -191,7 +195,7 @@ func (sh *shape) expired(ctx context.Context, p partition, now time.Time) (bool,
 
 func (sh *shape) drop(ctx context.Context, p partition) (obstacle, error) {
 	literal := sh.s.d.literal
-	check := fmt.Sprintf(blockCheck, p.oid, literal(p.name), literal(sh.name), p.name, sh.unsent())
+	check := fmt.Sprintf(blockCheck, p.oid, literal(p.name), literal(sh.name), p.name, sh.state.undelivered())
 	_, err := sh.s.cfg.DB.ExecContext(ctx, fmt.Sprintf(scriptDrop, sh.name, p.name, literal(check)))
 	switch sqlState(err) {
 	case "55P03", "57014", "40P01": // lock_timeout, statement_timeout, deadlock

@@ -5,8 +5,8 @@ import (
 	"context"
 	"database/sql"
 	"encoding/binary"
-	"encoding/json"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -24,8 +24,11 @@ type found struct {
 	raw     string // its id, as the database spells it
 	guard   string
 	created string // its time, as the database spells it
+	ordinal string // its value of Mapping.OrderBy
 	place   int64
-	size    int64 // of a payload that is not here yet; 0 if it is
+	sortKey string // of a hashed id
+	about   []byte // what is sent beside the payload, for the digest
+	size    int64  // of a payload that is not here yet; 0 if it is
 	closed  bool
 
 	held    relay.Held
@@ -33,15 +36,18 @@ type found struct {
 }
 
 // rowColumns are what scan reads; note is the text of what we know about the row,
-// further columns follow.
-func (sh *shape) rowColumns(note string) string {
-	m, d := sh.s.cfg.Mapping, sh.s.d
-	payload, size := sh.payload()
-	return strings.Join([]string{
-		d.text(sh.ref(sh.id.name), sh.id.kind), sh.guard(), sh.text(m.EventID), sh.micros(m.CreatedAt), sh.micros(m.AvailableAt),
-		sh.topic(), sh.key(), sh.value(m.Type), sh.headers(), sh.text(m.Attempts), note,
-		size, "CASE WHEN " + size + " <= " + strconv.Itoa(inlineBytes) + " THEN " + payload + " END",
-	}, ", ")
+// further columns follow. A large payload is left out unless whole is set.
+func (sh *shape) rowColumns(note string, whole bool) string {
+	m := sh.s.cfg.Mapping
+	expr, kind, size := sh.payload()
+	payload := sh.s.d.bytes(expr, kind)
+	if !whole {
+		payload = "CASE WHEN " + size + " <= " + strconv.Itoa(inlineBytes) + " THEN " + payload + " END"
+	}
+	return strings.Join(slices.Concat([]string{
+		sh.id.raw(), sh.guard(), sh.text(m.EventID), sh.micros(m.CreatedAt), sh.micros(m.AvailableAt), sh.text(m.OrderBy),
+		sh.topic(), sh.key(), sh.value(m.Type), sh.text(m.Attempts), note, size, payload,
+	}, sh.headerColumns()), ", ")
 }
 
 // noteOf is the note of a held row h.
@@ -61,16 +67,17 @@ func (f *found) readNote(note string) {
 // scan reads a row. One that cannot be told from others has no place in the result.
 // Where the table has no time of creation, age counts from now.
 func (sh *shape) scan(now time.Time, scan func(...any) error, more ...any) (f found, ok bool, err error) {
-	var event, available, headers, attempts string
+	var event, available, attempts string
 	var note sql.NullString
 	var size sql.NullInt64
-	err = scan(append([]any{
-		&f.raw, &f.guard, &event, &f.created, &available, &f.Topic, &f.Key.Key, &f.Type, &headers, &attempts, &note, &size, &f.Payload,
-	}, more...)...)
+	headers := newHeaderValues(sh.s.cfg.Mapping)
+	err = scan(slices.Concat([]any{
+		&f.raw, &f.guard, &event, &f.created, &available, &f.ordinal, &f.Topic, &f.Key.Key, &f.Type, &attempts, &note, &size, &f.Payload,
+	}, headers.targets(), more)...)
 	if err != nil {
 		return f, false, err
 	}
-	if f.ID, ok = sh.parseID(f.raw); !ok {
+	if f.ID, ok = sh.id.parse(f.raw); !ok {
 		return f, false, nil
 	}
 	f.Created, f.Available = sh.parseCreated(f.created), parseTime(available)
@@ -80,81 +87,82 @@ func (sh *shape) scan(now time.Time, scan func(...any) error, more ...any) (f fo
 	if f.Available.After(f.Queued) {
 		f.Queued = f.Available
 	}
-	f.ContentType = "application/json"
-	f.Headers = parseHeaders(headers)
+	f.Headers, f.ContentType = headers.parse()
+	f.about = headers.describe(f.Topic, f.Key.Key, f.Type)
 	f.Attempts, _ = strconv.Atoi(attempts)
 	f.readNote(note.String)
 	sh.identify(&f, event)
-	f.place = sh.place(&f)
+	sh.locate(&f)
 	switch {
 	case !size.Valid:
 		f.Payload = nil // a tombstone
-	case size.Int64 > inlineBytes:
+	case f.Payload == nil && size.Int64 > inlineBytes:
 		f.size = size.Int64
+		return f, true, nil
 	case f.Payload == nil:
 		f.Payload = []byte{} // drivers do not all tell it from NULL
 	}
+	f.seal()
 	return f, true, nil
 }
 
 // parseCreated reads a time of creation. One that is part of the key has to find its
 // row again, so its unit is not guessed.
 func (sh *shape) parseCreated(text string) time.Time {
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil && sh.composite {
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil && sh.id.created != nil {
 		return time.UnixMicro(n).UTC()
 	}
 	return parseTime(text)
 }
 
-// identify gives the event its identity: a uuid of the table, or the names of the
-// database and the table with the id. Where there is no uuid, the event id that
-// lanes and settling go by is made of the row's id.
+// identify gives the event its identity: a uuid of the table, a text id as it was written,
+// or the names of the database and the table with the id. Where there is no uuid, the
+// event id that lanes and settling go by is made of the row's id.
 func (sh *shape) identify(f *found, event string) {
+	asWritten := sh.s.cfg.Mapping.IDAs == IDText
 	if id, ok := parseUUID(event); ok {
-		f.EventID = id
+		if f.EventID = id; asWritten {
+			f.Identity = event
+		}
 		return
 	}
-	binary.BigEndian.PutUint64(f.EventID[:8], f.ID.Hi)
-	binary.BigEndian.PutUint64(f.EventID[8:], f.ID.Lo)
-	if event != "" || !sh.uuids {
-		f.Identity = sh.s.cfg.Database + "/" + sh.s.source + "/" + f.raw
+	f.EventID = eventIDOf(f.ID)
+	switch hashed := sh.id.hashed(f.raw); {
+	case event != "" && asWritten:
+		f.Identity = event
+	case event != "" || sh.id.integers() || sh.id.composite():
+		f.Identity = sh.s.identityPrefix() + f.raw
+	case hashed || sh.id.texts() && (asWritten || !looksLikeUUID(f.raw)):
+		f.Identity = sh.id.written(f.raw)
 	}
 }
 
-// place is where the row stands in the order; rows of one place are ordered by id.
-func (sh *shape) place(f *found) int64 {
+// identityPrefix begins the identity of an event whose id is unique in its table only.
+func (s *Store) identityPrefix() string { return s.cfg.Database + "/" + s.source + "/" }
+
+// locate finds where the row stands in the order; rows of one place are ordered by id.
+func (sh *shape) locate(f *found) {
+	if sh.id.hashed(f.raw) {
+		f.sortKey = sh.id.sortKey(f.raw)
+	}
 	switch {
 	case sh.byTime:
-		return f.Created.UnixMicro()
-	case sh.uuids:
-		return int64(f.ID.Hi >> 1)
+		f.place = f.Created.UnixMicro()
+	case sh.s.cfg.Mapping.OrderBy != "":
+		f.place, _ = strconv.ParseInt(f.ordinal, 10, 64)
+	case sh.id.integers():
+		f.place = f.ID.Int()
+	case f.sortKey != "":
+		var head [8]byte
+		copy(head[:], f.sortKey)
+		f.place = int64(binary.BigEndian.Uint64(head[:]) >> 1)
+	default:
+		f.place = int64(f.ID.Hi >> 1)
 	}
-	return f.ID.Int()
 }
 
 func inOrder(a, b *found) int {
-	return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.ID.Hi, b.ID.Hi), cmp.Compare(a.ID.Lo, b.ID.Lo))
-}
-
-// parseHeaders reads a JSON object. A value that is no text is taken in its JSON
-// form, and NULL is no header.
-func parseHeaders(text string) map[string]string {
-	var raw map[string]json.RawMessage
-	if text == "" || json.Unmarshal([]byte(text), &raw) != nil || len(raw) == 0 {
-		return nil
-	}
-	headers := make(map[string]string, len(raw))
-	for name, value := range raw {
-		var s string
-		switch {
-		case string(value) == "null":
-			continue
-		case json.Unmarshal(value, &s) != nil:
-			s = string(value)
-		}
-		headers[name] = s
-	}
-	return headers
+	return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.sortKey, b.sortKey), cmp.Compare(a.ID.Hi, b.ID.Hi), cmp.Compare(a.ID.Lo, b.ID.Lo))
 }
 
 // loadBytes bounds what one query for payloads reads, by their guessed sizes.
@@ -207,18 +215,18 @@ func (sh *shape) loadNext(ctx context.Context, q querier, rows []found, bytes in
 		wanted[r.ID], ids = r, append(ids, r.ID)
 	}
 	st := &stmt{d: sh.s.d}
-	payload, _ := sh.payload()
-	st.add("SELECT ", sh.s.d.text(sh.ref(sh.id.name), sh.id.kind), ", ", sh.guard(), ", ", payload, " FROM ", sh.name, " t WHERE ")
-	st.add(sh.s.d.in(sh.ref(sh.id.name), sh.id, st.arg(sh.list(len(ids), func(i int) relay.RowID { return ids[i] }))))
+	payload, kind, _ := sh.payload()
+	st.add("SELECT ", sh.id.raw(), ", ", sh.guard(), ", ", sh.s.d.bytes(payload, kind), " FROM ", sh.name, " t WHERE ", sh.id.in(st, ids))
 	_, err = query(ctx, q, st.String(), st.args, func(scan func(...any) error) (struct{}, error) {
 		var raw, guard string
 		var payload []byte
 		if err := scan(&raw, &guard, &payload); err != nil {
 			return struct{}{}, err
 		}
-		id, _ := sh.parseID(raw)
+		id, _ := sh.id.parse(raw)
 		if r := wanted[id]; r != nil && r.guard == guard {
 			r.Payload, r.size = payload, 0
+			r.seal()
 		}
 		return struct{}{}, nil
 	})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"time"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -23,47 +22,37 @@ import (
 // until somebody marks or deletes them. The settlement returns an error that names
 // the first.
 
-// markSent is the statement that marks all unsent rows; conditions follow.
-func (sh *shape) markSent(now time.Time) *stmt {
-	st, sent := &stmt{d: sh.s.d}, sh.s.cfg.Mapping.Sent
-	if sent.As == SentDelete {
-		return st.add(sh.s.d.remove(sh.name), " WHERE ", sh.unsent())
-	}
-	c := sh.column(sent.Column)
-	st.add("UPDATE ", sh.name, " AS t SET ", sh.s.d.quote(c.name), " = ")
-	if sent.As == SentFlag {
-		st.add(sh.s.d.truth(c.kind))
-	} else {
-		st.add(sh.s.d.time(c.kind, st.arg(sh.s.stamp(now, c))))
-	}
-	return st.add(sh.sameCreated(), " WHERE ", sh.unsent())
-}
+// marking makes the statement that ends events, as sent ones or as dead letters.
+type marking func(*update) *stmt
 
 // markListed is the statement that marks the named rows.
-func (w *settling) markListed(refs []relay.Ref) *stmt {
-	if w.s.cfg.Mapping.Sent.As == SentDelete {
-		if st := w.removeListed(refs); st != nil {
-			return st
-		}
+func (w *settling) markListed(refs []relay.Ref, how marking) *stmt {
+	if w.s.replays != nil {
+		return w.id.remove(refs).add(" AND ", w.unsent())
 	}
-	st := w.markSent(w.now).add(" AND ")
-	w.among(st, refs)
-	return st
+	st := how(w.update(w.now))
+	return st.add(" AND ", w.id.among(st, refs))
 }
 
-// send marks rows as sent and forgets what we knew of them.
-func (w *settling) send(ctx context.Context, rows []*state) error {
-	var open, stuck []*state
-	var known []string
-	for _, r := range rows {
-		if r.held != heldSent { // else an earlier settlement has seen to it
-			open = append(open, r)
-		}
-	}
+// send marks rows as ended and forgets what we knew of them.
+func (w *settling) send(ctx context.Context, open []*state, how marking) error {
 	if len(open) == 0 {
 		return nil
 	}
-	refused, err := w.sendAll(ctx, open)
+	var stuck []*state
+	var known []string
+	if w.cursor != nil {
+		for _, r := range open {
+			if r.known {
+				known = append(known, r.raw)
+			}
+		}
+		if err := w.cursor.record(ctx, w.tx, refsOf(open), w.now); err != nil {
+			return err
+		}
+		return w.forget(ctx, w.tx, known)
+	}
+	refused, err := w.sendAll(ctx, open, how)
 	if err != nil {
 		return err
 	}
@@ -77,7 +66,7 @@ func (w *settling) send(ctx context.Context, rows []*state) error {
 			cause = errSilent
 			// The trigger may have moved the time by which the row is known. After a
 			// delete, another time is another event that got the id.
-			if w.timed() && !w.composite && w.s.cfg.Mapping.Sent.As != SentDelete {
+			if w.timed() && w.id.created == nil && w.s.cfg.Mapping.Sent.As != SentDelete {
 				r.guard = guard
 			}
 		}
@@ -118,9 +107,9 @@ const heldSent relay.Held = "sent"
 var errSilent = errors.New("the table left the row as it was")
 
 // sendAll marks rows, and returns those that were refused with the reason.
-func (w *settling) sendAll(ctx context.Context, rows []*state) (map[*state]error, error) {
+func (w *settling) sendAll(ctx context.Context, rows []*state, how marking) (map[*state]error, error) {
 	mark := func() error {
-		st := w.markListed(refsOf(rows))
+		st := w.markListed(refsOf(rows), how)
 		_, err := w.tx.ExecContext(ctx, st.String(), st.args...)
 		// A deferred trigger would act when nobody looks any more. Not before the mark:
 		// the table's other triggers may rely on what is deferred.
@@ -139,17 +128,20 @@ func (w *settling) sendAll(ctx context.Context, rows []*state) (map[*state]error
 	case len(rows) == 1:
 		return map[*state]error{rows[0]: w.s.d.reason(err)}, nil
 	}
-	refused, err := w.sendAll(ctx, rows[:len(rows)/2])
+	refused, err := w.sendAll(ctx, rows[:len(rows)/2], how)
 	if err != nil {
 		return nil, err
 	}
-	more, err := w.sendAll(ctx, rows[len(rows)/2:])
+	more, err := w.sendAll(ctx, rows[len(rows)/2:], how)
 	if refused == nil {
 		return more, err
 	}
 	maps.Copy(refused, more)
 	return refused, err
 }
+
+// errBroken says that a transaction cannot go on.
+var errBroken = errors.New("the transaction has ended")
 
 // savepoint undoes what do did if it fails, and keeps the transaction.
 func (w *settling) savepoint(ctx context.Context, do func() error) error {
@@ -159,7 +151,7 @@ func (w *settling) savepoint(ctx context.Context, do func() error) error {
 	failed := do()
 	if failed != nil {
 		if _, err := w.tx.ExecContext(ctx, "ROLLBACK TO SAVEPOINT one"); err != nil {
-			return errors.Join(failed, err)
+			return errors.Join(failed, err, errBroken)
 		}
 	}
 	if _, err := w.tx.ExecContext(ctx, "RELEASE SAVEPOINT one"); err != nil {
@@ -171,13 +163,12 @@ func (w *settling) savepoint(ctx context.Context, do func() error) error {
 // unmarked finds the rows that are unsent after all, with their guards.
 func (w *settling) unmarked(ctx context.Context, rows []*state, refused map[*state]error) (map[relay.RowID]string, error) {
 	st := &stmt{d: w.s.d}
-	st.add("SELECT ", w.s.d.text(w.ref(w.id.name), w.id.kind), ", ", w.guard(), " FROM ", w.name, " t WHERE ", w.unsent(), " AND ")
-	w.among(st, refsOf(rows))
+	st.add("SELECT ", w.id.raw(), ", ", w.guard(), " FROM ", w.name, " t WHERE ", w.unsent(), " AND ", w.id.among(st, refsOf(rows)))
 	left := map[relay.RowID]string{}
 	_, err := query(ctx, w.tx, st.String(), st.args, func(scan func(...any) error) (struct{}, error) {
 		var raw, guard string
 		err := scan(&raw, &guard)
-		id, _ := w.parseID(raw)
+		id, _ := w.id.parse(raw)
 		left[id] = guard
 		return struct{}{}, err
 	})

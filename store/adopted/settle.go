@@ -1,12 +1,13 @@
 package adopted
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"slices"
-	"strconv"
 	"time"
 
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -21,25 +22,25 @@ func (s *Store) Settle(ctx context.Context, batch relay.Settlement) (relay.Settl
 	if err != nil {
 		return relay.Settled{}, err
 	}
-	if len(batch.Delivered)+len(batch.Marks)+len(batch.Dead) == 0 {
-		return relay.Settled{}, nil
+	batch, replayed, err := s.replays.settle(ctx, batch)
+	if err != nil || len(batch.Delivered)+len(batch.Marks)+len(batch.Dead) == 0 {
+		return replayed, err
 	}
 	w := &settling{shape: sh, batch: batch}
-	run := func(tx *sql.Tx) error { return w.run(ctx, tx) }
-	err = s.write(ctx, run)
-	if s.d.rowFault(err) {
+	if err = w.commit(ctx); s.d.rowFault(err) {
 		w.careful = true
-		err = s.write(ctx, run)
+		err = w.commit(ctx)
 	}
 	if err != nil {
 		return relay.Settled{}, s.wrap("settle events of", err)
 	}
+	sh.cursor.settled(ctx, len(batch.Delivered))
 	if len(batch.Marks) > 0 {
 		s.waiting.Store(true)
 	}
 	// All is committed, and when the caller repeats the settlement there is nothing
 	// left to do. The error is for its log.
-	return relay.Settled{Missed: w.missed}, s.wrap("settle events of", w.stuck)
+	return relay.Settled{Missed: replayed.Missed + w.missed, History: cmp.Or(w.unkept, replayed.History)}, s.wrap("settle events of", w.stuck)
 }
 
 // settling is one settlement under way.
@@ -48,111 +49,150 @@ type settling struct {
 	batch   relay.Settlement
 	careful bool
 	claimed bool // of a competing claim: if it fails, its events are sent again
+	locked  bool // the claim has held the locks of the rows since it read them
 
 	tx     *sql.Tx
 	rows   map[relay.RowID][]*state
 	now    time.Time
 	missed int
 	stuck  error // some rows cannot be marked as sent
+	unkept error // delivered rows were deleted without a copy in the history
 }
 
 // state is a row as a settlement finds it.
 type state struct {
 	found
 	known bool // it has a row among our held ones
+	large bool // its payload is not kept in memory
+}
+
+// commit runs the settlement in a transaction of its own.
+//
+// Nobody may change a row between its reading and its marking. Where the role may not lock
+// rows, a snapshot has the same effect: the server refuses to delete a row that was changed
+// since, and the settlement begins again.
+func (w *settling) commit(ctx context.Context) (err error) {
+	options := sql.TxOptions{Isolation: w.s.d.isolation()}
+	if w.t.unlockable && w.cursor == nil {
+		options.Isolation = w.s.d.snapshot()
+	}
+	for range 3 {
+		err = w.s.transact(ctx, options, w.s.d.begin(), func(tx *sql.Tx) error { return w.run(ctx, tx) })
+		if sqlState(err) != "40001" { // serialization_failure
+			break
+		}
+	}
+	return err
 }
 
 func (w *settling) run(ctx context.Context, tx *sql.Tx) error {
-	w.tx, w.missed, w.stuck = tx, 0, nil
-	refs := slices.Clone(w.batch.Delivered)
-	for _, m := range w.batch.Marks {
-		refs = append(refs, m.Ref)
-	}
-	for _, d := range w.batch.Dead {
-		refs = append(refs, d.Ref)
-	}
-	if err := w.read(ctx, refs); err != nil {
+	w.tx, w.missed, w.stuck, w.unkept, w.rows = tx, 0, nil, nil, nil
+	if err := w.cursor.lock(ctx, tx); err != nil {
 		return err
 	}
-	gone, err := w.bury(ctx)
-	if err != nil {
+	ended := slices.Concat(w.batch.Delivered, mapped(w.batch.Dead, func(d relay.Death) relay.Ref { return d.Ref }))
+	if err := w.readWhole(ctx, ended); err != nil {
 		return err
 	}
+	marked := mapped(w.batch.Marks, func(m relay.Mark) relay.Ref { return m.Ref })
+	if err := w.readRows(ctx, slices.DeleteFunc(marked, func(ref relay.Ref) bool { return w.find(ref) != nil }), false, ""); err != nil {
+		return err
+	}
+	if err := w.bury(ctx); err != nil {
+		return err
+	}
+	var gone, changed []*state
 	for _, ref := range w.batch.Delivered {
-		if row := w.find(ref); row != nil {
-			gone = append(gone, row)
-		} else {
+		switch row := w.find(ref); {
+		case row == nil:
 			w.missed++
+		case row.changedSince(ref):
+			w.missed++
+			row.Generation = max(row.Generation+1, changedGeneration)
+			changed = append(changed, row)
+		case row.held != heldSent: // else an earlier settlement has seen to it
+			gone = append(gone, row)
 		}
 	}
-	if err := w.send(ctx, gone); err != nil {
+	if err := w.keep(ctx, changed); err != nil {
+		return err
+	}
+	if err := w.keepHistory(ctx, gone); err != nil {
+		return err
+	}
+	if err := w.send(ctx, gone, (*update).sent); err != nil {
 		return err
 	}
 	return w.mark(ctx)
 }
 
+// changedGeneration is the least generation of a row that the application changed while it
+// was in flight. The row stays unsent and goes out again, and a broker must not take that
+// for a repeat. Lower generations are those of replays.
+const changedGeneration = 1_000_000_000
+
+// changedSince reports whether the row holds other content than was fetched.
+func (r *state) changedSince(fetched relay.Ref) bool {
+	return fetched.Digest != 0 && fetched.Digest != r.Digest && r.held != heldSent
+}
+
 // read reads the named rows that are unsent, with what we know of them.
 func (w *settling) read(ctx context.Context, refs []relay.Ref) error {
-	m, d := w.s.cfg.Mapping, w.s.d
-	st := &stmt{d: d}
-	st.add("SELECT ", d.text(w.ref(w.id.name), w.id.kind), ", ", w.guard(), ", ", w.text(m.EventID), ", ", w.micros(m.CreatedAt), ", ",
-		w.topic(), ", ", w.key(), ", ", w.text(m.Attempts), ", ", d.now(),
-		", h.id IS NOT NULL, coalesce(h.held, ''), coalesce(h.retry_at, 0), coalesce(h.attempts, 0), coalesce(h.generation, 0), coalesce(h.last_error, '')",
-		" FROM (SELECT * FROM ", w.name, " t WHERE ")
-	w.among(st, refs)
-	st.add(" AND ", w.filtered(), ") t LEFT JOIN ", w.hold, " h ON h.source = ", d.literal(w.s.source),
-		" AND h.id = ", d.text(w.ref(w.id.name), w.id.kind), " AND h.guard = ", w.guard())
-	w.rows = make(map[relay.RowID][]*state, len(refs))
+	w.rows = nil
+	return w.readRows(ctx, refs, false, "")
+}
+
+// readWhole reads rows with their payloads, and keeps them as they are until the commit.
+func (w *settling) readWhole(ctx context.Context, refs []relay.Ref) error {
+	lock := w.s.d.lock()
+	if len(refs) == 0 || w.locked || w.cursor != nil || w.t.unlockable {
+		lock = ""
+	}
+	if st := w.id.listed("SELECT 1", refs); st != nil && lock != "" {
+		if _, err := w.tx.ExecContext(ctx, st.String()+lock, st.args...); err != nil {
+			return err
+		}
+	}
+	if w.s.cfg.Dialect != outbox.Postgres {
+		lock = ""
+	}
+	return w.readRows(ctx, refs, true, lock)
+}
+
+// keptPayload is the size up to which a settlement keeps a payload in memory.
+const keptPayload = 64 << 10
+
+func (w *settling) readRows(ctx context.Context, refs []relay.Ref, whole bool, lock string) error {
+	if len(refs) == 0 {
+		return nil
+	}
+	d, st := w.s.d, &stmt{d: w.s.d}
+	st.add("SELECT ", w.rowColumns(w.noteOf(), whole), ", ", d.now(), ", h.id IS NOT NULL, coalesce(h.held, ''), coalesce(h.retry_at, 0)",
+		" FROM (SELECT * FROM ", w.name, " t WHERE ", w.id.among(st, refs), " AND ", w.filtered(), lock, ") t LEFT JOIN ", w.hold,
+		" h ON h.source = ", d.literal(w.s.source), " AND h.id = ", w.id.raw(), " AND h.guard = ", w.guard())
+	if w.rows == nil {
+		w.rows = make(map[relay.RowID][]*state, len(refs))
+	}
+	var now string
 	_, err := query(ctx, w.tx, st.String(), st.args, func(scan func(...any) error) (struct{}, error) {
 		var r state
-		var event, attempts, now string
-		var tries int
-		err := scan(&r.raw, &r.guard, &event, &r.created, &r.Topic, &r.Key.Key, &attempts, &now,
-			&r.known, &r.held, &r.retryAt, &tries, &r.Generation, &r.LastError)
-		if err != nil {
+		var held relay.Held
+		var retryAt int64
+		f, ok, err := w.scan(time.Time{}, scan, &now, &r.known, &held, &retryAt)
+		if err != nil || !ok {
 			return struct{}{}, err
 		}
-		r.ID, _ = w.parseID(r.raw)
-		r.Created = w.parseCreated(r.created)
-		w.now = parseTime(now)
-		w.identify(&r.found, event)
-		r.place = w.place(&r.found)
-		if r.Attempts = tries; !r.known {
-			r.Attempts, _ = strconv.Atoi(attempts)
+		r.found = f
+		if r.held, r.retryAt, r.large = held, retryAt, len(f.Payload) > keptPayload; r.large {
+			r.Payload = nil
 		}
 		w.rows[r.ID] = append(w.rows[r.ID], &r)
 		return struct{}{}, nil
 	})
+	if now != "" {
+		w.now = parseTime(now)
+	}
 	return err
-}
-
-// among is a condition for the named rows.
-func (sh *shape) among(st *stmt, refs []relay.Ref) {
-	if !sh.composite {
-		list := sh.list(len(refs), func(i int) relay.RowID { return refs[i].ID })
-		st.add(sh.s.d.in(sh.ref(sh.id.name), sh.id, st.arg(list)))
-		return
-	}
-	ids, times := sh.spellKeys(refs)
-	st.add(sh.s.d.pairs(st, sh.t, sh.id, sh.column(sh.s.cfg.Mapping.CreatedAt), ids, times))
-}
-
-// spellKeys returns all spellings of the rows' ids, each with its time where ids repeat.
-func (sh *shape) spellKeys(refs []relay.Ref) (ids, times []string) {
-	for _, ref := range refs {
-		for _, id := range sh.spell(ref.ID) {
-			if ids = append(ids, id); sh.composite {
-				times = append(times, ref.Created.UTC().Format("2006-01-02T15:04:05.000000Z"))
-			}
-		}
-	}
-	return ids, times
-}
-
-// removeListed is the dialect's, for the named rows.
-func (sh *shape) removeListed(refs []relay.Ref) *stmt {
-	ids, times := sh.spellKeys(refs)
-	return sh.s.d.removeListed(sh.t, sh.name, sh.id, sh.column(sh.s.cfg.Mapping.CreatedAt), ids, times)
 }
 
 // find returns the row that ref names in full, or nil.
@@ -168,7 +208,7 @@ func (w *settling) find(ref relay.Ref) *state {
 // timed is whether the time of creation tells a row from one that got its id later.
 func (sh *shape) timed() bool {
 	m := sh.s.cfg.Mapping
-	return sh.composite || !sh.uuids && m.EventID == "" && m.CreatedAt != ""
+	return sh.id.created != nil || sh.id.integers() && m.EventID == "" && m.CreatedAt != ""
 }
 
 func refsOf(rows []*state) []relay.Ref {

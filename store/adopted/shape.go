@@ -1,6 +1,7 @@
 package adopted
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -14,14 +15,14 @@ import (
 // names. So the two are never side by side where it stands: rows() is their table
 // with the condition inside.
 type shape struct {
-	s         *Store
-	t         *table
-	name      string // the table's, quoted
-	hold      string // our table's
-	id        column
-	uuids     bool // ids are uuids
-	composite bool // ids repeat; with the time of creation they are unique
-	byTime    bool // the order
+	s      *Store
+	t      *table
+	name   string // the table's, quoted
+	hold   string // our table's
+	id     idSQL
+	state  states
+	cursor *cursor // nil unless the table is never written
+	byTime bool    // the order
 }
 
 func (sh *shape) column(name string) column { return sh.t.columns[name] }
@@ -53,7 +54,9 @@ func (sh *shape) value(text string) string {
 	parts := make([]string, len(v))
 	for i, p := range v {
 		parts[i] = sh.s.d.literal(p.text)
-		if p.column != "" {
+		if p.path != nil {
+			parts[i] = "coalesce(" + sh.path(p) + ", '')"
+		} else if p.column != "" {
 			parts[i] = sh.text(p.column)
 		}
 	}
@@ -63,25 +66,30 @@ func (sh *shape) value(text string) string {
 	return sh.s.d.join(parts)
 }
 
+// path is the text at a JSON path, NULL if there is none.
+func (sh *shape) path(p piece) string {
+	return sh.s.d.path(sh.ref(p.column), sh.column(p.column), p.path, sh.s.cfg.Names)
+}
+
 func (sh *shape) topic() string { return sh.value(sh.s.cfg.Mapping.Topic) }
 func (sh *shape) key() string   { return sh.value(sh.s.cfg.Mapping.Key) }
 
-// payload is the expression that is sent, and a cheap guess of its size, which is
+// payload is the expression that is sent, its kind, and a cheap guess of its size, which is
 // NULL where the payload is.
-func (sh *shape) payload() (expr, size string) {
+func (sh *shape) payload() (expr string, k kind, size string) {
 	m, d := sh.s.cfg.Mapping, sh.s.d
 	if m.PayloadOf != nil {
-		sizes := make([]string, len(m.PayloadOf))
-		for i, name := range m.PayloadOf {
-			sizes[i] = "coalesce(" + d.size(sh.ref(name), sh.column(name).kind) + ", 0)"
-		}
-		return d.object(sh.columns(m.PayloadOf)), strings.Join(sizes, " + ")
+		sizes := mapped(m.PayloadOf, func(name string) string { return "coalesce(" + d.size(sh.ref(name), kindText) + ", 0)" })
+		return d.object(sh.columns(m.PayloadOf)), kindText, strings.Join(sizes, " + ")
 	}
 	if v, _ := parseValue(m.Payload); len(v) == 1 && v[0].column != "" {
-		name, kind := sh.ref(v[0].column), sh.column(v[0].column).kind
-		return d.bytes(name, kind), d.size(name, kind)
+		expr, k = sh.ref(v[0].column), sh.column(v[0].column).kind
+		if size = d.size(expr, k); v[0].path == nil {
+			return expr, k, size
+		}
+		return sh.path(v[0]), kindText, size
 	}
-	return sh.value(m.Payload), "0"
+	return sh.value(m.Payload), kindText, "0"
 }
 
 func (sh *shape) columns(names []string) []column {
@@ -92,41 +100,50 @@ func (sh *shape) columns(names []string) []column {
 	return out
 }
 
+// headers is a JSON object as a text, or as its bytes.
 func (sh *shape) headers() string {
-	if m := sh.s.cfg.Mapping; m.HeadersOf != nil {
+	m := sh.s.cfg.Mapping
+	switch c := sh.column(m.Headers); {
+	case m.HeadersOf != nil:
 		return sh.s.d.object(sh.columns(m.HeadersOf))
+	case c.kind == kindBytes || c.kind == kindLarge:
+		return sh.s.d.bytes(sh.ref(c.name), c.kind)
 	}
-	return sh.text(sh.s.cfg.Mapping.Headers)
+	return sh.value(m.Headers)
 }
 
-// unsent is a condition that a partial index of the table is likely to have.
+// unsent is whether a row still has to be sent.
 func (sh *shape) unsent() string {
-	sent := sh.s.cfg.Mapping.Sent
-	if sent.As == SentDelete {
-		return "1 = 1"
+	if sh.cursor != nil {
+		return sh.cursor.unsent()
 	}
-	c, name := sh.column(sent.Column), sh.ref(sent.Column)
-	switch {
-	case sent.As == SentTime:
-		return name + " IS NULL"
-	case c.kind == kindBool && c.nullable:
-		return name + " IS NOT TRUE"
-	case c.kind == kindBool:
-		return "NOT " + name
-	case c.nullable:
-		return "(" + name + " IS NULL OR " + name + " = 0)"
-	}
-	return name + " = 0"
+	return sh.state.pending()
 }
 
 // eligible are the rows that are events: unsent, of the filter, and such that an
 // event can be made of them.
-func (sh *shape) eligible() string {
-	valid := sh.valid()
-	if len(valid) == 0 {
-		return sh.filtered()
+func (sh *shape) eligible() string { return sh.filtered() + sh.andValid() }
+
+func (sh *shape) andValid() string {
+	if valid := sh.valid(); len(valid) > 0 {
+		return " AND " + mostly(strings.Join(valid, " AND "))
 	}
-	return sh.filtered() + " AND " + mostly(strings.Join(valid, " AND "))
+	return ""
+}
+
+// scan is a way through the unsent rows that meet the team's condition.
+type scan struct {
+	from  string // FROM and WHERE; conditions may follow
+	order string
+}
+
+// scans are the ways that together lead to all unsent rows. They must be taken in this
+// order, and two of them may lead to the same row.
+func (sh *shape) scans(ctx context.Context, q querier) ([]scan, error) {
+	if sh.cursor != nil {
+		return sh.cursor.scans(ctx, q)
+	}
+	return []scan{{" FROM " + sh.name + " t WHERE " + sh.filtered(), sh.order()}}, nil
 }
 
 func (sh *shape) filtered() string { return sh.unsent() + sh.andWhere() }
@@ -138,27 +155,17 @@ func (sh *shape) andWhere() string {
 	return " AND (" + sh.s.cfg.Where + "\n)" // the line ends a comment
 }
 
-func (sh *shape) and(conditions []string) string {
-	if len(conditions) == 0 {
-		return ""
+// valid are the conditions without which a row is no event: it has an id, a topic, a
+// payload, and a key that fits into our tables. Rows that do not meet them are left out
+// and counted (leftout.go).
+func (sh *shape) valid() []string {
+	m, conditions := sh.s.cfg.Mapping, sh.id.valid()
+	if c := sh.column(m.OrderBy); c.nullable {
+		conditions = append(conditions, sh.ref(c.name)+" IS NOT NULL")
 	}
-	return " AND " + strings.Join(conditions, " AND ")
-}
-
-// valid are the conditions without which a row is no event: it has an id, a topic,
-// and a key that fits into our tables. Rows that do not meet them are left out and
-// counted when the store is opened.
-func (sh *shape) valid() (conditions []string) {
-	if sh.id.nullable {
-		conditions = append(conditions, sh.ref(sh.id.name)+" IS NOT NULL")
-	}
-	if sh.uuids && sh.id.kind != kindUUID {
-		conditions = append(conditions, sh.s.d.uuid(sh.text(sh.id.name)))
-	}
-	if sh.composite { // a time of the years 1 to 9999: no other can name its row
-		c := sh.column(sh.s.cfg.Mapping.CreatedAt)
-		conditions = append(conditions, "coalesce(CAST("+sh.s.d.micros(sh.ref(c.name), c.kind)+
-			" AS DECIMAL(20)) BETWEEN -62135596800000000 AND 253402300799999999, false)")
+	conditions = append(conditions, sh.readable()...)
+	if v, _ := parseValue(m.Payload); len(v) == 1 && v[0].path != nil {
+		conditions = append(conditions, sh.path(v[0])+" IS NOT NULL")
 	}
 	if topic := sh.topic(); !isConstant(sh.s.cfg.Mapping.Topic) {
 		conditions = append(conditions, sh.s.d.length(topic)+" BETWEEN 1 AND 255")
@@ -169,10 +176,21 @@ func (sh *shape) valid() (conditions []string) {
 	return conditions
 }
 
+// readable are the conditions under which the large objects of a row exist.
+func (sh *shape) readable() (conditions []string) {
+	m := sh.s.cfg.Mapping
+	for _, p := range m.pieces() {
+		if oid := sh.ref(p.column); sh.column(p.column).kind == kindLarge && (p.path != nil || p.column == m.Payload || p.column == m.Headers) {
+			conditions = append(conditions, "("+oid+" IS NULL OR "+largeObjectExists(oid)+")")
+		}
+	}
+	return conditions
+}
+
 // short says that a value is one column of a type whose texts are short.
 func (sh *shape) short(text string) bool {
 	v, _ := parseValue(text)
-	return len(v) == 1 && v[0].column != "" && slices.Contains([]kind{kindInt, kindUUID, kindBool, kindTime}, sh.column(v[0].column).kind) &&
+	return len(v) == 1 && v[0].column != "" && v[0].path == nil && slices.Contains([]kind{kindInt, kindUUID, kindBool, kindTime}, sh.column(v[0].column).kind) &&
 		sh.s.cfg.Dialect != outbox.SQLite
 }
 
@@ -183,19 +201,24 @@ func isConstant(text string) bool {
 
 // guard tells a row from another one that got its id later.
 func (sh *shape) guard() string {
-	switch m := sh.s.cfg.Mapping; {
-	case m.EventID != "":
-		return sh.text(m.EventID)
-	case !sh.uuids && m.CreatedAt != "":
-		return sh.micros(m.CreatedAt)
+	name := sh.guardColumn()
+	if name == sh.s.cfg.Mapping.EventID {
+		return sh.text(name)
 	}
-	return "''"
+	return sh.micros(name)
+}
+
+func (sh *shape) guardColumn() string {
+	if m := sh.s.cfg.Mapping; m.EventID != "" || !sh.id.integers() {
+		return m.EventID
+	}
+	return sh.s.cfg.Mapping.CreatedAt
 }
 
 // held is the look-up of a row among the held ones, by its primary key.
 func (sh *shape) held(what string) string {
 	return "(SELECT " + what + " FROM " + sh.hold + " h WHERE h.source = " + sh.s.d.literal(sh.s.source) +
-		" AND h.id = " + sh.s.d.text(sh.ref(sh.id.name), sh.id.kind) + " AND h.guard = " + sh.guard() + ")"
+		" AND h.id = " + sh.id.raw() + " AND h.guard = " + sh.guard() + ")"
 }
 
 // alive is whether the row that a held row h names exists unsent: else h counts for
@@ -219,8 +242,7 @@ func (sh *shape) joinAlive() string {
 // coalesce hides the partial one, and OFFSET keeps the look-up from becoming a join.
 func (sh *shape) fromNamed() string {
 	from := " FROM " + sh.name + " t WHERE " + sh.match()
-	byID := slices.ContainsFunc(sh.t.unique, func(index []string) bool { return slices.Index(index, sh.id.name) == 0 })
-	if byID && sh.s.cfg.Dialect == outbox.Postgres {
+	if sh.id.indexed() && sh.s.cfg.Dialect == outbox.Postgres {
 		return from + " AND coalesce(" + sh.filtered() + ", false) OFFSET 0"
 	}
 	return from + " AND " + sh.filtered()
@@ -228,7 +250,7 @@ func (sh *shape) fromNamed() string {
 
 // match is whether t is the row that h names.
 func (sh *shape) match() string {
-	return sh.s.d.same(sh.ref(sh.id.name), sh.id, "h.id") + " AND h.guard = " + sh.guard()
+	return sh.id.is("h.id") + " AND h.guard = " + sh.guard()
 }
 
 // holding is whether h closes its key.
@@ -236,10 +258,17 @@ func (sh *shape) holding() string {
 	return "h.source = " + sh.s.d.literal(sh.s.source) + " AND h.held IS NOT NULL AND h.held <> 'sent'"
 }
 
-func (sh *shape) order() string {
-	order := sh.ref(sh.id.name)
+// orderColumn is the column that orders rows before their ids do, or "".
+func (sh *shape) orderColumn() string {
 	if sh.byTime {
-		order = sh.ref(sh.s.cfg.Mapping.CreatedAt) + ", " + order
+		return sh.s.cfg.Mapping.CreatedAt
 	}
-	return order
+	return sh.s.cfg.Mapping.OrderBy
+}
+
+func (sh *shape) order() string {
+	if name := sh.orderColumn(); name != "" {
+		return sh.ref(name) + ", " + sh.id.order()
+	}
+	return sh.id.order()
 }

@@ -29,6 +29,11 @@ type Store struct {
 	others  others
 	unusual spellings
 	pruner  pruner
+	leftOut leftOut
+	history history
+	pace    pace
+	// replays is nil unless sent rows are deleted.
+	replays *replays
 }
 
 var (
@@ -51,10 +56,17 @@ func New(c Config) (*Store, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
+	if c.Own == nil || c.DB == nil {
+		return nil, relay.Misconfigured(errors.New("own, db: missing"))
+	}
 	c.Mapping = c.Mapping.withDefaults()
 	c.DB.SetMaxOpenConns(conns)
 	c.DB.SetMaxIdleConns(conns)
-	return &Store{cfg: c, d: d, source: strings.TrimPrefix(c.Schema+"."+c.Table, ".")}, nil
+	s := &Store{cfg: c, d: d, source: c.source()}
+	if c.Mapping.Sent.As == SentDelete {
+		s.replays = &replays{own: c.Own, prefix: s.identityPrefix()}
+	}
+	return s, nil
 }
 
 // Close implements relay.Store. It closes Config.Own and Config.DB too.
@@ -112,12 +124,24 @@ func query[T any](ctx context.Context, q querier, text string, args []any, read 
 	return all, rows.Err()
 }
 
+// one reads a row of one column.
+func one[T any](scan func(...any) error) (value T, err error) {
+	err = scan(&value)
+	return value, err
+}
+
+// first returns the first value of a query of one column, or nil if it has none or NULL.
+func first[T any](ctx context.Context, q querier, text string, args ...any) (*T, error) {
+	values, err := query(ctx, q, text, args, one[*T])
+	if err != nil || len(values) == 0 {
+		return nil, err
+	}
+	return values[0], nil
+}
+
 // clock reads the database's.
 func (s *Store) clock(ctx context.Context, q querier) (time.Time, error) {
-	now, err := query(ctx, q, "SELECT "+s.d.now(), nil, func(scan func(...any) error) (now string, err error) {
-		err = scan(&now)
-		return now, err
-	})
+	now, err := query(ctx, q, "SELECT "+s.d.now(), nil, one[string])
 	if err != nil {
 		return time.Time{}, err
 	}

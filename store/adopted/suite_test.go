@@ -1,8 +1,12 @@
 package adopted
 
 import (
+	"cmp"
+	"crypto/sha256"
 	"encoding/json"
+	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -31,55 +35,161 @@ var suiteMapping = Mapping{
 	CreatedAt: "created_at", AvailableAt: "available_at", Sent: Sent{Column: "sent_at"},
 }
 
-func TestSuite_Postgres(t *testing.T) {
+// suiteTable is a variation of that table.
+type suiteTable struct {
+	columns map[outbox.Dialect]string // further ones
+	rights  string
+	change  func(*Mapping)
+	sent    string // whether the row t has ended
+	rawID   string // of the row t
+}
+
+// textID is the id of a row whose event has a uuid. It has the characters that lists,
+// JSON and SQL give a meaning to.
+func textID(event outbox.ID) string { return `e "'{,}/ ` + event.String() }
+
+const textIDSQL = `'e "''{,}/ '`
+
+var suiteTables = map[string]suiteTable{
+	"time": {rights: "SELECT, UPDATE", change: func(*Mapping) {}, sent: "t.sent_at IS NOT NULL"},
+	"status": {
+		columns: everywhere("status varchar(10) NOT NULL DEFAULT 'PENDING', failure varchar(20), "), rights: "SELECT, UPDATE",
+		change: func(m *Mapping) {
+			m.Sent, m.SentAt, m.LastError = Sent{}, "sent_at", "failure"
+			m.Status = Status{Column: "status", Pending: []string{"PENDING"}, Sent: "SENT", Dead: "FAILED"}
+		},
+		sent: "t.status <> 'PENDING'",
+	},
+	"text id": {
+		columns: map[outbox.Dialect]string{
+			outbox.Postgres: "code text GENERATED ALWAYS AS (" + textIDSQL + " || event_id::text) STORED UNIQUE, ",
+			outbox.MySQL:    "code varchar(60) AS (concat(" + textIDSQL + ", rtrim(event_id))) STORED UNIQUE, ",
+			outbox.SQLite:   "code TEXT UNIQUE, ",
+		},
+		rights: "SELECT, UPDATE", change: func(m *Mapping) { m.ID, m.OrderBy = "code", "id" },
+		sent: "t.sent_at IS NOT NULL", rawID: "t.code",
+	},
+	"untouched": {
+		rights: "SELECT", change: func(m *Mapping) { m.Sent, m.Start = Sent{As: SentCursor}, Start{From: StartBeginning} },
+		sent: "EXISTS (SELECT 1 FROM {{outbox_tracked}} k WHERE k.id = CAST(t.id AS text) AND k.sent_at IS NOT NULL)",
+	},
+}
+
+func everywhere(text string) map[outbox.Dialect]string {
+	return map[outbox.Dialect]string{outbox.Postgres: text, outbox.MySQL: text, outbox.SQLite: text}
+}
+
+// suite runs the conformance suite on each variation. A case on MariaDB needs a database of
+// its own, so only the long tests run the variations there.
+func suite(t *testing.T, create string, all bool, open func(*testing.T) *database) {
 	t.Parallel()
+	for name, variation := range suiteTables {
+		if all || name == "time" || os.Getenv("POSTRIDER_SOAK") != "" {
+			t.Run(name, func(t *testing.T) {
+				storetest.Run(t, func(t *testing.T) storetest.Harness { return suiteHarness(t, open(t), create, variation) })
+			})
+		}
+	}
+}
+
+func TestSuite_Postgres(t *testing.T) {
 	d := newPostgres(t)
-	storetest.Run(t, func(t *testing.T) storetest.Harness { return suiteHarness(t, d.schema(t), suitePostgres) })
+	suite(t, suitePostgres, true, func(t *testing.T) *database { return d.schema(t) })
 }
 
 func TestSuite_MariaDB(t *testing.T) {
-	t.Parallel()
-	storetest.Run(t, func(t *testing.T) storetest.Harness { return suiteHarness(t, newMariaDB(t), suiteMySQL) })
+	suite(t, suiteMySQL, false, func(t *testing.T) *database { return newMariaDB(t) })
 }
 
 func TestSuite_SQLite(t *testing.T) {
-	t.Parallel()
-	storetest.Run(t, func(t *testing.T) storetest.Harness { return suiteHarness(t, newSQLite(t), suiteSQLite) })
+	suite(t, suiteSQLite, true, func(t *testing.T) *database { return newSQLite(t) })
 }
 
-func suiteHarness(t *testing.T, db *database, create string) storetest.Harness {
+// hashedIDs gives the suite the ids of rows that it writes. A relay learns them by fetching
+// the rows; the suite does not always fetch, so its stores are told.
+type hashedIDs struct {
+	mu     sync.Mutex
+	stores []*Store
+	events []outbox.ID
+}
+
+func (h *hashedIDs) tell(s *Store, events ...outbox.ID) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.events = append(h.events, events...); s != nil {
+		h.stores, events = append(h.stores, s), h.events
+	}
+	for _, s := range h.stores {
+		for _, event := range events {
+			s.unusual.note(hashedID(event), spelling{textID(event), true})
+		}
+	}
+}
+
+func hashedID(event outbox.ID) relay.RowID {
+	sum := sha256.Sum256([]byte(textID(event)))
+	return rowIDOf(outbox.ID(sum[:16]))
+}
+
+type hashingTx struct {
+	storetest.Tx
+	ids *hashedIDs
+}
+
+func (x hashingTx) Insert(t testing.TB, rows ...relay.Row) []relay.Row {
+	rows = x.Tx.Insert(t, rows...)
+	for i := range rows {
+		rows[i].ID = hashedID(rows[i].EventID)
+		x.ids.tell(nil, rows[i].EventID)
+	}
+	return rows
+}
+
+func suiteHarness(t *testing.T, db *database, create string, v suiteTable) storetest.Harness {
 	const table = `Team's "outbox"`
-	db.create(t, table, create, "SELECT, UPDATE")
+	db.create(t, table, strings.Replace(create, "created_at ", v.columns[db.dialect]+"created_at ", 1), v.rights)
+	if v.rawID != "" && db.dialect == outbox.SQLite {
+		db.exec(t, "CREATE TRIGGER name AFTER INSERT ON "+db.quote(table)+" BEGIN UPDATE "+db.quote(table)+" SET code = "+textIDSQL+" || event_id WHERE id = new.id; END")
+	}
+	mapping, ids := suiteMapping, &hashedIDs{}
+	v.change(&mapping)
+	open := func(t testing.TB, timeout time.Duration) relay.Store {
+		s := db.open(t, Config{Table: table, Mapping: mapping, PublishTimeout: timeout})
+		ids.tell(s)
+		return s
+	}
 	server := db.dialect != outbox.SQLite
 	own := storetest.SQL{DB: db.DB, Dialect: db.dialect, Names: db.names}
 	theirs := storetest.SQL{DB: db.DB, Dialect: db.dialect, Names: outbox.Names{Schema: db.names.Schema, Table: table, Prefix: db.names.Prefix}}
 	return storetest.Harness{
-		Connect: func(t testing.TB) relay.Store {
-			return db.open(t, Config{Table: table, Mapping: suiteMapping})
+		Connect: func(t testing.TB) relay.Store { return open(t, 0) },
+		Begin: func(t testing.TB) storetest.Tx {
+			if v.rawID != "" {
+				return hashingTx{theirs.Begin(t), ids}
+			}
+			return theirs.Begin(t)
 		},
-		Begin: theirs.Begin, Pause: own.Pause,
+		Pause: own.Pause,
 		Look: func(t testing.TB) storetest.Tables {
 			out := own.Look(t)
-			out.Pending = rowsOf(t, theirs, "t.sent_at IS NULL")
-			for _, r := range rowsOf(t, theirs, "t.sent_at IS NOT NULL AND NOT EXISTS (SELECT 1 FROM {{dead}} d WHERE d.event_id = t.event_id)") {
+			out.Pending = rowsOf(t, theirs, v, "NOT ("+v.sent+")")
+			for _, r := range rowsOf(t, theirs, v, v.sent+" AND NOT EXISTS (SELECT 1 FROM {{dead}} d WHERE d.event_id = t.event_id)") {
 				out.Delivered = append(out.Delivered, r.Row)
 			}
 			return out
 		},
 		Caps: storetest.Caps{
 			Adopted: true, AnyKey: true, Lanes: server, Writers: server,
-			ShortClaim: func(t testing.TB) relay.Store {
-				return db.open(t, Config{Table: table, Mapping: suiteMapping, PublishTimeout: time.Second})
-			},
+			ShortClaim: func(t testing.TB) relay.Store { return open(t, time.Second) },
 		},
 	}
 }
 
-func rowsOf(t testing.TB, s storetest.SQL, where string) (out []storetest.Record) {
+func rowsOf(t testing.TB, s storetest.SQL, v suiteTable, where string) (out []storetest.Record) {
 	t.Helper()
 	text := `SELECT t.id, CAST(t.event_id AS text), t.topic, t.key, coalesce(t.type, ''),
 		t.payload, coalesce(CAST(t.headers AS text), 'null'), coalesce(h.held, ''), coalesce(h.retry_at, 0), coalesce(h.attempts, 0), coalesce(h.last_error, '')
-		FROM {{outbox}} t LEFT JOIN {{hold}} h ON h.id = CAST(t.id AS text) WHERE ` + where + ` ORDER BY t.id`
+		FROM {{outbox}} t LEFT JOIN {{hold}} h ON h.id = ` + cmp.Or(v.rawID, "CAST(t.id AS text)") + ` WHERE ` + where + ` ORDER BY t.id`
 	if s.Dialect == outbox.MySQL {
 		text, _ = mysqltext.Query(strings.ReplaceAll(text, "AS text", "AS char"), nil)
 	}
@@ -96,7 +206,9 @@ func rowsOf(t testing.TB, s storetest.SQL, where string) (out []storetest.Record
 			t.Fatal(err)
 		}
 		r.ID = relay.IntID(id)
-		r.EventID, _ = parseUUID(event)
+		if r.EventID, _ = parseUUID(event); v.rawID != "" {
+			r.ID = hashedID(r.EventID)
+		}
 		if err := json.Unmarshal([]byte(headers), &r.Headers); err != nil {
 			t.Fatal(err)
 		}

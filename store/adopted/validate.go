@@ -105,7 +105,7 @@ func (v *validation) checkOrder() {
 
 func (v *validation) checkSent() {
 	switch as := v.Sent.As; as {
-	case SentTime, SentFlag:
+	case SentTime, SentEpoch, SentFlag:
 		if v.Sent.Column == "" {
 			v.wrong("sent.column", "missing: as: %s needs one", as)
 		}
@@ -118,7 +118,7 @@ func (v *validation) checkSent() {
 			v.wrong("sent.column", "as: %s has none", as)
 		}
 	default:
-		v.wrong("sent.as", "%q is not time, flag, status, delete or cursor", string(as))
+		v.wrong("sent.as", "%q is not time, epoch, flag, status, delete or cursor", string(as))
 	}
 }
 
@@ -131,7 +131,7 @@ func (v *validation) checkPrune() {
 		v.wrong("sent.prune", "as: delete leaves no rows to prune")
 	case sent.As == SentCursor:
 		v.wrong("sent.prune", "as: cursor never changes the table")
-	case sent.As != SentTime && v.CreatedAt == "" && v.SentAt == "":
+	case !sent.As.timed() && v.CreatedAt == "" && v.SentAt == "":
 		v.wrong("sent.prune", "a %s has no age: it needs created_at: COLUMN or sent_at: COLUMN", sent.As)
 	}
 }

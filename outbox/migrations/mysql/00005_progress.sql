@@ -6,7 +6,7 @@
 -- One row for each such table.
 CREATE TABLE IF NOT EXISTS {{outbox_progress}} (
     source    VARBINARY(520) NOT NULL PRIMARY KEY, -- the table: schema.name
-    ordering  VARBINARY(520) NOT NULL, -- the columns that the ids and the positions are of
+    ordering  VARBINARY(520) NOT NULL, -- a digest of the columns that the ids and the positions are of
     closed    BIGINT NOT NULL, -- an untracked row up to this position counts as sent
     watermark BIGINT NOT NULL, -- fetches look for untracked rows above this position
     proven    BIGINT NOT NULL, -- no open transaction has a row up to this position

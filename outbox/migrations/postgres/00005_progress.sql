@@ -7,7 +7,7 @@ SET LOCAL lock_timeout = '3s';
 -- One row for each such table.
 CREATE TABLE {{outbox_progress}} (
     source    text NOT NULL PRIMARY KEY, -- the table: schema.name
-    ordering  text NOT NULL, -- the columns that the ids and the positions are of
+    ordering  text NOT NULL, -- a digest of the columns that the ids and the positions are of
     closed    bigint NOT NULL, -- an untracked row up to this position counts as sent
     watermark bigint NOT NULL, -- fetches look for untracked rows above this position
     proven    bigint NOT NULL, -- no open transaction has a row up to this position

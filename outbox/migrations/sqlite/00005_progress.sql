@@ -6,7 +6,7 @@
 -- One row for each such table.
 CREATE TABLE {{outbox_progress}} (
     source    TEXT NOT NULL PRIMARY KEY, -- the table: schema.name
-    ordering  TEXT NOT NULL, -- the columns that the ids and the positions are of
+    ordering  TEXT NOT NULL, -- a digest of the columns that the ids and the positions are of
     closed    INTEGER NOT NULL, -- an untracked row up to this position counts as sent
     watermark INTEGER NOT NULL, -- fetches look for untracked rows above this position
     proven    INTEGER NOT NULL, -- no open transaction has a row up to this position

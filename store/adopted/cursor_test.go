@@ -1,0 +1,212 @@
+package adopted
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+// logTable makes a table that the relay may only read.
+func logTable(t *testing.T, d *database, start Start) Config {
+	t.Helper()
+	d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, topic varchar(10) DEFAULT 't', payload text, at `+d.timeType()+`)`, "SELECT")
+	return Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "topic", Payload: "payload", Sent: Sent{As: SentCursor}, Start: start}}
+}
+
+// housekeep keeps house as often as a proof takes, each time after the lag has passed.
+func housekeep(t *testing.T, d *database, s *Store) (findings []relay.Finding) {
+	t.Helper()
+	for range 3 {
+		d.exec(t, "UPDATE "+d.table("postrider_progress")+" SET seen_at = 0")
+		for more := true; more; {
+			kept, err := s.Keep(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			findings, more = append(findings, kept.Findings...), kept.More
+		}
+	}
+	return findings
+}
+
+func progressOf(t *testing.T, d *database, column string) int {
+	t.Helper()
+	return d.count(t, "SELECT "+column+" FROM "+d.table("postrider_progress"))
+}
+
+func join(t *testing.T, s *Store) {
+	t.Helper()
+	if _, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: outbox.NewID().String()}, Claim: relay.ClaimLanes}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestCursor_Starts(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, d *database) {
+		c := logTable(t, d, Start{})
+		for _, test := range []struct {
+			start  Start
+			byTime bool
+			want   string
+		}{
+			{Start{From: StartBeginning}, false, "[1 2 late 4 5 new]"},
+			{Start{From: StartNow}, false, "[late new]"},
+			{Start{After: "2"}, false, "[late 4 5 new]"},
+			{Start{From: StartBeginning}, true, "[5 1 2 late 4 new]"},
+			{Start{From: StartNow}, true, "[late new]"},
+			{Start{After: "1"}, true, "[2 late 4 new]"},
+		} {
+			for _, table := range []string{"events", "postrider_progress", "postrider_tracked", "postrider_relay"} {
+				d.exec(t, "DELETE FROM "+d.table(table))
+			}
+			const early, at = "'2020-01-01 00:00:00'", "'2020-01-02 00:00:00'"
+			d.fill(t, "id, payload, at", "1, '1', "+at, "2, '2', "+at, "4, '4', "+at, "5, '5', "+early)
+			if c.Mapping.Start = test.start; test.byTime {
+				c.Mapping.CreatedAt, c.Mapping.Order = "at", OrderCreated
+			}
+			s := d.open(t, c)
+			fetch(t, s, relay.FetchQuery{})
+			report(t, s)
+			expect(t, "progress that a reader records", progressOf(t, d, "count(*)"), "0")
+			join(t, s)
+			d.fill(t, "id, payload, at", "3, 'late', "+at, "6, 'new', '2020-01-03 00:00:00'")
+
+			c.Mapping.Start = Start{From: StartBeginning} // it has had its effect
+			s = d.open(t, c)
+			expect(t, fmt.Sprint(test), payloads(deliver(t, s)), test.want)
+			housekeep(t, d, s)
+			expect(t, "left", len(deliver(t, s)), "0")
+		}
+		c.Mapping.Order = OrderID
+		if _, err := d.store(t, c).Open(t.Context()); !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), "recorded by other columns") {
+			t.Errorf("another order: %v", err)
+		}
+	})
+}
+
+func TestCursor_ALowerIDThatCommitsLateIsSentAtOnce(t *testing.T) {
+	t.Parallel()
+	for _, d := range []*database{newPostgres(t).schema(t), newMariaDB(t)} {
+		s := d.open(t, logTable(t, d, Start{From: StartBeginning}))
+		tx, err := d.BeginTx(t.Context(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer tx.Rollback()
+		if _, err := tx.ExecContext(t.Context(), "INSERT INTO "+d.table("events")+" (id, payload) VALUES (2, 'late')"); err != nil {
+			t.Fatal(err)
+		}
+		d.fill(t, "id, payload", "1, 'a'", "3, 'b'")
+		expect(t, "committed", payloads(deliver(t, s)), "[a b]")
+		housekeep(t, d, s)
+		expect(t, "uncommitted", len(deliver(t, s)), "0")
+		if err := tx.Commit(); err != nil {
+			t.Fatal(err)
+		}
+		d.fill(t, "id, payload", "4, 'next'")
+		expect(t, "without a sweep, and in order", payloads(deliver(t, s)), "[late next]")
+		expect(t, "findings", housekeep(t, d, s), "[]")
+		expect(t, "watermark", progressOf(t, d, "watermark"), "4")
+	}
+}
+
+func TestCursor_ASweepFindsARowBehindTheWatermark(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, d *database) {
+		s := d.open(t, logTable(t, d, Start{From: StartBeginning}))
+		d.fill(t, "id, payload", "100, 'a'")
+		deliver(t, s)
+		housekeep(t, d, s)
+		expect(t, "watermark", progressOf(t, d, "watermark"), "100")
+		d.fill(t, "id, payload", "50, 'from a cached sequence'")
+		expect(t, "findings", len(housekeep(t, d, s)), "1")
+		expect(t, "sent", payloads(deliver(t, s)), "[from a cached sequence]")
+	})
+}
+
+func TestCursor_ATimeInTheFutureDoesNotMoveTheWatermark(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, d *database) {
+		c := logTable(t, d, Start{From: StartBeginning})
+		c.Mapping.CreatedAt, c.Mapping.Order = "at", OrderCreated
+		s := d.open(t, c)
+		d.fill(t, "id, payload, at", "1, 'a', '2020-01-01 00:00:00'", "2, 'future', '2999-01-01 00:00:00'", "3, 'no time', NULL")
+		expect(t, "sent", payloads(deliver(t, s)), "[a future]")
+		housekeep(t, d, s)
+		d.fill(t, "id, payload, at", "4, 'b', '2020-01-02 00:00:00'")
+		expect(t, "sent without a sweep", payloads(deliver(t, s)), "[b]")
+		expect(t, "left out", report(t, s).LeftOutEvents, "1")
+	})
+}
+
+func TestCursor_EntriesAreRemovedAndUnsentRowsStay(t *testing.T) {
+	t.Parallel()
+	const rows = keptEntries + stepRows + 500
+	eachKind(t, func(t *testing.T, d *database) {
+		s := d.open(t, logTable(t, d, Start{From: StartBeginning}))
+		numbers := map[outbox.Dialect]string{
+			outbox.Postgres: "generate_series(1, %d) n", outbox.MySQL: "(SELECT seq AS n FROM seq_1_to_%d) s",
+			outbox.SQLite: "(WITH RECURSIVE s(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < %d) SELECT n FROM s) s",
+		}[d.dialect]
+		d.exec(t, "INSERT INTO "+d.table("events")+" (id, payload) SELECT n, n FROM "+fmt.Sprintf(numbers, rows)+" WHERE n <> 7")
+		d.exec(t, "UPDATE "+d.table("events")+" SET topic = 'paused' WHERE id IN (3, 4)")
+		sent := 0
+		for more := true; more; {
+			f := fetch(t, s, relay.FetchQuery{Rows: 4000, Without: []string{"paused"}})
+			settle(t, s, relay.Settlement{Delivered: refs(f.Rows)})
+			sent, more = sent+len(f.Rows), f.More
+		}
+		housekeep(t, d, s)
+		entries := func() int { return d.count(t, "SELECT count(*) FROM "+d.table("postrider_tracked")) }
+		expect(t, "sent, watermark, entries", []int{sent, progressOf(t, d, "watermark"), entries()}, fmt.Sprint([]int{rows - 3, rows, rows - 1}))
+
+		d.exec(t, "UPDATE "+d.table("postrider_tracked")+" SET sent_at = 1 WHERE sent_at IS NOT NULL") // a day passes
+		d.exec(t, "DELETE FROM "+d.table("events")+" WHERE id = 4")
+		d.fill(t, "id, payload", "7, 'very late'")
+		housekeep(t, d, s)
+		expect(t, "closed, entries", []int{progressOf(t, d, "closed"), entries()}, fmt.Sprint([]int{rows - keptEntries, keptEntries + 2}))
+		expect(t, "replayed behind closed", act(t, s, operate.Replay, "5"), "1")
+		expect(t, "pending", []any{report(t, s).PendingEvents, len(list(t, s, operate.Pending))}, "[3 3]")
+		expect(t, "sent at last", payloads(deliver(t, s)), "[3 5 very late]")
+		expect(t, "left", len(deliver(t, s)), "0")
+	})
+}
+
+// A log may be ordered by the transaction that wrote each row.
+func TestCursor_OrderedByTransaction(t *testing.T) {
+	t.Parallel()
+	d := newPostgres(t).schema(t)
+	d.create(t, "events", `CREATE TABLE %s (n bigserial, tx xid8 NOT NULL DEFAULT pg_current_xact_id(), payload text, PRIMARY KEY (tx, n))`, "SELECT")
+	d.fill(t, "payload", "'a'", "'b'")
+	after, err := first[string](t.Context(), d.DB, "SELECT tx || '/' || n FROM "+d.table("events")+" WHERE payload = 'a'")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := d.open(t, Config{Table: "events", Mapping: Mapping{
+		IDOf: []string{"tx", "n"}, OrderBy: "tx", Topic: "=t", Payload: "payload", Sent: Sent{As: SentCursor}, Start: Start{After: *after},
+	}})
+	join(t, s)
+	early, err := d.BeginTx(t.Context(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer early.Rollback()
+	if _, err := early.ExecContext(t.Context(), "SELECT pg_current_xact_id()"); err != nil {
+		t.Fatal(err)
+	}
+	d.fill(t, "payload", "'c'")
+	expect(t, "sent", payloads(deliver(t, s)), "[b c]")
+	housekeep(t, d, s)
+	if _, err := early.ExecContext(t.Context(), "INSERT INTO "+d.table("events")+" (payload) VALUES ('early')"); err != nil {
+		t.Fatal(err)
+	}
+	if err := early.Commit(); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "sent without a sweep", payloads(deliver(t, s)), "[early]")
+}

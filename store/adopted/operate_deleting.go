@@ -1,0 +1,75 @@
+package adopted
+
+import (
+	"context"
+	"database/sql"
+	"math"
+	"slices"
+
+	"github.com/postrider/postrider/internal/operate"
+)
+
+// deleting is a table whose sent rows are deleted, as an operate.Table. Its history and
+// its dead letters are copies in Postrider's tables. Its unsent events are the replayed
+// copies in Postrider's outbox (replays.go), followed by the rows of the table.
+type deleting struct{ operated }
+
+func (d *deleting) Allows(operate.Action) error { return nil }
+
+func isCopy(ref operate.Ref) bool { return ended(ref.State) || isReplay(ref.ID) }
+
+// unmarked is the reference that Postrider's own tables know a copy by.
+func unmarked(ref operate.Ref) operate.Ref {
+	ref.ID.Hi = 0
+	return ref
+}
+
+func (d *deleting) Page(ctx context.Context, s operate.Search) (events []operate.Event, err error) {
+	if ended(s.State) {
+		return d.copies(ctx, s)
+	}
+	if s.After == nil || isReplay(s.After.ID) {
+		if events, err = d.copies(ctx, s); err != nil {
+			return nil, err
+		}
+		for i := range events {
+			e := &events[i]
+			e.Ref.ID.Hi, e.Place = replayMark, math.MinInt64+e.Ref.ID.Int()
+		}
+		if s.After, s.Limit = nil, s.Limit-len(events); s.Limit <= 0 {
+			return events, nil
+		}
+	}
+	rows, err := d.operated.Page(ctx, s)
+	return append(events, rows...), err
+}
+
+func (d *deleting) Content(ctx context.Context, ref operate.Ref) (operate.Content, error) {
+	if isCopy(ref) {
+		return d.copiedContent(ctx, unmarked(ref))
+	}
+	return d.operated.Content(ctx, ref)
+}
+
+func (d *deleting) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (done []operate.Ref, err error) {
+	copies := slices.DeleteFunc(slices.Clone(refs), func(r operate.Ref) bool { return !isCopy(r) })
+	size := max(len(copies), 1)
+	for i := 1; i < len(copies) && op.Action.Sends(); i++ {
+		if copies[i].ID.Int() <= copies[i-1].ID.Int() {
+			size = 1 // one statement would queue them by their numbers, which are not their order
+		}
+	}
+	for some := range slices.Chunk(copies, size) {
+		changed, err := d.ours.Copies().Apply(ctx, tx, op, mapped(some, unmarked))
+		if err != nil {
+			return nil, err
+		}
+		for _, ref := range some {
+			if slices.Contains(changed, unmarked(ref)) {
+				done = append(done, ref)
+			}
+		}
+	}
+	rows, err := d.operated.Apply(ctx, tx, op, slices.DeleteFunc(slices.Clone(refs), isCopy))
+	return append(done, rows...), err
+}

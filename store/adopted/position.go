@@ -1,0 +1,113 @@
+package adopted
+
+import (
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+// transactionID is PostgreSQL's type for the id of the transaction that wrote a row.
+const transactionID = "xid8"
+
+// The positions before and behind all rows.
+const (
+	beforeAll = math.MinInt64 + 1
+	behindAll = math.MaxInt64
+)
+
+// position renders a row's place in the order as an integer: the value of an integer
+// column, or a time in microseconds. All rows of a table without such a column have the
+// position 0.
+type position struct {
+	d        dialect
+	column   column
+	timed    bool
+	computed bool // SQLite reads it from a text, so no index serves
+}
+
+func newPosition(sh *shape) position {
+	p := position{d: sh.s.d, column: sh.column(sh.orderColumn()), timed: sh.byTime}
+	switch c := p.column; {
+	case c.name == "" && sh.id.integers():
+		p.column = sh.id.key[0]
+	case c.name == "", c.kind == kindInt, isTime(c.kind), c.typ == transactionID:
+	case sh.s.cfg.Dialect == outbox.SQLite:
+		p.computed = true
+	default:
+		p.column = column{}
+	}
+	return p
+}
+
+func (p position) none() bool { return p.column.name == "" }
+
+// key is what orders positions and what an index has.
+func (p position) key() string {
+	name := "t." + p.d.quote(p.column.name)
+	switch {
+	case p.none():
+		return "(0 + 0)" // a bare number in an ORDER BY would name a column
+	case p.computed:
+		return "CAST(round(unixepoch(" + name + ", 'auto', 'subsec') * 1000) * 1000 AS INTEGER)"
+	}
+	return name
+}
+
+// value is the position itself.
+func (p position) value() string {
+	if isTime(p.column.kind) || p.column.typ == transactionID {
+		return p.d.integer(p.d.micros(p.key(), p.column.kind))
+	}
+	return p.key()
+}
+
+// constant is a position as a value of key.
+func (p position) constant(n int64) string {
+	digits := strconv.FormatInt(n, 10)
+	switch {
+	case isTime(p.column.kind):
+		return p.d.time(p.column.kind, digits)
+	case p.column.typ == transactionID:
+		return "'" + strconv.FormatInt(max(n, 0), 10) + "'"
+	}
+	return digits
+}
+
+// above is whether a row's position is greater than n.
+func (p position) above(n int64) string {
+	switch {
+	case n == beforeAll:
+		return p.key() + " IS NOT NULL"
+	case n == behindAll:
+		return "1 = 0"
+	case p.column.kind == kindDate:
+		return p.key() + " > " + p.constant(n)
+	}
+	return p.key() + " >= " + p.constant(n+1)
+}
+
+// within is whether a row's position is greater than low and at most high.
+func (p position) within(low, high int64) string {
+	return p.above(low) + " AND " + p.key() + " <= " + p.constant(high)
+}
+
+// begun is whether all transactions that can still write a lower position than a row's have
+// begun. A time in the future would otherwise let the watermark pass rows that are not
+// written yet.
+func (p position) begun(now time.Time) string {
+	switch {
+	case p.column.typ == transactionID:
+		return p.key() + " < pg_snapshot_xmin(pg_current_snapshot())"
+	case p.timed && p.column.kind == kindInt:
+		return "(" + pastInts(p.key(), now) + ")"
+	case p.timed && !p.none():
+		return p.key() + " <= " + p.constant(now.UnixMicro())
+	}
+	return p.key() + " IS NOT NULL"
+}
+
+// mayLack reports whether a row may have no position, and lacking is whether it has none.
+func (p position) mayLack() bool   { return p.column.nullable && p.column.name != "" || p.computed }
+func (p position) lacking() string { return p.key() + " IS NULL" }
