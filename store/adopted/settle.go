@@ -149,7 +149,8 @@ func (w *settling) readWhole(ctx context.Context, refs []relay.Ref) error {
 		lock = ""
 	}
 	if st := w.id.listed("SELECT 1", refs); st != nil && lock != "" {
-		if _, err := w.tx.ExecContext(ctx, st.String()+lock, st.args...); err != nil {
+		// MySQL wants the table named. To MariaDB, which has no OF, that is a comment.
+		if _, err := w.tx.ExecContext(ctx, st.String()+lock+" /*!80000 OF t */", st.args...); err != nil {
 			return err
 		}
 	}
