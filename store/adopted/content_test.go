@@ -13,7 +13,7 @@ import (
 func TestContent_HeadersPathsAndContentType(t *testing.T) {
 	t.Parallel()
 	const document = `{"order": {"id": "o😀1", "lines": [7, 8]}, "a.b": "dotted", "none": null, "Content-Type": "text/csv", "tenant": "t1"}`
-	eachKind(t, func(t *testing.T, d *database) {
+	everyKind(t, func(t *testing.T, d *database) {
 		types := map[outbox.Dialect][]string{
 			outbox.Postgres: {"text", "json", "jsonb", "bytea"}, outbox.MySQL: {"text CHARACTER SET utf8mb4", "json", "blob"}, outbox.SQLite: {"TEXT", "BLOB"},
 		}[d.dialect]
@@ -61,7 +61,7 @@ func TestContent_LargeObjectsAreRead(t *testing.T) {
 func TestSettle_ARowThatChangedInFlightIsSentAgain(t *testing.T) {
 	t.Parallel()
 	large := strings.Repeat("x", 2*keptPayload)
-	eachKind(t, func(t *testing.T, d *database) {
+	everyKind(t, func(t *testing.T, d *database) {
 		text := map[outbox.Dialect]string{outbox.MySQL: "medium"}[d.dialect] + "text"
 		eachMode(t, d, `CREATE TABLE %s (id INTEGER PRIMARY KEY, at int, payload `+text+`, headers text, note text, sent int DEFAULT 0)`, func(m Mapping) {
 			m.ID, m.CreatedAt, m.Headers = "id", "at", "headers"

@@ -47,7 +47,7 @@ func join(t *testing.T, s *Store) {
 
 func TestCursor_Starts(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d *database) {
+	everyKind(t, func(t *testing.T, d *database) {
 		c := logTable(t, d, Start{})
 		for _, test := range []struct {
 			start  Start
@@ -117,7 +117,7 @@ func TestCursor_ALowerIDThatCommitsLateIsSentAtOnce(t *testing.T) {
 
 func TestCursor_ASweepFindsARowBehindTheWatermark(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d *database) {
+	everyKind(t, func(t *testing.T, d *database) {
 		s := d.open(t, logTable(t, d, Start{From: StartBeginning}))
 		d.fill(t, "id, payload", "100, 'a'")
 		deliver(t, s)
@@ -131,7 +131,7 @@ func TestCursor_ASweepFindsARowBehindTheWatermark(t *testing.T) {
 
 func TestCursor_ATimeInTheFutureDoesNotMoveTheWatermark(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d *database) {
+	everyKind(t, func(t *testing.T, d *database) {
 		c := logTable(t, d, Start{From: StartBeginning})
 		c.Mapping.CreatedAt, c.Mapping.Order = "at", OrderCreated
 		s := d.open(t, c)

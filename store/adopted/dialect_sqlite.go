@@ -135,6 +135,13 @@ func (d sqlite) path(expr string, _ column, steps []string, _ outbox.Names) stri
 	return "CASE WHEN json_valid(" + document + ") THEN CAST(json_extract(" + document + ", " + d.literal(jsonPath(steps)) + ") AS TEXT) END"
 }
 
+// sqliteMicros is a time in microseconds since 1970, or NULL. The time is a text, or a
+// number whose size gives its unit as in unitOf.
+func sqliteMicros(at string) string {
+	return fmt.Sprintf(`CASE WHEN typeof(%[1]s) <> 'integer' OR %[1]s < 1e11 THEN CAST(round(unixepoch(%[1]s, 'auto', 'subsec') * 1000) AS INTEGER) * 1000
+		WHEN %[1]s < 1e14 THEN %[1]s * 1000 WHEN %[1]s < 1e17 THEN %[1]s ELSE %[1]s / 1000 END`, at)
+}
+
 func (sqlite) part(text string, n int) string {
 	for range n {
 		text = "substr(" + text + ", instr(" + text + ", '/') + 1)"

@@ -90,7 +90,11 @@ func (d *database) schema(t testing.TB) *database {
 // newMariaDB makes a database for one test.
 func newMariaDB(t testing.TB) *database {
 	t.Helper()
-	server := testenv.MariaDB(t)
+	return mysqlOn(t, testenv.MariaDB(t))
+}
+
+func mysqlOn(t testing.TB, server *testenv.MySQLServer) *database {
+	t.Helper()
 	admin, user := server.Database(t), server.User(t)
 	_, name, _ := strings.Cut(strings.TrimPrefix(admin, "mysql://"), "/")
 	url := server.URL(user, name)
@@ -231,6 +235,18 @@ func eachKind(t *testing.T, test func(t *testing.T, d *database)) {
 		t.Parallel()
 		test(t, newSQLite(t))
 	})
+}
+
+// everyKind is eachKind for a test that needs nothing of MariaDB's own. The long tests run
+// it on MySQL too.
+func everyKind(t *testing.T, test func(t *testing.T, d *database)) {
+	eachKind(t, test)
+	if os.Getenv("POSTRIDER_SOAK") != "" {
+		t.Run("mysql", func(t *testing.T) {
+			t.Parallel()
+			test(t, mysqlOn(t, testenv.MySQL(t)))
+		})
+	}
 }
 
 func fetch(t testing.TB, s *Store, q relay.FetchQuery) relay.Fetched {

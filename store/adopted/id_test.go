@@ -105,7 +105,7 @@ func TestIDs_AnyTextArrivesAsWritten(t *testing.T) {
 		"cm4x00001a9f7e97965d6cf79", `a"b'c\d,{e} ?$1`, "01JFZ8R4Q7X2M5N9P3T6V8W0YB", "007", "NULL", "grüße/😀",
 		"000001a292e4d8e8-0242ac1200050000", strings.Repeat("long", 50), "0190c8e2-0000-7000-8000-000000000001",
 	}
-	eachKind(t, func(t *testing.T, d *database) {
+	everyKind(t, func(t *testing.T, d *database) {
 		charset := map[outbox.Dialect]string{outbox.MySQL: " CHARACTER SET utf8mb4"}[d.dialect]
 		eachMode(t, d, `CREATE TABLE %s (id varchar(255)`+charset+` PRIMARY KEY, seq int NOT NULL, payload text, sent int DEFAULT 0)`, func(m Mapping) {
 			for i, id := range ids {
@@ -119,7 +119,7 @@ func TestIDs_AnyTextArrivesAsWritten(t *testing.T) {
 
 func TestIDs_CompositeKeys(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d *database) {
+	everyKind(t, func(t *testing.T, d *database) {
 		eachMode(t, d, `CREATE TABLE %s (stream varchar(20) NOT NULL, version int NOT NULL, payload text, sent int DEFAULT 0, PRIMARY KEY (stream, version))`, func(m Mapping) {
 			d.fill(t, "stream, version, payload", "'a/%2F', 9, 'p'", "'a/%2F', 10, 'p'", "'b', 9, 'p'", "'b', 10, 'p'", "'b', 11, 'p'")
 			m.IDOf = []string{"stream", "version"}

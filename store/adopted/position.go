@@ -50,7 +50,7 @@ func (p position) key() string {
 	case p.none():
 		return "(0 + 0)" // a bare number in an ORDER BY would name a column
 	case p.computed:
-		return "CAST(round(unixepoch(" + name + ", 'auto', 'subsec') * 1000) * 1000 AS INTEGER)"
+		return sqliteMicros(name)
 	}
 	return name
 }

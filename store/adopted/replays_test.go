@@ -25,7 +25,7 @@ func deletingTable(t *testing.T, d *database) Config {
 
 func TestDelete_AReplayIsTheSameEvent(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d *database) {
+	everyKind(t, func(t *testing.T, d *database) {
 		s := d.open(t, deletingTable(t, d))
 		d.fill(t, "id, payload, headers", `7, 'small', '{"a": "b", "Content-Type": "text/plain"}'`, "8, '', NULL", "9, NULL, NULL", "10, '"+strings.Repeat("x", 2*keptPayload)+"', NULL")
 		describe := func(rows []relay.Row) string {
@@ -53,7 +53,7 @@ func TestDelete_AReplayIsTheSameEvent(t *testing.T) {
 
 func TestDelete_RowsWaitBehindAHeldReplay(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d *database) {
+	everyKind(t, func(t *testing.T, d *database) {
 		s := d.open(t, deletingTable(t, d))
 		d.fill(t, "id, payload", "1, 'old'")
 		settle(t, s, die(fetch(t, s, relay.FetchQuery{}).Rows[0]))
@@ -91,7 +91,7 @@ func TestDelete_RowsWaitBehindAHeldReplay(t *testing.T) {
 
 func TestDelete_CompetingClaimsSendReplaysToo(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d *database) {
+	everyKind(t, func(t *testing.T, d *database) {
 		s := d.open(t, deletingTable(t, d))
 		claim := func() (sent []string) {
 			for n := 1; n > 0; {

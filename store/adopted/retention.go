@@ -176,7 +176,7 @@ func (sh *shape) addSentBefore(st *stmt, cut time.Time) {
 		st.add(at, fmt.Sprint(" > ", plausible), " AND (", pastInts(at, cut.Add(-time.Second)), ")")
 	default: // a text of SQLite, in any zone; comparing its date lets an index help
 		st.add(at, " < ", st.arg(cut.AddDate(0, 0, 2).Format(time.DateOnly)),
-			fmt.Sprintf(" AND unixepoch(%s, 'auto') BETWEEN %d AND %d", at, plausible, cut.Unix()-1))
+			fmt.Sprintf(" AND %s / 1000000 BETWEEN %d AND %d", sqliteMicros(at), plausible, cut.Unix()-1))
 	}
 }
 

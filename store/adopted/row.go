@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -241,6 +242,9 @@ func (s *Store) stamp(t time.Time, c column) any {
 	}
 	if c.kind == kindInt && c.max == math.MaxInt32 {
 		return t.Unix() // nothing finer fits
+	}
+	if s.cfg.Dialect == outbox.SQLite && c.kind == kindText && !c.character && isInteger(example) {
+		return likeTime(t, example, kindInt) // some libraries keep numbers in a DATETIME
 	}
 	return likeTime(t, example, c.kind)
 }

@@ -125,7 +125,7 @@ func die(row relay.Row) relay.Settlement {
 func TestStatus_EachKindOfColumn(t *testing.T) {
 	t.Parallel()
 	words := []string{"new", "busy", "done", "failed", "cancelled", "odd"}
-	eachKind(t, func(t *testing.T, d *database) {
+	everyKind(t, func(t *testing.T, d *database) {
 		types := map[string][]string{"varchar(20)": words, "smallint": {"0", "1", "2", "3", "-1", "9"}, "char(1)": {"N", "P", "S", "F", "C", "?"}}
 		labels := "('" + strings.Join(words, "', '") + "')"
 		switch d.dialect {
@@ -171,7 +171,7 @@ func TestStatus_EachKindOfColumn(t *testing.T) {
 
 func TestMarks_ARowLooksAsTheApplicationsRelayLeavesIt(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d *database) {
+	everyKind(t, func(t *testing.T, d *database) {
 		at := d.timeType()
 		d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload text, done boolean NOT NULL DEFAULT false, blocked boolean NOT NULL DEFAULT false,
 			done_at `+at+`, changed `+at+`, failed_at `+at+`, error varchar(12), tries int DEFAULT 0, owner varchar(10) DEFAULT 'old', acked int DEFAULT 0)`, "SELECT, UPDATE")
@@ -198,7 +198,7 @@ func TestMarks_ARowLooksAsTheApplicationsRelayLeavesIt(t *testing.T) {
 
 func TestMarks_ATimeThatIsZeroUntilSent(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d *database) {
+	everyKind(t, func(t *testing.T, d *database) {
 		d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload text, made bigint, sent bigint NOT NULL DEFAULT 0)`, "SELECT, UPDATE")
 		d.fill(t, "id, payload, made, sent", "1, 'old', 1700000000, 1700000001", "2, 'new', 1700000002, 0")
 		s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Payload: "payload", CreatedAt: "made", Sent: Sent{Column: "sent", As: SentEpoch}}})
@@ -209,9 +209,26 @@ func TestMarks_ATimeThatIsZeroUntilSent(t *testing.T) {
 	})
 }
 
+func TestMarks_MillisecondsInADatetimeOfSQLite(t *testing.T) {
+	t.Parallel()
+	d := newSQLite(t)
+	d.create(t, "events", `CREATE TABLE %s (id TEXT PRIMARY KEY, payload TEXT, made DATETIME, sent DATETIME)`, "")
+	d.fill(t, "id, payload, made, sent", "'a', 'old', 1700000000000, 1700000000001", "'b', 'new', 1700000002000, NULL")
+	m := Mapping{ID: "id", Topic: "=t", Payload: "payload", CreatedAt: "made", Sent: Sent{As: SentCursor}, Start: Start{After: "a"}}
+	expect(t, "read only", payloads(deliver(t, d.open(t, Config{Table: "events", Mapping: m}))), "[new]")
+
+	m.Sent, m.Start = Sent{Column: "sent", Prune: PruneRows}, Start{}
+	s := d.open(t, Config{Table: "events", Mapping: m, Retention: time.Hour})
+	deliver(t, s)
+	if _, err := s.Keep(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "after pruning", d.column(t, "id || ' ' || typeof(sent) || ' ' || length(sent)"), "b integer 13")
+}
+
 func TestStatus_OnlySentRowsArePruned(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d *database) {
+	everyKind(t, func(t *testing.T, d *database) {
 		d.create(t, "events", `CREATE TABLE %s (id varchar(20) PRIMARY KEY, payload text, status varchar(10), made `+d.timeType()+`)`, "SELECT, UPDATE, DELETE")
 		for _, status := range []string{"dies", "failed", "new", "odd", "sent"} {
 			d.fill(t, "id, payload, status, made", fmt.Sprintf("'%s', '%[1]s', '%s', '2020-01-01 00:00:00'", status, strings.Replace(status, "dies", "new", 1)))
@@ -271,7 +288,7 @@ func (d *database) plan(t testing.TB, explain string, args []any) string {
 
 func TestOpen_RefusesMarksThatTheColumnsCannotHold(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d *database) {
+	everyKind(t, func(t *testing.T, d *database) {
 		d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload text, word varchar(4), number int NOT NULL, other int)`, "SELECT, UPDATE")
 		for want, change := range map[string]func(*Mapping){
 			`"word" holds texts: as: flag`:   func(m *Mapping) { m.Sent.Column = "word" },

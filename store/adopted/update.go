@@ -130,6 +130,9 @@ func (u *update) failed(again time.Time, attempts int, cause string) *stmt {
 		u.setTime(u.m.RetryAt, again)
 	}
 	u.set(u.m.Attempts, func(c column) string { return u.st.arg(saturate(attempts, c.max)) })
+	if cause == "" {
+		u.clear(u.m.LastError)
+	}
 	u.set(u.m.LastError, func(c column) string {
 		if c.width > 0 {
 			cause = u.sh.clean(cause, c.width)
