@@ -139,8 +139,12 @@ func TestAdopted_EachKindOfIDAndMark(t *testing.T) {
 			w.exec("DROP TABLE theirs")
 		}
 		w.adopt(w.serial(), "", adopted.Mapping{Sent: adopted.Sent{As: adopted.SentDelete}})
-		w.refuses(operate.Replay, all, "does not keep")
-		w.refuses(operate.RetryDead, all, "does not keep")
+		w.write("orders", "b0")
+		w.bury()
+		w.do(operate.RetryDead, all, 1)
+		w.equal("a dead letter whose row was deleted", payloads(w.deliver()), "[b0]")
+		w.do(operate.Replay, all, 1)
+		w.equal("a deleted row", payloads(w.deliver()), "[b0]")
 	})
 }
 
