@@ -26,17 +26,17 @@ type Received struct {
 var ErrForeign = errors.New("not a CloudEvent of version 1.0 with an id")
 
 // Decode is the twin of [Encoder.Encode] for the formats cloudevents and
-// structured, which it tells apart by the content type. The client has undone
-// what its protocol does to headers: attributes stand under "ce-", values are
-// plain.
+// structured. The client has undone what its protocol does to headers: attributes
+// stand under "ce-", values are plain.
+//
+// A message with the content type application/cloudevents+json is structured, unless
+// its headers describe another event than its body does. In that case the body is the
+// writer's payload.
 //
 // The event's payload is a part of m's, and byte for byte what was written. An
 // empty body without a content type is a tombstone, also where the protocol has
 // only one kind of empty body.
 func Decode(m Message) (Received, error) {
-	if media, _, _ := strings.Cut(m.ContentType, ";"); strings.EqualFold(strings.TrimSpace(media), structuredType) {
-		return decodeStructured(m)
-	}
 	r := Received{Event: Event{ContentType: m.ContentType, Payload: m.Payload}}
 	switch {
 	case len(m.Payload) > 0:
@@ -52,6 +52,12 @@ func Decode(m Message) (Received, error) {
 			continue
 		}
 		r.header(name, value)
+	}
+	if IsEnvelope(m.ContentType) {
+		envelope, err := decodeStructured(m)
+		if !claimsBinary(m.Headers, known) || err == nil && repeats(known, &envelope) {
+			return envelope, err
+		}
 	}
 	return r, r.fill(known)
 }

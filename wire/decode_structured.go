@@ -18,7 +18,9 @@ func decodeStructured(m Message) (Received, error) {
 		if attribute, ok := attributeOf(name); ok && attributes[attribute] {
 			continue // the envelope's own count
 		}
-		r.header(name, value)
+		if name != headerMode || value != Structured {
+			r.header(name, value)
+		}
 	}
 	known := make(map[string]string, 10)
 	err := eachMember(m.Payload, func(name string, raw, value []byte) error {

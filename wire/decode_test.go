@@ -21,10 +21,23 @@ func TestDecode_IsTheTwinOfEncode(t *testing.T) {
 			SchemaVersion: 3, SubjectVersion: 1 << 40, Generation: 2, Payload: []byte(` {"n": 12345678901234567890.10 , "n": 1}` + "\n"),
 			Headers: map[string]string{"tenant": "a b", "traceparent": "00-1-2-01", "tracestate": "x=y"}, Created: created,
 		},
-		"the least":                  {Identity: "1", Database: "d", Type: "t", Payload: []byte("x"), ContentType: "text/plain"},
-		"a tombstone":                {Identity: "1", Database: "d", Type: "t"},
-		"no bytes":                   {Identity: "1", Database: "d", Type: "t", ContentType: "text/plain", Payload: []byte{}},
-		"bytes that are no text":     {Identity: "1", Database: "d", Type: "t", ContentType: "application/json", Payload: []byte{0, 0xff, '"'}},
+		"the least":              {Identity: "1", Database: "d", Type: "t", Payload: []byte("x"), ContentType: "text/plain"},
+		"a tombstone":            {Identity: "1", Database: "d", Type: "t"},
+		"no bytes":               {Identity: "1", Database: "d", Type: "t", ContentType: "text/plain", Payload: []byte{}},
+		"bytes that are no text": {Identity: "1", Database: "d", Type: "t", ContentType: "application/json", Payload: []byte{0, 0xff, '"'}},
+		"a payload that is an envelope": {
+			Identity: "1", Database: "d", Type: "t", ContentType: "application/cloudevents+json",
+			Payload: []byte(`{"specversion":"1.0","id":"2","source":"/other","type":"u","data":{"a":1}}`),
+		},
+		"an envelope with the event's own id": {
+			Identity: "1", Database: "d", Type: "t", ContentType: "Application/CloudEvents+JSON; charset=utf-8",
+			Payload: []byte(`{"specversion":"1.0","id":"1","source":"/other","type":"t","data":{"a":1}}`),
+		},
+		"an envelope that differs only in its time": {
+			Identity: "1", Database: "d", Type: "t", ContentType: "application/cloudevents+json", Created: created,
+			Payload: []byte(`{"specversion":"1.0","id":"1","source":"postrider/d","type":"t","time":"2026-03-01T12:30:00Z"}`),
+		},
+		"a broken envelope":          {Identity: "1", Database: "d", Type: "t", ContentType: "application/cloudevents+json", Payload: []byte(`{`)},
 		"a payload like an envelope": {Identity: "1", Database: "d", Type: "t", ContentType: "application/json", Payload: []byte(`{"id":"2","data":{"a":[1,2]}}`)},
 	} {
 		for _, format := range []string{wire.CloudEvents, wire.Structured} {
@@ -98,10 +111,10 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, contentType, key string, payload []byte) {
 		first, err := wire.Decode(wire.Message{
 			ContentType: contentType, Payload: payload,
-			Headers: map[string]string{"ce-specversion": "1.0", "ce-id": "1", "ce-subject": key},
+			Headers: map[string]string{"ce-specversion": "1.0", "ce-id": "1", "ce-source": "s", "ce-type": "t", "ce-subject": key},
 		})
 		if err != nil {
-			return
+			t.Fatalf("a message with all required attributes: %v", err)
 		}
 		enc, err := wire.New(wire.CloudEvents, "s")
 		if err != nil {
@@ -112,9 +125,6 @@ func FuzzDecode(f *testing.F) {
 			return // a header that the format sets itself
 		}
 		again, err := wire.Decode(m)
-		if strings.HasPrefix(strings.ToLower(strings.TrimSpace(m.ContentType)), "application/cloudevents+json") {
-			return // an envelope in an envelope
-		}
 		if err != nil || again.Identity != first.Identity || again.Key != first.Key || !bytes.Equal(again.Payload, first.Payload) {
 			t.Errorf("%+v, %v, want %+v", again, err, first)
 		}

@@ -55,7 +55,7 @@ func (enc *Encoder) structured(e *Event) (Message, error) {
 	if e.Payload != nil {
 		b = appendData(b, e.ContentType, e.Payload)
 	}
-	return Message{Headers: e.Headers, ContentType: structuredType, Payload: append(b, '}')}, nil
+	return Message{Headers: markStructured(e.Headers), ContentType: structuredType, Payload: append(b, '}')}, nil
 }
 
 // appendData embeds the payload. Bytes that claim to be JSON and are not would

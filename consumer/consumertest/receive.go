@@ -68,6 +68,20 @@ var receiveCases = []testCase{
 			t.Error("no topic")
 		}
 	}},
+	{"a payload that is itself a CloudEvent arrives as the payload", func(t *testing.T, h Harness) {
+		s := h.New(t)
+		sent := event("k", "outer")
+		sent.ContentType = "application/cloudevents+json"
+		sent.Payload = []byte(`{"specversion":"1.0","id":"inner","source":"/other","type":"wrapped","data":{"n":1}}`)
+		s.send(t, sent)
+		got, err := wire.Decode(receive(t, s.open(t), 1)[0].Message)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got.Identity != sent.Identity || got.ContentType != sent.ContentType || !bytes.Equal(got.Payload, sent.Payload) || len(got.Headers) > 0 {
+			t.Errorf("got  %+v\nwant %+v", got.Event, sent)
+		}
+	}},
 	{"a tombstone stays apart from a payload of 0 bytes", func(t *testing.T, h Harness) {
 		if !h.Caps.Tombstones {
 			t.Skip("the broker knows one kind of empty message")
