@@ -18,6 +18,7 @@ major() { echo "${1%%.*}"; }
 has_postgres() { [ -x "/usr/lib/postgresql/$1/bin/initdb" ] || [ -x "$cache/postgres/$1/bin/initdb" ]; }
 has_postgis() { [ -e /usr/share/postgresql/15/extension/postgis.control ]; }
 has_mysql() { [ -x "$cache/mysql/$MYSQL/bin/mysqld" ]; }
+has_rabbitmq() { [ -f "$cache/rabbitmq/$RABBITMQ/$RABBITMQ" ]; }
 has_old_go() { [ -d "$(go env GOMODCACHE)/golang.org/toolchain@v0.0.1-$GO_OLD.$(go env GOOS)-$(go env GOARCH)" ] || go version | grep -q " $GO_OLD "; }
 has_kafka() { [ -f "$cache/kafka/$KAFKA" ]; }
 has_moto() { [ -f "$cache/moto/$MOTO" ]; }
@@ -51,6 +52,7 @@ for p in $POSTGRES; do has_postgres "$(major "$p")" || postgres="$postgres $p"; 
 forge=
 for p in $postgres; do forge="$forge postgresql-$p"; done
 has_mysql || forge="$forge mysql-server-$MYSQL"
+has_rabbitmq || forge="$forge rabbitmq-server-$RABBITMQ"
 for t in $TOOLS; do has_tool "$t" || forge="$forge $t"; done
 conda=
 for c in micromamba mamba conda; do have "$c" && { conda=$c; break; }; done
@@ -87,6 +89,7 @@ for f in $forge; do
 	case $name in
 	postgresql) dir=$cache/postgres/$(major "$version") ;;
 	mysql-server) dir=$cache/mysql/$version ;;
+	rabbitmq-server) dir=$cache/rabbitmq/$version ;;
 	*) dir=$cache/tools/$name ;;
 	esac
 	rm -rf "$dir" # an installation that was cut off

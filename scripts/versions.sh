@@ -3,6 +3,7 @@ GO_OLD=go1.24.9                  # the outbox module also builds and tests with 
 GOLANGCI=v2.15.0
 POSTGRES="15.18 17.10 18.6"      # conda-forge: postgresql; 15 only where Debian's is not there
 MYSQL=8.4.2                      # conda-forge: mysql-server
+RABBITMQ=4.2.5                   # conda-forge: rabbitmq-server; most tests use Debian's 3.10
 TOOLS="kubernetes-helm-4.2.0 goreleaser-2.11.2" # conda-forge: they check deploy/ and the release
 KAFKA=4.4.0                      # org.apache.kafka:kafka_2.13, run in KRaft mode
 MOTO=5.2.5                       # emulates SNS and SQS

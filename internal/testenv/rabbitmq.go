@@ -25,6 +25,8 @@ type RabbitMQConfig struct {
 	// Extra is added to what configures the application rabbit, in Erlang terms:
 	// {max_message_size, 65536}.
 	Extra string
+	// Version4 asks for RabbitMQ 4 from conda-forge in place of Debian's RabbitMQ 3.
+	Version4 bool
 }
 
 // RabbitMQServer is a running RabbitMQ server. Durable queues survive Kill and
@@ -33,40 +35,65 @@ type RabbitMQServer struct {
 	server
 	certified
 	cfg       RabbitMQConfig
+	programs  rabbitmqPrograms
 	addr, tls string // host:port
 	dist      string // of the Erlang node, for Eval
 	given     string
 	calls     sync.Mutex // one Eval at a time
 }
 
-// rabbitmqServer is where Debian has the script itself. The one on the PATH
-// changes to a user and folder of its own.
-const rabbitmqServer = "/usr/lib/rabbitmq/bin/rabbitmq-server"
-
 // RabbitMQMaxMessage is the largest message in bytes that the shared server takes.
 const RabbitMQMaxMessage = 4 << 20
 
-var rabbitmqServers = &kind[*RabbitMQServer]{
-	name: "RabbitMQ", env: "POSTRIDER_TEST_RABBITMQ",
-	given: func(url string) *RabbitMQServer { return &RabbitMQServer{server: server{name: "RabbitMQ"}, given: url} },
-	find:  func() (string, error) { return exec.LookPath(rabbitmqServer) }, program: "rabbitmq-server",
-	install: `run "make deps", or install the package rabbitmq-server, or set POSTRIDER_TEST_RABBITMQ to a URL`,
-	make: func() (*RabbitMQServer, error) {
-		return newRabbitMQ(RabbitMQConfig{Extra: fmt.Sprintf("{max_message_size, %d}", RabbitMQMaxMessage)})
-	},
+var (
+	rabbitmq3Servers = rabbitmqKind(false, "POSTRIDER_TEST_RABBITMQ", "rabbitmq-server", "install the package rabbitmq-server, or ")
+	rabbitmq4Servers = rabbitmqKind(true, "POSTRIDER_TEST_RABBITMQ4", "rabbitmq-server 4", "")
+)
+
+func rabbitmqKind(version4 bool, env, program, alternative string) *kind[*RabbitMQServer] {
+	return &kind[*RabbitMQServer]{
+		name: "RabbitMQ", env: env,
+		given: func(url string) *RabbitMQServer { return &RabbitMQServer{server: server{name: "RabbitMQ"}, given: url} },
+		find: func() (string, error) {
+			programs, err := findRabbitMQ(version4)
+			return programs.server, err
+		},
+		program: program, install: `run "make deps", or ` + alternative + "set " + env + " to a URL",
+		make: func() (*RabbitMQServer, error) {
+			return newRabbitMQ(RabbitMQConfig{Version4: version4, Extra: fmt.Sprintf("{max_message_size, %d}", RabbitMQMaxMessage)})
+		},
+	}
+}
+
+// rabbitmqServers returns the kind for a version. With POSTRIDER_TEST_RABBITMQ_VERSION=4
+// every test gets RabbitMQ 4.
+func rabbitmqServers(version4 bool) *kind[*RabbitMQServer] {
+	if version4 || os.Getenv("POSTRIDER_TEST_RABBITMQ_VERSION") == "4" {
+		return rabbitmq4Servers
+	}
+	return rabbitmq3Servers
 }
 
 // RabbitMQ returns the server that all tests of this test binary share, or the one that
 // POSTRIDER_TEST_RABBITMQ names. Take queues and exchanges of your own.
 func RabbitMQ(t testing.TB) *RabbitMQServer {
 	t.Helper()
-	return rabbitmqServers.shared(t)
+	return rabbitmqServers(false).shared(t)
+}
+
+// RabbitMQ4 is [RabbitMQ] for tests that need version 4. The variable
+// POSTRIDER_TEST_RABBITMQ4 names a running server to use.
+func RabbitMQ4(t testing.TB) *RabbitMQServer {
+	t.Helper()
+	return rabbitmq4Servers.shared(t)
 }
 
 // StartRabbitMQ starts a server for this test alone; it is gone after the test.
 func StartRabbitMQ(t testing.TB, cfg RabbitMQConfig) *RabbitMQServer {
 	t.Helper()
-	rabbitmqServers.need(t)
+	servers := rabbitmqServers(cfg.Version4)
+	servers.need(t)
+	cfg.Version4 = servers == rabbitmq4Servers
 	r, err := newRabbitMQ(cfg)
 	if err != nil {
 		t.Fatalf("private RabbitMQ: %v", err)
@@ -116,7 +143,7 @@ func (r *RabbitMQServer) Eval(t testing.TB, expressions string) string {
 	var out []byte
 	var err error
 	for end := time.Now().Add(r.proc.slow); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		cmd := exec.Command("erl_call", "-address", r.dist, "-e")
+		cmd := exec.Command(r.programs.erlCall, "-address", r.dist, "-e")
 		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + r.proc.dir} // the cookie lies there
 		cmd.Stdin = strings.NewReader(expressions + "\n")
 		out, err = cmd.CombinedOutput()
@@ -136,10 +163,16 @@ func (r *RabbitMQServer) Eval(t testing.TB, expressions string) string {
 // right after its declaration would lose it with all that it holds.
 func (r *RabbitMQServer) Sync(t testing.TB) {
 	t.Helper()
-	r.Eval(t, "mnesia:sync_log().")
+	if !r.cfg.Version4 { // RabbitMQ 4.2 keeps declarations in Khepri, which writes them before it answers
+		r.Eval(t, "mnesia:sync_log().")
+	}
 }
 
 func newRabbitMQ(cfg RabbitMQConfig) (*RabbitMQServer, error) {
+	programs, err := findRabbitMQ(cfg.Version4)
+	if err != nil {
+		return nil, err
+	}
 	dir, err := newDir("rabbitmq")
 	if err != nil {
 		return nil, err
@@ -148,10 +181,14 @@ func newRabbitMQ(cfg RabbitMQConfig) (*RabbitMQServer, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &RabbitMQServer{cfg: cfg, addr: loopback(ports[0]), tls: loopback(ports[1]), dist: loopback(ports[2])}
+	r := &RabbitMQServer{cfg: cfg, programs: programs, addr: loopback(ports[0]), tls: loopback(ports[1]), dist: loopback(ports[2])}
 	r.server = server{
-		name:  "RabbitMQ",
-		proc:  &process{dir: dir, args: []string{rabbitmqServer}, env: rabbitmqEnv(dir, ports[2]), slow: 5 * time.Minute},
+		name: "RabbitMQ",
+		proc: &process{
+			dir: dir, args: []string{programs.server}, env: append(rabbitmqEnv(dir, ports[2]), programs.env...), slow: 5 * time.Minute,
+			// conda-forge's scripts contain their own path, so they cannot be copied out of a closed home.
+			asTester: cfg.Version4,
+		},
 		ready: r.answers,
 		quit:  syscall.SIGTERM,
 	}
