@@ -9,6 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/postrider/postrider/internal/amqpqueue"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -98,7 +99,7 @@ func (q *queues) declare(l *link, name, kind string) error {
 		return fmt.Errorf("more than %d queues", maxCreated)
 	}
 	err = l.ask(func(ch *amqp.Channel) error {
-		_, err := ch.QueueDeclare(name, true, false, false, false, amqp.Table{amqp.QueueTypeArg: kind})
+		_, err := ch.QueueDeclare(name, true, false, false, false, amqpqueue.Arguments(l.conn.Properties, kind))
 		return err
 	})
 	if err != nil {

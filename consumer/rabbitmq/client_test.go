@@ -81,7 +81,12 @@ func newQueue(t testing.TB, arguments amqp.Table) string {
 // admin does something on a connection that passes no proxy.
 func admin(t testing.TB, do func(*amqp.Channel) error) {
 	t.Helper()
-	conn, err := amqp.Dial(testenv.RabbitMQ(t).URL())
+	adminOn(t, testenv.RabbitMQ(t), do)
+}
+
+func adminOn(t testing.TB, server *testenv.RabbitMQServer, do func(*amqp.Channel) error) {
+	t.Helper()
+	conn, err := amqp.Dial(server.URL())
 	if err != nil {
 		t.Fatal(err)
 	}

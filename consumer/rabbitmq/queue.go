@@ -3,10 +3,10 @@ package rabbitmq
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/postrider/postrider/internal/amqpqueue"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -17,28 +17,26 @@ func (s *subscription) ensure(cfg Config) error {
 		_, err := ch.QueueDeclarePassive(cfg.Queue, true, false, false, false, nil)
 		return err
 	})
+	wanted := amqpqueue.Declaration{Durable: true, Arguments: amqpqueue.Arguments(s.conn.Properties, amqp.QueueTypeQuorum)}
+	wanted.Arguments[amqp.SingleActiveConsumerArg] = !cfg.Shared
+	declare := func(d amqpqueue.Declaration) error { return s.declare(cfg.Queue, d) }
 	switch {
 	case code(err) == amqp.NotFound:
-		return s.declare(cfg.Queue, amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum, amqp.SingleActiveConsumerArg: !cfg.Shared})
+		return declare(wanted)
 	case err != nil || cfg.Shared:
 		return err
 	}
-	// The server tells nobody how a queue was made, but it compares.
-	err = s.declare(cfg.Queue, amqp.Table{amqp.SingleActiveConsumerArg: true})
-	if code(err) == amqp.PreconditionFailed && strings.Contains(err.Error(), amqp.SingleActiveConsumerArg) {
+	differs, err := amqpqueue.Differs(wanted, amqp.SingleActiveConsumerArg, declare)
+	if differs {
 		return relay.Hint(errors.New("it has no single active consumer, so several processes would break the order of keys"),
 			"make the queue anew with x-single-active-consumer, or let this client make it; or set Shared if order does not matter")
-	}
-	// Another difference, or no permission to ask, says nothing about this one.
-	if code(err) == amqp.PreconditionFailed || code(err) == amqp.AccessRefused {
-		return nil
 	}
 	return err
 }
 
-func (s *subscription) declare(queue string, arguments amqp.Table) error {
+func (s *subscription) declare(queue string, d amqpqueue.Declaration) error {
 	return s.aside(func(ch *amqp.Channel) error {
-		if _, err := ch.QueueDeclare(queue, true, false, false, false, arguments); err != nil {
+		if _, err := ch.QueueDeclare(queue, d.Durable, d.AutoDelete, false, false, d.Arguments); err != nil {
 			return fmt.Errorf("declare: %w", err)
 		}
 		return nil

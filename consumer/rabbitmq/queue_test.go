@@ -3,6 +3,8 @@ package rabbitmq_test
 import (
 	"context"
 	"crypto/rand"
+	"math"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -34,8 +36,11 @@ func TestQueue_MissingIsMadeAndKeepsTheOrder(t *testing.T) {
 				t.Errorf("topic %q", d.Topic)
 			}
 			admin(t, func(ch *amqp.Channel) error {
-				_, err := ch.QueueDeclare(queue, true, false, false, false,
-					amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum, amqp.SingleActiveConsumerArg: true})
+				arguments := amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum, amqp.SingleActiveConsumerArg: true}
+				if os.Getenv("POSTRIDER_TEST_RABBITMQ_VERSION") == "4" {
+					arguments["x-delivery-limit"] = math.MaxInt32
+				}
+				_, err := ch.QueueDeclare(queue, true, false, false, false, arguments)
 				return err
 			})
 			return
@@ -87,7 +92,12 @@ func TestSubscription_ASilentOneIsReplaced(t *testing.T) {
 
 func send(t testing.TB, queue string) {
 	t.Helper()
-	admin(t, func(ch *amqp.Channel) error {
+	sendOn(t, testenv.RabbitMQ(t), queue)
+}
+
+func sendOn(t testing.TB, server *testenv.RabbitMQServer, queue string) {
+	t.Helper()
+	adminOn(t, server, func(ch *amqp.Channel) error {
 		if err := ch.Confirm(false); err != nil {
 			return err
 		}

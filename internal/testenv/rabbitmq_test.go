@@ -41,8 +41,10 @@ func TestStartRabbitMQ(t *testing.T) {
 	}
 	// A crash may take along a durable queue that was declared in the two seconds
 	// before, with all that it had confirmed: the log of such things is written late.
-	if got := r.Eval(t, "mnesia:sync_log()."); got != "ok" {
-		t.Errorf("Eval gives %q", got)
+	if !r.cfg.Version4 {
+		if got := r.Eval(t, "mnesia:sync_log()."); got != "ok" {
+			t.Errorf("Eval gives %q", got)
+		}
 	}
 	r.Kill()
 	if _, err := amqp.Dial(r.URL()); err == nil {

@@ -1,0 +1,99 @@
+package amqpqueue
+
+import (
+	"errors"
+	"maps"
+	"regexp"
+	"strconv"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// Declaration is what a client says about a queue when it declares it.
+type Declaration struct {
+	Durable, AutoDelete bool
+	Arguments           amqp.Table
+}
+
+// Differs reports whether an existing queue is known to differ from a declaration in one
+// argument. declare sends a declaration of that queue on a new channel.
+//
+// AMQP cannot read a queue's arguments. But the server refuses a declaration that differs
+// from the queue, and names the first difference with the queue's value. Differs adopts
+// that value and declares again, until the server accepts or names the argument.
+//
+// The result is false if the server does not tell: the user may not configure the queue,
+// or the server cut its answer, which has at most 255 bytes, before the end of the value.
+func Differs(d Declaration, argument string, declare func(Declaration) error) (bool, error) {
+	d.Arguments = maps.Clone(d.Arguments)
+	adopted := map[string]bool{}
+	for {
+		err := declare(d)
+		refused, ok := errors.AsType[*amqp.Error](err)
+		if !ok || refused.Code != amqp.PreconditionFailed && refused.Code != amqp.AccessRefused {
+			return false, err
+		}
+		name := differingName(refused.Reason)
+		if name == argument {
+			return true, nil
+		}
+		if name == "" || adopted[name] || !d.adopt(name, refused.Reason) {
+			return false, nil
+		}
+		adopted[name] = true
+	}
+}
+
+// adopt takes over the queue's value from a refusal, and reports whether it could.
+func (d *Declaration) adopt(name, reason string) bool {
+	switch name {
+	case "durable":
+		d.Durable = !d.Durable
+	case "auto_delete":
+		d.AutoDelete = !d.AutoDelete
+	default:
+		value, ok := currentValue(reason)
+		if !ok {
+			return false
+		}
+		if value == nil {
+			delete(d.Arguments, name)
+		} else {
+			d.Arguments[name] = value
+		}
+	}
+	return true
+}
+
+var (
+	namePattern = regexp.MustCompile(`^PRECONDITION_FAILED - inequivalent arg '([^']+)'`)
+	// The server gives the type only if the declaration did not have the argument.
+	valuePattern = regexp.MustCompile(`(?s) but current is (?:(none)|the value '(.*)' of type '(\w+)'|'(.*)')$`)
+)
+
+func differingName(reason string) string {
+	if m := namePattern.FindStringSubmatch(reason); m != nil {
+		return m[1]
+	}
+	return ""
+}
+
+// currentValue returns the queue's value from a refusal; nil if the queue does not have
+// the argument. The server treats all integer types as equal.
+func currentValue(reason string) (value any, ok bool) {
+	m := valuePattern.FindStringSubmatch(reason)
+	if m == nil {
+		return nil, false
+	}
+	if m[1] != "" {
+		return nil, true
+	}
+	text, kind := m[2]+m[4], m[3]
+	if kind == "longstr" {
+		return text, true
+	}
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return n, true
+	}
+	return text, kind == ""
+}
