@@ -22,6 +22,7 @@ has_rabbitmq() { [ -f "$cache/rabbitmq/$RABBITMQ/$RABBITMQ" ]; }
 has_old_go() { [ -d "$(go env GOMODCACHE)/golang.org/toolchain@v0.0.1-$GO_OLD.$(go env GOOS)-$(go env GOARCH)" ] || go version | grep -q " $GO_OLD "; }
 has_kafka() { [ -f "$cache/kafka/$KAFKA" ]; }
 has_moto() { [ -f "$cache/moto/$MOTO" ]; }
+has_cloudevents() { [ -f "$cache/cloudevents/$CLOUDEVENTS" ]; }
 has_python() { [ -f "$cache/writers/python/$PSYCOPG" ]; }
 has_java() { [ -f "$cache/writers/java/$PGJDBC" ]; }
 has_typescript() { cmp -s examples/writers/typescript/package.json "$cache/writers/typescript/package.json"; }
@@ -45,7 +46,7 @@ has_postgis || [ ! -x /usr/lib/postgresql/15/bin/initdb ] || packages="$packages
 have chromium || packages="$packages chromium fonts-liberation" # shows the web page
 have npm || packages="$packages npm"
 has_kafka && has_java || have mvn || packages="$packages maven"
-has_moto && has_python || python3 -c 'import ensurepip' 2>/dev/null || packages="$packages python3-venv"
+has_moto && has_python && has_cloudevents || python3 -c 'import ensurepip' 2>/dev/null || packages="$packages python3-venv"
 have "$(go env CC)" || packages="$packages gcc libc6-dev" # the race detector links with it
 have ipcrm || packages="$packages util-linux"
 for p in $POSTGRES; do has_postgres "$(major "$p")" || postgres="$postgres $p"; done
@@ -66,6 +67,7 @@ plan=
 [ -z "$forge" ] || plan="$plan\n  from conda-forge into .cache:$forge"
 has_kafka || plan="$plan\n  Apache Kafka $KAFKA (Maven jars) into .cache"
 has_moto || plan="$plan\n  moto $MOTO, an emulator of SNS and SQS (PyPI), into .cache"
+has_cloudevents || plan="$plan\n  the CloudEvents SDK $CLOUDEVENTS for Python (PyPI) into .cache"
 has_python || plan="$plan\n  psycopg $PSYCOPG (PyPI) into .cache"
 has_java || plan="$plan\n  PostgreSQL's JDBC driver $PGJDBC (Maven) into .cache"
 has_typescript || plan="$plan\n  pg and TypeScript (npm) into .cache"
@@ -123,6 +125,13 @@ if ! has_moto; then
 	rm -rf "$cache/moto"; python3 -m venv "$cache/moto"
 	"$cache/moto/bin/pip" install -q --disable-pip-version-check "moto[server,sns,sqs]==$MOTO"
 	touch "$cache/moto/$MOTO"
+fi
+
+if ! has_cloudevents; then
+	dir=$cache/cloudevents
+	rm -rf "$dir"; python3 -m venv "$dir"
+	"$dir/bin/pip" install -q --disable-pip-version-check "cloudevents==$CLOUDEVENTS"
+	touch "$dir/$CLOUDEVENTS"
 fi
 
 if ! has_python; then

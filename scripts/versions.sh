@@ -7,5 +7,6 @@ RABBITMQ=4.2.5                   # conda-forge: rabbitmq-server; most tests use 
 TOOLS="kubernetes-helm-4.2.0 goreleaser-2.11.2" # conda-forge: they check deploy/ and the release
 KAFKA=4.4.0                      # org.apache.kafka:kafka_2.13, run in KRaft mode
 MOTO=5.2.5                       # emulates SNS and SQS
+CLOUDEVENTS=2.2.0                # the official SDK for Python, which reads the brokers' messages
 PSYCOPG=3.3.10                   # drivers of examples/writers; TypeScript's are in its package.json
 PGJDBC=42.7.8

@@ -112,7 +112,7 @@ func (enc *Encoder) reserved(name string) bool {
 	switch prefix + strings.ToLower(name[len(prefix):]) {
 	case attrSpecVersion, attrID, attrSource, attrType, attrSubject, attrTime,
 		attrTraceparent, attrTracestate, attrGeneration, attrSchemaVersion, attrVersion,
-		prefix + "datacontenttype":
+		DataContentType:
 		return true
 	}
 	return false

@@ -48,6 +48,10 @@ func Restore(all iter.Seq2[string, string]) (headers map[string]string, media st
 		}
 		headers[name] = value
 	}
+	DropDataContentType(headers, media)
+	if _, binary := headers[attrSpecVersion]; binary && media == "" {
+		media = headers[DataContentType] // the only place for it in the NATS binding
+	}
 	return headers, media
 }
 

@@ -77,6 +77,9 @@ func (m *message) spell(e *relay.Event, reply string) error {
 			encoded = join(encoded, headerContentType)
 		}
 		m.set(headerContentType, value)
+		if wire.LacksDataContentType(e.Headers) {
+			m.set(wire.DataContentType, dataContentType(e.ContentType))
+		}
 	}
 	if encoded != "" {
 		m.set(headerEncoded, encoded)
@@ -85,6 +88,17 @@ func (m *message) spell(e *relay.Event, reply string) error {
 		m.set(natsgo.MsgIdHdr, wire.EncodeValue(e.DedupID))
 	}
 	return nil
+}
+
+// dataContentType encodes the attribute that the NATS binding of CloudEvents requires.
+// The binding asks to percent-encode spaces and quotes, but the SDK for Go does not decode
+// them and would corrupt "text/plain; charset=utf-8". Every reader gets the same result
+// from a plain value without a percent sign.
+func dataContentType(contentType string) string {
+	if carries(contentType) && !strings.Contains(contentType, "%") {
+		return contentType
+	}
+	return wire.EncodeValue(contentType)
 }
 
 func (m *message) set(name, value string) {

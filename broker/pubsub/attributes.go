@@ -21,6 +21,9 @@ const (
 	maxValue      = 1024
 
 	attributeContentType = "content-type"
+	// attributeEnvelopeType is where the CloudEvents SDK for Go looks for the content type
+	// of a structured message.
+	attributeEnvelopeType = "Content-Type"
 	// attributeRest holds the headers that cannot be attributes, as a JSON object. It
 	// goes on in attributes with "-1", "-2" … behind this name.
 	attributeRest = "postrider-headers"
@@ -61,6 +64,19 @@ func attributesOf(e *relay.Event) (map[string]string, error) {
 		attributes[attributeEmpty] = "true"
 	}
 	return attributes, nil
+}
+
+// repeatContentType adds the content type under the name that the CloudEvents SDK for Go
+// reads. It adds nothing if that would displace another attribute.
+func repeatContentType(attributes map[string]string, e *relay.Event) {
+	if e.ContentType == "" || len(e.ContentType) > maxValue || len(attributes) >= maxAttributes {
+		return
+	}
+	if wire.LacksDataContentType(e.Headers) {
+		attributes[wire.DataContentType] = e.ContentType
+	} else if _, taken := e.Headers[attributeEnvelopeType]; !taken && wire.IsEnvelope(e.ContentType) {
+		attributes[attributeEnvelopeType] = e.ContentType
+	}
 }
 
 // fits reports whether a header can be an attribute. Names that begin with goog are

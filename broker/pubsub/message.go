@@ -28,6 +28,7 @@ func (b *Broker) spell(e *relay.Event) (topic string, m *pubsubpb.PubsubMessage,
 	if err != nil {
 		return "", nil, permanent(err)
 	}
+	repeatContentType(attributes, e)
 	m = &pubsubpb.PubsubMessage{Data: e.Payload, Attributes: attributes, OrderingKey: orderingKey(e.Key)}
 	// The other fields of the request take a few bytes for their tags and lengths.
 	if size := proto.Size(m) + len(topic) + 20; size > maxRequest {

@@ -4,13 +4,20 @@ import (
 	"encoding/json"
 	"maps"
 	"strings"
+
+	"github.com/postrider/postrider/wire"
 )
 
 // Headers gives a message's headers back as the relay was given them, attributes of
 // CloudEvents under "ce-". For consumers.
 func Headers(attributes map[string]string) map[string]string {
 	all := whole(attributes)
+	contentType := all[attributeContentType]
 	delete(all, attributeContentType)
+	wire.DropDataContentType(all, contentType)
+	if wire.IsEnvelope(contentType) && all[attributeEnvelopeType] == contentType {
+		delete(all, attributeEnvelopeType)
+	}
 	return all
 }
 

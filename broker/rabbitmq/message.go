@@ -40,11 +40,35 @@ func (l *link) spell(m *amqp.Publishing, e *relay.Event) error {
 	}
 	m.MessageId, m.ContentType, m.Body = messageID(e.Identity), e.ContentType, e.Payload
 	size += len(m.MessageId) + len(m.ContentType)
-	if limit := l.conn.Config.FrameSize; limit > 0 && size > limit {
+	limit := l.conn.Config.FrameSize
+	if limit > 0 && size > limit {
 		err := fmt.Errorf("%d bytes of headers, and the server takes %d", size, limit)
 		return relay.Hint(err, "raise frame_max of the server, or give the event smaller headers")
 	}
+	if limit <= 0 || size+attributesSize(e.Headers) <= limit {
+		repeatAttributes(m.Headers, e.Headers)
+	}
 	return nil
+}
+
+// repeatAttributes adds the attributes under the prefix "ce-", where the RabbitMQ binding
+// of the CloudEvents SDK for Python looks for them.
+func repeatAttributes(to amqp.Table, headers map[string]string) {
+	for name, value := range headers {
+		if wire.IsAttribute(name) {
+			to[name] = value
+		}
+	}
+}
+
+// attributesSize is how many bytes repeatAttributes adds to the frame.
+func attributesSize(headers map[string]string) (size int) {
+	for name, value := range headers {
+		if wire.IsAttribute(name) {
+			size += fieldOverhead + len(name) + len(value)
+		}
+	}
+	return size
 }
 
 const (

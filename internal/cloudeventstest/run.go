@@ -1,0 +1,114 @@
+//go:build unix
+
+package cloudeventstest
+
+import (
+	"bytes"
+	_ "embed"
+	"encoding/json"
+	"maps"
+	"os/exec"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/wire"
+)
+
+//go:embed read.py
+var script string
+
+// Binding names a protocol binding of the SDK.
+type Binding string
+
+// The bindings that tests can ask for.
+const (
+	HTTP     Binding = "http"
+	Kafka    Binding = "kafka"
+	RabbitMQ Binding = "rabbitmq"
+)
+
+// Message is a message as the protocol's own client received it.
+type Message struct {
+	Headers map[string]string
+	// ContentType is set only if the protocol has a place for it outside of the headers.
+	ContentType string
+	Body        []byte
+}
+
+// sdkEvent is what the SDK makes of a message.
+type sdkEvent struct {
+	Attributes map[string]string
+	Data       []byte
+}
+
+// patience is how long Run retries a publish, for a server that has just started.
+const patience = 4 * time.Minute
+
+// Run publishes events in both CloudEvents formats, and checks every attribute and the
+// data that the SDK finds in them. read returns all messages at the destination, in order.
+func Run(t *testing.T, binding Binding, b relay.Broker, destination string, read func() []Message) {
+	t.Helper()
+	python := testenv.Cached(t, "cloudevents/bin/python3")
+	var want []sdkEvent
+	for _, format := range []string{wire.CloudEvents, wire.Structured} {
+		for _, s := range samples(format) {
+			publish(t, b, destination, format, &s.event)
+			want = append(want, sdkEvent{s.attributes, s.event.Payload})
+		}
+	}
+	got := readWithSDK(t, python, binding, read())
+	if len(got) != len(want) {
+		t.Fatalf("%d events, want %d", len(got), len(want))
+	}
+	for i := range want {
+		if !maps.Equal(got[i].Attributes, want[i].Attributes) || !bytes.Equal(got[i].Data, want[i].Data) {
+			t.Errorf("the SDK reads %q\nwant          %q", got[i], want[i])
+		}
+	}
+}
+
+func publish(t *testing.T, b relay.Broker, destination, format string, e *wire.Event) {
+	t.Helper()
+	enc, err := wire.New(format, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, err := enc.Encode(e)
+	if err != nil {
+		t.Fatal(err)
+	}
+	events := []relay.Event{{
+		Identity: e.Identity, DedupID: e.Identity, Topic: destination, Key: e.Key, Destination: destination,
+		Headers: m.Headers, ContentType: m.ContentType, Payload: m.Payload,
+	}}
+	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+		err := b.Publish(t.Context(), events)[0]
+		if err == nil {
+			return
+		}
+		if !relay.IsUnavailable(err) || time.Now().After(deadline) {
+			t.Fatalf("publish %s: %v", e.Identity, err)
+		}
+	}
+}
+
+func readWithSDK(t *testing.T, python string, binding Binding, messages []Message) (events []sdkEvent) {
+	t.Helper()
+	input, err := json.Marshal(messages)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), python, "-B", "-c", script, string(binding))
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(input), &stderr
+	output, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("the SDK cannot read the messages: %v\n%s", err, &stderr)
+	}
+	if err := json.Unmarshal(output, &events); err != nil {
+		t.Fatal(err)
+	}
+	return events
+}
