@@ -45,6 +45,9 @@ type Config struct {
 	CreateQueue bool
 	// QueueType is "quorum" or "classic", for queues that are made. Default quorum.
 	QueueType string
+	// SASL is the login mechanism. "PLAIN" sends user and password. "EXTERNAL" logs in
+	// with the client certificate of TLS, and ignores a user in the URL. Default PLAIN.
+	SASL string
 }
 
 // TLS names PEM files. They are read again for each new connection.
@@ -62,6 +65,7 @@ func (c Config) withDefaults() Config {
 	options.Default(&c.ConnectTimeout, 2*time.Second)
 	options.Default(&c.Heartbeat, 10*time.Second)
 	options.Default(&c.QueueType, amqp.QueueTypeQuorum)
+	options.Default(&c.SASL, saslPlain)
 	return c
 }
 
@@ -80,6 +84,9 @@ func (c Config) validate() error {
 	}
 	if (c.TLS.CertFile == "") != (c.TLS.KeyFile == "") {
 		bad("tls: cert_file and key_file need each other")
+	}
+	if err := c.validateLogin(); err != nil {
+		bad("%w", err)
 	}
 	if c.MaxPending < 0 || c.MaxMessageSize < 0 || c.ConnectTimeout < 0 {
 		bad("negative number or duration")

@@ -116,6 +116,7 @@ func connectError(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
+	case relay.HintOf(err) != "": // from explainLogin
 	case errors.Is(err, amqp.ErrCredentials), errors.As(err, &refused) && refused.Code == amqp.AccessRefused:
 		hint = "check user and password of the broker; the user guest may log in from the server's own host only"
 	case errors.As(err, &refused) && refused.Code == amqp.NotAllowed:
@@ -185,6 +186,10 @@ func (b *Broker) dialHost(ctx context.Context, addr address, host string) (*link
 
 // greet does the handshakes of TLS and AMQP.
 func (b *Broker) greet(ctx context.Context, s *socket, addr address, host string) (*amqp.Connection, error) {
+	login, err := b.cfg.login(addr)
+	if err != nil {
+		return nil, err
+	}
 	if err := s.SetDeadline(time.Now().Add(greeting + max(b.cfg.ConnectTimeout, time.Second))); err != nil {
 		return nil, err
 	}
@@ -202,14 +207,15 @@ func (b *Broker) greet(ctx context.Context, s *socket, addr address, host string
 	}
 	properties := amqp.NewConnectionProperties()
 	properties.SetClientConnectionName(b.cfg.Name)
-	return amqp.Open(transport, amqp.Config{
-		SASL:       []amqp.Authentication{&amqp.PlainAuth{Username: addr.user, Password: addr.password}},
+	conn, err := amqp.Open(transport, amqp.Config{
+		SASL:       []amqp.Authentication{login},
 		Vhost:      addr.vhost,
 		Heartbeat:  b.cfg.Heartbeat,
 		Locale:     "en_US",
 		FrameSize:  amqp.FrameSizeUnlimited, // the server's own limit holds
 		Properties: properties,
 	})
+	return conn, b.cfg.explainLogin(err)
 }
 
 // close says goodbye, so that the server does not warn of a broken connection, and

@@ -10,6 +10,7 @@ import (
 func (c *Config) options() options.Set {
 	return options.Set{
 		"password_file":    options.Text(&c.PasswordFile),
+		"sasl":             options.Text(&c.SASL),
 		"name":             options.Text(&c.Name),
 		"max_pending":      options.Number(&c.MaxPending),
 		"max_message_size": options.Number(&c.MaxMessageSize),

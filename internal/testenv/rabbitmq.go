@@ -25,6 +25,8 @@ type RabbitMQConfig struct {
 	// Extra is added to what configures the application rabbit, in Erlang terms:
 	// {max_message_size, 65536}.
 	Extra string
+	// Plugins are the names of the plugins to enable.
+	Plugins []string
 	// Version4 asks for RabbitMQ 4 from conda-forge in place of Debian's RabbitMQ 3.
 	Version4 bool
 }
@@ -198,6 +200,7 @@ func newRabbitMQ(cfg RabbitMQConfig) (*RabbitMQServer, error) {
 	return r, errors.Join(
 		writeFile(filepath.Join(dir, ".erlang.cookie"), rand.Text(), 0o400),
 		writeFile(filepath.Join(dir, "inetrc"), "{lookup,[file]}.\n{host,{127,0,0,1},[\"localhost\"]}.\n", 0o600),
+		writeFile(filepath.Join(dir, "plugins"), "["+strings.Join(cfg.Plugins, ",")+"].\n", 0o600),
 		writeFile(filepath.Join(dir, "advanced.config"), r.config(), 0o600),
 	)
 }
