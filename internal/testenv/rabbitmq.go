@@ -251,11 +251,17 @@ func listener(addr string) string {
 	return fmt.Sprintf("{%q, %s}", host, port)
 }
 
-// answers connects: the server listens when its queues have been recovered.
+// answers connects: the server listens when its queues have been recovered. It opens
+// the port for TLS a moment after the other one.
 func (r *RabbitMQServer) answers() error {
-	conn, err := net.DialTimeout("tcp", r.addr, grace)
-	if err != nil {
-		return err
+	for _, addr := range []string{r.addr, r.tls} {
+		conn, err := net.DialTimeout("tcp", addr, grace)
+		if err != nil {
+			return err
+		}
+		if err := conn.Close(); err != nil {
+			return err
+		}
 	}
-	return conn.Close()
+	return nil
 }
