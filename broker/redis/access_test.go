@@ -108,7 +108,7 @@ func TestAccess_TLS(t *testing.T) {
 // call no longer than its context.
 func TestConnect_Silent(t *testing.T) {
 	t.Parallel()
-	proxy := testenv.Proxy(t, "127.0.0.1:1")
+	proxy := testenv.Proxy(t, stopped(t))
 	proxy.Pause()
 	b := newBroker(t, redis.Config{URL: "redis://" + proxy.Addr()})
 	ctx, cancel := context.WithCancel(t.Context())

@@ -28,7 +28,7 @@ func harness() brokertest.Harness {
 		},
 		Faulty: newFaulty,
 		Unreachable: func(t testing.TB) relay.Broker {
-			return newBroker(t, redis.Config{URL: "redis://127.0.0.1:1"})
+			return newBroker(t, redis.Config{URL: "redis://" + stopped(t)})
 		},
 		Caps: brokertest.Caps{Ordered: true, Headers: true, Tombstones: true, MaxBytes: maxBytes},
 	}

@@ -18,7 +18,7 @@ func TestSentinel_Failover(t *testing.T) {
 	replica := master.Replica(t)
 	sentinel := master.Sentinel(t)
 	db, b := relaying(t, redis.Config{
-		URL: "redis://127.0.0.1:1," + sentinel.Addr(), SentinelMaster: testenv.SentinelMaster, WaitReplicas: 1,
+		URL: "redis://" + stopped(t) + "," + sentinel.Addr(), SentinelMaster: testenv.SentinelMaster, WaitReplicas: 1,
 	})
 	insert(db, 0, 300)
 	delivered(t, db, 300)

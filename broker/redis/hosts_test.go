@@ -14,7 +14,7 @@ import (
 // nothing on them, as one whose disk hangs, does not stand before the others.
 func TestConnect_SilentHost(t *testing.T) {
 	t.Parallel()
-	silent := testenv.Proxy(t, "127.0.0.1:1")
+	silent := testenv.Proxy(t, stopped(t))
 	silent.Pause()
 	server := testenv.StartRedis(t, testenv.RedisConfig{})
 	server.Replica(t)

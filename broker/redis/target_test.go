@@ -46,6 +46,14 @@ func newBroker(t testing.TB, cfg redis.Config) *redis.Broker {
 	return b
 }
 
+// stopped returns the address of a private server that no longer runs.
+func stopped(t testing.TB) string {
+	t.Helper()
+	server := testenv.StartRedis(t, testenv.RedisConfig{})
+	server.Kill()
+	return server.Addr()
+}
+
 // read returns the stream's entries in order.
 func read(t testing.TB, client *goredis.Client, stream string) []brokertest.Received {
 	t.Helper()
