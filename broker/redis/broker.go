@@ -17,6 +17,8 @@ type Broker struct {
 	cfg    Config
 	links  links
 	router router
+	// sentinels is empty without Config.SentinelMaster.
+	sentinels sentinels
 	// short is set while fewer replicas confirm than Config.WaitReplicas.
 	short atomic.Bool
 }

@@ -41,7 +41,10 @@ func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 			nodes = append(nodes, node)
 		}
 	}
-	var found []relay.Finding
+	found, err := b.checkSentinels(ctx)
+	if err != nil {
+		return nil, err
+	}
 	for _, node := range nodes {
 		info, err := b.info(ctx, node)
 		if err != nil {

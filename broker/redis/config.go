@@ -30,8 +30,8 @@ type Config struct {
 	// SentinelUser and SentinelPasswordFile are the login at the sentinels.
 	// Default: none.
 	SentinelUser, SentinelPasswordFile string
-	// ConnectTimeout bounds the dial of one server with its TLS handshake.
-	// Default 2s.
+	// ConnectTimeout bounds the dial of one server with its TLS handshake, and
+	// one query to a sentinel. Default 2s.
 	ConnectTimeout time.Duration
 	// MaxEventBytes is the size above which an event is refused: payload and
 	// headers. A server closes the connection of who sends a value above its

@@ -61,43 +61,18 @@ func (b *Broker) connect(ctx context.Context) (*link, error) {
 
 // masters are the addresses at which the master may be.
 func (b *Broker) masters(ctx context.Context) ([]string, error) {
+	if b.cfg.SentinelMaster != "" {
+		masters, err := b.namedMasters(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return b.router.candidates(masters), nil
+	}
 	a, err := b.cfg.address()
 	if err != nil {
 		return nil, b.connectError(ctx, nil, err)
 	}
-	if b.cfg.SentinelMaster == "" {
-		return b.router.candidates(a.hosts), nil
-	}
-	for _, host := range b.router.candidates(a.hosts) {
-		var master string
-		if master, err = b.askSentinel(ctx, host); err == nil {
-			return []string{master}, nil
-		}
-		if ctx.Err() != nil {
-			break
-		}
-	}
-	return nil, err
-}
-
-// askSentinel asks one sentinel where the master is.
-func (b *Broker) askSentinel(ctx context.Context, host string) (string, error) {
-	l, err := b.open(ctx, b.newLink(host, 0, b.cfg.sentinelLogin))
-	if err != nil {
-		return "", err
-	}
-	l.dead.Store(true) // one question is all
-	defer b.links.give(l)
-	defer l.cutAfter(ctx)()
-	addr, err := l.client.Do(ctx, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", b.cfg.SentinelMaster).StringSlice()
-	if errors.Is(err, goredis.Nil) || err == nil && len(addr) != 2 {
-		err = fmt.Errorf("ask redis sentinel: no master %q", b.cfg.SentinelMaster)
-		return "", relay.Unavailable(relay.Hint(err, "check sentinel_master: SENTINEL MASTERS lists the names"))
-	}
-	if err != nil {
-		return "", b.connectError(ctx, l, err)
-	}
-	return joinHostPort(addr[0], addr[1]), nil
+	return b.router.candidates(a.hosts), nil
 }
 
 // take returns a link to an address for the use of one call.

@@ -31,6 +31,9 @@
 // (MOVED, ASK), which are followed within the call: a redirected command has not
 // been executed.
 //
+// With sentinels, an answer of the master counts only after the sentinels have
+// confirmed that it is still the master and that no failover has begun.
+//
 // # What fails as one
 //
 // The streams of one topic, see [Broker.Destination].

@@ -3,6 +3,7 @@ package redis
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
@@ -73,6 +74,7 @@ func (b *Broker) pipeline(ctx context.Context, l *link, c *call, w *writer, even
 		_ = pipe.Process(ctx, confirmed)
 	}
 	_, _ = pipe.Exec(ctx) // its error is the first of the commands'
+	stillMaster := sync.OnceValue(func() error { return b.stillMaster(ctx, l) })
 	for n, cmd := range sent {
 		if cmd == nil {
 			continue
@@ -81,6 +83,9 @@ func (b *Broker) pipeline(ctx context.Context, l *link, c *call, w *writer, even
 		errs[n] = b.outcome(ctx, l, e, cmd.Err())
 		if errs[n] == nil && confirmed != nil {
 			errs[n] = b.confirm(ctx, l, e, confirmed)
+		}
+		if errs[n] == nil {
+			errs[n] = stillMaster()
 		}
 	}
 }

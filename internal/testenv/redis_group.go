@@ -41,7 +41,7 @@ func (r *RedisServer) Promote(t testing.TB) {
 const SentinelMaster = "test-master"
 
 // Sentinel starts a sentinel for the server, private to the test, and returns
-// when it knows a replica to fail over to. It fails over when told to, by
+// when it knows the server's replicas. It fails over when told to, by
 // Failover: on a loaded machine every server looks dead for a while.
 func (r *RedisServer) Sentinel(t testing.TB) *RedisServer {
 	t.Helper()
@@ -64,7 +64,9 @@ sentinel down-after-milliseconds %[2]s 3600000
 	s.name, s.quit = "Redis Sentinel", syscall.SIGTERM
 	s.adopt(t, nil)
 	s.Start()
-	s.await(t, "a replica", "INFO sentinel", "status=ok,address="+r.addr+",slaves=1")
+	_, replicas, _ := strings.Cut(fmt.Sprint(r.Do(t, "INFO", "replication")), "connected_slaves:")
+	replicas, _, _ = strings.Cut(replicas, "\r\n")
+	s.await(t, "all replicas", "INFO sentinel", "status=ok,address="+r.addr+",slaves="+replicas)
 	return s
 }
 
@@ -72,16 +74,22 @@ sentinel down-after-milliseconds %[2]s 3600000
 // that as the master. What was the master learns of it some seconds later.
 func (r *RedisServer) Failover(t testing.TB, to *RedisServer) {
 	t.Helper()
+	r.BeginFailover(t)
+	r.await(t, "new master", "INFO sentinel", "status=ok,address="+to.addr)
+}
+
+// BeginFailover makes a sentinel start a planned failover and returns at once.
+func (r *RedisServer) BeginFailover(t testing.TB) {
+	t.Helper()
 	for deadline := time.Now().Add(2 * grace); ; time.Sleep(20 * time.Millisecond) {
 		_, err := r.do("SENTINEL", "FAILOVER", SentinelMaster)
 		if err == nil {
-			break
+			return
 		}
 		if time.Now().After(deadline) { // it waits for fresh news of the replica
 			t.Fatalf("failover: %v", err)
 		}
 	}
-	r.await(t, "new master", "INFO sentinel", "status=ok,address="+to.addr)
 }
 
 // StartRedisCluster starts a cluster of three masters without replicas for this
