@@ -172,7 +172,14 @@ func (b *Broker) judge(addr string, info map[string]string) []relay.Finding {
 	case replicas < b.cfg.WaitReplicas:
 		add("start its replicas, or lower wait_replicas", "has %d replicas, and wait_replicas is %d: no event counts as delivered", replicas, b.cfg.WaitReplicas)
 	case replicas > 0 && b.cfg.WaitReplicas == 0:
-		add("set wait_replicas: 1", "answers before its replicas have an event: a failover loses the events that it accepted last")
+		add(safeWait(replicas), "answers before its replicas have an event: a failover loses the events that it accepted last")
+	case replicas > b.cfg.WaitReplicas:
+		add(safeWait(replicas), "has %d replicas, and wait_replicas is %d: a failover can promote a replica that lacks the last events", replicas, b.cfg.WaitReplicas)
 	}
 	return found
+}
+
+// safeWait recommends waiting for all replicas, because a failover can promote any of them.
+func safeWait(replicas int) string {
+	return fmt.Sprintf("set wait_replicas: %d, so that every replica has each delivered event; delivery then waits while a replica is down", replicas)
 }

@@ -61,6 +61,23 @@ func TestCheck(t *testing.T) {
 	}
 }
 
+// TestCheck_WaitReplicas: the advice names the number of replicas.
+func TestCheck_WaitReplicas(t *testing.T) {
+	t.Parallel()
+	master := testenv.StartRedis(t, testenv.RedisConfig{AppendOnly: true, Extra: "appendfsync always"})
+	master.Replica(t)
+	master.Replica(t)
+	for wait, want := range []string{"set wait_replicas: 2", "set wait_replicas: 2", "", "lower wait_replicas"} {
+		found, err := newBroker(t, redis.Config{URL: master.URL(), WaitReplicas: wait}).Check(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if want == "" && len(found) > 0 || want != "" && (len(found) != 1 || !strings.Contains(found[0].Hint, want)) {
+			t.Errorf("wait_replicas %d: found %q, want the hint %q", wait, found, want)
+		}
+	}
+}
+
 // TestCheckDestination: a stream is judged without an entry in it.
 func TestCheckDestination(t *testing.T) {
 	t.Parallel()
