@@ -2,8 +2,6 @@ package redis
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -123,52 +121,6 @@ func (c Config) ClientOptions() (*goredis.Options, error) {
 		Addr: a.hosts[0], DB: a.db, CredentialsProviderContext: c.login,
 		Dialer: func(ctx context.Context, _, addr string) (net.Conn, error) { return c.dial(ctx, addr) },
 	}, nil
-}
-
-// dial connects to a host:port.
-func (c *Config) dial(ctx context.Context, addr string) (net.Conn, error) {
-	a, err := c.address()
-	if err != nil {
-		return nil, err
-	}
-	var d net.Dialer
-	conn, err := d.DialContext(ctx, "tcp", addr)
-	if err != nil || !a.tls {
-		return conn, err
-	}
-	host, _, _ := net.SplitHostPort(addr)
-	cfg, err := c.tls(host)
-	if err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
-	secure := tls.Client(conn, cfg)
-	if err := secure.HandshakeContext(ctx); err != nil {
-		_ = conn.Close()
-		return nil, err
-	}
-	return secure, nil
-}
-
-func (c *Config) tls(host string) (*tls.Config, error) {
-	cfg := &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
-	if c.TLS.CertFile != "" {
-		pair, err := tls.LoadX509KeyPair(c.TLS.CertFile, c.TLS.KeyFile)
-		if err != nil {
-			return nil, fmt.Errorf("tls cert_file: %w", err)
-		}
-		cfg.Certificates = []tls.Certificate{pair}
-	}
-	if c.TLS.CAFile != "" {
-		pem, err := os.ReadFile(c.TLS.CAFile)
-		if err != nil {
-			return nil, fmt.Errorf("tls ca_file: %w", err)
-		}
-		cfg.RootCAs = x509.NewCertPool()
-		if !cfg.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("tls ca_file %s: no certificate in it", c.TLS.CAFile)
-		}
-	}
-	return cfg, nil
 }
 
 func readSecret(file string) (string, error) {

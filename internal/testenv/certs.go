@@ -54,18 +54,23 @@ func newAuthority(dir string) (*authority, error) {
 		return nil, err
 	}
 	for i, name := range []string{"server", "client"} {
-		cert := template(int64(i+2), name)
-		cert.IPAddresses, cert.DNSNames = []net.IP{net.IPv4(127, 0, 0, 1)}, []string{"localhost"}
-		cert.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
-		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-		if err != nil {
-			return nil, err
-		}
-		if err := a.sign(cert, key, name); err != nil {
+		if err := a.issue(int64(i+2), name, []net.IP{net.IPv4(127, 0, 0, 1)}); err != nil {
 			return nil, err
 		}
 	}
 	return a, nil
+}
+
+// issue writes a certificate for localhost and these addresses, and its key.
+func (a *authority) issue(serial int64, name string, addresses []net.IP) error {
+	cert := template(serial, name)
+	cert.IPAddresses, cert.DNSNames = addresses, []string{"localhost"}
+	cert.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return err
+	}
+	return a.sign(cert, key, name)
 }
 
 func template(serial int64, name string) *x509.Certificate {

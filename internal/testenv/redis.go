@@ -37,6 +37,8 @@ type RedisConfig struct {
 	AppendOnly bool
 	// Extra is added to the configuration file.
 	Extra string
+	// ca is an authority that several servers share. Default: one of the server's own.
+	ca *authority
 }
 
 // RedisServer is a running Redis server.
@@ -141,7 +143,7 @@ func (r *RedisServer) client() (*redis.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	o.TLSConfig = &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{cert}}
+	o.TLSConfig = &tls.Config{ServerName: "localhost", RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{cert}}
 	o.TLSConfig.RootCAs.AppendCertsFromPEM(pem)
 	return redis.NewClient(o), nil
 }
@@ -166,7 +168,7 @@ func newRedis(cfg RedisConfig) (*RedisServer, error) {
 		ready: r.answers,
 		quit:  syscall.SIGTERM,
 	}
-	if cfg.TLS {
+	if r.ca = cfg.ca; cfg.TLS && r.ca == nil {
 		if r.ca, err = newAuthority(dir); err != nil {
 			return nil, err
 		}

@@ -5,6 +5,7 @@ package testenv
 import (
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -96,13 +97,41 @@ func (r *RedisServer) BeginFailover(t testing.TB) {
 // test and returns when all of them agree that it is complete.
 func StartRedisCluster(t testing.TB) []*RedisServer {
 	t.Helper()
+	return startRedisCluster(t, RedisConfig{})
+}
+
+// StartRedisTLSCluster is StartRedisCluster with TLS, set up like a hosted cluster:
+// the nodes name each other by IP address, and their shared certificate is valid only
+// for a host name, localhost.
+func StartRedisTLSCluster(t testing.TB) []*RedisServer {
+	t.Helper()
+	dir, err := newDir("redis-ca")
+	if err != nil {
+		t.Fatalf("certificates: %v", err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	ca, err := newAuthority(dir)
+	if err == nil {
+		err = ca.issue(4, "server", nil)
+	}
+	if err != nil {
+		t.Fatalf("certificates: %v", err)
+	}
+	return startRedisCluster(t, RedisConfig{TLS: true, ca: ca, Extra: "tls-cluster yes\n"})
+}
+
+func startRedisCluster(t testing.TB, base RedisConfig) []*RedisServer {
+	t.Helper()
 	var nodes []*RedisServer
 	for range 3 {
 		bus, err := freePort() // by default the port plus 10,000, which may be taken
 		if err != nil {
 			t.Fatal(err)
 		}
-		nodes = append(nodes, StartRedis(t, RedisConfig{AppendOnly: true, Extra: fmt.Sprintf("cluster-enabled yes\ncluster-port %d\ncluster-node-timeout 60000", bus)}))
+		cfg := base
+		cfg.AppendOnly = true
+		cfg.Extra += fmt.Sprintf("cluster-enabled yes\ncluster-port %d\ncluster-node-timeout 60000", bus)
+		nodes = append(nodes, StartRedis(t, cfg))
 		host, port, _ := net.SplitHostPort(nodes[0].addr)
 		if len(nodes) > 1 {
 			nodes[len(nodes)-1].Do(t, "CLUSTER", "MEET", host, port, busPort(nodes[0]))
