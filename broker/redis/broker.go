@@ -47,17 +47,16 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	if len(events) == 0 {
 		return errs
 	}
-	l, err := b.connect(ctx)
+	home, err := b.findHome(ctx)
 	if err != nil {
 		for i := range errs {
 			errs[i] = err
 		}
 		return errs
 	}
-	b.links.give(l)
 
 	c := newCall(events, errs)
-	c.home = l.addr
+	c.home = home
 	for len(c.turn) > 0 && ctx.Err() == nil && !b.links.closed() {
 		b.takeTurn(ctx, c)
 	}

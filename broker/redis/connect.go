@@ -17,6 +17,20 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
+// findHome returns the address of the master, or of any node of a cluster.
+func (b *Broker) findHome(ctx context.Context) (string, error) {
+	// A busy node must not delay a call for other nodes of its cluster.
+	if home := b.router.home(); b.links.busy(home) {
+		return home, nil
+	}
+	l, err := b.connect(ctx)
+	if err != nil {
+		return "", err
+	}
+	b.links.give(l)
+	return l.addr, nil
+}
+
 // connect returns a link to the master, or to any node of a cluster. Its error
 // is that of a whole call: nothing has been sent.
 func (b *Broker) connect(ctx context.Context) (*link, error) {
@@ -77,14 +91,21 @@ func (b *Broker) masters(ctx context.Context) ([]string, error) {
 
 // take returns a link to an address for the use of one call.
 func (b *Broker) take(ctx context.Context, addr string) (*link, error) {
-	if l := b.links.use(addr); l != nil {
-		return l, nil
+	release := b.links.reserve(ctx, addr)
+	if release == nil {
+		return nil, b.connectError(ctx, nil, nil)
 	}
-	l, err := b.open(ctx, b.newLink(addr, b.cfg.db(), b.cfg.login))
-	if err != nil {
-		b.lost(ctx, addr)
+	l := b.links.use(addr)
+	if l == nil {
+		var err error
+		if l, err = b.open(ctx, b.newLink(addr, b.cfg.db(), b.cfg.login)); err != nil {
+			release()
+			b.lost(ctx, addr)
+			return nil, err
+		}
 	}
-	return l, err
+	l.release = release
+	return l, nil
 }
 
 // lost forgets a server that does not answer or is no master any more, unless it
@@ -165,7 +186,7 @@ func hintOf(err error, secure bool) string {
 	case authority:
 		return "the server's certificate is of a private authority: name it with tls.ca_file"
 	case name:
-		return "use a host name in the broker's URL that the server's certificate has"
+		return "use a host name in the broker's URL that the server's certificate has; if each node has its own certificate, list every node"
 	case plain:
 		return "the server does not speak TLS: use redis://"
 	case hungUp && secure:

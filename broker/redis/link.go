@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +28,8 @@ type link struct {
 	dead atomic.Bool
 	// refused is why the last dial failed.
 	refused atomic.Pointer[error]
+	// release frees the place in the pool that the link's current user reserved.
+	release func()
 }
 
 // login says who to be on a new connection.
@@ -134,90 +135,3 @@ func (c broken) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
 func (c broken) SetDeadline(time.Time) error      { return nil }
 func (c broken) SetReadDeadline(time.Time) error  { return nil }
 func (c broken) SetWriteDeadline(time.Time) error { return nil }
-
-// links are those of a broker: free ones by address, and those in use.
-type links struct {
-	mu   sync.Mutex
-	free map[string][]*link
-	used map[*link]struct{}
-	done bool
-}
-
-// maxFree is how many links to one address are kept for the next calls.
-const maxFree = 8
-
-// use takes a free link, or returns nil.
-func (s *links) use(addr string) *link {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	free := s.free[addr]
-	if len(free) == 0 {
-		return nil
-	}
-	l := free[len(free)-1]
-	s.free[addr] = free[:len(free)-1]
-	s.used[l] = struct{}{}
-	return l
-}
-
-// add makes a new link known as in use, so that close finds it.
-func (s *links) add(l *link) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.done {
-		return false
-	}
-	if s.used == nil {
-		s.free, s.used = make(map[string][]*link), make(map[*link]struct{})
-	}
-	s.used[l] = struct{}{}
-	return true
-}
-
-// give ends the use of a link.
-func (s *links) give(l *link) {
-	s.mu.Lock()
-	delete(s.used, l)
-	keep := !s.done && !l.dead.Load() && len(s.free[l.addr]) < maxFree
-	if keep {
-		s.free[l.addr] = append(s.free[l.addr], l)
-	}
-	s.mu.Unlock()
-	if !keep {
-		l.close()
-	}
-}
-
-// drop closes the free links to an address.
-func (s *links) drop(addr string) {
-	s.mu.Lock()
-	free := s.free[addr]
-	delete(s.free, addr)
-	s.mu.Unlock()
-	for _, l := range free {
-		l.close()
-	}
-}
-
-func (s *links) closed() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.done
-}
-
-// close cuts the links that are in use; their calls close them.
-func (s *links) close() {
-	s.mu.Lock()
-	free := s.free
-	s.done, s.free = true, nil
-	for l := range s.used {
-		l.dead.Store(true)
-		l.end()
-	}
-	s.mu.Unlock()
-	for _, all := range free {
-		for _, l := range all {
-			l.close()
-		}
-	}
-}

@@ -1,0 +1,67 @@
+package redis_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+
+	"github.com/postrider/postrider/broker/redis"
+	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/relay"
+)
+
+// maxConnections is the documented limit for one server.
+const maxConnections = 64
+
+// TestConnections_ManyTopics: the relay makes one call for each topic, hundreds at a
+// time. The calls share a bounded number of connections.
+func TestConnections_ManyTopics(t *testing.T) {
+	t.Parallel()
+	server := testenv.StartRedis(t, testenv.RedisConfig{})
+	b := newBroker(t, redis.Config{URL: server.URL()})
+	before := connections(t, server)
+	for range 3 {
+		var calls sync.WaitGroup
+		for _, e := range manyStreams(1000) {
+			calls.Go(func() {
+				if err := publishOne(t, b, e); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		calls.Wait()
+	}
+	if n := connections(t, server) - before - 1; n > maxConnections {
+		t.Errorf("%d connections for 1,000 topics, want at most %d", n, maxConnections)
+	}
+}
+
+// TestConnections_WaitingCallsEnd: a call that waits for a connection ends with its
+// context or with the broker, and frees its place.
+func TestConnections_WaitingCallsEnd(t *testing.T) {
+	t.Parallel()
+	server := testenv.StartRedis(t, testenv.RedisConfig{})
+	proxy := testenv.Proxy(t, server.Addr())
+	b := newBroker(t, redis.Config{URL: proxy.URL(t, server.URL())})
+	saturate := func(ctx context.Context, end func()) {
+		proxy.Pause()
+		var calls sync.WaitGroup
+		for n := range 3 * maxConnections {
+			calls.Go(func() {
+				if err := b.Publish(ctx, []relay.Event{event(fmt.Sprint(n), "s", nil)})[0]; err == nil || relay.IsPermanent(err) || relay.IsRejected(err) {
+					t.Errorf("%v, want an error that is not the event's", err)
+				}
+			})
+		}
+		waitFor(t, "full pool", func() bool { return proxy.Conns() >= maxConnections })
+		end()
+		calls.Wait()
+		proxy.Resume()
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	saturate(ctx, cancel)
+	waitFor(t, "closed connections", func() bool { return proxy.Conns() == 0 })
+	mustPublish(t, b, "after")
+	saturate(t.Context(), func() { _ = b.Close(t.Context()) })
+}
