@@ -60,37 +60,52 @@ func (b *Broker) noStream(e *relay.Event) error {
 
 // apiError is JetStream's refusal of a message.
 type apiError struct {
-	Code        int    `json:"code"`
 	ErrCode     int    `json:"err_code"`
 	Description string `json:"description"`
 }
 
-// Refusals that are about this very message and will not change. The numbers are
-// part of JetStream's protocol.
+// Error codes of JetStream. The numbers are part of its protocol.
 const (
+	errAccountResources      = 10002
+	errInsufficientResources = 10023
 	errMessageExceedsMaximum = 10054
+	errStoreFailed           = 10077
 	errHeaderExceedsMaximum  = 10097
+	errStreamSealed          = 10109
+	errNoLimits              = 10120
 	// errDuplicateInProcess: the same dedup id is being stored at this moment
 	// (a cluster's leader says so); whether it will be is not known yet.
 	errDuplicateInProcess = 10158
+	errCounterStream      = 10169
 )
 
-// classify: a code of 5xx or 429 speaks of the stream (full, without resources,
-// without a leader), so it is unavailable; any other code of 4xx speaks of the
-// message and may pass later.
+// refusalHints say what an operator can do about a stream that takes no events.
+var refusalHints = map[int]string{
+	errAccountResources:      "raise the JetStream limits of the account, or remove messages from its streams",
+	errInsufficientResources: "raise max_file_store or max_memory_store of the server, or remove messages from its streams",
+	errStoreFailed:           "check the stream's limits and the server's log",
+	errStreamSealed:          "a sealed stream never takes messages again: give its subjects to a new stream",
+	errNoLimits:              "give the account JetStream limits for the stream's number of replicas",
+	errCounterStream:         "a stream of counters takes no events: choose another destination",
+}
+
+// classify counts only an event's size against it. Every other refusal is about the
+// stream, the account or the server, because an event cannot set the Nats- headers
+// that JetStream validates. The HTTP-like code does not tell: a full account is 400.
 func (a *apiError) classify(e *relay.Event) error {
 	err := fmt.Errorf("publish to nats, topic %q: refused: %s (%d)", e.Topic, a.Description, a.ErrCode)
 	switch {
 	case a.ErrCode == errMessageExceedsMaximum, a.ErrCode == errHeaderExceedsMaximum:
 		return relay.Permanent(relay.Hint(err, "raise max_msg_size of the stream, or make the event smaller"))
+	case a.ErrCode == errStoreFailed && (a.Description == "message too large" || a.Description == "message to large"): // older servers misspell it
+		return relay.Permanent(relay.Hint(err, "the stream's storage cannot hold a message of this size: make the event smaller"))
 	case a.ErrCode == errDuplicateInProcess:
 		return err
-	case a.Code >= 500, a.Code == 429, a.Code == 401, a.Code == 403, a.Code == 404:
-		return relay.Unavailable(err)
-	case a.Code >= 400:
-		return relay.Rejected(err)
 	}
-	return err
+	if hint, ok := refusalHints[a.ErrCode]; ok {
+		err = relay.Hint(err, hint)
+	}
+	return relay.Unavailable(err)
 }
 
 // sendError is for what the client itself said of a message.
