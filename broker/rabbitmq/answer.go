@@ -50,6 +50,9 @@ func refusal(exchange string, why *amqp.Error) (what, hint string) {
 	case why.Code == amqp.AccessRefused:
 		return fmt.Sprintf("no right to write to exchange %q", exchange),
 			"give the broker's user the permission to write to the exchange (for the default exchange: to amq.default)"
+	case why.Code == amqp.NoRoute, why.Code == amqp.NoConsumers, why.Code == amqp.ResourceLocked:
+		return fmt.Sprintf("exchange %q takes no messages now (reply code %d)", exchange, why.Code),
+			"check the exchange's bindings and queues, and the server's log"
 	}
 	return "", ""
 }
@@ -60,8 +63,10 @@ func (l *link) learn(why *amqp.Error) (limit int, tooLarge bool) {
 	if !ok || !soft(why) {
 		return 0, false
 	}
+	// The server leaves the word out if the limit is the highest possible.
+	sizes = strings.Replace(sizes, "configured ", "", 1)
 	var size int
-	if _, err := fmt.Sscanf(sizes, "%d is larger than configured max size %d", &size, &limit); err != nil {
+	if _, err := fmt.Sscanf(sizes, "%d is larger than max size %d", &size, &limit); err != nil {
 		return 0, false
 	}
 	l.maxBody.Store(int64(limit))
