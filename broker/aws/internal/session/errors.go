@@ -48,7 +48,7 @@ var kinds = map[string]kind{
 	"InvalidMessageContents": content, "BatchRequestTooLong": content, "InvalidParameterValue": content,
 	"InvalidParameterValueException": content, "InvalidParameter": content, "InvalidParameterException": content,
 	"ParameterValueInvalid": content, "ValidationError": content, "ValidationException": content, "MissingParameter": content,
-	"InvalidAttributeName": content, "InvalidAttributeValue": content, "InvalidBatchEntryId": content,
+	"InvalidAttributeName": content, "InvalidAttributeValue": content,
 }
 
 func kindOf(code string) kind {
@@ -69,6 +69,8 @@ func Refused(code, message string, senderFault bool) error {
 	err := fmt.Errorf("refused: %s", code)
 	switch k := kindOf(code); {
 	case strings.HasPrefix(code, "KMS."), k != other && k != content:
+		return ofDestination(k, code, message)
+	case senderFault && k == other: // the sender's fault, but not the message's: a disabled endpoint, say
 		return ofDestination(k, code, message)
 	case senderFault:
 		return relay.Permanent(err)
