@@ -27,7 +27,7 @@ func (b *Broker) outcome(ctx context.Context, l *link, e *relay.Event, err error
 		return redirect{addr: l.sibling(addr), asking: true}
 	}
 	code, _, _ := strings.Cut(answer.Error(), " ")
-	if code == "READONLY" {
+	if code == "READONLY" || code == "UNBLOCKED" {
 		// The master has become a replica. The next call looks for the new one.
 		b.lost(ctx, l.addr)
 		l.dead.Store(true)
@@ -36,7 +36,7 @@ func (b *Broker) outcome(ctx context.Context, l *link, e *relay.Event, err error
 	if tooLarge(answer.Error()) {
 		return relay.Permanent(relay.Hint(err, "lower max_event_bytes to proto-max-bulk-len of the server, or make the event smaller"))
 	}
-	if hint, ok := refusals[code]; ok {
+	if hint := refusalHint(answer.Error()); hint != "" {
 		return relay.Unavailable(relay.Hint(err, hint))
 	}
 	return err // unknown to us, so never counted against the event
@@ -55,10 +55,27 @@ var refusals = map[string]string{
 	"CLUSTERDOWN": "the cluster is not complete: see CLUSTER INFO",
 	"TRYAGAIN":    "a slot of the cluster is moving; wait",
 	"BUSY":        "a script blocks the server; see SCRIPT KILL",
+	"UNBLOCKED":   "the master became a replica while the relay waited for its replicas; the relay looks for the new master",
+	"DENIED":      "the server is in protected mode: give it a password",
 	"NOAUTH":      hintLogin,
 	"WRONGPASS":   hintLogin,
 	"NOPERM":      "allow the broker's user XADD on the topic's streams (+xadd ~stream), with wait_replicas also WAIT",
 	"WRONGTYPE":   "the stream's name belongs to a key of another type: choose another destination, or remove the key",
+}
+
+// refusalHint says what to do about an answer that is not the event's fault. It
+// returns "" for other answers.
+func refusalHint(answer string) string {
+	code, text, _ := strings.Cut(answer, " ")
+	switch {
+	case code != "ERR":
+		return refusals[code]
+	case strings.HasPrefix(text, "max number of clients"):
+		return "raise maxclients of the server, or close idle clients"
+	case strings.HasPrefix(text, "The stream has exhausted"):
+		return "the stream has an entry with the highest possible id: choose another destination, or remove the stream"
+	}
+	return ""
 }
 
 const hintLogin = "check user and password of the broker's URL, or password_file"

@@ -34,16 +34,26 @@ func TestAnswers(t *testing.T) {
 			"MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
 			"CLUSTERDOWN The cluster is down",
 			"TRYAGAIN Multiple keys request during rehashing of slot",
+			"BUSY Redis is busy running a script.",
+			"DENIED Redis is running in protected mode",
+			"UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
+			"ERR max number of clients reached",
+			"ERR The stream has exhausted the last possible ID, unable to add more items",
+			"WRONGPASS invalid username-password pair or user is disabled.",
 			"NOAUTH Authentication required.",
 			"NOPERM No permissions to access a key",
 			"WRONGTYPE Operation against a key holding the wrong kind of value",
 		}},
 		{"permanent", relay.IsPermanent, []string{
 			"ERR Protocol error: invalid bulk length",
+			"ERR string exceeds maximum allowed size (proto-max-bulk-len)",
 			"ERR Elements are too large to be stored",
 		}},
 		{"of unknown cause", isUnknown, []string{
 			"ERR something new",
+			// The remaining error prefixes belong to commands that the broker does not send.
+			"BUSYGROUP x", "BUSYKEY x", "CROSSSLOT x", "EXECABORT x", "INPROG x", "IOERR x", "NOGOODSLAVE x",
+			"NOGROUP x", "NOMASTERLINK x", "NOPROTO x", "NOQUORUM x", "NOSCRIPT x", "NOTBUSY x", "UNKILLABLE x",
 			"ERR unknown command 'XADD', with args beginning with: 's' '" + secret + "'",
 		}},
 	} {

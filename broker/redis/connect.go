@@ -168,11 +168,10 @@ func (b *Broker) connectError(ctx context.Context, l *link, err error) error {
 // hintOf says what to do about a connection's error; secure is with TLS.
 func hintOf(err error, secure bool) string {
 	if isAnswer(err) {
-		code, _, _ := strings.Cut(err.Error(), " ")
 		if strings.Contains(err.Error(), "AUTH") || strings.Contains(err.Error(), "password") {
 			return hintLogin
 		}
-		return refusals[code]
+		return refusalHint(err.Error())
 	}
 	_, file := errors.AsType[*fs.PathError](err)
 	_, authority := errors.AsType[x509.UnknownAuthorityError](err)
