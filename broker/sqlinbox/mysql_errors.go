@@ -62,6 +62,8 @@ func refusesEvent(my *mysql.MySQLError) bool {
 	switch my.Number {
 	case 1172, 1364, 1366, 3819: // several rows for one, no value, a wrong value, CHECK
 		return true
+	case 1052, 1136, 1222, 1241: // mistakes in the function that have the SQLSTATE of bad data
+		return false
 	}
 	switch string(my.SQLState[:2]) {
 	case "01", "02", "20", "21", "22", "23", "44", "45": // cut, no row, no CASE, cardinality, data, constraints, SIGNAL
@@ -83,6 +85,8 @@ func troubleOf(my *mysql.MySQLError) (what, hint string) {
 	case 1021, 1037, 1041, 1114, 1226:
 		return "the server is short of resources", "look at its disk, its memory and the limits of the broker's user"
 	case 1321, 1336, 1415, 1418, 1422, 1442, 1449: // what no function may do; its definer is gone
+		return broken, mend
+	case 1052, 1136, 1222, 1241: // an ambiguous column, a wrong number of columns
 		return broken, mend
 	}
 	switch string(my.SQLState[:2]) {

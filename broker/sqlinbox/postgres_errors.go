@@ -31,6 +31,10 @@ const (
 	classInternal       = "XX" // whatever an extension did not expect
 )
 
+// raiseRoutine is the server's routine that executes RAISE in PL/pgSQL. A function may
+// refuse an event with a code that, from the server, would not be about the event.
+const raiseRoutine = "exec_stmt_raise"
+
 // classify sorts by SQLSTATE. What was said while a function ran is left out: it
 // may quote the event. Names of constraints are no secret.
 func (p *postgres) classify(err error) error {
@@ -41,10 +45,14 @@ func (p *postgres) classify(err error) error {
 		}
 		return err // the connection broke: it may have committed or not
 	}
-	if undecided(pg.Code) {
+	raised := pg.Routine == raiseRoutine
+	if undecided(pg.Code) || !raised && sessionFailed(pg.Code) {
 		return fmt.Errorf("rolled back by the server (SQLSTATE %s)", pg.Code)
 	}
 	hint := hintFor(pg.Code)
+	if hint == "" && !raised {
+		hint = setupHint(pg.Code)
+	}
 	if pg.Code == tooMuch && pg.Where == "" { // not in the function, and an inbox row is never too large
 		hint = "the server has no transaction ids left: see its log, and vacuum"
 	}
@@ -89,6 +97,30 @@ func hintFor(state string) string {
 		return "the server is short of connections, memory or disk"
 	case classConnection, classOperator, classSystem:
 		return "the server is shutting down, starting, or in trouble: see its log"
+	}
+	return ""
+}
+
+// sessionFailed reports the server's errors that are about one session or transaction.
+func sessionFailed(state string) bool {
+	switch state[:min(2, len(state))] {
+	case "03", "26", "72": // an unfinished statement, a prepared statement that a pooler lost, an old snapshot
+		return true
+	}
+	return state == "25P03" || state == "25P04" // the transaction's timeouts
+}
+
+// setupHint is hintFor for the codes that fail every event only if the server itself
+// reports them.
+func setupHint(state string) string {
+	if state == "2200H" {
+		return "a sequence has reached its limit: raise it"
+	}
+	switch state[:min(2, len(state))] {
+	case "0B", "25", "2D", "2F", "3B": // transaction control, a missing RETURN
+		return "correct the function that the option apply names: it must return and must not control the transaction"
+	case "0L", "0P", "2B", "55", "F0", "HV": // roles, dependencies, an object's state, configuration, foreign tables
+		return "an object that the function uses is not ready, for example a published table without a replica identity"
 	}
 	return ""
 }

@@ -88,6 +88,7 @@ func TestSQLSTATE(t *testing.T) {
 		"P0001": relay.IsRejected, // raise_exception
 		"22012": relay.IsRejected, // division_by_zero
 		"23514": relay.IsRejected, // check_violation
+		"55000": relay.IsRejected, // object_not_in_prerequisite_state, raised by the function
 		"42P01": relay.IsUnavailable,
 		"42703": relay.IsUnavailable,
 		"42501": relay.IsUnavailable,

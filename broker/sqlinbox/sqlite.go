@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"modernc.org/sqlite"
@@ -130,7 +131,10 @@ func (s *sqliteFile) classify(err error) error {
 	if !ok {
 		return relay.Unavailable(err)
 	}
-	code := lite.Code()
+	return classifySQLite(lite.Code(), err)
+}
+
+func classifySQLite(code int, err error) error {
 	switch code & 0xff { // the low byte, whatever kind of it
 	case sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED, sqlite3.SQLITE_INTERRUPT:
 		return errors.New("another writer holds the file's lock, or the call was interrupted")
@@ -140,12 +144,19 @@ func (s *sqliteFile) classify(err error) error {
 		return relay.Unavailable(relay.Hint(err, "the relay must be able to write the file and its folder"))
 	case sqlite3.SQLITE_FULL:
 		return relay.Unavailable(relay.Hint(err, "free disk space"))
-	case sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_NOMEM, sqlite3.SQLITE_PROTOCOL:
-		return relay.Unavailable(err)
+	case sqlite3.SQLITE_ABORT, sqlite3.SQLITE_SCHEMA:
+		return errors.New("the transaction was rolled back, or the schema changed during it")
 	case sqlite3.SQLITE_ERROR:
-		if text := lite.Error(); strings.Contains(text, "no such ") || strings.Contains(text, "has no column") || strings.Contains(text, "cannot modify") {
-			return relay.Unavailable(relay.Hint(err, `make the inbox with "postrider migrate up" in that database, and the table or view that the option apply names`))
+		if schemaMistake.MatchString(err.Error()) {
+			return relay.Unavailable(relay.Hint(err, `make the inbox with "postrider migrate up" in that database, and make or correct the table or view that the option apply names`))
 		}
+		fallthrough // for example malformed JSON
+	case sqlite3.SQLITE_CONSTRAINT, sqlite3.SQLITE_MISMATCH, sqlite3.SQLITE_TOOBIG:
+		return relay.Rejected(fmt.Errorf("refused: %s (%d)", sqlite.ErrorCodeString[code&0xff], code))
 	}
-	return relay.Rejected(fmt.Errorf("refused: %s (%d)", sqlite.ErrorCodeString[code&0xff], code))
+	return relay.Unavailable(err) // the file, the disk, the memory or the library
 }
+
+// schemaMistake matches the texts of SQLITE_ERROR that every event would get.
+var schemaMistake = regexp.MustCompile(`no such |has no column|cannot modify|\d values were supplied|\d values for \d+ columns|` +
+	`ambiguous column name|foreign key mismatch|wrong number of arguments`)
