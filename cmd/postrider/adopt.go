@@ -1,56 +1,121 @@
 package main
 
 import (
+	"bufio"
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/url"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/existing"
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/adopted"
 )
 
 func (c *command) adopt() *cobra.Command {
-	return &cobra.Command{
+	a := &adoption{command: c}
+	cmd := &cobra.Command{
 		Use:   "adopt --table NAME",
 		Short: "Look at an outbox table that exists already and print the configuration that relays it",
 		Long: `Look at an outbox table that exists already and print the configuration by which a
-relay reads it, with what is weak about the table as comments. Reads the catalog,
-no row, and alters nothing.`,
+relay reads it. adopt reads the catalog and a bounded sample of the rows, without
+payloads, and alters nothing. A summary goes to the error output.
+
+Where the evidence allows more than one reading, adopt asks. Without a terminal it
+exits with 1 and prints the flags for each possible answer.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			d, _, err := c.oneDatabase()
-			if err != nil {
-				return err
+			if attended(c.stdin) && isTerminal(c.stderr) {
+				a.prompt = bufio.NewReader(c.stdin)
 			}
-			if d.Table == "" {
-				return wrongWithHint("for example: postrider adopt --database URL --table outbox", "no table is named")
-			}
-			db, err := c.open(cmd.Context(), d, false)
-			if err != nil {
-				return err
-			}
-			defer db.Close() //nolint:errcheck // it was only read
-			table, err := existing.Look(cmd.Context(), db.DB, db.dialect, db.names.Schema, d.Table)
-			if errors.Is(err, existing.ErrNotFound) {
-				err = relay.Hint(err, "name it with --table, and its schema with --schema")
-			}
-			if err != nil {
-				return explain(d, fmt.Errorf("table %q: %w", d.Table, err))
-			}
-			mapping, err := table.Propose()
-			if err != nil {
-				return explain(d, fmt.Errorf("table %q cannot be relayed as it is: %w", d.Table, err))
-			}
-			address, why, err := printableURL(d)
-			if err != nil {
-				return err
-			}
-			return table.Print(c.stdout, mapping, address, why)
+			return a.run(cmd.Context())
 		},
+	}
+	a.flags = cmd.Flags()
+	a.answers.Register(a.flags)
+	a.flags.BoolVar(&a.noSample, "no-sample", false, "decide from the catalog alone; rows are only counted")
+	return cmd
+}
+
+// adoption is one run of the adopt command.
+type adoption struct {
+	*command
+	flags    *pflag.FlagSet // they set the answers
+	answers  existing.Answers
+	noSample bool
+	prompt   *bufio.Reader // nil if nobody can answer
+}
+
+func (a *adoption) run(ctx context.Context) error {
+	d, _, err := a.oneDatabase()
+	if err != nil {
+		return err
+	}
+	if d.Table == "" {
+		return wrongWithHint("for example: postrider adopt --database URL --table outbox", "no table is named")
+	}
+	db, err := a.open(ctx, d, false)
+	if err != nil {
+		return err
+	}
+	defer db.Close() //nolint:errcheck // it was only read
+	table, err := existing.Look(ctx, db.DB, db.dialect, db.names.Schema, d.Table)
+	if errors.Is(err, existing.ErrNotFound) {
+		err = relay.Hint(err, "name it with --table, and its schema with --schema")
+	}
+	if err != nil {
+		return explain(d, fmt.Errorf("table %q: %w", d.Table, err))
+	}
+	proposal, err := a.decide(ctx, db, table)
+	if err != nil {
+		return explain(d, fmt.Errorf("table %q: %w", d.Table, err))
+	}
+	prefix := cmp.Or(a.command.flags.prefix, table.Prefix())
+	if prefix == table.Name {
+		return wrong("--prefix: %q is the name of the table", prefix)
+	}
+	counts, err := adopted.Check(ctx, adopted.Config{
+		DB: db.DB, Dialect: db.dialect, Names: outbox.Names{Schema: d.Schema, Prefix: prefix}, Database: table.ConfigName(),
+		Schema: d.Schema, Table: table.Name, Mapping: proposal.Mapping, Where: proposal.Where,
+	})
+	if err != nil {
+		return explain(d, fmt.Errorf("table %q cannot be relayed as it is: %w", d.Table, err))
+	}
+	address, why, err := printableURL(d)
+	if err != nil {
+		return err
+	}
+	if err := table.Print(a.stdout, proposal, address, why, prefix); err != nil {
+		return err
+	}
+	a.say(table.Summary(proposal, counts)...)
+	return nil
+}
+
+// decide gathers the evidence and returns a proposal once no question is open.
+func (a *adoption) decide(ctx context.Context, db *connection, table *existing.Table) (existing.Proposal, error) {
+	for {
+		if err := a.answers.Check(table); err != nil {
+			return existing.Proposal{}, mistake{err}
+		}
+		if err := table.Survey(ctx, db.DB, a.answers, !a.noSample); err != nil {
+			return existing.Proposal{}, relay.Hint(err, "--no-sample decides from the catalog alone")
+		}
+		proposal, err := table.Propose(a.answers)
+		questions, open := errors.AsType[existing.Questions](err)
+		if !open {
+			return proposal, err
+		}
+		if a.prompt == nil || !a.askUser(questions[0]) {
+			return proposal, a.listQuestions(questions)
+		}
 	}
 }
 

@@ -205,7 +205,8 @@ func TestAdopt_SaysWhyNot(t *testing.T) {
 	d := newPG(t)
 	d.exec(t, `CREATE TABLE words (id bigserial PRIMARY KEY, payload text, status text NOT NULL DEFAULT 'NEW');
 		CREATE TABLE bare (payload text, sent_at timestamptz)`)
-	complains(t, d.env(), exitFailed, []string{"status", "ADD COLUMN sent_at"}, "adopt", "--table", "words")
+	complains(t, d.env(), exitMistake, []string{"no column", "nowhere"}, "adopt", "--table", "words", "--sent-column", "nowhere")
+	complains(t, d.env(), exitFailed, []string{"cannot be relayed as it is"}, "adopt", "--table", "words", "--id", "payload", "--sent-value", "SENT")
 	complains(t, d.env(), exitFailed, []string{"no unique column", "ADD COLUMN seq"}, "adopt", "--table", "bare")
 	must(t, d.env(), "migrate", "up")
 	complains(t, d.env(), exitFailed, []string{"Postrider's own", "without columns"}, "adopt", "--table", "outbox")

@@ -1,6 +1,8 @@
 // Package existing looks at an outbox table that a team already has and proposes the
-// mapping by which a relay reads it, with what is weak about the table.
+// mapping by which a relay reads it. It alters nothing.
 //
-// It reads the catalog alone, never a row, and alters nothing. What a column is for
-// is guessed from its name, its type and the indexes; propose.go holds the names.
+// The work has three steps. [Look] reads the table's catalog entry. [Table.Survey] adds the
+// neighbouring tables and a bounded sample of the rows, without payloads. [Table.Propose]
+// decides from that evidence alone, so its rules are tested without a database. Where the
+// evidence allows two readings, Propose returns [Questions] instead of a mapping.
 package existing

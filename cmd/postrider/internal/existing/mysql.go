@@ -12,10 +12,14 @@ const (
 		FROM information_schema.tables
 		WHERE table_schema = coalesce(nullif(?, ''), database()) AND table_name = ? AND table_type = 'BASE TABLE'`
 	mysqlColumns = `SELECT column_name, column_type, coalesce(collation_name, ''), is_nullable = 'YES', coalesce(column_default, ''),
-			extra LIKE '%auto_increment%', privileges
+			extra LIKE '%auto_increment%', coalesce(generation_expression, '') <> '', privileges
 		FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position`
 	mysqlIndexes = `SELECT index_name, non_unique = 0, coalesce(column_name, ''), sub_part IS NOT NULL
 		FROM information_schema.statistics WHERE table_schema = ? AND table_name = ? ORDER BY index_name, seq_in_index`
+	mysqlNeighbours = `SELECT table_name, column_name, column_type FROM information_schema.columns
+		WHERE table_schema = ? AND table_name <> ? ORDER BY table_name, ordinal_position`
+	mysqlReferences = `SELECT table_name, referenced_table_name FROM information_schema.referential_constraints
+		WHERE constraint_schema = ? AND ? IN (table_name, referenced_table_name)`
 )
 
 // lookMySQL describes a table of MySQL or MariaDB. Their catalog shows what the user has
@@ -34,10 +38,16 @@ func lookMySQL(ctx context.Context, db *sql.DB, schema, name string) (*Table, er
 	err = each(ctx, db, mysqlColumns, []any{t.Schema, t.Name}, func(scan func(...any) error) error {
 		c := Column{Cache: 1}
 		var collation string
-		if err := scan(&c.Name, &c.Type, &collation, &c.Nullable, &c.Default, &c.Sequence, &rights); err != nil {
+		if err := scan(&c.Name, &c.Type, &collation, &c.Nullable, &c.Default, &c.Sequence, &c.Generated, &rights); err != nil {
 			return err
 		}
 		c.kind = mysqlKind(c.Type, collation)
+		if strings.HasPrefix(c.Type, "enum(") {
+			c.Labels = literals(tokenize(c.Type)[1:])
+		}
+		if c.Default == "NULL" { // MariaDB's spelling of no default
+			c.Default = ""
+		}
 		t.Columns = append(t.Columns, c)
 		return nil
 	})
@@ -48,6 +58,12 @@ func lookMySQL(ctx context.Context, db *sql.DB, schema, name string) (*Table, er
 		if strings.Contains(strings.ToUpper(rights), right) {
 			t.Rights = append(t.Rights, right)
 		}
+	}
+	// MySQL and MariaDB list CHECK constraints in different views. A user who has privileges
+	// on single columns only may not see the definition, and then there is less evidence.
+	var create string
+	if db.QueryRowContext(ctx, "SHOW CREATE TABLE "+t.qualified(t.Name)).Scan(new(string), &create) == nil {
+		t.Checks = []string{create}
 	}
 	last := ""
 	return t, each(ctx, db, mysqlIndexes, []any{t.Schema, t.Name}, func(scan func(...any) error) error {
@@ -72,6 +88,8 @@ func mysqlKind(typ, collation string) kind {
 	switch {
 	case base == "uuid", typ == "char(36)", typ == "char(32)", typ == "binary(16)":
 		return kindUUID
+	case typ == "bit(1)":
+		return kindBool
 	case strings.HasSuffix(base, "int"):
 		return kindInt
 	case base == "datetime", base == "timestamp", base == "date":
@@ -100,7 +118,7 @@ func (w *weak) mysqlPrecision() {
 	if c := w.column(w.m.Payload); c != nil && c.Type == "json" {
 		w.add("text or blob, if consumers check signatures or hashes", "%s is json, which sorts keys, drops repeated ones and respells numbers: consumers get that, and not the bytes that were written", c.Name)
 	}
-	if w.id.kind == kindInt && !strings.HasPrefix(w.id.Type, "bigint") {
+	if w.m.IDOf == nil && w.id.kind == kindInt && !strings.HasPrefix(w.id.Type, "bigint") {
 		w.add("make it a bigint"+modify, "%s is of type %s: it runs out", w.id.Name, w.id.Type)
 	}
 }

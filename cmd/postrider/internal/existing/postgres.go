@@ -17,6 +17,8 @@ SELECT json_build_object(
 	'Columns', (SELECT json_agg(json_build_object(
 			'Name', a.attname, 'Type', format_type(coalesce(nullif(y.typbasetype, 0), y.oid), CASE WHEN y.typbasetype = 0 THEN a.atttypmod END),
 			'Nullable', NOT a.attnotnull, 'Default', coalesce(pg_get_expr(d.adbin, d.adrelid), ''),
+			'Generated', a.attgenerated <> '',
+			'Labels', (SELECT json_agg(e.enumlabel ORDER BY e.enumsortorder) FROM pg_enum e WHERE e.enumtypid IN (y.oid, y.typbasetype)),
 			'Sequence', s.seqrelid IS NOT NULL, 'Cache', coalesce(s.seqcache, 1)) ORDER BY a.attnum)
 		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid
 		LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
@@ -29,12 +31,26 @@ SELECT json_build_object(
 				LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = k.att AND k.att > 0),
 			'Unique', i.indisunique, 'Primary', i.indisprimary, 'Where', coalesce(pg_get_expr(i.indpred, i.indrelid), '')))
 		FROM pg_index i WHERE i.indrelid = c.oid AND i.indisvalid),
+	'Checks', (SELECT json_agg(replace(pg_get_constraintdef(k.oid), '(VALUE', '(' || coalesce(quote_ident(a.attname), 'VALUE')))
+		FROM pg_constraint k LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.atttypid = k.contypid AND NOT a.attisdropped
+		WHERE k.contype = 'c' AND (k.conrelid = c.oid OR a.attname IS NOT NULL)),
 	'Partitioned', c.relkind = 'p', 'Unlogged', c.relpersistence = 'u', 'Secured', row_security_active(c.oid),
 	'Rights', (SELECT json_agg(r) FROM unnest(ARRAY['SELECT', 'UPDATE', 'DELETE']) r WHERE has_table_privilege(c.oid, r)),
 	'Inserts', coalesce(pg_stat_get_tuples_inserted(c.oid), 0), 'Deletes', coalesce(pg_stat_get_tuples_deleted(c.oid), 0)
 )::text
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE n.nspname = $1 AND c.relname = $2 AND c.relkind IN ('r', 'p')`
+
+// The queries for a table's neighbours. $1 schema, $2 name.
+const (
+	postgresNeighbours = `SELECT c.relname, a.attname, format_type(a.atttypid, NULL)
+		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace JOIN pg_attribute a ON a.attrelid = c.oid
+		WHERE n.nspname = $1 AND c.relname <> $2 AND c.relkind IN ('r', 'p') AND NOT c.relispartition AND a.attnum > 0 AND NOT a.attisdropped
+		ORDER BY c.relname, a.attnum`
+	postgresReferences = `SELECT f.relname, p.relname
+		FROM pg_constraint k JOIN pg_class f ON f.oid = k.conrelid JOIN pg_class p ON p.oid = k.confrelid
+		JOIN pg_namespace n ON n.oid = k.connamespace WHERE n.nspname = $1 AND $2 IN (f.relname, p.relname)`
+)
 
 func lookPostgres(ctx context.Context, db *sql.DB, schema, name string) (*Table, error) {
 	var text string

@@ -1,24 +1,26 @@
 package existing
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/store/adopted"
 )
 
 // Print writes the configuration of a relay for the table, with its weaknesses as
 // comments. url is what stands as url, in quotes, and why says why that is not the one
 // that was given.
-func (t *Table) Print(w io.Writer, m adopted.Mapping, url, why string) error {
+func (t *Table) Print(w io.Writer, p Proposal, url, why, prefix string) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Proposed for table %s by its names and types: read it before use.\n", line(t.Name))
+	fmt.Fprintf(&b, "# Proposed by postrider adopt for table %s. Read it before use.\n", line(t.Name))
 	b.WriteString("databases:\n")
 	field := func(name, value string) { b.WriteString("    " + name + ": " + value + "\n") }
-	b.WriteString("  - name: " + Text(t.Database) + "\n")
+	b.WriteString("  - name: " + Text(t.ConfigName()) + "\n")
 	if why != "" {
 		b.WriteString("    # " + line(why) + "\n")
 	}
@@ -27,15 +29,18 @@ func (t *Table) Print(w io.Writer, m adopted.Mapping, url, why string) error {
 		field("schema", Text(t.Schema))
 	}
 	field("table", Text(t.Name))
-	field("prefix", Text(prefix(t.Name)))
+	field("prefix", Text(prefix))
+	if p.Where != "" {
+		field("where", Text(p.Where))
+	}
 	b.WriteString("    columns:\n")
-	for field := range strings.Lines(m.YAML()) {
+	for field := range strings.Lines(escape(p.Mapping.YAML())) {
 		b.WriteString("      " + field)
 	}
-	if left := t.Unmapped(m); len(left) > 0 {
-		fmt.Fprintf(&b, "      # not sent: %s\n", line(strings.Join(left, ", ")))
+	if left := t.Unused(p); len(left) > 0 {
+		fmt.Fprintf(&b, "      # unused: %s\n", line(strings.Join(left, ", ")))
 	}
-	for _, weakness := range t.Weaknesses(m) {
+	for _, weakness := range t.Weaknesses(p.Mapping) {
 		fmt.Fprintf(&b, "\n# weak: %s\n", line(weakness.Problem))
 		if weakness.Cure != "" {
 			fmt.Fprintf(&b, "# cure: %s\n", line(weakness.Cure))
@@ -47,18 +52,35 @@ func (t *Table) Print(w io.Writer, m adopted.Mapping, url, why string) error {
 	return err
 }
 
-// prefix begins the names of our own tables, none of which may be the table's.
-func prefix(table string) string {
-	if strings.HasPrefix(table, "postrider") {
-		return "postrider_own"
-	}
-	return "postrider"
+var notInName = regexp.MustCompile(`^[^A-Za-z0-9]+|[^A-Za-z0-9._-]`)
+
+// ConfigName is the database's name without the characters that a configuration refuses.
+func (t *Table) ConfigName() string {
+	return cmp.Or(notInName.ReplaceAllString(t.Database, ""), "database")
 }
+
+// Prefix returns a prefix for Postrider's own tables with which no table of the team begins.
+func (t *Table) Prefix() string {
+	for prefix := "postrider"; ; prefix += "_own" {
+		taken := func(n Neighbour) bool {
+			return (n.Name == prefix || strings.HasPrefix(n.Name, prefix+"_")) && !t.isOwn(n.Name)
+		}
+		if !strings.HasPrefix(t.Name, prefix) && !slices.ContainsFunc(t.Neighbours, taken) {
+			return prefix
+		}
+	}
+}
+
+// escape keeps a text from being taken for a variable.
+func escape(s string) string { return strings.ReplaceAll(s, "${", "$${") }
 
 // Text is a value in quotes that is not taken for a variable. JSON's quotes are YAML's.
 func Text(s string) string {
-	quoted, _ := json.Marshal(strings.ReplaceAll(s, "${", "$${")) // a text always encodes
-	return string(quoted)
+	var b strings.Builder
+	encoder := json.NewEncoder(&b)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(escape(s)) // a text always encodes
+	return strings.TrimSuffix(b.String(), "\n")
 }
 
 // line keeps what a name holds within its comment.

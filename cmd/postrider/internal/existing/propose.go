@@ -6,266 +6,161 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
 )
 
-// The names by which columns are known, without case and underscores; the first that
-// the table has is taken.
-var (
-	sentTimes = names("sent_at published_at processed_at delivered_at dispatched_at relayed_at forwarded_at completed_at handled_at emitted_at " +
-		"sent_on published_on processed_on delivered_on sent_date published_date processed_date sent published processed delivered dispatched")
-	sentFlags     = names("sent published processed delivered dispatched relayed is_sent is_published is_processed is_delivered done")
-	states        = names("status state event_status message_status")
-	createdTimes  = names("created_at created created_on inserted_at occurred_at occurred_on created_date creation_date event_time timestamp time")
-	availables    = names("available_at scheduled_at scheduled_for deliver_at deliver_after send_after not_before process_after run_at visible_at")
-	retries       = names("retry_at next_retry_at next_retry next_attempt_at next_attempt retry_after")
-	attemptCounts = names("attempts attempt_count retry_count retries tries delivery_attempts failures")
-	ids           = names("id event_id message_id outbox_id seq sequence position offset uuid guid")
-	eventIDs      = names("event_id message_id uuid guid event_uuid external_id")
-	topics        = names("topic aggregate_type entity_type stream stream_name channel destination queue exchange category")
-	keys          = names("key partition_key routing_key ordering_key message_key event_key aggregate_id entity_id stream_id group_id")
-	types         = names("event_type type message_type event_name name action")
-	payloads      = names("payload body data message event_data event_payload content value event")
-	headerNames   = names("headers metadata attributes properties")
-	headerTexts   = names("correlation_id causation_id traceparent tracestate trace_id tenant_id schema_version content_type")
-)
-
-func names(list string) []string {
-	all := strings.Fields(list)
-	for i := range all {
-		all[i] = plain(all[i])
-	}
-	return all
+// Proposal is how a table can be relayed.
+type Proposal struct {
+	Mapping adopted.Mapping
+	Where   string   // the condition that events meet
+	Preset  string   // the framework that made the table, if it is known
+	Notes   []string // what the user should check
 }
 
 // proposer gives the columns of a table their parts, each to one.
 type proposer struct {
 	*Table
-	m    adopted.Mapping
-	used []string
+	answers   Answers
+	m         adopted.Mapping
+	where     []string
+	used      []string
+	notes     []string
+	questions Questions
+	// known are the meanings that a framework gives to statuses.
+	known map[string]state
 }
 
-// Propose makes a mapping of what the catalog says. It is an error if there is none
-// by which the table could be relayed safely, with what to do about that.
-func (t *Table) Propose() (adopted.Mapping, error) {
-	p := &proposer{Table: t}
+// Propose decides how the table is relayed. The error is [Questions] where the evidence does
+// not suffice. Any other error says why no relay could serve the table.
+func (t *Table) Propose(a Answers) (Proposal, error) {
 	if t.column("queued_at") != nil && t.column("held") != nil && t.column("generation") != nil {
-		return p.m, relay.Hint(errors.New("it is an outbox of Postrider's own"), "relay it without columns")
+		return Proposal{}, relay.Hint(errors.New("it is an outbox of Postrider's own"), "relay it without columns")
 	}
-	if err := p.sent(); err != nil {
-		return p.m, err
+	if err := a.Check(t); err != nil {
+		return Proposal{}, err
 	}
+	p := &proposer{Table: t, answers: a, where: slices.Clone(a.Where)}
+	p.use(a.SentColumn, a.StatusColumn)
+	p.use(a.Unused...)
+	framework, _ := t.preset(a.Preset) // Check has seen the name
 	if err := p.identity(); err != nil {
-		return p.m, err
+		return Proposal{}, err
 	}
-	if p.m.CreatedAt == "" {
-		p.m.CreatedAt = p.take(createdTimes, p.isTime)
+	if framework.apply != nil {
+		framework.apply(p)
 	}
-	p.m.RetryAt, p.m.Attempts = p.take(retries, p.isTime), p.take(attemptCounts, is(kindInt))
-	p.available()
-	p.m.Headers = p.take(headerNames, is(kindJSON))
-	p.m.Topic, p.m.Key = p.take(topics, p.isWord), p.take(keys, p.isWord)
-	p.m.Type = p.take(types, is(kindText, kindInt, kindOther))
-	if p.m.Key == "" {
-		p.m.Key = p.onlyReference()
+	p.created()
+	p.route()
+	if err := p.progress(); err != nil {
+		return Proposal{}, err
 	}
-	p.topic()
-	p.payload()
-	return p.m, p.m.Validate()
+	p.schedule()
+	p.bookkeeping()
+	p.content()
+	if len(p.questions) > 0 {
+		return Proposal{}, p.questions
+	}
+	for _, name := range p.m.Columns() {
+		if t.column(name) == nil {
+			return Proposal{}, relay.Hint(t.noColumn(name), "a constant begins with =, as in --topic =orders")
+		}
+	}
+	return Proposal{Mapping: p.m, Where: p.condition(), Preset: framework.title, Notes: p.notes}, p.m.Validate()
+}
+
+func (p *proposer) condition() string {
+	conditions := slices.Clone(p.where)
+	for i, c := range conditions {
+		if len(conditions) > 1 && mentions(c, "or") {
+			conditions[i] = "(" + c + ")"
+		}
+	}
+	return strings.Join(conditions, " AND ")
+}
+
+func (p *proposer) note(format string, args ...any) {
+	p.notes = append(p.notes, fmt.Sprintf(format, args...))
+}
+
+func (p *proposer) ask(text string, seen []string, options ...Option) {
+	p.questions = append(p.questions, Question{Text: text, Seen: seen, Options: options})
+}
+
+// seen describes the columns that are not nil.
+func (p *proposer) seen(columns ...*Column) (lines []string) {
+	for _, c := range columns {
+		if c != nil {
+			lines = append(lines, p.describe(c))
+		}
+	}
+	return lines
+}
+
+func (p *proposer) use(names ...string) { p.used = append(p.used, names...) }
+
+// free returns the columns that have no part yet and pass the test.
+func (p *proposer) free(test func(*Column) bool) (columns []*Column) {
+	for i := range p.Columns {
+		if c := &p.Columns[i]; !slices.Contains(p.used, c.Name) && test(c) {
+			columns = append(columns, c)
+		}
+	}
+	return columns
+}
+
+// takeIf gives the first free column that passes the test a part, and returns its name.
+func (p *proposer) takeIf(test func(*Column) bool) string {
+	columns := p.free(test)
+	if len(columns) == 0 {
+		return ""
+	}
+	p.use(columns[0].Name)
+	return columns[0].Name
+}
+
+// take is takeIf for the first of the names that the table has.
+func (p *proposer) take(names words, fits func(*Column) bool) string {
+	for _, name := range names {
+		if found := p.takeIf(func(c *Column) bool { return plain(c.Name) == name && fits(c) }); found != "" {
+			return found
+		}
+	}
+	return ""
+}
+
+// fill sets an empty field to the first result that is not empty.
+func fill(field *string, finders ...func() string) {
+	for _, find := range finders {
+		if *field == "" {
+			*field = find()
+		}
+	}
+}
+
+func (p *proposer) byName(names words, fits func(*Column) bool) func() string {
+	return func() string { return p.take(names, fits) }
+}
+
+func (p *proposer) byTest(test func(*Column) bool) func() string {
+	return func() string { return p.takeIf(test) }
+}
+
+func (p *proposer) plays(roles ...role) func(*Column) bool {
+	return func(c *Column) bool { return slices.Contains(roles, p.role(c)) }
 }
 
 func is(kinds ...kind) func(*Column) bool {
 	return func(c *Column) bool { return slices.Contains(kinds, c.kind) }
 }
 
-// isTime takes numbers and texts too: some databases have no type for times.
-func (p *proposer) isTime(c *Column) bool {
-	return c.kind == kindTime || c.kind == kindInt || p.loose() && c.kind != kindBool
-}
-
-func (p *proposer) isWord(c *Column) bool {
-	return is(kindText, kindInt, kindUUID, kindOther)(c)
-}
-
-// loose says that a column's type does not say what it holds.
-func (p *proposer) loose() bool { return p.Dialect == outbox.SQLite }
-
-// take returns the first column of the names that is free and of a fitting type.
-func (p *proposer) take(names []string, fits func(*Column) bool) string {
-	for _, name := range names {
-		for i := range p.Columns {
-			if c := &p.Columns[i]; plain(c.Name) == name && !slices.Contains(p.used, c.Name) && fits(c) {
-				p.used = append(p.used, c.Name)
-				return c.Name
-			}
-		}
-	}
-	return ""
-}
-
-// sent finds how the table shows that an event was sent. A table that says it in
-// words must not be taken for one whose rows are deleted once sent: all of its past
-// would be sent again.
-func (p *proposer) sent() error {
-	if name := p.take(sentTimes, func(c *Column) bool {
-		return c.Nullable && (c.kind == kindTime || p.isTime(c) && !slices.Contains(sentFlags, plain(c.Name)))
-	}); name != "" {
-		p.m.Sent = adopted.Sent{Column: name, As: adopted.SentTime}
-		return nil
-	}
-	if name := p.take(sentFlags, is(kindBool, kindInt)); name != "" {
-		p.m.Sent = adopted.Sent{Column: name, As: adopted.SentFlag}
-		return nil
-	}
-	if name := p.take(states, is(kindText, kindInt, kindOther)); name != "" {
-		return relay.Hint(fmt.Errorf("its column %s tells by values of its own what was sent: a relay needs a time or a flag", p.quoted(name)),
-			fmt.Sprintf("ALTER TABLE %s %s, set it where the event was sent, and look again", p.Name, p.sentAt()))
-	}
-	p.m.Sent = adopted.Sent{As: adopted.SentDelete}
-	return nil
-}
-
-// identity finds the column that tells rows apart. One whose numbers come from a
-// sequence also orders them, so it is preferred to a uuid.
-func (p *proposer) identity() error {
-	p.m.ID = p.take(p.alone(func(c *Column) bool { return c.kind == kindInt && c.Sequence }), always)
-	if p.m.ID == "" {
-		p.m.ID = p.take(p.alone(func(c *Column) bool { return slices.Contains(ids, plain(c.Name)) || p.isPrimary(c.Name) }), is(kindInt, kindUUID, kindText, kindBytes, kindOther))
-	}
-	if p.m.ID == "" { // partitioned by time
-		for _, i := range p.Indexes {
-			if !i.Unique || i.Where != "" || len(i.Columns) != 2 || p.Dialect != outbox.Postgres {
-				continue
-			}
-			id, at := p.column(i.Columns[0]), p.column(i.Columns[1])
-			if id != nil && id.kind == kindTime {
-				id, at = at, id
-			}
-			if id != nil && at != nil && at.kind == kindTime && is(kindInt, kindUUID)(id) {
-				p.m.ID, p.m.CreatedAt = id.Name, at.Name
-				p.used = append(p.used, id.Name, at.Name)
-				break
-			}
-		}
-	}
-	if p.m.ID == "" {
-		return relay.Hint(fmt.Errorf("it has no unique column of integers or uuids: one event could be settled for another"),
-			fmt.Sprintf("ALTER TABLE %s %s", p.Name, p.seq()))
-	}
-	if p.column(p.m.ID).kind == kindInt {
-		p.m.EventID = p.take(eventIDs, func(c *Column) bool { return c.kind == kindUUID || p.loose() && is(kindText, kindBytes)(c) })
-	}
-	return nil
-}
-
 func always(*Column) bool { return true }
 
-func (p *proposer) isPrimary(name string) bool {
-	return slices.ContainsFunc(p.Indexes, func(i Index) bool { return i.Primary && len(i.Columns) == 1 && i.Columns[0] == name })
-}
-
-// alone lists the columns that are unique by themselves, the primary key first.
-func (p *proposer) alone(fits func(*Column) bool) (out []string) {
-	for i := range p.Columns {
-		switch c := &p.Columns[i]; {
-		case !fits(c) || !p.unique(c.Name):
-		case p.isPrimary(c.Name):
-			out = slices.Insert(out, 0, plain(c.Name))
-		default:
-			out = append(out, plain(c.Name))
-		}
-	}
-	return out
-}
-
-// available finds who writes the time before which an event is not to be sent. A
-// default of now means that no writer thinks of it: then it is what a relay moves
-// ahead when a try has failed.
-func (p *proposer) available() {
-	name := p.take(availables, p.isTime)
-	if name == "" {
-		return
-	}
-	if c := p.column(name); p.m.RetryAt == "" && !c.Nullable && c.Default != "" {
-		p.m.RetryAt = name
-		return
-	}
-	p.m.AvailableAt = name
-}
-
-// onlyReference is the one column left that names something else.
-func (p *proposer) onlyReference() string {
-	found := ""
-	for i := range p.Columns {
-		c := &p.Columns[i]
-		name := plain(c.Name)
-		if !strings.HasSuffix(name, "id") || slices.Contains(p.used, c.Name) || slices.Contains(headerTexts, name) || !p.isWord(c) {
-			continue
-		}
-		if found != "" {
-			return "" // which of them is anybody's guess
-		}
-		found = c.Name
-	}
-	if found != "" {
-		p.used = append(p.used, found)
-	}
-	return found
-}
-
-// topic falls back to the table's name, where that says more than "outbox", and then
-// to the events' type.
-func (p *proposer) topic() {
-	if p.m.Topic != "" {
-		return
-	}
-	bare := strings.Trim(strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(p.Name), "outbox", ""), "__", "_"), "_- ")
-	switch {
-	case bare != "" && bare != "event" && bare != "events" && bare != "message" && bare != "messages":
-		p.m.Topic = "=" + bare
-	case p.m.Type != "":
-		p.m.Topic = p.m.Type
-	default:
-		p.m.Topic = "=" + p.Name
-	}
-}
-
-// payload is a column, or where there is none an object of all that the relay does
-// not write. What is left beside a payload and is known to travel along becomes
-// headers.
-func (p *proposer) payload() {
-	if p.m.Payload = p.take(payloads, is(kindJSON, kindText, kindBytes, kindOther)); p.m.Payload == "" {
-		documents := slices.DeleteFunc(slices.Clone(p.Columns), func(c Column) bool {
-			return !is(kindJSON, kindBytes)(&c) || slices.Contains(p.used, c.Name)
-		})
-		if len(documents) == 1 {
-			p.m.Payload = documents[0].Name
-			p.used = append(p.used, p.m.Payload)
-		}
-	}
-	if p.m.Payload == "" {
-		for _, c := range p.Columns {
-			if !slices.Contains([]string{p.m.ID, p.m.EventID, p.m.Sent.Column, p.m.RetryAt, p.m.Attempts, p.m.Headers}, c.Name) {
-				p.m.PayloadOf = append(p.m.PayloadOf, c.Name)
-				p.used = append(p.used, c.Name)
-			}
-		}
-		return
-	}
-	for _, c := range p.Columns {
-		if p.m.Headers == "" && slices.Contains(headerTexts, plain(c.Name)) && !slices.Contains(p.used, c.Name) {
-			p.m.HeadersOf = append(p.m.HeadersOf, c.Name)
-		}
-	}
-}
-
-// Unmapped are the columns that no part of the mapping reads or writes.
-func (t *Table) Unmapped(m adopted.Mapping) (out []string) {
-	mapped := m.Columns()
+// Unused are the columns that the proposal neither reads nor writes.
+func (t *Table) Unused(p Proposal) (out []string) {
+	mapped := p.Mapping.Columns()
 	for _, c := range t.Columns {
-		if !slices.Contains(mapped, c.Name) {
+		if !slices.Contains(mapped, c.Name) && !mentions(p.Where, c.Name) {
 			out = append(out, c.Name)
 		}
 	}

@@ -9,13 +9,16 @@ import (
 	"github.com/postrider/postrider/store/adopted"
 )
 
-// table makes one of columns "name type", of which the first is the primary key.
+// table makes one of columns "name type", of which the first is the primary key. "!" after
+// the type means NOT NULL, and " = " begins a default.
 func table(name string, columns ...string) *Table {
 	t := &Table{Dialect: outbox.Postgres, Schema: "public", Name: name, Rights: []string{"SELECT", "UPDATE", "DELETE"}}
 	for _, c := range columns {
 		name, typ, _ := strings.Cut(c, " ")
+		typ, initial, _ := strings.Cut(typ, " = ")
+		typ = strings.Replace(typ, "varchar", "character varying", 1)
 		typ, required := strings.CutSuffix(typ, "!")
-		t.Columns = append(t.Columns, Column{Name: name, Type: typ, kind: postgresKind(typ), Nullable: !required, Cache: 1})
+		t.Columns = append(t.Columns, Column{Name: name, Type: typ, kind: postgresKind(typ), Nullable: !required, Default: initial, Cache: 1})
 	}
 	t.Columns[0].Nullable = false
 	t.Indexes = []Index{{Columns: []string{t.Columns[0].Name}, Unique: true, Primary: true}}
@@ -47,9 +50,9 @@ func TestPropose(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m, err := c.table.Propose()
-			if err != nil || m.YAML() != c.want {
-				t.Errorf("%v\n%s\nwant\n%s", err, m.YAML(), c.want)
+			m, err := c.table.Propose(Answers{})
+			if err != nil || m.Mapping.YAML() != c.want {
+				t.Errorf("%v\n%s\nwant\n%s", err, m.Mapping.YAML(), c.want)
 			}
 		})
 	}
@@ -61,14 +64,12 @@ func withSequence(t *Table, name string) *Table {
 	return t
 }
 
-// What was sent long ago must not be sent again because its mark is not understood.
-func TestPropose_RefusesWhatItCannotRead(t *testing.T) {
+func TestPropose_RefusesATableWithoutAKey(t *testing.T) {
 	t.Parallel()
 	for want, table := range map[string]*Table{
-		"status":           table("outbox", "id bigint", "payload text!", "status text!"),
 		"no unique column": {Name: "outbox", Columns: []Column{{Name: "payload", kind: kindText}, {Name: "sent_at", kind: kindTime, Nullable: true}}},
 	} {
-		if _, err := table.Propose(); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(relay.HintOf(err), "ALTER TABLE") {
+		if _, err := table.Propose(Answers{}); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(relay.HintOf(err), "ALTER TABLE") {
 			t.Errorf("%s: %v (hint: %s)", want, err, relay.HintOf(err))
 		}
 	}
@@ -94,12 +95,12 @@ func TestWeaknesses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m, err := c.table.Propose()
+			m, err := c.table.Propose(Answers{})
 			if err != nil {
 				t.Fatal(err)
 			}
 			text := ""
-			for _, w := range c.table.Weaknesses(m) {
+			for _, w := range c.table.Weaknesses(m.Mapping) {
 				text += w.Problem + "\n" + w.Cure + "\n"
 			}
 			for _, want := range c.want {
@@ -117,7 +118,7 @@ func TestPrint_QuotesNames(t *testing.T) {
 	odd := table("Out\n- \"${HOME}\" box", "id bigint", "topic text!", "payload text", "a: #b\nc text")
 	m := adopted.Mapping{ID: "id", Topic: "topic", Payload: "payload", Sent: adopted.Sent{As: adopted.SentDelete}}
 	var out strings.Builder
-	if err := odd.Print(&out, m, Text("sqlite:x"), ""); err != nil {
+	if err := odd.Print(&out, Proposal{Mapping: m}, Text("sqlite:x"), "", odd.Prefix()); err != nil {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(out.String()) {

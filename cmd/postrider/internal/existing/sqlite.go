@@ -9,6 +9,14 @@ import (
 	"strings"
 )
 
+// The queries for a table's neighbours. ?1 schema, ?2 name.
+const (
+	sqliteNeighbours = `SELECT s.name, c.name, c.type FROM sqlite_schema s JOIN pragma_table_info(s.name, ?1) c
+		WHERE s.type = 'table' AND s.name <> ?2 AND s.name NOT LIKE 'sqlite%' AND s.sql NOT LIKE 'CREATE VIRTUAL%' ORDER BY s.name, c.cid`
+	sqliteReferences = `SELECT s.name, k."table" FROM sqlite_schema s JOIN pragma_foreign_key_list(s.name, ?1) k
+		WHERE s.type = 'table' AND ?2 IN (s.name, k."table")`
+)
+
 // lookSQLite describes a table of a file. Its types are what the CREATE TABLE says:
 // SQLite itself puts anything anywhere.
 func lookSQLite(ctx context.Context, db *sql.DB, schema, name string) (*Table, error) {
@@ -23,12 +31,13 @@ func lookSQLite(ctx context.Context, db *sql.DB, schema, name string) (*Table, e
 		return nil, err
 	}
 	t.Database = strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
+	t.Checks = []string{create}
 	var primary []string
-	err = each(ctx, db, `SELECT name, type, "notnull", coalesce(dflt_value, ''), pk FROM pragma_table_xinfo(?) WHERE hidden <> 1 ORDER BY cid`, []any{t.Name}, func(scan func(...any) error) error {
+	err = each(ctx, db, `SELECT name, type, "notnull", coalesce(dflt_value, ''), pk, hidden > 1 FROM pragma_table_xinfo(?) WHERE hidden <> 1 ORDER BY cid`, []any{t.Name}, func(scan func(...any) error) error {
 		c := Column{Cache: 1}
 		var required bool
 		var key int
-		if err := scan(&c.Name, &c.Type, &required, &c.Default, &key); err != nil {
+		if err := scan(&c.Name, &c.Type, &required, &c.Default, &key, &c.Generated); err != nil {
 			return err
 		}
 		c.Nullable, c.kind = !required && key == 0, sqliteKind(c.Type)
@@ -109,8 +118,13 @@ func sqliteKind(typ string) kind {
 	return kindOther
 }
 
+// querier is a database or a transaction.
+type querier interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
 // each calls row for each row of a query.
-func each(ctx context.Context, db *sql.DB, query string, args []any, row func(scan func(...any) error) error) error {
+func each(ctx context.Context, db querier, query string, args []any, row func(scan func(...any) error) error) error {
 	rows, err := db.QueryContext(ctx, query, args...)
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
@@ -24,15 +25,22 @@ type Table struct {
 	Rights       []string // SELECT, UPDATE, DELETE
 	Inserts      int64    // rows ever inserted, where the database counts them
 	Deletes      int64
+	// Checks are SQL texts that contain the table's CHECK constraints.
+	Checks []string
+	// Neighbours and Sample are filled by Survey.
+	Neighbours []Neighbour `json:"-"`
+	Sample     *Sample     `json:"-"`
 }
 
 // Column is a column of a table.
 type Column struct {
 	Name, Type string
 	Nullable   bool
-	Default    string // an expression, "" if there is none
-	Sequence   bool   // its numbers are drawn from one
-	Cache      int64  // how many a session draws at once
+	Default    string   // an expression, "" if there is none
+	Sequence   bool     // its numbers are drawn from one
+	Cache      int64    // how many a session draws at once
+	Generated  bool     // the database computes it
+	Labels     []string // the values of an enum
 	kind       kind
 }
 
@@ -94,6 +102,34 @@ func (t *Table) column(name string) *Column {
 	return nil
 }
 
+// columnLike returns the column that has the name in any spelling, or nil.
+func (t *Table) columnLike(name string) *Column {
+	for i := range t.Columns {
+		if plain(t.Columns[i].Name) == plain(name) {
+			return &t.Columns[i]
+		}
+	}
+	return nil
+}
+
+// primary returns the columns of the primary key.
+func (t *Table) primary() []string {
+	for _, i := range t.Indexes {
+		if i.Primary {
+			return i.Columns
+		}
+	}
+	return nil
+}
+
+// length is the declared length of a character column, or 0 if it has none.
+func (c *Column) length() int {
+	_, rest, _ := strings.Cut(c.Type, "(")
+	digits, _, _ := strings.Cut(rest, ")")
+	n, _ := strconv.Atoi(digits)
+	return n
+}
+
 // plain is a name without what people spell differently: PublishedAt, published_at.
 func plain(name string) string {
 	return strings.Map(func(r rune) rune {
@@ -102,18 +138,6 @@ func plain(name string) string {
 		}
 		return -1
 	}, strings.ToLower(name))
-}
-
-// quoted is a name as an identifier, with quotes where it needs them.
-func (t *Table) quoted(name string) string {
-	if name != "" && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789_") == "" && (name[0] < '0' || name[0] > '9') {
-		return name
-	}
-	quote := `"`
-	if t.Dialect == outbox.MySQL {
-		quote = "`"
-	}
-	return quote + strings.ReplaceAll(name, quote, quote+quote) + quote
 }
 
 // The columns that cures add: a time that may be missing, and numbers from a sequence.

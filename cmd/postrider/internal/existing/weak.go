@@ -1,6 +1,7 @@
 package existing
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,13 +31,20 @@ type weak struct {
 // Weaknesses lists what is weak about the table, the worst first.
 func (t *Table) Weaknesses(m adopted.Mapping) []Weakness {
 	if m.Sent.As == "" { // of a configuration, which may leave it out
-		m.Sent.As = adopted.SentTime
-		if m.Sent.Column == "" {
+		switch {
+		case m.Sent.Column != "":
+			m.Sent.As = adopted.SentTime
+		case m.Status.Column != "":
+			m.Sent.As = adopted.SentStatus
+		default:
 			m.Sent.As = adopted.SentDelete
 		}
 	}
-	w := &weak{Table: t, m: m, id: t.column(m.ID)}
-	w.time = m.Order == adopted.OrderCreated || m.Order == "" && w.id.kind != kindInt && m.CreatedAt != ""
+	if slices.ContainsFunc(m.Columns(), func(name string) bool { return t.column(name) == nil }) {
+		return nil // the relay refuses the mapping and names the column
+	}
+	w := &weak{Table: t, m: m, id: t.column(cmp.Or(m.ID, first(m.IDOf)))}
+	w.time = m.Order == adopted.OrderCreated || m.Order == "" && m.OrderBy == "" && !w.integerID() && m.CreatedAt != ""
 	w.rows()
 	w.order()
 	w.index()
@@ -44,6 +52,8 @@ func (t *Table) Weaknesses(m adopted.Mapping) []Weakness {
 	w.precision()
 	return w.list
 }
+
+func (w *weak) integerID() bool { return w.m.IDOf == nil && w.id.kind == kindInt }
 
 func (w *weak) add(cure, format string, args ...any) {
 	w.list = append(w.list, Weakness{Problem: fmt.Sprintf(format, args...), Cure: cure})
@@ -89,14 +99,21 @@ func (w *weak) rows() {
 }
 
 func (w *weak) order() {
-	if w.id.kind != kindInt {
-		cure := fmt.Sprintf("ALTER TABLE %s %s (it rewrites the table), then id: seq and event_id: %s", w.table(), w.seq(), w.m.ID)
+	if w.m.OrderBy != "" {
+		return
+	}
+	if !w.integerID() {
+		cure := fmt.Sprintf("ALTER TABLE %s %s (it rewrites the table), then order_by: seq", w.table(), w.seq())
 		if w.Dialect == outbox.SQLite {
-			cure = "make the table anew with seq INTEGER PRIMARY KEY AUTOINCREMENT, then id: seq and event_id: " + w.m.ID
+			cure = "make the table anew with seq INTEGER PRIMARY KEY AUTOINCREMENT, then order_by: seq"
 		}
-		what := "uuids are in no order: events of one key may be sent in another than they were written in"
+		ids := "uuids"
+		if w.m.IDOf != nil || w.m.IDAs == adopted.IDText {
+			ids = "these ids"
+		}
+		what := ids + " are in no order: events of one key may be sent in another than they were written in"
 		if w.time {
-			what = fmt.Sprintf("%s and uuids cannot promise order: the rows of one transaction, or of two at once, may have the same time or times the wrong way round", w.m.CreatedAt)
+			what = fmt.Sprintf("%s and %s cannot promise order: the rows of one transaction, or of two at once, may have the same time or times the wrong way round", w.m.CreatedAt, ids)
 		}
 		w.add(cure, "%s", what)
 		return
@@ -119,18 +136,25 @@ func (w *weak) order() {
 // index: the relay reads the unsent rows in their order at each look.
 func (w *weak) index() {
 	by := []string{w.id.Name}
-	if w.time {
-		by = []string{w.m.CreatedAt, w.id.Name}
+	if w.m.IDOf != nil {
+		by = slices.Clone(w.m.IDOf)
 	}
-	sent := w.m.Sent
-	partial, n := sent.As != adopted.SentDelete, 1
+	switch {
+	case w.m.OrderBy != "":
+		by = []string{w.m.OrderBy}
+	case w.time:
+		by = slices.Insert(slices.DeleteFunc(by, func(c string) bool { return c == w.m.CreatedAt }), 0, w.m.CreatedAt)
+	}
+	marks := slices.DeleteFunc([]string{w.m.Sent.Column, w.m.Status.Column}, func(c string) bool { return c == "" })
+	if w.m.Sent.As == adopted.SentDelete {
+		marks = nil
+	}
+	if slices.ContainsFunc(w.Indexes, func(i Index) bool { return serves(i, marks, by[0]) }) {
+		return
+	}
+	partial := len(marks) > 0
 	if partial && w.Dialect == outbox.MySQL { // which has no partial indexes
-		partial, n, by = false, 2, append([]string{sent.Column}, by...)
-	}
-	for _, i := range w.Indexes {
-		if len(i.Columns) >= n && slices.Equal(i.Columns[:n], by[:n]) && (!partial || strings.Contains(i.Where, sent.Column)) {
-			return
-		}
+		partial, by = false, slices.Insert(by, 0, marks[0])
 	}
 	for i := range by {
 		by[i] = w.quoted(by[i])
@@ -149,9 +173,24 @@ func (w *weak) index() {
 	w.fault(create, "no index has the unsent rows in their order: the more rows the table keeps, the longer each look takes")
 }
 
+// serves reports whether an index has the unsent rows, by one of the marks, in the order of a column.
+func serves(i Index, marks []string, order string) bool {
+	if first(i.Columns) == order {
+		return len(marks) == 0 || slices.ContainsFunc(marks, func(mark string) bool { return mentions(i.Where, mark) })
+	}
+	return len(i.Columns) > 1 && slices.Contains(marks, i.Columns[0]) && i.Columns[1] == order
+}
+
 // unsent is the condition by which the relay's store looks for unsent rows: an index
 // is used only for that one.
 func (w *weak) unsent() string {
+	if w.m.Sent.As == adopted.SentStatus {
+		status := w.m.Status
+		if status.TakeOver {
+			return w.among(w.column(status.Column), slices.Concat(status.Pending, status.Processing))
+		}
+		return w.among(w.column(status.Column), status.Pending)
+	}
 	name, c := w.quoted(w.m.Sent.Column), w.column(w.m.Sent.Column)
 	switch {
 	case w.m.Sent.As == adopted.SentTime:
@@ -168,8 +207,11 @@ func (w *weak) unsent() string {
 
 func (w *weak) rights() {
 	needs := []string{"SELECT", "UPDATE"}
-	if w.m.Sent.As == adopted.SentDelete {
+	switch w.m.Sent.As {
+	case adopted.SentDelete:
 		needs[1] = "DELETE"
+	case adopted.SentCursor:
+		needs = needs[:1]
 	}
 	if lacks := slices.DeleteFunc(slices.Clone(needs), func(r string) bool { return slices.Contains(w.Rights, r) }); len(lacks) > 0 {
 		w.add(fmt.Sprintf("GRANT %s ON %s TO %s", strings.Join(needs, ", "), w.table(), w.role()),
@@ -198,7 +240,7 @@ func (w *weak) precision() {
 	if c := w.column(w.m.Payload); c != nil && c.Type == "jsonb" {
 		w.add("text or bytea, if consumers check signatures or hashes", "%s is jsonb, which sorts keys, drops repeated ones and respells numbers: consumers get that, and not the bytes that were written", c.Name)
 	}
-	if w.id.Type == "integer" || w.id.Type == "smallint" {
+	if w.integerID() && (w.id.Type == "integer" || w.id.Type == "smallint") {
 		w.add(fmt.Sprintf("ALTER TABLE %s ALTER COLUMN %s TYPE bigint (it rewrites the table)", w.table(), w.quoted(w.id.Name)), "%s is of type %s: it runs out", w.id.Name, w.id.Type)
 	}
 }

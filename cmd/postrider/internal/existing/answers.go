@@ -1,0 +1,88 @@
+package existing
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Answers are what the user has decided. Each field is a flag of the adopt command, and
+// overrides the evidence.
+type Answers struct {
+	Preset string
+
+	ID, Topic, Key, Type, Payload string // ID and Payload may be lists, separated by commas
+
+	SentColumn, StatusColumn    string
+	Pending, Processing, Ignore []string
+	SentValue, DeadValue        string
+	TakeOver                    bool
+
+	Delete, ReadOnly  bool
+	Start, StartAfter string
+
+	Where  []string
+	Unused []string
+}
+
+// null is how a flag spells NULL.
+const null = "NULL"
+
+// spell renders a column's value for a flag or a message.
+func spell(value string) string {
+	if value == "" {
+		return null
+	}
+	return value
+}
+
+func (a Answers) readOnly() bool { return a.ReadOnly || a.Start != "" || a.StartAfter != "" }
+
+func (a Answers) hasValues() bool {
+	return len(a.Pending)+len(a.Processing)+len(a.Ignore) > 0 || a.SentValue != "" || a.DeadValue != "" || a.TakeOver
+}
+
+// settles reports whether the user has said how a column selects the rows to send.
+func (a Answers) settles(c *Column) bool {
+	return slices.Contains(a.Unused, c.Name) || mentions(strings.Join(a.Where, " "), c.Name)
+}
+
+// Check finds answers that contradict each other or do not fit the table.
+func (a Answers) Check(t *Table) error {
+	switch {
+	case a.readOnly() && (a.Delete || a.SentColumn != "" || a.StatusColumn != "" || a.hasValues()):
+		return errors.New("--read-only never changes the table, so it cannot be combined with --delete, --sent-column or a status")
+	case a.Delete && (a.SentColumn != "" || a.SentValue != "" || a.DeadValue != ""):
+		return errors.New("--delete removes sent rows, so it cannot be combined with --sent-column, --sent-value or --dead-value")
+	case a.Start != "" && a.StartAfter != "":
+		return errors.New("give --start or --start-after, not both")
+	case !slices.Contains([]string{"", "beginning", "now"}, a.Start):
+		return fmt.Errorf("--start: %q is neither beginning nor now (--start-after takes an id)", a.Start)
+	case a.SentColumn != "" && a.SentColumn == a.StatusColumn:
+		return errors.New("--sent-column and --status-column name the same column")
+	case a.SentValue == null || a.DeadValue == null:
+		return errors.New("the relay cannot write NULL as a status")
+	}
+	values := slices.Concat(distinct(a.Pending), distinct(a.Processing), distinct(append(slices.Clone(a.Ignore), a.DeadValue)), []string{a.SentValue})
+	for i, v := range values {
+		if v != "" && slices.Contains(values[:i], v) {
+			return fmt.Errorf("the status %q is given two meanings", v)
+		}
+	}
+	for _, name := range slices.Concat(strings.Split(a.ID, ","), a.Unused, []string{a.SentColumn, a.StatusColumn}) {
+		if name != "" && t.column(name) == nil {
+			return t.noColumn(name)
+		}
+	}
+	_, err := t.preset(a.Preset)
+	return err
+}
+
+func (t *Table) noColumn(name string) error {
+	var all []string
+	for _, c := range t.Columns {
+		all = append(all, c.Name)
+	}
+	return fmt.Errorf("the table has no column %q (it has %s)", name, strings.Join(all, ", "))
+}

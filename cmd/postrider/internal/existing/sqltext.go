@@ -1,0 +1,93 @@
+package existing
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+// keywords are reserved words that occur as column names.
+var keywords = names("key order group offset partition user to from end when index lock read default check desc limit references table release condition")
+
+// quoted is a name as an identifier, with quotes where it needs them.
+func (t *Table) quoted(name string) string {
+	if name != "" && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789_") == "" && (name[0] < '0' || name[0] > '9') && !slices.Contains(keywords, name) {
+		return name
+	}
+	return t.identifier(name)
+}
+
+// identifier is a name in quotes.
+func (t *Table) identifier(name string) string {
+	quote := `"`
+	if t.Dialect == outbox.MySQL {
+		quote = "`"
+	}
+	return quote + strings.ReplaceAll(name, quote, quote+quote) + quote
+}
+
+// qualified names a table of the same schema.
+func (t *Table) qualified(name string) string {
+	if t.Dialect == outbox.SQLite {
+		return t.identifier(name)
+	}
+	return t.identifier(t.Schema) + "." + t.identifier(name)
+}
+
+// literal renders a value of a column.
+func (t *Table) literal(c *Column, value string) string {
+	if (c.kind == kindInt || c.kind == kindBool) && (isNumber(value) || value == "true" || value == "false") {
+		return value
+	}
+	if t.Dialect == outbox.MySQL {
+		value = strings.ReplaceAll(value, `\`, `\\`)
+	}
+	return "'" + strings.ReplaceAll(value, "'", "''") + "'"
+}
+
+// among is the condition that a column has one of the values. The empty value is NULL.
+func (t *Table) among(c *Column, values []string) string {
+	var list []string
+	for _, value := range values {
+		if value != "" {
+			list = append(list, t.literal(c, value))
+		}
+	}
+	name := t.quoted(c.Name)
+	condition := name + " IN (" + strings.Join(list, ", ") + ")"
+	switch len(list) {
+	case 0:
+		return name + " IS NULL"
+	case 1:
+		condition = name + " = " + list[0]
+	}
+	if len(list) < len(values) {
+		return "(" + condition + " OR " + name + " IS NULL)"
+	}
+	return condition
+}
+
+// truth is how a flag column spells true or false.
+func (t *Table) truth(c *Column, value bool) string {
+	yes, no := "1", "0"
+	if c.kind == kindBool && t.Dialect == outbox.Postgres {
+		yes, no = "true", "false"
+	}
+	if value {
+		return yes
+	}
+	return no
+}
+
+// text is SQL for a column's value as a text.
+func (t *Table) text(c *Column) string {
+	name := t.identifier(c.Name)
+	switch {
+	case t.Dialect != outbox.MySQL:
+		return "CAST(" + name + " AS text)"
+	case c.kind == kindBool:
+		name += " + 0" // BIT(1)
+	}
+	return "CAST(" + name + " AS char)"
+}

@@ -1,0 +1,71 @@
+package existing
+
+import "slices"
+
+// statusColumn finds the column whose values say what state a row is in, or returns nil. mark
+// is the time or flag that was found, or nil.
+func (p *proposer) statusColumn(mark *Column) *Column {
+	if c := p.column(p.answers.StatusColumn); c != nil {
+		return c
+	}
+	found := p.free(func(c *Column) bool {
+		switch role := p.role(c); {
+		case c.Generated || p.isTime(c):
+			return false
+		case role == roleStatus:
+			return mark == nil || p.known != nil || p.answers.hasValues() || !p.isBusinessStatus(c, mark)
+		case role == roleUnsent, role == roleSent: // an inverted flag, or a flag with other values, such as Y and N
+			return mark == nil || role == roleSent && !p.isFlag(c) && (p.followsMark(c, mark) || !p.Sample.any(isSet(mark)))
+		case role == roleNone && mark != nil && is(kindText, kindOther)(c):
+			return p.followsMark(c, mark)
+		}
+		return false
+	})
+	if len(found) > 1 {
+		if searched := slices.DeleteFunc(slices.Clone(found), func(c *Column) bool { return !p.searched(c) }); len(searched) == 1 {
+			return searched[0]
+		}
+		var options []Option
+		for _, c := range found {
+			options = append(options, option(c.Name+" does.", "--status-column", c.Name))
+		}
+		p.ask("Which column says whether an event was sent?", p.seen(found...), options...)
+	}
+	if len(found) != 1 {
+		return nil
+	}
+	return found[0]
+}
+
+// followsMark reports whether a column has a word for "sent" in exactly the marked rows, and a
+// word for "pending" elsewhere.
+func (p *proposer) followsMark(c, mark *Column) bool {
+	initial, _ := c.constantDefault()
+	return p.Sample.agree(isSet(mark), func(r Row) bool { return p.stateByName(c, r[c.Name]) == stateSent }) &&
+		slices.ContainsFunc(append(p.Sample.values(c.Name), initial), func(v string) bool { return p.stateByName(c, v) == statePending })
+}
+
+// isBusinessStatus reports whether a status belongs to the event, such as the status of an order.
+// Such a status is independent of the mark and has words that no relay uses.
+func (p *proposer) isBusinessStatus(c, mark *Column) bool {
+	if len(p.predicates(c)) > 0 {
+		return false
+	}
+	independent, foreign, familiar := 0, 0, 0
+	for _, v := range distinct(slices.Concat(p.Sample.values(c.Name), p.declared(c))) {
+		with := func(marked bool) bool {
+			return p.Sample.any(func(r Row) bool { return r[c.Name] == v && isSet(mark)(r) == marked })
+		}
+		if with(true) && with(false) {
+			independent++
+		}
+		if p.stateByName(c, v) != stateUnknown {
+			familiar++
+		} else if v != "" {
+			foreign++
+		}
+	}
+	values := p.Sample.values(c.Name)
+	unmaintained := len(values) == 1 && independent == 1
+	return unmaintained || foreign > 0 && (independent > 1 || independent > 0 && familiar == 0)
+}

@@ -1,0 +1,98 @@
+package existing
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/postrider/postrider/store/adopted"
+)
+
+// Summary says what a relay would do with the table under the proposal.
+func (t *Table) Summary(p Proposal, counts adopted.Preview) []string {
+	m, title := p.Mapping, "Table "+t.Name
+	if p.Preset != "" {
+		title += " (" + p.Preset + ")"
+	}
+	lines := []string{title + ":"}
+	add := func(label, text string) { lines = append(lines, fmt.Sprintf("  %-14s%s", label, text)) }
+	count := func(label string, n int64, what string) {
+		text := fmt.Sprintf("%d rows", n)
+		if n == 1 {
+			text = "1 row"
+		}
+		if counts.Estimated && n > 0 {
+			text = "at least " + text
+		}
+		add(label, text+what)
+	}
+	count("to send", counts.Send, "")
+	if m.Sent.As == adopted.SentCursor {
+		count("not to send", counts.Sent, " before the start")
+	} else {
+		count("sent already", counts.Sent, "")
+	}
+	count("ignored", counts.Ignored, "")
+	if counts.Processing > 0 {
+		count("left out", counts.Processing, " claimed by another relay")
+	}
+	if counts.LeftOut > 0 {
+		count("left out", counts.LeftOut, " with an unknown status, or without a usable id, topic or key")
+	}
+	add("topic", m.Topic)
+	if m.Key != "" {
+		add("key", m.Key)
+	}
+	if p.Where != "" {
+		add("only where", p.Where)
+	}
+	add("once sent", sentEffect(m))
+	if m.Status.Dead != "" {
+		add("dead letter", strings.Join(append([]string{m.Status.Column + " = " + m.Status.Dead}, assignments(m.OnDead)...), ", "))
+	} else if m.Status.Sent != "" {
+		add("dead letter", "marked as sent, and kept in Postrider's dead letters; --dead-value names another status")
+	}
+	if unused := t.Unused(p); len(unused) > 0 {
+		add("unused", strings.Join(unused, ", "))
+	}
+	for _, note := range p.Notes {
+		lines = append(lines, "note: "+note)
+	}
+	if t.Sample == nil {
+		lines = append(lines, "note: No rows were sampled, so the proposal rests on the catalog alone.")
+	}
+	if m.Sent.As == adopted.SentDelete {
+		lines = append(lines, "warning: The relay will DELETE each row once it is sent. To keep the rows, add --read-only.")
+	}
+	return lines
+}
+
+// sentEffect says what the relay writes to a row whose event was sent.
+func sentEffect(m adopted.Mapping) string {
+	var writes []string
+	switch m.Sent.As {
+	case adopted.SentDelete:
+		return "the row is deleted"
+	case adopted.SentCursor:
+		return "the row is not changed; Postrider's own tables keep the progress"
+	case adopted.SentTime:
+		writes = append(writes, m.Sent.Column+" = now")
+	case adopted.SentFlag:
+		writes = append(writes, m.Sent.Column+" = true")
+	}
+	if m.Status.Sent != "" {
+		writes = append(writes, m.Status.Column+" = "+m.Status.Sent)
+	}
+	for _, w := range [][2]string{{m.SentAt, "now"}, {m.UpdatedAt, "now"}, {m.LastError, null}} {
+		if w[0] != "" {
+			writes = append(writes, w[0]+" = "+w[1])
+		}
+	}
+	return strings.Join(append(writes, assignments(m.OnSent)...), ", ")
+}
+
+func assignments(values map[string]string) (out []string) {
+	for _, name := range sortedKeys(values) {
+		out = append(out, name+" = "+spell(strings.TrimPrefix(values[name], "=")))
+	}
+	return out
+}
