@@ -69,8 +69,11 @@ func (p *proposer) payload() {
 	}
 	named := p.free(func(c *Column) bool {
 		w := split(c.Name)
-		return candidate(c) && w.has(payloadWords) && w.without(fillers).only(payloadWords, names("raw value domain integration text"))
+		return candidate(c) && w.has(payloadWords, names("value")) && w.without(fillers).only(payloadWords, names("raw value domain integration text"))
 	})
+	if len(documents) > 1 {
+		documents = slices.DeleteFunc(documents, func(c *Column) bool { return split(c.Name).has(names("meta metadata context trace tracing")) })
+	}
 	for _, found := range [][]*Column{named, documents} {
 		if len(found) == 1 {
 			p.m.Payload = found[0].Name

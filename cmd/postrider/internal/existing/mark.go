@@ -62,9 +62,9 @@ func (p *proposer) mapMark(c *Column) {
 }
 
 // usesZero reports whether a time column has a zero time in place of NULL.
-func (p *proposer) usesZero(c *Column) bool {
+func (t *Table) usesZero(c *Column) bool {
 	value, constant := c.constantDefault()
-	return constant && isZeroTime(value) || p.Sample.any(func(r Row) bool { v, ok := r[c.Name]; return ok && isZeroTime(v) })
+	return constant && isZeroTime(value) || t.Sample.any(func(r Row) bool { v, ok := r[c.Name]; return ok && isZeroTime(v) })
 }
 
 // nullUntilSent reports whether IS NULL finds the rows in which a time is not set.

@@ -152,11 +152,16 @@ func TestPropose_DeletesOnlyWithoutAnyDoubt(t *testing.T) {
 			events().beside(table("outbox_deliveries", "outbox_id bigint", "at timestamp")),
 			`--read-only --start beginning --where 'NOT EXISTS (SELECT 1 FROM "public"."outbox_deliveries" d WHERE d.outbox_id = t.id)'`, nil,
 		},
-		"an event store":  {table("facts", "stream_id uuid", "version integer!", "type text!", "data jsonb!").key("stream_id", "version"), now, has("id: [stream_id, version]", "key: stream_id")},
-		"a log by name":   {table("audit_log", "id bigint", "payload jsonb"), now, nil},
-		"a long history":  {events("created_at timestamp!").rows("1 created_at=2020-01-01", "1 created_at=2020-06-01"), now, nil},
-		"a soft delete":   {events("deleted_at timestamp").rows("3 deleted_at=T", "3"), "--sent-column deleted_at", nil},
-		"a broker offset": {events("ack_no bigint").rows("3 ack_no=?", "3"), "--read-only --start beginning --where 'ack_no IS NULL'", nil},
+		"an event store":     {table("facts", "stream_id uuid", "version integer!", "type text!", "data jsonb!").key("stream_id", "version"), now, has("id: [stream_id, version]", "key: stream_id")},
+		"a log by name":      {table("audit_log", "id bigint", "payload jsonb"), now, nil},
+		"a long history":     {events("created_at timestamp!").rows("1 created_at=2020-01-01", "1 created_at=2020-06-01"), now, nil},
+		"a soft delete":      {events("deleted_at timestamp").rows("3 deleted_at=T", "3"), "--sent-column deleted_at", nil},
+		"a time of queueing": {events("enqueued_at timestamp").rows("3 enqueued_at=T"), "--sent-column enqueued_at", nil},
+		"a claim that stays": {events("picked_at timestamp").rows("3 picked_at=T"), "--sent-column picked_at", nil},
+		"a foreign status":   {events("zustand text! = 'neu'").rows("3 zustand=fertig"), "--status-column zustand --pending neu --sent-value fertig", nil},
+		"a broker's id":      {events("remote_id text").rows("3 remote_id=?", "3"), "--read-only --start beginning --where 'remote_id IS NULL'", nil},
+		"a deadline":         {table: events("deliver_by timestamp", "locked_at timestamp").rows("3", "1 locked_at=T"), has: has("as: delete")},
+		"a broker offset":    {events("ack_no bigint").rows("3 ack_no=?", "3"), "--read-only --start beginning --where 'ack_no IS NULL'", nil},
 	})
 }
 

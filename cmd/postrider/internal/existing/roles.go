@@ -26,13 +26,15 @@ var (
 	failedWords  = names("failed failure error errored fail")
 	errorWords   = names("error errors err exception failure fail")
 	attemptWords = names("attempt attempts attempted retry retries tries try failures")
-	createdWords = names("created create creation inserted insert occurred occured occurrence added recorded raised written stored enqueued")
+	createdWords = names("created create creation inserted insert occurred occured occurrence added recorded raised happened generated")
+	// storedWords name the time of writing, or the time at which a relay passed the event on.
+	storedWords  = names("written stored saved logged queued enqueued")
 	updatedWords = names("updated update modified changed")
 	laterWords   = names("next after until before scheduled schedule available visible due expires expiry expiration expire ttl delay deadline")
 	payloadWords = names("payload body data content json serialized blob envelope document bytes")
 
 	dictionary = slices.Concat(timeWords, fillers, sentWords, sendWords, unsentWords, needWords, statusWords, lockWords, claimWords,
-		givenUpWords, droppedWords, failedWords, errorWords, attemptWords, createdWords, updatedWords, laterWords, payloadWords,
+		givenUpWords, droppedWords, failedWords, errorWords, attemptWords, createdWords, storedWords, updatedWords, laterWords, payloadWords,
 		names("id by last max count name code type key topic reason text token owner header headers offset position sequence version exchange destination"))
 )
 
@@ -74,7 +76,7 @@ func (t *Table) role(c *Column) role {
 			return roleMaxAttempts
 		}
 		return roleAttempts
-	case isTime && w.has(attemptWords, laterWords):
+	case isTime && (w.has(attemptWords, laterWords) || w.has(sendWords) && w.has(names("by"))):
 		return roleSchedule
 	case (isTime || isFlag) && w.has(givenUpWords) && w.only(givenUpWords, failedWords):
 		return roleGivenUp
@@ -86,7 +88,7 @@ func (t *Table) role(c *Column) role {
 		return roleUnsent
 	case scalar && w.only(sentWords) && !slices.Contains(names("to in"), all[len(all)-1]): // sent_to is an address
 		return roleSent
-	case isTime && (len(w) == 0 || w.only(createdWords)):
+	case isTime && (len(w) == 0 || w.only(createdWords) || w.only(storedWords) && (!c.Nullable || c.Default != "") && !t.usesZero(c)):
 		return roleCreated
 	case isTime && w.without(names("last")).only(updatedWords):
 		return roleUpdated

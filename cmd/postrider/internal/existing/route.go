@@ -35,7 +35,10 @@ func (p *proposer) route() {
 	}))
 	fill(&m.Type, p.byName(types, is(kindText, kindInt, kindOther)))
 	fill(&m.Key, p.onlyReference, p.byName(names("aggregate_identifier aggregate_root_id aggregate_uuid message_group_id"), isWord))
-	fill(&m.Topic, p.defaultTopic)
+	if m.Topic == "" {
+		m.Topic = p.defaultTopic()
+		p.note("No column names a destination, so the topic is %s. --topic sets another.", strings.TrimPrefix(m.Topic, "="))
+	}
 	fill(&m.Type, p.byName(names("record_type payload_type event_kind kind event_class type_name"), is(kindText, kindOther)))
 	p.checkTopic()
 }

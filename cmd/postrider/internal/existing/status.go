@@ -200,7 +200,7 @@ func (s *statusReader) askForEssentials() {
 		}
 		for _, to := range sents {
 			// A closed list of values without a sent one leaves only deletion.
-			if from == to || len(options) >= 2*maxOptions || guessedSent && len(s.declared(s.c)) > 1 {
+			if from == to || len(options) >= maxOptions || guessedSent && len(s.declared(s.c)) > 1 {
 				continue
 			}
 			meaning := fmt.Sprintf("New rows have %s, and sent rows have %s.", spell(from), to)

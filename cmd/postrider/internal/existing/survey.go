@@ -63,7 +63,8 @@ func (s *sampler) expression(c *Column) string {
 	case name == "listenerid" || name == "queuename" || slices.Contains(topics, name) || isDestination(c):
 		return upTo(longValue)
 	case c.kind != kindText && c.kind != kindOther, role != roleNone, s.unique(c.Name), c.Name == s.answers.StatusColumn,
-		split(c.Name).has(statusWords), c.Default != "", len(s.declared(c)) > 0, c.length() > 0 && c.length() <= shortValue:
+		split(c.Name).has(statusWords), c.Default != "", len(s.declared(c)) > 0, c.length() > 0 && c.length() <= shortValue,
+		s.hasPayloadColumn() && c.Type != "oid":
 		return upTo(shortValue)
 	}
 	return "CASE WHEN " + s.identifier(c.Name) + " IS NOT NULL THEN '" + hidden + "' END"

@@ -78,8 +78,8 @@ func (p *proposer) bookkeeping() {
 
 // hasPayloadColumn is false for a table whose columns are the event. There, updated_at may be
 // a fact of the event and must not be overwritten.
-func (p *proposer) hasPayloadColumn() bool {
-	return slices.ContainsFunc(p.Columns, func(c Column) bool {
+func (t *Table) hasPayloadColumn() bool {
+	return slices.ContainsFunc(t.Columns, func(c Column) bool {
 		return isDocument(&c) || slices.Contains(payloads, plain(c.Name)) || split(c.Name).has(payloadWords)
 	})
 }

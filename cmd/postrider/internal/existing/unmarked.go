@@ -22,6 +22,9 @@ var (
 // and no neighbour could hold the progress, and nothing suggests that the rows are kept.
 func (p *proposer) unmarked() {
 	suspects, keepers, history := p.free(p.couldHoldProgress), p.progressKeepers(), p.signsOfHistory()
+	if key := p.column(p.m.Key); key != nil && p.answers.Key == "" && p.Sample.progresses(isSet(key)) && key.Nullable {
+		suspects = append(suspects, key) // such as the id that the broker gave the message
+	}
 	if len(suspects)+len(keepers)+len(history) == 0 {
 		p.m.Sent = adopted.Sent{As: adopted.SentDelete}
 		return
@@ -58,14 +61,14 @@ func (p *proposer) changesWithAge(c *Column) bool {
 func (p *proposer) couldHoldProgress(c *Column) bool {
 	w, role := split(c.Name), p.role(c)
 	switch {
-	case slices.Contains(p.m.IDOf, c.Name) || c.Sequence || slices.Contains(headerTexts, plain(c.Name)) || isHeaders(c):
+	case slices.Contains(p.m.IDOf, c.Name) || c.Generated || c.Sequence || slices.Contains(headerTexts, plain(c.Name)) || isHeaders(c):
 		return false
 	case slices.Contains(payloads, plain(c.Name)) || w.has(payloadWords):
 		return c.Nullable && p.Sample.progresses(func(r Row) bool { return !isSet(c)(r) }) // emptied once it was sent
 	case role == roleSchedule:
 		return c.Nullable && w.has(attemptWords) && (len(p.predicates(c)) > 0 || p.changesWithAge(c))
 	case role == roleClaim, role == roleAttempts, role == roleUpdated:
-		return p.Sample.progresses(isSet(c))
+		return p.Sample.progresses(isSet(c)) || role != roleUpdated && 2*p.Sample.count(isSet(c)) > len(p.Sample.rows())
 	case role == roleDropped: // a soft delete can be the mark
 		return p.Sample.any(isSet(c)) || p.Sample == nil
 	case role == roleGivenUp, role == roleFailed, role == roleError, role == roleMaxAttempts, role == roleCreated:
@@ -84,8 +87,10 @@ func (p *proposer) couldHoldProgress(c *Column) bool {
 	if w.has(names("version priority partition shard revision")) {
 		return false
 	}
-	small := c.kind == kindInt && p.isFlag(c) && (hasDefault || strings.Contains(c.Type, "tinyint") || strings.Contains(c.Type, "smallint")) || c.kind == kindText && c.length() == 1
-	return small || p.changesWithAge(c)
+	small := c.kind == kindInt && p.isFlag(c) && (hasDefault || len(p.Sample.rows()) > 2 || strings.Contains(c.Type, "tinyint") || strings.Contains(c.Type, "smallint")) || c.kind == kindText && c.length() == 1
+	oldest, _ := p.Sample.ends()
+	leftDefault := hasDefault && oldest != nil && oldest[c.Name] != initial && p.hasFewValues(c)
+	return small || leftDefault || p.changesWithAge(c)
 }
 
 // signsOfHistory returns the reasons to think that the table keeps its rows on purpose.
