@@ -39,13 +39,13 @@ func (d database) countRows(t *testing.T, from string) (n int) {
 }
 
 // The pending rows are at the new end of a table that is larger than the sample, and the only
-// cancelled row is in the middle. No row has the status for dead letters.
+// cancelled row is in the middle.
 func TestAdopt_ReadsAStatusFromCatalogAndSample(t *testing.T) {
 	t.Parallel()
 	eachKind(t, func(t *testing.T, d database) {
 		d.createFile(t)
 		d.exec(t, `CREATE TABLE outbox (id integer PRIMARY KEY, topic varchar(50) NOT NULL, payload text NOT NULL,
-			status varchar(20) NOT NULL, kind varchar(20) CHECK (kind IN ('a', 'b')))`)
+			status varchar(20) NOT NULL, remark varchar(20))`)
 		var values []string
 		for id := 1; id <= 1500; id++ {
 			status := "SENT"
@@ -58,7 +58,7 @@ func TestAdopt_ReadsAStatusFromCatalogAndSample(t *testing.T) {
 		}
 		d.exec(t, "INSERT INTO outbox (id, topic, payload, status) VALUES "+strings.Join(values, ", "))
 		r := program(t, d.env(), "adopt", "--table", "outbox")
-		contains(t, r.out, "status: {column: status, pending: [NEW], sent: SENT, ignore: [CANCELLED]}", "# unused: kind")
+		contains(t, r.out, "status: {column: status, pending: [NEW], sent: SENT, ignore: [CANCELLED]}", "# unused: remark")
 		contains(t, r.errors, "to send       3 rows", "sent already  1496 rows", "ignored       1 row", "status = SENT")
 		if sent := relayProposal(t, d, r.out); len(sent) != 3 || d.countRows(t, "outbox WHERE status = 'SENT'") != 1499 {
 			t.Errorf("%d events were sent", len(sent))

@@ -133,11 +133,12 @@ func (p *proposer) messenger() {
 	}
 	p.use(claim)
 	if p.answers.SentColumn != claim && !p.answers.settles(p.column(claim)) {
-		p.where = append(p.where, p.quoted(claim)+" IS NULL")
+		// On MySQL, some versions mark a handled row with the year 9999 and delete it later.
+		p.where = append(p.where, fmt.Sprintf("%[1]s IS NULL OR %[1]s < '9999-01-01'", p.quoted(claim)))
 	}
 	p.chooseOne(queue, "queue", func(name string) bool { return split(name).has(failedWords, givenUpWords) },
 		option("Every queue except the one named failed.", "--where", p.quoted(queue.Name)+" <> 'failed'"))
-	p.note("%s is a worker's claim, so rows that have it are left alone.", claim)
+	p.note("%s is a worker's claim and no mark, so rows that have it are sent too. Stop the workers of this queue first.", claim)
 	p.note("With Messenger's default serializer the payload is a serialized PHP object, which is of no use without Symfony. Use the Symfony Serializer for this transport.")
 }
 

@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"strings"
+
+	"github.com/postrider/postrider/outbox"
 )
 
 const (
@@ -26,7 +28,7 @@ const (
 // a right to, and of the rights those on columns: whether rows can be deleted is left to
 // the relay, which says so when it starts.
 func lookMySQL(ctx context.Context, db *sql.DB, schema, name string) (*Table, error) {
-	t := &Table{Rights: []string{"DELETE"}}
+	t := &Table{Dialect: outbox.MySQL, Rights: []string{"DELETE"}}
 	err := db.QueryRowContext(ctx, mysqlTable, schema, name).Scan(&t.Schema, &t.Name, &t.Database, &t.Role, &t.Partitioned)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, ErrNotFound

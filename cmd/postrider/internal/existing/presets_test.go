@@ -65,7 +65,7 @@ func TestPresets(t *testing.T) {
 		},
 		"Symfony Messenger": {
 			table: messenger().rows("1 queue_name=events", "1 queue_name=failed"),
-			has:   has("preset: Symfony", "as: delete", "where: delivered_at IS NULL AND queue_name = 'events'", "of no use"),
+			has:   has("preset: Symfony", "as: delete", "where: (delivered_at IS NULL OR delivered_at < '9999-01-01') AND queue_name = 'events'", "of no use"),
 		},
 		"Symfony Messenger, two queues": {messenger().rows("1 queue_name=events", "1 queue_name=mail"), `--where "queue_name = 'events'"`, has("delivered_at IS NULL")},
 		"Watermill":                     {table: watermill(acked), has: has("preset: Watermill", "event_id: uuid", `topic: "=orders"`, "order_by: offset", `start: {after: "900/2"}`)},

@@ -20,7 +20,7 @@ func (t *Table) Summary(p Proposal, counts adopted.Preview) []string {
 		if n == 1 {
 			text = "1 row"
 		}
-		if counts.Estimated && n > 0 {
+		if counts.Estimated { // a count that ran out of time is 0
 			text = "at least " + text
 		}
 		add(label, text+what)
