@@ -166,7 +166,7 @@ func fits(c column, value string) error {
 	const hint = "correct the value in the mapping"
 	switch {
 	case value == "":
-	case c.kind == kindInt && numberOf(value) == "":
+	case c.kind == kindInt && numberOf(value) == "" && !strings.HasPrefix(strings.ToUpper(c.typ), "BOOL"): // SQLite's may hold t and f
 		return refuse(hint, "column %q holds integers, and %q is none", c.name, value)
 	case c.labels != nil && !slices.ContainsFunc(c.labels, func(label string) bool { return strings.EqualFold(label, value) }):
 		return refuse(hint, "column %q has the values %q, and %q is none of them", c.name, c.labels, value)

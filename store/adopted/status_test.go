@@ -310,3 +310,12 @@ func TestOpen_RefusesMarksThatTheColumnsCannotHold(t *testing.T) {
 		}
 	})
 }
+
+func TestStatus_LettersInABooleanOfSQLite(t *testing.T) {
+	t.Parallel()
+	d := newSQLite(t)
+	d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload TEXT, sent boolean)`, "")
+	d.fill(t, "payload, sent", "'old', 't'", "'new', 'f'")
+	s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Payload: "payload", Status: Status{Column: "sent", Pending: []string{"f"}, Sent: "t"}}})
+	expect(t, "sent", fmt.Sprint(payloads(deliver(t, s)), d.column(t, "sent")), "[new]t t")
+}
