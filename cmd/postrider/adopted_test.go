@@ -160,14 +160,10 @@ func TestAdopted_GrantsSuffice(t *testing.T) {
 			id := act(t, asRole, "events").Events[0].ID
 			contains(t, must(t, asRole, "why", id), id, ": pending", "no relay serves")
 			contains(t, must(t, asRole, "relay", "--once"), `"n":`)
-			if name == "debezium" {
-				complains(t, asRole, exitFailed, []string{"no event of this id"}, "why", id)
-				complains(t, asRole, exitMistake, []string{"does not keep", "hint: "}, "replay", "--all")
-			} else {
-				contains(t, must(t, asRole, "why", id), ": delivered")
-				contains(t, must(t, asRole, "replay", "--all"), "done=1")
-				contains(t, must(t, asRole, "events"), "pending ")
-			}
+			contains(t, must(t, asRole, "why", id), ": delivered")
+			contains(t, must(t, asRole, "replay", "--all"), "done=1")
+			contains(t, must(t, asRole, "events"), "pending ")
+			contains(t, must(t, asRole, "relay", "--once"), `"n":`)
 			complains(t, asRole, exitMistake, []string{"columns"}, "write", "--topic", "t", "--payload", "1")
 		})
 	}
