@@ -14,6 +14,9 @@ var (
 	headerTexts = names("correlation_id causation_id traceparent tracestate trace_id tenant_id schema_version content_type")
 )
 
+// listWords name a column that holds several messages.
+var listWords = names("operations messages events commands")
+
 var isDocument = is(kindJSON, kindBytes)
 
 func isHeaders(c *Column) bool {
@@ -75,7 +78,7 @@ func (p *proposer) payload() {
 		documents = slices.DeleteFunc(documents, func(c *Column) bool { return split(c.Name).has(names("meta metadata context trace tracing")) })
 	}
 	for _, found := range [][]*Column{named, documents} {
-		if len(found) == 1 {
+		if len(found) == 1 && !split(found[0].Name).only(listWords, names("transport outgoing")) {
 			p.m.Payload = found[0].Name
 			p.use(p.m.Payload)
 			return
@@ -116,7 +119,11 @@ func (p *proposer) objectPayload(candidates []*Column) {
 	var options []Option
 	for i, c := range candidates {
 		if !slices.Contains(candidates[:i], c) {
-			seen = append(seen, c.Name+" ("+c.Type+") could hold a whole message")
+			holds := "could hold a whole message"
+			if split(c.Name).has(listWords) {
+				holds = "may hold a list of messages, which the relay would send as one"
+			}
+			seen = append(seen, c.Name+" ("+c.Type+") "+holds)
 			options = append(options, option("Send the content of "+c.Name+".", "--payload", c.Name))
 		}
 	}

@@ -68,6 +68,11 @@ func (p *proposer) excludes(c *Column) bool {
 	if !affected || p.m.Status.Dead != "" || split(c.Name).has(names("last first")) || p.Sample.any(func(r Row) bool { return p.wasSent(r) && isSet(c)(r) }) {
 		return false
 	}
+	// A flag that is set only after many attempts is the old relay's last word.
+	if attempts, _ := p.attemptColumns(); attempts != nil && p.isFlag(c) &&
+		!p.Sample.any(func(r Row) bool { return isSet(c)(r) && number(r[attempts.Name]) < manyAttempts }) {
+		return true
+	}
 	p.ask("Are unsent rows in which "+c.Name+" is set still to be sent?", p.seen(c),
 		option("No, they were given up.", "--where", p.unset(c)), option("Yes, "+c.Name+" only records the last failure.", "--unused", c.Name))
 	return true

@@ -45,6 +45,16 @@ func (p *proposer) debezium() {
 	p.note("For the topic names and headers that Debezium's consumers expect, give the route format: debezium.")
 }
 
+func (p *proposer) eShop() {
+	p.m.Type, p.m.Payload, p.m.CreatedAt = p.named("event_type_name"), p.named("content"), p.named("creation_time")
+	p.m.Topic = p.m.Type
+	p.named("transaction_id") // no key: it groups the events of one commit
+	if p.columnLike("state").kind == kindInt {
+		p.known = map[string]state{"0": statePending, "1": stateProcessing, "2": stateSent, "3": stateDead}
+	}
+	p.note("eShop publishes each event itself after the commit. Remove that call, or events are sent twice.")
+}
+
 func (p *proposer) eventuate() {
 	p.m.Topic, p.m.Payload, p.m.CreatedAt = p.named("destination"), p.named("payload"), p.named("creation_time")
 	// Every row has the headers ID and DATE, which Postrider reserves, so the others go one by one.

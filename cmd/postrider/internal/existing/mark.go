@@ -20,7 +20,9 @@ func (p *proposer) sentMark() *Column {
 	free := func(test func(*Column) bool) []*Column {
 		return p.free(func(c *Column) bool { return !c.Generated && test(c) })
 	}
-	times := free(func(c *Column) bool { return p.role(c) == roleSent && p.isTime(c) && p.nullUntilSent(c) })
+	times := free(func(c *Column) bool {
+		return p.role(c) == roleSent && p.isTime(c) && (p.nullUntilSent(c) || p.zeroUntilSent(c))
+	})
 	flags := free(func(c *Column) bool { return p.role(c) == roleSent && p.isFlag(c) && p.falseUntilSent(c) })
 	if len(times)+len(flags) == 0 && p.answers.StatusColumn == "" && !p.answers.Delete {
 		times = free(p.provenTime)
@@ -56,9 +58,18 @@ func (p *proposer) onlyInNewerRows(c *Column) bool {
 func (p *proposer) mapMark(c *Column) {
 	p.use(c.Name)
 	p.m.Sent = adopted.Sent{Column: c.Name, As: adopted.SentTime}
-	if c.kind == kindBool || c.kind == kindInt && !(p.isTime(c) && p.nullUntilSent(c)) {
+	switch {
+	case p.zeroUntilSent(c):
+		p.m.Sent.As = adopted.SentEpoch
+	case c.kind == kindBool || c.kind == kindInt && !(p.isTime(c) && p.nullUntilSent(c)):
 		p.m.Sent.As = adopted.SentFlag
 	}
+}
+
+// zeroUntilSent reports whether an integer holds a time, and 0 in place of NULL.
+func (p *proposer) zeroUntilSent(c *Column) bool {
+	value, _ := c.constantDefault()
+	return c.kind == kindInt && p.isTime(c) && (value == "0" || p.Sample.any(func(r Row) bool { return r[c.Name] == "0" }))
 }
 
 // usesZero reports whether a time column has a zero time in place of NULL.
@@ -164,8 +175,10 @@ func (p *proposer) readings(c *Column) []Option {
 	oldest, newest := p.Sample.ends()
 	initial, hasDefault := c.constantDefault()
 	switch {
-	case p.isTime(c) && p.usesZero(c) && c.kind == kindInt:
-		return []Option{option(c.Name+" is 0 until the event is sent. The relay writes 1 there, not the time.", "--sent-column", c.Name)}
+	case p.zeroUntilSent(c):
+		return []Option{option(c.Name+" is 0 until the event is sent.", "--sent-column", c.Name)}
+	case isDocument(c) && len(p.Sample.rows()) > 0 && p.Sample.count(isSet(c)) == len(p.Sample.rows()):
+		return nil
 	case p.isTime(c) && p.usesZero(c):
 		return []Option{option(c.Name+" has a zero time until the event is sent. The relay cannot replace that, so it sends those rows and keeps its own progress.",
 			"--read-only", "--start", "beginning", "--where", p.quoted(c.Name)+" < '1971-01-01'")}

@@ -23,6 +23,7 @@ func presets() []preset {
 		{"brighter", "Brighter", names("message_id topic message_type dispatched header_bag body"), (*proposer).brighter},
 		{"cap", "CAP", names("id name content retries added expires_at status_name"), (*proposer).cap},
 		{"debezium", "Debezium", names("id aggregatetype aggregateid type payload"), (*proposer).debezium},
+		{"eshop", "eShop's integration event log", names("event_id event_type_name state times_sent creation_time content"), (*proposer).eShop},
 		{"eventuate", "Eventuate Tram", names("id destination headers payload published creation_time"), (*proposer).eventuate},
 		{"gruelbox", "gruelbox transaction-outbox", names("id invocation next_attempt_time attempts blocked processed"), (*proposer).gruelbox},
 		{"masstransit", "MassTransit", names("sequence_number sent_time outbox_id message_id body destination_address"), (*proposer).massTransit},

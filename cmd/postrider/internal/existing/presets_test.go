@@ -27,6 +27,10 @@ func TestPresets(t *testing.T) {
 	overtaken := watermill(acked)
 	overtaken.Sample.Overtaken = true
 	checkShapes(t, map[string]shape{
+		"eShop": {
+			table: table("IntegrationEventLog", "EventId uuid", "EventTypeName text!", "State integer!", "TimesSent integer!", "CreationTime timestamp!", "Content text!", "TransactionId uuid!").rows(),
+			has:   has("topic: EventTypeName", "payload: Content", "pending: [0], sent: 2, dead: 3, processing: [1]}", "!key:"),
+		},
 		"Brighter": {
 			table: withSequence(table("Outbox", "Id bigint", "MessageId varchar(255)!", "Topic varchar(255)", "MessageType varchar(32)", "Timestamp timestamp", "ContentType varchar(128)",
 				"PartitionKey varchar(128)", "Dispatched timestamp", "HeaderBag text", "Body text", "Subject varchar(255)"), "Id").rows("1 Topic=a HeaderBag=tenant"),

@@ -36,7 +36,7 @@ func TestPropose_TimesAndFlags(t *testing.T) {
 		"unknown time with an index": {table: events("versandt timestamp").rows("3 versandt=T", "3").index("versandt IS NULL", "id"), has: has("{column: versandt")},
 		"publish_date by evidence":   {table: events("publish_date timestamp").rows("3 publish_date=T", "3"), has: has("{column: publish_date")},
 		"publish_at as a schedule":   {table: events("publish_at timestamp", "sent boolean!"), has: has("available_at: publish_at")},
-		"zero as unsent":             {events("sent_at bigint! = 0"), "--sent-column sent_at", has("as: flag")},
+		"zero as unsent":             {table: events("sent_at bigint! = 0"), has: has("{column: sent_at, as: epoch}")},
 		"a zero time": {
 			events("sent_at timestamp!").rows("2 sent_at=T", "2 sent_at=0001-01-01"),
 			`--read-only --start beginning --where "sent_at < '1971-01-01'"`, has("as: cursor"),
@@ -81,7 +81,28 @@ func TestPropose_Statuses(t *testing.T) {
 		"only failed numbers are left": {
 			events("status integer!", "sent_at timestamp").rows("5 status=1 sent_at=T", "1 status=3"), "--status-column status --pending 3 --sent-value 1", nil,
 		},
-		"numbers alone": {events("status integer! = 0").rows("5 status=1", "5 status=0"), "--status-column status --pending 0 --sent-value 1", nil},
+		"two numbers":                    {table: events("status integer! = 0").rows("5 status=1", "5 status=0"), has: has("pending: [0], sent: 1}", "The oldest rows have")},
+		"two numbers and few old rows":   {events("status integer! = 0").rows("2 status=1", "5 status=0"), "--status-column status --pending 0 --sent-value 1", nil},
+		"the higher number is the newer": {events("status integer!").rows("5 status=0", "5 status=1"), "--status-column status --pending 1 --sent-value 0", nil},
+		"the oldest rows are claimed": {
+			events("status integer! = 0", "locked_at timestamp").rows("5 status=1 locked_at=T", "5 status=0"), "--status-column status --pending 0 --sent-value 1", nil,
+		},
+		"the oldest rows have failed": {
+			events("status integer! = 0", "error text").rows("5 status=2 error=?", "5 status=0"), "--status-column status --pending 0 --sent-value 1", has("dead: 2"),
+		},
+		"three numbers": {events("status integer! = 0").rows("5 status=2", "9 status=0", "1 status=3"), "--status-column status --pending 0 --sent-value 2", nil},
+		"a third number after many attempts": {
+			table: events("status integer!", "retries integer!").rows("5 status=2 retries=0", "9 status=1 retries=0", "1 status=-1 retries=50"),
+			has:   has("pending: [1], sent: 2, dead: -1}"),
+		},
+		"two numbers with errors": {
+			events("status integer! = 0", "error text", "done_at timestamp").rows("5 status=1 done_at=T", "30 status=0", "1 status=2 error=?", "1 status=3 error=? done_at=T"),
+			"--ignore 2", nil,
+		},
+		"a time that every attempt writes": {
+			events("status integer! = 0", "error text", "processed_at timestamp").rows("5 status=2 processed_at=T", "2 status=0 processed_at=T error=?", "9 status=0"),
+			"--status-column status", has("sent_at: processed_at", "pending: [0], sent: 2}"),
+		},
 		"PUBLISHED may mean pending": {
 			events("status text!").rows("5 status=COMPLETED", "9 status=PUBLISHED"), "--status-column status --pending PUBLISHED --sent-value COMPLETED", has("pending: [PUBLISHED]"),
 		},
@@ -118,9 +139,12 @@ func TestPropose_RowsThatWereGivenUp(t *testing.T) {
 	t.Parallel()
 	const sent = "sent_at timestamp"
 	checkShapes(t, map[string]shape{
-		"flag":              {table: events(sent, "is_dead boolean! = false"), has: has("{column: is_dead, pending: [false], dead: true}")},
-		"times":             {table: events(sent, "dead_lettered_at timestamp", "deleted_at timestamp"), has: has("where: dead_lettered_at IS NULL AND deleted_at IS NULL")},
-		"failed_at":         {events(sent, "failed_at timestamp", "deleted_at timestamp").rows("2 sent_at=T", "1 failed_at=T"), "--where 'failed_at IS NULL'", has("failed_at IS NULL AND deleted_at IS NULL")},
+		"flag":      {table: events(sent, "is_dead boolean! = false"), has: has("{column: is_dead, pending: [false], dead: true}")},
+		"times":     {table: events(sent, "dead_lettered_at timestamp", "deleted_at timestamp"), has: has("where: dead_lettered_at IS NULL AND deleted_at IS NULL")},
+		"failed_at": {events(sent, "failed_at timestamp", "deleted_at timestamp").rows("2 sent_at=T", "1 failed_at=T"), "--where 'failed_at IS NULL'", has("failed_at IS NULL AND deleted_at IS NULL")},
+		"a flag after many attempts": {
+			table: events(sent, "errored boolean! = false", "attempts integer!").rows("2 sent_at=T errored=false", "1 errored=true attempts=3"), has: has("{column: errored, pending: [false], dead: true}"),
+		},
 		"a passing failure": {table: events(sent, "failed_at timestamp").rows("2 sent_at=T failed_at=T", "1 failed_at=T"), has: has("where: \n")},
 		"a limit":           {table: events(sent, "attempts integer!", "max_attempts integer!").rows("1 attempts=5 max_attempts=5"), has: has("where: attempts < max_attempts", "!attempts: attempts")},
 		"many attempts":     {events(sent, "retry_count integer!").rows("1 retry_count=10", "3 retry_count=0"), "--where 'retry_count < 10'", has("!attempts:")},

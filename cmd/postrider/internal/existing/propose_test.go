@@ -130,3 +130,11 @@ func TestPrint_QuotesNames(t *testing.T) {
 		t.Errorf("name changed:\n%s", out.String())
 	}
 }
+
+func TestPropose_AsksAboutAColumnOfSeveralMessages(t *testing.T) {
+	t.Parallel()
+	checkShapes(t, map[string]shape{
+		"a list":     {table("outbox", "id uuid", "sent boolean!", "Operations jsonb!"), "--payload Operations", nil},
+		"a document": {table: table("outbox", "id uuid", "sent boolean!", "details jsonb!"), has: has("payload: details")},
+	})
+}

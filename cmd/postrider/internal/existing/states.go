@@ -12,7 +12,8 @@ const (
 	stateRetry
 	stateSent
 	stateProcessing
-	stateFailed // given up, or waiting for another attempt
+	stateFailed  // given up, or waiting for another attempt
+	stateUnclear // one of several numbers whose rows have failed
 	stateDead
 	stateIgnored
 	stateReported // known, but neither sent nor ignored: the relay reports such rows
@@ -27,7 +28,7 @@ var stateNames = []struct {
 	{stateWaiting, names("queued enqueued scheduled started open stored received")},
 	{stateRetry, names("retry retrying retryable retry_pending pending_retry retry_scheduled retry_wait failed_retryable retryable_failure")},
 	{stateSent, slices.Concat(sentWords, names("success successful ok confirmed send_success publish_success"))},
-	{stateProcessing, names("processing in_progress in_process in_flight sending publishing dispatching delivering relaying locked claimed leased reserved running picked")},
+	{stateProcessing, names("processing in_progress in_process in_flight sending publishing dispatching delivering relaying locked claimed leased reserved running picked active")},
 	{stateFailed, names("failed failure fail error errored published_failed publish_failed send_failed send_fail")},
 	{stateDead, names("dead dead_letter dead_lettered dlq poison poisoned abandoned exhausted gave_up given_up parked quarantined " +
 		"permanently_failed failed_permanently failed_permanent permanent_failure undeliverable")},

@@ -24,8 +24,10 @@ func (p *proposer) status(c, mark *Column) {
 	p.use(c.Name)
 	s := &statusReader{proposer: p, c: c, mark: mark, states: map[string]state{}}
 	s.collect()
+	s.weighErrors()
 	s.weighMark()
 	s.findPending()
+	s.weighAge()
 	asked := len(p.questions)
 	if s.askForEssentials(); len(p.questions) > asked {
 		return
@@ -210,7 +212,7 @@ func (s *statusReader) askForEssentials() {
 			options = append(options, option(meaning, slices.Concat(args, []string{"--sent-value", to})...))
 		}
 	}
-	if sent == "" && s.mark == nil && !s.answers.Delete {
+	if sent == "" && (s.mark == nil || len(s.Sample.rows()) > 0 && !s.Sample.any(isSet(s.mark))) && !s.answers.Delete {
 		options = append(options, option("New rows have "+spell(pendings[0])+", and sent rows are DELETED.",
 			"--status-column", s.c.Name, "--pending", spell(pendings[0]), "--delete"))
 	}
@@ -281,12 +283,12 @@ func (s *statusReader) awaitsRetry(r Row) bool {
 	})
 }
 
-// askForUnknown asks about frequent values of unknown meaning. The relay reports the rows of a
-// rare one, and leaves them as they are.
+// askForUnknown asks about values of unknown meaning that are frequent or may be retried. The
+// relay reports the rows of any other, and leaves them as they are.
 func (s *statusReader) askForUnknown() {
-	for _, v := range s.in(stateUnknown, stateWaiting) {
+	for _, v := range s.in(stateUnknown, stateWaiting, stateUnclear) {
 		switch rows := s.rows(v) - s.marked(v); {
-		case rows*10 > len(s.Sample.rows()):
+		case rows*10 > len(s.Sample.rows()), s.states[v] == stateUnclear:
 			s.ask("Are rows with "+s.c.Name+" "+spell(v)+" still to be sent?", s.seen(s.c, s.mark),
 				option("No, leave them alone.", "--ignore", spell(v)), option("Yes, send them.", "--pending", spell(v)),
 				option("Another relay is sending them.", "--processing", spell(v)))
@@ -349,10 +351,15 @@ func (s *statusReader) chooseDecider() {
 	contradiction := slices.ContainsFunc(m.Status.Pending, func(v string) bool { return s.marked(v) > 0 && s.replayRank(v) < 2 })
 	switch {
 	case contradiction && s.answers.StatusColumn == "":
-		s.ask("Some rows are pending by "+s.c.Name+" but sent by "+s.mark.Name+". Which column is right?", s.seen(s.c, s.mark),
+		options := []Option{
 			option("Send a row only if both say that it is unsent.", "--sent-column", s.mark.Name),
 			option(s.c.Name+" decides.", "--status-column", s.c.Name),
-			option(s.c.Name+" says nothing about sending.", "--unused", s.c.Name))
+		}
+		if s.Sample.any(func(r Row) bool { return isSet(s.mark)(r) && s.hasFailed(r) }) { // the time may be that of any attempt
+			slices.Reverse(options)
+		}
+		s.ask("Some rows are pending by "+s.c.Name+" but sent by "+s.mark.Name+". Which column is right?", s.seen(s.c, s.mark),
+			append(options, option(s.c.Name+" says nothing about sending.", "--unused", s.c.Name))...)
 	case m.Sent.As == adopted.SentTime && (both || s.searched(s.c) || !s.searched(s.mark)) && s.mark.Nullable:
 		m.Sent, m.SentAt = adopted.Sent{As: adopted.SentStatus}, s.mark.Name
 	case both:

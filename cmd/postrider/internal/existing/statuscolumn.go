@@ -51,7 +51,7 @@ func (p *proposer) isBusinessStatus(c, mark *Column) bool {
 	if len(p.predicates(c)) > 0 {
 		return false
 	}
-	independent, foreign, familiar := 0, 0, 0
+	independent, foreign, numbers, familiar := 0, 0, 0, 0
 	for _, v := range distinct(slices.Concat(p.Sample.values(c.Name), p.declared(c))) {
 		with := func(marked bool) bool {
 			return p.Sample.any(func(r Row) bool { return r[c.Name] == v && isSet(mark)(r) == marked })
@@ -61,11 +61,14 @@ func (p *proposer) isBusinessStatus(c, mark *Column) bool {
 		}
 		if p.stateByName(c, v) != stateUnknown {
 			familiar++
-		} else if v != "" {
+		} else if v != "" && !isNumber(v) {
 			foreign++
+		} else if v != "" {
+			numbers++
 		}
 	}
 	values := p.Sample.values(c.Name)
 	unmaintained := len(values) == 1 && independent == 1
-	return unmaintained || foreign > 0 && (independent > 1 || independent > 0 && familiar == 0)
+	// A number says nothing, and a relay may write its time for failed attempts too.
+	return unmaintained || numbers > 0 && independent > 1 || foreign > 0 && (independent > 1 || independent > 0 && familiar == 0)
 }

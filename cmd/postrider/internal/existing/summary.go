@@ -74,7 +74,7 @@ func sentEffect(m adopted.Mapping) string {
 		return "the row is deleted"
 	case adopted.SentCursor:
 		return "the row is not changed; Postrider's own tables keep the progress"
-	case adopted.SentTime:
+	case adopted.SentTime, adopted.SentEpoch:
 		writes = append(writes, m.Sent.Column+" = now")
 	case adopted.SentFlag:
 		writes = append(writes, m.Sent.Column+" = true")

@@ -150,7 +150,7 @@ func (p *proposer) cursorEvidence(keepers []*Neighbour) (seen []string, starts [
 			values := (&Sample{Rows: n.Rows}).values(c.Name)
 			slices.SortStableFunc(values, func(a, b string) int { return int(number(a) - number(b)) })
 			for _, v := range values {
-				if id == nil || v == "" || c.kind == kindTime || isNumber(v) != (id.kind == kindInt) {
+				if id == nil || v == "" || c.kind == kindTime || split(c.Name).has(names("transaction tx txid xid")) || isNumber(v) != (id.kind == kindInt) {
 					continue
 				}
 				if split(c.Name).has(names("next")) && isNumber(v) {
