@@ -108,6 +108,12 @@ func (d *database) waiting(late time.Duration) (all []concern) {
 			Hint: `Its process has probably died. Continue or abort it under Activity, or with "postrider operations".`,
 		})
 	}
+	for _, l := range d.LeftOut {
+		all = append(all, concern{
+			Kind: "stuck", Text: counted(l.Events, "unsent row is", "unsent rows are") + " left out", Cause: l.Reason,
+			Hint: cmp.Or(l.Hint, "Correct the rows or the mapping."),
+		})
+	}
 	if d.BlockedKeys > 0 {
 		all = append(all, concern{
 			Kind: "stuck", Text: counted(d.BlockedKeys, "key is", "keys are") + " blocked until somebody acts", State: "held",

@@ -49,12 +49,11 @@ var metrics = []metric{
 		func(t relay.TopicReport) float64 { return float64(t.ScheduledEvents) }),
 	byTopic("outbox_dead_events", "Dead letters.",
 		func(t relay.TopicReport) float64 { return float64(t.DeadEvents) }),
-	{name: "outbox_blocked_keys", help: "Keys that wait for an operator.", kind: gauge, read: func(d relay.DatabaseStatus) []sample {
-		if d.Report == nil {
-			return nil
-		}
-		return one(float64(d.Report.BlockedKeys))
-	}},
+	reported("outbox_blocked_keys", "Keys that wait for an operator.", func(r *relay.Report) float64 { return float64(r.BlockedKeys) }),
+	reported("outbox_left_out_events", "Unsent rows of an adopted table that no relay will send as they are.",
+		func(r *relay.Report) float64 { return float64(r.LeftOutEvents) }),
+	peak(reported("outbox_oldest_left_out_seconds", "Age of the oldest row that is left out; 0 if there is none or the table has no time.",
+		func(r *relay.Report) float64 { return r.OldestLeftOutSeconds })),
 	known("outbox_disk_bytes", "Size of outbox, history and dead letters; only with a disk budget.", func(d relay.DatabaseStatus) int64 { return d.DiskBytes }),
 	known("outbox_disk_budget_bytes", "The disk budget.", func(d relay.DatabaseStatus) int64 { return d.DiskBudgetBytes }),
 	{name: "outbox_database_up", help: "1 while the relay can use the database.", kind: gauge, read: func(d relay.DatabaseStatus) []sample {
@@ -157,6 +156,16 @@ func byTopic(name, help string, value func(relay.TopicReport) float64) metric {
 			samples = append(samples, sample{labels: []string{t.Topic}, value: value(t)})
 		}
 		return samples
+	}}
+}
+
+// reported is a gauge of the whole outbox. It is absent where another relay reports.
+func reported(name, help string, value func(*relay.Report) float64) metric {
+	return metric{name: name, help: help, kind: gauge, read: func(d relay.DatabaseStatus) []sample {
+		if d.Report == nil {
+			return nil
+		}
+		return one(value(d.Report))
 	}}
 }
 

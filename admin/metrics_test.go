@@ -64,6 +64,14 @@ func TestMetrics_NamesOfTheReport(t *testing.T) {
 	)
 }
 
+func TestMetrics_RowsThatAreLeftOut(t *testing.T) {
+	t.Parallel()
+	s := example()
+	s.Databases[0].Report.LeftOutEvents, s.Databases[0].Report.OldestLeftOutSeconds = 30, 90
+	has(t, metricsOf(t, s, admin.Config{}),
+		`outbox_left_out_events{database="a"} 30`, `outbox_oldest_left_out_seconds{database="a"} 90`, `outbox_left_out_events{database="b"} 0`)
+}
+
 func TestMetrics_WhereAnotherRelayReports(t *testing.T) {
 	t.Parallel()
 	s := example()

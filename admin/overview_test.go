@@ -32,6 +32,7 @@ func TestOverview_NoTroubleLooksLikeCalm(t *testing.T) {
 		{"down note", status{Report: empty, SchemaTroubles: []relay.SchemaTrouble{{Served: true}, {}}}},
 		{"stuck paused", status{Report: empty, NoRoute: []string{"t"}, Paused: []string{"topic u"}}},
 		{"stuck dead", status{Report: &relay.Report{BlockedKeys: 1, HeldEvents: 1, DeadEvents: 1}}},
+		{"stuck stuck", status{Report: &relay.Report{LeftOutEvents: 3, LeftOut: []relay.LeftOut{{Events: 1}, {Events: 2}}}}},
 		{"note", status{Report: &relay.Report{HeldEvents: 1}}},
 		{"note note note", status{Report: empty, DiskBytes: 2, DiskBudgetBytes: 1, Housekeeping: []string{"lock"}, Counts: relay.Counts{HistoryLost: 1}}},
 	} {

@@ -66,7 +66,7 @@ func (p *pump) unroutable() (left []Leftover) {
 	return left
 }
 
-// heldLeft adds the held events to what a Drain left.
+// heldLeft adds the held events and the rows that are left out to what a Drain left.
 func (p *pump) heldLeft(ctx context.Context) {
 	reporter, ok := p.store.(Reporter)
 	if !ok || !p.once {
@@ -80,5 +80,15 @@ func (p *pump) heldLeft(ctx context.Context) {
 		p.leftReason = append(p.leftReason, Leftover{
 			What: fmt.Sprintf("%d held events", report.HeldEvents), Why: fmt.Sprintf("%d keys blocked, the others wait for a retry", report.BlockedKeys),
 		})
+	}
+	if err != nil {
+		return
+	}
+	for _, l := range report.LeftOut {
+		why := l.Reason
+		if l.Hint != "" {
+			why += " (hint: " + l.Hint + ")"
+		}
+		p.leftReason = append(p.leftReason, Leftover{What: fmt.Sprintf("%d rows are left out", l.Events), Why: why})
 	}
 }

@@ -46,6 +46,9 @@ func (r *Report) Add(schema string, one Report) {
 	r.BlockedKeys += one.BlockedKeys
 	r.ScheduledEvents += one.ScheduledEvents
 	r.DeadEvents += one.DeadEvents
+	r.LeftOutEvents += one.LeftOutEvents
+	r.LeftOut = append(r.LeftOut, one.LeftOut...)
+	r.OldestLeftOutSeconds = max(r.OldestLeftOutSeconds, one.OldestLeftOutSeconds)
 	r.Estimated = r.Estimated || one.Estimated
 	for _, t := range one.Topics {
 		t.Topic = SchemaPrefix(schema) + t.Topic

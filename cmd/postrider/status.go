@@ -57,7 +57,7 @@ so it works while no relay runs. Exits 1 if a database cannot be read.`,
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	cmd.Flags().StringVar(&maxAge, "max-age", "", "exit 1 if the oldest pending event is older: 5m")
+	cmd.Flags().StringVar(&maxAge, "max-age", "", "exit 1 if the oldest pending event or left-out row is older: 5m")
 	return cmd
 }
 
@@ -70,18 +70,44 @@ func (c *command) judge(statuses []outboxStatus, limited bool, limit time.Durati
 		age := time.Duration(s.OldestPendingSeconds * float64(time.Second))
 		switch {
 		case s.Error != "":
-			err := fmt.Errorf("database %q: %s", s.Name, s.Error)
-			if s.Hint != "" {
-				err = relay.Hint(err, s.Hint)
-			}
-			errs = append(errs, err)
+			errs = append(errs, databaseError(s.Name, s.Error, s.Hint))
 		case limited && age > limit:
 			errs = append(errs, relay.Hint(
 				fmt.Errorf("database %q: the oldest pending event is %s old, more than %s", s.Name, age.Round(time.Second), limit),
 				`"postrider why" says what an event waits for`))
 		}
+		if limited {
+			errs = append(errs, s.leftOutLongerThan(limit))
+		}
 	}
 	return errors.Join(errs...)
+}
+
+// leftOutLongerThan returns an error if a row that the relay leaves out is older than the
+// limit. A row of unknown age counts as too old, because it would never fail the check otherwise.
+func (s *outboxStatus) leftOutLongerThan(limit time.Duration) error {
+	var age string
+	switch seconds := s.OldestLeftOutSeconds; {
+	case s.LeftOutEvents == 0:
+		return nil
+	case seconds == 0:
+		age = "their age is unknown"
+	case seconds > limit.Seconds():
+		age = fmt.Sprintf("the oldest is %s old, more than %s", span(seconds), limit)
+	default:
+		return nil
+	}
+	return relay.Hint(fmt.Errorf("database %q: %d unsent rows are left out, and %s", s.Name, s.LeftOutEvents, age),
+		"no relay sends these rows as they are; the status gives the reasons")
+}
+
+// databaseError is the error of a database that could not be read. hint may be empty.
+func databaseError(name, text, hint string) error {
+	err := fmt.Errorf("database %q: %s", name, text)
+	if hint != "" {
+		return relay.Hint(err, hint)
+	}
+	return err
 }
 
 // statusOf reads one database. What cannot be read is said in Error, and what

@@ -33,16 +33,21 @@ func (c *command) printOne(s outboxStatus) error {
 		_, err := fmt.Fprintf(c.stdout, "%s: cannot be read\n", s.Name)
 		return err
 	}
-	more := ""
-	if s.Estimated {
-		more = "+"
-	}
+	more := boundMark(s.Report)
 	held := fmt.Sprint(s.HeldEvents, more)
 	if s.BlockedKeys > 0 {
 		held += fmt.Sprintf(" (%d keys blocked)", s.BlockedKeys)
 	}
-	fmt.Fprintf(c.stdout, "%s: pending %d%s, oldest %s, held %s, scheduled %d%s, dead %d%s\n", s.Name,
+	fmt.Fprintf(c.stdout, "%s: pending %d%s, oldest %s, held %s, scheduled %d%s, dead %d%s", s.Name,
 		s.PendingEvents, more, span(s.OldestPendingSeconds), held, s.ScheduledEvents, more, s.DeadEvents, more)
+	if s.LeftOutEvents > 0 {
+		fmt.Fprintf(c.stdout, ", left out %d%s", s.LeftOutEvents, more)
+	}
+	if s.OldestLeftOutSeconds > 0 {
+		fmt.Fprintf(c.stdout, " (oldest %s)", span(s.OldestLeftOutSeconds))
+	}
+	fmt.Fprintln(c.stdout)
+	c.printLeftOut(s.Report)
 	if len(s.Paused) > 0 {
 		fmt.Fprintln(c.stdout, "paused: "+oneLine(strings.Join(s.Paused, ", ")))
 	}
@@ -81,6 +86,29 @@ func (c *command) printOne(s outboxStatus) error {
 		fmt.Fprintf(w, "  %s\t%s\t%s\t%s\t%d\t%s\n", oneLine(r.Instance), oneLine(r.Host), oneLine(r.Version), span(r.StartedSeconds), r.Lanes, oneLine(r.Read))
 	}
 	return w.Flush()
+}
+
+// boundMark follows the counts of a report that are lower bounds.
+func boundMark(r relay.Report) string {
+	if r.Estimated {
+		return "+"
+	}
+	return ""
+}
+
+// printLeftOut prints a line for each reason for which unsent rows are left out.
+func (c *command) printLeftOut(r relay.Report) {
+	for _, l := range r.LeftOut {
+		fmt.Fprintln(c.stdout, c.secrets.Scrub(oneLine(fmt.Sprintf("%d rows are left out: %s", l.Events, withHint(l.Reason, l.Hint)))))
+	}
+}
+
+// withHint puts a hint, if there is one, on the line of its problem.
+func withHint(problem, hint string) string {
+	if hint == "" {
+		return problem
+	}
+	return problem + " (hint: " + hint + ")"
 }
 
 // span spells seconds as people read them.

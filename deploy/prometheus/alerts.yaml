@@ -52,6 +52,15 @@ groups:
           summary: "{{ $value }} schemas of {{ $labels.database }} are in trouble: their events may be late without an alert."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxschemasintrouble
 
+      # A row that is left out is not pending, so OutboxEventsLate does not see it.
+      - alert: OutboxRowsLeftOut
+        expr: max by (job, database) (outbox_left_out_events) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} unsent rows of {{ $labels.database }} are left out: no relay will send them as they are."
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxrowsleftout
+
       # Counts stop at 10,000: a higher threshold might never be reached.
       - alert: OutboxBacklogLarge
         expr: max by (job, database, topic) (outbox_pending_events) >= 10000

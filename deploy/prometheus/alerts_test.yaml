@@ -119,6 +119,21 @@ tests:
           - {labels: '{alertname="OutboxDeadLetters"}', value: 1}
           - {labels: '{alertname="OutboxTopicWithoutRoute"}', value: 1}
 
+  - name: rows that stay left out fire, and rows that are left out briefly do not
+    interval: 1m
+    input_series:
+      - {series: 'outbox_database_up{database="shop"}', values: 1+0x30}
+      - {series: 'outbox_blocked_keys{database="shop"}', values: 0+0x30}
+      - {series: 'outbox_left_out_events{database="shop"}', values: 2+0x3 0+0x5 30+0x20}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 16m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="OutboxRowsLeftOut"}', value: 1}
+
   - name: the schema of one tenant cannot be read
     interval: 1m
     input_series:
