@@ -21,6 +21,7 @@ import (
 func (c *command) relay() *cobra.Command {
 	var once bool
 	var logFormat string
+	var dry dryRunFlags
 	cmd := &cobra.Command{
 		Use:   "relay",
 		Short: "Move events from the outboxes to the brokers",
@@ -33,9 +34,15 @@ SIGTERM or SIGINT: take no new events, wait up to relay.drain_timeout for what i
 on its way. A second one: stop at once; nothing is lost, some events may be sent
 again.
 
-SIGHUP: take over each database's read (poll or tail) from the configuration.`,
+SIGHUP: take over each database's read (poll or tail) from the configuration.
+
+--dry-run prints the next messages as the routes would make them, and exits. It
+takes no lease, changes no row and connects to no broker.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := dry.check(cmd); err != nil {
+				return err
+			}
 			cfg, err := c.load()
 			if err != nil {
 				return err
@@ -49,6 +56,9 @@ SIGHUP: take over each database's read (poll or tail) from the configuration.`,
 				cfg.Log.Format = logFormat
 			default:
 				return wrong("--log-format: must be text or json")
+			}
+			if dry.on {
+				return c.dryRun(cmd.Context(), cfg, dry)
 			}
 			c.limitMemory(cfg)
 			log := c.logger(cfg.Log)
@@ -71,6 +81,7 @@ SIGHUP: take over each database's read (poll or tail) from the configuration.`,
 	}
 	cmd.Flags().BoolVar(&once, "once", false, "move what is due and exit; 1 if something due is left, with the reason")
 	cmd.Flags().StringVar(&logFormat, "log-format", "", "text or json")
+	dry.add(cmd)
 	return cmd
 }
 

@@ -1,0 +1,165 @@
+package relay
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+)
+
+// PreviewOptions say how much [Relay.Preview] shows.
+type PreviewOptions struct {
+	// Limit is the number of events to list for each database. Default 10.
+	Limit int
+	// Content shows the payloads and the values of the events' own headers. The values
+	// of a route's headers are never shown. Default false.
+	Content bool
+}
+
+// Preview lists the next events of one database.
+type Preview struct {
+	Database string
+	// Messages are in sending order within each key. Of a topic that is paused or has no
+	// route, only the first event is listed.
+	Messages []PreviewMessage
+	// Report counts the whole outbox. It is nil if the store is no [Reporter].
+	Report *Report
+	// Findings are what the store found when it was opened.
+	Findings []Finding
+	// SchemaTroubles are those of a [MultiSchema].
+	SchemaTroubles []SchemaTrouble
+	// Err is why the database could not be read to the end.
+	Err error
+}
+
+// Preview shows what the relay would send next, with one result for each database. It
+// takes no lease, records no outcome and connects to no broker, so other relays may run
+// meanwhile. Keys are hashed unless Config.PlainKeys is set.
+//
+// It opens the stores, so it must not be called while this relay runs or drains.
+func (r *Relay) Preview(ctx context.Context, o PreviewOptions) []Preview {
+	if o.Limit <= 0 {
+		o.Limit = 10
+	}
+	all := make([]Preview, len(r.cfg.Databases))
+	for i, db := range r.cfg.Databases {
+		v := &previewer{PreviewOptions: o, p: newPump(r, db), stopped: map[Key]bool{}}
+		v.p.log = slog.New(slog.DiscardHandler)
+		v.p.reset()
+		v.out.Database = db.Name
+		v.out.Err = v.read(ctx)
+		if v.p.schemas != nil {
+			v.out.SchemaTroubles = v.p.schemas.Troubles()
+		}
+		all[i] = v.out
+	}
+	return all
+}
+
+// previewer reads the next events of one database. Its pump never runs. The pump only
+// looks up routes and pauses, so that a preview decides by the same code as a relay.
+type previewer struct {
+	PreviewOptions
+	p   *pump
+	out Preview
+	// seen are the rows that further fetches skip, and without are the topics.
+	seen    []RowID
+	without []string
+	// stopped are the keys whose later events would wait behind a listed one.
+	stopped map[Key]bool
+}
+
+// previewPages bounds the queries of each kind, and with them the number of held rows that
+// a preview passes over.
+const previewPages = 20
+
+func (v *previewer) room() int { return v.Limit - len(v.out.Messages) }
+
+func (v *previewer) read(ctx context.Context) (err error) {
+	if v.p.server, err = v.p.store.Open(ctx); err != nil {
+		return err
+	}
+	v.out.Findings = v.p.server.Findings
+	if err := v.readPending(ctx); err != nil {
+		return err
+	}
+	if err := v.readRetries(ctx); err != nil {
+		return err
+	}
+	if reporter, ok := v.p.store.(Reporter); ok {
+		report, err := reporter.Report(ctx)
+		if err != nil {
+			return err
+		}
+		v.out.Report = &report
+	}
+	return nil
+}
+
+// readPending lists the rows that are not held. The first fetch asks for no more than is
+// listed, so that the store shares the list between the topics.
+func (v *previewer) readPending(ctx context.Context) error {
+	rows := v.Limit
+	for range previewPages {
+		slices.SortFunc(v.seen, RowID.compare)
+		// A full fetch of a MultiSchema also maintains its change markers, and a peek does not.
+		f, err := v.p.store.Fetch(ctx, FetchQuery{Skip: v.seen, Without: v.without, Rows: rows, Bytes: v.p.budget, Peek: v.p.schemas != nil})
+		if err != nil {
+			return err
+		}
+		v.p.pausedByOperator = map[[2]string]struct{}{}
+		for _, c := range f.Paused {
+			v.p.pausedByOperator[[2]string{c.Kind, c.Name}] = struct{}{}
+		}
+		v.list(ctx, f.Rows)
+		for _, row := range slices.Concat(f.Rows, f.Closed) {
+			v.seen = append(v.seen, row.ID)
+		}
+		// Another fetch would try to bring a failed schema back into service, which writes.
+		if v.room() == 0 || len(f.Rows)+len(f.Closed) == 0 || len(v.p.schemasLeft()) > 0 {
+			break
+		}
+		if rows = v.room(); len(f.Closed) > 0 {
+			rows = max(rows, v.p.db.Batch)
+		}
+	}
+	return nil
+}
+
+// readRetries lists the held rows whose next attempt is due.
+func (v *previewer) readRetries(ctx context.Context) error {
+	var after Key
+	for page := 0; page < previewPages && v.room() > 0; page++ {
+		keys, next, err := v.p.store.HeldKeys(ctx, after, v.room())
+		if err != nil {
+			return err
+		}
+		if len(keys) > 0 {
+			reads, err := v.p.store.ReadKeys(ctx, keys, v.room())
+			if err != nil {
+				return err
+			}
+			for _, read := range reads {
+				v.list(ctx, read.Rows)
+			}
+		}
+		if after = next; after == (Key{}) {
+			break
+		}
+	}
+	return nil
+}
+
+// list adds rows to the result while it has room.
+func (v *previewer) list(ctx context.Context, rows []Row) {
+	for i := 0; i < len(rows) && v.room() > 0; i++ {
+		row := &rows[i]
+		if slices.Contains(v.without, row.Topic) {
+			continue
+		}
+		t := v.p.topicOf(row.Topic)
+		if v.p.topicPaused(t) {
+			v.without = append(v.without, row.Topic)
+		}
+		v.out.Messages = append(v.out.Messages, v.message(ctx, t, row))
+	}
+}
