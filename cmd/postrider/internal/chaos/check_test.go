@@ -74,9 +74,12 @@ func (s *stage) check() tally {
 	var o offences
 	stream := s.read()
 	var facts map[string]fact
-	if s.maria != nil {
+	switch {
+	case s.plan.table != nil:
+		facts = s.teamTruth()
+	case s.maria != nil:
 		facts = s.maria.truth(s)
-	} else {
+	default:
 		facts = s.truth(s.pg)
 	}
 	lost := map[string]fact{} // committed once, and lost by a promotion
@@ -123,7 +126,11 @@ func (s *stage) check() tally {
 	inOrder(&o, stream, facts)
 	inOrder(&o, stream, lost)
 	s.checkWriters(&o, facts, lost)
-	s.checkTables(&o, len(facts))
+	if s.plan.table != nil {
+		s.checkTeamTable(&o, len(facts))
+	} else {
+		s.checkTables(&o, len(facts))
+	}
 	for _, kind := range o.kinds {
 		s.Errorf("%s: %d", kind, o.count[kind])
 		for _, text := range o.first[kind] {

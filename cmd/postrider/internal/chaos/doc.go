@@ -19,6 +19,13 @@
 // What was committed is read from a table that the writers fill in the same
 // transactions, so that a COMMIT whose answer was lost has an outcome too.
 //
+// # Adopted tables
+//
+// A status table, a table with text ids and a table that is never written each take the
+// outbox's place in a round. The checker also compares every row with a copy that its writer
+// made. The relays have SELECT only on the table that is never written. "go test" plays a short
+// round for each table on PostgreSQL, and the soak plays longer ones on MariaDB and SQLite too.
+//
 // # Tailing
 //
 // Polling alone would pass the checker. So a round with read: tail also wants

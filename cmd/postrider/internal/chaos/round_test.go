@@ -35,10 +35,10 @@ func (s *stage) startRelays() {
 	s.awaitOwners(len(s.relays))
 }
 
-// awaitOwners returns when n relays share the lanes; of those that tail, one has all.
+// awaitOwners returns when n relays share the lanes; of those that tail, and on SQLite, one has all.
 func (s *stage) awaitOwners(n int) {
 	s.Helper()
-	if s.plan.tail {
+	if s.plan.tail || s.plan.sqlite {
 		n = 1
 	}
 	s.until(strconv.Itoa(n)+" relays share the lanes", func() bool {
@@ -60,6 +60,10 @@ func (s *stage) flowAnyhow(n int) {
 	s.Helper()
 	goal := s.ledger.written() + n
 	s.until("the writers commit", func() bool { return s.ledger.written() >= goal })
+	if s.plan.table != nil {
+		s.until("events are delivered", func() bool { return s.streamed() >= goal })
+		return
+	}
 	old := "clock_timestamp() - interval '1 second'"
 	if s.maria != nil {
 		old = "UTC_TIMESTAMP(6) - INTERVAL 1 SECOND"
@@ -77,7 +81,7 @@ func (s *stage) finish(stopWriters func()) tally {
 	s.Helper()
 	stopWriters()
 	s.note("writers stopped")
-	s.until("the outbox runs empty", func() bool { return s.ask(`SELECT count(*) FROM outbox`) == 0 })
+	s.until("the outbox runs empty", s.empty)
 	s.note("outbox empty")
 	for _, r := range s.relays {
 		if r.running() {
@@ -123,6 +127,9 @@ func (s *stage) put(accounts, from, to int) {
 
 func (s *stage) empty() bool {
 	s.Helper()
+	if s.plan.table != nil {
+		return s.unsentRows() == 0
+	}
 	return s.ask(`SELECT count(*) FROM outbox`) == 0
 }
 

@@ -117,6 +117,9 @@ func (s *stage) possible(f fault, active []struck) bool {
 	if needs.pooled && s.bouncer == nil || needs.ownProxies && len(s.toPG) == 0 || needs.standby && s.standby == nil || needs.tail && !s.plan.tail {
 		return false
 	}
+	if s.plan.sqlite && slices.Contains(f.uses, "database") {
+		return false
+	}
 	if f.alone && len(active) > 0 {
 		return false
 	}

@@ -4,6 +4,7 @@ package chaos
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -46,6 +47,10 @@ type plan struct {
 	ownProxies bool
 	// maria puts the outbox into MariaDB; there is neither pooler nor standby.
 	maria bool
+	// table is an adopted table that takes the outbox's place. Default: none.
+	table *teamTable
+	// sqlite puts the adopted table into a SQLite file; there is no server to break.
+	sqlite bool
 	// tail makes the relays tail the log: one is active, the others stand by.
 	tail bool
 	// proxiedStream puts a proxy before the relays' direct connections alone.
@@ -85,6 +90,8 @@ type stage struct {
 
 	pg       *testenv.PG // the primary
 	maria    *mariadb    // in its place
+	file     string      // of SQLite, in its place
+	team     *sql.DB     // the administrator's pool, where a table is adopted
 	standby  *testenv.PG // nil once it was promoted
 	old      *testenv.PG // the primary before the promotion
 	link     *testenv.FaultProxy
@@ -124,9 +131,12 @@ func newStage(t *testing.T, p plan) *stage {
 	s.nats = testenv.StartNATS(t, testenv.NATSConfig{})
 	s.toNATS = testenv.Proxy(t, s.nats.Addr())
 	s.makeStream()
-	if p.maria {
+	switch {
+	case p.maria:
 		s.maria = newMariaDB(s)
-	} else {
+	case p.sqlite:
+		s.makeSQLite()
+	default:
 		s.pg = testenv.StartPostgres(t, testenv.PGConfig{Version: p.version, Settings: p.settings})
 		s.primary.Store(s.pg)
 		s.makeTables()
@@ -142,6 +152,9 @@ func newStage(t *testing.T, p plan) *stage {
 	}
 	for i := range p.relays {
 		s.addRelay(i)
+	}
+	if p.table != nil {
+		s.makeTeamTable()
 	}
 	return s
 }
@@ -214,9 +227,12 @@ func (s *stage) addRelay(i int) {
 	s.Helper()
 	name := fmt.Sprintf("relay-%d", i)
 	var direct string
-	if s.maria != nil {
+	switch {
+	case s.maria != nil:
 		direct = s.maria.URL(s.relayer, s.database)
-	} else {
+	case s.plan.sqlite:
+		direct = "sqlite:" + s.file
+	default:
 		direct = s.pg.URL(s.relayer, s.database)
 	}
 	database := fmt.Sprintf("url: %q", direct)
@@ -234,6 +250,9 @@ func (s *stage) addRelay(i int) {
 		database = fmt.Sprintf("url: %q", u+"&target_session_attrs=read-write")
 	case s.plan.pooled && i%2 == 1:
 		database = fmt.Sprintf("url: %q, direct_url: %q", s.bouncer.URL(direct), direct)
+	}
+	if s.plan.table != nil {
+		database += ", " + s.plan.table.config()
 	}
 	if s.plan.batch > 0 {
 		database += fmt.Sprintf(", batch: %d", s.plan.batch)
@@ -274,6 +293,9 @@ func (s *stage) ask(sql string) int {
 		defer cancel()
 		if s.maria != nil {
 			return s.maria.db.QueryRowContext(ctx, sql).Scan(&n) == nil
+		}
+		if s.plan.sqlite {
+			return s.team.QueryRowContext(ctx, sql).Scan(&n) == nil
 		}
 		if s.asker == nil {
 			conn, err := pgx.Connect(ctx, s.admin())

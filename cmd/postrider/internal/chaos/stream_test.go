@@ -5,6 +5,7 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -57,7 +58,7 @@ func (s *stage) read() (all []message) {
 			}
 			h := m.Headers()
 			all = append(all, message{
-				seq: meta.Sequence.Stream, at: meta.Timestamp, id: h.Get("ce-id"),
+				seq: meta.Sequence.Stream, at: meta.Timestamp, id: strings.TrimPrefix(h.Get("ce-id"), s.idPrefix()),
 				topic: m.Subject(), key: h.Get("ce-subject"), relay: h.Get("relay"),
 			})
 			if meta.Sequence.Stream >= last {

@@ -81,6 +81,9 @@ func (s *stage) write(n int) (stop func()) {
 	var running sync.WaitGroup
 	for i := range n {
 		writer := &writer{stage: s, outbox: w, rng: rand.New(rand.NewPCG(s.plan.seed, uint64(100+i)))}
+		if s.plan.table != nil {
+			writer.pool = s.openAs(s.writer)
+		}
 		running.Go(func() { writer.run(ctx) })
 	}
 	stop = sync.OnceFunc(func() {
@@ -98,7 +101,7 @@ type writer struct {
 	outbox *outbox.Writer
 	rng    *rand.Rand
 	conn   *pgx.Conn
-	pool   *sql.DB // to MariaDB
+	pool   *sql.DB // to MariaDB, or to an adopted table
 }
 
 func (w *writer) run(ctx context.Context) {
@@ -107,7 +110,9 @@ func (w *writer) run(ctx context.Context) {
 		// What has begun is finished: a stop in the middle of a COMMIT would
 		// only make one more outcome that nobody knows.
 		transaction := w.transaction
-		if w.stage.maria != nil {
+		if w.stage.plan.table != nil {
+			transaction = w.transactionAdopted
+		} else if w.stage.maria != nil {
 			transaction = w.transactionMariaDB
 		}
 		err := transaction(context.WithoutCancel(ctx))

@@ -1,0 +1,78 @@
+//go:build linux
+
+package chaos
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+)
+
+// adoptedFaults strike one after the other in the short round of each table.
+var adoptedFaults = []string{"a relay is killed", "backends are terminated", "acks are lost"}
+
+// Each kind of adopted table passes a short round on PostgreSQL.
+func TestChaos_AdoptedTables(t *testing.T) {
+	t.Parallel()
+	for _, table := range teamTables {
+		t.Run(table.name, func(t *testing.T) {
+			t.Parallel()
+			s := newStage(t, plan{table: &table, relays: 3, writers: 4})
+			s.playInTurn(func(f fault) bool { return slices.Contains(adoptedFaults, f.name) })
+		})
+	}
+}
+
+// In the soak, each kind of adopted table meets every fault that its database allows, and
+// then several faults at once.
+func TestChaos_AdoptedTablesSoak(t *testing.T) {
+	t.Parallel()
+	if os.Getenv("POSTRIDER_SOAK") == "" {
+		t.Skip("set POSTRIDER_SOAK=1 to run it")
+	}
+	for database, p := range map[string]plan{
+		"postgres": {pooled: true, ownProxies: true},
+		"mariadb":  {maria: true},
+		"sqlite":   {sqlite: true, writers: 2},
+	} {
+		for _, table := range teamTables {
+			p := p
+			p.table = &table
+			t.Run(database+"/"+table.name+"/each", func(t *testing.T) {
+				t.Parallel()
+				s := newStage(t, p)
+				s.playInTurn(func(f fault) bool { return s.possible(f, nil) })
+			})
+			for n := range 3 {
+				t.Run(fmt.Sprintf("%s/%s/random-%d", database, table.name, n), func(t *testing.T) {
+					t.Parallel()
+					p := p
+					p.seed = or(seedFromEnvironment()+uint64(n), 1)
+					newStage(t, p).playRandom()
+				})
+			}
+		}
+	}
+}
+
+// playInTurn is a round in which the chosen faults strike one after the other.
+func (s *stage) playInTurn(chosen func(fault) bool) {
+	s.Helper()
+	s.startRelays()
+	stop := s.write(s.plan.writers)
+	s.flow(200)
+	s.broken = true
+	for _, f := range faults {
+		if !chosen(f) {
+			continue
+		}
+		s.note("strikes: %s", f.name)
+		heal := f.strike(s)
+		s.last(f)
+		heal()
+		s.note("healed: %s", f.name)
+		s.flow(100)
+	}
+	s.finish(stop)
+}
