@@ -72,6 +72,8 @@ func TestDryRun_ChangesNothingAndShowsWhatIsThenSent(t *testing.T) {
 	for name, yaml := range map[string]string{
 		"own":     "",
 		"marked":  fmt.Sprintf(theirs, "sent: {column: sent, as: flag}"),
+		"status":  fmt.Sprintf(theirs, "status: {column: state, pending: [NEW], sent: DONE}"),
+		"cursor":  fmt.Sprintf(theirs, "sent: {as: cursor}, start: beginning"),
 		"deleted": fmt.Sprintf(theirs, "created_at: made, sent: {as: delete}"),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -115,6 +117,27 @@ func TestDryRun_ChangesNothingAndShowsWhatIsThenSent(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The start takes effect when the first relay runs, and a dry run is no relay.
+func TestDryRun_DoesNotFixTheStartOfACursor(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, d database) {
+		const yaml = `databases: [{name: shop, table: theirs, columns: {id: id, topic: topic, payload: body, sent: {as: cursor}, start: %s}}]`
+		d.createFile(t)
+		d.exec(t, `CREATE TABLE theirs (id bigint PRIMARY KEY, topic text, body text)`)
+		d.exec(t, `INSERT INTO theirs VALUES (1, 'orders', '{}'), (2, 'orders', '{}'), (3, 'orders', '{}')`)
+		must(t, schemasEnv(t, d.url, fmt.Sprintf(yaml, "now")), "migrate", "up")
+		before := d.everyRow(t)
+		for start, want := range map[string]int{"now": 0, "{after: 2}": 1, "beginning": 3} {
+			if got := dryRunOf(t, schemasEnv(t, d.url, fmt.Sprintf(yaml, start)), exitFine).Messages; len(got) != want {
+				t.Errorf("start %s: listed %+v, want %d events", start, got, want)
+			}
+		}
+		if after := d.everyRow(t); after != before {
+			t.Errorf("the tables changed from\n%s\nto\n%s", before, after)
+		}
+	})
 }
 
 func TestDryRun_ConnectsToNoBrokerAndNeedsNone(t *testing.T) {

@@ -158,6 +158,8 @@ func lookAtEverything(t *testing.T, env []string) {
 	for _, command := range []string{"events", "events --state delivered", "dead list", "dead retry --dry-run", "retry --dry-run", "skip --dry-run", "replay --dry-run"} {
 		program(t, env, append(strings.Fields(command), "--key", whisper+" key", "--json")...)
 	}
+	program(t, env, "relay", "--dry-run")
+	program(t, env, "relay", "--dry-run", "--json")
 	program(t, env, "doctor", "--json")
 	for i := range 20 {
 		program(t, env, "why", fmt.Sprint(i+1))
