@@ -108,6 +108,7 @@ func (s *stage) makeTeamTable() {
 	if s.team == nil {
 		s.team = s.openAs("")
 	}
+	s.execTeam("INSERT INTO account VALUES ('account-0', 0)") // the slow writer's
 	serial, moment := "bigserial PRIMARY KEY", "timestamp"
 	switch {
 	case s.maria != nil:

@@ -18,7 +18,7 @@ func TestChaos_AdoptedTables(t *testing.T) {
 	for _, table := range teamTables {
 		t.Run(table.name, func(t *testing.T) {
 			t.Parallel()
-			s := newStage(t, plan{table: &table, relays: 3, writers: 4})
+			s := newStage(t, plan{table: &table, relays: 3, writers: 5})
 			s.playInTurn(func(f fault) bool { return slices.Contains(adoptedFaults, f.name) })
 		})
 	}
@@ -73,6 +73,9 @@ func (s *stage) playInTurn(chosen func(fault) bool) {
 		heal()
 		s.note("healed: %s", f.name)
 		s.flow(100)
+	}
+	if s.plan.table.unsent == "" { // a watermark that stands still can skip nothing
+		s.until("the watermark moves", func() bool { return s.ask("SELECT count(*) FROM outbox_progress WHERE watermark > 0") == 1 })
 	}
 	s.finish(stop)
 }

@@ -16,6 +16,11 @@ import (
 // cancelled stands in the table written in place of the version of a row that must not be sent.
 const cancelled = -1
 
+// The slow writer keeps every second transaction open for slowCommit, which is long enough for
+// a relay to try to move its watermark past the rows. It alone writes about account 0, and its
+// next transaction commits at once. So a row that is found late also arrives out of order.
+const slowCommit = 5 * time.Second
+
 // transactionAdopted is transaction for an adopted table, in SQL that all databases take. It
 // inserts an account's events while it holds the account's row lock. One transaction in ten is
 // rolled back, and some commit long after transactions with higher ids.
@@ -39,7 +44,11 @@ func (w *writer) transactionAdopted(ctx context.Context) error {
 		}
 		return err
 	}
-	for _, n := range w.accounts() {
+	chosen := w.accounts()
+	if w.slow {
+		chosen = []int{0}
+	}
+	for _, n := range chosen {
 		name, count := fmt.Sprintf("account-%d", n), int64(1+w.rng.IntN(3))
 		if _, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE account SET version = version + %d WHERE name = '%s'", count, name)); err != nil {
 			return err
@@ -65,6 +74,9 @@ func (w *writer) transactionAdopted(ctx context.Context) error {
 		}
 	}
 	w.linger()
+	if w.begun++; w.slow && w.begun%2 == 1 {
+		time.Sleep(slowCommit)
+	}
 	if w.rng.IntN(10) == 0 {
 		return tx.Rollback()
 	}
@@ -81,8 +93,12 @@ func (w *writer) insertAdopted(ctx context.Context, tx *sql.Tx, key string, vers
 	if id = outbox.NewID().String(); w.stage.plan.table.textID { // in mixed case, and in no order
 		id = "c" + rand.Text()[:10] + "_" + strings.ToLower(rand.Text()[:10])
 	}
+	topic := topics[w.rng.IntN(len(topics))]
+	if w.slow {
+		topic = topics[0]
+	}
 	values := fmt.Sprintf(`'%s', '%s', '%s', '{"version":%d}', '%s'`,
-		id, topics[w.rng.IntN(len(topics))], key, version, time.Now().UTC().Format("2006-01-02 15:04:05.000000"))
+		id, topic, key, version, time.Now().UTC().Format("2006-01-02 15:04:05.000000"))
 	const columns = "event_id, topic, aggregate, payload, created_at"
 	row := "INSERT INTO events (" + columns + ") VALUES (" + values + ")"
 	if version == cancelled {

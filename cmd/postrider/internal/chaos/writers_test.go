@@ -82,7 +82,7 @@ func (s *stage) write(n int) (stop func()) {
 	for i := range n {
 		writer := &writer{stage: s, outbox: w, rng: rand.New(rand.NewPCG(s.plan.seed, uint64(100+i)))}
 		if s.plan.table != nil {
-			writer.pool = s.openAs(s.writer)
+			writer.pool, writer.slow = s.openAs(s.writer), i == 0 && !s.plan.sqlite
 		}
 		running.Go(func() { writer.run(ctx) })
 	}
@@ -102,6 +102,8 @@ type writer struct {
 	rng    *rand.Rand
 	conn   *pgx.Conn
 	pool   *sql.DB // to MariaDB, or to an adopted table
+	slow   bool    // see slowCommit
+	begun  int     // transactions on an adopted table
 }
 
 func (w *writer) run(ctx context.Context) {
