@@ -15,6 +15,7 @@ import (
 	"modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
 
+	"github.com/postrider/postrider/internal/sqlitefile"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"
@@ -110,6 +111,11 @@ func (s *sqliteFile) connect(ctx context.Context, db *sql.DB) (*sql.Conn, error)
 		file, err := os.Stat(s.path)
 		if err != nil {
 			return nil, err
+		}
+		if db.Stats().OpenConnections == 0 {
+			if err := sqlitefile.Check(s.path); err != nil {
+				return nil, relay.Hint(err, "open the file with modernc.org/sqlite in the application, or run the relay in its own process")
+			}
 		}
 		conn, err := db.Conn(ctx)
 		if err != nil {

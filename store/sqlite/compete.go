@@ -2,7 +2,6 @@ package sqlite
 
 import (
 	"context"
-	"database/sql"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -42,7 +41,7 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 	settleCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.cfg.PublishTimeout)
 	defer cancel()
 	var kept int
-	_, err = s.settle(settleCtx, st, func(ctx context.Context, tx *sql.Tx) (relay.Settlement, error) {
+	_, err = s.settle(settleCtx, st, func(ctx context.Context, tx transaction) (relay.Settlement, error) {
 		own, err := s.restore(ctx, tx, c)
 		kept = len(own)
 		return limitTo(st, own), err
@@ -77,7 +76,7 @@ func (s *Store) claim(ctx context.Context, limit int, without []string) (claim, 
 	for range tries {
 		var c claim
 		var candidates []int64
-		err := s.read(ctx, func(tx *sql.Tx) (err error) {
+		err := s.read(ctx, func(tx transaction) (err error) {
 			ms, far, err := s.clock(ctx, tx)
 			if err != nil {
 				return err
@@ -88,7 +87,7 @@ func (s *Store) claim(ctx context.Context, limit int, without []string) (claim, 
 		if err != nil || len(candidates) == 0 {
 			return claim{}, err
 		}
-		err = s.write(ctx, true, func(tx *sql.Tx) error {
+		err = s.write(ctx, true, func(tx transaction) error {
 			c = claim{}
 			ms, far, err := s.clock(ctx, tx)
 			if err != nil {
@@ -115,14 +114,14 @@ func (s *Store) claim(ctx context.Context, limit int, without []string) (claim, 
 
 // clock returns now, and the time from which on a retry counts as due because
 // no back-off reaches so far.
-func (s *Store) clock(ctx context.Context, tx *sql.Tx) (ms, far int64, err error) {
+func (s *Store) clock(ctx context.Context, tx transaction) (ms, far int64, err error) {
 	err = tx.QueryRowContext(ctx, selectNow).Scan(&ms)
 	return ms, ms + s.cfg.MaxBackoff.Milliseconds(), err
 }
 
 // restore gives the rows that are still under this claim the state they had
 // before, and returns their ids, ascending.
-func (s *Store) restore(ctx context.Context, tx *sql.Tx, c claim) ([]int64, error) {
+func (s *Store) restore(ctx context.Context, tx transaction, c claim) ([]int64, error) {
 	own, err := readInts(ctx, tx, s.sql(selectClaimed), c.list, c.till)
 	if err != nil {
 		return nil, err
@@ -131,7 +130,7 @@ func (s *Store) restore(ctx context.Context, tx *sql.Tx, c claim) ([]int64, erro
 	if err != nil {
 		return nil, err
 	}
-	defer stmt.Close() //nolint:errcheck // ends with the transaction
+	defer stmt.Close() //nolint:errcheck // its executions have reported their errors
 	slices.Sort(own)
 	for _, h := range c.rows {
 		id := h.ID.Int()

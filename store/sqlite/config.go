@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
@@ -24,11 +25,17 @@ const (
 // NoRetention as Config.Retention keeps no history: delivered rows are deleted.
 const NoRetention time.Duration = -1
 
-// Config says where the outbox is and how it is kept. Only URL is required.
+// Config says where the outbox is and how it is kept. Either URL or DB is required.
 type Config struct {
 	// URL is "sqlite:FILE" or the file's name alone. The name is taken as it
 	// is: no options, no percent-encoding. The file must exist.
 	URL string
+	// DB is the application's own pool of connections to the file, used instead
+	// of URL. It is required if the application opens the file with another
+	// library than modernc.org/sqlite, such as mattn/go-sqlite3: two SQLite
+	// libraries in one process corrupt a file that both have open. Close does
+	// not close it.
+	DB *sql.DB
 	// Names are the names of the tables. Default table and prefix outbox; the
 	// schema can only be main.
 	Names outbox.Names
@@ -88,6 +95,9 @@ func (c Config) validate() error {
 	var errs []error
 	file := c.file()
 	switch {
+	case c.DB != nil && c.URL != "":
+		errs = append(errs, errors.New("url and DB are both set: want one of them"))
+	case c.DB != nil:
 	case file == "":
 		errs = append(errs, errors.New(`url: empty: want "sqlite:FILE"`))
 	case file == ":memory:":

@@ -24,6 +24,10 @@
 // Every PRAGMA stands in the data source name, because a pool opens connections
 // when it likes and a PRAGMA that was set once is lost with its connection.
 //
+// With [Config.DB] the store has no connections of its own and borrows the
+// application's. An application that embeds the relay and opens the file with
+// another library than modernc.org/sqlite must set it.
+//
 // # What is not here
 //
 // No notification reaches a process from another one's commit. The bell looks

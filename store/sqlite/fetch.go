@@ -40,7 +40,7 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 	var out relay.Fetched
 	var seq int64
 	before := s.seen()
-	err := s.read(ctx, func(tx *sql.Tx) (err error) {
+	err := s.read(ctx, func(tx transaction) (err error) {
 		out = relay.Fetched{}
 		if seq, err = s.witness(ctx, tx, before); err != nil {
 			return err
@@ -75,7 +75,7 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 	return out, nil
 }
 
-func (s *Store) rows(ctx context.Context, tx *sql.Tx, q relay.FetchQuery, out *relay.Fetched) error {
+func (s *Store) rows(ctx context.Context, tx transaction, q relay.FetchQuery, out *relay.Fetched) error {
 	topics, cut, err := s.visit(ctx, tx, q)
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func (s *Store) rows(ctx context.Context, tx *sql.Tx, q relay.FetchQuery, out *r
 }
 
 // visit returns the topics to read and whether there were more than that.
-func (s *Store) visit(ctx context.Context, tx *sql.Tx, q relay.FetchQuery) (topics []string, cut bool, err error) {
+func (s *Store) visit(ctx context.Context, tx transaction, q relay.FetchQuery) (topics []string, cut bool, err error) {
 	s.topics.Lock()
 	after := s.topics.after
 	s.topics.Unlock()
@@ -158,7 +158,7 @@ func (s *Store) visit(ctx context.Context, tx *sql.Tx, q relay.FetchQuery) (topi
 
 // lowest returns the lowest ids of each topic that are not in flight, at most
 // q.Rows together, the topics taking turns.
-func (s *Store) lowest(ctx context.Context, tx *sql.Tx, q relay.FetchQuery, topics []string) (ids []int64, more bool, err error) {
+func (s *Store) lowest(ctx context.Context, tx transaction, q relay.FetchQuery, topics []string) (ids []int64, more bool, err error) {
 	skip := make([]int64, len(q.Skip))
 	for i, id := range q.Skip {
 		skip[i] = id.Int()
@@ -210,7 +210,7 @@ func (s *Store) lowest(ctx context.Context, tx *sql.Tx, q relay.FetchQuery, topi
 
 // idsOf returns up to want ids of a topic above after that are not in skip,
 // which is ascending.
-func (s *Store) idsOf(ctx context.Context, tx *sql.Tx, topic string, after int64, skip []int64, want int) ([]int64, error) {
+func (s *Store) idsOf(ctx context.Context, tx transaction, topic string, after int64, skip []int64, want int) ([]int64, error) {
 	rows, err := tx.QueryContext(ctx, s.sql(selectIDs), topic, after)
 	if err != nil {
 		return nil, err
@@ -235,7 +235,7 @@ func (s *Store) idsOf(ctx context.Context, tx *sql.Tx, topic string, after int64
 }
 
 // waiting finds what is due or will be: retries and scheduled events.
-func (s *Store) waiting(ctx context.Context, tx *sql.Tx, q relay.FetchQuery, ms int64, out *relay.Fetched) error {
+func (s *Store) waiting(ctx context.Context, tx transaction, q relay.FetchQuery, ms int64, out *relay.Fetched) error {
 	var retry, available sql.NullInt64
 	err := tx.QueryRowContext(ctx, s.sql(selectNext), ms).Scan(&retry, &available, &out.Scheduled)
 	if err != nil {
@@ -257,7 +257,7 @@ func (s *Store) waiting(ctx context.Context, tx *sql.Tx, q relay.FetchQuery, ms 
 	return nil
 }
 
-func (s *Store) due(ctx context.Context, tx *sql.Tx, q relay.FetchQuery, span [2]int64, out *relay.Fetched) error {
+func (s *Store) due(ctx context.Context, tx transaction, q relay.FetchQuery, span [2]int64, out *relay.Fetched) error {
 	rows, err := tx.QueryContext(ctx, s.sql(selectDue), span[0], span[1])
 	if err != nil {
 		return err
@@ -281,13 +281,13 @@ func (s *Store) due(ctx context.Context, tx *sql.Tx, q relay.FetchQuery, span [2
 
 // SetPaused implements [relay.Pauser].
 func (s *Store) SetPaused(ctx context.Context, c relay.Control) error {
-	return s.explain("pause in outbox", s.write(ctx, true, func(tx *sql.Tx) error {
+	return s.explain("pause in outbox", s.write(ctx, true, func(tx transaction) error {
 		_, err := execute(ctx, tx, s.sql(insertControl), c.Kind, c.Name, c.By, c.Reason)
 		return err
 	}))
 }
 
-func (s *Store) paused(ctx context.Context, tx *sql.Tx) ([]relay.Control, error) {
+func (s *Store) paused(ctx context.Context, tx transaction) ([]relay.Control, error) {
 	return collect(ctx, tx, s.sql(selectControl), nil, func(rows *sql.Rows) (c relay.Control, err error) {
 		var since int64
 		err = rows.Scan(&c.Kind, &c.Name, &c.By, &c.Reason, &since)

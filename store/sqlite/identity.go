@@ -24,7 +24,7 @@ import (
 func (s *Store) identity() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	name := s.cfg.file()
+	name := s.file()
 	if abs, err := filepath.Abs(name); err == nil {
 		name = abs
 	}
@@ -41,7 +41,7 @@ func (s *Store) seen() int64 {
 // witness looks at the sequence in the caller's snapshot. before is what seen
 // returned before the snapshot began: two snapshots at once may well be read
 // in the wrong order.
-func (s *Store) witness(ctx context.Context, tx *sql.Tx, before int64) (int64, error) {
+func (s *Store) witness(ctx context.Context, tx transaction, before int64) (int64, error) {
 	seq, err := s.sequence(ctx, tx)
 	if err != nil {
 		return 0, err

@@ -2,7 +2,6 @@ package sqlite
 
 import (
 	"context"
-	"database/sql"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -20,11 +19,11 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	retention := max(s.cfg.Retention, 0).Milliseconds() // NoRetention empties it
 	deadRetention := s.cfg.DeadRetention.Milliseconds()
 	var work bool
-	err := s.read(ctx, func(tx *sql.Tx) error {
+	err := s.read(ctx, func(tx transaction) error {
 		return tx.QueryRowContext(ctx, s.sql(selectKeep), retention, deadRetention).Scan(&work)
 	})
 	if err == nil && work {
-		err = s.write(ctx, false, func(tx *sql.Tx) error {
+		err = s.write(ctx, false, func(tx transaction) error {
 			kept = relay.Kept{}
 			if err := remove(ctx, tx, &kept, s.sql(deleteDelivered), retention); err != nil {
 				return err
@@ -47,7 +46,7 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	return kept, nil
 }
 
-func remove(ctx context.Context, tx *sql.Tx, kept *relay.Kept, query string, retention int64) error {
+func remove(ctx context.Context, tx transaction, kept *relay.Kept, query string, retention int64) error {
 	result, err := tx.ExecContext(ctx, query, retention, keepRows)
 	if err != nil {
 		return err

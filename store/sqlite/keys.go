@@ -51,7 +51,7 @@ func scanHeld(rows *sql.Rows) (h heldRow, err error) {
 // ReadKeys implements [relay.Store].
 func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
 	var out []relay.KeyRead
-	err := s.read(ctx, func(tx *sql.Tx) error {
+	err := s.read(ctx, func(tx transaction) error {
 		out = make([]relay.KeyRead, len(keys))
 		var ms int64
 		if err := tx.QueryRowContext(ctx, selectNow).Scan(&ms); err != nil {
@@ -74,7 +74,7 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 
 // readKey reads the held rows of one key. It stops reading at the bound, so a
 // key with a million rows costs no more than one with limit.
-func (s *Store) readKey(ctx context.Context, tx *sql.Tx, k relay.Key, limit int, ms int64, left *budget, out *relay.KeyRead) error {
+func (s *Store) readKey(ctx context.Context, tx transaction, k relay.Key, limit int, ms int64, left *budget, out *relay.KeyRead) error {
 	*out = relay.KeyRead{Key: k, Open: true}
 	query, args := selectKey, []any{k.Topic, k.Key}
 	if k.Key == "" {
@@ -131,7 +131,7 @@ func (s *Store) wait(h heldRow, ms int64) int64 {
 // stopAtUnheld cuts each key before its lowest row that is not held. One look
 // per topic serves all keys: key by key it would pass over the rows in flight
 // once for each.
-func (s *Store) stopAtUnheld(ctx context.Context, tx *sql.Tx, highest map[string]int64, out []relay.KeyRead) error {
+func (s *Store) stopAtUnheld(ctx context.Context, tx transaction, highest map[string]int64, out []relay.KeyRead) error {
 	for topic, id := range highest {
 		lowest, err := s.unheld(ctx, tx, topic, id)
 		if err != nil {
@@ -155,7 +155,7 @@ func (s *Store) stopAtUnheld(ctx context.Context, tx *sql.Tx, highest map[string
 
 // unheld returns the lowest row that is not held of each key of a topic, as
 // far as there is one up to the given id.
-func (s *Store) unheld(ctx context.Context, tx *sql.Tx, topic string, upTo int64) (map[string]int64, error) {
+func (s *Store) unheld(ctx context.Context, tx transaction, topic string, upTo int64) (map[string]int64, error) {
 	rows, err := tx.QueryContext(ctx, s.sql(selectUnheld), topic, upTo)
 	if err != nil {
 		return nil, err
@@ -178,7 +178,7 @@ const keysLooked = 20000
 
 // HeldKeys implements [relay.Store].
 func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys []relay.Key, next relay.Key, err error) {
-	err = s.read(ctx, func(tx *sql.Tx) error {
+	err = s.read(ctx, func(tx transaction) error {
 		var ms int64
 		if err := tx.QueryRowContext(ctx, selectNow).Scan(&ms); err != nil {
 			return err

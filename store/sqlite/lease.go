@@ -43,7 +43,7 @@ import (
 // removed.
 func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 	f := relay.Fence{Instance: m.Instance}
-	err := s.write(ctx, true, func(tx *sql.Tx) error {
+	err := s.write(ctx, true, func(tx transaction) error {
 		members, err := s.members(ctx, tx, m.Instance)
 		if err != nil {
 			return err
@@ -78,7 +78,7 @@ func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 // Renew implements [relay.Leaser].
 func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) ([]relay.Member, error) {
 	var members []relay.Member
-	err := s.write(ctx, false, func(tx *sql.Tx) error {
+	err := s.write(ctx, false, func(tx transaction) error {
 		n, err := execute(ctx, tx, s.sql(updateBeat), f.Instance, f.Epoch, strings.Join(unreachable, "\n"))
 		if err != nil {
 			return err
@@ -98,7 +98,7 @@ func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) 
 // Evict implements [relay.Leaser].
 func (s *Store) Evict(ctx context.Context, f relay.Fence, dead relay.Member) (bool, error) {
 	var done bool
-	err := s.write(ctx, true, func(tx *sql.Tx) error {
+	err := s.write(ctx, true, func(tx transaction) error {
 		lost, err := s.lost(ctx, tx, f)
 		if err != nil {
 			return err
@@ -118,7 +118,7 @@ func (s *Store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (re
 		return relay.Lanes{}, nil
 	}
 	var got relay.Lanes
-	err := s.write(ctx, true, func(tx *sql.Tx) error {
+	err := s.write(ctx, true, func(tx transaction) error {
 		got = relay.Lanes{}
 		lost, err := s.lost(ctx, tx, f)
 		if err != nil {
@@ -145,7 +145,7 @@ func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) e
 	if lanes != relay.AllLanes {
 		return nil
 	}
-	err := s.write(ctx, true, func(tx *sql.Tx) error {
+	err := s.write(ctx, true, func(tx transaction) error {
 		lost, err := s.lost(ctx, tx, f)
 		if err != nil {
 			return err
@@ -160,7 +160,7 @@ func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) e
 
 // Leave implements [relay.Leaser].
 func (s *Store) Leave(ctx context.Context, f relay.Fence) error {
-	err := s.write(ctx, true, func(tx *sql.Tx) error {
+	err := s.write(ctx, true, func(tx transaction) error {
 		_, err := s.removeRelay(ctx, tx, f, nil)
 		return err
 	})
@@ -168,7 +168,7 @@ func (s *Store) Leave(ctx context.Context, f relay.Fence) error {
 }
 
 // members returns all relays, the named one first.
-func (s *Store) members(ctx context.Context, tx *sql.Tx, first string) ([]relay.Member, error) {
+func (s *Store) members(ctx context.Context, tx transaction, first string) ([]relay.Member, error) {
 	return collect(ctx, tx, s.sql(selectMembers), []any{first}, func(rows *sql.Rows) (m relay.Member, err error) {
 		var owner bool
 		var unreachable string
@@ -183,7 +183,7 @@ func (s *Store) members(ctx context.Context, tx *sql.Tx, first string) ([]relay.
 
 // removeRelay removes a lease row and frees its lane, if the row still has the
 // epoch and, unless beat is nil, the beat.
-func (s *Store) removeRelay(ctx context.Context, tx *sql.Tx, f relay.Fence, beat any) (bool, error) {
+func (s *Store) removeRelay(ctx context.Context, tx transaction, f relay.Fence, beat any) (bool, error) {
 	n, err := execute(ctx, tx, s.sql(deleteRelay), f.Instance, f.Epoch, beat)
 	if err != nil || n == 0 {
 		return false, err
@@ -191,12 +191,12 @@ func (s *Store) removeRelay(ctx context.Context, tx *sql.Tx, f relay.Fence, beat
 	return true, s.free(ctx, tx, f.Instance)
 }
 
-func (s *Store) free(ctx context.Context, tx *sql.Tx, instance string) error {
+func (s *Store) free(ctx context.Context, tx transaction, instance string) error {
 	_, err := execute(ctx, tx, s.sql(updateFree), instance)
 	return err
 }
 
-func execute(ctx context.Context, tx *sql.Tx, query string, args ...any) (int64, error) {
+func execute(ctx context.Context, tx transaction, query string, args ...any) (int64, error) {
 	result, err := tx.ExecContext(ctx, query, args...)
 	if err != nil {
 		return 0, err
@@ -238,7 +238,7 @@ func (w *watch) look(members []relay.Member, d time.Duration) map[string]bool {
 // because none was there.
 func (s *Store) removeGone(ctx context.Context, kept *relay.Kept) error {
 	var members []relay.Member
-	err := s.read(ctx, func(tx *sql.Tx) (err error) {
+	err := s.read(ctx, func(tx transaction) (err error) {
 		members, err = s.members(ctx, tx, "")
 		return err
 	})
@@ -251,7 +251,7 @@ func (s *Store) removeGone(ctx context.Context, kept *relay.Kept) error {
 			continue
 		}
 		var removed bool
-		err := s.write(ctx, true, func(tx *sql.Tx) (err error) {
+		err := s.write(ctx, true, func(tx transaction) (err error) {
 			removed, err = s.removeRelay(ctx, tx, m.Fence, m.Beat)
 			return err
 		})

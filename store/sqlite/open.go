@@ -12,6 +12,7 @@ import (
 
 	sqlite3 "modernc.org/sqlite/lib"
 
+	"github.com/postrider/postrider/internal/sqlitefile"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -20,19 +21,12 @@ const migrateUp = `run "postrider migrate up"`
 
 // Open implements [relay.Store].
 func (s *Store) Open(ctx context.Context) (relay.Server, error) {
-	name := s.cfg.file()
-	switch info, err := os.Stat(name); {
-	case errors.Is(err, fs.ErrNotExist):
-		err = relay.Hint(fmt.Errorf("database file %q: missing", name), migrateUp+" to make it, or correct the name")
-		return relay.Server{}, relay.Misconfigured(err)
-	case err != nil:
-		return relay.Server{}, fmt.Errorf("database file %q: %w", name, err)
-	case info.IsDir():
-		return relay.Server{}, relay.Misconfigured(fmt.Errorf("database file %q: a directory", name))
+	if err := s.findFile(ctx); err != nil {
+		return relay.Server{}, err
 	}
 	server := relay.Server{}
 	before := s.seen()
-	err := s.read(ctx, func(tx *sql.Tx) error {
+	err := s.read(ctx, func(tx transaction) error {
 		server = relay.Server{}
 		if err := tx.QueryRowContext(ctx, selectVersion).Scan(&server.Describe); err != nil {
 			return err
@@ -51,7 +45,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	})
 	if err == nil {
 		// Rights of the file and of its directory show only in a write.
-		err = s.write(ctx, false, func(*sql.Tx) error { return nil })
+		err = s.write(ctx, false, func(transaction) error { return nil })
 	}
 	if err != nil {
 		return relay.Server{}, s.refuse(err)
@@ -60,10 +54,32 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	return server, nil
 }
 
+// findFile makes sure that the database is a file that exists.
+func (s *Store) findFile(ctx context.Context) error {
+	if s.cfg.DB != nil {
+		err := s.prepareBorrowed(ctx)
+		if errors.Is(err, errInMemory) {
+			return relay.Misconfigured(err)
+		}
+		return s.refuse(err)
+	}
+	name := s.file()
+	switch info, err := os.Stat(name); {
+	case errors.Is(err, fs.ErrNotExist):
+		err = relay.Hint(fmt.Errorf("database file %q: missing", name), migrateUp+" to make it, or correct the name")
+		return relay.Misconfigured(err)
+	case err != nil:
+		return fmt.Errorf("database file %q: %w", name, err)
+	case info.IsDir():
+		return relay.Misconfigured(fmt.Errorf("database file %q: a directory", name))
+	}
+	return nil
+}
+
 // refuse marks what no waiting heals. Anything else is a file that is busy or
 // on a disk that does not answer.
 func (s *Store) refuse(err error) error {
-	if relay.IsMisconfigured(err) {
+	if relay.IsMisconfigured(err) && !errors.Is(err, sqlitefile.ErrOtherLibrary) {
 		return err
 	}
 	err = s.explain("open outbox", err)
@@ -79,7 +95,7 @@ func (s *Store) refuse(err error) error {
 // checkMode refuses a file that is not in WAL mode, though each connection has
 // asked for it: on a network file system or another VFS without shared memory.
 // A reader there locks out the application's writers.
-func checkMode(ctx context.Context, tx *sql.Tx) error {
+func checkMode(ctx context.Context, tx transaction) error {
 	var mode string
 	if err := tx.QueryRowContext(ctx, selectMode).Scan(&mode); err != nil {
 		return err
@@ -94,14 +110,14 @@ func checkMode(ctx context.Context, tx *sql.Tx) error {
 // checkTables finds out whether the tables are there, are ours and of a version
 // that this program can serve, and returns the version, or 0 if the tables do
 // not say it.
-func (s *Store) checkTables(ctx context.Context, tx *sql.Tx) (int, error) {
+func (s *Store) checkTables(ctx context.Context, tx transaction) (int, error) {
 	objects, err := readObjects(ctx, tx)
 	if err != nil {
 		return 0, err
 	}
 	prefix := s.cfg.Names.Prefix
 	if _, ok := objects[s.cfg.Names.Table]; !ok {
-		err := fmt.Errorf("table %q: missing in %s", s.cfg.Names.Table, s.cfg.file())
+		err := fmt.Errorf("table %q: missing in %s", s.cfg.Names.Table, s.file())
 		return 0, relay.Misconfigured(relay.Hint(err, migrateUp))
 	}
 	if err := s.checkOutbox(ctx, tx, objects); err != nil {
@@ -109,7 +125,7 @@ func (s *Store) checkTables(ctx context.Context, tx *sql.Tx) (int, error) {
 	}
 	for _, suffix := range []string{"_delivered", "_dead", "_relay", "_lane", "_control", "_hot", "_held", "_retry", "_scheduled"} {
 		if _, ok := objects[prefix+suffix]; !ok {
-			err := fmt.Errorf("table or index %q: missing in %s", prefix+suffix, s.cfg.file())
+			err := fmt.Errorf("table or index %q: missing in %s", prefix+suffix, s.file())
 			return 0, relay.Misconfigured(relay.Hint(err, migrateUp))
 		}
 	}
@@ -133,7 +149,7 @@ func (s *Store) checkTables(ctx context.Context, tx *sql.Tx) (int, error) {
 }
 
 // checkOutbox tells our table from another one of the same name.
-func (s *Store) checkOutbox(ctx context.Context, tx *sql.Tx, objects map[string]string) error {
+func (s *Store) checkOutbox(ctx context.Context, tx transaction, objects map[string]string) error {
 	table := s.cfg.Names.Table
 	have, err := readStrings(ctx, tx, selectColumns, table)
 	if err != nil {
@@ -152,7 +168,7 @@ func (s *Store) checkOutbox(ctx context.Context, tx *sql.Tx, objects map[string]
 	return nil
 }
 
-func readObjects(ctx context.Context, tx *sql.Tx) (map[string]string, error) {
+func readObjects(ctx context.Context, tx transaction) (map[string]string, error) {
 	rows, err := tx.QueryContext(ctx, selectObjects)
 	if err != nil {
 		return nil, err
@@ -169,15 +185,15 @@ func readObjects(ctx context.Context, tx *sql.Tx) (map[string]string, error) {
 	return objects, rows.Err()
 }
 
-func readStrings(ctx context.Context, tx *sql.Tx, query string, args ...any) ([]string, error) {
+func readStrings(ctx context.Context, tx transaction, query string, args ...any) ([]string, error) {
 	return collect(ctx, tx, query, args, func(rows *sql.Rows) (v string, err error) { return v, rows.Scan(&v) })
 }
 
-func readInts(ctx context.Context, tx *sql.Tx, query string, args ...any) ([]int64, error) {
+func readInts(ctx context.Context, tx transaction, query string, args ...any) ([]int64, error) {
 	return collect(ctx, tx, query, args, func(rows *sql.Rows) (v int64, err error) { return v, rows.Scan(&v) })
 }
 
-func collect[T any](ctx context.Context, tx *sql.Tx, query string, args []any, scan func(*sql.Rows) (T, error)) ([]T, error) {
+func collect[T any](ctx context.Context, tx transaction, query string, args []any, scan func(*sql.Rows) (T, error)) ([]T, error) {
 	rows, err := tx.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, err

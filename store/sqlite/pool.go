@@ -16,6 +16,7 @@ import (
 	"modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
 
+	"github.com/postrider/postrider/internal/sqlitefile"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -34,8 +35,18 @@ func (p *pool) close() error { return errors.Join(p.write.Close(), p.read.Close(
 // at the old one, which has no name any more: reads would find old events for
 // ever and settles would be lost. So every call compares, which costs a
 // microsecond.
+//
+// With Config.DB the pool is empty: the application decides which file is open.
 func (s *Store) connections() (*pool, error) {
-	name := s.cfg.file()
+	if s.cfg.DB != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.closed {
+			return nil, errClosed
+		}
+		return &pool{}, nil
+	}
+	name := s.file()
 	file, err := os.Stat(name)
 	if err != nil {
 		return nil, err
@@ -45,7 +56,14 @@ func (s *Store) connections() (*pool, error) {
 	if s.closed {
 		return nil, errClosed
 	}
-	if s.pool != nil && os.SameFile(s.pool.file, file) {
+	same := s.pool != nil && os.SameFile(s.pool.file, file)
+	if !same {
+		s.checked = time.Time{}
+	}
+	if err := s.checkLibraries(); err != nil {
+		return nil, err
+	}
+	if same {
 		return s.pool, nil
 	}
 	if s.pool != nil {
@@ -68,6 +86,23 @@ func (s *Store) connections() (*pool, error) {
 	}
 	s.pool = p
 	return p, nil
+}
+
+// checkEvery is how often a store that is in use looks for another SQLite library: an
+// application's pool may open the file at any time.
+const checkEvery = time.Second
+
+// checkLibraries refuses a file that another SQLite library has open in this process. The
+// caller holds s.mu.
+func (s *Store) checkLibraries() error {
+	if s.unsafe == nil && time.Since(s.checked) >= checkEvery {
+		if err := sqlitefile.Check(s.file()); err != nil {
+			s.unsafe = relay.Misconfigured(relay.Hint(err,
+				"give the store the application's *sql.DB as sqlite.Config.DB instead of a URL, or run the relay in its own process"))
+		}
+		s.checked = time.Now()
+	}
+	return s.unsafe
 }
 
 func connect(name string, busy time.Duration, readOnly bool) (*sql.DB, error) {
@@ -120,15 +155,22 @@ func dataSource(name string, busy time.Duration, readOnly bool) string {
 }
 
 // read runs f in one snapshot.
-func (s *Store) read(ctx context.Context, f func(tx *sql.Tx) error) error {
-	return s.retry(ctx, func(p *pool) error {
-		tx, err := p.read.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
-		if err != nil {
-			return err
-		}
-		defer tx.Rollback() //nolint:errcheck // a reader has nothing to keep
-		return f(tx)
-	})
+func (s *Store) read(ctx context.Context, f func(tx transaction) error) error {
+	return s.retry(ctx, func(p *pool) error { return s.snapshot(ctx, p.read, f) })
+}
+
+// snapshot runs f in one read transaction on db. With Config.DB it uses that pool, with
+// the settings in needs.
+func (s *Store) snapshot(ctx context.Context, db *sql.DB, f func(tx transaction) error, needs ...minimum) error {
+	if s.cfg.DB != nil {
+		return s.borrow(ctx, "BEGIN DEFERRED", f, needs...)
+	}
+	tx, err := db.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback() //nolint:errcheck // a reader has nothing to keep
+	return f(tx)
 }
 
 // write runs f in a transaction that has the write lock from its first
@@ -137,12 +179,15 @@ func (s *Store) read(ctx context.Context, f func(tx *sql.Tx) error) error {
 // With durable the commit is on the disk when write returns. Without, a power
 // cut may undo it, though never half of it: WAL with synchronous=NORMAL.
 // synchronous cannot be changed inside a transaction, so it is set before each.
-func (s *Store) write(ctx context.Context, durable bool, f func(tx *sql.Tx) error) error {
+func (s *Store) write(ctx context.Context, durable bool, f func(tx transaction) error) error {
 	level := "PRAGMA synchronous = NORMAL"
 	if durable {
 		level = "PRAGMA synchronous = FULL"
 	}
 	return s.retry(ctx, func(p *pool) error {
+		if s.cfg.DB != nil {
+			return s.borrowToWrite(ctx, durable, f)
+		}
 		conn, err := p.write.Conn(ctx)
 		if err != nil {
 			return err
@@ -196,7 +241,7 @@ func errorCode(err error) int {
 	if e, ok := errors.AsType[*sqlite.Error](err); ok {
 		return e.Code()
 	}
-	return 0
+	return foreignCode(err)
 }
 
 // explain puts the object in front of an error, and marks what retrying
@@ -205,7 +250,7 @@ func (s *Store) explain(what string, err error) error {
 	if err == nil {
 		return nil
 	}
-	err = fmt.Errorf("%s %q in %s: %w", what, s.cfg.Names.Table, s.cfg.file(), err)
+	err = fmt.Errorf("%s %q in %s: %w", what, s.cfg.Names.Table, s.file(), err)
 	if errors.Is(err, fs.ErrNotExist) {
 		return relay.Trouble(relay.Hint(err, "the database file is gone; restore it, or stop the relay"), "database: missing file")
 	}

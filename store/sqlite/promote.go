@@ -2,7 +2,6 @@ package sqlite
 
 import (
 	"context"
-	"database/sql"
 )
 
 // Promote implements [relay.Store].
@@ -16,7 +15,7 @@ func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
 		return 0, s.explain("promote scheduled events of outbox", err)
 	}
 	var n int
-	err = s.write(ctx, true, func(tx *sql.Tx) error {
+	err = s.write(ctx, true, func(tx transaction) error {
 		ids, err := readInts(ctx, tx, s.sql(selectScheduled), limit)
 		if n = len(ids); err != nil || n == 0 {
 			return err
@@ -35,7 +34,7 @@ func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
 }
 
 func (s *Store) promotable(ctx context.Context, limit int) (ids []int64, err error) {
-	err = s.read(ctx, func(tx *sql.Tx) error {
+	err = s.read(ctx, func(tx transaction) error {
 		ids, err = readInts(ctx, tx, s.sql(selectScheduled), min(limit, 1))
 		return err
 	})

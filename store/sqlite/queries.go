@@ -32,6 +32,8 @@ const (
 const (
 	selectVersion       = `SELECT sqlite_version()`
 	selectMode          = `PRAGMA journal_mode`
+	setWAL              = `PRAGMA journal_mode = WAL`
+	selectFile          = `SELECT file FROM pragma_database_list WHERE name = 'main'`
 	selectObjects       = `SELECT name, coalesce(sql, '') FROM main.sqlite_schema WHERE type IN ('table', 'index')`
 	selectColumns       = `SELECT name FROM pragma_table_info(?1)`
 	selectSchemaVersion = `SELECT coalesce(max(version), 0) FROM {{version}}`

@@ -3,7 +3,6 @@ package sqlite
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"slices"
 
 	"github.com/postrider/postrider/relay"
@@ -16,12 +15,12 @@ const reportRows = 100_000
 // Report implements [relay.Reporter].
 func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 	var r *report
-	err := s.read(ctx, func(tx *sql.Tx) error {
+	err := s.read(ctx, func(tx transaction) error {
 		r = &report{topics: map[string]*relay.TopicReport{}, oldest: map[string]int64{}}
 		if err := tx.QueryRowContext(ctx, selectNow).Scan(&r.now); err != nil {
 			return err
 		}
-		for _, count := range []func(context.Context, *sql.Tx, *report) error{
+		for _, count := range []func(context.Context, transaction, *report) error{
 			s.reportReady, s.reportHeld, s.reportScheduled, s.reportDead,
 		} {
 			if err := count(ctx, tx, r); err != nil {
@@ -79,7 +78,7 @@ func (r *report) sum() relay.Report {
 
 // reportReady counts what a fetch would find. The lowest id of a topic is its
 // oldest, because ids and queued_at are drawn together.
-func (s *Store) reportReady(ctx context.Context, tx *sql.Tx, r *report) error {
+func (s *Store) reportReady(ctx context.Context, tx transaction, r *report) error {
 	topics, err := readStrings(ctx, tx, s.sql(selectTopics), "", maxTopics)
 	if err != nil {
 		return err
@@ -104,7 +103,7 @@ func (s *Store) reportReady(ctx context.Context, tx *sql.Tx, r *report) error {
 	return nil
 }
 
-func (s *Store) reportHeld(ctx context.Context, tx *sql.Tx, r *report) error {
+func (s *Store) reportHeld(ctx context.Context, tx transaction, r *report) error {
 	rows, err := tx.QueryContext(ctx, s.sql(selectHeldRows), reportRows)
 	if err != nil {
 		return err
@@ -131,7 +130,7 @@ func (s *Store) reportHeld(ctx context.Context, tx *sql.Tx, r *report) error {
 	return rows.Err()
 }
 
-func (s *Store) reportScheduled(ctx context.Context, tx *sql.Tx, r *report) error {
+func (s *Store) reportScheduled(ctx context.Context, tx transaction, r *report) error {
 	rows, err := tx.QueryContext(ctx, s.sql(selectScheduledRows), reportRows)
 	if err != nil {
 		return err
@@ -154,7 +153,7 @@ func (s *Store) reportScheduled(ctx context.Context, tx *sql.Tx, r *report) erro
 	return rows.Err()
 }
 
-func (s *Store) reportDead(ctx context.Context, tx *sql.Tx, r *report) error {
+func (s *Store) reportDead(ctx context.Context, tx transaction, r *report) error {
 	rows, err := tx.QueryContext(ctx, s.sql(selectDeadRows), reportRows)
 	if err != nil {
 		return err

@@ -2,7 +2,6 @@ package sqlite
 
 import (
 	"context"
-	"database/sql"
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
@@ -65,19 +64,23 @@ func (s *Store) resolve(ctx context.Context, query, ids string, row func(id any,
 		return "", s.explain("resolve payloads of outbox", err)
 	}
 	before := s.seen()
-	tx, err := p.resolve.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
-	if err != nil {
-		return "", s.explain("resolve payloads of outbox", err)
+	var server string
+	var failed error
+	err = s.snapshot(ctx, p.resolve, func(tx transaction) error {
+		if _, err := s.witness(ctx, tx, before); err != nil {
+			return err
+		}
+		server = s.identity()
+		failed = answers(ctx, tx, query, ids, row)
+		return failed
+	}, minimum{"query_only", 1})
+	if failed != nil {
+		return server, explainQuery(failed)
 	}
-	defer tx.Rollback() //nolint:errcheck // a reader has nothing to keep
-	if _, err := s.witness(ctx, tx, before); err != nil {
-		return "", s.explain("resolve payloads of outbox", err)
-	}
-	server := s.identity()
-	return server, explainQuery(answers(ctx, tx, query, ids, row))
+	return server, s.explain("resolve payloads of outbox", err)
 }
 
-func answers(ctx context.Context, tx *sql.Tx, query, ids string, row func(id any, payload []byte) error) error {
+func answers(ctx context.Context, tx transaction, query, ids string, row func(id any, payload []byte) error) error {
 	rows, err := tx.QueryContext(ctx, query, ids)
 	if err != nil {
 		return err

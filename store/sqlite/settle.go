@@ -36,17 +36,17 @@ func (s *Store) Settle(ctx context.Context, st relay.Settlement) (relay.Settled,
 	if len(st.Delivered)+len(st.Marks)+len(st.Dead) == 0 {
 		return relay.Settled{}, nil
 	}
-	out, err := s.settle(ctx, st, func(context.Context, *sql.Tx) (relay.Settlement, error) { return st, nil })
+	out, err := s.settle(ctx, st, func(context.Context, transaction) (relay.Settlement, error) { return st, nil })
 	return out, s.explain("settle events of outbox", err)
 }
 
 // settle settles what only returns, which is called inside the transaction. st
 // is everything that it may return.
-func (s *Store) settle(ctx context.Context, st relay.Settlement, only func(context.Context, *sql.Tx) (relay.Settlement, error)) (relay.Settled, error) {
+func (s *Store) settle(ctx context.Context, st relay.Settlement, only func(context.Context, transaction) (relay.Settlement, error)) (relay.Settled, error) {
 	durable := s.cfg.DurableSettle || len(st.Marks)+len(st.Dead) > 0
 	var out relay.Settled
 	try := func(history bool) error {
-		return s.write(ctx, durable, func(tx *sql.Tx) error {
+		return s.write(ctx, durable, func(tx transaction) error {
 			st, err := only(ctx, tx)
 			if err != nil {
 				return err
@@ -70,7 +70,7 @@ func (s *Store) settle(ctx context.Context, st relay.Settlement, only func(conte
 }
 
 // settleIn settles inside the caller's transaction.
-func (s *Store) settleIn(ctx context.Context, tx *sql.Tx, st relay.Settlement, history bool) (out relay.Settled, err error) {
+func (s *Store) settleIn(ctx context.Context, tx transaction, st relay.Settlement, history bool) (out relay.Settled, err error) {
 	found, err := s.find(ctx, tx, st)
 	if err != nil {
 		return out, err
@@ -115,7 +115,7 @@ func (f rowsFound) take(ref relay.Ref) bool {
 	return ok
 }
 
-func (s *Store) find(ctx context.Context, tx *sql.Tx, st relay.Settlement) (rowsFound, error) {
+func (s *Store) find(ctx context.Context, tx transaction, st relay.Settlement) (rowsFound, error) {
 	ids := make([]int64, 0, len(st.Delivered)+len(st.Marks)+len(st.Dead))
 	for _, ref := range st.Delivered {
 		ids = append(ids, ref.ID.Int())
@@ -145,7 +145,7 @@ func (s *Store) find(ctx context.Context, tx *sql.Tx, st relay.Settlement) (rows
 	return found, rows.Err()
 }
 
-func (s *Store) deliver(ctx context.Context, tx *sql.Tx, ids []int64, history bool) error {
+func (s *Store) deliver(ctx context.Context, tx transaction, ids []int64, history bool) error {
 	if len(ids) == 0 {
 		return nil
 	}
@@ -166,15 +166,20 @@ func (s *Store) deliver(ctx context.Context, tx *sql.Tx, ids []int64, history bo
 	return err
 }
 
-func (s *Store) mark(ctx context.Context, tx *sql.Tx, marks []relay.Mark, found rowsFound) (done int, err error) {
+func (s *Store) mark(ctx context.Context, tx transaction, marks []relay.Mark, found rowsFound) (done int, err error) {
 	prepared := map[string]*sql.Stmt{}
+	defer func() {
+		for _, stmt := range prepared {
+			_ = stmt.Close()
+		}
+	}()
 	run := func(query string, args ...any) error {
 		stmt := prepared[query]
 		if stmt == nil {
 			if stmt, err = tx.PrepareContext(ctx, s.sql(query)); err != nil {
 				return err
 			}
-			prepared[query] = stmt // closed by the end of the transaction
+			prepared[query] = stmt
 		}
 		_, err := stmt.ExecContext(ctx, args...)
 		return err
@@ -209,7 +214,7 @@ func (s *Store) mark(ctx context.Context, tx *sql.Tx, marks []relay.Mark, found 
 
 // bury moves rows to the dead letters, unless the relay has lost its lease: what
 // it calls dead may be on its way through the relay that took over.
-func (s *Store) bury(ctx context.Context, tx *sql.Tx, st relay.Settlement, found rowsFound) (done int, err error) {
+func (s *Store) bury(ctx context.Context, tx transaction, st relay.Settlement, found rowsFound) (done int, err error) {
 	if len(st.Dead) == 0 {
 		return 0, nil
 	}
@@ -220,12 +225,12 @@ func (s *Store) bury(ctx context.Context, tx *sql.Tx, st relay.Settlement, found
 	if err != nil {
 		return 0, err
 	}
-	defer insert.Close() //nolint:errcheck // ends with the transaction
+	defer insert.Close() //nolint:errcheck // its executions have reported their errors
 	remove, err := tx.PrepareContext(ctx, s.sql(deleteRow))
 	if err != nil {
 		return 0, err
 	}
-	defer remove.Close() //nolint:errcheck // ends with the transaction
+	defer remove.Close() //nolint:errcheck // its executions have reported their errors
 	for _, d := range st.Dead {
 		if !found.take(d.Ref) {
 			continue
@@ -243,7 +248,7 @@ func (s *Store) bury(ctx context.Context, tx *sql.Tx, st relay.Settlement, found
 
 // lost reports whether the caller's lease is another's. The zero Fence is
 // nobody's and never lost.
-func (s *Store) lost(ctx context.Context, tx *sql.Tx, f relay.Fence) (bool, error) {
+func (s *Store) lost(ctx context.Context, tx transaction, f relay.Fence) (bool, error) {
 	if f == (relay.Fence{}) {
 		return false, nil
 	}

@@ -2,7 +2,6 @@ package sqlite
 
 import (
 	"context"
-	"database/sql"
 )
 
 // forgetStatistics removes what an application's ANALYZE or PRAGMA optimize has noted of the
@@ -14,7 +13,7 @@ import (
 // a table for large.
 func (s *Store) forgetStatistics(ctx context.Context) error {
 	var found bool
-	err := s.read(ctx, func(tx *sql.Tx) error {
+	err := s.read(ctx, func(tx transaction) error {
 		if err := tx.QueryRowContext(ctx, selectAnalyzed).Scan(&found); err != nil || !found {
 			return err
 		}
@@ -23,7 +22,7 @@ func (s *Store) forgetStatistics(ctx context.Context) error {
 	if err != nil || !found {
 		return err
 	}
-	return s.write(ctx, false, func(tx *sql.Tx) error {
+	return s.write(ctx, false, func(tx transaction) error {
 		if _, err := tx.ExecContext(ctx, deleteStatistics, s.cfg.Names.Table); err != nil {
 			return err
 		}

@@ -23,6 +23,15 @@ type Store struct {
 	files   int   // counts the files and the histories that were met: see identity.go
 	highest int64 // the outbox's sequence, as last seen
 
+	// checked is when the file was last found free of other SQLite libraries, and
+	// unsafe is set for good once it was not.
+	checked time.Time
+	unsafe  error
+
+	// For Config.DB: the file's name once it is known, and the turn to write.
+	borrowedFile atomic.Pointer[string]
+	writing      chan struct{}
+
 	topics topicCursor // where a fetch that could not visit all topics goes on
 	bell   bell
 	gone   watch // beats of the relays, for Join and Keep
@@ -46,7 +55,7 @@ func New(cfg Config) (*Store, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	s := &Store{cfg: cfg, files: 1}
+	s := &Store{cfg: cfg, files: 1, writing: make(chan struct{}, 1)}
 	s.bell.armed = make(chan struct{}, 1)
 	s.gone.seen = map[string]sighting{}
 	return s, nil
@@ -57,6 +66,7 @@ func New(cfg Config) (*Store, error) {
 func (s *Store) Retries() int64 { return s.retries.Load() }
 
 // Close closes the file. Calls in progress fail; it is safe to call twice.
+// Config.DB stays open.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -64,12 +74,30 @@ func (s *Store) Close() error {
 	if s.pool == nil {
 		return nil
 	}
+	// The last connection to close deletes the write-ahead log, which would lose the
+	// other library's commits. The connections stay open instead.
+	s.checked = time.Time{}
+	if err := s.checkLibraries(); err != nil {
+		s.pool = nil
+		return s.explain("close outbox", err)
+	}
 	err := s.pool.close()
 	s.pool = nil
 	return err
 }
 
 var errClosed = errors.New("sqlite store closed")
+
+// file is the name of the database file.
+func (s *Store) file() string {
+	if s.cfg.DB == nil {
+		return s.cfg.file()
+	}
+	if name := s.borrowedFile.Load(); name != nil {
+		return *name
+	}
+	return "the application's database"
+}
 
 // sql fills the names of the tables into a statement.
 func (s *Store) sql(text string) string {

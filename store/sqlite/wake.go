@@ -130,7 +130,8 @@ func (s *Store) Arm(ctx context.Context) error {
 
 // Listen implements [relay.Waker]. It has a connection of its own with the one
 // statement prepared: parsing it anew for each look would cost more than the
-// look.
+// look. With Config.DB it borrows a connection for each look instead, and polls:
+// the log that it could watch disappears whenever the pool closes its last connection.
 func (s *Store) Listen(ctx context.Context, ring func()) error {
 	rung := make(chan struct{}, 1)
 	s.bell.add(&rung)
@@ -167,14 +168,19 @@ func (s *Store) Listen(ctx context.Context, ring func()) error {
 		case <-s.bell.armed:
 			// The file is compared here and not at each look; whoever arms has
 			// just fetched, and that has noticed a new file first.
-			if p, err := s.connections(); err != nil || p != look.pool {
+			if p, err := s.connections(); err != nil || s.cfg.DB == nil && p != look.pool {
 				return s.explain("watch for new rows of outbox", errors.Join(errReplaced, err))
 			}
 		case <-written:
 			lastWrite = time.Now()
 		case <-due:
 		}
-		seq, err := look.sequence()
+		var seq int64
+		if s.cfg.DB == nil {
+			seq, err = look.sequence()
+		} else if seq, err = s.sequence(ctx, s.cfg.DB); ctx.Err() != nil {
+			return ctx.Err()
+		}
 		if err != nil && !isBusy(err) {
 			return s.explain("watch for new rows of outbox", err)
 		}
@@ -206,6 +212,9 @@ func (s *Store) lookout(ctx context.Context) (*lookout, error) {
 	if err != nil {
 		return nil, err
 	}
+	if s.cfg.DB != nil {
+		return &lookout{}, nil
+	}
 	conn, err := p.read.Conn(ctx)
 	if err != nil {
 		return nil, err
@@ -214,7 +223,7 @@ func (s *Store) lookout(ctx context.Context) (*lookout, error) {
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	written, unwatch := watchLog(s.cfg.file()) // the log stays for as long as conn is open
+	written, unwatch := watchLog(s.file()) // the log stays for as long as conn is open
 	return &lookout{p, conn, stmt, s.cfg.Names.Table, written, unwatch}, nil
 }
 
@@ -228,6 +237,9 @@ func (l *lookout) sequence() (seq int64, err error) {
 }
 
 func (l *lookout) close() {
+	if l.conn == nil {
+		return
+	}
 	l.unwatch()
 	l.stmt.Close() //nolint:errcheck // a reader has nothing to lose
 	l.conn.Close() //nolint:errcheck // the same

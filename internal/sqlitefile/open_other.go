@@ -1,0 +1,6 @@
+//go:build !linux
+
+package sqlitefile
+
+// openElsewhere cannot tell on this system.
+func openElsewhere(string) bool { return false }

@@ -1,0 +1,45 @@
+package sqlite
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestMattn runs the tests in testdata/mattn, which use github.com/mattn/go-sqlite3. That
+// driver is added to a copy of go.mod, so that applications that embed the relay do not get
+// it as a requirement.
+func TestMattn(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("builds a program with cgo")
+	}
+	if cgo, err := exec.Command("go", "env", "CGO_ENABLED").Output(); err != nil || strings.TrimSpace(string(cgo)) != "1" {
+		t.Skip("needs cgo and a C compiler")
+	}
+	dir := t.TempDir()
+	for _, name := range []string{"go.mod", "go.sum"} {
+		base, err := os.ReadFile(filepath.Join("..", "..", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		more, err := os.ReadFile(filepath.Join("testdata", "mattn", name+".add"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(dir, name), append(base, more...), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	args := []string{"test", "-count=1", "-vet=off", "-modfile", filepath.Join(dir, "go.mod")}
+	if _, err := os.Stat("/usr/include/sqlite3.h"); err == nil {
+		args = append(args, "-tags", "libsqlite3") // compiling the bundled SQLite takes a minute
+	}
+	cmd := exec.CommandContext(t.Context(), "go", append(args, "./testdata/mattn")...)
+	cmd.Env = append(os.Environ(), "GOWORK=off")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
