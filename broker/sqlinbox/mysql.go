@@ -32,16 +32,14 @@ const (
 )
 
 // sessionMySQL is set on each connection.
-var sessionMySQL = []mysql.Option{
-	mysql.Charset("utf8mb4", ""),
+var sessionMySQL = mysqlurl.Session{
 	// What does not fit a parameter of the function is refused, and not cut.
-	mysql.AddParam("sql_mode", "'STRICT_ALL_TABLES'"),
+	Strict: true,
 	// A request that was given up goes on waiting for its lock, on a connection of the
 	// server's, and each further try would add one.
-	mysql.AddParam("innodb_lock_wait_timeout", "10"),
-	mysql.AddParam("lock_wait_timeout", "10"),
+	TableLockWait: 10 * time.Second, RowLockWait: 10 * time.Second,
 	// A failed transaction keeps its locks until our ROLLBACK comes, or for this long.
-	mysql.AddParam("wait_timeout", "60"),
+	Idle: time.Minute,
 }
 
 // idleMySQL ends an unused connection well before wait_timeout does.
@@ -110,7 +108,7 @@ func (c Config) parseMySQL(text string) (*mysql.Config, error) {
 	cfg.ConnectionAttributes = "program_name:postrider"
 	cfg.MultiStatements, cfg.InterpolateParams = true, true
 	cfg.MaxAllowedPacket = 0 // ask the server, which hangs up on who sends more
-	return cfg, cfg.Apply(sessionMySQL...)
+	return cfg, sessionMySQL.Apply(cfg)
 }
 
 // mysqlConnector reads the URL and the files that it names again for each connection:

@@ -11,6 +11,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/mysqlurl"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/mysql"
 )
@@ -43,7 +44,7 @@ func openMySQL(text string, _ bool) (*sql.DB, error) {
 		return nil, err
 	}
 	cfg.Timeout = connectTimeout
-	if err := cfg.Apply(driver.Charset("utf8mb4", ""), driver.AddParam("lock_wait_timeout", "3")); err != nil {
+	if err := (mysqlurl.Session{TableLockWait: 3 * time.Second}).Apply(cfg); err != nil {
 		return nil, fmt.Errorf("url: %w", err)
 	}
 	connector, err := driver.NewConnector(cfg)
@@ -88,7 +89,10 @@ func poolMySQL(read func() (string, error)) (*sql.DB, error) {
 		return nil, err
 	}
 	cfg.Timeout, cfg.InterpolateParams = connectTimeout, true
-	err = cfg.Apply(driver.Charset("utf8mb4", ""), driver.AddParam("time_zone", "'+00:00'"), driver.BeforeConnect(func(_ context.Context, c *driver.Config) error {
+	if err := (mysqlurl.Session{UTC: true}).Apply(cfg); err != nil {
+		return nil, fmt.Errorf("url: %w", err)
+	}
+	err = cfg.Apply(driver.BeforeConnect(func(_ context.Context, c *driver.Config) error {
 		text, err := read()
 		if err != nil {
 			return err

@@ -1,5 +1,5 @@
-// Package mysqlurl reads mysql:// URLs, alike for the store and for the broker, which
-// may not import each other.
+// Package mysqlurl reads mysql:// URLs and sets the session state of their connections. The
+// store, the SQL inbox broker and the command share it.
 package mysqlurl
 
 import (

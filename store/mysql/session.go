@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/postrider/postrider/internal/mysqlurl"
 )
 
 // connector makes connections. The URL is asked for anew for each of them, and so
@@ -41,11 +43,8 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	cfg.ConnectionAttributes = "program_name:postrider"
 	// A row that cannot be kept whole must be an error. Locks are given up sooner
 	// than calls: the answer says what was waited for.
-	settings := []mysql.Option{mysql.Charset("utf8mb4", ""), mysql.AddParam("autocommit", "1"), mysql.AddParam("sql_mode", "'STRICT_ALL_TABLES'")}
-	for _, name := range []string{"lock_wait_timeout", "innodb_lock_wait_timeout"} {
-		settings = append(settings, mysql.AddParam(name, fmt.Sprint(max(int(c.cfg.StatementTimeout.Seconds()/6), 1))))
-	}
-	if err := cfg.Apply(settings...); err != nil {
+	wait := c.cfg.StatementTimeout / 6
+	if err := (mysqlurl.Session{Strict: true, TableLockWait: wait, RowLockWait: wait}).Apply(cfg); err != nil {
 		return nil, err
 	}
 	inner, err := mysql.NewConnector(cfg)
