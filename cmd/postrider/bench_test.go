@@ -116,3 +116,20 @@ func TestBench_LeavesTheInboxAlone(t *testing.T) {
 	d.exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('billing', '2')")
 	must(t, d.env(), "status")
 }
+
+func TestBench_WithOneWriterRemovesItsTablesFromAServer(t *testing.T) {
+	t.Parallel()
+	for name, newDatabase := range map[string]func(*testing.T) database{"postgres": newPG, "mariadb": newMariaDB} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d := newDatabase(t)
+			broker := "--broker=file:" + filepath.Join(t.TempDir(), "events.jsonl")
+			must(t, d.env(), "bench", "latency", broker, "--rate=20", "--duration=100ms")
+			must(t, d.env(), "bench", "write", broker, "--writers=1", "--duration=100ms")
+			schema := map[string]string{"postgres": "current_schema()", "mariadb": "DATABASE()"}[name]
+			if left := valueOf(t, d.connect(t), "SELECT count(*) FROM information_schema.tables WHERE table_schema = "+schema); left != "0" {
+				t.Errorf("%s tables left", left)
+			}
+		})
+	}
+}

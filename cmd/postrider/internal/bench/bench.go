@@ -47,6 +47,15 @@ func (e *Env) exec(ctx context.Context, query string, args ...any) error {
 	return err
 }
 
+// sizePool gives each writer a connection until restore is called. The pool is the caller's,
+// and removing the tables takes two connections: one holds the lock of the migrations.
+func (e *Env) sizePool(writers int) (restore func()) {
+	limit := e.DB.Stats().MaxOpenConnections
+	e.DB.SetMaxOpenConns(writers)
+	e.DB.SetMaxIdleConns(writers)
+	return func() { e.DB.SetMaxOpenConns(limit) }
+}
+
 // serve runs a relay on the bench's tables until the returned function is called.
 func (e *Env) serve(ctx context.Context, retention time.Duration, broker relay.Broker) (*relay.Relay, func() error, error) {
 	store, err := e.Store(retention)

@@ -86,8 +86,7 @@ func (l Latency) write(ctx context.Context, e *Env) (map[string]time.Time, error
 	writers, commits := 1, l.Rate/float64(l.PerCommit)
 	if e.Dialect != outbox.SQLite {
 		writers = int(min(max(commits/writerRate, 1), mostWriters))
-		e.DB.SetMaxOpenConns(writers)
-		e.DB.SetMaxIdleConns(writers)
+		defer e.sizePool(writers)()
 	}
 	var (
 		writing   sync.WaitGroup

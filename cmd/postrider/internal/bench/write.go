@@ -42,8 +42,7 @@ func (w Write) Run(ctx context.Context, e *Env) (WriteResult, error) {
 		return res, err
 	}
 	defer e.DB.ExecContext(context.WithoutCancel(ctx), e.plain("DROP TABLE IF EXISTS ")) //nolint:errcheck // a leftover is replaced by the next run
-	e.DB.SetMaxOpenConns(w.Writers)
-	e.DB.SetMaxIdleConns(w.Writers)
+	defer e.sizePool(w.Writers)()
 	const rounds = 3
 	each := w.Duration / rounds
 	for range rounds {
