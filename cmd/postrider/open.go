@@ -15,6 +15,7 @@ import (
 	"modernc.org/sqlite"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/pgconnector"
 	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/internal/pgtext"
 	"github.com/postrider/postrider/outbox"
@@ -102,12 +103,20 @@ func openPostgres(text string, _ bool) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	return stdlib.OpenDB(*cfg), nil
+	return pgconnector.Open(*cfg, 0), nil
 }
+
+// silenceLimit is how long a relay's pool waits for an answer before it replaces the
+// connection. Most calls have an earlier deadline of their own.
+const silenceLimit = 2 * time.Minute
 
 // poolPostgres reads the URL again for each connection: a password may have been
 // rotated.
 func poolPostgres(read func() (string, error)) (*sql.DB, error) {
+	return limitedPoolPostgres(read, silenceLimit)
+}
+
+func limitedPoolPostgres(read func() (string, error), limit time.Duration) (*sql.DB, error) {
 	fresh := func() (*pgx.ConnConfig, error) {
 		text, err := read()
 		if err != nil {
@@ -119,7 +128,7 @@ func poolPostgres(read func() (string, error)) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	return stdlib.OpenDB(*cfg, stdlib.OptionBeforeConnect(func(_ context.Context, c *pgx.ConnConfig) error {
+	return pgconnector.Open(*cfg, limit, stdlib.OptionBeforeConnect(func(_ context.Context, c *pgx.ConnConfig) error {
 		cfg, err := fresh()
 		if err == nil {
 			*c = *cfg

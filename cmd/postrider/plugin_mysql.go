@@ -80,6 +80,10 @@ func mysqlHint(_ string, err error) string {
 // poolMySQL reads the URL again for each connection: a password may have been
 // rotated.
 func poolMySQL(read func() (string, error)) (*sql.DB, error) {
+	return limitedPoolMySQL(read, silenceLimit)
+}
+
+func limitedPoolMySQL(read func() (string, error), limit time.Duration) (*sql.DB, error) {
 	text, err := read()
 	if err != nil {
 		return nil, err
@@ -89,6 +93,8 @@ func poolMySQL(read func() (string, error)) (*sql.DB, error) {
 		return nil, err
 	}
 	cfg.Timeout, cfg.InterpolateParams = connectTimeout, true
+	cfg.Logger = &driver.NopLogger{}                 // it would write timeouts to standard error, past the relay's log
+	cfg.ReadTimeout, cfg.WriteTimeout = limit, limit // the driver's COMMIT and ROLLBACK ignore contexts
 	if err := (mysqlurl.Session{UTC: true}).Apply(cfg); err != nil {
 		return nil, fmt.Errorf("url: %w", err)
 	}
