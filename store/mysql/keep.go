@@ -42,10 +42,21 @@ func (s *Store) Promote(ctx context.Context, limit int) (promoted int, err error
 			return c.query(ctx, "COMMIT")
 		}
 		refs := refList(due)
-		return c.query(ctx, bind(s.sql.promote, refs)+";"+bind(s.sql.drop, refs)+commit, func(v row) error {
-			promoted = int(integer(v[0]))
-			return nil
-		})
+		locked := map[int64]bool{}
+		err = c.query(ctx, bind(s.sql.lockDue, refs), func(v row) error { locked[integer(v[0])] = true; return nil })
+		if err != nil {
+			return err
+		}
+		var moves []statement
+		for _, ref := range due {
+			if locked[ref.ID.Int()] {
+				moves = append(moves, statement{text: bind(s.sql.promote, ref.ID.Int())})
+			}
+		}
+		return c.queryAll(ctx, "", append(moves, statement{text: queryForgetPromoted}, statement{
+			text: bind(s.sql.drop, refs) + commit,
+			read: func(v row) error { promoted = int(integer(v[0])); return nil },
+		}))
 	})
 	if err != nil {
 		return 0, wrap("promote", err)

@@ -11,7 +11,7 @@ type queries struct {
 	heldRows, keyless, keylessState     string
 	unheld, chosen, heldKeys            string
 	keep, drop, mark, bury              string
-	scheduled, promote                  string
+	scheduled, lockDue, promote         string
 	oldDelivered, oldDead               string
 	pruneDelivered, pruneDead           string
 	lockRelays, lockMutex, rivals, join string
@@ -34,7 +34,7 @@ func newQueries(c Config) queries {
 		heldRows: x(queryHeldRows), keyless: x(queryKeyless), keylessState: x(queryKeylessState),
 		unheld: x(queryUnheld), chosen: x(queryChosen), heldKeys: x(queryHeldKeys),
 		keep: x(queryKeep), drop: x(queryDrop), mark: x(queryMark), bury: x(queryBury),
-		scheduled: x(queryScheduled), promote: x(queryPromote),
+		scheduled: x(queryScheduled), lockDue: x(queryLockDue), promote: x(queryPromote),
 		oldDelivered: x(queryOldDelivered), oldDead: x(queryOldDead),
 		pruneDelivered: x(queryPruneDelivered), pruneDead: x(queryPruneDead),
 		lockRelays: x(queryLockRelays), lockMutex: x(queryLockMutex), rivals: x(queryRivals), join: x(queryJoin),

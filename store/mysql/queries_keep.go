@@ -10,19 +10,36 @@ const queryScheduled = `
 SELECT o.id, o.event_id, o.generation FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
 WHERE o.state = 1 AND o.due_at <= UTC_TIMESTAMP(6) ORDER BY o.due_at, o.id LIMIT ?`
 
-// queryPromote gives rows a new place, in the order in which they fell due: the server
-// draws ids as it inserts.
+// queryLockDue locks the rows to promote, and lists those that are still there.
 //
 // Index: the primary key. Locks: the named rows, in their order and without SKIP LOCKED: a
 // second promoter that passed over the first one's rows could give the later event of a
 // key the lower id.
 //
 // refs.
-const queryPromote = "\nINSERT INTO {{outbox}} (event_id, generation, topic, `key`, type, schema_version, subject_version, payload,\n" +
+const queryLockDue = "\nSELECT o.id FROM " + named + lockNamed
+
+// queryPromote copies one locked row to a new id.
+//
+// It is no INSERT … SELECT, for which InnoDB holds the table's AUTO-INC lock and so blocks
+// every writer, unless innodb_autoinc_lock_mode is 2; MariaDB's default is 1. The row passes
+// through session variables, so its payload stays on the server.
+//
+// Index: the primary key. Locks: the new row.
+//
+// id.
+const queryPromote = "\nSELECT event_id, generation, topic, `key`, type, schema_version, subject_version, payload,\n" +
+	"	content_type, headers, created_at, GREATEST(available_at, UTC_TIMESTAMP(6)), available_at, attempts, last_error\n" +
+	"INTO " + promotedRow + " FROM {{outbox}} WHERE id = ?;\n" +
+	"INSERT INTO {{outbox}} (event_id, generation, topic, `key`, type, schema_version, subject_version, payload,\n" +
 	"	content_type, headers, created_at, queued_at, available_at, attempts, last_error)\n" +
-	"SELECT o.event_id, o.generation, o.topic, o.`key`, o.type, o.schema_version, o.subject_version, o.payload,\n" +
-	"	o.content_type, o.headers, o.created_at, GREATEST(o.available_at, UTC_TIMESTAMP(6)), o.available_at, o.attempts, o.last_error\n" +
-	"FROM " + named + " ORDER BY o.available_at, o.id" + lockNamed
+	"VALUES (" + promotedRow + ")"
+
+const promotedRow = "@event_id, @generation, @topic, @event_key, @type, @schema_version, @subject_version, @payload,\n" +
+	"	@content_type, @headers, @created_at, @queued_at, @available_at, @attempts, @last_error"
+
+// queryForgetPromoted frees the memory of the last row.
+const queryForgetPromoted = `SET @payload = NULL, @headers = NULL`
 
 // queryOldDelivered and queryOldDead look whether there is anything to remove, which
 // takes no lock. Index: the history's primary key, outbox_dead_died.

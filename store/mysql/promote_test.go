@@ -1,0 +1,67 @@
+package mysql
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+// A trigger stops the promotion in the middle of its INSERT, while a writer inserts.
+func TestPromote_BlocksNoWriter(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{Prefix: "gated"})
+		store := s.open(t)
+		s.Exec(t, "INSERT INTO {{outbox}} (topic, queued_at, available_at) VALUES ('later', '2020-01-01', '2020-01-02')")
+		s.Exec(t, "CREATE TRIGGER gate AFTER INSERT ON {{outbox}} FOR EACH ROW SET @gate = IF(NEW.topic = 'later', GET_LOCK(DATABASE(), 600), 0)")
+		gate, err := s.DB.Conn(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer gate.Close()
+		if _, err := gate.ExecContext(t.Context(), "DO GET_LOCK(DATABASE(), 0)"); err != nil {
+			t.Fatal(err)
+		}
+		done := make(chan error, 1)
+		go func() { _, err := store.Promote(t.Context(), 10); done <- err }()
+		eventually(t, "the promotion waits", func() bool {
+			return s.Count(t, "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE DB = DATABASE() AND STATE = 'User lock'") == 1
+		})
+		for _, statement := range []string{"SET innodb_lock_wait_timeout = 1", "INSERT INTO gated (topic) VALUES ('now')", "DO RELEASE_LOCK(DATABASE())"} {
+			if _, err := gate.ExecContext(t.Context(), statement); err != nil {
+				t.Errorf("%s: %v", statement, err)
+			}
+		}
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestPromote_KeepsEveryValue(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{})
+		store := s.open(t)
+		// Each event is there twice, due at once and scheduled. NULLs follow values.
+		for _, queued := range []string{"'2020-01-03'", "'2020-01-01'"} {
+			s.Exec(t, "INSERT INTO {{outbox}} (event_id, generation, topic, `key`, type, schema_version, subject_version, payload, headers, attempts, last_error, created_at, queued_at, available_at) VALUES "+
+				`('00000000-0000-7000-8000-000000000001', 2, 't', 'ké ', 'ty🙂', 3, 9007199254740993, CONCAT(x'00ff', REPEAT('x', 100000)), '{"a": "é"}', 4, 'e', '2019-01-01 00:00:00.123456', `+queued+`, '2020-01-02 00:00:00.000001'),
+				('00000000-0000-7000-8000-000000000002', 0, 't', '', NULL, NULL, NULL, NULL, NULL, 0, NULL, '2019-01-01', `+queued+`, '2020-01-02 00:00:01'),
+				('00000000-0000-7000-8000-000000000003', 0, 't', '', '', NULL, NULL, '', NULL, 0, NULL, '2019-01-01', `+queued+`, '2020-01-02 00:00:02')`)
+		}
+		if n, err := store.Promote(t.Context(), 10); n != 3 || err != nil {
+			t.Fatalf("promoted %d of 3, %v", n, err)
+		}
+		f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 10, Bytes: 1 << 20})
+		if err != nil || len(f.Rows) != 6 {
+			t.Fatalf("%d of 6 rows, %v", len(f.Rows), err)
+		}
+		for i, want := range f.Rows[:3] {
+			got := f.Rows[i+3]
+			if got.ID, got.Queued = want.ID, want.Queued; !reflect.DeepEqual(got, want) {
+				t.Errorf("event %d changed in the promotion", i+1)
+			}
+		}
+	})
+}
