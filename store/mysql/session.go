@@ -38,6 +38,8 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 		return nil, fmt.Errorf("url: %w", err)
 	}
 	cfg.Timeout, cfg.Logger = c.cfg.ConnectTimeout, silent{}
+	// The driver ignores contexts while it discards the rest of an answer.
+	cfg.ReadTimeout = c.cfg.StatementTimeout + c.cfg.ConnectTimeout
 	// ClientFoundRows: a row that a mark leaves as it was has been found all the same.
 	cfg.MultiStatements, cfg.ClientFoundRows = true, true
 	cfg.ConnectionAttributes = "program_name:postrider"
