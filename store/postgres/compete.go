@@ -32,6 +32,7 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 	claim := statement{
 		sql:    s.sql.compete,
 		params: []param{int4Param(int32(min(max(limit, 1), 1<<20))), texts(without)},
+		fields: eventFields(0),
 		row: func(v [][]byte) error {
 			rows = append(rows, relay.Row{})
 			return d.row(v, &rows[len(rows)-1])

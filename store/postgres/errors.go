@@ -44,7 +44,7 @@ func isStale(err error) bool {
 	if err == nil {
 		return false
 	}
-	if errors.Is(err, errNotPrimary) {
+	if errors.Is(err, errNotPrimary) || isOutdatedPlan(err) {
 		return true
 	}
 	switch state := sqlState(err); state {

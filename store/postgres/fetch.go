@@ -38,9 +38,9 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 		return relay.Fetched{}, errNotOpen
 	}
 	reader := fetchReader{limit: q.Rows, written: s.lineage.reached()}
-	st := statement{sql: open.fetch[fetchKind(q)], params: s.fetchParams(q, open), row: reader.read}
+	st := statement{sql: open.fetch[fetchKind(q)], params: s.fetchParams(q, open), fields: eventFields(1), row: reader.read}
 	if err := s.run(ctx, fetchSettings, st); err != nil {
-		return relay.Fetched{}, wrap("fetch", err)
+		return relay.Fetched{}, wrap("fetch", s.blameColumn(ctx, err))
 	}
 	if err := reader.finish(s, q); err != nil {
 		return relay.Fetched{}, wrap("fetch", err)

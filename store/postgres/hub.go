@@ -13,8 +13,8 @@ const DefaultHub = "postrider"
 //
 // A note is only ever inserted, so that no writer waits for another, and vacuum does
 // not shorten the table, for which it would lock them all out. The doorbell is that of
-// the hub's own outbox. It is looked up by to_regclass: should somebody drop it, the
-// writers of all schemas must go on.
+// the hub's own outbox. Its errors are ignored: should somebody drop it or change its
+// owner, the writers of all schemas must go on.
 const createHub = `CREATE TABLE IF NOT EXISTS {{outbox_note}} (
     pending     boolean NOT NULL DEFAULT true,
     schema_name text COLLATE "C" NOT NULL,
@@ -25,10 +25,14 @@ CREATE OR REPLACE FUNCTION {{outbox_noting}}() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $postrider$
 BEGIN
     INSERT INTO {{outbox_note}} (schema_name) VALUES (TG_TABLE_SCHEMA);
-    IF TG_OP = 'INSERT' AND pg_sequence_last_value(to_regclass($name${{bell}}$name$))
-            - date_part('epoch', clock_timestamp()) * 1000 BETWEEN 0 AND 2000 THEN
-        PERFORM pg_notify(concat('postrider_', to_regclass($name${{outbox}}$name$)::oid), '');
-    END IF;
+    BEGIN
+        IF TG_OP = 'INSERT' AND pg_sequence_last_value(to_regclass($name${{bell}}$name$))
+                - date_part('epoch', clock_timestamp()) * 1000 BETWEEN 0 AND 2000 THEN
+            PERFORM pg_notify(concat('postrider_', to_regclass($name${{outbox}}$name$)::oid), '');
+        END IF;
+    EXCEPTION WHEN OTHERS THEN
+        RETURN NULL;
+    END;
     RETURN NULL;
 END $postrider$;
 `

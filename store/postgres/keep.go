@@ -35,7 +35,8 @@ func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
 }
 
 // Keep implements relay.Store. One call empties at most one part of the history
-// and removes at most 5,000 dead letters.
+// and removes at most 5,000 dead letters. Where the server has standbys, it deletes
+// about 5,000 expired rows of each part instead.
 //
 // Kept.Removed counts the rows of an emptied part by the server's estimate.
 func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
@@ -57,6 +58,12 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 func (s *Store) keepHistory(ctx context.Context) (relay.Kept, error) {
 	retention := max(s.cfg.Retention, 0) // NoRetention: whatever an earlier configuration kept
 	age := int8Param(retention.Microseconds())
+	switch standbys, err := s.hasStandbys(ctx); {
+	case err != nil:
+		return relay.Kept{}, err
+	case standbys:
+		return s.deleteHistory(ctx, age)
+	}
 	slot := -1
 	look := statement{sql: s.sql.ringState, params: []param{age}, row: func(v [][]byte) error {
 		slot = int(int4Value(v[0]))

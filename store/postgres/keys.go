@@ -37,6 +37,7 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 	allowed := make([]int, len(keys)) // rows before the bytes ran out
 	var d decoder
 	st := s.readKeysStatement(keys, limit)
+	st.fields = eventFields(7)
 	st.row = func(v [][]byte) error {
 		place := int(int4Value(v[1])) - 1
 		if place < 0 || place >= len(out) {

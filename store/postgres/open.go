@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/seeds"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -17,8 +18,8 @@ const minVersion = 140000
 //
 // Final errors (relay.Misconfigured) are: a server before version 14, a missing,
 // foreign or partly missing set of tables, a schema outside this release's ±1,
-// missing rights and row-level security. All else is to be tried again: an
-// unreachable server, a refused password, a missing database, a server that is
+// missing rights and row-level security that hides rows. All else is to be tried
+// again: an unreachable server, a refused password, a missing database, a server that is
 // read-only or in recovery.
 func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	s.proof.forget()
@@ -44,7 +45,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	if err := s.checkTables(facts, tables); err != nil {
 		return relay.Server{}, relay.Misconfigured(err)
 	}
-	version, err := s.schemaVersion(ctx)
+	version, lanes, err := s.schemaVersion(ctx)
 	if err != nil {
 		return relay.Server{}, err
 	}
@@ -60,6 +61,9 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 
 		cached: table.cache > 1,
 	}
+	for _, t := range tables {
+		open.secured = open.secured || t.secured
+	}
 	open.noBell = s.noBell(facts, tables)
 	open.bell = open.noBell == ""
 	s.opened.Store(open)
@@ -68,7 +72,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 		Describe: "PostgreSQL " + facts.Name,
 		Schema:   version,
 		Lanes:    open.utf8,
-		Findings: s.findings(facts, table, open),
+		Findings: append(s.findings(facts, table, open), seeds.Lanes(s.cfg.expand("{{lane}}"), lanes, 256)...),
 	}, nil
 }
 
@@ -95,25 +99,24 @@ func (s *Store) serverFacts(ctx context.Context) (facts serverFacts, err error) 
 	return facts, err
 }
 
-// schemaVersion reads and checks the version of our tables.
-func (s *Store) schemaVersion(ctx context.Context) (int, error) {
-	version := 0
-	err := s.run(ctx, nil, statement{sql: s.cfg.expand(queryVersion), row: func(v [][]byte) error {
-		version = int(int4Value(v[0]))
+// schemaVersion reads and checks the version of our tables, and counts the lanes.
+func (s *Store) schemaVersion(ctx context.Context) (version int, lanes int64, err error) {
+	err = s.run(ctx, nil, statement{sql: s.cfg.expand(queryVersion), row: func(v [][]byte) error {
+		version, lanes = int(int4Value(v[0])), int8Value(v[1])
 		return nil
 	}})
 	if err != nil {
-		return 0, wrap("open", err)
+		return 0, 0, wrap("open", err)
 	}
 	if version < outbox.SchemaVersion-1 || version > outbox.SchemaVersion+1 {
 		hint := `run "postrider migrate up"`
 		if version > outbox.SchemaVersion {
 			hint = "use a newer release of postrider"
 		}
-		return 0, relay.Misconfigured(relay.Hint(
+		return 0, 0, relay.Misconfigured(relay.Hint(
 			fmt.Errorf("tables of version %d: this release works with %d to %d", version, max(outbox.SchemaVersion-1, 1), outbox.SchemaVersion+1), hint))
 	}
-	return version, nil
+	return version, lanes, nil
 }
 
 // identify finds the first of the identities that the role may ask for.

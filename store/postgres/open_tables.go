@@ -14,7 +14,8 @@ type table struct {
 	oid         int64
 	kind        string
 	persistence string
-	secured     bool // row-level security applies to us
+	secured     bool   // row-level security applies to us
+	restricted  string // the commands that it limits
 	columns     string
 	rights      string
 	bell        bool
@@ -64,6 +65,7 @@ func (s *Store) describeTables(ctx context.Context) (map[string]table, error) {
 			out[string(v[0])] = table{
 				oid: int8Value(v[1]), kind: string(v[2]), persistence: string(v[3]), secured: boolValue(v[4]),
 				columns: string(v[5]), rights: string(v[6]), bell: boolValue(v[7]), cache: int8Value(v[8]),
+				restricted: string(v[9]),
 			}
 			return nil
 		},
@@ -97,10 +99,6 @@ func (s *Store) checkTables(facts serverFacts, tables map[string]table) error {
 		return relay.Hint(fmt.Errorf("table %s: not an outbox of postrider (no column %s)", s.cfg.expand("{{outbox}}"), lacks),
 			`"postrider adopt" maps an existing table, "--prefix" makes new ones beside it`)
 	}
-	if own.secured {
-		return relay.Hint(fmt.Errorf("table %s: row-level security hides rows from role %q", s.cfg.expand("{{outbox}}"), facts.Role),
-			"ALTER ROLE … BYPASSRLS, or DISABLE ROW LEVEL SECURITY on the table")
-	}
 	for _, n := range needs() {
 		t, ok := tables[s.cfg.bare("{{name:"+n.token+"}}")]
 		name := s.cfg.expand("{{" + n.token + "}}")
@@ -110,8 +108,8 @@ func (s *Store) checkTables(facts serverFacts, tables map[string]table) error {
 		if n.optional() {
 			continue
 		}
-		if t.secured {
-			return relay.Hint(fmt.Errorf("table %s: row-level security hides rows from role %q", name, facts.Role), "ALTER ROLE … BYPASSRLS")
+		if n.restricts(t.restricted) {
+			return errRestricted(name, facts.Role)
 		}
 		for right := range strings.SplitSeq(n.rights, ",") {
 			if !t.may(right) {
@@ -126,6 +124,10 @@ func (t table) lacksColumns() string {
 	have := make(map[string]bool)
 	for c := range strings.SplitSeq(t.columns, ",") {
 		have[c] = true
+	}
+	// The relay writes no new value to these two, so a length limit cannot fail it.
+	for _, name := range []string{"type", "content_type"} {
+		have[name+" text"] = have[name+" text"] || have[name+" character varying"]
 	}
 	for _, c := range outboxColumns {
 		if !have[c] {

@@ -71,6 +71,7 @@ func (s *Store) runOn(ctx context.Context, conn *pgxpool.Conn, settings []settin
 	all := make([]statement, 0, len(list)+3)
 	all = append(all, begin, s.configure(settings))
 	all = append(all, list...)
+	all = append(all, s.guards...)
 	if direct {
 		if err := name(ctx, pg, all[1], all[1:]); err != nil {
 			return err

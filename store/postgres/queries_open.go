@@ -1,5 +1,7 @@
 package postgres
 
+import "github.com/postrider/postrider/internal/pgpolicy"
+
 // queryServer asks what is connected to. Nothing of ours is touched, so it works
 // in an empty database and on a standby.
 const queryServer = `
@@ -35,12 +37,13 @@ SELECT c.relname::text, c.oid::bigint, c.relkind::text, c.relpersistence::text,
 		CASE WHEN has_table_privilege(c.oid, 'TRUNCATE') THEN 'TRUNCATE' END) END,
 	EXISTS (SELECT FROM pg_trigger t WHERE t.tgrelid = c.oid AND t.tgname = $3::text AND t.tgenabled IN ('O', 'A')),
 	coalesce((SELECT max(q.seqcache) FROM pg_sequence q JOIN pg_depend d ON d.classid = 'pg_class'::regclass AND d.objid = q.seqrelid
-		WHERE d.refclassid = 'pg_class'::regclass AND d.refobjid = c.oid AND d.deptype IN ('a', 'i')), 1)::bigint
+		WHERE d.refclassid = 'pg_class'::regclass AND d.refobjid = c.oid AND d.deptype IN ('a', 'i')), 1)::bigint,
+	` + pgpolicy.Restricted + `
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE n.nspname = $1::text AND c.relname = ANY($2::text[])`
 
-// queryVersion is the version of our tables.
-const queryVersion = `SELECT max(version)::int FROM {{version}}`
+// queryVersion is the version of our tables, and the number of lanes.
+const queryVersion = `SELECT max(version)::int, (SELECT count(*) FROM {{lane}}) FROM {{version}}`
 
 // Ways to tell this server and this history from others, the first that the
 // role may run: the cluster's system identifier and the timeline that is being

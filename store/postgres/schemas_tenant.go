@@ -125,13 +125,14 @@ func (s *Schemas) storeOf(ctx context.Context, t *tenant) (*Store, error) {
 	}
 	store.pool.Store(pool)
 	store.unnamed.Store(s.hub.unnamed.Load())
-	// A policy that comes later must be an error: an outbox that looks empty loses its note.
-	store.always = []setting{{"lock_timeout", milliseconds(s.cfg.LockTimeout)}, {"row_security", "off"}}
+	store.always = []setting{{"lock_timeout", milliseconds(s.cfg.LockTimeout)}}
 	store.sql.bury = strings.ReplaceAll(store.sql.bury, c.expand("{{relay}}"), s.hub.cfg.expand("{{relay}}"))
 	server, err := store.Open(ctx)
 	if err != nil {
 		return nil, err
 	}
+	// A policy that comes later must be an error: an outbox that looks empty loses its note.
+	store.guardPolicies()
 	// Its fetch says which table it has read and, in the hub's terms, on which server: see fetchFrom.
 	open := store.opened.Load()
 	open.fetch = fetchSQL(c.Names, "to_regclass("+literal(c.expand("{{outbox}}"))+")::oid || ' ' || split_part("+hub.identity+", '@', 1)")

@@ -21,6 +21,11 @@ type Store struct {
 
 	// always are settings of every transaction, above its own.
 	always []setting
+	// guards are statements that end every transaction, see guardPolicies.
+	guards []statement
+
+	// standbys says that the server has had a standby, see hasStandbys.
+	standbys atomic.Bool
 
 	// unnamed says that prepared statements do not last here.
 	unnamed atomic.Bool
@@ -50,6 +55,8 @@ type opened struct {
 	// cached says that sessions keep ids in store, so that low ones may come at any
 	// time: no floor can be proven.
 	cached bool
+	// secured says that row-level security applies to one of the tables.
+	secured bool
 }
 
 var (

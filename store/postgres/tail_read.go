@@ -161,7 +161,9 @@ func (r *logReader) describe(m *pglogrepl.RelationMessage) error {
 	r.relation, r.columns = m.RelationID, nil
 	for i, name := range strings.Split(rowColumns, ",") {
 		name = strings.TrimPrefix(strings.TrimSpace(name), "o.")
-		at := slices.IndexFunc(m.Columns, func(c *pglogrepl.RelationMessageColumn) bool { return c.Name == name && c.DataType == rowTypes[i] })
+		at := slices.IndexFunc(m.Columns, func(c *pglogrepl.RelationMessageColumn) bool {
+			return c.Name == name && decodes(rowTypes[i], c.DataType)
+		})
 		if at < 0 {
 			return fmt.Errorf("column %s is missing or of another type: %w", name, errResult)
 		}

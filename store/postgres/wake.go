@@ -109,13 +109,26 @@ func (s *Store) Listen(ctx context.Context, ring func()) error {
 	}
 	ring()
 	for {
-		if err := pg.WaitForNotification(ctx); err != nil {
+		if err := s.await(ctx, pg); err != nil {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
 			return wrap("listen", err)
 		}
 	}
+}
+
+// await waits for a notification. If none comes for a third of the statement timeout, it pings
+// the server: a connection that a firewall has dropped looks like an idle one.
+func (s *Store) await(ctx context.Context, pg *pgconn.PgConn) error {
+	waiting, cancel := context.WithTimeout(ctx, s.cfg.StatementTimeout/3)
+	defer cancel()
+	if err := pg.WaitForNotification(waiting); err == nil || waiting.Err() == nil || ctx.Err() != nil {
+		return err
+	}
+	pinging, cancel := context.WithTimeout(ctx, s.cfg.ConnectTimeout)
+	defer cancel()
+	return pg.Ping(pinging)
 }
 
 // proveEcho listens on the channel and on one of its own, and waits for the

@@ -1,0 +1,61 @@
+package postgres
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/internal/pgpolicy"
+	"github.com/postrider/postrider/relay"
+)
+
+// restricts reports whether row-level security limits one of the commands that n needs.
+// restricted is the value of pgpolicy.Restricted.
+func (n need) restricts(restricted string) bool {
+	return slices.ContainsFunc(strings.Split(n.rights, ","), func(right string) bool {
+		return slices.Contains(strings.Split(restricted, ","), right)
+	})
+}
+
+func errRestricted(table, role string) error {
+	return relay.Hint(fmt.Errorf("table %s: row-level security hides rows from role %q", table, role),
+		fmt.Sprintf("CREATE POLICY postrider ON %s TO %s USING (true), with no restrictive policy for that role; or ALTER ROLE … BYPASSRLS", table, identifier(role)))
+}
+
+// queryRestricted lists the tables of the given names to which row-level security applies.
+//
+// $1 schema, $2 names.
+const queryRestricted = `
+SELECT c.relname::text, ` + pgpolicy.Restricted + `, current_user::text
+FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+WHERE n.nspname = $1::text AND c.relname = ANY($2::text[]) AND c.relrowsecurity`
+
+// guardPolicies makes every later transaction fail if a policy hides rows. It must be called
+// after Open and before the store is shared.
+//
+// Without row-level security the server does that itself, under row_security = off. That
+// setting also refuses a policy that shows every row, so with policies each transaction
+// ends by reading them again.
+func (s *Store) guardPolicies() {
+	if !s.opened.Load().secured {
+		s.always = append(s.always, setting{"row_security", "off"})
+		return
+	}
+	byName := map[string]need{}
+	var names []string
+	for _, n := range needs() {
+		if !n.optional() {
+			name := s.cfg.bare("{{name:" + n.token + "}}")
+			byName[name], names = n, append(names, name)
+		}
+	}
+	s.guards = []statement{{
+		sql: queryRestricted, params: []param{textParam(s.cfg.Names.Schema), texts(names)},
+		row: func(v [][]byte) error {
+			if n := byName[string(v[0])]; n.restricts(string(v[1])) {
+				return relay.Misconfigured(errRestricted(s.cfg.expand("{{"+n.token+"}}"), string(v[2])))
+			}
+			return nil
+		},
+	}}
+}
