@@ -9,6 +9,7 @@ import (
 )
 
 var postgresChecks = []check{
+	{name: "exposure", run: (*exam).postgresExposure},
 	{name: "rights", run: (*exam).postgresRights, ofTables: true},
 	{name: "indexes", run: (*exam).postgresIndexes, ofTables: true},
 	{name: "vacuum", run: (*exam).postgresVacuum, ofTables: true},
@@ -119,5 +120,24 @@ SELECT current_setting('max_prepared_transactions')::int > 0
 	if twoPhase && e.Doorbell {
 		e.find(Note, "if writers use it, set doorbell: off", "the server allows two-phase commit, and a transaction that rang the doorbell cannot be prepared")
 	}
-	return err
+	if err != nil || !e.Doorbell {
+		return err
+	}
+	return e.postgresDoorbellOwner(ctx)
+}
+
+// postgresDoorbellOwner finds a trigger function that cannot read its sequence, as after a
+// change of owner that left the function out.
+func (e *exam) postgresDoorbellOwner(ctx context.Context) error {
+	const query = postgresFamily + `
+SELECT p.oid::regprocedure::text, p.proowner::regrole::text, s.relowner::regrole::text
+FROM family f JOIN pg_class c USING (oid) JOIN pg_trigger t ON t.tgrelid = f.oid AND t.tgname = $3 JOIN pg_proc p ON p.oid = t.tgfoid
+	JOIN pg_class s ON s.relnamespace = c.relnamespace AND s.relname = $3
+WHERE CASE WHEN s.relkind = 'S' THEN
+	NOT (has_schema_privilege(p.proowner, s.relnamespace, 'USAGE') AND has_sequence_privilege(p.proowner, s.oid, 'SELECT, USAGE')) END`
+	var function, owner, rightful string
+	return e.each(ctx, query, []any{e.Names.Schema, e.table(), e.Names.Prefix + "_bell"}, []any{&function, &owner, &rightful}, func() {
+		e.find(Action, "ALTER FUNCTION "+function+" OWNER TO "+rightful,
+			"function %s runs as role %s, which cannot read the doorbell's sequence: an idle relay is not woken", function, owner)
+	})
 }
