@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,12 +24,14 @@ func (c *command) migrate() *cobra.Command {
 			Short: "Make the tables, or bring them to this version",
 			Long: `Make the tables, or bring them to this version. Needs the rights of their owner;
 a relay does not. Waits at most 3 s for a lock, so that no writer waits behind it.
-Running it twice, or twice at once, does no harm.`,
+Running it twice, or twice at once, does no harm. It also restores the seed rows that
+a schema-only dump or a test cleaner leaves out.`,
 			Args: cobra.NoArgs,
 			RunE: c.eachMigrator(true, func(cmd *cobra.Command, m *migrate.Migrator, name string) error {
 				ran, err := m.Up(cmd.Context())
 				if err == nil {
 					c.report(name, "ran", ran, "nothing to do")
+					c.warnOfExposure(cmd.Context(), m, name)
 				}
 				return err
 			}),
@@ -86,6 +89,17 @@ func (c *command) eachMigrator(create bool, do func(*cobra.Command, *migrate.Mig
 			}
 			return nil
 		})
+	}
+}
+
+// warnOfExposure names the roles that can use the tables through default privileges.
+func (c *command) warnOfExposure(ctx context.Context, m *migrate.Migrator, database string) {
+	findings, err := m.Exposure(ctx)
+	if err != nil {
+		fmt.Fprintf(c.stderr, "warning: database %q: privileges not checked: %s\n", database, c.secrets.Scrub(oneLine(err.Error())))
+	}
+	for _, f := range findings {
+		fmt.Fprintf(c.stderr, "warning: database %q: %s\nhint: %s\n", database, oneLine(f.Problem), oneLine(f.Hint))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/seeds"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -36,7 +37,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	if err != nil {
 		return relay.Server{}, wrap("open", err)
 	}
-	version, err := s.schemaVersion(ctx)
+	version, lanes, err := s.schemaVersion(ctx)
 	if err != nil {
 		return relay.Server{}, wrap("open", err)
 	}
@@ -46,7 +47,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 		Describe: f.product.name + " " + f.version,
 		Schema:   version,
 		Lanes:    true,
-		Findings: f.findings(),
+		Findings: append(f.findings(), seeds.Lanes(s.cfg.expand("{{lane}}"), lanes, 256)...),
 	}, nil
 }
 
@@ -102,16 +103,16 @@ func (s *Store) probe(ctx context.Context, n need, right string) error {
 	return err
 }
 
-// schemaVersion reads and checks the version of our tables.
-func (s *Store) schemaVersion(ctx context.Context) (version int, err error) {
-	err = s.run(ctx, work, s.sql.version, func(v row) error { version = int(integer(v[0])); return nil })
+// schemaVersion reads and checks the version of our tables, and counts the lanes.
+func (s *Store) schemaVersion(ctx context.Context) (version int, lanes int64, err error) {
+	err = s.run(ctx, work, s.sql.version, func(v row) error { version, lanes = int(integer(v[0])), integer(v[1]); return nil })
 	if err != nil || version >= outbox.SchemaVersion-1 && version <= outbox.SchemaVersion+1 {
-		return version, err
+		return version, lanes, err
 	}
 	hint := migrateUp
 	if version > outbox.SchemaVersion {
 		hint = "use a newer release of postrider"
 	}
-	return 0, relay.Misconfigured(relay.Hint(
+	return 0, 0, relay.Misconfigured(relay.Hint(
 		fmt.Errorf("tables of version %d: this release works with %d to %d", version, max(outbox.SchemaVersion-1, 1), outbox.SchemaVersion+1), hint))
 }

@@ -5,9 +5,9 @@ const queryServer = `
 SELECT VERSION();
 SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'binlog_format', 'read_only', 'auto_increment_increment', 'innodb_flush_log_at_trx_commit', 'sync_binlog')`
 
-// queryVersion is the version of our tables.
+// queryVersion is the version of our tables, and the number of lanes.
 const queryVersion = `
-SELECT MAX(version) FROM {{version}}`
+SELECT COALESCE(MAX(version), 0), (SELECT COUNT(*) FROM {{lane}}) FROM {{version}}`
 
 // queryColumns describes the outbox, as far as the user has any right on it.
 //

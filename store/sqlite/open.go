@@ -12,6 +12,7 @@ import (
 
 	sqlite3 "modernc.org/sqlite/lib"
 
+	"github.com/postrider/postrider/internal/seeds"
 	"github.com/postrider/postrider/internal/sqlitefile"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -39,7 +40,11 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 		if err != nil {
 			return err
 		}
-		server.Schema = version
+		var lanes int64
+		if err := tx.QueryRowContext(ctx, s.sql(selectLaneCount)).Scan(&lanes); err != nil {
+			return err
+		}
+		server.Schema, server.Findings = version, seeds.Lanes(s.sql("{{lane}}"), lanes, 1)
 		_, err = s.witness(ctx, tx, before)
 		return err
 	})

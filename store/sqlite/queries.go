@@ -36,6 +36,7 @@ const (
 	selectFile          = `SELECT file FROM pragma_database_list WHERE name = 'main'`
 	selectObjects       = `SELECT name, coalesce(sql, '') FROM main.sqlite_schema WHERE type IN ('table', 'index')`
 	selectColumns       = `SELECT name FROM pragma_table_info(?1)`
+	selectLaneCount     = `SELECT count(*) FROM {{lane}}`
 	selectSchemaVersion = `SELECT coalesce(max(version), 0) FROM {{version}}`
 )
 

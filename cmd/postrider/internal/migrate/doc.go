@@ -19,5 +19,6 @@
 //
 // The record lies in <prefix>_schema beside the tables, so that several outboxes
 // share a database and the record goes where the tables go. Tables that were
-// made with another tool have no record here; Up says so.
+// made with another tool have no record here: Status reads the catalog for them,
+// and Up only restores their seed rows.
 package migrate

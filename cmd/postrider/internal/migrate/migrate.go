@@ -13,6 +13,7 @@ import (
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/database"
 
+	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -73,7 +74,14 @@ func (m *Migrator) Up(ctx context.Context) (ran []string, err error) {
 		if err := m.makeHub(ctx); err != nil {
 			return err
 		}
-		if ran, err = m.up(ctx); err == nil && m.hub != "" {
+		restored, err := m.restoreSeeds(ctx)
+		if err != nil {
+			return err
+		}
+		if ran, err = m.up(ctx, restored); restored {
+			ran = slices.Insert(ran, 0, seedRows)
+		}
+		if err == nil && m.hub != "" {
 			ran, err = m.attach(ctx, ran)
 		}
 		if err == nil && m.publication != nil {
@@ -84,7 +92,9 @@ func (m *Migrator) Up(ctx context.Context) (ran []string, err error) {
 	return ran, m.explain(ctx, err)
 }
 
-func (m *Migrator) up(ctx context.Context) ([]string, error) {
+// up runs the migrations that are not recorded. Tables of another tool are refused, unless
+// they only lacked the seed rows that were just restored.
+func (m *Migrator) up(ctx context.Context, restored bool) ([]string, error) {
 	for last := -1; ; {
 		f, err := m.look(ctx)
 		if err != nil {
@@ -95,6 +105,10 @@ func (m *Migrator) up(ctx context.Context) ([]string, error) {
 			return nil, err
 		}
 		if err := m.refuseForeign(f, applied); err != nil {
+			states, _ := m.migrations(ctx, f) // without them the refusal stands
+			if restored && len(states) > 0 && !slices.ContainsFunc(states, func(s State) bool { return !s.Applied }) {
+				return nil, nil
+			}
 			return nil, err
 		}
 		var skip []int64
@@ -163,6 +177,9 @@ func (m *Migrator) Down(ctx context.Context) (ran []string, err error) {
 func (m *Migrator) down(ctx context.Context) ([]string, error) {
 	f, err := m.look(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if _, err := m.restoreRecord(ctx, f); err != nil {
 		return nil, err
 	}
 	applied, err := m.record.versions(ctx, m.db, f.record)
@@ -236,13 +253,9 @@ func errLoss(what string) error {
 		`deliver them ("postrider relay --once") or remove them from the tables first`)
 }
 
-// Status lists the migrations.
-func (m *Migrator) Status(ctx context.Context) ([]State, error) {
-	f, err := m.look(ctx)
-	if err != nil {
-		return nil, err
-	}
-	applied, err := m.record.versions(ctx, m.db, f.record)
+// migrations lists the numbered migrations.
+func (m *Migrator) migrations(ctx context.Context, f found) ([]State, error) {
+	applied, _, err := m.applied(ctx, f)
 	if err != nil {
 		return nil, err
 	}
@@ -254,6 +267,26 @@ func (m *Migrator) Status(ctx context.Context) ([]State, error) {
 	for _, s := range p.ListSources() {
 		done := applied[s.Version] || s.Version == inboxVersion && f.inboxOurs
 		states = append(states, State{Version: s.Version, Name: baseName(s.Path), Applied: done})
+	}
+	return states, nil
+}
+
+// Status lists the migrations, and the seed rows if some are missing.
+func (m *Migrator) Status(ctx context.Context) ([]State, error) {
+	f, err := m.look(ctx)
+	if err != nil {
+		return nil, err
+	}
+	states, err := m.migrations(ctx, f)
+	if err != nil {
+		return nil, err
+	}
+	lanes, version, err := m.missingSeeds(ctx, f)
+	if err != nil {
+		return nil, err
+	}
+	if lanes || version {
+		states = append(states, State{Name: seedRows})
 	}
 	if m.hub != "" {
 		is, _, err := m.attached(ctx)
@@ -285,4 +318,12 @@ func reason(err error) error {
 		return fmt.Errorf("migration %s: %w", baseName(partial.Failed.Source.Path), partial.Err)
 	}
 	return err
+}
+
+// Exposure finds the roles that default privileges have given the tables (PostgreSQL).
+func (m *Migrator) Exposure(ctx context.Context) ([]doctor.Finding, error) {
+	if m.dialect != outbox.Postgres {
+		return nil, nil
+	}
+	return doctor.Exposure(ctx, m.db, m.names)
 }

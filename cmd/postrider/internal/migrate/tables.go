@@ -22,7 +22,14 @@ type found struct {
 	// inbox says that there is a table of the inbox's name; inboxOurs that it has
 	// the inbox's columns.
 	inbox, inboxOurs bool
+	// has says whether there is a table, by its token.
+	has func(token string) bool
+	// ours says that the lanes and the version have Postrider's columns.
+	ours bool
 }
+
+// complete reports whether the first migration has made all its tables.
+func (f found) complete() bool { return f.ours && len(f.tables) == len(ourTables) }
 
 // look finds which names are taken. It reads the catalogue only, so it needs no
 // right on any table and waits for no lock.
@@ -67,7 +74,8 @@ func (m *Migrator) look(ctx context.Context) (found, error) {
 		}
 	}
 	f.record, f.version = has("outbox_schema"), has("version")
-	f.inbox = has("inbox")
+	f.has, f.inbox = has, has("inbox")
+	f.ours = columns[m.catalogName("lane")] == "epoch,lane,owner" && columns[m.catalogName("version")] == "version"
 	f.inboxOurs = columns[m.catalogName("inbox")] == "applied_at,consumer,identity"
 	return f, nil
 }
