@@ -27,8 +27,10 @@ func (s *Store) newShape(t *table) (*shape, error) {
 	if missing != nil {
 		return nil, refuse(adopt, "no column %s", strings.Join(missing, ", "))
 	}
-	if t.partial {
-		return nil, refuse("ALTER ROLE … BYPASSRLS, or leave row-level security off this table", "row-level security hides rows from the relay")
+	needed := strings.Split(m.Rights(!t.unlockable), ", ") // a lock on a row counts as an UPDATE
+	if slices.ContainsFunc(t.restricted, func(command string) bool { return slices.Contains(needed, command) }) {
+		return nil, refuse("CREATE POLICY postrider ON "+qualified(s.d, s.cfg.Schema, s.cfg.Table)+" TO the_role USING (true), or ALTER ROLE … BYPASSRLS",
+			"row-level security hides rows from the relay")
 	}
 	sh := &shape{
 		s: s, t: t,

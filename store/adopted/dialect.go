@@ -166,14 +166,14 @@ type column struct {
 
 // table is what the catalog says.
 type table struct {
-	columns map[string]column
-	unique  [][]string // columns of unique indexes and constraints
-	indexes []string   // their names, where a statement needs one
-	partial bool       // row-level security hides rows
-	reuses  bool       // the ids of deleted rows come back
-	lanes   bool       // keys can be spread over lanes
-	inserts int64      // rows that were ever inserted, where the database counts them
-	deletes int64      // rows that were ever deleted
+	columns    map[string]column
+	unique     [][]string // columns of unique indexes and constraints
+	indexes    []string   // their names, where a statement needs one
+	restricted []string   // the commands that row-level security limits
+	reuses     bool       // the ids of deleted rows come back
+	lanes      bool       // keys can be spread over lanes
+	inserts    int64      // rows that were ever inserted, where the database counts them
+	deletes    int64      // rows that were ever deleted
 	// predicates are those of the indexes that begin with a column; "" where one has
 	// all rows. PostgreSQL only.
 	predicates map[string][]string

@@ -7,6 +7,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"github.com/postrider/postrider/internal/pgpolicy"
 )
 
 // postgresTable reads the catalog alone, so that it works without rights on the
@@ -27,7 +29,7 @@ SELECT json_build_object(
 			WHERE a.attrelid = c.oid AND a.attnum IN (i.indkey[0], i.indkey[1])))
 		FROM pg_index i WHERE i.indrelid = c.oid AND i.indisvalid AND i.indpred IS NULL AND i.indnkeyatts > 1),
 	'unlockable', NOT has_any_column_privilege(c.oid, 'UPDATE'),
-	'partial', CASE WHEN c.relkind IN ('r', 'p') THEN row_security_active(c.oid) ELSE false END,
+	'restricted', ` + pgpolicy.Restricted + `,
 	'lanes', (SELECT pg_encoding_to_char(encoding) = 'UTF8' FROM pg_database WHERE datname = current_database()),
 	'inserts', coalesce(pg_stat_get_tuples_inserted(c.oid), 0),
 	'deletes', coalesce(pg_stat_get_tuples_deleted(c.oid), 0)
@@ -51,14 +53,15 @@ func (postgres) describe(ctx context.Context, q querier, schema, name string) (*
 		Unique, Heads    [][]string
 		Unlockable       bool
 		Predicates       map[string][]string
-		Partial, Lanes   bool
+		Restricted       string
+		Lanes            bool
 		Inserts, Deletes int64
 	}
 	if err := json.Unmarshal([]byte(rows[0]), &found); err != nil {
 		return nil, fmt.Errorf("catalog of PostgreSQL: %w", err)
 	}
 	t := &table{
-		columns: map[string]column{}, unique: found.Unique, partial: found.Partial, lanes: found.Lanes,
+		columns: map[string]column{}, unique: found.Unique, restricted: strings.Split(found.Restricted, ","), lanes: found.Lanes,
 		inserts: found.Inserts, deletes: found.Deletes, predicates: found.Predicates, heads: found.Heads, unlockable: found.Unlockable,
 	}
 	for _, c := range found.Columns {

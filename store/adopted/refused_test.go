@@ -258,3 +258,16 @@ func TestFetch_S69_ErrorsQuoteNoRow(t *testing.T) {
 		t.Errorf("%v, hint %q", err, relay.HintOf(err))
 	}
 }
+
+func TestOpen_AcceptsAPolicyThatShowsEveryRow(t *testing.T) {
+	t.Parallel()
+	d := newPostgres(t).schema(t)
+	d.create(t, "events", plain+`; ALTER TABLE %s ENABLE ROW LEVEL SECURITY; CREATE POLICY reads ON %s FOR SELECT USING (true)`, "SELECT, UPDATE")
+	d.insert(t, "events", 1)
+	c := Config{Table: "events", Mapping: plainMapping}
+	if _, err := d.store(t, c).Open(t.Context()); !strings.Contains(relay.HintOf(err), "CREATE POLICY") {
+		t.Errorf("without a policy for UPDATE: %v", err)
+	}
+	d.exec(t, "CREATE POLICY writes ON "+d.table("events")+" FOR UPDATE USING (true)")
+	expect(t, "sent", payloads(deliver(t, d.open(t, c))), "[p1]")
+}

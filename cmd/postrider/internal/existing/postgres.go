@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/postrider/postrider/internal/pgpolicy"
 )
 
 // postgresTable describes a table out of the catalog, so that no right on the table
@@ -34,7 +36,7 @@ SELECT json_build_object(
 	'Checks', (SELECT json_agg(replace(pg_get_constraintdef(k.oid), '(VALUE', '(' || coalesce(quote_ident(a.attname), 'VALUE')))
 		FROM pg_constraint k LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.atttypid = k.contypid AND NOT a.attisdropped
 		WHERE k.contype = 'c' AND (k.conrelid = c.oid OR a.attname IS NOT NULL)),
-	'Partitioned', c.relkind = 'p', 'Unlogged', c.relpersistence = 'u', 'Secured', row_security_active(c.oid),
+	'Partitioned', c.relkind = 'p', 'Unlogged', c.relpersistence = 'u', 'Secured', ` + pgpolicy.Restricted + ` LIKE '%SELECT%',
 	'Rights', (SELECT json_agg(r) FROM unnest(ARRAY['SELECT', 'UPDATE', 'DELETE']) r WHERE has_table_privilege(c.oid, r)),
 	'Inserts', coalesce(pg_stat_get_tuples_inserted(c.oid), 0), 'Deletes', coalesce(pg_stat_get_tuples_deleted(c.oid), 0)
 )::text
