@@ -32,6 +32,13 @@ func (s *Store) newShape(t *table) (*shape, error) {
 		return nil, refuse("CREATE POLICY postrider ON "+qualified(s.d, s.cfg.Schema, s.cfg.Table)+" TO the_role USING (true), or ALTER ROLE … BYPASSRLS",
 			"row-level security hides rows from the relay")
 	}
+	if c := t.columns[m.Payload]; m.PayloadAs != "" && c.kind != kindLarge {
+		if s.cfg.Dialect != outbox.Postgres || !c.character {
+			return nil, refuse("leave payload_as out", "payload_as: large_object is for a text column in PostgreSQL")
+		}
+		c.kind = kindLarge
+		t.columns[c.name] = c
+	}
 	sh := &shape{
 		s: s, t: t,
 		name:  qualified(s.d, s.cfg.Schema, s.cfg.Table),

@@ -1,6 +1,7 @@
 package adopted
 
 import (
+	"crypto/rand"
 	"fmt"
 	"runtime"
 	"strings"
@@ -123,4 +124,32 @@ func TestSettle_AChangeThatCommitsDuringTheSettlementIsSent(t *testing.T) {
 			expect(t, fmt.Sprint(d.dialect, " ", m.Sent.As), payloads(deliver(t, s)), "[second]")
 		})
 	}
+}
+
+func TestContent_AnEmptyPayloadInALargeDocumentIsSentOnce(t *testing.T) {
+	t.Parallel()
+	everyKind(t, func(t *testing.T, d *database) {
+		d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, doc text, sent int)`, "SELECT, UPDATE")
+		var filler strings.Builder // that does not compress
+		for filler.Len() < 4*inlineBytes {
+			filler.WriteString(rand.Text())
+		}
+		d.fill(t, "id, doc", `1, '{"data": "", "filler": "`+filler.String()+`"}'`)
+		s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Payload: "doc->data", Sent: Sent{Column: "sent", As: SentFlag}}})
+		if rows := deliver(t, s); len(rows) != 1 || rows[0].Payload == nil || len(deliver(t, s)) != 0 {
+			t.Errorf("sent %+v", rows)
+		}
+	})
+}
+
+func TestContent_ATextThatNamesALargeObject(t *testing.T) {
+	t.Parallel()
+	d := newPostgres(t).schema(t)
+	d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload text, sent int)`, "SELECT, UPDATE")
+	d.exec(t, "SET ROLE "+d.role+"; SELECT lo_from_bytea(70001, 'content'); RESET ROLE")
+	d.fill(t, "id, payload", "1, '70001'", "2, '{}'", "3, '9999999999'")
+	s := d.open(t, Config{Table: "events", Mapping: Mapping{
+		ID: "id", Topic: "=t", Payload: "payload", PayloadAs: PayloadLargeObject, Sent: Sent{Column: "sent", As: SentFlag},
+	}})
+	expect(t, "sent, left out", fmt.Sprint(payloads(deliver(t, s)), report(t, s).LeftOutEvents), "[content] 2")
 }

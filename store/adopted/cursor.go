@@ -48,10 +48,6 @@ func newCursor(sh *shape) (*cursor, error) {
 		sh: sh, at: newPosition(sh), source: sh.s.d.literal(sh.s.source), start: beforeAll,
 		progress: names("{{outbox_progress}}"), tracked: names("{{outbox_tracked}}"),
 	}
-	if sh.id.created != nil {
-		return nil, refuse(fmt.Sprintf("name both as a composite key: id: [%s, %s]", sh.id.key[0].name, sh.id.created.name),
-			"column %q is unique only together with %q", sh.id.key[0].name, sh.id.created.name)
-	}
 	if c.at.none() && sh.s.cfg.Mapping.Start.After != "" {
 		return nil, refuse("map created_at or order_by, or start at the beginning or now", "start.after: the table has no integer or time that orders its rows")
 	}
@@ -139,11 +135,14 @@ func (c *cursor) scans(ctx context.Context, q querier) ([]scan, error) {
 		join = " CROSS JOIN LATERAL (SELECT * FROM " + sh.name + " t WHERE " + row + sh.andWhere() + " OFFSET 0) t"
 	}
 	order := "k.place"
-	if sh.orderColumn() != "" || !sh.id.integers() {
+	switch {
+	case !sh.id.integers() && !sh.id.composite(): // the index of unsent entries has this order
+		order += ", k.id"
+	case sh.orderColumn() != "" || sh.id.composite():
 		order += ", " + sh.id.order()
 	}
 	return []scan{
-		{" FROM " + sh.name + " t WHERE " + c.at.above(*watermark) + " AND " + c.untracked() + sh.andWhere(), sh.order()},
+		{" FROM " + sh.name + " t WHERE " + c.at.above(*watermark) + " AND " + mostly(c.at.value()+" IS NOT NULL") + " AND " + c.untracked() + sh.andWhere(), sh.order()},
 		{" FROM " + c.tracked + " k" + join + " WHERE k.source = " + c.source + " AND k.sent_at IS NULL", order},
 	}, nil
 }
@@ -206,10 +205,11 @@ func (c *cursor) write(ctx context.Context, tx *sql.Tx, rows []tracking, sentAt 
 	if !sentAt.IsZero() {
 		at = strconv.FormatInt(sentAt.UnixMicro(), 10)
 	}
-	seen := make(map[string]bool, len(rows)) // a statement may change an entry only once
+	seen := make(map[[2]string]bool, len(rows)) // a statement may change an entry only once
 	rows = slices.DeleteFunc(rows, func(t tracking) bool {
-		twice := seen[t.raw]
-		seen[t.raw] = true
+		key := [2]string{t.raw, t.guard}
+		twice := seen[key]
+		seen[key] = true
 		return twice
 	})
 	for some := range slices.Chunk(rows, entryRows) {
@@ -217,7 +217,7 @@ func (c *cursor) write(ctx context.Context, tx *sql.Tx, rows []tracking, sentAt 
 			return fmt.Sprintf("(%s, %s, %s, %d, %s)", c.source, d.literal(t.raw), d.literal(t.guard), t.place, at)
 		})
 		text := "INSERT INTO " + c.tracked + " (source, id, guard, place, sent_at) VALUES " + strings.Join(values, ", ") +
-			d.upsert([]string{"source", "id"}, []string{"guard", "place", "sent_at"})
+			d.upsert([]string{"source", "id", "guard"}, []string{"place", "sent_at"})
 		if _, err := tx.ExecContext(ctx, text); err != nil {
 			return err
 		}

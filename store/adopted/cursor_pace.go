@@ -94,13 +94,19 @@ func (c *cursor) maintain(ctx context.Context) (kept relay.Kept, err error) {
 			return err
 		}
 		late, kept.More = late+n, kept.More || more
+		if p.writers != "" && p.waited() > longProof {
+			kept.Findings = append(kept.Findings, relay.Finding{
+				Problem: "table " + c.sh.s.source + ": an open transaction holds the watermark back, so each fetch passes over all rows that were sent since",
+				Hint:    `end the transaction; "postrider doctor" names old ones`,
+			})
+		}
 		return p.dropOrphans(ctx)
 	})
 	if err == nil && late > 0 {
-		kept.Findings = []relay.Finding{{
+		kept.Findings = append(kept.Findings, relay.Finding{
 			Problem: "table " + c.sh.s.source + ": rows appeared behind the watermark; they are sent, but late and perhaps out of order",
 			Hint:    "order the table by a sequence without a cache that is drawn in the INSERT",
-		}}
+		})
 	}
 	return kept, err
 }

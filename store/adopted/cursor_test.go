@@ -21,7 +21,7 @@ func logTable(t *testing.T, d *database, start Start) Config {
 func housekeep(t *testing.T, d *database, s *Store) (findings []relay.Finding) {
 	t.Helper()
 	for range 3 {
-		d.exec(t, "UPDATE "+d.table("postrider_progress")+" SET seen_at = 0")
+		d.exec(t, "UPDATE "+d.table("postrider_progress")+" SET seen_at = seen_at - "+fmt.Sprint(drawLag.Microseconds()))
 		for more := true; more; {
 			kept, err := s.Keep(t.Context())
 			if err != nil {
@@ -93,21 +93,12 @@ func TestCursor_ALowerIDThatCommitsLateIsSentAtOnce(t *testing.T) {
 	t.Parallel()
 	for _, d := range []*database{newPostgres(t).schema(t), newMariaDB(t)} {
 		s := d.open(t, logTable(t, d, Start{From: StartBeginning}))
-		tx, err := d.BeginTx(t.Context(), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer tx.Rollback()
-		if _, err := tx.ExecContext(t.Context(), "INSERT INTO "+d.table("events")+" (id, payload) VALUES (2, 'late')"); err != nil {
-			t.Fatal(err)
-		}
+		tx := d.openTx(t, "INSERT INTO "+d.table("events")+" (id, payload) VALUES (2, 'late')")
 		d.fill(t, "id, payload", "1, 'a'", "3, 'b'")
 		expect(t, "committed", payloads(deliver(t, s)), "[a b]")
 		housekeep(t, d, s)
 		expect(t, "uncommitted", len(deliver(t, s)), "0")
-		if err := tx.Commit(); err != nil {
-			t.Fatal(err)
-		}
+		commit(t, tx)
 		d.fill(t, "id, payload", "4, 'next'")
 		expect(t, "without a sweep, and in order", payloads(deliver(t, s)), "[late next]")
 		expect(t, "findings", housekeep(t, d, s), "[]")
@@ -149,11 +140,7 @@ func TestCursor_EntriesAreRemovedAndUnsentRowsStay(t *testing.T) {
 	const rows = keptEntries + stepRows + 500
 	eachKind(t, func(t *testing.T, d *database) {
 		s := d.open(t, logTable(t, d, Start{From: StartBeginning}))
-		numbers := map[outbox.Dialect]string{
-			outbox.Postgres: "generate_series(1, %d) n", outbox.MySQL: "(SELECT seq AS n FROM seq_1_to_%d) s",
-			outbox.SQLite: "(WITH RECURSIVE s(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < %d) SELECT n FROM s) s",
-		}[d.dialect]
-		d.exec(t, "INSERT INTO "+d.table("events")+" (id, payload) SELECT n, n FROM "+fmt.Sprintf(numbers, rows)+" WHERE n <> 7")
+		d.exec(t, "INSERT INTO "+d.table("events")+" (id, payload) SELECT n, n FROM "+d.numbers(rows)+" WHERE n <> 7")
 		d.exec(t, "UPDATE "+d.table("events")+" SET topic = 'paused' WHERE id IN (3, 4)")
 		sent := 0
 		for more := true; more; {
@@ -191,22 +178,28 @@ func TestCursor_OrderedByTransaction(t *testing.T) {
 		IDOf: []string{"tx", "n"}, OrderBy: "tx", Topic: "=t", Payload: "payload", Sent: Sent{As: SentCursor}, Start: Start{After: *after},
 	}})
 	join(t, s)
-	early, err := d.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer early.Rollback()
-	if _, err := early.ExecContext(t.Context(), "SELECT pg_current_xact_id()"); err != nil {
-		t.Fatal(err)
-	}
+	early := d.openTx(t, "SELECT pg_current_xact_id()")
 	d.fill(t, "payload", "'c'")
 	expect(t, "sent", payloads(deliver(t, s)), "[b c]")
 	housekeep(t, d, s)
-	if _, err := early.ExecContext(t.Context(), "INSERT INTO "+d.table("events")+" (payload) VALUES ('early')"); err != nil {
-		t.Fatal(err)
-	}
-	if err := early.Commit(); err != nil {
-		t.Fatal(err)
-	}
+	inTx(t, early, "INSERT INTO "+d.table("events")+" (payload) VALUES ('early')")
+	commit(t, early)
 	expect(t, "sent without a sweep", payloads(deliver(t, s)), "[early]")
+}
+
+// The key of a table that is partitioned by time has the time too, so an id can repeat.
+func TestCursor_AnIDThatIsUniqueOnlyWithItsTime(t *testing.T) {
+	t.Parallel()
+	for _, d := range []*database{newPostgres(t).schema(t), newMariaDB(t)} {
+		d.create(t, "events", `CREATE TABLE %s (id int, at `+d.timeType()+`, payload text, PRIMARY KEY (id, at))`, "SELECT")
+		d.fill(t, "id, at, payload", "1, '2020-01-01', 'a'", "2, '2020-01-01', 'b'")
+		s := d.open(t, Config{Table: "events", Mapping: Mapping{
+			ID: "id", CreatedAt: "at", Topic: "=t", Payload: "payload", Sent: Sent{As: SentCursor}, Start: Start{From: StartBeginning},
+		}})
+		expect(t, "sent", payloads(deliver(t, s)), "[a b]")
+		d.fill(t, "id, at, payload", "2, '2020-01-02', 'c'")
+		expect(t, "sent next", payloads(deliver(t, s)), "[c]")
+		housekeep(t, d, s)
+		expect(t, "left", len(deliver(t, s)), "0")
+	}
 }

@@ -99,8 +99,8 @@ type dialect interface {
 	// database has one; else it is that of a transaction that writes.
 	uncommitted() sql.IsolationLevel
 	// writers lists the other open transactions that may have drawn a position in a table.
-	// It is empty where uncommitted, or a single write lock, makes that unnecessary.
-	writers(ctx context.Context, q querier, name string) ([]string, error)
+	// With all it lists those that have not written yet too. It is empty where uncommitted, or a single write lock, makes that unnecessary.
+	writers(ctx context.Context, q querier, name string, all bool) ([]string, error)
 	// lock ends a SELECT whose rows must not change before the commit.
 	lock() string
 	// share ends a SELECT whose row must not be deleted before the commit.
@@ -161,6 +161,7 @@ type column struct {
 	// character is a column of a type for texts; enum is one with a fixed set of them.
 	character, enum bool
 	width           int      // the most characters that it takes, 0 if there is no small limit
+	domain          bool     // of PostgreSQL; typ is the type that it is based on
 	labels          []string // of an enum, where a statement would not refuse other values
 }
 

@@ -273,7 +273,7 @@ func (mysql) let(after time.Duration) (begin, end string) {
 	return fmt.Sprintf("SET SESSION wait_timeout = %d", max(int(after.Seconds()), 1)), "SET SESSION wait_timeout = DEFAULT"
 }
 
-func (mysql) writers(context.Context, querier, string) ([]string, error) { return nil, nil }
+func (mysql) writers(context.Context, querier, string, bool) ([]string, error) { return nil, nil }
 
 // listed looks each id up by itself. A DELETE or a locking SELECT of `id IN (…)` reads a
 // short table from end to end, and so waits for every row that a writer has not committed

@@ -39,6 +39,11 @@ func (d postgres) bytes(expr string, k kind) string {
 	return d.text(expr, k)
 }
 
+// largeObjectOf is the oid whose number a text holds. Any other text gives 0, which no object has.
+func largeObjectOf(text string) string {
+	return fmt.Sprintf("CAST(CASE WHEN %[1]s ~ '^[0-9]{1,10}$' THEN least(CAST(%[1]s AS bigint), 4294967295) WHEN %[1]s IS NOT NULL THEN 0 END AS oid)", text)
+}
+
 // largeObjectExists guards the functions of large objects, which fail the whole statement
 // for one that is gone.
 func largeObjectExists(oid string) string {

@@ -119,6 +119,16 @@ WHERE l.locktype = 'relation' AND l.database = (SELECT oid FROM pg_database WHER
 		OR c.relkind = 'S' AND NOT EXISTS (SELECT FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid
 			AND d.refclassid = 'pg_class'::regclass AND d.deptype IN ('a', 'i') AND d.refobjid <> theirs.oid))`
 
-func (postgres) writers(ctx context.Context, q querier, name string) ([]string, error) {
-	return query(ctx, q, postgresWriters, []any{name}, one[string])
+// postgresTransactions lists the transactions of the database's other clients. Each holds a
+// lock on its own id.
+const postgresTransactions = `
+SELECT l.virtualtransaction FROM pg_locks l JOIN pg_stat_activity a USING (pid)
+WHERE l.locktype = 'virtualxid' AND l.granted AND a.datname = current_database() AND a.usesysid IS NOT NULL AND l.pid <> pg_backend_pid()`
+
+func (postgres) writers(ctx context.Context, q querier, name string, all bool) ([]string, error) {
+	text := postgresWriters
+	if all {
+		text += " UNION " + postgresTransactions
+	}
+	return query(ctx, q, text, []any{name}, one[string])
 }

@@ -128,7 +128,7 @@ func (sqlite) remove(name string) string             { return "DELETE FROM " + n
 
 func (sqlite) listed(string, *table, string, []string, string, []string, []string) *stmt { return nil }
 
-func (sqlite) writers(context.Context, querier, string) ([]string, error) { return nil, nil }
+func (sqlite) writers(context.Context, querier, string, bool) ([]string, error) { return nil, nil }
 
 func (d sqlite) path(expr string, _ column, steps []string, _ outbox.Names) string {
 	document := "CAST(" + expr + " AS TEXT)"

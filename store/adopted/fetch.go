@@ -172,7 +172,7 @@ func (sh *shape) collect(ctx context.Context, db querier, st *stmt, now time.Tim
 	seen := map[relay.RowID]bool{}
 	for result.Next() {
 		var closed bool
-		f, ok, err := sh.scan(now, result.Scan, &closed)
+		f, ok, err := sh.scan(now, false, result.Scan, &closed)
 		if err != nil {
 			return nil, false, err
 		}

@@ -114,21 +114,31 @@ func (w *settling) keepHistory(ctx context.Context, rows []*state) error {
 		return nil
 	}
 	rows = slices.SortedStableFunc(slices.Values(rows), func(a, b *state) int { return inOrder(&a.found, &b.found) })
+	return w.copyAll(ctx, rows, retention, whole)
+}
+
+// copyAll copies rows, and in halves if the history refuses one of them.
+func (w *settling) copyAll(ctx context.Context, rows []*state, retention time.Duration, whole bool) error {
 	err := w.savepoint(ctx, func() error {
-		for len(rows) > 0 {
-			st, n := w.insertHistory(rows, retention, whole)
+		for rest := rows; len(rest) > 0; {
+			st, n := w.insertHistory(rest, retention, whole)
 			if _, err := w.tx.ExecContext(ctx, st.String(), st.args...); err != nil {
 				return err
 			}
-			rows = rows[n:]
+			rest = rest[n:]
 		}
 		return nil
 	})
-	if err == nil || errors.Is(err, errBroken) || ctx.Err() != nil || sqlState(err) == "40001" || sqlState(err) == "40P01" {
+	switch half := len(rows) / 2; {
+	case err == nil || errors.Is(err, errBroken) || ctx.Err() != nil || sqlState(err) == "40001" || sqlState(err) == "40P01":
 		return err
-	}
-	if w.s.d.rowFault(err) { // its text may quote the row
-		err = w.s.d.reason(err)
+	case w.s.d.rowFault(err) && half > 0:
+		if err := w.copyAll(ctx, rows[:half], retention, whole); err != nil {
+			return err
+		}
+		return w.copyAll(ctx, rows[half:], retention, whole)
+	case w.s.d.rowFault(err): // its text may quote the row
+		err = fmt.Errorf("row %s: %w", rows[0].raw, w.s.d.reason(err))
 	}
 	w.unkept = fmt.Errorf("%w: %w", relay.ErrNoHistory, err)
 	return nil

@@ -84,7 +84,7 @@ func (r *keyReader) read(ctx context.Context, i int) error {
 	rows, err := query(ctx, r.tx, st.String(), st.args, func(scan func(...any) error) (f found, err error) {
 		var held relay.Held
 		var retryAt int64
-		f, _, err = r.scan(r.now, scan, &held, &retryAt)
+		f, _, err = r.scan(r.now, false, scan, &held, &retryAt)
 		f.held, f.retryAt = held, retryAt
 		return f, err
 	})

@@ -41,6 +41,9 @@ type Mapping struct {
 	// PayloadOf are columns that the database makes a JSON object of, where the
 	// table has no payload. In the configuration: a list as payload.
 	PayloadOf []string
+	// PayloadAs is PayloadLargeObject if the text column Payload holds the number of a large
+	// object of PostgreSQL. A column of the type oid needs no such hint. Default "".
+	PayloadAs PayloadForm
 	// ContentType is the value that the payload's media type is. Default: the row's
 	// Content-Type header, or else application/json.
 	ContentType string
@@ -91,6 +94,13 @@ type Mapping struct {
 	// Start is where relaying begins with SentCursor. Required then.
 	Start Start
 }
+
+// PayloadForm is the form in which a column holds the payload.
+type PayloadForm string
+
+// PayloadLargeObject reads the payload from the large object that the column names, as
+// Hibernate's @Lob writes a String.
+const PayloadLargeObject PayloadForm = "large_object"
 
 // IDForm is the form in which ids reach the consumer.
 type IDForm string

@@ -64,10 +64,10 @@ on_dead: {note: "=gave up"}
 `,
 	}, {
 		map[string]any{
-			"id": "id", "id_as": "text", "topic": "=t", "payload": "p", "headers": []any{"h"}, "order": "id",
+			"id": "id", "id_as": "text", "topic": "=t", "payload": "p", "payload_as": "large_object", "headers": []any{"h"}, "order": "id",
 			"sent": map[string]any{"as": "cursor"}, "start": map[string]any{"after": 17},
 		},
-		Mapping{ID: "id", IDAs: IDText, Topic: "=t", Payload: "p", HeadersOf: []string{"h"}, Order: OrderID, Sent: Sent{As: SentCursor}, Start: Start{After: "17"}},
+		Mapping{ID: "id", IDAs: IDText, Topic: "=t", Payload: "p", PayloadAs: PayloadLargeObject, HeadersOf: []string{"h"}, Order: OrderID, Sent: Sent{As: SentCursor}, Start: Start{After: "17"}},
 		"sent: {as: cursor}\nstart: {after: 17}\n",
 	}}
 	for _, c := range cases {

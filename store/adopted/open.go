@@ -171,6 +171,10 @@ func (sh *shape) findings(ctx context.Context) (out []relay.Finding, err error) 
 		add("table "+sh.s.source+" has no integer or time that orders its rows: each fetch reads all of it, and the record of sent rows never shrinks",
 			"map created_at or order_by")
 	}
+	if sh.cursor != nil && sh.t.reuses && sh.id.integers() && sh.guardColumn() == "" {
+		add("table "+sh.s.source+" gives the ids of deleted rows to new ones: if its newest rows are ever deleted, the rows that get their ids are not sent",
+			"map created_at or event_id, or make the id AUTOINCREMENT")
+	}
 	if finding := sh.tryHistory(ctx); finding != nil {
 		out = append(out, *finding)
 	}

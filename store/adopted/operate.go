@@ -251,7 +251,7 @@ func (o *operated) Content(ctx context.Context, ref operate.Ref) (c operate.Cont
 	o.id.parse(ref.Spelled) // another process may have listed the row
 	st := &stmt{d: o.s.d}
 	st.add("SELECT ", o.rowColumns("''", true), " FROM ", o.name, " t WHERE ", o.id.among(st, relayRefs([]operate.Ref{ref})))
-	f, _, err := o.scan(time.Time{}, o.ours.DB.QueryRowContext(ctx, st.String(), st.args...).Scan)
+	f, _, err := o.scan(time.Time{}, true, o.ours.DB.QueryRowContext(ctx, st.String(), st.args...).Scan)
 	if c.ContentType, c.Payload = f.ContentType, f.Payload; err == nil && f.Headers != nil {
 		c.Headers, err = json.Marshal(f.Headers)
 	}

@@ -42,6 +42,7 @@ func ParseMapping(tree any) (Mapping, error) {
 	r.text("key", &m.Key)
 	r.text("type", &m.Type)
 	r.textOrList("payload", &m.Payload, &m.PayloadOf)
+	r.text("payload_as", (*string)(&m.PayloadAs))
 	r.text("content_type", &m.ContentType)
 	r.textOrList("headers", &m.Headers, &m.HeadersOf)
 	r.values("extra_headers", &m.ExtraHeaders)

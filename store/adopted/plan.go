@@ -39,7 +39,9 @@ func (sh *shape) followIndex(ctx context.Context, tx querier) error {
 	byStatus := len(m.Status.Pending) == 1 && !m.Status.TakeOver && slices.ContainsFunc(sh.t.heads, func(head []string) bool {
 		return slices.Equal(head, []string{m.Status.Column, order})
 	})
-	if order == "" || len(indexes) == 0 && !byStatus || slices.ContainsFunc(indexes, hasSent) {
+	// A read-only table has no marks, so any index of the order serves, as that of the entries does.
+	readOnly := sh.cursor != nil && slices.Contains(sh.t.predicates[sh.cursor.at.column.name], "")
+	if !readOnly && (order == "" || len(indexes) == 0 && !byStatus || slices.ContainsFunc(indexes, hasSent)) {
 		return nil
 	}
 	_, err := tx.ExecContext(ctx, "SET LOCAL enable_sort = off")

@@ -57,8 +57,11 @@ func (p position) key() string {
 
 // value is the position itself.
 func (p position) value() string {
-	if isTime(p.column.kind) || p.column.typ == transactionID {
+	switch {
+	case isTime(p.column.kind) || p.column.typ == transactionID:
 		return p.d.integer(p.d.micros(p.key(), p.column.kind))
+	case p.column.kind == kindInt: // SQLite keeps fractions there too
+		return p.d.integer(p.key())
 	}
 	return p.key()
 }
@@ -90,6 +93,9 @@ func (p position) above(n int64) string {
 
 // within is whether a row's position is greater than low and at most high.
 func (p position) within(low, high int64) string {
+	if p.column.kind == kindInt && high < behindAll {
+		return p.above(low) + " AND " + p.key() + " < " + p.constant(high+1)
+	}
 	return p.above(low) + " AND " + p.key() + " <= " + p.constant(high)
 }
 
@@ -108,6 +114,15 @@ func (p position) begun(now time.Time) string {
 	return p.key() + " IS NOT NULL"
 }
 
-// mayLack reports whether a row may have no position, and lacking is whether it has none.
-func (p position) mayLack() bool   { return p.column.nullable && p.column.name != "" || p.computed }
-func (p position) lacking() string { return p.key() + " IS NULL" }
+// mayLack reports whether a row may have no position.
+func (p position) mayLack() bool { return p.column.nullable || p.computed || isTime(p.column.kind) }
+
+// lacking is whether a row has no position. Infinity and MySQL's zero date are none; the
+// bounds of the years 1000 and 9000 let an index find them.
+func (p position) lacking() string {
+	if !isTime(p.column.kind) {
+		return p.key() + " IS NULL"
+	}
+	early, late := p.constant(-30_610_224_000e6), p.constant(221_845_392_000e6)
+	return "(" + p.key() + " IS NULL OR " + p.key() + " < " + early + " OR " + p.key() + " > " + late + ") AND " + p.value() + " IS NULL"
+}

@@ -142,3 +142,15 @@ func TestDelete_GoesOnWithoutThePrivilegeForTheHistory(t *testing.T) {
 		}
 	}
 }
+
+func TestDelete_ARowThatTheHistoryRefusesCostsNoOtherItsCopy(t *testing.T) {
+	t.Parallel()
+	d := newPostgres(t).schema(t)
+	s := d.open(t, deletingTable(t, d))
+	d.fill(t, "id, payload, headers", "1, 'a', NULL", `2, 'b', '{"nul": "\u0000"}'`, "3, 'c', NULL")
+	out, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(fetch(t, s, relay.FetchQuery{}).Rows)})
+	if err != nil || !errors.Is(out.History, relay.ErrNoHistory) {
+		t.Errorf("%+v, %v", out, err)
+	}
+	expect(t, "in the history", mapped(list(t, s, operate.Delivered), func(e operate.Event) string { return e.Row }), "[1 3]")
+}

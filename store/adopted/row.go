@@ -65,9 +65,9 @@ func (f *found) readNote(note string) {
 	}
 }
 
-// scan reads a row. One that cannot be told from others has no place in the result.
+// scan reads a row that rowColumns selected. One that cannot be told from others has no place in the result.
 // Where the table has no time of creation, age counts from now.
-func (sh *shape) scan(now time.Time, scan func(...any) error, more ...any) (f found, ok bool, err error) {
+func (sh *shape) scan(now time.Time, whole bool, scan func(...any) error, more ...any) (f found, ok bool, err error) {
 	var event, available, attempts string
 	var note sql.NullString
 	var size sql.NullInt64
@@ -97,7 +97,7 @@ func (sh *shape) scan(now time.Time, scan func(...any) error, more ...any) (f fo
 	switch {
 	case !size.Valid:
 		f.Payload = nil // a tombstone
-	case f.Payload == nil && size.Int64 > inlineBytes:
+	case !whole && size.Int64 > inlineBytes:
 		f.size = size.Int64
 		return f, true, nil
 	case f.Payload == nil:
@@ -226,7 +226,9 @@ func (sh *shape) loadNext(ctx context.Context, q querier, rows []found, bytes in
 		}
 		id, _ := sh.id.parse(raw)
 		if r := wanted[id]; r != nil && r.guard == guard {
-			r.Payload, r.size = payload, 0
+			if r.Payload, r.size = payload, 0; payload == nil {
+				r.Payload = []byte{} // its size said that it is not NULL
+			}
 			r.seal()
 		}
 		return struct{}{}, nil

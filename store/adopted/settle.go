@@ -179,7 +179,7 @@ func (w *settling) readRows(ctx context.Context, refs []relay.Ref, whole bool, l
 		var r state
 		var held relay.Held
 		var retryAt int64
-		f, ok, err := w.scan(time.Time{}, scan, &now, &r.known, &held, &retryAt)
+		f, ok, err := w.scan(time.Time{}, whole, scan, &now, &r.known, &held, &retryAt)
 		if err != nil || !ok {
 			return struct{}{}, err
 		}

@@ -27,7 +27,13 @@ type shape struct {
 
 func (sh *shape) column(name string) column { return sh.t.columns[name] }
 
-func (sh *shape) ref(name string) string { return "t." + sh.s.d.quote(name) }
+func (sh *shape) ref(name string) string {
+	ref := "t." + sh.s.d.quote(name)
+	if c := sh.column(name); c.kind == kindLarge && c.character {
+		return largeObjectOf(ref)
+	}
+	return ref
+}
 
 // text is the value of a column as a text, "" where it is NULL or there is none.
 func (sh *shape) text(name string) string {

@@ -65,6 +65,9 @@ func (v *validation) checkFields() {
 	if v.IDAs != "" && v.IDAs != IDText {
 		v.wrong("id_as", "%q is not text", string(v.IDAs))
 	}
+	if v.PayloadAs != "" && v.PayloadAs != PayloadLargeObject {
+		v.wrong("payload_as", "%q is not large_object", string(v.PayloadAs))
+	}
 	for _, name := range sortedKeys(v.ExtraHeaders) {
 		switch parsed, err := parseValue(v.ExtraHeaders[name]); {
 		case name == "":

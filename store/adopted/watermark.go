@@ -30,6 +30,11 @@ import (
 const (
 	// drawLag is the time that an application may take from drawing a position to its INSERT.
 	drawLag = 2 * time.Second
+	// readerWait is how long a proof of times waits for a transaction that has not written
+	// yet: PostgreSQL's now() is the time at which the transaction began.
+	readerWait = time.Minute
+	// longProof is the time after which a proof that waits is reported.
+	longProof = 5 * time.Minute
 	// stepRows bounds the rows that one step reads.
 	stepRows = 5000
 	// keptEntries and lateWindow are how far closed stays behind the watermark at least.
@@ -74,37 +79,6 @@ func (c *cursor) load(ctx context.Context, tx *sql.Tx) (*progress, error) {
 	return p, p.begin(ctx)
 }
 
-// begin records the start. The rows just before the start get entries, so that a row
-// among them that commits later is still told from them.
-func (p *progress) begin(ctx context.Context) (err error) {
-	if p.closed, err = p.findStart(ctx, p.tx); err != nil {
-		return err
-	}
-	var before []tracking
-	switch start := p.sh.s.cfg.Mapping.Start; {
-	case start.From == StartNow:
-		if p.closed, err = p.nth(ctx, p.at.begun(p.now), " DESC", keptEntries, beforeAll); err == nil {
-			before, err = p.find(ctx, p.tx, p.at.above(p.closed))
-		}
-	case start.After != "" && p.sh.orderColumn() != "": // other rows may share its position
-		p.closed--
-		before, err = p.find(ctx, p.tx, p.at.within(p.closed, p.closed+1)+" ORDER BY "+p.sh.order())
-		last, _ := p.sh.id.parse(start.After)
-		before = before[:1+slices.IndexFunc(before, func(t tracking) bool {
-			id, _ := p.sh.id.parse(t.raw)
-			return id == last
-		})]
-	}
-	if err != nil {
-		return err
-	}
-	p.watermark, p.proven, p.seen, p.seenAt = p.closed, p.closed, p.closed, 0
-	if err := p.write(ctx, p.tx, before, p.now); err != nil {
-		return err
-	}
-	return p.save(ctx)
-}
-
 func (p *progress) save(ctx context.Context) error {
 	_, err := p.tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET closed = %d, watermark = %d, proven = %d, seen = %d, seen_at = %d, writers = %s WHERE source = %s",
 		p.cursor.progress, p.closed, p.watermark, p.proven, p.seen, p.seenAt, p.sh.s.d.word(p.writers), p.source))
@@ -134,12 +108,16 @@ func (p *progress) entries(condition string, args ...any) string {
 	return " FROM " + p.tracked + " WHERE source = " + p.source + " AND " + fmt.Sprintf(condition, args...)
 }
 
+// waited is how long the proof under way has taken.
+func (p *progress) waited() time.Duration { return p.now.Sub(time.UnixMicro(p.seenAt)) }
+
 // prove takes the next step of the proof.
 func (p *progress) prove(ctx context.Context) error {
-	if waited := p.now.Sub(time.UnixMicro(p.seenAt)); waited >= 0 && waited < drawLag {
+	waited := p.waited()
+	if waited >= 0 && waited < drawLag {
 		return nil
 	}
-	open, err := p.sh.s.d.writers(ctx, p.tx, p.sh.name)
+	open, err := p.sh.s.d.writers(ctx, p.tx, p.sh.name, p.at.timed && waited < readerWait)
 	if err != nil {
 		return err
 	}
@@ -243,11 +221,16 @@ func (p *progress) close(ctx context.Context) (kept relay.Kept, late int, err er
 
 // dropOrphans removes unsent entries up to closed whose rows the application has deleted.
 func (p *progress) dropOrphans(ctx context.Context) error {
-	ids, err := query(ctx, p.tx, fmt.Sprintf("SELECT k.id FROM %s k WHERE k.source = %s AND k.sent_at IS NULL AND k.place <= %d"+
+	d := p.sh.s.d
+	orphans, err := query(ctx, p.tx, fmt.Sprintf("SELECT k.id, k.guard FROM %s k WHERE k.source = %s AND k.sent_at IS NULL AND k.place <= %d"+
 		" AND (SELECT 1 FROM %s t WHERE %s AND k.guard = %s LIMIT 1) IS NULL LIMIT %d",
-		p.tracked, p.source, p.closed, p.sh.name, p.sh.id.is("k.id"), p.sh.guard(), sweepRows), nil, one[string])
-	if err == nil && len(ids) > 0 {
-		_, err = p.tx.ExecContext(ctx, "DELETE"+p.entries("id IN (%s)", strings.Join(mapped(ids, p.sh.s.d.literal), ", ")))
+		p.tracked, p.source, p.closed, p.sh.name, p.sh.id.is("k.id"), p.sh.guard(), keepRows), nil, func(scan func(...any) error) (string, error) {
+		var id, guard string
+		err := scan(&id, &guard)
+		return "id = " + d.literal(id) + " AND guard = " + d.literal(guard), err
+	})
+	if err == nil && len(orphans) > 0 {
+		_, err = p.tx.ExecContext(ctx, "DELETE"+p.entries("(%s)", strings.Join(orphans, " OR ")))
 	}
 	return err
 }

@@ -22,6 +22,8 @@ func (m Mapping) YAML() string {
 		switch f.name {
 		case "id":
 			line("id_as", optional(string(m.IDAs), scalar))
+		case "payload":
+			line("payload_as", optional(string(m.PayloadAs), scalar))
 		case "headers":
 			line("extra_headers", valuesOf(m.ExtraHeaders))
 		}

@@ -22,7 +22,7 @@ CREATE TABLE IF NOT EXISTS {{outbox_tracked}} (
     guard   VARBINARY(520) NOT NULL, -- the row's event id or time, because an id can come back
     place   BIGINT NOT NULL, -- the row's position
     sent_at BIGINT, -- microseconds since 1970; NULL while the row is unsent
-    PRIMARY KEY (source, id),
+    PRIMARY KEY (source, id, guard),
     INDEX {{name:outbox_tracked_place}} (source, place),
     INDEX {{name:outbox_tracked_unsent}} (source, sent_at, place)
 ) ENGINE=InnoDB ROW_FORMAT=DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;

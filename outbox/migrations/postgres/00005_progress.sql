@@ -23,10 +23,10 @@ CREATE TABLE {{outbox_tracked}} (
     guard   text NOT NULL, -- the row's event id or time, because an id can come back
     place   bigint NOT NULL, -- the row's position
     sent_at bigint, -- microseconds since 1970; NULL while the row is unsent
-    PRIMARY KEY (source, id)
+    PRIMARY KEY (source, id, guard)
 );
 CREATE INDEX {{name:outbox_tracked_place}} ON {{outbox_tracked}} (source, place);
-CREATE INDEX {{name:outbox_tracked_unsent}} ON {{outbox_tracked}} (source, place) WHERE sent_at IS NULL;
+CREATE INDEX {{name:outbox_tracked_unsent}} ON {{outbox_tracked}} (source, place, id) WHERE sent_at IS NULL;
 
 -- Reads a JSON path of a text or bytea column. The result is NULL if the column holds
 -- no JSON: a plain cast would let one such row fail every fetch.

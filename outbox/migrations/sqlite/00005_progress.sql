@@ -22,7 +22,7 @@ CREATE TABLE {{outbox_tracked}} (
     guard   TEXT NOT NULL, -- the row's event id or time, because an id can come back
     place   INTEGER NOT NULL, -- the row's position
     sent_at INTEGER, -- microseconds since 1970; NULL while the row is unsent
-    PRIMARY KEY (source, id)
+    PRIMARY KEY (source, id, guard)
 ) WITHOUT ROWID;
 CREATE INDEX {{outbox_tracked_place}} ON {{name:outbox_tracked}} (source, place);
 CREATE INDEX {{outbox_tracked_unsent}} ON {{name:outbox_tracked}} (source, place) WHERE sent_at IS NULL;

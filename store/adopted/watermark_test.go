@@ -1,0 +1,146 @@
+package adopted
+
+import (
+	"database/sql"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+func (d *database) numbers(n int) string {
+	return fmt.Sprintf(map[outbox.Dialect]string{
+		outbox.Postgres: "generate_series(1, %d) n", outbox.MySQL: "(SELECT seq AS n FROM seq_1_to_%d) s",
+		outbox.SQLite: "(WITH RECURSIVE s(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < %d) SELECT n FROM s) s",
+	}[d.dialect], n)
+}
+
+// openTx begins a transaction of the application's and runs a statement in it.
+func (d *database) openTx(t *testing.T, statement string) *sql.Tx {
+	t.Helper()
+	tx, err := d.BeginTx(t.Context(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { tx.Rollback() })
+	inTx(t, tx, statement)
+	return tx
+}
+
+func inTx(t *testing.T, tx *sql.Tx, statement string) {
+	t.Helper()
+	if _, err := tx.ExecContext(t.Context(), statement); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func commit(t *testing.T, tx *sql.Tx) {
+	t.Helper()
+	if err := tx.Commit(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestCursor_TheStartWaitsForATransactionFarBehindIt(t *testing.T) {
+	t.Parallel()
+	for _, d := range []*database{newPostgres(t).schema(t), newMariaDB(t)} {
+		s := d.open(t, logTable(t, d, Start{From: StartNow}))
+		tx := d.openTx(t, "INSERT INTO "+d.table("events")+" (id, payload) VALUES (0, 'open')")
+		d.exec(t, "INSERT INTO "+d.table("events")+" (id, payload) SELECT n, n FROM "+d.numbers(keptEntries+10))
+		_, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "first"}, Claim: relay.ClaimLanes})
+		if err == nil || relay.IsMisconfigured(err) || !strings.Contains(err.Error(), "open transaction") || progressOf(t, d, "count(*)") != 0 {
+			t.Errorf("%s: started before the transaction had ended: %v", d.dialect, err)
+		}
+		commit(t, tx)
+		join(t, s)
+		d.fill(t, "id, payload", "20000, 'new'")
+		expect(t, "sent", payloads(deliver(t, s)), "[new]")
+	}
+}
+
+// The time of a row is that of its transaction's beginning, long before the INSERT.
+func TestCursor_TheWatermarkWaitsForATransactionThatHasOnlyBegun(t *testing.T) {
+	t.Parallel()
+	d := newPostgres(t).schema(t)
+	c := logTable(t, d, Start{From: StartBeginning})
+	c.Mapping.CreatedAt, c.Mapping.Order = "at", OrderCreated
+	s := d.open(t, c)
+	tx := d.openTx(t, "SELECT 1")
+	d.fill(t, "id, payload, at", "1, 'other', now()")
+	deliver(t, s)
+	housekeep(t, d, s)
+	inTx(t, tx, "INSERT INTO "+d.table("events")+" (id, payload, at) VALUES (2, 'first', now())")
+	commit(t, tx)
+	d.fill(t, "id, payload, at", "3, 'second', now()")
+	expect(t, "sent", payloads(deliver(t, s)), "[first second]")
+}
+
+func TestCursor_AWriterThatHoldsTheWatermarkIsReported(t *testing.T) {
+	t.Parallel()
+	d := newPostgres(t).schema(t)
+	s := d.open(t, logTable(t, d, Start{From: StartBeginning}))
+	d.openTx(t, "INSERT INTO "+d.table("events")+" (id) VALUES (1)")
+	d.fill(t, "id", "2")
+	expect(t, "at first", housekeep(t, d, s), "[]")
+	d.exec(t, "UPDATE "+d.table("postrider_progress")+" SET seen_at = 0")
+	if kept, err := s.Keep(t.Context()); err != nil || !strings.Contains(fmt.Sprint(kept.Findings), "open transaction") {
+		t.Errorf("%+v, %v", kept, err)
+	}
+}
+
+func TestCursor_ARowWithoutAPositionIsLeftOut(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, d *database) {
+		d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload text, at `+d.timeType()+` NOT NULL)`, "SELECT")
+		odd := map[outbox.Dialect]string{outbox.Postgres: "infinity", outbox.MySQL: "0000-00-00", outbox.SQLite: "soon"}[d.dialect]
+		d.fill(t, "id, payload, at", "1, 'odd', '"+odd+"'", "2, 'usual', '2020-01-01 00:00:00'")
+		s := d.open(t, Config{Table: "events", Mapping: Mapping{
+			ID: "id", Topic: "=t", Payload: "payload", CreatedAt: "at", Order: OrderCreated, Sent: Sent{As: SentCursor}, Start: Start{From: StartBeginning},
+		}})
+		expect(t, "sent", payloads(deliver(t, s)), "[usual]")
+		housekeep(t, d, s)
+		expect(t, "sent again, left out", fmt.Sprint(len(deliver(t, s)), report(t, s).LeftOutEvents), "0 1")
+	})
+}
+
+func TestCursor_SQLiteKeepsAnythingInAnInteger(t *testing.T) {
+	t.Parallel()
+	d := newSQLite(t)
+	d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload TEXT, at INTEGER)`, "")
+	d.fill(t, "payload, at", "'a', 1700000000.25", "'b', 1700000000.75")
+	c := Config{Table: "events", Mapping: Mapping{
+		ID: "id", Topic: "=t", Payload: "payload", CreatedAt: "at", Order: OrderCreated, Sent: Sent{As: SentCursor}, Start: Start{From: StartBeginning},
+	}}
+	s := d.open(t, c)
+	settle(t, s, relay.Settlement{Delivered: refs(fetch(t, s, relay.FetchQuery{Rows: 1}).Rows)})
+	housekeep(t, d, s)
+	expect(t, "the other fraction of the second", payloads(deliver(t, s)), "[b]")
+
+	d.exec(t, "DELETE FROM postrider_progress")
+	c.Mapping.CreatedAt, c.Mapping.Order = "", ""
+	if server, err := d.store(t, c).Open(t.Context()); err != nil || !strings.Contains(fmt.Sprint(server.Findings), "gives the ids of deleted rows") {
+		t.Errorf("ids that can come back: %+v, %v", server.Findings, err)
+	}
+}
+
+// All rows of an import have one time, and get their entries at once.
+func TestCursor_AFetchReadsTheHeadOfAnImportOnly(t *testing.T) {
+	t.Parallel()
+	d := newPostgres(t).schema(t)
+	looks := d.table("looks")
+	d.create(t, "events", `CREATE TABLE %s (id uuid PRIMARY KEY, payload text, at timestamptz); CREATE INDEX ON %s (at, id);
+		INSERT INTO %s SELECT gen_random_uuid(), n, now() FROM generate_series(1, 3000) n; CREATE SEQUENCE `+looks+`; GRANT USAGE ON `+looks+` TO PUBLIC`, "SELECT")
+	s := d.open(t, Config{Table: "events", Where: "nextval('" + looks + "') <> 0", Mapping: Mapping{
+		ID: "id", Topic: "=t", Payload: "payload", CreatedAt: "at", Sent: Sent{As: SentCursor}, Start: Start{From: StartBeginning},
+	}})
+	settle(t, s, relay.Settlement{Delivered: refs(fetch(t, s, relay.FetchQuery{Rows: 10}).Rows)})
+	for progressOf(t, d, "watermark") < 0 { // a transaction of the server's own may hold it for a moment
+		housekeep(t, d, s)
+	}
+	d.exec(t, "ALTER SEQUENCE "+looks+" RESTART")
+	if rows, n := len(fetch(t, s, relay.FetchQuery{Rows: 100}).Rows), d.count(t, "SELECT last_value FROM "+looks); rows != 100 || n > 400 {
+		t.Errorf("%d rows read to return %d", n, rows)
+	}
+}
