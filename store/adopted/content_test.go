@@ -153,3 +153,16 @@ func TestContent_ATextThatNamesALargeObject(t *testing.T) {
 	}})
 	expect(t, "sent, left out", fmt.Sprint(payloads(deliver(t, s)), report(t, s).LeftOutEvents), "[content] 2")
 }
+
+func TestContent_APathKeepsScalarsAndIgnoresOtherMembers(t *testing.T) {
+	t.Parallel()
+	everyKind(t, func(t *testing.T, d *database) {
+		d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, doc text, sent int)`, "SELECT, UPDATE")
+		documents := []string{`{"k": true}`, `{"k": 12345678901234567890}`, `{"k": "a\ud83d\ude00", "x": "\u0000"}`}
+		for id, document := range documents {
+			d.exec(t, "INSERT INTO "+d.table("events")+" (id, doc) VALUES ($1, $2)", id, document)
+		}
+		s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Key: "doc->k", Payload: "doc", Sent: Sent{Column: "sent", As: SentFlag}}})
+		expect(t, "keys", mapped(deliver(t, s), func(r relay.Row) string { return r.Key.Key }), "[true 12345678901234567890 a😀]")
+	})
+}

@@ -142,7 +142,7 @@ func (c *cursor) scans(ctx context.Context, q querier) ([]scan, error) {
 		order += ", " + sh.id.order()
 	}
 	return []scan{
-		{" FROM " + sh.name + " t WHERE " + c.at.above(*watermark) + " AND " + mostly(c.at.value()+" IS NOT NULL") + " AND " + c.untracked() + sh.andWhere(), sh.order()},
+		{" FROM " + sh.name + " t WHERE " + c.at.above(*watermark) + " AND " + mostly(c.at.value()+" > "+strconv.FormatInt(beforeAll, 10)) + " AND " + c.untracked() + sh.andWhere(), sh.order()},
 		{" FROM " + c.tracked + " k" + join + " WHERE k.source = " + c.source + " AND k.sent_at IS NULL", order},
 	}, nil
 }
@@ -187,9 +187,9 @@ func (c *cursor) find(ctx context.Context, q querier, where string, args ...any)
 }
 
 // record notes rows as sent at a time, or as unsent if the time is zero.
-func (c *cursor) record(ctx context.Context, tx *sql.Tx, refs []relay.Ref, at time.Time) error {
+func (c *cursor) record(ctx context.Context, tx *sql.Tx, id idSQL, refs []relay.Ref, at time.Time) error {
 	st := &stmt{d: c.sh.s.d}
-	where := c.sh.id.among(st, refs)
+	where := id.among(st, refs)
 	rows, err := c.find(ctx, tx, where, st.args...)
 	if err != nil {
 		return err

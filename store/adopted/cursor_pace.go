@@ -100,6 +100,16 @@ func (c *cursor) maintain(ctx context.Context) (kept relay.Kept, err error) {
 				Hint:    `end the transaction; "postrider doctor" names old ones`,
 			})
 		}
+		restarted, err := p.restarted(ctx)
+		if err != nil {
+			return err
+		}
+		if restarted {
+			kept.Findings = append(kept.Findings, relay.Finding{
+				Problem: "table " + c.sh.s.source + ": its highest id is below one that was sent; if its ids have started again, the new rows are not sent",
+				Hint:    "to begin anew, stop the relays and delete the rows of " + c.progress + " and " + c.tracked,
+			})
+		}
 		return p.dropOrphans(ctx)
 	})
 	if err == nil && late > 0 {

@@ -48,7 +48,7 @@ func (w *settling) bury(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		rows = append(rows, r)
+		r.dead, rows = true, append(rows, r)
 	}
 	return w.send(ctx, rows, (*update).dead)
 }

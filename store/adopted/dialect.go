@@ -162,7 +162,7 @@ type column struct {
 	character, enum bool
 	width           int      // the most characters that it takes, 0 if there is no small limit
 	domain          bool     // of PostgreSQL; typ is the type that it is based on
-	labels          []string // of an enum, where a statement would not refuse other values
+	labels          []string // of an enum
 }
 
 // table is what the catalog says.

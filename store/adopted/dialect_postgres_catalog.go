@@ -17,7 +17,8 @@ const postgresTable = `
 SELECT json_build_object(
 	'columns', (SELECT json_agg(json_build_object('name', a.attname, 'nullable', NOT a.attnotnull,
 			'type', format_type(coalesce(nullif(y.typbasetype, 0), y.oid), CASE WHEN y.typbasetype = 0 THEN a.atttypmod ELSE y.typtypmod END),
-			'category', y.typcategory) ORDER BY a.attnum)
+			'category', y.typcategory, 'domain', y.typbasetype <> 0,
+			'labels', (SELECT json_agg(e.enumlabel ORDER BY e.enumsortorder) FROM pg_enum e WHERE e.enumtypid IN (y.oid, y.typbasetype))) ORDER BY a.attnum)
 		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped),
 	'unique', (SELECT json_agg((SELECT json_agg(a.attname ORDER BY array_position(i.indkey::int2[], a.attnum)) FROM pg_attribute a
 			WHERE a.attrelid = c.oid AND a.attnum = ANY((i.indkey::int2[])[0:i.indnkeyatts - 1])))
@@ -48,7 +49,8 @@ func (postgres) describe(ctx context.Context, q querier, schema, name string) (*
 	var found struct {
 		Columns []struct {
 			Name, Type, Category string
-			Nullable             bool
+			Nullable, Domain     bool
+			Labels               []string
 		}
 		Unique, Heads    [][]string
 		Unlockable       bool
@@ -67,6 +69,7 @@ func (postgres) describe(ctx context.Context, q querier, schema, name string) (*
 	for _, c := range found.Columns {
 		kind, largest := postgresKind(c.Type)
 		described := column{name: c.Name, typ: c.Type, kind: kind, nullable: c.Nullable, max: largest, character: c.Category == "S", enum: c.Category == "E"}
+		described.domain, described.labels = c.Domain, c.Labels
 		if _, size, sized := strings.Cut(c.Type, "("); sized && described.character {
 			described.width, _ = strconv.Atoi(strings.TrimSuffix(size, ")"))
 		}

@@ -132,14 +132,17 @@ func (sqlite) writers(context.Context, querier, string, bool) ([]string, error) 
 
 func (d sqlite) path(expr string, _ column, steps []string, _ outbox.Names) string {
 	document := "CAST(" + expr + " AS TEXT)"
-	return "CASE WHEN json_valid(" + document + ") THEN CAST(json_extract(" + document + ", " + d.literal(jsonPath(steps)) + ") AS TEXT) END"
+	// The single arrow keeps booleans and numbers as they are written.
+	return fmt.Sprintf("CASE WHEN json_valid(%[1]s) THEN CASE json_type(%[1]s, %[2]s) WHEN 'null' THEN NULL WHEN 'text' THEN %[1]s ->> %[2]s ELSE %[1]s -> %[2]s END END",
+		document, d.literal(jsonPath(steps)))
 }
 
 // sqliteMicros is a time in microseconds since 1970, or NULL. The time is a text, or a
 // number whose size gives its unit as in unitOf.
 func sqliteMicros(at string) string {
 	return fmt.Sprintf(`CASE WHEN typeof(%[1]s) <> 'integer' OR %[1]s < 1e11 THEN CAST(round(unixepoch(%[1]s, 'auto', 'subsec') * 1000) AS INTEGER) * 1000
-		WHEN %[1]s < 1e14 THEN %[1]s * 1000 WHEN %[1]s < 1e17 THEN %[1]s ELSE %[1]s / 1000 END`, at)
+		WHEN %[1]s < 1e14 THEN %[1]s * 1000 WHEN %[1]s < 1e17 THEN %[1]s
+		WHEN %[1]s BETWEEN %[2]d AND %[3]d THEN (%[1]s - %[2]d) / 10 ELSE %[1]s / 1000 END`, at, int64(ticksAt1970), int64(ticksAt2092))
 }
 
 func (sqlite) part(text string, n int) string {

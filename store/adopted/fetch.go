@@ -231,7 +231,7 @@ func (sh *shape) addPast(st *stmt, name string, now time.Time) {
 	case c.kind == kindInt:
 		st.add("(", column, " IS NULL OR ", pastInts(column, now), ")")
 	default:
-		st.add("(", column, " IS NULL OR ", column, " <= ", sh.s.d.time(c.kind, st.arg(sh.s.stamp(now, c))), ")")
+		st.add("(", column, " IS NULL OR ", column, " <= ", sh.s.d.time(c.kind, st.arg(sh.stamp(now, c))), ")")
 	}
 }
 

@@ -35,6 +35,7 @@ type rowIDs struct {
 	key      []column // one column, or those of a composite key
 	anywhere bool     // any column may hold a text, as in SQLite
 	known    *spellings
+	exact    map[relay.RowID]string // raw ids that stand in place of all other spellings
 }
 
 func (r rowIDs) composite() bool { return len(r.key) > 1 }
@@ -145,6 +146,9 @@ func (r rowIDs) sortKey(raw string) string {
 func (r rowIDs) spell(id relay.RowID) []string {
 	if r.integers() {
 		return []string{strconv.FormatInt(id.Int(), 10)}
+	}
+	if raw, ok := r.exact[id]; ok {
+		return []string{raw}
 	}
 	u := eventIDOf(id)
 	if !r.hashable() {

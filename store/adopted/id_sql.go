@@ -1,6 +1,7 @@
 package adopted
 
 import (
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -146,6 +147,9 @@ func (k idSQL) valid() (conditions []string) {
 	for _, c := range k.key {
 		if c.nullable {
 			conditions = append(conditions, k.ref(c)+" IS NOT NULL")
+		}
+		if c.max == math.MaxInt64 && strings.Contains(c.typ, "unsigned") {
+			conditions = append(conditions, k.ref(c)+" <= 9223372036854775807")
 		}
 		if k.anywhere && c.kind == kindText { // bytes there are a text only if they spell a uuid
 			conditions = append(conditions, "(typeof("+k.ref(c)+") IN ('text', 'integer') OR "+k.d.uuid(k.d.text(k.ref(c), c.kind))+")")

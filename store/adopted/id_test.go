@@ -189,3 +189,26 @@ func TestIDs_AColumnOfTheTypeUUID(t *testing.T) {
 		})
 	})
 }
+
+func TestIDs_TwoSpellingsOfAUUIDAreTwoRows(t *testing.T) {
+	t.Parallel()
+	everyKind(t, func(t *testing.T, d *database) {
+		eachMode(t, d, `CREATE TABLE %s (id varchar(36) PRIMARY KEY, payload text, sent int DEFAULT 0)`, func(m Mapping) {
+			d.fill(t, "id, payload", "'0190c8e2-0000-7000-8000-000000000001', 'a'", "'0190c8e2000070008000000000000001', 'b'")
+			m.ID = "id"
+			s := d.open(t, Config{Table: "events", Mapping: m})
+			sent := payloads(slices.Concat(deliver(t, s), deliver(t, s), deliver(t, s)))
+			expect(t, string(m.Sent.As), slices.Sorted(slices.Values(sent)), "[a b]")
+		})
+	})
+}
+
+func TestIDs_AnUnsignedIDBeyondTheRangeIsLeftOut(t *testing.T) {
+	t.Parallel()
+	d := newMariaDB(t)
+	d.create(t, "events", `CREATE TABLE %s (id bigint unsigned PRIMARY KEY, payload text, sent int)`, "SELECT, UPDATE")
+	d.fill(t, "id, payload", "9223372036854775807, 'last'", "9223372036854775808, 'beyond'")
+	s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Payload: "payload", Sent: Sent{Column: "sent", As: SentFlag}}})
+	sent, r := payloads(deliver(t, s)), report(t, s)
+	expect(t, "sent, pending, left out", fmt.Sprint(sent, r.PendingEvents, r.LeftOutEvents), "[last] 0 1")
+}

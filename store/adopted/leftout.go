@@ -73,6 +73,12 @@ func (sh *shape) omissions(ctx context.Context, all bool) (list []omission, err 
 			"add the value to status.pending or to status.ignore", table(condition),
 		})
 	}
+	if condition := sh.state.unreadable(); all && condition != "" {
+		list = append(list, omission{
+			fmt.Sprintf("column %s holds a text that does not say whether they were sent", sh.state.mark.name),
+			"map the column as a status, which can name texts such as 'false'", table(condition),
+		})
+	}
 	if c := sh.cursor; c != nil && (all || !c.at.computed) && c.at.mayLack() {
 		list = append(list, omission{
 			fmt.Sprintf("column %s does not give their place in the order", c.at.column.name), "correct them", table(c.at.lacking()),

@@ -55,6 +55,9 @@ func (s *Store) look(ctx context.Context, schema int) (*shape, error) {
 	if err := sh.try(ctx); err != nil {
 		return nil, err
 	}
+	if err := sh.findExamples(ctx); err != nil {
+		return nil, err
+	}
 	if err := sh.checkPrune(ctx); err != nil {
 		return nil, err
 	}

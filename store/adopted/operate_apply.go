@@ -61,14 +61,14 @@ func (o *operated) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, 
 	case operate.RetryDead:
 		done, err = o.revive(ctx, tx, op, refs)
 	case operate.Replay:
-		if done, err = o.lockSent(ctx, tx, refs); err == nil {
+		if done, err = o.lockSent(ctx, tx, "1 = 1", refs); err == nil {
 			err = o.unmark(ctx, tx, op, done)
 		}
 	case operate.Prune:
 		if err = o.checkCascade(ctx, tx); err != nil {
 			break
 		}
-		if done, err = o.lockSent(ctx, tx, refs); err == nil {
+		if done, err = o.lockSent(ctx, tx, o.state.prunable(), refs); err == nil {
 			err = o.remove(ctx, tx, done)
 		}
 		if o.s.d.missingRight(err) {
@@ -142,14 +142,15 @@ func (w *settling) named(ref operate.Ref) *state {
 
 func errUnchanged() error { return relay.Hint(errSilent, "see the triggers and rules of the table") }
 
-// lockMarked locks and returns those of the rows that selectEvents selects for the state.
-func (o *operated) lockMarked(ctx context.Context, tx *sql.Tx, state operate.State, refs []operate.Ref) (locked []operate.Event, err error) {
+// lockMarked locks and returns those of the rows that selectEvents selects for the state
+// and that meet a further condition.
+func (o *operated) lockMarked(ctx context.Context, tx *sql.Tx, state operate.State, also string, refs []operate.Ref) (locked []operate.Event, err error) {
 	size := max(len(refs), 1)
 	if o.s.cfg.Dialect == outbox.MySQL { // for a list it may scan the table, and wait for each open writer
 		size = 1
 	}
 	for some := range slices.Chunk(refs, size) {
-		st := o.selectEvents(state)
+		st := o.selectEvents(state).add(" AND ", also)
 		if st.add(" AND ", o.id.among(st, relayRefs(some))); o.cursor == nil { // else the lock on the progress serves
 			st.add(o.forUpdate())
 		}
@@ -163,8 +164,8 @@ func (o *operated) lockMarked(ctx context.Context, tx *sql.Tx, state operate.Sta
 }
 
 // lockSent returns the rows that are still delivered as named, and keeps them so.
-func (o *operated) lockSent(ctx context.Context, tx *sql.Tx, refs []operate.Ref) (locked []operate.Ref, err error) {
-	events, err := o.lockMarked(ctx, tx, operate.Delivered, refs)
+func (o *operated) lockSent(ctx context.Context, tx *sql.Tx, also string, refs []operate.Ref) (locked []operate.Ref, err error) {
+	events, err := o.lockMarked(ctx, tx, operate.Delivered, also, refs)
 	for _, e := range events {
 		if e.State == operate.Delivered && slices.Contains(refs, e.Ref) {
 			locked = append(locked, e.Ref)
@@ -196,7 +197,7 @@ func (o *operated) revive(ctx context.Context, tx *sql.Tx, op operate.Operation,
 	for i, e := range seen {
 		refs[i] = e.Ref
 	}
-	sent, err := o.lockMarked(ctx, tx, operate.Dead, refs)
+	sent, err := o.lockMarked(ctx, tx, operate.Dead, "1 = 1", refs)
 	if err != nil {
 		return nil, err
 	}
@@ -249,7 +250,7 @@ func (o *operated) unmark(ctx context.Context, tx *sql.Tx, op operate.Operation,
 
 func (o *operated) makePending(ctx context.Context, tx *sql.Tx, refs []relay.Ref) error {
 	if o.cursor != nil {
-		return o.cursor.record(ctx, tx, refs, time.Time{})
+		return o.cursor.record(ctx, tx, o.id, refs, time.Time{})
 	}
 	now, err := o.s.clock(ctx, tx)
 	if err != nil {

@@ -74,6 +74,9 @@ func (s *Store) check(ctx context.Context) (p Preview, err error) {
 		}
 	}
 	unsent, sent := sh.state.pending(), sh.state.delivered()
+	if unreadable := sh.state.unreadable(); unreadable != "" {
+		sent += " AND NOT (" + unreadable + ")"
+	}
 	if sh.cursor != nil {
 		start, err := sh.cursor.findStart(ctx, s.cfg.DB)
 		if err != nil {
@@ -101,6 +104,9 @@ func (s *Store) check(ctx context.Context) (p Preview, err error) {
 	}
 	if unknown := sh.state.unknown(); unknown != "" {
 		add(&p.LeftOut, unknown+sh.andWhere())
+	}
+	if unreadable := sh.state.unreadable(); unreadable != "" {
+		add(&p.LeftOut, unreadable+sh.andWhere())
 	}
 	if status := s.cfg.Mapping.Status; status.Dead != "" {
 		add(&p.Ignored, sh.state.has(append([]string{status.Dead}, status.Ignore...)...)+" AND NOT coalesce("+sent+", false)"+sh.andWhere())

@@ -159,13 +159,10 @@ func (sh *shape) named(ctx context.Context, q querier, st *stmt) ([]relay.Ref, e
 	})
 }
 
-// addSentBefore is whether a row has our mark, and its time is before the cut. A flag
-// of another value than ours is a state of the team's own, such as "failed".
+// addSentBefore is whether a row has our mark, and its time is before the cut.
 func (sh *shape) addSentBefore(st *stmt, cut time.Time) {
 	d, c := sh.s.d, sh.aged()
-	if sent := sh.s.cfg.Mapping.Sent; sent.As == SentFlag {
-		st.add(sh.ref(sent.Column), " = ", d.truth(sh.column(sent.Column).kind), " AND ")
-	}
+	st.add(sh.state.prunable(), " AND ")
 	if sh.state.values.Sent != "" {
 		st.add(sh.state.has(sh.state.values.Sent), " AND ")
 	}

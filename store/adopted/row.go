@@ -5,13 +5,11 @@ import (
 	"context"
 	"database/sql"
 	"encoding/binary"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -234,19 +232,4 @@ func (sh *shape) loadNext(ctx context.Context, q querier, rows []found, bytes in
 		return struct{}{}, nil
 	})
 	return rows[0].size > 0, err
-}
-
-// stamp is a time as a parameter for a column of times.
-func (s *Store) stamp(t time.Time, c column) any {
-	example := ""
-	if e := s.example.Load(); e != nil {
-		example = *e
-	}
-	if c.kind == kindInt && c.max == math.MaxInt32 {
-		return t.Unix() // nothing finer fits
-	}
-	if s.cfg.Dialect == outbox.SQLite && c.kind == kindText && !c.character && isInteger(example) {
-		return likeTime(t, example, kindInt) // some libraries keep numbers in a DATETIME
-	}
-	return likeTime(t, example, c.kind)
 }

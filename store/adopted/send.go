@@ -26,12 +26,25 @@ import (
 type marking func(*update) *stmt
 
 // markListed is the statement that marks the named rows.
-func (w *settling) markListed(refs []relay.Ref, how marking) *stmt {
+func (w *settling) markListed(rows []*state, how marking) *stmt {
+	id, refs := w.exactly(rows), refsOf(rows)
 	if w.s.replays != nil {
-		return w.id.remove(refs).add(" AND ", w.unsent())
+		return id.remove(refs).add(" AND ", w.unsent())
 	}
 	st := how(w.update(w.now))
-	return st.add(" AND ", w.id.among(st, refs))
+	return st.add(" AND ", id.among(st, refs))
+}
+
+// exactly names these rows alone: another row may spell the same uuid in another way.
+func (w *settling) exactly(rows []*state) idSQL {
+	id := w.id
+	if id.texts() {
+		id.exact = make(map[relay.RowID]string, len(rows))
+		for _, r := range rows {
+			id.exact[r.ID] = r.raw
+		}
+	}
+	return id
 }
 
 // send marks rows as ended and forgets what we knew of them.
@@ -47,7 +60,7 @@ func (w *settling) send(ctx context.Context, open []*state, how marking) error {
 				known = append(known, r.raw)
 			}
 		}
-		if err := w.cursor.record(ctx, w.tx, refsOf(open), w.now); err != nil {
+		if err := w.cursor.record(ctx, w.tx, w.exactly(open), refsOf(open), w.now); err != nil {
 			return err
 		}
 		return w.forget(ctx, w.tx, known)
@@ -81,13 +94,20 @@ func (w *settling) send(ctx context.Context, open []*state, how marking) error {
 			continue
 		}
 		w.stuck = errors.Join(w.stuck, relay.Trouble(relay.Hint(
-			fmt.Errorf("row %s was sent but cannot be marked: %w", r.raw, cause),
+			fmt.Errorf("row %s %s but cannot be marked: %w", r.raw, r.outcome(), cause),
 			"see the triggers and constraints of the table, then mark or delete the row by hand; it is not sent again"), "database: row cannot be marked as sent"))
 	}
 	if err := w.keep(ctx, stuck); err != nil {
 		return err
 	}
 	return w.forget(ctx, w.tx, known)
+}
+
+func (r *state) outcome() string {
+	if r.dead {
+		return "became a dead letter"
+	}
+	return "was sent"
 }
 
 // namedRows is how many rows that cannot be marked an error names.
@@ -109,7 +129,7 @@ var errSilent = errors.New("the table left the row as it was")
 // sendAll marks rows, and returns those that were refused with the reason.
 func (w *settling) sendAll(ctx context.Context, rows []*state, how marking) (map[*state]error, error) {
 	mark := func() error {
-		st := w.markListed(refsOf(rows), how)
+		st := w.markListed(rows, how)
 		_, err := w.tx.ExecContext(ctx, st.String(), st.args...)
 		// A deferred trigger would act when nobody looks any more. Not before the mark:
 		// the table's other triggers may rely on what is deferred.
@@ -163,7 +183,7 @@ func (w *settling) savepoint(ctx context.Context, do func() error) error {
 // unmarked finds the rows that are unsent after all, with their guards.
 func (w *settling) unmarked(ctx context.Context, rows []*state, refused map[*state]error) (map[relay.RowID]string, error) {
 	st := &stmt{d: w.s.d}
-	st.add("SELECT ", w.id.raw(), ", ", w.guard(), " FROM ", w.name, " t WHERE ", w.unsent(), " AND ", w.id.among(st, refsOf(rows)))
+	st.add("SELECT ", w.id.raw(), ", ", w.guard(), " FROM ", w.name, " t WHERE ", w.unsent(), " AND ", w.exactly(rows).among(st, refsOf(rows)))
 	left := map[relay.RowID]string{}
 	_, err := query(ctx, w.tx, st.String(), st.args, func(scan func(...any) error) (struct{}, error) {
 		var raw, guard string

@@ -63,6 +63,7 @@ type settling struct {
 type state struct {
 	found
 	known bool // it has a row among our held ones
+	dead  bool // this settlement has made a dead letter of it
 	large bool // its payload is not kept in memory
 }
 
@@ -197,13 +198,16 @@ func (w *settling) readRows(ctx context.Context, refs []relay.Ref, whole bool, l
 }
 
 // find returns the row that ref names in full, or nil.
-func (w *settling) find(ref relay.Ref) *state {
+func (w *settling) find(ref relay.Ref) (named *state) {
 	for _, r := range w.rows[ref.ID] {
-		if r.EventID == ref.EventID && r.Generation == ref.Generation && (!w.timed() || r.Created.Equal(ref.Created)) {
-			return r
+		if r.EventID != ref.EventID || r.Generation != ref.Generation || w.timed() && !r.Created.Equal(ref.Created) {
+			continue
+		}
+		if named == nil || r.Digest == ref.Digest && named.Digest != ref.Digest { // of two spellings of a uuid
+			named = r
 		}
 	}
-	return nil
+	return named
 }
 
 // timed is whether the time of creation tells a row from one that got its id later.

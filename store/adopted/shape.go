@@ -23,6 +23,8 @@ type shape struct {
 	state  states
 	cursor *cursor // nil unless the table is never written
 	byTime bool    // the order
+	// examples are times in the form that the team writes, by column.
+	examples map[string]string
 }
 
 func (sh *shape) column(name string) column { return sh.t.columns[name] }

@@ -95,6 +95,31 @@ func (s states) unknown() string {
 	return s.unmarked() + " AND NOT coalesce(" + s.has(s.values.all()...) + ", false)"
 }
 
+// unreadable is whether a row's mark is neither that of a sent row nor that of an unsent one.
+// Only SQLite lets a text into a flag, and a time be empty.
+func (s states) unreadable() string {
+	switch name := s.ref(s.mark); {
+	case s.dialect != outbox.SQLite || s.mark.name == "":
+		return ""
+	case s.as == SentTime:
+		return name + " = ''"
+	default:
+		return "typeof(" + name + ") = 'text' AND lower(" + name + ") NOT IN ('true', 't')"
+	}
+}
+
+// prunable is whether a delivered row may be removed. A flag of another value than the
+// relay's is a state of the team's own, such as "failed".
+func (s states) prunable() string {
+	switch {
+	case s.as == SentFlag:
+		return s.ref(s.mark) + " = " + s.d.truth(s.mark.kind)
+	case s.unreadable() != "":
+		return "NOT (" + s.unreadable() + ")"
+	}
+	return "1 = 1"
+}
+
 // all lists every value that the mapping names.
 func (s Status) all() []string {
 	values := slices.Concat(s.Pending, s.Processing, s.Ignore)
@@ -109,6 +134,9 @@ func (s Status) all() []string {
 // has is whether the status is one of the values.
 func (s states) has(values ...string) string {
 	name := s.ref(s.status)
+	if s.status.enum && s.status.domain { // which has no operators of its own
+		name = "CAST(" + name + " AS " + s.status.typ + ")"
+	}
 	var constants, either []string
 	for _, value := range values {
 		if value != "" || s.status.character {

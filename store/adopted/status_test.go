@@ -72,13 +72,18 @@ func operator(t testing.TB, s *Store) operate.Outbox {
 // act runs an operator's action on the named events, or on all, and returns how many it changed.
 func act(t testing.TB, s *Store, a operate.Action, ids ...string) int64 {
 	t.Helper()
-	o, by := operator(t, s), operate.Actor{Name: "operator"}
 	var f operate.Filter
 	for _, id := range ids {
-		if err := o.AddID(&f, id); err != nil {
+		if err := operator(t, s).AddID(&f, id); err != nil {
 			t.Fatal(err)
 		}
 	}
+	return actOn(t, s, a, f)
+}
+
+func actOn(t testing.TB, s *Store, a operate.Action, f operate.Filter) int64 {
+	t.Helper()
+	o, by := operator(t, s), operate.Actor{Name: "operator"}
 	plan, err := o.Plan(t.Context(), a, f)
 	if err != nil {
 		t.Fatalf("%s: %v", a, err)
@@ -131,7 +136,8 @@ func TestStatus_EachKindOfColumn(t *testing.T) {
 		switch d.dialect {
 		case outbox.Postgres:
 			d.exec(t, "CREATE TYPE "+d.table("state")+" AS ENUM "+labels)
-			types[d.table("state")] = words
+			d.exec(t, "CREATE DOMAIN "+d.table("domain")+" AS "+d.table("state"))
+			types[d.table("state")], types[d.table("domain")] = words, words
 		case outbox.MySQL:
 			types["ENUM"+labels] = words
 		}
@@ -167,63 +173,6 @@ func TestStatus_EachKindOfColumn(t *testing.T) {
 			expect(t, typ+": left out", report(t, s).LeftOutEvents, "1")
 		}
 	})
-}
-
-func TestMarks_ARowLooksAsTheApplicationsRelayLeavesIt(t *testing.T) {
-	t.Parallel()
-	everyKind(t, func(t *testing.T, d *database) {
-		at := d.timeType()
-		d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload text, done boolean NOT NULL DEFAULT false, blocked boolean NOT NULL DEFAULT false,
-			done_at `+at+`, changed `+at+`, failed_at `+at+`, error varchar(12), tries int DEFAULT 0, owner varchar(10) DEFAULT 'old', acked int DEFAULT 0)`, "SELECT, UPDATE")
-		d.fill(t, "id, payload", "1, 'a'", "2, 'b'", "3, 'c'")
-		s := d.open(t, Config{Table: "events", Mapping: Mapping{
-			ID: "id", Topic: "=t", Payload: "payload", Sent: Sent{Column: "done", As: SentFlag},
-			Status: Status{Column: "blocked", Pending: []string{"false"}, Dead: "true"},
-			SentAt: "done_at", UpdatedAt: "changed", LastError: "error", Attempts: "tries",
-			OnSent: map[string]string{"owner": "", "acked": "=1"}, OnDead: map[string]string{"failed_at": "now"},
-		}})
-		is := func(condition string) string { return d.column(t, "CASE WHEN "+condition+" THEN 'y' ELSE 'n' END") }
-		rows := fetch(t, s, relay.FetchQuery{}).Rows
-		settle(t, s, relay.Settlement{Marks: []relay.Mark{{Ref: rows[0].Ref, Held: relay.HeldRetry, Attempts: 1, Error: "at first no"}}})
-		expect(t, "after a failure", d.column(t, "error")+", "+is("changed IS NOT NULL"), "at first no - -, y n n")
-
-		settle(t, s, relay.Settlement{Delivered: refs(rows[:1]), Dead: die(rows[1]).Dead})
-		expect(t, "sent", is("done AND done_at IS NOT NULL AND changed = done_at AND error IS NULL AND owner IS NULL AND acked = 1 AND NOT blocked"), "y n n")
-		expect(t, "dead", is("blocked AND NOT done AND done_at IS NULL AND failed_at IS NOT NULL AND error LIKE 'the broke%' AND tries = 3 AND acked = 0"), "n y n")
-
-		expect(t, "replayed and retried", act(t, s, operate.Replay)+act(t, s, operate.RetryDead), "2")
-		expect(t, "pending", is("NOT done AND NOT blocked AND done_at IS NULL AND failed_at IS NULL AND error IS NULL AND tries = 0 AND acked = 0"), "y y y")
-	})
-}
-
-func TestMarks_ATimeThatIsZeroUntilSent(t *testing.T) {
-	t.Parallel()
-	everyKind(t, func(t *testing.T, d *database) {
-		d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload text, made bigint, sent bigint NOT NULL DEFAULT 0)`, "SELECT, UPDATE")
-		d.fill(t, "id, payload, made, sent", "1, 'old', 1700000000, 1700000001", "2, 'new', 1700000002, 0")
-		s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Payload: "payload", CreatedAt: "made", Sent: Sent{Column: "sent", As: SentEpoch}}})
-		expect(t, "sent", payloads(deliver(t, s)), "[new]")
-		expect(t, "in seconds, like the other times", d.count(t, "SELECT count(*) FROM "+d.table("events")+" WHERE sent BETWEEN 1700000001 AND 9999999999"), "2")
-		expect(t, "replayed", act(t, s, operate.Replay, "2"), "1")
-		expect(t, "sent again", payloads(deliver(t, s)), "[new]")
-	})
-}
-
-func TestMarks_MillisecondsInADatetimeOfSQLite(t *testing.T) {
-	t.Parallel()
-	d := newSQLite(t)
-	d.create(t, "events", `CREATE TABLE %s (id TEXT PRIMARY KEY, payload TEXT, made DATETIME, sent DATETIME)`, "")
-	d.fill(t, "id, payload, made, sent", "'a', 'old', 1700000000000, 1700000000001", "'b', 'new', 1700000002000, NULL")
-	m := Mapping{ID: "id", Topic: "=t", Payload: "payload", CreatedAt: "made", Sent: Sent{As: SentCursor}, Start: Start{After: "a"}}
-	expect(t, "read only", payloads(deliver(t, d.open(t, Config{Table: "events", Mapping: m}))), "[new]")
-
-	m.Sent, m.Start = Sent{Column: "sent", Prune: PruneRows}, Start{}
-	s := d.open(t, Config{Table: "events", Mapping: m, Retention: time.Hour})
-	deliver(t, s)
-	if _, err := s.Keep(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	expect(t, "after pruning", d.column(t, "id || ' ' || typeof(sent) || ' ' || length(sent)"), "b integer 13")
 }
 
 func TestStatus_OnlySentRowsArePruned(t *testing.T) {

@@ -24,7 +24,9 @@ var layouts = []string{
 // size says whether it counts seconds, milliseconds, microseconds or nanoseconds
 // since 1970. What is none of these is the zero time.
 func parseTime(s string) time.Time {
-	if n, err := strconv.ParseInt(s, 10, 64); err == nil {
+	if n, err := strconv.ParseInt(s, 10, 64); err == nil && isTicks(n) {
+		return time.Unix(0, (n-ticksAt1970)*100).UTC()
+	} else if err == nil {
 		return time.Unix(0, n*int64(unitOf(n))).UTC()
 	}
 	if f, err := strconv.ParseFloat(s, 64); err == nil {
@@ -42,6 +44,16 @@ func parseTime(s string) time.Time {
 	return time.Time{}
 }
 
+// .NET counts ticks of 100 ns since the year 1. Those of the years 1970 to 2092 would be
+// nanoseconds of 1989 and 1990, in which no event was written.
+const (
+	ticksAt1970 = 621_355_968_000_000_000
+	ticksAt2092 = 660_000_000_000_000_000
+)
+
+func isTicks(n int64) bool      { return n >= ticksAt1970 && n <= ticksAt2092 }
+func ticksOf(t time.Time) int64 { return ticksAt1970 + t.UnixMicro()*10 }
+
 // unitOf is what a number counts that is a time between 1973 and 5138.
 func unitOf(n int64) time.Duration {
 	switch n = max(n, -n); {
@@ -57,8 +69,8 @@ func unitOf(n int64) time.Duration {
 
 // pastInts is whether an integer is a time up to now, in the unit that unitOf finds.
 func pastInts(column string, now time.Time) string {
-	return fmt.Sprintf("%[1]s <= %[2]d OR %[1]s BETWEEN 100000000000 AND %[3]d OR %[1]s BETWEEN 100000000000000 AND %[4]d OR %[1]s BETWEEN 100000000000000000 AND %[5]d",
-		column, now.Unix(), now.UnixMilli(), now.UnixMicro(), now.UnixNano())
+	return fmt.Sprintf("%[1]s <= %[2]d OR %[1]s BETWEEN 100000000000 AND %[3]d OR %[1]s BETWEEN 100000000000000 AND %[4]d OR %[1]s BETWEEN 100000000000000000 AND %[5]d"+
+		" AND %[1]s NOT BETWEEN %[6]d AND %[7]d", column, now.Unix(), now.UnixMilli(), now.UnixMicro(), now.UnixNano(), ticksOf(now)+1, int64(ticksAt2092))
 }
 
 // likeTime is a time in the form of another one of the same table, which is the
@@ -68,7 +80,9 @@ func likeTime(t time.Time, example string, k kind) any {
 	t = t.UTC()
 	if k == kindInt {
 		unit := time.Millisecond
-		if n, err := strconv.ParseInt(example, 10, 64); err == nil {
+		if n, err := strconv.ParseInt(example, 10, 64); err == nil && isTicks(n) {
+			return ticksOf(t)
+		} else if err == nil {
 			unit = unitOf(n)
 		}
 		return t.UnixNano() / int64(unit)

@@ -33,7 +33,7 @@ func (u *update) set(name string, value func(column) string) {
 }
 
 func (u *update) setTime(name string, at time.Time) {
-	u.set(name, func(c column) string { return u.sh.s.d.time(c.kind, u.st.arg(u.sh.s.stamp(at, c))) })
+	u.set(name, func(c column) string { return u.sh.s.d.time(c.kind, u.st.arg(u.sh.stamp(at, c))) })
 }
 
 func (u *update) setConstant(name, value string) {

@@ -219,6 +219,20 @@ func (p *progress) close(ctx context.Context) (kept relay.Kept, late int, err er
 	return kept, late, err
 }
 
+// restarted reports whether the table's highest id is below one that was sent, where nothing
+// would tell a new row from the sent one of its id.
+func (p *progress) restarted(ctx context.Context) (bool, error) {
+	if !p.sh.id.integers() || p.sh.orderColumn()+p.sh.guardColumn() != "" {
+		return false, nil
+	}
+	sent, err := p.orElse(ctx, p.closed, "SELECT place"+p.entries("sent_at IS NOT NULL ORDER BY place DESC LIMIT 1"))
+	if err != nil {
+		return false, err
+	}
+	highest, err := p.nth(ctx, p.at.above(beforeAll), " DESC", 0, sent)
+	return highest < sent, err
+}
+
 // dropOrphans removes unsent entries up to closed whose rows the application has deleted.
 func (p *progress) dropOrphans(ctx context.Context) error {
 	d := p.sh.s.d

@@ -144,3 +144,18 @@ func TestCursor_AFetchReadsTheHeadOfAnImportOnly(t *testing.T) {
 		t.Errorf("%d rows read to return %d", n, rows)
 	}
 }
+
+func TestCursor_IDsThatStartAgainAreReported(t *testing.T) {
+	t.Parallel()
+	everyKind(t, func(t *testing.T, d *database) {
+		s := d.open(t, logTable(t, d, Start{From: StartBeginning}))
+		d.fill(t, "id", "1", "2")
+		deliver(t, s)
+		d.exec(t, "DELETE FROM "+d.table("events"))
+		expect(t, "of an empty table", housekeep(t, d, s), "[]")
+		d.fill(t, "id", "1")
+		if findings := fmt.Sprint(housekeep(t, d, s)); !strings.Contains(findings, "started again") {
+			t.Error(findings)
+		}
+	})
+}

@@ -33,8 +33,17 @@ CREATE INDEX {{name:outbox_tracked_unsent}} ON {{outbox_tracked}} (source, place
 -- +goose StatementBegin
 CREATE FUNCTION {{outbox_json_text}}(document bytea, path text[]) RETURNS text
     LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog AS $postrider$
+DECLARE result text;
 BEGIN
-    RETURN convert_from(document, 'UTF8')::json #>> path;
+    BEGIN
+        RETURN convert_from(document, 'UTF8')::json #>> path;
+    EXCEPTION WHEN data_exception THEN
+        -- PostgreSQL cannot read the escape of NUL or of half a surrogate pair, not even
+        -- in another member. They become U+E000, and a result that has one is NULL.
+        result := regexp_replace(convert_from(document, 'UTF8'),
+            E'\\\\u0000|\\\\ud[89ab]..(?!\\\\ud[c-f])|(?<!\\\\ud[89ab]..)\\\\ud[c-f]..', E'\\\\ue000', 'gi')::json #>> path;
+        RETURN CASE WHEN strpos(result, chr(57344)) = 0 AND strpos(result, 'ue000') = 0 THEN result END;
+    END;
 EXCEPTION WHEN data_exception OR statement_too_complex OR feature_not_supported THEN
     RETURN NULL;
 END $postrider$;
