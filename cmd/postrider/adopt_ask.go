@@ -38,6 +38,10 @@ func (a *adoption) askUser(q existing.Question) bool {
 			a.say("")
 			return false
 		}
+		if strings.ContainsAny(quotedPattern.ReplaceAllString(line, ""), `'"`) {
+			a.say("A quotation mark is not closed.")
+			continue
+		}
 		args := splitArguments(line)
 		if n, err := strconv.Atoi(strings.TrimSpace(line)); err == nil && n >= 1 && n <= len(q.Options) {
 			args = q.Options[n-1].Args

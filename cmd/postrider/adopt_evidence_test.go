@@ -117,6 +117,7 @@ func TestAdopt_Prompts(t *testing.T) {
 	for typed, want := range map[string]string{
 		"\n99\n--nonsense\n1\n":                "sent: {column: erledigt, as: flag}",
 		"--delete --where \"payload <> ''\"\n": `where: "payload <> ''"`,
+		"--delete --topic \"=a\n1\n":           "sent: {column: erledigt, as: flag}",
 		"":                                     "",
 	} {
 		var out, errors strings.Builder
@@ -130,8 +131,22 @@ func TestAdopt_Prompts(t *testing.T) {
 		}
 		contains(t, out.String(), want)
 		contains(t, errors.String(), "question: ", "Type a number")
-		if warned := strings.Contains(errors.String(), "will DELETE"); warned != strings.Contains(typed, "--delete") {
+		if warned := strings.Contains(errors.String(), "will DELETE"); warned != strings.HasPrefix(want, "where") {
 			t.Errorf("typed %q:\n%s", typed, errors.String())
 		}
 	}
+}
+
+func TestAdopt_FindsLargeObjectsInAText(t *testing.T) {
+	t.Parallel()
+	d := newPG(t)
+	d.exec(t, `CREATE TABLE outbox (id serial PRIMARY KEY, payload text, sent_at timestamptz);
+		INSERT INTO outbox (payload) VALUES (lo_from_bytea(0, '{"total":17}')::text);
+		CREATE TABLE numbers (LIKE outbox INCLUDING ALL);
+		INSERT INTO numbers (payload) SELECT payload FROM outbox UNION ALL VALUES ('7'), ('9999999999'), ('{}')`)
+	if proposed := must(t, d.env(), "adopt", "--table", "numbers"); strings.Contains(proposed, "payload_as") {
+		t.Errorf("plain numbers count as large objects:\n%s", proposed)
+	}
+	sent := relayProposal(t, d, must(t, d.env(), "adopt", "--table", "outbox"))
+	contains(t, strings.Join(sent, "\n"), `"total":17`)
 }

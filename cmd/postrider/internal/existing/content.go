@@ -37,6 +37,7 @@ func (p *proposer) content() {
 	if p.m.Payload == "" && p.m.PayloadOf == nil {
 		p.payload()
 	}
+	p.largeObject()
 	if headers != "" {
 		p.headerColumn(p.column(headers))
 	}
@@ -67,13 +68,14 @@ func (p *proposer) payload() {
 	p.m.Payload = p.take(payloads, func(c *Column) bool {
 		return candidate(c) && (isDocument(c) || len(documents) == 0 || !slices.Contains(names("event message value"), plain(c.Name)))
 	})
-	if p.m.Payload != "" {
-		return
-	}
 	named := p.free(func(c *Column) bool {
 		w := split(c.Name)
 		return candidate(c) && w.has(payloadWords, names("value")) && w.without(fillers).only(payloadWords, names("raw value domain integration text"))
 	})
+	if c := p.column(p.m.Payload); c != nil {
+		p.askForRequired(c, named)
+		return
+	}
 	if len(documents) > 1 {
 		documents = slices.DeleteFunc(documents, func(c *Column) bool { return split(c.Name).has(names("meta metadata context trace tracing")) })
 	}
@@ -85,6 +87,18 @@ func (p *proposer) payload() {
 		}
 	}
 	p.objectPayload(slices.Concat(named, documents))
+}
+
+// askForRequired asks if the chosen column is optional and has a vague name such as data, while
+// every row must have another column that is named like a payload.
+func (p *proposer) askForRequired(chosen *Column, others []*Column) {
+	i := slices.IndexFunc(others, func(c *Column) bool { return !c.Nullable && c.Default == "" })
+	if i < 0 || !chosen.Nullable || plain(chosen.Name) == "payload" {
+		return
+	}
+	required := others[i].Name
+	p.ask("Which column is the payload?", []string{chosen.Name + " may be NULL, and " + required + " may not"},
+		option("Send the content of "+required+".", "--payload", required), option("Send the content of "+chosen.Name+".", "--payload", chosen.Name))
 }
 
 // objectPayload sends all columns but the relay's own, unless one of them may be the payload.

@@ -4,12 +4,19 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/postrider/postrider/store/adopted"
 )
 
 // manyAttempts is the lowest limit of attempts that relays commonly have.
 const manyAttempts = 3
+
+// manySent is the number of sent rows from which it is evidence that none of them has a value.
+const manySent = 20
+
+// longestBackoff bounds the wait for a retry. A later time parks the row.
+const longestBackoff = 7 * 24 * time.Hour
 
 // exclusions leaves out the unsent rows that the old relay would not have sent either.
 func (p *proposer) exclusions() {
@@ -33,6 +40,10 @@ func (p *proposer) exclusions() {
 func (p *proposer) unset(c *Column) string {
 	name := p.quoted(c.Name)
 	switch {
+	case p.isYesNo(c) && c.Nullable:
+		return p.among(c, []string{"N", ""})
+	case p.isYesNo(c):
+		return p.among(c, []string{"N"})
 	case p.isFlag(c) || c.kind == kindInt && (!c.Nullable || p.usesZero(c)):
 		return p.among(c, p.falseValues(c))
 	case p.usesZero(c):
@@ -61,7 +72,13 @@ func (p *proposer) excludes(c *Column) bool {
 		}
 		return false
 	}
-	if p.role(c) != roleFailed || len(p.predicates(c)) > 0 {
+	if len(p.predicates(c)) > 0 {
+		return true
+	}
+	if p.role(c) == roleDropped {
+		return p.withdraws(c, affected)
+	}
+	if p.role(c) != roleFailed {
 		return true
 	}
 	// A failure is not final if its name says so, or if rows were sent after one.
@@ -75,6 +92,22 @@ func (p *proposer) excludes(c *Column) bool {
 	}
 	p.ask("Are unsent rows in which "+c.Name+" is set still to be sent?", p.seen(c),
 		option("No, they were given up.", "--where", p.unset(c)), option("Yes, "+c.Name+" only records the last failure.", "--unused", c.Name))
+	return true
+}
+
+// withdraws reports whether a column such as deleted_at withdraws the event. It may instead
+// describe the entity that the event is about. affected says that it is set in unsent rows.
+func (p *proposer) withdraws(c *Column, affected bool) bool {
+	if p.Sample.any(func(r Row) bool { return p.wasSent(r) && isSet(c)(r) }) {
+		if affected {
+			p.note("Rows in which %s is set are sent too, because sent rows have it. To leave them out, add %s.", c.Name, shell("--where", p.unset(c)))
+		}
+		return false
+	}
+	if affected && p.Sample.count(p.wasSent) < manySent {
+		p.ask("Are unsent rows in which "+c.Name+" is set still to be sent?", p.seen(c),
+			option("No, they were withdrawn.", "--where", p.unset(c)), option("Yes, "+c.Name+" describes what the event is about.", "--unused", c.Name))
+	}
 	return true
 }
 
@@ -123,11 +156,19 @@ func (p *proposer) exhausted(due func(Row) bool) {
 	if attempts.Nullable {
 		count = "coalesce(" + count + ", 0)"
 	}
-	var most int64
+	// The old relay goes on trying a row if it has sent another after as many attempts.
+	var most, mostSent int64
+	for _, r := range p.Sample.rows() {
+		if p.wasSent(r) {
+			mostSent = max(mostSent, number(r[attempts.Name]))
+		}
+	}
 	spent := p.Sample == nil && p.m.Status.Dead == ""
 	for _, r := range p.Sample.rows() {
 		if n := number(r[attempts.Name]); due(r) {
-			most = max(most, n)
+			if n > max(most, mostSent) && !p.retriesSoon(r) {
+				most = n
+			}
 			spent = spent || limit != nil && n > 0 && isSet(limit)(r) && n >= number(r[limit.Name])
 		}
 	}
@@ -146,6 +187,14 @@ func (p *proposer) exhausted(due func(Row) bool) {
 	}
 }
 
+// retriesSoon reports whether a row's next attempt lies ahead.
+func (p *proposer) retriesSoon(r Row) bool {
+	return slices.ContainsFunc(p.Columns, func(c Column) bool {
+		w, wait := split(c.Name), time.Until(parseTime(r[c.Name]))
+		return p.role(&c) == roleSchedule && w.has(names("next retry")) && !w.has(names("last until")) && wait > 0 && wait < longestBackoff
+	})
+}
+
 func (p *proposer) hasRole(r role) bool {
 	return slices.ContainsFunc(p.Columns, func(c Column) bool { return p.role(&c) == r })
 }
@@ -158,14 +207,35 @@ func (p *proposer) indexCondition(due func(Row) bool) {
 			continue
 		}
 		for _, c := range p.free(p.plays(roleNone, roleMaybeSent, roleUnsent)) {
-			set := func(r Row) bool { return due(r) && isSet(c)(r) }
-			unset := func(r Row) bool { return due(r) && !isSet(c)(r) }
-			if mentions(i.Where, c.Name) && !p.answers.settles(c) && (p.isFlag(c) || p.isTime(c)) && p.Sample.any(set) && p.Sample.any(unset) {
-				p.ask("Does "+c.Name+" keep unsent rows from being sent?", append(p.seen(c), "an index has the condition "+i.Where),
-					option("Yes, send only the rows in which it is not set.", "--where", p.unset(c)),
-					option("Yes, send only the rows in which it is set.", "--where", "NOT ("+p.unset(c)+")"),
-					option("No.", "--unused", c.Name))
+			wantsSet := requiresSet(i.Where, c)
+			outside := func(r Row) bool { return due(r) && isSet(c)(r) != wantsSet }
+			if !mentions(i.Where, c.Name) || p.answers.settles(c) || !p.isFlag(c) && !p.isTime(c) || !p.Sample.any(outside) {
+				continue
 			}
+			options := []Option{
+				option("Yes, send only the rows in which it is not set.", "--where", p.unset(c)),
+				option("Yes, send only the rows in which it is set.", "--where", "NOT ("+p.unset(c)+")"),
+			}
+			if wantsSet {
+				slices.Reverse(options)
+			}
+			p.ask("Does "+c.Name+" keep unsent rows from being sent?", append(p.seen(c), "an index has the condition "+i.Where),
+				append(options, option("No.", "--unused", c.Name))...)
+		}
+	}
+}
+
+// direction asks about a table that holds received messages beside those to send.
+func (p *proposer) direction() {
+	inbound, outbound := names("in inbound incoming inbox"), names("out outbound outgoing outbox")
+	for _, c := range p.free(func(c *Column) bool { return is(kindText, kindOther)(c) && !p.answers.settles(c) }) {
+		values := distinct(slices.Concat(p.Sample.values(c.Name), p.declared(c)))
+		among := func(w words) []string {
+			return slices.DeleteFunc(slices.Clone(values), func(v string) bool { return !slices.Contains(w, plain(v)) })
+		}
+		if out := among(outbound); len(out) > 0 && len(among(inbound)) > 0 && !mentions(p.condition(), c.Name) {
+			p.ask("Does the table also hold messages that were received?", p.seen(c),
+				option("Yes, send only the outgoing ones.", "--where", p.among(c, out)), option("No, send all rows.", "--unused", c.Name))
 		}
 	}
 }

@@ -2,10 +2,13 @@ package existing
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
 )
 
@@ -182,7 +185,7 @@ func (p *proposer) readings(c *Column) []Option {
 	case p.isTime(c) && p.usesZero(c):
 		return []Option{option(c.Name+" has a zero time until the event is sent. The relay cannot replace that, so it sends those rows and keeps its own progress.",
 			"--read-only", "--start", "beginning", "--where", p.quoted(c.Name)+" < '1971-01-01'")}
-	case p.role(c) == roleSchedule && c.Nullable, !p.isTime(c) && !p.isFlag(c) && c.Nullable && !hasDefault && !p.hasFewValues(c):
+	case p.role(c) == roleSchedule && c.Nullable, p.isUnseenValue(c), !p.isTime(c) && !p.isFlag(c) && c.Nullable && !hasDefault && !p.hasFewValues(c):
 		condition, meaning := " IS NULL", " is NULL until the event is sent."
 		if p.role(c) == roleSchedule {
 			condition, meaning = " IS NOT NULL", " is cleared when the event is sent."
@@ -201,9 +204,14 @@ func (p *proposer) readings(c *Column) []Option {
 		if isSet(c)(Row{c.Name: initial}) || !hasDefault && isSet(c)(newest) && !isSet(c)(oldest) {
 			slices.Reverse(options)
 		}
+		if values := p.Sample.values(c.Name); !hasDefault && len(values) == 3 { // NULL, true and false
+			options = slices.Insert(options, 0, option(c.Name+" is NULL at first, true once the event is sent, and false if it was given up.",
+				"--status-column", c.Name, "--pending", null, "--sent-value", p.truth(c, true), "--dead-value", p.truth(c, false)))
+		}
 		return options
 	}
-	if !hasDefault {
+	// Without a default, a new row is NULL if the column gets its values later.
+	if filledLater := oldest[c.Name] != "" && slices.Contains(p.Sample.values(c.Name), ""); !hasDefault && !filledLater {
 		initial = newest[c.Name]
 	}
 	var options []Option
@@ -217,6 +225,25 @@ func (p *proposer) readings(c *Column) []Option {
 		return []Option{option(c.Name+" is a status.", "--status-column", c.Name)}
 	}
 	return options
+}
+
+// checkSentColumn refuses a sent column that is neither a time nor a flag. The relay would take
+// every row with a value for sent.
+func (p *proposer) checkSentColumn() error {
+	c := p.column(p.answers.SentColumn)
+	if c == nil || is(kindTime, kindBool, kindInt)(c) {
+		return nil
+	}
+	hasWords := p.Sample.any(func(r Row) bool {
+		_, err := strconv.ParseFloat(r[c.Name], 64)
+		return isSet(c)(r) && err != nil && parseDay(r[c.Name]).IsZero()
+	})
+	unproven := len(p.Sample.rows()) == 0 && c.kind == kindText && !p.isTime(c) && !p.loose()
+	if hasWords || unproven || isDocument(c) || c.kind == kindUUID || len(c.Labels) > 0 {
+		return relay.Hint(fmt.Errorf("--sent-column: %s (%s) is neither a time nor a flag", c.Name, c.Type),
+			"name a column of words with --status-column")
+	}
+	return nil
 }
 
 // maxOptions bounds the options that one column contributes to a question.

@@ -93,6 +93,19 @@ func compared(sql, column string) (equal, unequal []string) {
 	return equal, unequal
 }
 
+// requiresSet reports whether a condition holds for the rows in which a flag or a time is set,
+// and not for those in which it is false or NULL.
+func requiresSet(sql string, c *Column) bool {
+	set := func(v string) bool { return isSet(c)(Row{c.Name: v}) }
+	equal, unequal := compared(sql, c.Name)
+	if len(equal)+len(unequal) > 0 {
+		return slices.ContainsFunc(equal, set) || len(unequal) > 0 && !slices.ContainsFunc(unequal, set)
+	}
+	tokens := tokenize(sql)
+	i := slices.IndexFunc(tokens, func(t token) bool { return t.is(c.Name) })
+	return i == 0 || i > 0 && !tokens[i-1].is("not", "coalesce")
+}
+
 // constantDefault returns the column's default if that is a constant.
 func (c *Column) constantDefault() (value string, ok bool) {
 	tokens := tokenize(c.Default)

@@ -70,6 +70,12 @@ func (p *proposer) furtherMarks() {
 	if p.m.Sent.As == adopted.SentDelete {
 		return
 	}
+	for _, c := range p.free(func(c *Column) bool { return p.isYesNo(c) && !c.Generated && split(c.Name).has(sentWords, sendWords) }) {
+		if p.Sample.agree(isSet(c), p.wasSent) {
+			p.use(c.Name)
+			put(&p.m.OnSent, c.Name, "=Y")
+		}
+	}
 	for _, c := range p.free(p.plays(roleSent, roleMaybeSent, roleUnsent)) {
 		marked, value := isSet(c), "="+p.truth(c, true)
 		switch {

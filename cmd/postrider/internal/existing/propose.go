@@ -43,6 +43,9 @@ func (t *Table) Propose(a Answers) (Proposal, error) {
 	p := &proposer{Table: t, answers: a, where: slices.Clone(a.Where)}
 	p.use(a.SentColumn, a.StatusColumn)
 	p.use(a.Unused...)
+	if err := p.checkSentColumn(); err != nil {
+		return Proposal{}, err
+	}
 	framework, _ := t.preset(a.Preset) // Check has seen the name
 	if err := p.identity(); err != nil {
 		return Proposal{}, err
@@ -55,8 +58,10 @@ func (t *Table) Propose(a Answers) (Proposal, error) {
 	if err := p.progress(); err != nil {
 		return Proposal{}, err
 	}
+	p.direction()
 	p.schedule()
 	p.bookkeeping()
+	p.constraints()
 	p.content()
 	if len(p.questions) > 0 {
 		return Proposal{}, p.questions

@@ -80,7 +80,7 @@ func (t *Table) role(c *Column) role {
 		return roleSchedule
 	case (isTime || isFlag) && w.has(givenUpWords) && w.only(givenUpWords, failedWords):
 		return roleGivenUp
-	case (isTime || isFlag) && w.only(droppedWords):
+	case (isTime || isFlag || t.isYesNo(c)) && w.only(droppedWords, names("del")):
 		return roleDropped
 	case (isTime || isFlag) && w.has(failedWords):
 		return roleFailed
@@ -121,4 +121,11 @@ func (t *Table) isFlag(c *Column) bool {
 	}
 	return !c.Sequence && !split(c.Name).has(attemptWords, names("count id version code")) &&
 		!t.Sample.any(func(r Row) bool { v := r[c.Name]; return v != "" && v != "0" && v != "1" })
+}
+
+// isYesNo reports whether a text is a flag that holds Y or N.
+func (t *Table) isYesNo(c *Column) bool {
+	initial, _ := c.constantDefault()
+	values := slices.Concat(t.Sample.values(c.Name), t.declared(c), []string{initial})
+	return c.kind == kindText && slices.Contains(values, "N") && !slices.ContainsFunc(values, func(v string) bool { return v != "" && v != "Y" && v != "N" })
 }

@@ -16,6 +16,8 @@ type Sample struct {
 	Ordered int
 	// Overtaken says that Watermill has acknowledged an offset above that of an unread message.
 	Overtaken bool
+	// LargeObjects are the text columns whose sampled values are all numbers of large objects.
+	LargeObjects []string
 }
 
 // Row has a sampled row's values by column. NULL has no entry. A value that was not read is
@@ -104,6 +106,16 @@ func parseDay(value string) time.Time {
 	}
 	day, _ := time.Parse(time.DateOnly, value[:min(len(value), len(time.DateOnly))])
 	return day
+}
+
+// parseTime reads a time to the second, or returns the zero time. A time without a zone is UTC.
+func parseTime(value string) time.Time {
+	for _, zone := range []string{"", "Z07", "Z07:00"} {
+		if at, err := time.Parse(time.DateTime+zone, strings.Replace(value, "T", " ", 1)); err == nil {
+			return at
+		}
+	}
+	return parseDay(value)
 }
 
 // shownValues bounds the values that a description lists.

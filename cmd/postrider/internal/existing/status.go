@@ -33,6 +33,7 @@ func (p *proposer) status(c, mark *Column) {
 		return
 	}
 	s.weighFailed()
+	s.askForUnindexed()
 	s.askForUnknown()
 	s.write()
 }

@@ -59,11 +59,12 @@ func (p *proposer) isBusinessStatus(c, mark *Column) bool {
 		if with(true) && with(false) {
 			independent++
 		}
-		if p.stateByName(c, v) != stateUnknown {
+		switch {
+		case p.stateByName(c, v) != stateUnknown:
 			familiar++
-		} else if v != "" && !isNumber(v) {
+		case v != "" && !isNumber(v):
 			foreign++
-		} else if v != "" {
+		case v != "":
 			numbers++
 		}
 	}
@@ -71,4 +72,20 @@ func (p *proposer) isBusinessStatus(c, mark *Column) bool {
 	unmaintained := len(values) == 1 && independent == 1
 	// A number says nothing, and a relay may write its time for failed attempts too.
 	return unmaintained || numbers > 0 && independent > 1 || foreign > 0 && (independent > 1 || independent > 0 && familiar == 0)
+}
+
+// askForUnindexed asks about a status that looks pending, but that the index of the pending rows
+// leaves out. Such rows may wait for the application to release them.
+func (s *statusReader) askForUnindexed() {
+	indexed, pending := s.indexed(s.c), s.in(statePending)
+	if !slices.ContainsFunc(pending, func(v string) bool { return slices.Contains(indexed, v) }) {
+		return
+	}
+	initial, hasDefault := s.initial()
+	for _, v := range pending {
+		if !slices.Contains(indexed, v) && !slices.Contains(s.given, v) && (s.rows(v) > 0 || hasDefault && v == initial) {
+			s.ask("Are rows with "+s.c.Name+" "+spell(v)+" ready to be sent?", append(s.seen(s.c), "an index has the condition "+first(s.predicates(s.c))),
+				option("No, leave them alone until their status changes.", "--ignore", spell(v)), option("Yes, send them.", "--pending", spell(v)))
+		}
+	}
 }

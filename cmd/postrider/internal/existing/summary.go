@@ -59,6 +59,9 @@ func (t *Table) Summary(p Proposal, counts adopted.Preview) []string {
 	}
 	if t.Sample == nil {
 		lines = append(lines, "note: No rows were sampled, so the proposal rests on the catalog alone.")
+		if counts.Send == 0 && counts.Sent > 0 && m.Sent.Column != "" {
+			lines = append(lines, "note: No row counts as unsent. If some are, "+m.Sent.Column+" may hold a zero time or a text in them. Run adopt with a sample to find out.")
+		}
 	}
 	if m.Sent.As == adopted.SentDelete {
 		lines = append(lines, "warning: The relay will DELETE each row once it is sent. To keep the rows, add --read-only.")

@@ -38,6 +38,7 @@ func (t *Table) Survey(ctx context.Context, db *sql.DB, a Answers, sample bool) 
 	}
 	s.readRareStatuses(ctx)
 	s.readCursors(ctx)
+	s.findLargeObjects(ctx)
 	return ctx.Err()
 }
 
@@ -62,7 +63,7 @@ func (s *sampler) expression(c *Column) string {
 	case c.kind == kindJSON || c.kind == kindBytes || c.kind == kindUUID || split(c.Name).has(payloadWords):
 	case name == "listenerid" || name == "queuename" || slices.Contains(topics, name) || isDestination(c):
 		return upTo(longValue)
-	case c.kind != kindText && c.kind != kindOther, role != roleNone, s.unique(c.Name), c.Name == s.answers.StatusColumn,
+	case c.kind != kindText && c.kind != kindOther, role != roleNone, s.unique(c.Name), c.Name == s.answers.StatusColumn, c.Name == s.answers.SentColumn,
 		split(c.Name).has(statusWords), c.Default != "", len(s.declared(c)) > 0, c.length() > 0 && c.length() <= shortValue,
 		s.hasPayloadColumn() && c.Type != "oid":
 		return upTo(shortValue)

@@ -25,13 +25,16 @@ func (p *proposer) unmarked() {
 	if key := p.column(p.m.Key); key != nil && p.answers.Key == "" && p.Sample.progresses(isSet(key)) && key.Nullable {
 		suspects = append(suspects, key) // such as the id that the broker gave the message
 	}
-	if len(suspects)+len(keepers)+len(history) == 0 {
+	conditions, indexed := p.indexEvidence()
+	doubtful := p.free(func(c *Column) bool { return !slices.Contains(suspects, c) && p.isDoubtful(c) })
+	if len(suspects)+len(doubtful)+len(keepers)+len(history)+len(conditions) == 0 {
 		p.m.Sent = adopted.Sent{As: adopted.SentDelete}
 		return
 	}
 	if len(suspects) == 0 && len(keepers) == 1 && p.followCursor(keepers[0]) {
 		return
 	}
+	suspects = append(suspects, doubtful...)
 	// A column that divides old rows from new ones is the likeliest.
 	slices.SortStableFunc(suspects, func(a, b *Column) int { return p.suspicion(b) - p.suspicion(a) })
 	var options []Option
@@ -39,10 +42,13 @@ func (p *proposer) unmarked() {
 		options = append(options, p.readings(c)...)
 	}
 	seen, starts := p.cursorEvidence(keepers)
-	p.ask(whichMark, slices.Concat(p.seen(suspects...), seen, history), slices.Concat(options, starts, []Option{fromNow, fromBeginning, deleteSent})...)
+	p.ask(whichMark, slices.Concat(p.seen(suspects...), conditions, seen, history), slices.Concat(options, indexed, starts, []Option{fromNow, fromBeginning, deleteSent})...)
 }
 
 func (p *proposer) suspicion(c *Column) (n int) {
+	if p.role(c) == roleDropped && !p.Sample.progresses(isSet(c)) { // it withdraws a few rows
+		return -1
+	}
 	for _, sign := range []bool{p.role(c) != roleNone, p.searched(c), p.changesWithAge(c)} {
 		if sign {
 			n++
