@@ -34,6 +34,7 @@ func (p *proposer) exclusions() {
 	}
 	p.exhausted(due)
 	p.indexCondition(due)
+	p.expiry(due)
 }
 
 // unset is the condition that a flag or a time is not set.
@@ -236,6 +237,19 @@ func (p *proposer) direction() {
 		if out := among(outbound); len(out) > 0 && len(among(inbound)) > 0 && !mentions(p.condition(), c.Name) {
 			p.ask("Does the table also hold messages that were received?", p.seen(c),
 				option("Yes, send only the outgoing ones.", "--where", p.among(c, out)), option("No, send all rows.", "--unused", c.Name))
+		}
+	}
+}
+
+// expiry asks about unsent rows whose time of expiry has passed. That time may end the event,
+// or only allow a clean-up.
+func (p *proposer) expiry(due func(Row) bool) {
+	for _, c := range p.free(func(c *Column) bool { return c.kind == kindTime && !p.answers.settles(c) }) {
+		w := split(c.Name).without(timeWords, fillers)
+		expired := func(r Row) bool { return due(r) && isSet(c)(r) && time.Since(parseTime(r[c.Name])) > 24*time.Hour } // in any time zone
+		if name := p.quoted(c.Name); w.only(names("expires expiry expiration expire")) && p.Sample.any(expired) {
+			p.ask("Are unsent rows whose "+c.Name+" has passed still to be sent?", p.seen(c),
+				option("No, they have expired.", "--where", name+" IS NULL OR "+name+" > CURRENT_TIMESTAMP"), option("Yes.", "--unused", c.Name))
 		}
 	}
 }

@@ -29,6 +29,9 @@ func TestPropose_TimesAndFlags(t *testing.T) {
 			events("processed integer! = 0").rows("5 processed=2", "1 processed=1", "9 processed=0"),
 			"--status-column processed --pending 0 --sent-value 2", nil,
 		},
+		"a flag with a value for failures": {
+			table: events("is_sent integer! = 0").rows("5 is_sent=1", "20 is_sent=0", "1 is_sent=-1"), has: has("pending: [0], sent: 1}", "is_sent -1 is unknown"),
+		},
 		"a flag that starts as true": {events("sent boolean! = true").rows("2 sent=true", "2 sent=false"), "--status-column sent --pending false --sent-value true", nil},
 		"unknown flag":               {events("erledigt boolean! = false"), "--sent-column erledigt", has("as: flag")},
 		"unknown inverted flag":      {events("offen boolean! = true"), "--status-column offen --pending true --sent-value false", nil},
@@ -145,9 +148,11 @@ func TestPropose_RowsThatWereGivenUp(t *testing.T) {
 		"a flag after many attempts": {
 			table: events(sent, "errored boolean! = false", "attempts integer!").rows("2 sent_at=T errored=false", "1 errored=true attempts=3"), has: has("{column: errored, pending: [false], dead: true}"),
 		},
-		"a passing failure": {table: events(sent, "failed_at timestamp").rows("2 sent_at=T failed_at=T", "1 failed_at=T"), has: has("where: \n")},
-		"a limit":           {table: events(sent, "attempts integer!", "max_attempts integer!").rows("1 attempts=5 max_attempts=5"), has: has("where: attempts < max_attempts", "!attempts: attempts")},
-		"many attempts":     {events(sent, "retry_count integer!").rows("1 retry_count=10", "3 retry_count=0"), "--where 'retry_count < 10'", has("!attempts:")},
+		"expired":            {events(sent, "expires_at timestamp").rows("2 sent_at=T", "1 expires_at=T"), "--where 'expires_at IS NULL OR expires_at > CURRENT_TIMESTAMP'", nil},
+		"a time to clean up": {table: events(sent, "expires_at timestamp").rows("2 sent_at=T expires_at=T", "1"), has: has("where: \n")},
+		"a passing failure":  {table: events(sent, "failed_at timestamp").rows("2 sent_at=T failed_at=T", "1 failed_at=T"), has: has("where: \n")},
+		"a limit":            {table: events(sent, "attempts integer!", "max_attempts integer!").rows("1 attempts=5 max_attempts=5"), has: has("where: attempts < max_attempts", "!attempts: attempts")},
+		"many attempts":      {events(sent, "retry_count integer!").rows("1 retry_count=10", "3 retry_count=0"), "--where 'retry_count < 10'", has("!attempts:")},
 		"an index": {
 			events(sent, "gesperrt boolean!").rows("1 gesperrt=true", "3 gesperrt=false").index("sent_at IS NULL AND NOT gesperrt", "id"), "--where 'gesperrt = false'", nil,
 		},

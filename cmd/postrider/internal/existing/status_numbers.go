@@ -39,6 +39,9 @@ func (s *statusReader) weighErrors() {
 // lower is the default or the first of a count, and the higher is that of the oldest rows.
 func (s *statusReader) weighAge() {
 	left := s.in(stateUnknown, statePending)
+	if s.role(s.c) == roleSent && slices.Contains(left, "0") && slices.Contains(left, "1") {
+		left = []string{"0", "1"} // a flag such as is_sent with further values
+	}
 	if s.mark != nil || len(s.in(stateSent)) > 0 || len(left) != 2 || !isNumber(left[0]) || !isNumber(left[1]) || s.Sample == nil || s.Sample.Ordered < enoughOld {
 		return
 	}
