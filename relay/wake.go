@@ -41,7 +41,8 @@ const (
 // is closed when it has ended.
 func (p *pump) listen(ctx context.Context) <-chan struct{} {
 	stopped := make(chan struct{})
-	p.bell = make(chan struct{}, 1)
+	bell := make(chan struct{}, 1) // ring runs outside the loop, so it must not read the pump's state
+	p.bell = bell
 	waker, ok := p.store.(Waker)
 	if !ok || p.once {
 		close(stopped)
@@ -49,7 +50,7 @@ func (p *pump) listen(ctx context.Context) <-chan struct{} {
 	}
 	ring := func() {
 		select {
-		case p.bell <- struct{}{}:
+		case bell <- struct{}{}:
 		default: // a ring is waiting already
 		}
 	}
