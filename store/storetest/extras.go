@@ -243,8 +243,7 @@ var togetherCases = []testcase{
 				}
 			})
 		}
-		done := make(chan struct{})
-		go func() { group.Wait(); close(done) }()
+		defer group.Wait() // a writer must not outlive a failed test
 		seen := map[string]int{}
 		for left := 3 * rounds; left > 0; {
 			f := d.fetch(t, relay.FetchQuery{Rows: 7})
@@ -261,7 +260,6 @@ var togetherCases = []testcase{
 				break
 			}
 		}
-		<-done
 	}},
 	{"S01 everything committed is fetched, whatever the commit order", func(t *testing.T, d *desk) {
 		if !d.Caps.Writers {
@@ -287,6 +285,7 @@ var togetherCases = []testcase{
 		}
 		done := make(chan struct{})
 		go func() { group.Wait(); close(done) }()
+		defer group.Wait() // a writer must not outlive a failed test
 		got := map[relay.RowID]bool{}
 		drain := func() {
 			f := d.fetch(t, relay.FetchQuery{Rows: 20})
