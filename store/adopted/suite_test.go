@@ -25,7 +25,7 @@ const (
 		created_at timestamptz NOT NULL DEFAULT clock_timestamp(), available_at timestamptz, sent_at timestamptz)`
 	suiteMySQL = `CREATE TABLE %s (id bigint AUTO_INCREMENT PRIMARY KEY, event_id char(36) CHARACTER SET latin1 NOT NULL, topic varchar(255) NOT NULL,
 		` + "`key`" + ` varchar(1024) NOT NULL, type text, schema_version int, subject_version bigint, payload longblob, content_type text, headers json,
-		created_at datetime(6) NOT NULL DEFAULT (utc_timestamp(6)), available_at datetime(6), sent_at datetime(6)) CHARACTER SET utf8mb4`
+		created_at datetime(6) NOT NULL DEFAULT (utc_timestamp(6)), available_at datetime(6), sent_at datetime(6)) CHARACTER SET utf8mb4 ENGINE = InnoDB`
 	suiteSQLite = `CREATE TABLE %s (id INTEGER PRIMARY KEY AUTOINCREMENT, event_id TEXT NOT NULL, topic TEXT NOT NULL,
 		key TEXT NOT NULL, type TEXT, schema_version INT, subject_version INT, payload BLOB, content_type TEXT, headers TEXT,
 		created_at TEXT NOT NULL DEFAULT (strftime('%Y-%m-%d %H:%M:%f')), available_at INTEGER, sent_at TEXT)`
