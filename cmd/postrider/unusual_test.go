@@ -64,7 +64,7 @@ func ownTableStory(t *testing.T, d database) {
 
 // adoptedTableStory adopts a table, and relays it while a transaction with an event is open.
 func adoptedTableStory(t *testing.T, d database) {
-	table, create := "public.ev", "CREATE TABLE public.ev (id bigserial PRIMARY KEY, topic text NOT NULL, payload jsonb, published_at timestamptz)"
+	table, create := "public.ev", "CREATE TABLE public.ev (id bigserial PRIMARY KEY, topic text NOT NULL, payload bytea, published_at timestamptz)"
 	if d.my != nil {
 		table, create = "ev", "CREATE TABLE ev (id bigint AUTO_INCREMENT PRIMARY KEY, topic varchar(50) NOT NULL, payload json, published_at datetime(6)) ENGINE = InnoDB"
 	}

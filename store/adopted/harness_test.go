@@ -19,6 +19,7 @@ import (
 	"github.com/postrider/postrider/internal/leaktest"
 	"github.com/postrider/postrider/internal/mysqltext"
 	"github.com/postrider/postrider/internal/mysqlurl"
+	"github.com/postrider/postrider/internal/pgtext"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -74,7 +75,7 @@ func openPostgres(t testing.TB, url string, change ...func(*pgx.ConnConfig)) *sq
 	for _, f := range change {
 		f(cfg)
 	}
-	return stdlib.OpenDB(*cfg)
+	return stdlib.OpenDB(*cfg, stdlib.OptionAfterConnect(pgtext.ReadEscapedBytes))
 }
 
 // schema is a database within the database: a schema with our tables.

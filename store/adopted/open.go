@@ -36,6 +36,9 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 }
 
 func (s *Store) look(ctx context.Context, schema int) (*shape, error) {
+	if err := s.checkBytea(ctx); err != nil {
+		return nil, err
+	}
 	if err := s.checkIsolation(ctx); err != nil {
 		return nil, err
 	}

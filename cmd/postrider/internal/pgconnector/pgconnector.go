@@ -28,6 +28,7 @@ import (
 // Open returns a pool of such connections. A call whose context has no deadline fails after
 // limit, so that a connection that has gone silent is replaced. A limit of 0 is none.
 func Open(cfg pgx.ConnConfig, limit time.Duration, options ...stdlib.OptionOpenDB) *sql.DB {
+	options = append(options, stdlib.OptionAfterConnect(pgtext.ReadEscapedBytes))
 	return sql.OpenDB(connector{stdlib.GetConnector(cfg, options...), limit})
 }
 
