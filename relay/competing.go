@@ -1,276 +1,150 @@
 package relay
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"slices"
 	"time"
 )
 
-// # Competing claims
+// competitor runs the claim mode "competing", and owns the pace and size of its claims.
 //
-// The classical way, for teams that want exactly that: claim a batch with row
-// locks, publish it, mark or delete it in the claim's own transaction, commit.
-// Several relays take disjoint batches. There is order within a batch only, and
-// none per key across relays, and no held keys: a row that fails gets its
-// attempts and its retry_at and is claimed again when that has come.
+// A claim locks the oldest rows, publishes them, and settles them in the same transaction.
+// Several relays take disjoint claims. Events are in order only within a claim, and no key is
+// held: a failed row is claimed again when its retry time has come. The locks are held during
+// the publish, so the publish timeout bounds a claim. What was accepted is always settled.
 //
-// The locks are held while the broker is called, so the time for that is
-// bounded by the publish timeout, and what was accepted is settled and
-// committed whatever follows.
+// Claims exclude the topics of unavailable destinations. Their rows are the oldest, and would
+// otherwise fill every claim. A peek before each claim tells what operators have paused.
 //
-// Destinations fail apart from each other here too (destination.go): one that is
-// unavailable pauses and its topics are left out of the claims, or its rows, which
-// are the oldest, would be claimed each time and leave no room for others. So are
-// those that operators paused, which a look at the table tells before each claim.
-func (p *pump) compete(ctx context.Context) (DrainReport, error) {
-	claimer := p.store.(Claimer) // checked by Config.validate
-	defer p.leftStatus.Store(nil)
-	before := p.snapshotTotals()
-	failing := backoff{base: 100 * time.Millisecond, cap: 5 * time.Second}
-	var wait, passing time.Duration
-	for p.attend(ctx, max(wait, time.Until(p.nextCall)), p.introduced) {
-		if p.once && p.keptOut() {
-			return DrainReport{Left: p.leftovers()}, nil
+// Row locks keep the relays apart, but each still holds a lease, for two reasons:
+//
+//   - The lease names the claim mode. Relays of different modes or mappings would send every
+//     event twice, so the one that comes second cannot join and stands by.
+//   - One relay owns all lanes, which only makes it the one that does the housekeeping.
+//
+// Renewals and housekeeping start, and are taken in, between two claims. A claim publishes for
+// half a lease at most.
+type competitor struct {
+	*env
+	events      claimEvents
+	connection  *connection
+	membership  *membership
+	maintenance *maintenance
+	router      *router
+	pauses      *pauses
+	breaker     *breaker
+	throttle    *throttle
+	publisher   *publisher
+	judge       *judge
+	budget      int64 // the payload bytes of one claim
+
+	rows    int           // the limit of the next claim
+	passing time.Duration // spent on deferring rows since anything was sent
+}
+
+// claimEvents connect the competitor to the rest of the pump.
+type claimEvents interface {
+	pausesRead(paused []Control)
+	// betweenClaims is the moment to record the status, because no loop answers during a claim.
+	betweenClaims()
+}
+
+// run claims until ctx ends. A Drain also ends when nothing more can be sent, and then run
+// reports true.
+func (c *competitor) run(ctx context.Context) (drained bool, err error) {
+	failures := databaseBackoff()
+	var wait time.Duration
+	for c.attend(ctx, max(wait, time.Until(c.throttle.nextBatch)), c.introduced) {
+		if c.loop.once && c.membership.keptOut() {
+			return false, nil
 		}
-		if p.once && p.leaseErr != nil && !p.admitted() {
-			return p.competed(before), p.leaseErr
+		if c.loop.once && c.membership.err != nil && !c.admitted() {
+			return false, c.membership.err
 		}
-		round := competingRound{passing: passing}
-		now := time.Now()
-		p.reopen(now)
-		claimed, without := 0, []string(nil)
-		look, err := p.store.Fetch(ctx, FetchQuery{Peek: true, Rows: 1, Bytes: 1})
-		if err == nil && !p.admitted() { // also when the look has outlasted the lease
-			p.lastLoop.Store(time.Now().UnixNano())
-			wait = jitter(p.db.PollInterval)
+		c.breaker.step(time.Now())
+		wait = jitter(c.db.PollInterval)
+		cl, err := c.claim(ctx)
+		if c.metrics.polled(); cl == nil {
 			continue
 		}
-		if err == nil {
-			p.setPaused(look.Paused)
-			without = p.without()
-			p.fetches.Add(1)
-			claimed, err = claimer.Compete(ctx, p.db.Batch, without, func(ctx context.Context, rows []Row) Settlement {
-				return p.competingBatch(ctx, rows, &round)
-			})
-		}
-		p.lastLoop.Store(time.Now().UnixNano())
-		if err == nil { // the claim has committed
-			p.delivered.Add(int64(len(round.accepted)))
-			p.tally.add(len(round.accepted), func(i int) *Row { return round.accepted[i] })
-			if round.settled {
-				p.lastSettle.Store(time.Now().UnixNano())
-			}
-			err = p.writePauses(ctx, p.pauses)
-			p.pauses = nil
-		}
-		p.noteDatabase("claim", err)
-		passed := claimed == p.db.Batch && round.passed
-		if claimed < p.db.Batch || len(round.accepted) > 0 {
-			passing = 0
-		} else if passed {
-			passing += time.Since(now)
-		}
-		// More rows are held or topics left out now: what stood behind them may be claimed.
-		learned := err == nil && claimed > 0 && (passed || len(p.without()) > len(without))
-		if p.once && !learned && (err != nil || claimed == 0 || len(round.accepted) == 0) {
-			p.leftReason = slices.Concat(p.unavailable(), p.unroutable(), p.pausedLeft())
-			p.attend(ctx, 0, func() bool { return !p.choreRunning })
-			p.heldLeft(ctx)
-			return p.competed(before), err
-		}
-		wait = jitter(p.db.PollInterval)
+		c.health.note("claim", err)
+		uncovered := err == nil && cl.uncovered()
 		switch {
+		case c.loop.once && !uncovered && (err != nil || len(cl.delivered) == 0):
+			c.attend(ctx, 0, func() bool { return !c.maintenance.running })
+			return true, err
 		case err != nil:
-			wait = failing.next()
-		case learned:
+			wait = failures.next()
+		case uncovered:
 			wait = 0
 		default:
-			failing.reset()
-			// Refused rows have stepped aside. With a rest after each batch of them, the oldest
-			// would be due again before the later ones were ever tried.
-			moved := len(round.accepted) > 0 || round.refused == claimed
-			if claimed == p.db.Batch && p.db.WhenFull == WhenFullAgain && moved {
+			failures.reset()
+			// Refused rows count as progress. With a wait after each claim of them, the oldest
+			// would be due again before the later ones were ever tried. WhenFullWait does not
+			// apply to a claim that the memory bound made smaller than a batch.
+			progress := len(cl.delivered) > 0 || cl.refused == cl.claimed
+			if progress && cl.full && (cl.claimed < c.db.Batch || c.db.WhenFull == WhenFullAgain) {
 				wait = 0
 			}
 		}
-		for d := range p.pausedDests {
+		for d := range c.breaker.open {
 			wait = min(wait, max(time.Until(d.until), 0))
 		}
 	}
-	return p.competed(before), nil
+	return false, nil
 }
 
-func (p *pump) competed(before totals) DrainReport {
-	after := p.snapshotTotals()
-	return DrainReport{Delivered: after.delivered - before.delivered, Dead: after.dead - before.dead, Left: p.leftReason}
+// claim makes one claim. It returns nil if the lease does not allow one.
+func (c *competitor) claim(ctx context.Context) (*claim, error) {
+	cl, start := &claim{c: c}, time.Now()
+	peek, err := c.db.Store.Fetch(ctx, FetchQuery{Peek: true, Rows: 1, Bytes: 1})
+	if err != nil {
+		c.passing = 0
+		return cl, err
+	}
+	if !c.admitted() { // the peek may have outlasted the lease
+		return nil, nil //nolint:nilnil // no claim is no error
+	}
+	c.connection.noteClock(peek.Now, time.Now())
+	c.events.pausesRead(peek.Paused)
+	if err = cl.run(ctx); err == nil {
+		err = c.pauses.takeRequested()(ctx)
+	}
+	if !cl.full || len(cl.delivered) > 0 {
+		c.passing = 0
+	} else if cl.deferred {
+		c.passing += time.Since(start)
+	}
+	if c.rows = min(2*c.rows, c.db.Batch); cl.bytes >= c.budget { // lock no more rows than fit in memory
+		c.rows = max(1, int(int64(cl.claimed)*c.budget/cl.bytes))
+	}
+	return cl, err
 }
 
-// competingRound is what one batch met.
-type competingRound struct {
-	accepted []*Row
-	refused  int           // rows that were rejected, for now or for good
-	settled  bool          // something changed in the table
-	passed   bool          // rows of a paused destination were held without a try
-	timedOut bool          // a call was not answered in time
-	passing  time.Duration // spent on passing such rows since anything was sent
+// attend looks after the lease and the housekeeping until the wait is over and ready reports
+// true. It reports false if ctx ended first.
+func (c *competitor) attend(ctx context.Context, wait time.Duration, ready func() bool) bool {
+	for until := time.Now().Add(wait); ctx.Err() == nil; c.loop.await(ctx.Done()) {
+		c.loop.finishReturned()
+		now := c.loop.beginStep()
+		c.membership.step(now)
+		c.maintenance.stepHousekeeping(now)
+		c.events.betweenClaims()
+		if c.loop.reached(until, now) && ready() {
+			return true
+		}
+	}
+	return false
 }
 
-// competingBatch publishes a claimed batch and says how to settle it.
-func (p *pump) competingBatch(ctx context.Context, rows []Row, round *competingRound) Settlement {
-	// The end of Run must not cut a batch in two: what is claimed is sent.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.r.cfg.PublishTimeout)
-	defer cancel()
-	var s Settlement
-	items := p.competingItems(rows)
-	probesFirst(items)
-	calls := p.competingCalls(items)
-	p.resolveFor(calls...)
-	for _, c := range calls {
-		if p.competingCall(ctx, c, &s, round) && p.db.OnError == OnErrorStop {
-			break
-		}
-	}
-	for _, c := range calls { // no fetch tells of a failover here
-		if c.resolution != nil {
-			p.server.Identity = c.resolution.server
-		}
-	}
-	round.settled = len(s.Delivered)+len(s.Marks)+len(s.Dead) > 0
-	if round.timedOut && !round.settled && len(rows) == p.db.Batch {
-		stepAside(items, &s)
-	}
-	return s
+// admitted reports whether this relay may claim. Once its lease has expired, relays of another
+// mode may have joined.
+func (c *competitor) admitted() bool {
+	return c.membership.leaser == nil || time.Now().Before(c.membership.goodUntil)
 }
 
-// competingItems finds the destinations of a batch. Rows without a route are left as
-// they are; their topic is left out from now on.
-func (p *pump) competingItems(rows []Row) (items []*item) {
-	for i := range rows {
-		t := p.topicOf(rows[i].Topic)
-		if t.route == nil {
-			t.unroutable = true
-			continue
-		}
-		d := p.destinationOf(t, &rows[i])
-		items = append(items, &item{row: rows[i], dest: d, queue: &queue{key: rows[i].Key, topic: t, dest: d}})
-	}
-	return items
-}
-
-// competingCalls divides a batch into calls: of one event each where a failure
-// ends the batch, else of what goes to one destination, or to one broker that mixes
-// them. The events of a key stay in order, also where they go to several.
-func (p *pump) competingCalls(items []*item) []*call {
-	var done, calls []*call
-	queues := map[Key]*queue{}
-	next := func() {
-		// What is only tried goes last: it may take all the time that there is.
-		slices.SortStableFunc(calls, func(a, b *call) int {
-			return cmp.Compare(a.items[0].dest.state, b.items[0].dest.state)
-		})
-		done, calls = append(done, calls...), nil
-		clear(queues)
-	}
-	for _, it := range items {
-		row, d := &it.row, it.dest
-		if q := queues[row.Key]; p.db.OnError == OnErrorStop || q != nil && q.dest.outlet != d.outlet {
-			next()
-		}
-		if q := queues[row.Key]; q != nil {
-			it.queue = q
-		} else if row.Key.Key != "" {
-			queues[row.Key] = it.queue
-		}
-		at := slices.IndexFunc(calls, func(c *call) bool { return c.outlet == d.outlet })
-		if at < 0 {
-			at = len(calls)
-			calls = append(calls, &call{outlet: d.outlet, broker: d.broker})
-		}
-		calls[at].items = append(calls[at].items, it)
-	}
-	next()
-	return done
-}
-
-// competingCall makes a call and adds its outcomes. It reports whether an event
-// failed.
-func (p *pump) competingCall(ctx context.Context, c *call, s *Settlement, round *competingRound) bool {
-	c.items = slices.DeleteFunc(c.items, func(it *item) bool {
-		paused := p.blocked(it.dest) // by a call before, or by an operator
-		if paused {
-			p.competingPause(it, s, round)
-			round.passed = round.passed || it.dest.dynamic
-		}
-		return paused
-	})
-	if len(c.items) == 0 {
-		return false // nothing failed now: what is behind may be for another destination
-	}
-	if ctx.Err() != nil { // the calls before took all the time
-		return true
-	}
-	began := time.Now()
-	c.seq = p.failSeq
-	p.nextCall = p.r.ceiling.book(len(c.items), began)
-	errs := p.publish(ctx, c)
-	failed, unsent := 0, 0
-	for i, err := range errs {
-		it := c.items[i]
-		if err != nil {
-			failed++
-			if errors.Is(err, errNoRoom) {
-				unsent++
-			}
-			continue
-		}
-		round.accepted = append(round.accepted, &it.row)
-		s.Delivered = append(s.Delivered, it.row.Ref)
-		p.works(it.dest, c, it.suspectRow())
-	}
-	for i, err := range errs {
-		switch it := c.items[i]; {
-		case err == nil, errors.Is(err, ErrHeld), errors.Is(err, errNoRoom): // claimed again in order with the one before
-		case IsRejected(err), IsPermanent(err):
-			round.refused++
-			p.competingFailure(it.queue.topic.route, &it.row, err, s)
-		default:
-			round.timedOut = round.timedOut || ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded)
-			if errors.Is(err, errLeftOut) && p.db.OnError == OnErrorStop {
-				// It is the oldest, and no other is tried before it: it would end each
-				// batch, for ever.
-				k := it.suspectRow()
-				if it.dest.suspects[k] == nil {
-					it.dest.accuse(k, p.failSeq)
-				}
-				it.dest.suspects[k].othersPass = true
-			}
-			if alone, times := p.failed(it.dest, it.suspectRow(), err); alone && !it.dest.paused() {
-				s.Marks = append(s.Marks, Mark{
-					Ref: it.row.Ref, Held: HeldRetry, After: retryDelay(times), Attempts: it.row.Attempts, Error: safeError(err),
-				})
-				continue
-			}
-			p.competingPause(it, s, round)
-		}
-	}
-	p.observePublish(time.Since(began), len(errs)-unsent, failed-unsent)
-	return failed > 0
-}
-
-func (p *pump) competingFailure(rt *route, row *Row, err error, s *Settlement) {
-	attempts := saturated(row.Attempts)
-	final := IsPermanent(err) || rt.MaxAttempts > 0 && attempts >= rt.MaxAttempts
-	switch {
-	case final && rt.deadLetters(row.Key.Key):
-		s.Dead = append(s.Dead, Death{Ref: row.Ref, Attempts: attempts, Class: string(classOf(err)), Cause: safeError(err)})
-		p.deadEvents.Add(1)
-	case final:
-		s.Marks = append(s.Marks, Mark{Ref: row.Ref, Held: HeldBlocked, Attempts: attempts, Error: safeError(err)})
-	default:
-		s.Marks = append(s.Marks, Mark{
-			Ref: row.Ref, Held: HeldRetry, After: retryDelay(attempts), Attempts: attempts, Error: safeError(err),
-		})
-	}
+// introduced reports whether joining has succeeded or failed. Joining includes asking for the
+// lanes, from which a store can tell later that a relay was here.
+func (c *competitor) introduced() bool {
+	m := c.membership
+	return m.err != nil || c.admitted() && (m.serves() || !m.busy || time.Since(c.loop.started) > c.cfg.Lease)
 }

@@ -21,42 +21,38 @@ type Sizer interface {
 
 const (
 	measureEvery = time.Minute
-	// measureTime is short because other chores wait.
+	// measureTime is short because other maintenance waits.
 	measureTime = 5 * time.Second
 )
 
-// disk is the last measurement. Chores run beside the loop, and Status reads it.
-type disk struct {
-	bytes    atomic.Int64 // 0: not known
+// diskGauge owns the last measurement of the tables. Its methods run outside the loop.
+type diskGauge struct {
+	*env
+	bytes    atomic.Int64 // 0 if not known
 	measured atomic.Pointer[time.Time]
 }
 
-// keep does a piece of housekeeping, and measures the tables when it is time to: also
-// where housekeeping fails, since that is when they grow.
-func (p *pump) keep(ctx context.Context) (Kept, error) {
-	if last := p.disk.measured.Load(); p.db.DiskBudget > 0 && (last == nil || time.Since(*last) >= measureEvery) {
-		p.disk.measured.Store(new(time.Now()))
-		p.measureDisk(ctx)
+// measure compares the tables with the budget, if that is due.
+func (g *diskGauge) measure(ctx context.Context) {
+	if last := g.measured.Load(); g.db.DiskBudget <= 0 || last != nil && time.Since(*last) < measureEvery {
+		return
 	}
-	return p.store.Keep(ctx)
-}
-
-func (p *pump) measureDisk(ctx context.Context) {
+	g.measured.Store(new(time.Now()))
 	soon, cancel := context.WithTimeout(ctx, measureTime)
 	defer cancel()
-	used, err := p.store.(Sizer).DiskBytes(soon) // checked by Config.validate
+	used, err := g.db.Store.(Sizer).DiskBytes(soon) // checked by Config.validate
 	if err != nil {
 		if ctx.Err() == nil {
-			p.log.Warn("disk budget not checked", "error", safeError(err), hintAttr(HintOf(err)))
+			g.log.Warn("disk budget not checked", "error", safeError(err), hintAttr(HintOf(err)))
 		}
 		return
 	}
-	budget := p.db.DiskBudget
-	switch before := p.disk.bytes.Swap(used); {
+	budget := g.db.DiskBudget
+	switch before := g.bytes.Swap(used); {
 	case used > budget && before <= budget:
-		p.log.Warn("over the disk budget", "bytes", used, "budget", budget,
+		g.log.Warn("over the disk budget", "bytes", used, "budget", budget,
 			hintAttr("deliver the backlog, shorten retention, or raise disk_budget"))
 	case used <= budget && before > budget:
-		p.log.Info("within the disk budget again", "bytes", used, "budget", budget)
+		g.log.Info("within the disk budget again", "bytes", used, "budget", budget)
 	}
 }

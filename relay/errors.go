@@ -40,7 +40,7 @@ func Rejected(err error) error { return mark(err, rejected, 0) }
 func RetryAfter(err error, d time.Duration) error { return mark(err, unavailable, d) }
 
 // Paused marks err as the wish of a destination to get nothing more until somebody
-// resumes it: the relay writes a pause as an operator would (pausing.go).
+// resumes it: the relay writes a pause as an operator would (pauses.go).
 func Paused(err error) error {
 	if err == nil {
 		return nil

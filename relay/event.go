@@ -1,6 +1,9 @@
 package relay
 
-import "time"
+import (
+	"strconv"
+	"time"
+)
 
 // Event is what a [Broker] is given: addressed, encoded and ready to send. The
 // relay has resolved the destination and package wire has made the attributes
@@ -37,4 +40,20 @@ type Event struct {
 	// Created is when the writer inserted the event, Due when it took its place
 	// in the order (later than Created for a scheduled or replayed event).
 	Created, Due time.Time
+}
+
+func (r *Row) identity() string {
+	if r.Identity != "" {
+		return r.Identity
+	}
+	return r.EventID.String()
+}
+
+// dedupID appends the generation to the identity, so that a broker's de-duplication does
+// not swallow a replay.
+func (r *Row) dedupID(identity string) string {
+	if r.Generation == 0 {
+		return identity
+	}
+	return identity + "#" + strconv.Itoa(r.Generation)
 }

@@ -1,9 +1,6 @@
 package relay
 
-import (
-	"context"
-	"time"
-)
+import "time"
 
 // # Floors
 //
@@ -89,31 +86,24 @@ func (f *floors) gained() {
 	f.lanes++
 }
 
-// askFloors asks the store for floors, if they are needed and it is time.
-func (p *pump) askFloors(now time.Time) bool {
-	f := &p.floor
-	if !f.slow || now.Before(f.nextAsk) {
-		return false
-	}
+// suspend makes fetches do without floors until the store proves new ones.
+func (f *floors) suspend() { f.inUse = false }
+
+func (f *floors) reset() { *f = floors{} }
+
+// request returns the query for new floors, and the function that takes its result.
+func (f *floors) request(lanes *Lanes, now time.Time) (FloorQuery, func(lowest map[string]RowID, upTo RowID)) {
 	f.nextAsk = now.Add(floorEvery)
-	store, ok := p.store.(Floorer)
-	if !ok {
-		return false
+	gained := f.lanes
+	return FloorQuery{Seen: f.seen, Lanes: lanes, Floors: f.known, High: f.high}, func(lowest map[string]RowID, upTo RowID) {
+		if upTo == (RowID{}) || f.lanes != gained {
+			return
+		}
+		f.proven = time.Now()
+		if !f.inUse {
+			f.life = min(max(2*f.life, firstLife), longestLife)
+			f.expire = f.proven.Add(f.life)
+		}
+		f.known, f.high, f.inUse = lowest, upTo, true
 	}
-	q, gained := FloorQuery{Seen: f.seen, Lanes: p.lanesToFetch(), Floors: f.known, High: f.high}, f.lanes
-	p.chore(func(ctx context.Context) (func(), error) {
-		lowest, upTo, err := store.Floors(ctx, q)
-		return func() {
-			if upTo == (RowID{}) || f.lanes != gained {
-				return
-			}
-			f.proven = time.Now()
-			if !f.inUse {
-				f.life = min(max(2*f.life, firstLife), longestLife)
-				f.expire = time.Now().Add(f.life)
-			}
-			f.known, f.high, f.inUse = lowest, upTo, true
-		}, err
-	})
-	return true
 }

@@ -2,185 +2,164 @@ package relay
 
 import (
 	"errors"
-	"slices"
 	"time"
 )
 
-// # Outcomes
+// judge turns the broker's results into outcomes, for both claim modes. It tells the breaker
+// and the metrics, logs what is final, and has no state of its own.
 //
-// A call returns one error per event. What it means depends on who answered:
-//
-//	accepted     the row leaves for the history
-//	rejected     the broker's answer for this event: it counts, the key waits
-//	             for its back-off
-//	permanent    the broker's last word: the route's policy applies at once
-//	held         not sent, an earlier event of the key failed
-//	no room      not sent, its payload did not fit in (resolve.go)
-//	otherwise    nobody answered for this event: nothing is counted; whether the
-//	             destination or the key is at fault is found out (destination.go)
-
-// published handles the results of a call, key by key.
-func (p *pump) published(c *call, errs []error, took time.Duration) {
-	accepted := p.accept(c, errs, took)
-	if c.resolution != nil {
-		for _, d := range c.dests {
-			d.most = c.resolution.most()
-		}
-	}
-	if accepted == len(c.items) {
-		for _, d := range c.dests {
-			d.grow(len(c.items), took, p.r.cfg.PublishTimeout)
-			d.growTurns(c.turns, took, p.r.cfg.PublishTimeout)
-		}
-	}
-	explained := slices.ContainsFunc(errs, func(err error) bool { return err != nil && !errors.Is(err, ErrHeld) })
-	// The items of one key stand together and in order: form took them so.
-	for i := 0; i < len(c.items); {
-		q := c.items[i].queue
-		j := i
-		for j < len(c.items) && c.items[j].queue == q {
-			j++
-		}
-		q.sending -= j - i
-		if accepted == len(c.items) {
-			p.makeReady(q)
-			p.dropQueue(q)
-		} else {
-			p.outcome(c, q, c.items[i:j], errs[i:j], explained)
-		}
-		i = j
-	}
-	for _, d := range c.dests {
-		p.activate(d)
-	}
+//	accepted     the row moves to the history
+//	rejected     the broker refused this event: the attempt counts, and the row waits for its back-off
+//	permanent    the broker refused it for good: the route's policy applies at once
+//	held         not sent, because an earlier event of its key failed
+//	no room      not sent, because its resolved payload did not fit in memory
+//	otherwise    no answer about this event: nothing counts, and the breaker finds out who is at fault
+type judge struct {
+	*env
+	connection *connection
+	breaker    *breaker
+	// suspectOf says what may be at fault when an event fails.
+	suspectOf func(*item) suspectKey
 }
 
-// accept takes what was accepted, and returns how many that are.
-func (p *pump) accept(c *call, errs []error, took time.Duration) int {
-	n, unsent := 0, 0
-	var last *queue
-	now := time.Now().Add(p.clockAhead) // as the database, which dated the rows, has it
-	for i, it := range c.items {
+// verdict is what to write for a failed event. If both fields are zero, the row stays as it is.
+type verdict struct {
+	mark  Mark
+	death *Death
+}
+
+// outcomes are written together, in one settlement.
+type outcomes struct {
+	delivered []*item
+	marks     []Mark
+	dead      []Death
+}
+
+func (o *outcomes) len() int { return len(o.delivered) + len(o.marks) + len(o.dead) }
+
+func (o *outcomes) deliver(it *item) { o.delivered = append(o.delivered, it) }
+
+func (o *outcomes) add(v verdict) {
+	if v.death != nil {
+		o.dead = append(o.dead, *v.death)
+		return
+	}
+	m := v.mark
+	m.Error = CleanText(m.Error, maxErrorBytes)
+	o.marks = append(o.marks, m)
+}
+
+// forgetDead drops the dead letters after a lost lease: the lanes' new owner decides about those events.
+func (o *outcomes) forgetDead() { o.dead = nil }
+
+// split keeps the first n delivered rows, and returns the others.
+func (o *outcomes) split(n int) outcomes {
+	n = min(n, len(o.delivered))
+	rest := append([]*item(nil), o.delivered[n:]...)
+	o.delivered = o.delivered[:n]
+	return outcomes{delivered: rest}
+}
+
+func (o *outcomes) settlement(fence Fence) Settlement {
+	s := Settlement{Fence: fence, Marks: lastMarks(o.marks), Dead: o.dead, Delivered: make([]Ref, len(o.delivered))}
+	for i, it := range o.delivered {
+		s.Delivered[i] = it.row.Ref
+	}
+	return s
+}
+
+// lastMarks keeps only the last mark of each row. A statement that names a row twice may apply either.
+func lastMarks(marks []Mark) []Mark {
+	if len(marks) < 2 {
+		return marks
+	}
+	at := make(map[RowID]int, len(marks))
+	out := marks[:0:0]
+	for _, m := range marks {
+		if i, ok := at[m.ID]; ok {
+			out[i] = m
+			continue
+		}
+		at[m.ID] = len(out)
+		out = append(out, m)
+	}
+	return out
+}
+
+// accept records the results of a batch, and passes each accepted event to deliver. It returns their number.
+func (j *judge) accept(b *batch, errs []error, took time.Duration, deliver func(*item)) (n int) {
+	j.metrics.published(b.items, errs, took, j.connection.now())
+	var last suspectKey
+	for i, it := range b.items {
 		if errs[i] != nil {
-			if errors.Is(errs[i], errNoRoom) {
-				unsent++
-			}
 			continue
 		}
 		n++
-		p.commitToAck.Observe(max(0, now.Sub(it.row.Queued)))
-		p.deliver(it)
-		if it.queue != last {
-			last = it.queue
-			if len(last.dest.suspects) > 0 || last.dest.state != destOpen {
-				p.works(last.dest, c, it.suspectKey())
-			}
+		deliver(it)
+		if d := it.dest; (len(d.suspects) > 0 || d.state != circuitClosed) && j.suspectOf(it) != last {
+			last = j.suspectOf(it)
+			j.breaker.succeeded(d, last, b.failSeq)
 		}
 	}
-	p.observePublish(took, len(c.items)-unsent, len(c.items)-n-unsent)
 	return n
 }
 
-// outcome handles the results of one key. explained says that its call has a failure
-// behind which events may have been held.
-func (p *pump) outcome(c *call, q *queue, items []*item, errs []error, explained bool) {
-	first := -1
-	for i, err := range errs {
-		if err != nil {
-			first = i
-			break
-		}
-	}
-	if first < 0 {
-		p.makeReady(q)
-		p.dropQueue(q)
-		return
-	}
-	head, err := items[first], errs[first]
-	var rest []*item
-	for i := first + 1; i < len(items); i++ {
-		if errs[i] != nil { // an accepted one behind a failed one is still accepted
-			rest = append(rest, items[i])
-		}
-	}
-	// A broker knows keys alone: it also holds an event behind an equal key of another topic.
-	if errors.Is(err, errNoRoom) || explained && errors.Is(err, ErrHeld) {
-		p.again = true
-		p.putBack(q, head, rest)
-		return
-	}
-	switch classOf(err) {
-	case rejected, permanent:
-		if c.term != p.term { // the lease was lost meanwhile: its new owner decides
-			p.putBack(q, head, rest)
-			return
-		}
-		if !errors.Is(err, errPanic) {
-			p.works(q.dest, c, head.suspectKey())
-		}
-		p.counted(q, head, rest, err)
-	default:
-		if errors.Is(err, errPanic) {
-			p.suspect(q.dest, head.suspectKey())
-		}
-		alone, times := p.failed(q.dest, head.suspectKey(), err)
-		if alone && !q.dest.paused() {
-			p.hold(q, head, rest, Mark{
-				Ref: head.row.Ref, Held: HeldRetry, After: retryDelay(times),
-				Attempts: head.row.Attempts, Error: safeError(err),
-			})
-			return
-		}
-		p.unmarkAlone(head, err)
-		p.putBack(q, head, rest)
-	}
-}
+// refused reports whether err is the broker's answer about the event itself.
+func refused(err error) bool { return classOf(err) == rejected || classOf(err) == permanent }
 
-// putBack forgets a key's rows after a failure that is nobody's: the table
-// still has them, and brings them in order when the destination works again.
-func (p *pump) putBack(q *queue, head *item, rest []*item) {
-	p.release(head)
-	for _, it := range rest {
-		p.release(it)
-	}
-	p.forgetWaiting(q)
-}
-
-// suspect makes a key be sent alone until it has been accepted.
-func (p *pump) suspect(d *destination, k suspectKey) {
-	if d.suspects[k] == nil {
-		d.suspects[k] = &suspect{seq: p.failSeq}
-	}
-}
-
-// counted handles the broker's answer for one event: after its back-off it is
-// tried again, unless its attempts have run out or the answer was final.
-func (p *pump) counted(q *queue, head *item, rest []*item, err error) {
-	rt := q.topic.route
-	attempts := saturated(head.row.Attempts)
-	delete(q.dest.suspects, head.suspectKey())
-	final := classOf(err) == permanent || rt.MaxAttempts > 0 && attempts >= rt.MaxAttempts
+// fail decides about an event that was sent and not accepted. It reports false if the
+// failure is not the event's fault.
+func (j *judge) fail(b *batch, it *item, err error) (verdict, bool) {
+	d, k, panicked := it.dest, j.suspectOf(it), errors.Is(err, errPanic)
 	switch {
-	case !final:
-		p.hold(q, head, rest, Mark{
-			Ref: head.row.Ref, Held: HeldRetry, After: retryDelay(attempts),
-			Attempts: attempts, Error: safeError(err),
-		})
-	case rt.deadLetters(q.key.Key):
-		p.bury(q, head, rest, attempts, err)
-	default:
-		p.hold(q, head, rest, Mark{
-			Ref: head.row.Ref, Held: HeldBlocked, Attempts: attempts, Error: safeError(err),
-		})
-		p.log.Warn("key blocked", "topic", q.key.Topic, "key", p.safeKey(q.key.Key), "event", head.row.EventID, "attempts", attempts, "error", safeError(err),
-			"hint", `see "postrider why", then "postrider retry" or "postrider skip" with its --id or --key`)
+	case refused(err) && panicked:
+		j.breaker.acquit(d, k)
+		return j.count(it, err), true
+	case refused(err):
+		j.breaker.succeeded(d, k, b.failSeq)
+		return j.count(it, err), true
+	case panicked:
+		j.breaker.isolate(d, k)
 	}
+	if times := j.breaker.failed(d, k, err); times > 0 && !d.isOpen() {
+		return verdict{mark: deferred(it, retryDelay(times), err)}, true
+	}
+	return verdict{}, false
 }
 
-// deadLetters is the route's policy for an event that failed for good.
+// count counts an attempt. The event is tried again after its back-off, unless its attempts
+// have run out or the refusal is permanent.
+func (j *judge) count(it *item, err error) verdict {
+	row, rt := &it.row, it.queue.topic.route
+	m := Mark{Ref: row.Ref, Attempts: saturated(row.Attempts), Error: safeError(err)}
+	if !IsPermanent(err) && (rt.MaxAttempts <= 0 || m.Attempts < rt.MaxAttempts) {
+		m.Held, m.After = HeldRetry, retryDelay(m.Attempts)
+		return verdict{mark: m}
+	}
+	attrs := []any{"topic", row.Topic, "key", j.safeKey(row.Key.Key), "event", row.EventID, "attempts", m.Attempts, "error", m.Error}
+	if rt.deadLetters(row.Key.Key) {
+		j.log.Warn("dead letter", attrs...)
+		return verdict{death: &Death{Ref: row.Ref, Attempts: m.Attempts, Class: string(classOf(err)), Cause: m.Error}}
+	}
+	j.log.Warn("key blocked", append(attrs, "hint", `see "postrider why", then "postrider retry" or "postrider skip" with its --id or --key`)...)
+	m.Held = HeldBlocked
+	return verdict{mark: m}
+}
+
+// deadLetters is the route's policy for an event that has failed for good.
 func (r *route) deadLetters(key string) bool {
 	if r.OnFailure == "" {
 		return key == ""
 	}
 	return r.OnFailure == OnFailureDeadLetter
+}
+
+// deferred is the mark of a row that waits without counting an attempt.
+func deferred(it *item, wait time.Duration, cause error) Mark {
+	return Mark{Ref: it.row.Ref, Held: HeldRetry, After: wait, Attempts: it.row.Attempts, Error: safeError(cause)}
+}
+
+// lastError is the mark that changes only a row's last error.
+func lastError(it *item, text string) Mark {
+	return Mark{Ref: it.row.Ref, Attempts: it.row.Attempts, Error: text}
 }

@@ -42,25 +42,23 @@ func (r *Relay) Preview(ctx context.Context, o PreviewOptions) []Preview {
 	}
 	all := make([]Preview, len(r.cfg.Databases))
 	for i, db := range r.cfg.Databases {
-		v := &previewer{PreviewOptions: o, p: newPump(r, db), stopped: map[Key]bool{}}
-		v.p.log = slog.New(slog.DiscardHandler)
-		v.p.reset()
-		v.out.Database = db.Name
-		v.out.Err = v.read(ctx)
-		if v.p.schemas != nil {
-			v.out.SchemaTroubles = v.p.schemas.Troubles()
-		}
-		all[i] = v.out
+		e := newEnv(&r.cfg, db, slog.New(slog.DiscardHandler))
+		router := newRouter(e, r.routes, &pauses{env: e}, func() map[string]bool { return nil })
+		v := &previewer{PreviewOptions: o, env: e, router: router, stopped: map[Key]bool{}}
+		all[i] = v.preview(ctx)
 	}
 	return all
 }
 
-// previewer reads the next events of one database. Its pump never runs. The pump only
-// looks up routes and pauses, so that a preview decides by the same code as a relay.
+// previewer reads the next events of one database. It uses the engine's router and publisher,
+// so that a preview decides by the same code as a relay.
 type previewer struct {
 	PreviewOptions
-	p   *pump
-	out Preview
+	*env
+	router    *router
+	publisher *publisher
+	budget    int64
+	out       Preview
 	// seen are the rows that further fetches skip, and without are the topics.
 	seen    []RowID
 	without []string
@@ -74,18 +72,30 @@ const previewPages = 20
 
 func (v *previewer) room() int { return v.Limit - len(v.out.Messages) }
 
-func (v *previewer) read(ctx context.Context) (err error) {
-	if v.p.server, err = v.p.store.Open(ctx); err != nil {
+func (v *previewer) preview(ctx context.Context) Preview {
+	v.out.Database = v.db.Name
+	v.out.Err = v.read(ctx)
+	if schemas, ok := v.db.Store.(MultiSchema); ok {
+		v.out.SchemaTroubles = schemas.Troubles()
+	}
+	return v.out
+}
+
+func (v *previewer) read(ctx context.Context) error {
+	server, err := v.db.Store.Open(ctx)
+	if err != nil {
 		return err
 	}
-	v.out.Findings = v.p.server.Findings
+	budget, resolveRoom := memoryBudget(v.env, v.router.routes)
+	v.budget, v.out.Findings = budget, server.Findings
+	v.publisher = &publisher{env: v.env, connection: &connection{env: v.env, server: server}, resolveRoom: resolveRoom}
 	if err := v.readPending(ctx); err != nil {
 		return err
 	}
 	if err := v.readRetries(ctx); err != nil {
 		return err
 	}
-	if reporter, ok := v.p.store.(Reporter); ok {
+	if reporter, ok := v.db.Store.(Reporter); ok {
 		report, err := reporter.Report(ctx)
 		if err != nil {
 			return err
@@ -99,27 +109,25 @@ func (v *previewer) read(ctx context.Context) (err error) {
 // listed, so that the store shares the list between the topics.
 func (v *previewer) readPending(ctx context.Context) error {
 	rows := v.Limit
+	_, manySchemas := v.db.Store.(MultiSchema)
 	for range previewPages {
 		slices.SortFunc(v.seen, RowID.compare)
 		// A full fetch of a MultiSchema also maintains its change markers, and a peek does not.
-		f, err := v.p.store.Fetch(ctx, FetchQuery{Skip: v.seen, Without: v.without, Rows: rows, Bytes: v.p.budget, Peek: v.p.schemas != nil})
+		f, err := v.db.Store.Fetch(ctx, FetchQuery{Skip: v.seen, Without: v.without, Rows: rows, Bytes: v.budget, Peek: manySchemas})
 		if err != nil {
 			return err
 		}
-		v.p.pausedByOperator = map[[2]string]struct{}{}
-		for _, c := range f.Paused {
-			v.p.pausedByOperator[[2]string{c.Kind, c.Name}] = struct{}{}
-		}
+		v.router.pauses.replace(f.Paused)
 		v.list(ctx, f.Rows)
 		for _, row := range slices.Concat(f.Rows, f.Closed) {
 			v.seen = append(v.seen, row.ID)
 		}
 		// Another fetch would try to bring a failed schema back into service, which writes.
-		if v.room() == 0 || len(f.Rows)+len(f.Closed) == 0 || len(v.p.schemasLeft()) > 0 {
+		if v.room() == 0 || len(f.Rows)+len(f.Closed) == 0 || len(unservedSchemas(v.db.Store)) > 0 {
 			break
 		}
 		if rows = v.room(); len(f.Closed) > 0 {
-			rows = max(rows, v.p.db.Batch)
+			rows = max(rows, v.db.Batch)
 		}
 	}
 	return nil
@@ -129,12 +137,12 @@ func (v *previewer) readPending(ctx context.Context) error {
 func (v *previewer) readRetries(ctx context.Context) error {
 	var after Key
 	for page := 0; page < previewPages && v.room() > 0; page++ {
-		keys, next, err := v.p.store.HeldKeys(ctx, after, v.room())
+		keys, next, err := v.db.Store.HeldKeys(ctx, after, v.room())
 		if err != nil {
 			return err
 		}
 		if len(keys) > 0 {
-			reads, err := v.p.store.ReadKeys(ctx, keys, v.room())
+			reads, err := v.db.Store.ReadKeys(ctx, keys, v.room())
 			if err != nil {
 				return err
 			}
@@ -156,8 +164,8 @@ func (v *previewer) list(ctx context.Context, rows []Row) {
 		if slices.Contains(v.without, row.Topic) {
 			continue
 		}
-		t := v.p.topicOf(row.Topic)
-		if v.p.topicPaused(t) {
+		t := v.router.topic(row.Topic)
+		if v.router.paused(t) {
 			v.without = append(v.without, row.Topic)
 		}
 		v.out.Messages = append(v.out.Messages, v.message(ctx, t, row))

@@ -44,7 +44,7 @@ type PreviewMessage struct {
 
 // message decides what would become of a row.
 func (v *previewer) message(ctx context.Context, t *topic, row *Row) PreviewMessage {
-	m := PreviewMessage{Identity: row.identity(), Topic: t.name, Key: v.p.safeKey(row.Key.Key), Type: row.Type, Outcome: OutcomeSend}
+	m := PreviewMessage{Identity: row.identity(), Topic: t.name, Key: v.safeKey(row.Key.Key), Type: row.Type, Outcome: OutcomeSend}
 	if t.route == nil {
 		m.Outcome, m.Reason = OutcomeNoRoute, "no route takes the topic, so all its events wait"
 		return m
@@ -55,9 +55,9 @@ func (v *previewer) message(ctx context.Context, t *topic, row *Row) PreviewMess
 		err = v.describe(&m, t, row, e)
 	}
 	switch {
-	case v.p.pausedInTable(v.p.destinationOf(t, row)):
+	case v.router.pauses.destination(v.router.destination(t, row)):
 		m.Outcome, m.Reason = OutcomePaused, "the destination is paused, so all its events wait"
-	case v.p.topicPaused(t):
+	case v.router.paused(t):
 		m.Outcome, m.Reason = OutcomePaused, "the topic is paused, so all its events wait"
 	case v.stopped[row.Key]:
 		m.Outcome, m.Reason = OutcomeBehind, "it would wait behind an earlier event of its key"
@@ -78,13 +78,13 @@ func (v *previewer) message(ctx context.Context, t *topic, row *Row) PreviewMess
 // event makes what the broker would be given, as a publish batch of this one row does.
 func (v *previewer) event(ctx context.Context, t *topic, row *Row) (Event, error) {
 	it := &item{row: *row, queue: &queue{topic: t}}
-	c := &call{items: []*item{it}, outlet: &outlet{query: t.route.Resolve}}
-	if v.p.resolveFor(c); c.resolution != nil {
-		ctx, cancel := context.WithTimeout(ctx, v.p.r.cfg.PublishTimeout)
+	c := &batch{items: []*item{it}, outlet: &outlet{query: t.route.Resolve}}
+	if v.publisher.prepare(c); c.resolution != nil {
+		ctx, cancel := context.WithTimeout(ctx, v.cfg.PublishTimeout)
 		defer cancel()
 		c.resolution.ask(ctx)
 	}
-	return v.p.makeEvent(c, it, &row)
+	return v.publisher.makeEvent(c, it, &row)
 }
 
 // describe fills in what may be shown of the message e. Formats and destination templates
@@ -96,9 +96,9 @@ func (v *previewer) describe(m *PreviewMessage, t *topic, row *Row, e Event) err
 	if !v.Content {
 		hidden.Headers = maskValues(row.Headers)
 	}
-	shown, err := rt.event(v.p.db.Name, t, &hidden)
+	shown, err := rt.event(v.db.Name, t, &hidden)
 	if err != nil {
-		return v.p.withhold(Permanent(err), t.route, row)
+		return v.withhold(Permanent(err), t.route, row)
 	}
 	m.Destination, m.Headers = shown.Destination, shown.Headers
 	if rt.escaper != nil {

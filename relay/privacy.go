@@ -45,7 +45,7 @@ func (w *withheld) Error() string { return w.text }
 func (w *withheld) Unwrap() error { return w.err }
 
 // withhold returns err, or an error of the same kind that does not quote row.
-func (p *pump) withhold(err error, rt *route, row *Row) error {
+func (e *env) withhold(err error, rt *route, row *Row) error {
 	before := err.Error()
 	if len(before) > 4*maxErrorBytes { // of more than that nothing is kept
 		before = before[:4*maxErrorBytes]
@@ -56,8 +56,8 @@ func (p *pump) withhold(err error, rt *route, row *Row) error {
 			text = replaceValue(text, value, masked, rt.escaper)
 		}
 	}
-	if key := row.Key.Key; !p.r.cfg.PlainKeys {
-		text = replaceValue(text, key, p.safeKey(key), rt.escaper)
+	if key := row.Key.Key; !e.cfg.PlainKeys {
+		text = replaceValue(text, key, e.safeKey(key), rt.escaper)
 	}
 	if text == before {
 		return err

@@ -2,272 +2,173 @@ package relay
 
 import (
 	"context"
-	"log/slog"
 	"sync/atomic"
 	"time"
 )
 
-// A pump moves the events of one database.
+// pump is the event loop of one database. It owns no mechanism itself: it steps its components
+// in order, and passes on the events that concern several of them (wiring.go).
 //
-// # One goroutine decides
+//	┌───────────────────────────── step ─────────────────────────────┐
+//	▼           ▼          ▼            ▼         ▼        ▼         ▼
+//	membership  held keys  dispatcher   settler   tailer   reader    maintenance
+//	└───────────┴──────────┴──────┬─────┴─────────┴────────┴─────────┘  goroutines
+//	                              ▼
+//	                 results, one at a time, in the loop
 //
-// All state of a pump belongs to the goroutine of its loop: what is in memory,
-// which key is closed, which destination is down, who owns which lane. Nothing
-// is locked. Whatever takes time (a fetch, a call of a broker, a settle, a
-// renewal) runs in a goroutine of its own, which returns a closure; the loop
-// runs that closure and then step, which starts everything that may start now:
-//
-//	  ┌────────────── step ──────────────┐
-//	  ▼        ▼        ▼        ▼        ▼
-//	lease    fetch   dispatch  settle   chores
-//	  │        │        │        │        │     goroutines
-//	  └────────┴───┬────┴────────┴────────┘
-//	               ▼
-//	      closure on p.done → loop
-//
-// # The life of a row in memory
-//
-//	fetched ──► queued ──► in a call ──► outcome ──► settled
-//	               │            │
-//	               └─ forgotten ┘   (destination down, lane given up, stop)
-//
-// A row is in p.items from the moment it is fetched until its outcome has
-// committed or it is forgotten; while it is there no fetch asks for it.
-// Forgetting writes nothing: the table still has the row.
+// Any component may read another's fields, but only its own methods write them.
 type pump struct {
-	r       *Relay
-	db      Database
-	store   Store
-	schemas MultiSchema // the store, if it is one
-	log     *slog.Logger
-	server  Server
-	once    bool
-	budget  int64 // payload bytes that may be in memory
-	// resolveRoom is what is set aside of it for a call that resolves payloads.
-	resolveRoom int64
-	started     time.Time
+	// These outlive a run.
+	*env
+	routes     []*route
+	throttle   *throttle
+	disk       *diskGauge
+	wantsTail  atomic.Bool                    // the current value of Database.Read
+	lastStatus atomic.Pointer[DatabaseStatus] // recorded between competing claims
 
-	done     chan func()
-	running  int
-	commands chan func()
-	wakeAt   time.Time // the earliest time at which step has something to do
-
-	memory
-	fetcher
-	dispatcher
-	settler
-	keeper
-	member
-	counters
-	pulse
-	throttle
-	tail      tailing
-	wantsTail atomic.Bool // Database.Read as it is now
-
-	stopping   bool      // no new work
-	stopBy     time.Time // calls are cut then
-	cutCalls   context.CancelFunc
-	callsCtx   context.Context //nolint:containedctx // the parent of the calls' contexts, cut at the end of a drain
-	workCtx    context.Context //nolint:containedctx // the same for statements, cut when nobody needs them any more
-	cutWork    context.CancelFunc
-	abandoned  chan struct{} // closed when results are no longer waited for
-	fatal      error
-	leftReason []Leftover
+	// These are new for each run.
+	connection  *connection
+	membership  *membership
+	pauses      *pauses
+	router      *router
+	breaker     *breaker
+	rotation    *rotation
+	buffer      *buffer
+	evictor     *evictor
+	poller      *poller
+	changes     *changes
+	floors      *floors
+	tailer      *tailer
+	reader      *reader
+	heldKeys    *heldKeys
+	keyScan     *keyScan
+	slowStart   *slowStart
+	dispatcher  *dispatcher
+	settler     *settler
+	maintenance *maintenance
+	competitor  *competitor
 }
 
 func newPump(r *Relay, db Database) *pump {
-	p := &pump{
-		r: r, db: db, store: db.Store,
-		log:      r.cfg.Logger.With("database", db.Name),
-		budget:   max(1<<20, r.cfg.Memory/int64(len(r.cfg.Databases))),
-		commands: make(chan func()),
-	}
-	p.schemas, _ = db.Store.(MultiSchema)
+	e := newEnv(&r.cfg, db, r.cfg.Logger)
+	p := &pump{env: e, routes: r.routes, throttle: &throttle{env: e, limit: &r.limit}, disk: &diskGauge{env: e}}
 	p.wantsTail.Store(db.Read == ReadTail)
-	p.reserve()
 	return p
 }
 
-// reset forgets everything in memory. It is called at the start, and whenever
-// what is in memory is about another server or another lease.
-func (p *pump) reset() {
-	for c := range p.sent {
-		if c.noting { // its note is forgotten, so it will not be sent
-			p.returned(c)
-		}
+func (p *pump) run(ctx context.Context, once bool) (report DrainReport, err error) {
+	defer p.loop.begin(ctx, once)()
+	p.wire()
+	if err := p.connection.open(ctx); err != nil || ctx.Err() != nil {
+		return report, err
 	}
-	p.gap()
-	p.memory.reset()
-	p.fetcher.reset()
-	p.dispatcher.reset()
-	p.settler.reset()
-	p.keeper.reset()
-	p.troubles, p.databaseErr = nil, nil
+	delivered, dead := p.metrics.delivered.Load(), p.metrics.dead.Load()
+	if p.db.Claim == ClaimCompeting {
+		report.Left, err = p.compete(ctx)
+	} else {
+		report.Left, err = p.shareLanes(ctx)
+	}
+	report.Delivered, report.Dead = p.metrics.delivered.Load()-delivered, p.metrics.dead.Load()-dead
+	return report, err
 }
 
-func (p *pump) run(ctx context.Context, once bool) (DrainReport, error) {
-	p.once, p.stopping, p.fatal, p.leftReason = once, false, nil, nil
-	p.started, p.stopBy = time.Now(), time.Time{}
-	p.done, p.abandoned, p.running = make(chan func(), 64), make(chan struct{}), 0
-	p.dispatcher = dispatcher{}
-	p.initMember()
-	p.initTail()
-	p.reset()
-	if err := p.open(ctx); err != nil || ctx.Err() != nil {
-		return DrainReport{}, err
+func (p *pump) compete(ctx context.Context) (left []Leftover, err error) {
+	drained, err := p.competitor.run(ctx)
+	p.lastStatus.Store(nil)
+	if drained {
+		left = append(p.obstacles(), leftInStore(ctx, p.db.Store)...)
+	} else if p.loop.once && p.membership.keptOut() {
+		left = p.leftovers()
 	}
-	p.callsCtx, p.cutCalls = context.WithCancel(context.WithoutCancel(ctx))
-	defer p.cutCalls()
-	p.workCtx, p.cutWork = context.WithCancel(context.WithoutCancel(ctx))
-	defer p.cutWork()
-	if p.db.Claim == ClaimCompeting {
-		defer p.leave(ctx)
-		defer p.end()
-		return p.compete(ctx)
-	}
+	p.shutDown()
+	p.membership.leave(ctx)
+	return left, err
+}
+
+func (p *pump) shareLanes(ctx context.Context) (left []Leftover, err error) {
 	listenCtx, stopListening := context.WithCancel(ctx)
 	defer stopListening()
-	stopped := p.listen(listenCtx)
-	before := p.snapshotTotals()
-	p.loop(ctx)
-	p.end()
+	stopped := p.poller.listen(listenCtx)
+	if p.serve(ctx) {
+		left = p.leftovers()
+	}
+	p.shutDown()
 	stopListening()
 	<-stopped
-	p.leave(ctx)
-	p.heldLeft(ctx)
-	after := p.snapshotTotals()
-	return DrainReport{
-		Delivered: after.delivered - before.delivered,
-		Dead:      after.dead - before.dead,
-		Left:      p.leftReason,
-	}, p.fatal
-}
-
-// open opens the store, for as long as it takes. Only a misconfigured database
-// is an error.
-func (p *pump) open(ctx context.Context) error {
-	b := backoff{base: 100 * time.Millisecond, cap: 5 * time.Second}
-	for {
-		openCtx, cancel := context.WithTimeout(ctx, openTimeout)
-		server, err := p.store.Open(openCtx)
-		cancel()
-		switch {
-		case err == nil:
-			p.server = server
-			p.noteDatabase("open", nil)
-			p.log.Info("database opened", "server", server.Describe)
-			for _, f := range server.Findings {
-				p.log.Warn("database finding", "problem", f.Problem, hintAttr(f.Hint))
-			}
-			return nil
-		case ctx.Err() != nil:
-			return nil
-		case IsMisconfigured(err):
-			return err
-		case p.once:
-			return err
-		}
-		p.noteDatabase("open", err)
-		if !sleep(ctx, b.next()) {
-			return nil
-		}
+	p.membership.leave(ctx)
+	if p.loop.once {
+		left = append(left, leftInStore(ctx, p.db.Store)...)
 	}
+	return left, p.loop.fatal
 }
 
-const openTimeout = 15 * time.Second
-
-// sleep waits for d and reports whether ctx let it.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-func (p *pump) loop(ctx context.Context) {
+// serve is the loop. It reports whether it ended because a Drain was complete.
+func (p *pump) serve(ctx context.Context) (drained bool) {
+	l, stop := p.loop, ctx.Done()
+	l.serving.Store(true)
+	defer l.serving.Store(false)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	stop := ctx.Done()
-	p.looping.Store(true)
-	defer p.looping.Store(false)
 	for {
-		p.step()
-		if p.finished() {
-			break
+		p.step(l.beginStep())
+		switch {
+		case l.fatal != nil:
+			return false
+		case l.stopping:
+			if l.reached(l.stopBy, time.Now()) || len(p.dispatcher.inFlight) == 0 && p.settler.idle() {
+				return false
+			}
+		case l.once && p.drained():
+			return true
 		}
-		timer.Reset(max(0, time.Until(p.wakeAt)))
+		timer.Reset(max(0, time.Until(l.wakeAt)))
 		select {
-		case then := <-p.done:
-			p.finish(then)
-			p.finishMore()
-		case <-p.bell:
-			p.rung()
-		case command := <-p.commands:
+		case then := <-l.done:
+			l.finish(then)
+			l.finishReturned()
+		case <-p.poller.doorbell.signal:
+			p.poller.notify()
+		case command := <-l.commands:
 			command()
 		case <-timer.C:
 		case <-stop:
 			stop = nil
-			p.stop()
+			l.stop(p.cfg.DrainTimeout)
+			p.buffer.dropWhere(everyQueue)
 		}
 	}
 }
 
-// spawn runs work beside the loop; the loop runs what it returns.
-func (p *pump) spawn(work func() (then func())) {
-	p.running++
-	done, abandoned := p.done, p.abandoned
-	go func() {
-		then := work()
-		select {
-		case done <- then:
-		case <-abandoned:
-		}
-	}()
-}
-
-func (p *pump) finish(then func()) {
-	p.running--
-	then()
-}
-
-// finishMore takes what else has returned meanwhile, so that one step follows
-// many results.
-func (p *pump) finishMore() {
-	for range cap(p.done) {
-		select {
-		case then := <-p.done:
-			p.finish(then)
-		default:
-			return
-		}
+// step starts all work that may start now, in the order in which each makes room for the next.
+func (p *pump) step(now time.Time) {
+	p.membership.step(now)
+	p.heldKeys.step(now)
+	if !p.loop.stopping && p.membership.serves() {
+		p.keyScan.step(now)
 	}
-}
-
-// step starts everything that may start now, in the order in which one makes
-// room for the next, and sets the time at which it has to be called again at
-// the latest.
-func (p *pump) step() {
-	now := time.Now()
-	p.wakeAt = now.Add(time.Hour)
-	p.stepLease(now)
-	p.stepKeys(now)
-	p.stepDispatch(now)
-	p.stepSettle(now)
-	p.stepTail(now)
-	p.stepFetch(now)
-	p.stepChores(now)
-	if p.stopping {
-		p.wakeBy(p.stopBy)
+	p.breaker.step(now)
+	p.dispatcher.step(now)
+	p.settle(now)
+	p.tailer.step(now)
+	p.reader.step(now)
+	if !p.loop.stopping && !p.changes.reading() {
+		p.poller.keepArmed(now)
 	}
+	p.maintenance.step(now)
 }
 
-// wakeBy makes the loop run step at t at the latest.
-func (p *pump) wakeBy(t time.Time) {
-	if t.Before(p.wakeAt) {
-		p.wakeAt = t
+// settle steps the settler, and reports whether all outcomes have committed.
+func (p *pump) settle(now time.Time) bool {
+	p.settler.step(now, traffic{
+		rate:    p.poller.arrivals.rate(now),
+		busy:    len(p.dispatcher.inFlight) > 0 || p.changes.reading(),
+		awaited: p.loop.stopping || p.loop.once || p.poller.soon || p.slowStart.active() || len(p.heldKeys.keys) > 0,
+	})
+	return p.settler.idle()
+}
+
+func (p *pump) shutDown() {
+	if !p.loop.shutDown(p.settle) {
+		p.log.Warn("stopped with calls on their way", "calls", len(p.dispatcher.inFlight))
 	}
 }

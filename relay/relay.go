@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-
-	"github.com/postrider/postrider/outbox"
 )
 
 // Relay moves events from its databases to its brokers. Create it with New;
@@ -17,7 +15,7 @@ type Relay struct {
 	routes []*route
 	pumps  []*pump
 	contact
-	ceiling ceiling
+	limit rateLimit
 }
 
 // New makes a relay. It does no network I/O. Its error joins one for each
@@ -27,7 +25,7 @@ func New(cfg Config) (*Relay, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	r := &Relay{cfg: cfg, ceiling: ceiling{rate: cfg.MaxRate}}
+	r := &Relay{cfg: cfg, limit: rateLimit{rate: cfg.MaxRate}}
 	for _, rt := range cfg.Routes {
 		compiled, err := compileRoute(rt)
 		if err != nil {
@@ -94,6 +92,18 @@ func (r *Relay) run(ctx context.Context, once bool) (DrainReport, error) {
 	return total, errors.Join(errs...)
 }
 
+// Alive asks the loop of each database for a sign of life, and returns an error if one gives
+// none before ctx is done. It needs no database and no broker. It finds a loop that hangs,
+// which only a restart cures.
+func (r *Relay) Alive(ctx context.Context) error {
+	for _, p := range r.pumps {
+		if p.loop.serving.Load() && !p.loop.send(ctx, func() {}) && p.loop.serving.Load() {
+			return fmt.Errorf("database %q: the relay's loop does not answer", p.db.Name)
+		}
+	}
+	return nil
+}
+
 // DrainReport says what a Drain did and what it left, over all databases.
 type DrainReport struct {
 	Delivered, Dead int64
@@ -112,7 +122,3 @@ func (d *DrainReport) add(database string, o DrainReport) {
 		d.Left = append(d.Left, l)
 	}
 }
-
-// newInstance names a process of a relay. It is new at each start, so that a
-// restarted relay never mistakes the lease of its former self for its own.
-func newInstance() string { return outbox.NewID().String() }

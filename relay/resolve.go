@@ -19,7 +19,7 @@ import (
 // the destination had been unreachable for it. So nothing is counted, other keys go
 // on, and the later events of its key wait behind it. If the query itself fails or
 // takes too long, all of the call have failed in this way. Hence a route with a
-// query has destinations of its own (topic.go): what is wrong with its query does
+// query has destinations of its own (router.go): what is wrong with its query does
 // not pause the others that send to the same place.
 //
 // Payloads that the row does not have are not known before they are there, so
@@ -52,48 +52,7 @@ var errLeftOut = Hint(errors.New("it left this event out"), "let it return a row
 // resolveShare is the part of the memory that is set aside for a call.
 const resolveShare = 8
 
-// reserve sets memory aside for the payloads of the calls that resolve theirs.
-func (p *pump) reserve() {
-	resolves := func(r *route) bool { return r.Resolve != "" && (r.Database == "" || r.Database == p.db.Name) }
-	if slices.ContainsFunc(p.r.routes, resolves) {
-		p.resolveRoom = p.budget / resolveShare
-		p.budget -= p.resolveRoom // one such call fits in at any time
-	}
-}
-
-// spare is how much of the budget nobody uses.
-func (p *pump) spare() int64 {
-	return p.budget - p.bytes - max(0, p.resolving-p.resolveRoom)
-}
-
-// admitsResolving reports whether there is memory for another call to an outlet.
-func (p *pump) admitsResolving(o *outlet) bool {
-	return o.query == "" || p.resolving == 0 || p.spare() >= p.resolveRoom
-}
-
-// resolveFor gives the calls that have to resolve payloads what they need to. Calls
-// of one query share it.
-func (p *pump) resolveFor(calls ...*call) {
-	var all map[string]*resolution
-	for _, c := range calls {
-		if c.outlet.query == "" {
-			continue
-		}
-		r := all[c.outlet.query]
-		if r == nil {
-			r = &resolution{
-				store: p.store.(Resolver), // checked by Config.validate
-				route: c.items[0].queue.topic.route, server: p.server.Identity, room: p.resolveRoom,
-			}
-			if all == nil {
-				all = map[string]*resolution{}
-			}
-			all[c.outlet.query] = r
-		}
-		r.items = append(r.items, c.items...)
-		c.resolution = r
-	}
-}
+func (r *resolution) include(items []*item) { r.items = append(r.items, items...) }
 
 // ask runs the query, unless that was done. It has half of the time that is left
 // for the call.

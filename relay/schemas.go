@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/wire"
@@ -83,35 +82,13 @@ func (r *route) checkSchemas(databases []Database) error {
 	return nil
 }
 
-// noteSchemas logs each trouble when it begins and when it ends.
-func (p *pump) noteSchemas(troubles []SchemaTrouble) {
-	if slices.Equal(troubles, p.schemaTroubles) {
-		return
-	}
-	before := map[string]SchemaTrouble{}
-	for _, t := range p.schemaTroubles {
-		before[t.Schema] = t
-	}
-	for _, t := range troubles {
-		if before[t.Schema] != t {
-			p.log.Warn("schema in trouble", "schema", t.Schema, "served", t.Served, "problem", t.Problem, hintAttr(t.Hint))
-		}
-		delete(before, t.Schema)
-	}
-	for schema := range before {
-		p.log.Info("schema no longer in trouble", "schema", schema)
-	}
-	p.schemaTroubles = troubles
-}
-
-// schemasLeft lists the schemas that a Drain could not serve.
-func (p *pump) schemasLeft() (left []Leftover) {
-	if p.schemas == nil {
-		return nil
-	}
-	for _, t := range p.schemas.Troubles() {
-		if !t.Served {
-			left = append(left, Leftover{What: "schema " + t.Schema, Why: t.Problem})
+// unservedSchemas lists the schemas of a store whose events cannot be sent.
+func unservedSchemas(store Store) (left []Leftover) {
+	if schemas, ok := store.(MultiSchema); ok {
+		for _, t := range schemas.Troubles() {
+			if !t.Served {
+				left = append(left, Leftover{What: "schema " + t.Schema, Why: t.Problem})
+			}
 		}
 	}
 	return left

@@ -112,23 +112,32 @@ func (r *Relay) Status(ctx context.Context) Status {
 	return s
 }
 
+// status runs outside the loop.
 func (p *pump) status(ctx context.Context) DatabaseStatus {
 	d := DatabaseStatus{Name: p.db.Name, Read: ReadPoll}
 	if p.wantsTail.Load() {
 		d.Read = "poll: the database is not open"
 	}
-	if left := p.leftStatus.Load(); left != nil {
-		d.Server, d.Instance, d.Error = left.Server, left.Instance, left.Error
-		d.Destinations, d.NoRoute, d.Paused = slices.Clone(left.Destinations), slices.Clone(left.NoRoute), slices.Clone(left.Paused)
+	if last := p.lastStatus.Load(); last != nil {
+		d.Server, d.Instance, d.Error = last.Server, last.Instance, last.Error
+		d.Destinations, d.NoRoute, d.Paused = slices.Clone(last.Destinations), slices.Clone(last.NoRoute), slices.Clone(last.Paused)
 	}
-	p.counters.fill(&d)
-	reports := true
-	p.ask1(ctx, func() { reports = p.fill(&d) })
+	p.metrics.describe(&d)
+	if findings := p.health.findings.Load(); findings != nil {
+		for _, f := range *findings {
+			d.Housekeeping = append(d.Housekeeping, f.Problem)
+		}
+	}
+	reports := true // the relay that does the housekeeping also counts the tables
+	p.loop.call(ctx, func() {
+		p.describe(&d)
+		reports = p.membership.ownsLane(0)
+	})
 	if !reports {
 		return d
 	}
 	d.DiskBytes, d.DiskBudgetBytes = p.disk.bytes.Load(), p.db.DiskBudget
-	if reporter, ok := p.store.(Reporter); ok {
+	if reporter, ok := p.db.Store.(Reporter); ok {
 		if report, err := reporter.Report(ctx); err == nil {
 			d.Report = &report
 		} else if d.Error == "" {
@@ -138,98 +147,34 @@ func (p *pump) status(ctx context.Context) DatabaseStatus {
 	return d
 }
 
-func (c *counters) fill(d *DatabaseStatus) {
-	d.Counts = Counts{
-		Delivered: c.delivered.Load(), Failed: c.failedEvents.Load(), Dead: c.deadEvents.Load(),
-		Held: c.held.Load(), Missed: c.missed.Load(), Fetches: c.fetches.Load(), Settles: c.settles.Load(),
-		Wakeups: c.wakeups.Load(), Kept: c.kept.Load(), LanesMoved: c.lanesMoved.Load(),
-		LeaseLosses: c.leaseLosses.Load(), HistoryLost: c.historyLost.Load(), Attempts: c.attempts.Load(),
-		Tailed: c.tailed.Load(), TailStarts: c.tailStarts.Load(),
-	}
-	d.Delivered = c.tally.counts()
-	d.PublishSeconds, d.FetchSeconds = c.publishTime.Snapshot(), c.fetchTime.Snapshot()
-	d.SettleSeconds, d.CommitToAckSeconds = c.settleTime.Snapshot(), c.commitToAck.Snapshot()
-	if n := c.lastSettle.Load(); n != 0 {
-		d.LastSettle = time.Unix(0, n)
-	}
-	if findings := c.keeping.Load(); findings != nil {
-		for _, f := range *findings {
-			d.Housekeeping = append(d.Housekeeping, f.Problem)
-		}
-	}
-	if n := c.lastLoop.Load(); n != 0 {
-		d.LastFetch, d.Reached = time.Unix(0, n), true
-	}
-}
-
-// ask1 runs do in the loop if it runs and takes it soon. Before the database was
-// opened and with competing claims there is none to wait for.
-func (p *pump) ask1(ctx context.Context, do func()) {
-	if !p.looping.Load() {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	done := make(chan struct{})
-	select {
-	case p.commands <- func() { do(); close(done) }:
-		<-done
-	case <-ctx.Done():
-	}
-}
-
-// fill reads the loop's state, and reports whether this relay is the one to
-// count the tables.
-func (p *pump) fill(d *DatabaseStatus) bool {
-	d.Server = p.server.Describe
-	d.Error = safeError(cmp.Or(p.databaseErr, p.leaseErr))
-	d.Read, d.Tailing = p.readState(), p.tail.up
-	if why := p.fallback(); why != nil {
-		d.TailFallback = TroubleOf(why)
-	}
-	switch {
-	case p.tail.up:
-		d.Wakeup = "log"
-	case p.listening:
-		d.Wakeup = "bell"
-	case p.wakeupErr != nil:
-		d.Wakeup = "poll: " + safeError(p.wakeupErr)
-	default:
-		d.Wakeup = "poll"
-	}
-	d.Instance, d.Relays, d.Lanes = p.fence.Instance, p.members, p.serving.Len()
-	if p.leaser == nil {
+// describe fills in the state of the components.
+func (p *pump) describe(d *DatabaseStatus) {
+	m := p.membership
+	d.Server, d.Error = p.connection.server.Describe, safeError(cmp.Or(p.health.err, m.err))
+	p.tailer.describe(d)
+	d.Instance, d.Relays, d.Lanes = m.fence.Instance, m.members, m.owned.Len()
+	if m.leaser == nil {
 		d.Lanes = AllLanes.Len()
 	}
-	d.InMemory, d.MemoryBytes = len(p.items), p.bytes+p.resolving
-	if p.serves() {
-		d.DueSince = p.dueSince
-	}
-	for _, dest := range p.destinations {
-		if dest.state == destOpen {
-			continue
-		}
-		state := "paused"
-		if dest.probing() {
-			state = "probing"
-		}
-		d.Destinations = append(d.Destinations, DestinationStatus{
-			Broker: dest.brokerName, Name: p.safeName(dest), State: state, Since: dest.since,
-			Retry: max(0, time.Until(dest.until)), Failures: dest.failures, Cause: safeError(dest.cause),
-		})
-	}
-	for name, t := range p.topics {
+	d.InMemory, d.MemoryBytes = len(p.buffer.items), p.buffer.bytes+p.buffer.resolving
+	d.Destinations = p.breaker.unavailable()
+	for name, t := range p.router.topics {
 		if t.route == nil {
 			d.NoRoute = append(d.NoRoute, name)
 		}
 	}
-	for k := range p.pausedByOperator {
-		d.Paused = append(d.Paused, k[0]+" "+k[1])
+	for paused := range p.pauses.active {
+		d.Paused = append(d.Paused, paused.String())
 	}
-	if p.serves() { // a standby does not look, and what it knew is old
-		d.SchemaTroubles = p.schemaTroubles
+	if m.serves() { // what a standby knows is stale
+		d.DueSince, d.SchemaTroubles = p.reader.dueSince, p.health.schemas
 	}
-	return p.keeps()
+}
+
+func (p *pump) betweenClaims() {
+	var d DatabaseStatus
+	p.describe(&d)
+	p.lastStatus.Store(&d)
 }
 
 // Delivered returns how many events were delivered and settled since New, over
@@ -237,7 +182,7 @@ func (p *pump) fill(d *DatabaseStatus) bool {
 func (r *Relay) Delivered() int64 {
 	var n int64
 	for _, p := range r.pumps {
-		n += p.delivered.Load()
+		n += p.metrics.delivered.Load()
 	}
 	return n
 }

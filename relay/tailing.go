@@ -6,27 +6,34 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
-// # When the log is tailed
+// tailer starts and ends the tailing of the database's log, and owns the reason why the
+// relay polls instead.
 //
 //	polling ── read: tail, all lanes, no backlog ──► starting ──► tailing
 //	   ▲                                                │            │
 //	   └──── an error (tried again), read: poll, a lane lost ◄───────┘
 //
-// Polling goes on until the stream is there and from the moment that it is gone. The start
-// waits for the end of a backlog, whose settling the server would decode for nothing.
+// Polling continues until the stream is there, and resumes when it is gone. The start waits
+// for the end of a backlog, because the server would decode its settles for nothing.
 //
-// A relay with read: tail says so with its renewals, and why it polls if it does. Where all
-// relays say so, one gets all lanes and the others stand by. It takes all of them, since
-// each computes the shares by itself: while they differ in read, they share and poll.
-type tailing struct {
-	streamer
-	cancel   context.CancelCauseFunc // of the Tail that runs
-	up       bool                    // it has started
+// A relay with read: tail says so in its renewals, with the reason if it polls. If all
+// relays say so, one gets all lanes and the others stand by. Each relay computes the shares
+// by itself, so relays that differ in this setting share the lanes and poll.
+type tailer struct {
+	*env
+	wanted     *atomic.Bool // the current value of Database.Read; SetRead changes it
+	membership *membership
+	doorbell   *doorbell
+	stream     *streamPacer
+	budget     int64 // of the buffer
+
+	cancel   context.CancelCauseFunc // of the running Tail
+	up       bool                    // that Tail has started
 	caughtUp bool                    // the last fetch was not full
-	failing  bool                    // the last fetch failed
 	obstacle error
 	retryAt  time.Time
 	retries  backoff
@@ -54,7 +61,7 @@ func (r *Relay) SetRead(database, read string) error {
 	}
 	if tail := read == ReadTail; p.wantsTail.Swap(tail) != tail {
 		p.log.Info("read changed", "read", read)
-		p.ask1(context.Background(), p.announceRead)
+		p.loop.call(context.Background(), func() { p.membership.renewSoon() })
 	}
 	return nil
 }
@@ -73,94 +80,76 @@ func (d Database) canRead(read string) error {
 	return nil
 }
 
-func (p *pump) stepTail(now time.Time) {
-	t := &p.tail
+func (t *tailer) step(now time.Time) {
 	switch {
-	case !p.wantsTail.Load() || p.once || p.stopping || !p.serves() || p.lanesToFetch() != nil:
-		p.endTail(context.Canceled)
+	case !t.enabled() || t.loop.stopping || !t.membership.serves() || t.membership.lanesToFetch() != nil:
+		t.end(context.Canceled)
 		t.obstacle, t.caughtUp = nil, false
-	case t.cancel != nil || !t.caughtUp:
-	case now.Before(t.retryAt):
-		p.wakeBy(t.retryAt)
-	default:
-		p.startTail()
+	case t.cancel == nil && t.caughtUp && t.loop.reached(t.retryAt, now):
+		t.start()
 	}
 }
 
-func (p *pump) startTail() {
-	ctx, cancel := context.WithCancelCause(p.callsCtx)
-	p.tail.cancel = cancel
-	tell := func(do func()) {
-		p.tell(ctx, func() {
+func (t *tailer) enabled() bool { return t.wanted.Load() && !t.loop.once }
+
+// fetched is told whether a fetch left rows behind.
+func (t *tailer) fetched(more bool) { t.caughtUp = !more }
+
+func (t *tailer) start() {
+	ctx, cancel := context.WithCancelCause(t.loop.publishCtx)
+	t.cancel = cancel
+	inLoop := func(do func()) {
+		t.loop.send(ctx, func() {
 			if ctx.Err() == nil {
 				do()
 			}
 		})
 	}
-	bell := p.bell
 	tail := Tail{
-		Bytes: p.budget / streamShare, Timeout: 2 * p.r.cfg.Lease,
-		Waiting: func(why error) { tell(func() { p.noteObstacle(why) }) },
-		Started: func(s Stream) { tell(func() { p.tailStarted(s) }) },
-		Ring: func() {
-			select {
-			case bell <- struct{}{}:
-			default: // a ring is waiting already
-			}
-		},
+		Bytes: t.budget / streamShare, Timeout: 2 * t.cfg.Lease, Ring: t.doorbell.ring,
+		Waiting: func(why error) { inLoop(func() { t.noteObstacle(why) }) },
+		Started: func(s Stream) { inLoop(func() { t.started(s) }) },
 	}
-	p.spawn(func() func() {
-		err := p.store.(Tailer).Tail(ctx, tail)
+	t.loop.spawn(func() func() {
+		err := t.db.Store.(Tailer).Tail(ctx, tail)
 		return func() {
-			p.endTail(err)
-			p.tail.cancel = nil
+			t.end(err)
+			t.cancel = nil
 			if why := context.Cause(ctx); !errors.Is(why, context.Canceled) {
-				p.noteObstacle(why)
+				t.noteObstacle(why)
 			}
-			p.tail.retryAt = time.Now().Add(p.tail.retries.next())
+			t.retryAt = time.Now().Add(t.retries.next())
 		}
 	})
 }
 
-func (p *pump) initTail() {
-	p.tail = tailing{retries: backoff{base: 100 * time.Millisecond, cap: retrySweeps * p.db.SweepInterval}}
+func (t *tailer) started(s Stream) {
+	t.up, t.obstacle = true, nil
+	t.stream.attach(s)
+	t.retries.reset()
+	t.metrics.tailStarts.Add(1)
+	t.log.Info("tailing", "read", t.state())
+	t.membership.renewSoon()
 }
 
-func (p *pump) tailStarted(s Stream) {
-	p.setStream(s, true)
-	p.tail.obstacle = nil
-	p.tail.retries.reset()
-	p.tailStarts.Add(1)
-	p.log.Info("tailing", "read", p.readState())
-	p.announceRead()
-}
-
-// endTail goes back to polling.
-func (p *pump) endTail(why error) {
-	if p.tail.cancel != nil {
-		p.tail.cancel(why)
+// end returns to polling.
+func (t *tailer) end(why error) {
+	if t.cancel != nil {
+		t.cancel(why)
 	}
-	if p.tail.up {
-		p.setStream(nil, false)
+	if t.up {
+		t.up = false
+		t.stream.attach(nil)
 	}
 }
 
-// setStream begins out of step: what was known of one stream says nothing of the next.
-func (p *pump) setStream(s Stream, up bool) {
-	p.tail.streamer = streamer{stream: s, gaps: p.tail.gaps + 1}
-	p.tail.up, p.again = up, true
-}
-
-func (p *pump) noteObstacle(err error) {
-	if was := p.tail.obstacle; was == nil || TroubleOf(was) != TroubleOf(err) { // texts differ in ports and pids
-		p.log.Warn("not tailing: polling", "error", safeError(err), hintAttr(HintOf(err)))
-		p.announceRead()
+func (t *tailer) noteObstacle(err error) {
+	if t.obstacle == nil || TroubleOf(t.obstacle) != TroubleOf(err) { // the texts differ in ports and pids
+		t.log.Warn("not tailing: polling", "error", safeError(err), hintAttr(HintOf(err)))
+		t.membership.renewSoon()
 	}
-	p.tail.obstacle = err
+	t.obstacle = err
 }
-
-// announceRead brings the next renewal forward.
-func (p *pump) announceRead() { p.nextRenew = time.Now() }
 
 // What the relay itself has in the way of tailing.
 var (
@@ -169,12 +158,12 @@ var (
 	errStarting    = Trouble(errors.New("the tail is starting"), "starting")
 )
 
-// fallback is why a relay polls that should tail; nil if it does not.
-func (p *pump) fallback() error {
-	switch t := &p.tail; {
-	case !p.wantsTail.Load() || p.once || t.up || !p.serves():
+// fallback returns why a relay that should tail is polling, or nil.
+func (t *tailer) fallback() error {
+	switch {
+	case !t.enabled() || t.up || !t.membership.serves():
 		return nil
-	case p.lanesToFetch() != nil:
+	case t.membership.lanesToFetch() != nil:
 		return errSharedLanes
 	case t.obstacle != nil:
 		return t.obstacle
@@ -184,27 +173,36 @@ func (p *pump) fallback() error {
 	return errStarting
 }
 
-// readState is DatabaseStatus.Read.
-func (p *pump) readState() string {
-	switch why := p.fallback(); {
+// state is [DatabaseStatus].Read.
+func (t *tailer) state() string {
+	switch why := t.fallback(); {
 	case HintOf(why) != "":
 		return "poll: " + safeError(why) + " (hint: " + HintOf(why) + ")"
 	case why != nil:
 		return "poll: " + safeError(why)
-	case !p.wantsTail.Load() || p.once:
+	case !t.enabled():
 		return ReadPoll
-	case p.tail.stream != nil:
+	case t.stream.source != nil:
 		return ReadTail
-	case p.tail.up:
+	case t.up:
 		return "tail: wake-up only"
 	}
 	return "tail: standing by"
 }
 
-// withRead adds to the lines of a renewal how this relay reads, in ASCII: no encoding of a
-// database may fail a renewal.
-func (p *pump) withRead(lines []string) []string {
-	state := p.readState()
+func (t *tailer) describe(d *DatabaseStatus) {
+	d.Read, d.Tailing, d.Wakeup = t.state(), t.up, t.doorbell.state()
+	if t.up {
+		d.Wakeup = "log"
+	}
+	if why := t.fallback(); why != nil {
+		d.TailFallback = TroubleOf(why)
+	}
+}
+
+// withRead appends how this relay reads to the lines of a renewal. The line is ASCII, so
+// that no database encoding can fail the renewal.
+func withRead(lines []string, state string) []string {
 	if state == ReadPoll {
 		return lines
 	}
@@ -223,12 +221,4 @@ func CutRead(lines []string) (unreachable []string, read string) {
 		return lines[:n], lines[n][len(readMark):]
 	}
 	return lines, ReadPoll
-}
-
-// mostActive is how many relays may own lanes; 0 is all.
-func (p *pump) mostActive(members []Member) int {
-	if slices.ContainsFunc(members, func(m Member) bool { return m.Read == ReadPoll && m.Beat > 0 }) { // else it has not said yet
-		return p.r.cfg.Active
-	}
-	return 1
 }

@@ -1,0 +1,302 @@
+package relay
+
+import (
+	"maps"
+	"slices"
+)
+
+// buffer owns the rows in memory, their order within each key, and the memory budget.
+//
+//	fetched ──► queued ──► in a batch ──► outcome ──► settled
+//	               │            │
+//	               └── dropped ─┘   (destination down, lane given up, stop)
+//
+// A row is in the buffer from its fetch until its outcome has committed or it is dropped.
+// No fetch asks for it during that time. Dropping writes nothing: the table still has the row.
+type buffer struct {
+	*env
+	router   *router
+	rotation *rotation
+	changes  *changes
+	// releasedHeld is called when a row of a held key leaves the buffer.
+	releasedHeld func(*item)
+
+	items    map[RowID]*item
+	queues   map[Key]*queue
+	queued   int      // items that wait in a queue
+	overflow []*queue // those that have grown beyond a batch
+
+	budget, bytes int64
+	resolveRoom   int64 // set aside for each batch that resolves its payloads (resolve.go)
+	resolving     int64 // set aside for such batches in flight
+}
+
+// item is a row in the buffer.
+type item struct {
+	row   Row
+	queue *queue
+	dest  *destination
+	bytes int64
+	held  *heldKey // the held key among whose rows it counts, if any
+	alone bool     // it was sent alone after a crash, with a crash marker in its row
+}
+
+// queue holds the waiting rows of one key, in order. A key is in at most one batch at a
+// time, so its queue is not ready while sending is above 0. A row with an empty key has a
+// queue of its own, which is in no map.
+type queue struct {
+	key     Key
+	topic   *topic
+	dest    *destination // of its first row
+	waiting []*item
+	sending int
+	ready   bool // it is in dest.ready
+	held    bool // its rows are already held in the store
+}
+
+// backlog is the buffer's part of a destination.
+type backlog struct {
+	ready  []*queue // the keys that may be sent, oldest first
+	queued int      // the rows that wait for the destination
+}
+
+// memoryBudget divides a database's share of Config.Memory. If a route resolves payloads,
+// room for one such batch is always kept free.
+func memoryBudget(e *env, routes []*route) (budget, resolveRoom int64) {
+	budget = max(1<<20, e.cfg.Memory/int64(len(e.cfg.Databases)))
+	if slices.ContainsFunc(routes, func(r *route) bool { return r.Resolve != "" && (r.Database == "" || r.Database == e.db.Name) }) {
+		resolveRoom = budget / resolveShare
+	}
+	return budget - resolveRoom, resolveRoom
+}
+
+func (b *buffer) reset() {
+	b.items, b.queues = map[RowID]*item{}, map[Key]*queue{}
+	b.bytes, b.queued, b.overflow = 0, 0, nil
+	for _, d := range b.router.destinations {
+		d.ready, d.queued = nil, 0
+	}
+}
+
+// rowOverhead is what a row costs in memory beside its contents.
+const rowOverhead = 512
+
+func rowBytes(r *Row) int64 {
+	n := rowOverhead + len(r.Payload) + len(r.Key.Key) + len(r.Topic)
+	for k, v := range r.Headers {
+		n += len(k) + len(v) + 64
+	}
+	return int64(n)
+}
+
+// spare is the unused part of the budget.
+func (b *buffer) spare() int64 { return b.budget - b.bytes - max(0, b.resolving-b.resolveRoom) }
+
+// room returns how much a fetch may bring. It is zero until a good part of a full fetch
+// fits, which keeps the queries few and large under load.
+func (b *buffer) room() (rows int, bytes int64) {
+	rows, bytes = min(b.db.Batch, 4*b.db.Batch-len(b.items), 2*b.db.Batch-b.queued), b.spare()
+	if len(b.items) > 0 && (rows < b.db.Batch/2 || bytes < b.budget/4) {
+		return 0, 0
+	}
+	return max(rows, 1), max(bytes, 1)
+}
+
+// canResolve reports whether another batch may resolve its payloads.
+func (b *buffer) canResolve() bool { return b.resolving == 0 || b.spare() >= b.resolveRoom }
+
+// reserve sets memory aside for n more batches that resolve their payloads. n may be negative.
+func (b *buffer) reserve(n int64) { b.resolving += n * b.resolveRoom }
+
+// ids lists the rows in the buffer, in ascending order.
+func (b *buffer) ids() []RowID {
+	ids := slices.AppendSeq(make([]RowID, 0, len(b.items)), maps.Keys(b.items))
+	slices.SortFunc(ids, RowID.compare)
+	return ids
+}
+
+// topics returns the names of the topics that have rows in the buffer.
+func (b *buffer) topics() map[string]bool {
+	used := map[string]bool{}
+	for _, it := range b.items {
+		used[it.row.Topic] = true
+	}
+	return used
+}
+
+// idleLanes returns those of the lanes that have no row in the buffer.
+func (b *buffer) idleLanes(lanes Lanes) Lanes {
+	for _, it := range b.items {
+		lanes.Remove(LaneOf(it.row.Key.Key, it.row.EventID))
+	}
+	return lanes
+}
+
+// track keeps fetches from returning a row that only waits to be marked.
+func (b *buffer) track(it *item) { b.items[it.row.ID] = it }
+
+// add queues a row behind the others of its key. held says that it is held in the store.
+func (b *buffer) add(it *item, t *topic, held bool) {
+	b.track(it)
+	it.bytes, it.dest = rowBytes(&it.row), b.router.destination(t, &it.row)
+	b.bytes += it.bytes
+	key := it.row.Key
+	q := b.queues[key]
+	if q == nil {
+		q = &queue{key: key, topic: t, dest: it.dest}
+		if key.Key != "" {
+			b.queues[key] = q
+		}
+	}
+	it.queue, q.held = q, q.held || held
+	q.waiting = append(q.waiting, it)
+	b.countQueued(q, 1)
+	if len(q.waiting) == b.db.Batch+1 {
+		b.overflow = append(b.overflow, q)
+	}
+	b.makeReady(q)
+}
+
+func (b *buffer) countQueued(q *queue, n int) {
+	b.queued += n
+	q.dest.queued += n
+}
+
+// makeReady offers a queue to the next batch, if it may be sent.
+func (b *buffer) makeReady(q *queue) {
+	if q.ready || q.sending > 0 || len(q.waiting) == 0 {
+		return
+	}
+	if b.router.paused(q.topic) {
+		b.drop(q, nil)
+		return
+	}
+	if d := q.waiting[0].dest; d != q.dest {
+		q.dest.queued -= len(q.waiting)
+		d.queued += len(q.waiting)
+		q.dest = d
+	}
+	q.ready = true
+	q.dest.ready = append(q.dest.ready, q)
+	b.rotation.add(q.dest)
+}
+
+// take removes up to n rows from a ready queue of a destination, for a batch. It stops at a
+// row for another destination, because the events of one key may go to several in turn.
+func (b *buffer) take(d *destination, at, n int) []*item {
+	q := d.ready[at]
+	switch {
+	case len(d.ready) == 1 && cap(d.ready) > 64:
+		d.ready = nil // slicing forward would keep the old array alive
+	case at == 0:
+		d.ready = d.ready[1:]
+	default:
+		d.ready = slices.Delete(d.ready, at, at+1)
+	}
+	taken := q.waiting[:min(n, len(q.waiting))]
+	if d.dynamic {
+		if other := slices.IndexFunc(taken, func(it *item) bool { return it.dest != d }); other >= 0 {
+			taken = taken[:other]
+		}
+	}
+	q.ready, q.waiting = false, q.waiting[len(taken):]
+	q.sending += len(taken)
+	b.countQueued(q, -len(taken))
+	return taken
+}
+
+// returned records that n rows of a queue are no longer in a batch.
+func (b *buffer) returned(q *queue, n int) { q.sending -= n }
+
+// advance lets a key continue after its batch was accepted.
+func (b *buffer) advance(q *queue) {
+	b.makeReady(q)
+	b.removeIfEmpty(q)
+}
+
+// cut removes the waiting rows of a queue beyond the first keep, and returns them. They stay
+// in the buffer until they are released.
+func (b *buffer) cut(q *queue, keep int) []*item {
+	rest := q.waiting[keep:]
+	if q.waiting = q.waiting[:keep:keep]; keep == 0 {
+		q.waiting = nil
+	}
+	b.countQueued(q, -len(rest))
+	b.removeIfEmpty(q)
+	return rest
+}
+
+func (b *buffer) removeIfEmpty(q *queue) {
+	if q.sending == 0 && len(q.waiting) == 0 && b.queues[q.key] == q {
+		delete(b.queues, q.key)
+	}
+}
+
+// takeOverflow returns the queues that have grown beyond a batch since the last call.
+func (b *buffer) takeOverflow() []*queue {
+	queues := b.overflow
+	b.overflow = nil
+	return queues
+}
+
+// release removes rows that are settled or dropped.
+func (b *buffer) release(items []*item) {
+	for _, it := range items {
+		delete(b.items, it.row.ID)
+		b.bytes -= it.bytes
+		// The items of a fetch are allocated together, and live as long as the last of them.
+		it.row.Payload, it.row.Headers = nil, nil
+		if it.held != nil {
+			b.releasedHeld(it)
+		}
+	}
+}
+
+// drop removes the waiting rows of a key, and unsent rows that came back from a batch. It
+// also drops the key's rows from the read in flight, or they would overtake these.
+func (b *buffer) drop(q *queue, unsent []*item) {
+	b.release(unsent)
+	b.release(b.cut(q, 0))
+	b.changes.touch(q.key)
+}
+
+// unready withdraws those ready queues of a destination that match, and passes each to then.
+func (b *buffer) unready(d *destination, match func(*queue) bool, then func(*queue)) {
+	d.ready = slices.DeleteFunc(d.ready, func(q *queue) bool {
+		if !match(q) {
+			return false
+		}
+		q.ready = false
+		then(q)
+		return true
+	})
+}
+
+func everyQueue(*queue) bool { return true }
+
+// dropReady drops those ready queues of a destination that match.
+func (b *buffer) dropReady(d *destination, match func(*queue) bool) {
+	b.unready(d, match, func(q *queue) { b.drop(q, nil) })
+}
+
+// dropWhere drops the waiting rows of all queues that match, also behind a batch in flight.
+func (b *buffer) dropWhere(match func(*queue) bool) {
+	for _, d := range b.router.destinations {
+		b.dropReady(d, match)
+	}
+	for _, q := range b.queues {
+		if match(q) {
+			b.drop(q, nil)
+		}
+	}
+}
+
+// dropLanes drops the waiting rows of some lanes.
+func (b *buffer) dropLanes(lanes Lanes) {
+	b.dropWhere(func(q *queue) bool {
+		if q.key.Key != "" {
+			return lanes.Has(LaneOf(q.key.Key, [16]byte{}))
+		}
+		return len(q.waiting) > 0 && lanes.Has(LaneOf("", q.waiting[0].row.EventID))
+	})
+}

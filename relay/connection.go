@@ -1,0 +1,80 @@
+package relay
+
+import (
+	"context"
+	"time"
+)
+
+// connection opens the store, and owns what is known about the server behind it.
+type connection struct {
+	*env
+	server     Server
+	reopening  bool
+	clockAhead time.Duration // of the database's clock, as of the last fetch
+}
+
+const openTimeout = 15 * time.Second
+
+func databaseBackoff() backoff { return backoff{base: 100 * time.Millisecond, cap: 5 * time.Second} }
+
+// open tries to open the store until that succeeds or ctx ends. Only a Drain and a
+// misconfigured database give up with an error.
+func (c *connection) open(ctx context.Context) error {
+	for retry := databaseBackoff(); ; {
+		openCtx, cancel := context.WithTimeout(ctx, openTimeout)
+		server, err := c.db.Store.Open(openCtx)
+		cancel()
+		switch {
+		case err == nil:
+			c.server = server
+			c.health.note("open", nil)
+			c.log.Info("database opened", "server", server.Describe)
+			for _, f := range server.Findings {
+				c.log.Warn("database finding", "problem", f.Problem, hintAttr(f.Hint))
+			}
+			return nil
+		case ctx.Err() != nil:
+			return nil
+		case IsMisconfigured(err), c.loop.once:
+			return err
+		}
+		c.health.note("open", err)
+		if !sleep(ctx, retry.next()) {
+			return nil
+		}
+	}
+}
+
+// reopen opens the store again in the background, after a failover.
+func (c *connection) reopen(retry backoff) {
+	c.reopening, c.clockAhead = true, 0
+	stopped := c.loop.publishCtx
+	c.loop.statement(openTimeout, func(ctx context.Context) func() {
+		server, err := c.db.Store.Open(ctx)
+		if err != nil {
+			sleep(stopped, retry.next())
+		}
+		return func() {
+			c.health.note("open", err)
+			c.reopening = false
+			if err == nil {
+				c.server = server
+			} else if !c.loop.stopping {
+				c.reopen(retry)
+			}
+		}
+	})
+}
+
+// adopt accepts the identity of the server that answered a query.
+func (c *connection) adopt(identity string) { c.server.Identity = identity }
+
+// noteClock records the database's time from a fetch, if the fetch told it.
+func (c *connection) noteClock(theirs, ours time.Time) {
+	if !theirs.IsZero() {
+		c.clockAhead = theirs.Sub(ours)
+	}
+}
+
+// now estimates the time by the database's clock.
+func (c *connection) now() time.Time { return time.Now().Add(c.clockAhead) }

@@ -1,0 +1,151 @@
+package relay
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+	"weak"
+)
+
+func TestDispatcher_SharesABatchBetweenKeysAndSendsNoKeyTwice(t *testing.T) {
+	t.Parallel()
+	p := wired(t, &stubStore{})
+	d := buffered(p, "aaaabbc")[0].dest
+	d.sizer = sizer{size: 6, turns: 6}
+	want(t, "first batch", keysOf(p.dispatcher.form(d.outlet).items), "aabbc")
+	want(t, "batch while those keys are in flight", keysOf(p.dispatcher.form(d.outlet).items), "")
+}
+
+func TestDispatcher_BatchesDoubleWhileTheySucceed(t *testing.T) {
+	t.Parallel()
+	p := wired(t, &stubStore{})
+	buffered(p, "abc")
+	for _, delivered := range []string{"a", "abc"} {
+		p.dispatcher.step(time.Now())
+		finish(p)
+		want(t, "delivered", keysOf(p.settler.next.delivered), delivered)
+	}
+}
+
+func TestDispatcher_ProbesWithTheYoungestKeyBeforeASuspect(t *testing.T) {
+	t.Parallel()
+	p := wired(t, &stubStore{})
+	d := p.router.topic("t").dest
+	p.breaker.failed(d, suspectKey{Key: Key{"t", "c"}}, errDown)
+	p.breaker.step(time.Now().Add(time.Minute))
+	buffered(p, "abc")
+	want(t, "probe", keysOf(p.dispatcher.form(d.outlet).items), "b")
+}
+
+func TestSizer_FitsABatchIntoHalfTheTimeout(t *testing.T) {
+	t.Parallel()
+	var s sizer
+	for range 30 {
+		s.learn(s.events(), 0, time.Duration(s.events())*100*time.Millisecond, 4*time.Second)
+	}
+	if n := s.events(); n < 10 || n > 22 {
+		t.Errorf("%d events of 100 ms each for 2 s", n)
+	}
+}
+
+func TestBreaker_BlamesAKeyOnlyAfterOthersPassed(t *testing.T) {
+	t.Parallel()
+	p := wired(t, &stubStore{})
+	b, d, bad := p.breaker, buffered(p, "ab")[0].dest, suspectKey{Key: Key{"t", "bad"}}
+	want(t, "own failures", b.failed(d, bad, errDown), 0)
+	want(t, "state", d.state, circuitOpen)
+	want(t, "buffered rows", len(p.buffer.items), 0)
+	b.succeeded(d, suspectKey{}, 0)
+	want(t, "state after a success that began before the failure", d.state, circuitOpen)
+	b.step(d.until)
+	want(t, "state after the pause", d.state, circuitHalfOpen)
+	b.succeeded(d, suspectKey{}, b.failSeq)
+	want(t, "own failures after others passed", b.failed(d, bad, errDown), 1)
+	want(t, "state", d.state, circuitClosed)
+}
+
+func TestJudge_CountsOnlyTheBrokersAnswers(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		err      error
+		attempts int
+		key      string
+		want     string
+	}{
+		{errDown, 2, "k", "nothing"},
+		{Rejected(errDown), 0, "k", "retry 1"},
+		{Rejected(errDown), 2, "k", "blocked 3"},
+		{Permanent(errDown), 0, "k", "blocked 1"},
+		{Permanent(errDown), 0, "", "dead 1"},
+	} {
+		p, it := wired(t, &stubStore{}, Route{MaxAttempts: 3}), &item{row: testRow(1, c.key)}
+		it.row.Attempts = c.attempts
+		p.buffer.add(it, p.router.topic("t"), false)
+		got := "nothing"
+		if v, atFault := p.competitor.judge.fail(&batch{}, it, c.err); v.death != nil {
+			got = fmt.Sprint("dead ", v.death.Attempts)
+		} else if atFault {
+			got = fmt.Sprint(v.mark.Held, " ", v.mark.Attempts)
+		}
+		want(t, fmt.Sprint(c), got, c.want)
+	}
+}
+
+func TestEvictor_DropsTheRowsOfAStuckDestination(t *testing.T) {
+	t.Parallel()
+	p := wired(t, &stubStore{})
+	d := buffered(p, "abcdef")[0].dest
+	p.dispatcher.form(d.outlet)
+	want(t, "evicts from a destination that moves", p.evictor.makeRoom(d.moved), false)
+	want(t, "evicts", p.evictor.makeRoom(d.moved.Add(stuckAfter)), true)
+	want(t, "rows left", len(p.buffer.items), 1)
+	want(t, "excluded", strings.Join(p.router.excluded(), ","), "t")
+	p.evictor.readmit(d, time.Now())
+	want(t, "excluded after its batch returned", len(p.router.excluded()), 0)
+}
+
+func TestBuffer_AWaitingRowKeepsNoPayloadOfItsFetch(t *testing.T) {
+	t.Parallel()
+	var b buffer
+	slab := []item{{row: Row{Payload: make([]byte, 1<<20)}}, {}}
+	payload := weak.Make(&slab[0].row.Payload[0])
+	b.release([]*item{&slab[0]})
+	runtime.GC()
+	want(t, "the settled row's payload is freed", payload.Value() == nil, true)
+	runtime.KeepAlive(&slab[1])
+}
+
+// Topics made of ids: one for each order, none of which comes again.
+func TestRouter_ForgetsUnusedTopics(t *testing.T) {
+	t.Parallel()
+	p := wired(t, &stubStore{}, Route{Topic: "order.*"})
+	r := p.router
+	r.topic("nowhere")
+	waiting := &item{row: Row{Ref: Ref{ID: IntID(1)}, Key: Key{Topic: "order.waiting", Key: "k"}}}
+	p.buffer.add(waiting, r.topic("order.waiting"), false)
+	down := r.topic("order.down").dest
+	down.state = circuitOpen
+	for i := range 50 * keptUnused {
+		r.topic(fmt.Sprintf("order.%d", i))
+	}
+	if max(len(r.topics), len(r.destinations), len(r.outlets)) > 2*keptUnused {
+		t.Errorf("%d topics, %d destinations, %d outlets", len(r.topics), len(r.destinations), len(r.outlets))
+	}
+	for _, name := range []string{"nowhere", "order.waiting", "order.down"} {
+		want(t, name+" is remembered", r.topics[name] != nil, true)
+	}
+	want(t, "the destination of a buffered row", r.topic("order.waiting").dest, waiting.dest)
+	want(t, "the destination that is down", r.topic("order.down").dest, down)
+}
+
+func TestRouter_KeepsExcludingAPausedDestination(t *testing.T) {
+	t.Parallel()
+	p := wired(t, &stubStore{})
+	p.pausesRead([]Control{{Kind: "destination", Name: "0"}})
+	for i := range 2 * keptUnused {
+		p.router.topic(fmt.Sprint(i))
+	}
+	want(t, "excluded", strings.Join(p.router.excluded(), ","), "0")
+}

@@ -1,0 +1,58 @@
+package relay
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"log/slog"
+)
+
+// env is what all components of one pump share. Its fields never change, and it outlives a run.
+type env struct {
+	cfg     *Config
+	db      Database
+	log     *slog.Logger
+	loop    *loop
+	metrics *metrics
+	health  *health
+}
+
+func newEnv(cfg *Config, db Database, logger *slog.Logger) *env {
+	log, l := logger.With("database", db.Name), &loop{commands: make(chan func())}
+	return &env{cfg: cfg, db: db, log: log, loop: l, metrics: &metrics{}, health: &health{log: log, loop: l}}
+}
+
+// safeKey returns a key as a log may show it. Keys can be personal data, so they are hashed
+// unless the configuration allows them.
+func (e *env) safeKey(key string) string {
+	if e.cfg.PlainKeys {
+		return key
+	}
+	return HashKey(key)
+}
+
+// safeName returns a destination's name as a log may show it. A name that varies within a
+// topic may contain a key.
+func (e *env) safeName(d *destination) string {
+	if d.dynamic {
+		return e.safeKey(d.name)
+	}
+	return d.name
+}
+
+// HashKey returns a key as logs show it where plain keys are not allowed: the first six
+// bytes of its SHA-256 in hexadecimal, and "" for the empty key.
+func HashKey(key string) string {
+	if key == "" {
+		return ""
+	}
+	sum := sha256.Sum256([]byte(key))
+	return hex.EncodeToString(sum[:6])
+}
+
+// hintAttr returns the attribute for a hint. Without a hint it is empty, and handlers omit it.
+func hintAttr(hint string) slog.Attr {
+	if hint == "" {
+		return slog.Attr{}
+	}
+	return slog.String("hint", hint)
+}

@@ -1,0 +1,284 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// heldKeys owns the relay's work on keys that have held rows. The [Store] calls such a key closed.
+//
+// When an event must wait, one settlement marks its row as held, and marks the buffered later
+// rows of its key as HeldBehind. From that commit on, every relay's fetches leave the key out,
+// also after a restart. A fetch that meets a later row of the key has it marked too. No mark is
+// ever removed: a held row leaves only by delivery, as a dead letter, or through an operator.
+//
+// When the key's first row is due, the lane's owner reads the key with a query of its own. It
+// sends and settles those rows, and repeats until no held row is left:
+//
+//	Fetched.Due, a key scan, own work done
+//	          │
+//	          ▼                rows                    settled
+//	       to read ──► read ─────────► queue, batches ────────► to read
+//	                     │ waiting or blocked: forget it, the store knows
+//	                     │ no held row: fetches bring its rows again
+//
+// The read stops before the lowest row of the key that is not held. That row is in flight or
+// about to be marked, so the key is read again a moment later.
+type heldKeys struct {
+	*env
+	membership *membership
+	router     *router
+	buffer     *buffer
+	changes    *changes
+	poller     *poller
+	settler    *settler
+	throttle   *throttle
+
+	keys    map[Key]*heldKey
+	toRead  []*heldKey
+	later   []laterRead
+	reading bool
+	lost    Lanes // given up or lost since the read in flight was sent
+}
+
+// heldKey exists while this relay works on a key, and not while the key only waits in the
+// store. While it exists, no fetched row of the key is sent.
+type heldKey struct {
+	key      Key
+	pending  int // settlements that decide about its rows and have not committed
+	items    int // its rows in the buffer
+	reading  bool
+	queued   bool // it is in toRead
+	wantRead bool
+}
+
+type laterRead struct {
+	key *heldKey
+	at  time.Time
+}
+
+const (
+	keysPerRead = 200
+	rowsPerRead = 2000
+	// rereadAfter is the wait before a key is read again whose next row was not held yet.
+	rereadAfter = 20 * time.Millisecond
+)
+
+func (h *heldKeys) reset() {
+	h.keys, h.toRead, h.later, h.reading = map[Key]*heldKey{}, nil, nil, false
+}
+
+// has reports whether fetched rows of a key must wait.
+func (h *heldKeys) has(k Key) bool { return len(h.keys) > 0 && k.Key != "" && h.keys[k] != nil }
+
+// busy reports whether some key waits for more than the delivery of its buffered rows.
+func (h *heldKeys) busy() bool {
+	for _, k := range h.keys {
+		if k.items == 0 || k.pending > 0 {
+			return true
+		}
+	}
+	return h.reading
+}
+
+func (h *heldKeys) loseLanes(lanes Lanes) { h.lost = h.lost.Union(lanes) }
+
+func (h *heldKeys) get(key Key) *heldKey {
+	if h.keys[key] == nil {
+		h.keys[key] = &heldKey{key: key}
+		h.changes.touch(key)
+	}
+	return h.keys[key]
+}
+
+// decide keeps a key held until a settlement commits. The settler must then call committed.
+func (h *heldKeys) decide(key Key) (k *heldKey, committed func()) {
+	k = h.get(key)
+	k.pending++
+	return k, func() {
+		k.pending--
+		h.changes.touch(key)
+		h.advance(k)
+	}
+}
+
+// hold marks the first of some rows of one key with m, and all later buffered rows as behind it.
+func (h *heldKeys) hold(rows []*item, m Mark) {
+	head, rest, q := rows[0], rows[1:], rows[0].queue
+	if q.key.Key == "" { // it holds back no other row
+		h.settler.mark(head, m, nil)
+		return
+	}
+	k, committed := h.decide(q.key)
+	k.wantRead = false // from the commit on, the store knows when
+	h.settler.mark(head, m, committed)
+	if q.held {
+		h.buffer.drop(q, rest)
+		return
+	}
+	for _, it := range slices.Concat(rest, h.buffer.cut(q, 0)) {
+		h.settler.mark(it, behind(it), nil)
+	}
+}
+
+func behind(it *item) Mark { return Mark{Ref: it.row.Ref, Held: HeldBehind, Keep: true} }
+
+// deadLetter makes the first of some rows of one key a dead letter. The later rows wait for
+// the commit, because a crash before it would bring the first row back.
+func (h *heldKeys) deadLetter(rows []*item, death *Death) {
+	head, q := rows[0], rows[0].queue
+	if q.key.Key == "" {
+		h.settler.add(head, verdict{death: death}, nil)
+		return
+	}
+	k, committed := h.decide(q.key)
+	k.wantRead = k.wantRead || q.held
+	h.settler.add(head, verdict{death: death}, committed)
+	h.buffer.drop(q, rows[1:])
+}
+
+// markBehind marks a row that a fetch met behind a held row, which removes it from the index
+// that fetches scan.
+func (h *heldKeys) markBehind(it *item) {
+	h.buffer.track(it)
+	_, committed := h.decide(it.row.Key)
+	h.settler.mark(it, behind(it), committed)
+}
+
+// holdOverflow holds the rows of a key beyond one batch, so that a hot key cannot fill the
+// buffer and starve the others.
+func (h *heldKeys) holdOverflow() {
+	for _, q := range h.buffer.takeOverflow() {
+		if q.held || len(q.waiting) <= h.db.Batch {
+			continue
+		}
+		k, committed := h.decide(q.key)
+		k.wantRead = true
+		excess := h.buffer.cut(q, h.db.Batch)
+		for _, it := range q.waiting {
+			it.held = k
+			k.items++
+		}
+		for _, it := range excess[1:] {
+			h.settler.mark(it, behind(it), nil)
+		}
+		h.settler.mark(excess[0], behind(excess[0]), committed)
+	}
+}
+
+// released is told that a row of a key has left the buffer.
+func (h *heldKeys) released(it *item) {
+	k := it.held
+	it.held = nil
+	k.items--
+	h.advance(k)
+}
+
+// advance queues a key for a read or forgets it, once no work on it is left.
+func (h *heldKeys) advance(k *heldKey) {
+	switch {
+	case k.pending > 0 || k.items > 0 || k.reading || k.queued || h.keys[k.key] != k:
+	case !k.wantRead || h.loop.stopping:
+		delete(h.keys, k.key)
+		h.changes.touch(k.key)
+	default:
+		k.queued, k.wantRead = true, false
+		h.toRead = append(h.toRead, k)
+	}
+}
+
+// requestRead has a key read, if it is ours and may be sent.
+func (h *heldKeys) requestRead(key Key) {
+	if h.mayRead(key) {
+		k := h.get(key)
+		k.wantRead = true
+		h.advance(k)
+	}
+}
+
+func (h *heldKeys) mayRead(key Key) bool {
+	return !h.loop.stopping && (key.Key == "" || h.membership.ownsRow(&Row{Key: key})) && !h.router.paused(h.router.topic(key.Topic))
+}
+
+// step reads the next keys, as far as the buffer has room for their rows.
+func (h *heldKeys) step(now time.Time) {
+	h.later = slices.DeleteFunc(h.later, func(l laterRead) bool {
+		if !h.loop.reached(l.at, now) {
+			return false
+		}
+		l.key.wantRead, l.key.reading = true, false
+		h.advance(l.key)
+		return true
+	})
+	if h.loop.stopping || !h.membership.serves() || h.reading || len(h.toRead) == 0 || len(h.buffer.items) >= 4*h.db.Batch || h.buffer.spare() <= 0 {
+		return
+	}
+	room, _ := h.buffer.room()
+	if rows := h.throttle.admitKeyRead(room > 0); rows > 0 {
+		h.read(min(len(h.toRead), keysPerRead, rows), rows)
+	}
+}
+
+// read sends the query for the first n keys of toRead.
+func (h *heldKeys) read(n, rows int) {
+	held, keys := slices.Clone(h.toRead[:n]), make([]Key, n)
+	h.toRead = slices.Delete(h.toRead, 0, n)
+	for i, k := range held {
+		k.queued, k.reading, keys[i] = false, true, k.key
+	}
+	h.reading, h.lost = true, Lanes{}
+	h.loop.query(fetchTimeout, func(ctx context.Context) func() {
+		reads, err := h.db.Store.ReadKeys(ctx, keys, rows/n)
+		return func() {
+			h.reading = false
+			h.health.note("read keys", err)
+			for i, k := range held {
+				if err != nil || i >= len(reads) {
+					h.readLater(k, time.Second)
+					continue
+				}
+				k.reading = false
+				h.take(k, &reads[i])
+			}
+		}
+	})
+}
+
+func (h *heldKeys) readLater(k *heldKey, after time.Duration) {
+	k.reading = true // so that nothing else reads it before then
+	h.later = append(h.later, laterRead{k, time.Now().Add(after)})
+}
+
+// take puts the rows that were read of one key into the buffer.
+func (h *heldKeys) take(k *heldKey, r *KeyRead) {
+	defer h.advance(k)
+	if !h.mayRead(k.key) {
+		return
+	}
+	// The rows may be stale: another relay had the lane, or a mark has not committed.
+	if k.key.Key != "" && h.lost.Has(LaneOf(k.key.Key, [16]byte{})) || k.pending > 0 {
+		k.wantRead = true
+		return
+	}
+	t, more := h.router.topic(k.key.Topic), r.More
+	for i := range r.Rows {
+		row := &r.Rows[i]
+		if h.buffer.items[row.ID] != nil { // its outcome has not committed
+			more = true
+			break
+		}
+		if k.key.Key != "" || h.membership.ownsRow(row) && !h.lost.Has(LaneOf("", row.EventID)) {
+			k.items++
+			h.buffer.add(&item{row: *row, held: k}, t, true)
+		}
+	}
+	switch {
+	case k.items > 0:
+		k.wantRead = true
+	case more:
+		h.readLater(k, rereadAfter)
+	case r.Open:
+		h.poller.fetchSoon()
+	}
+}

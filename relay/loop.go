@@ -1,0 +1,185 @@
+package relay
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+// loop owns the scheduling of one pump: the work in flight, the time of the next step,
+// and whether the run is ending.
+//
+// All state of the pump's components belongs to the loop's goroutine, so nothing is
+// locked. Work that takes time runs in a goroutine of its own and returns a closure,
+// which the loop then runs.
+type loop struct {
+	once    bool // the run is a Drain
+	started time.Time
+	fatal   error
+
+	done      chan func()
+	running   int
+	abandoned chan struct{} // closed when results are no longer awaited
+	wakeAt    time.Time     // the latest time for the next step
+	// resetEpoch rises when the buffer is dropped. It makes older results stale.
+	resetEpoch uint64
+
+	commands chan func() // from other goroutines
+	serving  atomic.Bool // the loop takes commands; it does not with competing claims
+
+	// The end of Run's context cancels neither of these contexts, so that what was sent is
+	// also settled.
+	publishCtx, queryCtx           context.Context //nolint:containedctx // the parents of all work in flight
+	cancelPublishes, cancelQueries context.CancelFunc
+	stopping                       bool      // no new work starts
+	stopBy                         time.Time // when batches in flight are cancelled
+}
+
+// begin prepares a run. The caller must call end when the run is over.
+func (l *loop) begin(ctx context.Context, once bool) (end func()) {
+	l.once, l.started, l.fatal = once, time.Now(), nil
+	l.stopping, l.stopBy = false, time.Time{}
+	l.done, l.abandoned, l.running = make(chan func(), 64), make(chan struct{}), 0
+	l.publishCtx, l.cancelPublishes = context.WithCancel(context.WithoutCancel(ctx))
+	l.queryCtx, l.cancelQueries = context.WithCancel(context.WithoutCancel(ctx))
+	return func() { l.cancelQueries(); l.cancelPublishes() }
+}
+
+// spawn runs work in a new goroutine. The loop runs the closure that work returns.
+func (l *loop) spawn(work func() (then func())) {
+	l.running++
+	done, abandoned := l.done, l.abandoned
+	go func() {
+		then := work()
+		select {
+		case done <- then:
+		case <-abandoned:
+		}
+	}()
+}
+
+// statement is spawn for work on the database, with a timeout.
+func (l *loop) statement(timeout time.Duration, work func(context.Context) (then func())) {
+	parent := l.queryCtx
+	l.spawn(func() func() {
+		ctx, cancel := context.WithTimeout(parent, timeout)
+		defer cancel()
+		return work(ctx)
+	})
+}
+
+// query is a statement whose result is dropped if the pump is reset in the meantime.
+func (l *loop) query(timeout time.Duration, work func(context.Context) (then func())) {
+	epoch := l.resetEpoch
+	l.statement(timeout, func(ctx context.Context) func() {
+		then := work(ctx)
+		return func() {
+			if l.resetEpoch == epoch {
+				then()
+			}
+		}
+	})
+}
+
+func (l *loop) reset() { l.resetEpoch++ }
+
+func (l *loop) finish(then func()) {
+	l.running--
+	then()
+}
+
+// finishReturned handles the results that are waiting, so that one step follows many results.
+func (l *loop) finishReturned() {
+	for range cap(l.done) {
+		select {
+		case then := <-l.done:
+			l.finish(then)
+		default:
+			return
+		}
+	}
+}
+
+// beginStep returns the time of a new step. The components then ask for the next step with wakeBy.
+func (l *loop) beginStep() time.Time {
+	now := time.Now()
+	l.wakeAt = now.Add(time.Hour)
+	return now
+}
+
+// wakeBy makes the next step happen no later than t.
+func (l *loop) wakeBy(t time.Time) { l.wakeAt = earliest(l.wakeAt, t) }
+
+// reached reports whether t has come. If it has not, the loop wakes at t.
+func (l *loop) reached(t, now time.Time) bool {
+	if now.Before(t) {
+		l.wakeBy(t)
+		return false
+	}
+	return true
+}
+
+// await waits for one result, for the time of the next step, or for cancel.
+func (l *loop) await(cancel <-chan struct{}) {
+	select {
+	case then := <-l.done:
+		l.finish(then)
+	case <-time.After(time.Until(l.wakeAt)):
+	case <-cancel:
+	}
+}
+
+// send hands do to the loop from another goroutine. It reports false if ctx ended first.
+func (l *loop) send(ctx context.Context, do func()) bool {
+	select {
+	case l.commands <- do:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// call runs do in the loop and waits for it. It gives up after a second, and at once if
+// the loop takes no commands.
+func (l *loop) call(ctx context.Context, do func()) {
+	if !l.serving.Load() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	done := make(chan struct{})
+	if l.send(ctx, func() { do(); close(done) }) {
+		<-done
+	}
+}
+
+// fail ends a Drain that cannot continue.
+func (l *loop) fail(err error) {
+	if l.fatal == nil {
+		l.fatal = err
+	}
+}
+
+// sleep waits for d. It reports false if ctx ended first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func earliest(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}
+
+func latest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

@@ -1,0 +1,334 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+// membership owns this relay's lease and its lanes, the 256 virtual partitions of the keys.
+//
+//	absent ──Join──► standing by ──Claim──► serving ──Release──► standing by
+//	   ▲                                       │
+//	   └────────── ErrLeaseLost, Leave ────────┘
+//
+// Leases avoid duplicates. The order of events does not rest on them, but on held keys
+// (heldkeys.go), and holds even if two relays believe that they own a lane.
+//
+// The database decides who owns a lane, and whether the fencing token of a write is current.
+// The process decides whether another relay is dead (detector.go).
+//
+//	failure                     what happens
+//	relay killed                a peer evicts it within a lease, claims its lanes and starts slowly
+//	relay paused (SIGSTOP)      the same; when it resumes, its lease has expired by its own
+//	                            clock, so it sends nothing, and its next renewal fails
+//	database unavailable        each relay stops sending when less than a publish timeout of
+//	                            its lease is left; the outage counts against no heartbeat
+//	a batch never returns       the relay stops renewing after three publish timeouts
+//	two relays evict one        the row is locked and checked, so one of them does it
+//	slow claim meets a renewal  both name epochs, so the later one finds no row
+type membership struct {
+	*env
+	events     laneEvents
+	connection *connection
+	detector   *detector
+	balancer   *balancer
+	leaser     Leaser // nil if the store has no leases
+
+	fence     Fence
+	joined    bool
+	term      uint64 // rises when a lease ends, which makes older results stale
+	busy      bool   // a statement about the lease is in flight
+	err       error  // of the last such statement
+	nextRenew time.Time
+	goodUntil time.Time // by the monotonic clock
+
+	members     []Member // this relay first
+	owned       Lanes
+	releasing   Lanes // still ours in the table, but no longer fetched
+	nextRelease time.Time
+	vacantSince time.Time // since when no relay has owned lane 0; zero while one does
+}
+
+// laneEvents connect the membership to the rest of the pump. They are called synchronously.
+type laneEvents interface {
+	// lanesGained says whether the relay owned no lanes before, and whether the new lanes may
+	// come from a relay that crashed.
+	lanesGained(first, afterCrash bool)
+	// lanesLost is called for lanes that are lost or about to be released.
+	lanesLost(Lanes)
+	leaseLost()
+	// idleLanes returns those of the lanes that have no row in the buffer.
+	idleLanes(Lanes) Lanes
+	// renewal returns the lines for [Leaser].Renew, or false if the lease must not be renewed.
+	renewal(now time.Time) (lines []string, ok bool)
+}
+
+const releaseEvery = 5 * time.Millisecond
+
+// serves reports whether this relay may fetch at all.
+func (m *membership) serves() bool {
+	return !m.connection.reopening && (m.leaser == nil || m.owned != Lanes{})
+}
+
+// mayPublish reports whether a batch that is sent now returns before the lease expires.
+func (m *membership) mayPublish(now time.Time) bool {
+	return m.leaser == nil || !now.Add(m.cfg.PublishTimeout).After(m.goodUntil)
+}
+
+// lanesToFetch returns nil for all lanes.
+func (m *membership) lanesToFetch() *Lanes {
+	if lanes := m.owned.Minus(m.releasing); m.leaser != nil && lanes != AllLanes {
+		return new(lanes)
+	}
+	return nil
+}
+
+func (m *membership) ownsLane(lane uint8) bool {
+	return m.leaser == nil || m.owned.Has(lane) && !m.releasing.Has(lane)
+}
+
+func (m *membership) ownsRow(r *Row) bool { return m.ownsLane(LaneOf(r.Key.Key, r.EventID)) }
+
+// keptOut reports whether relays of another claim mode serve the outbox.
+func (m *membership) keptOut() bool { return errors.Is(m.err, ErrClaimMode) }
+
+// standsBy reports whether a Drain got no lane, although it waited out any dead relay's lease.
+func (m *membership) standsBy() bool {
+	return m.joined && !m.serves() && !m.busy && len(m.members) > 1 && time.Since(m.loop.started) > 2*m.cfg.Lease
+}
+
+// standsIn reports whether this relay does the housekeeping because lane 0 has had no owner
+// for a whole lease. That happens when the lane's row was deleted, which only housekeeping
+// reports. The relay with the lowest instance name stands in.
+func (m *membership) standsIn(now time.Time) bool {
+	if m.loop.once || m.connection.reopening || len(m.members) == 0 || m.vacantSince.IsZero() || now.Sub(m.vacantSince) < m.cfg.Lease {
+		return false
+	}
+	return !slices.ContainsFunc(m.members, func(other Member) bool { return other.Instance < m.fence.Instance })
+}
+
+func (m *membership) renewSoon()          { m.nextRenew = time.Now() }
+func (m *membership) tick() time.Duration { return m.cfg.Lease / renewalsPerLease }
+
+func (m *membership) step(now time.Time) {
+	switch {
+	case m.leaser == nil || m.busy || m.connection.reopening:
+	case !m.loop.reached(m.nextRenew, now):
+		m.releaseIdle(now)
+	case m.joined:
+		m.renew(now)
+	case !m.loop.stopping:
+		m.join(now)
+	}
+}
+
+// write runs a statement about the lease. It calls then unless the lease has ended meanwhile.
+func (m *membership) write(statement func(context.Context, Fence) error, then func(error)) {
+	m.busy = true
+	fence, term := m.fence, m.term
+	m.loop.statement(m.cfg.Lease/2, func(ctx context.Context) func() {
+		err := statement(ctx, fence)
+		return func() {
+			if m.term != term {
+				return
+			}
+			m.busy = false
+			switch {
+			case errors.Is(err, ErrLeaseLost) && m.joined:
+				m.lose()
+				return
+			case err != nil && m.err == nil:
+				m.log.Warn("lease not written", "error", safeError(err), hintAttr(HintOf(err)))
+			case err == nil && m.err != nil:
+				m.log.Info("lease written again")
+			}
+			m.err = err
+			then(err)
+		}
+	})
+}
+
+func (m *membership) join(now time.Time) {
+	// The name is new for each lease, so a restarted relay never takes its old lease for its own.
+	self := Member{Fence: Fence{Instance: outbox.NewID().String()}, Host: m.cfg.Host, Version: m.cfg.Version, Claim: m.db.Claim}
+	var fence Fence
+	m.write(func(ctx context.Context, _ Fence) (err error) {
+		fence, err = m.leaser.Join(ctx, self)
+		return err
+	}, func(err error) {
+		if err != nil {
+			m.nextRenew = now.Add(m.tick() / 2)
+			return
+		}
+		m.joined, m.fence, m.nextRenew = true, fence, now // the first renewal tells who else is here
+	})
+}
+
+func (m *membership) renew(now time.Time) {
+	m.nextRenew = now.Add(m.tick())
+	lines, ok := m.events.renewal(now)
+	if !ok {
+		m.log.Error("publish overdue, lease not renewed", "timeout", m.cfg.PublishTimeout)
+		return
+	}
+	var members []Member
+	m.write(func(ctx context.Context, fence Fence) (err error) {
+		members, err = m.leaser.Renew(ctx, fence, lines)
+		return err
+	}, func(err error) {
+		if err != nil {
+			m.nextRenew = now.Add(m.tick() / 4)
+			return
+		}
+		m.goodUntil = now.Add(m.cfg.Lease)
+		m.renewed(members, time.Now())
+	})
+}
+
+// renewed takes in who owns which lanes, and then evicts, claims or releases.
+func (m *membership) renewed(members []Member, now time.Time) {
+	for i := range members {
+		members[i].Unreachable, members[i].Read = CutRead(members[i].Unreachable)
+	}
+	if m.members = members; len(members) == 0 {
+		return
+	}
+	if slices.ContainsFunc(members, func(other Member) bool { return other.Lanes.Has(0) }) {
+		m.vacantSince = time.Time{}
+	} else if m.vacantSince.IsZero() {
+		m.vacantSince = now
+	}
+	if m.setOwned(members[0].Lanes); m.loop.stopping {
+		return
+	}
+	dead, lookAgain := m.detector.look(members[1:], now)
+	if m.nextRenew = earliest(m.nextRenew, lookAgain); dead != nil {
+		m.evict(*dead)
+		return
+	}
+	switch claim, giveUp := m.balancer.plan(members, m.releasing.Len(), now); {
+	case claim != Lanes{}:
+		m.claim(claim)
+	case giveUp > 0:
+		lanes := firstLanes(m.owned.Minus(m.releasing), giveUp)
+		m.releasing, m.nextRelease = m.releasing.Union(lanes), time.Time{}
+		m.events.lanesLost(lanes)
+	}
+}
+
+func (m *membership) setOwned(lanes Lanes) {
+	before := m.owned
+	m.owned = lanes
+	if gained := lanes.Minus(before).Len(); gained > 0 {
+		m.metrics.lanesMoved.Add(int64(gained))
+		m.log.Info("lanes gained", "lanes", gained, "owned", lanes.Len())
+		m.events.lanesGained(before == Lanes{}, m.detector.takeCrash())
+	}
+	if lost := before.Minus(lanes); lost != (Lanes{}) {
+		m.releasing = m.releasing.Minus(lost)
+		m.events.lanesLost(lost)
+		m.health.forget()
+	}
+}
+
+func (m *membership) evict(dead Member) {
+	var done bool
+	m.write(func(ctx context.Context, fence Fence) (err error) {
+		done, err = m.leaser.Evict(ctx, fence, dead)
+		return err
+	}, func(err error) {
+		if done {
+			m.log.Warn("relay taken as dead", "instance", dead.Instance, "host", dead.Host, "lanes", dead.Lanes.Len())
+			m.detector.evicted(dead)
+		}
+		if err == nil {
+			m.detector.forget(dead)
+			m.renewSoon() // its lanes are free
+		}
+	})
+}
+
+func (m *membership) claim(lanes Lanes) {
+	var got Lanes
+	allOrNone := !m.connection.server.Lanes
+	m.write(func(ctx context.Context, fence Fence) (err error) {
+		got, err = m.leaser.Claim(ctx, fence, lanes)
+		if err == nil && allOrNone && got != AllLanes && got != (Lanes{}) { // two relays raced
+			got, err = Lanes{}, m.leaser.Release(ctx, fence, got)
+		}
+		return err
+	}, func(err error) {
+		if err == nil {
+			m.setOwned(m.owned.Union(got))
+		}
+	})
+}
+
+// releaseIdle releases those of the lanes to be given up that have no row in the buffer.
+func (m *membership) releaseIdle(now time.Time) {
+	if m.releasing == (Lanes{}) || !m.loop.reached(m.nextRelease, now) {
+		return
+	}
+	m.nextRelease = now.Add(releaseEvery)
+	idle := m.events.idleLanes(m.releasing)
+	if idle == (Lanes{}) {
+		m.loop.wakeBy(m.nextRelease)
+		return
+	}
+	m.write(func(ctx context.Context, fence Fence) error {
+		return m.leaser.Release(ctx, fence, idle)
+	}, func(err error) {
+		if err == nil { // otherwise they are still ours, and it is tried again
+			m.log.Info("lanes released", "lanes", idle.Len())
+			m.owned, m.releasing = m.owned.Minus(idle), m.releasing.Minus(idle)
+			m.health.forget()
+		}
+	})
+}
+
+// lose is called when another relay has evicted this one. Events in flight that the broker
+// accepts are still settled, because their delivery is a fact.
+func (m *membership) lose() {
+	if !m.joined {
+		return
+	}
+	m.log.Warn("lease lost", "instance", m.fence.Instance)
+	m.metrics.leaseLosses.Add(1)
+	m.endTerm()
+	m.health.forget()
+	m.renewSoon()
+	m.events.leaseLost()
+}
+
+func (m *membership) endTerm() {
+	m.term++
+	m.joined, m.fence, m.busy, m.goodUntil = false, Fence{}, false, time.Time{}
+	m.owned, m.releasing, m.members = Lanes{}, Lanes{}, nil
+}
+
+// reset forgets the lease and the other relays, which belonged to another server.
+func (m *membership) reset() {
+	m.endTerm()
+	m.vacantSince = time.Time{}
+	m.detector.reset()
+}
+
+// leave gives up the lease at the end of a run.
+func (m *membership) leave(ctx context.Context) {
+	if !m.joined {
+		return
+	}
+	within := m.cfg.Lease / 2
+	if !m.loop.stopBy.IsZero() {
+		within = min(within, max(gracePeriod/2, time.Until(m.loop.stopBy)))
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), within)
+	defer cancel()
+	if err := m.leaser.Leave(ctx, m.fence); err != nil {
+		m.log.Warn("lanes not released", "error", safeError(err))
+	}
+}

@@ -1,0 +1,105 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"time"
+)
+
+// pauses owns the topics and destinations that are paused in the table, as of the last fetch.
+//
+// Operators write most pauses. A relay writes one for a destination that wants no more events
+// until a person has looked at it, such as a webhook that answers 410 Gone. A pause in memory
+// would end with the process, and other relays would not know of it. The pause names the broker
+// too, because several webhooks may have destinations of the same name. Until the pause has
+// committed, and if the store cannot write it, the circuit stays open for longestRetryAfter.
+type pauses struct {
+	*env
+	active    map[pause]struct{}
+	requested []Control // to be written
+}
+
+type pause struct{ kind, name string }
+
+func (p pause) String() string { return p.kind + " " + p.name }
+
+func (p *pauses) reset() { p.active, p.requested = nil, nil }
+
+// replace takes the pauses from a fetch, and reports whether they have changed.
+func (p *pauses) replace(controls []Control) bool {
+	if len(controls) == 0 && len(p.active) == 0 {
+		return false
+	}
+	before := p.active
+	p.active = make(map[pause]struct{}, len(controls))
+	for _, c := range controls {
+		p.active[pause{c.Kind, c.Name}] = struct{}{}
+	}
+	return !maps.Equal(before, p.active)
+}
+
+func (p *pauses) has(kind, name string) bool {
+	_, ok := p.active[pause{kind, name}]
+	return ok
+}
+
+func (p *pauses) topic(t *topic) bool {
+	return len(p.active) > 0 && (p.has("topic", t.name) || t.schema != "" && p.has("topic", EverySchema+t.written))
+}
+
+// destination reports whether d is paused, by its name alone or together with its broker's.
+func (p *pauses) destination(d *destination) bool {
+	return len(p.active) > 0 && (p.has("destination", d.name) || p.has("destination", d.fullName()))
+}
+
+// blocks reports whether nothing may be sent to d now.
+func (p *pauses) blocks(d *destination) bool { return d.isOpen() || p.destination(d) }
+
+// pausedDeferral is how long an event is held for a pause that an operator may end at any
+// time. It is short enough for the operator, and long enough for competing claims to pass
+// over a backlog before its first event is due again.
+const pausedDeferral = longestRetry / 2
+
+// deferral is how long to hold an event of a blocked destination that a fetch cannot exclude.
+func (p *pauses) deferral(d *destination, now time.Time) time.Duration {
+	if wantsPause(d.cause) || p.destination(d) {
+		return pausedDeferral
+	}
+	return max(d.until.Sub(now), retryDelay(d.failures+1))
+}
+
+func wantsPause(err error) bool {
+	m, ok := errors.AsType[*marked](err)
+	return ok && m.paused
+}
+
+// request queues a pause of d, if err asks for one.
+func (p *pauses) request(d *destination, err error) {
+	if wantsPause(err) && d.name != "" {
+		p.requested = append(p.requested, Control{Kind: "destination", Name: d.fullName(), By: "relay", Reason: safeError(err)})
+	}
+}
+
+// takeRequested empties the queue. It returns the function that writes those pauses, which
+// may run outside the loop.
+func (p *pauses) takeRequested() (write func(context.Context) error) {
+	requested := p.requested
+	p.requested = nil
+	return func(ctx context.Context) error {
+		store, ok := p.db.Store.(Pauser)
+		if !ok {
+			return nil
+		}
+		for _, c := range requested {
+			if err := store.SetPaused(ctx, c); errors.Is(err, errors.ErrUnsupported) {
+				return nil
+			} else if err != nil {
+				return err
+			}
+			p.log.Warn("destination paused until somebody resumes it", "destination", c.Name, "reason", c.Reason,
+				"hint", `once it takes events again: "postrider resume --destination NAME"`)
+		}
+		return nil
+	}
+}

@@ -1,0 +1,228 @@
+package relay
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+)
+
+// poller owns the time of the next fetch.
+//
+// A fetch is due at once after a full fetch, after a wake-up notification, and when lanes
+// were gained. Otherwise it is due after a delay. The delay starts at a millisecond after a
+// fetch that brought rows, and doubles with each empty fetch, up to poll_interval. If the
+// store sends notifications, an idle poller waits for one instead (doorbell.go).
+type poller struct {
+	*env
+	doorbell *doorbell
+	arrivals arrivals
+
+	soon      bool // fetch as soon as the buffer has room
+	notified  bool
+	nextFetch time.Time
+	delay     time.Duration
+	dueAt     time.Time // when the next retry or scheduled row is due; zero if none waits
+	lastFull  time.Time // when the last fetch that was not a peek was sent
+	failures  backoff
+}
+
+const (
+	// firstDelay is the shortest time from one fetch to the next.
+	firstDelay = 500 * time.Microsecond
+	// busyDelay is the longest time between fetches while rows arrive too fast to sleep.
+	busyDelay = 4 * time.Millisecond
+	// The poller stays awake while quietRows arrived in the last second, until quietTime
+	// passes without a row. Otherwise every other commit would send a notification.
+	quietRows = 50
+	quietTime = 100 * time.Millisecond
+	// fullEvery is the longest time between two fetches that are not peeks.
+	fullEvery = 100 * time.Millisecond
+	peekRows  = 256
+)
+
+func newPoller(e *env) *poller {
+	p := &poller{env: e, doorbell: &doorbell{env: e, signal: make(chan struct{}, 1)}}
+	p.reset()
+	return p
+}
+
+func (p *poller) reset() {
+	*p = poller{
+		env: p.env, doorbell: p.doorbell, arrivals: p.arrivals, soon: true,
+		failures: backoff{base: 50 * time.Millisecond, cap: 5 * time.Second},
+	}
+	p.doorbell.wake()
+}
+
+func (p *poller) fetchSoon()          { p.soon = true }
+func (p *poller) fetchBy(t time.Time) { p.nextFetch = earliest(p.nextFetch, t) }
+
+// listen keeps a connection for notifications until ctx ends, and then closes the returned channel.
+func (p *poller) listen(ctx context.Context) <-chan struct{} {
+	return p.doorbell.listen(ctx, func() { p.nextFetch = time.Now() }) // for the notifications that were missed
+}
+
+// notify is told of a wake-up notification.
+func (p *poller) notify() {
+	p.metrics.wakeups.Add(1)
+	p.notified = true
+}
+
+// keepArmed keeps notifications switched on during a long sleep. If that fails, polling resumes.
+func (p *poller) keepArmed(now time.Time) {
+	p.doorbell.extend(now, func() { p.delay, p.nextFetch = firstDelay, time.Now().Add(firstDelay) })
+}
+
+// due reports whether a fetch is due. If it is not, the loop wakes when it is.
+func (p *poller) due(now time.Time) bool {
+	return p.soon || p.notified || p.loop.reached(p.nextFetch, now)
+}
+
+// beginFetch completes the query of a fetch that is about to be sent.
+func (p *poller) beginFetch(q *FetchQuery, mayPeek bool, now time.Time) {
+	if p.doorbell.listening && !p.staysAwake(now) {
+		q.Arm = armFor
+	}
+	q.Disarm = p.notified
+	p.beginQuery(q, mayPeek, now)
+	p.notified = false
+	p.doorbell.wake()
+}
+
+// beginQuery turns a query into a peek where that is enough. A peek asks for rows alone. A
+// full fetch also tells what is held or scheduled, and costs the database about twice as
+// much. A peek is enough while rows arrive steadily, and right after a notification.
+func (p *poller) beginQuery(q *FetchQuery, mayPeek bool, now time.Time) {
+	steady := q.Arm == 0 && now.Sub(p.lastFull) < fullEvery && (p.dueAt.IsZero() || now.Before(p.dueAt))
+	if mayPeek && !p.loop.once && !p.soon && (p.notified || steady) {
+		q.Peek, q.Arm, q.Rows = true, 0, min(q.Rows, peekRows)
+	} else {
+		p.lastFull = now
+	}
+	p.soon = false
+}
+
+// takeNotification consumes a notification from the log.
+func (p *poller) takeNotification() {
+	if p.notified {
+		p.delay = 0 // if a fetch does not see the row yet, the next follows soon
+	}
+	p.notified = false
+}
+
+// failed delays the next fetch after an error.
+func (p *poller) failed(now time.Time) { p.nextFetch = now.Add(p.failures.next()) }
+
+// fetched sets the time of the next fetch. taken is the number of rows that entered the
+// buffer, and dropped says that a later fetch must bring some rows again.
+func (p *poller) fetched(v *view, f Fetched, taken int, dropped bool, now time.Time) {
+	p.failures.reset()
+	p.arrivals.add(taken, now)
+	switch {
+	case f.More && taken > 0:
+		p.soon = true
+	case taken > 0:
+		p.delay = p.gatherDelay(now)
+		if p.delay <= time.Millisecond && p.expectsRow(now) {
+			p.delay = max(p.delay-now.Sub(v.sent), 0) // rows have also gathered during the fetch
+		}
+	case dropped: // what held the rows back is about to commit: fetch soon, but do not spin
+		p.delay = max(min(p.delay, 5*time.Millisecond), 2*firstDelay)
+	case p.expectsRow(now):
+		p.delay = max(p.gatherDelay(now)/2-now.Sub(v.sent), 0)
+	default:
+		p.delay = min(max(2*p.delay, firstDelay), p.db.PollInterval)
+	}
+	delay := p.delay
+	if f.Armed && taken == 0 && !dropped {
+		p.doorbell.sleep(now)
+		delay = p.db.PollInterval
+	} else if taken == 0 && p.staysAwake(now) {
+		delay = min(delay, busyDelay)
+	}
+	if !v.query.Peek { // a peek does not tell what is due next
+		p.dueAt = time.Time{}
+		if f.Next > 0 {
+			p.dueAt = now.Add(f.Next)
+		}
+	}
+	if !p.dueAt.IsZero() {
+		delay = max(min(delay, p.dueAt.Sub(now)), 0)
+	}
+	p.nextFetch = now.Add(jitter(delay))
+}
+
+// streamed is told of a read of the log stream. next is as [Fetched].Next.
+func (p *poller) streamed(taken int, next time.Duration, now time.Time) {
+	if due := now.Add(next); next > 0 && (p.dueAt.IsZero() || due.Before(p.dueAt)) {
+		p.dueAt = due
+		p.fetchBy(due)
+	}
+	p.arrivals.add(taken, now)
+}
+
+// swept counts the sweep interval from now.
+func (p *poller) swept(now time.Time) { p.lastFull = now }
+
+// waitForSweep delays the next fetch until the sweep, or until a row is due.
+func (p *poller) waitForSweep() {
+	p.nextFetch = p.lastFull.Add(p.db.SweepInterval)
+	if !p.dueAt.IsZero() {
+		p.fetchBy(p.dueAt)
+	}
+}
+
+// gatherDelay is the delay after a fetch that brought rows. The faster rows arrive, the more
+// of them a fetch should bring, or the fetches take processor time from the writers. It is
+// 1 ms up to 1,000 rows a second, and busyDelay from 4,000 on.
+func (p *poller) gatherDelay(now time.Time) time.Duration {
+	return min(max(time.Duration(p.arrivals.rate(now))*time.Microsecond, time.Millisecond), busyDelay, p.db.PollInterval)
+}
+
+// expectsRow reports whether rows arrive less than busyDelay apart, the last one included.
+// Notifications are off at that rate, so a back-off would add to the next row's latency.
+func (p *poller) expectsRow(now time.Time) bool {
+	return p.doorbell.listening && now.Sub(p.arrivals.last) < busyDelay && p.arrivals.rate(now) > int(time.Second/busyDelay)
+}
+
+// staysAwake reports whether rows arrive too fast to sleep between them.
+func (p *poller) staysAwake(now time.Time) bool {
+	return p.doorbell.listening && now.Sub(p.arrivals.last) < quietTime && p.arrivals.rate(now) >= quietRows
+}
+
+// arrivals counts the rows of the last second.
+type arrivals struct {
+	rows  [10]int // by tenth of a second
+	tenth int64
+	last  time.Time
+}
+
+func (a *arrivals) add(rows int, now time.Time) {
+	const slots = int64(len(a.rows))
+	tenth := now.UnixMilli() / 100
+	for gone := min(tenth-a.tenth, slots); gone > 0; gone-- {
+		a.rows[(tenth-gone+1)%slots] = 0
+	}
+	a.tenth = tenth
+	a.rows[tenth%slots] += rows
+	if rows > 0 {
+		a.last = now
+	}
+}
+
+func (a *arrivals) rate(now time.Time) (sum int) {
+	a.add(0, now)
+	for _, n := range a.rows {
+		sum += n
+	}
+	return sum
+}
+
+// jitter shortens d by up to a fifth, so that relays do not poll in lockstep and no wait is
+// longer than configured.
+func jitter(d time.Duration) time.Duration {
+	if d < 10*time.Millisecond {
+		return d
+	}
+	return d - rand.N(d/5)
+}

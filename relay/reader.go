@@ -1,0 +1,237 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// reader brings pending rows into the buffer, by a fetch or from the log stream. It owns
+// what the last read has shown about the outbox.
+//
+// A fetch asks for the lowest pending rows that are not in the buffer. It never asks for
+// the rows above the last id. Ids are drawn at insert and become visible at commit, so a
+// lower id may appear later, and the next event of its key must not overtake it. The only
+// lower bound is one that the store has proven (floor.go).
+type reader struct {
+	*env
+	events      readerEvents
+	connection  *connection
+	membership  *membership
+	poller      *poller
+	changes     *changes
+	floors      *floors
+	tailer      *tailer
+	stream      *streamPacer
+	router      *router
+	buffer      *buffer
+	breaker     *breaker
+	evictor     *evictor
+	heldKeys    *heldKeys
+	maintenance *maintenance
+
+	failing  bool      // the last fetch failed
+	empty    bool      // the last fetch was sent after the last change, and found nothing
+	dueSince time.Time // since when some row of our lanes has always been due; zero if none is
+}
+
+// readerEvents are the results of a read that concern the whole pump.
+type readerEvents interface {
+	pausesRead(paused []Control)
+	serverChanged(identity string)
+}
+
+const fetchTimeout = 30 * time.Second
+
+func (r *reader) reset()     { r.empty, r.dueSince = false, time.Time{} }
+func (r *reader) forgetDue() { r.dueSince = time.Time{} }
+
+// step starts the next read if it is due and the buffer has room.
+func (r *reader) step(now time.Time) {
+	if r.loop.stopping || r.changes.reading() || !r.membership.serves() || !r.membership.mayPublish(now) {
+		return
+	}
+	rows, bytes := r.buffer.room()
+	if rows == 0 && r.evictor.makeRoom(now) {
+		rows, bytes = r.buffer.room()
+	}
+	switch {
+	case rows == 0: // a settle will make room
+	case r.tailer.up:
+		r.stepTailing(FetchQuery{Rows: rows, Bytes: bytes}, now)
+	case r.poller.due(now):
+		q := FetchQuery{Lanes: r.membership.lanesToFetch(), Skip: r.buffer.ids(), Without: r.router.excluded(), Rows: rows, Bytes: bytes}
+		r.poller.beginFetch(&q, !r.floors.inUse, now)
+		r.floors.apply(&q, now)
+		r.fetch(q, now)
+	}
+}
+
+func (r *reader) stepTailing(q FetchQuery, now time.Time) {
+	r.poller.doorbell.wake() // the log notifies, so the writers need not
+	if !r.loop.reached(r.stream.nextRead(r.failing, now), now) {
+		return
+	}
+	q.Skip, q.Without = r.buffer.ids(), r.router.excluded()
+	if r.stream.beginRead(q.Without, now) {
+		r.readStream(q, now)
+		return
+	}
+	r.poller.beginQuery(&q, r.stream.source == nil && !r.floors.inUse, now)
+	if !r.tailer.caughtUp || !r.stream.needsScan(now) {
+		r.floors.apply(&q, now)
+	}
+	r.fetch(q, now)
+}
+
+func (r *reader) fetch(q FetchQuery, now time.Time) {
+	v := r.changes.beginRead(q, now)
+	r.loop.query(fetchTimeout, func(ctx context.Context) func() {
+		f, err := r.db.Store.Fetch(ctx, q)
+		return func() {
+			r.changes.endRead()
+			r.fetched(v, f, err)
+		}
+	})
+}
+
+func (r *reader) fetched(v *view, f Fetched, err error) {
+	now := time.Now()
+	r.metrics.fetched(now.Sub(v.sent))
+	r.health.note("fetch", err)
+	if r.failing = err != nil; r.failing {
+		r.empty = false
+		r.poller.failed(now)
+		if r.loop.once {
+			r.loop.fail(err)
+		}
+		return
+	}
+	if f.Server != "" && f.Server != r.connection.server.Identity {
+		r.events.serverChanged(f.Server)
+		return
+	}
+	r.events.pausesRead(f.Paused)
+	if schemas, ok := r.db.Store.(MultiSchema); ok {
+		r.health.noteSchemas(schemas.Troubles())
+	}
+	r.floors.learn(v, f, now)
+	r.connection.noteClock(f.Now, now)
+	taken, dropped := r.take(v, f)
+	for _, k := range f.Due {
+		r.heldKeys.requestRead(k)
+	}
+	if f.Scheduled {
+		r.maintenance.promoteSoon()
+	}
+	some := taken > 0 || dropped
+	r.noteDue(v, some, now)
+	r.empty = !some && !f.More && !f.Scheduled && len(f.Due) == 0 && v.count == r.changes.count && !v.query.Peek
+	if r.loop.once && r.empty && v.query.Floors != nil {
+		// A fetch with floors may miss a topic for a while, so a Drain ends only on one without.
+		r.empty = false
+		r.floors.suspend()
+		r.poller.fetchSoon()
+	}
+	r.poller.fetched(v, f, taken, dropped, now)
+	r.tailer.fetched(f.More)
+	r.stream.fetched(v, f.More, taken, now)
+}
+
+func (r *reader) readStream(q FetchQuery, now time.Time) {
+	v, source := r.changes.beginRead(q, now), r.stream.source
+	r.loop.query(fetchTimeout, func(ctx context.Context) func() {
+		t, err := source.Next(ctx, q.Rows, q.Bytes)
+		return func() {
+			r.changes.endRead()
+			switch {
+			case r.stream.source != source: // the stream has ended, which was a gap
+			case err != nil:
+				r.tailer.end(err)
+			default:
+				r.streamed(v, t)
+			}
+		}
+	})
+}
+
+func (r *reader) streamed(v *view, t Tailed) {
+	now := time.Now()
+	if !t.Now.IsZero() {
+		r.events.pausesRead(t.Paused)
+	}
+	excluded := func(row Row) bool { // as a fetch would have
+		_, buffered := slices.BinarySearchFunc(v.query.Skip, row.ID, RowID.compare)
+		_, paused := slices.BinarySearch(v.query.Without, row.Topic)
+		return buffered || paused
+	}
+	t.Rows, t.Closed = slices.DeleteFunc(t.Rows, excluded), slices.DeleteFunc(t.Closed, excluded)
+	taken, _ := r.take(v, t.Fetched)
+	if taken > 0 {
+		r.metrics.tailed.Add(int64(taken))
+		r.noteDue(v, true, now)
+	}
+	r.stream.streamed(t, taken, now)
+}
+
+// noteDue maintains dueSince. Rows that wait for an unavailable destination are excluded
+// from the fetch, but still count as due. Rows that an operator paused do not.
+func (r *reader) noteDue(v *view, some bool, now time.Time) {
+	switch {
+	case some && r.dueSince.IsZero():
+		r.dueSince = now
+	case !some && !v.query.Peek && len(r.buffer.items) == 0 && len(r.breaker.open) == 0:
+		r.dueSince = time.Time{}
+	}
+}
+
+// take puts the rows of a reply into the buffer. It returns their number, and whether it
+// dropped rows that a later fetch must bring again.
+func (r *reader) take(v *view, f Fetched) (taken int, dropped bool) {
+	slab := make([]item, 0, len(f.Rows)+len(f.Closed))
+	newItem := func(row *Row) *item {
+		slab = append(slab, item{row: *row})
+		return &slab[len(slab)-1]
+	}
+	for i := range f.Rows {
+		row := &f.Rows[i]
+		ok, again := false, true
+		if !r.heldKeys.has(row.Key) {
+			ok, again = r.admit(v, row)
+		}
+		if dropped = dropped || again; !ok {
+			continue
+		}
+		if t := r.router.route(row); t != nil && !r.router.paused(t) { // it may have been paused since the query
+			r.buffer.add(newItem(row), t, false)
+		}
+	}
+	// These rows are to be marked as held. They must not wait for the work on their key,
+	// because that work may be waiting for the mark.
+	for i := range f.Closed {
+		row := &f.Closed[i]
+		if r.router.paused(r.router.topic(row.Topic)) {
+			continue
+		}
+		ok, again := r.admit(v, row)
+		if dropped = dropped || again; ok {
+			r.heldKeys.markBehind(newItem(row))
+		}
+	}
+	if len(slab) < cap(slab) {
+		r.changes.gap()
+	}
+	r.heldKeys.holdOverflow()
+	return len(slab), dropped
+}
+
+// admit reports whether a row of a reply may be taken, and if not, whether to fetch it again soon.
+func (r *reader) admit(v *view, row *Row) (ok, again bool) {
+	if _, buffered := r.buffer.items[row.ID]; buffered {
+		return false, false
+	}
+	if _, touched := v.touched[row.Key]; touched {
+		return false, true
+	}
+	return v.lost == Lanes{} || !v.lost.Has(LaneOf(row.Key.Key, row.EventID)), false
+}

@@ -1,0 +1,108 @@
+package relay
+
+import (
+	"context"
+	"testing"
+	"time"
+)
+
+func TestReader_DropsRowsThatChangedDuringTheFetch(t *testing.T) {
+	t.Parallel()
+	p := wired(t, &stubStore{})
+	buffered(p, "a")
+	v := p.changes.beginRead(FetchQuery{}, time.Now())
+	p.changes.touch(Key{"t", "b"})
+	var lost Lanes
+	lost.Add(LaneOf("c", [16]byte{}))
+	p.changes.loseLanes(lost)
+	taken, dropped := p.reader.take(v, Fetched{Rows: []Row{testRow(1, "a"), testRow(2, "b"), testRow(3, "c"), testRow(4, "d")}})
+	want(t, "taken", taken, 1)
+	want(t, "fetch again", dropped, true)
+	want(t, "the unchanged key is buffered", p.buffer.items[IntID(4)] != nil, true)
+}
+
+func TestReader_AFetchIsEmptyOnlyIfNothingChangedMeanwhile(t *testing.T) {
+	t.Parallel()
+	p := wired(t, &stubStore{})
+	for _, changed := range []bool{true, false} {
+		v := p.changes.beginRead(FetchQuery{}, time.Now())
+		if changed {
+			p.changes.note()
+		}
+		p.reader.fetched(v, Fetched{}, nil)
+		want(t, "empty", p.reader.empty, !changed)
+	}
+}
+
+func TestLoop_AResetDropsTheResultsOfQueries(t *testing.T) {
+	t.Parallel()
+	p, ran := wired(t, &stubStore{}), ""
+	p.loop.query(time.Minute, func(context.Context) func() { return func() { ran += "stale" } })
+	p.loop.reset()
+	p.loop.query(time.Minute, func(context.Context) func() { return func() { ran += "fresh" } })
+	finish(p)
+	want(t, "results", ran, "fresh")
+}
+
+func TestPoller_BacksOffUpToThePollIntervalOrTheNextDueRow(t *testing.T) {
+	t.Parallel()
+	p, now := wired(t, &stubStore{}), time.Now()
+	v := &view{sent: now}
+	p.poller.beginFetch(&v.query, true, now)
+	for _, delay := range []time.Duration{firstDelay, 2 * firstDelay, 4 * firstDelay} {
+		p.poller.fetched(v, Fetched{}, 0, false, now)
+		want(t, "delay", p.poller.nextFetch.Sub(now), delay)
+	}
+	for range 20 {
+		p.poller.fetched(v, Fetched{Next: 3 * time.Millisecond}, 0, false, now)
+	}
+	want(t, "longest delay", p.poller.delay, p.db.PollInterval)
+	want(t, "wait for a due row", p.poller.nextFetch.Sub(now), 3*time.Millisecond)
+	want(t, "due", p.poller.due(now), false)
+	p.poller.fetched(v, Fetched{More: true}, 1, false, now)
+	want(t, "due after a full fetch", p.poller.due(now), true)
+}
+
+func TestStreamPacer_ReadsTheStreamOnlyAfterAFetchWithoutAGap(t *testing.T) {
+	t.Parallel()
+	p, now := wired(t, &stubStore{}), time.Now()
+	s := p.reader.stream
+	s.attach(struct{ Stream }{})
+	for _, gap := range []bool{true, false} {
+		p.poller.beginQuery(&FetchQuery{}, false, now)
+		v := p.changes.beginRead(FetchQuery{}, now)
+		if gap {
+			p.changes.gap()
+		}
+		s.fetched(v, false, 0, now)
+		want(t, "reads the stream", s.beginRead(nil, now), !gap)
+	}
+	want(t, "reads it when the excluded topics changed", s.beginRead([]string{"t"}, now), false)
+}
+
+// ringingStore rings once, on the goroutine that listens.
+type ringingStore struct {
+	Store
+	Waker
+}
+
+func (ringingStore) Listen(ctx context.Context, ring func()) error {
+	ring()
+	<-ctx.Done()
+	return nil
+}
+
+// The pump resets its state after a failover while the store may be ringing.
+// The race detector fails this test if a ring reads that state.
+func TestDoorbell_RingsWhileThePumpResets(t *testing.T) {
+	t.Parallel()
+	p := wired(t, ringingStore{})
+	ctx, cancel := context.WithCancel(t.Context())
+	stopped := p.poller.listen(ctx)
+	(<-p.loop.commands)()
+	p.reset()
+	<-p.poller.doorbell.signal
+	cancel()
+	<-stopped
+	want(t, "further signals", len(p.poller.doorbell.signal), 0)
+}

@@ -1,0 +1,186 @@
+package relay
+
+// router owns the topics, destinations and outlets that a pump has met, and finds them for a row.
+type router struct {
+	*env
+	routes []*route
+	pauses *pauses
+	// buffered returns the names of the topics that have rows in the buffer.
+	buffered func() map[string]bool
+
+	topics       map[string]*topic
+	destinations map[string]*destination
+	outlets      map[string]*outlet
+	// Unused entries are pruned when their number reaches these limits.
+	topicLimit, destinationLimit int
+}
+
+// topic is one topic of the database.
+type topic struct {
+	name       string       // as the store has it
+	schema     string       // "" except in a MultiSchema
+	written    string       // as the application wrote it
+	route      *route       // nil if no route matches
+	dest       *destination // nil if the destination varies within the topic
+	unroutable bool         // an event without a route was met
+}
+
+// outlet is what a batch is sent to: one destination, or all destinations of a [Mixer].
+type outlet struct {
+	broker Broker
+	query  string // that resolves the payloads of its events
+
+	outletTurn // the rotation's
+	outletLoad // the dispatcher's
+}
+
+// keptUnused is how many unused topics, and how many unused destinations, are remembered.
+const keptUnused = 1000
+
+func newRouter(e *env, routes []*route, p *pauses, buffered func() map[string]bool) *router {
+	return &router{
+		env: e, routes: routes, pauses: p, buffered: buffered,
+		topics: map[string]*topic{}, destinations: map[string]*destination{}, outlets: map[string]*outlet{},
+	}
+}
+
+// reset forgets the topics. Destinations stay, because one that is down is still down.
+func (r *router) reset() { r.topics, r.topicLimit = map[string]*topic{}, 0 }
+
+func (r *router) topic(name string) *topic {
+	if t := r.topics[name]; t != nil {
+		return t
+	}
+	r.pruneTopics()
+	t := &topic{name: name, written: name}
+	if _, ok := r.db.Store.(MultiSchema); ok {
+		t.schema, t.written = SplitTopic(name)
+	}
+	for _, rt := range r.routes {
+		if rt.matches(r.db.Name, t) {
+			t.route = rt
+			break
+		}
+	}
+	r.topics[name] = t
+	if t.route == nil {
+		r.log.Warn("no route", "topic", name, "hint", "add a route for the topic; its events wait")
+	} else if t.route.address.Static() {
+		t.dest = r.destination(t, &Row{Key: Key{Topic: name}})
+		t.dest.fixed = true
+	}
+	return t
+}
+
+// route returns the topic of a row that is due, or nil if the topic has no route.
+func (r *router) route(row *Row) *topic {
+	t := r.topic(row.Topic)
+	if t.route == nil {
+		t.unroutable = true
+		return nil
+	}
+	return t
+}
+
+func (r *router) destination(t *topic, row *Row) *destination {
+	if t.dest != nil {
+		return t.dest
+	}
+	rt, name := t.route, ""
+	if broker, ok := r.cfg.Brokers[rt.Broker].(Destinationer); ok {
+		src := rt.source(r.db.Name, t, row)
+		// An address that cannot be made fails the event when it is sent.
+		address, _ := rt.address.Expand(&src, rt.escaper)
+		name = broker.Destination(Event{Destination: address, Topic: t.written, Key: row.Key.Key})
+	}
+	id := rt.Broker + "\x00" + name
+	if rt.Resolve != "" { // a failing query must not pause other routes to the same place
+		id += "\x00" + rt.Resolve
+	}
+	d := r.destinations[id]
+	if d == nil {
+		r.pruneDestinations()
+		d = &destination{
+			id: id, name: name, brokerName: rt.Broker, outlet: r.outlet(id, rt),
+			circuit: circuit{suspects: map[suspectKey]*suspect{}},
+		}
+		r.destinations[id] = d
+	}
+	d.dynamic = d.dynamic || !rt.address.Static()
+	return d
+}
+
+func (r *router) outlet(id string, rt *route) *outlet {
+	broker := r.cfg.Brokers[rt.Broker]
+	if mixes(broker) {
+		if id = rt.Broker; rt.Resolve != "" {
+			id += "\x00\x00" + rt.Resolve
+		}
+	}
+	if r.outlets[id] == nil {
+		r.outlets[id] = &outlet{broker: broker, query: rt.Resolve}
+	}
+	return r.outlets[id]
+}
+
+func mixes(b Broker) bool {
+	m, ok := b.(Mixer)
+	return ok && m.MixesDestinations()
+}
+
+// paused reports whether fetches exclude a topic.
+func (r *router) paused(t *topic) bool {
+	return t.route == nil || r.pauses.topic(t) || t.dest != nil && (t.dest.evicted || r.pauses.blocks(t.dest))
+}
+
+// excluded lists the topics that a fetch must leave out.
+func (r *router) excluded() (names []string) {
+	for name, t := range r.topics {
+		if r.paused(t) {
+			names = append(names, name)
+		}
+	}
+	for p := range r.pauses.active {
+		if p.kind == "topic" && r.topics[p.name] == nil {
+			names = append(names, p.name)
+		}
+	}
+	return names
+}
+
+// pruneTopics forgets unused topics. Topic names made of ids would otherwise fill the memory
+// and slow each fetch. A topic stays while fetches must exclude it, or while its destination
+// is not idle.
+func (r *router) pruneTopics() {
+	if len(r.topics) < max(keptUnused, r.topicLimit) {
+		return
+	}
+	for _, d := range r.destinations {
+		d.fixed = false
+	}
+	used := r.buffered()
+	for name, t := range r.topics {
+		if !r.paused(t) && !used[name] && (t.dest == nil || t.dest.idle()) {
+			delete(r.topics, name)
+		} else if t.dest != nil {
+			t.dest.fixed = true
+		}
+	}
+	r.topicLimit = 2 * len(r.topics)
+}
+
+func (r *router) pruneDestinations() {
+	if len(r.destinations) < max(keptUnused, r.destinationLimit) {
+		return
+	}
+	for id, d := range r.destinations {
+		if d.fixed || !d.idle() {
+			continue
+		}
+		delete(r.destinations, id)
+		if o := r.outlets[id]; o == d.outlet && o.batches == 0 && !o.active {
+			delete(r.outlets, id)
+		}
+	}
+	r.destinationLimit = 2 * len(r.destinations)
+}

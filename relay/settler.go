@@ -1,0 +1,164 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// settler owns the outcomes that have not committed yet, and writes them.
+//
+// One settlement is in flight at a time, and the next one gathers meanwhile. A failed
+// settlement is repeated unchanged for as long as it takes. It contains only facts and
+// absolute values, so repeating it is harmless. A row leaves the buffer only after its
+// outcome has committed, so no fetch can bring it again before that.
+type settler struct {
+	*env
+	membership *membership
+	buffer     *buffer
+	changes    *changes
+	slowStart  *slowStart
+
+	next     pending
+	firstAt  time.Time // when next got its first outcome
+	writing  bool
+	failed   *pending // to be written again
+	retryAt  time.Time
+	failures backoff
+}
+
+// pending is one settlement, with what waits for its commit.
+type pending struct {
+	outcomes
+	others []*item // the items of its marks and dead letters
+	then   []func()
+}
+
+// traffic describes the pump's work, from which the settler decides how long outcomes gather.
+type traffic struct {
+	rate    int  // rows that arrived in the last second
+	busy    bool // a batch or a read is in flight, so more outcomes are likely
+	awaited bool // some work continues only after the next commit
+}
+
+const (
+	// Outcomes gather for a linger time, because a commit costs more than a row.
+	busyLinger    = 2 * time.Millisecond
+	steadyLinger  = 10 * time.Millisecond
+	longestLinger = 20 * time.Millisecond
+	settleRows    = 4000 // the most delivered rows in one settlement
+	settleAtOnce  = 500  // so many outcomes do not linger
+	// settleTimeout is long: nothing is lost while a settlement is in flight, and cancelling
+	// it under load would only repeat the work.
+	settleTimeout = 30 * time.Second
+)
+
+func (s *settler) reset() {
+	s.next, s.writing, s.failed = pending{}, false, nil
+	s.failures = backoff{base: 50 * time.Millisecond, cap: 2 * time.Second}
+}
+
+// idle reports whether all outcomes have committed.
+func (s *settler) idle() bool { return !s.writing && s.failed == nil && s.next.len() == 0 }
+
+func (s *settler) deliver(it *item) {
+	s.noteFirst()
+	s.next.deliver(it)
+}
+
+// mark queues a change of a row that stays in the outbox. After the commit, it is released
+// from the buffer and then is called. Both may be nil.
+func (s *settler) mark(it *item, m Mark, then func()) { s.add(it, verdict{mark: m}, then) }
+
+// add is mark for any verdict.
+func (s *settler) add(it *item, v verdict, then func()) {
+	s.noteFirst()
+	s.next.add(v)
+	if it != nil {
+		s.next.others = append(s.next.others, it)
+	}
+	if then != nil {
+		s.next.then = append(s.next.then, then)
+	}
+}
+
+func (s *settler) noteFirst() {
+	if s.next.len() == 0 {
+		s.firstAt = time.Now()
+	}
+}
+
+// leaseLost drops the dead letters that have not been written.
+func (s *settler) leaseLost() {
+	s.next.forgetDead()
+	if s.failed != nil {
+		s.failed.forgetDead()
+	}
+}
+
+func (s *settler) step(now time.Time, t traffic) {
+	switch {
+	case s.writing:
+	case s.failed != nil:
+		if s.loop.reached(s.retryAt, now) {
+			s.write(s.failed, now)
+		}
+	case s.next.len() >= settleAtOnce || s.next.len() > 0 && s.loop.reached(s.firstAt.Add(s.linger(t)), now):
+		p := s.next // with all marks: those of a key must commit together
+		s.next, s.firstAt = pending{outcomes: p.split(settleRows)}, now
+		s.write(&p, now)
+	}
+}
+
+// linger is how long outcomes gather. It grows with their rate, which leaves the processor
+// to the writers. It is zero if no other outcome is likely to come.
+func (s *settler) linger(t traffic) time.Duration {
+	byRate := min(time.Duration(t.rate)*5*time.Microsecond, longestLinger)
+	switch {
+	case t.rate >= quietRows && !t.awaited && s.next.len() < s.db.Batch:
+		return max(byRate, steadyLinger)
+	case t.busy:
+		return max(byRate, busyLinger)
+	}
+	return 0
+}
+
+func (s *settler) write(p *pending, now time.Time) {
+	s.writing, s.failed = true, nil
+	if s.membership.leaser != nil && !s.membership.joined {
+		p.forgetDead() // without a fencing token the store could not refuse them
+	}
+	settlement := p.settlement(s.membership.fence)
+	s.loop.query(settleTimeout, func(ctx context.Context) func() {
+		result, err := s.db.Store.Settle(ctx, settlement)
+		return func() {
+			s.writing = false
+			s.health.note("settle", err)
+			s.metrics.settled(&p.outcomes, result, err, time.Since(now))
+			if err == nil {
+				s.health.noteHistory(result.History)
+				s.committed(p)
+				return
+			}
+			s.failed, s.retryAt = p, time.Now().Add(s.failures.next())
+			if errors.Is(err, ErrLeaseLost) {
+				p.forgetDead()
+				s.membership.lose()
+			}
+		}
+	})
+}
+
+func (s *settler) committed(p *pending) {
+	s.failures.reset()
+	s.buffer.release(p.delivered)
+	s.buffer.release(p.others)
+	if len(p.others) > 0 {
+		s.changes.gap() // they may still be in the table, and only a fetch tells when they are due
+	}
+	s.changes.note()
+	for _, then := range p.then {
+		then()
+	}
+	s.slowStart.settled(len(p.delivered), s.db.Batch)
+}

@@ -1,0 +1,174 @@
+package relay
+
+import "time"
+
+// This file connects the components of a pump. A component holds those below it, and reports
+// upwards through a small interface or a function. All of these calls are synchronous, because
+// the order of each key depends on their effects coming before the next step.
+
+// wire makes the components for one run.
+func (p *pump) wire() {
+	e := p.env
+	budget, resolveRoom := memoryBudget(e, p.routes)
+	leaser, _ := e.db.Store.(Leaser)
+
+	p.connection = &connection{env: e}
+	detector := &detector{lease: e.cfg.Lease, seen: map[string]*heartbeat{}}
+	p.membership = &membership{
+		env: e, events: p, connection: p.connection, leaser: leaser,
+		detector: detector, balancer: &balancer{env: e, connection: p.connection, detector: detector},
+	}
+
+	p.poller, p.floors, p.pauses, p.slowStart = newPoller(e), &floors{}, &pauses{env: e}, &slowStart{}
+	p.changes, p.rotation = &changes{poller: p.poller}, &rotation{pauses: p.pauses}
+	p.router = newRouter(e, p.routes, p.pauses, func() map[string]bool { return p.buffer.topics() })
+	p.breaker = &breaker{env: e, events: p, router: p.router, pauses: p.pauses, open: map[*destination]struct{}{}}
+	p.buffer = &buffer{
+		env: e, router: p.router, rotation: p.rotation, changes: p.changes, budget: budget, resolveRoom: resolveRoom,
+		releasedHeld: func(it *item) { p.heldKeys.released(it) },
+	}
+	p.settler = &settler{env: e, membership: p.membership, buffer: p.buffer, changes: p.changes, slowStart: p.slowStart}
+	p.heldKeys = &heldKeys{
+		env: e, membership: p.membership, router: p.router, buffer: p.buffer, changes: p.changes,
+		poller: p.poller, settler: p.settler, throttle: p.throttle,
+	}
+	p.keyScan = &keyScan{env: e, heldKeys: p.heldKeys}
+	p.evictor = &evictor{
+		env: e, router: p.router, pauses: p.pauses, buffer: p.buffer, changes: p.changes, heldKeys: p.heldKeys, readAgain: p.readAgain,
+	}
+	p.maintenance = &maintenance{
+		env: e, membership: p.membership, pauses: p.pauses, poller: p.poller, changes: p.changes, floors: p.floors, disk: p.disk,
+	}
+
+	stream := &streamPacer{env: e, poller: p.poller, changes: p.changes}
+	p.tailer = &tailer{
+		env: e, wanted: &p.wantsTail, membership: p.membership, doorbell: p.poller.doorbell, stream: stream, budget: budget,
+		retries: backoff{base: 100 * time.Millisecond, cap: retrySweeps * e.db.SweepInterval},
+	}
+	p.reader = &reader{
+		env: e, events: p, connection: p.connection, membership: p.membership, poller: p.poller, changes: p.changes,
+		floors: p.floors, tailer: p.tailer, stream: stream, router: p.router, buffer: p.buffer, breaker: p.breaker,
+		evictor: p.evictor, heldKeys: p.heldKeys, maintenance: p.maintenance,
+	}
+
+	suspectOf := (*item).suspectKey
+	if e.db.Claim == ClaimCompeting { // no key is held, so an event that passes says nothing about the one before it
+		suspectOf = (*item).suspectRow
+	}
+	publisher := &publisher{env: e, connection: p.connection, resolveRoom: resolveRoom}
+	judge := &judge{env: e, connection: p.connection, breaker: p.breaker, suspectOf: suspectOf}
+	p.dispatcher = &dispatcher{
+		env: e, membership: p.membership, buffer: p.buffer, rotation: p.rotation, breaker: p.breaker, evictor: p.evictor,
+		throttle: p.throttle, slowStart: p.slowStart, publisher: publisher, settler: p.settler, inFlight: map[*batch]time.Time{},
+		recorder: &recorder{
+			env: e, judge: judge, membership: p.membership, buffer: p.buffer, rotation: p.rotation,
+			poller: p.poller, heldKeys: p.heldKeys, settler: p.settler,
+		},
+	}
+	p.competitor = &competitor{
+		env: e, events: p, connection: p.connection, membership: p.membership, maintenance: p.maintenance, router: p.router,
+		pauses: p.pauses, breaker: p.breaker, throttle: p.throttle, publisher: publisher, judge: judge, budget: budget, rows: e.db.Batch,
+	}
+	p.reset()
+}
+
+// reset drops all that is known about the outbox's rows. Results of work in flight become stale.
+func (p *pump) reset() {
+	p.dispatcher.reset() // first, because withdrawing a batch changes other components
+	p.loop.reset()
+	p.changes.reset()
+	p.poller.reset()
+	p.floors.reset()
+	p.reader.reset()
+	p.pauses.reset()
+	p.router.reset()
+	p.buffer.reset()
+	p.rotation.reset()
+	p.evictor.reset()
+	p.settler.reset()
+	p.heldKeys.reset()
+	p.keyScan.reset()
+	p.maintenance.reset()
+	p.health.forget()
+}
+
+// serverChanged handles a fetch from a promoted standby or a restored file. Other events may
+// have the same ids there, so the buffer is dropped and nothing in flight is settled. The
+// store is then opened again, and the lease taken anew.
+func (p *pump) serverChanged(identity string) {
+	p.log.Warn("another server: memory dropped", "was", p.connection.server.Identity, "is", identity)
+	p.reset()
+	p.membership.reset()
+	p.connection.reopen(databaseBackoff())
+}
+
+// readAgain fetches and scans the held keys soon, because rows that were excluded may be sent now.
+func (p *pump) readAgain(now time.Time) {
+	p.changes.note()
+	p.poller.fetchSoon()
+	p.keyScan.rescan(now)
+}
+
+func (p *pump) pausesRead(paused []Control) {
+	before := *p.pauses
+	if !p.pauses.replace(paused) {
+		return
+	}
+	p.readAgain(time.Now())
+	for _, d := range p.router.destinations {
+		if before.destination(d) && !p.pauses.destination(d) {
+			p.breaker.endPause(d)
+		}
+		p.buffer.dropReady(d, func(q *queue) bool { return p.router.paused(q.topic) })
+		p.rotation.add(d)
+	}
+}
+
+func (p *pump) circuitOpened(d *destination) {
+	d.sizer.forget()
+	p.changes.note()
+	p.buffer.dropReady(d, everyQueue)
+}
+
+func (p *pump) circuitHalfOpened(d *destination, now time.Time) {
+	d.sizer.restart()
+	p.readAgain(now)
+	p.rotation.add(d)
+}
+
+func (p *pump) circuitClosed(d *destination) {
+	p.changes.note()
+	p.rotation.add(d)
+}
+
+func (p *pump) lanesGained(first, afterCrash bool) {
+	if first {
+		p.reader.forgetDue() // what was due before has been another relay's work since
+	}
+	if afterCrash {
+		p.slowStart.begin()
+	}
+	p.floors.gained()
+	p.readAgain(time.Now())
+}
+
+func (p *pump) lanesLost(lanes Lanes) {
+	p.changes.loseLanes(lanes)
+	p.heldKeys.loseLanes(lanes)
+	p.buffer.dropLanes(lanes)
+}
+
+func (p *pump) leaseLost() {
+	p.lanesLost(AllLanes)
+	p.settler.leaseLost()
+	p.changes.note()
+}
+
+func (p *pump) idleLanes(lanes Lanes) Lanes { return p.buffer.idleLanes(lanes) }
+
+func (p *pump) renewal(now time.Time) (lines []string, ok bool) {
+	if p.dispatcher.overdue(now) {
+		return nil, false
+	}
+	return withRead(p.breaker.unreachable(now), p.tailer.state()), true
+}
