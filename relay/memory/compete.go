@@ -13,11 +13,15 @@ import (
 func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (int, error) {
 	claimed, err := call(ctx, s, "Compete", func() ([]*record, error) {
 		var out []*record
+		room := relay.ClaimBytes(ctx)
 		for _, r := range s.tables.rows {
 			due := r.ready() || r.held != "" && !r.waits(time.Now()) || r.scheduled() && !r.Available.After(time.Now())
 			if len(out) < limit && due && !r.claimed && !slices.Contains(without, r.Topic) {
 				r.claimed = true
 				out = append(out, r)
+				if room -= int64(len(r.Payload)); room <= 0 {
+					break
+				}
 			}
 		}
 		return out, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -86,8 +87,33 @@ func (c *claim) read(ctx context.Context, tx *sql.Tx) error {
 	if err != nil {
 		return err
 	}
-	c.rows, err = c.load(ctx, tx, rows, 64<<20)
+	c.rows, err = c.loadClaimed(ctx, tx, rows)
 	return err
+}
+
+// loadClaimed reads the missing payloads and returns the rows up to the one with which the
+// payloads reach [relay.ClaimBytes]. Without that bound, a claim loads at most 64 MiB.
+func (c *claim) loadClaimed(ctx context.Context, tx *sql.Tx, rows []found) ([]found, error) {
+	room := relay.ClaimBytes(ctx)
+	if room == math.MaxInt64 {
+		return c.load(ctx, tx, rows, 64<<20)
+	}
+	// slices.Delete clears the dropped rows, which frees the payloads that came with them.
+	for i := range rows {
+		if rows[i].size > 0 {
+			gone, err := c.loadNext(ctx, tx, rows[i:], room)
+			if err != nil {
+				return nil, err
+			}
+			if gone {
+				return slices.Delete(rows, i, len(rows)), nil
+			}
+		}
+		if room -= int64(len(rows[i].Payload)); room <= 0 {
+			return slices.Delete(rows, i+1, len(rows)), nil
+		}
+	}
+	return rows, nil
 }
 
 func (c *claim) events() []relay.Row {

@@ -37,23 +37,20 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 
 // claimRows locks due rows: retries, then scheduled ones, then of each topic an equal
 // share of the fresh ones.
-func (s *Store) claimRows(ctx context.Context, c *conn, limit int, without []string) (rows []relay.Row, err error) {
+func (s *Store) claimRows(ctx context.Context, c *conn, limit int, without []string) ([]relay.Row, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.StatementTimeout)
 	defer cancel()
 	limit = max(limit, 1)
-	var d decoder
-	take := func(v row) error {
-		rows = append(rows, relay.Row{})
-		return d.row(v, &rows[len(rows)-1])
-	}
+	claimed := claimedRows{room: relay.ClaimBytes(ctx)}
+	take := claimed.take
 	idle := max(int((2 * s.cfg.PublishTimeout).Seconds()), 1)
 	begin := fmt.Sprintf("SET SESSION wait_timeout = %d;\n", idle) + beginWrite
 	if err := c.query(ctx, begin+bind(s.sql.claimRetries, bytesList(without), limit), take); err != nil {
 		return nil, err
 	}
 	var topics []string
-	scheduled := bind(s.sql.claimScheduled, bytesList(without), limit-len(rows))
-	err = c.query(ctx, scheduled+";"+bind(s.sql.topics, bytesValue(""), maxTopics), take, func(v row) error {
+	scheduled := bind(s.sql.claimScheduled, bytesList(without), limit-claimed.locked)
+	err := c.query(ctx, scheduled+";"+bind(s.sql.topics, bytesValue(""), maxTopics), take, func(v row) error {
 		topics = append(topics, text(v[0]))
 		return nil
 	})
@@ -62,7 +59,7 @@ func (s *Store) claimRows(ctx context.Context, c *conn, limit int, without []str
 	}
 	topics = slices.DeleteFunc(topics, func(t string) bool { return slices.Contains(without, t) })
 	rand.Shuffle(len(topics), func(i, j int) { topics[i], topics[j] = topics[j], topics[i] })
-	if left := limit - len(rows); left > 0 && len(topics) > 0 {
+	if left := limit - claimed.locked; left > 0 && len(topics) > 0 {
 		topics = topics[:min(left, len(topics))]
 		statements, readers := make([]string, len(topics)), make([]func(row) error, len(topics))
 		for i, topic := range topics {
@@ -72,8 +69,46 @@ func (s *Store) claimRows(ctx context.Context, c *conn, limit int, without []str
 			return nil, err
 		}
 	}
-	slices.SortFunc(rows, func(a, b relay.Row) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
-	return rows, nil
+	return claimed.oldest(), nil
+}
+
+// claimedRows collects the rows of a claim, which do not arrive in id order. It keeps the
+// oldest rows up to [relay.ClaimBytes]. The other rows stay locked, but unchanged, until
+// the claim ends.
+type claimedRows struct {
+	decoder decoder
+	rows    []relay.Row // sorted by id while room <= 0
+	room    int64       // the bound minus the size of the payloads in rows
+	locked  int         // counts the dropped rows too
+}
+
+func (c *claimedRows) take(v row) error {
+	c.locked++
+	if n := len(c.rows); n > 0 && c.room <= 0 && integer(v[0]) > c.rows[n-1].ID.Int() {
+		return nil
+	}
+	var r relay.Row
+	if err := c.decoder.row(v, &r); err != nil {
+		return err
+	}
+	c.rows = append(c.rows, r)
+	if c.room -= int64(len(r.Payload)); c.room <= 0 {
+		c.oldest()
+	}
+	return nil
+}
+
+// oldest sorts the rows, drops those after the row that reaches the bound, and returns the rest.
+func (c *claimedRows) oldest() []relay.Row {
+	slices.SortFunc(c.rows, func(a, b relay.Row) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
+	for last := len(c.rows) - 1; last > 0; last-- {
+		size := int64(len(c.rows[last].Payload))
+		if c.room+size > 0 {
+			break
+		}
+		c.rows, c.room = slices.Delete(c.rows, last, last+1), c.room+size
+	}
+	return c.rows
 }
 
 // publishClaimed bounds publish in time.

@@ -32,13 +32,20 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 	}, settleSettings...)
 	var rows []relay.Row
 	var d decoder
+	room := relay.ClaimBytes(ctx)
 	claim := statement{
 		sql:    s.sql.compete,
 		params: []param{int4Param(int32(min(max(limit, 1), 1<<20))), texts(without)},
 		fields: eventFields(0),
 		row: func(v [][]byte) error {
+			if len(rows) > 0 && room <= 0 {
+				return nil // The row stays locked, but unchanged, until the claim ends.
+			}
 			rows = append(rows, relay.Row{})
-			return d.row(v, &rows[len(rows)-1])
+			r := &rows[len(rows)-1]
+			err := d.row(v, r)
+			room -= int64(len(r.Payload))
+			return err
 		},
 	}
 	bound, cancel := context.WithTimeout(ctx, s.cfg.StatementTimeout+5*time.Second)

@@ -93,7 +93,7 @@ func (s *Store) claim(ctx context.Context, limit int, without []string) (claim, 
 			if err != nil {
 				return err
 			}
-			c.rows, err = collect(ctx, tx, s.sql(selectClaim), []any{intList(candidates), ms, far}, scanHeld)
+			c.rows, err = s.readClaim(ctx, tx, candidates, ms, far)
 			if err != nil || len(c.rows) == 0 {
 				return err
 			}
@@ -110,6 +110,29 @@ func (s *Store) claim(ctx context.Context, limit int, without []string) (claim, 
 		}
 	}
 	return claim{}, nil
+}
+
+// readClaim reads the candidates that are still claimable, in order, up to the row with
+// which their payloads reach [relay.ClaimBytes].
+func (s *Store) readClaim(ctx context.Context, tx transaction, candidates []int64, ms, far int64) ([]heldRow, error) {
+	rows, err := tx.QueryContext(ctx, s.sql(selectClaim), intList(candidates), ms, far)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close() //nolint:errcheck // rows.Err reports the error
+	var claimed []heldRow
+	room := relay.ClaimBytes(ctx)
+	for rows.Next() {
+		h, err := scanHeld(rows)
+		if err != nil {
+			return nil, err
+		}
+		claimed = append(claimed, h)
+		if room -= int64(len(h.Payload)); room <= 0 {
+			break
+		}
+	}
+	return claimed, rows.Err()
 }
 
 // clock returns now, and the time from which on a retry counts as due because

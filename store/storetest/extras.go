@@ -42,6 +42,7 @@ var competeCases = []testcase{
 			t.Errorf("pending %d, delivered %d", len(x.Pending), len(x.Delivered))
 		}
 	}},
+	{"it stops after the row whose payload reaches ClaimBytes", claimStopsAtBytes},
 	{"nothing due is nothing claimed", func(t *testing.T, d *desk) {
 		c := d.claimer(t)
 		r := event("t", "k", 1)
