@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -59,15 +60,12 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	if err == nil {
 		return errs
 	}
-	failed := map[string]bool{}
-	for i := n; i < len(errs); i++ {
-		errs[i] = err
-		if key := events[i].Key; n > 0 && key != "" {
-			if failed[key] {
-				errs[i] = relay.ErrHeld
-			}
-			failed[key] = true
-		}
+	if n == 0 {
+		return keychain.FailAll(errs, err)
+	}
+	chains, heads := keychain.New(events[n:])
+	for _, i := range heads {
+		chains.Fail(errs[n:], i, err)
 	}
 	return errs
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -63,9 +64,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	}
 	c := &call{b: b, events: events, errs: errs}
 	if err := c.run(ctx); err != nil {
-		for i := range errs {
-			errs[i] = err
-		}
+		return keychain.FailAll(errs, err)
 	}
 	return errs
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -55,19 +56,12 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	}
 	l, err := b.connect(ctx)
 	if err != nil {
-		for i := range errs {
-			errs[i] = err
-		}
-		return errs
+		return keychain.FailAll(errs, err)
 	}
 	defer l.socket.cutAfter(ctx)()
 
-	c := newCall(events, errs)
-	var workers sync.WaitGroup
-	for range c.workers(l) {
-		workers.Go(func() { c.work(ctx, b, l) })
-	}
-	workers.Wait()
+	chains, heads := keychain.New(events)
+	chains.Send(heads, l.workers(events), errs, func(i int32) error { return b.send(ctx, l, &events[i]) })
 	return errs
 }
 

@@ -2,7 +2,6 @@ package mqtt
 
 import (
 	"context"
-	"sync/atomic"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -17,68 +16,16 @@ const (
 	maxOnWay = 4 << 20
 )
 
-// call is the state of one Publish. Its workers take one key after the other.
-type call struct {
-	events []relay.Event
-	errs   []error
-	// heads are the events that wait for no other, in slice order; next is the
-	// index of the next event of the same key, or -1.
-	heads, next []int32
-	taken       atomic.Int64 // of heads
-}
-
-func newCall(events []relay.Event, errs []error) *call {
-	c := &call{events: events, errs: errs, heads: make([]int32, 0, len(events)), next: make([]int32, len(events))}
-	last := make(map[string]int32, len(events))
+// workers returns how many keys of a batch may be published at once.
+func (l *link) workers(events []relay.Event) int {
+	n, bytes := l.window, 0
 	for i := range events {
-		c.next[i] = -1
-		if key := events[i].Key; key != "" {
-			before, ok := last[key]
-			last[key] = int32(i)
-			if ok {
-				c.next[before] = int32(i)
-				continue
-			}
-		}
-		c.heads = append(c.heads, int32(i))
-	}
-	return c
-}
-
-// workers is how many keys are published side by side.
-func (c *call) workers(l *link) int {
-	n, bytes := min(len(c.heads), l.window), 0
-	for i := range c.events {
-		bytes += len(c.events[i].Payload)
+		bytes += len(events[i].Payload)
 	}
 	if bytes > maxOnWay {
-		n = min(n, maxOnWay/(bytes/len(c.events)))
+		n = min(n, maxOnWay/(bytes/len(events)))
 	}
 	return max(n, 1)
-}
-
-// work publishes key after key. Only the worker that took a key writes the
-// results of its events.
-func (c *call) work(ctx context.Context, b *Broker, l *link) {
-	for {
-		n := c.taken.Add(1) - 1
-		if n >= int64(len(c.heads)) {
-			return
-		}
-		for i := c.heads[n]; i >= 0; i = c.next[i] {
-			if c.errs[i] = b.send(ctx, l, &c.events[i]); c.errs[i] != nil {
-				c.hold(c.next[i])
-				break
-			}
-		}
-	}
-}
-
-// hold decides the rest of a key behind a failed event.
-func (c *call) hold(i int32) {
-	for ; i >= 0; i = c.next[i] {
-		c.errs[i] = relay.ErrHeld
-	}
 }
 
 // send publishes one event and waits for its answer.

@@ -67,7 +67,7 @@ func (a *acks) end(c *call, b *Broker, cause error) {
 // cutOff decides what is left of one key. The first undecided event is the one
 // that was on its way, or would have been the next to send.
 func (a *acks) cutOff(c *call, b *Broker, i int32, cause error) {
-	for ; i >= 0; i = c.next[i] {
+	for ; i >= 0; i = c.chains.Next(i) {
 		switch c.state[i].Swap(decided) {
 		case decided:
 			continue

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -17,8 +18,7 @@ type call struct {
 	events []relay.Event
 	errs   []error
 	state  []atomic.Uint32
-	// next is the index of the next event of the same key, or -1.
-	next []int32
+	chains keychain.Chains
 	// heads are the events that wait for no other, in slice order.
 	heads []int32
 
@@ -39,25 +39,10 @@ func newCall(events []relay.Event, errs []error) *call {
 		events: events,
 		errs:   errs,
 		state:  make([]atomic.Uint32, len(events)),
-		next:   make([]int32, len(events)),
-		heads:  make([]int32, 0, len(events)),
 		left:   len(events),
 		done:   make(chan struct{}),
 	}
-	last := make(map[string]int32, len(events))
-	for i := range events {
-		c.next[i] = -1
-		key := events[i].Key
-		if key != "" {
-			before, ok := last[key]
-			last[key] = int32(i)
-			if ok {
-				c.next[before] = int32(i)
-				continue
-			}
-		}
-		c.heads = append(c.heads, int32(i))
-	}
+	c.chains, c.heads = keychain.New(events)
 	return c
 }
 
@@ -102,7 +87,7 @@ func (c *call) decide(i int32, err error) (follow int32) {
 	}
 	c.settle(i, err)
 	if err == nil {
-		return c.next[i]
+		return c.chains.Next(i)
 	}
 	c.hold(i)
 	return -1
@@ -110,7 +95,7 @@ func (c *call) decide(i int32, err error) (follow int32) {
 
 // hold decides the rest of a key behind a failed event.
 func (c *call) hold(i int32) {
-	for i = c.next[i]; i >= 0; i = c.next[i] {
+	for i = c.chains.Next(i); i >= 0; i = c.chains.Next(i) {
 		if c.state[i].Swap(decided) != decided {
 			c.settle(i, relay.ErrHeld)
 		}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -53,23 +53,10 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	defer cancel()
 	l, err := b.connect(ctx)
 	if err != nil {
-		for i := range errs {
-			errs[i] = err
-		}
-		return errs
+		return keychain.FailAll(errs, err)
 	}
 	c := &call{b: b, link: l, events: events, errs: errs}
-	runs := c.runs()
-	var next atomic.Int64
-	var workers sync.WaitGroup
-	for range min(cap(b.slots), len(runs)) {
-		workers.Go(func() {
-			for r := next.Add(1) - 1; r < int64(len(runs)); r = next.Add(1) - 1 {
-				c.deliver(ctx, runs[r])
-			}
-		})
-	}
-	workers.Wait()
+	keychain.Each(c.runs(), cap(b.slots), func(r run) { c.deliver(ctx, r) })
 	c.shareOutage()
 	b.release(l, c.unanswered.Load())
 	return errs

@@ -8,6 +8,7 @@ import (
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -40,20 +41,21 @@ type run struct {
 // runs puts each key's events into a run, and those without a key into several.
 func (c *call) runs() []run {
 	var runs []run
-	at := map[string]int{}
-	for i := range c.events {
-		e := &c.events[i]
-		where := "key " + e.Key
-		if e.Key == "" {
-			where = "topic " + e.Destination
-		}
-		r, known := at[where]
-		if !known || e.Key == "" && len(runs[r].events) == maxMessages {
+	keyless := map[string]int{} // the last run of each destination
+	chains, heads := keychain.New(c.events)
+	for _, head := range heads {
+		e := &c.events[head]
+		r, known := keyless[e.Destination]
+		if e.Key != "" || !known || len(runs[r].events) == maxMessages {
 			r = len(runs)
-			at[where] = r
 			runs = append(runs, run{keyed: e.Key != ""})
 		}
-		runs[r].events = append(runs[r].events, i)
+		if e.Key == "" {
+			keyless[e.Destination] = r
+		}
+		for i := head; i >= 0; i = chains.Next(i) {
+			runs[r].events = append(runs[r].events, int(i))
+		}
 	}
 	return runs
 }

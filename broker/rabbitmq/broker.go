@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -59,10 +60,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	}
 	l, err := b.connect(ctx)
 	if err != nil {
-		for i := range errs {
-			errs[i] = err
-		}
-		return errs
+		return keychain.FailAll(errs, err)
 	}
 	defer l.wire.cutAfter(ctx)()
 

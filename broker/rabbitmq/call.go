@@ -5,6 +5,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -14,8 +15,7 @@ type call struct {
 	l      *link
 	events []relay.Event
 	errs   []error
-	// next is the index of the next event of the same key, or -1.
-	next []int32
+	chains keychain.Chains
 	// ready are the events that wait for no other, in the order in which they
 	// came to be so. Each key has at most one here or on its way.
 	ready []int32
@@ -27,40 +27,21 @@ type call struct {
 func newCall(b *Broker, l *link, events []relay.Event, errs []error) *call {
 	c := &call{
 		b: b, l: l, events: events, errs: errs,
-		next:  make([]int32, len(events)),
-		ready: make([]int32, 0, len(events)),
-		msg:   amqp.Publishing{DeliveryMode: amqp.Persistent, Headers: make(amqp.Table, 16)},
+		msg: amqp.Publishing{DeliveryMode: amqp.Persistent, Headers: make(amqp.Table, 16)},
 	}
-	last := make(map[string]int32, len(events))
-	for i := range events {
-		c.next[i] = -1
-		if key := events[i].Key; key != "" {
-			before, ok := last[key]
-			last[key] = int32(i)
-			if ok {
-				c.next[before] = int32(i)
-				continue
-			}
-		}
-		c.ready = append(c.ready, int32(i))
-	}
+	c.chains, c.ready = keychain.New(events)
 	return c
 }
 
 // accept lets the next event of the key follow.
 func (c *call) accept(i int32) {
-	if next := c.next[i]; next >= 0 {
+	if next := c.chains.Next(i); next >= 0 {
 		c.ready = append(c.ready, next)
 	}
 }
 
 // fail decides an event and the rest of its key.
-func (c *call) fail(i int32, err error) {
-	c.errs[i] = err
-	for i = c.next[i]; i >= 0; i = c.next[i] {
-		c.errs[i] = relay.ErrHeld
-	}
-}
+func (c *call) fail(i int32, err error) { c.chains.Fail(c.errs, i, err) }
 
 // turn sends what is ready for one exchange, and what becomes ready for it, until
 // all of it has an answer. Nearly every call is one turn. One that mixes exchanges

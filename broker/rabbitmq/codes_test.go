@@ -6,6 +6,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/postrider/postrider/broker/internal/errclass"
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -45,7 +46,8 @@ func TestErrorCodes(t *testing.T) {
 		why := &amqp.Error{Code: c.code, Reason: c.reason, Server: true, Recover: c.soft}
 		for inFlight, want := range map[int]errclass.Class{1: c.alone, 2: c.shared} {
 			events := []relay.Event{{Payload: make([]byte, 10)}, {}}[:inFlight]
-			turn := turn{call: &call{l: new(link), events: events, errs: make([]error, inFlight), next: []int32{-1, -1}}}
+			chains, _ := keychain.New(events)
+			turn := turn{call: &call{l: new(link), events: events, errs: make([]error, inFlight), chains: chains}}
 			for i := range events {
 				turn.flying = append(turn.flying, flight{int32(i), new(amqp.DeferredConfirmation)})
 			}

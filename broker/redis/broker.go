@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -49,19 +50,16 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	}
 	home, err := b.findHome(ctx)
 	if err != nil {
-		for i := range errs {
-			errs[i] = err
-		}
-		return errs
+		return keychain.FailAll(errs, err)
 	}
 
-	c := newCall(events, errs)
-	c.home = home
+	c := &call{events: events, errs: errs, home: home}
+	c.chains, c.turn = keychain.New(events)
 	for len(c.turn) > 0 && ctx.Err() == nil && !b.links.closed() {
 		b.takeTurn(ctx, c)
 	}
 	for _, i := range c.turn {
-		c.decide(i, b.gaveUp(ctx, &events[i], "not sent"))
+		c.chains.Fail(errs, i, b.gaveUp(ctx, &events[i], "not sent"))
 	}
 	return errs
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -14,32 +15,13 @@ import (
 type call struct {
 	events []relay.Event
 	errs   []error
-	// next is the index of the next event of the same key, or -1.
-	next []int32
+	chains keychain.Chains
 	// turn are the events that wait for no other: the first undecided of each key.
 	turn []int32
 	// sentOn are the events that a cluster has sent to another node.
 	sentOn map[int32]redirect
 	// home is the master, or the node that knows where a cluster's streams are.
 	home string
-}
-
-func newCall(events []relay.Event, errs []error) *call {
-	c := &call{events: events, errs: errs, next: make([]int32, len(events)), turn: make([]int32, 0, len(events))}
-	last := make(map[string]int32, len(events))
-	for i := range events {
-		c.next[i] = -1
-		if key := events[i].Key; key != "" {
-			before, ok := last[key]
-			last[key] = int32(i)
-			if ok {
-				c.next[before] = int32(i)
-				continue
-			}
-		}
-		c.turn = append(c.turn, int32(i))
-	}
-	return c
 }
 
 // batch is what one node gets in a turn. errs are its answers, in the order of
@@ -72,7 +54,9 @@ func (b *Broker) takeTurn(ctx context.Context, c *call) {
 					continue
 				}
 			}
-			if next := c.decide(i, err); next >= 0 {
+			if err != nil {
+				c.chains.Fail(c.errs, i, err)
+			} else if next := c.chains.Next(i); next >= 0 {
 				c.turn = append(c.turn, next)
 			}
 		}
@@ -97,16 +81,4 @@ func (b *Broker) split(c *call) []*batch {
 		to.events = append(to.events, i)
 	}
 	return batches
-}
-
-// decide records an event's outcome and returns the event that may follow, or -1.
-func (c *call) decide(i int32, err error) (next int32) {
-	c.errs[i] = err
-	if err == nil {
-		return c.next[i]
-	}
-	for i = c.next[i]; i >= 0; i = c.next[i] {
-		c.errs[i] = relay.ErrHeld
-	}
-	return -1
 }

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -61,53 +61,11 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	ctx, cancel := b.untilClosed(ctx)
 	defer cancel()
 	if err := b.connect(ctx); err != nil {
-		for i := range errs {
-			errs[i] = err
-		}
-		return errs
+		return keychain.FailAll(errs, err)
 	}
-	keys := byKey(events)
-	var next atomic.Int64
-	var workers sync.WaitGroup
-	for range min(b.db.Stats().MaxOpenConnections, len(keys)) {
-		workers.Go(func() {
-			for k := next.Add(1) - 1; k < int64(len(keys)); k = next.Add(1) - 1 {
-				b.deliver(ctx, events, keys[k], errs)
-			}
-		})
-	}
-	workers.Wait()
+	chains, heads := keychain.New(events)
+	chains.Send(heads, b.db.Stats().MaxOpenConnections, errs, func(i int32) error { return b.apply(ctx, &events[i]) })
 	return errs
-}
-
-// byKey returns the indices of each key's events, in slice order.
-func byKey(events []relay.Event) [][]int {
-	keys := make([][]int, 0, len(events))
-	at := make(map[string]int, len(events))
-	for i := range events {
-		key := events[i].Key
-		k, known := at[key]
-		if !known || key == "" {
-			at[key] = len(keys)
-			keys = append(keys, []int{i})
-			continue
-		}
-		keys[k] = append(keys[k], i)
-	}
-	return keys
-}
-
-// deliver applies the events of one key, up to the first that fails.
-func (b *Broker) deliver(ctx context.Context, events []relay.Event, key []int, errs []error) {
-	for n, i := range key {
-		if errs[i] = b.apply(ctx, &events[i]); errs[i] == nil {
-			continue
-		}
-		for _, later := range key[n+1:] {
-			errs[later] = relay.ErrHeld
-		}
-		return
-	}
 }
 
 func (b *Broker) apply(ctx context.Context, e *relay.Event) error {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -68,10 +69,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 		err = relay.Unavailable(errClosed)
 	}
 	if err != nil {
-		for i := range errs {
-			errs[i] = err
-		}
-		return errs
+		return keychain.FailAll(errs, err)
 	}
 	c := &call{Broker: b, access: a, events: events, errs: errs}
 	c.run(ctx)

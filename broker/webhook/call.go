@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -15,8 +16,7 @@ type call struct {
 	*access
 	events []relay.Event
 	errs   []error
-	// next is the index of the next event of the same key, or -1.
-	next []int32
+	chains keychain.Chains
 
 	mu sync.Mutex
 	// down are the URLs that became unavailable in this call. They get no further
@@ -27,58 +27,20 @@ type call struct {
 // run sends the events. The next one of a key follows after the 2xx of the one
 // before; keys run side by side.
 func (c *call) run(ctx context.Context) {
-	heads := c.chain()
-	queue := make(chan int32)
-	var workers sync.WaitGroup
-	for range min(len(heads), max(c.Broker.cfg.Concurrency/callsPerURL/2, 1)) {
-		workers.Go(func() {
-			for i := range queue {
-				c.sendKey(ctx, i)
-			}
-		})
-	}
-	for _, i := range heads {
-		queue <- i
-	}
-	close(queue)
-	workers.Wait()
+	var heads []int32
+	c.chains, heads = keychain.New(c.events)
+	c.chains.Send(heads, max(c.Broker.cfg.Concurrency/callsPerURL/2, 1), c.errs, func(i int32) error {
+		e := &c.events[i]
+		if err := c.send(ctx, e); err != nil {
+			return fmt.Errorf("publish to webhook, topic %q: %w", e.Topic, err)
+		}
+		return nil
+	})
 	c.agree()
 }
 
 // callsPerURL is how many calls a relay makes at once to what fails as one.
 const callsPerURL = 2
-
-// chain links the events of each key and returns the first ones.
-func (c *call) chain() (heads []int32) {
-	c.next = make([]int32, len(c.events))
-	last := make(map[string]int32, len(c.events))
-	for i := range c.events {
-		c.next[i] = -1
-		if key := c.events[i].Key; key != "" {
-			before, ok := last[key]
-			last[key] = int32(i)
-			if ok {
-				c.next[before] = int32(i)
-				continue
-			}
-		}
-		heads = append(heads, int32(i))
-	}
-	return heads
-}
-
-func (c *call) sendKey(ctx context.Context, i int32) {
-	for ; i >= 0; i = c.next[i] {
-		e := &c.events[i]
-		if err := c.send(ctx, e); err != nil {
-			c.errs[i] = fmt.Errorf("publish to webhook, topic %q: %w", e.Topic, err)
-			for i = c.next[i]; i >= 0; i = c.next[i] {
-				c.errs[i] = relay.ErrHeld
-			}
-			return
-		}
-	}
-}
 
 // send posts one event, unless its URL is known to be down.
 func (c *call) send(ctx context.Context, e *relay.Event) error {
@@ -118,7 +80,7 @@ func (c *call) agree() {
 		}
 	}
 	for i, err := range c.errs {
-		if next := c.next[i]; next >= 0 {
+		if next := c.chains.Next(int32(i)); next >= 0 {
 			c.errs[next] = err
 		}
 	}

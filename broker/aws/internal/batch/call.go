@@ -3,6 +3,7 @@ package batch
 import (
 	"errors"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -10,12 +11,9 @@ import (
 type call struct {
 	events []relay.Event
 	errs   []error
-	// next is the index of the next event of the same key, or -1.
-	next []int32
+	chains keychain.Chains
 	// ready are events that wait for no other, in the order in which they became so.
 	ready []int32
-	// decided: errs has the event's result.
-	decided []bool
 	// alone are events to send in a request of their own.
 	alone map[int32]bool
 	// stop is why nothing more is sent: the destination is unavailable.
@@ -28,27 +26,12 @@ type call struct {
 
 func newCall(events []relay.Event, wrap func(*relay.Event, error) error) *call {
 	c := &call{
-		wrap:    wrap,
-		events:  events,
-		errs:    make([]error, len(events)),
-		next:    make([]int32, len(events)),
-		ready:   make([]int32, 0, len(events)),
-		decided: make([]bool, len(events)),
-		alone:   map[int32]bool{},
+		wrap:   wrap,
+		events: events,
+		errs:   make([]error, len(events)),
+		alone:  map[int32]bool{},
 	}
-	last := make(map[string]int32, len(events))
-	for i := range events {
-		c.next[i] = -1
-		if key := events[i].Key; key != "" {
-			before, ok := last[key]
-			last[key] = int32(i)
-			if ok {
-				c.next[before] = int32(i)
-				continue
-			}
-		}
-		c.ready = append(c.ready, int32(i))
-	}
+	c.chains, c.ready = keychain.New(events)
 	return c
 }
 
@@ -80,25 +63,17 @@ func (c *call) take(a answer) {
 // decide records the result of an event, and with a failure that of all later ones
 // of its key.
 func (c *call) decide(i int32, err error) {
-	c.errs[i], c.decided[i] = err, true
-	next := c.next[i]
-	if err == nil {
-		if next >= 0 {
-			c.ready = append(c.ready, next)
-		}
-		return
-	}
-	for ; next >= 0; next = c.next[next] {
-		c.errs[next], c.decided[next] = relay.ErrHeld, true
+	if err != nil {
+		c.chains.Fail(c.errs, i, err)
+	} else if next := c.chains.Next(i); next >= 0 {
+		c.ready = append(c.ready, next)
 	}
 }
 
 // finish decides what was not sent, and why.
 func (c *call) finish(cause error) {
 	for _, i := range c.ready {
-		if !c.decided[i] {
-			c.decide(i, c.wrap(&c.events[i], cause))
-		}
+		c.decide(i, c.wrap(&c.events[i], cause))
 	}
 	if c.stop == nil || c.heard {
 		return
