@@ -10,6 +10,8 @@ import (
 	"os"
 
 	"github.com/twmb/franz-go/pkg/sasl/aws"
+
+	"github.com/postrider/postrider/internal/input"
 )
 
 // AWSCredentials sign the login of AWS_MSK_IAM.
@@ -62,7 +64,7 @@ func awsKeys(ctx context.Context) (aws.Auth, error) {
 	}
 	token := os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN")
 	if file := os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"); file != "" {
-		if token, err = readSecret(file); err != nil {
+		if token, err = input.ReadSecret(file); err != nil {
 			return aws.Auth{}, fmt.Errorf("aws: %w", err)
 		}
 	}

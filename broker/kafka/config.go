@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/postrider/postrider/broker/internal/options"
+	"github.com/postrider/postrider/internal/endpoint"
 )
 
 // Config is how to reach a cluster and what to expect of it. The zero value of each
@@ -119,15 +120,8 @@ func (c Config) validate() error {
 			bad("%s %q: not one of %s", option, value, strings.Join(known, ", "))
 		}
 	}
-	switch {
-	case c.URL == "" && c.URLFile == "":
-		bad("url: missing")
-	case c.URL != "" && c.URLFile != "":
-		bad("url and url_file: only one of them")
-	case c.URL != "":
-		if _, err := parseURL(c.URL); err != nil {
-			errs = append(errs, fmt.Errorf("kafka broker: %w", err))
-		}
+	if err := endpoint.CheckURL(c.URL, c.URLFile, parseURL); err != nil {
+		bad("%w", err)
 	}
 	if c.SASL != "" {
 		oneOf("sasl", strings.ToUpper(c.SASL), slices.Sorted(maps.Keys(logins)))
@@ -137,8 +131,8 @@ func (c Config) validate() error {
 	}
 	oneOf("partitioner", c.Partitioner, slices.Sorted(maps.Keys(partitioners)))
 	oneOf("compression", c.Compression, slices.Sorted(maps.Keys(codecs)))
-	if (c.TLS.CertFile == "") != (c.TLS.KeyFile == "") {
-		bad("tls: cert_file and key_file need each other")
+	if err := c.TLS.files().Check(); err != nil {
+		bad("%w", err)
 	}
 	if c.BatchBytes < 0 || c.ConnectTimeout < 0 || c.Topic.Partitions < -1 || c.Topic.ReplicationFactor < -1 {
 		bad("negative number or duration")

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
+
+	"github.com/postrider/postrider/internal/input"
 )
 
 const oauthBearer = "OAUTHBEARER"
@@ -34,7 +36,7 @@ func (c *Config) oauth(ctx context.Context) (oauth.Auth, error) {
 
 func (c *Config) token(ctx context.Context) (string, error) {
 	if c.Token == nil {
-		return readSecret(c.TokenFile)
+		return input.ReadSecret(c.TokenFile)
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.ConnectTimeout) // the client's context has no deadline
 	defer cancel()

@@ -3,12 +3,8 @@ package kafka
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
-	"fmt"
 	"net"
-	"net/url"
-	"os"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -17,8 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/postrider/postrider/internal/connstr"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/endpoint"
 )
 
 // address is a parsed URL.
@@ -27,50 +22,22 @@ type address struct {
 	user, password string
 }
 
+var urlForm = endpoint.Form{Ports: map[string]string{"kafka": "9092"}}
+
 var errURL = errors.New("url: not of the form kafka://[user:password@]host[:port][,host…]")
 
 // parseURL never repeats the URL in an error: it may hold a password.
 func parseURL(raw string) (address, error) {
-	var a address
-	rest, ok := strings.CutPrefix(strings.TrimSpace(raw), "kafka://")
+	u, ok := urlForm.Parse(raw)
 	if !ok {
-		return a, errURL
+		return address{}, errURL
 	}
-	if at := strings.LastIndexByte(rest, '@'); at >= 0 {
-		u, err := url.Parse("kafka://" + rest[:at] + "@host")
-		if err != nil || u.User == nil {
-			return a, errURL
-		}
-		a.user = u.User.Username()
-		a.password, _ = u.User.Password()
-		rest = rest[at+1:]
-	}
-	for host := range strings.SplitSeq(rest, ",") {
-		u, err := url.Parse("kafka://" + strings.TrimSpace(host))
-		if err != nil || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" {
-			return a, errURL
-		}
-		port := u.Port()
-		if port == "" {
-			port = "9092"
-		}
-		a.servers = append(a.servers, net.JoinHostPort(u.Hostname(), port))
-	}
-	return a, nil
+	password, _ := u.User.Password()
+	return address{servers: u.Hosts, user: u.User.Username(), password: password}, nil
 }
 
 // address reads the URL, from its file if there is one.
-func (c *Config) address() (address, error) {
-	if c.URLFile == "" {
-		return parseURL(c.URL)
-	}
-	raw, err := connstr.ReadBroker(c.URLFile)
-	if err != nil {
-		return address{}, fmt.Errorf("url_file: %w", err)
-	}
-	base, _, _ := strings.Cut(raw, "?")
-	return parseURL(base)
-}
+func (c *Config) address() (address, error) { return endpoint.LoadURL(c.URL, c.URLFile, parseURL) }
 
 // logins are the mechanisms by name. Each asks for what it needs at every login, so
 // that a rotated secret is used by the next connection.
@@ -105,6 +72,10 @@ func (c *Config) login(a address) sasl.Mechanism {
 	return nil
 }
 
+func (t TLS) files() endpoint.TLS {
+	return endpoint.TLS{CAFile: t.CAFile, CertFile: t.CertFile, KeyFile: t.KeyFile}
+}
+
 func (c *Config) secure() bool { return c.TLS != TLS{} }
 
 func (c *Config) handshake(ctx context.Context, conn net.Conn, address string) (net.Conn, error) {
@@ -112,26 +83,10 @@ func (c *Config) handshake(ctx context.Context, conn net.Conn, address string) (
 	if err != nil {
 		return nil, err
 	}
-	cfg := &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
-	if c.TLS.CertFile != "" {
-		pair, err := tls.LoadX509KeyPair(c.TLS.CertFile, c.TLS.KeyFile)
-		if err != nil {
-			return nil, fmt.Errorf("tls cert_file: %w", err)
-		}
-		cfg.Certificates = []tls.Certificate{pair}
-	}
-	if c.TLS.CAFile != "" {
-		pem, err := os.ReadFile(c.TLS.CAFile)
-		if err != nil {
-			return nil, fmt.Errorf("tls ca_file: %w", err)
-		}
-		cfg.RootCAs = x509.NewCertPool()
-		if !cfg.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("tls ca_file %s: no certificate in it", c.TLS.CAFile)
-		}
+	cfg, err := c.TLS.files().Config(host)
+	if err != nil {
+		return nil, err
 	}
 	safe := tls.Client(conn, cfg)
 	return safe, safe.HandshakeContext(ctx)
 }
-
-func readSecret(file string) (string, error) { return input.ReadSecret(file) }

@@ -12,6 +12,7 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 	"github.com/eclipse/paho.golang/paho/session/state"
 
+	"github.com/postrider/postrider/internal/endpoint"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -124,7 +125,8 @@ func (b *Broker) dialServer(life context.Context) (*link, error) {
 	raw := conn
 	context.AfterFunc(life, func() { _ = raw.Close() })
 	if addr.tls {
-		cfg, err := b.cfg.tls(addr.host)
+		name, _, _ := net.SplitHostPort(addr.host) // parseURL has joined them
+		cfg, err := endpoint.TLS(b.cfg.TLS).Config(name)
 		if err != nil {
 			return nil, err
 		}

@@ -2,17 +2,12 @@ package mqtt
 
 import (
 	"crypto/rand"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
-	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"strings"
 
-	"github.com/postrider/postrider/internal/connstr"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/endpoint"
 )
 
 // address is a parsed URL. User and password are kept apart from the rest, so
@@ -52,47 +47,11 @@ func parseURL(raw string) (address, error) {
 // address reads URL and password, from their files if there are any. It is called
 // for each new connection, so that a rotated secret needs no restart.
 func (c *Config) address() (address, error) {
-	raw := c.URL
-	if c.URLFile != "" {
-		text, err := connstr.ReadBroker(c.URLFile)
-		if err != nil {
-			return address{}, fmt.Errorf("url_file: %w", err)
-		}
-		raw, _, _ = strings.Cut(text, "?")
+	a, err := endpoint.LoadURL(c.URL, c.URLFile, parseURL)
+	if err == nil {
+		a.password, err = endpoint.Secret("password_file", c.PasswordFile, a.password)
 	}
-	a, err := parseURL(raw)
-	if err != nil || c.PasswordFile == "" {
-		return a, err
-	}
-	if a.password, err = readSecret(c.PasswordFile); err != nil {
-		return address{}, fmt.Errorf("password_file: %w", err)
-	}
-	return a, nil
+	return a, err
 }
-
-func (c *Config) tls(host string) (*tls.Config, error) {
-	name, _, _ := net.SplitHostPort(host) // which parseURL has joined
-	cfg := &tls.Config{ServerName: name, MinVersion: tls.VersionTLS12}
-	if c.TLS.CertFile != "" {
-		pair, err := tls.LoadX509KeyPair(c.TLS.CertFile, c.TLS.KeyFile)
-		if err != nil {
-			return nil, fmt.Errorf("tls cert_file: %w", err)
-		}
-		cfg.Certificates = []tls.Certificate{pair}
-	}
-	if c.TLS.CAFile != "" {
-		pem, err := os.ReadFile(c.TLS.CAFile)
-		if err != nil {
-			return nil, fmt.Errorf("tls ca_file: %w", err)
-		}
-		cfg.RootCAs = x509.NewCertPool()
-		if !cfg.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("tls ca_file %s: no certificate in it", c.TLS.CAFile)
-		}
-	}
-	return cfg, nil
-}
-
-func readSecret(file string) (string, error) { return input.ReadSecret(file) }
 
 func randomID() string { return strings.ToLower(rand.Text()[:13]) }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/internal/options"
+	"github.com/postrider/postrider/internal/endpoint"
 )
 
 // Config is how to reach a server and what to expect of it. The zero value of
@@ -95,15 +96,8 @@ func (c Config) withDefaults() Config {
 func (c Config) validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("nats broker: "+format, args...)) }
-	switch {
-	case c.URL == "" && c.URLFile == "":
-		bad("url: missing")
-	case c.URL != "" && c.URLFile != "":
-		bad("url and url_file: only one of them")
-	case c.URL != "":
-		if _, err := parseURL(c.URL); err != nil {
-			errs = append(errs, fmt.Errorf("nats broker: %w", err))
-		}
+	if err := endpoint.CheckURL(c.URL, c.URLFile, parseURL); err != nil {
+		bad("%w", err)
 	}
 	secrets := 0
 	for _, f := range []string{c.CredsFile, c.NkeyFile, c.TokenFile} {
@@ -114,8 +108,8 @@ func (c Config) validate() error {
 	if secrets > 1 {
 		bad("creds_file, nkey_file and token_file: only one of them")
 	}
-	if (c.TLS.CertFile == "") != (c.TLS.KeyFile == "") {
-		bad("tls: cert_file and key_file need each other")
+	if err := endpoint.TLS(c.TLS).Check(); err != nil {
+		bad("%w", err)
 	}
 	if c.MaxPending < 0 || c.ConnectTimeout < 0 || c.PingInterval < 0 || c.RetryHorizon < 0 ||
 		c.Stream.Replicas < 0 || c.Stream.DuplicateWindow < 0 || c.Stream.MaxAge < 0 {

@@ -1,17 +1,14 @@
 package nats
 
 import (
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"net/url"
-	"os"
 	"strings"
 
 	natsgo "github.com/nats-io/nats.go"
 
 	"github.com/postrider/postrider/internal/connstr"
+	"github.com/postrider/postrider/internal/endpoint"
 	"github.com/postrider/postrider/internal/input"
 )
 
@@ -22,6 +19,8 @@ type address struct {
 	user, password string
 	token          string
 }
+
+var urlForm = endpoint.Form{Ports: map[string]string{"nats": "", "tls": ""}}
 
 var errURL = errors.New("url: not of the form nats://[user:password@]host[:port][,host…]")
 
@@ -35,44 +34,23 @@ func parseURL(raw string) (address, error) {
 		}
 		raw = list.URL
 	}
-	scheme, rest, ok := strings.Cut(strings.TrimSpace(raw), "://")
-	if !ok || scheme != "nats" && scheme != "tls" {
+	u, ok := urlForm.Parse(raw)
+	if !ok {
 		return a, errURL
 	}
-	if at := strings.LastIndexByte(rest, '@'); at >= 0 {
-		u, err := url.Parse("nats://" + rest[:at] + "@host")
-		if err != nil || u.User == nil {
-			return a, errURL
-		}
-		if pw, ok := u.User.Password(); ok {
-			a.user, a.password = u.User.Username(), pw
-		} else {
-			a.token = u.User.Username()
-		}
-		rest = rest[at+1:]
+	if password, ok := u.User.Password(); ok {
+		a.user, a.password = u.User.Username(), password
+	} else {
+		a.token = u.User.Username()
 	}
-	for host := range strings.SplitSeq(rest, ",") {
-		u, err := url.Parse(scheme + "://" + strings.TrimSpace(host))
-		if err != nil || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" {
-			return a, errURL
-		}
-		a.servers = append(a.servers, scheme+"://"+u.Host)
+	for _, host := range u.Hosts {
+		a.servers = append(a.servers, u.Scheme+"://"+host)
 	}
 	return a, nil
 }
 
 // address reads the URL, from its file if there is one.
-func (c *Config) address() (address, error) {
-	if c.URLFile == "" {
-		return parseURL(c.URL)
-	}
-	raw, err := connstr.ReadBroker(c.URLFile)
-	if err != nil {
-		return address{}, fmt.Errorf("url_file: %w", err)
-	}
-	base, _, _ := strings.Cut(raw, "?")
-	return parseURL(base)
-}
+func (c *Config) address() (address, error) { return endpoint.LoadURL(c.URL, c.URLFile, parseURL) }
 
 // credentials are client options whose secrets are read at each connect, so that
 // a rotated secret is used by the next connection, without a restart. A seed's
@@ -90,7 +68,7 @@ func (c *Config) credentials(a address) ([]natsgo.Option, error) {
 		return []natsgo.Option{opt}, nil
 	case c.TokenFile != "":
 		return []natsgo.Option{natsgo.TokenHandler(func() string {
-			token, _ := readSecret(c.TokenFile) // without one the server says what is wrong
+			token, _ := input.ReadSecret(c.TokenFile) // without one the server says what is wrong
 			return token
 		})}, nil
 	case a.token != "":
@@ -116,31 +94,13 @@ func (c *Config) tls() []natsgo.Option {
 	var cert natsgo.TLSCertHandler
 	var roots natsgo.RootCAsHandler
 	if c.TLS.CertFile != "" {
-		cert = func() (tls.Certificate, error) {
-			pair, err := tls.LoadX509KeyPair(c.TLS.CertFile, c.TLS.KeyFile)
-			if err != nil {
-				return pair, fmt.Errorf("tls cert_file: %w", err)
-			}
-			return pair, nil
-		}
+		cert = endpoint.TLS(c.TLS).Certificate
 	}
 	if c.TLS.CAFile != "" {
-		roots = func() (*x509.CertPool, error) {
-			pem, err := os.ReadFile(c.TLS.CAFile)
-			if err != nil {
-				return nil, fmt.Errorf("tls ca_file: %w", err)
-			}
-			pool := x509.NewCertPool()
-			if !pool.AppendCertsFromPEM(pem) {
-				return nil, fmt.Errorf("tls ca_file %s: no certificate in it", c.TLS.CAFile)
-			}
-			return pool, nil
-		}
+		roots = endpoint.TLS(c.TLS).Roots
 	}
 	if cert == nil && roots == nil {
 		return nil
 	}
 	return []natsgo.Option{natsgo.ClientTLSConfig(cert, roots)}
 }
-
-func readSecret(file string) (string, error) { return input.ReadSecret(file) }

@@ -8,6 +8,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/postrider/postrider/broker/internal/options"
+	"github.com/postrider/postrider/internal/endpoint"
 )
 
 // Config is how to reach a server and what to expect of it. The zero value of
@@ -72,18 +73,11 @@ func (c Config) withDefaults() Config {
 func (c Config) validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("rabbitmq broker: "+format, args...)) }
-	switch {
-	case c.URL == "" && c.URLFile == "":
-		bad("url: missing")
-	case c.URL != "" && c.URLFile != "":
-		bad("url and url_file: only one of them")
-	case c.URL != "":
-		if _, err := parseURL(c.URL); err != nil {
-			errs = append(errs, fmt.Errorf("rabbitmq broker: %w", err))
-		}
+	if err := endpoint.CheckURL(c.URL, c.URLFile, parseURL); err != nil {
+		bad("%w", err)
 	}
-	if (c.TLS.CertFile == "") != (c.TLS.KeyFile == "") {
-		bad("tls: cert_file and key_file need each other")
+	if err := endpoint.TLS(c.TLS).Check(); err != nil {
+		bad("%w", err)
 	}
 	if err := c.validateLogin(); err != nil {
 		bad("%w", err)

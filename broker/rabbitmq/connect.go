@@ -14,6 +14,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/postrider/postrider/internal/endpoint"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -195,7 +196,8 @@ func (b *Broker) greet(ctx context.Context, s *socket, addr address, host string
 	}
 	var transport net.Conn = s
 	if addr.tls {
-		cfg, err := b.cfg.tls(host)
+		name, _, _ := net.SplitHostPort(host) // parseURL has joined them
+		cfg, err := endpoint.TLS(b.cfg.TLS).Config(name)
 		if err != nil {
 			return nil, err
 		}

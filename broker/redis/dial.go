@@ -5,10 +5,10 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"net"
-	"os"
 	"slices"
+
+	"github.com/postrider/postrider/internal/endpoint"
 )
 
 // dial connects to a host:port.
@@ -41,31 +41,9 @@ func (c *Config) dial(ctx context.Context, addr string) (net.Conn, error) {
 
 // dialTLS connects to a server that must have a certificate for name.
 func (c *Config) dialTLS(ctx context.Context, addr, name string) (net.Conn, error) {
-	cfg, err := c.tls(name)
+	cfg, err := endpoint.TLS(c.TLS).Config(name)
 	if err != nil {
 		return nil, err
 	}
 	return (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", addr)
-}
-
-func (c *Config) tls(host string) (*tls.Config, error) {
-	cfg := &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
-	if c.TLS.CertFile != "" {
-		pair, err := tls.LoadX509KeyPair(c.TLS.CertFile, c.TLS.KeyFile)
-		if err != nil {
-			return nil, fmt.Errorf("tls cert_file: %w", err)
-		}
-		cfg.Certificates = []tls.Certificate{pair}
-	}
-	if c.TLS.CAFile != "" {
-		pem, err := os.ReadFile(c.TLS.CAFile)
-		if err != nil {
-			return nil, fmt.Errorf("tls ca_file: %w", err)
-		}
-		cfg.RootCAs = x509.NewCertPool()
-		if !cfg.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("tls ca_file %s: no certificate in it", c.TLS.CAFile)
-		}
-	}
-	return cfg, nil
 }

@@ -1,18 +1,15 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
-	"net/url"
 	"strconv"
-	"strings"
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/postrider/postrider/internal/connstr"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/endpoint"
 )
 
 // address is a parsed URL.
@@ -23,62 +20,30 @@ type address struct {
 	tls            bool
 }
 
+const defaultPort = "6379"
+
+var urlForm = endpoint.Form{Ports: map[string]string{"redis": defaultPort, "rediss": defaultPort}, Path: true}
+
 var errURL = errors.New("url: not of the form redis://[user:password@]host[:port][,host…][/database]")
 
 // parseURL never repeats the URL in an error: it may hold a password.
 func parseURL(raw string) (address, error) {
-	var a address
-	scheme, rest, ok := strings.Cut(strings.TrimSpace(raw), "://")
-	if !ok || scheme != "redis" && scheme != "rediss" {
-		return a, errURL
+	u, ok := urlForm.Parse(raw)
+	if !ok {
+		return address{}, errURL
 	}
-	a.tls = scheme == "rediss"
-	if at := strings.LastIndexByte(rest, '@'); at >= 0 {
-		u, err := url.Parse("redis://" + rest[:at] + "@host")
-		if err != nil || u.User == nil {
-			return a, errURL
-		}
-		a.user = u.User.Username()
-		a.password, _ = u.User.Password()
-		rest = rest[at+1:]
+	db, err := strconv.Atoi(cmp.Or(u.Path, "0"))
+	if err != nil || db < 0 {
+		return address{}, errURL
 	}
-	rest, db, _ := strings.Cut(rest, "/")
-	if db != "" {
-		n, err := strconv.Atoi(db)
-		if err != nil || n < 0 {
-			return a, errURL
-		}
-		a.db = n
-	}
-	for host := range strings.SplitSeq(rest, ",") {
-		u, err := url.Parse("redis://" + strings.TrimSpace(host))
-		if err != nil || u.Hostname() == "" {
-			return a, errURL
-		}
-		a.hosts = append(a.hosts, joinHostPort(u.Hostname(), u.Port()))
-	}
-	return a, nil
+	password, _ := u.User.Password()
+	return address{hosts: u.Hosts, user: u.User.Username(), password: password, db: db, tls: u.Scheme == "rediss"}, nil
 }
 
-func joinHostPort(host, port string) string {
-	if port == "" {
-		port = "6379"
-	}
-	return net.JoinHostPort(host, port)
-}
+func joinHostPort(host, port string) string { return net.JoinHostPort(host, cmp.Or(port, defaultPort)) }
 
 // address reads the URL, from its file if there is one.
-func (c *Config) address() (address, error) {
-	if c.URLFile == "" {
-		return parseURL(c.URL)
-	}
-	raw, err := connstr.ReadBroker(c.URLFile)
-	if err != nil {
-		return address{}, fmt.Errorf("url_file: %w", err)
-	}
-	base, _, _ := strings.Cut(raw, "?")
-	return parseURL(base)
-}
+func (c *Config) address() (address, error) { return endpoint.LoadURL(c.URL, c.URLFile, parseURL) }
 
 func (c *Config) db() int {
 	a, _ := c.address() // a file that is gone is reported by the dial
@@ -92,21 +57,13 @@ func (c *Config) login(context.Context) (user, password string, err error) {
 	if err != nil {
 		return "", "", err
 	}
-	if c.PasswordFile != "" {
-		if a.password, err = readSecret(c.PasswordFile); err != nil {
-			return "", "", fmt.Errorf("password_file: %w", err)
-		}
-	}
-	return a.user, a.password, nil
+	password, err = endpoint.Secret("password_file", c.PasswordFile, a.password)
+	return a.user, password, err
 }
 
 func (c *Config) sentinelLogin(context.Context) (user, password string, err error) {
-	if c.SentinelPasswordFile != "" {
-		if password, err = readSecret(c.SentinelPasswordFile); err != nil {
-			return "", "", fmt.Errorf("sentinel_password_file: %w", err)
-		}
-	}
-	return c.SentinelUser, password, nil
+	password, err = endpoint.Secret("sentinel_password_file", c.SentinelPasswordFile, "")
+	return c.SentinelUser, password, err
 }
 
 // ClientOptions are those of a go-redis client with the same login and TLS as a Broker,
@@ -124,5 +81,3 @@ func (c Config) ClientOptions() (*goredis.Options, error) {
 		Dialer: func(ctx context.Context, _, addr string) (net.Conn, error) { return c.dial(ctx, addr) },
 	}, nil
 }
-
-func readSecret(file string) (string, error) { return input.ReadSecret(file) }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/options"
 	"github.com/postrider/postrider/internal/connstr"
+	"github.com/postrider/postrider/internal/endpoint"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/outbox"
 )
@@ -126,8 +127,8 @@ func (c Config) validate(kind outbox.Dialect) error {
 	if c.MaxConns < 0 {
 		bad("max_conns: %d is negative", c.MaxConns)
 	}
-	if (c.TLS.CertFile == "") != (c.TLS.KeyFile == "") {
-		bad("tls: cert_file and key_file need each other")
+	if err := endpoint.TLS(c.TLS).Check(); err != nil {
+		bad("%w", err)
 	}
 	if kind == outbox.SQLite && c.TLS != (TLS{}) {
 		bad("tls: a file has no connection to protect")
@@ -147,15 +148,12 @@ func (c Config) connectionURL(ctx context.Context) (string, error) {
 
 // url reads the URL, from its file if there is one.
 func (c Config) url() (string, error) {
-	switch {
-	case c.URL != "" && c.URLFile != "":
+	if c.URL != "" && c.URLFile != "" {
 		return "", errors.New("url and url_file: only one of them")
-	case c.URLFile == "":
-		return standardURL(c.URL)
 	}
-	text, err := input.ReadSecret(c.URLFile)
+	text, err := endpoint.Secret("url_file", c.URLFile, c.URL)
 	if err != nil {
-		return "", fmt.Errorf("url_file: %w", err)
+		return "", err
 	}
 	return standardURL(text)
 }

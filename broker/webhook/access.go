@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/postrider/postrider/internal/connstr"
+	"github.com/postrider/postrider/internal/endpoint"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/webhooks"
 	"github.com/postrider/postrider/relay"
@@ -41,11 +41,9 @@ func (b *Broker) read() (*access, error) {
 		return nil, unreadable(err)
 	}
 	b.placed.Store(strings.Contains(a.base.text, place))
-	secrets := b.cfg.Secret
-	if b.cfg.SecretFile != "" {
-		if secrets, err = readSecret(b.cfg.SecretFile); err != nil {
-			return nil, unreadable(fmt.Errorf("secret_file: %w", err))
-		}
+	secrets, err := endpoint.Secret("secret_file", b.cfg.SecretFile, b.cfg.Secret)
+	if err != nil {
+		return nil, unreadable(err)
 	}
 	if secrets != "" || b.cfg.SecretFile != "" {
 		if a.secrets, err = webhooks.ParseSecrets(secrets); err != nil {
@@ -53,8 +51,8 @@ func (b *Broker) read() (*access, error) {
 		}
 	}
 	if b.cfg.TokenFile != "" {
-		if a.token, err = readSecret(b.cfg.TokenFile); err != nil {
-			return nil, unreadable(fmt.Errorf("token_file: %w", err))
+		if a.token, err = endpoint.Secret("token_file", b.cfg.TokenFile, ""); err != nil {
+			return nil, unreadable(err)
 		}
 		if a.token == "" || strings.ContainsFunc(a.token, func(r rune) bool { return r <= ' ' || r >= 0x7f }) {
 			return nil, unreadable(errors.New("token_file: not a token on one line"))
@@ -73,7 +71,7 @@ func (a *access) secretsOf(t *target) ([][]byte, error) {
 	err := errors.New("not the name of a file")
 	var text string
 	if strings.Trim(host, ".") != "" && !strings.ContainsAny(host, `/\`) {
-		text, err = readSecret(filepath.Join(a.cfg.SecretDir, host))
+		text, err = input.ReadSecret(filepath.Join(a.cfg.SecretDir, host))
 	}
 	var secrets [][]byte
 	if err == nil {
@@ -88,15 +86,9 @@ func (a *access) secretsOf(t *target) ([][]byte, error) {
 
 func unreadable(err error) error { return relay.Unavailable(fmt.Errorf("webhook broker: %w", err)) }
 
-func (c *Config) base() (*base, error) {
-	raw := c.URL
-	if c.URLFile != "" {
-		text, err := connstr.ReadBroker(c.URLFile)
-		if err != nil {
-			return nil, fmt.Errorf("url_file: %w", err)
-		}
-		raw, _, _ = strings.Cut(text, "?")
-	}
+func (c *Config) base() (*base, error) { return endpoint.LoadURL(c.URL, c.URLFile, c.parseBase) }
+
+func (c *Config) parseBase(raw string) (*base, error) {
 	if _, err := parseURL(raw); err != nil {
 		return nil, err
 	}
@@ -114,5 +106,3 @@ func (c *Config) base() (*base, error) {
 	}
 	return &base{text: text, user: user}, nil
 }
-
-func readSecret(file string) (string, error) { return input.ReadSecret(file) }

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/postrider/postrider/internal/endpoint"
 	"github.com/postrider/postrider/internal/webhooks"
 )
 
@@ -82,17 +83,10 @@ func (c Config) withDefaults() Config {
 func (c Config) validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("webhook broker: "+format, args...)) }
-	switch {
-	case c.URL == "" && c.URLFile == "":
-		bad("url: missing")
-	case c.URL != "" && c.URLFile != "":
-		bad("url and url_file: only one of them")
-	case c.URL != "":
-		if u, err := parseURL(c.URL); err != nil {
-			bad("%w", err)
-		} else if u.User != nil && c.TokenFile != "" {
-			bad("token_file, and user and password of the url: only one of them")
-		}
+	if err := endpoint.CheckURL(c.URL, c.URLFile, parseURL); err != nil {
+		bad("%w", err)
+	} else if u, err := parseURL(c.URL); err == nil && u.User != nil && c.TokenFile != "" {
+		bad("token_file, and user and password of the url: only one of them")
 	}
 	if c.Secret != "" && c.SecretFile != "" || c.SecretDir != "" && c.Secret+c.SecretFile != "" {
 		bad("secret, secret_file and secret_dir: only one of them")
@@ -100,8 +94,8 @@ func (c Config) validate() error {
 	if _, err := webhooks.ParseSecrets(c.Secret); err != nil && c.Secret != "" {
 		bad("secret: %w", err)
 	}
-	if (c.TLS.CertFile == "") != (c.TLS.KeyFile == "") {
-		bad("tls: cert_file and key_file need each other")
+	if err := endpoint.TLS(c.TLS).Check(); err != nil {
+		bad("%w", err)
 	}
 	if _, err := url.ParseQuery(c.Query); err != nil || strings.ContainsAny(c.Query, "# ") {
 		bad("query: not of the form name=value&name=value")

@@ -4,12 +4,12 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
-	"os"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/internal/endpoint"
 )
 
 // connections are those of all calls. They are used without an http.Client, which
@@ -26,8 +26,8 @@ func (cs *connections) client(c *Config) (http.RoundTripper, error) {
 	var roots []byte
 	if c.TLS.CAFile != "" {
 		var err error
-		if roots, err = os.ReadFile(c.TLS.CAFile); err != nil {
-			return nil, fmt.Errorf("tls ca_file: %w", err)
+		if roots, err = endpoint.TLS(c.TLS).ReadCA(); err != nil {
+			return nil, err
 		}
 	}
 	cs.mu.Lock()
@@ -37,7 +37,7 @@ func (cs *connections) client(c *Config) (http.RoundTripper, error) {
 	}
 	var pool *x509.CertPool // nil: those of the system
 	if c.TLS.CAFile != "" {
-		if pool = x509.NewCertPool(); !pool.AppendCertsFromPEM(roots) {
+		if pool = endpoint.ParseRoots(roots); pool == nil {
 			return nil, errors.New("tls ca_file: no certificate in it")
 		}
 	}
@@ -77,11 +77,8 @@ func (c *Config) transport(roots *x509.CertPool) *http.Transport {
 	if c.TLS.CertFile != "" {
 		// Read at each handshake, so that the next connection has a renewed one.
 		t.TLSClientConfig.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			pair, err := tls.LoadX509KeyPair(c.TLS.CertFile, c.TLS.KeyFile)
-			if err != nil {
-				return nil, fmt.Errorf("tls cert_file: %w", err)
-			}
-			return &pair, nil
+			pair, err := endpoint.TLS(c.TLS).Certificate()
+			return &pair, err
 		}
 	}
 	if proxy, _ := parseProxy(c.Proxy); proxy != nil { // checked by validate

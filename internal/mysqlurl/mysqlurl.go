@@ -9,10 +9,11 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/postrider/postrider/internal/endpoint"
 )
 
 // errURL repeats nothing of the URL, which may hold a password anywhere.
@@ -73,13 +74,9 @@ func secure(cfg *mysql.Config, host string, query url.Values) error {
 	}
 	t := &tls.Config{ServerName: host, InsecureSkipVerify: true} //nolint:gosec // as asked for; the stricter modes change it
 	if file := query.Get("ssl-ca"); file != "" {
-		pem, err := os.ReadFile(file)
-		if err != nil {
-			return fmt.Errorf("ssl-ca: %w", err)
-		}
-		t.RootCAs = x509.NewCertPool()
-		if !t.RootCAs.AppendCertsFromPEM(pem) {
-			return fmt.Errorf("ssl-ca: no certificate in %s", file)
+		var err error
+		if t.RootCAs, err = endpoint.LoadRoots("ssl-ca", file); err != nil {
+			return err
 		}
 	}
 	if file := query.Get("ssl-cert"); file != "" {

@@ -3,7 +3,6 @@ package oauthclient
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -17,6 +16,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
+	"github.com/postrider/postrider/internal/endpoint"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -84,13 +84,9 @@ func (c Config) secret() (string, error) {
 func (c Config) client() (*http.Client, error) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
 	if c.CAFile != "" {
-		pem, err := os.ReadFile(c.CAFile)
+		roots, err := endpoint.LoadRoots("token_ca_file", c.CAFile)
 		if err != nil {
-			return nil, fmt.Errorf("token_ca_file: %w", err)
-		}
-		roots := x509.NewCertPool()
-		if !roots.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("token_ca_file: no certificate in %s", c.CAFile)
+			return nil, err
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}

@@ -1,0 +1,90 @@
+package endpoint
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+)
+
+// TLS names the PEM files of a client. A broker's exported TLS struct with the same
+// fields converts to it.
+type TLS struct{ CAFile, CertFile, KeyFile string }
+
+// Check validates the settings without reading the files.
+func (t TLS) Check() error {
+	if (t.CertFile == "") != (t.KeyFile == "") {
+		return errors.New("tls: cert_file and key_file need each other")
+	}
+	return nil
+}
+
+// Config reads the files and returns the configuration for one connection to a server
+// whose certificate must be valid for serverName.
+func (t TLS) Config(serverName string) (*tls.Config, error) {
+	cfg := &tls.Config{ServerName: serverName, MinVersion: tls.VersionTLS12}
+	if t.CertFile != "" {
+		pair, err := t.Certificate()
+		if err != nil {
+			return nil, err
+		}
+		cfg.Certificates = []tls.Certificate{pair}
+	}
+	var err error
+	if t.CAFile != "" {
+		cfg.RootCAs, err = t.Roots()
+	}
+	return cfg, err
+}
+
+// Certificate reads the client certificate and its key.
+func (t TLS) Certificate() (tls.Certificate, error) {
+	pair, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
+	if err != nil {
+		return pair, fmt.Errorf("tls cert_file: %w", err)
+	}
+	return pair, nil
+}
+
+// Roots reads the certificate authorities in CAFile.
+func (t TLS) Roots() (*x509.CertPool, error) {
+	pem, err := t.ReadCA()
+	if err != nil {
+		return nil, err
+	}
+	if roots := ParseRoots(pem); roots != nil {
+		return roots, nil
+	}
+	return nil, fmt.Errorf("tls ca_file %s: no certificate in it", t.CAFile)
+}
+
+// ReadCA returns the content of CAFile, for a caller that watches the file for changes.
+func (t TLS) ReadCA() ([]byte, error) {
+	pem, err := os.ReadFile(t.CAFile)
+	if err != nil {
+		return nil, fmt.Errorf("tls ca_file: %w", err)
+	}
+	return pem, nil
+}
+
+// LoadRoots reads certificate authorities for a client that is not a broker. An error
+// starts with setting, the name under which the file is configured.
+func LoadRoots(setting, file string) (*x509.CertPool, error) {
+	pem, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", setting, err)
+	}
+	if roots := ParseRoots(pem); roots != nil {
+		return roots, nil
+	}
+	return nil, fmt.Errorf("%s: no certificate in %s", setting, file)
+}
+
+// ParseRoots returns the certificates in pem, or nil if it contains none.
+func ParseRoots(pem []byte) *x509.CertPool {
+	if roots := x509.NewCertPool(); roots.AppendCertsFromPEM(pem) {
+		return roots
+	}
+	return nil
+}
