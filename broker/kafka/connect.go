@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/postrider/postrider/broker/internal/dial"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -149,7 +150,7 @@ func (b *Broker) connectError(ctx context.Context, err error) error {
 	}
 	hint := "check tls and sasl of the broker"
 	first, eof := errors.AsType[*kgo.ErrFirstReadEOF](err)
-	switch _, dial := errors.AsType[*notConnected](err); {
+	switch _, unreachable := errors.AsType[*notConnected](err); {
 	case ctx.Err() != nil:
 		err, hint = context.Cause(ctx), ""
 	case lacksCredentials(err):
@@ -163,18 +164,11 @@ func (b *Broker) connectError(ctx context.Context, err error) error {
 	case eof:
 		err = first
 		hint = "the server closes the connection at once: it may want TLS (tls: true) or a login (sasl)"
-	case dial:
+	case unreachable:
 		hint = "check that the server runs, that host and port in the broker's URL are right, and that its advertised.listeners can be reached from here"
 		b.moveHouse()
 	}
-	err = fmt.Errorf("connect to kafka: %w", err)
-	if hint != "" {
-		err = relay.Hint(err, hint)
-	}
-	if errors.Is(err, context.Canceled) { // the caller's wish says nothing of the server
-		return err
-	}
-	return relay.Unavailable(err)
+	return dial.Error("kafka", err, hint)
 }
 
 // dialer makes connections: TCP, and TLS where it is asked for.

@@ -20,7 +20,7 @@ type Broker struct {
 	cfg Config
 
 	mu     sync.Mutex
-	dial   *dial // the last one, with the connection that it made; may be nil
+	dial   *attempt // the last one, with the connection that it made; may be nil
 	closed bool
 
 	// suspicious is set while a server ends connections because of some event.

@@ -12,14 +12,15 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 	"github.com/eclipse/paho.golang/paho/session/state"
 
+	"github.com/postrider/postrider/broker/internal/dial"
 	"github.com/postrider/postrider/internal/endpoint"
 	"github.com/postrider/postrider/relay"
 )
 
-// dial is one try to connect, and what came of it. Calls that need a connection
+// attempt is one try to connect, and what came of it. Calls that need a connection
 // meanwhile wait for the same one, so that a server which does not answer costs
 // each of them one timeout.
-type dial struct {
+type attempt struct {
 	cancel context.CancelFunc // ends the try, and the connection that it made
 	done   chan struct{}
 	began  time.Time
@@ -66,7 +67,7 @@ func (b *Broker) connect(ctx context.Context) (*link, error) {
 
 // current is the try whose outcome holds: the last one, unless it is over and the
 // time has come for another. It is nil after Close.
-func (b *Broker) current() *dial {
+func (b *Broker) current() *attempt {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
@@ -81,7 +82,7 @@ func (b *Broker) current() *dial {
 		b.dial.cancel()
 	}
 	life, cancel := context.WithCancel(context.Background())
-	d := &dial{cancel: cancel, done: make(chan struct{}), began: time.Now(), failed: failed, spread: 0.5 + rand.Float64()/2}
+	d := &attempt{cancel: cancel, done: make(chan struct{}), began: time.Now(), failed: failed, spread: 0.5 + rand.Float64()/2}
 	b.dial = d
 	go func() {
 		defer close(d.done)
@@ -93,7 +94,7 @@ func (b *Broker) current() *dial {
 // over reports whether another try may begin, and how many have failed by then. A
 // connection that was lost at once counts as failed: two clients with one id throw
 // each other out, again and again.
-func (d *dial) over() (over bool, failed int) {
+func (d *attempt) over() (over bool, failed int) {
 	select {
 	case <-d.done:
 	default:
@@ -207,12 +208,8 @@ func connectError(err error) error {
 	} else if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		hint = "check that the server runs and that host and port in the broker's URL are right"
 	}
-	err = fmt.Errorf("connect to mqtt: %w", err)
-	if hint != "" && relay.HintOf(err) == "" {
-		err = relay.Hint(err, hint)
+	if relay.HintOf(err) != "" {
+		hint = ""
 	}
-	if errors.Is(err, context.Canceled) { // the caller's wish says nothing of the server
-		return err
-	}
-	return relay.Unavailable(err)
+	return dial.Error("mqtt", err, hint)
 }

@@ -12,6 +12,7 @@ import (
 
 	natsgo "github.com/nats-io/nats.go"
 
+	"github.com/postrider/postrider/broker/internal/dial"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -26,7 +27,7 @@ type link struct {
 	// why is the last error of the connection, for those who find it down.
 	why atomic.Pointer[error]
 	// wire is the socket of the moment.
-	wire atomic.Pointer[socket]
+	wire atomic.Pointer[dial.Conn]
 	// asked are the subjects that CheckDestination asks for, each with the function
 	// to end that with: a publish without permission gets no reply.
 	asked  sync.Map
@@ -96,14 +97,7 @@ func (b *Broker) connectError(ctx context.Context, err error) error {
 	case errors.Is(err, natsgo.ErrNoServers):
 		hint = "check that the server runs and that host and port in the broker's URL are right"
 	}
-	err = fmt.Errorf("connect to nats: %w", err)
-	if hint != "" {
-		err = relay.Hint(err, hint)
-	}
-	if errors.Is(err, context.Canceled) { // the caller's wish says nothing of the server
-		return err
-	}
-	return relay.Unavailable(err)
+	return dial.Error("nats", err, hint)
 }
 
 // Connect makes a plain client of the configured server with the same login and

@@ -14,6 +14,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/postrider/postrider/broker/internal/dial"
 	"github.com/postrider/postrider/internal/endpoint"
 	"github.com/postrider/postrider/relay"
 )
@@ -125,14 +126,7 @@ func connectError(ctx context.Context, err error) error {
 	case errors.As(err, &op):
 		hint = "check that the server runs and that host and port in the broker's URL are right"
 	}
-	err = fmt.Errorf("connect to rabbitmq: %w", err)
-	if hint != "" {
-		err = relay.Hint(err, hint)
-	}
-	if errors.Is(err, context.Canceled) { // the caller's wish says nothing of the server
-		return err
-	}
-	return relay.Unavailable(err)
+	return dial.Error("rabbitmq", err, hint)
 }
 
 // dial tries the hosts in turn. An answer that another node of the cluster would
@@ -166,7 +160,7 @@ func (b *Broker) dialHost(ctx context.Context, addr address, host string) (*link
 	if err != nil {
 		return nil, err
 	}
-	s := &socket{Conn: raw}
+	s := &socket{Conn: &dial.Conn{Conn: raw}}
 	stop := context.AfterFunc(ctx, func() { _ = s.Close() })
 	conn, err := b.greet(ctx, s, addr, host)
 	if !stop() && err == nil { // ctx ended at the last moment, and the socket with it

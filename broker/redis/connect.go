@@ -14,6 +14,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/postrider/postrider/broker/internal/dial"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -147,11 +148,7 @@ func (b *Broker) connectError(ctx context.Context, l *link, err error) error {
 		return relay.Unavailable(errClosed)
 	}
 	if ctx.Err() != nil {
-		err = fmt.Errorf("connect to redis: %w", context.Cause(ctx))
-		if errors.Is(err, context.Canceled) { // the caller's wish says nothing of the server
-			return err
-		}
-		return relay.Unavailable(err)
+		return dial.Error("redis", context.Cause(ctx), "")
 	}
 	a, _ := b.cfg.address()
 	hint := hintOf(err, a.tls)
