@@ -19,9 +19,7 @@ import (
 type Broker struct {
 	cfg     aws.Config
 	session *session.Session[*sns.Client]
-	sender  batch.Sender
-	closed  chan struct{}
-	close   sync.Once
+	sender  *batch.Sender
 
 	mu   sync.Mutex
 	used map[string]bool // topics that events went to, for Check
@@ -45,12 +43,9 @@ func New(cfg aws.Config) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Broker{cfg: cfg, closed: make(chan struct{}), used: map[string]bool{}}
+	b := &Broker{cfg: cfg, used: map[string]bool{}}
 	b.session = session.New(cfg, newClient)
-	b.sender = batch.Sender{
-		Name: "sns", MaxBytes: cfg.MaxBytes, Requests: cfg.Requests, First: cfg.Attributes,
-		Send: b.send, Closed: b.closed,
-	}
+	b.sender = batch.NewSender("sns", cfg, b.send)
 	return b, nil
 }
 
@@ -72,7 +67,7 @@ func (b *Broker) EscapeTopic(topic string) string { return aws.EscapeTopic(topic
 
 // Close implements [relay.Broker].
 func (b *Broker) Close(context.Context) error {
-	b.close.Do(func() { close(b.closed) })
+	b.sender.Close()
 	b.session.Close()
 	return nil
 }

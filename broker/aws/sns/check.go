@@ -28,7 +28,7 @@ func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 	if len(arns) == 0 {
 		_, err := l.Client.ListTopics(ctx, &sns.ListTopicsInput{})
 		if err != nil && !session.Denied(err) { // publishing needs no such right
-			return nil, fmt.Errorf("list the topics of sns: %w", b.failed(ctx, l, 1, err))
+			return nil, fmt.Errorf("list the topics of sns: %w", b.session.Failed(ctx, l, 1, err))
 		}
 	}
 	var found []relay.Finding
@@ -65,7 +65,7 @@ func (b *Broker) checkTopic(ctx context.Context, l *session.Link[*sns.Client], a
 	}
 	_, err := l.Client.PublishBatch(ctx, &sns.PublishBatchInput{TopicArn: &arn, PublishBatchRequestEntries: []types.PublishBatchRequestEntry{}})
 	if _, empty := errors.AsType[*types.EmptyBatchRequestException](err); !empty && err != nil {
-		meaning := b.failed(ctx, l, 1, err)
+		meaning := b.session.Failed(ctx, l, 1, err)
 		if relay.HintOf(meaning) == "" {
 			return nil, fmt.Errorf("publish to sns topic %q: %w", name, meaning)
 		}
@@ -78,7 +78,7 @@ func (b *Broker) checkTopic(ctx context.Context, l *session.Link[*sns.Client], a
 		return found, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("ask for the attributes of sns topic %q: %w", name, b.failed(ctx, l, 1, err))
+		return nil, fmt.Errorf("ask for the attributes of sns topic %q: %w", name, b.session.Failed(ctx, l, 1, err))
 	}
 	if !strings.HasSuffix(name, fifo) {
 		add(`use a FIFO topic, and the option fifo or a destination that ends in ".fifo"`, "is a standard topic: it keeps no order and de-duplicates nothing")

@@ -2,7 +2,6 @@ package sns
 
 import (
 	"context"
-	"errors"
 	"strconv"
 	"strings"
 
@@ -10,11 +9,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sns"
 	"github.com/aws/aws-sdk-go-v2/service/sns/types"
 
+	"github.com/postrider/postrider/broker/aws/internal/batch"
 	"github.com/postrider/postrider/broker/aws/internal/session"
 	"github.com/postrider/postrider/broker/aws/internal/spell"
 )
-
-var errNoResult = errors.New("no result for it in the service's answer")
 
 // send sends one batch; see [batch.Sender].
 func (b *Broker) send(ctx context.Context, destination string, messages []spell.Message) ([]error, error) {
@@ -32,25 +30,16 @@ func (b *Broker) send(ctx context.Context, destination string, messages []spell.
 	}
 	out, err := l.Client.PublishBatch(ctx, in)
 	if err != nil {
-		return nil, b.failed(ctx, l, len(messages), err)
+		return nil, b.session.Failed(ctx, l, len(messages), err)
 	}
-	results := make([]error, len(messages))
-	for i := range results {
-		results[i] = errNoResult
-	}
+	results := batch.NewResults(len(messages))
 	for _, ok := range out.Successful {
-		set(results, ok.Id, nil)
+		results.Set(sdk.ToString(ok.Id), nil)
 	}
 	for _, f := range out.Failed {
-		set(results, f.Id, session.Refused(sdk.ToString(f.Code), sdk.ToString(f.Message), f.SenderFault))
+		results.Set(sdk.ToString(f.Id), session.Refused(sdk.ToString(f.Code), sdk.ToString(f.Message), f.SenderFault))
 	}
 	return results, nil
-}
-
-func set(results []error, id *string, err error) {
-	if i, bad := strconv.Atoi(sdk.ToString(id)); bad == nil && i >= 0 && i < len(results) {
-		results[i] = err
-	}
 }
 
 func entry(id string, m spell.Message, inOrder bool) types.PublishBatchRequestEntry {
@@ -65,13 +54,4 @@ func entry(id string, m spell.Message, inOrder bool) types.PublishBatchRequestEn
 		e.MessageGroupId, e.MessageDeduplicationId = &m.Group, &m.Dedup
 	}
 	return e
-}
-
-// failed says what the error of a request means, and forgets what it proves wrong.
-func (b *Broker) failed(ctx context.Context, l *session.Link[*sns.Client], n int, err error) error {
-	meaning, forget := session.Failed(ctx, n, err)
-	if forget {
-		b.session.Forget(l)
-	}
-	return meaning
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sns"
 
 	"github.com/postrider/postrider/broker/aws/internal/session"
+	"github.com/postrider/postrider/broker/aws/internal/spell"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -21,7 +22,7 @@ func (b *Broker) topicARN(l *session.Link[*sns.Client], destination string) (str
 		arn += fifo
 	}
 	name := arn[strings.LastIndexByte(arn, ':')+1:]
-	if err := checkName(name); err != nil {
+	if err := spell.CheckName("topic", name, 256); err != nil {
 		return "", err
 	}
 	if !strings.HasPrefix(arn, "arn:") {
@@ -45,17 +46,4 @@ func partition(region string) string {
 		return "aws-us-gov"
 	}
 	return "aws"
-}
-
-// checkName finds a name that no topic can have: the server would refuse it in the
-// same words as a message.
-func checkName(name string) error {
-	bare := strings.TrimSuffix(name, fifo)
-	if bare != "" && len(name) <= 256 && !strings.ContainsFunc(bare, func(r rune) bool {
-		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '_' || r == '-')
-	}) {
-		return nil
-	}
-	return relay.Unavailable(relay.Hint(errors.New("no topic can have the name that the route makes"),
-		`a topic's name has up to 256 letters, digits, "-" and "_", and may end in ".fifo": correct the route's destination`))
 }

@@ -2,13 +2,13 @@ package sqs
 
 import (
 	"context"
-	"errors"
 	"strings"
 
 	sdk "github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 
 	"github.com/postrider/postrider/broker/aws/internal/session"
+	"github.com/postrider/postrider/broker/aws/internal/spell"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -25,7 +25,7 @@ func (b *Broker) queueURL(ctx context.Context, l *session.Link[*sqs.Client], des
 	if strings.HasPrefix(name, "https://") || strings.HasPrefix(name, "http://") {
 		return name, nil
 	}
-	if err := checkName(name); err != nil {
+	if err := spell.CheckName("queue", name, 80); err != nil {
 		return "", err
 	}
 	b.mu.Lock()
@@ -56,17 +56,4 @@ func (b *Broker) forgetQueue(destination string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.queues, destination)
-}
-
-// checkName finds a name that no queue can have: the server would refuse it in the
-// same words as a message.
-func checkName(name string) error {
-	bare := strings.TrimSuffix(name, fifo)
-	if bare != "" && len(name) <= 80 && !strings.ContainsFunc(bare, func(r rune) bool {
-		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '_' || r == '-')
-	}) {
-		return nil
-	}
-	return relay.Unavailable(relay.Hint(errors.New("no queue can have the name that the route makes"),
-		`a queue's name has up to 80 letters, digits, "-" and "_", and may end in ".fifo": correct the route's destination`))
 }

@@ -10,11 +10,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
+	"github.com/postrider/postrider/broker/aws/internal/batch"
 	"github.com/postrider/postrider/broker/aws/internal/session"
 	"github.com/postrider/postrider/broker/aws/internal/spell"
 )
-
-var errNoResult = errors.New("no result for it in the service's answer")
 
 // send sends one batch; see [batch.Sender].
 func (b *Broker) send(ctx context.Context, destination string, messages []spell.Message) ([]error, error) {
@@ -34,23 +33,14 @@ func (b *Broker) send(ctx context.Context, destination string, messages []spell.
 	if err != nil {
 		return nil, b.failed(ctx, l, destination, len(messages), err)
 	}
-	results := make([]error, len(messages))
-	for i := range results {
-		results[i] = errNoResult
-	}
+	results := batch.NewResults(len(messages))
 	for _, ok := range out.Successful {
-		set(results, ok.Id, nil)
+		results.Set(sdk.ToString(ok.Id), nil)
 	}
 	for _, f := range out.Failed {
-		set(results, f.Id, session.Refused(sdk.ToString(f.Code), sdk.ToString(f.Message), f.SenderFault))
+		results.Set(sdk.ToString(f.Id), session.Refused(sdk.ToString(f.Code), sdk.ToString(f.Message), f.SenderFault))
 	}
 	return results, nil
-}
-
-func set(results []error, id *string, err error) {
-	if i, bad := strconv.Atoi(sdk.ToString(id)); bad == nil && i >= 0 && i < len(results) {
-		results[i] = err
-	}
 }
 
 func entry(id string, m spell.Message, inOrder bool) types.SendMessageBatchRequestEntry {
@@ -69,12 +59,8 @@ func entry(id string, m spell.Message, inOrder bool) types.SendMessageBatchReque
 
 // failed says what the error of a request means, and forgets what it proves wrong.
 func (b *Broker) failed(ctx context.Context, l *session.Link[*sqs.Client], destination string, n int, err error) error {
-	meaning, forget := session.Failed(ctx, n, err)
-	if forget {
-		b.session.Forget(l)
-	}
 	if _, ok := errors.AsType[*types.QueueDoesNotExist](err); ok {
 		b.forgetQueue(destination)
 	}
-	return meaning
+	return b.session.Failed(ctx, l, n, err)
 }

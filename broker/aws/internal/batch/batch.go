@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
+	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/aws/internal/spell"
 	"github.com/postrider/postrider/relay"
 )
@@ -27,9 +29,18 @@ type Sender struct {
 	// Send sends 1 to MaxEntries messages to one destination. It returns one result
 	// per message, or an error of the request itself.
 	Send func(ctx context.Context, destination string, messages []spell.Message) ([]error, error)
-	// Closed ends calls.
-	Closed <-chan struct{}
+
+	closed    chan struct{}
+	closeOnce sync.Once
 }
+
+// NewSender returns a sender for the named service. See [Sender] for send.
+func NewSender(name string, cfg aws.Config, send func(context.Context, string, []spell.Message) ([]error, error)) *Sender {
+	return &Sender{Name: name, MaxBytes: cfg.MaxBytes, Requests: cfg.Requests, First: cfg.Attributes, Send: send, closed: make(chan struct{})}
+}
+
+// Close ends the running calls of Publish, and makes later calls fail.
+func (s *Sender) Close() { s.closeOnce.Do(func() { close(s.closed) }) }
 
 // ErrClosed is the cause of what a call could not do because the broker was closed.
 var ErrClosed = errors.New("the broker is closed")
@@ -40,7 +51,7 @@ func (s *Sender) Publish(ctx context.Context, events []relay.Event) []error {
 	defer cancel(nil)
 	c := newCall(events, s.wrap)
 	answers := make(chan answer, s.Requests)
-	closed := s.Closed
+	closed := s.closed
 	select {
 	case <-closed:
 		c.stop = relay.Unavailable(ErrClosed)

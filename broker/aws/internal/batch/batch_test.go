@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/aws/internal/spell"
 	"github.com/postrider/postrider/broker/brokertest"
 	"github.com/postrider/postrider/relay"
@@ -16,23 +17,21 @@ import (
 // service is a FIFO queue as AWS describes it, in memory: each entry of a batch
 // fails by itself, and a known de-duplication id is accepted and not kept again.
 type service struct {
-	Sender
-	mu     sync.Mutex
-	known  map[string]bool
-	log    []spell.Message
-	fail   func() error // of the next entry
-	closed chan struct{}
-	once   sync.Once
+	*Sender
+	mu    sync.Mutex
+	known map[string]bool
+	log   []spell.Message
+	fail  func() error // of the next entry
 }
 
 func newService(fail func() error) *service {
-	s := &service{known: map[string]bool{}, fail: fail, closed: make(chan struct{})}
-	s.Sender = Sender{Name: "test", MaxBytes: 256 << 10, Requests: 16, Send: s.send, Closed: s.closed}
+	s := &service{known: map[string]bool{}, fail: fail}
+	s.Sender = NewSender("test", aws.Config{MaxBytes: 256 << 10, Requests: 16}, s.send)
 	return s
 }
 
 func (s *service) Close(context.Context) error {
-	s.once.Do(func() { close(s.closed) })
+	s.Sender.Close()
 	return nil
 }
 

@@ -66,6 +66,16 @@ func (s *Session[C]) Forget(l *Link[C]) {
 	l.transport.CloseIdleConnections()
 }
 
+// Failed classifies the error of a request with n entries, see [Failed]. It forgets the
+// link if a new client might succeed.
+func (s *Session[C]) Failed(ctx context.Context, l *Link[C], n int, err error) error {
+	classified, forget := Failed(ctx, n, err)
+	if forget {
+		s.Forget(l)
+	}
+	return classified
+}
+
 // Close releases the connections that no request uses.
 func (s *Session[C]) Close() {
 	s.mu.Lock()
