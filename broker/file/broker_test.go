@@ -2,7 +2,6 @@ package file_test
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/broker/brokertest"
 	"github.com/postrider/postrider/broker/file"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/internal/leaktest"
 	"github.com/postrider/postrider/relay"
 )
@@ -49,12 +49,7 @@ func newTarget(t testing.TB) *brokertest.Target {
 
 func newBroker(t testing.TB, cfg file.Config) *file.Broker {
 	t.Helper()
-	b, err := file.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = b.Close(context.Background()) })
-	return b
+	return adaptertest.Open(t, file.New, cfg)
 }
 
 func readFile(t testing.TB, path string) []brokertest.Received {

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -16,18 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
 )
-
-func write(t *testing.T, path, content string) string {
-	t.Helper()
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
 
 // private returns the shared server, which has listeners for every kind of login
 // unless the environment named it.
@@ -67,7 +58,7 @@ func TestAccess_Logins(t *testing.T) {
 	// An unsigned token, which the server takes in tests only.
 	claims := fmt.Sprintf(`{"sub":"relay","iat":%d,"exp":%d}`, time.Now().Unix()-60, time.Now().Unix()+3600)
 	token := base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none"}`)) + "." + base64.RawURLEncoding.EncodeToString([]byte(claims)) + "."
-	tokenFile := write(t, filepath.Join(t.TempDir(), "token"), token+"\n")
+	tokenFile := adaptertest.TempFile(t, token+"\n")
 
 	at := func(user, password string) string {
 		return "kafka://" + user + ":" + password + "@" + server.Login(false)
@@ -77,7 +68,7 @@ func TestAccess_Logins(t *testing.T) {
 		"SCRAM-SHA-256":    {URL: at("logins", secret), SASL: "SCRAM-SHA-256"},
 		"SCRAM-SHA-512":    {URL: at("logins", secret), SASL: "scram-sha-512"},
 		"OAUTHBEARER":      {URL: "kafka://" + server.Login(false), SASL: "OAUTHBEARER", TokenFile: tokenFile},
-		"URL in a file":    {URLFile: write(t, filepath.Join(t.TempDir(), "url"), at("logins", secret)+"\n"), SASL: "SCRAM-SHA-256"},
+		"URL in a file":    {URLFile: adaptertest.TempFile(t, at("logins", secret)+"\n"), SASL: "SCRAM-SHA-256"},
 		"SCRAM over TLS": {
 			URL: "kafka://logins:" + secret + "@" + server.Login(true), SASL: "SCRAM-SHA-512", TLS: kafka.TLS{CAFile: server.CAFile()},
 		},
@@ -127,7 +118,7 @@ func TestS75_RotatedPassword(t *testing.T) {
 	topic := newTopic(t, connect(t, server))
 	setPassword(t, server, "rotated", "first")
 	url := func(password string) string { return "kafka://rotated:" + password + "@" + server.Login(true) }
-	file := write(t, filepath.Join(t.TempDir(), "url"), url("first"))
+	file := adaptertest.TempFile(t, url("first"))
 	proxy := testenv.Proxy(t, server.Login(true))
 	var dials atomic.Int64
 	b := newBroker(t, kafka.Config{
@@ -150,7 +141,7 @@ func TestS75_RotatedPassword(t *testing.T) {
 	if n, most := dials.Load()-before, 40+int64(time.Since(began)/time.Second)*10; n > most {
 		t.Errorf("%d connections tried within %s, want at most %d", n, time.Since(began), most)
 	}
-	write(t, file, url("second"))
+	adaptertest.WriteFile(t, file, url("second"))
 	o.await(2000)
 	if dead, held := len(o.Dead()), len(o.Held()); dead+held != 0 {
 		t.Errorf("%d dead letters, %d held events", dead, held)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/internal/leaktest"
 	"github.com/postrider/postrider/internal/testenv"
@@ -30,7 +31,7 @@ func harness() brokertest.Harness {
 		},
 		Faulty: newFaulty,
 		Unreachable: func(t testing.TB) relay.Broker {
-			return newBroker(t, kafka.Config{URL: "kafka://127.0.0.1:1"})
+			return newBroker(t, kafka.Config{URL: "kafka://" + testenv.UnusedAddr(t)})
 		},
 		Caps: brokertest.Caps{Ordered: true, Headers: true, Tombstones: true, Batched: true, MaxBytes: maxBytes},
 	}
@@ -50,15 +51,5 @@ func newFaulty(t testing.TB) *brokertest.Faulty {
 		cfg.RequestTimeout = 10 * time.Second
 	}
 	d := newTarget(t, server, cfg)
-	return &brokertest.Faulty{
-		Target:   *d,
-		Restart:  restart,
-		Pause:    proxy.Pause,
-		Refuse:   proxy.Refuse,
-		Resume:   func() { proxy.Resume(); proxy.Cut() },
-		LoseAcks: proxy.DropReplies,
-		FindAcks: proxy.Resume,
-		Cut:      proxy.Cut,
-		Mute:     func() { proxy.Mute(func([]byte) bool { return false }) },
-	}
+	return adaptertest.Behind(proxy, d, restart)
 }

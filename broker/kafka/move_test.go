@@ -1,11 +1,11 @@
 package kafka_test
 
 import (
-	"path/filepath"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/relay"
 )
@@ -25,7 +25,7 @@ func TestURLFile_OtherCluster(t *testing.T) {
 	}
 	before, after := start(1), start(50)
 	url := func(c *kfake.Cluster) string { return "kafka://" + c.ListenAddrs()[0] }
-	file := write(t, filepath.Join(t.TempDir(), "url"), url(before))
+	file := adaptertest.TempFile(t, url(before))
 	b := newBroker(t, kafka.Config{URLFile: file})
 	publish := func(topic string) error {
 		return b.Publish(t.Context(), []relay.Event{event("e", "k", topic, nil)})[0]
@@ -36,7 +36,7 @@ func TestURLFile_OtherCluster(t *testing.T) {
 		}
 	}
 	before.Close()
-	write(t, file, url(after))
+	adaptertest.WriteFile(t, file, url(after))
 	for range 10 { // the first hears that the old servers are gone
 		if publish("orders") == nil {
 			break

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -25,25 +26,7 @@ type outbox struct {
 func startRelay(t *testing.T, b *kafka.Broker, route relay.Route) *outbox {
 	t.Helper()
 	db := memory.New(memory.Config{Name: "db"})
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "db", Store: db.Connect()}},
-		Brokers:   map[string]relay.Broker{"default": b},
-		Routes:    []relay.Route{route},
-		// No call is given up and no lease lapses because the machine is busy.
-		PublishTimeout: time.Minute, Lease: 5 * time.Minute,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- r.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("run: %v", err)
-		}
-	})
+	r := adaptertest.RunRelay(t, db, b, adaptertest.PatientConfig(route))
 	return &outbox{Store: db, t: t, relay: r}
 }
 

@@ -7,18 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
 
-func event(id, key, topic string, payload []byte) relay.Event {
-	return relay.Event{
-		Identity: id, DedupID: id, Topic: "topic", Key: key, Destination: topic, ContentType: "text/plain",
-		Payload: payload, Headers: map[string]string{"ce-id": id},
-	}
-}
+var event = adaptertest.Event
 
 // TestS71_OnlyAcksCount: with the broker away from the start no event leaves the
 // outbox, and all leave it when it comes.

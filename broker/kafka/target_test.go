@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -87,12 +88,7 @@ func newTarget(t testing.TB, server *testenv.KafkaServer, cfg kafka.Config) *bro
 func newBroker(t testing.TB, cfg kafka.Config) *kafka.Broker {
 	t.Helper()
 	cfg.ConnectTimeout, cfg.RequestTimeout = cmp.Or(cfg.ConnectTimeout, time.Minute), cmp.Or(cfg.RequestTimeout, time.Minute)
-	b, err := kafka.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = b.Close(context.Background()) })
-	return b
+	return adaptertest.Open(t, kafka.New, cfg)
 }
 
 // connect makes a plain client, past all proxies.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/mqtt"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -20,8 +21,8 @@ func TestAccess_UserAndPassword(t *testing.T) {
 	t.Parallel()
 	s := testenv.StartMosquitto(t, testenv.MosquittoConfig{User: "u", Password: secret})
 	dir := t.TempDir()
-	write(t, filepath.Join(dir, "url"), s.URL()+"\n")
-	write(t, filepath.Join(dir, "password"), secret+"\n")
+	adaptertest.WriteFile(t, filepath.Join(dir, "url"), s.URL()+"\n")
+	adaptertest.WriteFile(t, filepath.Join(dir, "password"), secret+"\n")
 	for name, cfg := range map[string]mqtt.Config{
 		"url":           {URL: s.URL()},
 		"url_file":      {URLFile: filepath.Join(dir, "url")},
@@ -43,16 +44,16 @@ func TestAccess_RotatedPassword(t *testing.T) {
 	t.Parallel()
 	s := testenv.StartMosquitto(t, testenv.MosquittoConfig{User: "u", Password: "first"})
 	file := filepath.Join(t.TempDir(), "url")
-	write(t, file, s.URL())
+	adaptertest.WriteFile(t, file, s.URL())
 	b := newBroker(t, mqtt.Config{URLFile: file})
 	if err := publishOne(t, b, event("e1", "access", nil)); err != nil {
 		t.Fatal(err)
 	}
 	s.Stop()
 	s.Configure(testenv.MosquittoConfig{User: "u", Password: "second"})
-	write(t, file, s.URL())
+	adaptertest.WriteFile(t, file, s.URL())
 	s.Start()
-	eventually(t, "published with the new password", func() bool { return publishOne(t, b, event("e2", "access", nil)) == nil })
+	adaptertest.WaitFor(t, "published with the new password", func() bool { return publishOne(t, b, event("e2", "access", nil)) == nil })
 }
 
 func TestAccess_TLS(t *testing.T) {
@@ -82,14 +83,14 @@ func TestS75_ForbiddenTopic(t *testing.T) {
 	t.Parallel()
 	s := testenv.StartMosquitto(t, testenv.MosquittoConfig{User: "u", Password: "p", ACL: "user u\ntopic write open/#"})
 	b := newBroker(t, mqtt.Config{URL: s.URL()})
-	eventually(t, "a refusal with its hint", func() bool {
+	adaptertest.WaitFor(t, "a refusal with its hint", func() bool {
 		err := publishOne(t, b, event("closed", "closed/a", nil))
 		if err == nil || relay.IsPermanent(err) || relay.IsRejected(err) {
 			t.Fatalf("%v, want unavailable", err)
 		}
 		return relay.IsUnavailable(err) && strings.Contains(relay.HintOf(err), "allow the broker's user")
 	})
-	eventually(t, "another topic is open", func() bool { return publishOne(t, b, event("open", "open/a", nil)) == nil })
+	adaptertest.WaitFor(t, "another topic is open", func() bool { return publishOne(t, b, event("open", "open/a", nil)) == nil })
 }
 
 // TestAccess_SameClientID: two relays of one name throw each other out; an error

@@ -9,6 +9,7 @@ import (
 
 	"github.com/eclipse/paho.golang/packets"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/mqtt"
 	"github.com/postrider/postrider/relay"
 )
@@ -31,7 +32,7 @@ func TestNoAck_FreesTheWay(t *testing.T) {
 		}
 		cancel()
 	}
-	eventually(t, "the next event is accepted", func() bool {
+	adaptertest.WaitFor(t, "the next event is accepted", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		return b.Publish(ctx, []relay.Event{event("e", "a", nil)})[0] == nil
@@ -61,25 +62,14 @@ func TestNoCause_CountsNothing(t *testing.T) {
 // and asks the test for the answer to each message.
 func answering(t *testing.T, window uint16, answer func() (code byte, answered bool)) (addr string) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var all sync.WaitGroup
-	t.Cleanup(func() { _ = l.Close(); all.Wait() })
-	all.Go(func() {
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			for err == nil {
-				err = reply(conn, window, answer)
-			}
-			_ = conn.Close()
+	var serving sync.Mutex
+	return adaptertest.Serve(t, func(conn net.Conn) {
+		serving.Lock()
+		defer serving.Unlock()
+		for err := error(nil); err == nil; {
+			err = reply(conn, window, answer)
 		}
 	})
-	return l.Addr().String()
 }
 
 func reply(conn net.Conn, window uint16, answer func() (code byte, answered bool)) error {

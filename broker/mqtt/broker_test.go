@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/mqtt"
 	"github.com/postrider/postrider/internal/leaktest"
 	"github.com/postrider/postrider/internal/testenv"
@@ -31,7 +32,7 @@ func harness() brokertest.Harness {
 		},
 		Faulty: newFaulty,
 		Unreachable: func(t testing.TB) relay.Broker {
-			return newBroker(t, mqtt.Config{URL: "mqtt://127.0.0.1:1"})
+			return newBroker(t, mqtt.Config{URL: "mqtt://" + testenv.UnusedAddr(t)})
 		},
 		Caps: brokertest.Caps{Ordered: true, Headers: true, MaxBytes: 2 << 20},
 	}
@@ -44,16 +45,9 @@ func newFaulty(t testing.TB) *brokertest.Faulty {
 	server := testenv.StartMosquitto(t, testenv.MosquittoConfig{})
 	proxy := testenv.Proxy(t, server.Addr())
 	d := newTarget(t, server.URL(), mqtt.Config{URL: proxy.URL(t, server.URL()), RequireSubscriber: true})
-	return &brokertest.Faulty{
-		Target:   *d,
-		Restart:  func() { server.Kill(); server.Start() },
-		Pause:    proxy.Pause,
-		Refuse:   proxy.Refuse,
-		Resume:   func() { proxy.Resume(); proxy.Cut() },
-		LoseAcks: proxy.DropReplies,
-		FindAcks: proxy.Resume,
-		Cut:      proxy.Cut,
-	}
+	f := adaptertest.Behind(proxy, d, func() { server.Kill(); server.Start() })
+	f.Mute = nil // TestConnect_Unanswered covers this fault
+	return f
 }
 
 var targetNumber atomic.Int64

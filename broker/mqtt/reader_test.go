@@ -13,6 +13,7 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/mqtt"
 )
 
@@ -159,10 +160,5 @@ func connectAs(ctx context.Context, serverURL string, hello *paho.Connect, recei
 func newBroker(t testing.TB, cfg mqtt.Config) *mqtt.Broker {
 	t.Helper()
 	cfg.ConnectTimeout, cfg.KeepAlive = time.Minute, cmp.Or(cfg.KeepAlive, time.Minute)
-	b, err := mqtt.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = b.Close(context.Background()) })
-	return b
+	return adaptertest.Open(t, mqtt.New, cfg)
 }

@@ -2,7 +2,6 @@ package mqtt_test
 
 import (
 	"bytes"
-	"context"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -10,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/mqtt"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -18,40 +18,16 @@ import (
 )
 
 func event(id, name string, payload []byte) relay.Event {
-	return relay.Event{
-		Identity: id, DedupID: id, Topic: "topic", Destination: name, ContentType: "text/plain", Payload: payload,
-		Headers: map[string]string{"ce-id": id},
-	}
+	return adaptertest.Event(id, "", name, payload)
 }
 
-func publishOne(t testing.TB, b *mqtt.Broker, e relay.Event) error {
-	t.Helper()
-	return b.Publish(t.Context(), []relay.Event{e})[0]
-}
+var publishOne = adaptertest.PublishOne
 
 // startRelay runs a relay on a database in memory until the test ends.
 func startRelay(t testing.TB, b relay.Broker, route relay.Route) *memory.Store {
 	t.Helper()
 	db := memory.New(memory.Config{Name: "db"})
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "db", Store: db.Connect()}},
-		Brokers:   map[string]relay.Broker{"default": b},
-		Routes:    []relay.Route{route},
-		// No call is given up and no lease lapses because the machine is busy.
-		PublishTimeout: time.Minute, Lease: 5 * time.Minute,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- r.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("relay: %v", err)
-		}
-	})
+	adaptertest.RunRelay(t, db, b, adaptertest.PatientConfig(route))
 	return db
 }
 
@@ -62,16 +38,7 @@ func insert(db *memory.Store, topic string, n int) {
 }
 
 // patience is how long a test waits for what must come.
-const patience = 4 * time.Minute
-
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not in minutes: %s", what)
-		}
-	}
-}
+const patience = adaptertest.Patience
 
 // TestS71_OnlyAPUBACKDelivers: with the server away, and with one whose acks are
 // lost, every event stays pending.
@@ -83,13 +50,13 @@ func TestS71_OnlyAPUBACKDelivers(t *testing.T) {
 	b := newBroker(t, mqtt.Config{URL: proxy.URL(t, server.URL())})
 	db := startRelay(t, b, relay.Route{})
 	insert(db, "s71", 100)
-	eventually(t, "the relay has tried", func() bool { return publishOne(t, b, event("probe", "probe", nil)) != nil })
+	adaptertest.WaitFor(t, "the relay has tried", func() bool { return publishOne(t, b, event("probe", "probe", nil)) != nil })
 	time.Sleep(300 * time.Millisecond) // more tries
 	if n := len(db.Pending()); n != 100 {
 		t.Errorf("%d of 100 events pending without a server", n)
 	}
 	proxy.Resume()
-	eventually(t, "all delivered", func() bool { return len(db.Delivered()) == 100 })
+	adaptertest.WaitFor(t, "all delivered", func() bool { return len(db.Delivered()) == 100 })
 
 	proxy.DropReplies()
 	insert(db, "s71", 10)
@@ -98,7 +65,7 @@ func TestS71_OnlyAPUBACKDelivers(t *testing.T) {
 		t.Errorf("%d of 10 events pending without acks", n)
 	}
 	proxy.Resume()
-	eventually(t, "all delivered", func() bool { return len(db.Delivered()) == 110 })
+	adaptertest.WaitFor(t, "all delivered", func() bool { return len(db.Delivered()) == 110 })
 }
 
 // TestS75_WrongLoginCountsNothing: a rotated password makes no dead letter, and no
@@ -107,7 +74,7 @@ func TestS75_WrongLoginCountsNothing(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartMosquitto(t, testenv.MosquittoConfig{User: "u", Password: "new"})
 	file := filepath.Join(t.TempDir(), "password")
-	write(t, file, "old\n")
+	adaptertest.WriteFile(t, file, "old\n")
 	b := newBroker(t, mqtt.Config{URL: "mqtt://u@" + server.Addr(), PasswordFile: file})
 	if err := publishOne(t, b, event("e", "s75", nil)); !relay.IsUnavailable(err) || relay.HintOf(err) == "" {
 		t.Errorf("wrong password: %v (hint %q), want unavailable with a hint", err, relay.HintOf(err))
@@ -124,7 +91,7 @@ func TestS75_WrongLoginCountsNothing(t *testing.T) {
 		}
 		return bytes.Count(text, []byte("New connection from"))
 	}
-	eventually(t, "eight tries", func() bool { return tries() >= 8 })
+	adaptertest.WaitFor(t, "eight tries", func() bool { return tries() >= 8 })
 	// At the longest pause there are two tries a second at most.
 	if n, most := tries(), 10+int(2*time.Since(start).Seconds()); n > most {
 		t.Errorf("%d connections in %s, want %d at most", n, time.Since(start), most)
@@ -132,8 +99,8 @@ func TestS75_WrongLoginCountsNothing(t *testing.T) {
 	if n := len(db.Pending()); n != 1000 {
 		t.Errorf("%d of 1,000 events pending", n)
 	}
-	write(t, file, "new\n")
-	eventually(t, "all delivered", func() bool { return len(db.Delivered()) == 1000 })
+	adaptertest.WriteFile(t, file, "new\n")
+	adaptertest.WaitFor(t, "all delivered", func() bool { return len(db.Delivered()) == 1000 })
 	if n := len(db.Dead()); n != 0 {
 		t.Errorf("%d dead letters", n)
 	}
@@ -206,7 +173,7 @@ func TestS90_OversizedEvent(t *testing.T) {
 	for _, size := range []int{10, 100 << 10, 10} {
 		db.Insert(relay.Row{Key: relay.Key{Topic: "s90", Key: "k"}, Payload: make([]byte, size)})
 	}
-	eventually(t, "two delivered, one dead", func() bool { return len(db.Delivered()) == 2 && len(db.Dead()) == 1 })
+	adaptertest.WaitFor(t, "two delivered, one dead", func() bool { return len(db.Delivered()) == 2 && len(db.Dead()) == 1 })
 	if n := connections(t, server); n != 1 {
 		t.Errorf("%d connections, want 1", n)
 	}
@@ -245,11 +212,4 @@ func connections(t testing.TB, s *testenv.MosquittoServer) int {
 		t.Fatal(err)
 	}
 	return bytes.Count(text, []byte("New client connected from"))
-}
-
-func write(t testing.TB, path, content string) {
-	t.Helper()
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
 }

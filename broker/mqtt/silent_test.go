@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/mqtt"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -22,8 +23,8 @@ func TestConnect_Unanswered(t *testing.T) {
 		defer cancel()
 		return b.Publish(ctx, []relay.Event{event("e", "unanswered", nil)})[0] == nil
 	}
-	eventually(t, "an event is accepted", accepted)
+	adaptertest.WaitFor(t, "an event is accepted", accepted)
 	const pingResp = 0xd0
 	proxy.Mute(func(reply []byte) bool { return reply[0] == pingResp && len(reply) == 2 })
-	eventually(t, "an event is accepted on another connection", accepted)
+	adaptertest.WaitFor(t, "an event is accepted on another connection", accepted)
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/mqtt"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -20,7 +21,7 @@ func TestS90_EventThatEndsTheConnection(t *testing.T) {
 	deep := "s90" + strings.Repeat("/x", 250)
 	insert(db, deep, 1)
 	insert(db, "s90", 200)
-	eventually(t, "the culprit is dead, the others are delivered", func() bool {
+	adaptertest.WaitFor(t, "the culprit is dead, the others are delivered", func() bool {
 		return len(db.Dead()) == 1 && len(db.Delivered()) == 200
 	})
 	if dead := db.Dead()[0]; dead.Row.Topic != deep || !strings.Contains(dead.Cause, "ends the connection") {
@@ -40,7 +41,7 @@ func TestTrial_BlamesNobodyElse(t *testing.T) {
 		events[i] = event(string(rune('a'+i)), "trial", nil)
 	}
 	events[culprit].Destination += strings.Repeat("/x", 250)
-	eventually(t, "the culprit is blamed", func() bool {
+	adaptertest.WaitFor(t, "the culprit is blamed", func() bool {
 		err := publishOne(t, b, events[culprit])
 		if err == nil {
 			t.Fatal("accepted: this server has no limit of levels")
@@ -48,7 +49,7 @@ func TestTrial_BlamesNobodyElse(t *testing.T) {
 		return relay.IsPermanent(err)
 	})
 	blamed := false
-	eventually(t, "the culprit is blamed among others", func() bool {
+	adaptertest.WaitFor(t, "the culprit is blamed among others", func() bool {
 		for i, err := range b.Publish(t.Context(), events) {
 			if final := relay.IsPermanent(err) || relay.IsRejected(err); final && i != culprit {
 				t.Fatalf("event %d is blamed: %v", i, err)

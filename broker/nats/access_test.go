@@ -1,11 +1,8 @@
 package nats_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -14,20 +11,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/nats"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
 )
 
 const secret = "s3cret-of-the-broker"
-
-func write(t *testing.T, path, content string) string {
-	t.Helper()
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
 
 // reaches publishes to a stream that the broker makes: the login works.
 func reaches(t *testing.T, cfg nats.Config) {
@@ -43,7 +33,7 @@ func TestAccess_UserAndPassword(t *testing.T) {
 	t.Parallel()
 	s := testenv.StartNATS(t, testenv.NATSConfig{User: "u", Password: secret})
 	reaches(t, nats.Config{URL: s.URL()})
-	reaches(t, nats.Config{URLFile: write(t, filepath.Join(t.TempDir(), "url"), s.URL()+"\n")})
+	reaches(t, nats.Config{URLFile: adaptertest.TempFile(t, s.URL()+"\n")})
 
 	b := newBroker(t, nats.Config{URL: "nats://u:wrong-" + secret + "@" + s.Addr()})
 	err := publishOne(t, b, event("e", "access.x", nil))
@@ -56,12 +46,12 @@ func TestAccess_UserAndPassword(t *testing.T) {
 func TestAccess_RotatedToken(t *testing.T) {
 	t.Parallel()
 	s := testenv.StartNATS(t, testenv.NATSConfig{Token: "first"})
-	file := write(t, filepath.Join(t.TempDir(), "token"), "first\n")
+	file := adaptertest.TempFile(t, "first\n")
 	b := newBroker(t, nats.Config{URL: "nats://" + s.Addr(), TokenFile: file, CreateStream: true})
 	if err := publishOne(t, b, event("e1", "access.x", nil)); err != nil {
 		t.Fatal(err)
 	}
-	write(t, file, "second")
+	adaptertest.WriteFile(t, file, "second")
 	s.Reload(testenv.NATSConfig{Token: "second"})
 	s.Restart()
 	retry(t, b, event("e2", "access.x", nil))
@@ -80,7 +70,7 @@ func TestAccess_NKey(t *testing.T) {
 	}
 	seed, public := pair()
 	s := testenv.StartNATS(t, testenv.NATSConfig{NKey: public})
-	file := write(t, filepath.Join(t.TempDir(), "nkey"), seed)
+	file := adaptertest.TempFile(t, seed)
 	b := newBroker(t, nats.Config{URL: s.URL(), NkeyFile: file, CreateStream: true})
 	if err := publishOne(t, b, event("e1", "access.x", nil)); err != nil {
 		t.Fatal(err)
@@ -88,7 +78,7 @@ func TestAccess_NKey(t *testing.T) {
 	// nats.go keeps the public key of a client; the broker starts a new one when
 	// the old key is refused.
 	seed, public = pair()
-	write(t, file, seed)
+	adaptertest.WriteFile(t, file, seed)
 	s.Reload(testenv.NATSConfig{NKey: public})
 	s.Restart()
 	retry(t, b, event("e2", "access.x", nil))
@@ -170,18 +160,5 @@ func TestS75_NoRightToHearAcks(t *testing.T) {
 // call no longer than its context.
 func TestConnect_Silent(t *testing.T) {
 	t.Parallel()
-	proxy := testenv.Proxy(t, "127.0.0.1:1")
-	proxy.Pause()
-	b := newBroker(t, nats.Config{URL: "nats://" + proxy.Addr()})
-	ctx, cancel := context.WithCancel(t.Context())
-	results := make(chan error, 3)
-	for range 3 {
-		go func() { results <- b.Publish(ctx, []relay.Event{event("e", "x", nil)})[0] }()
-	}
-	cancel()
-	for range 3 {
-		if err := <-results; err == nil || relay.IsPermanent(err) {
-			t.Errorf("%v, want an error that is not the event's", err)
-		}
-	}
+	adaptertest.SilentServer(t, func(addr string) relay.Broker { return newBroker(t, nats.Config{URL: "nats://" + addr}) })
 }

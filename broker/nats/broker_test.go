@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/nats"
 	"github.com/postrider/postrider/internal/leaktest"
 	"github.com/postrider/postrider/internal/testenv"
@@ -29,7 +30,7 @@ func harness() brokertest.Harness {
 		},
 		Faulty: newFaulty,
 		Unreachable: func(t testing.TB) relay.Broker {
-			return newBroker(t, nats.Config{URL: "nats://127.0.0.1:1"})
+			return newBroker(t, nats.Config{URL: "nats://" + testenv.UnusedAddr(t)})
 		},
 		Caps: brokertest.Caps{Ordered: true, Headers: true, Dedup: true, MaxBytes: 1 << 20},
 	}
@@ -41,21 +42,5 @@ func newFaulty(t testing.TB) *brokertest.Faulty {
 	server := testenv.StartNATS(t, testenv.NATSConfig{})
 	proxy := testenv.Proxy(t, server.Addr())
 	d := newTarget(t, server.URL(), nats.Config{URL: proxy.URL(t, server.URL()), PingInterval: 5 * time.Second})
-	f := behind(proxy, d)
-	f.Restart = func() { server.Kill(); server.Start() }
-	return f
-}
-
-// behind gives a target the faults of the proxy that its broker connects to.
-func behind(proxy *testenv.FaultProxy, d *brokertest.Target) *brokertest.Faulty {
-	return &brokertest.Faulty{
-		Target:   *d,
-		Pause:    proxy.Pause,
-		Refuse:   proxy.Refuse,
-		Resume:   func() { proxy.Resume(); proxy.Cut() },
-		LoseAcks: proxy.DropReplies,
-		FindAcks: proxy.Resume,
-		Cut:      proxy.Cut,
-		Mute:     func() { proxy.Mute(func([]byte) bool { return false }) },
-	}
+	return adaptertest.Behind(proxy, d, func() { server.Kill(); server.Start() })
 }

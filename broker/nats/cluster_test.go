@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/nats"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -37,7 +38,7 @@ func TestBroker_Cluster(t *testing.T) {
 	h.Faulty = func(t testing.TB) *brokertest.Faulty {
 		needSoak(t)
 		proxy := testenv.Proxy(t, nextNode().Addr())
-		return behind(proxy, newClusterTarget(t, cluster, nats.Config{URL: "nats://" + proxy.Addr(), PingInterval: 5 * time.Second}))
+		return adaptertest.Behind(proxy, newClusterTarget(t, cluster, nats.Config{URL: "nats://" + proxy.Addr(), PingInterval: 5 * time.Second}), nil)
 	}
 	h.Restartable = func(t testing.TB) *brokertest.Faulty {
 		needSoak(t)
@@ -59,8 +60,8 @@ func newClusterTarget(t testing.TB, cluster *testenv.NATSCluster, cfg nats.Confi
 	d := newReplicatedTarget(t, cluster.URL(), cfg, len(cluster.Nodes))
 	for _, node := range cluster.Nodes {
 		js := connect(t, node.URL())
-		waitFor(t, "route to the stream", func() bool {
-			ctx, cancel := contextWithTimeout(t, time.Second)
+		adaptertest.WaitFor(t, "route to the stream", func() bool {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			// The stream refuses this message, so it stays empty.
 			_, err := js.Publish(ctx, d.Destination, nil, jetstream.WithExpectStream("another"), jetstream.WithRetryAttempts(0))
@@ -104,7 +105,7 @@ func TestCluster_LeaderKilledUnderLoad(t *testing.T) {
 		t.Helper()
 		// More than the backlog, so that some events were written after this point.
 		n := len(db.Delivered()) + 2*backlog
-		waitFor(t, "further delivered events", func() bool { return len(db.Delivered()) >= n })
+		adaptertest.WaitFor(t, "further delivered events", func() bool { return len(db.Delivered()) >= n })
 	}
 
 	var killed *testenv.NATSServer
@@ -122,7 +123,7 @@ func TestCluster_LeaderKilledUnderLoad(t *testing.T) {
 		}
 	}
 	written := stop()
-	waitFor(t, "empty outbox", func() bool { return len(db.Pending()) == 0 })
+	adaptertest.WaitFor(t, "empty outbox", func() bool { return len(db.Pending()) == 0 })
 	if dead := db.Dead(); len(dead) > 0 {
 		t.Fatalf("%d dead letters, the first: %s", len(dead), dead[0].LastError)
 	}
@@ -177,22 +178,10 @@ func keepBacklog(t *testing.T, db *memory.Store) (stop func() int) {
 // event makes it a dead letter.
 func runRelay(t *testing.T, db *memory.Store, b relay.Broker, destination string) {
 	t.Helper()
-	r, err := relay.New(relay.Config{
-		Databases:      []relay.Database{{Name: "db", Store: db.Connect()}},
-		Brokers:        map[string]relay.Broker{"default": b},
+	adaptertest.RunRelay(t, db, b, relay.Config{
 		Routes:         []relay.Route{{Destination: destination, MaxAttempts: 1, OnFailure: relay.OnFailureDeadLetter}},
 		PublishTimeout: 3 * time.Second,
 		Lease:          5 * time.Minute, // no lease lapses because the machine is busy
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	done := make(chan error, 1)
-	go func() { done <- r.Run(t.Context()) }()
-	t.Cleanup(func() {
-		if err := <-done; err != nil {
-			t.Errorf("relay: %v", err)
-		}
 	})
 }
 
@@ -210,13 +199,4 @@ func (c *failureCounter) Publish(ctx context.Context, events []relay.Event) []er
 		}
 	}
 	return errs
-}
-
-func waitFor(t testing.TB, what string, done func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !done(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("no %s within %s", what, patience)
-		}
-	}
 }

@@ -1,54 +1,33 @@
 package nats_test
 
 import (
-	"reflect"
-	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/nats"
 )
 
 func TestParse(t *testing.T) {
 	t.Parallel()
-	all := map[string]string{}
-	for _, name := range nats.Options() {
-		switch {
-		case name == "create_stream":
-			all[name] = "true"
-		case name == "max_pending" || name == "replicas":
-			all[name] = "3"
-		case strings.HasSuffix(name, "_timeout") || strings.HasSuffix(name, "_interval") || name == "retry_horizon" ||
-			name == "duplicate_window" || name == "max_age":
-			all[name] = "3s"
-		default:
-			all[name] = "x"
-		}
-	}
+	all := adaptertest.AllOptions(nats.Options(), map[string]string{
+		"create_stream": "true", "max_pending": "3", "replicas": "3",
+		"connect_timeout": "3s", "ping_interval": "3s", "retry_horizon": "3s", "duplicate_window": "3s", "max_age": "3s",
+	})
 	c, err := nats.Parse("nats://host", all)
 	if err != nil {
 		t.Fatal(err)
 	}
 	// Every field can be set by an option, but for those that the configuration
 	// has elsewhere.
-	for _, v := range []reflect.Value{reflect.ValueOf(c), reflect.ValueOf(c.Stream)} {
-		for i := range v.NumField() {
-			name := v.Type().Field(i).Name
-			if v.Field(i).IsZero() && name != "URLFile" && name != "TLS" {
-				t.Errorf("field %s has no option", name)
-			}
-		}
-	}
+	adaptertest.WantFieldsSet(t, c, "URLFile", "TLS")
+	adaptertest.WantFieldsSet(t, c.Stream)
 	_, err = nats.Parse("nats://host?max_pending=x&nope=1", map[string]string{"create_stream": "perhaps"})
-	for _, name := range []string{"max_pending", "nope", "create_stream"} {
-		if err == nil || !strings.Contains(err.Error(), name) {
-			t.Errorf("error %v does not name %s", err, name)
-		}
-	}
+	adaptertest.WantNamed(t, err, "max_pending", "nope", "create_stream")
 }
 
 func TestNew_Refuses(t *testing.T) {
 	t.Parallel()
-	for _, c := range []nats.Config{
+	adaptertest.WantRefused(t, nats.New, secret, []nats.Config{
 		{},
 		{URL: "host:4222"},
 		{URL: "http://host"},
@@ -62,12 +41,7 @@ func TestNew_Refuses(t *testing.T) {
 		{URL: "nats://host", MaxPending: -1},
 		{URL: "nats://host", InboxPrefix: "a.*"},
 		{URL: "nats://host", Stream: nats.Stream{Name: "a.b"}},
-	} {
-		_, err := nats.New(c)
-		if err == nil || strings.Contains(err.Error(), secret) {
-			t.Errorf("%+v: %v, want an error without the password", c, err)
-		}
-	}
+	})
 	for _, url := range []string{"nats://host", "tls://host:4222", "nats://u:p@a,b:4222,[::1]:4223", "nats://token@host"} {
 		if _, err := nats.New(nats.Config{URL: url}); err != nil {
 			t.Errorf("%s: %v", url, err)

@@ -3,13 +3,13 @@ package nats_test
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	natsgo "github.com/nats-io/nats.go"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/nats"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -37,26 +37,10 @@ func TestS75_PasswordRotatedUnderLoad(t *testing.T) {
 	t.Parallel()
 	login := testenv.NATSConfig{User: "relay", Password: "first", TLS: true}
 	server := testenv.StartNATS(t, login)
-	file := write(t, filepath.Join(t.TempDir(), "url"), server.URL())
+	file := adaptertest.TempFile(t, server.URL())
 	b := &refusals{Broker: newBroker(t, nats.Config{URLFile: file, TLS: nats.TLS{CAFile: server.CAFile()}, CreateStream: true})}
 	db := memory.New(memory.Config{Name: "db"})
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "db", Store: db.Connect()}},
-		Brokers:   map[string]relay.Broker{"default": b},
-		Routes:    []relay.Route{{MaxAttempts: 5, OnFailure: relay.OnFailureDeadLetter}},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- r.Run(ctx) }()
-	defer func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	}()
+	adaptertest.RunRelay(t, db, b, relay.Config{Routes: []relay.Route{{MaxAttempts: 5, OnFailure: relay.OnFailureDeadLetter}}})
 	written, writing := 0, true
 	// until writes events until done says true.
 	until := func(what string, done func() bool) {
@@ -75,7 +59,7 @@ func TestS75_PasswordRotatedUnderLoad(t *testing.T) {
 	login.Password = "second"
 	server.Reload(login)
 	until("refused calls", func() bool { return b.n.Load() >= 5 })
-	write(t, file, server.URL())
+	adaptertest.WriteFile(t, file, server.URL())
 	before := written
 	until("events delivered with the new password", func() bool { return len(db.Delivered()) > before })
 	writing = false

@@ -2,6 +2,7 @@ package nats_test
 
 import (
 	"bytes"
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -39,7 +40,7 @@ func TestS82_DedupWindow(t *testing.T) {
 		t.Fatal(err)
 	}
 	proxy.DropReplies()
-	ctx, cancel := contextWithTimeout(t, 300*time.Millisecond)
+	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	e := event("e1", "s82", []byte("one"))
 	if err := b.Publish(ctx, []relay.Event{e})[0]; err == nil || relay.IsPermanent(err) || relay.IsRejected(err) {
@@ -211,7 +212,7 @@ func TestS71_NoAckWithoutStream(t *testing.T) {
 	if !relay.IsUnavailable(err) || relay.HintOf(err) == "" {
 		t.Errorf("subject that nobody takes: %v, want unavailable with a hint", err)
 	}
-	ctx, cancel := contextWithTimeout(t, 300*time.Millisecond)
+	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if err := b.Publish(ctx, []relay.Event{event("e", "s71.nowhere", nil)})[0]; err == nil {
 		t.Error("accepted by a plain subscriber")

@@ -153,7 +153,7 @@ func TestCheck(t *testing.T) {
 	if err != nil || len(found) != 1 || !strings.Contains(found[0].Problem, "ONE") {
 		t.Errorf("after an ack of ONE: %v, %v", found, err)
 	}
-	if _, err := newBroker(t, nats.Config{URL: "nats://127.0.0.1:1"}).Check(patient(t)); !relay.IsUnavailable(err) {
+	if _, err := newBroker(t, nats.Config{URL: "nats://" + testenv.UnusedAddr(t)}).Check(patient(t)); !relay.IsUnavailable(err) {
 		t.Errorf("unreachable: %v", err)
 	}
 	off := testenv.StartNATS(t, testenv.NATSConfig{NoJetStream: true})

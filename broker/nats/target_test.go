@@ -13,17 +13,18 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/nats"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
 
 // patience is how long a test waits for what must come.
-const patience = 4 * time.Minute
+const patience = adaptertest.Patience
 
 // patient is a context with a deadline: without one, nats.go gives JetStream five seconds.
 func patient(t testing.TB) context.Context {
-	ctx, cancel := contextWithTimeout(t, patience)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -51,12 +52,7 @@ func newReplicatedTarget(t testing.TB, serverURL string, cfg nats.Config, replic
 func newBroker(t testing.TB, cfg nats.Config) *nats.Broker {
 	t.Helper()
 	cfg.ConnectTimeout, cfg.PingInterval = cmp.Or(cfg.ConnectTimeout, time.Minute), cmp.Or(cfg.PingInterval, time.Minute)
-	b, err := nats.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = b.Close(context.Background()) })
-	return b
+	return adaptertest.Open(t, nats.New, cfg)
 }
 
 func connect(t testing.TB, url string, opts ...natsgo.Option) jetstream.JetStream {
@@ -76,7 +72,7 @@ func connect(t testing.TB, url string, opts ...natsgo.Option) jetstream.JetStrea
 func makeStream(t testing.TB, js jetstream.JetStream, cfg jetstream.StreamConfig) string {
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-		ctx, cancel := contextWithTimeout(t, 10*time.Second+time.Since(began))
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second+time.Since(began))
 		_, err := js.CreateStream(ctx, cfg)
 		cancel()
 		if err == nil {
@@ -189,10 +185,6 @@ func publishAsync(t testing.TB, js jetstream.JetStream, events []relay.Event) {
 			t.Fatal(err)
 		}
 	}
-}
-
-func contextWithTimeout(t testing.TB, d time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(t.Context(), d)
 }
 
 // watch subscribes without JetStream; the result says what came, after a round

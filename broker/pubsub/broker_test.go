@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/internal/leaktest"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -22,18 +23,9 @@ func TestBroker(t *testing.T) {
 		Faulty: func(t testing.TB) *brokertest.Faulty {
 			f := newFake(t, "orders")
 			proxy := testenv.Proxy(t, f.Addr)
-			return &brokertest.Faulty{
-				Target:   *f.target(t, proxy.Addr()),
-				Pause:    proxy.Pause,
-				Refuse:   proxy.Refuse,
-				Resume:   func() { proxy.Resume(); proxy.Cut() },
-				LoseAcks: proxy.DropReplies,
-				FindAcks: proxy.Resume,
-				Cut:      proxy.Cut,
-				Mute:     func() { proxy.Mute(func([]byte) bool { return false }) },
-			}
+			return adaptertest.Behind(proxy, f.target(t, proxy.Addr()), nil)
 		},
-		Unreachable: func(t testing.TB) relay.Broker { return newBroker(t, "127.0.0.1:1") },
+		Unreachable: func(t testing.TB) relay.Broker { return newBroker(t, testenv.UnusedAddr(t)) },
 		Light:       true, // all of it goes through a window of 64 KiB
 		Caps:        brokertest.Caps{Ordered: true, Headers: true, Batched: true, MaxBytes: 10_000_000},
 	})

@@ -9,6 +9,7 @@ import (
 	"cloud.google.com/go/pubsub/v2/pstest"
 	"google.golang.org/grpc/codes"
 
+	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -40,7 +41,7 @@ func TestCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	want("")
-	if _, err := newBroker(t, "127.0.0.1:1").Check(t.Context()); !relay.IsUnavailable(err) {
+	if _, err := newBroker(t, testenv.UnusedAddr(t)).Check(t.Context()); !relay.IsUnavailable(err) {
 		t.Errorf("no service: %v, want unavailable", err)
 	}
 }

@@ -8,23 +8,19 @@ import (
 	"encoding/pem"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/pubsub"
+	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
 )
 
 func TestParse(t *testing.T) {
 	t.Parallel()
-	all := map[string]string{"max_requests": "3", "connect_timeout": "1s", "keep_alive": "20s"}
-	for _, name := range pubsub.Options() {
-		if all[name] == "" {
-			all[name] = "x"
-		}
-	}
+	all := adaptertest.AllOptions(pubsub.Options(), map[string]string{"max_requests": "3", "connect_timeout": "1s", "keep_alive": "20s"})
 	c, err := pubsub.Parse("pubsub://shop?max_requests=2", all)
 	if err != nil {
 		t.Fatal(err)
@@ -32,18 +28,9 @@ func TestParse(t *testing.T) {
 	if c.URL != "pubsub://shop" || c.MaxRequests != 3 {
 		t.Errorf("%+v", c)
 	}
-	v := reflect.ValueOf(c)
-	for i := range v.NumField() {
-		if v.Field(i).IsZero() {
-			t.Errorf("field %s has no option", v.Type().Field(i).Name)
-		}
-	}
+	adaptertest.WantFieldsSet(t, c)
 	_, err = pubsub.Parse("pubsub://shop?nope=1", map[string]string{"max_requests": "x"})
-	for _, name := range []string{"max_requests", "nope"} {
-		if err == nil || !strings.Contains(err.Error(), name) {
-			t.Errorf("error %v does not name %s", err, name)
-		}
-	}
+	adaptertest.WantNamed(t, err, "max_requests", "nope")
 }
 
 func TestNew(t *testing.T) {
@@ -75,16 +62,10 @@ func TestNew(t *testing.T) {
 func TestCredentialsFile(t *testing.T) {
 	t.Setenv("PUBSUB_EMULATOR_HOST", "")
 	file := filepath.Join(t.TempDir(), "key.json")
-	b, err := pubsub.New(pubsub.Config{URL: "pubsub://shop", CredentialsFile: file})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer b.Close(t.Context())
+	b := adaptertest.Open(t, pubsub.New, pubsub.Config{URL: "pubsub://shop", CredentialsFile: file})
 	for _, content := range []string{"", "s3cret", `{"type":"service_account","private_key":"s3cret"}`} {
 		if content != "" {
-			if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			adaptertest.WriteFile(t, file, content)
 		}
 		err := publishOne(t, b, event("e", ""))
 		if !relay.IsUnavailable(err) || relay.HintOf(err) == "" || strings.Contains(err.Error(), "s3cret") {
@@ -107,7 +88,7 @@ func TestServiceAccount(t *testing.T) {
 	}
 	account, err := json.Marshal(map[string]string{
 		"type": "service_account", "project_id": "shop", "private_key_id": "1", "client_email": "relay@shop.iam.gserviceaccount.com",
-		"client_id": "1", "token_uri": "https://127.0.0.1:1/token", "private_key": string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})),
+		"client_id": "1", "token_uri": "https://" + testenv.UnusedAddr(t) + "/token", "private_key": string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -117,11 +98,7 @@ func TestServiceAccount(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := newFake(t, "orders")
-	b, err := pubsub.New(pubsub.Config{URL: "pubsub://shop", CredentialsFile: file, Endpoint: f.Addr, ConnectTimeout: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer b.Close(t.Context())
+	b := adaptertest.Open(t, pubsub.New, pubsub.Config{URL: "pubsub://shop", CredentialsFile: file, Endpoint: f.Addr, ConnectTimeout: time.Minute})
 	if err := publishOne(t, b, event("e", "")); !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "tls") {
 		t.Errorf("%v, want a failed TLS handshake", err)
 	}

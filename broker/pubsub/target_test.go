@@ -11,6 +11,7 @@ import (
 	"cloud.google.com/go/pubsub/v2/pstest"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/pubsub"
 	"github.com/postrider/postrider/relay"
 )
@@ -75,12 +76,7 @@ func (f *fake) target(t testing.TB, address string) *brokertest.Target {
 
 func newBroker(t testing.TB, address string) *pubsub.Broker {
 	t.Helper()
-	b, err := pubsub.New(pubsub.Config{URL: "pubsub://shop", Emulator: address, ConnectTimeout: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = b.Close(t.Context()) })
-	return b
+	return adaptertest.Open(t, pubsub.New, pubsub.Config{URL: "pubsub://shop", Emulator: address, ConnectTimeout: time.Minute})
 }
 
 func event(id, key string) relay.Event {
@@ -90,10 +86,7 @@ func event(id, key string) relay.Event {
 	}
 }
 
-func publishOne(t *testing.T, b relay.Broker, e relay.Event) error {
-	t.Helper()
-	return b.Publish(t.Context(), []relay.Event{e})[0]
-}
+var publishOne = adaptertest.PublishOne
 
 // ids are what the server holds, in order.
 func (f *fake) ids() string {

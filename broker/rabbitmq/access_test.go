@@ -1,16 +1,14 @@
 package rabbitmq_test
 
 import (
-	"context"
 	"crypto/rand"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -18,14 +16,6 @@ import (
 )
 
 const secret = "s3cret-of-the-broker"
-
-func write(t *testing.T, path, content string) string {
-	t.Helper()
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
 
 // newUser makes a user who may write to what the pattern names.
 func newUser(t *testing.T, server *testenv.RabbitMQServer, password, mayWrite string) string {
@@ -45,9 +35,9 @@ func TestAccess_UserAndPassword(t *testing.T) {
 	dir := t.TempDir()
 	for name, cfg := range map[string]rabbitmq.Config{
 		"url":           {URL: url(secret) + "/%2f"},
-		"url_file":      {URLFile: write(t, filepath.Join(dir, "url"), url(secret)+"\n")},
-		"password_file": {URL: "amqp://" + user + "@" + server.Addr(), PasswordFile: write(t, filepath.Join(dir, "password"), secret+"\n")},
-		"second host":   {URL: "amqp://" + user + ":" + secret + "@127.0.0.1:1," + server.Addr()},
+		"url_file":      {URLFile: adaptertest.WriteFile(t, filepath.Join(dir, "url"), url(secret)+"\n")},
+		"password_file": {URL: "amqp://" + user + "@" + server.Addr(), PasswordFile: adaptertest.WriteFile(t, filepath.Join(dir, "password"), secret+"\n")},
+		"second host":   {URL: "amqp://" + user + ":" + secret + "@" + testenv.UnusedAddr(t) + "," + server.Addr()},
 	} {
 		if err := publishOne(t, newBroker(t, cfg), event(name, queue, nil)); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -117,32 +107,14 @@ func TestS75_RotatedPassword(t *testing.T) {
 	far := &far{url: server.URL()}
 	queue := far.queue(t, nil)
 	user := newUser(t, server, "first", ".*")
-	file := write(t, filepath.Join(t.TempDir(), "password"), "first")
+	file := adaptertest.TempFile(t, "first")
 	cert, key := server.ClientCert()
 	b := newBroker(t, rabbitmq.Config{
 		URL: "amqps://" + user + "@" + proxy.Addr(), PasswordFile: file, TLS: rabbitmq.TLS{CAFile: server.CAFile(), CertFile: cert, KeyFile: key},
 	})
 
 	db := memory.New(memory.Config{Name: "db"})
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "db", Store: db.Connect()}},
-		Brokers:   map[string]relay.Broker{"default": b},
-		Routes:    []relay.Route{{MaxAttempts: 1, OnFailure: relay.OnFailureDeadLetter}},
-		// No call is given up and no lease lapses because the machine is busy.
-		PublishTimeout: time.Minute, Lease: 5 * time.Minute,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- r.Run(ctx) }()
-	defer func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("relay: %v", err)
-		}
-	}()
+	r := adaptertest.RunRelay(t, db, b, adaptertest.PatientConfig(relay.Route{MaxAttempts: 1, OnFailure: relay.OnFailureDeadLetter}))
 
 	insert := func(round int) {
 		for i := range 500 {
@@ -150,11 +122,11 @@ func TestS75_RotatedPassword(t *testing.T) {
 		}
 	}
 	insert(0)
-	until(t, "events flow", func() bool { return r.Delivered() > 0 })
+	adaptertest.WaitFor(t, "events flow", func() bool { return r.Delivered() > 0 })
 	server.Eval(t, fmt.Sprintf(`rabbit_auth_backend_internal:change_password(<<%q>>, <<"second">>, <<"test">>).`, user))
 	proxy.Cut()
 	insert(1)
-	until(t, "the destination is paused for the password", func() bool {
+	adaptertest.WaitFor(t, "the destination is paused for the password", func() bool {
 		for _, d := range r.Status(t.Context()).Databases[0].Destinations {
 			if strings.Contains(d.Cause, "password") {
 				return true
@@ -162,8 +134,8 @@ func TestS75_RotatedPassword(t *testing.T) {
 		}
 		return false
 	})
-	write(t, file, "second")
-	until(t, "everything is delivered", func() bool { return len(db.Pending()) == 0 })
+	adaptertest.WriteFile(t, file, "second")
+	adaptertest.WaitFor(t, "everything is delivered", func() bool { return len(db.Pending()) == 0 })
 	if n := len(db.Dead()); n > 0 {
 		t.Errorf("%d dead letters", n)
 	}
@@ -172,31 +144,9 @@ func TestS75_RotatedPassword(t *testing.T) {
 	}
 }
 
-func until(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(4 * time.Minute); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not so after minutes: %s", what)
-		}
-	}
-}
-
 // TestConnect_Silent: a server that accepts connections and says nothing holds a
 // call no longer than its context.
 func TestConnect_Silent(t *testing.T) {
 	t.Parallel()
-	proxy := testenv.Proxy(t, "127.0.0.1:1")
-	proxy.Pause()
-	b := newBroker(t, rabbitmq.Config{URL: "amqp://" + proxy.Addr()})
-	ctx, cancel := context.WithCancel(t.Context())
-	results := make(chan error, 3)
-	for range 3 {
-		go func() { results <- b.Publish(ctx, []relay.Event{event("e", "x", nil)})[0] }()
-	}
-	cancel()
-	for range 3 {
-		if err := <-results; err == nil || relay.IsPermanent(err) {
-			t.Errorf("%v, want an error that is not the event's", err)
-		}
-	}
+	adaptertest.SilentServer(t, func(addr string) relay.Broker { return newBroker(t, rabbitmq.Config{URL: "amqp://" + addr}) })
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -23,7 +24,7 @@ func TestBlocked(t *testing.T) {
 			(catch rabbit_networking:connection_info(P, [user])) =:= [{user, <<%q>>}]].`, on, user))
 	}
 	alarm(true)
-	until(t, "the server's alarm answers", func() bool {
+	adaptertest.WaitFor(t, "the server's alarm answers", func() bool {
 		err := publishOne(t, b, event("e", queue, nil))
 		return relay.IsUnavailable(err) && relay.HintOf(err) != ""
 	})

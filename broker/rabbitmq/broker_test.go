@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/internal/leaktest"
 	"github.com/postrider/postrider/internal/testenv"
@@ -41,7 +42,7 @@ func harness() brokertest.Harness {
 			return f
 		},
 		Unreachable: func(t testing.TB) relay.Broker {
-			return newBroker(t, rabbitmq.Config{URL: "amqp://127.0.0.1:1"})
+			return newBroker(t, rabbitmq.Config{URL: "amqp://" + testenv.UnusedAddr(t)})
 		},
 		Caps: brokertest.Caps{Ordered: true, Headers: true, MaxBytes: maxBytes},
 	}
@@ -52,14 +53,7 @@ func harness() brokertest.Harness {
 func newFaulty(t testing.TB, server *testenv.RabbitMQServer) *brokertest.Faulty {
 	proxy := testenv.Proxy(t, server.Addr())
 	d := newTarget(t, server.URL(), rabbitmq.Config{URL: proxy.URL(t, server.URL())})
-	return &brokertest.Faulty{
-		Target:   *d,
-		Restart:  func() { server.Kill(); server.Start() },
-		Pause:    proxy.Pause,
-		Refuse:   proxy.Refuse,
-		Resume:   func() { proxy.Resume(); proxy.Cut() },
-		LoseAcks: proxy.DropReplies,
-		FindAcks: proxy.Resume,
-		Cut:      proxy.Cut,
-	}
+	f := adaptertest.Behind(proxy, d, func() { server.Kill(); server.Start() })
+	f.Mute = nil // TestConnect_Unanswered covers this fault
+	return f
 }

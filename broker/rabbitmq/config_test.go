@@ -1,53 +1,32 @@
 package rabbitmq_test
 
 import (
-	"reflect"
-	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/relay"
 )
 
 func TestParse(t *testing.T) {
 	t.Parallel()
-	all := map[string]string{}
-	for _, name := range rabbitmq.Options() {
-		switch {
-		case strings.HasPrefix(name, "max_"):
-			all[name] = "3"
-		case name == "create_queue":
-			all[name] = "true"
-		case name == "connect_timeout" || name == "heartbeat":
-			all[name] = "3s"
-		default:
-			all[name] = "x"
-		}
-	}
+	all := adaptertest.AllOptions(rabbitmq.Options(), map[string]string{
+		"create_queue": "true", "max_pending": "3", "max_message_size": "3", "connect_timeout": "3s", "heartbeat": "3s",
+	})
 	c, err := rabbitmq.Parse("amqp://host", all)
 	if err != nil {
 		t.Fatal(err)
 	}
 	// Every field can be set by an option, but for those that the configuration
 	// has elsewhere.
-	v := reflect.ValueOf(c)
-	for i := range v.NumField() {
-		name := v.Type().Field(i).Name
-		if v.Field(i).IsZero() && name != "URLFile" && name != "TLS" {
-			t.Errorf("field %s has no option", name)
-		}
-	}
+	adaptertest.WantFieldsSet(t, c, "URLFile", "TLS")
 	_, err = rabbitmq.Parse("amqp://host?max_pending=x&nope=1", map[string]string{"heartbeat": "often"})
-	for _, name := range []string{"max_pending", "nope", "heartbeat"} {
-		if err == nil || !strings.Contains(err.Error(), name) {
-			t.Errorf("error %v does not name %s", err, name)
-		}
-	}
+	adaptertest.WantNamed(t, err, "max_pending", "nope", "heartbeat")
 }
 
 func TestNew_Refuses(t *testing.T) {
 	t.Parallel()
-	for _, c := range []rabbitmq.Config{
+	adaptertest.WantRefused(t, rabbitmq.New, secret, []rabbitmq.Config{
 		{},
 		{URL: "host:5672"},
 		{URL: "http://host"},
@@ -60,12 +39,7 @@ func TestNew_Refuses(t *testing.T) {
 		{URL: "amqp://host", MaxPending: -1},
 		{URL: "amqp://host", Heartbeat: 1},
 		{URL: "amqp://host", QueueType: "stream"},
-	} {
-		_, err := rabbitmq.New(c)
-		if err == nil || strings.Contains(err.Error(), secret) {
-			t.Errorf("%+v: %v, want an error without the password", c, err)
-		}
-	}
+	})
 	for _, url := range []string{"amqp://host", "amqps://host:5671/", "amqp://u:p@a,b:5672,[::1]:5673/v%2fhost"} {
 		if _, err := rabbitmq.New(rabbitmq.Config{URL: url}); err != nil {
 			t.Errorf("%s: %v", url, err)

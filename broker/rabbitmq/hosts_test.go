@@ -1,11 +1,13 @@
 package rabbitmq_test
 
 import (
+	"context"
 	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -17,12 +19,12 @@ func TestConnect_NextHost(t *testing.T) {
 	t.Parallel()
 	server := testenv.RabbitMQ(t)
 	queue := (&far{url: server.URL()}).queue(t, nil)
-	silent := testenv.Proxy(t, "127.0.0.1:1")
+	silent := testenv.Proxy(t, testenv.UnusedAddr(t))
 	silent.Pause()
 	for name, first := range map[string]string{"hangs up": hangsUp(t), "silent": silent.Addr()} {
 		b := newBroker(t, rabbitmq.Config{URL: strings.Replace(server.URL(), server.Addr(), first+","+server.Addr(), 1)})
-		until(t, name, func() bool {
-			ctx, cancel := contextWithTimeout(t, 3*time.Second)
+		adaptertest.WaitFor(t, name, func() bool {
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 			defer cancel()
 			return b.Publish(ctx, []relay.Event{event("e", queue, nil)})[0] == nil
 		})
@@ -32,21 +34,5 @@ func TestConnect_NextHost(t *testing.T) {
 // hangsUp is a host that ends each connection at once.
 func hangsUp(t *testing.T) (addr string) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	done := make(chan struct{})
-	t.Cleanup(func() { _ = l.Close(); <-done })
-	go func() {
-		defer close(done)
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			_ = conn.Close()
-		}
-	}()
-	return l.Addr().String()
+	return adaptertest.Serve(t, func(net.Conn) {})
 }

@@ -1,10 +1,10 @@
 package rabbitmq_test
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -41,7 +41,7 @@ func TestLogin_External(t *testing.T) {
 		t.Error(err)
 	}
 
-	external.URL, external.URLFile = "", write(t, filepath.Join(t.TempDir(), "url"), server.URL())
+	external.URL, external.URLFile = "", adaptertest.TempFile(t, server.URL())
 	if err := publishOne(t, newBroker(t, external), event("e", queue, nil)); !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "amqps://") {
 		t.Errorf("a URL without TLS in a file: %v", err)
 	}

@@ -2,6 +2,7 @@ package rabbitmq_test
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -21,10 +23,7 @@ func event(id, destination string, payload []byte) relay.Event {
 	return relay.Event{Identity: id, DedupID: id, Topic: "topic", Destination: destination, ContentType: "text/plain", Payload: payload}
 }
 
-func publishOne(t *testing.T, b *rabbitmq.Broker, e relay.Event) error {
-	t.Helper()
-	return b.Publish(t.Context(), []relay.Event{e})[0]
-}
+var publishOne = adaptertest.PublishOne
 
 // deliver sends until everything is accepted, as a relay does.
 func deliver(t *testing.T, b *rabbitmq.Broker, events ...relay.Event) {
@@ -95,7 +94,7 @@ func TestS71_ConfirmedNotSent(t *testing.T) {
 	deliver(t, b, event("warm", queue, nil))
 
 	proxy.DropReplies()
-	ctx, cancel := contextWithTimeout(t, 300*time.Millisecond)
+	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	e := event("e", queue, []byte("x"))
 	if err := b.Publish(ctx, []relay.Event{e})[0]; err == nil || relay.IsPermanent(err) || relay.IsRejected(err) {

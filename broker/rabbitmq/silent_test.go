@@ -1,9 +1,11 @@
 package rabbitmq_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -21,10 +23,10 @@ func TestConnect_Unanswered(t *testing.T) {
 	deliver(t, b, event("warm", queue, nil))
 	const heartbeat = 8
 	proxy.Mute(func(reply []byte) bool { return len(reply) == 8 && reply[0] == heartbeat })
-	until(t, "an event is accepted on another connection", func() bool {
-		ctx, cancel := contextWithTimeout(t, time.Second)
+	adaptertest.WaitFor(t, "an event is accepted on another connection", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		return b.Publish(ctx, []relay.Event{event("e", queue, nil)})[0] == nil
 	})
-	until(t, "the silent connection is closed", func() bool { return proxy.Conns() == 1 })
+	adaptertest.WaitFor(t, "the silent connection is closed", func() bool { return proxy.Conns() == 1 })
 }

@@ -2,7 +2,6 @@ package rabbitmq_test
 
 import (
 	"cmp"
-	"context"
 	"crypto/rand"
 	"sync"
 	"testing"
@@ -11,6 +10,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/relay"
 )
@@ -19,16 +19,7 @@ import (
 func newBroker(t testing.TB, cfg rabbitmq.Config) *rabbitmq.Broker {
 	t.Helper()
 	cfg.ConnectTimeout, cfg.Heartbeat = cmp.Or(cfg.ConnectTimeout, time.Minute), cmp.Or(cfg.Heartbeat, 30*time.Second)
-	b, err := rabbitmq.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = b.Close(t.Context()) })
-	return b
-}
-
-func contextWithTimeout(t testing.TB, d time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(t.Context(), d)
+	return adaptertest.Open(t, rabbitmq.New, cfg)
 }
 
 // newTarget makes a durable queue of its own.

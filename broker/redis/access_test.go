@@ -1,32 +1,18 @@
 package redis_test
 
 import (
-	"context"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
 )
 
 const secret = "s3cret-of-the-broker"
-
-// write replaces a file as a whole, as a mounted secret is replaced.
-func write(t *testing.T, path, content string) string {
-	t.Helper()
-	if err := os.WriteFile(path+".new", []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(path+".new", path); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
 
 // connections is how many a server has been asked for since its start, this
 // question's own left out.
@@ -46,11 +32,11 @@ func TestAccess_UserAndPassword(t *testing.T) {
 	t.Parallel()
 	for _, user := range []string{"", "u"} {
 		s := testenv.StartRedis(t, testenv.RedisConfig{User: user, Password: secret})
-		file := write(t, filepath.Join(t.TempDir(), "url"), s.URL()+"\n")
+		file := adaptertest.TempFile(t, s.URL()+"\n")
 		for _, cfg := range []redis.Config{
 			{URL: s.URL()},
 			{URLFile: file},
-			{URL: "redis://" + user + "@" + s.Addr(), PasswordFile: write(t, filepath.Join(t.TempDir(), "password"), secret+"\n")},
+			{URL: "redis://" + user + "@" + s.Addr(), PasswordFile: adaptertest.TempFile(t, secret+"\n")},
 		} {
 			if err := publishOne(t, newBroker(t, cfg), event("e", "access", nil)); err != nil {
 				t.Error(err)
@@ -108,18 +94,5 @@ func TestAccess_TLS(t *testing.T) {
 // call no longer than its context.
 func TestConnect_Silent(t *testing.T) {
 	t.Parallel()
-	proxy := testenv.Proxy(t, stopped(t))
-	proxy.Pause()
-	b := newBroker(t, redis.Config{URL: "redis://" + proxy.Addr()})
-	ctx, cancel := context.WithCancel(t.Context())
-	results := make(chan error, 3)
-	for range 3 {
-		go func() { results <- b.Publish(ctx, []relay.Event{event("e", "x", nil)})[0] }()
-	}
-	cancel()
-	for range 3 {
-		if err := <-results; err == nil || relay.IsPermanent(err) {
-			t.Errorf("%v, want an error that is not the event's", err)
-		}
-	}
+	adaptertest.SilentServer(t, func(addr string) relay.Broker { return newBroker(t, redis.Config{URL: "redis://" + addr}) })
 }

@@ -2,16 +2,16 @@ package redis_test
 
 import (
 	"bufio"
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
+	"github.com/postrider/postrider/broker/internal/errclass"
 	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -73,9 +73,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-func isUnknown(err error) bool {
-	return err != nil && !relay.IsUnavailable(err) && !relay.IsPermanent(err) && !relay.IsRejected(err)
-}
+func isUnknown(err error) bool { return errclass.Of(err) == errclass.Unknown }
 
 func keyed(id, key string) relay.Event {
 	e := event(id, "s", []byte(secret))
@@ -85,42 +83,24 @@ func keyed(id, key string) relay.Event {
 
 // refusing is a server that answers every XADD with one error.
 func refusing(t *testing.T, answer string) (addr string) {
-	l, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var running sync.WaitGroup
-	ctx, cancel := context.WithCancel(t.Context())
-	t.Cleanup(func() { cancel(); _ = l.Close(); running.Wait() })
-	running.Go(func() {
-		for {
-			conn, err := l.Accept()
+	return adaptertest.Serve(t, func(conn net.Conn) {
+		for in := bufio.NewReader(conn); ; {
+			command, err := readCommand(in)
 			if err != nil {
 				return
 			}
-			running.Go(func() {
-				defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-				defer conn.Close()
-				for in := bufio.NewReader(conn); ; {
-					command, err := readCommand(in)
-					if err != nil {
-						return
-					}
-					reply := "+OK"
-					switch command {
-					case "HELLO": // as before Redis 6
-						reply = "-ERR unknown command"
-					case "XADD":
-						reply = "-" + answer
-					}
-					if _, err := io.WriteString(conn, reply+"\r\n"); err != nil {
-						return
-					}
-				}
-			})
+			reply := "+OK"
+			switch command {
+			case "HELLO": // as before Redis 6
+				reply = "-ERR unknown command"
+			case "XADD":
+				reply = "-" + answer
+			}
+			if _, err := io.WriteString(conn, reply+"\r\n"); err != nil {
+				return
+			}
 		}
 	})
-	return l.Addr().String()
 }
 
 // readCommand reads an array of strings and returns the first.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/internal/leaktest"
 	"github.com/postrider/postrider/internal/testenv"
@@ -30,7 +31,7 @@ func TestBroker_Sentinel(t *testing.T) {
 		proxy := testenv.Proxy(t, server.Addr())
 		return behind(proxy, server, newTarget(t, server, viaSentinels(server.SentinelVia(t, proxy.Addr()).Addr())))
 	}
-	h.Unreachable = func(t testing.TB) relay.Broker { return newBroker(t, viaSentinels(stopped(t))) }
+	h.Unreachable = func(t testing.TB) relay.Broker { return newBroker(t, viaSentinels(testenv.UnusedAddr(t))) }
 	brokertest.Run(t, h)
 }
 
@@ -47,7 +48,7 @@ func harness() brokertest.Harness {
 		},
 		Faulty: newFaulty,
 		Unreachable: func(t testing.TB) relay.Broker {
-			return newBroker(t, redis.Config{URL: "redis://" + stopped(t)})
+			return newBroker(t, redis.Config{URL: "redis://" + testenv.UnusedAddr(t)})
 		},
 		Caps: brokertest.Caps{Ordered: true, Headers: true, Tombstones: true, MaxBytes: maxBytes},
 	}
@@ -67,15 +68,5 @@ func newFaulty(t testing.TB) *brokertest.Faulty {
 
 // behind gives a target the faults of its server and of the proxy in front of it.
 func behind(proxy *testenv.FaultProxy, server *testenv.RedisServer, d *brokertest.Target) *brokertest.Faulty {
-	return &brokertest.Faulty{
-		Target:   *d,
-		Restart:  func() { server.Kill(); server.Start() },
-		Pause:    proxy.Pause,
-		Refuse:   proxy.Refuse,
-		Resume:   func() { proxy.Resume(); proxy.Cut() },
-		LoseAcks: proxy.DropReplies,
-		FindAcks: proxy.Resume,
-		Cut:      proxy.Cut,
-		Mute:     func() { proxy.Mute(func([]byte) bool { return false }) },
-	}
+	return adaptertest.Behind(proxy, d, func() { server.Kill(); server.Start() })
 }

@@ -56,7 +56,7 @@ func TestCheck(t *testing.T) {
 		t.Errorf("found %q of a replica", got)
 	}
 
-	if _, err := newBroker(t, redis.Config{URL: "redis://" + stopped(t)}).Check(t.Context()); !relay.IsUnavailable(err) {
+	if _, err := newBroker(t, redis.Config{URL: "redis://" + testenv.UnusedAddr(t)}).Check(t.Context()); !relay.IsUnavailable(err) {
 		t.Errorf("no server: %v", err)
 	}
 }

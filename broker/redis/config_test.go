@@ -1,50 +1,31 @@
 package redis_test
 
 import (
-	"reflect"
-	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
 )
 
 func TestParse(t *testing.T) {
 	t.Parallel()
-	all := map[string]string{}
-	for _, name := range redis.Options() {
-		switch {
-		case strings.HasPrefix(name, "max_") || name == "wait_replicas":
-			all[name] = "3"
-		case strings.HasSuffix(name, "_timeout"):
-			all[name] = "3s"
-		default:
-			all[name] = "x"
-		}
-	}
+	all := adaptertest.AllOptions(redis.Options(), map[string]string{
+		"max_event_bytes": "3", "max_len": "3", "wait_replicas": "3", "connect_timeout": "3s", "wait_timeout": "3s",
+	})
 	c, err := redis.Parse("redis://host", all)
 	if err != nil {
 		t.Fatal(err)
 	}
 	// Every field can be set by an option, but for those that the configuration
 	// has elsewhere.
-	v := reflect.ValueOf(c)
-	for i := range v.NumField() {
-		name := v.Type().Field(i).Name
-		if v.Field(i).IsZero() && name != "URLFile" && name != "TLS" {
-			t.Errorf("field %s has no option", name)
-		}
-	}
+	adaptertest.WantFieldsSet(t, c, "URLFile", "TLS")
 	_, err = redis.Parse("redis://host?max_len=x&nope=1", map[string]string{"wait_timeout": "perhaps"})
-	for _, name := range []string{"max_len", "nope", "wait_timeout"} {
-		if err == nil || !strings.Contains(err.Error(), name) {
-			t.Errorf("error %v does not name %s", err, name)
-		}
-	}
+	adaptertest.WantNamed(t, err, "max_len", "nope", "wait_timeout")
 }
 
 func TestNew_Refuses(t *testing.T) {
 	t.Parallel()
-	for _, c := range []redis.Config{
+	adaptertest.WantRefused(t, redis.New, secret, []redis.Config{
 		{},
 		{URL: "host:6379"},
 		{URL: "http://host"},
@@ -56,12 +37,7 @@ func TestNew_Refuses(t *testing.T) {
 		{URL: "redis://host", TLS: redis.TLS{CertFile: "x"}},
 		{URL: "redis://host", SentinelUser: "x"},
 		{URL: "redis://host", MaxLen: -1},
-	} {
-		_, err := redis.New(c)
-		if err == nil || strings.Contains(err.Error(), secret) {
-			t.Errorf("%+v: %v, want an error without the password", c, err)
-		}
-	}
+	})
 	for _, url := range []string{"redis://host", "rediss://host:6379/2", "redis://u:p@a,b:6379,[::1]:6380/0", "redis://:p@host"} {
 		if _, err := redis.New(redis.Config{URL: url}); err != nil {
 			t.Errorf("%s: %v", url, err)

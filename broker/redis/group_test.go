@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -18,7 +19,7 @@ func TestSentinel_Failover(t *testing.T) {
 	replica := master.Replica(t)
 	sentinel := master.Sentinel(t)
 	db, b := relaying(t, redis.Config{
-		URL: "redis://" + stopped(t) + "," + sentinel.Addr(), SentinelMaster: testenv.SentinelMaster, WaitReplicas: 1,
+		URL: "redis://" + testenv.UnusedAddr(t) + "," + sentinel.Addr(), SentinelMaster: testenv.SentinelMaster, WaitReplicas: 1,
 	})
 	insert(db, 0, 300)
 	delivered(t, db, 300)
@@ -26,7 +27,7 @@ func TestSentinel_Failover(t *testing.T) {
 	failed := b.failed.Load()
 	sentinel.Failover(t, replica)
 	insert(db, 300, 300)
-	waitFor(t, "failed call", func() bool { return b.failed.Load() > failed })
+	adaptertest.WaitFor(t, "failed call", func() bool { return b.failed.Load() > failed })
 	replica.Replica(t)
 	delivered(t, db, 600)
 	checkStream(t, replica.Client(t), db)
@@ -85,7 +86,7 @@ func TestCluster(t *testing.T) {
 		t.Errorf("%d of %d streams without a node", n, streams)
 	}
 	nodes[2].Start()
-	waitFor(t, "whole cluster", func() bool { return failures(b.Publish(t.Context(), manyStreams(streams))) == 0 })
+	adaptertest.WaitFor(t, "whole cluster", func() bool { return failures(b.Publish(t.Context(), manyStreams(streams))) == 0 })
 
 	for n := range streams {
 		name := fmt.Sprint("stream-", n)

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -14,7 +15,7 @@ import (
 // nothing on them, as one whose disk hangs, does not stand before the others.
 func TestConnect_SilentHost(t *testing.T) {
 	t.Parallel()
-	silent := testenv.Proxy(t, stopped(t))
+	silent := testenv.Proxy(t, testenv.UnusedAddr(t))
 	silent.Pause()
 	server := testenv.StartRedis(t, testenv.RedisConfig{})
 	server.Replica(t)
@@ -24,7 +25,7 @@ func TestConnect_SilentHost(t *testing.T) {
 		"sentinel": {URL: "redis://" + silent.Addr() + "," + sentinel.Addr(), SentinelMaster: testenv.SentinelMaster},
 	} {
 		b := newBroker(t, cfg)
-		waitFor(t, name, func() bool {
+		adaptertest.WaitFor(t, name, func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
 			return b.Publish(ctx, []relay.Event{event("e", name, nil)})[0] == nil

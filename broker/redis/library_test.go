@@ -8,6 +8,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/internal/testenv"
 )
@@ -43,7 +44,7 @@ func TestGoRedis_FailoverClientLosesWrites(t *testing.T) {
 	mustPublish(t, b, "before")
 
 	sentinel.BeginFailover(t)
-	waitFor(t, "promotion", func() bool { return names(t, sentinel, promoted) })
+	adaptertest.WaitFor(t, "promotion", func() bool { return names(t, sentinel, promoted) })
 	add("library")
 	if err := publishOne(t, b, event("broker", "s", nil)); err == nil {
 		t.Error("the broker accepted a write to the old master")

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -54,14 +55,14 @@ func TestConnections_WaitingCallsEnd(t *testing.T) {
 				}
 			})
 		}
-		waitFor(t, "full pool", func() bool { return proxy.Conns() >= maxConnections })
+		adaptertest.WaitFor(t, "full pool", func() bool { return proxy.Conns() >= maxConnections })
 		end()
 		calls.Wait()
 		proxy.Resume()
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	saturate(ctx, cancel)
-	waitFor(t, "closed connections", func() bool { return proxy.Conns() == 0 })
+	adaptertest.WaitFor(t, "closed connections", func() bool { return proxy.Conns() == 0 })
 	mustPublish(t, b, "after")
 	saturate(t.Context(), func() { _ = b.Close(t.Context()) })
 }

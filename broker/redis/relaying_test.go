@@ -6,17 +6,17 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
 
 // patience is how long a test waits for what must come.
-const patience = 4 * time.Minute
+const patience = adaptertest.Patience
 
 // watched counts the calls of a broker that failed in part.
 type watched struct {
@@ -36,7 +36,7 @@ func (w *watched) Publish(ctx context.Context, events []relay.Event) []error {
 func (w *watched) awaitFailures(t *testing.T, n int64) {
 	t.Helper()
 	n += w.failed.Load()
-	waitFor(t, "failed calls", func() bool { return w.failed.Load() >= n })
+	adaptertest.WaitFor(t, "failed calls", func() bool { return w.failed.Load() >= n })
 }
 
 // relaying runs a relay from a database in memory to the stream "orders". An
@@ -46,26 +46,12 @@ func relaying(t *testing.T, cfg redis.Config) (*memory.Store, *watched) {
 	t.Helper()
 	b := &watched{Broker: newBroker(t, cfg)}
 	db := memory.New(memory.Config{Name: "db"})
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "db", Store: db.Connect()}},
-		Brokers:   map[string]relay.Broker{"default": b},
-		Routes:    []relay.Route{{MaxAttempts: 5, OnFailure: relay.OnFailureDeadLetter}},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- r.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("relay: %v", err)
-		}
+	t.Cleanup(func() { // runs after the relay has stopped
 		if dead := db.Dead(); len(dead) > 0 {
 			t.Errorf("%d dead letters of an outage, the first: %+v", len(dead), dead[0])
 		}
 	})
+	adaptertest.RunRelay(t, db, b, relay.Config{Routes: []relay.Route{{MaxAttempts: 5, OnFailure: relay.OnFailureDeadLetter}}})
 	return db, b
 }
 
@@ -76,18 +62,9 @@ func insert(db *memory.Store, from, n int) {
 	}
 }
 
-func waitFor(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !done(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("no %s within %s", what, patience)
-		}
-	}
-}
-
 func delivered(t *testing.T, db *memory.Store, n int) {
 	t.Helper()
-	waitFor(t, fmt.Sprintf("%d delivered events", n), func() bool { return len(db.Delivered()) >= n })
+	adaptertest.WaitFor(t, fmt.Sprintf("%d delivered events", n), func() bool { return len(db.Delivered()) >= n })
 }
 
 // checkStream: the stream holds every event that the database has as delivered,

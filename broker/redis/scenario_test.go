@@ -1,10 +1,10 @@
 package redis_test
 
 import (
-	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -44,7 +44,7 @@ func TestS71_NothingIsDeliveredWithoutAnAnswer(t *testing.T) {
 func TestS75_PasswordRotatedUnderLoad(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartRedis(t, testenv.RedisConfig{TLS: true, Extra: "user relay on >first ~* +xadd"})
-	file := write(t, filepath.Join(t.TempDir(), "password"), "first\n")
+	file := adaptertest.TempFile(t, "first\n")
 	db, b := relaying(t, redis.Config{URL: "rediss://relay@" + server.Addr(), PasswordFile: file, TLS: redis.TLS{CAFile: server.CAFile()}})
 	insert(db, 0, 500)
 	delivered(t, db, 1)
@@ -58,7 +58,7 @@ func TestS75_PasswordRotatedUnderLoad(t *testing.T) {
 	if n, calls := connections(t, server)-before, b.failed.Load()-failed; n > int(calls)+5 {
 		t.Errorf("%d connections for %d failed calls", n, calls)
 	}
-	write(t, file, "second\n")
+	adaptertest.WriteFile(t, file, "second\n")
 	delivered(t, db, 1000)
 	checkStream(t, server.Client(t), db)
 }
@@ -70,7 +70,7 @@ func TestS89_FailoverWithWait(t *testing.T) {
 	master := testenv.StartRedis(t, testenv.RedisConfig{})
 	replica := master.Replica(t)
 	proxy := testenv.Proxy(t, master.Addr())
-	file := write(t, filepath.Join(t.TempDir(), "url"), proxy.URL(t, master.URL()))
+	file := adaptertest.TempFile(t, proxy.URL(t, master.URL()))
 	db, b := relaying(t, redis.Config{URLFile: file, WaitReplicas: 1, WaitTimeout: 300 * time.Millisecond})
 	insert(db, 0, 500)
 	delivered(t, db, 500)
@@ -97,7 +97,7 @@ func TestS89_FailoverWithWait(t *testing.T) {
 		}
 	}
 	second := replica.Replica(t) // or nothing would be confirmed any more
-	write(t, file, replica.URL())
+	adaptertest.WriteFile(t, file, replica.URL())
 	insert(db, 1000, 100)
 	delivered(t, db, 1100)
 	checkStream(t, second.Client(t), db)
@@ -136,5 +136,5 @@ func TestWait_LooksBeforeItWrites(t *testing.T) {
 		t.Errorf("%v entries after 5 tries, want 1", n)
 	}
 	replica.Resume()
-	waitFor(t, "confirmed event", func() bool { return publishOne(t, b, event("e", "s", nil)) == nil })
+	adaptertest.WaitFor(t, "confirmed event", func() bool { return publishOne(t, b, event("e", "s", nil)) == nil })
 }

@@ -3,12 +3,12 @@ package redis_test
 import (
 	"fmt"
 	"net"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -53,11 +53,11 @@ func TestSentinel_PlannedFailoverUnderLoad(t *testing.T) {
 	db, _ := relaying(t, viaSentinels(other.Addr(), leader.Addr()))
 	insert(db, 0, 10)
 	delivered(t, db, 10)
-	waitFor(t, "replicated events", func() bool { return replica.Do(t, "XLEN", "orders") == int64(10) })
+	adaptertest.WaitFor(t, "replicated events", func() bool { return replica.Do(t, "XLEN", "orders") == int64(10) })
 
 	leader.BeginFailover(t)
 	n := 10
-	waitFor(t, "new master", func() bool {
+	adaptertest.WaitFor(t, "new master", func() bool {
 		done := names(t, leader, replica)
 		insert(db, n, 5)
 		n += 5
@@ -91,7 +91,7 @@ func TestSentinel_WaitsForThePromotion(t *testing.T) {
 
 	replica.Do(t, "ACL", "SETUSER", "default", "+@all")
 	replica.Promote(t)
-	waitFor(t, "accepted event", func() bool { return publishOne(t, b, event("after", "s", nil)) == nil })
+	adaptertest.WaitFor(t, "accepted event", func() bool { return publishOne(t, b, event("after", "s", nil)) == nil })
 	if got := ids(t, replica); !slices.Contains(got, "after") {
 		t.Errorf("the new master holds %v, without the accepted event", got)
 	}
@@ -129,7 +129,7 @@ func TestSentinel_Outage(t *testing.T) {
 		t.Errorf("no sentinel: %v (hint %q), want unavailable with a hint", err, relay.HintOf(err))
 	}
 	first.Start()
-	waitFor(t, "accepted event", func() bool { return publishOne(t, b, event("again", "s", nil)) == nil })
+	adaptertest.WaitFor(t, "accepted event", func() bool { return publishOne(t, b, event("again", "s", nil)) == nil })
 }
 
 // TestSentinel_ReusesItsConnection: neither a working sentinel nor a failing one
@@ -161,7 +161,7 @@ func TestSentinel_UserWhoMayOnlyAskForTheAddress(t *testing.T) {
 	sentinel := master.Sentinel(t)
 	sentinel.Do(t, "ACL", "SETUSER", "relay", "on", ">"+secret, "+sentinel|get-master-addr-by-name")
 	cfg := viaSentinels(sentinel.Addr())
-	cfg.SentinelUser, cfg.SentinelPasswordFile = "relay", write(t, filepath.Join(t.TempDir(), "password"), secret)
+	cfg.SentinelUser, cfg.SentinelPasswordFile = "relay", adaptertest.TempFile(t, secret)
 	const missing = "refuses SENTINEL MASTER"
 	if got := findings(t, cfg, "in memory only", "before its replicas", missing); !slices.Contains(got, missing) {
 		t.Errorf("found %q, want the missing permission", got)
@@ -169,7 +169,7 @@ func TestSentinel_UserWhoMayOnlyAskForTheAddress(t *testing.T) {
 	b := newBroker(t, cfg)
 	mustPublish(t, b, "before")
 	sentinel.Failover(t, replica)
-	waitFor(t, "accepted event", func() bool { return publishOne(t, b, event("after", "s", nil)) == nil })
+	adaptertest.WaitFor(t, "accepted event", func() bool { return publishOne(t, b, event("after", "s", nil)) == nil })
 	if got := ids(t, replica); !slices.Contains(got, "after") {
 		t.Errorf("the new master holds %v, without the accepted event", got)
 	}
@@ -180,8 +180,8 @@ func TestCheck_Sentinels(t *testing.T) {
 	t.Parallel()
 	master := testenv.StartRedis(t, testenv.RedisConfig{AppendOnly: true, Extra: "appendfsync always"})
 	first, second := master.Sentinel(t), master.Sentinel(t)
-	waitFor(t, "second sentinel", func() bool { return strings.Contains(first.Do(t, "INFO", "sentinel").(string), "sentinels=2") })
-	dead := stopped(t)
+	adaptertest.WaitFor(t, "second sentinel", func() bool { return strings.Contains(first.Do(t, "INFO", "sentinel").(string), "sentinels=2") })
+	dead := testenv.UnusedAddr(t)
 	known := []string{"names 1 of 2 sentinels", dead + " does not answer"}
 	for _, c := range []struct{ hosts, want []string }{
 		{[]string{first.Addr(), second.Addr()}, nil},

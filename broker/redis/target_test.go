@@ -10,6 +10,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -38,20 +39,7 @@ func newBroker(t testing.TB, cfg redis.Config) *redis.Broker {
 	if cfg.ConnectTimeout == 0 { // a handshake takes seconds on a loaded machine
 		cfg.ConnectTimeout = time.Minute
 	}
-	b, err := redis.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = b.Close(context.Background()) })
-	return b
-}
-
-// stopped returns the address of a private server that no longer runs.
-func stopped(t testing.TB) string {
-	t.Helper()
-	server := testenv.StartRedis(t, testenv.RedisConfig{})
-	server.Kill()
-	return server.Addr()
+	return adaptertest.Open(t, redis.New, cfg)
 }
 
 // read returns the stream's entries in order.
@@ -101,13 +89,7 @@ func rawPublish(client *goredis.Client) func(testing.TB, *brokertest.Target, []r
 }
 
 func event(id, stream string, payload []byte) relay.Event {
-	return relay.Event{
-		Identity: id, DedupID: id, Topic: "topic", Destination: stream, ContentType: "text/plain", Payload: payload,
-		Headers: map[string]string{"ce-id": id},
-	}
+	return adaptertest.Event(id, "", stream, payload)
 }
 
-func publishOne(t testing.TB, b relay.Broker, e relay.Event) error {
-	t.Helper()
-	return b.Publish(t.Context(), []relay.Event{e})[0]
-}
+var publishOne = adaptertest.PublishOne

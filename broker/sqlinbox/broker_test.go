@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/sqlinbox"
 	"github.com/postrider/postrider/internal/leaktest"
 	"github.com/postrider/postrider/internal/testenv"
@@ -26,7 +27,7 @@ func TestBroker_Postgres(t *testing.T) {
 			return f
 		},
 		Unreachable: func(t testing.TB) relay.Broker {
-			return newBroker(t, sqlinbox.Config{URL: "sql+postgres://nobody@127.0.0.1:1/nowhere"})
+			return newBroker(t, sqlinbox.Config{URL: "sql+postgres://nobody@" + testenv.UnusedAddr(t) + "/nowhere"})
 		},
 		Spoil: refuse,
 		Light: true, // each event is a transaction
@@ -63,7 +64,7 @@ func mysqlHarness(shared *testenv.MySQLServer, start func(testing.TB, testenv.My
 			return f
 		},
 		Unreachable: func(t testing.TB) relay.Broker {
-			return newBroker(t, sqlinbox.Config{URL: "sql+mysql://nobody@127.0.0.1:1/nowhere"})
+			return newBroker(t, sqlinbox.Config{URL: "sql+mysql://nobody@" + testenv.UnusedAddr(t) + "/nowhere"})
 		},
 		Spoil: refuse,
 		Light: true, // each event is a transaction
@@ -101,14 +102,5 @@ func refuse(e *relay.Event) { e.Type = "refuse" }
 func newFaulty(t testing.TB, s *shard, addr string) *brokertest.Faulty {
 	proxy := testenv.Proxy(t, addr)
 	d := s.target(t, sqlinbox.Config{URL: "sql+" + proxy.URL(t, s.relay)})
-	return &brokertest.Faulty{
-		Target:   *d,
-		Pause:    proxy.Pause,
-		Refuse:   proxy.Refuse,
-		Resume:   func() { proxy.Resume(); proxy.Cut() },
-		LoseAcks: proxy.DropReplies,
-		FindAcks: proxy.Resume,
-		Cut:      proxy.Cut,
-		Mute:     func() { proxy.Mute(func([]byte) bool { return false }) },
-	}
+	return adaptertest.Behind(proxy, d, nil)
 }

@@ -49,7 +49,7 @@ func TestCheck_Postgres(t *testing.T) {
 			t.Errorf("%q does not say %q", got, want)
 		}
 	}
-	if _, err := newBroker(t, sqlinbox.Config{URL: "sql+postgres://nobody@127.0.0.1:1/x"}).Check(t.Context()); !relay.IsUnavailable(err) {
+	if _, err := newBroker(t, sqlinbox.Config{URL: "sql+postgres://nobody@" + testenv.UnusedAddr(t) + "/x"}).Check(t.Context()); !relay.IsUnavailable(err) {
 		t.Errorf("no server: %v, want unavailable", err)
 	}
 }

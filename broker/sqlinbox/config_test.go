@@ -5,10 +5,10 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/sqlinbox"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -16,12 +16,7 @@ import (
 
 func TestParse(t *testing.T) {
 	t.Parallel()
-	all := map[string]string{"record_only": "true", "max_conns": "3"}
-	for _, name := range sqlinbox.Options() {
-		if all[name] == "" {
-			all[name] = "x"
-		}
-	}
+	all := adaptertest.AllOptions(sqlinbox.Options(), map[string]string{"record_only": "true", "max_conns": "3"})
 	c, err := sqlinbox.Parse("sql+postgres://host/db?sslmode=require&apply=y&max_conns=2", all)
 	if err != nil {
 		t.Fatal(err)
@@ -31,19 +26,9 @@ func TestParse(t *testing.T) {
 	}
 	// Every field can be set by an option, but for those that the configuration
 	// has elsewhere, and URLSource, which only Go code can supply.
-	v := reflect.ValueOf(c)
-	for i := range v.NumField() {
-		name := v.Type().Field(i).Name
-		if v.Field(i).IsZero() && name != "URLFile" && name != "TLS" && name != "URLSource" {
-			t.Errorf("field %s has no option", name)
-		}
-	}
+	adaptertest.WantFieldsSet(t, c, "URLFile", "TLS", "URLSource")
 	_, err = sqlinbox.Parse("sql+postgres://host/db", map[string]string{"max_conns": "x", "nope": "1", "record_only": "perhaps"})
-	for _, name := range []string{"max_conns", "nope", "record_only"} {
-		if err == nil || !strings.Contains(err.Error(), name) {
-			t.Errorf("error %v does not name %s", err, name)
-		}
-	}
+	adaptertest.WantNamed(t, err, "max_conns", "nope", "record_only")
 }
 
 func TestNew_Refuses(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/sqlinbox"
 	"github.com/postrider/postrider/internal/mysqlurl"
 	"github.com/postrider/postrider/internal/testenv"
@@ -131,7 +132,7 @@ func TestS75_MySQL_ServerIsChanged(t *testing.T) {
 	server := testenv.StartMariaDB(t, testenv.MySQLConfig{TLS: true, Options: []string{"--max-allowed-packet=1M"}})
 	s := newMySQLShard(t, server, mysqlShard)
 	file := filepath.Join(t.TempDir(), "url")
-	write(t, file, "sql+"+strings.Replace(s.relay, testenv.Password, "old-s3cret", 1))
+	adaptertest.WriteFile(t, file, "sql+"+strings.Replace(s.relay, testenv.Password, "old-s3cret", 1)+"\n")
 	d := s.target(t, sqlinbox.Config{URLFile: file, TLS: sqlinbox.TLS{CAFile: server.CAFile()}})
 	b := d.Broker.(*sqlinbox.Broker)
 	waits := func(b *sqlinbox.Broker, hint string) {
@@ -141,7 +142,7 @@ func TestS75_MySQL_ServerIsChanged(t *testing.T) {
 		}
 	}
 	waits(b, "password")
-	brokertest.Outage(t, d, func() { write(t, file, "sql+"+s.relay) })
+	brokertest.Outage(t, d, func() { adaptertest.WriteFile(t, file, "sql+"+s.relay+"\n") })
 
 	waits(newBroker(t, sqlinbox.Config{URL: "sql+" + s.relay + "&ssl-mode=VERIFY_IDENTITY"}), "ssl-mode")
 	waits(newBroker(t, s.config(sqlinbox.Config{Apply: "credit"})), "option apply")

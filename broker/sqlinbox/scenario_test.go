@@ -2,7 +2,6 @@ package sqlinbox_test
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -10,25 +9,16 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/sqlinbox"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
 )
 
-func publishOne(t *testing.T, b *sqlinbox.Broker, e relay.Event) error {
-	t.Helper()
-	return b.Publish(t.Context(), []relay.Event{e})[0]
-}
+var publishOne = adaptertest.PublishOne
 
 func unknown(err error) bool {
 	return !relay.IsUnavailable(err) && !relay.IsRejected(err) && !relay.IsPermanent(err)
-}
-
-func write(t *testing.T, file, url string) {
-	t.Helper()
-	if err := os.WriteFile(file, []byte(url+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // shards are one of each kind.
@@ -68,13 +58,13 @@ func TestS75_WrongPassword(t *testing.T) {
 	pg := testenv.Postgres(t)
 	s := newShard(t, pg, pg.Database(t))
 	file := filepath.Join(t.TempDir(), "url")
-	write(t, file, "sql+"+strings.Replace(s.relay, testenv.Password, "old-s3cret", 1))
+	adaptertest.WriteFile(t, file, "sql+"+strings.Replace(s.relay, testenv.Password, "old-s3cret", 1)+"\n")
 	d := s.target(t, sqlinbox.Config{URLFile: file})
 	err := publishOne(t, d.Broker.(*sqlinbox.Broker), event("1"))
 	if !relay.IsUnavailable(err) || relay.HintOf(err) == "" || strings.Contains(err.Error(), "s3cret") {
 		t.Errorf("wrong password: %v (hint %q), want unavailable, a hint and no password", err, relay.HintOf(err))
 	}
-	brokertest.Outage(t, d, func() { write(t, file, "sql+"+s.relay) })
+	brokertest.Outage(t, d, func() { adaptertest.WriteFile(t, file, "sql+"+s.relay+"\n") })
 }
 
 // TestSQLSTATE: the class of a function's error decides, and nothing of what it

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/broker/sqlinbox"
+	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -20,7 +21,7 @@ func TestURLSource_AFailureIsAnUnavailableDestination(t *testing.T) {
 	t.Parallel()
 	cause := relay.Hint(errors.New("no token"), "log in")
 	for _, scheme := range []string{"sql+postgres", "sql+mysql"} {
-		b, err := sqlinbox.New(sqlinbox.Config{URL: scheme + "://u@127.0.0.1/shop", URLSource: failingSource{cause}})
+		b, err := sqlinbox.New(sqlinbox.Config{URL: scheme + "://u@" + testenv.UnusedAddr(t) + "/shop", URLSource: failingSource{cause}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/sqlinbox"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/outbox"
@@ -109,12 +110,7 @@ func (s *shard) config(cfg sqlinbox.Config) sqlinbox.Config {
 
 func newBroker(t testing.TB, cfg sqlinbox.Config) *sqlinbox.Broker {
 	t.Helper()
-	b, err := sqlinbox.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = b.Close(t.Context()) })
-	return b
+	return adaptertest.Open(t, sqlinbox.New, cfg)
 }
 
 func (s *shard) target(t testing.TB, cfg sqlinbox.Config) *brokertest.Target {

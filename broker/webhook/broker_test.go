@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/webhook"
 	"github.com/postrider/postrider/internal/leaktest"
 	"github.com/postrider/postrider/internal/testenv"
@@ -38,21 +39,13 @@ func harness(tls bool) brokertest.Harness {
 		Faulty: func(t testing.TB) *brokertest.Faulty {
 			server := testenv.StartWebhook(t, testenv.WebhookConfig{TLS: tls, MaxBytes: largest})
 			proxy := testenv.Proxy(t, server.Addr())
-			return &brokertest.Faulty{
-				Target:   *newTarget(t, server, proxy.Addr()),
-				Restart:  func() { server.Kill(); server.Start() },
-				Pause:    proxy.Pause,
-				Refuse:   proxy.Refuse,
-				Resume:   func() { proxy.Resume(); proxy.Cut() },
-				LoseAcks: proxy.DropReplies,
-				FindAcks: proxy.Resume,
-				Cut:      proxy.Cut,
-				Mute:     func() { proxy.Mute(func([]byte) bool { return false }) },
-			}
+			return adaptertest.Behind(proxy, newTarget(t, server, proxy.Addr()), func() { server.Kill(); server.Start() })
 		},
-		Unreachable: func(t testing.TB) relay.Broker { return newBroker(t, webhook.Config{URL: "http://127.0.0.1:1/hook"}) },
-		Light:       true, // an event is a request
-		Caps:        brokertest.Caps{Ordered: true, Headers: true, MaxBytes: largest},
+		Unreachable: func(t testing.TB) relay.Broker {
+			return newBroker(t, webhook.Config{URL: "http://" + testenv.UnusedAddr(t) + "/hook"})
+		},
+		Light: true, // an event is a request
+		Caps:  brokertest.Caps{Ordered: true, Headers: true, MaxBytes: largest},
 	}
 }
 
@@ -86,12 +79,7 @@ func newBroker(t testing.TB, cfg webhook.Config) *webhook.Broker {
 	if cfg.AllowPrivate == nil {
 		cfg.AllowPrivate = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
 	}
-	b, err := webhook.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { b.Close(t.Context()) })
-	return b
+	return adaptertest.Open(t, webhook.New, cfg)
 }
 
 func BenchmarkPublish(b *testing.B) {

@@ -55,7 +55,7 @@ func TestCheck(t *testing.T) {
 			t.Errorf("without a secret for its host, event_urls %v: %v, %v", eventURLs, found, err)
 		}
 	}
-	b := newBroker(t, webhook.Config{URL: "http://127.0.0.1:1"})
+	b := newBroker(t, webhook.Config{URL: "http://" + testenv.UnusedAddr(t)})
 	if _, err := b.Check(t.Context()); !relay.IsUnavailable(err) {
 		t.Errorf("nobody there: %v", err)
 	}

@@ -2,12 +2,13 @@ package webhook_test
 
 import (
 	"net/netip"
-	"os"
 	"reflect"
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/webhook"
+	"github.com/postrider/postrider/internal/testenv"
 )
 
 const canary = "c4nary-pa55word"
@@ -60,9 +61,7 @@ func TestMistakes(t *testing.T) {
 func TestURLFile(t *testing.T) {
 	t.Parallel()
 	file := t.TempDir() + "/url"
-	if err := os.WriteFile(file, []byte("https://app:"+canary+"@127.0.0.1:1/in?rate=5\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	adaptertest.WriteFile(t, file, "https://app:"+canary+"@"+testenv.UnusedAddr(t)+"/in?rate=5\n")
 	b := newBroker(t, webhook.Config{URLFile: file})
 	if _, err := b.Check(t.Context()); err == nil || strings.Contains(err.Error(), canary) {
 		t.Errorf("%v", err)

@@ -10,11 +10,11 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/webhook"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
@@ -175,9 +175,7 @@ func TestToken(t *testing.T) {
 	file := t.TempDir() + "/token"
 	b := newBroker(t, webhook.Config{URL: server.URL(), TokenFile: file})
 	for _, token := range []string{"one", "two"} {
-		if err := os.WriteFile(file, []byte(token+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		adaptertest.WriteFile(t, file, token+"\n")
 		if err := errors.Join(post(t, b, relay.Event{}), post(t, b, relay.Event{Destination: other.URL() + "/x"})); err != nil {
 			t.Fatal(err)
 		}
@@ -232,9 +230,7 @@ func TestProxy(t *testing.T) {
 func TestSecretDir(t *testing.T) {
 	t.Parallel()
 	server, dir := testenv.StartWebhook(t, testenv.WebhookConfig{}), t.TempDir()
-	if err := os.WriteFile(dir+"/127.0.0.1", []byte("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	adaptertest.WriteFile(t, dir+"/127.0.0.1", "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\n")
 	b := newBroker(t, webhook.Config{URL: server.URL(), SecretDir: dir})
 	if err := post(t, b, relay.Event{}); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"sync"
 	"syscall"
+	"testing"
 )
 
 // Ports are drawn below the range that systems hand out for outgoing
@@ -54,6 +55,16 @@ func freePort() (int, error) {
 		return port, nil
 	}
 	return 0, fmt.Errorf("no free port between %d and %d", lowestPort, highestPort)
+}
+
+// UnusedAddr returns a loopback address on which nothing listens. No other test gets its port.
+func UnusedAddr(t testing.TB) string {
+	t.Helper()
+	port, err := freePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return loopback(port)
 }
 
 // freePorts returns n different free ports.

@@ -1,7 +1,6 @@
 package sns_test
 
 import (
-	"context"
 	"os"
 	"testing"
 	"time"
@@ -11,17 +10,12 @@ import (
 	"github.com/postrider/postrider/broker/aws/sns"
 	"github.com/postrider/postrider/broker/aws/sqs"
 	"github.com/postrider/postrider/broker/brokertest"
-	"github.com/postrider/postrider/internal/leaktest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
 )
 
-func TestMain(m *testing.M) {
-	remove := awstest.Environment()
-	code := leaktest.Run(m)
-	remove()
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { os.Exit(awstest.Run(m)) }
 
 // TestBroker reads from a FIFO queue that subscribes to the topic.
 func TestBroker(t *testing.T) { brokertest.Run(t, harness()) }
@@ -33,7 +27,7 @@ func harness() brokertest.Harness {
 		New:    func(t testing.TB) *brokertest.Target { return newTarget(t, testenv.Moto(t).URL()) },
 		Faulty: newFaulty,
 		Unreachable: func(t testing.TB) relay.Broker {
-			return newBroker(t, aws.Config{Endpoint: "http://127.0.0.1:1"})
+			return newBroker(t, aws.Config{Endpoint: "http://" + testenv.UnusedAddr(t)})
 		},
 		Light: true, // moto answers some hundred requests a second
 		Caps:  brokertest.Caps{Ordered: true, Headers: true, Dedup: true, Tombstones: true, MaxBytes: 256 << 10},
@@ -45,16 +39,7 @@ func harness() brokertest.Harness {
 func newFaulty(t testing.TB) *brokertest.Faulty {
 	server := testenv.Moto(t)
 	proxy := testenv.Proxy(t, server.Addr())
-	return &brokertest.Faulty{
-		Target:   *newTarget(t, proxy.URL(t, server.URL())),
-		Pause:    proxy.Pause,
-		Refuse:   proxy.Refuse,
-		Resume:   func() { proxy.Resume(); proxy.Cut() },
-		LoseAcks: proxy.DropReplies,
-		FindAcks: proxy.Resume,
-		Cut:      proxy.Cut,
-		Mute:     func() { proxy.Mute(func([]byte) bool { return false }) },
-	}
+	return adaptertest.Behind(proxy, newTarget(t, proxy.URL(t, server.URL())), nil)
 }
 
 func newTarget(t testing.TB, endpoint string) *brokertest.Target {
@@ -73,12 +58,7 @@ func newTarget(t testing.TB, endpoint string) *brokertest.Target {
 func newBroker(t testing.TB, cfg aws.Config) *sns.Broker {
 	t.Helper()
 	cfg.ConnectTimeout, cfg.RequestTimeout, cfg.Account = time.Minute, time.Minute, awstest.Account
-	b, err := sns.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = b.Close(context.Background()) })
-	return b
+	return adaptertest.Open(t, sns.New, cfg)
 }
 
 func readAll(t testing.TB, queue *awstest.Queue) []brokertest.Received {

@@ -11,16 +11,12 @@ import (
 	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/aws/internal/awstest"
 	"github.com/postrider/postrider/broker/aws/sns"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
 )
 
-func event(id, key, topic string, payload []byte) relay.Event {
-	return relay.Event{
-		Identity: id, DedupID: id, Topic: "topic", Key: key, Destination: topic,
-		ContentType: "text/plain", Payload: payload, Headers: map[string]string{"ce-id": id},
-	}
-}
+var event = adaptertest.Event
 
 // results answers a batch; failed says how entries fail, by their id.
 func results(entries int, failed map[int]string) awstest.Response {
@@ -40,7 +36,7 @@ func results(entries int, failed map[int]string) awstest.Response {
 // count, one failure is the event's own, and the other is not.
 func TestS86_EachEntryHasItsOwnResult(t *testing.T) {
 	t.Parallel()
-	endpoint := awstest.Interpose(t, "http://127.0.0.1:1", func(awstest.Request) awstest.Response {
+	endpoint := awstest.Interpose(t, "http://"+testenv.UnusedAddr(t), func(awstest.Request) awstest.Response {
 		return results(10, map[int]string{
 			3: "<Code>InternalError</Code><SenderFault>false</SenderFault>",
 			7: "<Code>InvalidParameter</Code><SenderFault>true</SenderFault>",
@@ -71,7 +67,7 @@ func TestS86_EachEntryHasItsOwnResult(t *testing.T) {
 // TestS71_OnlyItsOwnResultCounts: a status of 200 makes no event accepted.
 func TestS71_OnlyItsOwnResultCounts(t *testing.T) {
 	t.Parallel()
-	endpoint := awstest.Interpose(t, "http://127.0.0.1:1", func(awstest.Request) awstest.Response { return results(0, nil) })
+	endpoint := awstest.Interpose(t, "http://"+testenv.UnusedAddr(t), func(awstest.Request) awstest.Response { return results(0, nil) })
 	err := newBroker(t, aws.Config{Endpoint: endpoint}).Publish(t.Context(), []relay.Event{event("e", "", "t", nil)})[0]
 	if err == nil || relay.IsPermanent(err) || relay.IsRejected(err) {
 		t.Errorf("%v, want an error that is not the event's", err)
@@ -86,7 +82,7 @@ func TestS75_Refusals(t *testing.T) {
 		"ExpiredToken": "credentials", "InvalidClientTokenId": "credentials", "AuthorizationError": "sns:Publish",
 		"NotFound": "create", "Throttled": "", "KMSThrottling": "", "KMSDisabled": "KMS",
 	} {
-		endpoint := awstest.Interpose(t, "http://127.0.0.1:1", func(r awstest.Request) awstest.Response {
+		endpoint := awstest.Interpose(t, "http://"+testenv.UnusedAddr(t), func(r awstest.Request) awstest.Response {
 			return r.Refuse(http.StatusForbidden, code, "m")
 		})
 		err := newBroker(t, aws.Config{Endpoint: endpoint}).Publish(t.Context(), []relay.Event{event("e", "", "t", nil)})[0]
@@ -100,7 +96,7 @@ func TestS75_Refusals(t *testing.T) {
 func TestS88_Dedup(t *testing.T) {
 	t.Parallel()
 	forms := make(chan url.Values, 1)
-	endpoint := awstest.Interpose(t, "http://127.0.0.1:1", func(r awstest.Request) awstest.Response {
+	endpoint := awstest.Interpose(t, "http://"+testenv.UnusedAddr(t), func(r awstest.Request) awstest.Response {
 		form, err := url.ParseQuery(string(r.Body))
 		if err != nil {
 			t.Error(err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/aws/internal/awstest"
+	"github.com/postrider/postrider/broker/internal/errclass"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
 )
@@ -53,9 +54,7 @@ func TestClasses(t *testing.T) {
 	}
 }
 
-func isUnknown(err error) bool {
-	return err != nil && !relay.IsUnavailable(err) && !relay.IsPermanent(err) && !relay.IsRejected(err)
-}
+func isUnknown(err error) bool { return errclass.Of(err) == errclass.Unknown }
 
 // TestDestinations: a missing queue is found once it is there, and no address makes
 // an event fail for good.

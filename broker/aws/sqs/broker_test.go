@@ -2,7 +2,6 @@ package sqs_test
 
 import (
 	"cmp"
-	"context"
 	"os"
 	"testing"
 	"time"
@@ -11,17 +10,12 @@ import (
 	"github.com/postrider/postrider/broker/aws/internal/awstest"
 	"github.com/postrider/postrider/broker/aws/sqs"
 	"github.com/postrider/postrider/broker/brokertest"
-	"github.com/postrider/postrider/internal/leaktest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
 )
 
-func TestMain(m *testing.M) {
-	remove := awstest.Environment()
-	code := leaktest.Run(m)
-	remove()
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { os.Exit(awstest.Run(m)) }
 
 func TestBroker(t *testing.T) { brokertest.Run(t, harness(".fifo")) }
 
@@ -39,7 +33,7 @@ func harness(ending string) brokertest.Harness {
 		New:    func(t testing.TB) *brokertest.Target { return newTarget(t, ending, testenv.Moto(t).URL()) },
 		Faulty: newFaulty,
 		Unreachable: func(t testing.TB) relay.Broker {
-			return newBroker(t, aws.Config{Endpoint: "http://127.0.0.1:1"})
+			return newBroker(t, aws.Config{Endpoint: "http://" + testenv.UnusedAddr(t)})
 		},
 		Light: true, // moto answers some hundred requests a second
 		Caps:  brokertest.Caps{Ordered: true, Headers: true, Dedup: true, Tombstones: true, MaxBytes: 1 << 20},
@@ -51,16 +45,7 @@ func harness(ending string) brokertest.Harness {
 func newFaulty(t testing.TB) *brokertest.Faulty {
 	server := testenv.Moto(t)
 	proxy := testenv.Proxy(t, server.Addr())
-	return &brokertest.Faulty{
-		Target:   *newTarget(t, ".fifo", proxy.URL(t, server.URL())),
-		Pause:    proxy.Pause,
-		Refuse:   proxy.Refuse,
-		Resume:   func() { proxy.Resume(); proxy.Cut() },
-		LoseAcks: proxy.DropReplies,
-		FindAcks: proxy.Resume,
-		Cut:      proxy.Cut,
-		Mute:     func() { proxy.Mute(func([]byte) bool { return false }) },
-	}
+	return adaptertest.Behind(proxy, newTarget(t, ".fifo", proxy.URL(t, server.URL())), nil)
 }
 
 func newTarget(t testing.TB, ending, endpoint string) *brokertest.Target {
@@ -77,12 +62,7 @@ func newTarget(t testing.TB, ending, endpoint string) *brokertest.Target {
 func newBroker(t testing.TB, cfg aws.Config) *sqs.Broker {
 	t.Helper()
 	cfg.ConnectTimeout, cfg.RequestTimeout = time.Minute, cmp.Or(cfg.RequestTimeout, time.Minute)
-	b, err := sqs.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = b.Close(context.Background()) })
-	return b
+	return adaptertest.Open(t, sqs.New, cfg)
 }
 
 func readAll(t testing.TB, queue *awstest.Queue) []brokertest.Received {

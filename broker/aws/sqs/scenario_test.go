@@ -14,17 +14,13 @@ import (
 	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/aws/internal/awstest"
 	"github.com/postrider/postrider/broker/aws/sqs"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
 
-func event(id, key, queue string, payload []byte) relay.Event {
-	return relay.Event{
-		Identity: id, DedupID: id, Topic: "topic", Key: key, Destination: queue,
-		ContentType: "text/plain", Payload: payload, Headers: map[string]string{"ce-id": id},
-	}
-}
+var event = adaptertest.Event
 
 func ids(t *testing.T, q *awstest.Queue) string {
 	t.Helper()
@@ -99,7 +95,7 @@ func TestS71_OnlyItsOwnResultCounts(t *testing.T) {
 		return awstest.JSON(http.StatusOK, `{"Successful":[],"Failed":[]}`)
 	})
 	events := []relay.Event{event("e1", "a", queue.Name, nil), event("e2", "b", queue.Name, nil)}
-	for _, endpoint := range []string{silent, "http://127.0.0.1:1"} {
+	for _, endpoint := range []string{silent, "http://" + testenv.UnusedAddr(t)} {
 		for i, err := range newBroker(t, aws.Config{Endpoint: endpoint}).Publish(t.Context(), events) {
 			if err == nil || relay.IsPermanent(err) || relay.IsRejected(err) {
 				t.Errorf("event %d: %v, want an error that is not the event's", i, err)
@@ -144,17 +140,7 @@ func TestS75_ExpiredToken(t *testing.T) {
 	for i := range count {
 		db.Insert(relay.Row{Key: relay.Key{Topic: "t", Key: fmt.Sprint(i % 20)}, Payload: []byte("x")})
 	}
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "db", Store: db.Connect()}},
-		Brokers:   map[string]relay.Broker{"default": b},
-		Routes:    []relay.Route{{Topic: "*", Destination: queue.Name, MaxAttempts: 1, OnFailure: "dead_letter"}},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- r.Run(ctx) }()
+	adaptertest.RunRelay(t, db, b, relay.Config{Routes: []relay.Route{{Topic: "*", Destination: queue.Name, MaxAttempts: 1, OnFailure: "dead_letter"}}})
 	for range 4 {
 		<-refused
 	}
@@ -164,13 +150,7 @@ func TestS75_ExpiredToken(t *testing.T) {
 	if err := awstest.WriteProfile("rotated", "AKIDNEW"); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(2 * time.Minute); len(db.Delivered()) < count && time.Now().Before(end); {
-		time.Sleep(10 * time.Millisecond)
-	}
-	cancel()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
+	adaptertest.WaitFor(t, "no event is pending", func() bool { return len(db.Pending()) == 0 })
 	if delivered, dead := len(db.Delivered()), len(db.Dead()); delivered != count || dead != 0 {
 		t.Errorf("%d of %d events delivered, %d dead", delivered, count, dead)
 	}

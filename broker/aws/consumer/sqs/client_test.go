@@ -12,17 +12,11 @@ import (
 	broker "github.com/postrider/postrider/broker/aws/sqs"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/consumertest"
-	"github.com/postrider/postrider/internal/leaktest"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/relay"
 )
 
-func TestMain(m *testing.M) {
-	remove := awstest.Environment()
-	code := leaktest.Run(m)
-	remove()
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { os.Exit(awstest.Run(m)) }
 
 // TestClient receives what the relay sent to a topic that the queue subscribes to, with
 // SNS's envelope around it. TestMessage has the other ways.

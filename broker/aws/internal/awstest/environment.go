@@ -4,12 +4,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"testing"
+
+	"github.com/postrider/postrider/internal/leaktest"
 )
 
-// Environment gives the process an environment that the SDK reads: credentials
-// that the emulator takes, a region, and shared files in a folder that nothing else
-// uses. Call it in TestMain; run remove at its end.
-func Environment() (remove func()) {
+// Run runs a package's tests and checks them for leaks. Call it in TestMain. The tests get
+// an environment that the SDK reads: credentials that the emulator accepts, a region, and
+// shared files in a folder that nothing else uses.
+func Run(m *testing.M) (exitCode int) {
 	dir, err := os.MkdirTemp("", "postrider-aws-")
 	if err != nil {
 		panic(err)
@@ -26,7 +29,8 @@ func Environment() (remove func()) {
 			panic(err)
 		}
 	}
-	return func() { _ = os.RemoveAll(dir) }
+	defer func() { _ = os.RemoveAll(dir) }()
+	return leaktest.Run(m)
 }
 
 // WriteProfile replaces the shared credentials file by one with a single profile.
