@@ -83,7 +83,7 @@ func (a *acks) cutOff(c *call, b *Broker, i int32, cause error) {
 }
 
 func gaveUp(b *Broker, e *relay.Event, what string, cause error) error {
-	if cause == nil && b.isClosed() {
+	if cause == nil && b.closed.Raised() {
 		return relay.Unavailable(errClosed)
 	}
 	return fmt.Errorf("publish to nats, topic %q: %s: %w", e.Topic, what, cause)

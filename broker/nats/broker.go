@@ -3,10 +3,10 @@ package nats
 import (
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
+	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -22,8 +22,7 @@ type Broker struct {
 	// dialing is held by the one call that makes the connection.
 	dialing chan struct{}
 	link    atomic.Pointer[link]
-	closed  chan struct{}
-	close   sync.Once
+	closed  shutdown.Signal
 
 	// slots bounds the events that wait for their ack, over all calls: newer
 	// servers drop what goes beyond a stream's max_buffered_msgs (10,000).
@@ -51,7 +50,7 @@ func New(cfg Config) (*Broker, error) {
 	return &Broker{
 		cfg:     cfg,
 		dialing: make(chan struct{}, 1),
-		closed:  make(chan struct{}),
+		closed:  shutdown.New(),
 		slots:   make(chan struct{}, cfg.MaxPending),
 	}, nil
 }
@@ -77,7 +76,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	select {
 	case <-c.done:
 	case <-ctx.Done():
-	case <-b.closed:
+	case <-b.closed.Done():
 	}
 	l.acks.end(c, b, context.Cause(ctx))
 	return errs
@@ -93,18 +92,9 @@ func (b *Broker) Destination(e relay.Event) string { return e.Topic }
 
 // Close implements [relay.Broker].
 func (b *Broker) Close(context.Context) error {
-	b.close.Do(func() { close(b.closed) })
+	b.closed.Raise()
 	if l := b.link.Load(); l != nil {
 		l.close()
 	}
 	return nil
-}
-
-func (b *Broker) isClosed() bool {
-	select {
-	case <-b.closed:
-		return true
-	default:
-		return false
-	}
 }

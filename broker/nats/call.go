@@ -61,7 +61,7 @@ func (l *link) sendHeads(ctx context.Context, b *Broker, c *call) {
 			case b.slots <- struct{}{}:
 			case <-ctx.Done():
 				return
-			case <-b.closed:
+			case <-b.closed.Done():
 				return
 			}
 		}

@@ -39,7 +39,7 @@ type link struct {
 // server which does not answer costs each of them one timeout, not one after the
 // other.
 func (b *Broker) connect(ctx context.Context) (*link, error) {
-	if b.isClosed() {
+	if b.closed.Raised() {
 		return nil, relay.Unavailable(errClosed)
 	}
 	if l := b.link.Load(); l != nil {
@@ -51,7 +51,7 @@ func (b *Broker) connect(ctx context.Context) (*link, error) {
 	select {
 	case b.dialing <- struct{}{}:
 		defer func() { <-b.dialing }()
-	case <-b.closed:
+	case <-b.closed.Done():
 		return nil, relay.Unavailable(errClosed)
 	case <-ctx.Done():
 		return nil, b.connectError(ctx, context.Cause(ctx))
@@ -67,7 +67,7 @@ func (b *Broker) connect(ctx context.Context) (*link, error) {
 	if l.nc.IsClosed() { // its handler may have run before the link was there
 		b.link.CompareAndSwap(l, nil)
 	}
-	if b.isClosed() { // Close may have looked before the link was there
+	if b.closed.Raised() { // Close may have looked before the link was there
 		l.close()
 		return nil, relay.Unavailable(errClosed)
 	}

@@ -23,7 +23,7 @@ func isInvalid(err error) bool { return status.Code(err) == codes.InvalidArgumen
 func (c *call) explain(ctx context.Context, e *relay.Event, err error) error {
 	wrap := func(err error) error { return fmt.Errorf("publish to pubsub, topic %q: %w", e.Topic, err) }
 	switch {
-	case c.b.isClosed():
+	case c.b.closed.Raised():
 		return relay.Unavailable(errClosed)
 	case ctx.Err() != nil:
 		c.unanswered.Store(true)

@@ -3,9 +3,9 @@ package pubsub
 import (
 	"context"
 	"errors"
-	"sync"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
+	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -14,8 +14,7 @@ import (
 // concurrent use.
 type Broker struct {
 	cfg    Config
-	closed chan struct{}
-	close  sync.Once
+	closed shutdown.Signal
 	links  links
 	topics topics
 	// slots bounds the requests on their way, over all calls: a connection carries
@@ -40,7 +39,7 @@ func New(cfg Config) (*Broker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Broker{cfg: cfg, closed: make(chan struct{}), slots: make(chan struct{}, cfg.MaxRequests)}, nil
+	return &Broker{cfg: cfg, closed: shutdown.New(), slots: make(chan struct{}, cfg.MaxRequests)}, nil
 }
 
 // Publish implements [relay.Broker].
@@ -49,7 +48,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	if len(events) == 0 {
 		return errs
 	}
-	ctx, cancel := b.untilClosed(ctx)
+	ctx, cancel := b.closed.Bind(ctx, errClosed)
 	defer cancel()
 	l, err := b.connect(ctx)
 	if err != nil {
@@ -67,29 +66,7 @@ func (b *Broker) Destination(e relay.Event) string { return e.Destination }
 
 // Close implements [relay.Broker].
 func (b *Broker) Close(context.Context) error {
-	b.close.Do(func() { close(b.closed) })
+	b.closed.Raise()
 	b.retire()
 	return nil
-}
-
-func (b *Broker) isClosed() bool {
-	select {
-	case <-b.closed:
-		return true
-	default:
-		return false
-	}
-}
-
-// untilClosed returns a context that Close ends too.
-func (b *Broker) untilClosed(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	go func() {
-		select {
-		case <-b.closed:
-			cancel(errClosed)
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, func() { cancel(nil) }
 }

@@ -16,7 +16,7 @@ import (
 // Check implements [relay.Checker]. It looks at the topics that events were sent
 // to; before the first one it asks only whether Pub/Sub answers.
 func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
-	ctx, cancel := b.untilClosed(ctx)
+	ctx, cancel := b.closed.Bind(ctx, errClosed)
 	defer cancel()
 	l, err := b.connect(ctx)
 	if err != nil {
@@ -48,7 +48,7 @@ func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]re
 	if err != nil {
 		return []relay.Finding{{Problem: err.Error(), Hint: "correct the route's destination"}}, nil
 	}
-	ctx, cancel := b.untilClosed(ctx)
+	ctx, cancel := b.closed.Bind(ctx, errClosed)
 	defer cancel()
 	l, err := b.connect(ctx)
 	if err != nil {

@@ -45,7 +45,7 @@ type dialing struct {
 func (b *Broker) connect(ctx context.Context) (*link, error) {
 	for {
 		b.links.mu.Lock()
-		if b.isClosed() {
+		if b.closed.Raised() {
 			b.links.mu.Unlock()
 			return nil, relay.Unavailable(errClosed)
 		}
@@ -80,7 +80,7 @@ func (b *Broker) dial(d *dialing) {
 	switch {
 	case err != nil:
 		d.err = relay.Unavailable(relay.Hint(fmt.Errorf("connect to pubsub: %w", err), "name a service account's JSON file with the option credentials_file"))
-	case b.isClosed():
+	case b.closed.Raised():
 		_ = client.Close()
 	default:
 		b.links.current = &link{client: client}

@@ -3,10 +3,10 @@ package rabbitmq
 import (
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
+	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -25,8 +25,7 @@ type Broker struct {
 	rounds  int // of dials that failed; belongs to who holds dialing
 	link    atomic.Pointer[link]
 	failed  atomic.Pointer[failedDial]
-	closed  chan struct{}
-	close   sync.Once
+	closed  shutdown.Signal
 
 	queues queues
 	used   used
@@ -49,7 +48,7 @@ func New(cfg Config) (*Broker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Broker{cfg: cfg, dialing: make(chan struct{}, 1), closed: make(chan struct{})}, nil
+	return &Broker{cfg: cfg, dialing: make(chan struct{}, 1), closed: shutdown.New()}, nil
 }
 
 // Publish implements [relay.Broker].
@@ -76,18 +75,9 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 
 // Close implements [relay.Broker].
 func (b *Broker) Close(context.Context) error {
-	b.close.Do(func() { close(b.closed) })
+	b.closed.Raise()
 	if l := b.link.Load(); l != nil {
 		l.close()
 	}
 	return nil
-}
-
-func (b *Broker) isClosed() bool {
-	select {
-	case <-b.closed:
-		return true
-	default:
-		return false
-	}
 }

@@ -57,7 +57,7 @@ type failedDial struct {
 // server which does not answer costs each of them one timeout, not one after the
 // other.
 func (b *Broker) connect(ctx context.Context) (*link, error) {
-	if b.isClosed() {
+	if b.closed.Raised() {
 		return nil, relay.Unavailable(errClosed)
 	}
 	if l := b.link.Load(); l != nil && !l.conn.IsClosed() {
@@ -70,7 +70,7 @@ func (b *Broker) connect(ctx context.Context) (*link, error) {
 	select {
 	case b.dialing <- struct{}{}:
 		defer func() { <-b.dialing }()
-	case <-b.closed:
+	case <-b.closed.Done():
 		return nil, relay.Unavailable(errClosed)
 	case <-ctx.Done():
 		return nil, connectError(ctx, context.Cause(ctx))
@@ -90,7 +90,7 @@ func (b *Broker) connect(ctx context.Context) (*link, error) {
 		return nil, err
 	}
 	b.link.Store(l)
-	if b.isClosed() { // Close may have looked before the link was there
+	if b.closed.Raised() { // Close may have looked before the link was there
 		l.close()
 		return nil, relay.Unavailable(errClosed)
 	}
@@ -240,7 +240,7 @@ func (l *link) replace() {
 	}
 	select {
 	case <-time.After(l.broker.cfg.Heartbeat * 3 / 2):
-	case <-l.broker.closed:
+	case <-l.broker.closed.Done():
 	}
 	l.close()
 }

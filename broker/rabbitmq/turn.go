@@ -42,7 +42,7 @@ func (t *turn) run(ctx context.Context) {
 		case <-ctx.Done():
 			t.stop(late(ctx))
 			return
-		case <-t.b.closed:
+		case <-t.b.closed.Done():
 			t.stop(func(*relay.Event, bool) error { return relay.Unavailable(errClosed) })
 			return
 		case <-t.l.blocked.done():

@@ -5,9 +5,9 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
+	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -17,8 +17,7 @@ type Broker struct {
 	cfg     Config
 	db      *sql.DB
 	dialect dialect
-	closed  chan struct{}
-	close   sync.Once
+	closed  shutdown.Signal
 }
 
 var (
@@ -44,7 +43,7 @@ type dialect interface {
 // New returns a broker. It does not connect: the first Publish or Check does.
 func New(cfg Config) (*Broker, error) {
 	cfg = cfg.withDefaults()
-	b := &Broker{cfg: cfg, closed: make(chan struct{})}
+	b := &Broker{cfg: cfg, closed: shutdown.New()}
 	var err error
 	if b.db, b.dialect, err = cfg.open(); err != nil {
 		return nil, err
@@ -58,7 +57,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	if len(events) == 0 {
 		return errs
 	}
-	ctx, cancel := b.untilClosed(ctx)
+	ctx, cancel := b.closed.Bind(ctx, nil)
 	defer cancel()
 	if err := b.connect(ctx); err != nil {
 		return keychain.FailAll(errs, err)
@@ -99,7 +98,7 @@ func closeIdle(db *sql.DB) {
 // leaves the fate of what was on its way unknown.
 func (b *Broker) explain(ctx context.Context, what string, err error) error {
 	switch {
-	case b.isClosed():
+	case b.closed.Raised():
 		return relay.Unavailable(errClosed)
 	case ctx.Err() != nil:
 		return fmt.Errorf("%s: %w", what, context.Cause(ctx))
@@ -109,7 +108,7 @@ func (b *Broker) explain(ctx context.Context, what string, err error) error {
 
 // Check implements [relay.Checker].
 func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
-	ctx, cancel := b.untilClosed(ctx)
+	ctx, cancel := b.closed.Bind(ctx, nil)
 	defer cancel()
 	found, err := b.dialect.check(ctx, b.db)
 	if err != nil {
@@ -120,28 +119,6 @@ func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 
 // Close implements [relay.Broker].
 func (b *Broker) Close(context.Context) error {
-	b.close.Do(func() { close(b.closed) })
+	b.closed.Raise()
 	return b.db.Close()
-}
-
-func (b *Broker) isClosed() bool {
-	select {
-	case <-b.closed:
-		return true
-	default:
-		return false
-	}
-}
-
-// untilClosed returns a context that Close ends too.
-func (b *Broker) untilClosed(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(ctx)
-	go func() {
-		select {
-		case <-b.closed:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, cancel
 }

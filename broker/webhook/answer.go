@@ -42,7 +42,7 @@ func (c *call) post(ctx context.Context, t *target, e *relay.Event) error {
 // from an event.
 func (c *call) failure(ctx context.Context, t *target, err error) error {
 	switch {
-	case ctx.Err() != nil && c.isClosed():
+	case ctx.Err() != nil && c.closed.Raised():
 		return relay.Unavailable(errClosed)
 	case ctx.Err() != nil:
 		return fmt.Errorf("no answer: %w", context.Cause(ctx))

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
+	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -25,8 +25,7 @@ type Broker struct {
 	now         func() time.Time
 	// placed says that the URL has a place for the route's destination.
 	placed atomic.Bool
-	closed chan struct{}
-	close  sync.Once
+	closed shutdown.Signal
 }
 
 var (
@@ -48,7 +47,7 @@ func New(cfg Config) (*Broker, error) {
 		cfg:    cfg,
 		hosts:  hosts{concurrency: cfg.Concurrency, rate: cfg.Rate, byName: map[string]*host{}},
 		now:    time.Now,
-		closed: make(chan struct{}),
+		closed: shutdown.New(),
 	}
 	if base, err := b.cfg.base(); err == nil { // a file that is missing now is an error of each call
 		b.placed.Store(strings.Contains(base.text, place))
@@ -62,10 +61,10 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	if len(events) == 0 {
 		return errs
 	}
-	ctx, cancel := b.untilClosed(ctx)
+	ctx, cancel := b.closed.Bind(ctx, nil)
 	defer cancel()
 	a, err := b.read()
-	if b.isClosed() {
+	if b.closed.Raised() {
 		err = relay.Unavailable(errClosed)
 	}
 	if err != nil {
@@ -76,31 +75,9 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	return errs
 }
 
-// untilClosed is a context that also ends with the broker.
-func (b *Broker) untilClosed(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(ctx)
-	go func() {
-		select {
-		case <-b.closed:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, cancel
-}
-
 // Close implements [relay.Broker].
 func (b *Broker) Close(context.Context) error {
-	b.close.Do(func() { close(b.closed) })
+	b.closed.Raise()
 	b.connections.close()
 	return nil
-}
-
-func (b *Broker) isClosed() bool {
-	select {
-	case <-b.closed:
-		return true
-	default:
-		return false
-	}
 }

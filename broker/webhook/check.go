@@ -15,10 +15,10 @@ import (
 // the URL, which changes nothing there. Whether it would take an event only an event
 // can show, so any answer but a refusal of the credentials is fine.
 func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
-	if b.isClosed() {
+	if b.closed.Raised() {
 		return nil, relay.Unavailable(errClosed)
 	}
-	ctx, cancel := b.untilClosed(ctx)
+	ctx, cancel := b.closed.Bind(ctx, nil)
 	defer cancel()
 	a, err := b.read()
 	if err != nil {

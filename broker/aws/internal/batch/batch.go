@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/aws/internal/spell"
+	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -30,17 +30,16 @@ type Sender struct {
 	// per message, or an error of the request itself.
 	Send func(ctx context.Context, destination string, messages []spell.Message) ([]error, error)
 
-	closed    chan struct{}
-	closeOnce sync.Once
+	closed shutdown.Signal
 }
 
 // NewSender returns a sender for the named service. See [Sender] for send.
 func NewSender(name string, cfg aws.Config, send func(context.Context, string, []spell.Message) ([]error, error)) *Sender {
-	return &Sender{Name: name, MaxBytes: cfg.MaxBytes, Requests: cfg.Requests, First: cfg.Attributes, Send: send, closed: make(chan struct{})}
+	return &Sender{Name: name, MaxBytes: cfg.MaxBytes, Requests: cfg.Requests, First: cfg.Attributes, Send: send, closed: shutdown.New()}
 }
 
 // Close ends the running calls of Publish, and makes later calls fail.
-func (s *Sender) Close() { s.closeOnce.Do(func() { close(s.closed) }) }
+func (s *Sender) Close() { s.closed.Raise() }
 
 // ErrClosed is the cause of what a call could not do because the broker was closed.
 var ErrClosed = errors.New("the broker is closed")
@@ -51,11 +50,9 @@ func (s *Sender) Publish(ctx context.Context, events []relay.Event) []error {
 	defer cancel(nil)
 	c := newCall(events, s.wrap)
 	answers := make(chan answer, s.Requests)
-	closed := s.closed
-	select {
-	case <-closed:
+	closed := s.closed.Done()
+	if s.closed.Raised() {
 		c.stop = relay.Unavailable(ErrClosed)
-	default:
 	}
 	for running := 0; ; {
 		for running < s.Requests && c.stop == nil && ctx.Err() == nil {
