@@ -35,6 +35,7 @@ has_browser() { cmp -s admin/testdata/browser/package.json "$cache/browser/packa
 has_weblint() { cmp -s admin/testdata/lint/package.json "$cache/weblint/package.json"; }
 has_tool() { [ -f "$cache/tools/${1%-*}/${1##*-}" ]; }
 has_promtool() { [ -x "$cache/tools/promtool" ]; }
+has_apidiff() { [ -x "$cache/apidiff/$APIDIFF/apidiff" ]; }
 has_linter() { "$cache/bin/golangci-lint" version 2>/dev/null | grep -q "${GOLANGCI#v} "; }
 
 have go || { echo "deps: Go is missing; install Go 1.26 or later first" >&2; exit 1; }
@@ -89,6 +90,7 @@ has_browser || plan="$plan\n  Playwright's driver and axe-core (npm) into .cache
 has_weblint || plan="$plan\n  ESLint and TypeScript (npm) into .cache"
 has_promtool || plan="$plan\n  promtool (of Debian's Prometheus) into .cache"
 has_old_go || plan="$plan\n  Go toolchain $GO_OLD"
+has_apidiff || plan="$plan\n  apidiff $APIDIFF into .cache (built from source)"
 has_linter || plan="$plan\n  golangci-lint $GOLANGCI into .cache (built from source: minutes)"
 if [ -z "$plan" ]; then echo "deps: nothing is missing"; exit 0; fi
 printf "deps: will install%b\n" "$plan"
@@ -174,5 +176,6 @@ has_weblint || from_npm admin/testdata/lint "$cache/weblint"
 
 has_nats || GOWORK=off go build -o "$cache/nats/nats-server" github.com/nats-io/nats-server/v2
 has_old_go || GOTOOLCHAIN=$GO_OLD go version
+has_apidiff || GOBIN=$cache/apidiff/$APIDIFF GOFLAGS= go install "golang.org/x/exp/cmd/apidiff@$APIDIFF"
 has_linter || GOBIN=$cache/bin GOFLAGS= go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$GOLANGCI"
 echo "deps: done"
