@@ -1,0 +1,141 @@
+//go:build unix
+
+package schema_test
+
+import (
+	"compress/gzip"
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/outbox/inbox"
+)
+
+// recorded holds databases that the first release wrote. record.sh in that folder says how.
+const recorded = "testdata/firstrelease/"
+
+// Every pending, scheduled, held, dead and delivered event must be published exactly as the
+// first release publishes it.
+func TestFirstRelease_DatabasesOpenWhole(t *testing.T) {
+	t.Parallel()
+	program := buildCommand(t)
+	for name, upgrade := range map[string]bool{"as recorded": false, "after migrate up": true} {
+		t.Run(name, func(t *testing.T) {
+			each(t, func(t *testing.T, open func() database) {
+				d := open()
+				d.restore(t)
+				if upgrade {
+					d.keeps(t, []string{
+						"outbox", "outbox_delivered", "outbox_dead", "outbox_control", "outbox_audit", "outbox_lane", "inbox",
+					}, program, "migrate", "up", "--database", d.url)
+					fresh := open()
+					must(t, fresh.migrate(t, outbox.Names{}))
+					if got, want := d.describe(t), fresh.describe(t); got != want {
+						t.Errorf("upgraded tables:\n%s\nnew tables:\n%s", got, want)
+					}
+				}
+				d.recognizesDuplicates(t)
+
+				file := filepath.Join(t.TempDir(), "events.jsonl")
+				d.keeps(t, []string{"outbox WHERE topic = 'scheduled'", "inbox"}, recorded+"send.sh", program, d.url, file)
+				if got, want := byTopic(t, file), byTopic(t, recorded+string(d.dialect)+".jsonl"); !reflect.DeepEqual(got, want) {
+					t.Errorf("published:\n%v\nwant:\n%v", got, want)
+				}
+			})
+		})
+	}
+}
+
+// restore loads the recorded dump.
+func (d database) restore(t *testing.T) {
+	t.Helper()
+	file, err := os.Open(recorded + string(d.dialect) + ".sql.gz")
+	must(t, err)
+	defer file.Close()
+	unzipped, err := gzip.NewReader(file)
+	must(t, err)
+	dump, err := io.ReadAll(unzipped)
+	must(t, err)
+	d.SetMaxIdleConns(0) // a dump changes the settings of its session
+	d.exec(t, string(dump))
+}
+
+// keeps runs a command, and fails if that changes the rows of any of the tables.
+func (d database) keeps(t *testing.T, tables []string, name string, args ...string) {
+	t.Helper()
+	before := map[string][]string{}
+	for _, table := range tables {
+		if before[table] = d.content(t, table); len(before[table]) == 0 {
+			t.Fatalf("no rows in %s", table)
+		}
+	}
+	if out, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", name, err, out)
+	}
+	for table, want := range before {
+		if got := d.content(t, table); !slices.Equal(got, want) {
+			t.Errorf("%s changed %s:\n got %v\nwant %v", name, table, got, want)
+		}
+	}
+}
+
+// content returns all rows of a table as sorted text, in which NULL differs from an empty value.
+func (d database) content(t *testing.T, table string) (all []string) {
+	t.Helper()
+	rows, err := d.QueryContext(t.Context(), "SELECT * FROM "+table)
+	must(t, err)
+	defer rows.Close()
+	columns, err := rows.Columns()
+	must(t, err)
+	values, targets := make([]sql.NullString, len(columns)), make([]any, len(columns))
+	for i := range values {
+		targets[i] = &values[i]
+	}
+	for rows.Next() {
+		must(t, rows.Scan(targets...))
+		all = append(all, fmt.Sprint(values))
+	}
+	must(t, rows.Err())
+	slices.Sort(all)
+	return all
+}
+
+// recognizesDuplicates checks that the inbox does not apply a delivered event a second time.
+func (d database) recognizesDuplicates(t *testing.T) {
+	t.Helper()
+	in, err := inbox.New(d.dialect, inbox.Config{})
+	must(t, err)
+	tx, err := d.BeginTx(t.Context(), nil)
+	must(t, err)
+	defer tx.Rollback()
+	var id string
+	must(t, tx.QueryRowContext(t.Context(), "SELECT event_id FROM outbox_delivered WHERE id = 1").Scan(&id))
+	applied, err := in.Process(t.Context(), tx, "billing", inbox.Message{ID: id}, func(context.Context) error { return nil })
+	if applied || err != nil {
+		t.Errorf("event %s: applied again: %v, error: %v", id, applied, err)
+	}
+}
+
+// byTopic reads a file of published events. Each topic has one key, so its events have a fixed order.
+func byTopic(t *testing.T, file string) map[string][]string {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	must(t, err)
+	topics := map[string][]string{}
+	for line := range strings.Lines(string(text)) {
+		var event struct{ Topic string }
+		must(t, json.Unmarshal([]byte(line), &event))
+		topics[event.Topic] = append(topics[event.Topic], line)
+	}
+	return topics
+}

@@ -1,0 +1,11 @@
+#!/bin/sh
+# send.sh POSTRIDER DATABASE_URL FILE publishes every event of a recorded database into a
+# file, except the events that are scheduled for later.
+set -eu
+export POSTRIDER_DATABASE="$2" POSTRIDER_BROKER="file:$3" POSTRIDER_ADMIN__LISTEN=off
+export POSTRIDER_DATABASES__0__RETENTION=876000h # the recorded history must not expire
+"$1" resume --topic paused
+"$1" retry --topic blocked --key größe/blocked --yes
+"$1" dead retry --all --yes
+"$1" replay --all --yes
+"$1" relay --once
