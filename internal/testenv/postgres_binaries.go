@@ -3,7 +3,9 @@
 package testenv
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -135,10 +137,21 @@ func copyEntry(path, target string, entry fs.DirEntry) error {
 		}
 		return os.Symlink(link, target)
 	default:
-		b, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		return os.WriteFile(target, b, info.Mode().Perm())
+		return copyFile(path, target, info.Mode().Perm())
 	}
+}
+
+// copyFile lets the kernel copy the bytes, which is much faster under the race detector.
+func copyFile(path, target string, mode fs.FileMode) error {
+	from, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer from.Close() //nolint:errcheck // read only
+	to, err := os.OpenFile(target, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, from)
+	return errors.Join(err, to.Close())
 }
