@@ -122,7 +122,7 @@ func suite(path string) bool { return strings.HasSuffix(path, "test") }
 
 // common reports what adapters share.
 func common(path string) bool {
-	return path == "broker/aws" || under(path, "broker/aws/internal") || under(path, "broker/internal")
+	return path == "broker/aws" || under(path, "broker/aws/internal") || under(path, "broker/internal") || under(path, "store/internal")
 }
 
 // sibling is the adapter that a package belongs to: "broker/nats/x" →

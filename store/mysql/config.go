@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/retention"
 )
 
 // History says how much of a delivered event is kept.
@@ -60,20 +62,13 @@ type Config struct {
 
 func (c Config) withDefaults() Config {
 	c.Names = c.Names.WithDefaults(outbox.MySQL)
-	set(&c.Retention, 24*time.Hour)
-	set(&c.History, HistoryFull)
-	set(&c.MaxBackoff, relay.LongestWait)
-	set(&c.PublishTimeout, 5*time.Second)
-	set(&c.StatementTimeout, 30*time.Second)
-	set(&c.ConnectTimeout, 5*time.Second)
+	c.Retention = cmp.Or(c.Retention, 24*time.Hour)
+	c.History = cmp.Or(c.History, HistoryFull)
+	c.MaxBackoff = cmp.Or(c.MaxBackoff, relay.LongestWait)
+	c.PublishTimeout = cmp.Or(c.PublishTimeout, 5*time.Second)
+	c.StatementTimeout = cmp.Or(c.StatementTimeout, 30*time.Second)
+	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, 5*time.Second)
 	return c
-}
-
-func set[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
 }
 
 func (c Config) validate() error {
@@ -90,12 +85,7 @@ func (c Config) validate() error {
 			errs = append(errs, fmt.Errorf("url: %w", err))
 		}
 	}
-	if c.Retention != NoRetention && c.Retention < time.Second {
-		errs = append(errs, fmt.Errorf("retention: %v is below 1s and not NoRetention", c.Retention))
-	}
-	if c.History != HistoryFull && c.History != HistoryHead {
-		errs = append(errs, fmt.Errorf("history: %q is neither full nor head", c.History))
-	}
+	errs = append(errs, retention.Validate(c.Retention, string(c.History))...)
 	for _, f := range []struct {
 		name  string
 		value time.Duration

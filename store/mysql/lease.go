@@ -4,20 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/lease"
 )
-
-// seenBeat is a lease row as it was met, and since when it has been so by this
-// process's monotonic clock.
-type seenBeat struct {
-	epoch, beat int64
-	since       time.Time
-}
 
 // Ages of lease rows that nobody renews. Ending a lease in time is Evict's work, by
 // relays that know the lease time; these are for rows that no relay watches.
@@ -84,7 +77,7 @@ func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 	if len(rivals) == 0 {
 		return relay.Fence{Instance: m.Instance, Epoch: epoch}, nil
 	}
-	for _, rival := range s.unchanged(rivals, rivalAge) {
+	for _, rival := range s.beats.Stale(rivals, rivalAge) {
 		if err := s.end(ctx, rival); err != nil {
 			return relay.Fence{}, wrap("join", err)
 		}
@@ -119,7 +112,7 @@ func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) 
 		return nil, err
 	}
 	if renewed == 0 {
-		return nil, lost(f)
+		return nil, lease.Lost(f)
 	}
 	return members, nil
 }
@@ -146,7 +139,7 @@ func (s *Store) Evict(ctx context.Context, f relay.Fence, dead relay.Member) (ev
 		return c.query(ctx, text+bind(s.sql.freeLanes, name, rawSQL("FALSE"), name))
 	})
 	if err == nil && !fenced {
-		err = lost(f)
+		err = lease.Lost(f)
 	}
 	return evicted && err == nil, err
 }
@@ -156,7 +149,7 @@ func (s *Store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (to
 	err = s.lease(ctx, "claim", func(ctx context.Context, c *conn) error {
 		took = relay.Lanes{}
 		if live, err := s.fence(ctx, c, f); err != nil || !live {
-			return cmp.Or(err, lost(f))
+			return cmp.Or(err, lease.Lost(f))
 		}
 		err := c.query(ctx, bind(s.sql.freeOf, laneList(lanes)), func(v row) error {
 			took.Add(uint8(integer(v[0])))
@@ -177,7 +170,7 @@ func (s *Store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (to
 func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) error {
 	return s.lease(ctx, "release", func(ctx context.Context, c *conn) error {
 		if live, err := s.fence(ctx, c, f); err != nil || !live {
-			return cmp.Or(err, lost(f))
+			return cmp.Or(err, lease.Lost(f))
 		}
 		return c.query(ctx, bind(s.sql.release, laneList(lanes), textValue(f.Instance)))
 	})
@@ -216,38 +209,12 @@ func (s *Store) keepLeases(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.mu.Lock()
-	maps.DeleteFunc(s.beats, func(instance string, _ seenBeat) bool {
-		return !slices.ContainsFunc(rows, func(m relay.Member) bool { return m.Instance == instance })
-	})
-	s.mu.Unlock()
-	for _, m := range append(gone, s.unchanged(rows, goneAge)...) {
+	for _, m := range append(gone, s.beats.Sweep(rows, goneAge)...) {
 		if err := s.end(ctx, m); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// unchanged returns those of the lease rows that this Store has seen as they are for
-// at least age, and remembers the others.
-func (s *Store) unchanged(rows []relay.Member, age time.Duration) (old []relay.Member) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := time.Now()
-	for _, m := range rows {
-		seen, ok := s.beats[m.Instance]
-		if !ok || seen.epoch != m.Epoch || seen.beat != m.Beat {
-			s.beats[m.Instance] = seenBeat{m.Epoch, m.Beat, now}
-		} else if now.Sub(seen.since) >= age {
-			old = append(old, m)
-		}
-	}
-	return old
-}
-
-func lost(f relay.Fence) error {
-	return fmt.Errorf("relay %q, epoch %d: %w", f.Instance, f.Epoch, relay.ErrLeaseLost)
 }
 
 func laneList(l relay.Lanes) rawSQL {

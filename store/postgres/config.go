@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/retention"
 )
 
 // Doorbell says whether the store wakes the relay by NOTIFY.
@@ -95,23 +97,16 @@ type Config struct {
 
 func (c Config) withDefaults() Config {
 	c.Names = c.Names.WithDefaults(outbox.Postgres)
-	set(&c.Retention, 24*time.Hour)
-	set(&c.History, HistoryFull)
-	set(&c.Doorbell, DoorbellAuto)
-	set(&c.MaxBackoff, relay.LongestWait)
-	set(&c.PublishTimeout, 5*time.Second)
-	set(&c.StatementTimeout, 30*time.Second)
-	set(&c.ConnectTimeout, 5*time.Second)
-	set(&c.MaxConns, 3)
-	set(&c.ApplicationName, "postrider")
+	c.Retention = cmp.Or(c.Retention, 24*time.Hour)
+	c.History = cmp.Or(c.History, HistoryFull)
+	c.Doorbell = cmp.Or(c.Doorbell, DoorbellAuto)
+	c.MaxBackoff = cmp.Or(c.MaxBackoff, relay.LongestWait)
+	c.PublishTimeout = cmp.Or(c.PublishTimeout, 5*time.Second)
+	c.StatementTimeout = cmp.Or(c.StatementTimeout, 30*time.Second)
+	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, 5*time.Second)
+	c.MaxConns = cmp.Or(c.MaxConns, 3)
+	c.ApplicationName = cmp.Or(c.ApplicationName, "postrider")
 	return c
-}
-
-func set[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
 }
 
 func (c Config) validate() error {
@@ -129,12 +124,7 @@ func (c Config) validate() error {
 			errs = append(errs, fmt.Errorf("direct_url: %w", redact(err)))
 		}
 	}
-	if c.Retention != NoRetention && c.Retention < time.Second {
-		errs = append(errs, fmt.Errorf("retention: %v is below 1s and not NoRetention", c.Retention))
-	}
-	if c.History != HistoryFull && c.History != HistoryHead {
-		errs = append(errs, fmt.Errorf("history: %q is neither full nor head", c.History))
-	}
+	errs = append(errs, retention.Validate(c.Retention, string(c.History))...)
 	if c.Doorbell != DoorbellAuto && c.Doorbell != DoorbellOn && c.Doorbell != DoorbellOff {
 		errs = append(errs, fmt.Errorf("doorbell: %q is not auto, on or off", c.Doorbell))
 	}

@@ -168,26 +168,10 @@ func (s *Store) keepLeases(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.forgetBeats(rows)
-	for _, m := range s.unchanged(rows, goneAge) {
+	for _, m := range s.beats.Sweep(rows, goneAge) {
 		if err := s.end(ctx, m); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// forgetBeats drops what is remembered of lease rows that are gone.
-func (s *Store) forgetBeats(rows []relay.Member) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	live := make(map[string]bool, len(rows))
-	for _, m := range rows {
-		live[m.Instance] = true
-	}
-	for instance := range s.beats {
-		if !live[instance] {
-			delete(s.beats, instance)
-		}
-	}
 }

@@ -8,18 +8,12 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/lease"
 )
 
 // leaseSettings: a lease must be on disk before it counts, whatever the role's
 // default is.
 var leaseSettings = []setting{{"synchronous_commit", "on"}, {"lock_timeout", "5000"}}
-
-// seenBeat is a lease row as it was met, and since when it has been so by this
-// process's monotonic clock.
-type seenBeat struct {
-	epoch, beat int64
-	since       time.Time
-}
 
 // Ages of lease rows that nobody renews. Ending a lease in time is Evict's work,
 // by relays that know the lease time; these are for rows that no relay watches.
@@ -58,7 +52,7 @@ func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 	if len(rivals) == 0 {
 		return relay.Fence{Instance: m.Instance, Epoch: epoch}, nil
 	}
-	for _, rival := range s.unchanged(rivals, rivalAge) {
+	for _, rival := range s.beats.Stale(rivals, rivalAge) {
 		if err := s.end(ctx, rival); err != nil {
 			return relay.Fence{}, wrap("join", err)
 		}
@@ -84,7 +78,7 @@ func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) 
 		return nil, wrap("renew", err)
 	}
 	if renewed == 0 {
-		return nil, lost(f)
+		return nil, lease.Lost(f)
 	}
 	return members, nil
 }
@@ -104,7 +98,7 @@ func (s *Store) Evict(ctx context.Context, f relay.Fence, dead relay.Member) (bo
 		return false, wrap("evict", err)
 	}
 	if fenced == 0 {
-		return false, lost(f)
+		return false, lease.Lost(f)
 	}
 	return evicted > 0, nil
 }
@@ -123,7 +117,7 @@ func (s *Store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (re
 		return relay.Lanes{}, wrap("claim", err)
 	}
 	if fenced == 0 {
-		return relay.Lanes{}, lost(f)
+		return relay.Lanes{}, lease.Lost(f)
 	}
 	return took, nil
 }
@@ -138,7 +132,7 @@ func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) e
 		return wrap("release", err)
 	}
 	if fenced == 0 {
-		return lost(f)
+		return lease.Lost(f)
 	}
 	return nil
 }
@@ -157,27 +151,6 @@ func (s *Store) end(ctx context.Context, m relay.Member) error {
 	}
 	return s.runLease(ctx, remove,
 		statement{sql: s.sql.evictLanes, params: []param{textParam(m.Instance), boolParam(false)}})
-}
-
-// unchanged returns those of the lease rows that this Store has seen as they are
-// for at least age, and remembers the others.
-func (s *Store) unchanged(rows []relay.Member, age time.Duration) (old []relay.Member) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := time.Now()
-	for _, m := range rows {
-		seen, ok := s.beats[m.Instance]
-		if !ok || seen.epoch != m.Epoch || seen.beat != m.Beat {
-			s.beats[m.Instance] = seenBeat{m.Epoch, m.Beat, now}
-		} else if now.Sub(seen.since) >= age {
-			old = append(old, m)
-		}
-	}
-	return old
-}
-
-func lost(f relay.Fence) error {
-	return fmt.Errorf("relay %q, epoch %d: %w", f.Instance, f.Epoch, relay.ErrLeaseLost)
 }
 
 func fenceParams(f relay.Fence) []param {

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,8 +64,8 @@ var (
 // [relay.Misconfigured].
 func NewSchemas(c SchemasConfig) (*Schemas, error) {
 	c.Config = c.withDefaults()
-	set(&c.Hub, DefaultHub)
-	set(&c.LockTimeout, 20*time.Millisecond)
+	c.Hub = cmp.Or(c.Hub, DefaultHub)
+	c.LockTimeout = cmp.Or(c.LockTimeout, 20*time.Millisecond)
 	switch {
 	case !strings.Contains(c.Names.Schema, "*"):
 		return nil, relay.Misconfigured(relay.Hint(fmt.Errorf("schema: %q is no pattern", c.Names.Schema), "one schema is served by postgres.New"))

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -78,7 +79,7 @@ func (e *estate) rest(t testing.TB, s *Schemas) {
 
 func ask(t testing.TB, s *Schemas, q relay.FetchQuery) relay.Fetched {
 	t.Helper()
-	set(&q.Rows, 1000)
+	q.Rows = cmp.Or(q.Rows, 1000)
 	f, err := s.Fetch(t.Context(), q)
 	if err != nil {
 		t.Fatal(err)

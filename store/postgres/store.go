@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/lease"
 )
 
 // Store is a relay.Store of one outbox in PostgreSQL, with leases, a doorbell,
@@ -34,8 +35,8 @@ type Store struct {
 
 	mu     sync.Mutex
 	closed bool
-	// beats are the lease rows that Keep and Join have met, by instance.
-	beats map[string]seenBeat
+
+	beats lease.Watcher // the lease rows that Keep and Join have seen
 
 	proof   proof
 	lineage lineage
@@ -80,7 +81,7 @@ func New(c Config) (*Store, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	return &Store{cfg: c, sql: newQueries(c), beats: map[string]seenBeat{}}, nil
+	return &Store{cfg: c, sql: newQueries(c)}, nil
 }
 
 // Close implements relay.Store. Methods that are under way keep their

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/retention"
 )
 
 // History says how much of a delivered event is kept.
@@ -74,21 +76,14 @@ type Config struct {
 
 func (c Config) withDefaults() Config {
 	c.Names = c.Names.WithDefaults(outbox.SQLite)
-	set(&c.Retention, 24*time.Hour)
-	set(&c.History, HistoryFull)
-	set(&c.BusyTimeout, 5*time.Second)
-	set(&c.PublishTimeout, 5*time.Second)
-	set(&c.MaxBackoff, max(relay.LongestWait, 4*c.PublishTimeout))
-	set(&c.GoneAfter, time.Minute)
-	set(&c.WakeInterval, 5*time.Millisecond)
+	c.Retention = cmp.Or(c.Retention, 24*time.Hour)
+	c.History = cmp.Or(c.History, HistoryFull)
+	c.BusyTimeout = cmp.Or(c.BusyTimeout, 5*time.Second)
+	c.PublishTimeout = cmp.Or(c.PublishTimeout, 5*time.Second)
+	c.MaxBackoff = cmp.Or(c.MaxBackoff, max(relay.LongestWait, 4*c.PublishTimeout))
+	c.GoneAfter = cmp.Or(c.GoneAfter, time.Minute)
+	c.WakeInterval = cmp.Or(c.WakeInterval, 5*time.Millisecond)
 	return c
-}
-
-func set[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
 }
 
 func (c Config) validate() error {
@@ -108,12 +103,7 @@ func (c Config) validate() error {
 	if c.Names.Schema != "main" {
 		errs = append(errs, fmt.Errorf("schema: SQLite has only main, not %q", c.Names.Schema))
 	}
-	if c.Retention != NoRetention && c.Retention < time.Second {
-		errs = append(errs, fmt.Errorf("retention: %v is below 1s and not NoRetention", c.Retention))
-	}
-	if c.History != HistoryFull && c.History != HistoryHead {
-		errs = append(errs, fmt.Errorf("history: %q is neither full nor head", c.History))
-	}
+	errs = append(errs, retention.Validate(c.Retention, string(c.History))...)
 	for name, d := range map[string]time.Duration{
 		"dead_retention": c.DeadRetention, "busy_timeout": c.BusyTimeout, "publish_timeout": c.PublishTimeout,
 		"max_backoff": c.MaxBackoff, "gone_after": c.GoneAfter, "wake_interval": c.WakeInterval,

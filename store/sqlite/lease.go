@@ -4,9 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -48,12 +47,12 @@ func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 		if err != nil {
 			return err
 		}
-		gone := s.gone.look(members, s.cfg.GoneAfter)
+		stale := s.beats.Sweep(members, s.cfg.GoneAfter)
 		for _, other := range members {
 			if other.Instance == m.Instance || other.Claim == m.Claim {
 				continue
 			}
-			if !gone[other.Instance] {
+			if !slices.ContainsFunc(stale, func(m relay.Member) bool { return m.Instance == other.Instance }) {
 				return fmt.Errorf("relay %q claims %s: %w", other.Instance, other.Claim, relay.ErrClaimMode)
 			}
 			if _, err := s.removeRelay(ctx, tx, other.Fence, other.Beat); err != nil {
@@ -204,36 +203,6 @@ func execute(ctx context.Context, tx transaction, query string, args ...any) (in
 	return result.RowsAffected()
 }
 
-// watch remembers when each relay's beat was last seen to change, by this
-// process's monotonic clock.
-type watch struct {
-	sync.Mutex
-	seen map[string]sighting
-}
-
-type sighting struct {
-	epoch, beat int64
-	since       time.Time
-}
-
-// look returns the relays whose beat has stood still for at least d.
-func (w *watch) look(members []relay.Member, d time.Duration) map[string]bool {
-	w.Lock()
-	defer w.Unlock()
-	gone := map[string]bool{}
-	seen := make(map[string]sighting, len(members))
-	for _, m := range members {
-		at, ok := w.seen[m.Instance]
-		if !ok || at.epoch != m.Epoch || at.beat != m.Beat {
-			at = sighting{m.Epoch, m.Beat, time.Now()}
-		}
-		seen[m.Instance] = at
-		gone[m.Instance] = time.Since(at.since) >= d
-	}
-	w.seen = seen
-	return gone
-}
-
 // removeGone removes the lease rows of relays long gone that no relay evicted,
 // because none was there.
 func (s *Store) removeGone(ctx context.Context, kept *relay.Kept) error {
@@ -245,11 +214,7 @@ func (s *Store) removeGone(ctx context.Context, kept *relay.Kept) error {
 	if err != nil {
 		return err
 	}
-	gone := s.gone.look(members, s.cfg.GoneAfter)
-	for _, m := range members {
-		if !gone[m.Instance] {
-			continue
-		}
+	for _, m := range s.beats.Sweep(members, s.cfg.GoneAfter) {
 		var removed bool
 		err := s.write(ctx, true, func(tx transaction) (err error) {
 			removed, err = s.removeRelay(ctx, tx, m.Fence, m.Beat)

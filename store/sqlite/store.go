@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/lease"
 )
 
 // Store is an outbox in a SQLite file. It is safe for concurrent use. Besides
@@ -34,7 +35,7 @@ type Store struct {
 
 	topics topicCursor // where a fetch that could not visit all topics goes on
 	bell   bell
-	gone   watch // beats of the relays, for Join and Keep
+	beats  lease.Watcher // the lease rows that Keep and Join have seen
 
 	retries atomic.Int64
 }
@@ -57,7 +58,6 @@ func New(cfg Config) (*Store, error) {
 	}
 	s := &Store{cfg: cfg, files: 1, writing: make(chan struct{}, 1)}
 	s.bell.armed = make(chan struct{}, 1)
-	s.gone.seen = map[string]sighting{}
 	return s, nil
 }
 

@@ -1,0 +1,31 @@
+package lease
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+func TestWatcher_ReportsRowsThatStayUnchanged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		row := func(instance string, epoch, beat int64) relay.Member {
+			return relay.Member{Fence: relay.Fence{Instance: instance, Epoch: epoch}, Beat: beat}
+		}
+		var w Watcher
+		rows := []relay.Member{row("idle", 1, 1), row("renewed", 1, 1), row("rejoined", 1, 1), row("removed", 1, 1)}
+		w.Stale(rows, time.Minute)
+		time.Sleep(time.Minute - 1)
+		if stale := w.Sweep(rows[:3], time.Minute); len(stale) != 0 {
+			t.Errorf("stale too early: %v", stale)
+		}
+		w.Stale(rows[1:2], time.Minute) // a partial list must not forget "idle"
+		time.Sleep(1)
+		rows[1].Beat++
+		rows[2].Epoch++
+		if stale := w.Stale(rows, time.Minute); len(stale) != 1 || stale[0].Instance != "idle" {
+			t.Errorf("stale: %v, want only idle", stale)
+		}
+	})
+}
