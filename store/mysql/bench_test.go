@@ -32,24 +32,16 @@ func BenchmarkStore(b *testing.B) {
 func fill(t testing.TB, s *setup, rows, keys, payload int) {
 	t.Helper()
 	w, err := outbox.NewWriter(outbox.MySQL, outbox.Config{Names: s.names})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for from := 0; from < rows; from += 5000 {
 		events := make([]outbox.Event, min(5000, rows-from))
 		for i := range events {
 			events[i] = outbox.Event{Topic: "bench", Key: fmt.Sprintf("key-%d", (from+i)%keys), Payload: make([]byte, payload)}
 		}
 		tx, err := s.DB.BeginTx(t.Context(), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := w.Write(t.Context(), tx, events...); err != nil {
-			t.Fatal(err)
-		}
-		if err := tx.Commit(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
+		must(t, w.Write(t.Context(), tx, events...))
+		must(t, tx.Commit())
 	}
 	s.Exec(t, "ANALYZE TABLE {{outbox}}")
 }

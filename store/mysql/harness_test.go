@@ -24,6 +24,13 @@ func TestMain(m *testing.M) {
 	os.Exit(leaktest.Run(m))
 }
 
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
 	for began := time.Now(); !holds(); time.Sleep(20 * time.Millisecond) {
@@ -65,9 +72,7 @@ func newDatabase(t testing.TB, server *testenv.MySQLServer) *database {
 	t.Helper()
 	admin := server.Database(t)
 	u, err := url.Parse(admin)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	d := &database{server: server, name: strings.TrimPrefix(u.Path, "/"), relayUser: server.User(t), writer: server.User(t), mon: server.User(t)}
 	d.db = openDB(t, admin)
 	return d
@@ -78,17 +83,13 @@ func newDatabase(t testing.TB, server *testenv.MySQLServer) *database {
 func openDB(t testing.TB, url string) *sql.DB {
 	t.Helper()
 	cfg, err := ParseURL(url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cfg.MultiStatements, cfg.InterpolateParams, cfg.Logger = true, true, silent{}
 	if err := (mysqlurl.Session{Migrates: true}).Apply(cfg); err != nil { // for the servers with unusual settings
 		t.Fatal(err)
 	}
 	db, err := sql.Open("mysql", cfg.FormatDSN())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { db.Close() })
 	return db
 }
@@ -119,9 +120,7 @@ func newSetup(t testing.TB, d *database, names outbox.Names, change ...func(*Con
 	names = names.WithDefaults(outbox.MySQL)
 	s := &setup{database: d, names: names, SQL: storetest.SQL{DB: d.db, Dialect: outbox.MySQL, Names: names}, change: change}
 	var script strings.Builder
-	if err := outbox.Print(&script, outbox.FormatSQL, outbox.MySQL, names, outbox.MigrationOptions{}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, outbox.Print(&script, outbox.FormatSQL, outbox.MySQL, names, outbox.MigrationOptions{}))
 	script.WriteString(strings.Join(Grants(names, Roles{Writer: d.writer, Relay: d.relayUser, Monitor: d.mon}), ";\n"))
 	if _, err := d.db.ExecContext(t.Context(), script.String()); err != nil {
 		t.Fatal(err)
@@ -172,9 +171,7 @@ func (s *setup) store(t testing.TB, change ...func(*Config)) *Store {
 		f(&c)
 	}
 	store, err := New(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { store.Close() })
 	return store
 }

@@ -18,9 +18,7 @@ func TestJoin_IsTriedAgainAfterADeadlock(t *testing.T) {
 		}
 		store := s.open(t)
 		fence, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if members, err := store.Renew(t.Context(), fence, nil); err != nil || len(members) != 1 {
 			t.Errorf("members %+v, %v", members, err)
 		}

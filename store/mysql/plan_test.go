@@ -17,17 +17,13 @@ func (s *setup) explain(t testing.TB, query string) (steps []map[string]string) 
 	}
 	defer rows.Close()
 	names, err := rows.Columns()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for rows.Next() {
 		values, dest := make([]*string, len(names)), make([]any, len(names))
 		for i := range values {
 			dest[i] = &values[i]
 		}
-		if err := rows.Scan(dest...); err != nil {
-			t.Fatal(err)
-		}
+		must(t, rows.Scan(dest...))
 		step := map[string]string{}
 		for i, v := range values {
 			if v != nil {
@@ -36,9 +32,7 @@ func (s *setup) explain(t testing.TB, query string) (steps []map[string]string) 
 		}
 		steps = append(steps, step)
 	}
-	if err := rows.Err(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, rows.Err())
 	return steps
 }
 
@@ -96,22 +90,16 @@ func TestS24_ABacklogCostsOtherTopicsNothing(t *testing.T) {
 		s.write(t, outbox.Event{Topic: "small", Key: "a"}, outbox.Event{Topic: "small", Key: "b"})
 		store := s.open(t)
 		conn, err := s.DB.Conn(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer conn.Close()
 		read := func() (n int) {
 			rows, err := conn.QueryContext(t.Context(), "SHOW SESSION STATUS LIKE 'Handler_read%'")
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			defer rows.Close()
 			for rows.Next() {
 				var name string
 				var value int
-				if err := rows.Scan(&name, &value); err != nil {
-					t.Fatal(err)
-				}
+				must(t, rows.Scan(&name, &value))
 				n += value
 			}
 			return n
@@ -119,14 +107,10 @@ func TestS24_ABacklogCostsOtherTopicsNothing(t *testing.T) {
 		before := read()
 		for _, query := range []string{bind(store.sql.topics, bytesValue(""), 100), bind(store.sql.rows, rawSQL("0"), bytesValue("small"), rawSQL(""), rawSQL(""), 100)} {
 			rows, err := conn.QueryContext(t.Context(), query)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			for rows.Next() {
 			}
-			if err := rows.Close(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, rows.Close())
 		}
 		if n := read() - before; n > 1000 { // SHOW STATUS itself reads some hundred
 			t.Errorf("read %d rows for 2, with 20,000 of another topic", n)

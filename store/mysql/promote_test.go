@@ -16,9 +16,7 @@ func TestPromote_BlocksNoWriter(t *testing.T) {
 		s.Exec(t, "INSERT INTO {{outbox}} (topic, queued_at, available_at) VALUES ('later', '2020-01-01', '2020-01-02')")
 		s.Exec(t, "CREATE TRIGGER gate AFTER INSERT ON {{outbox}} FOR EACH ROW SET @gate = IF(NEW.topic = 'later', GET_LOCK(DATABASE(), 600), 0)")
 		gate, err := s.DB.Conn(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer gate.Close()
 		if _, err := gate.ExecContext(t.Context(), "DO GET_LOCK(DATABASE(), 0)"); err != nil {
 			t.Fatal(err)

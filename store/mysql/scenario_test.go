@@ -23,26 +23,18 @@ import (
 func (s *setup) write(t testing.TB, events ...outbox.Event) {
 	t.Helper()
 	w, err := outbox.NewWriter(outbox.MySQL, outbox.Config{Names: s.names, MaxPayload: 32 << 20})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	tx, err := s.DB.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer tx.Rollback()
-	if err := errors.Join(w.Write(t.Context(), tx, events...), tx.Commit()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(w.Write(t.Context(), tx, events...), tx.Commit()))
 }
 
 func fetchRows(t testing.TB, s *Store, q relay.FetchQuery) relay.Fetched {
 	t.Helper()
 	q.Rows = max(q.Rows, 1000)
 	f, err := s.Fetch(t.Context(), q)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return f
 }
 
@@ -221,9 +213,7 @@ func TestPromote_DoesNotWaitForAnOpenTransaction(t *testing.T) {
 		store := s.open(t) // a wait would end with an error: the writer stays open
 		const due = "INSERT INTO {{outbox}} (topic, queued_at, available_at) VALUES ('t', '2020-01-01', '2020-01-02')"
 		tx, err := s.DB.BeginTx(t.Context(), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer tx.Rollback()
 		if _, err := tx.ExecContext(t.Context(), s.names.Expand(outbox.MySQL, due)); err != nil {
 			t.Fatal(err)
@@ -243,9 +233,7 @@ func TestS55_ConsumersApplyEachEventOnce(t *testing.T) {
 		s := newSetup(t, d, outbox.Names{})
 		s.Exec(t, "DELETE FROM {{inbox}}")
 		box, err := inbox.New(outbox.MySQL, inbox.Config{Names: s.names})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		const events, consumers = 60, 8
 		var applied sync.Map
 		apply := func(id string) error {
@@ -295,9 +283,7 @@ func TestS59_NothingIsCut(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		s := newSetup(t, d, outbox.Names{})
 		conn, err := s.DB.Conn(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer conn.Close()
 		insert := func(topic, key string) error {
 			_, err := conn.ExecContext(t.Context(), s.names.Expand(outbox.MySQL, "INSERT INTO {{outbox}} (topic, `key`, payload) VALUES (?, ?, ?)"), topic, key, []byte{0, 0xff})

@@ -25,9 +25,7 @@ func TestStore_NamesAReadOnlyServer(t *testing.T) {
 		c.URLFunc = func(context.Context) (string, error) { connections.Add(1); return url, nil }
 	})
 	f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "me"}, Claim: relay.ClaimLanes})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	s.write(t, outbox.Event{Topic: "t"})
 	rows := fetchRows(t, store, relay.FetchQuery{}).Rows
 	server.Exec(t, "SET GLOBAL read_only = 1")

@@ -33,13 +33,9 @@ func TestSuite_UnusualSettings(t *testing.T) {
 func migratesAllLanes(t *testing.T, d *database) {
 	t.Helper()
 	store, err := New(Config{URL: d.server.URL("", d.name), Names: outbox.Names{Prefix: "migrated", Inbox: "migrated_inbox"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer store.Close()
-	if err := store.Migrate(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, store.Migrate(t.Context()))
 	var lanes int
 	if err := d.db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM migrated_lane").Scan(&lanes); err != nil || lanes != 256 {
 		t.Errorf("%d lanes, %v", lanes, err)

@@ -18,9 +18,7 @@ func TestDoorbell_RingsAfterItsSchemaIsRenamed(t *testing.T) {
 	s.names.Schema, s.SQL.Names.Schema = "New name", "New name"
 	store, heard := s.open(t), s.ear(t)
 	eventually(t, "the bell rings", func() bool {
-		if err := store.Arm(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, store.Arm(t.Context()))
 		s.pg.Exec(t, s.writer, `INSERT INTO "New name".outbox (topic) VALUES ('t')`)
 		return heard.mark() > 0
 	})
@@ -58,22 +56,16 @@ func TestFetch_GoesOnOrNamesAColumnWhoseTypeChanged(t *testing.T) {
 		{"attempts", "bigint", "integer"},
 		{"payload", "jsonb USING '{}'", "bytea USING '{}'"},
 	} {
-		if err := fetchAgain(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, fetchAgain())
 		s.Exec(t, "ALTER TABLE {{outbox}} ALTER "+c[0]+" TYPE "+c[1])
 		if err := fetchAgain(); err == nil || !strings.Contains(err.Error(), "column "+c[0]) || !strings.Contains(relay.HintOf(err), "restore") {
 			t.Errorf("%s as %s: %v", c[0], c[1], err)
 		}
 		s.Exec(t, "ALTER TABLE {{outbox}} ALTER "+c[0]+" TYPE "+c[2])
 	}
-	if err := fetchAgain(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, fetchAgain())
 	s.Exec(t, "ALTER TABLE {{outbox}} ALTER type TYPE varchar(255)")
-	if err := fetchAgain(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, fetchAgain())
 	s.deliverAll(t, store, 1)
 	s.open(t) // a relay also starts on such a table
 }
@@ -110,9 +102,7 @@ func TestKeep_TakesNoExclusiveLockWhereThereIsAStandby(t *testing.T) {
 	eventually(t, "the standby is connected", func() bool { return s.Count(t, `SELECT count(*) FROM pg_stat_replication`) > 0 })
 	// A standby replays only exclusive locks, and this reader lets none be taken.
 	reader, err := s.DB.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer reader.Rollback()
 	if _, err := reader.Exec(s.names.Expand(outbox.Postgres, `LOCK TABLE {{delivered}} IN ACCESS SHARE MODE`)); err != nil {
 		t.Fatal(err)

@@ -23,9 +23,7 @@ type load struct{ commits []atomic.Int64 }
 func (s *setup) load(t *testing.T, writers int) *load {
 	t.Helper()
 	db, err := sql.Open("pgx", s.writer)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	db.SetMaxIdleConns(writers)
 	l := &load{make([]atomic.Int64, writers)}
 	stop := make(chan struct{})
@@ -72,9 +70,7 @@ func (s *setup) ear(t *testing.T) *ear {
 	t.Helper()
 	e := &ear{marks: make(chan int64)}
 	cfg, err := pgconn.ParseConfig(s.admin)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	bell := fmt.Sprint("postrider_", s.Count(t, `SELECT `+literal(s.names.Expand(outbox.Postgres, "{{outbox}}"))+`::regclass::oid::bigint`))
 	mark := "mark_" + bell
 	ctx, cancel := context.WithCancel(context.Background())
@@ -89,9 +85,7 @@ func (s *setup) ear(t *testing.T) *ear {
 		}
 	}
 	pg, err := pgconn.ConnectConfig(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := pg.Exec(t.Context(), "LISTEN "+bell+"; LISTEN "+mark).ReadAll(); err != nil {
 		t.Fatal(err)
 	}
@@ -132,9 +126,7 @@ func TestS46_TheTriggerRingsOnlyWhileARelaySleeps(t *testing.T) {
 	}
 	arm := func() {
 		t.Helper()
-		if err := store.Arm(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, store.Arm(t.Context()))
 	}
 	l.passes(t)
 	silent("while nobody slept")
@@ -168,9 +160,7 @@ func TestS46_WritersAreAsFastWithARelayAwake(t *testing.T) {
 		var all []*sql.DB
 		for range 16 {
 			db, err := sql.Open("pgx", s.writer)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			db.SetMaxOpenConns(1)
 			t.Cleanup(func() { db.Close() })
 			all = append(all, db)

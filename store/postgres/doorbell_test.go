@@ -70,9 +70,7 @@ func TestS51_NoCrosstalkOfNotifyOrLeases(t *testing.T) {
 	ringsA, ringsB := listen(t, sa), listen(t, sb)
 	before := ringsA.Load()
 	eventually(t, "b rings", func() bool {
-		if err := errors.Join(sa.Arm(t.Context()), sb.Arm(t.Context())); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(sa.Arm(t.Context()), sb.Arm(t.Context())))
 		b.insert(t, 1)
 		time.Sleep(20 * time.Millisecond)
 		return ringsB.Load() > 1
@@ -98,9 +96,7 @@ func TestS45_TheDoorbellNeverFailsAWriter(t *testing.T) {
 	s := newSetup(t, option{in: d})
 	store := s.open(t)
 	rings := listen(t, store)
-	if err := store.Arm(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, store.Arm(t.Context()))
 	before := rings.Load()
 	into := s.names.Expand(outbox.Postgres, `INSERT INTO {{outbox}} (topic, key, payload) `)
 	if err := run(t, s.writer, into+`VALUES ('t', 'large', convert_to(repeat('x', 10485760), 'UTF8'))`); err != nil {

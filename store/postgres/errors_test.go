@@ -52,9 +52,7 @@ func TestErrors_SayWhatIsWrongAndWhatToDo(t *testing.T) {
 	store := s.store(t, func(c *Config) { c.StatementTimeout = time.Second })
 	eventually(t, "opened within that time", func() bool { return open(store) == nil })
 	tx, err := s.DB.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer tx.Rollback()
 	if _, err := tx.Exec("LOCK TABLE " + outbox + " IN ACCESS EXCLUSIVE MODE"); err != nil {
 		t.Fatal(err)

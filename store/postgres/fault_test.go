@@ -52,9 +52,7 @@ func TestS03_AnOldTransactionHidesNothing(t *testing.T) {
 	s := newSetup(t, option{})
 	store := s.open(t)
 	old, err := s.DB.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer old.Rollback()
 	if _, err := old.Exec(`SELECT pg_current_xact_id()`); err != nil {
 		t.Fatal(err)
@@ -102,9 +100,7 @@ func TestS41_AReadOnlyServerIsLeft(t *testing.T) {
 	store := s.open(t)
 	s.insert(t, 3)
 	f, err := fetchAll(t.Context(), store)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	set := func(value string) {
 		d.pg.Exec(t, d.pg.Admin(), `ALTER SYSTEM SET default_transaction_read_only = `+value)
 		d.pg.Exec(t, d.pg.Admin(), `SELECT pg_reload_conf()`)

@@ -15,24 +15,18 @@ func TestFloors_S06_NothingIsProvenWhileAWriterIsOpen(t *testing.T) {
 	s := newSetup(t, option{})
 	store := s.open(t)
 	late, err := s.DB.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer late.Rollback()
 	const insert = `INSERT INTO {{outbox}} (topic, key) VALUES ('t', 'k') RETURNING id`
 	var lower int64
-	if err := late.QueryRow(s.names.Expand("postgres", insert)).Scan(&lower); err != nil {
-		t.Fatal(err)
-	}
+	must(t, late.QueryRow(s.names.Expand("postgres", insert)).Scan(&lower))
 	seen := relay.IntID(int64(s.Count(t, insert)))
 	for range 3 {
 		if _, upTo, err := store.Floors(t.Context(), relay.FloorQuery{Seen: seen}); err != nil || upTo != (relay.RowID{}) {
 			t.Fatalf("proven up to %v, %v while a writer is open", upTo, err)
 		}
 	}
-	if err := late.Commit(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, late.Commit())
 	floors, upTo, err := store.Floors(t.Context(), relay.FloorQuery{Seen: seen})
 	if err != nil || upTo != seen {
 		t.Fatalf("proven up to %v, %v, want %v", upTo, err, seen)
@@ -49,9 +43,7 @@ func TestFloors_S03_AnUnrelatedTransactionDoesNotMatter(t *testing.T) {
 	s := newSetup(t, option{})
 	store := s.open(t)
 	old, err := s.DB.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer old.Rollback()
 	if _, err := old.Exec(`SELECT pg_current_xact_id()`); err != nil {
 		t.Fatal(err)
@@ -147,9 +139,7 @@ func TestFloors_S03_DoNotWalkOverWhatWasRemoved(t *testing.T) {
 	store := s.open(t)
 	s.insert(t, 20000)
 	old, err := s.DB.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer old.Rollback()
 	if _, err := old.Exec(`SELECT 1`); err != nil {
 		t.Fatal(err)

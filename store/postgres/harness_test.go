@@ -22,6 +22,13 @@ func TestMain(m *testing.M) {
 	os.Exit(leaktest.Run(m))
 }
 
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // setup is an outbox in a database, used by roles with the least
 // rights: the store's, the writer's; the owner looks into the tables.
 type setup struct {
@@ -81,9 +88,7 @@ func newDatabase(t testing.TB, o databaseOption) *database {
 		d.through = testenv.PgBouncer(t, d.pg, *o.pooler).URL
 	}
 	db, err := sql.Open("pgx", d.admin)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { db.Close() })
 	d.db = db
 	return d
@@ -102,9 +107,7 @@ func newSetup(t testing.TB, o option) *setup {
 	s := &setup{database: d, names: o.names.WithDefaults(outbox.Postgres)}
 	var script strings.Builder
 	fmt.Fprintf(&script, "CREATE SCHEMA IF NOT EXISTS %s;\n", identifier(s.names.Schema))
-	if err := outbox.Print(&script, outbox.FormatSQL, outbox.Postgres, s.names, outbox.MigrationOptions{Doorbell: o.doorbell}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, outbox.Print(&script, outbox.FormatSQL, outbox.Postgres, s.names, outbox.MigrationOptions{Doorbell: o.doorbell}))
 	script.WriteString(";\n" + strings.Join(Grants(s.names, Roles{Writer: d.writerRole, Relay: d.relayRole, Monitor: d.monitorRole}), ";\n"))
 	s.pg.Exec(t, d.admin, script.String())
 	s.relay, s.writer = testenv.As(t, d.admin, d.relayRole), testenv.As(t, d.admin, d.writerRole)
@@ -134,9 +137,7 @@ func (s *setup) store(t testing.TB, change ...func(*Config)) *Store {
 		f(&c)
 	}
 	store, err := New(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { store.Close() })
 	return store
 }

@@ -24,14 +24,10 @@ func TestSettle_S32_TheHistoryNeverFailsASettle(t *testing.T) {
 			store := s.open(t)
 			s.insert(t, 10)
 			f, err := fetchAll(t.Context(), store)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			if sql == "" {
 				tx, err := s.DB.BeginTx(t.Context(), nil)
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 				defer tx.Rollback()
 				if _, err := tx.Exec(s.names.Expand(outbox.Postgres, `LOCK TABLE {{delivered}} IN ACCESS EXCLUSIVE MODE`)); err != nil {
 					t.Fatal(err)
@@ -56,16 +52,12 @@ func TestKeep_NeverWaitsForAReader(t *testing.T) {
 	store := s.open(t)
 	s.insert(t, 10)
 	f, err := fetchAll(t.Context(), store)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := store.Settle(t.Context(), relay.Settlement{Delivered: refsOf(f.Rows)}); err != nil {
 		t.Fatal(err)
 	}
 	reader, err := s.DB.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := reader.Exec(s.names.Expand(outbox.Postgres, `SELECT count(*) FROM {{delivered}}`)); err != nil {
 		t.Fatal(err)
 	}
@@ -77,9 +69,7 @@ func TestKeep_NeverWaitsForAReader(t *testing.T) {
 	if k, err := store.Keep(t.Context()); err != nil || len(k.Findings) != 1 {
 		t.Errorf("the reader is not reported: %+v, %v", k, err)
 	}
-	if err := reader.Rollback(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, reader.Rollback())
 	eventually(t, "emptied", func() bool {
 		_, err := store.Keep(t.Context())
 		return err == nil && s.Count(t, `SELECT count(*) FROM {{delivered}}`) == 0

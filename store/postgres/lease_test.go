@@ -19,13 +19,9 @@ func TestLease_IsRenewedWhileTheOutboxIsLocked(t *testing.T) {
 	s := newSetup(t, option{})
 	store := s.open(t, func(c *Config) { c.ConnectTimeout = time.Minute }) // a wait for the pool ends before the reads do
 	fence, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	tx, err := s.DB.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer tx.Rollback()
 	if _, err := tx.Exec(s.names.Expand("postgres", `LOCK TABLE {{outbox}} IN ACCESS EXCLUSIVE MODE`)); err != nil {
 		t.Fatal(err)
@@ -59,9 +55,7 @@ func TestLease_IsRenewedWhileItsOldConnectionIsGivenUp(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t, option{})
 	direct, err := url.Parse(s.relay)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	proxy := testenv.Proxy(t, direct.Host)
 	var moved atomic.Bool
 	store := s.open(t, func(c *Config) {
@@ -74,9 +68,7 @@ func TestLease_IsRenewedWhileItsOldConnectionIsGivenUp(t *testing.T) {
 		}
 	})
 	fence, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	proxy.Pause()
 	moved.Store(true)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)

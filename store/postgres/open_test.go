@@ -72,9 +72,7 @@ func TestOpen_UnreachableIsToBeTriedAgain(t *testing.T) {
 		"host=127.0.0.1 port=1 user=u password=s3cret dbname=db",
 	} {
 		store, err := New(Config{URL: u})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer store.Close()
 		if _, err := store.Open(t.Context()); err == nil || relay.IsMisconfigured(err) || strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("%v", err)
@@ -102,9 +100,7 @@ func TestOpen_Finds(t *testing.T) {
 	s := newSetup(t, option{})
 	s.Exec(t, `ALTER TABLE {{outbox}} ALTER COLUMN id SET CACHE 20`)
 	server, err := s.store(t).Open(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	found := false
 	for _, f := range server.Findings {
 		found = found || strings.Contains(f.Problem, "CACHE 20")
@@ -119,14 +115,10 @@ func TestOpen_S41_AStandbyIsNotServed(t *testing.T) {
 	d := newDatabase(t, databaseOption{pg: testenv.StartPostgres(t, testenv.PGConfig{})})
 	s := newSetup(t, option{in: d})
 	first, err := s.store(t).Open(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	standby := d.pg.Standby(t)
 	u, err := url.Parse(s.relay)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	u.Host = standby.Addr()
 	store := s.store(t, func(c *Config) { c.URL = u.String() })
 	eventually(t, "the standby has the tables and is refused", func() bool {

@@ -46,9 +46,7 @@ func (s *Store) explain(t testing.TB, settings []setting, st statement) plan {
 	st.sql = "EXPLAIN (ANALYZE, BUFFERS, TIMING OFF, FORMAT JSON) " + st.sql
 	st.row = func(v [][]byte) error { text = append(text, v[0]...); return nil }
 	conn, err := s.acquire(context.Background())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer conn.Release()
 	err = pipeline(t.Context(), conn.Conn().PgConn(), []statement{begin, s.configure(settings), st, {sql: "ROLLBACK"}})
 	if err != nil {
@@ -141,9 +139,7 @@ func (s *setup) forbidAll(t testing.TB, store *Store) {
 	t.Helper()
 	const batch = 500
 	f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: batch, Bytes: 1 << 20})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	rows := slices.Concat(f.Rows, f.Closed)
 	floors := map[string]relay.RowID{"t1": relay.IntID(1), "t2": relay.IntID(5)}
 	lanes := relay.Lanes{1, 2, 3, 4}
@@ -214,9 +210,7 @@ func TestS21_DeadRowsUnderAHeldSnapshot(t *testing.T) {
 	store := s.open(t)
 	s.Exec(t, `ALTER TABLE {{outbox}} SET (autovacuum_enabled = off)`)
 	snapshot, err := s.DB.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer snapshot.Rollback()
 	if _, err := snapshot.Exec(`SET TRANSACTION ISOLATION LEVEL REPEATABLE READ`); err != nil {
 		t.Fatal(err)

@@ -120,9 +120,7 @@ func TestKeep_NoticesRowLevelSecurityThatComesAfterOpen(t *testing.T) {
 	s.insert(t, 1)
 	s.Exec(t, `DROP POLICY p ON {{outbox}}; CREATE POLICY p ON {{outbox}} FOR SELECT USING (true)`)
 	f, err := fetchAll(t.Context(), store)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if out, err := store.Settle(t.Context(), relay.Settlement{Delivered: refsOf(f.Rows)}); err != nil || out.Missed != 1 {
 		t.Fatalf("%+v, %v", out, err)
 	}

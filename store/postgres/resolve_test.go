@@ -44,9 +44,7 @@ func answers(t *testing.T, store *Store, query string, rows []relay.Row) map[rel
 	t.Helper()
 	got := map[relay.RowID]string{}
 	_, err := store.Resolve(t.Context(), query, refsIDs(rows), func(id relay.RowID, p []byte) error { got[id] = string(p); return nil })
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return got
 }
 

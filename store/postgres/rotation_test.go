@@ -20,9 +20,7 @@ func TestS75_PasswordRotatedUnderLoad(t *testing.T) {
 	s := newSetup(t, option{in: newDatabase(t, databaseOption{pg: pg})})
 	login := func(password string) string {
 		u, err := url.Parse(s.relay)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		u.User = url.UserPassword(s.relayRole, password)
 		u.RawQuery = url.Values{"sslmode": {"verify-full"}, "sslrootcert": {pg.CAFile()}}.Encode()
 		return u.String()
@@ -40,9 +38,7 @@ func TestS75_PasswordRotatedUnderLoad(t *testing.T) {
 		Brokers:   map[string]relay.Broker{"default": broker},
 		Routes:    []relay.Route{{MaxAttempts: 1, OnFailure: relay.OnFailureDeadLetter}},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()

@@ -57,9 +57,7 @@ func (e *estate) open(t testing.TB, change ...func(*SchemasConfig)) *Schemas {
 		f(&c)
 	}
 	s, err := NewSchemas(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { s.Close() })
 	if _, err := s.Open(t.Context()); err != nil {
 		t.Fatalf("open: %v", err)
@@ -81,9 +79,7 @@ func ask(t testing.TB, s *Schemas, q relay.FetchQuery) relay.Fetched {
 	t.Helper()
 	q.Rows = cmp.Or(q.Rows, 1000)
 	f, err := s.Fetch(t.Context(), q)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return f
 }
 
@@ -108,9 +104,7 @@ func payloadsOf(rows []relay.Row) (out []string) {
 func deliver(t testing.TB, s *Schemas, rows []relay.Row) relay.Settled {
 	t.Helper()
 	out, err := s.Settle(t.Context(), relay.Settlement{Delivered: refsOf(rows)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return out
 }
 
@@ -128,9 +122,7 @@ func (s *setup) lockOutbox(t testing.TB) (unlock func()) {
 	if err == nil {
 		_, err = tx.Exec(s.names.Expand(outbox.Postgres, `LOCK TABLE {{outbox}}`))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return func() { _ = tx.Rollback() }
 }
 
@@ -149,9 +141,7 @@ func relayOver(t testing.TB, s relay.Store, b relay.Broker) *relay.Relay {
 		Databases: []relay.Database{{Name: "db", Store: s}}, Brokers: map[string]relay.Broker{"default": b},
 		Routes: []relay.Route{{}},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return r
 }
 

@@ -59,9 +59,7 @@ func TestSchemas_S48_IdleSchemasCostWhatOneCosts(t *testing.T) {
 	var held []relay.Key
 	for after, more := (relay.Key{}), true; more; more = after != (relay.Key{}) {
 		keys, next, err := s.HeldKeys(t.Context(), after, 1000)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		held, after = append(held, keys...), next
 	}
 	reads, err := s.ReadKeys(t.Context(), held, 10)
@@ -84,9 +82,7 @@ func TestSchemas_PreparedStatementsAreBounded(t *testing.T) {
 			sql: fmt.Sprintf("SELECT count(*), %d FROM pg_prepared_statements", i),
 			row: func(v [][]byte) error { plans = int8Value(v[0]); return nil },
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 	}
 	if plans > maxPrepared {
 		t.Errorf("%d prepared statements", plans)
@@ -312,18 +308,14 @@ func TestSchemas_ANoteThatAnotherRelayHeldIsTidiedLater(t *testing.T) {
 	if err == nil {
 		_, err = other.Exec(s.hub.cfg.expand(`SELECT FROM {{outbox_note}} FOR UPDATE`))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	tidy := func() {
 		s.tenant(a.names.Schema).tidied = time.Time{} // as after tidyEvery
 		ask(t, s, relay.FetchQuery{})
 	}
 	ask(t, s, relay.FetchQuery{})
 	tidy()
-	if err := other.Rollback(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, other.Rollback())
 	tidy()
 	if n := e.hub.Count(t, `SELECT count(*) FROM {{outbox_note}}`); n > 0 {
 		t.Errorf("%d notes", n)

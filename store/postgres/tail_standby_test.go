@@ -40,9 +40,7 @@ func TestTail_ACommitWaitsForItsSynchronousStandby(t *testing.T) {
 				t.Errorf("sent before it was certain: %q", sent)
 			}
 			standby.Resume()
-			if err := <-done; err != nil {
-				t.Fatal(err)
-			}
+			must(t, <-done)
 			r.expect(t, "first", "second")
 			r.streams(t, s)
 		}
@@ -90,9 +88,7 @@ func (s *setup) openTransaction(t *testing.T) (awaited, end func()) {
 	if err == nil {
 		err = tx.QueryRowContext(t.Context(), `SELECT pg_current_xact_id()::text`).Scan(&xid)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	awaited = func() {
 		eventually(t, "the slot waits", func() bool {
 			return s.Count(t, `SELECT count(*) FROM pg_locks WHERE NOT granted AND transactionid::text = $1`, xid) > 0

@@ -68,9 +68,7 @@ func whole(t *testing.T, store *Store) *tailing {
 func (x *tailing) next(t *testing.T) relay.Tailed {
 	t.Helper()
 	r, err := x.Next(t.Context(), 1000, 1<<20)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return r
 }
 
@@ -311,9 +309,7 @@ func serveTail(t *testing.T, store relay.Store) served {
 		Brokers:   map[string]relay.Broker{"default": broker}, Routes: []relay.Route{{}},
 		Lease: time.Hour, PublishTimeout: storetest.Patience, Memory: 1 << 20,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	keepRunning(t, r)
 	return served{r, broker}
 }

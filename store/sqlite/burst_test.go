@@ -42,9 +42,7 @@ func TestS22_PlansMadeForAnEmptyOutboxBearABurst(t *testing.T) {
 					t.Errorf("analyzed with %d rows: %s: %s, %v", pending, name, step, err)
 				}
 			}
-			if err := rows.Err(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, rows.Err())
 		}
 	}
 }

@@ -136,16 +136,12 @@ func TestS60_PragmasAreSetOnEveryConnection(t *testing.T) {
 	}
 	for _, readOnly := range []bool{false, true} {
 		db, err := connect(name, 5*time.Second, readOnly)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		db.SetMaxOpenConns(10)
 		var held []*sql.Conn
 		for range 10 { // all held at once, so each is a fresh one
 			conn, err := db.Conn(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			held = append(held, conn)
 			for pragma, value := range want {
 				var got string
@@ -185,9 +181,7 @@ func TestS60_AReaderThatBecomesAWriterIsNeverUsed(t *testing.T) {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 }
 
 func TestWrite_WaitsForALockThatOutlastsItsTimeout(t *testing.T) {
@@ -198,9 +192,7 @@ func TestWrite_WaitsForALockThatOutlastsItsTimeout(t *testing.T) {
 	f := fetch(t, s, relay.FetchQuery{})
 	for began := time.Now(); ; {
 		tx, err := db.BeginTx(t.Context(), nil) // IMMEDIATE
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		before, settled := s.Retries(), make(chan error, 1)
 		go func() {
 			_, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(f.Rows)})
@@ -212,9 +204,7 @@ func TestWrite_WaitsForALockThatOutlastsItsTimeout(t *testing.T) {
 		if got := fetch(t, s, relay.FetchQuery{}); len(got.Rows) != 1 {
 			t.Errorf("a reader saw %d rows beside the writer", len(got.Rows))
 		}
-		if err := tx.Rollback(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, tx.Rollback())
 		if err = <-settled; err == nil {
 			return
 		}

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,6 +31,13 @@ func TestMain(m *testing.M) {
 	os.Exit(leaktest.Run(m))
 }
 
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // newFile makes a database file with the tables and returns its name and a
 // connection as an application has one.
 func newFile(t testing.TB, pragmas ...string) (string, *sql.DB) {
@@ -37,19 +45,13 @@ func newFile(t testing.TB, pragmas ...string) (string, *sql.DB) {
 	name := filepath.Join(t.TempDir(), "app 100%?.db")
 	if len(pragmas) > 0 { // they count only before the file's first write
 		first, err := sql.Open("sqlite", "file:"+(&url.URL{Path: name}).EscapedPath())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		mustExec(t, first, strings.Join(pragmas, ";")+"; CREATE TABLE first (n)")
-		if err := first.Close(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, first.Close())
 	}
 	db := application(t, name)
 	var script bytes.Buffer
-	if err := outbox.Print(&script, outbox.FormatSQL, outbox.SQLite, outbox.Names{}, outbox.MigrationOptions{}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, outbox.Print(&script, outbox.FormatSQL, outbox.SQLite, outbox.Names{}, outbox.MigrationOptions{}))
 	mustExec(t, db, script.String())
 	return name, db
 }
@@ -59,9 +61,7 @@ func application(t testing.TB, name string) *sql.DB {
 	t.Helper()
 	source := dataSource(name, patience, false)
 	db, err := sql.Open("sqlite", strings.Replace(source, "mode=rw", "mode=rwc", 1))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { db.Close() })
 	return db
 }
@@ -79,9 +79,7 @@ func openStore(t testing.TB, name string, change ...func(*Config)) *Store {
 		c(&cfg)
 	}
 	s, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() {
 		if err := errors.Join(s.Close(), s.Close()); err != nil {
 			t.Error(err)
@@ -124,18 +122,14 @@ func fetch(t testing.TB, s *Store, q relay.FetchQuery) relay.Fetched {
 		q.Rows = 1000
 	}
 	f, err := s.Fetch(t.Context(), q)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return f
 }
 
 func settle(t testing.TB, s *Store, st relay.Settlement) relay.Settled {
 	t.Helper()
 	out, err := s.Settle(t.Context(), st)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return out
 }
 
@@ -162,12 +156,7 @@ func ids(rows []relay.Row) (out []relay.RowID) {
 
 func equal[T comparable](t testing.TB, what string, got, want []T) {
 	t.Helper()
-	if len(got) != len(want) {
+	if !slices.Equal(got, want) {
 		t.Fatalf("%s: got %v, want %v", what, got, want)
-	}
-	for i := range got {
-		if got[i] != want[i] {
-			t.Fatalf("%s: got %v, want %v", what, got, want)
-		}
 	}
 }

@@ -12,9 +12,7 @@ import (
 func join(t *testing.T, s *Store, instance string) relay.Fence {
 	t.Helper()
 	f, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: instance}, Host: "h", Version: "v", Claim: "lanes"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return f
 }
 
@@ -28,9 +26,7 @@ func TestLease_OneOwnerAtATime(t *testing.T) {
 	claim := func(f relay.Fence) int {
 		t.Helper()
 		got, err := s.Claim(t.Context(), f, relay.AllLanes)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return got.Len()
 	}
 	if claim(a) != 256 || claim(b) != 0 {
@@ -74,9 +70,7 @@ func TestLease_OneOwnerAtATime(t *testing.T) {
 	if again := join(t, s, "a"); again.Epoch <= b.Epoch {
 		t.Error("an epoch came back")
 	}
-	if err := s.Leave(t.Context(), b); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Leave(t.Context(), b))
 	if claim(join(t, s, "a")) != 256 {
 		t.Error("the lane of a relay that left is not free")
 	}
@@ -195,9 +189,7 @@ func TestBell_RingsForAnInsertOfAnotherConnection(t *testing.T) {
 	insert(t, db, "orders", "k", "2")
 	// As a relay does: one arming may be over before the listener gets to look.
 	for began := time.Now(); len(rung) == 0 && time.Since(began) < patience; time.Sleep(10 * time.Millisecond) {
-		if err := s.Arm(ctx); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Arm(ctx))
 	}
 	wait("insert between fetch and arm")
 	s.Ring()

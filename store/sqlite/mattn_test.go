@@ -25,19 +25,13 @@ func TestMattn(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"go.mod", "go.sum"} {
 		base, err := os.ReadFile(filepath.Join("..", "..", name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		more, err := os.ReadFile(filepath.Join("testdata", "mattn", name+".add"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if name == "go.mod" { // test the outbox module of this checkout, not the pinned one
 			more = append(more, "\nreplace github.com/postrider/postrider/outbox => ./outbox\n"...)
 		}
-		if err := os.WriteFile(filepath.Join(dir, name), append(base, more...), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(filepath.Join(dir, name), append(base, more...), 0o600))
 	}
 	args := []string{"test", "-count=1", "-vet=off", "-modfile", filepath.Join(dir, "go.mod")}
 	if _, err := os.Stat("/usr/include/sqlite3.h"); err == nil {

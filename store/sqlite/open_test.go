@@ -58,9 +58,7 @@ func TestKeep_RemovesWhatIsOlderThanItsRetention(t *testing.T) {
 	removed := int64(0)
 	for {
 		kept, err := s.Keep(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if removed += kept.Removed; !kept.More {
 			break
 		}
@@ -77,9 +75,7 @@ func TestOpen_RefusesWhatCannotBeServed(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	text := filepath.Join(dir, "text")
-	if err := os.WriteFile(text, []byte(strings.Repeat("not a database ", 100)), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(text, []byte(strings.Repeat("not a database ", 100)), 0o600))
 	empty := filepath.Join(dir, "empty.db")
 	mustExec(t, application(t, empty), `CREATE TABLE other (id INTEGER)`)
 	foreign := filepath.Join(dir, "foreign.db")
@@ -95,9 +91,7 @@ func TestOpen_RefusesWhatCannotBeServed(t *testing.T) {
 		{newer, "newer"},
 	} {
 		s, err := New(Config{URL: c.name})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		_, err = s.Open(t.Context())
 		if !relay.IsMisconfigured(err) || !strings.Contains(relay.HintOf(err), c.want) {
 			t.Errorf("%s: %v, hint %q", c.name, err, relay.HintOf(err))
@@ -139,17 +133,13 @@ func TestIdentity_ChangesWithTheFileAndItsHistory(t *testing.T) {
 	}
 	copied, other := newFile(t)
 	insert(t, other, "orders", "k", "other")
-	if err := errors.Join(other.Close(), db.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(other.Close(), db.Close()))
 	for _, suffix := range []string{"-wal", "-shm"} {
 		if err := os.Remove(s.cfg.file() + suffix); err != nil && !errors.Is(err, os.ErrNotExist) {
 			t.Fatal(err)
 		}
 	}
-	if err := os.Rename(copied, s.cfg.file()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Rename(copied, s.cfg.file()))
 	replaced := fetch(t, s, relay.FetchQuery{})
 	if replaced.Server == restored.Server {
 		t.Error("another file was not noticed")

@@ -18,9 +18,7 @@ func TestRelay_TwoOnOneFile(t *testing.T) {
 	name, db := newFile(t)
 	broker := memory.NewBroker(memory.ServerConfig{})
 	w, err := outbox.NewWriter(outbox.SQLite, outbox.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	start := func() (stop func()) {
 		r, err := relay.New(relay.Config{
 			Databases: []relay.Database{{Name: "db", Store: openStore(t, name)}},
@@ -29,9 +27,7 @@ func TestRelay_TwoOnOneFile(t *testing.T) {
 			// A lease that is lost while the writer has the file would excuse duplicates.
 			Lease: time.Minute, DrainTimeout: patience,
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		ctx, cancel := context.WithCancel(context.Background())
 		ended := make(chan error, 1)
 		go func() { ended <- r.Run(ctx) }()
@@ -46,15 +42,9 @@ func TestRelay_TwoOnOneFile(t *testing.T) {
 	write := func(from int) {
 		for i := from; i < from+events; i++ {
 			tx, err := db.BeginTx(t.Context(), nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := w.Write(t.Context(), tx, outbox.Event{Topic: "orders", Key: fmt.Sprint(i % keys), Payload: fmt.Append(nil, i)}); err != nil {
-				t.Fatal(err)
-			}
-			if err := tx.Commit(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
+			must(t, w.Write(t.Context(), tx, outbox.Event{Topic: "orders", Key: fmt.Sprint(i % keys), Payload: fmt.Append(nil, i)}))
+			must(t, tx.Commit())
 		}
 	}
 	delivered := func(n int) {

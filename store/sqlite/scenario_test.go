@@ -18,18 +18,14 @@ func TestS22_HotStatementsNeitherScanNorSort(t *testing.T) {
 			INSERT INTO outbox (topic, key, held) SELECT 't' || (i % 5), 'k' || i, CASE WHEN i % 100 = 0 THEN 'blocked' END FROM c`, rows)
 		for _, text := range []string{selectTopics, selectIDs, selectRows, selectDue, selectNext, selectKey, selectRefs, selectScheduled, selectClaim, deleteRows} {
 			plan, err := db.QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+s.sql(text), 1, 1, 1)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			for plan.Next() {
 				var step string
 				if err := plan.Scan(new(int), new(int), new(int), &step); err != nil || slow.MatchString(step) {
 					t.Errorf("%d rows: %s, %v in %s", rows, step, err, text)
 				}
 			}
-			if err := plan.Err(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, plan.Err())
 			_ = plan.Close() // Err has told
 		}
 	}
@@ -40,9 +36,7 @@ func TestS51_OutboxesOfOneFileAreApart(t *testing.T) {
 	file, db := newFile(t)
 	names := outbox.Names{Prefix: `Tenant's "b"`, Inbox: "inbox_b"}.WithDefaults(outbox.SQLite)
 	var script strings.Builder
-	if err := outbox.Print(&script, outbox.FormatSQL, outbox.SQLite, names, outbox.MigrationOptions{}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, outbox.Print(&script, outbox.FormatSQL, outbox.SQLite, names, outbox.MigrationOptions{}))
 	mustExec(t, db, script.String())
 	insert(t, db, "t", "k", "a")
 	mustExec(t, db, names.Expand(outbox.SQLite, `INSERT INTO {{outbox}} (topic, key, payload) VALUES ('t', 'k', 'b')`))

@@ -194,9 +194,7 @@ func TestClosedKeys(t *testing.T) {
 	read := func(key relay.Key) relay.KeyRead {
 		t.Helper()
 		out, err := s.ReadKeys(t.Context(), []relay.Key{key}, 10)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return out[0]
 	}
 	f := fetch(t, s, relay.FetchQuery{})
@@ -326,9 +324,7 @@ func TestSettle_DeadLettersNeedTheLease(t *testing.T) {
 	insert(t, db, "orders", "k", "1", "2")
 	rows := fetch(t, s, relay.FetchQuery{}).Rows
 	f, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	stale := f
 	stale.Epoch--
 	st := relay.Settlement{Fence: stale, Dead: []relay.Death{{Ref: rows[0].Ref}}, Delivered: refs(rows[1:])}

@@ -26,16 +26,10 @@ func otherProcess(t testing.TB, name string) (commit func() time.Time) {
 	cmd := exec.Command(os.Args[0], "-test.run=^TestListen_ACommitOfAnotherProcessRingsWithoutTheTimer$")
 	cmd.Env, cmd.Stderr = append(os.Environ(), writerFile+"="+name), os.Stderr
 	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, cmd.Start())
 	t.Cleanup(func() { in.Close(); _ = cmd.Wait() })
 	return func() time.Time {
 		var at int64
@@ -62,9 +56,7 @@ func TestListen_ACommitOfAnotherProcessRingsWithoutTheTimer(t *testing.T) {
 	name, _ := newFile(t)
 	s := openStore(t, name, func(c *Config) { c.WakeInterval = time.Hour })
 	look, err := s.lookout(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	commit := otherProcess(t, name)
 	commit()
 	select {
