@@ -9,5 +9,6 @@ for platform in "$@"; do
 	out=$PWD/bin/postrider-$GOOS-$GOARCH; [ "$GOOS" != windows ] || out=$out.exe
 	echo "== CGO_ENABLED=0 GOOS=$GOOS GOARCH=$GOARCH go build ./cmd/postrider"
 	go build -trimpath -o "$out" ./cmd/postrider
-	for dir in $(scripts/modules.sh); do (cd "$dir" && go build -trimpath ./...); done
+	# This compiles every package. "go build ./..." would also link the command again.
+	for dir in $(scripts/modules.sh); do go -C "$dir" list -trimpath -export ./... >/dev/null; done
 done

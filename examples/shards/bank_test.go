@@ -41,7 +41,7 @@ func TestMain(m *testing.M) {
 // program is the real postrider, built once.
 var program = sync.OnceValues(func() (string, error) {
 	file := filepath.Join(folder, "postrider")
-	out, err := exec.Command("go", "build", "-o", file, "github.com/postrider/postrider/cmd/postrider").CombinedOutput()
+	out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", file, "github.com/postrider/postrider/cmd/postrider").CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("go build: %w\n%s", err, out)
 	}

@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 // relays until nothing happens at the same time any more.
 var binary = sync.OnceValues(func() (string, error) {
 	file := filepath.Join(os.Getenv(folderVariable), "postrider")
-	out, err := exec.Command("go", "build", "-o", file, "github.com/postrider/postrider/cmd/postrider").CombinedOutput()
+	out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", file, "github.com/postrider/postrider/cmd/postrider").CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("build postrider: %w\n%s", err, out)
 	}
