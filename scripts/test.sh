@@ -13,12 +13,16 @@ step() { # step DIR COMMAND…
 	echo "== $dir: $*"
 	(cd "$dir" && env "$@") || failed="$failed\n  $dir: $*"
 }
-# SQLite is C translated to Go, which the race detector makes many times slower
-# and in which it could find nothing of ours.
 # Packages mostly wait for servers, so more of them run at once than there are cores.
-step . go test -race -p $((2 * $(getconf _NPROCESSORS_ONLN))) -gcflags='modernc.org/sqlite/lib=-race=false -d=checkptr=0' "$@" work
+parallel=$((2 * $(getconf _NPROCESSORS_ONLN)))
+# SQLite and its C library are C translated to Go, which the race detector makes many
+# times slower and in which it could find nothing of ours.
+plain='-race=false -d=checkptr=0'
+# Packages start in the order given. The two slowest go first, so that they do not run alone at the end.
+step . go test -race -p $parallel -gcflags="modernc.org/sqlite/lib=$plain" -gcflags="modernc.org/libc/...=$plain" \
+	-gcflags="modernc.org/memory=$plain" "$@" ./store/adopted ./store/postgres work
 # -short: this pass is about versions. It starts no server, the first one did that.
-for dir in $(scripts/modules.sh); do step "$dir" "$PWD/scripts/alone.sh" go test -short "$@" ./...; done
+for dir in $(scripts/modules.sh); do step "$dir" "$PWD/scripts/alone.sh" go test -short -p $parallel "$@" ./...; done
 step outbox GOWORK=off GOTOOLCHAIN="$GO_OLD" go test "$@" ./...
 if [ -n "$failed" ]; then printf "FAILED:%b\n" "$failed"; exit 1; fi
 echo "test: all modules passed"
