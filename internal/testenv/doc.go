@@ -17,7 +17,8 @@
 // small shell process that reads a pipe held by the test binary, sees the pipe
 // close when the binary ends, however it ends (also by SIGKILL), stops every
 // server and removes the folder. So no TestMain is needed, and no goroutine
-// runs in the test binary for a server.
+// runs in the test binary for a server. POSTRIDER_TEST_TMPDIR selects the parent of
+// the temporary folder.
 //
 // # Versions of brokers
 //

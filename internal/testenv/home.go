@@ -3,6 +3,7 @@
 package testenv
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -17,7 +18,7 @@ var home = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for _, base := range []string{os.TempDir(), "/tmp", "/var/tmp"} {
+	for _, base := range []string{cmp.Or(os.Getenv("POSTRIDER_TEST_TMPDIR"), os.TempDir()), "/tmp", "/var/tmp"} {
 		if who.drop && !openToAll(base) {
 			continue
 		}
