@@ -1,0 +1,80 @@
+package sqldialect
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+func TestBind_MySQL(t *testing.T) {
+	query, args := MySQL.Bind("SELECT o.key, by FROM monkey WHERE key = $2 AND a = $1 AND b = $2 ORDER BY keys", []any{"a", "b"})
+	if want := "SELECT o.`key`, `by` FROM monkey WHERE `key` = ? AND a = ? AND b = ? ORDER BY keys"; query != want {
+		t.Errorf("got %s", query)
+	}
+	if !slices.Equal(args, []any{"b", "a", "b"}) {
+		t.Errorf("arguments %v", args)
+	}
+}
+
+func TestTime_IsInUTC(t *testing.T) {
+	at := time.Date(2026, 3, 4, 6, 6, 7, 8000, time.FixedZone("", 3600))
+	for d, want := range map[*Dialect]string{Postgres: "'2026-03-04 05:06:07.000008+00'", MySQL: "'2026-03-04 05:06:07.000008'", SQLite: "1772600767000"} {
+		if got := d.Time(at); got != want {
+			t.Errorf("%s: got %s, want %s", d.Name, got, want)
+		}
+	}
+}
+
+// A field that is not listed as optional must be set, so a new database cannot forget one.
+func TestDialects_AreComplete(t *testing.T) {
+	optional := []string{
+		"timeLayout", "Returning", "ForUpdate", "ForChange", "ForShare", "SkipLocked", "SessionSetup", "SessionReset",
+		"WriteSetup", "IndexScanSetup", "SuspendAutocommit", "RestoreAutocommit", "classify",
+	}
+	for name, d := range dialects {
+		for field, value := range reflect.ValueOf(*d).Fields() {
+			if kind := value.Kind(); value.IsZero() && (kind == reflect.String || kind == reflect.Func) && !slices.Contains(optional, field.Name) {
+				t.Errorf("%s has no %s", name, field.Name)
+			}
+		}
+	}
+}
+
+type sqliteError int
+
+func (sqliteError) Error() string { return "sqlite" }
+func (e sqliteError) Code() int   { return int(e) }
+
+func TestClassify(t *testing.T) {
+	for _, c := range []struct {
+		dialect *Dialect
+		err     error
+		want    Class
+	}{
+		{MySQL, errors.New("Error 1114 (HY000): The table 'invoices' is full"), Unavailable},
+		{MySQL, errors.New("Error 1021 (HY000): Disk full (/tmp); waiting"), Unavailable},
+		{MySQL, errors.New("Error 1213 (40001): Deadlock found"), Busy},
+		{MySQL, errors.New("no such customer"), Refused},
+		{SQLite, sqliteError(9), Unavailable}, // the context ended
+		{SQLite, sqliteError(5 | 2<<8), Busy},
+		{Postgres, sqliteError(5), Refused},
+		{SQLite, fmt.Errorf("read: %w", io.EOF), Unavailable},
+	} {
+		if got := c.dialect.Classify(c.err); got != c.want {
+			t.Errorf("%s, %v: class %d, want %d", c.dialect.Name, c.err, got, c.want)
+		}
+	}
+}
+
+func TestLookup_NamesTheKnownDialects(t *testing.T) {
+	_, err := Lookup(outbox.Dialect("oracle"))
+	if want := `sql dialect "oracle": not one of ["mysql" "postgres" "sqlite"]`; err == nil || err.Error() != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+}

@@ -1,0 +1,114 @@
+package sqldialect
+
+import (
+	"database/sql"
+	"encoding/hex"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+// MySQL is the dialect of MySQL and MariaDB.
+var MySQL = &Dialect{
+	Name: outbox.MySQL,
+
+	Bind:        bindMySQL,
+	placeholder: "?",
+	quoteMark:   "`",
+	// Hexadecimal digits mean the same under every sql_mode and character set.
+	Literal: func(text string) string { return "x'" + hex.EncodeToString([]byte(text)) + "'" },
+
+	Now:          "UTC_TIMESTAMP(6)",
+	Micros:       "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', {})",
+	Seconds:      "TIMESTAMPDIFF(SECOND, '1970-01-01', {})",
+	SecondsUntil: "(TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), {}) / 1000000)",
+	timeLayout:   "'2006-01-02 15:04:05.000000'",
+
+	Integer:  "CAST({} AS SIGNED)",
+	Length:   "LENGTH({})",
+	Concat:   func(texts []string) string { return "CONCAT(" + strings.Join(texts, ", ") + ")" },
+	JSONText: "CAST({} AS CHAR)",
+	// MariaDB's JSON_UNQUOTE loses characters of four bytes, and only MariaDB runs the comment.
+	Header:         `coalesce(/*M! JSON_VALUE(headers, '$."{}"'), */ JSON_UNQUOTE(JSON_EXTRACT(headers, '$."{}"')), '')`,
+	HeadersOmitted: "JSON_TYPE(headers) = 'STRING'",
+	SessionUser:    "USER()",
+
+	InsertIgnore: "INSERT IGNORE {}",
+	Upsert: func(_, columns []string) string {
+		return " ON DUPLICATE KEY UPDATE " + assignments("`", "{} = VALUES({})", columns)
+	},
+
+	ForUpdate: " FOR UPDATE", ForChange: " FOR UPDATE", ForShare: " LOCK IN SHARE MODE", SkipLocked: " FOR UPDATE SKIP LOCKED",
+	WriteIsolation: sql.LevelReadCommitted, SnapshotIsolation: sql.LevelRepeatableRead, DirtyIsolation: sql.LevelReadUncommitted,
+
+	// By default the server keeps the locks of a lost client for eight hours.
+	SessionSetup: "SET SESSION wait_timeout = 120", SessionReset: "SET SESSION wait_timeout = DEFAULT",
+	// After a deadlock the session is outside of any transaction.
+	SuspendAutocommit: "SET @postrider_autocommit = @@autocommit, autocommit = 0",
+	RestoreAutocommit: "SET autocommit = @postrider_autocommit",
+
+	// MariaDB would read the columns of all databases for each row of a correlated subquery.
+	ListTables: `
+SELECT TABLE_NAME, GROUP_CONCAT(COLUMN_NAME ORDER BY COLUMN_NAME) FROM information_schema.COLUMNS
+WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATABASE()) GROUP BY TABLE_NAME`,
+	AppliedAt: "DATETIME(6) NOT NULL DEFAULT (UTC_TIMESTAMP(6))",
+	Lanes:     256,
+
+	IsLockTimeout: func(err error) bool { number, _ := MySQLError(err); return number == "1205" },
+	classify:      classifyMySQL,
+}
+
+var (
+	// reserved matches the columns of Postrider's tables that are reserved words in MySQL.
+	reserved = regexp.MustCompile(`\b(key|by)\b`)
+	numbered = regexp.MustCompile(`\$([0-9]+)`)
+)
+
+// bindMySQL quotes reserved words and replaces each placeholder with a question mark, which
+// MySQL matches with the arguments by position. A statement that already has quoted names was
+// written for MySQL, so its words are left alone.
+func bindMySQL(text string, args []any) (string, []any) {
+	if !strings.Contains(text, "`") {
+		text = reserved.ReplaceAllString(text, "`$1`")
+	}
+	var placed []any
+	text = numbered.ReplaceAllStringFunc(text, func(param string) string {
+		n, err := strconv.Atoi(param[1:])
+		if err != nil || n < 1 || n > len(args) {
+			return param
+		}
+		placed = append(placed, args[n-1])
+		return "?"
+	})
+	return text, placed
+}
+
+var mysqlError = regexp.MustCompile(`Error (\d+) \((\w{5})\)`)
+
+// MySQLError returns the number and the SQLSTATE of a server's error, or empty texts. It reads
+// the message, because the driver's errors have no method that returns them.
+func MySQLError(err error) (number, state string) {
+	if err != nil {
+		if match := mysqlError.FindStringSubmatch(err.Error()); match != nil {
+			return match[1], match[2]
+		}
+	}
+	return "", ""
+}
+
+func classifyMySQL(err error) (class Class, known bool) {
+	switch number, state := MySQLError(err); number {
+	case "":
+		return Unavailable, strings.Contains(err.Error(), "invalid connection") // the connection broke
+	case "1205", "1020": // lock wait timeout; a row changed since it was read (MariaDB 11.6.2 and later)
+		return Busy, true
+	case "1290", "1792", "1836": // read-only, until it is promoted
+		return Unavailable, true
+	case "1021", "1114": // the disk is full
+		return Unavailable, true
+	default:
+		return classOfState(state), true
+	}
+}

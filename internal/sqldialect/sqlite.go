@@ -1,0 +1,69 @@
+package sqldialect
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+// sqliteNow is the clock in milliseconds since 1970, the unit of all times in Postrider's tables.
+const sqliteNow = "(julianday('now') - 2440587.5) * 86400000"
+
+// SQLite is the dialect of SQLite. It has no row locks and no isolation levels.
+var SQLite = &Dialect{
+	Name: outbox.SQLite,
+
+	Bind:        func(text string, args []any) (string, []any) { return strings.ReplaceAll(text, "$", "?"), args },
+	placeholder: "?{}",
+	quoteMark:   `"`,
+	Literal:     func(text string) string { return quote("'", text) },
+
+	Now:          "CAST(" + sqliteNow + " AS INTEGER)",
+	Micros:       "CAST({} * 1000 AS INTEGER)",
+	Seconds:      "{} / 1000",
+	SecondsUntil: "(({} - " + sqliteNow + ") / 1000.0)",
+
+	Integer:        "CAST({} AS INTEGER)",
+	Length:         "octet_length({})",
+	Concat:         concatWithPipes,
+	JSONText:       "{}",
+	Header:         "coalesce(headers ->> '{}', '')",
+	HeadersOmitted: `headers = '"omitted"'`,
+	SessionUser:    "''",
+
+	InsertIgnore: "INSERT {} ON CONFLICT DO NOTHING",
+	Upsert:       onConflict,
+
+	ListTables: `
+SELECT m.name, CASE WHEN m.type = 'table' AND m.sql NOT LIKE 'CREATE VIRTUAL%'
+	THEN (SELECT group_concat(name) FROM (SELECT p.name FROM pragma_table_info(m.name) p ORDER BY p.name)) ELSE '' END
+FROM main.sqlite_master m WHERE m.type IN ('table', 'view') AND ? <> ''`,
+	AppliedAt: "TEXT NOT NULL DEFAULT CURRENT_TIMESTAMP",
+	Lanes:     1,
+
+	SingleWriter: true, DynamicTypes: true, TransactionalDDL: true,
+
+	IsLockTimeout: func(error) bool { return false },
+	classify:      classifySQLite,
+}
+
+// SQLiteCode returns the primary result code of an error, or 0 if it has none.
+func SQLiteCode(err error) int {
+	var coded interface{ Code() int }
+	if errors.As(err, &coded) {
+		return coded.Code() & 0xff
+	}
+	return 0
+}
+
+func classifySQLite(err error) (class Class, known bool) {
+	switch code := SQLiteCode(err); code {
+	case 5, 6: // busy, locked
+		return Busy, true
+	case 8, 9, 10, 13, 14: // read-only, interrupted, I/O error, full, cannot open
+		return Unavailable, true
+	default:
+		return Refused, code != 0
+	}
+}
