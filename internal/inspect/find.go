@@ -2,12 +2,12 @@ package inspect
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"strconv"
 
 	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/sqldialect"
 )
 
 // ErrNoID is returned by [Outbox.Find] for a text that is no id at all.
@@ -44,28 +44,34 @@ type Event struct {
 // fromOutbox reads pending events. The row's state is decided by the database's
 // clock. By id it uses the primary key, by event id or key it reads the outbox,
 // which is nearly empty in a healthy system.
-const fromOutbox = `
-SELECT id, {{id:event_id}}, generation, topic, key, coalesce(type, ''),
+func (o Outbox) fromOutbox() string {
+	return `
+SELECT id, ` + o.sql().Cast("event_id", "text") + `, generation, topic, key, coalesce(type, ''),
        CASE WHEN held IS NOT NULL THEN 'held'
-            WHEN {{until:available_at}} > 0 THEN 'scheduled' ELSE 'pending' END,
-       coalesce(held, ''), -{{until:queued_at}},
-       coalesce(CASE WHEN held IS NOT NULL THEN {{until:retry_at}} ELSE {{until:available_at}} END, 0.0),
+            WHEN ` + o.until("available_at") + ` > 0 THEN 'scheduled' ELSE 'pending' END,
+       coalesce(held, ''), -` + o.until("queued_at") + `,
+       coalesce(CASE WHEN held IS NOT NULL THEN ` + o.until("retry_at") + ` ELSE ` + o.until("available_at") + ` END, 0.0),
        attempts, coalesce(last_error, ''), '', 0.0
 FROM {{outbox}}`
+}
 
 // fromDelivered reads the history. By id or event id it reads all of what the
 // retention keeps: the history has no index for it, because each index costs
 // every settle.
-const fromDelivered = `
-SELECT id, {{id:event_id}}, generation, topic, key, coalesce(type, ''), 'delivered', '',
-       -{{until:queued_at}}, 0.0, attempts, '', '', -{{until:delivered_at}}
+func (o Outbox) fromDelivered() string {
+	return `
+SELECT id, ` + o.sql().Cast("event_id", "text") + `, generation, topic, key, coalesce(type, ''), 'delivered', '',
+       -` + o.until("queued_at") + `, 0.0, attempts, '', '', -` + o.until("delivered_at") + `
 FROM {{delivered}}`
+}
 
 // fromDead reads the dead letters, by id with the primary key.
-const fromDead = `
-SELECT id, {{id:event_id}}, generation, topic, key, coalesce(type, ''), 'dead', '',
-       -{{until:queued_at}}, 0.0, attempts, cause, cause_class, -{{until:died_at}}
+func (o Outbox) fromDead() string {
+	return `
+SELECT id, ` + o.sql().Cast("event_id", "text") + `, generation, topic, key, coalesce(type, ''), 'dead', '',
+       -` + o.until("queued_at") + `, 0.0, attempts, cause, cause_class, -` + o.until("died_at") + `
 FROM {{dead}}`
+}
 
 // Find returns all that is known of an event, by its event id or by the number
 // of its row. A replayed event has several entries; pending ones come first.
@@ -74,7 +80,7 @@ func (o Outbox) Find(ctx context.Context, id string) ([]Event, error) {
 		return adopted{o.Adopted}.find(ctx, id)
 	}
 	var arg any
-	where := " WHERE event_id = {{uuid:$1}}"
+	where := " WHERE event_id = " + o.sql().Cast("$1", "uuid")
 	if number, err := strconv.ParseInt(input.Clean(id), 10, 64); err == nil {
 		where, arg = " WHERE id = $1", number
 	} else if parsed, err := input.UUID(id); err == nil {
@@ -83,7 +89,7 @@ func (o Outbox) Find(ctx context.Context, id string) ([]Event, error) {
 		return nil, ErrNoID
 	}
 	var events []Event
-	for _, from := range []string{fromOutbox, fromDead, fromDelivered} {
+	for _, from := range []string{o.fromOutbox(), o.fromDead(), o.fromDelivered()} {
 		found, err := o.events(ctx, from+where+" ORDER BY generation DESC LIMIT 10", arg)
 		if err != nil {
 			return nil, err
@@ -99,8 +105,8 @@ func (o Outbox) Head(ctx context.Context, topic, key string) (head Event, ok boo
 	if o.Adopted != nil {
 		return adopted{o.Adopted}.head(ctx, topic, key)
 	}
-	query := fromOutbox + ` WHERE topic = $1 AND key = $2
-		AND (held IS NOT NULL OR available_at IS NULL OR {{until:available_at}} <= 0)
+	query := o.fromOutbox() + ` WHERE topic = $1 AND key = $2
+		AND (held IS NOT NULL OR available_at IS NULL OR ` + o.until("available_at") + ` <= 0)
 		ORDER BY id LIMIT 1`
 	events, err := o.events(ctx, query, topic, key)
 	if err != nil || len(events) == 0 {
@@ -117,9 +123,9 @@ func (o Outbox) TopicsOf(ctx context.Context, key string) ([]string, error) {
 	var topics []string
 	err := o.each(ctx, "topics of a key", `
 		SELECT topic FROM {{outbox}} WHERE key = $1 UNION SELECT topic FROM {{dead}} WHERE key = $1 ORDER BY 1 LIMIT 100`,
-		[]any{key}, func(rows *sql.Rows) error {
+		[]any{key}, func(scan sqldialect.Scan) error {
 			var topic string
-			err := rows.Scan(&topic)
+			err := scan(&topic)
 			topics = append(topics, topic)
 			return err
 		})
@@ -131,10 +137,9 @@ func (o Outbox) Waiting(ctx context.Context, topic, key string) (pending, dead i
 	if o.Adopted != nil {
 		return adopted{o.Adopted}.waiting(ctx, topic, key)
 	}
-	query, args := o.sql(`
+	err = o.run().Row(ctx, `
 		SELECT (SELECT count(*) FROM (SELECT 1 FROM {{outbox}} WHERE topic = $1 AND key = $2 LIMIT 10000) p),
-		       (SELECT count(*) FROM (SELECT 1 FROM {{dead}} WHERE topic = $1 AND key = $2 LIMIT 10000) d)`, topic, key)
-	err = o.DB.QueryRowContext(ctx, query, args...).Scan(&pending, &dead)
+		       (SELECT count(*) FROM (SELECT 1 FROM {{dead}} WHERE topic = $1 AND key = $2 LIMIT 10000) d)`, topic, key)(&pending, &dead)
 	if err != nil {
 		return 0, 0, fmt.Errorf("events of a key: %w", err)
 	}
@@ -143,9 +148,9 @@ func (o Outbox) Waiting(ctx context.Context, topic, key string) (pending, dead i
 
 func (o Outbox) events(ctx context.Context, query string, args ...any) ([]Event, error) {
 	var events []Event
-	err := o.each(ctx, "events", query, args, func(rows *sql.Rows) error {
+	err := o.each(ctx, "events", query, args, func(scan sqldialect.Scan) error {
 		var e Event
-		err := rows.Scan(&e.place, &e.EventID, &e.Generation, &e.Topic, &e.Key, &e.Type, &e.State, &e.Held,
+		err := scan(&e.place, &e.EventID, &e.Generation, &e.Topic, &e.Key, &e.Type, &e.State, &e.Held,
 			&e.QueuedSeconds, &e.DueInSeconds, &e.Attempts, &e.Cause, &e.CauseClass, &e.EndedSeconds)
 		e.ID, e.uuid = strconv.FormatInt(e.place, 10), e.EventID
 		events = append(events, e)

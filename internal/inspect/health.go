@@ -2,8 +2,8 @@ package inspect
 
 import (
 	"context"
-	"database/sql"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -17,9 +17,9 @@ FROM {{health}} ORDER BY topic`
 // works on a standby. Blocked keys are not in it.
 func (o Outbox) Health(ctx context.Context) (relay.Report, error) {
 	report := relay.Report{Topics: []relay.TopicReport{}}
-	err := o.each(ctx, "health view", selectHealth, nil, func(rows *sql.Rows) error {
+	err := o.each(ctx, "health view", selectHealth, nil, func(scan sqldialect.Scan) error {
 		var t relay.TopicReport
-		err := rows.Scan(&t.Topic, &t.PendingEvents, &t.OldestPendingSeconds, &t.HeldEvents, &t.ScheduledEvents, &t.DeadEvents)
+		err := scan(&t.Topic, &t.PendingEvents, &t.OldestPendingSeconds, &t.HeldEvents, &t.ScheduledEvents, &t.DeadEvents)
 		report.Topics = append(report.Topics, t)
 		report.PendingEvents += t.PendingEvents
 		report.OldestPendingSeconds = max(report.OldestPendingSeconds, t.OldestPendingSeconds)

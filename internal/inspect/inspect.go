@@ -10,11 +10,10 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/mysqltext"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -37,80 +36,23 @@ func (o Outbox) hub() Outbox {
 	return o
 }
 
-// SQLite keeps times as milliseconds since 1970, PostgreSQL as timestamptz, MySQL as
-// datetime in UTC.
-// Every time leaves a query as seconds from the database's now, so that no clock
-// and no time zone but the database's is used.
-const sqliteNow = "(julianday('now') - 2440587.5) * 86400000"
-
-// sql fills in names, and what the dialects spell differently:
-//
-//	{{until:x}}   seconds from now until x
-//	{{id:x}}      an event id as text
-//	{{uuid:x}}    a text as an event id
-func (o Outbox) sql(text string, args ...any) (string, []any) {
-	text = replace(text, "until", func(x string) string {
-		switch o.Dialect {
-		case outbox.SQLite:
-			return "((" + x + " - " + sqliteNow + ") / 1000.0)"
-		case outbox.MySQL:
-			return "(TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), " + x + ") / 1000000)"
-		}
-		return "extract(epoch FROM " + x + " - clock_timestamp())::float8"
-	})
-	text = replace(text, "uuid", func(x string) string {
-		if o.Dialect != outbox.Postgres {
-			return x
-		}
-		return x + "::uuid"
-	})
-	text = replace(text, "id", func(x string) string {
-		if o.Dialect != outbox.Postgres {
-			return x
-		}
-		return x + "::text"
-	})
-	switch o.Dialect {
-	case outbox.SQLite:
-		text = strings.ReplaceAll(text, "$", "?")
-	case outbox.MySQL:
-		text, args = mysqltext.Query(text, args)
-	}
-	return o.Names.Expand(o.Dialect, text), args
+// run runs the statements of this package, which are written once for all databases.
+func (o Outbox) run() sqldialect.Runner {
+	return sqldialect.Runner{DB: o.DB, Dialect: o.Dialect, Names: o.Names}
 }
 
-// replace applies f to what stands in each {{token:…}}.
-func replace(text, token string, f func(string) string) string {
-	var b strings.Builder
-	for {
-		before, after, found := strings.Cut(text, "{{"+token+":")
-		b.WriteString(before)
-		if !found {
-			return b.String()
-		}
-		inside, rest, _ := strings.Cut(after, "}}")
-		b.WriteString(f(inside))
-		text = rest
-	}
-}
+func (o Outbox) sql() *sqldialect.Dialect { return sqldialect.For(o.Dialect) }
+
+// until is the number of seconds from now until the time in a column. Every time is read in
+// this form, so that only the database's clock and time zone are used.
+func (o Outbox) until(column string) string { return o.sql().SecondsUntil.Of(column) }
 
 // seconds is a length of time as queries return it.
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// each runs a query and calls scan for each row.
-func (o Outbox) each(ctx context.Context, what, query string, args []any, scan func(*sql.Rows) error) error {
-	query, args = o.sql(query, args...)
-	rows, err := o.DB.QueryContext(ctx, query, args...)
-	if err != nil {
-		return fmt.Errorf("%s: %w", what, err)
-	}
-	defer rows.Close() //nolint:errcheck // Err says what went wrong
-	for rows.Next() {
-		if err := scan(rows); err != nil {
-			return fmt.Errorf("%s: %w", what, err)
-		}
-	}
-	if err := rows.Err(); err != nil {
+// each runs a query and calls read for each row.
+func (o Outbox) each(ctx context.Context, what, query string, args []any, read func(sqldialect.Scan) error) error {
+	if err := sqldialect.Each(ctx, o.run(), query, args, read); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil

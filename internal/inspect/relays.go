@@ -2,10 +2,10 @@ package inspect
 
 import (
 	"context"
-	"database/sql"
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -65,8 +65,10 @@ type LaneGroup struct {
 }
 
 // selectRelays reads every lease row: a handful.
-const selectRelays = `
-SELECT instance, host, version, claim, -{{until:started_at}}, beat, unreachable FROM {{relay}} ORDER BY started_at, instance`
+func (o Outbox) selectRelays() string {
+	return `
+SELECT instance, host, version, claim, -` + o.until("started_at") + `, beat, unreachable FROM {{relay}} ORDER BY started_at, instance`
+}
 
 // selectLanes reads the lane table: at most 256 rows.
 const selectLanes = `SELECT lane, coalesce(owner, '') FROM {{lane}}`
@@ -74,10 +76,10 @@ const selectLanes = `SELECT lane, coalesce(owner, '') FROM {{lane}}`
 // Relays returns the relays that have a lease row, and who owns which lane.
 func (o Outbox) Relays(ctx context.Context) ([]Relay, Lanes, error) {
 	relays := []Relay{}
-	err := o.hub().each(ctx, "relays", selectRelays, nil, func(rows *sql.Rows) error {
+	err := o.hub().each(ctx, "relays", o.selectRelays(), nil, func(scan sqldialect.Scan) error {
 		var r Relay
 		var lines string
-		err := rows.Scan(&r.Instance, &r.Host, &r.Version, &r.Claim, &r.StartedSeconds, &r.Beat, &lines)
+		err := scan(&r.Instance, &r.Host, &r.Version, &r.Claim, &r.StartedSeconds, &r.Beat, &lines)
 		_, r.Read = relay.CutRead(strings.Split(lines, "\n"))
 		relays = append(relays, r)
 		return err
@@ -86,10 +88,10 @@ func (o Outbox) Relays(ctx context.Context) ([]Relay, Lanes, error) {
 		return nil, Lanes{}, err
 	}
 	lanes := Lanes{Owner: map[int]string{}}
-	err = o.hub().each(ctx, "lanes", selectLanes, nil, func(rows *sql.Rows) error {
+	err = o.hub().each(ctx, "lanes", selectLanes, nil, func(scan sqldialect.Scan) error {
 		var lane int
 		var owner string
-		err := rows.Scan(&lane, &owner)
+		err := scan(&lane, &owner)
 		lanes.Owner[lane] = owner
 		return err
 	})
@@ -112,9 +114,9 @@ const selectControls = `SELECT kind, name, by, reason FROM {{control}} ORDER BY 
 // Paused returns what operators paused.
 func (o Outbox) Paused(ctx context.Context) ([]relay.Control, error) {
 	var controls []relay.Control
-	err := o.each(ctx, "paused topics", selectControls, nil, func(rows *sql.Rows) error {
+	err := o.each(ctx, "paused topics", selectControls, nil, func(scan sqldialect.Scan) error {
 		var c relay.Control
-		err := rows.Scan(&c.Kind, &c.Name, &c.By, &c.Reason)
+		err := scan(&c.Kind, &c.Name, &c.By, &c.Reason)
 		controls = append(controls, c)
 		return err
 	})
@@ -130,8 +132,8 @@ func (o Outbox) Paused(ctx context.Context) ([]relay.Control, error) {
 // relay is found at its next beat.
 func (o Outbox) Silent(ctx context.Context, instance string, within time.Duration) (bool, error) {
 	beat := func() (n int64, err error) {
-		err = o.hub().each(ctx, "beat of a relay", "SELECT beat FROM {{relay}} WHERE instance = $1", []any{instance}, func(rows *sql.Rows) error {
-			return rows.Scan(&n)
+		err = o.hub().each(ctx, "beat of a relay", "SELECT beat FROM {{relay}} WHERE instance = $1", []any{instance}, func(scan sqldialect.Scan) error {
+			return scan(&n)
 		})
 		return n, err
 	}

@@ -39,7 +39,7 @@ func (o Outbox) Audit(ctx context.Context, before int64, limit int) ([]Entry, er
 
 func (o Outbox) record(ctx context.Context, tx *sql.Tx, by Actor, action string, operation int64, detail string) error {
 	_, err := o.exec(ctx, tx, fmt.Sprintf(`INSERT INTO {{outbox_audit}} (acted_at, db_user, operation, actor, action, detail, reason)
-		VALUES (%s, %s, nullif(%d, 0), $1, $2, $3, $4)`, o.clock(), o.spell("session_user", "USER()", "''"), operation),
+		VALUES (%s, %s, nullif(%d, 0), $1, $2, $3, $4)`, o.sql().Now, o.sql().SessionUser, operation),
 		by.Name, action, detail, by.Reason)
 	if err != nil {
 		return fmt.Errorf("audit: %w", err)

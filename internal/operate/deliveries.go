@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 )
 
 // CopyingTable is an adopted [Table] whose sent rows are deleted and copied into the history.
@@ -41,7 +41,7 @@ func (o Outbox) Deliveries(ctx context.Context, since, until time.Time, limit in
 	}
 	defer done()
 	const due = "(CASE WHEN available_at > queued_at THEN available_at ELSE queued_at END)"
-	from := "{{delivered}} WHERE delivered_at >= " + o.literal(since) + " AND delivered_at <= " + o.literal(until)
+	from := "{{delivered}} WHERE delivered_at >= " + o.sql().Time(since) + " AND delivered_at <= " + o.sql().Time(until)
 	text := "SELECT topic, coalesce(" + o.micros(due) + ", " + o.micros("delivered_at") + "), " + o.micros("delivered_at") +
 		" FROM " + own{Outbox: o}.ordered(Delivered, from, " ORDER BY delivered_at DESC LIMIT "+strconv.Itoa(limit))
 	all, err := collect(ctx, o, q, func(d *Delivery) []any { return []any{&d.Topic, &d.Due, &d.At} }, text)
@@ -60,11 +60,9 @@ func (o Outbox) Deliveries(ctx context.Context, since, until time.Time, limit in
 
 // alongIndex returns a querier for reading the history in the order of its primary key.
 // The caller calls done after its query.
-//
-// PostgreSQL's statistics lag behind the newest rows. Its planner would expect few rows, and
-// read and sort the whole range instead of stopping at the limit.
-func (o Outbox) alongIndex(ctx context.Context) (q querier, done func(), err error) {
-	if o.Dialect != outbox.Postgres {
+func (o Outbox) alongIndex(ctx context.Context) (q sqldialect.Conn, done func(), err error) {
+	setup := o.sql().IndexScanSetup
+	if setup == "" {
 		return o.DB, func() {}, nil
 	}
 	tx, err := o.DB.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
@@ -72,9 +70,7 @@ func (o Outbox) alongIndex(ctx context.Context) (q querier, done func(), err err
 		return nil, nil, err
 	}
 	done = func() { _ = tx.Rollback() } // the transaction only reads
-	_, err = tx.ExecContext(ctx, `SELECT set_config('enable_seqscan', 'off', true),
-		set_config('enable_bitmapscan', 'off', true), set_config('enable_sort', 'off', true), set_config('jit', 'off', true)`)
-	if err != nil {
+	if _, err := tx.ExecContext(ctx, setup); err != nil {
 		done()
 		return nil, nil, err
 	}
@@ -84,7 +80,7 @@ func (o Outbox) alongIndex(ctx context.Context) (q querier, done func(), err err
 // CountDelivered counts the rows of the history, up to limit.
 func (o Outbox) CountDelivered(ctx context.Context, limit int) (n int64, err error) {
 	text := "SELECT count(*) FROM (SELECT 1 FROM {{delivered}} LIMIT " + strconv.Itoa(limit) + ") counted"
-	if err := o.row(ctx, o.DB, text).Scan(&n); err != nil {
+	if err := o.on(o.DB).Row(ctx, text)(&n); err != nil {
 		return 0, fmt.Errorf("history: %w", err)
 	}
 	return n, nil

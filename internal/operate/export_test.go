@@ -2,6 +2,6 @@ package operate
 
 // PageQuery is the statement for a search without texts.
 func PageQuery(o Outbox, s Search) string {
-	text, _ := o.expand(own{Outbox: o}.pageQuery(s))
+	text, _, _ := o.on(o.DB).Render(own{Outbox: o}.pageQuery(s))
 	return text
 }

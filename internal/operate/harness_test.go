@@ -15,8 +15,8 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider/internal/leaktest"
-	"github.com/postrider/postrider/internal/mysqltext"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -110,7 +110,7 @@ func (w *world) connect(url string) (db *sql.DB) {
 func (w *world) exec(text string) {
 	w.t.Helper()
 	if w.Dialect == outbox.MySQL {
-		text, _ = mysqltext.Query(text, nil)
+		text, _ = sqldialect.MySQL.Bind(text, nil)
 	}
 	ok(w.owner.ExecContext(w.t.Context(), text))(w)
 }

@@ -87,7 +87,7 @@ const firstVersion = 2
 
 func (o Outbox) checkVersion(ctx context.Context) error {
 	var version int
-	if err := o.row(ctx, o.DB, `SELECT max(version) FROM {{version}}`).Scan(&version); err != nil {
+	if err := o.on(o.DB).Row(ctx, `SELECT max(version) FROM {{version}}`)(&version); err != nil {
 		return fmt.Errorf("version of the tables: %w", err)
 	}
 	switch {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -69,7 +70,7 @@ func (o Outbox) Stalled(ctx context.Context) ([]Operation, error) {
 	if err != nil {
 		return nil, err
 	}
-	return o.operations(ctx, o.DB, "WHERE state = 'running' AND updated_at < "+o.literal(now.Add(-stallAfter))+" ORDER BY id LIMIT 20")
+	return o.operations(ctx, o.DB, "WHERE state = 'running' AND updated_at < "+o.sql().Time(now.Add(-stallAfter))+" ORDER BY id LIMIT 20")
 }
 
 // newest ends a query for a page of operations or of the audit.
@@ -85,7 +86,7 @@ func (o Outbox) Operation(ctx context.Context, id int64) (Operation, error) {
 	return o.operation(ctx, o.DB, id, "")
 }
 
-func (o Outbox) operation(ctx context.Context, q querier, id int64, lock string) (Operation, error) {
+func (o Outbox) operation(ctx context.Context, q sqldialect.Conn, id int64, lock string) (Operation, error) {
 	found, err := o.operations(ctx, q, "WHERE id = $1"+lock, id)
 	if err != nil {
 		return Operation{}, err
@@ -96,7 +97,7 @@ func (o Outbox) operation(ctx context.Context, q querier, id int64, lock string)
 	return found[0], nil
 }
 
-func (o Outbox) operations(ctx context.Context, q querier, where string, args ...any) ([]Operation, error) {
+func (o Outbox) operations(ctx context.Context, q sqldialect.Conn, where string, args ...any) ([]Operation, error) {
 	found, err := collect(ctx, o, q, func(op *Operation) []any {
 		return []any{
 			&op.ID, &op.Action, &op.Stage, &op.Selection, &op.By, &op.Reason, &op.Total, &op.Done, &op.Missed, &op.Left,
@@ -115,7 +116,7 @@ func (o Outbox) operations(ctx context.Context, q querier, where string, args ..
 // save writes an operation whose row is locked.
 func (o Outbox) save(ctx context.Context, tx *sql.Tx, op Operation) error {
 	_, err := o.exec(ctx, tx, "UPDATE {{outbox_operation}} SET state = $1, total = $2, done = $3, missed = $4, remainder = $5, updated_at = "+
-		o.clock()+" WHERE id = $6", string(op.Stage), op.Total, op.Done, op.Missed, op.remainder, op.ID)
+		o.sql().Now+" WHERE id = $6", string(op.Stage), op.Total, op.Done, op.Missed, op.remainder, op.ID)
 	return err
 }
 
@@ -135,7 +136,7 @@ func (o Outbox) Abort(ctx context.Context, id int64, by Actor) (Operation, error
 		return Operation{}, err
 	}
 	err := o.write(ctx, func(ctx context.Context, tx *sql.Tx) error {
-		switch op, err := o.operation(ctx, tx, id, o.forUpdate()); op.Stage {
+		switch op, err := o.operation(ctx, tx, id, o.sql().ForUpdate); op.Stage {
 		case Running:
 			return o.enter(ctx, tx, op, Aborted, by)
 		case Freezing: // its set may not be whole, so it must never go on

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -35,10 +36,7 @@ func (o own) header(name string) string {
 	if !o.copies {
 		return "''"
 	}
-	path := `'$."` + name + `"'`
-	// MariaDB's JSON_UNQUOTE loses characters of four bytes, and only MariaDB runs the comment.
-	return "coalesce(" + o.spell("headers ->> '"+name+"'",
-		"/*M! JSON_VALUE(headers, "+path+"), */ JSON_UNQUOTE(JSON_EXTRACT(headers, "+path+"))", "headers ->> '"+name+"'") + ", '')"
+	return o.sql().Header.Of(name)
 }
 
 // home is the table of a state, and its column for [Event.At].
@@ -61,14 +59,10 @@ const omitted = "'" + OmittedHeaders + "'"
 const OmittedHeaders = `"omitted"`
 
 func (o own) isOmitted() string {
-	return "(payload IS NULL AND headers IS NOT NULL AND " +
-		o.spell("jsonb_typeof(headers) = 'string'", "JSON_TYPE(headers) = 'STRING'", "headers = "+omitted) + ")"
+	return "(payload IS NULL AND headers IS NOT NULL AND " + o.sql().HeadersOmitted + ")"
 }
 
-func (o own) ring(s State) bool { return s == Delivered && o.Dialect == outbox.Postgres }
-
-// ringSlots is the number of parts of PostgreSQL's history.
-const ringSlots = 8
+func (o own) ring(s State) bool { return s == Delivered && o.sql().HistorySlots > 0 }
 
 // Page reads the outbox and the history along their primary keys, and the dead letters
 // along outbox_dead_died. It locks nothing.
@@ -105,7 +99,7 @@ func (o own) ordered(s State, from, tail string) string {
 	if !o.ring(s) {
 		return from + tail
 	}
-	parts := make([]string, ringSlots)
+	parts := make([]string, o.sql().HistorySlots)
 	for slot := range parts {
 		parts[slot] = fmt.Sprintf("(SELECT * FROM %s AND slot = %d%s)", from, slot, tail)
 	}
@@ -149,14 +143,14 @@ func (o own) narrow(s Search) (where string, args []any) {
 	and(s.State == Scheduled, "held IS NULL AND available_at > queued_at")
 	and(s.FromRow != 0 && !o.copies, "id >= %d", s.FromRow)
 	and(s.ToRow != 0 && !o.copies, "id <= %d", s.ToRow)
-	and(!s.Since.IsZero(), "%s >= %s", at, o.literal(s.Since))
-	and(!s.Until.IsZero(), "%s <= %s", at, o.literal(s.Until))
+	and(!s.Since.IsZero(), "%s >= %s", at, o.sql().Time(s.Since))
+	and(!s.Until.IsZero(), "%s <= %s", at, o.sql().Time(s.Until))
 	if r := s.After; r != nil {
 		timed := s.State == Delivered || s.State == Dead
 		and(!timed, "id %s %d", s.Beyond(), r.ID.Int())
 		// MariaDB finds no range by a comparison of rows.
 		and(timed, "%[1]s %[5]s= %[2]s AND (%[1]s %[5]s %[2]s OR id %[5]s %[3]d OR id = %[3]d AND event_id %[5]s '%[4]s')",
-			at, o.literal(time.UnixMicro(r.At)), r.ID.Int(), r.EventID, s.Beyond())
+			at, o.sql().Time(time.UnixMicro(r.At)), r.ID.Int(), r.EventID, s.Beyond())
 	}
 	return where, args
 }
@@ -175,7 +169,7 @@ func (o own) columns(s State) string {
 	case Dead:
 		standing = "'dead', '', NULL, cause, cause_class"
 	default:
-		standing = "CASE WHEN held IS NOT NULL THEN 'held' WHEN available_at > " + o.clock() + " THEN 'scheduled' ELSE 'pending' END, coalesce(held, ''), " +
+		standing = "CASE WHEN held IS NOT NULL THEN 'held' WHEN available_at > " + o.sql().Now + " THEN 'scheduled' ELSE 'pending' END, coalesce(held, ''), " +
 			o.micros("CASE WHEN held IS NULL THEN available_at ELSE retry_at END") + ", coalesce(last_error, ''), ''"
 	}
 	return strings.Join([]string{
@@ -184,7 +178,7 @@ func (o own) columns(s State) string {
 	}, ", ")
 }
 
-func (o own) read(ctx context.Context, q querier, text string, args ...any) ([]Event, error) {
+func (o own) read(ctx context.Context, q sqldialect.Conn, text string, args ...any) ([]Event, error) {
 	events, err := collect(ctx, o.Outbox, q, func(e *Event) []any {
 		return []any{
 			&e.Place, &e.Identity, &e.Generation, &e.Topic, &e.Key, &e.Type, &e.Attempts, &e.Bytes,
@@ -219,7 +213,7 @@ func (o own) among(refs ...Ref) string {
 	for i, r := range refs {
 		each[i] = fmt.Sprintf("id = %d AND event_id = '%s' AND generation = %d", r.ID.Int(), r.EventID, r.Generation)
 		if r.State == Delivered {
-			each[i] += " AND delivered_at = " + o.literal(time.UnixMicro(r.At))
+			each[i] += " AND delivered_at = " + o.sql().Time(time.UnixMicro(r.At))
 		}
 		if o.ring(r.State) {
 			each[i] += " AND slot = " + strconv.Itoa(r.Slot)
@@ -231,8 +225,8 @@ func (o own) among(refs ...Ref) string {
 func (o own) Content(ctx context.Context, ref Ref) (c Content, err error) {
 	table, _ := home(ref.State)
 	var present bool
-	err = o.row(ctx, o.DB, "SELECT content_type, headers, payload, payload IS NOT NULL FROM "+table+" WHERE "+o.among(ref)+" AND NOT "+o.isOmitted()).
-		Scan(&c.ContentType, (*[]byte)(&c.Headers), &c.Payload, &present)
+	err = o.on(o.DB).Row(ctx, "SELECT content_type, headers, payload, payload IS NOT NULL FROM "+table+" WHERE "+o.among(ref)+" AND NOT "+o.isOmitted())(
+		&c.ContentType, (*[]byte)(&c.Headers), &c.Payload, &present)
 	if present && c.Payload == nil {
 		c.Payload = []byte{} // drivers do not all tell it from NULL
 	}

@@ -41,7 +41,7 @@ func (o own) Apply(ctx context.Context, tx *sql.Tx, op Operation, refs []Ref) (d
 // lock returns the rows that are still as named, and keeps them so.
 func (o own) lock(ctx context.Context, tx *sql.Tx, a Action, refs []Ref) (locked []Ref, err error) {
 	table, _ := home(refs[0].State)
-	events, err := o.read(ctx, tx, "SELECT "+o.columns(refs[0].State)+" FROM "+table+" WHERE "+o.among(refs...)+o.forUpdate())
+	events, err := o.read(ctx, tx, "SELECT "+o.columns(refs[0].State)+" FROM "+table+" WHERE "+o.among(refs...)+o.sql().ForUpdate)
 	for _, e := range events {
 		if slices.Contains(refs, e.Ref) && o.Takes(a, e) {
 			locked = append(locked, e.Ref)
@@ -56,7 +56,7 @@ func (o own) change(ctx context.Context, tx *sql.Tx, op Operation, refs []Ref) (
 	copied := int64(len(refs))
 	switch op.Action {
 	case Retry:
-		_, err = o.exec(ctx, tx, "UPDATE {{outbox}} SET held = 'retry', retry_at = "+o.clock()+where)
+		_, err = o.exec(ctx, tx, "UPDATE {{outbox}} SET held = 'retry', retry_at = "+o.sql().Now+where)
 		return err
 	case Erase:
 		_, err = o.exec(ctx, tx, "UPDATE "+table+" SET payload = NULL, headers = "+omitted+where)

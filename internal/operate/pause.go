@@ -32,9 +32,8 @@ func (t Target) Validate() error {
 // Pause makes every relay leave the events of a target waiting, from its next fetch on.
 // changed is false if it was paused already; the first reason then stands.
 func (o Outbox) Pause(ctx context.Context, t Target, by Actor) (changed bool, err error) {
-	const once = " ON CONFLICT DO NOTHING"
 	return o.control(ctx, "pause", t, by,
-		"INSERT "+o.spell("", "IGNORE ", "")+"INTO {{control}} (kind, name, by, reason) VALUES ($1, $2, $3, $4)"+o.spell(once, "", once),
+		o.sql().InsertIgnore.Of("INTO {{control}} (kind, name, by, reason) VALUES ($1, $2, $3, $4)"),
 		t.Kind, t.Name, by.Name, by.Reason)
 }
 

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -47,7 +46,7 @@ func (o Outbox) Takes(a Action, e Event) bool {
 	switch {
 	case a.Sends():
 		return !e.Omitted
-	case a == Retry && o.Competing && (o.Leased || o.Dialect == outbox.SQLite):
+	case a == Retry && o.Competing && (o.Leased || o.sql().SingleWriter):
 		// A claim looks like a retry there: making it due would send its rows twice.
 		return e.Held == relay.HeldBlocked
 	case a == Skip && e.Held == relay.HeldRetry:

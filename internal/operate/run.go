@@ -91,7 +91,7 @@ func (o Outbox) step(ctx context.Context, id int64, size int, by Actor) (op Oper
 		return op, 0, err
 	}
 	err = o.write(ctx, func(ctx context.Context, tx *sql.Tx) error {
-		locked, err := o.operation(ctx, tx, id, o.forUpdate())
+		locked, err := o.operation(ctx, tx, id, o.sql().ForUpdate)
 		if err != nil {
 			return err
 		}

@@ -93,7 +93,7 @@ func (o Outbox) Items(ctx context.Context, op Operation, after, limit int64) ([]
 // dropOldSets is the housekeeping of sets: they grow only when an operation starts. Two
 // for each new one keep up, and keep an operator in a hurry from waiting for all.
 func (o Outbox) dropOldSets(ctx context.Context, now time.Time) error {
-	old, err := o.operations(ctx, o.DB, "o WHERE state <> 'running' AND updated_at < "+o.literal(now.Add(-setRetention))+
+	old, err := o.operations(ctx, o.DB, "o WHERE state <> 'running' AND updated_at < "+o.sql().Time(now.Add(-setRetention))+
 		" AND EXISTS (SELECT 1 FROM {{outbox_operation_item}} i WHERE i.operation = o.id) ORDER BY id LIMIT 2")
 	for _, op := range old {
 		for after := int64(0); after < op.Total; after += pageRows {

@@ -4,52 +4,24 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/mysqltext"
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 )
 
 // Statements are written once for all dialects. Texts are always parameters; numbers,
 // times and uuids, which are formatted here, may stand in the statement. Times are read
 // as microseconds since 1970, so that no session's time zone has a say.
 
-// querier is a pool or a transaction.
-type querier interface {
-	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
-}
+func (o Outbox) sql() *sqldialect.Dialect { return sqldialect.For(o.Dialect) }
 
-func (o Outbox) spell(postgres, mysql, sqlite string) string {
-	switch o.Dialect {
-	case outbox.MySQL:
-		return mysql
-	case outbox.SQLite:
-		return sqlite
-	}
-	return postgres
+// on runs statements on a pool or in a transaction.
+func (o Outbox) on(q sqldialect.Conn) sqldialect.Runner {
+	return sqldialect.Runner{DB: q, Dialect: o.Dialect, Names: o.Names}
 }
-
-func (o Outbox) clock() string {
-	return o.spell("clock_timestamp()", "UTC_TIMESTAMP(6)", "CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)")
-}
-
-// forUpdate ends a query that locks its rows. SQLite's transaction has the whole file.
-func (o Outbox) forUpdate() string { return o.spell(" FOR UPDATE", " FOR UPDATE", "") }
 
 // micros is a time as an [instant] scans it.
-func (o Outbox) micros(x string) string {
-	return o.spell("CASE WHEN isfinite("+x+") THEN (extract(epoch FROM "+x+") * 1000000)::bigint END",
-		"TIMESTAMPDIFF(MICROSECOND, '1970-01-01', "+x+")", "CAST("+x+" * 1000 AS INTEGER)")
-}
-
-func (o Outbox) literal(t time.Time) string {
-	text := t.UTC().Format("'2006-01-02 15:04:05.000000")
-	return o.spell(text+"+00'", text+"'", strconv.FormatInt(t.UnixMilli(), 10))
-}
+func (o Outbox) micros(x string) string { return o.sql().Micros.Of(x) }
 
 // instant scans a time. NULL is the zero time, and so is one that JSON cannot spell.
 type instant struct{ to *time.Time }
@@ -65,53 +37,30 @@ func (i instant) Scan(value any) error {
 
 // Now is the database's clock, from which "an hour ago" counts.
 func (o Outbox) Now(ctx context.Context) (now time.Time, err error) {
-	if err := o.row(ctx, o.DB, "SELECT "+o.micros(o.clock())).Scan(instant{&now}); err != nil {
+	if err := o.on(o.DB).Row(ctx, "SELECT "+o.micros(o.sql().Now))(instant{&now}); err != nil {
 		return now, fmt.Errorf("clock of the database: %w", err)
 	}
 	return now, nil
 }
 
-func (o Outbox) expand(text string, args []any) (string, []any) {
-	switch o.Dialect {
-	case outbox.SQLite:
-		text = strings.ReplaceAll(text, "$", "?")
-	case outbox.MySQL:
-		text, args = mysqltext.Query(text, args)
-	}
-	return o.Names.Expand(o.Dialect, text), args
-}
-
-func (o Outbox) exec(ctx context.Context, q querier, text string, args ...any) (rows int64, err error) {
-	text, args = o.expand(text, args)
-	result, err := q.ExecContext(ctx, text, args...)
+func (o Outbox) exec(ctx context.Context, q sqldialect.Conn, text string, args ...any) (rows int64, err error) {
+	result, err := o.on(q).ExecContext(ctx, text, args...)
 	if err != nil {
 		return 0, err
 	}
 	return result.RowsAffected()
 }
 
-func (o Outbox) row(ctx context.Context, q querier, text string, args ...any) *sql.Row {
-	text, args = o.expand(text, args)
-	return q.QueryRowContext(ctx, text, args...)
-}
-
 // collect reads all rows of a query; fields says where the columns go.
-func collect[T any](ctx context.Context, o Outbox, q querier, fields func(*T) []any, text string, args ...any) ([]T, error) {
-	text, args = o.expand(text, args)
-	rows, err := q.QueryContext(ctx, text, args...)
-	if err != nil {
-		return nil, err
+func collect[T any](ctx context.Context, o Outbox, q sqldialect.Conn, fields func(*T) []any, text string, args ...any) ([]T, error) {
+	all, err := sqldialect.Collect(ctx, o.on(q), text, args, func(scan sqldialect.Scan) (one T, err error) {
+		err = scan(fields(&one)...)
+		return one, err
+	})
+	if all == nil && err == nil {
+		all = []T{} // an empty list in JSON
 	}
-	defer rows.Close() //nolint:errcheck // Err tells
-	all := []T{}
-	for rows.Next() {
-		var one T
-		if err := rows.Scan(fields(&one)...); err != nil {
-			return nil, err
-		}
-		all = append(all, one)
-	}
-	return all, rows.Err()
+	return all, err
 }
 
 // whole is for a query of one column.
@@ -125,33 +74,28 @@ func (o Outbox) write(ctx context.Context, f func(context.Context, *sql.Tx) erro
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Minute)
 	defer cancel()
-	options := &sql.TxOptions{Isolation: sql.LevelReadCommitted}
-	if o.Dialect == outbox.SQLite {
-		options = nil
+	d, err := sqldialect.Lookup(o.Dialect)
+	if err != nil {
+		return err
 	}
 	conn, err := o.DB.Conn(ctx)
 	if err != nil {
 		return err
 	}
 	defer conn.Close() //nolint:errcheck // it goes back to the pool
-	if o.Dialect == outbox.MySQL {
-		// The server would leave an operator who is cut off the locks for eight hours.
-		if _, err := conn.ExecContext(ctx, "SET SESSION wait_timeout = 120"); err != nil {
+	if d.SessionSetup != "" {
+		if _, err := conn.ExecContext(ctx, d.SessionSetup); err != nil {
 			return err
 		}
-		defer conn.ExecContext(ctx, "SET SESSION wait_timeout = DEFAULT") //nolint:errcheck // at worst an idle connection ends sooner
+		defer conn.ExecContext(ctx, d.SessionReset) //nolint:errcheck // at worst an idle connection ends sooner
 	}
-	tx, err := conn.BeginTx(ctx, options)
+	tx, err := conn.BeginTx(ctx, &sql.TxOptions{Isolation: d.WriteIsolation})
 	if err != nil {
 		return err
 	}
 	defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
-	if o.Dialect == outbox.Postgres {
-		// A laptop that falls asleep must not keep its locks. And the statistics of a
-		// table that was empty a moment ago would have it read whole for each batch.
-		_, err := tx.ExecContext(ctx, `SELECT set_config('idle_in_transaction_session_timeout', '2min', true),
-			set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)`)
-		if err != nil {
+	if d.WriteSetup != "" {
+		if _, err := tx.ExecContext(ctx, d.WriteSetup); err != nil {
 			return err
 		}
 	}
@@ -164,7 +108,7 @@ func (o Outbox) write(ctx context.Context, f func(context.Context, *sql.Tx) erro
 // yield lets the application write after a transaction that began at the given time:
 // SQLite has one write lock, and no queue for it.
 func (o Outbox) yield(ctx context.Context, began time.Time) {
-	if o.Dialect == outbox.SQLite {
+	if o.sql().SingleWriter {
 		wait(ctx, min(time.Since(began), time.Second))
 	}
 }

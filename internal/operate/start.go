@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -68,14 +67,14 @@ func (o Outbox) create(ctx context.Context, p *Plan, by Actor) (id int64, err er
 			return 0, err
 		}
 	}
-	text, args := o.expand(`INSERT INTO {{outbox_operation}} (action, state, selection, actor, reason, total, remainder, planned_at, updated_at)
-		VALUES ($1, 'freezing', $2, $3, $4, $5, $6, `+o.literal(p.at)+", "+o.clock()+")",
-		[]any{string(p.Action), p.Selection, by.Name, by.Reason, p.Total, string(remainder)})
-	if o.Dialect == outbox.Postgres {
-		err = o.DB.QueryRowContext(ctx, text+" RETURNING id", args...).Scan(&id)
+	text := `INSERT INTO {{outbox_operation}} (action, state, selection, actor, reason, total, remainder, planned_at, updated_at)
+		VALUES ($1, 'freezing', $2, $3, $4, $5, $6, ` + o.sql().Time(p.at) + ", " + o.sql().Now + ")"
+	args := []any{string(p.Action), p.Selection, by.Name, by.Reason, p.Total, string(remainder)}
+	if returning := o.sql().Returning.Of("id"); returning != "" {
+		err = o.on(o.DB).Row(ctx, text+returning, args...)(&id)
 		return id, err
 	}
-	result, err := o.DB.ExecContext(ctx, text, args...)
+	result, err := o.on(o.DB).ExecContext(ctx, text, args...)
 	if err != nil {
 		return 0, err
 	}
@@ -93,7 +92,7 @@ func (o Outbox) begin(ctx context.Context, id int64, by Actor, from ...Stage) er
 	}
 	return o.write(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		peers, err := o.operations(ctx, tx, "WHERE id = $1 OR action = $2 AND (state IN ('freezing', 'running', 'aborted') OR updated_at >= "+
-			o.literal(op.Planned)+") ORDER BY id"+o.forUpdate(), id, string(op.Action))
+			o.sql().Time(op.Planned)+") ORDER BY id"+o.sql().ForUpdate, id, string(op.Action))
 		if err != nil {
 			return err
 		}
