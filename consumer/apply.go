@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -136,7 +137,7 @@ func (c *Consumer) inTransaction(ctx context.Context, do func(context.Context, *
 	}
 	if err := tx.commit(ctx); err != nil {
 		err = fmt.Errorf("commit: %w", err)
-		if stateOf(c.cfg.Dialect, err) == answered {
+		if c.classify(err) == sqldialect.Refused {
 			if ctx.Err() != nil {
 				return late(err)
 			}
@@ -158,7 +159,7 @@ func (c *Consumer) rollBack(ctx context.Context, tx *transaction, err error) err
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	broken := tx.rollback(ctx)
-	if r, ok := errors.AsType[*refusal](err); ok && r.class != classPermanent && broken != nil && stateOf(c.cfg.Dialect, broken) == away {
+	if r, ok := errors.AsType[*refusal](err); ok && r.class != classPermanent && broken != nil && c.classify(broken) == sqldialect.Unavailable {
 		return fmt.Errorf("connection lost: %w", r.err)
 	}
 	return err
@@ -180,10 +181,10 @@ func (c *Consumer) judge(err error) error {
 	case relay.IsUnavailable(err):
 		return err
 	}
-	switch stateOf(c.cfg.Dialect, err) {
-	case answered:
+	switch c.classify(err) {
+	case sqldialect.Refused:
 		return &refusal{classRejected, err}
-	case away: // the database, or another server that the handler talks to
+	case sqldialect.Unavailable: // the database, or another server that the handler talks to
 		return relay.Unavailable(err)
 	default:
 		return err

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -37,7 +38,7 @@ func (c *Consumer) check(ctx context.Context) error {
 		if r, ok := errors.AsType[*refusal](err); ok {
 			err = r.err
 		}
-		if stateOf(c.cfg.Dialect, err) == answered && ctx.Err() == nil {
+		if c.classify(err) == sqldialect.Refused && ctx.Err() == nil {
 			err = fmt.Errorf("consumer %q: database cannot be used: %w", c.cfg.Name, err)
 			if _, explained := errors.AsType[*inbox.TableError](err); explained {
 				return err

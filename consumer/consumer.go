@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -38,17 +39,17 @@ func New(cfg Config) (*Consumer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("consumer: %w", err)
 	}
-	graves, err := gravesOf(cfg.Dialect, cfg.Inbox.Names)
+	d, err := sqldialect.Lookup(cfg.Dialect)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("consumer: %w", err)
 	}
 	log := cfg.Logger.With("consumer", cfg.Name)
 	cfg.Logger = log
 	return &Consumer{
-		cfg: cfg, inbox: box, graves: graves,
+		cfg: cfg, inbox: box, graves: gravesOf(d, cfg.Inbox.Names),
 		hand:   newHand(cfg.Messages, cfg.Memory),
 		places: newPlaces(cfg.Concurrency),
-		notes:  crashNotesOf(cfg.Dialect, cfg.Inbox.Names), started: time.Now(),
+		notes:  crashNotesOf(d, cfg.Inbox.Names), started: time.Now(),
 		tries: tries{of: map[string]int{}},
 		// A source that has nothing to say is no trouble, so both begin well.
 		source: trouble{what: "source", log: log}, database: trouble{what: "database", log: log},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -30,25 +31,13 @@ import (
 // crashNotes are the statements of a dialect for inbox_crash. All go by its primary key.
 type crashNotes struct{ add, find, set, remove string }
 
-func crashNotesOf(d outbox.Dialect, n outbox.Names) crashNotes {
-	s := crashNotes{
-		add:    `INSERT INTO {{inbox_crash}} (consumer, identity) VALUES (?, ?) ON CONFLICT DO NOTHING`,
-		find:   `SELECT crashes FROM {{inbox_crash}} WHERE consumer = ? AND identity = ?`,
-		set:    `UPDATE {{inbox_crash}} SET crashes = ? WHERE consumer = ? AND identity = ?`,
-		remove: `DELETE FROM {{inbox_crash}} WHERE consumer = ? AND identity = ?`,
+func crashNotesOf(d *sqldialect.Dialect, n outbox.Names) crashNotes {
+	return crashNotes{
+		add:    d.Static(n, d.InsertIgnore.Of(`INTO {{inbox_crash}} (consumer, identity) VALUES ($1::text, $2::text)`)),
+		find:   d.Static(n, `SELECT crashes FROM {{inbox_crash}} WHERE consumer = $1::text AND identity = $2::text`),
+		set:    d.Static(n, `UPDATE {{inbox_crash}} SET crashes = $1::bigint WHERE consumer = $2::text AND identity = $3::text`),
+		remove: d.Static(n, `DELETE FROM {{inbox_crash}} WHERE consumer = $1::text AND identity = $2::text`),
 	}
-	switch d {
-	case outbox.MySQL:
-		s.add = `INSERT IGNORE INTO {{inbox_crash}} (consumer, identity) VALUES (?, ?)`
-	case outbox.Postgres:
-		s = crashNotes{
-			add:    `INSERT INTO {{inbox_crash}} (consumer, identity) VALUES ($1::text, $2::text) ON CONFLICT DO NOTHING`,
-			find:   `SELECT crashes FROM {{inbox_crash}} WHERE consumer = $1::text AND identity = $2::text`,
-			set:    `UPDATE {{inbox_crash}} SET crashes = $1::bigint WHERE consumer = $2::text AND identity = $3::text`,
-			remove: `DELETE FROM {{inbox_crash}} WHERE consumer = $1::text AND identity = $2::text`,
-		}
-	}
-	return crashNotes{n.Expand(d, s.add), n.Expand(d, s.find), n.Expand(d, s.set), n.Expand(d, s.remove)}
 }
 
 // returnsToClear is above 1, or a killer that first fails in each new process would never be found.

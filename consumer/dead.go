@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -25,31 +26,20 @@ const (
 // then a repeat like any other. Headers and payload are the message's, as it came, so that
 // [Consumer.Revive] has an event that lacks nothing. Arguments are only texts, bytes and integers, which
 // every driver passes on alike.
-const (
-	buryPostgres = `INSERT INTO {{inbox_dead}} (consumer, identity, topic, key, type, content_type, headers, payload, attempts, class, cause)
-VALUES ($1::text, $2::text, $3::text, $4::text, $5::text, $6::text, $7::text::jsonb, $8::bytea, $9::bigint, $10::text, $11::text) ON CONFLICT DO NOTHING`
-	burySQLite = `INSERT INTO {{inbox_dead}} (consumer, identity, topic, key, type, content_type, headers, payload, attempts, class, cause)
-VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`
-	buryMySQL = "INSERT IGNORE INTO {{inbox_dead}} (consumer, identity, topic, `key`, type, content_type, headers, payload, attempts, class, cause)\n" +
-		`VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
-)
+const insertDead = `INTO {{inbox_dead}} (consumer, identity, topic, key, type, content_type, headers, payload, attempts, class, cause)
+VALUES ($1::text, $2::text, $3::text, $4::text, $5::text, $6::text, $7::text::jsonb, $8::bytea, $9::bigint, $10::text, $11::text)`
 
 // graves are the statements of a dialect for dead letters.
 type graves struct{ bury, find, remove string }
 
-func gravesOf(d outbox.Dialect, n outbox.Names) (graves, error) {
-	var g graves
-	switch d {
-	case outbox.Postgres:
-		g = graves{buryPostgres, findPostgres, removePostgres}
-	case outbox.MySQL:
-		g = graves{buryMySQL, findMySQL, removeOthers}
-	case outbox.SQLite:
-		g = graves{burySQLite, findSQLite, removeOthers}
-	default:
-		return g, fmt.Errorf("consumer: no statements for sql dialect %q", string(d))
+func gravesOf(d *sqldialect.Dialect, n outbox.Names) graves {
+	const from = "FROM {{inbox_dead}} WHERE consumer = $1::text AND identity = $2::text"
+	return graves{
+		bury: d.Static(n, d.InsertIgnore.Of(insertDead)),
+		// The last column tells a tombstone from 0 bytes, which SQLite's driver reads alike.
+		find:   d.Static(n, "SELECT topic, coalesce(content_type, ''), coalesce("+d.JSONText.Of("headers")+", '{}'), payload, payload IS NULL\n"+from),
+		remove: d.Static(n, "DELETE "+from),
 	}
-	return graves{n.Expand(d, g.bury), n.Expand(d, g.find), n.Expand(d, g.remove)}, nil
 }
 
 // buried writes a dead letter. Its error is never the event's: it is tried again until

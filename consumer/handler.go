@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -37,7 +38,7 @@ type row interface{ Scan(dest ...any) error }
 //   - relay.Permanent: a dead letter at once.
 func SQL(db *sql.DB, apply func(ctx context.Context, tx *sql.Tx, e Event) error) Handler {
 	return Handler{db: db, begin: func(ctx context.Context, d outbox.Dialect) (*transaction, error) {
-		tx, release, err := beginSQL(ctx, db, d)
+		tx, release, err := beginSQL(ctx, db, sqldialect.For(d))
 		if err != nil {
 			return nil, err
 		}
@@ -51,14 +52,6 @@ func SQL(db *sql.DB, apply func(ctx context.Context, tx *sql.Tx, e Event) error)
 			rollback: func(ctx context.Context) error { return release(ctx, tx.Rollback()) },
 		}, nil
 	}}
-}
-
-func beginSQL(ctx context.Context, db *sql.DB, d outbox.Dialect) (*sql.Tx, func(context.Context, error) error, error) {
-	if d == outbox.MySQL {
-		return beginMySQL(ctx, db)
-	}
-	tx, err := db.BeginTx(ctx, nil)
-	return tx, func(_ context.Context, ended error) error { return ended }, err
 }
 
 // PgxTx is pgx.Tx, as far as a consumer needs it.

@@ -14,18 +14,6 @@ import (
 // it never was, or has been revived.
 var ErrNotDead = errors.New("no dead letter of this consumer")
 
-// The find's last column tells a tombstone from 0 bytes, which SQLite's driver reads alike.
-const (
-	findPostgres = `SELECT topic, coalesce(content_type, ''), coalesce(headers::text, '{}'), payload, payload IS NULL
-FROM {{inbox_dead}} WHERE consumer = $1::text AND identity = $2::text`
-	findMySQL = `SELECT topic, coalesce(content_type, ''), coalesce(CAST(headers AS CHAR), '{}'), payload, payload IS NULL
-FROM {{inbox_dead}} WHERE consumer = ? AND identity = ?`
-	findSQLite = `SELECT topic, coalesce(content_type, ''), coalesce(headers, '{}'), payload, payload IS NULL
-FROM {{inbox_dead}} WHERE consumer = ? AND identity = ?`
-	removePostgres = `DELETE FROM {{inbox_dead}} WHERE consumer = $1::text AND identity = $2::text`
-	removeOthers   = `DELETE FROM {{inbox_dead}} WHERE consumer = ? AND identity = ?`
-)
-
 // Revive applies a dead letter after all, when its cause is mended: the handler's changes
 // and the end of the dead letter commit together. After an error it is as dead as before.
 // It is applied now, whatever else of its key has been applied since.

@@ -2,20 +2,12 @@ package consumer
 
 import (
 	"context"
-	"database/sql"
-	"database/sql/driver"
-	"errors"
-	"io"
 	"log/slog"
 	"math/rand/v2"
-	"net"
-	"os"
-	"regexp"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 )
 
 // trouble remembers since when something has been away, so that a log has one line
@@ -85,90 +77,7 @@ func wait(ctx context.Context, lost <-chan struct{}, d time.Duration) bool {
 	}
 }
 
-// state is what an error says of a database.
-type state int
-
-const (
-	answered state = iota // it did its work, and refuses this very thing
-	busy                  // somebody else was in the way: the same again will do
-	away                  // it, or another server, cannot be reached or used just now
-)
-
-// stateOf sorts an error of a database or of a handler by its behaviour, whatever the
-// driver. What is not known counts as an answer: an event must not be tried for ever
-// because its error is unusual.
-func stateOf(d outbox.Dialect, err error) state {
-	if coded, ok := errors.AsType[interface {
-		error
-		SQLState() string
-	}](err); ok {
-		return stateOfSQL(coded.SQLState())
-	}
-	if coded, ok := errors.AsType[interface {
-		error
-		Code() int
-	}](err); ok && d == outbox.SQLite {
-		switch coded.Code() & 0xff {
-		case 5, 6: // busy, locked
-			return busy
-		case 8, 9, 10, 13, 14: // read-only, out of time, i/o, full, cannot open
-			return away
-		}
-		return answered
-	}
-	if d == outbox.MySQL {
-		if match := mysqlError.FindStringSubmatch(err.Error()); match != nil {
-			return stateOfMySQL(match[1], match[2])
-		}
-		if strings.Contains(err.Error(), "invalid connection") { // the driver's word for one that broke
-			return away
-		}
-	}
-	for _, known := range []error{
-		driver.ErrBadConn, sql.ErrConnDone, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed,
-		context.DeadlineExceeded, context.Canceled, os.ErrDeadlineExceeded,
-	} {
-		if errors.Is(err, known) {
-			return away
-		}
-	}
-	if _, ok := errors.AsType[net.Error](err); ok {
-		return away
-	}
-	if safe, ok := errors.AsType[interface { // pgx: nothing was sent, the connection was closed before
-		error
-		SafeToRetry() bool
-	}](err); ok && safe.SafeToRetry() && safe.Error() != "conn busy" { // that is a handler's open query
-		return away
-	}
-	return answered
-}
-
-// stateOfSQL sorts the five characters that the SQL standard gives to errors.
-func stateOfSQL(code string) state {
-	switch {
-	case strings.HasPrefix(code, "40"), code == "55P03": // deadlock, serialisation, lock_timeout
-		return busy
-	case strings.HasPrefix(code, "08"), strings.HasPrefix(code, "28"), // connection, login
-		strings.HasPrefix(code, "53"), strings.HasPrefix(code, "57"), strings.HasPrefix(code, "58"), // resources, operator, system
-		code == "25006": // a standby, until it is promoted
-		return away
-	}
-	return answered
-}
-
-// mysqlError finds number and state in the text of the driver's errors, which have no
-// method that tells them.
-var mysqlError = regexp.MustCompile(`Error (\d+) \((\w{5})\)`)
-
-func stateOfMySQL(number, code string) state {
-	switch number {
-	case "1205", "1020": // lock wait timeout; a row changed since it was read (MariaDB 11.6.2 and later)
-		return busy
-	case "1290", "1792", "1836": // read-only, until it is promoted
-		return away
-	case "1021", "1114": // the disk is full
-		return away
-	}
-	return stateOfSQL(code)
+// classify says what an error of the database or of a handler means.
+func (c *Consumer) classify(err error) sqldialect.Class {
+	return sqldialect.For(c.cfg.Dialect).Classify(err)
 }

@@ -15,6 +15,7 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib" // the driver of the suite's database
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/outbox"
 )
@@ -48,20 +49,8 @@ func newLedger(t testing.TB) *ledger {
 // column reads the texts of a query.
 func (l *ledger) column(t testing.TB, query string) []string {
 	t.Helper()
-	rows, err := l.db.QueryContext(t.Context(), query)
+	all, err := sqldialect.Collect(t.Context(), l.db, query, nil, sqldialect.Value[string])
 	if err != nil {
-		t.Fatal(err)
-	}
-	defer rows.Close() //nolint:errcheck // read to the end
-	var all []string
-	for rows.Next() {
-		var one string
-		if err := rows.Scan(&one); err != nil {
-			t.Fatal(err)
-		}
-		all = append(all, one)
-	}
-	if err := rows.Err(); err != nil {
 		t.Fatal(err)
 	}
 	return all
