@@ -9,7 +9,6 @@ package schema
 
 import (
 	"context"
-	"crypto/sha1"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -18,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -25,8 +25,8 @@ import (
 // LockWait is how long a run waits for another run on the same tables.
 const LockWait = time.Minute
 
-// inboxVersion is the migration that creates the inbox. The outboxes of one schema share it.
-const inboxVersion = 2
+// InboxVersion is the migration that creates the inbox. The outboxes of one schema share it.
+const InboxVersion = 2
 
 // Session is a database connection that holds the migration lock.
 type Session interface {
@@ -47,12 +47,6 @@ func LockKey(names outbox.Names) int64 {
 	return int64(binary.BigEndian.Uint64(sum[:8]) >> 1)
 }
 
-// MySQLLockName is the name of the migration lock on MySQL and MariaDB. The digest is computed
-// here because MySQL 9.6 has no SHA1().
-func MySQLLockName(database string, names outbox.Names) string {
-	return fmt.Sprintf("postrider_%x", sha1.Sum(fmt.Appendf(nil, "%s/%d", database, LockKey(names))))
-}
-
 // ErrLocked means that another run held the lock for all of LockWait. Try again later.
 var ErrLocked = fmt.Errorf("another run has been migrating these tables for more than %s", LockWait)
 
@@ -64,8 +58,12 @@ type migration struct {
 
 // Up applies the migrations that are not recorded yet, one in each call of locked. The names
 // must have their defaults filled in.
-func Up(ctx context.Context, d outbox.Dialect, names outbox.Names, o outbox.MigrationOptions, locked Locked) error {
-	all, err := load(d, names, o)
+func Up(ctx context.Context, dialect outbox.Dialect, names outbox.Names, o outbox.MigrationOptions, locked Locked) error {
+	d, err := sqldialect.Lookup(dialect)
+	if err != nil {
+		return err
+	}
+	all, err := load(dialect, names, o)
 	if err != nil {
 		return err
 	}
@@ -108,26 +106,30 @@ func load(d outbox.Dialect, names outbox.Names, o outbox.MigrationOptions) ([]mi
 }
 
 // next applies the first missing migration. It reports done if none was missing.
-func next(ctx context.Context, s Session, d outbox.Dialect, names outbox.Names, all []migration) (done bool, err error) {
-	c, err := readCatalog(ctx, s, d, names)
+func next(ctx context.Context, s Session, d *sqldialect.Dialect, names outbox.Names, all []migration) (done bool, err error) {
+	c, err := ReadCatalog(ctx, s, d, names)
+	if err != nil {
+		return false, fmt.Errorf("list the tables: %w", err)
+	}
+	applied, err := c.recorded(ctx, s)
 	if err != nil {
 		return false, err
 	}
-	if err := c.refuseForeign(); err != nil {
+	if err := c.refuseForeign(applied); err != nil {
 		return false, relay.Misconfigured(err)
 	}
 	for _, m := range all {
-		if c.applied[strconv.Itoa(m.version)] || m.version == inboxVersion && c.hasOurInbox() {
+		if applied[strconv.Itoa(m.version)] || m.version == InboxVersion && c.HasOurInbox() {
 			continue
 		}
 		var scripts []string
-		if !c.has(names.Prefix + "_schema") {
-			scripts = append(scripts, names.Expand(d, createRecord(d)))
+		if !c.Has("outbox_schema") {
+			scripts = append(scripts, names.Expand(d.Name, CreateRecord(d)))
 		}
-		if !c.applied["0"] { // goose records version 0 for the empty table
-			scripts = append(scripts, names.Expand(d, record(0)))
+		if !applied["0"] { // goose records version 0 for the empty table
+			scripts = append(scripts, names.Expand(d.Name, record(0)))
 		}
-		for _, script := range append(scripts, m.up, names.Expand(d, record(m.version))) {
+		for _, script := range append(scripts, m.up, names.Expand(d.Name, record(m.version))) {
 			if err := s.Exec(ctx, script); err != nil {
 				return false, fmt.Errorf("migration %s: %w", m.name, err)
 			}
@@ -137,13 +139,9 @@ func next(ctx context.Context, s Session, d outbox.Dialect, names outbox.Names, 
 	return true, nil
 }
 
-func createRecord(d outbox.Dialect) string {
-	appliedAt := map[outbox.Dialect]string{
-		outbox.Postgres: "timestamptz NOT NULL DEFAULT clock_timestamp()",
-		outbox.MySQL:    "DATETIME(6) NOT NULL DEFAULT (UTC_TIMESTAMP(6))",
-		outbox.SQLite:   "TEXT NOT NULL DEFAULT CURRENT_TIMESTAMP",
-	}[d]
-	return "CREATE TABLE IF NOT EXISTS {{outbox_schema}} (version bigint PRIMARY KEY, applied_at " + appliedAt + ")"
+// CreateRecord creates the table of applied migrations, unless a concurrent run has created it.
+func CreateRecord(d *sqldialect.Dialect) string {
+	return "CREATE TABLE IF NOT EXISTS {{outbox_schema}} (version bigint PRIMARY KEY, applied_at " + d.AppliedAt + ")"
 }
 
 func record(version int) string {

@@ -2,16 +2,12 @@ package schema
 
 import (
 	"context"
-	"database/sql"
+
+	"github.com/postrider/postrider/internal/sqldialect"
 )
 
 // SQL is a Session on a connection or a transaction of database/sql.
-type SQL struct {
-	Conn interface {
-		ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
-		QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-	}
-}
+type SQL struct{ Conn sqldialect.Querier }
 
 // Exec implements Session.
 func (s SQL) Exec(ctx context.Context, script string) error {

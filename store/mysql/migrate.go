@@ -40,17 +40,6 @@ func (s *Store) lockMigrations(ctx context.Context, conn *sql.Conn) error {
 	if _, err := conn.ExecContext(ctx, "SET SESSION lock_wait_timeout = 3"); err != nil {
 		return err
 	}
-	var database string
-	if err := conn.QueryRowContext(ctx, "SELECT DATABASE()").Scan(&database); err != nil {
-		return err
-	}
-	name := schema.MySQLLockName(database, s.cfg.Names)
-	var got sql.NullInt64
-	if err := conn.QueryRowContext(ctx, "SELECT GET_LOCK(?, ?)", name, int(schema.LockWait.Seconds())).Scan(&got); err != nil {
-		return err
-	}
-	if got.Int64 != 1 {
-		return schema.ErrLocked
-	}
-	return nil
+	_, err := schema.LockMySQL(ctx, conn, s.cfg.Names)
+	return err
 }

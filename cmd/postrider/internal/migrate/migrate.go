@@ -8,12 +8,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/database"
 
 	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/schema"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -22,23 +23,25 @@ import (
 type Migrator struct {
 	db      *sql.DB
 	dialect outbox.Dialect
+	sql     *sqldialect.Dialect
+	kind    kind
 	names   outbox.Names
 	options outbox.MigrationOptions
 	record  *record
 	hub     string
 	// publication is nil where the log is not tailed.
 	publication *outbox.Publication
-	// wait is how long a run waits for another one. A test shortens it.
-	wait time.Duration
+	// unknown is the error of an unknown dialect, which every operation returns.
+	unknown error
 }
 
 // New returns a migrator over an open database, which the caller closes.
 func New(db *sql.DB, dialect outbox.Dialect, names outbox.Names, options outbox.MigrationOptions) *Migrator {
 	names = names.WithDefaults(dialect)
+	kind, unknown := sqldialect.Pick(kinds, dialect)
 	return &Migrator{
-		db: db, dialect: dialect, names: names, options: options,
+		db: db, dialect: dialect, sql: sqldialect.For(dialect), kind: kind, unknown: unknown, names: names, options: options,
 		record: &record{dialect: dialect, names: names},
-		wait:   time.Minute,
 	}
 }
 
@@ -63,10 +66,6 @@ func (m *Migrator) provider(skip []int64, drop map[int64]bool) (*goose.Provider,
 		goose.WithStore(m.record), goose.WithDisableGlobalRegistry(true), goose.WithExcludeVersions(skip))
 }
 
-// inboxVersion is the migration of the inbox. Several outboxes of one schema
-// share an inbox, as long as it is called the same.
-const inboxVersion = 2
-
 // Up makes or changes the tables and returns the names of the migrations that
 // it ran; none if there was nothing to do.
 func (m *Migrator) Up(ctx context.Context) (ran []string, err error) {
@@ -89,7 +88,7 @@ func (m *Migrator) Up(ctx context.Context) (ran []string, err error) {
 		}
 		return err
 	})
-	return ran, m.explain(ctx, err)
+	return ran, err
 }
 
 // up runs the migrations that are not recorded. Tables of another tool are refused, unless
@@ -100,7 +99,7 @@ func (m *Migrator) up(ctx context.Context, restored bool) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		applied, err := m.record.versions(ctx, m.db, f.record)
+		applied, err := m.record.versions(ctx, m.db, f.Has("outbox_schema"))
 		if err != nil {
 			return nil, err
 		}
@@ -112,8 +111,8 @@ func (m *Migrator) up(ctx context.Context, restored bool) ([]string, error) {
 			return nil, err
 		}
 		var skip []int64
-		if f.inboxOurs && !applied[inboxVersion] {
-			skip = []int64{inboxVersion}
+		if f.HasOurInbox() && !applied[schema.InboxVersion] {
+			skip = []int64{schema.InboxVersion}
 		}
 		p, err := m.provider(skip, nil)
 		if err != nil {
@@ -125,7 +124,7 @@ func (m *Migrator) up(ctx context.Context, restored bool) ([]string, error) {
 		}
 		// On SQLite another run may have been faster: the record's primary key or
 		// the table it made stopped this one. If it got further, look again.
-		if m.dialect != outbox.SQLite || len(applied) == last {
+		if !m.sql.SingleWriter || len(applied) == last {
 			return nil, reason(err)
 		}
 		last = len(applied)
@@ -133,23 +132,23 @@ func (m *Migrator) up(ctx context.Context, restored bool) ([]string, error) {
 }
 
 // refuseForeign refuses to touch tables that no record of ours speaks of.
-func (m *Migrator) refuseForeign(f found, applied map[int64]bool) error {
+func (m *Migrator) refuseForeign(f schema.Catalog, applied map[int64]bool) error {
 	if len(applied) > 0 {
 		return nil
 	}
-	if m.dialect == outbox.MySQL && f.record && !f.version {
+	if !m.sql.TransactionalDDL && f.Has("outbox_schema") && !f.Has("version") {
 		return nil // a run that was cut off: that server keeps what it had made
 	}
-	switch {
-	case f.version:
+	switch tables, _ := f.Taken(); {
+	case f.Has("version"):
 		return relay.Hint(
 			fmt.Errorf("the tables of prefix %q were made by another tool than postrider migrate", m.names.Prefix),
 			"go on with that tool: postrider migrate print --format goose|flyway|atlas|sql")
-	case len(f.tables) > 0:
+	case len(tables) > 0:
 		return relay.Hint(
-			fmt.Errorf("%s in schema %s is not a table of Postrider's", strings.Join(f.tables, ", "), m.names.Schema),
+			fmt.Errorf("%s in schema %s is not a table of Postrider's", strings.Join(tables, ", "), m.names.Schema),
 			"choose other names: --prefix my_outbox; an outbox that a team already has is not migrated but adopted")
-	case f.inbox && !f.inboxOurs:
+	case f.Has("inbox") && !f.HasOurInbox():
 		return relay.Hint(
 			fmt.Errorf("%s in schema %s is not an inbox of Postrider's", m.names.Inbox, m.names.Schema),
 			"choose another schema: --schema postrider")
@@ -166,12 +165,12 @@ func (m *Migrator) Down(ctx context.Context) (ran []string, err error) {
 		if m.isHub() {
 			down = m.downHub
 		}
-		if ran, err = down(ctx); err == nil && m.dialect == outbox.Postgres {
-			err = m.unpublish(ctx)
+		if ran, err = down(ctx); err == nil && m.kind.afterDown != nil {
+			err = m.kind.afterDown(m, ctx)
 		}
 		return err
 	})
-	return ran, m.explain(ctx, err)
+	return ran, err
 }
 
 func (m *Migrator) down(ctx context.Context) ([]string, error) {
@@ -182,7 +181,7 @@ func (m *Migrator) down(ctx context.Context) ([]string, error) {
 	if _, err := m.restoreRecord(ctx, f); err != nil {
 		return nil, err
 	}
-	applied, err := m.record.versions(ctx, m.db, f.record)
+	applied, err := m.record.versions(ctx, m.db, f.Has("outbox_schema"))
 	if err != nil {
 		return nil, err
 	}
@@ -198,10 +197,10 @@ func (m *Migrator) down(ctx context.Context) ([]string, error) {
 		}
 	}
 	dropInbox := false
-	if applied[inboxVersion] && f.inboxOurs {
+	if applied[schema.InboxVersion] && f.HasOurInbox() {
 		dropInbox = true
 		for _, token := range []string{"inbox", "inbox_version", "inbox_dead"} {
-			rows, err := m.count(ctx, m.db, token)
+			rows, err := m.count(ctx, token)
 			if err != nil {
 				return nil, err
 			}
@@ -209,7 +208,7 @@ func (m *Migrator) down(ctx context.Context) ([]string, error) {
 		}
 	}
 	drop := maps.Clone(applied)
-	drop[inboxVersion] = dropInbox
+	drop[schema.InboxVersion] = dropInbox
 	p, err := m.provider(nil, drop)
 	if err != nil {
 		return nil, err
@@ -221,7 +220,7 @@ func (m *Migrator) down(ctx context.Context) ([]string, error) {
 				_ = m.record.Insert(ctx, m.db, database.InsertRequest{Version: version}) // fails where it is still there
 			}
 		}
-		if strings.Contains(err.Error(), "events came meanwhile") || strings.Contains(err.Error(), "events_came_meanwhile") || isSecondRow(err) {
+		if m.kind.guardFailed(err) {
 			return nil, errLoss("an event")
 		}
 		return nil, reason(err)
@@ -234,11 +233,11 @@ func (m *Migrator) down(ctx context.Context) ([]string, error) {
 }
 
 func (m *Migrator) refuseLoss(ctx context.Context) error {
-	pending, err := m.count(ctx, m.db, "outbox")
+	pending, err := m.count(ctx, "outbox")
 	if err != nil {
 		return err
 	}
-	dead, err := m.count(ctx, m.db, "dead")
+	dead, err := m.count(ctx, "dead")
 	if err != nil {
 		return err
 	}
@@ -254,7 +253,7 @@ func errLoss(what string) error {
 }
 
 // migrations lists the numbered migrations.
-func (m *Migrator) migrations(ctx context.Context, f found) ([]State, error) {
+func (m *Migrator) migrations(ctx context.Context, f schema.Catalog) ([]State, error) {
 	applied, _, err := m.applied(ctx, f)
 	if err != nil {
 		return nil, err
@@ -265,7 +264,7 @@ func (m *Migrator) migrations(ctx context.Context, f found) ([]State, error) {
 	}
 	var states []State
 	for _, s := range p.ListSources() {
-		done := applied[s.Version] || s.Version == inboxVersion && f.inboxOurs
+		done := applied[s.Version] || s.Version == schema.InboxVersion && f.HasOurInbox()
 		states = append(states, State{Version: s.Version, Name: baseName(s.Path), Applied: done})
 	}
 	return states, nil
@@ -322,8 +321,8 @@ func reason(err error) error {
 
 // Exposure finds the roles that default privileges have given the tables (PostgreSQL).
 func (m *Migrator) Exposure(ctx context.Context) ([]doctor.Finding, error) {
-	if m.dialect != outbox.Postgres {
-		return nil, nil
+	if m.kind.exposure == nil {
+		return nil, m.unknown
 	}
-	return doctor.Exposure(ctx, m.db, m.names)
+	return m.kind.exposure(ctx, m.db, m.names)
 }

@@ -5,11 +5,12 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/pressly/goose/v3/database"
 
+	"github.com/postrider/postrider/internal/schema"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -22,31 +23,15 @@ type record struct {
 
 var _ database.Store = (*record)(nil)
 
-func (r *record) sql(text string) string {
-	switch r.dialect {
-	case outbox.SQLite:
-		text = sqliteParams(text)
-	case outbox.MySQL:
-		text = strings.ReplaceAll(text, "$1", "?")
-	}
-	return r.names.Expand(r.dialect, text)
+func (r *record) on(db database.DBTxConn) sqldialect.Runner {
+	return sqldialect.Runner{DB: db, Dialect: r.dialect, Names: r.names}
 }
 
 // Tablename is only for goose's messages.
 func (r *record) Tablename() string { return r.names.Prefix + "_schema" }
 
-// CreateVersionTable makes the table. IF NOT EXISTS: the other of two runs that
-// began together may have made it.
 func (r *record) CreateVersionTable(ctx context.Context, db database.DBTxConn) error {
-	moment := "timestamptz NOT NULL DEFAULT clock_timestamp()"
-	switch r.dialect {
-	case outbox.SQLite:
-		moment = "TEXT NOT NULL DEFAULT CURRENT_TIMESTAMP"
-	case outbox.MySQL:
-		moment = "DATETIME(6) NOT NULL DEFAULT (UTC_TIMESTAMP(6))"
-	}
-	_, err := db.ExecContext(ctx, r.sql(
-		"CREATE TABLE IF NOT EXISTS {{outbox_schema}} (version bigint PRIMARY KEY, applied_at "+moment+")"))
+	_, err := r.on(db).ExecContext(ctx, schema.CreateRecord(sqldialect.For(r.dialect)))
 	return err
 }
 
@@ -54,26 +39,23 @@ func (r *record) CreateVersionTable(ctx context.Context, db database.DBTxConn) e
 // the same version fails, and takes the second run of the migration with it;
 // version 0 stands for the empty table, which both of two runs may record.
 func (r *record) Insert(ctx context.Context, db database.DBTxConn, req database.InsertRequest) error {
-	query := "INSERT INTO {{outbox_schema}} (version) VALUES ($1)"
-	switch {
-	case req.Version != 0:
-	case r.dialect == outbox.MySQL:
-		query = strings.Replace(query, "INSERT", "INSERT IGNORE", 1)
-	default:
-		query += " ON CONFLICT DO NOTHING"
+	const into = "INTO {{outbox_schema}} (version) VALUES ($1)"
+	query := "INSERT " + into
+	if req.Version == 0 {
+		query = sqldialect.For(r.dialect).InsertIgnore.Of(into)
 	}
-	_, err := db.ExecContext(ctx, r.sql(query), req.Version)
+	_, err := r.on(db).ExecContext(ctx, query, req.Version)
 	return err
 }
 
 func (r *record) Delete(ctx context.Context, db database.DBTxConn, version int64) error {
-	_, err := db.ExecContext(ctx, r.sql("DELETE FROM {{outbox_schema}} WHERE version = $1"), version)
+	_, err := r.on(db).ExecContext(ctx, "DELETE FROM {{outbox_schema}} WHERE version = $1", version)
 	return err
 }
 
 func (r *record) GetMigration(ctx context.Context, db database.DBTxConn, version int64) (*database.GetMigrationResult, error) {
 	var n int64
-	err := db.QueryRowContext(ctx, r.sql("SELECT version FROM {{outbox_schema}} WHERE version = $1"), version).Scan(&n)
+	err := r.on(db).Row(ctx, "SELECT version FROM {{outbox_schema}} WHERE version = $1", version)(&n)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, database.ErrVersionNotFound
 	}
@@ -87,7 +69,7 @@ func (r *record) GetMigration(ctx context.Context, db database.DBTxConn, version
 
 func (r *record) GetLatestVersion(ctx context.Context, db database.DBTxConn) (int64, error) {
 	var latest sql.NullInt64
-	err := db.QueryRowContext(ctx, r.sql("SELECT max(version) FROM {{outbox_schema}}")).Scan(&latest)
+	err := r.on(db).Row(ctx, "SELECT max(version) FROM {{outbox_schema}}")(&latest)
 	if err != nil {
 		return 0, err
 	}
@@ -97,21 +79,12 @@ func (r *record) GetLatestVersion(ctx context.Context, db database.DBTxConn) (in
 	return latest.Int64, nil
 }
 
-func (r *record) ListMigrations(ctx context.Context, db database.DBTxConn) (_ []*database.ListMigrationsResult, err error) {
-	rows, err := db.QueryContext(ctx, r.sql("SELECT version FROM {{outbox_schema}} ORDER BY version DESC"))
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, rows.Close()) }()
-	var list []*database.ListMigrationsResult
-	for rows.Next() {
+func (r *record) ListMigrations(ctx context.Context, db database.DBTxConn) ([]*database.ListMigrationsResult, error) {
+	const query = "SELECT version FROM {{outbox_schema}} ORDER BY version DESC"
+	return sqldialect.Collect(ctx, r.on(db), query, nil, func(scan sqldialect.Scan) (*database.ListMigrationsResult, error) {
 		applied := &database.ListMigrationsResult{IsApplied: true}
-		if err := rows.Scan(&applied.Version); err != nil {
-			return nil, err
-		}
-		list = append(list, applied)
-	}
-	return list, rows.Err()
+		return applied, scan(&applied.Version)
+	})
 }
 
 // versions returns the recorded versions; none if there is no record at all.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/pressly/goose/v3/database"
 
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/schema"
 )
 
 // The migrations insert seed rows: the lanes, the schema version, and the record of migrations.
@@ -30,46 +30,33 @@ var traces = []struct {
 	{5, "outbox_tracked", 3},
 }
 
-// doorbellVersion is the migration that replaces the doorbell's function in PostgreSQL.
-const doorbellVersion = 6
-
-const selectNewDoorbell = `
-SELECT EXISTS (SELECT FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespace
-	WHERE n.nspname = $1 AND p.proname = $2 AND p.prosrc LIKE '%TG_TABLE_SCHEMA%')`
-
 // applied returns the applied migrations: the recorded ones, or those that the catalog shows
 // if nothing is recorded.
-func (m *Migrator) applied(ctx context.Context, f found) (applied map[int64]bool, recorded bool, err error) {
-	applied, err = m.record.versions(ctx, m.db, f.record)
-	if err != nil || len(applied) > 0 || !f.complete() {
+func (m *Migrator) applied(ctx context.Context, f schema.Catalog) (applied map[int64]bool, recorded bool, err error) {
+	applied, err = m.record.versions(ctx, m.db, f.Has("outbox_schema"))
+	if err != nil || len(applied) > 0 || !complete(f) {
 		return applied, len(applied) > 0, err
 	}
 	for _, t := range traces {
-		if !f.has(t.table) {
+		if !f.Has(t.table) {
 			return applied, false, nil
 		}
 		applied[t.migration] = true
-		if f.inboxOurs {
-			applied[inboxVersion] = true
+		if f.HasOurInbox() {
+			applied[schema.InboxVersion] = true
 		}
 	}
-	if m.dialect == outbox.Postgres {
-		var replaced bool
-		if err := m.db.QueryRowContext(ctx, selectNewDoorbell, m.names.Schema, m.bare("ring")).Scan(&replaced); err != nil {
-			return nil, false, fmt.Errorf("list of functions: %w", err)
-		}
-		if replaced {
-			applied[doorbellVersion] = true
-		}
+	if m.kind.laterTraces != nil {
+		err = m.kind.laterTraces(m, ctx, applied)
 	}
-	return applied, false, nil
+	return applied, false, err
 }
 
 // restoreRecord fills an empty record from the catalog. Without a record table the tables are
 // another tool's, and none is made.
-func (m *Migrator) restoreRecord(ctx context.Context, f found) (restored bool, err error) {
+func (m *Migrator) restoreRecord(ctx context.Context, f schema.Catalog) (restored bool, err error) {
 	applied, recorded, err := m.applied(ctx, f)
-	if err != nil || recorded || !f.record || len(applied) == 0 {
+	if err != nil || recorded || !f.Has("outbox_schema") || len(applied) == 0 {
 		return false, err
 	}
 	if err := m.record.Insert(ctx, m.db, database.InsertRequest{Version: 0}); err != nil {
@@ -82,17 +69,9 @@ func (m *Migrator) restoreRecord(ctx context.Context, f found) (restored bool, e
 	return true, m.insertMissing(ctx, "outbox_schema", "version", versions)
 }
 
-// lanes is the number of rows in the table of lanes.
-func (m *Migrator) lanes() int64 {
-	if m.dialect == outbox.SQLite {
-		return 1
-	}
-	return 256
-}
-
 // missingSeeds says whether rows of the lanes or the row of the schema version are missing.
-func (m *Migrator) missingSeeds(ctx context.Context, f found) (lanes, version bool, err error) {
-	if !f.complete() {
+func (m *Migrator) missingSeeds(ctx context.Context, f schema.Catalog) (lanes, version bool, err error) {
+	if !complete(f) {
 		return false, false, nil
 	}
 	var laneRows, versionRows int64
@@ -100,7 +79,7 @@ func (m *Migrator) missingSeeds(ctx context.Context, f found) (lanes, version bo
 	if err := m.db.QueryRowContext(ctx, query).Scan(&laneRows, &versionRows); err != nil {
 		return false, false, fmt.Errorf("%s: %w", seedRows, err)
 	}
-	return laneRows < m.lanes(), versionRows == 0, nil
+	return laneRows < m.sql.Lanes, versionRows == 0, nil
 }
 
 // restoreSeeds inserts the seed rows that are missing and changes no existing row.
@@ -114,7 +93,7 @@ func (m *Migrator) restoreSeeds(ctx context.Context) (restored bool, err error) 
 		return false, err
 	}
 	if lanes {
-		all := make([]int64, m.lanes())
+		all := make([]int64, m.sql.Lanes)
 		for i := range all {
 			all[i] = int64(i)
 		}
@@ -125,7 +104,7 @@ func (m *Migrator) restoreSeeds(ctx context.Context) (restored bool, err error) 
 	if version {
 		newest := 1
 		for _, t := range traces {
-			if f.has(t.table) {
+			if f.Has(t.table) {
 				newest = t.version
 			}
 		}
@@ -143,12 +122,7 @@ func (m *Migrator) insertMissing(ctx context.Context, token, column string, keys
 	for i, key := range keys {
 		values[i] = fmt.Sprintf("(%d)", key)
 	}
-	query := " INTO {{" + token + "}} (" + column + ") VALUES " + strings.Join(values, ", ")
-	if m.dialect == outbox.MySQL {
-		query = "INSERT IGNORE" + query
-	} else {
-		query = "INSERT" + query + " ON CONFLICT DO NOTHING"
-	}
+	query := m.sql.InsertIgnore.Of("INTO {{" + token + "}} (" + column + ") VALUES " + strings.Join(values, ", "))
 	if _, err := m.db.ExecContext(ctx, m.names.Expand(m.dialect, query)); err != nil {
 		return fmt.Errorf("%s of %s: %w", seedRows, m.bare(token), err)
 	}
