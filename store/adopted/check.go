@@ -6,7 +6,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -32,7 +31,7 @@ func (s *Store) newShape(t *table) (*shape, error) {
 		return nil, relay.Misconfigured(err)
 	}
 	if c := t.columns[m.Payload]; m.PayloadAs != "" && c.kind != kindLarge {
-		if s.cfg.Dialect != outbox.Postgres || !c.character {
+		if !s.d.largeObjects || !c.character {
 			return nil, refuse("leave payload_as out", "payload_as: large_object is for a text column in PostgreSQL")
 		}
 		c.kind = kindLarge
@@ -42,15 +41,15 @@ func (s *Store) newShape(t *table) (*shape, error) {
 		s: s, t: t,
 		name:  qualified(s.d, s.cfg.Schema, s.cfg.Table),
 		hold:  s.cfg.Names.Expand(s.cfg.Dialect, "{{hold}}"),
-		state: states{d: s.d, dialect: s.cfg.Dialect, as: m.Sent.As, mark: t.columns[m.Sent.Column], status: t.columns[m.Status.Column], values: m.Status},
+		state: states{d: s.d, as: m.Sent.As, mark: t.columns[m.Sent.Column], status: t.columns[m.Status.Column], values: m.Status},
 	}
-	fit := fitting{Mapping: m, t: t, dialect: s.cfg.Dialect}
+	fit := fitting{Mapping: m, t: t, d: s.d}
 	key, created, err := fit.key()
 	if err != nil {
 		return nil, err
 	}
 	sh.id = idSQL{
-		rowIDs: rowIDs{key: key, anywhere: s.cfg.Dialect == outbox.SQLite, known: &s.unusual},
+		rowIDs: rowIDs{key: key, anywhere: s.d.DynamicTypes, known: &s.unusual},
 		d:      s.d, t: t, name: sh.name, created: created, longest: longestID,
 	}
 	sh.byTime = m.Order == OrderCreated || m.Order == "" && m.OrderBy == "" && !sh.id.integers() && m.CreatedAt != ""
@@ -75,12 +74,12 @@ func (sh *shape) checkSchema(version int) error {
 		return refuse(migrate, "sent: {as: cursor} needs version 3 of Postrider's tables, and they have version %d", version)
 	}
 	for _, p := range sh.s.cfg.Mapping.pieces() {
-		if sh.s.cfg.Dialect == outbox.Postgres && p.path != nil && sh.column(p.column).typ != "jsonb" {
+		if sh.s.d.jsonPathFunction && p.path != nil && sh.column(p.column).typ != "jsonb" {
 			return refuse(migrate, "a JSON path into column %q needs version 3 of Postrider's tables, and they have version %d", p.column, version)
 		}
 	}
-	if sh.s.cfg.Dialect == outbox.MySQL {
-		sh.id.longest = 64
+	if sh.s.d.longestOldID > 0 {
+		sh.id.longest = sh.s.d.longestOldID
 	}
 	return nil
 }
@@ -88,8 +87,8 @@ func (sh *shape) checkSchema(version int) error {
 // fitting finds where the types of a table's columns do not fit a mapping.
 type fitting struct {
 	Mapping
-	t       *table
-	dialect outbox.Dialect
+	t *table
+	d dialect
 }
 
 // key returns the columns of the id, in the order of the mapping, and the time that the id
@@ -116,7 +115,7 @@ func (f fitting) key() (key []column, created *column, err error) {
 	case f.IDOf != nil:
 		return nil, nil, refuse("list all columns of the primary key or of a unique index",
 			"columns %q are not unique together: settling one event could settle another", names)
-	case f.CreatedAt == "" || !f.t.isUnique(f.ID, f.CreatedAt) || f.dialect == outbox.SQLite:
+	case f.CreatedAt == "" || !f.t.isUnique(f.ID, f.CreatedAt) || f.d.DynamicTypes:
 		return nil, nil, refuse("make a unique index on it, or list the columns of a composite key: id: [a, b]",
 			"column %q is not unique: settling one event could settle another", f.ID)
 	case !isTime(at.kind):
@@ -130,7 +129,7 @@ func (f fitting) key() (key []column, created *column, err error) {
 func (f fitting) mark() error {
 	c := f.t.columns[f.Sent.Column]
 	// MySQL finds a zero in a datetime or a date by IS NULL where the column has none.
-	zero := f.dialect == outbox.MySQL && (c.kind == kindLocalTime || c.kind == kindDate)
+	zero := f.d.zeroDates && (c.kind == kindLocalTime || c.kind == kindDate)
 	switch as := f.Sent.As; {
 	case as == SentTime && !c.nullable && !zero:
 		return refuse("let it be NULL until the event is sent, say as: epoch if it is 0 until then, or map a flag",
@@ -192,7 +191,7 @@ func (f fitting) roles() error {
 			return refuse(adopt, "column %q cannot hold a time", name)
 		}
 	}
-	if c, ok := f.t.columns[f.LastError]; ok && (!c.character || c.enum) && f.dialect != outbox.SQLite {
+	if c, ok := f.t.columns[f.LastError]; ok && (!c.character || c.enum) && !f.d.DynamicTypes {
 		return refuse("leave last_error out", "column %q holds no free text, which last_error needs", c.name)
 	}
 	if c, ok := f.t.columns[f.OrderBy]; ok && c.kind != kindInt && c.typ != transactionID {

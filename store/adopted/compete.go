@@ -52,7 +52,7 @@ func (sh *shape) claimLock() string {
 	if sh.cursor != nil {
 		return ""
 	}
-	return sh.s.d.claim()
+	return sh.s.d.SkipLocked
 }
 
 type claim struct {

@@ -87,7 +87,7 @@ func (c Config) validate() error {
 	if prune != "" && c.Retention < time.Second {
 		errs = append(errs, errors.New("retention: at least 1s with sent.prune (sent: {as: delete} keeps no rows at all)"))
 	}
-	if prune == PrunePartitions && c.Dialect != outbox.Postgres {
+	if d, err := dialectOf(c.Dialect); prune == PrunePartitions && (err != nil || !d.dropsPartitions) {
 		errs = append(errs, errors.New("columns: sent.prune: partitions are dropped in PostgreSQL only (say prune: rows)"))
 	}
 	if prune == PrunePartitions && c.Where != "" {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -118,7 +119,7 @@ func TestSettle_AChangeThatCommitsDuringTheSettlementIsSent(t *testing.T) {
 			if err := tx.Commit(); err != nil {
 				t.Fatal(err)
 			}
-			if err := <-settled; err != nil && sqlState(err) != "55P03" { // a slow machine outlasts the wait for the lock
+			if err := <-settled; err != nil && sqldialect.SQLState(err) != "55P03" { // a slow machine outlasts the wait for the lock
 				t.Fatal(err)
 			}
 			expect(t, fmt.Sprint(d.dialect, " ", m.Sent.As), payloads(deliver(t, s)), "[second]")

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -45,7 +45,7 @@ type cursor struct {
 func newCursor(sh *shape) (*cursor, error) {
 	names := func(token string) string { return sh.s.cfg.Names.Expand(sh.s.cfg.Dialect, token) }
 	c := &cursor{
-		sh: sh, at: newPosition(sh), source: sh.s.d.literal(sh.s.source), start: beforeAll,
+		sh: sh, at: newPosition(sh), source: sh.s.d.Literal(sh.s.source), start: beforeAll,
 		progress: names("{{outbox_progress}}"), tracked: names("{{outbox_tracked}}"),
 	}
 	if c.at.none() && sh.s.cfg.Mapping.Start.After != "" {
@@ -131,7 +131,7 @@ func (c *cursor) scans(ctx context.Context, q querier) ([]scan, error) {
 	}
 	row := sh.id.is("k.id") + " AND k.guard = " + sh.guard()
 	join := " JOIN (SELECT * FROM " + sh.name + " t WHERE 1 = 1" + sh.andWhere() + ") t ON " + row
-	if sh.s.cfg.Dialect == outbox.Postgres { // OFFSET keeps it a look-up for each entry
+	if sh.s.d.lateral { // OFFSET keeps it a look-up for each entry
 		join = " CROSS JOIN LATERAL (SELECT * FROM " + sh.name + " t WHERE " + row + sh.andWhere() + " OFFSET 0) t"
 	}
 	order := "k.place"
@@ -180,7 +180,7 @@ type tracking struct {
 func (c *cursor) find(ctx context.Context, q querier, where string, args ...any) ([]tracking, error) {
 	text := "SELECT " + c.sh.id.raw() + ", " + c.sh.guard() + ", " + c.at.value() + " FROM " + c.sh.name + " t WHERE " +
 		strings.Join(append(c.sh.id.valid(), c.at.value()+" IS NOT NULL", where), " AND ")
-	return query(ctx, q, text, args, func(scan func(...any) error) (t tracking, err error) {
+	return sqldialect.Collect(ctx, q, text, args, func(scan func(...any) error) (t tracking, err error) {
 		err = scan(&t.raw, &t.guard, &t.place)
 		return t, err
 	})
@@ -214,10 +214,10 @@ func (c *cursor) write(ctx context.Context, tx *sql.Tx, rows []tracking, sentAt 
 	})
 	for some := range slices.Chunk(rows, entryRows) {
 		values := mapped(some, func(t tracking) string {
-			return fmt.Sprintf("(%s, %s, %s, %d, %s)", c.source, d.literal(t.raw), d.literal(t.guard), t.place, at)
+			return fmt.Sprintf("(%s, %s, %s, %d, %s)", c.source, d.Literal(t.raw), d.Literal(t.guard), t.place, at)
 		})
 		text := "INSERT INTO " + c.tracked + " (source, id, guard, place, sent_at) VALUES " + strings.Join(values, ", ") +
-			d.upsert([]string{"source", "id", "guard"}, []string{"place", "sent_at"})
+			d.Upsert([]string{"source", "id", "guard"}, []string{"place", "sent_at"})
 		if _, err := tx.ExecContext(ctx, text); err != nil {
 			return err
 		}

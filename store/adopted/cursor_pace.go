@@ -23,7 +23,7 @@ func (c *cursor) step(ctx context.Context, change func(*progress) error) error {
 	if c.at.none() {
 		return nil
 	}
-	return s.transact(ctx, sql.TxOptions{Isolation: s.d.uncommitted()}, s.d.begin(), func(tx *sql.Tx) error {
+	return s.transact(ctx, sql.TxOptions{Isolation: s.d.DirtyIsolation}, s.d.begin(), func(tx *sql.Tx) error {
 		p, err := c.load(ctx, tx)
 		if err != nil {
 			return err

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -75,7 +74,7 @@ func (p *progress) awaitOlderRows(ctx context.Context) error {
 // olderRows returns a test for transactions that are open now and may have a row up to closed.
 func (p *progress) olderRows(ctx context.Context) (open func() (bool, error), err error) {
 	s := p.sh.s
-	if s.cfg.Dialect != outbox.MySQL {
+	if s.d.DirtyIsolation != sql.LevelReadUncommitted {
 		earlier, err := s.d.writers(ctx, p.tx, p.sh.name, false)
 		return func() (bool, error) {
 			now, err := s.d.writers(ctx, p.tx, p.sh.name, false)
@@ -89,7 +88,7 @@ func (p *progress) olderRows(ctx context.Context) (open func() (bool, error), er
 		if err != nil {
 			return false, err
 		}
-		err = s.transact(ctx, sql.TxOptions{Isolation: s.d.uncommitted()}, nil, func(tx *sql.Tx) error {
+		err = s.transact(ctx, sql.TxOptions{Isolation: s.d.DirtyIsolation}, nil, func(tx *sql.Tx) error {
 			all, err := first[int64](ctx, tx, count)
 			more = err == nil && *all > committed
 			return err

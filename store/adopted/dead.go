@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -61,8 +62,8 @@ func (w *settling) live(ctx context.Context) (bool, error) {
 		return true, nil
 	}
 	st := &stmt{d: w.s.d}
-	st.add(w.s.cfg.Names.Expand(w.s.cfg.Dialect, "SELECT 1 FROM {{relay}} WHERE instance = "), st.arg(fence.Instance), " AND epoch = ", st.arg(fence.Epoch), w.s.d.share())
-	found, err := query(ctx, w.tx, st.String(), st.args, func(scan func(...any) error) (n int, err error) {
+	st.add(w.s.cfg.Names.Expand(w.s.cfg.Dialect, "SELECT 1 FROM {{relay}} WHERE instance = "), st.arg(fence.Instance), " AND epoch = ", st.arg(fence.Epoch), w.s.d.ForShare)
+	found, err := sqldialect.Collect(ctx, w.tx, st.String(), st.args, func(scan func(...any) error) (n int, err error) {
 		err = scan(&n)
 		return n, err
 	})
@@ -76,9 +77,9 @@ func (w *settling) insertDead(ctx context.Context, r *state, class string) error
 	if w.id.integers() {
 		id = r.ID.Int()
 	}
-	st.add(w.s.cfg.Names.Expand(w.s.cfg.Dialect, "INSERT INTO {{dead}} (id, event_id, generation, "), strings.Join(mapped(columns, d.quote), ", "), ") VALUES (")
+	st.add(w.s.cfg.Names.Expand(w.s.cfg.Dialect, "INSERT INTO {{dead}} (id, event_id, generation, "), strings.Join(mapped(columns, d.Quote), ", "), ") VALUES (")
 	w.addCopy(st, id, r, true)
-	st.add(", ", st.arg(w.clean(class, 100)), ", ", st.arg(r.LastError), ")", d.upsert([]string{"id", "event_id", "generation"}, columns))
+	st.add(", ", st.arg(w.clean(class, 100)), ", ", st.arg(r.LastError), ")", d.Upsert([]string{"id", "event_id", "generation"}, columns))
 	_, err := w.tx.ExecContext(ctx, st.String(), st.args...)
 	return err
 }

@@ -9,23 +9,54 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
-// dialect is what differs between databases. Each has a file of its own; what is
-// not here is the same SQL for all of them.
+// dialect is what differs between databases. Each database has a file of its own.
+type dialect struct {
+	*sqldialect.Dialect
+	tableSQL
+	*features
+}
+
+var dialects = map[outbox.Dialect]func() dialect{outbox.Postgres: postgresDialect, outbox.MySQL: mysqlDialect, outbox.SQLite: sqliteDialect}
+
+// features are the properties of a database that change how an adopted table is read and marked.
+type features struct {
+	largeObjects     bool // a text column can name a large object
+	jsonPathFunction bool // a JSON path into a text needs a function from Postrider's migrations
+	dropsPartitions  bool // expired partitions can be dropped
+	rowSecurity      bool // policies can hide rows
+	serverEncoding   bool // a database that has no lanes may refuse text that is not ASCII
+	lateral          bool // LATERAL and OFFSET 0 keep a join a look-up for each row
+	typedConstants   bool // a quoted constant gets the type of its column
+	orderedUUIDs     bool // UUIDs are ordered by their bytes
+	locksLists       bool // a SELECT of a list of ids locks only those rows
+	scansLists       bool // such a SELECT may scan the table and wait for each open writer
+	zeroDates        bool // IS NULL finds the zero date in a column that is NOT NULL
+	autoTimestamps   bool // an UPDATE may set a time column by itself
+	longestOldID     int  // the limit for ids before version 3 of Postrider's tables, if it is lower
+
+	checkDeferred string              // runs deferred triggers; optional
+	hexBytes      sqldialect.Template // bytes from hexadecimal digits; optional
+	heldKey       sqldialect.Template // whether the outbox row o is held and has a key, as the index has it
+	caseFoldable  sqldialect.Template // a result of text that lower() can change
+}
+
+// tableSQL is the SQL that depends on the columns and the catalog of an adopted table.
 //
 // Values cross the border as texts and integers: that is what every driver passes
 // on alike.
-type dialect interface {
+type tableSQL interface {
 	// describe reads the catalog. A missing table has no columns.
 	describe(ctx context.Context, q querier, schema, name string) (*table, error)
-	// quote makes an identifier of a name.
-	quote(name string) string
-	// literal quotes a text.
-	literal(s string) string
-	// param is the n-th parameter of a statement, from 1.
-	param(n int) string
+	// cascades has a true if the rows of a table refer to each other with ON DELETE CASCADE.
+	cascades(ctx context.Context, q querier, name, qualified string) ([]bool, error)
+	// diskBytes is the size of a table with its partitions.
+	diskBytes(ctx context.Context, db *sql.DB, schema, name string) (int64, error)
+	// grantee renders a role for GRANT.
+	grantee(role string) string
 
 	// text makes a text of an expression, with the value of a column of kind k.
 	text(expr string, k kind) string
@@ -35,21 +66,15 @@ type dialect interface {
 	size(expr string, k kind) string
 	// object makes a JSON object of columns, as a text.
 	object(columns []column) string
-	// join makes one text of several.
-	join(texts []string) string
 	// micros makes a text of a time, which parseTime reads.
 	micros(expr string, k kind) string
 	// uuid is whether the text that an expression is has the form of a uuid.
 	uuid(expr string) string
-	// length is the number of bytes of a text.
-	length(expr string) string
 	// lane is the lane of a key, or of an event id's 16 bytes where the key is empty.
 	lane(key, event string) string
 	// idBytes makes 16 bytes of an integer or a uuid, and digest makes them of any text.
 	idBytes(expr string, k kind) string
 	digest(text string) string
-	// integer makes a 64-bit integer of a text.
-	integer(text string) string
 	// word is a literal that compares with a character column by the column's collation.
 	word(s string) string
 	// blob is bytes as a value for the payload column of Postrider's tables.
@@ -88,29 +113,13 @@ type dialect interface {
 	listed(verb string, t *table, name string, key []string, on string, ids, times []string) *stmt
 	// truth is the value that a flag gets.
 	truth(k kind) string
-	// upsert ends an INSERT into our table of held rows.
-	upsert(key, columns []string) string
 
-	// isolation is that of a transaction that writes, snapshot that of one that
-	// reads several tables as of one moment.
-	isolation() sql.IsolationLevel
-	snapshot() sql.IsolationLevel
-	// uncommitted is the isolation that sees the rows of open transactions, where the
-	// database has one; else it is that of a transaction that writes.
-	uncommitted() sql.IsolationLevel
 	// writers lists the other open transactions that may have drawn a position in a table.
-	// With all it lists those that have not written yet too. It is empty where uncommitted, or a single write lock, makes that unnecessary.
+	// With all it lists those that have not written yet too. It is empty where DirtyIsolation, or a single write lock, makes that unnecessary.
 	writers(ctx context.Context, q querier, name string, all bool) ([]string, error)
-	// lock ends a SELECT whose rows must not change before the commit.
-	lock() string
-	// share ends a SELECT whose row must not be deleted before the commit.
-	share() string
 	// lazy is whether a query's rows are made while they are read, so that the
 	// reader may stop at any row, and the limit need not stand in the statement.
 	lazy() bool
-	// claim ends the SELECT of a competing claim; "" where an open claim would lock
-	// out the application's writers, and a lease on the rows is taken instead.
-	claim() string
 	// let is a statement after which the server lets the rows of a claim go whose relay
 	// says nothing for so long, and one that ends this; either may be "".
 	let(after time.Duration) (begin, end string)
@@ -184,16 +193,11 @@ type table struct {
 	unlockable bool
 }
 
-func dialectOf(d outbox.Dialect) (dialect, error) {
-	switch d {
-	case outbox.Postgres:
-		return postgres{}, nil
-	case outbox.MySQL:
-		return mysql{}, nil
-	case outbox.SQLite:
-		return sqlite{}, nil
+func dialectOf(name outbox.Dialect) (dialect, error) {
+	if build, known := dialects[name]; known {
+		return build(), nil
 	}
-	return nil, fmt.Errorf("no existing outbox table can be relayed from %q", string(d))
+	return dialect{}, fmt.Errorf("no existing outbox table can be relayed from %q", string(name))
 }
 
 // stmt is a statement that is being written, with its arguments.
@@ -210,7 +214,7 @@ func (s *stmt) arg(v any) string {
 		return string(text)
 	}
 	s.args = append(s.args, v)
-	return s.d.param(len(s.args))
+	return s.d.Param(len(s.args))
 }
 
 // raw is an argument that stands in the statement itself.
@@ -222,9 +226,6 @@ func (s *stmt) add(parts ...string) *stmt {
 	}
 	return s
 }
-
-// quoted puts a text between quotation marks and doubles those in it.
-func quoted(mark, s string) string { return mark + strings.ReplaceAll(s, mark, mark+mark) + mark }
 
 // jsonPath renders the steps of a path as MySQL and SQLite read them.
 func jsonPath(steps []string) string {
@@ -259,7 +260,8 @@ const mostProbes = 100_000
 
 // eachIn narrows a search by the leading columns of a composite key, each with its own
 // list of values, for as many columns as the combinations stay few.
-func eachIn(d dialect, st *stmt, key []column, rows [][]string) string {
+func eachIn(st *stmt, key []column, rows [][]string) string {
+	d := st.d
 	var conditions []string
 	probes := 1
 	for i, c := range key {
@@ -267,7 +269,7 @@ func eachIn(d dialect, st *stmt, key []column, rows [][]string) string {
 		if probes *= len(values); i > 0 && probes > mostProbes {
 			break
 		}
-		conditions = append(conditions, d.in("t."+d.quote(c.name), c, st.arg(d.list(c, values))))
+		conditions = append(conditions, d.in("t."+d.Quote(c.name), c, st.arg(d.list(c, values))))
 	}
 	return strings.Join(conditions, " AND ")
 }

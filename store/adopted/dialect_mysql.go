@@ -16,6 +16,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/internal/mysqlserver"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -25,7 +26,51 @@ import (
 // collation, in most of which 'evt-A' is 'evt-a' and two of which cannot be
 // compared. Ids stand in the statements themselves, since these servers read the
 // whole table for an UPDATE whose ids come from a subquery.
-type mysql struct{}
+type mysql struct{ *sqldialect.Dialect }
+
+func mysqlDialect() dialect {
+	return dialect{sqldialect.MySQL, mysql{sqldialect.MySQL}, &features{
+		zeroDates: true, autoTimestamps: true, scansLists: true, longestOldID: 64,
+		hexBytes:     "x'{}'",
+		heldKey:      "o.state = 2 AND o.held_key = {}",
+		caseFoldable: "CAST({} AS CHAR(255))",
+	}}
+}
+
+// grantee takes "app" or "app@10.%".
+func (d mysql) grantee(user string) string {
+	name, host, found := strings.Cut(user, "@")
+	if !found {
+		host = "%"
+	}
+	return d.Quote(name) + "@" + d.Quote(host)
+}
+
+// Any privilege on the table is enough for SHOW CREATE TABLE.
+func (mysql) cascades(ctx context.Context, q querier, _, qualified string) ([]bool, error) {
+	return sqldialect.Collect(ctx, q, "SHOW CREATE TABLE "+qualified, nil, func(scan sqldialect.Scan) (bool, error) {
+		var name, definition string
+		if err := scan(&name, &definition); err != nil {
+			return false, err
+		}
+		return regexp.MatchString(`REFERENCES (\S+\.)?\W?`+regexp.QuoteMeta(name)+`\W? \(.*\) ON DELETE CASCADE`, definition)
+	})
+}
+
+func (mysql) diskBytes(ctx context.Context, db *sql.DB, schema, name string) (n int64, err error) {
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close() //nolint:errcheck // it only read
+	// MySQL would give the same answer for a day. To MariaDB this is a comment.
+	if _, err := conn.ExecContext(ctx, `/*!80000 SET SESSION information_schema_stats_expiry = 0 */`); err != nil {
+		return 0, err
+	}
+	err = conn.QueryRowContext(ctx, `SELECT DATA_LENGTH + INDEX_LENGTH FROM information_schema.TABLES
+		WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATABASE()) AND TABLE_NAME = ?`, schema, name).Scan(&n)
+	return n, err
+}
 
 const (
 	mysqlColumns = `SELECT column_name, data_type, column_type, is_nullable = 'YES', coalesce(character_set_name, ''), coalesce(collation_name, ''),
@@ -39,7 +84,7 @@ const (
 var mysqlLabel = regexp.MustCompile(`'((?:[^']|'')*)'`)
 
 func (mysql) describe(ctx context.Context, q querier, schema, name string) (*table, error) {
-	columns, err := query(ctx, q, mysqlColumns, []any{schema, name}, func(scan func(...any) error) (c column, err error) {
+	columns, err := sqldialect.Collect(ctx, q, mysqlColumns, []any{schema, name}, func(scan func(...any) error) (c column, err error) {
 		var base, charset, collation string
 		err = scan(&c.name, &base, &c.typ, &c.nullable, &charset, &collation, &c.width)
 		c.kind, c.max = mysqlKind(strings.ToLower(base))
@@ -60,7 +105,7 @@ func (mysql) describe(ctx context.Context, q querier, schema, name string) (*tab
 	for _, c := range columns {
 		t.columns[c.name] = c
 	}
-	t.unique, err = query(ctx, q, mysqlUnique, []any{schema, name}, func(scan func(...any) error) (names []string, err error) {
+	t.unique, err = sqldialect.Collect(ctx, q, mysqlUnique, []any{schema, name}, func(scan func(...any) error) (names []string, err error) {
 		var index, text string
 		if err := scan(&index, &text); err != nil {
 			return nil, err
@@ -101,12 +146,6 @@ func mysqlKind(typ string) (k kind, largest int64) {
 	return kindText, 0
 }
 
-func (mysql) quote(name string) string { return quoted("`", name) }
-func (mysql) param(int) string         { return "?" }
-
-// Hexadecimal digits mean the same under every sql_mode and character set.
-func (mysql) literal(s string) string { return "x'" + hex.EncodeToString([]byte(s)) + "'" }
-
 func (mysql) text(expr string, k kind) string {
 	if k == kindBytes {
 		return "CAST(HEX(" + expr + ") AS BINARY)"
@@ -122,8 +161,7 @@ func (d mysql) bytes(expr string, k kind) string {
 }
 
 func (d mysql) blob(expr string, k kind) string { return d.bytes(expr, k) }
-func (d mysql) word(s string) string            { return "_utf8mb4 " + d.literal(s) }
-func (mysql) integer(text string) string        { return "CAST(" + text + " AS SIGNED)" }
+func (d mysql) word(s string) string            { return "_utf8mb4 " + d.Literal(s) }
 
 func (d mysql) path(expr string, _ column, steps []string, _ outbox.Names) string {
 	document, path := "CONVERT("+expr+" USING utf8mb4)", d.word(jsonPath(steps))
@@ -143,16 +181,14 @@ func (mysql) size(expr string, _ kind) string { return "LENGTH(" + expr + ")" }
 func (d mysql) object(columns []column) string {
 	parts := make([]string, len(columns))
 	for i, c := range columns {
-		name := "t." + d.quote(c.name)
+		name := "t." + d.Quote(c.name)
 		if c.kind == kindBytes {
 			name = "HEX(" + name + ")"
 		}
-		parts[i] = "CONVERT(" + d.literal(c.name) + " USING utf8mb4), " + name
+		parts[i] = "CONVERT(" + d.Literal(c.name) + " USING utf8mb4), " + name
 	}
 	return d.text("JSON_OBJECT("+strings.Join(parts, ", ")+")", kindJSON)
 }
-
-func (mysql) join(texts []string) string { return "CONCAT(" + strings.Join(texts, ", ") + ")" }
 
 func (d mysql) micros(expr string, k kind) string {
 	switch k {
@@ -166,8 +202,6 @@ func (mysql) uuid(expr string) string {
 	bare := "REPLACE(" + expr + ", '-', '')"
 	return "LENGTH(" + bare + ") = 32 AND UNHEX(" + bare + ") IS NOT NULL"
 }
-
-func (mysql) length(expr string) string { return "LENGTH(" + expr + ")" }
 
 func (mysql) lane(key, event string) string {
 	return "ASCII(UNHEX(SHA2(CASE WHEN " + key + " = '' THEN " + event + " ELSE " + key + " END, 256)))"
@@ -212,7 +246,7 @@ func (d mysql) tuples(st *stmt, key []column, rows [][]string) string {
 	return "(" + strings.Join(mapped(rows, func(row []string) string {
 		equal := make([]string, len(key))
 		for i, c := range key {
-			equal[i] = "t." + d.quote(c.name) + " = " + st.arg(d.list(c, row[i:i+1]))
+			equal[i] = "t." + d.Quote(c.name) + " = " + st.arg(d.list(c, row[i:i+1]))
 		}
 		return strings.Join(equal, " AND ")
 	}), " OR ") + ")"
@@ -222,7 +256,7 @@ func (d mysql) tuples(st *stmt, key []column, rows [][]string) string {
 func (d mysql) pairs(st *stmt, _ *table, id, at column, ids, times []string) string {
 	each := make([]string, len(ids))
 	for i := range ids {
-		each[i] = "t." + d.quote(id.name) + " = " + st.arg(d.list(id, ids[i:i+1])) + " AND t." + d.quote(at.name) + " = '" + strings.TrimSuffix(times[i], "Z") + "'"
+		each[i] = "t." + d.Quote(id.name) + " = " + st.arg(d.list(id, ids[i:i+1])) + " AND t." + d.Quote(at.name) + " = '" + strings.TrimSuffix(times[i], "Z") + "'"
 	}
 	return "(" + strings.Join(each, " OR ") + ")"
 }
@@ -236,7 +270,7 @@ func (d mysql) same(expr string, c column, text string) string {
 	case kindUUID:
 		return expr + " = CAST(CONVERT(" + text + " USING ascii) AS UUID)" // bytes would have to be 16
 	case kindTime, kindLocalTime, kindDate:
-		return expr + " = " + d.time(c.kind, d.integer(text))
+		return expr + " = " + d.time(c.kind, d.Integer.Of(text))
 	}
 	if !c.character {
 		return expr + " = CAST(" + text + " AS DECIMAL(65, 20))"
@@ -255,19 +289,13 @@ func (mysql) time(k kind, param string) string {
 	return param
 }
 
-func (d mysql) now() string                   { return d.micros("UTC_TIMESTAMP(6)", kindTime) }
-func (d mysql) ownTime(param string) string   { return d.time(kindTime, param) }
-func (mysql) truth(kind) string               { return "1" }
-func (mysql) isolation() sql.IsolationLevel   { return sql.LevelReadCommitted }
-func (mysql) snapshot() sql.IsolationLevel    { return sql.LevelRepeatableRead }
-func (mysql) uncommitted() sql.IsolationLevel { return sql.LevelReadUncommitted }
-func (mysql) lock() string                    { return " FOR UPDATE" }
-func (mysql) lazy() bool                      { return false }
-func (mysql) share() string                   { return " LOCK IN SHARE MODE" }
-func (mysql) claim() string                   { return " FOR UPDATE SKIP LOCKED" }
-func (mysql) beginReading() []string          { return nil }
-func (mysql) begin() []string                 { return nil }
-func (mysql) remove(name string) string       { return "DELETE t FROM " + name + " AS t" }
+func (d mysql) now() string                 { return d.micros("UTC_TIMESTAMP(6)", kindTime) }
+func (d mysql) ownTime(param string) string { return d.time(kindTime, param) }
+func (mysql) truth(kind) string             { return "1" }
+func (mysql) lazy() bool                    { return false }
+func (mysql) beginReading() []string        { return nil }
+func (mysql) begin() []string               { return nil }
+func (mysql) remove(name string) string     { return "DELETE t FROM " + name + " AS t" }
 
 // The server's own wait for a silent connection is eight hours, if nobody changed it.
 func (mysql) let(after time.Duration) (begin, end string) {
@@ -285,18 +313,10 @@ func (d mysql) listed(verb string, t *table, name string, key []string, on strin
 		rows[i] = append(rows[i], strings.TrimSuffix(times[i], "Z"))
 	}
 	list, _ := json.Marshal(rows) // texts cannot fail
-	st := &stmt{d: d}
+	st := &stmt{d: mysqlDialect()}
 	return st.add(verb, " FROM JSON_TABLE(", st.arg(string(list)),
 		", '$[*]' COLUMNS (id VARCHAR(2048) CHARACTER SET ascii PATH '$[0]', created DATETIME(6) PATH '$[1]')) s",
-		" STRAIGHT_JOIN ", name, " AS t FORCE INDEX (", d.quote(t.indexes[t.uniqueIndex(key)]), ") ON ", on)
-}
-
-func (d mysql) upsert(_, columns []string) string {
-	set := make([]string, len(columns))
-	for i, c := range columns {
-		set[i] = d.quote(c) + " = VALUES(" + d.quote(c) + ")"
-	}
-	return " ON DUPLICATE KEY UPDATE " + strings.Join(set, ", ")
+		" STRAIGHT_JOIN ", name, " AS t FORCE INDEX (", d.Quote(t.indexes[t.uniqueIndex(key)]), ") ON ", on)
 }
 
 // Classes of SQLSTATE: data exception, constraint, and what a trigger signals. 3819 is

@@ -1,26 +1,31 @@
 package adopted
 
 import (
-	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
 // postgres is the dialect of PostgreSQL 14 and later.
-type postgres struct{}
+type postgres struct{ *sqldialect.Dialect }
 
-func (postgres) quote(name string) string { return quoted(`"`, name) }
-func (postgres) param(n int) string       { return fmt.Sprintf("$%d", n) }
-
-// The letter keeps backslashes what they are under any setting.
-func (postgres) literal(s string) string {
-	return "E" + strings.ReplaceAll(quoted("'", s), `\`, `\\`)
+func postgresDialect() dialect {
+	return dialect{sqldialect.Postgres, postgres{sqldialect.Postgres}, &features{
+		largeObjects: true, jsonPathFunction: true, dropsPartitions: true, rowSecurity: true, serverEncoding: true,
+		lateral: true, typedConstants: true, orderedUUIDs: true, locksLists: true,
+		checkDeferred: "SET CONSTRAINTS ALL IMMEDIATE",
+		hexBytes:      "decode('{}', 'hex')",
+		heldKey:       "o.held IS NOT NULL AND o.key = {}",
+		caseFoldable:  "{}",
+	}}
 }
+
+func (d postgres) grantee(role string) string { return d.Quote(role) }
 
 func (postgres) text(expr string, k kind) string {
 	if k == kindBytes {
@@ -58,7 +63,7 @@ func (d postgres) blob(expr string, k kind) string {
 }
 
 func (d postgres) path(expr string, c column, steps []string, names outbox.Names) string {
-	list := "ARRAY[" + strings.Join(mapped(steps, d.literal), ", ") + "]"
+	list := "ARRAY[" + strings.Join(mapped(steps, d.Literal), ", ") + "]"
 	if c.typ == "jsonb" {
 		return "(" + expr + " #>> " + list + ")"
 	}
@@ -68,8 +73,7 @@ func (d postgres) path(expr string, c column, steps []string, names outbox.Names
 func (postgres) part(text string, n int) string {
 	return fmt.Sprintf("split_part(%s, '/', %d)", text, n+1)
 }
-func (postgres) integer(text string) string { return "CAST(" + text + " AS bigint)" }
-func (d postgres) word(s string) string     { return d.literal(s) }
+func (d postgres) word(s string) string { return d.Literal(s) }
 
 // size is that of the value as it is stored: reading a compressed document only to
 // know its length would cost as much as sending it.
@@ -84,12 +88,10 @@ func (postgres) size(expr string, k kind) string {
 func (d postgres) object(columns []column) string {
 	names := make([]string, len(columns))
 	for i, c := range columns {
-		names[i] = "t." + d.quote(c.name)
+		names[i] = "t." + d.Quote(c.name)
 	}
 	return "(SELECT CAST(row_to_json(o) AS text) FROM (SELECT " + strings.Join(names, ", ") + ") o)"
 }
-
-func (postgres) join(texts []string) string { return "(" + strings.Join(texts, " || ") + ")" }
 
 // Epochs are exact, and the same whatever the session's time zone and style.
 func (d postgres) micros(expr string, k kind) string {
@@ -103,8 +105,6 @@ func (d postgres) micros(expr string, k kind) string {
 func (postgres) uuid(expr string) string {
 	return "replace(" + expr + ", '-', '') ~ '^[0-9A-Fa-f]{32}$'"
 }
-
-func (postgres) length(expr string) string { return "octet_length(" + expr + ")" }
 
 func (postgres) lane(key, event string) string {
 	return "get_byte(sha256(CASE WHEN " + key + " = '' THEN " + event + " ELSE convert_to(" + key + ", 'UTF8') END), 0)"
@@ -148,7 +148,7 @@ func (postgres) list(c column, ids []string) any {
 }
 
 func (d postgres) tuples(st *stmt, key []column, rows [][]string) string {
-	return eachIn(d, st, key, rows)
+	return eachIn(st, key, rows)
 }
 
 // pairs finds rows by the first column of their key, and checks them by a hashed subplan.
@@ -158,7 +158,7 @@ func (d postgres) pairs(st *stmt, t *table, id, at column, ids, times []string) 
 	if len(ids) == 0 {
 		return "false"
 	}
-	rowID, rowAt := "t."+d.quote(id.name), "t."+d.quote(at.name)
+	rowID, rowAt := "t."+d.Quote(id.name), "t."+d.Quote(at.name)
 	idList, atList := st.arg(d.list(id, ids)), st.arg(d.list(at, times))
 	exact := " AND ((" + rowID + ", " + rowAt + ") IN (SELECT * FROM unnest(CAST(" +
 		idList + " AS " + id.typ + "[]), CAST(" + atList + " AS " + at.typ + "[])))) IS TRUE"
@@ -216,24 +216,7 @@ func (postgres) truth(k kind) string {
 	return "1"
 }
 
-func (d postgres) upsert(key, columns []string) string { return onConflict(d, key, columns) }
-
-func onConflict(d dialect, key, columns []string) string {
-	set := make([]string, len(columns))
-	for i, c := range columns {
-		set[i] = d.quote(c) + " = excluded." + d.quote(c)
-	}
-	return " ON CONFLICT (" + strings.Join(key, ", ") + ") DO UPDATE SET " + strings.Join(set, ", ")
-}
-
-func (postgres) isolation() sql.IsolationLevel   { return sql.LevelReadCommitted }
-func (postgres) snapshot() sql.IsolationLevel    { return sql.LevelRepeatableRead }
-func (postgres) uncommitted() sql.IsolationLevel { return sql.LevelReadCommitted }
-func (postgres) lock() string                    { return " FOR NO KEY UPDATE" }
-func (postgres) lazy() bool                      { return false }
-func (postgres) share() string                   { return " FOR KEY SHARE" }
-
-func (postgres) claim() string { return " FOR UPDATE OF t SKIP LOCKED" }
+func (postgres) lazy() bool { return false }
 
 // The planner is kept from reading the whole table for a list of ids: the
 // statistics of a table that was empty a moment ago would have it so.
@@ -258,30 +241,22 @@ func (postgres) let(after time.Duration) (begin, end string) {
 // A trigger may raise any SQLSTATE, so the classes are listed that are not about a row:
 // those of the connection, the login, the transaction, the statement and the server.
 func (postgres) rowFault(err error) bool {
-	state := sqlState(err)
+	state := sqldialect.SQLState(err)
 	return len(state) == 5 && !slices.Contains([]string{"08", "0A", "25", "26", "28", "3D", "3F", "40", "42", "53", "55", "57", "58", "72", "F0", "XX"}, state[:2])
 }
 
 func (postgres) reason(err error) error {
-	return errors.New("a trigger or constraint refuses it with SQLSTATE " + sqlState(err))
+	return errors.New("a trigger or constraint refuses it with SQLSTATE " + sqldialect.SQLState(err))
 }
 
-func (postgres) missingRight(err error) bool { return sqlState(err) == "42501" }
+func (postgres) missingRight(err error) bool { return sqldialect.SQLState(err) == "42501" }
 
 func (postgres) refused(err error) bool {
-	state := sqlState(err)
+	state := sqldialect.SQLState(err)
 	return strings.HasPrefix(state, "42") || slices.Contains([]string{"0A000", "3F000", "55000"}, state)
 }
 
 func (postgres) stale(err error) bool {
-	state := sqlState(err)
+	state := sqldialect.SQLState(err)
 	return state == "25006" || strings.HasPrefix(state, "57P") || strings.HasPrefix(state, "08")
-}
-
-func sqlState(err error) string {
-	var coded interface{ SQLState() string } // of pgx and of lib/pq
-	if errors.As(err, &coded) {
-		return coded.SQLState()
-	}
-	return ""
 }

@@ -2,6 +2,7 @@ package adopted
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/internal/pgcatalog"
 	"github.com/postrider/postrider/internal/pgpolicy"
+	"github.com/postrider/postrider/internal/sqldialect"
 )
 
 // postgresTable reads the catalog alone, so that it works without rights on the
@@ -40,7 +42,7 @@ FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE n.nspname = $1 AND c.relname = $2 AND c.relkind IN ('r', 'p', 'f', 'v') AND ` + pgcatalog.PlainNames
 
 func (postgres) describe(ctx context.Context, q querier, schema, name string) (*table, error) {
-	rows, err := query(ctx, q, postgresTable, []any{schema, name}, func(scan func(...any) error) (text string, err error) {
+	rows, err := sqldialect.Collect(ctx, q, postgresTable, []any{schema, name}, func(scan func(...any) error) (text string, err error) {
 		err = scan(&text)
 		return text, err
 	})
@@ -134,5 +136,16 @@ func (postgres) writers(ctx context.Context, q querier, name string, all bool) (
 	if all {
 		text += " UNION " + postgresTransactions
 	}
-	return query(ctx, q, text, []any{name}, one[string])
+	return sqldialect.Collect(ctx, q, text, []any{name}, sqldialect.Value[string])
+}
+
+func (postgres) cascades(ctx context.Context, q querier, _, qualified string) ([]bool, error) {
+	return sqldialect.Collect(ctx, q, `SELECT true FROM pg_catalog.pg_constraint
+WHERE conrelid = CAST($1 AS text)::regclass AND confrelid = conrelid AND confdeltype = 'c'`, []any{qualified}, sqldialect.Value[bool])
+}
+
+func (d postgres) diskBytes(ctx context.Context, db *sql.DB, schema, name string) (n int64, err error) {
+	err = db.QueryRowContext(ctx, `SELECT coalesce(sum(pg_total_relation_size(relid)), pg_total_relation_size($1::text::regclass))::bigint
+			FROM pg_partition_tree($1::text::regclass)`, qualified(dialect{Dialect: d.Dialect}, schema, name)).Scan(&n)
+	return n, err
 }

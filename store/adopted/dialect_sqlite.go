@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 	"regexp"
@@ -12,13 +11,28 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
 // sqlite is the dialect of SQLite. It keeps any kind of value in any column, so
 // everything is cast before it is read, and times are whatever the team writes:
 // texts of several forms, or numbers (parseTime).
-type sqlite struct{}
+type sqlite struct{ *sqldialect.Dialect }
+
+func sqliteDialect() dialect {
+	return dialect{sqldialect.SQLite, sqlite{sqldialect.SQLite}, &features{heldKey: "o.held IS NOT NULL AND o.key = {}", caseFoldable: "{}"}}
+}
+
+func (d sqlite) grantee(role string) string { return d.Quote(role) }
+
+// The size of Postrider's tables is that of the whole file.
+func (sqlite) diskBytes(context.Context, *sql.DB, string, string) (int64, error) { return 0, nil }
+
+func (sqlite) cascades(ctx context.Context, q querier, name, _ string) ([]bool, error) {
+	const text = `SELECT 1 FROM pragma_foreign_key_list(?1) WHERE "table" = ?1 COLLATE NOCASE AND on_delete = 'CASCADE'`
+	return sqldialect.Collect(ctx, q, text, []any{name}, sqldialect.Value[bool])
+}
 
 const (
 	sqliteColumns = `SELECT name, type, "notnull" = 0 AND (pk = 0 OR type <> 'INTEGER') FROM pragma_table_info(?1)`
@@ -33,7 +47,7 @@ const (
 var sqliteCharacter = regexp.MustCompile(`(?i)CHAR|CLOB|TEXT`)
 
 func (sqlite) describe(ctx context.Context, q querier, _, name string) (*table, error) {
-	columns, err := query(ctx, q, sqliteColumns, []any{name}, func(scan func(...any) error) (c column, err error) {
+	columns, err := sqldialect.Collect(ctx, q, sqliteColumns, []any{name}, func(scan func(...any) error) (c column, err error) {
 		err = scan(&c.name, &c.typ, &c.nullable)
 		c.kind, c.max = sqliteKind(c.typ), math.MaxInt64
 		c.character = c.kind == kindText && sqliteCharacter.MatchString(c.typ)
@@ -46,7 +60,7 @@ func (sqlite) describe(ctx context.Context, q querier, _, name string) (*table, 
 	for _, c := range columns {
 		t.columns[c.name] = c
 	}
-	reuses, err := query(ctx, q, sqliteReuses, []any{name}, func(scan func(...any) error) (yes bool, err error) {
+	reuses, err := sqldialect.Collect(ctx, q, sqliteReuses, []any{name}, func(scan func(...any) error) (yes bool, err error) {
 		err = scan(&yes)
 		return yes, err
 	})
@@ -54,7 +68,7 @@ func (sqlite) describe(ctx context.Context, q querier, _, name string) (*table, 
 		return nil, err
 	}
 	t.reuses = slices.Contains(reuses, true)
-	t.unique, err = query(ctx, q, sqliteUnique, []any{name}, func(scan func(...any) error) (names []string, err error) {
+	t.unique, err = sqldialect.Collect(ctx, q, sqliteUnique, []any{name}, func(scan func(...any) error) (names []string, err error) {
 		var text string
 		if err := scan(&text); err != nil {
 			return nil, err
@@ -76,10 +90,6 @@ func sqliteKind(typ string) kind {
 	return kindText
 }
 
-func (sqlite) quote(name string) string { return quoted(`"`, name) }
-func (sqlite) literal(s string) string  { return quoted("'", s) }
-func (sqlite) param(n int) string       { return fmt.Sprintf("?%d", n) }
-
 func (sqlite) text(expr string, k kind) string {
 	if k == kindBytes {
 		return "CASE typeof(" + expr + ") WHEN 'blob' THEN hex(" + expr + ") ELSE CAST(" + expr + " AS TEXT) END"
@@ -94,36 +104,26 @@ func (sqlite) size(expr string, _ kind) string  { return "octet_length(" + expr 
 func (d sqlite) object(columns []column) string {
 	parts := make([]string, len(columns))
 	for i, c := range columns {
-		name := "t." + d.quote(c.name)
-		parts[i] = d.literal(c.name) + ", CASE typeof(" + name + ") WHEN 'blob' THEN hex(" + name + ") ELSE " + name + " END"
+		name := "t." + d.Quote(c.name)
+		parts[i] = d.Literal(c.name) + ", CASE typeof(" + name + ") WHEN 'blob' THEN hex(" + name + ") ELSE " + name + " END"
 	}
 	return "json_object(" + strings.Join(parts, ", ") + ")"
 }
 
-func (sqlite) join(texts []string) string            { return "(" + strings.Join(texts, " || ") + ")" }
 func (sqlite) micros(expr string, _ kind) string     { return "CAST(" + expr + " AS TEXT)" }
-func (sqlite) length(expr string) string             { return "octet_length(" + expr + ")" }
 func (sqlite) lane(string, string) string            { return "" }
 func (sqlite) idBytes(string, kind) string           { return "" }
 func (sqlite) digest(string) string                  { return "" }
-func (sqlite) integer(text string) string            { return "CAST(" + text + " AS INTEGER)" }
-func (d sqlite) word(s string) string                { return d.literal(s) }
+func (d sqlite) word(s string) string                { return d.Literal(s) }
 func (d sqlite) blob(expr string, k kind) string     { return d.bytes(expr, k) }
-func (sqlite) uncommitted() sql.IsolationLevel       { return sql.LevelDefault }
-func (sqlite) lock() string                          { return "" }
 func (sqlite) time(_ kind, param string) string      { return param }
 func (sqlite) truth(kind) string                     { return "1" }
-func (sqlite) isolation() sql.IsolationLevel         { return sql.LevelDefault }
-func (sqlite) snapshot() sql.IsolationLevel          { return sql.LevelDefault }
-func (sqlite) share() string                         { return "" }
 func (sqlite) now() string                           { return "strftime('%Y-%m-%dT%H:%M:%fZ')" }
 func (sqlite) ownTime(param string) string           { return "CAST(" + param + " / 1000 AS INTEGER)" }
 func (sqlite) lazy() bool                            { return true }
-func (sqlite) claim() string                         { return "" }
 func (sqlite) beginReading() []string                { return nil }
 func (sqlite) begin() []string                       { return nil }
 func (sqlite) let(time.Duration) (begin, end string) { return "", "" }
-func (d sqlite) upsert(key, columns []string) string { return onConflict(d, key, columns) }
 func (sqlite) remove(name string) string             { return "DELETE FROM " + name + " AS t" }
 
 func (sqlite) listed(string, *table, string, []string, string, []string, []string) *stmt { return nil }
@@ -134,7 +134,7 @@ func (d sqlite) path(expr string, _ column, steps []string, _ outbox.Names) stri
 	document := "CAST(" + expr + " AS TEXT)"
 	// The single arrow keeps booleans and numbers as they are written.
 	return fmt.Sprintf("CASE WHEN json_valid(%[1]s) THEN CASE json_type(%[1]s, %[2]s) WHEN 'null' THEN NULL WHEN 'text' THEN %[1]s ->> %[2]s ELSE %[1]s -> %[2]s END END",
-		document, d.literal(jsonPath(steps)))
+		document, d.Literal(jsonPath(steps)))
 }
 
 // sqliteMicros is a time in microseconds since 1970, or NULL. The time is a text, or a
@@ -153,7 +153,7 @@ func (sqlite) part(text string, n int) string {
 }
 
 func (d sqlite) tuples(st *stmt, key []column, rows [][]string) string {
-	return eachIn(d, st, key, rows)
+	return eachIn(st, key, rows)
 }
 
 func (sqlite) uuid(expr string) string {
@@ -209,20 +209,14 @@ func (sqlite) same(expr string, c column, text string) string {
 func (sqlite) pairs(*stmt, *table, column, column, []string, []string) string { return "1 = 0" }
 
 func (sqlite) reason(err error) error {
-	return fmt.Errorf("a trigger or constraint refuses it with result code %d", sqliteCode(err))
+	return fmt.Errorf("a trigger or constraint refuses it with result code %d", sqldialect.SQLiteCode(err))
 }
 
 // Result codes, of which the low byte is the kind: CONSTRAINT is also what a
 // trigger raises.
-func (sqlite) rowFault(err error) bool     { return sqliteCode(err) == 19 }
-func (sqlite) missingRight(err error) bool { return sqliteCode(err) == 8 || sqliteCode(err) == 3 }
-func (sqlite) refused(err error) bool      { return sqliteCode(err) == 1 }
-func (sqlite) stale(error) bool            { return false }
-
-func sqliteCode(err error) int {
-	var coded interface{ Code() int }
-	if errors.As(err, &coded) {
-		return coded.Code() & 0xff
-	}
-	return 0
+func (sqlite) rowFault(err error) bool { return sqldialect.SQLiteCode(err) == 19 }
+func (sqlite) missingRight(err error) bool {
+	return sqldialect.SQLiteCode(err) == 8 || sqldialect.SQLiteCode(err) == 3
 }
+func (sqlite) refused(err error) bool { return sqldialect.SQLiteCode(err) == 1 }
+func (sqlite) stale(error) bool       { return false }

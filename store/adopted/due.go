@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -15,7 +16,7 @@ const maxDue = 256
 // waits finds the closed keys whose turn has come, and when the next one's does.
 func (sh *shape) waits(ctx context.Context, q relay.FetchQuery, out *relay.Fetched) error {
 	st := &stmt{d: sh.s.d}
-	st.add("SELECT h.topic, h.key, h.retry_at FROM ", sh.hold, " h WHERE h.source = ", sh.s.d.literal(sh.s.source), " AND h.held = 'retry'")
+	st.add("SELECT h.topic, h.key, h.retry_at FROM ", sh.hold, " h WHERE h.source = ", sh.s.d.Literal(sh.s.source), " AND h.held = 'retry'")
 	sh.addTopics(st, "h.topic", q.Without)
 	if q.Lanes != nil && sh.t.lanes {
 		st.add(" AND h.lane IN (", laneList(*q.Lanes), ")")
@@ -29,7 +30,7 @@ func (sh *shape) waits(ctx context.Context, q relay.FetchQuery, out *relay.Fetch
 		at int64
 	}
 	sh.s.waiting.Store(false) // before the query: whoever marks a row meanwhile sets it again
-	rows, err := query(ctx, sh.s.cfg.DB, st.String(), st.args, func(scan func(...any) error) (r retry, err error) {
+	rows, err := sqldialect.Collect(ctx, sh.s.cfg.DB, st.String(), st.args, func(scan func(...any) error) (r retry, err error) {
 		err = scan(&r.Topic, &r.Key.Key, &r.at)
 		return r, err
 	})

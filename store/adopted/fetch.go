@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -93,7 +92,7 @@ const fewRows = 64
 // lowest returns the rows of a fetch. While they are few it saves the round trips of ask.
 func (sh *shape) lowest(ctx context.Context, now time.Time, q relay.FetchQuery) (rows []found, more bool, err error) {
 	limit := max(q.Rows, 1)
-	if sh.s.cfg.Dialect == outbox.Postgres && !sh.s.busy.Load() {
+	if sh.s.d.beginReading() != nil && !sh.s.busy.Load() {
 		if rows, more, err = sh.pending(ctx, sh.s.cfg.DB, now, q, min(limit, fewRows), nil); err != nil || !more {
 			return rows, false, err
 		}
@@ -244,7 +243,7 @@ func (sh *shape) addTopics(st *stmt, topic string, without []string) {
 	}
 	names := make([]string, len(without))
 	for i, name := range without {
-		names[i] = sh.s.d.literal(name)
+		names[i] = sh.s.d.Literal(name)
 	}
 	st.add(" AND ", topic, " NOT IN (", strings.Join(names, ", "), ")")
 }

@@ -1,10 +1,6 @@
 package adopted
 
-import (
-	"strings"
-
-	"github.com/postrider/postrider/outbox"
-)
+import "github.com/postrider/postrider/outbox"
 
 // Rights are what a relay's role needs on the table, besides what it needs on ours.
 // competing is whether claims compete: then rows are locked before they are deleted.
@@ -29,14 +25,6 @@ func Grant(kind outbox.Dialect, schema, table string, m Mapping, competing bool,
 	if err != nil {
 		return "", err
 	}
-	who := d.quote(role)
-	if kind == outbox.MySQL {
-		name, host, found := strings.Cut(role, "@")
-		if !found {
-			host = "%"
-		}
-		who = d.quote(name) + "@" + d.quote(host)
-	}
 	schema = outbox.Names{Schema: schema}.WithDefaults(kind).Schema
-	return "GRANT " + m.Rights(competing) + " ON " + qualified(d, schema, table) + " TO " + who, nil
+	return "GRANT " + m.Rights(competing) + " ON " + qualified(d, schema, table) + " TO " + d.grantee(role), nil
 }

@@ -17,9 +17,9 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/postrider/postrider/internal/leaktest"
-	"github.com/postrider/postrider/internal/mysqltext"
 	"github.com/postrider/postrider/internal/mysqlurl"
 	"github.com/postrider/postrider/internal/pgtext"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -60,7 +60,7 @@ func postgresOn(t testing.TB, pg *testenv.PG) *database {
 	db := openPostgres(t, admin)
 	t.Cleanup(func() { db.Close() })
 	return &database{
-		DB: db, dialect: outbox.Postgres, url: url, quote: postgres{}.quote, schemas: new(atomic.Int64), role: role,
+		DB: db, dialect: outbox.Postgres, url: url, quote: sqldialect.Postgres.Quote, schemas: new(atomic.Int64), role: role,
 		connect: func(t testing.TB) *sql.DB { return openPostgres(t, url) },
 	}
 }
@@ -116,7 +116,7 @@ func mysqlOn(t testing.TB, server *testenv.MySQLServer) *database {
 		return sql.OpenDB(connector)
 	}
 	d := &database{
-		DB: connect(t, admin, true), dialect: outbox.MySQL, url: url, quote: mysql{}.quote, role: user,
+		DB: connect(t, admin, true), dialect: outbox.MySQL, url: url, quote: sqldialect.MySQL.Quote, role: user,
 		names:   outbox.Names{Schema: name, Prefix: "postrider"}.WithDefaults(outbox.MySQL),
 		connect: func(t testing.TB) *sql.DB { return connect(t, url, false) },
 	}
@@ -138,7 +138,7 @@ func newSQLite(t testing.TB) *database {
 	}
 	d := &database{
 		DB: connect(t), dialect: outbox.SQLite, names: outbox.Names{Prefix: "postrider"}.WithDefaults(outbox.SQLite),
-		url: "sqlite:" + name, quote: sqlite{}.quote, connect: connect,
+		url: "sqlite:" + name, quote: sqldialect.SQLite.Quote, connect: connect,
 	}
 	t.Cleanup(func() { d.Close() })
 	d.migrate(t)
@@ -171,7 +171,7 @@ func (d *database) exec(t testing.TB, script string, args ...any) {
 	t.Helper()
 	var err error
 	if d.dialect == outbox.MySQL {
-		script, args = mysqltext.Query(script, args)
+		script, args = sqldialect.MySQL.Bind(script, args)
 	}
 	if d.dialect == outbox.Postgres && len(args) == 0 {
 		_, err = d.ExecContext(t.Context(), script, pgx.QueryExecModeSimpleProtocol)

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -40,7 +40,7 @@ func (w *settling) addCopy(st *stmt, id int64, r *state, whole bool) {
 		st.add("NULL")
 	case r.large: // copied by the server: escaped, it might not fit into a statement
 		expr, kind, _ := w.payload()
-		st.add("(SELECT ", d.blob(expr, kind), " FROM ", w.name, " t WHERE ", w.id.among(st, []relay.Ref{r.Ref}), " AND ", w.id.raw(), " = ", d.literal(r.raw), ")")
+		st.add("(SELECT ", d.blob(expr, kind), " FROM ", w.name, " t WHERE ", w.id.among(st, []relay.Ref{r.Ref}), " AND ", w.id.raw(), " = ", d.Literal(r.raw), ")")
 	case len(r.Payload) == 0:
 		st.add(d.blob("''", kindText))
 	default:
@@ -130,7 +130,7 @@ func (w *settling) copyAll(ctx context.Context, rows []*state, retention time.Du
 		return nil
 	})
 	switch half := len(rows) / 2; {
-	case err == nil || errors.Is(err, errBroken) || ctx.Err() != nil || sqlState(err) == "40001" || sqlState(err) == "40P01":
+	case err == nil || errors.Is(err, errBroken) || ctx.Err() != nil || sqldialect.SQLState(err) == "40001" || sqldialect.SQLState(err) == "40P01":
 		return err
 	case w.s.d.rowFault(err) && half > 0:
 		if err := w.copyAll(ctx, rows[:half], retention, whole); err != nil {
@@ -147,10 +147,10 @@ func (w *settling) copyAll(ctx context.Context, rows []*state, retention time.Du
 // insertHistory makes the statement for the first n of the rows.
 func (w *settling) insertHistory(rows []*state, retention time.Duration, whole bool) (st *stmt, n int) {
 	d, columns, slot := w.s.d, "delivered_at, id, event_id, generation, ", ""
-	if w.s.cfg.Dialect == outbox.Postgres { // its history is a ring of eight parts, of which six hold the retention
-		columns, slot = "slot, "+columns, fmt.Sprint(w.now.UnixMicro()/(retention/6).Microseconds()%8, ", ")
+	if slots := int64(d.HistorySlots); slots > 0 { // the history is a ring of partitions, of which all but two hold the retention
+		columns, slot = "slot, "+columns, fmt.Sprint(w.now.UnixMicro()/(retention/time.Duration(slots-2)).Microseconds()%slots, ", ")
 	}
-	st = (&stmt{d: d}).add(w.s.cfg.Names.Expand(w.s.cfg.Dialect, "INSERT INTO {{delivered}} ("), columns, strings.Join(mapped(copiedColumns, d.quote), ", "), ") VALUES ")
+	st = (&stmt{d: d}).add(w.s.cfg.Names.Expand(w.s.cfg.Dialect, "INSERT INTO {{delivered}} ("), columns, strings.Join(mapped(copiedColumns, d.Quote), ", "), ") VALUES ")
 	for bytes := 0; n < min(len(rows), historyRows) && bytes < historyBytes; n++ {
 		if n > 0 {
 			st.add(", ")

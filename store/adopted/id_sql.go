@@ -19,7 +19,7 @@ type idSQL struct {
 	longest int     // the most bytes of a raw id that Postrider's tables hold
 }
 
-func (k idSQL) ref(c column) string { return "t." + k.d.quote(c.name) }
+func (k idSQL) ref(c column) string { return "t." + k.d.Quote(c.name) }
 
 // raw is the raw id of a row.
 func (k idSQL) raw() string {
@@ -34,7 +34,7 @@ func (k idSQL) raw() string {
 		}
 		parts = append(parts, "'/'", "replace(replace("+text+", '%', '%25'), '/', '%2F')")
 	}
-	return k.d.join(parts[1:])
+	return k.d.Concat(parts[1:])
 }
 
 // order lists the columns for an ORDER BY.
@@ -156,7 +156,7 @@ func (k idSQL) valid() (conditions []string) {
 		}
 	}
 	if k.hashable() {
-		conditions = append(conditions, k.d.length(k.raw())+" BETWEEN 1 AND "+strconv.Itoa(k.longest))
+		conditions = append(conditions, k.d.Length.Of(k.raw())+" BETWEEN 1 AND "+strconv.Itoa(k.longest))
 	}
 	if c := k.created; c != nil { // a time of the years 1 to 9999: no other can name its row
 		conditions = append(conditions, "coalesce(CAST("+k.d.micros(k.ref(*c), c.kind)+

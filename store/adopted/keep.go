@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -26,8 +27,8 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	if err := s.checkPolicies(ctx); err != nil {
 		return kept, err
 	}
-	orphans, err := lookUp(ctx, s, "SELECT h.id FROM "+sh.hold+" h WHERE h.source = "+s.d.literal(s.source)+
-		" AND NOT "+sh.alive()+" LIMIT "+strconv.Itoa(sweepRows), nil, one[string])
+	orphans, err := lookUp(ctx, s, "SELECT h.id FROM "+sh.hold+" h WHERE h.source = "+s.d.Literal(s.source)+
+		" AND NOT "+sh.alive()+" LIMIT "+strconv.Itoa(sweepRows), nil, sqldialect.Value[string])
 	if err == nil {
 		err = sh.forget(ctx, s.cfg.DB, orphans)
 	}

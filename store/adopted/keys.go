@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -81,7 +81,7 @@ func (r *keyReader) read(ctx context.Context, i int) error {
 		st.add("CASE h.held WHEN 'blocked' THEN 2 ELSE 1 END, coalesce(h.retry_at, 0), ")
 	}
 	st.add("h.place, ", r.id.order(), " LIMIT ", strconv.Itoa(r.limit+1))
-	rows, err := query(ctx, r.tx, st.String(), st.args, func(scan func(...any) error) (f found, err error) {
+	rows, err := sqldialect.Collect(ctx, r.tx, st.String(), st.args, func(scan func(...any) error) (f found, err error) {
 		var held relay.Held
 		var retryAt int64
 		f, _, err = r.scan(r.now, false, scan, &held, &retryAt)
@@ -127,7 +127,7 @@ func (r *keyReader) stopBeforeUnheld(ctx context.Context) error {
 			continue
 		}
 		at[r.reads[i].Key] = i
-		names = append(names, r.s.d.literal(r.reads[i].Key.Key))
+		names = append(names, r.s.d.Literal(r.reads[i].Key.Key))
 		if last := &rows[len(rows)-1]; highest == nil || inOrder(last, highest) > 0 {
 			highest = last
 		}
@@ -162,7 +162,7 @@ func (r *keyReader) unheld(ctx context.Context, keys []string, last *found) (all
 		r.addDue(st, r.now)
 		st.add(" AND ", r.key(), " IN (", strings.Join(keys, ", "), ") AND ", r.held("h.held"), " IS NULL")
 		r.addUpTo(st, last)
-		some, err := query(ctx, r.tx, st.String(), st.args, func(scan func(...any) error) (f found, err error) {
+		some, err := sqldialect.Collect(ctx, r.tx, st.String(), st.args, func(scan func(...any) error) (f found, err error) {
 			var available string
 			err = scan(&f.raw, &f.created, &available, &f.ordinal, &f.Topic, &f.Row.Key.Key)
 			f.ID, _ = r.id.parse(f.raw)
@@ -191,7 +191,7 @@ func (r *keyReader) addUpTo(st *stmt, last *found) {
 		st.add(" AND ", r.ref(r.orderColumn()), " <= ", r.state.constant(r.column(r.orderColumn()), strconv.FormatInt(last.place, 10)))
 	case r.id.integers():
 		st.add(" AND ", r.id.order(), " <= ", strconv.FormatInt(last.place, 10))
-	case !r.id.hashable() && r.s.cfg.Dialect == outbox.Postgres: // others may order uuids in another way
+	case !r.id.hashable() && r.s.d.orderedUUIDs: // others may order uuids in another way
 		st.add(" AND ", r.id.order(), " <= CAST(", st.arg(last.raw), " AS uuid)")
 	}
 }

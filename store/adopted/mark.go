@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -75,7 +74,7 @@ func saturate(n int, largest int64) int { return int(min(int64(max(n, 0)), large
 // ASCII.
 func (sh *shape) clean(text string, limit int) string {
 	text = relay.CleanText(text, limit)
-	if sh.s.cfg.Dialect != outbox.Postgres || sh.t.lanes {
+	if !sh.s.d.serverEncoding || sh.t.lanes {
 		return text
 	}
 	return strings.Map(func(r rune) rune {
@@ -101,14 +100,14 @@ func (w *settling) keep(ctx context.Context, rows []*state) error {
 		st := &stmt{d: w.s.d}
 		st.add("INSERT INTO ", w.hold, " (source, id")
 		for _, c := range holdColumns {
-			st.add(", ", w.s.d.quote(c))
+			st.add(", ", w.s.d.Quote(c))
 		}
 		st.add(") VALUES ")
 		for i, r := range rows[:n] {
 			if i > 0 {
 				st.add(", ")
 			}
-			st.add("(", w.s.d.literal(w.s.source))
+			st.add("(", w.s.d.Literal(w.s.source))
 			for _, v := range []any{
 				r.raw, r.guard, r.Topic, r.Key.Key, int(relay.LaneOf(r.Key.Key, r.EventID)), r.place,
 				orNull(string(r.held)), orNull(r.retryAt), r.Attempts, orNull(r.LastError), r.Generation,
@@ -117,7 +116,7 @@ func (w *settling) keep(ctx context.Context, rows []*state) error {
 			}
 			st.add(")")
 		}
-		st.add(w.s.d.upsert(holdKey, holdColumns))
+		st.add(w.s.d.Upsert(holdKey, holdColumns))
 		if _, err := w.tx.ExecContext(ctx, st.String(), st.args...); err != nil {
 			return err
 		}
@@ -138,7 +137,7 @@ func orNull[T comparable](v T) any {
 func (sh *shape) forget(ctx context.Context, q querier, ids []string) error {
 	for len(ids) > 0 {
 		n := min(len(ids), keepRows)
-		st := (&stmt{d: sh.s.d}).add("DELETE FROM ", sh.hold, " WHERE source = ", sh.s.d.literal(sh.s.source), " AND id IN (")
+		st := (&stmt{d: sh.s.d}).add("DELETE FROM ", sh.hold, " WHERE source = ", sh.s.d.Literal(sh.s.source), " AND id IN (")
 		for i, id := range ids[:n] {
 			if i > 0 {
 				st.add(", ")

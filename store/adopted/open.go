@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -85,9 +86,9 @@ func refuse(hint, format string, args ...any) error {
 // the connection's database.
 func qualified(d dialect, schema, name string) string {
 	if schema == "" {
-		return d.quote(name)
+		return d.Quote(name)
 	}
-	return d.quote(schema) + "." + d.quote(name)
+	return d.Quote(schema) + "." + d.Quote(name)
 }
 
 // isUnique is whether there is a unique index on some of the columns.
@@ -150,7 +151,7 @@ func (sh *shape) checkEmptied(ctx context.Context) error {
 	if sh.s.cfg.Mapping.Sent.As != SentDelete || sh.t.inserts == 0 || sh.t.deletes < sh.t.inserts {
 		return nil
 	}
-	rows, err := query(ctx, sh.s.cfg.DB, sh.s.cfg.Names.Expand(sh.s.cfg.Dialect, `SELECT max(epoch) FROM {{lane}}`)+
+	rows, err := sqldialect.Collect(ctx, sh.s.cfg.DB, sh.s.cfg.Names.Expand(sh.s.cfg.Dialect, `SELECT max(epoch) FROM {{lane}}`)+
 		" WHERE NOT EXISTS (SELECT 1 FROM "+sh.name+")", nil, func(scan func(...any) error) (epoch *int64, err error) {
 		err = scan(&epoch)
 		return epoch, err

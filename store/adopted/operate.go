@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -110,7 +110,7 @@ func (o *operated) uuidTexts() (columns []string) {
 	if o.id.texts() && (o.id.anywhere || o.id.key[0].character) {
 		columns = append(columns, o.id.key[0].name)
 	}
-	if name := o.s.cfg.Mapping.EventID; name != "" && (o.column(name).kind == kindText || o.s.cfg.Dialect == outbox.SQLite) {
+	if name := o.s.cfg.Mapping.EventID; name != "" && (o.column(name).kind == kindText || o.s.d.DynamicTypes) {
 		columns = append(columns, name)
 	}
 	return columns
@@ -187,7 +187,7 @@ func (o *operated) selectEvents(state operate.State) *stmt {
 func ended(state operate.State) bool { return state == operate.Delivered || state == operate.Dead }
 
 func (o *operated) events(ctx context.Context, q querier, st *stmt, state operate.State, now time.Time) ([]operate.Event, error) {
-	events, err := query(ctx, q, st.String(), st.args, func(scan func(...any) error) (e operate.Event, err error) {
+	events, err := sqldialect.Collect(ctx, q, st.String(), st.args, func(scan func(...any) error) (e operate.Event, err error) {
 		var f found
 		var event, available, at string
 		var held, note sql.NullString
@@ -235,7 +235,7 @@ func (o *operated) findDead(ctx context.Context, q querier, events []operate.Eve
 		}
 	}
 	text := o.s.cfg.Names.Expand(o.s.cfg.Dialect, "SELECT event_id FROM {{dead}} WHERE "+column+" IN ("+strings.Join(values, ", ")+")")
-	dead, err := query(ctx, q, text, nil, one[string])
+	dead, err := sqldialect.Collect(ctx, q, text, nil, sqldialect.Value[string])
 	slices.Sort(dead)
 	for i := range events {
 		if _, ok := slices.BinarySearch(dead, events[i].Ref.EventID.String()); ok {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -80,13 +79,6 @@ func (o *operated) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, 
 	return done, o.s.wrap("change", err)
 }
 
-func (o *operated) forUpdate() string {
-	if o.s.cfg.Dialect == outbox.SQLite {
-		return ""
-	}
-	return " FOR UPDATE"
-}
-
 func relayRefs(refs []operate.Ref) []relay.Ref {
 	out := make([]relay.Ref, len(refs))
 	for i, r := range refs {
@@ -98,11 +90,11 @@ func relayRefs(refs []operate.Ref) []relay.Ref {
 // release retries or skips failed rows by a settlement, as a relay would make it. It
 // locks our notes of them: the role may have no right to lock their rows.
 func (o *operated) release(ctx context.Context, tx *sql.Tx, a operate.Action, refs []operate.Ref) (done []operate.Ref, err error) {
-	lock := (&stmt{d: o.s.d}).add("SELECT 1 FROM ", o.hold, " WHERE source = ", o.s.d.literal(o.s.source), " AND id IN (NULL")
+	lock := (&stmt{d: o.s.d}).add("SELECT 1 FROM ", o.hold, " WHERE source = ", o.s.d.Literal(o.s.source), " AND id IN (NULL")
 	for _, r := range refs {
 		lock.add(", ", lock.arg(r.Spelled))
 	}
-	if _, err := tx.ExecContext(ctx, lock.add(")", o.forUpdate()).String(), lock.args...); err != nil {
+	if _, err := tx.ExecContext(ctx, lock.add(")", o.s.d.ForUpdate).String(), lock.args...); err != nil {
 		return nil, err
 	}
 	w := &settling{shape: o.shape, tx: tx}
@@ -146,13 +138,13 @@ func errUnchanged() error { return relay.Hint(errSilent, "see the triggers and r
 // and that meet a further condition.
 func (o *operated) lockMarked(ctx context.Context, tx *sql.Tx, state operate.State, also string, refs []operate.Ref) (locked []operate.Event, err error) {
 	size := max(len(refs), 1)
-	if o.s.cfg.Dialect == outbox.MySQL { // for a list it may scan the table, and wait for each open writer
+	if o.s.d.scansLists {
 		size = 1
 	}
 	for some := range slices.Chunk(refs, size) {
 		st := o.selectEvents(state).add(" AND ", also)
 		if st.add(" AND ", o.id.among(st, relayRefs(some))); o.cursor == nil { // else the lock on the progress serves
-			st.add(o.forUpdate())
+			st.add(o.s.d.ForUpdate)
 		}
 		events, err := o.events(ctx, tx, st, state, time.Time{})
 		if err != nil {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -16,7 +15,7 @@ func (o *operated) narrow(st *stmt, s operate.Search) {
 	d, m := o.s.d, o.s.cfg.Mapping
 	for _, c := range [][2]string{{o.topic(), s.ExactTopic()}, {o.key(), s.Key}, {o.value(m.Type), s.Type}} {
 		if c[1] != "" {
-			st.add(" AND ", c[0], " = ", d.literal(c[1]))
+			st.add(" AND ", c[0], " = ", d.Literal(c[1]))
 		}
 	}
 	if s.State == operate.Held {
@@ -57,7 +56,7 @@ func (o *operated) addNamed(st *stmt, f operate.Filter, texts []string) {
 		text := event.String()
 		add(text)
 		for _, form := range []string{text, strings.ReplaceAll(text, "-", "")} {
-			spelled = append(spelled, o.s.d.literal(form), o.s.d.literal(strings.ToUpper(form)))
+			spelled = append(spelled, o.s.d.Literal(form), o.s.d.Literal(strings.ToUpper(form)))
 		}
 	}
 	for _, text := range f.Texts {
@@ -66,7 +65,7 @@ func (o *operated) addNamed(st *stmt, f operate.Filter, texts []string) {
 			add(digits)
 			add(strings.ToUpper(digits))
 		}
-		spelled = append(spelled, o.s.d.literal(text))
+		spelled = append(spelled, o.s.d.Literal(text))
 	}
 	st.add(" AND (", o.id.in(st, ids))
 	if column := o.s.cfg.Mapping.EventID; column != "" && len(spelled) > 0 {
@@ -97,14 +96,12 @@ func (o *operated) sortKey(r *operate.Ref) string {
 	}
 	parts, d := o.id.split(r.Spelled), o.s.d
 	for i, c := range o.id.key {
-		switch dialect := o.s.cfg.Dialect; {
+		switch {
 		case c.kind == kindInt:
 		case isTime(c.kind):
 			parts[i] = d.time(c.kind, parts[i])
-		case c.kind == kindBytes && dialect == outbox.Postgres:
-			parts[i] = "decode('" + parts[i] + "', 'hex')"
-		case c.kind == kindBytes && dialect == outbox.MySQL:
-			parts[i] = "x'" + parts[i] + "'"
+		case c.kind == kindBytes && d.hexBytes != "":
+			parts[i] = d.hexBytes.Of(parts[i])
 		default:
 			parts[i] = d.word(parts[i])
 		}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 )
 
 // The indexes of their table are not ours to know, so the way to its rows is left to the
@@ -51,16 +51,16 @@ func (sh *shape) followIndex(ctx context.Context, tx querier) error {
 // ask runs queries that need no common snapshot. On PostgreSQL they have a transaction
 // all the same: through a pooler a setting can be had in no other way.
 func (s *Store) ask(ctx context.Context, f func(db querier) error) error {
-	if s.cfg.Dialect != outbox.Postgres {
+	if s.d.beginReading() == nil {
 		return f(s.cfg.DB)
 	}
-	return s.transact(ctx, sql.TxOptions{Isolation: s.d.isolation()}, s.d.beginReading(), func(tx *sql.Tx) error { return f(tx) })
+	return s.transact(ctx, sql.TxOptions{Isolation: s.d.WriteIsolation}, s.d.beginReading(), func(tx *sql.Tx) error { return f(tx) })
 }
 
-// lookUp is [query] through ask.
+// lookUp is [sqldialect.Collect] through ask.
 func lookUp[T any](ctx context.Context, s *Store, text string, args []any, read func(scan func(...any) error) (T, error)) (all []T, err error) {
 	err = s.ask(ctx, func(db querier) error {
-		all, err = query(ctx, db, text, args, read)
+		all, err = sqldialect.Collect(ctx, db, text, args, read)
 		return err
 	})
 	return all, err

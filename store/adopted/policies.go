@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/pgpolicy"
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -24,7 +23,7 @@ func (s *Store) errRestricted(t *table) error {
 // checkPolicies repeats Open's check of row-level security. Until it has passed again,
 // recheckPolicies fails too.
 func (s *Store) checkPolicies(ctx context.Context) error {
-	if s.cfg.Dialect != outbox.Postgres {
+	if !s.d.rowSecurity {
 		return nil
 	}
 	t, err := s.d.describe(ctx, s.cfg.DB, s.cfg.Schema, s.cfg.Table)

@@ -4,8 +4,6 @@ import (
 	"math"
 	"strconv"
 	"time"
-
-	"github.com/postrider/postrider/outbox"
 )
 
 // transactionID is PostgreSQL's type for the id of the transaction that wrote a row.
@@ -33,7 +31,7 @@ func newPosition(sh *shape) position {
 	case c.name == "" && sh.id.integers():
 		p.column = sh.id.key[0]
 	case c.name == "", c.kind == kindInt, isTime(c.kind), c.typ == transactionID:
-	case sh.s.cfg.Dialect == outbox.SQLite:
+	case sh.s.d.DynamicTypes:
 		p.computed = true
 	default:
 		p.column = column{}
@@ -45,7 +43,7 @@ func (p position) none() bool { return p.column.name == "" }
 
 // key is what orders positions and what an index has.
 func (p position) key() string {
-	name := "t." + p.d.quote(p.column.name)
+	name := "t." + p.d.Quote(p.column.name)
 	switch {
 	case p.none():
 		return "(0 + 0)" // a bare number in an ORDER BY would name a column
@@ -59,9 +57,9 @@ func (p position) key() string {
 func (p position) value() string {
 	switch {
 	case isTime(p.column.kind) || p.column.typ == transactionID:
-		return p.d.integer(p.d.micros(p.key(), p.column.kind))
+		return p.d.Integer.Of(p.d.micros(p.key(), p.column.kind))
 	case p.column.kind == kindInt: // SQLite keeps fractions there too
-		return p.d.integer(p.key())
+		return p.d.Integer.Of(p.key())
 	}
 	return p.key()
 }

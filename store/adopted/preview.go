@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -40,21 +41,21 @@ func Check(ctx context.Context, c Config) (Preview, error) {
 		return Preview{}, err
 	}
 	c.Mapping = c.Mapping.withDefaults()
-	if c.Dialect == outbox.Postgres {
-		d = beforeMigration{}
+	if d.jsonPathFunction {
+		d.tableSQL = beforeMigration{d.tableSQL}
 	}
 	s := &Store{cfg: c, d: d, source: c.source()}
 	p, err := s.check(ctx)
 	return p, s.wrap("check", err)
 }
 
-// beforeMigration is PostgreSQL without Postrider's function for JSON paths. It takes
+// beforeMigration is a database without Postrider's function for JSON paths. It takes
 // every path into a text for present.
-type beforeMigration struct{ postgres }
+type beforeMigration struct{ tableSQL }
 
 func (d beforeMigration) path(expr string, c column, steps []string, names outbox.Names) string {
 	if c.typ == "jsonb" {
-		return d.postgres.path(expr, c, steps, names)
+		return d.tableSQL.path(expr, c, steps, names)
 	}
 	return "'?'"
 }
@@ -139,7 +140,7 @@ const previewRows = 1_000_000
 func (sh *shape) countUpTo(ctx context.Context, condition string) (n int64, complete bool, err error) {
 	bounded, cancel := context.WithTimeout(ctx, longestCount)
 	defer cancel()
-	counts, err := lookUp(bounded, sh.s, fmt.Sprintf("SELECT count(*) FROM (SELECT 1 FROM %s t WHERE %s LIMIT %d) o", sh.name, condition, previewRows), nil, one[int64])
+	counts, err := lookUp(bounded, sh.s, fmt.Sprintf("SELECT count(*) FROM (SELECT 1 FROM %s t WHERE %s LIMIT %d) o", sh.name, condition, previewRows), nil, sqldialect.Value[int64])
 	switch {
 	case err == nil:
 		return counts[0], counts[0] < previewRows, nil

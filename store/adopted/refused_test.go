@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -223,7 +224,7 @@ func TestSettle_ErrorsThatTheDatabaseCannotSpell(t *testing.T) {
 	t.Cleanup(func() { db.Close() })
 	url := testenv.As(t, admin, role)
 	d := (&database{
-		DB: db, dialect: outbox.Postgres, url: url, quote: postgres{}.quote, schemas: new(atomic.Int64), role: role,
+		DB: db, dialect: outbox.Postgres, url: url, quote: sqldialect.Postgres.Quote, schemas: new(atomic.Int64), role: role,
 		connect: func(t testing.TB) *sql.DB { return openPostgres(t, url, speak) },
 	}).schema(t)
 	d.create(t, "events", plain, "SELECT, UPDATE")

@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -89,11 +88,7 @@ func (sh *shape) replayHeld(topic, key string) string {
 	if sh.s.replays == nil {
 		return "(1 = 0)"
 	}
-	held := "o.held IS NOT NULL AND o.key = "
-	if sh.s.cfg.Dialect == outbox.MySQL { // as its index has it
-		held = "o.state = 2 AND o.held_key = "
-	}
-	return sh.s.cfg.Names.Expand(sh.s.cfg.Dialect, "EXISTS (SELECT 1 FROM {{outbox}} o WHERE o.topic = ") + topic + " AND " + held + key + ")"
+	return sh.s.cfg.Names.Expand(sh.s.cfg.Dialect, "EXISTS (SELECT 1 FROM {{outbox}} o WHERE o.topic = ") + topic + " AND " + sh.s.d.heldKey.Of(key) + ")"
 }
 
 // readKeys answers for a key with its held replays, and when there are none with the rows

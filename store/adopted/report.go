@@ -98,7 +98,7 @@ func (sh *shape) countScan(ctx context.Context, way scan, now time.Time, report 
 
 func (sh *shape) countHeld(ctx context.Context, report *relay.Report) error {
 	text := "SELECT topic, held, count(*), count(DISTINCT name) FROM (SELECT h.topic, h.held, h.key AS name FROM " + sh.hold + " h WHERE h.source = " +
-		sh.s.d.literal(sh.s.source) + " AND h.held IS NOT NULL AND " + sh.alive() + " LIMIT " + strconv.Itoa(reportRows) + ") o GROUP BY topic, held"
+		sh.s.d.Literal(sh.s.source) + " AND h.held IS NOT NULL AND " + sh.alive() + " LIMIT " + strconv.Itoa(reportRows) + ") o GROUP BY topic, held"
 	type group struct {
 		topic, held string
 		rows, keys  int64

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -88,7 +88,7 @@ func (sh *shape) checkPrune(ctx context.Context) error {
 	switch {
 	case how == "":
 		return nil
-	case !isTime(c.kind) && (how == PrunePartitions || c.kind != kindInt && sh.s.cfg.Dialect != outbox.SQLite):
+	case !isTime(c.kind) && (how == PrunePartitions || c.kind != kindInt && !sh.s.d.DynamicTypes):
 		return refuse("map a column of a type for times, or leave sent.prune out", "column %q does not tell the database how old a row is", c.name)
 	case how == PrunePartitions:
 		return sh.checkPartitioned(ctx)
@@ -111,7 +111,7 @@ func (sh *shape) deleteExpired(ctx context.Context, cut time.Time) (kept relay.K
 	err = sh.s.write(ctx, func(tx *sql.Tx) error {
 		st := sh.selectExpired(cut)
 		st.add(" AND ", sh.id.among(st, old))
-		locked, err := sh.named(ctx, tx, st.add(d.claim()))
+		locked, err := sh.named(ctx, tx, st.add(d.SkipLocked))
 		if err != nil || len(locked) == 0 {
 			return err
 		}
@@ -151,7 +151,7 @@ func (sh *shape) selectExpired(cut time.Time) *stmt {
 
 // named reads ids and times of creation.
 func (sh *shape) named(ctx context.Context, q querier, st *stmt) ([]relay.Ref, error) {
-	return query(ctx, q, st.String(), st.args, func(scan func(...any) error) (relay.Ref, error) {
+	return sqldialect.Collect(ctx, q, st.String(), st.args, func(scan func(...any) error) (relay.Ref, error) {
 		var raw, created string
 		err := scan(&raw, &created)
 		id, _ := sh.id.parse(raw)
@@ -184,10 +184,7 @@ func (sh *shape) isDead() string {
 		return sh.id.order() + " IN (SELECT d.id" + dead
 	}
 	digits := func(text string) string {
-		if sh.s.cfg.Dialect == outbox.MySQL { // where bytes have no case
-			text = "CAST(" + text + " AS CHAR(255))"
-		}
-		return "lower(replace(" + text + ", '-', ''))"
+		return "lower(replace(" + sh.s.d.caseFoldable.Of(text) + ", '-', ''))"
 	}
 	among := " IN (SELECT " + digits(sh.s.d.text("d.event_id", kindText)) + dead
 	if event := sh.s.cfg.Mapping.EventID; event != "" {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -110,7 +111,7 @@ func (sh *shape) partitions(ctx context.Context) (all []partition, err error) {
 		if _, err := tx.ExecContext(ctx, "SET LOCAL timezone = 'UTC'; SET LOCAL datestyle = 'ISO'"); err != nil {
 			return err
 		}
-		all, err = query(ctx, tx, queryPartitions, []any{sh.name}, func(scan func(...any) error) (p partition, err error) {
+		all, err = sqldialect.Collect(ctx, tx, queryPartitions, []any{sh.name}, func(scan func(...any) error) (p partition, err error) {
 			err = scan(&p.oid, &p.name, &p.rows, &p.ends)
 			return p, err
 		})
@@ -194,10 +195,10 @@ func (sh *shape) expired(ctx context.Context, p partition, now time.Time) (bool,
 }
 
 func (sh *shape) drop(ctx context.Context, p partition) (obstacle, error) {
-	literal := sh.s.d.literal
+	literal := sh.s.d.Literal
 	check := fmt.Sprintf(blockCheck, p.oid, literal(p.name), literal(sh.name), p.name, sh.state.undelivered())
 	_, err := sh.s.cfg.DB.ExecContext(ctx, fmt.Sprintf(scriptDrop, sh.name, p.name, literal(check)))
-	switch sqlState(err) {
+	switch sqldialect.SQLState(err) {
 	case "55P03", "57014", "40P01": // lock_timeout, statement_timeout, deadlock
 		return obstacle{"the table is busy", "it is tried again; if this lasts, look for long transactions, and see that unsent rows have an index"}, nil
 	case "P0001":

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -52,7 +53,7 @@ func (sh *shape) rowColumns(note string, whole bool) string {
 // noteOf is the note of a held row h.
 func (sh *shape) noteOf() string {
 	d := sh.s.d
-	return d.join([]string{d.text("h.attempts", kindInt), "' '", d.text("h.generation", kindInt), "' '", "coalesce(h.last_error, '')"})
+	return d.Concat([]string{d.text("h.attempts", kindInt), "' '", d.text("h.generation", kindInt), "' '", "coalesce(h.last_error, '')"})
 }
 
 func (f *found) readNote(note string) {
@@ -216,7 +217,7 @@ func (sh *shape) loadNext(ctx context.Context, q querier, rows []found, bytes in
 	st := &stmt{d: sh.s.d}
 	payload, kind, _ := sh.payload()
 	st.add("SELECT ", sh.id.raw(), ", ", sh.guard(), ", ", sh.s.d.bytes(payload, kind), " FROM ", sh.name, " t WHERE ", sh.id.in(st, ids))
-	_, err = query(ctx, q, st.String(), st.args, func(scan func(...any) error) (struct{}, error) {
+	_, err = sqldialect.Collect(ctx, q, st.String(), st.args, func(scan func(...any) error) (struct{}, error) {
 		var raw, guard string
 		var payload []byte
 		if err := scan(&raw, &guard, &payload); err != nil {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -133,8 +133,8 @@ func (w *settling) sendAll(ctx context.Context, rows []*state, how marking) (map
 		_, err := w.tx.ExecContext(ctx, st.String(), st.args...)
 		// A deferred trigger would act when nobody looks any more. Not before the mark:
 		// the table's other triggers may rely on what is deferred.
-		if err == nil && w.s.cfg.Dialect == outbox.Postgres {
-			_, err = w.tx.ExecContext(ctx, "SET CONSTRAINTS ALL IMMEDIATE")
+		if err == nil && w.s.d.checkDeferred != "" {
+			_, err = w.tx.ExecContext(ctx, w.s.d.checkDeferred)
 		}
 		return err
 	}
@@ -185,7 +185,7 @@ func (w *settling) unmarked(ctx context.Context, rows []*state, refused map[*sta
 	st := &stmt{d: w.s.d}
 	st.add("SELECT ", w.id.raw(), ", ", w.guard(), " FROM ", w.name, " t WHERE ", w.unsent(), " AND ", w.exactly(rows).among(st, refsOf(rows)))
 	left := map[relay.RowID]string{}
-	_, err := query(ctx, w.tx, st.String(), st.args, func(scan func(...any) error) (struct{}, error) {
+	_, err := sqldialect.Collect(ctx, w.tx, st.String(), st.args, func(scan func(...any) error) (struct{}, error) {
 		var raw, guard string
 		err := scan(&raw, &guard)
 		id, _ := w.id.parse(raw)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -73,13 +73,13 @@ type state struct {
 // rows, a snapshot has the same effect: the server refuses to delete a row that was changed
 // since, and the settlement begins again.
 func (w *settling) commit(ctx context.Context) (err error) {
-	options := sql.TxOptions{Isolation: w.s.d.isolation()}
+	options := sql.TxOptions{Isolation: w.s.d.WriteIsolation}
 	if w.t.unlockable && w.cursor == nil {
-		options.Isolation = w.s.d.snapshot()
+		options.Isolation = w.s.d.SnapshotIsolation
 	}
 	for range 3 {
 		err = w.s.transact(ctx, options, w.s.d.begin(), func(tx *sql.Tx) error { return w.run(ctx, tx) })
-		if sqlState(err) != "40001" { // serialization_failure
+		if sqldialect.SQLState(err) != "40001" { // serialization_failure
 			break
 		}
 	}
@@ -145,7 +145,7 @@ func (w *settling) read(ctx context.Context, refs []relay.Ref) error {
 
 // readWhole reads rows with their payloads, and keeps them as they are until the commit.
 func (w *settling) readWhole(ctx context.Context, refs []relay.Ref) error {
-	lock := w.s.d.lock()
+	lock := w.s.d.ForChange
 	if len(refs) == 0 || w.locked || w.cursor != nil || w.t.unlockable {
 		lock = ""
 	}
@@ -155,7 +155,7 @@ func (w *settling) readWhole(ctx context.Context, refs []relay.Ref) error {
 			return err
 		}
 	}
-	if w.s.cfg.Dialect != outbox.Postgres {
+	if !w.s.d.locksLists {
 		lock = ""
 	}
 	return w.readRows(ctx, refs, true, lock)
@@ -171,12 +171,12 @@ func (w *settling) readRows(ctx context.Context, refs []relay.Ref, whole bool, l
 	d, st := w.s.d, &stmt{d: w.s.d}
 	st.add("SELECT ", w.rowColumns(w.noteOf(), whole), ", ", d.now(), ", h.id IS NOT NULL, coalesce(h.held, ''), coalesce(h.retry_at, 0)",
 		" FROM (SELECT * FROM ", w.name, " t WHERE ", w.id.among(st, refs), " AND ", w.filtered(), lock, ") t LEFT JOIN ", w.hold,
-		" h ON h.source = ", d.literal(w.s.source), " AND h.id = ", w.id.raw(), " AND h.guard = ", w.guard())
+		" h ON h.source = ", d.Literal(w.s.source), " AND h.id = ", w.id.raw(), " AND h.guard = ", w.guard())
 	if w.rows == nil {
 		w.rows = make(map[relay.RowID][]*state, len(refs))
 	}
 	var now string
-	_, err := query(ctx, w.tx, st.String(), st.args, func(scan func(...any) error) (struct{}, error) {
+	_, err := sqldialect.Collect(ctx, w.tx, st.String(), st.args, func(scan func(...any) error) (struct{}, error) {
 		var r state
 		var held relay.Held
 		var retryAt int64

@@ -4,8 +4,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-
-	"github.com/postrider/postrider/outbox"
 )
 
 // shape is the mapping as SQL, made once their table is known. In every statement
@@ -30,7 +28,7 @@ type shape struct {
 func (sh *shape) column(name string) column { return sh.t.columns[name] }
 
 func (sh *shape) ref(name string) string {
-	ref := "t." + sh.s.d.quote(name)
+	ref := "t." + sh.s.d.Quote(name)
 	if c := sh.column(name); c.kind == kindLarge && c.character {
 		return largeObjectOf(ref)
 	}
@@ -61,7 +59,7 @@ func (sh *shape) value(text string) string {
 	}
 	parts := make([]string, len(v))
 	for i, p := range v {
-		parts[i] = sh.s.d.literal(p.text)
+		parts[i] = sh.s.d.Literal(p.text)
 		if p.path != nil {
 			parts[i] = "coalesce(" + sh.path(p) + ", '')"
 		} else if p.column != "" {
@@ -71,7 +69,7 @@ func (sh *shape) value(text string) string {
 	if len(parts) == 1 {
 		return parts[0]
 	}
-	return sh.s.d.join(parts)
+	return sh.s.d.Concat(parts)
 }
 
 // path is the text at a JSON path, NULL if there is none.
@@ -176,10 +174,10 @@ func (sh *shape) valid() []string {
 		conditions = append(conditions, sh.path(v[0])+" IS NOT NULL")
 	}
 	if topic := sh.topic(); !isConstant(sh.s.cfg.Mapping.Topic) {
-		conditions = append(conditions, sh.s.d.length(topic)+" BETWEEN 1 AND 255")
+		conditions = append(conditions, sh.s.d.Length.Of(topic)+" BETWEEN 1 AND 255")
 	}
 	if key := sh.key(); !isConstant(sh.s.cfg.Mapping.Key) && !sh.short(sh.s.cfg.Mapping.Key) {
-		conditions = append(conditions, sh.s.d.length(key)+" <= 1024")
+		conditions = append(conditions, sh.s.d.Length.Of(key)+" <= 1024")
 	}
 	return conditions
 }
@@ -199,7 +197,7 @@ func (sh *shape) readable() (conditions []string) {
 func (sh *shape) short(text string) bool {
 	v, _ := parseValue(text)
 	return len(v) == 1 && v[0].column != "" && v[0].path == nil && slices.Contains([]kind{kindInt, kindUUID, kindBool, kindTime}, sh.column(v[0].column).kind) &&
-		sh.s.cfg.Dialect != outbox.SQLite
+		!sh.s.d.DynamicTypes
 }
 
 func isConstant(text string) bool {
@@ -225,7 +223,7 @@ func (sh *shape) guardColumn() string {
 
 // held is the look-up of a row among the held ones, by its primary key.
 func (sh *shape) held(what string) string {
-	return "(SELECT " + what + " FROM " + sh.hold + " h WHERE h.source = " + sh.s.d.literal(sh.s.source) +
+	return "(SELECT " + what + " FROM " + sh.hold + " h WHERE h.source = " + sh.s.d.Literal(sh.s.source) +
 		" AND h.id = " + sh.id.raw() + " AND h.guard = " + sh.guard() + ")"
 }
 
@@ -237,7 +235,7 @@ func (sh *shape) alive() string {
 
 // joinAlive joins the held rows h with the unsent rows t that they name.
 func (sh *shape) joinAlive() string {
-	if sh.s.cfg.Dialect == outbox.Postgres {
+	if sh.s.d.lateral {
 		return " CROSS JOIN LATERAL (SELECT *" + sh.fromNamed() + ") t"
 	}
 	return " JOIN (SELECT * FROM " + sh.name + " t WHERE " + sh.filtered() + ") t ON " + sh.match()
@@ -250,7 +248,7 @@ func (sh *shape) joinAlive() string {
 // coalesce hides the partial one, and OFFSET keeps the look-up from becoming a join.
 func (sh *shape) fromNamed() string {
 	from := " FROM " + sh.name + " t WHERE " + sh.match()
-	if sh.id.indexed() && sh.s.cfg.Dialect == outbox.Postgres {
+	if sh.id.indexed() && sh.s.d.lateral {
 		return from + " AND coalesce(" + sh.filtered() + ", false) OFFSET 0"
 	}
 	return from + " AND " + sh.filtered()
@@ -263,7 +261,7 @@ func (sh *shape) match() string {
 
 // holding is whether h closes its key.
 func (sh *shape) holding() string {
-	return "h.source = " + sh.s.d.literal(sh.s.source) + " AND h.held IS NOT NULL AND h.held <> 'sent'"
+	return "h.source = " + sh.s.d.Literal(sh.s.source) + " AND h.held IS NOT NULL AND h.held <> 'sent'"
 }
 
 // orderColumn is the column that orders rows before their ids do, or "".

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"math"
 	"time"
-
-	"github.com/postrider/postrider/outbox"
 )
 
 // exampleRows bounds the search for a time that the team's programs have written.
@@ -27,7 +25,7 @@ func (sh *shape) findExamples(ctx context.Context) error {
 		}
 		// A shorter value is a placeholder.
 		example, err := first[string](ctx, sh.s.cfg.DB, fmt.Sprintf("SELECT v FROM (SELECT %s AS v FROM %s t LIMIT %d) o WHERE %s >= 10 LIMIT 1",
-			sh.text(name), sh.name, exampleRows, sh.s.d.length("v")))
+			sh.text(name), sh.name, exampleRows, sh.s.d.Length.Of("v")))
 		if err != nil {
 			return err
 		}
@@ -48,7 +46,7 @@ func (sh *shape) stamp(t time.Time, c column) any {
 	if c.kind == kindInt && c.max == math.MaxInt32 {
 		return t.Unix() // nothing finer fits
 	}
-	if s.cfg.Dialect == outbox.SQLite && c.kind == kindText && !c.character && isInteger(example) {
+	if s.d.DynamicTypes && c.kind == kindText && !c.character && isInteger(example) {
 		return likeTime(t, example, kindInt) // some libraries keep numbers in a DATETIME
 	}
 	return likeTime(t, example, c.kind)

@@ -3,23 +3,20 @@ package adopted
 import (
 	"slices"
 	"strings"
-
-	"github.com/postrider/postrider/outbox"
 )
 
 // states renders the conditions that tell what state a row t is in, by the table's own
 // columns. Values stand in the statement as constants: only then can the planner use a
 // partial index such as WHERE status = 'PENDING'.
 type states struct {
-	d       dialect
-	dialect outbox.Dialect
-	as      SentAs
-	mark    column // the time or the flag
-	status  column
-	values  Status
+	d      dialect
+	as     SentAs
+	mark   column // the time or the flag
+	status column
+	values Status
 }
 
-func (s states) ref(c column) string { return "t." + s.d.quote(c.name) }
+func (s states) ref(c column) string { return "t." + s.d.Quote(c.name) }
 
 // unmarked is whether the time or the flag of a row says that it is unsent.
 func (s states) unmarked() string {
@@ -99,7 +96,7 @@ func (s states) unknown() string {
 // Only SQLite lets a text into a flag, and a time be empty.
 func (s states) unreadable() string {
 	switch name := s.ref(s.mark); {
-	case s.dialect != outbox.SQLite || s.mark.name == "":
+	case !s.d.DynamicTypes || s.mark.name == "":
 		return ""
 	case s.as == SentTime:
 		return name + " = ''"
@@ -156,7 +153,7 @@ func (s states) has(values ...string) string {
 
 // constant renders a value of a column. PostgreSQL gives a quoted constant the column's type.
 func (s states) constant(c column, value string) string {
-	if c.character || c.enum || s.dialect == outbox.Postgres && c.kind != kindInt {
+	if c.character || c.enum || s.d.typedConstants && c.kind != kindInt {
 		return s.d.word(value)
 	}
 	if number := numberOf(value); number != "" {

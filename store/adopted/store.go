@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -103,38 +104,11 @@ func (s *Store) SetPaused(ctx context.Context, c relay.Control) error {
 }
 
 // querier is a pool or a transaction.
-type querier interface {
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
-}
-
-// query collects what a query returns.
-func query[T any](ctx context.Context, q querier, text string, args []any, read func(scan func(...any) error) (T, error)) ([]T, error) {
-	rows, err := q.QueryContext(ctx, text, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close() //nolint:errcheck // Err tells
-	var all []T
-	for rows.Next() {
-		one, err := read(rows.Scan)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, one)
-	}
-	return all, rows.Err()
-}
-
-// one reads a row of one column.
-func one[T any](scan func(...any) error) (value T, err error) {
-	err = scan(&value)
-	return value, err
-}
+type querier = sqldialect.Querier
 
 // first returns the first value of a query of one column, or nil if it has none or NULL.
 func first[T any](ctx context.Context, q querier, text string, args ...any) (*T, error) {
-	values, err := query(ctx, q, text, args, one[*T])
+	values, err := sqldialect.Collect(ctx, q, text, args, sqldialect.Value[*T])
 	if err != nil || len(values) == 0 {
 		return nil, err
 	}
@@ -143,7 +117,7 @@ func first[T any](ctx context.Context, q querier, text string, args ...any) (*T,
 
 // clock reads the database's.
 func (s *Store) clock(ctx context.Context, q querier) (time.Time, error) {
-	now, err := query(ctx, q, "SELECT "+s.d.now(), nil, one[string])
+	now, err := sqldialect.Collect(ctx, q, "SELECT "+s.d.now(), nil, sqldialect.Value[string])
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -152,12 +126,12 @@ func (s *Store) clock(ctx context.Context, q querier) (time.Time, error) {
 
 // write runs f in a transaction.
 func (s *Store) write(ctx context.Context, f func(tx *sql.Tx) error) error {
-	return s.transact(ctx, sql.TxOptions{Isolation: s.d.isolation()}, s.d.begin(), f)
+	return s.transact(ctx, sql.TxOptions{Isolation: s.d.WriteIsolation}, s.d.begin(), f)
 }
 
 // read runs f in one snapshot.
 func (s *Store) read(ctx context.Context, f func(tx *sql.Tx) error) error {
-	return s.transact(ctx, sql.TxOptions{Isolation: s.d.snapshot(), ReadOnly: true}, s.d.beginReading(), f)
+	return s.transact(ctx, sql.TxOptions{Isolation: s.d.SnapshotIsolation, ReadOnly: true}, s.d.beginReading(), f)
 }
 
 func (s *Store) transact(ctx context.Context, options sql.TxOptions, begin []string, f func(tx *sql.Tx) error) error {

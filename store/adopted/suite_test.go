@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/mysqltext"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -231,7 +231,7 @@ func rowsOf(t testing.TB, s storetest.SQL, v suiteTable, where string) (out []st
 		t.payload, coalesce(CAST(t.headers AS text), 'null'), coalesce(h.held, ''), coalesce(h.retry_at, 0), coalesce(h.attempts, 0), coalesce(h.last_error, '')
 		FROM {{outbox}} t LEFT JOIN {{hold}} h ON h.id = ` + cmp.Or(v.rawID, "CAST(t.id AS text)") + ` WHERE ` + where + ` ORDER BY t.id`
 	if s.Dialect == outbox.MySQL {
-		text, _ = mysqltext.Query(strings.ReplaceAll(text, "AS text", "AS char"), nil)
+		text, _ = sqldialect.MySQL.Bind(strings.ReplaceAll(text, "AS text", "AS char"), nil)
 	}
 	rows, err := s.DB.QueryContext(t.Context(), s.Names.Expand(s.Dialect, text))
 	if err != nil {

@@ -3,8 +3,6 @@ package adopted
 import (
 	"slices"
 	"time"
-
-	"github.com/postrider/postrider/outbox"
 )
 
 // update builds a statement that writes the relay's marks into rows of their table.
@@ -29,7 +27,7 @@ func (u *update) set(name string, value func(column) string) {
 	if u.written = append(u.written, name); len(u.written) > 1 {
 		u.st.add(", ")
 	}
-	u.st.add(u.sh.s.d.quote(name), " = ", value(u.sh.column(name)))
+	u.st.add(u.sh.s.d.Quote(name), " = ", value(u.sh.column(name)))
 }
 
 func (u *update) setTime(name string, at time.Time) {
@@ -84,7 +82,7 @@ func (u *update) undo(values map[string]string) {
 func (u *update) where(condition string) *stmt {
 	u.setTime(u.m.UpdatedAt, u.now)
 	// MySQL sets a timestamp anew by itself, and what is held is known by that time.
-	if c := u.sh.column(u.m.CreatedAt); u.sh.s.cfg.Dialect == outbox.MySQL && isTime(c.kind) {
+	if c := u.sh.column(u.m.CreatedAt); u.sh.s.d.autoTimestamps && isTime(c.kind) {
 		u.set(c.name, func(c column) string { return u.sh.ref(c.name) })
 	}
 	return u.st.add(" WHERE ", condition)

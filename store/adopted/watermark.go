@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -56,7 +57,7 @@ type progress struct {
 func (c *cursor) load(ctx context.Context, tx *sql.Tx) (*progress, error) {
 	p, d := &progress{cursor: c, tx: tx}, c.sh.s.d
 	read := func() (bool, error) {
-		rows, err := query(ctx, tx, "SELECT closed, watermark, proven, seen, seen_at, writers, "+d.now()+" FROM "+c.progress+" WHERE source = "+c.source+d.lock(), nil,
+		rows, err := sqldialect.Collect(ctx, tx, "SELECT closed, watermark, proven, seen, seen_at, writers, "+d.now()+" FROM "+c.progress+" WHERE source = "+c.source+d.ForChange, nil,
 			func(scan func(...any) error) (now string, err error) {
 				err = scan(&p.closed, &p.watermark, &p.proven, &p.seen, &p.seenAt, &p.writers, &now)
 				p.now = parseTime(now)
@@ -69,7 +70,7 @@ func (c *cursor) load(ctx context.Context, tx *sql.Tx) (*progress, error) {
 	}
 	// A second relay waits here for the first, and then reads what that one has recorded.
 	insert := fmt.Sprintf("INSERT INTO %s (source, ordering, closed, watermark, proven, seen, seen_at, writers) VALUES (%s, %s, 0, 0, 0, 0, -1, '')%s",
-		c.progress, c.source, d.literal(c.ordering()), d.upsert([]string{"source"}, []string{"ordering"}))
+		c.progress, c.source, d.Literal(c.ordering()), d.Upsert([]string{"source"}, []string{"ordering"}))
 	if _, err := tx.ExecContext(ctx, insert); err != nil {
 		return nil, err
 	}
@@ -236,12 +237,12 @@ func (p *progress) restarted(ctx context.Context) (bool, error) {
 // dropOrphans removes unsent entries up to closed whose rows the application has deleted.
 func (p *progress) dropOrphans(ctx context.Context) error {
 	d := p.sh.s.d
-	orphans, err := query(ctx, p.tx, fmt.Sprintf("SELECT k.id, k.guard FROM %s k WHERE k.source = %s AND k.sent_at IS NULL AND k.place <= %d"+
+	orphans, err := sqldialect.Collect(ctx, p.tx, fmt.Sprintf("SELECT k.id, k.guard FROM %s k WHERE k.source = %s AND k.sent_at IS NULL AND k.place <= %d"+
 		" AND (SELECT 1 FROM %s t WHERE %s AND k.guard = %s LIMIT 1) IS NULL LIMIT %d",
 		p.tracked, p.source, p.closed, p.sh.name, p.sh.id.is("k.id"), p.sh.guard(), keepRows), nil, func(scan func(...any) error) (string, error) {
 		var id, guard string
 		err := scan(&id, &guard)
-		return "id = " + d.literal(id) + " AND guard = " + d.literal(guard), err
+		return "id = " + d.Literal(id) + " AND guard = " + d.Literal(guard), err
 	})
 	if err == nil && len(orphans) > 0 {
 		_, err = p.tx.ExecContext(ctx, "DELETE"+p.entries("(%s)", strings.Join(orphans, " OR ")))

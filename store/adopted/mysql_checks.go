@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/internal/mysqlurl"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -15,7 +16,7 @@ func (s *Store) checkIsolation(ctx context.Context) error {
 	if s.cfg.Dialect != outbox.MySQL {
 		return nil
 	}
-	values, err := query(ctx, s.cfg.DB, mysqlurl.QuerySettings, nil, func(scan func(...any) error) (value string, err error) {
+	values, err := sqldialect.Collect(ctx, s.cfg.DB, mysqlurl.QuerySettings, nil, func(scan func(...any) error) (value string, err error) {
 		err = scan(new(string), &value)
 		return value, err
 	})
@@ -34,7 +35,7 @@ func (s *Store) engineFindings(ctx context.Context) ([]relay.Finding, error) {
 	if s.cfg.Dialect != outbox.MySQL {
 		return nil, nil
 	}
-	return query(ctx, s.cfg.DB, queryEngine, []any{s.cfg.Schema, s.cfg.Table}, func(scan func(...any) error) (relay.Finding, error) {
+	return sqldialect.Collect(ctx, s.cfg.DB, queryEngine, []any{s.cfg.Schema, s.cfg.Table}, func(scan func(...any) error) (relay.Finding, error) {
 		var engine string
 		err := scan(&engine)
 		return relay.Finding{
