@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -23,7 +23,7 @@ const (
 // share the tables in "public" and relay each other's events. After one success, checkSchema no
 // longer uses the pool. A refusal is marked with [relay.Misconfigured].
 func (s *Service[T]) checkSchema(ctx context.Context) error {
-	if s.cfg.Names.Schema != "" || s.db.Dialect() != outbox.Postgres || s.schemaChecked.Load() {
+	if s.cfg.Names.Schema != "" || !sqldialect.For(s.db.Dialect()).SearchPath || s.schemaChecked.Load() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, schemaTimeout)

@@ -83,39 +83,44 @@ func (c Config) open() (*sql.DB, dialect, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("sql inbox: %w", err)
 	}
-	var kind outbox.Dialect
-	switch scheme, _, _ := strings.Cut(url, ":"); scheme {
-	case "sql+postgres", "sql+postgresql":
-		kind = outbox.Postgres
-	case "sql+mysql":
-		kind = outbox.MySQL
-	case "sql+sqlite":
-		kind = outbox.SQLite
-	default:
+	scheme, _, _ := strings.Cut(url, ":")
+	kind, known := databases[scheme]
+	if !known {
 		return nil, nil, errURL
 	}
 	if err := c.validate(kind); err != nil {
 		return nil, nil, err
 	}
-	switch kind {
-	case outbox.SQLite:
-		return c.openSQLite(url)
-	case outbox.MySQL:
-		return c.openMySQL(url)
-	default:
-		return c.openPostgres(url)
-	}
+	return kind.open(c, url)
+}
+
+// database is a kind of database that can hold the inbox.
+type database struct {
+	dialect outbox.Dialect
+	open    func(c Config, url string) (*sql.DB, dialect, error)
+	// forbidden are the characters that Config.Apply must not contain.
+	forbidden string
+	// local says that the database is a file, which has no TLS.
+	local bool
+}
+
+// databases are the supported databases by their URL schemes.
+var databases = map[string]database{
+	"sql+postgres":   {dialect: outbox.Postgres, open: Config.openPostgres},
+	"sql+postgresql": {dialect: outbox.Postgres, open: Config.openPostgres},
+	"sql+mysql":      {dialect: outbox.MySQL, open: Config.openMySQL, forbidden: "`?"},
+	"sql+sqlite":     {dialect: outbox.SQLite, open: Config.openSQLite, local: true},
 }
 
 var errURL = errors.New("sql inbox: url: not of the form sql+postgres://[user:password@]host[:port]/database, sql+mysql://… or sql+sqlite:FILE")
 
-func (c Config) validate(kind outbox.Dialect) error {
+func (c Config) validate(kind database) error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("sql inbox: "+format, args...)) }
-	if err := c.names().Validate(kind); err != nil {
+	if err := c.names().Validate(kind.dialect); err != nil {
 		bad("%w", err)
 	}
-	if !storable(c.Apply) || kind == outbox.MySQL && strings.ContainsAny(c.Apply, "`?") {
+	if !storable(c.Apply) || strings.ContainsAny(c.Apply, kind.forbidden) {
 		bad("apply: not a name")
 	}
 	if c.RecordOnly && c.Apply != defaultApply {
@@ -130,7 +135,7 @@ func (c Config) validate(kind outbox.Dialect) error {
 	if err := endpoint.TLS(c.TLS).Check(); err != nil {
 		bad("%w", err)
 	}
-	if kind == outbox.SQLite && c.TLS != (TLS{}) {
+	if kind.local && c.TLS != (TLS{}) {
 		bad("tls: a file has no connection to protect")
 	}
 	return errors.Join(errs...)
@@ -170,6 +175,3 @@ func standardURL(text string) (string, error) {
 	}
 	return p.URL, nil
 }
-
-// quote makes a name an identifier of PostgreSQL and SQLite alike.
-func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }

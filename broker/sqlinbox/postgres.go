@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -63,9 +64,9 @@ func (c Config) openPostgres(url string) (*sql.DB, dialect, error) {
 	expand := func(text string) string { return c.names().Expand(outbox.Postgres, text) }
 	p := &postgres{
 		consumer: c.Consumer,
-		query:    expand(fmt.Sprintf(applyPostgres, quote(c.Apply))),
+		query:    expand(fmt.Sprintf(applyPostgres, sqldialect.Postgres.Quote(c.Apply))),
 		inbox:    expand("{{inbox}}"),
-		function: expand("{{schema}}." + quote(c.Apply) + "(text,text,text,bytea,jsonb,text)"),
+		function: expand("{{schema}}." + sqldialect.Postgres.Quote(c.Apply) + "(text,text,text,bytea,jsonb,text)"),
 	}
 	if c.RecordOnly {
 		p.recordOnly, p.query = true, expand(recordPostgres)

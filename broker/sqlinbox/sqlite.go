@@ -15,6 +15,7 @@ import (
 	"modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/internal/sqlitefile"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
@@ -74,7 +75,7 @@ func (c Config) openSQLite(text string) (*sql.DB, dialect, error) {
 	db.SetMaxOpenConns(1)
 	return db, &sqliteFile{
 		consumer: c.Consumer, recordOnly: c.RecordOnly, inbox: box, table: c.Inbox, applies: c.Apply, path: name,
-		insert: c.names().Expand(outbox.SQLite, "INSERT INTO {{schema}}."+quote(c.Apply)+
+		insert: c.names().Expand(outbox.SQLite, "INSERT INTO {{schema}}."+sqldialect.SQLite.Quote(c.Apply)+
 			" (topic, key, type, payload, headers, identity) VALUES (?, ?, ?, ?, ?, ?)"),
 	}, nil
 }

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -99,6 +100,9 @@ type check struct {
 	ofTables bool
 }
 
+// serverChecks are the checks that are specific to each database.
+var serverChecks = map[outbox.Dialect][]check{outbox.Postgres: postgresChecks, outbox.MySQL: mysqlChecks, outbox.SQLite: sqliteChecks}
+
 // checkTime bounds one check: a locked table must not hide who has locked it.
 const checkTime = 30 * time.Second
 
@@ -106,8 +110,13 @@ const checkTime = 30 * time.Second
 func Examine(ctx context.Context, d Database) Checkup {
 	d.Names = d.Names.WithDefaults(d.Dialect)
 	e := &exam{Database: d, opened: d.InUse, Checkup: Checkup{Checked: []string{}, Findings: []Finding{}}}
-	ofServer := map[outbox.Dialect][]check{outbox.Postgres: postgresChecks, outbox.MySQL: mysqlChecks, outbox.SQLite: sqliteChecks}
-	for _, c := range slices.Concat(storeChecks, ofServer[d.Dialect]) {
+	ofServer, err := sqldialect.Pick(serverChecks, d.Dialect)
+	if err != nil {
+		e.check = "setup"
+		e.unusable(err)
+		return e.Checkup
+	}
+	for _, c := range slices.Concat(storeChecks, ofServer) {
 		if d.InUse && c.name == "setup" { // its relay has logged that
 			continue
 		}
@@ -156,16 +165,11 @@ func (e *exam) table() string {
 
 // each runs a query, and calls row whenever it has scanned one into the variables.
 func (e *exam) each(ctx context.Context, query string, args, into []any, row func()) error {
-	rows, err := e.DB.QueryContext(ctx, query, args...)
-	if err != nil {
-		return err
-	}
-	defer rows.Close() //nolint:errcheck // Err says what went wrong
-	for rows.Next() {
-		if err := rows.Scan(into...); err != nil {
-			return err
+	return sqldialect.Each(ctx, e.DB, query, args, func(scan sqldialect.Scan) error {
+		err := scan(into...)
+		if err == nil {
+			row()
 		}
-		row()
-	}
-	return rows.Err()
+		return err
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -59,8 +60,7 @@ func (e *exam) postgresExposure(ctx context.Context) error {
 	tokens := map[string]string{} // by the name in the catalog
 	var names []string
 	for _, token := range ownRelations {
-		quoted := e.Names.Expand(outbox.Postgres, "{{name:"+token+"}}")
-		name := strings.ReplaceAll(quoted[1:len(quoted)-1], `""`, `"`)
+		name := sqldialect.BareName(e.Names, token)
 		tokens[name], names = token, append(names, name)
 	}
 	var found []exposed

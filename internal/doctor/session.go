@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -50,19 +51,13 @@ func (e *exam) blame(s Session, hint, does string) {
 // that the server has cut somewhere. So only its head is shown: keywords, names and
 // punctuation, up to the first character that could begin a value or a comment. Double
 // quotes enclose a name in PostgreSQL, and a text in MySQL.
-var (
-	postgresHead = regexp.MustCompile(`^(?:[A-Za-z_]\w*|"\w+"|[\s,.*()=;])*`)
-	mysqlHead    = regexp.MustCompile(`^(?:[A-Za-z_]\w*|\x60\w+\x60|[\s,.*()=;])*`)
-)
+const statementHead sqldialect.Template = `^(?:[A-Za-z_]\w*|{}|[\s,.*()=;])*`
 
 // outlineBytes bounds what is shown of a statement.
 const outlineBytes = 200
 
 func outline(d outbox.Dialect, query string) string {
-	pattern := postgresHead
-	if d == outbox.MySQL {
-		pattern = mysqlHead
-	}
+	pattern := regexp.MustCompile(statementHead.Of(sqldialect.For(d).Quote(`\w+`)))
 	head := pattern.FindString(query[:min(len(query), outlineBytes)])
 	words := strings.Fields(head)
 	if len(head) < len(query) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider"
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -51,7 +52,7 @@ func (d database) CurrentSchema(ctx context.Context) (schema string, err error) 
 }
 
 func (d database) MaxConns() int {
-	if d.dialect == outbox.SQLite {
+	if sqldialect.For(d.dialect).SingleWriter {
 		return 1 // a file has one writer at a time, whatever the size of the pool
 	}
 	return d.db.Stats().MaxOpenConnections

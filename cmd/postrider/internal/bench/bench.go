@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -123,12 +124,12 @@ func waitFor(ctx context.Context, every time.Duration, done func() (bool, error)
 
 // Empty removes the events of earlier runs, and of one that failed.
 func (e *Env) Empty(ctx context.Context) error {
+	s, err := sqldialect.Pick(dialects, e.Dialect)
+	if err != nil {
+		return err
+	}
 	for _, table := range []string{"outbox", "delivered", "dead"} {
-		statement := "TRUNCATE {{" + table + "}}"
-		if e.Dialect == outbox.SQLite {
-			statement = "DELETE FROM {{" + table + "}}"
-		}
-		if err := e.exec(ctx, statement); err != nil {
+		if err := e.exec(ctx, s.empty.Of("{{"+table+"}}")); err != nil {
 			return fmt.Errorf("empty the tables %s*: %w", e.Names.Prefix, err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
@@ -107,31 +108,21 @@ func (d Drain) send(ctx context.Context, e *Env, broker relay.Broker, events []r
 
 // fill writes the backlog in transactions of 10,000 events.
 func (d Drain) fill(ctx context.Context, e *Env) error {
-	if e.Dialect == outbox.MySQL {
-		return d.write(ctx, e)
+	s, err := sqldialect.Pick(dialects, e.Dialect)
+	if err == nil && s.fill == "" {
+		err = d.write(ctx, e)
 	}
 	const each = 10000
-	for from := 0; from < d.Events; from += each {
-		to := min(from+each, d.Events)
-		query := `INSERT INTO {{outbox}} (topic, key, type, payload)
-			SELECT '` + Topic + `', 'key-' || (n % $1::bigint), 'bench', convert_to(repeat('x', $2::int), 'UTF8')
-			FROM generate_series($3::bigint, $4::bigint) n`
-		if e.Dialect == outbox.SQLite {
-			query = `WITH RECURSIVE s(n) AS (SELECT $3 UNION ALL SELECT n + 1 FROM s WHERE n < $4)
-				INSERT INTO {{outbox}} (topic, key, type, payload)
-				SELECT '` + Topic + `', 'key-' || (n % $1), 'bench', CAST(substr(hex(zeroblob($2)), 1, $2) AS BLOB) FROM s`
-		}
-		if err := e.exec(ctx, query, d.Keys, d.Payload, from, to-1); err != nil {
-			return err
-		}
+	for from := 0; err == nil && s.fill != "" && from < d.Events; from += each {
+		err = e.exec(ctx, s.fill, d.Keys, d.Payload, from, min(from+each, d.Events)-1)
 	}
-	if e.Dialect == outbox.Postgres {
-		return e.exec(ctx, "ANALYZE {{outbox}}")
+	if err != nil || s.analyze == "" {
+		return err
 	}
-	return nil
+	return e.exec(ctx, s.analyze)
 }
 
-// write is fill for a server that makes no more than 1,000 numbers by itself.
+// write is fill for a database that has no statement for it.
 func (d Drain) write(ctx context.Context, e *Env) error {
 	w, err := outbox.NewWriter(e.Dialect, outbox.Config{Names: e.Names, MaxPayload: max(d.Payload, 1)})
 	if err != nil {
@@ -154,5 +145,5 @@ func (d Drain) write(ctx context.Context, e *Env) error {
 			return err
 		}
 	}
-	return e.exec(ctx, "ANALYZE TABLE {{outbox}}")
+	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -84,7 +85,7 @@ func (l Latency) write(ctx context.Context, e *Env) (map[string]time.Time, error
 		return nil, err
 	}
 	writers, commits := 1, l.Rate/float64(l.PerCommit)
-	if e.Dialect != outbox.SQLite {
+	if !sqldialect.For(e.Dialect).SingleWriter {
 		writers = int(min(max(commits/writerRate, 1), mostWriters))
 		defer e.sizePool(writers)()
 	}

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 )
 
 // Write is what a relay costs the writers.
@@ -89,17 +89,14 @@ func (e *Env) plain(verb string) string {
 }
 
 func (w Write) plainTable(ctx context.Context, e *Env) error {
-	columns := " (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, topic text, key text, type text, payload bytea)"
-	switch e.Dialect {
-	case outbox.MySQL:
-		columns = " (id BIGINT AUTO_INCREMENT PRIMARY KEY, topic TEXT, `key` TEXT, type TEXT, payload LONGBLOB)"
-	case outbox.SQLite:
-		columns = " (id INTEGER PRIMARY KEY AUTOINCREMENT, topic TEXT, key TEXT, type TEXT, payload BLOB)"
+	s, err := sqldialect.Pick(dialects, e.Dialect)
+	if err != nil {
+		return err
 	}
 	if _, err := e.DB.ExecContext(ctx, e.plain("DROP TABLE IF EXISTS ")); err != nil {
 		return err
 	}
-	_, err := e.DB.ExecContext(ctx, e.plain("CREATE TABLE ")+columns)
+	_, err = e.DB.ExecContext(ctx, e.plain("CREATE TABLE ")+s.plainColumns)
 	return err
 }
 
@@ -107,10 +104,7 @@ func (w Write) plainTable(ctx context.Context, e *Env) error {
 func (w Write) commits(ctx context.Context, e *Env, insert string, d time.Duration) (float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, d+time.Minute)
 	defer cancel()
-	statement := insert + " (topic, key, type, payload) VALUES ($1, $2, 'bench', $3)"
-	if e.Dialect == outbox.MySQL {
-		statement = insert + " (topic, `key`, type, payload) VALUES (?, ?, 'bench', ?)"
-	}
+	statement := insert + dialects[e.Dialect].values // plainTable has checked the dialect
 	payload := []byte(strings.Repeat("x", w.Payload))
 	var (
 		wg    sync.WaitGroup

@@ -11,6 +11,8 @@ import (
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 	_ "modernc.org/sqlite"
+
+	"github.com/postrider/postrider/internal/sqldialect"
 )
 
 // teamTable is an application's own outbox, a table named events. Every kind has the columns
@@ -170,21 +172,15 @@ func (s *stage) unsentRows() int {
 // teamTruth reads the committed events of the adopted table that are to be sent.
 func (s *stage) teamTruth() map[string]fact {
 	s.Helper()
-	rows, err := s.team.QueryContext(s.Context(), "SELECT event_id, topic, aggregate, version FROM written WHERE version >= 0")
-	if err != nil {
-		s.Fatal(err)
-	}
-	defer rows.Close()
 	facts := map[string]fact{}
-	for rows.Next() {
+	err := sqldialect.Each(s.Context(), s.team, "SELECT event_id, topic, aggregate, version FROM written WHERE version >= 0", nil, func(scan sqldialect.Scan) error {
 		var id string
 		var f fact
-		if err := rows.Scan(&id, &f.topic, &f.key, &f.version); err != nil {
-			s.Fatal(err)
-		}
+		err := scan(&id, &f.topic, &f.key, &f.version)
 		facts[id] = f
-	}
-	if err := rows.Err(); err != nil {
+		return err
+	})
+	if err != nil {
 		s.Fatal(err)
 	}
 	return facts

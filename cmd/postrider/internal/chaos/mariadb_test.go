@@ -14,6 +14,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/mysql"
@@ -95,21 +96,15 @@ func (silent) Print(...any) {}
 // truth reads the committed events.
 func (m *mariadb) truth(s *stage) map[string]fact {
 	s.Helper()
-	rows, err := m.db.QueryContext(s.Context(), "SELECT event_id, topic, `key`, version, due FROM truth")
-	if err != nil {
-		s.Fatal(err)
-	}
-	defer rows.Close()
 	facts := map[string]fact{}
-	for rows.Next() {
+	err := sqldialect.Each(s.Context(), m.db, "SELECT event_id, topic, `key`, version, due FROM truth", nil, func(scan sqldialect.Scan) error {
 		var id string
 		var f fact
-		if err := rows.Scan(&id, &f.topic, &f.key, &f.version, &f.due); err != nil {
-			s.Fatal(err)
-		}
+		err := scan(&id, &f.topic, &f.key, &f.version, &f.due)
 		facts[id] = f
-	}
-	if err := rows.Err(); err != nil {
+		return err
+	})
+	if err != nil {
 		s.Fatal(err)
 	}
 	return facts

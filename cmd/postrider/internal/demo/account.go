@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/postrider/postrider/internal/sqldialect"
 )
 
 // account compares what was committed with what is in the stream and what the
@@ -15,21 +17,13 @@ func account(ctx context.Context, s *streamServer, c *consumer, log *writeLog) (
 	defer c.db.Close() //nolint:errcheck // read to the end
 	a := Account{Committed: len(log.committed), RolledBack: log.rolledBack}
 	applied := map[string]int{}
-	rows, err := c.db.QueryContext(ctx, `SELECT id FROM applied`)
+	ids, err := sqldialect.Collect(ctx, c.db, `SELECT id FROM applied`, nil, sqldialect.Value[string])
 	if err != nil {
 		return a, fmt.Errorf("count applied events: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // read to the end
-	for rows.Next() {
-		var id string
-		if err := rows.Scan(&id); err != nil {
-			return a, err
-		}
+	for _, id := range ids {
 		applied[id]++
 		a.Applied++
-	}
-	if err := rows.Err(); err != nil {
-		return a, err
 	}
 	for id := range log.committed {
 		if applied[id] == 0 {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
 )
@@ -85,7 +84,7 @@ func (p *proposer) uniqueKey() []string {
 func (p *proposer) timeOf(key []string) int {
 	for i := range key {
 		at, id := p.column(key[i]), p.column(key[len(key)-1-i])
-		if len(key) == 2 && at != nil && id != nil && p.Dialect != outbox.SQLite && at.kind == kindTime && is(kindInt, kindUUID)(id) &&
+		if len(key) == 2 && at != nil && id != nil && !p.loose() && at.kind == kindTime && is(kindInt, kindUUID)(id) &&
 			(id.Sequence || slices.Contains(ids, plain(id.Name))) {
 			return i
 		}

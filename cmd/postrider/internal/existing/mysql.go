@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -37,7 +38,7 @@ func lookMySQL(ctx context.Context, db *sql.DB, schema, name string) (*Table, er
 		return nil, err
 	}
 	rights := ""
-	err = each(ctx, db, mysqlColumns, []any{t.Schema, t.Name}, func(scan func(...any) error) error {
+	err = sqldialect.Each(ctx, db, mysqlColumns, []any{t.Schema, t.Name}, func(scan func(...any) error) error {
 		c := Column{Cache: 1}
 		var collation string
 		if err := scan(&c.Name, &c.Type, &collation, &c.Nullable, &c.Default, &c.Sequence, &c.Generated, &rights); err != nil {
@@ -68,7 +69,7 @@ func lookMySQL(ctx context.Context, db *sql.DB, schema, name string) (*Table, er
 		t.Checks = []string{create}
 	}
 	last := ""
-	return t, each(ctx, db, mysqlIndexes, []any{t.Schema, t.Name}, func(scan func(...any) error) error {
+	return t, sqldialect.Each(ctx, db, mysqlIndexes, []any{t.Schema, t.Name}, func(scan func(...any) error) error {
 		var name, column string
 		var unique, cut bool
 		if err := scan(&name, &unique, &column, &cut); err != nil {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 )
 
 // Neighbour is another table of the same schema.
@@ -26,16 +26,13 @@ var (
 )
 
 func (t *Table) lookAround(ctx context.Context, db *sql.DB) error {
-	columns, references, kindOf := postgresNeighbours, postgresReferences, postgresKind
-	switch t.Dialect {
-	case outbox.MySQL:
-		columns, references, kindOf = mysqlNeighbours, mysqlReferences, func(typ string) kind { return mysqlKind(typ, "") }
-	case outbox.SQLite:
-		columns, references, kindOf = sqliteNeighbours, sqliteReferences, sqliteKind
+	queries, err := sqldialect.Pick(catalogs, t.Dialect)
+	if err != nil {
+		return err
 	}
 	t.Neighbours = nil
 	args := []any{t.Schema, t.Name}
-	err := each(ctx, db, columns, args, func(scan func(...any) error) error {
+	err = sqldialect.Each(ctx, db, queries.neighbours, args, func(scan func(...any) error) error {
 		var table string
 		var c Column
 		if err := scan(&table, &c.Name, &c.Type); err != nil {
@@ -44,7 +41,7 @@ func (t *Table) lookAround(ctx context.Context, db *sql.DB) error {
 		if len(t.Neighbours) == 0 || t.Neighbours[len(t.Neighbours)-1].Name != table {
 			t.Neighbours = append(t.Neighbours, Neighbour{Name: table})
 		}
-		c.kind = kindOf(c.Type)
+		c.kind = queries.kindOf(c.Type)
 		n := &t.Neighbours[len(t.Neighbours)-1]
 		n.Columns = append(n.Columns, c)
 		return nil
@@ -52,7 +49,7 @@ func (t *Table) lookAround(ctx context.Context, db *sql.DB) error {
 	if err != nil {
 		return err
 	}
-	return each(ctx, db, references, args, func(scan func(...any) error) error {
+	return sqldialect.Each(ctx, db, queries.references, args, func(scan func(...any) error) error {
 		var child, parent string
 		if err := scan(&child, &parent); err != nil {
 			return err

@@ -3,7 +3,7 @@ package existing
 import (
 	"slices"
 
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 )
 
 // The words from which a column's role is read.
@@ -99,7 +99,7 @@ func (t *Table) role(c *Column) role {
 }
 
 // loose says that a column's type does not say what it holds.
-func (t *Table) loose() bool { return t.Dialect == outbox.SQLite }
+func (t *Table) loose() bool { return sqldialect.For(t.Dialect).DynamicTypes }
 
 // isTime reports whether a column holds times. Numbers do if the name or the sample says so.
 func (t *Table) isTime(c *Column) bool {

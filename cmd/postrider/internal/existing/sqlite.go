@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/postrider/postrider/internal/sqldialect"
 )
 
 // The queries for a table's neighbours. ?1 schema, ?2 name.
@@ -33,7 +35,7 @@ func lookSQLite(ctx context.Context, db *sql.DB, schema, name string) (*Table, e
 	t.Database = strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
 	t.Checks = []string{create}
 	var primary []string
-	err = each(ctx, db, `SELECT name, type, "notnull", coalesce(dflt_value, ''), pk, hidden > 1 FROM pragma_table_xinfo(?) WHERE hidden <> 1 ORDER BY cid`, []any{t.Name}, func(scan func(...any) error) error {
+	err = sqldialect.Each(ctx, db, `SELECT name, type, "notnull", coalesce(dflt_value, ''), pk, hidden > 1 FROM pragma_table_xinfo(?) WHERE hidden <> 1 ORDER BY cid`, []any{t.Name}, func(scan func(...any) error) error {
 		c := Column{Cache: 1}
 		var required bool
 		var key int
@@ -73,7 +75,7 @@ var partial = regexp.MustCompile(`(?is)\)\s*WHERE\s+(.+)$`)
 
 func (t *Table) sqliteIndexes(ctx context.Context, db *sql.DB) error {
 	last := ""
-	return each(ctx, db, `SELECT l.name, l."unique", coalesce(s.sql, ''), coalesce(i.name, '')
+	return sqldialect.Each(ctx, db, `SELECT l.name, l."unique", coalesce(s.sql, ''), coalesce(i.name, '')
 		FROM pragma_index_list(?) l JOIN pragma_index_info(l.name) i LEFT JOIN sqlite_schema s ON s.name = l.name
 		ORDER BY l.seq, i.seqno`, []any{t.Name}, func(scan func(...any) error) error {
 		var name, create, column string
@@ -116,24 +118,4 @@ func sqliteKind(typ string) kind {
 		}
 	}
 	return kindOther
-}
-
-// querier is a database or a transaction.
-type querier interface {
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-}
-
-// each calls row for each row of a query.
-func each(ctx context.Context, db querier, query string, args []any, row func(scan func(...any) error) error) error {
-	rows, err := db.QueryContext(ctx, query, args...)
-	if err != nil {
-		return err
-	}
-	defer rows.Close() //nolint:errcheck // Err tells
-	for rows.Next() {
-		if err := row(rows.Scan); err != nil {
-			return err
-		}
-	}
-	return rows.Err()
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -19,13 +20,7 @@ func (t *Table) quoted(name string) string {
 }
 
 // identifier is a name in quotes.
-func (t *Table) identifier(name string) string {
-	quote := `"`
-	if t.Dialect == outbox.MySQL {
-		quote = "`"
-	}
-	return quote + strings.ReplaceAll(name, quote, quote+quote) + quote
-}
+func (t *Table) identifier(name string) string { return sqldialect.For(t.Dialect).Quote(name) }
 
 // qualified names a table of the same schema.
 func (t *Table) qualified(name string) string {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -105,7 +106,7 @@ func keepHeaderNames(r Row, column string) {
 func (s *sampler) query(ctx context.Context, columns []string, query string) (rows []Row, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTime+time.Second)
 	defer cancel()
-	var from querier = s.db
+	var from sqldialect.Querier = s.db
 	verb := "SELECT "
 	switch s.Dialect {
 	case outbox.MySQL:
@@ -121,7 +122,7 @@ func (s *sampler) query(ctx context.Context, columns []string, query string) (ro
 		}
 		from = tx
 	}
-	err = each(ctx, from, verb+query, nil, func(scan func(...any) error) error {
+	err = sqldialect.Each(ctx, from, verb+query, nil, func(scan func(...any) error) error {
 		values, into := make([]sql.NullString, len(columns)), make([]any, len(columns))
 		for i := range values {
 			into[i] = &values[i]

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -70,12 +71,28 @@ const (
 // that of the schema.
 var ErrNotFound = errors.New("no such table")
 
+// catalog reads the catalog of one database.
+type catalog struct {
+	look func(ctx context.Context, db *sql.DB, schema, name string) (*Table, error)
+	// neighbours lists the columns of the other tables, and references the foreign keys to and
+	// from the table. Both take its schema and name.
+	neighbours, references string
+	kindOf                 func(typ string) kind
+}
+
+var catalogs = map[outbox.Dialect]catalog{
+	outbox.Postgres: {lookPostgres, postgresNeighbours, postgresReferences, postgresKind},
+	outbox.MySQL:    {lookMySQL, mysqlNeighbours, mysqlReferences, func(typ string) kind { return mysqlKind(typ, "") }},
+	outbox.SQLite:   {lookSQLite, sqliteNeighbours, sqliteReferences, sqliteKind},
+}
+
 // Look reads the catalog.
 func Look(ctx context.Context, db *sql.DB, dialect outbox.Dialect, schema, name string) (*Table, error) {
-	look := map[outbox.Dialect]func(context.Context, *sql.DB, string, string) (*Table, error){
-		outbox.Postgres: lookPostgres, outbox.MySQL: lookMySQL, outbox.SQLite: lookSQLite,
-	}[dialect]
-	t, err := look(ctx, db, schema, name)
+	c, err := sqldialect.Pick(catalogs, dialect)
+	if err != nil {
+		return nil, err
+	}
+	t, err := c.look(ctx, db, schema, name)
 	if err != nil {
 		return nil, err
 	}

@@ -3,10 +3,12 @@ package tail
 import (
 	"context"
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/store/adopted"
 )
 
@@ -63,34 +65,25 @@ type Own struct{ Marked }
 func (h Own) Tallies(ctx context.Context, since time.Time) (tallies []Tally, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	rows, err := h.Outbox.DB.QueryContext(ctx, h.Outbox.Names.Expand(h.Outbox.Dialect, tallyQuery(h.Outbox.Dialect, since)))
+	run := sqldialect.Runner{DB: h.Outbox.DB, Dialect: h.Outbox.Dialect, Names: h.Outbox.Names}
+	tallies, err = sqldialect.Collect(ctx, run, tallyQuery(sqldialect.For(run.Dialect), since), nil, func(scan sqldialect.Scan) (t Tally, err error) {
+		err = scan(&t.Second, &t.Rows, &t.Checksum)
+		return t, err
+	})
 	if err != nil {
-		return nil, fmt.Errorf("read the history: %w", err)
-	}
-	defer rows.Close() //nolint:errcheck // Err reports it
-	for rows.Next() {
-		var t Tally
-		if err := rows.Scan(&t.Second, &t.Rows, &t.Checksum); err != nil {
-			return nil, fmt.Errorf("read the history: %w", err)
-		}
-		tallies = append(tallies, t)
-	}
-	if err := rows.Err(); err != nil {
 		return nil, fmt.Errorf("read the history: %w", err)
 	}
 	return tallies, nil
 }
 
-func tallyQuery(dialect outbox.Dialect, since time.Time) string {
-	var second, recent string
-	switch stamp := since.UTC().Format("2006-01-02 15:04:05.000000"); dialect {
-	case outbox.Postgres: // the primary key begins with the slot, which is one of eight partitions
-		second = "floor(date_part('epoch', delivered_at))::bigint"
-		recent = "slot IN (0, 1, 2, 3, 4, 5, 6, 7) AND delivered_at >= '" + stamp + "+00'"
-	case outbox.MySQL:
-		second, recent = "TIMESTAMPDIFF(SECOND, '1970-01-01', delivered_at)", "delivered_at >= '"+stamp+"'"
-	default:
-		second, recent = "delivered_at / 1000", fmt.Sprint("delivered_at >= ", since.UnixMilli())
+func tallyQuery(d *sqldialect.Dialect, since time.Time) string {
+	second, recent := d.Seconds.Of("delivered_at"), "delivered_at >= "+d.Time(since)
+	if d.HistorySlots > 0 { // the primary key begins with the slot
+		slots := make([]string, d.HistorySlots)
+		for i := range slots {
+			slots[i] = strconv.Itoa(i)
+		}
+		recent = "slot IN (" + strings.Join(slots, ", ") + ") AND " + recent
 	}
 	// The mask keeps the sum of large ids from overflowing.
 	return "SELECT " + second + ", count(*), sum(id & 2147483647) FROM {{delivered}} WHERE " + recent + " GROUP BY 1 ORDER BY 1"
