@@ -19,7 +19,7 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider/admin"
-	"github.com/postrider/postrider/internal/mysqltext"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -193,7 +193,7 @@ func (w *world) serve(cfg admin.Config) (stop func()) {
 func (w *world) exec(text string) {
 	w.t.Helper()
 	if w.outbox.Dialect == outbox.MySQL {
-		text, _ = mysqltext.Query(text, nil)
+		text, _ = sqldialect.MySQL.Bind(text, nil)
 	}
 	ok(w.owner.ExecContext(w.t.Context(), text))(w)
 }

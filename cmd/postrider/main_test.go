@@ -3,13 +3,14 @@ package main
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/postrider/postrider/internal/leaktest"
-	"github.com/postrider/postrider/internal/mysqltext"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/internal/testenv"
 )
 
@@ -140,7 +141,7 @@ func (d database) exec(t *testing.T, sql string) {
 	defer db.Close()
 	statements := []string{sql}
 	if d.my != nil { // one at a time
-		sql, _ = mysqltext.Query(sql, nil)
+		sql, _ = sqldialect.MySQL.Bind(sql, nil)
 		statements = strings.Split(strings.TrimRight(sql, "; \n"), ";\n")
 	}
 	for _, statement := range statements {

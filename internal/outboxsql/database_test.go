@@ -16,7 +16,7 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib"
 	_ "modernc.org/sqlite"
 
-	"github.com/postrider/postrider/internal/mysqltext"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/internal/testenv"
 	"github.com/postrider/postrider/outbox"
 )
@@ -174,7 +174,7 @@ func (db *database) exec(t *testing.T, query string) {
 // spell fills in the names, and quotes for MySQL what is reserved there.
 func (db *database) spell(query string) string {
 	if db.dialect == outbox.MySQL {
-		query, _ = mysqltext.Query(query, nil)
+		query, _ = sqldialect.MySQL.Bind(query, nil)
 		query = strings.NewReplacer(" AS text)", " AS CHAR)", " AS bigint)", " AS SIGNED)").Replace(query)
 	}
 	return db.names.Expand(db.dialect, query)

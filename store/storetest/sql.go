@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/mysqltext"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -25,7 +25,7 @@ type SQL struct {
 // does.
 func (s SQL) sql(query string, args []any) (string, []any) {
 	if s.Dialect == outbox.MySQL {
-		query, args = mysqltext.Query(query, args)
+		query, args = sqldialect.MySQL.Bind(query, args)
 	}
 	return s.Names.Expand(s.Dialect, query), args
 }
