@@ -1,0 +1,59 @@
+package lint
+
+import (
+	"go/ast"
+	"go/token"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var (
+	// databaseName matches the name of a dialect, and the paths that are named after a database.
+	databaseName = regexp.MustCompile(`(?i)postgres|mysql|sqlite`)
+
+	// mayBranch matches the other paths that may compare a dialect with a constant.
+	mayBranch = regexp.MustCompile(strings.Join([]string{
+		`^outbox/`,          // it cannot import internal/sqldialect
+		`^examples/`,        // they use only the public API
+		`^store/storetest/`, // it checks the stores with SQL of its own
+		// "postrider adopt" words its advice for each database.
+		`^cmd/postrider/internal/existing/`,
+		// These commands print statements for features that only some databases have.
+		`^cmd/postrider/(.*/)?(grants|publication|schemas|schema_patterns)\.go`,
+	}, "|"))
+)
+
+// A branch on a dialect gives every new database the SQL of its last arm. Use a field of
+// sqldialect.Dialect instead, or choose from a table with sqldialect.Pick.
+func TestDialects_BranchesStayInTheFilesOfTheirDatabase(t *testing.T) {
+	for _, p := range packages(t) {
+		for i, f := range p.Files {
+			if path := p.path() + "/" + p.GoFiles[i]; databaseName.MatchString(path) || mayBranch.MatchString(path) {
+				continue
+			}
+			ast.Inspect(f, func(n ast.Node) bool {
+				for _, e := range comparedIn(n) {
+					sel, ok := e.(*ast.SelectorExpr)
+					if ok && (rootName(sel) == "outbox" || rootName(sel) == "sqldialect") && databaseName.MatchString(sel.Sel.Name) {
+						t.Errorf("%s: branch on the dialect %s", at(t, e), sel.Sel.Name)
+					}
+				}
+				return true
+			})
+		}
+	}
+}
+
+// comparedIn returns the operands of an == or !=, or the values of a case.
+func comparedIn(n ast.Node) []ast.Expr {
+	switch n := n.(type) {
+	case *ast.BinaryExpr:
+		if n.Op == token.EQL || n.Op == token.NEQ {
+			return []ast.Expr{n.X, n.Y}
+		}
+	case *ast.CaseClause:
+		return n.List
+	}
+	return nil
+}
