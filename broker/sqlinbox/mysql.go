@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/internal/mysqlurl"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
 )
 
 // The whole delivery of an event is one request, which the server runs up to its
@@ -182,4 +183,41 @@ func (s *mysqlServer) args(m *message) []driver.NamedValue {
 		args[i] = driver.NamedValue{Ordinal: i + 1, Value: value}
 	}
 	return args
+}
+
+// checkMySQL reads settings and the catalog; a table that the user cannot see gives NULL.
+const checkMySQL = `SELECT CAST(@@read_only AS CHAR) NOT IN ('0', 'OFF'), @@innodb_flush_log_at_trx_commit IN (0, 2), @@log_bin AND @@sync_binlog <> 1,
+    (SELECT max(engine) FROM information_schema.tables WHERE table_schema = coalesce(nullif(?, ''), database()) AND table_name = ?)`
+
+func (s *mysqlServer) check(ctx context.Context, db *sql.DB) ([]relay.Finding, error) {
+	var readOnly, early, unsynced bool
+	var engine sql.NullString
+	if err := db.QueryRowContext(ctx, checkMySQL, s.schema, s.table).Scan(&readOnly, &early, &unsynced, &engine); err != nil {
+		return nil, err
+	}
+	var found findings
+	found.add(readOnly, "connect to the primary", "the inbox's server is read-only")
+	found.add(early, "set it to 1", "the inbox's server answers commits before they are on the disk (innodb_flush_log_at_trx_commit): a crash loses accepted events")
+	found.add(unsynced, "set it to 1", "the inbox's server does not sync its binary log at each commit (sync_binlog): a power failure may lose accepted events")
+	found.add(engine.Valid && engine.String != "InnoDB", "ALTER TABLE … ENGINE = InnoDB",
+		"table %s has the engine %s: without a rollback, an event that was refused counts as applied", s.table, engine.String)
+	// The catalog does not show rights that come by a role. Preparing a statement tries
+	// them, and runs nothing.
+	probes := []struct{ query, problem string }{{s.record, "table " + s.table + " cannot be written"}, {fmt.Sprintf(applyMySQL, s.function), "function " + s.function + " cannot be called"}}
+	if s.recordOnly {
+		probes = probes[:1]
+	}
+	for _, p := range probes {
+		statement, err := db.PrepareContext(ctx, p.query)
+		if err == nil {
+			_ = statement.Close()
+			continue
+		}
+		if _, answered := errors.AsType[*mysql.MySQLError](err); !answered {
+			return nil, err
+		}
+		err = s.classify(err)
+		found.add(true, relay.HintOf(err), "%s: %v", p.problem, err)
+	}
+	return found, nil
 }

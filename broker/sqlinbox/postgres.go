@@ -15,6 +15,7 @@ import (
 
 	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
 )
 
 // applyPostgres is the whole delivery of an event. The insert waits for another
@@ -126,4 +127,34 @@ func (p *postgres) apply(ctx context.Context, db *sql.DB, m *message) error {
 		closeIdle(db)
 	}
 	return err
+}
+
+// checkPostgres reads catalogs only; a missing object gives NULL.
+const checkPostgres = `SELECT pg_is_in_recovery() OR current_setting('transaction_read_only') = 'on',
+    current_setting('synchronous_commit') = 'off', current_setting('fsync') = 'off',
+    has_table_privilege(to_regclass($1::text), 'INSERT'),
+    has_function_privilege(to_regprocedure($2::text), 'EXECUTE'),
+    (SELECT provolatile = 'v' FROM pg_catalog.pg_proc WHERE oid = to_regprocedure($2::text)),
+    (SELECT proisstrict FROM pg_catalog.pg_proc WHERE oid = to_regprocedure($2::text))`
+
+func (p *postgres) check(ctx context.Context, db *sql.DB) ([]relay.Finding, error) {
+	var readOnly, early, unsynced bool
+	var inbox, function, volatile, strict sql.NullBool
+	if err := db.QueryRowContext(ctx, checkPostgres, p.inbox, p.function).Scan(&readOnly, &early, &unsynced, &inbox, &function, &volatile, &strict); err != nil {
+		return nil, err
+	}
+	var found findings
+	found.add(readOnly, "connect to the primary", "the inbox's server is read-only")
+	found.add(early, "turn synchronous_commit on for the broker's role", "the inbox's server answers commits before they are on the disk: a crash loses accepted events")
+	found.add(unsynced, "turn fsync on", "the inbox's server has fsync off: a power failure loses accepted events, and may ruin the database")
+	found.add(!inbox.Valid, `run "postrider migrate up" in that database`, "there is no table %s", p.inbox)
+	found.add(inbox.Valid && !inbox.Bool, "grant INSERT on it to the broker's role", "table %s cannot be written", p.inbox)
+	if p.recordOnly {
+		return found, nil
+	}
+	found.add(!function.Valid, "create it, or name another with the option apply", "there is no function %s", p.function)
+	found.add(function.Valid && !function.Bool, "grant EXECUTE on it to the broker's role", "function %s cannot be called", p.function)
+	found.add(volatile.Valid && !volatile.Bool, "declare it VOLATILE, as is the default", "function %s is not volatile: it may be called for repeated events too, and cannot change anything", p.function)
+	found.add(strict.Bool, "declare it CALLED ON NULL INPUT, as is the default", "function %s is STRICT: tombstones, whose payload is NULL, are accepted and it is not called", p.function)
+	return found, nil
 }

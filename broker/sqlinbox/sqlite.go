@@ -167,3 +167,23 @@ func classifySQLite(code int, err error) error {
 // schemaMistake matches the texts of SQLITE_ERROR that every event would get.
 var schemaMistake = regexp.MustCompile(`no such |has no column|cannot modify|\d values were supplied|\d values for \d+ columns|` +
 	`ambiguous column name|foreign key mismatch|wrong number of arguments`)
+
+func (s *sqliteFile) check(ctx context.Context, db *sql.DB) ([]relay.Finding, error) {
+	var found []relay.Finding
+	for name, hint := range map[string]string{
+		s.table:   `run "postrider migrate up" with that database`,
+		s.applies: "create it, or name another with the option apply",
+	} {
+		if name == s.applies && s.recordOnly {
+			continue
+		}
+		var n int
+		if err := db.QueryRowContext(ctx, `SELECT count(*) FROM main.sqlite_schema WHERE name = ? AND type IN ('table', 'view')`, name).Scan(&n); err != nil {
+			return nil, err
+		}
+		if n == 0 {
+			found = append(found, relay.Finding{Problem: fmt.Sprintf("there is no table or view %q", name), Hint: hint})
+		}
+	}
+	return found, nil
+}
