@@ -38,9 +38,7 @@ func TestRun_UnknownTable(t *testing.T) {
 		for _, missing := range []string{"inbox_dead", "inbox"} {
 			w.exec(t, "DROP TABLE "+missing)
 			c, err := consumer.New(w.config(note))
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			err = c.Run(t.Context())
 			if err == nil || !strings.Contains(err.Error(), missing) || !strings.Contains(err.Error(), "migrate up") {
 				t.Errorf("%s without %s: %v", name, missing, err)

@@ -116,9 +116,7 @@ func TestCrash_AMissingTableIsNamedAtTheStart(t *testing.T) {
 	w := newSQLiteWorld(t)
 	w.exec(t, `DROP TABLE inbox_crash`)
 	c, err := consumer.New(w.config(note, oneCrash))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if err := c.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "DELETE ON inbox_crash") {
 		t.Errorf("got %v", err)
 	}

@@ -124,9 +124,7 @@ func testPgx(t *testing.T, handler pgxHandler) {
 	t.Parallel()
 	w := newWorld(t)
 	pool, err := pgxpool.New(t.Context(), w.url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(pool.Close)
 	w.send("k", "1")
 	w.send("k", "1")

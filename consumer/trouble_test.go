@@ -183,9 +183,7 @@ func testOpenRows(t *testing.T, handler pgxHandler) {
 	t.Parallel()
 	w := newWorld(t)
 	pool, err := pgxpool.New(t.Context(), w.url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(pool.Close)
 	w.send("k", "1")
 	c, _ := w.start(t, nil, func(c *consumer.Config) {

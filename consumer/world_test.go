@@ -57,9 +57,7 @@ func newMariaDBWorld(t *testing.T) *world {
 	t.Helper()
 	w := &world{queue: memory.New(0), dialect: outbox.MySQL}
 	u, err := url.Parse(testenv.MariaDB(t).Database(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cfg := mysql.NewConfig()
 	cfg.Net, cfg.Addr, cfg.DBName, cfg.MultiStatements = "tcp", u.Host, strings.TrimPrefix(u.Path, "/"), true
 	cfg.User = u.User.Username()
@@ -77,9 +75,7 @@ func worlds(t *testing.T) map[string]*world {
 func (w *world) open(t *testing.T, driver, url string) {
 	t.Helper()
 	db, err := sql.Open(driver, url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { db.Close() })
 	w.db, w.url = db, url
 }
@@ -87,9 +83,7 @@ func (w *world) open(t *testing.T, driver, url string) {
 func (w *world) migrate(t *testing.T) {
 	t.Helper()
 	var script strings.Builder
-	if err := outbox.Print(&script, outbox.FormatSQL, w.dialect, outbox.Names{}, outbox.MigrationOptions{InboxOnly: true}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, outbox.Print(&script, outbox.FormatSQL, w.dialect, outbox.Names{}, outbox.MigrationOptions{InboxOnly: true}))
 	w.exec(t, script.String()+"\nCREATE TABLE applied (id text NOT NULL)")
 }
 
@@ -103,9 +97,7 @@ func (w *world) exec(t *testing.T, query string) {
 func (w *world) text(t *testing.T, query string) string {
 	t.Helper()
 	var s string
-	if err := w.db.QueryRowContext(t.Context(), query).Scan(&s); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.db.QueryRowContext(t.Context(), query).Scan(&s))
 	return s
 }
 
@@ -148,9 +140,7 @@ func (w *world) config(handle apply, change ...func(*consumer.Config)) consumer.
 func (w *world) start(t *testing.T, handle apply, change ...func(*consumer.Config)) (*consumer.Consumer, func()) {
 	t.Helper()
 	c, err := consumer.New(w.config(handle, change...))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	ended := make(chan error, 1)
 	go func() { ended <- c.Run(ctx) }()
@@ -197,4 +187,12 @@ func (s *syncBuffer) String() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.b.String()
+}
+
+// must ends the test after an error.
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

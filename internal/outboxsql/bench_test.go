@@ -16,21 +16,15 @@ import (
 func BenchmarkWrite(b *testing.B) {
 	url := testenv.Postgres(b).Database(b)
 	var text bytes.Buffer
-	if err := outbox.Print(&text, outbox.FormatSQL, outbox.Postgres, outbox.Names{}, outbox.MigrationOptions{}); err != nil {
-		b.Fatal(err)
-	}
+	must(b, outbox.Print(&text, outbox.FormatSQL, outbox.Postgres, outbox.Names{}, outbox.MigrationOptions{}))
 	conn, err := pgx.Connect(b.Context(), url)
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	defer func() { _ = conn.Close(b.Context()) }()
 	if _, err := conn.Exec(b.Context(), text.String()); err != nil {
 		b.Fatal(err)
 	}
 	w, err := outbox.NewWriter(outbox.Postgres, outbox.Config{})
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	payload := bytes.Repeat([]byte("x"), 300)
 	for _, n := range []int{1, 10, 100, 5_000} {
 		events := make([]outbox.Event, n)
@@ -42,15 +36,9 @@ func BenchmarkWrite(b *testing.B) {
 			b.Helper()
 			for b.Loop() {
 				tx, err := conn.Begin(b.Context())
-				if err != nil {
-					b.Fatal(err)
-				}
-				if err := do(tx); err != nil {
-					b.Fatal(err)
-				}
-				if err := tx.Commit(b.Context()); err != nil {
-					b.Fatal(err)
-				}
+				must(b, err)
+				must(b, do(tx))
+				must(b, tx.Commit(b.Context()))
 			}
 			perEvent(b)
 		}

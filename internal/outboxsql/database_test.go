@@ -112,9 +112,7 @@ func openMySQL(t *testing.T, n outbox.Names) *database {
 func openMySQLServer(t *testing.T, n outbox.Names, server *testenv.MySQLServer, interpolate bool) *database {
 	t.Helper()
 	u, err := url.Parse(server.Database(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cfg := mysql.NewConfig()
 	cfg.Net, cfg.Addr, cfg.User, cfg.DBName = "tcp", u.Host, u.User.Username(), strings.TrimPrefix(u.Path, "/")
 	cfg.Passwd, _ = u.User.Password()
@@ -134,17 +132,13 @@ func openSQLite(t *testing.T, n outbox.Names) *database {
 func (db *database) openSQL(t *testing.T, driver, url string) {
 	t.Helper()
 	pool, err := sql.Open(driver, url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { _ = pool.Close() })
 	db.sql = pool
 	db.begin = func(t *testing.T) *transaction {
 		t.Helper()
 		tx, err := pool.BeginTx(t.Context(), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		t.Cleanup(func() { _ = tx.Rollback() })
 		return &transaction{tx, tx.Commit, tx.Rollback, func(query string) error {
 			_, err := tx.ExecContext(t.Context(), query)
@@ -158,9 +152,7 @@ func (db *database) openSQL(t *testing.T, driver, url string) {
 func (db *database) migrate(t *testing.T, n outbox.Names, o outbox.MigrationOptions) {
 	t.Helper()
 	var text strings.Builder
-	if err := outbox.Print(&text, outbox.FormatSQL, db.dialect, n, o); err != nil {
-		t.Fatal(err)
-	}
+	must(t, outbox.Print(&text, outbox.FormatSQL, db.dialect, n, o))
 	db.exec(t, text.String())
 }
 
@@ -194,9 +186,7 @@ func (db *database) writer(t *testing.T, c outbox.Config) *outbox.Writer {
 	t.Helper()
 	c.Names = db.names
 	w, err := outbox.NewWriter(db.dialect, c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return w
 }
 
@@ -204,12 +194,8 @@ func (db *database) writer(t *testing.T, c outbox.Config) *outbox.Writer {
 func (db *database) write(t *testing.T, c outbox.Config, events ...outbox.Event) {
 	t.Helper()
 	tx := db.begin(t)
-	if err := db.writer(t, c).Write(t.Context(), tx, events...); err != nil {
-		t.Fatal(err)
-	}
-	if err := tx.commit(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, db.writer(t, c).Write(t.Context(), tx, events...))
+	must(t, tx.commit())
 }
 
 // read returns all rows in the order of their ids, as Events. NULL is told from
@@ -226,9 +212,7 @@ func (db *database) read(t *testing.T) []outbox.Event {
 	rows, err := db.sql.QueryContext(t.Context(), db.spell(fmt.Sprintf(
 		`SELECT CAST(event_id AS text), topic, key, coalesce(type, ''), coalesce(schema_version, 0), coalesce(subject_version, 0),
 		        payload, payload IS NULL, content_type, CAST(headers AS text), CAST(%s AS bigint) FROM {{outbox}} ORDER BY id`, available)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer func() { _ = rows.Close() }()
 	var events []outbox.Event
 	for rows.Next() {
@@ -248,32 +232,24 @@ func (db *database) read(t *testing.T) []outbox.Event {
 			t.Fatal(err)
 		}
 		if headers.Valid {
-			if err := json.Unmarshal([]byte(headers.String), &e.Headers); err != nil {
-				t.Fatal(err)
-			}
+			must(t, json.Unmarshal([]byte(headers.String), &e.Headers))
 		}
 		if micros.Valid {
 			e.AvailableAt = time.UnixMicro(micros.Int64).UTC()
 		}
 		events = append(events, e)
 	}
-	if err := rows.Err(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, rows.Err())
 	return events
 }
 
 func connect(t *testing.T, url string, mode pgx.QueryExecMode) *pgx.Conn {
 	t.Helper()
 	config, err := pgx.ParseConfig(url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	config.DefaultQueryExecMode = mode
 	conn, err := pgx.ConnectConfig(t.Context(), config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { _ = conn.Close(context.Background()) })
 	return conn
 }
@@ -281,9 +257,7 @@ func connect(t *testing.T, url string, mode pgx.QueryExecMode) *pgx.Conn {
 func beginPgx(t *testing.T, conn *pgx.Conn) *transaction {
 	t.Helper()
 	tx, err := conn.Begin(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	ctx := context.WithoutCancel(t.Context())
 	t.Cleanup(func() { _ = tx.Rollback(ctx) })
 	return &transaction{
@@ -294,5 +268,13 @@ func beginPgx(t *testing.T, conn *pgx.Conn) *transaction {
 			_, err := tx.Exec(ctx, query)
 			return err
 		},
+	}
+}
+
+// must ends the test after an error.
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -31,15 +31,11 @@ func batch(t *testing.T, db *database, box *inbox.Inbox, list []inbox.Message) (
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if applied != len(fresh) {
 		t.Errorf("%d applied, %d handed over", applied, len(fresh))
 	}
-	if err := tx.commit(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, tx.commit())
 	return fresh
 }
 
@@ -93,9 +89,7 @@ func TestInboxBatch_AnErrorAppliesNothing(t *testing.T) {
 		if err != broken { //nolint:errorlint // it must be the very error, not a wrapped one
 			t.Fatal(err)
 		}
-		if err := tx.rollback(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, tx.rollback())
 		if got := batch(t, db, box, messages("1", "2")); len(got) != 2 {
 			t.Errorf("new: %q", got)
 		}

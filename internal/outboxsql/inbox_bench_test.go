@@ -25,9 +25,7 @@ const benchConsumers = 32
 func BenchmarkInbox(b *testing.B) {
 	ctx, pool := b.Context(), benchAccounts(b)
 	box, err := inbox.New(outbox.Postgres, inbox.Config{})
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	ways := []struct {
 		name  string
 		apply func(m inbox.Message) error
@@ -101,21 +99,15 @@ func benchBook(ctx context.Context, tx pgx.Tx) error {
 func benchAccounts(b *testing.B) *pgxpool.Pool {
 	url := testenv.StartPostgres(b, testenv.PGConfig{Settings: map[string]string{"fsync": "on"}}).Database(b)
 	var text bytes.Buffer
-	if err := outbox.Print(&text, outbox.FormatSQL, outbox.Postgres, outbox.Names{}, outbox.MigrationOptions{}); err != nil {
-		b.Fatal(err)
-	}
+	must(b, outbox.Print(&text, outbox.FormatSQL, outbox.Postgres, outbox.Names{}, outbox.MigrationOptions{}))
 	text.WriteString(`CREATE TABLE account (id int PRIMARY KEY, balance bigint NOT NULL);
 		INSERT INTO account SELECT generate_series(1, 10000), 0;
 		CREATE TABLE booking (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, account int NOT NULL, amount bigint NOT NULL)`)
 	cfg, err := pgxpool.ParseConfig(url)
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	cfg.MaxConns = benchConsumers
 	pool, err := pgxpool.NewWithConfig(b.Context(), cfg)
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	b.Cleanup(pool.Close)
 	if _, err := pool.Exec(b.Context(), text.String()); err != nil {
 		b.Fatal(err)

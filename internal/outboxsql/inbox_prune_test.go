@@ -25,9 +25,7 @@ func TestInboxForget_AForgottenEventIsAppliedAgain(t *testing.T) {
 			if n, err := box.Forget(t.Context(), tx, "c", c.ids...); n != c.want || err != nil {
 				t.Errorf("forgot %d of %q, %v", n, c.ids, err)
 			}
-			if err := tx.commit(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, tx.commit())
 		}
 		if got := batch(t, db, box, messages("1", "2", "3")); fmt.Sprint(got) != "[1 3]" {
 			t.Errorf("applied again: %q", got)
@@ -90,9 +88,7 @@ func TestInboxPrune_BesideAnOpenTransaction(t *testing.T) {
 			t.Fatalf("removed %d, want 3, %v", n, err)
 		}
 		claim("d")
-		if err := tx.commit(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, tx.commit())
 	})
 }
 
@@ -128,9 +124,7 @@ func TestS108_ARetentionShorterThanRedeliveryIsRefused(t *testing.T) {
 func TestInbox_AMissingTableSaysWhatToDo(t *testing.T) {
 	each(t, servers, func(t *testing.T, db *database) {
 		box, err := inbox.New(db.dialect, inbox.Config{Names: outbox.Names{Inbox: "seen"}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		_, err = box.Process(t.Context(), db.begin(t), "c", inbox.Message{ID: "1"}, nil)
 		if err == nil || !strings.Contains(err.Error(), `(hint: run "postrider migrate up" in the consumer's database)`) {
 			t.Errorf("%v", err)

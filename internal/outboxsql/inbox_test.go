@@ -17,9 +17,7 @@ import (
 func newInbox(t *testing.T, db *database) *inbox.Inbox {
 	t.Helper()
 	box, err := inbox.New(db.dialect, inbox.Config{Names: db.names})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return box
 }
 
@@ -33,12 +31,8 @@ func TestInbox_ARepeatIsNotApplied(t *testing.T) {
 			applied, err := box.Process(t.Context(), tx, consumer, inbox.Message{ID: id}, func(context.Context) error {
 				return tx.exec("INSERT INTO balance VALUES (1)")
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := tx.commit(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
+			must(t, tx.commit())
 			return applied
 		}
 		for i, c := range []struct {
@@ -77,17 +71,13 @@ func TestInbox_AnErrorOfTheHandlerLeavesTheEventUnapplied(t *testing.T) {
 		if applied || err != broken { //nolint:errorlint // it must be the very error, not a wrapped one
 			t.Fatalf("%t, %v", applied, err)
 		}
-		if err := tx.rollback(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, tx.rollback())
 		tx = db.begin(t)
 		applied, err = box.Process(t.Context(), tx, "c", inbox.Message{ID: "1"}, func(context.Context) error { return nil })
 		if !applied || err != nil {
 			t.Fatalf("the second delivery: %t, %v", applied, err)
 		}
-		if err := tx.commit(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, tx.commit())
 	})
 }
 
@@ -144,15 +134,11 @@ func TestInbox_ConcurrentDeliveriesTakeTurns(t *testing.T) {
 			if commits {
 				end = first.commit
 			}
-			if err := end(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, end())
 			if got := <-done; got.err != nil || got.applied == commits {
 				t.Fatalf("second delivery: applied %t, %v", got.applied, got.err)
 			}
-			if err := second.commit(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, second.commit())
 		})
 	}
 }
@@ -182,9 +168,7 @@ func TestS29_OnlyTheOutboxIDDrawsFromASequence(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := tx.commit(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, tx.commit())
 	}
 	if n := db.count(t, `SELECT count(*) FROM {{inbox}}`); n != events {
 		t.Errorf("%d inbox rows, want %d", n, events)
@@ -224,11 +208,7 @@ func process(t *testing.T, db *database, box *inbox.Inbox, consumer string, m in
 	t.Helper()
 	tx := db.begin(t)
 	applied, err := box.Process(t.Context(), tx, consumer, m, func(context.Context) error { return nil })
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := tx.commit(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, tx.commit())
 	return applied
 }

@@ -14,9 +14,7 @@ import (
 func versioned(t *testing.T, db *database, v inbox.Versions) *inbox.Inbox {
 	t.Helper()
 	box, err := inbox.New(db.dialect, inbox.Config{Names: db.names, Versions: v})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return box
 }
 
@@ -62,9 +60,7 @@ func TestInboxVersions_OfALongSubject(t *testing.T) {
 				m.ID = fmt.Sprint(len(m.Topic), len(m.Key), m.SubjectVersion)
 				tx := db.begin(t)
 				applied, err := box.Process(t.Context(), tx, "c", m, func(context.Context) error { return nil })
-				if err := tx.commit(); err != nil {
-					t.Fatal(err)
-				}
+				must(t, tx.commit())
 				if _, refused := errors.AsType[*inbox.FieldError](err); !applied && !refused {
 					t.Errorf("event %q: skipped, %v", m.ID, err)
 				}
@@ -82,9 +78,7 @@ func TestInboxVersions_InSequenceAGapWaits(t *testing.T) {
 			_, err := box.Process(t.Context(), tx, "c", inbox.Message{ID: string(rune('0' + version)), Topic: "t", Key: "a", SubjectVersion: version},
 				func(context.Context) error { return nil })
 			if err != nil {
-				if err := tx.rollback(); err != nil {
-					t.Fatal(err)
-				}
+				must(t, tx.rollback())
 				return err
 			}
 			return tx.commit()

@@ -17,19 +17,13 @@ import (
 func half(t *testing.T, db *database, o outbox.MigrationOptions, down bool) []string {
 	t.Helper()
 	dir, err := outbox.Migrations(db.dialect, db.names, o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	names, err := fs.Glob(dir, "*.sql")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var parts []string
 	for _, name := range names {
 		text, err := fs.ReadFile(dir, name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		up, back, _ := strings.Cut(string(text), "-- +goose Down")
 		if down {
 			parts = append([]string{back}, parts...)
@@ -72,15 +66,11 @@ func TestMigrations_DownUndoesUp(t *testing.T) {
 			t.Parallel()
 			db := open(t, outbox.Names{})
 			made := db.objects(t)
-			if err := db.run(t, half(t, db, outbox.MigrationOptions{}, true)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, db.run(t, half(t, db, outbox.MigrationOptions{}, true)))
 			if n := db.objects(t); n != 0 {
 				t.Fatalf("%d objects stay", n)
 			}
-			if err := db.run(t, half(t, db, outbox.MigrationOptions{}, false)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, db.run(t, half(t, db, outbox.MigrationOptions{}, false)))
 			if n := db.objects(t); n != made {
 				t.Fatalf("%d objects, %d the first time", n, made)
 			}
@@ -163,9 +153,7 @@ func TestS50_AMigrationDoesNotQueueWritersBehindALock(t *testing.T) {
 	t.Parallel()
 	db := openStdlib(t, outbox.Names{})
 	reader := beginPgx(t, connect(t, db.url, pgx.QueryExecModeExec))
-	if err := reader.exec(`LOCK TABLE outbox IN ACCESS SHARE MODE`); err != nil {
-		t.Fatal(err)
-	}
+	must(t, reader.exec(`LOCK TABLE outbox IN ACCESS SHARE MODE`))
 	down := half(t, db, outbox.MigrationOptions{}, true)
 	failed := make(chan error, 1)
 	go func() { failed <- db.run(t, down) }()
@@ -173,22 +161,14 @@ func TestS50_AMigrationDoesNotQueueWritersBehindALock(t *testing.T) {
 	writing, cancel := context.WithTimeout(t.Context(), 30*time.Second) // a hang, not a speed
 	defer cancel()
 	tx := beginPgx(t, connect(t, db.url, pgx.QueryExecModeExec))
-	if err := db.writer(t, outbox.Config{}).Write(writing, tx, outbox.Event{Topic: "t"}); err != nil {
-		t.Fatal(err)
-	}
-	if err := tx.commit(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, db.writer(t, outbox.Config{}).Write(writing, tx, outbox.Event{Topic: "t"}))
+	must(t, tx.commit())
 	if err := <-failed; codeOf(err) != "55P03" {
 		t.Fatalf("got %v, want lock_not_available", err)
 	}
-	if err := reader.rollback(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, reader.rollback())
 	// The others were undone before; only the outbox's, the first, is run again.
-	if err := db.run(t, down[len(down)-1:]); err != nil {
-		t.Fatal(err)
-	}
+	must(t, db.run(t, down[len(down)-1:]))
 }
 
 func TestSQL_DefaultsAndChecks(t *testing.T) {
@@ -303,9 +283,7 @@ func TestHealth_CountsPerTopic(t *testing.T) {
 			db.exec(t, `INSERT INTO outbox_dead (id, event_id, generation, topic, key, content_type, created_at, queued_at, attempts, cause_class, cause)
 				VALUES (1, '01890a5d-ac96-774b-bcce-b302099a8057', 0, 'gone', '', '', `+now+`, `+now+`, 1, 'permanent', 'x')`)
 			rows, err := db.sql.QueryContext(t.Context(), `SELECT topic, pending_events, oldest_pending_seconds, held_events, scheduled_events, dead_events FROM outbox_health ORDER BY topic`)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			defer func() { _ = rows.Close() }()
 			type line struct {
 				topic                          string
@@ -315,9 +293,7 @@ func TestHealth_CountsPerTopic(t *testing.T) {
 			for rows.Next() {
 				var l line
 				var age float64
-				if err := rows.Scan(&l.topic, &l.pending, &age, &l.held, &l.scheduled, &l.dead); err != nil {
-					t.Fatal(err)
-				}
+				must(t, rows.Scan(&l.topic, &l.pending, &age, &l.held, &l.scheduled, &l.dead))
 				if l.topic == "a" && (age < 100 || age > 3_000) { // an hour ago is before it was queued
 					t.Errorf("age %g", age)
 				}
@@ -339,9 +315,7 @@ func TestPrint_EveryFormatMakesTheTables(t *testing.T) {
 			t.Parallel()
 			db := &database{dialect: outbox.Postgres, url: testenv.Postgres(t).Database(t)}
 			var text strings.Builder
-			if err := outbox.Print(&text, format, db.dialect, db.names, outbox.MigrationOptions{}); err != nil {
-				t.Fatal(err)
-			}
+			must(t, outbox.Print(&text, format, db.dialect, db.names, outbox.MigrationOptions{}))
 			conn := connect(t, db.url, pgx.QueryExecModeExec)
 			if _, err := conn.Exec(t.Context(), text.String()); err != nil {
 				t.Fatal(err)

@@ -29,24 +29,16 @@ func TestRequireWritten_SeesTheTransactionsOwnRows(t *testing.T) {
 	w := db.writer(t, outbox.Config{})
 	conn := connect(t, db.url, pgx.QueryExecModeCacheStatement)
 	tx, err := conn.Begin(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer func() { _ = tx.Rollback(t.Context()) }()
-	if err := w.Write(t.Context(), outbox.Pgx(tx), outbox.Event{Topic: "t"}, outbox.Event{Topic: "empty", Payload: []byte{}}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.Write(t.Context(), outbox.Pgx(tx), outbox.Event{Topic: "t"}, outbox.Event{Topic: "empty", Payload: []byte{}}))
 	outboxtest.RequireWritten(t, outboxtest.Pgx(tx), outboxtest.Topic("t"), outboxtest.Tombstone())
 	outboxtest.RequireWritten(t, outboxtest.Pgx(tx), outboxtest.Topic("empty"), outboxtest.Bytes([]byte{}))
 	outboxtest.RequireNotWritten(t, db.sql)
 
 	plain, err := db.sql.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer func() { _ = plain.Rollback() }()
-	if err := w.Write(t.Context(), plain, outbox.Event{Topic: "plain"}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.Write(t.Context(), plain, outbox.Event{Topic: "plain"}))
 	outboxtest.RequireWritten(t, plain, outboxtest.Topic("plain"))
 }

@@ -44,12 +44,8 @@ func TestGuarantee9_WriteNeedsINSERTOnly(t *testing.T) {
 	armBell(t, db)
 	w := db.writer(t, outbox.Config{})
 	tx := beginPgx(t, conn)
-	if err := w.Write(t.Context(), tx, outbox.Event{Topic: "one", Payload: []byte("{}")}); err != nil {
-		t.Fatal(err)
-	}
-	if err := w.Write(t.Context(), tx, awkward()...); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.Write(t.Context(), tx, outbox.Event{Topic: "one", Payload: []byte("{}")}))
+	must(t, w.Write(t.Context(), tx, awkward()...))
 	for _, call := range []string{
 		`SELECT public.outbox_write('sql', 'k', 'type', '{"a":1}')`,
 		`SELECT public.outbox_write('sql', NULL, NULL, '{"a": 1}'::jsonb, '{"x":"y"}')`,
@@ -60,9 +56,7 @@ func TestGuarantee9_WriteNeedsINSERTOnly(t *testing.T) {
 			t.Fatalf("%s: %v", call, err)
 		}
 	}
-	if err := tx.commit(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, tx.commit())
 	if n := db.count(t, `SELECT count(*) FROM {{outbox}}`); n != int64(len(awkward())+5) {
 		t.Fatalf("%d rows", n)
 	}
@@ -90,18 +84,14 @@ func TestInbox_NeedsINSERTOnly(t *testing.T) {
 	db := openStdlib(t, outbox.Names{})
 	conn := insertOnly(t, db, "public.inbox")
 	box, err := inbox.New(db.dialect, inbox.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for i := range 2 {
 		tx := beginPgx(t, conn)
 		applied, err := box.Process(t.Context(), tx, "c", inbox.Message{ID: "1"}, func(context.Context) error { return nil })
 		if err != nil || applied != (i == 0) {
 			t.Fatalf("delivery %d: %t, %v", i, applied, err)
 		}
-		if err := tx.commit(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, tx.commit())
 	}
 }
 
@@ -166,15 +156,9 @@ func TestWrite_SessionSettingsChangeNothing(t *testing.T) {
 		}
 		tx := beginPgx(t, conn)
 		event := outbox.Event{Topic: "t", Payload: allBytes(), AvailableAt: at}
-		if err := db.writer(t, outbox.Config{}).Write(t.Context(), tx, event); err != nil {
-			t.Fatal(err)
-		}
-		if err := db.writer(t, outbox.Config{}).Write(t.Context(), tx, event, event); err != nil {
-			t.Fatal(err)
-		}
-		if err := tx.commit(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, db.writer(t, outbox.Config{}).Write(t.Context(), tx, event))
+		must(t, db.writer(t, outbox.Config{}).Write(t.Context(), tx, event, event))
+		must(t, tx.commit())
 	}
 	got := db.read(t)
 	if len(got) != 6 {
@@ -194,16 +178,10 @@ func TestS45_LargeEventsWithAnArmedDoorbell(t *testing.T) {
 	w := db.writer(t, outbox.Config{MaxPayload: 16 << 20})
 	armBell(t, db)
 	tx := beginPgx(t, conn)
-	if err := w.Write(t.Context(), tx, outbox.Event{Topic: "t", Payload: make([]byte, 10<<20)}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.Write(t.Context(), tx, outbox.Event{Topic: "t", Payload: make([]byte, 10<<20)}))
 	armBell(t, db)
-	if err := w.Write(t.Context(), tx, make10k()...); err != nil {
-		t.Fatal(err)
-	}
-	if err := tx.commit(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.Write(t.Context(), tx, make10k()...))
+	must(t, tx.commit())
 	if n := db.count(t, `SELECT count(*) FROM {{outbox}}`); n != 10_001 {
 		t.Fatalf("%d rows", n)
 	}

@@ -183,9 +183,7 @@ func TestS10_RollbackAndSavepointLeaveNothing(t *testing.T) {
 		w := db.writer(t, outbox.Config{})
 		run := func(tx *transaction, query string) {
 			t.Helper()
-			if err := tx.exec(query); err != nil {
-				t.Fatal(err)
-			}
+			must(t, tx.exec(query))
 		}
 		write := func(tx *transaction, topics ...string) {
 			t.Helper()
@@ -193,18 +191,14 @@ func TestS10_RollbackAndSavepointLeaveNothing(t *testing.T) {
 			for _, topic := range topics {
 				events = append(events, outbox.Event{Topic: topic})
 			}
-			if err := w.Write(t.Context(), tx, events...); err != nil {
-				t.Fatal(err)
-			}
+			must(t, w.Write(t.Context(), tx, events...))
 		}
 
 		tx := db.begin(t)
 		run(tx, "INSERT INTO orders VALUES (1)")
 		write(tx, "rolled back")
 		write(tx, "rolled back", "rolled back")
-		if err := tx.rollback(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, tx.rollback())
 
 		tx = db.begin(t)
 		run(tx, "INSERT INTO orders VALUES (2)")
@@ -212,9 +206,7 @@ func TestS10_RollbackAndSavepointLeaveNothing(t *testing.T) {
 		run(tx, "SAVEPOINT s")
 		write(tx, "to the savepoint", "to the savepoint")
 		run(tx, "ROLLBACK TO SAVEPOINT s")
-		if err := tx.commit(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, tx.commit())
 
 		tx = db.begin(t)
 		write(tx, "before a violation")
@@ -239,12 +231,8 @@ func TestWrite_ARefusedEventLeavesTheTransactionUsable(t *testing.T) {
 		if !errors.As(err, &invalid) || invalid.Field != "key" || invalid.Index != 1 {
 			t.Fatalf("got %v", err)
 		}
-		if err := w.Write(t.Context(), tx, outbox.Event{Topic: "after"}); err != nil {
-			t.Fatal(err)
-		}
-		if err := tx.commit(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, w.Write(t.Context(), tx, outbox.Event{Topic: "after"}))
+		must(t, tx.commit())
 		if got := db.read(t); len(got) != 1 || got[0].Topic != "after" {
 			t.Fatalf("got %v", got)
 		}
@@ -257,15 +245,11 @@ func TestWrite_HeadersInAnyCharacterSet(t *testing.T) {
 		event := outbox.Event{Topic: "t", Headers: map[string]string{"x-tenant": "Zoë \"\\ 🔑"}}
 		for _, charset := range []string{"utf8mb4", "utf8mb3", "latin1"} {
 			tx := db.begin(t)
-			if err := tx.exec("SET NAMES " + charset); err != nil {
-				t.Fatal(err)
-			}
+			must(t, tx.exec("SET NAMES " + charset))
 			if err := db.writer(t, outbox.Config{}).Write(t.Context(), tx, event); err != nil {
 				t.Errorf("%s: %v", charset, err)
 			}
-			if err := errors.Join(tx.exec("SET NAMES utf8mb4"), tx.commit()); err != nil {
-				t.Fatal(err)
-			}
+			must(t, errors.Join(tx.exec("SET NAMES utf8mb4"), tx.commit()))
 		}
 		for _, got := range db.read(t) {
 			if got.Headers["x-tenant"] != event.Headers["x-tenant"] {

@@ -83,9 +83,7 @@ func TestS22_QueriesAreNotCompiled(t *testing.T) {
 
 	st := fetchStatement(t, d.open(t, c), relay.FetchQuery{})
 	var plan string
-	if err := d.QueryRowContext(t.Context(), fmt.Sprint("EXPLAIN (FORMAT JSON) ", st, " LIMIT ", fewRows+1), st.args...).Scan(&plan); err != nil {
-		t.Fatal(err)
-	}
+	must(t, d.QueryRowContext(t.Context(), fmt.Sprint("EXPLAIN (FORMAT JSON) ", st, " LIMIT ", fewRows+1), st.args...).Scan(&plan))
 	const cheap = `SELECT (($1::text::json -> 0 -> 'Plan' ->> 'Total Cost')::float * 10 < current_setting('jit_above_cost')::float)::int`
 	if d.count(t, cheap, plan) == 0 {
 		t.Errorf("the look for a few rows is near to being compiled: %s", plan)

@@ -64,18 +64,12 @@ func TestS22_ABurstOfHeldRowsIsNotComparedEachWithEach(t *testing.T) {
 
 		check := func(what string, err error) {
 			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			for _, q := range seen.queries {
 				var text []byte
 				var plans []struct{ Plan planNode }
-				if err := d.QueryRowContext(t.Context(), "EXPLAIN (ANALYZE, TIMING OFF, FORMAT JSON) "+q.SQL, q.Args...).Scan(&text); err != nil {
-					t.Fatal(err)
-				}
-				if err := json.Unmarshal(text, &plans); err != nil {
-					t.Fatal(err)
-				}
+				must(t, d.QueryRowContext(t.Context(), "EXPLAIN (ANALYZE, TIMING OFF, FORMAT JSON) "+q.SQL, q.Args...).Scan(&text))
+				must(t, json.Unmarshal(text, &plans))
 				if rows := plans[0].Plan.most(); rows > 10*burst {
 					t.Errorf("index on %s: %s handles %.0f rows: %.60s", index, what, rows, q.SQL)
 				}

@@ -30,9 +30,7 @@ func TestS22_RowsOfACompositeKeyAreFoundWithoutAJoin(t *testing.T) {
 				err = scan(&line)
 				return line, err
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			return lines
 		}
 		if found := ask(st.String()); len(found) != 50 {

@@ -101,9 +101,7 @@ func TestSettle_AChangeThatCommitsDuringTheSettlementIsSent(t *testing.T) {
 			s := d.open(t, Config{Table: "events", Mapping: m})
 			rows := fetch(t, s, relay.FetchQuery{}).Rows
 			tx, err := d.BeginTx(t.Context(), nil)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			defer tx.Rollback()
 			if _, err := tx.ExecContext(t.Context(), "UPDATE "+d.table("events")+" SET payload = 'second'"); err != nil {
 				t.Fatal(err)
@@ -116,9 +114,7 @@ func TestSettle_AChangeThatCommitsDuringTheSettlementIsSent(t *testing.T) {
 			for d.count(t, waiting) == 0 && len(settled) == 0 {
 				runtime.Gosched()
 			}
-			if err := tx.Commit(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, tx.Commit())
 			if err := <-settled; err != nil && sqldialect.SQLState(err) != "55P03" { // a slow machine outlasts the wait for the lock
 				t.Fatal(err)
 			}

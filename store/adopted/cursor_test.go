@@ -24,9 +24,7 @@ func housekeep(t *testing.T, d *database, s *Store) (findings []relay.Finding) {
 		d.exec(t, "UPDATE "+d.table("postrider_progress")+" SET seen_at = seen_at - "+fmt.Sprint(drawLag.Microseconds()))
 		for more := true; more; {
 			kept, err := s.Keep(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			findings, more = append(findings, kept.Findings...), kept.More
 		}
 	}
@@ -171,9 +169,7 @@ func TestCursor_OrderedByTransaction(t *testing.T) {
 	d.create(t, "events", `CREATE TABLE %s (n bigserial, tx xid8 NOT NULL DEFAULT pg_current_xact_id(), payload text, PRIMARY KEY (tx, n))`, "SELECT")
 	d.fill(t, "payload", "'a'", "'b'")
 	after, err := first[string](t.Context(), d.DB, "SELECT tx || '/' || n FROM "+d.table("events")+" WHERE payload = 'a'")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	s := d.open(t, Config{Table: "events", Mapping: Mapping{
 		IDOf: []string{"tx", "n"}, OrderBy: "tx", Topic: "=t", Payload: "payload", Sent: Sent{As: SentCursor}, Start: Start{After: *after},
 	}})

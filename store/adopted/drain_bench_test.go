@@ -92,18 +92,14 @@ func (t drainTable) drain(b *testing.B, d *database, rows int) {
 	r, err := relay.New(relay.Config{
 		Databases: []relay.Database{{Name: "shop", Store: store}}, Brokers: map[string]relay.Broker{"default": broker}, Routes: []relay.Route{{}},
 	})
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	b.StartTimer()
 	report, err := r.Drain(b.Context())
 	b.StopTimer()
 	if err != nil || report.Delivered != int64(rows) || broker.events.Load() != int64(rows) || len(report.Left) > 0 {
 		b.Fatalf("of %d rows, %d were published: %+v, %v", rows, broker.events.Load(), report, err)
 	}
-	if err := store.Close(); err != nil {
-		b.Fatal(err)
-	}
+	must(b, store.Close())
 	d.exec(b, "DROP SCHEMA "+d.names.Schema+" CASCADE") // its vacuum must not slow the next table down
 }
 

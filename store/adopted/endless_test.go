@@ -141,9 +141,7 @@ func TestOpen_ATableThatCompetingClaimsEmptiedIsServedAgain(t *testing.T) {
 		Routes:         []relay.Route{{}},
 		PublishTimeout: patience, Lease: 2 * patience,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	sh := d.open(t, c).shape.Load()
 	if report, err := r.Drain(t.Context()); err != nil || report.Delivered != 3 {
 		t.Fatalf("%+v, %v", report, err)

@@ -68,9 +68,7 @@ func postgresOn(t testing.TB, pg *testenv.PG) *database {
 func openPostgres(t testing.TB, url string, change ...func(*pgx.ConnConfig)) *sql.DB {
 	t.Helper()
 	cfg, err := pgx.ParseConfig(url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cfg.DefaultQueryExecMode = pgx.QueryExecModeExec
 	for _, f := range change {
 		f(cfg)
@@ -102,17 +100,11 @@ func mysqlOn(t testing.TB, server *testenv.MySQLServer) *database {
 	url := server.URL(user, name)
 	connect := func(t testing.TB, url string, scripts bool) *sql.DB {
 		cfg, err := mystore.ParseURL(url)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		cfg.InterpolateParams, cfg.MultiStatements = true, scripts
-		if err := (mysqlurl.Session{UTC: true, Migrates: scripts}).Apply(cfg); err != nil {
-			t.Fatal(err)
-		}
+		must(t, (mysqlurl.Session{UTC: true, Migrates: scripts}).Apply(cfg))
 		connector, err := mysqlurl.NewConnector(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return sql.OpenDB(connector)
 	}
 	d := &database{
@@ -131,9 +123,7 @@ func newSQLite(t testing.TB) *database {
 	name := filepath.Join(t.TempDir(), "app.db")
 	connect := func(t testing.TB) *sql.DB {
 		db, err := sql.Open("sqlite", "file:"+name+"?_txlock=immediate&_pragma=busy_timeout(180000)&_pragma=journal_mode(WAL)")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return db
 	}
 	d := &database{
@@ -161,9 +151,7 @@ func (d *database) table(name string) string { return d.quote(d.names.Schema) + 
 func (d *database) migrate(t testing.TB) {
 	t.Helper()
 	var script bytes.Buffer
-	if err := outbox.Print(&script, outbox.FormatSQL, d.dialect, d.names, outbox.MigrationOptions{}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, outbox.Print(&script, outbox.FormatSQL, d.dialect, d.names, outbox.MigrationOptions{}))
 	d.exec(t, script.String())
 }
 
@@ -204,15 +192,11 @@ func (d *database) store(t testing.TB, c Config) *Store {
 	case outbox.SQLite:
 		c.Own, err = litestore.New(litestore.Config{URL: d.url, Names: d.names, BusyTimeout: patience})
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	c.Dialect, c.Names, c.DB = d.dialect, d.names, d.connect(t)
 	c.Database, c.PublishTimeout = cmp.Or(c.Database, "shop"), cmp.Or(c.PublishTimeout, patience)
 	s, err := New(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { s.Close() })
 	return s
 }
@@ -260,9 +244,7 @@ func fetch(t testing.TB, s *Store, q relay.FetchQuery) relay.Fetched {
 		q.Rows = 1000
 	}
 	f, err := s.Fetch(t.Context(), q)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return f
 }
 
@@ -271,9 +253,7 @@ func fetchStatement(t testing.TB, s *Store, q relay.FetchQuery) *stmt {
 	t.Helper()
 	sh := s.shape.Load()
 	ways, err := sh.scans(t.Context(), s.cfg.DB)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return sh.selectPending(ways[0], time.Now(), q, nil)
 }
 
@@ -289,4 +269,12 @@ func refs(rows []relay.Row) (out []relay.Ref) {
 		out = append(out, r.Ref)
 	}
 	return out
+}
+
+// must ends the test after an error.
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

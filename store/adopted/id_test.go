@@ -58,9 +58,7 @@ func lifeOfIDs(t *testing.T, d *database, m Mapping, want []string) {
 	settle(t, s, relay.Settlement{Marks: mapped(rows, func(r relay.Row) relay.Mark { return relay.Mark{Ref: r.Ref, Held: relay.HeldRetry, Attempts: 1} })})
 	s = open()
 	held, err := s.ReadKeys(t.Context(), []relay.Key{rows[0].Key}, 100)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	rows = held[0].Rows
 	if same("held", identities(rows), want); len(rows) != len(want) {
 		t.FailNow()

@@ -15,15 +15,11 @@ func TestOpen_RefusesAPoolThatReadsUncommittedRows(t *testing.T) {
 	d := newMariaDB(t)
 	d.create(t, "events", suiteMySQL, "SELECT, UPDATE")
 	cfg, err := mystore.ParseURL(d.url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cfg.Params = map[string]string{"tx_isolation": "'READ-UNCOMMITTED'"}
 	d.connect = func(t testing.TB) *sql.DB {
 		db, err := sql.Open("mysql", cfg.FormatDSN())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return db
 	}
 	_, err = d.store(t, Config{Table: "events", Mapping: suiteMapping}).Open(t.Context())
@@ -42,9 +38,7 @@ func TestOpen_RefusesAPoolThatCannotReadBytes(t *testing.T) {
 	}
 	d.connect = func(t testing.TB) *sql.DB {
 		db, err := sql.Open("pgx", d.url+"&default_query_exec_mode=exec")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return db
 	}
 	_, err := d.store(t, Config{Table: "events", Mapping: suiteMapping}).Open(t.Context())

@@ -175,9 +175,7 @@ func TestJoin_AnotherMappingStandsBy(t *testing.T) {
 			}
 			return err
 		}
-		if err := join("a", Config{Mapping: plainMapping}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, join("a", Config{Mapping: plainMapping}))
 		if err := join("b", Config{Mapping: plainMapping}); err != nil {
 			t.Errorf("the same mapping: %v", err)
 		}

@@ -71,9 +71,7 @@ func TestDelete_RowsWaitBehindAHeldReplay(t *testing.T) {
 		settle(t, s, relay.Settlement{Marks: []relay.Mark{{Ref: f.Closed[0].Ref, Held: relay.HeldBehind, Keep: true}}})
 		read := func() relay.KeyRead {
 			reads, err := s.ReadKeys(t.Context(), []relay.Key{rows[0].Key}, 10)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			return reads[0]
 		}
 		expect(t, "blocked", fmt.Sprint(read().Blocked, payloads(read().Rows)), "true []")
@@ -100,9 +98,7 @@ func TestDelete_CompetingClaimsSendReplaysToo(t *testing.T) {
 					sent = append(sent, string(rows[0].Payload)+strings.TrimPrefix(rows[0].Identity, s.identityPrefix()))
 					return relay.Settlement{Delivered: refs(rows)}
 				})
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 			}
 			return sent
 		}

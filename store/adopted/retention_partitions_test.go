@@ -67,9 +67,7 @@ func TestKeep_S34_APartitionIsCheckedAgainUnderItsLock(t *testing.T) {
 	d, s := partitioned(t, PrunePartitions, "'first', '2020-01-02'", "'archived', '2020-01-03'")
 	sh := s.shape.Load()
 	looked, err := sh.partitions(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	commit := d.begin(t, "INSERT INTO "+d.table("events")+" VALUES (2, '2020-01-01', 'late', NULL)")
 	if kept := keep(t, s); kept.More || !strings.Contains(fmt.Sprint(kept.Findings), "busy") {
 		t.Errorf("beside an open writer: %+v", kept)

@@ -35,9 +35,7 @@ func (d *database) left(t testing.TB, table string) string {
 		err = scan(&p)
 		return p, err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return strings.Join(all, " ")
 }
 
@@ -148,9 +146,7 @@ func TestKeep_S30_BatchesAreBoundedAndWaitForNobody(t *testing.T) {
 func (d *database) begin(t testing.TB, statements ...string) (commit func()) {
 	t.Helper()
 	tx, err := d.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, text := range statements {
 		if _, err := tx.ExecContext(t.Context(), text); err != nil {
 			t.Fatal(err)

@@ -22,9 +22,7 @@ func (d *database) timeType() string {
 func (d *database) column(t testing.TB, expr string) string {
 	t.Helper()
 	values, err := query(t.Context(), d.DB, "SELECT "+expr+" FROM "+d.table("events")+" ORDER BY id", nil, one[sql.NullString])
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return strings.Join(mapped(values, func(v sql.NullString) string {
 		if !v.Valid {
 			return "-"
@@ -63,9 +61,7 @@ func expect(t testing.TB, what string, got any, want string) {
 func operator(t testing.TB, s *Store) operate.Outbox {
 	t.Helper()
 	o, err := s.Operate(false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return o
 }
 
@@ -74,9 +70,7 @@ func act(t testing.TB, s *Store, a operate.Action, ids ...string) int64 {
 	t.Helper()
 	var f operate.Filter
 	for _, id := range ids {
-		if err := operator(t, s).AddID(&f, id); err != nil {
-			t.Fatal(err)
-		}
+		must(t, operator(t, s).AddID(&f, id))
 	}
 	return actOn(t, s, a, f)
 }
@@ -117,9 +111,7 @@ func list(t testing.TB, s *Store, state operate.State) (all []operate.Event) {
 func report(t testing.TB, s *Store) relay.Report {
 	t.Helper()
 	r, err := s.Report(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return r
 }
 
@@ -229,9 +221,7 @@ func (d *database) plan(t testing.TB, explain string, args []any) string {
 		}
 		return one[string](scan)
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return strings.Join(plan, "\n")
 }
 

@@ -234,31 +234,23 @@ func rowsOf(t testing.TB, s storetest.SQL, v suiteTable, where string) (out []st
 		text, _ = sqldialect.MySQL.Bind(strings.ReplaceAll(text, "AS text", "AS char"), nil)
 	}
 	rows, err := s.DB.QueryContext(t.Context(), s.Names.Expand(s.Dialect, text))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer func() { _ = rows.Close() }() // rows.Err says what went wrong
 	for rows.Next() {
 		var r storetest.Record
 		var id, retryAt int64
 		var event, headers string
-		if err := rows.Scan(&id, &event, &r.Topic, &r.Key.Key, &r.Type, &r.Payload, &headers, &r.Held, &retryAt, &r.Attempts, &r.LastError); err != nil {
-			t.Fatal(err)
-		}
+		must(t, rows.Scan(&id, &event, &r.Topic, &r.Key.Key, &r.Type, &r.Payload, &headers, &r.Held, &retryAt, &r.Attempts, &r.LastError))
 		r.ID = relay.IntID(id)
 		if r.EventID, _ = parseUUID(event); v.rawID != "" {
 			r.ID = hashedID(r.EventID)
 		}
-		if err := json.Unmarshal([]byte(headers), &r.Headers); err != nil {
-			t.Fatal(err)
-		}
+		must(t, json.Unmarshal([]byte(headers), &r.Headers))
 		if retryAt > 0 {
 			r.Retry = time.UnixMicro(retryAt)
 		}
 		out = append(out, r)
 	}
-	if err := rows.Err(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, rows.Err())
 	return out
 }

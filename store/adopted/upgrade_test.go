@@ -20,13 +20,9 @@ func TestUpgrade_HeldRowsOutliveTheMigrationToSchema3(t *testing.T) {
 	t.Parallel()
 	everyKind(t, func(t *testing.T, d *database) {
 		files, err := outbox.Migrations(d.dialect, d.names, outbox.MigrationOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		migration, err := fs.ReadFile(files, "00005_progress.sql")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		up, down, _ := strings.Cut(string(migration), "-- +goose Down")
 		if d.exec(t, down); d.dialect == outbox.MySQL {
 			d.exec(t, "ALTER TABLE "+d.table("postrider_hold")+" MODIFY id VARBINARY(64) NOT NULL")

@@ -21,9 +21,7 @@ func (d *database) numbers(n int) string {
 func (d *database) openTx(t *testing.T, statement string) *sql.Tx {
 	t.Helper()
 	tx, err := d.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { tx.Rollback() })
 	inTx(t, tx, statement)
 	return tx
@@ -38,9 +36,7 @@ func inTx(t *testing.T, tx *sql.Tx, statement string) {
 
 func commit(t *testing.T, tx *sql.Tx) {
 	t.Helper()
-	if err := tx.Commit(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, tx.Commit())
 }
 
 func TestCursor_TheStartWaitsForATransactionFarBehindIt(t *testing.T) {

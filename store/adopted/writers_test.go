@@ -28,9 +28,7 @@ func TestSettle_WaitsForNoOpenWriter(t *testing.T) {
 		d.exec(t, insert+`seq_1_to_3) s`)
 		s := d.open(t, Config{Table: name, Mapping: Mapping{ID: "id", Topic: "=t", Payload: "payload", Sent: c.sent}})
 		writer, err := d.BeginTx(t.Context(), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if _, err := writer.ExecContext(t.Context(), insert+`seq_4_to_4) s`); err != nil {
 			t.Fatal(err)
 		}
