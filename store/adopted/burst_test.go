@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -26,7 +27,7 @@ func TestS22_RowsOfACompositeKeyAreFoundWithoutAJoin(t *testing.T) {
 		st := (&stmt{d: sh.s.d}).add("SELECT id FROM ", sh.name, " t WHERE ")
 		st.add(sh.id.among(st, refs))
 		ask := func(text string) []string {
-			lines, err := query(t.Context(), d.DB, text, st.args, func(scan func(...any) error) (line string, err error) {
+			lines, err := sqldialect.Collect(t.Context(), d.DB, text, st.args, func(scan func(...any) error) (line string, err error) {
 				err = scan(&line)
 				return line, err
 			})

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -31,7 +32,7 @@ func pruned(table string, how Prune) Config {
 // left lists the payloads of a table.
 func (d *database) left(t testing.TB, table string) string {
 	t.Helper()
-	all, err := query(t.Context(), d.DB, "SELECT payload FROM "+d.table(table)+" ORDER BY payload", nil, func(scan func(...any) error) (p string, err error) {
+	all, err := sqldialect.Collect(t.Context(), d.DB, "SELECT payload FROM "+d.table(table)+" ORDER BY payload", nil, func(scan func(...any) error) (p string, err error) {
 		err = scan(&p)
 		return p, err
 	})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -21,7 +22,7 @@ func (d *database) timeType() string {
 // column lists an expression for each row of the table events, by id.
 func (d *database) column(t testing.TB, expr string) string {
 	t.Helper()
-	values, err := query(t.Context(), d.DB, "SELECT "+expr+" FROM "+d.table("events")+" ORDER BY id", nil, one[sql.NullString])
+	values, err := sqldialect.Collect(t.Context(), d.DB, "SELECT "+expr+" FROM "+d.table("events")+" ORDER BY id", nil, sqldialect.Value[sql.NullString])
 	must(t, err)
 	return strings.Join(mapped(values, func(v sql.NullString) string {
 		if !v.Valid {
@@ -214,12 +215,12 @@ func TestStatus_TheTeamsIndexIsUsed(t *testing.T) {
 
 func (d *database) plan(t testing.TB, explain string, args []any) string {
 	t.Helper()
-	plan, err := query(t.Context(), d.DB, explain, args, func(scan func(...any) error) (line string, err error) {
+	plan, err := sqldialect.Collect(t.Context(), d.DB, explain, args, func(scan func(...any) error) (line string, err error) {
 		if d.dialect == outbox.SQLite {
 			err = scan(new(any), new(any), new(any), &line)
 			return line, err
 		}
-		return one[string](scan)
+		return sqldialect.Value[string](scan)
 	})
 	must(t, err)
 	return strings.Join(plan, "\n")
