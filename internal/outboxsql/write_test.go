@@ -245,7 +245,7 @@ func TestWrite_HeadersInAnyCharacterSet(t *testing.T) {
 		event := outbox.Event{Topic: "t", Headers: map[string]string{"x-tenant": "Zoë \"\\ 🔑"}}
 		for _, charset := range []string{"utf8mb4", "utf8mb3", "latin1"} {
 			tx := db.begin(t)
-			must(t, tx.exec("SET NAMES " + charset))
+			must(t, tx.exec("SET NAMES "+charset))
 			if err := db.writer(t, outbox.Config{}).Write(t.Context(), tx, event); err != nil {
 				t.Errorf("%s: %v", charset, err)
 			}
