@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/broker/file"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/testenv"
 )
 
@@ -291,7 +292,7 @@ func TestAdopted_MariaDB(t *testing.T) {
 func TestAdopted_TextsAreInUTF8(t *testing.T) {
 	t.Parallel()
 	url := testenv.Postgres(t).Database(t, testenv.Encoding("LATIN1"))
-	db, err := poolPostgres(func() (string, error) { return url, nil })
+	db, err := plugins.Databases["postgres"].Pool(func() (string, error) { return url, nil })
 	if err != nil {
 		t.Fatal(err)
 	}

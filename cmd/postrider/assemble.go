@@ -2,13 +2,13 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -46,7 +46,7 @@ func (c *command) assemble(cfg *config.Config, log *slog.Logger, changes ...func
 		PlainKeys:      cfg.Log.Keys == "plain",
 	}
 	for i, d := range cfg.Databases {
-		store, err := newStore(d, relayTimes{rc.PublishTimeout, rc.Lease, c.remember})
+		store, err := plugins.NewStore(d, plugins.StoreOptions{PublishTimeout: rc.PublishTimeout, Lease: rc.Lease, Remember: c.remember})
 		if err != nil {
 			addAll(problems, fmt.Sprintf("databases[%d]", i), err)
 			continue
@@ -59,7 +59,7 @@ func (c *command) assemble(cfg *config.Config, log *slog.Logger, changes ...func
 		})
 	}
 	for i, b := range cfg.Brokers {
-		broker, err := newBroker(b, c.stdout)
+		broker, err := plugins.NewBroker(b, c.stdout)
 		if err != nil {
 			addAll(problems, fmt.Sprintf("brokers[%d]", i), err)
 			continue
@@ -92,22 +92,9 @@ func (c *command) assemble(cfg *config.Config, log *slog.Logger, changes ...func
 
 // addAll adds each of the errors that were joined.
 func addAll(problems *config.Problems, path string, err error) {
-	for _, one := range each(err) {
+	for _, one := range config.SplitErrors(err) {
 		problems.Add(path, one.Error())
 	}
-}
-
-// each returns the errors that were joined, below whatever marks them.
-func each(err error) []error {
-	if err == nil {
-		return nil
-	}
-	for inner := err; inner != nil; inner = errors.Unwrap(inner) {
-		if joined, ok := inner.(interface{ Unwrap() []error }); ok {
-			return joined.Unwrap()
-		}
-	}
-	return []error{err}
 }
 
 // close releases everything.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -131,19 +132,19 @@ func (c *command) withBench(ctx context.Context, read string, do func(context.Co
 	d.Read = read
 	return c.withScratchTables(ctx, d, bench.Prefix, func(d config.Database, db *connection) error {
 		b := cfg.Brokers[0]
-		destination, err := newScratch(ctx, &b, bench.Topic)
+		destination, err := plugins.NewScratch(ctx, &b, bench.Topic)
 		if err != nil {
 			return err
 		}
-		defer destination.remove()
+		defer destination.Remove()
 		return do(ctx, &bench.Env{
-			DB: db.DB, Dialect: db.dialect, Names: db.names, Raw: destination.raw, Read: read,
+			DB: db.DB, Dialect: db.dialect, Names: db.names, Raw: destination.Raw, Read: read,
 			Store: func(retention time.Duration) (relay.Store, error) {
 				own := d
 				own.Retention = config.Duration(retention)
-				return newStore(own, relayTimes{publishTimeout: 5 * time.Second})
+				return plugins.NewStore(own, plugins.StoreOptions{PublishTimeout: 5 * time.Second})
 			},
-			Broker: func() (relay.Broker, error) { return newBroker(b, c.stdout) },
+			Broker: func() (relay.Broker, error) { return plugins.NewBroker(b, c.stdout) },
 			Log:    func(format string, args ...any) { fmt.Fprintf(c.stderr, format+"\n", args...) },
 		})
 	})

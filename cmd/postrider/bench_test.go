@@ -12,13 +12,14 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/testenv"
 )
 
 // leftByBench counts what a bench left in a SQLite file.
 func (d database) leftByBench(t *testing.T) (tables int) {
 	t.Helper()
-	db, err := openSQLite(d.url, false)
+	db, err := plugins.OpenSQLite(d.url, false)
 	if err != nil {
 		t.Fatal(err)
 	}

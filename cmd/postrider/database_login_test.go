@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -26,12 +27,12 @@ func TestIAM_EachPoolMakesANewTokenForALaterConnection(t *testing.T) {
 	eachRDS(t, func(t *testing.T, d database, rds *mockRDS) {
 		text := rds.url + withIAM
 		must(t, nil, "migrate", "up", "--database", text)
-		plugin := databasePlugins[rds.backend.Scheme]
-		commands, err := plugin.open(text, false)
+		plugin := plugins.Databases[rds.backend.Scheme]
+		commands, err := plugin.Open(text, false)
 		if err != nil {
 			t.Fatal(err)
 		}
-		adopted, err := plugin.pool(func() (string, error) { return text, nil }) // also the web page's
+		adopted, err := plugin.Pool(func() (string, error) { return text, nil }) // also the web page's
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -50,7 +51,7 @@ func TestIAM_EachPoolMakesANewTokenForALaterConnection(t *testing.T) {
 			{URL: "sql+" + text + "&record_only=true"},
 			{URLFile: rds.aws.Write(t, "url", "sql+"+rds.url), Options: map[string]any{"record_only": true, "aws_iam": true, "aws_region": "eu-west-1"}},
 		} {
-			inbox, err := newBroker(b, nil)
+			inbox, err := plugins.NewBroker(b, nil)
 			if err != nil {
 				t.Fatal(err)
 			}

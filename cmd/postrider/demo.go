@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/demo"
 	"github.com/postrider/postrider/cmd/postrider/internal/migrate"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -80,7 +81,7 @@ func relayProcess(ctx context.Context, file, url string, stall int) *exec.Cmd {
 }
 
 func migrateFile(ctx context.Context, file string) error {
-	db, err := openSQLite("sqlite:"+file, true)
+	db, err := plugins.OpenSQLite("sqlite:"+file, true)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/relay"
 )
@@ -104,7 +105,7 @@ func (c *command) doctor() *cobra.Command {
 
 // examine asks one broker. An error is one of configuration.
 func (c *command) examine(ctx context.Context, cfg *config.Config, b config.Broker, topics []string, send bool) (checkup, error) {
-	broker, err := newBroker(b, c.stdout)
+	broker, err := plugins.NewBroker(b, c.stdout)
 	if err != nil {
 		return checkup{}, mistake{fmt.Errorf("broker %q: %w", b.Name, err)}
 	}

@@ -6,10 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/existing"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
@@ -38,7 +37,7 @@ func (c *command) examineDatabase(ctx context.Context, d config.Database, maxAge
 		return unreachable(err)
 	}
 	defer db.Close() //nolint:errcheck // it only read
-	store, err := newStore(d, relayTimes{remember: c.remember})
+	store, err := plugins.NewStore(d, plugins.StoreOptions{Remember: c.remember})
 	if err != nil {
 		return unreachable(err)
 	}
@@ -59,37 +58,15 @@ func (c *command) examineDatabase(ctx context.Context, d config.Database, maxAge
 		return unreachable(err)
 	}
 	if publication != nil {
-		patient.Tail = &doctor.Tail{Publication: *publication, Connect: func(ctx context.Context) error { return c.tryReplication(ctx, d) }}
+		patient.Tail = &doctor.Tail{Publication: *publication, Connect: func(ctx context.Context) error {
+			return plugins.TryReplication(ctx, d, plugins.StoreOptions{Remember: c.remember})
+		}}
 	}
 	found := databaseCheckup{Name: d.Name, State: "fine", Checkup: doctor.Examine(ctx, patient)}
 	if found.Actions() > 0 {
 		found.State = "findings"
 	}
 	return found
-}
-
-// tryReplication sends a command that only a walsender knows, since a pooler may accept
-// the connection as an ordinary one.
-func (c *command) tryReplication(ctx context.Context, d config.Database) error {
-	read := d.Connect
-	if d.DirectURL != "" || d.DirectURLFile != "" {
-		read = d.ConnectDirect
-	}
-	text, err := relayTimes{remember: c.remember}.signed(read)(ctx)
-	if err != nil {
-		return err
-	}
-	cfg, err := postgresConfig(text)
-	if err != nil {
-		return err
-	}
-	cfg.RuntimeParams["replication"] = "database"
-	conn, err := pgconn.ConnectConfig(ctx, &cfg.Config)
-	if err != nil {
-		return err
-	}
-	defer conn.Close(ctx) //nolint:errcheck // it only read
-	return conn.Exec(ctx, "IDENTIFY_SYSTEM").Close()
 }
 
 // faultsOf is the worst of what adopt would say of a table.

@@ -224,7 +224,7 @@ func TestDryRun_BadInput(t *testing.T) {
 		}
 	}
 	contains(t, dryRunOf(t, env, exitFailed).Hint, "migrate up")
-	if _, err := os.Stat(sqliteFile(d.url)); !os.IsNotExist(err) {
+	if _, err := os.Stat(d.file()); !os.IsNotExist(err) {
 		t.Errorf("the database's file: %v", err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -74,8 +75,8 @@ func hintFor(d config.Database, err error) string {
 		return ""
 	}
 	scheme, _ := config.SchemeOf(text)
-	if plugin, ok := databasePlugins[scheme]; ok {
-		return plugin.hint(text, err)
+	if plugin, ok := plugins.Databases[scheme]; ok {
+		return plugin.Hint(text, err)
 	}
 	return ""
 }

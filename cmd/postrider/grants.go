@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
@@ -61,12 +62,12 @@ func grantsOf(d namedDatabase, roles postgres.Roles) ([]string, error) {
 	if d.Columns != nil || isHub {
 		roles.Writer = ""
 	}
-	statements := postgres.Grants(namesOf(d.Database), roles)
+	statements := postgres.Grants(plugins.NamesOf(d.Database), roles)
 	if isHub {
-		return append(statements, postgres.HubGrants(namesOf(d.Database), roles)...), nil
+		return append(statements, postgres.HubGrants(plugins.NamesOf(d.Database), roles)...), nil
 	}
 	if d.dialect == outbox.MySQL {
-		statements = mysql.Grants(namesOf(d.Database), mysql.Roles(roles))
+		statements = mysql.Grants(plugins.NamesOf(d.Database), mysql.Roles(roles))
 	}
 	if d.Columns == nil || roles.Relay == "" {
 		return statements, nil
@@ -129,7 +130,7 @@ func (c *command) namedDatabases(ctx context.Context) ([]namedDatabase, error) {
 			return nil, mistake{err}
 		}
 		scheme, _ := config.SchemeOf(text)
-		if dialect := databasePlugins[scheme].dialect; dialect != outbox.SQLite {
+		if dialect := plugins.Databases[scheme].Dialect; dialect != outbox.SQLite {
 			named = append(named, namedDatabase{d, dialect})
 		}
 	}

@@ -114,7 +114,7 @@ func TestInit_ChangesNothingWhenItFails(t *testing.T) {
 		}
 		complains(t, env, exitMistake, []string{name + " already exists", "--force"}, "init", "--database", d.url, "--broker", "stdout:", "--migrate")
 	}
-	if _, err := os.Stat(sqliteFile(d.url)); err == nil || configText(t, path) != "not: [yaml" {
+	if _, err := os.Stat(d.file()); err == nil || configText(t, path) != "not: [yaml" {
 		t.Error("a failed init created the database or changed the file")
 	}
 	must(t, env, "init", "--database", d.url, "--broker", "stdout:", "--migrate", "--force")

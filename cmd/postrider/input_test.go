@@ -25,7 +25,7 @@ func spelled(t *testing.T, d database, form string) string {
 	}
 	password, _ := u.User.Password()
 	return strings.NewReplacer("<user>", u.User.Username(), "<password>", password, "<host>", u.Hostname(), "<port>", u.Port(),
-		"<name>", strings.TrimPrefix(u.Path, "/"), "<file>", sqliteFile(d.url)).Replace(form)
+		"<name>", strings.TrimPrefix(u.Path, "/"), "<file>", d.file()).Replace(form)
 }
 
 func TestInput_URLsOfOtherClientsReachTheDatabase(t *testing.T) {

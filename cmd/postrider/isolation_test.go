@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"testing"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/testenv"
 )
 
@@ -16,7 +17,7 @@ func TestPostgres_ConnectionsRunAtReadCommitted(t *testing.T) {
 	d.exec(t, serializableByDefault+"; CREATE TABLE levels (level text)")
 	pooler := testenv.PgBouncer(t, d.pg, testenv.PgBouncerConfig{PoolMode: "transaction", PoolSize: 1})
 	for route, url := range map[string]string{"direct": d.url, "pooler": pooler.URL(d.url)} {
-		pool, err := poolPostgres(func() (string, error) { return url, nil })
+		pool, err := plugins.Databases["postgres"].Pool(func() (string, error) { return url, nil })
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/awsauth/awsauthtest"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -57,7 +58,7 @@ func newSASLRecorder(t *testing.T) *saslRecorder {
 func (r *saslRecorder) logIn(t *testing.T, options map[string]any) (string, error) {
 	t.Helper()
 	options["connect_timeout"] = "30s"
-	b, err := newBroker(config.Broker{URL: r.url, Options: options}, nil)
+	b, err := plugins.NewBroker(config.Broker{URL: r.url, Options: options}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,10 +101,6 @@ func TestKafkaLogin_MSKUsesTheCredentialChain(t *testing.T) {
 	expect("relay", "FILE/")
 	cluster.url = strings.Replace(cluster.url, "//", "//URL:secret@", 1)
 	expect("relay", "URL/")
-
-	if got := kafkaRegion("kafka://k:s@b-1.shop.abc.c2.kafka.eu-north-1.amazonaws.com:9098,b-2"); got != "eu-north-1" {
-		t.Errorf("region %q", got)
-	}
 }
 
 func TestKafkaLogin_ClientCredentials(t *testing.T) {

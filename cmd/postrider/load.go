@@ -7,7 +7,7 @@ import (
 
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/store/adopted"
 )
 
@@ -31,15 +31,15 @@ func (c *command) loadQuietly() (*config.Config, error) {
 		Note:     c.notes.add,
 		Secrets:  c.secrets,
 	}, config.Known{
-		Databases: databaseSchemes(),
-		Brokers:   brokerSchemes(),
+		Databases: plugins.DatabaseSchemes(),
+		Brokers:   plugins.BrokerSchemes(),
 		Metrics:   admin.MetricNames(),
 		Names:     c.checkNames,
 		Columns: func(tree any) []error {
 			_, err := adopted.ParseMapping(tree)
-			return each(err)
+			return config.SplitErrors(err)
 		},
-		DatabaseURL: checkDatabaseURL,
+		DatabaseURL: plugins.CheckDatabaseURL,
 	})
 	if err != nil {
 		return nil, mistake{err}
@@ -98,15 +98,6 @@ func (c *command) oneDatabase() (config.Database, *config.Config, error) {
 		return config.Database{}, nil, wrongWithHint("name one with --only", "the configuration has %d databases", len(all))
 	}
 	return all[0], cfg, nil
-}
-
-// namesOf are the names of our tables in a database. Where the outbox is a team's
-// own, table is the name of that, and ours has the prefix alone.
-func namesOf(d config.Database) outbox.Names {
-	if d.Columns != nil {
-		return outbox.Names{Schema: d.Schema, Prefix: d.Prefix}
-	}
-	return outbox.Names{Schema: d.Schema, Table: d.Table, Prefix: d.Prefix}
 }
 
 // ownOutbox refuses a subcommand that works on our outbox alone.

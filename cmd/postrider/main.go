@@ -1,7 +1,7 @@
 // Command postrider relays the events of a transactional outbox to a message
 // broker, and shows what it does.
 //
-// There is one file per subcommand. plugins.go is the one list of databases and
+// There is one file per subcommand. internal/plugins has the one list of databases and
 // brokers; internal/config reads the configuration.
 package main
 

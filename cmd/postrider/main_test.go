@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/leaktest"
 	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/internal/testenv"
@@ -91,6 +92,9 @@ type database struct {
 // isFile reports whether it is a SQLite file.
 func (d database) isFile() bool { return d.pg == nil && d.my == nil }
 
+// file is the path of a SQLite database.
+func (d database) file() string { return strings.TrimPrefix(d.url, "sqlite:") }
+
 func (d database) env() []string { return []string{"POSTRIDER_DATABASE=" + d.url} }
 
 // eachKind runs a test on every kind of database.
@@ -129,7 +133,7 @@ func (d database) createFile(t *testing.T) {
 	if !d.isFile() {
 		return
 	}
-	if err := os.WriteFile(sqliteFile(d.url), nil, 0o600); err != nil {
+	if err := os.WriteFile(d.file(), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -155,7 +159,7 @@ func (d database) exec(t *testing.T, sql string) {
 func (d database) connect(t *testing.T) *sql.DB {
 	t.Helper()
 	scheme, _, _ := strings.Cut(d.url, ":")
-	db, err := databasePlugins[scheme].open(d.url, false)
+	db, err := plugins.Databases[scheme].Open(d.url, false)
 	if err != nil {
 		t.Fatal(err)
 	}

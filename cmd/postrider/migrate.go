@@ -11,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/migrate"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -155,7 +156,7 @@ func (c *command) migratePrint() *cobra.Command {
 				if err != nil {
 					return mistake{err}
 				}
-				dialect = string(databasePlugins[scheme].dialect)
+				dialect = string(plugins.Databases[scheme].Dialect)
 			}
 			if err := c.refusePatterns([]config.Database{d}); err != nil {
 				return err
@@ -169,7 +170,7 @@ func (c *command) migratePrint() *cobra.Command {
 				return err
 			}
 			options := outbox.MigrationOptions{Doorbell: outbox.Doorbell(d.Doorbell)}
-			if err := outbox.Print(c.stdout, outbox.Format(format), outbox.Dialect(dialect), namesOf(d), options); err != nil {
+			if err := outbox.Print(c.stdout, outbox.Format(format), outbox.Dialect(dialect), plugins.NamesOf(d), options); err != nil {
 				return mistake{err}
 			}
 			if publication != nil {

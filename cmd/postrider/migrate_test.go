@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 )
 
 func TestMigrate_TwiceAtOnceRunsOnce(t *testing.T) {
@@ -89,7 +91,7 @@ func TestMigrate_DownSeesWhatCommitsMeanwhile(t *testing.T) {
 	t.Parallel()
 	d := newPG(t)
 	must(t, d.env(), "migrate", "up")
-	db, err := openPostgres(d.url, false)
+	db, err := plugins.Databases["postgres"].Open(d.url, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +133,7 @@ func TestS50_AMigrationGivesUpWaitingForALock(t *testing.T) {
 	t.Parallel()
 	d := newPG(t)
 	must(t, d.env(), "migrate", "up")
-	db, err := openPostgres(d.url, false)
+	db, err := plugins.Databases["postgres"].Open(d.url, false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
@@ -59,7 +60,7 @@ func (c *command) withOwn(ctx context.Context, d config.Database, do func(operat
 }
 
 func (c *command) withAdopted(ctx context.Context, d config.Database, do func(operate.Outbox) error) error {
-	store, err := newStore(d, relayTimes{remember: c.remember})
+	store, err := plugins.NewStore(d, plugins.StoreOptions{Remember: c.remember})
 	if err != nil {
 		return mistake{err}
 	}

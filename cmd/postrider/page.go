@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/doctor"
 )
 
@@ -19,14 +20,14 @@ func (c *command) pageOutboxes(cfg *config.Config, a *assembled) (all []admin.Ou
 		if err != nil {
 			return all, err
 		}
-		db, err := plugin.pool(func() (string, error) { return relayTimes{remember: c.remember}.connect(d.Connect) })
+		db, err := plugin.Pool(func() (string, error) { return plugins.StoreOptions{Remember: c.remember}.ReadURL(d.Connect) })
 		if err != nil {
 			return all, explain(d, err)
 		}
 		db.SetMaxOpenConns(2)
 		db.SetConnMaxIdleTime(30 * time.Second)
 		db.SetConnMaxLifetime(time.Minute) // an open page must not cling to a former primary
-		all = append(all, admin.Outbox{Database: a.databases[i], DB: db, Dialect: plugin.dialect, Names: namesOf(d), Hub: d.Hub})
+		all = append(all, admin.Outbox{Database: a.databases[i], DB: db, Dialect: plugin.Dialect, Names: plugins.NamesOf(d), Hub: d.Hub})
 	}
 	return all, nil
 }

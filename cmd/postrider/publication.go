@@ -2,6 +2,7 @@ package main
 
 import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/postgres"
 )
@@ -9,7 +10,7 @@ import (
 // publicationOf is the publication that a database needs, because it has read: tail or
 // --tail asked for it; else nil.
 func publicationOf(d config.Database, dialect outbox.Dialect, asked bool) (*outbox.Publication, error) {
-	names := namesOf(d).WithDefaults(dialect)
+	names := plugins.NamesOf(d).WithDefaults(dialect)
 	switch {
 	case !asked && d.Read != "tail":
 		return nil, nil //nolint:nilnil // to need none is no error

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/postgres"
@@ -19,7 +20,7 @@ import (
 
 // checkNames checks names against a dialect's rules, for the configuration.
 func (c *command) checkNames(scheme string, d config.Database) error {
-	return namesOf(d).Validate(databasePlugins[scheme].dialect)
+	return plugins.NamesOf(d).Validate(plugins.Databases[scheme].Dialect)
 }
 
 // refusePatterns stops a subcommand that works on one schema.
@@ -142,7 +143,7 @@ func (c *command) printAttachment(d config.Database, dialect outbox.Dialect, hub
 	if dialect != outbox.Postgres {
 		return wrong("--attach is for PostgreSQL alone")
 	}
-	names := namesOf(d).WithDefaults(dialect)
+	names := plugins.NamesOf(d).WithDefaults(dialect)
 	if err := errors.Join(names.Validate(dialect), outbox.Names{Schema: hub}.Validate(dialect)); err != nil {
 		return mistake{err}
 	}
@@ -152,7 +153,7 @@ func (c *command) printAttachment(d config.Database, dialect outbox.Dialect, hub
 
 // reportSchemas is reportOf for a pattern.
 func (c *command) reportSchemas(ctx context.Context, d config.Database, hub *connection, s *outboxStatus) error {
-	store, err := newStore(d, relayTimes{remember: c.remember})
+	store, err := plugins.NewStore(d, plugins.StoreOptions{Remember: c.remember})
 	if err != nil {
 		return mistake{err}
 	}

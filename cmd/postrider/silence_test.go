@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/testenv"
 )
 
@@ -16,7 +17,7 @@ func TestPools_ReplaceASilentConnection(t *testing.T) {
 	for name, c := range map[string]struct {
 		database func(*testing.T) database
 		pool     func(func() (string, error), time.Duration) (*sql.DB, error)
-	}{"postgres": {newPG, limitedPoolPostgres}, "mariadb": {newMariaDB, limitedPoolMySQL}} {
+	}{"postgres": {newPG, plugins.LimitedPoolPostgres}, "mariadb": {newMariaDB, plugins.LimitedPoolMySQL}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			d := c.database(t)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/relay"
 )
@@ -150,7 +151,7 @@ func (s *outboxStatus) fail(d config.Database, err error) {
 // reportOf asks the store, whose counts are bounded. Where the store does not
 // open, since it is a standby or the role may only monitor, the view answers.
 func (c *command) reportOf(ctx context.Context, d config.Database, db *connection) (relay.Report, error) {
-	store, err := newStore(d, relayTimes{remember: c.remember})
+	store, err := plugins.NewStore(d, plugins.StoreOptions{Remember: c.remember})
 	if err != nil {
 		return relay.Report{}, mistake{err}
 	}

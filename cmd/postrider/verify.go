@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/cmd/postrider/internal/verify"
 	"github.com/postrider/postrider/relay"
 )
@@ -87,16 +88,16 @@ func (c *command) crashTest(ctx context.Context, t verify.Test) (account verify.
 	// A name of this run alone: what another run wrote or left would count as invented.
 	t.Topic = "postrider_check_" + strings.ToLower(rand.Text()[:6])
 	b := cfg.Brokers[max(0, slices.IndexFunc(cfg.Brokers, func(b config.Broker) bool { return b.Name == "default" }))]
-	destination, err := newScratch(ctx, &b, t.Topic)
+	destination, err := plugins.NewScratch(ctx, &b, t.Topic)
 	if err != nil {
 		return account, err
 	}
-	defer destination.remove()
-	if destination.read == nil {
+	defer destination.Remove()
+	if destination.Read == nil {
 		return account, wrongWithHint(`it can with NATS, Kafka, RabbitMQ, Redis and file:; try other brokers with "postrider doctor --send"`,
 			"broker %q: verify cannot make a destination of its own there and read it back", b.Name)
 	}
-	t.Read = destination.read
+	t.Read = destination.Read
 	t.Log = func(format string, args ...any) { fmt.Fprintf(c.stderr, format+"\n", args...) }
 	t.Relay = func(ctx context.Context) *exec.Cmd {
 		cmd := exec.CommandContext(ctx, self, verifyRelay)
@@ -118,12 +119,12 @@ func (c *command) verifyRelay() *cobra.Command {
 	run := func(ctx context.Context, trapped func(relay.Broker) relay.Broker) error {
 		c.remember(s.Broker.Connect())
 		c.secrets.AddOptions(s.Broker.Options)
-		times := relayTimes{publishTimeout: time.Duration(s.Relay.PublishTimeout), lease: time.Duration(s.Relay.Lease), remember: c.remember}
-		store, err := newStore(s.Database, times)
+		times := plugins.StoreOptions{PublishTimeout: time.Duration(s.Relay.PublishTimeout), Lease: time.Duration(s.Relay.Lease), Remember: c.remember}
+		store, err := plugins.NewStore(s.Database, times)
 		if err != nil {
 			return err
 		}
-		broker, err := newBroker(s.Broker, c.stdout)
+		broker, err := plugins.NewBroker(s.Broker, c.stdout)
 		if err != nil {
 			return err
 		}
@@ -131,7 +132,7 @@ func (c *command) verifyRelay() *cobra.Command {
 			Databases: []relay.Database{{Name: s.Database.Name, Store: store, Batch: s.Database.Batch}},
 			Brokers:   map[string]relay.Broker{"default": trapped(broker)},
 			Routes:    []relay.Route{{}},
-			Lease:     times.lease, PublishTimeout: times.publishTimeout, Logger: c.logger(config.Log{Level: "warn"}),
+			Lease:     times.Lease, PublishTimeout: times.PublishTimeout, Logger: c.logger(config.Log{Level: "warn"}),
 		})
 		if err != nil {
 			return err

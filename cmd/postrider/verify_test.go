@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/cmd/postrider/internal/verify"
 	"github.com/postrider/postrider/internal/testenv"
 )
@@ -77,12 +78,12 @@ func TestVerify_ReadsBackWithTheBrokersTLS(t *testing.T) {
 	readBack := func(url, ca string, client func() (cert, key string)) {
 		b := config.Broker{URL: url, TLS: config.TLS{CAFile: ca}}
 		b.TLS.CertFile, b.TLS.KeyFile = client()
-		var s scratch
+		var s plugins.Scratch
 		var err error
 		eventually(t, func() bool { // a handshake has a few seconds
-			if s, err = newScratch(t.Context(), &b, "postrider_check_tls"); err == nil {
-				defer s.remove()
-				err = s.read(t.Context(), func([]byte) {})
+			if s, err = plugins.NewScratch(t.Context(), &b, "postrider_check_tls"); err == nil {
+				defer s.Remove()
+				err = s.Read(t.Context(), func([]byte) {})
 			}
 			return err == nil
 		}, func() string { return err.Error() })

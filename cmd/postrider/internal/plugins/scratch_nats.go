@@ -1,4 +1,4 @@
-package main
+package plugins
 
 import (
 	"context"
@@ -11,14 +11,14 @@ import (
 )
 
 // scratchNATS makes a stream.
-func scratchNATS(ctx context.Context, b config.Broker, options map[string]string, name string) (scratch, error) {
+func scratchNATS(ctx context.Context, b config.Broker, options map[string]string, name string) (Scratch, error) {
 	client, err := natsConfig(b, options)
 	if err != nil {
-		return scratch{}, err
+		return Scratch{}, err
 	}
 	nc, err := client.Connect() // with the login and the TLS of the broker
 	if err != nil {
-		return scratch{}, err
+		return Scratch{}, err
 	}
 	js, err := jetstream.New(nc, jetstream.WithPublishAsyncMaxPending(4000))
 	if client.Domain != "" {
@@ -26,16 +26,16 @@ func scratchNATS(ctx context.Context, b config.Broker, options map[string]string
 	}
 	if err != nil {
 		nc.Close()
-		return scratch{}, err
+		return Scratch{}, err
 	}
 	stream := jetstream.StreamConfig{Name: name, Subjects: []string{name}, Storage: jetstream.FileStorage}
 	if _, err := js.CreateOrUpdateStream(ctx, stream); err != nil {
 		nc.Close()
-		return scratch{}, fmt.Errorf("make the stream %q: %w", name, err)
+		return Scratch{}, fmt.Errorf("make the stream %q: %w", name, err)
 	}
 	read := func(ctx context.Context, each func([]byte)) error { return readNATS(ctx, js, name, each) }
-	return scratch{raw: bench.NATSRaw(js), read: read, remove: func() {
-		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
+	return Scratch{Raw: bench.NATSRaw(js), Read: read, Remove: func() {
+		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), CleanupTime)
 		defer cancel()
 		js.DeleteStream(clean, name) //nolint:errcheck // left behind at worst; its name says what it is
 		nc.Close()

@@ -1,4 +1,4 @@
-package main
+package plugins
 
 import (
 	"context"
@@ -10,7 +10,10 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/leaktest"
 )
+
+func TestMain(m *testing.M) { os.Exit(leaktest.Run(m)) }
 
 // TestBrokerPlugins: what a URL's query and the options may hold for brokers whose
 // URLs have parameters of their own.
@@ -35,7 +38,7 @@ func TestBrokerPlugins(t *testing.T) {
 		"pubsub, bad option":    {config.Broker{URL: "pubsub://shop?emulater=localhost:8085"}, false},
 		"pubsub, client's cert": {config.Broker{URL: "pubsub://shop", TLS: config.TLS{CertFile: "x"}}, false},
 	} {
-		b, err := newBroker(c.broker, io.Discard)
+		b, err := NewBroker(c.broker, io.Discard)
 		if (err == nil) != c.ok {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -68,5 +71,12 @@ func TestPoolMySQL_GivesUpAServerThatSaysNothing(t *testing.T) {
 		}
 	case <-time.After(2 * time.Minute):
 		t.Error("still waits")
+	}
+}
+
+func TestKafkaRegion(t *testing.T) {
+	t.Parallel()
+	if got := kafkaRegion("kafka://k:s@b-1.shop.abc.c2.kafka.eu-north-1.amazonaws.com:9098,b-2"); got != "eu-north-1" {
+		t.Errorf("region %q", got)
 	}
 }

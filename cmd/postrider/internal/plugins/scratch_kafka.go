@@ -1,4 +1,4 @@
-package main
+package plugins
 
 import (
 	"context"
@@ -17,18 +17,18 @@ import (
 const scratchPartitions = 6
 
 // scratchKafka makes a topic.
-func scratchKafka(ctx context.Context, b config.Broker, options map[string]string, name string) (scratch, error) {
+func scratchKafka(ctx context.Context, b config.Broker, options map[string]string, name string) (Scratch, error) {
 	cfg, err := kafkaConfig(b, options)
 	if err != nil {
-		return scratch{}, err
+		return Scratch{}, err
 	}
 	opts, err := cfg.ClientOptions()
 	if err != nil {
-		return scratch{}, err
+		return Scratch{}, err
 	}
 	client, err := kgo.NewClient(append(opts, kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 	if err != nil {
-		return scratch{}, err
+		return Scratch{}, err
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	topic := kmsg.NewCreateTopicsRequestTopic()
@@ -40,11 +40,11 @@ func scratchKafka(ctx context.Context, b config.Broker, options map[string]strin
 	}
 	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) { // left by a bench that was killed
 		client.Close()
-		return scratch{}, fmt.Errorf("make the topic %q: %w", name, err)
+		return Scratch{}, fmt.Errorf("make the topic %q: %w", name, err)
 	}
 	read := func(ctx context.Context, each func([]byte)) error { return readKafka(ctx, client, name, each) }
-	return scratch{raw: bench.KafkaRaw(client), read: read, remove: func() {
-		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
+	return Scratch{Raw: bench.KafkaRaw(client), Read: read, Remove: func() {
+		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), CleanupTime)
 		defer cancel()
 		remove := kmsg.NewPtrDeleteTopicsRequest()
 		gone := kmsg.NewDeleteTopicsRequestTopic()

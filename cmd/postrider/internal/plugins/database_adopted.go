@@ -1,4 +1,4 @@
-package main
+package plugins
 
 import (
 	"errors"
@@ -12,22 +12,22 @@ import (
 
 // adopt makes the store of a table that a team already has. own is the store of our
 // tables beside it.
-func adopt(d config.Database, s relayTimes, plugin databasePlugin, own relay.Store) (relay.Store, error) {
+func adopt(d config.Database, s StoreOptions, plugin Database, own relay.Store) (relay.Store, error) {
 	keeper, ok := own.(adopted.Own)
-	if !ok || plugin.pool == nil {
+	if !ok || plugin.Pool == nil {
 		return nil, errors.New("columns: no existing table can be relayed from this kind of database")
 	}
 	mapping, err := adopted.ParseMapping(d.Columns)
 	if err != nil {
 		return nil, fmt.Errorf("columns: %w", err)
 	}
-	db, err := plugin.pool(func() (string, error) { return s.connect(d.Connect) })
+	db, err := plugin.Pool(func() (string, error) { return s.ReadURL(d.Connect) })
 	if err != nil {
 		return nil, err
 	}
 	return adopted.New(adopted.Config{
-		Own: keeper, DB: db, Dialect: plugin.dialect, Names: namesOf(d), Database: d.Name,
-		Schema: d.Schema, Table: d.Table, Mapping: mapping, Where: d.Where, PublishTimeout: s.publishTimeout,
+		Own: keeper, DB: db, Dialect: plugin.Dialect, Names: NamesOf(d), Database: d.Name,
+		Schema: d.Schema, Table: d.Table, Mapping: mapping, Where: d.Where, PublishTimeout: s.PublishTimeout,
 		Retention: time.Duration(d.Retention),
 	})
 }

@@ -1,4 +1,4 @@
-package main
+package plugins
 
 import (
 	"context"
@@ -11,14 +11,14 @@ import (
 )
 
 // scratchRabbitMQ makes a durable queue.
-func scratchRabbitMQ(ctx context.Context, b config.Broker, options map[string]string, name string) (scratch, error) {
+func scratchRabbitMQ(ctx context.Context, b config.Broker, options map[string]string, name string) (Scratch, error) {
 	cfg, err := rabbitmqConfig(b, options)
 	if err != nil {
-		return scratch{}, err
+		return Scratch{}, err
 	}
 	conn, err := cfg.Connect(ctx)
 	if err != nil {
-		return scratch{}, err
+		return Scratch{}, err
 	}
 	ch, err := conn.Channel()
 	if err == nil {
@@ -29,10 +29,10 @@ func scratchRabbitMQ(ctx context.Context, b config.Broker, options map[string]st
 	}
 	if err != nil {
 		conn.Close() //nolint:errcheck // it has nothing to lose
-		return scratch{}, fmt.Errorf("make the queue %q: %w", name, err)
+		return Scratch{}, fmt.Errorf("make the queue %q: %w", name, err)
 	}
 	read := func(ctx context.Context, each func([]byte)) error { return readRabbitMQ(ctx, ch, name, each) }
-	return scratch{raw: bench.RabbitMQRaw(ch), read: read, remove: func() {
+	return Scratch{Raw: bench.RabbitMQRaw(ch), Read: read, Remove: func() {
 		if ch, err := conn.Channel(); err == nil {
 			ch.QueueDelete(name, false, false, false) //nolint:errcheck // left behind at worst; its name says what it is
 		}

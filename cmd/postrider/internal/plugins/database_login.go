@@ -1,4 +1,4 @@
-package main
+package plugins
 
 import (
 	"context"
@@ -37,17 +37,17 @@ func signedURL(read func() (string, error)) func(context.Context) (string, error
 
 // signed is signedURL for a store. The scrubber learns the URL without the token, or it
 // would grow with each connection.
-func (s relayTimes) signed(read func() (string, error)) func(context.Context) (string, error) {
-	return signedURL(func() (string, error) { return s.connect(read) })
+func (s StoreOptions) signed(read func() (string, error)) func(context.Context) (string, error) {
+	return signedURL(func() (string, error) { return s.ReadURL(read) })
 }
 
-// checkDatabaseURL finds what is wrong with a URL, without asking AWS for anything.
-func checkDatabaseURL(scheme, text string) error {
+// CheckDatabaseURL finds what is wrong with a URL, without asking AWS for anything.
+func CheckDatabaseURL(scheme, text string) error {
 	u, err := awsauth.ParseURL(text)
 	if err != nil {
 		return err
 	}
-	return databasePlugins[scheme].check(u.Unsigned)
+	return Databases[scheme].check(u.Unsigned)
 }
 
 // unsignedPostgresConfig parses a pool's first URL, without asking AWS for anything.

@@ -1,4 +1,4 @@
-package main
+package plugins
 
 import (
 	"context"
@@ -11,22 +11,22 @@ import (
 )
 
 // scratchRedis empties a stream, which its first entry makes.
-func scratchRedis(ctx context.Context, b config.Broker, options map[string]string, name string) (scratch, error) {
+func scratchRedis(ctx context.Context, b config.Broker, options map[string]string, name string) (Scratch, error) {
 	cfg, err := redisConfig(b, options)
 	if err != nil {
-		return scratch{}, err
+		return Scratch{}, err
 	}
 	opts, err := cfg.ClientOptions()
 	if err != nil {
-		return scratch{}, err
+		return Scratch{}, err
 	}
 	client := redis.NewClient(opts)
 	if err := client.Del(ctx, name).Err(); err != nil {
-		return scratch{}, errors.Join(err, client.Close())
+		return Scratch{}, errors.Join(err, client.Close())
 	}
 	read := func(ctx context.Context, each func([]byte)) error { return readRedis(ctx, client, name, each) }
-	return scratch{raw: bench.RedisRaw(client), read: read, remove: func() {
-		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
+	return Scratch{Raw: bench.RedisRaw(client), Read: read, Remove: func() {
+		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), CleanupTime)
 		defer cancel()
 		client.Unlink(clean, name) // left behind at worst; its name says what it is
 		client.Close()             //nolint:errcheck // everything was answered

@@ -1,4 +1,4 @@
-package main
+package plugins
 
 import (
 	"context"
@@ -55,7 +55,7 @@ func (l kafkaLogin) apply(cfg *kafka.Config, b config.Broker) error {
 	case mechanism == "AWS_MSK_IAM":
 		l.useAWSChain(cfg, b)
 	case mechanism == "OAUTHBEARER":
-		errs = each(l.useClientCredentials(cfg))
+		errs = config.SplitErrors(l.useClientCredentials(cfg))
 	}
 	for i, err := range errs {
 		errs[i] = fmt.Errorf("kafka broker: %w", err)

@@ -1,4 +1,4 @@
-package main
+package plugins
 
 import (
 	"context"
@@ -16,14 +16,14 @@ import (
 	"github.com/postrider/postrider/store/mysql"
 )
 
-func newMySQL(d config.Database, s relayTimes) (relay.Store, error) {
+func newMySQL(d config.Database, s StoreOptions) (relay.Store, error) {
 	cfg := mysql.Config{
 		URLFunc:        s.signed(d.Connect),
-		Names:          namesOf(d),
+		Names:          NamesOf(d),
 		Retention:      time.Duration(d.Retention),
 		History:        mysql.History(d.History),
 		DeadRetention:  time.Duration(d.DeadRetention),
-		PublishTimeout: s.publishTimeout,
+		PublishTimeout: s.PublishTimeout,
 	}
 	if d.Retention == 0 {
 		cfg.Retention = mysql.NoRetention
@@ -43,7 +43,7 @@ func openMySQL(text string, _ bool) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.Timeout = connectTimeout
+	cfg.Timeout = ConnectTimeout
 	if err := (mysqlurl.Session{Migrates: true, TableLockWait: 3 * time.Second}).Apply(cfg); err != nil {
 		return nil, fmt.Errorf("url: %w", err)
 	}
@@ -83,10 +83,11 @@ func mysqlHint(text string, err error) string {
 // poolMySQL reads the URL again for each connection: a password may have been
 // rotated.
 func poolMySQL(read func() (string, error)) (*sql.DB, error) {
-	return limitedPoolMySQL(read, silenceLimit)
+	return LimitedPoolMySQL(read, silenceLimit)
 }
 
-func limitedPoolMySQL(read func() (string, error), limit time.Duration) (*sql.DB, error) {
+// LimitedPoolMySQL opens a pool that replaces a connection after limit without an answer.
+func LimitedPoolMySQL(read func() (string, error), limit time.Duration) (*sql.DB, error) {
 	text, err := read()
 	if err != nil {
 		return nil, err
@@ -95,7 +96,7 @@ func limitedPoolMySQL(read func() (string, error), limit time.Duration) (*sql.DB
 	if err != nil {
 		return nil, err
 	}
-	cfg.Timeout, cfg.InterpolateParams = connectTimeout, true
+	cfg.Timeout, cfg.InterpolateParams = ConnectTimeout, true
 	cfg.Logger = &driver.NopLogger{}                 // it would write timeouts to standard error, past the relay's log
 	cfg.ReadTimeout, cfg.WriteTimeout = limit, limit // the driver's COMMIT and ROLLBACK ignore contexts
 	if err := (mysqlurl.Session{UTC: true}).Apply(cfg); err != nil {
@@ -114,7 +115,7 @@ func limitedPoolMySQL(read func() (string, error), limit time.Duration) (*sql.DB
 type prompt struct{ sqldriver.Connector }
 
 func (p prompt) Connect(ctx context.Context) (sqldriver.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ConnectTimeout)
 	defer cancel()
 	return p.Connector.Connect(ctx)
 }

@@ -1,4 +1,4 @@
-package main
+package plugins
 
 import (
 	"bufio"
@@ -10,18 +10,18 @@ import (
 )
 
 // scratchFile is a file beside the broker's, and its URL.
-func scratchFile(url, name string) (scratch, string, error) {
+func scratchFile(url, name string) (Scratch, string, error) {
 	cfg, err := file.Parse(url, nil, io.Discard)
 	if err != nil {
-		return scratch{}, "", err
+		return Scratch{}, "", err
 	}
 	if info, err := os.Stat(cfg.Path); err == nil && !info.Mode().IsRegular() { // such as /dev/null
-		return scratch{remove: func() {}}, url, nil
+		return Scratch{Remove: func() {}}, url, nil
 	}
 	url, cfg.Path = url+"."+name, cfg.Path+"."+name
 	f, err := os.Create(cfg.Path)
 	if err != nil {
-		return scratch{}, "", err
+		return Scratch{}, "", err
 	}
 	read := func(_ context.Context, each func([]byte)) error {
 		lines := bufio.NewScanner(f)
@@ -33,7 +33,7 @@ func scratchFile(url, name string) (scratch, string, error) {
 		}
 		return lines.Err()
 	}
-	return scratch{read: read, remove: func() {
+	return Scratch{Read: read, Remove: func() {
 		f.Close()           //nolint:errcheck // it was only read
 		os.Remove(cfg.Path) //nolint:errcheck // left behind at worst; its name says what it is
 	}}, url, nil

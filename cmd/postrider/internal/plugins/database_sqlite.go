@@ -1,0 +1,88 @@
+package plugins
+
+import (
+	"database/sql"
+	"errors"
+	"fmt"
+	"net/url"
+	"path/filepath"
+	"strings"
+	"time"
+
+	driver "modernc.org/sqlite"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/sqlite"
+)
+
+func newSQLite(d config.Database, s StoreOptions) (relay.Store, error) {
+	text, err := d.Connect()
+	if err != nil {
+		return nil, err
+	}
+	cfg := sqlite.Config{
+		URL:            text,
+		Names:          NamesOf(d),
+		Retention:      time.Duration(d.Retention),
+		History:        sqlite.History(d.History),
+		DeadRetention:  time.Duration(d.DeadRetention),
+		PublishTimeout: s.PublishTimeout,
+		// A beat stands still for a fifth of the lease in good health.
+		GoneAfter: max(time.Minute, 3*s.Lease),
+	}
+	if d.Retention == 0 {
+		cfg.Retention = -1
+	}
+	return sqlite.New(cfg)
+}
+
+func checkSQLite(text string) error {
+	if file := sqliteFile(text); file == "" || file == ":memory:" {
+		return errors.New("not the URL of a SQLite file (write sqlite:FILE)")
+	}
+	return nil
+}
+
+func poolSQLite(read func() (string, error)) (*sql.DB, error) {
+	text, err := read()
+	if err != nil {
+		return nil, err
+	}
+	return OpenSQLite(text, false)
+}
+
+// OpenSQLite opens a file. Each transaction has the write lock from its start:
+// one that begins as a reader fails when it comes to write. An unknown name is
+// an error unless create says so; otherwise a mistyped name is an empty database.
+func OpenSQLite(text string, create bool) (*sql.DB, error) {
+	if err := checkSQLite(text); err != nil {
+		return nil, err
+	}
+	file := sqliteFile(text)
+	mode := "rw"
+	if create {
+		mode = "rwc"
+	}
+	name := filepath.ToSlash(file)
+	if len(name) > 1 && name[1] == ':' {
+		name = "/" + name
+	}
+	query := url.Values{
+		"mode": {mode}, "_txlock": {"immediate"},
+		"_pragma": {"busy_timeout(10000)", "journal_mode(WAL)", "trusted_schema(0)"},
+	}
+	connector, err := driver.NewConnector("file:" + strings.TrimPrefix((&url.URL{Path: name}).EscapedPath(), "./") + "?" + query.Encode())
+	if err != nil {
+		return nil, fmt.Errorf("url: %w", err)
+	}
+	db := sql.OpenDB(connector)
+	db.SetMaxOpenConns(1)
+	return db, nil
+}
+
+// sqliteFile is the file of sqlite:FILE or sqlite:///FILE.
+func sqliteFile(text string) string {
+	_, file, _ := strings.Cut(text, ":")
+	return strings.TrimPrefix(file, "//")
+}
