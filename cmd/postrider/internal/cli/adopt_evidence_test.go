@@ -1,0 +1,152 @@
+package cli
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+)
+
+// relayProposal relays once with a printed configuration and returns the messages.
+func relayProposal(t *testing.T, d database, proposed string) []string {
+	t.Helper()
+	dir := t.TempDir()
+	file, out := filepath.Join(dir, "proposed.yaml"), filepath.Join(dir, "out")
+	if err := os.WriteFile(file, []byte(proposed), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	must(t, d.env(), "migrate", "up", "--config", file)
+	must(t, d.env(), "relay", "--once", "--config", file, "--broker", "file:"+out)
+	sent, err := os.ReadFile(out)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return lines(string(sent))
+}
+
+func (d database) countRows(t *testing.T, from string) (n int) {
+	t.Helper()
+	if err := d.connect(t).QueryRowContext(t.Context(), "SELECT count(*) FROM "+from).Scan(&n); err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+// The pending rows are at the new end of a table that is larger than the sample, and the only
+// cancelled row is in the middle.
+func TestAdopt_ReadsAStatusFromCatalogAndSample(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, d database) {
+		d.createFile(t)
+		d.exec(t, `CREATE TABLE outbox (id integer PRIMARY KEY, topic varchar(50) NOT NULL, payload text NOT NULL,
+			status varchar(20) NOT NULL, remark varchar(20))`)
+		var values []string
+		for id := 1; id <= 1500; id++ {
+			status := "SENT"
+			if id == 750 {
+				status = "CANCELLED"
+			} else if id > 1497 {
+				status = "NEW"
+			}
+			values = append(values, fmt.Sprintf("(%d, 'orders', '%s', '%s')", id, whisper, status))
+		}
+		d.exec(t, "INSERT INTO outbox (id, topic, payload, status) VALUES "+strings.Join(values, ", "))
+		r := program(t, d.env(), "adopt", "--table", "outbox")
+		contains(t, r.out, "status: {column: status, pending: [NEW], sent: SENT, ignore: [CANCELLED]}", "# unused: remark")
+		contains(t, r.errors, "to send       3 rows", "sent already  1496 rows", "ignored       1 row", "status = SENT")
+		if sent := relayProposal(t, d, r.out); len(sent) != 3 || d.countRows(t, "outbox WHERE status = 'SENT'") != 1499 {
+			t.Errorf("%d events were sent", len(sent))
+		}
+
+		d.exec(t, `CREATE TABLE empty (id integer PRIMARY KEY, payload text, state varchar(20) NOT NULL DEFAULT 'offen' CHECK (state IN ('offen', 'done', 'dead')))`)
+		contains(t, must(t, d.env(), "adopt", "--table", "empty", "--no-sample"), "pending: [offen], sent: done, dead: dead}")
+	})
+}
+
+func TestAdopt_AsksAndTakesTheSuggestedFlags(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, d database) {
+		d.createFile(t)
+		d.exec(t, `CREATE TABLE outbox (id integer PRIMARY KEY, payload text NOT NULL, offen boolean NOT NULL DEFAULT true);
+			INSERT INTO outbox VALUES (1, '{}', false), (2, '{}', true), (3, '{}', true)`)
+		r := program(t, d.env(), "adopt", "--table", "outbox")
+		_, flags, _ := strings.Cut(r.errors, "\n       ")
+		flags, _, _ = strings.Cut(flags, "\n")
+		if r.code != exitFailed || r.out != "" || !strings.HasPrefix(flags, "--status-column offen") {
+			t.Fatalf("exit %d\n%s", r.code, r.shown())
+		}
+		proposed := must(t, d.env(), append([]string{"adopt", "--table", "outbox"}, splitArguments(flags)...)...)
+		if sent := relayProposal(t, d, proposed); len(sent) != 2 || d.countRows(t, "outbox WHERE NOT offen") != 3 {
+			t.Errorf("%d events were sent", len(sent))
+		}
+	})
+}
+
+func TestAdopt_FollowsANeighbouringCursor(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, d database) {
+		d.createFile(t)
+		d.exec(t, `CREATE TABLE outbox (id integer PRIMARY KEY, payload text NOT NULL);
+			CREATE TABLE outbox_progress (last_sent_id integer);
+			CREATE TABLE postrider_dead (reason text);
+			INSERT INTO outbox VALUES (1, '{}'), (2, '{}'), (3, '{}');
+			INSERT INTO outbox_progress VALUES (1)`)
+		proposed := must(t, d.env(), "adopt", "--table", "outbox", "--topic", "=${orders")
+		contains(t, proposed, "start: {after: 1}", `prefix: "postrider_own"`)
+		sent := relayProposal(t, d, proposed)
+		if len(sent) != 2 || !strings.Contains(sent[0], `"${orders"`) || d.countRows(t, "outbox") != 3 {
+			t.Errorf("sent: %q", sent)
+		}
+		if again := must(t, d.env(), "adopt", "--table", "outbox", "--topic", "=${orders"); again != proposed {
+			t.Errorf("Postrider's own tables change the proposal:\n%s", again)
+		}
+	})
+}
+
+func TestAdopt_Prompts(t *testing.T) {
+	t.Parallel()
+	d := newFileDB(t)
+	d.createFile(t)
+	d.exec(t, `CREATE TABLE outbox (id INTEGER PRIMARY KEY AUTOINCREMENT, payload TEXT, erledigt BOOLEAN)`)
+	for typed, want := range map[string]string{
+		"\n99\n--nonsense\n1\n":                "sent: {column: erledigt, as: flag}",
+		"--delete --where \"payload <> ''\"\n": `where: "payload <> ''"`,
+		"--delete --topic \"=a\n1\n":           "sent: {column: erledigt, as: flag}",
+		"":                                     "",
+	} {
+		var out, errors strings.Builder
+		a := &adoption{
+			command: &command{stdout: &out, stderr: &errors, env: d.env(), secrets: new(config.Scrubber), flags: globalFlags{table: "outbox"}},
+			flags:   pflag.NewFlagSet("adopt", pflag.ContinueOnError), prompt: bufio.NewReader(strings.NewReader(typed)),
+		}
+		a.answers.Register(a.flags)
+		if err := a.run(t.Context()); (err != nil) != (want == "") {
+			t.Errorf("typed %q: %v", typed, err)
+		}
+		contains(t, out.String(), want)
+		contains(t, errors.String(), "question: ", "Type a number")
+		if warned := strings.Contains(errors.String(), "will DELETE"); warned != strings.HasPrefix(want, "where") {
+			t.Errorf("typed %q:\n%s", typed, errors.String())
+		}
+	}
+}
+
+func TestAdopt_FindsLargeObjectsInAText(t *testing.T) {
+	t.Parallel()
+	d := newPG(t)
+	d.exec(t, `CREATE TABLE outbox (id serial PRIMARY KEY, payload text, sent_at timestamptz);
+		INSERT INTO outbox (payload) VALUES (lo_from_bytea(0, '{"total":17}')::text);
+		CREATE TABLE numbers (LIKE outbox INCLUDING ALL);
+		INSERT INTO numbers (payload) SELECT payload FROM outbox UNION ALL VALUES ('7'), ('9999999999'), ('{}')`)
+	if proposed := must(t, d.env(), "adopt", "--table", "numbers"); strings.Contains(proposed, "payload_as") {
+		t.Errorf("plain numbers count as large objects:\n%s", proposed)
+	}
+	sent := relayProposal(t, d, must(t, d.env(), "adopt", "--table", "outbox"))
+	contains(t, strings.Join(sent, "\n"), `"total":17`)
+}

@@ -1,0 +1,57 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
+
+	"github.com/postrider/postrider/internal/testenv"
+)
+
+// TestSQS: a URL and the environment suffice.
+func TestSQS(t *testing.T) {
+	t.Parallel()
+	for name, value := range map[string]string{"AWS_ACCESS_KEY_ID": "AKIDTEST", "AWS_SECRET_ACCESS_KEY": canary} {
+		if err := os.Setenv(name, value); err != nil { // t.Setenv is not for parallel tests, and nothing else here reads them
+			t.Fatal(err)
+		}
+	}
+	endpoint, number := testenv.Moto(t).URL(), fmt.Sprintf("%016x", rand.Uint64())
+	name := "orders-" + number + ".fifo"
+	client := sqs.New(sqs.Options{BaseEndpoint: &endpoint, Region: "eu-west-1", Credentials: credentials.NewStaticCredentialsProvider("AKIDTEST", "x", "")})
+	queue, err := client.CreateQueue(t.Context(), &sqs.CreateQueueInput{QueueName: &name, Attributes: map[string]string{"FifoQueue": "true"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := newFileDB(t)
+	d.createFile(t)
+	must(t, d.env(), "migrate", "up")
+	must(t, d.env(), "write", "--topic", "orders."+number, "--key", "7", "--payload", "hello")
+	must(t, append(d.env(), "POSTRIDER_BROKER=sqs://eu-west-1?fifo=true&request_timeout=1m&endpoint="+endpoint), "relay", "--once")
+	out, err := client.ReceiveMessage(context.WithoutCancel(t.Context()), &sqs.ReceiveMessageInput{QueueUrl: queue.QueueUrl})
+	if err != nil || len(out.Messages) != 1 || *out.Messages[0].Body != "hello" {
+		t.Errorf("received %v, %v", out, err)
+	}
+}
+
+// TestAWS_Mistakes are found without a connection, and show nothing secret.
+func TestAWS_Mistakes(t *testing.T) {
+	t.Parallel()
+	d := newFileDB(t)
+	for url, word := range map[string]string{
+		"sqs://AKID:" + canary + "@eu-west-1": "credentials come from",
+		"sns://eu-west-1/12":                  "12 digits",
+		"sns://?colour=red":                   `"colour"`,
+	} {
+		r := program(t, append(d.env(), "POSTRIDER_BROKER="+url), "config", "check")
+		if r.code != exitMistake || !strings.Contains(r.errors, word) {
+			t.Errorf("exit %d, no word about %q in %s", r.code, word, r.errors)
+		}
+	}
+}

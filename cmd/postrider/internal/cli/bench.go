@@ -1,0 +1,151 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/bench"
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/relay"
+)
+
+func (c *command) bench() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "bench",
+	}
+	read := cmd.PersistentFlags().String("read", relay.ReadPoll, "how the relay finds new events: poll, or tail for PostgreSQL's log")
+	cmd.AddCommand(c.benchDrain(read), c.benchLatency(read), c.benchWrite(read))
+	return cmd
+}
+
+func (c *command) benchDrain(read *string) *cobra.Command {
+	var d bench.Drain
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:  "drain",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if d.Events < 1 || d.Keys < 1 || d.Payload < 0 {
+				return wrong("--events and --keys must be at least 1, --payload at least 0")
+			}
+			return c.withBench(cmd.Context(), *read, func(ctx context.Context, e *bench.Env) error {
+				res, err := d.Run(ctx, e)
+				if err != nil {
+					return err
+				}
+				if asJSON {
+					return c.printJSON(res)
+				}
+				fmt.Fprintf(c.stdout, "raw    %10.0f events/s\nrelay  %10.0f events/s\nratio  %10.2f\n", res.RawPerSecond, res.RelayPerSecond, res.Ratio)
+				return nil
+			})
+		},
+	}
+	flags := cmd.Flags()
+	flags.IntVar(&d.Events, "events", 200000, "number of events in the backlog")
+	flags.IntVar(&d.Keys, "keys", 10000, "number of distinct keys")
+	flags.IntVar(&d.Payload, "payload", 300, "payload size in bytes")
+	flags.DurationVar(&d.Retention, "retention", 24*time.Hour, "how long delivered events are kept; 0s keeps none")
+	flags.BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+func (c *command) benchLatency(read *string) *cobra.Command {
+	var l bench.Latency
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:  "latency",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if l.Rate <= 0 || l.PerCommit <= 0 || l.Duration <= 0 || l.Payload < 0 {
+				return wrong("--rate, --per-commit and --duration must be above 0, --payload at least 0")
+			}
+			return c.withBench(cmd.Context(), *read, func(ctx context.Context, e *bench.Env) error {
+				res, err := l.Run(ctx, e)
+				if err != nil {
+					return err
+				}
+				if asJSON {
+					return c.printJSON(res)
+				}
+				fmt.Fprintf(c.stdout, "p50   %8.2f ms\np99   %8.2f ms\nmax   %8.2f ms\nrate  %8.0f events/s\n", res.P50, res.P99, res.Max, res.Rate)
+				return nil
+			})
+		},
+	}
+	flags := cmd.Flags()
+	flags.Float64Var(&l.Rate, "rate", 500, "events to write per second")
+	flags.DurationVar(&l.Duration, "duration", 30*time.Second, "how long to measure")
+	flags.IntVar(&l.PerCommit, "per-commit", 1, "events per transaction; raise it if the database cannot commit at --rate")
+	flags.IntVar(&l.Payload, "payload", 300, "payload size in bytes")
+	flags.BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+func (c *command) benchWrite(read *string) *cobra.Command {
+	var w bench.Write
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:  "write",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if w.Writers < 1 || w.Duration <= 0 || w.Payload < 0 {
+				return wrong("--writers must be at least 1, --duration above 0, --payload at least 0")
+			}
+			return c.withBench(cmd.Context(), *read, func(ctx context.Context, e *bench.Env) error {
+				res, err := w.Run(ctx, e)
+				if err != nil {
+					return err
+				}
+				if asJSON {
+					return c.printJSON(res)
+				}
+				fmt.Fprintf(c.stdout, "plain table    %8.0f commits/s\nwithout relay  %8.0f commits/s\nwith relay     %8.0f commits/s\nratio          %8.2f\n", res.Plain, res.Without, res.With, res.Ratio)
+				return nil
+			})
+		},
+	}
+	flags := cmd.Flags()
+	flags.IntVar(&w.Writers, "writers", 32, "number of concurrent writers")
+	flags.DurationVar(&w.Duration, "duration", 10*time.Second, "duration of each of the three phases")
+	flags.IntVar(&w.Payload, "payload", 300, "payload size in bytes")
+	flags.BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+// withBench makes the bench's tables, calls do, and removes them.
+func (c *command) withBench(ctx context.Context, read string, do func(context.Context, *bench.Env) error) error {
+	if read != relay.ReadPoll && read != relay.ReadTail {
+		return wrong("--read: must be poll or tail")
+	}
+	d, cfg, err := c.oneDatabase()
+	if err != nil {
+		return err
+	}
+	if len(cfg.Brokers) == 0 {
+		return wrongWithHint("name one with --broker URL", "no broker")
+	}
+	d.Read = read
+	return c.withScratchTables(ctx, d, bench.Prefix, func(d config.Database, db *connection) error {
+		b := cfg.Brokers[0]
+		destination, err := plugins.NewScratch(ctx, &b, bench.Topic)
+		if err != nil {
+			return err
+		}
+		defer destination.Remove()
+		return do(ctx, &bench.Env{
+			DB: db.DB, Dialect: db.dialect, Names: db.names, Raw: destination.Raw, Read: read,
+			Store: func(retention time.Duration) (relay.Store, error) {
+				own := d
+				own.Retention = config.Duration(retention)
+				return plugins.NewStore(own, plugins.StoreOptions{PublishTimeout: 5 * time.Second})
+			},
+			Broker: func() (relay.Broker, error) { return plugins.NewBroker(b, c.stdout) },
+			Log:    func(format string, args ...any) { fmt.Fprintf(c.stderr, format+"\n", args...) },
+		})
+	})
+}

@@ -1,0 +1,126 @@
+package cli
+
+import (
+	"database/sql"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/relay"
+)
+
+const withIAM = "&aws_iam=true&aws_region=eu-west-1"
+
+// eachRDS is not parallel, because the AWS SDK reads the process's environment.
+func eachRDS(t *testing.T, test func(*testing.T, database, *mockRDS)) {
+	for name, newDatabase := range map[string]func(*testing.T) database{"postgres": newPG, "mariadb": newMariaDB} {
+		t.Run(name, func(t *testing.T) {
+			d := newDatabase(t)
+			test(t, d, newMockRDS(t, d))
+		})
+	}
+}
+
+func TestIAM_EachPoolMakesANewTokenForALaterConnection(t *testing.T) {
+	eachRDS(t, func(t *testing.T, d database, rds *mockRDS) {
+		text := rds.url + withIAM
+		must(t, nil, "migrate", "up", "--database", text)
+		plugin := plugins.Databases[rds.backend.Scheme]
+		commands, err := plugin.Open(text, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		adopted, err := plugin.Pool(func() (string, error) { return text, nil }) // also the web page's
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, db := range map[string]*sql.DB{"commands": commands, "adopted": adopted} {
+			db.SetMaxIdleConns(0)
+			for _, key := range []string{"SECOND", "THIRD"} {
+				rds.rotate(key)
+				if err := db.PingContext(t.Context()); err != nil {
+					t.Errorf("%s with key %s: %v", name, key, err)
+				}
+			}
+			_ = db.Close()
+		}
+
+		for _, b := range []config.Broker{
+			{URL: "sql+" + text + "&record_only=true"},
+			{URLFile: rds.aws.Write(t, "url", "sql+"+rds.url), Options: map[string]any{"record_only": true, "aws_iam": true, "aws_region": "eu-west-1"}},
+		} {
+			inbox, err := plugins.NewBroker(b, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, key := range []string{"FOURTH", "FIFTH"} {
+				rds.rotate(key)
+				eventually(t, func() bool { // the first try may take a connection that the rotation has ended
+					_, err = inbox.(relay.Checker).Check(t.Context())
+					return err == nil
+				}, func() string { return fmt.Sprint("SQL inbox with key ", key, ": ", err) })
+			}
+			_ = inbox.Close(t.Context())
+		}
+	})
+}
+
+func TestIAM_ARelayReconnectsWithNewTokens(t *testing.T) {
+	eachRDS(t, func(t *testing.T, d database, rds *mockRDS) {
+		yaml := fmt.Sprintf("brokers: [{url: 'stdout:'}]\ndatabases:\n  - url: %q\n    aws_iam: true\n    aws_region: eu-west-1\n", rds.url)
+		migrate := []string{"migrate", "up"}
+		if d.pg != nil {
+			yaml, migrate = yaml+"    read: tail\n", append(migrate, "--tail")
+		}
+		env := []string{"POSTRIDER_CONFIG=" + rds.aws.Write(t, "postrider.yaml", yaml)}
+		must(t, env, migrate...)
+		contains(t, must(t, env, "config", "print"), "iamuser@", "aws_iam: true")
+		must(t, env, "status")
+		contains(t, program(t, env, "doctor").shown(), "checked: ")
+		if d.pg != nil && rds.replicationLogins() == 0 {
+			t.Error("doctor opened no replication connection")
+		}
+
+		rds.rotate("SECOND")
+		r, direct := startRelay(t, env), d.connect(t)
+		delivers := func(want int) {
+			must(t, env, "write", "--topic", "t", "--payload", "x")
+			eventually(t, func() bool {
+				var delivered int
+				err := direct.QueryRowContext(t.Context(), "SELECT count(*) FROM outbox_delivered").Scan(&delivered)
+				return err == nil && delivered == want && (d.pg == nil || rds.replicationLogins() > 0)
+			}, r.errors.String)
+		}
+		delivers(1)
+		rds.rotate("THIRD")
+		delivers(2)
+		r.stop()
+		if log := r.errors.String(); strings.Contains(log, "X-Amz") {
+			t.Errorf("the log has a token:\n%s", log)
+		}
+	})
+}
+
+func TestIAM_Errors(t *testing.T) {
+	eachRDS(t, func(t *testing.T, _ database, rds *mockRDS) {
+		fails := func(text string, code int, wants ...string) {
+			t.Helper()
+			r := program(t, nil, "migrate", "up", "--database", text)
+			contains(t, r.shown(), wants...)
+			if r.code != code || strings.Contains(r.shown(), "X-Amz") {
+				t.Errorf("exit %d, want %d and no token:\n%s", r.code, code, r.shown())
+			}
+		}
+		withoutCA, _, _ := strings.Cut(rds.url, "?")
+		fails(withoutCA+"?"+withIAM, exitFailed, "certificate bundle")
+		fails(rds.url+"&aws_iam=true", exitFailed, "the region is unknown", "hint: set aws_region")
+		fails(withPassword(t, rds.url, canary)+withIAM, exitMistake, "has a password")
+		fails(rds.url+withIAM+"&sslmode=disable&ssl-mode=DISABLED", exitMistake, "a token needs TLS")
+		rds.accept("OTHER")
+		fails(rds.url+withIAM, exitFailed, "rds-db:connect")
+		rds.aws.Write(t, "credentials", "")
+		fails(rds.url+withIAM, exitFailed, "get AWS credentials", "hint: give the process an AWS identity")
+	})
+}

@@ -1,0 +1,91 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/demo"
+	"github.com/postrider/postrider/cmd/postrider/internal/migrate"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/outbox"
+)
+
+// demoRelay is the hidden subcommand of the demo's relay processes.
+const demoRelay = "demo-relay"
+
+func (c *command) demo() *cobra.Command {
+	var events int
+	var noUI bool
+	wait := config.Duration(30 * time.Second)
+	cmd := &cobra.Command{
+		Use:  "demo",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if events < 10 {
+				return wrong("--events must be at least 10")
+			}
+			switch {
+			case noUI:
+				wait = 0
+			case !cmd.Flags().Changed("ui-wait") && (!attended(c.stdin) || !attended(c.stdout)):
+				wait = 0
+				fmt.Fprintln(c.stdout, "not on a terminal, so without the web page: --ui-wait 1m has it")
+			}
+			account, err := demo.Run(cmd.Context(), demo.Config{
+				Events: events, Out: c.stdout, Relay: relayProcess, Migrate: migrateFile, Page: time.Duration(wait),
+			})
+			if err != nil {
+				return err
+			}
+			fmt.Fprintln(c.stdout, account)
+			if !account.Fine() {
+				return silent(exitFailed)
+			}
+			return nil
+		},
+	}
+	cmd.Flags().IntVar(&events, "events", 2000, "number of events to write, including those that are rolled back")
+	cmd.Flags().BoolVar(&noUI, "no-ui", false, "do not serve the web page")
+	cmd.Flags().Var(&wait, "ui-wait", "how long to wait for you to open the web page; also serves the page without a terminal")
+	return cmd
+}
+
+// demoRelay is one relay process of the demo.
+func (c *command) demoRelay() *cobra.Command {
+	return &cobra.Command{
+		Use: demoRelay + " FILE URL STALL", Hidden: true, Args: cobra.ExactArgs(3),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			stall, err := strconv.Atoi(args[2])
+			if err != nil {
+				return mistake{err}
+			}
+			return demo.Serve(cmd.Context(), c.stdout, args[0], args[1], stall)
+		},
+	}
+}
+
+// relayProcess runs this program again as a relay of the demo.
+func relayProcess(ctx context.Context, file, url string, stall int) *exec.Cmd {
+	self, err := os.Executable()
+	if err != nil {
+		self = os.Args[0]
+	}
+	return exec.CommandContext(ctx, self, demoRelay, file, url, strconv.Itoa(stall))
+}
+
+func migrateFile(ctx context.Context, file string) error {
+	db, err := plugins.OpenSQLite("sqlite:"+file, true)
+	if err != nil {
+		return err
+	}
+	defer db.Close() //nolint:errcheck // migrated by then
+	_, err = migrate.New(db, outbox.SQLite, outbox.Names{}, outbox.MigrationOptions{}).Up(ctx)
+	return err
+}

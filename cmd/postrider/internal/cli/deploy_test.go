@@ -1,0 +1,157 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/knadh/koanf/parsers/yaml"
+
+	"github.com/postrider/postrider/admin"
+	"github.com/postrider/postrider/internal/testenv"
+)
+
+// repository is the path from this package to the root of the repository.
+const repository = "../../../.."
+
+// shipped reads a file of the repository.
+func shipped(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(repository, name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// runTool runs one of those that "make deps" installs, at the root of the repository.
+func runTool(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("short: no tool is run")
+	}
+	var complaints strings.Builder
+	cmd := exec.CommandContext(t.Context(), testenv.Cached(t, "tools/"+name), args...)
+	cmd.Dir, cmd.Stderr = repository, &complaints
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s %v: %v\n%s%s", name, args, err, out, &complaints)
+	}
+	return string(out)
+}
+
+func putFile(t *testing.T, dir, name, text string) string {
+	t.Helper()
+	name = filepath.Join(dir, name)
+	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return name
+}
+
+// requireServed fails the test for a metric, or a label that a line groups it by, which
+// the relay does not have.
+func requireServed(t *testing.T, text string) {
+	t.Helper()
+	metric, grouping := regexp.MustCompile(`outbox_\w+`), regexp.MustCompile(`by \((.*?)\)`)
+	served := admin.MetricNames()
+	for _, line := range lines(text) {
+		for _, name := range metric.FindAllString(line, -1) {
+			labels, ok := served[strings.TrimSuffix(name, "_bucket")]
+			if !ok {
+				t.Errorf("no metric %s", name)
+			}
+			if by := grouping.FindStringSubmatch(line); by != nil && name == metric.FindString(line) {
+				for label := range strings.SplitSeq(by[1], ", ") {
+					if !slices.Contains(append(labels, "job", "instance", "le"), label) {
+						t.Errorf("%s has no label %s", name, label)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestDeploy_EachAlertFiresAndIsInTheRunbook(t *testing.T) {
+	t.Parallel()
+	rules, tests, runbook := shipped(t, "deploy/prometheus/alerts.yaml"), shipped(t, "deploy/prometheus/alerts_test.yaml"), shipped(t, "docs/operations.md")
+	requireServed(t, rules)
+	for _, m := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(rules, -1) {
+		if !strings.Contains(tests, m[1]) || !strings.Contains(runbook, "\n### "+m[1]+"\n") || !strings.Contains(rules, "#"+strings.ToLower(m[1])+"\n") {
+			t.Errorf("%s has no test, no section in the runbook, or no link to it", m[1])
+		}
+	}
+	runTool(t, "promtool", "test", "rules", "deploy/prometheus/alerts_test.yaml")
+}
+
+func TestDeploy_AlertsOnLagFirstBacklogSecond(t *testing.T) {
+	t.Parallel()
+	rules := shipped(t, "deploy/prometheus/alerts.yaml")
+	for metric, want := range map[string]string{"outbox_oldest_pending_seconds": "critical", "outbox_pending_events": "warning"} {
+		if m := regexp.MustCompile(`(?s)\(` + metric + `\).*?severity: (\w+)`).FindStringSubmatch(rules); m == nil || m[1] != want {
+			t.Errorf("the alert on %s is not %s: %q", metric, want, m)
+		}
+	}
+}
+
+func TestDeploy_TheDashboardAsksForWhatIsServed(t *testing.T) {
+	t.Parallel()
+	text := shipped(t, "deploy/grafana/postrider.json")
+	requireServed(t, text)
+	var dashboard struct {
+		Panels []struct{ Targets []struct{ Expr string } }
+	}
+	if err := json.Unmarshal([]byte(text), &dashboard); err != nil || len(dashboard.Panels) == 0 {
+		t.Fatalf("no panels: %v", err)
+	}
+	var rules strings.Builder // promtool parses queries as rules
+	rules.WriteString("groups:\n- name: dashboard\n  rules:\n")
+	for i, panel := range dashboard.Panels {
+		for j, target := range panel.Targets {
+			fmt.Fprintf(&rules, "  - {record: panel_%d_%d, expr: %q}\n", i, j, strings.ReplaceAll(target.Expr, "$__rate_interval", "1m"))
+		}
+	}
+	runTool(t, "promtool", "check", "rules", putFile(t, t.TempDir(), "rules.yaml", rules.String()))
+}
+
+func TestDeploy_TheChart(t *testing.T) {
+	t.Parallel()
+	helm := func(command string, more ...string) string {
+		return runTool(t, "kubernetes-helm/bin/helm", slices.Concat(strings.Fields(command), []string{"deploy/helm/postrider", "--kube-version", "1.27.0"}, more)...)
+	}
+	helm("lint --strict")
+	if helm("template postrider") != shipped(t, "deploy/kubernetes/postrider.yaml") {
+		t.Error("deploy/kubernetes/postrider.yaml is not what the chart makes: deploy/README.md has the command")
+	}
+	contains(t, helm("template shop", "--set", "migrateSecret=owner,podMonitor.enabled=true,podMonitor.labels.a=b,config.admin.base_path=/outbox,"+
+		"networkPolicy.egress[0].ports[0].port=5432,serviceAccountName=relay,env[0].name=A,podAnnotations.a=b,tolerations[0].key=a"),
+		"name: shop-postrider", "initContainers:", "/outbox/healthz", "/outbox/readyz", "/outbox/metrics", "[Ingress, Egress]", `serviceAccountName: "relay"`)
+
+	configMap, err := yaml.Parser().Unmarshal([]byte(helm("template postrider", "--show-only", "templates/configmap.yaml")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	for name, text := range map[string]string{"database-url": newFileDB(t).url, "broker-url": "stdout:", "admin-token": canary} {
+		putFile(t, dir, name, text)
+	}
+	text := configMap["data"].(map[string]any)["postrider.yaml"].(string)
+	file := putFile(t, dir, "postrider.yaml", strings.ReplaceAll(text, "/run/secrets/postrider", dir))
+	for _, args := range [][]string{{"config", "check"}, {"migrate", "up", "--database", "@" + filepath.Join(dir, "database-url")}, {"status"}} {
+		var out lockedBuffer // not by program, which sets admin.listen
+		if code := run(t.Context(), args, nil, &out, &out, []string{"POSTRIDER_CONFIG=" + file}); code != exitFine {
+			t.Errorf("%v with the chart's configuration: %s", args, out.String())
+		}
+	}
+}
+
+func TestDeploy_TheReleaseConfiguration(t *testing.T) {
+	t.Parallel()
+	runTool(t, "goreleaser/bin/goreleaser", "check")
+}

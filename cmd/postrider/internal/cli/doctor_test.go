@@ -1,0 +1,96 @@
+package cli
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	natsgo "github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/postrider/postrider/internal/testenv"
+)
+
+// TestDoctor_NATS: a broker whose accept is weaker than it looks, a destination that
+// is there, and one that is not. Nothing is sent.
+func TestDoctor_NATS(t *testing.T) {
+	t.Parallel()
+	server := testenv.StartNATS(t, testenv.NATSConfig{User: "app", Password: canary})
+	nc, err := natsgo.Connect(server.URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	js, err := jetstream.New(nc)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stream, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "orders", Subjects: []string{"orders.>"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := program(t, nil, "doctor", "--broker", server.URL(), "--topic", "orders.paid", "--topic", "bills")
+	if r.code != exitFailed {
+		t.Errorf("exit %d", r.code)
+	}
+	contains(t, r.out, `stream "orders" has one copy`, "hint: set jetstream.sync_interval", `topic "orders.paid": takes events`, `topic "bills":`, "no stream takes the subject")
+	contains(t, r.errors, "error: broker \"default\": 2 findings")
+
+	r = program(t, nil, "doctor", "--broker", server.URL(), "--topic", "orders.paid", "--json")
+	var got struct{ Brokers []checkup }
+	if err := json.Unmarshal([]byte(r.out), &got); err != nil || len(got.Brokers) != 1 {
+		t.Fatalf("%v\n%s", err, r.out)
+	}
+	if b := got.Brokers[0]; b.State != "findings" || len(b.Findings) != 1 || len(b.Topics) != 1 || b.Topics[0].State != "fine" {
+		t.Errorf("%+v", b)
+	}
+	if info, err := stream.Info(t.Context()); err != nil || info.State.Msgs != 0 {
+		t.Errorf("%v: doctor left messages in the stream", err)
+	}
+
+	r = program(t, nil, "doctor", "--broker", "nats://app:wrong-"+canary+"@"+server.Addr(), "--json")
+	if r.code != exitFailed {
+		t.Errorf("exit %d for a refused login", r.code)
+	}
+	contains(t, r.out, `"state": "unreachable"`, `"hint": "check user, password`)
+}
+
+// TestDoctor_Routes: several brokers, the topics that routes name, and a test event.
+func TestDoctor_Routes(t *testing.T) {
+	t.Parallel()
+	server := testenv.StartWebhook(t, testenv.WebhookConfig{})
+	file := filepath.Join(t.TempDir(), "postrider.yaml")
+	text := `
+brokers:
+  - {name: hooks, url: "` + server.URL() + `/{destination}", options: {allow_private: true, secret: whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw}}
+  - {name: log, url: "file:` + filepath.Join(t.TempDir(), "out") + `"}
+routes:
+  - {topic: orders, broker: hooks}
+  - {topic: "users.*", broker: hooks, destination: "users/{key}"}
+  - {topic: "log.*", broker: log}
+`
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	env := []string{"POSTRIDER_CONFIG=" + file}
+	out := must(t, env, "doctor")
+	contains(t, out, `broker "hooks": fine`, `topic "orders": only an event shows`, `broker "log": fine`)
+	if n := len(server.Kept()); n != 1 || server.Kept()[0].Method != "HEAD" {
+		t.Errorf("%d requests: %+v", n, server.Kept())
+	}
+	contains(t, must(t, env, "doctor", "--topic", "users.new", "--send"), `topic "users.new": takes events`)
+	kept := server.Kept()
+	if last := kept[len(kept)-1]; last.URI != "/users/postrider-doctor" || last.Header.Get("Ce-Type") != "postrider.doctor" {
+		t.Errorf("test event: %s %v", last.URI, last.Header)
+	}
+	server.Kill()
+	r := program(t, env, "doctor")
+	if r.code != exitFailed || !strings.Contains(r.out, `broker "hooks": cannot be used`) || !strings.Contains(r.out, `broker "log": fine`) {
+		t.Errorf("exit %d\n%s", r.code, r.shown())
+	}
+	complains(t, env, exitMistake, []string{"no route"}, "doctor", "--topic", "bills")
+	complains(t, env, exitMistake, []string{"hint: for example"}, "doctor", "--send")
+	complains(t, nil, exitMistake, []string{"no broker is configured", "hint: "}, "doctor")
+}

@@ -1,0 +1,141 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/adopted"
+	"github.com/postrider/postrider/store/mysql"
+	"github.com/postrider/postrider/store/postgres"
+)
+
+func (c *command) grants() *cobra.Command {
+	var roles postgres.Roles
+	var tail bool
+	cmd := &cobra.Command{
+		Use:  "grants",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if roles == (postgres.Roles{}) {
+				return wrongWithHint("for example: postrider grants --writer app --relay postrider --monitor grafana", "no role is named")
+			}
+			databases, err := c.namedDatabases(cmd.Context())
+			if err != nil {
+				return err
+			}
+			for _, d := range databases {
+				if len(databases) > 1 {
+					fmt.Fprintf(c.stdout, "-- database %s\n", oneLine(d.Name))
+				}
+				statements, err := grantsOf(d, roles)
+				if err != nil {
+					return err
+				}
+				more, err := tailGrantsOf(d, roles.Relay, tail)
+				if err != nil {
+					return err
+				}
+				for _, statement := range append(statements, more...) {
+					fmt.Fprintln(c.stdout, statement+";")
+				}
+			}
+			return nil
+		},
+	}
+	cmd.Flags().StringVar(&roles.Writer, "writer", "", "role of the applications that write events")
+	cmd.Flags().StringVar(&roles.Relay, "relay", "", "role of the relays")
+	cmd.Flags().StringVar(&roles.Monitor, "monitor", "", "role of the monitoring system")
+	cmd.Flags().BoolVar(&tail, "tail", false, "also grant what relays need to read PostgreSQL's log; implied by read: tail")
+	return cmd
+}
+
+// grantsOf are the statements for one database. Writers have their rights on an
+// existing table already.
+func grantsOf(d namedDatabase, roles postgres.Roles) ([]string, error) {
+	isHub := d.Hub != "" && d.Hub == d.Schema
+	if d.Columns != nil || isHub {
+		roles.Writer = ""
+	}
+	statements := postgres.Grants(plugins.NamesOf(d.Database), roles)
+	if isHub {
+		return append(statements, postgres.HubGrants(plugins.NamesOf(d.Database), roles)...), nil
+	}
+	if d.dialect == outbox.MySQL {
+		statements = mysql.Grants(plugins.NamesOf(d.Database), mysql.Roles(roles))
+	}
+	if d.Columns == nil || roles.Relay == "" {
+		return statements, nil
+	}
+	mapping, err := adopted.ParseMapping(d.Columns)
+	if err != nil {
+		return nil, mistake{err}
+	}
+	theirs, err := adopted.Grant(d.dialect, d.Schema, d.Table, mapping, d.Claim == relay.ClaimCompeting, roles.Relay)
+	return append(statements, theirs), err
+}
+
+// tailGrantsOf are the statements that let a role tail the log. The publication of an
+// existing table is among them: its owner may be another than that of ours.
+func tailGrantsOf(d namedDatabase, role string, asked bool) (statements []string, _ error) {
+	publication, err := publicationOf(d.Database, d.dialect, asked)
+	if publication == nil || role == "" {
+		return nil, err
+	}
+	if d.Columns != nil {
+		statements = append(statements, publication.CreateSQL())
+	}
+	return append(statements, "-- As an administrator. On Amazon RDS and Aurora, grant the role rds_replication instead.\n"+postgres.TailGrant(role)), nil
+}
+
+// namedDatabase is a database with roles.
+type namedDatabase struct {
+	config.Database
+	dialect outbox.Dialect
+}
+
+// namedDatabases are the databases of the configuration that have roles, or what the
+// flags say of names where none is configured: for PostgreSQL.
+func (c *command) namedDatabases(ctx context.Context) ([]namedDatabase, error) {
+	if !(config.Database{Schema: c.flags.schema}).IsPattern() {
+		c.ambient = config.AmbientNever
+	}
+	cfg, err := c.load()
+	if err != nil {
+		return nil, err
+	}
+	if len(cfg.Databases) == 0 {
+		d := config.Database{Schema: c.flags.schema, Table: c.flags.table, Prefix: c.flags.prefix}
+		if d.IsPattern() {
+			return nil, wrongWithHint("name it with --database URL", "the schemas of a pattern are listed by the database: %w", errNoDatabase)
+		}
+		if err := c.checkNames("postgres", d); err != nil {
+			return nil, mistake{err}
+		}
+		return []namedDatabase{{d, outbox.Postgres}}, nil
+	}
+	databases, _, err := c.eachSchema(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var named []namedDatabase
+	for _, d := range databases {
+		text, err := d.Connect()
+		if err != nil {
+			return nil, mistake{err}
+		}
+		scheme, _ := config.SchemeOf(text)
+		if dialect := plugins.Databases[scheme].Dialect; dialect != outbox.SQLite {
+			named = append(named, namedDatabase{d, dialect})
+		}
+	}
+	if len(named) == 0 {
+		return nil, wrong("SQLite has no roles and no grants: whoever may open the file may do everything")
+	}
+	return named, nil
+}

@@ -1,0 +1,91 @@
+package cli
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/usage"
+)
+
+var shellWords = regexp.MustCompile(`'[^']*'|"[^"]*"|\S+`)
+
+// exampleArgs returns the arguments that a line of an example passes to postrider.
+func exampleArgs(line string) (args []string, found bool) {
+	words := shellWords.FindAllString(line, -1)
+	start := slices.Index(words, "postrider")
+	if start < 0 {
+		return nil, false
+	}
+	for _, word := range words[start+1:] {
+		if word == "|" || word == ">" {
+			break
+		}
+		args = append(args, strings.Trim(word, `'"`))
+	}
+	return args, true
+}
+
+// parseExample does what cobra does before it runs a command, and returns that command.
+func parseExample(args []string) (*cobra.Command, error) {
+	root := commandTree()
+	if err := usage.CheckCommand(root, args); err != nil {
+		return nil, err
+	}
+	cmd, rest, err := root.Find(args)
+	if err == nil {
+		err = cmd.ParseFlags(rest)
+	}
+	if err == nil {
+		err = cmd.ValidateArgs(cmd.Flags().Args())
+	}
+	if err == nil {
+		err = cmd.ValidateFlagGroups()
+	}
+	return cmd, err
+}
+
+func TestHelp_EveryCommandHasExamplesThatParse(t *testing.T) {
+	t.Parallel()
+	for _, cmd := range usage.All(commandTree()) {
+		path := cmd.CommandPath()
+		if cmd.Hidden || cmd.HasParent() && cmd.Parent().Hidden {
+			continue
+		}
+		own := 0
+		for _, line := range lines(cmd.Example) {
+			if strings.HasPrefix(line, "  # ") {
+				continue
+			}
+			args, found := exampleArgs(line)
+			if !found {
+				t.Errorf("%s: %q is neither a comment nor a command", path, line)
+				continue
+			}
+			meant, err := parseExample(args)
+			if err != nil {
+				t.Errorf("%s: %q: %v", path, line, err)
+			} else if strings.HasPrefix(meant.CommandPath(), path) {
+				own++
+			}
+		}
+		if own == 0 && !strings.HasPrefix(path, "postrider completion") || cmd.Short == "" {
+			t.Errorf("%s needs a summary and an example in internal/help/pages", path)
+		}
+		contains(t, must(t, nil, argsOf(cmd, "--help")...), cmd.Example, strings.TrimSpace(cmd.Long))
+	}
+}
+
+func TestHelp_TheReferenceNamesEveryCommand(t *testing.T) {
+	t.Parallel()
+	page := shipped(t, "docs/reference/cli.md")
+	for _, cmd := range usage.All(commandTree())[1:] {
+		name := strings.Join(argsOf(cmd), " ")
+		if cmd.IsAvailableCommand() && !cmd.Parent().Hidden && !regexp.MustCompile("(`|postrider |## )"+name+`\b`).MatchString(page) {
+			t.Errorf("docs/reference/cli.md does not mention %q", name)
+		}
+	}
+}

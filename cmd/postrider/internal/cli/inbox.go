@@ -1,0 +1,102 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/outbox/inbox"
+	"github.com/postrider/postrider/relay"
+)
+
+func (c *command) inbox() *cobra.Command {
+	cmd := &cobra.Command{Use: "inbox"}
+	cmd.AddCommand(c.inboxPrune(), c.inboxForget())
+	return cmd
+}
+
+func (c *command) inboxPrune() *cobra.Command {
+	var consumer string
+	var keep inbox.Retention
+	cmd := &cobra.Command{
+		Use:  "prune --consumer NAME --redelivery TIME",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return c.withInbox(cmd, consumer, func(db *connection, box *inbox.Inbox) error {
+				removed, err := box.Prune(cmd.Context(), db.DB, consumer, keep)
+				fmt.Fprintf(c.stdout, "removed %d\n", removed)
+				return err
+			})
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&consumer, "consumer", "", "name of the consumer in the inbox (required)")
+	flags.DurationVar(&keep.Redelivery, "redelivery", 0, "how long the broker can redeliver a message: the retention of its stream, topic or queue (required)")
+	flags.DurationVar(&keep.Replay, "replay", 0, "how long the producers can replay an event: the retention of their outboxes (default 24h)")
+	flags.DurationVar(&keep.Keep, "keep", 0, "remove entries older than this (default and minimum: --redelivery plus --replay)")
+	return cmd
+}
+
+func (c *command) inboxForget() *cobra.Command {
+	var consumer string
+	cmd := &cobra.Command{
+		Use:  "forget --consumer NAME ID...",
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			return c.withInbox(cmd, consumer, func(db *connection, box *inbox.Inbox) error {
+				tx, err := db.BeginTx(cmd.Context(), nil)
+				if err != nil {
+					return err
+				}
+				defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
+				forgotten, err := box.Forget(cmd.Context(), tx, consumer, ids...)
+				if err != nil {
+					return err
+				}
+				if err := tx.Commit(); err != nil {
+					return err
+				}
+				fmt.Fprintf(c.stdout, "forgot %d of %d\n", forgotten, len(ids))
+				return nil
+			})
+		},
+	}
+	cmd.Flags().StringVar(&consumer, "consumer", "", "name of the consumer in the inbox (required)")
+	return cmd
+}
+
+// withInbox does something with the inbox of the one database.
+func (c *command) withInbox(cmd *cobra.Command, consumer string, do func(*connection, *inbox.Inbox) error) error {
+	if consumer == "" {
+		return wrongWithHint("it is the name that the consumer gives to inbox.Process", "--consumer is missing")
+	}
+	d, _, err := c.oneDatabase()
+	if err != nil {
+		return err
+	}
+	db, err := c.open(cmd.Context(), d, false)
+	if err != nil {
+		return err
+	}
+	defer db.Close() //nolint:errcheck // the work is done or has failed
+	box, err := inbox.New(db.dialect, inbox.Config{Names: db.names})
+	if err != nil {
+		return mistake{err}
+	}
+	return inboxError(d, do(db, box))
+}
+
+func inboxError(d config.Database, err error) error {
+	if err == nil {
+		return nil
+	}
+	if _, ok := errors.AsType[*inbox.FieldError](err); ok || errors.Is(err, inbox.ErrRetention) {
+		return mistake{err}
+	}
+	if table, ok := errors.AsType[*inbox.TableError](err); ok && table.Hint != "" {
+		err = relay.Hint(fmt.Errorf("%s: %w", table.Table, table.Err), table.Hint)
+	}
+	return explain(d, err)
+}

@@ -1,0 +1,183 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/migrate"
+	"github.com/postrider/postrider/cmd/postrider/internal/setup"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+// initRun is one run of the init command.
+type initRun struct {
+	*command
+	force, migrateUp, createStream bool
+	topic                          string
+}
+
+func (c *command) initialize() *cobra.Command {
+	r := &initRun{command: c}
+	cmd := &cobra.Command{
+		Use:  "init --database URL --broker URL",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return r.run(cmd.Context()) },
+	}
+	flags := cmd.Flags()
+	flags.BoolVar(&r.migrateUp, "migrate", false, `also create Postrider's tables, as "postrider migrate up" does`)
+	flags.BoolVar(&r.createStream, "create-stream", false, "let the relay create missing JetStream streams (NATS only)")
+	flags.StringVar(&r.topic, "topic", "hello", "topic to check at the broker and to use for the first event")
+	flags.BoolVar(&r.force, "force", false, "replace the configuration file if it exists")
+	return cmd
+}
+
+func (r *initRun) run(ctx context.Context) error {
+	next := setup.Next{Topic: r.topic}
+	path := cmp.Or(r.flags.config, r.initVariable("POSTRIDER_CONFIG"), setup.DefaultPath)
+	if path != cmp.Or(r.initVariable("POSTRIDER_CONFIG"), setup.DefaultPath) {
+		next.Config = path
+	}
+	if err := config.CheckFileName(path); err != nil {
+		return mistake{err}
+	}
+	if err := setup.CheckPath(path, r.force); err != nil {
+		return mistake{err}
+	}
+	r.flags.config = os.DevNull // no existing file has a say in the new one
+	d, cfg, err := r.oneDatabase()
+	switch {
+	case errors.Is(err, errNoDatabase):
+		return wrongWithHint("for example: postrider init --database postgres://USER@HOST/DATABASE --broker nats://HOST", "--database is missing")
+	case err != nil:
+		return err
+	case len(cfg.Brokers) != 1:
+		return wrongWithHint("pass --broker URL; to try Postrider without a broker, pass --broker stdout:", "init needs exactly one broker")
+	case r.topic == "":
+		return wrong("--topic is empty")
+	}
+	if next.File, err = r.describe(d, &cfg.Brokers[0]); err != nil {
+		return err
+	}
+	// The broker comes first, so that the database is not changed by a run that fails.
+	if err := r.checkBroker(ctx, cfg, next.File); err != nil {
+		return err
+	}
+	if next.Migrated, err = r.checkDatabase(ctx, d); err != nil {
+		return explain(d, err)
+	}
+	if err := next.File.Write(path, r.force); err != nil {
+		return err
+	}
+	fmt.Fprintf(r.stdout, "wrote %s\n%s", path, next)
+	for _, pair := range [][2]string{{"POSTRIDER_DATABASE", r.flags.database}, {"POSTRIDER_BROKER", r.flags.broker}} {
+		if value := r.initVariable(pair[0]); value != "" && pair[1] != "" && value != pair[1] {
+			fmt.Fprintf(r.stderr, "warning: %s is set to another URL, and it overrides the file\n", pair[0])
+		}
+	}
+	return nil
+}
+
+// initVariable returns the value of an environment variable, or "".
+func (r *initRun) initVariable(name string) string {
+	for _, entry := range slices.Backward(r.env) {
+		if value, ok := strings.CutPrefix(entry, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
+
+// describe decides what the file says, and gives b the options that the file will give it.
+func (r *initRun) describe(d config.Database, b *config.Broker) (setup.File, error) {
+	databaseURL, databaseErr := d.Connect()
+	brokerURL, brokerErr := b.FullURL()
+	if err := errors.Join(databaseErr, brokerErr); err != nil {
+		return setup.File{}, mistake{err}
+	}
+	scheme, _ := config.SchemeOf(brokerURL) // the configuration has been checked
+	file := setup.File{
+		Database: setup.Database(setup.Given{URL: databaseURL, File: d.URLFile, Typed: d.URL}, r.env),
+		Broker:   setup.Broker(setup.Given{URL: brokerURL, File: b.URLFile, Typed: b.URL}, r.env),
+		Schema:   d.Schema, Table: d.Table, Prefix: d.Prefix,
+		NATS: scheme == "nats" || scheme == "tls", CreateStream: r.createStream,
+	}
+	switch {
+	case !r.createStream:
+	case !file.NATS:
+		return file, wrong("--create-stream works only with a NATS broker")
+	case r.initVariable("POSTRIDER_BROKER") != "":
+		return file, wrongWithHint("add ?create_stream=true to the variable instead, or unset it and pass --broker",
+			"--create-stream would have no effect: POSTRIDER_BROKER replaces the file's broker and its options")
+	default:
+		b.Options = map[string]any{"create_stream": true}
+	}
+	return file, nil
+}
+
+// checkBroker fails if the broker cannot be used, and prints doctor's findings as warnings.
+func (r *initRun) checkBroker(ctx context.Context, cfg *config.Config, file setup.File) error {
+	found, err := r.examine(ctx, cfg, cfg.Brokers[0], []string{r.topic}, false)
+	if err != nil {
+		return err
+	}
+	if found.State == "unreachable" {
+		return relay.Hint(fmt.Errorf("broker %q: %s", found.Name, found.Error),
+			cmp.Or(found.Hint, "check that the broker runs and that its URL is right"))
+	}
+	fmt.Fprintf(r.stdout, "broker %q: usable\n", found.Name)
+	warn := func(about string, all []advice) {
+		for _, a := range all {
+			fmt.Fprintln(r.stderr, r.secrets.Scrub("warning: "+about+": "+a.Problem))
+			if file.NATS && strings.Contains(a.Hint, "create_stream") {
+				a.Hint = "create a JetStream stream for it, or run init again with --create-stream --force"
+			}
+			if a.Hint != "" {
+				fmt.Fprintln(r.stderr, r.secrets.Scrub("hint: "+a.Hint))
+			}
+		}
+	}
+	warn(fmt.Sprintf("broker %q", found.Name), found.Findings)
+	for _, t := range found.Topics {
+		warn(fmt.Sprintf("topic %q", t.Topic), t.Findings)
+	}
+	return nil
+}
+
+// checkDatabase connects, migrates if the user asked for it, and reports whether the tables
+// are up to date.
+func (r *initRun) checkDatabase(ctx context.Context, d config.Database) (migrated bool, err error) {
+	db, err := r.open(ctx, d, r.migrateUp)
+	if err != nil {
+		if strings.Contains(relay.HintOf(err), "migrate up") { // a SQLite file that does not exist
+			err = relay.Hint(err, "there is no such file: pass --migrate to create it, or correct its name")
+		}
+		return false, err
+	}
+	defer db.Close() //nolint:errcheck // the work is done or has failed
+	m := migrate.New(db.DB, db.dialect, db.names, outbox.MigrationOptions{Doorbell: outbox.Doorbell(d.Doorbell)})
+	if r.migrateUp {
+		if _, err := m.Up(ctx); err != nil {
+			return false, err
+		}
+		r.warnOfExposure(ctx, m, d.Name)
+	}
+	states, err := m.Status(ctx)
+	if err != nil {
+		return false, err
+	}
+	if slices.ContainsFunc(states, func(s migrate.State) bool { return !s.Applied }) {
+		fmt.Fprintf(r.stdout, "database %q: connected; Postrider's tables are missing or out of date\n", d.Name)
+		return false, nil
+	}
+	fmt.Fprintf(r.stdout, "database %q: connected; Postrider's tables are up to date\n", d.Name)
+	return true, nil
+}

@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+// emptySeeds leaves the tables as a schema-only dump or a test cleaner does.
+const emptySeeds = "DELETE FROM outbox_lane;\nDELETE FROM outbox_version;\n"
+
+func (d database) deliversAnEvent(t *testing.T) {
+	t.Helper()
+	must(t, d.env(), "write", "--topic", "t", "--key", "k", "--payload", "x")
+	must(t, d.env(), "relay", "--once", "--broker=stdout:")
+	contains(t, must(t, d.env(), "status"), "pending 0")
+}
+
+func TestMigrateUp_RestoresSeedRows(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, d database) {
+		must(t, d.env(), "migrate", "up")
+		version := valueOf(t, d.connect(t), "SELECT version FROM outbox_version")
+		for _, loss := range []string{"DELETE FROM outbox_lane WHERE lane < 100", emptySeeds + "DELETE FROM outbox_schema"} {
+			d.exec(t, loss)
+			if r := program(t, d.env(), "migrate", "status"); r.code != exitFailed || strings.Count(r.out, "missing") != 1 || !strings.Contains(r.out, "seed rows") {
+				t.Errorf("status after %s: exit %d\n%s", loss, r.code, r.shown())
+			}
+			contains(t, program(t, d.env(), "doctor").out, `postrider migrate up`)
+			if out := must(t, d.env(), "migrate", "up"); len(lines(out)) != 1 || !strings.Contains(out, "seed rows") {
+				t.Errorf("up after %s: %s", loss, out)
+			}
+			contains(t, must(t, d.env(), "migrate", "up"), "nothing to do")
+			must(t, d.env(), "migrate", "status")
+			d.deliversAnEvent(t)
+		}
+		if got := valueOf(t, d.connect(t), "SELECT version FROM outbox_version"); got != version {
+			t.Errorf("schema version %s, was %s", got, version)
+		}
+		d.exec(t, "DELETE FROM outbox_schema")
+		contains(t, must(t, d.env(), "migrate", "down"), "00001_outbox.sql")
+	})
+}
+
+// Tables of another tool have no record, so each migration must be recognized in the catalog.
+func TestMigrateStatus_OfPrintedMigrations(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, d database) {
+		d.createFile(t)
+		earlier, later, _ := strings.Cut(must(t, d.env(), "migrate", "print", "--format", "sql"), "-- file: 00005_progress.sql")
+		d.exec(t, earlier)
+		for _, line := range lines(program(t, d.env(), "migrate", "status").out) {
+			if fields := strings.Fields(line); (fields[2] == "applied") != (fields[1] < "00005") {
+				t.Errorf("after four migrations: %s", line)
+			}
+		}
+		d.exec(t, emptySeeds)
+		complains(t, d.env(), exitFailed, []string{"made by another tool"}, "migrate", "up")
+		if got := valueOf(t, d.connect(t), "SELECT version FROM outbox_version"); got != "2" {
+			t.Errorf("schema version %s after four migrations", got)
+		}
+
+		d.exec(t, later)
+		must(t, d.env(), "migrate", "status")
+		d.exec(t, emptySeeds)
+		contains(t, must(t, d.env(), "migrate", "up"), "seed rows")
+		d.deliversAnEvent(t)
+	})
+}
+
+func TestMigrateUp_NamesRolesWithDefaultPrivileges(t *testing.T) {
+	t.Parallel()
+	d := newPG(t)
+	d.exec(t, `DO $$ BEGIN CREATE ROLE anon; EXCEPTION WHEN duplicate_object THEN NULL; END $$;
+		ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO anon`)
+	r := program(t, d.env(), "migrate", "up")
+	contains(t, r.errors, "role anon")
+	contains(t, program(t, d.env(), "doctor").out, "action (exposure): role anon")
+	_, revoke, _ := strings.Cut(r.errors, "REVOKE")
+	d.exec(t, "REVOKE"+revoke)
+	if left := d.pg.Query(t, d.url, "SELECT DISTINCT table_name FROM information_schema.table_privileges WHERE grantee = 'anon'"); len(left) > 0 {
+		t.Errorf("the REVOKE leaves out %v", left)
+	}
+	if again := program(t, d.env(), "migrate", "up"); r.code != exitFine || again.errors != "" {
+		t.Errorf("exit %d, and after the REVOKE: %s", r.code, again.errors)
+	}
+}

@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/relay"
+)
+
+// The helper program fails a test whose output has the canary.
+func TestMisplaced_AURLAsAFileNameIsNotPrinted(t *testing.T) {
+	t.Parallel()
+	url := "postgres://app:" + canary + "@127.0.0.1:1/shop"
+	database := "POSTRIDER_DATABASE=sqlite:" + filepath.Join(t.TempDir(), "app.db")
+	contains(t, program(t, nil, "init", "--config", url).errors, "is a URL")
+	contains(t, program(t, []string{"POSTRIDER_CONFIG=" + url}, "init").errors, "is a URL")
+	contains(t, program(t, []string{database}, "write", "--jsonl", url).errors, "is a URL")
+	contains(t, program(t, []string{database}, "write", "--topic", "t", "--payload", "@"+url).errors, "cannot open the file")
+	contains(t, program(t, nil, "man", url).errors, "is a URL")
+}
+
+func TestMisplaced_AnotherProgramsDatabaseFailsNoCommandThatNeedsNone(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	missing := "DATABASE_URL=sqlite:" + filepath.Join(dir, "nope.db")
+	grants := must(t, nil, "grants", "--relay", "r")
+	for _, variable := range []string{
+		missing, "DATABASE_URL=mysql://app@127.0.0.1:1", "DATABASE_URL=postgres://127.0.0.1:99999/d", "DATABASE_URL=nonsense",
+		"PGHOST=" + dir, "PGPORT=x", "PGSERVICE=no-such-service",
+	} {
+		env := []string{variable}
+		must(t, env, "doctor", "--broker", "file:"+filepath.Join(dir, "o.jsonl"))
+		must(t, env, "config", "print", "--broker", "stdout:")
+		must(t, env, "config", "print", "--schema", "sales")
+		if got := must(t, env, "grants", "--relay", "r"); got != grants {
+			t.Errorf("%s changes the grants:\n%s", variable, got)
+		}
+	}
+	contains(t, must(t, []string{missing}, "config", "print"), "nope.db")
+	contains(t, program(t, []string{missing}, "doctor").shown(), "no such file")
+}
+
+func TestMisplaced_APostgresURLWithThePortOfMySQL(t *testing.T) {
+	t.Parallel()
+	cause := errors.New("failed to connect: 127.0.0.1:3306 (127.0.0.1): received unexpected message: %!w(<nil>)")
+	err := explain(config.Database{Name: "default", URL: "postgres://127.0.0.1:3306/shop"}, cause)
+	if contains(t, relay.HintOf(err), "check the port"); strings.Contains(err.Error(), "%!") {
+		t.Error(err)
+	}
+}
+
+func TestInit_WritesAListOfServersThatHasNoSecret(t *testing.T) {
+	t.Parallel()
+	env, path := initEnv(t)
+	host := strings.TrimPrefix(testenv.StartNATS(t, testenv.NATSConfig{}).URL(), "nats://")
+	must(t, env, "init", "--database", "sqlite:"+filepath.Join(t.TempDir(), "app.db"), "--migrate",
+		"--broker", fmt.Sprintf("NATS://%s, nats://%[1]s/", host))
+	contains(t, configText(t, path), "nats://"+host+","+host)
+}

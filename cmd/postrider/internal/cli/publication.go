@@ -1,0 +1,28 @@
+package cli
+
+import (
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/store/postgres"
+)
+
+// publicationOf is the publication that a database needs, because it has read: tail or
+// --tail asked for it; else nil.
+func publicationOf(d config.Database, dialect outbox.Dialect, asked bool) (*outbox.Publication, error) {
+	names := plugins.NamesOf(d).WithDefaults(dialect)
+	switch {
+	case !asked && d.Read != "tail":
+		return nil, nil //nolint:nilnil // to need none is no error
+	case dialect != outbox.Postgres:
+		return nil, wrongWithHint("leave --tail out, or choose the databases with --only", "only the log of PostgreSQL can be tailed")
+	case d.Columns != nil:
+		return new(names.Publication(d.Table)), nil
+	case d.Hub == "":
+		return new(names.Publication("")), nil
+	case d.Hub == d.Schema || d.IsPattern(): // the hub's notes speak for all its schemas
+		names.Schema = d.Hub
+		return new(postgres.HubPublication(names)), nil
+	}
+	return nil, nil //nolint:nilnil // its hub has it
+}

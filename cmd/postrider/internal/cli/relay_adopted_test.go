@@ -1,0 +1,304 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/broker/file"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/internal/testenv"
+)
+
+// teamTable is a table of a real system. Its mapping stands in docs/guides/adopting.md, below
+// the comment that begins with its name.
+type teamTable struct {
+	doc            string // what the comment begins with
+	create, insert string // insert takes the event's number and key
+	unsent         string
+	ordered        bool // the system promises order per key
+}
+
+var teamTables = map[string]teamTable{
+	"spatial": {
+		doc: "feature_outbox(id bigserial",
+		create: `CREATE TABLE feature_outbox (id bigserial PRIMARY KEY, feature_id bigint NOT NULL, feature_version int NOT NULL,
+				event_type text NOT NULL, routing_key text NOT NULL, schema_version int NOT NULL DEFAULT 2,
+				created_at timestamptz NOT NULL DEFAULT now(), published_at timestamptz);
+			CREATE INDEX ON feature_outbox (id) WHERE published_at IS NULL`,
+		insert: `INSERT INTO feature_outbox (feature_id, feature_version, event_type, routing_key) VALUES (1, %[1]d, 'moved', '%[2]s')`,
+		unsent: `feature_outbox WHERE published_at IS NULL`, ordered: true,
+	},
+	"polling with uuids": {
+		doc: "outbox(id uuid or bigint",
+		create: `CREATE TABLE outbox (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), event_type text NOT NULL, payload json NOT NULL,
+			created_at timestamp NOT NULL DEFAULT now(), published_at timestamp)`,
+		insert: `INSERT INTO outbox (event_type, payload) VALUES ('made', '{"n": %[1]d, "key": "%[2]s"}')`,
+		unsent: `outbox WHERE published_at IS NULL`,
+	},
+	"polling with integers": {
+		doc: "outbox(id uuid or bigint",
+		create: `CREATE TABLE outbox (id bigserial PRIMARY KEY, event_type text NOT NULL, payload text NOT NULL,
+			created_at timestamptz NOT NULL DEFAULT now(), published_at timestamptz)`,
+		insert: `INSERT INTO outbox (event_type, payload) VALUES ('made', '{"n": %[1]d, "key": "%[2]s"}')`,
+		unsent: `outbox WHERE published_at IS NULL`,
+	},
+	"tickets": {
+		doc: "outbox(id uuid, payload jsonb, created_at, available_at",
+		create: `CREATE TABLE outbox (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), payload jsonb NOT NULL,
+			created_at timestamptz NOT NULL DEFAULT now(), available_at timestamptz NOT NULL DEFAULT now(), sent_at timestamptz)`,
+		insert: `INSERT INTO outbox (payload) VALUES ('{"n": %[1]d, "key": "%[2]s"}')`,
+		unsent: `outbox WHERE sent_at IS NULL`,
+	},
+	"orders with uuids": {
+		doc: "outbox(event_id uuid, aggregate_type",
+		create: `CREATE TABLE outbox (event_id uuid PRIMARY KEY DEFAULT gen_random_uuid(), aggregate_type text NOT NULL, aggregate_id text NOT NULL,
+				event_type text NOT NULL, payload jsonb NOT NULL, created_at timestamptz NOT NULL DEFAULT now(), processed_at timestamptz);
+			CREATE INDEX ON outbox (created_at) WHERE processed_at IS NULL`,
+		insert: `INSERT INTO outbox (aggregate_type, aggregate_id, event_type, payload) VALUES ('order', '%[2]s', 'placed', '{"n": %[1]d, "key": "%[2]s"}')`,
+		unsent: `outbox WHERE processed_at IS NULL`, ordered: true, // of one writer
+	},
+	"orders with a sequence": {
+		doc: "outbox(id bigserial, aggregate_type",
+		create: `CREATE TABLE outbox (id bigserial PRIMARY KEY, aggregate_type text NOT NULL, aggregate_id text NOT NULL, event_type text NOT NULL,
+				payload jsonb NOT NULL, created_at timestamptz NOT NULL DEFAULT now(), published_at timestamptz);
+			CREATE INDEX ON outbox (created_at) WHERE published_at IS NULL`,
+		insert: `INSERT INTO outbox (aggregate_type, aggregate_id, event_type, payload) VALUES ('order', '%[2]s', 'placed', '{"n": %[1]d, "key": "%[2]s"}')`,
+		unsent: `outbox WHERE published_at IS NULL`, ordered: true,
+	},
+	"shards": {
+		doc: "outbox(id identity",
+		create: `CREATE TABLE outbox (id bigint GENERATED ALWAYS AS IDENTITY, aggregate_type text NOT NULL, aggregate_id bigint NOT NULL,
+				event_type text NOT NULL, payload jsonb NOT NULL, created_at timestamptz NOT NULL DEFAULT now(), delivered_at timestamptz,
+				attempts int NOT NULL DEFAULT 0, PRIMARY KEY (id, created_at)) PARTITION BY RANGE (created_at);
+			CREATE TABLE outbox_old PARTITION OF outbox FOR VALUES FROM (MINVALUE) TO (now());
+			CREATE TABLE outbox_new PARTITION OF outbox FOR VALUES FROM (now()) TO (MAXVALUE);
+			CREATE INDEX ON outbox (aggregate_id, id) WHERE delivered_at IS NULL`,
+		insert: `INSERT INTO outbox (aggregate_type, aggregate_id, event_type, payload, created_at)
+			VALUES ('account', ascii('%[2]s'), 'reserved', '{"n": %[1]d, "key": "%[2]s"}', now() - interval '1 hour' * (%[1]d %% 2))`,
+		unsent: `outbox WHERE delivered_at IS NULL`, ordered: true,
+	},
+	"debezium": {
+		doc: "outboxevent(",
+		create: `CREATE TABLE outboxevent (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), aggregatetype varchar(255) NOT NULL,
+			aggregateid varchar(255) NOT NULL, type varchar(255) NOT NULL, payload jsonb)`,
+		insert: `INSERT INTO outboxevent (aggregatetype, aggregateid, type, payload) VALUES ('order', '%[2]s', 'placed', '{"n": %[1]d, "key": "%[2]s"}')`,
+		unsent: `outboxevent`,
+	},
+}
+
+// TestAdopted_TwoRelaysAKillNothingLost relays each table with the documented YAML
+// alone: events are written while two relays run, one of them is killed, and every
+// event arrives, in order where the system promises it.
+func TestAdopted_TwoRelaysAKillNothingLost(t *testing.T) {
+	t.Parallel()
+	for name, a := range teamTables {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d := newPG(t)
+			d.exec(t, a.create)
+			out := filepath.Join(t.TempDir(), "events.jsonl")
+			env := []string{
+				"POSTRIDER_CONFIG=" + documentedMapping(t, a.doc), "DATABASE=" + d.url, "POSTRIDER_BROKER=file:" + out,
+				"POSTRIDER_DATABASES__0__POLL_INTERVAL=50ms", "POSTRIDER_RELAY__LEASE=2s", "POSTRIDER_RELAY__PUBLISH_TIMEOUT=1s",
+			}
+			must(t, env, "migrate", "up")
+
+			const events, killAt = 300, 60
+			victim := startProcess(t, env)
+			startRelay(t, env)
+			written, db := 0, d.connect(t)
+			write := func(upTo int) {
+				for ; written < upTo; written++ {
+					if _, err := db.ExecContext(t.Context(), fmt.Sprintf(a.insert, written, string(rune('a'+written%7)))); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			write(events / 2)
+			eventually(t, func() bool { return len(readLines(t, out)) >= killAt }, func() string { return "nothing arrives" })
+			victim.Kill() //nolint:errcheck // Wait tells
+			write(events)
+			unsent := func() (n int) {
+				if err := db.QueryRowContext(t.Context(), "SELECT count(*) FROM "+a.unsent).Scan(&n); err != nil {
+					t.Fatal(err)
+				}
+				return n
+			}
+			eventually(t, func() bool { return unsent() == 0 }, func() string { return fmt.Sprintf("%d events stay unsent", unsent()) })
+			checkArrived(t, readLines(t, out), events, a.ordered)
+			contains(t, must(t, env, "status"), "pending 0")
+		})
+	}
+}
+
+// TestAdopted_GrantsSuffice: the rights that are printed suffice, and what a
+// command cannot do with a table that is not ours it says.
+func TestAdopted_GrantsSuffice(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"debezium", "polling with integers"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d, a := newPG(t), teamTables[name]
+			d.exec(t, a.create)
+			d.exec(t, fmt.Sprintf(a.insert, 1, "a"))
+			env := []string{"POSTRIDER_CONFIG=" + documentedMapping(t, a.doc), "POSTRIDER_BROKER=stdout:"}
+			owner := slices.Concat(env, []string{"DATABASE=" + d.url})
+			must(t, owner, "migrate", "up")
+			role := d.pg.Role(t, "")
+			asRole := slices.Concat(env, []string{"DATABASE=" + testenv.As(t, d.url, role)})
+			complains(t, asRole, exitFailed, []string{"hint: "}, "relay", "--once")
+			for _, statement := range lines(must(t, owner, "grants", "--relay", role)) {
+				d.exec(t, statement)
+			}
+			contains(t, must(t, asRole, "status"), "pending 1")
+			id := act(t, asRole, "events").Events[0].ID
+			contains(t, must(t, asRole, "why", id), id, ": pending", "no relay serves")
+			contains(t, must(t, asRole, "relay", "--once"), `"n":`)
+			contains(t, must(t, asRole, "why", id), ": delivered")
+			contains(t, must(t, asRole, "replay", "--all"), "done=1")
+			contains(t, must(t, asRole, "events"), "pending ")
+			contains(t, must(t, asRole, "relay", "--once"), `"n":`)
+			complains(t, asRole, exitMistake, []string{"columns"}, "write", "--topic", "t", "--payload", "1")
+		})
+	}
+}
+
+// The documented mapping prunes with the rights that are printed for it.
+func TestAdopted_S31_SentRowsArePruned(t *testing.T) {
+	t.Parallel()
+	d, a := newPG(t), teamTables["spatial"]
+	d.exec(t, a.create)
+	d.exec(t, `INSERT INTO feature_outbox (feature_id, feature_version, event_type, routing_key, published_at)
+		SELECT days, 1, 'moved', 'a', now() - days * interval '1 day' FROM unnest('{6, 8}'::int[]) days`)
+	env := []string{"POSTRIDER_CONFIG=" + documentedMapping(t, a.doc), "POSTRIDER_BROKER=stdout:"}
+	owner, role := slices.Concat(env, []string{"DATABASE=" + d.url}), d.pg.Role(t, "")
+	must(t, owner, "migrate", "up")
+	for _, statement := range lines(must(t, owner, "grants", "--relay", role)) {
+		d.exec(t, statement)
+	}
+	startRelay(t, slices.Concat(env, []string{"DATABASE=" + testenv.As(t, d.url, role)}))
+	db, left := d.connect(t), ""
+	eventually(t, func() bool {
+		return db.QueryRowContext(t.Context(), "SELECT array_agg(feature_id)::text FROM feature_outbox").Scan(&left) == nil && left == "{6}"
+	}, func() string { return "the ages of the rows that are left, in days: " + left })
+}
+
+// documentedMapping writes a configuration of docs/guides/adopting.md to a file.
+func documentedMapping(t *testing.T, table string) string {
+	t.Helper()
+	doc, err := os.ReadFile(repository + "/docs/guides/adopting.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, text, found := strings.Cut(string(doc), "```yaml\n# "+table)
+	if !found {
+		t.Fatalf("docs/guides/adopting.md has no mapping of %s", table)
+	}
+	text, _, _ = strings.Cut("# "+text, "```")
+	name := filepath.Join(t.TempDir(), "postrider.yaml")
+	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return name
+}
+
+// startProcess runs a relay that can be killed.
+func startProcess(t *testing.T, env []string) *os.Process {
+	t.Helper()
+	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), os.Args[0], "relay")
+	cmd.Env = append(append(os.Environ(), env...), "POSTRIDER_TEST_AS_PROGRAM=1", "POSTRIDER_ADMIN__LISTEN=off")
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		cmd.Process.Kill() //nolint:errcheck // it may have ended
+		cmd.Wait()         //nolint:errcheck // it was killed
+	})
+	return cmd.Process
+}
+
+func readLines(t *testing.T, name string) (all []file.Line) {
+	t.Helper()
+	text, err := os.ReadFile(name)
+	if err != nil && !os.IsNotExist(err) {
+		t.Fatal(err)
+	}
+	for _, line := range lines(string(text)) {
+		parsed, err := file.ParseLine([]byte(line))
+		if err != nil {
+			break // the last one is being written
+		}
+		all = append(all, parsed)
+	}
+	return all
+}
+
+var eventNumber = regexp.MustCompile(`"(?:n|feature_version)": ?([0-9]+)`)
+
+// checkArrived finds what is lost, and first deliveries that are out of order.
+func checkArrived(t *testing.T, got []file.Line, events int, ordered bool) {
+	t.Helper()
+	seen, last := map[int]string{}, map[string]int{}
+	for _, line := range got {
+		var n int
+		match := eventNumber.FindSubmatch(line.Body())
+		if match == nil {
+			t.Fatalf("payload %s", line.Body())
+		}
+		fmt.Sscan(string(match[1]), &n) //nolint:errcheck // digits
+		if id, again := seen[n]; again {
+			if id != line.Identity {
+				t.Errorf("event %d came as %s and as %s", n, id, line.Identity)
+			}
+			continue
+		}
+		seen[n] = line.Identity
+		if before, ok := last[line.Key]; ok && ordered && n < before {
+			t.Errorf("key %s: event %d came after %d", line.Key, n, before)
+		}
+		last[line.Key] = n
+	}
+	if len(seen) != events {
+		t.Errorf("%d of %d events arrived", len(seen), events)
+	}
+}
+
+// TestAdopted_MariaDB relays the polling publisher's table from another server.
+func TestAdopted_MariaDB(t *testing.T) {
+	t.Parallel()
+	d := newMariaDB(t)
+	d.exec(t, `CREATE TABLE outbox (id char(36) PRIMARY KEY DEFAULT (UUID()), event_type varchar(100) NOT NULL, payload json NOT NULL,
+		created_at datetime(6) NOT NULL DEFAULT (utc_timestamp(6)), published_at datetime(6), INDEX (published_at, created_at))`)
+	for n := range 20 {
+		d.exec(t, fmt.Sprintf(`INSERT INTO outbox (event_type, payload) VALUES ('made', '{"n": %d}')`, n))
+	}
+	out := filepath.Join(t.TempDir(), "events.jsonl")
+	env := []string{"POSTRIDER_CONFIG=" + documentedMapping(t, "outbox(id uuid or bigint"), "DATABASE=" + d.url, "POSTRIDER_BROKER=file:" + out}
+	must(t, env, "migrate", "up")
+	contains(t, must(t, env, "status"), "pending 20")
+	must(t, env, "relay", "--once")
+	checkArrived(t, readLines(t, out), 20, false)
+	contains(t, must(t, env, "status"), "pending 0")
+}
+
+// A payload in a database that is not in UTF-8 is sent in UTF-8, as its writer gave it.
+func TestAdopted_TextsAreInUTF8(t *testing.T) {
+	t.Parallel()
+	url := testenv.Postgres(t).Database(t, testenv.Encoding("LATIN1"))
+	db, err := plugins.Databases["postgres"].Pool(func() (string, error) { return url, nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	var text string
+	if err := db.QueryRowContext(t.Context(), "SELECT chr(233)").Scan(&text); err != nil || text != "é" {
+		t.Errorf("%q, %v", text, err)
+	}
+}

@@ -1,0 +1,98 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/admin"
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/internal/doctor"
+)
+
+// pageOutboxes gives the web page a pool for each database: one connection for a search,
+// one for all that is quick, and none while nobody looks.
+func (c *command) pageOutboxes(cfg *config.Config, a *assembled) (all []admin.Outbox, err error) {
+	for i, d := range cfg.Databases {
+		_, plugin, err := c.pluginOf(d)
+		if err != nil {
+			return all, err
+		}
+		db, err := plugin.Pool(func() (string, error) { return plugins.StoreOptions{Remember: c.remember}.ReadURL(d.Connect) })
+		if err != nil {
+			return all, explain(d, err)
+		}
+		db.SetMaxOpenConns(2)
+		db.SetConnMaxIdleTime(30 * time.Second)
+		db.SetConnMaxLifetime(time.Minute) // an open page must not cling to a former primary
+		all = append(all, admin.Outbox{Database: a.databases[i], DB: db, Dialect: plugin.Dialect, Names: plugins.NamesOf(d), Hub: d.Hub})
+	}
+	return all, nil
+}
+
+// pageBrokerURLs returns each broker's URL without its secrets. A broker whose url_file
+// cannot be read is shown without an address.
+func pageBrokerURLs(cfg *config.Config) map[string]string {
+	urls := map[string]string{}
+	for _, b := range cfg.Brokers {
+		if text, err := b.Connect(); err == nil {
+			urls[b.Name] = config.RedactURL(text)
+		}
+	}
+	return urls
+}
+
+func closeOutboxes(all []admin.Outbox) {
+	for _, o := range all {
+		o.DB.Close() //nolint:errcheck // the program is about to end
+	}
+}
+
+// pageDoctor is "postrider doctor" for the web page. It asks all at once: one that hangs
+// would use up the others' time. The brokers are the relay's own, since a second client of
+// the same name would throw an MQTT relay out.
+func (c *command) pageDoctor(ctx context.Context, cfg *config.Config, a *assembled) []admin.Checkup {
+	all := make([]admin.Checkup, len(cfg.Databases)+len(cfg.Brokers))
+	var asking sync.WaitGroup
+	for i, d := range cfg.Databases {
+		asking.Go(func() { all[i] = c.examineDatabase(ctx, d, doctor.DefaultMaxAge).forPage() })
+	}
+	for i, b := range cfg.Brokers {
+		asking.Go(func() {
+			all[len(cfg.Databases)+i] = examineBroker(ctx, cfg, b, a.brokers[b.Name], nil, false).forPage()
+		})
+	}
+	asking.Wait()
+	return all
+}
+
+func (d databaseCheckup) forPage() admin.Checkup {
+	page := admin.Checkup{Subject: "Database " + d.Name, Checked: d.Checked}
+	addFinding(&page, doctor.Action, d.Error, d.Hint)
+	for _, f := range d.Findings {
+		addFinding(&page, f.Severity, f.Problem, f.Hint)
+	}
+	return page
+}
+
+func (b checkup) forPage() admin.Checkup {
+	page := admin.Checkup{Subject: "Broker " + b.Name}
+	addFinding(&page, doctor.Action, b.Error, b.Hint)
+	for _, f := range b.Findings {
+		addFinding(&page, doctor.Action, f.Problem, f.Hint)
+	}
+	for _, t := range b.Topics {
+		for _, f := range t.Findings {
+			addFinding(&page, doctor.Action, fmt.Sprintf("topic %q: %s", t.Topic, f.Problem), f.Hint)
+		}
+	}
+	return page
+}
+
+func addFinding(to *admin.Checkup, severity doctor.Severity, problem, hint string) {
+	if problem != "" {
+		to.Findings = append(to.Findings, admin.Finding{Severity: string(severity), Problem: problem, Hint: hint})
+	}
+}

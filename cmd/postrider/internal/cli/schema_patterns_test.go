@@ -1,0 +1,106 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/internal/testenv"
+)
+
+func schemasEnv(t *testing.T, url, yaml string) []string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "postrider.yaml")
+	if err := os.WriteFile(file, []byte(yaml+"\nadmin: {listen: \"off\"}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return []string{"POSTRIDER_CONFIG=" + file, "POSTRIDER_DATABASE=" + url, "POSTRIDER_BROKER=stdout:"}
+}
+
+func TestSchemas_S51_FromMigrationToDelivery(t *testing.T) {
+	t.Parallel()
+	const yaml = `
+databases: [{name: shop, schema: "tenant_*"}]
+routes: [{database: shop, schema: "*_a", destination: "{schema}.{topic}"}, {schema: tenant_b}]`
+	d := newPG(t)
+	relayRole, writerRole, monitorRole := d.pg.Role(t, ""), d.pg.Role(t, ""), d.pg.Role(t, "")
+	as := func(role string) []string { return schemasEnv(t, testenv.As(t, d.url, role), yaml) }
+	owner, relayer := schemasEnv(t, d.url, yaml), as(relayRole)
+	fails := func(env []string, args ...string) string {
+		t.Helper()
+		r := program(t, env, args...)
+		if r.code != exitFailed {
+			t.Errorf("%v: exit %d\n%s", args, r.code, r.shown())
+		}
+		return r.shown()
+	}
+	contains(t, fails(relayer, "relay", "--once"), "hub", "migrate up")
+
+	d.exec(t, `CREATE SCHEMA tenant_a`)
+	contains(t, must(t, owner, "migrate", "up"), `shop/postrider"`, `shop/tenant_a": ran attachment`)
+	d.exec(t, `CREATE SCHEMA tenant_b; CREATE SCHEMA tenant_c`)
+	contains(t, must(t, owner, "migrate", "up", "--schema", "tenant_b"), "attachment")
+	must(t, d.env(), "migrate", "up", "--schema", "tenant_c") // knows of no hub
+	fails(owner, "migrate", "status")
+	contains(t, must(t, owner, "status"), "schema tenant_c: not attached")
+	d.exec(t, must(t, nil, "migrate", "print", "--dialect", "postgres", "--schema", "tenant_c", "--attach", "postrider"))
+	must(t, owner, "migrate", "status")
+	d.exec(t, must(t, owner, "grants", "--relay", relayRole, "--writer", writerRole, "--monitor", monitorRole))
+
+	for _, schema := range []string{"tenant_a", "tenant_b", "tenant_c"} {
+		must(t, as(writerRole), "write", "--only", "shop/"+schema, "--topic", "orders", "--key", "k", "--payload", "{}")
+	}
+	for _, env := range [][]string{relayer, as(monitorRole)} {
+		contains(t, must(t, env, "status"), "shop: pending 3,", "tenant_a/orders", "tenant_c/orders")
+	}
+	contains(t, must(t, relayer, "status", "--schema", "tenant_a"), "pending 1,")
+	d.exec(t, `INSERT INTO postrider.outbox_control (kind, name) VALUES ('topic', 'orders');
+		INSERT INTO postrider.outbox_relay (instance, epoch, beat, host, version) VALUES ('one', 1, 1, 'h', 'v')`)
+	why := must(t, relayer, "why", "--key", "k")
+	if strings.Count(why, "is paused") != 3 || strings.Count(why, "no route takes") != 1 || strings.Contains(why, "no relay serves") {
+		t.Errorf("why:\n%s", why)
+	}
+	contains(t, must(t, as(monitorRole), "status"), "relays: unknown")
+	for _, schema := range []string{"tenant_a", "postrider"} {
+		complains(t, relayer, exitMistake, []string{"begins with a schema"}, "pause", "--schema", schema, "--topic", "tenant_a/orders")
+	}
+	contains(t, must(t, relayer, "pause", "--schema", "tenant_a", "--topic", "tenant_x/y", "--dry-run"), `"tenant_x/y" would be paused`)
+	contains(t, must(t, relayer, "events", "--topic", "tenant_b/orders"), "orders")
+	must(t, relayer, "pause", "--topic", "tenant_a/orders")
+	contains(t, must(t, relayer, "status"), "paused: topic orders, topic orders in schema tenant_a\n")
+	contains(t, fails(relayer, "resume", "--schema", "tenant_a", "--topic", "orders"), "still paused", "--schema postrider")
+	contains(t, program(t, relayer, "doctor", "--only", "shop/tenant_a", "--topic", "orders").shown(), `topic "orders"`)
+	d.exec(t, `DELETE FROM postrider.outbox_control; DELETE FROM postrider.outbox_relay; ALTER TABLE tenant_c.outbox DROP attempts`)
+	contains(t, fails(relayer, "status"), "pending 2+", "schema tenant_c")
+	contains(t, fails(relayer, "doctor"), `schema "tenant_c"`, "rights, indexes")
+	contains(t, fails(relayer, "why", "--key", "k"), `of "shop/tenant_a"`)
+	contains(t, fails(relayer, "relay", "--once"), `"tenant_a.orders"`, `"outbox-schema":"tenant_b"`, "schema tenant_c")
+
+	contains(t, fails(owner, "migrate", "down"), "would be lost", "still used by 1")
+	d.exec(t, `DROP SCHEMA tenant_c CASCADE`)
+	must(t, owner, "migrate", "down")
+	d.exec(t, `DROP SCHEMA postrider, tenant_a, tenant_b`) // fails unless they are empty
+}
+
+func TestSchemas_WhatDoesNotGoWithAPattern(t *testing.T) {
+	t.Parallel()
+	const plain = `databases: [{schema: "t_*"}]`
+	for _, c := range []struct{ yaml, command, want string }{
+		{`databases: [{schema: "t_*", claim: competing}]`, "relay", "database of its own"},
+		{`databases: [{schema: "t_*", table: theirs, columns: debezium}]`, "relay", "database of its own"},
+		{plain + "\nroutes: [{resolve: SELECT 1}]", "relay", "database of its own"},
+		{`databases: [{schema: "t_*", hub: "h*"}]`, "relay", "name one schema"},
+		{`routes: [{destination: "{schema}"}]`, "relay", "no pattern of schemas"},
+		{plain, "relay --database sqlite:file", "PostgreSQL alone"},
+		{plain, "relay --schema t_1", "hint: give the pattern"},
+		{plain, "write --topic t --payload x", "hint: name one"},
+		{plain, "doctor --topic t", "hint: name one"},
+		{plain, "status --only default/other", "no pattern that matches"},
+	} {
+		r := program(t, schemasEnv(t, "postgres://nobody@127.0.0.1:1/none", c.yaml), strings.Fields(c.command)...)
+		if r.code != exitMistake || !strings.Contains(r.errors, c.want) {
+			t.Errorf("%s with %s: exit %d\n%s", c.command, c.yaml, r.code, r.shown())
+		}
+	}
+}

@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"context"
+	"database/sql"
+	"net/url"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/internal/testenv"
+)
+
+// A pool's connection stays open and answers no more, during calls that have no deadline.
+func TestPools_ReplaceASilentConnection(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		database func(*testing.T) database
+		pool     func(func() (string, error), time.Duration) (*sql.DB, error)
+	}{"postgres": {newPG, plugins.LimitedPoolPostgres}, "mariadb": {newMariaDB, plugins.LimitedPoolMySQL}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d := c.database(t)
+			server, err := url.Parse(d.url)
+			if err != nil {
+				t.Fatal(err)
+			}
+			proxy := testenv.Proxy(t, server.Host)
+			db, err := c.pool(func() (string, error) { return proxy.URL(t, d.url), nil }, time.Second)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer db.Close()
+			db.SetMaxOpenConns(1)
+			for _, call := range []func(*sql.Tx) error{
+				(*sql.Tx).Commit,
+				func(tx *sql.Tx) error { defer tx.Rollback(); return tx.QueryRow("SELECT 1").Scan(new(int)) },
+			} {
+				var tx *sql.Tx
+				eventually(t, func() bool { tx, err = db.BeginTx(context.Background(), nil); return err == nil }, func() string { return err.Error() })
+				proxy.Mute(func([]byte) bool { return false })
+				if call(tx) == nil {
+					t.Error("no error from a silent connection")
+				}
+			}
+			eventually(t, func() bool { err = db.Ping(); return err == nil }, func() string { return err.Error() })
+			proxy.Cut() // pgx waits for the muted connections to end
+		})
+	}
+}

@@ -1,0 +1,34 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestSize_ReproducesTheReferenceDesign(t *testing.T) {
+	t.Parallel()
+	const line = "size --rate 200 --row 1kB --batch 500 --interval 500ms --publish 50ms --retention 1h --outage 1h"
+	out := must(t, nil, strings.Fields(line)...)
+	contains(t, out, "1,000 events/s (5 x)", "550 ms", "17.3 GB a day", "720,000 events, 720 MB", "15 min", "10,000 events/s (50 x)")
+	if !strings.Contains(shipped(t, "docs/reference/cli.md"), line+"\n"+out) {
+		t.Errorf("docs/reference/cli.md does not show this:\n%s", out)
+	}
+	contains(t, must(t, nil, "size", "--json"), `"capacity_per_second": 1000,`, `"headroom": 5,`, `"worst_latency_seconds": 0.55,`,
+		`"drain_seconds": 900`, `"growth_bytes_per_day": 17280000000,`, `"history_events": 720000,`)
+}
+
+func TestSize_AtTheEdges(t *testing.T) {
+	t.Parallel()
+	contains(t, must(t, nil, "size", "--rate", "1000"), "unbounded", "never")
+	contains(t, must(t, nil, "size", "--publish", "2s"), "250 events/s (1.3 x)     250 events/s")
+	contains(t, must(t, nil, "size", "--retention", "0s", "--outage", "1d", "--json"), `"history_bytes": 0,`, `"peak_bytes": 17280000000`)
+	r := program(t, nil, "size", "--rate", "10000", "--json")
+	if r.code != exitFailed {
+		t.Errorf("exit %d without spare capacity", r.code)
+	}
+	contains(t, r.shown(), `"drain_seconds": null`, "hint: take larger batches")
+	for _, bad := range []string{"--rate=0", "--rate=NaN", "--rate=Inf", "--batch=0", "--row=0", "--row=big", "--publish=0s", "--interval=0s", "--outage=-1h"} {
+		flag, _, _ := strings.Cut(bad, "=")
+		complains(t, nil, exitMistake, []string{flag, "hint: "}, "size", bad)
+	}
+}

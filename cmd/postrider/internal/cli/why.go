@@ -1,0 +1,222 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/inspect"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/relay"
+)
+
+// finding is what "why" has to say of one event.
+type finding struct {
+	Database string           `json:"database"`
+	Event    *inspect.Event   `json:"event,omitempty"`
+	Topic    string           `json:"topic,omitempty"` // of a key without a pending event
+	Pending  int64            `json:"key_pending_events,omitempty"`
+	Dead     int64            `json:"key_dead_events,omitempty"`
+	Reasons  []inspect.Reason `json:"reasons"`
+}
+
+func (c *command) why() *cobra.Command {
+	var key, topic string
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:  "why ID | why --key KEY",
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			byKey := cmd.Flags().Changed("key")
+			switch {
+			case byKey == (len(args) == 1):
+				return wrongWithHint("for example: postrider why 0190c8e2-..., or: postrider why --key order-17", "needs an id or --key, one of them")
+			case topic != "" && !byKey:
+				return wrong("--topic goes with --key")
+			}
+			if err := c.takeSchemaOff(cmd.Context(), &topic); err != nil {
+				return err
+			}
+			databases, cfg, err := c.eachSchema(cmd.Context())
+			if err != nil {
+				return err
+			}
+			var all []finding
+			err = c.eachDatabase(databases, func(d config.Database) error {
+				ctx, cancel := context.WithTimeout(cmd.Context(), time.Minute)
+				defer cancel()
+				return c.withOutbox(ctx, d, func(tables operate.Outbox) error {
+					found, err := c.whyIn(ctx, tables, d, cfg, args, topic, key)
+					if err == nil {
+						all = append(all, found...)
+					}
+					return err
+				})
+			})
+			if err != nil && len(all) == 0 { // else what the others know is still said
+				return err
+			}
+			hideKeys(all, cfg.Log)
+			if asJSON {
+				if err := c.printJSON(map[string]any{"findings": orEmpty(all)}); err != nil {
+					return err
+				}
+			} else {
+				c.printFindings(all)
+			}
+			if len(all) == 0 {
+				return unknown(args)
+			}
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&key, "key", "", "explain the first waiting event of this ordering key")
+	cmd.Flags().StringVar(&topic, "topic", "", "with --key: look only at this topic (default: all topics)")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+// hideKeys hashes keys as the log does: what is printed ends up in tickets.
+func hideKeys(all []finding, l config.Log) {
+	for i := range all {
+		if e := all[i].Event; e != nil && l.Keys != "plain" {
+			e.Key = relay.HashKey(e.Key)
+		}
+	}
+}
+
+func unknown(args []string) error {
+	if len(args) == 1 {
+		return relay.Hint(errors.New("no event of this id is known"), inspect.UnknownHint)
+	}
+	return relay.Hint(errors.New("the key has no pending and no dead event"), `"postrider events --state delivered --key KEY" lists what was delivered`)
+}
+
+func (c *command) whyIn(ctx context.Context, tables operate.Outbox, d config.Database, cfg *config.Config, args []string, topic, key string) ([]finding, error) {
+	o := inspect.Outbox{DB: tables.DB, Dialect: tables.Dialect, Names: tables.Names, Hub: d.Hub}
+	if d.Columns != nil {
+		o.Adopted = &tables
+	}
+	if len(args) == 0 {
+		key, err := tables.FullKey(ctx, operate.Filter{Topic: topic, Key: key})
+		if err != nil {
+			return nil, err
+		}
+		return c.whyKey(ctx, o, d, cfg, topic, key)
+	}
+	id, found, err := tables.FullID(ctx, args[0])
+	if err != nil || !found {
+		return nil, err
+	}
+	events, err := o.Find(ctx, id)
+	if errors.Is(err, inspect.ErrNoID) {
+		return nil, mistake{err}
+	}
+	var all []finding
+	for i := range events {
+		reasons, reasonErr := c.reasons(ctx, o, d, cfg, events[i])
+		err = errors.Join(err, reasonErr)
+		all = append(all, finding{Database: d.Name, Event: &events[i], Reasons: reasons})
+	}
+	return all, err
+}
+
+func (c *command) whyKey(ctx context.Context, o inspect.Outbox, d config.Database, cfg *config.Config, topic, key string) ([]finding, error) {
+	topics := []string{topic}
+	if topic == "" {
+		var err error
+		if topics, err = o.TopicsOf(ctx, key); err != nil {
+			return nil, err
+		}
+	}
+	var all []finding
+	for _, topic := range topics {
+		f := finding{Database: d.Name, Topic: topic}
+		var err error
+		if f.Pending, f.Dead, err = o.Waiting(ctx, topic, key); err != nil {
+			return nil, err
+		}
+		if f.Pending+f.Dead == 0 {
+			continue
+		}
+		head, ok, err := o.Head(ctx, topic, key)
+		if err != nil {
+			return nil, err
+		}
+		if ok {
+			f.Event = &head
+			if f.Reasons, err = c.reasons(ctx, o, d, cfg, head); err != nil {
+				return nil, err
+			}
+		} else {
+			f.Reasons = []inspect.Reason{{Code: "none_due", Text: "no event of the key is due"}}
+		}
+		all = append(all, f)
+	}
+	return all, nil
+}
+
+// reasons are those of the tables and, for an event that could leave, what only
+// a relay knows.
+func (c *command) reasons(ctx context.Context, o inspect.Outbox, d config.Database, cfg *config.Config, e inspect.Event) ([]inspect.Reason, error) {
+	d.Name, _, _ = strings.Cut(d.Name, "/") // without the schema of a pattern
+	var routed inspect.Routed
+	if len(cfg.Routes) > 0 {
+		routed = func(topic string) bool {
+			return slices.ContainsFunc(cfg.Routes, func(r config.Route) bool { return r.Takes(topic, d) })
+		}
+	}
+	reasons, err := o.Why(ctx, e, routed)
+	if err != nil || e.State != "pending" && e.State != "held" {
+		return reasons, err
+	}
+	last := len(reasons) - 1
+	if reasons[last].Code == "lane_owned" {
+		silent, err := o.Silent(ctx, reasons[last].Relay, time.Duration(cfg.Relay.Lease)/5+time.Second/2)
+		if err != nil {
+			return nil, err
+		}
+		if silent {
+			reasons[last].Text += ", which gives no sign of life"
+			reasons[last].Hint = "another relay takes its lanes over once its lease has run out"
+		}
+	}
+	return append(reasons, c.askRelay(ctx, cfg.Admin, d.Name)...), nil
+}
+
+func (c *command) printFindings(all []finding) {
+	for i, f := range all {
+		if i > 0 {
+			fmt.Fprintln(c.stdout)
+		}
+		if f.Event != nil {
+			e := f.Event
+			fmt.Fprintln(c.stdout, c.secrets.Scrub(oneLine(fmt.Sprintf("event %s (row %s of %q, generation %d) of topic %q: %s",
+				e.EventID, e.ID, f.Database, e.Generation, e.Topic, e.State))))
+		} else {
+			fmt.Fprintln(c.stdout, oneLine(fmt.Sprintf("topic %q of %q", f.Topic, f.Database)))
+		}
+		if f.Pending+f.Dead > 0 {
+			fmt.Fprintf(c.stdout, "  the key has %d pending and %d dead events\n", f.Pending, f.Dead)
+		}
+		for _, r := range f.Reasons {
+			fmt.Fprintln(c.stdout, "  "+c.secrets.Scrub(oneLine(r.Text)))
+			if r.Hint != "" {
+				fmt.Fprintln(c.stdout, "    hint: "+oneLine(r.Hint))
+			}
+		}
+	}
+}
+
+func orEmpty(all []finding) []finding {
+	if all == nil {
+		return []finding{}
+	}
+	return all
+}

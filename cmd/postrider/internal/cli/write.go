@@ -1,0 +1,217 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/eventinput"
+	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+// writeFlags are an event as the command line spells it.
+type writeFlags struct {
+	topic, key, typ, payload, contentType, id, at string
+	jsonl                                         string
+	headers                                       []string
+	schemaVersion                                 int
+	subjectVersion                                int64
+	tombstone                                     bool
+}
+
+func (c *command) write() *cobra.Command {
+	var f writeFlags
+	cmd := &cobra.Command{
+		Use:  "write --topic TOPIC | write --jsonl FILE",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			d, _, err := c.oneDatabase()
+			if err != nil {
+				return err
+			}
+			if err := ownOutbox(d); err != nil {
+				return err
+			}
+			if cmd.Flags().Changed("jsonl") {
+				return c.writeLines(cmd.Context(), d, f)
+			}
+			return c.writeOne(cmd.Context(), d, f, cmd.Flags().Changed("payload"))
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&f.topic, "topic", "", "topic of the event (required, unless each line of --jsonl has one)")
+	flags.StringVar(&f.key, "key", "", "ordering key; events with the same topic and key are delivered in order")
+	flags.StringVar(&f.typ, "type", "", "event type, such as order.placed")
+	flags.StringVar(&f.payload, "payload", "", "the payload, @FILE for a file, or - for standard input (the default); @@ stands for a leading @")
+	flags.BoolVar(&f.tombstone, "tombstone", false, "write an event without a payload")
+	flags.StringVar(&f.contentType, "content-type", "", "media type of the payload (default application/json)")
+	flags.StringArrayVar(&f.headers, "header", nil, "add a header, as `NAME=VALUE` (repeatable)")
+	flags.StringVar(&f.id, "id", "", "event id, a `UUID` (default: a new one)")
+	flags.StringVar(&f.at, "at", "", "deliver the event at this `time`: 2026-01-31T15:04:05Z, or 10m for ten minutes from now")
+	flags.IntVar(&f.schemaVersion, "schema-version", 0, "version of the payload's schema")
+	flags.Int64Var(&f.subjectVersion, "subject-version", 0, "version of the aggregate after this event")
+	flags.StringVar(&f.jsonl, "jsonl", "", "write one event per line of this JSON Lines `FILE`; - reads standard input")
+	for _, name := range []string{"payload", "tombstone", "id"} {
+		cmd.MarkFlagsMutuallyExclusive("jsonl", name)
+	}
+	return cmd
+}
+
+func (c *command) writeOne(ctx context.Context, d config.Database, f writeFlags, hasPayload bool) error {
+	event, err := f.event()
+	switch {
+	case f.topic == "":
+		return wrongWithHint("for example: postrider write --topic orders --key 17 --payload '{}'", "--topic is missing")
+	case err != nil:
+		return err
+	case f.tombstone && hasPayload:
+		return wrong("--tombstone and --payload exclude each other")
+	case !hasPayload:
+		f.payload = eventinput.Stdin
+	}
+	if !f.tombstone {
+		c.announceStdin(f.payload)
+		if event.Payload, err = eventinput.Payload(f.payload, c.stdin); err != nil {
+			return mistake{err}
+		}
+	}
+	if err := c.commitEvents(ctx, d, []outbox.Event{event}); err != nil {
+		return err
+	}
+	fmt.Fprintln(c.stdout, event.ID)
+	if problem := eventinput.JSONProblem(event); problem != "" {
+		fmt.Fprintf(c.stderr, "warning: the event was written, but its payload is not valid JSON: %s\nhint: %s\n", problem, notJSONHint)
+	}
+	return nil
+}
+
+const notJSONHint = "for another format, set the content type, as in --content-type text/plain"
+
+// writeLines reads the whole input before it begins the transaction, so that a slow pipe
+// holds no lock.
+func (c *command) writeLines(ctx context.Context, d config.Database, f writeFlags) error {
+	defaults, err := f.event()
+	if err != nil {
+		return err
+	}
+	in, name := c.stdin, strings.TrimPrefix(f.jsonl, "@")
+	if config.IsConnectionString(name) {
+		return wrong("--jsonl is a URL, not the name of a file; no event was written")
+	}
+	if name != eventinput.Stdin {
+		file, err := os.Open(name)
+		if err != nil {
+			return wrong("--jsonl: %w; no event was written", err)
+		}
+		defer file.Close() //nolint:errcheck // it was only read
+		in = file
+	}
+	c.announceStdin(name)
+	batch, err := eventinput.Lines{Defaults: defaults, ParseTime: parseMoment}.Read(in)
+	if err != nil {
+		return wrong("%w; no event was written", err)
+	}
+	err = c.commitEvents(ctx, d, batch.Events)
+	if invalid, ok := errors.AsType[*outbox.ValidationError](err); ok {
+		return wrong("line %d: %s: %s; no event was written", batch.Numbers[invalid.Index], invalid.Field, invalid.Reason)
+	}
+	if errors.Is(err, errCommitUnknown) {
+		return err
+	}
+	if err != nil {
+		return fmt.Errorf("%w; no event was written", err)
+	}
+	warned := false
+	for i, event := range batch.Events {
+		fmt.Fprintln(c.stdout, event.ID)
+		if problem := eventinput.JSONProblem(event); problem != "" && !warned {
+			fmt.Fprintf(c.stderr, "warning: line %d is the first whose payload is not valid JSON: %s\nhint: %s\n", batch.Numbers[i], problem, notJSONHint)
+			warned = true
+		}
+	}
+	fmt.Fprintf(c.stderr, "events written: %d\n", len(batch.Events))
+	return nil
+}
+
+// announceStdin tells a user at a terminal why the command waits.
+func (c *command) announceStdin(source string) {
+	if strings.TrimPrefix(source, "@") == eventinput.Stdin && attended(c.stdin) {
+		fmt.Fprintln(c.stderr, "reading standard input; end it with Ctrl-D")
+	}
+}
+
+// errCommitUnknown marks a failed COMMIT. The server may have committed before the
+// connection was lost.
+var errCommitUnknown = errors.New("the commit failed, and it is unknown whether anything was written")
+
+// commitEvents writes events in one transaction.
+func (c *command) commitEvents(ctx context.Context, d config.Database, events []outbox.Event) error {
+	db, err := c.open(ctx, d, false)
+	if err != nil {
+		return err
+	}
+	defer db.Close() //nolint:errcheck // it is committed or has failed
+	writer, err := outbox.NewWriter(db.dialect, outbox.Config{Names: db.names, MaxPayload: eventinput.MaxPayload})
+	if err != nil {
+		return mistake{err}
+	}
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return explain(d, err)
+	}
+	defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
+	if err := writer.Write(ctx, tx, events...); err != nil {
+		if _, ok := errors.AsType[*outbox.ValidationError](err); ok {
+			return mistake{err}
+		}
+		return explain(d, err)
+	}
+	if err := tx.Commit(); err != nil && len(events) > 0 {
+		return explain(d, relay.Hint(fmt.Errorf("%w: %w", errCommitUnknown, err),
+			fmt.Sprintf(`either all events were written or none; "postrider why %s" shows which`, events[0].ID)))
+	}
+	return nil
+}
+
+// event makes an event without a payload of the flags.
+func (f writeFlags) event() (outbox.Event, error) {
+	e := outbox.Event{
+		ID: outbox.NewID(), Topic: f.topic, Key: f.key, Type: f.typ, ContentType: f.contentType,
+		SchemaVersion: f.schemaVersion, SubjectVersion: f.subjectVersion,
+	}
+	if f.id != "" {
+		id, err := input.UUID(f.id)
+		if err != nil {
+			return e, mistake{fmt.Errorf("--id: %w", err)}
+		}
+		e.ID = id
+	}
+	if f.at != "" {
+		at, err := parseMoment(f.at)
+		if err != nil {
+			return e, mistake{fmt.Errorf("--at: %w", err)}
+		}
+		e.AvailableAt = at
+	}
+	for i, header := range f.headers {
+		name, value, found := strings.Cut(header, "=")
+		if !found || name == "" { // not quoted: it may be a value alone
+			return e, wrong("--header number %d is not NAME=VALUE", i+1)
+		}
+		if e.Headers == nil {
+			e.Headers = map[string]string{}
+		}
+		e.Headers[name] = value
+	}
+	return e, nil
+}
+
+func parseMoment(text string) (time.Time, error) { return input.Time(text, time.Now(), input.Future) }
