@@ -52,13 +52,8 @@ func (c *command) pluginOf(d config.Database) (text string, plugin plugins.Datab
 		return "", plugin, fmt.Errorf("database %q: %w", d.Name, err)
 	}
 	c.remember(text, nil)
-	scheme, err := config.SchemeOf(text)
-	if err != nil {
+	if plugin, err = plugins.DatabaseOf(text); err != nil {
 		return "", plugin, mistake{fmt.Errorf("database %q: %w", d.Name, err)}
-	}
-	plugin, ok := plugins.Databases[scheme]
-	if !ok { // url_file changed since the configuration was checked
-		return "", plugin, wrong("database %q: no adapter for %s: in this build", d.Name, scheme)
 	}
 	return text, plugin, nil
 }

@@ -32,7 +32,7 @@ func TestIAM_EachPoolMakesANewTokenForALaterConnection(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		adopted, err := plugin.Pool(func() (string, error) { return text, nil }) // also the web page's
+		adopted, err := plugin.Pool(func() (string, error) { return text, nil }, plugins.SilenceLimit) // also the web page's
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -74,8 +74,7 @@ func hintFor(d config.Database, err error) string {
 	if connectErr != nil {
 		return ""
 	}
-	scheme, _ := config.SchemeOf(text)
-	if plugin, ok := plugins.Databases[scheme]; ok {
+	if plugin, lookUpErr := plugins.DatabaseOf(text); lookUpErr == nil {
 		return plugin.Hint(text, err)
 	}
 	return ""

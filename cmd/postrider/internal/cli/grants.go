@@ -129,9 +129,8 @@ func (c *command) namedDatabases(ctx context.Context) ([]namedDatabase, error) {
 		if err != nil {
 			return nil, mistake{err}
 		}
-		scheme, _ := config.SchemeOf(text)
-		if dialect := plugins.Databases[scheme].Dialect; dialect != outbox.SQLite {
-			named = append(named, namedDatabase{d, dialect})
+		if plugin, _ := plugins.DatabaseOf(text); plugin.Dialect != outbox.SQLite {
+			named = append(named, namedDatabase{d, plugin.Dialect})
 		}
 	}
 	if len(named) == 0 {

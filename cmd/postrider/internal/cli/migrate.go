@@ -152,11 +152,11 @@ func (c *command) migratePrint() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				scheme, err := config.SchemeOf(text)
+				plugin, err := plugins.DatabaseOf(text)
 				if err != nil {
 					return mistake{err}
 				}
-				dialect = string(plugins.Databases[scheme].Dialect)
+				dialect = string(plugin.Dialect)
 			}
 			if err := c.refusePatterns([]config.Database{d}); err != nil {
 				return err

@@ -20,7 +20,7 @@ func (c *command) pageOutboxes(cfg *config.Config, a *assembled) (all []admin.Ou
 		if err != nil {
 			return all, err
 		}
-		db, err := plugin.Pool(func() (string, error) { return plugins.StoreOptions{Remember: c.remember}.ReadURL(d.Connect) })
+		db, err := plugin.Pool(func() (string, error) { return plugins.StoreOptions{Remember: c.remember}.ReadURL(d.Connect) }, plugins.SilenceLimit)
 		if err != nil {
 			return all, explain(d, err)
 		}

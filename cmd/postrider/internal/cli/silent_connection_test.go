@@ -14,19 +14,16 @@ import (
 // A pool's connection stays open and answers no more, during calls that have no deadline.
 func TestPools_ReplaceASilentConnection(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		database func(*testing.T) database
-		pool     func(func() (string, error), time.Duration) (*sql.DB, error)
-	}{"postgres": {newPG, plugins.LimitedPoolPostgres}, "mariadb": {newMariaDB, plugins.LimitedPoolMySQL}} {
+	for name, newDatabase := range map[string]func(*testing.T) database{"postgres": newPG, "mariadb": newMariaDB} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			d := c.database(t)
+			d := newDatabase(t)
 			server, err := url.Parse(d.url)
 			if err != nil {
 				t.Fatal(err)
 			}
 			proxy := testenv.Proxy(t, server.Host)
-			db, err := c.pool(func() (string, error) { return proxy.URL(t, d.url), nil }, time.Second)
+			db, err := plugins.Databases[server.Scheme].Pool(func() (string, error) { return proxy.URL(t, d.url), nil }, time.Second)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -9,11 +9,7 @@ import (
 )
 
 func newMQTT(b config.Broker, options map[string]string, _ io.Writer) (relay.Broker, error) {
-	text := ""
-	if b.URLFile == "" {
-		text, _ = b.Connect() // without url_file there is nothing that can fail
-	}
-	cfg, err := mqtt.Parse(text, options)
+	cfg, err := mqtt.Parse(inlineURL(b), options)
 	if err != nil {
 		return nil, err
 	}

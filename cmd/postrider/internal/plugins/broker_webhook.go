@@ -9,11 +9,7 @@ import (
 )
 
 func newWebhook(b config.Broker, options map[string]string, _ io.Writer) (relay.Broker, error) {
-	text := ""
-	if b.URLFile == "" {
-		text, _ = b.Connect() // without url_file there is nothing that can fail
-	}
-	cfg, err := webhook.Parse(text, options)
+	cfg, err := webhook.Parse(inlineURL(b), options)
 	if err != nil {
 		return nil, err
 	}

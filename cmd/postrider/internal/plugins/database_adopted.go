@@ -14,14 +14,14 @@ import (
 // tables beside it.
 func adopt(d config.Database, s StoreOptions, plugin Database, own relay.Store) (relay.Store, error) {
 	keeper, ok := own.(adopted.Own)
-	if !ok || plugin.Pool == nil {
+	if !ok {
 		return nil, errors.New("columns: no existing table can be relayed from this kind of database")
 	}
 	mapping, err := adopted.ParseMapping(d.Columns)
 	if err != nil {
 		return nil, fmt.Errorf("columns: %w", err)
 	}
-	db, err := plugin.Pool(func() (string, error) { return s.ReadURL(d.Connect) })
+	db, err := plugin.Pool(func() (string, error) { return s.ReadURL(d.Connect) }, SilenceLimit)
 	if err != nil {
 		return nil, err
 	}

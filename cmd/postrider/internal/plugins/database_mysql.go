@@ -80,14 +80,7 @@ func mysqlHint(text string, err error) string {
 	return ""
 }
 
-// poolMySQL reads the URL again for each connection: a password may have been
-// rotated.
-func poolMySQL(read func() (string, error)) (*sql.DB, error) {
-	return LimitedPoolMySQL(read, silenceLimit)
-}
-
-// LimitedPoolMySQL opens a pool that replaces a connection after limit without an answer.
-func LimitedPoolMySQL(read func() (string, error), limit time.Duration) (*sql.DB, error) {
+func poolMySQL(read func() (string, error), limit time.Duration) (*sql.DB, error) {
 	text, err := read()
 	if err != nil {
 		return nil, err

@@ -57,17 +57,10 @@ func checkPostgres(text string) error {
 // openPostgres connects without prepared statements, so that it works behind a
 // pooler in transaction mode.
 func openPostgres(text string, _ bool) (*sql.DB, error) {
-	return LimitedPoolPostgres(func() (string, error) { return text, nil }, 0)
+	return poolPostgres(func() (string, error) { return text, nil }, 0)
 }
 
-// poolPostgres reads the URL again for each connection: a password may have been
-// rotated.
-func poolPostgres(read func() (string, error)) (*sql.DB, error) {
-	return LimitedPoolPostgres(read, silenceLimit)
-}
-
-// LimitedPoolPostgres opens a pool that replaces a connection after limit without an answer.
-func LimitedPoolPostgres(read func() (string, error), limit time.Duration) (*sql.DB, error) {
+func poolPostgres(read func() (string, error), limit time.Duration) (*sql.DB, error) {
 	text, err := read()
 	if err != nil {
 		return nil, err

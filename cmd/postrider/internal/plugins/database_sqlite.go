@@ -44,7 +44,7 @@ func checkSQLite(text string) error {
 	return nil
 }
 
-func poolSQLite(read func() (string, error)) (*sql.DB, error) {
+func poolSQLite(read func() (string, error), _ time.Duration) (*sql.DB, error) {
 	text, err := read()
 	if err != nil {
 		return nil, err

@@ -13,6 +13,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/broker/aws/sns"
+	"github.com/postrider/postrider/broker/aws/sqs"
+	"github.com/postrider/postrider/broker/kafka"
+	"github.com/postrider/postrider/broker/nats"
+	"github.com/postrider/postrider/broker/rabbitmq"
+	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -28,26 +34,26 @@ var Databases = map[string]Database{
 
 // brokerPlugins are the brokers by the scheme of their URL.
 var brokerPlugins = map[string]brokerPlugin{
-	"amqp":           newRabbitMQ,
-	"amqps":          newRabbitMQ,
+	"amqp":           adapter(rabbitmqConfig, rabbitmq.New),
+	"amqps":          adapter(rabbitmqConfig, rabbitmq.New),
 	"file":           newFile,
 	"http":           newWebhook,
 	"https":          newWebhook,
-	"kafka":          newKafka,
+	"kafka":          adapter(kafkaConfig, kafka.New),
 	"mqtt":           newMQTT,
 	"mqtts":          newMQTT,
-	"nats":           newNATS,
+	"nats":           adapter(natsConfig, nats.New),
 	"pubsub":         newPubSub,
-	"redis":          newRedis,
-	"rediss":         newRedis,
-	"sns":            newSNS,
+	"redis":          adapter(redisConfig, redis.New),
+	"rediss":         adapter(redisConfig, redis.New),
+	"sns":            adapter(awsConfig, sns.New),
 	"sql+mysql":      newSQLInbox,
 	"sql+postgres":   newSQLInbox,
 	"sql+postgresql": newSQLInbox,
 	"sql+sqlite":     newSQLInbox,
-	"sqs":            newSQS,
+	"sqs":            adapter(awsConfig, sqs.New),
 	"stdout":         newFile,
-	"tls":            newNATS,
+	"tls":            adapter(natsConfig, nats.New),
 }
 
 // Database is what the command needs of a kind of database.
@@ -59,9 +65,9 @@ type Database struct {
 	Open func(url string, create bool) (*sql.DB, error)
 	// store makes a relay's store. It does not connect.
 	store func(config.Database, StoreOptions) (relay.Store, error)
-	// Pool connects for the store of an existing table, and reads the URL for each
-	// new connection. nil where there is no such store.
-	Pool func(read func() (string, error)) (*sql.DB, error)
+	// Pool opens a long-lived pool. It calls read for each new connection, because a
+	// password may have been rotated. It replaces a connection that gives no answer for limit.
+	Pool func(read func() (string, error), limit time.Duration) (*sql.DB, error)
 	// Hint says what to do about an error, or "".
 	Hint func(url string, err error) string
 }
@@ -86,6 +92,42 @@ func (s StoreOptions) ReadURL(read func() (string, error)) (string, error) {
 // brokerPlugin makes a broker of a kind. It does not connect.
 type brokerPlugin func(b config.Broker, options map[string]string, stdout io.Writer) (relay.Broker, error)
 
+// adapter returns a plugin that passes the result of configure to an adapter's constructor.
+func adapter[C any, B relay.Broker](configure func(config.Broker, map[string]string) (C, error), create func(C) (B, error)) brokerPlugin {
+	return func(b config.Broker, options map[string]string, _ io.Writer) (relay.Broker, error) {
+		cfg, err := configure(b, options)
+		if err != nil {
+			return nil, err
+		}
+		return create(cfg)
+	}
+}
+
+// inlineURL returns a broker's URL, or "" if the adapter reads it from url_file.
+func inlineURL(b config.Broker) string {
+	if b.URLFile != "" {
+		return ""
+	}
+	text, _ := b.Connect() // only reading url_file can fail
+	return text
+}
+
+// DatabaseOf returns the kind of database that a URL names.
+func DatabaseOf(url string) (Database, error) { return lookUp(Databases, url) }
+
+// lookUp returns the plugin for the scheme of a URL.
+func lookUp[P any](plugins map[string]P, url string) (plugin P, err error) {
+	scheme, err := config.SchemeOf(url)
+	if err != nil {
+		return plugin, err
+	}
+	plugin, ok := plugins[scheme]
+	if !ok { // url_file has changed since the configuration was checked
+		return plugin, fmt.Errorf("no adapter for %s: in this build", scheme)
+	}
+	return plugin, nil
+}
+
 // DatabaseSchemes returns the URL schemes of the databases, sorted.
 func DatabaseSchemes() []string { return slices.Sorted(maps.Keys(Databases)) }
 
@@ -98,13 +140,9 @@ func NewStore(d config.Database, s StoreOptions) (relay.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	scheme, err := config.SchemeOf(text)
+	plugin, err := lookUp(Databases, text)
 	if err != nil {
 		return nil, err
-	}
-	plugin, ok := Databases[scheme]
-	if !ok {
-		return nil, fmt.Errorf("no adapter for %s: in this build", scheme)
 	}
 	store, err := plugin.store(d, s)
 	if err != nil || d.Columns == nil {
@@ -119,13 +157,9 @@ func NewBroker(b config.Broker, stdout io.Writer) (relay.Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	scheme, err := config.SchemeOf(text)
+	plugin, err := lookUp(brokerPlugins, text)
 	if err != nil {
 		return nil, err
-	}
-	plugin, ok := brokerPlugins[scheme]
-	if !ok {
-		return nil, fmt.Errorf("no adapter for %s: in this build", scheme)
 	}
 	options, err := b.AllOptions()
 	if err != nil {
@@ -137,9 +171,9 @@ func NewBroker(b config.Broker, stdout io.Writer) (relay.Broker, error) {
 // ConnectTimeout bounds how long a command waits for a database.
 const ConnectTimeout = 10 * time.Second
 
-// silenceLimit is how long a relay's pool waits for an answer before it replaces the
+// SilenceLimit is how long a relay's pool waits for an answer before it replaces the
 // connection. Most calls have an earlier deadline of their own.
-const silenceLimit = 2 * time.Minute
+const SilenceLimit = 2 * time.Minute
 
 // NamesOf returns the names of Postrider's tables in a database. With an adopted table,
 // d.Table names that table, so only the prefix applies.

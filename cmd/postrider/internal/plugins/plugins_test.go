@@ -57,7 +57,7 @@ func TestPoolMySQL_GivesUpAServerThatSaysNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	db, err := poolMySQL(func() (string, error) { return "mysql://u@" + l.Addr().String() + "/shop", nil })
+	db, err := poolMySQL(func() (string, error) { return "mysql://u@" + l.Addr().String() + "/shop", nil }, SilenceLimit)
 	if err != nil {
 		t.Fatal(err)
 	}

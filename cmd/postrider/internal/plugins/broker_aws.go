@@ -2,21 +2,10 @@ package plugins
 
 import (
 	"errors"
-	"io"
 
 	"github.com/postrider/postrider/broker/aws"
-	"github.com/postrider/postrider/broker/aws/sqs"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/relay"
 )
-
-func newSQS(b config.Broker, options map[string]string, _ io.Writer) (relay.Broker, error) {
-	cfg, err := awsConfig(b, options)
-	if err != nil {
-		return nil, err
-	}
-	return sqs.New(cfg)
-}
 
 // awsConfig is for all services of AWS.
 func awsConfig(b config.Broker, options map[string]string) (aws.Config, error) {
