@@ -3,7 +3,6 @@ package cli
 import (
 	"bufio"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -18,24 +17,10 @@ func relayProposal(t *testing.T, d database, proposed string) []string {
 	t.Helper()
 	dir := t.TempDir()
 	file, out := filepath.Join(dir, "proposed.yaml"), filepath.Join(dir, "out")
-	if err := os.WriteFile(file, []byte(proposed), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, file, proposed)
 	must(t, d.env(), "migrate", "up", "--config", file)
 	must(t, d.env(), "relay", "--once", "--config", file, "--broker", "file:"+out)
-	sent, err := os.ReadFile(out)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return lines(string(sent))
-}
-
-func (d database) countRows(t *testing.T, from string) (n int) {
-	t.Helper()
-	if err := d.connect(t).QueryRowContext(t.Context(), "SELECT count(*) FROM "+from).Scan(&n); err != nil {
-		t.Fatal(err)
-	}
-	return n
+	return lines(readFile(t, out))
 }
 
 // The pending rows are at the new end of a table that is larger than the sample, and the only
@@ -60,7 +45,7 @@ func TestAdopt_ReadsAStatusFromCatalogAndSample(t *testing.T) {
 		r := program(t, d.env(), "adopt", "--table", "outbox")
 		contains(t, r.out, "status: {column: status, pending: [NEW], sent: SENT, ignore: [CANCELLED]}", "# unused: remark")
 		contains(t, r.errors, "to send       3 rows", "sent already  1496 rows", "ignored       1 row", "status = SENT")
-		if sent := relayProposal(t, d, r.out); len(sent) != 3 || d.countRows(t, "outbox WHERE status = 'SENT'") != 1499 {
+		if sent := relayProposal(t, d, r.out); len(sent) != 3 || valueOf(t, d.connect(t), "SELECT count(*) FROM outbox WHERE status = 'SENT'") != "1499" {
 			t.Errorf("%d events were sent", len(sent))
 		}
 
@@ -82,7 +67,7 @@ func TestAdopt_AsksAndTakesTheSuggestedFlags(t *testing.T) {
 			t.Fatalf("exit %d\n%s", r.code, r.shown())
 		}
 		proposed := must(t, d.env(), append([]string{"adopt", "--table", "outbox"}, splitArguments(flags)...)...)
-		if sent := relayProposal(t, d, proposed); len(sent) != 2 || d.countRows(t, "outbox WHERE NOT offen") != 3 {
+		if sent := relayProposal(t, d, proposed); len(sent) != 2 || valueOf(t, d.connect(t), "SELECT count(*) FROM outbox WHERE NOT offen") != "3" {
 			t.Errorf("%d events were sent", len(sent))
 		}
 	})
@@ -100,7 +85,7 @@ func TestAdopt_FollowsANeighbouringCursor(t *testing.T) {
 		proposed := must(t, d.env(), "adopt", "--table", "outbox", "--topic", "=${orders")
 		contains(t, proposed, "start: {after: 1}", `prefix: "postrider_own"`)
 		sent := relayProposal(t, d, proposed)
-		if len(sent) != 2 || !strings.Contains(sent[0], `"${orders"`) || d.countRows(t, "outbox") != 3 {
+		if len(sent) != 2 || !strings.Contains(sent[0], `"${orders"`) || valueOf(t, d.connect(t), "SELECT count(*) FROM outbox") != "3" {
 			t.Errorf("sent: %q", sent)
 		}
 		if again := must(t, d.env(), "adopt", "--table", "outbox", "--topic", "=${orders"); again != proposed {

@@ -2,8 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -184,16 +182,8 @@ func TestAdopt_ProposesAWorkingMapping(t *testing.T) {
 					t.Errorf("a password, in a file that people commit:\n%s", proposed)
 				}
 
-				dir := t.TempDir()
-				config, out := filepath.Join(dir, "proposed.yaml"), filepath.Join(dir, "out")
-				if err := os.WriteFile(config, []byte(proposed), 0o600); err != nil {
-					t.Fatal(err)
-				}
-				must(t, d.env(), "migrate", "up", "--config", config)
-				must(t, d.env(), "relay", "--once", "--config", config, "--broker", "file:"+out)
-				sent, err := os.ReadFile(out)
-				if err != nil || len(lines(string(sent))) != 3 {
-					t.Errorf("sent, %v:\n%s", err, sent)
+				if sent := relayProposal(t, d, proposed); len(sent) != 3 {
+					t.Errorf("sent:\n%s", strings.Join(sent, "\n"))
 				}
 			})
 		})

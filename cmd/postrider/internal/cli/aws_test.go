@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"strings"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/credentials"
@@ -49,9 +48,6 @@ func TestAWS_Mistakes(t *testing.T) {
 		"sns://eu-west-1/12":                  "12 digits",
 		"sns://?colour=red":                   `"colour"`,
 	} {
-		r := program(t, append(d.env(), "POSTRIDER_BROKER="+url), "config", "check")
-		if r.code != exitMistake || !strings.Contains(r.errors, word) {
-			t.Errorf("exit %d, no word about %q in %s", r.code, word, r.errors)
-		}
+		contains(t, exits(t, exitMistake, append(d.env(), "POSTRIDER_BROKER="+url), "config", "check").errors, word)
 	}
 }

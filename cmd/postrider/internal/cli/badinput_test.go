@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -13,10 +11,7 @@ import (
 // hint and the exit code.
 func complains(t *testing.T, env []string, code int, wants []string, args ...string) {
 	t.Helper()
-	r := program(t, env, args...)
-	if r.code != code {
-		t.Errorf("postrider %s: exit %d, want %d\n%s", strings.Join(args, " "), r.code, code, r.shown())
-	}
+	r := exits(t, code, env, args...)
 	errors := 0
 	for _, line := range lines(r.errors) {
 		if strings.HasPrefix(line, "error: ") {
@@ -31,8 +26,7 @@ func complains(t *testing.T, env []string, code int, wants []string, args ...str
 
 func TestUsage(t *testing.T) {
 	t.Parallel()
-	db := newFileDB(t)
-	must(t, db.env(), "migrate", "up")
+	db := newFileDB(t).migrated(t)
 	for name, c := range map[string]struct {
 		env  []string
 		args []string
@@ -73,10 +67,7 @@ func TestUsage(t *testing.T) {
 
 func TestUnknownField(t *testing.T) {
 	t.Parallel()
-	file := filepath.Join(t.TempDir(), "postrider.yaml")
-	if err := os.WriteFile(file, []byte("databases: [{url: 'sqlite:a.db', retntion: 1h}]\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := putFile(t, t.TempDir(), "postrider.yaml", "databases: [{url: 'sqlite:a.db', retntion: 1h}]\n")
 	complains(t, nil, exitMistake, []string{"databases[0].retntion: unknown field (did you mean retention?)"}, "config", "check", "--config", file)
 }
 
@@ -105,16 +96,14 @@ func TestRelay_DatabaseThatCannotBeServed(t *testing.T) {
 	})
 	t.Run("too few rights", func(t *testing.T) {
 		t.Parallel()
-		d := newPG(t)
-		must(t, d.env(), "migrate", "up")
+		d := newPG(t).migrated(t)
 		role := d.pg.Role(t, "")
 		url := testenv.As(t, d.url, role)
 		complains(t, []string{"POSTRIDER_DATABASE=" + url, broker}, exitFailed, []string{"hint: "}, "relay")
 	})
 	t.Run("row-level security", func(t *testing.T) {
 		t.Parallel()
-		d := newPG(t)
-		must(t, d.env(), "migrate", "up")
+		d := newPG(t).migrated(t)
 		role := d.pg.Role(t, "")
 		d.exec(t, must(t, d.env(), "grants", "--relay", role))
 		d.exec(t, "ALTER TABLE outbox ENABLE ROW LEVEL SECURITY")
@@ -133,8 +122,7 @@ func TestRelay_DatabaseThatCannotBeServed(t *testing.T) {
 // TestGrants: the printed rights are enough, and no more than that.
 func TestGrants(t *testing.T) {
 	t.Parallel()
-	d := newPG(t)
-	must(t, d.env(), "migrate", "up")
+	d := newPG(t).migrated(t)
 	writer, relay, monitor := d.pg.Role(t, ""), d.pg.Role(t, ""), d.pg.Role(t, "")
 	d.exec(t, must(t, d.env(), "grants", "--writer", writer, "--relay", relay, "--monitor", monitor))
 	as := func(role string) []string {

@@ -2,33 +2,21 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/testenv"
 )
 
-// leftByBench counts what a bench left in a SQLite file.
-func (d database) leftByBench(t *testing.T) (tables int) {
+// leftByBench counts the tables that a bench left in a SQLite file.
+func (d database) leftByBench(t *testing.T) string {
 	t.Helper()
-	db, err := plugins.OpenSQLite(d.url, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-	row := db.QueryRowContext(t.Context(), "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name LIKE 'postrider_bench%'")
-	if err := row.Scan(&tables); err != nil {
-		t.Fatal(err)
-	}
-	return tables
+	return valueOf(t, d.connect(t), "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name LIKE 'postrider_bench%'")
 }
 
 func TestBench_PrintsTheFieldsAndLeavesNothing(t *testing.T) {
@@ -50,16 +38,14 @@ func TestBench_PrintsTheFieldsAndLeavesNothing(t *testing.T) {
 			broker := "file:" + filepath.Join(t.TempDir(), "events.jsonl")
 			text := must(t, d.env(), append([]string{"bench", name, "--json", "--broker", broker}, c.args...)...)
 			var got map[string]float64
-			if err := json.Unmarshal([]byte(text), &got); err != nil {
-				t.Fatalf("%v: %s", err, text)
-			}
+			decodeJSON(t, text, &got)
 			for _, field := range c.fields {
 				if v, ok := got[field]; !ok || v <= 0 {
 					t.Errorf("field %s: %v in %s", field, v, text)
 				}
 			}
-			if n := d.leftByBench(t); n > 0 {
-				t.Errorf("%d tables left", n)
+			if n := d.leftByBench(t); n != "0" {
+				t.Errorf("%s tables left", n)
 			}
 		})
 	}
@@ -69,11 +55,9 @@ func TestBench_LeavesNothingWhereTheBrokerIsDown(t *testing.T) {
 	t.Parallel()
 	for _, broker := range []string{"nats://127.0.0.1:1", "file:/nowhere/at/all.jsonl"} {
 		d := newFileDB(t)
-		if r := program(t, d.env(), "bench", "drain", "--events", "10", "--broker", broker); r.code != exitFailed {
-			t.Errorf("exit %d: %s", r.code, r.shown())
-		}
-		if n := d.leftByBench(t); n > 0 {
-			t.Errorf("broker %s: %d tables left", broker, n)
+		exits(t, exitFailed, d.env(), "bench", "drain", "--events", "10", "--broker", broker)
+		if n := d.leftByBench(t); n != "0" {
+			t.Errorf("broker %s: %s tables left", broker, n)
 		}
 	}
 }
@@ -91,9 +75,7 @@ func TestBench_LogsInAsTheBrokerDoes(t *testing.T) {
 databases: [{name: app, url: %q}]
 brokers: [{name: default, url: "tls://%s", tls: {ca_file: %q, cert_file: %q, key_file: %q}, options: {token_file: %q}}]
 `, newFileDB(t).url, server.Addr(), server.CAFile(), cert, key, token)} {
-		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		writeFile(t, name, text)
 	}
 	text := must(t, nil, "bench", "drain", "--config", file, "--events", "200", "--keys", "10", "--json")
 	contains(t, text, "relay_per_second")
@@ -120,17 +102,16 @@ func TestBench_LeavesTheInboxAlone(t *testing.T) {
 
 func TestBench_WithOneWriterRemovesItsTablesFromAServer(t *testing.T) {
 	t.Parallel()
-	for name, newDatabase := range map[string]func(*testing.T) database{"postgres": newPG, "mariadb": newMariaDB} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			d := newDatabase(t)
-			broker := "--broker=file:" + filepath.Join(t.TempDir(), "events.jsonl")
-			must(t, d.env(), "bench", "latency", broker, "--rate=20", "--duration=100ms")
-			must(t, d.env(), "bench", "write", broker, "--writers=1", "--duration=100ms")
-			schema := map[string]string{"postgres": "current_schema()", "mariadb": "DATABASE()"}[name]
-			if left := valueOf(t, d.connect(t), "SELECT count(*) FROM information_schema.tables WHERE table_schema = "+schema); left != "0" {
-				t.Errorf("%s tables left", left)
-			}
-		})
-	}
+	eachServer(t, func(t *testing.T, d database) {
+		broker := "--broker=file:" + filepath.Join(t.TempDir(), "events.jsonl")
+		must(t, d.env(), "bench", "latency", broker, "--rate=20", "--duration=100ms")
+		must(t, d.env(), "bench", "write", broker, "--writers=1", "--duration=100ms")
+		schema := "current_schema()"
+		if d.my != nil {
+			schema = "DATABASE()"
+		}
+		if left := valueOf(t, d.connect(t), "SELECT count(*) FROM information_schema.tables WHERE table_schema = "+schema); left != "0" {
+			t.Errorf("%s tables left", left)
+		}
+	})
 }

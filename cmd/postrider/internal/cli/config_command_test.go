@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"encoding/json"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -20,18 +18,14 @@ brokers:
 routes:
   - {topic: "orders.*", broker: main, destination: "shop.{topic}", headers: {x-token: "${PASSWORD}"}}
 `
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, file, text)
 	env := []string{"PASSWORD=" + canary, "POSTRIDER_CONFIG=" + file}
 	contains(t, must(t, env, "config", "check"), "1 databases, 1 brokers, 1 routes")
 	printed := must(t, env, "config", "print")
 	contains(t, printed, "retention: 48h", "postgres://app:***@db/shop", "lease: 10s", "max_pending: 100")
 
 	schema := map[string]any{}
-	if err := json.Unmarshal([]byte(must(t, nil, "config", "schema")), &schema); err != nil {
-		t.Fatal(err)
-	}
+	decodeJSON(t, must(t, nil, "config", "schema"), &schema)
 	properties, _ := schema["properties"].(map[string]any)
 	for _, section := range []string{"databases", "brokers", "routes", "relay", "admin", "metrics", "log"} {
 		if properties[section] == nil {
@@ -45,10 +39,7 @@ routes:
 func TestConfigCheck_AsksTheAdapters(t *testing.T) {
 	t.Parallel()
 	d := newFileDB(t)
-	r := program(t, append(d.env(), "POSTRIDER_BROKER=nats://h?replicas=many&colour=red", "POSTRIDER_DATABASES__0__RETENTION=1ms"), "config", "check")
-	if r.code != exitMistake {
-		t.Errorf("exit %d", r.code)
-	}
+	r := exits(t, exitMistake, append(d.env(), "POSTRIDER_BROKER=nats://h?replicas=many&colour=red", "POSTRIDER_DATABASES__0__RETENTION=1ms"), "config", "check")
 	contains(t, r.errors, `brokers[0]`, `"colour"`, `"replicas"`)
 }
 

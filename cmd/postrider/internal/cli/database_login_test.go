@@ -105,7 +105,7 @@ func TestIAM_ARelayReconnectsWithNewTokens(t *testing.T) {
 
 func TestIAM_Errors(t *testing.T) {
 	eachRDS(t, func(t *testing.T, _ database, rds *mockRDS) {
-		fails := func(text string, code int, wants ...string) {
+		refuses := func(text string, code int, wants ...string) {
 			t.Helper()
 			r := program(t, nil, "migrate", "up", "--database", text)
 			contains(t, r.shown(), wants...)
@@ -114,13 +114,13 @@ func TestIAM_Errors(t *testing.T) {
 			}
 		}
 		withoutCA, _, _ := strings.Cut(rds.url, "?")
-		fails(withoutCA+"?"+withIAM, exitFailed, "certificate bundle")
-		fails(rds.url+"&aws_iam=true", exitFailed, "the region is unknown", "hint: set aws_region")
-		fails(withPassword(t, rds.url, canary)+withIAM, exitMistake, "has a password")
-		fails(rds.url+withIAM+"&sslmode=disable&ssl-mode=DISABLED", exitMistake, "a token needs TLS")
+		refuses(withoutCA+"?"+withIAM, exitFailed, "certificate bundle")
+		refuses(rds.url+"&aws_iam=true", exitFailed, "the region is unknown", "hint: set aws_region")
+		refuses(withPassword(t, rds.url, canary)+withIAM, exitMistake, "has a password")
+		refuses(rds.url+withIAM+"&sslmode=disable&ssl-mode=DISABLED", exitMistake, "a token needs TLS")
 		rds.accept("OTHER")
-		fails(rds.url+withIAM, exitFailed, "rds-db:connect")
+		refuses(rds.url+withIAM, exitFailed, "rds-db:connect")
 		rds.aws.Write(t, "credentials", "")
-		fails(rds.url+withIAM, exitFailed, "get AWS credentials", "hint: give the process an AWS identity")
+		refuses(rds.url+withIAM, exitFailed, "get AWS credentials", "hint: give the process an AWS identity")
 	})
 }

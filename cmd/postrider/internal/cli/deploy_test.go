@@ -3,7 +3,6 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -23,11 +22,7 @@ const repository = "../../../.."
 // shipped reads a file of the repository.
 func shipped(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(repository, name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
+	return readFile(t, filepath.Join(repository, name))
 }
 
 // runTool runs one of those that "make deps" installs, at the root of the repository.
@@ -44,15 +39,6 @@ func runTool(t *testing.T, name string, args ...string) string {
 		t.Fatalf("%s %v: %v\n%s%s", name, args, err, out, &complaints)
 	}
 	return string(out)
-}
-
-func putFile(t *testing.T, dir, name, text string) string {
-	t.Helper()
-	name = filepath.Join(dir, name)
-	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return name
 }
 
 // requireServed fails the test for a metric, or a label that a line groups it by, which

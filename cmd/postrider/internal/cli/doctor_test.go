@@ -2,7 +2,6 @@ package cli
 
 import (
 	"encoding/json"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -31,10 +30,7 @@ func TestDoctor_NATS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := program(t, nil, "doctor", "--broker", server.URL(), "--topic", "orders.paid", "--topic", "bills")
-	if r.code != exitFailed {
-		t.Errorf("exit %d", r.code)
-	}
+	r := exits(t, exitFailed, nil, "doctor", "--broker", server.URL(), "--topic", "orders.paid", "--topic", "bills")
 	contains(t, r.out, `stream "orders" has one copy`, "hint: set jetstream.sync_interval", `topic "orders.paid": takes events`, `topic "bills":`, "no stream takes the subject")
 	contains(t, r.errors, "error: broker \"default\": 2 findings")
 
@@ -50,10 +46,7 @@ func TestDoctor_NATS(t *testing.T) {
 		t.Errorf("%v: doctor left messages in the stream", err)
 	}
 
-	r = program(t, nil, "doctor", "--broker", "nats://app:wrong-"+canary+"@"+server.Addr(), "--json")
-	if r.code != exitFailed {
-		t.Errorf("exit %d for a refused login", r.code)
-	}
+	r = exits(t, exitFailed, nil, "doctor", "--broker", "nats://app:wrong-"+canary+"@"+server.Addr(), "--json")
 	contains(t, r.out, `"state": "unreachable"`, `"hint": "check user, password`)
 }
 
@@ -61,7 +54,6 @@ func TestDoctor_NATS(t *testing.T) {
 func TestDoctor_Routes(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartWebhook(t, testenv.WebhookConfig{})
-	file := filepath.Join(t.TempDir(), "postrider.yaml")
 	text := `
 brokers:
   - {name: hooks, url: "` + server.URL() + `/{destination}", options: {allow_private: true, secret: whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw}}
@@ -71,9 +63,7 @@ routes:
   - {topic: "users.*", broker: hooks, destination: "users/{key}"}
   - {topic: "log.*", broker: log}
 `
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := putFile(t, t.TempDir(), "postrider.yaml", text)
 	env := []string{"POSTRIDER_CONFIG=" + file}
 	out := must(t, env, "doctor")
 	contains(t, out, `broker "hooks": fine`, `topic "orders": only an event shows`, `broker "log": fine`)

@@ -2,8 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -29,24 +27,16 @@ func TestAnEventFromWriteToDelivered(t *testing.T) {
 		contains(t, must(t, env, "why", id), "pending", "no relay serves this outbox")
 		contains(t, must(t, env, "status"), "pending 1", "orders", "no relay")
 
-		r := program(t, env, "relay", "--once")
-		if r.code != exitFine {
-			t.Fatalf("relay --once: exit %d\n%s", r.code, r.shown())
-		}
+		r := exits(t, exitFine, env, "relay", "--once")
 		contains(t, r.errors, "delivered 1 events")
-		text, err := os.ReadFile(out)
-		if err != nil {
-			t.Fatal(err)
-		}
-		contains(t, string(text), id, `"topic":"orders"`, `"payload":`, "order.placed")
+		text := readFile(t, out)
+		contains(t, text, id, `"topic":"orders"`, `"payload":`, "order.placed")
 
 		contains(t, must(t, env, "why", id), "delivered")
 		contains(t, must(t, env, "status"), "pending 0")
 		contains(t, must(t, env, "migrate", "down"), "undone 00001_outbox.sql")
 		contains(t, must(t, env, "migrate", "down"), "there are no tables")
-		if r := program(t, env, "migrate", "status"); r.code != exitFailed {
-			t.Errorf("status after down: exit %d\n%s", r.code, r.shown())
-		}
+		exits(t, exitFailed, env, "migrate", "status")
 	})
 }
 
@@ -58,10 +48,7 @@ func TestWrite_PayloadByteForByteFromTheInput(t *testing.T) {
 		if r := programWith(t, payload, d.env(), "write", "--topic", "t"); r.code != exitFine {
 			t.Fatal(r.shown())
 		}
-		r := program(t, d.env(), "relay", "--once", "--broker", "stdout:")
-		if r.code != exitFine {
-			t.Fatal(r.shown())
-		}
+		r := exits(t, exitFine, d.env(), "relay", "--once", "--broker", "stdout:")
 		contains(t, r.out, "AP97Cn0NCg==") // the payload in base64
 	})
 }
@@ -75,9 +62,7 @@ func TestStatusJSON(t *testing.T) {
 		var got struct {
 			Databases []map[string]any `json:"databases"`
 		}
-		if err := json.Unmarshal([]byte(must(t, d.env(), "status", "--json", "--max-age", "5m")), &got); err != nil {
-			t.Fatal(err)
-		}
+		decodeJSON(t, must(t, d.env(), "status", "--json", "--max-age", "5m"), &got)
 		one := got.Databases[0]
 		for name, want := range map[string]any{
 			"name": "default", "pending_events": 1.0, "held_events": 0.0, "scheduled_events": 1.0, "dead_events": 0.0,
@@ -91,10 +76,7 @@ func TestStatusJSON(t *testing.T) {
 				t.Errorf("%s is %v, want a list", name, one[name])
 			}
 		}
-		r := program(t, d.env(), "status", "--max-age", "0s")
-		if r.code != exitFailed {
-			t.Errorf("--max-age: exit %d\n%s", r.code, r.shown())
-		}
+		r := exits(t, exitFailed, d.env(), "status", "--max-age", "0s")
 		contains(t, r.errors, "error: database \"default\": the oldest pending event is", "hint: ")
 	})
 }
@@ -142,9 +124,7 @@ func TestWhy(t *testing.T) {
 		contains(t, must(t, env, "why", "--key", "f"), "0 pending and 1 dead")
 
 		for _, unknown := range [][]string{{"why", outbox.NewID().String()}, {"why", "--key", "nobody"}} {
-			if r := program(t, env, unknown...); r.code != exitFailed || !strings.Contains(r.errors, "hint: ") {
-				t.Errorf("%v: exit %d\n%s", unknown, r.code, r.shown())
-			}
+			contains(t, exits(t, exitFailed, env, unknown...).errors, "hint: ")
 		}
 		var asJSON struct {
 			Findings []struct {
@@ -152,9 +132,7 @@ func TestWhy(t *testing.T) {
 				Reasons []struct{ Code string }
 			}
 		}
-		if err := json.Unmarshal([]byte(must(t, env, "why", head, "--json")), &asJSON); err != nil {
-			t.Fatal(err)
-		}
+		decodeJSON(t, must(t, env, "why", head, "--json"), &asJSON)
 		if f := asJSON.Findings; len(f) != 1 || f[0].Reasons[0].Code != "head_blocked" || f[0].Event["event_id"] != head {
 			t.Errorf("%+v", asJSON)
 		} else if f[0].Event["key"] != relay.HashKey("k") {
@@ -173,22 +151,15 @@ func TestSeveralDatabases_OneDownDoesNotHideTheOther(t *testing.T) {
 		"POSTRIDER_DATABASES__1__NAME=b", "POSTRIDER_DATABASES__1__URL=" + b.url,
 	}
 	must(t, env, "migrate", "up", "--only", "b")
-	r := program(t, env, "status")
-	if r.code != exitFailed {
-		t.Errorf("exit %d", r.code)
-	}
+	r := exits(t, exitFailed, env, "status")
 	contains(t, r.out, "a: cannot be read", "b: pending 0")
-	r = program(t, env, "write", "--topic", "t", "--payload", "x")
-	if r.code != exitMistake {
-		t.Errorf("exit %d", r.code)
-	}
+	r = exits(t, exitMistake, env, "write", "--topic", "t", "--payload", "x")
 	contains(t, r.errors, "2 databases", "hint: name one with --only")
 }
 
 func TestRelay_ContextEndsItInOrder(t *testing.T) {
 	t.Parallel()
-	d := newFileDB(t)
-	must(t, d.env(), "migrate", "up")
+	d := newFileDB(t).migrated(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if r := programUntil(ctx, t, "", append(d.env(), "POSTRIDER_BROKER=stdout:"), "relay"); r.code != exitFine {

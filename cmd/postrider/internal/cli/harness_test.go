@@ -1,20 +1,19 @@
 package cli
 
 import (
+	"bufio"
 	"context"
-	"database/sql"
-	"errors"
+	"encoding/json"
 	"io"
+	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/buildid"
-	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/leaktest"
-	"github.com/postrider/postrider/internal/sqldialect"
-	"github.com/postrider/postrider/internal/testenv"
 )
 
 // TestMain lets the test binary stand in for the program, so that tests of
@@ -79,99 +78,93 @@ func silentOn(t *testing.T, what, text string) {
 	}
 }
 
-// must is program for what has to succeed; it returns the output.
-func must(t *testing.T, env []string, args ...string) string {
+// exits runs the program, and ends the test unless it exits with code.
+func exits(t *testing.T, code int, env []string, args ...string) result {
 	t.Helper()
 	r := program(t, env, args...)
-	if r.code != exitFine {
-		t.Fatalf("postrider %s: exit %d\n%s", strings.Join(args, " "), r.code, r.shown())
+	if r.code != code {
+		t.Fatalf("postrider %s: exit %d, want %d\n%s", strings.Join(args, " "), r.code, code, r.shown())
 	}
-	return r.out
+	return r
 }
 
-// database is one that a test has for itself.
-type database struct {
-	url string
-	pg  *testenv.PG          // nil for the others
-	my  *testenv.MySQLServer // likewise
-}
-
-// isFile reports whether it is a SQLite file.
-func (d database) isFile() bool { return d.pg == nil && d.my == nil }
-
-// file is the path of a SQLite database.
-func (d database) file() string { return strings.TrimPrefix(d.url, "sqlite:") }
-
-func (d database) env() []string { return []string{"POSTRIDER_DATABASE=" + d.url} }
-
-// eachKind runs a test on every kind of database.
-func eachKind(t *testing.T, test func(t *testing.T, d database)) {
-	t.Run("postgres", func(t *testing.T) {
-		t.Parallel()
-		test(t, newPG(t))
-	})
-	t.Run("mariadb", func(t *testing.T) {
-		t.Parallel()
-		test(t, newMariaDB(t))
-	})
-	t.Run("sqlite", func(t *testing.T) {
-		t.Parallel()
-		test(t, newFileDB(t))
-	})
-}
-
-func newPG(t *testing.T) database {
-	pg := testenv.Postgres(t)
-	return database{url: pg.Database(t), pg: pg}
-}
-
-func newMariaDB(t *testing.T) database {
-	my := testenv.MariaDB(t)
-	return database{url: my.Database(t), my: my}
-}
-
-func newFileDB(t *testing.T) database {
-	return database{url: "sqlite:" + filepath.Join(t.TempDir(), "app.db")}
-}
-
-// createFile makes the empty SQLite file that the database is; a server has made its own.
-func (d database) createFile(t *testing.T) {
+// must runs a command that has to succeed, and returns its standard output.
+func must(t *testing.T, env []string, args ...string) string {
 	t.Helper()
-	if !d.isFile() {
-		return
-	}
-	if err := os.WriteFile(d.file(), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	return exits(t, exitFine, env, args...).out
 }
 
-// exec runs SQL of the test's own.
-func (d database) exec(t *testing.T, sql string) {
+// fails runs a command that has to exit with 1, and returns everything that it printed.
+func fails(t *testing.T, env []string, args ...string) string {
 	t.Helper()
-	db := d.connect(t)
-	defer db.Close()
-	statements := []string{sql}
-	if d.my != nil { // one at a time
-		sql, _ = sqldialect.MySQL.Bind(sql, nil)
-		statements = strings.Split(strings.TrimRight(sql, "; \n"), ";\n")
-	}
-	for _, statement := range statements {
-		if _, err := db.ExecContext(t.Context(), statement); err != nil {
-			t.Fatalf("%s: %v", statement, err)
-		}
-	}
+	return exits(t, exitFailed, env, args...).shown()
 }
 
-// connect opens the database until the test ends.
-func (d database) connect(t *testing.T) *sql.DB {
+// startProcess runs the program as a process, and returns it with its standard error.
+// The caller waits for the process. It is killed when the test ends.
+func startProcess(t *testing.T, env []string, args ...string) (*exec.Cmd, *bufio.Scanner) {
 	t.Helper()
-	scheme, _, _ := strings.Cut(d.url, ":")
-	db, err := plugins.Databases[scheme].Open(d.url, false)
+	cmd := exec.CommandContext(t.Context(), os.Args[0], args...)
+	cmd.Env = append([]string{"POSTRIDER_TEST_AS_PROGRAM=1"}, env...)
+	pipe, err := cmd.StderrPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { db.Close() })
-	return db
+	t.Cleanup(func() { cmd.Process.Kill() }) //nolint:errcheck // it has usually ended
+	return cmd, bufio.NewScanner(pipe)
+}
+
+// listen opens a loopback port until the test ends.
+func listen(t *testing.T) net.Listener {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+	return listener
+}
+
+// closedPort returns a loopback address at which nothing listens.
+func closedPort(t *testing.T) string {
+	t.Helper()
+	listener := listen(t)
+	defer listener.Close()
+	return listener.Addr().String()
+}
+
+func writeFile(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// putFile writes a file into dir and returns its path.
+func putFile(t *testing.T, dir, name, text string) string {
+	t.Helper()
+	path := filepath.Join(dir, name)
+	writeFile(t, path, text)
+	return path
+}
+
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func decodeJSON(t *testing.T, text string, into any) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(text), into); err != nil {
+		t.Fatalf("%v\n%s", err, text)
+	}
 }
 
 // lines are the lines of a text without the empty ones.

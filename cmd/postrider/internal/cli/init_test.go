@@ -34,12 +34,9 @@ func runSuggested(t *testing.T, env []string, out string, want int) (last result
 
 func configText(t *testing.T, path string) string {
 	t.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	silentOn(t, path, string(text))
-	return string(text)
+	text := readFile(t, path)
+	silentOn(t, path, text)
+	return text
 }
 
 func TestInit_TwoMoreCommandsDeliverAFirstEvent(t *testing.T) {
@@ -109,9 +106,7 @@ func TestInit_ChangesNothingWhenItFails(t *testing.T) {
 	}
 
 	for _, name := range []string{strings.TrimSuffix(path, "aml") + "ml", path} {
-		if err := os.WriteFile(name, []byte("not: [yaml"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		writeFile(t, name, "not: [yaml")
 		complains(t, env, exitMistake, []string{name + " already exists", "--force"}, "init", "--database", d.url, "--broker", "stdout:", "--migrate")
 	}
 	if _, err := os.Stat(d.file()); err == nil || configText(t, path) != "not: [yaml" {

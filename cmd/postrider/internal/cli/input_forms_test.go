@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -49,10 +48,7 @@ func TestInput_URLsOfOtherClientsReachTheDatabase(t *testing.T) {
 		must(t, nil, "migrate", "up", "--database", spelled(t, d, forms[0]))
 		id := must(t, []string{"DATABASE_URL=" + spelled(t, d, forms[1])}, "write", "--topic", "t", "--payload", "{}")
 		contains(t, must(t, d.env(), "status"), "pending 1")
-		file := filepath.Join(t.TempDir(), "url")
-		if err := os.WriteFile(file, []byte("\ufeff"+spelled(t, d, forms[2])+"\r\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		file := putFile(t, t.TempDir(), "url", "\ufeff"+spelled(t, d, forms[2])+"\r\n")
 		r := program(t, []string{"POSTRIDER_LEASE=1m"}, "relay", "--once", "--log-format", "json", "--database", "@"+file, "--broker", "stdout")
 		contains(t, r.out, strings.TrimSpace(id))
 		contains(t, r.errors, "POSTRIDER_RELAY__LEASE")
@@ -153,9 +149,7 @@ func TestInput_BrokerURLs(t *testing.T) {
 		"NATS://u:p/" + canary + "@a:4222, nats://b:4222?max_age=7d", "kafka://a,kafka://b", "amqp://a,amqp://b", "valkey://a",
 		"MQTT://a", "'https://a/hook'", "sql+jdbc:mariadb://a/bank?user=u&password=" + canary + "&apply=credit&serverTimezone=UTC",
 	} {
-		if err := os.WriteFile(file, []byte("\ufeff"+text+"\r\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		writeFile(t, file, "\ufeff"+text+"\r\n")
 		for _, value := range []string{text, "@" + file} {
 			contains(t, must(t, env, "config", "check", "--broker", value), "1 broker")
 		}

@@ -150,9 +150,6 @@ func TestKafkaLogin_Mistakes(t *testing.T) {
 		bearer + "token_url=http://idp.invalid": "must use https",
 		bearer + "token_url=idp.invalid":        "not of the form",
 	} {
-		r := program(t, newFileDB(t).env(), "config", "check", "--broker", "kafka://127.0.0.1?"+query)
-		if r.code != exitMistake || !strings.Contains(r.shown(), want) {
-			t.Errorf("%s: exit %d, want %q in\n%s", query, r.code, want, r.shown())
-		}
+		contains(t, exits(t, exitMistake, newFileDB(t).env(), "config", "check", "--broker", "kafka://127.0.0.1?"+query).shown(), want)
 	}
 }

@@ -17,11 +17,8 @@ func TestMan_WritesAPageForEachVisibleCommand(t *testing.T) {
 		"postrider-demo.1":       {`\fB\-\-events int\fR`, "(default 2000)"},
 		"postrider-migrate-up.1": {`\fB\-\-database `, `.BR postrider\-migrate (1)`},
 	} {
-		page, err := os.ReadFile(filepath.Join(folder, name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		contains(t, string(page), wants...)
+		page := readFile(t, filepath.Join(folder, name))
+		contains(t, page, wants...)
 	}
 	for _, hidden := range []string{"postrider-demo-relay.1", "postrider-man.1", "postrider-help.1"} {
 		if _, err := os.Stat(filepath.Join(folder, hidden)); err == nil {

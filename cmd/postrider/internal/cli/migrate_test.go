@@ -6,8 +6,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 )
 
 func TestMigrate_TwiceAtOnceRunsOnce(t *testing.T) {
@@ -89,21 +87,8 @@ func TestMigrate_DownRefusesToLoseEvents(t *testing.T) {
 // writer that had begun commits.
 func TestMigrate_DownSeesWhatCommitsMeanwhile(t *testing.T) {
 	t.Parallel()
-	d := newPG(t)
-	must(t, d.env(), "migrate", "up")
-	db, err := plugins.Databases["postgres"].Open(d.url, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-	tx, err := db.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer tx.Rollback()
-	if _, err := tx.ExecContext(t.Context(), "INSERT INTO outbox (topic) VALUES ('t')"); err != nil {
-		t.Fatal(err)
-	}
+	d := newPG(t).migrated(t)
+	tx := d.begin(t, "INSERT INTO outbox (topic) VALUES ('t')")
 	done := make(chan result, 1)
 	go func() { done <- program(t, d.env(), "migrate", "down") }()
 	waitForLockWaiter(t, d)
@@ -131,21 +116,8 @@ func TestMigrate_DownSeesWhatCommitsMeanwhile(t *testing.T) {
 // still for as long as it waited.
 func TestS50_AMigrationGivesUpWaitingForALock(t *testing.T) {
 	t.Parallel()
-	d := newPG(t)
-	must(t, d.env(), "migrate", "up")
-	db, err := plugins.Databases["postgres"].Open(d.url, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-	tx, err := db.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer tx.Rollback()
-	if _, err := tx.ExecContext(t.Context(), "SELECT count(*) FROM outbox"); err != nil {
-		t.Fatal(err)
-	}
+	d := newPG(t).migrated(t)
+	tx := d.begin(t, "SELECT count(*) FROM outbox")
 	complains(t, d.env(), exitFailed, []string{"locked by other sessions: gave up after 3s", "hint: run it again, or end first what holds the tables: pid "}, "migrate", "down")
 	if err := tx.Rollback(); err != nil {
 		t.Fatal(err)
@@ -198,19 +170,14 @@ func TestMigrate_OverAPatternOfSchemas(t *testing.T) {
 	d.exec(t, `CREATE SCHEMA tenant_a; CREATE SCHEMA "tenant_B"; CREATE SCHEMA tenant_broken; CREATE SCHEMA other;
 		CREATE TABLE tenant_broken.outbox (theirs int)`)
 	all := []string{"--schema", "tenant_*"}
-	r := program(t, d.env(), append([]string{"migrate", "up"}, all...)...)
-	if r.code != exitFailed {
-		t.Errorf("exit %d with a broken schema\n%s", r.code, r.shown())
-	}
+	r := exits(t, exitFailed, d.env(), append([]string{"migrate", "up"}, all...)...)
 	contains(t, r.errors, `tenant_broken`)
 	d.exec(t, `DROP SCHEMA tenant_broken CASCADE`)
 	contains(t, must(t, d.env(), append([]string{"migrate", "up"}, all...)...), `/tenant_a": nothing to do`, `/tenant_B": nothing to do`)
 	must(t, d.env(), append([]string{"migrate", "status"}, all...)...)
 	must(t, d.env(), "write", "--schema", "tenant_B", "--topic", "t", "--payload", "x")
 	must(t, append(d.env(), "POSTRIDER_BROKER=stdout:"), "relay", "--once", "--schema", "tenant_B")
-	if r := program(t, d.env(), "migrate", "status", "--schema", "other"); r.code != exitFailed {
-		t.Errorf("a schema that does not match was migrated\n%s", r.shown())
-	}
+	exits(t, exitFailed, d.env(), "migrate", "status", "--schema", "other")
 	contains(t, program(t, d.env(), "migrate", "up", "--schema", "nobody_*").errors, "no schema matches")
 	must(t, d.env(), append([]string{"migrate", "down"}, all...)...)
 }

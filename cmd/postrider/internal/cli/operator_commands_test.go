@@ -1,15 +1,12 @@
 package cli
 
 import (
-	"bufio"
 	"encoding/base64"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -31,9 +28,7 @@ type acted struct {
 
 func act(t *testing.T, env []string, args ...string) (a acted) {
 	t.Helper()
-	if err := json.Unmarshal([]byte(must(t, env, append(args, "--json")...)), &a); err != nil {
-		t.Fatal(err)
-	}
+	decodeJSON(t, must(t, env, append(args, "--json")...), &a)
 	return a
 }
 
@@ -123,23 +118,14 @@ func TestActing_OnlyAYesConfirms(t *testing.T) {
 // At one event a second the replay outlasts any delay of the kill.
 func TestReplay_KilledLeavesAnExactAccount(t *testing.T) {
 	t.Parallel()
-	d := newPG(t)
-	must(t, d.env(), "migrate", "up")
+	d := newPG(t).migrated(t)
 	d.exec(t, `INSERT INTO outbox_delivered (slot, id, event_id, generation, topic, key, subject_version, content_type, created_at, queued_at, attempts)
 		SELECT n % 8, n, gen_random_uuid(), 0, 't', 'k', n, '', now(), now(), 0 FROM generate_series(1, 600) n`)
-	victim := exec.CommandContext(t.Context(), os.Args[0], "replay", "--all", "--rate", "1")
-	victim.Env = append(append(os.Environ(), d.env()...), "POSTRIDER_TEST_AS_PROGRAM=1")
-	progress, err := victim.StderrPipe()
-	if err == nil {
-		err = victim.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	line, _ := bufio.NewReader(progress).ReadString('\n')
+	victim, progress := startProcess(t, append(os.Environ(), d.env()...), "replay", "--all", "--rate", "1")
+	progress.Scan()
 	victim.Process.Kill() //nolint:errcheck // the line tells whether it ran
 	victim.Wait()         //nolint:errcheck // it was killed
-	contains(t, line, "running: total=600 done=1")
+	contains(t, progress.Text(), "running: total=600 done=1")
 
 	complains(t, d.env(), exitFailed, []string{"another operation", "operations continue 1"}, "replay", "--all")
 	d.exec(t, "UPDATE outbox_operation SET updated_at = now() - interval '2 minutes'")
@@ -182,10 +168,7 @@ func TestResume_AfterAWebhookSaidGone(t *testing.T) {
 	r.waitFor(t, "postrider resume --destination")
 	r.stop()
 	mended.Store(true)
-	var name string
-	if err := d.connect(t).QueryRowContext(t.Context(), "SELECT name FROM outbox_control").Scan(&name); err != nil {
-		t.Fatal(err)
-	}
+	name := valueOf(t, d.connect(t), "SELECT name FROM outbox_control")
 	complains(t, env, exitFailed, []string{"is not paused", name}, "resume", "--destination", "mistyped")
 	contains(t, must(t, env, "resume", "--destination", name), "is resumed")
 	eventually(t, arrived.Load, startRelay(t, env).errors.String)

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -29,7 +27,6 @@ func secretEvent(topic, key string, size int) []string {
 // secretConfig is a configuration with secrets wherever there is room for one.
 func secretConfig(t *testing.T, d database, broker, format string) []string {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "postrider.yaml")
 	text := fmt.Sprintf(`
 databases: [{name: default, url: %q}]
 brokers: [{name: default, url: %q}]
@@ -42,9 +39,7 @@ routes:
 relay: {lease: 2s, publish_timeout: 1s}
 log: {level: debug, format: %[4]s}
 `, d.url, broker, whisper, format)
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := putFile(t, t.TempDir(), "postrider.yaml", text)
 	return []string{"POSTRIDER_CONFIG=" + file}
 }
 
@@ -69,36 +64,12 @@ func withSecret(t *testing.T, d database) database {
 // columns are what the relay wrote of errors.
 func (d database) columns(t *testing.T) string {
 	t.Helper()
-	db := d.connect(t)
-	defer db.Close()
-	rows, err := db.QueryContext(t.Context(), `SELECT coalesce(last_error, '') FROM outbox
-		UNION ALL SELECT cause FROM outbox_dead UNION ALL SELECT coalesce(last_error, '') FROM outbox_dead UNION ALL SELECT coalesce(last_error, '') FROM outbox_delivered`)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer rows.Close()
 	var all strings.Builder
-	for rows.Next() {
-		var text string
-		if err := rows.Scan(&text); err != nil {
-			t.Fatal(err)
-		}
+	for _, text := range d.texts(t, `SELECT coalesce(last_error, '') FROM outbox
+		UNION ALL SELECT cause FROM outbox_dead UNION ALL SELECT coalesce(last_error, '') FROM outbox_dead UNION ALL SELECT coalesce(last_error, '') FROM outbox_delivered`) {
 		all.WriteString(text + "\n")
 	}
-	if err := rows.Err(); err != nil {
-		t.Fatal(err)
-	}
 	return all.String()
-}
-
-func closedPort(t *testing.T) string {
-	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	return listener.Addr().String()
 }
 
 // TestS69_Guarantee10_NothingSecretIsShown: logs, metrics and error columns never
@@ -138,9 +109,7 @@ func TestS69_Guarantee10_NothingSecretIsShown(t *testing.T) {
 				}
 				silentOn(t, "a column or the admin address", shown)
 				lookAtEverything(t, append(env, "POSTRIDER_ADMIN__LISTEN="+admin))
-				if code := r.stop(); code != exitFine {
-					t.Errorf("exit %d", code)
-				}
+				r.mustStop(t)
 				program(t, env, "relay", "--once")
 			})
 		})
@@ -187,9 +156,7 @@ func TestS69_Guarantee10_NothingSecretIsShownInAnOutage(t *testing.T) {
 			t.Run(name, func(t *testing.T) { // one after the other: relays share lanes
 				for _, format := range []string{"text", "json"} {
 					env := append(secretConfig(t, d, broker, format), "POSTRIDER_ADMIN__LISTEN=127.0.0.1:0")
-					if r := program(t, env, "relay", "--once"); r.code != exitFailed {
-						t.Errorf("exit %d\n%s", r.code, r.shown())
-					}
+					exits(t, exitFailed, env, "relay", "--once")
 				}
 				r := startRelay(t, secretConfig(t, d, broker, "json"), "--log-format", "text")
 				r.waitFor(t, "health checks")
@@ -227,8 +194,7 @@ func TestS69_Guarantee10_NothingSecretIsShownInAnOutage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			d := newFileDB(t)
-			must(t, d.env(), "migrate", "up")
+			d := newFileDB(t).migrated(t)
 			hurry(t, append(d.env(), "POSTRIDER_BROKER="+url))
 		})
 	}
@@ -258,11 +224,7 @@ func TestS69_Guarantee10_NothingSecretIsShownInAnOutage(t *testing.T) {
 // told: the mirror answers every login with that login.
 func TestS69_Guarantee10_NoAdapterQuotesItsLogin(t *testing.T) {
 	t.Parallel()
-	mirror, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { mirror.Close() })
+	mirror := listen(t)
 	go func() {
 		for conn, err := mirror.Accept(); err == nil; conn, err = mirror.Accept() {
 			go func() {
@@ -279,8 +241,7 @@ func TestS69_Guarantee10_NoAdapterQuotesItsLogin(t *testing.T) {
 		scheme, _, _ := strings.Cut(url, ":")
 		t.Run(scheme, func(t *testing.T) {
 			t.Parallel()
-			d := newFileDB(t)
-			must(t, d.env(), "migrate", "up")
+			d := newFileDB(t).migrated(t)
 			must(t, d.env(), secretEvent("orders", whisper, 1)...)
 			for _, host := range []string{"127.0.0.1:1", mirror.Addr().String()} {
 				env := append(d.env(), "POSTRIDER_LOG__LEVEL=debug", "POSTRIDER_BROKER="+strings.NewReplacer("LOGIN", "app:"+canary, "HOST", host).Replace(url))

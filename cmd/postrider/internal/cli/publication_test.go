@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/postrider/postrider/internal/testenv"
@@ -10,8 +8,7 @@ import (
 
 func TestMigrateTail_MakesMendsAndRemovesThePublication(t *testing.T) {
 	t.Parallel()
-	d := newPG(t)
-	must(t, d.env(), "migrate", "up")
+	d := newPG(t).migrated(t)
 	for _, damage := range []string{
 		"SELECT",
 		"ALTER PUBLICATION postrider_outbox DROP TABLE outbox",
@@ -22,9 +19,7 @@ func TestMigrateTail_MakesMendsAndRemovesThePublication(t *testing.T) {
 		"ALTER PUBLICATION postrider_outbox SET TABLE outbox (id)",
 	} {
 		d.exec(t, damage)
-		if r := program(t, d.env(), "migrate", "status", "--tail"); r.code != exitFailed {
-			t.Errorf("exit %d after %s\n%s", r.code, damage, r.shown())
-		}
+		exits(t, exitFailed, d.env(), "migrate", "status", "--tail")
 		contains(t, must(t, d.env(), "migrate", "up", "--tail"), "ran publication postrider_outbox")
 	}
 	contains(t, must(t, d.env(), "migrate", "up", "--tail"), "nothing to do")
@@ -76,11 +71,8 @@ func TestGrantsTail_ATableWithoutReplicaIdentityCanStillBeChanged(t *testing.T) 
 	role := d.pg.Role(t, "")
 	d.exec(t, `CREATE TABLE theirs (id bigserial, body text, sent_at timestamptz) PARTITION BY RANGE (id);
 		CREATE TABLE theirs_0 PARTITION OF theirs DEFAULT`)
-	file := filepath.Join(t.TempDir(), "postrider.yaml")
 	text := `databases: [{url: "` + d.url + `", table: theirs, columns: {id: id, topic: =t, payload: body, sent: {column: sent_at, as: time}}}]`
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := putFile(t, t.TempDir(), "postrider.yaml", text)
 	must(t, nil, "migrate", "up", "--config", file)
 	for range 2 {
 		d.exec(t, must(t, nil, "grants", "--tail", "--relay", role, "--config", file))

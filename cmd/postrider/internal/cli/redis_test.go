@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/postrider/postrider/internal/testenv"
@@ -14,13 +12,9 @@ func TestRedis_RelayAndBench(t *testing.T) {
 	t.Parallel()
 	const secret = "pass-of-redis"
 	server := testenv.StartRedis(t, testenv.RedisConfig{User: "relay", Password: secret})
-	file := filepath.Join(t.TempDir(), "password")
-	if err := os.WriteFile(file, []byte(secret+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := putFile(t, t.TempDir(), "password", secret+"\n")
 	broker := "redis://relay@" + server.Addr() + "?password_file=" + file
-	d := newFileDB(t)
-	must(t, d.env(), "migrate", "up")
+	d := newFileDB(t).migrated(t)
 	must(t, d.env(), "write", "--topic", "orders", "--key", "1", "--payload", "{}")
 	must(t, d.env(), "relay", "--once", "--broker", broker)
 	if n := server.Do(t, "XLEN", "orders"); n != int64(1) {

@@ -111,7 +111,7 @@ func TestAdopted_TwoRelaysAKillNothingLost(t *testing.T) {
 			must(t, env, "migrate", "up")
 
 			const events, killAt = 300, 60
-			victim := startProcess(t, env)
+			victim := startVictim(t, env)
 			startRelay(t, env)
 			written, db := 0, d.connect(t)
 			write := func(upTo int) {
@@ -125,13 +125,8 @@ func TestAdopted_TwoRelaysAKillNothingLost(t *testing.T) {
 			eventually(t, func() bool { return len(readLines(t, out)) >= killAt }, func() string { return "nothing arrives" })
 			victim.Kill() //nolint:errcheck // Wait tells
 			write(events)
-			unsent := func() (n int) {
-				if err := db.QueryRowContext(t.Context(), "SELECT count(*) FROM "+a.unsent).Scan(&n); err != nil {
-					t.Fatal(err)
-				}
-				return n
-			}
-			eventually(t, func() bool { return unsent() == 0 }, func() string { return fmt.Sprintf("%d events stay unsent", unsent()) })
+			unsent := func() string { return valueOf(t, db, "SELECT count(*) FROM "+a.unsent) }
+			eventually(t, func() bool { return unsent() == "0" }, func() string { return unsent() + " events stay unsent" })
 			checkArrived(t, readLines(t, out), events, a.ordered)
 			contains(t, must(t, env, "status"), "pending 0")
 		})
@@ -193,24 +188,17 @@ func TestAdopted_S31_SentRowsArePruned(t *testing.T) {
 // documentedMapping writes a configuration of docs/guides/adopting.md to a file.
 func documentedMapping(t *testing.T, table string) string {
 	t.Helper()
-	doc, err := os.ReadFile(repository + "/docs/guides/adopting.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, text, found := strings.Cut(string(doc), "```yaml\n# "+table)
+	doc := shipped(t, "docs/guides/adopting.md")
+	_, text, found := strings.Cut(doc, "```yaml\n# "+table)
 	if !found {
 		t.Fatalf("docs/guides/adopting.md has no mapping of %s", table)
 	}
 	text, _, _ = strings.Cut("# "+text, "```")
-	name := filepath.Join(t.TempDir(), "postrider.yaml")
-	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return name
+	return putFile(t, t.TempDir(), "postrider.yaml", text)
 }
 
-// startProcess runs a relay that can be killed.
-func startProcess(t *testing.T, env []string) *os.Process {
+// startVictim runs a relay that can be killed.
+func startVictim(t *testing.T, env []string) *os.Process {
 	t.Helper()
 	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), os.Args[0], "relay")
 	cmd.Env = append(append(os.Environ(), env...), "POSTRIDER_TEST_AS_PROGRAM=1", "POSTRIDER_ADMIN__LISTEN=off")

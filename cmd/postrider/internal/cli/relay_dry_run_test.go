@@ -142,16 +142,11 @@ func TestDryRun_DoesNotFixTheStartOfACursor(t *testing.T) {
 
 func TestDryRun_ConnectsToNoBrokerAndNeedsNone(t *testing.T) {
 	t.Parallel()
-	d := newFileDB(t)
-	must(t, d.env(), "migrate", "up")
+	d := newFileDB(t).migrated(t)
 	must(t, d.env(), secretEvent("orders", whisper, 1)...)
 	contains(t, program(t, d.env(), "relay", "--dry-run").shown(), "destination   orders", "no broker is configured", "would send 1")
 
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
+	listener := listen(t)
 	for _, url := range []string{
 		"nats://HOST", "amqp://HOST", "redis://HOST", "mqtt://HOST", "kafka://HOST", "http://HOST/in?allow_private=true", "sql+postgres://HOST/d?apply=credit",
 	} {
@@ -219,9 +214,7 @@ func TestDryRun_BadInput(t *testing.T) {
 		"--dry-run --limit 0":    "--limit: must be from 1 to 5000",
 		"--dry-run --limit 5001": "--limit: must be from 1 to 5000",
 	} {
-		if r := program(t, env, strings.Fields("relay "+args)...); r.code != exitMistake || !strings.Contains(r.errors, want) {
-			t.Errorf("%s: exit %d\n%s", args, r.code, r.shown())
-		}
+		contains(t, exits(t, exitMistake, env, strings.Fields("relay "+args)...).errors, want)
 	}
 	contains(t, dryRunOf(t, env, exitFailed).Hint, "migrate up")
 	if _, err := os.Stat(d.file()); !os.IsNotExist(err) {

@@ -45,22 +45,14 @@ routes:
 			from, to string
 			code     int
 		}{{"FROM outbox", "FROM nowhere", exitFailed}, {"", "", exitFine}} {
-			if err := os.WriteFile(config, []byte(strings.Replace(text, step.from, step.to, 1)), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			r := program(t, nil, "relay", "--once", "--config", config)
-			if r.code != step.code {
-				t.Fatalf("exit %d\n%s", r.code, r.shown())
-			}
+			writeFile(t, config, strings.Replace(text, step.from, step.to, 1))
+			r := exits(t, step.code, nil, "relay", "--once", "--config", config)
 			if step.code == exitFailed {
 				contains(t, r.shown(), `resolve query of route`, "nowhere")
 			}
 		}
-		sent, err := os.ReadFile(out)
-		if err != nil {
-			t.Fatal(err)
-		}
-		plain := strings.NewReplacer(`\`, "", " ", "").Replace(string(sent))
+		sent := readFile(t, out)
+		plain := strings.NewReplacer(`\`, "", " ", "").Replace(sent)
 		contains(t, plain, `{"shape":"new","version":2}`, `{"shape":null,"version":null}`)
 	})
 }
@@ -105,9 +97,7 @@ routes:
       FROM feature_outbox o LEFT JOIN features f ON f.id = o.feature_id
       WHERE o.id = ANY($1)
 `
-			if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			writeFile(t, config, text)
 			must(t, nil, "migrate", "up", "--config", config, "--broker", "stdout:")
 			outs := []string{filepath.Join(dir, "a"), filepath.Join(dir, "b")}
 			var relays []running
@@ -127,9 +117,7 @@ routes:
 				return relays[0].errors.String() + relays[1].errors.String()
 			})
 			for _, r := range relays {
-				if code := r.stop(); code != exitFine {
-					t.Errorf("exit %d\n%s", code, r.errors)
-				}
+				r.mustStop(t)
 			}
 			all := sent()
 			for what, want := range map[string]int{`"event_version"`: 600, `"geometry_version":5,"geometry":{"type":"Point"}`: 500, `"geometry_version":null,"geometry":null`: 100} {

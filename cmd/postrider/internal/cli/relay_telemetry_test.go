@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -106,9 +105,7 @@ func startExporting(t *testing.T, endpoint string, env ...string) running {
 		return cmd.ProcessState.ExitCode()
 	})}
 	t.Cleanup(func() {
-		if code := r.stop(); code != exitFine {
-			t.Errorf("exit %d\n%s", code, &log)
-		}
+		r.mustStop(t)
 		silentOn(t, "the log", log.String())
 	})
 	return r
@@ -126,8 +123,7 @@ func TestOTLP_S69_SpansAndMetricsArriveWithoutSecrets(t *testing.T) {
 				}
 			}))
 			t.Cleanup(hook.Close)
-			d := newFileDB(t)
-			must(t, d.env(), "migrate", "up")
+			d := newFileDB(t).migrated(t)
 			for _, topic := range []string{"orders", "refused"} {
 				must(t, d.env(), append(secretEvent(topic, whisper+topic, 1), "--header", "traceparent="+traceparent)...)
 			}
@@ -150,11 +146,7 @@ func TestOTLP_S69_SpansAndMetricsArriveWithoutSecrets(t *testing.T) {
 
 func TestOTLP_S69_ABadCollectorHoldsUpNoEventAndNoStop(t *testing.T) {
 	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { silent.Close() })
+	silent := listen(t)
 	quoting := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		http.Error(w, fmt.Sprint(r.URL, r.Header, len(body)), http.StatusUnauthorized)

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -43,6 +44,14 @@ func startRelay(t *testing.T, env []string, args ...string) running {
 		silentOn(t, "postrider relay", out.String()+errors.String())
 	})
 	return r
+}
+
+// mustStop stops the relay, and fails the test unless it exits with 0.
+func (r running) mustStop(t *testing.T) {
+	t.Helper()
+	if code := r.stop(); code != exitFine {
+		t.Errorf("exit %d\n%s", code, r.errors)
+	}
 }
 
 // waitFor returns once the relay's log holds the text.
@@ -79,15 +88,11 @@ func withPassword(t *testing.T, text, password string) string {
 // password that is rotated in url_file is the cure, without a restart.
 func TestRelay_OutlivesAWrongPasswordUntilItIsRotated(t *testing.T) {
 	t.Parallel()
-	d := newPG(t)
-	must(t, d.env(), "migrate", "up")
+	d := newPG(t).migrated(t)
 	role := d.pg.Role(t, "")
 	d.exec(t, must(t, d.env(), "grants", "--relay", role, "--writer", role))
 	right := testenv.As(t, d.url, role)
-	file := filepath.Join(t.TempDir(), "url")
-	if err := os.WriteFile(file, []byte(withPassword(t, right, canary)+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := putFile(t, t.TempDir(), "url", withPassword(t, right, canary)+"\n")
 	must(t, d.env(), "write", "--topic", "t", "--payload", "x")
 	out := filepath.Join(t.TempDir(), "out")
 	r := startRelay(t, []string{"POSTRIDER_DATABASE=@" + file, "POSTRIDER_BROKER=file:" + out})
@@ -95,46 +100,29 @@ func TestRelay_OutlivesAWrongPasswordUntilItIsRotated(t *testing.T) {
 	contains(t, r.errors.String(), "password", "hint=")
 
 	complains(t, []string{"POSTRIDER_DATABASE=@" + file, "POSTRIDER_BROKER=stdout:"}, exitFailed, []string{"password"}, "relay", "--once")
-	if err := os.WriteFile(file, []byte(right+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, file, right+"\n")
 	r.waitFor(t, "database opened")
 	eventually(t, func() bool { text, _ := os.ReadFile(out); return len(text) > 0 }, func() string { return "nothing delivered" })
-	if code := r.stop(); code != exitFine {
-		t.Errorf("exit %d\n%s", code, r.errors)
-	}
+	r.mustStop(t)
 }
 
 func TestRelay_UnreachableDatabaseAndBroker(t *testing.T) {
 	t.Parallel()
-	listener, err := net.Listen("tcp", "127.0.0.1:0") // a port that nobody answers on
-	if err != nil {
-		t.Fatal(err)
-	}
-	closed := listener.Addr().String()
-	if err := listener.Close(); err != nil {
-		t.Fatal(err)
-	}
+	closed := closedPort(t)
 
 	t.Run("database", func(t *testing.T) {
 		t.Parallel()
 		env := []string{"POSTRIDER_DATABASE=postgres://app:" + canary + "@" + closed + "/d", "POSTRIDER_BROKER=stdout:"}
 		r := startRelay(t, env)
 		r.waitFor(t, "database unreachable")
-		if code := r.stop(); code != exitFine {
-			t.Errorf("exit %d\n%s", code, r.errors)
-		}
+		r.mustStop(t)
 		complains(t, env, exitFailed, []string{"error: "}, "relay", "--once")
-		r2 := program(t, env, "status")
-		if r2.code != exitFailed {
-			t.Errorf("status: exit %d\n%s", r2.code, r2.shown())
-		}
+		r2 := exits(t, exitFailed, env, "status")
 		contains(t, r2.errors, "hint: check that the server runs")
 	})
 	t.Run("broker", func(t *testing.T) {
 		t.Parallel()
-		d := newFileDB(t)
-		must(t, d.env(), "migrate", "up")
+		d := newFileDB(t).migrated(t)
 		id := strings.TrimSpace(must(t, d.env(), "write", "--topic", "t", "--payload", "x"))
 		env := append(d.env(), "POSTRIDER_BROKER=nats://app:"+canary+"@"+closed)
 		complains(t, env, exitFailed, []string{"left: ", "unavailable", "hint: "}, "relay", "--once")
@@ -150,9 +138,7 @@ func TestRelay_UnreachableDatabaseAndBroker(t *testing.T) {
 		}
 		_, metrics := get(t, "http://"+admin+"/metrics")
 		contains(t, metrics, `outbox_pending_events{database="default",topic="t"} 1`, "outbox_publish_seconds_count")
-		if code := r.stop(); code != exitFine {
-			t.Errorf("exit %d\n%s", code, r.errors)
-		}
+		r.mustStop(t)
 	})
 }
 
@@ -184,23 +170,15 @@ func TestRelay_JetStream(t *testing.T) {
 		must(t, d.env(), "migrate", "up")
 		topic := "t" + strings.ReplaceAll(strings.ReplaceAll(t.Name(), "/", "_"), ".", "_")
 		must(t, d.env(), "write", "--topic", topic, "--key", "k", "--payload", "x")
-		r := program(t, append(d.env(), "POSTRIDER_BROKER=nats://app:"+canary+"@"+server.Addr()+"?create_stream=true"), "relay", "--once")
-		if r.code != exitFine {
-			t.Fatal(r.shown())
-		}
+		r := exits(t, exitFine, append(d.env(), "POSTRIDER_BROKER=nats://app:"+canary+"@"+server.Addr()+"?create_stream=true"), "relay", "--once")
 		contains(t, r.errors, "delivered 1 events")
 	})
 }
 
 func TestRelay_TakenAddress(t *testing.T) {
 	t.Parallel()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	d := newFileDB(t)
-	must(t, d.env(), "migrate", "up")
+	listener := listen(t)
+	d := newFileDB(t).migrated(t)
 	complains(t, append(d.env(), "POSTRIDER_BROKER=stdout:", "POSTRIDER_ADMIN__LISTEN="+listener.Addr().String()),
 		exitFailed, []string{"admin.listen", "hint: choose another address"}, "relay")
 }
@@ -208,21 +186,9 @@ func TestRelay_TakenAddress(t *testing.T) {
 // TestRelay_Signals runs the program as a process of its own.
 func TestRelay_Signals(t *testing.T) {
 	t.Parallel()
-	d := newFileDB(t)
-	must(t, d.env(), "migrate", "up")
+	d := newFileDB(t).migrated(t)
 	start := func(t *testing.T, env ...string) (*exec.Cmd, *bufio.Scanner) {
-		cmd := exec.Command(os.Args[0], "relay")
-		cmd.Env = append(append(os.Environ(), d.env()...), env...)
-		cmd.Env = append(cmd.Env, "POSTRIDER_TEST_AS_PROGRAM=1", "POSTRIDER_ADMIN__LISTEN=off")
-		pipe, err := cmd.StderrPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { cmd.Process.Kill() }) //nolint:errcheck // it has ended already
-		return cmd, bufio.NewScanner(pipe)
+		return startProcess(t, slices.Concat(os.Environ(), d.env(), env, []string{"POSTRIDER_ADMIN__LISTEN=off"}), "relay")
 	}
 	until := func(t *testing.T, log *bufio.Scanner, text string) {
 		t.Helper()
@@ -244,11 +210,7 @@ func TestRelay_Signals(t *testing.T) {
 	})
 	t.Run("the second stops at once", func(t *testing.T) {
 		// A broker that takes connections and never answers keeps a call waiting.
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer listener.Close()
+		listener := listen(t)
 		go func() {
 			for {
 				conn, err := listener.Accept()

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -11,10 +9,7 @@ import (
 
 func schemasEnv(t *testing.T, url, yaml string) []string {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "postrider.yaml")
-	if err := os.WriteFile(file, []byte(yaml+"\nadmin: {listen: \"off\"}"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := putFile(t, t.TempDir(), "postrider.yaml", yaml+"\nadmin: {listen: \"off\"}")
 	return []string{"POSTRIDER_CONFIG=" + file, "POSTRIDER_DATABASE=" + url, "POSTRIDER_BROKER=stdout:"}
 }
 
@@ -27,22 +22,14 @@ routes: [{database: shop, schema: "*_a", destination: "{schema}.{topic}"}, {sche
 	relayRole, writerRole, monitorRole := d.pg.Role(t, ""), d.pg.Role(t, ""), d.pg.Role(t, "")
 	as := func(role string) []string { return schemasEnv(t, testenv.As(t, d.url, role), yaml) }
 	owner, relayer := schemasEnv(t, d.url, yaml), as(relayRole)
-	fails := func(env []string, args ...string) string {
-		t.Helper()
-		r := program(t, env, args...)
-		if r.code != exitFailed {
-			t.Errorf("%v: exit %d\n%s", args, r.code, r.shown())
-		}
-		return r.shown()
-	}
-	contains(t, fails(relayer, "relay", "--once"), "hub", "migrate up")
+	contains(t, fails(t, relayer, "relay", "--once"), "hub", "migrate up")
 
 	d.exec(t, `CREATE SCHEMA tenant_a`)
 	contains(t, must(t, owner, "migrate", "up"), `shop/postrider"`, `shop/tenant_a": ran attachment`)
 	d.exec(t, `CREATE SCHEMA tenant_b; CREATE SCHEMA tenant_c`)
 	contains(t, must(t, owner, "migrate", "up", "--schema", "tenant_b"), "attachment")
 	must(t, d.env(), "migrate", "up", "--schema", "tenant_c") // knows of no hub
-	fails(owner, "migrate", "status")
+	fails(t, owner, "migrate", "status")
 	contains(t, must(t, owner, "status"), "schema tenant_c: not attached")
 	d.exec(t, must(t, nil, "migrate", "print", "--dialect", "postgres", "--schema", "tenant_c", "--attach", "postrider"))
 	must(t, owner, "migrate", "status")
@@ -69,15 +56,15 @@ routes: [{database: shop, schema: "*_a", destination: "{schema}.{topic}"}, {sche
 	contains(t, must(t, relayer, "events", "--topic", "tenant_b/orders"), "orders")
 	must(t, relayer, "pause", "--topic", "tenant_a/orders")
 	contains(t, must(t, relayer, "status"), "paused: topic orders, topic orders in schema tenant_a\n")
-	contains(t, fails(relayer, "resume", "--schema", "tenant_a", "--topic", "orders"), "still paused", "--schema postrider")
+	contains(t, fails(t, relayer, "resume", "--schema", "tenant_a", "--topic", "orders"), "still paused", "--schema postrider")
 	contains(t, program(t, relayer, "doctor", "--only", "shop/tenant_a", "--topic", "orders").shown(), `topic "orders"`)
 	d.exec(t, `DELETE FROM postrider.outbox_control; DELETE FROM postrider.outbox_relay; ALTER TABLE tenant_c.outbox DROP attempts`)
-	contains(t, fails(relayer, "status"), "pending 2+", "schema tenant_c")
-	contains(t, fails(relayer, "doctor"), `schema "tenant_c"`, "rights, indexes")
-	contains(t, fails(relayer, "why", "--key", "k"), `of "shop/tenant_a"`)
-	contains(t, fails(relayer, "relay", "--once"), `"tenant_a.orders"`, `"outbox-schema":"tenant_b"`, "schema tenant_c")
+	contains(t, fails(t, relayer, "status"), "pending 2+", "schema tenant_c")
+	contains(t, fails(t, relayer, "doctor"), `schema "tenant_c"`, "rights, indexes")
+	contains(t, fails(t, relayer, "why", "--key", "k"), `of "shop/tenant_a"`)
+	contains(t, fails(t, relayer, "relay", "--once"), `"tenant_a.orders"`, `"outbox-schema":"tenant_b"`, "schema tenant_c")
 
-	contains(t, fails(owner, "migrate", "down"), "would be lost", "still used by 1")
+	contains(t, fails(t, owner, "migrate", "down"), "would be lost", "still used by 1")
 	d.exec(t, `DROP SCHEMA tenant_c CASCADE`)
 	must(t, owner, "migrate", "down")
 	d.exec(t, `DROP SCHEMA postrider, tenant_a, tenant_b`) // fails unless they are empty
@@ -98,9 +85,6 @@ func TestSchemas_WhatDoesNotGoWithAPattern(t *testing.T) {
 		{plain, "doctor --topic t", "hint: name one"},
 		{plain, "status --only default/other", "no pattern that matches"},
 	} {
-		r := program(t, schemasEnv(t, "postgres://nobody@127.0.0.1:1/none", c.yaml), strings.Fields(c.command)...)
-		if r.code != exitMistake || !strings.Contains(r.errors, c.want) {
-			t.Errorf("%s with %s: exit %d\n%s", c.command, c.yaml, r.code, r.shown())
-		}
+		contains(t, exits(t, exitMistake, schemasEnv(t, "postgres://nobody@127.0.0.1:1/none", c.yaml), strings.Fields(c.command)...).errors, c.want)
 	}
 }

@@ -70,19 +70,9 @@ func adoptedTableStory(t *testing.T, d database) {
 	}
 	d.exec(t, create)
 	d.exec(t, "INSERT INTO "+table+` (topic, payload) VALUES ('t', '{"n": 1}'), ('t', '{"n": 2}')`)
-	file := filepath.Join(t.TempDir(), "postrider.yaml")
-	if err := os.WriteFile(file, []byte(must(t, d.env(), "adopt", "--table", "ev")), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := putFile(t, t.TempDir(), "postrider.yaml", must(t, d.env(), "adopt", "--table", "ev"))
 	must(t, d.env(), "migrate", "up", "--config", file)
-	open, err := d.connect(t).BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer open.Rollback()
-	if _, err := open.ExecContext(t.Context(), "INSERT INTO "+table+` (topic, payload) VALUES ('uncommitted', '{}')`); err != nil {
-		t.Fatal(err)
-	}
+	defer d.begin(t, "INSERT INTO "+table+` (topic, payload) VALUES ('uncommitted', '{}')`).Rollback()
 	r := program(t, d.env(), "relay", "--once", "--config", file, "--broker", "stdout:")
 	if r.code != exitFine || strings.Count(r.out, "\n") != 2 || strings.Contains(r.out, "uncommitted") {
 		t.Errorf("want the two committed events: exit %d\n%s", r.code, r.shown())
@@ -100,9 +90,7 @@ func TestMariaDB_DangerousSQLModes(t *testing.T) {
 		t.Error("an empty payload became a tombstone")
 	}
 	my.Exec(t, "SET GLOBAL enforce_storage_engine = Aria")
-	if r := program(t, other.env(), "migrate", "up"); r.code != exitFailed || !strings.Contains(r.errors, "NO_ENGINE_SUBSTITUTION") {
-		t.Errorf("want a refusal to create tables without transactions: exit %d\n%s", r.code, r.shown())
-	}
+	contains(t, exits(t, exitFailed, other.env(), "migrate", "up").errors, "NO_ENGINE_SUBSTITUTION")
 }
 
 // The lock's name is the one that the first release computes on the server, so that both
@@ -138,9 +126,6 @@ func TestMigrate_NamesAServerThatIsTooOld(t *testing.T) {
 	if os.Getenv("POSTRIDER_SOAK") == "" {
 		t.Skip("set POSTRIDER_SOAK=1 to run it")
 	}
-	r := program(t, nil, "migrate", "up", "--database", testenv.StartUnsupportedMySQL(t).Database(t))
-	if r.code != exitFailed {
-		t.Errorf("exit %d", r.code)
-	}
+	r := exits(t, exitFailed, nil, "migrate", "up", "--database", testenv.StartUnsupportedMySQL(t).Database(t))
 	contains(t, r.errors, "MySQL 5.7.", "older than 8.0.16", "upgrade the database server")
 }

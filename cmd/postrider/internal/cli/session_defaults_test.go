@@ -2,10 +2,7 @@ package cli
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -16,21 +13,10 @@ import (
 // adoptEvents writes a configuration that relays the table ev, and returns its flag.
 func adoptEvents(t *testing.T, url string) string {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "postrider.yaml")
 	text := fmt.Sprintf(`databases: [{url: %q, table: ev, prefix: postrider,
   columns: {id: id, topic: topic, payload: payload, sent: {column: published_at, as: time}}}]`, url)
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := putFile(t, t.TempDir(), "postrider.yaml", text)
 	return "--config=" + file
-}
-
-func valueOf(t *testing.T, db *sql.DB, query string) (value string) {
-	t.Helper()
-	if err := db.QueryRowContext(t.Context(), query).Scan(&value); err != nil {
-		t.Fatalf("%s: %v", query, err)
-	}
-	return value
 }
 
 // Migrations, commands, the store, an adopted table and the SQL inbox each have connections

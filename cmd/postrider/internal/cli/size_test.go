@@ -22,10 +22,7 @@ func TestSize_AtTheEdges(t *testing.T) {
 	contains(t, must(t, nil, "size", "--rate", "1000"), "unbounded", "never")
 	contains(t, must(t, nil, "size", "--publish", "2s"), "250 events/s (1.3 x)     250 events/s")
 	contains(t, must(t, nil, "size", "--retention", "0s", "--outage", "1d", "--json"), `"history_bytes": 0,`, `"peak_bytes": 17280000000`)
-	r := program(t, nil, "size", "--rate", "10000", "--json")
-	if r.code != exitFailed {
-		t.Errorf("exit %d without spare capacity", r.code)
-	}
+	r := exits(t, exitFailed, nil, "size", "--rate", "10000", "--json")
 	contains(t, r.shown(), `"drain_seconds": null`, "hint: take larger batches")
 	for _, bad := range []string{"--rate=0", "--rate=NaN", "--rate=Inf", "--batch=0", "--row=0", "--row=big", "--publish=0s", "--interval=0s", "--outage=-1h"} {
 		flag, _, _ := strings.Cut(bad, "=")

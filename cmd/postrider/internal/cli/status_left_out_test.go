@@ -16,22 +16,14 @@ func TestLeftOut_CountsInStatusAndExitCodes(t *testing.T) {
 		must(t, timed, "migrate", "up")
 		made := time.Now().UTC().Add(-48 * time.Hour).Format(time.DateTime)
 		d.exec(t, fmt.Sprintf(`INSERT INTO theirs VALUES (1, '', '{}', false, '%s'), (2, '', '{}', false, '%[1]s'), (3, 'orders', '{}', false, '%[1]s')`, made))
-		fails := func(env []string, args ...string) string {
-			t.Helper()
-			r := program(t, env, args...)
-			if r.code != exitFailed {
-				t.Errorf("%v: exit %d\n%s", args, r.code, r.shown())
-			}
-			return r.shown()
-		}
 
 		contains(t, must(t, timed, "relay", "--dry-run"), "would send 1", "2 rows are left out: ")
-		contains(t, fails(timed, "relay", "--once"), "delivered 1 events", `left: database "shop": 2 rows are left out: `)
+		contains(t, fails(t, timed, "relay", "--once"), "delivered 1 events", `left: database "shop": 2 rows are left out: `)
 		contains(t, must(t, timed, "status"), "pending 0,", "left out 2 (oldest ", "2 rows are left out: ")
 		contains(t, must(t, timed, "status", "--json"), `"left_out_events": 2`, `"reason": "`)
-		contains(t, fails(timed, "status", "--max-age", "1h"), "2 unsent rows are left out", "more than 1h")
+		contains(t, fails(t, timed, "status", "--max-age", "1h"), "2 unsent rows are left out", "more than 1h")
 		must(t, timed, "status", "--max-age", "100h")
-		contains(t, fails(untimed, "status", "--max-age", "100h"), "their age is unknown")
+		contains(t, fails(t, untimed, "status", "--max-age", "100h"), "their age is unknown")
 
 		d.exec(t, `UPDATE theirs SET topic = 'orders'`)
 		must(t, timed, "relay", "--once")

@@ -1,12 +1,10 @@
 package cli
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -96,40 +94,29 @@ func TestTailCommand_ShowsNewDeliveries(t *testing.T) {
 // its rows always commit in order.
 func TestTailCommand_ShowsALateCommitOnce(t *testing.T) {
 	t.Parallel()
-	for name, open := range map[string]func(*testing.T) database{"postgres": newPG, "mariadb": newMariaDB} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			d := open(t)
-			must(t, d.env(), "migrate", "up")
-			w := startWatcher(t, d.env(), "--since", "1m")
-			const late = "00000000-0000-7000-8000-000000000001"
-			columns, values := "slot, key, delivered_at", "0, '', now() - interval '20 seconds'"
-			if d.my != nil {
-				columns, values = "`key`, delivered_at", "'', UTC_TIMESTAMP(6) - INTERVAL 20 SECOND"
-			}
-			tx, err := d.connect(t).BeginTx(t.Context(), nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer tx.Rollback()
-			if _, err := tx.ExecContext(t.Context(), fmt.Sprintf(`INSERT INTO outbox_delivered (%s, id, event_id, generation, topic, content_type, created_at, queued_at, attempts)
-				VALUES (%s, 1000, '%s', 0, 't', '', now(), now(), 0)`, columns, values, late)); err != nil {
-				t.Fatal(err)
-			}
-			first := deliverOne(t, d.env(), "--topic", "t", "--payload", "1")
-			w.await(t, first)
-			if err := tx.Commit(); err != nil {
-				t.Fatal(err)
-			}
-			w.await(t, late)
-			last := deliverOne(t, d.env(), "--topic", "t", "--payload", "1")
-			w.await(t, last)
-			w.stop()
-			if !slices.EqualFunc(lines(w.out.String()), []string{first, late, last}, strings.Contains) {
-				t.Errorf("%s%s", &w.out, &w.errors)
-			}
-		})
-	}
+	eachServer(t, func(t *testing.T, d database) {
+		must(t, d.env(), "migrate", "up")
+		w := startWatcher(t, d.env(), "--since", "1m")
+		const late = "00000000-0000-7000-8000-000000000001"
+		columns, values := "slot, key, delivered_at", "0, '', now() - interval '20 seconds'"
+		if d.my != nil {
+			columns, values = "`key`, delivered_at", "'', UTC_TIMESTAMP(6) - INTERVAL 20 SECOND"
+		}
+		tx := d.begin(t, fmt.Sprintf(`INSERT INTO outbox_delivered (%s, id, event_id, generation, topic, content_type, created_at, queued_at, attempts)
+				VALUES (%s, 1000, '%s', 0, 't', '', now(), now(), 0)`, columns, values, late))
+		first := deliverOne(t, d.env(), "--topic", "t", "--payload", "1")
+		w.await(t, first)
+		if err := tx.Commit(); err != nil {
+			t.Fatal(err)
+		}
+		w.await(t, late)
+		last := deliverOne(t, d.env(), "--topic", "t", "--payload", "1")
+		w.await(t, last)
+		w.stop()
+		if !slices.EqualFunc(lines(w.out.String()), []string{first, late, last}, strings.Contains) {
+			t.Errorf("%s%s", &w.out, &w.errors)
+		}
+	})
 }
 
 func TestTailCommand_FollowsAdoptedTables(t *testing.T) {
@@ -183,18 +170,8 @@ func TestTailCommand_SaysWhyItCannotWork(t *testing.T) {
 
 func TestTailCommand_CtrlCExitsCleanly(t *testing.T) {
 	t.Parallel()
-	d := newFileDB(t)
-	must(t, d.env(), "migrate", "up")
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "tail")
-	cmd.Env = append(d.env(), "POSTRIDER_TEST_AS_PROGRAM=1")
-	pipe, err := cmd.StderrPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	stderr := bufio.NewScanner(pipe)
+	d := newFileDB(t).migrated(t)
+	cmd, stderr := startProcess(t, d.env(), "tail")
 	for stderr.Scan() && !strings.Contains(stderr.Text(), "Ctrl-C") {
 		t.Log(stderr.Text())
 	}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -10,33 +9,16 @@ import (
 )
 
 // storedPayloads returns the payloads in the outbox, in the order of the rows.
-func storedPayloads(t *testing.T, d database) (payloads []string) {
+func storedPayloads(t *testing.T, d database) []string {
 	t.Helper()
-	rows, err := d.connect(t).QueryContext(t.Context(), "SELECT payload FROM outbox ORDER BY id")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var payload []byte
-		if err := rows.Scan(&payload); err != nil {
-			t.Fatal(err)
-		}
-		payloads = append(payloads, string(payload))
-	}
-	if err := rows.Err(); err != nil {
-		t.Fatal(err)
-	}
-	return payloads
+	return d.texts(t, "SELECT payload FROM outbox ORDER BY id")
 }
 
 func TestWrite_PayloadSourcesAndTheJSONWarning(t *testing.T) {
 	t.Parallel()
 	d, file := newFileDB(t), filepath.Join(t.TempDir(), "payload.json")
 	must(t, d.env(), "migrate", "up")
-	if err := os.WriteFile(file, []byte("{\"a\":1}\r\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, file, "{\"a\":1}\r\n")
 	var want []string
 	for _, c := range []struct {
 		args    []string
@@ -87,10 +69,7 @@ func TestWrite_JSONLinesAreAllOrNothing(t *testing.T) {
 			refused(`{"payload": 1, "topic": "forbidden"}`, exitFailed, "check constraint")
 		}
 
-		file := filepath.Join(t.TempDir(), "events.jsonl")
-		if err := os.WriteFile(file, []byte("\xef\xbb\xbf"+input.String()), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		file := putFile(t, t.TempDir(), "events.jsonl", "\xef\xbb\xbf"+input.String())
 		r := program(t, d.env(), "write", "--topic", "t", "--jsonl", file)
 		if r.code != exitFine || r.errors != "events written: 5001\n" || len(lines(r.out)) != len(want) || !slices.Equal(storedPayloads(t, d), want) {
 			t.Fatalf("exit %d, %d ids\n%s", r.code, len(lines(r.out)), r.errors)
