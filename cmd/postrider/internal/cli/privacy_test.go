@@ -140,11 +140,11 @@ func lookAtEverything(t *testing.T, env []string) {
 // refuses a login, or is written wrongly, does not quote its URL.
 func TestS69_Guarantee10_NothingSecretIsShownInAnOutage(t *testing.T) {
 	t.Parallel()
+	server := testenv.StartNATS(t, testenv.NATSConfig{User: "app", Password: "right"})
 	eachKind(t, func(t *testing.T, d database) {
 		d = withSecret(t, d)
 		must(t, d.env(), "migrate", "up")
 		must(t, d.env(), secretEvent("orders", whisper+" key", 1)...)
-		server := testenv.StartNATS(t, testenv.NATSConfig{User: "app", Password: "right"})
 		closed := closedPort(t)
 		for name, broker := range map[string]string{
 			"broker down":            "nats://app:" + canary + "@" + closed,
