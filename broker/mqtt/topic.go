@@ -3,9 +3,8 @@ package mqtt
 import (
 	"errors"
 	"strings"
-	"unicode/utf8"
 
-	"github.com/postrider/postrider/wire"
+	"github.com/postrider/postrider/broker/internal/percent"
 )
 
 // EscapeToken implements [relay.Addresser]. It percent-encodes what MQTT forbids
@@ -13,40 +12,14 @@ import (
 // characters, broken UTF-8, and a leading "$" (the server's own topics). The empty
 // token becomes a single "%", which nothing else does.
 func (b *Broker) EscapeToken(token string) string {
-	if token == "" {
-		return "%"
-	}
-	if plain(token) {
-		return token
-	}
-	var s strings.Builder
-	s.Grow(len(token) + 16)
-	for i := 0; i < len(token); {
-		r, size := utf8.DecodeRuneInString(token[i:])
-		char := token[i : i+size]
-		if strings.ContainsRune("/+#%", r) || !carries(char) || i == 0 && r == '$' {
-			for j := range size {
-				wire.Percent(&s, char[j])
-			}
-		} else {
-			s.WriteString(char)
-		}
-		i += size
-	}
-	return s.String()
-}
-
-func plain(token string) bool {
-	return token[0] != '$' && !strings.ContainsAny(token, "/+#%") && carries(token)
+	fit := carries(token)
+	return percent.Escape(token, func(at int, char string) bool {
+		return strings.Contains("/+#%", char) || at == 0 && char == "$" || !fit && !carries(char)
+	})
 }
 
 // UnescapeToken undoes EscapeToken, for consumers.
-func UnescapeToken(token string) string {
-	if token == "%" {
-		return ""
-	}
-	return wire.DecodeValue(token)
-}
+func UnescapeToken(token string) string { return percent.Unescape(token) }
 
 // EscapeTopic implements [relay.TopicAddresser]: the slashes of a topic separate
 // the levels of its name, so that "site/7/doors" is found by "site/+/doors".

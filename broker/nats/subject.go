@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/wire"
+	"github.com/postrider/postrider/broker/internal/percent"
 )
 
 // EscapeToken implements [relay.Addresser]. It percent-encodes what NATS forbids
@@ -13,59 +13,19 @@ import (
 // broken UTF-8, a leading "$" (the server's own subjects), and the token
 // "_INBOX". The empty token becomes a single "%", which nothing else does.
 func (b *Broker) EscapeToken(token string) string {
-	if token == "" {
-		return "%"
-	}
-	if plain(token) {
-		return token
-	}
 	valid := utf8.ValidString(token)
-	var s strings.Builder
-	s.Grow(len(token) + 16)
-	for i := range len(token) {
-		c := token[i]
-		if forbidden(c) || c >= 0x80 && !valid || i == 0 && (c == '$' || token == "_INBOX") {
-			wire.Percent(&s, c)
-		} else {
-			s.WriteByte(c)
-		}
-	}
-	return s.String()
+	return percent.Escape(token, func(at int, char string) bool {
+		return forbidden(char[0]) || char[0] >= 0x80 && !valid || at == 0 && (char == "$" || token == "_INBOX")
+	})
 }
 
 // UnescapeToken undoes EscapeToken, for consumers.
-func UnescapeToken(token string) string {
-	if token == "%" {
-		return ""
-	}
-	return wire.DecodeValue(token)
-}
+func UnescapeToken(token string) string { return percent.Unescape(token) }
 
 // EscapeTopic implements [relay.TopicAddresser]: the dots of a topic separate the
 // tokens of its subject, so that "orders.created" is found by "orders.*".
 func (b *Broker) EscapeTopic(topic string) string {
-	if !strings.Contains(topic, ".") {
-		return b.EscapeToken(topic)
-	}
-	tokens := strings.Split(topic, ".")
-	for i, t := range tokens {
-		tokens[i] = b.EscapeToken(t)
-	}
-	return strings.Join(tokens, ".")
-}
-
-func plain(token string) bool {
-	if token[0] == '$' || token == "_INBOX" {
-		return false
-	}
-	for i := range len(token) {
-		if forbidden(token[i]) || token[i] >= 0x80 {
-			return token[i] >= 0x80 && utf8.ValidString(token) && !strings.ContainsFunc(token, func(r rune) bool {
-				return r < 0x80 && forbidden(byte(r))
-			})
-		}
-	}
-	return true
+	return percent.EscapeParts(topic, ".", b.EscapeToken)
 }
 
 func forbidden(c byte) bool {

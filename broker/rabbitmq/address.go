@@ -5,8 +5,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/broker/internal/percent"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/wire"
 )
 
 // maxName is the protocol's limit for names of exchanges and queues, routing keys,
@@ -27,44 +27,17 @@ func split(destination string) (exchange, key string) {
 // cannot add any; "%" itself, control characters, and broken UTF-8. The empty
 // token becomes a single "%", which nothing else does.
 func (b *Broker) EscapeToken(token string) string {
-	if token == "" {
-		return "%"
-	}
 	valid := utf8.ValidString(token)
-	if valid && !strings.ContainsFunc(token, forbidden) {
-		return token
-	}
-	var s strings.Builder
-	s.Grow(len(token) + 16)
-	for i := range len(token) {
-		if c := token[i]; c < 0x80 && forbidden(rune(c)) || c >= 0x80 && !valid {
-			wire.Percent(&s, c)
-		} else {
-			s.WriteByte(c)
-		}
-	}
-	return s.String()
+	return percent.Escape(token, func(_ int, char string) bool { return forbidden(rune(char[0])) || char[0] >= 0x80 && !valid })
 }
 
 // UnescapeToken undoes EscapeToken, for consumers.
-func UnescapeToken(token string) string {
-	if token == "%" {
-		return ""
-	}
-	return wire.DecodeValue(token)
-}
+func UnescapeToken(token string) string { return percent.Unescape(token) }
 
 // EscapeTopic implements [relay.TopicAddresser]: the dots of a topic separate the
 // words of its routing key, so that "orders.created" is found by "orders.*".
 func (b *Broker) EscapeTopic(topic string) string {
-	if !strings.Contains(topic, ".") {
-		return b.EscapeToken(topic)
-	}
-	words := strings.Split(topic, ".")
-	for i, w := range words {
-		words[i] = b.EscapeToken(w)
-	}
-	return strings.Join(words, ".")
+	return percent.EscapeParts(topic, ".", b.EscapeToken)
 }
 
 func forbidden(r rune) bool { return r < ' ' || r == 0x7f || r == '%' || r == '/' || r == '.' }
