@@ -1,4 +1,4 @@
-package connstr
+package connstr_test
 
 import (
 	"net/url"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/internal/connstr"
 	"github.com/postrider/postrider/internal/mysqlurl"
 )
 
@@ -33,7 +34,7 @@ func TestDatabase_AURLThatPgxAcceptsKeepsItsMeaning(t *testing.T) {
 		"postgres://db/shop?sslmode=require&sslmode=disable", "postgres://db/shop?sslmode=disable&ssl=true",
 		"postgres://db/shop?ssl=true&sslmode=disable", "postgres://db/shop?sslmode=verify-full",
 	} {
-		p, err := Database(text)
+		p, err := connstr.Database(text)
 		if err != nil {
 			t.Errorf("%s: %v", text, err)
 		} else if got, want := meaning(p.URL), meaning(text); !reflect.DeepEqual(got, want) {
@@ -50,17 +51,17 @@ func FuzzPassword(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, password string) {
 		// A keyword in the password makes a list with semicolons look like one of libpq.
-		if password == "" || control.MatchString(password) || libpqSeparator.MatchString(`"`+password) || !utf8.ValidString(password) {
+		if password == "" || connstr.Control.MatchString(password) || connstr.LibpqSeparator.MatchString(`"`+password) || !utf8.ValidString(password) {
 			t.Skip()
 		}
 		login := url.UserPassword("u", password).String()
 		for _, text := range []string{
 			"postgresql+psycopg://" + login + "@db/shop",
-			"jdbc:postgresql://db/shop?user=u&password=" + escape(password, ""),
+			"jdbc:postgresql://db/shop?user=u&password=" + connstr.Escape(password, ""),
 			"host=db user=u password='" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(password) + "' dbname=shop",
 			`Host=db;Username=u;Password="` + strings.ReplaceAll(password, `"`, `""`) + `";Database=shop`,
 		} {
-			p, err := Database(text)
+			p, err := connstr.Database(text)
 			if err != nil {
 				t.Fatalf("%s: %v", text, err)
 			}
@@ -69,7 +70,7 @@ func FuzzPassword(f *testing.F) {
 			}
 		}
 		for _, text := range []string{"mysql2://" + login + "@db/shop", "u:" + password + "@tcp(db)/shop"} {
-			p, err := Database(text)
+			p, err := connstr.Database(text)
 			if err != nil {
 				t.Fatalf("%s: %v", text, err)
 			}
@@ -90,16 +91,16 @@ func FuzzParse(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		_, _ = Broker(text)
-		p, err := Database(text)
+		_, _ = connstr.Broker(text)
+		p, err := connstr.Database(text)
 		if err != nil || !strings.HasPrefix(p.URL, "postgres://") && !strings.HasPrefix(p.URL, "mysql://") {
 			return
 		}
-		second, err := Database(p.URL)
+		second, err := connstr.Database(p.URL)
 		if err != nil {
 			return
 		}
-		if third, err := Database(second.URL); err != nil || third.URL != second.URL {
+		if third, err := connstr.Database(second.URL); err != nil || third.URL != second.URL {
 			t.Errorf("%q became %q, %q and %q: %v", text, p.URL, second.URL, third.URL, err)
 		}
 	})
