@@ -70,9 +70,7 @@ func BenchmarkEngine(b *testing.B) {
 				Brokers:   map[string]relay.Broker{"default": sink{}},
 				Routes:    []relay.Route{{}},
 			})
-			if err != nil {
-				b.Fatal(err)
-			}
+			must(b, err)
 			b.ResetTimer()
 			if report, err := r.Drain(b.Context()); err != nil || report.Delivered != int64(b.N) {
 				b.Fatal(report, err)

@@ -70,9 +70,7 @@ func TestMaxRate_ABacklogHoldsUpNoOtherTopicNoPauseAndNoStop(t *testing.T) {
 			w.put("orders", "k", "urgent")
 			w.until(4*time.Second, "the other topic's event", func() bool { return w.has("urgent") })
 
-			if err := w.db.SetPaused(t.Context(), relay.Control{Kind: "topic", Name: "import"}); err != nil {
-				t.Fatal(err)
-			}
+			must(t, w.db.SetPaused(t.Context(), relay.Control{Kind: "topic", Name: "import"}))
 			time.Sleep(4 * time.Second)
 			before := len(w.broker.Log())
 			if time.Sleep(5 * time.Second); len(w.broker.Log()) != before {

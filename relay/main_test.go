@@ -9,3 +9,10 @@ import (
 
 // A goroutine that outlives Run would go on publishing for a relay that is gone.
 func TestMain(m *testing.M) { os.Exit(leaktest.Run(m)) }
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

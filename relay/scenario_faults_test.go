@@ -277,9 +277,7 @@ func TestS27_ASaturatedCounterStopsNobody(t *testing.T) {
 		for _, r := range w.db.Pending() {
 			if string(r.Payload) == "k050 0" {
 				_, err := w.db.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: r.Ref, Attempts: 1<<31 - 1}}})
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 			}
 		}
 		stop := w.start(w.relay())

@@ -37,9 +37,7 @@ func TestS01_S11_ARowThatCommitsLateBetweenHeldOnesIsSent(t *testing.T) {
 			late.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: "k"}, Payload: []byte("late")})
 			w.put("orders", "k", "last")
 			time.Sleep(after)
-			if err := late.Commit(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, late.Commit())
 			w.until(5*time.Second, fmt.Sprintf("three events, the late one committed after %v", after), func() bool { return len(w.broker.Log()) == 3 })
 			if got := w.accepted(); got[0] != "first" {
 				t.Errorf("accepted %q", got)

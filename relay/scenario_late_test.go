@@ -33,9 +33,7 @@ func TestGuarantee3_ALateCommitIsNotOvertakenByItsKey(t *testing.T) {
 				w.put("orders", "", fmt.Sprint(i))
 				time.Sleep(100 * time.Millisecond)
 			}
-			if err := late.Commit(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, late.Commit())
 			w.put("orders", key, key+" 1")
 			time.Sleep(500 * time.Millisecond)
 		}

@@ -235,9 +235,7 @@ func TestLeaseLostWhileACallIsOut_WhatWasAcceptedIsSettled(t *testing.T) {
 		w.write("orders", keys(3), 1)
 		time.Sleep(time.Second)
 		for _, m := range w.db.Members() { // another relay took it as dead
-			if err := w.db.Leave(t.Context(), m.Fence); err != nil {
-				t.Fatal(err)
-			}
+			must(t, w.db.Leave(t.Context(), m.Fence))
 		}
 		w.drained(time.Minute)
 		w.check(keys(3), 1)

@@ -81,9 +81,7 @@ func TestS69_Guarantee10_ErrorsDoNotQuoteTheEvent(t *testing.T) {
 						}
 						time.Sleep(20 * time.Second)
 						status, err := json.Marshal(r.Status(t.Context()))
-						if err != nil {
-							t.Fatal(err)
-						}
+						must(t, err)
 						stop()
 						said := log.String() + string(status)
 						rows := 0

@@ -214,9 +214,7 @@ func TestS06_ALateCommitIsNotOvertakenByItsKey(t *testing.T) {
 			w.put("orders", "k", fmt.Sprintf("k %d", i))
 			time.Sleep(100 * time.Millisecond)
 		}
-		if err := late.Commit(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, late.Commit())
 		w.put("orders", "late", "late 1")
 		w.drained(20 * time.Second)
 		w.inOrder(map[string]int{"late": 2})

@@ -32,13 +32,9 @@ func drainSchemas(t *testing.T, s relay.Store, b relay.Broker, routes ...relay.R
 		Databases: []relay.Database{{Name: "db", Store: s}}, Brokers: map[string]relay.Broker{"default": b},
 		Routes: routes, Logger: slog.New(slog.NewTextHandler(&log, nil)),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	report, err := r.Drain(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return report, log.String()
 }
 

@@ -44,17 +44,11 @@ func TestDecode_IsTheTwinOfEncode(t *testing.T) {
 			t.Run(format+"/"+name, func(t *testing.T) {
 				t.Parallel()
 				enc, err := wire.New(format, "")
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 				m, err := enc.Encode(&e)
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 				got, err := wire.Decode(m)
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 				if !strings.HasPrefix(got.Source, "postrider/") {
 					t.Errorf("source %q", got.Source)
 				}
@@ -117,9 +111,7 @@ func FuzzDecode(f *testing.F) {
 			t.Fatalf("a message with all required attributes: %v", err)
 		}
 		enc, err := wire.New(wire.CloudEvents, "s")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		m, err := enc.Encode(&first.Event)
 		if err != nil {
 			return // a header that the format sets itself

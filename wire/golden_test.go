@@ -34,15 +34,11 @@ func TestGolden(t *testing.T) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".golden"), func(t *testing.T) {
 			t.Parallel()
 			content, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			input, want, _ := strings.Cut(strings.TrimPrefix(string(content), inputMark), wantMark)
 			got := encodeInput(t, input)
 			if *update {
-				if err := os.WriteFile(file, []byte(inputMark+input+wantMark+got), 0o600); err != nil {
-					t.Fatal(err)
-				}
+				must(t, os.WriteFile(file, []byte(inputMark+input+wantMark+got), 0o600))
 				return
 			}
 			if got != want {
@@ -68,9 +64,7 @@ func encodeInput(t *testing.T, input string) string {
 	}
 	dec := json.NewDecoder(strings.NewReader(input))
 	dec.DisallowUnknownFields()
-	if err := dec.Decode(&in); err != nil {
-		t.Fatal(err)
-	}
+	must(t, dec.Decode(&in))
 	e := wire.Event{
 		Identity: in.Event.Identity, Database: in.Event.Database, Topic: in.Event.Topic, Key: in.Event.Key,
 		Type: in.Event.Type, ContentType: in.Event.ContentType, SchemaVersion: in.Event.SchemaVersion, SubjectVersion: in.Event.SubjectVersion,

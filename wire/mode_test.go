@@ -33,18 +33,21 @@ func TestDecode_StructuredWithAttributesOfAnotherEventAsHeaders(t *testing.T) {
 	headers := map[string]string{"CE-Specversion": "1.0", "ce-id": "other", "ce-source": "/other", "ce-type": "u", "tenant": "a"}
 	e := wire.Event{Identity: "1", Database: "d", Type: "t", ContentType: "application/json", Payload: []byte("7"), Headers: maps.Clone(headers)}
 	enc, err := wire.New(wire.Structured, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	m, err := enc.Encode(&e)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if !maps.Equal(e.Headers, headers) {
 		t.Errorf("Encode changed the event's headers to %v", e.Headers)
 	}
 	got, err := wire.Decode(m)
 	if err != nil || got.Identity != "1" || string(got.Payload) != "7" || !maps.Equal(got.Headers, map[string]string{"tenant": "a"}) {
 		t.Errorf("%+v, %v", got, err)
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

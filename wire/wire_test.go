@@ -16,13 +16,9 @@ import (
 func mustEncode(t testing.TB, format string, e *wire.Event) wire.Message {
 	t.Helper()
 	enc, err := wire.New(format, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	m, err := enc.Encode(e)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return m
 }
 
@@ -187,9 +183,7 @@ func BenchmarkEncode(b *testing.B) {
 	for _, format := range wire.Formats() {
 		b.Run(format, func(b *testing.B) {
 			enc, err := wire.New(format, "")
-			if err != nil {
-				b.Fatal(err)
-			}
+			must(b, err)
 			b.ReportAllocs()
 			for b.Loop() {
 				if _, err := enc.Encode(e); err != nil {

@@ -22,9 +22,7 @@ import (
 func fakeCluster(t *testing.T, nodes int) (*kfake.Cluster, *kafka.Broker) {
 	t.Helper()
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(nodes), kfake.SeedTopics(1, "orders"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(cluster.Close)
 	return cluster, newBroker(t, kafka.Config{URL: "kafka://" + cluster.ListenAddrs()[0]})
 }
@@ -42,9 +40,7 @@ func TestS73_AmbiguousFailure(t *testing.T) {
 			publish := func(ctx context.Context, id string) error {
 				return b.Publish(ctx, []relay.Event{event(id, "k", "orders", []byte(id))})[0]
 			}
-			if err := publish(t.Context(), "first"); err != nil {
-				t.Fatal(err)
-			}
+			must(t, publish(t.Context(), "first"))
 			cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: code})
 			ctx, cancel := context.WithCancel(t.Context())
 			err := publish(ctx, "a")
@@ -53,9 +49,7 @@ func TestS73_AmbiguousFailure(t *testing.T) {
 				t.Errorf("%v, want an error of unknown fate", err)
 			}
 			before := stored(cluster)
-			if err := publish(t.Context(), "b"); err != nil {
-				t.Fatal(err)
-			}
+			must(t, publish(t.Context(), "b"))
 			if before != 2 || stored(cluster) != 3 {
 				t.Errorf("%d records, then %d: want the second stored in spite of its answer, and the third", before, stored(cluster))
 			}
@@ -87,9 +81,7 @@ func TestLeaderMoves(t *testing.T) {
 	t.Parallel()
 	cluster, b := fakeCluster(t, 3)
 	for i := range int32(9) {
-		if err := cluster.MoveTopicPartition("orders", 0, i%3); err != nil {
-			t.Fatal(err)
-		}
+		must(t, cluster.MoveTopicPartition("orders", 0, i%3))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		if err := b.Publish(ctx, []relay.Event{event("e", "k", "orders", nil)})[0]; err != nil {
 			t.Errorf("after move %d: %v", i, err)
@@ -107,9 +99,7 @@ func TestLeaderMoves(t *testing.T) {
 func TestAbandoned_StaysBehind(t *testing.T) {
 	t.Parallel()
 	silent, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer silent.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -142,9 +132,7 @@ func TestErrors_KeepTheKey(t *testing.T) {
 	t.Parallel()
 	cluster, b := fakeCluster(t, 1)
 	const key = "jane.doe"
-	if err := cluster.CreateTopic("topic."+key, 1, nil); err != nil {
-		t.Fatal(err)
-	}
+	must(t, cluster.CreateTopic("topic."+key, 1, nil))
 	for _, destination := range []string{"topic." + key, "missing." + key, "no name " + key, "topic." + key + ":7"} {
 		cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.TopicAuthorizationFailed})
 		err := b.Publish(t.Context(), []relay.Event{event("e", key, destination, nil)})[0]
@@ -160,9 +148,7 @@ func TestErrors_KeepTheKey(t *testing.T) {
 func TestS73_StoredByFormerLeader(t *testing.T) {
 	t.Parallel()
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(cluster.Close)
 	b := newBroker(t, kafka.Config{URL: "kafka://" + cluster.ListenAddrs()[0], Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, address)
@@ -172,9 +158,7 @@ func TestS73_StoredByFormerLeader(t *testing.T) {
 		return b.Publish(t.Context(), []relay.Event{event(id, "k", "orders", []byte(id))})[0]
 	}
 	for _, id := range []string{"first", "second"} { // a producer id outlives a call once all connections are there
-		if err := publish(id); err != nil {
-			t.Fatal(err)
-		}
+		must(t, publish(id))
 	}
 	cluster.Fault(
 		kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.RequestTimedOut},
@@ -184,9 +168,7 @@ func TestS73_StoredByFormerLeader(t *testing.T) {
 		t.Errorf("%v, want an unavailable destination", err)
 	}
 	before := stored(cluster)
-	if err := publish("b"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, publish("b"))
 	if before != 3 || stored(cluster) != 4 {
 		t.Errorf("%d records, then %d: want a stored in spite of its answers, and b", before, stored(cluster))
 	}

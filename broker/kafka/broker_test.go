@@ -53,3 +53,10 @@ func newFaulty(t testing.TB) *brokertest.Faulty {
 	d := newTarget(t, server, cfg)
 	return adaptertest.Behind(proxy, d, restart)
 }
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

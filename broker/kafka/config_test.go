@@ -17,9 +17,7 @@ func TestParse(t *testing.T) {
 		"topic_settings": "cleanup.policy=compact,delete min.insync.replicas=2",
 	})
 	c, err := kafka.Parse("kafka://host", all)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if c.Topic.Settings["cleanup.policy"] != "compact,delete" || c.Topic.Settings["min.insync.replicas"] != "2" {
 		t.Errorf("topic settings %v", c.Topic.Settings)
 	}

@@ -40,9 +40,7 @@ func TestS73_LateBatch(t *testing.T) {
 				return true
 			}}, err
 		}})
-		if err := b.Publish(ctx, events[:1])[0]; err != nil {
-			t.Fatal(err)
-		}
+		must(t, b.Publish(ctx, events[:1])[0])
 		stall.Store(true)
 		if err := b.Publish(ctx, events[1:3])[0]; !errors.Is(err, context.Canceled) {
 			t.Fatalf("%v, want the call given up", err)
@@ -51,9 +49,7 @@ func TestS73_LateBatch(t *testing.T) {
 			if i == arrival {
 				arrive(t, server.Addr(), <-late)
 			}
-			if err := b.Publish(t.Context(), []relay.Event{e})[0]; err != nil {
-				t.Fatal(err)
-			}
+			must(t, b.Publish(t.Context(), []relay.Event{e})[0])
 		}
 		records := read(t, server, topic)
 		inOrder(t, records, 1, len(events))
@@ -84,9 +80,7 @@ func (c stalling) Write(p []byte) (int, error) {
 func arrive(t *testing.T, addr string, request []byte) {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer conn.Close()
 	if _, err := conn.Write(request); err != nil {
 		t.Fatal(err)

@@ -17,9 +17,7 @@ func TestURLFile_OtherCluster(t *testing.T) {
 	t.Parallel()
 	start := func(partitions int32) *kfake.Cluster {
 		cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(partitions, "orders", "bills"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		t.Cleanup(cluster.Close)
 		return cluster
 	}
@@ -31,9 +29,7 @@ func TestURLFile_OtherCluster(t *testing.T) {
 		return b.Publish(t.Context(), []relay.Event{event("e", "k", topic, nil)})[0]
 	}
 	for _, topic := range []string{"orders", "bills"} {
-		if err := publish(topic); err != nil {
-			t.Fatal(err)
-		}
+		must(t, publish(topic))
 	}
 	before.Close()
 	adaptertest.WriteFile(t, file, url(after))
@@ -42,9 +38,7 @@ func TestURLFile_OtherCluster(t *testing.T) {
 			break
 		}
 	}
-	if err := publish("bills"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, publish("bills"))
 	for p := range int32(50) {
 		if orders, bills := after.PartitionInfo("orders", p).HighWatermark, after.PartitionInfo("bills", p).HighWatermark; orders != bills {
 			t.Errorf("partition %d: %d orders and %d bills of one key", p, orders, bills)

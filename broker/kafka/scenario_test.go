@@ -133,19 +133,13 @@ func TestS78_TimeOfPublishing(t *testing.T) {
 	// A record dated a week ago is refused here, as it would be removed elsewhere.
 	topic := newTopic(t, connect(t, server), "retention.ms", "60000", "message.timestamp.before.max.ms", "3600000")
 	encoder, err := wire.New(wire.CloudEvents, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	written := time.Now().Add(-7 * 24 * time.Hour)
 	m, err := encoder.Encode(&wire.Event{Identity: "old", Database: "db", Topic: "topic", Payload: []byte("x"), Created: written})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	began := time.Now().Truncate(time.Millisecond)
 	e := relay.Event{Identity: "old", Destination: topic, Headers: m.Headers, Payload: m.Payload, Created: written, Due: written}
-	if err := newBroker(t, kafka.Config{URL: server.URL()}).Publish(t.Context(), []relay.Event{e})[0]; err != nil {
-		t.Fatal(err)
-	}
+	must(t, newBroker(t, kafka.Config{URL: server.URL()}).Publish(t.Context(), []relay.Event{e})[0])
 	r := read(t, server, topic)[0]
 	if r.Timestamp.Before(began) || r.Timestamp.After(time.Now()) {
 		t.Errorf("record of %s, published after %s", r.Timestamp, began)
@@ -168,9 +162,7 @@ func TestDestination_Partition(t *testing.T) {
 		}
 	}
 	for _, err := range b.Publish(t.Context(), events) {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 	}
 	for _, r := range read(t, server, topic) {
 		if !bytes.Equal(r.Value, []byte{byte(r.Partition)}) {
@@ -247,9 +239,7 @@ func TestCreateTopic(t *testing.T) {
 	b := newBroker(t, kafka.Config{URL: server.URL(), CreateTopic: true, Topic: kafka.Topic{
 		Partitions: 5, ReplicationFactor: 1, Settings: map[string]string{"retention.ms": "123456"},
 	}})
-	if err := b.Publish(t.Context(), e)[0]; err != nil {
-		t.Fatal(err)
-	}
+	must(t, b.Publish(t.Context(), e)[0])
 	if n := len(ends(t, client, topic)); n != 5 {
 		t.Errorf("%d partitions, want 5", n)
 	}

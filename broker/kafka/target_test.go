@@ -95,9 +95,7 @@ func newBroker(t testing.TB, cfg kafka.Config) *kafka.Broker {
 func connect(t testing.TB, server *testenv.KafkaServer, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(server.Addr()), kgo.DisableClientMetrics()}, opts...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(client.Close)
 	return client
 }
@@ -116,9 +114,7 @@ func read(t testing.TB, server *testenv.KafkaServer, topic string) []*kgo.Record
 	defer cancel()
 	client, err := kgo.NewClient(kgo.SeedBrokers(server.Addr()), kgo.DisableClientMetrics(),
 		kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(100*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer client.Close()
 	left := map[int32]int64{} // partition → end
 	for partition, end := range ends(t, client, topic) {
@@ -210,8 +206,6 @@ func rawPublish(client *kgo.Client) func(testing.TB, *brokertest.Target, []relay
 				records[i].Headers = append(records[i].Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 			}
 		}
-		if err := client.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, client.ProduceSync(t.Context(), records...).FirstErr())
 	}
 }

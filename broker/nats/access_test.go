@@ -48,9 +48,7 @@ func TestAccess_RotatedToken(t *testing.T) {
 	s := testenv.StartNATS(t, testenv.NATSConfig{Token: "first"})
 	file := adaptertest.TempFile(t, "first\n")
 	b := newBroker(t, nats.Config{URL: "nats://" + s.Addr(), TokenFile: file, CreateStream: true})
-	if err := publishOne(t, b, event("e1", "access.x", nil)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, publishOne(t, b, event("e1", "access.x", nil)))
 	adaptertest.WriteFile(t, file, "second")
 	s.Reload(testenv.NATSConfig{Token: "second"})
 	s.Restart()
@@ -61,9 +59,7 @@ func TestAccess_NKey(t *testing.T) {
 	t.Parallel()
 	pair := func() (seed, public string) {
 		kp, err := nkeys.CreateUser()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		s, _ := kp.Seed()
 		public, _ = kp.PublicKey()
 		return string(s), public
@@ -72,9 +68,7 @@ func TestAccess_NKey(t *testing.T) {
 	s := testenv.StartNATS(t, testenv.NATSConfig{NKey: public})
 	file := adaptertest.TempFile(t, seed)
 	b := newBroker(t, nats.Config{URL: s.URL(), NkeyFile: file, CreateStream: true})
-	if err := publishOne(t, b, event("e1", "access.x", nil)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, publishOne(t, b, event("e1", "access.x", nil)))
 	// nats.go keeps the public key of a client; the broker starts a new one when
 	// the old key is refused.
 	seed, public = pair()

@@ -51,9 +51,7 @@ func TestDataContentType_IsAddedToBinaryCloudEventsOnly(t *testing.T) {
 		{map[string]string{"ce-specversion": "1.0", "ce-datacontenttype": "text/own"}, "text/plain", "text/own"},
 	} {
 		e := relay.Event{Destination: "MEDIA.events", Headers: c.headers, ContentType: c.contentType, Payload: []byte("x")}
-		if err := b.Publish(patient(t), []relay.Event{e})[0]; err != nil {
-			t.Fatal(err)
-		}
+		must(t, b.Publish(patient(t), []relay.Event{e})[0])
 		all := read(t, js, stream)
 		h := all[len(all)-1].Headers()
 		if got := h.Get("ce-datacontenttype"); got != c.want {

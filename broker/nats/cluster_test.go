@@ -133,9 +133,7 @@ func TestCluster_LeaderKilledUnderLoad(t *testing.T) {
 	got := d.Read(t)
 	for _, r := range got {
 		n, err := strconv.Atoi(string(r.Payload))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		key := n % loadKeys
 		if n/loadKeys != next[key] {
 			t.Fatalf("key %d: event %d is stored where event %d belongs", key, n/loadKeys, next[key])

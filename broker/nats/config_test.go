@@ -14,9 +14,7 @@ func TestParse(t *testing.T) {
 		"connect_timeout": "3s", "ping_interval": "3s", "retry_horizon": "3s", "duplicate_window": "3s", "max_age": "3s",
 	})
 	c, err := nats.Parse("nats://host", all)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	// Every field can be set by an option, but for those that the configuration
 	// has elsewhere.
 	adaptertest.WantFieldsSet(t, c, "URLFile", "TLS")

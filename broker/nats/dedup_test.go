@@ -24,9 +24,7 @@ func TestS88_TheDedupIDIsTheIdentity(t *testing.T) {
 	js := connect(t, server.URL())
 	stream := makeStream(t, js, jetstream.StreamConfig{Name: "S88", Subjects: []string{"s88"}, Duplicates: time.Hour})
 	b := newBroker(t, nats.Config{URL: proxy.URL(t, server.URL())})
-	if err := publishOne(t, b, event("warm", "s88", nil)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, publishOne(t, b, event("warm", "s88", nil)))
 
 	db := memory.New(memory.Config{Name: "db"})
 	r, err := relay.New(relay.Config{
@@ -35,17 +33,13 @@ func TestS88_TheDedupIDIsTheIdentity(t *testing.T) {
 		Routes:    []relay.Route{{}},
 		Lease:     5 * time.Minute, PublishTimeout: time.Second,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	// drain makes passes until nothing is left, or only one.
 	drain := func(once bool) {
 		t.Helper()
 		for end := time.Now().Add(patience); ; {
 			report, err := r.Drain(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			if len(db.Pending()) == 0 || once {
 				return
 			}

@@ -70,9 +70,7 @@ func TestS75_PasswordRotatedUnderLoad(t *testing.T) {
 	}
 	js := connect(t, server.URL(), natsgo.RootCAs(server.CAFile()))
 	s, err := js.Stream(t.Context(), "s75")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if n := s.CachedInfo().State.Msgs; n < uint64(written) {
 		t.Errorf("%d messages of %d events", n, written)
 	}

@@ -36,9 +36,7 @@ func TestS82_DedupWindow(t *testing.T) {
 	stream := makeStream(t, js, cfg)
 	b := newBroker(t, nats.Config{URL: proxy.URL(t, server.URL())})
 
-	if err := publishOne(t, b, event("warm", "s82", nil)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, publishOne(t, b, event("warm", "s82", nil)))
 	proxy.DropReplies()
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
@@ -151,13 +149,9 @@ func TestS85_AddressTokens(t *testing.T) {
 	system := watch(t, server.URL(), "$JS.x", "$SYS.>", "_INBOX.x")
 	b := newBroker(t, nats.Config{URL: server.URL()})
 	inOrders, err := wire.ParseTemplate("orders.{key}")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	bare, err := wire.ParseTemplate("{key}")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	keys := []string{
 		" ", "\t", "\r", "\n", "\r\nPUB x 1", "*", ">", "#", "+", ".", "", "..", "a b", "a.b", "%", "ü", "\xff",
 		strings.Repeat("k", 1024), strings.Repeat(" ", 64<<10), "$JS.x", "$SYS", "_INBOX.x", "_INBOX", "\x00", "orders",
@@ -166,9 +160,7 @@ func TestS85_AddressTokens(t *testing.T) {
 	for _, tmpl := range []*wire.Template{inOrders, bare} {
 		for i, key := range keys {
 			subject, err := tmpl.Expand(&wire.Event{Key: key}, b)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			e := event(tmpl.String()+string(rune('a'+i)), subject, []byte(key))
 			e.Key = key
 			switch err := publishOne(t, b, e); {
@@ -226,9 +218,7 @@ func TestCommandHeaders(t *testing.T) {
 	js := connect(t, url)
 	stream := makeStream(t, js, jetstream.StreamConfig{Name: "HEADERS", Subjects: []string{"headers"}, AllowRollup: true})
 	b := newBroker(t, nats.Config{URL: url})
-	if err := publishOne(t, b, event("kept", "headers", nil)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, publishOne(t, b, event("kept", "headers", nil)))
 	for _, name := range []string{"Nats-Rollup", "nats-rollup", "Nats-Msg-Id", "Nats-Expected-Stream", "Status", "a b", "a:b", "", "a\r\nb", "ü"} {
 		e := event("e"+name, "headers", nil)
 		e.Headers = map[string]string{name: "all"}

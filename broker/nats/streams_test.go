@@ -56,12 +56,8 @@ func TestCreateStream_AgainAfterItWasRemoved(t *testing.T) {
 	js := connect(t, s.URL())
 	for _, stream := range []nats.Stream{{}, {Name: "orders", Subjects: []string{"orders.>"}}} {
 		b := newBroker(t, nats.Config{URL: s.URL(), CreateStream: true, Stream: stream})
-		if err := publishOne(t, b, event("1", "orders.created", nil)); err != nil {
-			t.Fatal(err)
-		}
-		if err := js.DeleteStream(t.Context(), "orders"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, publishOne(t, b, event("1", "orders.created", nil)))
+		must(t, js.DeleteStream(t.Context(), "orders"))
 		if err := publishOne(t, b, event("2", "orders.created", nil)); !relay.IsUnavailable(err) {
 			t.Errorf("without a stream: %v", err)
 		}
@@ -96,9 +92,7 @@ func TestCreateStream_Named(t *testing.T) {
 	t.Parallel()
 	s := testenv.StartNATS(t, testenv.NATSConfig{})
 	cfg, err := nats.Parse(s.URL()+"?create_stream=true&stream=EVENTS&subjects=a.>,b", map[string]string{"max_age": "1h"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	b := newBroker(t, cfg)
 	for _, subject := range []string{"a.x", "b"} {
 		if err := publishOne(t, b, event(subject, subject, nil)); err != nil {
@@ -130,9 +124,7 @@ func TestCheck(t *testing.T) {
 		makeStream(t, js, c.cfg)
 		b := newBroker(t, nats.Config{URL: s.URL(), Stream: nats.Stream{Name: c.cfg.Name}})
 		found, err := b.Check(patient(t))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		ok := false
 		for _, f := range found {
 			ok = ok || strings.Contains(f.Problem, c.want) && strings.Contains(f.Problem, c.cfg.Name) && f.Hint != ""
@@ -146,9 +138,7 @@ func TestCheck(t *testing.T) {
 	if all, err := b.Check(patient(t)); err != nil || len(all) < 6 {
 		t.Errorf("all streams: %d findings, %v", len(all), err)
 	}
-	if err := publishOne(t, b, event("e", "ONE", nil)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, publishOne(t, b, event("e", "ONE", nil)))
 	found, err := b.Check(patient(t))
 	if err != nil || len(found) != 1 || !strings.Contains(found[0].Problem, "ONE") {
 		t.Errorf("after an ack of ONE: %v, %v", found, err)

@@ -58,14 +58,10 @@ func newBroker(t testing.TB, cfg nats.Config) *nats.Broker {
 func connect(t testing.TB, url string, opts ...natsgo.Option) jetstream.JetStream {
 	t.Helper()
 	nc, err := natsgo.Connect(url, append(opts, natsgo.Timeout(time.Minute), natsgo.MaxReconnects(-1), natsgo.ReconnectWait(20*time.Millisecond))...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(nc.Close)
 	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(patience))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return js
 }
 
@@ -173,9 +169,7 @@ func publishAsync(t testing.TB, js jetstream.JetStream, events []relay.Event) {
 	for i, e := range events {
 		msg := &natsgo.Msg{Subject: e.Destination, Data: e.Payload, Header: natsgo.Header{"ce-id": []string{e.Headers["ce-id"]}}}
 		ack, err := js.PublishMsgAsync(msg, jetstream.WithMsgID(e.DedupID))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		acks[i] = ack
 	}
 	for _, ack := range acks {
@@ -192,25 +186,17 @@ func publishAsync(t testing.TB, js jetstream.JetStream, events []relay.Event) {
 func watch(t testing.TB, url string, subjects ...string) func() []string {
 	t.Helper()
 	nc, err := natsgo.Connect(url, natsgo.Timeout(time.Minute))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(nc.Close)
 	var subs []*natsgo.Subscription
 	for _, s := range subjects {
 		sub, err := nc.SubscribeSync(s)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		subs = append(subs, sub)
 	}
-	if err := nc.FlushTimeout(patience); err != nil {
-		t.Fatal(err)
-	}
+	must(t, nc.FlushTimeout(patience))
 	return func() (got []string) {
-		if err := nc.FlushTimeout(patience); err != nil {
-			t.Fatal(err)
-		}
+		must(t, nc.FlushTimeout(patience))
 		for _, sub := range subs {
 			for {
 				msg, err := sub.NextMsg(time.Millisecond)

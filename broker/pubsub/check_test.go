@@ -20,9 +20,7 @@ func TestCheck(t *testing.T) {
 	want := func(text string) {
 		t.Helper()
 		found, err := b.Check(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if text == "" && len(found) > 0 || text != "" && (len(found) != 1 || !strings.Contains(found[0].Problem, text) || found[0].Hint == "") {
 			t.Errorf("%+v, want %q", found, text)
 		}

@@ -33,9 +33,7 @@ func TestContentType_IsRepeatedForTheCloudEventsSDK(t *testing.T) {
 			f := newFake(t, "orders")
 			e := event("e", "")
 			e.Headers, e.ContentType = c.headers, c.contentType
-			if err := publishOne(t, newBroker(t, f.Addr), e); err != nil {
-				t.Fatal(err)
-			}
+			must(t, publishOne(t, newBroker(t, f.Addr), e))
 			want := maps.Clone(c.headers)
 			want["content-type"] = c.contentType
 			if c.added != "" {

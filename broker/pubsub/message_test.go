@@ -18,9 +18,7 @@ func TestOrderingKey(t *testing.T) {
 	f := newFake(t, "orders")
 	b := newBroker(t, f.Addr)
 	for _, key := range []string{"", "k", strings.Repeat("k", 1024), strings.Repeat("k", 1025), "\xff"} {
-		if err := publishOne(t, b, event("e", key)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, publishOne(t, b, event("e", key)))
 		want := key
 		if len(key) > 1024 || key == "\xff" {
 			want = fmt.Sprintf("%x", sha256.Sum256([]byte(key)))
@@ -58,9 +56,7 @@ func TestAttributes(t *testing.T) {
 			if name == "none" {
 				e.Headers, e.ContentType, e.Payload = nil, "", nil
 			}
-			if err := publishOne(t, newBroker(t, f.Addr), e); err != nil {
-				t.Fatal(err)
-			}
+			must(t, publishOne(t, newBroker(t, f.Addr), e))
 			sent := f.Messages()[0].Attributes
 			if len(sent) == 0 || len(sent) > 100 {
 				t.Errorf("%d attributes, the service takes 1 to 100", len(sent))
@@ -118,16 +114,12 @@ func TestPermanent(t *testing.T) {
 func TestS85_AddressTokens(t *testing.T) {
 	t.Parallel()
 	tmpl, err := wire.ParseTemplate("orders.{key}")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	f := newFake(t)
 	b := newBroker(t, f.Addr)
 	for _, key := range []string{"", "a", "a b", "/", "%", "%2F", "../x", "ü", "\xff", "\x00", "a.b~c-d_e+f"} {
 		name, err := tmpl.Expand(&wire.Event{Key: key}, b)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		e := event("e", key)
 		e.Destination = name
 		if err := publishOne(t, b, e); !relay.IsUnavailable(err) { // there is no such topic yet

@@ -24,14 +24,10 @@ func TestKeepAlive(t *testing.T) {
 	forgotten := func() (publish func() error, proxy *testenv.FaultProxy) {
 		proxy = testenv.Proxy(t, f.Addr)
 		b, err := pubsub.New(pubsub.Config{URL: "pubsub://shop", Emulator: proxy.Addr(), ConnectTimeout: time.Minute, KeepAlive: 10 * time.Second})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		t.Cleanup(func() { _ = b.Close(ctx) })
 		publish = func() error { return b.Publish(ctx, []relay.Event{event("e", "")})[0] }
-		if err := publish(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, publish())
 		proxy.Mute(func([]byte) bool { return false })
 		return publish, proxy
 	}

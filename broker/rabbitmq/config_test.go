@@ -14,9 +14,7 @@ func TestParse(t *testing.T) {
 		"create_queue": "true", "max_pending": "3", "max_message_size": "3", "connect_timeout": "3s", "heartbeat": "3s",
 	})
 	c, err := rabbitmq.Parse("amqp://host", all)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	// Every field can be set by an option, but for those that the configuration
 	// has elsewhere.
 	adaptertest.WantFieldsSet(t, c, "URLFile", "TLS")
@@ -51,9 +49,7 @@ func TestNew_Refuses(t *testing.T) {
 func TestDestination(t *testing.T) {
 	t.Parallel()
 	b, err := rabbitmq.New(rabbitmq.Config{URL: "amqp://host"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, c := range []struct{ destination, key, want string }{
 		{"orders", "", "orders"},
 		{"orders", "7", "orders"},

@@ -72,9 +72,7 @@ func TestCheck_NotDurable(t *testing.T) {
 	far := &far{url: url}
 	ch := far.channel(t)
 	q, err := ch.QueueDeclare("test-"+rand.Text(), false, false, false, false, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	gone := far.queue(t, amqp.Table{})
 	b := newBroker(t, rabbitmq.Config{URL: url})
 	deliver(t, b, event("1", q.Name, nil))
@@ -98,12 +96,8 @@ func TestCheckDestination(t *testing.T) {
 	far := &far{url: server.URL()}
 	queue := far.queue(t, amqp.Table{})
 	exchange := "check-" + rand.Text()
-	if err := far.channel(t).ExchangeDeclare(exchange, amqp.ExchangeFanout, true, false, false, false, nil); err != nil {
-		t.Fatal(err)
-	}
-	if err := far.channel(t).QueueBind(queue, "", exchange, false, nil); err != nil {
-		t.Fatal(err)
-	}
+	must(t, far.channel(t).ExchangeDeclare(exchange, amqp.ExchangeFanout, true, false, false, false, nil))
+	must(t, far.channel(t).QueueBind(queue, "", exchange, false, nil))
 	b := newBroker(t, rabbitmq.Config{URL: server.URL()})
 	limited := newBroker(t, rabbitmq.Config{URL: "amqp://" + newUser(t, server, secret, "^none$") + ":" + secret + "@" + server.Addr()})
 	for _, c := range []struct {

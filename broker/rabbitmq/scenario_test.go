@@ -65,9 +65,7 @@ func (f *far) exchange(t testing.TB, kind string) string {
 	name := "test-" + rand.Text()[:12]
 	ch := f.channel(t)
 	defer ch.Close()
-	if err := ch.ExchangeDeclare(name, kind, true, false, false, false, nil); err != nil {
-		t.Fatal(err)
-	}
+	must(t, ch.ExchangeDeclare(name, kind, true, false, false, false, nil))
 	return name
 }
 
@@ -77,9 +75,7 @@ func (f *far) bind(t testing.TB, queue, key, exchange string) {
 	defer f.mu.Unlock()
 	ch := f.channel(t)
 	defer ch.Close()
-	if err := ch.QueueBind(queue, key, exchange, false, nil); err != nil {
-		t.Fatal(err)
-	}
+	must(t, ch.QueueBind(queue, key, exchange, false, nil))
 }
 
 // TestS71_ConfirmedNotSent: an event that the client has sent is not accepted
@@ -269,9 +265,7 @@ func TestS85_AddressTokens(t *testing.T) {
 	far.bind(t, queue, "orders.*", exchange)
 	b := newBroker(t, rabbitmq.Config{URL: url})
 	address, err := wire.ParseTemplate(exchange + "/{topic}.{key}")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	keys := []string{
 		" ", "\t", "\r", "\n", "*", ">", "#", "+", ".", "", "..", "a b", "a.b", "a/b", "/", "%", "%2F", "ü", "\xff", "\x00",
 		"$JS.x", "$SYS", "amq.rabbitmq.reply-to.x", strings.Repeat("k", 248), strings.Repeat("k", 249), strings.Repeat(" ", 64<<10),
@@ -279,9 +273,7 @@ func TestS85_AddressTokens(t *testing.T) {
 	want := 0
 	for i, key := range keys {
 		destination, err := address.Expand(&wire.Event{Topic: "orders", Key: key}, b)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		e := event(fmt.Sprint(i), destination, []byte(key))
 		e.Key = key
 		err = publishOne(t, b, e)

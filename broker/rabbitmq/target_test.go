@@ -55,16 +55,12 @@ func (f *far) channel(t testing.TB) *amqp.Channel {
 	t.Helper()
 	if f.conn == nil || f.conn.IsClosed() {
 		conn, err := amqp.DialConfig(f.url, amqp.Config{Heartbeat: time.Minute, Dial: amqp.DefaultDial(2 * time.Minute)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		t.Cleanup(func() { _ = conn.Close() })
 		f.conn = conn
 	}
 	ch, err := f.conn.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return ch
 }
 
@@ -91,16 +87,12 @@ func (f *far) read(t testing.TB, queue string) []amqp.Delivery {
 	ch := f.channel(t)
 	defer ch.Close()
 	q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if q.Messages == 0 {
 		return f.log[queue]
 	}
 	messages, err := ch.Consume(queue, "reader", true, false, false, false, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if f.log == nil {
 		f.log = make(map[string][]amqp.Delivery)
 	}
@@ -111,9 +103,7 @@ func (f *far) read(t testing.TB, queue string) []amqp.Delivery {
 		}
 		f.log[queue] = append(f.log[queue], m)
 	}
-	if err := ch.Cancel("reader", false); err != nil {
-		t.Fatal(err)
-	}
+	must(t, ch.Cancel("reader", false))
 	for m := range messages {
 		f.log[queue] = append(f.log[queue], m)
 	}
@@ -126,9 +116,7 @@ func rawPublish(url string) func(testing.TB, *brokertest.Target, []relay.Event) 
 	return func(t testing.TB, _ *brokertest.Target, events []relay.Event) {
 		ch := f.channel(t)
 		defer ch.Close()
-		if err := ch.Confirm(false); err != nil {
-			t.Fatal(err)
-		}
+		must(t, ch.Confirm(false))
 		confirms := make([]*amqp.DeferredConfirmation, len(events))
 		for i := range events {
 			e := &events[i]
@@ -140,9 +128,7 @@ func rawPublish(url string) func(testing.TB, *brokertest.Target, []relay.Event) 
 			confirms[i], err = ch.PublishWithDeferredConfirm("", e.Destination, false, false, amqp.Publishing{
 				DeliveryMode: amqp.Persistent, MessageId: e.Identity, ContentType: e.ContentType, Headers: headers, Body: e.Payload,
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 		}
 		for _, c := range confirms {
 			if !c.Wait() {

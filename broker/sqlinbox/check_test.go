@@ -14,9 +14,7 @@ import (
 func problems(t *testing.T, cfg sqlinbox.Config) string {
 	t.Helper()
 	found, err := newBroker(t, cfg).Check(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var all []string
 	for _, f := range found {
 		if strings.Contains(f.Problem, "fsync") {

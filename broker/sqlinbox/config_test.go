@@ -18,9 +18,7 @@ func TestParse(t *testing.T) {
 	t.Parallel()
 	all := adaptertest.AllOptions(sqlinbox.Options(), map[string]string{"record_only": "true", "max_conns": "3"})
 	c, err := sqlinbox.Parse("sql+postgres://host/db?sslmode=require&apply=y&max_conns=2", all)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if c.URL != "sql+postgres://host/db?sslmode=require" || c.Apply != "x" || c.MaxConns != 3 {
 		t.Errorf("%+v", c)
 	}
@@ -73,9 +71,7 @@ func TestCAFile(t *testing.T) {
 	https := httptest.NewTLSServer(nil)
 	defer https.Close()
 	file := filepath.Join(t.TempDir(), "ca.pem")
-	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: https.Certificate().Raw}), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: https.Certificate().Raw}), 0o600))
 	url, _, _ := strings.Cut("sql+"+s.relay, "?")
 	url += "?" + slowLogin
 	b := newBroker(t, s.config(sqlinbox.Config{URL: url, TLS: sqlinbox.TLS{CAFile: file}}))

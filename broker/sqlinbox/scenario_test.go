@@ -152,9 +152,7 @@ func TestRecordOnly(t *testing.T) {
 			}
 		}
 		var rows int
-		if err := s.db.QueryRowContext(t.Context(), fmt.Sprintf("SELECT count(*) FROM %s.inbox WHERE consumer = 'ledger' AND identity = '1'", s.schema)).Scan(&rows); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.db.QueryRowContext(t.Context(), fmt.Sprintf("SELECT count(*) FROM %s.inbox WHERE consumer = 'ledger' AND identity = '1'", s.schema)).Scan(&rows))
 		if rows != 1 || len(s.read(t)) > 0 {
 			t.Errorf("%s: %d rows in the inbox and %d events applied, want one and none", name, rows, len(s.read(t)))
 		}

@@ -22,9 +22,7 @@ func TestURLSource_AFailureIsAnUnavailableDestination(t *testing.T) {
 	cause := relay.Hint(errors.New("no token"), "log in")
 	for _, scheme := range []string{"sql+postgres", "sql+mysql"} {
 		b, err := sqlinbox.New(sqlinbox.Config{URL: scheme + "://u@" + testenv.UnusedAddr(t) + "/shop", URLSource: failingSource{cause}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		_, err = b.Check(t.Context())
 		if !errors.Is(err, cause) || !relay.IsUnavailable(err) || relay.HintOf(err) != "log in" {
 			t.Errorf("%s: %v (hint %q), want unavailable with the source's error and hint", scheme, err, relay.HintOf(err))

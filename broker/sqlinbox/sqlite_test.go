@@ -15,18 +15,14 @@ func TestSQLite_Locked(t *testing.T) {
 	s := newFile(t)
 	b := newBroker(t, s.config(sqlinbox.Config{}))
 	tx, err := s.db.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := tx.ExecContext(t.Context(), "INSERT INTO inbox (consumer, identity) VALUES ('x', 'y')"); err != nil {
 		t.Fatal(err)
 	}
 	if err := publishOne(t, b, event("1")); err == nil || relay.IsRejected(err) || relay.IsPermanent(err) {
 		t.Errorf("locked file: %v, want an error that is not the event's", err)
 	}
-	if err := tx.Rollback(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, tx.Rollback())
 	if err := publishOne(t, b, event("1")); err != nil {
 		t.Error(err)
 	}
@@ -38,19 +34,13 @@ func TestSQLite_Replaced(t *testing.T) {
 	old, restored := newFile(t), newFile(t)
 	name := strings.TrimPrefix(old.relay, "sqlite:")
 	b := newBroker(t, old.config(sqlinbox.Config{}))
-	if err := publishOne(t, b, event("1")); err != nil {
-		t.Fatal(err)
-	}
+	must(t, publishOne(t, b, event("1")))
 	_ = restored.db.Close()
 	for _, suffix := range []string{"-wal", "-shm"} {
 		_ = os.Remove(name + suffix)
 	}
-	if err := os.Rename(strings.TrimPrefix(restored.relay, "sqlite:"), name); err != nil {
-		t.Fatal(err)
-	}
-	if err := publishOne(t, b, event("2")); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Rename(strings.TrimPrefix(restored.relay, "sqlite:"), name))
+	must(t, publishOne(t, b, event("2")))
 	if got := (&shard{db: open(t, "sqlite", "file:"+name), schema: "main"}).read(t); len(got) != 1 || got[0].ID != "2" {
 		t.Errorf("%v in the restored file, want event 2", got)
 	}

@@ -83,18 +83,14 @@ func newFile(t testing.TB) *shard {
 func inbox(t testing.TB, d outbox.Dialect, schema string) string {
 	t.Helper()
 	var script strings.Builder
-	if err := outbox.Print(&script, outbox.FormatSQL, d, outbox.Names{Schema: schema}, outbox.MigrationOptions{InboxOnly: true}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, outbox.Print(&script, outbox.FormatSQL, d, outbox.Names{Schema: schema}, outbox.MigrationOptions{InboxOnly: true}))
 	return script.String()
 }
 
 func open(t testing.TB, driver, url string) *sql.DB {
 	t.Helper()
 	db, err := sql.Open(driver, url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { db.Close() })
 	return db
 }
@@ -121,29 +117,21 @@ func (s *shard) target(t testing.TB, cfg sqlinbox.Config) *brokertest.Target {
 func (s *shard) read(t testing.TB) (received []brokertest.Received) {
 	t.Helper()
 	rows, err := s.db.QueryContext(t.Context(), fmt.Sprintf("SELECT identity, payload, payload IS NULL, headers FROM %s.applied ORDER BY n", s.schema))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer rows.Close()
 	for rows.Next() {
 		var r brokertest.Received
 		var headers []byte
 		var tombstone bool
-		if err := rows.Scan(&r.ID, &r.Payload, &tombstone, &headers); err != nil {
-			t.Fatal(err)
-		}
+		must(t, rows.Scan(&r.ID, &r.Payload, &tombstone, &headers))
 		if !tombstone && r.Payload == nil {
 			r.Payload = []byte{} // SQLite's driver makes no difference
 		}
-		if err := json.Unmarshal(headers, &r.Headers); err != nil {
-			t.Fatal(err)
-		}
+		must(t, json.Unmarshal(headers, &r.Headers))
 		r.ContentType = r.Headers["content-type"]
 		received = append(received, r)
 	}
-	if err := rows.Err(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, rows.Err())
 	return received
 }
 

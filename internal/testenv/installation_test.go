@@ -42,12 +42,8 @@ func TestFromForge_TakesTheNewestCompleteInstallation(t *testing.T) {
 	root := t.TempDir()
 	for _, file := range []string{"go.work", ".cache/example/9.1.0/9.1.0", ".cache/example/10.0.0/10.0.0", ".cache/example/11.0.0/incomplete"} {
 		path := filepath.Join(root, file)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		must(t, os.WriteFile(path, nil, 0o600))
 	}
 	t.Chdir(root)
 	if got := fromForge("example", "server"); got.version != "10.0.0" || !strings.HasSuffix(got.program, "/10.0.0/server") {

@@ -25,9 +25,7 @@ func makeKafkaTopic(t *testing.T, c *kgo.Client, name string) {
 func kafkaClient(t *testing.T, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	c, err := kgo.NewClient(append(opts, kgo.DisableClientMetrics())...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(c.Close)
 	return c
 }

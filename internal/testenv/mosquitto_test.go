@@ -19,9 +19,7 @@ import (
 func connectMQTT(t *testing.T, serverURL string, cfg *tls.Config, connect paho.Connect, got chan<- string) (*paho.Client, error) {
 	t.Helper()
 	u, err := url.Parse(serverURL)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var conn net.Conn
 	if cfg != nil {
 		conn, err = tls.Dial("tcp4", u.Host, cfg)
@@ -60,19 +58,13 @@ func TestStartMosquitto_KeepsSessionsOverRestarts(t *testing.T) {
 	session := paho.Connect{ClientID: "reader", Properties: &paho.ConnectProperties{SessionExpiryInterval: &forever}}
 	got := make(chan string, 10)
 	reader, err := connectMQTT(t, m.URL(), nil, session, got)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := reader.Subscribe(t.Context(), &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: "kept/#", QoS: 1}}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := reader.Disconnect(&paho.Disconnect{}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, reader.Disconnect(&paho.Disconnect{}))
 	writer, err := connectMQTT(t, m.URL(), nil, paho.Connect{ClientID: "writer", CleanStart: true}, got)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := writer.Publish(t.Context(), &paho.Publish{Topic: "kept/a", QoS: 1, Payload: []byte("hello")}); err != nil {
 		t.Fatal(err)
 	}
@@ -95,15 +87,11 @@ func TestStartMosquitto_AsksForLoginAndTLS(t *testing.T) {
 	t.Parallel()
 	m := StartMosquitto(t, MosquittoConfig{User: "u", Password: "p w", TLS: true, VerifyClients: true})
 	pem, err := os.ReadFile(m.CAFile())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	ca := x509.NewCertPool()
 	ca.AppendCertsFromPEM(pem)
 	pair, err := tls.LoadX509KeyPair(m.ClientCert())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	with := &tls.Config{RootCAs: ca, Certificates: []tls.Certificate{pair}}
 	if _, err := connectMQTT(t, m.URL(), with, paho.Connect{ClientID: "a", CleanStart: true}, nil); err != nil {
 		t.Error(err)

@@ -13,17 +13,13 @@ func TestStartMoto_AnswersAndForgets(t *testing.T) {
 	m := StartMoto(t)
 	ask := func(action string) int {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, m.URL(), strings.NewReader(`{"QueueName":"q"}`))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		req.Header.Set("X-Amz-Target", "AmazonSQS."+action)
 		req.Header.Set("Content-Type", "application/x-amz-json-1.0")
 		// Moto finds the service in the signature's scope, and takes any signature.
 		req.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=k/20260101/us-east-1/sqs/aws4_request, SignedHeaders=host, Signature=s")
 		resp, err := http.DefaultClient.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer resp.Body.Close()
 		return resp.StatusCode
 	}

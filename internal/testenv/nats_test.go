@@ -13,9 +13,7 @@ import (
 func connectNATS(t *testing.T, url string, options ...nats.Option) *nats.Conn {
 	t.Helper()
 	nc, err := nats.Connect(url, options...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(nc.Close)
 	return nc
 }
@@ -23,20 +21,14 @@ func connectNATS(t *testing.T, url string, options ...nats.Option) *nats.Conn {
 func stored(t *testing.T, nc *nats.Conn) uint64 {
 	t.Helper()
 	js, err := jetstream.New(nc)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	s, err := js.CreateOrUpdateStream(t.Context(), jetstream.StreamConfig{Name: "s", Subjects: []string{"s.>"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := js.Publish(t.Context(), "s.a", nil); err != nil {
 		t.Fatal(err)
 	}
 	info, err := s.Info(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return info.State.Msgs
 }
 

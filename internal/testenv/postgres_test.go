@@ -69,9 +69,7 @@ func TestPG_PauseStopsEveryProcess(t *testing.T) {
 	t.Parallel()
 	pg := StartPostgres(t, PGConfig{})
 	conn, err := pgx.Connect(t.Context(), pg.Admin())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer conn.Close(context.WithoutCancel(t.Context()))
 	pg.Pause()
 	answered := make(chan error, 1)
@@ -92,9 +90,7 @@ func TestPG_TerminateBackendsFollowsTheFilter(t *testing.T) {
 	pg := Postgres(t)
 	url := pg.Database(t)
 	conn, err := pgx.Connect(t.Context(), url+"&application_name=victim")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer conn.Close(context.WithoutCancel(t.Context()))
 	filter := `application_name = 'victim' AND datname = '` + conn.Config().Database + `'`
 	if n := pg.TerminateBackends(t, filter); n != 1 {

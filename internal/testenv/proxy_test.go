@@ -14,9 +14,7 @@ import (
 func echo(t *testing.T) (addr string) {
 	t.Helper()
 	l, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	go func() {
 		for {
@@ -41,9 +39,7 @@ type line struct {
 func dial(t *testing.T, addr string) line {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	return line{c, bufio.NewReader(c)}
 }
@@ -152,5 +148,12 @@ func TestProxy_SetDelayHoldsChunksBack(t *testing.T) {
 	wantAnswer(t, l, "b")
 	if took := time.Since(begin); took < 100*time.Millisecond {
 		t.Errorf("round trip took %v, want at least twice the delay", took)
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

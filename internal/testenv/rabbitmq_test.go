@@ -12,21 +12,13 @@ import (
 func queued(t *testing.T, url string) int {
 	t.Helper()
 	conn, err := amqp.Dial(url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer conn.Close()
 	ch, err := conn.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	q, err := ch.QueueDeclare("q", true, false, false, false, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := ch.Confirm(false); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, ch.Confirm(false))
 	done, err := ch.PublishWithDeferredConfirm("", "q", false, false, amqp.Publishing{DeliveryMode: amqp.Persistent})
 	if err != nil || !done.Wait() {
 		t.Fatalf("publish: %v", err)
@@ -66,9 +58,7 @@ func TestStartRabbitMQ(t *testing.T) {
 func rabbitmqVersion(t *testing.T, url string) string {
 	t.Helper()
 	conn, err := amqp.Dial(url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer conn.Close()
 	return fmt.Sprint(conn.Properties["version"])
 }

@@ -45,32 +45,22 @@ func TestWatchdog_CleansUpAfterAKilledTestBinary(t *testing.T) {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "TESTENV_VICTIM=1", "POSTRIDER_TEST_POSTGRES=", "POSTRIDER_TEST_NATS=")
 	stdin, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer stdin.Close()
 	stdout, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, cmd.Start())
 	said, err := bufio.NewReader(stdout).ReadString('\n')
 	if err != nil {
 		t.Fatalf("victim: %v", err)
 	}
-	if err := cmd.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, cmd.Process.Kill())
 	_ = cmd.Wait()
 	fields := strings.Fields(said)
 	var pids []int
 	for _, f := range fields[1:] {
 		pid, err := strconv.Atoi(f)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		pids = append(pids, pid)
 	}
 	for deadline := time.Now().Add(grace); ; time.Sleep(20 * time.Millisecond) {

@@ -30,3 +30,10 @@ func TestAWSIAM_ADatabaseUserWithoutAPasswordIsNoSecret(t *testing.T) {
 		}
 	}
 }
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

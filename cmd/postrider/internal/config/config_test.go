@@ -21,9 +21,7 @@ var known = Known{
 func load(t *testing.T, text string, change ...func(*Sources)) (*Config, error) {
 	t.Helper()
 	s := Sources{File: filepath.Join(t.TempDir(), "postrider.yaml")}
-	if err := os.WriteFile(s.File, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(s.File, []byte(text), 0o600))
 	for _, f := range change {
 		f(&s)
 	}
@@ -43,9 +41,7 @@ func TestProblems(t *testing.T) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			t.Parallel()
 			text, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			input, want, found := strings.Cut(string(text), "-- want --\n")
 			if !found {
 				t.Fatalf("%s has no line -- want --", file)
@@ -58,9 +54,7 @@ func TestProblems(t *testing.T) {
 				got = said + "\n"
 			}
 			if *update {
-				if err := os.WriteFile(file, []byte(input+"-- want --\n"+got), 0o644); err != nil {
-					t.Fatal(err)
-				}
+				must(t, os.WriteFile(file, []byte(input+"-- want --\n"+got), 0o644))
 				return
 			}
 			if got != want {
@@ -81,9 +75,7 @@ brokers: [{name: out, url: "file:b.jsonl"}]
 func TestLoad_FillsDefaults(t *testing.T) {
 	t.Parallel()
 	c, err := load(t, small)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	d := c.Databases[0]
 	if d.Retention.String() != "24h" || d.Prefix != "outbox" || d.Claim != "lanes" || d.PollInterval.String() != "500ms" {
 		t.Errorf("database defaults: %+v", d)
@@ -107,9 +99,7 @@ func TestLoad_FlagOverEnvironmentOverFile(t *testing.T) {
 		"POSTRIDER_SERVICE_HOST=10.0.0.1",
 		"LEVEL=debug",
 	), func(s *Sources) { s.Broker = "stdout:" })
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	d := c.Databases[0]
 	if c.Relay.Lease.String() != "30s" || c.Relay.PublishTimeout.String() != "1s" || d.Retention != 0 || c.Log.Level != "debug" {
 		t.Errorf("environment over file: %+v %v %v", c.Relay, d.Retention, c.Log.Level)
@@ -125,9 +115,7 @@ func TestLoad_FlagOverEnvironmentOverFile(t *testing.T) {
 func TestLoad_FlagsSuffice(t *testing.T) {
 	t.Parallel()
 	c, err := Load(Sources{Database: "sqlite:a.db", Broker: "nats://h?create_stream=true", Search: []string{"no-such-file"}}, known)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	url, err := c.Brokers[0].Connect()
 	options, err2 := c.Brokers[0].AllOptions()
 	if err != nil || err2 != nil || url != "nats://h" || options["create_stream"] != "true" {
@@ -142,9 +130,7 @@ func TestConnect_ReadsTheFileAgain(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "url")
 	for _, url := range []string{"postgres://u:one@h/d", "postgres://u:two@h/d"} {
-		if err := os.WriteFile(file, []byte(url+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(file, []byte(url+"\n"), 0o600))
 		if got, err := (Database{URLFile: file}).Connect(); err != nil || got != url {
 			t.Errorf("%q, %v", got, err)
 		}
@@ -180,13 +166,9 @@ func TestFields(t *testing.T) {
 func TestYAML_CanBeReadAgain(t *testing.T) {
 	t.Parallel()
 	c, err := load(t, small+"routes: [{topic: 'a.*', headers: {x: y}}]\nmetrics: {aliases: {rows: {name: outbox_pending_events, labels: {t: topic}}}}\n")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	text, err := c.YAML()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	again, err := load(t, string(text))
 	if err != nil {
 		t.Fatalf("%v in\n%s", err, text)
@@ -200,9 +182,7 @@ func TestYAML_CanBeReadAgain(t *testing.T) {
 func TestDocs(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../../../docs/reference/configuration.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, section := range sections() {
 		if !strings.Contains(string(text), "## "+section+"\n") {
 			t.Errorf("docs/reference/configuration.md has no section %s", section)

@@ -11,9 +11,7 @@ func loadNoting(t *testing.T, text string, env ...string) (*Config, string) {
 	t.Helper()
 	var notes []string
 	c, err := load(t, text, withEnv(env...), func(s *Sources) { s.Note = func(n Note) { notes = append(notes, n.Text) } })
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return c, strings.Join(notes, "\n")
 }
 
@@ -84,9 +82,7 @@ func TestLoad_ValuesAsTyped(t *testing.T) {
 func TestLoad_FindsYml(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, c := range []struct{ file, lease, note string }{{"postrider.yml", "44s", ""}, {"postrider.yaml", "55s", "postrider.yml is ignored"}} {
-		if err := os.WriteFile(c.file, []byte("relay: {lease: "+c.lease+"}"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(c.file, []byte("relay: {lease: "+c.lease+"}"), 0o600))
 		var note string
 		cfg, err := Load(Sources{Note: func(n Note) { note = n.Text }}, known)
 		if err != nil || cfg.Relay.Lease.String() != c.lease || !strings.HasPrefix(note, c.note) {

@@ -64,13 +64,9 @@ databases: [{url: "postgres://u:hunter2@h/d", direct_url: "postgres://u:hunter2@
 brokers: [{url: "nats://u:hunter2@h?token=hunter2", options: {password: hunter2, creds_file: /etc/x, nested: {seed: hunter2}}}]
 routes: [{headers: {authorization: hunter2}, destination: "https://u:hunter2@h/hunter2/{key}?x=hunter2"}]
 `)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	text, err := c.Redacted().YAML()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if strings.Contains(string(text), "hunter2") || !strings.Contains(string(text), "/etc/x") {
 		t.Errorf("got\n%s", text)
 	}

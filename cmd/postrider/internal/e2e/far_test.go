@@ -115,9 +115,7 @@ func (f far) relay(t *testing.T) (stop func()) {
 		Routes:    []relay.Route{{Destination: f.destination}},
 		Logger:    slog.New(slog.NewTextHandler(t.Output(), nil)),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()

@@ -15,9 +15,7 @@ func TestKafka(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartKafka(t)
 	b, err := kafka.New(kafka.Config{URL: server.URL(), CreateTopic: true, Topic: kafka.Topic{Partitions: 6}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	far{
 		broker:  b,
 		restart: func() { server.Kill(); server.Start() },

@@ -19,9 +19,7 @@ func TestMQTT(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartMosquitto(t, testenv.MosquittoConfig{})
 	b, err := mqtt.New(mqtt.Config{URL: server.URL(), RequireSubscriber: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	far{
 		broker:  b,
 		restart: server.Restart,

@@ -16,9 +16,7 @@ func TestNATS(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartNATS(t, testenv.NATSConfig{})
 	b, err := nats.New(nats.Config{URL: server.URL(), CreateStream: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	far{
 		broker:  b,
 		restart: func() { server.Kill(); server.Start() },
@@ -31,9 +29,7 @@ func TestMariaDBToNATS(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartNATS(t, testenv.NATSConfig{})
 	b, err := nats.New(nats.Config{URL: server.URL(), CreateStream: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	far{
 		from:    newMariaDB(t, testenv.MariaDB(t)),
 		broker:  b,

@@ -19,9 +19,7 @@ import (
 func migration(t *testing.T, d outbox.Dialect) string {
 	t.Helper()
 	var script strings.Builder
-	if err := outbox.Print(&script, outbox.FormatSQL, d, outbox.Names{}, outbox.MigrationOptions{}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, outbox.Print(&script, outbox.FormatSQL, d, outbox.Names{}, outbox.MigrationOptions{}))
 	return script.String()
 }
 
@@ -39,9 +37,7 @@ func newPostgres(t *testing.T) inPostgres {
 func (p inPostgres) store(t *testing.T) relay.Store {
 	t.Helper()
 	store, err := postgres.New(postgres.Config{URL: p.url})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return store
 }
 
@@ -75,14 +71,10 @@ func newMariaDB(t *testing.T, server *testenv.MySQLServer) inMariaDB {
 	t.Helper()
 	url := server.Database(t)
 	cfg, err := mysql.ParseURL(url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cfg.MultiStatements = true
 	db, err := sql.Open("mysql", cfg.FormatDSN())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { db.Close() })
 	if _, err := db.ExecContext(t.Context(), migration(t, outbox.MySQL)); err != nil {
 		t.Fatal(err)
@@ -93,9 +85,7 @@ func newMariaDB(t *testing.T, server *testenv.MySQLServer) inMariaDB {
 func (m inMariaDB) store(t *testing.T) relay.Store {
 	t.Helper()
 	store, err := mysql.New(mysql.Config{URL: m.url})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return store
 }
 

@@ -36,9 +36,7 @@ func TestPubSub(t *testing.T) {
 	}
 	proxy := testenv.Proxy(t, server.Addr)
 	b, err := pubsub.New(pubsub.Config{URL: "pubsub://shop", Emulator: proxy.Addr()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	far{
 		broker:  b,
 		restart: proxy.Cut, // the fake itself forgets everything when it ends

@@ -19,9 +19,7 @@ func TestRabbitMQ(t *testing.T) {
 	declare(t, server.URL())
 	server.Sync(t)
 	b, err := rabbitmq.New(rabbitmq.Config{URL: server.URL()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	far{
 		broker:      b,
 		destination: "shop/{topic}",
@@ -37,17 +35,11 @@ func TestRabbitMQ(t *testing.T) {
 func declare(t *testing.T, url string) {
 	t.Helper()
 	conn, err := amqp.DialConfig(url, amqp.Config{Heartbeat: time.Minute, Dial: amqp.DefaultDial(patience)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer conn.Close()
 	ch, err := conn.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := ch.ExchangeDeclare("shop", amqp.ExchangeTopic, true, false, false, false, nil); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, ch.ExchangeDeclare("shop", amqp.ExchangeTopic, true, false, false, false, nil))
 	kind := amqp.QueueTypeClassic
 	if os.Getenv("POSTRIDER_SOAK") != "" {
 		kind = amqp.QueueTypeQuorum
@@ -55,9 +47,7 @@ func declare(t *testing.T, url string) {
 	if _, err := ch.QueueDeclare(topic, true, false, false, false, amqp.Table{amqp.QueueTypeArg: kind}); err != nil {
 		t.Fatal(err)
 	}
-	if err := ch.QueueBind(topic, "#", "shop", false, nil); err != nil {
-		t.Fatal(err)
-	}
+	must(t, ch.QueueBind(topic, "#", "shop", false, nil))
 }
 
 // consumeRabbitMQ acknowledges what it has handed on, as an application does, and

@@ -15,9 +15,7 @@ func TestRedis(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartRedis(t, testenv.RedisConfig{AppendOnly: true})
 	b, err := redis.New(redis.Config{URL: server.URL()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	client := server.Client(t)
 	far{
 		broker:  b,

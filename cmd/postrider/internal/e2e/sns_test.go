@@ -24,9 +24,7 @@ func TestSNS(t *testing.T) {
 	queue := createQueue(t, client, "orders.fifo")
 	topic := subscribed(t, server.URL(), "orders.fifo")
 	b, err := sns.New(aws.Config{Endpoint: proxy.URL(t, server.URL()), RequestTimeout: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	far{
 		broker:      b,
 		destination: topic,
@@ -45,9 +43,7 @@ func subscribed(t *testing.T, endpoint, name string) string {
 		Credentials:  credentials.NewStaticCredentialsProvider("AKIDTEST", "secret", ""),
 	})
 	topic, err := client.CreateTopic(t.Context(), &snssdk.CreateTopicInput{Name: &name, Attributes: map[string]string{"FifoTopic": "true"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := client.Subscribe(t.Context(), &snssdk.SubscribeInput{
 		TopicArn: topic.TopicArn, Protocol: sdk.String("sqs"),
 		Endpoint:   sdk.String("arn:aws:sqs:eu-west-1:123456789012:" + name),

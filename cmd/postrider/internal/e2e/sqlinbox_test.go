@@ -26,13 +26,9 @@ func TestSQLInbox(t *testing.T) {
 		CREATE FUNCTION apply_event(topic text, key text, type text, payload bytea, headers jsonb, identity text) RETURNS void
 		LANGUAGE sql AS 'INSERT INTO applied (id, key, payload) VALUES (identity, key, payload)'`)
 	b, err := sqlinbox.New(sqlinbox.Config{URL: "sql+" + url})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	db, err := sql.Open("pgx", url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer db.Close()
 	far{
 		broker:  b,
@@ -51,9 +47,7 @@ func TestSQLInbox_MariaDB(t *testing.T) {
 		t.Fatal(err)
 	}
 	b, err := sqlinbox.New(sqlinbox.Config{URL: "sql+" + to.url})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	far{
 		broker:  b,
 		few:     true,
@@ -106,29 +100,21 @@ func TestSQLInbox_ShardsConserveMoney(t *testing.T) {
 		server.Exec(t, url, migration(t, outbox.Postgres))
 		server.Exec(t, url, bankScript(t)+fmt.Sprintf(`; INSERT INTO accounts SELECT '%s' || n, %d FROM generate_series(1, %d) n`, name, start, accounts))
 		db, err := sql.Open("pgx", url)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		t.Cleanup(func() { db.Close() })
 		shards[name] = db
 		store, err := postgres.New(postgres.Config{URL: url})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		t.Cleanup(func() { store.Close() })
 		b, err := sqlinbox.New(sqlinbox.Config{URL: "sql+" + url})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		t.Cleanup(func() { _ = b.Close(t.Context()) })
 		cfg.Databases = append(cfg.Databases, relay.Database{Name: name, Store: store})
 		cfg.Brokers["shard-"+name] = b
 		cfg.Routes = append(cfg.Routes, relay.Route{Topic: "shard." + name, Broker: "shard-" + name})
 	}
 	r, err := relay.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
@@ -162,9 +148,7 @@ func TestSQLInbox_ShardsConserveMoney(t *testing.T) {
 		return err
 	})
 	money, err := shards.sum(t, `SELECT sum(balance) FROM accounts`)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if want := len(shards) * accounts * start; money != want {
 		t.Errorf("%d in all accounts after %d transfers, want %d", money, transfers, want)
 	}
@@ -212,9 +196,7 @@ func (bank) await(t *testing.T, try func() error) {
 func bankScript(t *testing.T) string {
 	t.Helper()
 	text, err := os.ReadFile("../../../../docs/reference/brokers/sqlinbox.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	_, rest, found := strings.Cut(string(text), "```sql\n")
 	script, _, closed := strings.Cut(rest, "```")
 	if !found || !closed {

@@ -27,9 +27,7 @@ func TestSQS(t *testing.T) {
 	client := newSQSClient(server.URL())
 	queue := createQueue(t, client, "orders.fifo")
 	b, err := sqs.New(aws.Config{Endpoint: proxy.URL(t, server.URL()), RequestTimeout: time.Minute, FIFO: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	far{
 		broker:  b,
 		restart: proxy.Cut,
@@ -42,9 +40,7 @@ func TestSQS(t *testing.T) {
 func useAWS(t *testing.T) {
 	t.Helper()
 	for name, value := range map[string]string{"AWS_ACCESS_KEY_ID": "AKIDTEST", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_REGION": "eu-west-1"} {
-		if err := os.Setenv(name, value); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Setenv(name, value))
 	}
 }
 
@@ -59,9 +55,7 @@ func newSQSClient(endpoint string) *sqssdk.Client {
 func createQueue(t *testing.T, client *sqssdk.Client, name string) string {
 	t.Helper()
 	out, err := client.CreateQueue(t.Context(), &sqssdk.CreateQueueInput{QueueName: &name, Attributes: map[string]string{"FifoQueue": "true"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return *out.QueueUrl
 }
 

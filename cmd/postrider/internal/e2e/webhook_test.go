@@ -14,9 +14,7 @@ func TestWebhook(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartWebhook(t, testenv.WebhookConfig{})
 	b, err := webhook.New(webhook.Config{URL: server.URL() + "/hook", AllowPrivate: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	far{
 		broker:  b,
 		restart: func() { server.Kill(); server.Start() },
@@ -32,4 +30,11 @@ func TestWebhook(t *testing.T) {
 			}
 		},
 	}.run(t)
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }
