@@ -26,7 +26,9 @@ const (
 	pageRest = 20
 )
 
-func (s *keyScan) reset() { *s = keyScan{env: s.env, heldKeys: s.heldKeys, urgent: true} }
+func (s *keyScan) reset() {
+	s.inFlight, s.cursor, s.nextPage, s.urgent, s.repeat = false, Key{}, time.Time{}, true, false
+}
 
 // busy reports whether the scan has yet to see some key.
 func (s *keyScan) busy() bool { return s.inFlight || s.urgent }

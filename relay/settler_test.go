@@ -94,6 +94,16 @@ func TestKeyScan_StartsOverAfterAChangeInMidScan(t *testing.T) {
 	want(t, "pages", fmt.Sprintf("%q", pages), `["" "m" "" "m"]`)
 }
 
+// The race detector fails this test if a reset writes what the query's goroutine reads.
+func TestKeyScan_AResetDropsThePageInFlight(t *testing.T) {
+	t.Parallel()
+	p := wired(t, &stubStore{heldKeys: func(Key) ([]Key, Key) { return []Key{{"t", "a"}}, Key{} }})
+	p.keyScan.step(time.Now())
+	p.reset()
+	finish(p)
+	want(t, "keys to read", len(p.heldKeys.toRead), 0)
+}
+
 func TestMaintenance_RunsOneTaskAtATime(t *testing.T) {
 	t.Parallel()
 	var tasks string
