@@ -11,7 +11,7 @@ import (
 // The tests of this package's components call them directly. No relay runs: a test steps the
 // component that it is about, and hands it the results of its queries with finish.
 
-// stubStore answers with its functions. Other methods panic.
+// stubStore answers with its functions. Its fetches fail, and other methods panic.
 type stubStore struct {
 	Store
 	settle   func(Settlement) error
@@ -20,6 +20,8 @@ type stubStore struct {
 	promote  func() int
 	keep     func() Kept
 }
+
+func (*stubStore) Fetch(context.Context, FetchQuery) (Fetched, error) { return Fetched{}, errDown }
 
 func (s *stubStore) Settle(_ context.Context, x Settlement) (Settled, error) {
 	return Settled{}, s.settle(x)

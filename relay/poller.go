@@ -35,7 +35,7 @@ const (
 	// passes without a row. Otherwise every other commit would send a notification.
 	quietRows = 50
 	quietTime = 100 * time.Millisecond
-	// fullEvery is the longest time between two fetches that are not peeks.
+	// fullEvery is the time between two full fetches while rows arrive steadily.
 	fullEvery = 100 * time.Millisecond
 	peekRows  = 256
 )
@@ -160,6 +160,9 @@ func (p *poller) streamed(taken int, next time.Duration, now time.Time) {
 	}
 	p.arrivals.add(taken, now)
 }
+
+// beginSweep is told of a fetch beside the log stream. It counts as a sweep only if it succeeds.
+func (p *poller) beginSweep() { p.soon = false }
 
 // swept counts the sweep interval from now.
 func (p *poller) swept(now time.Time) { p.lastFull = now }

@@ -77,7 +77,11 @@ func (r *reader) stepTailing(q FetchQuery, now time.Time) {
 		r.readStream(q, now)
 		return
 	}
-	r.poller.beginQuery(&q, r.stream.source == nil && !r.floors.inUse, now)
+	if r.stream.source == nil {
+		r.poller.beginQuery(&q, !r.floors.inUse, now)
+	} else {
+		r.poller.beginSweep()
+	}
 	if !r.tailer.caughtUp || !r.stream.needsScan(now) {
 		r.floors.apply(&q, now)
 	}

@@ -80,6 +80,18 @@ func TestStreamPacer_ReadsTheStreamOnlyAfterAFetchWithoutAGap(t *testing.T) {
 	want(t, "reads it when the excluded topics changed", s.beginRead([]string{"t"}, now), false)
 }
 
+func TestStreamPacer_AFailedFetchIsNoSweep(t *testing.T) {
+	t.Parallel()
+	p := wired(t, &stubStore{})
+	s := p.reader.stream
+	s.attach(struct{ Stream }{})
+	p.reader.stepTailing(FetchQuery{}, time.Now())
+	p.changes.scanned(p.changes.view)
+	finish(p)
+	s.streamed(Tailed{}, 1, time.Now())
+	want(t, "the fetch is repeated at once", s.nextRead(p.reader.failing, time.Now()).Before(time.Now()), true)
+}
+
 // ringingStore rings once, on the goroutine that listens.
 type ringingStore struct {
 	Store
