@@ -67,24 +67,24 @@ func (c *competitor) run(ctx context.Context) (drained bool, err error) {
 			continue
 		}
 		c.health.note("claim", err)
-		uncovered := err == nil && cl.uncovered()
+		// Refused rows count as progress. With a wait after each claim of them, the oldest would
+		// be due again before the later ones were ever tried.
+		progress := cl.full && (len(cl.delivered) > 0 || cl.refused == cl.claimed)
+		// A claim that the memory bound made smaller than a batch continues with the next one.
+		more := err == nil && (cl.uncovered() || progress && cl.claimed < c.db.Batch)
 		switch {
-		case c.loop.once && !uncovered && (err != nil || len(cl.delivered) == 0):
+		case more:
+			wait = 0
+		case c.loop.once && (err != nil || len(cl.delivered) == 0):
 			c.attend(ctx, 0, func() bool { return !c.maintenance.running })
 			return true, err
 		case err != nil:
 			wait = failures.next()
-		case uncovered:
+		case progress && c.db.WhenFull == WhenFullAgain:
 			wait = 0
-		default:
+		}
+		if err == nil {
 			failures.reset()
-			// Refused rows count as progress. With a wait after each claim of them, the oldest
-			// would be due again before the later ones were ever tried. WhenFullWait does not
-			// apply to a claim that the memory bound made smaller than a batch.
-			progress := len(cl.delivered) > 0 || cl.refused == cl.claimed
-			if progress && cl.full && (cl.claimed < c.db.Batch || c.db.WhenFull == WhenFullAgain) {
-				wait = 0
-			}
 		}
 		for d := range c.breaker.open {
 			wait = min(wait, max(time.Until(d.until), 0))

@@ -109,7 +109,13 @@ func TestCompeting_AClaimFitsInMemory(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const budget, size, rows = 1 << 20, 300 << 10, 30
-		w := newWorld(t, memory.ServerConfig{})
+		w := newWorld(t, memory.ServerConfig{Verdict: func(e relay.Event) error {
+			if e.Key == "" {
+				return relay.Permanent(errRefused)
+			}
+			return nil
+		}})
+		w.put("orders", "", strings.Repeat("x", budget)) // a claim of its own, which delivers nothing
 		for range rows {
 			w.put("orders", "k", strings.Repeat("x", size))
 		}

@@ -76,7 +76,8 @@ type Database struct {
 	// ClaimCompeting.
 	Batch int
 	// WhenFull says what competing claims do after a full batch: WhenFullAgain
-	// claims again at once, WhenFullWait waits for PollInterval.
+	// claims again at once, WhenFullWait waits for PollInterval. A claim that
+	// Config.Memory made smaller than a batch is always followed by the next at once.
 	// Default WhenFullAgain.
 	WhenFull string
 	// OnError says what competing claims do after a failed event: OnErrorStop
