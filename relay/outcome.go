@@ -118,8 +118,6 @@ func (j *judge) fail(b *batch, it *item, err error) (verdict, bool) {
 	case refused(err):
 		j.breaker.succeeded(d, k, b.failSeq)
 		return j.count(it, err), true
-	case panicked:
-		j.breaker.isolate(d, k)
 	}
 	if times := j.breaker.failed(d, k, err); times > 0 && !d.isOpen() {
 		return verdict{mark: deferred(it, retryDelay(times), err)}, true

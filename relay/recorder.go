@@ -69,6 +69,9 @@ func (r *recorder) keyFailed(b *batch, failed []*item, err error) {
 		r.buffer.drop(head.queue, failed)
 		return
 	}
+	if errors.Is(err, errPanic) {
+		r.judge.breaker.isolate(head.dest, head.suspectKey())
+	}
 	switch v, atFault := r.judge.fail(b, head, err); {
 	case v.death != nil:
 		r.heldKeys.deadLetter(failed, v.death)
