@@ -17,8 +17,8 @@ import "time"
 // to three other keys, then of the suspect. If other keys pass and the suspect fails again,
 // only that key waits. If no key passes, the next pause is longer. Neither counts as an attempt.
 //
-// While a circuit is open, fetches exclude its topics and nothing is written. Status calls an
-// open circuit "paused", and a half-open one "probing".
+// While a circuit is open, fetches exclude the topics that have no other destination. Status
+// calls an open circuit "paused", and a half-open one "probing".
 type breaker struct {
 	*env
 	events circuitEvents
@@ -81,7 +81,7 @@ func (it *item) suspectKey() suspectKey {
 
 func (it *item) suspectRow() suspectKey { return suspectKey{it.row.Key, it.row.ID} }
 
-// suspect is a key whose failure may be its own fault. Its events are sent alone.
+// suspect is a key whose failure may be its own fault. The dispatcher sends its events alone.
 type suspect struct {
 	seq        uint64 // failSeq at its last failure
 	othersPass bool   // a batch that began after that failure delivered other keys

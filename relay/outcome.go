@@ -22,7 +22,7 @@ type judge struct {
 	suspectOf func(*item) suspectKey
 }
 
-// verdict is what to write for a failed event. If both fields are zero, the row stays as it is.
+// verdict is what to write for a failed event. It is a dead letter if death is set, and otherwise the mark.
 type verdict struct {
 	mark  Mark
 	death *Death

@@ -9,7 +9,7 @@ import (
 )
 
 // publisher turns the rows of a batch into events and hands them to the broker, for both
-// claim modes. It has no state, and publish runs outside the loop.
+// claim modes. It has no state, so publish may run outside the loop.
 type publisher struct {
 	*env
 	connection  *connection
@@ -106,8 +106,8 @@ func (p *publisher) makeEvent(b *batch, it *item, row **Row) (Event, error) {
 var errPanic = errors.New("panic in publish")
 
 // safePublish calls the broker. A panic is the failure of the event if it was
-// alone, and of unknown cause for each of several: they become suspects and are
-// sent alone the next time. What the panic says is kept only then, because it
+// alone, and of unknown cause for each of several: they become suspects
+// (breaker.go). What the panic says is kept only then, because it
 // may quote any event of its batch.
 func safePublish(ctx context.Context, b Broker, events []Event) (errs []error) {
 	defer func() {

@@ -12,7 +12,7 @@ import (
 //
 // A route with a query (Route.Resolve) sends what the database answers for the
 // event at that moment in place of the payload in its row. One query is made for a
-// whole call, or for a whole batch of a competing claim.
+// whole batch, or for a whole competing claim.
 //
 // The query must answer for each event that it is asked for, once; a NULL is an
 // answer. One that it leaves out is not dropped: to this relay it has failed, as if

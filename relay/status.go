@@ -69,7 +69,7 @@ type DatabaseStatus struct {
 	PublishSeconds, FetchSeconds, SettleSeconds, CommitToAckSeconds HistogramSnapshot `json:"-"`
 }
 
-// DestinationStatus is a destination that is not open.
+// DestinationStatus is a destination that is paused or being probed.
 type DestinationStatus struct {
 	Broker   string        `json:"broker"`
 	Name     string        `json:"name"`
