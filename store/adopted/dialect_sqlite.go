@@ -215,8 +215,10 @@ func (sqlite) reason(err error) error {
 // Result codes, of which the low byte is the kind: CONSTRAINT is also what a
 // trigger raises.
 func (sqlite) rowFault(err error) bool { return sqldialect.SQLiteCode(err) == 19 }
+func (sqlite) refused(err error) bool  { return sqldialect.SQLiteCode(err) == 1 }
+func (sqlite) stale(error) bool        { return false }
+
 func (sqlite) missingRight(err error) bool {
-	return sqldialect.SQLiteCode(err) == 8 || sqldialect.SQLiteCode(err) == 3
+	code := sqldialect.SQLiteCode(err)
+	return code == 8 || code == 3
 }
-func (sqlite) refused(err error) bool { return sqldialect.SQLiteCode(err) == 1 }
-func (sqlite) stale(error) bool       { return false }
