@@ -37,7 +37,9 @@ commands)
 chaos) # the random rounds take turns with the versions
 	POSTRIDER_TEST_PG_VERSIONS=$(for p in $POSTGRES $POSTGRES_SOAK; do printf '%s ' "${p%%.*}"; done)
 	export POSTRIDER_TEST_PG_VERSIONS
-	run $long -race -gcflags='modernc.org/sqlite/lib=-race=false -d=checkptr=0' -skip AdoptedTablesSoak ./cmd/postrider/internal/chaos
+	plain='-race=false -d=checkptr=0' # as in test.sh, so that both share the build cache
+	run $long -race -gcflags="modernc.org/sqlite/lib=$plain" -gcflags="modernc.org/libc/...=$plain" -gcflags="modernc.org/memory=$plain" \
+		-skip AdoptedTablesSoak ./cmd/postrider/internal/chaos
 	;;
 adopted)
 	run $long -run AdoptedTablesSoak ./cmd/postrider/internal/chaos
