@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/internal/endpoint"
 	"github.com/postrider/postrider/internal/input"
-	"github.com/postrider/postrider/internal/webhooks"
+	"github.com/postrider/postrider/internal/webhooksig"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -46,7 +46,7 @@ func (b *Broker) read() (*access, error) {
 		return nil, unreadable(err)
 	}
 	if secrets != "" || b.cfg.SecretFile != "" {
-		if a.secrets, err = webhooks.ParseSecrets(secrets); err != nil {
+		if a.secrets, err = webhooksig.ParseSecrets(secrets); err != nil {
 			return nil, unreadable(fmt.Errorf("secret: %w", err))
 		}
 	}
@@ -75,7 +75,7 @@ func (a *access) secretsOf(t *target) ([][]byte, error) {
 	}
 	var secrets [][]byte
 	if err == nil {
-		secrets, err = webhooks.ParseSecrets(text)
+		secrets, err = webhooksig.ParseSecrets(text)
 	}
 	if err != nil {
 		return nil, relay.Unavailable(relay.Hint(errors.New("no secrets for the receiver's host"),

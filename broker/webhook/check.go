@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/postrider/postrider/internal/webhooks"
+	"github.com/postrider/postrider/internal/webhooksig"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -37,7 +37,7 @@ func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 		return nil, err
 	}
 	r.Method, r.Body = http.MethodHead, nil
-	for _, name := range []string{webhooks.HeaderID, webhooks.HeaderTimestamp} {
+	for _, name := range []string{webhooksig.HeaderID, webhooksig.HeaderTimestamp} {
 		r.Header.Del(name)
 	}
 	answer, err := a.client.RoundTrip(r)

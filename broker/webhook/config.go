@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/endpoint"
-	"github.com/postrider/postrider/internal/webhooks"
+	"github.com/postrider/postrider/internal/webhooksig"
 )
 
 // Config is where to send events and how. The zero value of each field but URL is
@@ -91,7 +91,7 @@ func (c Config) validate() error {
 	if c.Secret != "" && c.SecretFile != "" || c.SecretDir != "" && c.Secret+c.SecretFile != "" {
 		bad("secret, secret_file and secret_dir: only one of them")
 	}
-	if _, err := webhooks.ParseSecrets(c.Secret); err != nil && c.Secret != "" {
+	if _, err := webhooksig.ParseSecrets(c.Secret); err != nil && c.Secret != "" {
 		bad("secret: %w", err)
 	}
 	if err := endpoint.TLS(c.TLS).Check(); err != nil {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/postrider/postrider/internal/webhooks"
+	"github.com/postrider/postrider/internal/webhooksig"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
@@ -47,15 +47,15 @@ func (c *call) request(ctx context.Context, t *target, e *relay.Event) (*http.Re
 	case t.own && c.token != "":
 		h.Set("Authorization", "Bearer "+c.token)
 	}
-	id, timestamp := webhooks.ID(e.Identity), strconv.FormatInt(c.now().Unix(), 10)
-	h.Set(webhooks.HeaderID, id)
-	h.Set(webhooks.HeaderTimestamp, timestamp)
+	id, timestamp := webhooksig.ID(e.Identity), strconv.FormatInt(c.now().Unix(), 10)
+	h.Set(webhooksig.HeaderID, id)
+	h.Set(webhooksig.HeaderTimestamp, timestamp)
 	secrets, err := c.secretsOf(t)
 	if err != nil {
 		return nil, nil, err
 	}
 	if len(secrets) > 0 {
-		h.Set(webhooks.HeaderSignature, webhooks.Sign(secrets, id, timestamp, e.Payload))
+		h.Set(webhooksig.HeaderSignature, webhooksig.Sign(secrets, id, timestamp, e.Payload))
 	}
 	if h["User-Agent"] == nil {
 		h.Set("User-Agent", "postrider")
@@ -115,7 +115,7 @@ var commands = map[string]bool{
 	"Connection": true, "Content-Length": true, "Expect": true, "Host": true, "Http2-Settings": true,
 	"Keep-Alive": true, "Proxy-Authenticate": true, "Proxy-Authorization": true, "Proxy-Connection": true,
 	"Te": true, "Trailer": true, "Transfer-Encoding": true, "Upgrade": true,
-	webhooks.HeaderID: true, webhooks.HeaderTimestamp: true, webhooks.HeaderSignature: true, headerEncoded: true,
+	webhooksig.HeaderID: true, webhooksig.HeaderTimestamp: true, webhooksig.HeaderSignature: true, headerEncoded: true,
 }
 
 // checkName returns the name as Go's HTTP client wants it.

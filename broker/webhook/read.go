@@ -5,13 +5,13 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/postrider/postrider/internal/webhooks"
+	"github.com/postrider/postrider/internal/webhooksig"
 	"github.com/postrider/postrider/wire"
 )
 
 // ID gives the event's identity back. It stays the same however often the event is
 // sent: consumers' inboxes work on it.
-func ID(h http.Header) string { return wire.DecodeValue(h.Get(webhooks.HeaderID)) }
+func ID(h http.Header) string { return wire.DecodeValue(h.Get(webhooksig.HeaderID)) }
 
 // Headers gives a request's headers back as the relay was given them, under names in
 // small letters, since HTTP's names know no case: values decoded, attributes under

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/input"
-	"github.com/postrider/postrider/internal/webhooks"
+	"github.com/postrider/postrider/internal/webhooksig"
 )
 
 // Config says what to accept. One of Secret, SecretFile and Unsigned is required; the
@@ -58,7 +58,7 @@ func (c Config) validate() error {
 	if given != 1 {
 		bad("secret, secret_file and unsigned: one of them, and only one")
 	}
-	if _, err := webhooks.ParseSecrets(c.Secret); err != nil && c.Secret != "" {
+	if _, err := webhooksig.ParseSecrets(c.Secret); err != nil && c.Secret != "" {
 		bad("secret: %w", err)
 	}
 	if c.Tolerance < 0 || c.Wait < 0 || c.MaxBytes < 0 {
@@ -77,5 +77,5 @@ func (c Config) secrets() ([][]byte, error) {
 		}
 		text = string(b)
 	}
-	return webhooks.ParseSecrets(text)
+	return webhooksig.ParseSecrets(text)
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/webhooks"
+	"github.com/postrider/postrider/internal/webhooksig"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -36,7 +36,7 @@ func (r *receipt) Return(context.Context) error { r.result <- false; return nil 
 // foreign are headers of the connection and of the signature, which are no event's.
 var foreign = map[string]bool{
 	"Accept-Encoding": true, "Authorization": true, "Connection": true, "Content-Length": true, "Expect": true, "User-Agent": true,
-	webhooks.HeaderID: true, webhooks.HeaderTimestamp: true, webhooks.HeaderSignature: true,
+	webhooksig.HeaderID: true, webhooksig.HeaderTimestamp: true, webhooksig.HeaderSignature: true,
 }
 
 // message undoes what broker/webhook does to an event. Names are in small letters, since
@@ -73,8 +73,8 @@ func (c *Client) verify(h http.Header, m wire.Message) error {
 		}
 		return errSecrets
 	}
-	id, timestamp := h.Get(webhooks.HeaderID), h.Get(webhooks.HeaderTimestamp)
-	if !webhooks.Verify(secrets, id, timestamp, m.Payload, h.Get(webhooks.HeaderSignature)) {
+	id, timestamp := h.Get(webhooksig.HeaderID), h.Get(webhooksig.HeaderTimestamp)
+	if !webhooksig.Verify(secrets, id, timestamp, m.Payload, h.Get(webhooksig.HeaderSignature)) {
 		return errSignature
 	}
 	seconds, err := strconv.ParseInt(timestamp, 10, 64)

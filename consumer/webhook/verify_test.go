@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer/webhook"
-	"github.com/postrider/postrider/internal/webhooks"
+	"github.com/postrider/postrider/internal/webhooksig"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -40,11 +40,11 @@ func request(t *testing.T, with string, at time.Time) *http.Request {
 	} {
 		r.Header.Set(name, value)
 	}
-	secrets, err := webhooks.ParseSecrets(with)
+	secrets, err := webhooksig.ParseSecrets(with)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Header.Set("webhook-signature", webhooks.Sign(secrets, "1", timestamp, []byte("body")))
+	r.Header.Set("webhook-signature", webhooksig.Sign(secrets, "1", timestamp, []byte("body")))
 	return r
 }
 

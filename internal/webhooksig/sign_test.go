@@ -1,4 +1,4 @@
-package webhooks
+package webhooksig
 
 import (
 	"encoding/base64"

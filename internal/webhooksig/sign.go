@@ -1,6 +1,6 @@
-// Package webhooks signs and verifies requests as Standard Webhooks 1.0 says, for the
+// Package webhooksig signs and verifies requests as Standard Webhooks 1.0 says, for the
 // broker that sends them and the consumer that receives them.
-package webhooks
+package webhooksig
 
 import (
 	"crypto/hmac"
