@@ -1,5 +1,5 @@
 # The short list: what finds mistakes, and what keeps the code alike. The
-# project's own laws are tests in internal/lint.
+# project's own laws are tests in internal/test/lint.
 version: "2"
 
 run:
@@ -25,7 +25,7 @@ linters:
   settings:
     depguard:
       # The arrows: cmd → admin, consumer, store/*, broker/* → relay → outbox.
-      # internal/lint proves the same from the build graph; this points at the line.
+      # internal/test/lint proves the same from the build graph; this points at the line.
       rules:
         relay:
           files: ["**/relay/*.go", "!$test"]

@@ -22,8 +22,8 @@ import (
 	"github.com/postrider/postrider/database/mysql"
 	"github.com/postrider/postrider/database/postgres"
 	"github.com/postrider/postrider/database/sqlite"
-	"github.com/postrider/postrider/internal/leaktest"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/leaktest"
+	"github.com/postrider/postrider/internal/test/testenv"
 	mysqlstore "github.com/postrider/postrider/store/mysql"
 )
 

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/postrider/postrider/internal/leaktest"
+	"github.com/postrider/postrider/internal/test/leaktest"
 )
 
 // A goroutine that outlives Run would go on publishing for a relay that is gone.

@@ -13,7 +13,7 @@ cd "$(dirname "$0")/.."
 . scripts/origin.sh
 die() { echo "pin: $*" >&2; exit 1; }
 
-# Packages that only tests import, such as internal/testenv.
+# Packages that only tests import, such as internal/test/testenv.
 helpers='internal/*test*'
 
 # changed_inputs DIR COMMIT prints the files that go into builds of DIR's module and
@@ -30,7 +30,7 @@ changed_inputs() (
 	}')
 	git diff --name-only --no-renames "$commit" HEAD -- go.mod '*.go' '*.s' '*.c' '*.h' '*.syso' $embedded "$@"
 	# A user's "go mod tidy" loads the imports of our tests, so they must exist.
-	for helper in $(git ls-files ":(glob)$helpers/*.go" | sed 's,/[^/]*$,,' | sort -u); do
+	for helper in $(git ls-files ":(glob)$helpers/**/*.go" ':(exclude,glob)**/testdata/**' | sed 's,/[^/]*$,,' | sort -u); do
 		git cat-file -e "$commit:./$helper" 2>/dev/null || echo "$helper"
 	done
 )

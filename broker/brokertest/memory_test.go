@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/brokertest"
-	"github.com/postrider/postrider/internal/leaktest"
+	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )

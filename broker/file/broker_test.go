@@ -11,7 +11,7 @@ import (
 	"github.com/postrider/postrider/broker/brokertest"
 	"github.com/postrider/postrider/broker/file"
 	"github.com/postrider/postrider/broker/internal/adaptertest"
-	"github.com/postrider/postrider/internal/leaktest"
+	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/broker/kafka"
-	"github.com/postrider/postrider/internal/cloudeventstest"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/cloudeventstest"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 func TestCloudEventsSDK_ReadsTheRecords(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/broker/kafka"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 
 	"github.com/postrider/postrider/broker/mqtt"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )
 

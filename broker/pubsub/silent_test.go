@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/pubsub"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -8,8 +8,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/postrider/postrider/broker/rabbitmq"
-	"github.com/postrider/postrider/internal/cloudeventstest"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/cloudeventstest"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 func TestCloudEventsSDK_ReadsTheMessages(t *testing.T) {

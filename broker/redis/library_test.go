@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // The tests in this file show why the broker uses only go-redis's plain client. If

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/broker/redis"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/broker/webhook"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -3,8 +3,8 @@ package webhook_test
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/cloudeventstest"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/cloudeventstest"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 func TestCloudEventsSDK_ReadsTheRequests(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	broker "github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/kafka"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )
 

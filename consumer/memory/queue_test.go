@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/consumertest"
 	"github.com/postrider/postrider/consumer/memory"
-	"github.com/postrider/postrider/internal/leaktest"
+	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )

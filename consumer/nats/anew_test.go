@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/nats"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // TestStreamMadeAnew: places of a new stream begin at 1 again. Its messages are no copies

@@ -12,8 +12,8 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/consumertest"
 	"github.com/postrider/postrider/consumer/rabbitmq"
-	"github.com/postrider/postrider/internal/leaktest"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/leaktest"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) { os.Exit(leaktest.Run(m)) }

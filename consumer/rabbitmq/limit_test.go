@@ -12,7 +12,7 @@ import (
 
 	broker "github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/consumer/rabbitmq"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )
 

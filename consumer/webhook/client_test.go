@@ -15,7 +15,7 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/consumertest"
 	"github.com/postrider/postrider/consumer/webhook"
-	"github.com/postrider/postrider/internal/leaktest"
+	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -24,7 +24,7 @@ import (
 	"github.com/postrider/postrider/consumer/memory"
 	"github.com/postrider/postrider/database/postgres"
 	"github.com/postrider/postrider/database/sqlite"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"

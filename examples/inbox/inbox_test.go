@@ -27,7 +27,7 @@ import (
 	"github.com/postrider/postrider/broker/nats"
 	"github.com/postrider/postrider/broker/pubsub"
 	"github.com/postrider/postrider/broker/redis"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/kafka"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/consumer"
 	client "github.com/postrider/postrider/consumer/kafka"
-	"github.com/postrider/postrider/internal/leaktest"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/leaktest"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

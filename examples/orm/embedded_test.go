@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider"
 	queue "github.com/postrider/postrider/consumer/memory"
 	"github.com/postrider/postrider/database/postgres"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 	"github.com/postrider/postrider/wire"

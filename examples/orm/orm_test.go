@@ -24,7 +24,7 @@ import (
 	"gorm.io/gorm"
 	"gorm.io/gorm/logger"
 
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/outboxtest"
 )

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/leaktest"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/leaktest"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )

@@ -28,7 +28,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // TestMain is also the system itself: the tests start this binary again as an API process

@@ -15,7 +15,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	"pgregory.net/rapid"
 
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"

@@ -16,11 +16,11 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 	_ "modernc.org/sqlite"
 
-	"github.com/postrider/postrider/internal/leaktest"
 	"github.com/postrider/postrider/internal/mysqlurl"
 	"github.com/postrider/postrider/internal/pgtext"
 	"github.com/postrider/postrider/internal/sqldialect"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/leaktest"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	mystore "github.com/postrider/postrider/store/mysql"

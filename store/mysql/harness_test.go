@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/leaktest"
 	"github.com/postrider/postrider/internal/mysqlurl"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/leaktest"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/storetest"

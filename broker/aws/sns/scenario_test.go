@@ -12,7 +12,7 @@ import (
 	"github.com/postrider/postrider/broker/aws/internal/awstest"
 	"github.com/postrider/postrider/broker/aws/sns"
 	"github.com/postrider/postrider/broker/internal/adaptertest"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )
 

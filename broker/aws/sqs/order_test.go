@@ -8,7 +8,7 @@ import (
 
 	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/aws/internal/awstest"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )
 

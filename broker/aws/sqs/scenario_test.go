@@ -15,7 +15,7 @@ import (
 	"github.com/postrider/postrider/broker/aws/internal/awstest"
 	"github.com/postrider/postrider/broker/aws/sqs"
 	"github.com/postrider/postrider/broker/internal/adaptertest"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )

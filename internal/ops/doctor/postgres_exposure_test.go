@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/ops/doctor"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 func TestPostgres_RolesThatCanUseTheTables(t *testing.T) {

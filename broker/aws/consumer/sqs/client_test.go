@@ -12,7 +12,7 @@ import (
 	broker "github.com/postrider/postrider/broker/aws/sqs"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/consumertest"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )
 

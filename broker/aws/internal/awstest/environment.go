@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/postrider/postrider/internal/leaktest"
+	"github.com/postrider/postrider/internal/test/leaktest"
 )
 
 // Run runs a package's tests and checks them for leaks. Call it in TestMain. The tests get

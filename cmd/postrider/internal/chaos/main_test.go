@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/postrider/postrider/internal/leaktest"
+	"github.com/postrider/postrider/internal/test/leaktest"
 )
 
 // folderVariable tells the tests where this process builds the binary.

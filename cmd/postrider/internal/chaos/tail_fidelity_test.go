@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // samples are geometries, the largest stored out of line, a tombstone and an empty payload,

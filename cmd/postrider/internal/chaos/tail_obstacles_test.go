@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ops/doctor"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // obstacle is something that keeps a relay from tailing.

@@ -10,7 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // TestSQS: a URL and the environment suffice.

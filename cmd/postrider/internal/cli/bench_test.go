@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // leftByBench counts the tables that a bench left in a SQLite file.

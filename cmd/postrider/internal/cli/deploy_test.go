@@ -13,7 +13,7 @@ import (
 	"github.com/knadh/koanf/parsers/yaml"
 
 	"github.com/postrider/postrider/admin"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // repository is the path from this package to the root of the repository.

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/buildid"
-	"github.com/postrider/postrider/internal/leaktest"
+	"github.com/postrider/postrider/internal/test/leaktest"
 )
 
 // TestMain lets the test binary stand in for the program, so that tests of

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 const serializableByDefault = `DO $$ BEGIN

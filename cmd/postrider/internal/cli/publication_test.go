@@ -3,7 +3,7 @@ package cli
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 func TestMigrateTail_MakesMendsAndRemovesThePublication(t *testing.T) {

@@ -3,7 +3,7 @@ package cli
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // A user with a password in a file, and a URL with options: what a relay takes,

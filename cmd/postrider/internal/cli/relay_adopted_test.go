@@ -13,7 +13,7 @@ import (
 
 	"github.com/postrider/postrider/broker/file"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // teamTable is a table of a real system. Its mapping stands in docs/guides/adopting.md, below

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // running is a relay that runs in this process.

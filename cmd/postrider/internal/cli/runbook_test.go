@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // These tests take the steps of the tasks in docs/operations.md.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // A pool's connection stays open and answers no more, during calls that have no deadline.

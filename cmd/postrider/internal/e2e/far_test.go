@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/leaktest"
+	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/relay"
 )
 

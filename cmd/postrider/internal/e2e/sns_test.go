@@ -11,7 +11,7 @@ import (
 
 	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/aws/sns"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // TestSNS reads from a queue that subscribes to the topic.

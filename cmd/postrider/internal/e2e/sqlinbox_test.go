@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/sqlinbox"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/postgres"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/aws/sqs"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // TestSQS breaks all connections in place of a restart: the emulator forgets its

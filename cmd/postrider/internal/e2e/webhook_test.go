@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/broker/webhook"
-	"github.com/postrider/postrider/internal/testenv"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 func TestWebhook(t *testing.T) {

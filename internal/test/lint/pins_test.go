@@ -35,25 +35,25 @@ func newMiniature(t *testing.T) miniature {
 	}
 	m.must("git init -q --initial-branch=topic")
 	for name, text := range map[string]string{
-		"go.work":                   "go 1.26.0\n\nuse (\n\t.\n\t./broker/aws\n\t./broker/pubsub\n\t./cmd/postrider\n\t./outbox\n)\n",
-		"outbox/go.mod":             mod("/outbox"),
-		"outbox/o.go":               "package outbox\nimport \"embed\"\n//go:embed migrations/*/*.sql\nvar Files embed.FS\n",
-		"outbox/migrations/a/1.sql": "first",
-		"go.mod":                    mod("", "/outbox"),
-		"relay/r.go":                "package relay\nimport _ \"" + root + "/outbox\"\n",
-		"admin/a.go":                "package admin\nimport \"embed\"\n//go:embed page\nvar Page embed.FS\n",
-		"admin/page/index.html":     "page",
-		"internal/testenv/t.go":     "package testenv\n",
-		"broker/aws/go.mod":         mod("/broker/aws", ""),
-		"broker/aws/a.go":           "package aws\nimport _ \"" + root + "/relay\"\n",
-		"broker/pubsub/go.mod":      mod("/broker/pubsub", ""),
-		"broker/pubsub/p.go":        "package pubsub\nimport _ \"" + root + "/relay\"\n",
-		"cmd/postrider/go.mod":      mod("/cmd/postrider", "/broker/aws", "/broker/pubsub"),
-		"cmd/postrider/main.go":     "package main\nimport _ \"" + root + "/broker/aws\"\nimport _ \"" + root + "/broker/pubsub\"\nfunc main() {}\n",
-		"go.sum":                    "",
-		"broker/aws/go.sum":         "",
-		"broker/pubsub/go.sum":      "",
-		"cmd/postrider/go.sum":      "",
+		"go.work":                    "go 1.26.0\n\nuse (\n\t.\n\t./broker/aws\n\t./broker/pubsub\n\t./cmd/postrider\n\t./outbox\n)\n",
+		"outbox/go.mod":              mod("/outbox"),
+		"outbox/o.go":                "package outbox\nimport \"embed\"\n//go:embed migrations/*/*.sql\nvar Files embed.FS\n",
+		"outbox/migrations/a/1.sql":  "first",
+		"go.mod":                     mod("", "/outbox"),
+		"relay/r.go":                 "package relay\nimport _ \"" + root + "/outbox\"\n",
+		"admin/a.go":                 "package admin\nimport \"embed\"\n//go:embed page\nvar Page embed.FS\n",
+		"admin/page/index.html":      "page",
+		"internal/test/testenv/t.go": "package testenv\n",
+		"broker/aws/go.mod":          mod("/broker/aws", ""),
+		"broker/aws/a.go":            "package aws\nimport _ \"" + root + "/relay\"\n",
+		"broker/pubsub/go.mod":       mod("/broker/pubsub", ""),
+		"broker/pubsub/p.go":         "package pubsub\nimport _ \"" + root + "/relay\"\n",
+		"cmd/postrider/go.mod":       mod("/cmd/postrider", "/broker/aws", "/broker/pubsub"),
+		"cmd/postrider/main.go":      "package main\nimport _ \"" + root + "/broker/aws\"\nimport _ \"" + root + "/broker/pubsub\"\nfunc main() {}\n",
+		"go.sum":                     "",
+		"broker/aws/go.sum":          "",
+		"broker/pubsub/go.sum":       "",
+		"cmd/postrider/go.sum":       "",
 	} {
 		path := filepath.Join(m.dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
@@ -107,14 +107,14 @@ func TestPins_FollowTheFilesThatGoIntoBuilds(t *testing.T) {
 
 	const commit = "; git add -A; git commit -qm change; "
 	for change, stale := range map[string]string{
-		"touch README.md relay/r_test.go outbox/migrations/notes.md internal/testenv/u.go cmd/postrider/b.go;" +
+		"touch README.md relay/r_test.go outbox/migrations/notes.md internal/test/testenv/u.go cmd/postrider/b.go;" +
 			"mkdir relay/testdata; touch relay/testdata/x.go": "",
-		"echo >>relay/r.go":                                   root,
-		"rm admin/page/index.html":                            root,
-		"mkdir internal/newtest; touch internal/newtest/n.go": root,
-		"touch outbox/migrations/a/2.sql":                     root + "/outbox",
-		"touch broker/aws/b_windows.go":                       root + "/broker/aws",
-		"echo >>broker/pubsub/go.mod":                         root + "/broker/pubsub",
+		"echo >>relay/r.go":                                 root,
+		"rm admin/page/index.html":                          root,
+		"mkdir internal/test/n; touch internal/test/n/n.go": root,
+		"touch outbox/migrations/a/2.sql":                   root + "/outbox",
+		"touch broker/aws/b_windows.go":                     root + "/broker/aws",
+		"echo >>broker/pubsub/go.mod":                       root + "/broker/pubsub",
 	} {
 		out, err := m.run("git reset -q --hard " + pinned + change + commit + "scripts/pin.sh --check")
 		if stale == "" && err != nil {

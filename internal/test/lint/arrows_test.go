@@ -14,7 +14,7 @@ var arrows = []struct {
 	reason string
 }{
 	{"outbox", []string{"relay", "wire", "store", "broker", "consumer", "admin", "internal", "cmd"}, "applications import outbox alone"},
-	{"relay", []string{"store", "broker", "consumer", "admin", "internal/testenv", "cmd"}, "the engine knows stores and brokers by their interfaces"},
+	{"relay", []string{"store", "broker", "consumer", "admin", "internal/test/testenv", "cmd"}, "the engine knows stores and brokers by their interfaces"},
 	{"wire", []string{"store", "broker", "consumer", "admin", "cmd"}, "what is on the wire depends on no broker"},
 	{"store", []string{"broker", "consumer", "admin", "cmd"}, "a store knows no broker"},
 	{"broker", []string{"store", "consumer", "admin", "cmd"}, "a broker knows no store"},
@@ -59,8 +59,8 @@ func TestArrows_TestServersAreForTests(t *testing.T) {
 		if suite(p.path()) || under(p.path(), "internal") {
 			continue
 		}
-		if slices.Contains(ours(p), "internal/testenv") {
-			t.Errorf("%s reaches internal/testenv outside of its tests", p.path())
+		if slices.Contains(ours(p), "internal/test/testenv") {
+			t.Errorf("%s reaches internal/test/testenv outside of its tests", p.path())
 		}
 	}
 }

@@ -27,13 +27,13 @@ func TestCode_NoInitOutsideCmd(t *testing.T) {
 // it a type made for sharing. The exceptions have reasons.
 func TestCode_NoPackageState(t *testing.T) {
 	exceptions := map[string]bool{
-		"cmd/postrider.release":           true, // the linker sets it
-		"outbox.newest":                   true, // ids grow within a process only if all callers share it
-		"internal/testenv.leash":          true, // the watchdog's pipe lives as long as the process
-		"internal/testenv.copied":         true, // servers, and what they run from, are shared by a test binary
-		"internal/testenv.initialized":    true,
-		"internal/testenv.sharedPostgres": true,
-		"internal/testenv.taken":          true, // ports are held as long as the process lives
+		"cmd/postrider.release":                true, // the linker sets it
+		"outbox.newest":                        true, // ids grow within a process only if all callers share it
+		"internal/test/testenv.leash":          true, // the watchdog's pipe lives as long as the process
+		"internal/test/testenv.copied":         true, // servers, and what they run from, are shared by a test binary
+		"internal/test/testenv.initialized":    true,
+		"internal/test/testenv.sharedPostgres": true,
+		"internal/test/testenv.taken":          true, // ports are held as long as the process lives
 	}
 	for _, p := range packages(t) {
 		vars := map[string]bool{}

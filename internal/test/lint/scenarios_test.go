@@ -63,7 +63,7 @@ func TestScenarios_Coverage(t *testing.T) {
 	}
 	for id, files := range tests {
 		if !slices.Contains(ids, id) {
-			t.Errorf("%s uses the id %s: describe it in internal/lint/testdata/scenarios.txt", files[0], id)
+			t.Errorf("%s uses the id %s: describe it in internal/test/lint/testdata/scenarios.txt", files[0], id)
 		}
 	}
 	covered := 0
