@@ -60,7 +60,7 @@ func TestNew(t *testing.T) {
 func TestCredentialsFile(t *testing.T) {
 	t.Setenv("PUBSUB_EMULATOR_HOST", "")
 	file := filepath.Join(t.TempDir(), "key.json")
-	b := adaptertest.Open(t, pubsub.New, pubsub.Config{URL: "pubsub://shop", CredentialsFile: file})
+	b := adaptertest.Open(t, pubsub.New, pubsub.Config{URL: "pubsub://shop", CredentialsFile: file, Endpoint: testenv.UnusedAddr(t)})
 	for _, content := range []string{"", "s3cret", `{"type":"service_account","private_key":"s3cret"}`} {
 		if content != "" {
 			adaptertest.WriteFile(t, file, content)

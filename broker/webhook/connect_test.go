@@ -235,8 +235,9 @@ func TestSecretDir(t *testing.T) {
 	if err := post(t, b, relay.Event{}); err != nil {
 		t.Fatal(err)
 	}
+	_, port, _ := strings.Cut(server.URL(), "127.0.0.1")
 	for _, host := range []string{"localhost", "..", "..%2F", "."} {
-		if err := post(t, b, relay.Event{Destination: "http://" + host + "/x"}); err == nil || strings.Contains(err.Error(), dir) {
+		if err := post(t, b, relay.Event{Destination: "http://" + host + port + "/x"}); err == nil || strings.Contains(err.Error(), dir) {
 			t.Errorf("%s: %v", host, err)
 		}
 	}
