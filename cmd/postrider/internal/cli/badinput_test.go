@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/store/postgres"
 )
 
 // complains runs the program and checks that it ends with one line of error, a
@@ -138,5 +139,12 @@ func TestGrants(t *testing.T) {
 	contains(t, must(t, as(relay), "relay", "--once"), id)
 	if r := program(t, as(relay), "migrate", "down"); r.code != exitFailed {
 		t.Errorf("a relay drops tables:\n%s", r.shown())
+	}
+}
+
+func TestGrants_AnUnknownDialectIsAnError(t *testing.T) {
+	t.Parallel()
+	if statements, err := grantsOf(namedDatabase{}, postgres.Roles{Relay: "relay"}); err == nil {
+		t.Errorf("got %q", statements)
 	}
 }

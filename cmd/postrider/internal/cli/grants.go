@@ -66,8 +66,12 @@ func grantsOf(d namedDatabase, roles postgres.Roles) ([]string, error) {
 	if isHub {
 		return append(statements, postgres.HubGrants(plugins.NamesOf(d.Database), roles)...), nil
 	}
-	if d.dialect == outbox.MySQL {
+	switch d.dialect {
+	case outbox.Postgres:
+	case outbox.MySQL:
 		statements = mysql.Grants(plugins.NamesOf(d.Database), mysql.Roles(roles))
+	default:
+		return nil, wrong("no grants are known for the dialect %v", d.dialect)
 	}
 	if d.Columns == nil || roles.Relay == "" {
 		return statements, nil
