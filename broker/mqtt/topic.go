@@ -14,7 +14,7 @@ import (
 func (b *Broker) EscapeToken(token string) string {
 	fit := carries(token)
 	return percent.Escape(token, func(at int, char string) bool {
-		return strings.Contains("/+#%", char) || at == 0 && char == "$" || !fit && !carries(char)
+		return strings.ContainsAny(char, "/+#%") || at == 0 && char == "$" || !fit && !carries(char)
 	})
 }
 

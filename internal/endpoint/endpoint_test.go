@@ -12,10 +12,10 @@ var form = Form{Ports: map[string]string{"x": "1", "bare": ""}, Path: true}
 func TestParse(t *testing.T) {
 	t.Parallel()
 	for raw, want := range map[string]string{
-		" x://u:p%2F@w@a, b:2,[::1]/v%2f ": "{x u:p%2F%40w [a:1 b:2 [::1]:1] v%2f} true",
-		"bare://token@a,b:2":               "{bare token [a b:2] } true",
+		"x://u:p%2F@w@a, b:2,[::1]/v%2f": "{x u:p%2F%40w [a:1 b:2 [::1]:1] v%2f} true",
+		"bare://token@a,b:2":             "{bare token [a b:2] } true",
 	} {
-		if got := fmt.Sprint(form.Parse(raw)); got != want {
+		if got := fmt.Sprint(form.Parse(" " + raw + " ")); got != want {
 			t.Errorf("%q: %s, want %s", raw, got, want)
 		}
 	}

@@ -21,7 +21,7 @@ func TestWatcher_ReportsRowsThatStayUnchanged(t *testing.T) {
 			t.Errorf("stale too early: %v", stale)
 		}
 		w.Stale(rows[1:2], time.Minute) // a partial list must not forget "idle"
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		rows[1].Beat++
 		rows[2].Epoch++
 		if stale := w.Stale(rows, time.Minute); len(stale) != 1 || stale[0].Instance != "idle" {
