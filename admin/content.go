@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/postrider/postrider/internal/ops/operate"
+	"github.com/postrider/postrider/internal/operate"
 )
 
 // Content is what an event carries, on its way to the page: see [Config].Redact.

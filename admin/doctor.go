@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/postrider/postrider/internal/ops/doctor"
+	"github.com/postrider/postrider/internal/doctor"
 )
 
 // Checkup is what was found out about one database or broker: see [Config].Doctor.

@@ -6,8 +6,8 @@ import (
 	"database/sql"
 	"net/http"
 
-	"github.com/postrider/postrider/internal/ops/inspect"
-	"github.com/postrider/postrider/internal/ops/operate"
+	"github.com/postrider/postrider/internal/inspect"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

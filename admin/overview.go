@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/ops/inspect"
+	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/ops/operate"
+	"github.com/postrider/postrider/internal/operate"
 )
 
 func TestWindow_RatesLatenciesAndTheBacklogOfThePast(t *testing.T) {

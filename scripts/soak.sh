@@ -48,15 +48,15 @@ postgres) # every version but the first, which "make test" runs
 	for p in ${POSTGRES#* } $POSTGRES_SOAK; do
 		version=POSTRIDER_TEST_PG_VERSIONS=${p%%.*}
 		run "$version" -run 'TestSuite($|_Postgres|_Unusual)|Tail' ./store/postgres ./store/adopted
-		run "$version" -run 'TestPostgres|RunsEachVersion' ./internal/ops/doctor ./internal/test/testenv
+		run "$version" -run 'TestPostgres|RunsEachVersion' ./internal/doctor ./internal/test/testenv
 		run "$version" -run '^Test(Migrate|AnEvent|Commands_Unusual|Adopt_)/(postgres|PostgreSQL)' ./cmd/postrider/internal/cli
 	done
 	;;
 mysql)
 	for m in $MYSQL_SOAK; do
 		version=POSTRIDER_TEST_MYSQL_VERSION=$m
-		run "$version" -skip '/(MariaDB|mariadb|postgres|pgx|sqlite)' ./store/mysql ./internal/ops/operate ./internal/test/outboxsql
-		run "$version" -run '^TestMySQL|TestBroker_MySQL|TestCommands_Unusual/MySQL' ./internal/ops/doctor ./broker/sqlinbox ./cmd/postrider/internal/cli
+		run "$version" -skip '/(MariaDB|mariadb|postgres|pgx|sqlite)' ./store/mysql ./internal/operate ./internal/test/outboxsql
+		run "$version" -run '^TestMySQL|TestBroker_MySQL|TestCommands_Unusual/MySQL' ./internal/doctor ./broker/sqlinbox ./cmd/postrider/internal/cli
 		run "$version $long" -run 'TestSuite_MySQL' ./store/adopted
 	done
 	;;

@@ -13,7 +13,7 @@ import (
 
 	"github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/ops/operate"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/ops/doctor"
-	"github.com/postrider/postrider/internal/ops/inspect"
-	"github.com/postrider/postrider/internal/ops/operate"
+	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/inspect"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/schema"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/adopted"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/ops/operate"
+	"github.com/postrider/postrider/internal/operate"
 )
 
 // deleting is a table whose sent rows are deleted, as an operate.Table. Its history and

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/postrider/postrider/internal/ops/operate"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/postrider/postrider/internal/ops/operate"
+	"github.com/postrider/postrider/internal/operate"
 )
 
 // acted is what the commands print with --json.

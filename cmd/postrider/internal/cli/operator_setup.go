@@ -10,12 +10,12 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
-	"github.com/postrider/postrider/internal/ops/operate"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
 )
 
-// What the commands of operators share. The work itself is internal/ops/operate's.
+// What the commands of operators share. The work itself is internal/operate's.
 
 // desk is an open outbox with its configuration.
 type desk struct {

@@ -9,7 +9,7 @@ import (
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
-	"github.com/postrider/postrider/internal/ops/doctor"
+	"github.com/postrider/postrider/internal/doctor"
 )
 
 // pageOutboxes gives the web page a pool for each database: one connection for a search,

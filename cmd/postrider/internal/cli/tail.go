@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/tail"
-	"github.com/postrider/postrider/internal/ops/operate"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/store/adopted"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/input"
-	"github.com/postrider/postrider/internal/ops/inspect"
+	"github.com/postrider/postrider/internal/inspect"
 )
 
 // askRelay asks a running relay what the tables do not say: which destinations

@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"errors"
 
-	"github.com/postrider/postrider/internal/ops/doctor"
+	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

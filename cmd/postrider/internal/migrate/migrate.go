@@ -12,7 +12,7 @@ import (
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/database"
 
-	"github.com/postrider/postrider/internal/ops/doctor"
+	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/schema"
 	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"

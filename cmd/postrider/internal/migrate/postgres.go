@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/ops/doctor"
+	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/schema"
 	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"

@@ -15,7 +15,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/postrider/postrider/internal/ops/operate"
+	"github.com/postrider/postrider/internal/operate"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/postrider/postrider/internal/ops/doctor"
+	"github.com/postrider/postrider/internal/doctor"
 )
 
 func TestSQLite_HealthyThenBroken(t *testing.T) {

@@ -3,7 +3,7 @@ package inspect
 import (
 	"context"
 
-	"github.com/postrider/postrider/internal/ops/operate"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
 
