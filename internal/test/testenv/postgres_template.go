@@ -25,7 +25,7 @@ func (s *templates) get(version int, bin string) (string, error) {
 	s.mu.Lock()
 	create, ok := s.by[version]
 	if !ok {
-		create = sync.OnceValues(func() (string, error) { return initdb(version, bin) })
+		create = sync.OnceValues(func() (string, error) { return initdb(bin) })
 		if s.by == nil {
 			s.by = map[int]func() (string, error){}
 		}
@@ -35,7 +35,7 @@ func (s *templates) get(version int, bin string) (string, error) {
 	return create()
 }
 
-func initdb(version int, bin string) (data string, err error) {
+func initdb(bin string) (data string, err error) {
 	who, err := serverAccount()
 	if err != nil {
 		return "", err
@@ -51,11 +51,6 @@ func initdb(version int, bin string) (data string, err error) {
 	data = filepath.Join(dir, "data")
 	cmd := exec.Command(filepath.Join(bin, "initdb"), "-D", data, "-U", "postgres", "-A", "scram-sha-256",
 		"--pwfile", password, "-E", "UTF8", "--locale", "C", "--no-sync", "--no-instructions")
-	if version >= 16 {
-		// With the default of 4096 iterations, each login costs a client about 17 ms of CPU time
-		// under the race detector. initdb also writes the setting into postgresql.conf.
-		cmd.Args = append(cmd.Args, "--set", "scram_iterations=16")
-	}
 	cmd.Dir = dir
 	cmd.Env = []string{"PATH=/usr/bin:/bin", "LC_ALL=C", "TZ=UTC"}
 	detach(cmd, who)
