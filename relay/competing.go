@@ -73,7 +73,7 @@ func (c *competitor) run(ctx context.Context) (drained bool, err error) {
 		// A claim that the memory bound made smaller than a batch continues with the next one.
 		more := err == nil && (cl.uncovered() || progress && cl.claimed < c.db.Batch)
 		switch {
-		case more:
+		case more, c.loop.once && err == nil && len(cl.dead) > 0: // a Drain must not end with untried rows behind a dead letter
 			wait = 0
 		case c.loop.once && (err != nil || len(cl.delivered) == 0):
 			c.attend(ctx, 0, func() bool { return !c.maintenance.running })

@@ -109,12 +109,7 @@ func TestCompeting_AClaimFitsInMemory(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const budget, size, rows = 1 << 20, 300 << 10, 30
-		w := newWorld(t, memory.ServerConfig{Verdict: func(e relay.Event) error {
-			if e.Key == "" {
-				return relay.Permanent(errRefused)
-			}
-			return nil
-		}})
+		w := newWorld(t, memory.ServerConfig{Verdict: refuseKeyless})
 		w.put("orders", "", strings.Repeat("x", budget)) // a claim of its own, which delivers nothing
 		for range rows {
 			w.put("orders", "k", strings.Repeat("x", size))
@@ -132,4 +127,24 @@ func TestCompeting_AClaimFitsInMemory(t *testing.T) {
 			t.Errorf("the small claims waited for the poll interval: %v", took)
 		}
 	})
+}
+
+func TestCompeting_ADrainContinuesAfterADeadLetter(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{Verdict: refuseKeyless})
+		w.put("orders", "", "refused")
+		w.write("orders", keys(5), 1)
+		report, err := w.relay(competing(onError(relay.OnErrorStop))).Drain(t.Context())
+		if err != nil || report.Dead != 1 || report.Delivered != 5 {
+			t.Errorf("%+v, %v", report, err)
+		}
+	})
+}
+
+func refuseKeyless(e relay.Event) error {
+	if e.Key == "" {
+		return relay.Permanent(errRefused)
+	}
+	return nil
 }
