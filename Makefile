@@ -18,7 +18,10 @@ test: ## test all modules with the race detector, then each alone (installs noth
 
 SOAK_PARTS = soak-stores soak-brokers soak-commands soak-chaos soak-tail soak-adopted soak-postgres soak-mysql
 .PHONY: soak-deps $(SOAK_PARTS)
+# The parts of the soak are independent, so "make -j2 soak" runs two at once.
+ifneq ($(MAKECMDGOALS),soak)
 .NOTPARALLEL:
+endif
 
 soak: $(SOAK_PARTS) cross ## run all the long tests below, then build for every platform
 	@echo "soak: all parts passed"
