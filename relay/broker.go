@@ -46,6 +46,18 @@ type Mixer interface {
 	MixesDestinations() bool
 }
 
+// Queuer is implemented by a broker that sends a limited number of requests at once, and
+// makes the others wait. That wait must not use up a request's timeout.
+//
+// The context of Publish then carries a [RequestTimeout], and ends later than that. The
+// broker starts a request only while a whole request timeout is left, and gives it that much
+// time. It reports [ErrNotSent] for the events that it did not start.
+type Queuer interface {
+	// Concurrency is the most requests that one destination gets at once. 0 means that the
+	// broker is no Queuer after all, for wrappers.
+	Concurrency() int
+}
+
 // Addresser is implemented by a broker whose destination names forbid some
 // characters. The relay passes each token of a destination template that was
 // filled from an event through EscapeToken.

@@ -22,17 +22,17 @@ type Config struct {
 	// none matches is pending and reported as having no route.
 	Routes []Route
 
-	// Lease is how long a relay that has stopped renewing keeps its lanes: the
-	// time after which a killed relay's events move on. At least twice
-	// PublishTimeout. Default 10s.
+	// Lease is how long a relay that has stopped renewing keeps its lanes, unless its
+	// database session shows earlier that it is dead. At least twice PublishTimeout.
+	// Default 10s.
 	Lease time.Duration
-	// PublishTimeout bounds one call of a broker. Default 5s.
+	// PublishTimeout bounds one call of a broker, or one request of a [Queuer]. Default 5s.
 	PublishTimeout time.Duration
 	// DrainTimeout is how long Run waits for calls on their way and their
 	// settling after its context ended. Default 20s.
 	DrainTimeout time.Duration
-	// Memory bounds the payload bytes in memory over all databases.
-	// Default 64 MiB.
+	// Memory bounds the payload bytes in memory. Each database has an equal share, and an
+	// event that is larger than that share is held. Default 64 MiB.
 	Memory int64
 	// Active bounds how many relays of an outbox own lanes; the others stand by.
 	// 1 is a leader with standbys. Default 0: all of them share.
@@ -130,6 +130,12 @@ type Route struct {
 	// MaxAttempts is the number of rejections after which an event has failed
 	// for good. Default 0: never.
 	MaxAttempts int
+	// Retry is the schedule on which rejected events are tried again.
+	Retry Retry
+	// ExpireAfter is the age, counted from when an event became due, from which it is not sent
+	// any more. It becomes a dead letter of the class "expired" when the relay next reads it,
+	// whatever OnFailure says. Default 0: never.
+	ExpireAfter time.Duration
 	// Resolve is a query that makes the payloads of the route's events at the moment
 	// at which they are published: see [Resolver]. Default: the payloads are as they
 	// were written.
@@ -252,6 +258,9 @@ func (c Config) validate() error {
 		}
 		if r.MaxAttempts < 0 {
 			bad(path+".max_attempts", "negative")
+		}
+		if r.Retry.validate(bad, path+".retry"); r.ExpireAfter < 0 {
+			bad(path+".expire_after", "negative")
 		}
 		oneOf(bad, path+".on_failure", r.OnFailure, "", OnFailureBlock, OnFailureDeadLetter)
 		compiled, err := compileRoute(r)

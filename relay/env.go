@@ -10,6 +10,7 @@ import (
 type env struct {
 	cfg     *Config
 	db      Database
+	limits  Limits
 	log     *slog.Logger
 	loop    *loop
 	metrics *metrics
@@ -18,7 +19,7 @@ type env struct {
 
 func newEnv(cfg *Config, db Database, logger *slog.Logger) *env {
 	log, l := logger.With("database", db.Name), &loop{commands: make(chan func())}
-	return &env{cfg: cfg, db: db, log: log, loop: l, metrics: &metrics{}, health: &health{log: log, loop: l}}
+	return &env{cfg: cfg, db: db, limits: limitsFor(cfg, db), log: log, loop: l, metrics: &metrics{}, health: &health{log: log, loop: l}}
 }
 
 // safeKey returns a key as a log may show it. Keys can be personal data, so they are hashed

@@ -10,6 +10,13 @@ import (
 // earlier event of the same key failed in the same call.
 var ErrHeld = errors.New("held: an earlier event of the key failed")
 
+// ErrNotSent is reported by a [Queuer] for an event whose turn did not come in time. That is
+// no failure: the relay offers the event again.
+var ErrNotSent = errors.New("not sent: it waited for its turn")
+
+// postponed reports whether an event was left for a later batch without a try.
+func postponed(err error) bool { return errors.Is(err, errNoRoom) || errors.Is(err, ErrNotSent) }
+
 // ErrLeaseLost is returned by a [Leaser] when the caller's lease row is gone or
 // has another epoch: another relay took it over. The caller owns nothing then.
 var ErrLeaseLost = errors.New("lease lost")
@@ -120,6 +127,7 @@ const (
 	rejected      class = "rejected"
 	permanent     class = "permanent"
 	misconfigured class = "misconfigured"
+	expired       class = "expired"
 )
 
 type marked struct {

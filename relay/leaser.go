@@ -1,12 +1,14 @@
 package relay
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // Leaser is implemented by a [Store] whose outbox several relays may serve.
 //
-// A relay's lease is a row with a counter, its beat. The relay raises it; the
-// others take it as dead when it has not changed for the lease time by their
-// own monotonic clock. Which lanes a relay owns stands in the lane table, and
+// A relay's lease is a row with a number, its beat. The relay raises it; the
+// others take it as dead when it has not changed for the lease time. Which lanes a relay owns stands in the lane table, and
 // each change of it is one transaction that checks the epochs it rests on.
 type Leaser interface {
 	// Join writes the relay's lease row. claim is the claim mode that it was
@@ -38,6 +40,18 @@ type Leaser interface {
 	Leave(ctx context.Context, f Fence) error
 }
 
+// Attender is implemented by a [Leaser] that can tell soon after a crash that a relay is gone.
+//
+// A relay attends by holding something that ends with its process, such as a lock of its
+// database session. From the next renewal on, its lease row says so: Member.Attends.
+type Attender interface {
+	// Attend makes the caller attend, also again after a broken connection. Where that is
+	// impossible, as behind a connection pooler, it only watches. It returns the instances of
+	// those of others that do not attend just now. After [errors.ErrUnsupported] the relay does
+	// not call it again.
+	Attend(ctx context.Context, f Fence, others []Member) (absent []string, err error)
+}
+
 // Fence names a lease: a write that carries it is refused once the lease is
 // another's.
 type Fence struct {
@@ -57,6 +71,10 @@ type Member struct {
 	// time, as it said with its last Renew; a new lease has none. Hashes, since
 	// a name may hold a key.
 	Unreachable []string
+	// Silent is the time since its last renewal by the database's clock, or 0 if that is not known.
+	Silent time.Duration
+	// Attends says that it attended at its last renewal: see [Attender].
+	Attends bool
 	// Read is its [DatabaseStatus].Read. The relay fills it in, not the store.
 	Read string
 }

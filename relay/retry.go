@@ -3,9 +3,7 @@ package relay
 import (
 	"math"
 	"math/rand/v2"
-	"strings"
 	"time"
-	"unicode/utf8"
 )
 
 // backoff doubles from base to cap, with jitter upwards only, so that a wait is
@@ -36,24 +34,60 @@ func jitterUp(d time.Duration) time.Duration {
 	return rand.N(d / 10)
 }
 
+// Retry is the schedule on which a route's rejected events are tried again. The zero value of
+// each field is its default. Each wait varies by up to a tenth.
+type Retry struct {
+	// First is the wait after the first rejection. Default 1s, or Longest if that is shorter.
+	First time.Duration
+	// Factor multiplies the wait after each further rejection. At least 1. Default 2.
+	Factor float64
+	// Longest is the longest wait, at most 7 days. Default 1m, or First if that is longer.
+	Longest time.Duration
+}
+
 const (
-	firstRetry = time.Second
-	// longestRetry is the largest back-off of a key.
+	firstRetry   = time.Second
 	longestRetry = time.Minute
+	// maxRetryWait bounds Retry.Longest.
+	maxRetryWait = 7 * 24 * time.Hour
 )
 
-// LongestWait is more than a relay ever asks an event to wait: the largest
-// back-off, or what a destination may ask for, with jitter. A store takes a
-// retry_at further ahead than that as due: it was written by a clock that has
-// since been set back, and must not hold its key for so long.
+// LongestWait is the default of [Limits].LongestWait: more than the default retry
+// schedule or a destination's Retry-After ever asks an event to wait.
 const LongestWait = max(longestRetry, longestRetryAfter) * 11 / 10
 
-// retryDelay is how long a key waits after its n-th rejection: 1, 2, 4 … s with
-// jitter, and at last between 54 and 60 s.
-func retryDelay(n int) time.Duration {
-	b := backoff{base: firstRetry, cap: longestRetry * 9 / 10, n: max(n-1, 0)}
-	return b.next()
+func (r Retry) withDefaults() Retry {
+	r.Longest = orDefault(r.Longest, max(longestRetry, r.First))
+	r.First = orDefault(r.First, min(firstRetry, r.Longest))
+	r.Factor = orDefault(r.Factor, 2)
+	return r
 }
+
+func (r Retry) validate(bad func(path, format string, args ...any), path string) {
+	switch r = r.withDefaults(); {
+	case r.First < 0 || r.Longest < 0:
+		bad(path, "negative wait")
+	case r.Longest > maxRetryWait:
+		bad(path, "a wait of %v is longer than 7 days", r.Longest)
+	case r.First > r.Longest:
+		bad(path+".first", "%v is longer than retry.longest (%v)", r.First, r.Longest)
+	}
+	if !(r.Factor >= 1) || math.IsInf(r.Factor, 0) {
+		bad(path+".factor", "%v is not a number from 1 up", r.Factor)
+	}
+}
+
+// wait is how long a key waits after its n-th rejection. Jitter makes no wait shorter than
+// First, and none longer than Longest.
+func (r Retry) wait(n int) time.Duration {
+	r = r.withDefaults()
+	grown := float64(r.First) * math.Pow(r.Factor, float64(max(n-1, 0)))
+	d := time.Duration(min(grown, float64(max(r.Longest-r.Longest/10, r.First))))
+	return min(d+jitterUp(d), r.Longest)
+}
+
+// retryDelay is the wait by the default schedule: 1, 2, 4 … s, and at last 54 to 60 s.
+func retryDelay(n int) time.Duration { return Retry{}.wait(n) }
 
 // saturated is the next value of an attempt counter. It stops at the largest
 // the column can hold, because one row's overflow would fail a whole batch.
@@ -62,43 +96,4 @@ func saturated(attempts int) int {
 		return math.MaxInt32
 	}
 	return attempts + 1
-}
-
-// maxErrorBytes bounds last_error and causes.
-const maxErrorBytes = 1000
-
-// safeError makes an error's text fit to be stored and logged.
-func safeError(err error) string {
-	if err == nil {
-		return ""
-	}
-	return CleanText(err.Error(), maxErrorBytes)
-}
-
-// CleanText makes a text fit for a log line and for a text column of any database:
-// valid UTF-8 without control characters, at most limit bytes, cut between
-// characters. Stores pass what they write through it, so that no text can make a
-// settle fail.
-func CleanText(s string, limit int) string {
-	if len(s) > 4*limit {
-		s = s[:4*limit]
-	}
-	s = strings.ToValidUTF8(s, "\uFFFD")
-	s = strings.Map(func(r rune) rune {
-		if r == '\n' || r == '\t' {
-			return ' '
-		}
-		if r < 0x20 || r == 0x7F {
-			return -1
-		}
-		return r
-	}, s)
-	if len(s) <= limit {
-		return s
-	}
-	cut := limit - len("…")
-	for cut > 0 && !utf8.RuneStart(s[cut]) {
-		cut--
-	}
-	return s[:cut] + "…"
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"strings"
+	"time"
 
 	"github.com/postrider/postrider/wire"
 )
@@ -71,7 +72,7 @@ func (r *route) source(database string, t *topic, row *Row) wire.Event {
 		Identity: row.identity(), Database: database,
 		Topic: t.written, Key: row.Key.Key, Type: row.Type,
 		ContentType: row.ContentType, SchemaVersion: row.SchemaVersion, SubjectVersion: row.SubjectVersion, Generation: row.Generation,
-		Payload: row.Payload, Headers: row.Headers, Created: row.Created,
+		Payload: row.Payload, Headers: row.Headers, Created: writable(row.Created),
 	}
 	if len(r.Headers) > 0 {
 		e.Headers = maps.Clone(r.Headers)
@@ -98,7 +99,15 @@ func (r *route) event(database string, t *topic, row *Row) (Event, error) {
 		Identity: src.Identity, DedupID: row.dedupID(src.Identity), Database: database,
 		Topic: t.written, Key: row.Key.Key, Type: row.Type, Destination: destination,
 		ContentType: m.ContentType, Generation: row.Generation,
-		Payload: m.Payload, Headers: m.Headers, Created: row.Created, Due: row.Queued,
+		Payload: m.Payload, Headers: m.Headers, Created: src.Created, Due: writable(row.Queued),
 	}
 	return e, nil
+}
+
+// writable returns the zero time, which messages leave out, for a time that RFC 3339 cannot express.
+func writable(t time.Time) time.Time {
+	if year := t.UTC().Year(); year < 1 || year > 9999 {
+		return time.Time{}
+	}
+	return t
 }

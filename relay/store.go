@@ -123,6 +123,12 @@ type Row struct {
 	Available      time.Time // zero unless scheduled
 	Attempts       int
 	LastError      string
+	// Unloaded is the size of the row's largest part if that exceeds [Limits].RowBytes, and
+	// otherwise 0. Such a row is incomplete, and the relay holds it.
+	Unloaded int64
+	// Flaw says why the store could not read the row completely, such as headers that are
+	// nested too deeply. It quotes nothing of the row. The relay blocks such a row.
+	Flaw string
 }
 
 // Held is the state of a held row. The zero value is not held.
@@ -161,7 +167,7 @@ type FetchQuery struct {
 	// Without are topics to leave out.
 	Without []string
 	// Rows and Bytes bound the result together; at least one row is returned
-	// if there is one, however large.
+	// if there is one. [Limits] bound each row.
 	Rows  int
 	Bytes int64
 	// Floors are those that Floorer.Floors returned, with its upTo as High: no
@@ -196,7 +202,7 @@ type Fetched struct {
 	// Scheduled says that scheduled rows fell due: call Promote.
 	Scheduled bool
 	// Next is how long until the next retry or scheduled row falls due; 0 means
-	// that nothing is waiting.
+	// that nothing is waiting. A store may shorten a wait of more than a day.
 	Next time.Duration
 	// Paused are the topics and destinations that operators paused.
 	Paused []Control
