@@ -31,6 +31,11 @@ func (b *balancer) plan(members []Member, releasing int, now time.Time) (claim L
 	}
 	sharing, probing := b.candidates(members)
 	owned, share := members[0].Lanes.Len(), b.share(members, sharing, probing)
+	// After an eviction this relay takes all free lanes, so that none waits for a peer's next
+	// renewal, or for a peer that has died too. It gives up the excess afterwards.
+	if b.detector.takeInheritance() && free != (Lanes{}) && indexOf(sharing, members[0]) >= 0 {
+		return free, 0
+	}
 	excess := b.pace(max(owned-releasing-share, 0), members, sharing, now)
 	switch {
 	case b.db.Claim == ClaimCompeting: // the lanes only choose the relay that does maintenance
@@ -49,10 +54,10 @@ func (b *balancer) plan(members []Member, releasing int, now time.Time) (claim L
 	return Lanes{}, excess
 }
 
-// candidates returns the relays that get a share, and those that get one lane for a recovery probe.
+// candidates returns the live relays that get a share, and those that get one lane for a recovery probe.
 func (b *balancer) candidates(members []Member) (sharing, probing []Member) {
 	live := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return !b.detector.looksAlive(&m) })
-	for _, m := range members {
+	for _, m := range live {
 		switch {
 		case m.handsOff(live):
 		case m.probes():
@@ -67,7 +72,7 @@ func (b *balancer) candidates(members []Member) (sharing, probing []Member) {
 	case len(probing) > 0:
 		return probing, nil
 	}
-	return members, nil
+	return live, nil
 }
 
 // share is the number of lanes that this relay should own.

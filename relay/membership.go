@@ -22,7 +22,8 @@ import (
 // The process decides whether another relay is dead (detector.go).
 //
 //	failure                     what happens
-//	relay killed                a peer evicts it within a lease, claims its lanes and starts slowly
+//	relay killed                a peer evicts it when its session is gone or its lease is over,
+//	                            claims its lanes and starts slowly
 //	relay paused (SIGSTOP)      the same; when it resumes, its lease has expired by its own
 //	                            clock, so it sends nothing, and its next renewal fails
 //	database unavailable        each relay stops sending when less than a publish timeout of
@@ -35,6 +36,7 @@ type membership struct {
 	events     laneEvents
 	connection *connection
 	detector   *detector
+	attendance *attendance
 	balancer   *balancer
 	leaser     Leaser // nil if the store has no leases
 
@@ -75,8 +77,14 @@ func (m *membership) serves() bool {
 }
 
 // mayPublish reports whether a batch that is sent now returns before the lease expires.
-func (m *membership) mayPublish(now time.Time) bool {
-	return m.leaser == nil || !now.Add(m.cfg.PublishTimeout).After(m.goodUntil)
+func (m *membership) mayPublish(now time.Time) bool { return m.slack(now) >= 0 }
+
+// slack is how much longer than the publish timeout a batch that is sent now may take.
+func (m *membership) slack(now time.Time) time.Duration {
+	if m.leaser == nil {
+		return m.cfg.PublishTimeout
+	}
+	return m.goodUntil.Sub(now.Add(m.cfg.PublishTimeout))
 }
 
 // lanesToFetch returns nil for all lanes.
@@ -118,12 +126,33 @@ func (m *membership) step(now time.Time) {
 	switch {
 	case m.leaser == nil || m.busy || m.connection.reopening:
 	case !m.loop.reached(m.nextRenew, now):
-		m.releaseIdle(now)
+		if m.attendance.due(m.members, now) {
+			m.watch(now)
+		} else {
+			m.releaseIdle(now)
+		}
 	case m.joined:
 		m.renew(now)
 	case !m.loop.stopping:
 		m.join(now)
 	}
+}
+
+// watch attends between two renewals. Its errors are left to the next renewal to report.
+func (m *membership) watch(now time.Time) {
+	m.busy = true
+	attend, fence, term := m.attendance.prepare(m.members, now), m.fence, m.term
+	m.loop.statement(m.tick(), func(ctx context.Context) func() {
+		result := attend(ctx, fence)
+		return func() {
+			if m.term != term {
+				return
+			}
+			if m.busy = false; result() {
+				m.renewSoon()
+			}
+		}
+	})
 }
 
 // write runs a statement about the lease. It calls then unless the lease has ended meanwhile.
@@ -176,11 +205,15 @@ func (m *membership) renew(now time.Time) {
 		return
 	}
 	var members []Member
+	var attended func() bool
+	attend := m.attendance.prepare(m.members, now)
 	m.write(func(ctx context.Context, fence Fence) (err error) {
+		attended = attend(ctx, fence)
 		members, err = m.leaser.Renew(ctx, fence, lines)
 		return err
 	}, func(err error) {
-		if err != nil {
+		if attended(); err != nil {
+			m.detector.blinded(now)
 			m.nextRenew = now.Add(m.tick() / 4)
 			return
 		}
@@ -298,6 +331,9 @@ func (m *membership) lose() {
 	}
 	m.log.Warn("lease lost", "instance", m.fence.Instance)
 	m.metrics.leaseLosses.Add(1)
+	if now := time.Now(); len(m.members) > 0 && m.members[0].Attends && now.Before(m.goodUntil) {
+		m.attendance.evictedEarly(now)
+	}
 	m.endTerm()
 	m.health.forget()
 	m.renewSoon()

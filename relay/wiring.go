@@ -14,9 +14,10 @@ func (p *pump) wire() {
 
 	p.connection = &connection{env: e}
 	detector := &detector{lease: e.cfg.Lease, seen: map[string]*heartbeat{}}
+	attendance := newAttendance(e, detector)
 	p.membership = &membership{
 		env: e, events: p, connection: p.connection, leaser: leaser,
-		detector: detector, balancer: &balancer{env: e, connection: p.connection, detector: detector},
+		detector: detector, attendance: attendance, balancer: &balancer{env: e, connection: p.connection, detector: detector},
 	}
 
 	p.poller, p.floors, p.pauses, p.slowStart = newPoller(e), &floors{}, &pauses{env: e}, &slowStart{}

@@ -232,3 +232,11 @@ func (s *leasingStore) Leave(ctx context.Context, f relay.Fence) error {
 	_, err := do(ctx, s.in, "Leave", 0, func(ctx context.Context) (none, error) { return none{}, s.leaser.Leave(ctx, f) })
 	return err
 }
+
+func (s *leasingStore) Attend(ctx context.Context, f relay.Fence, others []relay.Member) ([]string, error) {
+	a, ok := s.leaser.(relay.Attender)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	return do(ctx, s.in, "Attend", 0, func(ctx context.Context) ([]string, error) { return a.Attend(ctx, f, others) })
+}

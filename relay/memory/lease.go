@@ -3,6 +3,7 @@ package memory
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -13,7 +14,8 @@ import (
 // member is a lease row. The lanes stand in the lane table.
 type member struct {
 	relay.Member
-	beatAt time.Time // for housekeeping only
+	beatAt  time.Time
+	session *Store // with which it attends, if it does
 }
 
 // lane is a row of the lane table. Its epoch grows with each change of owner.
@@ -60,7 +62,7 @@ func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 		t.end(m.Instance)
 		t.epochs++
 		m.Epoch, m.Beat, m.Lanes, m.Unreachable = t.epochs, 0, relay.Lanes{}, nil
-		t.members[m.Instance] = &member{m, time.Now()}
+		t.members[m.Instance] = &member{Member: m, beatAt: time.Now()}
 		return m.Fence, nil
 	})
 }
@@ -72,10 +74,28 @@ func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) 
 		if err := t.check(f); err != nil {
 			return nil, err
 		}
-		t.members[f.Instance].Beat++
-		t.members[f.Instance].Unreachable = slices.Clone(unreachable)
-		t.members[f.Instance].beatAt = time.Now()
+		m := t.members[f.Instance]
+		m.Beat++
+		m.Unreachable, m.Attends, m.beatAt = slices.Clone(unreachable), m.session != nil, time.Now()
 		return t.list(f.Instance), nil
+	})
+}
+
+// Attend implements [relay.Attender], if Config.Sessions is set.
+func (s *Store) Attend(ctx context.Context, f relay.Fence, others []relay.Member) ([]string, error) {
+	if !s.cfg.Sessions {
+		return nil, errors.ErrUnsupported
+	}
+	return call(ctx, s, "Attend", func() (absent []string, _ error) {
+		if s.tables.live(f) {
+			s.tables.members[f.Instance].session = s
+		}
+		for _, other := range others {
+			if m := s.tables.members[other.Instance]; m == nil || m.session == nil || m.session.isClosed() {
+				absent = append(absent, other.Instance)
+			}
+		}
+		return absent, nil
 	})
 }
 
@@ -85,6 +105,7 @@ func (t *tables) list(first string) []relay.Member {
 	var out []relay.Member
 	for _, m := range t.members {
 		row := m.Member
+		row.Silent = time.Since(m.beatAt)
 		for i := range t.lanes {
 			if t.lanes[i].owner == m.Instance {
 				row.Lanes.Add(uint8(i))

@@ -21,6 +21,8 @@ type Config struct {
 	// Resolve answers the query of a route for the pending rows of the asked ids: it
 	// calls answer for each row of the result. Default: each row's own payload.
 	Resolve func(ctx context.Context, query string, rows []relay.Row, answer func(relay.RowID, []byte) error) error
+	// Sessions lets relays attend (relay.Attender). A relay's session ends when its Store is closed.
+	Sessions bool
 	// Hook, if set, is called in each method of a Store, once before its effect
 	// and once between the effect and the reply, without a lock held. An error
 	// is returned to the caller in place of the reply, so one from the first
@@ -54,6 +56,7 @@ type Store struct {
 var (
 	_ relay.Store    = (*Store)(nil)
 	_ relay.Leaser   = (*Store)(nil)
+	_ relay.Attender = (*Store)(nil)
 	_ relay.Waker    = (*Store)(nil)
 	_ relay.Tailer   = (*Store)(nil)
 	_ relay.Claimer  = (*Store)(nil)
@@ -84,14 +87,17 @@ func (d *Database) MutateServer(identity string) {
 
 var errClosed = errors.New("memory store is closed")
 
+func (s *Store) isClosed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.closed
+}
+
 // call runs the effect of one method under the database's lock, between the
 // two calls of the hook.
 func call[T any](ctx context.Context, s *Store, method string, effect func() (T, error)) (T, error) {
 	var zero T
-	s.mu.Lock()
-	closed := s.closed
-	s.mu.Unlock()
-	if closed {
+	if s.isClosed() {
 		return zero, errClosed
 	}
 	if err := s.hook(ctx, method, false); err != nil {

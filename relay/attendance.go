@@ -1,0 +1,90 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+)
+
+// attendance owns the calls of an [Attender]: before each renewal, and often in between while
+// the outbox has other relays. Each call restores this relay's own attendance and checks theirs.
+//
+// Some set-ups hide a live relay's attendance from its peers, such as a cluster whose nodes each
+// have their own locks. The peers would evict that relay again and again. So a relay that is
+// evicted before its lease has expired stops attending for a while, twice as long each time.
+//
+// With competing claims no relay attends, because row locks end with their session anyway.
+type attendance struct {
+	*env
+	attender Attender // nil if the store is none
+	detector *detector
+
+	next     time.Time
+	failing  bool
+	restEnds time.Time
+	rests    backoff
+}
+
+const watchEvery = 250 * time.Millisecond
+
+func newAttendance(e *env, d *detector) *attendance {
+	attender, _ := e.db.Store.(Attender)
+	if e.db.Claim == ClaimCompeting {
+		attender = nil
+	}
+	return &attendance{env: e, attender: attender, detector: d, rests: backoff{base: 6 * e.cfg.Lease, cap: 24 * time.Hour}}
+}
+
+func (a *attendance) enabled(now time.Time) bool { return a.attender != nil && !now.Before(a.restEnds) }
+
+// due reports whether a call is due between two renewals. The first member is this relay.
+func (a *attendance) due(members []Member, now time.Time) bool {
+	return a.enabled(now) && len(members) > 1 && slices.ContainsFunc(members, attends) && a.loop.reached(a.next, now)
+}
+
+func attends(m Member) bool { return m.Attends }
+
+// prepare returns one call, which may run outside the loop. The loop must run the call's
+// result, which reports whether the detector wants to look at the lease rows.
+func (a *attendance) prepare(members []Member, now time.Time) func(context.Context, Fence) (result func() (news bool)) {
+	if !a.enabled(now) {
+		return func(context.Context, Fence) func() bool { return func() bool { return false } }
+	}
+	var watched []Member
+	for _, m := range members[min(1, len(members)):] {
+		if m.Attends {
+			watched = append(watched, m)
+		}
+	}
+	if len(members) > 0 { // otherwise the others are not known yet, and are watched as soon as they are
+		a.next = now.Add(watchEvery)
+	}
+	attender := a.attender
+	return func(ctx context.Context, fence Fence) func() bool {
+		absent, err := attender.Attend(ctx, fence, watched)
+		return func() bool { return a.returned(watched, absent, err, now) }
+	}
+}
+
+func (a *attendance) returned(watched []Member, absent []string, err error, sent time.Time) (news bool) {
+	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+		a.attender = nil
+	case err != nil:
+		if a.detector.blinded(sent); !a.failing {
+			a.next = sent // a new connection is needed before the peers give up
+		}
+	default:
+		news = a.detector.watched(watched, absent, sent)
+	}
+	a.failing = err != nil
+	return news
+}
+
+// evictedEarly is told that peers have evicted this relay while it attended and its lease was good.
+func (a *attendance) evictedEarly(now time.Time) {
+	rest := a.rests.next()
+	a.restEnds = now.Add(rest)
+	a.log.Warn("another relay missed this relay's database session: takeovers wait for the lease", "for", rest.Round(time.Second))
+}
