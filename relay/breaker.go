@@ -95,6 +95,10 @@ const (
 	// longestRetryAfter caps the pause that a destination may ask for.
 	longestRetryAfter = time.Hour
 	maxSuspects       = 64
+	// From manyOpen open circuits on, pauses end at multiples of probeGrid, so that one fetch
+	// brings the probes of many destinations.
+	manyOpen  = 8
+	probeGrid = time.Second
 	// drainProbes is how often a Drain tries a destination that fails.
 	drainProbes = 3
 )
@@ -151,7 +155,7 @@ func (b *breaker) failed(d *destination, k suspectKey, err error) (times int) {
 	if d.isHalfOpen() {
 		d.probes--
 		d.cause = err
-		if d.probes > 0 && len(d.ready) > 0 {
+		if d.probes > 0 && d.readyKeys() > 0 {
 			return 0 // the next probe decides
 		}
 	}
@@ -206,7 +210,11 @@ func (b *breaker) trip(d *destination, err error) {
 	if d.cause == nil {
 		d.since = now
 	}
-	d.state, d.cause, d.until = circuitOpen, err, latest(d.until, now.Add(wait))
+	until := now.Add(wait)
+	if len(b.open) >= manyOpen && wait > probeGrid {
+		until = until.Add(until.Truncate(probeGrid).Add(probeGrid).Sub(until))
+	}
+	d.state, d.cause, d.until = circuitOpen, err, latest(d.until, until)
 	b.open[d] = struct{}{}
 	b.events.circuitOpened(d)
 }

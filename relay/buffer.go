@@ -18,6 +18,7 @@ type buffer struct {
 	router   *router
 	rotation *rotation
 	changes  *changes
+	screen   *screen
 	// releasedHeld is called when a row of a held key leaves the buffer.
 	releasedHeld func(*item)
 
@@ -25,6 +26,7 @@ type buffer struct {
 	queues   map[Key]*queue
 	queued   int      // items that wait in a queue
 	overflow []*queue // those that have grown beyond a batch
+	stopped  []*queue // those whose first row the screen stops
 
 	budget, bytes int64
 	resolveRoom   int64 // set aside for each batch that resolves its payloads (resolve.go)
@@ -38,7 +40,6 @@ type item struct {
 	dest  *destination
 	bytes int64
 	held  *heldKey // the held key among whose rows it counts, if any
-	alone bool     // it was sent alone after a crash, with a crash marker in its row
 }
 
 // queue holds the waiting rows of one key, in order. A key is in at most one batch at a
@@ -50,20 +51,31 @@ type queue struct {
 	dest    *destination // of its first row
 	waiting []*item
 	sending int
-	ready   bool // it is in dest.ready
+	ready   bool // it is in dest.ready or dest.retries
 	held    bool // its rows are already held in the store
 }
 
 // backlog is the buffer's part of a destination.
 type backlog struct {
-	ready  []*queue // the keys that may be sent, oldest first
-	queued int      // the rows that wait for the destination
+	ready   []*queue // the keys that may be sent, oldest first
+	retries []*queue // the same, for keys whose first event the broker has rejected before
+	queued  int      // the rows that wait for the destination
 }
+
+// line returns the retries or the other ready keys.
+func (l *backlog) line(retries bool) []*queue {
+	if retries {
+		return l.retries
+	}
+	return l.ready
+}
+
+func (l *backlog) readyKeys() int { return len(l.ready) + len(l.retries) }
 
 // memoryBudget divides a database's share of Config.Memory. If a route resolves payloads,
 // room for one such batch is always kept free.
 func memoryBudget(e *env, routes []*route) (budget, resolveRoom int64) {
-	budget = max(1<<20, e.cfg.Memory/int64(len(e.cfg.Databases)))
+	budget = e.limits.RowBytes
 	if slices.ContainsFunc(routes, func(r *route) bool { return r.Resolve != "" && (r.Database == "" || r.Database == e.db.Name) }) {
 		resolveRoom = budget / resolveShare
 	}
@@ -72,9 +84,9 @@ func memoryBudget(e *env, routes []*route) (budget, resolveRoom int64) {
 
 func (b *buffer) reset() {
 	b.items, b.queues = map[RowID]*item{}, map[Key]*queue{}
-	b.bytes, b.queued, b.overflow = 0, 0, nil
+	b.bytes, b.queued, b.overflow, b.stopped = 0, 0, nil, nil
 	for _, d := range b.router.destinations {
-		d.ready, d.queued = nil, 0
+		d.ready, d.retries, d.queued = nil, nil, 0
 	}
 }
 
@@ -82,7 +94,7 @@ func (b *buffer) reset() {
 const rowOverhead = 512
 
 func rowBytes(r *Row) int64 {
-	n := rowOverhead + len(r.Payload) + len(r.Key.Key) + len(r.Topic)
+	n := rowOverhead + len(r.Payload) + len(r.Key.Key) + len(r.Topic) + len(r.Type)
 	for k, v := range r.Headers {
 		n += len(k) + len(v) + 64
 	}
@@ -171,38 +183,54 @@ func (b *buffer) makeReady(q *queue) {
 		b.drop(q, nil)
 		return
 	}
+	if b.screen.stops(q.waiting[0]) {
+		b.stopped = append(b.stopped, q)
+		return
+	}
 	if d := q.waiting[0].dest; d != q.dest {
 		q.dest.queued -= len(q.waiting)
 		d.queued += len(q.waiting)
 		q.dest = d
 	}
-	q.ready = true
-	q.dest.ready = append(q.dest.ready, q)
+	if q.ready = true; q.waiting[0].row.Attempts > 0 {
+		q.dest.retries = append(q.dest.retries, q)
+	} else {
+		q.dest.ready = append(q.dest.ready, q)
+	}
 	b.rotation.add(q.dest)
 }
 
-// take removes up to n rows from a ready queue of a destination, for a batch. It stops at a
-// row for another destination, because the events of one key may go to several in turn.
-func (b *buffer) take(d *destination, at, n int) []*item {
-	q := d.ready[at]
-	switch {
-	case len(d.ready) == 1 && cap(d.ready) > 64:
-		d.ready = nil // slicing forward would keep the old array alive
-	case at == 0:
-		d.ready = d.ready[1:]
-	default:
-		d.ready = slices.Delete(d.ready, at, at+1)
+// take removes up to n rows from a ready queue of a destination, for a batch. It stops at a row
+// for another destination, because the events of one key may go to several in turn. It also
+// stops at a row that the screen stops, so it may return none.
+func (b *buffer) take(d *destination, retries bool, at, n int) []*item {
+	q := d.line(retries)[at]
+	if retries {
+		d.retries = withoutQueue(d.retries, at)
+	} else {
+		d.ready = withoutQueue(d.ready, at)
 	}
 	taken := q.waiting[:min(n, len(q.waiting))]
-	if d.dynamic {
-		if other := slices.IndexFunc(taken, func(it *item) bool { return it.dest != d }); other >= 0 {
-			taken = taken[:other]
-		}
+	if end := slices.IndexFunc(taken, func(it *item) bool { return it.dest != d || b.screen.stops(it) }); end >= 0 {
+		taken = taken[:end]
 	}
 	q.ready, q.waiting = false, q.waiting[len(taken):]
 	q.sending += len(taken)
 	b.countQueued(q, -len(taken))
+	if len(taken) == 0 {
+		b.makeReady(q)
+	}
 	return taken
+}
+
+func withoutQueue(line []*queue, at int) []*queue {
+	switch {
+	case len(line) == 1 && cap(line) > 64:
+		return nil // slicing forward would keep the old array alive
+	case at == 0:
+		return line[1:]
+	}
+	return slices.Delete(line, at, at+1)
 }
 
 // returned records that n rows of a queue are no longer in a batch.
@@ -239,6 +267,14 @@ func (b *buffer) takeOverflow() []*queue {
 	return queues
 }
 
+// takeStopped returns the queues whose first row the screen has stopped since the last call.
+// A queue may be listed twice, or have changed since.
+func (b *buffer) takeStopped() []*queue {
+	queues := b.stopped
+	b.stopped = nil
+	return queues
+}
+
 // release removes rows that are settled or dropped.
 func (b *buffer) release(items []*item) {
 	for _, it := range items {
@@ -262,14 +298,15 @@ func (b *buffer) drop(q *queue, unsent []*item) {
 
 // unready withdraws those ready queues of a destination that match, and passes each to then.
 func (b *buffer) unready(d *destination, match func(*queue) bool, then func(*queue)) {
-	d.ready = slices.DeleteFunc(d.ready, func(q *queue) bool {
+	withdraw := func(q *queue) bool {
 		if !match(q) {
 			return false
 		}
 		q.ready = false
 		then(q)
 		return true
-	})
+	}
+	d.ready, d.retries = slices.DeleteFunc(d.ready, withdraw), slices.DeleteFunc(d.retries, withdraw)
 }
 
 func everyQueue(*queue) bool { return true }

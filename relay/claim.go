@@ -19,17 +19,23 @@ import (
 //     which then claims the rows behind them.
 //   - A claim cannot exclude a paused destination that shares its topic with others. Its rows are
 //     deferred claim after claim, without a wait. The longer that has taken, the longer they are
-//     deferred, or the first would be due again before the last was passed.
+//     deferred, so that fewer of them are due again before the last was passed.
 type claim struct {
 	c *competitor
 	outcomes
-	excluded int // the number of topics that it left out
+	// sparing says that it leaves out retries, slow destinations and those that are to be probed.
+	sparing  bool
+	excluded int // the number of topics that were excluded before it, sparing apart
 	claimed  int
 	bytes    int64 // of the claimed payloads
 	full     bool  // the limit on rows or on bytes was reached
-	refused  int   // rows that were rejected, for now or for good
+	decided  int   // rows that were rejected for the first time, or that the screen stopped
 	deferred bool  // rows of a paused destination were deferred without a try
+	troubled bool  // a retry or a destination failed, a call was slow, or rows were deferred
+	late     bool  // rows were left for lack of time
+	ended    bool  // rows were left behind a failure
 	timedOut bool
+	slow     []string // the topics whose only destination was slow to answer first attempts
 }
 
 // Rows are deferred for deferFactor times as long as passing over them has taken.
@@ -40,7 +46,9 @@ func (cl *claim) run(ctx context.Context) (err error) {
 	c, excluded := cl.c, cl.c.router.excluded()
 	began := time.Now()
 	var locked, published time.Time
-	cl.excluded = len(excluded)
+	if cl.excluded = len(excluded); cl.sparing {
+		ctx, excluded = WithoutRetries(ctx), slices.Concat(excluded, c.router.probing(), c.pace.slow)
+	}
 	// Config.validate has checked that the store is a Claimer.
 	cl.claimed, err = c.db.Store.(Claimer).Compete(WithClaimBytes(ctx, c.budget), c.rows, excluded, func(ctx context.Context, rows []Row) Settlement {
 		locked = time.Now()
@@ -62,26 +70,33 @@ func (cl *claim) uncovered() bool {
 
 func (cl *claim) publish(ctx context.Context, rows []Row) {
 	c := cl.c
-	// The end of Run must not cut a claim in two: what is claimed is sent.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.cfg.PublishTimeout)
-	defer cancel()
 	var items []*item
+	expired := 0
 	for i := range rows {
 		cl.bytes += int64(len(rows[i].Payload))
-		if t := c.router.route(&rows[i]); t != nil { // other rows stay as they are
-			d := c.router.destination(t, &rows[i])
-			items = append(items, &item{row: rows[i], dest: d, queue: &queue{key: rows[i].Key, topic: t, dest: d}})
+		t := c.router.route(&rows[i])
+		if t == nil { // it stays as it is
+			continue
 		}
+		d := c.router.destination(t, &rows[i])
+		it := &item{row: rows[i], dest: d, queue: &queue{key: rows[i].Key, topic: t, dest: d}}
+		if !c.judge.screen.stops(it) {
+			items = append(items, it)
+			continue
+		}
+		cl.add(c.judge.screen.verdict(it))
+		cl.decided++
+		expired = len(cl.dead)
 	}
+	c.judge.screen.logExpired(expired)
 	cl.full = len(rows) == c.rows || cl.bytes >= c.budget
 	probesFirst(items)
 	batches := cl.divide(items)
 	c.publisher.prepare(batches...)
-	for _, b := range batches {
-		if !cl.send(ctx, b) && c.db.OnError == OnErrorStop {
-			break
-		}
-	}
+	// The end of Run must not cut a claim in two: what is claimed is sent.
+	calls := &claimCalls{env: c.env, publisher: c.publisher, claim: cl}
+	late, ended := calls.run(context.WithoutCancel(ctx), slices.Clone(batches))
+	cl.late, cl.ended = cl.late || late, ended
 	for _, b := range batches {
 		if b.resolution != nil {
 			c.connection.adopt(b.resolution.server) // no fetch tells of a failover here
@@ -126,39 +141,49 @@ func (cl *claim) divide(items []*item) []*batch {
 	return done
 }
 
-// send publishes a batch and records its outcomes. It reports false if an event failed.
-func (cl *claim) send(ctx context.Context, b *batch) bool {
-	c := cl.c
+// sift removes the events of destinations that must not be sent to. It reports whether some are left.
+func (cl *claim) sift(b *batch) bool {
 	b.items = slices.DeleteFunc(b.items, func(it *item) bool {
-		blocked := c.pauses.blocks(it.dest) // by an earlier batch, or by an operator
-		if blocked {
-			cl.deferred = cl.deferRow(it) || cl.deferred
+		blocked := cl.c.pauses.blocks(it.dest) || cl.sparing && it.dest.isHalfOpen()
+		if blocked && cl.deferRow(it) {
+			cl.deferred, cl.troubled = true, true
 		}
 		return blocked
 	})
-	if len(b.items) == 0 {
-		return true // the later events may be for another destination
-	}
-	if ctx.Err() != nil { // the earlier batches used up the time
-		return false
-	}
-	began := time.Now()
-	b.failSeq = c.breaker.failSeq
-	c.throttle.book(len(b.items), began)
-	errs := c.publisher.publish(ctx, b)
-	accepted := c.judge.accept(b, errs, time.Since(began), cl.deliver)
-	for i, err := range errs {
+	return len(b.items) > 0
+}
+
+// begin is told that a batch is sent now, and returns that time.
+func (cl *claim) begin(b *batch) time.Time {
+	now := time.Now()
+	b.failSeq = cl.c.breaker.failSeq
+	cl.c.throttle.book(len(b.items), now)
+	return now
+}
+
+// record takes the results of a batch. It reports false if an event failed.
+func (cl *claim) record(r callResult) bool {
+	c, b := cl.c, r.batch
+	accepted := c.judge.accept(b, r.errs, r.took, cl.deliver)
+	for i, err := range r.errs {
 		it := b.items[i]
+		if t := it.queue.topic; r.took >= stuckAfter && it.row.Attempts == 0 && t.dest != nil && !slices.Contains(cl.slow, t.name) {
+			cl.slow, cl.troubled = append(cl.slow, t.name), true
+		}
 		switch {
-		case err == nil, errors.Is(err, ErrHeld), errors.Is(err, errNoRoom): // claimed again, in order
+		case err == nil, errors.Is(err, ErrHeld), postponed(err): // claimed again, in order
+			cl.late = cl.late || errors.Is(err, ErrNotSent)
 			continue
+		case refused(err) && it.row.Attempts == 0:
+			cl.decided++
 		case refused(err):
-			cl.refused++
+			cl.troubled = true
 		case errors.Is(err, errLeftOut) && c.db.OnError == OnErrorStop:
 			c.breaker.blame(it.dest, it.suspectRow()) // it is the oldest, so it would end every claim
 			fallthrough
 		default:
-			cl.timedOut = cl.timedOut || ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded)
+			cl.troubled = true
+			cl.timedOut = cl.timedOut || r.cut || errors.Is(err, context.DeadlineExceeded)
 		}
 		if v, atFault := c.judge.fail(b, it, err); atFault {
 			cl.add(v)
@@ -172,7 +197,7 @@ func (cl *claim) send(ctx context.Context, b *batch) bool {
 // deferRow defers a row for the pause of its destination, unless claims can exclude its topic.
 func (cl *claim) deferRow(it *item) bool {
 	if it.dest.dynamic {
-		wait := max(cl.c.pauses.deferral(it.dest, time.Now()), min(deferFactor*cl.c.passing, longestRetryAfter))
+		wait := max(cl.c.pauses.deferral(it.dest, time.Now()), deferFactor*cl.c.passing)
 		cl.add(verdict{mark: deferred(it, wait, it.dest.cause)})
 	}
 	return it.dest.dynamic

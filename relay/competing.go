@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// competitor runs the claim mode "competing", and owns the pace and size of its claims.
+// competitor runs the claim mode "competing", and owns the size of its claims.
 //
 // A claim locks the oldest rows, publishes them, and settles them in the same transaction.
 // Several relays take disjoint claims. Events are in order only within a claim, and no key is
 // held: a failed row is claimed again when its retry time has come. The locks are held during
-// the publish, so the publish timeout bounds a claim. What was accepted is always settled.
+// the publish, which claim_calls.go bounds. What was accepted is always settled.
 //
 // Claims exclude the topics of unavailable destinations. Their rows are the oldest, and would
 // otherwise fill every claim. A peek before each claim tells what operators have paused.
@@ -21,8 +21,7 @@ import (
 //     event twice, so the one that comes second cannot join and stands by.
 //   - One relay owns all lanes, which only makes it the one that does the housekeeping.
 //
-// Renewals and housekeeping start, and are taken in, between two claims. A claim publishes for
-// half a lease at most.
+// Renewals and housekeeping start, and are taken in, between two claims.
 type competitor struct {
 	*env
 	events      claimEvents
@@ -35,6 +34,7 @@ type competitor struct {
 	throttle    *throttle
 	publisher   *publisher
 	judge       *judge
+	pace        *claimPace
 	budget      int64 // the payload bytes of one claim
 
 	rows    int           // the limit of the next claim
@@ -62,29 +62,25 @@ func (c *competitor) run(ctx context.Context) (drained bool, err error) {
 		}
 		c.breaker.step(time.Now())
 		wait = jitter(c.db.PollInterval)
+		began := time.Now()
 		cl, err := c.claim(ctx)
 		if c.metrics.polled(); cl == nil {
 			continue
 		}
 		c.health.note("claim", err)
-		// Refused rows count as progress. With a wait after each claim of them, the oldest would
-		// be due again before the later ones were ever tried.
-		progress := cl.full && (len(cl.delivered) > 0 || cl.refused == cl.claimed)
-		// A claim that the memory bound made smaller than a batch continues with the next one.
-		more := err == nil && (cl.uncovered() || progress && cl.claimed < c.db.Batch)
+		atOnce, done := false, true
+		if err == nil {
+			failures.reset()
+			atOnce, done = c.pace.after(cl, time.Since(began))
+		}
 		switch {
-		case more, c.loop.once && err == nil && len(cl.dead) > 0: // a Drain must not end with untried rows behind a dead letter
-			wait = 0
-		case c.loop.once && (err != nil || len(cl.delivered) == 0):
+		case c.loop.once && done:
 			c.attend(ctx, 0, func() bool { return !c.maintenance.running })
 			return true, err
 		case err != nil:
 			wait = failures.next()
-		case progress && c.db.WhenFull == WhenFullAgain:
+		case atOnce:
 			wait = 0
-		}
-		if err == nil {
-			failures.reset()
 		}
 		for d := range c.breaker.open {
 			wait = min(wait, max(time.Until(d.until), 0))
@@ -95,7 +91,7 @@ func (c *competitor) run(ctx context.Context) (drained bool, err error) {
 
 // claim makes one claim. It returns nil if the lease does not allow one.
 func (c *competitor) claim(ctx context.Context) (*claim, error) {
-	cl, start := &claim{c: c}, time.Now()
+	cl, start := &claim{c: c, sparing: c.pace.sparing}, time.Now()
 	peek, err := c.db.Store.Fetch(ctx, FetchQuery{Peek: true, Rows: 1, Bytes: 1})
 	if err != nil {
 		c.passing = 0

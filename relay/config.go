@@ -80,8 +80,9 @@ type Database struct {
 	// Config.Memory made smaller than a batch is always followed by the next at once.
 	// Default WhenFullAgain.
 	WhenFull string
-	// OnError says what competing claims do after a failed event: OnErrorStop
-	// ends the batch, OnErrorContinue sends the rest. Default OnErrorStop.
+	// OnError says what competing claims do after a failed event: OnErrorStop ends the
+	// batch, OnErrorContinue sends the rest. With either, other destinations stop waiting
+	// for one that is slow to answer. Default OnErrorStop.
 	OnError string
 	// DiskBudget is the size of the tables, in bytes, above which the relay logs a
 	// warning. It needs a store that is a [Sizer]. Default 0: they are not measured.

@@ -15,9 +15,11 @@ type destination struct {
 	backlog      // the buffer's
 	circuit      // the breaker's
 	load         // the dispatcher's
+	ramp    ramp // the slow start's
 	inTurn  bool // the rotation's: it is in outlet.waiting
 	evicted bool // the evictor's: it counts as paused until a batch returns
 	sizer   sizer
+	pace    retryPace
 }
 
 func (d *destination) fullName() string { return d.brokerName + "/" + d.name }
@@ -27,9 +29,12 @@ func (d *destination) idle() bool {
 	return d.batches == 0 && d.queued == 0 && !d.inTurn && !d.evicted && d.state == circuitClosed && len(d.suspects) == 0
 }
 
+// unproven reports whether a destination has not answered yet, or not since it failed.
+func (d *destination) unproven() bool { return d.state != circuitClosed || d.sizer.size == 0 }
+
 // sizer learns how many events a batch to one destination may hold.
 //
-// A batch starts with one event and doubles while batches succeed, up to what the measured
+// A batch starts with one event and doubles while the destination answers, up to what the measured
 // rate sends in half the publish timeout. So a batch to a slow destination does not time out
 // with most of its events unsent, and a destination that recovers is not flooded.
 type sizer struct {
@@ -59,7 +64,7 @@ func (s *sizer) forget() { *s = sizer{fitting: s.fitting} }
 // restart makes the next batch hold one event.
 func (s *sizer) restart() { s.size = 1 }
 
-// learn is told of an accepted batch, whose longest key had turns events.
+// learn is told how many events of a batch were accepted or refused. Its longest key had turns events.
 //
 // A batch takes a fixed latency plus a time for each event, and only the second says how
 // many more events would fit. Otherwise a destination that needs a second for any answer

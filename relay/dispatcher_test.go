@@ -14,8 +14,8 @@ func TestDispatcher_SharesABatchBetweenKeysAndSendsNoKeyTwice(t *testing.T) {
 	p := wired(t, &stubStore{})
 	d := buffered(p, "aaaabbc")[0].dest
 	d.sizer = sizer{size: 6, turns: 6}
-	want(t, "first batch", keysOf(p.dispatcher.form(d.outlet).items), "aabbc")
-	want(t, "batch while those keys are in flight", keysOf(p.dispatcher.form(d.outlet).items), "")
+	want(t, "first batch", keysOf(p.dispatcher.batcher.form(d.outlet, time.Now()).items), "aabbc")
+	want(t, "batch while those keys are in flight", keysOf(p.dispatcher.batcher.form(d.outlet, time.Now()).items), "")
 }
 
 func TestDispatcher_BatchesDoubleWhileTheySucceed(t *testing.T) {
@@ -36,7 +36,7 @@ func TestDispatcher_ProbesWithTheYoungestKeyBeforeASuspect(t *testing.T) {
 	p.breaker.failed(d, suspectKey{Key: Key{"t", "c"}}, errDown)
 	p.breaker.step(time.Now().Add(time.Minute))
 	buffered(p, "abc")
-	want(t, "probe", keysOf(p.dispatcher.form(d.outlet).items), "b")
+	want(t, "probe", keysOf(p.dispatcher.batcher.form(d.outlet, time.Now()).items), "b")
 }
 
 func TestSizer_FitsABatchIntoHalfTheTimeout(t *testing.T) {
@@ -97,12 +97,12 @@ func TestEvictor_DropsTheRowsOfAStuckDestination(t *testing.T) {
 	t.Parallel()
 	p := wired(t, &stubStore{})
 	d := buffered(p, "abcdef")[0].dest
-	p.dispatcher.form(d.outlet)
+	p.dispatcher.step(time.Now())
 	want(t, "evicts from a destination that moves", p.evictor.makeRoom(d.moved), false)
 	want(t, "evicts", p.evictor.makeRoom(d.moved.Add(stuckAfter)), true)
 	want(t, "rows left", len(p.buffer.items), 1)
 	want(t, "excluded", strings.Join(p.router.excluded(), ","), "t")
-	p.evictor.readmit(d, time.Now())
+	finish(p)
 	want(t, "excluded after its batch returned", len(p.router.excluded()), 0)
 }
 

@@ -2,13 +2,18 @@ package relay
 
 import "time"
 
-// evictor keeps a destination that does not answer from filling the buffer and starving the
-// others. It acts only when there is no room for a fetch, and only on stuck destinations:
+// evictor keeps destinations that fail from filling the buffer and starving the others.
+//
+// When there is no room for a fetch, it evicts the waiting rows of stuck destinations:
 //
 //   - If the destination is the only one of its topics, its waiting rows are dropped. Fetches
 //     exclude the topics until one of its batches returns.
 //   - If the destination varies within a topic, a fetch would bring the same rows again. They
 //     are therefore held in the store for as long as the destination pauses.
+//
+// It also trims two kinds of backlog earlier, because each row in the buffer slows every fetch.
+// A destination that has not answered keeps only the keys for a round of probes. Retries that
+// would wait long are held in the store again (retrypace.go).
 type evictor struct {
 	*env
 	router   *router
@@ -18,15 +23,76 @@ type evictor struct {
 	heldKeys *heldKeys
 	// readAgain is called when rows that were excluded may be read again.
 	readAgain func(now time.Time)
+
+	excluded map[*destination]struct{} // those that are evicted
+	nextTrim time.Time
 }
 
-// stuckAfter is how long a destination's batches may be in flight before it counts as stuck.
-const stuckAfter = 250 * time.Millisecond
+const (
+	// stuckAfter is how long a destination's batches may be in flight before it counts as stuck.
+	stuckAfter = 250 * time.Millisecond
+	trimEvery  = 50 * time.Millisecond
+)
 
 func (e *evictor) reset() {
-	for _, d := range e.router.destinations {
+	for d := range e.excluded {
 		d.evicted = false
 	}
+	e.excluded = map[*destination]struct{}{}
+}
+
+// step follows the dispatcher's step, so a destination without a batch has nothing left to send.
+func (e *evictor) step(now time.Time) {
+	for d := range e.excluded {
+		if d.batches == 0 {
+			e.include(d, now)
+		}
+	}
+	if e.buffer.queued <= e.db.Batch/32 || now.Before(e.nextTrim) {
+		return
+	}
+	e.nextTrim = now.Add(trimEvery)
+	crowded := e.buffer.queued > e.db.Batch/8 && len(e.router.destinations) > 1
+	for _, d := range e.router.destinations {
+		if d.pace.failing >= paceKnown {
+			e.trimRetries(d, now)
+		}
+		if crowded && !d.dynamic && stalled(d, now) {
+			e.keepProbes(d)
+		}
+	}
+}
+
+// stalled reports whether a destination that has not proven itself is slow to answer.
+func stalled(d *destination, now time.Time) bool {
+	return d.batches > 0 && d.unproven() && now.Sub(d.firstSent) >= stuckAfter
+}
+
+// keepProbes drops a destination's keys except the youngest and a few suspects.
+func (e *evictor) keepProbes(d *destination) {
+	e.exclude(d)
+	older, suspects := d.readyKeys()-probesPerRound, 0
+	e.buffer.dropReady(d, func(q *queue) bool {
+		if older--; suspected(d, q) {
+			suspects++
+			return suspects > probesPerRound
+		}
+		return older >= 0
+	})
+}
+
+// trimRetries holds the youngest retries that a destination will not reach soon.
+func (e *evictor) trimRetries(d *destination, now time.Time) (trimmed bool) {
+	keep := d.pace.keeps(max(e.db.Batch/4, 1))
+	if len(d.retries) <= keep {
+		return false
+	}
+	excess := map[*queue]bool{}
+	for _, q := range d.retries[keep:] {
+		excess[q] = true
+	}
+	e.holdReady(d, func(q *queue) bool { return excess[q] }, func(it *item) Mark { return deferred(it, d.pace.book(now), nil) })
+	return true
 }
 
 // makeRoom reports whether it evicted anything. If not, the loop wakes when it may.
@@ -37,34 +103,56 @@ func (e *evictor) makeRoom(now time.Time) (evicted bool) {
 	for _, d := range e.router.destinations {
 		// A half-open destination without a batch in flight stays. Fetches include its topics,
 		// and would bring the same rows back at once.
-		if d.queued > 0 && (e.pauses.blocks(d) || d.batches > 0 && (d.isHalfOpen() || e.loop.reached(d.moved.Add(stuckAfter), now))) {
+		switch {
+		case d.queued == 0:
+		case e.pauses.blocks(d) || stalled(d, now) || d.batches > 0 && (d.isHalfOpen() || e.loop.reached(d.moved.Add(stuckAfter), now)):
 			evicted = true
 			e.evict(d, now)
+		case d.pace.failing > 0:
+			evicted = e.trimRetries(d, now) || evicted
 		}
 	}
 	return evicted
 }
 
 func (e *evictor) evict(d *destination, now time.Time) {
-	if !d.dynamic {
-		d.evicted = d.batches > 0 // otherwise a pause already excludes its topics
-		e.changes.note()
-		e.buffer.dropWhere(func(q *queue) bool { return q.dest == d })
+	if d.dynamic {
+		wait := e.pauses.deferral(d, now)
+		e.holdReady(d, everyQueue, func(it *item) Mark { return deferred(it, wait, d.cause) })
 		return
 	}
-	wait := e.pauses.deferral(d, now)
-	e.buffer.unready(d, everyQueue, func(q *queue) {
+	if d.batches > 0 { // otherwise a pause already excludes its topics
+		e.exclude(d)
+	}
+	e.buffer.dropWhere(func(q *queue) bool { return q.dest == d })
+}
+
+// holdReady holds those ready keys of a destination that match.
+func (e *evictor) holdReady(d *destination, match func(*queue) bool, mark func(first *item) Mark) {
+	e.buffer.unready(d, match, func(q *queue) {
 		if rows := e.buffer.cut(q, 0); len(rows) > 0 {
-			e.heldKeys.hold(rows, deferred(rows[0], wait, d.cause))
+			e.heldKeys.hold(rows, mark(rows[0]))
 		}
 	})
 }
 
-// readmit is told that a batch of a destination has returned.
-func (e *evictor) readmit(d *destination, now time.Time) {
-	if d.evicted {
-		d.evicted = false
+func (e *evictor) exclude(d *destination) {
+	d.evicted, e.excluded[d] = true, struct{}{}
+	e.changes.note()
+}
+
+func (e *evictor) include(d *destination, now time.Time) {
+	d.evicted = false
+	if delete(e.excluded, d); !d.isOpen() {
 		e.readAgain(now)
+	}
+}
+
+// readmit is told that a batch of a destination has returned. One that has not answered first
+// uses the probes that it kept.
+func (e *evictor) readmit(d *destination, now time.Time) {
+	if d.evicted && (!d.unproven() || d.readyKeys() == 0) {
+		e.include(d, now)
 	}
 }
 

@@ -264,7 +264,7 @@ func (h *heldKeys) take(k *heldKey, r *KeyRead) {
 	t, more := h.router.topic(k.key.Topic), r.More
 	for i := range r.Rows {
 		row := &r.Rows[i]
-		if h.buffer.items[row.ID] != nil { // its outcome has not committed
+		if h.buffer.items[row.ID] != nil || h.buffer.spare() <= 0 { // its outcome has not committed, or it does not fit
 			more = true
 			break
 		}

@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"errors"
 	"sync/atomic"
 	"time"
 )
@@ -36,7 +35,7 @@ func (m *metrics) published(items []*item, errs []error, took time.Duration, now
 		case err == nil:
 			sent++
 			m.commitToAck.Observe(max(0, now.Sub(items[i].row.Queued)))
-		case !errors.Is(err, errNoRoom):
+		case !postponed(err):
 			sent++
 			failed++
 		}

@@ -1,7 +1,7 @@
 package relay
 
 import (
-	"errors"
+	"slices"
 	"time"
 )
 
@@ -12,12 +12,13 @@ import (
 //	rejected     the broker refused this event: the attempt counts, and the row waits for its back-off
 //	permanent    the broker refused it for good: the route's policy applies at once
 //	held         not sent, because an earlier event of its key failed
-//	no room      not sent, because its resolved payload did not fit in memory
+//	postponed    not sent, because its turn did not come, or its resolved payload did not fit in memory
 //	otherwise    no answer about this event: nothing counts, and the breaker finds out who is at fault
 type judge struct {
 	*env
 	connection *connection
 	breaker    *breaker
+	screen     *screen
 	// suspectOf says what may be at fault when an event fails.
 	suspectOf func(*item) suspectKey
 }
@@ -47,6 +48,11 @@ func (o *outcomes) add(v verdict) {
 	m := v.mark
 	m.Error = CleanText(m.Error, maxErrorBytes)
 	o.marks = append(o.marks, m)
+}
+
+// unmark drops the marks of a row.
+func (o *outcomes) unmark(id RowID) {
+	o.marks = slices.DeleteFunc(o.marks, func(m Mark) bool { return m.ID == id })
 }
 
 // forgetDead drops the dead letters after a lost lease: the lanes' new owner decides about those events.
@@ -110,9 +116,9 @@ func refused(err error) bool { return classOf(err) == rejected || classOf(err) =
 // fail decides about an event that was sent and not accepted. It reports false if the
 // failure is not the event's fault.
 func (j *judge) fail(b *batch, it *item, err error) (verdict, bool) {
-	d, k, panicked := it.dest, j.suspectOf(it), errors.Is(err, errPanic)
+	d, k := it.dest, j.suspectOf(it)
 	switch {
-	case refused(err) && panicked:
+	case refused(err) && panicked(err):
 		j.breaker.acquit(d, k)
 		return j.count(it, err), true
 	case refused(err):
@@ -120,7 +126,7 @@ func (j *judge) fail(b *batch, it *item, err error) (verdict, bool) {
 		return j.count(it, err), true
 	}
 	if times := j.breaker.failed(d, k, err); times > 0 && !d.isOpen() {
-		return verdict{mark: deferred(it, retryDelay(times), err)}, true
+		return verdict{mark: deferred(it, j.beforeExpiry(it, retryDelay(times)), err)}, true
 	}
 	return verdict{}, false
 }
@@ -129,9 +135,9 @@ func (j *judge) fail(b *batch, it *item, err error) (verdict, bool) {
 // have run out or the refusal is permanent.
 func (j *judge) count(it *item, err error) verdict {
 	row, rt := &it.row, it.queue.topic.route
-	m := Mark{Ref: row.Ref, Attempts: saturated(row.Attempts), Error: safeError(err)}
+	m := Mark{Ref: row.Ref, Attempts: saturated(row.Attempts), Error: causeOf(err)}
 	if !IsPermanent(err) && (rt.MaxAttempts <= 0 || m.Attempts < rt.MaxAttempts) {
-		m.Held, m.After = HeldRetry, retryDelay(m.Attempts)
+		m.Held, m.After = HeldRetry, j.beforeExpiry(it, rt.Retry.wait(m.Attempts))
 		return verdict{mark: m}
 	}
 	attrs := []any{"topic", row.Topic, "key", j.safeKey(row.Key.Key), "event", row.EventID, "attempts", m.Attempts, "error", m.Error}
@@ -144,6 +150,14 @@ func (j *judge) count(it *item, err error) verdict {
 	return verdict{mark: m}
 }
 
+// beforeExpiry shortens a wait that would outlast the event.
+func (j *judge) beforeExpiry(it *item, wait time.Duration) time.Duration {
+	if left, expires := j.screen.timeLeft(it); expires {
+		return min(wait, max(left, 0))
+	}
+	return wait
+}
+
 // deadLetters is the route's policy for an event that has failed for good.
 func (r *route) deadLetters(key string) bool {
 	if r.OnFailure == "" {
@@ -152,9 +166,14 @@ func (r *route) deadLetters(key string) bool {
 	return r.OnFailure == OnFailureDeadLetter
 }
 
-// deferred is the mark of a row that waits without counting an attempt.
+// deferred is the mark of a row that waits without counting an attempt. A longer wait than
+// longestRetry would look like a step of the database's clock, so the row is deferred again then.
 func deferred(it *item, wait time.Duration, cause error) Mark {
-	return Mark{Ref: it.row.Ref, Held: HeldRetry, After: wait, Attempts: it.row.Attempts, Error: safeError(cause)}
+	m := lastError(it, it.row.LastError)
+	if m.Held, m.After = HeldRetry, min(wait, longestRetry); cause != nil {
+		m.Error = causeOf(cause)
+	}
+	return m
 }
 
 // lastError is the mark that changes only a row's last error.

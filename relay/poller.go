@@ -38,6 +38,8 @@ const (
 	// fullEvery is the time between two full fetches while rows arrive steadily.
 	fullEvery = 100 * time.Millisecond
 	peekRows  = 256
+	// From manyDue due keys on, the next retries gather for a full fetch instead of causing one each.
+	manyDue = 8
 )
 
 func newPoller(e *env) *poller {
@@ -142,8 +144,11 @@ func (p *poller) fetched(v *view, f Fetched, taken int, dropped bool, now time.T
 	}
 	if !v.query.Peek { // a peek does not tell what is due next
 		p.dueAt = time.Time{}
-		if f.Next > 0 {
-			p.dueAt = now.Add(f.Next)
+		if next := min(f.Next, time.Hour); next > 0 {
+			if len(f.Due) >= manyDue {
+				next = max(next, fullEvery)
+			}
+			p.dueAt = now.Add(next)
 		}
 	}
 	if !p.dueAt.IsZero() {

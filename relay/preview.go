@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"time"
 )
 
 // PreviewOptions say how much [Relay.Preview] shows.
@@ -45,7 +46,7 @@ func (r *Relay) Preview(ctx context.Context, o PreviewOptions) []Preview {
 		e := newEnv(&r.cfg, db, slog.New(slog.DiscardHandler))
 		router := newRouter(e, r.routes, &pauses{env: e}, func() map[string]bool { return nil })
 		v := &previewer{PreviewOptions: o, env: e, router: router, stopped: map[Key]bool{}}
-		all[i] = v.preview(ctx)
+		all[i] = v.preview(WithLimits(ctx, e.limits))
 	}
 	return all
 }
@@ -118,6 +119,7 @@ func (v *previewer) readPending(ctx context.Context) error {
 			return err
 		}
 		v.router.pauses.replace(f.Paused)
+		v.publisher.connection.noteClock(f.Now, time.Now())
 		v.list(ctx, f.Rows)
 		for _, row := range slices.Concat(f.Rows, f.Closed) {
 			v.seen = append(v.seen, row.ID)

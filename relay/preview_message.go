@@ -50,8 +50,9 @@ func (v *previewer) message(ctx context.Context, t *topic, row *Row) PreviewMess
 		return m
 	}
 	m.Broker, m.Format = t.route.Broker, t.route.Format
+	screen := &screen{env: v.env, connection: v.publisher.connection}
 	e, err := v.event(ctx, t, row)
-	if err == nil {
+	if err == nil && !beyondLimits(row) {
 		err = v.describe(&m, t, row, e)
 	}
 	switch {
@@ -61,6 +62,11 @@ func (v *previewer) message(ctx context.Context, t *topic, row *Row) PreviewMess
 		m.Outcome, m.Reason = OutcomePaused, "the topic is paused, so all its events wait"
 	case v.stopped[row.Key]:
 		m.Outcome, m.Reason = OutcomeBehind, "it would wait behind an earlier event of its key"
+	case beyondLimits(row):
+		m.Outcome, m.Reason = OutcomeRefused, causeOf(screen.problem(row))+"; the event would be held"
+	case screen.expired(&item{row: *row, queue: &queue{topic: t}}):
+		m.Outcome, m.Reason = OutcomeRefused, "the event has expired; it would become a dead letter"
+		return m
 	case err == nil:
 		return m
 	case !IsPermanent(err):

@@ -35,6 +35,19 @@ func (p *publisher) prepare(batches ...*batch) {
 	}
 }
 
+// publishWithin is publish under the publish timeout. A [Queuer] may let requests wait for
+// queueing on top of it. cut says that the time ran out.
+func (p *publisher) publishWithin(ctx context.Context, b *batch, queueing time.Duration) (errs []error, cut bool) {
+	timeout := p.cfg.PublishTimeout
+	if b.outlet.concurrency > 0 {
+		ctx, timeout = WithRequestTimeout(ctx, timeout), timeout+max(queueing, 0)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	errs = p.publish(ctx, b)
+	return errs, ctx.Err() != nil
+}
+
 // publish returns one result for each item of the batch.
 //
 // An event that cannot be made fails for good: its template asks for a missing header, say,
@@ -77,7 +90,7 @@ func (p *publisher) publish(ctx context.Context, b *batch) []error {
 		trace(events, results, began)
 	}
 	for j, i := range sent {
-		if errs[i] = results[j]; errs[i] != nil && !errors.Is(errs[i], ErrHeld) {
+		if errs[i] = results[j]; errs[i] != nil && !errors.Is(errs[i], ErrHeld) && !postponed(errs[i]) {
 			errs[i] = p.withhold(errs[i], b.items[i].queue.topic.route, rows[i])
 		}
 	}
@@ -104,6 +117,8 @@ func (p *publisher) makeEvent(b *batch, it *item, row **Row) (Event, error) {
 
 // errPanic marks the failure of a batch in which the broker panicked.
 var errPanic = errors.New("panic in publish")
+
+func panicked(err error) bool { return errors.Is(err, errPanic) }
 
 // safePublish calls the broker. A panic is the failure of the event if it was
 // alone, and of unknown cause for each of several: they become suspects

@@ -57,6 +57,7 @@ func newPump(r *Relay, db Database) *pump {
 }
 
 func (p *pump) run(ctx context.Context, once bool) (report DrainReport, err error) {
+	ctx = WithLimits(ctx, p.limits)
 	defer p.loop.begin(ctx, once)()
 	p.wire()
 	if err := p.connection.open(ctx); err != nil || ctx.Err() != nil {
@@ -148,6 +149,7 @@ func (p *pump) step(now time.Time) {
 	}
 	p.breaker.step(now)
 	p.dispatcher.step(now)
+	p.evictor.step(now)
 	p.settle(now)
 	p.tailer.step(now)
 	p.reader.step(now)

@@ -2,7 +2,6 @@ package relay
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 )
@@ -18,18 +17,11 @@ type recorder struct {
 	poller     *poller
 	heldKeys   *heldKeys
 	settler    *settler
+	slowStart  *slowStart
 }
 
 func (r *recorder) record(b *batch, errs []error, took time.Duration) {
 	accepted := r.judge.accept(b, errs, took, r.settler.deliver)
-	for _, d := range b.dests {
-		if b.resolution != nil {
-			d.sizer.limit(b.resolution.most())
-		}
-		if accepted == len(b.items) {
-			d.sizer.learn(accepted, b.turns, took, r.cfg.PublishTimeout)
-		}
-	}
 	// A broker knows only keys, so it also holds an event behind the same key of another topic.
 	// ErrHeld is therefore believed if any event of the batch has really failed.
 	explained := slices.ContainsFunc(errs, func(err error) bool { return err != nil && !errors.Is(err, ErrHeld) })
@@ -49,14 +41,42 @@ func (r *recorder) record(b *batch, errs []error, took time.Duration) {
 		switch {
 		case first == nil:
 			r.buffer.advance(q)
-		case errors.Is(first, errNoRoom) || explained && errors.Is(first, ErrHeld):
+		case postponed(first) || explained && errors.Is(first, ErrHeld):
+			if b.marked { // it was not in flight after all
+				r.settler.mark(nil, lastError(failed[0], failed[0].row.LastError), nil)
+			}
 			r.poller.fetchSoon()
 			r.buffer.drop(q, failed)
 		default:
 			r.keyFailed(b, failed, first)
 		}
 	}
+	r.learn(b, errs, accepted, took)
+}
+
+// learn adapts the next batches of a batch's destinations. A refusal is an answer as much as an
+// acceptance, so keys that are rejected do not keep the batches small.
+func (r *recorder) learn(b *batch, errs []error, accepted int, took time.Duration) {
+	answered, failed := accepted, false
+	for i := 0; i < len(errs) && accepted < len(errs); i++ {
+		switch err := errs[i]; {
+		case refused(err):
+			answered++
+		case err != nil && !postponed(err) && !errors.Is(err, ErrHeld):
+			failed = true
+		}
+	}
 	for _, d := range b.dests {
+		if b.resolution != nil {
+			d.sizer.limit(b.resolution.most())
+		}
+		if answered > 0 && !failed {
+			d.sizer.learn(answered, min(b.turns, answered), took, r.cfg.PublishTimeout)
+			r.slowStart.answered(d)
+		}
+		if answered > 0 && b.retries > 0 {
+			d.pace.learn(answered, b.retries, accepted, took)
+		}
 		r.rotation.add(d)
 	}
 }
@@ -69,7 +89,7 @@ func (r *recorder) keyFailed(b *batch, failed []*item, err error) {
 		r.buffer.drop(head.queue, failed)
 		return
 	}
-	if errors.Is(err, errPanic) {
+	if panicked(err) {
 		r.judge.breaker.isolate(head.dest, head.suspectKey())
 	}
 	switch v, atFault := r.judge.fail(b, head, err); {
@@ -78,18 +98,36 @@ func (r *recorder) keyFailed(b *batch, failed []*item, err error) {
 	case atFault:
 		r.heldKeys.hold(failed, v.mark)
 	default:
-		if head.alone { // remove the crash marker
-			r.settler.mark(nil, lastError(head, safeError(err)), nil)
+		if b.marked { // remove the crash marker
+			r.settler.mark(nil, lastError(head, causeOf(err)), nil)
 		}
 		r.buffer.drop(head.queue, failed)
 	}
 }
 
-// blockSuspect blocks an event that was alone in flight during several crashes.
-func (r *recorder) blockSuspect(it *item, crashes int) {
-	m := lastError(it, fmt.Sprintf("suspect: alone in flight when a relay died, %d times", crashes))
-	m.Held = HeldBlocked
-	r.heldKeys.hold([]*item{it}, m)
-	r.log.Warn("key blocked: suspect", "topic", it.row.Topic, "key", r.safeKey(it.row.Key.Key), "event", it.row.EventID,
-		"crashes", crashes, "hint", `this event was alone in flight at each of these crashes: look at it, then "postrider retry" or "postrider skip" with its --id or --key`)
+// recordStopped holds or buries the first rows of keys that the screen has stopped. The expired
+// rows at the front of a key become dead letters together.
+func (r *recorder) recordStopped() {
+	screen, expired := r.judge.screen, 0
+	for _, q := range r.buffer.takeStopped() {
+		if q.ready || q.sending > 0 || len(q.waiting) == 0 {
+			continue
+		}
+		if !screen.stops(q.waiting[0]) { // the database's clock has stepped back
+			r.buffer.advance(q)
+			continue
+		}
+		rows := r.buffer.cut(q, 0)
+		for ; len(rows) > 1 && !beyondLimits(&rows[0].row) && screen.expired(rows[1]); rows = rows[1:] {
+			r.settler.add(rows[0], screen.verdict(rows[0]), nil)
+			expired++
+		}
+		if v := screen.verdict(rows[0]); v.death != nil {
+			r.heldKeys.deadLetter(rows, v.death)
+			expired++
+		} else {
+			r.heldKeys.hold(rows, v.mark)
+		}
+	}
+	screen.logExpired(expired)
 }

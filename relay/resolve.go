@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -32,7 +33,7 @@ type resolution struct {
 	room   int64
 	items  []*item
 
-	asked    bool
+	asked    sync.Once
 	err      error
 	at       map[RowID]int
 	payloads [][]byte
@@ -56,11 +57,9 @@ func (r *resolution) include(items []*item) { r.items = append(r.items, items...
 
 // ask runs the query, unless that was done. It has half of the time that is left
 // for the call.
-func (r *resolution) ask(ctx context.Context) {
-	if r.asked {
-		return
-	}
-	r.asked = true
+func (r *resolution) ask(ctx context.Context) { r.asked.Do(func() { r.query(ctx) }) }
+
+func (r *resolution) query(ctx context.Context) {
 	r.fits = len(r.items)
 	r.payloads, r.answered = make([][]byte, r.fits), make([]bool, r.fits)
 	r.at = make(map[RowID]int, r.fits)

@@ -26,7 +26,7 @@ func (r *rotation) reset() {
 
 // add gives a destination a turn, if it has ready keys and may be sent to.
 func (r *rotation) add(d *destination) {
-	if d.inTurn || len(d.ready) == 0 || r.pauses.blocks(d) {
+	if d.inTurn || d.readyKeys() == 0 || r.pauses.blocks(d) {
 		return
 	}
 	d.inTurn = true

@@ -29,6 +29,8 @@ type topic struct {
 type outlet struct {
 	broker Broker
 	query  string // that resolves the payloads of its events
+	// concurrency is that of a [Queuer], and 0 for other brokers.
+	concurrency int
 
 	outletTurn // the rotation's
 	outletLoad // the dispatcher's
@@ -118,9 +120,16 @@ func (r *router) outlet(id string, rt *route) *outlet {
 		}
 	}
 	if r.outlets[id] == nil {
-		r.outlets[id] = &outlet{broker: broker, query: rt.Resolve}
+		r.outlets[id] = &outlet{broker: broker, query: rt.Resolve, concurrency: concurrencyOf(broker)}
 	}
 	return r.outlets[id]
+}
+
+func concurrencyOf(b Broker) int {
+	if q, ok := b.(Queuer); ok {
+		return q.Concurrency()
+	}
+	return 0
 }
 
 func mixes(b Broker) bool {
@@ -143,6 +152,16 @@ func (r *router) excluded() (names []string) {
 	for p := range r.pauses.active {
 		if p.kind == "topic" && r.topics[p.name] == nil {
 			names = append(names, p.name)
+		}
+	}
+	return names
+}
+
+// probing lists the topics whose only destination is half-open.
+func (r *router) probing() (names []string) {
+	for name, t := range r.topics {
+		if t.dest != nil && t.dest.isHalfOpen() {
+			names = append(names, name)
 		}
 	}
 	return names

@@ -17,7 +17,8 @@ type settler struct {
 	membership *membership
 	buffer     *buffer
 	changes    *changes
-	slowStart  *slowStart
+	// delivered is told how many delivered rows have committed.
+	delivered func(rows int)
 
 	next     pending
 	firstAt  time.Time // when next got its first outcome
@@ -33,6 +34,8 @@ type pending struct {
 	others []*item // the items of its marks and dead letters
 	then   []func()
 }
+
+func (p *pending) empty() bool { return p.len() == 0 && len(p.then) == 0 }
 
 // traffic describes the pump's work, from which the settler decides how long outcomes gather.
 type traffic struct {
@@ -59,7 +62,7 @@ func (s *settler) reset() {
 }
 
 // idle reports whether all outcomes have committed.
-func (s *settler) idle() bool { return !s.writing && s.failed == nil && s.next.len() == 0 }
+func (s *settler) idle() bool { return !s.writing && s.failed == nil && s.next.empty() }
 
 func (s *settler) deliver(it *item) {
 	s.noteFirst()
@@ -82,8 +85,17 @@ func (s *settler) add(it *item, v verdict, then func()) {
 	}
 }
 
+// afterCommit calls then when the outcomes so far have committed.
+func (s *settler) afterCommit(then func()) {
+	s.noteFirst()
+	s.next.then = append(s.next.then, then)
+}
+
+// unmark drops the marks of a row that have not been sent to the store.
+func (s *settler) unmark(it *item) { s.next.unmark(it.row.ID) }
+
 func (s *settler) noteFirst() {
-	if s.next.len() == 0 {
+	if s.next.empty() {
 		s.firstAt = time.Now()
 	}
 }
@@ -103,7 +115,7 @@ func (s *settler) step(now time.Time, t traffic) {
 		if s.loop.reached(s.retryAt, now) {
 			s.write(s.failed, now)
 		}
-	case s.next.len() >= settleAtOnce || s.next.len() > 0 && s.loop.reached(s.firstAt.Add(s.linger(t)), now):
+	case s.next.len() >= settleAtOnce || !s.next.empty() && s.loop.reached(s.firstAt.Add(s.linger(t)), now):
 		p := s.next // with all marks: those of a key must commit together
 		s.next, s.firstAt = pending{outcomes: p.split(settleRows)}, now
 		s.write(&p, now)
@@ -160,5 +172,5 @@ func (s *settler) committed(p *pending) {
 	for _, then := range p.then {
 		then()
 	}
-	s.slowStart.settled(len(p.delivered), s.db.Batch)
+	s.delivered(len(p.delivered))
 }

@@ -1,54 +1,181 @@
 package relay
 
 import (
-	"strconv"
-	"strings"
+	"fmt"
+	"math"
+	"time"
 )
 
-// slowStart owns the limit on batches after a crash, because a row can kill the process that
+// slowStart owns the limits on batches after a crash, because a row can kill the process that
 // sends it.
 //
-// After a takeover from a relay that did not release its lanes, batches hold 1, 2, 4 …
-// events, and each waits until the one before is settled. Before a batch of one event, a
-// crash marker is committed in the row's last_error. The outcome removes the marker. An event
-// whose marker counts three crashes is blocked as a suspect. It never becomes a dead letter
-// and its attempts do not change, because no broker refused it.
-type slowStart struct{ size int } // 0 while it is off
+// After a takeover from a relay that did not release its lanes, the batches of each destination
+// hold 1, 2, 4 … events. Each waits until the one before is settled. Destinations do not wait for
+// each other. The slow start ends when a whole batch of events has been delivered.
+//
+// Before an event is sent alone, a crash marker is committed in its row. The outcome removes
+// the marker. If the relay still lives after survivalTime, it notes that in the marker: an event
+// is not at fault for a crash that comes while its destination hangs.
+//
+//	the row's marker says           what happens
+//	one or two sudden crashes       a trial: no other batch begins around its send
+//	three sudden crashes            the event is blocked as a suspect
+//	crashes, but no sudden one      from the second on it is held for a while, so other keys go first
+//
+// A suspect never becomes a dead letter and its attempts do not change, because no broker refused it.
+type slowStart struct {
+	*env
+	settler *settler
+
+	round  int // rises with each crash, which restarts every ramp
+	left   int // the events to deliver until the slow start ends; 0 while it is off
+	marked map[*batch]*markedSend
+
+	trials    []*batch // waiting for their turn
+	trial     *batch
+	nextTrial time.Time
+}
+
+// ramp is the slow start's part of a destination.
+type ramp struct {
+	round    int
+	size     int
+	settling bool // the outcomes of its last batch have not committed
+}
+
+// markedSend is a batch with a crash marker that the relay has not outlived yet.
+type markedSend struct {
+	marker crashMarker
+	send   func()
+	noted  bool      // the marker is on its way to the store
+	sent   time.Time // zero until the marker has committed
+}
 
 const (
 	suspectAfter = 3
-	markerPrefix = "sent alone after a crash, time "
+	survivalTime = 100 * time.Millisecond
 )
 
-func (s *slowStart) begin()       { s.size = 1 }
-func (s *slowStart) active() bool { return s.size > 0 }
-func (s *slowStart) alone() bool  { return s.size == 1 }
+func (s *slowStart) begin() { s.round, s.left = s.round+1, s.db.Batch }
 
-func (s *slowStart) limit(events int) int {
-	if s.active() {
-		return min(s.size, events)
-	}
-	return events
+func (s *slowStart) reset() {
+	s.round++
+	s.marked, s.trials, s.trial = map[*batch]*markedSend{}, nil, nil
 }
 
-// settled is told that some delivered rows have committed. full is the size that ends the slow start.
-func (s *slowStart) settled(rows, full int) {
-	if rows == 0 {
+func (s *slowStart) active() bool  { return s.left > 0 }
+func (s *slowStart) onTrial() bool { return s.trial != nil }
+
+// delivered is told how many delivered rows have committed.
+func (s *slowStart) delivered(rows int) { s.left = max(s.left-rows, 0) }
+
+// limit returns the most events for a destination's next batch, and whether it is ramping up.
+func (s *slowStart) limit(d *destination) (events int, ramping bool) {
+	if s.active() && d.ramp.round != s.round {
+		d.ramp = ramp{round: s.round, size: 1}
+	}
+	switch {
+	case !s.active() || d.ramp.size > s.db.Batch:
+		return math.MaxInt, false
+	case d.ramp.settling:
+		return 0, true
+	}
+	return d.ramp.size, true
+}
+
+// answered doubles a destination's limit once the outcomes of its batch have committed.
+func (s *slowStart) answered(d *destination) {
+	if _, ramping := s.limit(d); !ramping || d.ramp.settling {
 		return
 	}
-	if s.size *= 2; s.size >= full {
-		s.size = 0
+	d.ramp.settling = true
+	round := s.round
+	s.settler.afterCommit(func() {
+		if d.ramp.round == round {
+			d.ramp.size, d.ramp.settling = 2*d.ramp.size, false
+		}
+	})
+}
+
+// sentence returns the mark for an event that must not be sent now because of its crash marker.
+func (s *slowStart) sentence(it *item) (m Mark, held bool) {
+	switch marker := crashMarkerOf(&it.row); {
+	case marker.sudden() >= suspectAfter:
+		m = lastError(it, fmt.Sprintf("suspect: alone in flight when a relay died, %d times", marker.sudden()))
+		m.Held = HeldBlocked
+		s.log.Warn("key blocked: suspect", "topic", it.row.Topic, "key", s.safeKey(it.row.Key.Key), "event", it.row.EventID, "crashes", marker.sudden(),
+			"hint", `this event was alone in flight at each of these crashes: look at it, then "postrider retry" or "postrider skip" with its --id or --key`)
+		return m, true
+	case marker.sudden() == 0 && marker.sends > 1 && !marker.waited:
+		marker.waited = true
+		m = lastError(it, marker.String())
+		m.Held, m.After = HeldRetry, retryDelay(marker.sends/2)
+		return m, true
+	}
+	return m, false
+}
+
+// mark commits the crash marker of a batch, at once or in a trial, and then calls send.
+func (s *slowStart) mark(b *batch, send func()) {
+	marker := crashMarkerOf(&b.items[0].row)
+	s.marked[b] = &markedSend{marker: crashMarker{sends: marker.sends + 1, survived: marker.survived}, send: send}
+	if marker.sudden() == 0 {
+		s.note(b)
+		return
+	}
+	s.trials = append(s.trials, b)
+	s.loop.wakeBy(time.Now())
+}
+
+func (s *slowStart) note(b *batch) {
+	m := s.marked[b]
+	m.noted = true
+	s.settler.mark(nil, lastError(b.items[0], m.marker.String()), func() {
+		m.sent = time.Now()
+		m.send()
+	})
+}
+
+// withholds reports whether a batch has not gone to its broker yet.
+func (s *slowStart) withholds(b *batch) bool { return s.marked[b] != nil && s.marked[b].sent.IsZero() }
+
+// step notes the sends that the relay has outlived, and conducts the trials.
+func (s *slowStart) step(now time.Time, inFlight map[*batch]time.Time) {
+	for b, m := range s.marked {
+		if !m.sent.IsZero() && s.loop.reached(m.sent.Add(survivalTime), now) {
+			delete(s.marked, b)
+			m.marker.survived = m.marker.sends
+			s.settler.mark(nil, lastError(b.items[0], m.marker.String()), func() { s.endTrial(b) })
+		}
+	}
+	if s.trial == nil && len(s.trials) > 0 && (s.loop.stopping || s.loop.reached(s.nextTrial, now)) {
+		s.trial, s.trials = s.trials[0], s.trials[1:]
+	}
+	if m := s.marked[s.trial]; m != nil && !m.noted && s.quiet(now, inFlight) {
+		s.note(s.trial)
 	}
 }
 
-func crashMarker(crashes int) string { return markerPrefix + strconv.Itoa(crashes) }
-
-// crashesAlone reads the crash marker in a row's last error.
-func crashesAlone(lastError string) int {
-	n, ok := strings.CutPrefix(lastError, markerPrefix)
-	if !ok {
-		return 0
+// quiet reports whether the relay has outlived all other sends.
+func (s *slowStart) quiet(now time.Time, inFlight map[*batch]time.Time) bool {
+	for b, sent := range inFlight {
+		if m := s.marked[b]; m != nil && m.noted || m == nil && !s.loop.reached(sent.Add(survivalTime), now) {
+			return false
+		}
 	}
-	crashes, _ := strconv.Atoi(n)
-	return crashes
+	return true
+}
+
+// returned is told that a marked batch is no longer in flight. Its outcome replaces the marker.
+func (s *slowStart) returned(b *batch) {
+	delete(s.marked, b)
+	s.settler.unmark(b.items[0])
+	s.endTrial(b)
+}
+
+// endTrial leaves time for other batches before the next trial.
+func (s *slowStart) endTrial(b *batch) {
+	if s.trial == b {
+		s.trial, s.nextTrial = nil, time.Now().Add(survivalTime)
+	}
 }

@@ -20,15 +20,17 @@ func (p *pump) wire() {
 		detector: detector, attendance: attendance, balancer: &balancer{env: e, connection: p.connection, detector: detector},
 	}
 
-	p.poller, p.floors, p.pauses, p.slowStart = newPoller(e), &floors{}, &pauses{env: e}, &slowStart{}
+	p.poller, p.floors, p.pauses = newPoller(e), &floors{}, &pauses{env: e}
 	p.changes, p.rotation = &changes{poller: p.poller}, &rotation{pauses: p.pauses}
 	p.router = newRouter(e, p.routes, p.pauses, func() map[string]bool { return p.buffer.topics() })
 	p.breaker = &breaker{env: e, events: p, router: p.router, pauses: p.pauses, open: map[*destination]struct{}{}}
+	screen := &screen{env: e, connection: p.connection}
 	p.buffer = &buffer{
-		env: e, router: p.router, rotation: p.rotation, changes: p.changes, budget: budget, resolveRoom: resolveRoom,
+		env: e, router: p.router, rotation: p.rotation, changes: p.changes, screen: screen, budget: budget, resolveRoom: resolveRoom,
 		releasedHeld: func(it *item) { p.heldKeys.released(it) },
 	}
-	p.settler = &settler{env: e, membership: p.membership, buffer: p.buffer, changes: p.changes, slowStart: p.slowStart}
+	p.settler = &settler{env: e, membership: p.membership, buffer: p.buffer, changes: p.changes, delivered: func(rows int) { p.slowStart.delivered(rows) }}
+	p.slowStart = &slowStart{env: e, settler: p.settler}
 	p.heldKeys = &heldKeys{
 		env: e, membership: p.membership, router: p.router, buffer: p.buffer, changes: p.changes,
 		poller: p.poller, settler: p.settler, throttle: p.throttle,
@@ -57,18 +59,22 @@ func (p *pump) wire() {
 		suspectOf = (*item).suspectRow
 	}
 	publisher := &publisher{env: e, connection: p.connection, resolveRoom: resolveRoom}
-	judge := &judge{env: e, connection: p.connection, breaker: p.breaker, suspectOf: suspectOf}
+	judge := &judge{env: e, connection: p.connection, breaker: p.breaker, screen: screen, suspectOf: suspectOf}
 	p.dispatcher = &dispatcher{
-		env: e, membership: p.membership, buffer: p.buffer, rotation: p.rotation, breaker: p.breaker, evictor: p.evictor,
-		throttle: p.throttle, slowStart: p.slowStart, publisher: publisher, settler: p.settler, inFlight: map[*batch]time.Time{},
+		env: e, membership: p.membership, buffer: p.buffer, rotation: p.rotation, evictor: p.evictor,
+		throttle: p.throttle, slowStart: p.slowStart, publisher: publisher, inFlight: map[*batch]time.Time{},
+		batcher: &batcher{
+			env: e, membership: p.membership, buffer: p.buffer, rotation: p.rotation, breaker: p.breaker, throttle: p.throttle, slowStart: p.slowStart,
+		},
 		recorder: &recorder{
 			env: e, judge: judge, membership: p.membership, buffer: p.buffer, rotation: p.rotation,
-			poller: p.poller, heldKeys: p.heldKeys, settler: p.settler,
+			poller: p.poller, heldKeys: p.heldKeys, settler: p.settler, slowStart: p.slowStart,
 		},
 	}
 	p.competitor = &competitor{
 		env: e, events: p, connection: p.connection, membership: p.membership, maintenance: p.maintenance, router: p.router,
-		pauses: p.pauses, breaker: p.breaker, throttle: p.throttle, publisher: publisher, judge: judge, budget: budget, rows: e.db.Batch,
+		pauses: p.pauses, breaker: p.breaker, throttle: p.throttle, publisher: publisher, judge: judge,
+		pace: &claimPace{env: e}, budget: budget, rows: e.db.Batch,
 	}
 	p.reset()
 }
@@ -76,6 +82,7 @@ func (p *pump) wire() {
 // reset drops all that is known about the outbox's rows. Results of work in flight become stale.
 func (p *pump) reset() {
 	p.dispatcher.reset() // first, because withdrawing a batch changes other components
+	p.slowStart.reset()
 	p.loop.reset()
 	p.changes.reset()
 	p.poller.reset()

@@ -17,6 +17,7 @@ var (
 	_ relay.Broker        = (*Broker)(nil)
 	_ relay.Destinationer = (*Broker)(nil)
 	_ relay.Mixer         = (*Broker)(nil)
+	_ relay.Queuer        = (*Broker)(nil)
 	_ relay.Addresser     = (*Broker)(nil)
 	_ relay.Checker       = (*Broker)(nil)
 )
@@ -67,6 +68,14 @@ func (b *Broker) Destination(e relay.Event) string {
 func (b *Broker) MixesDestinations() bool {
 	m, ok := b.inner.(relay.Mixer)
 	return ok && m.MixesDestinations()
+}
+
+// Concurrency implements [relay.Queuer].
+func (b *Broker) Concurrency() int {
+	if q, ok := b.inner.(relay.Queuer); ok {
+		return q.Concurrency()
+	}
+	return 0
 }
 
 // EscapeToken implements [relay.Addresser].

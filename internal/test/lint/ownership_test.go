@@ -14,7 +14,8 @@ import (
 var owners = map[string][]string{
 	"item": {"buffer"}, "queue": {"buffer"}, "backlog": {"buffer"},
 	"item.held": {"heldKeys"}, "heldKey": {"heldKeys"},
-	"item.alone": {"dispatcher"}, "load": {"dispatcher"}, "outletLoad": {"dispatcher"},
+	"ramp": {"slowStart"}, "destination.ramp": {"slowStart"}, "markedSend": {"slowStart"}, "crashMarker": {"slowStart", ""},
+	"load": {"dispatcher"}, "outletLoad": {"dispatcher"},
 	"topic": {"router"}, "destination": {"router"},
 	"destination.inTurn": {"rotation"}, "outletTurn": {"rotation"},
 	"destination.evicted": {"evictor"},
@@ -24,7 +25,7 @@ var owners = map[string][]string{
 	"heartbeat":     {"detector"},
 	"route.escaper": {""}, // New sets it before the relay runs
 	// Each claim mode builds its own batches.
-	"batch": {"dispatcher", "claim"}, "item.queue": {"buffer", "claim"}, "batch.resolution": {"publisher"},
+	"batch": {"batcher", "claim"}, "item.queue": {"buffer", "claim"}, "batch.resolution": {"publisher"},
 }
 
 // engine type-checks package relay without its imports, which is enough to resolve its own fields.

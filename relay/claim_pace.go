@@ -1,0 +1,53 @@
+package relay
+
+import "time"
+
+// claimPace decides what follows a competing claim, and when.
+//
+// Retries and the rows of failing or slow destinations are the oldest, so they could fill every
+// claim. After a claim that had such trouble, the next claims are sparing: they take only first
+// attempts for healthy destinations. That lasts while such rows fill the claims, but at most
+// sparingFactor times as long as the trouble took.
+type claimPace struct {
+	*env
+	sparing bool
+	until   time.Time
+	slow    []string // the topics that sparing claims leave out because they were slow
+	// troubled is the claim before the sparing ones.
+	troubled struct{ unfinished, delivered bool }
+	ended    bool // the last claim ended at a failure
+}
+
+const sparingFactor = 4
+
+// after is told of a claim that succeeded. It reports whether the next claim follows at once,
+// and whether a Drain is complete.
+func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) {
+	endedBefore, again := p.ended, p.db.WhenFull == WhenFullAgain
+	p.ended = cl.ended
+	if cl.troubled && !cl.sparing {
+		p.sparing, p.until, p.slow = true, time.Now().Add(sparingFactor*took), cl.slow
+		p.troubled.unfinished = cl.late || cl.ended || cl.uncovered() || cl.full && again
+		p.troubled.delivered = len(cl.delivered) > 0
+		return true, false
+	}
+	advanced := len(cl.delivered) > 0 || cl.decided > 0
+	switch {
+	case cl.uncovered(), cl.late:
+		atOnce = true
+	case !advanced:
+	case cl.full && (again || cl.claimed < p.db.Batch): // the memory bound may have made it smaller than a batch
+		atOnce = true
+	case cl.ended: // one failure ends the work until the next poll, but a run of them must not starve the rows behind
+		atOnce = cl.full || endedBefore || p.loop.once
+	}
+	if !cl.sparing {
+		return atOnce, !atOnce && !advanced
+	}
+	p.slow = append(p.slow, cl.slow...)
+	p.sparing = atOnce && time.Now().Before(p.until)
+	if p.loop.once && !atOnce && !advanced && !p.troubled.delivered {
+		return false, true
+	}
+	return atOnce || p.troubled.unfinished && !(cl.full && !again), false
+}
