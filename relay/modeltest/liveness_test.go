@@ -1,0 +1,228 @@
+package modeltest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+// # Liveness
+//
+// A siege is a mix of lasting failures, drawn from a seed. Healthy events are written all through
+// it. Each must be delivered within the bound that docs/guarantees.md states, and only a crash
+// excuses a duplicate.
+type siege struct {
+	claim, onError string
+	relays         int
+	life           time.Duration // of each relay; 0 if none crashes
+	sessions       bool          // the database sees the end of a relay's session
+
+	hanging, slow, refusing int // destinations
+	rejectedKeys            int // on the healthy destination
+	poison                  bool
+	shared                  bool // all destinations share one topic
+}
+
+const (
+	siegeLasts     = 40 * time.Second
+	lease          = 10 * time.Second
+	publishTimeout = 5 * time.Second
+	healthyCall    = 20 * time.Millisecond
+)
+
+func drawSiege(seed uint64) siege {
+	r := rand.New(rand.NewPCG(seed, 17))
+	pick := func(values ...int) int { return values[r.IntN(len(values))] }
+	s := siege{
+		claim: relay.ClaimLanes, relays: pick(1, 2, 3), sessions: r.IntN(2) == 0, poison: r.IntN(2) == 0, shared: r.IntN(3) == 0,
+		hanging: pick(0, 1, 5, 12), slow: pick(0, 0, 3), refusing: pick(0, 0, 3), rejectedKeys: pick(0, 5, 150),
+	}
+	shortestLife := 4 * time.Second
+	if seed%2 == 1 {
+		s.claim, s.onError, shortestLife = relay.ClaimCompeting, []string{relay.OnErrorStop, relay.OnErrorContinue}[r.IntN(2)], 3*lease
+	}
+	if r.IntN(2) == 0 {
+		s.life = shortestLife + time.Duration(r.IntN(5000))*time.Millisecond
+	}
+	return s
+}
+
+// bound is how long a healthy event may wait, beyond the first attempts that are queued before it.
+func (s siege) bound() time.Duration {
+	switch {
+	case s.claim == relay.ClaimCompeting && s.hanging+s.slow > 0:
+		return 6 * publishTimeout
+	case s.claim == relay.ClaimLanes && s.life > 0 && !s.sessions:
+		return 2 * lease
+	}
+	return 5 * time.Second
+}
+
+func TestLiveness_HealthyEventsAreDeliveredWithinTheBound(t *testing.T) {
+	t.Parallel()
+	seeds := uint64(40)
+	if os.Getenv("POSTRIDER_SOAK") != "" {
+		seeds = 1500
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, drawSiege(seed).run)
+		})
+	}
+}
+
+// besieged is the state of one siege.
+type besieged struct {
+	siege
+	db      *memory.Store
+	server  *memory.Server
+	running sync.WaitGroup
+}
+
+func (s siege) run(t *testing.T) {
+	b := &besieged{siege: s, db: memory.New(memory.Config{Name: "db", Sessions: s.sessions})}
+	b.server = memory.NewBroker(memory.ServerConfig{Verdict: refusals, Destination: func(e relay.Event) string { return e.Destination }}).Server
+	b.writeTrouble()
+	ctx, cancel := context.WithCancel(t.Context())
+	for i := range s.relays {
+		b.running.Go(func() { b.supervise(ctx, t, s.life*time.Duration(i)/time.Duration(s.relays)) })
+	}
+	time.Sleep(lease) // the rejected keys have their first attempts
+
+	written := map[string]time.Time{}
+	for i, end := 0, time.Now().Add(siegeLasts); time.Now().Before(end); i++ {
+		body := fmt.Sprint("healthy ", i)
+		b.write("healthy", fmt.Sprint("key ", i%30), body)
+		written[body] = time.Now()
+		time.Sleep(370 * time.Millisecond)
+	}
+	time.Sleep(s.bound())
+	cancel()
+	b.running.Wait()
+
+	var longest time.Duration
+	seen := map[string]bool{}
+	for _, a := range b.server.Log() {
+		if seen[a.Identity] && s.life == 0 && !s.poison {
+			t.Errorf("%+v: duplicate without a fault: %s", s, a.Payload)
+		}
+		if at, healthy := written[string(a.Payload)]; healthy {
+			longest = max(longest, a.At.Sub(at))
+			delete(written, string(a.Payload))
+		}
+		seen[a.Identity] = true
+	}
+	if t.Logf("%+v: the longest wait is %v", s, longest); longest > s.bound() || len(written) > 0 {
+		t.Errorf("the bound is %v, and %d healthy events were not delivered", s.bound(), len(written))
+	}
+	for _, h := range b.db.Held() {
+		if h.State == relay.HeldBlocked && !strings.HasPrefix(string(h.Payload), "poison") {
+			t.Errorf("%s is blocked: %s", h.Payload, h.LastError)
+		}
+	}
+}
+
+// write commits an event for a destination, which is its type.
+func (b *besieged) write(destination, key, body string) {
+	topic := destination
+	if b.shared {
+		topic = "all"
+	}
+	b.db.Insert(relay.Row{Key: relay.Key{Topic: topic, Key: destination + key}, Type: destination, Payload: []byte(body)})
+}
+
+func (b *besieged) writeTrouble() {
+	for kind, destinations := range map[string]int{"hanging": b.hanging, "slow": b.slow, "refusing": b.refusing} {
+		for i := range 8 * destinations {
+			b.write(fmt.Sprint(kind, i%destinations), fmt.Sprint(i%5), kind)
+		}
+	}
+	for i := range b.rejectedKeys {
+		b.write("healthy", fmt.Sprint("rejected ", i), "refusing")
+	}
+	if b.poison {
+		for _, body := range []string{"poison: invalid", "poison: panics", "poison: large" + strings.Repeat(".", 1<<20)} {
+			b.write("healthy", body[:13], body)
+		}
+	}
+}
+
+func refusals(e relay.Event) error {
+	switch string(e.Payload) {
+	case "refusing":
+		return relay.Rejected(errors.New("not now"))
+	case "poison: invalid":
+		return relay.Permanent(errors.New("invalid"))
+	case "poison: panics":
+		panic("poison")
+	}
+	return nil
+}
+
+// supervise runs a relay until ctx ends, and restarts it at once after each crash.
+func (b *besieged) supervise(ctx context.Context, t *testing.T, extra time.Duration) {
+	for ; ctx.Err() == nil; extra = 0 {
+		in, store := fault.New(nil), b.db.Connect()
+		route := relay.Route{Destination: "{topic}"}
+		if b.shared {
+			route.Destination = "{type}"
+		}
+		r, err := relay.New(relay.Config{
+			Databases: []relay.Database{{Name: "db", Store: fault.NewStore(store, in), Claim: b.claim, OnError: b.onError}},
+			Brokers:   map[string]relay.Broker{"default": fault.NewBroker(paced{b.server.Connect()}, in)},
+			Routes:    []relay.Route{route}, Memory: 1 << 20,
+		})
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		life, end := context.WithCancel(ctx)
+		if b.life > 0 {
+			time.AfterFunc(b.life+extra, func() { in.Crash(); store.Close(); end() })
+		}
+		b.running.Go(func() {
+			if err := r.Run(life); err != nil {
+				t.Error(err)
+			}
+		})
+		<-life.Done()
+		end()
+	}
+}
+
+// paced is a broker that takes as long for a call as its destination's name says. It accepts
+// the events at once, so a call that times out causes duplicates.
+type paced struct{ *memory.Broker }
+
+func (p paced) Publish(ctx context.Context, events []relay.Event) []error {
+	errs, takes := make([]error, len(events)), healthyCall
+	switch name := events[0].Destination; {
+	case strings.HasPrefix(name, "hanging"):
+		takes = time.Hour
+	case strings.HasPrefix(name, "slow"):
+		takes = publishTimeout * 7 / 10
+		fallthrough
+	default:
+		errs = p.Broker.Publish(ctx, events)
+	}
+	select {
+	case <-time.After(takes):
+	case <-ctx.Done():
+		for i := range errs {
+			errs[i] = ctx.Err()
+		}
+	}
+	return errs
+}
