@@ -13,7 +13,7 @@ import (
 )
 
 // Broker posts events to URLs. It implements [relay.Broker] and the optional
-// Destinationer, Addresser and Checker. Safe for concurrent use.
+// Destinationer, Addresser, Queuer and Checker. Safe for concurrent use.
 //
 // It is no Mixer: Publish returns when its last event has an answer, and a URL that
 // does not answer would hold up the results of the others for the length of a
@@ -32,6 +32,7 @@ var (
 	_ relay.Broker        = (*Broker)(nil)
 	_ relay.Destinationer = (*Broker)(nil)
 	_ relay.Addresser     = (*Broker)(nil)
+	_ relay.Queuer        = (*Broker)(nil)
 	_ relay.Checker       = (*Broker)(nil)
 )
 
@@ -74,6 +75,9 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	c.run(ctx)
 	return errs
 }
+
+// Concurrency implements [relay.Queuer].
+func (b *Broker) Concurrency() int { return b.cfg.Concurrency }
 
 // Close implements [relay.Broker].
 func (b *Broker) Close(context.Context) error {

@@ -57,8 +57,8 @@ type Config struct {
 	Proxy string
 
 	// Concurrency is how many requests one host may have on their way, over all
-	// calls. One URL gets at most half of them, so that one that hangs leaves room
-	// for the others. Default 32.
+	// calls. A URL's share adapts to how it answers, and URLs that hang get a sixth
+	// together. Default 32.
 	Concurrency int
 	// Rate is how many requests one host gets in a second. Default 0: no limit.
 	Rate int

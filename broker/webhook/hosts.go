@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/relay"
 )
 
-// hosts bounds what each host gets, over all calls: requests on their way, and
-// requests in a second.
+// hosts makes requests wait for their turn at their host, over all calls: for a slot
+// (slots.go), and for the host's rate.
 type hosts struct {
 	concurrency, rate int
 
@@ -18,9 +20,16 @@ type hosts struct {
 }
 
 type host struct {
-	slots chan struct{}
+	*slots
 	users int       // calls of enter that have not left
 	next  time.Time // when the next request may be sent
+}
+
+// turn is a request that may be sent.
+type turn struct {
+	hosts *hosts
+	host  *host
+	slot  *slot
 }
 
 // manyHosts is the number at which those without a request are forgotten.
@@ -28,34 +37,51 @@ const manyHosts = 1000
 
 var errRate = errors.New("not sent: the host's rate leaves no time for it in this call")
 
-// enter waits until a request may be sent to a host. leave is to be called when
-// it has ended.
-func (hs *hosts) enter(ctx context.Context, name string) (leave func(), err error) {
-	h := hs.of(name)
+// enter waits until a request may be sent to a URL of a host. If startBy is not zero and
+// passes first, the error is [relay.ErrNotSent].
+func (hs *hosts) enter(ctx context.Context, name, url string, startBy time.Time) (*turn, error) {
+	if !startBy.IsZero() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadlineCause(ctx, startBy, relay.ErrNotSent)
+		defer cancel()
+	}
+	if ctx.Err() != nil {
+		return nil, notSent(ctx)
+	}
+	t := hs.ask(name, url)
 	select {
-	case h.slots <- struct{}{}:
+	case <-t.slot.granted:
 	case <-ctx.Done():
-		hs.forget(h)
-		return nil, fmt.Errorf("not sent: %w", context.Cause(ctx))
+		t.leave(unsent)
+		return nil, notSent(ctx)
 	}
-	leave = func() {
-		<-h.slots
-		hs.forget(h)
+	at, inTime := hs.book(ctx, t.host)
+	if inTime && waitFor(ctx, at) {
+		return t, nil
 	}
-	if err := hs.pace(ctx, h); err != nil {
-		leave()
-		return nil, err
+	if t.leave(unsent); !inTime && startBy.IsZero() {
+		return nil, errRate
 	}
-	return leave, nil
+	<-ctx.Done() // or the relay would offer the event again at once
+	return nil, notSent(ctx)
 }
 
-func (hs *hosts) forget(h *host) {
-	hs.mu.Lock()
-	defer hs.mu.Unlock()
-	h.users--
+func notSent(ctx context.Context) error {
+	if cause := context.Cause(ctx); !errors.Is(cause, relay.ErrNotSent) {
+		return fmt.Errorf("not sent: %w", cause)
+	}
+	return relay.ErrNotSent
 }
 
-func (hs *hosts) of(name string) *host {
+// leave ends a turn.
+func (t *turn) leave(how ending) {
+	t.hosts.mu.Lock()
+	defer t.hosts.mu.Unlock()
+	t.host.users--
+	t.host.release(t.slot, how, time.Now())
+}
+
+func (hs *hosts) ask(name, url string) *turn {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	h := hs.byName[name]
@@ -67,44 +93,42 @@ func (hs *hosts) of(name string) *host {
 				}
 			}
 		}
-		h = &host{slots: make(chan struct{}, hs.concurrency)}
+		h = &host{slots: newSlots(hs.concurrency)}
 		hs.byName[name] = h
 	}
 	h.users++
-	return h
+	return &turn{hs, h, h.request(url, time.Now())}
 }
 
-// pace gives each request its time, one after the other. What has no time left in
+// book gives each request its time, one after the other. What has no time left in
 // its call takes none from the next.
-func (hs *hosts) pace(ctx context.Context, h *host) error {
+func (hs *hosts) book(ctx context.Context, h *host) (at time.Time, inTime bool) {
 	if hs.rate == 0 {
-		return nil
+		return time.Time{}, true
 	}
 	hs.mu.Lock()
-	at := time.Now()
-	if h.next.After(at) {
+	defer hs.mu.Unlock()
+	if at = time.Now(); h.next.After(at) {
 		at = h.next
 	}
-	if end, ok := ctx.Deadline(); ok && at.After(end) {
-		hs.mu.Unlock()
-		return errRate
+	if end, ok := ctx.Deadline(); ok && !at.Before(end) {
+		return at, false
 	}
 	h.next = at.Add(time.Second / time.Duration(hs.rate))
-	hs.mu.Unlock()
-	if err := waitFor(ctx, at); err != nil {
-		return fmt.Errorf("not sent: %w", err)
-	}
-	return nil
+	return at, true
 }
 
-// waitFor blocks until t, or returns why it did not.
-func waitFor(ctx context.Context, t time.Time) error {
+// waitFor blocks until t. It reports false if ctx ended first.
+func waitFor(ctx context.Context, t time.Time) bool {
+	if !t.After(time.Now()) {
+		return true
+	}
 	timer := time.NewTimer(time.Until(t))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-		return nil
+		return true
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return false
 	}
 }

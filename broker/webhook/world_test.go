@@ -27,6 +27,8 @@ type receivers struct {
 
 	mu  sync.Mutex
 	log []*request
+	// open counts the requests without an answer, and peak is the most there were.
+	open, peak int
 }
 
 // request is one that came, and what was answered.
@@ -37,6 +39,7 @@ type request struct {
 	body    []byte
 	replies http.Header
 	status  int
+	takes   time.Duration // until the answer
 }
 
 var errRefused = errors.New("connection refused")
@@ -54,7 +57,17 @@ func (rs *receivers) RoundTrip(r *http.Request) (*http.Response, error) {
 	rs.mu.Lock()
 	got.status = rs.answer(got)
 	rs.log = append(rs.log, got)
+	rs.open++
+	rs.peak = max(rs.peak, rs.open)
 	rs.mu.Unlock()
+	defer func() {
+		rs.mu.Lock()
+		defer rs.mu.Unlock()
+		rs.open--
+	}()
+	if !waitFor(r.Context(), got.at.Add(got.takes)) {
+		return nil, r.Context().Err()
+	}
 	switch got.status {
 	case 0:
 		<-r.Context().Done()

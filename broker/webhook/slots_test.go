@@ -1,0 +1,120 @@
+package webhook
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+const perDestination = "https://hooks.example.com/{destination}"
+
+func after(d time.Duration) func(*request) int {
+	return func(r *request) int {
+		r.takes = d
+		return 200
+	}
+}
+
+// rate returns the accepted requests a second, from the first of them to the last answer.
+func (w *world) rate() float64 {
+	all := w.far.all(accepted)
+	last := all[len(all)-1]
+	return float64(len(all)) / last.at.Add(last.takes).Sub(all[0].at).Seconds()
+}
+
+func TestConcurrency_OneURLUsesIt(t *testing.T) {
+	t.Parallel()
+	for _, keys := range []int{40, 100, 6000} {
+		t.Run(fmt.Sprint(keys, " keys"), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				w, stop := start(t, Config{URL: hook}, relay.Route{}, after(50*time.Millisecond))
+				w.write("orders", keys, 6000/keys, nil)
+				w.drained(time.Minute)
+				stop()
+				w.whole(6000)
+				if allowed := 32 / 0.05; w.rate() < 0.9*allowed || w.far.peak != 32 {
+					t.Errorf("%.0f of %.0f events a second, %d requests at once", w.rate(), allowed, w.far.peak)
+				}
+			})
+		})
+	}
+}
+
+func TestTimeout_DoesNotRunWhileARequestWaitsForASlot(t *testing.T) {
+	t.Parallel()
+	for _, claim := range []string{relay.ClaimLanes, relay.ClaimCompeting} {
+		for _, destination := range []string{"{key}", "{topic}"} {
+			for _, takes := range []time.Duration{800 * time.Millisecond, 4900 * time.Millisecond} {
+				t.Run(fmt.Sprint(claim, destination, takes), func(t *testing.T) {
+					t.Parallel()
+					synctest.Test(t, func(t *testing.T) {
+						w, stop := start(t, Config{URL: perDestination}, relay.Route{Destination: destination}, after(takes), func(d *relay.Database) {
+							d.Claim, d.OnError = claim, relay.OnErrorContinue
+						})
+						w.write("orders", 300, 1, nil)
+						w.drained(300 / 32 * 4 * takes)
+						stop()
+						w.whole(300)
+						if log := w.log.String(); strings.Contains(log, "unavailable") || w.far.peak > 32 {
+							t.Errorf("%d requests at once\n%s", w.far.peak, log)
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
+func TestConcurrency_FailuresOnTheSameHostLeaveMostOfIt(t *testing.T) {
+	t.Parallel()
+	for name, fail := range map[string]func(*world){
+		"URLs hang": func(w *world) {
+			for i := range 100 {
+				w.write(fmt.Sprint("hangs", i), 2, 1, nil)
+			}
+		},
+		"keys are rejected": func(w *world) { w.write("rejected", 1000, 1, nil) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				w, stop := start(t, Config{URL: perDestination}, relay.Route{}, func(r *request) int {
+					switch r.takes = 50 * time.Millisecond; {
+					case strings.HasPrefix(string(r.body), "hangs"):
+						return 0
+					case strings.HasPrefix(string(r.body), "rejected"):
+						return 400
+					}
+					return 200
+				})
+				fail(w)
+				time.Sleep(30 * time.Second)
+				w.write("orders", 6000, 1, nil)
+				w.until(time.Minute, "the healthy events", func() bool { return len(w.far.all(accepted)) == 6000 })
+				stop()
+				if allowed := 32 / 0.05; w.rate() < 0.78*allowed || w.far.peak > 32 {
+					t.Errorf("%.0f of %.0f events a second, %d requests at once", w.rate(), allowed, w.far.peak)
+				}
+			})
+		})
+	}
+}
+
+func TestSlots_AURLsWindowFollowsItsAnswers(t *testing.T) {
+	t.Parallel()
+	s, now := newSlots(8), time.Now()
+	for _, step := range []struct {
+		how    ending
+		window int
+	}{{unsent, 4}, {answered, 5}, {overloaded, 2}, {answered, 3}, {unanswered, 1}, {answered, 2}} {
+		now = now.Add(time.Second)
+		if s.release(s.request("url", now), step.how, now); s.receivers["url"].window != step.window {
+			t.Fatalf("after ending %d the window is %d, want %d", step.how, s.receivers["url"].window, step.window)
+		}
+	}
+}
