@@ -123,6 +123,7 @@ func (s *stage) check() tally {
 			o.add("lost", "event %s, topic %s, key %q, version %d", id, f.topic, f.key, f.version)
 		}
 	}
+	s.checkGaps(&o, seen)
 	inOrder(&o, stream, facts)
 	inOrder(&o, stream, lost)
 	s.checkWriters(&o, facts, lost)

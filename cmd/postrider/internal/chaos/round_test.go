@@ -97,13 +97,12 @@ func (s *stage) play(f fault) {
 	s.startRelays()
 	stop := s.write(s.plan.writers)
 	s.flow(200)
-	s.broken = true
-	s.note("strikes: %s", f.name)
-	heal := f.strike(s)
+	s.broken, s.gaps.watched.from = true, time.Now()
+	heal := s.strike(f)
 	s.last(f)
 	heal()
-	s.note("healed: %s", f.name)
 	s.flow(200)
+	s.gaps.watched.to = time.Now()
 	s.finish(stop)
 }
 

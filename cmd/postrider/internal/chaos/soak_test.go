@@ -59,7 +59,7 @@ func (s *stage) playRandom() {
 	s.startRelays()
 	stop := s.write(6)
 	s.flow(200)
-	s.broken = true
+	s.broken, s.gaps.watched.from = true, time.Now()
 	var active []struck
 	for range 3 + s.rng.IntN(4) {
 		for len(active) > 0 && s.rng.IntN(2) == 0 {
@@ -70,8 +70,7 @@ func (s *stage) playRandom() {
 			active = s.healOne(active)
 			continue
 		}
-		s.note("strikes: %s", f.name)
-		heal := f.strike(s)
+		heal := s.strike(f)
 		active = append(active, struck{f, heal, time.Now().Add(time.Duration(f.leases * float64(s.plan.lease)))})
 		time.Sleep(time.Duration(s.rng.IntN(1000)) * time.Millisecond)
 	}
@@ -80,10 +79,10 @@ func (s *stage) playRandom() {
 	}
 	if s.standby != nil { // it is what this round was made for
 		f := faults[slices.IndexFunc(faults, func(f fault) bool { return f.name == promotion })]
-		s.note("strikes: %s", f.name)
-		f.strike(s)()
+		s.strike(f)()
 	}
 	s.flow(200)
+	s.gaps.watched.to = time.Now()
 	s.finish(stop)
 }
 
@@ -93,7 +92,6 @@ func (s *stage) healOne(active []struck) []struck {
 	a := active[i]
 	time.Sleep(time.Until(a.until))
 	a.heal()
-	s.note("healed: %s", a.name)
 	return append(active[:i:i], active[i+1:]...)
 }
 

@@ -110,6 +110,7 @@ type stage struct {
 	relays []*process
 	taken  map[*process]bool // relays that a fault holds
 	ledger ledger
+	gaps   gaps
 	broken bool // something was broken: duplicates may be there
 
 	began    time.Time
