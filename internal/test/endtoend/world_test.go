@@ -43,7 +43,7 @@ func onEachPath(t *testing.T, test func(*testing.T, *world)) {
 	})
 }
 
-func prepare(t *testing.T, url string, o outbox.MigrationOptions) (*sql.DB, outbox.Dialect) {
+func prepare(t testing.TB, url string, o outbox.MigrationOptions) (*sql.DB, outbox.Dialect) {
 	t.Helper()
 	db, dialect, err := connect(url)
 	must(t, err)
@@ -79,14 +79,14 @@ func (w *world) agree(t *testing.T) {
 	}
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-func execute(t *testing.T, db *sql.DB, script string) {
+func execute(t testing.TB, db *sql.DB, script string) {
 	t.Helper()
 	_, err := db.ExecContext(t.Context(), script)
 	must(t, err)
