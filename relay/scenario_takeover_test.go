@@ -62,7 +62,7 @@ func TestTakeover_WithinALeaseOfTheCrashWithoutSessions(t *testing.T) {
 		w.put("orders", "k", "waits")
 		for range 3 { // none of these lives for a lease
 			n = w.node(nil)
-			time.Sleep(3 * time.Second)
+			time.Sleep(2900 * time.Millisecond)
 			n.kill()
 		}
 		w.node(nil)

@@ -57,7 +57,7 @@ type Config struct {
 	Proxy string
 
 	// Concurrency is how many requests one host may have on their way, over all
-	// calls. A URL's share adapts to how it answers, and URLs that hang get a sixth
+	// calls. A URL's share adapts to how it answers, and URLs that hang get an eighth
 	// together. Default 32.
 	Concurrency int
 	// Rate is how many requests one host gets in a second. Default 0: no limit.

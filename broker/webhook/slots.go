@@ -13,7 +13,7 @@ import (
 //	standing   its last request    all such URLs together get
 //	proven     was answered        every slot
 //	new        -                   what proven URLs have not needed lately, at least a sixth
-//	hanging    timed out           a sixth, within the share of the new ones
+//	hanging    timed out           an eighth, within the share of the new ones
 //
 // Each URL also has a window of its own. It starts at half the slots, grows by one with each
 // answer, is halved when the receiver is overloaded, and falls to one when the URL hangs. While
@@ -152,7 +152,7 @@ func (s *slots) admits(r *receiver, now time.Time) bool {
 	if now.Sub(s.sharedAt) < time.Minute {
 		window = min(window, max(s.size-(s.size+7)/8, 1))
 	}
-	if r.inFlight >= window || r.standing == hanging && s.used[hanging] >= sixth {
+	if r.inFlight >= window || r.standing == hanging && s.used[hanging] >= max(s.size/8, 1) {
 		return false
 	}
 	reserved := 0

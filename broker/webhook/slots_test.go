@@ -97,7 +97,7 @@ func TestConcurrency_FailuresOnTheSameHostLeaveMostOfIt(t *testing.T) {
 				w.write("orders", 6000, 1, nil)
 				w.until(time.Minute, "the healthy events", func() bool { return len(w.far.all(accepted)) == 6000 })
 				stop()
-				if allowed := 32 / 0.05; w.rate() < 0.78*allowed || w.far.peak > 32 {
+				if allowed := 32 / 0.05; w.rate() < 0.8*allowed || w.far.peak > 32 {
 					t.Errorf("%.0f of %.0f events a second, %d requests at once", w.rate(), allowed, w.far.peak)
 				}
 			})
