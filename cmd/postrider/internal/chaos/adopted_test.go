@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 )
 
 // adoptedFaults strike one after the other in the short round of each table.
@@ -62,18 +63,17 @@ func (s *stage) playInTurn(chosen func(fault) bool) {
 	s.startRelays()
 	stop := s.write(s.plan.writers)
 	s.flow(200)
-	s.broken = true
+	s.broken, s.gaps.watched.from = true, time.Now()
 	for _, f := range faults {
 		if !chosen(f) {
 			continue
 		}
-		s.note("strikes: %s", f.name)
-		heal := f.strike(s)
+		heal := s.strike(f)
 		s.last(f)
 		heal()
-		s.note("healed: %s", f.name)
 		s.flow(100)
 	}
+	s.gaps.watched.to = time.Now()
 	if s.plan.table.unsent == "" { // a watermark that stands still can skip nothing
 		s.until("the watermark moves", func() bool { return s.ask("SELECT count(*) FROM outbox_progress WHERE watermark > 0") == 1 })
 	}
