@@ -1,0 +1,50 @@
+// Package limits holds what the SQL stores share to enforce [relay.Limits]: the bounds on
+// rows, headers and waits.
+package limits
+
+import (
+	"context"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// Unload marks r as unloaded if its largest part exceeds limit, and reports whether it did.
+// Such a row keeps nothing large, so it costs almost nothing in a batch.
+func Unload(r *relay.Row, largest, limit int64) bool {
+	if largest <= limit {
+		return false
+	}
+	r.Unloaded, r.Payload, r.Headers = largest, nil, nil
+	if len(r.Type) > shortText {
+		r.Type = ""
+	}
+	if len(r.ContentType) > shortText {
+		r.ContentType = ""
+	}
+	return true
+}
+
+// shortText is the length up to which an unloaded row keeps its type and its content type.
+const shortText = 255
+
+// Rewritable is the size of the largest value with which a row may be written in SQLite.
+// Any UPDATE or copy of a row loads all of it into the process, about twice.
+func Rewritable(ctx context.Context) int64 { return max(relay.LimitsOf(ctx).RowBytes, 64<<20) }
+
+// LongestWait returns how far ahead a retry time may lie before it counts as due. A store's
+// own maxBackoff takes precedence over the relay's limit unless it is the default.
+func LongestWait(ctx context.Context, maxBackoff time.Duration) time.Duration {
+	if maxBackoff != relay.LongestWait {
+		return maxBackoff
+	}
+	return relay.LimitsOf(ctx).LongestWait
+}
+
+// LongestNext bounds the waits that a store returns. A time.Duration ends at 292 years.
+const LongestNext = 30 * 24 * time.Hour
+
+// Wait converts n units to a duration between 0 and [LongestNext].
+func Wait(n int64, unit time.Duration) time.Duration {
+	return time.Duration(min(max(n, 0), int64(LongestNext/unit))) * unit
+}
