@@ -13,13 +13,16 @@ import (
 func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (int, error) {
 	claimed, err := call(ctx, s, "Compete", func() ([]*record, error) {
 		var out []*record
-		room := relay.ClaimBytes(ctx)
+		v, room := viewOf(ctx), relay.ClaimBytes(ctx)
 		for _, r := range s.tables.rows {
-			due := r.ready() || r.held != "" && !r.waits(time.Now()) || r.scheduled() && !r.Available.After(time.Now())
+			due := r.ready() || r.held != "" && !r.waits(v) || r.scheduled() && !r.Available.After(v.now)
+			if r.held == relay.HeldRetry && !relay.ClaimsRetries(ctx) {
+				continue
+			}
 			if len(out) < limit && due && !r.claimed && !slices.Contains(without, r.Topic) {
 				r.claimed = true
 				out = append(out, r)
-				if room -= int64(len(r.Payload)); room <= 0 {
+				if room -= int64(len(r.within(v).Payload)); room <= 0 {
 					break
 				}
 			}
@@ -34,7 +37,7 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 	defer s.unclaim(claimed)
 	rows := make([]relay.Row, len(claimed))
 	for i, r := range claimed {
-		rows[i] = r.copy()
+		rows[i] = r.load(viewOf(ctx))
 	}
 	settlement := publish(ctx, rows)
 	// What was accepted is settled also when ctx is done by now.

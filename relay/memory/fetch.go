@@ -14,8 +14,8 @@ const maxDue = 256
 // fetch reads one snapshot: the candidates are the ready rows that the query
 // asks for, ranked within their topic; the bounds cut them in the order of
 // rank, so that no topic waits for another's backlog.
-func (d *Database) fetch(q relay.FetchQuery) relay.Fetched {
-	now := time.Now()
+func (d *Database) fetch(q relay.FetchQuery, v view) relay.Fetched {
+	now := v.now
 	out := relay.Fetched{Server: d.identity, Now: now, Paused: slices.Clone(d.tables.controls)}
 	heads := d.tables.heads()
 
@@ -41,7 +41,7 @@ func (d *Database) fetch(q relay.FetchQuery) relay.Fetched {
 
 	var bytes int64
 	for i, c := range candidates {
-		bytes += c.size()
+		bytes += (&record{Row: c.within(v)}).size()
 		if i > 0 && (i >= q.Rows || q.Bytes > 0 && bytes > q.Bytes) {
 			out.More = true
 			break
@@ -49,11 +49,11 @@ func (d *Database) fetch(q relay.FetchQuery) relay.Fetched {
 		if heads[c.Row.Key] != nil {
 			out.Closed = append(out.Closed, relay.Row{Ref: c.Ref, Key: c.Row.Key})
 		} else {
-			out.Rows = append(out.Rows, c.copy())
+			out.Rows = append(out.Rows, c.load(v))
 		}
 	}
 
-	out.Due, out.Next = due(q, d.tables.waiting(), now)
+	out.Due, out.Next = due(q, d.tables.waiting(), v)
 	for _, r := range d.tables.rows {
 		if !r.scheduled() {
 			continue
@@ -113,12 +113,12 @@ func (t *tables) waiting() []*record {
 
 // due returns the keys whose turn has come, the earliest first, and how long
 // until the next one's.
-func due(q relay.FetchQuery, waiting []*record, now time.Time) (keys []relay.Key, next time.Duration) {
+func due(q relay.FetchQuery, waiting []*record, v view) (keys []relay.Key, next time.Duration) {
 	for _, r := range waiting {
 		if !wanted(q, r) {
 			continue
 		}
-		if wait := r.retryAt.Sub(now); wait > 0 {
+		if wait := r.wait(v); wait > 0 {
 			next = sooner(next, wait)
 		} else if len(keys) < maxDue && !slices.Contains(keys, r.Row.Key) {
 			keys = append(keys, r.Row.Key)
@@ -127,10 +127,13 @@ func due(q relay.FetchQuery, waiting []*record, now time.Time) (keys []relay.Key
 	return keys, next
 }
 
-// sooner is the lesser of two waits, where 0 is none.
+// longestNext bounds the waits that the store returns.
+const longestNext = 30 * 24 * time.Hour
+
+// sooner is the lesser of two waits, where 0 is none, and at most longestNext.
 func sooner(a, b time.Duration) time.Duration {
 	if a == 0 {
-		return b
+		return min(b, longestNext)
 	}
 	return min(a, b)
 }

@@ -3,7 +3,6 @@ package memory
 import (
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -17,7 +16,7 @@ type budget struct {
 	rows int
 }
 
-func (b *budget) fits(r *record) bool {
+func (b *budget) fits(r relay.Row) bool {
 	if b.rows > 0 && b.used+len(r.Payload) > readBytes {
 		return false
 	}
@@ -27,14 +26,14 @@ func (b *budget) fits(r *record) bool {
 }
 
 // readKeys reads closed keys from one snapshot.
-func (t *tables) readKeys(keys []relay.Key, limit int, now time.Time) []relay.KeyRead {
+func (t *tables) readKeys(keys []relay.Key, limit int, v view) []relay.KeyRead {
 	out := make([]relay.KeyRead, len(keys))
 	var b budget
 	for i, k := range keys {
 		if k.Key == "" {
-			out[i] = t.readKeyless(k, limit, now, &b)
+			out[i] = t.readKeyless(k, limit, v, &b)
 		} else {
-			out[i] = t.readKey(k, limit, now, &b)
+			out[i] = t.readKey(k, limit, v, &b)
 		}
 	}
 	return out
@@ -46,7 +45,7 @@ func (t *tables) readKeys(keys []relay.Key, limit int, now time.Time) []relay.Ke
 //     must be marked and read first;
 //   - before a later row that waits by itself: a transaction with lower ids
 //     committed after that row had failed.
-func (t *tables) readKey(k relay.Key, limit int, now time.Time, b *budget) relay.KeyRead {
+func (t *tables) readKey(k relay.Key, limit int, v view, b *budget) relay.KeyRead {
 	out := relay.KeyRead{Key: k, Open: true}
 	cut := false
 	for _, r := range t.rows {
@@ -62,23 +61,23 @@ func (t *tables) readKey(k relay.Key, limit int, now time.Time, b *budget) relay
 		first := out.Open
 		out.Open = false
 		switch {
-		case r.waits(now):
+		case r.waits(v):
 			if first {
-				out.Blocked, out.Wait = r.held == relay.HeldBlocked, max(r.retryAt.Sub(now), 0)
+				out.Blocked, out.Wait = r.held == relay.HeldBlocked, r.wait(v)
 			}
 			return out
-		case cut || len(out.Rows) >= limit || !b.fits(r):
+		case cut || len(out.Rows) >= limit || !b.fits(r.within(v)):
 			out.More = true
 			return out
 		}
-		out.Rows = append(out.Rows, r.copy())
+		out.Rows = append(out.Rows, r.load(v))
 	}
 	return out
 }
 
 // readKeyless reads the held rows without a key, each on its own: those whose
 // turn has come.
-func (t *tables) readKeyless(k relay.Key, limit int, now time.Time, b *budget) relay.KeyRead {
+func (t *tables) readKeyless(k relay.Key, limit int, v view, b *budget) relay.KeyRead {
 	out := relay.KeyRead{Key: k, Open: true, Blocked: true}
 	for _, r := range t.rows {
 		if r.Row.Key != k || r.held == "" {
@@ -89,14 +88,14 @@ func (t *tables) readKeyless(k relay.Key, limit int, now time.Time, b *budget) r
 			out.Blocked = false
 		}
 		switch {
-		case r.waits(now):
+		case r.waits(v):
 			if r.held != relay.HeldBlocked {
-				out.Wait = sooner(out.Wait, r.retryAt.Sub(now))
+				out.Wait = sooner(out.Wait, r.wait(v))
 			}
-		case len(out.Rows) >= limit || !b.fits(r):
+		case len(out.Rows) >= limit || !b.fits(r.within(v)):
 			out.More = true
 		default:
-			out.Rows = append(out.Rows, r.copy())
+			out.Rows = append(out.Rows, r.load(v))
 		}
 	}
 	if out.Open {
@@ -110,14 +109,14 @@ func (t *tables) readKeyless(k relay.Key, limit int, now time.Time, b *budget) r
 
 // orphans looks at up to limit closed keys after the given one. It returns those
 // that could be read now, and the last that it looked at if there are more.
-func (t *tables) orphans(after relay.Key, limit int, now time.Time) (keys []relay.Key, next relay.Key) {
+func (t *tables) orphans(after relay.Key, limit int, v view) (keys []relay.Key, next relay.Key) {
 	found := map[relay.Key]bool{}
 	for k, r := range t.heads() {
-		found[k] = !r.waits(now)
+		found[k] = !r.waits(v)
 	}
 	for _, r := range t.rows {
 		if r.Row.Key.Key == "" && r.held != "" {
-			found[r.Row.Key] = found[r.Row.Key] || !r.waits(now)
+			found[r.Row.Key] = found[r.Row.Key] || !r.waits(v)
 		}
 	}
 	maps.DeleteFunc(found, func(k relay.Key, _ bool) bool { return compareKeys(k, after) <= 0 })

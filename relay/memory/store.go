@@ -137,13 +137,13 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 
 // Fetch implements [relay.Store].
 func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
-	return call(ctx, s, "Fetch", func() (relay.Fetched, error) { return s.fetch(q), nil })
+	return call(ctx, s, "Fetch", func() (relay.Fetched, error) { return s.fetch(q, viewOf(ctx)), nil })
 }
 
 // ReadKeys implements [relay.Store].
 func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
 	return call(ctx, s, "ReadKeys", func() ([]relay.KeyRead, error) {
-		return s.tables.readKeys(keys, limit, time.Now()), nil
+		return s.tables.readKeys(keys, limit, viewOf(ctx)), nil
 	})
 }
 
@@ -151,7 +151,7 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 // so that a relay meets pages without any.
 func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys []relay.Key, next relay.Key, err error) {
 	_, err = call(ctx, s, "HeldKeys", func() (struct{}, error) {
-		keys, next = s.tables.orphans(after, limit, time.Now())
+		keys, next = s.tables.orphans(after, limit, viewOf(ctx))
 		return struct{}{}, nil
 	})
 	return keys, next, err

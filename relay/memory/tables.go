@@ -2,6 +2,7 @@ package memory
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"maps"
@@ -74,8 +75,53 @@ func (r *record) scheduled() bool { return r.held == "" && r.Available.After(r.Q
 func (r *record) ready() bool { return r.held == "" && !r.scheduled() }
 
 // waits: held until a later moment, or until an operator acts.
-func (r *record) waits(now time.Time) bool {
-	return r.held == relay.HeldBlocked || r.retryAt.After(now)
+func (r *record) waits(v view) bool { return r.held == relay.HeldBlocked || r.wait(v) > 0 }
+
+// wait is how long until the row's retry. One that lies too far ahead counts as due, as in a
+// store whose clock can be set back.
+func (r *record) wait(v view) time.Duration {
+	if wait := r.retryAt.Sub(v.now); wait > 0 && wait <= v.LongestWait {
+		return wait
+	}
+	return 0
+}
+
+// view is the time and the limits of one call.
+type view struct {
+	relay.Limits
+	now time.Time
+}
+
+func viewOf(ctx context.Context) view { return view{relay.LimitsOf(ctx), time.Now()} }
+
+// headerBytes bounds the headers of a row, as in the other stores.
+const headerBytes = 1 << 20
+
+// load returns the row as the relay gets it. It shares nothing with r.
+func (r *record) load(v view) relay.Row {
+	row := record{Row: r.within(v)}
+	return row.copy()
+}
+
+// within returns the row without what the limits forbid to load.
+func (r *record) within(v view) relay.Row {
+	row, headers := r.Row, 0
+	for name, value := range r.Headers {
+		headers += len(name) + len(value) + len(`"":"",`)
+	}
+	switch largest := int64(max(len(r.Payload), headers, len(r.Type), len(r.ContentType))); {
+	case largest > v.RowBytes:
+		row.Unloaded, row.Payload, row.Headers = largest, nil, nil
+		if int64(len(row.Type)) > v.RowBytes {
+			row.Type = ""
+		}
+		if int64(len(row.ContentType)) > v.RowBytes {
+			row.ContentType = ""
+		}
+	case headers > headerBytes:
+		row.Flaw, row.Headers = "its headers are larger than 1 MiB", nil
+	}
+	return row
 }
 
 func (r *record) lane() uint8 { return relay.LaneOf(r.Key.Key, r.EventID) }
