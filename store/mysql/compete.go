@@ -41,15 +41,19 @@ func (s *Store) claimRows(ctx context.Context, c *conn, limit int, without []str
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.StatementTimeout)
 	defer cancel()
 	limit = max(limit, 1)
-	claimed := claimedRows{room: relay.ClaimBytes(ctx)}
+	claimed := claimedRows{room: relay.ClaimBytes(ctx), decoder: newDecoder(ctx)}
 	take := claimed.take
 	idle := max(int((2 * s.cfg.PublishTimeout).Seconds()), 1)
 	begin := fmt.Sprintf("SET SESSION wait_timeout = %d;\n", idle) + beginWrite
-	if err := c.query(ctx, begin+bind(s.sql.claimRetries, bytesList(without), limit), take); err != nil {
+	retries := limit
+	if !relay.ClaimsRetries(ctx) {
+		retries = 0
+	}
+	if err := c.query(ctx, begin+bind(within(ctx, s.sql.claimRetries), s.longestWait(ctx), bytesList(without), retries), take); err != nil {
 		return nil, err
 	}
 	var topics []string
-	scheduled := bind(s.sql.claimScheduled, bytesList(without), limit-claimed.locked)
+	scheduled := bind(within(ctx, s.sql.claimScheduled), bytesList(without), limit-claimed.locked)
 	err := c.query(ctx, scheduled+";"+bind(s.sql.topics, bytesValue(""), maxTopics), take, func(v row) error {
 		topics = append(topics, text(v[0]))
 		return nil
@@ -63,7 +67,7 @@ func (s *Store) claimRows(ctx context.Context, c *conn, limit int, without []str
 		topics = topics[:min(left, len(topics))]
 		statements, readers := make([]string, len(topics)), make([]func(row) error, len(topics))
 		for i, topic := range topics {
-			statements[i], readers[i] = bind(s.sql.claim, bytesValue(topic), left/len(topics)), take
+			statements[i], readers[i] = bind(within(ctx, s.sql.claim), bytesValue(topic), left/len(topics)), take
 		}
 		if err := c.query(ctx, strings.Join(statements, ";"), readers...); err != nil {
 			return nil, err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // A fetch is one snapshot, in two round trips, or three where there are several
@@ -70,7 +71,7 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 	if s.opened.Load() == nil {
 		return relay.Fetched{}, errNotOpen
 	}
-	f := &fetch{store: s, q: q, rows: max(q.Rows, 1), bytes: q.Bytes}
+	f := &fetch{store: s, q: q, rows: max(q.Rows, 1), bytes: q.Bytes, decoder: newDecoder(ctx)}
 	if q.Bytes <= 0 {
 		f.bytes = 1 << 60
 	}
@@ -153,7 +154,7 @@ func (f *fetch) run(ctx context.Context, c *conn) error {
 // look is the first round trip.
 func (f *fetch) look(ctx context.Context, c *conn) error {
 	s := f.store
-	backoff := micros(s.cfg.MaxBackoff)
+	backoff := s.longestWait(ctx)
 	s.topics.Lock()
 	after := s.topics.after
 	s.topics.Unlock()
@@ -210,7 +211,7 @@ func (f *fetch) readNext(v row) error {
 	f.held = integer(v[0]) != 0
 	f.out.Scheduled = integer(v[1]) != 0
 	for _, next := range v[2:4] {
-		if d := time.Duration(integer(next)) * time.Microsecond; next != nil && (f.out.Next == 0 || d < f.out.Next) {
+		if d := limits.Wait(integer(next), time.Microsecond); next != nil && (f.out.Next == 0 || d < f.out.Next) {
 			f.out.Next = max(d, time.Microsecond)
 		}
 	}
@@ -265,6 +266,7 @@ func (f *fetch) read(ctx context.Context, c *conn, topics []*topicRead, quota in
 	if f.held {
 		closed = rawSQL(s.sql.closedKey)
 	}
+	query := within(ctx, s.sql.rows)
 	statements := make([]string, len(topics))
 	readers := make([]func(row) error, len(topics))
 	for i, t := range topics {
@@ -273,7 +275,7 @@ func (f *fetch) read(ctx context.Context, c *conn, topics []*topicRead, quota in
 			where += rawSQL(bind(" AND o.id > ?", t.last))
 		}
 		t.limit, t.got = min(t.fit, quota), 0
-		statements[i] = bind(s.sql.rows, closed, bytesValue(t.name), where, inLanes(f.q.Lanes), t.limit)
+		statements[i] = bind(query, closed, bytesValue(t.name), where, inLanes(f.q.Lanes), t.limit)
 		left := int64(len(topics) - i)
 		share := int64(-1)
 		readers[i] = func(v row) error {

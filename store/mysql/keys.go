@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // A closed key is read by itself. What may be sent now are its held rows in order,
@@ -78,12 +79,16 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 func (s *Store) lookAtKeys(ctx context.Context, c *conn, keys []relay.Key, limit int, held [][]heldRow, out []relay.KeyRead) error {
 	var statements []string
 	var readers []func(row) error
+	rowBytes, longest := relay.LimitsOf(ctx).RowBytes, s.longestWait(ctx)
 	for i, k := range keys {
 		out[i] = relay.KeyRead{Key: k}
 		read := func(v row) error {
 			h := heldRow{id: integer(v[0]), blocked: integer(v[1]) != 0, bytes: integer(v[3])}
-			if wait := time.Duration(integer(v[2])) * time.Microsecond; wait <= s.cfg.MaxBackoff {
-				h.wait = max(wait, 0)
+			if h.bytes > rowBytes {
+				h.bytes = 0 // it is not loaded
+			}
+			if wait := integer(v[2]); wait <= longest {
+				h.wait = limits.Wait(wait, time.Microsecond)
 			}
 			held[i] = append(held[i], h)
 			return nil
@@ -93,13 +98,13 @@ func (s *Store) lookAtKeys(ctx context.Context, c *conn, keys []relay.Key, limit
 			readers = append(readers, read)
 			continue
 		}
-		statements = append(statements, bind(s.sql.keyless, bytesValue(k.Topic), micros(s.cfg.MaxBackoff), limit+1),
+		statements = append(statements, bind(s.sql.keyless, bytesValue(k.Topic), longest, limit+1),
 			bind(s.sql.keylessState, bytesValue(k.Topic)))
 		readers = append(readers, read, func(v row) error {
 			out[i].Open = integer(v[0]) == 0
 			if len(held[i]) == 0 {
 				out[i].Blocked = !out[i].Open && v[1] == nil
-				out[i].Wait = max(time.Duration(integer(v[1]))*time.Microsecond, 0)
+				out[i].Wait = limits.Wait(integer(v[1]), time.Microsecond)
 			}
 			return nil
 		})
@@ -164,8 +169,8 @@ func (s *Store) readChosen(ctx context.Context, c *conn, chosen map[int64]int, o
 		ids = append(ids, id)
 	}
 	slices.Sort(ids)
-	var d decoder
-	return c.query(ctx, bind(s.sql.chosen, intList(ids))+commit, func(v row) error {
+	d := newDecoder(ctx)
+	return c.query(ctx, bind(within(ctx, s.sql.chosen), intList(ids))+commit, func(v row) error {
 		k := &out[chosen[integer(v[0])]]
 		k.Rows = append(k.Rows, relay.Row{})
 		return d.row(v, &k.Rows[len(k.Rows)-1])
@@ -223,7 +228,7 @@ func (s *Store) heldKeys(ctx context.Context, c *conn, after relay.Key, limit in
 		read := 0
 		for most > 0 {
 			read = 0
-			err := c.query(ctx, bind(s.sql.heldKeys, micros(s.cfg.MaxBackoff), bytesValue(topic), bytesValue(last), most), func(v row) error {
+			err := c.query(ctx, bind(s.sql.heldKeys, s.longestWait(ctx), bytesValue(topic), bytesValue(last), most), func(v row) error {
 				read++
 				last = text(v[0])
 				if integer(v[1]) != 0 {
@@ -248,7 +253,7 @@ func (s *Store) heldKeys(ctx context.Context, c *conn, after relay.Key, limit in
 // keylessReady reports whether a topic has a held event without a key that may be
 // sent.
 func (s *Store) keylessReady(ctx context.Context, c *conn, topic string) (ready bool, err error) {
-	err = c.query(ctx, bind(s.sql.keyless, bytesValue(topic), micros(s.cfg.MaxBackoff), 1), func(row) error {
+	err = c.query(ctx, bind(s.sql.keyless, bytesValue(topic), s.longestWait(ctx), 1), func(row) error {
 		ready = true
 		return nil
 	})

@@ -53,7 +53,7 @@ func TestS22_S53_PlansOfTheHotStatements(t *testing.T) {
 			"fetch":            {bind(store.sql.rows, closed, topic, store.covered.outside(0, nil), rawSQL(""), 100), "hot"},
 			"fetch in flight":  {bind(store.sql.rows, closed, topic, store.covered.outside(0, skip), inLanes(&relay.Lanes{7}), 100), "hot"},
 			"claim":            {bind(store.sql.claim, topic, 100), "hot"},
-			"claim of retries": {bind(store.sql.claimRetries, bytesList(nil), 100), "retry"},
+			"claim of retries": {bind(store.sql.claimRetries, store.longestWait(t.Context()), bytesList(nil), 100), "retry"},
 			"due":              {first(bind(store.sql.due, bytesList(nil), rawSQL(""), int64(1), bytesList(nil), rawSQL(""))), "retry"},
 			"scheduled":        {bind(store.sql.scheduled, 100), "retry"},
 			"settle":           {first(bind(store.sql.drop, refs)), "PRIMARY"},

@@ -8,12 +8,14 @@ package mysql
 // Locks: the claimed rows, until the claim's transaction ends. Those that others hold
 // are passed over.
 
-// queryClaimRetries claims rows whose retry is due. Index: outbox_retry.
+// queryClaimRetries claims rows whose retry is due, or lies further ahead than any backoff.
+// Index: two ranges of outbox_retry.
 //
-// topics to leave out, limit.
+// longest backoff, topics to leave out, limit.
 const queryClaimRetries = `
 SELECT /columns/ FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
-WHERE o.state = 2 AND o.due_at <= UTC_TIMESTAMP(6) AND o.held <> 'blocked' AND o.topic NOT IN (?)
+WHERE o.state = 2 AND (o.due_at <= UTC_TIMESTAMP(6) OR o.due_at > UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND)
+	AND o.held <> 'blocked' AND o.topic NOT IN (?)
 ORDER BY o.due_at LIMIT ? FOR UPDATE SKIP LOCKED`
 
 // queryClaimScheduled claims scheduled rows that fell due. Index: outbox_retry.

@@ -1,8 +1,18 @@
 package mysql
 
-// rowColumns are the columns of an event in the order that readRow reads.
-const rowColumns = "o.id, o.event_id, o.generation, o.topic, o.`key`, o.type, o.schema_version, o.subject_version, " +
-	"o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error"
+// rowColumns are the columns of an event in the order that decoder.row reads, and then the
+// size of its largest part. A part that exceeds the limit is not sent: see within.
+const rowColumns = "o.id, o.event_id, o.generation, o.topic, o.`key`, IF(LENGTH(o.type) > " + noLimit + ", NULL, o.type), " +
+	"o.schema_version, o.subject_version, IF(LENGTH(o.payload) > " + noLimit + ", NULL, o.payload), " +
+	"IF(LENGTH(o.content_type) > " + noLimit + ", NULL, o.content_type), IF(LENGTH(o.headers) > " + noLimit + ", NULL, o.headers), " +
+	"o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, " + largestPart
+
+// largestPart is what relay.Limits bounds.
+const largestPart = "GREATEST(COALESCE(LENGTH(o.payload), 0), COALESCE(LENGTH(o.headers), 0), " +
+	"COALESCE(LENGTH(o.type), 0), COALESCE(LENGTH(o.content_type), 0))"
+
+// noLimit stands in a statement until within replaces it.
+const noLimit = "/* limit */ 9223372036854775807"
 
 // queryTopics lists the topics that have rows, of any state, after a given one: one
 // step of the index per topic, however many rows it has.

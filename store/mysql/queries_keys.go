@@ -8,7 +8,7 @@ package mysql
 //
 // topic, key, limit.
 const queryHeldRows = `
-SELECT o.id, o.held = 'blocked', TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), o.retry_at), LENGTH(o.payload)
+SELECT o.id, o.held = 'blocked', TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), o.retry_at), ` + largestPart + `
 FROM {{outbox}} o FORCE INDEX ({{name:outbox_hot}})
 WHERE o.topic = ? AND o.state = 2 AND o.held_key = ? ORDER BY o.id LIMIT ?`
 
@@ -17,7 +17,7 @@ WHERE o.topic = ? AND o.state = 2 AND o.held_key = ? ORDER BY o.id LIMIT ?`
 //
 // topic, longest backoff, limit.
 const queryKeyless = `
-SELECT o.id, 0, NULL, LENGTH(o.payload)
+SELECT o.id, 0, NULL, ` + largestPart + `
 FROM {{outbox}} o FORCE INDEX ({{name:outbox_hot}})
 WHERE o.topic = ? AND o.state = 2 AND o.held_key = '' AND o.held <> 'blocked'
 	AND COALESCE(o.retry_at <= UTC_TIMESTAMP(6) OR o.retry_at > UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND, TRUE)

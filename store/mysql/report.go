@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -95,7 +94,7 @@ func (r *counts) pending(topic string, n int64, age any) {
 	}
 	t := r.topic(topic)
 	t.PendingEvents += r.count(n)
-	t.OldestPendingSeconds = max(t.OldestPendingSeconds, (time.Duration(integer(age)) * time.Microsecond).Seconds())
+	t.OldestPendingSeconds = max(t.OldestPendingSeconds, float64(integer(age))/1e6)
 }
 
 func (r *counts) sum() relay.Report {

@@ -1,12 +1,15 @@
 package mysql
 
 import (
-	"encoding/json"
+	"context"
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // decoder reads the columns of rowColumns. Neighbours mostly share topic, type and
@@ -14,7 +17,10 @@ import (
 type decoder struct {
 	topic, typ, contentType string
 	room                    []byte
+	rowBytes                int64 // of relay.Limits
 }
+
+func newDecoder(ctx context.Context) decoder { return decoder{rowBytes: relay.LimitsOf(ctx).RowBytes} }
 
 // chunk is how much the decoder takes at once for small payloads. A row keeps the
 // whole of it in memory, hence not more.
@@ -29,9 +35,12 @@ func (d *decoder) row(v row, r *relay.Row) error {
 	r.Topic, r.Key.Key = again(&d.topic, v[3]), text(v[4])
 	r.Type, r.SchemaVersion, r.SubjectVersion = again(&d.typ, v[5]), int(integer(v[6])), integer(v[7])
 	r.Payload = d.payload(v[8])
-	r.ContentType, r.Headers = again(&d.contentType, v[9]), parseHeaders(v[10])
+	headers, _ := v[10].([]byte)
+	r.ContentType = again(&d.contentType, v[9])
+	r.Headers, r.Flaw = limits.Headers(headers, limits.NullAsWord)
 	r.Created, r.Queued, r.Available = moment(v[11]), moment(v[12]), moment(v[13])
 	r.Attempts, r.LastError = int(integer(v[14])), text(v[15])
+	limits.Unload(r, integer(v[16]), d.rowBytes)
 	return nil
 }
 
@@ -92,31 +101,19 @@ func moment(v any) time.Time {
 	return time.Date(number(0, 4), time.Month(number(5, 7)), number(8, 10), number(11, 13), number(14, 16), number(17, 19), nanos, time.UTC)
 }
 
-// parseHeaders reads a JSON object of texts. Another kind of value keeps its JSON
-// form. The table's CHECK has seen to it that it is an object.
-func parseHeaders(v any) map[string]string {
-	b, _ := v.([]byte)
-	if len(b) == 0 {
-		return nil
-	}
-	var raw map[string]json.RawMessage
-	if json.Unmarshal(b, &raw) != nil || len(raw) == 0 {
-		return nil
-	}
-	headers := make(map[string]string, len(raw))
-	for name, value := range raw {
-		var s string
-		if value[0] != '"' || json.Unmarshal(value, &s) != nil {
-			s = string(value)
-		}
-		headers[name] = s
-	}
-	return headers
+// within makes a statement with rowColumns keep to the limits of ctx.
+func within(ctx context.Context, query string) string {
+	return strings.ReplaceAll(query, noLimit, strconv.FormatInt(relay.LimitsOf(ctx).RowBytes, 10))
+}
+
+// longestWait is how many microseconds ahead a retry_at may lie before it counts as due.
+func (s *Store) longestWait(ctx context.Context) int64 {
+	return micros(limits.LongestWait(ctx, s.cfg.MaxBackoff))
 }
 
 // size is what a row costs in memory, roughly.
 func size(r *relay.Row) int64 {
-	n := 256 + len(r.Payload) + len(r.Key.Key) + len(r.Type)
+	n := 256 + len(r.Payload) + len(r.Key.Key) + len(r.Type) + len(r.ContentType)
 	for name, value := range r.Headers {
 		n += len(name) + len(value) + 32
 	}
