@@ -2,11 +2,13 @@ package sqlite
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"slices"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // Competing claims on SQLite are a lease on the rows. Elsewhere a claim is an
@@ -60,9 +62,10 @@ func (s *Store) publish(ctx context.Context, rows []relay.Row, publish func(cont
 
 // claim is a set of rows under lease.
 type claim struct {
-	rows []heldRow // as they were before
-	list string    // their ids
-	till int64     // their retry_at
+	rows   []heldRow // as they were before
+	list   string    // the ids of those that are leased
+	parked []int64   // the ids of the others, which are too large for that
+	till   int64     // their retry_at
 }
 
 // claim looks for candidates without a lock and takes them under it, so that a
@@ -81,7 +84,11 @@ func (s *Store) claim(ctx context.Context, limit int, without []string) (claim, 
 			if err != nil {
 				return err
 			}
-			candidates, err = readInts(ctx, tx, s.sql(selectCandidates), limit, ms, far, string(paused))
+			parked, err := s.stillParked(ctx, tx, limits.Rewritable(ctx))
+			if err != nil {
+				return err
+			}
+			candidates, err = readInts(ctx, tx, s.bounded(ctx, parked, selectCandidates), limit, ms, far, string(paused))
 			return err
 		})
 		if err != nil || len(candidates) == 0 {
@@ -97,9 +104,18 @@ func (s *Store) claim(ctx context.Context, limit int, without []string) (claim, 
 			if err != nil || len(c.rows) == 0 {
 				return err
 			}
-			ids := make([]int64, len(c.rows))
-			for i, h := range c.rows {
-				ids[i] = h.ID.Int()
+			var ids []int64
+			for _, h := range c.rows {
+				if h.Unloaded > limits.Rewritable(ctx) {
+					c.parked = append(c.parked, h.ID.Int())
+				} else {
+					ids = append(ids, h.ID.Int())
+				}
+			}
+			if len(c.parked) > 0 {
+				if _, err := s.parkLarge(ctx, tx, c.parked); err != nil {
+					return err
+				}
 			}
 			c.list, c.till = intList(ids), ms+2*ceilMillis(s.cfg.PublishTimeout)
 			_, err = execute(ctx, tx, s.sql(updateClaimed), c.list, c.till)
@@ -114,8 +130,8 @@ func (s *Store) claim(ctx context.Context, limit int, without []string) (claim, 
 
 // readClaim reads the candidates that are still claimable, in order, up to the row with
 // which their payloads reach [relay.ClaimBytes].
-func (s *Store) readClaim(ctx context.Context, tx transaction, candidates []int64, ms, far int64) ([]heldRow, error) {
-	rows, err := tx.QueryContext(ctx, s.sql(selectClaim), intList(candidates), ms, far)
+func (s *Store) readClaim(ctx context.Context, tx transaction, candidates []int64, ms int64, far sql.NullInt64) ([]heldRow, error) {
+	rows, err := tx.QueryContext(ctx, s.bounded(ctx, nil, selectClaim), intList(candidates), ms, far)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +139,7 @@ func (s *Store) readClaim(ctx context.Context, tx transaction, candidates []int6
 	var claimed []heldRow
 	room := relay.ClaimBytes(ctx)
 	for rows.Next() {
-		h, err := scanHeld(rows)
+		h, err := scanHeld(ctx, rows)
 		if err != nil {
 			return nil, err
 		}
@@ -135,15 +151,20 @@ func (s *Store) readClaim(ctx context.Context, tx transaction, candidates []int6
 	return claimed, rows.Err()
 }
 
-// clock returns now, and the time from which on a retry counts as due because
-// no back-off reaches so far.
-func (s *Store) clock(ctx context.Context, tx transaction) (ms, far int64, err error) {
+// clock returns now and far, which is NULL for a claim without retries.
+func (s *Store) clock(ctx context.Context, tx transaction) (ms int64, far sql.NullInt64, err error) {
 	err = tx.QueryRowContext(ctx, selectNow).Scan(&ms)
-	return ms, ms + s.cfg.MaxBackoff.Milliseconds(), err
+	return ms, sql.NullInt64{Int64: s.far(ctx, ms), Valid: relay.ClaimsRetries(ctx)}, err
+}
+
+// far returns the time beyond which a retry counts as due, because neither a back-off nor
+// the lease of a claim reaches so far.
+func (s *Store) far(ctx context.Context, ms int64) int64 {
+	return ms + max(limits.LongestWait(ctx, s.cfg.MaxBackoff), 4*s.cfg.PublishTimeout).Milliseconds()
 }
 
 // restore gives the rows that are still under this claim the state they had
-// before, and returns their ids, ascending.
+// before, and returns their ids with those of the parked ones, ascending.
 func (s *Store) restore(ctx context.Context, tx transaction, c claim) ([]int64, error) {
 	own, err := readInts(ctx, tx, s.sql(selectClaimed), c.list, c.till)
 	if err != nil {
@@ -168,7 +189,7 @@ func (s *Store) restore(ctx context.Context, tx transaction, c claim) ([]int64, 
 			return nil, err
 		}
 	}
-	return own, nil
+	return slices.Sorted(slices.Values(slices.Concat(own, c.parked))), nil
 }
 
 // limitTo leaves of a settlement what is about the given rows.

@@ -61,7 +61,8 @@ type Config struct {
 	PublishTimeout time.Duration
 	// MaxBackoff is the longest wait the relay gives a retry: a retry_at further
 	// ahead was written by a clock that has since been set back, and counts as
-	// due. Default relay.LongestWait, or the lease of Compete if that is longer.
+	// due. The default, relay.LongestWait, stands for the relay's own
+	// relay.Limits.LongestWait. It is never less than twice the lease of Compete.
 	MaxBackoff time.Duration
 	// GoneAfter is how long a relay's beat must stand still, watched by this
 	// process, before its lease row is removed as a leftover. It is not the
@@ -80,7 +81,7 @@ func (c Config) withDefaults() Config {
 	c.History = cmp.Or(c.History, HistoryFull)
 	c.BusyTimeout = cmp.Or(c.BusyTimeout, 5*time.Second)
 	c.PublishTimeout = cmp.Or(c.PublishTimeout, 5*time.Second)
-	c.MaxBackoff = cmp.Or(c.MaxBackoff, max(relay.LongestWait, 4*c.PublishTimeout))
+	c.MaxBackoff = cmp.Or(c.MaxBackoff, relay.LongestWait)
 	c.GoneAfter = cmp.Or(c.GoneAfter, time.Minute)
 	c.WakeInterval = cmp.Or(c.WakeInterval, 5*time.Millisecond)
 	return c

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // A fetch is one read transaction, so one snapshot, in two passes:
@@ -56,10 +57,14 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 		if q.Lanes != nil && q.Lanes.Len() == 0 {
 			return nil
 		}
-		if err = s.waiting(ctx, tx, q, ms, &out); err != nil {
+		parked, err := s.stillParked(ctx, tx, limits.Rewritable(ctx))
+		if err != nil {
 			return err
 		}
-		return s.rows(ctx, tx, q, &out)
+		if err = s.waiting(ctx, tx, q, parked, ms, &out); err != nil {
+			return err
+		}
+		return s.rows(ctx, tx, q, parked, &out)
 	})
 	if err != nil {
 		return relay.Fetched{}, s.explain("fetch from outbox", err)
@@ -75,7 +80,8 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 	return out, nil
 }
 
-func (s *Store) rows(ctx context.Context, tx transaction, q relay.FetchQuery, out *relay.Fetched) error {
+func (s *Store) rows(ctx context.Context, tx transaction, q relay.FetchQuery, parked parkedRows, out *relay.Fetched) error {
+	q.Skip = parked.skip(q.Skip)
 	topics, cut, err := s.visit(ctx, tx, q)
 	if err != nil {
 		return err
@@ -86,7 +92,7 @@ func (s *Store) rows(ctx context.Context, tx transaction, q relay.FetchQuery, ou
 		return err
 	}
 	out.More = more || cut
-	rows, err := tx.QueryContext(ctx, s.sql(selectRows), intList(ids))
+	rows, err := tx.QueryContext(ctx, s.bounded(ctx, nil, selectRows), intList(ids))
 	if err != nil {
 		return err
 	}
@@ -94,11 +100,11 @@ func (s *Store) rows(ctx context.Context, tx transaction, q relay.FetchQuery, ou
 	var bytes int64
 	for rows.Next() {
 		var closed bool
-		row, err := scanRow(rows, &closed)
+		row, err := scanRow(ctx, rows, &closed)
 		if err != nil {
 			return err
 		}
-		if closed {
+		if closed || parked.stops(row.Key, row.ID.Int()) {
 			out.Closed = append(out.Closed, relay.Row{Ref: row.Ref, Key: row.Key})
 			continue
 		}
@@ -235,40 +241,41 @@ func (s *Store) idsOf(ctx context.Context, tx transaction, topic string, after i
 }
 
 // waiting finds what is due or will be: retries and scheduled events.
-func (s *Store) waiting(ctx context.Context, tx transaction, q relay.FetchQuery, ms int64, out *relay.Fetched) error {
+func (s *Store) waiting(ctx context.Context, tx transaction, q relay.FetchQuery, parked parkedRows, ms int64, out *relay.Fetched) error {
 	var retry, available sql.NullInt64
-	err := tx.QueryRowContext(ctx, s.sql(selectNext), ms).Scan(&retry, &available, &out.Scheduled)
+	err := tx.QueryRowContext(ctx, s.bounded(ctx, parked, selectNext), ms).Scan(&retry, &available, &out.Scheduled)
 	if err != nil {
 		return err
 	}
 	for _, next := range []sql.NullInt64{retry, available} {
-		if d := time.Duration(next.Int64-ms) * time.Millisecond; next.Valid && (out.Next == 0 || d < out.Next) {
+		if d := limits.Wait(max(next.Int64-ms, 1), time.Millisecond); next.Valid && (out.Next == 0 || d < out.Next) {
 			out.Next = d
 		}
 	}
 	// What lies too far ahead was written by a clock that has since been set
 	// back, and counts as due.
-	far := ms + s.cfg.MaxBackoff.Milliseconds()
+	far := s.far(ctx, ms)
 	for _, span := range [][2]int64{{math.MinInt64, ms}, {far, math.MaxInt64}} {
-		if err := s.due(ctx, tx, q, span, out); err != nil {
+		if err := s.due(ctx, tx, q, parked, span, out); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Store) due(ctx context.Context, tx transaction, q relay.FetchQuery, span [2]int64, out *relay.Fetched) error {
-	rows, err := tx.QueryContext(ctx, s.sql(selectDue), span[0], span[1])
+func (s *Store) due(ctx context.Context, tx transaction, q relay.FetchQuery, parked parkedRows, span [2]int64, out *relay.Fetched) error {
+	rows, err := tx.QueryContext(ctx, s.bounded(ctx, parked, selectDue), span[0], span[1])
 	if err != nil {
 		return err
 	}
 	defer rows.Close() //nolint:errcheck // Err tells
 	for len(out.Due) < maxDue && rows.Next() {
 		var k relay.Key
-		if err := rows.Scan(&k.Topic, &k.Key); err != nil {
+		var id int64
+		if err := rows.Scan(&k.Topic, &k.Key, &id); err != nil {
 			return err
 		}
-		if slices.Contains(q.Without, k.Topic) {
+		if slices.Contains(q.Without, k.Topic) || parked.stops(k, id) {
 			continue
 		}
 		if k.Key == "" && slices.Contains(out.Due, k) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // A closed key is read by itself. What may be sent now are its held rows in
@@ -41,9 +42,9 @@ type heldRow struct {
 	retryAt int64
 }
 
-func scanHeld(rows *sql.Rows) (h heldRow, err error) {
+func scanHeld(ctx context.Context, rows *sql.Rows) (h heldRow, err error) {
 	var held sql.NullString
-	h.Row, err = scanRow(rows, &held, &h.retryAt)
+	h.Row, err = scanRow(ctx, rows, &held, &h.retryAt)
 	h.held = relay.Held(held.String)
 	return h, err
 }
@@ -57,11 +58,18 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 		if err := tx.QueryRowContext(ctx, selectNow).Scan(&ms); err != nil {
 			return err
 		}
+		parked, err := s.stillParked(ctx, tx, limits.Rewritable(ctx))
+		if err != nil {
+			return err
+		}
 		highest := map[string]int64{} // by topic
 		var left budget
 		for i, k := range keys {
-			if err := s.readKey(ctx, tx, k, limit, ms, &left, &out[i]); err != nil {
+			if err := s.readKey(ctx, tx, parked, k, limit, ms, &left, &out[i]); err != nil {
 				return err
+			}
+			if out[i].Open && parked.holds(k) {
+				out[i].Open, out[i].Blocked = false, true
 			}
 			if n := len(out[i].Rows); n > 0 && k.Key != "" {
 				highest[k.Topic] = max(highest[k.Topic], out[i].Rows[n-1].ID.Int())
@@ -74,13 +82,13 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 
 // readKey reads the held rows of one key. It stops reading at the bound, so a
 // key with a million rows costs no more than one with limit.
-func (s *Store) readKey(ctx context.Context, tx transaction, k relay.Key, limit int, ms int64, left *budget, out *relay.KeyRead) error {
+func (s *Store) readKey(ctx context.Context, tx transaction, parked parkedRows, k relay.Key, limit int, ms int64, left *budget, out *relay.KeyRead) error {
 	*out = relay.KeyRead{Key: k, Open: true}
 	query, args := selectKey, []any{k.Topic, k.Key}
 	if k.Key == "" {
-		query, args = selectKeyless, []any{k.Topic, ms, ms + s.cfg.MaxBackoff.Milliseconds()}
+		query, args = selectKeyless, []any{k.Topic, ms, s.far(ctx, ms)}
 	}
-	rows, err := tx.QueryContext(ctx, s.sql(query), args...)
+	rows, err := tx.QueryContext(ctx, s.bounded(ctx, parked, query), args...)
 	if err != nil {
 		return err
 	}
@@ -91,13 +99,17 @@ func (s *Store) readKey(ctx context.Context, tx transaction, k relay.Key, limit 
 			out.More = true
 			break
 		}
-		h, err := scanHeld(rows)
+		h, err := scanHeld(ctx, rows)
 		if err != nil {
 			return err
 		}
-		if wait := s.wait(h, ms); h.held == relay.HeldBlocked || wait > 0 {
+		if parked.stops(k, h.ID.Int()) {
+			out.Blocked = len(out.Rows) == 0
+			break
+		}
+		if wait := s.wait(ctx, h, ms); h.held == relay.HeldBlocked || wait > 0 {
 			if len(out.Rows) == 0 {
-				out.Blocked, out.Wait = h.held == relay.HeldBlocked, time.Duration(wait)*time.Millisecond
+				out.Blocked, out.Wait = h.held == relay.HeldBlocked, limits.Wait(wait, time.Millisecond)
 			}
 			break
 		}
@@ -112,17 +124,17 @@ func (s *Store) readKey(ctx context.Context, tx transaction, k relay.Key, limit 
 	}
 	var held int
 	var retry sql.NullInt64
-	err = tx.QueryRowContext(ctx, s.sql(selectKeylessState), k.Topic).Scan(&held, &retry)
+	err = tx.QueryRowContext(ctx, s.bounded(ctx, parked, selectKeylessState), k.Topic).Scan(&held, &retry)
 	out.Open, out.Blocked = held == 0, held > 0 && !retry.Valid
 	if retry.Valid {
-		out.Wait = time.Duration(max(retry.Int64-ms, 1)) * time.Millisecond
+		out.Wait = limits.Wait(max(retry.Int64-ms, 1), time.Millisecond)
 	}
 	return err
 }
 
 // wait is how many milliseconds a held row still waits.
-func (s *Store) wait(h heldRow, ms int64) int64 {
-	if h.held != relay.HeldRetry || h.retryAt <= ms || h.retryAt > ms+s.cfg.MaxBackoff.Milliseconds() {
+func (s *Store) wait(ctx context.Context, h heldRow, ms int64) int64 {
+	if h.held != relay.HeldRetry || h.retryAt <= ms || h.retryAt > s.far(ctx, ms) {
 		return 0
 	}
 	return h.retryAt - ms
@@ -183,8 +195,12 @@ func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys 
 		if err := tx.QueryRowContext(ctx, selectNow).Scan(&ms); err != nil {
 			return err
 		}
+		parked, err := s.stillParked(ctx, tx, limits.Rewritable(ctx))
+		if err != nil {
+			return err
+		}
 		keys, next = nil, relay.Key{}
-		args := []any{after.Topic, after.Key, limit, ms, ms + s.cfg.MaxBackoff.Milliseconds(), keysLooked}
+		args := []any{after.Topic, after.Key, limit, ms, s.far(ctx, ms), keysLooked}
 		rows, err := tx.QueryContext(ctx, s.sql(selectHeldKeys), args...)
 		if err != nil {
 			return err
@@ -203,7 +219,11 @@ func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys 
 				next = k
 			}
 		}
-		return rows.Err()
+		if err := rows.Err(); err != nil {
+			return err
+		}
+		keys, err = s.withoutParkedKeys(ctx, tx, parked, keys)
+		return err
 	})
 	return keys, next, s.explain("list closed keys of outbox", err)
 }

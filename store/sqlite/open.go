@@ -32,6 +32,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 		if err := tx.QueryRowContext(ctx, selectVersion).Scan(&server.Describe); err != nil {
 			return err
 		}
+		s.large.measurable.Store(hasOctetLength(server.Describe))
 		server.Describe = "SQLite " + server.Describe
 		if err := checkMode(ctx, tx); err != nil {
 			return err

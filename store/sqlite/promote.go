@@ -16,7 +16,10 @@ func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
 	}
 	var n int
 	err = s.write(ctx, true, func(tx transaction) error {
-		ids, err := readInts(ctx, tx, s.sql(selectScheduled), limit)
+		ids, err := readInts(ctx, tx, s.bounded(ctx, s.large.rows(), selectScheduled), limit)
+		if err == nil {
+			ids, err = s.parkLarge(ctx, tx, ids)
+		}
 		if n = len(ids); err != nil || n == 0 {
 			return err
 		}
@@ -35,7 +38,7 @@ func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
 
 func (s *Store) promotable(ctx context.Context, limit int) (ids []int64, err error) {
 	err = s.read(ctx, func(tx transaction) error {
-		ids, err = readInts(ctx, tx, s.sql(selectScheduled), min(limit, 1))
+		ids, err = readInts(ctx, tx, s.bounded(ctx, s.large.rows(), selectScheduled), min(limit, 1))
 		return err
 	})
 	return ids, err

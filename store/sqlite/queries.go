@@ -19,13 +19,37 @@ const (
 	moved = `id, event_id, generation, topic, key, type, schema_version, subject_version, payload,
 		content_type, headers, created_at, queued_at, available_at, held, retry_at, attempts, last_error`
 
+	// noLimit and noneParked stand in a statement until Store.bounded replaces them.
+	noLimit    = `/* limit */ 9223372036854775807`
+	noneParked = `/* parked */`
+	notParked  = `id NOT IN (` + noneParked + `)`
+
+	// largest is the size of what relay.Limits bounds. It loads none of the values.
+	largest = `max(coalesce(octet_length(o.payload), 0), coalesce(octet_length(o.headers), 0),
+		coalesce(octet_length(o.type), 0), coalesce(octet_length(o.content_type), 0))`
+	fits = largest + ` <= ` + noLimit
+
 	// row is what scanRow reads. CAST because SQLite keeps any kind of value in
-	// any column: a word in attempts must not make the whole batch fail.
+	// any column: a word in attempts must not make the whole batch fail. IS NULL
+	// would load a value in an older library, and typeof does not.
 	row = `o.id, CAST(o.event_id AS TEXT), CAST(o.generation AS INTEGER), CAST(o.topic AS TEXT), CAST(o.key AS TEXT),
-		coalesce(CAST(o.type AS TEXT), ''), CAST(coalesce(o.schema_version, 0) AS INTEGER),
-		CAST(coalesce(o.subject_version, 0) AS INTEGER), o.payload IS NULL, o.payload, CAST(o.content_type AS TEXT),
-		o.headers, CAST(o.created_at AS INTEGER), CAST(o.queued_at AS INTEGER),
-		CAST(coalesce(o.available_at, 0) AS INTEGER), CAST(o.attempts AS INTEGER), coalesce(CAST(o.last_error AS TEXT), '')`
+		CASE WHEN octet_length(o.type) <= ` + noLimit + ` THEN CAST(o.type AS TEXT) ELSE '' END,
+		CAST(coalesce(o.schema_version, 0) AS INTEGER), CAST(coalesce(o.subject_version, 0) AS INTEGER),
+		typeof(o.payload) = 'null', CASE WHEN ` + fits + ` THEN o.payload END,
+		CASE WHEN octet_length(o.content_type) <= ` + noLimit + ` THEN CAST(o.content_type AS TEXT) ELSE '' END,
+		CASE WHEN octet_length(o.headers) <= ` + noLimit + ` THEN o.headers END,
+		CAST(o.created_at AS INTEGER), CAST(o.queued_at AS INTEGER), CAST(coalesce(o.available_at, 0) AS INTEGER),
+		CAST(o.attempts AS INTEGER), coalesce(CAST(o.last_error AS TEXT), ''), ` + largest
+)
+
+// Parked rows: all read.
+const (
+	// By primary key.
+	selectParked = `SELECT CAST(topic AS TEXT), CAST(key AS TEXT), CAST(max(queued_at, coalesce(available_at, 0)) AS INTEGER),
+		coalesce(` + scheduled + `, 0) FROM {{outbox}} WHERE id = ?1`
+	// outbox_held, in its order.
+	selectHead = `SELECT min(id) FROM {{outbox}} INDEXED BY {{name:outbox_held}}
+		WHERE held IS NOT NULL AND topic = ?1 AND key = ?2 AND ` + notParked
 )
 
 // Open: reads.
@@ -73,20 +97,20 @@ const (
 
 	// outbox_retry, and one look-up in outbox_held to see that the row is the
 	// head of its key. Rows without a key are heads each.
-	selectDue = `SELECT r.topic, r.key FROM {{outbox}} r INDEXED BY {{name:outbox_retry}}
-		WHERE r.held IS NOT NULL AND r.retry_at > ?1 AND r.retry_at <= ?2 AND r.held = 'retry'
+	selectDue = `SELECT r.topic, r.key, r.id FROM {{outbox}} r INDEXED BY {{name:outbox_retry}}
+		WHERE r.held IS NOT NULL AND r.retry_at > ?1 AND r.retry_at <= ?2 AND r.held = 'retry' AND r.` + notParked + `
 		AND (r.key = '' OR r.id = (SELECT h.id FROM {{outbox}} h INDEXED BY {{name:outbox_held}}
 			WHERE h.held IS NOT NULL AND h.topic = r.topic AND h.key = r.key ORDER BY h.id LIMIT 1))
 		ORDER BY r.retry_at`
 
 	// One step each of outbox_retry and outbox_scheduled.
 	selectNext = `SELECT
-		(SELECT retry_at FROM {{outbox}} INDEXED BY {{name:outbox_retry}}
+		(SELECT CAST(retry_at AS INTEGER) FROM {{outbox}} INDEXED BY {{name:outbox_retry}}
 			WHERE held IS NOT NULL AND retry_at IS NOT NULL AND retry_at > ?1 ORDER BY retry_at LIMIT 1),
-		(SELECT available_at FROM {{outbox}} INDEXED BY {{name:outbox_scheduled}}
+		(SELECT CAST(available_at AS INTEGER) FROM {{outbox}} INDEXED BY {{name:outbox_scheduled}}
 			WHERE ` + scheduled + ` AND available_at > ?1 ORDER BY available_at LIMIT 1),
 		EXISTS (SELECT 1 FROM {{outbox}} INDEXED BY {{name:outbox_scheduled}}
-			WHERE ` + scheduled + ` AND available_at <= ?1)`
+			WHERE ` + scheduled + ` AND available_at <= ?1 AND ` + notParked + `)`
 
 	selectControl = `SELECT kind, name, by, reason, since FROM {{control}} ORDER BY kind, name`
 	insertControl = `INSERT INTO {{control}} (kind, name, by, reason) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING`
@@ -103,10 +127,10 @@ const (
 	selectKeyless = `SELECT ` + row + `, o.held, CAST(coalesce(o.retry_at, 0) AS INTEGER)
 		FROM {{outbox}} o INDEXED BY {{name:outbox_held}}
 		WHERE o.held IS NOT NULL AND o.topic = ?1 AND o.key = ''
-		AND o.held <> 'blocked' AND coalesce(o.retry_at <= ?2 OR o.retry_at > ?3, true) ORDER BY o.id`
+		AND o.held <> 'blocked' AND coalesce(o.retry_at <= ?2 OR o.retry_at > ?3, true) AND o.` + notParked + ` ORDER BY o.id`
 	selectKeylessState = `SELECT count(*), min(CASE WHEN held = 'retry' THEN retry_at END) FROM (
 		SELECT held, retry_at FROM {{outbox}} INDEXED BY {{name:outbox_held}}
-		WHERE held IS NOT NULL AND topic = ?1 AND key = '' ORDER BY id LIMIT 1000)`
+		WHERE held IS NOT NULL AND topic = ?1 AND key = '' AND ` + notParked + ` ORDER BY id LIMIT 1000)`
 
 	// outbox_hot up to an id. A row is marked behind only when it is the lowest
 	// that a fetch found, so what lies below is no more than what is in flight.
@@ -132,7 +156,7 @@ const (
 
 // Settle: under the write lock, each by primary key.
 const (
-	selectRefs = `SELECT o.id, CAST(o.event_id AS TEXT), CAST(o.generation AS INTEGER)
+	selectRefs = `SELECT o.id, CAST(o.event_id AS TEXT), CAST(o.generation AS INTEGER), ` + largest + `
 		FROM json_each(?1) j CROSS JOIN {{outbox}} o ON o.id = j.value`
 
 	insertHistory = `INSERT INTO {{delivered}} (delivered_at, ` + moved + `)
@@ -167,7 +191,7 @@ const (
 const (
 	// outbox_scheduled, in its order.
 	selectScheduled = `SELECT id FROM {{outbox}} INDEXED BY {{name:outbox_scheduled}}
-		WHERE ` + scheduled + ` AND available_at <= ` + now + ` ORDER BY available_at, id LIMIT ?1`
+		WHERE ` + scheduled + ` AND available_at <= ` + now + ` AND ` + notParked + ` ORDER BY available_at, id LIMIT ?1`
 	// A new row, because raising the id of the old one would not raise the
 	// sequence, and the next insert would draw the same id.
 	insertPromoted = `INSERT INTO {{outbox}} (event_id, generation, topic, key, type, schema_version, subject_version,
@@ -217,14 +241,15 @@ const (
 // Competing claims. The look for candidates reads; the rest is under the write
 // lock, by primary key.
 const (
-	// claimable: due, and not held, or its retry or another's claim has run out.
+	// claimable: due, and not held, or its retry or another's claim has run out. ?3 is
+	// NULL for a claim without retries.
 	claimable = `((o.held IS NULL AND (o.available_at IS NULL OR o.available_at <= ?2))
-		OR (o.held = 'retry' AND (o.retry_at <= ?2 OR o.retry_at > ?3)))`
+		OR (o.held = 'retry' AND ?3 IS NOT NULL AND (o.retry_at <= ?2 OR o.retry_at > ?3)))`
 
 	// The table by its primary key, since the oldest of all topics are wanted:
 	// held and scheduled rows in front of them are passed over.
 	selectCandidates = `SELECT o.id FROM {{outbox}} o NOT INDEXED WHERE ` + claimable + `
-		AND o.topic NOT IN (SELECT value FROM json_each(?4)) ORDER BY o.id LIMIT ?1`
+		AND o.topic NOT IN (SELECT value FROM json_each(?4)) AND o.` + notParked + ` ORDER BY o.id LIMIT ?1`
 
 	selectClaim = `SELECT ` + row + `, o.held, CAST(coalesce(o.retry_at, 0) AS INTEGER)
 		FROM json_each(?1) j CROSS JOIN {{outbox}} o ON o.id = j.value WHERE ` + claimable
@@ -239,13 +264,13 @@ const (
 	// Counts stop at their LIMIT; what they read of the table is nothing, or one
 	// row for the age.
 	selectHotCount = `SELECT count(*) FROM (SELECT 1 FROM {{outbox}} INDEXED BY {{name:outbox_hot}}
-		WHERE ` + hot + ` AND topic = ?1 LIMIT ?2)`
+		WHERE ` + hot + ` AND topic = ?1 AND ` + notParked + ` LIMIT ?2)`
 	selectHotOldest = `SELECT CAST(queued_at AS INTEGER) FROM {{outbox}} INDEXED BY {{name:outbox_hot}}
-		WHERE ` + hot + ` AND topic = ?1 ORDER BY id LIMIT 1`
+		WHERE ` + hot + ` AND topic = ?1 AND ` + notParked + ` ORDER BY id LIMIT 1`
 	selectHeldRows = `SELECT topic, key, held, CAST(max(queued_at, coalesce(available_at, 0)) AS INTEGER)
-		FROM {{outbox}} INDEXED BY {{name:outbox_held}} WHERE held IS NOT NULL ORDER BY topic, key, id LIMIT ?1`
+		FROM {{outbox}} INDEXED BY {{name:outbox_held}} WHERE held IS NOT NULL AND ` + notParked + ` ORDER BY topic, key, id LIMIT ?1`
 	selectScheduledRows = `SELECT topic, CAST(available_at AS INTEGER) FROM {{outbox}} INDEXED BY {{name:outbox_scheduled}}
-		WHERE ` + scheduled + ` ORDER BY available_at, id LIMIT ?1`
+		WHERE ` + scheduled + ` AND ` + notParked + ` ORDER BY available_at, id LIMIT ?1`
 	selectDeadRows = `SELECT topic, count(*) FROM (SELECT topic FROM {{dead}} LIMIT ?1) GROUP BY topic`
 )
 

@@ -3,6 +3,8 @@ package sqlite
 import (
 	"cmp"
 	"context"
+	"database/sql"
+	"errors"
 	"slices"
 
 	"github.com/postrider/postrider/relay"
@@ -20,6 +22,11 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 		if err := tx.QueryRowContext(ctx, selectNow).Scan(&r.now); err != nil {
 			return err
 		}
+		var err error
+		if r.parked, err = s.stillParked(ctx, tx, 0); err != nil {
+			return err
+		}
+		r.reportParked()
 		for _, count := range []func(context.Context, transaction, *report) error{
 			s.reportReady, s.reportHeld, s.reportScheduled, s.reportDead,
 		} {
@@ -39,6 +46,7 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 type report struct {
 	relay.Report
 	now    int64
+	parked parkedRows
 	topics map[string]*relay.TopicReport
 	oldest map[string]int64 // since when the oldest pending event is due
 }
@@ -59,11 +67,14 @@ func (r *report) pending(topic string, n, since int64) {
 	}
 }
 
+// age is how many seconds ago a time was.
+func (r *report) age(since int64) float64 { return max(0, (float64(r.now)-float64(since))/1000) }
+
 func (r *report) sum() relay.Report {
 	out := r.Report
 	for name, t := range r.topics {
 		if since, ok := r.oldest[name]; ok {
-			t.OldestPendingSeconds = max(0, float64(r.now-since)/1000)
+			t.OldestPendingSeconds = r.age(since)
 		}
 		out.PendingEvents += t.PendingEvents
 		out.HeldEvents += t.HeldEvents
@@ -87,11 +98,15 @@ func (s *Store) reportReady(ctx context.Context, tx transaction, r *report) erro
 	left := int64(reportRows)
 	for _, topic := range topics {
 		var n, since int64
-		if err := tx.QueryRowContext(ctx, s.sql(selectHotOldest), topic).Scan(&since); err != nil {
+		err := tx.QueryRowContext(ctx, s.bounded(ctx, r.parked, selectHotOldest), topic).Scan(&since)
+		if errors.Is(err, sql.ErrNoRows) {
+			continue // it has only parked rows
+		}
+		if err != nil {
 			return err
 		}
 		if left > 0 {
-			if err := tx.QueryRowContext(ctx, s.sql(selectHotCount), topic, left).Scan(&n); err != nil {
+			if err := tx.QueryRowContext(ctx, s.bounded(ctx, r.parked, selectHotCount), topic, left).Scan(&n); err != nil {
 				return err
 			}
 		}
@@ -104,7 +119,7 @@ func (s *Store) reportReady(ctx context.Context, tx transaction, r *report) erro
 }
 
 func (s *Store) reportHeld(ctx context.Context, tx transaction, r *report) error {
-	rows, err := tx.QueryContext(ctx, s.sql(selectHeldRows), reportRows)
+	rows, err := tx.QueryContext(ctx, s.bounded(ctx, r.parked, selectHeldRows), reportRows)
 	if err != nil {
 		return err
 	}
@@ -131,7 +146,7 @@ func (s *Store) reportHeld(ctx context.Context, tx transaction, r *report) error
 }
 
 func (s *Store) reportScheduled(ctx context.Context, tx transaction, r *report) error {
-	rows, err := tx.QueryContext(ctx, s.sql(selectScheduledRows), reportRows)
+	rows, err := tx.QueryContext(ctx, s.bounded(ctx, r.parked, selectScheduledRows), reportRows)
 	if err != nil {
 		return err
 	}

@@ -2,28 +2,29 @@ package sqlite
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"database/sql"
-	"encoding/json"
 	"strconv"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // scanRow reads the columns of the constant row, and those behind it.
-func scanRow(rows *sql.Rows, behind ...any) (relay.Row, error) {
+func scanRow(ctx context.Context, rows *sql.Rows, behind ...any) (relay.Row, error) {
 	var (
-		r                          relay.Row
-		id                         int64
-		event                      string
-		tombstone                  bool
-		headers                    sql.Null[[]byte]
-		created, queued, available int64
+		r                                   relay.Row
+		id                                  int64
+		event                               string
+		tombstone                           bool
+		headers                             sql.Null[[]byte]
+		created, queued, available, largest int64
 	)
 	err := rows.Scan(append([]any{
 		&id, &event, &r.Generation, &r.Topic, &r.Key.Key, &r.Type, &r.SchemaVersion, &r.SubjectVersion,
-		&tombstone, &r.Payload, &r.ContentType, &headers, &created, &queued, &available, &r.Attempts, &r.LastError,
+		&tombstone, &r.Payload, &r.ContentType, &headers, &created, &queued, &available, &r.Attempts, &r.LastError, &largest,
 	}, behind...)...)
 	if err != nil {
 		return relay.Row{}, err
@@ -36,7 +37,9 @@ func scanRow(rows *sql.Rows, behind ...any) (relay.Row, error) {
 	if r.Payload == nil && !tombstone {
 		r.Payload = []byte{} // the driver makes no difference between empty and NULL
 	}
-	r.Headers = parseHeaders(headers.V)
+	if !limits.Unload(&r, largest, relay.LimitsOf(ctx).RowBytes) {
+		r.Headers, r.Flaw = limits.Headers(headers.V, limits.NullAsWord)
+	}
 	r.Created, r.Queued = fromMillis(created), fromMillis(queued)
 	if available != 0 {
 		r.Available = fromMillis(available)
@@ -55,30 +58,9 @@ func parseID(text string) (id outbox.ID, isUUID bool) {
 	return outbox.ID(sum[:len(id)]), false
 }
 
-// parseHeaders reads a JSON object of texts. Another kind of value keeps its
-// JSON form. The table's CHECK has seen to it that it is an object.
-func parseHeaders(text []byte) map[string]string {
-	if len(text) == 0 {
-		return nil
-	}
-	var raw map[string]json.RawMessage
-	if json.Unmarshal(text, &raw) != nil || len(raw) == 0 {
-		return nil
-	}
-	headers := make(map[string]string, len(raw))
-	for name, value := range raw {
-		var s string
-		if value[0] != '"' || json.Unmarshal(value, &s) != nil {
-			s = string(value)
-		}
-		headers[name] = s
-	}
-	return headers
-}
-
 // size is what a row costs in memory, roughly.
 func size(r relay.Row) int64 {
-	n := 256 + len(r.Payload) + len(r.Key.Key) + len(r.Topic) + len(r.Type)
+	n := 256 + len(r.Payload) + len(r.Key.Key) + len(r.Topic) + len(r.Type) + len(r.ContentType)
 	for name, value := range r.Headers {
 		n += len(name) + len(value) + 32
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // A settlement is one transaction, under the write lock from its first
@@ -97,6 +98,7 @@ func (s *Store) settleIn(ctx context.Context, tx transaction, st relay.Settlemen
 type current struct {
 	event      outbox.ID
 	generation int
+	size       int64 // of its largest part
 }
 
 type rowsFound map[int64]current
@@ -126,7 +128,11 @@ func (s *Store) find(ctx context.Context, tx transaction, st relay.Settlement) (
 	for _, d := range st.Dead {
 		ids = append(ids, d.ID.Int())
 	}
-	rows, err := tx.QueryContext(ctx, s.sql(selectRefs), intList(ids))
+	return s.findIDs(ctx, tx, ids)
+}
+
+func (s *Store) findIDs(ctx context.Context, tx transaction, ids []int64) (rowsFound, error) {
+	rows, err := tx.QueryContext(ctx, s.bounded(ctx, nil, selectRefs), intList(ids))
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +142,7 @@ func (s *Store) find(ctx context.Context, tx transaction, st relay.Settlement) (
 		var id int64
 		var event string
 		var c current
-		if err := rows.Scan(&id, &event, &c.generation); err != nil {
+		if err := rows.Scan(&id, &event, &c.generation, &c.size); err != nil {
 			return nil, err
 		}
 		c.event, _ = parseID(event)
@@ -196,6 +202,8 @@ func (s *Store) mark(ctx context.Context, tx transaction, marks []relay.Mark, fo
 		}
 		switch {
 		case m.Held == "" && m.Keep:
+		case found[id].size > limits.Rewritable(ctx):
+			err = s.park(ctx, tx, id, found[id], m.Error)
 		case m.Held == "":
 			err = run(updateTried, id, m.Attempts, nullable(relay.CleanText(m.Error, maxError)))
 		case m.Keep && m.Held == relay.HeldBehind:

@@ -38,6 +38,7 @@ type Store struct {
 	beats  lease.Watcher // the lease rows that Keep and Join have seen
 
 	retries atomic.Int64
+	large   largeRows
 }
 
 var (
