@@ -61,9 +61,9 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 		"fetch": {}, "peek": {Peek: true}, "fetch with floors": {Floors: map[string]relay.RowID{"t": {}}},
 	} {
 		q.Rows = batch
-		run(name, fetchSettings, statement{sql: open.fetch[fetchKind(q)], params: store.fetchParams(q, open)})
+		run(name, fetchSettings, statement{sql: open.fetch[fetchKind(q)], params: store.fetchParams(t.Context(), q, open)})
 	}
-	run("read keys", readKeysSettings, store.readKeysStatement([]relay.Key{{Topic: "t", Key: "held7"}}, batch))
+	run("read keys", readKeysSettings, store.readKeysStatement(t.Context(), []relay.Key{{Topic: "t", Key: "held7"}}, batch))
 	ref := relay.Ref{ID: relay.IntID(200)}
 	all := relay.Settlement{Delivered: []relay.Ref{ref}, Marks: []relay.Mark{{Ref: ref}}, Dead: []relay.Death{{Ref: ref}}}
 	for _, history := range []bool{true, false} {
@@ -73,7 +73,8 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 		}
 	}
 	limit := int4Param(int32(batch))
-	run("compete", settleSettings, statement{sql: store.sql.compete, params: []param{limit, texts(nil)}})
+	run("compete", settleSettings, store.claimStatement(t.Context(), batch, nil))
+	run("copy", settleSettings, store.copyStatement(all.Delivered))
 	run("promote", settleSettings, statement{sql: store.sql.promote, params: []param{limit}})
 	return read
 }

@@ -2,7 +2,10 @@ package postgres
 
 import (
 	"context"
+	"slices"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -33,20 +36,17 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 	var rows []relay.Row
 	var d decoder
 	room := relay.ClaimBytes(ctx)
-	claim := statement{
-		sql:    s.sql.compete,
-		params: []param{int4Param(int32(min(max(limit, 1), 1<<20))), texts(without)},
-		fields: eventFields(0),
-		row: func(v [][]byte) error {
-			if len(rows) > 0 && room <= 0 {
-				return nil // The row stays locked, but unchanged, until the claim ends.
-			}
-			rows = append(rows, relay.Row{})
-			r := &rows[len(rows)-1]
-			err := d.row(v, r)
-			room -= int64(len(r.Payload))
-			return err
-		},
+	claim := s.claimStatement(ctx, limit, without)
+	claim.fields = eventFields(0)
+	claim.row = func(v [][]byte) error {
+		if len(rows) > 0 && room <= 0 {
+			return nil // The row stays locked, but unchanged, until the claim ends.
+		}
+		rows = append(rows, relay.Row{})
+		r := &rows[len(rows)-1]
+		err := d.row(v, r)
+		room -= int64(len(r.Payload))
+		return err
 	}
 	bound, cancel := context.WithTimeout(ctx, s.cfg.StatementTimeout+5*time.Second)
 	err = pipeline(bound, pg, []statement{begin, s.configure(settings), claim})
@@ -63,16 +63,49 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 	// again otherwise.
 	after, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.cfg.StatementTimeout+5*time.Second)
 	defer cancel()
-	statements, _ := s.settleStatements(settled, s.cfg.Retention != NoRetention, open.utf8)
-	err = pipeline(after, pg, append([]statement{{sql: "SAVEPOINT settle"}}, statements...))
-	if blamesHistory(err) && len(settled.Delivered) > 0 {
-		statements, _ = s.settleStatements(settled, false, open.utf8)
-		err = pipeline(after, pg, append([]statement{{sql: "ROLLBACK TO SAVEPOINT settle"}}, statements...))
+	return len(rows), wrap("settle", s.settleClaimed(after, pg, settled, open.utf8))
+}
+
+func (s *Store) claimStatement(ctx context.Context, limit int, without []string) statement {
+	return statement{sql: s.sql.compete, params: []param{
+		int4Param(int32(min(max(limit, 1), 1<<20))), texts(without), boolParam(relay.ClaimsRetries(ctx)), s.longestWait(ctx), rowBytes(ctx),
+	}}
+}
+
+// settleClaimed settles in the claim's transaction and commits it, without the history if
+// that cannot be written.
+//
+// Only the copy into the history is inside a savepoint. A row that the transaction locks and
+// a subtransaction deletes gets a multixact as its xmax. Scans cannot mark the index entries
+// of such a row as dead, so each claim would visit all of them until the next vacuum.
+func (s *Store) settleClaimed(ctx context.Context, pg *pgconn.PgConn, settled relay.Settlement, utf8 bool) error {
+	statements, _ := s.settleStatements(settled, false, utf8)
+	var history []statement
+	copied := -1
+	if s.cfg.Retention != NoRetention && len(settled.Delivered) > 0 {
+		keep := s.copyStatement(settled.Delivered)
+		keep.affected = &copied
+		history = []statement{{sql: "SAVEPOINT history"}, keep, {sql: "RELEASE history"}}
 	}
-	if err == nil {
-		err = pipeline(after, pg, []statement{commit})
+	var err error
+	if len(statements) > 0 {
+		err = pipeline(ctx, pg, append(history, statements...))
 	}
-	return len(rows), wrap("settle", err)
+	if history != nil && copied < 0 && blamesHistory(err) {
+		err = pipeline(ctx, pg, append([]statement{{sql: "ROLLBACK TO history"}, {sql: "RELEASE history"}}, statements...))
+	}
+	if err != nil {
+		return err
+	}
+	return pipeline(ctx, pg, []statement{commit})
+}
+
+// copyStatement copies rows into the history, each once however often it is named.
+func (s *Store) copyStatement(delivered []relay.Ref) statement {
+	rows := sortedByID(delivered, func(r *relay.Ref) *relay.Ref { return r })
+	rows = slices.CompactFunc(rows, func(a, b *relay.Ref) bool { return *a == *b })
+	refs := refParams(len(rows), func(i int) *relay.Ref { return rows[i] })
+	return statement{sql: s.sql.copy, params: append(refs, float8Param(s.slotWidth().Seconds()))}
 }
 
 // publishClaimed bounds publish in time.

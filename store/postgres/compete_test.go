@@ -39,7 +39,7 @@ func TestCompete_S14_NeverMoreThanTheLimit(t *testing.T) {
 				for range 20 {
 					n := 0
 					err := store.run(t.Context(), settings, statement{
-						sql: store.sql.compete, params: []param{int4Param(limit), texts(nil)},
+						sql: store.sql.compete, params: store.claimStatement(t.Context(), int(limit), nil).params,
 						row: func([][]byte) error { n++; return nil },
 					})
 					if err != nil || n != int(limit) {

@@ -2,13 +2,13 @@ package postgres
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // decoder makes rows out of binary results.
@@ -29,7 +29,7 @@ const (
 
 var errResult = errors.New("result not as expected")
 
-// row decodes the columns of rowColumns.
+// row decodes the columns of rowColumns, and the one that sentColumns has behind them.
 func (d *decoder) row(v [][]byte, r *relay.Row) error {
 	if len(v) < 16 || len(v[0]) != 8 || len(v[1]) != 16 || len(v[2]) != 4 {
 		return fmt.Errorf("event row: %w", errResult)
@@ -48,8 +48,8 @@ func (d *decoder) row(v [][]byte, r *relay.Row) error {
 	}
 	r.Payload = d.bytes(v[8])
 	r.ContentType = d.intern(v[9])
-	if v[10] != nil {
-		r.Headers = headers(v[10])
+	if len(v[10]) > 0 { // jsonb in binary is a version byte, then JSON
+		r.Headers, r.Flaw = limits.Headers(v[10][1:], limits.NullAsEmpty)
 	}
 	r.Created = timestamp(v[11])
 	r.Queued = timestamp(v[12])
@@ -58,6 +58,9 @@ func (d *decoder) row(v [][]byte, r *relay.Row) error {
 		r.Attempts = int(int32(binary.BigEndian.Uint32(v[14])))
 	}
 	r.LastError = string(v[15])
+	if len(v) > 16 {
+		r.Unloaded = int64(int4Value(v[16]))
+	}
 	return nil
 }
 
@@ -93,32 +96,6 @@ func (d *decoder) bytes(b []byte) []byte {
 	at := len(d.chunk)
 	d.chunk = append(d.chunk, b...)
 	return d.chunk[at:len(d.chunk):len(d.chunk)]
-}
-
-// headers decodes a jsonb object in binary: a version byte, then JSON. A value
-// that is no string, which any SQL client may write, is taken as its JSON text,
-// and null as the empty string: one odd row must not stop the batch.
-func headers(b []byte) map[string]string {
-	if len(b) < 1 {
-		return nil
-	}
-	var plain map[string]string
-	if json.Unmarshal(b[1:], &plain) == nil {
-		return plain
-	}
-	var mixed map[string]json.RawMessage
-	if json.Unmarshal(b[1:], &mixed) != nil {
-		return nil
-	}
-	out := make(map[string]string, len(mixed))
-	for name, value := range mixed {
-		var s string
-		if json.Unmarshal(value, &s) != nil {
-			s = string(value)
-		}
-		out[name] = s
-	}
-	return out
 }
 
 // timestamp decodes microseconds since 2000. infinity and -infinity become the

@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // fetchSettings force the plan that queryFetch describes. Statistics of a table
@@ -41,7 +42,7 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 		return relay.Fetched{}, wrap("fetch", err)
 	}
 	reader := fetchReader{limit: q.Rows, written: s.lineage.reached()}
-	st := statement{sql: open.fetch[fetchKind(q)], params: s.fetchParams(q, open), fields: eventFields(1), row: reader.read}
+	st := statement{sql: open.fetch[fetchKind(q)], params: s.fetchParams(ctx, q, open), fields: eventFields(1), row: reader.read}
 	if err := s.run(ctx, fetchSettings, st); err != nil {
 		return relay.Fetched{}, wrap("fetch", s.blameColumn(ctx, err))
 	}
@@ -62,7 +63,7 @@ func (s *Store) SetPaused(ctx context.Context, c relay.Control) error {
 	}}))
 }
 
-func (s *Store) fetchParams(q relay.FetchQuery, open *opened) []param {
+func (s *Store) fetchParams(ctx context.Context, q relay.FetchQuery, open *opened) []param {
 	topics := slices.Collect(maps.Keys(q.Floors))
 	bytes := q.Bytes
 	if bytes <= 0 {
@@ -76,15 +77,23 @@ func (s *Store) fetchParams(q relay.FetchQuery, open *opened) []param {
 		int8Array(len(q.Skip), func(i int) int64 { return q.Skip[i].Int() }),
 		int8Param(int64(max(q.Rows, 1))),
 		int8Param(bytes),
-		int8Param(s.cfg.MaxBackoff.Microseconds()),
+		s.longestWait(ctx),
 		open.arming(q),
 		byteaParam(laneBits(lanes)),
 		texts(topics),
 		int8Array(len(topics), func(i int) int64 { return q.Floors[topics[i]].Int() }),
 		int8Param(q.High.Int()),
 		texts(q.Without),
+		rowBytes(ctx),
 	}
 }
+
+// longestWait is how many microseconds ahead a retry_at may lie before it counts as due.
+func (s *Store) longestWait(ctx context.Context) param {
+	return int8Param(limits.LongestWait(ctx, s.cfg.MaxBackoff).Microseconds())
+}
+
+func rowBytes(ctx context.Context) param { return int8Param(relay.LimitsOf(ctx).RowBytes) }
 
 // arming is for how many milliseconds a fetch arms the doorbell; -1 disarms it.
 func (open *opened) arming(q relay.FetchQuery) param {
@@ -185,7 +194,7 @@ func (f *fetchReader) finish(s *Store, q relay.FetchQuery) error {
 	}
 	f.out.Scheduled = st.Scheduled
 	if st.Next != nil {
-		f.out.Next = max(time.Duration(*st.Next)*time.Microsecond, time.Microsecond)
+		f.out.Next = limits.Wait(max(*st.Next, 1), time.Microsecond)
 	}
 	f.out.Paused = st.controls()
 	if st.Server != "" { // a peek does not say
@@ -248,7 +257,7 @@ func fetchSQL(names outbox.Names, identity string) (out [6]string) {
 		}
 		sql := strings.NewReplacer("/names/", topics, "/closed/", closedKey, "/status/", fetchStatus, "/sent/", fetchSent).Replace(text)
 		sql = strings.ReplaceAll(sql, "/paused/", fetchPaused)
-		sql = strings.NewReplacer("/hot/", hotRows, "/columns/", rowColumns, "/size/", rowSize,
+		sql = strings.NewReplacer("/hot/", hotRows, "/columns/", rowColumns, "/size/", rowSize, "/largest/", largestPart, "/headers/", headerSize,
 			"/lanes/", lanes, "/identity/", identity, "/bell/", literal(names.Expand(outbox.Postgres, "{{bell}}"))).Replace(sql)
 		out[kind] = names.Expand(outbox.Postgres, sql)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // readBytes bounds the payloads of one ReadKeys, as the contract says.
@@ -36,7 +37,7 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 	}
 	allowed := make([]int, len(keys)) // rows before the bytes ran out
 	var d decoder
-	st := s.readKeysStatement(keys, limit)
+	st := s.readKeysStatement(ctx, keys, limit)
 	st.fields = eventFields(7)
 	st.row = func(v [][]byte) error {
 		place := int(int4Value(v[1])) - 1
@@ -50,7 +51,7 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 		}
 		allowed[place] = int(int4Value(v[2]))
 		k.Open, k.Blocked = boolValue(v[3]), boolValue(v[4])
-		k.Wait = time.Duration(int8Value(v[5])) * time.Microsecond
+		k.Wait = limits.Wait(int8Value(v[5]), time.Microsecond)
 		k.More = boolValue(v[6])
 		return nil
 	}
@@ -75,13 +76,14 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 	return out, nil
 }
 
-func (s *Store) readKeysStatement(keys []relay.Key, limit int) statement {
+func (s *Store) readKeysStatement(ctx context.Context, keys []relay.Key, limit int) statement {
 	return statement{sql: s.sql.readKeys, params: []param{
 		textArray(len(keys), func(i int) string { return keys[i].Topic }),
 		textArray(len(keys), func(i int) string { return keys[i].Key }),
 		int4Param(int32(min(max(limit, 1), 1<<20))),
-		int8Param(s.cfg.MaxBackoff.Microseconds()),
+		s.longestWait(ctx),
 		int8Param(readBytes),
+		rowBytes(ctx),
 	}}
 }
 
@@ -97,7 +99,7 @@ func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys 
 		sql: s.sql.heldKeys,
 		params: []param{
 			textParam(after.Topic), textParam(after.Key),
-			int4Param(int32(min(max(limit, 1), 1<<20))), int8Param(s.cfg.MaxBackoff.Microseconds()), int4Param(keysLooked),
+			int4Param(int32(min(max(limit, 1), 1<<20))), s.longestWait(ctx), int4Param(keysLooked),
 		},
 		row: func(v [][]byte) error {
 			k := relay.Key{Topic: string(v[0]), Key: string(v[1])}

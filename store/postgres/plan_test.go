@@ -62,7 +62,7 @@ func (s *Store) explain(t testing.TB, settings []setting, st statement) plan {
 func (s *Store) explainFetch(t testing.TB, q relay.FetchQuery) plan {
 	t.Helper()
 	open := s.opened.Load()
-	return s.explain(t, fetchSettings, statement{sql: open.fetch[fetchKind(q)], params: s.fetchParams(q, open)})
+	return s.explain(t, fetchSettings, statement{sql: open.fetch[fetchKind(q)], params: s.fetchParams(t.Context(), q, open)})
 }
 
 // forbid fails the test for a plan that reads a full table or sorts its rows.
@@ -169,7 +169,7 @@ func (s *setup) forbidAll(t testing.TB, store *Store) {
 	for i := range 999 {
 		keys = append(keys, relay.Key{Topic: fmt.Sprintf("t%d", i%5), Key: fmt.Sprintf("k%d", i)})
 	}
-	p := store.explain(t, readKeysSettings, store.readKeysStatement(keys, 10))
+	p := store.explain(t, readKeysSettings, store.readKeysStatement(t.Context(), keys, 10))
 	p.walk(func(n plan) {
 		if n.NodeType == "Seq Scan" && n.Relation == s.names.Table {
 			t.Error("read keys: Seq Scan")
@@ -199,7 +199,8 @@ func (s *setup) forbidAll(t testing.TB, store *Store) {
 	}
 	limit := int4Param(batch)
 	forbid(t, "promote", s, store.explain(t, settleSettings, statement{sql: store.sql.promote, params: []param{limit}}), batch)
-	forbid(t, "compete", s, store.explain(t, settleSettings, statement{sql: store.sql.compete, params: []param{limit, texts(nil)}}), 2*batch)
+	forbid(t, "compete", s, store.explain(t, settleSettings, store.claimStatement(t.Context(), batch, nil)), 2*batch)
+	forbid(t, "copy", s, store.explain(t, settleSettings, store.copyStatement(refs)), batch)
 	forbid(t, "ring", s, store.explain(t, nil, statement{sql: store.sql.ringState, params: []param{int8Param(1)}}), batch)
 	forbid(t, "report", s, store.explain(t, fetchSettings, statement{sql: store.sql.report, params: []param{limit}}), 5*batch)
 }

@@ -7,7 +7,7 @@ import "strings"
 // index it uses and the lock it takes.
 type queries struct {
 	readKeys, heldKeys                   string
-	keep, drop, mark, bury               string
+	keep, copy, drop, mark, bury         string
 	promote, added                       string
 	join, rivals, members, renew, fenced string
 	evict, evictLanes, claim, release    string
@@ -24,13 +24,13 @@ type queries struct {
 
 func newQueries(c Config) queries {
 	x := func(sql string) string {
-		return c.expand(strings.NewReplacer("/hot/", hotRows, "/columns/", rowColumns, "/payload/", historyPayload(c.History),
+		return c.expand(strings.NewReplacer("/hot/", hotRows, "/columns/", rowColumns, "/largest/", largestPart, "/headers/", headerSize, "/payload/", historyPayload(c.History),
 			"/lane/", strings.ReplaceAll(inLane, "$6", "$2"),
 			"/bell/", literal(c.expand("{{bell}}")), "/table/", literal(c.expand("{{outbox}}"))).Replace(sql))
 	}
 	return queries{
 		readKeys: x(queryReadKeys), heldKeys: x(queryHeldKeys),
-		keep: x(queryKeep), drop: x(queryDrop), mark: x(queryMark), bury: x(queryBury),
+		keep: x(queryKeep), copy: x(queryCopy), drop: x(queryDrop), mark: x(queryMark), bury: x(queryBury),
 		promote: x(queryPromote), added: x(queryAdded),
 		join: x(queryJoin), rivals: x(queryRivals), members: x(queryMembers), renew: x(queryRenew), fenced: x(queryFenced),
 		evict: x(queryEvict), evictLanes: x(queryEvictLanes), claim: x(queryClaim), release: x(queryRelease),

@@ -13,14 +13,22 @@ package postgres
 // Index: outbox_retry, outbox_scheduled, outbox_hot. Locks: FOR UPDATE on the
 // claimed rows, until the claim's transaction ends.
 //
-// $1 limit, $2 topics to leave out.
-const queryCompete = `
-WITH RECURSIVE retries AS MATERIALIZED (
+// $1 limit, $2 topics to leave out, $3 whether to claim retries, $4 the longest backoff in
+// microseconds, $5 the largest part that may be sent.
+var queryCompete = `
+WITH RECURSIVE due AS MATERIALIZED (
 	SELECT o.* FROM {{outbox}} o
 	WHERE o.held IS NOT NULL AND o.retry_at <= statement_timestamp() AND o.held <> 'blocked'
 		AND o.topic NOT IN (SELECT unnest($2::text[]))
-	ORDER BY o.retry_at LIMIT $1::int FOR UPDATE SKIP LOCKED
+	ORDER BY o.retry_at LIMIT CASE WHEN $3::bool THEN $1::int ELSE 0 END FOR UPDATE SKIP LOCKED
 ),
+far AS MATERIALIZED (
+	SELECT o.* FROM {{outbox}} o
+	WHERE o.held IS NOT NULL AND o.retry_at > statement_timestamp() + $4::bigint * interval '1 microsecond' AND o.held <> 'blocked'
+		AND o.topic NOT IN (SELECT unnest($2))
+	ORDER BY o.retry_at LIMIT CASE WHEN $3 THEN $1 - (SELECT count(*) FROM due) ELSE 0 END FOR UPDATE SKIP LOCKED
+),
+retries AS (SELECT * FROM due UNION ALL SELECT * FROM far),
 scheduled AS MATERIALIZED (
 	SELECT o.* FROM {{outbox}} o
 	WHERE o.held IS NULL AND o.available_at > o.queued_at AND o.available_at <= statement_timestamp()
@@ -48,6 +56,9 @@ fresh AS MATERIALIZED (
 	) r
 	LIMIT (SELECT rows FROM room)
 )
-SELECT /columns/ FROM (
-	SELECT * FROM retries UNION ALL SELECT * FROM scheduled UNION ALL SELECT * FROM fresh
+SELECT ` + sentWithin("$5::bigint", "true") + ` FROM (
+	SELECT c.*, /largest/ AS largest FROM (
+		SELECT /columns/, /headers/ AS header_size
+		FROM (SELECT * FROM retries UNION ALL SELECT * FROM scheduled UNION ALL SELECT * FROM fresh) o OFFSET 0
+	) c
 ) o ORDER BY o.id`

@@ -42,7 +42,8 @@ const rowColumns = `o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.sc
 //
 // $1 ids in flight, $2 rows, $3 bytes, $4 the longest backoff in microseconds, $5
 // arm for so many milliseconds (0 not at all, -1 disarm), $6 lanes as a bit set,
-// $7 topics, $8 their floors, $9 highest id seen, $10 topics to leave out.
+// $7 topics, $8 their floors, $9 highest id seen, $10 topics to leave out, $11 the
+// largest part that may be sent.
 const queryFetch = `
 WITH RECURSIVE /names/,
 topics AS MATERIALIZED (
@@ -54,9 +55,9 @@ quota AS MATERIALIZED (
 	SELECT count(*) AS topics, greatest(1, $2::bigint / greatest(count(*), 1)) AS rows FROM topics
 ),
 one AS MATERIALIZED (
-	SELECT c.*, /size/ AS size FROM (
+	SELECT c.*, /largest/ AS largest, /size/ AS size FROM (
 		SELECT r.* FROM topics t CROSS JOIN LATERAL (
-			SELECT /columns/, /closed/ AS closed FROM {{outbox}} o
+			SELECT /columns/, /closed/ AS closed, /headers/ AS header_size FROM {{outbox}} o
 			WHERE (o.topic, o.id) >= (t.topic, t.floor) AND o.topic <= t.topic AND /hot/ /lanes/
 				AND o.id NOT IN (SELECT unnest($1::bigint[]))
 			ORDER BY o.topic, o.id LIMIT (SELECT rows FROM quota)
@@ -74,9 +75,9 @@ again AS MATERIALIZED (
 	FROM deep
 ),
 two AS MATERIALIZED (
-	SELECT c.*, /size/ AS size FROM (
+	SELECT c.*, /largest/ AS largest, /size/ AS size FROM (
 		SELECT r.* FROM deep t CROSS JOIN LATERAL (
-			SELECT /columns/, /closed/ AS closed FROM {{outbox}} o
+			SELECT /columns/, /closed/ AS closed, /headers/ AS header_size FROM {{outbox}} o
 			WHERE (o.topic, o.id) > (t.topic, t.last) AND o.topic <= t.topic AND /hot/ /lanes/
 				AND o.id NOT IN (SELECT unnest($1::bigint[]))
 			ORDER BY o.topic, o.id LIMIT (SELECT rows FROM again)
@@ -101,7 +102,7 @@ SELECT /sent/ FROM (
 ) c WHERE total <= $3 - (SELECT bytes FROM read)
 UNION ALL
 SELECT 3, (SELECT rows FROM read) + (SELECT rows FROM reread), NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
-	clock_timestamp(), NULL, NULL, NULL, /status/`
+	clock_timestamp(), NULL, NULL, NULL, /status/, NULL`
 
 // queryPeek is a fetch of rows alone, for when rows come every moment: no share
 // between topics, nothing about what waits or is scheduled. It costs the
@@ -113,9 +114,9 @@ SELECT 3, (SELECT rows FROM read) + (SELECT rows FROM reread), NULL, NULL, NULL,
 const queryPeek = `
 WITH RECURSIVE /names/,
 one AS MATERIALIZED (
-	SELECT c.*, /size/ AS size FROM (
+	SELECT c.*, /largest/ AS largest, /size/ AS size FROM (
 		SELECT r.* FROM names t CROSS JOIN LATERAL (
-			SELECT /columns/, /closed/ AS closed FROM {{outbox}} o
+			SELECT /columns/, /closed/ AS closed, /headers/ AS header_size FROM {{outbox}} o
 			WHERE o.topic >= t.topic AND o.topic <= t.topic AND /hot/ /lanes/
 				AND o.id NOT IN (SELECT unnest($1::bigint[]))
 			ORDER BY o.topic, o.id LIMIT $2
@@ -132,12 +133,10 @@ SELECT 3, (SELECT count(*) FROM one), NULL, NULL, NULL, NULL, NULL, NULL, NULL, 
 		'primary', NOT pg_is_in_recovery() AND current_setting('transaction_read_only') = 'off',
 		'cut', (SELECT count(*) FROM one) >= $2,
 		'paused', /paused/,
-		'armed', CASE WHEN $5::bigint < 0 THEN setval(/bell/::regclass, 0) <> 0 END)::text`
+		'armed', CASE WHEN $5::bigint < 0 THEN setval(/bell/::regclass, 0) <> 0 END)::text, NULL`
 
 // fetchSent is a row as it is sent: of a row of a closed key only what a mark needs.
-const fetchSent = `CASE WHEN closed THEN 2 ELSE 1 END, id, event_id, generation, topic, key, type, schema_version, subject_version,
-	CASE WHEN NOT closed THEN payload END, content_type, CASE WHEN NOT closed THEN headers END,
-	created_at, queued_at, available_at, attempts, last_error`
+var fetchSent = `CASE WHEN closed THEN 2 ELSE 1 END, ` + sentWithin("$11::bigint", "NOT closed")
 
 // namesAll finds the topics by a loose index scan of outbox_hot.
 const namesAll = `names(topic, floor) AS (
@@ -163,10 +162,10 @@ const namesKnown = `names(topic, floor) AS (
 const closedKey = `CASE WHEN o.key = '' OR NOT (SELECT EXISTS (SELECT FROM {{outbox}} h WHERE h.held IS NOT NULL)) THEN false
 	ELSE coalesce((SELECT true FROM {{outbox}} h WHERE h.topic = o.topic AND h.key = o.key AND h.held IS NOT NULL LIMIT 1), false) END`
 
-// rowSize is what a row costs to send. A large headers column is measured as it
-// will be sent; octet_length of a payload does not read it.
-const rowSize = `CASE WHEN c.closed THEN 0 ELSE 200 + coalesce(octet_length(c.payload), 0) + octet_length(c.key)
-	+ CASE WHEN pg_column_size(c.headers) > 1000 THEN octet_length(c.headers::text) ELSE coalesce(pg_column_size(c.headers), 0) END END`
+// rowSize is what a row costs to send. One with a part that is too large costs little.
+const rowSize = `CASE WHEN c.closed THEN 0 WHEN ` + largestPart + ` > $11::bigint THEN 200 + octet_length(c.key)
+	ELSE 200::bigint + coalesce(octet_length(c.payload), 0) + octet_length(c.key) + c.header_size
+		+ coalesce(octet_length(c.type), 0) + coalesce(octet_length(c.content_type), 0) END`
 
 // inLanes tests the lane, the first byte of a SHA-256, against the bit set.
 const inLanes = `AND ` + inLane
@@ -215,7 +214,8 @@ const fetchStatus = `json_build_object(
 	'next', (SELECT ceil(extract(epoch FROM least(
 		(SELECT o.retry_at FROM {{outbox}} o WHERE o.held IS NOT NULL AND o.retry_at > statement_timestamp()
 			AND o.retry_at <= statement_timestamp() + $4::bigint * interval '1 microsecond' ORDER BY o.retry_at LIMIT 1),
-		(SELECT o.available_at FROM {{outbox}} o WHERE o.held IS NULL AND o.available_at > o.queued_at
+		(SELECT least(o.available_at, statement_timestamp() + interval '720 hours') FROM {{outbox}} o
+			WHERE o.held IS NULL AND o.available_at > o.queued_at
 			AND o.available_at > statement_timestamp() AND o.available_at < 'infinity' ORDER BY o.available_at LIMIT 1)
 		) - statement_timestamp()) * 1000000)::bigint),
 	'paused', /paused/,

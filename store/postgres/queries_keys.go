@@ -17,8 +17,9 @@ package postgres
 // Index: outbox_held, outbox_hot, outbox_retry for the empty key. Locks: ACCESS
 // SHARE.
 //
-// $1 topics, $2 keys, $3 limit, $4 longest backoff in microseconds, $5 bytes.
-const queryReadKeys = `
+// $1 topics, $2 keys, $3 limit, $4 longest backoff in microseconds, $5 bytes, $6 the
+// largest part that may be sent.
+var queryReadKeys = `
 WITH keys AS MATERIALIZED (
 	SELECT * FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS k(topic, key, place)
 ),
@@ -79,12 +80,11 @@ rows AS (
 	FROM (SELECT *, row_number() OVER (PARTITION BY place ORDER BY id) AS n FROM loose) l WHERE n <= $3
 ),
 sized AS (
-	SELECT *, sum(coalesce(octet_length(payload), 0)::bigint) OVER w AS total, row_number() OVER w AS nth
-	FROM rows WINDOW w AS (ORDER BY place, id ROWS UNBOUNDED PRECEDING)
+	SELECT *, sum(CASE WHEN largest <= $6::bigint THEN largest ELSE 0 END) OVER w AS total, row_number() OVER w AS nth
+	FROM (SELECT *, /largest/ AS largest FROM (SELECT *, /headers/ AS header_size FROM rows OFFSET 0) r) r
+	WINDOW w AS (ORDER BY place, id ROWS UNBOUNDED PRECEDING)
 )
-SELECT 1, place::int, NULL::int, NULL::bool, NULL::bool, NULL::bigint, NULL::bool,
-	id, event_id, generation, topic, key, type, schema_version, subject_version,
-	payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error
+SELECT 1, place::int, NULL::int, NULL::bool, NULL::bool, NULL::bigint, NULL::bool, ` + sentWithin("$6", "true") + `
 FROM sized WHERE total <= $5::bigint OR nth = 1
 UNION ALL
 SELECT 2, k.place::int,
@@ -93,15 +93,16 @@ SELECT 2, k.place::int,
 	CASE WHEN k.key <> '' THEN (SELECT h.held = 'blocked' FROM held h WHERE h.place = k.place AND h.n = 1)
 		ELSE (SELECT true FROM {{outbox}} o WHERE o.topic = k.topic AND o.key = '' AND o.held IS NOT NULL AND o.held <> 'blocked' LIMIT 1) IS NULL END,
 	ceil(extract(epoch FROM CASE WHEN k.key <> ''
-		THEN (SELECT h.retry_at FROM held h WHERE h.place = k.place AND h.n = 1 AND h.waits)
+		THEN (SELECT h.retry_at FROM held h WHERE h.place = k.place AND h.n = 1 AND h.waits AND h.held <> 'blocked')
 		ELSE (SELECT o.retry_at FROM {{outbox}} o WHERE o.held IS NOT NULL AND o.held <> 'blocked' AND o.topic = k.topic AND o.key = ''
-			AND o.retry_at > statement_timestamp() ORDER BY o.retry_at LIMIT 1)
+			AND o.retry_at > statement_timestamp() AND o.retry_at <= statement_timestamp() + $4 * interval '1 microsecond'
+			ORDER BY o.retry_at LIMIT 1)
 		END - statement_timestamp()) * 1000000)::bigint,
 	CASE WHEN k.key <> '' THEN coalesce((
 		SELECT bool_or(h.n > $3 OR h.id > s.front) FROM held h JOIN stops s USING (place)
 		WHERE h.place = k.place AND h.id < coalesce(s.waiting, 9223372036854775807)), false)
 		ELSE (SELECT count(*) > $3 FROM loose l WHERE l.place = k.place) END,
-	NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL
+	NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL
 FROM keys k`
 
 // queryHeldKeys pages through the closed keys whose head may be sent, by a loose

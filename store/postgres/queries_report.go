@@ -54,7 +54,7 @@ buried AS MATERIALIZED (
 )
 SELECT topic,
 	coalesce(sum(n) FILTER (WHERE kind IN (1, 2)), 0)::bigint,
-	greatest(extract(epoch FROM statement_timestamp() - min(oldest) FILTER (WHERE kind IN (1, 2))) * 1000000, 0)::bigint,
+	(least(greatest(extract(epoch FROM statement_timestamp()) - extract(epoch FROM min(oldest) FILTER (WHERE kind IN (1, 2))), 0), 1e12) * 1000000)::bigint,
 	coalesce(sum(n) FILTER (WHERE kind = 2), 0)::bigint,
 	coalesce(sum(n) FILTER (WHERE kind = 3), 0)::bigint,
 	coalesce(sum(n) FILTER (WHERE kind = 4), 0)::bigint,

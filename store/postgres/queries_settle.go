@@ -29,7 +29,18 @@ WITH gone AS (
 	DELETE FROM {{outbox}} o USING unnest($1::bigint[], $2::uuid[], $3::int[]) AS s(id, event_id, generation)
 	WHERE o.id = ANY (ARRAY[s.id]) AND o.event_id = s.event_id AND o.generation = s.generation
 	RETURNING o.*
-)
+)` + keepGone
+
+// queryCopy is queryKeep without the delete, for rows that the transaction has locked.
+//
+// Index: outbox_pkey, one look-up per id. Parameters as queryKeep.
+const queryCopy = `
+WITH gone AS (
+	SELECT o.* FROM {{outbox}} o, unnest($1::bigint[], $2::uuid[], $3::int[]) AS s(id, event_id, generation)
+	WHERE o.id = ANY (ARRAY[s.id]) AND o.event_id = s.event_id AND o.generation = s.generation
+)` + keepGone
+
+const keepGone = `
 INSERT INTO {{delivered}} (slot, delivered_at, id, event_id, generation, topic, key, type, schema_version, subject_version,
 	payload, content_type, headers, created_at, queued_at, available_at, held, retry_at, attempts, last_error)
 SELECT (floor(extract(epoch FROM statement_timestamp()) / $4::float8)::bigint % 8)::smallint, statement_timestamp(), ` + eventColumns + `

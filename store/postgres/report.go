@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"time"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -24,7 +23,7 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 			t := relay.TopicReport{
 				Topic:         string(v[0]),
 				PendingEvents: int8Value(v[1]), HeldEvents: int8Value(v[3]), ScheduledEvents: int8Value(v[4]), DeadEvents: int8Value(v[5]),
-				OldestPendingSeconds: (time.Duration(int8Value(v[2])) * time.Microsecond).Seconds(),
+				OldestPendingSeconds: float64(int8Value(v[2])) / 1e6,
 			}
 			out.Topics = append(out.Topics, t)
 			out.PendingEvents += t.PendingEvents

@@ -18,6 +18,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // logReader reads a replication connection. It waits for the socket and nothing else, and
@@ -35,6 +36,7 @@ type logReader struct {
 	relation uint32 // the outbox
 	columns  []int  // where each of rowColumns stands in its tuples
 	decoder  decoder
+	rowBytes int64 // of relay.Limits
 
 	// Of the transaction that is being received:
 	xid      uint32
@@ -47,6 +49,7 @@ type logReader struct {
 const largestMessage = 16 << 20
 
 func (r *logReader) run(ctx context.Context) error {
+	r.rowBytes = relay.LimitsOf(ctx).RowBytes
 	socket := r.pg.Conn()
 	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
 	r.pg.Frontend().SetMaxBodyLen(largestMessage)
@@ -185,6 +188,10 @@ func (r *logReader) insert(tuple []*pglogrepl.TupleDataColumn) error {
 	e := logged{xid: r.xid, digest: digest(values[:digestColumns])}
 	if err := r.decoder.row(values[:], &e.Row); err != nil {
 		return err
+	}
+	largest := max(len(e.Payload), len(values[10])-1, len(e.Type), len(e.ContentType))
+	if limits.Unload(&e.Row, int64(largest), r.rowBytes) {
+		values[5], values[8], values[9], values[10] = nil, nil, nil, nil // they take no room in the stream
 	}
 	e.size = int64(loggedOverhead + headerOverhead*len(e.Headers))
 	for _, v := range values {

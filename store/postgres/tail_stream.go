@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // # Logged is not visible
@@ -135,7 +136,7 @@ func (st *stream) Next(ctx context.Context, rows int, bytes int64) (out relay.Ta
 		case state.digest != e.digest: // updated, perhaps by its own transaction: the log has inserts only
 			out.Gap = true
 		case e.Available.After(e.Queued):
-			if wait := max(e.Available.Sub(table.now), time.Microsecond); out.Next == 0 || wait < out.Next {
+			if wait := min(max(e.Available.Sub(table.now), time.Microsecond), limits.LongestNext); out.Next == 0 || wait < out.Next {
 				out.Next = wait
 			}
 		case state.closed:

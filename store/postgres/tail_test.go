@@ -53,7 +53,7 @@ func startTail(t *testing.T, store relay.Tailer, timeout time.Duration) *tailing
 }
 
 // whole starts a stream and closes its first gap.
-func whole(t *testing.T, store *Store) *tailing {
+func whole(t *testing.T, store relay.Tailer) *tailing {
 	t.Helper()
 	x := startTail(t, store, storetest.Patience)
 	if x.Stream == nil {
@@ -101,6 +101,7 @@ func TestTail(t *testing.T) {
 			"S118 stream and fetch make the same events":    tailMakesTheSameEvents,
 			"rows come in commit order, within the bounds":  tailKeepsCommitOrder,
 			"the table decides what is sent":                tailAsksTheTable,
+			"rows and waits keep to the limits":             tailKeepsToLimits,
 			"a row that the table has otherwise is a gap":   tailLeavesChangedRows,
 			"savepoints and prepared transactions":          tailFollowsTransactions,
 			"a promoted row is in the stream":               tailBringsPromotions,
