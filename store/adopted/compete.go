@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -75,10 +74,13 @@ func (c *claim) read(ctx context.Context, tx *sql.Tx) error {
 		return err
 	}
 	now := r.now.UnixMicro()
-	free := "CASE WHEN h.held IS NULL OR h.held = 'behind' OR h.held = 'retry' AND (h.retry_at <= " + strconv.FormatInt(now, 10) +
-		" OR h.retry_at > " + strconv.FormatInt(now+relay.LongestWait.Microseconds(), 10) + ") THEN 1 ELSE 0 END"
+	free := "h.held IS NULL OR h.held = 'behind'"
+	if relay.ClaimsRetries(ctx) {
+		free += fmt.Sprintf(" OR h.held = 'retry' AND (h.retry_at <= %d OR h.retry_at > %d)", now, now+r.longest.Microseconds())
+	}
+	free = "CASE WHEN " + free + " THEN 1 ELSE 0 END"
 	rows, _, err := c.collectAll(ctx, tx, func(way scan) *stmt {
-		st := (&stmt{d: c.s.d}).add("SELECT ", c.rowColumns(c.held(c.noteOf()), false), ", 0", way.from, c.andValid())
+		st := (&stmt{d: c.s.d}).add("SELECT ", c.rowColumns(c.held(c.noteOf()), inline(ctx)), ", 0", way.from, c.andValid())
 		c.addDue(st, r.now)
 		st.add(" AND ", mostly("coalesce("+c.held(free)+", 1) = 1"))
 		c.addTopics(st, c.topic(), c.without)
@@ -101,7 +103,7 @@ func (c *claim) loadClaimed(ctx context.Context, tx *sql.Tx, rows []found) ([]fo
 	// slices.Delete clears the dropped rows, which frees the payloads that came with them.
 	for i := range rows {
 		if rows[i].size > 0 {
-			gone, err := c.loadNext(ctx, tx, rows[i:], room)
+			gone, err := c.loadNext(ctx, tx, rows[i:], room, true)
 			if err != nil {
 				return nil, err
 			}
@@ -124,13 +126,27 @@ func (c *claim) events() []relay.Row {
 	return rows
 }
 
+// carefulFor is how long claims mark rows with care after the table refused a mark.
+const carefulFor = 10 * time.Minute
+
+// careful reports whether a claim marks its rows inside savepoints.
+func (c *claim) careful() bool {
+	until := c.carefulUntil.Load()
+	return !c.s.d.costlySavepoints || until != nil && time.Now().Before(*until)
+}
+
 // lock holds the rows' locks while they are published.
+//
+// In PostgreSQL, a row that is locked outside a savepoint and marked inside gets a multixact
+// as its xmax, and each later claim visits it until the next vacuum. So savepoints are used
+// only after a refusal. That ends the claim's transaction, and a new one settles its rows.
 func (c *claim) lock(ctx context.Context, publish func([]relay.Row) relay.Settlement) error {
 	// What was accepted is settled whatever has become of ctx: it would be sent again
 	// otherwise. So the transaction outlives it.
 	long, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*c.s.cfg.PublishTimeout+time.Minute)
 	defer cancel()
-	var stuck error
+	w := &settling{shape: c.shape, careful: c.careful(), claimed: true, locked: true}
+	published := false
 	err := c.s.write(long, func(tx *sql.Tx) error {
 		if err := c.read(ctx, tx); err != nil || len(c.rows) == 0 {
 			return err
@@ -146,15 +162,22 @@ func (c *claim) lock(ctx context.Context, publish func([]relay.Row) relay.Settle
 		if err := let(begin); err != nil {
 			return err
 		}
-		w := &settling{shape: c.shape, batch: publish(c.events()), careful: true, claimed: true, locked: true}
+		w.batch, published = publish(c.events()), true
 		if err := w.run(long, tx); err != nil {
 			return err
 		}
-		stuck = w.stuck
 		return let(end)
 	})
+	again := published && !w.careful && err != nil && w.refuses(err)
+	if again || w.careful && w.stuck != nil {
+		c.carefulUntil.Store(new(time.Now().Add(carefulFor)))
+	}
+	if again {
+		w.careful, w.locked = true, false
+		err = w.commit(long)
+	}
 	if err == nil {
-		err = stuck
+		err = w.stuck
 	}
 	return err
 }

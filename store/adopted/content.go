@@ -3,29 +3,32 @@ package adopted
 import (
 	"crypto/sha256"
 	"encoding/binary"
-	"encoding/json"
 	"strings"
+
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
-// headerColumns are the JSON object of headers, the content type, and each extra header
+// headerParts are the JSON object of headers, the content type, and each extra header
 // in the order of their names.
-func (sh *shape) headerColumns() []string {
+func (sh *shape) headerParts() []part {
 	m := sh.s.cfg.Mapping
-	columns := []string{sh.headers(), sh.value(m.ContentType)}
+	parts := []part{sh.headers(), sh.valuePart(m.ContentType)}
 	for _, name := range sortedKeys(m.ExtraHeaders) {
-		columns = append(columns, sh.value(m.ExtraHeaders[name]))
+		parts = append(parts, sh.valuePart(m.ExtraHeaders[name]))
 	}
-	return columns
+	return parts
 }
 
-// headerValues are what a row has in its headerColumns.
+// headerValues are what a row has in its headerParts.
 type headerValues struct {
-	extra  []string // the names of the extra headers
-	values [][]byte
+	extra   []string // the names of the extra headers
+	values  [][]byte
+	lengths []int64 // as far as the server has measured them
 }
 
 func newHeaderValues(m Mapping) headerValues {
 	h := headerValues{values: make([][]byte, 2+len(m.ExtraHeaders))}
+	h.lengths = make([]int64, len(h.values))
 	if len(m.ExtraHeaders) > 0 {
 		h.extra = sortedKeys(m.ExtraHeaders)
 	}
@@ -33,17 +36,26 @@ func newHeaderValues(m Mapping) headerValues {
 }
 
 func (h headerValues) targets() []any {
-	targets := make([]any, len(h.values))
-	for i := range targets {
-		targets[i] = &h.values[i]
+	targets := make([]any, 0, 2*len(h.values))
+	for i := range h.values {
+		targets = append(targets, &h.values[i], &h.lengths[i])
 	}
 	return targets
 }
 
-// parse returns the headers and the content type. A Content-Type header is no header of
-// the event: every format carries the content type in its own way.
-func (h headerValues) parse() (headers map[string]string, contentType string) {
-	headers, contentType = parseHeaders(h.values[0]), "application/json"
+// largest is the size of the largest value, whether it was sent or not.
+func (h headerValues) largest() (n int64) {
+	for i, value := range h.values {
+		n = max(n, h.lengths[i], int64(len(value)))
+	}
+	return n
+}
+
+// parse returns the headers, the content type and Row.Flaw. A Content-Type header is no header
+// of the event: every format carries the content type in its own way.
+func (h headerValues) parse() (headers map[string]string, contentType, flaw string) {
+	headers, flaw = limits.Headers(h.values[0], limits.NullAsAbsent)
+	contentType = "application/json"
 	for i, name := range h.extra {
 		if value := h.values[2+i]; len(value) > 0 {
 			if headers == nil {
@@ -62,28 +74,7 @@ func (h headerValues) parse() (headers map[string]string, contentType string) {
 	if len(h.values[1]) > 0 {
 		contentType = string(h.values[1])
 	}
-	return headers, contentType
-}
-
-// parseHeaders reads a JSON object. A value that is no text is taken in its JSON
-// form, and NULL is no header.
-func parseHeaders(text []byte) map[string]string {
-	var raw map[string]json.RawMessage
-	if len(text) == 0 || json.Unmarshal(text, &raw) != nil || len(raw) == 0 {
-		return nil
-	}
-	headers := make(map[string]string, len(raw))
-	for name, value := range raw {
-		var s string
-		switch {
-		case string(value) == "null":
-			continue
-		case json.Unmarshal(value, &s) != nil:
-			s = string(value)
-		}
-		headers[name] = s
-	}
-	return headers
+	return headers, contentType, flaw
 }
 
 // describe joins the headers and further texts, each behind its length.

@@ -36,6 +36,9 @@ type features struct {
 	scansLists       bool // such a SELECT may scan the table and wait for each open writer
 	zeroDates        bool // IS NULL finds the zero date in a column that is NOT NULL
 	autoTimestamps   bool // an UPDATE may set a time column by itself
+	compressedSizes  bool // size may be that of a compressed value
+	inProcess        bool // the database runs in this process, and an UPDATE loads the whole row
+	costlySavepoints bool // scans keep visiting a row that was locked outside a savepoint and marked inside
 	longestOldID     int  // the limit for ids before version 3 of Postrider's tables, if it is lower
 
 	checkDeferred string              // runs deferred triggers; optional

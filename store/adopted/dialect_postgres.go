@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -17,7 +18,7 @@ type postgres struct{ *sqldialect.Dialect }
 func postgresDialect() dialect {
 	return dialect{sqldialect.Postgres, postgres{sqldialect.Postgres}, &features{
 		largeObjects: true, jsonPathFunction: true, dropsPartitions: true, rowSecurity: true, serverEncoding: true,
-		lateral: true, typedConstants: true, orderedUUIDs: true, locksLists: true,
+		lateral: true, typedConstants: true, orderedUUIDs: true, locksLists: true, compressedSizes: true, costlySavepoints: true,
 		checkDeferred: "SET CONSTRAINTS ALL IMMEDIATE",
 		hexBytes:      "decode('{}', 'hex')",
 		heldKey:       "o.held IS NOT NULL AND o.key = {}",
@@ -97,7 +98,7 @@ func (d postgres) object(columns []column) string {
 func (d postgres) micros(expr string, k kind) string {
 	switch k {
 	case kindTime, kindLocalTime, kindDate:
-		return "CASE WHEN isfinite(" + expr + ") THEN CAST(CAST(extract(epoch FROM " + expr + ") * 1000000 AS bigint) AS text) END"
+		return "CASE WHEN isfinite(" + expr + ") THEN CAST(CAST(least(extract(epoch FROM " + expr + "), " + strconv.FormatInt(year9999End-1, 10) + ") * 1000000 AS bigint) AS text) END"
 	}
 	return d.text(expr, k)
 }

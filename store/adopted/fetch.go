@@ -116,12 +116,12 @@ func (sh *shape) pending(ctx context.Context, db querier, now time.Time, q relay
 	if topic, constant := sh.constantTopic(); constant && slices.Contains(without, topic) {
 		return nil, false, nil
 	}
-	return sh.collectAll(ctx, db, func(way scan) *stmt { return sh.selectPending(way, now, q, without) }, now, limit, "")
+	return sh.collectAll(ctx, db, func(way scan) *stmt { return sh.selectPending(way, now, q, without, inline(ctx)) }, now, limit, "")
 }
 
-func (sh *shape) selectPending(way scan, now time.Time, q relay.FetchQuery, without []string) *stmt {
+func (sh *shape) selectPending(way scan, now time.Time, q relay.FetchQuery, without []string, e extent) *stmt {
 	st := &stmt{d: sh.s.d}
-	st.add("SELECT ", sh.rowColumns(sh.held(sh.noteOf()), false), ", ", sh.isClosed(), way.from, sh.andValid())
+	st.add("SELECT ", sh.rowColumns(sh.held(sh.noteOf()), e), ", ", sh.isClosed(), way.from, sh.andValid())
 	sh.addDue(st, now)
 	st.add(" AND ", mostly(sh.held("h.held")+" IS NULL"))
 	if len(q.Skip) > 0 {
@@ -174,7 +174,7 @@ func (sh *shape) collect(ctx context.Context, db querier, st *stmt, now time.Tim
 	seen := map[relay.RowID]bool{}
 	for result.Next() {
 		var closed bool
-		f, ok, err := sh.scan(now, false, result.Scan, &closed)
+		f, ok, err := sh.scan(now, inline(ctx), result.Scan, &closed)
 		if err != nil {
 			return nil, false, err
 		}

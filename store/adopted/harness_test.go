@@ -254,7 +254,7 @@ func fetchStatement(t testing.TB, s *Store, q relay.FetchQuery) *stmt {
 	sh := s.shape.Load()
 	ways, err := sh.scans(t.Context(), s.cfg.DB)
 	must(t, err)
-	return sh.selectPending(ways[0], time.Now(), q, nil)
+	return sh.selectPending(ways[0], time.Now(), q, nil, extent{most: 1 << 20})
 }
 
 func payloads(rows []relay.Row) (out []string) {

@@ -39,8 +39,8 @@ func (w *settling) addCopy(st *stmt, id int64, r *state, whole bool) {
 	case !whole, r.Payload == nil && !r.large:
 		st.add("NULL")
 	case r.large: // copied by the server: escaped, it might not fit into a statement
-		expr, kind, _ := w.payload()
-		st.add("(SELECT ", d.blob(expr, kind), " FROM ", w.name, " t WHERE ", w.id.among(st, []relay.Ref{r.Ref}), " AND ", w.id.raw(), " = ", d.Literal(r.raw), ")")
+		p := w.payload()
+		st.add("(SELECT ", d.blob(p.expr, p.kind), " FROM ", w.name, " t WHERE ", w.id.among(st, []relay.Ref{r.Ref}), " AND ", w.id.raw(), " = ", d.Literal(r.raw), ")")
 	case len(r.Payload) == 0:
 		st.add(d.blob("''", kindText))
 	default:

@@ -52,14 +52,16 @@ func (sh *shape) readKeys(ctx context.Context, keys []relay.Key, limit int) (out
 
 type keyReader struct {
 	*shape
-	tx    *sql.Tx
-	now   time.Time
-	limit int
-	reads []relay.KeyRead
-	found [][]found // the rows of each key that may be sent
+	tx      *sql.Tx
+	now     time.Time
+	longest time.Duration // a retry that lies further ahead is due
+	limit   int
+	reads   []relay.KeyRead
+	found   [][]found // the rows of each key that may be sent
 }
 
 func (r *keyReader) readClock(ctx context.Context) (err error) {
+	r.longest = r.longestWait(ctx)
 	r.now, err = r.s.clock(ctx, r.tx)
 	return err
 }
@@ -67,24 +69,25 @@ func (r *keyReader) readClock(ctx context.Context) (err error) {
 // waits is whether a held row waits for a later moment, or for an operator.
 func (r *keyReader) waits(f *found) bool {
 	wait := time.UnixMicro(f.retryAt).Sub(r.now)
-	return f.held == relay.HeldBlocked || f.held == relay.HeldRetry && wait > 0 && wait <= relay.LongestWait
+	return f.held == relay.HeldBlocked || f.held == relay.HeldRetry && wait > 0 && wait <= r.longest
 }
 
 // read reads the held rows of a key in order, up to the first that waits.
 func (r *keyReader) read(ctx context.Context, i int) error {
 	k := &r.reads[i]
 	st := &stmt{d: r.s.d}
-	st.add("SELECT ", r.rowColumns(r.noteOf(), false), ", h.held, coalesce(h.retry_at, 0) FROM ", r.hold, " h", r.joinAlive(),
+	st.add("SELECT ", r.rowColumns(r.noteOf(), inline(ctx)), ", h.held, coalesce(h.retry_at, 0) FROM ", r.hold, " h", r.joinAlive(),
 		" WHERE ", r.holding(), " AND h.topic = ", st.arg(k.Topic))
 	st.add(" AND h.key = ", st.arg(k.Key.Key), " ORDER BY ")
 	if k.Key.Key == "" { // each on its own: what may be sent comes first
-		st.add("CASE h.held WHEN 'blocked' THEN 2 ELSE 1 END, coalesce(h.retry_at, 0), ")
+		far := strconv.FormatInt(r.now.Add(r.longest).UnixMicro(), 10)
+		st.add("CASE WHEN h.held = 'blocked' THEN 2 WHEN h.retry_at > ", far, " THEN 0 ELSE 1 END, coalesce(h.retry_at, 0), ")
 	}
 	st.add("h.place, ", r.id.order(), " LIMIT ", strconv.Itoa(r.limit+1))
 	rows, err := sqldialect.Collect(ctx, r.tx, st.String(), st.args, func(scan func(...any) error) (f found, err error) {
 		var held relay.Held
 		var retryAt int64
-		f, _, err = r.scan(r.now, false, scan, &held, &retryAt)
+		f, _, err = r.scan(r.now, inline(ctx), scan, &held, &retryAt)
 		f.held, f.retryAt = held, retryAt
 		return f, err
 	})
@@ -244,7 +247,7 @@ func (sh *shape) heldKeys(ctx context.Context, after relay.Key, limit int) (keys
 		var f found
 		var now string
 		err = scan(&r.Topic, &r.Key.Key, &f.held, &f.retryAt, &now)
-		r.ready = !(&keyReader{now: parseTime(now)}).waits(&f)
+		r.ready = !(&keyReader{now: parseTime(now), longest: sh.longestWait(ctx)}).waits(&f)
 		return r, err
 	})
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // mark writes what a row's own table has no columns for into ours, and what it has
@@ -46,10 +47,11 @@ func (w *settling) mark(ctx context.Context) error {
 	return w.keep(ctx, changed)
 }
 
-// tell writes into the team's own columns. That one of them refuses it hurts nobody.
+// tell writes into the team's own columns. That one of them refuses it hurts nobody, and
+// neither does leaving out a row that the UPDATE would load into too little memory.
 func (w *settling) tell(ctx context.Context, r *state, again time.Time) error {
 	st := w.update(w.now).failed(again, r.Attempts, r.LastError)
-	if st == nil {
+	if st == nil || w.s.d.inProcess && max(r.size, r.Unloaded) > limits.Rewritable(ctx) {
 		return nil
 	}
 	st.add(" AND ", w.id.among(st, []relay.Ref{r.Ref}))

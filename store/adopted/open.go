@@ -123,7 +123,7 @@ func (sh *shape) try(ctx context.Context) error {
 	}
 	now := time.Now()
 	statements := []*stmt{
-		(&stmt{d: sh.s.d}).add("SELECT ", sh.rowColumns("''", false), " FROM ", sh.name, " t WHERE ", sh.eligible()),
+		(&stmt{d: sh.s.d}).add("SELECT ", sh.rowColumns("''", extent{most: inlineBytes}), " FROM ", sh.name, " t WHERE ", sh.eligible()),
 		sh.update(now).failed(now, 1, "a cause"),
 	}
 	switch {

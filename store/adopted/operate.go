@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // Operate returns the table as operators' commands act on it, until the store is closed.
@@ -167,7 +168,7 @@ func (o *operated) translate(e *operate.Event) {
 // For operate.Dead it selects the sent rows and those that are marked as dead letters.
 func (o *operated) selectEvents(state operate.State) *stmt {
 	m, st := o.s.cfg.Mapping, &stmt{d: o.s.d}
-	_, _, size := o.payload()
+	size := o.payload().guess
 	st.add("SELECT ", strings.Join([]string{
 		o.id.raw(), o.text(m.OrderBy), o.text(m.EventID), o.micros(m.CreatedAt), o.micros(m.AvailableAt), o.micros(o.timeColumn(state)),
 		o.topic(), o.key(), o.value(m.Type), "coalesce(" + size + ", 0), ",
@@ -251,8 +252,8 @@ func (o *operated) Content(ctx context.Context, ref operate.Ref) (c operate.Cont
 	}
 	o.id.parse(ref.Spelled) // another process may have listed the row
 	st := &stmt{d: o.s.d}
-	st.add("SELECT ", o.rowColumns("''", true), " FROM ", o.name, " t WHERE ", o.id.among(st, relayRefs([]operate.Ref{ref})))
-	f, _, err := o.scan(time.Time{}, true, o.ours.DB.QueryRowContext(ctx, st.String(), st.args...).Scan)
+	st.add("SELECT ", o.rowColumns("''", everything), " FROM ", o.name, " t WHERE ", o.id.among(st, relayRefs([]operate.Ref{ref})))
+	f, _, err := o.scan(time.Time{}, everything, o.ours.DB.QueryRowContext(ctx, st.String(), st.args...).Scan)
 	if c.ContentType, c.Payload = f.ContentType, f.Payload; err == nil && f.Headers != nil {
 		c.Headers, err = json.Marshal(f.Headers)
 	}
@@ -262,7 +263,7 @@ func (o *operated) Content(ctx context.Context, ref operate.Ref) (c operate.Cont
 // copiedContent is the content of a copy without the headers that only copies have.
 func (o *operated) copiedContent(ctx context.Context, ref operate.Ref) (operate.Content, error) {
 	c, err := o.ours.Copies().Content(ctx, ref)
-	if headers := parseHeaders(c.Headers); err == nil && headers[operate.RowHeader] != "" {
+	if headers, _ := limits.Headers(c.Headers, limits.NullAsAbsent); err == nil && headers[operate.RowHeader] != "" {
 		delete(headers, operate.RowHeader)
 		delete(headers, operate.IdentityHeader)
 		if c.Headers = nil; len(headers) > 0 {

@@ -87,7 +87,7 @@ func (s *Store) check(ctx context.Context) (p Preview, err error) {
 		sent = "NOT (" + unsent + ")"
 	}
 	// Reading no row refuses a value that a column's type does not have.
-	if _, err := s.cfg.DB.ExecContext(ctx, "SELECT "+sh.rowColumns("''", false)+" FROM "+sh.name+" t WHERE "+sh.state.ended()+" AND 1 = 0"); err != nil {
+	if _, err := s.cfg.DB.ExecContext(ctx, "SELECT "+sh.rowColumns("''", extent{most: inlineBytes})+" FROM "+sh.name+" t WHERE "+sh.state.ended()+" AND 1 = 0"); err != nil {
 		return p, err
 	}
 	valid := "coalesce(" + strings.Join(append(sh.valid(), "1 = 1"), " AND ") + ", false)"

@@ -2,7 +2,6 @@ package adopted
 
 import (
 	"cmp"
-	"context"
 	"database/sql"
 	"encoding/binary"
 	"slices"
@@ -10,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -36,18 +34,18 @@ type found struct {
 }
 
 // rowColumns are what scan reads; note is the text of what we know about the row,
-// further columns follow. A large payload is left out unless whole is set.
-func (sh *shape) rowColumns(note string, whole bool) string {
+// further columns follow.
+func (sh *shape) rowColumns(note string, e extent) string {
 	m := sh.s.cfg.Mapping
-	expr, kind, size := sh.payload()
-	payload := sh.s.d.bytes(expr, kind)
-	if !whole {
+	p := sh.payload()
+	payload, size := sh.s.d.bytes(p.expr, p.kind), p.guess
+	if !e.whole {
 		payload = "CASE WHEN " + size + " <= " + strconv.Itoa(inlineBytes) + " THEN " + payload + " END"
 	}
 	return strings.Join(slices.Concat([]string{
 		sh.id.raw(), sh.guard(), sh.text(m.EventID), sh.micros(m.CreatedAt), sh.micros(m.AvailableAt), sh.text(m.OrderBy),
-		sh.topic(), sh.key(), sh.value(m.Type), sh.text(m.Attempts), note, size, payload,
-	}, sh.headerColumns()), ", ")
+		sh.topic(), sh.key(), sh.text(m.Attempts), note, size, payload,
+	}, sh.boundedColumns(e)), ", ")
 }
 
 // noteOf is the note of a held row h.
@@ -66,13 +64,14 @@ func (f *found) readNote(note string) {
 
 // scan reads a row that rowColumns selected. One that cannot be told from others has no place in the result.
 // Where the table has no time of creation, age counts from now.
-func (sh *shape) scan(now time.Time, whole bool, scan func(...any) error, more ...any) (f found, ok bool, err error) {
+func (sh *shape) scan(now time.Time, e extent, scan func(...any) error, more ...any) (f found, ok bool, err error) {
 	var event, available, attempts string
 	var note sql.NullString
 	var size sql.NullInt64
+	var typeSize int64
 	headers := newHeaderValues(sh.s.cfg.Mapping)
 	err = scan(slices.Concat([]any{
-		&f.raw, &f.guard, &event, &f.created, &available, &f.ordinal, &f.Topic, &f.Key.Key, &f.Type, &attempts, &note, &size, &f.Payload,
+		&f.raw, &f.guard, &event, &f.created, &available, &f.ordinal, &f.Topic, &f.Key.Key, &attempts, &note, &size, &f.Payload, &f.Type, &typeSize,
 	}, headers.targets(), more)...)
 	if err != nil {
 		return f, false, err
@@ -87,16 +86,21 @@ func (sh *shape) scan(now time.Time, whole bool, scan func(...any) error, more .
 	if f.Available.After(f.Queued) {
 		f.Queued = f.Available
 	}
-	f.Headers, f.ContentType = headers.parse()
+	f.Headers, f.ContentType, f.Flaw = headers.parse()
 	f.about = headers.describe(f.Topic, f.Key.Key, f.Type)
 	f.Attempts, _ = strconv.Atoi(attempts)
 	f.readNote(note.String)
 	sh.identify(&f, event)
 	sh.locate(&f)
+	// What is small at a guess has come unmeasured.
+	largest := max(typeSize, int64(len(f.Type)), headers.largest(), int64(len(f.Payload)))
 	switch {
+	case largest > e.most:
+		f.unload(max(largest, size.Int64), e.most)
+		return f, true, nil
 	case !size.Valid:
 		f.Payload = nil // a tombstone
-	case !whole && size.Int64 > inlineBytes:
+	case !e.whole && size.Int64 > inlineBytes:
 		f.size = size.Int64
 		return f, true, nil
 	case f.Payload == nil:
@@ -163,74 +167,4 @@ func (sh *shape) locate(f *found) {
 
 func inOrder(a, b *found) int {
 	return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.sortKey, b.sortKey), cmp.Compare(a.ID.Hi, b.ID.Hi), cmp.Compare(a.ID.Lo, b.ID.Lo))
-}
-
-// loadBytes bounds what one query for payloads reads, by their guessed sizes.
-const loadBytes = 4 << 20
-
-// load reads the payloads that are not here yet, until they have the given size
-// together, and returns the rows up to there: at least one.
-func (sh *shape) load(ctx context.Context, q querier, rows []found, bytes int64) ([]found, error) {
-	var used int64
-	for i := range rows {
-		if rows[i].size > 0 {
-			if i > 0 && used+rows[i].size > bytes {
-				return rows[:i], nil
-			}
-			gone, err := sh.loadNext(ctx, q, rows[i:], max(bytes-used, 1))
-			if err != nil {
-				return nil, err
-			}
-			if gone {
-				// Settled or removed meanwhile, and perhaps what follows it too: the
-				// next fetch sees the table as it is.
-				return rows[:i], nil
-			}
-		}
-		used += int64(len(rows[i].Payload)) + rowOverhead
-		if i > 0 && used > bytes {
-			return rows[:i], nil
-		}
-	}
-	return rows, nil
-}
-
-// rowOverhead is what a row costs beside its payload.
-const rowOverhead = 256
-
-// loadNext reads the payload of the first of the rows, and those of the next ones
-// along with it. It reports whether the first is gone.
-func (sh *shape) loadNext(ctx context.Context, q querier, rows []found, bytes int64) (gone bool, err error) {
-	wanted := map[relay.RowID]*found{}
-	var ids []relay.RowID
-	var sum int64
-	for i := range rows {
-		r := &rows[i]
-		if r.size == 0 {
-			continue
-		}
-		if sum += r.size; len(ids) > 0 && sum > min(bytes, loadBytes) {
-			break
-		}
-		wanted[r.ID], ids = r, append(ids, r.ID)
-	}
-	st := &stmt{d: sh.s.d}
-	payload, kind, _ := sh.payload()
-	st.add("SELECT ", sh.id.raw(), ", ", sh.guard(), ", ", sh.s.d.bytes(payload, kind), " FROM ", sh.name, " t WHERE ", sh.id.in(st, ids))
-	_, err = sqldialect.Collect(ctx, q, st.String(), st.args, func(scan func(...any) error) (struct{}, error) {
-		var raw, guard string
-		var payload []byte
-		if err := scan(&raw, &guard, &payload); err != nil {
-			return struct{}{}, err
-		}
-		id, _ := sh.id.parse(raw)
-		if r := wanted[id]; r != nil && r.guard == guard {
-			if r.Payload, r.size = payload, 0; payload == nil {
-				r.Payload = []byte{} // its size said that it is not NULL
-			}
-			r.seal()
-		}
-		return struct{}{}, nil
-	})
-	return rows[0].size > 0, err
 }

@@ -96,7 +96,7 @@ func (w *settling) run(ctx context.Context, tx *sql.Tx) error {
 		return err
 	}
 	marked := mapped(w.batch.Marks, func(m relay.Mark) relay.Ref { return m.Ref })
-	if err := w.readRows(ctx, slices.DeleteFunc(marked, func(ref relay.Ref) bool { return w.find(ref) != nil }), false, ""); err != nil {
+	if err := w.readRows(ctx, slices.DeleteFunc(marked, func(ref relay.Ref) bool { return w.find(ref) != nil }), inline(ctx), ""); err != nil {
 		return err
 	}
 	if err := w.bury(ctx); err != nil {
@@ -140,7 +140,7 @@ func (r *state) changedSince(fetched relay.Ref) bool {
 // read reads the named rows that are unsent, with what we know of them.
 func (w *settling) read(ctx context.Context, refs []relay.Ref) error {
 	w.rows = nil
-	return w.readRows(ctx, refs, false, "")
+	return w.readRows(ctx, refs, inline(ctx), "")
 }
 
 // readWhole reads rows with their payloads, and keeps them as they are until the commit.
@@ -158,18 +158,18 @@ func (w *settling) readWhole(ctx context.Context, refs []relay.Ref) error {
 	if !w.s.d.locksLists {
 		lock = ""
 	}
-	return w.readRows(ctx, refs, true, lock)
+	return w.readRows(ctx, refs, everything, lock)
 }
 
 // keptPayload is the size up to which a settlement keeps a payload in memory.
 const keptPayload = 64 << 10
 
-func (w *settling) readRows(ctx context.Context, refs []relay.Ref, whole bool, lock string) error {
+func (w *settling) readRows(ctx context.Context, refs []relay.Ref, e extent, lock string) error {
 	if len(refs) == 0 {
 		return nil
 	}
 	d, st := w.s.d, &stmt{d: w.s.d}
-	st.add("SELECT ", w.rowColumns(w.noteOf(), whole), ", ", d.now(), ", h.id IS NOT NULL, coalesce(h.held, ''), coalesce(h.retry_at, 0)",
+	st.add("SELECT ", w.rowColumns(w.noteOf(), e), ", ", d.now(), ", h.id IS NOT NULL, coalesce(h.held, ''), coalesce(h.retry_at, 0)",
 		" FROM (SELECT * FROM ", w.name, " t WHERE ", w.id.among(st, refs), " AND ", w.filtered(), lock, ") t LEFT JOIN ", w.hold,
 		" h ON h.source = ", d.Literal(w.s.source), " AND h.id = ", w.id.raw(), " AND h.guard = ", w.guard())
 	if w.rows == nil {
@@ -180,7 +180,7 @@ func (w *settling) readRows(ctx context.Context, refs []relay.Ref, whole bool, l
 		var r state
 		var held relay.Held
 		var retryAt int64
-		f, ok, err := w.scan(time.Time{}, whole, scan, &now, &r.known, &held, &retryAt)
+		f, ok, err := w.scan(time.Time{}, e, scan, &now, &r.known, &held, &retryAt)
 		if err != nil || !ok {
 			return struct{}{}, err
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"time"
 )
 
 // shape is the mapping as SQL, made once their table is known. In every statement
@@ -23,6 +25,8 @@ type shape struct {
 	byTime bool    // the order
 	// examples are times in the form that the team writes, by column.
 	examples map[string]string
+	// carefulUntil is until when claims mark rows inside savepoints, after the table refused a mark.
+	carefulUntil atomic.Pointer[time.Time]
 }
 
 func (sh *shape) column(name string) column { return sh.t.columns[name] }
@@ -80,22 +84,26 @@ func (sh *shape) path(p piece) string {
 func (sh *shape) topic() string { return sh.value(sh.s.cfg.Mapping.Topic) }
 func (sh *shape) key() string   { return sh.value(sh.s.cfg.Mapping.Key) }
 
-// payload is the expression that is sent, its kind, and a cheap guess of its size, which is
-// NULL where the payload is.
-func (sh *shape) payload() (expr string, k kind, size string) {
-	m, d := sh.s.cfg.Mapping, sh.s.d
+// payload is what is sent.
+func (sh *shape) payload() part {
+	m := sh.s.cfg.Mapping
 	if m.PayloadOf != nil {
-		sizes := mapped(m.PayloadOf, func(name string) string { return "coalesce(" + d.size(sh.ref(name), kindText) + ", 0)" })
-		return d.object(sh.columns(m.PayloadOf)), kindText, strings.Join(sizes, " + ")
+		return sh.objectPart(m.PayloadOf)
 	}
 	if v, _ := parseValue(m.Payload); len(v) == 1 && v[0].column != "" {
-		expr, k = sh.ref(v[0].column), sh.column(v[0].column).kind
-		if size = d.size(expr, k); v[0].path == nil {
-			return expr, k, size
+		p := sh.columnPart(v[0].column)
+		if v[0].path != nil {
+			p.expr, p.kind, p.path = sh.path(v[0]), kindText, true
 		}
-		return sh.path(v[0]), kindText, size
+		return p
 	}
-	return sh.value(m.Payload), kindText, "0"
+	return sh.valuePart(m.Payload)
+}
+
+// columnPart is a column as it is.
+func (sh *shape) columnPart(name string) part {
+	expr, k := sh.ref(name), sh.column(name).kind
+	return part{expr: expr, kind: k, guess: sh.s.d.size(expr, k)}
 }
 
 func (sh *shape) columns(names []string) []column {
@@ -107,15 +115,17 @@ func (sh *shape) columns(names []string) []column {
 }
 
 // headers is a JSON object as a text, or as its bytes.
-func (sh *shape) headers() string {
+func (sh *shape) headers() part {
 	m := sh.s.cfg.Mapping
 	switch c := sh.column(m.Headers); {
 	case m.HeadersOf != nil:
-		return sh.s.d.object(sh.columns(m.HeadersOf))
+		return sh.objectPart(m.HeadersOf)
 	case c.kind == kindBytes || c.kind == kindLarge:
-		return sh.s.d.bytes(sh.ref(c.name), c.kind)
+		p := sh.columnPart(c.name)
+		p.expr = sh.s.d.bytes(p.expr, p.kind)
+		return p
 	}
-	return sh.value(m.Headers)
+	return sh.valuePart(m.Headers)
 }
 
 // unsent is whether a row still has to be sent.

@@ -27,7 +27,8 @@ func parseTime(s string) time.Time {
 	if n, err := strconv.ParseInt(s, 10, 64); err == nil && isTicks(n) {
 		return time.Unix(0, (n-ticksAt1970)*100).UTC()
 	} else if err == nil {
-		return time.Unix(0, n*int64(unitOf(n))).UTC()
+		unit := int64(unitOf(n))
+		return time.Unix(n/(1e9/unit), n%(1e9/unit)*unit).UTC()
 	}
 	if f, err := strconv.ParseFloat(s, 64); err == nil {
 		if f > 2_000_000 && f < 5_000_000 { // a Julian day, as SQLite has them
@@ -54,8 +55,20 @@ const (
 func isTicks(n int64) bool      { return n >= ticksAt1970 && n <= ticksAt2092 }
 func ticksOf(t time.Time) int64 { return ticksAt1970 + t.UnixMicro()*10 }
 
-// unitOf is what a number counts that is a time between 1973 and 5138.
+// The year 9999 stands for "never" in many programs. These are its bounds in seconds, with a
+// day to spare for time zones. In the next smaller unit they would be hours of January 1978.
+const (
+	year9999Start = 253_370_678_400
+	year9999End   = 253_402_387_200
+)
+
+// unitOf is what a number counts that is a time between 1973 and 5138, or in the year 9999.
 func unitOf(n int64) time.Duration {
+	for _, unit := range []time.Duration{time.Second, time.Millisecond, time.Microsecond} {
+		if seconds := n / int64(time.Second/unit); seconds >= year9999Start && seconds < year9999End {
+			return unit
+		}
+	}
 	switch n = max(n, -n); {
 	case n < 1e11:
 		return time.Second
@@ -69,8 +82,13 @@ func unitOf(n int64) time.Duration {
 
 // pastInts is whether an integer is a time up to now, in the unit that unitOf finds.
 func pastInts(column string, now time.Time) string {
-	return fmt.Sprintf("%[1]s <= %[2]d OR %[1]s BETWEEN 100000000000 AND %[3]d OR %[1]s BETWEEN 100000000000000 AND %[4]d OR %[1]s BETWEEN 100000000000000000 AND %[5]d"+
-		" AND %[1]s NOT BETWEEN %[6]d AND %[7]d", column, now.Unix(), now.UnixMilli(), now.UnixMicro(), now.UnixNano(), ticksOf(now)+1, int64(ticksAt2092))
+	past := fmt.Sprintf("%s <= %d", column, now.Unix())
+	for i, at := range []int64{now.UnixMilli(), now.UnixMicro(), now.UnixNano()} {
+		larger := []int64{1, 1e3, 1e6}[i] // how many of the next larger unit a second has
+		past += fmt.Sprintf(" OR %[1]s BETWEEN %[2]d AND %[3]d AND %[1]s NOT BETWEEN %[4]d AND %[5]d",
+			column, 1e11*larger, at, year9999Start*larger, year9999End*larger-1)
+	}
+	return past + fmt.Sprintf(" AND %s NOT BETWEEN %d AND %d", column, ticksOf(now)+1, int64(ticksAt2092))
 }
 
 // likeTime is a time in the form of another one of the same table, which is the

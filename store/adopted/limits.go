@@ -1,0 +1,111 @@
+package adopted
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
+)
+
+// extent says how much of a row a statement reads.
+type extent struct {
+	whole bool  // also a payload above inlineBytes
+	most  int64 // no part that is larger
+}
+
+// everything reads rows whole, whatever their size.
+var everything = extent{whole: true, most: math.MaxInt64}
+
+// inline reads small payloads, and the other parts within the limits of ctx.
+func inline(ctx context.Context) extent { return extent{most: relay.LimitsOf(ctx).RowBytes} }
+
+// part is an expression for a payload, a type or headers, with expressions for its size.
+type part struct {
+	expr  string
+	kind  kind
+	guess string // cheap, and NULL for a tombstone; "0" for a constant
+	path  bool   // it is taken out of a document, whose size the guess is
+}
+
+// valuePart is a column, a constant or a template of the mapping, as a text.
+func (sh *shape) valuePart(text string) part {
+	v, _ := parseValue(text) // Validate has seen it
+	p := part{expr: sh.value(text), kind: kindText}
+	var sizes []string
+	for _, piece := range v {
+		k := kindText
+		if piece.path != nil {
+			p.path, k = true, sh.column(piece.column).kind
+		}
+		if piece.column != "" {
+			sizes = append(sizes, sh.sizeOf(piece.column, k))
+		}
+	}
+	if p.guess = strings.Join(sizes, " + "); p.guess == "" {
+		p.guess = "0"
+	}
+	return p
+}
+
+// objectPart is a JSON object of columns.
+func (sh *shape) objectPart(names []string) part {
+	sizes := mapped(names, func(name string) string { return sh.sizeOf(name, kindText) })
+	return part{expr: sh.s.d.object(sh.columns(names)), kind: kindText, guess: strings.Join(sizes, " + ")}
+}
+
+func (sh *shape) sizeOf(name string, k kind) string {
+	return "coalesce(" + sh.s.d.size(sh.ref(name), k) + ", 0)"
+}
+
+// guessed reports whether the guess will do as a part's length. Measuring loads the value,
+// and SQLite would load it into this process.
+func (sh *shape) guessed(p part) bool {
+	return p.kind == kindLarge || !sh.s.d.compressedSizes && !p.path
+}
+
+// bounded returns the columns for a part that comes along with its row: the part, empty if
+// it exceeds the limit, and its length, 0 if it is small at a guess.
+func (sh *shape) bounded(p part, e extent) (value, length string) {
+	if p.guess == "0" || e.most == math.MaxInt64 {
+		return p.expr, "0"
+	}
+	if length = p.guess; !sh.guessed(p) {
+		length = "CASE WHEN " + p.guess + " > " + strconv.Itoa(inlineBytes) + " THEN " + sh.s.d.Length.Of(p.expr) + " ELSE 0 END"
+	}
+	length = "coalesce(" + length + ", 0)"
+	return "CASE WHEN " + length + " <= " + strconv.FormatInt(e.most, 10) + " THEN " + p.expr + " ELSE '' END", length
+}
+
+// boundedColumns are the type and the headerParts, each followed by its length.
+func (sh *shape) boundedColumns(e extent) (columns []string) {
+	for _, p := range slices.Concat([]part{sh.valuePart(sh.s.cfg.Mapping.Type)}, sh.headerParts()) {
+		value, length := sh.bounded(p, e)
+		columns = append(columns, value, length)
+	}
+	return columns
+}
+
+// unload marks a row whose largest part exceeds the limit, and reports whether it did. Such
+// a row has no digest, and nothing more is loaded for it.
+func (f *found) unload(largest, limit int64) bool {
+	if !limits.Unload(&f.Row, largest, limit) {
+		return false
+	}
+	f.size, f.about = 0, nil
+	return true
+}
+
+// longestWait is how far ahead a retry may lie before it counts as due. The lease of a
+// competing claim is such a retry, and must never count as due.
+func (sh *shape) longestWait(ctx context.Context) time.Duration {
+	longest := relay.LimitsOf(ctx).LongestWait
+	if sh.claimLock() == "" {
+		return max(longest, 4*sh.s.cfg.PublishTimeout)
+	}
+	return longest
+}
