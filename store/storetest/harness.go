@@ -101,6 +101,7 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 		{"Fetch", fetchCases},
 		{"Bounds", boundCases},
 		{"Bytes", byteCases},
+		{"Limits", limitCases},
 		{"Closed keys", keyCases},
 		{"Settle", settleCases},
 		{"Scheduled", scheduledCases},
