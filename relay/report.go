@@ -10,7 +10,7 @@ type Report struct {
 	ScheduledEvents      int64         `json:"scheduled_events"`
 	DeadEvents           int64         `json:"dead_events"`
 	Topics               []TopicReport `json:"topics"`
-	// LeftOutEvents counts the unsent rows of an adopted table that no relay will send as
+	// LeftOutEvents counts the unsent rows, mostly of an adopted table, that no relay will send as
 	// they are. PendingEvents does not include them. LeftOut gives the reasons.
 	LeftOutEvents int64     `json:"left_out_events"`
 	LeftOut       []LeftOut `json:"left_out,omitempty"`
