@@ -1,0 +1,39 @@
+// Package heartbeat reads the beat of a lease row.
+//
+// A renewal writes the database's clock into the beat, and in the lowest bit whether the
+// relay attends (see relay.Attender):
+//
+//	beat = max(beat/2 + 1, Unix milliseconds) * 2 + attends
+//
+// So the beat rises with every renewal, also after the clock has stepped back, and older
+// relays can still compare it. Those relays count from 0 in their own rows instead.
+package heartbeat
+
+import "time"
+
+// firstStamped is the lowest beat that carries a time. It stands for a day in 1985, and no
+// counter gets that far.
+const firstStamped = 1e12
+
+// Reading is what one look at a lease row tells.
+type Reading struct {
+	// Silent is the time since the last renewal, or since the join if there was none.
+	Silent time.Duration
+	// Known is false if the beat is a plain counter that does not tell. Silent is then 0.
+	Known bool
+	// Attends says that the relay attended at its last renewal.
+	Attends bool
+}
+
+// Decode reads a beat. started is the row's started_at and now is the database's clock, both
+// in Unix milliseconds.
+func Decode(beat, started, now int64) Reading {
+	since := func(then int64) time.Duration { return max(time.UnixMilli(now).Sub(time.UnixMilli(then)), 0) }
+	switch {
+	case beat >= firstStamped:
+		return Reading{Silent: since(beat / 2), Known: true, Attends: beat%2 == 1}
+	case beat == 0:
+		return Reading{Silent: since(started), Known: true}
+	}
+	return Reading{}
+}
