@@ -46,6 +46,14 @@ func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) 
 	return members, err
 }
 
+// Attend implements relay.Attender. It is unsupported if Config.Own is no Attender.
+func (s *Store) Attend(ctx context.Context, f relay.Fence, others []relay.Member) ([]string, error) {
+	if own, ok := s.cfg.Own.(relay.Attender); ok {
+		return own.Attend(ctx, f, others)
+	}
+	return nil, errors.ErrUnsupported
+}
+
 // Evict implements relay.Leaser.
 func (s *Store) Evict(ctx context.Context, f relay.Fence, dead relay.Member) (bool, error) {
 	return s.cfg.Own.Evict(ctx, f, dead)

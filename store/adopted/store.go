@@ -42,6 +42,7 @@ type Store struct {
 var (
 	_ relay.Store    = (*Store)(nil)
 	_ relay.Leaser   = (*Store)(nil)
+	_ relay.Attender = (*Store)(nil)
 	_ relay.Tailer   = (*Store)(nil)
 	_ relay.Claimer  = (*Store)(nil)
 	_ relay.Pauser   = (*Store)(nil)

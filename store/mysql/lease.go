@@ -47,7 +47,7 @@ func (s *Store) lease(ctx context.Context, what string, f func(context.Context, 
 }
 
 // Join implements relay.Leaser. A row of another claim mode keeps the caller out
-// unless this Store has seen it unchanged for a minute of calls: its relay was
+// unless it has not been renewed for a minute: its relay was
 // killed, and a relay that may not join could never evict it.
 func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 	var epoch int64
@@ -62,7 +62,9 @@ func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 			// The clock, so that the epoch of a row that was removed does not come back.
 			func(v row) error { epoch = max(epoch, integer(v[0])); return nil },
 			func(v row) error {
-				rivals = append(rivals, relay.Member{Fence: relay.Fence{Instance: text(v[0]), Epoch: integer(v[1])}, Beat: integer(v[2]), Claim: text(v[3])})
+				rival := leaseRow(v)
+				rival.Claim = text(v[5])
+				rivals = append(rivals, rival)
 				return nil
 			})
 		if err != nil || len(rivals) > 0 {
@@ -87,23 +89,26 @@ func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 
 // Renew implements relay.Leaser.
 func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) ([]relay.Member, error) {
+	return s.attendance.Renew(f, func(attends int64) ([]relay.Member, error) { return s.renew(ctx, f, unreachable, attends) })
+}
+
+func (s *Store) renew(ctx context.Context, f relay.Fence, unreachable []string, attends int64) ([]relay.Member, error) {
 	var renewed int64
 	var members []relay.Member
 	err := s.lease(ctx, "renew", func(ctx context.Context, c *conn) error {
 		members = nil
 		name := textValue(f.Instance)
-		return c.query(ctx, beginWrite+bind(s.sql.renew, textValue(strings.Join(unreachable, "\n")), name, f.Epoch)+";"+bind(s.sql.members, name),
+		return c.query(ctx, beginWrite+bind(s.sql.renew, attends, textValue(strings.Join(unreachable, "\n")), name, f.Epoch)+";"+bind(s.sql.members, name),
 			func(v row) error { renewed = integer(v[0]); return nil },
 			func(v row) error {
 				instance := text(v[0])
 				if n := len(members); n == 0 || members[n-1].Instance != instance {
-					members = append(members, relay.Member{
-						Fence: relay.Fence{Instance: instance, Epoch: integer(v[1])}, Beat: integer(v[2]),
-						Host: text(v[3]), Version: text(v[4]), Claim: text(v[5]), Unreachable: strings.Fields(text(v[6])),
-					})
+					m := leaseRow(v)
+					m.Host, m.Version, m.Claim, m.Unreachable = text(v[5]), text(v[6]), text(v[7]), strings.Fields(text(v[8]))
+					members = append(members, m)
 				}
-				if v[7] != nil {
-					members[len(members)-1].Lanes.Add(uint8(integer(v[7])))
+				if v[9] != nil {
+					members[len(members)-1].Lanes.Add(uint8(integer(v[9])))
 				}
 				return nil
 			})
@@ -178,6 +183,7 @@ func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) e
 
 // Leave implements relay.Leaser. Leaving a lease that has ended is no error.
 func (s *Store) Leave(ctx context.Context, f relay.Fence) error {
+	s.attendance.End(f)
 	return s.end(ctx, relay.Member{Fence: f, Beat: -1})
 }
 
@@ -199,7 +205,7 @@ func (s *Store) keepLeases(ctx context.Context) error {
 	var rows, gone []relay.Member
 	err := s.run(ctx, work, s.sql.beats+";"+s.sql.orphans,
 		func(v row) error {
-			rows = append(rows, relay.Member{Fence: relay.Fence{Instance: text(v[0]), Epoch: integer(v[1])}, Beat: integer(v[2])})
+			rows = append(rows, leaseRow(v))
 			return nil
 		},
 		func(v row) error {
@@ -215,6 +221,11 @@ func (s *Store) keepLeases(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// leaseRow reads the leaseColumns at the start of a row.
+func leaseRow(v row) relay.Member {
+	return lease.Member(text(v[0]), integer(v[1]), integer(v[2]), integer(v[3]), integer(v[4]))
 }
 
 func laneList(l relay.Lanes) rawSQL {

@@ -67,10 +67,6 @@ DELETE FROM {{dead}} WHERE died_at < UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND O
 SELECT ROW_COUNT()`
 )
 
-// queryBeats lists the lease rows for housekeeping.
-const queryBeats = `
-SELECT instance, epoch, beat FROM {{relay}}`
-
 // queryOrphans finds owners that have no lease row, which only a hand that deletes
 // lease rows leaves behind. It locks nothing: it nearly always finds none, and a lock
 // on all lanes would make every renewal wait.

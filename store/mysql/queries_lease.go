@@ -7,6 +7,12 @@ package mysql
 // Order of locks: lease rows by instance, then lane rows by lane. Two relays that
 // take each other for dead would wait for each other otherwise.
 
+// nowMillis is the server's clock in Unix milliseconds.
+const nowMillis = `TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000`
+
+// leaseColumns are what leaseRow reads of the lease row r.
+const leaseColumns = `r.instance, r.epoch, r.beat, TIMESTAMPDIFF(MICROSECOND, '1970-01-01', r.started_at) DIV 1000, ` + nowMillis
+
 // queryLockRelays locks lease rows, in order, and reads them.
 // Index: the lease's key. Locks: the rows.
 //
@@ -24,7 +30,7 @@ SELECT lane FROM {{lane}} WHERE lane = 0 FOR UPDATE`
 // instance, claim mode.
 const queryRivals = `
 SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6));
-SELECT instance, epoch, beat, claim FROM {{relay}} WHERE instance <> ? AND claim <> ?`
+SELECT ` + leaseColumns + `, claim FROM {{relay}} r WHERE instance <> ? AND claim <> ?`
 
 // queryJoin writes a new lease row in place of one of the same name.
 //
@@ -32,12 +38,12 @@ SELECT instance, epoch, beat, claim FROM {{relay}} WHERE instance <> ? AND claim
 const queryJoin = `
 REPLACE INTO {{relay}} (instance, epoch, beat, host, version, claim) VALUES (?, ?, 0, ?, ?, ?)`
 
-// queryRenew raises the beat and says which destinations are unreachable.
+// queryRenew raises the beat, as package heartbeat describes, and says which destinations are unreachable.
 // Index: the lease's key. Locks: one lease row.
 //
-// unreachable, instance, epoch.
+// 1 if the relay attends or else 0, unreachable, instance, epoch.
 const queryRenew = `
-UPDATE {{relay}} SET beat = beat + 1, unreachable = ? WHERE instance = ? AND epoch = ?;
+UPDATE {{relay}} SET beat = GREATEST(beat DIV 2 + 1, ` + nowMillis + `) * 2 + ?, unreachable = ? WHERE instance = ? AND epoch = ?;
 SELECT ROW_COUNT()`
 
 // queryMembers lists the relays with their lanes, one a row, the caller first.
@@ -45,7 +51,7 @@ SELECT ROW_COUNT()`
 //
 // instance.
 const queryMembers = `
-SELECT r.instance, r.epoch, r.beat, r.host, r.version, r.claim, r.unreachable, l.lane
+SELECT ` + leaseColumns + `, r.host, r.version, r.claim, r.unreachable, l.lane
 FROM {{relay}} r LEFT JOIN {{lane}} l ON l.owner = r.instance
 ORDER BY r.instance <> ?, r.instance`
 
@@ -92,3 +98,20 @@ UPDATE {{lane}} SET owner = ?, epoch = epoch + 1 WHERE lane IN (?)`
 // lanes, instance.
 const queryRelease = `
 UPDATE {{lane}} SET owner = NULL, epoch = epoch + 1 WHERE lane IN (?) AND owner = ?`
+
+// The named lock by which a relay attends. None of these statements waits or touches a table.
+// queryLock does not take the lock twice, because it would then have to be released twice.
+//
+// The lock's name, for each question mark.
+const (
+	queryLock       = `SELECT IF(IS_USED_LOCK(?) IS NULL, GET_LOCK(?, 0) = 1, IS_USED_LOCK(?) = CONNECTION_ID())`
+	queryUnlock     = `SELECT RELEASE_LOCK(?)`
+	queryLockIsFree = `SELECT IS_USED_LOCK(?) IS NULL`
+)
+
+// queryGalera returns no row on a server that was built without Galera.
+const queryGalera = `SHOW GLOBAL VARIABLES LIKE 'wsrep_on'`
+
+// queryBeats lists the lease rows for housekeeping.
+const queryBeats = `
+SELECT ` + leaseColumns + ` FROM {{relay}} r`

@@ -27,12 +27,15 @@ type Store struct {
 	mu     sync.Mutex
 	closed bool
 
-	beats lease.Watcher // the lease rows that Keep and Join have seen
+	beats      lease.Watcher // the lease rows that Keep and Join have seen
+	attendance lease.Attendance
+	locks      namedLocks
 }
 
 var (
 	_ relay.Store    = (*Store)(nil)
 	_ relay.Leaser   = (*Store)(nil)
+	_ relay.Attender = (*Store)(nil)
 	_ relay.Claimer  = (*Store)(nil)
 	_ relay.Pauser   = (*Store)(nil)
 	_ relay.Reporter = (*Store)(nil)

@@ -14,6 +14,9 @@
 // good plan depends on the length of its exclusion list. Parameters and results are
 // binary, so no result depends on the session's time zone, date style or search_path.
 //
+// The one exception is [Store.Attend]. It holds a session-level advisory lock, but only on a
+// connection that goes to the server itself.
+//
 // The store does not retry, sleep or log; the relay does. Only [Store.Migrate] creates or
 // alters tables.
 package postgres

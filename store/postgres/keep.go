@@ -152,17 +152,15 @@ func (s *Store) keepDead(ctx context.Context) (relay.Kept, error) {
 	return relay.Kept{Removed: int64(removed), More: removed == keepBatch}, err
 }
 
-// keepLeases removes lease rows that nobody has renewed for an hour of this
-// process's clock, and frees lanes whose relay has no lease row.
+// keepLeases removes lease rows that nobody has renewed for an hour,
+// and frees lanes whose relay has no lease row.
 func (s *Store) keepLeases(ctx context.Context) error {
 	var rows []relay.Member
 	err := s.run(ctx, nil,
 		statement{sql: s.sql.allLanes},
 		statement{sql: s.sql.orphanLanes},
 		statement{sql: s.sql.beats, row: func(v [][]byte) error {
-			rows = append(rows, relay.Member{
-				Fence: relay.Fence{Instance: string(v[0]), Epoch: int8Value(v[1])}, Beat: int8Value(v[2]),
-			})
+			rows = append(rows, leaseRow(v))
 			return nil
 		}})
 	if err != nil {

@@ -25,15 +25,15 @@ const (
 )
 
 // Join implements relay.Leaser. A row of another claim mode keeps the caller out
-// unless this Store has seen it unchanged for a minute of calls: its relay was
+// unless it has not been renewed for a minute: its relay was
 // killed, and a relay that may not join could never evict it.
 func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 	var epoch int64
 	var rivals []relay.Member
 	read := func(v [][]byte) error {
-		rivals = append(rivals, relay.Member{
-			Fence: relay.Fence{Instance: string(v[0]), Epoch: int8Value(v[1])}, Beat: int8Value(v[2]), Claim: string(v[3]),
-		})
+		rival := leaseRow(v)
+		rival.Claim = string(v[5])
+		rivals = append(rivals, rival)
 		return nil
 	}
 	name, claim := textParam(m.Instance), textParam(m.Claim)
@@ -62,16 +62,19 @@ func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 
 // Renew implements relay.Leaser.
 func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) ([]relay.Member, error) {
+	return s.attendance.Renew(f, func(attends int64) ([]relay.Member, error) { return s.renew(ctx, f, unreachable, attends) })
+}
+
+func (s *Store) renew(ctx context.Context, f relay.Fence, unreachable []string, attends int64) ([]relay.Member, error) {
 	var renewed int
 	var members []relay.Member
 	err := s.runLease(ctx,
-		statement{sql: s.sql.renew, params: append(fenceParams(f), textParam(strings.Join(unreachable, "\n"))), affected: &renewed},
+		statement{sql: s.sql.renew, params: append(fenceParams(f), textParam(strings.Join(unreachable, "\n")), int8Param(attends)), affected: &renewed},
 		statement{sql: s.sql.members, params: []param{textParam(f.Instance)}, row: func(v [][]byte) error {
-			members = append(members, relay.Member{
-				Fence: relay.Fence{Instance: string(v[0]), Epoch: int8Value(v[1])}, Beat: int8Value(v[2]),
-				Host: string(v[3]), Version: string(v[4]), Claim: string(v[5]), Lanes: laneList(string(v[7])),
-				Unreachable: strings.FieldsFunc(string(v[6]), func(r rune) bool { return r == '\n' }),
-			})
+			m := leaseRow(v)
+			m.Host, m.Version, m.Claim, m.Lanes = string(v[5]), string(v[6]), string(v[7]), laneList(string(v[9]))
+			m.Unreachable = strings.FieldsFunc(string(v[8]), func(r rune) bool { return r == '\n' })
+			members = append(members, m)
 			return nil
 		}})
 	if err != nil {
@@ -139,6 +142,7 @@ func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) e
 
 // Leave implements relay.Leaser. Leaving a lease that has ended is no error.
 func (s *Store) Leave(ctx context.Context, f relay.Fence) error {
+	s.attendance.End(f)
 	return wrap("leave", s.end(ctx, relay.Member{Fence: f, Beat: -1}))
 }
 
@@ -151,6 +155,11 @@ func (s *Store) end(ctx context.Context, m relay.Member) error {
 	}
 	return s.runLease(ctx, remove,
 		statement{sql: s.sql.evictLanes, params: []param{textParam(m.Instance), boolParam(false)}})
+}
+
+// leaseRow reads the leaseColumns at the start of a row.
+func leaseRow(v [][]byte) relay.Member {
+	return lease.Member(string(v[0]), int8Value(v[1]), int8Value(v[2]), int8Value(v[3]), int8Value(v[4]))
 }
 
 func fenceParams(f relay.Fence) []param {

@@ -70,7 +70,7 @@ DELETE FROM {{dead}} d USING (
 WHERE d.id = old.id AND d.event_id = old.event_id AND d.generation = old.generation`
 
 // queryBeats lists the lease rows for housekeeping.
-const queryBeats = `SELECT instance, epoch, beat FROM {{relay}}`
+const queryBeats = `SELECT ` + leaseColumns + ` FROM {{relay}} r`
 
 // queryOrphanLanes frees lanes whose relay has no lease row, which only a hand
 // that deletes lease rows leaves behind. The rows are locked by the statement

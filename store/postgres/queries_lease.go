@@ -7,6 +7,12 @@ package postgres
 // Order of locks: lease rows by instance, then lane rows by lane. Two relays that
 // take each other for dead would wait for each other otherwise.
 
+// nowMillis is the server's clock in Unix milliseconds.
+const nowMillis = `floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint`
+
+// leaseColumns are what leaseRow reads of the lease row r.
+const leaseColumns = `r.instance, r.epoch, r.beat, floor(extract(epoch FROM r.started_at) * 1000)::bigint, ` + nowMillis
+
 // queryLockLanes serialises what must look at all relays at once. Lane 0 is the
 // mutex: an advisory lock would be lost or kept by a pooler.
 // Locks: FOR UPDATE on lane 0.
@@ -14,7 +20,7 @@ const queryLockLanes = `SELECT lane FROM {{lane}} WHERE lane = 0 FOR UPDATE`
 
 // queryRivals are the other relays that use another claim mode.
 // Index: none, the table has one row per relay.
-const queryRivals = `SELECT instance, epoch, beat, claim FROM {{relay}} WHERE instance <> $1::text AND claim <> $2::text`
+const queryRivals = `SELECT ` + leaseColumns + `, claim FROM {{relay}} r WHERE instance <> $1::text AND claim <> $2::text`
 
 // queryJoin writes the lease row, unless a rival is there. A relay that joins
 // again under its name has a new epoch; evictLanes freed its lanes before. The
@@ -24,18 +30,20 @@ const queryJoin = `
 INSERT INTO {{relay}} AS r (instance, epoch, beat, host, version, claim)
 SELECT $1::text, (extract(epoch FROM clock_timestamp()) * 1000000)::bigint, 0, $2::text, $3::text, $4::text
 WHERE NOT EXISTS (SELECT FROM {{relay}} WHERE instance <> $1 AND claim <> $4)
-ON CONFLICT (instance) DO UPDATE SET epoch = greatest(r.epoch + 1, EXCLUDED.epoch), beat = 0, host = $2, version = $3, claim = $4, unreachable = ''
+ON CONFLICT (instance) DO UPDATE SET epoch = greatest(r.epoch + 1, EXCLUDED.epoch), beat = 0, host = $2, version = $3, claim = $4,
+	unreachable = '', started_at = DEFAULT
 RETURNING epoch`
 
-// queryRenew raises the beat and says which destinations are unreachable.
+// queryRenew raises the beat, as package heartbeat describes, and says which destinations are unreachable.
 // Index: the lease's key. Locks: one lease row.
 const queryRenew = `
-UPDATE {{relay}} SET beat = beat + 1, unreachable = $3::text WHERE instance = $1::text AND epoch = $2::bigint`
+UPDATE {{relay}} SET beat = greatest(beat / 2 + 1, ` + nowMillis + `) * 2 + $4::bigint, unreachable = $3::text
+WHERE instance = $1::text AND epoch = $2::bigint`
 
 // queryMembers lists the relays with their lanes, the caller first.
 // Index: none, 256 lanes and one row per relay.
 const queryMembers = `
-SELECT r.instance, r.epoch, r.beat, r.host, r.version, r.claim, r.unreachable,
+SELECT ` + leaseColumns + `, r.host, r.version, r.claim, r.unreachable,
 	(SELECT string_agg(l.lane::text, ',') FROM {{lane}} l WHERE l.owner = r.instance)
 FROM {{relay}} r ORDER BY r.instance <> $1::text, r.instance`
 
@@ -89,3 +97,12 @@ WHERE l.lane = mine.lane AND EXISTS (SELECT FROM {{relay}} WHERE instance = $1 A
 
 // queryForgetBeat ends a lease that has not changed for long.
 const queryForgetBeat = `DELETE FROM {{relay}} WHERE instance = $1::text AND epoch = $2::bigint AND beat = $3::bigint`
+
+// The advisory lock by which a relay attends. None of these statements waits or touches a
+// table. queryLockIsFree takes the lock until the commit, shared so that two watchers do not
+// take each other for the relay. Reading pg_locks instead would stall the whole lock manager.
+const (
+	queryLock       = `SELECT pg_catalog.pg_try_advisory_lock($1)`
+	queryUnlock     = `SELECT pg_catalog.pg_advisory_unlock($1)`
+	queryLockIsFree = `SELECT pg_catalog.pg_try_advisory_xact_lock_shared($1)`
+)

@@ -56,6 +56,7 @@ type Schemas struct {
 
 var (
 	_ relay.Store       = (*Schemas)(nil)
+	_ relay.Attender    = (*Schemas)(nil)
 	_ relay.MultiSchema = (*Schemas)(nil)
 	_ relay.Reporter    = (*Schemas)(nil)
 )
@@ -133,6 +134,11 @@ func (s *Schemas) checkNotes(ctx context.Context) error {
 func (s *Schemas) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 	m.Claim += " of " + s.cfg.Names.Schema
 	return s.hub.Join(ctx, m)
+}
+
+// Attend implements relay.Attender, on the hub's connection of the leases.
+func (s *Schemas) Attend(ctx context.Context, f relay.Fence, others []relay.Member) ([]string, error) {
+	return s.hub.Attend(ctx, f, others)
 }
 
 // Tail implements relay.Tailer. The log of the hub's notes is the wake-up and a fetch brings

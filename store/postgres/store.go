@@ -36,7 +36,8 @@ type Store struct {
 	mu     sync.Mutex
 	closed bool
 
-	beats lease.Watcher // the lease rows that Keep and Join have seen
+	beats      lease.Watcher // the lease rows that Keep and Join have seen
+	attendance lease.Attendance
 
 	proof   proof
 	lineage lineage
@@ -65,6 +66,7 @@ type opened struct {
 var (
 	_ relay.Store    = (*Store)(nil)
 	_ relay.Leaser   = (*Store)(nil)
+	_ relay.Attender = (*Store)(nil)
 	_ relay.Waker    = (*Store)(nil)
 	_ relay.Tailer   = (*Store)(nil)
 	_ relay.Claimer  = (*Store)(nil)

@@ -64,8 +64,8 @@ type Config struct {
 	// due. The default, relay.LongestWait, stands for the relay's own
 	// relay.Limits.LongestWait. It is never less than twice the lease of Compete.
 	MaxBackoff time.Duration
-	// GoneAfter is how long a relay's beat must stand still, watched by this
-	// process, before its lease row is removed as a leftover. It is not the
+	// GoneAfter is how long a relay's beat must stand still
+	// before its lease row is removed as a leftover. It is not the
 	// lease: relays evict each other long before. Default 1m.
 	GoneAfter time.Duration
 	// WakeInterval is how often the bell looks for new rows while the relay

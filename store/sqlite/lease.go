@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/heartbeat"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -38,8 +39,7 @@ import (
 //	still names it                       row
 
 // Join implements [relay.Leaser]. Rows of another claim mode that have stood
-// still for Config.GoneAfter, watched over several calls, are leftovers and are
-// removed.
+// still for Config.GoneAfter are leftovers and are removed.
 func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 	f := relay.Fence{Instance: m.Instance}
 	err := s.write(ctx, true, func(tx transaction) error {
@@ -76,9 +76,13 @@ func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 
 // Renew implements [relay.Leaser].
 func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) ([]relay.Member, error) {
+	return s.attendance.Renew(f, func(attends int64) ([]relay.Member, error) { return s.renew(ctx, f, unreachable, attends) })
+}
+
+func (s *Store) renew(ctx context.Context, f relay.Fence, unreachable []string, attends int64) ([]relay.Member, error) {
 	var members []relay.Member
 	err := s.write(ctx, false, func(tx transaction) error {
-		n, err := execute(ctx, tx, s.sql(updateBeat), f.Instance, f.Epoch, strings.Join(unreachable, "\n"))
+		n, err := execute(ctx, tx, s.sql(updateBeat), f.Instance, f.Epoch, strings.Join(unreachable, "\n"), attends)
 		if err != nil {
 			return err
 		}
@@ -159,6 +163,7 @@ func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) e
 
 // Leave implements [relay.Leaser].
 func (s *Store) Leave(ctx context.Context, f relay.Fence) error {
+	s.attendance.End(f)
 	err := s.write(ctx, true, func(tx transaction) error {
 		_, err := s.removeRelay(ctx, tx, f, nil)
 		return err
@@ -171,7 +176,10 @@ func (s *Store) members(ctx context.Context, tx transaction, first string) ([]re
 	return collect(ctx, tx, s.sql(selectMembers), []any{first}, func(rows *sql.Rows) (m relay.Member, err error) {
 		var owner bool
 		var unreachable string
-		err = rows.Scan(&m.Instance, &m.Epoch, &m.Beat, &m.Host, &m.Version, &m.Claim, &unreachable, &owner)
+		var started, clock int64
+		err = rows.Scan(&m.Instance, &m.Epoch, &m.Beat, &started, &clock, &m.Host, &m.Version, &m.Claim, &unreachable, &owner)
+		read := heartbeat.Decode(m.Beat, started, clock)
+		m.Silent, m.Attends = read.Silent, read.Attends
 		m.Unreachable = strings.FieldsFunc(unreachable, func(r rune) bool { return r == '\n' })
 		if owner {
 			m.Lanes = relay.AllLanes

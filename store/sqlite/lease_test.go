@@ -38,17 +38,16 @@ func TestLease_OneOwnerAtATime(t *testing.T) {
 		t.Error("a part was given up", err)
 	}
 	members, err := s.Renew(t.Context(), b, nil)
-	if err != nil || len(members) != 2 || members[0].Instance != "b" || members[0].Beat != 2 || members[1].Lanes != relay.AllLanes {
+	if err != nil || len(members) != 2 || members[0].Instance != "b" || members[0].Beat <= members[1].Beat || members[1].Lanes != relay.AllLanes {
 		t.Fatalf("%+v, %v", members, err)
 	}
 	seen := members[1]
-	if _, err := s.Renew(t.Context(), a, nil); err != nil {
-		t.Fatal(err)
-	}
+	renewed, err := s.Renew(t.Context(), a, nil)
+	must(t, err)
 	if done, err := s.Evict(t.Context(), b, seen); done || err != nil {
 		t.Errorf("a relay that renewed was evicted: %v, %v", done, err)
 	}
-	seen.Beat++
+	seen.Beat = renewed[0].Beat
 	if done, err := s.Evict(t.Context(), b, seen); !done || err != nil {
 		t.Errorf("not evicted: %v, %v", done, err)
 	}

@@ -37,6 +37,9 @@ type Store struct {
 	bell   bell
 	beats  lease.Watcher // the lease rows that Keep and Join have seen
 
+	attendance lease.Attendance
+	locks      directoryLocks
+
 	retries atomic.Int64
 	large   largeRows
 }
@@ -44,6 +47,7 @@ type Store struct {
 var (
 	_ relay.Store    = (*Store)(nil)
 	_ relay.Leaser   = (*Store)(nil)
+	_ relay.Attender = (*Store)(nil)
 	_ relay.Waker    = (*Store)(nil)
 	_ relay.Claimer  = (*Store)(nil)
 	_ relay.Pauser   = (*Store)(nil)
@@ -69,6 +73,7 @@ func (s *Store) Retries() int64 { return s.retries.Load() }
 // Close closes the file. Calls in progress fail; it is safe to call twice.
 // Config.DB stays open.
 func (s *Store) Close() error {
+	s.locks.close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true

@@ -44,7 +44,9 @@ func claim(t testing.TB, l relay.Leaser, f relay.Fence, lanes relay.Lanes) relay
 // takes them as one unit.
 func (d *desk) some() relay.Lanes { return relay.AllLanes }
 
-var leaseCases = []testcase{
+var leaseCases = slices.Concat(ownershipCases, attendCases)
+
+var ownershipCases = []testcase{
 	{"Renew raises the beat and returns all relays with their lanes, the caller first", func(t *testing.T, d *desk) {
 		l := d.leaser(t)
 		b, a := join(t, l, "b"), join(t, l, "a")
@@ -56,7 +58,7 @@ var leaseCases = []testcase{
 		if len(two) != 2 || two[0].Fence != b || two[1].Fence != a {
 			t.Fatalf("members %+v", two)
 		}
-		if two[0].Beat != one[0].Beat+1 || two[1].Beat != one[1].Beat {
+		if two[0].Beat <= one[0].Beat || two[1].Beat != one[1].Beat {
 			t.Errorf("beats %d %d, then %d %d", one[0].Beat, one[1].Beat, two[0].Beat, two[1].Beat)
 		}
 		if two[0].Lanes != d.some() || two[1].Lanes != (relay.Lanes{}) {

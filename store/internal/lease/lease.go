@@ -8,12 +8,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/heartbeat"
 	"github.com/postrider/postrider/relay"
 )
 
 // Watcher detects stale lease rows, whose relay has stopped renewing them. It measures with
-// this process's monotonic clock, so it does not depend on the database's clock. The zero
-// value is ready to use, and its methods are safe for concurrent use.
+// this process's monotonic clock. Only when it first sees a relay does it also count the
+// silence that the database reports, so that a restart does not begin the wait again and a
+// step of the database's clock cannot end leases again and again. The zero value is ready to
+// use, and its methods are safe for concurrent use.
 type Watcher struct {
 	mu   sync.Mutex
 	seen map[string]observation // by instance
@@ -25,7 +28,7 @@ type observation struct {
 	since       time.Time
 }
 
-// Stale records the rows, and returns those that it has seen unchanged for at least age.
+// Stale records the rows, and returns those that have been unchanged for at least age.
 func (w *Watcher) Stale(rows []relay.Member, age time.Duration) (stale []relay.Member) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -36,6 +39,9 @@ func (w *Watcher) Stale(rows []relay.Member, age time.Duration) (stale []relay.M
 		seen, ok := w.seen[m.Instance]
 		if !ok || seen.epoch != m.Epoch || seen.beat != m.Beat {
 			seen = observation{m.Epoch, m.Beat, time.Now()}
+			if !ok {
+				seen.since = seen.since.Add(-m.Silent)
+			}
 			w.seen[m.Instance] = seen
 		}
 		if time.Since(seen.since) >= age {
@@ -53,6 +59,13 @@ func (w *Watcher) Sweep(all []relay.Member, age time.Duration) []relay.Member {
 	})
 	w.mu.Unlock()
 	return w.Stale(all, age)
+}
+
+// Member returns the relay that a lease row describes. started is the row's started_at and
+// now is the database's clock, both in Unix milliseconds.
+func Member(instance string, epoch, beat, started, now int64) relay.Member {
+	read := heartbeat.Decode(beat, started, now)
+	return relay.Member{Fence: relay.Fence{Instance: instance, Epoch: epoch}, Beat: beat, Silent: read.Silent, Attends: read.Attends}
 }
 
 // Lost returns the error for a fencing token whose lease has ended.

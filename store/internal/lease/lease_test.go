@@ -29,3 +29,21 @@ func TestWatcher_ReportsRowsThatStayUnchanged(t *testing.T) {
 		}
 	})
 }
+
+func TestWatcher_CountsReportedSilenceAtFirstSightOnly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var w Watcher
+		rows := []relay.Member{{Fence: relay.Fence{Instance: "a"}, Beat: 1, Silent: 50 * time.Second}}
+		if stale := w.Stale(rows, time.Minute); len(stale) != 0 {
+			t.Errorf("stale too early: %v", stale)
+		}
+		time.Sleep(10 * time.Second)
+		if stale := w.Stale(rows, time.Minute); len(stale) != 1 {
+			t.Error("the reported silence was not counted")
+		}
+		rows[0].Beat, rows[0].Silent = 2, time.Hour
+		if stale := w.Stale(rows, time.Minute); len(stale) != 0 {
+			t.Errorf("stale after a step of the database's clock: %v", stale)
+		}
+	})
+}

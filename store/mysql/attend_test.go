@@ -1,0 +1,90 @@
+package mysql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+func TestAttend_SurvivesARollbackAndIsRestoredOnANewConnection(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{})
+		one, two := s.open(t), s.open(t)
+		a, b := attending(t, one, "a"), attending(t, two, "b")
+		err := one.lease(t.Context(), "fail", func(ctx context.Context, c *conn) error { return c.query(ctx, beginWrite+"SELECT nothing") })
+		if absent := absentTo(t, two, b.Fence, a); err == nil || len(absent) != 0 || !a.Attends {
+			t.Fatalf("after a rollback (%v): absent %q, %+v", err, absent, a)
+		}
+		for what, end := range map[string]func(){
+			"reset": one.pools.Load().reset,
+			"killed": func() {
+				s.Exec(t, fmt.Sprint("KILL ", s.Count(t, bind("SELECT IS_USED_LOCK(?)", lockName(a.Fence)))))
+			},
+		} {
+			end()
+			eventually(t, what+": a is absent", func() bool { return len(absentTo(t, two, b.Fence, a)) == 1 })
+			if _, err := one.Attend(t.Context(), a.Fence, nil); errors.Is(err, errors.ErrUnsupported) {
+				t.Errorf("%s: %v", what, err)
+			}
+			absentTo(t, one, a.Fence)
+			if absent := absentTo(t, two, b.Fence, a); len(absent) != 0 || !renewed(t, one, a.Fence).Attends {
+				t.Errorf("%s: not restored; absent: %q", what, absent)
+			}
+		}
+	})
+}
+
+func TestRenew_RaisesTheBeatAfterTheClockSteppedBack(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{})
+		store := s.open(t)
+		a := attending(t, store, "a")
+		s.Exec(t, `UPDATE {{relay}} SET beat = beat + 2 * 3600000`)
+		if m := renewed(t, store, a.Fence); m.Beat <= a.Beat+2*3600000 || m.Silent != 0 || !m.Attends {
+			t.Errorf("%+v after %+v", m, a)
+		}
+	})
+}
+
+func TestJoin_EndsALongSilentRivalAtFirstSight(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{})
+		attending(t, s.open(t), "renewed")
+		s.Exec(t, `UPDATE {{relay}} SET beat = beat - 2 * 120000`)
+		s.Exec(t, `INSERT INTO {{relay}} (instance, epoch, beat, host, version, started_at) VALUES ('joined', 1, 0, '', '', UTC_TIMESTAMP(6) - INTERVAL 2 MINUTE)`)
+		m := relay.Member{Fence: relay.Fence{Instance: "b"}, Claim: relay.ClaimCompeting}
+		if _, err := s.open(t).Join(t.Context(), m); !errors.Is(err, relay.ErrClaimMode) {
+			t.Errorf("first join: %v", err)
+		}
+		if _, err := s.open(t).Join(t.Context(), m); err != nil {
+			t.Errorf("join after a restart: %v", err)
+		}
+	})
+}
+
+// attending joins, attends and renews, and returns the lease row.
+func attending(t *testing.T, s *Store, name string) relay.Member {
+	t.Helper()
+	f, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: name}, Claim: relay.ClaimLanes})
+	must(t, err)
+	absentTo(t, s, f)
+	return renewed(t, s, f)
+}
+
+func absentTo(t *testing.T, s *Store, f relay.Fence, others ...relay.Member) []string {
+	t.Helper()
+	absent, err := s.Attend(t.Context(), f, others)
+	must(t, err)
+	return absent
+}
+
+func renewed(t *testing.T, s *Store, f relay.Fence) relay.Member {
+	t.Helper()
+	members, err := s.Renew(t.Context(), f, nil)
+	must(t, err)
+	return members[0]
+}
