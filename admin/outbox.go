@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"net/http"
+	"time"
 
 	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/internal/operate"
@@ -26,6 +27,9 @@ type Outbox struct {
 	Names outbox.Names
 	// Hub is required where Names.Schema is a pattern: the schema of the leases.
 	Hub string
+	// Lease is the relay's Config.Lease. The page marks a relay as silent after half of it.
+	// Default: no relay is marked.
+	Lease time.Duration
 }
 
 // source is an outbox of a server.
@@ -63,7 +67,7 @@ func (o *source) desk(schema string) (d desk, err error) {
 		return d, failure{http.StatusBadRequest, err.Error(), "check the dialect, and the names of schema and tables"}
 	}
 	d.Outbox = operate.Outbox{DB: o.DB, Dialect: o.Dialect, Names: names, Competing: o.Database.Claim == relay.ClaimCompeting}
-	d.inspect = inspect.Outbox{DB: o.DB, Dialect: o.Dialect, Names: names, Hub: o.Hub}
+	d.inspect = inspect.Outbox{DB: o.DB, Dialect: o.Dialect, Names: names, Hub: o.Hub, Lease: o.Lease}
 	if theirs, ok := o.Database.Store.(adoptedStore); ok {
 		d.Outbox, err = theirs.OperateOver(o.DB, d.Competing)
 		d.inspect.Adopted = &d.Outbox

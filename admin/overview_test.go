@@ -55,6 +55,18 @@ func TestOverview_AStandbyHasTheCountsToo(t *testing.T) {
 	w.await("status", "concerns.*.kind databases.0.relays.*.lanes", "stuck dead 1 0")
 }
 
+func TestOverview_MarksASilentRelayOnlyIfItKnowsTheLease(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "sqlite")
+	w.exec("INSERT INTO outbox_relay (instance, epoch, beat, host, version, started_at) VALUES ('killed', 1, 0, 'h', 'v', 0)")
+	for lease, want := range map[time.Duration]string{0: "killed false", time.Hour: "killed true"} {
+		w.outbox.Lease = lease
+		stop := w.serve(admin.Config{})
+		w.await("status", "databases.0.relays.0.instance databases.0.relays.0.silent", want)
+		stop()
+	}
+}
+
 func TestOverview_ChartsKeepSixHoursAndTheirPeaks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fake{}

@@ -84,6 +84,7 @@ function relays(d) {
       d.relays.some((r) => r.read) && ["Reads by", (r) => r.read],
       ["Running for", (r) => duration(r.started_seconds), "number"],
       ["Lanes (partitions)", share, "number"],
+      d.relays.some((r) => r.silent) && ["State", (r) => (r.silent ? `silent for ${duration(r.silent_seconds)}` : "")],
     ]),
     free > 0 && !d.relays[0].claim.startsWith("competing") && quiet(`No relay owns ${plural(free, "lane")} at the moment.`),
     d.wakeup && quiet(`This relay learns of new events by ${wakeups[d.wakeup] ?? d.wakeup.replace(/^poll/, "polling")}.`),

@@ -24,6 +24,8 @@ type Outbox struct {
 	Names   outbox.Names
 	// Hub is the schema of the leases where the outbox is one of a pattern; else "".
 	Hub string
+	// Lease is the relays' lease time. Without it no relay counts as silent.
+	Lease time.Duration
 	// Adopted has the events where they are in a table that is not ours; else nil.
 	Adopted *operate.Outbox
 }

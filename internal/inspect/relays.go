@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/heartbeat"
 	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
@@ -19,10 +20,17 @@ type Relay struct {
 	Read string `json:"read"`
 	// StartedSeconds is how long ago it joined.
 	StartedSeconds float64 `json:"started_seconds"`
-	// Beat is its counter. It grows while the relay lives; one look cannot tell.
+	// Beat rises with each renewal of its lease.
 	Beat int64 `json:"beat"`
 	// Lanes is how many lanes it owns.
 	Lanes int `json:"lanes"`
+	// Silent says that it has not renewed its lease for more than half of Outbox.Lease.
+	Silent bool `json:"silent"`
+	// SilentSeconds is the time since its last renewal by the database's clock.
+	SilentSeconds float64 `json:"silent_seconds"`
+	// SilenceKnown is false for an older relay, whose beat carries no time. The two fields
+	// above are then zero.
+	SilenceKnown bool `json:"-"`
 }
 
 // Lanes says who owns the lanes of the keys.
@@ -67,7 +75,9 @@ type LaneGroup struct {
 // selectRelays reads every lease row: a handful.
 func (o Outbox) selectRelays() string {
 	return `
-SELECT instance, host, version, claim, -` + o.until("started_at") + `, beat, unreachable FROM {{relay}} ORDER BY started_at, instance`
+SELECT instance, host, version, claim, -` + o.until("started_at") + `, beat, unreachable,
+	` + o.sql().Micros.Of("started_at") + `, ` + o.sql().Micros.Of(o.sql().Now) + `
+FROM {{relay}} ORDER BY started_at, instance`
 }
 
 // selectLanes reads the lane table: at most 256 rows.
@@ -79,7 +89,10 @@ func (o Outbox) Relays(ctx context.Context) ([]Relay, Lanes, error) {
 	err := o.hub().each(ctx, "relays", o.selectRelays(), nil, func(scan sqldialect.Scan) error {
 		var r Relay
 		var lines string
-		err := scan(&r.Instance, &r.Host, &r.Version, &r.Claim, &r.StartedSeconds, &r.Beat, &lines)
+		var started, now int64
+		err := scan(&r.Instance, &r.Host, &r.Version, &r.Claim, &r.StartedSeconds, &r.Beat, &lines, &started, &now)
+		read := heartbeat.Decode(r.Beat, started/1000, now/1000)
+		r.Silent, r.SilentSeconds, r.SilenceKnown = o.Lease > 0 && read.Silent > o.Lease/2, read.Silent.Seconds(), read.Known
 		_, r.Read = relay.CutRead(strings.Split(lines, "\n"))
 		relays = append(relays, r)
 		return err

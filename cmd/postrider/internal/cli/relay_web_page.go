@@ -27,7 +27,10 @@ func (c *command) pageOutboxes(cfg *config.Config, a *assembled) (all []admin.Ou
 		db.SetMaxOpenConns(2)
 		db.SetConnMaxIdleTime(30 * time.Second)
 		db.SetConnMaxLifetime(time.Minute) // an open page must not cling to a former primary
-		all = append(all, admin.Outbox{Database: a.databases[i], DB: db, Dialect: plugin.Dialect, Names: plugins.NamesOf(d), Hub: d.Hub})
+		all = append(all, admin.Outbox{
+			Database: a.databases[i], DB: db, Dialect: plugin.Dialect, Names: plugins.NamesOf(d), Hub: d.Hub,
+			Lease: time.Duration(cfg.Relay.Lease),
+		})
 	}
 	return all, nil
 }

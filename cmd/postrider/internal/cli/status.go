@@ -35,13 +35,13 @@ func (c *command) status() *cobra.Command {
 				}
 			}
 			c.manySchemas = true
-			databases, _, err := c.databases()
+			databases, cfg, err := c.databases()
 			if err != nil {
 				return err
 			}
 			statuses := make([]outboxStatus, len(databases))
 			for i, d := range databases {
-				statuses[i] = c.statusOf(cmd.Context(), d)
+				statuses[i] = c.statusOf(cmd.Context(), d, time.Duration(cfg.Relay.Lease))
 			}
 			if asJSON {
 				err = c.printJSON(map[string]any{"databases": statuses})
@@ -110,7 +110,7 @@ func databaseError(name, text, hint string) error {
 
 // statusOf reads one database. What cannot be read is said in Error, and what
 // can be is still there.
-func (c *command) statusOf(ctx context.Context, d config.Database) outboxStatus {
+func (c *command) statusOf(ctx context.Context, d config.Database, lease time.Duration) outboxStatus {
 	s := outboxStatus{inspect.NewStatus(d.Name)}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -130,9 +130,11 @@ func (c *command) statusOf(ctx context.Context, d config.Database) outboxStatus 
 		s.fail(d, err)
 		return s
 	}
+	tables := db.outbox()
+	tables.Lease = lease
 	// A role for monitoring may read the view alone: then there is nothing to say
 	// of relays, and that is no error.
-	if _, err := db.outbox().Complete(ctx, &s.Status); err == nil && d.IsPattern() {
+	if _, err := tables.Complete(ctx, &s.Status); err == nil && d.IsPattern() {
 		c.addTenants(ctx, d, db, &s)
 	}
 	for i := range s.Relays {

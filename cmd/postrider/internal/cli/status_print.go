@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -80,12 +81,23 @@ func (c *command) printOne(s outboxStatus) error {
 	case len(s.Relays) == 0:
 		fmt.Fprintln(w, "\n  no relay")
 	default:
-		fmt.Fprintln(w, "\n  RELAY\tHOST\tVERSION\tRUNNING FOR\tLANES\tREAD")
+		fmt.Fprintln(w, "\n  RELAY\tHOST\tVERSION\tRUNNING FOR\tLANES\tREAD\tSTATE")
 	}
 	for _, r := range s.Relays {
-		fmt.Fprintf(w, "  %s\t%s\t%s\t%s\t%d\t%s\n", oneLine(r.Instance), oneLine(r.Host), oneLine(r.Version), span(r.StartedSeconds), r.Lanes, oneLine(r.Read))
+		fmt.Fprintf(w, "  %s\t%s\t%s\t%s\t%d\t%s\t%s\n", oneLine(r.Instance), oneLine(r.Host), oneLine(r.Version), span(r.StartedSeconds), r.Lanes,
+			cmp.Or(oneLine(r.Read), "-"), relayState(r))
 	}
 	return w.Flush()
+}
+
+func relayState(r inspect.Relay) string {
+	switch {
+	case r.Silent:
+		return "silent for " + span(r.SilentSeconds)
+	case r.SilenceKnown:
+		return "alive"
+	}
+	return "unknown"
 }
 
 // boundMark follows the counts of a report that are lower bounds.
