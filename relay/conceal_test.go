@@ -21,3 +21,11 @@ func TestConceal_QuotesNothingOfTheEvent(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func TestConceal_KeepsTheHint(t *testing.T) {
+	t.Parallel()
+	err := relay.Permanent(relay.Hint(errors.New("no such account"), "open a new one for anna"))
+	if got, want := relay.Conceal(err, &relay.Event{Key: "anna"}), "no such account (hint: open a new one for "+relay.HashKey("anna")+")"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

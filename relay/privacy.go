@@ -1,9 +1,11 @@
 package relay
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -18,7 +20,11 @@ import (
 // passes through here, in the goroutine of the call, before anything else of the
 // relay sees it: values of the event's own headers and of its route's, and what
 // its payload and the text have in common, are masked; the key is hashed unless
-// keys may be shown. Class and hint of the error stay.
+// keys may be shown. The error's hint is treated like its text, and its class stays.
+//
+// A value that is an ordinary word, such as "a", "400" or "true", is in many messages by
+// chance. Masking it there would garble the message and let a reader guess the value. It is
+// masked only where the text cites it (privacy_words.go).
 //
 // It is a second fence. A broker must not quote an event in the first place;
 // what a server says of the event of another call cannot be recognised here.
@@ -44,103 +50,164 @@ type withheld struct {
 func (w *withheld) Error() string { return w.text }
 func (w *withheld) Unwrap() error { return w.err }
 
-// withhold returns err, or an error of the same kind that does not quote row.
+// withhold returns err, or an error of the same kind whose text and hint do not quote row.
 func (e *env) withhold(err error, rt *route, row *Row) error {
-	before := err.Error()
-	if len(before) > 4*maxErrorBytes { // of more than that nothing is kept
-		before = before[:4*maxErrorBytes]
+	p := private{payload: row.Payload, headers: []map[string]string{row.Headers, rt.Headers}, escaper: rt.escaper}
+	if !e.cfg.PlainKeys {
+		p.key = row.Key.Key
 	}
-	text := maskPayload(before, row.Payload)
-	for _, headers := range []map[string]string{row.Headers, rt.Headers} {
-		for _, value := range headers {
-			text = replaceValue(text, value, masked, rt.escaper)
-		}
+	hint := HintOf(err)
+	if text, changed := p.redact(err.Error()); changed {
+		err = &withheld{err, text}
 	}
-	if key := row.Key.Key; !e.cfg.PlainKeys {
-		text = replaceValue(text, key, e.safeKey(key), rt.escaper)
+	if text, changed := p.redact(hint); changed {
+		err = Hint(err, text) // HintOf finds the outermost hint
 	}
-	if text == before {
-		return err
-	}
-	return &withheld{err, text}
+	return err
 }
 
-// replaceValue replaces a value in the spellings in which it may come back.
-func replaceValue(text, value, with string, esc wire.Escaper) string {
-	if value == "" || text == "" {
-		return text
+// private holds the parts of an event that no text may show.
+type private struct {
+	payload []byte
+	headers []map[string]string
+	key     string       // "" if it may be shown
+	escaper wire.Escaper // may be nil
+}
+
+// redact returns the text without the event's private parts. It finds all of them in the
+// original text before it replaces any, so a replacement is never searched.
+func (p private) redact(text string) (redacted string, changed bool) {
+	if text == "" {
+		return "", false
 	}
-	quoted := strconv.Quote(value)
-	inJSON, _ := json.Marshal(value) // a string always encodes
+	text = text[:min(len(text), 4*maxErrorBytes)] // of more than that nothing is kept
+	r := redaction{text: text, covered: make([]bool, len(text))}
+	var values []needle
+	if len(p.payload) < commonBytes {
+		values = spell(values, needle{text: string(p.payload), with: masked}, nil)
+	} else {
+		r.findPieces(p.payload)
+	}
+	for _, headers := range p.headers {
+		for name, value := range headers {
+			values = spell(values, needle{text: value, with: masked, label: name}, p.escaper)
+		}
+	}
+	values = spell(values, needle{text: p.key, with: HashKey(p.key)}, p.escaper)
+	// A short value may begin where a long one ends, so the long ones are found first.
+	slices.SortStableFunc(values, func(a, b needle) int { return len(b.text) - len(a.text) })
+	for _, v := range values {
+		r.find(v)
+	}
+	return r.String(), len(r.cuts) > 0
+}
+
+// needle is one spelling of a private value.
+type needle struct {
+	text, with string
+	label      string // the name of the header, if the value is a header's
+}
+
+// spell appends the spellings in which a value may come back.
+func spell(all []needle, v needle, esc wire.Escaper) []needle {
+	if v.text == "" {
+		return all
+	}
+	quoted := strconv.Quote(v.text)
+	inJSON, _ := json.Marshal(v.text) // a string always encodes
 	spellings := []string{
-		value, quoted[1 : len(quoted)-1], string(inJSON[1 : len(inJSON)-1]),
-		url.QueryEscape(value), url.PathEscape(value), wire.EncodeValue(value),
+		v.text, quoted[1 : len(quoted)-1], string(inJSON[1 : len(inJSON)-1]),
+		url.QueryEscape(v.text), url.PathEscape(v.text), wire.EncodeValue(v.text),
 	}
 	if esc != nil {
-		spellings = append(spellings, esc.EscapeToken(value))
+		spellings = append(spellings, esc.EscapeToken(v.text))
 	}
 	for i, spelling := range spellings {
-		if i == 0 || spelling != value {
-			text = replaceWord(text, spelling, with)
+		if spelling != "" && !slices.Contains(spellings[:i], spelling) {
+			all = append(all, needle{spelling, v.with, v.label})
 		}
 	}
-	return text
+	return all
 }
 
-// replaceWord replaces a long word everywhere, a short one only between
-// characters that are no part of a word.
-func replaceWord(text, word, with string) string {
-	if !strings.Contains(text, word) {
-		return text
-	}
-	var out strings.Builder
-	for {
-		at := strings.Index(text, word)
+// redaction collects the parts of a text that must be replaced.
+type redaction struct {
+	text    string
+	covered []bool // by a cut, for each byte of the text
+	cuts    []excision
+}
+
+// excision replaces text[from:to].
+type excision struct {
+	from, to int
+	with     string
+}
+
+// find cuts out a long value everywhere, a short one where it is a word of its own, and an
+// ordinary word only where the text cites it.
+func (r *redaction) find(v needle) {
+	ordinary := isOrdinary(v.text)
+	for next := 0; ; {
+		at := strings.Index(r.text[next:], v.text)
 		if at < 0 {
-			out.WriteString(text)
-			return out.String()
+			return
 		}
-		end := at + len(word)
-		if len(word) < wordBytes && (at > 0 && inWord(text[at-1]) || end < len(text) && inWord(text[end])) {
-			out.WriteString(text[:at+1])
-			text = text[at+1:]
+		from, to := next+at, next+at+len(v.text)
+		partOfWord := r.wordAt(from-1) || r.wordAt(to)
+		if partOfWord && (ordinary || len(v.text) < wordBytes) || ordinary && !cites(r.text[:from], v, r.text[to:]) {
+			next = from + 1
 			continue
 		}
-		out.WriteString(text[:at])
-		out.WriteString(with)
-		text = text[end:]
+		r.cuts = append(r.cuts, excision{from, to, v.with})
+		for next = from; next < to; next++ {
+			r.covered[next] = true
+		}
 	}
+}
+
+// wordAt reports whether the byte at i remains in the text and belongs to a word.
+func (r *redaction) wordAt(i int) bool {
+	return i >= 0 && i < len(r.text) && !r.covered[i] && inWord(r.text[i])
+}
+
+// String applies the cuts. Cuts that overlap become one mask.
+func (r *redaction) String() string {
+	slices.SortStableFunc(r.cuts, func(a, b excision) int { return cmp.Or(a.from-b.from, b.to-a.to) })
+	var out strings.Builder
+	done := 0
+	for i := 0; i < len(r.cuts); {
+		c := r.cuts[i]
+		for i++; i < len(r.cuts) && r.cuts[i].from < c.to; i++ {
+			if r.cuts[i].to > c.to {
+				c.to, c.with = r.cuts[i].to, masked
+			}
+		}
+		out.WriteString(r.text[done:c.from])
+		out.WriteString(c.with)
+		done = c.to
+	}
+	return out.String() + r.text[done:]
 }
 
 func inWord(c byte) bool {
 	return c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= 0x80
 }
 
-// maskPayload masks every piece of the payload in the text, as it is and as Go
-// and JSON quote it. A payload shorter than a piece is looked for as a whole.
-func maskPayload(text string, payload []byte) string {
-	if len(payload) < commonBytes {
-		return replaceValue(text, string(payload), masked, nil)
+// findPieces cuts out every piece of the payload, as it is and as Go and JSON quote it.
+func (r *redaction) findPieces(payload []byte) {
+	markCommon(r.text, payload, r.covered)
+	if strings.Contains(r.text, `\`) {
+		markCommon(r.text, []byte(strconv.Quote(string(payload))), r.covered)
 	}
-	common := make([]bool, len(text))
-	markCommon(text, payload, common)
-	if strings.Contains(text, `\`) {
-		markCommon(text, []byte(strconv.Quote(string(payload))), common)
-	}
-	var out strings.Builder
-	for i := 0; i < len(text); {
-		j := i
-		for j < len(text) && common[j] == common[i] {
-			j++
+	for i := 0; i < len(r.text); {
+		from := i
+		for i < len(r.text) && r.covered[i] == r.covered[from] {
+			i++
 		}
-		if common[i] {
-			out.WriteString(masked)
-		} else {
-			out.WriteString(text[i:j])
+		if r.covered[from] {
+			r.cuts = append(r.cuts, excision{from, i, masked})
 		}
-		i = j
 	}
-	return out.String()
 }
 
 // markCommon marks what stands in the text and in the payload for commonBytes or
