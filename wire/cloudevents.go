@@ -54,7 +54,7 @@ func (enc *Encoder) binary(e *Event) (Message, error) {
 	if e.Key != "" { // an empty subject is no valid attribute
 		h[attrSubject] = e.Key
 	}
-	if !e.Created.IsZero() {
+	if e.hasTime() {
 		h[attrTime] = e.Created.UTC().Format(time.RFC3339Nano)
 	}
 	if traced {
@@ -81,12 +81,18 @@ func (enc *Encoder) binary(e *Event) (Message, error) {
 // most events have no more.
 func (e *Event) attributes(traced bool) int {
 	n := 4
-	for _, there := range []bool{e.Key != "", !e.Created.IsZero(), traced, e.Generation > 0, e.SchemaVersion != 0, e.SubjectVersion != 0} {
+	for _, there := range []bool{e.Key != "", e.hasTime(), traced, e.Generation > 0, e.SchemaVersion != 0, e.SubjectVersion != 0} {
 		if there {
 			n++
 		}
 	}
 	return n
+}
+
+// hasTime reports whether the event has a time that RFC 3339 can express.
+func (e *Event) hasTime() bool {
+	year := e.Created.UTC().Year()
+	return !e.Created.IsZero() && year >= 1 && year <= 9999
 }
 
 // eventType is the attribute "type", which CloudEvents requires.

@@ -25,6 +25,7 @@ type Event struct {
 	// Headers are the writer's own. May be nil.
 	Headers map[string]string
 	// Created is when the writer inserted the event; zero where it is unknown.
+	// A time outside the years 1 to 9999 is left out of the message, like an unknown one.
 	Created time.Time
 }
 

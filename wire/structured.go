@@ -30,7 +30,7 @@ func (enc *Encoder) structured(e *Event) (Message, error) {
 	if e.Key != "" {
 		b = appendMember(b, "subject", e.Key)
 	}
-	if !e.Created.IsZero() {
+	if e.hasTime() {
 		b = append(b, `,"time":"`...)
 		b = e.Created.UTC().AppendFormat(b, time.RFC3339Nano)
 		b = append(b, '"')
