@@ -40,21 +40,37 @@ type downDestination struct {
 
 // routeView is one route on the page. It leaves out the headers, which may hold a token.
 type routeView struct {
-	Topic       string `json:"topic"`
-	Database    string `json:"database,omitempty"`
-	Schema      string `json:"schema,omitempty"`
-	Broker      string `json:"broker"`
-	Destination string `json:"destination"`
-	Format      string `json:"format"`
-	OnFailure   string `json:"on_failure,omitempty"`
-	MaxAttempts int    `json:"max_attempts,omitempty"`
-	State       string `json:"state"`
+	Topic       string    `json:"topic"`
+	Database    string    `json:"database,omitempty"`
+	Schema      string    `json:"schema,omitempty"`
+	Broker      string    `json:"broker"`
+	Destination string    `json:"destination"`
+	Format      string    `json:"format"`
+	OnFailure   string    `json:"on_failure,omitempty"`
+	MaxAttempts int       `json:"max_attempts,omitempty"`
+	Retry       retryView `json:"retry"`
+	// ExpireAfterSeconds is 0 if events never expire.
+	ExpireAfterSeconds float64 `json:"expire_after_seconds,omitempty"`
+	State              string  `json:"state"`
 	// Topics are the first of the topics for which this is the first matching route.
 	Topics     []string `json:"topics"`
 	MoreTopics int      `json:"more_topics,omitempty"`
 	// Delivered counts this relay's deliveries since it started.
 	Delivered int64 `json:"delivered_events"`
 	Pending   int64 `json:"pending_events"`
+}
+
+// retryView is the schedule on which a route's rejected events are tried again.
+type retryView struct {
+	FirstSeconds   float64 `json:"first_seconds"`
+	Factor         float64 `json:"factor"`
+	LongestSeconds float64 `json:"longest_seconds"`
+}
+
+// retryViewOf fills in the defaults that [relay.Retry] documents.
+func retryViewOf(r relay.Retry) retryView {
+	longest := cmp.Or(r.Longest, max(time.Minute, r.First))
+	return retryView{cmp.Or(r.First, min(time.Second, longest)).Seconds(), cmp.Or(r.Factor, 2), longest.Seconds()}
 }
 
 // listedPerRow bounds the topics of a route and the destinations of a broker in an answer.
@@ -73,6 +89,7 @@ func (s *Server) routing(ctx context.Context, _ request) (any, error) {
 		views[i] = routeView{
 			Topic: r.Topic, Database: r.Database, Schema: r.Schema, Broker: r.Broker, Destination: publicDestination(r.Destination),
 			Format: r.Format, OnFailure: r.OnFailure, MaxAttempts: r.MaxAttempts, State: routeState(r, routes, brokers[r.Broker], databases),
+			Retry: retryViewOf(r.Retry), ExpireAfterSeconds: r.ExpireAfter.Seconds(),
 		}
 	}
 	unrouted := s.assignTopics(routes, views, databases)

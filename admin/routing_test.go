@@ -3,6 +3,7 @@ package admin_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/relay"
@@ -93,4 +94,11 @@ func FuzzPublicAddress(f *testing.F) {
 			t.Errorf("%q is shown as %q", text, got)
 		}
 	})
+}
+
+func TestRouting_RetryAndExpiry(t *testing.T) {
+	t.Parallel()
+	f := &routed{routes: []relay.Route{{}, {Retry: relay.Retry{First: 5 * time.Minute, Factor: 1.5}, ExpireAfter: time.Hour}}}
+	w := &world{t: t, page: admin.Handler(f, admin.Config{})}
+	w.get("routing").has("routes.*.retry.first_seconds routes.*.retry.factor routes.*.retry.longest_seconds routes.1.expire_after_seconds", "1 300 2 1.5 60 300 3600")
 }

@@ -70,6 +70,8 @@ func (c *command) assemble(cfg *config.Config, log *slog.Logger, changes ...func
 		rc.Routes = append(rc.Routes, relay.Route{
 			Topic: r.Topic, Database: r.Database, Schema: r.Schema, Broker: r.Broker, Destination: r.Destination,
 			Format: r.Format, Source: r.Source, Headers: r.Headers, OnFailure: r.OnFailure, MaxAttempts: r.MaxAttempts, Resolve: r.Resolve,
+			Retry:       relay.Retry{First: time.Duration(r.Retry.First), Factor: r.Retry.Factor, Longest: time.Duration(r.Retry.Longest)},
+			ExpireAfter: time.Duration(r.ExpireAfter),
 		})
 	}
 	for _, change := range changes {

@@ -76,7 +76,17 @@ type Route struct {
 	Headers     map[string]string `yaml:"headers" doc:"Headers added to each message; the event's own win."`
 	OnFailure   string            `yaml:"on_failure" enum:"block,dead_letter" doc:"When attempts run out or a failure is permanent. Default block for events with a key, dead_letter for others."`
 	MaxAttempts int               `yaml:"max_attempts" default:"0" doc:"Counted attempts before on_failure; 0 is without end."`
+	Retry       Retry             `yaml:"retry" doc:"When an event that the broker rejected is tried again. Outages have a schedule of their own."`
+	ExpireAfter Duration          `yaml:"expire_after" default:"0s" doc:"An event that has been due for this long becomes a dead letter instead of being sent; 0s is never."`
 	Resolve     string            `yaml:"resolve" doc:"Query that makes the payloads when events are sent: of the ids in its parameter, the id and the payload."`
+}
+
+// Retry is the schedule on which a route's rejected events are tried again. First and Longest
+// have no default tag, because the default of each depends on the other.
+type Retry struct {
+	First   Duration `yaml:"first" doc:"The wait after the first rejection. Default 1s, or longest if that is shorter."`
+	Factor  float64  `yaml:"factor" default:"2" doc:"Multiplies the wait after each further rejection. At least 1."`
+	Longest Duration `yaml:"longest" doc:"The longest wait, at most 7d. Default 1m, or first if that is longer."`
 }
 
 // Relay is how a relay process works.

@@ -164,6 +164,18 @@ func decodeScalar(value any, target reflect.Value) string {
 		if err == nil && target.Int() < 0 {
 			return "negative number"
 		}
+	case float64:
+		switch n := value.(type) {
+		case float64:
+			target.SetFloat(n)
+		case int:
+			target.SetFloat(float64(n))
+		default:
+			if !isSoft {
+				return kindOf(value) + " instead of " + want(target)
+			}
+			err = setText(target, text)
+		}
 	default:
 		panic("config: field of type " + target.Type().String())
 	}
@@ -179,6 +191,7 @@ func decodeScalar(value any, target reflect.Value) string {
 // setText reads a value from its text; "" is the zero value.
 func setText(target reflect.Value, text string) (err error) {
 	var n int
+	var f float64
 	var b bool
 	var d Duration
 	var s Size
@@ -197,6 +210,10 @@ func setText(target reflect.Value, text string) (err error) {
 	case target.Kind() == reflect.Int:
 		if n, err = strconv.Atoi(input.Clean(text)); err == nil {
 			target.SetInt(int64(n))
+		}
+	case target.Kind() == reflect.Float64:
+		if f, err = strconv.ParseFloat(input.Clean(text), 64); err == nil {
+			target.SetFloat(f)
 		}
 	case target.Kind() == reflect.Bool:
 		if b, err = strconv.ParseBool(input.Clean(text)); err == nil {
@@ -218,6 +235,8 @@ func want(target reflect.Value) string {
 		return "true or false"
 	case int:
 		return "a whole number"
+	case float64:
+		return "a number (write 2 or 1.5)"
 	}
 	return "a text"
 }

@@ -1,8 +1,11 @@
 package config
 
 import (
+	"cmp"
+	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
@@ -32,7 +35,9 @@ func (c *Config) completeRoutes(problems *Problems) {
 		c.Routes = []Route{defaults[Route]()}
 	}
 	for i := range c.Routes {
-		if r := &c.Routes[i]; r.Broker == "" {
+		r := &c.Routes[i]
+		r.Retry.complete()
+		if r.Broker == "" {
 			r.Broker = fallback
 			if fallback == "" {
 				problems.add(index("routes", i)+".broker", "missing: there are %d brokers and none is named default", len(c.Brokers))
@@ -56,11 +61,33 @@ func (c *Config) checkRoutes(problems *Problems) {
 			problems.add(path+".database", "no database is named %q", r.Database)
 		}
 		checkTemplate(r.Destination, path+".destination", problems)
+		r.Retry.check(path+".retry", problems)
 		for name := range r.Headers {
 			if name == "" {
 				problems.add(path+".headers", "a header without a name")
 			}
 		}
+	}
+}
+
+// complete fills in the waits as [relay.Retry] does, so that "config print" shows what applies.
+func (r *Retry) complete() {
+	r.Longest = cmp.Or(r.Longest, max(Duration(time.Minute), r.First))
+	r.First = cmp.Or(r.First, min(Duration(time.Second), r.Longest))
+}
+
+func (r Retry) check(path string, problems *Problems) {
+	const week = Duration(7 * 24 * time.Hour)
+	switch {
+	case r.First > week:
+		problems.add(path+".first", "%v is longer than 7 days", r.First)
+	case r.Longest > week:
+		problems.add(path+".longest", "%v is longer than 7 days", r.Longest)
+	case r.First > r.Longest:
+		problems.add(path+".first", "%v is longer than retry.longest (%v)", r.First, r.Longest)
+	}
+	if r.Factor < 1 || math.IsNaN(r.Factor) || math.IsInf(r.Factor, 0) {
+		problems.add(path+".factor", "%v is not a number from 1 up", r.Factor)
 	}
 }
 

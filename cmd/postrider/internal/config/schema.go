@@ -45,6 +45,8 @@ func schemaOf(t reflect.Type) map[string]any {
 		return map[string]any{"type": []any{"object", "null"}, "additionalProperties": schemaOf(t.Elem())}
 	case t.Kind() == reflect.Int:
 		return map[string]any{"type": []any{"integer", "string"}, "minimum": 0, "pattern": variablePattern}
+	case t.Kind() == reflect.Float64:
+		return map[string]any{"type": []any{"number", "string"}, "minimum": 1, "pattern": variablePattern} // a factor
 	case t.Kind() == reflect.Bool:
 		return map[string]any{"type": []any{"boolean", "string"}, "pattern": variablePattern}
 	case t.Kind() == reflect.String:
@@ -74,7 +76,7 @@ func fieldSchema(f field, t reflect.Type) map[string]any {
 // are not texts there.
 func typedDefault(f field, t reflect.Type) any {
 	v := reflect.New(t).Elem()
-	if err := setText(v, f.byDefault); err == nil && (t.Kind() == reflect.Bool || t == reflect.TypeFor[int]()) {
+	if err := setText(v, f.byDefault); err == nil && (t.Kind() == reflect.Bool || t.Kind() == reflect.Float64 || t == reflect.TypeFor[int]()) {
 		return v.Interface()
 	}
 	return f.byDefault
