@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -190,6 +191,9 @@ func TestCompactedTopic(t *testing.T) {
 	for i, err := range newBroker(t, kafka.Config{URL: server.URL()}).Publish(t.Context(), events) {
 		if bad := i == 2 || i == 7; relay.IsPermanent(err) != bad || !bad && err != nil {
 			t.Errorf("event %d: %v, want permanent: %v", i, err, bad)
+		}
+		if hint := relay.HintOf(err); err != nil && !strings.Contains(hint, "give the event a key") {
+			t.Errorf("event %d: hint %q", i, hint)
 		}
 	}
 	if got := read(t, server, topic); len(got) != 7 {
