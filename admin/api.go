@@ -5,12 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"net/url"
 	"regexp"
 	"strconv"
 	"time"
 
+	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
@@ -92,7 +94,7 @@ func (s *Server) serveAPI(answer answerFunc) http.Handler {
 			text, _ = json.Marshal(f) // it has texts alone
 			w.WriteHeader(f.status)
 		}
-		w.Write(s.scrub(text)) //nolint:errcheck // the browser has gone
+		io.WriteString(w, escape.JSON(string(s.scrub(text)))) //nolint:errcheck // the browser has gone
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -130,9 +131,9 @@ func (m metric) readAll(status relay.Status) []sample {
 	return all
 }
 
-// clean makes a label's value UTF-8: one that is not would fail the whole
-// scrape.
-func clean(value string) string { return strings.ToValidUTF8(value, "\uFFFD") }
+// clean makes a label's value short, printable UTF-8. Invalid UTF-8 would fail the whole
+// scrape. The OTLP export reads the same labels.
+func clean(value string) string { return escape.Label(value) }
 
 func (s served) join(a, b sample) sample {
 	switch {

@@ -157,3 +157,16 @@ func TestMetrics_DiskOnlyWithABudget(t *testing.T) {
 		t.Error("a budget of 0 is served")
 	}
 }
+
+func TestMetrics_LabelsAreShortAndPrintable(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("é", 100_000)
+	text := metricsOf(t, relay.Status{Databases: []relay.DatabaseStatus{{Name: "shop", Delivered: []relay.TypeCount{
+		{Topic: "a\x1b\x7f", Type: "b\u009b\u202e", Count: 1}, {Topic: "t", Type: long + "1", Count: 2}, {Topic: "t", Type: long + "2", Count: 3},
+	}}}}, admin.Config{})
+	for _, want := range []string{`topic="a\\x1b\\x7f",type="b\\u009b\\u202e"} 1`, `type="` + long[:254] + `"} 5`} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %s in\n%.5000s", want, text)
+		}
+	}
+}

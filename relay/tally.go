@@ -1,6 +1,10 @@
 package relay
 
-import "sync"
+import (
+	"strings"
+	"sync"
+	"unicode/utf8"
+)
 
 // tally counts delivered events by topic and type. Both are the writer's words and
 // may be made of ids, so only so many pairs are counted by themselves: the first
@@ -34,11 +38,26 @@ func (t *tally) add(n int, of func(i int) *Row) {
 	defer t.mu.Unlock()
 	for i, last, at := 0, (kind{}), -1; i < n; i++ {
 		row := of(i)
-		if k := (kind{row.Topic, row.Type}); at < 0 || k != last {
+		if k := (kind{row.Topic, shortType(row.Type)}); at < 0 || k != last {
 			last, at = k, t.find(k)
 		}
 		t.pairs[at].Count++
 	}
+}
+
+// talliedTypeBytes bounds a type in the tally.
+const talliedTypeBytes = 255
+
+// shortType cuts a type to talliedTypeBytes, between characters.
+func shortType(typ string) string {
+	if len(typ) <= talliedTypeBytes {
+		return typ
+	}
+	end := talliedTypeBytes
+	for end > 0 && !utf8.RuneStart(typ[end]) {
+		end--
+	}
+	return typ[:end]
 }
 
 func (t *tally) find(k kind) int {
@@ -53,6 +72,7 @@ func (t *tally) find(k kind) int {
 	if t.at == nil {
 		t.at = map[kind]int{}
 	}
+	k.typ = strings.Clone(k.typ) // or the tally would keep all of a type that was cut
 	t.at[k] = len(t.pairs)
 	t.pairs = append(t.pairs, TypeCount{Topic: k.topic, Type: k.typ})
 	return t.at[k]

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -20,5 +21,15 @@ func TestTally_IsBounded(t *testing.T) {
 	got := counted.counts()
 	if len(got) != talliedPairs+1 || got[0] != (TypeCount{"t", "0", 2}) || got[talliedPairs] != (TypeCount{OtherTypes, OtherTypes, 1000}) {
 		t.Errorf("%d pairs, the first %+v, the last %+v", len(got), got[0], got[len(got)-1])
+	}
+}
+
+func TestTally_CutsLongTypes(t *testing.T) {
+	t.Parallel()
+	var counted tally
+	long := strings.Repeat("é", 100_000)
+	counted.add(2, func(i int) *Row { return &Row{Key: Key{Topic: "t"}, Type: long + strconv.Itoa(i)} })
+	if got := counted.counts(); len(got) != 1 || got[0] != (TypeCount{"t", long[:254], 2}) {
+		t.Errorf("%d pairs, the first with a type of %d bytes", len(got), len(got[0].Type))
 	}
 }

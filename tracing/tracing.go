@@ -27,6 +27,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -51,17 +52,18 @@ func (t *Tracer) Publish(events []relay.Event, results []error, began time.Time)
 		if !traced || errors.Is(results[i], relay.ErrHeld) {
 			continue
 		}
-		about := trace.WithAttributes(messageID.String(e.Identity), attribute.String("postrider.database", e.Database))
+		topic := escape.Label(e.Topic)
+		about := trace.WithAttributes(messageID.String(escape.Label(e.Identity)), attribute.String("postrider.database", e.Database))
 		if results[i] == nil {
 			due := e.Due
 			if due.IsZero() || due.After(began) { // a table without times, or a database whose clock is ahead
 				due = began
 			}
-			_, waited := t.spans.Start(ctx, "outbox "+e.Topic, about, trace.WithTimestamp(due))
+			_, waited := t.spans.Start(ctx, "outbox "+topic, about, trace.WithTimestamp(due))
 			waited.End(trace.WithTimestamp(began))
 		}
-		_, sent := t.spans.Start(ctx, "send "+e.Topic, about, trace.WithTimestamp(began), trace.WithSpanKind(trace.SpanKindProducer),
-			trace.WithLinks(trace.LinkFromContext(ctx)), messaging("send", e.Payload), trace.WithAttributes(destination.String(e.Topic)))
+		_, sent := t.spans.Start(ctx, "send "+topic, about, trace.WithTimestamp(began), trace.WithSpanKind(trace.SpanKindProducer),
+			trace.WithLinks(trace.LinkFromContext(ctx)), messaging("send", e.Payload), trace.WithAttributes(destination.String(topic)))
 		end(sent, results[i], ended)
 	}
 }
@@ -72,8 +74,8 @@ func (t *Tracer) Apply(ctx context.Context, e consumer.Event) (context.Context, 
 	if !traced {
 		return ctx, func(bool, error) {}
 	}
-	ctx, span := t.spans.Start(ctx, "process "+e.Type, trace.WithSpanKind(trace.SpanKindConsumer), messaging("process", e.Payload),
-		trace.WithAttributes(messageID.String(e.ID), attribute.Int("postrider.attempt", e.Attempt)))
+	ctx, span := t.spans.Start(ctx, "process "+escape.Label(e.Type), trace.WithSpanKind(trace.SpanKindConsumer), messaging("process", e.Payload),
+		trace.WithAttributes(messageID.String(escape.Label(e.ID)), attribute.Int("postrider.attempt", e.Attempt)))
 	return ctx, func(applied bool, err error) {
 		span.SetAttributes(attribute.Bool("postrider.applied", applied))
 		end(span, err, time.Now())

@@ -94,9 +94,28 @@ func (c *command) listing(cmd *cobra.Command, state *string, detail bool) *cobra
 func (c *command) printEvents(events []operate.Event) {
 	rows := [][]any{{"ROW", "EVENT", "TOPIC", "KEY", "TYPE", "STATE", "SINCE", "ATTEMPTS", "CAUSE"}}
 	for _, e := range events {
-		rows = append(rows, []any{e.Row, e.Identity, e.Topic, e.Key, e.Type, standing(e), e.At, e.Attempts, fmt.Sprintf("%.80s", e.Cause)})
+		rows = append(rows, []any{
+			c.shorten(e.Row, nameWidth), c.shorten(e.Identity, nameWidth), c.shorten(e.Topic, nameWidth), c.shorten(e.Key, nameWidth),
+			c.shorten(e.Type, textWidth), standing(e), e.At, e.Attempts, c.shorten(e.Cause, textWidth),
+		})
 	}
 	c.printRows(rows)
+}
+
+// The widest cells of the table of events, in characters. One wide cell pads every row.
+// Names get more room, because operators pass them to other commands.
+const (
+	nameWidth = 255
+	textWidth = 80
+)
+
+// shorten cuts a text to width characters. It removes secrets first, since a part of one
+// would not be recognized.
+func (c *command) shorten(text string, width int) string {
+	if utf8.RuneCountInString(text) <= width {
+		return text
+	}
+	return fmt.Sprintf("%.*s…", width-1, c.secrets.Scrub(text))
 }
 
 func standing(e operate.Event) string {

@@ -118,7 +118,7 @@ func (c *command) logger(l config.Log) *slog.Logger {
 		level = slog.LevelInfo // the configuration allows only names that it knows
 	}
 	options := &slog.HandlerOptions{Level: level}
-	out := scrubbing{c.stderr, c.secrets}
+	out := scrubbing{escaping{c.stderr}, c.secrets}
 	if l.Format == "json" {
 		return slog.New(slog.NewJSONHandler(out, options))
 	}

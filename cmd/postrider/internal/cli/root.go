@@ -20,6 +20,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/help"
 	"github.com/postrider/postrider/cmd/postrider/internal/usage"
+	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -159,13 +160,17 @@ var subcommands = []func(*command) *cobra.Command{
 	(*command).version,
 }
 
-// mark makes a subcommand note that its own code runs, and refuse repeated flags.
+// mark makes a subcommand note that its own code runs, refuse repeated flags, and escape the
+// control characters in its JSON.
 func (c *command) mark(sub *cobra.Command) {
 	refuseRepeats(sub)
 	widenDurations(sub)
 	if body := sub.RunE; body != nil {
 		sub.RunE = func(cmd *cobra.Command, args []string) error {
 			c.started = true
+			if asJSON, _ := cmd.Flags().GetBool("json"); asJSON { // false without such a flag
+				c.stdout = escaping{c.stdout}
+			}
 			return body(cmd, args)
 		}
 	}
@@ -220,4 +225,15 @@ func oneLine(text string) string {
 		}
 		return r
 	}, strings.Join(lines, "; "))
+}
+
+// escaping escapes the control characters that JSON and log lines may still contain. Each write
+// must consist of whole characters.
+type escaping struct{ out io.Writer }
+
+func (e escaping) Write(text []byte) (int, error) {
+	if _, err := io.WriteString(e.out, escape.JSON(string(text))); err != nil {
+		return 0, err
+	}
+	return len(text), nil
 }

@@ -1,0 +1,54 @@
+// Package escape keeps the control characters in an event's fields out of metric labels and
+// terminals.
+package escape
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// labelBytes bounds the result of Label.
+const labelBytes = 255
+
+// isControl reports whether r can control a terminal, break a line or reorder a text.
+func isControl(r rune) bool {
+	return unicode.IsControl(r) || r >= 0x80 && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
+}
+
+// Label returns valid UTF-8 of at most 255 bytes, with Go's escapes in place of control
+// characters. It cuts neither a character nor an escape in two.
+func Label(text string) string {
+	if len(text) <= labelBytes && utf8.ValidString(text) && !strings.ContainsFunc(text, isControl) {
+		return text
+	}
+	var out strings.Builder
+	for _, r := range text {
+		spelled := string(r)
+		if isControl(r) {
+			spelled = strings.Trim(strconv.QuoteRune(r), "'")
+		}
+		if out.Len()+len(spelled) > labelBytes {
+			break
+		}
+		out.WriteString(spelled)
+	}
+	return out.String()
+}
+
+// JSON escapes the control characters that encoding/json and log/slog leave as they are: DEL,
+// the C1 controls and the direction marks. A JSON text keeps its meaning and its layout.
+func JSON(text string) string {
+	var out strings.Builder
+	out.Grow(len(text))
+	for _, r := range text {
+		if r >= 0x7f && isControl(r) {
+			fmt.Fprintf(&out, `\u%04x`, r)
+		} else {
+			out.WriteRune(r)
+		}
+	}
+	return out.String()
+}
