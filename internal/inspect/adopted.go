@@ -19,7 +19,10 @@ func EventOf(e operate.Event, now time.Time) Event {
 		if t.IsZero() {
 			return 0
 		}
-		return now.Sub(t).Seconds()
+		return float64(now.UnixMicro()-t.UnixMicro()) / 1e6 // Sub stops at 292 years
+	}
+	if e.State == operate.Scheduled && e.Due.IsZero() { // lists leave out a time after the year 9999
+		e.Due = operate.Latest
 	}
 	out := Event{
 		ID: e.Row, EventID: e.Identity, Generation: e.Generation, Topic: e.Topic, Key: e.Key, Type: e.Type,

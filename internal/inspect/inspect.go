@@ -46,11 +46,22 @@ func (o Outbox) run() sqldialect.Runner {
 func (o Outbox) sql() *sqldialect.Dialect { return sqldialect.For(o.Dialect) }
 
 // until is the number of seconds from now until the time in a column. Every time is read in
-// this form, so that only the database's clock and time zone are used.
-func (o Outbox) until(column string) string { return o.sql().SecondsUntil.Of(column) }
+// this form, so that only the database's clock and time zone are used. A time outside the years
+// 1 to 9999 counts as the nearest one inside, because infinity can be neither subtracted nor
+// written as JSON.
+func (o Outbox) until(column string) string {
+	d := o.sql()
+	return d.SecondsUntil.Of(fmt.Sprintf("(CASE WHEN %[1]s < %[2]s THEN %[2]s WHEN %[1]s > %[3]s THEN %[3]s ELSE %[1]s END)",
+		column, d.Time(operate.Earliest), d.Time(operate.Latest)))
+}
 
-// seconds is a length of time as queries return it.
-func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
+// longestSeconds is 200 years. A time.Duration overflows at 292.
+const longestSeconds = 200 * 365.25 * 24 * 60 * 60
+
+// seconds is a length of time as queries return it, up to longestSeconds in either direction.
+func seconds(s float64) time.Duration {
+	return time.Duration(min(max(s, -longestSeconds), longestSeconds) * float64(time.Second))
+}
 
 // each runs a query and calls read for each row.
 func (o Outbox) each(ctx context.Context, what, query string, args []any, read func(sqldialect.Scan) error) error {

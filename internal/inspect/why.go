@@ -171,6 +171,9 @@ func ago(s float64) string { return length(s) + " ago" }
 // length spells a length of time as people read it: to the second, below ten
 // seconds to the millisecond, without the zeros that Go ends it with.
 func length(s float64) string {
+	if s > longestSeconds {
+		return "more than 200 years"
+	}
 	d := max(seconds(s), 0)
 	if d < 10*time.Second {
 		return d.Round(time.Millisecond).String()

@@ -145,7 +145,7 @@ func (o Outbox) walk(ctx context.Context, s Search, visit func(Event) bool) (err
 		return err
 	}
 	for {
-		page, err := o.table().Page(ctx, s)
+		page, err := o.page(ctx, s)
 		if err != nil {
 			return fmt.Errorf("%s events: %w", s.State, err)
 		}

@@ -20,8 +20,37 @@ func (o Outbox) on(q sqldialect.Conn) sqldialect.Runner {
 	return sqldialect.Runner{DB: q, Dialect: o.Dialect, Names: o.Names}
 }
 
-// micros is a time as an [instant] scans it.
-func (o Outbox) micros(x string) string { return o.sql().Micros.Of(x) }
+// Earliest and Latest bound the times that RFC 3339, and so JSON, can express. Databases
+// accept others too.
+var (
+	Earliest = time.Date(1, time.January, 1, 0, 0, 0, 0, time.UTC)
+	Latest   = time.Date(9999, time.December, 31, 23, 59, 59, 999_999_000, time.UTC)
+)
+
+// expressible returns t, or the zero time if t is not between Earliest and Latest.
+func expressible(t time.Time) time.Time {
+	if t.Before(Earliest) || t.After(Latest) {
+		return time.Time{}
+	}
+	return t
+}
+
+// micros is a time as an [instant] scans it. It is NULL for a time that is not expressible,
+// whose microseconds could overflow.
+func (o Outbox) micros(x string) string {
+	d := o.sql()
+	return "CASE WHEN " + x + " BETWEEN " + d.Time(Earliest) + " AND " + d.Time(Latest) + " THEN " + d.Micros.Of(x) + " END"
+}
+
+// page is [Table.Page] without the times that are not expressible, which an adopted table may return.
+func (o Outbox) page(ctx context.Context, s Search) ([]Event, error) {
+	events, err := o.table().Page(ctx, s)
+	for i := range events {
+		e := &events[i]
+		e.At, e.Created, e.Due = expressible(e.At), expressible(e.Created), expressible(e.Due)
+	}
+	return events, err
+}
 
 // instant scans a time. NULL is the zero time, and so is one that JSON cannot spell.
 type instant struct{ to *time.Time }
@@ -29,8 +58,8 @@ type instant struct{ to *time.Time }
 func (i instant) Scan(value any) error {
 	var n sql.NullInt64
 	err := n.Scan(value)
-	if t := time.UnixMicro(n.Int64).UTC(); n.Valid && t.Year() > 0 && t.Year() <= 9999 {
-		*i.to = t
+	if n.Valid {
+		*i.to = expressible(time.UnixMicro(n.Int64).UTC())
 	}
 	return err
 }

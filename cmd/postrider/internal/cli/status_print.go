@@ -125,7 +125,7 @@ func withHint(problem, hint string) string {
 
 // span spells seconds as people read them.
 func span(seconds float64) string {
-	d := time.Duration(max(seconds, 0) * float64(time.Second))
+	d := time.Duration(min(max(seconds, 0), 9e9) * float64(time.Second)) // more would overflow
 	switch {
 	case d == 0:
 		return "-"
