@@ -26,7 +26,10 @@ type attendance struct {
 	rests    backoff
 }
 
-const watchEvery = 250 * time.Millisecond
+const (
+	watchEvery    = 250 * time.Millisecond
+	attendTimeout = 2 * time.Second
+)
 
 func newAttendance(e *env, d *detector) *attendance {
 	attender, _ := e.db.Store.(Attender)
@@ -62,7 +65,12 @@ func (a *attendance) prepare(members []Member, now time.Time) func(context.Conte
 	}
 	attender := a.attender
 	return func(ctx context.Context, fence Fence) func() bool {
+		ctx, cancel := context.WithTimeout(ctx, min(a.cfg.Lease/renewalsPerLease, attendTimeout))
+		defer cancel()
 		absent, err := attender.Attend(ctx, fence, watched)
+		if err != nil && ctx.Err() != nil {
+			err = ctx.Err()
+		}
 		return func() bool { return a.returned(watched, absent, err, now) }
 	}
 }
@@ -71,6 +79,9 @@ func (a *attendance) returned(watched []Member, absent []string, err error, sent
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
 		a.attender = nil
+	case errors.Is(err, context.DeadlineExceeded): // such calls would keep the renewals waiting
+		a.detector.blinded(sent)
+		a.restEnds = latest(a.restEnds, sent.Add(a.cfg.Lease))
 	case err != nil:
 		if a.detector.blinded(sent); !a.failing {
 			a.next = sent // a new connection is needed before the peers give up
@@ -84,6 +95,9 @@ func (a *attendance) returned(watched []Member, absent []string, err error, sent
 
 // evictedEarly is told that peers have evicted this relay while it attended and its lease was good.
 func (a *attendance) evictedEarly(now time.Time) {
+	if now.Sub(a.restEnds) > a.rests.base { // a set-up that hides sessions shows right after a rest
+		a.rests.reset()
+	}
 	rest := a.rests.next()
 	a.restEnds = now.Add(rest)
 	a.log.Warn("another relay missed this relay's database session: takeovers wait for the lease", "for", rest.Round(time.Second))

@@ -126,10 +126,8 @@ func (m *membership) step(now time.Time) {
 	switch {
 	case m.leaser == nil || m.busy || m.connection.reopening:
 	case !m.loop.reached(m.nextRenew, now):
-		if m.attendance.due(m.members, now) {
+		if m.releaseIdle(now); !m.busy && m.attendance.due(m.members, now) {
 			m.watch(now)
-		} else {
-			m.releaseIdle(now)
 		}
 	case m.joined:
 		m.renew(now)
