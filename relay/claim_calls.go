@@ -60,7 +60,8 @@ func (c *claimCalls) run(ctx context.Context, batches []*batch) (late, ended boo
 
 // returned reports whether a failure ends the claim, or a part of it.
 func (c *claimCalls) returned(r callResult) (ended bool) {
-	if len(r.batch.items) > 1 && slices.ContainsFunc(r.errs, panicked) { // only a call of its own shows which event is at fault
+	// After a panic, only a call of its own shows which event is at fault.
+	if len(r.batch.items) > 1 && slices.ContainsFunc(r.errs, panicked) && time.Now().Before(c.startBy) {
 		c.pending = slices.Concat(r.batch.singles(), c.pending)
 		return false
 	}

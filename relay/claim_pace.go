@@ -14,7 +14,7 @@ type claimPace struct {
 	until   time.Time
 	slow    []string // the topics that sparing claims leave out because they were slow
 	// troubled is the claim before the sparing ones.
-	troubled struct{ unfinished, delivered bool }
+	troubled struct{ unfinished, advanced bool }
 	ended    bool // the last claim ended at a failure
 }
 
@@ -25,18 +25,19 @@ const sparingFactor = 4
 func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) {
 	endedBefore, again := p.ended, p.db.WhenFull == WhenFullAgain
 	p.ended = cl.ended
+	advanced := len(cl.delivered) > 0 || len(cl.dead) > 0 || cl.decided > 0
+	fullAgain := cl.full && (again || cl.claimed < p.db.Batch) // the memory bound may have made it smaller than a batch
 	if cl.troubled && !cl.sparing {
 		p.sparing, p.until, p.slow = true, time.Now().Add(sparingFactor*took), cl.slow
-		p.troubled.unfinished = cl.late || cl.ended || cl.uncovered() || cl.full && again
-		p.troubled.delivered = len(cl.delivered) > 0
+		p.troubled.unfinished = cl.late || cl.ended || cl.uncovered() || fullAgain
+		p.troubled.advanced = advanced
 		return true, false
 	}
-	advanced := len(cl.delivered) > 0 || cl.decided > 0
 	switch {
 	case cl.uncovered(), cl.late:
 		atOnce = true
 	case !advanced:
-	case cl.full && (again || cl.claimed < p.db.Batch): // the memory bound may have made it smaller than a batch
+	case fullAgain:
 		atOnce = true
 	case cl.ended: // one failure ends the work until the next poll, but a run of them must not starve the rows behind
 		atOnce = cl.full || endedBefore || p.loop.once
@@ -46,7 +47,7 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 	}
 	p.slow = append(p.slow, cl.slow...)
 	p.sparing = atOnce && time.Now().Before(p.until)
-	if p.loop.once && !atOnce && !advanced && !p.troubled.delivered {
+	if p.loop.once && !atOnce && !advanced && !p.troubled.advanced {
 		return false, true
 	}
 	return atOnce || p.troubled.unfinished && !(cl.full && !again), false

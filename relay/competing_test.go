@@ -131,15 +131,17 @@ func TestCompeting_AClaimFitsInMemory(t *testing.T) {
 
 func TestCompeting_ADrainContinuesAfterADeadLetter(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, memory.ServerConfig{Verdict: refuseKeyless})
-		w.put("orders", "", "refused")
-		w.write("orders", keys(5), 1)
-		report, err := w.relay(competing(onError(relay.OnErrorStop))).Drain(t.Context())
-		if err != nil || report.Dead != 1 || report.Delivered != 5 {
-			t.Errorf("%+v, %v", report, err)
-		}
-	})
+	for _, call := range []time.Duration{0, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, memory.ServerConfig{Verdict: refuseKeyless, PerCall: call})
+			w.put("orders", "", "refused")
+			w.write("orders", keys(5), 1)
+			report, err := w.relay(competing(onError(relay.OnErrorStop))).Drain(t.Context())
+			if err != nil || report.Dead != 1 || report.Delivered != 5 {
+				t.Errorf("calls of %v: %+v, %v", call, report, err)
+			}
+		})
+	}
 }
 
 func refuseKeyless(e relay.Event) error {
