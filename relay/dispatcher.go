@@ -155,18 +155,19 @@ func (s *dispatcher) sendMarked(b *batch) {
 		s.loop.wakeBy(time.Now())
 		return
 	}
-	s.slowStart.mark(b, func() {
-		now, sameLease := time.Now(), b.term == s.membership.term // the commit may have outlasted the lease
-		if !s.loop.stopping && sameLease && s.membership.mayPublish(now) && s.membership.ownsRow(&it.row) {
-			s.inFlight[b] = now
+	// The wait for a trial or for the commit may outlast the lease.
+	wanted := func() bool {
+		return !s.loop.stopping && b.term == s.membership.term && s.membership.mayPublish(time.Now()) && s.membership.ownsRow(&it.row)
+	}
+	s.slowStart.mark(b, wanted, func() {
+		if wanted() {
+			s.inFlight[b] = time.Now()
 			s.send(b)
-			return
+		} else if withdraw(); b.term == s.membership.term {
+			s.recorder.heldKeys.settleFirst(b.items, verdict{mark: lastError(it, it.row.LastError)})
+		} else {
+			s.buffer.drop(it.queue, b.items)
 		}
-		withdraw()
-		if sameLease {
-			s.recorder.settler.mark(nil, lastError(it, it.row.LastError), nil)
-		}
-		s.buffer.drop(it.queue, b.items)
 	})
 }
 
@@ -182,7 +183,7 @@ func (s *dispatcher) returned(b *batch) {
 	if b.resolution != nil {
 		s.buffer.reserve(-1)
 	}
-	if b.marked {
+	if b.marked && s.buffer.items[b.items[0].row.ID] == b.items[0] { // otherwise the pump was reset
 		s.slowStart.returned(b)
 	}
 	now := time.Now()
@@ -203,8 +204,8 @@ func (s *dispatcher) returned(b *batch) {
 // overdue reports whether a batch has not returned long after its context ended. Its keys
 // are stuck here, so the relay stops renewing its lease.
 func (s *dispatcher) overdue(now time.Time) bool {
-	for _, sent := range s.inFlight {
-		if now.Sub(sent) > 3*s.cfg.PublishTimeout {
+	for b, sent := range s.inFlight {
+		if now.Sub(sent) > 3*s.cfg.PublishTimeout && !s.slowStart.withholds(b) {
 			return true
 		}
 	}

@@ -124,17 +124,18 @@ func (h *heldKeys) hold(rows []*item, m Mark) {
 
 func behind(it *item) Mark { return Mark{Ref: it.row.Ref, Held: HeldBehind, Keep: true} }
 
-// deadLetter makes the first of some rows of one key a dead letter. The later rows wait for
-// the commit, because a crash before it would bring the first row back.
-func (h *heldKeys) deadLetter(rows []*item, death *Death) {
+// settleFirst writes a dead letter, or a mark that holds nothing, for the first of some rows of
+// one key. The later rows wait for the commit, because a crash before it would bring the first
+// row back.
+func (h *heldKeys) settleFirst(rows []*item, v verdict) {
 	head, q := rows[0], rows[0].queue
 	if q.key.Key == "" {
-		h.settler.add(head, verdict{death: death}, nil)
+		h.settler.add(head, v, h.poller.fetchSoon)
 		return
 	}
 	k, committed := h.decide(q.key)
 	k.wantRead = k.wantRead || q.held
-	h.settler.add(head, verdict{death: death}, committed)
+	h.settler.add(head, v, func() { committed(); h.poller.fetchSoon() })
 	h.buffer.drop(q, rows[1:])
 }
 

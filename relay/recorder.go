@@ -41,10 +41,9 @@ func (r *recorder) record(b *batch, errs []error, took time.Duration) {
 		switch {
 		case first == nil:
 			r.buffer.advance(q)
+		case postponed(first) && b.marked: // it was not in flight after all
+			r.heldKeys.settleFirst(failed, verdict{mark: lastError(failed[0], failed[0].row.LastError)})
 		case postponed(first) || explained && errors.Is(first, ErrHeld):
-			if b.marked { // it was not in flight after all
-				r.settler.mark(nil, lastError(failed[0], failed[0].row.LastError), nil)
-			}
 			r.poller.fetchSoon()
 			r.buffer.drop(q, failed)
 		default:
@@ -94,13 +93,12 @@ func (r *recorder) keyFailed(b *batch, failed []*item, err error) {
 	}
 	switch v, atFault := r.judge.fail(b, head, err); {
 	case v.death != nil:
-		r.heldKeys.deadLetter(failed, v.death)
+		r.heldKeys.settleFirst(failed, v)
 	case atFault:
 		r.heldKeys.hold(failed, v.mark)
+	case b.marked: // remove the crash marker
+		r.heldKeys.settleFirst(failed, verdict{mark: lastError(head, causeOf(err))})
 	default:
-		if b.marked { // remove the crash marker
-			r.settler.mark(nil, lastError(head, causeOf(err)), nil)
-		}
 		r.buffer.drop(head.queue, failed)
 	}
 }
@@ -123,7 +121,7 @@ func (r *recorder) recordStopped() {
 			expired++
 		}
 		if v := screen.verdict(rows[0]); v.death != nil {
-			r.heldKeys.deadLetter(rows, v.death)
+			r.heldKeys.settleFirst(rows, v)
 			expired++
 		} else {
 			r.heldKeys.hold(rows, v.mark)

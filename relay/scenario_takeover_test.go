@@ -195,3 +195,43 @@ func TestSuspect_ACrashWhileTheDestinationHangsBlocksNoKey(t *testing.T) {
 		w.check(keys(2), 10)
 	})
 }
+
+func TestSuspect_ManyTrialsCostNoLease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{Destination: byTopic, PerCall: 150 * time.Millisecond})
+		var crashed relay.Settlement
+		for i := range 150 {
+			row := w.put(fmt.Sprint("topic", i), "k", "marked")
+			crashed.Marks = append(crashed.Marks, relay.Mark{Ref: row.Ref, Error: "sent alone after a crash, time 1"})
+		}
+		if _, err := w.db.Settle(t.Context(), crashed); err != nil {
+			t.Fatal(err)
+		}
+		w.node(nil)
+		for i := range 40 {
+			w.put("orders", "k", fmt.Sprint(i))
+			w.until(time.Second, "the healthy event", func() bool { return w.has(fmt.Sprint(i)) })
+			time.Sleep(time.Second)
+		}
+		w.drained(time.Minute)
+	})
+}
+
+func TestTakeover_ASlowAttendStopsNothing(t *testing.T) {
+	t.Parallel()
+	for _, takes := range []time.Duration{260 * time.Millisecond, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			w, slow := attendedWorld(t), fault.Script{{Method: "Attend", Fault: fault.Fault{Before: takes}}}
+			a := w.node(slow.Plan())
+			time.Sleep(3 * time.Second)
+			b := w.node(slow.Plan())
+			time.Sleep(15 * time.Second)
+			w.write("orders", keys(100), 1)
+			w.drained(5 * time.Second)
+			if a.lanes() != 128 || b.lanes() != 128 {
+				t.Errorf("after %v: %d and %d lanes", takes, a.lanes(), b.lanes())
+			}
+		})
+	}
+}

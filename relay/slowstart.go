@@ -3,6 +3,7 @@ package relay
 import (
 	"fmt"
 	"math"
+	"slices"
 	"time"
 )
 
@@ -46,6 +47,7 @@ type ramp struct {
 // markedSend is a batch with a crash marker that the relay has not outlived yet.
 type markedSend struct {
 	marker crashMarker
+	wanted func() bool
 	send   func()
 	noted  bool      // the marker is on its way to the store
 	sent   time.Time // zero until the marker has committed
@@ -115,10 +117,11 @@ func (s *slowStart) sentence(it *item) (m Mark, held bool) {
 	return m, false
 }
 
-// mark commits the crash marker of a batch, at once or in a trial, and then calls send.
-func (s *slowStart) mark(b *batch, send func()) {
+// mark commits the crash marker of a batch, at once or in a trial, and then calls send. It
+// commits none for a batch that is no longer wanted.
+func (s *slowStart) mark(b *batch, wanted func() bool, send func()) {
 	marker := crashMarkerOf(&b.items[0].row)
-	s.marked[b] = &markedSend{marker: crashMarker{sends: marker.sends + 1, survived: marker.survived}, send: send}
+	s.marked[b] = &markedSend{marker: crashMarker{sends: marker.sends + 1, survived: marker.survived}, wanted: wanted, send: send}
 	if marker.sudden() == 0 {
 		s.note(b)
 		return
@@ -129,6 +132,10 @@ func (s *slowStart) mark(b *batch, send func()) {
 
 func (s *slowStart) note(b *batch) {
 	m := s.marked[b]
+	if !m.wanted() {
+		m.send()
+		return
+	}
 	m.noted = true
 	s.settler.mark(nil, lastError(b.items[0], m.marker.String()), func() {
 		m.sent = time.Now()
@@ -148,7 +155,14 @@ func (s *slowStart) step(now time.Time, inFlight map[*batch]time.Time) {
 			s.settler.mark(nil, lastError(b.items[0], m.marker.String()), func() { s.endTrial(b) })
 		}
 	}
-	if s.trial == nil && len(s.trials) > 0 && (s.loop.stopping || s.loop.reached(s.nextTrial, now)) {
+	s.trials = slices.DeleteFunc(s.trials, func(b *batch) bool {
+		unwanted := !s.marked[b].wanted()
+		if unwanted {
+			s.note(b)
+		}
+		return unwanted
+	})
+	if s.trial == nil && len(s.trials) > 0 && s.loop.reached(s.nextTrial, now) {
 		s.trial, s.trials = s.trials[0], s.trials[1:]
 	}
 	if m := s.marked[s.trial]; m != nil && !m.noted && s.quiet(now, inFlight) {
@@ -177,5 +191,6 @@ func (s *slowStart) returned(b *batch) {
 func (s *slowStart) endTrial(b *batch) {
 	if s.trial == b {
 		s.trial, s.nextTrial = nil, time.Now().Add(survivalTime)
+		s.loop.wakeBy(s.nextTrial)
 	}
 }
