@@ -16,8 +16,8 @@ import (
 //	hanging    timed out           an eighth, within the share of the new ones
 //
 // Each URL also has a window of its own. It starts at half the slots, grows by one with each
-// answer, is halved when the receiver is overloaded, and falls to one when the URL hangs. While
-// the host has other URLs in use, one URL leaves an eighth of the slots to them.
+// answer, is halved when the receiver is overloaded, and falls to two when the URL hangs: one
+// event that hangs must leave room for another key. While the host has other URLs in use, one URL leaves an eighth of the slots to them.
 type slots struct {
 	size      int
 	receivers map[string]*receiver
@@ -112,7 +112,7 @@ func (s *slots) release(done *slot, how ending, now time.Time) {
 	case how == overloaded:
 		r.standing, r.window = min(r.standing, untried), max(r.window/2, 1)
 	case how == unanswered && r.answered.Before(done.began): // otherwise only this event hangs
-		r.standing, r.window = hanging, 1
+		r.standing, r.window = hanging, 2
 	}
 	s.grant(now)
 }
@@ -148,18 +148,18 @@ func (s *slots) grant(now time.Time) {
 }
 
 func (s *slots) admits(r *receiver, now time.Time) bool {
-	window, sixth := r.window, max(s.size/6, 1)
+	window, least := r.window, max(min(s.size/4, 2), 1)
 	if now.Sub(s.sharedAt) < time.Minute {
 		window = min(window, max(s.size-(s.size+7)/8, 1))
 	}
-	if r.inFlight >= window || r.standing == hanging && s.used[hanging] >= max(s.size/8, 1) {
+	if r.inFlight >= window || r.standing == hanging && s.used[hanging] >= max(s.size/8, least) {
 		return false
 	}
 	reserved := 0
 	if now.Sub(s.needSince) < 2*needPeriod {
 		reserved = 2 * max(s.need[0], s.need[1]) // room to grow
 	}
-	return r.standing == proven || s.used[untried]+s.used[hanging] < max(s.size-reserved, sixth)
+	return r.standing == proven || s.used[untried]+s.used[hanging] < max(s.size-reserved, s.size/6, least)
 }
 
 func (s *slots) noteNeed(now time.Time) {

@@ -111,10 +111,37 @@ func TestSlots_AURLsWindowFollowsItsAnswers(t *testing.T) {
 	for _, step := range []struct {
 		how    ending
 		window int
-	}{{unsent, 4}, {answered, 5}, {overloaded, 2}, {answered, 3}, {unanswered, 1}, {answered, 2}} {
+	}{{unsent, 4}, {answered, 5}, {overloaded, 2}, {answered, 3}, {unanswered, 2}, {answered, 3}} {
 		now = now.Add(time.Second)
 		if s.release(s.request("url", now), step.how, now); s.receivers["url"].window != step.window {
 			t.Fatalf("after ending %d the window is %d, want %d", step.how, s.receivers["url"].window, step.window)
 		}
 	}
+}
+
+func TestConcurrency_AnEventThatHangsLeavesRoomForOtherKeys(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := start(t, Config{URL: hook}, relay.Route{}, func(r *request) int {
+			if strings.HasPrefix(string(r.body), "hangs") {
+				return 0
+			}
+			return 200
+		})
+		w.write("first", 8, 1, nil)
+		w.write("hangs", 1, 1, nil)
+		time.Sleep(6 * time.Second)
+		w.write("proof", 1, 1, nil)
+		time.Sleep(20 * time.Second)
+		for i := range 10 {
+			tries := len(w.far.all(every))
+			w.until(2*time.Minute, "another try of the event that hangs", func() bool { return len(w.far.all(every)) > tries })
+			before := len(w.far.all(accepted))
+			if i%2 == 0 { // leave every other try alone, so that the URL counts as hanging
+				continue
+			}
+			w.write(fmt.Sprint("late", i), 1, 1, nil)
+			w.until(time.Second, "the healthy event", func() bool { return len(w.far.all(accepted)) > before })
+		}
+	})
 }
