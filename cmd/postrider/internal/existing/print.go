@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/postrider/postrider/outbox"
 )
@@ -83,5 +84,12 @@ func Text(s string) string {
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
-// line keeps what a name holds within its comment.
-func line(s string) string { return strings.Join(strings.Fields(s), " ") }
+// line keeps what a name holds within its comment, and its control characters from the terminal.
+func line(s string) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return '?'
+		}
+		return r
+	}, strings.Join(strings.Fields(s), " "))
+}
