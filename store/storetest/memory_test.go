@@ -14,7 +14,7 @@ import (
 func TestMemory(t *testing.T) {
 	t.Parallel()
 	storetest.Run(t, func(t *testing.T) storetest.Harness {
-		s := memory.New(memory.Config{Retention: 24 * time.Hour})
+		s := memory.New(memory.Config{Retention: 24 * time.Hour, Sessions: true})
 		return storetest.Harness{
 			Connect: func(testing.TB) relay.Store { return s.Database.Connect() },
 			Begin:   func(testing.TB) storetest.Tx { return memoryTx{s.Database.Begin()} },

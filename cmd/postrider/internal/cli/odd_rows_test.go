@@ -128,10 +128,8 @@ func TestCommands_TimesBeyondRFC3339(t *testing.T) {
 		env := append(d.env(), "POSTRIDER_CONFIG="+putFile(t, t.TempDir(), "postrider.yaml", `databases: [{table: jobs, prefix: postrider, columns:
   {id: id, topic: topic, key: k, payload: payload, created_at: created_at, available_at: available_at, sent: {column: sent_at, as: time}}}]`))
 		must(t, env, "migrate", "up")
-		// store/adopted cannot read the year 294276: its microseconds overflow a bigint. It
-		// also misreads times after 2262, so this checks only that no command fails.
-		times := slices.DeleteFunc(slices.Clone(inPostgres), func(at string) bool { return strings.Contains(at, "294276") })
-		check(t, d, env, `INSERT INTO jobs (topic, k, payload, created_at, available_at) VALUES ('t', 'k', '1', %[1]s, %[1]s)`, times)
+		check(t, d, env, `INSERT INTO jobs (topic, k, payload, created_at, available_at) VALUES ('t', 'k', '1', %[1]s, %[1]s)`, inPostgres)
+		contains(t, must(t, env, "events", "--state", "scheduled", "--json"), `"due_at": "9999-12-31T`)
 	})
 }
 
