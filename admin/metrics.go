@@ -50,7 +50,7 @@ var metrics = []metric{
 	byTopic("outbox_dead_events", "Dead letters.",
 		func(t relay.TopicReport) float64 { return float64(t.DeadEvents) }),
 	reported("outbox_blocked_keys", "Keys that wait for an operator.", func(r *relay.Report) float64 { return float64(r.BlockedKeys) }),
-	reported("outbox_left_out_events", "Unsent rows of an adopted table that no relay will send as they are.",
+	reported("outbox_left_out_events", "Unsent rows, mostly of an adopted table, that no relay will send as they are.",
 		func(r *relay.Report) float64 { return float64(r.LeftOutEvents) }),
 	peak(reported("outbox_oldest_left_out_seconds", "Age of the oldest row that is left out; 0 if there is none or the table has no time.",
 		func(r *relay.Report) float64 { return r.OldestLeftOutSeconds })),

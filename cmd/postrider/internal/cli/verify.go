@@ -66,7 +66,7 @@ func (c *command) verify() *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.IntVar(&t.Events, "events", 5000, "number of events to commit")
-	flags.IntVar(&t.Kills, "kills", 3, "number of times to kill the relay; each recovery takes relay.lease")
+	flags.IntVar(&t.Kills, "kills", 3, "number of times to kill the relay; each recovery takes up to relay.lease")
 	flags.Var(&timeout, "timeout", "give up after this time")
 	flags.BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd

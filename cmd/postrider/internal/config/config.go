@@ -40,7 +40,7 @@ type Database struct {
 	SweepInterval Duration `yaml:"sweep_interval" default:"2s" doc:"How often held keys and housekeeping are looked after when nothing else asks for it, and how often the table is read while the log brings the events."`
 	Batch         int      `yaml:"batch" default:"0" doc:"Events of one fetch; 0 is 4000, and 100 with competing claims."`
 	WhenFull      string   `yaml:"when_full" default:"again" enum:"again,wait" doc:"Competing claims: after a full batch, claim again at once or wait for poll_interval."`
-	OnError       string   `yaml:"on_error" default:"stop" enum:"stop,continue" doc:"Competing claims: what happens to the rest of a batch after a failure."`
+	OnError       string   `yaml:"on_error" default:"stop" enum:"stop,continue" doc:"Competing claims: what happens to the rest of a batch after a failure. Other destinations do not wait for a slow one."`
 	Doorbell      string   `yaml:"doorbell" default:"auto" enum:"auto,on,off" doc:"Wake-up by NOTIFY while the relay sleeps (PostgreSQL)."`
 	Retention     Duration `yaml:"retention" default:"24h" doc:"How long delivered events are kept; 0s keeps none."`
 	History       string   `yaml:"history" default:"full" enum:"full,head" doc:"Keep delivered events whole, or without their payload."`
@@ -93,10 +93,10 @@ type Retry struct {
 type Relay struct {
 	Active         int      `yaml:"active" default:"0" doc:"How many relays work at once, the others stand by; 0 is all of them."`
 	MaxRate        int      `yaml:"max_rate" default:"0" doc:"The most events a second that each relay sends; 0 is no ceiling."`
-	Lease          Duration `yaml:"lease" default:"10s" doc:"After this silence a relay is taken as dead. At least twice publish_timeout."`
-	PublishTimeout Duration `yaml:"publish_timeout" default:"5s" doc:"The longest that one call to a broker may take."`
+	Lease          Duration `yaml:"lease" default:"10s" doc:"After this silence a relay is taken as dead, or sooner if its database session has ended. At least twice publish_timeout."`
+	PublishTimeout Duration `yaml:"publish_timeout" default:"5s" doc:"The longest that one call to a broker, or one webhook request, may take."`
 	DrainTimeout   Duration `yaml:"drain_timeout" default:"20s" doc:"How long a stopping relay waits for calls and settles on their way."`
-	Memory         Size     `yaml:"memory" default:"64MiB" doc:"Bound of the events in memory."`
+	Memory         Size     `yaml:"memory" default:"64MiB" doc:"Bound of the events in memory. Each database has an equal share, and a larger event is held."`
 }
 
 // Admin is the HTTP listener.

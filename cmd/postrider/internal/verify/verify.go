@@ -4,7 +4,7 @@
 // back, while a relay process delivers them. Half-way through, the relay stands still
 // inside a call to the broker and is killed: in turns after the broker has accepted, where
 // a crash repeats events, and before anything was sent, where a relay that settled too
-// early would lose them. The next one takes over when the lease has run out. The last
+// early would lose them. The next one takes over within a lease. The last
 // round has no kill. Then all that the destination holds is read back with the broker's
 // own client, and compared with what was committed.
 package verify
