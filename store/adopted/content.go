@@ -53,8 +53,12 @@ func (h headerValues) largest() (n int64) {
 
 // parse returns the headers, the content type and Row.Flaw. A Content-Type header is no header
 // of the event: every format carries the content type in its own way.
-func (h headerValues) parse() (headers map[string]string, contentType, flaw string) {
-	headers, flaw = limits.Headers(h.values[0], limits.NullAsAbsent)
+func (h headerValues) parse(e extent) (headers map[string]string, contentType, flaw string) {
+	read := limits.Headers
+	if e.allHeaders {
+		read = limits.AllHeaders
+	}
+	headers, flaw = read(h.values[0], limits.NullAsAbsent)
 	contentType = "application/json"
 	for i, name := range h.extra {
 		if value := h.values[2+i]; len(value) > 0 {

@@ -2,6 +2,7 @@ package adopted
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -27,6 +28,10 @@ func (w *settling) bury(ctx context.Context) error {
 		if r == nil || r.held == heldSent || r.changedSince(death.Ref) {
 			w.missed++
 			continue
+		}
+		if r.Flaw != "" {
+			return relay.Hint(fmt.Errorf("row %s cannot become a dead letter without losing its headers: %s", r.raw, r.Flaw),
+				"correct the row's headers, or delete the row")
 		}
 		r.Attempts, r.LastError = saturate(death.Attempts, math.MaxInt32), w.clean(death.Cause, 1000)
 		var err error

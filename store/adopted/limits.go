@@ -14,12 +14,13 @@ import (
 
 // extent says how much of a row a statement reads.
 type extent struct {
-	whole bool  // also a payload above inlineBytes
-	most  int64 // no part that is larger
+	whole      bool  // also a payload above inlineBytes
+	allHeaders bool  // also headers that are too large or too deep to be sent
+	most       int64 // no part that is larger
 }
 
 // everything reads rows whole, whatever their size.
-var everything = extent{whole: true, most: math.MaxInt64}
+var everything = extent{whole: true, allHeaders: true, most: math.MaxInt64}
 
 // inline reads small payloads, and the other parts within the limits of ctx.
 func inline(ctx context.Context) extent { return extent{most: relay.LimitsOf(ctx).RowBytes} }

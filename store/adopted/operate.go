@@ -263,7 +263,7 @@ func (o *operated) Content(ctx context.Context, ref operate.Ref) (c operate.Cont
 // copiedContent is the content of a copy without the headers that only copies have.
 func (o *operated) copiedContent(ctx context.Context, ref operate.Ref) (operate.Content, error) {
 	c, err := o.ours.Copies().Content(ctx, ref)
-	if headers, _ := limits.Headers(c.Headers, limits.NullAsAbsent); err == nil && headers[operate.RowHeader] != "" {
+	if headers, _ := limits.AllHeaders(c.Headers, limits.NullAsAbsent); err == nil && headers[operate.RowHeader] != "" {
 		delete(headers, operate.RowHeader)
 		delete(headers, operate.IdentityHeader)
 		if c.Headers = nil; len(headers) > 0 {

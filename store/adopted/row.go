@@ -86,7 +86,7 @@ func (sh *shape) scan(now time.Time, e extent, scan func(...any) error, more ...
 	if f.Available.After(f.Queued) {
 		f.Queued = f.Available
 	}
-	f.Headers, f.ContentType, f.Flaw = headers.parse()
+	f.Headers, f.ContentType, f.Flaw = headers.parse(e)
 	f.about = headers.describe(f.Topic, f.Key.Key, f.Type)
 	f.Attempts, _ = strconv.Atoi(attempts)
 	f.readNote(note.String)

@@ -1,0 +1,71 @@
+package adopted
+
+import (
+	"database/sql"
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+// blockAll blocks every row that a fetch finds.
+func blockAll(t *testing.T, s *Store) {
+	t.Helper()
+	settle(t, s, relay.Settlement{Marks: mapped(fetch(t, s, relay.FetchQuery{}).Rows, func(r relay.Row) relay.Mark {
+		return relay.Mark{Ref: r.Ref, Held: relay.HeldBlocked, Error: "beyond a limit"}
+	})})
+}
+
+func contentOf(t *testing.T, s *Store, e operate.Event) operate.Content {
+	t.Helper()
+	c, err := operator(t, s).Table.Content(t.Context(), e.Ref)
+	must(t, err)
+	return c
+}
+
+func TestSkip_KeepsHeadersBeyondTheLimits(t *testing.T) {
+	t.Parallel()
+	long, deep := strings.Repeat("x", 1<<20), strings.Repeat("[", 20000)+strings.Repeat("]", 20000)
+	eachKind(t, func(t *testing.T, d *database) {
+		c := deletingTable(t, d)
+		if d.dialect == outbox.MySQL {
+			d.exec(t, "ALTER TABLE "+d.table("events")+" MODIFY headers mediumtext")
+		}
+		d.fill(t, "id, payload, headers", `1, 'p', '{"a":"`+long+`","b":"c"}'`, `2, 'p', '{"a":`+deep+`,"b":"c"}'`)
+		s := d.open(t, c)
+		check := func(state operate.State) {
+			events := list(t, s, state)
+			expect(t, "events", len(events), "2")
+			for _, e := range events {
+				var got map[string]string
+				err := json.Unmarshal(contentOf(t, s, e).Headers, &got)
+				if want := map[string]string{"1": long, "2": deep}[e.Row]; err != nil || len(got) != 2 || got["a"] != want || got["b"] != "c" {
+					t.Errorf("%s row %s: headers %.20q, %v", state, e.Row, got, err)
+				}
+			}
+		}
+		blockAll(t, s)
+		check(operate.Held)
+		expect(t, "skipped", act(t, s, operate.Skip, "1", "2"), "2")
+		check(operate.Dead)
+	})
+}
+
+func TestSkip_RefusesToLoseHeaders(t *testing.T) {
+	t.Parallel()
+	d := newSQLite(t)
+	s := d.open(t, deletingTable(t, d))
+	d.fill(t, "id, payload, headers", `1, 'p', '{"a":`+strings.Repeat("[", 2000)+`'`)
+	blockAll(t, s)
+	err := s.write(t.Context(), func(tx *sql.Tx) error {
+		_, err := operator(t, s).Table.Apply(t.Context(), tx, operate.Operation{Action: operate.Skip}, []operate.Ref{list(t, s, operate.Held)[0].Ref})
+		return err
+	})
+	if err == nil || !strings.Contains(err.Error(), "row 1 cannot become a dead letter") || relay.HintOf(err) == "" {
+		t.Errorf("%v, hint %q", err, relay.HintOf(err))
+	}
+	expect(t, "rows", d.count(t, "SELECT count(*) FROM events"), "1")
+}
