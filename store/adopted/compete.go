@@ -138,8 +138,9 @@ func (c *claim) careful() bool {
 // lock holds the rows' locks while they are published.
 //
 // In PostgreSQL, a row that is locked outside a savepoint and marked inside gets a multixact
-// as its xmax, and each later claim visits it until the next vacuum. So savepoints are used
-// only after a refusal. That ends the claim's transaction, and a new one settles its rows.
+// as its xmax, and each later claim visits it until the next vacuum. So rows are marked as
+// sent inside savepoints only after a refusal. The first refusal of such a mark ends the claim's
+// transaction, and a new one settles its rows. Writes about failed events always have a savepoint.
 func (c *claim) lock(ctx context.Context, publish func([]relay.Row) relay.Settlement) error {
 	// What was accepted is settled whatever has become of ctx: it would be sent again
 	// otherwise. So the transaction outlives it.
@@ -169,7 +170,7 @@ func (c *claim) lock(ctx context.Context, publish func([]relay.Row) relay.Settle
 		return let(end)
 	})
 	again := published && !w.careful && err != nil && w.refuses(err)
-	if again || w.careful && w.stuck != nil {
+	if again || w.refused || w.careful && w.stuck != nil {
 		c.carefulUntil.Store(new(time.Now().Add(carefulFor)))
 	}
 	if again {

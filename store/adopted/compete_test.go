@@ -49,3 +49,46 @@ func TestCompete_AFrozenRelayLetsGo(t *testing.T) {
 		}
 	})
 }
+
+// The locks of a claim end with its transaction. A locked row's xmax names the transaction
+// that locked it, and a marked row's xmin the one that marked it.
+func TestCompete_AHarmlessRefusalKeepsTheLocks(t *testing.T) {
+	t.Parallel()
+	pg := newPostgres(t)
+	for name, batch := range map[string]func(relay.Ref) relay.Settlement{
+		"attempts": func(r relay.Ref) relay.Settlement {
+			return relay.Settlement{Marks: []relay.Mark{{Ref: r, Held: relay.HeldBlocked, Attempts: 1}}}
+		},
+		"dead letter": func(r relay.Ref) relay.Settlement {
+			return relay.Settlement{Dead: []relay.Death{{Ref: r, Class: "permanent", Cause: "bad header"}}}
+		},
+	} {
+		d := pg.schema(t)
+		d.create(t, "events", `CREATE TABLE %s (id int PRIMARY KEY, subject text, payload text, headers json, tries int CHECK (tries = 0), sent int NOT NULL DEFAULT 0)`, "SELECT, UPDATE")
+		d.fill(t, "id, payload, headers", "1, 'p', NULL", `2, 'p', '{"name": "a\u0000b"}'`)
+		mapping := plainMapping
+		mapping.Headers, mapping.Attempts = "headers", "tries"
+		s := d.open(t, Config{Table: "events", Mapping: mapping})
+		transaction := func(column string) int {
+			return d.count(t, "SELECT "+column+"::text::bigint FROM "+d.table("events")+" WHERE id = 1")
+		}
+		var claimedBy int
+		_, err := s.Compete(t.Context(), 2, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+			claimedBy = transaction("xmax")
+			st := batch(rows[1].Ref)
+			st.Delivered = refs(rows[:1])
+			return st
+		})
+		must(t, err)
+		if markedBy := transaction("xmin"); markedBy != claimedBy {
+			t.Errorf("%s: claimed by transaction %d, marked by %d", name, claimedBy, markedBy)
+		}
+		sh := s.shape.Load()
+		first := sh.carefulUntil.Load()
+		d.exec(t, "DELETE FROM "+d.table("postrider_hold"))
+		_, err = s.Compete(t.Context(), 2, nil, func(_ context.Context, rows []relay.Row) relay.Settlement { return batch(rows[0].Ref) })
+		if next := sh.carefulUntil.Load(); err != nil || first == nil || !next.After(*first) {
+			t.Errorf("%s: careful until %v, then until %v: %v", name, first, next, err)
+		}
+	}
+}

@@ -36,9 +36,9 @@ func (w *settling) bury(ctx context.Context) error {
 		r.Attempts, r.LastError = saturate(death.Attempts, math.MaxInt32), w.clean(death.Cause, 1000)
 		var err error
 		insert := func() error { return w.insertDead(ctx, r, death.Class) }
-		if !w.careful {
+		if !w.careful && !w.claimed {
 			err = insert()
-		} else if err = w.savepoint(ctx, insert); w.s.d.rowFault(err) {
+		} else if err = w.attempt(ctx, insert); w.s.d.rowFault(err) {
 			// Our table cannot hold it, as jsonb cannot hold U+0000 in a header: it stays
 			// where it is, until an operator acts.
 			r.held, r.retryAt = relay.HeldBlocked, 0

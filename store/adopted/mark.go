@@ -59,10 +59,10 @@ func (w *settling) tell(ctx context.Context, r *state, again time.Time) error {
 		_, err := w.tx.ExecContext(ctx, st.String(), st.args...)
 		return err
 	}
-	if !w.careful {
+	if !w.careful && !w.claimed {
 		return do()
 	}
-	if err := w.savepoint(ctx, do); !w.refuses(err) {
+	if err := w.attempt(ctx, do); !w.refuses(err) {
 		return err
 	}
 	return nil

@@ -141,7 +141,7 @@ func (w *settling) sendAll(ctx context.Context, rows []*state, how marking) (map
 	if !w.careful {
 		return nil, mark()
 	}
-	err := w.savepoint(ctx, mark)
+	err := w.attempt(ctx, mark)
 	switch {
 	case err == nil || !w.refuses(err):
 		return nil, err
@@ -158,6 +158,13 @@ func (w *settling) sendAll(ctx context.Context, rows []*state, how marking) (map
 	}
 	maps.Copy(refused, more)
 	return refused, err
+}
+
+// attempt runs do in a savepoint, and notes whether it was refused.
+func (w *settling) attempt(ctx context.Context, do func() error) error {
+	err := w.savepoint(ctx, do)
+	w.refused = w.refused || err != nil && w.refuses(err)
+	return err
 }
 
 // errBroken says that a transaction cannot go on.

@@ -50,6 +50,7 @@ type settling struct {
 	careful bool
 	claimed bool // of a competing claim: if it fails, its events are sent again
 	locked  bool // the claim has held the locks of the rows since it read them
+	refused bool // attempt has met a refusal
 
 	tx     *sql.Tx
 	rows   map[relay.RowID][]*state
