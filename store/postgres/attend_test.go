@@ -145,3 +145,16 @@ func renewed(t *testing.T, s *Store, f relay.Fence) relay.Member {
 	must(t, err)
 	return members[0]
 }
+
+// A session lock ends with its connection.
+func TestAttend_ConnectionsOfTheLeasesDoNotExpire(t *testing.T) {
+	t.Parallel()
+	for _, conns := range []int{1, 4} {
+		p, err := newPools(t.Context(), Config{URL: "postgres://unused.invalid/app", MaxConns: conns}) // it does not connect
+		must(t, err)
+		if lifetime := p.leases.Config().MaxConnLifetime; lifetime < 10*365*24*time.Hour {
+			t.Errorf("%d connections: those of the leases last %v", conns, lifetime)
+		}
+		p.close()
+	}
+}

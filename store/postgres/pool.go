@@ -24,7 +24,11 @@ type pools struct{ work, leases, resolves *pgxpool.Pool }
 const maxResolves = 4
 
 func newPools(ctx context.Context, c Config) (*pools, error) {
-	work, err := newPool(ctx, c, max(c.MaxConns-1, 1))
+	work, err := newPool(ctx, c, max(c.MaxConns-1, 1), func(pc *pgxpool.Config) {
+		if c.MaxConns == 1 { // it serves the leases too
+			keepSessions(pc)
+		}
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +42,7 @@ func newPools(ctx context.Context, c Config) (*pools, error) {
 	}
 	// They use one at a time. The room for another is for while a dead one is given
 	// up: pgx asks the server to cancel first, for up to 15 s, and a lease is shorter.
-	leases, err := newPool(ctx, c, 2)
+	leases, err := newPool(ctx, c, 2, keepSessions)
 	if err != nil {
 		work.Close()
 		resolves.Close()
@@ -46,6 +50,11 @@ func newPools(ctx context.Context, c Config) (*pools, error) {
 	}
 	return &pools{work, leases, resolves}, nil
 }
+
+// keepSessions stops a pool from replacing connections for their age. The session lock of
+// a lease ends with its connection, and other relays would take the relay for absent.
+// After a failover, [pools.reset] discards the connections.
+func keepSessions(pc *pgxpool.Config) { pc.MaxConnLifetime = 100 * 365 * 24 * time.Hour }
 
 // reset discards all connections: those in use when they come back.
 func (p *pools) reset() {
@@ -65,7 +74,7 @@ func (p *pools) close() {
 // A password that is rotated in a file reaches the next connection: the string
 // is asked for again in BeforeConnect, and everything that names the server and
 // the login is taken from it.
-func newPool(ctx context.Context, c Config, conns int) (*pgxpool.Pool, error) {
+func newPool(ctx context.Context, c Config, conns int, changes ...func(*pgxpool.Config)) (*pgxpool.Pool, error) {
 	url, err := c.url(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("connection string: %w", err)
@@ -111,6 +120,9 @@ func newPool(ctx context.Context, c Config, conns int) (*pgxpool.Pool, error) {
 		}
 	}
 	pc.AfterConnect = c.AfterConnect
+	for _, change := range changes {
+		change(pc)
+	}
 	pool, err := pgxpool.NewWithConfig(context.WithoutCancel(ctx), pc)
 	if err != nil {
 		return nil, fmt.Errorf("connection pool: %w", redact(err))
