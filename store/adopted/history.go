@@ -40,6 +40,9 @@ func (w *settling) addCopy(st *stmt, id int64, r *state, whole bool) {
 		st.add("NULL")
 	case r.large: // copied by the server: escaped, it might not fit into a statement
 		p := w.payload()
+		if p.path { // a document with nothing at the path is no tombstone
+			p.expr = "coalesce(" + p.expr + ", '')"
+		}
 		st.add("(SELECT ", d.blob(p.expr, p.kind), " FROM ", w.name, " t WHERE ", w.id.among(st, []relay.Ref{r.Ref}), " AND ", w.id.raw(), " = ", d.Literal(r.raw), ")")
 	case len(r.Payload) == 0:
 		st.add(d.blob("''", kindText))

@@ -22,6 +22,9 @@ type extent struct {
 // everything reads rows whole, whatever their size.
 var everything = extent{whole: true, allHeaders: true, most: math.MaxInt64}
 
+// forCopy reads all that a copy needs, except a payload that the server can copy by itself.
+var forCopy = extent{allHeaders: true, most: math.MaxInt64}
+
 // inline reads small payloads, and the other parts within the limits of ctx.
 func inline(ctx context.Context) extent { return extent{most: relay.LimitsOf(ctx).RowBytes} }
 

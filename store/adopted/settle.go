@@ -92,8 +92,19 @@ func (w *settling) run(ctx context.Context, tx *sql.Tx) error {
 	if err := w.cursor.lock(ctx, tx); err != nil {
 		return err
 	}
-	ended := slices.Concat(w.batch.Delivered, mapped(w.batch.Dead, func(d relay.Death) relay.Ref { return d.Ref }))
-	if err := w.readWhole(ctx, ended); err != nil {
+	// A dead row without a digest is compared with nothing, and may be too large to load.
+	whole, unseen := slices.Clone(w.batch.Delivered), []relay.Ref(nil)
+	for _, d := range w.batch.Dead {
+		if d.Digest == 0 {
+			unseen = append(unseen, d.Ref)
+		} else {
+			whole = append(whole, d.Ref)
+		}
+	}
+	if err := w.readEnded(ctx, whole, everything); err != nil {
+		return err
+	}
+	if err := w.readEnded(ctx, unseen, forCopy); err != nil {
 		return err
 	}
 	marked := mapped(w.batch.Marks, func(m relay.Mark) relay.Ref { return m.Ref })
@@ -144,10 +155,13 @@ func (w *settling) read(ctx context.Context, refs []relay.Ref) error {
 	return w.readRows(ctx, refs, inline(ctx), "")
 }
 
-// readWhole reads rows with their payloads, and keeps them as they are until the commit.
-func (w *settling) readWhole(ctx context.Context, refs []relay.Ref) error {
+// readEnded reads delivered or dead rows, and keeps them as they are until the commit.
+func (w *settling) readEnded(ctx context.Context, refs []relay.Ref, e extent) error {
+	if len(refs) == 0 {
+		return nil
+	}
 	lock := w.s.d.ForChange
-	if len(refs) == 0 || w.locked || w.cursor != nil || w.t.unlockable {
+	if w.locked || w.cursor != nil || w.t.unlockable {
 		lock = ""
 	}
 	if st := w.id.listed("SELECT 1", refs); st != nil && lock != "" {
@@ -159,7 +173,7 @@ func (w *settling) readWhole(ctx context.Context, refs []relay.Ref) error {
 	if !w.s.d.locksLists {
 		lock = ""
 	}
-	return w.readRows(ctx, refs, everything, lock)
+	return w.readRows(ctx, refs, e, lock)
 }
 
 // keptPayload is the size up to which a settlement keeps a payload in memory.
@@ -186,7 +200,7 @@ func (w *settling) readRows(ctx context.Context, refs []relay.Ref, e extent, loc
 			return struct{}{}, err
 		}
 		r.found = f
-		if r.held, r.retryAt, r.large = held, retryAt, len(f.Payload) > keptPayload; r.large {
+		if r.held, r.retryAt, r.large = held, retryAt, f.size > 0 || len(f.Payload) > keptPayload; r.large {
 			r.Payload = nil
 		}
 		w.rows[r.ID] = append(w.rows[r.ID], &r)
