@@ -25,6 +25,9 @@ import (
 // The table knows nothing of this. The next process meets the row like any other, and
 // parks it again or, with a larger limit, sends it. The rows behind it are held in the table,
 // and a closed key is never read past a row that is not held, so the order is kept.
+//
+// A scheduled row stands where its promotion would have put it, behind all rows written so
+// far. That place is not in the table, so its order is kept only until the process ends.
 
 // largeRows is what a store knows about large rows.
 type largeRows struct {
@@ -40,7 +43,8 @@ type parkedRow struct {
 	current
 	key       relay.Key
 	since     int64 // when it fell due
-	scheduled bool  // it has no place in the order yet
+	scheduled bool  // it was never promoted
+	place     int64 // the lowest id that it stops: its own, unless it is scheduled
 	cause     string
 }
 
@@ -63,11 +67,11 @@ func (l *largeRows) change(do func(parkedRows)) {
 
 func (p parkedRows) ids() []int64 { return slices.Sorted(maps.Keys(p)) }
 
-// lowest returns the lowest parked row that closes a key.
+// lowest returns the lowest place of the parked rows that close a key.
 func (p parkedRows) lowest(k relay.Key) (lowest int64, closed bool) {
-	for id, r := range p {
-		if r.key == k && k.Key != "" && !r.scheduled && (!closed || id < lowest) {
-			lowest, closed = id, true
+	for _, r := range p {
+		if r.key == k && k.Key != "" && (!closed || r.place < lowest) {
+			lowest, closed = r.place, true
 		}
 	}
 	return lowest, closed
@@ -104,15 +108,27 @@ func (p parkedRows) skip(inFlight []relay.RowID) []relay.RowID {
 
 // park parks a row, or gives a parked one a new cause.
 func (s *Store) park(ctx context.Context, tx transaction, id int64, c current, cause string) error {
-	r := parkedRow{current: c}
-	err := tx.QueryRowContext(ctx, s.sql(selectParked), id).Scan(&r.key.Topic, &r.key.Key, &r.since, &r.scheduled)
-	if err == nil {
-		s.large.change(func(p parkedRows) {
-			r.cause = cmp.Or(relay.CleanText(cause, maxError), p[id].cause)
-			p[id] = r
-		})
+	return s.parkBehind(ctx, tx, id, c, cause, 0)
+}
+
+// parkBehind is park for a row that is due after some others, which are about to be promoted.
+func (s *Store) parkBehind(ctx context.Context, tx transaction, id int64, c current, cause string, others int) error {
+	r := parkedRow{current: c, place: id}
+	if err := tx.QueryRowContext(ctx, s.sql(selectParked), id).Scan(&r.key.Topic, &r.key.Key, &r.since, &r.scheduled); err != nil {
+		return err
 	}
-	return err
+	if r.scheduled {
+		last, err := s.sequence(ctx, tx)
+		if err != nil {
+			return err
+		}
+		r.place = last + int64(others) + 1
+	}
+	s.large.change(func(p parkedRows) {
+		r.cause, r.place = cmp.Or(relay.CleanText(cause, maxError), p[id].cause), cmp.Or(p[id].place, r.place)
+		p[id] = r
+	})
+	return nil
 }
 
 // parkLarge parks those of the rows that cannot be written, and returns the others.
@@ -124,7 +140,7 @@ func (s *Store) parkLarge(ctx context.Context, tx transaction, ids []int64) (sma
 	for _, id := range ids {
 		if c := found[id]; c.size <= limits.Rewritable(ctx) {
 			small = append(small, id)
-		} else if err := s.park(ctx, tx, id, c, ""); err != nil {
+		} else if err := s.parkBehind(ctx, tx, id, c, "", len(small)); err != nil {
 			return nil, err
 		}
 	}
@@ -183,7 +199,7 @@ func hasOctetLength(version string) bool {
 // withoutParkedKeys leaves out the keys that can send nothing because of a parked row.
 func (s *Store) withoutParkedKeys(ctx context.Context, tx transaction, parked parkedRows, keys []relay.Key) (ready []relay.Key, err error) {
 	for _, k := range keys {
-		if parked.holds(k) {
+		if _, closed := parked.lowest(k); closed || parked.holds(k) {
 			var head sql.NullInt64
 			if err := tx.QueryRowContext(ctx, s.bounded(ctx, parked, selectHead), k.Topic, k.Key).Scan(&head); err != nil {
 				return nil, err
@@ -199,6 +215,7 @@ func (s *Store) withoutParkedKeys(ctx context.Context, tx transaction, parked pa
 
 // reportParked lists the parked rows as left out. The other counts do not include them.
 func (r *report) reportParked() {
+	blocked := map[relay.Key]bool{}
 	for _, id := range r.parked.ids() {
 		p := r.parked[id]
 		reason := fmt.Sprintf("event %s has a part of %d bytes, too large for the relay's memory", p.event, p.size)
@@ -208,8 +225,9 @@ func (r *report) reportParked() {
 		r.LeftOutEvents++
 		r.LeftOut = append(r.LeftOut, relay.LeftOut{Events: 1, Reason: reason, Hint: fmt.Sprintf("raise relay.memory, or delete row %d", id)})
 		r.OldestLeftOutSeconds = max(r.OldestLeftOutSeconds, r.age(p.since))
-		if lowest, closed := r.parked.lowest(p.key); closed && lowest == id {
-			r.BlockedKeys++
+		if p.key.Key != "" {
+			blocked[p.key] = true
 		}
 	}
+	r.BlockedKeys += int64(len(blocked))
 }

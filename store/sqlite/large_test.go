@@ -166,7 +166,7 @@ func TestLarge_AScheduledRowIsParkedInsteadOfPromoted(t *testing.T) {
 	t.Parallel()
 	name, db := newFile(t)
 	mustExec(t, db, `INSERT INTO outbox (topic, key, payload, queued_at, available_at)
-		VALUES ('t', 'k', zeroblob(?), 1, 2), ('t', 'k', 'small', 1, 3)`, hugeRow)
+		VALUES ('t', 'k', zeroblob(?), 1, 2), ('t', 'other', 'small', 1, 3)`, hugeRow)
 	ctx, s := cramped(t, name)
 	if n, err := s.Promote(ctx, 10); n != 1 || err != nil {
 		t.Fatalf("promoted %d, %v", n, err)
@@ -176,6 +176,29 @@ func TestLarge_AScheduledRowIsParkedInsteadOfPromoted(t *testing.T) {
 	if r, err := s.Report(t.Context()); f.Scheduled || r.LeftOutEvents != 1 || err != nil {
 		t.Errorf("scheduled %v, report %+v, %v", f.Scheduled, r, err)
 	}
+}
+
+func TestLarge_AParkedScheduledRowStopsLaterEventsOfItsKey(t *testing.T) {
+	t.Parallel()
+	name, db := newFile(t)
+	mustExec(t, db, `INSERT INTO outbox (topic, key, payload, queued_at, available_at)
+		VALUES ('t', 'k', zeroblob(?), 1, 3), ('t', 'k', 'due earlier', 1, 2), ('t', 'k', 'due later', 1, 4)`, hugeRow)
+	insert(t, db, "t", "k", "written earlier")
+	ctx, s := cramped(t, name)
+	_, err := s.Promote(ctx, 10)
+	must(t, err)
+	insert(t, db, "t", "k", "written later")
+	f := pass(ctx, t, s)
+	equal(t, "rows", payloads(f.Rows), []string{"written earlier", "due earlier"})
+	_, err = s.Settle(ctx, relay.Settlement{Delivered: refs(f.Rows)})
+	must(t, err)
+	wantParked(ctx, t, s, "k", 2)
+	if r, err := s.Report(t.Context()); r.BlockedKeys != 1 || err != nil {
+		t.Errorf("%d blocked keys, %v", r.BlockedKeys, err)
+	}
+
+	mustExec(t, db, `DELETE FROM outbox WHERE id = 1`)
+	equal(t, "once it is deleted", payloads(readOne(ctx, t, s, "k").Rows), []string{"due later", "written later"})
 }
 
 func TestFetch_DeepHeadersAreAFlaw(t *testing.T) {
