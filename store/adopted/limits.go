@@ -72,6 +72,33 @@ func (sh *shape) guessed(p part) bool {
 	return p.kind == kindLarge || !sh.s.d.compressedSizes && !p.path
 }
 
+// measure returns SQL for the length of value, which is the content of p. Where the database
+// runs in this process, a huge document is not parsed: its size counts as the length.
+func (sh *shape) measure(p part, value string, limit int64) string {
+	length := sh.s.d.Length.Of(value)
+	if !sh.s.d.inProcess {
+		return length
+	}
+	return "CASE WHEN " + p.guess + " > " + strconv.FormatInt(limits.RewritableUnder(limit), 10) + " THEN " + p.guess + " ELSE " + length + " END"
+}
+
+const (
+	// bestCompression is about the most that PostgreSQL's lz4 shrinks a value by.
+	bestCompression = 256
+	// ordinaryBytes is a compressed size that is never measured. It expands to at most 16 MiB.
+	ordinaryBytes = 64 << 10
+)
+
+// unmeasured returns the guessed size up to which a part is read without measuring it, since
+// measuring evaluates it twice more. If such a part exceeds the limit after all, scan drops
+// it before it reads the next row.
+func (sh *shape) unmeasured(limit int64) int64 {
+	if sh.s.d.compressedSizes {
+		return max(limit/bestCompression, ordinaryBytes)
+	}
+	return limit
+}
+
 // bounded returns the columns for a part that comes along with its row: the part, empty if
 // it exceeds the limit, and its length, 0 if it is small at a guess.
 func (sh *shape) bounded(p part, e extent) (value, length string) {
@@ -79,7 +106,7 @@ func (sh *shape) bounded(p part, e extent) (value, length string) {
 		return p.expr, "0"
 	}
 	if length = p.guess; !sh.guessed(p) {
-		length = "CASE WHEN " + p.guess + " > " + strconv.Itoa(inlineBytes) + " THEN " + sh.s.d.Length.Of(p.expr) + " ELSE 0 END"
+		length = "CASE WHEN " + p.guess + " > " + strconv.FormatInt(sh.unmeasured(e.most), 10) + " THEN " + sh.measure(p, p.expr, e.most) + " ELSE 0 END"
 	}
 	length = "coalesce(" + length + ", 0)"
 	return "CASE WHEN " + length + " <= " + strconv.FormatInt(e.most, 10) + " THEN " + p.expr + " ELSE '' END", length

@@ -2,6 +2,7 @@ package adopted
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"fmt"
 	"strings"
@@ -123,16 +124,10 @@ func TestFetch_LimitsOfPathsTemplatesAndHeaders(t *testing.T) {
 	})
 }
 
-// The store's connections fail on every value or record above 8 MiB, so loading one is an error.
-func TestSQLite_AHugeRowIsHeldWithoutLoadingIt(t *testing.T) {
-	t.Parallel()
-	const huge = 64<<20 + 1
-	d := newSQLite(t)
-	d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, subject TEXT, payload TEXT, headers TEXT, tries INT, sent INT NOT NULL DEFAULT 0)`, "")
-	d.exec(t, `INSERT INTO events (subject, payload, headers) VALUES ('k', zeroblob(?1), NULL), ('l', 'p', zeroblob(?1))`, huge)
-	mapping := plainMapping
-	mapping.Headers, mapping.Attempts = "headers", "tries"
-	s := d.open(t, Config{Table: "events", Mapping: mapping})
+// cramp makes the connections of a SQLite store fail on every value or record above 8 MiB,
+// so that loading one is an error.
+func cramp(t *testing.T, s *Store) {
+	t.Helper()
 	var all []*sql.Conn
 	for range conns {
 		conn, err := s.cfg.DB.Conn(t.Context())
@@ -144,6 +139,36 @@ func TestSQLite_AHugeRowIsHeldWithoutLoadingIt(t *testing.T) {
 	for _, conn := range all {
 		must(t, conn.Close())
 	}
+}
+
+func TestSQLite_APathIntoAHugeDocumentIsNotEvaluated(t *testing.T) {
+	t.Parallel()
+	const huge = 64<<20 + 1
+	d := newSQLite(t)
+	d.create(t, "events", plain, "")
+	byPayload, byType := plainMapping, plainMapping
+	byPayload.Payload, byType.Type = "payload->a", "payload->a"
+	stores := []*Store{d.open(t, Config{Table: "events", Mapping: byPayload}), d.open(t, Config{Table: "events", Mapping: byType})}
+	d.exec(t, `INSERT INTO events (subject, payload) VALUES ('k', zeroblob(?))`, huge)
+	for i, s := range stores {
+		cramp(t, s)
+		f, err := s.Fetch(relay.WithLimits(t.Context(), relay.Limits{RowBytes: 1 << 20}), relay.FetchQuery{Rows: 1})
+		if err != nil || len(f.Rows) != 1 || f.Rows[0].Unloaded != huge {
+			t.Errorf("mapping %d: %+v, %v", i, f.Rows, err)
+		}
+	}
+}
+
+func TestSQLite_AHugeRowIsHeldWithoutLoadingIt(t *testing.T) {
+	t.Parallel()
+	const huge = 64<<20 + 1
+	d := newSQLite(t)
+	d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, subject TEXT, payload TEXT, headers TEXT, tries INT, sent INT NOT NULL DEFAULT 0)`, "")
+	d.exec(t, `INSERT INTO events (subject, payload, headers) VALUES ('k', zeroblob(?1), NULL), ('l', 'p', zeroblob(?1))`, huge)
+	mapping := plainMapping
+	mapping.Headers, mapping.Attempts = "headers", "tries"
+	s := d.open(t, Config{Table: "events", Mapping: mapping})
+	cramp(t, s)
 	hold := func(_ context.Context, rows []relay.Row) (batch relay.Settlement) {
 		for _, r := range rows {
 			expect(t, "unloaded", r.Unloaded, fmt.Sprint(huge))
@@ -179,4 +204,19 @@ func TestFetch_TimesFarAway(t *testing.T) {
 			t.Errorf("%s: %+v, %v", column, r, err)
 		}
 	}
+}
+
+// Measuring a part parses its document again.
+func TestFetch_APathIntoAnOrdinaryDocumentIsNotMeasured(t *testing.T) {
+	t.Parallel()
+	var filler strings.Builder
+	for filler.Len() < 50000 {
+		filler.WriteString(rand.Text())
+	}
+	eachKind(t, func(t *testing.T, d *database) {
+		sh := d.open(t, deletingTable(t, d)).shape.Load()
+		d.fill(t, "id, payload", `1, '{"type":"made","filler":"`+filler.String()+`"}'`)
+		_, length := sh.bounded(sh.valuePart("payload->type"), extent{most: 1 << 20})
+		expect(t, "measured length", d.count(t, "SELECT "+length+" FROM "+sh.name+" t"), "0")
+	})
 }

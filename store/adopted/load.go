@@ -79,7 +79,8 @@ func (sh *shape) loadAll(ctx context.Context, q querier, rows []*found, most int
 	for _, r := range rows {
 		wanted[r.ID] = r
 	}
-	st, limit := sh.selectPayloads(mapped(rows, func(r *found) relay.RowID { return r.ID }), most), relay.LimitsOf(ctx).RowBytes
+	limit := relay.LimitsOf(ctx).RowBytes
+	st := sh.selectPayloads(mapped(rows, func(r *found) relay.RowID { return r.ID }), most, limit)
 	_, err := sqldialect.Collect(ctx, q, st.String(), st.args, func(scan func(...any) error) (struct{}, error) {
 		var raw, guard string
 		var length sql.NullInt64
@@ -105,8 +106,8 @@ func (sh *shape) loadAll(ctx context.Context, q querier, rows []*found, most int
 }
 
 // selectPayloads selects id, guard, the payload's length, and the payload unless it is
-// longer than most.
-func (sh *shape) selectPayloads(ids []relay.RowID, most int64) *stmt {
+// longer than most. limit is that of a row.
+func (sh *shape) selectPayloads(ids []relay.RowID, most, limit int64) *stmt {
 	d, p, st := sh.s.d, sh.payload(), &stmt{d: sh.s.d}
 	id, guard, payload, length := sh.id.raw(), sh.guard(), d.bytes(p.expr, p.kind), p.guess
 	from := sh.name + " t WHERE " + sh.id.in(st, ids)
@@ -115,7 +116,7 @@ func (sh *shape) selectPayloads(ids []relay.RowID, most int64) *stmt {
 			from = "(SELECT " + id + " AS id, " + guard + " AS guard, " + payload + " AS payload FROM " + from + " OFFSET 0) p"
 			id, guard, payload = "p.id", "p.guard", "p.payload"
 		}
-		length = d.Length.Of(payload)
+		length = sh.measure(p, payload, limit)
 	}
 	return st.add("SELECT ", id, ", ", guard, ", ", length, ", CASE WHEN ", length, " <= ", strconv.FormatInt(most, 10), " THEN ", payload, " END FROM ", from)
 }

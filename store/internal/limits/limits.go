@@ -30,7 +30,10 @@ const shortText = 255
 
 // Rewritable is the size of the largest value with which a row may be written in SQLite.
 // Any UPDATE or copy of a row loads all of it into the process, about twice.
-func Rewritable(ctx context.Context) int64 { return max(relay.LimitsOf(ctx).RowBytes, 64<<20) }
+func Rewritable(ctx context.Context) int64 { return RewritableUnder(relay.LimitsOf(ctx).RowBytes) }
+
+// RewritableUnder is [Rewritable] for a given value of [relay.Limits].RowBytes.
+func RewritableUnder(rowBytes int64) int64 { return max(rowBytes, 64<<20) }
 
 // LongestWait returns how far ahead a retry time may lie before it counts as due. A store's
 // own maxBackoff takes precedence over the relay's limit unless it is the default.
