@@ -82,6 +82,16 @@ func (sh *shape) measure(p part, value string, limit int64) string {
 	return "CASE WHEN " + p.guess + " > " + strconv.FormatInt(limits.RewritableUnder(limit), 10) + " THEN " + p.guess + " ELSE " + length + " END"
 }
 
+// hasPayload is the condition that a document has something at the payload's path. A huge
+// document in this process passes unparsed. If a limit admits it, loadAll checks the path.
+func (sh *shape) hasPayload(p piece) string {
+	has := sh.path(p) + " IS NOT NULL"
+	if !sh.s.d.inProcess {
+		return has
+	}
+	return "CASE WHEN " + sh.sizeOf(p.column, kindText) + " > " + strconv.FormatInt(limits.RewritableUnder(0), 10) + " THEN 1 ELSE " + has + " END"
+}
+
 const (
 	// bestCompression is about the most that PostgreSQL's lz4 shrinks a value by.
 	bestCompression = 256

@@ -157,6 +157,8 @@ func TestSQLite_APathIntoAHugeDocumentIsNotEvaluated(t *testing.T) {
 			t.Errorf("mapping %d: %+v, %v", i, f.Rows, err)
 		}
 	}
+	roomy := d.open(t, Config{Table: "events", Mapping: byPayload})
+	expect(t, "flaw without a limit", fetch(t, roomy, relay.FetchQuery{}).Rows[0].Flaw, "its document has nothing at the path of the payload")
 }
 
 func TestSQLite_AHugeRowIsHeldWithoutLoadingIt(t *testing.T) {

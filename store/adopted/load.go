@@ -98,6 +98,9 @@ func (sh *shape) loadAll(ctx context.Context, q querier, rows []*found, most int
 			if r.Payload, r.size = payload, 0; payload == nil {
 				r.Payload = []byte{} // its size said that it is not NULL
 			}
+			if !length.Valid && sh.s.d.inProcess && sh.payload().path { // see hasPayload
+				r.Flaw = "its document has nothing at the path of the payload"
+			}
 			r.seal()
 		}
 		return struct{}{}, nil

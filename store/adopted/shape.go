@@ -181,7 +181,7 @@ func (sh *shape) valid() []string {
 	}
 	conditions = append(conditions, sh.readable()...)
 	if v, _ := parseValue(m.Payload); len(v) == 1 && v[0].path != nil {
-		conditions = append(conditions, sh.path(v[0])+" IS NOT NULL")
+		conditions = append(conditions, sh.hasPayload(v[0]))
 	}
 	if topic := sh.topic(); !isConstant(sh.s.cfg.Mapping.Topic) {
 		conditions = append(conditions, sh.s.d.Length.Of(topic)+" BETWEEN 1 AND 255")
