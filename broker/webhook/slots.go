@@ -155,9 +155,9 @@ func (s *slots) admits(r *receiver, now time.Time) bool {
 	if r.inFlight >= window || r.standing == hanging && s.used[hanging] >= max(s.size/8, least) {
 		return false
 	}
-	reserved := 0
+	reserved := min(s.size/8, 1) // for a proven URL that has been quiet
 	if now.Sub(s.needSince) < 2*needPeriod {
-		reserved = 2 * max(s.need[0], s.need[1]) // room to grow
+		reserved = max(reserved, 2*s.need[0], 2*s.need[1]) // room to grow
 	}
 	return r.standing == proven || s.used[untried]+s.used[hanging] < max(s.size-reserved, s.size/6, least)
 }
