@@ -1,6 +1,10 @@
 package relay
 
-import "time"
+import (
+	"context"
+	"errors"
+	"time"
+)
 
 // breaker owns the circuit of each destination, and decides whether a failure is the fault
 // of the destination or of one key.
@@ -109,6 +113,8 @@ func (b *breaker) step(now time.Time) {
 		switch {
 		case !d.isOpen():
 			delete(b.open, d)
+		case b.loop.once && d.failures > drainProbes && errors.Is(d.cause, context.DeadlineExceeded):
+			// Probes of destinations that hang overlap, so the Drain would never be idle.
 		case b.loop.reached(d.until, now):
 			delete(b.open, d)
 			d.state, d.probes = circuitHalfOpen, probesPerRound
@@ -217,6 +223,14 @@ func (b *breaker) trip(d *destination, err error) {
 	d.state, d.cause, d.until = circuitOpen, err, latest(d.until, until)
 	b.open[d] = struct{}{}
 	b.events.circuitOpened(d)
+}
+
+// missedProbe is told that a destination's turn did not come. A Drain does not wait for it again.
+func (b *breaker) missedProbe(d *destination) {
+	if b.loop.once && d.isHalfOpen() && errors.Is(d.cause, context.DeadlineExceeded) {
+		d.failures = max(d.failures, drainProbes)
+		b.trip(d, d.cause)
+	}
 }
 
 // endPause lets a destination be probed at once.

@@ -73,6 +73,9 @@ func (r *recorder) learn(b *batch, errs []error, accepted int, took time.Duratio
 			d.sizer.learn(answered, min(b.turns, answered), took, r.cfg.PublishTimeout)
 			r.slowStart.answered(d)
 		}
+		if errors.Is(errs[0], ErrNotSent) {
+			r.judge.breaker.missedProbe(d)
+		}
 		if answered > 0 && b.retries > 0 {
 			d.pace.learn(answered, b.retries, accepted, took)
 		}

@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
 )
 
 const perDestination = "https://hooks.example.com/{destination}"
@@ -122,12 +124,7 @@ func TestSlots_AURLsWindowFollowsItsAnswers(t *testing.T) {
 func TestConcurrency_AnEventThatHangsLeavesRoomForOtherKeys(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w, _ := start(t, Config{URL: hook}, relay.Route{}, func(r *request) int {
-			if strings.HasPrefix(string(r.body), "hangs") {
-				return 0
-			}
-			return 200
-		})
+		w, _ := start(t, Config{URL: hook}, relay.Route{}, hangsOrAccepts)
 		w.write("first", 8, 1, nil)
 		w.write("hangs", 1, 1, nil)
 		time.Sleep(6 * time.Second)
@@ -144,4 +141,49 @@ func TestConcurrency_AnEventThatHangsLeavesRoomForOtherKeys(t *testing.T) {
 			w.until(time.Second, "the healthy event", func() bool { return len(w.far.all(accepted)) > before })
 		}
 	})
+}
+
+func TestConcurrency_NewURLsThatHangLeaveASlotToAQuietOne(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := start(t, Config{URL: perDestination}, relay.Route{Destination: "{key}"}, hangsOrAccepts)
+		w.write("quiet", 1, 1, nil)
+		time.Sleep(time.Minute)
+		w.write("hangs", 100, 1, nil)
+		time.Sleep(time.Second)
+		w.write("quiet", 1, 1, nil)
+		w.until(time.Second, "the second event", func() bool { return len(w.far.all(accepted)) == 2 })
+	})
+}
+
+func TestDrain_EndsAlthoughManyURLsHang(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{t: t, db: memory.New(memory.Config{}), far: &receivers{answer: hangsOrAccepts}}
+		b, err := New(Config{URL: perDestination})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.connections.transport = w.far
+		r, err := relay.New(relay.Config{
+			Databases: []relay.Database{{Name: "db", Store: w.db}}, Brokers: map[string]relay.Broker{"default": b}, Routes: []relay.Route{{Destination: "{key}"}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.write("hangs", 100, 1, nil)
+		w.write("healthy", 100, 1, nil)
+		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
+		defer cancel()
+		if report, err := r.Drain(ctx); err != nil || report.Delivered != 100 || len(report.Left) < 100 {
+			t.Errorf("%d delivered, %d reasons for the rest: %v", report.Delivered, len(report.Left), err)
+		}
+	})
+}
+
+func hangsOrAccepts(r *request) int {
+	if strings.HasPrefix(string(r.body), "hangs") {
+		return 0
+	}
+	return 200
 }
