@@ -17,12 +17,12 @@ type crashMarker struct {
 
 const markerPrefix = "sent alone after a crash, time "
 
-var markerText = regexp.MustCompile(`^` + markerPrefix + `(\d+)(?:; the relay outlived time (\d+))?(; other keys go first)?$`)
+var markerText = regexp.MustCompile(`^` + markerPrefix + `(\d+)(?:; up to time (\d+), no crash came at once)?(; other keys go first)?$`)
 
 func (m crashMarker) String() string {
 	text := markerPrefix + strconv.Itoa(m.sends)
 	if m.survived > 0 {
-		text += fmt.Sprintf("; the relay outlived time %d", m.survived)
+		text += fmt.Sprintf("; up to time %d, no crash came at once", m.survived)
 	}
 	if m.waited {
 		text += "; other keys go first"

@@ -3,6 +3,7 @@ package relay_test
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,7 +22,7 @@ func attendedWorld(t *testing.T) *world {
 func (w *world) attending(plan fault.Plan, change ...func(*relay.Config)) (n *node, kill func()) {
 	var store relay.Store
 	n = w.node(plan, append(change, func(c *relay.Config) { store = c.Databases[0].Store })...)
-	return n, func() { n.in.Crash(); store.Close(); n.stop() }
+	return n, func() { n.in.Crash(); _ = store.Close(); n.stop() }
 }
 
 func TestTakeover_WithinTwoSecondsWhenTheSessionIsGone(t *testing.T) {
@@ -80,7 +81,7 @@ func TestTakeover_ABrokenConnectionEvictsNobody(t *testing.T) {
 		c := w.node(nil, func(c *relay.Config) { c.Databases[0].Store = session })
 		for range 10 {
 			time.Sleep(3100 * time.Millisecond)
-			session.Close()
+			_ = session.Close()
 			time.Sleep(600 * time.Millisecond)
 			if _, err := session.Open(t.Context()); err != nil {
 				t.Fatal(err)
@@ -234,4 +235,27 @@ func TestTakeover_ASlowAttendStopsNothing(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSuspect_AmongTheFirstEventsIsBlockedAfterThreeCrashes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := attendedWorld(t)
+		w.crashed()
+		w.write("orders", keys(14), 1)
+		w.put("orders", "bad", "!")
+		w.write("orders", keys(40)[14:], 1)
+		for crashes := 0; len(w.db.Held()) == 0; crashes++ {
+			if crashes == 4 {
+				t.Fatal("the event is not blocked")
+			}
+			var seen atomic.Bool
+			_, kill := w.attending(nil, w.hanging(func(e relay.Event) bool { return isPoison(e) && !seen.Swap(true) }))
+			w.until(time.Minute, "the poison", func() bool { return seen.Load() || len(w.db.Held()) > 0 })
+			kill()
+		}
+		if held := w.db.Held(); len(held) != 1 || held[0].Key.Key != "bad" || held[0].State != relay.HeldBlocked {
+			t.Errorf("held %+v", held)
+		}
+	})
 }

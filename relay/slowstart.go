@@ -14,6 +14,9 @@ import (
 // hold 1, 2, 4 … events. Each waits until the one before is settled. Destinations do not wait for
 // each other. The slow start ends when a whole batch of events has been delivered.
 //
+// A row that killed the last relay is usually among the first. So the first aloneEvents events of
+// a destination all go alone, as far as that takes no more than aloneTime.
+//
 // Before an event is sent alone, a crash marker is committed in its row. The outcome removes
 // the marker. If the relay still lives after survivalTime, it notes that in the marker: an event
 // is not at fault for a crash that comes while its destination hangs.
@@ -41,6 +44,8 @@ type slowStart struct {
 type ramp struct {
 	round    int
 	size     int
+	began    time.Time
+	batches  int
 	settling bool // the outcomes of its last batch have not committed
 }
 
@@ -56,6 +61,8 @@ type markedSend struct {
 const (
 	suspectAfter = 3
 	survivalTime = 100 * time.Millisecond
+	aloneEvents  = 16
+	aloneTime    = 200 * time.Millisecond
 )
 
 func (s *slowStart) begin() { s.round, s.left = s.round+1, s.db.Batch }
@@ -74,7 +81,7 @@ func (s *slowStart) delivered(rows int) { s.left = max(s.left-rows, 0) }
 // limit returns the most events for a destination's next batch, and whether it is ramping up.
 func (s *slowStart) limit(d *destination) (events int, ramping bool) {
 	if s.active() && d.ramp.round != s.round {
-		d.ramp = ramp{round: s.round, size: 1}
+		d.ramp = ramp{round: s.round, size: 1, began: time.Now()}
 	}
 	switch {
 	case !s.active() || d.ramp.size > s.db.Batch:
@@ -93,8 +100,12 @@ func (s *slowStart) answered(d *destination) {
 	d.ramp.settling = true
 	round := s.round
 	s.settler.afterCommit(func() {
-		if d.ramp.round == round {
-			d.ramp.size, d.ramp.settling = 2*d.ramp.size, false
+		if d.ramp.round != round {
+			return
+		}
+		d.ramp.settling = false
+		if d.ramp.batches++; d.ramp.batches >= aloneEvents || time.Since(d.ramp.began) >= aloneTime {
+			d.ramp.size *= 2
 		}
 	})
 }
@@ -112,6 +123,8 @@ func (s *slowStart) sentence(it *item) (m Mark, held bool) {
 		marker.waited = true
 		m = lastError(it, marker.String())
 		m.Held, m.After = HeldRetry, retryDelay(marker.sends/2)
+		s.log.Warn("event held: it was in flight at several crashes", "topic", it.row.Topic, "key", s.safeKey(it.row.Key.Key), "event", it.row.EventID,
+			"crashes", marker.sends, "hint", `it is sent again soon; if the relay dies of it each time, remove it with "postrider skip"`)
 		return m, true
 	}
 	return m, false
