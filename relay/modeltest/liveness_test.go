@@ -190,7 +190,7 @@ func (b *besieged) supervise(ctx context.Context, t *testing.T, extra time.Durat
 		}
 		life, end := context.WithCancel(ctx)
 		if b.life > 0 {
-			time.AfterFunc(b.life+extra, func() { in.Crash(); store.Close(); end() })
+			time.AfterFunc(b.life+extra, func() { in.Crash(); _ = store.Close(); end() })
 		}
 		b.running.Go(func() {
 			if err := r.Run(life); err != nil {

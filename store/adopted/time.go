@@ -82,13 +82,14 @@ func unitOf(n int64) time.Duration {
 
 // pastInts is whether an integer is a time up to now, in the unit that unitOf finds.
 func pastInts(column string, now time.Time) string {
-	past := fmt.Sprintf("%s <= %d", column, now.Unix())
+	var past strings.Builder
+	fmt.Fprintf(&past, "%s <= %d", column, now.Unix())
 	for i, at := range []int64{now.UnixMilli(), now.UnixMicro(), now.UnixNano()} {
 		larger := []int64{1, 1e3, 1e6}[i] // how many of the next larger unit a second has
-		past += fmt.Sprintf(" OR %[1]s BETWEEN %[2]d AND %[3]d AND %[1]s NOT BETWEEN %[4]d AND %[5]d",
+		fmt.Fprintf(&past, " OR %[1]s BETWEEN %[2]d AND %[3]d AND %[1]s NOT BETWEEN %[4]d AND %[5]d",
 			column, 1e11*larger, at, year9999Start*larger, year9999End*larger-1)
 	}
-	return past + fmt.Sprintf(" AND %s NOT BETWEEN %d AND %d", column, ticksOf(now)+1, int64(ticksAt2092))
+	return past.String() + fmt.Sprintf(" AND %s NOT BETWEEN %d AND %d", column, ticksOf(now)+1, int64(ticksAt2092))
 }
 
 // likeTime is a time in the form of another one of the same table, which is the

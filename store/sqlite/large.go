@@ -152,7 +152,7 @@ func (s *Store) parkLarge(ctx context.Context, tx transaction, ids []int64) (sma
 func (s *Store) stillParked(ctx context.Context, tx transaction, above int64) (parkedRows, error) {
 	parked := s.large.rows()
 	if len(parked) == 0 {
-		return nil, nil
+		return parked, nil
 	}
 	found, err := s.findIDs(ctx, tx, parked.ids())
 	if err != nil {
