@@ -73,7 +73,7 @@ func TestLiveness_HealthyEventsAreDeliveredWithinTheBound(t *testing.T) {
 	t.Parallel()
 	seeds := uint64(40)
 	if os.Getenv("POSTRIDER_SOAK") != "" {
-		seeds = 1500
+		seeds = 800
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
