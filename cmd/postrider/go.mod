@@ -21,7 +21,7 @@ require (
 	github.com/knadh/koanf/v2 v2.4.1
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20261226072529-c9d81b6a2c79
+	github.com/postrider/postrider v0.0.0-20261226091229-542e8c92cbaa
 	github.com/postrider/postrider/broker/aws v0.0.0-20261226072535-66bb254d7a4d
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261226072535-66bb254d7a4d
 	github.com/postrider/postrider/outbox v0.0.0-20261226020342-93b3e9cd1dc1
