@@ -1,7 +1,9 @@
 package plugins
 
 import (
+	"context"
 	"database/sql"
+	sqldriver "database/sql/driver"
 	"errors"
 	"fmt"
 	"net/url"
@@ -10,6 +12,7 @@ import (
 	"time"
 
 	driver "modernc.org/sqlite"
+	sqlite3 "modernc.org/sqlite/lib"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/relay"
@@ -76,9 +79,29 @@ func OpenSQLite(text string, create bool) (*sql.DB, error) {
 	if err != nil {
 		return nil, fmt.Errorf("url: %w", err)
 	}
-	db := sql.OpenDB(connector)
+	db := sql.OpenDB(patientConnector{connector})
 	db.SetMaxOpenConns(1)
 	return db, nil
+}
+
+// patientConnector connects again while the file is busy. If two processes switch a new file to
+// WAL at once, SQLite refuses one of them without waiting for its busy timeout.
+type patientConnector struct{ sqldriver.Connector }
+
+func (c patientConnector) Connect(ctx context.Context) (sqldriver.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, ConnectTimeout)
+	defer cancel()
+	for {
+		conn, err := c.Connector.Connect(ctx)
+		if refusal, ok := errors.AsType[*driver.Error](err); !ok || refusal.Code()&0xff != sqlite3.SQLITE_BUSY {
+			return conn, err
+		}
+		select {
+		case <-time.After(10 * time.Millisecond):
+		case <-ctx.Done():
+			return nil, err
+		}
+	}
 }
 
 // sqliteFile is the file of sqlite:FILE or sqlite:///FILE.

@@ -1,0 +1,34 @@
+package plugins
+
+import (
+	"fmt"
+	"path/filepath"
+	"sync"
+	"testing"
+)
+
+func TestSQLite_SeveralOpenANewFileAtOnce(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for i := range 100 {
+		url := "sqlite:" + filepath.Join(dir, fmt.Sprint(i))
+		plugin, err := DatabaseOf(url)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var opening sync.WaitGroup
+		for range 4 {
+			db, err := plugin.Open(url, true)
+			if err != nil {
+				t.Fatal(err)
+			}
+			opening.Go(func() {
+				defer db.Close()
+				if err := db.PingContext(t.Context()); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		opening.Wait()
+	}
+}
