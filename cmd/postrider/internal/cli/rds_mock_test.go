@@ -154,6 +154,10 @@ func (m *mockRDS) logInPostgres(conn net.Conn) (client, server net.Conn, err err
 	if err != nil {
 		return nil, nil, err
 	}
+	// After a slow write pgx reads in the background, and would swallow the client's first answer.
+	if err := pg.SyncConn(context.Background()); err != nil {
+		return nil, nil, err
+	}
 	session, err := pg.Hijack()
 	if err != nil {
 		return nil, nil, err
