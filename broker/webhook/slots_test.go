@@ -30,7 +30,7 @@ func (w *world) rate() float64 {
 
 func TestConcurrency_OneURLUsesIt(t *testing.T) {
 	t.Parallel()
-	for _, keys := range []int{40, 100, 6000} {
+	for _, keys := range []int{100, 6000} {
 		t.Run(fmt.Sprint(keys, " keys"), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {

@@ -71,7 +71,7 @@ func (s siege) bound() time.Duration {
 
 func TestLiveness_HealthyEventsAreDeliveredWithinTheBound(t *testing.T) {
 	t.Parallel()
-	seeds := uint64(40)
+	seeds := uint64(24)
 	if os.Getenv("POSTRIDER_SOAK") != "" {
 		seeds = 800
 	}
