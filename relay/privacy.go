@@ -52,10 +52,11 @@ func (w *withheld) Unwrap() error { return w.err }
 
 // withhold returns err, or an error of the same kind whose text and hint do not quote row.
 func (e *env) withhold(err error, rt *route, row *Row) error {
-	p := private{payload: row.Payload, headers: []map[string]string{row.Headers, rt.Headers}, escaper: rt.escaper}
-	if !e.cfg.PlainKeys {
-		p.key = row.Key.Key
+	key := row.Key.Key
+	if e.cfg.PlainKeys {
+		key = ""
 	}
+	p := private{key: key, payload: row.Payload, headers: []map[string]string{row.Headers, rt.Headers}, escaper: rt.escaper}
 	hint := HintOf(err)
 	if text, changed := p.redact(err.Error()); changed {
 		err = &withheld{err, text}
@@ -179,7 +180,7 @@ func (r *redaction) String() string {
 		c := r.cuts[i]
 		for i++; i < len(r.cuts) && r.cuts[i].from < c.to; i++ {
 			if r.cuts[i].to > c.to {
-				c.to, c.with = r.cuts[i].to, masked
+				c = excision{c.from, r.cuts[i].to, masked}
 			}
 		}
 		out.WriteString(r.text[done:c.from])

@@ -72,7 +72,7 @@ func (t *tally) find(k kind) int {
 	if t.at == nil {
 		t.at = map[kind]int{}
 	}
-	k.typ = strings.Clone(k.typ) // or the tally would keep all of a type that was cut
+	k = kind{k.topic, strings.Clone(k.typ)} // or the tally would keep all of a type that was cut
 	t.at[k] = len(t.pairs)
 	t.pairs = append(t.pairs, TypeCount{Topic: k.topic, Type: k.typ})
 	return t.at[k]

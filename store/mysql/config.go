@@ -49,7 +49,7 @@ type Config struct {
 	DeadRetention time.Duration
 	// MaxBackoff is the longest wait the relay gives a retry: a retry_at further
 	// ahead was written by a clock that has since been set back, and counts as
-	// due. The default, relay.LongestWait, stands for the relay's own
+	// due. Default relay.LongestWait, which stands for the relay's own
 	// relay.Limits.LongestWait.
 	MaxBackoff time.Duration
 	// PublishTimeout bounds the publish of a competing claim. Default 5s.

@@ -78,7 +78,7 @@ type Config struct {
 	Doorbell Doorbell
 	// MaxBackoff is the longest wait the relay gives a retry: a retry_at further
 	// ahead was written by a clock that has since been set back, and counts as
-	// due. The default, relay.LongestWait, stands for the relay's own
+	// due. Default relay.LongestWait, which stands for the relay's own
 	// relay.Limits.LongestWait.
 	MaxBackoff time.Duration
 	// PublishTimeout bounds the publish of a competing claim. Default 5s.

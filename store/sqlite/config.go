@@ -61,7 +61,7 @@ type Config struct {
 	PublishTimeout time.Duration
 	// MaxBackoff is the longest wait the relay gives a retry: a retry_at further
 	// ahead was written by a clock that has since been set back, and counts as
-	// due. The default, relay.LongestWait, stands for the relay's own
+	// due. Default relay.LongestWait, which stands for the relay's own
 	// relay.Limits.LongestWait. It is never less than twice the lease of Compete.
 	MaxBackoff time.Duration
 	// GoneAfter is how long a relay's beat must stand still
