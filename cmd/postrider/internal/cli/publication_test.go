@@ -9,15 +9,19 @@ import (
 func TestMigrateTail_MakesMendsAndRemovesThePublication(t *testing.T) {
 	t.Parallel()
 	d := newPG(t).migrated(t)
-	for _, damage := range []string{
+	damages := []string{
 		"SELECT",
 		"ALTER PUBLICATION postrider_outbox DROP TABLE outbox",
 		"ALTER PUBLICATION postrider_outbox SET (publish = '')",
 		"ALTER PUBLICATION postrider_outbox SET (publish = 'insert, delete')",
 		"ALTER PUBLICATION postrider_outbox SET (publish_via_partition_root = false)",
-		"ALTER PUBLICATION postrider_outbox SET TABLE outbox WHERE (id > 5)",
-		"ALTER PUBLICATION postrider_outbox SET TABLE outbox (id)",
-	} {
+	}
+	if d.pg.Version >= 15 { // which added row filters and column lists
+		damages = append(damages,
+			"ALTER PUBLICATION postrider_outbox SET TABLE outbox WHERE (id > 5)",
+			"ALTER PUBLICATION postrider_outbox SET TABLE outbox (id)")
+	}
+	for _, damage := range damages {
 		d.exec(t, damage)
 		exits(t, exitFailed, d.env(), "migrate", "status", "--tail")
 		contains(t, must(t, d.env(), "migrate", "up", "--tail"), "ran publication postrider_outbox")
