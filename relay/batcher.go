@@ -98,7 +98,7 @@ func (s *batcher) takeFrom(b *batch, d *destination, retries bool, n int, mark b
 		q := d.line(retries)[at]
 		// Suspects go alone and one at a time, so that they leave a batch to the other keys
 		// even if each uses up the publish timeout.
-		solo, marked := suspected(d, q), len(q.waiting) > 0 && (mark || hasCrashMarker(&q.waiting[0].row))
+		solo, marked := suspected(d, q), len(q.waiting) > 0 && needsMarker(d, &q.waiting[0].row, mark)
 		switch {
 		case !solo && !marked:
 			s.take(b, d, retries, at, min(share, end-len(b.items)))
@@ -124,6 +124,15 @@ func (s *batcher) take(b *batch, d *destination, retries bool, at, n int) {
 		b.turns = max(b.turns, len(taken))
 	}
 	b.items = append(b.items, taken...)
+}
+
+// needsMarker reports whether a row goes through the slow start's crash marker. A probe does not,
+// unless it is to be blocked: probes follow a schedule, which a crash loop can meet each time.
+func needsMarker(d *destination, r *Row, ramping bool) bool {
+	if d.isHalfOpen() {
+		return crashMarkerOf(r).sudden() >= suspectAfter
+	}
+	return ramping || hasCrashMarker(r)
 }
 
 // suspected reports whether the next event of a ready queue belongs to a suspect.
