@@ -64,7 +64,7 @@ func (s siege) bound() time.Duration {
 	case s.claim == relay.ClaimCompeting && s.hanging+s.slow > 0:
 		return 6 * publishTimeout
 	case s.claim == relay.ClaimLanes && s.life > 0 && !s.sessions:
-		return 2 * lease
+		return 3 * lease // the relay that evicts a dead one may die before it has sent anything
 	}
 	return 5 * time.Second
 }

@@ -17,9 +17,9 @@ type gaps struct {
 	outages []period // of the database, the pooler or the broker
 }
 
-// gapBound is the bound of docs/guarantees.md while relays crash, two leases. After an outage
+// gapBound is the bound of docs/guarantees.md while relays crash, three leases. After an outage
 // come the longest pause of a destination and the longest wait for the database, with their jitter.
-func (s *stage) gapBound() time.Duration { return 2*s.plan.lease + (15+5)*time.Second*11/10 }
+func (s *stage) gapBound() time.Duration { return 3*s.plan.lease + (15+5)*time.Second*11/10 }
 
 // strike lets a fault strike, and notes for how long it takes a server away.
 func (s *stage) strike(f fault) (heal func()) {
