@@ -9,7 +9,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/sns v1.50.2
 	github.com/aws/aws-sdk-go-v2/service/sqs v1.55.2
 	github.com/aws/smithy-go v1.31.2
-	github.com/postrider/postrider v0.0.0-20261226100036-1da44855e6d6
+	github.com/postrider/postrider v0.0.0-20261226110025-7fdd379a46f7
 	github.com/postrider/postrider/outbox v0.0.0-20261226020342-93b3e9cd1dc1
 )
 
