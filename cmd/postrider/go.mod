@@ -22,8 +22,8 @@ require (
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
 	github.com/postrider/postrider v0.0.0-20261226110025-7fdd379a46f7
-	github.com/postrider/postrider/broker/aws v0.0.0-20261226100040-9449b2040102
-	github.com/postrider/postrider/broker/pubsub v0.0.0-20261226100040-9449b2040102
+	github.com/postrider/postrider/broker/aws v0.0.0-20261226110028-380041daf7e3
+	github.com/postrider/postrider/broker/pubsub v0.0.0-20261226110028-380041daf7e3
 	github.com/postrider/postrider/outbox v0.0.0-20261226020342-93b3e9cd1dc1
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
