@@ -68,6 +68,12 @@ type Database struct {
 	// PollInterval is the longest time between two looks at the table.
 	// Default 500ms.
 	PollInterval time.Duration
+	// Linger is the longest time that an event waits for others, so that one fetch brings
+	// many. The wait grows with the rate of events: an idle relay does not wait, and from
+	// 2,000 events a second on it waits this long. Outcomes are recorded at most every four
+	// times Linger while the relay is busy. It has no effect with ClaimCompeting.
+	// Default 25ms; NoLinger gives the lowest latency, at a higher cost to the database.
+	Linger time.Duration
 	// SweepInterval is how often held keys and housekeeping are looked after
 	// when nothing else asks for it, and how often the table is read while the log
 	// brings the events. Default 2s.
@@ -88,6 +94,9 @@ type Database struct {
 	// warning. It needs a store that is a [Sizer]. Default 0: they are not measured.
 	DiskBudget int64
 }
+
+// NoLinger as [Database].Linger makes a busy relay fetch as often as it usefully can.
+const NoLinger time.Duration = -1
 
 // The values of [Database].Read, Claim, WhenFull and OnError.
 const (
@@ -184,6 +193,7 @@ func (d Database) withDefaults() Database {
 	d.Read = orDefault(d.Read, ReadPoll)
 	d.Claim = orDefault(d.Claim, ClaimLanes)
 	d.PollInterval = orDefault(d.PollInterval, 500*time.Millisecond)
+	d.Linger = orDefault(d.Linger, 25*time.Millisecond)
 	d.SweepInterval = orDefault(d.SweepInterval, 2*time.Second)
 	if d.Claim == ClaimCompeting {
 		d.Batch = orDefault(d.Batch, 100)
@@ -229,6 +239,9 @@ func (c Config) validate() error {
 		}
 		if d.PollInterval < 0 || d.SweepInterval < 0 || d.Batch < 0 {
 			bad(path, "negative interval or batch")
+		}
+		if d.Linger < 0 && d.Linger != NoLinger {
+			bad(path+".linger", "negative")
 		}
 		if _, ok := d.Store.(Sizer); d.DiskBudget < 0 || d.DiskBudget > 0 && d.Store != nil && !ok {
 			bad(path+".disk_budget", "negative, or this store cannot measure its tables")

@@ -11,7 +11,8 @@ import (
 // A fetch is due at once after a full fetch, after a wake-up notification, and when lanes
 // were gained. Otherwise it is due after a delay. The delay starts at a millisecond after a
 // fetch that brought rows, and doubles with each empty fetch, up to poll_interval. If the
-// store sends notifications, an idle poller waits for one instead (doorbell.go).
+// store sends notifications, an idle poller waits for one instead (doorbell.go). A busy
+// poller spaces its fetches by the linger time (arrivals.go).
 type poller struct {
 	*env
 	doorbell *doorbell
@@ -29,12 +30,8 @@ type poller struct {
 const (
 	// firstDelay is the shortest time from one fetch to the next.
 	firstDelay = 500 * time.Microsecond
-	// busyDelay is the longest time between fetches while rows arrive too fast to sleep.
+	// busyDelay is the longest time between the fetches of a busy relay without a linger time.
 	busyDelay = 4 * time.Millisecond
-	// The poller stays awake while quietRows arrived in the last second, until quietTime
-	// passes without a row. Otherwise every other commit would send a notification.
-	quietRows = 50
-	quietTime = 100 * time.Millisecond
 	// fullEvery is the time between two full fetches while rows arrive steadily.
 	fullEvery = 100 * time.Millisecond
 	peekRows  = 256
@@ -120,9 +117,12 @@ func (p *poller) failed(now time.Time) { p.nextFetch = now.Add(p.failures.next()
 func (p *poller) fetched(v *view, f Fetched, taken int, dropped bool, now time.Time) {
 	p.failures.reset()
 	p.arrivals.add(taken, now)
+	spacing := p.spacing(now)
 	switch {
 	case f.More && taken > 0:
 		p.soon = true
+	case spacing > 0 && !dropped:
+		p.delay = max(spacing-now.Sub(v.sent), firstDelay)
 	case taken > 0:
 		p.delay = p.gatherDelay(now)
 		if p.delay <= time.Millisecond && p.expectsRow(now) {
@@ -139,7 +139,7 @@ func (p *poller) fetched(v *view, f Fetched, taken int, dropped bool, now time.T
 	if f.Armed && taken == 0 && !dropped {
 		p.doorbell.sleep(now)
 		delay = p.db.PollInterval
-	} else if taken == 0 && p.staysAwake(now) {
+	} else if taken == 0 && spacing == 0 && p.staysAwake(now) {
 		delay = min(delay, busyDelay)
 	}
 	if !v.query.Peek { // a peek does not tell what is due next
@@ -180,8 +180,15 @@ func (p *poller) waitForSweep() {
 	}
 }
 
-// gatherDelay is the delay after a fetch that brought rows. The faster rows arrive, the more
-// of them a fetch should bring, or the fetches take processor time from the writers. It is
+// spacing is the time between two reads that the linger time asks for now, or 0.
+func (p *poller) spacing(now time.Time) time.Duration {
+	if p.loop.once {
+		return 0
+	}
+	return min(p.arrivals.spacing(p.db.Linger, now), p.db.PollInterval)
+}
+
+// gatherDelay is the delay after a fetch that brought rows, where reads are not spaced. It is
 // 1 ms up to 1,000 rows a second, and busyDelay from 4,000 on.
 func (p *poller) gatherDelay(now time.Time) time.Duration {
 	return min(max(time.Duration(p.arrivals.rate(now))*time.Microsecond, time.Millisecond), busyDelay, p.db.PollInterval)
@@ -193,37 +200,10 @@ func (p *poller) expectsRow(now time.Time) bool {
 	return p.doorbell.listening && now.Sub(p.arrivals.last) < busyDelay && p.arrivals.rate(now) > int(time.Second/busyDelay)
 }
 
-// staysAwake reports whether rows arrive too fast to sleep between them.
+// staysAwake reports whether rows arrive too fast to sleep between them. Otherwise every
+// other commit would send a notification.
 func (p *poller) staysAwake(now time.Time) bool {
-	return p.doorbell.listening && now.Sub(p.arrivals.last) < quietTime && p.arrivals.rate(now) >= quietRows
-}
-
-// arrivals counts the rows of the last second.
-type arrivals struct {
-	rows  [10]int // by tenth of a second
-	tenth int64
-	last  time.Time
-}
-
-func (a *arrivals) add(rows int, now time.Time) {
-	const slots = int64(len(a.rows))
-	tenth := now.UnixMilli() / 100
-	for gone := min(tenth-a.tenth, slots); gone > 0; gone-- {
-		a.rows[(tenth-gone+1)%slots] = 0
-	}
-	a.tenth = tenth
-	a.rows[tenth%slots] += rows
-	if rows > 0 {
-		a.last = now
-	}
-}
-
-func (a *arrivals) rate(now time.Time) (sum int) {
-	a.add(0, now)
-	for _, n := range a.rows {
-		sum += n
-	}
-	return sum
+	return p.doorbell.listening && p.arrivals.busy(now)
 }
 
 // jitter shortens d by up to a fifth, so that relays do not poll in lockstep and no wait is

@@ -49,8 +49,12 @@ const (
 	busyLinger    = 2 * time.Millisecond
 	steadyLinger  = 10 * time.Millisecond
 	longestLinger = 20 * time.Millisecond
-	settleRows    = 4000 // the most delivered rows in one settlement
-	settleAtOnce  = 500  // so many outcomes do not linger
+	// A busy relay settles once for readsPerSettle times [Database].Linger, but at least every
+	// settleWithin. What was sent in that time is sent again after a crash.
+	readsPerSettle = 4
+	settleWithin   = time.Second
+	settleRows     = 4000 // the most delivered rows in one settlement
+	settleAtOnce   = 500  // so many outcomes do not linger
 	// settleTimeout is long: nothing is lost while a settlement is in flight, and cancelling
 	// it under load would only repeat the work.
 	settleTimeout = 30 * time.Second
@@ -128,7 +132,7 @@ func (s *settler) linger(t traffic) time.Duration {
 	byRate := min(time.Duration(t.rate)*5*time.Microsecond, longestLinger)
 	switch {
 	case t.rate >= quietRows && !t.awaited && s.next.len() < s.db.Batch:
-		return max(byRate, steadyLinger)
+		return max(byRate, steadyLinger, min(readsPerSettle*s.db.Linger, settleWithin))
 	case t.busy:
 		return max(byRate, busyLinger)
 	}

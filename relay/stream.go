@@ -46,8 +46,8 @@ type streamPacer struct {
 }
 
 const (
-	// From gatherRows a second on, reads are gatherTime apart, so that each brings several
-	// rows. Below that rate no timer delays an event: the shortest takes about a millisecond.
+	// Without a linger time, reads are gatherTime apart from gatherRows a second on. Below
+	// that rate no timer delays an event: the shortest takes about a millisecond.
 	gatherRows = 1500
 	gatherTime = time.Millisecond
 	// After a fetch without floors, the next one waits scanRest times as long as it took.
@@ -68,6 +68,8 @@ func (s *streamPacer) nextRead(failing bool, now time.Time) time.Time {
 		return now
 	case failing: // notifications must not undo the back-off
 		return p.nextFetch
+	case p.notified && p.spacing(now) > 0:
+		return s.lastRead.Add(p.spacing(now))
 	case p.notified && p.arrivals.rate(now) >= gatherRows:
 		return s.lastRead.Add(gatherTime)
 	case p.notified:

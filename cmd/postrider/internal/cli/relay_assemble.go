@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -55,7 +56,8 @@ func (c *command) assemble(cfg *config.Config, log *slog.Logger, changes ...func
 		rc.Databases = append(rc.Databases, relay.Database{
 			Name: d.Name, Store: store, Read: d.Read, Claim: d.Claim,
 			PollInterval: time.Duration(d.PollInterval), SweepInterval: time.Duration(d.SweepInterval),
-			Batch: d.Batch, WhenFull: d.WhenFull, OnError: d.OnError, DiskBudget: int64(d.DiskBudget),
+			Linger: cmp.Or(time.Duration(d.Linger), relay.NoLinger),
+			Batch:  d.Batch, WhenFull: d.WhenFull, OnError: d.OnError, DiskBudget: int64(d.DiskBudget),
 		})
 	}
 	for i, b := range cfg.Brokers {

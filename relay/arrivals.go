@@ -1,0 +1,56 @@
+package relay
+
+import "time"
+
+const (
+	// A relay is busy while quietRows arrived in the last second, until quietTime passes
+	// without a row.
+	quietRows = 50
+	quietTime = 100 * time.Millisecond
+	// From fullLingerRows a second on, rows gather for all of [Database].Linger.
+	fullLingerRows = 2000
+)
+
+// arrivals counts the rows of the last second.
+type arrivals struct {
+	rows  [10]int // by tenth of a second
+	tenth int64
+	last  time.Time
+}
+
+func (a *arrivals) add(rows int, now time.Time) {
+	const slots = int64(len(a.rows))
+	tenth := now.UnixMilli() / 100
+	for gone := min(tenth-a.tenth, slots); gone > 0; gone-- {
+		a.rows[(tenth-gone+1)%slots] = 0
+	}
+	a.tenth = tenth
+	a.rows[tenth%slots] += rows
+	if rows > 0 {
+		a.last = now
+	}
+}
+
+func (a *arrivals) rate(now time.Time) (sum int) {
+	a.add(0, now)
+	for _, n := range a.rows {
+		sum += n
+	}
+	return sum
+}
+
+// busy reports whether rows arrive steadily.
+func (a *arrivals) busy(now time.Time) bool {
+	return now.Sub(a.last) < quietTime && a.rate(now) >= quietRows
+}
+
+// spacing returns the time from one read to the next, or 0 if reads need not be spaced.
+//
+// A read costs the database as much as dozens of rows do, so a busy relay lets rows gather.
+// The time is a fifth of linger up to 400 rows a second, and grows with the rate to all of it.
+func (a *arrivals) spacing(linger time.Duration, now time.Time) time.Duration {
+	if linger <= 0 || !a.busy(now) {
+		return 0
+	}
+	return linger / fullLingerRows * time.Duration(min(max(a.rate(now), fullLingerRows/5), fullLingerRows))
+}
