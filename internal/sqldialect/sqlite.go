@@ -67,3 +67,14 @@ func classifySQLite(err error) (class Class, known bool) {
 		return Refused, code != 0
 	}
 }
+
+// SQLiteHistoryTime selects the delivered_at for a settlement, under the write lock: the first
+// millisecond from now on that no settlement has used. The history's key is the time and the
+// id, and the ids of adopted tables and of their replays repeat.
+//
+// Index: the history's primary key.
+const SQLiteHistoryTime = `WITH RECURSIVE free(at) AS (
+	SELECT CAST(` + sqliteNow + ` AS INTEGER)
+	UNION ALL
+	SELECT at + 1 FROM free WHERE EXISTS (SELECT 1 FROM {{delivered}} WHERE delivered_at = free.at)
+) SELECT max(at) FROM free`

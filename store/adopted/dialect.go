@@ -42,6 +42,7 @@ type features struct {
 	longestOldID     int  // the limit for ids before version 3 of Postrider's tables, if it is lower
 
 	checkDeferred string              // runs deferred triggers; optional
+	historyTime   string              // selects the millisecond for copies in the history, where the clock is too coarse; optional
 	hexBytes      sqldialect.Template // bytes from hexadecimal digits; optional
 	heldKey       sqldialect.Template // whether the outbox row o is held and has a key, as the index has it
 	caseFoldable  sqldialect.Template // a result of text that lower() can change

@@ -21,7 +21,7 @@ import (
 type sqlite struct{ *sqldialect.Dialect }
 
 func sqliteDialect() dialect {
-	return dialect{sqldialect.SQLite, sqlite{sqldialect.SQLite}, &features{inProcess: true, heldKey: "o.held IS NOT NULL AND o.key = {}", caseFoldable: "{}"}}
+	return dialect{sqldialect.SQLite, sqlite{sqldialect.SQLite}, &features{historyTime: sqldialect.SQLiteHistoryTime, inProcess: true, heldKey: "o.held IS NOT NULL AND o.key = {}", caseFoldable: "{}"}}
 }
 
 func (d sqlite) grantee(role string) string { return d.Quote(role) }

@@ -123,8 +123,12 @@ func (w *settling) keepHistory(ctx context.Context, rows []*state) error {
 // copyAll copies rows, and in halves if the history refuses one of them.
 func (w *settling) copyAll(ctx context.Context, rows []*state, retention time.Duration, whole bool) error {
 	err := w.savepoint(ctx, func() error {
+		at, err := w.deliveredAt(ctx)
+		if err != nil {
+			return err
+		}
 		for rest := rows; len(rest) > 0; {
-			st, n := w.insertHistory(rest, retention, whole)
+			st, n := w.insertHistory(rest, at, retention, whole)
 			if _, err := w.tx.ExecContext(ctx, st.String(), st.args...); err != nil {
 				return err
 			}
@@ -147,11 +151,21 @@ func (w *settling) copyAll(ctx context.Context, rows []*state, retention time.Du
 	return nil
 }
 
+// deliveredAt returns the time of the copies, which is a part of their key.
+func (w *settling) deliveredAt(ctx context.Context) (time.Time, error) {
+	if w.s.d.historyTime == "" {
+		return w.now, nil
+	}
+	var ms int64
+	err := w.tx.QueryRowContext(ctx, w.s.cfg.Names.Expand(w.s.cfg.Dialect, w.s.d.historyTime)).Scan(&ms)
+	return time.UnixMilli(ms), err
+}
+
 // insertHistory makes the statement for the first n of the rows.
-func (w *settling) insertHistory(rows []*state, retention time.Duration, whole bool) (st *stmt, n int) {
+func (w *settling) insertHistory(rows []*state, at time.Time, retention time.Duration, whole bool) (st *stmt, n int) {
 	d, columns, slot := w.s.d, "delivered_at, id, event_id, generation, ", ""
 	if slots := int64(d.HistorySlots); slots > 0 { // the history is a ring of partitions, of which all but two hold the retention
-		columns, slot = "slot, "+columns, fmt.Sprint(w.now.UnixMicro()/(retention/time.Duration(slots-2)).Microseconds()%slots, ", ")
+		columns, slot = "slot, "+columns, fmt.Sprint(at.UnixMicro()/(retention/time.Duration(slots-2)).Microseconds()%slots, ", ")
 	}
 	st = (&stmt{d: d}).add(w.s.cfg.Names.Expand(w.s.cfg.Dialect, "INSERT INTO {{delivered}} ("), columns, strings.Join(mapped(copiedColumns, d.Quote), ", "), ") VALUES ")
 	for bytes := 0; n < min(len(rows), historyRows) && bytes < historyBytes; n++ {
@@ -162,7 +176,7 @@ func (w *settling) insertHistory(rows []*state, retention time.Duration, whole b
 		if !w.id.integers() {
 			id = w.s.history.next(w.now)
 		}
-		st.add("(", slot, d.ownTime(strconv.FormatInt(w.now.UnixMicro(), 10)), ", ")
+		st.add("(", slot, d.ownTime(strconv.FormatInt(at.UnixMicro(), 10)), ", ")
 		w.addCopy(st, id, rows[n], whole)
 		st.add(")")
 		bytes += len(rows[n].Payload)

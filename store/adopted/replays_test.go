@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/outbox"
@@ -149,4 +150,24 @@ func TestDelete_ARowThatTheHistoryRefusesCostsNoOtherItsCopy(t *testing.T) {
 		t.Errorf("%+v, %v", out, err)
 	}
 	expect(t, "in the history", mapped(list(t, s, operate.Delivered), func(e operate.Event) string { return e.Row }), "[1 3]")
+}
+
+// SQLite's clock counts milliseconds, and SQLite gives a deleted row's id to the next row. A
+// replayed event can have that id too.
+func TestDelete_TheHistoryKeepsAnIDTwiceInOneMillisecond(t *testing.T) {
+	t.Parallel()
+	d := newSQLite(t)
+	s := d.open(t, deletingTable(t, d))
+	d.fill(t, "id, payload", "1, 'first'")
+	deliver(t, s)
+	expect(t, "replayed", act(t, s, operate.Replay, "1"), "1")
+	const taken = 60_000 // id 1 has been delivered in each millisecond of the next minute
+	d.exec(t, `WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n LIMIT ?)
+		INSERT OR IGNORE INTO postrider_delivered (delivered_at, id, event_id, generation, topic, key, content_type, created_at, queued_at, attempts)
+		SELECT ? + i, 1, '', 0, 'other', '', '', 0, 0, 0 FROM n`, taken, time.Now().UnixMilli())
+	const copies = "SELECT count(*) FROM postrider_delivered WHERE topic = 't'"
+	before := d.count(t, copies)
+	d.fill(t, "id, payload", "1, 'second'")
+	expect(t, "sent", payloads(deliver(t, s)), "[first second]")
+	expect(t, "new copies", d.count(t, copies)-before, "2")
 }

@@ -160,12 +160,12 @@ const (
 		FROM json_each(?1) j CROSS JOIN {{outbox}} o ON o.id = j.value`
 
 	insertHistory = `INSERT INTO {{delivered}} (delivered_at, ` + moved + `)
-		SELECT ` + now + `, ` + moved + ` FROM {{outbox}} WHERE id IN (SELECT value FROM json_each(?1))`
+		SELECT ?2, ` + moved + ` FROM {{outbox}} WHERE id IN (SELECT value FROM json_each(?1))`
 	// The word in place of the headers keeps a replay from taking the event for a tombstone.
 	insertHistoryHead = `INSERT INTO {{delivered}} (delivered_at, id, event_id, generation, topic, key, type,
 		schema_version, subject_version, content_type, created_at, queued_at, available_at, held, retry_at,
 		attempts, last_error, headers)
-		SELECT ` + now + `, id, event_id, generation, topic, key, type, schema_version, subject_version, content_type,
+		SELECT ?2, id, event_id, generation, topic, key, type, schema_version, subject_version, content_type,
 		created_at, queued_at, available_at, held, retry_at, attempts, last_error, '"omitted"'
 		FROM {{outbox}} WHERE id IN (SELECT value FROM json_each(?1))`
 	deleteRows = `DELETE FROM {{outbox}} WHERE id IN (SELECT value FROM json_each(?1))`

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/limits"
@@ -157,11 +158,7 @@ func (s *Store) deliver(ctx context.Context, tx transaction, ids []int64, histor
 	}
 	list := intList(ids)
 	if history {
-		copyRows := insertHistory
-		if s.cfg.History == HistoryHead {
-			copyRows = insertHistoryHead
-		}
-		if _, err := tx.ExecContext(ctx, s.sql(copyRows), list); err != nil {
+		if err := s.keepHistory(ctx, tx, list); err != nil {
 			if isBusy(err) || ctx.Err() != nil {
 				return err
 			}
@@ -169,6 +166,19 @@ func (s *Store) deliver(ctx context.Context, tx transaction, ids []int64, histor
 		}
 	}
 	_, err := tx.ExecContext(ctx, s.sql(deleteRows), list)
+	return err
+}
+
+func (s *Store) keepHistory(ctx context.Context, tx transaction, ids string) error {
+	copyRows := insertHistory
+	if s.cfg.History == HistoryHead {
+		copyRows = insertHistoryHead
+	}
+	var at int64
+	if err := tx.QueryRowContext(ctx, s.sql(sqldialect.SQLiteHistoryTime)).Scan(&at); err != nil {
+		return err
+	}
+	_, err := tx.ExecContext(ctx, s.sql(copyRows), ids, at)
 	return err
 }
 
