@@ -58,12 +58,15 @@ func TestS82_DedupWindow(t *testing.T) {
 		t.Errorf("%d messages, want the replay beside e1", n-1)
 	}
 	// The test ends the window, so that no slow step above falls behind it.
+	// The server's purge of old ids may run before it has stored the new window, and then sleeps
+	// for the old one. Each further change starts the purge again.
 	cfg.Duplicates = 100 * time.Millisecond
-	if _, err := js.UpdateStream(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
 	var msgs []jetstream.Msg
 	for end := time.Now().Add(patience); len(msgs) < 4 && time.Now().Before(end); time.Sleep(cfg.Duplicates) {
+		cfg.Duplicates += time.Millisecond
+		if _, err := js.UpdateStream(t.Context(), cfg); err != nil {
+			t.Fatal(err)
+		}
 		retry(t, b, e)
 		msgs = read(t, js, stream)
 	}
