@@ -15,9 +15,13 @@ import (
 //	new        -                   what proven URLs have not needed lately, at least a sixth
 //	hanging    timed out           an eighth, within the share of the new ones
 //
+// If the host has eight slots or more, new and hanging URLs always leave one slot free, so
+// that a proven URL that has been quiet need not wait for their timeouts.
+//
 // Each URL also has a window of its own. It starts at half the slots, grows by one with each
 // answer, is halved when the receiver is overloaded, and falls to two when the URL hangs: one
-// event that hangs must leave room for another key. While the host has other URLs in use, one URL leaves an eighth of the slots to them.
+// event that hangs must leave room for another key. While the host has other URLs in use, one
+// URL leaves an eighth of the slots to them.
 type slots struct {
 	size      int
 	receivers map[string]*receiver
