@@ -10,8 +10,8 @@ type Report struct {
 	ScheduledEvents      int64         `json:"scheduled_events"`
 	DeadEvents           int64         `json:"dead_events"`
 	Topics               []TopicReport `json:"topics"`
-	// LeftOutEvents counts the unsent rows, mostly of an adopted table, that no relay will send as
-	// they are. PendingEvents does not include them. LeftOut gives the reasons.
+	// LeftOutEvents counts the unsent rows, mostly of an adopted table, that no relay will
+	// send as they are. PendingEvents does not include them. LeftOut gives the reasons.
 	LeftOutEvents int64     `json:"left_out_events"`
 	LeftOut       []LeftOut `json:"left_out,omitempty"`
 	// OldestLeftOutSeconds is the age of the oldest of them, 0 if the table has no time.
