@@ -34,10 +34,10 @@ type link struct {
 	cancel context.CancelFunc // ends dials and closes the socket
 }
 
-// connect returns the link, and makes it where there is none. One call dials at
-// a time; those who waited for a dial that failed share its error, so that a
-// server which does not answer costs each of them one timeout, not one after the
-// other.
+// connect returns the link, and dials if there is none. Only one call dials at a
+// time, and the others wait until it is done or their context ends. If the dial
+// succeeds, they use its link. If it fails, its error is not shared: the next
+// waiting call dials again.
 func (b *Broker) connect(ctx context.Context) (*link, error) {
 	if b.closed.Raised() {
 		return nil, relay.Unavailable(errClosed)
