@@ -19,6 +19,7 @@ type poller struct {
 	arrivals arrivals
 
 	soon      bool // fetch as soon as the buffer has room
+	backlog   bool // the last fetch was full
 	notified  bool
 	nextFetch time.Time
 	delay     time.Duration
@@ -79,7 +80,7 @@ func (p *poller) due(now time.Time) bool {
 
 // beginFetch completes the query of a fetch that is about to be sent.
 func (p *poller) beginFetch(q *FetchQuery, mayPeek bool, now time.Time) {
-	if p.doorbell.listening && !p.staysAwake(now) {
+	if p.doorbell.listening && !p.staysAwake(now) && !p.backlog {
 		q.Arm = armFor
 	}
 	q.Disarm = p.notified
@@ -118,8 +119,9 @@ func (p *poller) fetched(v *view, f Fetched, taken int, dropped bool, now time.T
 	p.failures.reset()
 	p.arrivals.add(taken, now)
 	spacing := p.spacing(now)
+	p.backlog = f.More && taken > 0
 	switch {
-	case f.More && taken > 0:
+	case p.backlog:
 		p.soon = true
 	case spacing > 0 && !dropped:
 		p.delay = max(spacing-now.Sub(v.sent), firstDelay)
