@@ -76,8 +76,8 @@ func TestSettle_GathersASteadyFlow(t *testing.T) {
 			w.put("orders", "k", fmt.Sprint(i))
 			time.Sleep(2 * time.Millisecond)
 		}
-		time.Sleep(30 * time.Millisecond)
-		if settles := n.in.Calls("Settle"); settles > events/3 {
+		time.Sleep(110 * time.Millisecond) // a fetch and a settlement, at the default linger
+		if settles := n.in.Calls("Settle"); settles > events/10 {
 			t.Errorf("%d settles for %d events", settles, events)
 		}
 		w.drained(time.Millisecond)

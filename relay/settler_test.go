@@ -38,10 +38,15 @@ func TestSettler_KeepsRowsBufferedUntilTheirOutcomeCommits(t *testing.T) {
 func TestSettler_LingersOnlyWhileMoreOutcomesAreLikely(t *testing.T) {
 	t.Parallel()
 	s := wired(t, &stubStore{}).settler
-	for load, linger := range map[traffic]time.Duration{
-		{}: 0, {busy: true}: busyLinger, {rate: 100}: steadyLinger, {rate: 100, awaited: true}: 0, {rate: 1e6}: longestLinger,
+	for setting, steady := range map[time.Duration][2]time.Duration{
+		NoLinger: {steadyLinger, longestLinger}, 25 * time.Millisecond: {100 * time.Millisecond, 100 * time.Millisecond}, time.Minute: {time.Second, time.Second},
 	} {
-		want(t, fmt.Sprintf("%+v", load), s.linger(load), linger)
+		s.db.Linger = setting
+		for load, linger := range map[traffic]time.Duration{
+			{}: 0, {busy: true}: busyLinger, {rate: 100}: steady[0], {rate: 100, awaited: true}: 0, {rate: 1e6}: steady[1],
+		} {
+			want(t, fmt.Sprintf("linger %v, %+v", setting, load), s.linger(load), linger)
+		}
 	}
 }
 
