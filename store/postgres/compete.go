@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -102,10 +101,7 @@ func (s *Store) settleClaimed(ctx context.Context, pg *pgconn.PgConn, settled re
 
 // copyStatement copies rows into the history, each once however often it is named.
 func (s *Store) copyStatement(delivered []relay.Ref) statement {
-	rows := sortedByID(delivered, func(r *relay.Ref) *relay.Ref { return r })
-	rows = slices.CompactFunc(rows, func(a, b *relay.Ref) bool { return *a == *b })
-	refs := refParams(len(rows), func(i int) *relay.Ref { return rows[i] })
-	return statement{sql: s.sql.copy, params: append(refs, float8Param(s.slotWidth().Seconds()))}
+	return statement{sql: s.sql.copy, params: append(runParams(delivered), float8Param(s.slotWidth().Seconds()))}
 }
 
 // publishClaimed bounds publish in time.

@@ -14,44 +14,52 @@ func historyPayload(h History) string {
 	return "payload, content_type, headers"
 }
 
+// inRuns joins the outbox to the delivered rows. Their ids are mostly consecutive, so each run
+// of ids is read by one range scan instead of a descent for each id. A row's guards stand in
+// the arrays at its distance from the start of its run. A gap in a run has generation -1.
+//
+// $1 and $2 the first and last id of each run, $3 the subscript of its first id, $4 event ids,
+// $5 generations.
+const inRuns = `unnest($1::bigint[], $2::bigint[], $3::int[]) AS r(first, last, at)
+	WHERE o.id BETWEEN r.first AND r.last AND o.event_id = ($4::uuid[])[r.at + (o.id - r.first)]
+		AND o.generation = nullif(($5::int[])[r.at + (o.id - r.first)], -1)`
+
 // queryKeep settles delivered rows by moving them into the history. One
 // statement, so that a row is in exactly one of the two under any crash.
 //
 // The slot is the time since 1970 in units of a sixth of the retention, modulo
 // 8: six slots hold the retention, one is being filled and one is being emptied.
 //
-// Index: outbox_pkey, one look-up per id (settleSettings). Locks: ROW EXCLUSIVE on
+// Index: outbox_pkey, one look-up per run (settleSettings). Locks: ROW EXCLUSIVE on
 // outbox and on the one part of the history that is being filled.
 //
-// $1 ids ascending, $2 event ids, $3 generations, $4 width of a slot in seconds.
+// $1 to $5 as inRuns, $6 width of a slot in seconds.
 const queryKeep = `
 WITH gone AS (
-	DELETE FROM {{outbox}} o USING unnest($1::bigint[], $2::uuid[], $3::int[]) AS s(id, event_id, generation)
-	WHERE o.id = ANY (ARRAY[s.id]) AND o.event_id = s.event_id AND o.generation = s.generation
+	DELETE FROM {{outbox}} o USING ` + inRuns + `
 	RETURNING o.*
 )` + keepGone
 
 // queryCopy is queryKeep without the delete, for rows that the transaction has locked.
 //
-// Index: outbox_pkey, one look-up per id. Parameters as queryKeep.
+// Index: outbox_pkey, one look-up per run. Parameters as queryKeep.
 const queryCopy = `
 WITH gone AS (
-	SELECT o.* FROM {{outbox}} o, unnest($1::bigint[], $2::uuid[], $3::int[]) AS s(id, event_id, generation)
-	WHERE o.id = ANY (ARRAY[s.id]) AND o.event_id = s.event_id AND o.generation = s.generation
+	SELECT o.* FROM {{outbox}} o, ` + inRuns + `
 )` + keepGone
 
+// keepGone has the slot in a sub-select, which the server computes once and not for each row.
 const keepGone = `
 INSERT INTO {{delivered}} (slot, delivered_at, id, event_id, generation, topic, key, type, schema_version, subject_version,
 	payload, content_type, headers, created_at, queued_at, available_at, held, retry_at, attempts, last_error)
-SELECT (floor(extract(epoch FROM statement_timestamp()) / $4::float8)::bigint % 8)::smallint, statement_timestamp(), ` + eventColumns + `
+SELECT (SELECT (floor(extract(epoch FROM statement_timestamp()) / $6::float8)::bigint % 8)::smallint), statement_timestamp(), ` + eventColumns + `
 FROM gone`
 
 // queryDrop settles delivered rows without a history.
 //
-// Index: outbox_pkey, one look-up per id. Locks: ROW EXCLUSIVE on outbox.
+// Index: outbox_pkey, one look-up per run. Locks: ROW EXCLUSIVE on outbox. Parameters as inRuns.
 const queryDrop = `
-DELETE FROM {{outbox}} o USING unnest($1::bigint[], $2::uuid[], $3::int[]) AS s(id, event_id, generation)
-WHERE o.id = ANY (ARRAY[s.id]) AND o.event_id = s.event_id AND o.generation = s.generation`
+DELETE FROM {{outbox}} o USING ` + inRuns
 
 // queryMark sets the relay's own columns. Marking a held row "behind" changes
 // nothing at all: the late mark of another relay must not free a blocked row.

@@ -18,7 +18,8 @@ import (
 // They are not enough. "o.id = s.id" could serve a merge join, which makes a walk over
 // the whole primary key a candidate, and for an empty table the best: each row of the
 // backlog is then compared with each of the batch, for longer than a statement may take.
-// So statements join by "o.id = ANY (ARRAY[s.id])", which nothing but a look-up serves.
+// So statements join by "o.id = ANY (ARRAY[s.id])", which nothing but a look-up serves, or
+// by a range, which no merge join can use.
 //
 // lock_timeout is for the history: somebody's ALTER TABLE on it must not stop
 // the relay, see Settle.
@@ -101,8 +102,8 @@ func (s *Store) settleStatements(batch relay.Settlement, history, utf8 bool) (li
 		n := new(int)
 		list, done = append(list, statement{sql: sql, params: params, affected: n}), append(done, n)
 	}
-	if rows := sortedByID(batch.Delivered, func(r *relay.Ref) *relay.Ref { return r }); len(rows) > 0 {
-		refs := refParams(len(rows), func(i int) *relay.Ref { return rows[i] })
+	if len(batch.Delivered) > 0 {
+		refs := runParams(batch.Delivered)
 		if history {
 			add(s.sql.keep, append(refs, float8Param(s.slotWidth().Seconds()))...)
 		} else {
