@@ -61,7 +61,8 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 		"fetch": {}, "peek": {Peek: true}, "fetch with floors": {Floors: map[string]relay.RowID{"t": {}}},
 	} {
 		q.Rows = batch
-		run(name, fetchSettings, statement{sql: open.fetch[fetchKind(q)], params: store.fetchParams(t.Context(), q, open)})
+		run(name, fetchSettings, store.fetchStatement(t.Context(), q, open, generalForm))
+		run("plain "+name, fetchSettings, store.fetchStatement(t.Context(), q, open, plainFormOf(q)))
 	}
 	run("read keys", readKeysSettings, store.readKeysStatement(t.Context(), []relay.Key{{Topic: "t", Key: "held7"}}, batch))
 	ref := relay.Ref{ID: relay.IntID(200)}

@@ -3,13 +3,10 @@ package postgres
 import (
 	"context"
 	"encoding/binary"
-	"encoding/json"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -32,7 +29,8 @@ var fetchSettings = []setting{
 	{"synchronous_commit", "off"},
 }
 
-// Fetch implements relay.Store.
+// Fetch implements relay.Store. It tries a plain statement first. The general one is needed
+// for large rows, for topics of very different depth, and to arm the doorbell.
 func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
 	open := s.opened.Load()
 	if open == nil {
@@ -41,15 +39,33 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 	if err := s.recheckPolicies(ctx); err != nil {
 		return relay.Fetched{}, wrap("fetch", err)
 	}
-	reader := fetchReader{limit: q.Rows, written: s.lineage.reached()}
-	st := statement{sql: open.fetch[fetchKind(q)], params: s.fetchParams(ctx, q, open), fields: eventFields(1), row: reader.read}
+	if q.Arm <= 0 && s.plainRest.Add(-1) < 0 {
+		reader, err := s.fetchBy(ctx, q, open, plainFormOf(q))
+		if err != nil || reader.completePlain(q) {
+			s.plainRest.Store(0)
+			return reader.out, err
+		}
+		s.plainRest.Store(plainRest)
+	}
+	reader, err := s.fetchBy(ctx, q, open, generalForm)
+	return reader.out, err
+}
+
+// plainRest is how many fetches use the general statement after a plain one was not enough.
+const plainRest = 15
+
+// fetchBy runs one statement. After an error the reader is empty.
+func (s *Store) fetchBy(ctx context.Context, q relay.FetchQuery, open *opened, form fetchForm) (*fetchReader, error) {
+	reader := &fetchReader{limit: q.Rows, written: s.lineage.reached()}
+	st := s.fetchStatement(ctx, q, open, form)
+	st.fields, st.row = eventFields(1), reader.read
 	if err := s.run(ctx, fetchSettings, st); err != nil {
-		return relay.Fetched{}, wrap("fetch", s.blameColumn(ctx, err))
+		return &fetchReader{}, wrap("fetch", s.blameColumn(ctx, err))
 	}
 	if err := reader.finish(s, q); err != nil {
-		return relay.Fetched{}, wrap("fetch", err)
+		return &fetchReader{}, wrap("fetch", err)
 	}
-	return reader.out, nil
+	return reader, nil
 }
 
 // SetPaused implements relay.Pauser.
@@ -63,17 +79,20 @@ func (s *Store) SetPaused(ctx context.Context, c relay.Control) error {
 	}}))
 }
 
-func (s *Store) fetchParams(ctx context.Context, q relay.FetchQuery, open *opened) []param {
+func (s *Store) fetchStatement(ctx context.Context, q relay.FetchQuery, open *opened, form fetchForm) statement {
 	topics := slices.Collect(maps.Keys(q.Floors))
 	bytes := q.Bytes
 	if bytes <= 0 {
 		bytes = math.MaxInt64 / 2
 	}
+	if form != generalForm {
+		bytes = min(bytes/int64(max(q.Rows, 1)), relay.LimitsOf(ctx).RowBytes)
+	}
 	lanes := relay.AllLanes
 	if q.Lanes != nil {
 		lanes = *q.Lanes
 	}
-	return []param{
+	return statement{sql: open.fetch[variantOf(q, form)], params: []param{
 		int8Array(len(q.Skip), func(i int) int64 { return q.Skip[i].Int() }),
 		int8Param(int64(max(q.Rows, 1))),
 		int8Param(bytes),
@@ -85,7 +104,7 @@ func (s *Store) fetchParams(ctx context.Context, q relay.FetchQuery, open *opene
 		int8Param(q.High.Int()),
 		texts(q.Without),
 		rowBytes(ctx),
-	}
+	}}
 }
 
 // longestWait is how many microseconds ahead a retry_at may lie before it counts as due.
@@ -117,149 +136,44 @@ func laneBits(l relay.Lanes) []byte {
 	return b
 }
 
-// fetchReader collects the rows of queryFetch.
-type fetchReader struct {
-	limit    int
-	written  int64 // of the server's log, before the fetch
-	out      relay.Fetched
-	decoder  decoder
-	received int64
-	scanned  int64
-	status   []byte
+// fetchForm is one of the statements of a fetch.
+type fetchForm int
+
+const (
+	generalForm fetchForm = iota // queryFetch
+	plainForm                    // queryPlain
+	peekForm                     // queryPeek
+)
+
+func plainFormOf(q relay.FetchQuery) fetchForm {
+	if q.Peek && q.Floors == nil && len(q.Without) == 0 {
+		return peekForm
+	}
+	return plainForm
 }
 
-func (f *fetchReader) read(v [][]byte) error {
-	switch int4Value(v[0]) {
-	case 3:
-		f.scanned = int8Value(v[1])
-		f.out.Now = timestamp(v[12])
-		f.status = append(f.status, v[16]...)
-		return nil
-	case 2:
-		f.received++
-		f.out.Closed = append(f.out.Closed, relay.Row{})
-		return f.decoder.row(v[1:], &f.out.Closed[len(f.out.Closed)-1])
-	default:
-		f.received++
-		if len(f.out.Rows) == 64 { // most fetches bring a few rows, and the others all that they may
-			f.out.Rows = slices.Grow(f.out.Rows, max(min(f.limit, 4096)-64, 0))
-		}
-		f.out.Rows = append(f.out.Rows, relay.Row{})
-		return f.decoder.row(v[1:], &f.out.Rows[len(f.out.Rows)-1])
-	}
+// fetchVariant names the text of a fetch.
+type fetchVariant struct {
+	form          fetchForm
+	floors, lanes bool
 }
 
-// fetchStatusRow is what fetchStatus builds.
-type fetchStatusRow struct {
-	Server    string      `json:"server"`
-	Primary   bool        `json:"primary"`
-	Cut       bool        `json:"cut"`
-	Due       [][2]string `json:"due"`
-	Scheduled bool        `json:"scheduled"`
-	Next      *int64      `json:"next"`
-	Armed     *bool       `json:"armed"`
-	Paused    []struct {
-		Kind, Name, By, Reason string
-		Since                  int64
-	} `json:"paused"`
+func variantOf(q relay.FetchQuery, form fetchForm) fetchVariant {
+	return fetchVariant{form, q.Floors != nil, q.Lanes != nil}
 }
 
-func (st *fetchStatusRow) controls() (paused []relay.Control) {
-	for _, c := range st.Paused {
-		paused = append(paused, relay.Control{
-			Kind: c.Kind, Name: c.Name, By: c.By, Reason: c.Reason, Since: time.UnixMicro(c.Since).UTC(),
-		})
-	}
-	return paused
-}
-
-func (f *fetchReader) finish(s *Store, q relay.FetchQuery) error {
-	var st fetchStatusRow
-	if err := json.Unmarshal(f.status, &st); err != nil {
-		return fmt.Errorf("status: %w", errResult)
-	}
-	if !st.Primary {
-		s.distrust()
-		return errNotPrimary
-	}
-	if err := ascending(f.out.Rows); err != nil {
-		return err
-	}
-	if err := ascending(f.out.Closed); err != nil {
-		return err
-	}
-	f.out.More = f.received < f.scanned || (st.Cut && f.received > 0)
-	for _, key := range st.Due {
-		f.out.Due = append(f.out.Due, relay.Key{Topic: key[0], Key: key[1]})
-	}
-	f.out.Scheduled = st.Scheduled
-	if st.Next != nil {
-		f.out.Next = limits.Wait(max(*st.Next, 1), time.Microsecond)
-	}
-	f.out.Paused = st.controls()
-	if st.Server != "" { // a peek does not say
-		f.out.Server = s.lineage.identity(st.Server, f.written)
-	}
-	f.out.Armed = st.Armed != nil && *st.Armed
-	return nil
-}
-
-// ascending checks the order that the whole relay rests on. It holds by the
-// shape of the plan and not by an ORDER BY, so a server that plans the
-// statement in an unforeseen way must be noticed here and not at a consumer.
-func ascending(rows []relay.Row) error {
-	last := make(map[string]int64, 8)
-	topic, high := "", int64(math.MinInt64)
-	for i := range rows {
-		r := &rows[i]
-		if r.Topic != topic {
-			last[topic] = high
-			topic, high = r.Topic, math.MinInt64
-			if h, ok := last[topic]; ok {
-				high = h
+// fetchSQL makes the variants of a fetch, once per Open.
+func fetchSQL(names outbox.Names, identity string) map[fetchVariant]string {
+	out := map[fetchVariant]string{}
+	for form, text := range map[fetchForm]string{generalForm: queryFetch, plainForm: queryPlain, peekForm: queryPeek} {
+		for floors, topics := range map[bool]string{false: namesAll, true: namesKnown} {
+			for lanes, filter := range map[bool]string{false: "", true: inLanes} {
+				sql := strings.NewReplacer("/names/", topics, "/closed/", closedKey, "/sent/", fetchSent).Replace(text)
+				sql = strings.NewReplacer("/hot/", hotRows, "/columns/", rowColumns, "/size/", rowSize, "/largest/", largestPart, "/headers/", headerSize,
+					"/lanes/", filter, "/identity/", identity, "/bell/", literal(names.Expand(outbox.Postgres, "{{bell}}"))).Replace(sql)
+				out[fetchVariant{form, floors, lanes}] = names.Expand(outbox.Postgres, sql)
 			}
 		}
-		if r.ID.Int() <= high {
-			return fmt.Errorf("rows of topic %q out of order: %w", r.Topic, errResult)
-		}
-		high = r.ID.Int()
-	}
-	return nil
-}
-
-// fetchKind numbers the variants of the statement.
-func fetchKind(q relay.FetchQuery) int {
-	kind := 0
-	switch {
-	case q.Floors != nil:
-		kind = 1
-	case q.Peek:
-		kind = 2
-	}
-	if q.Lanes != nil {
-		kind += 3
-	}
-	return kind
-}
-
-// fetchSQL makes the variants of queryFetch and queryPeek, once per Open.
-func fetchSQL(names outbox.Names, identity string) (out [6]string) {
-	for kind := range out {
-		text, topics, lanes := queryFetch, namesAll, ""
-		if kind >= 3 {
-			lanes = inLanes
-		}
-		switch kind % 3 {
-		case 1:
-			topics = namesKnown
-		case 2:
-			text = queryPeek
-		}
-		sql := strings.NewReplacer("/names/", topics, "/closed/", closedKey, "/status/", fetchStatus, "/sent/", fetchSent).Replace(text)
-		sql = strings.ReplaceAll(sql, "/paused/", fetchPaused)
-		sql = strings.NewReplacer("/hot/", hotRows, "/columns/", rowColumns, "/size/", rowSize, "/largest/", largestPart, "/headers/", headerSize,
-			"/lanes/", lanes, "/identity/", identity, "/bell/", literal(names.Expand(outbox.Postgres, "{{bell}}"))).Replace(sql)
-		out[kind] = names.Expand(outbox.Postgres, sql)
 	}
 	return out
 }

@@ -59,10 +59,16 @@ func (s *Store) explain(t testing.TB, settings []setting, st statement) plan {
 	return out[0].Plan
 }
 
+// explainFetch explains the general and the plain statement, under one node that has the
+// buffers of the more expensive.
 func (s *Store) explainFetch(t testing.TB, q relay.FetchQuery) plan {
 	t.Helper()
-	open := s.opened.Load()
-	return s.explain(t, fetchSettings, statement{sql: open.fetch[fetchKind(q)], params: s.fetchParams(t.Context(), q, open)})
+	both := plan{}
+	for _, form := range []fetchForm{generalForm, plainFormOf(q)} {
+		p := s.explain(t, fetchSettings, s.fetchStatement(t.Context(), q, s.opened.Load(), form))
+		both.Plans, both.Hit = append(both.Plans, p), max(both.Hit, p.buffers())
+	}
+	return both
 }
 
 // forbid fails the test for a plan that reads a full table or sorts its rows.
@@ -152,6 +158,7 @@ func (s *setup) forbidAll(t testing.TB, store *Store) {
 		q    relay.FetchQuery
 	}{
 		{"fetch", relay.FetchQuery{}},
+		{"peek", relay.FetchQuery{Peek: true}},
 		{"fetch with floors", relay.FetchQuery{Floors: floors, High: relay.IntID(10)}},
 		{"fetch without topics", relay.FetchQuery{Without: []string{"t1", "t3", "x"}}},
 	} {

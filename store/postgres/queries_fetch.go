@@ -45,15 +45,7 @@ const rowColumns = `o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.sc
 // $7 topics, $8 their floors, $9 highest id seen, $10 topics to leave out, $11 the
 // largest part that may be sent.
 const queryFetch = `
-WITH RECURSIVE /names/,
-topics AS MATERIALIZED (
-	SELECT topic, floor FROM names
-	WHERE topic IS NOT NULL AND topic NOT IN (SELECT unnest($10::text[]))
-	ORDER BY random()
-),
-quota AS MATERIALIZED (
-	SELECT count(*) AS topics, greatest(1, $2::bigint / greatest(count(*), 1)) AS rows FROM topics
-),
+WITH RECURSIVE /names/, ` + topicQuota + `,
 one AS MATERIALIZED (
 	SELECT c.*, /largest/ AS largest, /size/ AS size FROM (
 		SELECT r.* FROM topics t CROSS JOIN LATERAL (
@@ -102,38 +94,23 @@ SELECT /sent/ FROM (
 ) c WHERE total <= $3 - (SELECT bytes FROM read)
 UNION ALL
 SELECT 3, (SELECT rows FROM read) + (SELECT rows FROM reread), NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
-	clock_timestamp(), NULL, NULL, NULL, /status/, NULL`
+	clock_timestamp(), NULL, NULL, NULL, json_build_object(` + fetchStatus + `,
+	'cut', CASE WHEN (SELECT topics FROM quota) <= 1 THEN (SELECT rows FROM read) >= (SELECT rows FROM quota)
+		ELSE (SELECT rows FROM read) >= $2 OR (SELECT coalesce(bool_or(coalesce(n, 0) >= (SELECT rows FROM again)), false)
+			FROM deep LEFT JOIN (SELECT topic, count(*) AS n FROM two GROUP BY topic) g USING (topic)) END,
+	'armed', CASE WHEN $5::bigint < 0 THEN setval(/bell/::regclass, 0) <> 0
+		WHEN $5 > 0 AND NOT EXISTS (SELECT FROM one) AND pg_notification_queue_usage() <= 0.1
+		THEN setval(/bell/::regclass, (extract(epoch FROM clock_timestamp()) * 1000)::bigint + $5) > 0 END)::text, NULL`
 
-// queryPeek is a fetch of rows alone, for when rows come every moment: no share
-// between topics, nothing about what waits or is scheduled. It costs the
-// server about half of queryFetch for a row or two. If it is full, a whole fetch follows at once.
-//
-// Index: outbox_hot; outbox_held for closed keys. Locks: ACCESS SHARE.
-//
-// Parameters as queryFetch.
-const queryPeek = `
-WITH RECURSIVE /names/,
-one AS MATERIALIZED (
-	SELECT c.*, /largest/ AS largest, /size/ AS size FROM (
-		SELECT r.* FROM names t CROSS JOIN LATERAL (
-			SELECT /columns/, /closed/ AS closed, /headers/ AS header_size FROM {{outbox}} o
-			WHERE o.topic >= t.topic AND o.topic <= t.topic AND /hot/ /lanes/
-				AND o.id NOT IN (SELECT unnest($1::bigint[]))
-			ORDER BY o.topic, o.id LIMIT $2
-		) r
-		WHERE t.topic IS NOT NULL AND t.topic NOT IN (SELECT unnest($10::text[])) LIMIT $2
-	) c
-)
-SELECT /sent/ FROM (
-	SELECT *, sum(size) OVER w AS total, row_number() OVER w AS place FROM one WINDOW w AS (ROWS UNBOUNDED PRECEDING)
-) c WHERE total <= $3 OR place = 1
-UNION ALL
-SELECT 3, (SELECT count(*) FROM one), NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
-	clock_timestamp(), NULL, NULL, NULL, json_build_object(
-		'primary', NOT pg_is_in_recovery() AND current_setting('transaction_read_only') = 'off',
-		'cut', (SELECT count(*) FROM one) >= $2,
-		'paused', /paused/,
-		'armed', CASE WHEN $5::bigint < 0 THEN setval(/bell/::regclass, 0) <> 0 END)::text, NULL`
+// topicQuota lists the topics to read, and gives each an equal share of the rows.
+const topicQuota = `topics AS MATERIALIZED (
+	SELECT topic, floor FROM names
+	WHERE topic IS NOT NULL AND topic NOT IN (SELECT unnest($10::text[]))
+	ORDER BY random()
+),
+quota AS MATERIALIZED (
+	SELECT count(*) AS topics, greatest(1, $2::bigint / greatest(count(*), 1)) AS rows FROM topics
+)`
 
 // fetchSent is a row as it is sent: of a row of a closed key only what a mark needs.
 var fetchSent = `CASE WHEN closed THEN 2 ELSE 1 END, ` + sentWithin("$11::bigint", "NOT closed")
@@ -184,16 +161,13 @@ const fetchPaused = `(SELECT json_agg(json_build_object('kind', c.kind, 'name', 
 // Parameters: $1 kind, $2 name, $3 by, $4 reason.
 const queryPause = `INSERT INTO {{control}} (kind, name, by, reason) VALUES ($1::text, $2::text, $3::text, $4::text) ON CONFLICT DO NOTHING`
 
-// fetchStatus is the answer's last row: one JSON object.
+// fetchStatus are members of the JSON object in the answer's last row.
 //
 // Due keys come from a bounded number of rows: behind more due rows than that,
 // of topics left out or of other lanes, HeldKeys finds the rest.
-const fetchStatus = `json_build_object(
+const fetchStatus = `
 	'server', /identity/,
-	'primary', NOT pg_is_in_recovery() AND current_setting('transaction_read_only') = 'off',
-	'cut', CASE WHEN (SELECT topics FROM quota) <= 1 THEN (SELECT rows FROM read) >= (SELECT rows FROM quota)
-		ELSE (SELECT rows FROM read) >= $2 OR (SELECT coalesce(bool_or(coalesce(n, 0) >= (SELECT rows FROM again)), false)
-			FROM deep LEFT JOIN (SELECT topic, count(*) AS n FROM two GROUP BY topic) g USING (topic)) END,
+	'primary', ` + isPrimary + `,
 	'due', (SELECT json_agg(json_build_array(topic, key)) FROM (
 		SELECT topic, key FROM (
 			(SELECT o.topic, o.key, o.id, o.event_id, o.retry_at FROM {{outbox}} o
@@ -218,9 +192,6 @@ const fetchStatus = `json_build_object(
 			WHERE o.held IS NULL AND o.available_at > o.queued_at
 			AND o.available_at > statement_timestamp() AND o.available_at < 'infinity' ORDER BY o.available_at LIMIT 1)
 		) - statement_timestamp()) * 1000000)::bigint),
-	'paused', /paused/,
-	'armed', CASE
-		WHEN $5::bigint < 0 THEN setval(/bell/::regclass, 0) <> 0
-		WHEN $5 > 0 AND NOT EXISTS (SELECT FROM one) AND pg_notification_queue_usage() <= 0.1
-		THEN setval(/bell/::regclass, (extract(epoch FROM clock_timestamp()) * 1000)::bigint + $5) > 0 END
-	)::text`
+	'paused', ` + fetchPaused
+
+const isPrimary = `NOT pg_is_in_recovery() AND current_setting('transaction_read_only') = 'off'`

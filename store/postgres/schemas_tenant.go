@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -136,11 +137,7 @@ func (s *Schemas) storeOf(ctx context.Context, t *tenant) (*Store, error) {
 	// Its fetch says which table it has read and, in the hub's terms, on which server: see fetchFrom.
 	open := store.opened.Load()
 	open.fetch = fetchSQL(c.Names, "to_regclass("+literal(c.expand("{{outbox}}"))+")::oid || ' ' || split_part("+hub.identity+", '@', 1)")
-	for kind := range open.fetch { // the others are never sent, and their texts are long
-		if kind != fetchKind(relay.FetchQuery{}) && kind != fetchKind(relay.FetchQuery{Lanes: &relay.Lanes{}}) {
-			open.fetch[kind] = ""
-		}
-	}
+	maps.DeleteFunc(open.fetch, func(v fetchVariant, _ string) bool { return v.floors || v.form == peekForm }) // never sent, and long
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t.store = store

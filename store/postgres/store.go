@@ -33,6 +33,9 @@ type Store struct {
 	// unnamed says that prepared statements do not last here.
 	unnamed atomic.Bool
 
+	// plainRest counts down the fetches that skip the plain statement.
+	plainRest atomic.Int64
+
 	mu     sync.Mutex
 	closed bool
 
@@ -45,7 +48,7 @@ type Store struct {
 
 // opened is what Open learned about the server.
 type opened struct {
-	fetch [6]string
+	fetch map[fetchVariant]string
 	// identity is the expression that tells this server from others.
 	identity string
 	// table is the outbox's oid, which names the doorbell's channel.
