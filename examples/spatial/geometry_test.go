@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"math"
 	"strings"
 	"testing"
@@ -134,4 +135,66 @@ func testInvalid(t *testing.T, w *world) {
 				FROM features WHERE id = $1`, i, at.Lng, at.Lat)
 		}
 	}
+}
+
+// Each shape spans more than 180 degrees as it is written. Its cell must be on it, or on the
+// shape that is meant where that differs.
+func testWide(t *testing.T, w *world) {
+	const fiji = `POLYGON((179 -18, 181 -18, 181 -16, 179 -16, 179 -18))`
+	for _, c := range []struct {
+		name, shape, meant string
+		onlyInside         bool // its centroid is elsewhere
+	}{
+		{name: "a box", shape: `POLYGON((-100 10, 100 10, 100 20, -100 20, -100 10))`},
+		{name: "a clockwise box", shape: `POLYGON((-100 10, -100 20, 100 20, 100 10, -100 10))`},
+		{name: "a box in longitudes up to 360", shape: `POLYGON((100 10, 300 10, 300 20, 100 20, 100 10))`},
+		{name: "a box of 340 degrees", shape: `POLYGON((-170 10, 170 10, 170 20, -170 20, -170 10))`, onlyInside: true},
+		{name: "a box with a hole", shape: `POLYGON((-120 0, 120 0, 120 30, -120 30, -120 0), (-110 10, 110 10, 110 20, -110 20, -110 10))`, onlyInside: true},
+		{name: "the world with a hole", shape: `POLYGON((-180 -60, 180 -60, 180 60, -180 60, -180 -60), (10 -50, 170 -50, 170 50, 10 50, 10 -50))`},
+		{name: "a box and an island", shape: `MULTIPOLYGON(((-100 10, 100 10, 100 20, -100 20, -100 10)), ((120 15, 121 15, 121 16, 120 15)))`},
+		{name: "two distant islands", shape: `MULTIPOLYGON(((-101 0, -100 0, -100 1, -101 0)), ((100 0, 101 0, 101 1, 100 0)))`},
+		{name: "a box in a collection", shape: `GEOMETRYCOLLECTION(POINT(150 0), POLYGON((-100 10, 100 10, 100 20, -100 20, -100 10)))`},
+		{name: "a line", shape: `LINESTRING(-100 10, 100 10)`},
+		{name: "two lines", shape: `MULTILINESTRING((-100 10, 100 10), (-100 20, 100 20))`, onlyInside: true},
+		{name: "points on both sides of the antimeridian", shape: `MULTIPOINT(179 0, -179 0, 179 1)`},
+		{name: "a box at the pole", shape: `POLYGON((-100 80, 100 80, 100 90, -100 90, -100 80))`},
+		{name: "a cap with the pole as an edge", shape: `POLYGON((-180 -90, 180 -90, 180 -70, 100 -60, -100 -60, -180 -70, -180 -90))`},
+		{name: "a ring around the pole", shape: `POLYGON((-170 80, -60 70, 60 70, 170 80, -170 80))`, meant: `POLYGON((-170 80, -60 70, 60 70, 170 80, 190 80, 190 90, -170 90, -170 80))`},
+		{name: "a small box over the antimeridian", shape: `POLYGON((179 -18, -179 -18, -179 -16, 179 -16, 179 -18))`, meant: fiji},
+		{name: "a box with vertices at 180 and -180", shape: `POLYGON((179 -18, 180 -18, -180 -18, -179 -18, -179 -16, -180 -16, 180 -16, 179 -16, 179 -18))`, meant: fiji},
+		{name: "a line over the antimeridian", shape: `LINESTRING(170 10, -170 10)`, meant: `LINESTRING(170 10, 190 10)`},
+		{
+			name:  "a hole over the antimeridian",
+			shape: `POLYGON((170 0, -170 0, -170 30, 170 30, 170 0), (175 10, -175 10, -175 20, 175 20, 175 10))`,
+			meant: `POLYGON((170 0, 190 0, 190 30, 170 30, 170 0), (175 10, 185 10, 185 20, 175 20, 175 10))`,
+		},
+		{
+			name:  "240 degrees over the antimeridian",
+			shape: `POLYGON((60 10, 170 10, -170 10, -60 10, -60 20, -170 20, 170 20, 60 20, 60 10))`,
+			meant: `POLYGON((60 10, 300 10, 300 20, 60 20, 60 10))`,
+		},
+		{
+			name:  "over the antimeridian and the prime meridian",
+			shape: `POLYGON((-10 10, 170 10, -170 10, -170 20, 170 20, -10 20, -10 10))`,
+			meant: `POLYGON((-10 10, 190 10, 190 20, -10 20, -10 10))`,
+		},
+	} {
+		for _, inside := range []bool{true, false} {
+			if c.onlyInside && !inside {
+				continue
+			}
+			at := centre(t, cellOf(w.text(t, `SELECT place_of(ST_GeomFromText($1, 4326), $2)`, c.shape, inside)))
+			// At these latitudes a cell's radius is less than 0.05 degrees.
+			if w.text(t, `SELECT bool_or(ST_DWithin(ST_GeomFromText($1), ST_Point($2::float8 + turn, $3), 0.05)) FROM unnest(ARRAY[-360, 0, 360]) AS turn`,
+				cmp.Or(c.meant, c.shape), at.Lng, at.Lat) != "true" {
+				t.Errorf("%s, inside %t: the cell is at %v", c.name, inside, at)
+			}
+		}
+	}
+
+	const box = `{"type":"Polygon","coordinates":[[[-100,10],[100,10],[100,20],[-100,20],[-100,10]]]}`
+	_, err := commitEdit(t.Context(), w.db, Edit{ID: 1, Event: Created, GeoJSON: box, Inside: true})
+	must(t, err)
+	at := centre(t, w.publish(t)[0].RoutingKey)
+	w.expect(t, "true", `SELECT ST_Contains(geom, ST_Point($1, $2, 4326)) FROM features`, at.Lng, at.Lat)
 }

@@ -49,6 +49,7 @@ func TestSpatial(t *testing.T) {
 		"S110 a shape over the antimeridian has a cell on it":         testAntimeridian,
 		"S112 a polygon of any size has a cell":                       testAnySize,
 		"S113 the key is the centroid's or inside where it has to be": testInside,
+		"a shape wider than 180 degrees has a cell on it":             testWide,
 		"S114 empty shapes and NaN are published with the key none":   testEmpty,
 		"S116 no invalid shape fails a write or the relay":            testInvalid,
 		"S117 the events of a feature that is gone are published":     testGone,
