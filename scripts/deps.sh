@@ -31,6 +31,7 @@ has_cloudevents() { [ -f "$cache/cloudevents/$CLOUDEVENTS" ]; }
 has_python() { [ -f "$cache/writers/python/$PSYCOPG" ]; }
 has_java() { [ -f "$cache/writers/java/$PGJDBC" ]; }
 has_typescript() { cmp -s examples/writers/typescript/package.json "$cache/writers/typescript/package.json"; }
+has_rust() { cmp -s examples/writers/rust/Cargo.lock "$cache/writers/rust/Cargo.lock"; }
 has_browser() { cmp -s admin/testdata/browser/package.json "$cache/browser/package.json"; }
 has_weblint() { cmp -s admin/testdata/lint/package.json "$cache/weblint/package.json"; }
 has_tool() { [ -f "$cache/tools/${1%-*}/${1##*-}" ]; }
@@ -75,6 +76,15 @@ if [ -n "$forge" ] && [ -z "$conda" ]; then
 	echo "deps: these come from conda-forge; install micromamba first, or go without their tests:$forge" >&2
 	forge=
 fi
+# Debian's Rust is older than sqlx requires.
+rust=
+if ! has_rust; then
+	if cargo --version >/dev/null 2>&1; then
+		rust=yes
+	else
+		echo "deps: examples/writers/rust needs Rust; install it with rustup first, or go without its test and lint" >&2
+	fi
+fi
 
 plan=
 [ -z "$packages" ] || plan="$plan\n  Debian packages:$packages"
@@ -86,6 +96,7 @@ has_cloudevents || plan="$plan\n  the CloudEvents SDK $CLOUDEVENTS for Python (P
 has_python || plan="$plan\n  psycopg $PSYCOPG (PyPI) into .cache"
 has_java || plan="$plan\n  PostgreSQL's JDBC driver $PGJDBC (Maven) into .cache"
 has_typescript || plan="$plan\n  pg and TypeScript (npm) into .cache"
+[ -z "$rust" ] || plan="$plan\n  sqlx (Cargo) into .cache (built from source)"
 has_browser || plan="$plan\n  Playwright's driver and axe-core (npm) into .cache"
 has_weblint || plan="$plan\n  ESLint and TypeScript (npm) into .cache"
 has_promtool || plan="$plan\n  promtool (of Debian's Prometheus) into .cache"
@@ -163,6 +174,11 @@ if ! has_java; then
 	rm -rf "$dir"; mkdir -p "$dir"
 	mvn -q -B dependency:copy -Dartifact="org.postgresql:postgresql:$PGJDBC" -Dmdep.stripVersion=true -DoutputDirectory="$dir"
 	touch "$dir/$PGJDBC"
+fi
+if [ -n "$rust" ]; then
+	dir=$cache/writers/rust
+	nice cargo build --quiet --locked --manifest-path examples/writers/rust/Cargo.toml --target-dir "$dir"
+	cp examples/writers/rust/Cargo.lock "$dir"
 fi
 from_npm() { # from_npm FOLDER-OF-PACKAGE.JSON TARGET
 	rm -rf "$2" "$2.new"; mkdir -p "$2.new"

@@ -14,5 +14,5 @@ TOOLS="kubernetes-helm-4.2.0 goreleaser-2.11.2" # conda-forge: they check deploy
 KAFKA=4.4.0                      # org.apache.kafka:kafka_2.13, run in KRaft mode
 MOTO=5.2.5                       # emulates SNS and SQS
 CLOUDEVENTS=2.2.0                # the official SDK for Python, which reads the brokers' messages
-PSYCOPG=3.3.10                   # drivers of examples/writers; TypeScript's are in its package.json
+PSYCOPG=3.3.10                   # drivers of examples/writers; TypeScript's are in its package.json, Rust's in its Cargo.lock
 PGJDBC=42.7.8

@@ -25,6 +25,7 @@ var languages = map[string]writer{
 	"java":       javaWriter,
 	"psql":       psqlWriter,
 	"python":     pythonWriter,
+	"rust":       rustWriter,
 	"typescript": typescriptWriter,
 }
 
@@ -152,6 +153,17 @@ func goWriter(t *testing.T) func(string, int, int) *exec.Cmd {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	return command(t, "DATABASE_URL", program)
+}
+
+// rustWriter builds the program where "make deps" has compiled its dependencies.
+func rustWriter(t *testing.T) func(string, int, int) *exec.Cmd {
+	t.Helper()
+	target := filepath.Dir(testenv.Cached(t, "writers/rust/Cargo.lock"))
+	build := exec.CommandContext(t.Context(), "cargo", "build", "--locked", "--manifest-path", "rust/Cargo.toml", "--target-dir", target)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("cargo build: %v\n%s", err, out)
+	}
+	return command(t, "DATABASE_URL", filepath.Join(target, "debug", "place-order"))
 }
 
 func psqlWriter(t *testing.T) func(string, int, int) *exec.Cmd {
