@@ -12,4 +12,5 @@ for dir in $(scripts/modules.sh all); do
 	(cd "$dir" && "$linter" run --allow-parallel-runners --config "$config" ./...) || failed=1
 done
 scripts/lint-web.sh || failed=1
+scripts/lint-rust.sh || failed=1
 exit $failed
