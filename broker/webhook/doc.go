@@ -5,7 +5,7 @@
 //
 // # How Publish works
 //
-// Keys are sent concurrently, up to Config.Concurrency requests per URL. The next event of
+// Keys are sent concurrently, up to Config.Concurrency requests per host. The next event of
 // a key is sent after the previous one was accepted. After any failure, the later events
 // of that key are not sent and report relay.ErrHeld. A URL that is found unavailable gets
 // no further request in that call.
