@@ -4,11 +4,15 @@
 // It works on tables and a destination of its own, which it makes and removes.
 // Figures of different runs are not comparable on a shared machine; the ratios
 // of one run are.
+//
+// A bench also reports the CPU time and the log bytes of the whole database server,
+// where it can read them.
 package bench
 
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"time"
 
@@ -31,6 +35,8 @@ type Env struct {
 	Names   outbox.Names
 	// Read is relay.Database.Read.
 	Read string
+	// Linger is relay.Database.Linger.
+	Linger time.Duration
 	// Store makes a relay's store of the bench's tables that keeps its history
 	// for retention; 0 is none.
 	Store func(retention time.Duration) (relay.Store, error)
@@ -64,7 +70,7 @@ func (e *Env) serve(ctx context.Context, retention time.Duration, broker relay.B
 		return nil, nil, err
 	}
 	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "bench", Store: store, Read: e.Read}},
+		Databases: []relay.Database{{Name: "bench", Store: store, Read: e.Read, Linger: e.Linger}},
 		Brokers:   map[string]relay.Broker{"default": broker},
 		Routes:    []relay.Route{{}},
 	})
@@ -80,6 +86,18 @@ func (e *Env) serve(ctx context.Context, retention time.Duration, broker relay.B
 		store.Close() //nolint:errcheck // it has nothing to lose
 		return err
 	}, nil
+}
+
+// deliver runs a relay until it has delivered a number of events, and returns how long that took.
+func (e *Env) deliver(ctx context.Context, retention time.Duration, broker relay.Broker, events int) (time.Duration, error) {
+	began := time.Now()
+	r, stop, err := e.serve(ctx, retention, broker)
+	if err != nil {
+		return 0, err
+	}
+	err = waitFor(ctx, 2*time.Millisecond, func() (bool, error) { return r.Delivered() >= int64(events), nil })
+	took := time.Since(began)
+	return took, errors.Join(err, stop())
 }
 
 // awaitTail returns when a relay that should tail does: one that fell back would give the

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
@@ -17,13 +16,22 @@ import (
 type Drain struct {
 	Events, Keys, Payload int
 	Retention             time.Duration
+	// History is the number of events that are in the history before the drain.
+	History int
+	// Held is the number of held events of other keys that stay in the outbox.
+	Held int
+	// OldSnapshot keeps a transaction open from before the backlog until after the drain.
+	OldSnapshot bool
 }
 
-// DrainResult is what a Drain measured.
+// DrainResult is what a Drain measured. A nil figure is not available.
 type DrainResult struct {
 	RawPerSecond   float64 `json:"raw_per_second"`
 	RelayPerSecond float64 `json:"relay_per_second"`
 	Ratio          float64 `json:"ratio"`
+	// CPU and WAL are the cost of delivering an event, without that of writing it.
+	CPU *float64 `json:"database_cpu_us_per_event"`
+	WAL *float64 `json:"wal_bytes_per_event"`
 }
 
 // Run publishes the same messages raw, then writes the backlog and lets a relay
@@ -43,25 +51,48 @@ func (d Drain) Run(ctx context.Context, e *Env) (DrainResult, error) {
 	if err := e.Empty(ctx); err != nil {
 		return res, err
 	}
-	e.Log("writing a backlog of %d events", d.Events)
-	if err := d.fill(ctx, e); err != nil {
-		return res, fmt.Errorf("write the backlog: %w", err)
+	if err := d.fillHistory(ctx, e); err != nil {
+		return res, fmt.Errorf("fill the history: %w", err)
 	}
-	e.Log("draining")
-	began := time.Now()
-	r, stop, err := e.serve(ctx, d.Retention, broker)
-	if err != nil {
+	if err := d.hold(ctx, e); err != nil {
+		return res, fmt.Errorf("write the held events: %w", err)
+	}
+	if res, err = d.drain(ctx, e, broker); err != nil {
 		return res, err
 	}
-	err = waitFor(ctx, 2*time.Millisecond, func() (bool, error) { return r.Delivered() >= int64(d.Events), nil })
-	took := time.Since(began)
-	if err := errors.Join(err, stop()); err != nil {
+	if err := d.checkHeld(ctx, e); err != nil {
 		return res, err
 	}
 	res.RawPerSecond = perSecond(d.Events, raw)
-	res.RelayPerSecond = perSecond(d.Events, took)
 	res.Ratio = res.RelayPerSecond / res.RawPerSecond
 	return res, e.Empty(ctx)
+}
+
+// drain writes the backlog and measures the relay.
+func (d Drain) drain(ctx context.Context, e *Env, broker relay.Broker) (res DrainResult, err error) {
+	m, err := e.newMeter(ctx)
+	if err != nil {
+		return res, err
+	}
+	if d.OldSnapshot {
+		var end func() error
+		if end, err = e.openSnapshot(ctx); err != nil {
+			return res, fmt.Errorf("open the old snapshot: %w", err)
+		}
+		defer func() { err = errors.Join(err, end()) }()
+	}
+	e.Log("writing a backlog of %d events", d.Events)
+	if err := (batch{events: d.Events, keys: d.Keys, keyPrefix: "key-", payload: d.Payload}).fill(ctx, e); err != nil {
+		return res, fmt.Errorf("write the backlog: %w", err)
+	}
+	e.Log("draining")
+	before := m.read(ctx)
+	took, err := e.deliver(ctx, d.Retention, broker, d.Events)
+	if err != nil {
+		return res, err
+	}
+	used := m.since(ctx, before)
+	return DrainResult{RelayPerSecond: perSecond(d.Events, took), CPU: m.cpuMicros(used, d.Events), WAL: m.walBytes(used, d.Events)}, nil
 }
 
 // raw publishes the messages that the relay will publish.
@@ -71,10 +102,10 @@ func (d Drain) raw(ctx context.Context, e *Env, broker relay.Broker) (time.Durat
 		return 0, err
 	}
 	payload := []byte(strings.Repeat("x", d.Payload))
-	const batch = 4000
+	const each = 4000
 	var took time.Duration
-	for sent := 0; sent < d.Events; sent += batch {
-		events := make([]relay.Event, min(batch, d.Events-sent))
+	for sent := 0; sent < d.Events; sent += each {
+		events := make([]relay.Event, min(each, d.Events-sent))
 		for i := range events {
 			id := outbox.NewID().String()
 			key := fmt.Sprintf("key-%d", (sent+i)%d.Keys)
@@ -104,46 +135,4 @@ func (d Drain) send(ctx context.Context, e *Env, broker relay.Broker, events []r
 		return e.Raw(ctx, events)
 	}
 	return errors.Join(broker.Publish(ctx, events)...)
-}
-
-// fill writes the backlog in transactions of 10,000 events.
-func (d Drain) fill(ctx context.Context, e *Env) error {
-	s, err := sqldialect.Pick(dialects, e.Dialect)
-	if err == nil && s.fill == "" {
-		err = d.write(ctx, e)
-	}
-	const each = 10000
-	for from := 0; err == nil && s.fill != "" && from < d.Events; from += each {
-		err = e.exec(ctx, s.fill, d.Keys, d.Payload, from, min(from+each, d.Events)-1)
-	}
-	if err != nil || s.analyze == "" {
-		return err
-	}
-	return e.exec(ctx, s.analyze)
-}
-
-// write is fill for a database that has no statement for it.
-func (d Drain) write(ctx context.Context, e *Env) error {
-	w, err := outbox.NewWriter(e.Dialect, outbox.Config{Names: e.Names, MaxPayload: max(d.Payload, 1)})
-	if err != nil {
-		return err
-	}
-	payload := []byte(strings.Repeat("x", d.Payload))
-	for from := 0; from < d.Events; from += 5000 {
-		events := make([]outbox.Event, min(5000, d.Events-from))
-		for i := range events {
-			events[i] = outbox.Event{Topic: Topic, Key: fmt.Sprintf("key-%d", (from+i)%d.Keys), Type: "bench", Payload: payload}
-		}
-		tx, err := e.DB.BeginTx(ctx, nil)
-		if err != nil {
-			return err
-		}
-		if err := w.Write(ctx, tx, events...); err != nil {
-			return errors.Join(err, tx.Rollback())
-		}
-		if err := tx.Commit(); err != nil {
-			return err
-		}
-	}
-	return nil
 }

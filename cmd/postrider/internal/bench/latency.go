@@ -23,12 +23,15 @@ type Latency struct {
 	PerCommit int // events of a transaction, at least 1
 }
 
-// LatencyResult is what a Latency measured.
+// LatencyResult is what a Latency measured. A nil figure is not available.
 type LatencyResult struct {
 	P50  float64 `json:"p50_ms"`
 	P99  float64 `json:"p99_ms"`
 	Max  float64 `json:"max_ms"`
 	Rate float64 `json:"rate"`
+	// CPU is in percent of one core. CPU and WAL include the work of the writers.
+	CPU *float64 `json:"database_cpu_percent"`
+	WAL *float64 `json:"wal_bytes_per_event"`
 }
 
 // Run writes events at the rate while a relay runs.
@@ -42,6 +45,10 @@ func (l Latency) Run(ctx context.Context, e *Env) (LatencyResult, error) {
 	if err := e.Empty(ctx); err != nil {
 		return res, err
 	}
+	m, err := e.newMeter(ctx)
+	if err != nil {
+		return res, err
+	}
 	watch := &watchedBroker{Broker: inner, acked: map[string]time.Time{}}
 	r, stop, err := e.serve(ctx, 24*time.Hour, watch)
 	if err != nil {
@@ -51,6 +58,7 @@ func (l Latency) Run(ctx context.Context, e *Env) (LatencyResult, error) {
 		return res, errors.Join(err, stop())
 	}
 	e.Log("writing %.0f events/s for %v", l.Rate, l.Duration)
+	before := m.read(ctx)
 	began := time.Now()
 	committed, err := l.write(ctx, e)
 	took := time.Since(began)
@@ -60,6 +68,8 @@ func (l Latency) Run(ctx context.Context, e *Env) (LatencyResult, error) {
 	if err := errors.Join(err, stop()); err != nil {
 		return res, err
 	}
+	used := m.since(ctx, before) // a relay that has stopped has recorded every delivery
+	res.CPU, res.WAL = m.cpuPercent(used, took), m.walBytes(used, len(committed))
 	all := make([]time.Duration, 0, len(committed))
 	for id, at := range committed {
 		// An event may leave between the server's commit and its answer.

@@ -3,13 +3,12 @@ package bench
 import (
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/internal/sqldialect"
+	"github.com/postrider/postrider/relay"
 )
 
 // Write is what a relay costs the writers.
@@ -17,95 +16,165 @@ type Write struct {
 	Writers  int
 	Duration time.Duration
 	Payload  int
+	// Business makes each transaction update an account and insert an order.
+	Business bool
 }
 
-// WriteResult is what a Write measured, in commits a second.
+// WriteResult is what a Write measured. A nil figure is not available.
 type WriteResult struct {
-	// Plain is an insert into a table like the outbox without its indexes and
-	// its doorbell.
+	// Plain, Without and With are commits a second. Plain does not touch the outbox: it is
+	// an insert into a table like the outbox without its indexes and its doorbell, or the
+	// business transaction without an event.
 	Plain   float64 `json:"commits_per_second_plain_table"`
 	Without float64 `json:"commits_per_second_without_relay"`
 	With    float64 `json:"commits_per_second_with_relay"`
-	Ratio   float64 `json:"ratio"`
+	// Ratio divides With by Without, and RatioToPlain divides it by Plain.
+	Ratio        float64 `json:"ratio"`
+	RatioToPlain float64 `json:"ratio_to_plain"`
+
+	PlainCPU   *float64 `json:"database_cpu_us_per_commit_plain_table"`
+	WithoutCPU *float64 `json:"database_cpu_us_per_commit_without_relay"`
+	WithCPU    *float64 `json:"database_cpu_us_per_commit_with_relay"`
+
+	PlainWAL   *float64 `json:"wal_bytes_per_commit_plain_table"`
+	WithoutWAL *float64 `json:"wal_bytes_per_commit_without_relay"`
+	WithWAL    *float64 `json:"wal_bytes_per_commit_with_relay"`
+	// EventWAL is the log that writing and delivering one event takes: WithWAL, less the
+	// share of the business transaction if there is one.
+	EventWAL *float64 `json:"wal_bytes_per_event"`
 }
 
-// Run lets writers commit one event a transaction, in turns into a plain table,
-// into the outbox without a relay, and with one.
+const writeRounds = 3
+
+// A turn is one period in which the writers commit, or the sum of one such period of each round.
+type turn struct {
+	commits   int
+	perSecond float64 // of a sum, the mean
+	used      usage
+	// behind says that the relay did not deliver all events, so used is too low.
+	behind bool
+}
+
+func (t *turn) add(round turn) {
+	t.commits += round.commits
+	t.perSecond += round.perSecond / writeRounds
+	t.used.cpuSeconds += round.used.cpuSeconds
+	t.used.walBytes += round.used.walBytes
+	t.behind = t.behind || round.behind
+}
+
+// Run lets writers commit in turns: without the outbox, with one event a transaction and
+// no relay, and with one event and a relay.
 func (w Write) Run(ctx context.Context, e *Env) (WriteResult, error) {
-	var res WriteResult
 	broker, err := e.Broker()
 	if err != nil {
-		return res, err
+		return WriteResult{}, err
 	}
 	defer broker.Close(ctx) //nolint:errcheck // everything was answered
-	if err := w.plainTable(ctx, e); err != nil {
-		return res, err
-	}
-	defer e.DB.ExecContext(context.WithoutCancel(ctx), e.plain("DROP TABLE IF EXISTS ")) //nolint:errcheck // a leftover is replaced by the next run
-	defer e.sizePool(w.Writers)()
-	const rounds = 3
-	each := w.Duration / rounds
-	for range rounds {
-		plain, err := w.commits(ctx, e, e.plain("INSERT INTO "), each)
-		if err != nil {
-			return res, err
-		}
-		without, err := w.commits(ctx, e, e.Names.Expand(e.Dialect, "INSERT INTO {{outbox}}"), each)
-		if err != nil {
-			return res, err
-		}
-		if err := e.Empty(ctx); err != nil {
-			return res, err
-		}
-		r, stop, err := e.serve(ctx, 24*time.Hour, broker)
-		if err != nil {
-			return res, err
-		}
-		if err := e.awaitTail(ctx, r); err != nil {
-			return res, errors.Join(err, stop())
-		}
-		with, err := w.commits(ctx, e, e.Names.Expand(e.Dialect, "INSERT INTO {{outbox}}"), each)
-		if stopErr := stop(); err == nil {
-			err = stopErr
-		}
-		if err != nil {
-			return res, err
-		}
-		if err := e.Empty(ctx); err != nil {
-			return res, err
-		}
-		e.Log("plain %.0f, without a relay %.0f, with one %.0f commits/s", plain, without, with)
-		res.Plain += plain / rounds
-		res.Without += without / rounds
-		res.With += with / rounds
-	}
-	res.Ratio = res.With / res.Without
-	return res, nil
-}
-
-// plain is a statement about the plain table.
-func (e *Env) plain(verb string) string {
-	return verb + e.Names.Expand(e.Dialect, "{{outbox_plain}}")
-}
-
-func (w Write) plainTable(ctx context.Context, e *Env) error {
-	s, err := sqldialect.Pick(dialects, e.Dialect)
+	load, err := w.workload(e)
 	if err != nil {
-		return err
+		return WriteResult{}, err
 	}
-	if _, err := e.DB.ExecContext(ctx, e.plain("DROP TABLE IF EXISTS ")); err != nil {
-		return err
+	defer load.drop(context.WithoutCancel(ctx), e) //nolint:errcheck // a leftover is replaced by the next run
+	if err := load.create(ctx, e); err != nil {
+		return WriteResult{}, err
 	}
-	_, err = e.DB.ExecContext(ctx, e.plain("CREATE TABLE ")+s.plainColumns)
-	return err
+	defer e.sizePool(w.Writers)()
+	m, err := e.newMeter(ctx)
+	if err != nil {
+		return WriteResult{}, err
+	}
+	var plain, without, with turn
+	for range writeRounds {
+		var turns [3]turn
+		for i, run := range []func() (turn, error){
+			func() (turn, error) { return w.alone(ctx, m, load.plain) },
+			func() (turn, error) { return w.alone(ctx, m, load.withEvent) },
+			func() (turn, error) { return w.relayed(ctx, e, m, load.withEvent, broker) },
+		} {
+			if turns[i], err = run(); err == nil {
+				err = e.Empty(ctx)
+			}
+			if err != nil {
+				return WriteResult{}, err
+			}
+		}
+		e.Log("plain %.0f, without a relay %.0f, with one %.0f commits/s", turns[0].perSecond, turns[1].perSecond, turns[2].perSecond)
+		plain.add(turns[0])
+		without.add(turns[1])
+		with.add(turns[2])
+	}
+	return w.result(m, plain, without, with), nil
 }
 
-// commits counts the commits a second of all writers.
-func (w Write) commits(ctx context.Context, e *Env, insert string, d time.Duration) (float64, error) {
+func (w Write) workload(e *Env) (workload, error) {
+	s, err := sqldialect.Pick(dialects, e.Dialect)
+	switch {
+	case err != nil:
+		return workload{}, err
+	case w.Business:
+		return w.business(e, s)
+	}
+	return w.inserts(e, s), nil
+}
+
+func (w Write) result(m *meter, plain, without, with turn) WriteResult {
+	res := WriteResult{
+		Plain: plain.perSecond, Without: without.perSecond, With: with.perSecond,
+		Ratio: with.perSecond / without.perSecond, RatioToPlain: with.perSecond / plain.perSecond,
+		PlainCPU: m.cpuMicros(plain.used, plain.commits), WithoutCPU: m.cpuMicros(without.used, without.commits),
+		PlainWAL: m.walBytes(plain.used, plain.commits), WithoutWAL: m.walBytes(without.used, without.commits),
+	}
+	if with.behind {
+		m.log("the cost with a relay is not available: the relay did not catch up with the writers; try fewer --writers")
+		return res
+	}
+	res.WithCPU, res.WithWAL = m.cpuMicros(with.used, with.commits), m.walBytes(with.used, with.commits)
+	if !w.Business {
+		res.EventWAL = res.WithWAL
+	} else if res.WithWAL != nil && res.PlainWAL != nil {
+		res.EventWAL = new(*res.WithWAL - *res.PlainWAL)
+	}
+	return res
+}
+
+// alone is a turn without a relay.
+func (w Write) alone(ctx context.Context, m *meter, commit transaction) (turn, error) {
+	before := m.read(ctx)
+	t, err := w.commits(ctx, commit)
+	t.used = m.since(ctx, before)
+	return t, err
+}
+
+// relayed is a turn with a relay. Its usage includes the events that the relay delivers after
+// the writers have stopped: a relay that falls behind must not look cheap.
+func (w Write) relayed(ctx context.Context, e *Env, m *meter, commit transaction, broker relay.Broker) (turn, error) {
+	r, stop, err := e.serve(ctx, 24*time.Hour, broker)
+	if err != nil {
+		return turn{}, err
+	}
+	if err := e.awaitTail(ctx, r); err != nil {
+		return turn{}, errors.Join(err, stop())
+	}
+	before := m.read(ctx)
+	t, err := w.commits(ctx, commit)
+	if err == nil && (m.cpu != nil || m.wal != nil) {
+		limit := time.Now().Add(max(w.Duration, 30*time.Second))
+		err = waitFor(ctx, 10*time.Millisecond, func() (bool, error) {
+			t.behind = r.Delivered() < int64(t.commits)
+			return !t.behind || time.Now().After(limit), nil
+		})
+	}
+	err = errors.Join(err, stop())
+	t.used = m.since(ctx, before)
+	return t, err
+}
+
+// commits lets all writers commit for one turn.
+func (w Write) commits(ctx context.Context, commit transaction) (turn, error) {
+	d := w.Duration / writeRounds
 	ctx, cancel := context.WithTimeout(ctx, d+time.Minute)
 	defer cancel()
-	statement := insert + dialects[e.Dialect].values // plainTable has checked the dialect
-	payload := []byte(strings.Repeat("x", w.Payload))
 	var (
 		wg    sync.WaitGroup
 		count atomic.Int64
@@ -114,9 +183,9 @@ func (w Write) commits(ctx context.Context, e *Env, insert string, d time.Durati
 	began := time.Now()
 	for i := range w.Writers {
 		wg.Go(func() {
-			for n := 0; time.Since(began) < d && first.Load() == nil; n++ {
-				key := fmt.Sprintf("key-%d-%d", i, n%100)
-				if _, err := e.DB.ExecContext(ctx, statement, Topic, key, payload); err != nil {
+			// Each writer commits at least once, so that no ratio divides by 0.
+			for n := 0; (n == 0 || time.Since(began) < d) && first.Load() == nil; n++ {
+				if err := commit(ctx, i, n); err != nil {
 					first.CompareAndSwap(nil, &err)
 					return
 				}
@@ -126,7 +195,8 @@ func (w Write) commits(ctx context.Context, e *Env, insert string, d time.Durati
 	}
 	wg.Wait()
 	if err := first.Load(); err != nil {
-		return 0, *err
+		return turn{}, *err
 	}
-	return perSecond(int(count.Load()), time.Since(began)), nil
+	n := int(count.Load())
+	return turn{commits: n, perSecond: perSecond(n, time.Since(began))}, nil
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -13,16 +14,40 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
+// benchFlags are the flags that all benchmarks have.
+type benchFlags struct {
+	read string
+	// linger is in the form of relay.Database.Linger.
+	linger time.Duration
+}
+
 func (c *command) bench() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "bench",
 	}
-	read := cmd.PersistentFlags().String("read", relay.ReadPoll, "how the relay finds new events: poll, or tail for PostgreSQL's log")
-	cmd.AddCommand(c.benchDrain(read), c.benchLatency(read), c.benchWrite(read))
+	shared := new(benchFlags)
+	flags := cmd.PersistentFlags()
+	flags.StringVar(&shared.read, "read", relay.ReadPoll, "how the relay finds new events: poll, or tail for PostgreSQL's log")
+	flags.Func("linger", "the longest `duration` that an event may wait for others to share a fetch; 0s is none (default: the relay's)", shared.setLinger)
+	cmd.AddCommand(c.benchDrain(shared), c.benchLatency(shared), c.benchWrite(shared))
 	return cmd
 }
 
-func (c *command) benchDrain(read *string) *cobra.Command {
+func (f *benchFlags) setLinger(text string) error {
+	d, err := time.ParseDuration(text)
+	switch {
+	case err != nil:
+		return err
+	case d < 0:
+		return errors.New("must be at least 0s")
+	case d == 0:
+		d = relay.NoLinger
+	}
+	f.linger = d
+	return nil
+}
+
+func (c *command) benchDrain(shared *benchFlags) *cobra.Command {
 	var d bench.Drain
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -32,7 +57,13 @@ func (c *command) benchDrain(read *string) *cobra.Command {
 			if d.Events < 1 || d.Keys < 1 || d.Payload < 0 {
 				return wrong("--events and --keys must be at least 1, --payload at least 0")
 			}
-			return c.withBench(cmd.Context(), *read, func(ctx context.Context, e *bench.Env) error {
+			if d.History < 0 || d.Held < 0 {
+				return wrong("--history and --held must be at least 0")
+			}
+			if d.History > 0 && d.Retention <= 0 {
+				return wrong("--history needs a --retention above 0s")
+			}
+			return c.withBench(cmd.Context(), *shared, func(ctx context.Context, e *bench.Env) error {
 				res, err := d.Run(ctx, e)
 				if err != nil {
 					return err
@@ -41,6 +72,7 @@ func (c *command) benchDrain(read *string) *cobra.Command {
 					return c.printJSON(res)
 				}
 				fmt.Fprintf(c.stdout, "raw    %10.0f events/s\nrelay  %10.0f events/s\nratio  %10.2f\n", res.RawPerSecond, res.RelayPerSecond, res.Ratio)
+				c.printCosts(cost{"database CPU", res.CPU, "µs/event"}, cost{"WAL", res.WAL, "bytes/event"})
 				return nil
 			})
 		},
@@ -50,11 +82,14 @@ func (c *command) benchDrain(read *string) *cobra.Command {
 	flags.IntVar(&d.Keys, "keys", 10000, "number of distinct keys")
 	flags.IntVar(&d.Payload, "payload", 300, "payload size in bytes")
 	flags.DurationVar(&d.Retention, "retention", 24*time.Hour, "how long delivered events are kept; 0s keeps none")
+	flags.IntVar(&d.History, "history", 0, "number of events that are in the history before the drain")
+	flags.IntVar(&d.Held, "held", 0, "number of held events of other keys that stay in the outbox")
+	flags.BoolVar(&d.OldSnapshot, "old-snapshot", false, "keep a transaction open from before the backlog until after the drain")
 	flags.BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func (c *command) benchLatency(read *string) *cobra.Command {
+func (c *command) benchLatency(shared *benchFlags) *cobra.Command {
 	var l bench.Latency
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -64,7 +99,7 @@ func (c *command) benchLatency(read *string) *cobra.Command {
 			if l.Rate <= 0 || l.PerCommit <= 0 || l.Duration <= 0 || l.Payload < 0 {
 				return wrong("--rate, --per-commit and --duration must be above 0, --payload at least 0")
 			}
-			return c.withBench(cmd.Context(), *read, func(ctx context.Context, e *bench.Env) error {
+			return c.withBench(cmd.Context(), *shared, func(ctx context.Context, e *bench.Env) error {
 				res, err := l.Run(ctx, e)
 				if err != nil {
 					return err
@@ -73,6 +108,7 @@ func (c *command) benchLatency(read *string) *cobra.Command {
 					return c.printJSON(res)
 				}
 				fmt.Fprintf(c.stdout, "p50   %8.2f ms\np99   %8.2f ms\nmax   %8.2f ms\nrate  %8.0f events/s\n", res.P50, res.P99, res.Max, res.Rate)
+				c.printCosts(cost{"database CPU", res.CPU, "% of a core"}, cost{"WAL", res.WAL, "bytes/event"})
 				return nil
 			})
 		},
@@ -86,7 +122,7 @@ func (c *command) benchLatency(read *string) *cobra.Command {
 	return cmd
 }
 
-func (c *command) benchWrite(read *string) *cobra.Command {
+func (c *command) benchWrite(shared *benchFlags) *cobra.Command {
 	var w bench.Write
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -96,7 +132,7 @@ func (c *command) benchWrite(read *string) *cobra.Command {
 			if w.Writers < 1 || w.Duration <= 0 || w.Payload < 0 {
 				return wrong("--writers must be at least 1, --duration above 0, --payload at least 0")
 			}
-			return c.withBench(cmd.Context(), *read, func(ctx context.Context, e *bench.Env) error {
+			return c.withBench(cmd.Context(), *shared, func(ctx context.Context, e *bench.Env) error {
 				res, err := w.Run(ctx, e)
 				if err != nil {
 					return err
@@ -105,6 +141,16 @@ func (c *command) benchWrite(read *string) *cobra.Command {
 					return c.printJSON(res)
 				}
 				fmt.Fprintf(c.stdout, "plain table    %8.0f commits/s\nwithout relay  %8.0f commits/s\nwith relay     %8.0f commits/s\nratio          %8.2f\n", res.Plain, res.Without, res.With, res.Ratio)
+				fmt.Fprintf(c.stdout, "ratio to plain %8.2f\n", res.RatioToPlain)
+				c.printCosts(
+					cost{"database CPU, plain table", res.PlainCPU, "µs/commit"},
+					cost{"database CPU, without relay", res.WithoutCPU, "µs/commit"},
+					cost{"database CPU, with relay", res.WithCPU, "µs/commit"},
+					cost{"WAL, plain table", res.PlainWAL, "bytes/commit"},
+					cost{"WAL, without relay", res.WithoutWAL, "bytes/commit"},
+					cost{"WAL, with relay", res.WithWAL, "bytes/commit"},
+					cost{"WAL of an event", res.EventWAL, "bytes/event"},
+				)
 				return nil
 			})
 		},
@@ -112,14 +158,37 @@ func (c *command) benchWrite(read *string) *cobra.Command {
 	flags := cmd.Flags()
 	flags.IntVar(&w.Writers, "writers", 32, "number of concurrent writers")
 	flags.DurationVar(&w.Duration, "duration", 10*time.Second, "duration of each of the three phases")
+	flags.BoolVar(&w.Business, "business", false, "also update an account and insert an order in each transaction")
 	flags.IntVar(&w.Payload, "payload", 300, "payload size in bytes")
 	flags.BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
+// A cost is one figure of the database server. Its value is nil if it is not available.
+type cost struct {
+	name  string
+	value *float64
+	unit  string
+}
+
+func (c *command) printCosts(costs ...cost) {
+	width := 0
+	for _, f := range costs {
+		width = max(width, len(f.name))
+	}
+	fmt.Fprintln(c.stdout)
+	for _, f := range costs {
+		text := "not available"
+		if f.value != nil {
+			text = fmt.Sprintf("%8.1f %s", *f.value, f.unit)
+		}
+		fmt.Fprintf(c.stdout, "%-*s  %s\n", width, f.name, text)
+	}
+}
+
 // withBench makes the bench's tables, calls do, and removes them.
-func (c *command) withBench(ctx context.Context, read string, do func(context.Context, *bench.Env) error) error {
-	if read != relay.ReadPoll && read != relay.ReadTail {
+func (c *command) withBench(ctx context.Context, shared benchFlags, do func(context.Context, *bench.Env) error) error {
+	if shared.read != relay.ReadPoll && shared.read != relay.ReadTail {
 		return wrong("--read: must be poll or tail")
 	}
 	d, cfg, err := c.oneDatabase()
@@ -129,7 +198,7 @@ func (c *command) withBench(ctx context.Context, read string, do func(context.Co
 	if len(cfg.Brokers) == 0 {
 		return wrongWithHint("name one with --broker URL", "no broker")
 	}
-	d.Read = read
+	d.Read = shared.read
 	return c.withScratchTables(ctx, d, bench.Prefix, func(d config.Database, db *connection) error {
 		b := cfg.Brokers[0]
 		destination, err := plugins.NewScratch(ctx, &b, bench.Topic)
@@ -138,7 +207,7 @@ func (c *command) withBench(ctx context.Context, read string, do func(context.Co
 		}
 		defer destination.Remove()
 		return do(ctx, &bench.Env{
-			DB: db.DB, Dialect: db.dialect, Names: db.names, Raw: destination.Raw, Read: read,
+			DB: db.DB, Dialect: db.dialect, Names: db.names, Raw: destination.Raw, Read: shared.read, Linger: shared.linger,
 			Store: func(retention time.Duration) (relay.Store, error) {
 				own := d
 				own.Retention = config.Duration(retention)

@@ -88,7 +88,7 @@ func TestBench_LeavesTheInboxAlone(t *testing.T) {
 	d := newFileDB(t)
 	c := &command{stdin: strings.NewReader(""), stdout: io.Discard, stderr: io.Discard, env: d.env(), secrets: new(config.Scrubber)}
 	c.flags.broker = "stdout:"
-	err := c.withBench(t.Context(), "poll", func(context.Context, *bench.Env) error {
+	err := c.withBench(t.Context(), benchFlags{read: "poll"}, func(context.Context, *bench.Env) error {
 		must(t, d.env(), "migrate", "up") // the outbox is made while the bench runs
 		d.exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('billing', '1')")
 		return nil
