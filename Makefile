@@ -2,7 +2,7 @@
 
 ARGS ?=
 
-.PHONY: help deps demo test soak fuzz bench lint api-check fmt build cross release-rehearsal clean
+.PHONY: help deps demo test soak fuzz bench compare lint api-check fmt build cross release-rehearsal clean
 
 help: ## show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-18s %s\n", $$1, $$2}' Makefile
@@ -45,6 +45,9 @@ fuzz: ## fuzz every decoder; FUZZTIME=30s each
 
 bench: ## run the Go benchmarks of all modules ("postrider bench" measures your own servers)
 	@for dir in $$(scripts/modules.sh all); do (cd $$dir && go test -run '^$$' -bench . -benchmem $(ARGS) ./...) || exit 1; done
+
+compare: ## measure Postrider beside a hand-written loop and Debezium, which it installs (not for CI)
+	@scripts/compare.sh $(ARGS)
 
 lint: ## golangci-lint over all modules; ESLint and tsc over the web page
 	@scripts/lint.sh

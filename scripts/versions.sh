@@ -16,3 +16,5 @@ MOTO=5.2.5                       # emulates SNS and SQS
 CLOUDEVENTS=2.2.0                # the official SDK for Python, which reads the brokers' messages
 PSYCOPG=3.3.10                   # drivers of examples/writers; TypeScript's are in its package.json, Rust's in its Cargo.lock
 PGJDBC=42.7.8
+DEBEZIUM=3.7.1.Final             # for "make compare" alone, which installs it
+JNATS=2.26.4                     # likewise: io.nats:jnats, for Debezium's embedded engine

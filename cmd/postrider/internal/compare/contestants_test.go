@@ -1,0 +1,136 @@
+//go:build linux
+
+package compare
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+
+	"github.com/postrider/postrider/internal/test/testenv"
+)
+
+// A contestant is an outbox table and its relay.
+type contestant struct {
+	name string
+	// kafka selects the broker. The default is JetStream.
+	kafka bool
+	// jvm makes the second of two backlogs count.
+	jvm bool
+	// steady and saturate select the phases after the drain.
+	steady, saturate bool
+	// columns are those for topic, key, type and payload. payloadType is the SQL type of the last.
+	columns, payloadType string
+	create               func(*run)
+	relay                func(*run) *exec.Cmd
+}
+
+func contestants() []contestant {
+	standard, noHistory, toKafka := postrider("postrider", ""), postrider("postrider-0s", "retention: 0s"), postrider("postrider-kafka", "")
+	standard.steady, standard.saturate = true, true
+	toKafka.steady, toKafka.kafka = true, true
+	engine, connect := debezium("debezium", debeziumEngine), debezium("debezium-kafka", debeziumConnect)
+	engine.saturate, connect.kafka = true, true
+	return []contestant{standard, loop(), engine, noHistory, toKafka, connect}
+}
+
+// postrider has its defaults, except for one optional setting of the database.
+func postrider(name, setting string) contestant {
+	command := func(r *run, args ...string) *exec.Cmd {
+		config := fmt.Sprintf("databases: [{url: %q, %s}]\nbrokers: [{url: %q}]\nadmin: {listen: 'off'}\n", r.url, setting, r.sink.url())
+		return exec.Command(r.postrider, append(args, "--config", r.file("postrider.yaml", config))...)
+	}
+	return contestant{
+		name: name, columns: "topic, key, type, payload", payloadType: "bytea",
+		create: func(r *run) {
+			cmd := command(r, "migrate", "up")
+			cmd.Env = r.environment()
+			if out, err := cmd.CombinedOutput(); err != nil {
+				r.t.Fatalf("migrate up: %v\n%s", err, out)
+			}
+		},
+		relay: func(r *run) *exec.Cmd { return command(r, "relay") },
+	}
+}
+
+func loop() contestant {
+	return contestant{
+		name: "loop", steady: true, saturate: true, columns: "topic, key, type, payload", payloadType: "bytea",
+		create: func(r *run) {
+			r.exec(`CREATE TABLE outbox (id bigserial PRIMARY KEY, topic text NOT NULL, key text NOT NULL, type text NOT NULL,
+				payload bytea NOT NULL, created_at timestamptz NOT NULL DEFAULT now())`)
+		},
+		relay: func(r *run) *exec.Cmd { return exec.Command(r.loop, r.url, r.sink.url()) },
+	}
+}
+
+// debezium has the table that its event router expects by default. The slot exists before the
+// backlog, so Debezium reads the backlog from the log and takes no snapshot.
+func debezium(name string, relay func(*run) *exec.Cmd) contestant {
+	return contestant{
+		name: name, jvm: true, steady: true, columns: "aggregatetype, aggregateid, type, payload", payloadType: "jsonb", relay: relay,
+		create: func(r *run) {
+			r.exec(`CREATE TABLE outbox (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), aggregatetype varchar(255) NOT NULL,
+				aggregateid varchar(255) NOT NULL, type varchar(255) NOT NULL, payload jsonb)`)
+			r.exec(`CREATE PUBLICATION dbz_publication FOR TABLE outbox WITH (publish = 'insert')`)
+			r.exec(`SELECT pg_create_logical_replication_slot(current_database(), 'pgoutput')`)
+		},
+	}
+}
+
+// connector is tuned in Debezium's favor: its batches are larger and it polls its queue more
+// often than by default, and it adds no extra headers.
+func connector(r *run) string {
+	c := r.db.Config().ConnConfig
+	return fmt.Sprintf(`name=outbox
+connector.class=io.debezium.connector.postgresql.PostgresConnector
+database.hostname=%s
+database.port=%d
+database.user=%s
+database.password=%s
+database.dbname=%s
+slot.name=%[5]s
+database.sslmode=disable
+topic.prefix=shop
+plugin.name=pgoutput
+publication.autocreate.mode=disabled
+table.include.list=public.outbox
+snapshot.mode=no_data
+extended.headers.enabled=false
+statistics.metrics.enabled=false
+max.batch.size=4096
+max.queue.size=16384
+poll.interval.ms=5
+transforms=outbox
+transforms.outbox.type=io.debezium.transforms.outbox.EventRouter
+transforms.outbox.route.topic.replacement=${routedByValue}
+`, c.Host, c.Port, c.User, c.Password, c.Database)
+}
+
+func debeziumEngine(r *run) *exec.Cmd {
+	settings := connector(r) + "record.processing.threads=1\noffset.storage.file.filename=" + filepath.Join(r.dir, "offsets")
+	return java(r, "engine", "Engine", r.file("engine.properties", settings), r.sink.url())
+}
+
+func debeziumConnect(r *run) *exec.Cmd {
+	worker := fmt.Sprintf(`bootstrap.servers=%s
+listeners=http://%s
+offset.storage.file.filename=%s
+plugin.discovery=service_load
+key.converter=org.apache.kafka.connect.storage.StringConverter
+value.converter=org.apache.kafka.connect.storage.StringConverter
+producer.enable.idempotence=true
+producer.max.in.flight.requests.per.connection=5
+producer.batch.size=262144
+producer.linger.ms=5
+`, r.stage.kafka.Addr(), testenv.UnusedAddr(r.t), filepath.Join(r.dir, "offsets"))
+	return java(r, "connect", "org.apache.kafka.connect.cli.ConnectStandalone",
+		r.file("worker.properties", worker), r.file("connector.properties", connector(r)))
+}
+
+func java(r *run, jars string, args ...string) *exec.Cmd {
+	dir := filepath.Join(r.debezium, jars)
+	return exec.Command("java", append([]string{
+		"-Xms256m", "-Xmx512m", "-XX:+UseParallelGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", dir + "/*:" + dir,
+	}, args...)...)
+}

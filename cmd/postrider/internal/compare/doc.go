@@ -1,0 +1,37 @@
+// Package compare measures Postrider beside a hand-written polling loop and Debezium. It
+// holds tests only, and needs Linux. "make compare" installs Debezium and runs TestCompare,
+// which prints a Markdown table; "go test" checks the harness and skips the measurement.
+//
+// # Servers
+//
+// PostgreSQL, NATS and Kafka are private servers of internal/test/testenv. PostgreSQL runs with
+// fsync, so POSTRIDER_TEST_TMPDIR should be on a real disk. The servers, the relay and the
+// writers share the machine, so only figures of the same run are comparable.
+//
+// # Contestants
+//
+// Each contestant has its own outbox table, and its relay is a process of its own:
+//
+//   - Postrider has its default settings. A second entry has retention: 0s.
+//   - The loop (./loop) selects 1,000 rows, publishes them to JetStream, deletes them, and
+//     sleeps for 100 ms unless the batch was full.
+//   - Debezium reads the log and applies its outbox event router. Its embedded engine publishes
+//     to JetStream (testdata/Engine.java), and Kafka Connect to Kafka. Nothing deletes its rows.
+//
+// # A run
+//
+// A run is one contestant in one round, with a new database and a new stream or topic. The
+// order of the contestants is reversed from round to round. A run has up to three phases:
+//
+//   - Drain: the relay starts on a backlog. The rate is taken between the broker's times of
+//     the first and the last message, so the start of the process does not count. Debezium
+//     drains a second backlog after its JVM has compiled the code, and that one counts.
+//   - Steady load: business transactions arrive at random, 500 a second on average. Each
+//     updates an account, inserts an order and writes an event. The latency lasts from sending
+//     COMMIT until a consumer has the event.
+//   - Saturation: 16 writers commit as fast as they can, first with events and the relay, then
+//     with neither. The difference in the log's growth is the cost of an event.
+//
+// Then the whole stream or topic is read. A run fails if an event is missing, or if the events of
+// an account are out of order.
+package compare

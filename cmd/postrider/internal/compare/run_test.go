@@ -1,0 +1,199 @@
+//go:build linux
+
+package compare
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/prometheus/procfs"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/bench"
+)
+
+// patience is the longest wait for a relay or a broker.
+const patience = 5 * time.Minute
+
+// A run is one contestant in one round.
+type run struct {
+	*stage
+	t          *testing.T
+	c          contestant
+	dir, url   string
+	db         *pgxpool.Pool
+	postmaster int
+	topic      string
+	sink       sink
+	written    atomic.Int64 // committed events
+	figures    figures
+
+	relay *exec.Cmd     // nil while none runs
+	ended chan struct{} // closed when the relay has exited
+}
+
+// measure plays the phases of a contestant, and checks what it has delivered.
+func (s *stage) measure(t *testing.T, c contestant) figures {
+	r := s.newRun(t, c)
+	counted := r.drain()
+	if c.steady {
+		r.exec("VACUUM ANALYZE")
+		r.steadyLoad()
+	}
+	if c.saturate {
+		r.saturation()
+	}
+	r.stopRelay()
+	r.figures[drainRate] = r.verify().rate(counted, s.events)
+	return r.figures
+}
+
+func (s *stage) newRun(t *testing.T, c contestant) *run {
+	r := &run{stage: s, t: t, c: c, dir: t.TempDir(), url: s.pg.Database(t), figures: figures{}}
+	var err error
+	r.db, err = pgxpool.New(t.Context(), fmt.Sprintf("%s&pool_max_conns=%d", r.url, writers))
+	r.check(err)
+	t.Cleanup(r.db.Close)
+	t.Cleanup(r.stopRelay)
+
+	backend, err := procfs.NewProc(ask[int](r, "SELECT pg_backend_pid()"))
+	r.check(err)
+	stat, err := backend.Stat()
+	r.check(err)
+	r.postmaster = stat.PPID
+
+	r.topic = r.db.Config().ConnConfig.Database
+	if c.kafka {
+		r.sink = newTopic(t, s.kafka, r.topic)
+	} else {
+		r.sink = newStream(t, s.nats, r.topic)
+	}
+	r.createBusinessTables()
+	c.create(r)
+	// Every run logs the same full pages, and none inherits dirty buffers.
+	r.exec("CHECKPOINT")
+	return r
+}
+
+func (r *run) startRelay() {
+	output, err := os.Create(filepath.Join(r.dir, "relay.log"))
+	r.check(err)
+	defer output.Close()
+	cmd, ended := r.c.relay(r), make(chan struct{})
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = r.dir, r.environment(), output, output
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	r.check(cmd.Start())
+	r.relay, r.ended = cmd, ended
+	go func() {
+		_ = cmd.Wait() // a relay ends by being killed, or await reports it
+		close(ended)
+	}()
+}
+
+// environment leaves out the variables that would change Postrider's settings.
+func (r *run) environment() []string {
+	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "POSTRIDER_") })
+}
+
+// stopRelay also drops Debezium's slot, which would keep the log and the database.
+func (r *run) stopRelay() {
+	if r.relay == nil {
+		return
+	}
+	_ = r.relay.Process.Kill() // it may have ended
+	<-r.ended
+	r.relay, r.ended = nil, nil
+	if r.t.Failed() {
+		text, _ := os.ReadFile(filepath.Join(r.dir, "relay.log"))
+		r.t.Logf("end of the relay's log:\n%s", text[max(0, len(text)-4000):])
+	}
+	r.await("the replication slot to be free", func() bool {
+		_, err := r.db.Exec(context.WithoutCancel(r.t.Context()),
+			"SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE database = current_database()")
+		return err == nil
+	})
+}
+
+// catchUp waits until the broker has every event, and then for up to five seconds until the
+// database has finished recording that.
+func (r *run) catchUp() {
+	r.await("all events to reach the broker", func() bool { return r.sink.count() >= r.written.Load() })
+	const step = 200 * time.Millisecond
+	for range 25 {
+		before := r.cpu(r.postmaster)
+		if time.Sleep(step); r.cpu(r.postmaster)-before < step/4 {
+			return
+		}
+	}
+}
+
+func (r *run) await(what string, done func() bool) {
+	r.t.Helper()
+	for began := time.Now(); !done(); {
+		select {
+		case <-r.ended:
+			r.t.Fatalf("the relay ended while waiting for %s", what)
+		case <-time.After(50 * time.Millisecond):
+		}
+		if time.Since(began) > patience {
+			r.t.Fatalf("waited %v for %s", patience, what)
+		}
+	}
+}
+
+func (r *run) cpu(pid int) time.Duration {
+	used, err := bench.ProcessCPU(pid)
+	r.check(err)
+	return used
+}
+
+func (r *run) peakMiB() float64 {
+	p, err := procfs.NewProc(r.relay.Process.Pid)
+	r.check(err)
+	status, err := p.NewStatus()
+	r.check(err)
+	return float64(status.VmHWM) / (1 << 20)
+}
+
+func (r *run) walPosition() float64 {
+	return ask[float64](r, "SELECT (pg_current_wal_insert_lsn() - '0/0')::float8")
+}
+
+func (r *run) file(name, text string) string {
+	name = filepath.Join(r.dir, name)
+	r.check(os.WriteFile(name, []byte(text), 0o600))
+	return name
+}
+
+func (r *run) exec(sql string, args ...any) {
+	r.t.Helper()
+	_, err := r.db.Exec(r.t.Context(), sql, args...)
+	r.check(err)
+}
+
+func ask[T any](r *run, sql string) (value T) {
+	r.t.Helper()
+	r.check(r.db.QueryRow(r.t.Context(), sql).Scan(&value))
+	return value
+}
+
+func (r *run) check(err error) {
+	r.t.Helper()
+	check(r.t, err)
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

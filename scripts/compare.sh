@@ -1,0 +1,33 @@
+#!/bin/sh
+# Measures Postrider beside a hand-written loop and Debezium on private servers, and
+# prints a Markdown table. It needs Linux, "make deps", Maven and a JDK of version 17
+# or later. The first run installs Debezium's jars into .cache/debezium.
+# cmd/postrider/internal/compare describes the method. Arguments go to its test:
+#
+#   -rounds 3 -events 200000 -warm 8s -steady 15s -saturate 6s
+#   -only postrider,loop,debezium,postrider-0s,postrider-kafka,debezium-kafka
+#   -postrider BINARY   an absolute path; by default this checkout is built
+set -eu
+cd "$(dirname "$0")/.."
+. scripts/versions.sh
+package=./cmd/postrider/internal/compare
+jars=$PWD/.cache/debezium
+installed=$jars/$DEBEZIUM-$KAFKA-$JNATS
+
+fail() { echo "compare: $1" >&2; exit 1; }
+[ "$(uname -s)" = Linux ] || fail "it reads CPU time and memory from /proc, so it needs Linux"
+command -v javac >/dev/null || fail "install a JDK of version 17 or later"
+
+if [ ! -f "$installed" ]; then
+	command -v mvn >/dev/null || fail "install Maven"
+	echo "compare: installing Debezium $DEBEZIUM into .cache/debezium" >&2
+	rm -rf "$jars"; mkdir -p "$jars"
+	for profile in engine connect; do
+		mvn -q -B -f $package/testdata/pom.xml -P$profile -Ddebezium="$DEBEZIUM" -Dkafka="$KAFKA" -Djnats="$JNATS" \
+			dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$jars/$profile" >&2
+	done
+	touch "$installed"
+fi
+javac -proc:none -cp "$jars/engine/*" -d "$jars/engine" $package/testdata/Engine.java
+
+POSTRIDER_TEST_REQUIRE=all exec go test $package -v -count=1 -timeout 0 -run '^TestCompare$' -args -debezium "$jars" "$@"
