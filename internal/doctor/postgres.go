@@ -75,7 +75,7 @@ FROM family JOIN pg_class t USING (oid) JOIN pg_index i ON i.indrelid = t.oid JO
 	var name string
 	var valid, leftover bool
 	var size, rows int64
-	return e.each(ctx, query, []any{e.Names.Schema, e.table()}, []any{&name, &valid, &leftover, &size, &rows}, func() {
+	err = e.each(ctx, query, []any{e.Names.Schema, e.table()}, []any{&name, &valid, &leftover, &size, &rows}, func() {
 		switch {
 		case !valid && leftover:
 			e.find(Action, "unless that still runs: DROP INDEX CONCURRENTLY "+name, "index %s was left by a REINDEX that did not finish: writers may pay for it, no query uses it", name)
@@ -85,6 +85,10 @@ FROM family JOIN pg_class t USING (oid) JOIN pg_index i ON i.indrelid = t.oid JO
 			e.find(Note, "its space is used again; to give it back: REINDEX INDEX CONCURRENTLY "+name, "index %s takes %s for %d rows", name, bytes(size), rows)
 		}
 	})
+	if err != nil {
+		return err
+	}
+	return e.postgresLookups(ctx)
 }
 
 func (e *exam) postgresVacuum(ctx context.Context) error {

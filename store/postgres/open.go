@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/internal/seeds"
@@ -53,6 +54,10 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	if err != nil {
 		return relay.Server{}, wrap("open", err)
 	}
+	lookups, err := s.costlyLookups(ctx, tables[s.cfg.bare("{{name:delivered}}")])
+	if err != nil {
+		return relay.Server{}, wrap("open", err)
+	}
 	table := tables[s.cfg.bare("{{name:outbox}}")]
 	open := &opened{
 		fetch: fetchSQL(s.cfg.Names, expression), identity: expression,
@@ -72,7 +77,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 		Describe: "PostgreSQL " + facts.Name,
 		Schema:   version,
 		Lanes:    open.utf8,
-		Findings: append(s.findings(facts, table, open), seeds.Lanes(s.cfg.expand("{{lane}}"), lanes, 256)...),
+		Findings: slices.Concat(lookups, s.findings(facts, table, open), seeds.Lanes(s.cfg.expand("{{lane}}"), lanes, 256)),
 	}, nil
 }
 
