@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +23,57 @@ func TestDoorbell_RingsAfterItsSchemaIsRenamed(t *testing.T) {
 		s.pg.Exec(t, s.writer, `INSERT INTO "New name".outbox (topic) VALUES ('t')`)
 		return heard.mark() > 0
 	})
+}
+
+// The function names its sequence by the old schema, which may since belong to another outbox.
+func TestDoorbell_IgnoresASequenceUnderItsOldName(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t, option{})
+	s.Exec(t, `ALTER SCHEMA {{schema}} RENAME TO "New name"; CREATE SCHEMA {{schema}}; CREATE SEQUENCE {{bell}}`)
+	s.names.Schema, s.SQL.Names.Schema = "New name", "New name"
+	store, heard := s.open(t), s.ear(t)
+	eventually(t, "the bell rings", func() bool {
+		must(t, store.Arm(t.Context()))
+		s.pg.Exec(t, s.writer, `INSERT INTO "New name".outbox (topic) VALUES ('t')`)
+		return heard.mark() > 0
+	})
+}
+
+// The function runs as its owner, so it must use nothing that the writer's search_path finds.
+// Each stand-in here raises an error, which would silence the bell.
+func TestDoorbell_UsesNothingOfTheWritersSearchPath(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t, option{})
+	s.Exec(t, `DROP TRIGGER {{name:outbox_check}} ON {{outbox}}; CREATE SCHEMA theirs; GRANT USAGE ON SCHEMA theirs TO PUBLIC`)
+	const fails = ` RETURNS bool LANGUAGE plpgsql AS 'BEGIN RAISE division_by_zero; END'`
+	for _, function := range []string{
+		"parse_ident(text)", "pg_sequence_last_value(regclass)", "to_regclass(text)", "quote_ident(text)",
+		"date_part(text, timestamptz)", "clock_timestamp()", "pg_notify(text, text)", "concat(text, oid)",
+	} {
+		s.Exec(t, "CREATE FUNCTION theirs."+function+fails)
+	}
+	for _, o := range [][3]string{
+		{"=", "name", "name"}, {"||", "text", "text"}, {">", "int8", "int4"}, {"-", "int8", "float8"},
+		{"*", "float8", "int4"}, {">=", "float8", "int4"}, {"<=", "float8", "int4"},
+	} {
+		s.Exec(t, fmt.Sprintf(`CREATE OR REPLACE FUNCTION theirs.fails(%[2]s, %[3]s) %[4]s;
+			CREATE OPERATOR theirs.%[1]s (LEFTARG = %[2]s, RIGHTARG = %[3]s, FUNCTION = theirs.fails)`, o[0], o[1], o[2], fails))
+	}
+	for _, name := range []string{"int8", "float8", "name", "regclass"} {
+		s.Exec(t, "CREATE DOMAIN theirs."+name+" AS bool CHECK (false)")
+	}
+	rings := func() {
+		store, heard := s.open(t), s.ear(t)
+		eventually(t, "the bell rings in "+s.names.Schema, func() bool {
+			must(t, store.Arm(t.Context()))
+			s.pg.Exec(t, s.writer, s.names.Expand(outbox.Postgres, `SET search_path = theirs, pg_catalog; INSERT INTO {{outbox}} (topic) VALUES ('t')`))
+			return heard.mark() > 0
+		})
+	}
+	rings()
+	s.Exec(t, `ALTER SCHEMA {{schema}} RENAME TO renamed`)
+	s.names.Schema, s.SQL.Names.Schema = "renamed", "renamed"
+	rings()
 }
 
 func TestDoorbell_FailsNoWriterWhenItsSequenceIsOutOfReach(t *testing.T) {

@@ -17,7 +17,7 @@ var postgresKind = kind{
 	guardFailed: func(err error) bool { return strings.Contains(err.Error(), "events came meanwhile") },
 	exclusively: (*Migrator).exclusivelyPostgres,
 	holders:     (*Migrator).holders,
-	laterTraces: (*Migrator).traceDoorbell,
+	laterTraces: (*Migrator).traceLater,
 	afterDown:   (*Migrator).unpublish,
 	exposure:    doctor.Exposure,
 }
@@ -89,20 +89,29 @@ func likePrefix(prefix string) string {
 	return strings.NewReplacer(`\`, `\\`, `%`, `\%`, `_`, `\_`).Replace(prefix) + "%"
 }
 
-// doorbellVersion is the migration that replaces the doorbell's function in PostgreSQL.
-const doorbellVersion = 6
+// selectLater returns the last of the applied migrations that created no table, or 0. The
+// migrations 6 and 8 replace the doorbell's function, and 7 sets an option of the history's
+// partitions. Its indexes are optional and so prove nothing.
+const selectLater = `
+SELECT coalesce(max(CASE
+	WHEN p.prosrc LIKE '%asleep_until%' THEN 8
+	WHEN p.prosrc NOT LIKE '%TG_TABLE_SCHEMA%' THEN 0
+	WHEN 'autovacuum_vacuum_insert_scale_factor=0.02' = ANY (c.reloptions) THEN 7
+	ELSE 6 END), 0)
+FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespace
+	LEFT JOIN pg_catalog.pg_class c ON c.relnamespace = n.oid AND c.relname = $3
+WHERE n.nspname = $1 AND p.proname = $2`
 
-const selectNewDoorbell = `
-SELECT EXISTS (SELECT FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespace
-	WHERE n.nspname = $1 AND p.proname = $2 AND p.prosrc LIKE '%TG_TABLE_SCHEMA%')`
+// firstLater is the first migration that selectLater recognizes.
+const firstLater = 6
 
-func (m *Migrator) traceDoorbell(ctx context.Context, applied map[int64]bool) error {
-	var replaced bool
-	if err := m.db.QueryRowContext(ctx, selectNewDoorbell, m.names.Schema, m.bare("ring")).Scan(&replaced); err != nil {
+func (m *Migrator) traceLater(ctx context.Context, applied map[int64]bool) error {
+	var last int64
+	if err := m.db.QueryRowContext(ctx, selectLater, m.names.Schema, m.bare("ring"), m.bare("delivered_0")).Scan(&last); err != nil {
 		return fmt.Errorf("list of functions: %w", err)
 	}
-	if replaced {
-		applied[doorbellVersion] = true
+	for version := int64(firstLater); version <= last; version++ {
+		applied[version] = true
 	}
 	return nil
 }
