@@ -7,7 +7,9 @@ import (
 	"strconv"
 
 	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sqldialect"
+	"github.com/postrider/postrider/outbox"
 )
 
 // ErrNoID is returned by [Outbox.Find] for a text that is no id at all.
@@ -55,9 +57,7 @@ SELECT id, ` + o.sql().Cast("event_id", "text") + `, generation, topic, key, coa
 FROM {{outbox}}`
 }
 
-// fromDelivered reads the history. By id or event id it reads all of what the
-// retention keeps: the history has no index for it, because each index costs
-// every settle.
+// fromDelivered reads the history. [operate.Outbox.LookUp] says which part of it.
 func (o Outbox) fromDelivered() string {
 	return `
 SELECT id, ` + o.sql().Cast("event_id", "text") + `, generation, topic, key, coalesce(type, ''), 'delivered', '',
@@ -80,21 +80,32 @@ func (o Outbox) Find(ctx context.Context, id string) ([]Event, error) {
 		return adopted{o.Adopted}.find(ctx, id)
 	}
 	var arg any
+	var named operate.Filter
 	where := " WHERE event_id = " + o.sql().Cast("$1", "uuid")
 	if number, err := strconv.ParseInt(input.Clean(id), 10, 64); err == nil {
-		where, arg = " WHERE id = $1", number
+		where, arg, named.Rows = " WHERE id = $1", number, []int64{number}
 	} else if parsed, err := input.UUID(id); err == nil {
-		arg = parsed.String()
+		arg, named.EventIDs = parsed.String(), []outbox.ID{parsed}
 	} else {
 		return nil, ErrNoID
 	}
+	const order = " ORDER BY generation DESC LIMIT 10"
 	var events []Event
-	for _, from := range []string{o.fromOutbox(), o.fromDead(), o.fromDelivered()} {
-		found, err := o.events(ctx, from+where+" ORDER BY generation DESC LIMIT 10", arg)
+	for _, from := range []string{o.fromOutbox(), o.fromDead()} {
+		found, err := o.events(ctx, o.DB, from+where+order, arg)
 		if err != nil {
 			return nil, err
 		}
 		events = append(events, found...)
+	}
+	history := operate.Outbox{DB: o.DB, Dialect: o.Dialect, Names: o.Names}
+	err := history.LookUp(ctx, named, func(q sqldialect.Conn, condition string) (bool, error) {
+		found, err := o.events(ctx, q, o.fromDelivered()+where+" AND "+condition+order, arg)
+		events = append(events, found...)
+		return len(events) > 0, err
+	})
+	if err != nil {
+		return nil, err
 	}
 	return events, nil
 }
@@ -108,7 +119,7 @@ func (o Outbox) Head(ctx context.Context, topic, key string) (head Event, ok boo
 	query := o.fromOutbox() + ` WHERE topic = $1 AND key = $2
 		AND (held IS NOT NULL OR available_at IS NULL OR ` + o.until("available_at") + ` <= 0)
 		ORDER BY id LIMIT 1`
-	events, err := o.events(ctx, query, topic, key)
+	events, err := o.events(ctx, o.DB, query, topic, key)
 	if err != nil || len(events) == 0 {
 		return Event{}, false, err
 	}
@@ -146,9 +157,11 @@ func (o Outbox) Waiting(ctx context.Context, topic, key string) (pending, dead i
 	return pending, dead, nil
 }
 
-func (o Outbox) events(ctx context.Context, query string, args ...any) ([]Event, error) {
+func (o Outbox) events(ctx context.Context, q sqldialect.Conn, query string, args ...any) ([]Event, error) {
 	var events []Event
-	err := o.each(ctx, "events", query, args, func(scan sqldialect.Scan) error {
+	run := o.run()
+	run.DB = q
+	err := sqldialect.Each(ctx, run, query, args, func(scan sqldialect.Scan) error {
 		var e Event
 		err := scan(&e.place, &e.EventID, &e.Generation, &e.Topic, &e.Key, &e.Type, &e.State, &e.Held,
 			&e.QueuedSeconds, &e.DueInSeconds, &e.Attempts, &e.Cause, &e.CauseClass, &e.EndedSeconds)
@@ -156,5 +169,8 @@ func (o Outbox) events(ctx context.Context, query string, args ...any) ([]Event,
 		events = append(events, e)
 		return err
 	})
-	return events, err
+	if err != nil {
+		return nil, fmt.Errorf("events: %w", err)
+	}
+	return events, nil
 }

@@ -61,7 +61,11 @@ func (o Outbox) Deliveries(ctx context.Context, since, until time.Time, limit in
 // alongIndex returns a querier for reading the history in the order of its primary key.
 // The caller calls done after its query.
 func (o Outbox) alongIndex(ctx context.Context) (q sqldialect.Conn, done func(), err error) {
-	setup := o.sql().IndexScanSetup
+	return o.reading(ctx, o.sql().IndexScanSetup)
+}
+
+// reading returns a querier on which the statement setup, if there is one, has run.
+func (o Outbox) reading(ctx context.Context, setup string) (q sqldialect.Conn, done func(), err error) {
 	if setup == "" {
 		return o.DB, func() {}, nil
 	}

@@ -9,8 +9,8 @@ import (
 )
 
 // Locate finds an event by an id that [Outbox.Select] takes, looking in the order in which
-// events move. seen is its [Event.At] when it was last listed, or zero. The history is
-// indexed by time alone, so without that all of it is read.
+// events move. seen is its [Event.At] when it was last listed, or zero. Without that,
+// all of the history may be read: see [Outbox.LookUp].
 func (o Outbox) Locate(ctx context.Context, id string, seen time.Time) (e Event, found bool, err error) {
 	id, known, err := o.FullID(ctx, id)
 	if err != nil || !known {

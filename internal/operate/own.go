@@ -67,6 +67,10 @@ func (o own) ring(s State) bool { return s == Delivered && o.sql().HistorySlots 
 // Page reads the outbox and the history along their primary keys, and the dead letters
 // along outbox_dead_died. It locks nothing.
 func (o own) Page(ctx context.Context, s Search) ([]Event, error) {
+	byHeader := o.copies && len(s.Rows)+len(s.Texts) > 0
+	if s.State == Delivered && s.Named() && !byHeader {
+		return o.namedPage(ctx, s)
+	}
 	text, args := o.pageQuery(s)
 	if !s.Newest || s.State != Delivered || s.Named() {
 		return o.read(ctx, o.DB, text, args...)
