@@ -133,6 +133,9 @@ func (k *mysqlKind) startPrivate(t testing.TB, cfg MySQLConfig) *MySQLServer {
 // CAFile is the certificate by which clients know a server with TLS.
 func (s *MySQLServer) CAFile() string { return s.ca.file("ca.pem") }
 
+// ClientCert returns the PEM files of a certificate and a key that a server with TLS accepts.
+func (s *MySQLServer) ClientCert() (cert, key string) { return certified{s.ca}.ClientCert() }
+
 // Addr is the server's host:port.
 func (s *MySQLServer) Addr() string { return s.admin.Host }
 

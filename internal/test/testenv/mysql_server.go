@@ -123,8 +123,9 @@ func (k *mysqlKind) new(options []string) (*MySQLServer, error) {
 		"--innodb-flush-log-at-trx-commit=2", "--innodb-flush-method=nosync", "--innodb-use-native-aio=0",
 		"--innodb-buffer-pool-size=64M", "--max-connections=300", "--max-allowed-packet=64M",
 	}
-	if k != mariadb { // older builds do not find their error messages by themselves
-		args = append(args, "--lc-messages-dir="+filepath.Join(filepath.Dir(bin), "..", "share", "mysql"))
+	if k != mariadb { // older builds do not find their error messages and plugins by themselves
+		args = append(args, "--lc-messages-dir="+filepath.Join(filepath.Dir(bin), "..", "share", "mysql"),
+			"--plugin-dir="+filepath.Join(filepath.Dir(bin), "..", "lib", "plugin"))
 	}
 	s := &MySQLServer{admin: url.URL{Scheme: "mysql", User: url.UserPassword("admin", Password), Host: loopback(port), Path: "/"}}
 	s.server = server{
@@ -170,7 +171,8 @@ func (k *mysqlKind) fill(bin string) (string, error) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("fill a data folder of %s: %w\n%s", k.name, err, out)
 	}
-	return data, nil
+	// MySQL keeps its server_uuid there, which the copies must not share.
+	return data, os.RemoveAll(filepath.Join(data, "auto.cnf"))
 }
 
 // connect returns a pool of the superuser, which connects when it is used.
