@@ -79,3 +79,7 @@ func Explain(ctx context.Context, db *sql.DB, err error) error {
 func (v Version) RefusesAlter(sqlMode string) bool {
 	return !v.MariaDB && v.before([3]int{8, 0, 24}) && slices.Contains(strings.Split(sqlMode, ","), "NO_ZERO_DATE")
 }
+
+// SaysBinaryLog reports whether the server's statements say BINARY LOG where older ones say
+// MASTER. MySQL has the new words from 8.2 on, and lacks the old ones from 8.4 on.
+func (v Version) SaysBinaryLog() bool { return !v.MariaDB && !v.before([3]int{8, 2, 0}) }

@@ -13,9 +13,9 @@ type tableTailer interface {
 	TailTable(ctx context.Context, t relay.Tail, p outbox.Publication) error
 }
 
-// Tail implements relay.Tailer, in PostgreSQL. The log is the wake-up and a fetch brings
-// the rows: the mapping and Config.Where are SQL, which only the server can evaluate, and
-// the table's programs may change a row after they inserted it.
+// Tail implements relay.Tailer, in PostgreSQL, MySQL and MariaDB. The log is the wake-up and
+// a fetch brings the rows: the mapping and Config.Where are SQL, which only the server can
+// evaluate, and the table's programs may change a row after they inserted it.
 func (s *Store) Tail(ctx context.Context, t relay.Tail) error {
 	own, ok := s.cfg.Own.(tableTailer)
 	if !ok {

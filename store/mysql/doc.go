@@ -20,7 +20,8 @@
 //
 // # Limits
 //
-// Neither server can notify a client of a new row, so an idle relay polls. The store also
-// cannot prove a low watermark, because an id is assigned before its transaction is
-// visible anywhere. covered.go describes what it tracks instead.
+// Neither server can notify a client of a new row, so an idle relay polls unless it tails
+// the binary log (tail.go). The store also cannot prove a low watermark, because an id is
+// assigned before its transaction is visible anywhere. covered.go describes what it tracks
+// instead.
 package mysql

@@ -27,6 +27,8 @@ const (
 	codeDenied       = 1142 // on a table
 	codeColumnDenied = 1143
 	codeNoTable      = 1146
+	codeNoPrivilege  = 1227 // a global one
+	codeLoginDenied  = 1045
 	codeReadOnly     = 1290 // --read-only, and other options
 	codeReadOnlyTx   = 1792
 	codeReadOnlyMode = 1836
@@ -56,7 +58,7 @@ func isStale(err error) bool {
 // for a relay that runs: a password may be rotated before it arrives here, a
 // database restored, a right granted.
 var troubles = map[uint16]struct{ what, hint string }{
-	1045:             {"database unreachable: login refused", "check the user and the password"},
+	codeLoginDenied:  {"database unreachable: login refused", "check the user and the password"},
 	1044:             {"database unreachable: login refused", "grant the user rights in the database"},
 	1049:             {"database unreachable: no such database", "check the name of the database in the URL"},
 	1040:             {"database unreachable: no connection left", "raise max_connections"},

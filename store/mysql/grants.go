@@ -67,6 +67,12 @@ func Grants(names outbox.Names, roles Roles) []string {
 	return out
 }
 
+// TailGrant returns the statement that lets a user tail the binary log. The user can then
+// read the changes of every table on the server.
+func TailGrant(user string) string {
+	return "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO " + account(user)
+}
+
 // account spells a user with the hosts that it may come from.
 func account(user string) string {
 	host := "%"

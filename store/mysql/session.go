@@ -31,6 +31,20 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	// The driver's own Timeout ends when the server has taken the connection.
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.ConnectTimeout)
 	defer cancel()
+	cfg, err := c.settings(ctx)
+	if err != nil {
+		return nil, err
+	}
+	inner, err := mysqlurl.NewConnector(cfg)
+	if err != nil {
+		return nil, err
+	}
+	c.made.Add(1)
+	return inner.Connect(ctx)
+}
+
+// settings returns the driver's configuration for one new connection.
+func (c connector) settings(ctx context.Context) (*mysql.Config, error) {
 	text, err := c.cfg.url(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("url: %w", err)
@@ -51,12 +65,7 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if err := (mysqlurl.Session{Strict: true, Migrates: c.migrates, TableLockWait: wait, RowLockWait: wait}).Apply(cfg); err != nil {
 		return nil, err
 	}
-	inner, err := mysqlurl.NewConnector(cfg)
-	if err != nil {
-		return nil, err
-	}
-	c.made.Add(1)
-	return inner.Connect(ctx)
+	return cfg, nil
 }
 
 // silent keeps the driver from writing to standard error: what happened is in the
@@ -108,12 +117,15 @@ func report(p *pools) *sql.DB { return p.report }
 
 // conn is a server session while a method has it.
 type conn struct {
-	driver interface {
-		driver.QueryerContext
-		driver.ExecerContext
-	}
+	driver session
 	// era is how many connections had been made when this one was taken.
 	era int64
+}
+
+// session is what a connection of the driver can do.
+type session interface {
+	driver.QueryerContext
+	driver.ExecerContext
 }
 
 // row is a row of an answer, valid until the next one.
@@ -143,11 +155,7 @@ func (s *Store) on(ctx context.Context, which func(*pools) *sql.DB, f func(conte
 	defer c.Close() //nolint:errcheck // back to the pool
 	var failed error
 	err = c.Raw(func(raw any) error {
-		own := &conn{era: p.made.Load()}
-		own.driver = raw.(interface {
-			driver.QueryerContext
-			driver.ExecerContext
-		})
+		own := &conn{driver: raw.(session), era: p.made.Load()}
 		switch failed = f(ctx, own); {
 		case failed == nil:
 			return nil

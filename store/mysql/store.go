@@ -39,6 +39,7 @@ var (
 	_ relay.Claimer  = (*Store)(nil)
 	_ relay.Pauser   = (*Store)(nil)
 	_ relay.Reporter = (*Store)(nil)
+	_ relay.Tailer   = (*Store)(nil)
 )
 
 // New makes a Store. It connects to nothing; Open does. An error is
