@@ -31,7 +31,7 @@ type Database struct {
 	InUse bool
 	// Adopted is the outbox where that is a team's own table, else nil.
 	Adopted *Adopted
-	// Tail is nil unless the log is to be tailed (PostgreSQL).
+	// Tail is nil unless the log is to be tailed.
 	Tail *Tail
 	// History says that delivered events are to be kept, Doorbell that an idle relay is
 	// to be woken.
@@ -103,6 +103,12 @@ type check struct {
 // serverChecks are the checks that are specific to each database.
 var serverChecks = map[outbox.Dialect][]check{outbox.Postgres: postgresChecks, outbox.MySQL: mysqlChecks, outbox.SQLite: sqliteChecks}
 
+// tailChecks are made for a database with read: tail.
+var tailChecks = map[outbox.Dialect]check{
+	outbox.Postgres: {name: "tail", run: (*exam).postgresTail},
+	outbox.MySQL:    {name: "tail", run: (*exam).mysqlTail, ofTables: true},
+}
+
 // checkTime bounds one check: a locked table must not hide who has locked it.
 const checkTime = 30 * time.Second
 
@@ -124,8 +130,8 @@ func Examine(ctx context.Context, d Database) Checkup {
 			e.make(ctx, c)
 		}
 	}
-	if d.Tail != nil {
-		e.make(ctx, check{name: "tail", run: (*exam).postgresTail})
+	if c, ok := tailChecks[d.Dialect]; ok && d.Tail != nil && (e.opened || !c.ofTables) {
+		e.make(ctx, c)
 	}
 	slices.SortStableFunc(e.Findings, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) })
 	return e.Checkup

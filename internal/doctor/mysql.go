@@ -104,7 +104,8 @@ func (e *exam) mysqlReplication(ctx context.Context) error {
 		}
 	}
 	if semisync["enabled"] != "ON" {
-		const readers = `SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%' LIMIT 1`
+		// A replica selects no database, and a relay that tails the log does.
+		const readers = `SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%' AND DB IS NULL LIMIT 1`
 		return e.each(ctx, readers, nil, []any{&value}, func() {
 			e.find(Note, "if a replica may be promoted, use semisynchronous replication with the wait point AFTER_SYNC", "replication is asynchronous: %s", failoverLoss)
 		})

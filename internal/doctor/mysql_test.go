@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/store/mysql"
 )
 
 func TestMySQL_S03_HealthyThenBroken(t *testing.T) {
@@ -65,4 +66,17 @@ func mysqlStory(p *patient) {
 	p.finds("indexes", doctor.Action, "outbox_dead_died is missing")
 	must(p.DB.Exec("SET timestamp = UNIX_TIMESTAMP() - 3600"))
 	p.finds("clock", doctor.Action, "differ by")
+}
+
+func TestMySQL_Tail(t *testing.T) {
+	t.Parallel()
+	for _, server := range []*testenv.MySQLServer{testenv.MySQL(t), testenv.MariaDB(t)} {
+		p := onMySQL(t, server)
+		p.Tail = &doctor.Tail{}
+		p.finds("tail", doctor.Action, "REPLICATION SLAVE", "postrider grants --tail")
+		p.exec(mysql.TailGrant(p.role))
+		// The second examination sees the reader of the first, which is no replica.
+		p.passes("tail")
+		p.passes("tail", "replication")
+	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
-// Tail is what a relay with read: tail depends on.
+// Tail is what a relay with read: tail depends on. Its fields are for PostgreSQL.
 type Tail struct {
 	Publication outbox.Publication
 	// Connect opens a replication connection as the relay would, and closes it. It makes
