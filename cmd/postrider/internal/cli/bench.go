@@ -27,7 +27,7 @@ func (c *command) bench() *cobra.Command {
 	}
 	shared := new(benchFlags)
 	flags := cmd.PersistentFlags()
-	flags.StringVar(&shared.read, "read", relay.ReadPoll, "how the relay finds new events: poll, or tail for PostgreSQL's log")
+	flags.StringVar(&shared.read, "read", relay.ReadPoll, "how the relay finds new events: poll, or tail for the database's log")
 	flags.Func("linger", "the longest `duration` that an event may wait for others to share a fetch; 0s is none (default: the relay's)", shared.setLinger)
 	cmd.AddCommand(c.benchDrain(shared), c.benchLatency(shared), c.benchWrite(shared))
 	return cmd

@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/existing"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
 )
@@ -61,6 +62,9 @@ func (c *command) examineDatabase(ctx context.Context, d config.Database, maxAge
 		patient.Tail = &doctor.Tail{Publication: *publication, Connect: func(ctx context.Context) error {
 			return plugins.TryReplication(ctx, d, plugins.StoreOptions{Remember: c.remember})
 		}}
+	}
+	if db.dialect == outbox.MySQL && d.Read == relay.ReadTail {
+		patient.Tail = &doctor.Tail{}
 	}
 	found := databaseCheckup{Name: d.Name, State: "fine", Checkup: doctor.Examine(ctx, patient)}
 	if found.Actions() > 0 {

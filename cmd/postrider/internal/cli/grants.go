@@ -51,7 +51,7 @@ func (c *command) grants() *cobra.Command {
 	cmd.Flags().StringVar(&roles.Writer, "writer", "", "role of the applications that write events")
 	cmd.Flags().StringVar(&roles.Relay, "relay", "", "role of the relays")
 	cmd.Flags().StringVar(&roles.Monitor, "monitor", "", "role of the monitoring system")
-	cmd.Flags().BoolVar(&tail, "tail", false, "also grant what relays need to read PostgreSQL's log; implied by read: tail")
+	cmd.Flags().BoolVar(&tail, "tail", false, "also grant what relays need to read the database's log; implied by read: tail")
 	return cmd
 }
 
@@ -87,6 +87,9 @@ func grantsOf(d namedDatabase, roles postgres.Roles) ([]string, error) {
 // tailGrantsOf are the statements that let a role tail the log. The publication of an
 // existing table is among them: its owner may be another than that of ours.
 func tailGrantsOf(d namedDatabase, role string, asked bool) (statements []string, _ error) {
+	if d.dialect == outbox.MySQL && role != "" && (asked || d.Read == relay.ReadTail) {
+		return []string{"-- Lets the relay read the changes of every table on the server.\n" + mysql.TailGrant(role)}, nil
+	}
 	publication, err := publicationOf(d.Database, d.dialect, asked)
 	if publication == nil || role == "" {
 		return nil, err

@@ -14,8 +14,10 @@ func publicationOf(d config.Database, dialect outbox.Dialect, asked bool) (*outb
 	switch {
 	case !asked && d.Read != "tail":
 		return nil, nil //nolint:nilnil // to need none is no error
+	case dialect == outbox.MySQL:
+		return nil, nil //nolint:nilnil // the binary log has every table
 	case dialect != outbox.Postgres:
-		return nil, wrongWithHint("leave --tail out, or choose the databases with --only", "only the log of PostgreSQL can be tailed")
+		return nil, wrongWithHint("leave --tail out, or choose the databases with --only", "SQLite has no log to tail")
 	case d.Columns != nil:
 		return new(names.Publication(d.Table)), nil
 	case d.Hub == "":

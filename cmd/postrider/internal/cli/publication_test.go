@@ -47,7 +47,7 @@ func TestMigrateTail_PrintsThePublication(t *testing.T) {
 		t.Errorf("published are %v", got)
 	}
 	contains(t, must(t, d.env(), "migrate", "print", "--tail", "--format", "flyway"), "-- file: R__tail.sql")
-	complains(t, nil, exitMistake, []string{"only the log of PostgreSQL", "hint: "}, "migrate", "print", "--tail", "--dialect", "mysql")
+	complains(t, nil, exitMistake, []string{"SQLite has no log to tail", "hint: "}, "migrate", "print", "--tail", "--dialect", "sqlite")
 }
 
 func TestMigrateTail_APatternHasOnePublication(t *testing.T) {
@@ -87,4 +87,13 @@ func TestGrantsTail_ATableWithoutReplicaIdentityCanStillBeChanged(t *testing.T) 
 	if len(got) != 1 || got[0] != "theirs" {
 		t.Errorf("the role can tail %v", got)
 	}
+}
+
+func TestTail_InMySQLNeedsAGrantAndNoPublication(t *testing.T) {
+	t.Parallel()
+	if with, without := must(t, nil, "migrate", "print", "--dialect", "mysql", "--tail"), must(t, nil, "migrate", "print", "--dialect", "mysql"); with != without {
+		t.Error("--tail changes the migrations")
+	}
+	grants := must(t, nil, "grants", "--database", "mysql://relay@127.0.0.1/shop", "--relay", "relay", "--tail")
+	contains(t, grants, "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO `relay`@`%`;")
 }

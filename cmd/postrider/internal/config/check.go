@@ -63,13 +63,13 @@ func (c *Config) checkDatabases(known Known, problems *Problems) {
 			}
 		}
 		if scheme == "mysql" && d.Doorbell == "on" {
-			problems.add(path+".doorbell", "on is for PostgreSQL; in MySQL an idle relay looks every poll_interval")
+			problems.add(path+".doorbell", "on is for PostgreSQL; in MySQL, read: tail wakes an idle relay")
 		}
 		if scheme == "sqlite" && d.Doorbell == "on" {
 			problems.add(path+".doorbell", "on is for PostgreSQL; SQLite wakes relays of the same process by itself")
 		}
-		if d.Read == "tail" && (scheme == "mysql" || scheme == "sqlite") {
-			problems.add(path+".read", "tail is for PostgreSQL (say poll)")
+		if d.Read == "tail" && scheme == "sqlite" {
+			problems.add(path+".read", "SQLite has no log to tail (say poll)")
 		}
 		if d.Read == "tail" && d.Claim == "competing" {
 			problems.add(path+".read", "tail needs claim: lanes")

@@ -34,7 +34,7 @@ type Database struct {
 	Prefix        string   `yaml:"prefix" default:"outbox" doc:"Begins the names of all other tables: <prefix>_delivered, <prefix>_dead and so on."`
 	Columns       any      `yaml:"columns" doc:"Relay a table that exists already: which of its columns are what. Or debezium."`
 	Where         string   `yaml:"where" doc:"Condition in SQL that rows of an existing table have to meet. Only with columns."`
-	Read          string   `yaml:"read" default:"poll" enum:"poll,tail" doc:"How rows are noticed: tail follows the log of PostgreSQL. SIGHUP applies a change."`
+	Read          string   `yaml:"read" default:"poll" enum:"poll,tail" doc:"How rows are noticed: tail follows the log of PostgreSQL, MySQL or MariaDB. SIGHUP applies a change."`
 	Claim         string   `yaml:"claim" default:"lanes" enum:"lanes,competing" doc:"How several relays share one outbox."`
 	PollInterval  Duration `yaml:"poll_interval" default:"500ms" doc:"The longest wait between two fetches of an idle relay."`
 	Linger        Duration `yaml:"linger" default:"25ms" doc:"The longest time that a busy relay lets events gather for one fetch; 0s gives the lowest latency. An idle relay never waits."`
