@@ -19,10 +19,13 @@ import (
 
 // Errors of [Conn.Dump], beside those of the server and the network.
 var (
+	// ErrSilent says that nothing has come for Dump.Timeout. Connect again.
 	ErrSilent = errors.New("the server sends neither events nor heartbeats")
+	// ErrClosed says that the server or a proxy has ended the dump. Connect again.
 	ErrClosed = errors.New("the server has closed the connection")
 	// ErrIdle says that only heartbeats have come for Dump.Timeout. Either nothing is written,
 	// or the log was reset: the server may then keep waiting at the end of a deleted file.
+	// Connect again, and ask anew where the log ends.
 	ErrIdle = errors.New("the server sends only heartbeats")
 )
 
