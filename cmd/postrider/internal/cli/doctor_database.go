@@ -10,7 +10,6 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/existing"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/doctor"
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
 )
@@ -63,7 +62,7 @@ func (c *command) examineDatabase(ctx context.Context, d config.Database, maxAge
 			return plugins.TryReplication(ctx, d, plugins.StoreOptions{Remember: c.remember})
 		}}
 	}
-	if db.dialect == outbox.MySQL && d.Read == relay.ReadTail {
+	if d.Read == relay.ReadTail && logsEveryTable(db.dialect) {
 		patient.Tail = &doctor.Tail{}
 	}
 	found := databaseCheckup{Name: d.Name, State: "fine", Checkup: doctor.Examine(ctx, patient)}

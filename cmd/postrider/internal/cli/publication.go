@@ -12,10 +12,8 @@ import (
 func publicationOf(d config.Database, dialect outbox.Dialect, asked bool) (*outbox.Publication, error) {
 	names := plugins.NamesOf(d).WithDefaults(dialect)
 	switch {
-	case !asked && d.Read != "tail":
+	case !asked && d.Read != "tail", logsEveryTable(dialect):
 		return nil, nil //nolint:nilnil // to need none is no error
-	case dialect == outbox.MySQL:
-		return nil, nil //nolint:nilnil // the binary log has every table
 	case dialect != outbox.Postgres:
 		return nil, wrongWithHint("leave --tail out, or choose the databases with --only", "SQLite has no log to tail")
 	case d.Columns != nil:
@@ -28,3 +26,6 @@ func publicationOf(d config.Database, dialect outbox.Dialect, asked bool) (*outb
 	}
 	return nil, nil //nolint:nilnil // its hub has it
 }
+
+// logsEveryTable reports whether a database can be tailed without a publication.
+func logsEveryTable(dialect outbox.Dialect) bool { return dialect == outbox.MySQL }
