@@ -1,0 +1,43 @@
+#!/bin/sh
+# The chores of the Python library in sdk/python.
+#
+#   deps                installs the pinned tools and drivers into .cache/sdk-python
+#   lint                runs ruff on all Python files, and mypy --strict on the source
+#   generate            copies outbox/migrations into the package; run it after adding a migration
+#   package DIR BINARY  writes the wheels of postrider and of postrider-bin, which carries BINARY
+#
+# PYTHON names the interpreter, and VERSION=1.2.3 the version of the wheels.
+set -eu
+root=$(cd "$(dirname "$0")/.." && pwd)
+sdk=$root/sdk/python venv=$root/.cache/sdk-python
+die() { echo "sdk-python: $*" >&2; exit 1; }
+current() { cmp -s "$sdk/tools/requirements.txt" "$venv/requirements.txt" && "$venv/bin/python3" -c '' 2>/dev/null; }
+need_tools() { current || die 'the Python tools are missing or out of date; run "make deps"'; }
+
+case ${1:-} in
+deps)
+	! current || exit 0
+	echo "deps: will install the Python library's tools and drivers (PyPI) into .cache"
+	rm -rf "$venv"; "${PYTHON:-python3}" -m venv "$venv"
+	pip() { "$venv/bin/python3" -m pip -q --disable-pip-version-check "$@" --only-binary :all:; }
+	pip install --no-compile -r "$sdk/tools/requirements.txt"
+	# The tests install these two into empty environments, without a network.
+	pip download --no-deps -d "$venv/wheels" $(grep -E '^(flit_core|standardwebhooks)==' "$sdk/tools/requirements.txt")
+	cp "$sdk/tools/requirements.txt" "$venv"
+	;;
+lint)
+	need_tools; cd "$sdk"
+	"$venv/bin/ruff" check -q --no-cache .
+	"$venv/bin/ruff" format -q --no-cache --diff .
+	"$venv/bin/python3" -m mypy --strict --no-error-summary --cache-dir "$venv/mypy" src tests/usage_types.py
+	;;
+generate)
+	"${PYTHON:-python3}" -B "$sdk/tools/generate.py"
+	;;
+package)
+	[ $# = 3 ] || die "usage: $0 package DIR BINARY"
+	need_tools
+	"$venv/bin/python3" -B "$sdk/tools/package.py" "$2" "$3" "${VERSION:-0.0.0-devel}"
+	;;
+*) die "usage: $0 deps|lint|generate|package DIR BINARY" ;;
+esac

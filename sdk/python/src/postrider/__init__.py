@@ -1,0 +1,48 @@
+"""Write events to a transactional outbox, and apply received events exactly once.
+
+The library opens no connection and talks to no broker. It runs its statements in the
+transaction that you pass to it.
+"""
+
+from ._drivers import AsyncTransaction, Transaction
+from ._errors import (
+    DecodeError,
+    Error,
+    GapError,
+    NoTransactionError,
+    RowsError,
+    SignatureError,
+    TransactionEndedError,
+    ValidationError,
+)
+from ._event import Event, new_id
+from ._inbox import Inbox
+from ._names import Names
+from ._outbox import Outbox
+from ._receive import from_kafka, from_nats, from_rabbitmq, from_sqs, from_webhook
+from ._wire import Received, decode
+
+__all__ = [
+    "AsyncTransaction",
+    "DecodeError",
+    "Error",
+    "Event",
+    "GapError",
+    "Inbox",
+    "Names",
+    "NoTransactionError",
+    "Outbox",
+    "Received",
+    "RowsError",
+    "SignatureError",
+    "Transaction",
+    "TransactionEndedError",
+    "ValidationError",
+    "decode",
+    "from_kafka",
+    "from_nats",
+    "from_rabbitmq",
+    "from_sqs",
+    "from_webhook",
+    "new_id",
+]

@@ -1,0 +1,114 @@
+"""What the outbox and the inbox need from a driver."""
+
+from abc import ABC, abstractmethod
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager, suppress
+from contextvars import ContextVar
+from typing import Any
+
+from .._errors import NoTransactionError, TransactionEndedError
+from .._names import Dialect, Placeholder
+
+Args = Sequence[Any]
+
+ENDED = (
+    "the transaction failed or ended while the handler ran "
+    "(hint: let database errors propagate, and do not commit or roll back in a handler)"
+)
+
+# MySQL replaces a savepoint of the same name, so nested savepoints are named by their depth.
+_depth = ContextVar("postrider_savepoints", default=0)
+
+
+@contextmanager
+def _savepoint_name() -> Iterator[str]:
+    token = _depth.set(_depth.get() + 1)
+    try:
+        yield f"SAVEPOINT postrider_{_depth.get()}"
+    finally:
+        _depth.reset(token)
+
+
+def not_open(hint: str) -> NoTransactionError:
+    return NoTransactionError(f"no transaction is open (hint: {hint})")
+
+
+class Driver(ABC):
+    """The adapter of a synchronous driver."""
+
+    dialect: Dialect
+    placeholder: Placeholder
+
+    def __init__(self, tx: Any) -> None:
+        self.tx = tx
+
+    @abstractmethod
+    def require_transaction(self) -> None:
+        """Raise NoTransactionError unless the next statement joins an open transaction."""
+
+    def execute(self, sql: str, args: Args = ()) -> int:
+        """Run a statement. Return the number of changed rows, or -1 if it is not known."""
+        with self.tx.cursor() as cursor:
+            cursor.execute(sql, args)
+            return int(cursor.rowcount)
+
+    def query(self, sql: str) -> list[Any]:
+        with self.tx.cursor() as cursor:
+            cursor.execute(sql, ())
+            return list(cursor.fetchall())
+
+    @contextmanager
+    def savepoint(self) -> Iterator[None]:
+        """Undo the block if it raises, and raise if the transaction did not survive the block.
+
+        The commit would not tell: after a failed statement in PostgreSQL, or a deadlock in
+        MySQL, it succeeds and commits nothing. Releasing a savepoint fails in both cases.
+        """
+        with _savepoint_name() as savepoint:
+            self.execute(savepoint)
+            try:
+                yield
+                try:
+                    self.execute(f"RELEASE {savepoint}")
+                except Exception as error:
+                    raise TransactionEndedError(ENDED) from error
+            except BaseException:
+                with suppress(Exception):  # the savepoint is gone if the transaction is
+                    self.execute(f"ROLLBACK TO {savepoint}")
+                    self.execute(f"RELEASE {savepoint}")
+                raise
+
+
+class AsyncDriver(ABC):
+    """The adapter of an asynchronous driver. Its methods are those of Driver."""
+
+    dialect: Dialect = "postgres"
+    placeholder: Placeholder
+
+    def __init__(self, tx: Any) -> None:
+        self.tx = tx
+
+    @abstractmethod
+    async def require_transaction(self) -> None: ...
+
+    @abstractmethod
+    async def execute(self, sql: str, args: Args = ()) -> int: ...
+
+    @abstractmethod
+    async def query(self, sql: str) -> list[Any]: ...
+
+    @asynccontextmanager
+    async def savepoint(self) -> AsyncIterator[None]:
+        with _savepoint_name() as savepoint:
+            await self.execute(savepoint)
+            try:
+                yield
+                try:
+                    await self.execute(f"RELEASE {savepoint}")
+                except Exception as error:
+                    raise TransactionEndedError(ENDED) from error
+            except BaseException:
+                with suppress(Exception):
+                    await self.execute(f"ROLLBACK TO {savepoint}")
+                    await self.execute(f"RELEASE {savepoint}")
+                raise

@@ -1,0 +1,131 @@
+"""The adapters of Django and SQLAlchemy.
+
+They use the framework's own savepoints, so that its objects and commit hooks are rolled back too.
+"""
+
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from typing import Any
+
+from .._errors import TransactionEndedError
+from .._names import Dialect, Placeholder
+from .base import ENDED, Args, AsyncDriver, Driver, not_open
+
+_DIALECTS: dict[str, Dialect] = {
+    "postgresql": "postgres",
+    "mysql": "mysql",
+    "mariadb": "mysql",
+    "sqlite": "sqlite",
+}
+_PLACEHOLDERS: dict[str, Placeholder] = {
+    "qmark": "?",
+    "format": "%s",
+    "pyformat": "%s",
+    "numeric_dollar": "$n",
+}
+
+
+def dialect_of(vendor: str) -> Dialect:
+    """Return the dialect for the name that SQLAlchemy or Django gives to a database."""
+    if vendor not in _DIALECTS:
+        raise TypeError(f"Postrider has no tables for the database {vendor!r}")
+    return _DIALECTS[vendor]
+
+
+class Django(Driver):
+    placeholder = "%s"
+
+    def __init__(self, tx: Any) -> None:
+        if type(tx).__name__ == "ConnectionProxy":  # each access to it is a thread-local lookup
+            tx = tx._connections[tx._alias]
+        self.tx, self.dialect = tx, dialect_of(tx.vendor)
+
+    def require_transaction(self) -> None:
+        # TestCase wraps each test in atomic blocks that production does not have.
+        if all(getattr(block, "_from_testcase", False) for block in self.tx.atomic_blocks):
+            raise not_open('use "with transaction.atomic():" on the same database alias')
+
+    @contextmanager
+    def savepoint(self) -> Iterator[None]:
+        from django.db.transaction import atomic
+
+        with atomic(using=self.tx.alias):
+            yield
+            if self.tx.needs_rollback:  # atomic would roll back without an exception
+                raise TransactionEndedError(ENDED)
+
+
+class SQLAlchemy(Driver):
+    def __init__(self, tx: Any) -> None:
+        self.tx = tx() if callable(tx) else tx  # a scoped session
+        self.is_session = hasattr(self.tx, "flush")
+        dialect = (self.tx.get_bind() if self.is_session else self.tx).dialect
+        self.dialect, self.placeholder = dialect_of(dialect.name), _PLACEHOLDERS[dialect.paramstyle]
+
+    def _connection(self) -> Any:
+        return self.tx.connection() if self.is_session else self.tx
+
+    def require_transaction(self) -> None:
+        if not self.tx.in_transaction():
+            raise not_open('use "with session.begin():" or "with engine.begin() as conn:"')
+        if self._autocommits():
+            raise not_open('do not use the isolation level "AUTOCOMMIT"')
+        # The change must lock its rows before the event gets its place in the order.
+        if self.is_session and not self.tx._flushing:
+            self.tx.flush()
+
+    def _autocommits(self) -> bool:
+        pooled = self._connection().connection
+        raw = pooled.driver_connection
+        if self.dialect == "sqlite":
+            explicit = raw.isolation_level is None or getattr(raw, "autocommit", None) is True
+            return explicit and not raw.in_transaction
+        if hasattr(raw, "get_autocommit"):
+            return bool(raw.get_autocommit())
+        return bool(pooled.dbapi_connection.autocommit)
+
+    def execute(self, sql: str, args: Args = ()) -> int:
+        return int(self._connection().exec_driver_sql(sql, [tuple(args)]).rowcount)
+
+    def query(self, sql: str) -> list[Any]:
+        return list(self._connection().exec_driver_sql(sql, [()]))
+
+    @contextmanager
+    def savepoint(self) -> Iterator[None]:
+        # sqlite3 sends BEGIN only before a change. Without it, releasing the savepoint would commit.
+        if self.dialect == "sqlite" and not self._connection().connection.driver_connection.in_transaction:
+            self.execute("BEGIN")
+        with self.tx.begin_nested() as nested:
+            yield
+            if not nested.is_active:
+                raise TransactionEndedError(ENDED)
+
+
+class AsyncSQLAlchemy(AsyncDriver):
+    """Runs the synchronous adapter in SQLAlchemy's greenlet."""
+
+    def __init__(self, tx: Any) -> None:
+        self.tx = tx() if callable(tx) else tx
+        is_session = hasattr(self.tx, "sync_session")
+        self.sync = SQLAlchemy(self.tx.sync_session if is_session else self.tx.sync_connection)
+        self.dialect, self.placeholder = self.sync.dialect, self.sync.placeholder
+
+    async def require_transaction(self) -> None:
+        await self.tx.run_sync(lambda _: self.sync.require_transaction())
+
+    async def execute(self, sql: str, args: Args = ()) -> int:
+        return int(await self.tx.run_sync(lambda _: self.sync.execute(sql, args)))
+
+    async def query(self, sql: str) -> list[Any]:
+        return list(await self.tx.run_sync(lambda _: self.sync.query(sql)))
+
+    @asynccontextmanager
+    async def savepoint(self) -> AsyncIterator[None]:
+        block = self.sync.savepoint()
+        await self.tx.run_sync(lambda _: block.__enter__())
+        try:
+            yield
+        except BaseException as error:
+            await self.tx.run_sync(lambda _, e: block.__exit__(type(e), e, e.__traceback__), error)
+            raise
+        await self.tx.run_sync(lambda _: block.__exit__(None, None, None))

@@ -1,0 +1,138 @@
+"""The inbox. An event's id commits together with the handler's changes, so a duplicate is skipped."""
+
+import inspect
+from collections.abc import Awaitable, Callable, Generator
+from typing import Literal, TypeVar
+
+from ._drivers import AsyncTransaction, Transaction, adapt, adapt_async
+from ._drivers.base import Args, AsyncDriver, Driver
+from ._errors import GapError, RowsError, ValidationError
+from ._names import Names, render
+from ._validate import text_problem
+from ._wire import Received
+
+T = TypeVar("T", bound=Transaction)
+A = TypeVar("A", bound=AsyncTransaction)
+
+# The claim comes before the handler, so a concurrent duplicate waits at the primary key.
+_CLAIM = "INSERT INTO {{inbox}} (consumer, identity) VALUES (?, ?)"
+_FIRST = "INSERT INTO {{inbox_version}} (consumer, topic, key, version) VALUES (?, ?, ?, ?)"
+_MOVE = "UPDATE {{inbox_version}} SET version = ? WHERE consumer = ? AND topic = ? AND key = ? AND version "
+
+
+class Inbox:
+    """Applies each event once for the named consumer. Threads and tasks can share it.
+
+    `versions` matters only if the events of one key can arrive out of order. "skip_stale" skips
+    an event whose subject version is not above the last applied one. "in_sequence" also raises
+    GapError for an event that arrives before the previous version.
+
+    `ids_per_source` is for other producers than Postrider, whose ids are unique only within a source.
+    """
+
+    def __init__(
+        self,
+        consumer: str,
+        names: Names | None = None,
+        *,
+        versions: Literal["skip_stale", "in_sequence"] | None = None,
+        ids_per_source: bool = False,
+    ) -> None:
+        _require("consumer", consumer, 255)
+        if versions not in (None, "skip_stale", "in_sequence"):
+            raise ValueError(f'versions {versions!r}: not "skip_stale", "in_sequence" or None')
+        self.consumer, self.names = str.__str__(consumer), names or Names()
+        self._versions, self._ids_per_source = versions, ids_per_source
+
+    def process(self, tx: T, event: Received, handler: Callable[[T, Received], object]) -> bool:
+        """Call `handler(tx, event)` and return True, or return False for a duplicate or stale event.
+
+        Commit afterwards, and only then acknowledge the message. If the handler raises, its
+        changes and the inbox's row are both undone, so the redelivered event is applied.
+        """
+        driver = adapt(tx)
+        driver.require_transaction()
+        self._check(driver, event)
+        with driver.savepoint():
+            steps = self._claim(driver, event)
+            step = next(steps)
+            while not isinstance(step, bool):
+                step = steps.send(_changed(driver.execute(*step)))
+            if step:
+                _require_finished(handler(tx, event))
+        return step
+
+    async def aprocess(
+        self, tx: A, event: Received, handler: Callable[[A, Received], Awaitable[object]]
+    ) -> bool:
+        """Like `process`, for an asynchronous connection or session and an asynchronous handler."""
+        driver = adapt_async(tx)
+        await driver.require_transaction()
+        self._check(driver, event)
+        async with driver.savepoint():
+            steps = self._claim(driver, event)
+            step = next(steps)
+            while not isinstance(step, bool):
+                step = steps.send(_changed(await driver.execute(*step)))
+            if step:
+                _require_finished(await handler(tx, event))
+        return step
+
+    def _identity(self, event: Received) -> str:
+        return f"{event.source} {event.id}" if self._ids_per_source else event.id
+
+    def _check(self, driver: Driver | AsyncDriver, event: Received) -> None:
+        _require("id", event.id and self._identity(event), 1024)
+        # MySQL's INSERT IGNORE would cut a longer value, which would then never be found again.
+        if driver.dialect == "mysql" and self._versions and event.subject_version:
+            for field, limit in (("topic", 255), ("key", 1024)):
+                if problem := text_problem(getattr(event, field), limit):
+                    raise ValidationError(field, problem)
+
+    def _claim(
+        self, driver: Driver | AsyncDriver, event: Received
+    ) -> Generator[tuple[str, Args] | bool, bool, None]:
+        """Yield statements, and receive whether each changed a row. Finally yield whether to apply."""
+
+        def statement(sql: str, *args: str | int) -> tuple[str, Args]:
+            values: Args = args
+            if driver.dialect == "mysql":
+                sql = sql.replace("INSERT", "INSERT IGNORE").replace("key", "`key`")
+                values = [arg.encode() if isinstance(arg, str) else arg for arg in args]
+            elif sql.startswith("INSERT"):
+                sql += " ON CONFLICT DO NOTHING"
+            return render(sql, self.names, driver.dialect, driver.placeholder), values
+
+        apply = yield statement(_CLAIM, self.consumer, self._identity(event))
+        version, subject = event.subject_version, (self.consumer, event.topic, event.key)
+        if apply and self._versions and version:
+            # Each statement changes the row only if its answer is yes. Another process can move
+            # the version in between, so an event may be taken for a gap, but never for stale.
+            if version > 1 and (yield statement(_MOVE + "= ?", version, *subject, version - 1)):
+                gap = False
+            elif (yield statement(_FIRST, *subject, version)):
+                gap = version != 1
+            else:
+                apply = gap = yield statement(_MOVE + "< ?", version, *subject, version)
+            if gap and self._versions == "in_sequence":
+                raise GapError(f"event {event.id!r}: version {version} came before version {version - 1}")
+        yield apply
+
+
+def _require(field: str, text: str, limit: int) -> None:
+    if problem := "empty" if text == "" else text_problem(text, limit):
+        raise ValidationError(field, problem)
+
+
+def _changed(rows: int) -> bool:
+    if rows < 0:
+        raise RowsError("the driver does not report changed rows (hint: do not use a pipeline)")
+    return rows > 0
+
+
+def _require_finished(result: object) -> None:
+    """Refuse the result of a handler whose body has not run, or the event would count as applied."""
+    if inspect.iscoroutine(result):
+        result.close()
+    if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise TypeError(f"the handler returned a {type(result).__name__} instead of doing its work")

@@ -1,0 +1,59 @@
+"""Create Postrider's tables in Alembic revisions, and keep autogenerate from dropping them."""
+
+from collections.abc import Callable, Iterable
+from typing import Any
+
+from alembic import op
+from sqlalchemy import text
+
+from ._drivers.orm import dialect_of
+from ._names import Names
+from .migrations import Doorbell, statements, tables
+
+__all__ = ["downgrade", "include_object", "upgrade"]
+
+Filter = Callable[[Any, Any, Any, bool, Any], bool]
+
+
+def upgrade(
+    start: int, end: int, *, names: Names | None = None, doorbell: Doorbell = "auto", inbox_only: bool = False
+) -> None:
+    """Take the tables from step `start` to step `end`. Step 0 is a database without them.
+
+    Write both as literal numbers, so that the revision does the same with a later release.
+    """
+    _run(range(start + 1, end + 1), names=names, doorbell=doorbell, inbox_only=inbox_only)
+
+
+def downgrade(start: int, end: int, *, names: Names | None = None, inbox_only: bool = False) -> None:
+    """Take the tables from step `start` back to step `end`. Step 0 drops them, with their events."""
+    _run(range(start, end, -1), down=True, names=names, inbox_only=inbox_only)
+
+
+def _run(steps: Iterable[int], **options: Any) -> None:
+    if not steps:
+        raise ValueError("no step lies between start and end in this direction")
+    dialect = dialect_of(op.get_context().dialect.name)
+    script = [sql for step in steps for sql in statements(dialect, step, **options)]
+    if dialect == "postgres":
+        # The steps shorten lock_timeout, and later revisions can run in the same transaction.
+        copy = "SELECT set_config('{}', current_setting('{}'), true)".format
+        script.insert(0, copy("postrider.lock_timeout", "lock_timeout"))
+        script.append(copy("lock_timeout", "postrider.lock_timeout"))
+    for sql in script:
+        op.execute(text(sql.replace(":", r"\:")))
+
+
+def include_object(names: Names | None = None, *, then: Filter | None = None) -> Filter:
+    """Return a filter for `context.configure(include_object=...)` that hides Postrider's tables.
+
+    `then` is your own filter, if you have one. It decides on all other objects.
+    """
+    ours, schemas = tables(names), (None, (names and names.schema) or "public")
+
+    def include(object: Any, name: Any, kind: Any, reflected: bool, model: Any) -> bool:
+        if kind == "table" and reflected and model is None and name in ours and object.schema in schemas:
+            return False
+        return then is None or then(object, name, kind, reflected, model)
+
+    return include

@@ -1,0 +1,35 @@
+"""The operation of the generated migrations."""
+
+from typing import Any
+
+from django.conf import settings
+from django.db import router
+from django.db.migrations.operations.base import Operation
+
+from .._drivers.orm import dialect_of
+from ..migrations import statements
+
+
+class Step(Operation):  # type: ignore[misc]
+    """Applies one step of `postrider.migrations`."""
+
+    def __init__(self, step: int) -> None:
+        self.step = step
+
+    def describe(self) -> str:
+        return f"Step {self.step} of Postrider's tables"
+
+    def state_forwards(self, app_label: str, state: Any) -> None:
+        """Leave the state alone, so that makemigrations never sees the tables."""
+
+    def database_forwards(self, app_label: str, schema_editor: Any, from_state: Any, to_state: Any) -> None:
+        self._run(app_label, schema_editor, down=False)
+
+    def database_backwards(self, app_label: str, schema_editor: Any, from_state: Any, to_state: Any) -> None:
+        self._run(app_label, schema_editor, down=True)
+
+    def _run(self, app_label: str, editor: Any, *, down: bool) -> None:
+        if router.allow_migrate(editor.connection.alias, app_label):
+            options = getattr(settings, "POSTRIDER", {})
+            for sql in statements(dialect_of(editor.connection.vendor), self.step, down=down, **options):
+                editor.execute(sql, params=None)

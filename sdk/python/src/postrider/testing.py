@@ -1,0 +1,137 @@
+"""A pytest plugin with the fixture `outbox_events`. Installing the package enables it."""
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from ._drivers import ADAPTERS, AsyncTransaction, Transaction, adapt, adapt_async
+from ._drivers.base import Args, AsyncDriver, Driver
+from ._event import Event
+from ._names import Dialect, Names, render
+from ._outbox import Outbox, Row
+
+__all__ = ["AsyncFakeTransaction", "Events", "FakeTransaction", "OutboxEvents", "outbox_events"]
+
+
+class Events(list[Event]):
+    """Events in the order in which they were written, with their ids and trace headers."""
+
+    def matching(self, **fields: Any) -> "Events":
+        """Select by fields of Event. `json` is compared with the parsed payload."""
+        return Events(e for e in self if all(_field(e, name) == want for name, want in fields.items()))
+
+    def assert_one(self, **fields: Any) -> Event:
+        """Fail the test unless exactly one event matches, and return that event."""
+        __tracebackhide__ = True
+        found = self.matching(**fields)
+        if len(found) != 1:
+            listing = "".join(f"\n  {e!r:.400}" for e in self[:20])
+            raise AssertionError(f"{len(found)} of {len(self)} written events match {fields}{listing}")
+        return found[0]
+
+
+def _field(event: Event, name: str) -> Any:
+    if name != "json":
+        return getattr(event, name)
+    try:
+        return json.loads(event.payload or b"")
+    except ValueError:
+        return object()  # equal to nothing
+
+
+class OutboxEvents:
+    """Tells which of the events that the current test passed to an Outbox are in a database."""
+
+    def __init__(self) -> None:
+        self._seen: dict[Names, dict[str, Event]] = {}
+
+    def written(self, tx: Transaction) -> Events:
+        """Return the test's events that `tx` sees in the outbox. Rolled-back events are not among them."""
+        driver = adapt(tx)
+        return Events(e for names in self._seen for e in self._find(names, driver.query(_ids(names, driver))))
+
+    async def awritten(self, tx: AsyncTransaction) -> Events:
+        """Like `written`, for an asynchronous connection or session."""
+        driver, events = adapt_async(tx), Events()
+        for names in self._seen:
+            events += self._find(names, await driver.query(_ids(names, driver)))
+        return events
+
+    def _find(self, names: Names, rows: list[Any]) -> list[Event]:
+        ids = (str(row["event_id"] if isinstance(row, Mapping) else row[0]) for row in rows)
+        return [self._seen[names][id] for id in ids if id in self._seen[names]]
+
+
+def _ids(names: Names, driver: Driver | AsyncDriver) -> str:
+    return render("SELECT event_id FROM {{outbox}} ORDER BY id", names, driver.dialect, driver.placeholder)
+
+
+@pytest.fixture
+def outbox_events(monkeypatch: pytest.MonkeyPatch) -> OutboxEvents:
+    """Find the events that this test writes, with `outbox_events.written(conn)`."""
+    log, make_rows = OutboxEvents(), Outbox._rows
+
+    def record(outbox: Outbox, dialect: Dialect, events: Sequence[Event]) -> list[Row]:
+        rows = make_rows(outbox, dialect, events)
+        seen = log._seen.setdefault(outbox.names, {})
+        for event, row in zip(events, rows, strict=True):
+            seen[row[0]] = replace(event, id=row[0], headers=json.loads(row[8] or "{}"))
+        return rows
+
+    monkeypatch.setattr(Outbox, "_rows", record)
+    return log
+
+
+class FakeTransaction:
+    """Stands in for a connection in `Outbox.write`, for a test without a database."""
+
+    def __init__(self) -> None:
+        self._ids: list[str] = []
+
+    def commit(self) -> None:
+        """Do nothing."""
+
+
+class AsyncFakeTransaction:
+    """Stands in for a connection in `Outbox.awrite`."""
+
+    def __init__(self) -> None:
+        self._ids: list[str] = []
+
+    async def commit(self) -> None:
+        """Do nothing."""
+
+
+class _Fake(Driver):
+    dialect, placeholder = "sqlite", "?"
+
+    def require_transaction(self) -> None:
+        pass
+
+    def execute(self, sql: str, args: Args = ()) -> int:
+        if "event_id" not in sql:
+            raise TypeError("a fake transaction works only with an Outbox")
+        self.tx._ids += args[::10]
+        return -1
+
+    def query(self, sql: str) -> list[Any]:
+        return [(id,) for id in self.tx._ids]
+
+
+class _AsyncFake(AsyncDriver):
+    dialect, placeholder = "sqlite", "?"
+
+    async def require_transaction(self) -> None:
+        pass
+
+    async def execute(self, sql: str, args: Args = ()) -> int:
+        return _Fake(self.tx).execute(sql, args)
+
+    async def query(self, sql: str) -> list[Any]:
+        return _Fake(self.tx).query(sql)
+
+
+ADAPTERS.update({"postrider.FakeTransaction": _Fake, "postrider.AsyncFakeTransaction": _AsyncFake})

@@ -1,0 +1,113 @@
+"""The generated migrations, in Alembic and in Django."""
+
+import io
+import runpy
+import shutil
+from pathlib import Path
+
+import pytest
+import sqlalchemy
+from alembic.autogenerate import compare_metadata
+from alembic.migration import MigrationContext
+from alembic.operations import Operations
+from django.core.management import call_command
+from django.test import override_settings
+
+import postrider.alembic
+from postrider import Event, Names, Outbox
+from postrider.migrations import LATEST, statements, tables
+
+TOOL = runpy.run_path(str(Path(__file__).parents[1] / "tools" / "generate.py"))
+ODD = Names(prefix="a%s :b", inbox="in%:c")
+
+
+def test_the_generated_files_are_current():
+    package = TOOL["PACKAGE"]
+    found = [*package.glob("_sql/**/*.*"), *package.glob("django/migrations/0*.py"), package / "_tails.py"]
+    have = {path.relative_to(package).as_posix(): path.read_text("utf-8") for path in found}
+    assert have == TOOL["generate"](TOOL["SOURCE"], package), 'run "scripts/sdk-python.sh generate"'
+
+
+def test_a_late_migration_of_one_dialect_becomes_a_new_step(tmp_path):
+    source = shutil.copytree(TOOL["SOURCE"], tmp_path / "migrations")
+    shutil.copy(TOOL["SOURCE"].parent / "names_rules.go", tmp_path)
+    before = TOOL["generate"](source, TOOL["PACKAGE"])
+    (source / "sqlite" / "00006_doorbell.sql").touch()
+    after = TOOL["generate"](source, TOOL["PACKAGE"])
+    assert after.pop("_sql/steps.txt") == before.pop("_sql/steps.txt") + "00006_doorbell.sql sqlite\n"
+    assert before.items() < after.items()
+    assert f"django/migrations/{LATEST + 1:04}_doorbell.py" in after
+
+
+def test_options():
+    with pytest.raises(ValueError, match="has the steps 1 to"):
+        statements("postgres", LATEST + 1)
+    assert "'off' = 'on'" in "".join(statements("postgres", 1, doorbell="off"))
+    assert statements("sqlite", 1, inbox_only=True) == []
+    assert statements("sqlite", 2, inbox_only=True)
+
+
+@pytest.fixture
+def conn(db):
+    engine = sqlalchemy.create_engine(db.alchemy_url())
+    with engine.connect() as conn:
+        yield conn
+    engine.dispose()
+
+
+def table_names(conn):
+    names = set(sqlalchemy.inspect(conn).get_table_names())
+    conn.commit()
+    return {name for name in names if not name.startswith("django_")}
+
+
+@pytest.mark.filterwarnings("ignore::sqlalchemy.exc.SAWarning")
+def test_alembic(conn):
+    def proposals(**options):
+        context = MigrationContext.configure(conn, opts=options)
+        changes = compare_metadata(context, sqlalchemy.MetaData())
+        return {(kind, item.name) for kind, item in changes if item.name != "django_migrations"}
+
+    before = table_names(conn)
+    with Operations.context(MigrationContext.configure(conn)):
+        postrider.alembic.upgrade(0, 2, names=ODD)
+        postrider.alembic.upgrade(2, LATEST, names=ODD)
+        if conn.dialect.name == "postgresql":
+            assert conn.exec_driver_sql("SHOW lock_timeout").scalar() == "0"
+        Outbox(ODD).write(conn, Event("t", None))
+        assert {ODD.table, ODD.inbox} < table_names(conn) - before <= tables(ODD)
+
+        both = postrider.alembic.include_object(then=postrider.alembic.include_object(ODD))
+        assert proposals(include_object=both) == {("remove_table", "changes")}
+        postrider.alembic.downgrade(LATEST, 0, names=ODD)
+    assert table_names(conn) == before
+
+
+def test_alembic_offline_script_runs(postgres):
+    script, names = io.StringIO(), Names(schema="offline")
+    context = MigrationContext.configure(
+        dialect_name="postgresql",
+        dialect_opts={"paramstyle": "named"},
+        opts={"as_sql": True, "output_buffer": script},
+    )
+    with Operations.context(context):
+        postrider.alembic.upgrade(0, LATEST, names=names)
+    with postgres.conn.transaction(force_rollback=True):
+        postgres.sql("CREATE SCHEMA offline;" + script.getvalue())
+        Outbox(names).write(postgres.conn, Event("t", None))
+
+
+def test_django(db, conn):
+    def manage(*args, **options):
+        out = io.StringIO()
+        call_command(*args, **options, stdout=out, skip_checks=True)
+        return out.getvalue()
+
+    before = table_names(conn)
+    with override_settings(POSTRIDER={"names": ODD}):
+        manage("migrate", database=db.name)
+        assert {ODD.table, ODD.inbox} < table_names(conn) - before <= tables(ODD)
+        assert "No changes" in manage("makemigrations", "postrider", check=True, dry_run=True)
+        assert ODD.inbox in manage("sqlmigrate", "postrider", "0002", database=db.name)
+        manage("migrate", "postrider", "zero", database=db.name)
+    assert table_names(conn) == before
