@@ -1,0 +1,128 @@
+"""Runs the guide's snippets and the example."""
+
+import asyncio
+import re
+import runpy
+import sys
+from datetime import datetime, timezone
+from pathlib import Path
+from unittest.mock import Mock
+
+import asyncpg
+import pika
+import psycopg
+import pytest
+import sqlalchemy
+from alembic.autogenerate import compare_metadata
+from alembic.config import Config
+from alembic.operations import Operations
+from alembic.runtime.environment import EnvironmentContext
+from django.conf import settings
+from django.db import models
+from sqlalchemy import orm
+from standardwebhooks.webhooks import Webhook
+
+from postrider import Received
+
+SDK = Path(__file__).parents[1]
+ATTRIBUTES = {"ce-specversion": "1.0", "ce-id": "1"}
+
+
+class Base(orm.DeclarativeBase):
+    pass
+
+
+class Order(Base):
+    __tablename__ = "orders"
+    id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
+    state: orm.Mapped[str]
+
+
+def run_snippets(page, names):
+    for snippet in re.findall(r"(?s)```python\n(.*?)```", page.read_text("utf-8")):
+        exec(compile(snippet, page, "exec"), names)
+    return names
+
+
+@pytest.fixture
+def guide():
+    return run_snippets(SDK.parents[1] / "docs" / "guides" / "python.md", {"Order": Order})
+
+
+@pytest.fixture
+def conn(postgres):
+    postgres.sql(
+        "CREATE TABLE orders AS SELECT 17 AS id, 'new' AS state; CREATE TABLE invoices (order_id int)"
+    )
+    with psycopg.connect(postgres.url) as conn:
+        yield conn
+    postgres.sql("DROP TABLE orders, invoices")
+
+
+def test_the_guides_migrations(guide, databases):
+    assert guide["INSTALLED_APPS"] == settings.INSTALLED_APPS
+    with sqlalchemy.create_engine("sqlite://", poolclass=sqlalchemy.NullPool).begin() as connection:
+        environment = EnvironmentContext(Config(), None)
+        guide["configure"](environment, connection, sqlalchemy.MetaData())
+        with Operations.context(environment.get_context()):
+            guide["upgrade"]()
+            assert sqlalchemy.inspect(connection).has_table("outbox")
+            assert compare_metadata(environment.get_context(), sqlalchemy.MetaData()) == []
+            guide["downgrade"]()
+            assert not sqlalchemy.inspect(connection).has_table("outbox")
+
+
+def test_the_guides_writers(guide, conn, postgres, outbox_events):
+    async def with_asyncpg():
+        async with asyncpg.create_pool(postgres.url, min_size=1, max_size=1) as pool:
+            await guide["pay_with_asyncpg"](pool, 17)
+
+    guide["test_paying_announces_it"](conn, outbox_events)
+    conn.commit()
+    asyncio.run(with_asyncpg())
+    with orm.Session(
+        sqlalchemy.create_engine(postgres.alchemy_url(), poolclass=sqlalchemy.NullPool)
+    ) as session:
+        guide["pay_with_sqlalchemy"](session, 17)
+    run_snippets(SDK / "README.md", {"conn": conn})
+    assert postgres.column("SELECT payload FROM outbox") == [b'{"id":17}'] * 4
+
+
+def test_the_guides_django_writer(guide, sqlite):
+    class Order(models.Model):
+        state = models.TextField()
+
+        class Meta:
+            app_label, db_table = "shop", "orders"
+
+    sqlite.sql("CREATE TABLE orders (id integer PRIMARY KEY, state text)")
+    guide["pay_with_django"](Order(id=17))
+    assert sqlite.sql("SELECT state, key FROM orders, outbox") == [("paid", "17")]
+    sqlite.sql("DROP TABLE orders")
+
+
+def test_the_guides_consumers(guide, conn, postgres):
+    body, channel = b'{"id": 17}', Mock()
+    for _ in range(2):
+        guide["on_message"](conn, channel, Mock(), pika.BasicProperties(headers=ATTRIBUTES), body)
+    assert channel.basic_ack.call_count == 2
+
+    secret, now = "whsec_" + "A" * 32, datetime.now(timezone.utc)
+    headers = ATTRIBUTES | {"ce-id": "2", "webhook-id": "2", "webhook-timestamp": str(int(now.timestamp()))}
+    assert guide["on_request"](conn, headers, body, secret) == 401
+    headers["webhook-signature"] = Webhook(secret).sign("2", now, body)
+    assert guide["on_request"](conn, headers, body, secret) == 204
+    assert postgres.column("SELECT order_id FROM invoices") == [17, 17]
+
+
+def test_the_example(postgres, outbox_events, monkeypatch):
+    berlin, paris = "12/2200/1343", "12/2074/1409"
+    monkeypatch.setattr(sys, "argv", ["map_features.py", postgres.url])
+    example = runpy.run_path(str(SDK / "examples" / "map_features.py"), run_name="__main__")
+    events = outbox_events.written(postgres.conn)
+    want = [("feature.edited", berlin), ("feature.edited", paris), ("feature.left", berlin)]
+    assert [(e.type, e.key) for e in events] == want
+    for event in events * 2:
+        example["on_event"](postgres.conn, Received(id=event.id, key=event.key))
+    assert dict(postgres.sql("SELECT * FROM stale_tiles")) == {berlin: 2, paris: 1}
+    postgres.sql("DROP TABLE features, stale_tiles")
