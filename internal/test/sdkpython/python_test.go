@@ -1,0 +1,139 @@
+//go:build unix
+
+package sdkpython
+
+import (
+	"bytes"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/outbox"
+)
+
+func TestPytest(t *testing.T) {
+	t.Parallel()
+	python := tools(t)
+	env := []string{
+		"POSTRIDER_PYTEST_POSTGRES=" + testenv.Postgres(t).Database(t),
+		"POSTRIDER_PYTEST_MARIADB=" + testenv.MariaDB(t).Database(t),
+		"POSTRIDER_PYTEST_MYSQL=" + testenv.MySQL(t).Database(t),
+	}
+	t.Log(run(t, inRepository(t, "sdk/python"), env, "", python, "-m", "pytest", "-q", "--tb=short", "--basetemp", t.TempDir()))
+}
+
+func TestPeer_WritesAndConsumes(t *testing.T) {
+	t.Parallel()
+	python, pg := tools(t), testenv.Postgres(t)
+	database, peer := pg.Database(t), inRepository(t, "sdk/python/tests/peer.py")
+	var tables strings.Builder
+	if err := outbox.Print(&tables, outbox.FormatSQL, outbox.Postgres, outbox.Names{}, outbox.MigrationOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	pg.Exec(t, database, tables.String()+"CREATE TABLE applied (event_id text, key text, type text, payload bytea)")
+
+	const event = `{"topic":"orders","key":"17","type":"placed","payload_base64":"AP8=","headers":{"a":"b"}}`
+	id := strings.TrimSpace(run(t, "", nil, event, python, peer, "write", database))
+	message := `{"subject":"orders","body_base64":"AP8=","headers":{"ce-specversion":"1.0","ce-id":"` + id +
+		`","ce-subject":"17","ce-type":"placed"}}` + "\n"
+	if out := run(t, "", nil, message+message, python, peer, "consume", database, "billing"); out != "applied\nduplicate\n" {
+		t.Errorf("consume printed %q", out)
+	}
+	const same = "SELECT event_id FROM applied NATURAL JOIN (SELECT event_id::text, key, type, payload FROM outbox) AS written"
+	if ids := pg.Query(t, database, same); len(ids) != 1 || ids[0] != id {
+		t.Errorf("applied %q, want %s", ids, id)
+	}
+}
+
+func TestWheels_WriteRelayAndConsumeInAnEmptyEnvironment(t *testing.T) {
+	t.Parallel()
+	python, dir := tools(t), t.TempDir()
+	binary, dist := filepath.Join(dir, "built"), filepath.Join(dir, "dist")
+	run(t, inRepository(t, "cmd/postrider"), nil, "", "go", "build", "-ldflags=-s -w", "-o", binary, ".")
+	version := []string{"VERSION=1.2.3-0.20260102030405-0123456789ab+dirty"}
+	wheels := strings.Split(strings.TrimSpace(run(t, dir, version, "", inRepository(t, "scripts/sdk-python.sh"), "package", dist, binary)), "\n")
+	if len(wheels) != 2 || filepath.Base(wheels[0]) != "postrider-1.2.3.dev20260102030405+g0123456789ab.dirty-py3-none-any.whl" {
+		t.Fatalf("wheels: %q", wheels)
+	}
+
+	bin := install(t, python, wheels[0]+"[webhooks]", wheels[1])
+	out := run(t, dir, []string{"PATH=" + bin}, "", filepath.Join(bin, "python3"), "-I", inRepository(t, "sdk/python/tests/installed.py"))
+	if want := `True '\xe9 17' placed b'\xff\x00' ' \xe9'` + "\n"; out != want {
+		t.Errorf("applied %q, want %q", out, want)
+	}
+}
+
+// The repository is made from the working tree, so that the test sees uncommitted changes.
+func TestGitURL_InstallsTheLibraryWithoutDependencies(t *testing.T) {
+	t.Parallel()
+	python, repository := tools(t), t.TempDir()
+	if err := os.CopyFS(filepath.Join(repository, "sdk", "python"), os.DirFS(inRepository(t, "sdk/python"))); err != nil {
+		t.Fatal(err)
+	}
+	git := []string{"GIT_CONFIG_GLOBAL=" + os.DevNull}
+	run(t, repository, git, "", "git", "init", "-q")
+	run(t, repository, git, "", "git", "add", ".")
+	run(t, repository, git, "", "git", "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-qm", "test")
+
+	bin := install(t, python, "postrider @ git+file://"+repository+"#subdirectory=sdk/python")
+	const check = `import importlib.metadata as m, postrider.migrations
+postrider.Outbox()
+print([(d.name, [(e.group, e.value) for e in d.entry_points]) for d in m.distributions()], "outbox" in postrider.migrations.tables())`
+	out := run(t, bin, nil, "", filepath.Join(bin, "python3"), "-I", "-c", check)
+	if want := "[('postrider', [('pytest11', 'postrider.testing')])] True\n"; out != want {
+		t.Errorf("printed %q, want %q", out, want)
+	}
+}
+
+// tools returns the Python that has the tools and the drivers.
+func tools(t *testing.T) string {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("short: no Python is run")
+	}
+	// Go caches a test's result by the files that the test itself opens.
+	for _, dir := range []string{"sdk/python", "sdk/vectors", "outbox/migrations", "docs/guides"} {
+		if err := fs.WalkDir(os.DirFS(inRepository(t, dir)), ".", func(_ string, _ fs.DirEntry, err error) error { return err }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return testenv.Cached(t, "sdk-python/bin/python3")
+}
+
+// install makes an empty environment, installs into it without a network, and returns its folder of programs.
+func install(t *testing.T, python string, requirements ...string) string {
+	t.Helper()
+	dir := t.TempDir()
+	run(t, dir, nil, "", python, "-m", "venv", "--without-pip", dir)
+	offline := []string{"PIP_NO_INDEX=1", "PIP_FIND_LINKS=" + testenv.Cached(t, "sdk-python/wheels"), "PIP_DISABLE_PIP_VERSION_CHECK=1"}
+	pip := []string{"-m", "pip", "--python", filepath.Join(dir, "bin", "python3"), "install", "-q", "--no-cache-dir"}
+	run(t, dir, offline, "", python, append(pip, requirements...)...)
+	return filepath.Join(dir, "bin")
+}
+
+func inRepository(t *testing.T, name string) string {
+	t.Helper()
+	path, err := filepath.Abs(filepath.Join("..", "..", "..", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// run returns the standard output of a program that must succeed.
+func run(t *testing.T, dir string, env []string, input, program string, args ...string) string {
+	t.Helper()
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
+	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s%s", filepath.Base(program), err, out, &stderr)
+	}
+	return string(out)
+}
