@@ -79,7 +79,7 @@ func TestGitURL_InstallsTheLibraryWithoutDependencies(t *testing.T) {
 	run(t, repository, git, "", "git", "add", ".")
 	run(t, repository, git, "", "git", "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-qm", "test")
 
-	bin := install(t, python, "postrider @ git+file://"+repository+"#subdirectory=sdk/python")
+	bin := install(t, python, "git+file://"+repository+"#subdirectory=sdk/python")
 	const check = `import importlib.metadata as m, postrider.migrations
 postrider.Outbox()
 print([(d.name, [(e.group, e.value) for e in d.entry_points]) for d in m.distributions()], "outbox" in postrider.migrations.tables())`

@@ -53,9 +53,10 @@ with closing(sqlite3.connect("app.db")) as conn, conn:
 with HTTPServer(("127.0.0.1", 0), Receiver) as server:
     threading.Thread(target=server.serve_forever, daemon=True).start()
     url = f"http://127.0.0.1:{server.server_port}/"
+    options = {"secret": SECRET, "allow_private": "127.0.0.1"}
     Path("postrider.yaml").write_text(
         "databases: [{name: shop, url: 'sqlite:app.db'}]\n"
-        f"brokers: [{{name: default, url: '{url}', options: {{secret: {SECRET}}}}}]\n"
+        f"brokers: [{{name: default, url: '{url}', options: {options}}}]\n"
     )
     subprocess.run(
         ["postrider", "relay", "--once"], check=True, stdout=sys.stderr, env={"PATH": os.environ["PATH"]}
