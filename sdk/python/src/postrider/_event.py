@@ -6,7 +6,7 @@ import json
 import os
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass
 from datetime import datetime
 from uuid import UUID
@@ -14,7 +14,19 @@ from uuid import UUID
 JSON = "application/json"
 
 # NaN and Infinity are refused: they are not JSON, and consumers could not parse them.
-to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+_encoder = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+_chunks: Callable[[object, int], Iterable[str]]
+try:
+    # JSONEncoder builds this C encoder anew for each value, which takes as long as a small payload.
+    from _json import encode_basestring, make_encoder
+
+    _chunks = make_encoder(None, _encoder.default, encode_basestring, None, ":", ",", False, False, False)
+except (ImportError, TypeError):
+    _chunks = lambda value, _: _encoder.iterencode(value)  # noqa: E731
+
+
+def to_json(value: object) -> str:
+    return "".join(_chunks(value, 0))
 
 
 @dataclass(slots=True)
