@@ -27,7 +27,8 @@ type Tail struct {
 	// Started is called once, when the log is being read. The stream is nil where the
 	// store cannot make events of the log, and only rings.
 	Started func(Stream)
-	// Ring is called after each commit that inserted rows.
+	// Ring is called after each commit that inserted rows. A store that cannot read the log
+	// may call it without Started, whenever rows may have come.
 	Ring func()
 }
 

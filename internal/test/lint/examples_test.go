@@ -78,7 +78,7 @@ func TestArrows_TheRootPackageLinksNoDriver(t *testing.T) {
 	allowed := map[string][]string{ // package → the libraries that it may reach
 		"":                  nil,
 		"database/postgres": {"github.com/jackc/", "golang.org/x/"},
-		"database/mysql":    {"github.com/go-sql-driver/", "filippo.io/"},
+		"database/mysql":    {"github.com/go-sql-driver/", "filippo.io/", "github.com/klauspost/compress"}, // zstd, for the binary log
 	}
 	for _, p := range packages(t) {
 		libraries, checked := allowed[p.path()]
