@@ -1,0 +1,86 @@
+// better-sqlite3 commits when a transaction's function returns, so nothing here is asynchronous.
+import { NoTransactionError, TransactionEndedError } from "./errors.js";
+import type { OutboxEvent, OutboxOptions } from "./event.js";
+import { claimer, type InboxMessage, type InboxOptions } from "./inbox.js";
+import { tablesOf } from "./names.js";
+import { idsOf, isMany, recorderOf, Writer } from "./outbox.js";
+import { kindOf } from "./rules.js";
+import { hasMethod, type Statement } from "./session.js";
+
+interface Prepared {
+  run(...args: unknown[]): { changes: number };
+}
+
+/** A `Database`, while a function made by `db.transaction` runs, or after BEGIN. */
+export interface Transaction {
+  readonly inTransaction: boolean;
+  prepare(sql: string): Prepared;
+}
+
+function requireTransaction(db: Transaction | undefined): void {
+  if (!db?.inTransaction) throw new NoTransactionError("call this inside db.transaction, with no await before it");
+}
+
+const caches = new WeakMap<Transaction, Map<string, Prepared>>();
+const maxCached = 32; // Each batch size is another statement.
+
+function run(db: Transaction, { sql, args }: Statement): number {
+  let cache = caches.get(db);
+  if (!cache) caches.set(db, (cache = new Map<string, Prepared>()));
+  let prepared = cache.get(sql);
+  if (!prepared) {
+    if (cache.size === maxCached) cache.clear();
+    cache.set(sql, (prepared = db.prepare(sql)));
+  }
+  return prepared.run(...args).changes;
+}
+
+/** Writes events in a transaction of better-sqlite3. */
+export class Outbox {
+  readonly #writer: Writer;
+
+  constructor(options: OutboxOptions = {}) {
+    this.#writer = new Writer("sqlite", options);
+  }
+
+  /** Inserts events, in their order, and returns their ids. They exist if and only if the transaction commits. */
+  write(db: Transaction, event: OutboxEvent): string;
+  write(db: Transaction, events: readonly OutboxEvent[]): string[];
+  write(db: Transaction, events: OutboxEvent | readonly OutboxEvent[]): string | string[] {
+    const recorder = recorderOf(db);
+    if (!recorder) requireTransaction(db);
+    const rows = this.#writer.complete(isMany(events) ? events : [events]);
+    if (recorder) recorder(rows);
+    else for (const insert of this.#writer.inserts("sqlite", rows)) this.#writer.verify("sqlite", insert, run(db, insert));
+    return idsOf(rows, isMany(events));
+  }
+}
+
+const asyncHandler = "inbox: the handler is asynchronous, and better-sqlite3 would commit before it ends";
+
+/** Applies each event once, in a transaction of better-sqlite3. */
+export class Inbox {
+  readonly #claim;
+
+  constructor(options: InboxOptions = {}) {
+    this.#claim = claimer(tablesOf("sqlite", options), options);
+  }
+
+  /**
+   * Records the event and calls `handler`, which must be synchronous. Returns false without
+   * calling `handler` if the consumer has applied the event before.
+   *
+   * After any error, roll back. Otherwise commit, and only then acknowledge the message.
+   */
+  process<T>(db: Transaction, consumer: string, message: InboxMessage, handler: () => T extends PromiseLike<unknown> ? never : T): boolean {
+    requireTransaction(db);
+    if (kindOf(handler) === "AsyncFunction") throw new TypeError(asyncHandler);
+    const claim = this.#claim(consumer, message);
+    let step = claim.next();
+    while (!step.done) step = claim.next(run(db, step.value));
+    if (!step.value) return false;
+    if (hasMethod(handler(), "then")) throw new TypeError(asyncHandler);
+    if (!db.inTransaction) throw new TransactionEndedError("while the handler ran");
+    return true;
+  }
+}

@@ -1,0 +1,108 @@
+// Sessions for the drivers that Drizzle also runs on. Each type lists only what Postrider uses,
+// so the package imports no driver.
+import { NoTransactionError, TransactionEndedError } from "./errors.js";
+import { codeOf, hasMethod, probe, type Session } from "./session.js";
+
+/* eslint-disable @typescript-eslint/no-explicit-any -- the drivers' own parameter types differ between versions */
+
+/** A `Client` or a `PoolClient` of pg, after BEGIN. A `Pool` does not compile. */
+export interface PgTransaction {
+  query(sql: string, args?: any[]): Promise<{ rowCount: number | null }>;
+  escapeIdentifier(name: string): string;
+  getTransactionStatus?(): string | null;
+}
+
+/** The argument of the callback of `sql.begin`. The pool `sql` does not compile. */
+export interface PostgresTransaction {
+  unsafe(sql: string, args?: any[], options?: { prepare?: boolean }): PromiseLike<{ count: number }> & { execute(): unknown };
+  savepoint: unknown;
+}
+
+/** A connection of mysql2/promise, after `beginTransaction`. A `Pool` does not compile. */
+export interface Mysql2Transaction {
+  query(sql: string): Promise<[unknown, unknown]>;
+  execute(sql: string, args: any): Promise<[unknown, unknown]>;
+  unprepare(sql: string): unknown;
+  getConnection?: never;
+}
+
+/* eslint-enable @typescript-eslint/no-explicit-any */
+
+const tooLate = "before the statement ran, so the statement was committed by itself";
+
+function refuseOutside(hint: string): (error: unknown) => never {
+  return (cause) => {
+    throw codeOf(cause) === "25P01" || codeOf(cause) === "UNSAFE_TRANSACTION" ? new NoTransactionError(hint, { cause }) : cause;
+  };
+}
+
+export function openPg(client: PgTransaction): Session {
+  if (!hasMethod(client, "escapeIdentifier")) throw new NoTransactionError("pass a client from pool.connect(), not the pool");
+  return {
+    dialect: "postgres",
+    async run({ sql, args }) {
+      // The server is asked if BEGIN is missing or still under way, and always before pg 8.21.
+      if (client.getTransactionStatus?.() !== "T") await client.query(probe).catch(refuseOutside("run BEGIN on this client first"));
+      const { rowCount } = await client.query(sql, args);
+      if (client.getTransactionStatus?.() === "I") throw new TransactionEndedError(tooLate);
+      return rowCount ?? -1;
+    },
+  };
+}
+
+const refuseEnded = refuseOutside("write before the callback of sql.begin returns");
+
+export function openPostgres(tx: PostgresTransaction): Session {
+  if (!hasMethod(tx, "savepoint")) throw new NoTransactionError("pass the argument of the callback of sql.begin");
+  return {
+    dialect: "postgres",
+    async run({ sql, args }) {
+      try {
+        // Version 4, which added rollback(), refuses queries after the transaction. Version 3 runs them.
+        if (!hasMethod(tx, "rollback")) await tx.unsafe(probe);
+        const query = tx.unsafe(sql, args, { prepare: true }); // The pool's "prepare: false" overrides this.
+        query.execute();
+        return (await query).count;
+      } catch (error) {
+        return refuseEnded(error);
+      }
+    },
+  };
+}
+
+interface Mysql2Result {
+  affectedRows: number;
+  serverStatus: number;
+}
+
+// Flags of MySQL's server status. Without autocommit, every statement is in a transaction.
+const inTransaction = 1;
+const autocommit = 2;
+const isOutside = (status: number) => (status & (inTransaction | autocommit)) === autocommit;
+
+const maxKeptArguments = 1000;
+
+export function openMysql2(tx: Mysql2Transaction): Session {
+  if (hasMethod(tx, "getConnection") || !hasMethod(tx, "unprepare")) {
+    throw new NoTransactionError("pass a connection from pool.getConnection(), not the pool");
+  }
+  const core = (tx as { connection?: { serverStatus?: number } }).connection;
+  if (!core) throw new NoTransactionError("pass a connection of mysql2/promise, or connection.promise()");
+  return {
+    dialect: "mysql",
+    async run({ sql, args }) {
+      // The server is asked if no transaction is known to be open, and always by an old mysql2.
+      if (!((core.serverStatus ?? 0) & inTransaction) && isOutside(((await tx.query("DO 0"))[0] as Mysql2Result).serverStatus)) {
+        throw new NoTransactionError("call beginTransaction() on this connection first");
+      }
+      try {
+        const result = (await (args.length > 0 ? tx.execute(sql, args) : tx.query(sql)))[0] as Mysql2Result;
+        if (isOutside(result.serverStatus)) throw new TransactionEndedError(tooLate);
+        return result.affectedRows;
+      } finally {
+        // Each batch size is another prepared statement, and the server holds a limited number.
+        if (args.length > maxKeptArguments) tx.unprepare(sql);
+      }
+    },
+  };
+}

@@ -1,0 +1,123 @@
+import { FieldError, GapError, type Problem, TransactionEndedError } from "./errors.js";
+import { exact } from "./insert.js";
+import { type Dialect, type Names, type Tables, tablesOf } from "./names.js";
+import { maxInt64, requiredProblem, textProblem, versionProblem } from "./rules.js";
+import { type Open, perDialect, type Statement } from "./session.js";
+
+/** Configures an `Inbox`. */
+export interface InboxOptions extends Names {
+  /**
+   * For brokers that reorder the events of a key. `skip_stale` skips an event whose
+   * `subjectVersion` is not above the last one applied. `in_sequence` also throws a GapError
+   * for an event that comes before its predecessor. By default, versions are ignored.
+   */
+  versions?: "skip_stale" | "in_sequence";
+  /** Treats equal ids from different sources as different events. Default false. */
+  idsPerSource?: boolean;
+}
+
+/** What the inbox needs to know of an event. A decoded event fits. */
+export interface InboxMessage {
+  id: string;
+  /** Needed only with `idsPerSource`. */
+  source?: string;
+  /** Needed only with `versions`, which are kept for each topic and key. */
+  topic?: string;
+  key?: string;
+  subjectVersion?: number | bigint;
+}
+
+function check(field: string, problem: Problem | undefined): void {
+  if (problem) throw new FieldError(field, problem);
+}
+
+/** Yields statements, takes their row counts, and returns whether the event is to be applied. */
+export type Claim = Generator<Statement, boolean, number>;
+
+/** Returns a function that records an event as applied. Drivers of either kind can run its claims. */
+export function claimer(tables: Tables, options: InboxOptions): (consumer: string, message: InboxMessage) => Claim {
+  const { versions, idsPerSource } = options;
+  if (![undefined, "skip_stale", "in_sequence"].includes(versions)) {
+    throw new TypeError(`versions ${JSON.stringify(versions)}: not one of "skip_stale", "in_sequence"`);
+  }
+  const { dialect } = tables;
+  const key = dialect === "mysql" ? "`key`" : "key";
+  const text = (n: number) => (dialect === "postgres" ? `$${n}::text` : "?");
+  // MySQL would compare a string with a BIGINT as two doubles.
+  const number = (n: number) => ({ postgres: `$${n}::text::bigint`, mysql: "CAST(? AS SIGNED)", sqlite: "CAST(? AS INTEGER)" })[dialect];
+  const once = (rest: string) => (dialect === "mysql" ? `INSERT IGNORE INTO ${rest}` : `INSERT INTO ${rest} ON CONFLICT DO NOTHING`);
+  const insert = once(`${tables.inbox} (consumer, identity) VALUES (${text(1)}, ${text(2)})`);
+  const begin = once(`${tables.versions} (version, consumer, topic, ${key}) VALUES (${number(1)}, ${text(2)}, ${text(3)}, ${text(4)})`);
+  const update = `UPDATE ${tables.versions} SET version = ${number(1)} WHERE consumer = ${text(2)} AND topic = ${text(3)} AND ${key} = ${text(4)}`;
+  const statement = (sql: string, ...args: (string | bigint)[]) => ({ sql, args: args.map((arg) => exact(dialect, String(arg))) });
+
+  // Each statement changes the row only if its answer is yes. A concurrent consumer can make
+  // the next version look like a gap, which is retried, but never like a stale one.
+  function* advance(id: string, version: bigint, subject: string[]): Claim {
+    if (version > 1n && (yield statement(`${update} AND version = ${number(5)}`, version, ...subject, version - 1n)) > 0) return true;
+    if ((yield statement(begin, version, ...subject)) > 0) {
+      if (version === 1n) return true;
+    } else if ((yield statement(`${update} AND version < ${number(5)}`, version, ...subject, version)) === 0) {
+      return false;
+    }
+    if (versions === "in_sequence") throw new GapError(id, version);
+    return true;
+  }
+
+  return function* (consumer, message) {
+    check("consumer", requiredProblem(consumer, 255));
+    check("id", requiredProblem(message.id, 1024));
+    const identity = idsPerSource ? `${message.source ?? ""} ${message.id}` : message.id;
+    check("id", textProblem(identity, 1024));
+    const version = versions ? (message.subjectVersion ?? 0) : 0;
+    if (version) {
+      check("subject_version", versionProblem(version, maxInt64));
+      // INSERT IGNORE would truncate these, and the subject's later versions would all be stale.
+      check("topic", textProblem(message.topic, dialect === "mysql" ? 255 : Infinity));
+      check("key", textProblem(message.key ?? "", dialect === "mysql" ? 1024 : Infinity));
+    }
+    const inserted = yield statement(insert, consumer, identity);
+    if (inserted !== 0 && inserted !== 1) throw new Error("inbox: the driver does not report affected rows");
+    if (inserted === 0) return false;
+    return version ? yield* advance(identity, BigInt(version), [consumer, message.topic ?? "", message.key ?? ""]) : true;
+  };
+}
+
+let savepoints = 0;
+
+/** Remembers which events a consumer has applied. It holds no connection. */
+export class AsyncInbox<Tx> {
+  readonly #open: Open<Tx>;
+  readonly #claimers;
+
+  protected constructor(open: Open<Tx>, dialect: Dialect, options: InboxOptions) {
+    this.#open = open;
+    this.#claimers = perDialect(dialect, (each) => claimer(tablesOf(each, options), options));
+  }
+
+  /**
+   * Records the event in `tx` and calls `handler`, which makes its changes in `tx` too. Returns
+   * false without calling `handler` if the consumer has applied the event before.
+   *
+   * After any error, roll back. Otherwise commit, and only then acknowledge the message.
+   */
+  async process(tx: Tx, consumer: string, message: InboxMessage, handler: () => unknown): Promise<boolean> {
+    const session = this.#open(tx);
+    const claim = this.#claimers(session.dialect)(consumer, message);
+    let step = claim.next();
+    while (!step.done) step = claim.next(await session.run(step.value));
+    if (!step.value) return false;
+
+    // If the handler swallows a database error, COMMIT can succeed and commit nothing. PostgreSQL
+    // refuses any statement in such a transaction. The others have ended it, with its savepoints.
+    const savepoint = session.dialect === "postgres" ? undefined : `SAVEPOINT postrider_${savepoints++ % 1024}`;
+    if (savepoint) await session.run({ sql: savepoint, args: [] });
+    await handler();
+    try {
+      await session.run({ sql: savepoint ? `RELEASE ${savepoint}` : "SELECT 1", args: [] });
+    } catch (cause) {
+      throw new TransactionEndedError("while the handler ran", { cause });
+    }
+    return true;
+  }
+}
