@@ -1,0 +1,150 @@
+//go:build unix
+
+package sdktypescript
+
+import (
+	"bytes"
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/internal/test/testenv"
+)
+
+func TestGenerated_IsCurrent(t *testing.T) {
+	sdk, script := paths(t)
+	fresh := filepath.Join(t.TempDir(), "generated.ts")
+	run(t, command(t, sdk, script, "generate", fresh))
+	if !bytes.Equal(read(t, fresh), read(t, filepath.Join(sdk, "src", "generated.ts"))) {
+		t.Error(`sdk/typescript/src/generated.ts is stale: run "scripts/sdk-typescript.sh generate"`)
+	}
+}
+
+func TestLibrary(t *testing.T) {
+	postgres := testenv.Postgres(t)
+	testenv.Cached(t, "sdk-typescript")
+	sdk, script := paths(t)
+	run(t, command(t, sdk, script, "build"))
+	binary := filepath.Join(t.TempDir(), "postrider")
+	run(t, command(t, ".", "go", "build", "-ldflags=-s -w", "-o", binary, "github.com/postrider/postrider/cmd/postrider"))
+
+	t.Run("Vitest", func(t *testing.T) {
+		t.Parallel()
+		cmd := command(t, sdk, filepath.Join(sdk, "node_modules", ".bin", "vitest"), "run", "--reporter=dot", "--configLoader=native")
+		cmd.Env = append(cmd.Env, "SDK_TEST_BINARY="+binary, "SDK_TEST_DIR="+t.TempDir(),
+			"SDK_TEST_POSTGRES="+postgres.Database(t),
+			"SDK_TEST_MARIADB="+testenv.MariaDB(t).Database(t),
+			"SDK_TEST_MYSQL="+testenv.MySQL(t).Database(t))
+		t.Log(run(t, cmd))
+	})
+
+	t.Run("the installed tarballs write, relay and consume", func(t *testing.T) {
+		t.Parallel()
+		project := install(t, binary)
+		for _, how := range []string{"import", "require"} {
+			run(t, command(t, project, "node", "installed.cjs", how, postgres.Database(t)))
+		}
+	})
+
+	t.Run("the peer writes and consumes", func(t *testing.T) {
+		t.Parallel()
+		url := postgres.Database(t)
+		run(t, command(t, t.TempDir(), binary, "migrate", "up", "--database", url))
+		postgres.Exec(t, url, "CREATE TABLE applied (event_id text, key text, type text, payload bytea)")
+		peer := func(input string, args ...string) string {
+			cmd := command(t, sdk, "node", append([]string{"test/peer.mjs"}, args...)...)
+			cmd.Stdin = strings.NewReader(input)
+			return run(t, cmd)
+		}
+		id := strings.TrimSpace(peer(`{"topic":"t","key":"k","type":"y","payload_base64":"AP8=","headers":null}`, "write", url))
+		message := `{"subject":"t","headers":{"ce-specversion":"1.0","ce-id":"` + id + `"},"body_base64":"AP8="}` + "\n"
+		if got := peer(message+message, "consume", url, "test"); got != "applied\nduplicate\n" {
+			t.Errorf("the peer printed %q", got)
+		}
+	})
+}
+
+// install returns an npm project outside the checkout that has both tarballs, and no need
+// for a registry.
+func install(t *testing.T, binary string) (project string) {
+	t.Helper()
+	sdk, script := paths(t)
+	dist, project := t.TempDir(), t.TempDir()
+	run(t, command(t, sdk, script, "package", dist, binary))
+	tarballs, err := filepath.Glob(filepath.Join(dist, "*.tgz"))
+	if err != nil || len(tarballs) != 2 {
+		t.Fatalf("tarballs %v, want two: %v", tarballs, err)
+	}
+	write(t, filepath.Join(project, "package.json"), []byte(`{"private": true}`))
+	write(t, filepath.Join(project, "installed.cjs"), read(t, filepath.Join(sdk, "test", "installed.cjs")))
+	run(t, command(t, project, "npm", append([]string{"install", "--offline", "--ignore-scripts", "--no-audit"}, tarballs...)...))
+
+	var lock struct{ Packages map[string]any }
+	if err := json.Unmarshal(read(t, filepath.Join(project, "package-lock.json")), &lock); err != nil || len(lock.Packages) != 3 {
+		t.Fatalf("installed %v, want only the project and the two packages: %v", lock.Packages, err)
+	}
+	for _, name := range []string{"pg", "standardwebhooks"} {
+		if err := os.Symlink(filepath.Join(sdk, "node_modules", name), filepath.Join(project, "node_modules", name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return project
+}
+
+func paths(t *testing.T) (sdk, script string) {
+	t.Helper()
+	root, err := filepath.Abs("../../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(filepath.Join(root, "go.work")); err != nil {
+		t.Skip("not in the repository")
+	}
+	return filepath.Join(root, "sdk", "typescript"), filepath.Join(root, "scripts", "sdk-typescript.sh")
+}
+
+// command leaves out the caller's settings of the relay, and keeps npm's cache, which would
+// hold each binary for ever, in a temporary directory.
+func command(t *testing.T, dir, name string, args ...string) *exec.Cmd {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), name, args...)
+	cmd.Dir = dir
+	for _, setting := range cmd.Environ() {
+		if !strings.HasPrefix(setting, "POSTRIDER_") {
+			cmd.Env = append(cmd.Env, setting)
+		}
+	}
+	cmd.Env = append(cmd.Env, "NO_COLOR=1", "CHECKPOINT_DISABLE=1", "npm_config_update_notifier=false", "npm_config_cache="+t.TempDir())
+	return cmd
+}
+
+func run(t *testing.T, cmd *exec.Cmd) (stdout string) {
+	t.Helper()
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s%s", cmd, err, out, &stderr)
+	}
+	t.Logf("%s: %v of CPU", cmd, cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime())
+	return string(out)
+}
+
+func read(t *testing.T, path string) []byte {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return content
+}
+
+func write(t *testing.T, path string, content []byte) {
+	t.Helper()
+	if err := os.WriteFile(path, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+}

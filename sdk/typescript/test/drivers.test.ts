@@ -1,0 +1,127 @@
+import { NoTransactionError, RowsError, TransactionEndedError, ValidationError } from "postrider";
+import { writtenEvents } from "postrider/testing";
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { type Driver, drivers } from "./drivers.js";
+import { checkInbox, checkRows, largeBatch } from "./shared.js";
+
+const event = { topic: "orders", key: "17", type: "order.placed", payload: { id: 17 } };
+const failure = new Error("the application fails");
+
+describe.each(drivers)("$name on $server", ({ name, server, dialect, open }) => {
+  let d: Driver;
+  const outbox = (options = {}) => new d.library.Outbox({ dialect, ...options });
+  const inbox = (options = {}) => new d.library.Inbox({ dialect, ...options });
+  const written = (on = d.pool) => writtenEvents((sql) => d.query(on, sql), { dialect });
+  const rows = async (sql: string) => {
+    const result = await d.query(d.pool, sql);
+    return result.rows ?? (Array.isArray(result[0]) ? result[0] : result);
+  };
+
+  beforeAll(() => void (d = open()));
+  afterAll(() => d.close());
+  beforeEach(async () => {
+    await rows("DELETE FROM outbox");
+    await rows("DELETE FROM inbox");
+  });
+
+  test("a commit keeps the event", async () => {
+    const id = await d.transaction((tx) => outbox().write(tx, event));
+    expect(await written()).toMatchObject([{ id, topic: "orders", key: "17", type: "order.placed", json: { id: 17 } }]);
+  });
+
+  test("a rollback drops the event", async () => {
+    await expect(d.transaction(async (tx) => {
+      await outbox().write(tx, [event, event]);
+      expect(await written(tx)).toHaveLength(2);
+      throw failure;
+    })).rejects.toBe(failure);
+    expect(await written()).toEqual([]);
+  });
+
+  test("a batch beyond the limit on parameters keeps its order", async () => {
+    const ids = await d.transaction((tx) => outbox().write(tx, largeBatch));
+    const stored = await rows("SELECT event_id FROM outbox ORDER BY id");
+    expect(stored.map((row: { event_id: string }) => row.event_id).join()).toBe(ids.join());
+    expect(ids).toHaveLength(largeBatch.length);
+  });
+
+  test.runIf(server === "MARIADB" && /^(mysql2|Kysely)$/.test(name))("a batch beyond max_allowed_packet is cut", async () => {
+    await d.transaction((tx) => outbox().write(tx, Array(17).fill({ topic: "t", payload: Buffer.alloc(1 << 20) })));
+    expect(await rows("SELECT id FROM outbox")).toHaveLength(17);
+  });
+
+  test("the vectors' rows are stored", () =>
+    checkRows(dialect, (options, events) => d.transaction((tx) => outbox(options).write(tx, events)), written));
+
+  test("a pool or nothing is refused", async () => {
+    for (const wrong of [d.pool, undefined, null, {}]) {
+      expect(() => outbox().write(wrong, event)).toThrow(NoTransactionError);
+      await expect(inbox().process(wrong, "mail", { id: "1" }, () => {})).rejects.toThrow(NoTransactionError);
+    }
+  });
+
+  test("a transaction that has ended is refused", async () => {
+    let ended: unknown;
+    await d.transaction(async (tx) => void (ended = tx));
+    const refusal = /Kysely|Prisma/.test(name) ? /committed|closed/ : NoTransactionError; // These two have errors of their own.
+    await expect(outbox().write(ended, event)).rejects.toThrow(refusal);
+    await expect(inbox().process(ended, "mail", { id: "1" }, () => {})).rejects.toThrow(refusal);
+    expect(await written()).toEqual([]);
+    expect(await rows("SELECT identity FROM inbox")).toHaveLength(0);
+  });
+
+  test("an invalid event throws without await, and leaves the transaction usable", async () => {
+    await d.transaction(async (tx) => {
+      expect(() => outbox().write(tx, [event, { ...event, topic: "" }])).toThrow(ValidationError);
+      expect(await outbox().write(tx, [])).toEqual([]);
+      await outbox().write(tx, event);
+    });
+    expect(await written()).toHaveLength(1);
+  });
+
+  // Old drivers need a round trip first, and Prisma does not keep the order of calls.
+  test.skipIf(/\d\.\d|js 3|Prisma/.test(name))("a write without await shares the transaction's fate", async () => {
+    let write: Promise<string> | undefined;
+    await d.transaction(async (tx) => {
+      write = outbox().write(tx, event).catch(() => "refused");
+      throw failure;
+    }).catch(() => {});
+    await write;
+    expect(await written()).toEqual([]);
+    await d.transaction(async (tx) => void (write = outbox().write(tx, event)));
+    expect([await write]).toEqual((await written()).map(({ id }) => id));
+  });
+
+  test.runIf(name === "pg")("a trigger that swallows rows is noticed", () =>
+    expect(d.transaction(async (tx) => {
+      await tx.query("CREATE FUNCTION swallow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'");
+      await tx.query("CREATE TRIGGER swallow BEFORE INSERT ON outbox FOR EACH ROW EXECUTE FUNCTION swallow()");
+      await outbox().write(tx, event);
+    })).rejects.toThrow(RowsError));
+
+  test.runIf(name === "pg" || name === "mysql2")("a write that a queued COMMIT overtakes is reported", () =>
+    expect(d.transaction((tx) => Promise.all([tx.query("COMMIT"), outbox().write(tx, event)]))).rejects.toThrow(TransactionEndedError));
+
+  test("the inbox passes the vectors", () =>
+    checkInbox((c, consumer, message, handler) => d.transaction((tx) => inbox({ versions: c.versions }).process(tx, consumer, message, handler)), rows));
+
+  test("an event whose handler failed is applied again, and once among concurrent deliveries", async () => {
+    const deliver = (handler: (tx: unknown) => unknown) => d.transaction((tx) => inbox().process(tx, "mail", { id: "1" }, () => handler(tx)));
+    await expect(deliver(() => Promise.reject(failure))).rejects.toBe(failure);
+    const applied = await Promise.all([1, 2, 3].map(() => deliver((tx) => outbox().write(tx, event))));
+    expect(applied.sort()).toEqual([false, false, true]);
+    expect(await written()).toHaveLength(1);
+  });
+
+  test("a handler that loses the transaction is not reported as applied", async () => {
+    const lose = dialect === "postgres" ? "SELECT 1/0" : "ROLLBACK"; // A deadlock does the same in MySQL.
+    let refusal: unknown;
+    await d.transaction(async (tx) => {
+      await inbox().process(tx, "mail", { id: "1" }, () => d.query(tx, lose).catch(() => {})).catch((error: unknown) => (refusal = error));
+      if (dialect === "sqlite") await d.query(tx, "BEGIN");
+      throw failure;
+    }).catch(() => {});
+    expect(refusal).toBeInstanceOf(TransactionEndedError);
+    expect(await rows("SELECT identity FROM inbox")).toHaveLength(0);
+  });
+});

@@ -1,0 +1,80 @@
+import { context, createTraceState, INVALID_SPAN_CONTEXT, trace } from "@opentelemetry/api";
+import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
+import { newId, type OutboxEvent, type OutboxOptions, ValidationError } from "postrider";
+import { Outbox } from "postrider/pg";
+import { Recorder } from "postrider/testing";
+import { expect, test, vi } from "vitest";
+import { tablesOf } from "../src/names.js";
+import { eventOf, mapValues, text, thrown, vectors } from "./world.js";
+
+function record(events: OutboxEvent[], options: OutboxOptions = {}) {
+  const recorder = new Recorder();
+  const error = thrown(() => new Outbox(options).write(recorder.transaction(), events));
+  return { error, events: recorder.events };
+}
+
+test.each(vectors("validation"))("validation: $name", (c) => {
+  const { error, events } = record(c.events.map(eventOf), { maxPayload: c.config?.max_payload, maxHeaders: c.config?.max_headers });
+  expect(events).toHaveLength(c.error ? 0 : c.events.length);
+  if (!c.error) return expect(error).toBeUndefined();
+  expect(error).toBeInstanceOf(ValidationError);
+  expect(error).toMatchObject({ ...c.error, header: c.error.code === "name_duplicate" ? expect.any(String) : c.error.header });
+});
+
+test.each(vectors("names"))("names: $name", (c) => {
+  const tables = () => tablesOf(c.dialect, mapValues(c.names, text));
+  if (c.error) expect(thrown(tables)).toMatchObject(c.error);
+  else expect(tables()).toMatchObject(c.outbox ? { outbox: c.outbox, inbox: c.inbox } : {});
+});
+
+test.each<[string, string, object]>([
+  ["a missing payload", "payload", { payload: undefined }],
+  ["a payload that was not awaited", "payload", { payload: Promise.resolve({}) }],
+  ["a Map as payload", "payload", { payload: new Map([["a", 1]]) }],
+  ["an ArrayBuffer as payload", "payload", { payload: new ArrayBuffer(1) }],
+  ["a bigint in the payload", "payload", { payload: { secret: 1n } }],
+  ["a lone surrogate in a text payload", "payload", { payload: "secret\ud800" }],
+  ["a number as key", "key", { key: 17 }],
+  ["a number that has lost digits", "subject_version", { subjectVersion: 2 ** 53 }],
+  ["a version beyond 64 bits", "subject_version", { subjectVersion: 2n ** 63n }],
+  ["a fraction", "schema_version", { schemaVersion: 1.5 }],
+  ["an invalid date", "available_at", { availableAt: new Date(NaN) }],
+  ["a string as date", "available_at", { availableAt: "2030-01-01" }],
+  ["a Map as headers", "headers", { headers: new Map([["a", "secret"]]) }],
+  ["an undefined header", "headers", { headers: { a: undefined } }],
+  ["a malformed id", "event_id", { id: "secret" }],
+])("%s is refused", (_, field, fields) => {
+  const { error } = record([{ topic: "t", payload: {}, ...fields }]);
+  expect(error).toMatchObject({ name: "ValidationError", field });
+  expect(error.message).not.toContain("secret");
+});
+
+test("a view's own bytes are copied", () => {
+  const buffer = new Uint8Array([1, 2, 3]);
+  const { events } = record([{ topic: "t", payload: buffer.subarray(1) }]);
+  buffer.fill(0);
+  expect(events[0]?.payload).toEqual(Buffer.from([2, 3]));
+});
+
+test("ids have version 7, and grow while the clock stands still or goes back", () => {
+  const now = Date.now() + 60_000;
+  vi.setSystemTime(now);
+  const ids = Array.from({ length: 5000 }, newId);
+  vi.useRealTimers();
+  ids.push(newId());
+  expect(parseInt(ids[0]!.replace("-", "").slice(0, 12), 16)).toBe(now);
+  expect(ids.every((id) => /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/.test(id))).toBe(true);
+  expect(ids.every((id, i) => i === 0 || id.slice(0, 18) > ids[i - 1]!.slice(0, 18))).toBe(true);
+});
+
+test("the active OpenTelemetry span is carried", ({ onTestFinished }) => {
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
+  onTestFinished(() => context.disable());
+  const span = { traceId: "0af7651916cd43dd8448eb211c80319c", spanId: "b7ad6b7169203331", traceFlags: 1, traceState: createTraceState("a=1") };
+  const headers = (active = INVALID_SPAN_CONTEXT, options: OutboxOptions = {}) =>
+    context.with(trace.setSpanContext(context.active(), active), () => record([{ topic: "t", payload: {} }], options).events[0]?.headers);
+  expect(headers(span)).toEqual({ traceparent: `00-${span.traceId}-${span.spanId}-01`, tracestate: "a=1" });
+  expect(headers()).toEqual({});
+  expect(headers(span, { trace: false })).toEqual({});
+  expect(headers(span, { trace: () => JSON.parse("a hook that fails") })).toEqual({});
+});

@@ -1,0 +1,126 @@
+// Postrider's migrations join those of Drizzle and Prisma, and neither tool then wants to drop the tables.
+import { execFileSync } from "node:child_process";
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { PrismaPg } from "@prisma/adapter-pg";
+import { bindMigrationAwareSqlAdapterFactory } from "@prisma/driver-adapter-utils";
+import Database from "better-sqlite3";
+import mysql from "mysql2/promise";
+import pg from "pg";
+import { tableNames } from "postrider";
+import { expect, onTestFinished, test } from "vitest";
+import { postrider, scratch, sdk, setting } from "./world.js";
+
+const load = createRequire(import.meta.url);
+
+function add(tool: string, directory: string, input: string): string[] {
+  return execFileSync("node", [join(sdk, "dist/migrations.js"), tool, directory], { input, encoding: "utf8" }).split("\n").filter(Boolean);
+}
+
+/** Adds an older release's migrations and then this one's, as an upgrade does. */
+function addInTwoSteps(tool: string, directory: string, ...flags: string[]): void {
+  const printed = postrider("migrate", "print", "--dialect", ...flags);
+  add(tool, directory, printed.slice(0, printed.lastIndexOf("-- file: ")));
+  expect(add(tool, directory, printed)).toHaveLength(1);
+}
+
+async function emptyDatabase(server: "POSTGRES" | "MARIADB"): Promise<string> {
+  const url = new URL(setting(server));
+  const admin = server === "POSTGRES" ? new pg.Pool({ connectionString: url.href }) : (mysql.createPool(url.href) as unknown as pg.Pool);
+  const name = `test_${crypto.randomUUID().slice(0, 8)}`;
+  await admin.query(`CREATE DATABASE ${name}`);
+  onTestFinished(async () => {
+    await admin.query(`DROP DATABASE ${name}${server === "POSTGRES" ? " WITH (FORCE)" : ""}`);
+    await admin.end();
+  });
+  url.pathname = name;
+  return url.href;
+}
+
+function drizzleProject(dialect: string): string {
+  const directory = scratch();
+  mkdirSync(join(directory, "meta"));
+  writeFileSync(join(directory, "meta/_journal.json"), JSON.stringify({ version: "7", dialect, entries: [] }));
+  return directory;
+}
+
+async function drizzleMigrate(flavor: string, client: unknown, migrationsFolder: string) {
+  const db = load(`drizzle-orm/${flavor}`).drizzle({ client });
+  await load(`drizzle-orm/${flavor}/migrator`).migrate(db, { migrationsFolder });
+}
+
+/** Runs drizzle-kit for a schema of one table, and returns its output. */
+function drizzleKit(directory: string, core: string, config: object, ...args: string[]): string {
+  const module = JSON.stringify(load.resolve(`drizzle-orm/${core}-core`));
+  writeFileSync(join(directory, "schema.cjs"), `const c = require(${module}); exports.orders = c.${core}Table("orders", { note: c.text() });`);
+  writeFileSync(join(directory, "config.json"), JSON.stringify({ schema: "schema.cjs", ...config }));
+  const command = [join(sdk, "node_modules/drizzle-kit/bin.cjs"), ...args, "--config=config.json"];
+  // Its loader keeps a cache in the temporary directory, and deletes a directory named tsx there.
+  return execFileSync("node", command, { cwd: directory, encoding: "utf8", env: { ...process.env, TMPDIR: directory } });
+}
+
+function expectOnlyOrders(output: string): void {
+  expect(output).toMatch(/CREATE TABLE .orders./);
+  expect(output).not.toMatch(/DROP|outbox|inbox/i);
+}
+
+test("Drizzle creates the tables in a PostgreSQL schema of their own, and push leaves them alone", async () => {
+  const [url, directory] = [await emptyDatabase("POSTGRES"), drizzleProject("postgresql")];
+  addInTwoSteps("drizzle", directory, "postgres", "--schema", "postrider");
+  const pool = new pg.Pool({ connectionString: url });
+  await drizzleMigrate("node-postgres", pool, directory).finally(() => pool.end());
+  expectOnlyOrders(drizzleKit(directory, "pg", { dialect: "postgresql", dbCredentials: { url } }, "push", "--verbose", "--force"));
+  postrider("relay", "--dry-run", "--database", url, "--schema", "postrider", "--broker", `file:${directory}/out`);
+});
+
+test("Drizzle creates the tables in MariaDB", async () => {
+  const [url, directory] = [await emptyDatabase("MARIADB"), drizzleProject("mysql")];
+  add("drizzle", directory, postrider("migrate", "print", "--dialect", "mysql"));
+  const pool = mysql.createPool(url);
+  await drizzleMigrate("mysql2", pool, directory).finally(() => pool.end());
+  postrider("relay", "--dry-run", "--database", url, "--broker", `file:${directory}/out`);
+});
+
+test("Drizzle creates the tables in SQLite, and generate leaves them alone", async () => {
+  const directory = drizzleProject("sqlite");
+  const url = join(directory, "test.db");
+  add("drizzle", directory, postrider("migrate", "print", "--dialect", "sqlite"));
+  const db = new Database(url);
+  await drizzleMigrate("better-sqlite3", db, directory).finally(() => db.close());
+  drizzleKit(directory, "sqlite", { dialect: "sqlite", out: "." }, "generate");
+  const { entries } = JSON.parse(readFileSync(join(directory, "meta/_journal.json"), "utf8"));
+  expectOnlyOrders(readFileSync(join(directory, `${entries.at(-1).tag}.sql`), "utf8"));
+});
+
+// The command "prisma migrate" downloads its engine. This is the same engine, built as WebAssembly.
+async function prismaEngine(url: string, schema: string) {
+  const path = join(sdk, "node_modules/@prisma/schema-engine-wasm/schema_engine_bg");
+  const glue = await import(`${path}.js`);
+  const { Instance, Module } = (globalThis as any).WebAssembly; // eslint-disable-line @typescript-eslint/no-explicit-any
+  const instance = new Instance(new Module(readFileSync(`${path}.wasm`)), { "./schema_engine_bg.js": glue });
+  glue.__wbg_set_wasm(instance.exports);
+  instance.exports.__wbindgen_start();
+  const pool = new pg.Pool({ connectionString: url }).on("error", () => {});
+  const adapter = bindMigrationAwareSqlAdapterFactory(new PrismaPg({ connectionString: url }));
+  return { pool, engine: await glue.SchemaEngine.new({ datamodels: [["schema.prisma", schema]] }, () => {}, adapter) };
+}
+
+test("Prisma gets the migrations, and proposes to drop the tables only without tables.external", async () => {
+  const directory = scratch();
+  addInTwoSteps("prisma", directory, "postgres");
+  const content = readFileSync(join(sdk, "test/schema.prisma"), "utf8");
+  const { pool, engine } = await prismaEngine(await emptyDatabase("POSTGRES"), content);
+  // The WebAssembly engine applies a script through the driver adapter, which cuts it at every
+  // semicolon, also inside functions. So the test applies the files itself.
+  for (const folder of readdirSync(directory).sort()) await pool.query(readFileSync(join(directory, folder, "migration.sql"), "utf8"));
+
+  const filters = { externalTables: tableNames().map((name) => `public.${name}`), externalEnums: [] };
+  const schema = { files: [{ path: "schema.prisma", content }] };
+  const { rows } = await pool.query("SELECT table_name FROM information_schema.tables WHERE table_schema = 'public' AND table_name ~ 'box'");
+  expect(rows.map((row) => row.table_name).sort()).toEqual(tableNames().sort());
+  const unfiltered = await engine.schemaPush({ schema, force: false, filters: { externalTables: [], externalEnums: [] } });
+  expect(unfiltered.warnings.join()).toMatch(/drop the `outbox_lane` table/);
+  expect(await engine.schemaPush({ schema, force: false, filters })).toEqual({ executedSteps: 1, warnings: [], unexecutable: [] }); // creates "Order"
+  await pool.end();
+});

@@ -1,0 +1,63 @@
+// Compiled, never run. Each driver's transaction must compile, and its pool must not.
+import type Database from "better-sqlite3";
+import type { MySql2Database } from "drizzle-orm/mysql2";
+import type { NodePgDatabase } from "drizzle-orm/node-postgres";
+import type { PostgresJsDatabase } from "drizzle-orm/postgres-js";
+import type { ControlledTransaction, Kysely } from "kysely";
+import type mysql from "mysql2/promise";
+import type pg from "pg";
+import type { Sql } from "postgres";
+import * as forSqlite from "postrider/better-sqlite3";
+import * as forDrizzle from "postrider/drizzle";
+import * as forKysely from "postrider/kysely";
+import * as forMysql2 from "postrider/mysql2";
+import * as forPg from "postrider/pg";
+import * as forPostgres from "postrider/postgres";
+import * as forPrisma from "postrider/prisma";
+import type { PrismaClient } from "prisma-client-postgresql";
+
+const event = { topic: "orders", payload: {} };
+
+export async function drivers(pool: pg.Pool, client: pg.Client, sql: Sql, my: mysql.Pool, connection: mysql.Connection, db: Database.Database) {
+  const id: string = await new forPg.Outbox().write(await pool.connect(), event);
+  const ids: string[] = await new forPg.Outbox().write(client, [event]);
+  // @ts-expect-error A pool is not a transaction.
+  await new forPg.Outbox().write(pool, event);
+  // @ts-expect-error A tombstone must be explicit.
+  await new forPg.Outbox().write(client, { topic: "orders" });
+
+  await sql.begin((tx) => new forPostgres.Outbox().write(tx, event));
+  // @ts-expect-error A pool is not a transaction.
+  await new forPostgres.Outbox().write(sql, event);
+
+  await new forMysql2.Outbox().write(await my.getConnection(), event);
+  await new forMysql2.Outbox().write(connection, event);
+  // @ts-expect-error A pool is not a transaction.
+  await new forMysql2.Outbox().write(my, event);
+
+  const now: string = new forSqlite.Outbox().write(db, event);
+  new forSqlite.Inbox().process(db, "mail", { id: "1" }, () => db.exec(""));
+  // @ts-expect-error The handler would outlive the transaction.
+  new forSqlite.Inbox().process(db, "mail", { id: "1" }, async () => {});
+  return [id, ids, now];
+}
+
+export async function libraries(prisma: PrismaClient, kysely: Kysely<{ orders: { id: number } }>, controlled: ControlledTransaction<object>) {
+  await prisma.$transaction((tx) => new forPrisma.Outbox().write(tx, event));
+  // @ts-expect-error The client is not a transaction.
+  await new forPrisma.Outbox().write(prisma, event);
+
+  await kysely.transaction().execute((tx) => new forKysely.Outbox().write(tx, event));
+  await new forKysely.Outbox().write(controlled, event);
+  // @ts-expect-error The database is not a transaction.
+  await new forKysely.Outbox().write(kysely, event);
+}
+
+export async function drizzle(a: NodePgDatabase, b: PostgresJsDatabase, c: MySql2Database) {
+  const outbox = new forDrizzle.Outbox();
+  await a.transaction((tx) => outbox.write(tx, event));
+  await b.transaction((tx) => outbox.write(tx, event));
+  await c.transaction((tx) => outbox.write(tx, event));
+  // @ts-expect-error The database is not a transaction.
+  await outbox.write(a, event);
+}

@@ -1,0 +1,16 @@
+import { fileURLToPath } from "node:url";
+
+const source = fileURLToPath(new URL("src", import.meta.url));
+
+export default {
+  resolve: { alias: [{ find: /^postrider$/, replacement: `${source}/index.ts` }, { find: /^postrider\/(.*)/, replacement: `${source}/$1.ts` }] },
+  test: {
+    // The files share their databases, and one process loads each driver only once.
+    pool: "forks",
+    poolOptions: { forks: { singleFork: true, isolate: false } },
+    cache: false,
+    testTimeout: 300_000,
+    hookTimeout: 300_000,
+    env: { TZ: "Asia/Kathmandu" }, // A time that is sent without its zone arrives wrong.
+  },
+};
