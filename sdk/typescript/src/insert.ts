@@ -36,7 +36,7 @@ export function inserter(tables: Tables): (rows: Row[]) => Insert[] {
 function inserterOf({ dialect, outbox }: Tables, width: number): (rows: Row[]) => Insert[] {
   const used = columns.slice(0, width);
   const head = `INSERT INTO ${outbox} (${used.map(([name]) => (dialect === "mysql" ? `\`${name}\`` : name)).join(", ")})`;
-  const tuple = `(${used.map(([name, type], i) => (dialect === "postgres" ? `$${i + 1}::${type}` : placeholder(dialect, name))).join(", ")})`;
+  const tuple = `(${used.map((column, i) => placeholder(dialect, column, i + 1)).join(", ")})`;
   const one = `${head} VALUES ${tuple}`;
   const arrays = used.map(([, type], i) => `$${i + 1}::text::${i === payloadColumn ? "integer" : type.replace("text::", "")}[]`);
   const picks = used.map((_, i) => (i === payloadColumn ? `pg_catalog.substr($${width + 2}::bytea, e.start, e.c${i})` : `e.c${i}`));
@@ -44,16 +44,17 @@ function inserterOf({ dialect, outbox }: Tables, width: number): (rows: Row[]) =
     ` AS e (${used.map((_, i) => `c${i}`).join(", ")}, start)`;
 
   return (rows) => {
+    if (rows.length === 1) return [{ sql: one, args: valuesOf(dialect, rows[0] as Row, width), rows: 1 }];
     const values = rows.map((row) => valuesOf(dialect, row, width));
-    if (values.length === 1) return [{ sql: one, args: values[0] as Argument[], rows: 1 }];
     if (dialect === "postgres") return [{ sql: unnest, args: arraysOf(values, width), rows: rows.length }];
     return cut(values).map((part) => ({ sql: one + `, ${tuple}`.repeat(part.rows - 1), ...part }));
   };
 }
 
-// Without the cast, MySQL may read the bytes for a TEXT column in the connection's character set.
-function placeholder(dialect: Dialect, column: string): string {
-  return dialect === "mysql" && (column === "type" || column === "content_type") ? "CAST(? AS BINARY)" : "?";
+function placeholder(dialect: Dialect, [name, type]: (typeof columns)[number], position: number): string {
+  if (dialect === "postgres") return type === "text" || type === "bytea" ? `$${position}` : `$${position}::${type}`;
+  // Without the cast, MySQL may read the bytes for a TEXT column in the connection's character set.
+  return dialect === "mysql" && (name === "type" || name === "content_type") ? "CAST(? AS BINARY)" : "?";
 }
 
 function valuesOf(dialect: Dialect, row: Row, width: number): Argument[] {

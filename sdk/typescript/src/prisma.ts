@@ -18,7 +18,7 @@ function opener(dialect: Dialect): Open<Transaction> {
       throw new NoTransactionError("pass the argument of the callback of prisma.$transaction");
     }
     // A query of Prisma starts when then() is called.
-    return { dialect, run: ({ sql, args }) => new Promise((resolve, reject) => tx.$executeRawUnsafe(sql, ...args).then(resolve, reject)) };
+    return { dialect, run: async ({ sql, args }) => tx.$executeRawUnsafe(sql, ...args).then((rows) => rows) };
   };
 }
 
