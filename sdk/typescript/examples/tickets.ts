@@ -36,8 +36,9 @@ export function ticketServer(pool: Pool, webhookSecret: string) {
     return 204; // Acknowledges the event, after the commit.
   }
 
+  const routes = new Map([["POST /bookings", book], ["POST /events", issue]]);
   return createServer(async (request, response) => {
-    const route = { "POST /bookings": book, "POST /events": issue }[`${request.method} ${request.url}`];
+    const route = routes.get(`${request.method} ${request.url}`);
     try {
       response.statusCode = route ? await route(request) : 404;
     } catch (error) {

@@ -67,5 +67,6 @@ export function tablesOf(dialect: Dialect, names: Names): Tables {
 /** Lists Postrider's tables and views, without their schema, for a migration tool to ignore. */
 export function tableNames(names: Names = {}): string[] {
   const { table, prefix, inbox } = resolve("postgres", names);
-  return [table, ...prefixTables.map((tail) => `${prefix}_${tail}`), inbox, ...inboxTables.map((tail) => `${inbox}_${tail}`)];
+  // "postrider migrate up" records its progress in <prefix>_schema, which no migration creates.
+  return [table, ...[...prefixTables, "schema"].map((tail) => `${prefix}_${tail}`), inbox, ...inboxTables.map((tail) => `${inbox}_${tail}`)];
 }

@@ -4,12 +4,13 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { PrismaPg } from "@prisma/adapter-pg";
-import { bindMigrationAwareSqlAdapterFactory } from "@prisma/driver-adapter-utils";
+import { bindMigrationAwareSqlAdapterFactory, ColumnTypeEnum } from "@prisma/driver-adapter-utils";
 import Database from "better-sqlite3";
 import mysql from "mysql2/promise";
 import pg from "pg";
 import { tableNames } from "postrider";
 import { expect, onTestFinished, test } from "vitest";
+import { database } from "./drivers.js";
 import { postrider, scratch, sdk, setting } from "./world.js";
 
 const load = createRequire(import.meta.url);
@@ -101,10 +102,35 @@ async function prismaEngine(url: string, schema: string) {
   const instance = new Instance(new Module(readFileSync(`${path}.wasm`)), { "./schema_engine_bg.js": glue });
   glue.__wbg_set_wasm(instance.exports);
   instance.exports.__wbindgen_start();
-  const pool = new pg.Pool({ connectionString: url }).on("error", () => {});
-  const adapter = bindMigrationAwareSqlAdapterFactory(new PrismaPg({ connectionString: url }));
-  return { pool, engine: await glue.SchemaEngine.new({ datamodels: [["schema.prisma", schema]] }, () => {}, adapter) };
+  const factory = new PrismaPg({ connectionString: url });
+  const adapter = await factory.connect();
+  factory.connect = async () => adapter;
+
+  // The adapter does not know the type "char", which the engine reads from PostgreSQL's catalog.
+  const pool = adapter.underlyingDriver();
+  const [query, queryRaw] = [pool.query.bind(pool), adapter.queryRaw.bind(adapter)];
+  let chars: number[] = [];
+  pool.query = (async (...args: [string]) => {
+    const result = await query(...args);
+    chars = (result.fields ?? []).flatMap((field, i) => (field.dataTypeID === pg.types.builtins.CHAR ? [i] : []));
+    for (const i of chars) result.fields[i]!.dataTypeID = pg.types.builtins.TEXT;
+    return result;
+  }) as typeof pool.query;
+  adapter.queryRaw = async (statement) => {
+    const result = await queryRaw(statement);
+    for (const i of chars) result.columnTypes[i] = ColumnTypeEnum.Character;
+    return result;
+  };
+  const options = { datamodels: [["schema.prisma", schema]] };
+  return { pool, engine: await glue.SchemaEngine.new(options, () => {}, bindMigrationAwareSqlAdapterFactory(factory)) };
 }
+
+test("tableNames lists everything that postrider migrate up creates", async () => {
+  const pool = new pg.Pool({ connectionString: database("POSTGRES") });
+  const { rows } = await pool.query("SELECT table_name FROM information_schema.tables WHERE table_schema = 'public' AND table_name ~ 'box'");
+  await pool.end();
+  expect(rows.map((row) => row.table_name).sort()).toEqual(tableNames().sort());
+});
 
 test("Prisma gets the migrations, and proposes to drop the tables only without tables.external", async () => {
   const directory = scratch();
@@ -117,8 +143,6 @@ test("Prisma gets the migrations, and proposes to drop the tables only without t
 
   const filters = { externalTables: tableNames().map((name) => `public.${name}`), externalEnums: [] };
   const schema = { files: [{ path: "schema.prisma", content }] };
-  const { rows } = await pool.query("SELECT table_name FROM information_schema.tables WHERE table_schema = 'public' AND table_name ~ 'box'");
-  expect(rows.map((row) => row.table_name).sort()).toEqual(tableNames().sort());
   const unfiltered = await engine.schemaPush({ schema, force: false, filters: { externalTables: [], externalEnums: [] } });
   expect(unfiltered.warnings.join()).toMatch(/drop the `outbox_lane` table/);
   expect(await engine.schemaPush({ schema, force: false, filters })).toEqual({ executedSteps: 1, warnings: [], unexecutable: [] }); // creates "Order"
