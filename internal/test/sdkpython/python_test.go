@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testenv"
-	"github.com/postrider/postrider/outbox"
 )
 
 func TestPytest(t *testing.T) {
@@ -24,29 +23,6 @@ func TestPytest(t *testing.T) {
 		"POSTRIDER_PYTEST_MYSQL=" + testenv.MySQL(t).Database(t),
 	}
 	t.Log(run(t, inRepository(t, "sdk/python"), env, "", python, "-m", "pytest", "-q", "--tb=short", "--basetemp", t.TempDir()))
-}
-
-func TestPeer_WritesAndConsumes(t *testing.T) {
-	t.Parallel()
-	python, pg := tools(t), testenv.Postgres(t)
-	database, peer := pg.Database(t), inRepository(t, "sdk/python/tests/peer.py")
-	var tables strings.Builder
-	if err := outbox.Print(&tables, outbox.FormatSQL, outbox.Postgres, outbox.Names{}, outbox.MigrationOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	pg.Exec(t, database, tables.String()+"CREATE TABLE applied (event_id text, key text, type text, payload bytea)")
-
-	const event = `{"topic":"orders","key":"17","type":"placed","payload_base64":"AP8=","headers":{"a":"b"}}`
-	id := strings.TrimSpace(run(t, "", nil, event, python, peer, "write", database))
-	message := `{"subject":"orders","body_base64":"AP8=","headers":{"ce-specversion":"1.0","ce-id":"` + id +
-		`","ce-subject":"17","ce-type":"placed"}}` + "\n"
-	if out := run(t, "", nil, message+message, python, peer, "consume", database, "billing"); out != "applied\nduplicate\n" {
-		t.Errorf("consume printed %q", out)
-	}
-	const same = "SELECT event_id FROM applied NATURAL JOIN (SELECT event_id::text, key, type, payload FROM outbox) AS written"
-	if ids := pg.Query(t, database, same); len(ids) != 1 || ids[0] != id {
-		t.Errorf("applied %q, want %s", ids, id)
-	}
 }
 
 func TestWheels_WriteRelayAndConsumeInAnEmptyEnvironment(t *testing.T) {

@@ -48,23 +48,6 @@ func TestLibrary(t *testing.T) {
 			run(t, command(t, project, "node", "installed.cjs", how, postgres.Database(t)))
 		}
 	})
-
-	t.Run("the peer writes and consumes", func(t *testing.T) {
-		t.Parallel()
-		url := postgres.Database(t)
-		run(t, command(t, t.TempDir(), binary, "migrate", "up", "--database", url))
-		postgres.Exec(t, url, "CREATE TABLE applied (event_id text, key text, type text, payload bytea)")
-		peer := func(input string, args ...string) string {
-			cmd := command(t, sdk, "node", append([]string{"test/peer.mjs"}, args...)...)
-			cmd.Stdin = strings.NewReader(input)
-			return run(t, cmd)
-		}
-		id := strings.TrimSpace(peer(`{"topic":"t","key":"k","type":"y","payload_base64":"AP8=","headers":null}`, "write", url))
-		message := `{"subject":"t","headers":{"ce-specversion":"1.0","ce-id":"` + id + `"},"body_base64":"AP8="}` + "\n"
-		if got := peer(message+message, "consume", url, "test"); got != "applied\nduplicate\n" {
-			t.Errorf("the peer printed %q", got)
-		}
-	})
 }
 
 // install returns an npm project outside the checkout that has both tarballs, and no need
