@@ -49,7 +49,7 @@ bench: ## run the Go benchmarks of all modules ("postrider bench" measures your 
 compare: ## measure Postrider beside a hand-written loop and Debezium, which it installs (not for CI)
 	@scripts/compare.sh $(ARGS)
 
-lint: ## golangci-lint over all modules; ESLint and tsc over the web page
+lint: ## golangci-lint over all modules, and the linters and type checkers of the other languages
 	@scripts/lint.sh
 
 api-check: ## compare the exported Go API with that of the first release
@@ -75,7 +75,7 @@ pin: ## make the modules require each other's current code, and commit the resul
 install-check: ## run "go install" and "go get" at main against a temporary clone of HEAD
 	@scripts/install-check.sh
 
-package: ## write a .tar.gz, a .deb, an .rpm and an OCI image for this platform into dist/
+package: ## write a .tar.gz, a .deb, an .rpm, an OCI image, wheels and npm tarballs for this platform into dist/
 	@scripts/package.sh
 
 package-check: package ## unpack the packages, check their contents and run the demo from them

@@ -54,8 +54,9 @@ has_postgis || [ ! -x /usr/lib/postgresql/15/bin/initdb ] || packages="$packages
 have chromium || packages="$packages chromium fonts-liberation" # shows the web page
 have npm || packages="$packages npm"
 has_kafka && has_java || have mvn || packages="$packages maven"
-has_moto && has_python && has_cloudevents || python3 -c 'import ensurepip' 2>/dev/null || packages="$packages python3-venv"
+has_moto && has_python && has_cloudevents && [ -d "$cache/sdk-python" ] || python3 -c 'import ensurepip' 2>/dev/null || packages="$packages python3-venv"
 have "$(go env CC)" || packages="$packages gcc libc6-dev" # the race detector links with it
+have c++ || packages="$packages g++" # compiles better-sqlite3
 have umoci || packages="$packages umoci" # builds and unpacks the OCI image
 [ -d /usr/share/ca-certificates/mozilla ] || ! have apt-get || packages="$packages ca-certificates" # for the image
 have rpm || packages="$packages rpm" # rpm, jq and readelf check the packages
@@ -103,7 +104,9 @@ has_promtool || plan="$plan\n  promtool (of Debian's Prometheus) into .cache"
 has_old_go || plan="$plan\n  Go toolchain $GO_OLD"
 has_apidiff || plan="$plan\n  apidiff $APIDIFF into .cache (built from source)"
 has_linter || plan="$plan\n  golangci-lint $GOLANGCI into .cache (built from source: minutes)"
-if [ -z "$plan" ]; then echo "deps: nothing is missing"; exit 0; fi
+# Each library's script says what it installs, and is silent if nothing is missing.
+libraries() { scripts/sdk-python.sh deps; scripts/sdk-typescript.sh deps; }
+if [ -z "$plan" ]; then libraries; echo "deps: nothing is missing"; exit 0; fi
 printf "deps: will install%b\n" "$plan"
 
 if [ -n "$packages" ]; then
@@ -189,6 +192,7 @@ from_npm() { # from_npm FOLDER-OF-PACKAGE.JSON TARGET
 has_typescript || from_npm examples/writers/typescript "$cache/writers/typescript"
 has_browser || from_npm admin/testdata/browser "$cache/browser"
 has_weblint || from_npm admin/testdata/lint "$cache/weblint"
+libraries
 
 has_nats || GOWORK=off go build -o "$cache/nats/nats-server" github.com/nats-io/nats-server/v2
 has_old_go || GOTOOLCHAIN=$GO_OLD go version

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Lints every module of go.work, and the web page, with the linters that "make deps" installed.
+# Lints every module of go.work, the web page and the code in other languages, with the linters that "make deps" installed.
 set -eu
 cd "$(dirname "$0")/.."
 linter=$PWD/.cache/bin/golangci-lint config=$PWD/.golangci.yml
@@ -13,4 +13,6 @@ for dir in $(scripts/modules.sh all); do
 done
 scripts/lint-web.sh || failed=1
 scripts/lint-rust.sh || failed=1
+scripts/sdk-python.sh lint || failed=1
+scripts/sdk-typescript.sh lint || failed=1
 exit $failed
