@@ -124,6 +124,7 @@ func (s *batcher) take(b *batch, d *destination, retries bool, at, n int) {
 		b.turns = max(b.turns, len(taken))
 	}
 	b.items = append(b.items, taken...)
+	clear(taken) // the queue's array would keep these rows alive, and all that were fetched with them
 }
 
 // needsMarker reports whether a row goes through the slow start's crash marker. A probe does not,

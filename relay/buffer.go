@@ -1,9 +1,6 @@
 package relay
 
-import (
-	"maps"
-	"slices"
-)
+import "slices"
 
 // buffer owns the rows in memory, their order within each key, and the memory budget.
 //
@@ -23,6 +20,7 @@ type buffer struct {
 	releasedHeld func(*item)
 
 	items    map[RowID]*item
+	listed   []RowID // the ids of items, nearly in order, and of some that have left
 	queues   map[Key]*queue
 	queued   int      // items that wait in a queue
 	overflow []*queue // those that have grown beyond a batch
@@ -84,7 +82,7 @@ func memoryBudget(e *env, routes []*route) (budget, resolveRoom int64) {
 
 func (b *buffer) reset() {
 	b.items, b.queues = map[RowID]*item{}, map[Key]*queue{}
-	b.bytes, b.queued, b.overflow, b.stopped = 0, 0, nil, nil
+	b.bytes, b.queued, b.overflow, b.stopped, b.listed = 0, 0, nil, nil, nil
 	for _, d := range b.router.destinations {
 		d.ready, d.retries, d.queued = nil, nil, 0
 	}
@@ -122,9 +120,16 @@ func (b *buffer) reserve(n int64) { b.resolving += n * b.resolveRoom }
 
 // ids lists the rows in the buffer, in ascending order.
 func (b *buffer) ids() []RowID {
-	ids := slices.AppendSeq(make([]RowID, 0, len(b.items)), maps.Keys(b.items))
-	slices.SortFunc(ids, RowID.compare)
-	return ids
+	b.tidyList()
+	return slices.Clone(b.listed)
+}
+
+// tidyList costs far less than sorting the keys of items. A map also stays as slow to walk as
+// it was at its largest.
+func (b *buffer) tidyList() {
+	b.listed = slices.DeleteFunc(b.listed, func(id RowID) bool { return b.items[id] == nil })
+	slices.SortFunc(b.listed, RowID.compare)
+	b.listed = slices.Compact(b.listed)
 }
 
 // topics returns the names of the topics that have rows in the buffer.
@@ -145,7 +150,12 @@ func (b *buffer) idleLanes(lanes Lanes) Lanes {
 }
 
 // track keeps fetches from returning a row that only waits to be marked.
-func (b *buffer) track(it *item) { b.items[it.row.ID] = it }
+func (b *buffer) track(it *item) {
+	if len(b.listed) > 2*len(b.items)+b.db.Batch {
+		b.tidyList()
+	}
+	b.items[it.row.ID], b.listed = it, append(b.listed, it.row.ID)
+}
 
 // add queues a row behind the others of its key. held says that it is held in the store.
 func (b *buffer) add(it *item, t *topic, held bool) {
