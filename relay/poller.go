@@ -92,9 +92,11 @@ func (p *poller) beginFetch(q *FetchQuery, mayPeek bool, now time.Time) {
 // beginQuery turns a query into a peek where that is enough. A peek asks for rows alone. A
 // full fetch also tells what is held or scheduled, and costs the database about twice as
 // much. A peek is enough while rows arrive steadily, and right after a notification.
+// Notifications that keep coming do not put off a full fetch for more than poll_interval.
 func (p *poller) beginQuery(q *FetchQuery, mayPeek bool, now time.Time) {
 	steady := q.Arm == 0 && now.Sub(p.lastFull) < fullEvery && (p.dueAt.IsZero() || now.Before(p.dueAt))
-	if mayPeek && !p.loop.once && !p.soon && (p.notified || steady) {
+	woken := p.notified && (p.doorbell.asleep || now.Sub(p.lastFull) < p.db.PollInterval)
+	if mayPeek && !p.loop.once && !p.soon && (woken || steady) {
 		q.Peek, q.Arm, q.Rows = true, 0, min(q.Rows, peekRows)
 	} else {
 		p.lastFull = now

@@ -118,3 +118,31 @@ func TestDoorbell_RingsWhileThePumpResets(t *testing.T) {
 	<-stopped
 	want(t, "further signals", len(p.poller.doorbell.signal), 0)
 }
+
+// MySQL's wake-up by GTID notifies for the commits of all tables.
+func TestPoller_EndlessNotificationsDoNotPreventFullFetches(t *testing.T) {
+	t.Parallel()
+	p, now, full := wired(t, &stubStore{}), time.Now(), 0
+	for end := now.Add(10 * p.db.PollInterval); now.Before(end); now = now.Add(20 * time.Millisecond) {
+		v := &view{sent: now}
+		p.poller.notify()
+		if p.poller.beginFetch(&v.query, true, now); !v.query.Peek {
+			full++
+		}
+		p.poller.fetched(v, Fetched{}, 0, false, now)
+	}
+	want(t, "full fetches", full, 10)
+}
+
+func TestStreamPacer_AFullReadIsFollowedAtOnceDespiteLinger(t *testing.T) {
+	t.Parallel()
+	p, now := wired(t, &stubStore{}), time.Now()
+	p.poller.beginSweep()
+	p.changes.scanned(p.changes.beginRead(FetchQuery{}, now))
+	for _, more := range []bool{true, false} {
+		p.reader.stream.beginRead(nil, now)
+		p.reader.stream.streamed(Tailed{Fetched: Fetched{More: more}}, fullLingerRows, now)
+		p.poller.notify()
+		want(t, "the next read is due", p.reader.stream.nextRead(false, now).Equal(now), more)
+	}
+}

@@ -39,6 +39,7 @@ type streamPacer struct {
 	readAt    time.Time // when to read the stream without a notification; zero for never
 	waits     int       // consecutive reads that met a transaction which was not visible yet
 	gapOpen   bool      // the last read said that its gap cannot be closed yet
+	more      bool      // the last read left rows in the stream
 	hadTurn   bool      // the last read came from the stream
 	lastRead  time.Time
 	pollUntil time.Time // set when a fetch was ahead of the stream
@@ -68,6 +69,8 @@ func (s *streamPacer) nextRead(failing bool, now time.Time) time.Time {
 		return now
 	case failing: // notifications must not undo the back-off
 		return p.nextFetch
+	case s.more && s.changes.inStep:
+		return now
 	case p.notified && p.spacing(now) > 0:
 		return s.lastRead.Add(p.spacing(now))
 	case p.notified && p.arrivals.rate(now) >= gatherRows:
@@ -87,7 +90,7 @@ func (s *streamPacer) beginRead(excluded []string, now time.Time) bool {
 	if !slices.Equal(excluded, s.excluded) {
 		s.changes.gap()
 	}
-	s.excluded, s.lastRead = excluded, now
+	s.excluded, s.lastRead, s.more = excluded, now, false
 	s.poller.takeNotification()
 	usable := s.changes.inStep && !s.poller.soon && !(s.gapOpen && now.Before(s.readAt))
 	s.hadTurn = usable && (!s.hadTurn || now.Before(s.poller.nextFetch))
@@ -118,7 +121,7 @@ func (s *streamPacer) streamed(t Tailed, taken int, now time.Time) {
 	} else {
 		s.waits = 0
 	}
-	if t.More {
+	if s.more = t.More; s.more {
 		s.readAt = now
 	}
 }
