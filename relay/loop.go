@@ -18,6 +18,7 @@ type loop struct {
 	fatal   error
 
 	done      chan func()
+	workers   *workers
 	running   int
 	abandoned chan struct{} // closed when results are no longer awaited
 	wakeAt    time.Time     // the latest time for the next step
@@ -42,20 +43,18 @@ func (l *loop) begin(ctx context.Context, once bool) (end func()) {
 	l.done, l.abandoned, l.running = make(chan func(), 64), make(chan struct{}), 0
 	l.publishCtx, l.cancelPublishes = context.WithCancel(context.WithoutCancel(ctx))
 	l.queryCtx, l.cancelQueries = context.WithCancel(context.WithoutCancel(ctx))
+	l.workers = newWorkers(l.done, l.abandoned, l.queryCtx.Done())
 	return func() { l.cancelQueries(); l.cancelPublishes() }
 }
 
-// spawn runs work in a new goroutine. The loop runs the closure that work returns.
+// spawn runs work in another goroutine. The loop runs the closure that work returns.
 func (l *loop) spawn(work func() (then func())) {
 	l.running++
-	done, abandoned := l.done, l.abandoned
-	go func() {
-		then := work()
-		select {
-		case done <- then:
-		case <-abandoned:
-		}
-	}()
+	select {
+	case l.workers.next <- work:
+	default:
+		go l.workers.run(work)
+	}
 }
 
 // statement is spawn for work on the database, with a timeout.
