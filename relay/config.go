@@ -78,7 +78,7 @@ type Database struct {
 	// when nothing else asks for it, and how often the table is read while the log
 	// brings the events. Default 2s.
 	SweepInterval time.Duration
-	// Batch is the number of events of one fetch. Default 4000, and 100 with
+	// Batch is the number of events of one fetch. Default 2000, and 100 with
 	// ClaimCompeting.
 	Batch int
 	// WhenFull says what competing claims do after a full batch: WhenFullAgain
@@ -198,7 +198,7 @@ func (d Database) withDefaults() Database {
 	if d.Claim == ClaimCompeting {
 		d.Batch = orDefault(d.Batch, 100)
 	}
-	d.Batch = orDefault(d.Batch, 4000)
+	d.Batch = orDefault(d.Batch, 2000)
 	d.WhenFull = orDefault(d.WhenFull, WhenFullAgain)
 	d.OnError = orDefault(d.OnError, OnErrorStop)
 	return d

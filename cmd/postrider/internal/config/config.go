@@ -39,7 +39,7 @@ type Database struct {
 	PollInterval  Duration `yaml:"poll_interval" default:"500ms" doc:"The longest wait between two fetches of an idle relay."`
 	Linger        Duration `yaml:"linger" default:"25ms" doc:"The longest time that a busy relay lets events gather for one fetch; 0s gives the lowest latency. An idle relay never waits."`
 	SweepInterval Duration `yaml:"sweep_interval" default:"2s" doc:"How often held keys and housekeeping are looked after when nothing else asks for it, and how often the table is read while the log brings the events."`
-	Batch         int      `yaml:"batch" default:"0" doc:"Events of one fetch; 0 is 4000, and 100 with competing claims."`
+	Batch         int      `yaml:"batch" default:"0" doc:"Events of one fetch; 0 is 2000, and 100 with competing claims."`
 	WhenFull      string   `yaml:"when_full" default:"again" enum:"again,wait" doc:"Competing claims: after a full batch, claim again at once or wait for poll_interval."`
 	OnError       string   `yaml:"on_error" default:"stop" enum:"stop,continue" doc:"Competing claims: what happens to the rest of a batch after a failure. Other destinations do not wait for a slow one."`
 	Doorbell      string   `yaml:"doorbell" default:"auto" enum:"auto,on,off" doc:"Wake-up by NOTIFY while the relay sleeps (PostgreSQL)."`
