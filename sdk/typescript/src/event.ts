@@ -126,14 +126,21 @@ function payloadOf(index: number, payload: unknown): Buffer | null {
   // The bytes are copied, because a driver may send them after the caller has reused the buffer.
   if (ArrayBuffer.isView(payload)) return Buffer.from(bufferOf(payload));
   let json: string | undefined;
+  let culprit: unknown = payload;
   try {
     json = JSON.stringify(payload);
+    // JSON.stringify makes "{}" of a Promise, a Map, a Set and an ArrayBuffer. A replacer is slow, so it runs only then.
+    if (json.includes("{}")) {
+      JSON.stringify(payload, (_, value: unknown) => {
+        if (kindOf(value) !== "Object" && !Array.isArray(value) && JSON.stringify(value) === "{}") [json, culprit] = [undefined, value];
+        return value;
+      });
+    }
   } catch {
     // The error is dropped, because it can quote the payload.
   }
-  // JSON.stringify makes "{}" of a Promise, a Map, a Set and an ArrayBuffer.
-  if (json === undefined || (json === "{}" && kindOf(payload) !== "Object")) {
-    throw new ValidationError(index, "payload", ["malformed", `${kindOf(payload)} cannot be JSON (hint: look for a missing await, a bigint or a cycle)`]);
+  if (json === undefined) {
+    throw new ValidationError(index, "payload", ["malformed", `${kindOf(culprit)} cannot be JSON (hint: look for a missing await, a bigint or a cycle)`]);
   }
   return Buffer.from(json);
 }

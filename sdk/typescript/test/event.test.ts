@@ -32,6 +32,8 @@ test.each<[string, string, object]>([
   ["a payload that was not awaited", "payload", { payload: Promise.resolve({}) }],
   ["a Map as payload", "payload", { payload: new Map([["a", 1]]) }],
   ["an ArrayBuffer as payload", "payload", { payload: new ArrayBuffer(1) }],
+  ["a Set in the payload", "payload", { payload: { tags: new Set(["secret"]) } }],
+  ["a promise in the payload", "payload", { payload: [{ user: Promise.resolve("secret") }] }],
   ["a bigint in the payload", "payload", { payload: { secret: 1n } }],
   ["a lone surrogate in a text payload", "payload", { payload: "secret\ud800" }],
   ["a number as key", "key", { key: 17 }],
@@ -47,6 +49,11 @@ test.each<[string, string, object]>([
   const { error } = record([{ topic: "t", payload: {}, ...fields }]);
   expect(error).toMatchObject({ name: "ValidationError", field });
   expect(error.message).not.toContain("secret");
+});
+
+test("empty objects, and objects with toJSON, are stored", () => {
+  const payload = { a: {}, b: "{}", c: [{}], d: new Date(0), e: Object.assign(new Set([1]), { toJSON: () => [1] }), f: undefined };
+  expect(record([{ topic: "t", payload }]).events[0]?.payload?.toString()).toBe(JSON.stringify(payload));
 });
 
 test("a view's own bytes are copied", () => {
