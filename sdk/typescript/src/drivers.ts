@@ -36,14 +36,23 @@ function refuseOutside(hint: string): (error: unknown) => never {
   };
 }
 
+const refuseUnbegun = refuseOutside("run BEGIN on this client first");
+
 export function openPg(client: PgTransaction): Session {
   if (!hasMethod(client, "escapeIdentifier")) throw new NoTransactionError("pass a client from pool.connect(), not the pool");
   return {
     dialect: "postgres",
     async run({ sql, args }) {
       // The server is asked if BEGIN is missing or still under way, and always before pg 8.21.
-      if (client.getTransactionStatus?.() !== "T") await client.query(probe).catch(refuseOutside("run BEGIN on this client first"));
-      const { rowCount } = await client.query(sql, args);
+      if (client.getTransactionStatus?.() !== "T") await client.query(probe).catch(refuseUnbegun);
+      // A ROLLBACK may be waiting in the client's queue. pg converts the arguments when the statement's
+      // turn comes, and a NUL then makes the server refuse what it would commit by itself.
+      let late = false;
+      const first = { toPostgres: () => ((late = client.getTransactionStatus?.() === "I") ? "\0" : args[0]) };
+      const { rowCount } = await client.query(sql, args.length > 0 ? args.with(0, first as never) : args).catch((error: unknown) => {
+        if (late) throw new NoTransactionError("await every write before COMMIT or ROLLBACK");
+        return refuseUnbegun(error);
+      });
       if (client.getTransactionStatus?.() === "I") throw new TransactionEndedError(tooLate);
       return rowCount ?? -1;
     },

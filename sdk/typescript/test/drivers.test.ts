@@ -99,7 +99,18 @@ describe.each(drivers)("$name on $server", ({ name, server, dialect, open }) => 
       await outbox().write(tx, event);
     })).rejects.toThrow(RowsError));
 
-  test.runIf(name === "pg" || name === "mysql2")("a write that a queued COMMIT overtakes is reported", () =>
+  test.runIf(name === "pg" || name === "Drizzle and pg")("a write behind a queued ROLLBACK is refused", async () => {
+    for (const events of [event, [event, event]]) {
+      await d.transaction(async (tx) => {
+        const rollback = (tx.session?.client ?? tx).query("ROLLBACK");
+        await expect(outbox().write(tx, events)).rejects.toThrow(NoTransactionError);
+        await rollback;
+      });
+    }
+    expect(await written()).toEqual([]);
+  });
+
+  test.runIf(name === "mysql2")("a write that a queued COMMIT overtakes is reported", () =>
     expect(d.transaction((tx) => Promise.all([tx.query("COMMIT"), outbox().write(tx, event)]))).rejects.toThrow(TransactionEndedError));
 
   test("the inbox passes the vectors", () =>
