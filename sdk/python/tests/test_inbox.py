@@ -70,6 +70,33 @@ async def test_handlers_can_nest(client, db):
     assert db.column("SELECT count(*) FROM inbox") == [2]
 
 
+@each("psycopg-async", "asyncpg", "sqlalchemy-asyncpg")
+async def test_a_second_event_is_refused_while_a_handler_has_the_connection(client, db):
+    started, refused = asyncio.Event(), asyncio.Event()
+
+    async def slow(tx, event):
+        started.set()
+        await refused.wait()
+
+    async with client.transaction():
+        first = asyncio.create_task(client.process(inbox, EVENT, slow))
+        await started.wait()
+        with pytest.raises(RuntimeError, match="one connection"):
+            await client.process(inbox, Received(id="second"), inserting(client, 1))
+        refused.set()
+        assert await first
+        assert await client.process(inbox, Received(id="second"), inserting(client, 2))
+    assert db.column("SELECT n FROM changes") == [2]
+
+
+@each("asyncpg", "sqlalchemy-asyncpg")
+async def test_events_that_are_gathered_on_one_connection_are_all_refused(client, db):
+    async with client.transaction():
+        calls = [client.process(inbox, Received(id=str(n)), inserting(client, n)) for n in range(3)]
+        assert list(map(type, await asyncio.gather(*calls, return_exceptions=True))) == [RuntimeError] * 3
+    assert db.sql("SELECT * FROM inbox") == db.sql("SELECT * FROM changes") == []
+
+
 @each("sqlite3")
 async def test_a_handler_that_has_not_run_is_refused(client, db):
     async with client.transaction():

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Generator
 from typing import Literal, TypeVar
 
 from ._drivers import AsyncTransaction, Transaction, adapt, adapt_async
-from ._drivers.base import Args, AsyncDriver, Driver
+from ._drivers.base import Args, AsyncDriver, Driver, exclusive
 from ._errors import GapError, RowsError, ValidationError
 from ._names import Names, render
 from ._validate import text_problem
@@ -51,15 +51,16 @@ class Inbox:
         changes and the inbox's row are both undone, so the redelivered event is applied.
         """
         driver = adapt(tx)
-        driver.require_transaction()
-        self._check(driver, event)
-        with driver.savepoint():
-            steps = self._claim(driver, event)
-            step = next(steps)
-            while not isinstance(step, bool):
-                step = steps.send(_changed(driver.execute(*step)))
-            if step:
-                _require_finished(handler(tx, event))
+        with exclusive(driver.tx):
+            driver.require_transaction()
+            self._check(driver, event)
+            with driver.savepoint():
+                steps = self._claim(driver, event)
+                step = next(steps)
+                while not isinstance(step, bool):
+                    step = steps.send(_changed(driver.execute(*step)))
+                if step:
+                    _require_finished(handler(tx, event))
         return step
 
     async def aprocess(
@@ -67,15 +68,17 @@ class Inbox:
     ) -> bool:
         """Like `process`, for an asynchronous connection or session and an asynchronous handler."""
         driver = adapt_async(tx)
-        await driver.require_transaction()
-        self._check(driver, event)
-        async with driver.savepoint():
-            steps = self._claim(driver, event)
-            step = next(steps)
-            while not isinstance(step, bool):
-                step = steps.send(_changed(await driver.execute(*step)))
-            if step:
-                _require_finished(await handler(tx, event))
+        with exclusive(driver.tx) as require_alone:
+            await driver.require_transaction()
+            self._check(driver, event)
+            async with driver.savepoint():
+                require_alone()  # asyncio.gather would leave this call running while its caller rolls back
+                steps = self._claim(driver, event)
+                step = next(steps)
+                while not isinstance(step, bool):
+                    step = steps.send(_changed(await driver.execute(*step)))
+                if step:
+                    _require_finished(await handler(tx, event))
         return step
 
     def _identity(self, event: Received) -> str:

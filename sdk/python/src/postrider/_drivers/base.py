@@ -1,7 +1,7 @@
 """What the outbox and the inbox need from a driver."""
 
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, suppress
 from contextvars import ContextVar
 from typing import Any
@@ -16,17 +16,40 @@ ENDED = (
     "(hint: let database errors propagate, and do not commit or roll back in a handler)"
 )
 
-# MySQL replaces a savepoint of the same name, so nested savepoints are named by their depth.
-_depth = ContextVar("postrider_savepoints", default=0)
+# The connections on which this task or thread is inside an inbox, and the calls that
+# have asked for each connection and depth.
+_held: ContextVar[tuple[int, ...]] = ContextVar("postrider_held", default=())
+_calls: dict[tuple[int, int], list[None]] = {}
 
 
 @contextmanager
-def _savepoint_name() -> Iterator[str]:
-    token = _depth.set(_depth.get() + 1)
+def exclusive(tx: object) -> Iterator[Callable[[], None]]:
+    """Refuse a call that overlaps another on one connection, unless it comes from the other's handler.
+
+    Their savepoints would interleave, and a failure of one would undo parts of the other.
+    The earlier call can learn of the overlap from the function that is yielded.
+    """
+    key = id(tx), _held.get().count(id(tx))
+    calls = _calls.setdefault(key, mine := list[None]())
+    calls.append(None)
+
+    def require_alone() -> None:
+        if calls is not mine or len(calls) > 1:
+            raise RuntimeError("two events are being processed on one connection (hint: give each its own)")
+
+    token = _held.set((*_held.get(), id(tx)))
     try:
-        yield f"SAVEPOINT postrider_{_depth.get()}"
+        require_alone()
+        yield require_alone
     finally:
-        _depth.reset(token)
+        _held.reset(token)
+        if calls is mine:
+            del _calls[key]
+
+
+def _savepoint() -> str:
+    # MySQL replaces a savepoint of the same name, so nested savepoints are named by their depth.
+    return f"SAVEPOINT postrider_{len(_held.get())}"
 
 
 def not_open(hint: str) -> NoTransactionError:
@@ -64,19 +87,19 @@ class Driver(ABC):
         The commit would not tell: after a failed statement in PostgreSQL, or a deadlock in
         MySQL, it succeeds and commits nothing. Releasing a savepoint fails in both cases.
         """
-        with _savepoint_name() as savepoint:
-            self.execute(savepoint)
+        savepoint = _savepoint()
+        self.execute(savepoint)
+        try:
+            yield
             try:
-                yield
-                try:
-                    self.execute(f"RELEASE {savepoint}")
-                except Exception as error:
-                    raise TransactionEndedError(ENDED) from error
-            except BaseException:
-                with suppress(Exception):  # the savepoint is gone if the transaction is
-                    self.execute(f"ROLLBACK TO {savepoint}")
-                    self.execute(f"RELEASE {savepoint}")
-                raise
+                self.execute(f"RELEASE {savepoint}")
+            except Exception as error:
+                raise TransactionEndedError(ENDED) from error
+        except BaseException:
+            with suppress(Exception):  # the savepoint is gone if the transaction is
+                self.execute(f"ROLLBACK TO {savepoint}")
+                self.execute(f"RELEASE {savepoint}")
+            raise
 
 
 class AsyncDriver(ABC):
@@ -99,16 +122,16 @@ class AsyncDriver(ABC):
 
     @asynccontextmanager
     async def savepoint(self) -> AsyncIterator[None]:
-        with _savepoint_name() as savepoint:
-            await self.execute(savepoint)
+        savepoint = _savepoint()
+        await self.execute(savepoint)
+        try:
+            yield
             try:
-                yield
-                try:
-                    await self.execute(f"RELEASE {savepoint}")
-                except Exception as error:
-                    raise TransactionEndedError(ENDED) from error
-            except BaseException:
-                with suppress(Exception):
-                    await self.execute(f"ROLLBACK TO {savepoint}")
-                    await self.execute(f"RELEASE {savepoint}")
-                raise
+                await self.execute(f"RELEASE {savepoint}")
+            except Exception as error:
+                raise TransactionEndedError(ENDED) from error
+        except BaseException:
+            with suppress(Exception):
+                await self.execute(f"ROLLBACK TO {savepoint}")
+                await self.execute(f"RELEASE {savepoint}")
+            raise
