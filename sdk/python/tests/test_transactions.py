@@ -199,6 +199,25 @@ async def test_a_handler_that_rolls_back_is_not_acknowledged(client, db):
             await client.process(Inbox("c"), Received(id="1"), roll_back)
 
 
+@drivers.each("sqlalchemy-postgres", "sqlalchemy-sqlite", "sqlalchemy-asyncpg", "sqlalchemy-scoped-asyncpg")
+async def test_sqlalchemy_handler_cannot_commit_a_part_of_its_work(client, db):
+    async def commit(session, _):
+        session.add(Change(n=1))
+        await drivers.result(session.commit())
+
+    async def use_a_savepoint(session, _):
+        savepoint = await drivers.result(session.begin_nested())
+        session.add(Change(n=2))
+        await drivers.result(savepoint.commit())
+
+    async with client.transaction():
+        with pytest.raises(TransactionEndedError, match="must not commit"):
+            await client.process(Inbox("c"), Received(id="1"), commit)
+    async with client.transaction():
+        assert await client.process(Inbox("c"), Received(id="1"), use_a_savepoint)
+    assert db.column("SELECT n FROM changes") == [2]
+
+
 def test_django_handler_that_marks_the_block_for_rollback_is_not_acknowledged(sqlite):
     with transaction.atomic(), pytest.raises(TransactionEndedError):
         Inbox("c").process(connection, Received(id="1"), lambda *_: transaction.set_rollback(True))

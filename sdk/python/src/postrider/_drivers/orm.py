@@ -4,7 +4,7 @@ They use the framework's own savepoints, so that its objects and commit hooks ar
 """
 
 from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import ExitStack, asynccontextmanager, contextmanager
 from typing import Any
 
 from .._errors import TransactionEndedError
@@ -95,10 +95,25 @@ class SQLAlchemy(Driver):
         # sqlite3 sends BEGIN only before a change. Without it, releasing the savepoint would commit.
         if self.dialect == "sqlite" and not self._connection().connection.driver_connection.in_transaction:
             self.execute("BEGIN")
-        with self.tx.begin_nested() as nested:
+        with self.tx.begin_nested() as nested, self._refuse_commit(nested):
             yield
             if not nested.is_active:
                 raise TransactionEndedError(ENDED)
+
+    @contextmanager
+    def _refuse_commit(self, nested: Any) -> Iterator[None]:
+        """Stop a session's commit, which would record the event with only a part of its changes."""
+        from sqlalchemy import event
+
+        def refuse(session: Any) -> None:
+            if session.get_nested_transaction() is nested:  # the handler can release its own savepoints
+                raise TransactionEndedError("a handler must not commit (hint: call session.flush())")
+
+        with ExitStack() as stack:
+            if self.is_session:
+                event.listen(self.tx, "before_commit", refuse)
+                stack.callback(event.remove, self.tx, "before_commit", refuse)
+            yield
 
 
 class AsyncSQLAlchemy(AsyncDriver):
