@@ -7,7 +7,7 @@ import asyncpg
 import pytest
 
 from drivers import each
-from postrider import Inbox, NoTransactionError, Received
+from postrider import Inbox, NoTransactionError, Received, ValidationError
 
 inbox = Inbox("billing")
 EVENT = Received(id="é-1")
@@ -104,6 +104,15 @@ async def test_a_handler_that_has_not_run_is_refused(client, db):
             with pytest.raises(TypeError, match="instead of doing its work"):
                 inbox.process(client.tx, EVENT, handler)
     assert db.sql("SELECT * FROM inbox") == []
+
+
+@each("sqlite3")
+async def test_versions_are_not_compared_without_a_topic(client, db):
+    event = Received(id="1", key="17", subject_version=5)
+    async with client.transaction():
+        with pytest.raises(ValidationError, match="topic: empty"):
+            await client.process(Inbox("c", versions="skip_stale"), event, inserting(client, 1))
+        assert await client.process(Inbox("c"), event, inserting(client, 2))
 
 
 @each("asyncpg", "psycopg-async", "sqlalchemy-asyncpg")

@@ -86,8 +86,13 @@ class Inbox:
 
     def _check(self, driver: Driver | AsyncDriver, event: Received) -> None:
         _require("id", event.id and self._identity(event), 1024)
+        if not (self._versions and event.subject_version):
+            return
+        # Without a topic, version 5 of order 17 would make version 1 of customer 17 stale.
+        if not event.topic:
+            raise ValidationError("topic", "empty, but versions need it (hint: pass topic= to the decoder)")
         # MySQL's INSERT IGNORE would cut a longer value, which would then never be found again.
-        if driver.dialect == "mysql" and self._versions and event.subject_version:
+        if driver.dialect == "mysql":
             for field, limit in (("topic", 255), ("key", 1024)):
                 if problem := text_problem(getattr(event, field), limit):
                     raise ValidationError(field, problem)
