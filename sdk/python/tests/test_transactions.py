@@ -81,6 +81,17 @@ def test_psycopg_pipeline_can_write_but_cannot_tell_a_duplicate(postgres):
     assert postgres.sql("SELECT * FROM inbox") == []
 
 
+def test_psycopg_pipeline_in_autocommit_needs_a_transaction_block(postgres):
+    with psycopg.connect(postgres.url, autocommit=True) as conn, conn.pipeline():
+        with conn.transaction():
+            conn.execute("INSERT INTO changes VALUES (1)")
+            ids = outbox.write(conn, EVENT)
+        conn.execute("INSERT INTO changes VALUES (2)")
+        with pytest.raises(NoTransactionError):
+            outbox.write(conn, EVENT)
+    assert postgres.ids() == ids
+
+
 @drivers.each("pymysql-mariadb")
 async def test_pymysql_transaction_that_began_with_a_select(client, db):
     await client.execute("SELECT * FROM changes FOR UPDATE")

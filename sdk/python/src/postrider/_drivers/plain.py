@@ -10,7 +10,9 @@ def _psycopg_is_open(conn: Any) -> bool:
     # These are libpq's states: 0 is idle, and 1 is busy, as in a pipeline. In a failed
     # transaction or on a broken connection, the statement raises the driver's own error.
     status = conn.pgconn.transaction_status
-    return bool(status > 1 or (status == 1 and not conn.autocommit))
+    if status == 1 and conn.autocommit:  # only psycopg's count of transaction blocks can tell
+        return bool(getattr(conn, "_num_transactions", 0))
+    return bool(status)
 
 
 class Psycopg(Driver):
