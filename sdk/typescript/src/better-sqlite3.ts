@@ -56,6 +56,10 @@ export class Outbox {
   }
 }
 
+const savepoint = { sql: "SAVEPOINT postrider_inbox", args: [] };
+const undo = { sql: `ROLLBACK TO ${savepoint.sql}`, args: [] };
+const release = { sql: `RELEASE ${savepoint.sql}`, args: [] };
+
 const asyncHandler = "inbox: the handler is asynchronous, and better-sqlite3 would commit before it ends";
 
 /** Applies each event once, in a transaction of better-sqlite3. */
@@ -70,17 +74,24 @@ export class Inbox {
    * Records the event and calls `handler`, which must be synchronous. Returns false without
    * calling `handler` if the consumer has applied the event before.
    *
-   * After any error, roll back. Otherwise commit, and only then acknowledge the message.
+   * If `handler` fails, its changes and the record are undone. Acknowledge the message only after the commit.
    */
   process<T>(db: Transaction, consumer: string, message: InboxMessage, handler: () => T extends PromiseLike<unknown> ? never : T): boolean {
     requireTransaction(db);
     if (kindOf(handler) === "AsyncFunction") throw new TypeError(asyncHandler);
     const claim = this.#claim(consumer, message);
     let step = claim.next();
-    while (!step.done) step = claim.next(run(db, step.value));
-    if (!step.value) return false;
-    if (hasMethod(handler(), "then")) throw new TypeError(asyncHandler);
-    if (!db.inTransaction) throw new TransactionEndedError("while the handler ran");
-    return true;
+    run(db, savepoint);
+    try {
+      while (!step.done) step = claim.next(run(db, step.value));
+      if (step.value && hasMethod(handler(), "then")) throw new TypeError(asyncHandler);
+      if (!db.inTransaction) throw new TransactionEndedError("while the handler ran");
+      return step.value;
+    } catch (error) {
+      if (db.inTransaction) run(db, undo);
+      throw error;
+    } finally {
+      if (db.inTransaction) run(db, release);
+    }
   }
 }

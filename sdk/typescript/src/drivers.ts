@@ -44,7 +44,7 @@ export function openPg(client: PgTransaction): Session {
     dialect: "postgres",
     async run({ sql, args }) {
       // The server is asked if BEGIN is missing or still under way, and always before pg 8.21.
-      if (client.getTransactionStatus?.() !== "T") await client.query(probe).catch(refuseUnbegun);
+      if (args.length > 0 && client.getTransactionStatus?.() !== "T") await client.query(probe).catch(refuseUnbegun);
       // A ROLLBACK may be waiting in the client's queue. pg converts the arguments when the statement's
       // turn comes, and a NUL then makes the server refuse what it would commit by itself.
       let late = false;
@@ -68,7 +68,7 @@ export function openPostgres(tx: PostgresTransaction): Session {
     async run({ sql, args }) {
       try {
         // Version 4, which added rollback(), refuses queries after the transaction. Version 3 runs them.
-        if (!hasMethod(tx, "rollback")) await tx.unsafe(probe);
+        if (args.length > 0 && !hasMethod(tx, "rollback")) await tx.unsafe(probe);
         const query = tx.unsafe(sql, args, { prepare: true }); // The pool's "prepare: false" overrides this.
         query.execute();
         return (await query).count;

@@ -83,6 +83,12 @@ export function claimer(tables: Tables, options: InboxOptions): (consumer: strin
   };
 }
 
+interface Call {
+  overlap?: Error;
+}
+
+/** The call of `process` that is under way in each transaction. */
+const calls = new WeakMap<object, Call>();
 let savepoints = 0;
 
 /** Remembers which events a consumer has applied. It holds no connection. */
@@ -99,25 +105,46 @@ export class AsyncInbox<Tx> {
    * Records the event in `tx` and calls `handler`, which makes its changes in `tx` too. Returns
    * false without calling `handler` if the consumer has applied the event before.
    *
-   * After any error, roll back. Otherwise commit, and only then acknowledge the message.
+   * If `handler` fails, its changes and the record are undone. Acknowledge the message only after
+   * the commit. Run nothing else in `tx` until the call ends.
    */
   async process(tx: Tx, consumer: string, message: InboxMessage, handler: () => unknown): Promise<boolean> {
     const session = this.#open(tx);
     const claim = this.#claimers(session.dialect)(consumer, message);
     let step = claim.next();
-    while (!step.done) step = claim.next(await session.run(step.value));
-    if (!step.value) return false;
 
-    // If the handler swallows a database error, COMMIT can succeed and commit nothing. PostgreSQL
-    // refuses any statement in such a transaction. The others have ended it, with its savepoints.
-    const savepoint = session.dialect === "postgres" ? undefined : `SAVEPOINT postrider_${savepoints++ % 1024}`;
-    if (savepoint) await session.run({ sql: savepoint, args: [] });
-    await handler();
-    try {
-      await session.run({ sql: savepoint ? `RELEASE ${savepoint}` : "SELECT 1", args: [] });
-    } catch (cause) {
+    // Undoing one call would undo another that overlaps it, so both fail. The earlier one must
+    // stop too, because the caller's ROLLBACK is on its way.
+    const earlier = calls.get(tx as object);
+    if (earlier) throw (earlier.overlap = new Error("inbox: calls of process overlap in one transaction (hint: await each before the next)"));
+    const call: Call = {};
+    calls.set(tx as object, call);
+    const proceed = () => {
+      if (call.overlap) throw call.overlap;
+    };
+
+    // MySQL replaces a savepoint of the same name, which a nested transaction would do.
+    const savepoint = `SAVEPOINT postrider_${session.dialect === "mysql" ? savepoints++ % 1024 : "inbox"}`;
+    const run = (sql: string) => session.run({ sql, args: [] });
+    const ended = (cause: unknown) => {
       throw new TransactionEndedError("while the handler ran", { cause });
+    };
+    try {
+      await run(savepoint);
+      try {
+        for (proceed(); !step.done; proceed()) step = claim.next(await session.run(step.value));
+        if (step.value) await handler();
+        proceed();
+        // If the handler swallows a database error, COMMIT can succeed and commit nothing. RELEASE fails then.
+        await run(`RELEASE ${savepoint}`).catch(ended);
+        return step.value;
+      } catch (error) {
+        // This fails only if the transaction is gone, and the record with it.
+        await run(`ROLLBACK TO ${savepoint}`).then(() => run(`RELEASE ${savepoint}`)).catch(() => {});
+        throw error;
+      }
+    } finally {
+      calls.delete(tx as object);
     }
-    return true;
   }
 }

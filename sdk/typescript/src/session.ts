@@ -14,6 +14,9 @@ export interface Session {
    * Runs a statement in the transaction, and returns the number of changed rows. It hands the
    * statement to the driver before it returns, where it can. A COMMIT that follows a forgotten
    * `await` then still comes second.
+   *
+   * A statement without arguments is about a savepoint. PostgreSQL refuses it outside a
+   * transaction, so it needs no probe, which would fail in a transaction that is to be rescued.
    */
   run(statement: Statement): Promise<number>;
 }

@@ -1,4 +1,4 @@
-import { NoTransactionError, RowsError, TransactionEndedError, ValidationError } from "postrider";
+import { GapError, NoTransactionError, RowsError, TransactionEndedError, ValidationError } from "postrider";
 import { writtenEvents } from "postrider/testing";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { type Driver, drivers } from "./drivers.js";
@@ -122,6 +122,30 @@ describe.each(drivers)("$name on $server", ({ name, server, dialect, open }) => 
     const applied = await Promise.all([1, 2, 3].map(() => deliver((tx) => outbox().write(tx, event))));
     expect(applied.sort()).toEqual([false, false, true]);
     expect(await written()).toHaveLength(1);
+  });
+
+  test("a failure that the caller catches leaves no trace, and the rest commits", async () => {
+    await rows("DELETE FROM inbox_version");
+    const ordered = inbox({ versions: "in_sequence" });
+    const message = (n: number) => ({ id: `${n}`, topic: "t", key: "k", subjectVersion: n });
+    await d.transaction(async (tx) => {
+      await expect(ordered.process(tx, "mail", message(2), () => {})).rejects.toThrow(GapError);
+      await expect(ordered.process(tx, "mail", message(1), () => outbox().write(tx, event).then(() => Promise.reject(failure)))).rejects.toBe(failure);
+      // postgres.js fails the whole transaction after any database error.
+      if (!name.includes("postgres.js")) await expect(ordered.process(tx, "mail", message(1), () => d.query(tx, "SELECT * FROM missing"))).rejects.toThrow("missing");
+      await outbox().write(tx, { ...event, key: "kept" });
+    });
+    expect(await written()).toMatchObject([{ key: "kept" }]);
+    for (const n of [1, 2]) expect(await d.transaction((tx) => ordered.process(tx, "mail", message(n), () => {}))).toBe(true);
+  });
+
+  test("calls of the inbox that overlap in one transaction all fail, and record nothing", async () => {
+    await d.transaction(async (tx) => {
+      const outcomes = await Promise.allSettled(["1", "2", "3"].map((id) => inbox().process(tx, "mail", { id }, () => {})));
+      expect(outcomes).toMatchObject(Array(3).fill({ reason: { message: expect.stringContaining("overlap") } }));
+      expect(await inbox().process(tx, "mail", { id: "1" }, () => {})).toBe(true);
+    });
+    expect(await rows("SELECT identity FROM inbox")).toHaveLength(1);
   });
 
   test("a handler that loses the transaction is not reported as applied", async () => {

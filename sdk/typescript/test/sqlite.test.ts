@@ -70,6 +70,18 @@ test("the inbox refuses a handler that outlives or ends the transaction", () => 
   expect(identities()).toEqual([]);
 });
 
+test("a failure that the caller catches leaves no trace, and the rest commits", async () => {
+  inTransaction(() => {
+    outbox.write(db, { ...event, key: "kept" });
+    expect(() => inbox.process(db, "mail", { id: "1" }, () => {
+      outbox.write(db, event);
+      throw new Error("the handler fails");
+    })).toThrow("the handler fails");
+  });
+  expect(identities()).toEqual([]);
+  expect(await written()).toMatchObject([{ key: "kept" }]);
+});
+
 test("versions need a topic, or those of different topics would be compared", () => {
   const process = () => new Inbox({ versions: "skip_stale" }).process(db, "mail", { id: "1", key: "17", subjectVersion: 2 }, () => {});
   expect(thrown(() => inTransaction(process))).toMatchObject({ name: "FieldError", field: "topic" });
