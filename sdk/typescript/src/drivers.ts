@@ -28,6 +28,7 @@ export interface Mysql2Transaction {
 
 /* eslint-enable @typescript-eslint/no-explicit-any */
 
+const awaitWrites = "await every write before COMMIT or ROLLBACK";
 const tooLate = "before the statement ran, so the statement was committed by itself";
 
 function refuseOutside(hint: string): (error: unknown) => never {
@@ -43,15 +44,22 @@ export function openPg(client: PgTransaction): Session {
   return {
     dialect: "postgres",
     async run({ sql, args }) {
-      // The server is asked if BEGIN is missing or still under way, and always before pg 8.21.
-      if (args.length > 0 && client.getTransactionStatus?.() !== "T") await client.query(probe).catch(refuseUnbegun);
+      if (args.length === 0) return (await client.query(sql).catch(refuseUnbegun)).rowCount ?? 0;
+      let open = false;
+      let refusal: unknown;
+      if (!client.getTransactionStatus) {
+        // Before pg 8.21, the server is asked right ahead of the statement. A promise would answer too late.
+        void client.query(probe, ((error: unknown) => (open = !(refusal = error))) as never);
+      } else if (client.getTransactionStatus() !== "T") {
+        await client.query(probe).catch(refuseUnbegun); // BEGIN is missing or still under way.
+      }
       // A ROLLBACK may be waiting in the client's queue. pg converts the arguments when the statement's
       // turn comes, and a NUL then makes the server refuse what it would commit by itself.
       let late = false;
-      const first = { toPostgres: () => ((late = client.getTransactionStatus?.() === "I") ? "\0" : args[0]) };
-      const { rowCount } = await client.query(sql, args.length > 0 ? args.with(0, first as never) : args).catch((error: unknown) => {
-        if (late) throw new NoTransactionError("await every write before COMMIT or ROLLBACK");
-        return refuseUnbegun(error);
+      const first = { toPostgres: () => ((late = !open && (client.getTransactionStatus?.() ?? "I") === "I") ? "\0" : args[0]) };
+      const { rowCount } = await client.query(sql, args.with(0, first as never)).catch((error: unknown) => {
+        if (refusal) refuseUnbegun(refusal);
+        throw late ? new NoTransactionError(awaitWrites) : error;
       });
       if (client.getTransactionStatus?.() === "I") throw new TransactionEndedError(tooLate);
       return rowCount ?? -1;
@@ -95,7 +103,7 @@ export function openMysql2(tx: Mysql2Transaction): Session {
   if (hasMethod(tx, "getConnection") || !hasMethod(tx, "unprepare")) {
     throw new NoTransactionError("pass a connection from pool.getConnection(), not the pool");
   }
-  const core = (tx as { connection?: { serverStatus?: number } }).connection;
+  const core = (tx as { connection?: { serverStatus?: number; _command?: unknown } }).connection;
   if (!core) throw new NoTransactionError("pass a connection of mysql2/promise, or connection.promise()");
   return {
     dialect: "mysql",
@@ -104,10 +112,18 @@ export function openMysql2(tx: Mysql2Transaction): Session {
       if (!((core.serverStatus ?? 0) & inTransaction) && isOutside(((await tx.query("DO 0"))[0] as Mysql2Result).serverStatus)) {
         throw new NoTransactionError("call beginTransaction() on this connection first");
       }
+      // On a busy connection, a ROLLBACK may be ahead. mysql2 reads the arguments when the
+      // statement's turn comes, and does not send one that has an undefined argument.
+      let late = false;
+      const guarded = core._command
+        ? Object.defineProperty([...args], 0, { get: () => ((late = isOutside(core.serverStatus ?? 0)) ? undefined : args[0]) })
+        : args;
       try {
-        const result = (await (args.length > 0 ? tx.execute(sql, args) : tx.query(sql)))[0] as Mysql2Result;
+        const result = (await (args.length > 0 ? tx.execute(sql, guarded) : tx.query(sql)))[0] as Mysql2Result;
         if (isOutside(result.serverStatus)) throw new TransactionEndedError(tooLate);
         return result.affectedRows;
+      } catch (error) {
+        throw late ? new NoTransactionError(awaitWrites) : error;
       } finally {
         // Each batch size is another prepared statement, and the server holds a limited number.
         if (args.length > maxKeptArguments) tx.unprepare(sql);

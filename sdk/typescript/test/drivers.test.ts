@@ -79,8 +79,8 @@ describe.each(drivers)("$name on $server", ({ name, server, dialect, open }) => 
     expect(await written()).toHaveLength(1);
   });
 
-  // Old drivers need a round trip first, and Prisma does not keep the order of calls.
-  test.skipIf(/\d\.\d|js 3|Prisma/.test(name))("a write without await shares the transaction's fate", async () => {
+  // Some old drivers need a round trip first, and Prisma does not keep the order of calls.
+  test.skipIf(/3\.11|js 3|Prisma/.test(name))("a write without await shares the transaction's fate", async () => {
     let write: Promise<string> | undefined;
     await d.transaction(async (tx) => {
       write = outbox().write(tx, event).catch(() => "refused");
@@ -99,7 +99,7 @@ describe.each(drivers)("$name on $server", ({ name, server, dialect, open }) => 
       await outbox().write(tx, event);
     })).rejects.toThrow(RowsError));
 
-  test.runIf(name === "pg" || name === "Drizzle and pg")("a write behind a queued ROLLBACK is refused", async () => {
+  test.runIf(/pg|mysql2/.test(name))("a write behind a queued ROLLBACK is refused", async () => {
     for (const events of [event, [event, event]]) {
       await d.transaction(async (tx) => {
         const rollback = (tx.session?.client ?? tx).query("ROLLBACK");
@@ -110,8 +110,13 @@ describe.each(drivers)("$name on $server", ({ name, server, dialect, open }) => 
     expect(await written()).toEqual([]);
   });
 
-  test.runIf(name === "mysql2")("a write that a queued COMMIT overtakes is reported", () =>
-    expect(d.transaction((tx) => Promise.all([tx.query("COMMIT"), outbox().write(tx, event)]))).rejects.toThrow(TransactionEndedError));
+  test.runIf(name.startsWith("mysql2 3.11"))("a write that a COMMIT overtakes is reported", () =>
+    expect(d.transaction((tx) => Promise.all([outbox().write(tx, event), tx.query("COMMIT")]))).rejects.toThrow(TransactionEndedError));
+
+  test("concurrent writes share the transaction", async () => {
+    const ids = await d.transaction((tx) => Promise.all([1, 2, 3].map(() => outbox().write(tx, event))));
+    expect((await written()).map(({ id }) => id).sort()).toEqual(ids);
+  });
 
   test("the inbox passes the vectors", () =>
     checkInbox((c, consumer, message, handler) => d.transaction((tx) => inbox({ versions: c.versions }).process(tx, consumer, message, handler)), rows));
