@@ -74,6 +74,12 @@ test("ids have version 7, and grow while the clock stands still or goes back", (
   expect(ids.every((id, i) => i === 0 || id.slice(0, 18) > ids[i - 1]!.slice(0, 18))).toBe(true);
 });
 
+test("every random digit of an id takes all its values, and no two ids share their digits", () => {
+  const tails = Array.from({ length: 5000 }, () => newId().slice(19).replace("-", ""));
+  expect(new Set(tails).size).toBe(tails.length);
+  expect(Array.from({ length: 16 }, (_, i) => new Set(tails.map((tail) => tail[i])).size)).toEqual([4, ...Array(15).fill(16)]);
+});
+
 test("the active OpenTelemetry span is carried", ({ onTestFinished }) => {
   context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
   onTestFinished(() => context.disable());
