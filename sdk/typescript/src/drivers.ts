@@ -56,8 +56,11 @@ export function openPg(client: PgTransaction): Session {
       // A ROLLBACK may be waiting in the client's queue. pg converts the arguments when the statement's
       // turn comes, and a NUL then makes the server refuse what it would commit by itself.
       let late = false;
-      const first = { toPostgres: () => ((late = !open && (client.getTransactionStatus?.() ?? "I") === "I") ? "\0" : args[0]) };
-      const { rowCount } = await client.query(sql, args.with(0, first as never)).catch((error: unknown) => {
+      const toPostgres = () => {
+        late = !open && (client.getTransactionStatus?.() ?? "I") === "I";
+        return late ? "\0" : args[0];
+      };
+      const { rowCount } = await client.query(sql, args.with(0, { toPostgres } as never)).catch((error: unknown) => {
         if (refusal) refuseUnbegun(refusal);
         throw late ? new NoTransactionError(awaitWrites) : error;
       });
@@ -115,9 +118,11 @@ export function openMysql2(tx: Mysql2Transaction): Session {
       // On a busy connection, a ROLLBACK may be ahead. mysql2 reads the arguments when the
       // statement's turn comes, and does not send one that has an undefined argument.
       let late = false;
-      const guarded = core._command
-        ? Object.defineProperty([...args], 0, { get: () => ((late = isOutside(core.serverStatus ?? 0)) ? undefined : args[0]) })
-        : args;
+      const get = () => {
+        late = isOutside(core.serverStatus ?? 0);
+        return late ? undefined : args[0];
+      };
+      const guarded = core._command ? Object.defineProperty([...args], 0, { get }) : args;
       try {
         const result = (await (args.length > 0 ? tx.execute(sql, guarded) : tx.query(sql)))[0] as Mysql2Result;
         if (isOutside(result.serverStatus)) throw new TransactionEndedError(tooLate);
