@@ -22,7 +22,7 @@ from django.db import models
 from sqlalchemy import orm
 from standardwebhooks.webhooks import Webhook
 
-from postrider import Received
+from postrider import Received, migrations
 
 SDK = Path(__file__).parents[1]
 ATTRIBUTES = {"ce-specversion": "1.0", "ce-id": "1"}
@@ -70,6 +70,15 @@ def test_the_guides_migrations(guide, databases):
             assert compare_metadata(environment.get_context(), sqlalchemy.MetaData()) == []
             guide["downgrade"]()
             assert not sqlalchemy.inspect(connection).has_table("outbox")
+
+
+def test_the_guides_revision_ends_at_the_last_step(guide, monkeypatch):
+    monkeypatch.setattr("postrider.alembic.upgrade", upgrade := Mock())
+    monkeypatch.setattr("postrider.alembic.downgrade", downgrade := Mock())
+    guide["upgrade"]()
+    guide["downgrade"]()
+    upgrade.assert_called_once_with(0, migrations.LATEST)
+    downgrade.assert_called_once_with(migrations.LATEST, 0)
 
 
 def test_the_guides_writers(guide, conn, postgres, outbox_events):
