@@ -3,6 +3,7 @@ package operate_test
 import (
 	"encoding/binary"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -79,18 +80,17 @@ func TestLookUp_ReadsLittleOfALargeHistory(t *testing.T) {
 		readsLittle := func(f operate.Filter) {
 			w.t.Helper()
 			text := operate.PageQuery(w.Outbox, operate.Search{State: operate.Pending, Filter: f})
-			_, where, _ := strings.Cut(text[:strings.Index(text, " ORDER BY")], " WHERE ")
+			text, _, _ = strings.Cut(text, " ORDER BY")
+			_, where, _ := strings.Cut(text, " WHERE ")
 			w.check(w.LookUp(w.t.Context(), f, func(q sqldialect.Conn, condition string) (bool, error) {
 				var plan string
 				query := "EXPLAIN (ANALYZE, FORMAT YAML) SELECT * FROM outbox_delivered WHERE " + where + " AND " + condition + " ORDER BY delivered_at, id LIMIT 51"
 				err := q.QueryRowContext(w.t.Context(), query).Scan(&plan)
 				passed := 0
 				for line := range strings.Lines(plan) {
-					var n int
 					if _, count, is := strings.Cut(line, ": "); is && strings.Contains(line, "Rows Removed by") {
-						fmt.Sscan(count, &n)
+						passed += ok(strconv.Atoi(strings.TrimSpace(count)))(w)
 					}
-					passed += n
 				}
 				if passed > rows/20 || strings.Contains(plan, "Seq Scan") {
 					w.t.Errorf("%s: passed over %d rows: %s", f, passed, plan)

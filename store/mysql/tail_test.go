@@ -111,7 +111,8 @@ func TestTail_EndsWhenTheServerIsSilent(t *testing.T) {
 			select {
 			case <-l.started:
 				return true
-			case <-l.ended:
+			case err := <-l.ended:
+				t.Logf("start again: %v", err)
 				return false
 			}
 		})

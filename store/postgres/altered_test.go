@@ -53,8 +53,13 @@ func TestDoorbell_UsesNothingOfTheWritersSearchPath(t *testing.T) {
 		s.Exec(t, "CREATE FUNCTION theirs."+function+fails)
 	}
 	for _, o := range [][3]string{
-		{"=", "name", "name"}, {"||", "text", "text"}, {">", "int8", "int4"}, {"-", "int8", "float8"},
-		{"*", "float8", "int4"}, {">=", "float8", "int4"}, {"<=", "float8", "int4"},
+		{"=", "name", "name"},
+		{"||", "text", "text"},
+		{">", "int8", "int4"},
+		{"-", "int8", "float8"},
+		{"*", "float8", "int4"},
+		{">=", "float8", "int4"},
+		{"<=", "float8", "int4"},
 	} {
 		s.Exec(t, fmt.Sprintf(`CREATE OR REPLACE FUNCTION theirs.fails(%[2]s, %[3]s) %[4]s;
 			CREATE OPERATOR theirs.%[1]s (LEFTARG = %[2]s, RIGHTARG = %[3]s, FUNCTION = theirs.fails)`, o[0], o[1], o[2], fails))

@@ -155,8 +155,9 @@ func (s session) server() (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	v4, _ := proc.NetTCP() // a kernel may lack either family
-	v6, _ := proc.NetTCP6()
+	// A kernel may lack either family.
+	v4, _ := proc.NetTCP()  //nolint:staticcheck // read once, so not worth a netlink library
+	v6, _ := proc.NetTCP6() //nolint:staticcheck // as above
 	var sockets []string
 	for _, line := range slices.Concat(v4, v6) {
 		if line.LocalPort == s.serverPort && line.RemPort == s.clientPort && line.Inode != 0 {

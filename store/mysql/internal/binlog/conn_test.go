@@ -21,17 +21,17 @@ func packet(sequence byte, payload string) []byte {
 func askForToken(conn net.Conn, secure *tls.Config) (token string) {
 	defer conn.Close()
 	const capabilities = "\x01\x8a\x2d\x02\x00\x08\x00" // protocol 4.1, TLS and plugins, around charset and status
-	conn.Write(packet(0, "\x0a8.4.0\x00\x01\x00\x00\x00saltsalt\x00"+capabilities+"\x15"+string(make([]byte, 10))+"saltsaltsalt\x00mysql_native_password\x00"))
+	_, _ = conn.Write(packet(0, "\x0a8.4.0\x00\x01\x00\x00\x00saltsalt\x00"+capabilities+"\x15"+string(make([]byte, 10))+"saltsaltsalt\x00mysql_native_password\x00"))
 	sequence := byte(2)
 	if answer, _ := forward(io.Discard, conn); len(answer) > 1 && binary.LittleEndian.Uint16(answer)&clientSSL != 0 {
 		conn = tls.Server(conn, secure)
-		forward(io.Discard, conn)
+		_, _ = forward(io.Discard, conn)
 		sequence++
 	}
-	conn.Write(packet(sequence, "\xfemysql_clear_password\x00"))
+	_, _ = conn.Write(packet(sequence, "\xfemysql_clear_password\x00"))
 	given, _ := forward(io.Discard, conn)
-	conn.Write(packet(sequence+2, "\x00\x00\x00\x02\x00\x00\x00"))
-	io.Copy(io.Discard, conn)
+	_, _ = conn.Write(packet(sequence+2, "\x00\x00\x00\x02\x00\x00\x00"))
+	_, _ = io.Copy(io.Discard, conn)
 	return string(given)
 }
 
