@@ -100,12 +100,9 @@ func (e *Env) deliver(ctx context.Context, retention time.Duration, broker relay
 	return took, errors.Join(err, stop())
 }
 
-// awaitTail returns when a relay that should tail does: one that fell back would give the
-// figures of polling.
-func (e *Env) awaitTail(ctx context.Context, r *relay.Relay) error {
-	if e.Read != relay.ReadTail {
-		return nil
-	}
+// awaitReady returns when a relay owns the lanes, and tails if it should. One that fell back
+// would give the figures of polling.
+func (e *Env) awaitReady(ctx context.Context, r *relay.Relay) error {
 	said := false
 	return waitFor(ctx, 20*time.Millisecond, func() (bool, error) {
 		d := r.Status(ctx).Databases[0]
@@ -119,7 +116,7 @@ func (e *Env) awaitTail(ctx context.Context, r *relay.Relay) error {
 		default:
 			return false, fmt.Errorf("--read tail: the relay has to %s", d.Read)
 		}
-		return d.Tailing, nil
+		return d.Lanes > 0 && (d.Tailing || e.Read != relay.ReadTail), nil
 	})
 }
 

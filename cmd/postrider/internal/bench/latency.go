@@ -54,7 +54,7 @@ func (l Latency) Run(ctx context.Context, e *Env) (LatencyResult, error) {
 	if err != nil {
 		return res, err
 	}
-	if err := e.awaitTail(ctx, r); err != nil {
+	if err := e.awaitReady(ctx, r); err != nil {
 		return res, errors.Join(err, stop())
 	}
 	e.Log("writing %.0f events/s for %v", l.Rate, l.Duration)

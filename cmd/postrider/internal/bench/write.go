@@ -153,7 +153,7 @@ func (w Write) relayed(ctx context.Context, e *Env, m *meter, commit transaction
 	if err != nil {
 		return turn{}, err
 	}
-	if err := e.awaitTail(ctx, r); err != nil {
+	if err := e.awaitReady(ctx, r); err != nil {
 		return turn{}, errors.Join(err, stop())
 	}
 	before := m.read(ctx)
