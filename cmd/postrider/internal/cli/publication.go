@@ -15,7 +15,7 @@ func publicationOf(d config.Database, dialect outbox.Dialect, asked bool) (*outb
 	case !asked && d.Read != "tail", logsEveryTable(dialect):
 		return nil, nil //nolint:nilnil // to need none is no error
 	case dialect != outbox.Postgres:
-		return nil, wrongWithHint("leave --tail out, or choose the databases with --only", "SQLite has no log to tail")
+		return nil, wrongWithHint("do not ask for tail mode, or choose the databases with --only", "SQLite has no log to tail")
 	case d.Columns != nil:
 		return new(names.Publication(d.Table)), nil
 	case d.Hub == "":
