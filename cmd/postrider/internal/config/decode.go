@@ -53,12 +53,20 @@ func decodeStruct(value any, target reflect.Value, path string, problems *Proble
 			continue
 		}
 		at, slot := join(path, f.name), target.Field(f.index)
+		if slot.Type() == reflect.TypeFor[Duration]() && isBlank(item) { // not 0s, which turns things off
+			continue
+		}
 		before := len(problems.List)
 		decode(item, slot, at, problems)
 		if len(problems.List) == before {
 			checkTags(f, slot, at, problems)
 		}
 	}
+}
+
+func isBlank(value any) bool {
+	text, isText := plain(value).(string)
+	return isText && input.Clean(text) == ""
 }
 
 // checkTags checks what a field's tags say about its value.

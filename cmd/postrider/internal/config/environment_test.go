@@ -139,3 +139,13 @@ func TestLoad_RefusesAURLAsTheNameOfAFile(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// An unfilled variable of a Compose file or a Helm chart must not turn the history off.
+func TestLoad_AnEmptyDurationIsTheDefault(t *testing.T) {
+	t.Parallel()
+	c, _ := loadNoting(t, "databases: [{url: 'sqlite:a.db', linger: '${UNFILLED}'}]\nbrokers: [{url: 'stdout:'}]\n",
+		"UNFILLED=", "POSTRIDER_DATABASES__0__RETENTION=")
+	if d := c.Databases[0]; d.Retention.String() != "24h" || d.Linger.String() != "25ms" {
+		t.Errorf("retention %v, linger %v", d.Retention, d.Linger)
+	}
+}
