@@ -130,6 +130,8 @@ type Dialect struct {
 
 	// IsLockTimeout reports whether a server gave up waiting for a lock.
 	IsLockTimeout func(err error) bool
+	// IsDenied reports whether the user lacks a privilege, or may not write to the database's file.
+	IsDenied func(err error) bool
 	// classify recognizes the errors of a driver that have no SQLState method. It may be nil.
 	classify func(err error) (class Class, known bool)
 }

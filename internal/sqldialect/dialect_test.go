@@ -72,6 +72,28 @@ func TestClassify(t *testing.T) {
 	}
 }
 
+func TestIsDenied(t *testing.T) {
+	for _, c := range []struct {
+		dialect *Dialect
+		err     error
+		want    bool
+	}{
+		{MySQL, errors.New("Error 1142 (42000): SELECT command denied"), true},
+		{MySQL, errors.New("Error 1143 (42000): UPDATE command denied for column"), true},
+		{MySQL, errors.New("Error 1146 (42S02): Table doesn't exist"), false},
+		{SQLite, sqliteError(8 | 4<<8), true},
+		{SQLite, sqliteError(5), false},
+		{Postgres, sqliteError(8), false},
+		{MySQL, nil, false},
+		{Postgres, nil, false},
+		{SQLite, nil, false},
+	} {
+		if got := c.dialect.IsDenied(c.err); got != c.want {
+			t.Errorf("%s, %v: %t", c.dialect.Name, c.err, got)
+		}
+	}
+}
+
 func TestLookup_NamesTheKnownDialects(t *testing.T) {
 	_, err := Lookup(outbox.Dialect("oracle"))
 	if want := `sql dialect "oracle": not one of ["mysql" "postgres" "sqlite"]`; err == nil || err.Error() != want {

@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"encoding/hex"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -57,6 +58,7 @@ WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATABASE()) GROUP BY TABLE_NAME`,
 	Lanes:     256,
 
 	IsLockTimeout: func(err error) bool { number, _ := MySQLError(err); return number == "1205" },
+	IsDenied:      deniedByMySQL,
 	classify:      classifyMySQL,
 }
 
@@ -111,4 +113,10 @@ func classifyMySQL(err error) (class Class, known bool) {
 	default:
 		return classOfState(state), true
 	}
+}
+
+// deniedByMySQL knows the errors for a database, a table, a column and a global privilege.
+func deniedByMySQL(err error) bool {
+	number, _ := MySQLError(err)
+	return slices.Contains([]string{"1044", "1142", "1143", "1227"}, number)
 }

@@ -59,4 +59,5 @@ WHERE n.nspname = $1 AND c.relkind IN ('r', 'p', 'v', 'm', 'f')`,
 	CaseSensitiveNames: true, TransactionalDDL: true, SearchPath: true,
 
 	IsLockTimeout: func(err error) bool { return SQLState(err) == "55P03" },
+	IsDenied:      func(err error) bool { return SQLState(err) == "42501" },
 }

@@ -45,6 +45,7 @@ FROM main.sqlite_master m WHERE m.type IN ('table', 'view') AND ? <> ''`,
 	SingleWriter: true, DynamicTypes: true, TransactionalDDL: true,
 
 	IsLockTimeout: func(error) bool { return false },
+	IsDenied:      func(err error) bool { code := SQLiteCode(err); return code == 3 || code == 8 }, // SQLITE_PERM, SQLITE_READONLY
 	classify:      classifySQLite,
 }
 

@@ -65,7 +65,7 @@ func (c *cursor) ordering() string {
 func (c *cursor) open(ctx context.Context) (err error) {
 	recorded, err := first[string](ctx, c.sh.s.cfg.DB, "SELECT ordering FROM "+c.progress+" WHERE source = "+c.source)
 	switch {
-	case c.sh.s.d.missingRight(err):
+	case c.sh.s.d.IsDenied(err):
 		return relay.Misconfigured(relay.Hint(err, `run what "postrider grants" prints for the relay's role`))
 	case err != nil:
 		return err

@@ -136,8 +136,6 @@ type tableSQL interface {
 	rowFault(err error) bool
 	// reason says why a row was refused, without any value that the row holds.
 	reason(err error) error
-	// missingRight is whether an error says so.
-	missingRight(err error) bool
 	// refused is whether an error is about a statement that can no longer work, as
 	// after a change of the table.
 	refused(err error) bool

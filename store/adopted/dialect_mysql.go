@@ -334,11 +334,6 @@ func (mysql) reason(err error) error {
 	return fmt.Errorf("a trigger or constraint refuses it with error %d: %s", e.Number, mysqlserver.Message(e))
 }
 
-func (mysql) missingRight(err error) bool {
-	number, _ := mysqlError(err)
-	return slices.Contains([]uint16{1044, 1142, 1143, 1227}, number)
-}
-
 func (mysql) refused(err error) bool {
 	_, state := mysqlError(err)
 	return state[:2] == "42"

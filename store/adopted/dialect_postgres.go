@@ -250,8 +250,6 @@ func (postgres) reason(err error) error {
 	return errors.New("a trigger or constraint refuses it with SQLSTATE " + sqldialect.SQLState(err))
 }
 
-func (postgres) missingRight(err error) bool { return sqldialect.SQLState(err) == "42501" }
-
 func (postgres) refused(err error) bool {
 	state := sqldialect.SQLState(err)
 	return strings.HasPrefix(state, "42") || slices.Contains([]string{"0A000", "3F000", "55000"}, state)

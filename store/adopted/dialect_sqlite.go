@@ -217,8 +217,3 @@ func (sqlite) reason(err error) error {
 func (sqlite) rowFault(err error) bool { return sqldialect.SQLiteCode(err) == 19 }
 func (sqlite) refused(err error) bool  { return sqldialect.SQLiteCode(err) == 1 }
 func (sqlite) stale(error) bool        { return false }
-
-func (sqlite) missingRight(err error) bool {
-	code := sqldialect.SQLiteCode(err)
-	return code == 8 || code == 3
-}

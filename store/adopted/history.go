@@ -191,7 +191,7 @@ func (sh *shape) tryHistory(ctx context.Context) *relay.Finding {
 	}
 	name := sh.s.cfg.Names.Expand(sh.s.cfg.Dialect, "{{delivered}}")
 	_, err := sh.s.cfg.DB.ExecContext(ctx, "INSERT INTO "+name+" (id) SELECT 0 FROM "+sh.hold+" WHERE 1 = 0")
-	if !sh.s.d.missingRight(err) {
+	if !sh.s.d.IsDenied(err) {
 		return nil
 	}
 	return &relay.Finding{

@@ -70,7 +70,7 @@ func (o *operated) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, 
 		if done, err = o.lockSent(ctx, tx, o.state.prunable(), refs); err == nil {
 			err = o.remove(ctx, tx, done)
 		}
-		if o.s.d.missingRight(err) {
+		if o.s.d.IsDenied(err) {
 			return nil, relay.Hint(err, "pruning needs DELETE on "+o.s.source+", which a relay does not")
 		}
 	default:

@@ -94,7 +94,7 @@ func (sh *shape) checkPrune(ctx context.Context) error {
 		return sh.checkPartitioned(ctx)
 	}
 	_, err := sh.s.cfg.DB.ExecContext(ctx, sh.s.d.remove(sh.name)+" WHERE 1 = 0")
-	if sh.s.d.missingRight(err) {
+	if sh.s.d.IsDenied(err) {
 		return relay.Misconfigured(err)
 	}
 	return err

@@ -118,7 +118,7 @@ const namedRows = 5
 // succeeds, and nothing is sent again meanwhile.
 func (w *settling) refuses(err error) bool {
 	d := w.s.d
-	return d.rowFault(err) || w.claimed && (d.missingRight(err) || d.refused(err))
+	return d.rowFault(err) || w.claimed && (d.IsDenied(err) || d.refused(err))
 }
 
 // heldSent is the state of a row that was sent and does not show it.

@@ -164,7 +164,7 @@ func (s *Store) wrap(what string, err error) error {
 	case s.d.rowFault(err) && !relay.IsMisconfigured(err): // its text quotes what stands in the row
 		_, code, _ := strings.Cut(s.d.reason(err).Error(), " with ")
 		err = relay.Trouble(relay.Hint(errors.New("a row makes the statement fail with "+code), "see what where and the types of the columns make of each row"), "database: statement refused")
-	case s.d.missingRight(err):
+	case s.d.IsDenied(err):
 		err = relay.Trouble(relay.Hint(err, s.granting()), "database: missing right")
 	case s.d.refused(err):
 		err = relay.Trouble(relay.Hint(err, "see whether the table or its columns were changed"), "database: statement refused")

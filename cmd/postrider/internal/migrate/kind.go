@@ -20,8 +20,6 @@ type kind struct {
 
 	// The other functions are optional.
 
-	// denied recognizes the error of a missing privilege on a table.
-	denied func(err error) bool
 	// explain adds the cause to an error, such as a server that is too old.
 	explain func(ctx context.Context, db *sql.DB, err error) error
 	// holders describes the sessions that keep the tables locked.

@@ -15,7 +15,6 @@ var mysqlKind = kind{
 	guard:       guardMySQL,
 	guardFailed: func(err error) bool { number, _ := sqldialect.MySQLError(err); return number == "1242" },
 	exclusively: (*Migrator).exclusivelyMySQL,
-	denied:      func(err error) bool { number, _ := sqldialect.MySQLError(err); return number == "1142" },
 	explain:     mysqlserver.Explain,
 }
 

@@ -16,7 +16,6 @@ var postgresKind = kind{
 	guard:       guardPostgres,
 	guardFailed: func(err error) bool { return strings.Contains(err.Error(), "events came meanwhile") },
 	exclusively: (*Migrator).exclusivelyPostgres,
-	denied:      func(err error) bool { return sqldialect.SQLState(err) == "42501" },
 	holders:     (*Migrator).holders,
 	laterTraces: (*Migrator).traceLater,
 	afterDown:   (*Migrator).unpublish,

@@ -34,7 +34,7 @@ var traces = []struct {
 // if nothing is recorded or the role may not read the record, as the relay's role may not.
 func (m *Migrator) applied(ctx context.Context, f schema.Catalog) (applied map[int64]bool, recorded bool, err error) {
 	applied, err = m.record.versions(ctx, m.db, f.Has("outbox_schema"))
-	if m.denied(err) && complete(f) {
+	if m.sql.IsDenied(err) && complete(f) {
 		applied, err = map[int64]bool{}, nil
 	}
 	if err != nil || len(applied) > 0 || !complete(f) {

@@ -38,10 +38,6 @@ func (m *Migrator) count(ctx context.Context, token string) (n int64, err error)
 	return n, nil
 }
 
-func (m *Migrator) denied(err error) bool {
-	return err != nil && m.kind.denied != nil && m.kind.denied(err)
-}
-
 // hidden reports whether the user's privileges keep it from knowing if a table exists.
 // MySQL lists only the tables on which a user has a privilege, and refuses a query of any other
 // name with the same error, whether or not that table exists.
@@ -50,5 +46,5 @@ func (m *Migrator) hidden(ctx context.Context, f schema.Catalog, token string) b
 		return false
 	}
 	_, err := m.count(ctx, token)
-	return m.denied(err)
+	return m.sql.IsDenied(err)
 }
