@@ -180,10 +180,10 @@ func TestBench_RefusesWrongFlags(t *testing.T) {
 	}
 }
 
-// Other tests may add to the shared server's log, so only a lower bound holds.
 func TestBench_LargePayloadsAreNotCompressedAway(t *testing.T) {
 	t.Parallel()
-	d := newPG(t)
+	d := database{pg: testenv.StartPostgres(t, testenv.PGConfig{})} // its log is this test's alone
+	d.url = d.pg.Database(t)
 	broker := "--broker=file:" + filepath.Join(t.TempDir(), "events.jsonl")
 	out := must(t, d.env(), "bench", "latency", "--json", broker, "--payload=100000", "--rate=50", "--duration=100ms")
 	var got struct {
