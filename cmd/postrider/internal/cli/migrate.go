@@ -117,7 +117,7 @@ func (c *command) migrateStatus(cmd *cobra.Command, m *migrate.Migrator, name st
 		word := "applied"
 		switch {
 		case s.Hidden:
-			word = "unknown (this user has no privilege on its tables)"
+			word = "unknown (this user has no privilege on its tables; run the command as their owner)"
 		case s.Missing():
 			word = "missing"
 			missing++
