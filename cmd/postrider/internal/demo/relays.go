@@ -88,7 +88,7 @@ func (r *relays) killBetween(ctx context.Context) error {
 		}
 		cmd.Wait() //nolint:errcheck // it was killed
 		r.forget(cmd)
-		r.say("restarting it; the other one takes over when the lease of %v is over", lease)
+		r.say("restarting it; the other one takes over, at the latest when the lease of %v is over", lease)
 		return r.run(ctx, 0)
 	case <-time.After(patience):
 		return errors.New("no relay published anything")
