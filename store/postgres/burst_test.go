@@ -63,6 +63,7 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 		q.Rows = batch
 		run(name, fetchSettings, store.fetchStatement(t.Context(), q, open, generalForm))
 		run("plain "+name, fetchSettings, store.fetchStatement(t.Context(), q, open, plainFormOf(q)))
+		run(name+" by ranges", rangeSettings, store.fetchStatement(t.Context(), q, open, rangesForm))
 	}
 	run("read keys", readKeysSettings, store.readKeysStatement(t.Context(), []relay.Key{{Topic: "t", Key: "held7"}}, batch))
 	ref := relay.Ref{ID: relay.IntID(200)}

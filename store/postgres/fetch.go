@@ -40,7 +40,7 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 		return relay.Fetched{}, wrap("fetch", err)
 	}
 	if q.Arm <= 0 && s.plainRest.Add(-1) < 0 {
-		reader, err := s.fetchBy(ctx, q, open, plainFormOf(q))
+		reader, err := s.fetchPlain(ctx, q, open)
 		if err != nil || reader.completePlain(q) {
 			s.plainRest.Store(0)
 			return reader.out, err
@@ -54,12 +54,32 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 // plainRest is how many fetches use the general statement after a plain one was not enough.
 const plainRest = 15
 
+// fetchPlain runs the cheapest of the plain statements.
+func (s *Store) fetchPlain(ctx context.Context, q relay.FetchQuery, open *opened) (*fetchReader, error) {
+	form := plainFormOf(q)
+	if form == peekForm {
+		return s.fetchBy(ctx, q, open, form)
+	}
+	if len(s.rangesOf(q).first) > 1 {
+		form = rangesForm
+	}
+	reader, err := s.fetchBy(ctx, q, open, form)
+	if err == nil {
+		s.topics.Store(int64(q.Rows) / max(reader.counted, 1))
+	}
+	return reader, err
+}
+
+func (s *Store) rangesOf(q relay.FetchQuery) idRanges {
+	return rangesAround(q.Skip, shortestRun(s.topics.Load()))
+}
+
 // fetchBy runs one statement. After an error the reader is empty.
 func (s *Store) fetchBy(ctx context.Context, q relay.FetchQuery, open *opened, form fetchForm) (*fetchReader, error) {
 	reader := &fetchReader{limit: q.Rows, written: s.lineage.reached()}
 	st := s.fetchStatement(ctx, q, open, form)
 	st.fields, st.row = eventFields(1), reader.read
-	if err := s.run(ctx, fetchSettings, st); err != nil {
+	if err := s.run(ctx, form.settings(), st); err != nil {
 		return &fetchReader{}, wrap("fetch", s.blameColumn(ctx, err))
 	}
 	if err := reader.finish(s, q); err != nil {
@@ -92,7 +112,12 @@ func (s *Store) fetchStatement(ctx context.Context, q relay.FetchQuery, open *op
 	if q.Lanes != nil {
 		lanes = *q.Lanes
 	}
-	return statement{sql: open.fetch[variantOf(q, form)], params: []param{
+	var ranges []param
+	if form == rangesForm {
+		r := s.rangesOf(q)
+		q.Skip, ranges = r.skip, r.params()
+	}
+	return statement{sql: open.fetch[variantOf(q, form)], params: append([]param{
 		int8Array(len(q.Skip), func(i int) int64 { return q.Skip[i].Int() }),
 		int8Param(int64(max(q.Rows, 1))),
 		int8Param(bytes),
@@ -104,7 +129,7 @@ func (s *Store) fetchStatement(ctx context.Context, q relay.FetchQuery, open *op
 		int8Param(q.High.Int()),
 		texts(q.Without),
 		rowBytes(ctx),
-	}}
+	}, ranges...)}
 }
 
 // longestWait is how many microseconds ahead a retry_at may lie before it counts as due.
@@ -143,7 +168,15 @@ const (
 	generalForm fetchForm = iota // queryFetch
 	plainForm                    // queryPlain
 	peekForm                     // queryPeek
+	rangesForm                   // queryRanges
 )
+
+func (f fetchForm) settings() []setting {
+	if f == rangesForm {
+		return rangeSettings
+	}
+	return fetchSettings
+}
 
 func plainFormOf(q relay.FetchQuery) fetchForm {
 	if q.Peek && q.Floors == nil && len(q.Without) == 0 {
@@ -165,7 +198,7 @@ func variantOf(q relay.FetchQuery, form fetchForm) fetchVariant {
 // fetchSQL makes the variants of a fetch, once per Open.
 func fetchSQL(names outbox.Names, identity string) map[fetchVariant]string {
 	out := map[fetchVariant]string{}
-	for form, text := range map[fetchForm]string{generalForm: queryFetch, plainForm: queryPlain, peekForm: queryPeek} {
+	for form, text := range map[fetchForm]string{generalForm: queryFetch, plainForm: queryPlain, peekForm: queryPeek, rangesForm: queryRanges} {
 		for floors, topics := range map[bool]string{false: namesAll, true: namesKnown} {
 			for lanes, filter := range map[bool]string{false: "", true: inLanes} {
 				sql := strings.NewReplacer("/names/", topics, "/closed/", closedKey, "/sent/", fetchSent).Replace(text)

@@ -59,13 +59,13 @@ func (s *Store) explain(t testing.TB, settings []setting, st statement) plan {
 	return out[0].Plan
 }
 
-// explainFetch explains the general and the plain statement, under one node that has the
-// buffers of the more expensive.
+// explainFetch explains the general and the plain statements, under one node that has the
+// buffers of the most expensive.
 func (s *Store) explainFetch(t testing.TB, q relay.FetchQuery) plan {
 	t.Helper()
 	both := plan{}
-	for _, form := range []fetchForm{generalForm, plainFormOf(q)} {
-		p := s.explain(t, fetchSettings, s.fetchStatement(t.Context(), q, s.opened.Load(), form))
+	for _, form := range []fetchForm{generalForm, plainFormOf(q), rangesForm} {
+		p := s.explain(t, form.settings(), s.fetchStatement(t.Context(), q, s.opened.Load(), form))
 		both.Plans, both.Hit = append(both.Plans, p), max(both.Hit, p.buffers())
 	}
 	return both

@@ -8,19 +8,40 @@ package postgres
 // the quota of each topic, from which the caller tells whether the result was cut.
 //
 // Index and locks as queryFetch. Parameters as queryFetch, but $3 is the bytes of one row.
-const queryPlain = `
-WITH RECURSIVE /names/, ` + topicQuota + `
-SELECT ` + plainSent + ` FROM (
-	SELECT r.* FROM topics t CROSS JOIN LATERAL (
+const queryPlain = plainHead + `
 		SELECT /columns/, ` + plainKind + ` AS kind FROM {{outbox}} o
 		WHERE (o.topic, o.id) >= (t.topic, t.floor) AND o.topic <= t.topic AND /hot/ /lanes/
 			AND o.id NOT IN (SELECT unnest($1::bigint[]))
-		ORDER BY o.topic, o.id LIMIT (SELECT rows FROM quota)
+		ORDER BY o.topic, o.id` + plainTail
+
+// queryRanges is queryPlain over some ranges of ids (ranges.go). It returns the same rows.
+//
+// A row comparison cannot be the upper bound, because servers before version 18 scan on to
+// the end of the topic. The topic is compared with an array, so that only outbox_hot has the
+// order that the scan asks for. rangeSettings forbid the sort that any other index would need.
+//
+// Parameters as queryPlain, and $12 and $13 the first and last id of each range, ascending.
+const queryRanges = plainHead + `
+		SELECT p.* FROM unnest($12::bigint[], $13::bigint[]) AS ids(first, last) CROSS JOIN LATERAL (
+			SELECT /columns/, ` + plainKind + ` AS kind FROM {{outbox}} o
+			WHERE o.topic = ANY (ARRAY[t.topic]) AND o.id BETWEEN greatest(ids.first, t.floor) AND ids.last AND /hot/ /lanes/
+				AND o.id NOT IN (SELECT unnest($1::bigint[]))
+			ORDER BY o.topic, o.id LIMIT (SELECT rows FROM quota)
+		) p` + plainTail
+
+// plainHead and plainTail enclose the query for the rows of one topic t.
+const (
+	plainHead = `
+WITH RECURSIVE /names/, ` + topicQuota + `
+SELECT ` + plainSent + ` FROM (
+	SELECT r.* FROM topics t CROSS JOIN LATERAL (`
+	plainTail = ` LIMIT (SELECT rows FROM quota)
 	) r LIMIT $2
 ) c
 UNION ALL
 SELECT 3, (SELECT rows FROM quota), NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
 	clock_timestamp(), NULL, NULL, NULL, json_build_object(` + fetchStatus + `, ` + plainDisarm + `)::text, NULL`
+)
 
 // queryPeek is queryPlain for when rows come every moment. It reads all topics in one scan,
 // without shares, and says nothing about what waits or is scheduled. If it is full, a whole

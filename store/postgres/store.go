@@ -35,6 +35,8 @@ type Store struct {
 
 	// plainRest counts down the fetches that skip the plain statement.
 	plainRest atomic.Int64
+	// topics is about how many topics the last plain fetch has read.
+	topics atomic.Int64
 
 	mu     sync.Mutex
 	closed bool
