@@ -115,12 +115,14 @@ quota AS MATERIALIZED (
 // fetchSent is a row as it is sent: of a row of a closed key only what a mark needs.
 var fetchSent = `CASE WHEN closed THEN 2 ELSE 1 END, ` + sentWithin("$11::bigint", "NOT closed")
 
-// namesAll finds the topics by a loose index scan of outbox_hot.
+// namesAll finds the topics by a loose index scan of outbox_hot. The scan passes over the dead
+// rows at the start of a topic. Its first live row is the floor, so the next scan need not.
 const namesAll = `names(topic, floor) AS (
-	(SELECT topic, 0::bigint FROM {{outbox}} o WHERE /hot/ ORDER BY topic, id LIMIT 1)
+	(SELECT topic, greatest(id, 0) FROM {{outbox}} o WHERE /hot/ ORDER BY topic, id LIMIT 1)
 	UNION ALL
-	SELECT (SELECT o.topic FROM {{outbox}} o WHERE o.topic > n.topic AND /hot/ ORDER BY o.topic, o.id LIMIT 1), 0
-	FROM names n WHERE n.topic IS NOT NULL
+	SELECT head.* FROM names n CROSS JOIN LATERAL (
+		SELECT o.topic, greatest(o.id, 0) FROM {{outbox}} o WHERE o.topic > n.topic AND /hot/ ORDER BY o.topic, o.id LIMIT 1
+	) head
 )`
 
 // namesKnown takes the topics from the caller, each with the lowest id worth

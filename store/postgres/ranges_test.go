@@ -1,14 +1,12 @@
 package postgres
 
 import (
-	"fmt"
 	"math"
 	"math/rand/v2"
 	"reflect"
 	"slices"
 	"testing"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -86,18 +84,13 @@ func TestFetch_DoesNotReadALongRunOfRowsInFlight(t *testing.T) {
 			s.Exec(t, `VACUUM ANALYZE {{outbox}}`)
 			store := s.open(t)
 			q := relay.FetchQuery{Rows: batch, Bytes: 1 << 20, Skip: idsFrom(11, inFlight)}
-			var read int64
-			store.guards = []statement{{ // runs in each transaction of the store
-				sql: fmt.Sprintf(`SELECT sum(pg_stat_get_xact_tuples_returned(indexrelid))::bigint FROM pg_index WHERE indrelid = %s::regclass`,
-					literal(s.names.Expand(outbox.Postgres, "{{outbox}}"))),
-				row: func(v [][]byte) error { read = int8Value(v[0]); return nil },
-			}}
+			read := s.indexReads(store)
 			_, err := store.Fetch(t.Context(), q)
 			must(t, err)
 			s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT CASE WHEN i <= 6000 THEN $1::text ELSE 'm' END FROM generate_series(1, 6100) i`, deep)
 			f, err := store.Fetch(t.Context(), q)
-			if err != nil || len(f.Rows) != batch || read < batch || read > 2*batch {
-				t.Errorf("read %d index entries for %d rows of %d: %v", read, len(f.Rows), batch, err)
+			if err != nil || len(f.Rows) != batch || read() < batch || read() > 2*batch {
+				t.Errorf("read %d index entries for %d rows of %d: %v", read(), len(f.Rows), batch, err)
 			}
 		})
 	}

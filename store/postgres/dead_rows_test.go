@@ -1,0 +1,62 @@
+package postgres
+
+import (
+	"testing"
+
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+// indexReads makes each transaction of the store count the index entries of the outbox that it
+// has read. The function that it returns gives the count of the last transaction.
+func (s *setup) indexReads(store *Store) func() int64 {
+	var read int64
+	store.guards = []statement{{
+		sql: `SELECT sum(pg_stat_get_xact_tuples_returned(indexrelid))::bigint FROM pg_index WHERE indrelid = ` +
+			literal(s.names.Expand(outbox.Postgres, "{{outbox}}")) + `::regclass`,
+		row: func(v [][]byte) error { read = int8Value(v[0]); return nil },
+	}}
+	return func() int64 { return read }
+}
+
+// An open snapshot keeps the deleted rows from being marked as dead.
+func TestFetch_PassesOverDeletedRowsOnce(t *testing.T) {
+	t.Parallel()
+	const deleted = 3000
+	s := newSetup(t, option{})
+	store := s.open(t)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' || i % 3 FROM generate_series(1, $1::int + 30) i`, deleted)
+	old, err := s.db.BeginTx(t.Context(), nil)
+	must(t, err)
+	defer old.Rollback()
+	_, err = old.Exec(`SELECT pg_current_xact_id()`)
+	must(t, err)
+	s.Exec(t, `DELETE FROM {{outbox}} WHERE id <= $1`, deleted)
+	read := s.indexReads(store)
+	f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 99, Bytes: 1 << 20})
+	if err != nil || len(f.Rows) != 30 || read() < deleted || read() > deleted+100 {
+		t.Errorf("read %d index entries for %d rows behind %d deleted ones: %v", read(), len(f.Rows), deleted, err)
+	}
+}
+
+func TestSettle_ABulkOfRowsReachesTheDisk(t *testing.T) {
+	t.Parallel()
+	pg := testenv.StartPostgres(t, testenv.PGConfig{Settings: map[string]string{
+		"wal_writer_delay": "10s", "wal_writer_flush_after": "1GB", "autovacuum": "off",
+	}})
+	s := newSetup(t, option{in: newDatabase(t, databaseOption{pg: pg})})
+	store := s.open(t)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' FROM generate_series(1, $1::int)`, bulkRows)
+	f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: bulkRows})
+	must(t, err)
+	var all relay.Settlement
+	for _, r := range f.Rows {
+		all.Delivered = append(all.Delivered, r.Ref)
+	}
+	_, err = store.Settle(t.Context(), all)
+	must(t, err)
+	if n := s.Count(t, `SELECT (pg_current_wal_insert_lsn() - pg_current_wal_flush_lsn())::bigint`); n > 1000 {
+		t.Errorf("%d bytes of the log are not flushed", n)
+	}
+}
