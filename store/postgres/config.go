@@ -70,7 +70,7 @@ type Config struct {
 	History History
 	// DeadRetention is how long dead letters are kept. Default 0, for ever.
 	DeadRetention time.Duration
-	// DurableSettle waits for the disk when delivered rows are settled. Without
+	// DurableSettle always waits for the disk when delivered rows are settled. Without
 	// it a crash of the database server can bring back the rows settled in its
 	// last moments, and they are published again. Default false.
 	DurableSettle bool

@@ -37,6 +37,13 @@ var settleSettings = []setting{
 // asyncSettings are for settlements of nothing but delivered rows.
 var asyncSettings = append(slices.Clip(settleSettings), setting{"synchronous_commit", "off"})
 
+// bulkSettings replace asyncSettings from bulkRows rows on. The server marks a deleted row as
+// dead only after the commit has reached the disk. Until then every fetch reads that row again,
+// which costs more than one flush does. The commit does not wait for a standby.
+var bulkSettings = append(slices.Clip(settleSettings), setting{"synchronous_commit", "local"})
+
+const bulkRows = 1000
+
 // Settle implements relay.Store.
 //
 // If the history cannot be written (no rights, no space, locked by somebody),
@@ -80,7 +87,9 @@ func (s *Store) settle(ctx context.Context, batch relay.Settlement, history bool
 	}
 	settings := settleSettings
 	if len(batch.Marks) == 0 && len(batch.Dead) == 0 && !s.cfg.DurableSettle {
-		settings = asyncSettings
+		if settings = asyncSettings; len(batch.Delivered) >= bulkRows {
+			settings = bulkSettings
+		}
 	}
 	if err := s.run(ctx, settings, statements...); err != nil {
 		return relay.Settled{}, err
