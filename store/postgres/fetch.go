@@ -60,7 +60,7 @@ func (s *Store) fetchPlain(ctx context.Context, q relay.FetchQuery, open *opened
 	if form == peekForm {
 		return s.fetchBy(ctx, q, open, form)
 	}
-	if len(s.rangesOf(q).first) > 1 {
+	if open.fetch[variantOf(q, rangesForm)] != "" && len(s.rangesOf(q).first) > 1 {
 		form = rangesForm
 	}
 	reader, err := s.fetchBy(ctx, q, open, form)

@@ -137,7 +137,8 @@ func (s *Schemas) storeOf(ctx context.Context, t *tenant) (*Store, error) {
 	// Its fetch says which table it has read and, in the hub's terms, on which server: see fetchFrom.
 	open := store.opened.Load()
 	open.fetch = fetchSQL(c.Names, "to_regclass("+literal(c.expand("{{outbox}}"))+")::oid || ' ' || split_part("+hub.identity+", '@', 1)")
-	maps.DeleteFunc(open.fetch, func(v fetchVariant, _ string) bool { return v.floors || v.form == peekForm }) // never sent, and long
+	// The texts are long, and each of thousands of tenants would keep its own.
+	maps.DeleteFunc(open.fetch, func(v fetchVariant, _ string) bool { return v.floors || v.form == peekForm || v.form == rangesForm })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t.store = store
