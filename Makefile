@@ -13,7 +13,7 @@ deps: ## install what tests and linter need, and say so first (servers, linter, 
 demo: ## the whole story in under a minute, without any server
 	go run ./cmd/postrider demo $(ARGS)
 
-test: ## test all modules with the race detector, then each alone (installs nothing)
+test: ## test all modules with the race detector (installs nothing)
 	@scripts/test.sh -timeout 30m $(ARGS)
 
 SOAK_PARTS = soak-stores soak-brokers soak-commands soak-chaos soak-tail soak-tail-more soak-adopted soak-postgres soak-mysql
