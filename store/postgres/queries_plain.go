@@ -27,7 +27,7 @@ const queryRanges = plainHead + `
 			WHERE o.topic = ANY (ARRAY[t.topic]) AND o.id BETWEEN greatest(ids.first, t.floor) AND ids.last AND /hot/ /lanes/
 				AND o.id NOT IN (SELECT unnest($1::bigint[]))
 			ORDER BY o.topic, o.id LIMIT (SELECT rows FROM quota)
-		) p` + plainTail
+		) p WHERE ids.last >= t.floor` + plainTail
 
 // plainHead and plainTail enclose the query for the rows of one topic t.
 const (

@@ -95,3 +95,17 @@ func TestFetch_DoesNotReadALongRunOfRowsInFlight(t *testing.T) {
 		})
 	}
 }
+
+func TestFetch_ManyTopicsNeedLongerRuns(t *testing.T) {
+	t.Parallel()
+	for topics, ranges := range map[int]int{1: 2, 100: 1} {
+		s := newSetup(t, option{})
+		store := s.open(t)
+		s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' || i % $1::int FROM generate_series(1, 1000) i`, topics)
+		q := relay.FetchQuery{Rows: 200, Bytes: 1 << 20, Skip: idsFrom(1, 200)}
+		_, err := store.Fetch(t.Context(), q)
+		if got := len(store.rangesOf(q).first); err != nil || got != ranges {
+			t.Errorf("%d ranges for %d topics, want %d: %v", got, topics, ranges, err)
+		}
+	}
+}
