@@ -70,9 +70,9 @@ type Config struct {
 	History History
 	// DeadRetention is how long dead letters are kept. Default 0, for ever.
 	DeadRetention time.Duration
-	// DurableSettle always waits for the disk when delivered rows are settled. Without
-	// it a crash of the database server can bring back the rows settled in its
-	// last moments, and they are published again. Default false.
+	// DurableSettle settles delivered rows as durably as the server's synchronous_commit
+	// says. Without it a crash of the database server can bring back the rows settled in
+	// its last moments, and they are published again. Default false.
 	DurableSettle bool
 	// Doorbell is whether to use the doorbell. Default DoorbellAuto.
 	Doorbell Doorbell

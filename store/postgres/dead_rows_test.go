@@ -3,13 +3,13 @@ package postgres
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
 // indexReads makes each transaction of the store count the index entries of the outbox that it
-// has read. The function that it returns gives the count of the last transaction.
+// has read. The function that it returns gives the last count. That count can include earlier
+// transactions of the same connection, so those must have read an empty table.
 func (s *setup) indexReads(store *Store) func() int64 {
 	var read int64
 	store.guards = []statement{{
@@ -40,23 +40,27 @@ func TestFetch_PassesOverDeletedRowsOnce(t *testing.T) {
 	}
 }
 
-func TestSettle_ABulkOfRowsReachesTheDisk(t *testing.T) {
+func TestSettle_OnlyABulkOfRowsWaitsForTheDisk(t *testing.T) {
 	t.Parallel()
-	pg := testenv.StartPostgres(t, testenv.PGConfig{Settings: map[string]string{
-		"wal_writer_delay": "10s", "wal_writer_flush_after": "1GB", "autovacuum": "off",
-	}})
-	s := newSetup(t, option{in: newDatabase(t, databaseOption{pg: pg})})
+	s := newSetup(t, option{})
 	store := s.open(t)
-	s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' FROM generate_series(1, $1::int)`, bulkRows)
-	f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: bulkRows})
-	must(t, err)
-	var all relay.Settlement
-	for _, r := range f.Rows {
-		all.Delivered = append(all.Delivered, r.Ref)
-	}
-	_, err = store.Settle(t.Context(), all)
-	must(t, err)
-	if n := s.Count(t, `SELECT (pg_current_wal_insert_lsn() - pg_current_wal_flush_lsn())::bigint`); n > 1000 {
-		t.Errorf("%d bytes of the log are not flushed", n)
+	var mode string
+	store.guards = []statement{{ // runs in each transaction of the store
+		sql: `SELECT current_setting('synchronous_commit')`, row: func(v [][]byte) error { mode = string(v[0]); return nil },
+	}}
+	s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' FROM generate_series(1, $1::int)`, 2*bulkRows)
+	for rows, want := range map[int]string{bulkRows: "local", bulkRows - 1: "off"} {
+		f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: rows})
+		if err != nil || len(f.Rows) != rows {
+			t.Fatalf("%d rows of %d: %v", len(f.Rows), rows, err)
+		}
+		var all relay.Settlement
+		for _, r := range f.Rows {
+			all.Delivered = append(all.Delivered, r.Ref)
+		}
+		_, err = store.Settle(t.Context(), all)
+		if err != nil || mode != want {
+			t.Errorf("%d rows: synchronous_commit = %s, want %s: %v", rows, mode, want, err)
+		}
 	}
 }
