@@ -46,7 +46,7 @@ func rows() []row {
 		{"The relay's CPU at 500 events/s, % of a core", relayCPU, jetStream},
 		{"Commit to consumer at 500 events/s, p50 ms", p50, jetStream},
 		{"Commit to consumer at 500 events/s, p99 ms", p99, jetStream},
-		{"Business transactions a second, × the same without an outbox", businessRatio, jetStream},
+		{"Commit rate of 16 writers, relative to their rate without an outbox", businessRatio, jetStream},
 		{"Events not yet delivered when those writers stop, %", behind, jetStream},
 		{"WAL bytes for each event", walPerEvent, jetStream},
 		{"Drain, events/s", drainRate, jetStream},
@@ -54,6 +54,7 @@ func rows() []row {
 		{"Peak memory in a drain, MiB", peakMemory, jetStream},
 		{"To Kafka: commit to consumer at 500 events/s, p50 ms", p50, kafka},
 		{"To Kafka: commit to consumer at 500 events/s, p99 ms", p99, kafka},
+		{"To Kafka: drain, events/s", drainRate, kafka},
 	}
 }
 
