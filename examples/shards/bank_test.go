@@ -189,11 +189,17 @@ func (b *bank) settled(t *testing.T) {
 // identity is shard-1/public.outbox/17.
 func (b *bank) ordered(t *testing.T) {
 	t.Helper()
-	const inversions = `SELECT count(*) FROM (
-		SELECT id, lag(id) OVER (PARTITION BY source, account ORDER BY n) AS before FROM (
-			SELECT n, account, split_part(event, '/', 1) AS source, split_part(event, '/', 3)::bigint AS id FROM journal) AS events
+	const inversions = `SELECT coalesce(string_agg(format('%s after event %s of account %s', event, before, account), '; '), '') FROM (
+		SELECT event, account, id, lag(id) OVER (PARTITION BY source, account ORDER BY n) AS before FROM (
+			SELECT n, event, account, split_part(event, '/', 1) AS source, split_part(event, '/', 3)::bigint AS id FROM journal) AS events
 	) AS pairs WHERE id <= before`
-	if n := b.sum(t, inversions, 0, 1, 2); n != 0 {
-		t.Errorf("%d events were applied before an earlier one of their account", n)
+	for i, db := range b.shards {
+		var found string
+		if err := db.QueryRowContext(t.Context(), inversions).Scan(&found); err != nil {
+			t.Fatal(err)
+		}
+		if found != "" {
+			t.Errorf("%s applied events out of order: %s", shard(i), found)
+		}
 	}
 }

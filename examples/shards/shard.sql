@@ -79,6 +79,9 @@ DECLARE
 BEGIN
     CASE type
     WHEN 'funds_reserved' THEN
+        -- An account that does not exist has no row to lock. This lock on the
+        -- payee's name keeps the answers in order in that case too.
+        PERFORM pg_advisory_xact_lock(hashtextextended(said->>'payee', 0));
         UPDATE accounts SET balance = balance + (said->>'amount')::bigint WHERE id = said->>'payee';
         INSERT INTO outbox (aggregate_type, aggregate_id, event_type, payload)
         VALUES ('account.' || (said->>'reply_to'), said->>'payee', CASE WHEN FOUND THEN 'credited' ELSE 'refused' END, said);

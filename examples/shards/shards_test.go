@@ -112,6 +112,36 @@ func newBankWithNATS(t *testing.T) *bank {
 	return b
 }
 
+// The first answer is written and not committed when the second transfer arrives.
+func TestAnswersOfOnePayeeStayInOrderWhetherOrNotTheAccountExists(t *testing.T) {
+	t.Parallel()
+	b := newBank(t, "direct.yaml")
+	b.relay(t)
+	var second string // the database of the second shard, on the same server as the first
+	if err := b.shards[1].QueryRowContext(t.Context(), `SELECT current_database()`).Scan(&second); err != nil {
+		t.Fatal(err)
+	}
+	for _, payee := range []string{"2-0", "nobody"} {
+		first, err := b.shards[1].BeginTx(t.Context(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := first.ExecContext(t.Context(), `SELECT apply_event('account.shard-2', $1, 'funds_reserved', convert_to(jsonb_build_object(
+			'operation', gen_random_uuid(), 'payee', $1::text, 'amount', 0, 'reply_to', 'shard-1')::text, 'UTF8'), NULL, 'test/outbox/1')`, payee); err != nil {
+			t.Fatal(err)
+		}
+		b.sum(t, `SELECT count(transfer('shard-1', '1-0', 'shard-2', '`+payee+`', 1))`, 0)
+		// The second answer either waits for the first or is delivered before it.
+		b.await(t, 1, `SELECT (NOT EXISTS (SELECT FROM reservations) OR EXISTS (
+			SELECT FROM pg_stat_activity WHERE datname = '`+second+`' AND wait_event_type = 'Lock'))::int`, 0)
+		if err := first.Commit(); err != nil {
+			t.Fatal(err)
+		}
+		b.settled(t)
+	}
+	b.ordered(t)
+}
+
 func TestChangingTheNumberOfRelaysNeedsNoDrainingAndInvertsNothing(t *testing.T) {
 	t.Parallel()
 	b := newBank(t, "direct.yaml")
