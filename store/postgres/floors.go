@@ -63,7 +63,7 @@ func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (map[string]rela
 		floors[string(v[0])] = relay.IntID(int8Value(v[1]))
 		return nil
 	}}
-	if err := s.run(ctx, fetchSettings, read); err != nil {
+	if err := s.run(ctx, rangeSettings, read); err != nil {
 		return nil, relay.RowID{}, wrap("floors", err)
 	}
 	return floors, relay.IntID(upTo), nil

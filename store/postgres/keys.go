@@ -11,13 +11,14 @@ import (
 // readBytes bounds the payloads of one ReadKeys, as the contract says.
 const readBytes = 16 << 20
 
-// readKeysSettings: as fetchSettings, but hash joins are wanted: the keys of a
+// readKeysSettings: as rangeSettings, but hash joins are wanted: the keys of a
 // batch against the front of the queue.
 var readKeysSettings = []setting{
 	{"enable_seqscan", "off"},
 	{"enable_bitmapscan", "off"},
 	{"enable_nestloop", "on"},
 	{"enable_mergejoin", "off"},
+	{"enable_sort", "off"},
 	{"max_parallel_workers_per_gather", "0"},
 	{"jit", "off"},
 	{"work_mem", "16MB"},

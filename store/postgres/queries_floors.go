@@ -18,8 +18,8 @@ const queryHighest = `SELECT id FROM {{outbox}} WHERE id > $1::bigint ORDER BY i
 // walks over dead rows and over those of other lanes once, so that the fetches need
 // not, and begins where it ended the last time.
 //
-// Index: outbox_hot, one descent per topic for the names and one for the row. Locks:
-// ACCESS SHARE.
+// Index: outbox_hot, one descent per topic for the names and one for the row, which is
+// bounded as in queryRanges. Locks: ACCESS SHARE.
 //
 // $1 the id up to which all is decided, $2 lanes as a bit set or NULL for all, $3
 // topics and $4 their floors as they were, $5 the id up to which no other topic had a
@@ -34,8 +34,9 @@ WITH RECURSIVE names(topic) AS (
 known AS MATERIALIZED (SELECT * FROM unnest($3::text[], $4::bigint[]) AS k(topic, floor))
 SELECT n.topic, coalesce((
 	SELECT o.id FROM {{outbox}} o
-	WHERE (o.topic, o.id) >= (n.topic, coalesce((SELECT k.floor FROM known k WHERE k.topic = n.topic), $5::bigint + 1))
-		AND (o.topic, o.id) <= (n.topic, $1::bigint) AND /hot/
+	WHERE o.topic = ANY (ARRAY[n.topic])
+		AND o.id >= coalesce((SELECT k.floor FROM known k WHERE k.topic = n.topic), $5::bigint + 1)
+		AND o.id <= $1::bigint AND /hot/
 		AND CASE WHEN $2::bytea IS NULL THEN true ELSE /lane/ END
 	ORDER BY o.topic, o.id LIMIT 1
 ), $1 + 1)

@@ -6,7 +6,8 @@ package postgres
 // the key that is not held has no index of its own; a look-up per key would walk
 // outbox_hot once per key. Instead each topic's hot rows up to the highest held id
 // of the batch are read once and hash-joined with the keys (readKeysSettings):
-// those rows are the front of the queue, mostly what is in flight.
+// those rows are the front of the queue, mostly what is in flight. That scan is
+// bounded as in queryRanges.
 //
 // Rows end before one that waits by itself behind the head (a transaction with
 // lower ids committed after that row had failed), and when 16 MiB are full.
@@ -44,8 +45,8 @@ front AS MATERIALIZED (
 	FROM (
 		SELECT o.topic, o.key, o.id FROM ranges r CROSS JOIN LATERAL (
 			SELECT o.topic, o.key, o.id FROM {{outbox}} o
-			WHERE o.topic >= r.topic AND (o.topic, o.id) < (r.topic, r.high) AND /hot/
-			OFFSET 0
+			WHERE o.topic = ANY (ARRAY[r.topic]) AND o.id < r.high AND /hot/
+			ORDER BY o.topic, o.id OFFSET 0
 		) o
 	) h JOIN keys k ON k.topic = h.topic AND k.key = h.key
 	GROUP BY h.topic, h.key

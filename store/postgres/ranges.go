@@ -11,7 +11,7 @@ import (
 // up to three batches are in flight below the next one, and their ids are mostly consecutive.
 // A fetch therefore scans only the ranges of ids between long runs of such rows.
 
-// rangeSettings are for queryRanges.
+// rangeSettings are for the scans of one topic between two ids. See queryRanges.
 var rangeSettings = append(slices.Clip(fetchSettings), setting{"enable_sort", "off"})
 
 // shortestRun is the number of rows in flight that is worth another range. A range costs one
