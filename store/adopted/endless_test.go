@@ -142,7 +142,10 @@ func TestOpen_ATableThatCompetingClaimsEmptiedIsServedAgain(t *testing.T) {
 		PublishTimeout: patience, Lease: 2 * patience,
 	})
 	must(t, err)
-	sh := d.open(t, c).shape.Load()
+	s := d.store(t, c) // d.open would leave the trace that the relay must leave
+	_, err = s.Open(t.Context())
+	must(t, err)
+	sh := s.shape.Load()
 	if report, err := r.Drain(t.Context()); err != nil || report.Delivered != 3 {
 		t.Fatalf("%+v, %v", report, err)
 	}

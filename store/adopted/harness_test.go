@@ -201,11 +201,17 @@ func (d *database) store(t testing.TB, c Config) *Store {
 	return s
 }
 
+// open opens a Store for a test that acts as the relay. A real relay raises a lane's epoch
+// before it deletes rows. Without that trace, checkEmptied would refuse the emptied table as
+// soon as the server's statistics show the deletes.
 func (d *database) open(t testing.TB, c Config) *Store {
 	t.Helper()
 	s := d.store(t, c)
 	if _, err := s.Open(t.Context()); err != nil {
 		t.Fatalf("open: %v", err)
+	}
+	if d.dialect == outbox.Postgres && c.Mapping.Sent.As == SentDelete {
+		d.exec(t, d.names.Expand(d.dialect, `UPDATE {{lane}} SET epoch = 1 WHERE lane = 0 AND epoch = 0`))
 	}
 	return s
 }
