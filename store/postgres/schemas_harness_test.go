@@ -67,9 +67,19 @@ func (e *estate) open(t testing.TB, change ...func(*SchemasConfig)) *Schemas {
 
 func impatient(c *SchemasConfig) { c.LockTimeout = 0 }
 
+// askEach makes the fetches that it takes to reach every schema at perFetch schemas each.
+// Their time grows with the number of schemas, so they must not count against a deadline.
+func askEach(t testing.TB, s *Schemas, q relay.FetchQuery, perFetch int) {
+	t.Helper()
+	for range len(s.where(func(*tenant) bool { return true })) / perFetch {
+		ask(t, s, q)
+	}
+}
+
 // rest fetches until all schemas were checked and no note is left.
 func (e *estate) rest(t testing.TB, s *Schemas) {
 	t.Helper()
+	askEach(t, s, relay.FetchQuery{}, checksPerFetch)
 	eventually(t, "no notes", func() bool {
 		return !ask(t, s, relay.FetchQuery{}).More && e.hub.Count(t, `SELECT count(*) FROM {{outbox_note}} WHERE pending`) == 0
 	})

@@ -50,6 +50,7 @@ func TestSchemas_S48_IdleSchemasCostWhatOneCosts(t *testing.T) {
 		one.Exec(t, `INSERT INTO {{outbox}} (topic, key, held) VALUES ('down', 'k', NULL), ('down', 'l', 'behind')`)
 		down.Without = append(down.Without, relay.SchemaPrefix(one.names.Schema)+"down")
 	}
+	askEach(t, s, down, tenantsPerCall)
 	eventually(t, "schemas whose events all wait are left alone", func() bool { return transactions(t, s, down) == 1 })
 	b.put(t, "b")
 	if got := payloadsOf(ask(t, s, down).Rows); !slices.Equal(got, []string{"b"}) {
