@@ -58,7 +58,7 @@ func (c *Client) ask(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 func (c *Client) know(info *jetstream.ConsumerInfo) {
 	if c.info == nil || info.Created.Sub(c.info.Created).Abs() > time.Second || info.Delivered.Consumer < c.last {
 		c.hand.forget()
-		c.ready, c.last, c.gathering = nil, info.Delivered.Consumer, !c.cfg.Shared
+		c.ready, c.recall, c.last, c.gathering = nil, nil, info.Delivered.Consumer, !c.cfg.Shared
 	}
 	c.info, c.heard = info, time.Now()
 	// The server's own number counts: who made the consumer may have given it another.

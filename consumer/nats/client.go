@@ -30,6 +30,7 @@ type Client struct {
 	pin       string                  // the server's name for this client, where it pins one
 	last      uint64                  // number of the last delivery
 	gathering bool
+	recall    *recall    // the last step of gathering, while it runs
 	ready     []*receipt // received, not returned yet
 
 	hand hand
@@ -120,7 +121,7 @@ func (c *Client) next(ctx context.Context, limit int) error {
 	select {
 	case m, ok := <-c.batch.Messages():
 		if !ok {
-			return c.endOfBatch()
+			return c.endOfBatch(ctx)
 		}
 		c.take(m)
 	case <-ctx.Done():
@@ -130,7 +131,7 @@ func (c *Client) next(ctx context.Context, limit int) error {
 		select {
 		case m, ok := <-c.batch.Messages():
 			if !ok {
-				return c.endOfBatch()
+				return c.endOfBatch(ctx)
 			}
 			c.take(m)
 		default:
@@ -140,10 +141,13 @@ func (c *Client) next(ctx context.Context, limit int) error {
 	return nil
 }
 
-func (c *Client) endOfBatch() error {
+func (c *Client) endOfBatch(ctx context.Context) error {
 	err := c.batch.Error()
 	c.batch = nil
 	if errors.Is(err, jetstream.ErrPinIDMismatch) { // another client is pinned now
+		if c.gathering {
+			return c.handBack(ctx)
+		}
 		return nil
 	}
 	if errors.Is(err, jetstream.ErrConsumerDeleted) || errors.Is(err, jetstream.ErrConsumerNotFound) {
@@ -163,7 +167,7 @@ func (c *Client) take(m jetstream.Msg) {
 		c.pin = pin
 	}
 	if !c.cfg.Shared && meta.Sequence.Consumer != c.last+1 {
-		c.gathering = true
+		c.gathering, c.recall = true, nil
 	}
 	c.last, c.heard = meta.Sequence.Consumer, time.Now()
 	if r := c.hand.put(c, m, meta); r != nil {
@@ -176,8 +180,8 @@ func (c *Client) Patience() time.Duration { return time.Duration(c.patience.Load
 
 // Extend implements [consumer.Extender]. It extends also what Receive has not returned.
 func (c *Client) Extend(context.Context, []consumer.Receipt) error {
-	for _, r := range c.hand.all() {
-		if err := r.message().InProgress(); err != nil && !errors.Is(err, jetstream.ErrMsgAlreadyAckd) { // meanwhile
+	for _, m := range c.hand.awaited() {
+		if err := m.InProgress(); err != nil && !errors.Is(err, jetstream.ErrMsgAlreadyAckd) { // meanwhile
 			return err
 		}
 	}

@@ -12,8 +12,9 @@
 //	gathering  messages are kept back until the client holds every message that the
 //	           server counts as unacknowledged
 //
-// A client gathers at its start and after each gap. It then continues in stream order.
-// After a crash, gathering takes as long as Config.AckWait.
+// A client gathers at its start and after each gap. At the end it has the server redeliver
+// what it holds, which shows that no other client has acknowledged any of it. It then
+// continues in stream order. After a crash, gathering takes as long as Config.AckWait.
 //
 // # Several processes
 //

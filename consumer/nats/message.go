@@ -59,20 +59,34 @@ func (h *hand) forget() {
 	clear(h.held)
 }
 
-// doubt asks the server to deliver again what is in hand. It all stays in hand.
-func (h *hand) doubt() error {
+// doubt asks the server to deliver again what is in hand, and returns the receipts that were
+// not in doubt before. It all stays in hand.
+func (h *hand) doubt() (asked []*receipt, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, r := range h.held {
 		if r.doubted {
 			continue
 		}
-		if err := r.msg.Nak(); err != nil {
-			return err
+		// After Msg.Nak, the library would refuse the caller's own answer to this copy.
+		if err := r.client.cfg.JetStream.Conn().Publish(r.msg.Reply(), []byte("-NAK")); err != nil {
+			return nil, err
 		}
-		r.doubted = true
+		r.doubted, asked = true, append(asked, r)
 	}
-	return nil
+	return asked, nil
+}
+
+// doubted returns how many of the receipts are in doubt.
+func (h *hand) doubted(receipts []*receipt) (n int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, r := range receipts {
+		if r.doubted {
+			n++
+		}
+	}
+	return n
 }
 
 // count returns how many messages in hand the server waits for, and how many have ended.
@@ -87,14 +101,18 @@ func (h *hand) count() (held int, ended uint64) {
 	return held, h.ended
 }
 
-func (h *hand) all() []*receipt {
+// awaited returns the messages in hand that are not in doubt. Extending one that is in doubt
+// could keep it with a client that has died.
+func (h *hand) awaited() []jetstream.Msg {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	all := make([]*receipt, 0, len(h.held))
+	messages := make([]jetstream.Msg, 0, len(h.held))
 	for _, r := range h.held {
-		all = append(all, r)
+		if !r.doubted {
+			messages = append(messages, r.msg)
+		}
 	}
-	return all
+	return messages
 }
 
 func (r *receipt) message() jetstream.Msg {

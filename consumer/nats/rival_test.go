@@ -1,0 +1,173 @@
+package nats_test
+
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/postrider/postrider/consumer/nats"
+	"github.com/postrider/postrider/internal/test/testenv"
+)
+
+// rivalry is a durable consumer that the client shares with a rival, which the test plays.
+type rivalry struct {
+	*testing.T
+	ctx    context.Context //nolint:containedctx // the test's deadline
+	js     jetstream.JetStream
+	name   string
+	stream jetstream.Stream
+	rival  jetstream.Consumer
+	fetch  []jetstream.FetchOpt
+}
+
+func newRivalry(t *testing.T, cfg jetstream.ConsumerConfig) *rivalry {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	t.Cleanup(cancel)
+	r := &rivalry{T: t, ctx: ctx, js: connect(t, testenv.NATS(t).URL()), name: "S" + rand.Text()}
+	var err error
+	r.stream, err = r.js.CreateStream(ctx, jetstream.StreamConfig{Name: r.name, Subjects: []string{r.name}})
+	r.must(err)
+	cfg.Durable, cfg.AckWait = "billing", 10*time.Second
+	r.rival, err = r.stream.CreateConsumer(ctx, cfg)
+	r.must(err)
+	r.fetch = []jetstream.FetchOpt{jetstream.FetchMaxWait(time.Second)}
+	for _, group := range cfg.PriorityGroups {
+		r.fetch = append(r.fetch, jetstream.FetchPriorityGroup(group))
+	}
+	return r
+}
+
+func (r *rivalry) must(err error) {
+	r.Helper()
+	if err != nil {
+		r.Fatal(err)
+	}
+}
+
+func (r *rivalry) publish(text string) {
+	r.Helper()
+	_, err := r.js.Publish(r.ctx, r.name, []byte(text))
+	r.must(err)
+}
+
+// take lets the rival receive messages until the given one comes.
+func (r *rivalry) take(text string) jetstream.Msg {
+	r.Helper()
+	for r.ctx.Err() == nil {
+		batch, err := r.rival.Fetch(1, r.fetch...)
+		r.must(err)
+		if m := <-batch.Messages(); m != nil && string(m.Data()) == text {
+			return m
+		}
+	}
+	r.Fatalf("the rival never received %s", text)
+	return nil
+}
+
+// client returns a client that calls asking before each of its questions to the server.
+func (r *rivalry) client(asking func(fetches int)) *nats.Client {
+	r.Helper()
+	own, err := r.stream.Consumer(r.ctx, "billing")
+	r.must(err)
+	c, err := nats.New(nats.Config{JetStream: serving{r.js, &observed{Consumer: own, asking: asking}}, Stream: r.name, Consumer: "billing"})
+	r.must(err)
+	return c
+}
+
+type observed struct {
+	jetstream.Consumer
+	asking  func(fetches int)
+	fetches int
+}
+
+func (o *observed) Info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
+	o.asking(o.fetches)
+	return o.Consumer.Info(ctx)
+}
+
+func (o *observed) Fetch(n int, options ...jetstream.FetchOpt) (jetstream.MessageBatch, error) {
+	o.fetches++
+	return o.Consumer.Fetch(n, options...)
+}
+
+// A slow rival has a and b. The server redelivers a, and then the rival acknowledges it. The
+// client holds one message and the server waits for one, but they are not the same.
+func TestGather_ALateAcknowledgementHidesNoMissingMessage(t *testing.T) {
+	t.Parallel()
+	r := newRivalry(t, jetstream.ConsumerConfig{})
+	r.publish("a")
+	r.publish("b")
+	a, b := r.take("a"), r.take("b")
+	r.must(r.js.Conn().Publish(a.Reply(), []byte("-NAK"))) // as if its time had run out
+
+	steps := []func(){
+		func() { r.must(a.DoubleAck(r.ctx)) },
+		func() { r.must(b.Nak()) },
+	}
+	publish := sync.OnceFunc(func() { r.publish("c") })
+	c := r.client(func(fetches int) {
+		if fetches > 0 && len(steps) > 0 {
+			steps[0]()
+			steps = steps[1:]
+			publish()
+		}
+	})
+	var got []string
+	for !slices.Contains(got, "c") {
+		deliveries, err := c.Receive(r.ctx, 10)
+		r.must(err)
+		for _, d := range deliveries {
+			got = append(got, string(d.Payload))
+		}
+	}
+	if !slices.Equal(got, []string{"a", "b", "c"}) {
+		t.Errorf("received %v, want a, b and c", got)
+	}
+	r.must(c.Close(r.ctx))
+}
+
+// The client keeps b back while the rival has a, and then the server pins the rival. If each
+// kept its messages alive, both would wait for ever.
+func TestGather_AClientThatLosesItsPinHandsBackWhatItKept(t *testing.T) {
+	t.Parallel()
+	if version := connect(t, testenv.NATS(t).URL()).Conn().ConnectedServerVersion(); !nats.Pins(version) {
+		t.Skipf("nats-server %s pins no client", version)
+	}
+	const group = "postrider"
+	r := newRivalry(t, jetstream.ConsumerConfig{PriorityPolicy: jetstream.PriorityPolicyPinned, PriorityGroups: []string{group}, PinnedTTL: time.Hour})
+	r.publish("a")
+	r.take("a")
+	r.must(r.stream.UnpinConsumer(r.ctx, "billing", group))
+	r.publish("b")
+
+	holds, resume := make(chan struct{}), make(chan struct{})
+	pause := sync.OnceFunc(func() { close(holds); <-resume })
+	c := r.client(func(fetches int) {
+		if fetches > 0 {
+			pause()
+		}
+	})
+	ctx, stop := context.WithCancel(r.ctx)
+	var running sync.WaitGroup
+	defer func() { stop(); running.Wait(); r.must(c.Close(r.ctx)) }()
+	running.Go(func() { _, _ = c.Receive(ctx, 10) })
+	running.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+			_ = c.Extend(ctx, nil)
+		}
+	})
+	func() {
+		defer close(resume)
+		<-holds
+		r.must(r.stream.UnpinConsumer(r.ctx, "billing", group))
+		r.publish("c")
+		r.take("c")
+	}()
+	r.take("b")
+}
