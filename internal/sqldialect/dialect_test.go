@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -59,10 +61,15 @@ func TestClassify(t *testing.T) {
 	}{
 		{MySQL, errors.New("Error 1114 (HY000): The table 'invoices' is full"), Unavailable},
 		{MySQL, errors.New("Error 1021 (HY000): Disk full (/tmp); waiting"), Unavailable},
+		{MySQL, errors.New("Error 1927 (70100): Connection was killed"), Unavailable},
+		{MySQL, errors.New("Error 1317 (70100): Query execution was interrupted"), Unavailable},
+		{MySQL, errors.New("Error 1203 (42000): User app already has more than 'max_user_connections' active connections"), Unavailable},
+		{MySQL, errors.New("Error 1226 (42000): User 'app' has exceeded the 'max_user_connections' resource"), Unavailable},
 		{MySQL, errors.New("Error 1213 (40001): Deadlock found"), Busy},
 		{MySQL, errors.New("no such customer"), Refused},
 		{SQLite, sqliteError(9), Unavailable}, // the context ended
 		{SQLite, sqliteError(5 | 2<<8), Busy},
+		{Postgres, fmt.Errorf("commit: %w", pgconn.ErrConnClosed), Unavailable},
 		{Postgres, sqliteError(5), Refused},
 		{SQLite, fmt.Errorf("read: %w", io.EOF), Unavailable},
 	} {

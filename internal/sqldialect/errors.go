@@ -43,6 +43,9 @@ func (d *Dialect) Classify(err error) Class {
 	if _, ok := errors.AsType[net.Error](err); ok {
 		return Unavailable
 	}
+	if strings.Contains(err.Error(), "conn closed") { // pgconn.ErrConnClosed; this package imports no driver
+		return Unavailable
+	}
 	if safe, ok := errors.AsType[interface { // pgx sent nothing, because the connection was closed
 		error
 		SafeToRetry() bool

@@ -108,6 +108,8 @@ func classifyMySQL(err error) (class Class, known bool) {
 		return Busy, true
 	case "1290", "1792", "1836": // read-only, until it is promoted
 		return Unavailable, true
+	case "1317", "1927", "1203", "1226": // an operator ended the statement or the connection; the account is at a limit
+		return Unavailable, true
 	case "1021", "1114": // the disk is full
 		return Unavailable, true
 	default:
