@@ -98,24 +98,26 @@ func mysqlOn(t testing.TB, server *testenv.MySQLServer) *database {
 	admin, user := server.Database(t), server.User(t)
 	_, name, _ := strings.Cut(strings.TrimPrefix(admin, "mysql://"), "/")
 	url := server.URL(user, name)
-	connect := func(t testing.TB, url string, scripts bool) *sql.DB {
-		cfg, err := mystore.ParseURL(url)
-		must(t, err)
-		cfg.InterpolateParams, cfg.MultiStatements = true, scripts
-		must(t, (mysqlurl.Session{UTC: true, Migrates: scripts}).Apply(cfg))
-		connector, err := mysqlurl.NewConnector(cfg)
-		must(t, err)
-		return sql.OpenDB(connector)
-	}
 	d := &database{
-		DB: connect(t, admin, true), dialect: outbox.MySQL, url: url, quote: sqldialect.MySQL.Quote, role: user,
+		DB: openMySQL(t, admin, true), dialect: outbox.MySQL, url: url, quote: sqldialect.MySQL.Quote, role: user,
 		names:   outbox.Names{Schema: name, Prefix: "postrider"}.WithDefaults(outbox.MySQL),
-		connect: func(t testing.TB) *sql.DB { return connect(t, url, false) },
+		connect: func(t testing.TB) *sql.DB { return openMySQL(t, url, false) },
 	}
 	t.Cleanup(func() { d.Close() })
 	d.migrate(t)
 	d.exec(t, strings.Join(mystore.Grants(d.names, mystore.Roles{Relay: user}), ";"))
 	return d
+}
+
+func openMySQL(t testing.TB, url string, scripts bool) *sql.DB {
+	t.Helper()
+	cfg, err := mystore.ParseURL(url)
+	must(t, err)
+	cfg.InterpolateParams, cfg.MultiStatements = true, scripts
+	must(t, (mysqlurl.Session{UTC: true, Migrates: scripts}).Apply(cfg))
+	connector, err := mysqlurl.NewConnector(cfg)
+	must(t, err)
+	return sql.OpenDB(connector)
 }
 
 func newSQLite(t testing.TB) *database {

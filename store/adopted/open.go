@@ -118,7 +118,7 @@ func (sh *shape) try(ctx context.Context) error {
 	}
 	for _, name := range ours {
 		if err := none((&stmt{d: sh.s.d}).add("DELETE FROM ", name, " WHERE 1 = 1")); err != nil {
-			return relay.Misconfigured(relay.Hint(fmt.Errorf("our table %s: %w", name, err), grants))
+			return sh.s.finalIfRefused(fmt.Errorf("our table %s: %w", name, err), grants)
 		}
 	}
 	now := time.Now()
@@ -137,10 +137,19 @@ func (sh *shape) try(ctx context.Context) error {
 			continue
 		}
 		if err := none(st); err != nil {
-			return relay.Misconfigured(relay.Hint(err, sh.s.granting()+"; the columns must take what the mapping says"))
+			return sh.s.finalIfRefused(err, sh.s.granting()+"; the columns must take what the mapping says")
 		}
 	}
 	return nil
+}
+
+// finalIfRefused makes a statement's error final if the database has refused the statement. A
+// broken connection, a timeout or a lock is left to the relay's next try.
+func (s *Store) finalIfRefused(err error, hint string) error {
+	if !s.d.IsDenied(err) && s.d.Classify(err) != sqldialect.Refused {
+		return err
+	}
+	return relay.Misconfigured(relay.Hint(err, hint))
 }
 
 // checkEmptied refuses a table whose rows are deleted by the transaction that

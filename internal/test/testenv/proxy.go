@@ -27,6 +27,7 @@ type faults struct {
 	dropReplies bool          // forward requests, throw replies away
 	refuse      bool          // close new connections at once
 	delay       time.Duration // before each chunk, in both directions
+	cutIn       int           // chunks from clients until one resets its connection; 0 for never
 }
 
 // proxied is one connection through the proxy.
@@ -67,6 +68,17 @@ func (p *FaultProxy) URL(t testing.TB, serverURL string) string {
 
 // Cut resets every open connection. New ones pass.
 func (p *FaultProxy) Cut() { p.change(func(*faults) {}, func(*proxied) bool { return true }) }
+
+// CutAt resets a connection in place of forwarding the nth chunk that clients send from now on.
+// The result reports whether that has happened.
+func (p *FaultProxy) CutAt(n int) (happened func() bool) {
+	p.change(func(f *faults) { f.cutIn = n }, nil)
+	return func() bool {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return p.faults.cutIn == 0
+	}
+}
 
 // Refuse resets every open connection, and each new one at once, until Resume.
 func (p *FaultProxy) Refuse() {

@@ -58,6 +58,9 @@ func (p *FaultProxy) pump(c *proxied, to, from net.Conn, replies bool) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buf)
+		if n > 0 && !replies && p.cuts(c) {
+			return
+		}
 		if n > 0 && p.pass(c, replies, n) && !(replies && p.mutes(c, buf[:n])) {
 			if _, err := to.Write(buf[:n]); err != nil {
 				return
@@ -100,6 +103,20 @@ func (p *FaultProxy) pass(c *proxied, replies bool, n int) bool {
 		}
 		timer.Stop()
 	}
+}
+
+// cuts counts a chunk from a client, and resets its connection if CutAt named that chunk.
+func (p *FaultProxy) cuts(c *proxied) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.faults.cutIn == 0 {
+		return false
+	}
+	if p.faults.cutIn--; p.faults.cutIn > 0 {
+		return false
+	}
+	c.reset()
+	return true
 }
 
 func (p *FaultProxy) mutes(c *proxied, reply []byte) bool {
