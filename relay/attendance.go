@@ -54,16 +54,24 @@ func (a *attendance) due(members []Member, now time.Time) bool {
 }
 
 // interrupted reports that a renewal is due because peers may be missing this relay. A store may
-// replace all its connections when one breaks, so any database failure counts as a break.
+// replace all its connections when one breaks, so any database failure counts as a break. The
+// cause may have broken the peers' connections too, so their absence counts for nothing then.
 func (a *attendance) interrupted(members []Member, now time.Time) bool {
 	if a.noticed != a.health.failures {
-		a.broke, a.noticed = true, a.health.failures
+		a.noticed = a.health.failures
+		a.failed(now)
 	}
 	if !a.broke || !a.loop.reached(a.reassure, now) {
 		return false
 	}
 	a.broke, a.reassure = false, now.Add(watchEvery)
 	return a.enabled(now) && len(members) > 1 && members[0].Attends
+}
+
+// failed is told of a database failure of this relay.
+func (a *attendance) failed(now time.Time) {
+	a.broke = true
+	a.detector.blinded(now)
 }
 
 func attends(m Member) bool { return m.Attends }

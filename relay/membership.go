@@ -214,7 +214,7 @@ func (m *membership) renew(now time.Time) {
 		return err
 	}, func(err error) {
 		if attended(); err != nil {
-			m.detector.blinded(now)
+			m.attendance.failed(now)
 			m.nextRenew = now.Add(m.tick() / 4)
 			return
 		}

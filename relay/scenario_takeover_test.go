@@ -146,6 +146,59 @@ func TestTakeover_ARelayThatKeepsReconnectingIsNotEvicted(t *testing.T) {
 	}
 }
 
+// In a storm of broken connections, a renewal that answers a break may itself fail.
+func TestTakeover_AFailedRenewalIsRepeatedBeforePeersGiveUp(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := attendedWorld(t)
+		var storm atomic.Bool
+		var attends, renewals atomic.Int64
+		victim, _ := w.attending(func(c fault.Call) fault.Fault {
+			if storm.Load() && (c.Method == "Attend" && attends.Add(1) == 1 || c.Method == "Renew" && renewals.Add(1) <= 3) {
+				return fault.Fault{Err: errors.New("connection terminated")}
+			}
+			return fault.Fault{}
+		})
+		w.node(nil, func(c *relay.Config) { c.Databases[0].Store = unlucky{w.db.Connect(), &storm} })
+		time.Sleep(10 * time.Second)
+		storm.Store(true)
+		w.until(time.Minute, "a renewal that succeeds", func() bool { return renewals.Load() > 3 })
+		storm.Store(false)
+		time.Sleep(5 * time.Second)
+		if s := victim.status(); s.Counts.LeaseLosses > 0 || s.Lanes != 128 {
+			t.Errorf("%d leases lost, %d lanes", s.Counts.LeaseLosses, s.Lanes)
+		}
+	})
+}
+
+// Behind a pooler, a relay may notice a storm of broken connections only in its fetches.
+func TestTakeover_ARelayWhoseFetchFailedWaitsForTheLease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := attendedWorld(t)
+		var storm, failed atomic.Bool
+		victim, kill := w.attending(nil)
+		in := fault.New(func(c fault.Call) fault.Fault {
+			if c.Method == "Fetch" && storm.Load() && !failed.Swap(true) {
+				return fault.Fault{Err: errors.New("connection terminated")}
+			}
+			return fault.Fault{}
+		})
+		watcher := w.node(nil, func(c *relay.Config) { c.Databases[0].Store = fault.NewStore(unlucky{w.db.Connect(), &storm}, in) })
+		time.Sleep(10 * time.Second)
+		storm.Store(true)
+		w.write("orders", keys(50), 1)
+		time.Sleep(5 * time.Second)
+		if s := victim.status(); !failed.Load() || s.Counts.LeaseLosses > 0 {
+			t.Errorf("a fetch failed: %t; %d leases lost", failed.Load(), s.Counts.LeaseLosses)
+		}
+		storm.Store(false)
+		time.Sleep(6 * time.Second)
+		kill()
+		w.until(2*time.Second, "a fast takeover, a lease after the failure", func() bool { return watcher.lanes() == 256 })
+	})
+}
+
 // misleading is a store with wrong evidence about every other relay.
 type misleading struct {
 	*memory.Store
