@@ -112,6 +112,9 @@ func (c *Client) next(ctx context.Context, limit int) error {
 		if c.pinned() {
 			options = append(options, jetstream.FetchPriorityGroup(c.info.Config.PriorityGroups[0]))
 		}
+		if most := c.info.Config.MaxRequestBatch; most > 0 {
+			limit = min(limit, most)
+		}
 		batch, err := c.source.Fetch(limit, options...)
 		if err != nil {
 			return err

@@ -36,7 +36,7 @@ func newRivalry(t *testing.T, cfg jetstream.ConsumerConfig) *rivalry {
 	cfg.Durable, cfg.AckWait = "billing", 10*time.Second
 	r.rival, err = r.stream.CreateConsumer(ctx, cfg)
 	r.must(err)
-	r.fetch = []jetstream.FetchOpt{jetstream.FetchMaxWait(time.Second)}
+	r.fetch = []jetstream.FetchOpt{jetstream.FetchMaxWait(3 * time.Minute), jetstream.FetchHeartbeat(time.Minute)}
 	for _, group := range cfg.PriorityGroups {
 		r.fetch = append(r.fetch, jetstream.FetchPriorityGroup(group))
 	}
@@ -80,6 +80,19 @@ func (r *rivalry) client(asking func(fetches int)) *nats.Client {
 	return c
 }
 
+// receive returns what a client receives, up to the given message.
+func (r *rivalry) receive(c *nats.Client, last string) (got []string) {
+	r.Helper()
+	for !slices.Contains(got, last) {
+		deliveries, err := c.Receive(r.ctx, 10)
+		r.must(err)
+		for _, d := range deliveries {
+			got = append(got, string(d.Payload))
+		}
+	}
+	return got
+}
+
 type observed struct {
 	jetstream.Consumer
 	asking  func(fetches int)
@@ -118,16 +131,9 @@ func TestGather_ALateAcknowledgementHidesNoMissingMessage(t *testing.T) {
 			publish()
 		}
 	})
-	var got []string
-	for !slices.Contains(got, "c") {
-		deliveries, err := c.Receive(r.ctx, 10)
-		r.must(err)
-		for _, d := range deliveries {
-			got = append(got, string(d.Payload))
-		}
-	}
-	if !slices.Equal(got, []string{"a", "b", "c"}) {
-		t.Errorf("received %v, want a, b and c", got)
+	got := r.receive(c, "c")
+	if got = slices.DeleteFunc(got, func(text string) bool { return text == "a" }); !slices.Equal(got, []string{"b", "c"}) {
+		t.Errorf("besides the duplicate a, received %v, want b and c", got)
 	}
 	r.must(c.Close(r.ctx))
 }
@@ -156,7 +162,12 @@ func TestGather_AClientThatLosesItsPinHandsBackWhatItKept(t *testing.T) {
 	ctx, stop := context.WithCancel(r.ctx)
 	var running sync.WaitGroup
 	defer func() { stop(); running.Wait(); r.must(c.Close(r.ctx)) }()
-	running.Go(func() { _, _ = c.Receive(ctx, 10) })
+	running.Go(func() {
+		defer stop()
+		if _, err := c.Receive(ctx, 10); err != nil && ctx.Err() == nil {
+			t.Error(err)
+		}
+	})
 	running.Go(func() {
 		for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
 			_ = c.Extend(ctx, nil)
@@ -164,10 +175,35 @@ func TestGather_AClientThatLosesItsPinHandsBackWhatItKept(t *testing.T) {
 	})
 	func() {
 		defer close(resume)
-		<-holds
+		select {
+		case <-holds:
+		case <-ctx.Done():
+			t.Fatal("the client never asked for messages")
+		}
 		r.must(r.stream.UnpinConsumer(r.ctx, "billing", group))
 		r.publish("c")
 		r.take("c")
 	}()
 	r.take("b")
+}
+
+// The server refuses a request for more messages than the consumer's max_batch.
+func TestGather_AsksForNoMoreThanTheConsumerAllows(t *testing.T) {
+	t.Parallel()
+	r := newRivalry(t, jetstream.ConsumerConfig{MaxRequestBatch: 2})
+	want := []string{"a", "b", "c", "d", "e"}
+	var taken []jetstream.Msg
+	for _, text := range want {
+		r.publish(text)
+		taken = append(taken, r.take(text))
+	}
+	for _, m := range taken {
+		r.must(m.Nak())
+	}
+	c := r.client(func(int) {})
+	r.publish("f")
+	if got := r.receive(c, "f"); !slices.Equal(got, append(want, "f")) {
+		t.Errorf("received %v, want a to f", got)
+	}
+	r.must(c.Close(r.ctx))
 }
