@@ -70,6 +70,8 @@ func TestClassify(t *testing.T) {
 		{SQLite, sqliteError(9), Unavailable}, // the context ended
 		{SQLite, sqliteError(5 | 2<<8), Busy},
 		{Postgres, fmt.Errorf("commit: %w", pgconn.ErrConnClosed), Unavailable},
+		{Postgres, errors.Join(errors.New("book"), pgconn.ErrConnClosed), Unavailable},
+		{Postgres, errors.New(`unknown status "conn closed"`), Refused},
 		{Postgres, sqliteError(5), Refused},
 		{SQLite, fmt.Errorf("read: %w", io.EOF), Unavailable},
 	} {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 )
 
@@ -43,7 +44,7 @@ func (d *Dialect) Classify(err error) Class {
 	if _, ok := errors.AsType[net.Error](err); ok {
 		return Unavailable
 	}
-	if strings.Contains(err.Error(), "conn closed") { // pgconn.ErrConnClosed; this package imports no driver
+	if wrapsText(err, "conn closed") { // pgconn.ErrConnClosed; this package imports no driver
 		return Unavailable
 	}
 	if safe, ok := errors.AsType[interface { // pgx sent nothing, because the connection was closed
@@ -53,6 +54,14 @@ func (d *Dialect) Classify(err error) Class {
 		return Unavailable
 	}
 	return Refused
+}
+
+// wrapsText reports whether err, or an error that it wraps, has exactly this text.
+func wrapsText(err error, text string) bool {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		return slices.ContainsFunc(joined.Unwrap(), func(err error) bool { return wrapsText(err, text) })
+	}
+	return err != nil && (err.Error() == text || wrapsText(errors.Unwrap(err), text))
 }
 
 // SQLState returns the SQLSTATE of an error of pgx or lib/pq, or "".
