@@ -32,7 +32,7 @@ func (c *command) assemble(cfg *config.Config, log *slog.Logger, changes ...func
 		problems.Add("databases", "none (name one with --database URL, or in postrider.yaml)")
 	}
 	if len(cfg.Brokers) == 0 {
-		problems.Add("brokers", "none (name one with --broker URL, or in postrider.yaml)")
+		problems.Add("brokers", "none (name one with --broker URL, with POSTRIDER_BROKER, or in postrider.yaml)")
 	}
 	rc := relay.Config{
 		Brokers:        a.brokers,
