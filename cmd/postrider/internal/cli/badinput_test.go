@@ -42,6 +42,7 @@ func TestUsage(t *testing.T) {
 		"unknown database":     {nil, []string{"status", "--database", "oracle://u:" + canary + "@h/d"}, "no adapter for oracle: in this build"},
 		"unknown broker":       {db.env(), []string{"relay", "--broker", "pigeon://u:" + canary + "@h"}, "no adapter for pigeon: in this build (it has "},
 		"unknown option":       {db.env(), []string{"relay", "--broker", "nats://u:" + canary + "@h?create_streams=true"}, `option "create_streams": unknown`},
+		"init with a typo":     {nil, []string{"init", "--database", "postgress://postgres@h/d", "--broker", "stdout:"}, "error: databases[0].url: no adapter for postgress:"},
 		"malformed postgres":   {nil, []string{"status", "--database", "postgres://u:" + canary + "@h:port/d"}, "error: "},
 		"no file":              {nil, []string{"status", "--config", "/no/such/postrider.yaml"}, "/no/such/postrider.yaml"},
 		"no secret file":       {nil, []string{"status", "--database", "@/no/such/url"}, "databases[0].url_file: /no/such/url: no such file"},

@@ -56,6 +56,9 @@ func Load(s Sources, known Known) (*Config, error) {
 	}
 	s.warnOfVariables(text)
 	problems := &Problems{Source: name}
+	if name == os.DevNull { // it stands for no file
+		problems.Source = ""
+	}
 	layers := koanf.New(delimiter)
 	if err := layers.Load(raw(text), yaml.Parser()); err != nil {
 		problems.add("", "%s%s", yamlProblem(err), pasteHint(text))

@@ -74,3 +74,15 @@ routes: [{headers: {authorization: hunter2}, destination: "https://u:hunter2@h/h
 		t.Error("the original was changed")
 	}
 }
+
+// The user of an unknown scheme may be a token. Masking "postgres" would hide the misspelt
+// scheme and the right ones from the error.
+func TestScrub_TakesNoDatabaseSchemeForAToken(t *testing.T) {
+	t.Parallel()
+	var s Scrubber
+	s.AddURL("postgress://postgres@db/shop")
+	s.AddURL("natss://tokencanary@h")
+	if got := s.Scrub("postgress postgresql tokencanary"); got != "postgress postgresql ***" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -35,7 +35,8 @@ func (s *Scrubber) AddURL(text string) {
 		}
 		if u.User != nil {
 			password, ok := u.User.Password()
-			if !ok && !userIsName(u.Scheme) {
+			// A user that is named like a database scheme is no token, even if the scheme is misspelt.
+			if !ok && !userIsName(u.Scheme) && !userIsName(u.User.Username()) {
 				password = u.User.Username()
 			}
 			s.Add(password)
