@@ -30,6 +30,8 @@ type plan struct {
 	relays int
 	// writers is the number of writers in a round of one fault. Default 6.
 	writers int
+	// transaction is when a writer to PostgreSQL gives up a transaction. Default 10s.
+	transaction time.Duration
 	// lease and publish are their lease and publish_timeout. Default 2s and 1s.
 	lease, publish time.Duration
 	// drain is their drain_timeout. Default 5s.
