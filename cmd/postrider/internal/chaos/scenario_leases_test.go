@@ -121,14 +121,16 @@ func TestS16_AStaleOwnerChangesNothing(t *testing.T) {
 	s.put(20, 1, 1)
 	s.until("relays are connected to the broker", s.empty)
 	for round := range scaled(20, 2) {
-		s.toNATS.DropReplies() // calls end without an outcome while it sleeps
+		// Calls end without an outcome while it sleeps. Pings pass, so that the
+		// relays stay connected however long the events take to write.
+		s.toNATS.Mute(func(reply []byte) bool { return string(reply) == "PING\r\n" || string(reply) == "PONG\r\n" })
 		from := 1000 * (round + 1)
 		before := s.streamed()
 		s.put(20, from, from+10)
 		s.until("calls are on their way", func() bool { return s.streamed() > before })
 		stale := s.relays[s.rng.IntN(2)]
 		stale.signal(syscall.SIGSTOP)
-		s.toNATS.Resume()
+		s.toNATS.Cut()
 		s.until("the other relay finishes", s.empty)
 		stale.signal(syscall.SIGCONT)
 		// Owning a lane is not enough. A relay that loses the broker again before it has
