@@ -54,10 +54,10 @@ func TestS15_LeaseShorterThanTheBacklogLasts(t *testing.T) {
 	// A relay holds at most four batches: all that it can have sent and not
 	// settled. That is far below its share of the events, or the bound says nothing.
 	const batch, inMemory = 25, 4 * 25
-	s := newStage(t, plan{relays: 2, publish: 500 * time.Millisecond, batch: batch, ownProxies: true})
+	s := newStage(t, plan{relays: 2, lease: 4 * time.Second, publish: 2 * time.Second, batch: batch, ownProxies: true})
 	s.startRelays()
 	s.toNATS.SetDelay(50 * time.Millisecond) // and as long on the way back
-	s.put(20, 1, scaled(100, 30))
+	s.put(20, 1, scaled(200, 60))
 	s.until("the outbox runs empty", s.empty)
 	if seen := distinct(s.read()); seen.repeated > 0 {
 		t.Errorf("%d duplicates with renewals running", seen.repeated)
