@@ -354,6 +354,10 @@ func (s *stage) note(format string, args ...any) {
 	s.schedule = append(s.schedule, fmt.Sprintf("%8.3fs  ", time.Since(s.began).Seconds())+fmt.Sprintf(format, args...))
 }
 
+// reportedLines is how much of each relay's log a failure prints. The cause of a
+// failure often lies a minute before the check that finds it.
+const reportedLines = 600
+
 // report prints what is needed to understand a failure.
 func (s *stage) report() {
 	if !s.Failed() && !testing.Verbose() {
@@ -365,7 +369,10 @@ func (s *stage) report() {
 	}
 	s.Logf("seed %d, PostgreSQL %d, began %s\n%s", s.plan.seed, s.plan.version, s.began.UTC().Format(time.RFC3339Nano), strings.Join(s.schedule, "\n"))
 	s.mu.Unlock()
+	if !s.Failed() {
+		return
+	}
 	for _, r := range s.relays {
-		s.Log(r.tail(40))
+		s.Log(r.tail(reportedLines))
 	}
 }
