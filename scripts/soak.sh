@@ -2,8 +2,8 @@
 # Runs one part of the long tests.
 # Usage: soak.sh PART [ARGUMENTS FOR GO TEST]
 #
-# A missing server fails a part. Only the chaos part uses the race detector: "make test"
-# runs the other parts' code under it.
+# A missing server fails a part. No part uses the race detector: "make test" runs the
+# same code under it, and the relays of the chaos tests are built without it anyway.
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/versions.sh
@@ -42,9 +42,7 @@ chaos | tail | tail-more) # the random rounds take turns with the versions, and 
 	esac
 	POSTRIDER_TEST_PG_VERSIONS=$(for p in $versions; do printf '%s ' "${p%%.*}"; done)
 	export POSTRIDER_TEST_PG_VERSIONS
-	plain='-race=false -d=checkptr=0' # as in test.sh, so that both share the build cache
-	run $long -race -gcflags="modernc.org/sqlite/lib=$plain" -gcflags="modernc.org/libc/...=$plain" -gcflags="modernc.org/memory=$plain" \
-		"$tests" ./cmd/postrider/internal/chaos
+	run $long "$tests" ./cmd/postrider/internal/chaos
 	;;
 adopted)
 	run $long -run AdoptedTablesSoak ./cmd/postrider/internal/chaos
