@@ -16,7 +16,7 @@ demo: ## the whole story in under a minute, without any server
 test: ## test all modules with the race detector (installs nothing)
 	@scripts/test.sh -timeout 30m $(ARGS)
 
-SOAK_PARTS = soak-stores soak-brokers soak-commands soak-chaos soak-tail soak-tail-more soak-adopted soak-postgres soak-mysql
+SOAK_PARTS = soak-chaos soak-tail soak-model soak-tail-more soak-adopted-store soak-brokers soak-stores soak-commands soak-postgres soak-mysql soak-adopted
 .PHONY: soak-deps $(SOAK_PARTS)
 # The parts of the soak are independent, so "make -j2 soak" runs two at once.
 ifneq ($(MAKECMDGOALS),soak)
@@ -29,12 +29,14 @@ soak: $(SOAK_PARTS) cross ## run all the long tests below, then build for every 
 soak-deps: ## install the older server versions too
 	@scripts/deps.sh soak
 
-soak-stores: ## the stores and the model test at full size, and under unusual settings
+soak-stores: ## the stores of Postrider's own outbox table at full size
+soak-model: ## the model test at full size, in memory and on MariaDB
 soak-brokers: ## the brokers with long outages, on clusters and on older versions
 soak-commands: ## the commands and the examples at full size
 soak-chaos: ## all chaos rounds, on every version of PostgreSQL
 soak-tail: ## the chaos tests of read: tail, on the versions of PostgreSQL that "make deps" installs
 soak-tail-more: ## the same tests on the other versions of PostgreSQL
+soak-adopted-store: ## the store of adopted tables on every database, and under unusual settings
 soak-adopted: ## the chaos rounds on adopted tables, on every database
 soak-postgres: ## the conformance suites on older versions of PostgreSQL
 soak-mysql: ## the conformance suites on older versions of MySQL

@@ -7,7 +7,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/versions.sh
-part=${1:?usage: soak.sh stores|brokers|commands|chaos|tail|tail-more|adopted|postgres|mysql}
+part=${1:?usage: soak.sh stores|model|brokers|commands|chaos|tail|tail-more|adopted-store|adopted|postgres|mysql}
 shift
 arguments=$*
 export POSTRIDER_TEST_REQUIRE=all
@@ -23,7 +23,11 @@ long=POSTRIDER_SOAK=1
 
 case $part in
 stores)
-	run $long ./store/... ./relay/modeltest
+	# shellcheck disable=SC2046
+	run $long $(go list ./store/... | grep -v /store/adopted)
+	;;
+model)
+	run $long ./relay/modeltest
 	;;
 brokers)
 	run $long ./broker/... ./broker/aws/... ./broker/pubsub/... ./consumer/... ./cmd/postrider/internal/e2e
@@ -43,6 +47,9 @@ chaos | tail | tail-more) # the random rounds take turns with the versions, and 
 	POSTRIDER_TEST_PG_VERSIONS=$(for p in $versions; do printf '%s ' "${p%%.*}"; done)
 	export POSTRIDER_TEST_PG_VERSIONS
 	run $long "$tests" ./cmd/postrider/internal/chaos
+	;;
+adopted-store)
+	run $long ./store/adopted/...
 	;;
 adopted)
 	run $long -run AdoptedTablesSoak ./cmd/postrider/internal/chaos
