@@ -1,10 +1,12 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"slices"
 
 	"github.com/jackc/pgx/v5/pgconn"
 )
@@ -67,6 +69,7 @@ func name(ctx context.Context, pg *pgconn.PgConn, configure statement, list []st
 		}
 		clear(p.names)
 	}
+	var missing []statement
 	for i := range list {
 		st := &list[i]
 		if st.name = p.names[st.sql]; st.name != "" {
@@ -74,30 +77,48 @@ func name(ctx context.Context, pg *pgconn.PgConn, configure statement, list []st
 		}
 		sum := sha256.Sum256([]byte(st.sql))
 		st.name = "postrider_" + hex.EncodeToString(sum[:12])
-		if err := prepare(ctx, pg, configure, st); err != nil {
-			return err
+		if !slices.ContainsFunc(missing, func(other statement) bool { return other.name == st.name }) {
+			missing = append(missing, *st)
 		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	n, err := prepare(ctx, pg, configure, missing)
+	for _, st := range missing[:n] {
 		p.names[st.sql] = st.name
 	}
-	return nil
+	return err
 }
 
-// prepare names a statement for the session. The search_path must be the one
-// that it will run with, or the server would look up its functions again, and by
-// a path that a role's default decides.
-func prepare(ctx context.Context, pg *pgconn.PgConn, configure statement, st *statement) error {
-	if _, err := pg.Exec(ctx, begin.sql+"; "+configure.sql).ReadAll(); err != nil {
-		return err
+// prepare names statements for the session, and returns how many of them the server took
+// before an error. Those outlast the rollback that comes with the connection's release.
+//
+// It takes one round trip. A call that times out loses its connection, so a first call
+// with many round trips could time out on every new connection to a distant server.
+//
+// The search_path must be the one that the statements will run with, or the server would
+// look up their functions again, and by a path that a role's default decides.
+func prepare(ctx context.Context, pg *pgconn.PgConn, configure statement, list []statement) (n int, err error) {
+	requests := pg.StartPipeline(ctx)
+	requests.SendQueryParams(begin.sql, nil, nil, nil, nil)
+	requests.SendQueryParams(configure.sql, nil, nil, nil, nil)
+	for _, st := range list {
+		oids := make([]uint32, len(st.params))
+		for i, p := range st.params {
+			oids[i] = p.oid
+		}
+		requests.SendPrepare(st.name, st.sql, oids)
 	}
-	oids := make([]uint32, len(st.params))
-	for i, p := range st.params {
-		oids[i] = p.oid
+	requests.SendQueryParams(commit.sql, nil, nil, nil, nil)
+	for err = requests.Sync(); err == nil && n < len(list); {
+		var result any
+		result, err = requests.GetResults()
+		if _, ok := result.(*pgconn.StatementDescription); ok {
+			n++
+		}
 	}
-	if _, err := pg.Prepare(ctx, st.name, st.sql, oids); err != nil {
-		return err // the transaction is rolled back with the connection's release
-	}
-	_, err := pg.Exec(ctx, "COMMIT").ReadAll()
-	return err
+	return n, cmp.Or(err, requests.Close())
 }
 
 // noteNames ends naming if names turn out not to last.

@@ -1,0 +1,54 @@
+package postgres
+
+import (
+	"testing"
+
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/relay"
+)
+
+// A call that times out loses its connection and all that was prepared on it. If the first
+// call on a connection took many round trips, a distant relay would never get past that call.
+func TestPrepared_AFirstCallTakesTwoRoundTrips(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t, option{})
+	proxy := testenv.Proxy(t, s.pg.Addr())
+	store := s.open(t, func(c *Config) { c.URL = proxy.URL(t, s.relay) })
+	fence, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
+	must(t, err)
+	for name, call := range map[string]func() error{
+		"renew": func() error { _, err := store.Renew(t.Context(), fence, nil); return err },
+		"claim": func() error { _, err := store.Claim(t.Context(), fence, relay.AllLanes); return err },
+		"evict": func() error {
+			_, err := store.Evict(t.Context(), fence, relay.Member{Fence: relay.Fence{Instance: "b"}})
+			return err
+		},
+	} {
+		third := proxy.CutAt(3)
+		if err := call(); err != nil || third() {
+			t.Fatalf("%s: made a third request: %v; error: %v", name, third(), err)
+		}
+	}
+	proxy.CutAt(0)
+}
+
+// The server keeps the statements that it prepared before the one that failed, and refuses
+// to prepare a name twice.
+func TestPrepared_AConnectionServesOnAfterAStatementWasRefused(t *testing.T) {
+	t.Parallel()
+	store := newSetup(t, option{}).open(t, func(c *Config) { c.MaxConns = 1 })
+	before, after := statement{sql: "SELECT 'before'"}, statement{sql: "SELECT 'after'"}
+	const undefinedTable = "42P01"
+	if err := store.run(t.Context(), nil, before, statement{sql: "SELECT FROM missing"}, after); sqlState(err) != undefinedTable {
+		t.Fatalf("error %v, want that of the missing table", err)
+	}
+	var named int64
+	count := statement{
+		sql: "SELECT count(*) FROM pg_prepared_statements WHERE statement IN ('SELECT ''before''', 'SELECT ''after''')",
+		row: func(v [][]byte) error { named = int8Value(v[0]); return nil },
+	}
+	must(t, store.run(t.Context(), nil, before, after, after, count))
+	if named != 2 {
+		t.Errorf("%d of the two statements are prepared", named)
+	}
+}
