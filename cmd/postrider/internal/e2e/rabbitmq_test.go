@@ -29,9 +29,11 @@ func TestRabbitMQ(t *testing.T) {
 }
 
 // declare makes what an operator makes: an exchange, and a durable queue bound to
-// it. The soak takes a quorum queue. With one this test once hung after the server
-// was killed: no channel that used the queue got an answer any more. 75 more kills
-// did not show it again, so the short run does without.
+// it. The soak takes a quorum queue.
+//
+// The queue has a single active consumer, although the test has only one consumer. After a
+// crash, a quorum queue can serve the new connection before it notices that the old one
+// is gone, and the messages that the old one held would then arrive late.
 func declare(t *testing.T, url string) {
 	t.Helper()
 	conn, err := amqp.DialConfig(url, amqp.Config{Heartbeat: time.Minute, Dial: amqp.DefaultDial(patience)})
@@ -44,7 +46,7 @@ func declare(t *testing.T, url string) {
 	if os.Getenv("POSTRIDER_SOAK") != "" {
 		kind = amqp.QueueTypeQuorum
 	}
-	if _, err := ch.QueueDeclare(topic, true, false, false, false, amqp.Table{amqp.QueueTypeArg: kind}); err != nil {
+	if _, err := ch.QueueDeclare(topic, true, false, false, false, amqp.Table{amqp.QueueTypeArg: kind, amqp.SingleActiveConsumerArg: true}); err != nil {
 		t.Fatal(err)
 	}
 	must(t, ch.QueueBind(topic, "#", "shop", false, nil))
