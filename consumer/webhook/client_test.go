@@ -1,7 +1,9 @@
 package webhook_test
 
 import (
+	"bytes"
 	"context"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -23,16 +25,20 @@ func TestMain(m *testing.M) { os.Exit(leaktest.Run(m)) }
 
 const secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
 
+// suiteWait is how long a request of the suite may wait. The cases hold requests without
+// an answer, and a request that expires in their hands comes again.
+const suiteWait = time.Minute
+
 func TestClient(t *testing.T) {
 	consumertest.Run(t, consumertest.Harness{
 		New: func(t testing.TB) *consumertest.Source {
-			farm := &farm{}
+			farm := &farm{dead: map[*webhook.Client]chan struct{}{}, joined: make(chan struct{})}
 			server := httptest.NewServer(farm)
 			t.Cleanup(server.Close)
 			return &consumertest.Source{
 				Broker: newSpool(t, newBroker(t, server.URL)), Destination: "events",
 				Open: func(t testing.TB) consumer.Client {
-					c, err := webhook.New(webhook.Config{Secret: secret})
+					c, err := webhook.New(webhook.Config{Secret: secret, Wait: suiteWait})
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -49,7 +55,10 @@ func TestClient(t *testing.T) {
 
 func newBroker(t testing.TB, url string) *broker.Broker {
 	t.Helper()
-	b, err := broker.New(broker.Config{URL: url + "/{destination}", Secret: secret, AllowPrivate: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}})
+	b, err := broker.New(broker.Config{
+		URL: url + "/{destination}", Secret: secret, AllowPrivate: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")},
+		Concurrency: 128, // A new URL gets half of this, and one case holds 50 requests at once.
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,11 +66,14 @@ func newBroker(t testing.TB, url string) *broker.Broker {
 	return b
 }
 
-// farm is a load balancer in front of the processes of one consumer.
+// farm is a load balancer in front of the processes of one consumer. It queues requests
+// while it has no process. A refusal would make the broker send fewer requests at once
+// than the cases need to hold.
 type farm struct {
 	mu      sync.Mutex
 	clients []*webhook.Client
 	dead    map[*webhook.Client]chan struct{}
+	joined  chan struct{} // closed and replaced when a client is added
 	next    int
 }
 
@@ -79,9 +91,8 @@ func (m *member) Close(ctx context.Context) error {
 func (f *farm) add(c *webhook.Client) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.dead == nil {
-		f.dead = map[*webhook.Client]chan struct{}{}
-	}
+	close(f.joined)
+	f.joined = make(chan struct{})
 	f.clients, f.dead[c] = append(f.clients, c), make(chan struct{})
 }
 
@@ -100,11 +111,22 @@ func (f *farm) kill(c *webhook.Client) {
 }
 
 func (f *farm) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	// The server notices that a sender has gone only after the body has been read.
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		panic(http.ErrAbortHandler)
+	}
+	r.Body = io.NopCloser(bytes.NewReader(body))
 	f.mu.Lock()
-	if len(f.clients) == 0 {
+	for len(f.clients) == 0 {
+		joined := f.joined
 		f.mu.Unlock()
-		w.WriteHeader(http.StatusBadGateway)
-		return
+		select {
+		case <-joined:
+		case <-r.Context().Done():
+			panic(http.ErrAbortHandler)
+		}
+		f.mu.Lock()
 	}
 	f.next++
 	c := f.clients[f.next%len(f.clients)]
@@ -165,7 +187,7 @@ func (s *spool) send(key string) {
 		s.mu.Lock()
 		line := s.keys[key]
 		s.mu.Unlock()
-		ctx, cancel := context.WithTimeout(s.ctx, 5*time.Second)
+		ctx, cancel := context.WithTimeout(s.ctx, 2*suiteWait)
 		err := s.Broker.Publish(ctx, line[:1])[0]
 		cancel()
 		if err != nil {

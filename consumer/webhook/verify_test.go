@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"github.com/postrider/postrider/consumer/webhook"
@@ -160,6 +161,29 @@ func TestAnswers_AreUnderstoodByTheBroker(t *testing.T) {
 	if err := publish("x"); !relay.IsUnavailable(err) || relay.RetryDelay(err) != time.Second {
 		t.Errorf("nobody receives: %v", err)
 	}
+}
+
+// TestAnswers_ARequestThatWaitsTooLongIsLost: the sender gets a 503 and will send the event
+// again, so the consumer has to learn that its acknowledgement counts no longer.
+func TestAnswers_ARequestThatWaitsTooLongIsLost(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newClient(t, webhook.Config{Secret: secret})
+		w, r, began := httptest.NewRecorder(), request(t, secret, time.Now()), time.Now()
+		go c.ServeHTTP(w, r)
+		held, err := c.Receive(t.Context(), 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-held[0].Lost
+		if err := held[0].Receipt.Ack(t.Context()); err != nil {
+			t.Error(err)
+		}
+		synctest.Wait()
+		if took := time.Since(began); w.Code != http.StatusServiceUnavailable || took != 4*time.Second {
+			t.Errorf("%d after %v, want 503 after the default wait", w.Code, took)
+		}
+	})
 }
 
 func TestNew_NamesEveryMistake(t *testing.T) {
