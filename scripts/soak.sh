@@ -2,8 +2,8 @@
 # Runs one part of the long tests.
 # Usage: soak.sh PART [ARGUMENTS FOR GO TEST]
 #
-# A missing server fails a part. No part uses the race detector: "make test" runs the
-# same code under it, and the relays of the chaos tests are built without it anyway.
+# A missing server fails a part. No part uses the race detector. "make test" runs the
+# short form of most tests under it, and ARGS=-race adds it here.
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/versions.sh

@@ -121,8 +121,8 @@ func TestS16_AStaleOwnerChangesNothing(t *testing.T) {
 	s.put(20, 1, 1)
 	s.until("relays are connected to the broker", s.empty)
 	for round := range scaled(20, 2) {
-		// Calls end without an outcome while it sleeps. Pings pass, so that the
-		// relays stay connected however long the events take to write.
+		// Calls end without an outcome while a relay is paused. Pings pass, so that
+		// the relays stay connected however long the events take to write.
 		s.toNATS.Mute(func(reply []byte) bool { return string(reply) == "PING\r\n" || string(reply) == "PONG\r\n" })
 		from := 1000 * (round + 1)
 		before := s.streamed()
