@@ -15,7 +15,8 @@ import (
 // A library opens the database once per connection, but its shared-memory file (-shm) only
 // once per process. Another library is therefore present if the database is open although
 // ours does not list it, or if the shared-memory file is open more often than ours explains.
-func openElsewhere(name string) (found bool) {
+// With both, a file that ours does not list is no finding.
+func openElsewhere(name string, both bool) (found bool) {
 	name, err := filepath.EvalSymlinks(name) // the -shm file lies beside the real file
 	if err != nil {
 		return false
@@ -26,8 +27,11 @@ func openElsewhere(name string) (found bool) {
 	}
 	shm, hasShm := identify(name + "-shm")
 	withOpenFiles(func(ours map[fileID]bool) {
-		open := descriptors()
 		mapped, listed := ours[database]
+		if both && !listed {
+			return
+		}
+		open := descriptors()
 		explained := 0
 		if mapped {
 			explained = 1

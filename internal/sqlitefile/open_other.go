@@ -3,4 +3,4 @@
 package sqlitefile
 
 // openElsewhere cannot tell on this system.
-func openElsewhere(string) bool { return false }
+func openElsewhere(string, bool) bool { return false }

@@ -25,7 +25,14 @@ var ErrOtherLibrary = errors.New("another SQLite library has the file open in th
 // Check returns ErrOtherLibrary if another SQLite library has the file open in this
 // process. It never opens the file, because closing any descriptor of a file releases all
 // of the process's locks on it.
-func Check(name string) error {
+func Check(name string) error { return check(name, false) }
+
+// CheckBoth returns ErrOtherLibrary if modernc.org/sqlite and another library both have the
+// file open in this process. It is for callers that use a connection pool of any driver.
+// It can tell only for a file in WAL mode.
+func CheckBoth(name string) error { return check(name, true) }
+
+func check(name string, both bool) error {
 	if !slices.ContainsFunc(sql.Drivers(), isOtherDriver) {
 		return nil
 	}
@@ -33,7 +40,7 @@ func Check(name string) error {
 	// library lists the file, so a finding counts only if it lasts.
 	for _, pause := range []time.Duration{0, 10 * time.Millisecond, 200 * time.Millisecond} {
 		<-time.After(pause)
-		if !openElsewhere(name) {
+		if !openElsewhere(name, both) {
 			return nil
 		}
 	}

@@ -117,7 +117,11 @@ func (s *Store) prepareBorrowed(ctx context.Context) error {
 			return errInMemory
 		}
 		s.borrowedFile.Store(&name)
-		_, err := s.cfg.DB.ExecContext(ctx, setWAL)
+		if _, err := s.cfg.DB.ExecContext(ctx, setWAL); err != nil {
+			return err
+		}
+		// The pool has now opened the file's shared memory, which the check for a second library counts.
+		_, err := s.connections()
 		return err
 	})
 }

@@ -44,6 +44,11 @@ func (s *Store) connections() (*pool, error) {
 		if s.closed {
 			return nil, errClosed
 		}
+		if s.borrowedFile.Load() != nil {
+			if err := s.checkLibraries(); err != nil {
+				return nil, err
+			}
+		}
 		return &pool{}, nil
 	}
 	name := s.file()
@@ -96,9 +101,13 @@ const checkEvery = time.Second
 // caller holds s.mu.
 func (s *Store) checkLibraries() error {
 	if s.unsafe == nil && time.Since(s.checked) >= checkEvery {
-		if err := sqlitefile.Check(s.file()); err != nil {
-			s.unsafe = relay.Misconfigured(relay.Hint(err,
-				"give the store the application's *sql.DB as sqlite.Config.DB instead of a URL, or run the relay in its own process"))
+		check, hint := sqlitefile.Check,
+			"give the store the application's *sql.DB as sqlite.Config.DB instead of a URL, or run the relay in its own process"
+		if s.cfg.DB != nil {
+			check, hint = sqlitefile.CheckBoth, "open the file with one driver only: pass the *sql.DB that the application itself writes with"
+		}
+		if err := check(s.file()); err != nil {
+			s.unsafe = relay.Misconfigured(relay.Hint(err, hint))
 		}
 		s.checked = time.Now()
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/postrider/postrider/broker/sqlinbox"
 	"github.com/postrider/postrider/internal/sqlitefile"
@@ -37,6 +38,32 @@ func TestTwoLibrariesOnOneFileAreRefused(t *testing.T) {
 	}
 }
 
+func TestABorrowedPoolBesideAnotherLibraryIsRefused(t *testing.T) {
+	t.Parallel()
+	for pool, other := range map[string]string{"sqlite": "sqlite3", "sqlite3": "sqlite"} {
+		name := newFile(t)
+		exec(t, connect(t, other, name), "PRAGMA journal_mode = WAL; INSERT INTO orders VALUES (1)")
+		_, err := newStore(t, sqlite.Config{DB: connect(t, pool, name)}).Open(t.Context())
+		if !errors.Is(err, sqlitefile.ErrOtherLibrary) || !relay.IsMisconfigured(err) || !strings.Contains(relay.HintOf(err), "one driver") {
+			t.Errorf("a pool of %s beside %s: %v (hint %q)", pool, other, err, relay.HintOf(err))
+		}
+	}
+}
+
+func TestABorrowedPoolNoticesALaterLibrary(t *testing.T) {
+	t.Parallel()
+	name := newFile(t)
+	s := openStore(t, sqlite.Config{DB: connect(t, "sqlite", name)})
+	exec(t, connect(t, "sqlite3", name), "INSERT INTO orders VALUES (1)")
+	var err error
+	for deadline := time.Now().Add(time.Minute); err == nil && time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+		_, err = s.Fetch(t.Context(), relay.FetchQuery{Rows: 1})
+	}
+	if !errors.Is(err, sqlitefile.ErrOtherLibrary) {
+		t.Errorf("Fetch: %v", err)
+	}
+}
+
 // A pool opens its first connection when it is first used, which may be after the store.
 func TestCloseKeepsTheLogOfALaterLibrary(t *testing.T) {
 	t.Parallel()
@@ -61,6 +88,7 @@ func TestAnotherLibraryOnAnotherFileIsAccepted(t *testing.T) {
 		if fetched, err := second.Fetch(t.Context(), relay.FetchQuery{Rows: 1}); err != nil || len(fetched.Rows) != 1 {
 			t.Errorf("%s: %d rows, %v", mode, len(fetched.Rows), err)
 		}
-		must(t, errors.Join(first.Close(), second.Close()))
+		borrower := openStore(t, sqlite.Config{DB: connect(t, "sqlite", name)})
+		must(t, errors.Join(first.Close(), second.Close(), borrower.Close()))
 	}
 }
