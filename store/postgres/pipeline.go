@@ -74,6 +74,7 @@ func (s *Store) runOn(ctx context.Context, conn *pgxpool.Conn, settings []settin
 	all = append(all, s.guards...)
 	if direct {
 		if err := name(ctx, pg, all[1], all[1:]); err != nil {
+			s.noteNames(err)
 			return err
 		}
 	}

@@ -3,6 +3,8 @@ package postgres
 import (
 	"testing"
 
+	"github.com/jackc/pgx/v5/pgxpool"
+
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )
@@ -50,5 +52,27 @@ func TestPrepared_AConnectionServesOnAfterAStatementWasRefused(t *testing.T) {
 	must(t, store.run(t.Context(), nil, before, after, after, count))
 	if named != 2 {
 		t.Errorf("%d of the two statements are prepared", named)
+	}
+}
+
+// Behind a pooler that passes for the server, a session can hold a name that another client gave.
+func TestPrepared_ANameThatIsTakenEndsNaming(t *testing.T) {
+	t.Parallel()
+	store := newSetup(t, option{}).open(t)
+	taken := []statement{{sql: "SELECT 'taken'"}}
+	conn, err := store.acquireFrom(t.Context(), func(p *pools) *pgxpool.Pool { return p.leases })
+	must(t, err)
+	pg := conn.Conn().PgConn()
+	_, err = store.direct(t.Context(), pg)
+	must(t, err)
+	must(t, name(t.Context(), pg, store.configure(nil), taken))
+	delete(pg.CustomData()[preparedKey].(*prepared).names, taken[0].sql)
+
+	const duplicateStatement = "42P05"
+	if err := store.runOn(t.Context(), conn, nil, taken); sqlState(err) != duplicateStatement {
+		t.Fatalf("error %v, want that of a name that is taken", err)
+	}
+	if !store.unnamed.Load() {
+		t.Error("the store still names its statements")
 	}
 }
