@@ -33,11 +33,11 @@ soak-stores: ## the stores of Postrider's own outbox table at full size
 soak-model: ## the model test at full size, in memory and on MariaDB
 soak-brokers: ## the brokers with long outages, on clusters and on older versions
 soak-commands: ## the commands and the examples at full size
-soak-chaos: ## all chaos rounds, on every version of PostgreSQL
+soak-chaos: ## all chaos rounds; the random ones take turns with the versions of PostgreSQL
 soak-tail: ## the chaos tests of read: tail, on the versions of PostgreSQL that "make deps" installs
 soak-tail-more: ## the same tests on the other versions of PostgreSQL
 soak-adopted-store: ## the store of adopted tables on every database, and under unusual settings
-soak-adopted: ## the chaos rounds on adopted tables, on every database
+soak-adopted: ## the chaos rounds on adopted tables, on PostgreSQL, MariaDB and SQLite
 soak-postgres: ## the conformance suites on older versions of PostgreSQL
 soak-mysql: ## the conformance suites on older versions of MySQL
 $(SOAK_PARTS): soak-deps
