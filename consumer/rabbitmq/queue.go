@@ -3,6 +3,7 @@ package rabbitmq
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -32,6 +33,22 @@ func (s *subscription) ensure(cfg Config) error {
 			"make the queue anew with x-single-active-consumer, or let this client make it; or set Shared if order does not matter")
 	}
 	return err
+}
+
+// consume begins to receive from a queue, and refuses a stream. A stream does not keep
+// track of what is acknowledged: each subscriber gets all that is published after it began.
+//
+// Classic and quorum queues accept a consumer priority, and 0 is their default. A stream
+// rejects the argument. Unlike a declaration, this test needs no configure permission.
+func consume(ch *amqp.Channel, queue string) (<-chan amqp.Delivery, error) {
+	const priorityArg = "x-priority"
+	messages, err := ch.Consume(queue, "", false, false, false, false, amqp.Table{priorityArg: int32(0)})
+	// The server names the queue's type last, where a long queue name cuts it off.
+	if refused, ok := errors.AsType[*amqp.Error](err); ok && strings.HasPrefix(refused.Reason, "PRECONDITION_FAILED - invalid arg '"+priorityArg+"'") {
+		return nil, relay.Hint(errors.New("it is a stream (x-queue-type: stream), so events published while the consumer is down would be skipped, and every process would get every event"),
+			"use a quorum or classic queue, or let this client make one")
+	}
+	return messages, err
 }
 
 func (s *subscription) declare(queue string, d amqpqueue.Declaration) error {

@@ -63,7 +63,7 @@ func (s *subscription) begin(cfg Config) (err error) {
 	if err := s.channel.Qos(cfg.Prefetch, 0, false); err != nil {
 		return err
 	}
-	s.messages, err = s.channel.Consume(cfg.Queue, "", false, false, false, false, nil)
+	s.messages, err = consume(s.channel, cfg.Queue)
 	return err
 }
 
