@@ -96,3 +96,13 @@ func TestConnect_Silent(t *testing.T) {
 	t.Parallel()
 	adaptertest.SilentServer(t, func(addr string) relay.Broker { return newBroker(t, redis.Config{URL: "redis://" + addr}) })
 }
+
+// TestAccess_CheckNamesTheMissingPermission: the check needs INFO, which delivery does not.
+func TestAccess_CheckNamesTheMissingPermission(t *testing.T) {
+	t.Parallel()
+	s := testenv.StartRedis(t, testenv.RedisConfig{Extra: "user part on nopass ~ok +xadd"})
+	_, err := newBroker(t, redis.Config{URL: "redis://part@" + s.Addr()}).Check(t.Context())
+	if hint := relay.HintOf(err); !strings.Contains(hint, "+info") || strings.Contains(hint, "+xadd") {
+		t.Errorf("%v with the hint %q, want a hint that names +info", err, hint)
+	}
+}

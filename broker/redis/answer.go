@@ -68,6 +68,8 @@ var refusals = map[string]string{
 func refusalHint(answer string) string {
 	code, text, _ := strings.Cut(answer, " ")
 	switch {
+	case code == "NOPERM" && strings.Contains(text, "'info' command"):
+		return "allow the broker's user INFO (+info) so that the server can be checked; delivery does not need it"
 	case code != "ERR":
 		return refusals[code]
 	case strings.HasPrefix(text, "max number of clients"):
