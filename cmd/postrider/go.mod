@@ -21,7 +21,7 @@ require (
 	github.com/knadh/koanf/v2 v2.4.1
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20261227102029-5960c2dc7ce0
+	github.com/postrider/postrider v0.0.0-20261227195334-ae422871c651
 	github.com/postrider/postrider/broker/aws v0.0.0-20261227104103-24f6bc29799c
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261227104103-24f6bc29799c
 	github.com/postrider/postrider/outbox v0.0.0-20261226130258-a84ba5fa89d1
