@@ -22,8 +22,8 @@ require (
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
 	github.com/postrider/postrider v0.0.0-20261227195334-ae422871c651
-	github.com/postrider/postrider/broker/aws v0.0.0-20261227104103-24f6bc29799c
-	github.com/postrider/postrider/broker/pubsub v0.0.0-20261227104103-24f6bc29799c
+	github.com/postrider/postrider/broker/aws v0.0.0-20261227195440-1bdfef537bc3
+	github.com/postrider/postrider/broker/pubsub v0.0.0-20261227195440-1bdfef537bc3
 	github.com/postrider/postrider/outbox v0.0.0-20261226130258-a84ba5fa89d1
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
