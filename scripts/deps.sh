@@ -20,11 +20,12 @@ need() {
 		case $name in
 		all) need ci postgis writers spring deploy packaging old-go ;;
 		ci) need cc servers cloudevents browser lint apidiff ;;
-		servers) need clients postgres pgbouncer mariadb mysql kafka nats rabbitmq valkey mosquitto moto ;;
+		servers) need clients postgres pgbouncer mariadb mysql mongodb kafka nats rabbitmq artemis valkey mosquitto moto ;;
 		soak)
 			need servers postgis cloudevents browser
 			for version in $POSTGRES_SOAK; do postgres "$version"; done
 			for version in $MYSQL_SOAK; do forge mysql-server "$version" "mysql-server/$version"; done
+			for version in $MONGODB_SOAK; do forge mongodb "$version" "mongodb/$version"; done
 			forge mysql "$MYSQL_REFUSED" "mysql-server/$MYSQL_REFUSED"
 			debian nats-server; debian rabbitmq-server; debian redis-server
 			;;
@@ -43,10 +44,12 @@ need() {
 		clients) debian psql postgresql-client; debian mariadb mariadb-client; debian sqlite3 ;;
 		mariadb) debian mariadbd mariadb-server ;;
 		mysql) forge mysql-server "$MYSQL" "mysql-server/$MYSQL" ;;
+		mongodb) forge mongodb "$MONGODB" "mongodb/$MONGODB" ;;
 		rabbitmq) forge rabbitmq-server "$RABBITMQ" "rabbitmq/$RABBITMQ" ;;
 		valkey) forge valkey-server "$VALKEY" "valkey/$VALKEY" ;;
 		nats) cached nats "$(awk '$1 == "github.com/nats-io/nats-server/v2" { print $2 }' go.mod)" build_nats ;;
 		kafka) need maven; cached kafka "$KAFKA" from_pom scripts/kafka.pom.xml -Dkafka="$KAFKA" ;;
+		artemis) need maven; cached artemis "$ARTEMIS" from_pom scripts/artemis.pom.xml -Dartemis="$ARTEMIS" ;;
 		spring) need maven; cached spring-modulith "$(digest scripts/spring-modulith.pom.xml)" from_pom scripts/spring-modulith.pom.xml ;;
 		moto) need venv; cached moto "$MOTO" from_pypi "moto[server,sns,sqs]==$MOTO" ;;
 		cloudevents) need venv; cached cloudevents "$CLOUDEVENTS" from_pypi "cloudevents==$CLOUDEVENTS" ;;
