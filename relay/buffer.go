@@ -27,6 +27,7 @@ type buffer struct {
 	queues   map[Key]*queue
 	queued   int      // items that wait in a queue
 	overflow []*queue // those that have grown beyond a batch
+	spilled  Key      // the last of those that was dropped
 	stopped  []*queue // those whose first row the screen stops
 
 	bytes     int64
@@ -172,7 +173,7 @@ func (b *buffer) add(it *item, t *topic, held bool) {
 	it.queue, q.held = q, q.held || held
 	q.waiting = append(q.waiting, it)
 	b.countQueued(q, 1)
-	if len(q.waiting) == b.db.Batch+1 {
+	if len(q.waiting) == b.db.Batch+1 && !slices.Contains(b.overflow, q) {
 		b.overflow = append(b.overflow, q)
 	}
 	b.makeReady(q)
@@ -269,10 +270,19 @@ func (b *buffer) removeIfEmpty(q *queue) {
 	}
 }
 
-// takeOverflow returns the queues that have grown beyond a batch since the last call.
-func (b *buffer) takeOverflow() []*queue {
-	queues := b.overflow
-	b.overflow = nil
+// takeOverflow returns the queues that are longer than a batch, are not held, and have a late
+// first row. A key that was dropped with such a queue counts as late when it is fetched again.
+func (b *buffer) takeOverflow(late func(first *item) bool) (queues []*queue) {
+	b.overflow = slices.DeleteFunc(b.overflow, func(q *queue) bool {
+		if q.held || len(q.waiting) <= b.db.Batch {
+			return true
+		}
+		if q.key != b.spilled && !late(q.waiting[0]) {
+			return false
+		}
+		queues, b.spilled = append(queues, q), Key{}
+		return true
+	})
 	return queues
 }
 
@@ -307,6 +317,9 @@ func (b *buffer) release(items []*item) {
 // drop removes the waiting rows of a key, and unsent rows that came back from a batch. It
 // also drops the key's rows from the read in flight, or they would overtake these.
 func (b *buffer) drop(q *queue, unsent []*item) {
+	if slices.Contains(b.overflow, q) {
+		b.spilled = q.key
+	}
 	b.release(unsent)
 	b.release(b.cut(q, 0))
 	b.changes.touch(q.key)

@@ -63,6 +63,8 @@ const (
 	rowsPerRead = 2000
 	// rereadAfter is the wait before a key is read again whose next row was not held yet.
 	rereadAfter = 20 * time.Millisecond
+	// fastKeyRate is the rows a second from which a key's backlog is not worth holding.
+	fastKeyRate = 4000
 )
 
 func (h *heldKeys) reset() {
@@ -147,13 +149,13 @@ func (h *heldKeys) markBehind(it *item) {
 	h.settler.mark(it, behind(it), committed)
 }
 
-// holdOverflow holds the rows of a key beyond one batch, so that a hot key cannot fill the
-// buffer and starve the others.
-func (h *heldKeys) holdOverflow() {
-	for _, q := range h.buffer.takeOverflow() {
-		if q.held || len(q.waiting) <= h.db.Batch {
-			continue
-		}
+// holdOverflow holds the rows of a slow key beyond one batch, so that the key cannot fill the
+// buffer and starve the others. A fast key is out of their way sooner if it is simply delivered.
+// The buffer queues up to two batches, so the wait of a key's first row tells its speed.
+func (h *heldKeys) holdOverflow(now time.Time) {
+	patience := min(2*time.Duration(h.db.Batch)*time.Second/fastKeyRate, time.Second)
+	late := func(first *item) bool { return h.loop.reached(first.added.Add(patience), now) }
+	for _, q := range h.buffer.takeOverflow(late) {
 		k, committed := h.decide(q.key)
 		k.wantRead = true
 		excess := h.buffer.cut(q, h.db.Batch)
@@ -202,8 +204,9 @@ func (h *heldKeys) mayRead(key Key) bool {
 	return !h.loop.stopping && (key.Key == "" || h.membership.ownsRow(&Row{Key: key})) && !h.router.paused(h.router.topic(key.Topic))
 }
 
-// step reads the next keys, as far as the buffer has room for their rows.
+// step holds slow backlogs, and reads the next keys as far as the buffer has room for their rows.
 func (h *heldKeys) step(now time.Time) {
+	h.holdOverflow(now)
 	h.later = slices.DeleteFunc(h.later, func(l laterRead) bool {
 		if !h.loop.reached(l.at, now) {
 			return false

@@ -251,7 +251,6 @@ func (r *reader) take(v *view, f Fetched, confirmed bool) (taken int, dropped bo
 	if len(slab) < cap(slab) {
 		r.changes.gap()
 	}
-	r.heldKeys.holdOverflow()
 	return len(slab), dropped
 }
 

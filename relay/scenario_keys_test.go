@@ -134,6 +134,49 @@ func TestMoreThanABatchOfOneKeyStarvesNobody(t *testing.T) {
 	}
 }
 
+// Holding a row costs the database more than delivering it, so it pays only for a slow key.
+func TestOnlyASlowKeysBacklogIsHeld(t *testing.T) {
+	t.Parallel()
+	const backlog = 20_000
+	for name, c := range map[string]struct {
+		perEvent time.Duration
+		held     bool
+	}{"fast": {50 * time.Microsecond, false}, "slow": {2 * time.Millisecond, true}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, memory.ServerConfig{PerEvent: c.perEvent})
+				w.write("orders", []string{"hot"}, backlog)
+				w.write("orders", []string{"other"}, 1)
+				store := &marking{}
+				n := w.node(nil, func(c *relay.Config) { store.Store, c.Databases[0].Store = c.Databases[0].Store, store })
+				w.until(3*time.Second, "the other key", func() bool { return w.has("other 0") })
+				time.Sleep(time.Minute)
+				w.inOrder(map[string]int{"hot": backlog, "other": 1})
+				if held := store.behind.Load(); held > 0 != c.held {
+					t.Errorf("%d rows were held", held)
+				}
+				n.stop()
+			})
+		})
+	}
+}
+
+// marking is a store that counts the rows that are held behind others.
+type marking struct {
+	relay.Store
+	behind atomic.Int64
+}
+
+func (m *marking) Settle(ctx context.Context, s relay.Settlement) (relay.Settled, error) {
+	for _, mark := range s.Marks {
+		if mark.Held == relay.HeldBehind {
+			m.behind.Add(1)
+		}
+	}
+	return m.Store.Settle(ctx, s)
+}
+
 func failEvery(c fault.Call, method string, n int) error {
 	if c.Method == method && c.Number%n == 0 {
 		return errDown
