@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,26 +43,14 @@ func DefaultDestination(format string) string {
 type Encoder struct {
 	format string
 	source sources
-	encode func(*Encoder, *Event) (Message, error)
 }
 
 // New returns an encoder of a format; "" is CloudEvents. source is the
 // CloudEvents attribute of that name, a URI reference; "" stands for
 // "postrider/<database>", the database's name percent-encoded.
 func New(format, source string) (*Encoder, error) {
-	enc := &Encoder{format: format, source: sources{fixed: source}}
-	switch format {
-	case "", CloudEvents:
-		enc.format, enc.encode = CloudEvents, (*Encoder).binary
-	case Structured:
-		enc.encode = (*Encoder).structured
-	case Raw:
-		enc.encode = (*Encoder).raw
-	case Debezium:
-		enc.encode = (*Encoder).debezium
-	case Watermill:
-		enc.encode = (*Encoder).watermill
-	default:
+	enc := &Encoder{format: cmp.Or(format, CloudEvents), source: sources{fixed: source}}
+	if !slices.Contains(Formats(), enc.format) {
 		known := slices.Sorted(slices.Values(Formats()))
 		return nil, fmt.Errorf("wire format %q: unknown, not one of %s", format, strings.Join(known, ", "))
 	}
@@ -73,7 +62,20 @@ func New(format, source string) (*Encoder, error) {
 
 // Encode makes the message of an event. It reads e and keeps none of it, but the
 // message may share e's headers and payload. The one error is a [HeaderError].
-func (enc *Encoder) Encode(e *Event) (Message, error) { return enc.encode(enc, e) }
+func (enc *Encoder) Encode(e *Event) (Message, error) {
+	switch enc.format { // a call through a function value would move e to the heap
+	case Structured:
+		return enc.structured(e)
+	case Raw:
+		return enc.raw(e)
+	case Debezium:
+		return enc.debezium(e)
+	case Watermill:
+		return enc.watermill(e)
+	default:
+		return enc.binary(e)
+	}
+}
 
 // HeaderError is returned by Encode for an event that carries a header which its
 // route's format sets itself: one of the two would be lost. The Go writer refuses
