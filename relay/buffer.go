@@ -301,13 +301,16 @@ func (b *buffer) noteSettling(items []*item) {
 	}
 }
 
+// freeContent lets go of the payload and headers of a row that will not be sent again. The
+// items of a fetch are allocated together, and live as long as the last of them.
+func (b *buffer) freeContent(it *item) { it.row.Payload, it.row.Headers = nil, nil }
+
 // release removes rows that are settled or dropped.
 func (b *buffer) release(items []*item) {
 	for _, it := range items {
 		delete(b.items, it.row.ID)
 		b.bytes -= it.bytes
-		// The items of a fetch are allocated together, and live as long as the last of them.
-		it.row.Payload, it.row.Headers = nil, nil
+		b.freeContent(it)
 		if it.held != nil {
 			b.releasedHeld(it)
 		}

@@ -70,6 +70,7 @@ func (s *settler) idle() bool { return !s.writing && s.failed == nil && s.next.e
 
 func (s *settler) deliver(it *item) {
 	s.noteFirst()
+	s.buffer.freeContent(it)
 	s.next.deliver(it)
 }
 
