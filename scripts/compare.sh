@@ -5,7 +5,7 @@
 # cmd/postrider/internal/compare describes the method. Arguments go to its test:
 #
 #   -rounds 3 -events 200000 -warm 8s -steady 15s -saturate 6s
-#   -only postrider,loop,debezium,postrider-0s,postrider-kafka,debezium-kafka,postrider-mysql,debezium-mysql
+#   -only postrider,loop,debezium,postrider-no-triggers,postrider-0s,postrider-kafka,debezium-kafka,postrider-mysql,debezium-mysql
 #   -postrider BINARY   an absolute path; by default this checkout is built
 set -eu
 cd "$(dirname "$0")/.."

@@ -30,14 +30,16 @@ type contestant struct {
 func contestants() []contestant {
 	standard, noHistory, toKafka := postrider("postrider", ""), postrider("postrider-0s", "retention: 0s"), postrider("postrider-kafka", "")
 	standard.steady, standard.saturate = true, true
+	noTriggers := postrider("postrider-no-triggers", "", "--no-triggers")
+	noTriggers.steady, noTriggers.saturate = true, true
 	toKafka.steady, toKafka.kafka = true, true
 	engine, connect := debezium("debezium", debeziumEngine), debezium("debezium-kafka", debeziumConnect)
 	engine.saturate, connect.kafka = true, true
-	return []contestant{standard, loop(), engine, noHistory, toKafka, connect, postriderOnMySQL(), debeziumOnMySQL()}
+	return []contestant{standard, loop(), engine, noTriggers, noHistory, toKafka, connect, postriderOnMySQL(), debeziumOnMySQL()}
 }
 
-// postrider has its defaults, except for one optional setting of the database.
-func postrider(name, setting string) contestant {
+// postrider has its defaults, except for one optional setting of the database and the flags of its migration.
+func postrider(name, setting string, migrate ...string) contestant {
 	command := func(r *run, args ...string) *exec.Cmd {
 		config := fmt.Sprintf("databases: [{url: %q, %s}]\nbrokers: [{url: %q}]\nadmin: {listen: 'off'}\n", r.url, setting, r.sink.url())
 		return exec.Command(r.postrider, append(args, "--config", r.file("postrider.yaml", config))...)
@@ -45,7 +47,7 @@ func postrider(name, setting string) contestant {
 	return contestant{
 		name: name, columns: "topic, key, type, payload", payloadType: "bytea",
 		create: func(r *run) {
-			cmd := command(r, "migrate", "up")
+			cmd := command(r, append([]string{"migrate", "up"}, migrate...)...)
 			cmd.Env = r.environment()
 			if out, err := cmd.CombinedOutput(); err != nil {
 				r.t.Fatalf("migrate up: %v\n%s", err, out)

@@ -16,7 +16,7 @@
 //
 // Each contestant has its own outbox table, and its relay is a process of its own:
 //
-//   - Postrider has its default settings. A second entry has retention: 0s.
+//   - Postrider has its default settings. One further entry has no triggers, and one retention: 0s.
 //   - The loop (./loop) selects 1,000 rows, publishes them to JetStream, deletes them, and
 //     sleeps for 100 ms unless the batch was full.
 //   - Debezium reads the log and applies its outbox event router. Its embedded engine publishes

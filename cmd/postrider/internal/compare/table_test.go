@@ -41,7 +41,7 @@ type row struct {
 
 func rows() []row {
 	jetStream, kafka := [3]string{"postrider", "debezium", "loop"}, [3]string{"postrider-kafka", "debezium-kafka"}
-	mysql := [3]string{"postrider-mysql", "debezium-mysql"}
+	noTriggers, mysql := [3]string{"postrider-no-triggers", "debezium", "loop"}, [3]string{"postrider-mysql", "debezium-mysql"}
 	return []row{
 		{"PostgreSQL's CPU at 500 events/s, writers included, % of a core", databaseCPU, jetStream},
 		{"The relay's CPU at 500 events/s, % of a core", relayCPU, jetStream},
@@ -53,6 +53,8 @@ func rows() []row {
 		{"Drain, events/s", drainRate, jetStream},
 		{"Drain with `retention: 0s`, events/s", drainRate, [3]string{"postrider-0s", "", "loop"}},
 		{"Peak memory in a drain, MiB", peakMemory, jetStream},
+		{"Without triggers: PostgreSQL's CPU at 500 events/s, % of a core", databaseCPU, noTriggers},
+		{"Without triggers: commit rate of 16 writers", businessRatio, noTriggers},
 		{"To Kafka: commit to consumer at 500 events/s, p50 ms", p50, kafka},
 		{"To Kafka: commit to consumer at 500 events/s, p99 ms", p99, kafka},
 		{"To Kafka: drain, events/s", drainRate, kafka},
