@@ -9,7 +9,8 @@ import "time"
 //   - If the destination is the only one of its topics, its waiting rows are dropped. Fetches
 //     exclude the topics until one of its batches returns.
 //   - If the destination varies within a topic, a fetch would bring the same rows again. They
-//     are therefore held in the store for as long as the destination pauses.
+//     are therefore held in the store for as long as the destination pauses. Those behind a batch
+//     in flight are held until it is their turn.
 //
 // It also trims two kinds of backlog earlier, because each row in the buffer slows every fetch.
 // A destination that has not answered keeps only the keys for a round of probes. Retries that
@@ -100,6 +101,7 @@ func (e *evictor) makeRoom(now time.Time) (evicted bool) {
 	if e.buffer.queued < e.db.Batch/2 && e.buffer.bytes < e.share.budget/2 {
 		return false // the settles in flight make room
 	}
+	stuck := map[*destination]bool{}
 	for _, d := range e.router.destinations {
 		// A half-open destination without a batch in flight stays. Fetches include its topics,
 		// and would bring the same rows back at once.
@@ -107,12 +109,26 @@ func (e *evictor) makeRoom(now time.Time) (evicted bool) {
 		case d.queued == 0:
 		case e.pauses.blocks(d) || stalled(d, now) || d.batches > 0 && (d.isHalfOpen() || e.loop.reached(d.moved.Add(stuckAfter), now)):
 			evicted = true
-			e.evict(d, now)
+			if e.evict(d, now); d.queued > 0 {
+				stuck[d] = true
+			}
 		case d.pace.failing > 0:
 			evicted = e.trimRetries(d, now) || evicted
 		}
 	}
+	if len(stuck) > 0 {
+		e.holdBehindBatches(stuck)
+	}
 	return evicted
+}
+
+// holdBehindBatches keeps one waiting row of each key that has a batch in flight to one of the destinations.
+func (e *evictor) holdBehindBatches(stuck map[*destination]bool) {
+	for _, q := range e.buffer.queues {
+		if stuck[q.dest] && q.sending > 0 && len(q.waiting) > 1 {
+			e.heldKeys.holdBeyond(q, 1)
+		}
+	}
 }
 
 func (e *evictor) evict(d *destination, now time.Time) {

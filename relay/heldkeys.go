@@ -156,18 +156,31 @@ func (h *heldKeys) holdOverflow(now time.Time) {
 	patience := min(2*time.Duration(h.db.Batch)*time.Second/fastKeyRate, time.Second)
 	late := func(first *item) bool { return h.loop.reached(first.added.Add(patience), now) }
 	for _, q := range h.buffer.takeOverflow(late) {
-		k, committed := h.decide(q.key)
-		k.wantRead = true
-		excess := h.buffer.cut(q, h.db.Batch)
-		for _, it := range q.waiting {
+		h.holdBeyond(q, h.db.Batch)
+	}
+}
+
+// holdBeyond leaves the first keep waiting rows of a key in the buffer, and the others to the
+// store. The key is read again when those first rows have left.
+func (h *heldKeys) holdBeyond(q *queue, keep int) {
+	excess := h.buffer.cut(q, keep)
+	if q.held {
+		h.changes.touch(q.key)
+		h.buffer.release(excess)
+		return
+	}
+	k, committed := h.decide(q.key)
+	k.wantRead = true
+	for _, it := range q.waiting {
+		if it.held == nil {
 			it.held = k
 			k.items++
 		}
-		for _, it := range excess[1:] {
-			h.settler.mark(it, behind(it), nil)
-		}
-		h.settler.mark(excess[0], behind(excess[0]), committed)
 	}
+	for _, it := range excess[1:] {
+		h.settler.mark(it, behind(it), nil)
+	}
+	h.settler.mark(excess[0], behind(excess[0]), committed)
 }
 
 // released is told that a row of a key has left the buffer.

@@ -34,6 +34,8 @@ type siege struct {
 	rejectedKeys            int // on the healthy destination
 	poison                  bool
 	shared                  bool // all destinations share one topic
+	deep                    int  // further events of one key, for each bad destination
+	batch                   int
 }
 
 const (
@@ -86,6 +88,18 @@ func TestLiveness_HealthyEventsAreDeliveredWithinTheBound(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, drawSiege(seed).run)
+		})
+	}
+}
+
+// The rows that wait behind a batch in flight must not fill the buffer either.
+func TestLiveness_LongBacklogsOfSingleKeysDelayNoOtherDestination(t *testing.T) {
+	t.Parallel()
+	for _, s := range []siege{{slow: 3}, {hanging: 3}, {slow: 3, hanging: 5}} {
+		s.claim, s.relays, s.shared, s.deep, s.batch = relay.ClaimLanes, 1, true, 450, 100
+		t.Run(fmt.Sprint(s.slow, " slow, ", s.hanging, " hanging"), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, s.run)
 		})
 	}
 }
@@ -183,6 +197,9 @@ func (b *besieged) writeTrouble() {
 		for i := range 8 * destinations {
 			b.write(fmt.Sprint(kind, i%destinations), fmt.Sprint(i%5), kind)
 		}
+		for i := range b.deep * destinations {
+			b.write(fmt.Sprint(kind, i/b.deep), "deep", kind)
+		}
 	}
 	for i := range b.rejectedKeys {
 		b.write("healthy", fmt.Sprint("rejected ", i), "refusing")
@@ -215,7 +232,7 @@ func (b *besieged) supervise(ctx context.Context, t *testing.T, extra time.Durat
 			route.Destination = "{type}"
 		}
 		r, err := relay.New(relay.Config{
-			Databases: []relay.Database{{Name: "db", Store: fault.NewStore(store, in), Claim: b.claim, OnError: b.onError}},
+			Databases: []relay.Database{{Name: "db", Store: fault.NewStore(store, in), Claim: b.claim, OnError: b.onError, Batch: b.batch}},
 			Brokers:   map[string]relay.Broker{"default": fault.NewBroker(paced{b.server.Connect()}, in)},
 			Routes:    []relay.Route{route}, Memory: 1 << 20, Host: host,
 		})
@@ -247,7 +264,9 @@ func (p paced) Publish(ctx context.Context, events []relay.Event) []error {
 	case strings.HasPrefix(name, "hanging"):
 		takes = time.Hour
 	case strings.HasPrefix(name, "slow"):
-		takes = publishTimeout * 7 / 10
+		if takes = publishTimeout * 7 / 10; slices.ContainsFunc(events, func(e relay.Event) bool { return strings.HasSuffix(e.Key, "deep") }) {
+			takes = min(takes, time.Duration(len(events))*500*time.Millisecond)
+		}
 		fallthrough
 	default:
 		errs = p.Broker.Publish(ctx, events)
