@@ -157,3 +157,23 @@ func TestCancel_BesideACompetingRelayInAnOutage(t *testing.T) {
 		w.await("[a2 a3 a1]", func() any { return w.sink.of("a") })
 	})
 }
+
+// A restore of the outbox alone brings back rows that are dead letters already.
+func TestDeadLetter_OfARestoredRowReplacesTheEarlierOne(t *testing.T) {
+	on(t, ownTables, func(w *world) {
+		restore := func() {
+			columns := "id, event_id, topic, " + w.spell("key", "`key`", "key") + ", type, payload"
+			w.exec("INSERT INTO outbox (" + columns + ") " + w.spell("OVERRIDING SYSTEM VALUE", "", "") + " SELECT " + columns + " FROM outbox_dead")
+		}
+		w.write("orders", "a1")
+		w.bury()
+		restore()
+		w.equal("missed", w.settle(relay.Settlement{Dead: []relay.Death{{Ref: w.fetch()[0].Ref, Class: "expired"}}}).Missed, "0")
+		w.equal("dead again", w.list(operate.Dead, operate.Filter{Cause: "expired"}), "[a1]")
+		restore()
+		w.do(operate.Cancel, keyA, 1)
+		w.equal("cancelled", w.list(operate.Dead, operate.Filter{Cause: operate.CancelledClass}), "[a1]")
+		w.equal("all dead letters", w.list(operate.Dead, all), "[a1]")
+		w.equal("pending", payloads(w.fetch()), "[]")
+	})
+}

@@ -348,6 +348,10 @@ func (o ownTables) change(ctx context.Context, tx *sql.Tx, op operate.Operation,
 	case operate.Skip, operate.Cancel:
 		class, cause := op.Action.DeadLetter()
 		const columns = carried + ", id, generation, queued_at, available_at, held, retry_at, attempts, last_error"
+		// A restore of the outbox can bring back a row that is a dead letter already.
+		if _, err := o.exec(ctx, tx, "DELETE FROM {{dead}}"+where); err != nil {
+			return err
+		}
 		copied, err = o.exec(ctx, tx, "INSERT INTO {{dead}} ("+columns+", cause_class, cause) SELECT "+columns+
 			", '"+class+"', coalesce("+heldCause+", '"+cause+"') FROM {{outbox}}"+where)
 	case operate.Replay, operate.RetryDead:
