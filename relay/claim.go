@@ -88,9 +88,11 @@ func (cl *claim) publish(ctx context.Context, rows []Row) {
 			items = append(items, it)
 			continue
 		}
+		if c.judge.screen.expired(it) {
+			expired++
+		}
 		cl.add(c.judge.screen.verdict(it))
 		cl.decided++
-		expired = len(cl.dead)
 	}
 	c.judge.screen.logExpired(expired)
 	cl.full = len(rows) == c.rows || cl.bytes >= c.share.budget

@@ -62,6 +62,9 @@ func (v *previewer) message(ctx context.Context, t *topic, row *Row) PreviewMess
 		m.Outcome, m.Reason = OutcomePaused, "the topic is paused, so all its events wait"
 	case v.stopped[row.Key]:
 		m.Outcome, m.Reason = OutcomeBehind, "it would wait behind an earlier event of its key"
+	case row.Unholdable:
+		m.Outcome, m.Reason = OutcomeRefused, "the event cannot be sent: "+row.Flaw+"; it would become a dead letter"
+		return m
 	case beyondLimits(row):
 		m.Outcome, m.Reason = OutcomeRefused, causeOf(screen.problem(row))+"; the event would be held"
 	case screen.expired(&item{row: *row, queue: &queue{topic: t}}):

@@ -126,9 +126,11 @@ func (r *recorder) recordStopped() {
 			r.settler.add(rows[0], screen.verdict(rows[0]), nil)
 			expired++
 		}
+		if screen.expired(rows[0]) {
+			expired++
+		}
 		if v := screen.verdict(rows[0]); v.death != nil {
 			r.heldKeys.settleFirst(rows, v)
-			expired++
 		} else {
 			r.heldKeys.hold(rows, v.mark)
 		}

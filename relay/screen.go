@@ -10,7 +10,7 @@ import (
 // None of its verdicts counts an attempt, because no broker was asked.
 //
 //	too large for the memory   held, and looked at again now and then: a larger relay.memory admits it
-//	beyond a fixed limit       blocked until an operator acts
+//	beyond a fixed limit       blocked until an operator acts, or a dead letter if the store cannot hold it
 //	expired                    a dead letter
 type screen struct {
 	*env
@@ -56,6 +56,11 @@ func (s *screen) verdict(it *item) verdict {
 			cause += "; last error: " + row.LastError
 		}
 		return verdict{death: &Death{Ref: row.Ref, Attempts: row.Attempts, Class: string(expired), Cause: CleanText(cause, maxErrorBytes)}}
+	}
+	if row.Unholdable {
+		cause := "the event can be neither sent nor held: " + row.Flaw
+		s.log.Warn("dead letter", "topic", CleanText(row.Topic, 255), "event", row.EventID, "error", cause)
+		return verdict{death: &Death{Ref: row.Ref, Attempts: row.Attempts, Class: string(permanent), Cause: cause}}
 	}
 	m := lastError(it, causeOf(s.problem(row)))
 	if m.Held = HeldBlocked; row.Unloaded > 0 {

@@ -130,6 +130,9 @@ type Row struct {
 	// Flaw says why the store could not read the row completely, such as headers that are
 	// nested too deeply. It quotes nothing of the row. The relay blocks such a row.
 	Flaw string
+	// Unholdable says that the store cannot mark this flawed row or any other row of its key,
+	// and may have cut the key short. The relay makes it a dead letter instead.
+	Unholdable bool
 }
 
 // Held is the state of a held row. The zero value is not held.

@@ -156,6 +156,7 @@ func (d *decoder) row(v [][]byte, r *relay.Row) error {
 	if r.Flaw = d.flaw(r.Key, v[10]); r.Flaw == "" && len(v[10]) > 0 { // jsonb in binary is a version byte, then JSON
 		r.Headers, r.Flaw = limits.Headers(v[10][1:], limits.NullAsEmpty)
 	}
+	r.Unholdable = r.Flaw != "" && len(r.Topic)+len(r.Key.Key) > maxIndexedBytes
 	r.Created = timestamp(v[11])
 	r.Queued = timestamp(v[12])
 	r.Available = timestamp(v[13])

@@ -28,6 +28,7 @@ var errNotPrimary = errors.New("server is read-only or in recovery")
 const (
 	stateReadOnly         = "25006" // read_only_sql_transaction
 	stateDuplicatePS      = "42P05" // a pooler mixed up sessions
+	stateLimitExceeded    = "54000" // such as an index entry that is too large
 	stateNoPS             = "26000"
 	stateForbidden        = "42501" // insufficient_privilege
 	stateLockNotAvailable = "55P03" // lock_timeout has passed

@@ -42,13 +42,26 @@ func (open *opened) decoder() decoder { return decoder{converted: !open.utf8} }
 const sendable = `held IN ('retry', 'behind')`
 
 // unindexable is true of a row that may not fit into outbox_held, because a B-tree entry has at
-// most 2,704 bytes. Holding or promoting it would fail the statement for all rows, on every try.
-const unindexable = `octet_length(o.topic) + octet_length(o.key) > 2600`
+// most 2,704 bytes. Holding it would fail the statement for all rows, on every try.
+const (
+	unindexable     = `octet_length(o.topic) + octet_length(o.key) > 2600`
+	maxIndexedBytes = 2600
+)
 
-// deadLetterUnindexable dead-letters the unindexable rows of moved, which has rowColumns.
-const deadLetterUnindexable = `
-	INSERT INTO {{dead}} (id, event_id, generation, topic, key, type, schema_version, subject_version,
-		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error, cause_class, cause)
-	SELECT /columns/, 'permanent', 'the event can be neither sent nor held: its '
-		|| CASE WHEN octet_length(o.key) > 1024 THEN 'key is longer than 1024' ELSE 'topic is longer than 255' END || ' bytes'
-	FROM moved o WHERE ` + unindexable
+// sentKey cuts the key of an unindexable row, which could be larger than the relay's memory.
+const sentKey = `CASE WHEN octet_length(key) > 4096 THEN left(key, 4096) ELSE key END`
+
+// queryBuryUnpromotable makes dead letters of the scheduled rows that fell due and whose topic
+// does not fit into outbox_hot. They would fail every promotion.
+//
+// Index: outbox_scheduled. Locks: ROW EXCLUSIVE on outbox and the dead letters.
+const queryBuryUnpromotable = `
+WITH moved AS (
+	DELETE FROM {{outbox}} o
+	WHERE o.held IS NULL AND o.available_at > o.queued_at AND o.available_at <= statement_timestamp() AND octet_length(o.topic) > 2600
+	RETURNING /columns/
+)
+INSERT INTO {{dead}} (id, event_id, generation, topic, key, type, schema_version, subject_version,
+	payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error, cause_class, cause)
+SELECT /columns/, 'permanent', 'the event can be neither sent nor held: its topic is longer than 255 bytes'
+FROM moved o` + replaceDead

@@ -66,3 +66,46 @@ func TestListen_FollowsTheTrigger(t *testing.T) {
 	}
 	must(t, store.Arm(t.Context()))
 }
+
+// CREATE INDEX takes this lock, for example.
+func TestSettle_ALockOnTheDeadLettersStopsNoMarkOrPromotion(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t, option{})
+	s.Exec(t, `INSERT INTO {{outbox}} (topic, key, queued_at, available_at) VALUES ('t', 'k', now(), NULL), ('t', 'l', '2020-01-01', '2020-01-02')`)
+	store := s.open(t)
+	f, err := fetchAll(t.Context(), store)
+	must(t, err)
+	lock, err := s.DB.BeginTx(t.Context(), nil)
+	must(t, err)
+	defer lock.Rollback() //nolint:errcheck // it has changed nothing
+	_, err = lock.ExecContext(t.Context(), store.db.cfg.expand(`LOCK {{dead}} IN SHARE MODE`))
+	must(t, err)
+	if out, err := store.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: f.Rows[0].Ref, Held: relay.HeldBlocked}}}); err != nil || out.Missed != 0 {
+		t.Errorf("mark: %+v, %v", out, err)
+	}
+	if n, err := store.Promote(t.Context(), 9); err != nil || n != 1 {
+		t.Errorf("%d rows promoted, %v", n, err)
+	}
+}
+
+func TestFetch_AHugeKeyIsNotLoaded(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t, option{})
+	s.Exec(t, dropCheck+`; INSERT INTO {{outbox}} (topic, key) VALUES ('t', repeat('k', 1000000))`)
+	check := func(_ context.Context, rows []relay.Row) relay.Settlement {
+		if len(rows) != 1 {
+			t.Fatalf("%d rows", len(rows))
+		}
+		if r := rows[0]; len(r.Key.Key) > 4096 || r.Flaw == "" || !r.Unholdable {
+			t.Errorf("a key of %d bytes, flaw %q, unholdable %v", len(r.Key.Key), r.Flaw, r.Unholdable)
+		}
+		return relay.Settlement{}
+	}
+	store := s.open(t)
+	f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 100, Bytes: 1 << 20})
+	must(t, err)
+	check(t.Context(), f.Rows)
+	if n, err := store.Compete(t.Context(), 9, nil, check); err != nil || n != 1 {
+		t.Errorf("%d rows claimed, %v", n, err)
+	}
+}

@@ -39,9 +39,10 @@ func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
 		return 0, wrap("promote", err)
 	}
 	var promoted int
-	err = s.db.run(ctx, settleSettings, statement{
-		sql: promote, params: []param{int4Param(int32(min(max(limit, 1), 1<<20)))}, affected: &promoted,
-	})
+	move := statement{sql: promote, params: []param{int4Param(int32(min(max(limit, 1), 1<<20)))}, affected: &promoted}
+	if err = s.db.run(ctx, settleSettings, move); sqlState(err) == stateLimitExceeded {
+		err = s.db.run(ctx, settleSettings, statement{sql: s.db.sql.buryUnpromotable}, move)
+	}
 	return promoted, wrap("promote", err)
 }
 

@@ -13,7 +13,7 @@ import (
 type queries struct {
 	readKeys, heldKeys                   string
 	keep, copy, drop, mark, bury         string
-	promote, added                       string
+	promote, added, buryUnpromotable     string
 	join, rivals, members, renew, fenced string
 	evict, evictLanes, claim, release    string
 	ringState                            string
@@ -37,7 +37,7 @@ func newQueries(c Config) queries {
 	return queries{
 		readKeys: x(queryReadKeys), heldKeys: x(queryHeldKeys),
 		keep: x(queryKeep), copy: x(queryCopy), drop: x(queryDrop), mark: x(queryMark), bury: x(queryBury),
-		promote: x(queryPromote), added: x(queryAdded),
+		promote: x(queryPromote), added: x(queryAdded), buryUnpromotable: x(queryBuryUnpromotable),
 		join: x(queryJoin), rivals: x(queryRivals), members: x(queryMembers), renew: x(queryRenew), fenced: x(queryFenced),
 		evict: x(queryEvict), evictLanes: x(queryEvictLanes), claim: x(queryClaim), release: x(queryRelease),
 		ringState: x(queryRingState), ring: newRingQueries(c), allLanes: x(queryAllLanes), pair: x(queryPair),
@@ -124,14 +124,13 @@ WITH due AS MATERIALIZED (
 	WHERE o.held IS NULL AND o.available_at > o.queued_at AND o.available_at <= statement_timestamp()
 	ORDER BY o.available_at, o.id LIMIT $1::int FOR UPDATE
 ),
-moved AS (DELETE FROM {{outbox}} o USING due WHERE o.id = ANY (ARRAY[due.id]) RETURNING /columns/ /*added*/),
-dead AS (` + deadLetterUnindexable + `)
+moved AS (DELETE FROM {{outbox}} o USING due WHERE o.id = ANY (ARRAY[due.id]) RETURNING /columns/ /*added*/)
 INSERT INTO {{outbox}} (event_id, generation, topic, key, type, schema_version, subject_version,
 	payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error /*added*/)
 OVERRIDING SYSTEM VALUE
 SELECT event_id, generation, topic, key, type, schema_version, subject_version,
 	payload, content_type, headers, created_at, greatest(clock_timestamp(), available_at), available_at, attempts, last_error /*added*/
-FROM moved o WHERE NOT ` + unindexable + ` ORDER BY available_at, id`
+FROM moved o ORDER BY available_at, id`
 
 // queryAdded lists the columns that the outbox's owner has added, each behind a comma, for
 // /*added*/ in queryPromote. Locks: none on tables.

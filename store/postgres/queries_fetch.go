@@ -275,7 +275,8 @@ const plainKind = `CASE WHEN 200::bigint + coalesce(octet_length(payload), 0) + 
 	WHEN /closed/ THEN 2 ELSE 1 END`
 
 // plainSent has the columns of fetchSent.
-const plainSent = `kind, id, event_id, generation, topic, key, CASE WHEN kind <> 4 THEN type END, schema_version, subject_version,
+const plainSent = `kind, id, event_id, generation, topic, CASE WHEN kind <> 4 THEN key END, CASE WHEN kind <> 4 THEN type END,
+	schema_version, subject_version,
 	CASE WHEN kind = 1 THEN payload END, CASE WHEN kind <> 4 THEN content_type END, CASE WHEN kind = 1 THEN headers END,
 	created_at, queued_at, available_at, attempts, last_error, NULL::int`
 
@@ -292,7 +293,7 @@ const largestPart = `greatest(octet_length(payload), header_size, octet_length(t
 
 // sentColumns are rowColumns as they are sent, and then Row.Unloaded. They need largestPart
 // as the column largest. A row that is not whole keeps a short type and content type.
-const sentColumns = `id, event_id, generation, topic, key,
+const sentColumns = `id, event_id, generation, topic, ` + sentKey + `,
 	CASE WHEN /whole/ OR octet_length(type) <= 255 THEN type END, schema_version, subject_version,
 	CASE WHEN /whole/ THEN payload END,
 	CASE WHEN /whole/ OR octet_length(content_type) <= 255 THEN content_type END,

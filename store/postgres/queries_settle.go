@@ -64,21 +64,13 @@ DELETE FROM {{outbox}} o USING ` + inRuns
 // queryMark sets the relay's own columns. Marking a held row "behind" changes
 // nothing at all: the late mark of another relay must not free a blocked row.
 //
-// An unindexable row becomes a dead letter instead. No row of its key can be sent, so that needs
-// no lease. A batch of nothing but "behind" saves the search, and leaves such a row as it is.
+// An unindexable row is left as it is, because the relay makes it a dead letter.
 //
-// Index: outbox_pkey, up to two look-ups per id. Locks: ROW EXCLUSIVE on outbox and the dead letters.
+// Index: outbox_pkey, one look-up per id. Locks: ROW EXCLUSIVE on outbox.
 //
 // $4 held (the empty text leaves held and retry_at), $5 microseconds until the retry,
 // $6 attempts, $7 keep attempts and error, $8 error.
 const queryMark = `
-WITH moved AS (
-	DELETE FROM {{outbox}} o USING unnest($1::bigint[], $2::uuid[], $3::int[]) AS s(id, event_id, generation)
-	WHERE 'behind' <> ANY ($4::text[])
-		AND o.id = ANY (ARRAY[s.id]) AND o.event_id = s.event_id AND o.generation = s.generation AND ` + unindexable + `
-	RETURNING /columns/
-),
-dead AS (` + deadLetterUnindexable + `)
 UPDATE {{outbox}} o SET
 	held = CASE WHEN s.held = '' OR (s.held = 'behind' AND o.held IS NOT NULL) THEN o.held ELSE s.held END,
 	retry_at = CASE WHEN s.held = 'retry' THEN clock_timestamp() + s.after * interval '1 microsecond'
@@ -113,4 +105,14 @@ INSERT INTO {{dead}} (id, event_id, generation, topic, key, type, schema_version
 	payload, content_type, headers, created_at, queued_at, available_at, held, retry_at, attempts, last_error, cause_class, cause)
 SELECT id, event_id, generation, topic, key, type, schema_version, subject_version,
 	payload, content_type, headers, created_at, queued_at, available_at, held, retry_at, attempts, cause, class, cause
-FROM gone`
+FROM gone` + replaceDead
+
+// replaceDead ends an INSERT of dead letters. A restore of the outbox can bring back a row that
+// is a dead letter already, and then the newer one counts.
+const replaceDead = `
+ON CONFLICT (id, event_id, generation) DO UPDATE SET topic = excluded.topic, key = excluded.key, type = excluded.type,
+	schema_version = excluded.schema_version, subject_version = excluded.subject_version,
+	payload = excluded.payload, content_type = excluded.content_type, headers = excluded.headers,
+	created_at = excluded.created_at, queued_at = excluded.queued_at, available_at = excluded.available_at,
+	held = excluded.held, retry_at = excluded.retry_at, attempts = excluded.attempts, last_error = excluded.last_error,
+	cause_class = excluded.cause_class, cause = excluded.cause, died_at = excluded.died_at`
