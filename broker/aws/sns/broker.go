@@ -24,7 +24,7 @@ import (
 type Broker struct {
 	cfg     aws.Config
 	session *session.Session[*sns.Client]
-	sender  *batch.Sender
+	sender  *batch.Sender[spell.Message]
 
 	mu   sync.Mutex
 	used map[string]bool // topics that events went to, for Check
@@ -49,8 +49,11 @@ func New(cfg aws.Config) (*Broker, error) {
 		return nil, err
 	}
 	b := &Broker{cfg: cfg, used: map[string]bool{}}
-	b.session = session.New(cfg, newClient)
-	b.sender = batch.NewSender("sns", cfg, b.send)
+	b.session = session.New(session.SNS, cfg, newClient)
+	b.sender = batch.NewSender(batch.Config[spell.Message]{
+		Name: "sns", MaxBytes: cfg.MaxBytes, Entries: spell.MaxEntries, BatchBytes: cfg.MaxBytes, Requests: cfg.Requests,
+		Encode: spell.Encoder(cfg.Attributes), Send: b.send,
+	})
 	return b, nil
 }
 
@@ -77,7 +80,7 @@ func (b *Broker) Close(context.Context) error {
 	return nil
 }
 
-// send sends one batch; see [batch.Sender].
+// send sends one batch; see [batch.Config].
 func (b *Broker) send(ctx context.Context, destination string, messages []spell.Message) ([]error, error) {
 	l, err := b.session.Link(ctx)
 	if err != nil {
@@ -103,7 +106,7 @@ func (b *Broker) send(ctx context.Context, destination string, messages []spell.
 		results.Set(sdk.ToString(ok.Id), nil)
 	}
 	for _, f := range out.Failed {
-		results.Set(sdk.ToString(f.Id), session.Refused(sdk.ToString(f.Code), sdk.ToString(f.Message), f.SenderFault))
+		results.Set(sdk.ToString(f.Id), session.SNS.Refused(sdk.ToString(f.Code), sdk.ToString(f.Message), f.SenderFault))
 	}
 	return results, nil
 }
@@ -141,17 +144,7 @@ func (b *Broker) topicARN(l *session.Link[*sns.Client], destination string) (str
 			return "", relay.Unavailable(relay.Hint(errors.New("a topic's name without an account"),
 				"name the account in the broker's url, sns://REGION/ACCOUNT, or the topic's ARN as the route's destination"))
 		}
-		arn = strings.Join([]string{"arn", partition(l.Region), "sns", l.Region, b.cfg.Account, name}, ":")
+		arn = l.ARN("sns", b.cfg.Account, name)
 	}
 	return arn, nil
-}
-
-func partition(region string) string {
-	switch {
-	case strings.HasPrefix(region, "cn-"):
-		return "aws-cn"
-	case strings.HasPrefix(region, "us-gov-"):
-		return "aws-us-gov"
-	}
-	return "aws"
 }

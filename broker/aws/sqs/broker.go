@@ -24,7 +24,7 @@ import (
 type Broker struct {
 	cfg     aws.Config
 	session *session.Session[*sqs.Client]
-	sender  *batch.Sender
+	sender  *batch.Sender[spell.Message]
 
 	mu     sync.Mutex
 	queues map[string]string // URLs by destination
@@ -49,8 +49,11 @@ func New(cfg aws.Config) (*Broker, error) {
 		return nil, err
 	}
 	b := &Broker{cfg: cfg, queues: map[string]string{}}
-	b.session = session.New(cfg, newClient)
-	b.sender = batch.NewSender("sqs", cfg, b.send)
+	b.session = session.New(session.SQS, cfg, newClient)
+	b.sender = batch.NewSender(batch.Config[spell.Message]{
+		Name: "sqs", MaxBytes: cfg.MaxBytes, Entries: spell.MaxEntries, BatchBytes: cfg.MaxBytes, Requests: cfg.Requests,
+		Encode: spell.Encoder(cfg.Attributes), Send: b.send,
+	})
 	return b, nil
 }
 
@@ -83,7 +86,7 @@ func (b *Broker) Close(context.Context) error {
 	return nil
 }
 
-// send sends one batch; see [batch.Sender].
+// send sends one batch; see [batch.Config].
 func (b *Broker) send(ctx context.Context, destination string, messages []spell.Message) ([]error, error) {
 	l, err := b.session.Link(ctx)
 	if err != nil {
@@ -106,7 +109,7 @@ func (b *Broker) send(ctx context.Context, destination string, messages []spell.
 		results.Set(sdk.ToString(ok.Id), nil)
 	}
 	for _, f := range out.Failed {
-		results.Set(sdk.ToString(f.Id), session.Refused(sdk.ToString(f.Code), sdk.ToString(f.Message), f.SenderFault))
+		results.Set(sdk.ToString(f.Id), session.SQS.Refused(sdk.ToString(f.Code), sdk.ToString(f.Message), f.SenderFault))
 	}
 	return results, nil
 }

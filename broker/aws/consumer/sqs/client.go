@@ -63,7 +63,7 @@ func New(cfg Config) (*Client, error) {
 	}
 	reach.RequestTimeout += stand
 	c := &Client{cfg: cfg, receiving: make(chan struct{}, 1), held: map[string]*receipt{}}
-	c.session = session.New(reach, func(cfg sdk.Config) *sqs.Client {
+	c.session = session.New(session.SQS, reach, func(cfg sdk.Config) *sqs.Client {
 		return sqs.NewFromConfig(cfg, func(o *sqs.Options) {
 			o.DisableMessageChecksumValidation = true // MD5, which does not exist where FIPS 140 holds
 		})

@@ -108,7 +108,7 @@ func (c *Client) request(ctx context.Context, do func(client *sqs.Client, url st
 			return nil
 		}
 	}
-	meaning, forget := session.Failed(ctx, 1, err)
+	meaning, forget := session.SQS.Failed(ctx, 1, err)
 	if forget { // credentials are read again
 		c.session.Forget(l)
 	}

@@ -7,48 +7,52 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/postrider/postrider/broker/aws"
-	"github.com/postrider/postrider/broker/aws/internal/spell"
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/relay"
 )
 
-// MaxEntries is how many messages a request may hold.
-const MaxEntries = 10
-
 // ErrTogether is wrapped by the error of a Send that was refused for what one of
 // several entries holds; nothing was stored.
 var ErrTogether = errors.New("batch refused as a whole")
 
-// Sender sends batches to one service.
-type Sender struct {
+// Config describes a service whose messages have the type M.
+type Config[M any] struct {
 	// Name is the service's, for errors: "sqs".
 	Name string
-	// MaxBytes bounds a message and a batch, Requests the requests at once.
-	MaxBytes, Requests int
-	// First are the headers that are always attributes.
-	First []string
-	// Send sends 1 to MaxEntries messages to one destination. It returns one result
+	// MaxBytes is the size limit of a message.
+	MaxBytes int
+	// Entries and BatchBytes are the limits of a batch. A message above BatchBytes is sent alone.
+	Entries, BatchBytes int
+	// Requests is the maximum number of concurrent requests of one Publish.
+	Requests int
+	// Encode returns an event's message and its size as the service counts it. An error
+	// fails the event permanently.
+	Encode func(e *relay.Event) (message M, size int, err error)
+	// Send sends 1 to Entries messages to one destination. It returns one result
 	// per message, or an error of the request itself.
-	Send func(ctx context.Context, destination string, messages []spell.Message) ([]error, error)
+	Send func(ctx context.Context, destination string, messages []M) ([]error, error)
+}
 
+// Sender sends batches to one service.
+type Sender[M any] struct {
+	Config[M]
 	closed shutdown.Signal
 }
 
-// NewSender returns a sender for the named service. See [Sender] for send.
-func NewSender(name string, cfg aws.Config, send func(context.Context, string, []spell.Message) ([]error, error)) *Sender {
-	return &Sender{Name: name, MaxBytes: cfg.MaxBytes, Requests: cfg.Requests, First: cfg.Attributes, Send: send, closed: shutdown.New()}
+// NewSender returns a sender for a service.
+func NewSender[M any](cfg Config[M]) *Sender[M] {
+	return &Sender[M]{Config: cfg, closed: shutdown.New()}
 }
 
 // Close ends the running calls of Publish, and makes later calls fail.
-func (s *Sender) Close() { s.closed.Raise() }
+func (s *Sender[M]) Close() { s.closed.Raise() }
 
 // ErrClosed is the cause of what a call could not do because the broker was closed.
 var ErrClosed = errors.New("the broker is closed")
 
 // Publish is the broker's Publish.
-func (s *Sender) Publish(ctx context.Context, events []relay.Event) []error {
+func (s *Sender[M]) Publish(ctx context.Context, events []relay.Event) []error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	c := newCall(events, s.wrap)
@@ -66,7 +70,7 @@ func (s *Sender) Publish(ctx context.Context, events []relay.Event) []error {
 			running++
 			go func() {
 				results, err := s.Send(ctx, b.destination, b.messages)
-				answers <- answer{b, results, err}
+				answers <- answer{b.events, results, err}
 			}()
 		}
 		if running == 0 {
@@ -90,45 +94,45 @@ func (s *Sender) Publish(ctx context.Context, events []relay.Event) []error {
 	return c.errs
 }
 
-func (s *Sender) wrap(e *relay.Event, err error) error {
+func (s *Sender[M]) wrap(e *relay.Event, err error) error {
 	return fmt.Errorf("publish to %s, topic %q: %w", s.Name, e.Topic, err)
 }
 
 // request is a batch on its way.
-type request struct {
+type request[M any] struct {
 	destination string
 	events      []int32
-	messages    []spell.Message
+	messages    []M
 }
 
 type answer struct {
-	request
+	events  []int32
 	results []error
 	err     error
 }
 
 // next takes a batch of what may be sent now. Events that cannot be sent at all
 // are decided on the way.
-func (s *Sender) next(c *call) request {
-	var b request
+func (s *Sender[M]) next(c *call) request[M] {
+	var b request[M]
 	size, taken := 0, 0
 	var skipped []int32 // they keep their place before the rest
-	for ; taken < len(c.ready) && len(b.events) < MaxEntries; taken++ {
+	for ; taken < len(c.ready) && len(b.events) < s.Entries; taken++ {
 		i := c.ready[taken]
 		e := &c.events[i]
 		if len(b.events) > 0 && (c.alone[i] || e.Destination != b.destination) {
 			skipped = append(skipped, i)
 			continue
 		}
-		m, err := s.spell(e)
+		m, bytes, err := s.encode(e)
 		if err != nil {
 			c.decide(i, err)
 			continue
 		}
-		if len(b.events) > 0 && size+m.Size > s.MaxBytes {
+		if len(b.events) > 0 && size+bytes > s.BatchBytes {
 			break
 		}
-		size += m.Size
+		size += bytes
 		b.destination = e.Destination
 		b.events, b.messages = append(b.events, i), append(b.messages, m)
 		if c.alone[i] {
@@ -143,16 +147,16 @@ func (s *Sender) next(c *call) request {
 	return b
 }
 
-func (s *Sender) spell(e *relay.Event) (spell.Message, error) {
-	m, err := spell.Spell(e, s.First)
-	if err == nil && m.Size > s.MaxBytes {
-		err = relay.Hint(fmt.Errorf("%d bytes as AWS counts them, at most %d", m.Size, s.MaxBytes),
+func (s *Sender[M]) encode(e *relay.Event) (M, int, error) {
+	m, size, err := s.Encode(e)
+	if err == nil && size > s.MaxBytes {
+		err = relay.Hint(fmt.Errorf("%d bytes as AWS counts them, at most %d", size, s.MaxBytes),
 			"make the event smaller, or raise max_bytes where AWS allows more")
 	}
 	if err != nil {
-		return m, relay.Permanent(s.wrap(e, err))
+		return m, size, relay.Permanent(s.wrap(e, err))
 	}
-	return m, nil
+	return m, size, nil
 }
 
 // call is the state of one Publish. Only its own goroutine touches it.

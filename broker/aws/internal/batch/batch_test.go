@@ -8,7 +8,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/aws/internal/spell"
 	"github.com/postrider/postrider/broker/brokertest"
 	"github.com/postrider/postrider/relay"
@@ -17,7 +16,7 @@ import (
 // service is a FIFO queue as AWS describes it, in memory: each entry of a batch
 // fails by itself, and a known de-duplication id is accepted and not kept again.
 type service struct {
-	*Sender
+	*Sender[spell.Message]
 	mu    sync.Mutex
 	known map[string]bool
 	log   []spell.Message
@@ -26,7 +25,10 @@ type service struct {
 
 func newService(fail func() error) *service {
 	s := &service{known: map[string]bool{}, fail: fail}
-	s.Sender = NewSender("test", aws.Config{MaxBytes: 256 << 10, Requests: 16}, s.send)
+	s.Sender = NewSender(Config[spell.Message]{
+		Name: "test", MaxBytes: 256 << 10, Entries: spell.MaxEntries, BatchBytes: 256 << 10, Requests: 16,
+		Encode: spell.Encoder(nil), Send: s.send,
+	})
 	return s
 }
 
@@ -49,7 +51,7 @@ func (s *service) send(ctx context.Context, _ string, messages []spell.Message) 
 		}
 		groups[m.Group] = true
 	}
-	if len(messages) == 0 || len(messages) > MaxEntries || size > s.MaxBytes {
+	if len(messages) == 0 || len(messages) > spell.MaxEntries || size > s.MaxBytes {
 		return nil, fmt.Errorf("%d entries with %d bytes in one batch", len(messages), size)
 	}
 	results := make([]error, len(messages))
@@ -139,12 +141,13 @@ func TestSender_StopsWhenUnavailable(t *testing.T) {
 	t.Parallel()
 	var mu sync.Mutex
 	requests := 0
-	s := Sender{Name: "test", MaxBytes: 1 << 20, Requests: 2, Send: func(context.Context, string, []spell.Message) ([]error, error) {
+	s := newService(nil)
+	s.Requests, s.Send = 2, func(context.Context, string, []spell.Message) ([]error, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		requests++
 		return nil, relay.Unavailable(errors.New("expired"))
-	}}
+	}
 	events := make([]relay.Event, 1000)
 	for i, err := range s.Publish(t.Context(), events) {
 		if !relay.IsUnavailable(err) {

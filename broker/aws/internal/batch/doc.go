@@ -2,12 +2,12 @@
 //
 // # Why a batch holds one event of a key
 //
-// SQS and SNS answer for each entry of a batch by itself: the second of three can
+// AWS answers for each entry of a batch by itself: the second of three can
 // fail, and the third is stored all the same, also in a FIFO queue and in the same
 // group. So no batch holds two events of a key, and the next event of a key is sent
 // when the one before was accepted:
 //
-//	heads of all keys ──► ready ──► batches of up to ten ──► service
+//	heads of all keys ──► ready ──► batches of many keys ──► service
 //	                        ▲                                   │ an answer for each
 //	                        └──── next event of the key ◄───────┘
 //
@@ -15,7 +15,7 @@
 //
 // # A batch that is refused as a whole
 //
-// AWS refuses all ten for what one of them holds, and does not always say which.
+// AWS refuses a whole batch for one invalid entry, and does not always say which.
 // Nothing of such a batch was stored, so each of its events is sent once more by
 // itself: the guilty one is found and its neighbours pass.
 package batch

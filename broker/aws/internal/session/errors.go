@@ -25,7 +25,7 @@ const (
 	other    kind = iota // nothing that is known
 	login                // the credentials
 	right                // what they may do
-	missing              // the queue or topic
+	missing              // the destination
 	throttle             // the rate
 	key                  // the KMS key that encrypts it
 	content              // the message
@@ -65,13 +65,13 @@ func kindOf(code string) kind {
 }
 
 // Refused says what the service's refusal of one entry of a batch means.
-func Refused(code, message string, senderFault bool) error {
+func (s Service) Refused(code, message string, senderFault bool) error {
 	err := fmt.Errorf("refused: %s", code)
 	switch k := kindOf(code); {
 	case strings.HasPrefix(code, "KMS."), k != other && k != content:
-		return ofDestination(k, code, message)
+		return s.ofDestination(k, code, message)
 	case senderFault && k == other: // the sender's fault, but not the message's: a disabled endpoint, say
-		return ofDestination(k, code, message)
+		return s.ofDestination(k, code, message)
 	case senderFault:
 		return relay.Permanent(err)
 	}
@@ -80,13 +80,13 @@ func Refused(code, message string, senderFault bool) error {
 
 // Failed says what the error of a request with n entries means. forget reports that
 // the client's credentials are no good, or may be those of somebody else.
-func Failed(ctx context.Context, n int, err error) (meaning error, forget bool) {
+func (s Service) Failed(ctx context.Context, n int, err error) (meaning error, forget bool) {
 	api, ok := errors.AsType[smithy.APIError](err)
 	if !ok {
 		return unanswered(ctx, err)
 	}
 	if from, ok := lender(err); ok {
-		return ofDestination(login, fmt.Sprintf("%s says %s", from, api.ErrorCode()), ""), true
+		return s.ofDestination(login, fmt.Sprintf("%s says %s", from, api.ErrorCode()), ""), true
 	}
 	code, k := api.ErrorCode(), kindOf(api.ErrorCode())
 	if strings.HasPrefix(api.ErrorMessage(), "Invalid parameter: TopicArn") {
@@ -110,7 +110,7 @@ func Failed(ctx context.Context, n int, err error) (meaning error, forget bool) 
 	case k == other && status >= 500 && status != http.StatusServiceUnavailable:
 		return fmt.Errorf("trouble of the service: %s", code), false
 	}
-	return ofDestination(k, code, api.ErrorMessage()), k == login || k == right
+	return s.ofDestination(k, code, api.ErrorMessage()), k == login || k == right
 }
 
 // Denied reports that the service knows the caller, who may not do this.
@@ -141,7 +141,7 @@ func final(code, message string, status int) bool {
 		strings.Contains(message, "must be shorter") || strings.Contains(message, "too long")
 }
 
-func ofDestination(k kind, code, message string) error {
+func (s Service) ofDestination(k kind, code, message string) error {
 	err := fmt.Errorf("refused: %s", code)
 	hint := ""
 	switch k {
@@ -150,9 +150,9 @@ func ofDestination(k kind, code, message string) error {
 		hint = "renew the credentials, and see that the clock is right; they are read again with the next try"
 	case right:
 		err = fmt.Errorf("refused: %s: %s", code, message)
-		hint = "allow the relay's role to send: sqs:SendMessage and sqs:GetQueueUrl, or sns:Publish"
+		hint = "allow the relay's role to send: " + s.Actions
 	case missing:
-		hint = "create the queue or topic, or correct the route's destination, the region or the account"
+		hint = "create the " + s.Target + ", or correct the route's destination, the region or the account"
 	case key:
 		hint = "allow the relay's role to use the KMS key: kms:GenerateDataKey and kms:Decrypt"
 	}

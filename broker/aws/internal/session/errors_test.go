@@ -32,7 +32,7 @@ func TestFailed_Credentials(t *testing.T) {
 			QueueUrl: &url, Entries: []types.SendMessageBatchRequestEntry{{Id: &one, MessageBody: &one}},
 		})
 		for n := 1; n <= 2; n++ {
-			meaning, forget := Failed(t.Context(), n, err)
+			meaning, forget := SQS.Failed(t.Context(), n, err)
 			if !relay.IsUnavailable(meaning) || relay.HintOf(meaning) == "" || !forget {
 				t.Errorf("%s, %d events: %v, forget %v; want unavailable with a hint, and new credentials", code, n, meaning, forget)
 			}
@@ -46,7 +46,7 @@ func TestFailed_OtherRegion(t *testing.T) {
 	t.Parallel()
 	err := &smithy.GenericAPIError{Code: "InvalidParameter", Message: "Invalid parameter: TopicArn"}
 	for n := 1; n <= 2; n++ {
-		if meaning, _ := Failed(t.Context(), n, err); !relay.IsUnavailable(meaning) || relay.HintOf(meaning) == "" {
+		if meaning, _ := SQS.Failed(t.Context(), n, err); !relay.IsUnavailable(meaning) || relay.HintOf(meaning) == "" {
 			t.Errorf("%d events: %v, want unavailable with a hint", n, meaning)
 		}
 	}
@@ -56,7 +56,7 @@ func TestFailed_OtherRegion(t *testing.T) {
 // ones that are valid, too.
 func TestFailed_NoRight(t *testing.T) {
 	t.Parallel()
-	if _, forget := Failed(t.Context(), 1, &smithy.GenericAPIError{Code: "AccessDenied"}); !forget {
+	if _, forget := SQS.Failed(t.Context(), 1, &smithy.GenericAPIError{Code: "AccessDenied"}); !forget {
 		t.Error("the credentials of a caller without the right are kept")
 	}
 }
@@ -91,17 +91,17 @@ func TestErrorCodes(t *testing.T) {
 			SomethingNew`, errclass.Unavailable, errclass.Unavailable},
 	} {
 		for code := range strings.FieldsSeq(c.codes) {
-			meaning, _ := Failed(t.Context(), 1, &smithy.GenericAPIError{Code: code})
+			meaning, _ := SQS.Failed(t.Context(), 1, &smithy.GenericAPIError{Code: code})
 			if got := errclass.Of(meaning); got != c.request {
 				t.Errorf("%s for a request: %s, want %s", code, got, c.request)
 			}
-			if got := errclass.Of(Refused(code, "", true)); got != c.entry {
+			if got := errclass.Of(SQS.Refused(code, "", true)); got != c.entry {
 				t.Errorf("%s for an entry: %s, want %s", code, got, c.entry)
 			}
 		}
 	}
 	for _, code := range []string{"InternalError", "InternalFailure", "InvalidParameter"} {
-		if got := errclass.Of(Refused(code, "", false)); got != errclass.Unknown {
+		if got := errclass.Of(SQS.Refused(code, "", false)); got != errclass.Unknown {
 			t.Errorf("%s for an entry without SenderFault: %s, want unknown", code, got)
 		}
 	}

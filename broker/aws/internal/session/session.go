@@ -1,4 +1,4 @@
-// Package session makes the clients of SQS and SNS and says what their errors
+// Package session makes the clients of AWS services and says what their errors
 // mean.
 //
 // The SDK reads files with credentials once. So a client whose login was refused is
@@ -26,8 +26,9 @@ import (
 
 // Session keeps the client C of a service. Safe for concurrent use.
 type Session[C any] struct {
-	cfg  aws.Config
-	make func(sdk.Config) C
+	service Service
+	cfg     aws.Config
+	make    func(sdk.Config) C
 
 	mu   sync.Mutex
 	link *Link[C]
@@ -42,8 +43,8 @@ type Link[C any] struct {
 }
 
 // New returns a session. It reads nothing yet.
-func New[C any](cfg aws.Config, client func(sdk.Config) C) *Session[C] {
-	return &Session[C]{cfg: cfg, make: client}
+func New[C any](service Service, cfg aws.Config, client func(sdk.Config) C) *Session[C] {
+	return &Session[C]{service: service, cfg: cfg, make: client}
 }
 
 // Link returns the client, a new one after Forget.
@@ -72,10 +73,10 @@ func (s *Session[C]) Forget(l *Link[C]) {
 	l.transport.CloseIdleConnections()
 }
 
-// Failed classifies the error of a request with n entries, see [Failed]. It forgets the
+// Failed classifies the error of a request with n entries, see [Service.Failed]. It forgets the
 // link if a new client might succeed.
 func (s *Session[C]) Failed(ctx context.Context, l *Link[C], n int, err error) error {
-	classified, forget := Failed(ctx, n, err)
+	classified, forget := s.service.Failed(ctx, n, err)
 	if forget {
 		s.Forget(l)
 	}

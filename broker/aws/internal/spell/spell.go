@@ -22,6 +22,9 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
+// MaxEntries is how many messages a request may hold.
+const MaxEntries = 10
+
 const (
 	maxAttributes = 10
 	maxOwn        = maxAttributes - 2 // without attrHeaders and attrBody
@@ -79,6 +82,14 @@ func Spell(e *relay.Event, first []string) (Message, error) {
 		m.Size += len(a.Name) + len(TypeString) + len(a.Value)
 	}
 	return m, nil
+}
+
+// Encoder returns [Spell] as the encoder of a batch sender.
+func Encoder(first []string) func(*relay.Event) (Message, int, error) {
+	return func(e *relay.Event) (Message, int, error) {
+		m, err := Spell(e, first)
+		return m, m.Size, err
+	}
 }
 
 func body(payload []byte) (text, mark string) {

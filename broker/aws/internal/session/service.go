@@ -1,0 +1,15 @@
+package session
+
+// Service describes an AWS service for errors and their hints.
+type Service struct {
+	// Name is the scheme of its URLs, and Target the kind of its destinations.
+	Name, Target string
+	// Actions are the IAM actions that publishing needs.
+	Actions string
+}
+
+// The services.
+var (
+	SQS = Service{Name: "sqs", Target: "queue", Actions: "sqs:SendMessage and sqs:GetQueueUrl"}
+	SNS = Service{Name: "sns", Target: "topic", Actions: "sns:Publish"}
+)
