@@ -24,7 +24,7 @@ type Broker struct {
 
 	mu      sync.Mutex
 	client  *kgo.Client // nil until it is needed
-	servers string      // that client was made for
+	servers []string    // that client was made for
 	closed  bool
 
 	topics    topics

@@ -20,6 +20,8 @@ type call struct {
 	events []relay.Event
 	errs   []error
 	parts  map[place]*part
+	// limit is the size of the largest request that may be sent.
+	limit int
 	// as is the producer id that this call has for itself.
 	as *producer
 }
@@ -38,6 +40,7 @@ func (c *call) run(ctx context.Context) error {
 	if c.client, err = c.b.connect(); err != nil {
 		return err
 	}
+	c.limit = c.b.requestLimit()
 	for i := range c.errs {
 		c.errs[i] = errUndecided
 	}
@@ -74,9 +77,8 @@ type target struct {
 	err      error
 }
 
-// partition sorts the events by partition. Those of a topic that cannot be had, or
-// that Kafka cannot carry, are decided here. It returns the error of the only
-// topic.
+// partition sorts the events by partition. Those of a topic that cannot be had are
+// decided here. It returns the error of the only topic.
 func (c *call) partition(ctx context.Context) error {
 	c.parts = map[place]*part{}
 	targets := map[string]*target{}
@@ -90,15 +92,11 @@ func (c *call) partition(ctx context.Context) error {
 				targets[e.Destination] = to
 			}
 		}
-		err := to.err
-		if len(e.Payload) > maxEvent {
-			err = relay.Permanent(fmt.Errorf("publish to kafka, topic %q: larger than any request that Kafka takes", e.Topic))
-		}
 		switch {
 		case e.Key != "" && refused[e.Key]:
 			c.errs[i] = relay.ErrHeld
-		case err != nil:
-			c.errs[i] = err
+		case to.err != nil:
+			c.errs[i] = to.err
 			refused[e.Key] = true
 		default:
 			p := c.part(to, e.Topic, c.b.partition(e, to.explicit, len(to.parts)))
@@ -224,13 +222,6 @@ type batch struct {
 	doubt bool
 }
 
-// maxRequest bounds the batches of one request. Kafka takes 100 MiB by default,
-// and closes the connection of who sends more.
-const (
-	maxRequest = 32 << 20
-	maxEvent   = 99 << 20
-)
-
 // more reports whether the part has something to send.
 func (p *part) more() bool { return p.batch != nil || len(p.left) > 0 }
 
@@ -245,7 +236,8 @@ func (p *part) fill(c *call) bool {
 		buffer = new([]byte)
 	}
 	raw := slices.Grow((*buffer)[:0], headSize)[:headSize]
-	room := int(p.about.room.Load())
+	overhead := c.requestOverhead() + p.overhead()
+	room := min(int(p.about.room.Load()), c.limit-overhead)
 	events := make([]int32, 0, len(p.left))
 	taken := 0
 	for _, i := range p.left {
@@ -260,8 +252,13 @@ func (p *part) fill(c *call) bool {
 			raw = raw[:before]
 			break
 		}
-		events = append(events, i)
 		taken++
+		if size := overhead + len(raw); size > c.limit {
+			p.fail(c, i, oversized(p.name, size, c.limit))
+			raw = raw[:before]
+			continue
+		}
+		events = append(events, i)
 		if len(events) == p.most {
 			break
 		}

@@ -60,6 +60,10 @@ type Config struct {
 	// BatchBytes is the size limit of a batch before compression. A larger event is sent
 	// alone, subject to the topic's max.message.bytes. Default 1,000,000.
 	BatchBytes int
+	// MaxRequestBytes is the size of the largest request that the servers accept, as in their
+	// socket.request.max.bytes. An event that does not fit before compression fails
+	// permanently. Default: 1,046,528 for Azure Event Hubs, else 100 MiB.
+	MaxRequestBytes int
 	// ConnectTimeout is the time limit for connecting to one server, TLS included, and for
 	// getting AWS credentials or an OAuth token. Default 2s.
 	ConnectTimeout time.Duration
@@ -139,6 +143,9 @@ func (c Config) validate() error {
 	if c.BatchBytes < 0 || c.ConnectTimeout < 0 || c.Topic.Partitions < -1 || c.Topic.ReplicationFactor < -1 {
 		bad("negative number or duration")
 	}
+	if c.MaxRequestBytes != 0 && c.MaxRequestBytes < minLimit {
+		bad("max_request_bytes %d: less than %d", c.MaxRequestBytes, minLimit)
+	}
 	if c.RequestTimeout < 100*time.Millisecond || c.RequestTimeout > 15*time.Minute {
 		bad("request_timeout %s: not between 100ms and 15m", c.RequestTimeout)
 	}
@@ -157,6 +164,7 @@ func (c *Config) options() options.Set {
 		"partitioner":        options.Text(&c.Partitioner),
 		"compression":        options.Text(&c.Compression),
 		"batch_bytes":        options.Number(&c.BatchBytes),
+		"max_request_bytes":  options.Number(&c.MaxRequestBytes),
 		"connect_timeout":    options.Duration(&c.ConnectTimeout),
 		"request_timeout":    options.Duration(&c.RequestTimeout),
 		"create_topic":       options.Bool(&c.CreateTopic),

@@ -13,7 +13,7 @@ const secret = "s3cret-of-the-broker"
 func TestParse(t *testing.T) {
 	t.Parallel()
 	all := adaptertest.AllOptions(kafka.Options(), map[string]string{
-		"create_topic": "true", "tls": "true", "batch_bytes": "3", "partitions": "3", "replication_factor": "3",
+		"create_topic": "true", "tls": "true", "batch_bytes": "3", "max_request_bytes": "3", "partitions": "3", "replication_factor": "3",
 		"connect_timeout": "3s", "request_timeout": "3s", "sasl_extensions": "logicalCluster=lkc-1",
 		"topic_settings": "cleanup.policy=compact,delete min.insync.replicas=2",
 	})
@@ -47,6 +47,8 @@ func TestNew_Refuses(t *testing.T) {
 		{URL: "kafka://host", Compression: "brotli"},
 		{URL: "kafka://host", TLS: kafka.TLS{CertFile: "x"}},
 		{URL: "kafka://host", BatchBytes: -1},
+		{URL: "kafka://host", MaxRequestBytes: -1},
+		{URL: "kafka://host", MaxRequestBytes: 100},
 		{URL: "kafka://host", RequestTimeout: 1},
 	})
 	for _, url := range []string{"kafka://host", "kafka://u:p@a,b:9092,[::1]:9093"} {

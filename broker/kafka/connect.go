@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -70,10 +71,10 @@ func (c Config) ClientOptions() ([]kgo.Opt, error) {
 	return opts, err
 }
 
-func (c *Config) client() (opts []kgo.Opt, servers string, err error) {
+func (c *Config) client() (opts []kgo.Opt, servers []string, err error) {
 	addr, err := c.address()
 	if err != nil {
-		return nil, "", err
+		return nil, nil, err
 	}
 	opts = []kgo.Opt{
 		kgo.SeedBrokers(addr.servers...),
@@ -86,7 +87,14 @@ func (c *Config) client() (opts []kgo.Opt, servers string, err error) {
 	if login := c.login(addr); login != nil {
 		opts = append(opts, kgo.SASL(login))
 	}
-	return opts, strings.Join(addr.servers, ","), nil
+	return opts, addr.servers, nil
+}
+
+// requestLimit returns the request limit of the servers that the client was made for.
+func (b *Broker) requestLimit() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.cfg.requestLimit(b.servers)
 }
 
 // moveHouse makes the next call begin anew if the URL's file names other servers by
@@ -101,7 +109,7 @@ func (b *Broker) moveHouse() {
 	}
 	b.mu.Lock()
 	old := b.client
-	if old == nil || b.servers == strings.Join(addr.servers, ",") {
+	if old == nil || slices.Equal(b.servers, addr.servers) {
 		b.mu.Unlock()
 		return
 	}

@@ -19,12 +19,16 @@ func (c *call) feed(ctx context.Context, leader int32, parts []*part) {
 		req.Acks = -1 // all in-sync replicas
 		req.TimeoutMillis = patience(ctx)
 		var sent []*part
-		size := 0
+		size := c.requestOverhead()
 		for _, p := range parts {
-			if p.moved != nil || !p.fill(c) || size > 0 && size+len(p.batch.raw) > maxRequest {
+			if p.moved != nil || !p.fill(c) {
 				continue
 			}
-			size += len(p.batch.raw)
+			grown := size + p.overhead() + len(p.batch.raw)
+			if len(sent) > 0 && grown > min(c.limit, fullRequest) {
+				continue
+			}
+			size = grown
 			sent = append(sent, p)
 			add(req, p)
 		}
