@@ -33,9 +33,8 @@ type Config struct {
 	// Attributes are the headers that always get a message attribute of their own, as SNS
 	// filter policies need. Other headers may have to share one.
 	Attributes []string
-	// MaxBytes is the size limit of a message and of a request, counting bodies and
-	// attributes. Lower it for a queue with a smaller MaximumMessageSize. Default: 1 MiB for
-	// SQS, 256 KiB for SNS.
+	// MaxBytes is the size limit of a message and of a request, as AWS counts them. Lower it
+	// for a queue or topic whose MaximumMessageSize is below AWS's default. Default 1 MiB.
 	MaxBytes int
 	// Requests is the maximum number of concurrent requests for one batch. Default 16.
 	Requests int

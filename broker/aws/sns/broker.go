@@ -1,6 +1,7 @@
 package sns
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -25,6 +26,8 @@ type Broker struct {
 	cfg     aws.Config
 	session *session.Session[*sns.Client]
 	sender  *batch.Sender[spell.Message]
+	// expectedBytes is the MaximumMessageSize below which Check reports a topic.
+	expectedBytes int
 
 	mu   sync.Mutex
 	used map[string]bool // topics that events went to, for Check
@@ -39,19 +42,25 @@ var (
 	_ relay.DestinationChecker = (*Broker)(nil)
 )
 
-// maxBytes is SNS's own limit of a message and of a batch.
-const maxBytes = 256 << 10
+// A topic's MaximumMessageSize limits both a message and a batch, and reading it needs a
+// permission that publishers may lack. So batches keep to the default, and a larger message
+// is sent alone for SNS to accept or refuse.
+const (
+	defaultTopicBytes = 256 << 10
+	maxBytes          = 1 << 20
+)
 
 // New returns a broker. It does not connect: the first Publish or Check does.
 func New(cfg aws.Config) (*Broker, error) {
+	expected := cmp.Or(cfg.MaxBytes, defaultTopicBytes)
 	cfg, err := cfg.WithDefaults(maxBytes)
 	if err != nil {
 		return nil, err
 	}
-	b := &Broker{cfg: cfg, used: map[string]bool{}}
+	b := &Broker{cfg: cfg, expectedBytes: expected, used: map[string]bool{}}
 	b.session = session.New(session.SNS, cfg, newClient)
 	b.sender = batch.NewSender(batch.Config[spell.Message]{
-		Name: "sns", MaxBytes: cfg.MaxBytes, Entries: spell.MaxEntries, BatchBytes: cfg.MaxBytes, Requests: cfg.Requests,
+		Name: "sns", MaxBytes: cfg.MaxBytes, Entries: spell.MaxEntries, BatchBytes: min(cfg.MaxBytes, defaultTopicBytes), Requests: cfg.Requests,
 		Encode: spell.Encoder(cfg.Attributes), Send: b.send,
 	})
 	return b, nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/service/sns"
@@ -82,6 +83,13 @@ func (b *Broker) checkTopic(ctx context.Context, l *session.Link[*sns.Client], a
 	}
 	if !strings.HasSuffix(name, fifo) {
 		add(`use a FIFO topic, and the option fifo or a destination that ends in ".fifo"`, "is a standard topic: it keeps no order and de-duplicates nothing")
+	}
+	size, err := strconv.Atoi(out.Attributes["MaximumMessageSize"])
+	if err != nil { // SNS returns the attribute only if it was set
+		size = defaultTopicBytes
+	}
+	if size < b.expectedBytes {
+		add("raise MaximumMessageSize of the topic, or set max_bytes to it", "takes messages of up to %d bytes, and the relay expects %d", size, b.expectedBytes)
 	}
 	if out.Attributes["SubscriptionsConfirmed"] == "0" {
 		add("subscribe its consumers before events are published", "has no subscriber: SNS accepts events and drops them")

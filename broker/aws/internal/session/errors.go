@@ -72,6 +72,8 @@ func (s Service) Refused(code, message string, senderFault bool) error {
 		return s.ofDestination(k, code, message)
 	case senderFault && k == other: // the sender's fault, but not the message's: a disabled endpoint, say
 		return s.ofDestination(k, code, message)
+	case senderFault && tooLarge(code, message):
+		return s.oversized(code)
 	case senderFault:
 		return relay.Permanent(err)
 	}
@@ -102,7 +104,9 @@ func (s Service) Failed(ctx context.Context, n int, err error) (meaning error, f
 	switch {
 	case k == content && n > 1:
 		return fmt.Errorf("%w: %s", batch.ErrTogether, code), false
-	case k == content && final(code, api.ErrorMessage(), status):
+	case k == content && (status == http.StatusRequestEntityTooLarge || tooLarge(code, api.ErrorMessage())):
+		return s.oversized(code), false
+	case code == "InvalidMessageContents":
 		return relay.Permanent(fmt.Errorf("refused: %s", code)), false
 	case k == content:
 		// It may be how this broker is set up, so it must not make a dead letter.
@@ -135,10 +139,17 @@ func lender(err error) (service string, ok bool) {
 	return inner.ServiceID, true
 }
 
-// final reports a refusal that is about this message for certain.
-func final(code, message string, status int) bool {
-	return status == http.StatusRequestEntityTooLarge || code == "InvalidMessageContents" || strings.HasSuffix(code, "BatchRequestTooLong") ||
-		strings.Contains(message, "must be shorter") || strings.Contains(message, "too long")
+// tooLarge reports a refusal for size, which mostly shares its code with other causes.
+func tooLarge(code, message string) bool {
+	return strings.HasSuffix(code, "BatchRequestTooLong") || strings.Contains(message, "must be shorter") || strings.Contains(message, "too long")
+}
+
+func (s Service) oversized(code string) error {
+	hint := "make the event smaller"
+	if s.SizeSetting != "" {
+		hint += ", or raise " + s.SizeSetting + " of the " + s.Target
+	}
+	return relay.Permanent(relay.Hint(fmt.Errorf("refused as too large: %s", code), hint))
 }
 
 func (s Service) ofDestination(k kind, code, message string) error {

@@ -6,10 +6,12 @@ type Service struct {
 	Name, Target string
 	// Actions are the IAM actions that publishing needs.
 	Actions string
+	// SizeSetting is the destination's setting that limits the size of a message, if any.
+	SizeSetting string
 }
 
 // The services.
 var (
-	SQS = Service{Name: "sqs", Target: "queue", Actions: "sqs:SendMessage and sqs:GetQueueUrl"}
-	SNS = Service{Name: "sns", Target: "topic", Actions: "sns:Publish"}
+	SQS = Service{Name: "sqs", Target: "queue", Actions: "sqs:SendMessage and sqs:GetQueueUrl", SizeSetting: "MaximumMessageSize"}
+	SNS = Service{Name: "sns", Target: "topic", Actions: "sns:Publish", SizeSetting: "MaximumMessageSize"}
 )
