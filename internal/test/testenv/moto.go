@@ -17,7 +17,7 @@ import (
 //go:embed moto_serve.py
 var motoScript string
 
-// MotoServer is a running moto, which emulates SNS and SQS. It takes any
+// MotoServer is a running moto, which emulates SNS, SQS, Kinesis and EventBridge. It takes any
 // credentials and forgets everything when it ends.
 type MotoServer struct {
 	server
@@ -27,7 +27,7 @@ type MotoServer struct {
 var motoServers = &kind[*MotoServer]{
 	name: "moto", env: "POSTRIDER_TEST_MOTO",
 	given: func(url string) *MotoServer { return &MotoServer{server: server{name: "moto"}, url: url} },
-	find:  findMoto, program: "moto, the emulator of SNS and SQS", install: `run "make deps", or set POSTRIDER_TEST_MOTO to a URL`,
+	find:  findMoto, program: "moto, the emulator of AWS", install: `run "make deps", or set POSTRIDER_TEST_MOTO to a URL`,
 	make: newMoto,
 }
 

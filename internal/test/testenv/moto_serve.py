@@ -1,23 +1,29 @@
-"""Runs moto's server, with its SQS queues mended: moto_serve.py PORT.
+"""Runs moto's server, with its SQS queues and Kinesis shards mended: moto_serve.py PORT.
 
 moto counts a whole queue several times for each message, which makes a thousand
 messages of a FIFO queue a matter of minutes; it loses messages that arrive while
 another one is deleted; it forgets the de-duplication id of a message with the
 message, where SQS keeps it for five minutes; and it gives messages of a group out of
 order, and one to two clients, where these ask at the same time or leave messages to
-come again.
+come again. It also gives concurrent Kinesis records the same sequence number, which
+loses all but one of them.
 """
 
 import copy
 import functools
 import sys
+import threading
 import time
+from collections.abc import Callable
 
+import jsonpath_ng.ext
 from moto import backends
+from moto.kinesis import models as kinesis
 from moto.server import main
 from moto.sqs import models
 
 WINDOW = 300 * 1000
+SHARDS = threading.Lock()
 
 
 def add_message(queue, message):
@@ -75,7 +81,19 @@ def take(queue, count, visibility, attributes):
     return taken
 
 
-# These two took most of the time.
+def one_at_a_time(method: Callable[..., object]) -> Callable[..., object]:
+    def locked(*args: object) -> object:
+        with SHARDS:
+            return method(*args)
+
+    return locked
+
+
+kinesis.Shard.put_record = one_at_a_time(kinesis.Shard.put_record)
+kinesis.Shard.get_records = one_at_a_time(kinesis.Shard.get_records)
+
+# These took most of the time.
+jsonpath_ng.ext.parse = functools.cache(jsonpath_ng.ext.parse)  # for each event of EventBridge
 models.camelcase_to_underscores = functools.cache(models.camelcase_to_underscores)
 backends.list_of_moto_modules = functools.partial(list, list(backends.list_of_moto_modules()))
 
