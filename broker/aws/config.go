@@ -11,15 +11,15 @@ import (
 	"github.com/postrider/postrider/broker/internal/options"
 )
 
-// Config is how to reach SQS or SNS. The zero value is complete where the
+// Config is how to reach an AWS service. The zero value is complete where the
 // environment says the region. Credentials come from the SDK's default chain:
 // environment, shared files, web identity, container, instance.
 type Config struct {
-	// Region is the AWS region of the queues and topics. Default: the URL's, else that of the
+	// Region is the AWS region of the destinations. Default: the URL's, else that of the
 	// SDK's default chain.
 	Region string
-	// Account is the number of the account that owns the queues and topics. SNS needs it
-	// unless every destination is an ARN. Default: the URL's, else for SQS that of the
+	// Account is the number of the account that owns the destinations. SNS needs it
+	// unless every destination is an ARN. Default: the URL's, else that of the
 	// credentials.
 	Account string
 	// Endpoint is the URL of the service, for emulators and private endpoints.
@@ -28,13 +28,14 @@ type Config struct {
 	// Profile is a profile of the shared configuration files. Default: AWS_PROFILE,
 	// else "default".
 	Profile string
-	// FIFO adds the ending ".fifo" to destinations that lack it.
+	// FIFO adds the ending ".fifo" to SQS and SNS destinations that lack it.
 	FIFO bool
-	// Attributes are the headers that always get a message attribute of their own, as SNS
-	// filter policies need. Other headers may have to share one.
+	// Attributes are the headers that always get an SQS or SNS message attribute of their
+	// own, as filter policies need. Other headers may have to share one.
 	Attributes []string
 	// MaxBytes is the size limit of a message and of a request, as AWS counts them. Lower it
-	// for a queue or topic whose MaximumMessageSize is below AWS's default. Default 1 MiB.
+	// for a queue or topic whose MaximumMessageSize is below AWS's default. Default: 10 MiB for
+	// Kinesis, else 1 MiB.
 	MaxBytes int
 	// Requests is the maximum number of concurrent requests for one batch. Default 16.
 	Requests int
@@ -46,6 +47,11 @@ type Config struct {
 	// certificate. It is read again after each refused login. Default: those of
 	// the system, or AWS_CA_BUNDLE.
 	CAFile string
+	// PayloadOnly sends the payload to Kinesis or EventBridge without the envelope, and so
+	// without the headers and the content type.
+	PayloadOnly bool
+	// Source is the source of all EventBridge events, which rules can match. Default "postrider".
+	Source string
 }
 
 var accountNumber = regexp.MustCompile(`^[0-9]{12}$`)
@@ -89,6 +95,8 @@ func (c *Config) options() options.Set {
 		"requests":        options.Number(&c.Requests),
 		"connect_timeout": options.Duration(&c.ConnectTimeout),
 		"request_timeout": options.Duration(&c.RequestTimeout),
+		"payload_only":    options.Bool(&c.PayloadOnly),
+		"source":          options.Text(&c.Source),
 		"attributes":      options.List(&c.Attributes),
 	}
 }
@@ -97,15 +105,15 @@ func (c *Config) options() options.Set {
 func Options() []string { return new(Config).options().Names() }
 
 // Parse makes a Config from a URL, sqs://[REGION[/ACCOUNT]] or the same with
-// sns, which may carry options in its query ("sqs://eu-west-1?fifo=true"), and
-// from options by name. Those given in both are taken from options. All mistakes
-// are reported at once.
+// sns, kinesis or eventbridge, which may carry options in its query
+// ("sqs://eu-west-1?fifo=true"), and from options by name. Those given in both are taken
+// from options. All mistakes are reported at once.
 func Parse(rawURL string, options map[string]string) (Config, error) {
 	base, query, _ := strings.Cut(rawURL, "?")
 	_, place, ok := strings.Cut(base, "://")
 	if !ok || strings.ContainsAny(place, "@:") {
 		// Its text may hold a secret, in a place where none belongs.
-		return Config{}, errors.New("aws broker: url: not of the form sqs://[region[/account]][?option=value…]; credentials come from the SDK's chain")
+		return Config{}, errors.New("aws broker: url: not of the form service://[region[/account]][?option=value…]; credentials come from the SDK's chain")
 	}
 	var c Config
 	c.Region, c.Account, _ = strings.Cut(strings.TrimSuffix(place, "/"), "/")

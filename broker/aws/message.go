@@ -21,7 +21,7 @@ type Message struct {
 // message in the queue.
 var ErrMessage = errors.New("not a message of postrider: body or headers do not fit their marks")
 
-// Read makes an event of a message's body and its attributes. Consumers in Go call
+// Read makes an event of an SQS or SNS message's body and its attributes. Consumers in Go call
 // sqs.Read or sns.Read, which know the types of their client.
 func Read(body string, attributes map[string]string) (Message, error) {
 	headers, contentType, payload, ok := spell.Read(body, attributes)

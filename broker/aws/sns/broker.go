@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/aws/internal/batch"
+	"github.com/postrider/postrider/broker/aws/internal/resource"
 	"github.com/postrider/postrider/broker/aws/internal/session"
 	"github.com/postrider/postrider/broker/aws/internal/spell"
 	"github.com/postrider/postrider/relay"
@@ -53,7 +54,7 @@ const (
 // New returns a broker. It does not connect: the first Publish or Check does.
 func New(cfg aws.Config) (*Broker, error) {
 	expected := cmp.Or(cfg.MaxBytes, defaultTopicBytes)
-	cfg, err := cfg.WithDefaults(maxBytes)
+	cfg, err := session.SNS.Configure(cfg, maxBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +154,7 @@ func (b *Broker) topicARN(l *session.Link[*sns.Client], destination string) (str
 			return "", relay.Unavailable(relay.Hint(errors.New("a topic's name without an account"),
 				"name the account in the broker's url, sns://REGION/ACCOUNT, or the topic's ARN as the route's destination"))
 		}
-		arn = l.ARN("sns", b.cfg.Account, name)
+		arn = resource.ARN("sns", l.Region, b.cfg.Account, name)
 	}
 	return arn, nil
 }

@@ -44,7 +44,7 @@ const maxBytes = 1 << 20
 
 // New returns a broker. It does not connect: the first Publish or Check does.
 func New(cfg aws.Config) (*Broker, error) {
-	cfg, err := cfg.WithDefaults(maxBytes)
+	cfg, err := session.SQS.Configure(cfg, maxBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -57,7 +57,7 @@ const stand = 2 * time.Second
 // New returns a client. It asks SQS nothing: the first Receive does.
 func New(cfg Config) (*Client, error) {
 	cfg = cfg.withDefaults()
-	reach, err := cfg.AWS.WithDefaults(0)
+	reach, err := session.SQS.Configure(cfg.AWS, 0)
 	if err := errors.Join(err, cfg.validate()); err != nil {
 		return nil, err
 	}

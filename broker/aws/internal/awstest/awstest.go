@@ -65,13 +65,14 @@ type Queue struct {
 	read      []types.Message
 }
 
+// Config is for the clients with which tests prepare and read the emulator.
+func Config(endpoint string) sdk.Config {
+	return sdk.Config{BaseEndpoint: &endpoint, Region: "eu-west-1", Credentials: credentials.NewStaticCredentialsProvider("AKIDTEST", "secret", "")}
+}
+
 // Client is for tests that ask the service something themselves.
 func Client(endpoint string) *sqs.Client {
-	return sqs.New(sqs.Options{
-		BaseEndpoint: &endpoint,
-		Region:       "eu-west-1",
-		Credentials:  credentials.NewStaticCredentialsProvider("AKIDTEST", "secret", ""),
-	})
+	return sqs.NewFromConfig(Config(endpoint))
 }
 
 // NewQueue makes a queue with a name of its own, also on a server that outlives the
@@ -127,11 +128,7 @@ const Account = "123456789012"
 // returns the topic's ARN.
 func NewTopic(t testing.TB, endpoint string, queue *Queue, raw bool) string {
 	t.Helper()
-	client := sns.New(sns.Options{
-		BaseEndpoint: &endpoint,
-		Region:       "eu-west-1",
-		Credentials:  credentials.NewStaticCredentialsProvider("AKIDTEST", "secret", ""),
-	})
+	client := sns.NewFromConfig(Config(endpoint))
 	attributes := map[string]string{}
 	if strings.HasSuffix(queue.Name, ".fifo") {
 		attributes["FifoTopic"] = "true"

@@ -17,7 +17,7 @@ type Request struct {
 	Action string
 	// AccessKey is the client's.
 	AccessKey string
-	// JSON: it speaks the JSON protocol of SQS, not the forms of SNS.
+	// JSON: it speaks a JSON protocol, not the forms of SNS.
 	JSON bool
 	Body []byte
 	// Forward sends the request on, with a body in place of its own.
@@ -31,7 +31,7 @@ type Response struct {
 	Body   []byte
 }
 
-// Refuse is an error of AWS, in the JSON of SQS or the XML of SNS.
+// Refuse is an error of AWS, in JSON or in the XML of SNS.
 func (r Request) Refuse(status int, code, message string) Response {
 	if r.JSON {
 		return JSON(status, `{"__type":"com.amazonaws.sqs#`+code+`","message":"`+message+`"}`)
@@ -40,7 +40,7 @@ func (r Request) Refuse(status int, code, message string) Response {
 		`</Code><Message>`+message+`</Message></Error><RequestId>r</RequestId></ErrorResponse>`)
 }
 
-// JSON is an answer of SQS.
+// JSON is an answer of any service but SNS.
 func JSON(status int, body string) Response {
 	return Response{status, http.Header{"Content-Type": {"application/x-amz-json-1.0"}}, []byte(body)}
 }

@@ -253,3 +253,16 @@ func (r Results) Set(id string, err error) {
 		r[i] = err
 	}
 }
+
+// InOrder returns the results of n entries from a response that lists them in the order of the
+// request, without ids. If it lists another number, no result can be matched to its entry.
+func InOrder[R any](n int, listed []R, result func(R) error) ([]error, error) {
+	if len(listed) != n {
+		return nil, fmt.Errorf("an answer with %d results for %d events", len(listed), n)
+	}
+	results := make([]error, n)
+	for i, r := range listed {
+		results[i] = result(r)
+	}
+	return results, nil
+}

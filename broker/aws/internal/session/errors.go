@@ -8,8 +8,10 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 
+	sdk "github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
@@ -38,17 +40,18 @@ var kinds = map[string]kind{
 	"MissingAuthenticationTokenException": login, "RequestExpired": login, "AuthFailure": login, "InvalidSecurity": login,
 
 	"AccessDenied": right, "AccessDeniedException": right, "AuthorizationError": right, "AuthorizationErrorException": right,
-	"NotAuthorized": right, "OptInRequired": right,
+	"NotAuthorized": right, "OptInRequired": right, "NotAuthorizedForSourceException": right,
 
 	"QueueDoesNotExist": missing, "NonExistentQueue": missing, "QueueDeletedRecently": missing,
 	"NotFound": missing, "NotFoundException": missing, "ResourceNotFoundException": missing,
 
 	"OverLimit": throttle, "TooManyRequestsException": throttle, "RequestLimitExceeded": throttle, "SlowDown": throttle,
+	"ProvisionedThroughputExceededException": throttle, "LimitExceededException": throttle,
 
 	"InvalidMessageContents": content, "BatchRequestTooLong": content, "InvalidParameterValue": content,
 	"InvalidParameterValueException": content, "InvalidParameter": content, "InvalidParameterException": content,
 	"ParameterValueInvalid": content, "ValidationError": content, "ValidationException": content, "MissingParameter": content,
-	"InvalidAttributeName": content, "InvalidAttributeValue": content,
+	"InvalidAttributeName": content, "InvalidAttributeValue": content, "InvalidArgumentException": content,
 }
 
 func kindOf(code string) kind {
@@ -78,6 +81,28 @@ func (s Service) Refused(code, message string, senderFault bool) error {
 		return relay.Permanent(err)
 	}
 	return err // the service's own trouble: the event is sent again, and it does not count
+}
+
+// Entry returns the result of one entry of a batch for Kinesis or EventBridge, which do not
+// say who is at fault. receipt is the sequence number or id of an accepted entry.
+func (s Service) Entry(receipt, errorCode, message *string) error {
+	switch code := sdk.ToString(errorCode); code {
+	case "":
+		if sdk.ToString(receipt) == "" {
+			return errors.New("an answer that neither accepts nor refuses it")
+		}
+		return nil
+	case "InternalFailure", "InternalException":
+		return fmt.Errorf("trouble of the service: %s", code)
+	case "MalformedDetail":
+		return relay.Permanent(relay.Hint(fmt.Errorf("refused: %s", code), "keep the payload's JSON within 1,000 levels, and its integers within 64 bits"))
+	case "InvalidArgument":
+		return relay.Rejected(fmt.Errorf("refused: %s", code))
+	case "NotAuthorizedForDetailTypeException": // as an outage, it would stop the events of all other types
+		return relay.Rejected(relay.Hint(fmt.Errorf("refused: %s", code), "allow the event's type as events:detail-type in the policy of the event bus"))
+	default:
+		return s.ofDestination(kindOf(code), code, sdk.ToString(message))
+	}
 }
 
 // Failed says what the error of a request with n entries means. forget reports that
@@ -141,8 +166,11 @@ func lender(err error) (service string, ok bool) {
 
 // tooLarge reports a refusal for size, which mostly shares its code with other causes.
 func tooLarge(code, message string) bool {
-	return strings.HasSuffix(code, "BatchRequestTooLong") || strings.Contains(message, "must be shorter") || strings.Contains(message, "too long")
+	return strings.HasSuffix(code, "BatchRequestTooLong") || sizeMessage.MatchString(message)
 }
+
+// sizeMessage matches the words of SQS, SNS, Kinesis and EventBridge, in this order.
+var sizeMessage = regexp.MustCompile(`must be shorter|too long|data' failed to satisfy constraint: Member must have length less|size of the entries`)
 
 func (s Service) oversized(code string) error {
 	hint := "make the event smaller"

@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 	"github.com/aws/smithy-go"
 
+	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/internal/errclass"
 	"github.com/postrider/postrider/relay"
 )
@@ -61,7 +62,7 @@ func TestFailed_NoRight(t *testing.T) {
 	}
 }
 
-// TestErrorCodes goes through the error types of SQS and SNS in the SDK, and the
+// TestErrorCodes goes through the error types of the services in the SDK, and the
 // errors that all AWS services share. Each code is tried as the error of a request
 // with one event, and as the result of an entry with SenderFault.
 func TestErrorCodes(t *testing.T) {
@@ -85,6 +86,13 @@ func TestErrorCodes(t *testing.T) {
 			KMSDisabled KMSInvalidState KMSNotFound KMSOptInRequired KMSThrottling NotFound OptedOut
 			PlatformApplicationDisabled ReplayLimitExceeded ResourceNotFound StaleTag SubscriptionLimitExceeded
 			TagLimitExceeded TagPolicy Throttled TopicLimitExceeded UserError VerificationException`, errclass.Unavailable, errclass.Unavailable},
+		// The other errors of Kinesis and EventBridge.
+		{"InvalidArgumentException", errclass.Rejected, errclass.Permanent},
+		{
+			`KMSAccessDeniedException KMSDisabledException KMSInvalidStateException KMSNotFoundException KMSThrottlingException
+			LimitExceededException ProvisionedThroughputExceededException ResourceInUseException OperationDisabledException`,
+			errclass.Unavailable, errclass.Unavailable,
+		},
 		// Errors of all services, and a code that is not known yet.
 		{`AccessDeniedException ExpiredToken IncompleteSignature InvalidAction InvalidClientTokenId MissingAction
 			MissingAuthenticationToken NotAuthorized OptInRequired RequestExpired ServiceUnavailable ThrottlingException
@@ -103,6 +111,47 @@ func TestErrorCodes(t *testing.T) {
 	for _, code := range []string{"InternalError", "InternalFailure", "InvalidParameter"} {
 		if got := errclass.Of(SQS.Refused(code, "", false)); got != errclass.Unknown {
 			t.Errorf("%s for an entry without SenderFault: %s, want unknown", code, got)
+		}
+	}
+}
+
+// TestErrorCodes_Entry goes through the codes that the SDK documents for an entry of PutRecords
+// and PutEvents. The service's message may quote the event, so only that of a denial is shown.
+func TestErrorCodes_Entry(t *testing.T) {
+	t.Parallel()
+	for codes, want := range map[string]errclass.Class{
+		"MalformedDetail": errclass.Permanent,
+		"InvalidArgument NotAuthorizedForDetailTypeException": errclass.Rejected,
+		"InternalFailure InternalException":                   errclass.Unknown,
+		`ProvisionedThroughputExceededException ThrottlingException AccessDeniedException InvalidAccountIdException
+			NotAuthorizedForSourceException RedactionFailure KMSAccessDeniedException SomethingNew`: errclass.Unavailable,
+	} {
+		for code := range strings.FieldsSeq(codes) {
+			err := EventBridge.Entry(new("id"), &code, new("quoted"))
+			if errclass.Of(err) != want || kindOf(code) != right && strings.Contains(err.Error(), "quoted") {
+				t.Errorf("%s: %v, want %s", code, err, want)
+			}
+		}
+	}
+	if err := Kinesis.Entry(nil, nil, nil); err == nil || errclass.Of(err) != errclass.Unknown {
+		t.Errorf("an empty result: %v, want an unknown outcome", err)
+	}
+}
+
+func TestConfigure_RefusesOptionsOfOtherServices(t *testing.T) {
+	t.Parallel()
+	all := aws.Config{FIFO: true, Attributes: []string{"a"}, PayloadOnly: true, Source: "s"}
+	for _, c := range []struct {
+		service Service
+		refused string
+	}{
+		{SQS, "payload_only source"}, {SNS, "payload_only source"}, {Kinesis, "fifo attributes source"}, {EventBridge, "fifo attributes"},
+	} {
+		_, err := c.service.Configure(all, 1)
+		for _, option := range aws.Options() {
+			if err == nil || strings.Contains(err.Error(), option+":") != strings.Contains(c.refused, option) {
+				t.Errorf("%s, option %s: %v", c.service.Name, option, err)
+			}
 		}
 	}
 }
