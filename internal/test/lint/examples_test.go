@@ -16,6 +16,7 @@ var withoutOutput = []string{
 	"admin", "pgxinbox", "database/mysql", "database/postgres", "store/mysql", "store/postgres",
 	"broker/aws/sns", "broker/aws/sqs", "broker/kafka", "broker/mqtt", "broker/nats", "broker/pubsub",
 	"broker/rabbitmq", "broker/redis", "broker/sqlinbox", "broker/webhook",
+	"broker/aws/eventbridge", "broker/aws/kinesis",
 	"broker/aws/consumer/sqs", "consumer/kafka", "consumer/nats", "consumer/rabbitmq", "consumer/webhook",
 	"broker/pubsub/consumer/pubsub", "consumer/redis",
 	"broker/brokertest", "consumer/consumertest", "store/storetest",

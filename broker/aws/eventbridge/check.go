@@ -1,0 +1,105 @@
+package eventbridge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	sdk "github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/eventbridge"
+	"github.com/aws/aws-sdk-go-v2/service/eventbridge/types"
+
+	"github.com/postrider/postrider/broker/aws/internal/resource"
+	"github.com/postrider/postrider/broker/aws/internal/session"
+	"github.com/postrider/postrider/relay"
+)
+
+// Check implements [relay.Checker]. It looks at the buses that events went to;
+// before the first one it asks only whether EventBridge answers.
+func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
+	l, err := b.session.Link(ctx)
+	if err != nil {
+		return nil, err
+	}
+	b.mu.Lock()
+	addresses := slices.Sorted(maps.Keys(b.buses))
+	b.mu.Unlock()
+	if len(addresses) == 0 {
+		_, err := l.Client.ListEventBuses(ctx, &eventbridge.ListEventBusesInput{Limit: sdk.Int32(1)})
+		if err != nil && !session.Denied(err) { // publishing needs no such permission
+			return nil, fmt.Errorf("list the event buses of eventbridge: %w", b.session.Failed(ctx, l, 1, err))
+		}
+	}
+	var found []relay.Finding
+	for _, address := range addresses {
+		of, err := b.checkBus(ctx, l, address)
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, of...)
+	}
+	return found, nil
+}
+
+// CheckDestination implements [relay.DestinationChecker]. Only an event shows whether the bus
+// may be written to, so a bus without findings gives [errors.ErrUnsupported].
+func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]relay.Finding, error) {
+	l, err := b.session.Link(ctx)
+	if err != nil {
+		return nil, err
+	}
+	address, err := resource.Bus.Resolve(destination, l.Region, b.cfg.Account)
+	if err != nil {
+		return []relay.Finding{{Problem: err.Error(), Hint: relay.HintOf(err)}}, nil
+	}
+	found, err := b.checkBus(ctx, l, address)
+	if err == nil && len(found) == 0 {
+		return nil, errors.ErrUnsupported
+	}
+	return found, err
+}
+
+func (b *Broker) checkBus(ctx context.Context, l *link, address string) ([]relay.Finding, error) {
+	name := resource.Name(address)
+	finding := func(problem, hint string) []relay.Finding {
+		return []relay.Finding{{Problem: fmt.Sprintf("event bus %q %s", name, problem), Hint: hint}}
+	}
+	if _, err := l.Client.DescribeEventBus(ctx, &eventbridge.DescribeEventBusInput{Name: &address}); err != nil {
+		meaning := b.session.Failed(ctx, l, 1, err)
+		if _, missing := errors.AsType[*types.ResourceNotFoundException](err); missing {
+			return finding("does not exist", relay.HintOf(meaning)), nil
+		}
+		if session.Denied(err) {
+			return finding("gets no events, because the relay may not check that it exists", relay.HintOf(meaning)), nil
+		}
+		return nil, fmt.Errorf("describe event bus %q: %w", name, meaning)
+	}
+	switch enabled, err := hasEnabledRule(ctx, l, address); {
+	case session.Denied(err): // publishing needs no such permission
+		return finding("cannot be inspected", "allow the relay's role events:ListRules"), nil
+	case err != nil:
+		return nil, fmt.Errorf("list the rules of event bus %q: %w", name, b.session.Failed(ctx, l, 1, err))
+	case !enabled:
+		return finding("has no enabled rule: EventBridge accepts events and drops them", "create its rules before events are published"), nil
+	}
+	return nil, nil
+}
+
+func hasEnabledRule(ctx context.Context, l *link, address string) (bool, error) {
+	in := &eventbridge.ListRulesInput{EventBusName: &address}
+	for {
+		out, err := l.Client.ListRules(ctx, in)
+		if err != nil {
+			return false, err
+		}
+		// A rule without a pattern runs on a schedule, and matches no event.
+		if slices.ContainsFunc(out.Rules, func(r types.Rule) bool { return r.State != types.RuleStateDisabled && r.EventPattern != nil }) {
+			return true, nil
+		}
+		if in.NextToken = out.NextToken; sdk.ToString(in.NextToken) == "" {
+			return false, nil
+		}
+	}
+}
