@@ -47,6 +47,8 @@ func TestAWS_Mistakes(t *testing.T) {
 		"sqs://AKID:" + canary + "@eu-west-1": "credentials come from",
 		"sns://eu-west-1/12":                  "12 digits",
 		"sns://?colour=red":                   `"colour"`,
+		"kinesis://eu-west-1?fifo=true":       "not an option of kinesis",
+		"eventbridge://?source=aws.s3":        `not begin with "aws."`,
 	} {
 		contains(t, exits(t, exitMistake, append(d.env(), "POSTRIDER_BROKER="+url), "config", "check").errors, word)
 	}

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/admin"
+	"github.com/postrider/postrider/broker/aws/eventbridge"
+	"github.com/postrider/postrider/broker/aws/kinesis"
 	"github.com/postrider/postrider/broker/aws/sns"
 	"github.com/postrider/postrider/broker/aws/sqs"
 	"github.com/postrider/postrider/broker/kafka"
@@ -37,22 +39,24 @@ var Databases = []Database{postgresDatabase, mysqlDatabase, sqliteDatabase}
 
 // brokerPlugins are the brokers by the scheme of their URL.
 var brokerPlugins = map[string]brokerPlugin{
-	"amqp":   adapter(rabbitmqConfig, rabbitmq.New),
-	"amqps":  adapter(rabbitmqConfig, rabbitmq.New),
-	"file":   newFile,
-	"http":   newWebhook,
-	"https":  newWebhook,
-	"kafka":  adapter(kafkaConfig, kafka.New),
-	"mqtt":   newMQTT,
-	"mqtts":  newMQTT,
-	"nats":   adapter(natsConfig, nats.New),
-	"pubsub": adapter(pubsubConfig, pubsub.New),
-	"redis":  adapter(redisConfig, redis.New),
-	"rediss": adapter(redisConfig, redis.New),
-	"sns":    adapter(awsConfig, sns.New),
-	"sqs":    adapter(awsConfig, sqs.New),
-	"stdout": newFile,
-	"tls":    adapter(natsConfig, nats.New),
+	"amqp":        adapter(rabbitmqConfig, rabbitmq.New),
+	"amqps":       adapter(rabbitmqConfig, rabbitmq.New),
+	"eventbridge": adapter(awsConfig, eventbridge.New),
+	"file":        newFile,
+	"http":        newWebhook,
+	"https":       newWebhook,
+	"kafka":       adapter(kafkaConfig, kafka.New),
+	"kinesis":     adapter(awsConfig, kinesis.New),
+	"mqtt":        newMQTT,
+	"mqtts":       newMQTT,
+	"nats":        adapter(natsConfig, nats.New),
+	"pubsub":      adapter(pubsubConfig, pubsub.New),
+	"redis":       adapter(redisConfig, redis.New),
+	"rediss":      adapter(redisConfig, redis.New),
+	"sns":         adapter(awsConfig, sns.New),
+	"sqs":         adapter(awsConfig, sqs.New),
+	"stdout":      newFile,
+	"tls":         adapter(natsConfig, nats.New),
 }
 
 // sourcePlugins are the brokers that "postrider consume" can read.
