@@ -7,7 +7,8 @@ import "slices"
 // A read leaves rows out by id. After a restore, a TRUNCATE or a table swap, such an id may
 // belong to a new event. The read would hide that event and bring the next one of its key. So
 // a fetch also looks up some of the ids in its snapshot, and its rows count only if no id has
-// been reused.
+// been reused. Otherwise the relay logs "row ids were reused", drops its waiting rows, and reads
+// again once the affected batches have returned.
 //
 // One look-up is usually enough. A row is confirmed if the last fetch has shown it to be in
 // the table. Ids are reused from some point upwards, so while a confirmed row is still there,

@@ -25,6 +25,19 @@ import (
 //
 // The read stops before the lowest row of the key that is not held. That row is in flight or
 // about to be marked, so the key is read again a moment later.
+//
+// Order does not rest on leases. A relay can freeze, lose its lease and resume sending, so two
+// relays can briefly serve one lane. That causes duplicates, but three rules keep each key in
+// order without a clock:
+//
+//  1. A failure is recorded in the table. Every fetch reads rows and marks from one snapshot,
+//     and skips keys that have a held row.
+//  2. Such a key is read oldest row first, and only up to the first row that is not held,
+//     because another relay may be sending that row.
+//  3. A held row stays held until it is delivered, dead-lettered or removed.
+//
+// Package modeltest checks these rules with three relays that each believe that they own every
+// lane, under crashes and lost acknowledgements.
 type heldKeys struct {
 	*env
 	membership *membership

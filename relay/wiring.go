@@ -5,6 +5,46 @@ import "time"
 // This file connects the components of a pump. A component holds those below it, and reports
 // upwards through a small interface or a function. All of these calls are synchronous, because
 // the order of each key depends on their effects coming before the next step.
+//
+//	   membership                     maintenance
+//	   lease and lanes                promotes scheduled rows, removes old ones
+//	        │ which rows are ours
+//	        ▼
+//	     reader ◄── poller, tailer: when and how to read
+//	        │ rows
+//	        ▼
+//	     buffer ◄─────────────────── heldKeys: reads the keys that have held rows
+//	        │ ready keys                 ▲
+//	        ▼                            │ failed events
+//	   dispatcher ──► broker ──► judge ──┤
+//	        ▲                      │     │ accepted events, and marks from heldKeys
+//	        │ who may be sent to   │     ▼
+//	     breaker ◄─────────────────┘  settler ──► database
+//
+// Each component writes only its own fields, none refers to pump, and no type has more than 30
+// fields or 40 methods. Tests in internal/test/lint enforce these rules. With competing claims,
+// competitor replaces the reader, the dispatcher and the settler.
+//
+// The files of the package, by subject:
+//
+//	the adapters' contracts          broker, store, store_optional, leaser, tailer, limits
+//	the loop and its shutdown        pump, loop, stop
+//	reloads                          reload, supervisor, plan, share, rerouter
+//	the end and report of a Drain    leftover, pass
+//	opening a store, its timeouts    startup, refresher, timeouts
+//	fetching in order, once          reader, exclusion, changes, floor
+//	when to fetch                    poller, arrivals, doorbell
+//	reading the log or the table     tailing, stream
+//	memory, row limits, expiry       buffer, evictor, freshness, screen
+//	routing and batching             router, resolve, dispatcher, batcher, ratelimit
+//	results and maintenance          outcome, recorder, settler, maintenance
+//	outages and pauses               contact, destination, breaker, pauses, causelog, selfreport
+//	retries and held keys            retry, retrypace, heldkeys, keyscan
+//	poison event or outage           evidence
+//	events that crash the relay      slowstart, crashmarker
+//	sharing lanes, takeovers         membership, balancer, detector, attendance, handoff, vacancy
+//	competing claims                 competing, claim*
+//	removing event data from errors  privacy
 
 // wire makes the components for one run.
 func (p *pump) wire() {

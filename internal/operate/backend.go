@@ -11,6 +11,9 @@ import (
 // Backend is what a database provides for the operators' commands and the page. Its own
 // methods do no I/O. Package sqlops implements it with SQL, and relay/memory without. The
 // tests of this package are its conformance suite.
+//
+// Filters, plans, pacing and verdicts are written once, here and in package inspect. The page
+// uses the store's method OperatorBackend if there is one, and otherwise admin.Outbox.DB.
 type Backend interface {
 	Traits() Traits
 	Events() EventReader

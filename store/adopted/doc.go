@@ -9,6 +9,11 @@
 // wraps. Attempts and retry times go into outbox_hold, because the table may have no
 // columns for them.
 //
+// # Internal packages
+//
+// From the bottom, the layers are dialect; mapping and pool; query, which builds the SQL;
+// ledger (reused ids) and retention; and cursor (read-only tables).
+//
 // # Rows that change in flight
 //
 // A row is read again before it is marked, and compared by a digest. That costs about a

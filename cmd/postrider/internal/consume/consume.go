@@ -3,7 +3,7 @@
 //	broker ──► consumer ──► the consumer's own outbox ──► relay ──► handler
 //
 // The consumer stores each message once and then acknowledges it. Retries, dead letters and
-// the operator commands are the relay's.
+// the operator commands are the relay's. The sources are listed in plugins.sourcePlugins.
 //
 // A key stays in order when the broker moves it to another process. That process receives the
 // unacknowledged events again, and its inbox claim waits for any transaction that still stores
