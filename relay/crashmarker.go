@@ -8,7 +8,8 @@ import (
 )
 
 // crashMarker is what a row's last_error says while the row is sent alone (slowstart.go).
-// It stays there if the relay dies.
+// It stays there if the relay dies. The count must be written before the send, so it is not kept
+// in attempts, where a crash during an outage would use up an attempt.
 type crashMarker struct {
 	sends    int  // how often the row was in flight at a crash, this send included
 	survived int  // the last of those sends that the relay outlived for a while

@@ -13,6 +13,9 @@ import (
 // The wait lies between batches and between claims, so it uses up no publish timeout, holds no
 // row lock and delays no stop. A fetch brings at most a second's events (Config.withDefaults),
 // because only the next fetch tells of another topic or of an operator's pause.
+//
+// The limit applies per process. A shared limit would need a row that every batch updates, and
+// relays of different databases have no common table.
 type rateLimit struct {
 	rate int // events a second; 0 for no limit
 

@@ -8,6 +8,13 @@ import (
 // streamPacer decides, while the log is tailed, whether the next read is a fetch or comes
 // from the log stream. It owns the stream and the times of both kinds of read.
 //
+// PostgreSQL and MySQL both log a commit before queries can see it, for example while it waits
+// for a synchronous standby. A relay that ignored the log up to the position of its last query
+// would therefore miss events. A relay that sent straight from the log could not remove the
+// invisible row, and would repeat it. So each streamed row is looked up in the table. This costs
+// a round trip, but needs no stored position and no cache of held or paused keys. The stream
+// carries only inserts, so a scheduled row is reinserted when it becomes due.
+//
 // A fetch is always correct. Two rules make a read of the stream correct too:
 //
 //   - No row is sent twice or too early. The store looks up each row of the stream by its

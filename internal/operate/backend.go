@@ -229,4 +229,6 @@ const (
 )
 
 // OmittedHeaders is the JSON text that replaces the headers of an event whose payload is gone.
+// Without this mark, a replay would send a tombstone. Real headers are always an object, so older
+// tables need no new column.
 const OmittedHeaders = `"omitted"`

@@ -2,6 +2,23 @@ package postgres
 
 import "strings"
 
+// # A fetch has no cursor
+//
+// A fetch could read only the ids above the highest that it has seen, and the gaps below. It
+// would then miss a row that is imported with a low id, and the next event of that key would
+// overtake it. A cursor also saves little, because a small fetch spends much of its time on
+// starting the statement and on its checks of pauses, held keys, row sizes and reused ids. One
+// poll for 3 new rows, with 0 to 45 in flight, takes this many server instructions:
+//
+//	settings in each transaction, and a hash table of the ids in flight  620,000
+//	settings once for the connection                                     452,000
+//	the same with a cursor, not counting its gaps and its proof          422,000
+//	the same with a binary search of the ids in flight, as implemented   393,000
+//
+// The counts are from one run against PostgreSQL 18.6 under valgrind --tool=callgrind, as the
+// mean of 16 polls with 300-byte payloads. Every other transaction on such a connection spends
+// 77,000 instructions on restoring the settings.
+
 // The hot rows of a topic, in order: those of the index outbox_hot.
 //
 // The topic is bounded from both sides instead of being compared for equality:

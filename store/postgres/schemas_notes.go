@@ -25,6 +25,15 @@ import (
 // or a schema was restored or renamed, and tidying writes them anew. It does so for each
 // schema that the census (a look into the catalog) finds for the first time or without its
 // trigger, and for each in its turn of housekeeping.
+//
+// The cost is that no tenant can write while the table of notes is unwritable. These
+// alternatives were rejected:
+//
+//   - One query over all outboxes took 630 ms to plan for 500 schemas, and one locked table
+//     would stop all tenants.
+//   - A shared sequence shows neither which schema changed nor an operator's updates.
+//   - A NOTIFY with the schema's name serializes commits, and is lost while no relay listens.
+//   - With a flag row for each schema, a tenant's writers would queue for its lock.
 
 // notes are the ids of the notes of each schema that has some.
 type notes map[string]string
