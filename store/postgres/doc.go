@@ -13,7 +13,8 @@
 // date style or search_path.
 //
 // On a connection that goes to the server itself, statements are prepared once, the settings
-// of a fetch are made once, and [Store.Attend] holds a session-level advisory lock.
+// of a fetch are made once, and [Store.Attend] holds a session-level advisory lock. Those
+// settings are planner options and timeouts. [Schemas] makes them in each transaction.
 //
 // The store does not retry, sleep or log; the relay does. Only [Store.Migrate] creates or
 // alters tables.
