@@ -135,3 +135,23 @@ func (a *array) literal() string {
 	}
 	return a.b.String() + "}"
 }
+
+// # The triggers of the outbox
+//
+// One trigger validates each row, and another wakes an idle relay (migration 8). The wake-up
+// trigger reads the relay's deadline from a sequence, because that needs no query. It qualifies
+// every name instead of setting search_path.
+//
+// docs/contributing/design-decisions.md#a-trigger-validates-inserts has the cost of an insert in
+// server instructions, and the method. These alternatives were rejected, and would change that
+// cost as shown:
+//
+//   - CHECK constraints and a wake-up query: +105,000.
+//   - A WHEN condition for validation: +53,000.
+//   - A wake-up that sets search_path, looks up its sequence and always reads the clock: +41,000.
+//   - One trigger for both tasks: -12,000, but the wake-up would run per row, and could not be
+//     dropped.
+//   - Simpler index conditions: -3,500, but the migration would lock the outbox.
+//   - A wake-up in WHEN, in a default, or without its exception block: -3,000, but it could fail
+//     an insert.
+//   - Domains: not measured, because relays of the first release refuse other column types.

@@ -11,9 +11,10 @@ import (
 // PostgreSQL and MySQL both log a commit before queries can see it, for example while it waits
 // for a synchronous standby. A relay that ignored the log up to the position of its last query
 // would therefore miss events. A relay that sent straight from the log could not remove the
-// invisible row, and would repeat it. So each streamed row is looked up in the table. This costs
-// a round trip, but needs no stored position and no cache of held or paused keys. The stream
-// carries only inserts, so a scheduled row is reinserted when it becomes due.
+// invisible row, and would repeat it. So each streamed row is looked up in the table, to check
+// that it is visible, unchanged, and neither held nor paused. This costs a round trip, but needs
+// no stored position and no cache of held or paused keys. The stream carries only inserts, so a
+// scheduled row is reinserted when it becomes due.
 //
 // A fetch is always correct. Two rules make a read of the stream correct too:
 //
