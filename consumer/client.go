@@ -23,7 +23,8 @@ type Client interface {
 	// After an error it is called again, a moment later: a client reconnects by that.
 	Receive(ctx context.Context, limit int) ([]Delivery, error)
 
-	// Close hands back what Receive has not returned and releases the connection.
+	// Close hands back what Receive has not returned and releases the connection, so
+	// that other processes need not wait for a timeout.
 	// Messages whose receipts were not used come again, to another client. It leaves
 	// no goroutine, and may be called twice.
 	Close(ctx context.Context) error

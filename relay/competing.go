@@ -20,7 +20,8 @@ import (
 // Row locks keep the relays apart, but each still holds a lease, for two reasons:
 //
 //   - The lease names the claim mode. Relays of different modes or mappings would send every
-//     event twice, so the one that comes second cannot join and stands by.
+//     event twice, so the one that comes second cannot join and stands by. In the lease row, the
+//     old mode or the hash of the old mapping disappears with the last old relay.
 //   - One relay owns all lanes, which only makes it the one that does the housekeeping.
 //
 // Renewals and housekeeping start, and are taken in, between two claims.

@@ -205,7 +205,8 @@ func (t *tailer) describe(d *DatabaseStatus) {
 }
 
 // withRead appends how this relay reads to the lines of a renewal. The line is ASCII, so
-// that no database encoding can fail the renewal.
+// that no database encoding can fail the renewal. It shares the lease's column unreachable,
+// because a new column would need a migration.
 func withRead(lines []string, state string) []string {
 	if state == ReadPoll {
 		return lines

@@ -58,7 +58,8 @@ const rowColumns = `o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.sc
 // outbox_pkey above $9 for topics that came since; outbox_held for closed keys,
 // one descent per row if anything is held, as a scalar sub-select: written as a
 // join, two of them side by side took 18 s; outbox_retry and outbox_scheduled for
-// what falls due.
+// what falls due. With outbox_retry, a new relay finds due retries without scanning
+// held rows or keeping their keys in memory. Events that never fail never enter it.
 //
 // Locks: ACCESS SHARE. setval writes the doorbell's sequence and nothing else.
 //
