@@ -27,6 +27,8 @@ const (
 // or rolled back together. It calls fn once with the indexes of the messages to
 // apply, in that order, and not at all if there is none: those that are new, a
 // message that stands twice in the batch once. It returns how many there were.
+// It records all ids with one statement, unless the batch mixes new events and
+// duplicates.
 //
 // The order is that of messages; where versions are checked, by topic, key and
 // version. On a [*GapError] roll back and apply the messages one at a time.
