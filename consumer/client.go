@@ -24,9 +24,9 @@ type Client interface {
 	Receive(ctx context.Context, limit int) ([]Delivery, error)
 
 	// Close hands back what Receive has not returned and releases the connection, so
-	// that other processes need not wait for a timeout.
-	// Messages whose receipts were not used come again, to another client. It leaves
-	// no goroutine, and may be called twice.
+	// that other processes need not wait for a timeout. Messages whose receipts were
+	// not used come again, to another client. It leaves no goroutine, and may be called
+	// twice.
 	Close(ctx context.Context) error
 }
 

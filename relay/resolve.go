@@ -85,7 +85,7 @@ func (r *resolution) query(ctx context.Context) {
 
 // checkIDs ends the batch before the first event that no longer has its id, because the payload
 // may be that of another event. A later fetch brings the rest again. The check costs one more
-// round trip, and is made only for Postrider's own table.
+// round trip.
 func (r *resolution) checkIDs(ctx context.Context, ids []RowID) error {
 	probed, err := r.prober.Probe(ctx, ids)
 	for i, it := range r.items[:r.fits] {
