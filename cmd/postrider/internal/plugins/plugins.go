@@ -13,6 +13,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/admin"
@@ -37,39 +38,32 @@ import (
 // Databases are the kinds of database.
 var Databases = []Database{postgresDatabase, mysqlDatabase, sqliteDatabase}
 
-// brokerPlugins are the brokers by the scheme of their URL.
-var brokerPlugins = map[string]brokerPlugin{
-	"amqp":        adapter(rabbitmqConfig, rabbitmq.New),
-	"amqps":       adapter(rabbitmqConfig, rabbitmq.New),
-	"eventbridge": adapter(awsConfig, eventbridge.New),
-	"file":        newFile,
-	"http":        newWebhook,
-	"https":       newWebhook,
-	"kafka":       adapter(kafkaConfig, kafka.New),
-	"kinesis":     adapter(awsConfig, kinesis.New),
-	"mqtt":        newMQTT,
-	"mqtts":       newMQTT,
-	"nats":        adapter(natsConfig, nats.New),
-	"pubsub":      adapter(pubsubConfig, pubsub.New),
-	"redis":       adapter(redisConfig, redis.New),
-	"rediss":      adapter(redisConfig, redis.New),
-	"sns":         adapter(awsConfig, sns.New),
-	"sqs":         adapter(awsConfig, sqs.New),
-	"stdout":      newFile,
-	"tls":         adapter(natsConfig, nats.New),
+// brokers are the kinds of broker.
+var brokers = []brokerKind{
+	{schemes: "amqp amqps", create: adapter(rabbitmqConfig, rabbitmq.New), source: rabbitmqSource, scratch: scratchRabbitMQ},
+	{schemes: "eventbridge", create: adapter(awsConfig, eventbridge.New)},
+	{schemes: "file", create: newFile, scratch: scratchFile},
+	{schemes: "http https", create: newWebhook},
+	{schemes: "kafka", create: adapter(kafkaConfig, kafka.New), source: kafkaSource, scratch: scratchKafka},
+	{schemes: "kinesis", create: adapter(awsConfig, kinesis.New)},
+	{schemes: "mqtt mqtts", create: newMQTT},
+	{schemes: "nats tls", create: adapter(natsConfig, nats.New), source: natsSource, scratch: scratchNATS},
+	{schemes: "pubsub", create: adapter(pubsubConfig, pubsub.New), source: pubsubSource},
+	{schemes: "redis rediss", create: adapter(redisConfig, redis.New), source: redisSource, scratch: scratchRedis},
+	{schemes: "sns", create: adapter(awsConfig, sns.New)},
+	{schemes: "sqs", create: adapter(awsConfig, sqs.New), source: sqsSource},
+	{schemes: "stdout", create: newFile},
 }
 
-// sourcePlugins are the brokers that "postrider consume" can read.
-var sourcePlugins = map[string]sourcePlugin{
-	"amqp":   rabbitmqSource,
-	"amqps":  rabbitmqSource,
-	"kafka":  kafkaSource,
-	"nats":   natsSource,
-	"pubsub": pubsubSource,
-	"redis":  redisSource,
-	"rediss": redisSource,
-	"sqs":    sqsSource,
-	"tls":    natsSource,
+// brokerKind registers a kind of broker.
+type brokerKind struct {
+	// schemes are those of its URLs, separated by spaces.
+	schemes string
+	create  brokerPlugin
+	// source lets "postrider consume" read it. It may be nil.
+	source sourcePlugin
+	// scratch gives "postrider bench" and "postrider verify" a destination of their own. It may be nil.
+	scratch scratchPlugin
 }
 
 // Database registers a kind of database. It is all that the commands know about that kind.
@@ -231,13 +225,25 @@ func databasesByScheme() map[string]Database {
 }
 
 // brokersByScheme includes the databases that can be a broker.
-func brokersByScheme() map[string]brokerPlugin {
-	all := maps.Clone(brokerPlugins)
-	for scheme, d := range databasesByScheme() {
-		if d.NewBroker != nil {
-			all["sql+"+scheme] = d.NewBroker
+func brokersByScheme() map[string]brokerKind {
+	all := map[string]brokerKind{}
+	for _, kind := range brokers {
+		for scheme := range strings.FieldsSeq(kind.schemes) {
+			all[scheme] = kind
 		}
 	}
+	for scheme, d := range databasesByScheme() {
+		if d.NewBroker != nil {
+			all["sql+"+scheme] = brokerKind{create: d.NewBroker}
+		}
+	}
+	return all
+}
+
+// sourcesByScheme are the brokers that "postrider consume" can read.
+func sourcesByScheme() map[string]brokerKind {
+	all := brokersByScheme()
+	maps.DeleteFunc(all, func(_ string, kind brokerKind) bool { return kind.source == nil })
 	return all
 }
 
@@ -256,7 +262,7 @@ func Known() config.Known {
 	return config.Known{
 		Databases: slices.Sorted(maps.Keys(databases)),
 		Brokers:   slices.Sorted(maps.Keys(brokersByScheme())),
-		Sources:   slices.Sorted(maps.Keys(sourcePlugins)),
+		Sources:   slices.Sorted(maps.Keys(sourcesByScheme())),
 		DatabaseURL: func(scheme, text string) error {
 			d := databases[scheme]
 			if d.Require(config.AWSIAM) != nil {
@@ -297,7 +303,7 @@ func NewBroker(b config.Broker, stdout io.Writer) (relay.Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	plugin, err := lookUp(brokersByScheme(), text)
+	kind, err := lookUp(brokersByScheme(), text)
 	if err != nil {
 		return nil, err
 	}
@@ -305,7 +311,7 @@ func NewBroker(b config.Broker, stdout io.Writer) (relay.Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	return plugin(b, options, stdout)
+	return kind.create(b, options, stdout)
 }
 
 // ConnectTimeout bounds how long a command waits for a database.

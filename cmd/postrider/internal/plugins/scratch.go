@@ -1,6 +1,7 @@
 package plugins
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -24,7 +25,12 @@ type Scratch struct {
 	// where no destination can be made.
 	Read   func(ctx context.Context, each func(payload []byte)) error
 	Remove func()
+
+	url string // replaces the broker's, if it is not empty
 }
+
+// scratchPlugin makes a temporary destination of a name at a kind of broker.
+type scratchPlugin func(ctx context.Context, b config.Broker, options map[string]string, name string) (Scratch, error)
 
 // liveOptions are those by which brokers make or trim the live destinations.
 var liveOptions = []string{"create_stream", "stream", "subjects", "replicas", "duplicate_window", "max_age", "create_queue", "queue_type", "max_len"}
@@ -41,24 +47,15 @@ func NewScratch(ctx context.Context, b *config.Broker, name string) (Scratch, er
 	if err != nil {
 		return s, err
 	}
-	switch scheme, _ := config.SchemeOf(text); scheme {
-	case "amqp", "amqps":
-		s, err = scratchRabbitMQ(ctx, *b, options, name)
-	case "file":
-		s, text, err = scratchFile(text, name)
-	case "kafka":
-		s, err = scratchKafka(ctx, *b, options, name)
-	case "nats", "tls":
-		s, err = scratchNATS(ctx, *b, options, name)
-	case "redis", "rediss":
-		s, err = scratchRedis(ctx, *b, options, name)
-	default:
+	scheme, _ := config.SchemeOf(text)
+	scratch := brokersByScheme()[scheme].scratch
+	if scratch == nil {
 		return s, nil
 	}
-	if err != nil {
+	if s, err = scratch(ctx, *b, options, name); err != nil {
 		return s, fmt.Errorf("broker %q: %w", b.Name, err)
 	}
-	b.URL, b.URLFile, b.Options = text, "", map[string]any{}
+	b.URL, b.URLFile, b.Options = cmp.Or(s.url, text), "", map[string]any{}
 	for option, value := range options {
 		if !slices.Contains(liveOptions, option) {
 			b.Options[option] = value

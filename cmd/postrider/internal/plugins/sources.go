@@ -25,7 +25,7 @@ func NewSource(c config.Consumer) (consumer.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	plugin, err := lookUp(sourcePlugins, text)
+	kind, err := lookUp(sourcesByScheme(), text)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func NewSource(c config.Consumer) (consumer.Client, error) {
 		return nil, err
 	}
 	options := &sourceOptions{rest: all}
-	client, err := plugin(c, options)
+	client, err := kind.source(c, options)
 	if err = cmp.Or(options.err, err); err != nil {
 		slices.Sort(options.known)
 		return nil, relay.Hint(err, "besides the broker's options for connecting, this source takes "+strings.Join(slices.Compact(options.known), ", "))
