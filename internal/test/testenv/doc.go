@@ -1,6 +1,6 @@
 // Package testenv runs real servers for tests, each on free ports of the loopback
 // with a data folder of its own: PostgreSQL, PgBouncer, MariaDB, MySQL, Kafka,
-// Mosquitto, NATS, RabbitMQ, Redis, moto for the brokers of AWS, a receiver of
+// Mosquitto, NATS, RabbitMQ, Artemis, Redis, moto for the brokers of AWS, a receiver of
 // webhooks, and a TCP proxy ([Proxy]) that breaks connections on purpose. Tests own
 // these processes, so they can kill, pause and restart them.
 //
