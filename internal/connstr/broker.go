@@ -14,7 +14,7 @@ import (
 const InboxParameters = "apply connect_timeout consumer inbox max_conns record_only schema"
 
 // serverSchemes are the brokers whose URLs name servers.
-const serverSchemes = "nats tls kafka amqp amqps redis rediss mqtt mqtts"
+const serverSchemes = "nats tls kafka amqp amqps amqp10 amqp10s redis rediss mqtt mqtts"
 
 // schemeAliases maps the schemes of other clients to Postrider's.
 var schemeAliases = map[string]string{
@@ -31,7 +31,7 @@ var schemesByPort = map[string]string{
 var (
 	brokerScheme = regexp.MustCompile(`^([A-Za-z][\w+.-]*):(//)?`)
 	bareHosts    = regexp.MustCompile(`^(?:[\w.-]+|\[[\w:]+\])(?::(\d+))?(?:[,;\s]+(?:[\w.-]+|\[[\w:]+\])(?::\d+)?)*$`)
-	nextURL      = regexp.MustCompile(`(?i)(?:\s*[,;]\s*|\s+)((?:nats\+)?tls|nats|kafka|amqps?|rediss?|valkeys?|mqtts?)://`)
+	nextURL      = regexp.MustCompile(`(?i)(?:\s*[,;]\s*|\s+)((?:nats\+)?tls|nats|kafka|amqps?|amqp10s?|rediss?|valkeys?|mqtts?)://`)
 
 	errBrokerURL = errors.New("not a URL (write SCHEME://... or SCHEME:...)")
 )
@@ -42,6 +42,9 @@ func Broker(text string) (Parsed, error) {
 	text = unwrap(text)
 	if len(text) > 4 && strings.EqualFold(text[:4], "sql+") {
 		return inbox(text[4:])
+	}
+	if serviceBusString.MatchString(text) {
+		return serviceBus(text)
 	}
 	if strings.EqualFold(text, "stdout") {
 		text += ":"
