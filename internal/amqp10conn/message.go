@@ -1,0 +1,75 @@
+package amqp10conn
+
+import (
+	"bytes"
+	"encoding/base64"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/Azure/go-amqp"
+
+	"github.com/postrider/postrider/wire"
+)
+
+// AttributePrefix begins the application property of a CloudEvents attribute.
+const AttributePrefix = "cloudEvents_"
+
+// Attribute returns the CloudEvents attribute that an application property holds. The first
+// version of the binding had a colon in the prefix.
+func Attribute(property string) (name string, ok bool) {
+	if name, ok = strings.CutPrefix(property, AttributePrefix); ok {
+		return name, true
+	}
+	return strings.CutPrefix(property, "cloudEvents:")
+}
+
+// Read returns a message as the relay made it, with its attributes under "ce-". It also reads
+// the native types that other senders may use for attributes and bodies.
+func Read(m *amqp.Message) wire.Message {
+	out := wire.Message{Headers: make(map[string]string, len(m.ApplicationProperties)), Payload: payload(m)}
+	for name, value := range m.ApplicationProperties {
+		if attribute, ok := Attribute(name); ok {
+			name = "ce-" + attribute
+		}
+		switch v := value.(type) {
+		case nil:
+		case string:
+			out.Headers[name] = v
+		case time.Time:
+			out.Headers[name] = v.UTC().Format(time.RFC3339Nano)
+		case []byte:
+			out.Headers[name] = base64.StdEncoding.EncodeToString(v)
+		default:
+			out.Headers[name] = fmt.Sprint(v)
+		}
+	}
+	if m.Properties != nil && m.Properties.ContentType != nil {
+		out.ContentType = *m.Properties.ContentType
+	}
+	return out
+}
+
+// payload returns nil for a tombstone. A structured body stays in AMQP's encoding, so that a
+// dead letter keeps it.
+func payload(m *amqp.Message) []byte {
+	switch value := m.Value.(type) {
+	case string:
+		return append([]byte{}, value...)
+	case []byte:
+		return append([]byte{}, value...)
+	}
+	switch {
+	case len(m.Data) == 1 && m.Data[0] != nil:
+		return m.Data[0]
+	case len(m.Data) > 0:
+		return append([]byte{}, bytes.Join(m.Data, nil)...)
+	case m.Value == nil && m.Sequence == nil:
+		return nil
+	}
+	encoded, err := (&amqp.Message{Value: m.Value, Sequence: m.Sequence}).MarshalBinary()
+	if err != nil {
+		return fmt.Append(nil, m.Value, m.Sequence)
+	}
+	return encoded
+}

@@ -1,0 +1,101 @@
+package amqp10conn
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/Azure/go-amqp"
+)
+
+// AMQP 1.0 has no standard way to manage queues. These functions return
+// [errors.ErrUnsupported] for a server whose own way they do not know.
+
+// Queue describes a RabbitMQ queue.
+type Queue struct {
+	Durable, Stream, SingleActiveConsumer bool
+}
+
+// DescribeQueue asks RabbitMQ about a queue.
+func (c *Conn) DescribeQueue(a Address) (Queue, error) {
+	if c.Server != RabbitMQ || a.Queue == "" {
+		return Queue{}, errors.ErrUnsupported
+	}
+	reply, err := c.askRabbitMQ("GET", a.Name, amqp.Null{})
+	fields, _ := reply.(map[string]any)
+	arguments, _ := fields["arguments"].(map[string]any)
+	return Queue{
+		Durable: fields["durable"] == true, Stream: fields["type"] == "stream",
+		SingleActiveConsumer: arguments["x-single-active-consumer"] == true,
+	}, err
+}
+
+// CreateQueue creates a durable queue on Artemis or RabbitMQ. Only RabbitMQ takes arguments.
+func (c *Conn) CreateQueue(name string, arguments map[string]any) error {
+	a, err := c.Address(name)
+	switch {
+	case err != nil:
+		return err
+	case c.Server == RabbitMQ:
+		body := map[string]any{"durable": true}
+		if len(arguments) > 0 {
+			body["arguments"] = arguments
+		}
+		_, err := c.askRabbitMQ("PUT", a.Name, body)
+		return err
+	case c.Server == Artemis:
+		queue, _ := json.Marshal(map[string]any{"name": name, "routing-type": "ANYCAST", "durable": true, "auto-create-address": true})
+		return c.askArtemis("createQueue", string(queue), true)
+	}
+	return errors.ErrUnsupported
+}
+
+// DeleteQueue deletes a queue with its messages.
+func (c *Conn) DeleteQueue(name string) error {
+	a, err := c.Address(name)
+	switch {
+	case err != nil:
+		return err
+	case c.Server == RabbitMQ:
+		_, err := c.askRabbitMQ("DELETE", a.Name, amqp.Null{})
+		return err
+	case c.Server == Artemis:
+		return c.askArtemis("destroyQueue", name, true, true) // with its consumers and its address
+	}
+	return errors.ErrUnsupported
+}
+
+// askRabbitMQ makes a request in the style of HTTP. The subject of the reply is its status.
+func (c *Conn) askRabbitMQ(method, path string, body any) (any, error) {
+	request := &amqp.Message{Properties: &amqp.MessageProperties{Subject: &method, To: &path}, Value: body}
+	reply, err := c.request("/management", request)
+	if Condition(err) == amqp.ErrCondPreconditionFailed { // the request overtook the credit for its reply
+		reply, err = c.request("/management", request)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var code int
+	if reply.Properties != nil && reply.Properties.Subject != nil {
+		code, _ = strconv.Atoi(*reply.Properties.Subject)
+	}
+	if code/100 != 2 {
+		return nil, &StatusError{code, fmt.Sprint(reply.Value)}
+	}
+	return reply.Value, nil
+}
+
+func (c *Conn) askArtemis(operation string, arguments ...any) error {
+	body, err := json.Marshal(arguments)
+	if err != nil {
+		return err
+	}
+	reply, err := c.request("activemq.management", &amqp.Message{
+		ApplicationProperties: map[string]any{"_AMQ_ResourceName": "broker", "_AMQ_OperationName": operation}, Value: string(body),
+	})
+	if err == nil && reply.ApplicationProperties["_AMQ_OperationSucceeded"] != true {
+		err = fmt.Errorf("%s: %v", operation, reply.Value)
+	}
+	return err
+}
