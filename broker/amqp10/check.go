@@ -1,0 +1,75 @@
+package amqp10
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/postrider/postrider/internal/amqp10conn"
+	"github.com/postrider/postrider/relay"
+)
+
+// Check implements [relay.Checker]. It connects and logs in. Service Bus checks credentials
+// only for a destination.
+func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
+	_, err := b.dialer.connect(ctx)
+	return nil, err
+}
+
+// CheckDestination implements [relay.DestinationChecker]. It attaches a link, which makes
+// Artemis create the queue if its settings allow that.
+func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]relay.Finding, error) {
+	conn, err := b.dialer.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	type report struct {
+		findings []relay.Finding
+		err      error
+	}
+	done := make(chan report, 1)
+	go func() {
+		findings, err := examine(conn.Conn, destination)
+		done <- report{findings, err}
+	}()
+	select {
+	case r := <-done:
+		return r.findings, r.err
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+func examine(conn *amqp10conn.Conn, destination string) ([]relay.Finding, error) {
+	finding := func(problem, hint string) ([]relay.Finding, error) {
+		return []relay.Finding{{Problem: fmt.Sprintf("address %q: %s", destination, problem), Hint: hint}}, nil
+	}
+	sender, err := conn.NewSender(destination)
+	if err != nil {
+		if conn.Ended() {
+			return nil, outage(err)
+		}
+		err = amqp10conn.Explain(err)
+		return finding(err.Error(), relay.HintOf(err))
+	}
+	sender.Discard()
+	address, err := conn.Address(destination)
+	switch {
+	case err != nil:
+		return nil, err
+	case conn.Server == amqp10conn.Artemis && address.Queue == "":
+		return finding("Artemis accepts and drops a message that no subscription of the topic matches",
+			"create durable subscriptions first, and set send-to-dla-on-no-route with a dead-letter-address")
+	case conn.Server != amqp10conn.RabbitMQ:
+		return nil, nil
+	}
+	// For an exchange this is ErrUnsupported: only a message shows whether a queue is bound.
+	queue, err := conn.DescribeQueue(address)
+	switch {
+	case err != nil:
+		return nil, errors.ErrUnsupported
+	case !queue.Durable:
+		return finding("the queue is not durable, so a restart of the server loses its messages", "declare it again as a durable queue")
+	}
+	return nil, nil
+}
