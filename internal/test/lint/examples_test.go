@@ -19,6 +19,7 @@ var withoutOutput = []string{
 	"broker/aws/eventbridge", "broker/aws/kinesis",
 	"broker/aws/consumer/sqs", "consumer/kafka", "consumer/nats", "consumer/rabbitmq", "consumer/webhook",
 	"broker/pubsub/consumer/pubsub", "consumer/redis",
+	"broker/amqp10", "consumer/amqp10",
 	"broker/brokertest", "consumer/consumertest", "store/storetest",
 }
 

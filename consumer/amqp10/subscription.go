@@ -1,0 +1,170 @@
+package amqp10
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/Azure/go-amqp"
+
+	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/amqp10conn"
+	"github.com/postrider/postrider/relay"
+)
+
+// subscription is a connection with the links that receive. It is never repaired: when it has
+// ended, Receive makes another.
+type subscription struct {
+	// end closes lost, and makes the subscription hand back its messages. The first cause counts.
+	end  context.CancelCauseFunc
+	lost <-chan struct{}
+	// ended gets the cause when the connection is closed and all goroutines have returned.
+	ended chan error
+	// setbacks are errors that end nothing. Their sender waits until Receive takes one, so the
+	// consumer's back-off paces its next attempt.
+	setbacks chan error
+	arrived  chan struct{} // has a token if waiting has grown
+
+	// The next fields are set before the first link is attached.
+	cfg     Config
+	conn    *amqp10conn.Conn
+	address amqp10conn.Address
+
+	running  sync.WaitGroup
+	attached sync.RWMutex // read-locked for each link, so that the connection is closed last
+
+	mu      sync.Mutex
+	waiting []consumer.Delivery // bounded by the links' credit
+}
+
+func subscribe(cfg Config) *subscription {
+	ctx, end := context.WithCancelCause(context.Background())
+	s := &subscription{end: end, lost: ctx.Done(), ended: make(chan error, 1), setbacks: make(chan error), arrived: make(chan struct{}, 1)}
+	go func() {
+		s.run(ctx, cfg)
+		s.ended <- context.Cause(ctx)
+	}()
+	return s
+}
+
+func (s *subscription) run(ctx context.Context, cfg Config) {
+	conn, err := amqp10conn.Dial(ctx, cfg.settings())
+	if err != nil {
+		s.end(fmt.Errorf("connect: %w", err))
+		return
+	}
+	s.conn, s.cfg = conn, cfg.withDefaults(conn)
+	s.running.Go(func() {
+		if err := s.prepare(); err != nil {
+			s.end(err)
+			return
+		}
+		if conn.Server != amqp10conn.ServiceBus || cfg.Shared {
+			s.end(s.receiveQueue(ctx))
+			return
+		}
+		for range s.cfg.Sessions {
+			s.running.Go(func() { s.end(s.receiveSessions(ctx)) })
+		}
+	})
+	<-ctx.Done()
+	s.attached.Lock()
+	conn.Close() // which ends the requests that are still waiting
+	s.attached.Unlock()
+	s.running.Wait()
+}
+
+// prepare gets access to the queue, and refuses one that would lose or reorder events.
+func (s *subscription) prepare() (err error) {
+	if s.cfg.Queue == "" {
+		return errNoQueue
+	}
+	if s.address, err = s.conn.Address(s.cfg.Queue); err != nil {
+		return err
+	}
+	if s.address.Queue == "" {
+		return relay.Hint(errors.New("it is a topic or an exchange, which keeps nothing while the consumer is down"), "name a durable queue that is bound to it")
+	}
+	switch s.conn.Server {
+	case amqp10conn.ServiceBus:
+		if err := s.conn.Authorize(s.address.Name); err != nil {
+			return err
+		}
+		return s.conn.Authorize(amqp10conn.Management(s.address.Name))
+	case amqp10conn.RabbitMQ:
+		return s.checkRabbitMQ()
+	}
+	if strings.Contains(s.address.Name, "::") { // the queue of a topic is not of the kind "queue"
+		s.address.Capabilities = nil
+	}
+	return nil
+}
+
+func (s *subscription) checkRabbitMQ() error {
+	switch queue, err := s.conn.DescribeQueue(s.address); {
+	case err != nil:
+		return err
+	case queue.Stream:
+		return relay.Hint(errors.New("it is a stream, so events published while the consumer is down would be skipped"), "use a quorum or classic queue")
+	case !queue.SingleActiveConsumer && !s.cfg.Shared:
+		return relay.Hint(errors.New("it has no single active consumer, so several processes would break the order of keys"),
+			"declare the queue with x-single-active-consumer, or set Shared (shared=true) if order does not matter")
+	}
+	return nil
+}
+
+// receiveQueue receives on one link until the subscription ends.
+func (s *subscription) receiveQueue(ctx context.Context) error {
+	session, err := s.conn.Session()
+	if err != nil {
+		return err
+	}
+	receiver, err := s.conn.NewReceiver(session, s.address, 0, amqp.ReceiverOptions{})
+	if s.conn.Server == amqp10conn.ServiceBus && amqp10conn.Condition(err) == amqp.ErrCondNotAllowed {
+		return relay.Hint(amqp10conn.Explain(err), "if the queue or subscription has sessions, do not set Shared (shared=true)")
+	}
+	if err != nil {
+		return err
+	}
+	s.attached.RLock()
+	defer s.attached.RUnlock()
+	l := newLink(s, receiver, s.cfg.Prefetch)
+	l.refills = true
+	s.end(l.receive(ctx))
+	if s.conn.Server == amqp10conn.ServiceBus {
+		l.unlockMessages()
+	}
+	// The server answers these after the acknowledgements that were sent before.
+	_ = s.conn.Do(receiver.Close)
+	_ = s.conn.Do(session.Close)
+	return nil
+}
+
+func (s *subscription) offer(d consumer.Delivery) {
+	s.mu.Lock()
+	s.waiting = append(s.waiting, d)
+	s.mu.Unlock()
+	select {
+	case s.arrived <- struct{}{}:
+	default:
+	}
+}
+
+// take returns up to limit waiting messages, and none once they are lost.
+func (s *subscription) take(limit int) []consumer.Delivery {
+	select {
+	case <-s.lost:
+		return nil
+	default:
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n := min(limit, len(s.waiting))
+	taken := slices.Clone(s.waiting[:n])
+	clear(s.waiting[:n])
+	s.waiting = s.waiting[n:]
+	return taken
+}
