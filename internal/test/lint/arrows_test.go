@@ -79,6 +79,7 @@ func TestArrows_HeavyLibrariesStayInTheirModules(t *testing.T) {
 		"google.golang.org/grpc":             {"broker/pubsub", "cmd"},
 		"cloud.google.com/go":                {"broker/pubsub", "cmd"},
 		"github.com/aws/aws-sdk-go-v2":       {"broker/aws", "cmd"},
+		"github.com/Azure/azure-sdk-for-go":  {"cmd"},
 		"github.com/spf13/cobra":             {"cmd"},
 		"github.com/knadh/koanf":             {"cmd"},
 		"github.com/pressly/goose":           {"cmd"},

@@ -239,7 +239,7 @@ func TestS69_Guarantee10_NoAdapterQuotesItsLogin(t *testing.T) {
 		}
 	}()
 	for _, url := range []string{
-		"amqp://LOGIN@HOST", "redis://LOGIN@HOST", "mqtt://LOGIN@HOST", "kafka://LOGIN@HOST?sasl=plain",
+		"amqp://LOGIN@HOST", "amqp10://LOGIN@HOST", "redis://LOGIN@HOST", "mqtt://LOGIN@HOST", "kafka://LOGIN@HOST?sasl=plain",
 		"http://LOGIN@HOST/in?allow_private=true", "sql+postgres://LOGIN@HOST/d?apply=credit", "sql+mysql://LOGIN@HOST/d?apply=credit",
 	} {
 		scheme, _, _ := strings.Cut(url, ":")

@@ -102,7 +102,7 @@ func (c *verifyCommand) crashTest(ctx context.Context, t verify.Test) (account v
 	}
 	defer destination.Remove()
 	if destination.Read == nil {
-		return account, wrongWithHint(`it can with NATS, Kafka, RabbitMQ, Redis and file:; try other brokers with "postrider doctor --send"`,
+		return account, wrongWithHint(`it can with NATS, Kafka, RabbitMQ, Artemis, Redis and file:; try other brokers with "postrider doctor --send"`,
 			"broker %q: verify cannot make a destination of its own there and read it back", b.Name)
 	}
 	t.Read = destination.Read

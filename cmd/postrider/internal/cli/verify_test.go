@@ -47,6 +47,8 @@ func TestVerify_KillsCountsAndLeavesTheOutboxAlone(t *testing.T) {
 		"file":     {newFileDB, func(t *testing.T) string { return "file:" + filepath.Join(t.TempDir(), "out") }, false},
 		"kafka":    {newPG, func(t *testing.T) string { return testenv.Kafka(t).URL() }, true},
 		"rabbitmq": {newPG, func(t *testing.T) string { return testenv.RabbitMQ(t).URL() }, true},
+		"artemis":  {newFileDB, func(t *testing.T) string { return testenv.Artemis(t).URL() }, true},
+		"amqp10":   {newFileDB, func(t *testing.T) string { return strings.Replace(testenv.RabbitMQ(t).URL(), "amqp:", "amqp10:", 1) }, true},
 	} {
 		if c.soak && !tier.Soaking() {
 			continue

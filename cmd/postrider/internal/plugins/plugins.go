@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/admin"
+	"github.com/postrider/postrider/broker/amqp10"
 	"github.com/postrider/postrider/broker/aws/eventbridge"
 	"github.com/postrider/postrider/broker/aws/kinesis"
 	"github.com/postrider/postrider/broker/aws/sns"
@@ -41,6 +42,7 @@ var Databases = []Database{postgresDatabase, mysqlDatabase, sqliteDatabase}
 // brokers are the kinds of broker.
 var brokers = []brokerKind{
 	{schemes: "amqp amqps", create: adapter(rabbitmqConfig, rabbitmq.New), source: rabbitmqSource, scratch: scratchRabbitMQ},
+	{schemes: "amqp10 amqp10s sb sb+emulator", create: adapter(amqp10Config, amqp10.New), source: amqp10Source, scratch: scratchAMQP10},
 	{schemes: "eventbridge", create: adapter(awsConfig, eventbridge.New)},
 	{schemes: "file", create: newFile, scratch: scratchFile},
 	{schemes: "http https", create: newWebhook},

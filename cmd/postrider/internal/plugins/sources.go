@@ -77,6 +77,15 @@ func (o *sourceOptions) duration(name string) time.Duration {
 	return d
 }
 
+// number returns 0 for an option that is not set.
+func (o *sourceOptions) number(name string) int {
+	n, err := strconv.Atoi(cmp.Or(o.text(name), "0"))
+	if err != nil {
+		o.err = errors.Join(o.err, fmt.Errorf("option %q: must be a whole number", name))
+	}
+	return n
+}
+
 func (o *sourceOptions) enabled(name string) bool {
 	on, err := strconv.ParseBool(cmp.Or(o.text(name), "false"))
 	if err != nil {
