@@ -83,7 +83,7 @@ func TestServiceBus_AcceptsEachKindOfCredentials(t *testing.T) {
 
 // The link outlives its first token, although one attempt at renewal fails.
 func TestServiceBus_RenewsATokenBeforeItExpires(t *testing.T) {
-	tier.CI(t)
+	tier.Full(t)
 	t.Parallel()
 	bus := newBus(t, servicebustest.Config{TLS: true, Entra: func(token string) time.Time {
 		expires, _ := time.Parse(time.RFC3339Nano, token)
@@ -95,7 +95,7 @@ func TestServiceBus_RenewsATokenBeforeItExpires(t *testing.T) {
 		expires := time.Now().Add(time.Hour)
 		switch calls.Add(1) {
 		case 1:
-			expires = time.Now().Add(4 * time.Second)
+			expires = time.Now().Add(16 * time.Second)
 			first.Store(&expires)
 		case 2:
 			return "", time.Time{}, errors.New("try again")

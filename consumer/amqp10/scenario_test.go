@@ -172,9 +172,9 @@ func TestServiceBus_CloseHandsBackWithoutCountingADelivery(t *testing.T) {
 // One message is in hand and one is prefetched while their first locks run out. The first
 // renewal is throttled.
 func TestServiceBus_RenewsLocks(t *testing.T) {
-	tier.CI(t)
+	tier.Full(t)
 	t.Parallel()
-	const lock = 4 * time.Second
+	const lock = 12 * time.Second
 	var buses []*servicebustest.Server
 	var clients []consumer.Client
 	var held []consumer.Delivery

@@ -44,7 +44,7 @@ func (c *Conn) RenewMessageLock(link *amqp.Receiver, m *amqp.Message) (until tim
 func (c *Conn) renew(link *amqp.Receiver, operation string, body map[string]any) (map[string]any, error) {
 	reply, err := c.operate(Management(link.Address()), map[string]any{
 		"operation": operation, "associated-link-name": link.LinkName(),
-		"com.microsoft:server-timeout": uint32(c.settings.Timeout.Milliseconds() * 3 / 4),
+		"server-timeout": uint32(c.settings.Timeout.Milliseconds() * 3 / 4),
 	}, body)
 	fields, _ := reply.(map[string]any)
 	return fields, err
