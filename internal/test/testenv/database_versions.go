@@ -13,6 +13,7 @@ import (
 const (
 	currentPostgres = 18
 	currentMySQL    = "9.6.0"
+	currentMongoDB  = "8.0.23"
 )
 
 // oldestPostgres is the first major version that Postrider supports.

@@ -1,12 +1,12 @@
 // Package testenv runs real servers for tests, each on free ports of the loopback
-// with a data folder of its own: PostgreSQL, PgBouncer, MariaDB, MySQL, Kafka,
+// with a data folder of its own: PostgreSQL, PgBouncer, MariaDB, MySQL, MongoDB, Kafka,
 // Mosquitto, NATS, RabbitMQ, Artemis, Redis, moto for the brokers of AWS, a receiver of
 // webhooks, and a TCP proxy ([Proxy]) that breaks connections on purpose. Tests own
 // these processes, so they can kill, pause and restart them.
 //
 // # Shared and private servers
 //
-// [Postgres], [MariaDB], [MySQL], [Kafka], [Moto], [NATS], [RabbitMQ] and [Redis] are
+// [Postgres], [MariaDB], [MySQL], [MongoDB], [Kafka], [Moto], [NATS], [RabbitMQ] and [Redis] are
 // shared by all tests of a test binary; a test takes a database, or names of its own,
 // from them and must not disturb the others. What begins with Start, and [PgBouncer], is
 // private to one test.
