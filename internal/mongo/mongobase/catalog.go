@@ -1,0 +1,199 @@
+package mongobase
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// Format is the document of the collection Version.
+type Format struct {
+	Version int `bson:"version"`
+	// Outbox identifies the outbox. The first migration chooses it.
+	Outbox bson.ObjectID `bson:"outbox"`
+}
+
+const formatID = "format"
+
+// Check returns a [relay.Misconfigured] error if this release cannot use the collections.
+func (f Format) Check() error {
+	switch {
+	case f.Version < 1:
+		return refuse(MigrateUp, "the collections of the outbox have no version")
+	case f.Version > FormatVersion+1:
+		return refuse("use a newer release", "collections of version %d are too new for this release", f.Version)
+	}
+	return nil
+}
+
+// Format reads the version of the collections, which is 0 before the first migration.
+func (db *DB) Format(ctx context.Context) (f Format, err error) {
+	if err := db.Version.FindOne(ctx, bson.M{"_id": formatID}).Decode(&f); !errors.Is(err, mongo.ErrNoDocuments) {
+		return f, err
+	}
+	return Format{}, nil
+}
+
+// storedFormat is Format for a migration, which must not change the collections of a later release.
+func (db *DB) storedFormat(ctx context.Context, c catalog) (Format, error) {
+	if _, exists := c[db.Version.Name()]; !exists {
+		return Format{}, nil
+	}
+	f, err := db.Format(ctx)
+	if err == nil && f.Version > FormatVersion {
+		err = refuse("use a newer release", "collections of version %d are newer than this release", f.Version)
+	}
+	return f, err
+}
+
+// Check returns a [relay.Misconfigured] error if a relay cannot work on the collections, and
+// findings for what only weakens them. It needs the privileges listCollections and listIndexes.
+func (db *DB) Check(ctx context.Context) (Format, []relay.Finding, error) {
+	catalog, err := db.catalog(ctx)
+	if err == nil {
+		err = catalog.check(ctx, db.relayLayouts())
+	}
+	if err != nil {
+		return Format{}, nil, err
+	}
+	var findings []relay.Finding
+	if !catalog[db.Outbox.Name()].guarded() {
+		findings = append(findings, relay.Finding{
+			Problem: fmt.Sprintf("the validator of collection %q is missing or was changed, so it may accept malformed events", db.Outbox.Name()),
+			Hint:    MigrateUp,
+		})
+	}
+	format, err := db.Format(ctx)
+	if err == nil {
+		err = format.Check()
+	}
+	return format, findings, err
+}
+
+// catalog has the collections of a database by name.
+type catalog map[string]collection
+
+type collection struct {
+	Name    string `bson:"name"`
+	Type    string `bson:"type"`
+	Options struct {
+		Capped    bool `bson:"capped"`
+		Collation struct {
+			Locale string `bson:"locale"`
+		} `bson:"collation"`
+		Validator struct {
+			Schema struct {
+				Title       string `bson:"title"`
+				Description string `bson:"description"`
+			} `bson:"$jsonSchema"`
+		} `bson:"validator"`
+		Level  string `bson:"validationLevel"`
+		Action string `bson:"validationAction"`
+	} `bson:"options"`
+}
+
+func (db *DB) catalog(ctx context.Context) (catalog, error) {
+	var names []string
+	for _, l := range slices.Concat(db.outboxLayouts(), db.inboxLayouts()) {
+		names = append(names, l.Name())
+	}
+	cursor, err := db.ListCollections(ctx, bson.M{"name": bson.M{"$in": names}})
+	if err != nil {
+		return nil, err
+	}
+	var all []collection
+	if err := cursor.All(ctx, &all); err != nil {
+		return nil, err
+	}
+	c := catalog{}
+	for _, one := range all {
+		c[one.Name] = one
+	}
+	return c, nil
+}
+
+func (c collection) ours() bool { return c.Options.Validator.Schema.Title == title }
+
+// guarded reports whether our validator is in force.
+func (c collection) guarded() bool {
+	return c.ours() && c.Options.Validator.Schema.Description != closing && c.Options.Level == "moderate" && c.Options.Action != "warn"
+}
+
+func (c catalog) unguarded(layouts []layout) []layout {
+	return slices.DeleteFunc(slices.Clone(layouts), func(l layout) bool { return c[l.Name()].guarded() })
+}
+
+const otherNames = `choose other names with "--prefix", or rename or drop that collection`
+
+// unfit returns an error for the properties of a collection that no migration can change.
+func (c collection) unfit() error {
+	switch locale := c.Options.Collation.Locale; {
+	case c.Type != "collection" || c.Options.Capped:
+		return refuse(otherNames, "%q is a view, a time series or a capped collection, which cannot keep events", c.Name)
+	case locale != "" && locale != "simple":
+		return refuse(otherNames, "collection %q has the default collation %q, under which different keys can be equal", c.Name, locale)
+	}
+	return nil
+}
+
+// check returns a [relay.Misconfigured] error for the first collection that is missing, unfit or
+// without one of its indexes.
+func (c catalog) check(ctx context.Context, layouts []layout) error {
+	for _, l := range layouts {
+		found, exists := c[l.Name()]
+		if !exists {
+			return relay.Trouble(refuse(MigrateUp, "collection %q: not found in database %q", l.Name(), l.Database().Name()), "database: missing table")
+		}
+		if err := found.unfit(); err != nil {
+			return err
+		}
+		missing, err := l.missingIndexes(ctx)
+		if err != nil {
+			return err
+		}
+		if len(missing) > 0 {
+			return relay.Trouble(refuse(missingIndex.hint, "collection %q lacks the index %q", l.Name(), missing[0].Name), missingIndex.what)
+		}
+	}
+	return nil
+}
+
+// admit returns an error if a migration must not touch a collection that exists. Our validator on
+// an application's collection would refuse its inserts. A collection without our validator counts
+// as ours if the outbox was migrated before, or if it holds a document in our format.
+func (c catalog) admit(ctx context.Context, l layout, migrated bool) error {
+	found, exists := c[l.Name()]
+	if !exists {
+		return nil
+	}
+	if err := found.unfit(); err != nil || found.ours() || migrated {
+		return err
+	}
+	sample := bson.A{bson.M{"$limit": 100}, bson.M{"$match": bson.M{"$jsonSchema": l.validator["$jsonSchema"]}}, bson.M{"$project": bson.M{"_id": 1}}}
+	cursor, err := l.Aggregate(ctx, sample, options.Aggregate().SetBatchSize(101))
+	if err != nil {
+		return err
+	}
+	defer cursor.Close(ctx) //nolint:errcheck // it has been read
+	if cursor.Next(ctx) || cursor.Err() != nil {
+		return cursor.Err()
+	}
+	return refuse(otherNames, "collection %q exists, and is not one of Postrider's", l.Name())
+}
+
+func (l layout) missingIndexes(ctx context.Context) ([]index, error) {
+	if len(l.indexes) == 0 {
+		return nil, nil
+	}
+	have, err := l.Indexes().ListSpecifications(ctx)
+	return slices.DeleteFunc(slices.Clone(l.indexes), func(want index) bool {
+		return slices.ContainsFunc(have, func(s mongo.IndexSpecification) bool { return s.Name == want.Name })
+	}), err
+}

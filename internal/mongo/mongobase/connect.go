@@ -1,0 +1,189 @@
+package mongobase
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
+	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
+	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
+	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/connstring"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+const urlForm = "write mongodb://USER:PASSWORD@HOST:PORT/DATABASE or mongodb+srv://USER:PASSWORD@HOST/DATABASE, with special characters percent-encoded"
+
+// ParseURL checks a mongodb:// or mongodb+srv:// URL and returns the name of its database. It
+// makes no DNS query, and its errors quote nothing of the URL.
+func ParseURL(url string) (database string, err error) {
+	rest, srv := strings.CutPrefix(url, "mongodb+srv://")
+	if srv { // the driver's parser would resolve the name
+		address, query, _ := strings.Cut(rest, "?")
+		kept := slices.DeleteFunc(strings.Split(query, "&"), func(o string) bool { return strings.HasPrefix(strings.ToLower(o), "srv") })
+		url = strings.TrimSuffix("mongodb://"+address+"?"+strings.Join(kept, "&"), "?")
+	} else if !strings.HasPrefix(url, "mongodb://") {
+		return "", relay.Hint(errors.New("not a MongoDB URL"), urlForm)
+	}
+	parsed, err := connstring.ParseAndValidate(url)
+	switch {
+	case err != nil:
+		return "", relay.Hint(err, urlForm)
+	case srv && (len(parsed.Hosts) != 1 || strings.Contains(parsed.Hosts[0], ":")):
+		return "", relay.Hint(errors.New("a mongodb+srv URL has one host name and no port"), urlForm)
+	case parsed.Database == "":
+		return "", relay.Hint(errors.New("no database in the URL"), "put its name after the host, as in mongodb://HOST/DATABASE?OPTIONS")
+	case databaseProblem(parsed.Database) != "":
+		return "", relay.Hint(errors.New("the name of the URL's database "+databaseProblem(parsed.Database)), urlForm)
+	}
+	return parsed.Database, nil
+}
+
+// DB is one outbox and inbox in a database. It is safe for concurrent use.
+type DB struct {
+	*mongo.Database
+	Collections
+}
+
+// Options are the choices of [Connect].
+type Options struct {
+	// Names are the names of the collections. Schema, if set, replaces the URL's database.
+	Names outbox.Names
+	// ConnectTimeout bounds the wait for a primary and for a connection, unless the URL sets
+	// serverSelectionTimeoutMS and connectTimeoutMS. Default 5s.
+	ConnectTimeout time.Duration
+	// NoRetries keeps the driver from repeating a command that failed.
+	NoRetries bool
+}
+
+// Connect makes a client, which connects when it is used. Only a mongodb+srv URL makes it wait,
+// for DNS. Whatever the URL says, the client reads from the primary with read concern majority,
+// writes with write concern majority, and takes its timeouts from the contexts of its calls.
+func Connect(ctx context.Context, url string, o Options) (*DB, error) {
+	database, err := ParseURL(url)
+	if err = errors.Join(err, CheckNames(o.Names)); err != nil {
+		return nil, relay.Misconfigured(err)
+	}
+	parsed := make(chan *options.ClientOptions, 1)
+	go func() { parsed <- options.Client().ApplyURI(url) }() // its DNS queries take no context
+	var settings *options.ClientOptions
+	select {
+	case settings = <-parsed:
+	case <-ctx.Done():
+		return nil, fmt.Errorf("look up the servers of the URL: %w", ctx.Err())
+	}
+	wait := cmp.Or(o.ConnectTimeout, 5*time.Second)
+	settings.ConnectTimeout = cmp.Or(settings.ConnectTimeout, &wait)
+	settings.ServerSelectionTimeout = cmp.Or(settings.ServerSelectionTimeout, &wait)
+	settings.AppName = cmp.Or(settings.AppName, new("postrider"))
+	// The URL is often the application's. A change stream would occupy a pool of one connection.
+	settings.Timeout, settings.MinPoolSize, settings.MaxPoolSize = nil, nil, nil
+	settings.SetReadPreference(readpref.Primary()).SetReadConcern(readconcern.Majority()).SetWriteConcern(durable())
+	if o.NoRetries {
+		settings.SetRetryReads(false).SetRetryWrites(false)
+	}
+	client, err := mongo.Connect(settings)
+	if err != nil {
+		return nil, relay.Hint(err, "check the URL's host name, and the files that it names")
+	}
+	return On(client.Database(cmp.Or(o.Names.Schema, database)), o.Names), nil
+}
+
+// On returns the outbox in a database of the caller's client.
+func On(db *mongo.Database, names outbox.Names) *DB {
+	safe := options.Database().SetReadPreference(readpref.Primary()).SetReadConcern(readconcern.Majority()).SetWriteConcern(durable())
+	db = db.Client().Database(db.Name(), safe)
+	return &DB{Database: db, Collections: collectionsOf(db, names)}
+}
+
+func durable() *writeconcern.WriteConcern {
+	return &writeconcern.WriteConcern{W: "majority", Journal: new(true)}
+}
+
+// Close disconnects the client. It gives the server a moment to end the client's sessions.
+func (db *DB) Close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), 250*time.Millisecond)
+	defer cancel()
+	if err := db.Client().Disconnect(ctx); !errors.Is(err, mongo.ErrClientDisconnected) {
+		return err
+	}
+	return nil
+}
+
+// Server is what a primary says of itself.
+type Server struct {
+	// Version is as in "8.0.23".
+	Version string
+	SetName string
+	// Members counts the members that can become the primary or hold data, Arbiters the others.
+	Members, Arbiters int
+	Now               time.Time
+}
+
+// oldestWire is the version of the wire protocol of MongoDB 7.0.
+const oldestWire = 21
+
+type hello struct {
+	SetName   string    `bson:"setName"`
+	Message   string    `bson:"msg"`
+	Ghost     bool      `bson:"isreplicaset"`
+	Writable  bool      `bson:"isWritablePrimary"`
+	Wire      int       `bson:"maxWireVersion"`
+	Hosts     []string  `bson:"hosts"`
+	Passives  []string  `bson:"passives"`
+	Arbiters  []string  `bson:"arbiters"`
+	LocalTime time.Time `bson:"localTime"`
+}
+
+func (db *DB) hello(ctx context.Context) (h hello, err error) {
+	err = db.RunCommand(ctx, bson.D{{Key: "hello", Value: 1}}).Decode(&h)
+	return h, err
+}
+
+// Now returns the time of the primary's clock.
+func (db *DB) Now(ctx context.Context) (time.Time, error) {
+	h, err := db.hello(ctx)
+	return h.LocalTime, err
+}
+
+// Server describes the server. It returns a [relay.Misconfigured] error for a standalone server,
+// a sharded cluster and a version before 7.0.
+func (db *DB) Server(ctx context.Context) (Server, error) {
+	h, err := db.hello(ctx)
+	if err == nil {
+		err = h.unfit()
+	}
+	if err != nil {
+		return Server{}, err
+	}
+	var build struct {
+		Version string `bson:"version"`
+	}
+	err = db.RunCommand(ctx, bson.D{{Key: "buildInfo", Value: 1}}).Decode(&build)
+	return Server{Version: build.Version, SetName: h.SetName, Members: len(h.Hosts) + len(h.Passives), Arbiters: len(h.Arbiters), Now: h.LocalTime}, err
+}
+
+func (h hello) unfit() error {
+	switch {
+	case h.Message == "isdbgrid":
+		return refuse("keep the outbox, and the data that its transactions change, in a replica set that is not part of a sharded cluster",
+			"the server is the router of a sharded cluster, where events have no common order and a snapshot can miss a commit")
+	case h.SetName == "" && !h.Ghost:
+		return refuse("restart mongod with --replSet rs0 and run rs.initiate() once; one member is enough",
+			"the server is standalone, and transactions, snapshots and change streams need a replica set")
+	case h.Wire < oldestWire:
+		return refuse("upgrade to MongoDB 7.0 or later", "the server is older than MongoDB 7.0")
+	case !h.Writable:
+		return errNotPrimary
+	}
+	return nil
+}

@@ -1,0 +1,84 @@
+package mongobase
+
+import (
+	"context"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// Lease is a document of the collection Relay. It lists the relay's lanes itself, so that every
+// change of a lease is one atomic write, and a lane is free as soon as its owner's lease is gone.
+type Lease struct {
+	Instance    string    `bson:"_id"`
+	Epoch       int64     `bson:"epoch"`
+	Beat        int64     `bson:"beat"`
+	Host        string    `bson:"host"`
+	Version     string    `bson:"version"`
+	Claim       string    `bson:"claim"`
+	Lanes       []int32   `bson:"lanes"`
+	Unreachable []string  `bson:"unreachable"`
+	Started     time.Time `bson:"started_at"`
+	Renewed     time.Time `bson:"renewed_at"`
+	// Session is the session of the relay's last transaction, which its successor ends.
+	Session bson.Raw `bson:"session,omitempty"`
+	// Now is the server's clock at the read. It is not stored.
+	Now time.Time `bson:"now"`
+}
+
+// Leases returns all leases, oldest first.
+func (db *DB) Leases(ctx context.Context) (leases []Lease, err error) {
+	cursor, err := db.Relay.Aggregate(ctx, bson.A{bson.M{"$sort": Ascending("started_at", "_id")}, bson.M{"$set": bson.M{"now": "$$NOW"}}})
+	if err != nil {
+		return nil, err
+	}
+	err = cursor.All(ctx, &leases)
+	return leases, err
+}
+
+// Member returns the relay that the lease describes.
+func (l Lease) Member() relay.Member {
+	m := relay.Member{
+		Fence: relay.Fence{Instance: l.Instance, Epoch: l.Epoch}, Beat: l.Beat, Silent: max(l.Now.Sub(l.Renewed), 0),
+		Host: l.Host, Version: l.Version, Claim: l.Claim,
+	}
+	if len(l.Unreachable) > 0 {
+		m.Unreachable = l.Unreachable
+	}
+	for _, lane := range l.Lanes {
+		m.Lanes.Add(uint8(lane))
+	}
+	return m
+}
+
+// Pause is a document of the collection Control.
+type Pause struct {
+	ID     PauseID   `bson:"_id"`
+	By     string    `bson:"by"`
+	Reason string    `bson:"reason"`
+	Since  time.Time `bson:"since"`
+}
+
+// PauseID says what is paused.
+type PauseID struct {
+	Kind string `bson:"kind"`
+	Name string `bson:"name"`
+}
+
+// Control returns the pause as the relay knows it.
+func (p Pause) Control() relay.Control {
+	return relay.Control{Kind: p.ID.Kind, Name: p.ID.Name, By: p.By, Reason: p.Reason, Since: p.Since}
+}
+
+// PauseUpdate is the update of an upsert by [PauseID]. It leaves an existing pause as it is.
+func PauseUpdate(by, reason string) bson.A {
+	unlessSet := func(field string, value any) bson.M { return bson.M{"$ifNull": bson.A{"$" + field, value}} }
+	return bson.A{bson.M{"$set": bson.M{
+		"by": unlessSet("by", Literal(by)), "reason": unlessSet("reason", Literal(reason)), "since": unlessSet("since", "$$NOW"),
+	}}}
+}
+
+// Literal keeps a pipeline from reading a text that begins with "$" as the name of a field.
+func Literal(value any) bson.M { return bson.M{"$literal": value} }

@@ -1,0 +1,227 @@
+package mongobase
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// A migration compares the collections with their layout and adds what is missing. It keeps no
+// list of what ran, so it also repairs a collection that was dropped and that an insert has then
+// created without its indexes. Each step can be repeated, so several processes need no lock.
+//
+// A complete collection is left alone, because createIndexes and collMod wait for the
+// application's open transactions and make its new ones fail meanwhile.
+
+// Migration is one group of collections, and whether all of them are complete.
+type Migration struct {
+	Version int64
+	Name    string
+	Applied bool
+}
+
+type migration struct {
+	version int64
+	name    string
+	layouts []layout
+}
+
+func (db *DB) outboxMigration() migration { return migration{1, "00001_outbox", db.outboxLayouts()} }
+func (db *DB) inboxMigration() migration  { return migration{2, "00002_inbox", db.inboxLayouts()} }
+
+// Up creates or completes the collections of the outbox and the inbox, and returns the names of
+// the migrations that had something to do.
+func (db *DB) Up(ctx context.Context) (ran []string, err error) {
+	ran, err = db.up(ctx, db.outboxMigration(), db.inboxMigration())
+	return ran, Wrap("migrate", err)
+}
+
+// UpInbox is [DB.Up] for a database that only consumes.
+func (db *DB) UpInbox(ctx context.Context) (ran []string, err error) {
+	ran, err = db.up(ctx, db.inboxMigration())
+	return ran, Wrap("migrate", err)
+}
+
+func (db *DB) up(ctx context.Context, migrations ...migration) (ran []string, err error) {
+	if _, err := db.Server(ctx); err != nil {
+		return nil, err
+	}
+	catalog, err := db.catalog(ctx)
+	if err != nil {
+		return nil, err
+	}
+	format, err := db.storedFormat(ctx, catalog)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range migrations {
+		for _, l := range m.layouts {
+			if err := catalog.admit(ctx, l, format.Version > 0); err != nil {
+				return nil, err
+			}
+		}
+	}
+	for _, m := range migrations {
+		changed := false
+		for _, l := range m.layouts {
+			did, err := db.complete(ctx, l, catalog)
+			if err != nil {
+				return ran, fmt.Errorf("collection %q: %w", l.Name(), err)
+			}
+			changed = changed || did
+		}
+		if m.version == 1 && format.Version == 0 {
+			first := bson.M{"$setOnInsert": Format{Version: FormatVersion, Outbox: bson.NewObjectID()}}
+			if _, err := db.Version.UpdateByID(ctx, formatID, first, options.UpdateOne().SetUpsert(true)); err != nil {
+				return ran, err
+			}
+			changed = true
+		}
+		if changed {
+			ran = append(ran, m.name)
+		}
+	}
+	return ran, nil
+}
+
+// complete adds what a collection lacks, and reports whether there was something.
+func (db *DB) complete(ctx context.Context, l layout, c catalog) (changed bool, err error) {
+	found, exists := c[l.Name()]
+	validate := !found.guarded()
+	if !exists {
+		// With "moderate", a relay can still mark a document that has bypassed the validator.
+		err := db.CreateCollection(ctx, l.Name(), options.CreateCollection().SetValidator(l.validator).SetValidationLevel("moderate"))
+		if err != nil && !HasCode(err, CodeNamespaceExists) {
+			return false, err
+		}
+		if validate = false; err != nil { // another migration was faster, or an insert
+			if c, err = db.catalog(ctx); err != nil {
+				return false, err
+			}
+			validate = !c[l.Name()].guarded()
+		}
+	}
+	if validate {
+		if err := db.setValidator(ctx, l.Name(), l.validator); err != nil {
+			return false, err
+		}
+	}
+	missing, err := l.missingIndexes(ctx)
+	if err == nil && len(missing) > 0 {
+		err = db.command(ctx, bson.D{{Key: "createIndexes", Value: l.Name()}, {Key: "indexes", Value: missing}})
+	}
+	if HasCode(err, CodeDuplicateKey) {
+		err = relay.Hint(err, "correct or remove the documents that share a value or lack it, and migrate again")
+	}
+	return !exists || validate || len(missing) > 0, err
+}
+
+func (db *DB) setValidator(ctx context.Context, collection string, validator bson.M) error {
+	return db.command(ctx, bson.D{
+		{Key: "collMod", Value: collection},
+		{Key: "validator", Value: validator},
+		{Key: "validationLevel", Value: "moderate"},
+		{Key: "validationAction", Value: "error"},
+	})
+}
+
+func (db *DB) command(ctx context.Context, command bson.D) error {
+	return db.RunCommand(ctx, append(command, bson.E{Key: "writeConcern", Value: bson.M{"w": "majority"}})).Err()
+}
+
+// Status lists the migrations.
+func (db *DB) Status(ctx context.Context) ([]Migration, error) {
+	catalog, err := db.catalog(ctx)
+	if err != nil {
+		return nil, Wrap("list the collections", err)
+	}
+	format, err := db.storedFormat(ctx, catalog)
+	if err != nil {
+		return nil, Wrap("version of the collections", err)
+	}
+	var all []Migration
+	for _, m := range []migration{db.outboxMigration(), db.inboxMigration()} {
+		err := catalog.check(ctx, m.layouts)
+		if err != nil && !relay.IsMisconfigured(err) {
+			return nil, Wrap("list the indexes", err)
+		}
+		applied := err == nil && len(catalog.unguarded(m.layouts)) == 0 && (m.version != 1 || format.Version > 0)
+		all = append(all, Migration{m.version, m.name, applied})
+	}
+	return all, nil
+}
+
+// Down drops the collections. It refuses while an event is undelivered or dead, also in the
+// inbox, and it leaves a collection that no migration has made.
+func (db *DB) Down(ctx context.Context) (ran []string, err error) {
+	ran, err = db.down(ctx)
+	return ran, Wrap("remove the collections", err)
+}
+
+func (db *DB) down(ctx context.Context) (ran []string, err error) {
+	catalog, err := db.catalog(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := db.storedFormat(ctx, catalog); err != nil {
+		return nil, err
+	}
+	if err := db.refuseLoss(ctx); err != nil {
+		return nil, err
+	}
+	if catalog[db.Outbox.Name()].ours() {
+		if err := db.closeOutbox(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for _, m := range []migration{db.inboxMigration(), db.outboxMigration()} {
+		ours := slices.DeleteFunc(m.layouts, func(l layout) bool { return !catalog[l.Name()].ours() })
+		for _, l := range ours {
+			if err := l.Drop(ctx); err != nil {
+				return ran, err
+			}
+		}
+		if len(ours) > 0 {
+			ran = append(ran, m.name)
+		}
+	}
+	return ran, nil
+}
+
+// closeOutbox makes sure that the outbox stays empty. The change of its validator waits for the
+// open transactions, and the new validator refuses every insert.
+func (db *DB) closeOutbox(ctx context.Context) error {
+	closed := bson.M{"$jsonSchema": bson.M{"title": title, "description": closing, "maxProperties": 0}}
+	if err := db.setValidator(ctx, db.Outbox.Name(), closed); err != nil {
+		return err
+	}
+	err := db.refuseLoss(ctx)
+	if err != nil {
+		err = errors.Join(err, db.setValidator(context.WithoutCancel(ctx), db.Outbox.Name(), eventValidator()))
+	}
+	return err
+}
+
+// closing is the description of that validator.
+const closing = "the outbox is being removed"
+
+func (db *DB) refuseLoss(ctx context.Context) error {
+	for _, c := range []*mongo.Collection{db.Outbox, db.Dead, db.InboxDead} {
+		err := c.FindOne(ctx, bson.M{}, options.FindOne().SetProjection(bson.M{"_id": 1})).Err()
+		if err == nil {
+			return relay.Hint(fmt.Errorf("collection %q still holds events", c.Name()),
+				"let a relay deliver the pending events, and retry or discard the dead letters")
+		}
+		if !errors.Is(err, mongo.ErrNoDocuments) {
+			return err
+		}
+	}
+	return nil
+}
