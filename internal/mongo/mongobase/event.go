@@ -69,12 +69,12 @@ type Event struct {
 	Class, Cause string
 	// Broken lists the fields with which the document cannot be found, ordered or settled.
 	Broken []string
-	// HeaderBytes is the size of the document of headers.
-	HeaderBytes int
+	// Parked says that the document has the field scheduled.
+	Parked bool
 
-	inserted       time.Time // the second in seq
-	placed, parked bool      // it has queued_at, scheduled
-	identified     bool      // it has a valid event_id
+	inserted   time.Time // the second in seq
+	placed     bool      // it has queued_at
+	identified bool      // it has a valid event_id
 }
 
 // Unpromoted reports whether the event is scheduled and has not yet been given its place.
@@ -82,7 +82,7 @@ type Event struct {
 // An available_at that had passed at the insert schedules nothing. The time in seq can be ahead of
 // the clock, so it alone never makes an event due.
 func (e *Event) Unpromoted(now time.Time) bool {
-	return e.Held == "" && !e.placed && !e.Available.IsZero() && (e.parked || e.Available.After(e.inserted) || e.Available.After(now))
+	return e.Held == "" && !e.placed && !e.Available.IsZero() && (e.Parked || e.Available.After(e.inserted) || e.Available.After(now))
 }
 
 // Oversized is the cause for a document that has no room for a cause of its own.
@@ -208,7 +208,7 @@ func (e *Event) readContent(name []byte, v bsoncore.Value) (known bool) {
 
 func (e *Event) readHeaders(v bsoncore.Value) bool {
 	doc, ok := v.DocumentOK()
-	if e.HeaderBytes = len(doc); len(doc) > maxHeaders {
+	if len(doc) > maxHeaders {
 		e.flaw("its headers are larger than 1 MiB")
 		return true
 	}
@@ -249,7 +249,7 @@ func (e *Event) readState(name []byte, v bsoncore.Value) {
 	case "last_error":
 		e.LastError, _ = v.StringValueOK()
 	case "scheduled":
-		e.parked, _ = v.BooleanOK()
+		e.Parked, _ = v.BooleanOK()
 	case "malformed":
 		e.flaw(`it still has the field "malformed", with the values that were not valid`)
 	case "delivered_at", "died_at":

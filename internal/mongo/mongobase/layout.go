@@ -46,9 +46,9 @@ const (
 	IndexSeq = "seq"
 	// IndexHot is (topic, seq, lane, key) of the events that match [Hot].
 	IndexHot = "hot"
-	// IndexHeld is (topic, key, seq) of the events that match [Held].
+	// IndexHeld is (topic, key, seq, held, retry_at) of the events that match [Held].
 	IndexHeld = "held"
-	// IndexRetry is (retry_at) of the events that match [Retrying].
+	// IndexRetry is (retry_at, topic, lane) of the events that match [Retrying].
 	IndexRetry = "retry"
 	// IndexTimed is (scheduled, available_at, seq) of the events that match [Timed].
 	IndexTimed = "timed"
@@ -147,8 +147,8 @@ func (c Collections) relayLayouts() []layout {
 		{c.Outbox, eventValidator(), []index{
 			{Name: IndexSeq, Keys: Ascending("seq"), Unique: true},
 			{Name: IndexHot, Keys: Ascending("topic", "seq", "lane", "key"), Partial: stable(Hot())},
-			{Name: IndexHeld, Keys: Ascending("topic", "key", "seq"), Partial: stable(Held())},
-			{Name: IndexRetry, Keys: Ascending("retry_at"), Partial: stable(Retrying())},
+			{Name: IndexHeld, Keys: Ascending("topic", "key", "seq", "held", "retry_at"), Partial: stable(Held())},
+			{Name: IndexRetry, Keys: Ascending("retry_at", "topic", "lane"), Partial: stable(Retrying())},
 			{Name: IndexTimed, Keys: Ascending("scheduled", "available_at", "seq"), Partial: stable(Timed())},
 		}},
 		{c.Delivered, requires("delivered_at"), []index{{Name: IndexTime, Keys: Ascending("delivered_at", "seq")}, event}},

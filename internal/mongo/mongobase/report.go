@@ -1,0 +1,140 @@
+package mongobase
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/postrider/postrider/relay"
+)
+
+const (
+	// reportRows is how many documents one count reads at most.
+	reportRows = 10000
+	// reportCounts is how many counts a report makes along one index.
+	reportCounts = 20
+)
+
+// tally is what one count has found of a topic.
+type tally struct {
+	Topic   string `bson:"_id"`
+	Rows    int64  `bson:"rows"`
+	Future  int64  `bson:"future"`
+	Oldest  int64  `bson:"oldest"` // milliseconds
+	Blocked int64  `bson:"blocked"`
+}
+
+// Report counts the events by topic and state. A count that reached 10,000 is a lower bound and
+// sets Estimated. Each count has its own snapshot.
+func (db *DB) Report(ctx context.Context) (relay.Report, error) {
+	r := relay.Report{Topics: []relay.TopicReport{}}
+	topics := map[string]*relay.TopicReport{}
+	pending := func(t *relay.TopicReport, n tally) {
+		t.PendingEvents += n.Rows - n.Future
+		t.ScheduledEvents += n.Future
+		t.OldestPendingSeconds = max(t.OldestPendingSeconds, float64(n.Oldest)/1000)
+	}
+	parked := Timed()
+	parked["scheduled"] = true
+	for _, c := range []struct {
+		count
+		add func(*relay.TopicReport, tally)
+	}{
+		{count{db.Outbox, Hot(), IndexHot, true}, pending},
+		{count{db.Outbox, parked, IndexTimed, false}, pending},
+		{count{db.Outbox, Held(), IndexHeld, true}, func(t *relay.TopicReport, n tally) {
+			pending(t, n)
+			t.HeldEvents += n.Rows
+			r.BlockedKeys += n.Blocked
+		}},
+		{count{db.Dead, bson.M{}, IndexTime, false}, func(t *relay.TopicReport, n tally) { t.DeadEvents += n.Rows }},
+	} {
+		tallies, cut, err := c.all(ctx)
+		if err != nil {
+			return relay.Report{}, err
+		}
+		r.Estimated = r.Estimated || cut
+		for _, n := range tallies {
+			if topics[n.Topic] == nil {
+				topics[n.Topic] = &relay.TopicReport{Topic: n.Topic}
+			}
+			c.add(topics[n.Topic], n)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(topics)) {
+		t := topics[name]
+		r.PendingEvents += t.PendingEvents
+		r.HeldEvents += t.HeldEvents
+		r.ScheduledEvents += t.ScheduledEvents
+		r.DeadEvents += t.DeadEvents
+		r.OldestPendingSeconds = max(r.OldestPendingSeconds, t.OldestPendingSeconds)
+		r.Topics = append(r.Topics, *t)
+	}
+	return r, nil
+}
+
+// count counts the documents of one index.
+type count struct {
+	collection *mongo.Collection
+	filter     bson.M
+	index      string
+	byTopic    bool // the index begins with the topic
+}
+
+// all goes on after a topic that has filled a count, so that a backlog hides no other topic.
+func (c count) all(ctx context.Context) (all []tally, cut bool, err error) {
+	for range reportCounts {
+		some, err := c.once(ctx)
+		var rows int64
+		for _, n := range some {
+			rows += n.Rows
+		}
+		if err != nil || rows < reportRows || !c.byTopic {
+			return append(all, some...), cut || rows == reportRows, err
+		}
+		last := len(some) - 1
+		if last == 0 {
+			all, cut, c.filter["topic"] = append(all, some...), true, bson.M{"$gt": some[0].Topic}
+		} else {
+			all, c.filter["topic"] = append(all, some[:last]...), bson.M{"$gte": some[last].Topic}
+		}
+	}
+	return all, true, nil
+}
+
+func (c count) once(ctx context.Context) (tallies []tally, err error) {
+	// A document that has bypassed the validator must not fail the report.
+	as := func(to, field string, otherwise any) bson.M {
+		return bson.M{"$convert": bson.M{"input": "$" + field, "to": to, "onError": otherwise, "onNull": otherwise}}
+	}
+	when := func(condition, then, otherwise any) bson.M {
+		return bson.M{"$cond": bson.A{condition, then, otherwise}}
+	}
+	available := as("date", "available_at", nil)
+	future := bson.M{"$and": bson.A{bson.M{"$gt": bson.A{available, "$$NOW"}}, bson.M{"$not": "$held"}, bson.M{"$not": "$queued_at"}}}
+	since := bson.M{"$max": bson.A{as("date", "queued_at", as("date", "seq", "$$NOW")), available}}
+	blocked := bson.M{"$and": bson.A{bson.M{"$in": bson.A{"$held", bson.A{"blocked", true}}}, bson.M{"$gt": bson.A{"$key", ""}}}}
+	pipeline := bson.A{bson.M{"$match": c.filter}}
+	if c.byTopic {
+		pipeline = append(pipeline, bson.M{"$sort": Ascending("topic")})
+	}
+	pipeline = append(pipeline,
+		bson.M{"$limit": reportRows},
+		bson.M{"$group": bson.M{
+			"_id": as("string", "topic", ""), "rows": bson.M{"$sum": 1}, "future": bson.M{"$sum": when(future, 1, 0)},
+			"oldest": bson.M{"$max": bson.M{"$subtract": bson.A{"$$NOW", since}}}, "blocked": bson.M{"$addToSet": when(blocked, "$key", "$$REMOVE")},
+		}},
+		bson.M{"$set": bson.M{"blocked": bson.M{"$size": "$blocked"}}},
+		bson.M{"$sort": Ascending("_id")},
+	)
+	cursor, err := c.collection.Aggregate(ctx, pipeline, options.Aggregate().SetHint(c.index))
+	if err != nil {
+		return nil, err
+	}
+	err = cursor.All(ctx, &tallies)
+	return tallies, err
+}
