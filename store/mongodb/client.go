@@ -1,0 +1,117 @@
+package mongodb
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+)
+
+var errClosed = errors.New("the store is closed")
+
+// client owns the driver's client, and replaces it when its connections cannot be trusted.
+//
+// After a timeout, all pooled connections may be silent, and the driver would try them one by one.
+// After a refused login, the password may have been rotated.
+type client struct {
+	cfg Config
+
+	mu      sync.Mutex
+	current *connection // nil until the next call connects
+	closed  bool
+}
+
+// connection is disconnected when it is no longer current and its last call has returned.
+type connection struct {
+	*mongobase.DB
+	calls int
+}
+
+// run calls f within Config.StatementTimeout, and explains its error.
+func (c *client) run(ctx context.Context, what string, f func(context.Context, *mongobase.DB) error) error {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.StatementTimeout)
+	defer cancel()
+	return mongobase.Wrap(what, c.use(ctx, f))
+}
+
+// use calls f with the current connection.
+func (c *client) use(ctx context.Context, f func(context.Context, *mongobase.DB) error) (err error) {
+	conn, err := c.acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { c.release(conn, mongo.IsTimeout(err) || mongobase.IsLoginRefused(err)) }()
+	return f(ctx, conn.DB)
+}
+
+func (c *client) acquire(ctx context.Context) (*connection, error) {
+	if conn, err := c.share(nil); conn != nil || err != nil {
+		return conn, err
+	}
+	url := c.cfg.URL
+	if c.cfg.URLFunc != nil {
+		var err error
+		if url, err = c.cfg.URLFunc(ctx); err != nil {
+			return nil, err
+		}
+	}
+	db, err := mongobase.Connect(ctx, url, mongobase.Options{Names: c.cfg.Names, ConnectTimeout: c.cfg.ConnectTimeout, NoRetries: true})
+	if err != nil {
+		return nil, err
+	}
+	conn, err := c.share(db)
+	if conn == nil || conn.DB != db { // another call was faster
+		_ = db.Close()
+	}
+	return conn, err
+}
+
+// share counts a call of the current connection. If there is none, a fresh one takes its place.
+func (c *client) share(fresh *mongobase.DB) (*connection, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return nil, errClosed
+	}
+	if c.current == nil && fresh != nil {
+		c.current = &connection{DB: fresh}
+	}
+	if c.current != nil {
+		c.current.calls++
+	}
+	return c.current, nil
+}
+
+func (c *client) release(conn *connection, distrust bool) {
+	c.mu.Lock()
+	if distrust && c.current == conn {
+		c.current = nil
+	}
+	conn.calls--
+	last := conn.calls == 0 && c.current != conn
+	c.mu.Unlock()
+	if last {
+		_ = conn.Close()
+	}
+}
+
+func (c *client) reopen() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = false
+}
+
+func (c *client) close() error {
+	c.mu.Lock()
+	conn := c.current
+	c.current, c.closed = nil, true
+	idle := conn != nil && conn.calls == 0
+	c.mu.Unlock()
+	if idle {
+		return conn.Close()
+	}
+	return nil
+}

@@ -1,0 +1,89 @@
+package mongodb
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/retention"
+)
+
+// History says how much of a delivered event is kept.
+type History string
+
+const (
+	// HistoryFull keeps the whole event, so it can be replayed.
+	HistoryFull History = "full"
+	// HistoryHead leaves payload and headers out. Such an event cannot be replayed.
+	HistoryHead History = "head"
+)
+
+// NoRetention as Config.Retention keeps no history: delivered events are deleted.
+const NoRetention time.Duration = -1
+
+// Config configures a Store. URL or URLFunc is required.
+type Config struct {
+	// URL is a mongodb:// or mongodb+srv:// connection string that names a database. The store
+	// ignores its read preference, read concern, write concern, pool sizes, retries and timeoutMS.
+	URL string
+	// URLFunc, if set, is asked for the URL at the first call, and again after a refused login or
+	// a timeout, so that a rotated password needs no restart. It is called concurrently.
+	URLFunc func(context.Context) (string, error)
+	// Names are the names of the collections. Schema, if set, replaces the URL's database.
+	Names outbox.Names
+	// Retention is how long delivered events are kept in the history, at least 1 s.
+	// Default 24h; NoRetention keeps none.
+	Retention time.Duration
+	// History is what is kept of a delivered event. Default HistoryFull.
+	History History
+	// DeadRetention is how long dead letters are kept. Default 0, for ever.
+	DeadRetention time.Duration
+	// MaxBackoff is the longest wait that the relay gives a retry. A retry_at further ahead was
+	// written before the clock was set back, and counts as due. Default relay.LongestWait, which
+	// stands for the relay's own relay.Limits.LongestWait.
+	MaxBackoff time.Duration
+	// StatementTimeout bounds each call. Default 30s.
+	StatementTimeout time.Duration
+	// ConnectTimeout bounds the wait for a primary and for a connection, unless the URL sets
+	// serverSelectionTimeoutMS and connectTimeoutMS. Default 5s.
+	ConnectTimeout time.Duration
+}
+
+func (c Config) withDefaults() Config {
+	c.Retention = cmp.Or(c.Retention, 24*time.Hour)
+	c.History = cmp.Or(c.History, HistoryFull)
+	c.MaxBackoff = cmp.Or(c.MaxBackoff, relay.LongestWait)
+	c.StatementTimeout = cmp.Or(c.StatementTimeout, 30*time.Second)
+	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, 5*time.Second)
+	return c
+}
+
+func (c Config) validate() error {
+	errs := retention.Validate(c.Retention, string(c.History))
+	if c.URL != "" {
+		if _, err := mongobase.ParseURL(c.URL); err != nil {
+			errs = append(errs, fmt.Errorf("url: %w", err))
+		}
+	} else if c.URLFunc == nil {
+		errs = append(errs, errors.New("url: empty"))
+	}
+	for _, f := range []struct {
+		name  string
+		value time.Duration
+	}{
+		{"dead_retention", c.DeadRetention},
+		{"max_backoff", c.MaxBackoff},
+		{"statement_timeout", c.StatementTimeout},
+		{"connect_timeout", c.ConnectTimeout},
+	} {
+		if f.value < 0 {
+			errs = append(errs, fmt.Errorf("%s: %v is negative", f.name, f.value))
+		}
+	}
+	return relay.Misconfigured(errors.Join(append(errs, mongobase.CheckNames(c.Names))...))
+}

@@ -1,0 +1,33 @@
+// Package mongodb is the relay's store for a replica set of MongoDB 7.0 or later. It reads the
+// outbox, moves delivered events into the history, keeps the relays' leases and runs background
+// maintenance.
+//
+// # Order
+//
+// A writer inserts seq as Timestamp(0, 0), and the server replaces it with the next tick of the
+// cluster time. That is the row number: it rises with each insert, also across a failover. All
+// queries of one read share a snapshot of what a majority has committed, so a read neither sees
+// an event without its committed predecessors nor an event that a failover can lose.
+//
+// # No transactions, with one exception
+//
+// MongoDB does not end a transaction when its client dies. Its locks stay for a minute, and would
+// stall the relay that takes over. So the store uses writes that are atomic for one document and
+// can be repeated, each with write concern majority:
+//
+//	delivered   copy the event to the history under an _id made from it, then delete it
+//	marks       update the documents in order
+//	leases      one document for each relay, with its lanes under a unique index
+//
+// A dead letter does need a transaction, because it must move under a live lease. The lease names
+// the transaction's session, and whoever ends the lease kills that session first.
+//
+// The relay writes only to documents that are committed, and changes no index. So it never
+// conflicts with an application's transaction.
+//
+// # Limits
+//
+// MongoDB has no SKIP LOCKED and no lock that ends with a connection. The store therefore offers
+// no competing claims, and a takeover after a crash waits for the lease. It proves no low
+// watermarks either.
+package mongodb

@@ -1,0 +1,202 @@
+package mongodb
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/limits"
+)
+
+// maxDue bounds the due retries that one fetch looks at.
+const maxDue = 256
+
+// Fetch implements relay.Store. It ignores floors. It writes only to block a malformed document.
+func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (out relay.Fetched, err error) {
+	if q.Arm > 0 { // before the snapshot, or an insert between the two would not ring
+		s.bell.arm(q.Arm)
+	}
+	err = s.read(ctx, "fetch", func(ctx context.Context, db *mongobase.DB) error {
+		f := fetch{db: db, q: q, longest: limits.LongestWait(ctx, s.db.cfg.MaxBackoff)}
+		err := f.run(ctx, &s.pace)
+		out = f.out
+		return err
+	})
+	out.Armed = err == nil && q.Arm > 0 && len(out.Rows)+len(out.Closed) == 0
+	if !out.Armed && (q.Arm > 0 || q.Disarm) {
+		s.bell.disarm()
+	}
+	if err != nil {
+		return relay.Fetched{}, err
+	}
+	return out, nil
+}
+
+// fetch is one fetch in one snapshot.
+type fetch struct {
+	db      *mongobase.DB
+	q       relay.FetchQuery
+	longest time.Duration
+	out     relay.Fetched
+}
+
+func (f *fetch) run(ctx context.Context, p *pace) (err error) {
+	if err := f.readState(ctx); err != nil {
+		return err
+	}
+	if f.out.Rows, f.out.More, err = scanLanes(ctx, f.db, f.q, p); err != nil {
+		return err
+	}
+	if err := f.probe(ctx); err != nil {
+		return err
+	}
+	if f.q.Peek && len(f.out.Rows) == 0 {
+		return nil
+	}
+	anyHeld, err := query{index: mongobase.IndexHeld, filter: mongobase.Held()}.exists(ctx, f.db)
+	if err == nil && anyHeld {
+		err = f.separateClosed(ctx)
+	}
+	if err != nil || f.q.Peek {
+		return err
+	}
+	if anyHeld {
+		if err := f.readRetries(ctx); err != nil {
+			return err
+		}
+	}
+	return f.readSchedule(ctx)
+}
+
+// readState reads the identity of the outbox, the clock and the pauses.
+func (f *fetch) readState(ctx context.Context) error {
+	cursor, err := f.db.Version.Aggregate(ctx, bson.A{
+		bson.M{"$set": bson.M{"now": "$$NOW"}},
+		bson.M{"$unionWith": f.db.Control.Name()},
+	})
+	var format mongobase.Format
+	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
+		var pause mongobase.Pause
+		if id, ok := doc.Lookup("outbox").ObjectIDOK(); ok {
+			version, _ := doc.Lookup("version").AsInt64OK()
+			format = mongobase.Format{Version: int(version), Outbox: id}
+			f.out.Now, _ = doc.Lookup("now").TimeOK()
+		} else {
+			_ = bson.Unmarshal(doc, &pause) // a malformed reason must not lift the pause
+			f.out.Paused = append(f.out.Paused, pause.Control())
+		}
+		return true
+	})
+	if err != nil {
+		return err
+	}
+	f.out.Server = format.Outbox.Hex()
+	return format.Check()
+}
+
+// probe looks up the ids in flight. They can be reused after a restore, while the cluster time is
+// ahead of the clock and seq therefore counts like a sequence.
+func (f *fetch) probe(ctx context.Context) error {
+	if len(f.q.Probe) == 0 {
+		return nil
+	}
+	found, err := bySeq(f.q.Probe).fields(ctx, f.db, "seq", "event_id")
+	f.out.Probed = make(map[relay.RowID]relay.Ref, len(f.q.Probe))
+	for _, id := range f.q.Probe {
+		f.out.Probed[id] = relay.Ref{}
+	}
+	for _, e := range found {
+		f.out.Probed[e.ID] = relay.Ref{ID: e.ID, EventID: e.EventID}
+	}
+	return err
+}
+
+// separateClosed moves the rows of keys that have held rows from Rows to Closed.
+func (f *fetch) separateClosed(ctx context.Context) error {
+	held, err := firstHeld(ctx, f.db, keysOf(f.out.Rows), 1)
+	f.out.Rows = slices.DeleteFunc(f.out.Rows, func(r relay.Row) bool {
+		if len(held[r.Key]) == 0 {
+			return false
+		}
+		f.out.Closed = append(f.out.Closed, relay.Row{Ref: r.Ref, Key: r.Key})
+		return true
+	})
+	return err
+}
+
+func keysOf(rows []relay.Row) []relay.Key {
+	keys := make([]relay.Key, len(rows))
+	for i := range rows {
+		keys[i] = rows[i].Key
+	}
+	return ordered(keys)
+}
+
+// readRetries finds the keys whose first held row is due, and when the next retry is.
+func (f *fetch) readRetries(ctx context.Context) error {
+	now, last := f.out.Now, f.out.Now.Add(f.longest)
+	retries := func(at bson.M, limit int) ([]mongobase.Event, error) {
+		filter := and(mongobase.Retrying(), bson.M{"retry_at": at})
+		if len(f.q.Without) > 0 {
+			filter["topic"] = bson.M{"$nin": f.q.Without}
+		}
+		if others := otherLanes(f.q); others != nil {
+			filter["lane"] = bson.M{"$nin": others}
+		}
+		return query{mongobase.IndexRetry, filter, limit}.fields(ctx, f.db, "topic", "key", "seq", "retry_at")
+	}
+	due, err := retries(bson.M{"$lte": now}, maxDue)
+	if err != nil {
+		return err
+	}
+	beyond, err := retries(bson.M{"$gt": last}, maxDue)
+	if err != nil {
+		return err
+	}
+	next, err := retries(bson.M{"$gt": now, "$lte": last}, 1)
+	if err != nil {
+		return err
+	}
+	if len(next) > 0 {
+		f.expect(next[0].Retry)
+	}
+	due = append(due, beyond...)
+	keys := make([]relay.Key, len(due))
+	for i := range due {
+		keys[i] = due[i].Key
+	}
+	held, err := firstHeld(ctx, f.db, ordered(keys), 1)
+	for _, e := range due {
+		first := e.Key.Key == "" || len(held[e.Key]) > 0 && held[e.Key][0].ID == e.ID
+		if first && !slices.Contains(f.out.Due, e.Key) {
+			f.out.Due = append(f.out.Due, e.Key)
+		}
+	}
+	return err
+}
+
+// readSchedule finds out whether Promote has work. The events that it has not sorted yet come
+// first in the index.
+func (f *fetch) readSchedule(ctx context.Context) error {
+	timed, err := query{mongobase.IndexTimed, mongobase.Timed(), manyUnsorted + 1}.fields(ctx, f.db, "scheduled", "available_at", "seq")
+	f.out.Scheduled = len(timed) > manyUnsorted && !timed[manyUnsorted].Parked
+	for _, e := range timed {
+		if e.Available.After(f.out.Now) {
+			f.expect(e.Available)
+		} else if e.Unpromoted(f.out.Now) {
+			f.out.Scheduled = true
+		}
+	}
+	return err
+}
+
+// expect lowers Next to the wait until t.
+func (f *fetch) expect(t time.Time) {
+	wait := min(t.Sub(f.out.Now), limits.LongestNext)
+	f.out.Next = min(cmp.Or(f.out.Next, wait), wait)
+}

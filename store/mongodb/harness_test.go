@@ -1,0 +1,214 @@
+package mongodb
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/storetest"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// setup is a migrated database, and a client of the test's own.
+type setup struct {
+	*mongobase.DB
+	url string
+	// change is applied to the configuration of each store.
+	change func(*Config)
+}
+
+// newSetup migrates a new database on the shared server.
+func newSetup(t testing.TB) *setup {
+	t.Helper()
+	return setupAt(t, testenv.MongoDB(t).Database(t))
+}
+
+func setupAt(t testing.TB, url string) *setup {
+	t.Helper()
+	db, err := mongobase.Connect(t.Context(), url, mongobase.Options{ConnectTimeout: storetest.Patience})
+	must(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+	_, err = db.Up(t.Context())
+	must(t, err)
+	return &setup{DB: db, url: url, change: func(*Config) {}}
+}
+
+// pool lends emptied databases to the subtests of one test, because a migration takes longer than
+// most cases.
+type pool struct {
+	owner *testing.T
+	mu    sync.Mutex
+	idle  []*setup
+}
+
+func (p *pool) take(t *testing.T) *setup {
+	t.Helper()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.idle) == 0 {
+		p.idle = append(p.idle, newSetup(p.owner))
+	}
+	s := p.idle[0]
+	p.idle = p.idle[1:]
+	t.Cleanup(func() {
+		if t.Failed() { // it may have left a transaction open
+			return
+		}
+		for _, c := range []*mongo.Collection{s.Outbox, s.Delivered, s.Dead, s.Relay, s.Control} {
+			_, err := c.DeleteMany(p.owner.Context(), bson.M{})
+			must(t, err)
+		}
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.idle = append(p.idle, s)
+	})
+	return s
+}
+
+// store returns a store that is not open yet.
+func (s *setup) store(t testing.TB, changes ...func(*Config)) *Store {
+	t.Helper()
+	cfg := Config{URL: s.url, StatementTimeout: storetest.Patience, ConnectTimeout: storetest.Patience}
+	s.change(&cfg)
+	for _, change := range changes {
+		change(&cfg)
+	}
+	store, err := New(cfg)
+	must(t, err)
+	t.Cleanup(func() { _ = store.Close() })
+	return store
+}
+
+func (s *setup) open(t testing.TB, changes ...func(*Config)) *Store {
+	t.Helper()
+	store := s.store(t, changes...)
+	_, err := store.Open(t.Context())
+	must(t, err)
+	return store
+}
+
+func (s *setup) harness() storetest.Harness {
+	with := func(change func(*Config)) func(testing.TB) relay.Store {
+		return func(t testing.TB) relay.Store { return s.open(t, change) }
+	}
+	return storetest.Harness{
+		Connect: with(func(*Config) {}),
+		Begin:   func(t testing.TB) storetest.Tx { return s.begin(t) },
+		Look:    s.look,
+		Pause: func(t testing.TB, c relay.Control) {
+			_, err := s.Control.InsertOne(t.Context(), mongobase.Pause{ID: mongobase.PauseID{Kind: c.Kind, Name: c.Name}, By: c.By, Reason: c.Reason, Since: time.Now()})
+			must(t, err)
+		},
+		Caps: storetest.Caps{
+			Lanes: true, Writers: true, AnyKey: true, Probes: true,
+			ShortRetention: with(func(c *Config) { c.Retention, c.DeadRetention = time.Second, time.Second }),
+			NoRetention:    with(func(c *Config) { c.Retention = NoRetention }),
+		},
+	}
+}
+
+// document returns a row as a writer inserts it.
+func document(r *relay.Row) bson.M {
+	r.EventID, r.ContentType = cmp.Or(r.EventID, outbox.NewID()), cmp.Or(r.ContentType, "application/json")
+	doc := bson.M{
+		"_id": bson.NewObjectID(), "seq": bson.Timestamp{}, "event_id": mongobase.UUID(r.EventID), "lane": int32(relay.LaneOf(r.Key.Key, r.EventID)),
+		"topic": r.Topic, "key": r.Key.Key, "payload": r.Payload, "content_type": r.ContentType, "created_at": time.Now(),
+	}
+	optional := func(present bool, name string, value any) {
+		if present {
+			doc[name] = value
+		}
+	}
+	optional(r.Type != "", "type", r.Type)
+	optional(r.SchemaVersion != 0, "schema_version", r.SchemaVersion)
+	optional(r.SubjectVersion != 0, "subject_version", r.SubjectVersion)
+	optional(len(r.Headers) > 0, "headers", r.Headers)
+	optional(!r.Available.IsZero(), "available_at", r.Available)
+	return doc
+}
+
+// tx is a writer's transaction.
+type tx struct {
+	*setup
+	session *mongo.Session
+}
+
+func (s *setup) begin(t testing.TB) tx {
+	t.Helper()
+	session, err := s.Client().StartSession()
+	must(t, err)
+	t.Cleanup(func() { session.EndSession(context.Background()) })
+	must(t, session.StartTransaction())
+	return tx{s, session}
+}
+
+func (x tx) Insert(t testing.TB, rows ...relay.Row) []relay.Row {
+	t.Helper()
+	ctx := mongo.NewSessionContext(t.Context(), x.session)
+	rows = append([]relay.Row{}, rows...)
+	docs, ids, places := make([]any, len(rows)), make(bson.A, len(rows)), map[outbox.ID]int{}
+	for i := range rows {
+		doc := document(&rows[i])
+		docs[i], ids[i], places[rows[i].EventID] = doc, doc["_id"], i
+	}
+	_, err := x.Outbox.InsertMany(ctx, docs)
+	must(t, err)
+	stored, err := decodeAll(ctx, x.DB, bson.M{"_id": bson.M{"$in": ids}}, options.Find(), "seq", "event_id")
+	must(t, err)
+	for _, e := range stored {
+		rows[places[e.EventID]].ID = e.ID
+	}
+	return rows
+}
+
+func (x tx) Commit(t testing.TB)   { t.Helper(); must(t, x.session.CommitTransaction(t.Context())) }
+func (x tx) Rollback(t testing.TB) { t.Helper(); must(t, x.session.AbortTransaction(t.Context())) }
+
+// write commits rows in one transaction.
+func (s *setup) write(t testing.TB, rows ...relay.Row) []relay.Row {
+	t.Helper()
+	x := s.begin(t)
+	rows = x.Insert(t, rows...)
+	x.Commit(t)
+	return rows
+}
+
+func (s *setup) events(t testing.TB, c *mongo.Collection) (events []mongobase.Event) {
+	t.Helper()
+	cursor, err := c.Find(t.Context(), bson.M{}, options.Find().SetSort(bson.M{"seq": 1}))
+	must(t, each(t.Context(), cursor, err, func(doc bson.Raw) bool {
+		events = append(events, mongobase.Decode(doc))
+		return true
+	}))
+	return events
+}
+
+func (s *setup) look(t testing.TB) (x storetest.Tables) {
+	t.Helper()
+	for _, e := range s.events(t, s.Outbox) {
+		x.Pending = append(x.Pending, storetest.Record{Row: e.Row, Held: e.Held, Retry: e.Retry})
+	}
+	for _, e := range s.events(t, s.Delivered) {
+		x.Delivered = append(x.Delivered, e.Row)
+	}
+	for _, e := range s.events(t, s.Dead) {
+		x.Dead = append(x.Dead, storetest.Dead{Row: e.Row, Class: e.Class, Cause: e.Cause})
+	}
+	return x
+}

@@ -1,0 +1,141 @@
+package mongodb
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/relay"
+)
+
+// # Scheduled events
+//
+// An event whose available_at had passed at its insert is an ordinary one, and keeps its place.
+// No index can compare those two times, so every new event is in the index that fetches scan, and
+// a fetch passes over the scheduled ones. Promote sorts the events that have an available_at:
+//
+//	ordinary     gets queued_at, and leaves the index of timed events
+//	not due yet  gets "scheduled: true", and leaves the index that fetches scan
+//	due          gets a new seq and queued_at
+
+// manyUnsorted is above how many unsorted events a fetch asks for Promote, although none is due.
+const manyUnsorted = 32
+
+// Promote implements relay.Store.
+func (s *Store) Promote(ctx context.Context, limit int) (promoted int, err error) {
+	limit = max(limit, 1)
+	err = s.db.run(ctx, "promote", func(ctx context.Context, db *mongobase.DB) error {
+		now, err := db.Now(ctx)
+		if err != nil {
+			return err
+		}
+		events, err := timedEvents(ctx, db, now, limit)
+		if err != nil {
+			return err
+		}
+		var sorts, promotions []mongo.WriteModel
+		for _, e := range events {
+			update := mongo.NewUpdateOneModel().SetFilter(and(mongobase.Timed(), bson.M{"_id": bson.M{"$eq": e.id}})).SetHint("_id_")
+			switch {
+			case e.Available.After(now):
+				sorts = append(sorts, update.SetUpdate(bson.M{"$set": bson.M{"scheduled": true}}))
+			case !e.Unpromoted(now):
+				sorts = append(sorts, update.SetUpdate(bson.M{"$set": bson.M{"queued_at": e.Queued}}))
+			default:
+				promotions = append(promotions, update.SetUpdate(bson.M{
+					"$currentDate": bson.M{"seq": bson.M{"$type": "timestamp"}, "queued_at": true}, "$unset": bson.M{"scheduled": ""},
+				}))
+			}
+		}
+		// The server runs the updates in order. Another relay's come in the same order, and match nothing.
+		if len(promotions) > 0 {
+			result, err := db.Outbox.BulkWrite(ctx, promotions)
+			if err != nil {
+				return err
+			}
+			promoted = int(result.MatchedCount)
+		}
+		if len(sorts) > 0 {
+			_, err = db.Outbox.BulkWrite(ctx, sorts)
+		}
+		return err
+	})
+	return promoted, err
+}
+
+type timedEvent struct {
+	mongobase.Event
+	id bson.RawValue
+}
+
+// timedEvents returns the first events that are unsorted or due, in (available_at, seq) order.
+func timedEvents(ctx context.Context, db *mongobase.DB, now time.Time, limit int) (events []timedEvent, err error) {
+	read := func(ctx context.Context, condition bson.M) error {
+		q := query{mongobase.IndexTimed, and(mongobase.Timed(), condition), limit}
+		cursor, err := db.Outbox.Find(ctx, q.filter, q.options().SetProjection(mongobase.Ascending("scheduled", "available_at", "seq", "created_at")))
+		return each(ctx, cursor, err, func(doc bson.Raw) bool {
+			events = append(events, timedEvent{mongobase.Decode(doc), slices.Clone(doc).Lookup("_id")})
+			return true
+		})
+	}
+	err = db.Snapshot(ctx, func(ctx context.Context) error {
+		if err := read(ctx, bson.M{"scheduled": bson.M{"$ne": true}}); err != nil {
+			return err
+		}
+		return read(ctx, bson.M{"scheduled": true, "available_at": bson.M{"$type": "date", "$lte": now}})
+	})
+	slices.SortFunc(events, func(a, b timedEvent) int {
+		return cmp.Or(a.Available.Compare(b.Available), cmp.Compare(a.ID.Lo, b.ID.Lo))
+	})
+	return events[:min(len(events), limit)], err // beyond limit, one of the two lists may have gaps
+}
+
+// pruneRows is how many documents housekeeping removes from a collection at once.
+const pruneRows = 2000
+
+// Keep implements relay.Store. It also checks the collections, because a query finds nothing
+// wrong with one that was dropped.
+func (s *Store) Keep(ctx context.Context) (out relay.Kept, err error) {
+	err = s.db.run(ctx, "keep", func(ctx context.Context, db *mongobase.DB) error {
+		now, err := db.Now(ctx)
+		if err != nil {
+			return err
+		}
+		// With NoRetention, this removes whatever an earlier configuration has kept.
+		err = prune(ctx, &out, db.Delivered, "delivered_at", now.Add(-max(s.db.cfg.Retention, 0)))
+		if retention := s.db.cfg.DeadRetention; retention > 0 {
+			err = cmp.Or(err, prune(ctx, &out, db.Dead, "died_at", now.Add(-retention)))
+		}
+		_, findings, unfit := db.Check(ctx)
+		out.Findings = findings
+		return cmp.Or(unfit, err, s.removeGone(ctx, db))
+	})
+	return out, err
+}
+
+// prune removes the oldest documents whose time in field lies before a given one.
+func prune(ctx context.Context, out *relay.Kept, c *mongo.Collection, field string, before time.Time) error {
+	old := bson.M{field: bson.M{"$lt": before}}
+	var ids bson.A
+	cursor, err := c.Find(ctx, old, options.Find().SetHint(mongobase.IndexTime).SetLimit(pruneRows).SetBatchSize(wholeBatch).SetProjection(bson.M{"_id": 1}))
+	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
+		ids = append(ids, slices.Clone(doc).Lookup("_id"))
+		return true
+	})
+	if err != nil || len(ids) == 0 {
+		return err
+	}
+	result, err := c.DeleteMany(ctx, and(old, bson.M{"_id": bson.M{"$in": ids}}), options.DeleteMany().SetHint("_id_"))
+	if err != nil {
+		return err
+	}
+	out.Removed += result.DeletedCount
+	out.More = out.More || len(ids) == pruneRows
+	return nil
+}

@@ -1,0 +1,203 @@
+package mongodb
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/lease"
+)
+
+// # Leases
+//
+// A lease is one document that lists its lanes. A unique index on that list lets the server refuse
+// a second owner of a lane, and deleting the document frees them all. So each change is one atomic
+// write that is conditional on the epoch, and a relay that dies holds no lock.
+
+// leases reads all leases from one snapshot. Otherwise a lane that moves could show two owners.
+func leases(ctx context.Context, db *mongobase.DB) (all []mongobase.Lease, err error) {
+	err = db.Snapshot(ctx, func(ctx context.Context) (err error) {
+		all, err = db.Leases(ctx)
+		return err
+	})
+	return all, err
+}
+
+// members returns all relays, the caller first, or [relay.ErrLeaseLost].
+func members(ctx context.Context, db *mongobase.DB, f relay.Fence) ([]relay.Member, error) {
+	all, err := leases(ctx, db)
+	if err != nil {
+		return nil, err
+	}
+	list := make([]relay.Member, 1, len(all)+1)
+	for _, l := range all {
+		if m := l.Member(); m.Fence == f {
+			list[0] = m
+		} else {
+			list = append(list, m)
+		}
+	}
+	if list[0].Fence != f {
+		return nil, lease.Lost(f)
+	}
+	return list, nil
+}
+
+// end removes a lease if its epoch and beat are still as in m.
+func end(ctx context.Context, db *mongobase.DB, m relay.Member) (bool, error) {
+	return endMatching(ctx, db, and(leaseOf(m.Fence), bson.M{"beat": m.Beat}))
+}
+
+// endMatching first ends the lease's transaction, which would keep the lease and its events locked.
+func endMatching(ctx context.Context, db *mongobase.DB, filter bson.M) (bool, error) {
+	var l mongobase.Lease
+	switch err := db.Relay.FindOne(ctx, filter).Decode(&l); {
+	case errors.Is(err, mongo.ErrNoDocuments):
+		return false, nil
+	case err != nil:
+		return false, err
+	}
+	if err := kill(ctx, db, l.Session); err != nil {
+		return false, err
+	}
+	result, err := db.Relay.DeleteOne(ctx, filter)
+	return err == nil && result.DeletedCount > 0, err
+}
+
+// Join implements relay.Leaser.
+func (s *Store) Join(ctx context.Context, m relay.Member) (f relay.Fence, err error) {
+	err = s.db.run(ctx, "join", func(ctx context.Context, db *mongobase.DB) (err error) {
+		f, err = s.watcher.Join(m, lease.RivalAge, lease.Table{
+			Insert: func() (int64, []relay.Member, error) { return insertLease(ctx, db, m) },
+			Remove: func(rival relay.Member) error {
+				_, err := end(ctx, db, rival)
+				return err
+			},
+		})
+		return err
+	})
+	return f, err
+}
+
+// insertLease looks for rivals after its insert, so of two that join at once, one sees the other.
+func insertLease(ctx context.Context, db *mongobase.DB, m relay.Member) (epoch int64, rivals []relay.Member, err error) {
+	if _, err := endMatching(ctx, db, bson.M{"_id": m.Instance}); err != nil {
+		return 0, nil, err
+	}
+	m.Epoch = 1 + rand.Int64N(1<<52) // epochs are only compared for equality
+	_, err = db.Relay.UpdateByID(ctx, m.Instance, bson.M{
+		"$set": bson.M{
+			"epoch": m.Epoch, "beat": int64(0), "host": m.Host, "version": m.Version, "claim": m.Claim,
+			"lanes": bson.A{}, "unreachable": bson.A{},
+		},
+		"$currentDate": bson.M{"started_at": true, "renewed_at": true},
+	}, options.UpdateOne().SetUpsert(true))
+	if err != nil {
+		return 0, nil, err
+	}
+	all, err := leases(ctx, db)
+	for _, l := range all {
+		if l.Claim != m.Claim && l.Instance != m.Instance {
+			rivals = append(rivals, l.Member())
+		}
+	}
+	if len(rivals) > 0 {
+		_, err = db.Relay.DeleteOne(ctx, leaseOf(m.Fence))
+	}
+	return m.Epoch, rivals, err
+}
+
+// Renew implements relay.Leaser.
+func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) (all []relay.Member, err error) {
+	err = s.db.run(ctx, "renew the lease", func(ctx context.Context, db *mongobase.DB) error {
+		if err := s.sessions.killAbandoned(ctx, db); err != nil {
+			return err
+		}
+		err := updateLease(ctx, db, f, bson.M{
+			"$inc": bson.M{"beat": int64(1)}, "$set": bson.M{"unreachable": append([]string{}, unreachable...)}, "$currentDate": bson.M{"renewed_at": true},
+		})
+		if err == nil {
+			all, err = members(ctx, db, f)
+		}
+		return err
+	})
+	return all, err
+}
+
+// Evict implements relay.Leaser.
+func (s *Store) Evict(ctx context.Context, f relay.Fence, dead relay.Member) (evicted bool, err error) {
+	err = s.db.run(ctx, "evict a relay", func(ctx context.Context, db *mongobase.DB) error {
+		_, err := members(ctx, db, f)
+		if err == nil {
+			evicted, err = end(ctx, db, dead)
+		}
+		return err
+	})
+	return evicted, err
+}
+
+// Claim implements relay.Leaser.
+func (s *Store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (took relay.Lanes, err error) {
+	err = s.db.run(ctx, "claim lanes", func(ctx context.Context, db *mongobase.DB) error {
+		for {
+			all, err := members(ctx, db, f)
+			if err != nil {
+				return err
+			}
+			free := lanes
+			for _, m := range all {
+				free = free.Minus(m.Lanes)
+			}
+			if free.Len() == 0 {
+				return nil
+			}
+			err = updateLease(ctx, db, f, bson.M{"$addToSet": bson.M{"lanes": bson.M{"$each": laneList(free)}}})
+			if err == nil {
+				took = free
+			}
+			if !mongobase.HasCode(err, mongobase.CodeDuplicateKey) { // else another relay has just taken some
+				return err
+			}
+		}
+	})
+	return took, err
+}
+
+// Release implements relay.Leaser.
+func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) error {
+	return s.db.run(ctx, "release lanes", func(ctx context.Context, db *mongobase.DB) error {
+		return updateLease(ctx, db, f, bson.M{"$pullAll": bson.M{"lanes": laneList(lanes)}})
+	})
+}
+
+// Leave implements relay.Leaser.
+func (s *Store) Leave(ctx context.Context, f relay.Fence) error {
+	return s.db.run(ctx, "leave", func(ctx context.Context, db *mongobase.DB) error {
+		_, err := endMatching(ctx, db, leaseOf(f))
+		return err
+	})
+}
+
+// removeGone ends the leases that nobody has renewed for a long time.
+func (s *Store) removeGone(ctx context.Context, db *mongobase.DB) error {
+	all, err := leases(ctx, db)
+	if err != nil {
+		return err
+	}
+	list := make([]relay.Member, len(all))
+	for i, l := range all {
+		list[i] = l.Member()
+	}
+	for _, m := range s.watcher.Sweep(list, lease.GoneAge) {
+		if _, err := end(ctx, db, m); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,229 @@
+package mongodb
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"sync/atomic"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/rules"
+)
+
+// # Fairness between topics
+//
+// A scan walks along the index (topic, seq) in small shares. After each full share it jumps to
+// the next topic, so small topics come several at a time, and a nearly empty outbox takes one
+// query. The topics that filled a share then divide the rest. If the walk itself uses up the
+// fetch, the next one goes on where it stopped.
+
+// shares is into how many parts the walk divides a fetch.
+const shares = 16
+
+// pace is what one fetch leaves for the next.
+type pace struct {
+	after   atomic.Pointer[string] // the topic after which the walk begins
+	rowSize atomic.Int64           // the mean of the last fetch
+}
+
+// otherLanes returns the lanes that a fetch leaves out, or nil. Naming these instead of its own
+// lets every relay meet a document whose lane is not valid at all.
+func otherLanes(q relay.FetchQuery) []int32 {
+	if q.Lanes == nil || *q.Lanes == relay.AllLanes {
+		return nil
+	}
+	return laneList(relay.AllLanes.Minus(*q.Lanes))
+}
+
+// scanLanes returns the rows of a fetch, including those of closed keys.
+//
+// The writer computes the lane, and no validator can check it. An event with a wrong lane would
+// be missing from its key, and its successors would overtake it. So a relay that shares the outbox
+// also looks for its keys in the other lanes, and takes those events as well. They have a flaw.
+func scanLanes(ctx context.Context, db *mongobase.DB, q relay.FetchQuery, p *pace) (rows []relay.Row, more bool, err error) {
+	if q.Lanes != nil && q.Lanes.Len() == 0 {
+		return nil, false, nil
+	}
+	others := otherLanes(q)
+	var strays []string
+	for {
+		s := scan{db: db, q: q, filter: ready(), rowSize: p.rowSize.Load(), bytes: rules.Budget{Left: cmp.Or(q.Bytes, math.MaxInt64)}}
+		if after := p.after.Load(); after != nil {
+			s.after = *after
+		}
+		if len(strays) > 0 {
+			s.filter["$or"] = bson.A{bson.M{"lane": bson.M{"$nin": others}}, bson.M{"key": bson.M{"$in": strays}}}
+		} else if others != nil {
+			s.filter["lane"] = bson.M{"$nin": others}
+		}
+		if err := s.run(ctx); err != nil {
+			return nil, false, err
+		}
+		found, err := findStrays(ctx, db, s.rows, others, strays)
+		if err != nil {
+			return nil, false, err
+		}
+		if strays = append(strays, found...); len(found) == 0 {
+			p.after.Store(&s.after)
+			p.rowSize.Store(s.rowSize)
+			return s.rows, s.more, nil
+		}
+	}
+}
+
+// findStrays returns keys of the rows that have earlier events in other lanes and are not known yet.
+func findStrays(ctx context.Context, db *mongobase.DB, rows []relay.Row, others []int32, known []string) (strays []string, err error) {
+	if others == nil {
+		return nil, nil
+	}
+	var keys []relay.Key
+	var highest uint64
+	for i := range rows {
+		// The other events of a key in a wrong lane are rightly another relay's.
+		r := &rows[i]
+		if !slices.Contains(known, r.Key.Key) && !slices.Contains(others, int32(relay.LaneOf(r.Key.Key, r.EventID))) {
+			keys, highest = append(keys, r.Key), max(highest, r.ID.Lo)
+		}
+	}
+	if keys = ordered(keys); len(keys) == 0 {
+		return nil, nil
+	}
+	filter := and(mongobase.Hot(), among(keys))
+	filter["lane"], filter["seq"] = bson.M{"$in": others}, bson.M{"$not": bson.M{"$gte": mongobase.SeqOf(relay.RowID{Lo: highest})}}
+	found, err := query{mongobase.IndexHot, filter, len(rows)}.fields(ctx, db, "key")
+	for _, e := range found {
+		if len(e.Broken) == 0 {
+			strays = append(strays, e.Key.Key)
+		}
+	}
+	return strays, err
+}
+
+// scan is one walk over the topics.
+type scan struct {
+	db      *mongobase.DB
+	q       relay.FetchQuery
+	filter  bson.M
+	after   string
+	rowSize int64
+	bytes   rules.Budget
+
+	rows  []relay.Row
+	total int64 // bytes of rows
+	spent bool  // a row did not fit
+	more  bool
+}
+
+// unfinished is a topic that may have more rows after the one with this id.
+type unfinished struct {
+	topic string
+	last  relay.RowID
+}
+
+func (s *scan) run(ctx context.Context) error {
+	deep, err := s.walk(ctx)
+	for err == nil && len(deep) > 0 && s.room() > 0 {
+		next := deep[0]
+		topic, share := bson.M{"$eq": next.topic}, (s.room()+len(deep)-1)/len(deep)
+		var full bool
+		if full, err = s.take(ctx, topic, next.last, share); full {
+			deep = append(deep, s.position())
+		}
+		deep = deep[1:]
+	}
+	s.more = s.more || s.spent || len(deep) > 0
+	if len(s.rows) > 0 {
+		s.rowSize = s.total / int64(len(s.rows))
+	}
+	return err
+}
+
+// walk takes a share at each topic, once around, and returns the topics that have more.
+func (s *scan) walk(ctx context.Context) (deep []unfinished, err error) {
+	share := max(s.q.Rows/shares, 1)
+	if s.q.Peek {
+		share = s.room()
+	}
+	began, wrapped := s.after, false
+	for s.room() > 0 {
+		// With $not, the range includes the topics that are not strings.
+		topics := bson.M{"$not": bson.M{"$lte": s.after}}
+		if wrapped {
+			topics = bson.M{"$gt": s.after, "$lte": began}
+		}
+		if s.after == "" {
+			topics = bson.M{}
+			if wrapped {
+				topics["$lte"] = began
+			}
+		}
+		if len(s.q.Without) > 0 {
+			topics["$nin"] = s.q.Without
+		}
+		full, err := s.take(ctx, topics, relay.RowID{}, share)
+		switch {
+		case err != nil:
+			return nil, err
+		case full:
+			deep = append(deep, s.position())
+			s.after = s.position().topic
+		case s.spent:
+		case wrapped || began == "":
+			s.after = ""
+			return deep, nil
+		default:
+			s.after, wrapped = "", true
+		}
+	}
+	s.more = true
+	return deep, nil
+}
+
+func (s *scan) room() int {
+	if s.spent {
+		return 0
+	}
+	return max(s.q.Rows, 1) - len(s.rows)
+}
+
+func (s *scan) position() unfinished {
+	last := &s.rows[len(s.rows)-1]
+	return unfinished{last.Topic, last.ID}
+}
+
+// take appends up to n rows of some topics, above an id if that is not zero. It reports whether it
+// has added rows and the topic of the last one may have more.
+func (s *scan) take(ctx context.Context, topics bson.M, above relay.RowID, n int) (full bool, err error) {
+	n = min(n, s.room())
+	if s.rowSize > 0 { // the server would send rows that do not fit
+		n = int(min(int64(n-1), max(s.bytes.Left, 0)/s.rowSize)) + 1
+	}
+	filter, seq := and(s.filter, nil), bson.M{}
+	if len(topics) > 0 {
+		filter["topic"] = topics
+	}
+	from, _ := slices.BinarySearchFunc(s.q.Skip, above, func(a, b relay.RowID) int { return cmp.Compare(a.Lo, b.Lo) })
+	if skip := s.q.Skip[from:]; len(skip) > 0 {
+		seq["$nin"] = seqs(skip)
+	}
+	if above != (relay.RowID{}) {
+		seq["$gt"] = mongobase.SeqOf(above)
+	}
+	if len(seq) > 0 {
+		filter["seq"] = seq
+	}
+	before := len(s.rows)
+	err = query{mongobase.IndexHot, filter, n}.load(ctx, s.db, func(r *relay.Row) bool {
+		size := rules.RowSize(r)
+		if s.spent = !s.bytes.Take(size); !s.spent {
+			s.rows, s.total = append(s.rows, *r), s.total+size
+		}
+		return !s.spent
+	})
+	added := len(s.rows) - before
+	return err == nil && added > 0 && (added == n || s.spent), err
+}

@@ -1,0 +1,235 @@
+package mongodb
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/rules"
+)
+
+// copyBytes is how many bytes of events are gathered before they are written elsewhere.
+const copyBytes = 4 << 20
+
+// Settle implements relay.Store. It removes the delivered events, then writes the marks in their
+// order, and then moves the dead letters. An interruption anywhere leaves a state that a relay
+// could also have written on purpose.
+func (s *Store) Settle(ctx context.Context, b relay.Settlement) (out relay.Settled, err error) {
+	err = s.db.run(ctx, "settle", func(ctx context.Context, db *mongobase.DB) error {
+		if err := s.sessions.killAbandoned(ctx, db); err != nil {
+			return err
+		}
+		if len(b.Delivered) > 0 && s.db.cfg.Retention != NoRetention {
+			err := keepHistory(ctx, db, b.Delivered, s.db.cfg.History)
+			if mongobase.HasCode(err, mongobase.CodeUnauthorized, mongobase.CodeInvalidDocument) {
+				out.History = mongobase.Wrap("settle", fmt.Errorf("%w: %w", relay.ErrNoHistory, err))
+			} else if err != nil {
+				return err
+			}
+		}
+		removed, err := remove(ctx, db, b.Delivered)
+		if err != nil {
+			return err
+		}
+		marked, err := mark(ctx, db, b.Marks)
+		if err != nil {
+			return err
+		}
+		moved, err := s.deadLetter(ctx, db, b.Fence, b.Dead)
+		out.Missed = len(b.Delivered) + len(b.Marks) + len(b.Dead) - removed - marked - moved
+		return err
+	})
+	if err != nil {
+		return relay.Settled{}, err
+	}
+	return out, nil
+}
+
+// named returns filters for the documents that refs name, one for each generation.
+//
+// A filter does not pair the row numbers with the event ids, which would take a clause for each
+// event. It can match otherwise only if a restore has given one of these events the number of
+// another, and that document is then an event of the same settlement.
+func named(refs []relay.Ref) (filters []bson.M) {
+	generations := map[int][]relay.Ref{}
+	for _, ref := range refs {
+		generations[ref.Generation] = append(generations[ref.Generation], ref)
+	}
+	for generation, refs := range generations {
+		ids := make([]relay.RowID, len(refs))
+		for i, ref := range refs {
+			ids[i] = ref.ID
+		}
+		events := array(refs, func(dst []byte, key string, ref relay.Ref) []byte {
+			return bsoncore.AppendBinaryElement(dst, key, bson.TypeBinaryUUID, ref.EventID[:])
+		})
+		filters = append(filters, and(bySeq(ids).filter, bson.M{"event_id": bson.M{"$in": events}, "generation": mongobase.Generation(generation)}))
+	}
+	return filters
+}
+
+func remove(ctx context.Context, db *mongobase.DB, refs []relay.Ref) (int, error) {
+	var deletes []mongo.WriteModel
+	for _, filter := range named(refs) {
+		deletes = append(deletes, mongo.NewDeleteManyModel().SetFilter(filter).SetHint(mongobase.IndexSeq))
+	}
+	if len(deletes) == 0 {
+		return 0, nil
+	}
+	result, err := db.Outbox.BulkWrite(ctx, deletes)
+	if err != nil {
+		return 0, err
+	}
+	return int(result.DeletedCount), nil
+}
+
+// keepHistory copies delivered events to the history. The _id of a copy is made from its event, so
+// a settlement that is repeated adds nothing.
+func keepHistory(ctx context.Context, db *mongobase.DB, refs []relay.Ref, history History) error {
+	stamp := bson.M{"delivered_at": "$$NOW"}
+	if history == HistoryHead {
+		stamp["payload"], stamp["headers"] = nil, mongobase.OmittedHeaders
+	}
+	var copies []any
+	var size int
+	flush := func() error {
+		if len(copies) == 0 {
+			return nil
+		}
+		_, err := db.Delivered.InsertMany(ctx, copies, options.InsertMany().SetOrdered(false))
+		copies, size = nil, 0
+		return exceptDuplicates(err)
+	}
+	for _, filter := range named(refs) {
+		var failed error
+		cursor, err := db.Outbox.Aggregate(ctx, bson.A{bson.M{"$match": filter}, bson.M{"$set": stamp}},
+			options.Aggregate().SetHint(mongobase.IndexSeq).SetBatchSize(wholeBatch))
+		err = each(ctx, cursor, err, func(doc bson.Raw) bool {
+			if doc, failed = mongobase.Rewrite(doc, bson.D{{Key: "_id", Value: historyID(doc)}}); failed != nil {
+				return false
+			}
+			if copies, size = append(copies, doc), size+len(doc); size >= copyBytes {
+				failed = flush()
+			}
+			return failed == nil
+		})
+		if err := errors.Join(failed, err); err != nil {
+			return err
+		}
+	}
+	return flush()
+}
+
+func historyID(doc bson.Raw) []byte {
+	t, i, _ := doc.Lookup("seq").TimestampOK()
+	_, event, _ := doc.Lookup("event_id").BinaryOK()
+	return append(binary.BigEndian.AppendUint64(nil, uint64(t)<<32|uint64(i)), event...)
+}
+
+// exceptDuplicates returns the first error of an insert that is not about a copy that exists.
+func exceptDuplicates(err error) error {
+	bulk, ok := errors.AsType[mongo.BulkWriteException](err)
+	if !ok {
+		return err
+	}
+	bulk.WriteErrors = slices.DeleteFunc(bulk.WriteErrors, func(e mongo.BulkWriteError) bool { return e.Code == mongobase.CodeDuplicateKey })
+	if len(bulk.WriteErrors) == 0 && bulk.WriteConcernError == nil {
+		return nil
+	}
+	return bulk
+}
+
+func mark(ctx context.Context, db *mongobase.DB, marks []relay.Mark) (int, error) {
+	if len(marks) == 0 {
+		return 0, nil
+	}
+	updates := make([]mongo.WriteModel, len(marks))
+	for i, m := range marks {
+		set := bson.M{"key": bson.M{"$ifNull": bson.A{"$key", ""}}}
+		if !m.Keep {
+			set["attempts"], set["last_error"] = rules.Saturate(m.Attempts), mongobase.Literal(clean(m.Error))
+		}
+		switch m.Held {
+		case relay.HeldRetry:
+			set["held"], set["retry_at"] = m.Held, bson.M{"$add": bson.A{"$$NOW", (max(m.After, 0) + time.Millisecond - 1).Milliseconds()}}
+		case relay.HeldBlocked:
+			set["held"], set["retry_at"] = m.Held, "$$REMOVE"
+		case relay.HeldBehind:
+			set["held"] = bson.M{"$ifNull": bson.A{"$held", m.Held}}
+		}
+		updates[i] = mongo.NewUpdateOneModel().SetFilter(mongobase.Match(m.Ref)).SetUpdate(bson.A{bson.M{"$set": set}}).SetHint(mongobase.IndexSeq)
+	}
+	result, err := db.Outbox.BulkWrite(ctx, updates)
+	if err != nil {
+		return 0, err
+	}
+	return int(result.MatchedCount), nil
+}
+
+// deadLetter moves events to the dead letters, in transactions of a bounded size.
+func (s *Store) deadLetter(ctx context.Context, db *mongobase.DB, fence relay.Fence, deaths []relay.Death) (moved int, err error) {
+	byID := map[relay.RowID]relay.Death{}
+	for _, d := range deaths {
+		byID[d.ID] = d
+	}
+	for more := len(deaths) > 0; more; {
+		var refs []relay.Ref
+		err := s.sessions.fenced(ctx, db, fence, func(ctx context.Context) (err error) {
+			refs, more, err = moveDead(ctx, db, byID)
+			return err
+		})
+		if errors.Is(err, relay.ErrLeaseLost) {
+			return moved, nil
+		} else if err != nil {
+			return 0, err
+		}
+		moved += len(refs)
+	}
+	return moved, nil
+}
+
+// moveDead moves the first of the events that are still in the outbox, and reports whether there may be more.
+func moveDead(ctx context.Context, db *mongobase.DB, deaths map[relay.RowID]relay.Death) (moved []relay.Ref, more bool, err error) {
+	var letters []any
+	var size int
+	var failed error
+	cursor, err := db.Outbox.Aggregate(ctx, bson.A{
+		bson.M{"$match": bySeq(slices.Collect(maps.Keys(deaths))).filter},
+		bson.M{"$set": bson.M{"died_at": "$$NOW"}},
+	}, options.Aggregate().SetHint(mongobase.IndexSeq).SetBatchSize(wholeBatch))
+	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
+		e := mongobase.Decode(doc)
+		d := deaths[e.ID]
+		if d.EventID != e.EventID || d.Generation != e.Generation {
+			return true
+		}
+		doc, failed = mongobase.Rewrite(doc, bson.D{
+			{Key: "_id", Value: bson.NewObjectID()},
+			{Key: "attempts", Value: rules.Saturate(d.Attempts)},
+			{Key: "cause_class", Value: clean(d.Class)},
+			{Key: "cause", Value: clean(d.Cause)},
+		})
+		letters, moved, size = append(letters, doc), append(moved, d.Ref), size+len(doc)
+		more = size >= copyBytes
+		return failed == nil && !more
+	})
+	if err := errors.Join(failed, err); err != nil || len(moved) == 0 {
+		return nil, false, err
+	}
+	if _, err := db.Dead.InsertMany(ctx, letters); err != nil {
+		return nil, false, err
+	}
+	_, err = remove(ctx, db, moved)
+	return moved, more, err
+}

@@ -1,0 +1,145 @@
+package mongodb
+
+import (
+	"context"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/lease"
+)
+
+// Store is a relay.Store of one outbox in MongoDB, with leases, wake-ups and a report. It is safe
+// for concurrent use.
+type Store struct {
+	db       *client
+	bell     bell
+	pace     pace
+	watcher  lease.Watcher
+	sessions sessions
+}
+
+var (
+	_ relay.Store    = (*Store)(nil)
+	_ relay.Leaser   = (*Store)(nil)
+	_ relay.Waker    = (*Store)(nil)
+	_ relay.Pauser   = (*Store)(nil)
+	_ relay.Reporter = (*Store)(nil)
+	_ relay.Sizer    = (*Store)(nil)
+)
+
+// New makes a Store. It connects to nothing; Open does. An error is [relay.Misconfigured] and
+// names every bad field.
+func New(c Config) (*Store, error) {
+	c = c.withDefaults()
+	if err := c.validate(); err != nil {
+		return nil, err
+	}
+	return &Store{db: &client{cfg: c}, bell: bell{armed: make(chan struct{}, 1)}}, nil
+}
+
+// Open implements relay.Store.
+//
+// These errors are [relay.Misconfigured]: a standalone server, a sharded cluster, a version before
+// 7.0, a missing or unfit collection or index, collections that are too new, and a user who may
+// not read them. All others are to be tried again.
+func (s *Store) Open(ctx context.Context) (out relay.Server, err error) {
+	s.db.reopen()
+	err = s.db.run(ctx, "open", func(ctx context.Context, db *mongobase.DB) error {
+		server, err := db.Server(ctx)
+		if err != nil {
+			return err
+		}
+		format, findings, err := db.Check(ctx)
+		if err == nil {
+			err = checkPrivileges(ctx, db)
+		}
+		if mongobase.HasCode(err, mongobase.CodeUnauthorized) {
+			return relay.Misconfigured(err)
+		}
+		if server.Arbiters > 0 {
+			findings = append(findings, relay.Finding{
+				Problem: "the replica set has an arbiter, so nothing is delivered while too few members with data are up for a majority",
+				Hint:    "replace the arbiter with a member that holds data",
+			})
+		}
+		// A failover is no other history, because the store reads only what a majority has.
+		out = relay.Server{
+			Identity: format.Outbox.Hex(), Describe: "MongoDB " + server.Version, Schema: format.Version,
+			Lanes: true, Remote: true, Findings: findings,
+		}
+		return err
+	})
+	if err != nil {
+		return relay.Server{}, err
+	}
+	return out, nil
+}
+
+// checkPrivileges tries what a relay does to the outbox, on no document. A relay that may read
+// but not settle would publish the same events again and again.
+func checkPrivileges(ctx context.Context, db *mongobase.DB) error {
+	none := bson.M{"_id": bson.M{"$in": bson.A{}}}
+	if _, err := db.Outbox.CountDocuments(ctx, none); err != nil {
+		return err
+	}
+	_, err := db.Outbox.BulkWrite(ctx, []mongo.WriteModel{
+		mongo.NewUpdateOneModel().SetFilter(none).SetUpdate(bson.M{"$set": bson.M{"attempts": 0}}),
+		mongo.NewDeleteOneModel().SetFilter(none),
+	})
+	return err
+}
+
+// Migrate creates or completes the collections of the outbox and the inbox, as "postrider migrate
+// up" does. Several processes can call it at once, and the next call finishes an interrupted one.
+func (s *Store) Migrate(ctx context.Context) error {
+	return s.db.use(ctx, func(ctx context.Context, db *mongobase.DB) error {
+		_, err := db.Up(ctx)
+		return err
+	})
+}
+
+// SetPaused implements relay.Pauser.
+func (s *Store) SetPaused(ctx context.Context, c relay.Control) error {
+	return s.db.run(ctx, "pause", func(ctx context.Context, db *mongobase.DB) error {
+		id, update := mongobase.PauseID{Kind: c.Kind, Name: c.Name}, mongobase.PauseUpdate(clean(c.By), clean(c.Reason))
+		_, err := db.Control.UpdateByID(ctx, id, update, options.UpdateOne().SetUpsert(true))
+		return err
+	})
+}
+
+// Report implements relay.Reporter. A count that reached 10,000 is a lower bound and sets Estimated.
+func (s *Store) Report(ctx context.Context) (r relay.Report, err error) {
+	err = s.db.run(ctx, "report", func(ctx context.Context, db *mongobase.DB) (err error) {
+		r, err = db.Report(ctx)
+		return err
+	})
+	return r, err
+}
+
+// DiskBytes implements relay.Sizer. It leaves out the space that the server can use again, and
+// follows the server's checkpoints, which are a minute apart.
+func (s *Store) DiskBytes(ctx context.Context) (n int64, err error) {
+	err = s.db.run(ctx, "size of the collections", func(ctx context.Context, db *mongobase.DB) error {
+		for _, c := range []*mongo.Collection{db.Outbox, db.Delivered, db.Dead} {
+			cursor, err := c.Aggregate(ctx, bson.A{bson.M{"$collStats": bson.M{"storageStats": bson.M{}}}})
+			err = each(ctx, cursor, err, func(doc bson.Raw) bool {
+				total, _ := doc.Lookup("storageStats", "totalSize").AsInt64OK()
+				free, _ := doc.Lookup("storageStats", "freeStorageSize").AsInt64OK()
+				n += total - free
+				return true
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return n, err
+}
+
+// Close implements relay.Store.
+func (s *Store) Close() error { return s.db.close() }
