@@ -1,0 +1,345 @@
+package mongodb
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
+	"github.com/postrider/postrider/store/storetest"
+)
+
+// full returns a migrated database for a test that CI leaves out.
+func full(t *testing.T) *setup {
+	t.Helper()
+	tier.Full(t)
+	t.Parallel()
+	return newSetup(t)
+}
+
+func event(key, payload string) relay.Row {
+	return relay.Row{Key: relay.Key{Topic: "t", Key: key}, Payload: []byte(payload)}
+}
+
+func eventually(t testing.TB, what string, holds func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(storetest.Patience); !holds(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("never: %s", what)
+		}
+	}
+}
+
+// running is a relay and its broker.
+type running struct{ *memory.Broker }
+
+func runRelay(t *testing.T, store *Store) running {
+	t.Helper()
+	broker := memory.NewBroker(memory.ServerConfig{})
+	r, err := relay.New(relay.Config{
+		Databases: []relay.Database{{Name: "shop", Store: store}},
+		Brokers:   map[string]relay.Broker{"default": broker},
+		Routes:    []relay.Route{{Topic: "*"}},
+		Lease:     4 * time.Second, PublishTimeout: 2 * time.Second,
+	})
+	must(t, err)
+	var group sync.WaitGroup
+	t.Cleanup(group.Wait)
+	group.Go(func() {
+		if err := r.Run(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+	return running{broker}
+}
+
+// sent returns the payloads in the order of their first delivery.
+func (r running) sent() (payloads []string) {
+	for _, e := range r.Log() {
+		if p := string(e.Payload); !slices.Contains(payloads, p) {
+			payloads = append(payloads, p)
+		}
+	}
+	return payloads
+}
+
+func (r running) await(t *testing.T, payload string) {
+	t.Helper()
+	eventually(t, payload+" is delivered", func() bool { return slices.Contains(r.sent(), payload) })
+}
+
+func (s *setup) count(t testing.TB, filter bson.M) int {
+	t.Helper()
+	n, err := s.Outbox.CountDocuments(t.Context(), filter)
+	must(t, err)
+	return int(n)
+}
+
+// smuggle inserts a document past the validator, with some fields replaced. A nil value removes one.
+func (s *setup) smuggle(t testing.TB, r relay.Row, changes bson.M) bson.M {
+	t.Helper()
+	doc := document(&r)
+	for name, value := range changes {
+		if doc[name] = value; value == nil {
+			delete(doc, name)
+		}
+	}
+	_, err := s.Outbox.InsertOne(t.Context(), doc, options.InsertOne().SetBypassDocumentValidation(true))
+	must(t, err)
+	return bson.M{"_id": doc["_id"]}
+}
+
+func TestRelay_HoldsMalformedDocumentsWithTheirCause(t *testing.T) {
+	s := full(t)
+	cases := []struct {
+		field string
+		value any
+		// keeps says that the event's key is still known, so that its successor must wait.
+		keeps bool
+	}{
+		{"seq", nil, true},
+		{"seq", "text", true},
+		{"seq", 7, true},
+		{"seq", bson.Regex{Pattern: "x"}, true},
+		{"seq", bson.Timestamp{T: 5, I: 1 << 31}, true},
+		{"event_id", nil, true},
+		{"event_id", "text", true},
+		{"topic", nil, false},
+		{"topic", 7, false},
+		{"topic", "", false},
+		{"topic", bson.M{"a": "secret"}, false},
+		{"topic", bson.A{"t", "u"}, false},
+		{"key", 7, false},
+		{"key", strings.Repeat("k", 2000), false},
+		{"lane", nil, true},
+		{"lane", "text", true},
+		{"lane", 300, true},
+		{"payload", bson.M{"a": "secret"}, true},
+		{"headers", bson.M{"a": 1}, true},
+		{"headers", "secret", true},
+		{"type", 7, true},
+		{"schema_version", -1, true},
+		{"generation", "text", true},
+		{"available_at", "tomorrow", true},
+	}
+	var documents []bson.M
+	var want []string
+	for i, c := range cases {
+		key := fmt.Sprint("key ", i)
+		documents = append(documents, s.smuggle(t, event(key, "malformed"), bson.M{c.field: c.value}))
+		if s.write(t, event(key, "after "+key)); !c.keeps {
+			want = append(want, "after "+key)
+		}
+	}
+	s.write(t, event("healthy", "healthy"))
+	r := runRelay(t, s.store(t))
+	eventually(t, "all that is left is held", func() bool { return s.count(t, bson.M{"held": nil}) == 0 })
+	if got, want := slices.Sorted(slices.Values(r.sent())), append(want, "healthy"); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+		t.Errorf("sent %q, want %q", got, want)
+	}
+	for i, c := range cases {
+		raw, err := s.Outbox.FindOne(t.Context(), documents[i]).Raw()
+		must(t, err)
+		if e := mongobase.Decode(raw); e.Held != relay.HeldBlocked || !strings.Contains(e.LastError, c.field) || strings.Contains(e.LastError, "secret") {
+			t.Errorf("%s = %.20v: held %q, cause %q", c.field, c.value, e.Held, e.LastError)
+		}
+	}
+	report, err := s.Report(t.Context())
+	if err != nil || report.HeldEvents != int64(2*len(cases)-len(want)) {
+		t.Errorf("report %+v, %v", report, err)
+	}
+}
+
+func TestRelay_ARetryDoesNotSendAReplacedField(t *testing.T) {
+	s := full(t)
+	id := s.smuggle(t, event("", "payload"), bson.M{"key": 7})
+	r := runRelay(t, s.store(t))
+	retry := func(update bson.M) {
+		eventually(t, "it is blocked", func() bool { return s.count(t, bson.M{"held": "blocked", "malformed.key": 7}) == 1 })
+		if sent := r.sent(); len(sent) != 0 {
+			t.Fatalf("sent %q", sent)
+		}
+		_, err := s.Outbox.UpdateOne(t.Context(), id, and(update, bson.M{"$set": bson.M{"held": "retry"}, "$currentDate": bson.M{"retry_at": true}}))
+		must(t, err)
+	}
+	retry(nil)
+	retry(bson.M{"$unset": bson.M{"malformed": ""}})
+	r.await(t, "payload")
+}
+
+func TestRelay_BlocksADocumentWithoutRoomForAMark(t *testing.T) {
+	s := full(t)
+	row := event("k", "")
+	empty, err := bson.Marshal(document(&row))
+	must(t, err)
+	row.Payload = make([]byte, maxDocument-len(empty))
+	s.smuggle(t, row, nil)
+	s.write(t, event("k", "successor"), event("other", "other"))
+	r := runRelay(t, s.store(t))
+	eventually(t, "all that is left is held", func() bool { return s.count(t, bson.M{"held": nil}) == 0 })
+	left := s.look(t).Pending
+	if sent := r.sent(); len(sent) != 1 || len(left) != 2 || left[0].Held != relay.HeldBlocked || !strings.Contains(left[0].LastError, "16 MiB") {
+		t.Errorf("sent %.20q, %d are left", sent, len(left))
+	}
+}
+
+func TestRelay_GoesOnAfterTheOutboxWasDropped(t *testing.T) {
+	s := full(t)
+	store := s.store(t)
+	r := runRelay(t, store)
+	s.write(t, event("k", "1"))
+	r.await(t, "1")
+	must(t, s.Outbox.Drop(t.Context()))
+	probe := s.store(t)
+	if _, err := probe.Keep(t.Context()); relay.HintOf(err) != mongobase.MigrateUp {
+		t.Errorf("housekeeping without the outbox: %v", err)
+	}
+	s.write(t, event("k", "2"), event("k", "3")) // this creates the collection without its indexes
+	if _, err := probe.Fetch(t.Context(), relay.FetchQuery{Rows: 9}); relay.TroubleOf(err) != "database: missing index" {
+		t.Errorf("a fetch without indexes: %v", err)
+	}
+	must(t, store.Migrate(t.Context()))
+	r.await(t, "3")
+
+	must(t, s.Drop(t.Context()))
+	must(t, store.Migrate(t.Context()))
+	s.write(t, event("k", "4"))
+	r.await(t, "4")
+	if got := r.sent(); !slices.Equal(got, []string{"1", "2", "3", "4"}) {
+		t.Errorf("sent %q", got)
+	}
+}
+
+func TestRelay_DeliversARestoredOutbox(t *testing.T) {
+	s := full(t)
+	backup, err := mongobase.Connect(t.Context(), s.url, mongobase.Options{Names: outbox.Names{Prefix: "backup"}})
+	must(t, err)
+	defer backup.Close()
+	_, err = backup.Up(t.Context())
+	must(t, err)
+	(&setup{DB: backup}).write(t, event("k", "old 1"), event("k", "old 2"))
+	r := runRelay(t, s.store(t))
+	s.write(t, event("k", "before"))
+	r.await(t, "before")
+	testenv.MongoDB(t).Run(t, "admin", bson.D{
+		{Key: "renameCollection", Value: s.Name() + ".backup"}, {Key: "to", Value: s.Name() + ".outbox"}, {Key: "dropTarget", Value: true},
+	})
+	s.write(t, event("k", "after"))
+	r.await(t, "after")
+	if got := r.sent(); !slices.Equal(got, []string{"before", "old 1", "old 2", "after"}) {
+		t.Errorf("sent %q", got)
+	}
+}
+
+// The writers share no document, so any error of theirs would be the relay's doing.
+func TestRelay_NeverFailsAWritersTransaction(t *testing.T) {
+	s := full(t)
+	r := runRelay(t, s.store(t))
+	const writers, each = 4, 100
+	var group sync.WaitGroup
+	for w := range writers {
+		group.Go(func() {
+			for i := range each {
+				row := event(fmt.Sprint(w), fmt.Sprint(w, "/", i))
+				if i%3 == 0 {
+					row.Available = time.Now().Add(50 * time.Millisecond)
+				}
+				s.write(t, row)
+			}
+		})
+	}
+	group.Wait()
+	eventually(t, "all are delivered", func() bool { return t.Failed() || len(r.sent()) == writers*each })
+}
+
+func (s *setup) behindProxy(t *testing.T) (*Store, *testenv.FaultProxy) {
+	t.Helper()
+	proxy := testenv.Proxy(t, testenv.MongoDB(t).Addr())
+	store := s.open(t, func(c *Config) { c.URL = withOptions(proxy.URL(t, s.url), "directConnection=true") })
+	t.Cleanup(proxy.Refuse)
+	return store, proxy
+}
+
+func TestRelay_ReplacesSilentConnections(t *testing.T) {
+	s := full(t)
+	store, proxy := s.behindProxy(t)
+	r := runRelay(t, store)
+	s.write(t, event("k", "1"))
+	r.await(t, "1")
+	proxy.Mute(func([]byte) bool { return false })
+	s.write(t, event("k", "2"))
+	r.await(t, "2")
+}
+
+// The server would keep the transaction of a frozen or killed relay for a minute.
+func TestEvict_EndsTheTransactionOfASilentRelay(t *testing.T) {
+	s := full(t)
+	rows := s.write(t, event("k", "1"))
+	frozen, proxy := s.behindProxy(t)
+	successor := s.open(t)
+	join := func(store *Store, name string) relay.Fence {
+		f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: name}, Claim: relay.ClaimLanes})
+		must(t, err)
+		return f
+	}
+	old, own := join(frozen, "frozen"), join(successor, "successor")
+	paused := proxy.PauseBefore(func(request []byte) bool { return strings.Contains(string(request), "commitTransaction") })
+	returned := make(chan error, 1)
+	go func() {
+		_, err := frozen.Settle(t.Context(), relay.Settlement{Fence: old, Dead: []relay.Death{{Ref: rows[0].Ref}}})
+		returned <- err
+	}()
+	<-paused
+
+	ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second)
+	defer cancel()
+	all, err := successor.Renew(ctx, own, nil)
+	must(t, err)
+	if evicted, err := successor.Evict(ctx, own, all[1]); !evicted || err != nil {
+		t.Fatalf("evicted %v, %v", evicted, err)
+	}
+	if out, err := successor.Settle(ctx, relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}}); out.Missed != 0 || err != nil {
+		t.Fatalf("%+v, %v", out, err)
+	}
+	proxy.Resume()
+	if err := <-returned; err == nil || len(s.look(t).Dead) != 0 {
+		t.Errorf("the late commit returned %v, and left %d dead letters", err, len(s.look(t).Dead))
+	}
+}
+
+func TestRenew_EndsTheTransactionThatTheStoreHasGivenUp(t *testing.T) {
+	s := full(t)
+	rows := s.write(t, event("k", "1"))
+	proxy := testenv.Proxy(t, testenv.MongoDB(t).Addr())
+	url := withOptions(proxy.URL(t, s.url), "directConnection=true")
+	store := s.open(t, func(c *Config) { c.URLFunc = func(context.Context) (string, error) { return url, nil } })
+	f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
+	must(t, err)
+	paused := proxy.PauseBefore(func(request []byte) bool { return strings.Contains(string(request), "commitTransaction") })
+	settling, giveUp := context.WithCancel(t.Context())
+	go func() { <-paused; giveUp() }()
+	if _, err := store.Settle(settling, relay.Settlement{Fence: f, Dead: []relay.Death{{Ref: rows[0].Ref}}}); err == nil {
+		t.Fatal("it committed")
+	}
+	must(t, store.Close())
+	url = s.url
+	ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second)
+	defer cancel()
+	_, err = store.Open(ctx)
+	must(t, err)
+	_, err = store.Renew(ctx, f, nil)
+	must(t, err)
+	proxy.Refuse()
+}

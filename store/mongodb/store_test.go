@@ -1,0 +1,278 @@
+package mongodb
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+func fetchAll(t *testing.T, store *Store, q relay.FetchQuery) relay.Fetched {
+	t.Helper()
+	q.Rows, q.Bytes = cmp.Or(q.Rows, 1000), 64<<20
+	f, err := store.Fetch(t.Context(), q)
+	must(t, err)
+	return f
+}
+
+func payloads(rows []relay.Row) (texts []string) {
+	for _, r := range rows {
+		texts = append(texts, string(r.Payload))
+	}
+	return texts
+}
+
+func TestNew_NamesEveryBadField(t *testing.T) {
+	_, err := New(Config{URL: "mongodb://user:secret@host", Retention: time.Millisecond, DeadRetention: -1, Names: outbox.Names{Prefix: "a$b"}})
+	for _, want := range []string{"no database", "retention", "dead_retention", "a$b"} {
+		if !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestFetch_AWrongLaneLetsNoSuccessorPass(t *testing.T) {
+	s := full(t)
+	store := s.open(t)
+	own := relay.LaneOf("k", outbox.ID{})
+	s.write(t, event("k", "1"))
+	s.smuggle(t, event("k", "2"), bson.M{"lane": int32(own + 1)})
+	s.write(t, event("k", "3"))
+	var mine relay.Lanes
+	mine.Add(own)
+	for lanes, want := range map[relay.Lanes][]string{mine: {"1", "2", "3"}, relay.AllLanes.Minus(mine): {"2"}} {
+		rows := fetchAll(t, store, relay.FetchQuery{Lanes: &lanes}).Rows
+		if got := payloads(rows); !slices.Equal(got, want) {
+			t.Errorf("%d lanes: got %q, want %q", lanes.Len(), got, want)
+		}
+		for _, r := range rows {
+			if strings.Contains(r.Flaw, fmt.Sprint("lane must be ", own)) != (string(r.Payload) == "2") {
+				t.Errorf("event %s: flaw %q", r.Payload, r.Flaw)
+			}
+		}
+	}
+}
+
+func TestFetch_FindsClosedKeysAmongManyHeldRows(t *testing.T) {
+	s := full(t)
+	store := s.open(t)
+	// The key "a" is closed in topic t alone, and "b" in topic u alone.
+	var held []relay.Row
+	for range 2 * heldPage {
+		for _, k := range []relay.Key{{Topic: "t", Key: "a"}, {Topic: "t", Key: "other"}, {Topic: "u", Key: "b"}, {Topic: "v", Key: "a"}} {
+			held = append(held, relay.Row{Key: k})
+		}
+	}
+	var marks []relay.Mark
+	for _, r := range s.write(t, held...) {
+		marks = append(marks, relay.Mark{Ref: r.Ref, Held: relay.HeldBehind, Keep: true})
+	}
+	_, err := store.Settle(t.Context(), relay.Settlement{Marks: marks})
+	must(t, err)
+	for _, k := range []relay.Key{{Topic: "t", Key: "a"}, {Topic: "t", Key: "b"}, {Topic: "u", Key: "a"}, {Topic: "u", Key: "b"}, {Topic: "v", Key: "other"}} {
+		s.write(t, relay.Row{Key: k})
+	}
+	f := fetchAll(t, store, relay.FetchQuery{})
+	if got := keysOf(f.Closed); len(f.Rows) != 3 || !slices.Equal(got, []relay.Key{{Topic: "t", Key: "a"}, {Topic: "u", Key: "b"}}) {
+		t.Errorf("%d rows, closed %v", len(f.Rows), got)
+	}
+	if keys, next, err := store.HeldKeys(t.Context(), relay.Key{}, 100); len(keys) != 4 || next != (relay.Key{}) || err != nil {
+		t.Errorf("held keys %v, next %v, %v", keys, next, err)
+	}
+}
+
+func TestFetch_GivesEveryTopicItsTurn(t *testing.T) {
+	s := full(t)
+	store := s.open(t)
+	var rows []relay.Row
+	for i := range 50 * 20 {
+		rows = append(rows, relay.Row{Key: relay.Key{Topic: fmt.Sprint(i % 50)}})
+	}
+	s.write(t, rows...)
+	seen := map[string]bool{}
+	for range 4 { // nothing is settled, so the first topics stay full
+		first := map[string]relay.RowID{}
+		for _, r := range fetchAll(t, store, relay.FetchQuery{Rows: 64}).Rows {
+			if r.ID.Lo <= first[r.Topic].Lo {
+				t.Fatalf("topic %s is not ascending", r.Topic)
+			}
+			seen[r.Topic], first[r.Topic] = true, r.ID
+		}
+	}
+	if len(seen) != 50 {
+		t.Errorf("%d topics of 50 had their turn", len(seen))
+	}
+}
+
+func TestPromote_SortsEventsThatAreNotDue(t *testing.T) {
+	s := full(t)
+	store := s.open(t)
+	var rows []relay.Row
+	var want []string
+	for i := range 2 * manyUnsorted {
+		past, future := event("k", fmt.Sprint(i)), event("k", "future")
+		past.Available, future.Available = time.Now().Add(-time.Duration(i+1)*time.Hour), time.Now().Add(time.Hour)
+		rows, want = append(rows, past, future), append(want, fmt.Sprint(i))
+	}
+	s.write(t, rows...)
+	for _, sorted := range []bool{false, true} {
+		f := fetchAll(t, store, relay.FetchQuery{})
+		if !slices.Equal(payloads(f.Rows), want) || f.Scheduled == sorted || sorted && f.Next < 50*time.Minute {
+			t.Errorf("sorted %v: scheduled %v, next %v, rows %q", sorted, f.Scheduled, f.Next, payloads(f.Rows))
+		}
+		if r, err := store.Report(t.Context()); r.PendingEvents != int64(len(want)) || r.ScheduledEvents != int64(len(want)) || err != nil {
+			t.Errorf("sorted %v: report %+v, %v", sorted, r, err)
+		}
+		if n, err := store.Promote(t.Context(), 1000); n != 0 || err != nil {
+			t.Errorf("promoted %d, %v", n, err)
+		}
+	}
+	if n := s.count(t, mongobase.Hot()); n != len(want) {
+		t.Errorf("a fetch passes over %d scheduled events", n-len(want))
+	}
+}
+
+func TestSettle_MarksAndMovesTheLargestEvent(t *testing.T) {
+	s := full(t)
+	store := s.open(t)
+	row := relay.Row{Key: relay.Key{Topic: strings.Repeat("t", 255), Key: strings.Repeat("k", 1024)}, ContentType: "a"}
+	row.Payload = make([]byte, mongobase.MaxContent-len(row.ContentType))
+	rows, cause := s.write(t, row, row, row), strings.Repeat("€", mongobase.MaxCause)
+	if f := fetchAll(t, store, relay.FetchQuery{}); len(f.Rows) != 3 || f.Rows[0].Flaw != "" {
+		t.Fatalf("fetched %d rows", len(f.Rows))
+	}
+	var marks []relay.Mark
+	for _, r := range rows {
+		marks = append(marks, relay.Mark{Ref: r.Ref, Held: relay.HeldRetry, Attempts: 1, Error: cause})
+	}
+	for _, b := range []relay.Settlement{
+		{Marks: marks},
+		{Delivered: []relay.Ref{rows[0].Ref}, Dead: []relay.Death{{Ref: rows[1].Ref, Class: cause, Cause: cause}, {Ref: rows[2].Ref}}},
+	} {
+		if out, err := store.Settle(t.Context(), b); out != (relay.Settled{}) || err != nil {
+			t.Fatalf("%+v, %v", out, err)
+		}
+	}
+	if x := s.look(t); len(x.Pending) != 0 || len(x.Delivered) != 1 || len(x.Dead) != 2 || len(x.Dead[0].Payload) != len(row.Payload) {
+		t.Errorf("%d pending, %d delivered, %d dead", len(x.Pending), len(x.Delivered), len(x.Dead))
+	}
+	if n, err := store.DiskBytes(t.Context()); n <= 0 || err != nil {
+		t.Errorf("%d bytes on disk, %v", n, err)
+	}
+}
+
+func TestSettle_AfterAnInterruptionKeepsOneCopy(t *testing.T) {
+	s := full(t)
+	store := s.open(t, func(c *Config) { c.History = HistoryHead })
+	row := event("k", "payload")
+	row.Headers = map[string]string{"a": "b"}
+	rows := s.write(t, row, row)
+	must(t, keepHistory(t.Context(), s.DB, []relay.Ref{rows[0].Ref}, HistoryHead))
+	if out, err := store.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{rows[0].Ref, rows[1].Ref}}); out != (relay.Settled{}) || err != nil {
+		t.Fatalf("%+v, %v", out, err)
+	}
+	kept := s.events(t, s.Delivered)
+	if len(kept) != 2 || !kept[0].Omitted || kept[0].Payload != nil || kept[0].Headers != nil || kept[0].Ended.IsZero() {
+		t.Errorf("history %+v", kept)
+	}
+}
+
+func TestReport_ABacklogHidesNoOtherTopic(t *testing.T) {
+	s := full(t)
+	s.write(t, relay.Row{Key: relay.Key{Topic: "a"}}, relay.Row{Key: relay.Key{Topic: "z"}})
+	s.fill(t, 10001, 1, 0)
+	r, err := s.open(t).Report(t.Context())
+	if err != nil || len(r.Topics) != 3 || r.PendingEvents != 10002 || !r.Estimated {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
+
+func TestListen_RingsAgainAfterTheRelayWasBusy(t *testing.T) {
+	s := full(t)
+	store := s.open(t)
+	var rings atomic.Int64
+	ended := make(chan error, 1)
+	go func() { ended <- store.Listen(t.Context(), func() { rings.Add(1) }) }()
+	calls := func() int {
+		store.db.mu.Lock()
+		defer store.db.mu.Unlock()
+		return store.db.current.calls
+	}
+	for range 2 {
+		eventually(t, "the stream is closed", func() bool { return calls() == 0 })
+		for _, cause := range []func(){func() { store.bell.arm(time.Hour) }, func() { s.write(t, event("k", "")) }} {
+			before := rings.Load()
+			cause()
+			eventually(t, "it rings", func() bool { return rings.Load() > before })
+		}
+		store.bell.disarm()
+	}
+	before := rings.Load()
+	eventually(t, "the stream is closed", func() bool { return calls() == 0 })
+	store.bell.arm(time.Hour)
+	eventually(t, "it rings", func() bool { return rings.Load() > before })
+	must(t, s.Outbox.Drop(t.Context()))
+	if err := <-ended; !errors.Is(err, errStreamEnded) {
+		t.Errorf("after a drop: %v", err)
+	}
+}
+
+func TestOpen_WithALogin(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	server := testenv.StartMongoDB(t, testenv.MongoDBConfig{Auth: true})
+	s := setupAt(t, server.Database(t))
+	run := func(command ...bson.E) { server.Run(t, s.Name(), command) }
+	may := func(collection string, actions ...string) bson.M {
+		return bson.M{"resource": bson.M{"db": s.Name(), "collection": collection}, "actions": actions}
+	}
+	grant := func(privileges ...bson.M) {
+		run(bson.E{Key: "grantPrivilegesToRole", Value: "relay"}, bson.E{Key: "privileges", Value: privileges})
+	}
+	run(bson.E{Key: "createRole", Value: "relay"}, bson.E{Key: "roles", Value: bson.A{}},
+		bson.E{Key: "privileges", Value: bson.A{may("", "listCollections", "listIndexes", "find")}})
+	run(bson.E{Key: "createUser", Value: "relay"}, bson.E{Key: "pwd", Value: testenv.Password}, bson.E{Key: "roles", Value: bson.A{"relay"}})
+
+	url := strings.Replace(server.URL("relay", s.Name()), testenv.Password, "rotated", 1)
+	store := s.store(t, func(c *Config) { c.URLFunc = func(context.Context) (string, error) { return url, nil } })
+	if _, err := store.Open(t.Context()); relay.TroubleOf(err) != "database unreachable: login refused" || relay.IsMisconfigured(err) {
+		t.Errorf("with a wrong password: %v", err)
+	}
+	url = server.URL("relay", s.Name())
+	if _, err := store.Open(t.Context()); relay.TroubleOf(err) != "database: missing right" || !relay.IsMisconfigured(err) {
+		t.Errorf("without the privilege to settle: %v", err)
+	}
+	grant(may("outbox", "update", "remove"), may("outbox_relay", "insert", "update", "remove"), may("outbox_dead", "insert"))
+	_, err := store.Open(t.Context())
+	must(t, err)
+	if err := store.Listen(t.Context(), func() {}); !strings.Contains(relay.HintOf(err), "changeStream") {
+		t.Errorf("without the privilege to watch: %v", err)
+	}
+
+	rows := s.write(t, event("k", "secret"), event("k", "secret"))
+	f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
+	must(t, err)
+	out, err := store.Settle(t.Context(), relay.Settlement{Fence: f, Delivered: []relay.Ref{rows[0].Ref}, Dead: []relay.Death{{Ref: rows[1].Ref}}})
+	if err != nil || out.Missed != 0 || !errors.Is(out.History, relay.ErrNoHistory) || strings.Contains(out.History.Error(), "secret") {
+		t.Errorf("without the privilege to keep a history: %+v, %v", out, err)
+	}
+	// kill takes no refusal for an error, so this checks that a relay's user gets none.
+	must(t, store.db.use(t.Context(), func(ctx context.Context, db *mongobase.DB) error {
+		all, err := db.Leases(ctx)
+		must(t, err)
+		return db.RunCommand(ctx, bson.D{{Key: "killSessions", Value: bson.A{all[0].Session}}}).Err()
+	}))
+}
