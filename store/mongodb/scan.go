@@ -24,6 +24,9 @@ import (
 // shares is into how many parts the walk divides a fetch.
 const shares = 16
 
+// longSkip is from how many rows on it pays to avoid a query that lists them.
+const longSkip = 500
+
 // pace is what one fetch leaves for the next.
 type pace struct {
 	after   atomic.Pointer[string] // the topic after which the walk begins
@@ -164,7 +167,14 @@ func (s *scan) walk(ctx context.Context) (deep []unfinished, err error) {
 		if len(s.q.Without) > 0 {
 			topics["$nin"] = s.q.Without
 		}
-		full, err := s.take(ctx, topics, relay.RowID{}, share)
+		// A long list of rows in flight costs the server more than a look whether any topic is left.
+		full := true
+		if len(deep) > 0 && len(s.q.Skip) > longSkip {
+			full, err = query{index: mongobase.IndexHot, filter: and(s.filter, bson.M{"topic": topics})}.exists(ctx, s.db)
+		}
+		if full && err == nil {
+			full, err = s.take(ctx, topics, relay.RowID{}, share)
+		}
 		switch {
 		case err != nil:
 			return nil, err
