@@ -46,7 +46,7 @@ func (s *Store) Promote(ctx context.Context, limit int) (promoted int, err error
 			case e.Available.After(now):
 				sorts = append(sorts, update.SetUpdate(bson.M{"$set": bson.M{"scheduled": true}}))
 			case !e.Unpromoted(now):
-				sorts = append(sorts, update.SetUpdate(bson.M{"$set": bson.M{"queued_at": e.Queued}}))
+				sorts = append(sorts, update.SetUpdate(bson.M{"$set": bson.M{"queued_at": e.Queued}, "$unset": bson.M{"scheduled": ""}}))
 			default:
 				promotions = append(promotions, update.SetUpdate(bson.M{
 					"$currentDate": bson.M{"seq": bson.M{"$type": "timestamp"}, "queued_at": true}, "$unset": bson.M{"scheduled": ""},

@@ -206,6 +206,8 @@ func eventValidator() bson.M {
 	})
 	size := func(field string) bson.M { return bson.M{"$binarySize": bson.M{"$ifNull": bson.A{"$" + field, ""}}} }
 	atMost := func(n any, limit int) bson.M { return bson.M{"$lte": bson.A{n, limit}} }
+	// Any other event with the field scheduled would be in no index that a relay reads.
+	waiting := bson.M{"required": bson.A{"available_at"}, "properties": bson.M{"available_at": of("date")}, "not": bson.M{"required": bson.A{"queued_at"}}}
 	headers := bson.M{"$ifNull": bson.A{bson.M{"$bsonSize": "$headers"}, 0}}
 	uuid := func(b byte) bson.Binary {
 		return bson.Binary{Subtype: bson.TypeBinaryUUID, Data: bytes.Repeat([]byte{b}, 16)}
@@ -214,7 +216,7 @@ func eventValidator() bson.M {
 		"$jsonSchema": bson.M{
 			"title": title, "required": bson.A{"seq", "event_id", "lane", "topic"},
 			"properties": fields, "additionalProperties": false,
-			"dependencies": bson.M{"held": bson.A{"key"}, "scheduled": bson.A{"available_at"}},
+			"dependencies": bson.M{"held": bson.A{"key"}, "scheduled": waiting},
 		},
 		// The server has replaced Timestamp(0, 0) by now, except in an upsert.
 		"seq": bson.M{"$gte": bson.Timestamp{T: 1}},

@@ -181,7 +181,8 @@ func TestValidator(t *testing.T) {
 		"a number as key": {"key": 1}, "a long key": {"key": strings.Repeat("k", 1025)},
 		"a document as payload": {"payload": bson.M{"a": "secret"}}, "a number as header": {"headers": bson.M{"a": 1}},
 		"a text as date": {"available_at": "2030-01-01"}, "a misspelled field": {"availableAt": time.Now()},
-		"too large": {"payload": make([]byte, MaxContent), "type": "x"},
+		"hidden from relays": {"scheduled": true, "available_at": time.Now(), "queued_at": time.Now()},
+		"too large":          {"payload": make([]byte, MaxContent), "type": "x"},
 	} {
 		_, err := db.Outbox.InsertOne(t.Context(), event(changes))
 		if err = Wrap("insert", err); !HasCode(err, CodeInvalidDocument) || strings.Contains(err.Error(), "secret") {
