@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -41,6 +42,21 @@ func TestNew_NamesEveryBadField(t *testing.T) {
 		if !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("got %v, want %q", err, want)
 		}
+	}
+}
+
+func TestThePlainInsertOfTheManual(t *testing.T) {
+	s := full(t)
+	page, err := os.ReadFile("../../docs/reference/stores/mongodb.md")
+	must(t, err)
+	_, example, _ := strings.Cut(string(page), "```json")
+	example, _, _ = strings.Cut(example, "```")
+	var doc bson.D
+	must(t, bson.UnmarshalExtJSON([]byte(example), false, &doc))
+	_, err = s.Outbox.InsertOne(t.Context(), doc)
+	must(t, err)
+	if rows := fetchAll(t, s.open(t), relay.FetchQuery{}).Rows; len(rows) != 1 || rows[0].Flaw != "" || string(rows[0].Payload) != `{"total": 12}` {
+		t.Errorf("%+v", rows)
 	}
 }
 
