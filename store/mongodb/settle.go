@@ -19,8 +19,11 @@ import (
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
-// copyBytes is how many bytes of events are gathered before they are written elsewhere.
-const copyBytes = 4 << 20
+// Events are copied in pieces, because the driver holds several copies of each in memory.
+const (
+	copyRows  = 1000    // read at once
+	copyBytes = 1 << 20 // gathered before they are written
+)
 
 // Settle implements relay.Store. It removes the delivered events, then writes the marks in their
 // order, and then moves the dead letters. An interruption anywhere leaves a state that a relay
@@ -114,7 +117,7 @@ func keepHistory(ctx context.Context, db *mongobase.DB, refs []relay.Ref, histor
 	for _, filter := range named(refs) {
 		var failed error
 		cursor, err := db.Outbox.Aggregate(ctx, bson.A{bson.M{"$match": filter}, bson.M{"$set": stamp}},
-			options.Aggregate().SetHint(mongobase.IndexSeq).SetBatchSize(wholeBatch))
+			options.Aggregate().SetHint(mongobase.IndexSeq).SetBatchSize(copyRows))
 		err = each(ctx, cursor, err, func(doc bson.Raw) bool {
 			if doc, failed = mongobase.Rewrite(doc, bson.D{{Key: "_id", Value: historyID(doc)}}); failed != nil {
 				return false
@@ -207,7 +210,7 @@ func moveDead(ctx context.Context, db *mongobase.DB, deaths map[relay.RowID]rela
 	cursor, err := db.Outbox.Aggregate(ctx, bson.A{
 		bson.M{"$match": bySeq(slices.Collect(maps.Keys(deaths))).filter},
 		bson.M{"$set": bson.M{"died_at": "$$NOW"}},
-	}, options.Aggregate().SetHint(mongobase.IndexSeq).SetBatchSize(wholeBatch))
+	}, options.Aggregate().SetHint(mongobase.IndexSeq).SetBatchSize(copyRows))
 	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
 		e := mongobase.Decode(doc)
 		d := deaths[e.ID]
