@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -51,8 +52,7 @@ type Config struct {
 	Trace func(ctx context.Context, headers map[string]string)
 }
 
-func (c Config) withDefaults(d Dialect) Config {
-	c.Names = c.Names.WithDefaults(d)
+func (c Config) withDefaults() Config {
 	if c.MaxPayload == 0 {
 		c.MaxPayload = defaultMaxPayload
 	}
@@ -62,14 +62,40 @@ func (c Config) withDefaults(d Dialect) Config {
 	return c
 }
 
-func (c Config) validate(d Dialect) error {
+func (c Config) validate() error {
 	if c.MaxPayload < 0 {
 		return fmt.Errorf("max payload %d: negative", c.MaxPayload)
 	}
 	if c.MaxHeaders < 0 {
 		return fmt.Errorf("max headers %d: negative", c.MaxHeaders)
 	}
-	return c.Names.Validate(d)
+	return nil
+}
+
+// Prepare is the part of [Writer.Write] that needs no database, for the writers of databases
+// without SQL. It returns copies of the events with their ids, content types and trace headers,
+// or a [*ValidationError]. Without events, it only checks the limits of c. It ignores Names.
+func (c Config) Prepare(ctx context.Context, events ...Event) ([]Event, error) {
+	c = c.withDefaults()
+	if err := c.validate(); err != nil || len(events) == 0 {
+		return nil, err
+	}
+	trace := c.trace(ctx)
+	rows := make([]Event, len(events))
+	for i, e := range events {
+		if e.ID.IsZero() {
+			e.ID = NewID()
+		}
+		if e.ContentType == "" {
+			e.ContentType = ContentTypeJSON
+		}
+		if err := c.check(i, &e); err != nil {
+			return nil, err
+		}
+		e.Headers = c.withTrace(e.Headers, trace)
+		rows[i] = e
+	}
+	return rows, nil
 }
 
 // Writer inserts events into an outbox. It holds no connection and no state,
@@ -86,8 +112,8 @@ func NewWriter(d Dialect, c Config) (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	c = c.withDefaults(d)
-	if err := c.validate(d); err != nil {
+	c.Names = c.Names.WithDefaults(d)
+	if err := cmp.Or(c.validate(), c.Names.Validate(d)); err != nil {
 		return nil, err
 	}
 	insert.one = c.Names.Expand(d, insert.one)
@@ -113,7 +139,7 @@ func (w *Writer) Write(ctx context.Context, tx Tx, events ...Event) error {
 	if len(events) == 0 {
 		return nil
 	}
-	rows, err := w.complete(ctx, events)
+	rows, err := w.config.Prepare(ctx, events...)
 	if err != nil {
 		return err
 	}
@@ -136,34 +162,14 @@ type recorder interface {
 	RecordEvents(ctx context.Context, events []Event) error
 }
 
-// complete returns copies of events as they will be stored.
-func (w *Writer) complete(ctx context.Context, events []Event) ([]Event, error) {
-	trace := w.trace(ctx)
-	rows := make([]Event, len(events))
-	for i, e := range events {
-		if e.ID.IsZero() {
-			e.ID = NewID()
-		}
-		if e.ContentType == "" {
-			e.ContentType = ContentTypeJSON
-		}
-		if err := w.config.check(i, &e); err != nil {
-			return nil, err
-		}
-		e.Headers = w.withTrace(e.Headers, trace)
-		rows[i] = e
-	}
-	return rows, nil
-}
-
 // trace asks the hook for this call's headers and drops what cannot be a
 // header.
-func (w *Writer) trace(ctx context.Context) map[string]string {
-	if w.config.Trace == nil {
+func (c Config) trace(ctx context.Context) map[string]string {
+	if c.Trace == nil {
 		return nil
 	}
 	headers := make(map[string]string, 2)
-	w.config.Trace(ctx, headers)
+	c.Trace(ctx, headers)
 	maps.DeleteFunc(headers, func(name, value string) bool {
 		return headerNameProblem(name) != "" || headerValueProblem(value) != ""
 	})
@@ -172,7 +178,7 @@ func (w *Writer) trace(ctx context.Context) map[string]string {
 
 // withTrace returns headers with those of trace that they do not have, as far
 // as the limit allows.
-func (w *Writer) withTrace(headers, trace map[string]string) map[string]string {
+func (c Config) withTrace(headers, trace map[string]string) map[string]string {
 	// The parts of two traces must not be mixed.
 	if len(trace) == 0 || hasFold(headers, "traceparent") {
 		return headers
@@ -180,7 +186,7 @@ func (w *Writer) withTrace(headers, trace map[string]string) map[string]string {
 	merged := maps.Clone(trace)
 	maps.DeleteFunc(merged, func(name, _ string) bool { return hasFold(headers, name) })
 	maps.Copy(merged, headers)
-	if headerBytes(merged) > w.config.MaxHeaders {
+	if headerBytes(merged) > c.MaxHeaders {
 		return headers
 	}
 	return merged

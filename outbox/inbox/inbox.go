@@ -130,13 +130,17 @@ const (
 	maxKey   = 1_024
 )
 
-func check(consumer string, m Message) error {
+// Check returns a [*FieldError] for a consumer's name or an event's id that no inbox accepts.
+// An [Inbox] calls it itself. It is exported for the inboxes of databases without SQL.
+func Check(consumer string, ids ...string) error {
 	if p := problem(consumer, maxConsumer); p != "" {
 		return &FieldError{"consumer", p}
 	}
-	// Without an identity every event would be the repeat of the first.
-	if p := problem(m.ID, maxIdentity); p != "" {
-		return &FieldError{"id", p}
+	for _, id := range ids {
+		// Without an identity every event would be the repeat of the first.
+		if p := problem(id, maxIdentity); p != "" {
+			return &FieldError{"id", p}
+		}
 	}
 	return nil
 }

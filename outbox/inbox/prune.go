@@ -18,13 +18,11 @@ func (i *Inbox) Forget(ctx context.Context, tx outbox.Tx, consumer string, ids .
 	if tx == nil {
 		return 0, ErrNoTransaction
 	}
-	for _, id := range ids {
-		if err := check(consumer, Message{ID: id}); err != nil {
-			return 0, err
-		}
-	}
 	if len(ids) == 0 {
 		return 0, nil
+	}
+	if err := Check(consumer, ids...); err != nil {
+		return 0, err
 	}
 	list, _ := json.Marshal(ids) // strings cannot fail
 	forgotten, err = i.sql.forget.exec(ctx, tx, consumer, string(list))
@@ -51,6 +49,12 @@ type Retention struct {
 // ErrRetention is returned by Prune for a retention in which repeats would be
 // applied again. Nothing was removed.
 var ErrRetention = errors.New("inbox: retention")
+
+// Age returns the age from which an event is forgotten, or [ErrRetention].
+func (r Retention) Age() (time.Duration, error) {
+	r = r.withDefaults()
+	return r.Keep, r.validate()
+}
 
 func (r Retention) withDefaults() Retention {
 	if r.Replay == 0 {
@@ -84,12 +88,12 @@ func (r Retention) validate() error {
 //
 // For a pool of pgx: stdlib.OpenDBFromPool.
 func (i *Inbox) Prune(ctx context.Context, db *sql.DB, consumer string, r Retention) (removed int64, err error) {
-	r = r.withDefaults()
-	if err := r.validate(); err != nil {
+	keep, err := r.Age()
+	if err != nil {
 		return 0, err
 	}
-	if p := problem(consumer, maxConsumer); p != "" {
-		return 0, &FieldError{"consumer", p}
+	if err := Check(consumer); err != nil {
+		return 0, err
 	}
 	for after := ""; ; {
 		var last sql.NullString
@@ -99,7 +103,7 @@ func (i *Inbox) Prune(ctx context.Context, db *sql.DB, consumer string, r Retent
 		if !last.Valid {
 			return removed, nil
 		}
-		rows, err := i.prunePage(ctx, db, consumer, after, last.String, r.Keep.Milliseconds())
+		rows, err := i.prunePage(ctx, db, consumer, after, last.String, keep.Milliseconds())
 		if err != nil {
 			return removed, fmt.Errorf("prune consumer %q: %w", consumer, err)
 		}

@@ -79,7 +79,7 @@ func (i *Inbox) current(ctx context.Context, tx outbox.Tx, consumer string, m Me
 
 // check refuses what the tables cannot hold.
 func (i *Inbox) check(consumer string, m Message) error {
-	err := check(consumer, m)
+	err := Check(consumer, m.ID)
 	if err != nil || !i.sql.cuts || i.versions == VersionsIgnored || m.SubjectVersion == 0 {
 		return err
 	}
