@@ -84,7 +84,8 @@ type collection struct {
 	Name    string `bson:"name"`
 	Type    string `bson:"type"`
 	Options struct {
-		Capped    bool `bson:"capped"`
+		ViewOn    string `bson:"viewOn"`
+		Capped    bool   `bson:"capped"`
 		Collation struct {
 			Locale string `bson:"locale"`
 		} `bson:"collation"`
@@ -100,7 +101,7 @@ type collection struct {
 }
 
 func (db *DB) catalog(ctx context.Context) (catalog, error) {
-	var names []string
+	names := []string{db.Health.Name()}
 	for _, l := range slices.Concat(db.outboxLayouts(), db.inboxLayouts()) {
 		names = append(names, l.Name())
 	}

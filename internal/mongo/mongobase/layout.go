@@ -19,10 +19,11 @@ import (
 //	control         a pause: see [Pause]
 //	version         {_id: "format", version, outbox}; outbox is an ObjectId that identifies this outbox
 //	operation       {_id: int64, action, state, selection, actor, reason, total, done, missed,
-//	                remainder, planned_at, updated_at}
+//	                remainder, planned_at, updated_at, locks}
 //	operation_item  {operation, place, identity, ref, missed}
 //	audit           {_id: int64, acted_at, actor, db_user, action, operation, detail, reason}
 //	counter         {_id: "operation" or "audit", value: int64}, the last id that was drawn
+//	health          a view: see health.go
 //	inbox           {_id: {consumer, event}, applied_at}
 //	inbox_version   {_id: {consumer, topic, key}, version}
 //	inbox_crash     {_id: {consumer, event}, crashes}

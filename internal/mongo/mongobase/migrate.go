@@ -77,6 +77,12 @@ func (db *DB) up(ctx context.Context, migrations ...migration) (ran []string, er
 			}
 			changed = changed || did
 		}
+		if _, exists := catalog[db.Health.Name()]; m.version == 1 && !exists {
+			if err := db.createHealth(ctx); err != nil {
+				return ran, err
+			}
+			changed = true
+		}
 		if m.version == 1 && format.Version == 0 {
 			first := bson.M{"$setOnInsert": Format{Version: FormatVersion, Outbox: bson.NewObjectID()}}
 			if _, err := db.Version.UpdateByID(ctx, formatID, first, options.UpdateOne().SetUpsert(true)); err != nil {
@@ -178,6 +184,11 @@ func (db *DB) down(ctx context.Context) (ran []string, err error) {
 	}
 	if catalog[db.Outbox.Name()].ours() {
 		if err := db.closeOutbox(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if catalog[db.Health.Name()].Options.ViewOn == db.Outbox.Name() {
+		if err := db.Health.Drop(ctx); err != nil {
 			return nil, err
 		}
 	}

@@ -153,7 +153,7 @@ func TestDown_RefusesWhileEventsAreLeft(t *testing.T) {
 	_, err = db.Outbox.DeleteMany(t.Context(), bson.M{})
 	must(t, err)
 	ran, err := db.Down(t.Context())
-	if names, _ := db.ListCollectionNames(t.Context(), bson.M{}); err != nil || len(ran) != 2 || len(names) != 0 {
+	if names, _ := db.ListCollectionNames(t.Context(), bson.M{"name": bson.M{"$ne": "system.views"}}); err != nil || len(ran) != 2 || len(names) != 0 {
 		t.Errorf("ran %v, left %v, %v", ran, names, err)
 	}
 }

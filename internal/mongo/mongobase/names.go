@@ -16,6 +16,8 @@ import (
 type Collections struct {
 	Outbox, Delivered, Dead *mongo.Collection
 	Relay, Control, Version *mongo.Collection
+	// Health is a view with the counts of each topic.
+	Health *mongo.Collection
 	// The operators' journal.
 	Operation, OperationItem, Audit, Counter *mongo.Collection
 	// The consumers' collections.
@@ -43,7 +45,7 @@ func (c *Collections) slots(n outbox.Names) []slot {
 		prefixed(&c.Delivered, "delivered"), prefixed(&c.Dead, "dead"),
 		prefixed(&c.Relay, "relay"), prefixed(&c.Control, "control"), prefixed(&c.Version, "version"),
 		prefixed(&c.Operation, "operation"), prefixed(&c.OperationItem, "operation_item"),
-		prefixed(&c.Audit, "audit"), prefixed(&c.Counter, "counter"),
+		prefixed(&c.Audit, "audit"), prefixed(&c.Counter, "counter"), prefixed(&c.Health, "health"),
 		{&c.Outbox, n.Table, "Table"},
 		inbox(&c.Inbox, ""), inbox(&c.InboxVersion, "_version"), inbox(&c.InboxCrash, "_crash"), inbox(&c.InboxDead, "_dead"),
 	}
