@@ -20,9 +20,9 @@ type Config struct {
 	Name string
 	// Client is where messages come from. The caller closes it after Run has returned.
 	Client Client
-	// Dialect is that of the handler's database.
+	// Dialect is that of the handler's database. MongoDB needs none.
 	Dialect outbox.Dialect
-	// Handler applies events: SQL or Pgx.
+	// Handler applies events: SQL, Pgx or mongoinbox.Handler.
 	Handler Handler
 	// Inbox names the tables, and says whether versions of subjects are looked at:
 	// inbox.VersionsSkipStale where the client does not keep the order of keys.

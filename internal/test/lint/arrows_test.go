@@ -14,6 +14,7 @@ var arrows = []struct {
 	reason string
 }{
 	{"outbox", []string{"relay", "wire", "store", "broker", "consumer", "admin", "internal", "cmd"}, "applications import outbox alone"},
+	{"mongooutbox", []string{"relay", "wire", "store", "broker", "consumer", "admin", "cmd"}, "an application that only writes links no relay"},
 	{"relay", []string{"store", "broker", "consumer", "admin", "internal/test/testenv", "cmd"}, "the engine knows stores and brokers by their interfaces"},
 	{"wire", []string{"store", "broker", "consumer", "admin", "cmd"}, "what is on the wire depends on no broker"},
 	{"store", []string{"broker", "consumer", "admin", "cmd"}, "a store knows no broker"},

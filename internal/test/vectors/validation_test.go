@@ -79,6 +79,17 @@ func codeOf(reason string) string {
 
 func TestValidation(t *testing.T) {
 	t.Parallel()
+	testValidation(t, func(t *testing.T, config outbox.Config, events []outbox.Event) (int, error) {
+		w, err := outbox.NewWriter(outbox.Postgres, config)
+		testutil.Must(t, err)
+		var tx outboxtest.Recorder
+		err = w.Write(t.Context(), &tx, events...)
+		return len(tx.Events()), err
+	})
+}
+
+// testValidation runs the cases on a writer. write returns the number of stored events.
+func testValidation(t *testing.T, write func(*testing.T, outbox.Config, []outbox.Event) (int, error)) {
 	for _, c := range Load[struct {
 		Name   string
 		Config limits
@@ -86,22 +97,19 @@ func TestValidation(t *testing.T) {
 		Error  refusal
 	}](t, "validation.json") {
 		t.Run(c.Name, func(t *testing.T) {
-			w, err := outbox.NewWriter(outbox.Postgres, c.Config.config())
-			testutil.Must(t, err)
 			var events []outbox.Event
 			for _, e := range c.Events {
 				events = append(events, e.event())
 			}
-			var tx outboxtest.Recorder
 			var got refusal
 			written := len(events)
-			err = w.Write(t.Context(), &tx, events...)
+			stored, err := write(t, c.Config.config(), events)
 			if invalid, ok := errors.AsType[*outbox.ValidationError](err); ok {
 				got, written, err = refusalOf(t, invalid), 0, nil
 			}
 			testutil.Must(t, err)
-			if got != c.Error || len(tx.Events()) != written {
-				t.Errorf("error %+v with %d events written, want %+v", got, len(tx.Events()), c.Error)
+			if got != c.Error || stored != written {
+				t.Errorf("error %+v with %d events written, want %+v", got, stored, c.Error)
 			}
 		})
 	}

@@ -1,0 +1,205 @@
+package inboxdocs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
+	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/topology"
+
+	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/mongo/mongoapp"
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/outbox/inbox"
+	"github.com/postrider/postrider/relay"
+)
+
+// Source returns the database for the next transaction.
+type Source func(context.Context) (*mongo.Database, error)
+
+// Apply makes a handler's changes. ctx carries the transaction.
+type Apply[E any] func(ctx context.Context, db *mongo.Database, e E) error
+
+// database implements [inboxdb.DB].
+type database[E any] struct {
+	inbox  *Inbox
+	cfg    inboxdb.Config
+	source Source
+	apply  Apply[E]
+}
+
+// Open returns the database of one consumer. It does no I/O.
+func Open[E any](source Source, cfg inboxdb.Config, apply Apply[E]) (inboxdb.DB[E], error) {
+	box, err := New(cfg.Inbox)
+	if err != nil {
+		return nil, err
+	}
+	return &database[E]{inbox: box, cfg: cfg, source: source, apply: apply}, nil
+}
+
+func (d *database[E]) Begin(ctx context.Context) (inboxdb.Tx[E], error) {
+	db, err := d.source(ctx)
+	if err != nil {
+		return nil, err
+	}
+	session, err := mongoapp.Begin(db.Client())
+	if err != nil {
+		return nil, err
+	}
+	return &transaction[E]{database: d, db: db, session: session}, nil
+}
+
+// The server's error codes that get special treatment.
+const (
+	illegalOperation  = 20
+	noSuchTransaction = 251
+)
+
+// outageCodes are the errors of a server that is not the primary, shuts down, is out of time or
+// disk space, or refuses a login whose password may be in rotation.
+var outageCodes = []int{6, 7, 18, 50, 64, 89, 91, 134, 189, 262, 290, 9001, 10107, 11600, 11601, 11602, 13435, 13436, 14031, noSuchTransaction}
+
+// Classify looks for outages first, because the driver calls them transient too.
+func (*database[E]) Classify(err error) inboxdb.Class {
+	_, noServer := errors.AsType[topology.ServerSelectionError](err)
+	_, noConnection := errors.AsType[topology.ConnectionError](err)
+	switch {
+	case noServer, noConnection, mongo.IsNetworkError(err), mongo.IsTimeout(err), errors.Is(err, mongo.ErrClientDisconnected),
+		relay.IsUnavailable(err), mongoapp.HasLabel(err, mongoapp.UnknownCommit, "SystemOverloadedError"), mongobase.HasCode(err, outageCodes...):
+		return inboxdb.Unavailable
+	case mongoapp.HasLabel(err, mongoapp.Transient):
+		return inboxdb.Busy
+	}
+	return new(sqldialect.Dialect).Classify(err) // the handler may talk to other servers
+}
+
+func (d *database[E]) Explain(err error) error {
+	switch {
+	case errors.Is(err, mongoapp.ErrNotMigrated):
+		return err
+	case mongobase.HasCode(err, illegalOperation):
+		return fmt.Errorf("%w (hint: transactions need a replica set, which may have one member)", err)
+	}
+	return fmt.Errorf("%w (hint: give the consumer's user the actions find, insert, update and remove on %s, %[2]s_version, %[2]s_dead and %[2]s_crash)", err, d.inbox.name)
+}
+
+// transaction implements [inboxdb.Tx].
+type transaction[E any] struct {
+	*database[E]
+	db      *mongo.Database
+	session *mongo.Session
+}
+
+func (t *transaction[E]) in(ctx context.Context) context.Context {
+	return mongo.NewSessionContext(ctx, t.session)
+}
+
+func (t *transaction[E]) Process(ctx context.Context, m inbox.Message, fn func(context.Context) error) (bool, error) {
+	return t.inbox.Process(t.in(ctx), t.db, t.cfg.Consumer, m, fn)
+}
+
+func (t *transaction[E]) Guard(ctx context.Context, fn func(context.Context) error) error {
+	return guard(t.in(ctx), fn)
+}
+
+func (t *transaction[E]) Apply(ctx context.Context, e E) error { return t.apply(t.in(ctx), t.db, e) }
+
+// Commit waits for a majority even after a duplicate, which wrote nothing: a failover could
+// still undo the claim that the duplicate has met.
+func (t *transaction[E]) Commit(ctx context.Context) error {
+	defer t.session.EndSession(ctx)
+	err := t.session.CommitTransaction(ctx)
+	if mongobase.HasCode(err, noSuchTransaction) {
+		// The server does not say why. It may have been an election, so this is no attempt.
+		return relay.Unavailable(fmt.Errorf("%w (hint: unless the primary has changed, the handler has ignored a failed write "+
+			"or has outlasted transactionLifetimeLimitSeconds)", err))
+	}
+	return err
+}
+
+// Rollback reports whether the primary answers. The driver hides the errors of an abort, but the
+// consumer must learn of an outage that the handler has disguised as its own error.
+func (t *transaction[E]) Rollback(ctx context.Context) error {
+	t.session.EndSession(ctx)
+	return t.db.Client().Ping(mongoapp.Outside(ctx), readpref.Primary())
+}
+
+func (t *transaction[E]) dead() *mongo.Collection { return t.db.Collection(t.inbox.name + "_dead") }
+
+func (t *transaction[E]) AddDead(ctx context.Context, d inboxdb.DeadLetter) error {
+	headers := make(map[string]string, len(d.Headers))
+	for name, value := range d.Headers {
+		headers[storable(name)] = storable(value)
+	}
+	letter := bson.D{
+		{Key: "topic", Value: storable(d.Topic)},
+		{Key: "key", Value: storable(d.Key)},
+		{Key: "type", Value: storable(d.Type)},
+		{Key: "content_type", Value: storable(d.ContentType)},
+		{Key: "headers", Value: mongoapp.Headers(headers)},
+		{Key: "payload", Value: mongoapp.Payload(d.Payload)},
+		{Key: "attempts", Value: int32(d.Attempts)},
+		{Key: "class", Value: d.Class},
+		{Key: "cause", Value: storable(d.Cause)},
+	}
+	// The fields of an existing letter come last, so they win.
+	unlessPresent := bson.A{bson.M{"$replaceWith": bson.M{"$mergeObjects": bson.A{bson.M{"$literal": letter}, bson.M{"died_at": "$$NOW"}, "$$ROOT"}}}}
+	_, err := t.dead().UpdateOne(t.in(ctx), byEvent(t.cfg.Consumer, d.ID), unlessPresent, upsert())
+	return mongoapp.Conceal(err)
+}
+
+// storable replaces the bytes that BSON forbids in a field name, and that other drivers cannot read.
+func storable(s string) string {
+	return strings.ReplaceAll(strings.ToValidUTF8(s, "\uFFFD"), "\x00", "\uFFFD")
+}
+
+func (t *transaction[E]) FindDead(ctx context.Context, id string) (inboxdb.Message, error) {
+	doc, err := t.dead().FindOne(t.in(ctx), byEvent(t.cfg.Consumer, id)).Raw()
+	if errors.Is(err, mongo.ErrNoDocuments) {
+		return inboxdb.Message{}, inboxdb.ErrNotDead
+	}
+	var letter struct {
+		Topic       string
+		ContentType string `bson:"content_type"`
+		Headers     map[string]string
+		Payload     *bson.Binary
+	}
+	if err == nil {
+		err = bson.Unmarshal(doc, &letter)
+	}
+	m := inboxdb.Message{Topic: letter.Topic, ContentType: letter.ContentType, Headers: letter.Headers}
+	if letter.Payload != nil {
+		m.Payload = append([]byte{}, letter.Payload.Data...)
+	}
+	return m, err
+}
+
+func (t *transaction[E]) RemoveDead(ctx context.Context, id string) error {
+	removed, err := t.dead().DeleteOne(t.in(ctx), byEvent(t.cfg.Consumer, id))
+	if err == nil && removed.DeletedCount == 0 {
+		return inboxdb.ErrNotDead
+	}
+	return err
+}
+
+func (t *transaction[E]) crashes() *mongo.Collection { return t.db.Collection(t.inbox.name + "_crash") }
+
+func (t *transaction[E]) InitCrashes(ctx context.Context, id string) (int, error) {
+	n, _, err := upsertNumber(t.in(ctx), t.crashes(), byEvent(t.cfg.Consumer, id), "$setOnInsert", "crashes", int32(1))
+	return int(n), err
+}
+
+func (t *transaction[E]) SetCrashes(ctx context.Context, id string, n int) error {
+	_, _, err := upsertNumber(t.in(ctx), t.crashes(), byEvent(t.cfg.Consumer, id), "$set", "crashes", int32(n))
+	return err
+}
+
+func (t *transaction[E]) RemoveCrashes(ctx context.Context, id string) error {
+	_, err := t.crashes().DeleteOne(t.in(ctx), byEvent(t.cfg.Consumer, id))
+	return err
+}
