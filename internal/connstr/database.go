@@ -57,7 +57,7 @@ func parseDatabase(text, own string) (Parsed, error) {
 		c.kind, c.jdbc = kinds[c.scheme], m[1] != ""
 		err = c.readURL(text[len(m[0]):])
 	case m != nil && strings.HasPrefix(text[len(m[0]):], "//"):
-		return Parsed{URL: text[len(m[1]):], Redacted: m[2] + "://" + mask}, nil
+		return Parsed{URL: text[len(m[1]):], Redacted: m[2] + m[3] + "://" + mask}, nil
 	case sqliteName.MatchString(text):
 		c.kind = sqlite
 		err = c.readURL(text)

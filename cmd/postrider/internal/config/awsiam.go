@@ -51,5 +51,5 @@ func (d Database) urlCheck(known Known) func(scheme, text string) error {
 // In other URLs, such as those of NATS, it may be a token.
 func userIsName(scheme string) bool {
 	scheme = strings.TrimPrefix(scheme, "sql+")
-	return scheme == "postgres" || scheme == "postgresql" || scheme == "mysql"
+	return scheme == "postgres" || scheme == "postgresql" || scheme == "mysql" || scheme == "mongodb" || scheme == "mongodb+srv"
 }

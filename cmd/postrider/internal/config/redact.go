@@ -102,7 +102,8 @@ func isWebhook(scheme string) bool { return scheme == "http" || scheme == "https
 // name of a file that holds one is no secret.
 func IsSecretName(name string) bool {
 	name = strings.ToLower(name)
-	if strings.HasSuffix(name, "_file") {
+	// MongoDB's authSource names a database, usually "admin", and its authMechanism a method.
+	if strings.HasSuffix(name, "_file") || name == "authsource" || name == "authmechanism" {
 		return false
 	}
 	return slices.ContainsFunc([]string{

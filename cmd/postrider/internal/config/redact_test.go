@@ -86,3 +86,13 @@ func TestScrub_TakesNoDatabaseSchemeForAToken(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestScrub_ReadsAURLWithSeveralHosts(t *testing.T) {
+	t.Parallel()
+	var s Scrubber
+	s.AddURL("mongodb://app:first,half@10.0.0.1:1,10.0.0.2:2/shop?authSource=admin&authMechanism=PLAIN&tlsCertificateKeyFilePassword=second,half")
+	s.AddURL("mongodb+srv://billing@cluster/shop")
+	if got := s.Scrub("first,half second,half admin PLAIN shop billing 10.0.0.2"); got != "*** *** admin PLAIN shop billing 10.0.0.2" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -27,7 +27,11 @@ const shortest = 4
 // AddURL remembers the secrets in a URL, in the spellings in which they may
 // come back.
 func (s *Scrubber) AddURL(text string) {
-	for part := range strings.SplitSeq(text, ",") {
+	parts := strings.Split(text, ",")
+	if len(parts) > 1 && strings.Count(text, "://") == 1 {
+		parts = append(parts, withOneHost(text)) // its commas are between hosts or inside values
+	}
+	for _, part := range parts {
 		u, err := url.Parse(part)
 		if err != nil {
 			s.addUserinfo(part)
@@ -50,6 +54,12 @@ func (s *Scrubber) AddURL(text string) {
 		}
 	}
 }
+
+// hostList matches a URL up to the end of a list of hosts, and captures it up to the first.
+var hostList = regexp.MustCompile(`^([^/]*//(?:[^/@]*@)?[^/?@,]*),[^/?@]*([/?]|$)`)
+
+// withOneHost returns a URL with only the first of its hosts, which net/url can parse.
+func withOneHost(text string) string { return hostList.ReplaceAllString(text, "$1$2") }
 
 // addUserinfo finds the password of a text that does not parse as a URL, which
 // is just when drivers quote it.
