@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -46,14 +47,7 @@ type WriteResult struct {
 // Application is implemented by tables that can run an application's transactions.
 type Application interface {
 	// Workload creates the application's tables. business is [Write].Business.
-	Workload(ctx context.Context, business bool, payload []byte) (Workload, error)
-}
-
-// A Workload is what the writers commit, without the outbox and with one event.
-type Workload struct {
-	Plain, WithEvent Transaction
-	// Drop removes the application's tables.
-	Drop func()
+	Workload(ctx context.Context, business bool, topic string, payload []byte) (dbapi.Workload, error)
 }
 
 // A Transaction is the nth commit of one writer.
@@ -90,7 +84,7 @@ func (w Write) Run(ctx context.Context, e *Env) (WriteResult, error) {
 		return WriteResult{}, err
 	}
 	defer broker.Close(ctx) //nolint:errcheck // everything was answered
-	load, err := app.Workload(ctx, w.Business, filler(w.Payload))
+	load, err := app.Workload(ctx, w.Business, Topic, filler(w.Payload))
 	if err != nil {
 		return WriteResult{}, err
 	}

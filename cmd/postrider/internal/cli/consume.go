@@ -185,19 +185,23 @@ func closeSource(source consumer.Client) {
 }
 
 func (c *consumeCommand) openTable(ctx context.Context, d config.Database, log *slog.Logger) (consume.Table, error) {
-	_, plugin, err := c.conn.pluginOf(d)
+	text, plugin, err := c.conn.pluginOf(d)
 	if err != nil {
 		return nil, err
 	}
-	if plugin.OpenConsumer == nil {
-		return nil, mistake{plugin.Unsupported(plugins.ConsumeCommand)}
+	table, err := plugin.ConsumerTable(d, plugins.OpenOptions{
+		StoreOptions: plugins.StoreOptions{Remember: c.conn.remember}, URL: text, Names: plugins.NamesOf(d),
+	})
+	if err != nil {
+		return nil, mistake{err}
 	}
 	if c.migrate {
 		if err := c.migrateUp(ctx, d, log); err != nil {
+			table.Close() //nolint:errcheck // it never connected
 			return nil, err
 		}
 	}
-	return plugin.OpenConsumer(d, plugins.StoreOptions{Remember: c.conn.remember})
+	return table, nil
 }
 
 func (c *consumeCommand) migrateUp(ctx context.Context, d config.Database, log *slog.Logger) error {

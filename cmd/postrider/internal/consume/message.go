@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/wire"
@@ -207,14 +208,7 @@ func refuse(e consumer.Event, cause string) consumer.Event {
 }
 
 // Row is what a [Table] stores.
-type Row struct {
-	ID                     outbox.ID
-	Key, Type, ContentType string
-	Headers                map[string]string
-	Payload                []byte
-	// Cause, if set, makes the row a dead letter.
-	Cause string
-}
+type Row = dbapi.Row
 
 // Rows returns the row of an event. The relay can load payloads of maxPayload bytes, and the
 // database accepts maxStored. A payload beyond that is split into several dead letters.
@@ -232,8 +226,8 @@ func Rows(e consumer.Event, maxPayload, maxStored int) []Row {
 		e = refuse(e, "the database refused a value of the event (the log has its error)")
 	}
 	row := Row{
-		ID: eventID(id), Key: e.Key, Type: e.Type, ContentType: e.ContentType,
-		Headers: e.Headers, Payload: e.Payload, Cause: e.Headers[headerRefused],
+		Event: outbox.Event{ID: eventID(id), Topic: Topic, Key: e.Key, Type: e.Type, ContentType: e.ContentType, Headers: e.Headers, Payload: e.Payload},
+		Cause: e.Headers[headerRefused],
 	}
 	if row.Cause == "" && len(row.Payload) > maxPayload {
 		row.Cause = fmt.Sprintf("the payload has %d bytes, and relay.memory admits %d (raise it, then retry the dead letter)", len(row.Payload), maxPayload)

@@ -100,7 +100,8 @@ type Database struct {
 	// OpenPage gives the web page connections of its own, which release closes. Without it,
 	// the page takes its backend from the relay's store.
 	OpenPage func(config.Database, StoreOptions) (page admin.Outbox, release io.Closer, err error)
-	// OpenConsumer opens the outbox that "postrider consume" fills. It does not connect.
+	// OpenConsumer opens the outbox that "postrider consume" fills. It does not connect. Without
+	// it, the command needs a connection that is a dbapi.Intake.
 	OpenConsumer func(config.Database, StoreOptions) (consume.Table, error)
 	// NewBroker makes the broker sql+<scheme>, which delivers into a database of this kind.
 	NewBroker brokerPlugin
@@ -126,6 +127,22 @@ func (d Database) Require(f config.Feature) error {
 // Unsupported returns the error for a feature that the database lacks.
 func (d Database) Unsupported(f config.Feature) error {
 	return errors.New(cmp.Or(d.Refusals[f], fmt.Sprintf("Postrider does not support %s with %s", f, d.Name)))
+}
+
+// ConsumerTable opens the outbox that "postrider consume" fills. It does not connect.
+func (d Database) ConsumerTable(cfg config.Database, o OpenOptions) (consume.Table, error) {
+	if d.OpenConsumer != nil {
+		return d.OpenConsumer(cfg, o.StoreOptions)
+	}
+	conn, err := d.Open(cfg, o)
+	if err != nil {
+		return nil, err
+	}
+	intake, ok := conn.(dbapi.Intake)
+	if !ok {
+		return nil, errors.Join(d.Unsupported(ConsumeCommand), conn.Close())
+	}
+	return consume.NewTable(intake, conn), nil
 }
 
 // HintFor says what to do about an error, or "".

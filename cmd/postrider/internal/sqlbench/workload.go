@@ -9,28 +9,29 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
+	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
 // Workload implements bench.Application.
-func (t Tables) Workload(ctx context.Context, business bool, payload []byte) (bench.Workload, error) {
+func (t Tables) Workload(ctx context.Context, business bool, topic string, payload []byte) (dbapi.Workload, error) {
 	s, err := sqldialect.Pick(dialects, t.Dialect)
 	if err != nil {
-		return bench.Workload{}, err
+		return dbapi.Workload{}, err
 	}
-	load := t.inserts(s, payload)
+	load := t.inserts(s, topic, payload)
 	if business {
-		if load, err = t.business(s, payload); err != nil {
-			return bench.Workload{}, err
+		if load, err = t.business(s, topic, payload); err != nil {
+			return dbapi.Workload{}, err
 		}
 	}
 	drop := func() { _ = load.drop(context.WithoutCancel(ctx), t) } // a leftover is replaced by the next run
 	if err := load.create(ctx, t); err != nil {
 		drop()
-		return bench.Workload{}, err
+		return dbapi.Workload{}, err
 	}
-	return bench.Workload{Plain: load.plain, WithEvent: load.withEvent, Drop: drop}, nil
+	return dbapi.Workload{Plain: load.plain, WithEvent: load.withEvent, Drop: drop}, nil
 }
 
 // A workload is what the writers of a bench.Write commit, without the outbox and with one event.
@@ -48,11 +49,11 @@ type table struct {
 
 // inserts is the workload of writers that do nothing but insert an event. Its plain
 // transaction inserts the same values into a plain table.
-func (t Tables) inserts(s statements, payload []byte) workload {
+func (t Tables) inserts(s statements, topic string, payload []byte) workload {
 	into := func(table string) bench.Transaction {
 		statement := t.Names.Expand(t.Dialect, "INSERT INTO "+table) + s.values
 		return func(ctx context.Context, writer, n int) error {
-			_, err := t.DB.ExecContext(ctx, statement, bench.Topic, fmt.Sprintf("key-%d-%d", writer, n%100), payload)
+			_, err := t.DB.ExecContext(ctx, statement, topic, fmt.Sprintf("key-%d-%d", writer, n%100), payload)
 			return err
 		}
 	}
@@ -66,7 +67,7 @@ const accounts = 10_000
 
 // business is the workload of an application: it updates an account and inserts an order.
 // The key of its event is the account.
-func (t Tables) business(s statements, payload []byte) (workload, error) {
+func (t Tables) business(s statements, topic string, payload []byte) (workload, error) {
 	events, err := outbox.NewWriter(t.Dialect, outbox.Config{Names: t.Names, MaxPayload: max(len(payload), 1)})
 	if err != nil {
 		return workload{}, err
@@ -85,7 +86,7 @@ func (t Tables) business(s statements, payload []byte) (workload, error) {
 				_, err = tx.ExecContext(ctx, insert, account)
 			}
 			if err == nil && withEvent {
-				err = events.Write(ctx, tx, outbox.Event{Topic: bench.Topic, Key: "key-" + strconv.Itoa(account), Type: "bench", Payload: payload})
+				err = events.Write(ctx, tx, outbox.Event{Topic: topic, Key: "key-" + strconv.Itoa(account), Type: "bench", Payload: payload})
 			}
 			if err != nil {
 				return errors.Join(err, tx.Rollback())

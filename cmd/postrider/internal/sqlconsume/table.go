@@ -114,7 +114,7 @@ func arguments(row consume.Row) []any {
 	if row.Payload != nil {
 		payload = row.Payload
 	}
-	return []any{row.ID.String(), consume.Topic, row.Key, sql.NullString{String: row.Type, Valid: row.Type != ""}, row.ContentType, string(headers), payload}
+	return []any{row.ID.String(), row.Topic, row.Key, sql.NullString{String: row.Type, Valid: row.Type != ""}, row.ContentType, string(headers), payload}
 }
 
 // storeDead passes a row through the outbox, which gives it a number.
