@@ -170,8 +170,9 @@ type Writer interface {
 	// Pause and Resume report whether they changed anything, and then add an audit entry.
 	Pause(ctx context.Context, t Target, by Actor) (changed bool, err error)
 	Resume(ctx context.Context, t Target, by Actor) (changed bool, err error)
-	// Transact calls f once, and commits its changes unless it fails. A transaction that has
-	// begun is completed even if ctx ends, so that an interrupted operator learns the outcome.
+	// Transact calls f, and commits its changes unless it fails. A transaction that has begun is
+	// completed even if ctx ends, so that an interrupted operator learns the outcome. A database
+	// that aborts a transaction instead of letting it wait for a lock calls f again in a new one.
 	Transact(ctx context.Context, f func(context.Context, Tx) error) error
 }
 

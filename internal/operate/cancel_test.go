@@ -81,7 +81,7 @@ func cancelEveryState(w *world) {
 }
 
 func TestCancel_FollowsAnEventThatFailsAndMissesADeliveredOne(t *testing.T) {
-	on(t, "memory sqlite sqlite-adopted", func(w *world) {
+	on(t, "memory mongodb sqlite sqlite-adopted", func(w *world) {
 		w.write("orders", "a1 a2")
 		rows, id := w.fetch(), w.start(operate.Cancel, all)
 		w.settle(relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}, Marks: []relay.Mark{{Ref: rows[1].Ref, Held: relay.HeldRetry, Attempts: 1}}})
@@ -91,7 +91,7 @@ func TestCancel_FollowsAnEventThatFailsAndMissesADeliveredOne(t *testing.T) {
 }
 
 func TestCancel_KeepsAKeyBlockedUntilItsLastBatch(t *testing.T) {
-	on(t, "memory sqlite", func(w *world) {
+	on(t, "memory mongodb sqlite", func(w *world) {
 		w.write("orders", strings.Repeat("a1 ", 250))
 		w.settle(relay.Settlement{Marks: []relay.Mark{{Ref: w.fetch()[0].Ref, Held: relay.HeldBlocked}}})
 		var sendable []int

@@ -31,8 +31,8 @@ func TestEvents_FiltersSelectAndPruneTakesOnlyWhatWasDelivered(t *testing.T) {
 			"[b2]":             {Topic: "b*", Type: "t2"},
 			"[b1 b2]":          {Since: between},
 			"[a2]":             {Until: between, Type: "t2"},
-			"[A1 a2]":          {FromRow: 2, ToRow: 3},
-			"[a1]":             {Rows: []int64{1, 99}},
+			"[A1 a2]":          {FromRow: w.row(2), ToRow: w.row(3)},
+			"[a1]":             {Rows: []int64{w.row(1), 99}},
 			"[]":               {Key: `' OR ''='$1{{dead}}\`},
 		} {
 			w.equal(f.String(), w.list(operate.Delivered, f), want)

@@ -1,6 +1,7 @@
 package operate_test
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -13,16 +14,21 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 
+	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/sql/sqlops"
 	"github.com/postrider/postrider/internal/test/leaktest"
+	"github.com/postrider/postrider/internal/test/mongotest"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/mongooutbox"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 	"github.com/postrider/postrider/store/adopted"
+	"github.com/postrider/postrider/store/mongodb"
 	"github.com/postrider/postrider/store/mysql"
 	"github.com/postrider/postrider/store/postgres"
 	"github.com/postrider/postrider/store/sqlite"
@@ -41,7 +47,9 @@ type world struct {
 	operate.Outbox
 	sqlops.Database
 	t       *testing.T
-	memory  *memory.Store // in place of the SQL database
+	memory  *memory.Store   // in place of the SQL database
+	mongo   *mongo.Database // likewise
+	rows    []int64         // the numbers of the events that were inserted into MongoDB
 	owner   *sql.DB
 	url     string
 	role    string
@@ -81,6 +89,10 @@ func newWorld(t *testing.T, server string) *world {
 	case "memory":
 		w.memory = memory.New(memory.Config{})
 		w.Outbox = operate.New(w.memory.OperatorBackend(), false)
+		return w
+	case "mongodb":
+		w.mongo, w.url = mongotest.Migrated(t)
+		w.Outbox = operate.New(w.open().(*mongodb.Store).OperatorBackend(), false)
 		return w
 	case "postgres":
 		pg := testenv.Postgres(t)
@@ -156,6 +168,11 @@ func (w *world) newStore() (store relay.Store) {
 	if w.memory != nil {
 		return w.memory.Connect()
 	}
+	if w.mongo != nil {
+		store = ok(mongodb.New(mongodb.Config{URL: w.url, History: mongodb.History(w.history)}))(w)
+		w.t.Cleanup(func() { store.Close() })
+		return store
+	}
 	var own adopted.Own
 	switch w.Dialect {
 	case outbox.Postgres:
@@ -200,7 +217,7 @@ func on(t *testing.T, servers string, test func(*world)) {
 
 const (
 	ownTables = "postgres mariadb sqlite"
-	backends  = ownTables + " memory"
+	backends  = ownTables + " memory mongodb"
 	allTables = backends + " postgres-adopted mariadb-adopted sqlite-adopted"
 )
 
@@ -215,9 +232,27 @@ func (w *world) insert(events ...outbox.Event) {
 		}
 		return
 	}
+	if w.mongo != nil {
+		writer := ok(mongooutbox.NewWriter(w.mongo, outbox.Config{}))(w)
+		w.check(mongotest.Transact(w.t, w.mongo, func(ctx context.Context) error { return writer.Write(ctx, events...) }))
+		for _, doc := range mongotest.Documents(w.t, w.mongo, "outbox", "seq") {
+			if row := mongobase.Decode(doc).ID.Int(); !slices.Contains(w.rows, row) {
+				w.rows = append(w.rows, row)
+			}
+		}
+		return
+	}
 	tx := ok(w.owner.BeginTx(w.t.Context(), nil))(w)
 	w.check(ok(outbox.NewWriter(w.Dialect, outbox.Config{}))(w).Write(w.t.Context(), tx, events...))
 	w.check(tx.Commit())
+}
+
+// row returns the number of the nth event, counted from 1, if no relay ran when it was written.
+func (w *world) row(n int) int64 {
+	if w.mongo != nil {
+		return w.rows[n-1]
+	}
+	return int64(n)
 }
 
 // write writes events with these payloads, whose first letter is the key.

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
+
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqlops"
 	"github.com/postrider/postrider/outbox"
@@ -146,7 +148,7 @@ func TestS16_S17_WhatIsInFlightIsLeftAloneAndLateSettlesMiss(t *testing.T) {
 		w.write("orders", "a1 b1 c1")
 		rows := w.fetch()
 		for _, a := range []operate.Action{operate.Replay, operate.Retry, operate.Skip, operate.RetryDead, operate.Discard} {
-			w.equal(string(a)+" of what is in flight", ok(w.Plan(w.t.Context(), a, operate.Filter{Rows: []int64{1, 2, 3}}))(w).Total, "0")
+			w.equal(string(a)+" of what is in flight", ok(w.Plan(w.t.Context(), a, operate.Filter{Rows: []int64{w.row(1), w.row(2), w.row(3)}}))(w).Total, "0")
 		}
 		w.settle(relay.Settlement{Marks: []relay.Mark{{Ref: rows[1].Ref, Held: relay.HeldRetry, Attempts: 1}}})
 		skip := w.start(operate.Skip, operate.Filter{Key: "b"})
@@ -239,11 +241,16 @@ func TestErase_AnEventWithoutItsPayloadIsNeverSentAsATombstone(t *testing.T) {
 		replay := w.start(operate.Replay, all)
 		w.do(operate.Erase, named, 2)
 		var left int
-		if w.memory != nil {
+		switch {
+		case w.memory != nil:
 			for _, r := range []relay.Row{w.memory.Delivered()[0].Row, w.memory.Delivered()[1].Row, w.memory.Dead()[0].Row} {
 				left += min(len(r.Payload), 1)
 			}
-		} else {
+		case w.mongo != nil:
+			for _, name := range []string{"outbox_delivered", "outbox_dead"} {
+				left += int(ok(w.mongo.Collection(name).CountDocuments(w.t.Context(), bson.M{"payload": bson.M{"$ne": nil}}))(w))
+			}
+		default:
 			w.check(w.owner.QueryRowContext(w.t.Context(), "SELECT (SELECT count(payload) FROM outbox_delivered) + (SELECT count(payload) FROM outbox_dead)").Scan(&left))
 		}
 		w.equal("payloads", left, "1")

@@ -100,7 +100,7 @@ func TestS18_ABlockedKeyIsListedAndFlowsAfterRetryOrSkip(t *testing.T) {
 		w.await("[a1 b1]", func() any { return w.list(operate.Held, operate.Filter{Cause: "too large"}) })
 		w.await("[a1 a2 a3 b1 b2 b3]", func() any { return w.list(operate.Held, all) })
 		o := inspect.Outbox{Backend: w.Backend}
-		reasons := ok(o.Why(w.t.Context(), w.find("3")[0], nil))(w)
+		reasons := ok(o.Why(w.t.Context(), w.find(fmt.Sprint(w.row(3)))[0], nil))(w)
 		w.equal("reasons", reasons[0].Code+" "+reasons[1].Code, "head_blocked lane_owned")
 		w.await("true", func() any { return ok(w.Backend.Monitor().Beat(w.t.Context(), reasons[1].Relay))(w) > 0 })
 		w.do(operate.Skip, operate.Filter{Key: "a"}, 1)
@@ -227,7 +227,7 @@ func TestUpgrade_ARelayRunsOnTheSchemaBeforeAndAfter(t *testing.T) {
 }
 
 func TestWhy_S18_NamesTheHeadInOurTablesAndInAdoptedOnes(t *testing.T) {
-	on(t, "memory sqlite postgres-adopted mariadb-adopted sqlite-adopted", func(w *world) {
+	on(t, "memory mongodb sqlite postgres-adopted mariadb-adopted sqlite-adopted", func(w *world) {
 		ctx, o := w.t.Context(), inspect.Outbox{Backend: w.Backend}
 		w.write("orders", "a1 a2 a3 a4 b1")
 		rows := w.fetch()
@@ -238,7 +238,7 @@ func TestWhy_S18_NamesTheHeadInOurTablesAndInAdoptedOnes(t *testing.T) {
 		})
 		ok(w.open().(relay.Leaser).Join(ctx, relay.Member{Fence: relay.Fence{Instance: "one"}}))(w)
 		for i, want := range []string{"delivered", "dead letter", "it blocks the key", "before it blocks the key", "owned by no relay"} {
-			found := ok(o.Find(ctx, fmt.Sprint(i+1)))(w)
+			found := ok(o.Find(ctx, fmt.Sprint(w.row(i+1))))(w)
 			w.equal("found", len(found), "1")
 			if reasons := fmt.Sprint(ok(o.Why(ctx, found[0], nil))(w)); !strings.Contains(reasons, want) {
 				w.t.Errorf("row %d: %s, want %s", i+1, reasons, want)

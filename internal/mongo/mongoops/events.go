@@ -1,0 +1,206 @@
+package mongoops
+
+import (
+	"context"
+	"encoding/json"
+	"strconv"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/relay"
+)
+
+// eventReader implements [operate.EventReader].
+type eventReader backend
+
+func (eventReader) Allows(operate.Action) error { return nil }
+
+func (r eventReader) Now(ctx context.Context) (time.Time, error) {
+	return with(ctx, r.source, "clock of the database", func(db *mongobase.DB) (time.Time, error) { return db.Now(ctx) })
+}
+
+// home is the collection that holds the events of a state.
+type home struct {
+	*mongo.Collection
+	state operate.State
+	// at is the field of [operate.Event.At], with which the collection's order begins. The outbox
+	// has none, and is ordered by seq alone.
+	at string
+}
+
+func homeOf(db *mongobase.DB, s operate.State) home {
+	switch s {
+	case operate.Delivered:
+		return home{db.Delivered, s, "delivered_at"}
+	case operate.Dead:
+		return home{db.Dead, s, "died_at"}
+	}
+	return home{db.Outbox, operate.Pending, ""}
+}
+
+// stored is an event as operators see it, with its document.
+type stored struct {
+	operate.Event
+	row relay.Row
+	doc bson.Raw
+}
+
+// payloadBytes is the field in which read gets the size of a payload.
+const payloadBytes = "payload_bytes"
+
+// read returns the events that the stages select. Unless whole is set, their content stays in
+// the server.
+func (h home) read(ctx context.Context, now time.Time, whole bool, stages ...bson.M) ([]stored, error) {
+	measurable := bson.M{"$in": bson.A{bson.M{"$type": "$payload"}, bson.A{"binData", "string"}}}
+	stages = append(stages, bson.M{"$set": bson.M{payloadBytes: bson.M{"$cond": bson.A{measurable, bson.M{"$binarySize": "$payload"}, 0}}}})
+	if !whole {
+		omitted := bson.M{"$cond": bson.A{bson.M{"$eq": bson.A{"$headers", mongobase.OmittedHeaders}}, "$headers", "$$REMOVE"}}
+		stages = append(stages, bson.M{"$set": bson.M{"headers": omitted}}, bson.M{"$unset": bson.A{"payload", "malformed"}})
+	}
+	cursor, err := h.Aggregate(ctx, stages)
+	return all(ctx, cursor, err, func(doc bson.Raw) stored { return h.describe(doc, now) })
+}
+
+func (h home) describe(doc bson.Raw, now time.Time) stored {
+	d := mongobase.Decode(doc)
+	e := operate.Event{
+		Row: strconv.FormatInt(d.ID.Int(), 10), Identity: d.EventID.String(), Generation: d.Generation, Topic: d.Topic, Key: d.Key.Key, Type: d.Type,
+		State: h.state, At: d.Ended, Created: operate.Expressible(d.Created), Attempts: d.Attempts, Cause: d.LastError, Omitted: d.Omitted, Place: d.ID.Int(),
+	}
+	e.Bytes, _ = doc.Lookup(payloadBytes).AsInt64OK()
+	switch {
+	case h.state == operate.Delivered:
+	case h.state == operate.Dead:
+		e.Cause, e.CauseClass = d.Cause, d.Class
+	case d.Held != "":
+		e.State, e.Held, e.At, e.Due = operate.Held, d.Held, d.Queued, d.Retry
+	case d.Unpromoted(now) && d.Available.After(now):
+		e.State, e.At, e.Due = operate.Scheduled, d.Queued, d.Available
+	default:
+		e.At, e.Due = d.Queued, d.Available
+	}
+	e.Ref = operate.Ref{
+		State: e.State, ID: d.ID, EventID: d.EventID, Generation: d.Generation, At: e.At.UnixMicro(), Created: e.Created.UnixMicro(), Bytes: e.Bytes,
+	}
+	return stored{e, d.Row, doc}
+}
+
+// Page reads along [mongobase.IndexSeq] or [mongobase.IndexTime], unless an index on the event id
+// or on the state is narrower.
+func (r eventReader) Page(ctx context.Context, s operate.Search) ([]operate.Event, error) {
+	return with(ctx, r.source, "read a page", func(db *mongobase.DB) ([]operate.Event, error) {
+		h, direction := homeOf(db, s.State), 1
+		if s.Newest {
+			direction = -1
+		}
+		order := bson.D{{Key: "seq", Value: direction}}
+		if h.at != "" {
+			order = append(bson.D{{Key: h.at, Value: direction}}, order...)
+		}
+		found, err := h.read(ctx, s.Now, false, bson.M{"$match": h.narrow(s)}, bson.M{"$sort": order}, bson.M{"$limit": s.Limit})
+		page := make([]operate.Event, len(found))
+		for i := range found {
+			page[i] = found[i].Event
+		}
+		return page, err
+	})
+}
+
+// narrow is what the server can check of a search.
+func (h home) narrow(s operate.Search) bson.M {
+	// A document without a proper seq has no place in the order, until a relay gives it one.
+	conditions := bson.A{bson.M{"seq": bson.M{"$gte": seqOf(max(s.FromRow, 1))}}}
+	and := func(set bool, condition bson.M) {
+		if set {
+			conditions = append(conditions, condition)
+		}
+	}
+	and(s.ToRow != 0, bson.M{"seq": bson.M{"$lte": seqOf(s.ToRow)}})
+	and(s.ExactTopic() != "", bson.M{"topic": s.Topic})
+	and(s.Key != "", bson.M{"key": s.Key})
+	and(s.Type != "", bson.M{"type": s.Type})
+	and(s.Named(), named(s.Filter))
+	and(s.State == operate.Held, mongobase.Held())
+	and(s.Heads, bson.M{"held": bson.M{"$ne": relay.HeldBehind}})
+	and(s.State == operate.Scheduled, mongobase.Timed())
+	and(s.State == operate.Scheduled, bson.M{"available_at": bson.M{"$gt": s.Now}})
+	and(h.at != "" && !s.Since.IsZero(), bson.M{h.at: bson.M{"$gte": s.Since}})
+	and(h.at != "" && !s.Until.IsZero(), bson.M{h.at: bson.M{"$lte": s.Until}})
+	if s.After != nil {
+		conditions = append(conditions, h.beyond(*s.After, s.Newest))
+	}
+	return bson.M{"$and": conditions}
+}
+
+func seqOf(row int64) bson.Timestamp { return mongobase.SeqOf(relay.IntID(row)) }
+
+// named selects the events that a filter names. It has no empty list, which would keep the server
+// from using an index for the other.
+func named(f operate.Filter) bson.M {
+	ids, rows := bson.A{}, bson.A{}
+	for _, id := range f.EventIDs {
+		ids = append(ids, mongobase.UUID(id))
+	}
+	for _, row := range f.Rows {
+		rows = append(rows, seqOf(row))
+	}
+	byID, byRow := bson.M{"event_id": bson.M{"$in": ids}}, bson.M{"seq": bson.M{"$in": rows}}
+	switch {
+	case len(rows) == 0:
+		return byID
+	case len(ids) == 0:
+		return byRow
+	}
+	return bson.M{"$or": bson.A{byID, byRow}}
+}
+
+// beyond selects the events that follow last in the order of a search.
+func (h home) beyond(last operate.Ref, newest bool) bson.M {
+	past := "$gt"
+	if newest {
+		past = "$lt"
+	}
+	bySeq := bson.M{"seq": bson.M{past: mongobase.SeqOf(last.ID)}}
+	if h.at == "" {
+		return bySeq
+	}
+	at := time.UnixMicro(last.At)
+	return bson.M{h.at: bson.M{past + "e": at}, "$or": bson.A{bson.M{h.at: bson.M{past: at}}, bySeq}}
+}
+
+// among selects by index the documents that may be those of refs. The caller compares the rest.
+func (h home) among(refs ...operate.Ref) bson.M {
+	var seqs, times bson.A
+	for _, ref := range refs {
+		seqs, times = append(seqs, mongobase.SeqOf(ref.ID)), append(times, time.UnixMicro(ref.At))
+	}
+	filter := bson.M{"seq": bson.M{"$in": seqs}}
+	if h.at != "" {
+		filter[h.at] = bson.M{"$in": times}
+	}
+	return bson.M{"$match": filter}
+}
+
+func (r eventReader) Content(ctx context.Context, ref operate.Ref) (operate.Content, error) {
+	return with(ctx, r.source, "read the content", func(db *mongobase.DB) (c operate.Content, _ error) {
+		h := homeOf(db, ref.State)
+		found, err := h.read(ctx, time.Time{}, true, h.among(ref))
+		if err != nil {
+			return c, err
+		}
+		for _, e := range found {
+			if e.Ref.EventID != ref.EventID || e.Generation != ref.Generation || e.Omitted {
+				continue
+			}
+			if c.ContentType, c.Payload = e.row.ContentType, e.row.Payload; e.row.Headers != nil {
+				c.Headers, err = json.Marshal(e.row.Headers)
+			}
+			return c, err
+		}
+		return c, operate.ErrNotFound
+	})
+}

@@ -1,0 +1,97 @@
+package mongoops
+
+import (
+	"context"
+	"errors"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/postrider/postrider/internal/mongo/mongoapp"
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/relay"
+)
+
+// monitor implements [operate.Monitor].
+type monitor backend
+
+func (m monitor) leases(ctx context.Context) ([]mongobase.Lease, error) {
+	return with(ctx, m.source, "relays", func(db *mongobase.DB) ([]mongobase.Lease, error) { return db.Leases(ctx) })
+}
+
+func (m monitor) Leases(ctx context.Context) (all []operate.Lease, _ error) {
+	leases, err := m.leases(ctx)
+	for _, l := range leases {
+		all = append(all, operate.Lease{Member: l.Member(), StartedSeconds: l.Now.Sub(l.Started).Seconds(), SilenceKnown: true})
+	}
+	return all, err
+}
+
+func (m monitor) LaneOwners(ctx context.Context) (map[int]string, error) {
+	leases, err := m.leases(ctx)
+	owners := map[int]string{}
+	for lane := range 256 {
+		owners[lane] = ""
+	}
+	for _, l := range leases {
+		for _, lane := range l.Lanes {
+			owners[int(lane)] = l.Instance
+		}
+	}
+	return owners, err
+}
+
+func (m monitor) Beat(ctx context.Context, instance string) (int64, error) {
+	leases, err := m.leases(ctx)
+	for _, l := range leases {
+		if l.Instance == instance {
+			return l.Beat, nil
+		}
+	}
+	return 0, err
+}
+
+func (m monitor) Paused(ctx context.Context) ([]relay.Control, error) {
+	return with(ctx, m.source, "paused topics", func(db *mongobase.DB) ([]relay.Control, error) {
+		cursor, err := db.Control.Find(ctx, bson.M{}, options.Find().SetSort(mongobase.Ascending("_id.kind", "_id.name")))
+		return all(ctx, cursor, err, mongobase.Pause.Control)
+	})
+}
+
+// topicHealth is a document of the health view.
+type topicHealth struct {
+	Topic     string  `bson:"topic"`
+	Pending   int64   `bson:"pending_events"`
+	Oldest    float64 `bson:"oldest_pending_seconds"`
+	Held      int64   `bson:"held_events"`
+	Scheduled int64   `bson:"scheduled_events"`
+	Dead      int64   `bson:"dead_events"`
+}
+
+func (t topicHealth) report() relay.TopicReport {
+	return relay.TopicReport{
+		Topic: t.Topic, PendingEvents: t.Pending, OldestPendingSeconds: t.Oldest, HeldEvents: t.Held, ScheduledEvents: t.Scheduled, DeadEvents: t.Dead,
+	}
+}
+
+// Health reads the health view, which needs no privilege on the events.
+func (m monitor) Health(ctx context.Context) (relay.Report, error) {
+	source := m.unchecked.requiring(new(mongoapp.Presence), func(db *mongobase.DB) string { return db.Health.Name() })
+	return with(ctx, source, "health view", func(db *mongobase.DB) (r relay.Report, err error) {
+		cursor, err := db.Health.Find(ctx, bson.M{}, options.Find().SetSort(bson.M{"topic": 1}))
+		r.Topics, err = all(ctx, cursor, err, topicHealth.report)
+		for _, t := range r.Topics {
+			r.PendingEvents += t.PendingEvents
+			r.OldestPendingSeconds = max(r.OldestPendingSeconds, t.OldestPendingSeconds)
+			r.HeldEvents += t.HeldEvents
+			r.ScheduledEvents += t.ScheduledEvents
+			r.DeadEvents += t.DeadEvents
+		}
+		return r, err
+	})
+}
+
+func (monitor) Privileges(context.Context, relay.Fence) (role, lacks string, err error) {
+	return "", "", errors.ErrUnsupported
+}

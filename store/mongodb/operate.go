@@ -1,0 +1,10 @@
+package mongodb
+
+import (
+	"github.com/postrider/postrider/internal/mongo/mongoops"
+	"github.com/postrider/postrider/internal/operate"
+)
+
+// OperatorBackend returns the database as Postrider's commands and page act on it. What it
+// returns is not stable.
+func (s *Store) OperatorBackend() operate.Backend { return mongoops.New(s.db.use) }
