@@ -23,14 +23,14 @@ type Config struct {
 // Database is one database with an outbox.
 type Database struct {
 	Name          string   `yaml:"name" default:"default" doc:"A unique name. It appears in metrics, in logs and in the source attribute of messages."`
-	URL           string   `yaml:"url" secret:"true" url:"true" doc:"The database's URL: postgres://…, mysql://… (also for MariaDB), sqlite:FILE, or another client's connection string. This or url_file is required."`
+	URL           string   `yaml:"url" secret:"true" url:"true" doc:"The database's URL: postgres://…, mysql://… (also for MariaDB), sqlite:FILE, mongodb://…, mongodb+srv://…, or another client's connection string. This or url_file is required."`
 	URLFile       string   `yaml:"url_file" doc:"A file that holds the URL. It is read again for each new connection."`
 	DirectURL     string   `yaml:"direct_url" secret:"true" url:"true" doc:"PostgreSQL: a URL that bypasses the connection pooler, for LISTEN and tail mode. Default: \"url\"."`
 	DirectURLFile string   `yaml:"direct_url_file" doc:"A file that holds direct_url. It is read again for each new connection."`
 	AWSIAM        bool     `yaml:"aws_iam" default:"false" doc:"Log in to Amazon RDS or Aurora with an IAM token instead of a password. aws_iam, aws_region and aws_profile also work as URL parameters, and as options of a SQL inbox broker."`
 	AWSRegion     string   `yaml:"aws_region" doc:"With aws_iam: the region of the database. Default: from the host name, else from the environment or the AWS profile."`
 	AWSProfile    string   `yaml:"aws_profile" doc:"With aws_iam: the profile in the shared AWS configuration. Default: the default credential chain."`
-	Schema        string   `yaml:"schema" doc:"The schema of the tables. In PostgreSQL, it can be a pattern such as tenant_*. Default: \"public\" in PostgreSQL, the URL's database in MySQL, \"main\" in SQLite."`
+	Schema        string   `yaml:"schema" doc:"The schema of the tables. In PostgreSQL, it can be a pattern such as tenant_*. Default: \"public\" in PostgreSQL, the URL's database in MySQL and MongoDB, \"main\" in SQLite."`
 	Hub           string   `yaml:"hub" doc:"If \"schema\" is a pattern: the extra schema through which the relays coordinate. Default: \"postrider\"."`
 	Table         string   `yaml:"table" doc:"The name of the outbox table. For a table that you already have, also set \"columns\". Default: the prefix."`
 	Prefix        string   `yaml:"prefix" default:"outbox" doc:"The start of the names of Postrider's other tables, as in outbox_delivered and outbox_dead."`

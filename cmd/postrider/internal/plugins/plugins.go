@@ -37,7 +37,7 @@ import (
 )
 
 // Databases are the kinds of database.
-var Databases = []Database{postgresDatabase, mysqlDatabase, sqliteDatabase}
+var Databases = []Database{postgresDatabase, mysqlDatabase, sqliteDatabase, mongodbDatabase}
 
 // brokers are the kinds of broker.
 var brokers = []brokerKind{

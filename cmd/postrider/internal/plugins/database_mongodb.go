@@ -1,0 +1,69 @@
+package plugins
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/mongo/mongoconn"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/mongodb"
+)
+
+var mongodbDatabase = Database{
+	Name:       "MongoDB",
+	Schemes:    []string{"mongodb", "mongodb+srv"},
+	CheckURL:   checkMongoDB,
+	CheckNames: mongobase.CheckNames,
+	NewStore:   newMongoDB,
+	Open:       openMongoDB,
+	Hint:       func(_ string, err error) string { return mongoconn.Hint(err) },
+	Grants:     mongodbGrants,
+	Refusals: map[config.Feature]string{
+		config.AdoptedTables: "Postrider cannot adopt an existing collection of MongoDB, because its documents have no place in the order " +
+			`that the server has assigned (write to the outbox that "postrider migrate up" creates)`,
+		config.DirectURL:      "MongoDB has no pooler to bypass (remove it)",
+		config.Doorbell:       "on is for PostgreSQL; in MongoDB, a change stream always wakes an idle relay",
+		config.SchemaPatterns: patternsNeedPostgres,
+		config.Tail:           "MongoDB has no tail mode, and a change stream already wakes an idle relay (say poll)",
+		PrintCommand: "MongoDB has no migration script, because its migration depends on the collections that exist " +
+			`(run "postrider migrate up", which is safe to repeat)`,
+	},
+}
+
+func checkMongoDB(url string) error {
+	_, err := mongobase.ParseURL(url)
+	if hint := relay.HintOf(err); hint != "" { // a problem of the configuration is one line
+		return fmt.Errorf("%v (%s)", err, hint) //nolint:errorlint // the hint would be printed twice
+	}
+	return err
+}
+
+func newMongoDB(d config.Database, s StoreOptions) (relay.Store, error) {
+	cfg := mongodb.Config{
+		URLFunc:       func(context.Context) (string, error) { return s.ReadURL(d.Connect) },
+		Names:         NamesOf(d),
+		Retention:     time.Duration(d.Retention),
+		History:       mongodb.History(d.History),
+		DeadRetention: time.Duration(d.DeadRetention),
+	}
+	if d.Retention == 0 {
+		cfg.Retention = mongodb.NoRetention
+	}
+	return mongodb.New(cfg)
+}
+
+func openMongoDB(d config.Database, o OpenOptions) (dbapi.Conn, error) {
+	return mongoconn.New(func() (string, error) { return o.ReadURL(d.Connect) }, o.Names), nil
+}
+
+func mongodbGrants(d config.Database, roles Roles, _ bool) ([]string, error) {
+	url, err := d.Connect()
+	if err != nil {
+		return nil, err
+	}
+	return mongoconn.Grants(url, NamesOf(d), mongoconn.Roles(roles))
+}

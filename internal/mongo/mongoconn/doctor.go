@@ -1,0 +1,120 @@
+package mongoconn
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/relay"
+)
+
+// checker implements [doctor.Checker]. The store's Open has checked the collections.
+type checker struct{ conn *Conn }
+
+func (c checker) Checks(doctor.Database) ([]doctor.Check, error) {
+	check := func(name string, ofTables bool, run func(*exam, context.Context) error) doctor.Check {
+		return doctor.Check{Name: name, OfTables: ofTables, Run: func(ctx context.Context) (doctor.Findings, error) {
+			var e exam
+			err := c.conn.use(ctx, "ask the server", func(db *mongobase.DB) error {
+				e.db = db
+				return run(&e, ctx)
+			})
+			return e.findings, err
+		}}
+	}
+	return []doctor.Check{
+		check("members", false, (*exam).members),
+		check("durability", false, (*exam).durability),
+		check("clock", false, (*exam).clock),
+		check("indexes", true, (*exam).indexes),
+	}, nil
+}
+
+// exam is one check in progress.
+type exam struct {
+	db       *mongobase.DB
+	findings doctor.Findings
+}
+
+func (e *exam) find(s doctor.Severity, hint, format string, args ...any) {
+	e.findings = append(e.findings, doctor.Finding{Severity: s, Problem: fmt.Sprintf(format, args...), Hint: hint})
+}
+
+func (e *exam) members(ctx context.Context) error {
+	switch server, err := e.db.Server(ctx); {
+	case err != nil:
+		return err
+	case server.Arbiters > 0:
+		e.find(doctor.Note, "replace the arbiter with a member that holds data",
+			"the replica set has an arbiter: while a member that holds data is down, no write may reach a majority, and delivery then waits")
+	case server.Members < 3:
+		e.find(doctor.Note, "use three members in production", "the replica set has fewer than three members, so it cannot fail over")
+	}
+	return nil
+}
+
+// durability reads what a majority means, and the write concern of an application that names none.
+func (e *exam) durability(ctx context.Context) error {
+	var settings struct {
+		Concern struct{ W any } `bson:"defaultWriteConcern"`
+		Config  struct {
+			Journaled bool `bson:"writeConcernMajorityJournalDefault"`
+		}
+	}
+	for _, command := range []string{"getDefaultRWConcern", "replSetGetConfig"} {
+		err := e.db.Client().Database("admin").RunCommand(ctx, bson.M{command: 1}).Decode(&settings)
+		if mongobase.HasCode(err, mongobase.CodeUnauthorized) {
+			err = relay.Hint(err, "run doctor once as a user who also has the role clusterMonitor")
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if !settings.Config.Journaled {
+		e.find(doctor.Action, "set it to true with rs.reconfig()",
+			"writeConcernMajorityJournalDefault is off: if most members crash, commits whose events were published can be lost")
+	}
+	if settings.Concern.W != "majority" {
+		e.find(doctor.Note, "add w=majority to the applications' URLs, or change the default with setDefaultRWConcern",
+			"the default write concern is not majority: a failover can undo a transaction that was reported as committed, together with its events")
+	}
+	return nil
+}
+
+// maxSkew is how far two clocks that are kept in time may differ.
+const maxSkew = 2 * time.Second
+
+func (e *exam) clock(ctx context.Context) error {
+	asked := time.Now()
+	theirs, err := e.db.Now(ctx)
+	if skew := max(asked.Sub(theirs), time.Until(theirs)); err == nil && skew > maxSkew {
+		e.find(doctor.Action, "keep both in time with NTP; order and leases do not depend on it",
+			"the database's clock and this machine's differ by %s: scheduled events and measured latencies are off by that", skew.Truncate(time.Second))
+	}
+	return err
+}
+
+// indexes finds the indexes that somebody has added, and that lose events or fail transactions.
+func (e *exam) indexes(ctx context.Context) error {
+	for _, c := range []*mongo.Collection{e.db.Outbox, e.db.Delivered, e.db.Dead} {
+		indexes, err := c.Indexes().ListSpecifications(ctx)
+		if err != nil {
+			return err
+		}
+		for _, index := range indexes {
+			drop := fmt.Sprintf("drop it: db.getCollection(%q).dropIndex(%q)", c.Name(), index.Name)
+			switch {
+			case index.ExpireAfterSeconds != nil && c != e.db.Delivered:
+				e.find(doctor.Action, drop, "the TTL index %q of collection %q deletes events that were never delivered", index.Name, c.Name())
+			case index.Unique != nil && *index.Unique && index.Name != mongobase.IndexSeq:
+				e.find(doctor.Action, drop, "the unique index %q of collection %q can refuse an event that is written, replayed or delivered twice", index.Name, c.Name())
+			}
+		}
+	}
+	return nil
+}
