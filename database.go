@@ -10,6 +10,10 @@ import (
 
 // Database connects a [Service] to the application's connection pool. T is the pool's
 // transaction type. The packages below database/ implement it.
+//
+// A database without SQL returns "" from Dialect, and has this method, which replaces Tx:
+//
+//	NewWriter(outbox.Config) (func(context.Context, T, ...outbox.Event) error, error)
 type Database[T any] interface {
 	// Dialect is the database's SQL dialect.
 	Dialect() outbox.Dialect
@@ -25,6 +29,25 @@ type Database[T any] interface {
 	CurrentSchema(ctx context.Context) (string, error)
 	// MaxConns is how many transactions the pool can run at once, or 0 if there is no limit.
 	MaxConns() int
+}
+
+// writeFunc inserts events in a transaction of the pool.
+type writeFunc[T any] = func(context.Context, T, ...outbox.Event) error
+
+// newWriter returns the database's own writer, or else that of its SQL dialect.
+func newWriter[T any](db Database[T], cfg outbox.Config) (writeFunc[T], error) {
+	if own, ok := db.(interface {
+		NewWriter(outbox.Config) (writeFunc[T], error)
+	}); ok {
+		return own.NewWriter(cfg)
+	}
+	w, err := outbox.NewWriter(db.Dialect(), cfg)
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, tx T, events ...outbox.Event) error {
+		return w.Write(ctx, db.Tx(tx), events...)
+	}, nil
 }
 
 // Store is a relay's store that can create its tables.

@@ -8,8 +8,8 @@
 //	err = svc.WriteJSON(ctx, tx, "orders", "42", "order.placed", order)
 //
 // This package imports no database driver and no broker client. The database comes from
-// package database/postgres, database/mysql or database/sqlite. The broker comes from a package
-// below broker/, and a subscription's client from a package below consumer/.
+// package database/postgres, database/mysql, database/sqlite or database/mongodb. The broker
+// comes from a package below broker/, and a subscription's client from a package below consumer/.
 //
 // A Service only connects the packages outbox, relay and consumer. Use them directly for
 // several databases in one relay, for an adopted table, or for one outbox per schema.

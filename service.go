@@ -15,13 +15,13 @@ import (
 )
 
 // Service writes, relays and consumes the events of one database. T is the transaction type of
-// the application's pool: pgx.Tx or *sql.Tx. A Service never closes the pool and never changes
-// its settings. It is safe for concurrent use.
+// the application's pool: pgx.Tx, *sql.Tx or *mongo.Session. A Service never closes the pool and
+// never changes its settings. It is safe for concurrent use.
 type Service[T any] struct {
 	cfg     Config
 	db      Database[T]
 	store   Store
-	writer  *outbox.Writer
+	write   writeFunc[T]
 	relay   *relay.Relay // nil without a broker
 	brokers map[string]relay.Broker
 	limit   *consumer.Limit // nil if the pool has no limit
@@ -44,7 +44,7 @@ func New[T any](db Database[T], cfg Config) (*Service[T], error) {
 	if s.store, err = db.NewStore(cfg.Names); err != nil {
 		return nil, fmt.Errorf("postrider: database: %w", err)
 	}
-	if s.writer, err = outbox.NewWriter(db.Dialect(), cfg.writerConfig()); err != nil {
+	if s.write, err = newWriter(db, cfg.writerConfig()); err != nil {
 		return nil, fmt.Errorf("postrider: writer: %w", err)
 	}
 	if rc := cfg.relayConfig(s.store); len(rc.Brokers) > 0 {
@@ -75,7 +75,7 @@ func (s *Service[T]) Migrate(ctx context.Context) error {
 // Write inserts events into the outbox in tx. They are published only if tx commits. It works
 // whether or not Run is running. [outbox.Writer.Write] describes the errors.
 func (s *Service[T]) Write(ctx context.Context, tx T, events ...outbox.Event) error {
-	return s.writer.Write(ctx, s.db.Tx(tx), events...)
+	return s.write(ctx, tx, events...)
 }
 
 // WriteJSON is Write for one event whose payload is encoded as JSON. Events with the same topic
