@@ -60,6 +60,7 @@ func Grants(url string, names outbox.Names, roles Roles) ([]string, error) {
 		own("control", change),
 		own("version", "find"),
 		own("health", "find"),
+		on(names.Inbox, "listIndexes"), // for "migrate status"
 		// For operators' commands, which can add to the audit but not change it.
 		own("operation", "find insert update"),
 		own("operation_item", change+" listIndexes"),

@@ -33,46 +33,94 @@ type writer struct {
 	events *mongooutbox.Writer
 }
 
-// A write is repeated for this long, as an application's driver would do it during an election or
-// a migration, and after this pause.
+func (w writer) Write(ctx context.Context, events ...outbox.Event) (dbapi.Tx, error) {
+	tx := &transaction{writer: w, events: events}
+	if err := repeat(ctx, tx.begin, isTransient); err != nil {
+		return nil, err
+	}
+	return tx, nil
+}
+
 const (
+	// repeatFor is long enough for an election.
 	repeatFor   = 15 * time.Second
 	repeatPause = 50 * time.Millisecond
+	// endTime bounds a commit, which would wait without end while a majority of the members is down.
+	endTime = time.Minute
 )
 
-func (w writer) Write(ctx context.Context, events ...outbox.Event) (dbapi.Tx, error) {
+func isTransient(err error) bool { return mongoapp.HasLabel(err, mongoapp.Transient) }
+
+// isUndecided reports a commit that may have succeeded. Only the server can rule that out: the
+// driver also calls it transient if it gets no connection for a second attempt.
+func isUndecided(err error) bool {
+	return mongoapp.HasLabel(err, mongoapp.UnknownCommit) || isTransient(err) && mongobase.Code(err) == 0
+}
+
+// repeat calls f again while again accepts its error, as the driver's WithTransaction would.
+func repeat(ctx context.Context, f func(context.Context) error, again func(error) bool) error {
 	for end := time.Now().Add(repeatFor); ; {
-		session, err := mongoapp.Begin(w.client)
-		if err != nil {
-			return nil, err
-		}
-		if err = w.events.Write(mongo.NewSessionContext(ctx, session), events...); err == nil {
-			return transaction{session}, nil
-		}
-		transaction{session}.Rollback() //nolint:errcheck // the first error says more
-		if !mongoapp.HasLabel(err, mongoapp.Transient) || time.Now().After(end) {
-			return nil, err
+		err := f(ctx)
+		if !again(err) || time.Now().After(end) {
+			return err
 		}
 		select {
 		case <-ctx.Done():
-			return nil, err
+			return err
 		case <-time.After(repeatPause):
 		}
 	}
 }
 
 // transaction implements [dbapi.Tx].
-type transaction struct{ session *mongo.Session }
+type transaction struct {
+	writer  writer
+	events  []outbox.Event
+	session *mongo.Session // nil unless a transaction is open
+}
 
-// endTime bounds a commit, which would wait without end while a majority of the members is down.
-const endTime = time.Minute
+// begin inserts the events in a new transaction.
+func (t *transaction) begin(ctx context.Context) (err error) {
+	if t.session, err = mongoapp.Begin(t.writer.client); err != nil {
+		return err
+	}
+	if err = t.writer.events.Write(mongo.NewSessionContext(ctx, t.session), t.events...); err != nil {
+		t.end()
+	}
+	return err
+}
 
-func (t transaction) Commit() error   { return t.end(t.session.CommitTransaction) }
-func (t transaction) Rollback() error { return t.end(t.session.AbortTransaction) }
+// end aborts the transaction unless it has committed.
+func (t *transaction) end() {
+	if t.session == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), repeatFor)
+	defer cancel()
+	t.session.EndSession(ctx)
+	t.session = nil
+}
 
-func (t transaction) end(how func(context.Context) error) error {
+// Commit writes the events again only if the server says that their transaction has not committed.
+func (t *transaction) Commit() error {
 	ctx, cancel := context.WithTimeout(context.Background(), endTime)
 	defer cancel()
-	defer t.session.EndSession(ctx)
-	return how(ctx)
+	if t.session == nil {
+		return outbox.ErrNoTransaction
+	}
+	return repeat(ctx, func(ctx context.Context) error {
+		if t.session == nil {
+			if err := t.begin(ctx); err != nil {
+				return err
+			}
+		}
+		defer t.end()
+		return repeat(ctx, t.session.CommitTransaction, isUndecided)
+	}, func(err error) bool { return isTransient(err) && !isUndecided(err) })
+}
+
+// Rollback cannot fail, because the server ends a transaction that it no longer hears of.
+func (t *transaction) Rollback() error {
+	t.end()
+	return nil
 }

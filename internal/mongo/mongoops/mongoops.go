@@ -66,7 +66,7 @@ func with[T any](ctx context.Context, source Source, what string, f func(*mongob
 		return err
 	})
 	switch {
-	case err == nil, errors.Is(err, operate.ErrNotFound):
+	case err == nil, errors.Is(err, operate.ErrNotFound), errors.Is(err, mongoapp.ErrNotMigrated):
 	case isRefusal(err):
 		err = mongobase.Wrap(what, err)
 	default:
