@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/test/mongotest"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -72,6 +73,29 @@ func TestMongoDB_TheHealthViewCountsEachState(t *testing.T) {
 			got = append(got, fmt.Sprint(r.Topic, ":", r.PendingEvents, r.HeldEvents, r.ScheduledEvents, r.DeadEvents, r.OldestPendingSeconds > 0, r.OldestPendingSeconds < 600))
 		}
 		w.equal("topics", got, "[bills:0 0 0 1 false true later:0 0 1 0 false true orders:3 1 0 0 true true]")
+	})
+}
+
+func TestMongoDB_ACancelReplacesTheDeadLetterOfARestoredEvent(t *testing.T) {
+	onMongoDB(t, func(w *world) {
+		w.write("orders", "a1")
+		backup := mongotest.Documents(w.t, w.mongo, "outbox", "seq")
+		w.bury()
+		ok(w.mongo.Collection("outbox").InsertMany(w.t.Context(), backup))(w)
+		w.do(operate.Cancel, all, 1)
+		w.equal("dead, and cancelled", fmt.Sprint(w.list(operate.Dead, all), w.list(operate.Dead, operate.Filter{Cause: operate.CancelledClass})), "[a1] [a1]")
+	})
+}
+
+func TestMongoDB_AListLeavesHugeValuesOut(t *testing.T) {
+	onMongoDB(t, func(w *world) {
+		w.write("orders", "a1")
+		huge := strings.Repeat("x", 1<<20)
+		change := bson.M{"$set": bson.M{"topic": huge, "key": huge, "type": huge}}
+		ok(w.mongo.Collection("outbox").UpdateOne(w.t.Context(), bson.M{}, change, options.UpdateOne().SetBypassDocumentValidation(true)))(w)
+		e := ok(w.Plan(w.t.Context(), operate.Cancel, all))(w).Sample[0]
+		w.equal("bytes of topic, key and type", len(e.Topic+e.Key+e.Type), "0")
+		w.do(operate.Cancel, all, 1)
 	})
 }
 

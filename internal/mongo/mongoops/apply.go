@@ -80,11 +80,13 @@ func (t transaction) change(ctx context.Context, a operate.Action, h home, event
 	return err
 }
 
-// bury copies events to the dead letters, with every field that they have.
+// bury copies events to the dead letters, with every field that they have. A letter replaces an
+// older one of the same row, which a restore of the outbox alone has brought back.
 func (t transaction) bury(ctx context.Context, a operate.Action, events []stored, now time.Time) (err error) {
 	class, cause := a.DeadLetter()
-	letters := make([]bson.Raw, len(events))
+	letters, older := make([]bson.Raw, len(events)), make(bson.A, len(events))
 	for i, e := range events {
+		older[i] = mongobase.Match(e.row.Ref)
 		letters[i], err = mongobase.Rewrite(e.doc, bson.D{
 			{Key: "_id", Value: bson.NewObjectID()},
 			{Key: "died_at", Value: now},
@@ -94,6 +96,9 @@ func (t transaction) bury(ctx context.Context, a operate.Action, events []stored
 		if err != nil {
 			return err
 		}
+	}
+	if _, err := t.db.Dead.DeleteMany(ctx, bson.M{"$or": older}); err != nil {
+		return err
 	}
 	_, err = t.db.Dead.InsertMany(ctx, letters)
 	return err

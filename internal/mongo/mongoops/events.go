@@ -58,11 +58,26 @@ func (h home) read(ctx context.Context, now time.Time, whole bool, stages ...bso
 	measurable := bson.M{"$in": bson.A{bson.M{"$type": "$payload"}, bson.A{"binData", "string"}}}
 	stages = append(stages, bson.M{"$set": bson.M{payloadBytes: bson.M{"$cond": bson.A{measurable, bson.M{"$binarySize": "$payload"}, 0}}}})
 	if !whole {
-		omitted := bson.M{"$cond": bson.A{bson.M{"$eq": bson.A{"$headers", mongobase.OmittedHeaders}}, "$headers", "$$REMOVE"}}
-		stages = append(stages, bson.M{"$set": bson.M{"headers": omitted}}, bson.M{"$unset": bson.A{"payload", "malformed"}})
+		fields := bounded("seq", "event_id", "generation", "topic", "key", "type", "created_at", "queued_at", "available_at", "scheduled",
+			"held", "retry_at", "attempts", "last_error", "delivered_at", "died_at", "cause_class", "cause", payloadBytes)
+		fields["headers"] = bson.M{"$cond": bson.A{bson.M{"$eq": bson.A{"$headers", mongobase.OmittedHeaders}}, "$headers", "$$REMOVE"}}
+		stages = append(stages, bson.M{"$project": fields})
 	}
 	cursor, err := h.Aggregate(ctx, stages)
 	return all(ctx, cursor, err, func(doc bson.Raw) stored { return h.describe(doc, now) })
+}
+
+// maxField is above the size of every valid field but payload and headers.
+const maxField = 20 << 10
+
+// bounded returns a projection of fields. It leaves out a huge value, which has bypassed the validator.
+func bounded(names ...string) bson.M {
+	fields := bson.M{}
+	for _, name := range names {
+		fits := bson.M{"$lte": bson.A{bson.M{"$bsonSize": bson.M{"value": "$" + name}}, maxField}}
+		fields[name] = bson.M{"$cond": bson.A{fits, "$" + name, "$$REMOVE"}}
+	}
+	return fields
 }
 
 func (h home) describe(doc bson.Raw, now time.Time) stored {

@@ -16,7 +16,7 @@ type history backend
 
 func (h history) Deliveries(ctx context.Context, since, until time.Time, limit int) ([]operate.Delivery, error) {
 	return with(ctx, h.source, "history", func(db *mongobase.DB) ([]operate.Delivery, error) {
-		fields := bson.M{"_id": 0, "topic": 1, "seq": 1, "created_at": 1, "queued_at": 1, "available_at": 1, "delivered_at": 1}
+		fields := bounded("topic", "seq", "created_at", "queued_at", "available_at", "delivered_at")
 		cursor, err := db.Delivered.Find(ctx, bson.M{"delivered_at": bson.M{"$gte": ceiling(since), "$lte": until}},
 			options.Find().SetSort(bson.M{"delivered_at": -1}).SetLimit(int64(limit)).SetProjection(fields))
 		topics := map[string]string{} // callers keep the list, so equal topics share one string
