@@ -14,7 +14,7 @@ import (
 // a *testing.T. Their examples are only compiled.
 var withoutOutput = []string{
 	"admin", "pgxinbox", "database/mysql", "database/postgres", "store/mysql", "store/postgres",
-	"mongoinbox", "mongooutbox", "database/mongodb",
+	"mongoinbox", "mongooutbox", "database/mongodb", "store/mongodb",
 	"broker/aws/sns", "broker/aws/sqs", "broker/kafka", "broker/mqtt", "broker/nats", "broker/pubsub",
 	"broker/rabbitmq", "broker/redis", "broker/sqlinbox", "broker/webhook",
 	"broker/aws/eventbridge", "broker/aws/kinesis",
