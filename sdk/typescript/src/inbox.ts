@@ -33,16 +33,47 @@ function check(field: string, problem: Problem | undefined): void {
   if (problem) throw new FieldError(field, problem);
 }
 
-/** Yields statements, takes their row counts, and returns whether the event is to be applied. */
-export type Claim = Generator<Statement, boolean, number>;
+/** What the inbox stores of an event. `version` is 0 if it is not to be checked. */
+export interface Entry {
+  consumer: string;
+  identity: string;
+  topic: string;
+  key: string;
+  version: bigint;
+}
 
-/** Returns a function that records an event as applied. Drivers of either kind can run its claims. */
-export function claimer(tables: Tables, options: InboxOptions): (consumer: string, message: InboxMessage<Key>) => Claim {
+/** Returns a function that validates a message and makes its entry. `limited` applies the outbox's limits to the topic and the key. */
+export function entryMaker(options: InboxOptions, limited: boolean): (consumer: string, message: InboxMessage<Key>) => Entry {
   warnOfUnknownOptions(options);
   const { versions, idsPerSource } = options;
   if (![undefined, "skip_stale", "in_sequence"].includes(versions)) {
     throw new TypeError(`versions ${JSON.stringify(versions)}: not one of "skip_stale", "in_sequence"`);
   }
+  return (consumer, message) => {
+    check("consumer", requiredProblem(consumer, 255));
+    check("id", requiredProblem(message.id, 1024));
+    const qualified = `${message.source ?? ""} ${message.id}`;
+    const { headers } = message as { headers?: Record<string, unknown> }; // A decoded event has them.
+    const identity = idsPerSource || headers?.["webhook-id"] === qualified ? qualified : message.id;
+    check("id", textProblem(identity, 1024));
+    const version = (versions && message.subjectVersion) || 0;
+    if (version) {
+      check("subject_version", versionProblem(version, maxInt64));
+      check("topic", textProblem(message.topic, limited ? 255 : Infinity));
+      check("key", keyProblem(message.key ?? "", limited ? 1024 : Infinity));
+    }
+    return { consumer, identity, topic: message.topic ?? "", key: String(message.key ?? ""), version: BigInt(version) };
+  };
+}
+
+/** Yields statements, takes their row counts, and returns whether the event is to be applied. */
+export type Claim = Generator<Statement, boolean, number>;
+
+/** Returns a function that records an event as applied. Drivers of either kind can run its claims. */
+export function claimer(tables: Tables, options: InboxOptions): (consumer: string, message: InboxMessage<Key>) => Claim {
+  // INSERT IGNORE would truncate a long topic or key, and the subject's later versions would all be stale.
+  const entryOf = entryMaker(options, tables.dialect === "mysql");
+  const { versions } = options;
   const { dialect } = tables;
   const key = dialect === "mysql" ? "`key`" : "key";
   const text = (n: number) => (dialect === "postgres" ? `$${n}::text` : "?");
@@ -68,23 +99,11 @@ export function claimer(tables: Tables, options: InboxOptions): (consumer: strin
   }
 
   return function* (consumer, message) {
-    check("consumer", requiredProblem(consumer, 255));
-    check("id", requiredProblem(message.id, 1024));
-    const qualified = `${message.source ?? ""} ${message.id}`;
-    const { headers } = message as { headers?: Record<string, unknown> }; // A decoded event has them.
-    const identity = idsPerSource || headers?.["webhook-id"] === qualified ? qualified : message.id;
-    check("id", textProblem(identity, 1024));
-    const version = versions ? (message.subjectVersion ?? 0) : 0;
-    if (version) {
-      check("subject_version", versionProblem(version, maxInt64));
-      // INSERT IGNORE would truncate these, and the subject's later versions would all be stale.
-      check("topic", textProblem(message.topic, dialect === "mysql" ? 255 : Infinity));
-      check("key", keyProblem(message.key ?? "", dialect === "mysql" ? 1024 : Infinity));
-    }
+    const { identity, version, ...subject } = entryOf(consumer, message);
     const inserted = yield statement(insert, consumer, identity);
     if (inserted !== 0 && inserted !== 1) throw new Error("inbox: the driver does not report affected rows");
     if (inserted === 0) return false;
-    return version ? yield* advance(identity, BigInt(version), [consumer, message.topic ?? "", String(message.key ?? "")]) : true;
+    return version ? yield* advance(identity, version, [consumer, subject.topic, subject.key]) : true;
   };
 }
 

@@ -64,6 +64,13 @@ export function tablesOf(dialect: Dialect, names: Names): Tables {
   return { dialect, outbox: qualify(table), inbox: qualify(inbox), versions: qualify(`${inbox}_version`) };
 }
 
+/** Returns the names of the collections in MongoDB. */
+export function collectionsOf(names: Names): Omit<Tables, "dialect"> {
+  if (names.schema) throw new FieldError("schema", ["malformed", "not used on MongoDB (hint: leave it empty, and pass the database that has the collections)"]);
+  const { table, inbox } = resolve("postgres", names);
+  return { outbox: table, inbox, versions: `${inbox}_version` };
+}
+
 /** Lists Postrider's tables and views, without their schema, for a migration tool to ignore. */
 export function tableNames(names: Names = {}): string[] {
   const { table, prefix, inbox } = resolve("postgres", names);

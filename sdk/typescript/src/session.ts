@@ -62,7 +62,7 @@ export const endedHint = "call this after the transaction begins, and before it 
 
 // Each method identifies a library that runs on top of a driver.
 const entryPoints = Object.entries({
-  isCompleted: "knex", afterCommit: "sequelize", getTransactionContext: "mikro-orm", withRepository: "typeorm",
+  withTransaction: "mongodb", isCompleted: "knex", afterCommit: "sequelize", getTransactionContext: "mikro-orm", withRepository: "typeorm",
   commitTransaction: "typeorm", $executeRawUnsafe: "prisma", selectFrom: "kysely", selectDistinct: "drizzle",
 });
 

@@ -1,5 +1,5 @@
 // Helpers for tests. They return plain objects, so the matchers of Vitest and Jest apply.
-import type { Row } from "./event.js";
+import { contentTypeJson, type Row } from "./event.js";
 import { type Names, tablesOf } from "./names.js";
 import { record } from "./outbox.js";
 import { bufferOf } from "./rules.js";
@@ -35,6 +35,41 @@ export class Recorder {
     };
     return Object.assign(Object.create(methods) as object, { [record]: collect }) as Tx;
   }
+}
+
+/** A collection of MongoDB's driver, such as `db.collection("outbox")`. */
+interface Collection {
+  find(filter: object, options: object): { toArray(): Promise<object[]> };
+}
+
+interface EventDocument {
+  event_id: { toString(): string };
+  topic: string;
+  key?: string;
+  type?: string;
+  payload?: { value(): Uint8Array } | string | null;
+  content_type?: string;
+  headers?: Record<string, string>;
+  schema_version?: number;
+  subject_version?: { toString(): string };
+  available_at?: Date;
+}
+
+/** Reads the committed events that wait in an outbox collection of MongoDB, in their order. */
+export async function writtenDocuments(outbox: Collection): Promise<WrittenEvent[]> {
+  const documents = (await outbox.find({}, { sort: { seq: 1 }, promoteBuffers: false }).toArray()) as EventDocument[];
+  return documents.map(({ payload, ...document }) => writtenOf({
+    id: document.event_id.toString(),
+    topic: document.topic,
+    key: document.key ?? "",
+    type: document.type ?? null,
+    payload: payload == null ? null : Buffer.from(typeof payload === "string" ? payload : payload.value()),
+    contentType: document.content_type ?? contentTypeJson,
+    headers: document.headers ?? null,
+    schemaVersion: document.schema_version == null ? null : Number(document.schema_version),
+    subjectVersion: document.subject_version?.toString() ?? null,
+    availableAt: document.available_at ?? null,
+  }));
 }
 
 /**

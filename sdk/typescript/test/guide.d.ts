@@ -20,3 +20,5 @@ declare const sequelize: import("sequelize").Sequelize;
 declare const em: import("@mikro-orm/core").EntityManager;
 declare const app: import("express").Express;
 declare const fastify: import("fastify").FastifyInstance;
+declare const mongo: import("mongodb").MongoClient;
+declare const received: import("postrider").ReceivedEvent;

@@ -4,6 +4,8 @@ import type { MySql2Database } from "drizzle-orm/mysql2";
 import type { NodePgDatabase } from "drizzle-orm/node-postgres";
 import type { PostgresJsDatabase } from "drizzle-orm/postgres-js";
 import type { ControlledTransaction, Kysely } from "kysely";
+import type { ClientSession, MongoClient } from "mongodb";
+import type { Connection } from "mongoose";
 import type mysql from "mysql2/promise";
 import type pg from "pg";
 import type { Sql } from "postgres";
@@ -12,11 +14,14 @@ import * as forSqlite from "postrider/better-sqlite3";
 import * as forDrizzle from "postrider/drizzle";
 import * as forKnex from "postrider/knex";
 import * as forKysely from "postrider/kysely";
+import * as forMongodb from "postrider/mongodb";
+import * as forMongoose from "postrider/mongoose";
 import * as forMysql2 from "postrider/mysql2";
 import * as forPg from "postrider/pg";
 import * as forPostgres from "postrider/postgres";
 import * as forPrisma from "postrider/prisma";
 import * as forSequelize from "postrider/sequelize";
+import { writtenDocuments } from "postrider/testing";
 import * as forTypeOrm from "postrider/typeorm";
 import type { PrismaClient } from "prisma-client-postgresql";
 
@@ -81,3 +86,16 @@ export async function orms() {
 }
 
 export const keyOf = ({ key }: OutboxEvent): string | undefined => key;
+
+export async function mongo(client: MongoClient, session: ClientSession, connection: Connection) {
+  const id: string = await new forMongodb.Outbox(client.db()).write(session, event);
+  const ids: string[] = await new forMongoose.Outbox(connection).write(await connection.startSession(), [event]);
+  await new forMongoose.Outbox(connection).write(event);
+  await new forMongodb.Inbox(client.db()).processAndCommit("c", { id }, (session) => client.db().collection("c").insertOne({}, { session }));
+  await new forMongoose.Inbox(connection).processAndCommit("c", { id }, (session) => connection.model("M").create([{}], { session }));
+  // @ts-expect-error A client is not a transaction.
+  await new forMongodb.Outbox(client.db()).write(client, event);
+  // @ts-expect-error A client is not a database.
+  new forMongodb.Outbox(client);
+  return [ids, await writtenDocuments(client.db().collection("outbox"))];
+}
