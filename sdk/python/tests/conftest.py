@@ -1,6 +1,7 @@
 import os
 
 import pytest
+from pymongo import MongoClient
 
 from databases import configure
 
@@ -15,12 +16,16 @@ def databases(tmp_path_factory):
     return found
 
 
+def missing(name):
+    stop = pytest.fail if os.getenv("POSTRIDER_TEST_REQUIRE") == "all" else pytest.skip
+    stop(f'no {name} server: run "go test ./internal/test/sdkpython"')
+
+
 def database(name):
     @pytest.fixture(name=name)
     def emptied(databases):
         if name not in databases:
-            stop = pytest.fail if os.getenv("POSTRIDER_TEST_REQUIRE") == "all" else pytest.skip
-            stop(f'no {name} server: run "go test ./internal/test/sdkpython"')
+            missing(name)
         for table in ("outbox", "inbox", "inbox_version", "changes"):
             databases[name].sql(f"DELETE FROM {table}")
         return databases[name]
@@ -34,3 +39,15 @@ postgres, mariadb, mysql, sqlite = map(database, ("postgres", "mariadb", "mysql"
 @pytest.fixture(params=["postgres", "mariadb", "mysql", "sqlite"])
 def db(request):
     return request.getfixturevalue(request.param)
+
+
+@pytest.fixture
+def mongodb():
+    if not (url := os.getenv("POSTRIDER_PYTEST_MONGODB")):
+        missing("mongodb")
+    with MongoClient(url, datetime_conversion="DATETIME_MS") as client:
+        database = client.get_default_database()
+        database.changes.insert_one({})  # this creates the collection
+        for name in ("outbox", "inbox", "inbox_version", "changes"):
+            database[name].delete_many({})
+        yield database

@@ -4,11 +4,12 @@ import sqlite3
 from typing import Any
 
 import psycopg
+from pymongo import AsyncMongoClient, MongoClient
 from sqlalchemy import Engine
 from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession
 from sqlalchemy.orm import Session
 
-from postrider import Event, Inbox, Outbox, Received
+from postrider import Event, Inbox, Outbox, Received, mongodb
 
 
 def handle(session: Session, event: Received) -> None: ...
@@ -29,3 +30,12 @@ async def awrite(conn: psycopg.AsyncConnection[Any], session: AsyncSession, engi
     await Outbox().awrite(engine)  # type: ignore[arg-type]
     Outbox().write(session)  # type: ignore[arg-type]
     Outbox().awrite(session)  # type: ignore[unused-coroutine]
+
+
+async def mongo(client: MongoClient[Any], aclient: AsyncMongoClient[Any]) -> None:
+    mongodb.Outbox(client.shop).write(client.start_session())
+    mongodb.Outbox(client.shop).write(client)  # type: ignore[arg-type]
+    mongodb.Outbox(client)  # type: ignore[arg-type]
+    await mongodb.Outbox(aclient.shop).awrite(aclient.start_session())
+    mongodb.Outbox(aclient.shop).write(aclient.start_session())  # type: ignore[arg-type]
+    mongodb.Inbox(client.shop, "c").process_and_commit(Received(id="1"), handle)  # type: ignore[arg-type]

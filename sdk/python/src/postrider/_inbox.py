@@ -1,8 +1,9 @@
 """The inbox. An event's id commits together with the handler's changes, so a duplicate is skipped."""
 
 import inspect
+from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Generator
-from typing import Literal, TypeVar
+from typing import Any, Literal, TypeVar
 
 from ._drivers import AsyncTransaction, Transaction, adapt, adapt_async
 from ._drivers.base import Args, AsyncDriver, Driver, exclusive
@@ -21,15 +22,8 @@ _FIRST = "INSERT INTO {{inbox_version}} (consumer, topic, key, version) VALUES (
 _MOVE = "UPDATE {{inbox_version}} SET version = ? WHERE consumer = ? AND topic = ? AND key = ? AND version "
 
 
-class Inbox:
-    """Applies each event once for the named consumer. Threads and tasks can share it.
-
-    `versions` matters only if the events of one key can arrive out of order. "skip_stale" skips
-    an event whose subject version is not above the last applied one. "in_sequence" also raises
-    GapError for an event that arrives before the previous version.
-
-    `ids_per_source` is for other producers than Postrider, whose ids are unique only within a source.
-    """
+class BaseInbox:
+    """The options and the checks that do not depend on the database."""
 
     def __init__(
         self,
@@ -44,6 +38,43 @@ class Inbox:
             raise ValueError(f'versions {versions!r}: not "skip_stale", "in_sequence" or None')
         self.consumer, self.names = str.__str__(consumer), names or Names()
         self._versions, self._ids_per_source = versions, ids_per_source
+
+    def _identity(self, event: Received) -> str:
+        qualified = f"{event.source} {event.id}"
+        return qualified if self._ids_per_source or event.headers.get("webhook-id") == qualified else event.id
+
+    def _check_event(self, event: Received) -> bool:
+        """Raise ValidationError for an event that cannot be claimed. Return whether to check its version."""
+        _require("id", event.id and self._identity(event), 1024)
+        if not (self._versions and event.subject_version):
+            return False
+        # Without a topic, version 5 of order 17 would make version 1 of customer 17 stale.
+        if not event.topic:
+            raise ValidationError("topic", "empty, but versions need it (hint: pass topic= to the decoder)")
+        return True
+
+
+class CommittingInbox(BaseInbox, ABC):
+    """An inbox that can begin and commit a transaction itself."""
+
+    @abstractmethod
+    def process_and_commit(self, event: Received, handler: Callable[[Any, Received], object]) -> bool: ...
+
+    @abstractmethod
+    async def aprocess_and_commit(
+        self, event: Received, handler: Callable[[Any, Received], Awaitable[object]]
+    ) -> bool: ...
+
+
+class Inbox(BaseInbox):
+    """Applies each event once for the named consumer. Threads and tasks can share it.
+
+    `versions` matters only if the events of one key can arrive out of order. "skip_stale" skips
+    an event whose subject version is not above the last applied one. "in_sequence" also raises
+    GapError for an event that arrives before the previous version.
+
+    `ids_per_source` is for other producers than Postrider, whose ids are unique only within a source.
+    """
 
     def process(self, tx: T, event: Received, handler: Callable[[T, Received], object]) -> bool:
         """Call `handler(tx, event)` and return True, or return False for a duplicate or stale event.
@@ -61,7 +92,7 @@ class Inbox:
                 while not isinstance(step, bool):
                     step = steps.send(_changed(driver.execute(*step)))
                 if step:
-                    _require_finished(handler(tx, event))
+                    require_finished(handler(tx, event))
         return step
 
     @awaited_before_commit
@@ -80,22 +111,12 @@ class Inbox:
                 while not isinstance(step, bool):
                     step = steps.send(_changed(await driver.execute(*step)))
                 if step:
-                    _require_finished(await handler(tx, event))
+                    require_finished(await handler(tx, event))
         return step
 
-    def _identity(self, event: Received) -> str:
-        qualified = f"{event.source} {event.id}"
-        return qualified if self._ids_per_source or event.headers.get("webhook-id") == qualified else event.id
-
     def _check(self, driver: Driver | AsyncDriver, event: Received) -> None:
-        _require("id", event.id and self._identity(event), 1024)
-        if not (self._versions and event.subject_version):
-            return
-        # Without a topic, version 5 of order 17 would make version 1 of customer 17 stale.
-        if not event.topic:
-            raise ValidationError("topic", "empty, but versions need it (hint: pass topic= to the decoder)")
         # MySQL's INSERT IGNORE would cut a longer value, which would then never be found again.
-        if driver.dialect == "mysql":
+        if self._check_event(event) and driver.dialect == "mysql":
             for field, limit in (("topic", 255), ("key", 1024)):
                 if problem := text_problem(getattr(event, field), limit):
                     raise ValidationError(field, problem)
@@ -141,7 +162,7 @@ def _changed(rows: int) -> bool:
     return rows > 0
 
 
-def _require_finished(result: object) -> None:
+def require_finished(result: object) -> None:
     """Refuse the result of a handler whose body has not run, or the event would count as applied."""
     if inspect.iscoroutine(result):
         result.close()

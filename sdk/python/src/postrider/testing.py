@@ -4,6 +4,7 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
+from uuid import UUID
 
 import pytest
 
@@ -58,6 +59,14 @@ class OutboxEvents:
         driver, events = adapt_async(tx), Events()
         for names in self._seen:
             events += self._find(names, await driver.query(_ids(names, driver)))
+        return events
+
+    def written_in_mongodb(self, database: Any) -> Events:
+        """Return the test's committed events that are in the outbox of a synchronous PyMongo database."""
+        events = Events()
+        for names in self._seen:
+            ids = (document["event_id"] for document in database[names.table].find(sort=[("seq", 1)]))
+            events += self._find(names, [(id if isinstance(id, UUID) else id.as_uuid(),) for id in ids])
         return events
 
     def _find(self, names: Names, rows: list[Any]) -> list[Event]:

@@ -2,7 +2,8 @@
 
 A view answers 204 after the commit, also for a duplicate. It answers 401 for a wrong signature
 and 400 for a request that is not an event. Other exceptions reach the framework, which answers 500.
-`secret`, `unsigned` and `topic` are the arguments of `from_webhook`.
+`secret`, `unsigned` and `topic` are the arguments of `from_webhook`. An inbox of `postrider.mongodb`
+commits a transaction of its own, so its view takes no `transaction`.
 """
 
 import inspect
@@ -14,7 +15,7 @@ from typing import Any, TypeVar
 
 from ._commit import aapply_and_commit, apply_and_commit
 from ._errors import DecodeError, SignatureError
-from ._inbox import Inbox
+from ._inbox import CommittingInbox, Inbox
 from ._receive import Headers, from_webhook
 from ._signature import verifiers
 from ._wire import Received
@@ -26,7 +27,7 @@ _View = TypeVar("_View", bound=Callable[..., Any])
 
 
 def django_view(
-    inbox: Inbox,
+    inbox: Inbox | CommittingInbox,
     handler: _Handler,
     *,
     secret: str = "",
@@ -45,7 +46,8 @@ def django_view(
         if not (connections[using].in_atomic_block or transaction.get_autocommit(using)):
             transaction.commit(using)  # with AUTOCOMMIT off, the block is only a savepoint
 
-    receiver = _Receiver(inbox, handler, atomic, secret, unsigned, topic, commits=True)
+    begin = None if isinstance(inbox, CommittingInbox) else atomic
+    receiver = _Receiver(inbox, handler, begin, secret, unsigned, topic, commits=True)
 
     def view(request: Any) -> Any:
         headers = _sent_headers(request.headers, request.body, request.META)
@@ -56,10 +58,10 @@ def django_view(
 
 
 def flask_view(
-    inbox: Inbox,
+    inbox: Inbox | CommittingInbox,
     handler: _Handler,
     *,
-    transaction: Callable[[], AbstractContextManager[Any]],
+    transaction: Callable[[], AbstractContextManager[Any]] | None = None,
     secret: str = "",
     unsigned: bool = False,
     topic: str = "",
@@ -77,10 +79,10 @@ def flask_view(
 
 
 def fastapi_view(
-    inbox: Inbox,
+    inbox: Inbox | CommittingInbox,
     handler: _Handler,
     *,
-    transaction: Callable[[], AbstractContextManager[Any] | AbstractAsyncContextManager[Any]],
+    transaction: Callable[[], AbstractContextManager[Any] | AbstractAsyncContextManager[Any]] | None = None,
     secret: str = "",
     unsigned: bool = False,
     topic: str = "",
@@ -106,9 +108,9 @@ def fastapi_view(
 class _Receiver:
     """Turns a request into the status of its response, for any framework."""
 
-    inbox: Inbox
+    inbox: Inbox | CommittingInbox
     handler: _Handler
-    transaction: Callable[[], Any]
+    transaction: Callable[[], Any] | None
     secret: str
     unsigned: bool
     topic: str
@@ -116,6 +118,8 @@ class _Receiver:
 
     def __post_init__(self) -> None:
         verifiers(self.secret, self.unsigned)  # a bad secret stops the application when it starts
+        if isinstance(self.inbox, CommittingInbox) != (self.transaction is None):
+            raise TypeError("pass transaction= with an inbox for SQL, and leave it out for MongoDB")
 
     def named(self, view: _View) -> _View:
         """Frameworks name a route after its function, and Flask requires distinct names."""
@@ -125,8 +129,10 @@ class _Receiver:
     def answer(self, headers: Headers, body: bytes) -> int:
         if isinstance(event := self._event_or_status(headers, body), int):
             return event
-        if self.commits:
-            with self.transaction() as tx:
+        if isinstance(self.inbox, CommittingInbox):
+            self.inbox.process_and_commit(event, self.handler)
+        elif self.commits:
+            with self._begin(AbstractContextManager) as tx:
                 self.inbox.process(tx, event, self.handler)
         else:
             apply_and_commit(lambda: self._begin(AbstractContextManager), self.inbox, event, self.handler)
@@ -135,13 +141,16 @@ class _Receiver:
     async def aanswer(self, headers: Headers, body: bytes) -> int:
         if isinstance(event := self._event_or_status(headers, body), int):
             return event
-        await aapply_and_commit(
-            lambda: self._begin(AbstractAsyncContextManager), self.inbox, event, self.handler
-        )
+        if isinstance(self.inbox, CommittingInbox):
+            await self.inbox.aprocess_and_commit(event, self.handler)
+        else:
+            await aapply_and_commit(
+                lambda: self._begin(AbstractAsyncContextManager), self.inbox, event, self.handler
+            )
         return 204
 
     def _begin(self, kind: type) -> Any:
-        if not isinstance(block := self.transaction(), kind):
+        if not isinstance(block := self.transaction and self.transaction(), kind):
             raise TypeError(
                 f"transaction() returned a {type(block).__name__} "
                 "(hint: return a context manager, which is asynchronous only if the handler is an async def)"

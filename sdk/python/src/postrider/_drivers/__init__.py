@@ -59,6 +59,10 @@ def _adapter(kind: type, wanted: type) -> Any:
                 methods = "await awrite or aprocess" if wanted is Driver else "call write or process"
                 raise TypeError(f"with a {kind.__name__}, {methods} instead")
             return adapter
+    if kind.__module__.startswith("pymongo."):
+        raise NoTransactionError(
+            "this class is for SQL (hint: import Outbox or Inbox from postrider.mongodb)"
+        )
     raise NoTransactionError(
         f"{kind.__module__}.{kind.__name__} is not a connection or a session of a supported driver "
         "(hint: pass the one that makes your change, not a pool, an engine or a cursor)"

@@ -104,16 +104,26 @@ class SessionGuard:
             warn(_DISCARDED)
 
 
-def awaited_before_commit(method: F) -> F:
-    """Keep an AsyncSession from committing between the call of a method and the end of its coroutine."""
+def _unfinished_of_session(tx: Any) -> set[object] | None:
+    session = getattr(tx() if hasattr(tx, "session_factory") else tx, "sync_session", None)
+    if session is None or not session.in_transaction():
+        return None
+    return SessionGuard.of(session).unfinished(session)
+
+
+def awaited_before_commit(
+    method: F, unfinished_of: Callable[[Any], set[object] | None] = _unfinished_of_session
+) -> F:
+    """Keep a session from committing between the call of a method and the end of its coroutine.
+
+    `unfinished_of` returns the set that must be empty at the commit, by default for an AsyncSession.
+    """
 
     @wraps(method)
     def call(self: object, tx: Any, *args: Any, **options: Any) -> Coroutine[Any, Any, Any]:
-        session = getattr(tx() if hasattr(tx, "session_factory") else tx, "sync_session", None)
-        if session is None or not session.in_transaction():
+        if (unfinished := unfinished_of(tx)) is None:
             return method(self, tx, *args, **options)
-        unfinished, token = SessionGuard.of(session).unfinished(session), object()
-        unfinished.add(token)
+        unfinished.add(token := object())
 
         @wraps(method)
         async def run() -> Any:
