@@ -5,6 +5,8 @@ package sdkjava
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,28 +18,43 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
+// Each suite runs without the libraries of the other kind of database, as most applications do.
+const (
+	mongoLibraries = `mongo|bson`
+	jdbcLibraries  = `jdbc|Hikari|jpa|persistence-api|hibernate|jooq|flyway|liquibase|r2dbc|spring-orm|spring-aspects|spring-boot-sql`
+)
+
 // Both versions of Spring Boot run the same class files, which are compiled for 3.5.
 func TestSpring(t *testing.T) {
 	t.Parallel()
 	for _, boot := range []string{"boot4", "boot3"} {
-		for _, driver := range []string{"postgresql", "mysql"} {
+		for _, driver := range []string{"postgresql", "mysql", "mongodb"} {
 			t.Run(boot+"/"+driver, func(t *testing.T) {
-				if boot != "boot4" || driver != "postgresql" {
+				if boot != "boot4" || driver == "mysql" {
 					tier.Full(t)
 				}
-				runSpringSuite(t, boot, driver)
+				if driver == "mongodb" {
+					runJUnit(t, boot, jdbcLibraries, "io.github.postrider.mongodb", "POSTRIDER_JAVA_MONGODB="+migratedMongoDB(t))
+				} else {
+					runSpringSuite(t, boot, driver)
+				}
 			})
 		}
 	}
 	t.Run("without optional libraries", runOrderService)
+	t.Run("with SQL and MongoDB", func(t *testing.T) {
+		tier.Full(t)
+		postgres := testenv.Postgres(t).Database(t, testenv.Migrated(outbox.Names{}))
+		runJUnit(t, "boot4", "r2dbc", "io.github.postrider.mixed",
+			"POSTRIDER_JDBC_POSTGRES="+jdbcURL(t, "postgresql", postgres), "POSTRIDER_JAVA_MONGODB="+migratedMongoDB(t))
+	})
 }
 
 func runSpringSuite(t *testing.T, boot, driver string) {
 	flyway, flywayJDBC := springDatabase(t, driver)
 	liquibase, liquibaseJDBC := springDatabase(t, driver)
-	env := []string{"POSTRIDER_SPRING_FLYWAY_URL=" + flywayJDBC, "POSTRIDER_SPRING_LIQUIBASE_URL=" + liquibaseJDBC}
-	run(t, t.TempDir(), env, "java", springArguments(t, boot, "org.junit.platform.console.ConsoleLauncher", "execute",
-		"--select-package=io.github.postrider.spring", "--fail-if-no-tests", "--details=summary", "--disable-ansi-colors")...)
+	runJUnit(t, boot, mongoLibraries, "io.github.postrider.spring",
+		"POSTRIDER_SPRING_FLYWAY_URL="+flywayJDBC, "POSTRIDER_SPRING_LIQUIBASE_URL="+liquibaseJDBC)
 
 	t.Run("the relay accepts the tables", func(t *testing.T) {
 		tier.Full(t)
@@ -50,12 +67,19 @@ func runSpringSuite(t *testing.T, boot, driver string) {
 	})
 }
 
+// runJUnit runs the tests of one Java package.
+func runJUnit(t *testing.T, boot, without, pkg string, env ...string) {
+	t.Helper()
+	run(t, t.TempDir(), env, "java", springArguments(t, boot, without, "org.junit.platform.console.ConsoleLauncher", "execute",
+		"--select-package="+pkg, "--fail-if-no-tests", "--details=summary", "--disable-ansi-colors")...)
+}
+
 // runOrderService runs the starter without Jackson, Micrometer Tracing, JPA, Flyway and Spring MVC.
 func runOrderService(t *testing.T) {
 	pg := testenv.Postgres(t)
 	database := pg.Database(t, testenv.Migrated(outbox.Names{}))
 	pg.Exec(t, database, `CREATE TABLE orders AS SELECT 'a' AS id, 0 AS version, 25 AS last`)
-	service := exec.CommandContext(t.Context(), "java", springArguments(t, "service", "io.github.postrider.e2e.OrderService")...)
+	service := exec.CommandContext(t.Context(), "java", springArguments(t, "service", mongoLibraries, "io.github.postrider.e2e.OrderService")...)
 	service.Env = append(os.Environ(), "TOPIC=orders", "SPRING_DATASOURCE_URL="+jdbcURL(t, "postgresql", database))
 	var output testutil.Buffer
 	service.Stdout, service.Stderr = &output, &output
@@ -82,10 +106,14 @@ func springDatabase(t *testing.T, driver string) (database, jdbc string) {
 	return database, jdbcURL(t, driver, database)
 }
 
-// springArguments returns the arguments of a quickly starting JVM with one kind of class path.
-func springArguments(t *testing.T, kind string, main ...string) []string {
+// springArguments returns the arguments of a quickly starting JVM with one kind of class path,
+// less the jars whose names match the pattern without.
+func springArguments(t *testing.T, kind, without string, main ...string) []string {
 	t.Helper()
 	testenv.NeverCache(t)
-	classpath := strings.TrimSpace(run(t, ".", nil, script(t), "classpath", kind))
+	entries := filepath.SplitList(strings.TrimSpace(run(t, ".", nil, script(t), "classpath", kind)))
+	unwanted := regexp.MustCompile(without)
+	entries = slices.DeleteFunc(entries, func(entry string) bool { return unwanted.MatchString(filepath.Base(entry)) })
+	classpath := strings.Join(entries, string(filepath.ListSeparator))
 	return append([]string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Djava.io.tmpdir=" + t.TempDir(), "-cp", classpath}, main...)
 }

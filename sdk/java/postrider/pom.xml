@@ -8,9 +8,16 @@
     <version>0.0.0-SNAPSHOT</version>
   </parent>
   <artifactId>postrider</artifactId>
-  <description>Writes events to Postrider's outbox and applies them once, over JDBC</description>
+  <description>Writes events to Postrider's outbox and applies them once, over JDBC or on MongoDB</description>
 
   <dependencies>
+    <!-- Only MongoOutbox and MongoInbox use the driver, which the application brings. -->
+    <dependency>
+      <groupId>org.mongodb</groupId>
+      <artifactId>mongodb-driver-sync</artifactId>
+      <version>5.5.2</version>
+      <scope>provided</scope>
+    </dependency>
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter</artifactId>

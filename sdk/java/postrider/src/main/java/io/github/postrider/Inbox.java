@@ -80,14 +80,55 @@ public final class Inbox {
   public boolean claim(Connection connection, Received event) throws SQLException {
     Transactions.requireWritable(connection);
     var tables = new InboxTables(connection, Dialect.of(connection), names, consumer);
+    String identity = identity(event);
+    if (!checksVersion(event)) {
+      return tables.addIdentity(identity);
+    }
+    // MySQL's INSERT IGNORE would cut a longer value, which would then never be found again.
+    checkSubject(event, tables.dialect() == Dialect.MYSQL);
+    return tables.addIdentity(identity) && advance(tables, event);
+  }
+
+  String consumer() {
+    return consumer;
+  }
+
+  Names names() {
+    return names;
+  }
+
+  Versions versions() {
+    return versions;
+  }
+
+  /** Returns what the inbox stores for the event, or throws {@link ValidationException}. */
+  String identity(Received event) {
     String qualified = event.qualifiedId();
     String identity = idsPerSource || qualified.equals(event.headers().get(Webhook.ID)) ? qualified : event.id();
     ValidationException.check("id", Texts.requiredProblem(identity, MAX_IDENTITY));
-    if (versions == Versions.IGNORE || event.subjectVersion() == 0) {
-      return tables.addIdentity(identity);
+    return identity;
+  }
+
+  boolean checksVersion(Received event) {
+    return versions != Versions.IGNORE && event.subjectVersion() != 0;
+  }
+
+  /** Throws unless the stored versions can tell the event's subject from all others. */
+  static void checkSubject(Received event, boolean limited) {
+    // Without a topic, version 5 of order 17 would make version 1 of customer 17 stale.
+    if (event.topic().isEmpty()) {
+      ValidationException.check("topic", "empty, but versions need it (hint: call Received.withTopic)");
     }
-    tables.checkSubject(event);
-    return tables.addIdentity(identity) && advance(tables, event);
+    int maxTopic = limited ? EventRules.MAX_TOPIC : Integer.MAX_VALUE;
+    int maxKey = limited ? EventRules.MAX_KEY : Integer.MAX_VALUE;
+    ValidationException.check("topic", Texts.problem(event.topic(), maxTopic));
+    ValidationException.check("key", Texts.problem(event.key(), maxKey));
+  }
+
+  static GapException gap(Received event) {
+    long version = event.subjectVersion();
+    return new GapException(
+        "event " + event.id() + ": version " + version + " came before version " + (version - 1));
   }
 
   // Another process can move the version between two statements, so an event may be taken for a gap, but
@@ -102,8 +143,7 @@ public final class Inbox {
       return false;
     }
     if (versions == Versions.IN_SEQUENCE && !(first && version == 1)) {
-      throw new GapException(
-          "event " + event.id() + ": version " + version + " came before version " + (version - 1));
+      throw gap(event);
     }
     return true;
   }

@@ -6,20 +6,6 @@ import java.sql.SQLException;
 
 /** The statements on one consumer's rows in the inbox. Each reports whether it changed a row. */
 record InboxTables(Connection connection, Dialect dialect, Names names, String consumer) {
-  /** Throws unless the table of versions can tell the event's subject from all others. */
-  void checkSubject(Received event) {
-    // Without a topic, version 5 of order 17 would make version 1 of customer 17 stale.
-    if (event.topic().isEmpty()) {
-      ValidationException.check("topic", "empty, but versions need it (hint: call Received.withTopic)");
-    }
-    // MySQL's INSERT IGNORE would cut a longer value, which would then never be found again.
-    boolean cuts = dialect == Dialect.MYSQL;
-    int maxTopic = cuts ? EventRules.MAX_TOPIC : Integer.MAX_VALUE;
-    int maxKey = cuts ? EventRules.MAX_KEY : Integer.MAX_VALUE;
-    ValidationException.check("topic", Texts.problem(event.topic(), maxTopic));
-    ValidationException.check("key", Texts.problem(event.key(), maxKey));
-  }
-
   boolean addIdentity(String identity) throws SQLException {
     return add("{{inbox}} (consumer, identity) VALUES (?, ?)", consumer, identity);
   }

@@ -59,17 +59,27 @@ public final class Outbox {
   public List<UUID> write(Connection connection, List<Event> events) throws SQLException {
     Transactions.requireWritable(connection);
     Insert insert = inserts.computeIfAbsent(Dialect.of(connection), dialect -> new Insert(dialect, names));
+    List<Insert.Row> rows = rows(events);
+    insert.run(connection, rows);
+    return ids(rows);
+  }
+
+  /** Validates the events, and gives them their ids and the current trace. */
+  List<Insert.Row> rows(List<Event> events) {
     Map<String, String> currentTrace = currentTrace();
     List<Insert.Row> rows = new ArrayList<>(events.size());
-    List<UUID> ids = new ArrayList<>(events.size());
     for (Event event : events) {
       rules.check(rows.size(), event);
       UUID id = Objects.requireNonNullElseGet(event.id(), EventIds::next);
       Map<String, String> headers = rules.withTrace(event.headers(), currentTrace);
       rows.add(new Insert.Row(id, event, headers.isEmpty() ? null : Json.write(headers)));
-      ids.add(id);
     }
-    insert.run(connection, rows);
+    return rows;
+  }
+
+  static List<UUID> ids(List<Insert.Row> rows) {
+    List<UUID> ids = new ArrayList<>(rows.size());
+    rows.forEach(row -> ids.add(row.id()));
     return ids;
   }
 

@@ -1,6 +1,7 @@
 package io.github.postrider.spring;
 
 import io.github.postrider.NoTransactionException;
+import io.github.postrider.PostriderException;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayDeque;
@@ -38,6 +39,7 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
   private final TransactionStatus status;
   private final @Nullable ConnectionHolder holder;
   private final boolean marked;
+  private final boolean onMongo;
   private boolean suspended;
   private boolean sharesConnection;
   private boolean wrote;
@@ -46,6 +48,7 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
 
   private OpenTransaction(
       PlatformTransactionManager manager, String managerName, TransactionStatus status, RollbackProbe probe) {
+    onMongo = TransactionManagers.mongoFactory(manager) != null;
     this.manager = manager;
     this.managerName = managerName;
     this.status = status;
@@ -81,6 +84,14 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
     if (current == null || !current.status.equals(status) || !(current.wrote || current.claimed)) {
       return;
     }
+    if (current.onMongo) {
+      // MongoDB itself refuses to commit a transaction that it has aborted.
+      if (status.isGlobalRollbackOnly()) {
+        throw new PostriderException(
+            "the transaction failed in a callback before its commit (hint: let exceptions propagate)");
+      }
+      return;
+    }
     try {
       if (status.isGlobalRollbackOnly()) {
         // If a callback set this flag, Spring's JDBC manager commits and then reports a rollback.
@@ -109,10 +120,12 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
           "the transaction has already ended, or its manager is not a Spring bean"
               + " (hint: replace @TransactionalEventListener with @EventListener or @OutboxEvent)");
     }
-    if (!TransactionManagers.shareDataSource(current.manager, expected)) {
+    if (!TransactionManagers.shareDatabase(current.manager, expected)) {
       throw new NoTransactionException(
-          "the transaction of \"" + current.managerName + "\" is on another DataSource (hint: name the right"
-              + " manager in @Transactional, in postrider.transaction-manager or in Postrider.using)");
+          "the transaction of \"" + current.managerName + "\" is on another "
+              + (TransactionManagers.mongoFactory(expected) == null ? "DataSource" : "MongoDatabaseFactory")
+              + " (hint: name the right manager in @Transactional, in postrider.transaction-manager or in"
+              + " Postrider.using)");
     }
     if (current.status.isReadOnly()) {
       throw new NoTransactionException(
@@ -167,15 +180,17 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
 
   private static @Nullable ConnectionHolder boundHolder(PlatformTransactionManager manager) {
     DataSource source = TransactionManagers.dataSource(manager);
-    Object resource = source == null ? null : TransactionSynchronizationManager.getResource(source);
-    return resource instanceof ConnectionHolder bound ? bound : null;
+    if (source == null) {
+      return null; // An application on MongoDB may lack the class ConnectionHolder.
+    }
+    return TransactionSynchronizationManager.getResource(source) instanceof ConnectionHolder bound ? bound : null;
   }
 
   // Spring clears its flags when an inner transaction ends during the completion callbacks of an outer one.
   private static boolean completing(PlatformTransactionManager manager) {
-    DataSource source = TransactionManagers.dataSource(manager);
-    return source != null
-        && TransactionSynchronizationManager.hasResource(source)
+    Object key = TransactionManagers.resourceKey(manager);
+    return key != null
+        && TransactionSynchronizationManager.hasResource(key)
         && !TransactionSynchronizationManager.isSynchronizationActive();
   }
 
@@ -204,7 +219,8 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
   public void afterCommit() {
     OPEN.get().remove(this);
     for (OpenTransaction outer : OPEN.get()) {
-      if (wrote && outer.holder != null && !outer.status.isReadOnly() && !outer.manager.equals(manager)) {
+      boolean hasDatabase = outer.holder != null || outer.onMongo;
+      if (wrote && hasDatabase && !outer.status.isReadOnly() && !outer.manager.equals(manager)) {
         outer.innerWriter = managerName;
       }
     }

@@ -2,21 +2,28 @@ package io.github.postrider.spring;
 
 import io.github.postrider.Inbox;
 import io.github.postrider.Received;
-import java.sql.SQLException;
+import java.time.Duration;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.locks.LockSupport;
 import org.springframework.transaction.PlatformTransactionManager;
-import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
-import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** Applies each received event once, in a Spring transaction. It is safe for concurrent use. */
 public class SpringInbox {
+  // MongoDB's own drivers repeat a transaction for as long.
+  private static final Duration RETRY_TIME = Duration.ofMinutes(2);
+  private static final Duration FIRST_PAUSE = Duration.ofMillis(5);
+  private static final Duration LONGEST_PAUSE = Duration.ofMillis(500);
+
   private final PlatformTransactionManager manager;
-  private final Inbox inbox;
+  private final Storage storage;
+  private final Storage.Claimer claimer;
 
   SpringInbox(PlatformTransactionManager manager, Inbox inbox) {
     this.manager = manager;
-    this.inbox = inbox;
+    storage = Storage.of(manager);
+    claimer = storage.claimer(inbox);
   }
 
   /** Makes the application's changes for an event. */
@@ -31,6 +38,9 @@ public class SpringInbox {
    *
    * <p>This joins the current transaction, or else begins and commits one. Any exception, checked or not,
    * rolls back the whole transaction, because a savepoint cannot undo changes to JPA entities.
+   *
+   * <p>On MongoDB, a joined transaction needs the write concern majority. A transaction that this method
+   * begins has it, and runs again, with the handler, after a transient error.
    */
   public <X extends Exception> boolean process(Received event, Handler<X> handler) throws X {
     if (!TransactionSynchronizationManager.isActualTransactionActive()) {
@@ -47,8 +57,23 @@ public class SpringInbox {
 
   /** Uses a transaction of its own, so that a normal return means that the event is committed. */
   <X extends Exception> boolean processAndCommit(Received event, Handler<X> handler) throws X {
-    var definition = new DefaultTransactionDefinition(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
-    TransactionStatus status = manager.getTransaction(definition);
+    long start = System.nanoTime();
+    for (long pause = FIRST_PAUSE.toNanos(); ; pause = Math.min(2 * pause, LONGEST_PAUSE.toNanos())) {
+      try {
+        return attempt(event, handler);
+      } catch (RuntimeException failure) {
+        if (!storage.isTransient(failure)
+            || System.nanoTime() - start > RETRY_TIME.toNanos()
+            || Thread.currentThread().isInterrupted()) {
+          throw failure;
+        }
+        LockSupport.parkNanos(ThreadLocalRandom.current().nextLong(pause));
+      }
+    }
+  }
+
+  private <X extends Exception> boolean attempt(Received event, Handler<X> handler) throws X {
+    TransactionStatus status = manager.getTransaction(storage.inboxTransaction());
     boolean applied;
     try {
       applied = apply(OpenTransaction.require(manager), event, handler);
@@ -67,10 +92,6 @@ public class SpringInbox {
   private <X extends Exception> boolean apply(OpenTransaction transaction, Received event, Handler<X> handler)
       throws X {
     transaction.recordClaim();
-    try {
-      return inbox.<X>process(transaction.connection(), event, (unused, claimed) -> handler.handle(claimed));
-    } catch (SQLException e) {
-      throw SqlErrors.translate("apply event " + event.id(), e);
-    }
+    return claimer.process(transaction, event, handler);
   }
 }

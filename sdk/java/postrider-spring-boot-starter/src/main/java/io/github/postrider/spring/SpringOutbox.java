@@ -3,7 +3,6 @@ package io.github.postrider.spring;
 import io.github.postrider.Event;
 import io.github.postrider.Outbox;
 import java.io.IOException;
-import java.sql.SQLException;
 import java.util.EventObject;
 import java.util.List;
 import java.util.UUID;
@@ -15,16 +14,16 @@ import org.springframework.transaction.PlatformTransactionManager;
  * Writes events in the current Spring transaction. It is safe for concurrent use.
  *
  * <p>Each method flushes JPA first, and throws {@code NoTransactionException} unless a writable transaction
- * is open on the outbox's data source. After any other failure, the transaction can only roll back.
+ * is open on the outbox's database. After any other failure, the transaction can only roll back.
  */
 public class SpringOutbox {
   private final PlatformTransactionManager manager;
-  private final Outbox writer;
+  private final Storage.Writer writer;
   private final PayloadSerializer serializer;
 
   SpringOutbox(PlatformTransactionManager manager, Outbox writer, PayloadSerializer serializer) {
     this.manager = manager;
-    this.writer = writer;
+    this.writer = Storage.of(manager).writer(writer);
     this.serializer = serializer;
   }
 
@@ -87,14 +86,10 @@ public class SpringOutbox {
     OpenTransaction transaction = OpenTransaction.require(manager);
     transaction.recordWrite();
     try {
-      transaction.flushEntities();
-      return writer.write(transaction.connection(), events.get());
+      return writer.write(transaction, events);
     } catch (RuntimeException | Error e) {
       transaction.preventCommit();
       throw e;
-    } catch (SQLException e) {
-      transaction.preventCommit();
-      throw SqlErrors.translate("write to the outbox", e);
     }
   }
 }
