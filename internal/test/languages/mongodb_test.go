@@ -4,6 +4,7 @@ package languages
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"maps"
 	"math"
@@ -13,10 +14,13 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/mongoinbox"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/mongodb"
 )
@@ -90,7 +94,7 @@ func TestMongoDB_LanguagesShareTheOutboxAndTheInbox(t *testing.T) {
 		// A double could not tell these versions apart.
 		const base = 1 << 53
 		var earlier []document
-		for i, language := range slices.Repeat(slices.Sorted(maps.Keys(peers)), 2) {
+		for i, language := range slices.Repeat(append(slices.Sorted(maps.Keys(peers)), "go"), 2) {
 			version := base + int64(i)
 			fresh := []document{newDocument("", 0), newDocument("$ключ.😀", version)}
 			lines, want := slices.Clone(earlier), slices.Repeat([]string{"skipped"}, len(earlier))
@@ -98,12 +102,40 @@ func TestMongoDB_LanguagesShareTheOutboxAndTheInbox(t *testing.T) {
 				lines, want = append(lines, newDocument("$ключ.😀", version-1)), append(want, "skipped")
 			}
 			lines, want = append(lines, fresh...), append(want, "applied", "applied")
-			if got := peer(t, lines, append(peers[language], "consume", consumer, "$billing é")...); !slices.Equal(got, want) {
+			var got []string
+			if language == "go" {
+				got = consumeDocuments(t, consumer, "$billing é", lines)
+			} else {
+				got = peer(t, lines, append(peers[language], "consume", consumer, "$billing é")...)
+			}
+			if !slices.Equal(got, want) {
 				t.Errorf("%s in turn %d: %q, want %q", language, i, got, want)
 			}
 			earlier = append(earlier, fresh...)
 		}
 	})
+}
+
+// consumeDocuments applies the events in Go, and returns what a peer would print.
+func consumeDocuments(t *testing.T, url, name string, lines []document) (outcomes []string) {
+	t.Helper()
+	db, err := mongobase.Connect(t.Context(), url, mongobase.Options{})
+	testutil.Must(t, err)
+	defer db.Close()
+	box, err := mongoinbox.New(db.Database, inbox.Config{Versions: inbox.VersionsSkipStale})
+	testutil.Must(t, err)
+	session, err := db.Client().StartSession()
+	testutil.Must(t, err)
+	defer session.EndSession(t.Context())
+	for _, d := range lines {
+		m := inbox.Message{ID: d.ID, Topic: d.Topic, Key: d.Key, SubjectVersion: d.SubjectVersion}
+		applied, err := session.WithTransaction(t.Context(), func(ctx context.Context) (any, error) {
+			return box.Process(ctx, name, m, func(context.Context) error { return nil })
+		})
+		testutil.Must(t, err)
+		outcomes = append(outcomes, map[any]string{true: "applied", false: "skipped"}[applied])
+	}
+	return outcomes
 }
 
 // leastUser returns the URL of a new user who may only take these actions on these collections.
