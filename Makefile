@@ -28,7 +28,7 @@ test-all: ## lint, API check, two cross builds, installs, packages and test-race
 	GOGC=400 nice $(MAKE) -k api-check cross install-check package-check release-rehearsal PLATFORMS="windows/amd64 darwin/arm64" >bin/builds.log 2>&1 & \
 	$(MAKE) -k lint test-race || failed=1; wait $$! || failed=1; cat bin/builds.log; exit $$failed
 
-SOAK_PARTS = soak-brokers soak-adopted soak-tail soak-chaos soak-adopted-store soak-mysql soak-postgres soak-commands soak-stores soak-model
+SOAK_PARTS = soak-brokers soak-adopted soak-tail soak-chaos soak-adopted-store soak-mongodb soak-mysql soak-postgres soak-commands soak-stores soak-model
 .PHONY: soak-deps soak-tail-more $(SOAK_PARTS)
 # The parts of the soak are independent, so "make -j2 soak" runs two at once.
 ifneq ($(MAKECMDGOALS),soak)
@@ -52,6 +52,7 @@ soak-adopted-store: ## the store of adopted tables on every database, and under 
 soak-adopted: ## the chaos rounds on adopted tables, on PostgreSQL, MariaDB and SQLite
 soak-postgres: ## the conformance suites on older versions of PostgreSQL
 soak-mysql: ## the conformance suites on older versions of MySQL
+soak-mongodb: ## the chaos rounds on MongoDB, failovers of three members, and the suites on its older version
 $(SOAK_PARTS): soak-deps
 	@scripts/soak.sh $(@:soak-%=%) $(ARGS)
 

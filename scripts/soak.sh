@@ -7,7 +7,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/versions.sh
-part=${1:?usage: soak.sh stores|model|brokers|commands|chaos|tail|adopted-store|adopted|postgres|mysql}
+part=${1:?usage: soak.sh stores|model|brokers|commands|chaos|tail|adopted-store|adopted|postgres|mysql|mongodb}
 shift
 arguments=$*
 export POSTRIDER_TEST_REQUIRE=all POSTRIDER_SOAK_SIZE="${POSTRIDER_SOAK_SIZE:-10}"
@@ -46,7 +46,7 @@ commands)
 	long "admin cmd/postrider/internal/cli internal examples"
 	;;
 chaos | tail) # the tests take turns with the versions
-	if [ "$part" = chaos ]; then tests=-skip='AdoptedTablesSoak|Tail'; else tests=-run=Tail; fi
+	if [ "$part" = chaos ]; then tests=-skip='AdoptedTablesSoak|Tail|MongoDB'; else tests=-run=Tail; fi
 	POSTRIDER_TEST_PG_VERSIONS=$(for p in $POSTGRES $POSTGRES_SOAK; do printf '%s ' "${p%%.*}"; done)
 	export POSTRIDER_TEST_PG_VERSIONS
 	long "cmd/postrider/internal/chaos" "$tests"
@@ -71,6 +71,14 @@ mysql)
 		run "$version $variations" -skip '/(MariaDB|mariadb|postgres|pgx|sqlite)' ./store/mysql ./internal/operate ./internal/test/outboxsql
 		run "$version" -run '^TestMySQL|TestBroker_MySQL|TestCommands_Unusual/MySQL' ./internal/sql/sqldoctor ./broker/sqlinbox ./cmd/postrider/internal/cli
 		run "$version POSTRIDER_SOAK=1" -run 'TestSuite_MySQL' ./store/adopted
+	done
+	;;
+mongodb)
+	run POSTRIDER_SOAK=1 -run 'TestChaos_MongoDB' ./cmd/postrider/internal/chaos
+	for m in $MONGODB_SOAK; do
+		version=POSTRIDER_TEST_MONGODB_VERSION=$m
+		run "$version" ./store/mongodb ./internal/mongo/...
+		run "$version POSTRIDER_SOAK=1" -run 'TestChaos_MongoDBFailovers' ./cmd/postrider/internal/chaos
 	done
 	;;
 *)

@@ -40,6 +40,9 @@ func (s *stage) drawable() []fault {
 	if s.plan.changes {
 		return slices.Concat(faults, changes)
 	}
+	if s.plan.mongoMembers > 1 {
+		return slices.Concat(faults, failovers)
+	}
 	return faults
 }
 

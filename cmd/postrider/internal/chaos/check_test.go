@@ -54,6 +54,8 @@ func (s *stage) committed() map[string]fact {
 		return s.teamTruth()
 	case s.maria != nil:
 		return s.maria.truth(s)
+	case s.mongo != nil:
+		return s.mongo.truth(s)
 	}
 	return s.truth(s.pg)
 }
@@ -196,22 +198,44 @@ func (s *stage) checkWriters(o *offences, facts, lost map[string]fact) {
 	}
 }
 
+// leftovers are counts of what the relays left in the database.
+type leftovers struct {
+	pending, dead, history int
+	// Of the history, attempted have attempts, and twice repeat an event.
+	attempted, twice int
+}
+
+func (s *stage) leftovers() leftovers {
+	s.Helper()
+	if s.mongo != nil {
+		return s.mongo.leftovers(s)
+	}
+	return leftovers{
+		pending:   s.ask(`SELECT count(*) FROM outbox`),
+		dead:      s.ask(`SELECT count(*) FROM outbox_dead`),
+		history:   s.ask(`SELECT count(*) FROM outbox_delivered`),
+		attempted: s.ask(`SELECT count(*) FROM outbox_delivered WHERE attempts > 0`),
+		twice:     s.ask(`SELECT count(*) - count(DISTINCT event_id) FROM outbox_delivered`),
+	}
+}
+
 // checkTables looks at what the relays left in the database.
 func (s *stage) checkTables(o *offences, events int) {
 	s.Helper()
-	if n := s.ask(`SELECT count(*) FROM outbox`); n != 0 {
-		o.add("pending", "%d events, when all was done", n)
+	left := s.leftovers()
+	if left.pending != 0 {
+		o.add("pending", "%d events, when all was done", left.pending)
 	}
-	if n := s.ask(`SELECT count(*) FROM outbox_dead`); n != 0 {
-		o.add("dead letters", "%d, from outages", n)
+	if left.dead != 0 {
+		o.add("dead letters", "%d, from outages", left.dead)
 	}
-	if n := s.ask(`SELECT count(*) FROM outbox_delivered WHERE attempts > 0`); n != 0 {
-		o.add("attempts counted", "for %d events, from outages", n)
+	if left.attempted != 0 {
+		o.add("attempts counted", "for %d events, from outages", left.attempted)
 	}
-	if n := s.ask(`SELECT count(*) - count(DISTINCT event_id) FROM outbox_delivered`); n != 0 {
-		o.add("delivered twice in the history", "%d", n)
+	if left.twice != 0 {
+		o.add("delivered twice in the history", "%d", left.twice)
 	}
-	if n := s.ask(`SELECT count(*) FROM outbox_delivered`); n > events || s.plan.retention > time.Hour && n != events {
-		o.add("history", "%d events, %d were committed", n, events)
+	if left.history > events || s.plan.retention > time.Hour && left.history != events {
+		o.add("history", "%d events, %d were committed", left.history, events)
 	}
 }

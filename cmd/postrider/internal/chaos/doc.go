@@ -1,5 +1,5 @@
 // Package chaos breaks a whole Postrider on purpose and counts what came out:
-// the real binary, a PostgreSQL or MariaDB, a PgBouncer and a NATS JetStream of their own,
+// the real binary, a PostgreSQL, MariaDB or MongoDB, a PgBouncer and a NATS JetStream of their own,
 // several relay processes and writers that never stop. It holds tests only.
 //
 // # A round
@@ -32,6 +32,11 @@
 // copy, rotates the relays' login and promotes a standby. One round makes all of these changes
 // in a random order, beside crashes of relays. The rounds of several faults draw them too.
 // Events that a restore has undone may be missing from the stream; all others must be there.
+//
+// # Failovers of MongoDB
+//
+// In the soak, the primary of three members steps down, is killed and is paused. It also accepts
+// commits alone that the next primary lacks. Their events count as invented if they were published.
 //
 // # Tailing
 //

@@ -86,6 +86,12 @@ func (s *stage) server() interface {
 	if s.maria != nil {
 		return s.maria
 	}
+	if s.mongo != nil && s.mongo.set != nil {
+		return s.mongo.set.Members[0]
+	}
+	if s.mongo != nil {
+		return s.mongo.one
+	}
 	return s.pg
 }
 

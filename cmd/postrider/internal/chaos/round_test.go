@@ -42,6 +42,9 @@ func (s *stage) awaitOwners(n int) {
 		n = 1
 	}
 	s.until(strconv.Itoa(n)+" relays share the lanes", func() bool {
+		if s.mongo != nil {
+			return s.mongo.owners(s) == n
+		}
 		return s.ask(`SELECT CASE WHEN count(owner) < count(*) THEN 0 ELSE count(DISTINCT owner) END FROM outbox_lane`) == n
 	})
 }
@@ -67,6 +70,10 @@ func (s *stage) flowAnyhow(n int) {
 	s.until("the writers commit", func() bool { return s.ledger.written() >= goal })
 	if s.plan.table != nil {
 		s.until("events are delivered", func() bool { return s.streamed() >= goal })
+		return
+	}
+	if s.mongo != nil {
+		s.mongo.awaitSettled(s)
 		return
 	}
 	old := "clock_timestamp() - interval '1 second'"
@@ -133,6 +140,9 @@ func (s *stage) empty() bool {
 	s.Helper()
 	if s.plan.table != nil {
 		return s.unsentRows() == 0
+	}
+	if s.mongo != nil {
+		return s.mongo.pending(s) == 0
 	}
 	return s.ask(`SELECT count(*) FROM outbox`) == 0
 }

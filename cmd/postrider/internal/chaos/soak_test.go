@@ -49,13 +49,20 @@ type struck struct {
 	until time.Time // earliest
 }
 
-// playRandom lets 3 to 6 faults strike, each beside those that still last.
-func (s *stage) playRandom() {
+// playRandom lets 3 to 6 faults strike, each beside those that still last. The given faults
+// come before them, one by one.
+func (s *stage) playRandom(first ...fault) {
 	s.Helper()
 	s.startRelays()
 	stop := s.write(6)
 	s.flow(200)
 	s.broken, s.gaps.watched.from = true, time.Now()
+	for _, f := range first {
+		heal := s.strike(f)
+		s.last(f)
+		heal()
+		s.flow(200)
+	}
 	var active []struck
 	for range 3 + s.rng.IntN(4) {
 		for len(active) > 0 && s.rng.IntN(2) == 0 {

@@ -51,6 +51,8 @@ type plan struct {
 	ownProxies bool
 	// maria puts the outbox into MariaDB; there is neither pooler nor standby.
 	maria bool
+	// mongoMembers puts the outbox into a replica set of MongoDB with one or three members.
+	mongoMembers int
 	// table is an adopted table that takes the outbox's place. Default: none.
 	table *teamTable
 	// sqlite puts the adopted table into a SQLite file; there is no server to break.
@@ -96,6 +98,7 @@ type stage struct {
 
 	pg       *testenv.PG // the primary
 	maria    *mariadb    // in its place
+	mongo    *mongodb    // in its place
 	file     string      // of SQLite, in its place
 	team     *sql.DB     // the administrator's pool, where a table is adopted
 	standby  *testenv.PG // nil once it was promoted
@@ -144,6 +147,8 @@ func newStage(t *testing.T, p plan) *stage {
 	switch {
 	case p.maria:
 		s.maria = newMariaDB(s)
+	case p.mongoMembers > 0:
+		s.mongo = newMongoDB(s)
 	case p.sqlite:
 		s.makeSQLite()
 	default:
@@ -240,6 +245,8 @@ func (s *stage) addRelay(i int) {
 	switch {
 	case s.maria != nil:
 		direct = s.maria.URL(s.relayer, s.database)
+	case s.mongo != nil:
+		direct = s.mongo.url
 	case s.plan.sqlite:
 		direct = "sqlite:" + s.file
 	default:
@@ -376,6 +383,9 @@ func (s *stage) report() {
 	s.mu.Lock()
 	if s.maria != nil {
 		s.Log("on MariaDB")
+	}
+	if s.mongo != nil {
+		s.Log("on MongoDB " + testenv.MongoDBVersion())
 	}
 	s.Logf("seed %d, PostgreSQL %d, began %s\n%s", s.plan.seed, s.plan.version, s.began.UTC().Format(time.RFC3339Nano), strings.Join(s.schedule, "\n"))
 	s.mu.Unlock()

@@ -112,10 +112,13 @@ func (w *writer) run(ctx context.Context) {
 		// What has begun is finished: a stop in the middle of a COMMIT would
 		// only make one more outcome that nobody knows.
 		transaction := w.transaction
-		if w.stage.plan.table != nil {
+		switch {
+		case w.stage.plan.table != nil:
 			transaction = w.transactionAdopted
-		} else if w.stage.maria != nil {
+		case w.stage.maria != nil:
 			transaction = w.transactionMariaDB
+		case w.stage.mongo != nil:
+			transaction = w.transactionMongoDB
 		}
 		w.stage.administrator.writing.RLock()
 		err := transaction(context.WithoutCancel(ctx))
