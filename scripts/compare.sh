@@ -5,14 +5,15 @@
 # cmd/postrider/internal/compare describes the method. Arguments go to its test:
 #
 #   -rounds 3 -events 200000 -warm 8s -steady 15s -saturate 6s
-#   -only postrider,loop,debezium,postrider-no-triggers,postrider-0s,postrider-kafka,debezium-kafka,postrider-mysql,debezium-mysql
+#   -only postrider,loop,debezium,postrider-no-triggers,postrider-0s,postrider-kafka,debezium-kafka,
+#         postrider-mysql,debezium-mysql,postrider-mongodb,postrider-mongodb-0s,loop-mongodb,debezium-mongodb
 #   -postrider BINARY   an absolute path; by default this checkout is built
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/versions.sh
 package=./cmd/postrider/internal/compare
 jars=$cache/debezium
-installed=$jars/$DEBEZIUM-$KAFKA-$JNATS-$(cksum <$package/testdata/pom.xml | cut -d' ' -f1)
+installed=$jars/$DEBEZIUM-$DEBEZIUM_MONGODB-$KAFKA-$JNATS-$(cksum <$package/testdata/pom.xml | cut -d' ' -f1)
 
 fail() { echo "compare: $1" >&2; exit 1; }
 [ "$(uname -s)" = Linux ] || fail "it reads CPU time and memory from /proc, so it needs Linux"
@@ -22,12 +23,14 @@ if [ ! -f "$installed" ]; then
 	command -v mvn >/dev/null || fail "install Maven"
 	echo "compare: installing Debezium $DEBEZIUM into the cache" >&2
 	rm -rf "$jars"; mkdir -p "$jars"
-	for profile in engine connect; do
-		mvn -q -B -f $package/testdata/pom.xml -P$profile -Ddebezium="$DEBEZIUM" -Dkafka="$KAFKA" -Djnats="$JNATS" \
-			dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$jars/$profile" >&2
+	for profile in engine connect mongodb; do
+		mvn -q -B -f $package/testdata/pom.xml -P$profile -Ddebezium="$DEBEZIUM" -Ddebezium-mongodb="$DEBEZIUM_MONGODB" \
+			-Dkafka="$KAFKA" -Djnats="$JNATS" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$jars/$profile" >&2
 	done
 	touch "$installed"
 fi
-javac -proc:none -cp "$jars/engine/*" -d "$jars/engine" $package/testdata/Engine.java
+for profile in engine mongodb; do
+	javac -proc:none -cp "$jars/$profile/*" -d "$jars/$profile" $package/testdata/Engine.java
+done
 
 POSTRIDER_TEST_REQUIRE=all exec go test $package -v -count=1 -timeout 0 -run '^TestCompare$' -args -debezium "$jars" "$@"

@@ -22,6 +22,7 @@ CLOUDEVENTS=2.2.0                # the official SDK for Python, which reads the 
 PSYCOPG=3.3.10                   # drivers of examples/writers; TypeScript's are in its package.json, Rust's in its Cargo.lock
 PGJDBC=42.7.8
 DEBEZIUM=3.7.1.Final             # for "make compare" alone, which installs it
+DEBEZIUM_MONGODB=3.6.1.Final     # likewise: the newest version that has the connector for MongoDB
 JNATS=2.26.4                     # likewise: io.nats:jnats, for Debezium's embedded engine
 
 # Servers and tools live in the user's cache, so that all clones share them. This is the

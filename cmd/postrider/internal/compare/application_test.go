@@ -33,7 +33,7 @@ func (e event) payload() []byte {
 	return append(b, `"}`...)
 }
 
-// A database holds the tables of one run, and speaks its server's SQL.
+// A database holds the tables of one run, and speaks its server's language.
 type database interface {
 	// placeOrder is the business transaction. It writes 0 or 1 events, and sets e.Nth.
 	placeOrder(e *event, events int64) (committing time.Time, err error)

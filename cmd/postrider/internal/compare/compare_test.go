@@ -40,8 +40,9 @@ type stage struct {
 	sizes
 	pg    *testenv.PG
 	nats  *testenv.NATSServer
-	kafka *testenv.KafkaServer // nil if no contestant needs it
-	mysql *testenv.MySQLServer // likewise
+	kafka *testenv.KafkaServer   // nil if no contestant needs it
+	mysql *testenv.MySQLServer   // likewise
+	mongo *testenv.MongoDBServer // likewise
 
 	postrider, loop, debezium string // paths
 }
@@ -64,6 +65,9 @@ func TestCompare(t *testing.T) {
 	}
 	if slices.ContainsFunc(order, func(c contestant) bool { return c.mysql }) {
 		s.mysql = startMySQL(t)
+	}
+	if slices.ContainsFunc(order, func(c contestant) bool { return c.mongo }) {
+		s.mongo = testenv.StartMongoDB(t, testenv.MongoDBConfig{})
 	}
 	all := results{}
 	for round := range *roundsFlag {

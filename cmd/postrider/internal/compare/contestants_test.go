@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"path/filepath"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
+
 	"github.com/postrider/postrider/internal/test/testenv"
 )
 
@@ -15,8 +17,10 @@ type contestant struct {
 	name string
 	// kafka selects the broker. The default is JetStream.
 	kafka bool
-	// mysql selects the database. The default is PostgreSQL.
-	mysql bool
+	// mysql and mongo select the database. The default is PostgreSQL.
+	mysql, mongo bool
+	// document makes an event for the outbox in MongoDB.
+	document func(topic, key string, payload []byte) bson.D
 	// jvm makes the second of two backlogs count.
 	jvm bool
 	// steady and saturate select the phases after the drain.
@@ -35,7 +39,7 @@ func contestants() []contestant {
 	toKafka.steady, toKafka.kafka = true, true
 	engine, connect := debezium("debezium", debeziumEngine), debezium("debezium-kafka", debeziumConnect)
 	engine.saturate, connect.kafka = true, true
-	return []contestant{standard, loop(), engine, noTriggers, noHistory, toKafka, connect, postriderOnMySQL(), debeziumOnMySQL()}
+	return append([]contestant{standard, loop(), engine, noTriggers, noHistory, toKafka, connect, postriderOnMySQL(), debeziumOnMySQL()}, onMongoDB()...)
 }
 
 // postrider has its defaults, except for one optional setting of the database and the flags of its migration.
@@ -117,7 +121,11 @@ func debeziumEngine(r *run) *exec.Cmd { return embeddedEngine(r, connector(r)) }
 
 func embeddedEngine(r *run, settings string) *exec.Cmd {
 	settings += "record.processing.threads=1\noffset.storage.file.filename=" + filepath.Join(r.dir, "offsets")
-	return java(r, "engine", "Engine", r.file("engine.properties", settings), r.sink.url())
+	jars := "engine"
+	if r.c.mongo {
+		jars = "mongodb"
+	}
+	return java(r, jars, "Engine", r.file("engine.properties", settings), r.sink.url())
 }
 
 func debeziumConnect(r *run) *exec.Cmd {

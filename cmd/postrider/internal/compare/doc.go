@@ -4,7 +4,7 @@
 //
 // # Servers
 //
-// PostgreSQL, MySQL, NATS and Kafka are private servers of internal/test/testenv. The databases
+// PostgreSQL, MySQL, MongoDB, NATS and Kafka are private servers of internal/test/testenv. The databases
 // run with fsync, so POSTRIDER_TEST_TMPDIR should be on a real disk. The servers, the relay and
 // the writers share the machine, so only figures of the same run are comparable.
 //
@@ -24,6 +24,10 @@
 //
 // Postrider and the embedded engine also run from MySQL to JetStream, without the saturation
 // phase. There Postrider has read: tail, so both follow the binary log.
+//
+// All three run from a replica set of MongoDB with one member, also without that phase. Every write
+// has write concern majority. The loop finds 1,000 documents by _id and deletes them with one
+// deleteMany. That order is right only if one process makes the ids, as it does here.
 //
 // # A run
 //

@@ -33,7 +33,7 @@ type run struct {
 	c         contestant
 	dir, url  string
 	database  database
-	db        *pgxpool.Pool // nil on MySQL
+	db        *pgxpool.Pool // nil on MySQL and MongoDB
 	serverPID int
 	topic     string
 	sink      sink
@@ -62,9 +62,12 @@ func (s *stage) measure(t *testing.T, c contestant) figures {
 
 func (s *stage) newRun(t *testing.T, c contestant) *run {
 	r := &run{stage: s, t: t, c: c, dir: t.TempDir(), figures: figures{}}
-	if c.mysql {
+	switch {
+	case c.mysql:
 		r.database = openMySQL(r)
-	} else {
+	case c.mongo:
+		r.database = openMongoDB(r)
+	default:
 		r.database = openPostgres(r)
 	}
 	t.Cleanup(r.stopRelay)
@@ -74,7 +77,7 @@ func (s *stage) newRun(t *testing.T, c contestant) *run {
 		r.sink = newStream(t, s.nats, r.topic)
 	}
 	c.create(r)
-	if !c.mysql {
+	if r.db != nil {
 		// Every run logs the same full pages, and none inherits dirty buffers.
 		r.exec("CHECKPOINT")
 	}

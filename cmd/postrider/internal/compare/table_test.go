@@ -42,6 +42,7 @@ type row struct {
 func rows() []row {
 	jetStream, kafka := [3]string{"postrider", "debezium", "loop"}, [3]string{"postrider-kafka", "debezium-kafka"}
 	noTriggers, mysql := [3]string{"postrider-no-triggers", "debezium", "loop"}, [3]string{"postrider-mysql", "debezium-mysql"}
+	mongo := [3]string{"postrider-mongodb", "debezium-mongodb", "loop-mongodb"}
 	return []row{
 		{"PostgreSQL's CPU at 500 events/s, writers included, % of a core", databaseCPU, jetStream},
 		{"The relay's CPU at 500 events/s, % of a core", relayCPU, jetStream},
@@ -63,6 +64,13 @@ func rows() []row {
 		{"From MySQL: commit to consumer at 500 events/s, p50 ms", p50, mysql},
 		{"From MySQL: commit to consumer at 500 events/s, p99 ms", p99, mysql},
 		{"From MySQL: drain, events/s", drainRate, mysql},
+		{"From MongoDB: the server's CPU at 500 events/s, writers included, % of a core", databaseCPU, mongo},
+		{"From MongoDB: the relay's CPU at 500 events/s, % of a core", relayCPU, mongo},
+		{"From MongoDB: commit to consumer at 500 events/s, p50 ms", p50, mongo},
+		{"From MongoDB: commit to consumer at 500 events/s, p99 ms", p99, mongo},
+		{"From MongoDB: drain, events/s", drainRate, mongo},
+		{"From MongoDB: drain with `retention: 0s`, events/s", drainRate, [3]string{"postrider-mongodb-0s", "", "loop-mongodb"}},
+		{"From MongoDB: peak memory in a drain, MiB", peakMemory, mongo},
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -26,12 +27,16 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: loop DATABASE-URL NATS-URL")
 		os.Exit(2)
 	}
+	run := runPostgres
+	if strings.HasPrefix(os.Args[1], "mongodb:") {
+		run = runMongoDB
+	}
 	fmt.Fprintln(os.Stderr, run(context.Background(), os.Args[1], os.Args[2]))
 	os.Exit(1)
 }
 
-// run relays until the first error.
-func run(ctx context.Context, databaseURL, natsURL string) error {
+// runPostgres relays until the first error.
+func runPostgres(ctx context.Context, databaseURL, natsURL string) error {
 	db, err := pgx.Connect(ctx, databaseURL)
 	if err != nil {
 		return err
@@ -78,13 +83,20 @@ func relay(ctx context.Context, tx pgx.Tx, js jetstream.JetStream) (int, error) 
 	if err != nil || len(ids) == 0 {
 		return 0, err
 	}
+	if err := await(acks); err != nil {
+		return 0, err
+	}
+	_, err = tx.Exec(ctx, "DELETE FROM outbox WHERE id = ANY($1)", ids)
+	return len(ids), err
+}
+
+func await(acks []jetstream.PubAckFuture) error {
 	for _, ack := range acks {
 		select {
 		case <-ack.Ok():
 		case err := <-ack.Err():
-			return 0, err
+			return err
 		}
 	}
-	_, err = tx.Exec(ctx, "DELETE FROM outbox WHERE id = ANY($1)", ids)
-	return len(ids), err
+	return nil
 }

@@ -58,5 +58,25 @@
         </dependency>
       </dependencies>
     </profile>
+    <profile>
+      <id>mongodb</id>
+      <dependencies>
+        <dependency>
+          <groupId>io.debezium</groupId>
+          <artifactId>debezium-embedded</artifactId>
+          <version>${debezium-mongodb}</version>
+        </dependency>
+        <dependency>
+          <groupId>io.debezium</groupId>
+          <artifactId>debezium-connector-mongodb</artifactId>
+          <version>${debezium-mongodb}</version>
+        </dependency>
+        <dependency>
+          <groupId>io.nats</groupId>
+          <artifactId>jnats</artifactId>
+          <version>${jnats}</version>
+        </dependency>
+      </dependencies>
+    </profile>
   </profiles>
 </project>
