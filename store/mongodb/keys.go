@@ -34,8 +34,8 @@ func firstHeld(ctx context.Context, db *mongobase.DB, keys []relay.Key, n int) (
 	// A query for several topics can also find keys that were not asked for. After a full page,
 	// the next query is therefore for the rest of one topic, which is exact.
 	for oneTopic := false; len(keys) > 0; {
-		asked := keys
-		if end := slices.IndexFunc(keys, func(k relay.Key) bool { return k.Topic != keys[0].Topic }); oneTopic && end >= 0 {
+		asked := keys[:min(len(keys), keysPerQuery)]
+		if end := slices.IndexFunc(asked, func(k relay.Key) bool { return k.Topic != keys[0].Topic }); oneTopic && end >= 0 {
 			asked = keys[:end]
 		}
 		page, err := query{mongobase.IndexHeld, and(mongobase.Held(), among(asked)), n + heldPage}.fields(ctx, db, heldFields...)

@@ -151,6 +151,9 @@ func ready() bson.M {
 	return filter
 }
 
+// keysPerQuery keeps a list of the longest keys well below the 16 MiB of a command.
+const keysPerQuery = 4000
+
 // among matches the given keys, and possibly other pairs of their topics and keys.
 func among(keys []relay.Key) bson.M {
 	topics, names := make([]string, len(keys)), make([]string, len(keys))

@@ -92,18 +92,20 @@ func findStrays(ctx context.Context, db *mongobase.DB, rows []relay.Row, others 
 			keys, highest = append(keys, r.Key), max(highest, r.ID.Lo)
 		}
 	}
-	if keys = ordered(keys); len(keys) == 0 {
-		return nil, nil
-	}
-	filter := and(mongobase.Hot(), among(keys))
-	filter["lane"], filter["seq"] = bson.M{"$in": others}, bson.M{"$not": bson.M{"$gte": mongobase.SeqOf(relay.RowID{Lo: highest})}}
-	found, err := query{mongobase.IndexHot, filter, len(rows)}.fields(ctx, db, "key")
-	for _, e := range found {
-		if len(e.Broken) == 0 {
-			strays = append(strays, e.Key.Key)
+	for some := range slices.Chunk(ordered(keys), keysPerQuery) {
+		filter := and(mongobase.Hot(), among(some))
+		filter["lane"], filter["seq"] = bson.M{"$in": others}, bson.M{"$not": bson.M{"$gte": mongobase.SeqOf(relay.RowID{Lo: highest})}}
+		found, err := query{mongobase.IndexHot, filter, len(some)}.fields(ctx, db, "key")
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range found {
+			if len(e.Broken) == 0 {
+				strays = append(strays, e.Key.Key)
+			}
 		}
 	}
-	return strays, err
+	return strays, nil
 }
 
 // scan is one walk over the topics.

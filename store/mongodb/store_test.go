@@ -110,6 +110,24 @@ func TestFetch_FindsClosedKeysAmongManyHeldRows(t *testing.T) {
 	}
 }
 
+func TestFetch_WithMoreKeysThanOneCommandHolds(t *testing.T) {
+	s := full(t)
+	store := s.open(t)
+	rows := make([]relay.Row, 17000)
+	for i := range rows {
+		rows[i] = event(fmt.Sprintf("%01024d", i), "")
+	}
+	last := s.write(t, rows...)[len(rows)-1]
+	s.write(t, event(last.Key.Key, ""))
+	_, err := store.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: last.Ref, Held: relay.HeldBlocked}}})
+	must(t, err)
+	lanes := relay.AllLanes
+	lanes.Remove(relay.LaneOf(last.Key.Key, last.EventID) + 1)
+	if f := fetchAll(t, store, relay.FetchQuery{Rows: 20000, Lanes: &lanes}); len(f.Rows) < 16500 || len(f.Closed) != 1 {
+		t.Errorf("%d rows, %d closed", len(f.Rows), len(f.Closed))
+	}
+}
+
 func TestFetch_GivesEveryTopicItsTurn(t *testing.T) {
 	s := full(t)
 	store := s.open(t)
