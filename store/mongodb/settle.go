@@ -230,6 +230,11 @@ func moveDead(ctx context.Context, db *mongobase.DB, deaths map[relay.RowID]rela
 	if err := errors.Join(failed, err); err != nil || len(moved) == 0 {
 		return nil, false, err
 	}
+	for _, older := range named(moved) { // a restore of the outbox can bring back a dead letter
+		if _, err := db.Dead.DeleteMany(ctx, older, options.DeleteMany().SetHint(mongobase.IndexEvent)); err != nil {
+			return nil, false, err
+		}
+	}
 	if _, err := db.Dead.InsertMany(ctx, letters); err != nil {
 		return nil, false, err
 	}

@@ -224,6 +224,24 @@ func TestSettle_AfterAnInterruptionKeepsOneCopy(t *testing.T) {
 	}
 }
 
+func TestSettle_ARestoredEventLeavesOneRecord(t *testing.T) {
+	s := full(t)
+	store := s.open(t)
+	rows := s.write(t, event("a", "delivered"), event("b", "dead"))
+	cursor, err := s.Outbox.Find(t.Context(), bson.M{})
+	must(t, err)
+	var backup []bson.D
+	must(t, cursor.All(t.Context(), &backup))
+	for _, cause := range []string{"first", "second"} {
+		out, err := store.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}, Dead: []relay.Death{{Ref: rows[1].Ref, Cause: cause}}})
+		if x := s.look(t); err != nil || out != (relay.Settled{}) || len(x.Delivered) != 1 || len(x.Dead) != 1 || x.Dead[0].Cause != cause {
+			t.Fatalf("%+v, %v, left %+v", out, err, x)
+		}
+		_, err = s.Outbox.InsertMany(t.Context(), backup)
+		must(t, err)
+	}
+}
+
 func TestReport_ABacklogHidesNoOtherTopic(t *testing.T) {
 	s := full(t)
 	s.write(t, relay.Row{Key: relay.Key{Topic: "a"}}, relay.Row{Key: relay.Key{Topic: "z"}})
@@ -289,7 +307,7 @@ func TestOpen_WithALogin(t *testing.T) {
 	if _, err := store.Open(t.Context()); relay.TroubleOf(err) != "database: missing right" || !relay.IsMisconfigured(err) {
 		t.Errorf("without the privilege to settle: %v", err)
 	}
-	grant(may("outbox", "update", "remove"), may("outbox_relay", "insert", "update", "remove"), may("outbox_dead", "insert"))
+	grant(may("outbox", "update", "remove"), may("outbox_relay", "insert", "update", "remove"), may("outbox_dead", "insert", "remove"))
 	_, err := store.Open(t.Context())
 	must(t, err)
 	if err := store.Listen(t.Context(), func() {}); !strings.Contains(relay.HintOf(err), "changeStream") {
