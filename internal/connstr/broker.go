@@ -46,6 +46,9 @@ func Broker(text string) (Parsed, error) {
 	if serviceBusString.MatchString(text) {
 		return serviceBus(text)
 	}
+	if serviceBusFields.MatchString(text) {
+		return serviceBus("Endpoint=" + text)
+	}
 	if strings.EqualFold(text, "stdout") {
 		text += ":"
 	}

@@ -12,6 +12,8 @@ var (
 	// in any order.
 	serviceBusString   = regexp.MustCompile(`(?i)^(?:\w[\w ]*=[^;]*;\s*)*Endpoint\s*=`)
 	serviceBusEndpoint = regexp.MustCompile(`(?i)^(?:sb://)?((?:[\w.-]+|\[[\w:]+\])(?::\d{1,5})?)/?$`)
+	// serviceBusFields matches such a string that was copied without the name of its first field.
+	serviceBusFields = regexp.MustCompile(`(?is)^sb(?:\+emulator)?://.*;\s*SharedAccess\w*\s*=`)
 )
 
 // signatureUser is the user in the URL of a connection string with a SharedAccessSignature.
@@ -24,6 +26,9 @@ func serviceBus(text string) (Parsed, error) {
 		return Parsed{}, errControl
 	}
 	text, query, _ := strings.Cut(text, "?")
+	if strings.Contains(query, ";") {
+		return Parsed{}, errors.New("the Service Bus connection string has a field after its options (write the ?option=value last)")
+	}
 	a, scheme := address{query: query}, "sb"
 	var signature string
 	var ignored bool

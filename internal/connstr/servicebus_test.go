@@ -15,7 +15,10 @@ var serviceBusStrings = map[string]string{
 	"Endpoint=sb://shop.example/;Authentication=Managed Identity":                                       "sb://shop.example",
 	"Endpoint=sb://shop.example/;SharedAccessKeyName=n;SharedAccessKey=k;TransportType=Amqp?queue=q":    "sb://n:k@shop.example?queue=q",
 	"amqp10://u:p@one:5672, amqp10://two":                                                               "amqp10://u:p@one:5672,two",
+	"sb://shop.example/;SharedAccessKeyName=n;SharedAccessKey=s3cret":                                   "sb://n:s3cret@shop.example",
 
+	"Endpoint=sb://shop.example/?queue=q;SharedAccessKeyName=n;SharedAccessKey=s3cret":                     "",
+	"sb://shop.example/queue;SharedAccessKeyName=n;SharedAccessKey=s3cret":                                 "",
 	"Endpoint=https://shop.example;SharedAccessKeyName=n;SharedAccessKey=s3cret":                           "",
 	"Endpoint=sb://shop.example;SharedAccessKey=s3cret":                                                    "",
 	"Endpoint=sb://shop.example;SharedAccessKeyName=n;s3cret":                                              "",

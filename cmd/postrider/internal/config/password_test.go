@@ -49,7 +49,7 @@ func everythingShown(s Sources) string {
 	s.Note = func(n Note) { shown = append(shown, n.Text) }
 	c, err := Load(s, Known{
 		Databases: []string{"postgres", "mysql", "sqlite"},
-		Brokers:   []string{"nats", "redis", "amqp", "https", "sqs", "sql+postgres", "sql+mysql"},
+		Brokers:   []string{"nats", "redis", "amqp", "https", "sqs", "sb", "sql+postgres", "sql+mysql"},
 	})
 	if err != nil {
 		return s.Secrets.Scrub(strings.Join(append(shown, err.Error()), "\n"))
@@ -127,4 +127,18 @@ func FuzzNoPartOfAPasswordIsShown(f *testing.F) {
 	f.Fuzz(func(t *testing.T, form uint8, choices []byte) {
 		checkPassword(t, passwordForms[int(form)%len(passwordForms)], choices[:min(len(choices), 8)])
 	})
+}
+
+func TestAServiceBusKeyIsNotShownInAnyPlace(t *testing.T) {
+	t.Parallel()
+	const login = ";SharedAccessKeyName=send;SharedAccessKey=Wvkzy73915+Zq="
+	for _, text := range []string{"Endpoint=sb://shop.example/" + login, "sb://shop.example/" + login, "Endpoint=sb://shop.example/?queue=q" + login} {
+		var arguments Scrubber
+		arguments.AddArguments([]string{text})
+		for _, shown := range []string{arguments.Scrub(text), everythingShown(Sources{Broker: text}), everythingShown(Sources{Database: text})} {
+			if strings.Contains(shown, "Wvkzy") {
+				t.Errorf("%s shows its key:\n%.400s", text, shown)
+			}
+		}
+	}
 }

@@ -15,7 +15,7 @@ var passwordPatterns = []*regexp.Regexp{
 	regexp.MustCompile(`(?s)://[^:]*(:.+@)`),
 	regexp.MustCompile(`(?s)://([^:/]+@)`), // a token
 	regexp.MustCompile(`(?s)^[^:]*(:.+@)(?:tcp|unix|/|[\w.-]+[:/])`),
-	regexp.MustCompile(`(?is)(?:password|pwd|token|secret)\s*(=.+)`),
+	regexp.MustCompile(`(?is)(?:password|pwd|token|secret|accesskey|accesssignature)\s*(=.+)`),
 }
 
 // passwordIn returns the part of a connection string that may be its password, or "". The part
