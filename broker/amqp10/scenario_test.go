@@ -144,7 +144,10 @@ func TestRabbitMQ_OutagesAreNotTheEventsFault(t *testing.T) {
 		wantClass(t, publishTo(t, b, missing), errclass.Unavailable, "create the queue")
 		wantFinding(t, b, missing, "create the queue")
 	}
-	for _, impossible := range []string{strings.Repeat("q", 256), "/management", "topic://a", "/exchanges//k", "amq.rabbitmq.reply-to"} {
+	for _, mistaken := range []string{"/management", "topic://a", "/exchanges//k", "/exchange/shop/orders"} {
+		wantClass(t, publishTo(t, b, mistaken), errclass.Unavailable, "/exchanges/NAME/KEY")
+	}
+	for _, impossible := range []string{strings.Repeat("q", 256), "amq.rabbitmq.reply-to"} {
 		wantClass(t, publishTo(t, b, impossible), errclass.Permanent, "")
 	}
 	accepted, err := untilFailure(t, b, s.queue(t, "q-", map[string]any{"x-max-length": int64(2), "x-overflow": "reject-publish"}))

@@ -66,7 +66,8 @@ func rabbitMQAddress(destination string) (Address, error) {
 	var a Address
 	switch {
 	case parts[0] == "" || strings.HasPrefix(parts[0], "/") || strings.HasPrefix(destination, topicPrefix):
-		return a, relay.Permanent(errors.New("RabbitMQ needs the name of a queue, or /exchanges/NAME/KEY"))
+		// Values of an event are escaped, so the route is at fault.
+		return a, relay.Hint(errors.New("RabbitMQ has no address of this form"), "write the name of a queue, or /exchanges/NAME/KEY")
 	case strings.HasPrefix(parts[0], "amq.rabbitmq."):
 		return a, relay.Permanent(errReserved)
 	case prefix == queuePrefix:
