@@ -253,10 +253,12 @@ func (p *part) fill(c *call) bool {
 			break
 		}
 		taken++
-		if size := overhead + len(raw); size > c.limit {
-			p.fail(c, i, oversized(p.name, size, c.limit))
-			raw = raw[:before]
-			continue
+		if overhead+len(raw) > c.limit { // it is alone, and may fit after compression
+			if size := overhead + len(seal(slices.Clone(raw), 1, time.Now(), *c.as, p.sequence, c.b.compressor)); size > c.limit {
+				p.fail(c, i, oversized(p.name, size, c.limit))
+				raw = raw[:before]
+				continue
+			}
 		}
 		events = append(events, i)
 		if len(events) == p.most {

@@ -61,7 +61,7 @@ type Config struct {
 	// alone, subject to the topic's max.message.bytes. Default 1,000,000.
 	BatchBytes int
 	// MaxRequestBytes is the size of the largest request that the servers accept, as in their
-	// socket.request.max.bytes. An event that does not fit before compression fails
+	// socket.request.max.bytes. An event that does not fit even after compression fails
 	// permanently. Default: 1,046,528 for Azure Event Hubs, else 100 MiB.
 	MaxRequestBytes int
 	// ConnectTimeout is the time limit for connecting to one server, TLS included, and for

@@ -1,6 +1,7 @@
 package kafka_test
 
 import (
+	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -59,7 +60,7 @@ func (c *strictConn) Read(p []byte) (int, error) {
 
 // strictCluster returns a broker that knows its server's request limit, and a function that
 // counts the stored records. The test fails if the server has to close a connection.
-func strictCluster(t *testing.T, limit int, partitions int32, topic string) (b *kafka.Broker, records func() int) {
+func strictCluster(t *testing.T, limit int, partitions int32, topic string, change ...func(*kafka.Config)) (b *kafka.Broker, records func() int) {
 	t.Helper()
 	listener := &strictListener{limit: limit}
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(partitions, topic),
@@ -74,7 +75,11 @@ func strictCluster(t *testing.T, limit int, partitions int32, topic string) (b *
 			t.Errorf("%d requests above the limit", n)
 		}
 	})
-	b = newBroker(t, kafka.Config{URL: "kafka://" + cluster.ListenAddrs()[0], Name: strings.Repeat("n", 200), MaxRequestBytes: limit})
+	cfg := kafka.Config{URL: "kafka://" + cluster.ListenAddrs()[0], Name: strings.Repeat("n", 200), MaxRequestBytes: limit}
+	for _, f := range change {
+		f(&cfg)
+	}
+	b = newBroker(t, cfg)
 	return b, func() (n int) {
 		for partition := range partitions {
 			n += int(cluster.PartitionInfo(topic, partition).HighWatermark)
@@ -132,6 +137,19 @@ func TestRequestLimit_OversizedEventFailsAlone(t *testing.T) {
 	}
 	if n := records(); n != 2 {
 		t.Errorf("%d records, want 2", n)
+	}
+}
+
+func TestRequestLimit_CountsTheCompressedSize(t *testing.T) {
+	t.Parallel()
+	b, records := strictCluster(t, 20_000, 1, "orders", func(c *kafka.Config) { c.Compression = "gzip" })
+	noise := make([]byte, 30_000)
+	_, _ = rand.Read(noise) // it never fails
+	errs := b.Publish(t.Context(), []relay.Event{
+		event("zeros", "a", "orders", make([]byte, 100_000)), event("behind", "a", "orders", nil), event("noise", "b", "orders", noise),
+	})
+	if errs[0] != nil || errs[1] != nil || !relay.IsPermanent(errs[2]) || records() != 2 {
+		t.Errorf("%v and %d records, want accepted, accepted, permanent", errs, records())
 	}
 }
 
