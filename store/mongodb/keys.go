@@ -52,7 +52,7 @@ func firstHeld(ctx context.Context, db *mongobase.DB, keys []relay.Key, n int) (
 			continue
 		}
 		last := page[len(page)-1].Key
-		done, found := slices.BinarySearchFunc(keys, last, compareKeys)
+		done, found := slices.BinarySearchFunc(asked, last, compareKeys)
 		if found && len(held[last]) == n {
 			done++
 		} else {

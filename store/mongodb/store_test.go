@@ -128,6 +128,27 @@ func TestFetch_WithMoreKeysThanOneCommandHolds(t *testing.T) {
 	}
 }
 
+// The first query also matches (u, z), whose rows fill its page. The last key is not in that query.
+func TestFetch_FindsAClosedKeyBeyondAFullPage(t *testing.T) {
+	s := full(t)
+	store := s.open(t)
+	rows := []relay.Row{{Key: relay.Key{Topic: "t", Key: "z"}}}
+	for i := range keysPerQuery {
+		rows = append(rows, relay.Row{Key: relay.Key{Topic: "u", Key: fmt.Sprintf("%05d", i)}})
+	}
+	last := rows[len(rows)-1]
+	var marks []relay.Mark
+	for _, r := range s.write(t, append(slices.Repeat([]relay.Row{{Key: relay.Key{Topic: "u", Key: "z"}}}, 2*heldPage), last)...) {
+		marks = append(marks, relay.Mark{Ref: r.Ref, Held: relay.HeldBlocked})
+	}
+	_, err := store.Settle(t.Context(), relay.Settlement{Marks: marks})
+	must(t, err)
+	s.write(t, rows...)
+	if f := fetchAll(t, store, relay.FetchQuery{Rows: 3 * keysPerQuery}); len(f.Rows) != keysPerQuery || !slices.Equal(keysOf(f.Closed), []relay.Key{last.Key}) {
+		t.Errorf("%d rows, closed %v", len(f.Rows), keysOf(f.Closed))
+	}
+}
+
 func TestFetch_GivesEveryTopicItsTurn(t *testing.T) {
 	s := full(t)
 	store := s.open(t)
