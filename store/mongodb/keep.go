@@ -41,9 +41,11 @@ func (s *Store) Promote(ctx context.Context, limit int) (promoted int, err error
 		}
 		var sorts, promotions []mongo.WriteModel
 		for _, e := range events {
-			update := mongo.NewUpdateOneModel().SetFilter(and(mongobase.Timed(), bson.M{"_id": bson.M{"$eq": e.id}})).SetHint("_id_")
+			filter := and(mongobase.Timed(), bson.M{"_id": bson.M{"$eq": e.id}})
+			update := mongo.NewUpdateOneModel().SetFilter(filter).SetHint("_id_")
 			switch {
-			case e.Available.After(now):
+			case e.Available.After(now): // if it falls due before the update, a fetch may have taken it
+				update.SetFilter(and(filter, bson.M{"$expr": bson.M{"$gt": bson.A{"$available_at", "$$NOW"}}}))
 				sorts = append(sorts, update.SetUpdate(bson.M{"$set": bson.M{"scheduled": true}}))
 			case !e.Unpromoted(now):
 				sorts = append(sorts, update.SetUpdate(bson.M{"$set": bson.M{"queued_at": e.Queued}, "$unset": bson.M{"scheduled": ""}}))
