@@ -11,6 +11,8 @@ import { NoTransactionError, TransactionEndedError } from "./errors.js";
 import { perObject } from "./pending.js";
 import { hasMethod } from "./session.js";
 
+const UNAUTHORIZED = 13;
+
 /** A `ClientSession` with an open transaction. A client, a database or a connection does not compile. */
 export interface Session {
   inTransaction(): boolean;
@@ -152,7 +154,13 @@ export class Transaction {
   /** Sends a command that writes to `collection`. Call it from the `work` of `enqueue`. */
   async run(db: Database, name: "insert" | "update" | "findAndModify", collection: string, fields: object): Promise<Reply> {
     this.#requireOpen("before a command was sent");
-    const reply = (await db.command({ [name]: collection, ...fields, autocommit: false }, { session: this.session, readPreference: "primary" })) as Reply;
+    const command = { [name]: collection, ...fields, autocommit: false };
+    const reply = (await db.command(command, { session: this.session, readPreference: "primary" }).catch((cause: unknown) => {
+      if ((cause as { code?: unknown } | null)?.code !== UNAUTHORIZED) throw cause;
+      // The server's message quotes the whole command.
+      const message = `${name} in ${db.databaseName}.${collection}: not authorized (give the user the role that "postrider grants" prints)`;
+      throw Object.assign(new Error(message), { code: UNAUTHORIZED });
+    })) as Reply;
     if (this.session.transaction !== this.#identity) {
       // The command may have joined the next transaction, such as a retry of withTransaction.
       const cause = new TransactionEndedError("while a command was sent");

@@ -9,7 +9,7 @@ import * as forDriver from "postrider/mongodb";
 import * as forMongoose from "postrider/mongoose";
 import * as forPg from "postrider/pg";
 import { Recorder, writtenDocuments } from "postrider/testing";
-import { afterAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { requestProgress } from "../src/progress.js";
 import { bytes, eventOf, mapValues, setting, text, vectors } from "./world.js";
 
@@ -159,6 +159,16 @@ describe.each(Object.entries(worlds))("MongoDB with %s", (_, { library, source, 
     await db.createCollection("strict", { validator: { key: "other" } });
     const error = await transaction((session) => new library.Outbox(source, { table: "strict" }).write(session, { ...event, key: "secret" })).catch((e: unknown) => e);
     expect(error).toMatchObject({ code: 121 });
+    expect(inspect(error, { depth: null })).not.toContain("secret");
+  });
+
+  test("a missing privilege does not quote the event", async () => {
+    const refusal = Object.assign(new Error('not authorized to execute command { documents: [ { key: "secret" } ] }'), { code: 13 });
+    await transaction((session) => outbox.write(session, event)); // The check of the migration is cached.
+    const command = vi.spyOn(Object.getPrototypeOf(own.db()), "command").mockRejectedValueOnce(refusal);
+    const error = await transaction((session) => outbox.write(session, event)).catch((e: unknown) => e);
+    command.mockRestore();
+    expect(error).toMatchObject({ code: 13 });
     expect(inspect(error, { depth: null })).not.toContain("secret");
   });
 
