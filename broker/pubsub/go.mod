@@ -6,7 +6,7 @@ require (
 	cloud.google.com/go/iam v1.15.1
 	cloud.google.com/go/pubsub/v2 v2.10.0
 	github.com/postrider/postrider v0.0.0-20261228213728-cc7e23c3c3fd
-	github.com/postrider/postrider/outbox v0.0.0-20261228213720-bb5e6b82a00f
+	github.com/postrider/postrider/outbox v0.0.0-20261229010533-701879f56b7a
 	google.golang.org/api v0.319.0
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20261208174415-ec42e8b014cb
 	google.golang.org/grpc v1.86.0

@@ -26,7 +26,7 @@ require (
 	github.com/postrider/postrider v0.0.0-20261228213728-cc7e23c3c3fd
 	github.com/postrider/postrider/broker/aws v0.0.0-20261228213730-20a00963ca91
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261228213730-20a00963ca91
-	github.com/postrider/postrider/outbox v0.0.0-20261228213720-bb5e6b82a00f
+	github.com/postrider/postrider/outbox v0.0.0-20261229010533-701879f56b7a
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/procfs v0.23.0
