@@ -77,7 +77,7 @@ func TestSettle_ALockOnTheDeadLettersStopsNoMarkOrPromotion(t *testing.T) {
 	must(t, err)
 	lock, err := s.DB.BeginTx(t.Context(), nil)
 	must(t, err)
-	defer lock.Rollback() //nolint:errcheck // it has changed nothing
+	defer lock.Rollback()
 	_, err = lock.ExecContext(t.Context(), store.db.cfg.expand(`LOCK {{dead}} IN SHARE MODE`))
 	must(t, err)
 	if out, err := store.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: f.Rows[0].Ref, Held: relay.HeldBlocked}}}); err != nil || out.Missed != 0 {
