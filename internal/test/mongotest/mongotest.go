@@ -1,3 +1,5 @@
+//go:build unix
+
 // Package mongotest gives a test a MongoDB database as an application has it.
 package mongotest
 
