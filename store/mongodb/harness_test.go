@@ -13,17 +13,11 @@ import (
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/storetest"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // setup is a migrated database, and a client of the test's own.
 type setup struct {
@@ -42,10 +36,10 @@ func newSetup(t testing.TB) *setup {
 func setupAt(t testing.TB, url string) *setup {
 	t.Helper()
 	db, err := mongobase.Connect(t.Context(), url, mongobase.Options{ConnectTimeout: storetest.Patience})
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = db.Close() })
 	_, err = db.Up(t.Context())
-	must(t, err)
+	testutil.Must(t, err)
 	return &setup{DB: db, url: url, change: func(*Config) {}}
 }
 
@@ -72,7 +66,7 @@ func (p *pool) take(t *testing.T) *setup {
 		}
 		for _, c := range []*mongo.Collection{s.Outbox, s.Delivered, s.Dead, s.Relay, s.Control} {
 			_, err := c.DeleteMany(p.owner.Context(), bson.M{})
-			must(t, err)
+			testutil.Must(t, err)
 		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -90,7 +84,7 @@ func (s *setup) store(t testing.TB, changes ...func(*Config)) *Store {
 		change(&cfg)
 	}
 	store, err := New(cfg)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = store.Close() })
 	return store
 }
@@ -99,7 +93,7 @@ func (s *setup) open(t testing.TB, changes ...func(*Config)) *Store {
 	t.Helper()
 	store := s.store(t, changes...)
 	_, err := store.Open(t.Context())
-	must(t, err)
+	testutil.Must(t, err)
 	return store
 }
 
@@ -113,7 +107,7 @@ func (s *setup) harness() storetest.Harness {
 		Look:    s.look,
 		Pause: func(t testing.TB, c relay.Control) {
 			_, err := s.Control.InsertOne(t.Context(), mongobase.Pause{ID: mongobase.PauseID{Kind: c.Kind, Name: c.Name}, By: c.By, Reason: c.Reason, Since: time.Now()})
-			must(t, err)
+			testutil.Must(t, err)
 		},
 		Caps: storetest.Caps{
 			Lanes: true, Writers: true, AnyKey: true, Probes: true,
@@ -152,9 +146,9 @@ type tx struct {
 func (s *setup) begin(t testing.TB) tx {
 	t.Helper()
 	session, err := s.Client().StartSession()
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() { session.EndSession(context.Background()) })
-	must(t, session.StartTransaction())
+	testutil.Must(t, session.StartTransaction())
 	return tx{s, session}
 }
 
@@ -168,17 +162,17 @@ func (x tx) Insert(t testing.TB, rows ...relay.Row) []relay.Row {
 		docs[i], ids[i], places[rows[i].EventID] = doc, doc["_id"], i
 	}
 	_, err := x.Outbox.InsertMany(ctx, docs)
-	must(t, err)
+	testutil.Must(t, err)
 	stored, err := decodeAll(ctx, x.DB, bson.M{"_id": bson.M{"$in": ids}}, options.Find(), "seq", "event_id")
-	must(t, err)
+	testutil.Must(t, err)
 	for _, e := range stored {
 		rows[places[e.EventID]].ID = e.ID
 	}
 	return rows
 }
 
-func (x tx) Commit(t testing.TB)   { t.Helper(); must(t, x.session.CommitTransaction(t.Context())) }
-func (x tx) Rollback(t testing.TB) { t.Helper(); must(t, x.session.AbortTransaction(t.Context())) }
+func (x tx) Commit(t testing.TB)   { t.Helper(); testutil.Must(t, x.session.CommitTransaction(t.Context())) }
+func (x tx) Rollback(t testing.TB) { t.Helper(); testutil.Must(t, x.session.AbortTransaction(t.Context())) }
 
 // write commits rows in one transaction.
 func (s *setup) write(t testing.TB, rows ...relay.Row) []relay.Row {
@@ -192,7 +186,7 @@ func (s *setup) write(t testing.TB, rows ...relay.Row) []relay.Row {
 func (s *setup) events(t testing.TB, c *mongo.Collection) (events []mongobase.Event) {
 	t.Helper()
 	cursor, err := c.Find(t.Context(), bson.M{}, options.Find().SetSort(bson.M{"seq": 1}))
-	must(t, each(t.Context(), cursor, err, func(doc bson.Raw) bool {
+	testutil.Must(t, each(t.Context(), cursor, err, func(doc bson.Raw) bool {
 		events = append(events, mongobase.Decode(doc))
 		return true
 	}))

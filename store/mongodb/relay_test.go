@@ -14,11 +14,11 @@ import (
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // full returns a migrated database for a test that CI leaves out.
@@ -33,15 +33,6 @@ func event(key, payload string) relay.Row {
 	return relay.Row{Key: relay.Key{Topic: "t", Key: key}, Payload: []byte(payload)}
 }
 
-func eventually(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(storetest.Patience); !holds(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("never: %s", what)
-		}
-	}
-}
-
 // running is a relay and its broker.
 type running struct{ *memory.Broker }
 
@@ -54,7 +45,7 @@ func runRelay(t *testing.T, store *Store) running {
 		Routes:    []relay.Route{{Topic: "*"}},
 		Lease:     4 * time.Second, PublishTimeout: 2 * time.Second,
 	})
-	must(t, err)
+	testutil.Must(t, err)
 	var group sync.WaitGroup
 	t.Cleanup(group.Wait)
 	group.Go(func() {
@@ -77,13 +68,13 @@ func (r running) sent() (payloads []string) {
 
 func (r running) await(t *testing.T, payload string) {
 	t.Helper()
-	eventually(t, payload+" is delivered", func() bool { return slices.Contains(r.sent(), payload) })
+	testutil.Eventually(t, payload+" is delivered", func() bool { return slices.Contains(r.sent(), payload) })
 }
 
 func (s *setup) count(t testing.TB, filter bson.M) int {
 	t.Helper()
 	n, err := s.Outbox.CountDocuments(t.Context(), filter)
-	must(t, err)
+	testutil.Must(t, err)
 	return int(n)
 }
 
@@ -97,7 +88,7 @@ func (s *setup) smuggle(t testing.TB, r relay.Row, changes bson.M) bson.M {
 		}
 	}
 	_, err := s.Outbox.InsertOne(t.Context(), doc, options.InsertOne().SetBypassDocumentValidation(true))
-	must(t, err)
+	testutil.Must(t, err)
 	return bson.M{"_id": doc["_id"]}
 }
 
@@ -145,13 +136,13 @@ func TestRelay_HoldsMalformedDocumentsWithTheirCause(t *testing.T) {
 	}
 	s.write(t, event("healthy", "healthy"))
 	r := runRelay(t, s.store(t))
-	eventually(t, "all that is left is held", func() bool { return s.count(t, bson.M{"held": nil}) == 0 })
+	testutil.Eventually(t, "all that is left is held", func() bool { return s.count(t, bson.M{"held": nil}) == 0 })
 	if got, want := slices.Sorted(slices.Values(r.sent())), append(want, "healthy"); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 		t.Errorf("sent %q, want %q", got, want)
 	}
 	for i, c := range cases {
 		raw, err := s.Outbox.FindOne(t.Context(), documents[i]).Raw()
-		must(t, err)
+		testutil.Must(t, err)
 		if e := mongobase.Decode(raw); e.Held != relay.HeldBlocked || !strings.Contains(e.LastError, c.field) || strings.Contains(e.LastError, "secret") {
 			t.Errorf("%s = %.20v: held %q, cause %q", c.field, c.value, e.Held, e.LastError)
 		}
@@ -167,12 +158,12 @@ func TestRelay_ARetryDoesNotSendAReplacedField(t *testing.T) {
 	id := s.smuggle(t, event("", "payload"), bson.M{"key": 7})
 	r := runRelay(t, s.store(t))
 	retry := func(update bson.M) {
-		eventually(t, "it is blocked", func() bool { return s.count(t, bson.M{"held": "blocked", "malformed.key": 7}) == 1 })
+		testutil.Eventually(t, "it is blocked", func() bool { return s.count(t, bson.M{"held": "blocked", "malformed.key": 7}) == 1 })
 		if sent := r.sent(); len(sent) != 0 {
 			t.Fatalf("sent %q", sent)
 		}
 		_, err := s.Outbox.UpdateOne(t.Context(), id, and(update, bson.M{"$set": bson.M{"held": "retry"}, "$currentDate": bson.M{"retry_at": true}}))
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	retry(nil)
 	retry(bson.M{"$unset": bson.M{"malformed": ""}})
@@ -183,12 +174,12 @@ func TestRelay_BlocksADocumentWithoutRoomForAMark(t *testing.T) {
 	s := full(t)
 	row := event("k", "")
 	empty, err := bson.Marshal(document(&row))
-	must(t, err)
+	testutil.Must(t, err)
 	row.Payload = make([]byte, maxDocument-len(empty))
 	s.smuggle(t, row, nil)
 	s.write(t, event("k", "successor"), event("other", "other"))
 	r := runRelay(t, s.store(t))
-	eventually(t, "all that is left is held", func() bool { return s.count(t, bson.M{"held": nil}) == 0 })
+	testutil.Eventually(t, "all that is left is held", func() bool { return s.count(t, bson.M{"held": nil}) == 0 })
 	left := s.look(t).Pending
 	if sent := r.sent(); len(sent) != 1 || len(left) != 2 || left[0].Held != relay.HeldBlocked || !strings.Contains(left[0].LastError, "16 MiB") {
 		t.Errorf("sent %.20q, %d are left", sent, len(left))
@@ -201,7 +192,7 @@ func TestRelay_GoesOnAfterTheOutboxWasDropped(t *testing.T) {
 	r := runRelay(t, store)
 	s.write(t, event("k", "1"))
 	r.await(t, "1")
-	must(t, s.Outbox.Drop(t.Context()))
+	testutil.Must(t, s.Outbox.Drop(t.Context()))
 	probe := s.store(t)
 	if _, err := probe.Keep(t.Context()); relay.HintOf(err) != mongobase.MigrateUp {
 		t.Errorf("housekeeping without the outbox: %v", err)
@@ -210,11 +201,11 @@ func TestRelay_GoesOnAfterTheOutboxWasDropped(t *testing.T) {
 	if _, err := probe.Fetch(t.Context(), relay.FetchQuery{Rows: 9}); relay.TroubleOf(err) != "database: missing index" {
 		t.Errorf("a fetch without indexes: %v", err)
 	}
-	must(t, store.Migrate(t.Context()))
+	testutil.Must(t, store.Migrate(t.Context()))
 	r.await(t, "3")
 
-	must(t, s.Drop(t.Context()))
-	must(t, store.Migrate(t.Context()))
+	testutil.Must(t, s.Drop(t.Context()))
+	testutil.Must(t, store.Migrate(t.Context()))
 	s.write(t, event("k", "4"))
 	r.await(t, "4")
 	if got := r.sent(); !slices.Equal(got, []string{"1", "2", "3", "4"}) {
@@ -225,10 +216,10 @@ func TestRelay_GoesOnAfterTheOutboxWasDropped(t *testing.T) {
 func TestRelay_DeliversARestoredOutbox(t *testing.T) {
 	s := full(t)
 	backup, err := mongobase.Connect(t.Context(), s.url, mongobase.Options{Names: outbox.Names{Prefix: "backup"}})
-	must(t, err)
+	testutil.Must(t, err)
 	defer backup.Close()
 	_, err = backup.Up(t.Context())
-	must(t, err)
+	testutil.Must(t, err)
 	(&setup{DB: backup}).write(t, event("k", "old 1"), event("k", "old 2"))
 	r := runRelay(t, s.store(t))
 	s.write(t, event("k", "before"))
@@ -261,7 +252,7 @@ func TestRelay_NeverFailsAWritersTransaction(t *testing.T) {
 		})
 	}
 	group.Wait()
-	eventually(t, "all are delivered", func() bool { return t.Failed() || len(r.sent()) == writers*each })
+	testutil.Eventually(t, "all are delivered", func() bool { return t.Failed() || len(r.sent()) == writers*each })
 }
 
 func (s *setup) behindProxy(t *testing.T) (*Store, *testenv.FaultProxy) {
@@ -291,7 +282,7 @@ func TestEvict_EndsTheTransactionOfASilentRelay(t *testing.T) {
 	successor := s.open(t)
 	join := func(store *Store, name string) relay.Fence {
 		f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: name}, Claim: relay.ClaimLanes})
-		must(t, err)
+		testutil.Must(t, err)
 		return f
 	}
 	old, own := join(frozen, "frozen"), join(successor, "successor")
@@ -306,7 +297,7 @@ func TestEvict_EndsTheTransactionOfASilentRelay(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second)
 	defer cancel()
 	all, err := successor.Renew(ctx, own, nil)
-	must(t, err)
+	testutil.Must(t, err)
 	if evicted, err := successor.Evict(ctx, own, all[1]); !evicted || err != nil {
 		t.Fatalf("evicted %v, %v", evicted, err)
 	}
@@ -326,20 +317,20 @@ func TestRenew_EndsTheTransactionThatTheStoreHasGivenUp(t *testing.T) {
 	url := withOptions(proxy.URL(t, s.url), "directConnection=true")
 	store := s.open(t, func(c *Config) { c.URLFunc = func(context.Context) (string, error) { return url, nil } })
 	f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
-	must(t, err)
+	testutil.Must(t, err)
 	paused := proxy.PauseBefore(func(request []byte) bool { return strings.Contains(string(request), "commitTransaction") })
 	settling, giveUp := context.WithCancel(t.Context())
 	go func() { <-paused; giveUp() }()
 	if _, err := store.Settle(settling, relay.Settlement{Fence: f, Dead: []relay.Death{{Ref: rows[0].Ref}}}); err == nil {
 		t.Fatal("it committed")
 	}
-	must(t, store.Close())
+	testutil.Must(t, store.Close())
 	url = s.url
 	ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second)
 	defer cancel()
 	_, err = store.Open(ctx)
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = store.Renew(ctx, f, nil)
-	must(t, err)
+	testutil.Must(t, err)
 	proxy.Refuse()
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -25,7 +26,7 @@ func fetchAll(t *testing.T, store *Store, q relay.FetchQuery) relay.Fetched {
 	t.Helper()
 	q.Rows, q.Bytes = cmp.Or(q.Rows, 1000), 64<<20
 	f, err := store.Fetch(t.Context(), q)
-	must(t, err)
+	testutil.Must(t, err)
 	return f
 }
 
@@ -48,13 +49,13 @@ func TestNew_NamesEveryBadField(t *testing.T) {
 func TestThePlainInsertOfTheManual(t *testing.T) {
 	s := full(t)
 	page, err := os.ReadFile("../../docs/reference/stores/mongodb.md")
-	must(t, err)
+	testutil.Must(t, err)
 	_, example, _ := strings.Cut(string(page), "```json")
 	example, _, _ = strings.Cut(example, "```")
 	var doc bson.D
-	must(t, bson.UnmarshalExtJSON([]byte(example), false, &doc))
+	testutil.Must(t, bson.UnmarshalExtJSON([]byte(example), false, &doc))
 	_, err = s.Outbox.InsertOne(t.Context(), doc)
-	must(t, err)
+	testutil.Must(t, err)
 	if rows := fetchAll(t, s.open(t), relay.FetchQuery{}).Rows; len(rows) != 1 || rows[0].Flaw != "" || string(rows[0].Payload) != `{"total": 12}` {
 		t.Errorf("%+v", rows)
 	}
@@ -97,7 +98,7 @@ func TestFetch_FindsClosedKeysAmongManyHeldRows(t *testing.T) {
 		marks = append(marks, relay.Mark{Ref: r.Ref, Held: relay.HeldBehind, Keep: true})
 	}
 	_, err := store.Settle(t.Context(), relay.Settlement{Marks: marks})
-	must(t, err)
+	testutil.Must(t, err)
 	for _, k := range []relay.Key{{Topic: "t", Key: "a"}, {Topic: "t", Key: "b"}, {Topic: "u", Key: "a"}, {Topic: "u", Key: "b"}, {Topic: "v", Key: "other"}} {
 		s.write(t, relay.Row{Key: k})
 	}
@@ -120,7 +121,7 @@ func TestFetch_WithMoreKeysThanOneCommandHolds(t *testing.T) {
 	last := s.write(t, rows...)[len(rows)-1]
 	s.write(t, event(last.Key.Key, ""))
 	_, err := store.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: last.Ref, Held: relay.HeldBlocked}}})
-	must(t, err)
+	testutil.Must(t, err)
 	lanes := relay.AllLanes
 	lanes.Remove(relay.LaneOf(last.Key.Key, last.EventID) + 1)
 	if f := fetchAll(t, store, relay.FetchQuery{Rows: 20000, Lanes: &lanes}); len(f.Rows) < 16500 || len(f.Closed) != 1 {
@@ -142,7 +143,7 @@ func TestFetch_FindsAClosedKeyBeyondAFullPage(t *testing.T) {
 		marks = append(marks, relay.Mark{Ref: r.Ref, Held: relay.HeldBlocked})
 	}
 	_, err := store.Settle(t.Context(), relay.Settlement{Marks: marks})
-	must(t, err)
+	testutil.Must(t, err)
 	s.write(t, rows...)
 	if f := fetchAll(t, store, relay.FetchQuery{Rows: 3 * keysPerQuery}); len(f.Rows) != keysPerQuery || !slices.Equal(keysOf(f.Closed), []relay.Key{last.Key}) {
 		t.Errorf("%d rows, closed %v", len(f.Rows), keysOf(f.Closed))
@@ -235,7 +236,7 @@ func TestSettle_AfterAnInterruptionKeepsOneCopy(t *testing.T) {
 	row := event("k", "payload")
 	row.Headers = map[string]string{"a": "b"}
 	rows := s.write(t, row, row)
-	must(t, keepHistory(t.Context(), s.DB, []relay.Ref{rows[0].Ref}, HistoryHead))
+	testutil.Must(t, keepHistory(t.Context(), s.DB, []relay.Ref{rows[0].Ref}, HistoryHead))
 	if out, err := store.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{rows[0].Ref, rows[1].Ref}}); out != (relay.Settled{}) || err != nil {
 		t.Fatalf("%+v, %v", out, err)
 	}
@@ -250,16 +251,16 @@ func TestSettle_ARestoredEventLeavesOneRecord(t *testing.T) {
 	store := s.open(t)
 	rows := s.write(t, event("a", "delivered"), event("b", "dead"))
 	cursor, err := s.Outbox.Find(t.Context(), bson.M{})
-	must(t, err)
+	testutil.Must(t, err)
 	var backup []bson.D
-	must(t, cursor.All(t.Context(), &backup))
+	testutil.Must(t, cursor.All(t.Context(), &backup))
 	for _, cause := range []string{"first", "second"} {
 		out, err := store.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}, Dead: []relay.Death{{Ref: rows[1].Ref, Cause: cause}}})
 		if x := s.look(t); err != nil || out != (relay.Settled{}) || len(x.Delivered) != 1 || len(x.Dead) != 1 || x.Dead[0].Cause != cause {
 			t.Fatalf("%+v, %v, left %+v", out, err, x)
 		}
 		_, err = s.Outbox.InsertMany(t.Context(), backup)
-		must(t, err)
+		testutil.Must(t, err)
 	}
 }
 
@@ -285,19 +286,19 @@ func TestListen_RingsAgainAfterTheRelayWasBusy(t *testing.T) {
 		return store.db.current.calls
 	}
 	for range 2 {
-		eventually(t, "the stream is closed", func() bool { return calls() == 0 })
+		testutil.Eventually(t, "the stream is closed", func() bool { return calls() == 0 })
 		for _, cause := range []func(){func() { store.bell.arm(time.Hour) }, func() { s.write(t, event("k", "")) }} {
 			before := rings.Load()
 			cause()
-			eventually(t, "it rings", func() bool { return rings.Load() > before })
+			testutil.Eventually(t, "it rings", func() bool { return rings.Load() > before })
 		}
 		store.bell.disarm()
 	}
 	before := rings.Load()
-	eventually(t, "the stream is closed", func() bool { return calls() == 0 })
+	testutil.Eventually(t, "the stream is closed", func() bool { return calls() == 0 })
 	store.bell.arm(time.Hour)
-	eventually(t, "it rings", func() bool { return rings.Load() > before })
-	must(t, s.Outbox.Drop(t.Context()))
+	testutil.Eventually(t, "it rings", func() bool { return rings.Load() > before })
+	testutil.Must(t, s.Outbox.Drop(t.Context()))
 	if err := <-ended; !errors.Is(err, errStreamEnded) {
 		t.Errorf("after a drop: %v", err)
 	}
@@ -330,22 +331,22 @@ func TestOpen_WithALogin(t *testing.T) {
 	}
 	grant(may("outbox", "update", "remove"), may("outbox_relay", "insert", "update", "remove"), may("outbox_dead", "insert", "remove"))
 	_, err := store.Open(t.Context())
-	must(t, err)
+	testutil.Must(t, err)
 	if err := store.Listen(t.Context(), func() {}); !strings.Contains(relay.HintOf(err), "changeStream") {
 		t.Errorf("without the privilege to watch: %v", err)
 	}
 
 	rows := s.write(t, event("k", "secret"), event("k", "secret"))
 	f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
-	must(t, err)
+	testutil.Must(t, err)
 	out, err := store.Settle(t.Context(), relay.Settlement{Fence: f, Delivered: []relay.Ref{rows[0].Ref}, Dead: []relay.Death{{Ref: rows[1].Ref}}})
 	if err != nil || out.Missed != 0 || !errors.Is(out.History, relay.ErrNoHistory) || strings.Contains(out.History.Error(), "secret") {
 		t.Errorf("without the privilege to keep a history: %+v, %v", out, err)
 	}
 	// kill takes no refusal for an error, so this checks that a relay's user gets none.
-	must(t, store.db.use(t.Context(), func(ctx context.Context, db *mongobase.DB) error {
+	testutil.Must(t, store.db.use(t.Context(), func(ctx context.Context, db *mongobase.DB) error {
 		all, err := db.Leases(ctx)
-		must(t, err)
+		testutil.Must(t, err)
 		return db.RunCommand(ctx, bson.D{{Key: "killSessions", Value: bson.A{all[0].Session}}}).Err()
 	}))
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/storetest"
 )
@@ -52,6 +53,6 @@ func (s *setup) fill(t testing.TB, rows, keys, payload int) {
 			docs[i] = document(&relay.Row{Key: relay.Key{Topic: "bench", Key: fmt.Sprintf("key-%d", (from+i)%keys)}, Payload: make([]byte, payload)})
 		}
 		_, err := s.Outbox.InsertMany(t.Context(), docs)
-		must(t, err)
+		testutil.Must(t, err)
 	}
 }
