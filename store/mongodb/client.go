@@ -34,7 +34,10 @@ type connection struct {
 func (c *client) run(ctx context.Context, what string, f func(context.Context, *mongobase.DB) error) error {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.StatementTimeout)
 	defer cancel()
-	return mongobase.Wrap(what, c.use(ctx, f))
+	return mongobase.Wrap(what, c.use(ctx, func(ctx context.Context, db *mongobase.DB) error {
+		defer db.Unblock(ctx)()
+		return f(ctx, db)
+	}))
 }
 
 // use calls f with the current connection.

@@ -19,8 +19,9 @@
 //	marks       update the documents in order
 //	leases      one document for each relay, with its lanes under a unique index
 //
-// A dead letter does need a transaction, because it must move under a live lease. The lease names
-// the transaction's session, and whoever ends the lease kills that session first.
+// A dead letter does need a transaction, because it must move under a live lease. It writes a
+// heartbeat, as the operators' transactions do, and a relay that waits for it kills it once the
+// heartbeat has stopped.
 //
 // The relay writes only to documents that are committed, and changes no index. So it never
 // conflicts with an application's transaction.

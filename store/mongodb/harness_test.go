@@ -171,8 +171,14 @@ func (x tx) Insert(t testing.TB, rows ...relay.Row) []relay.Row {
 	return rows
 }
 
-func (x tx) Commit(t testing.TB)   { t.Helper(); testutil.Must(t, x.session.CommitTransaction(t.Context())) }
-func (x tx) Rollback(t testing.TB) { t.Helper(); testutil.Must(t, x.session.AbortTransaction(t.Context())) }
+func (x tx) Commit(t testing.TB) {
+	t.Helper()
+	testutil.Must(t, x.session.CommitTransaction(t.Context()))
+}
+func (x tx) Rollback(t testing.TB) {
+	t.Helper()
+	testutil.Must(t, x.session.AbortTransaction(t.Context()))
+}
 
 // write commits rows in one transaction.
 func (s *setup) write(t testing.TB, rows ...relay.Row) []relay.Row {

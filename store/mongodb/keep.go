@@ -116,7 +116,7 @@ func (s *Store) Keep(ctx context.Context) (out relay.Kept, err error) {
 		}
 		_, findings, unfit := db.Check(ctx)
 		out.Findings = findings
-		return cmp.Or(unfit, err, s.removeGone(ctx, db))
+		return cmp.Or(unfit, err, s.removeGone(ctx, db), db.PruneHeartbeats(ctx))
 	})
 	return out, err
 }

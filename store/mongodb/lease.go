@@ -2,11 +2,9 @@ package mongodb
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
-	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
@@ -51,23 +49,31 @@ func members(ctx context.Context, db *mongobase.DB, f relay.Fence) ([]relay.Memb
 
 // end removes a lease if its epoch and beat are still as in m.
 func end(ctx context.Context, db *mongobase.DB, m relay.Member) (bool, error) {
-	return endMatching(ctx, db, and(leaseOf(m.Fence), bson.M{"beat": m.Beat}))
+	result, err := db.Relay.DeleteOne(ctx, and(leaseOf(m.Fence), bson.M{"beat": m.Beat}))
+	return err == nil && result.DeletedCount > 0, err
 }
 
-// endMatching first ends the lease's transaction, which would keep the lease and its events locked.
-func endMatching(ctx context.Context, db *mongobase.DB, filter bson.M) (bool, error) {
-	var l mongobase.Lease
-	switch err := db.Relay.FindOne(ctx, filter).Decode(&l); {
-	case errors.Is(err, mongo.ErrNoDocuments):
-		return false, nil
-	case err != nil:
-		return false, err
+func leaseOf(f relay.Fence) bson.M { return bson.M{"_id": f.Instance, "epoch": f.Epoch} }
+
+// updateLease changes the caller's lease, or returns [relay.ErrLeaseLost].
+func updateLease(ctx context.Context, db *mongobase.DB, f relay.Fence, update any) error {
+	result, err := db.Relay.UpdateOne(ctx, leaseOf(f), update)
+	if err == nil && result.MatchedCount == 0 {
+		return lease.Lost(f)
 	}
-	if err := kill(ctx, db, l.Session); err != nil {
-		return false, err
-	}
-	result, err := db.Relay.DeleteOne(ctx, filter)
-	return err == nil && result.DeletedCount > 0, err
+	return err
+}
+
+// fenced runs f in a transaction that commits only while the lease is live.
+func fenced(ctx context.Context, db *mongobase.DB, fence relay.Fence, f func(context.Context) error) error {
+	return db.Transact(ctx, func(ctx context.Context) error {
+		if fence != (relay.Fence{}) { // only a write conflicts with an eviction
+			if err := updateLease(ctx, db, fence, bson.M{"$inc": bson.M{"transactions": int64(1)}}); err != nil {
+				return err
+			}
+		}
+		return f(ctx)
+	})
 }
 
 // Join implements relay.Leaser.
@@ -87,9 +93,6 @@ func (s *Store) Join(ctx context.Context, m relay.Member) (f relay.Fence, err er
 
 // insertLease looks for rivals after its insert, so of two that join at once, one sees the other.
 func insertLease(ctx context.Context, db *mongobase.DB, m relay.Member) (epoch int64, rivals []relay.Member, err error) {
-	if _, err := endMatching(ctx, db, bson.M{"_id": m.Instance}); err != nil {
-		return 0, nil, err
-	}
 	m.Epoch = 1 + rand.Int64N(1<<52) // epochs are only compared for equality
 	_, err = db.Relay.UpdateByID(ctx, m.Instance, bson.M{
 		"$set": bson.M{
@@ -116,9 +119,6 @@ func insertLease(ctx context.Context, db *mongobase.DB, m relay.Member) (epoch i
 // Renew implements relay.Leaser.
 func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) (all []relay.Member, err error) {
 	err = s.db.run(ctx, "renew the lease", func(ctx context.Context, db *mongobase.DB) error {
-		if err := s.sessions.killAbandoned(ctx, db); err != nil {
-			return err
-		}
 		err := updateLease(ctx, db, f, bson.M{
 			"$inc": bson.M{"beat": int64(1)}, "$set": bson.M{"unreachable": append([]string{}, unreachable...)}, "$currentDate": bson.M{"renewed_at": true},
 		})
@@ -179,7 +179,7 @@ func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) e
 // Leave implements relay.Leaser.
 func (s *Store) Leave(ctx context.Context, f relay.Fence) error {
 	return s.db.run(ctx, "leave", func(ctx context.Context, db *mongobase.DB) error {
-		_, err := endMatching(ctx, db, leaseOf(f))
+		_, err := db.Relay.DeleteOne(ctx, leaseOf(f))
 		return err
 	})
 }

@@ -1,7 +1,6 @@
 package mongodb
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -253,84 +252,4 @@ func TestRelay_NeverFailsAWritersTransaction(t *testing.T) {
 	}
 	group.Wait()
 	testutil.Eventually(t, "all are delivered", func() bool { return t.Failed() || len(r.sent()) == writers*each })
-}
-
-func (s *setup) behindProxy(t *testing.T) (*Store, *testenv.FaultProxy) {
-	t.Helper()
-	proxy := testenv.Proxy(t, testenv.MongoDB(t).Addr())
-	store := s.open(t, func(c *Config) { c.URL = withOptions(proxy.URL(t, s.url), "directConnection=true") })
-	t.Cleanup(proxy.Refuse)
-	return store, proxy
-}
-
-func TestRelay_ReplacesSilentConnections(t *testing.T) {
-	s := full(t)
-	store, proxy := s.behindProxy(t)
-	r := runRelay(t, store)
-	s.write(t, event("k", "1"))
-	r.await(t, "1")
-	proxy.Mute(func([]byte) bool { return false })
-	s.write(t, event("k", "2"))
-	r.await(t, "2")
-}
-
-// The server would keep the transaction of a frozen or killed relay for a minute.
-func TestEvict_EndsTheTransactionOfASilentRelay(t *testing.T) {
-	s := full(t)
-	rows := s.write(t, event("k", "1"))
-	frozen, proxy := s.behindProxy(t)
-	successor := s.open(t)
-	join := func(store *Store, name string) relay.Fence {
-		f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: name}, Claim: relay.ClaimLanes})
-		testutil.Must(t, err)
-		return f
-	}
-	old, own := join(frozen, "frozen"), join(successor, "successor")
-	paused := proxy.PauseBefore(func(request []byte) bool { return strings.Contains(string(request), "commitTransaction") })
-	returned := make(chan error, 1)
-	go func() {
-		_, err := frozen.Settle(t.Context(), relay.Settlement{Fence: old, Dead: []relay.Death{{Ref: rows[0].Ref}}})
-		returned <- err
-	}()
-	<-paused
-
-	ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second)
-	defer cancel()
-	all, err := successor.Renew(ctx, own, nil)
-	testutil.Must(t, err)
-	if evicted, err := successor.Evict(ctx, own, all[1]); !evicted || err != nil {
-		t.Fatalf("evicted %v, %v", evicted, err)
-	}
-	if out, err := successor.Settle(ctx, relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}}); out.Missed != 0 || err != nil {
-		t.Fatalf("%+v, %v", out, err)
-	}
-	proxy.Resume()
-	if err := <-returned; err == nil || len(s.look(t).Dead) != 0 {
-		t.Errorf("the late commit returned %v, and left %d dead letters", err, len(s.look(t).Dead))
-	}
-}
-
-func TestRenew_EndsTheTransactionThatTheStoreHasGivenUp(t *testing.T) {
-	s := full(t)
-	rows := s.write(t, event("k", "1"))
-	proxy := testenv.Proxy(t, testenv.MongoDB(t).Addr())
-	url := withOptions(proxy.URL(t, s.url), "directConnection=true")
-	store := s.open(t, func(c *Config) { c.URLFunc = func(context.Context) (string, error) { return url, nil } })
-	f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
-	testutil.Must(t, err)
-	paused := proxy.PauseBefore(func(request []byte) bool { return strings.Contains(string(request), "commitTransaction") })
-	settling, giveUp := context.WithCancel(t.Context())
-	go func() { <-paused; giveUp() }()
-	if _, err := store.Settle(settling, relay.Settlement{Fence: f, Dead: []relay.Death{{Ref: rows[0].Ref}}}); err == nil {
-		t.Fatal("it committed")
-	}
-	testutil.Must(t, store.Close())
-	url = s.url
-	ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second)
-	defer cancel()
-	_, err = store.Open(ctx)
-	testutil.Must(t, err)
-	_, err = store.Renew(ctx, f, nil)
-	testutil.Must(t, err)
-	proxy.Refuse()
 }

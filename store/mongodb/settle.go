@@ -30,9 +30,6 @@ const (
 // could also have written on purpose.
 func (s *Store) Settle(ctx context.Context, b relay.Settlement) (out relay.Settled, err error) {
 	err = s.db.run(ctx, "settle", func(ctx context.Context, db *mongobase.DB) error {
-		if err := s.sessions.killAbandoned(ctx, db); err != nil {
-			return err
-		}
 		if len(b.Delivered) > 0 && s.db.cfg.Retention != NoRetention {
 			err := keepHistory(ctx, db, b.Delivered, s.db.cfg.History)
 			if mongobase.HasCode(err, mongobase.CodeUnauthorized, mongobase.CodeInvalidDocument) {
@@ -49,7 +46,7 @@ func (s *Store) Settle(ctx context.Context, b relay.Settlement) (out relay.Settl
 		if err != nil {
 			return err
 		}
-		moved, err := s.deadLetter(ctx, db, b.Fence, b.Dead)
+		moved, err := deadLetter(ctx, db, b.Fence, b.Dead)
 		out.Missed = len(b.Delivered) + len(b.Marks) + len(b.Dead) - removed - marked - moved
 		return err
 	})
@@ -181,14 +178,14 @@ func mark(ctx context.Context, db *mongobase.DB, marks []relay.Mark) (int, error
 }
 
 // deadLetter moves events to the dead letters, in transactions of a bounded size.
-func (s *Store) deadLetter(ctx context.Context, db *mongobase.DB, fence relay.Fence, deaths []relay.Death) (moved int, err error) {
+func deadLetter(ctx context.Context, db *mongobase.DB, fence relay.Fence, deaths []relay.Death) (moved int, err error) {
 	byID := map[relay.RowID]relay.Death{}
 	for _, d := range deaths {
 		byID[d.ID] = d
 	}
 	for more := len(deaths) > 0; more; {
 		var refs []relay.Ref
-		err := s.sessions.fenced(ctx, db, fence, func(ctx context.Context) (err error) {
+		err := fenced(ctx, db, fence, func(ctx context.Context) (err error) {
 			refs, more, err = moveDead(ctx, db, byID)
 			return err
 		})

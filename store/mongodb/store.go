@@ -15,11 +15,10 @@ import (
 // Store is a relay.Store of one outbox in MongoDB, with leases, wake-ups and a report. It is safe
 // for concurrent use.
 type Store struct {
-	db       *client
-	bell     bell
-	pace     pace
-	watcher  lease.Watcher
-	sessions sessions
+	db      *client
+	bell    bell
+	pace    pace
+	watcher lease.Watcher
 }
 
 var (

@@ -329,7 +329,8 @@ func TestOpen_WithALogin(t *testing.T) {
 	if _, err := store.Open(t.Context()); relay.TroubleOf(err) != "database: missing right" || !relay.IsMisconfigured(err) {
 		t.Errorf("without the privilege to settle: %v", err)
 	}
-	grant(may("outbox", "update", "remove"), may("outbox_relay", "insert", "update", "remove"), may("outbox_dead", "insert", "remove"))
+	grant(may("outbox", "update", "remove"), may("outbox_relay", "insert", "update", "remove"), may("outbox_dead", "insert", "remove"),
+		may("outbox_session", "insert", "update", "remove"))
 	_, err := store.Open(t.Context())
 	testutil.Must(t, err)
 	if err := store.Listen(t.Context(), func() {}); !strings.Contains(relay.HintOf(err), "changeStream") {
@@ -343,10 +344,4 @@ func TestOpen_WithALogin(t *testing.T) {
 	if err != nil || out.Missed != 0 || !errors.Is(out.History, relay.ErrNoHistory) || strings.Contains(out.History.Error(), "secret") {
 		t.Errorf("without the privilege to keep a history: %+v, %v", out, err)
 	}
-	// kill takes no refusal for an error, so this checks that a relay's user gets none.
-	testutil.Must(t, store.db.use(t.Context(), func(ctx context.Context, db *mongobase.DB) error {
-		all, err := db.Leases(ctx)
-		testutil.Must(t, err)
-		return db.RunCommand(ctx, bson.D{{Key: "killSessions", Value: bson.A{all[0].Session}}}).Err()
-	}))
 }

@@ -155,6 +155,20 @@ func (db *DB) Now(ctx context.Context) (time.Time, error) {
 	return h.LocalTime, err
 }
 
+// User returns who has logged in, as USER@DATABASE, or "" on a server without logins.
+func (db *DB) User(ctx context.Context) (string, error) {
+	var status struct {
+		Info struct {
+			Users []struct{ User, DB string } `bson:"authenticatedUsers"`
+		} `bson:"authInfo"`
+	}
+	err := db.RunCommand(ctx, bson.M{"connectionStatus": 1}).Decode(&status)
+	if err != nil || len(status.Info.Users) == 0 {
+		return "", err
+	}
+	return status.Info.Users[0].User + "@" + status.Info.Users[0].DB, nil
+}
+
 // Server describes the server. It returns a [relay.Misconfigured] error for a standalone server,
 // a sharded cluster and a version before 7.0.
 func (db *DB) Server(ctx context.Context) (Server, error) {

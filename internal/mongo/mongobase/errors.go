@@ -30,6 +30,7 @@ const (
 	CodeNamespaceExists = 48
 	CodeWriteConflict   = 112
 	CodeInvalidDocument = 121
+	CodeNoTransaction   = 251
 	CodeDuplicateKey    = 11000
 )
 

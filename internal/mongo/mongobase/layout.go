@@ -16,6 +16,7 @@ import (
 //	delivered       the event with another _id, and delivered_at
 //	dead            the event with another _id, and died_at, cause_class and cause
 //	relay           a lease with its lanes: see [Lease]
+//	session         {_id: the UUID of a session, user, beat_at}: see heartbeat.go
 //	control         a pause: see [Pause]
 //	version         {_id: "format", version, outbox}; outbox is an ObjectId that identifies this outbox
 //	operation       {_id: int64, action, state, selection, actor, reason, total, done, missed,
@@ -158,6 +159,7 @@ func (c Collections) relayLayouts() []layout {
 			{Name: IndexLanes, Keys: Ascending("lanes"), Unique: true, Partial: stable(bson.M{"lanes": bson.M{"$gte": 0}})},
 		}},
 		{c.Control, identifiedBy([]string{"kind", "name"}), nil},
+		{c.Session, requires("beat_at"), nil},
 		{c.Version, requires("version", "outbox"), nil},
 	}
 }

@@ -22,8 +22,6 @@ type Lease struct {
 	Unreachable []string  `bson:"unreachable"`
 	Started     time.Time `bson:"started_at"`
 	Renewed     time.Time `bson:"renewed_at"`
-	// Session is the session of the relay's last transaction, which its successor ends.
-	Session bson.Raw `bson:"session,omitempty"`
 	// Now is the server's clock at the read. It is not stored.
 	Now time.Time `bson:"now"`
 }

@@ -16,6 +16,8 @@ import (
 type Collections struct {
 	Outbox, Delivered, Dead *mongo.Collection
 	Relay, Control, Version *mongo.Collection
+	// Session has the heartbeats of open transactions.
+	Session *mongo.Collection
 	// Health is a view with the counts of each topic.
 	Health *mongo.Collection
 	// The operators' journal.
@@ -42,7 +44,7 @@ func (c *Collections) slots(n outbox.Names) []slot {
 	prefixed := func(to **mongo.Collection, tail string) slot { return slot{to, n.Prefix + "_" + tail, "Prefix"} }
 	inbox := func(to **mongo.Collection, tail string) slot { return slot{to, n.Inbox + tail, "Inbox"} }
 	return []slot{
-		prefixed(&c.Delivered, "delivered"), prefixed(&c.Dead, "dead"),
+		prefixed(&c.Delivered, "delivered"), prefixed(&c.Dead, "dead"), prefixed(&c.Session, "session"),
 		prefixed(&c.Relay, "relay"), prefixed(&c.Control, "control"), prefixed(&c.Version, "version"),
 		prefixed(&c.Operation, "operation"), prefixed(&c.OperationItem, "operation_item"),
 		prefixed(&c.Audit, "audit"), prefixed(&c.Counter, "counter"), prefixed(&c.Health, "health"),

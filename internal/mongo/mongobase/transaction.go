@@ -2,6 +2,7 @@ package mongobase
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"time"
 
@@ -30,7 +31,7 @@ const abortTime = time.Second
 // Transact runs f in a transaction of the session, and commits with write concern majority.
 //
 // Where a SQL database waits for a lock, MongoDB fails the transaction at once. Transact therefore
-// calls f again after a conflict, until ctx ends. It repeats nothing after any other error.
+// calls f again after a conflict or a kill, until ctx ends. It repeats nothing after any other error.
 // Unlike the driver's WithTransaction, it also gives up a commit when ctx ends.
 func Transact(ctx context.Context, session *mongo.Session, f func(context.Context) error) error {
 	ctx = mongo.NewSessionContext(ctx, session)
@@ -44,10 +45,10 @@ func Transact(ctx context.Context, session *mongo.Session, f func(context.Contex
 			err = session.CommitTransaction(ctx)
 		} else {
 			aborting, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
-			_ = session.AbortTransaction(aborting) // the server ends it anyway, after transactionLifetimeLimitSeconds
+			_ = session.AbortTransaction(aborting) // the driver reports no error of the server
 			cancel()
 		}
-		if !HasCode(err, CodeWriteConflict, CodeLockTimeout) {
+		if !HasCode(err, CodeWriteConflict, CodeLockTimeout) && !killed(err) {
 			return err
 		}
 		select {
@@ -56,4 +57,11 @@ func Transact(ctx context.Context, session *mongo.Session, f func(context.Contex
 		case <-time.After(wait + rand.N(wait)):
 		}
 	}
+}
+
+// killed reports whether the server has aborted the transaction. Without the label, another
+// member may have committed it.
+func killed(err error) bool {
+	e, ok := errors.AsType[mongo.ServerError](err)
+	return ok && e.HasErrorCode(CodeNoTransaction) && e.HasErrorLabel("TransientTransactionError")
 }

@@ -58,6 +58,7 @@ func Grants(url string, names outbox.Names, roles Roles) ([]string, error) {
 		own("dead", change+" listIndexes collStats"),
 		own("relay", change+" listIndexes"),
 		own("control", change),
+		own("session", change),
 		own("version", "find"),
 		own("health", "find"),
 		on(names.Inbox, "listIndexes"), // for "migrate status"

@@ -55,8 +55,8 @@ func (b backend) Writer() operate.Writer          { return writer(b) }
 func (b backend) Monitor() operate.Monitor        { return monitor(b) }
 func (b backend) InSchema(string) operate.Backend { return b }
 
-// WithLease changes nothing, because a client cannot shorten the life of its transactions. The
-// server ends a silent one after transactionLifetimeLimitSeconds.
+// WithLease changes nothing, because the transaction of a silent process is killed within
+// seconds by whoever waits for it.
 func (b backend) WithLease(time.Duration) operate.Backend { return b }
 
 // with calls f on the current database, and says in its error what was being done.

@@ -26,12 +26,8 @@ func (w writer) write(ctx context.Context, f func(context.Context, transaction) 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), longestWrite)
 	defer cancel()
 	err := w.source(ctx, func(ctx context.Context, db *mongobase.DB) error {
-		session, err := db.Client().StartSession()
-		if err != nil {
-			return err
-		}
-		defer session.EndSession(ctx)
-		return mongobase.Transact(ctx, session, func(ctx context.Context) error { return f(ctx, transaction{db}) })
+		defer db.Unblock(ctx)()
+		return db.Transact(ctx, func(ctx context.Context) error { return f(ctx, transaction{db}) })
 	})
 	if isRefusal(err) {
 		return mongobase.Wrap("transaction", err)
@@ -153,7 +149,7 @@ func (t transaction) Save(ctx context.Context, op operate.Operation) error {
 
 func (t transaction) Record(ctx context.Context, by operate.Actor, action string, operation int64, detail string) (err error) {
 	entry := auditDoc{By: by.Name, Action: action, Operation: operation, Detail: detail, Reason: by.Reason}
-	if entry.User, err = t.user(ctx); err != nil {
+	if entry.User, err = t.db.User(mongoapp.Outside(ctx)); err != nil {
 		return err
 	}
 	if entry.ID, err = t.nextID(ctx, "audit"); err != nil {
@@ -164,20 +160,6 @@ func (t transaction) Record(ctx context.Context, by operate.Actor, action string
 	}
 	_, err = t.db.Audit.InsertOne(ctx, entry)
 	return err
-}
-
-// user returns who has logged in, as USER@DATABASE, or "" on a server without logins.
-func (t transaction) user(ctx context.Context) (string, error) {
-	var status struct {
-		Info struct {
-			Users []struct{ User, DB string } `bson:"authenticatedUsers"`
-		} `bson:"authInfo"`
-	}
-	err := t.db.RunCommand(mongoapp.Outside(ctx), bson.M{"connectionStatus": 1}).Decode(&status)
-	if err != nil || len(status.Info.Users) == 0 {
-		return "", err
-	}
-	return status.Info.Users[0].User + "@" + status.Info.Users[0].DB, nil
 }
 
 func (t transaction) Miss(ctx context.Context, id int64, places []int64) error {
