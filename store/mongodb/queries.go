@@ -90,7 +90,10 @@ func (q query) load(ctx context.Context, db *mongobase.DB, take func(*relay.Row)
 			size, _ = doc.Lookup("size").AsInt64OK()
 			limits.Unload(&e.Row, largest, limit)
 		}
-		return broken.note(doc, &e, size) || take(&e.Row)
+		if broken.note(doc, &e, size) {
+			return broken.bytes < copyBytes
+		}
+		return take(&e.Row)
 	})
 	if err == nil && len(broken.repairs) > 0 {
 		return &broken

@@ -28,7 +28,10 @@ const roomy = maxDocument - 32<<10
 const malformedTopic = "malformed"
 
 // brokenError is returned by a query that has met such documents.
-type brokenError struct{ repairs []mongo.WriteModel }
+type brokenError struct {
+	repairs []mongo.WriteModel
+	bytes   int // of the documents that the repairs keep in memory
+}
 
 func (*brokenError) Error() string { return "the outbox has malformed documents" }
 
@@ -37,7 +40,7 @@ func (b *brokenError) note(doc bson.Raw, e *mongobase.Event, size int64) bool {
 	if len(e.Broken) == 0 && size <= roomy {
 		return false
 	}
-	doc = slices.Clone(doc)
+	doc, b.bytes = slices.Clone(doc), b.bytes+len(doc)
 	// This update frees more than it adds. Decode knows what "held: true" means.
 	update := bson.M{"$set": bson.M{"held": true}, "$unset": bson.M{"lane": "", "retry_at": "", "last_error": ""}}
 	if size <= roomy {

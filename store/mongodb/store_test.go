@@ -345,3 +345,19 @@ func TestOpen_WithALogin(t *testing.T) {
 		t.Errorf("without the privilege to keep a history: %+v, %v", out, err)
 	}
 }
+
+func TestFetch_RepairsHugeKeysOneAtATime(t *testing.T) {
+	s := full(t)
+	for range 3 {
+		s.smuggle(t, event(strings.Repeat("k", 2<<20), "huge"), nil)
+	}
+	s.write(t, event("k", "healthy"))
+	err := query{mongobase.IndexHot, ready(), 10}.load(t.Context(), s.DB, func(*relay.Row) bool { return true })
+	if broken, ok := errors.AsType[*brokenError](err); !ok || len(broken.repairs) != 1 {
+		t.Errorf("one read kept several documents in memory, or none: %v", err)
+	}
+	got := payloads(fetchAll(t, s.open(t), relay.FetchQuery{}).Rows)
+	if blocked := s.count(t, bson.M{"held": "blocked"}); blocked != 3 || !slices.Equal(got, []string{"healthy"}) {
+		t.Errorf("%d blocked, fetched %q", blocked, got)
+	}
+}
