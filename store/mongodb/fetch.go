@@ -180,18 +180,29 @@ func (f *fetch) readRetries(ctx context.Context) error {
 	return err
 }
 
-// readSchedule finds out whether Promote has work. The events that it has not sorted yet come
-// first in the index.
+// readSchedule finds out whether Promote has work, and when it next will.
 func (f *fetch) readSchedule(ctx context.Context) error {
-	timed, err := query{mongobase.IndexTimed, mongobase.Timed(), manyUnsorted + 1}.fields(ctx, f.db, "scheduled", "available_at", "seq")
-	f.out.Scheduled = len(timed) > manyUnsorted && !timed[manyUnsorted].Parked
-	for _, e := range timed {
+	events, err := unsorted(manyUnsorted+1).fields(ctx, f.db, "available_at", "seq")
+	if err != nil {
+		return err
+	}
+	f.out.Scheduled = len(events) > manyUnsorted
+	for _, e := range events {
 		if e.Available.After(f.out.Now) {
 			f.expect(e.Available)
 		} else if e.Unpromoted(f.out.Now) {
 			f.out.Scheduled = true
 		}
 	}
+	first, err := query{mongobase.IndexParked, mongobase.Parked(), 1}.fields(ctx, f.db, "available_at")
+	if err != nil || len(first) == 0 {
+		return err
+	}
+	if first[0].Available.After(f.out.Now) {
+		f.expect(first[0].Available)
+	}
+	due, err := parkedAndDue(f.out.Now, 1).exists(ctx, f.db)
+	f.out.Scheduled = f.out.Scheduled || due
 	return err
 }
 

@@ -20,12 +20,19 @@ import (
 // No index can compare those two times, so every new event is in the index that fetches scan, and
 // a fetch passes over the scheduled ones. Promote sorts the events that have an available_at:
 //
-//	ordinary     gets queued_at, and leaves the index of timed events
-//	not due yet  gets "scheduled: true", and leaves the index that fetches scan
+//	ordinary     gets queued_at, and leaves the index of unsorted events
+//	not due yet  is parked: it gets "scheduled: true", and leaves the index that fetches scan
 //	due          gets a new seq and queued_at
 
 // manyUnsorted is above how many unsorted events a fetch asks for Promote, although none is due.
 const manyUnsorted = 32
+
+func unsorted(limit int) query { return query{mongobase.IndexUnsorted, mongobase.Unsorted(), limit} }
+
+// parkedAndDue includes the events without a valid available_at, which would otherwise wait for ever.
+func parkedAndDue(now time.Time, limit int) query {
+	return query{mongobase.IndexParked, and(mongobase.Parked(), bson.M{"available_at": bson.M{"$not": bson.M{"$gt": now}}}), limit}
+}
 
 // Promote implements relay.Store.
 func (s *Store) Promote(ctx context.Context, limit int) (promoted int, err error) {
@@ -41,7 +48,7 @@ func (s *Store) Promote(ctx context.Context, limit int) (promoted int, err error
 		}
 		var sorts, promotions []mongo.WriteModel
 		for _, e := range events {
-			filter := and(mongobase.Timed(), bson.M{"_id": bson.M{"$eq": e.id}})
+			filter := bson.M{"_id": bson.M{"$eq": e.id}, "$or": bson.A{mongobase.Unsorted(), mongobase.Parked()}}
 			update := mongo.NewUpdateOneModel().SetFilter(filter).SetHint("_id_")
 			switch {
 			case e.Available.After(now): // if it falls due before the update, a fetch may have taken it
@@ -78,8 +85,7 @@ type timedEvent struct {
 
 // timedEvents returns the first events that are unsorted or due, in (available_at, seq) order.
 func timedEvents(ctx context.Context, db *mongobase.DB, now time.Time, limit int) (events []timedEvent, err error) {
-	read := func(ctx context.Context, condition bson.M) error {
-		q := query{mongobase.IndexTimed, and(mongobase.Timed(), condition), limit}
+	read := func(ctx context.Context, q query) error {
 		cursor, err := db.Outbox.Find(ctx, q.filter, q.options().SetProjection(mongobase.Ascending("scheduled", "available_at", "seq", "created_at")))
 		return each(ctx, cursor, err, func(doc bson.Raw) bool {
 			events = append(events, timedEvent{mongobase.Decode(doc), slices.Clone(doc).Lookup("_id")})
@@ -87,10 +93,10 @@ func timedEvents(ctx context.Context, db *mongobase.DB, now time.Time, limit int
 		})
 	}
 	err = db.Snapshot(ctx, func(ctx context.Context) error {
-		if err := read(ctx, bson.M{"scheduled": bson.M{"$ne": true}}); err != nil {
+		if err := read(ctx, unsorted(limit)); err != nil {
 			return err
 		}
-		return read(ctx, bson.M{"scheduled": true, "available_at": bson.M{"$type": "date", "$lte": now}})
+		return read(ctx, parkedAndDue(now, limit))
 	})
 	slices.SortFunc(events, func(a, b timedEvent) int {
 		return cmp.Or(a.Available.Compare(b.Available), cmp.Compare(a.ID.Lo, b.ID.Lo))

@@ -26,11 +26,12 @@ type query struct {
 }
 
 var orders = map[string]bson.D{
-	mongobase.IndexSeq:   mongobase.Ascending("seq"),
-	mongobase.IndexHot:   mongobase.Ascending("topic", "seq"),
-	mongobase.IndexHeld:  mongobase.Ascending("topic", "key", "seq"),
-	mongobase.IndexRetry: mongobase.Ascending("retry_at"),
-	mongobase.IndexTimed: mongobase.Ascending("scheduled", "available_at", "seq"),
+	mongobase.IndexSeq:      mongobase.Ascending("seq"),
+	mongobase.IndexHot:      mongobase.Ascending("topic", "seq"),
+	mongobase.IndexHeld:     mongobase.Ascending("topic", "key", "seq"),
+	mongobase.IndexRetry:    mongobase.Ascending("retry_at"),
+	mongobase.IndexUnsorted: mongobase.Ascending("available_at", "seq"),
+	mongobase.IndexParked:   mongobase.Ascending("available_at", "seq"),
 }
 
 // wholeBatch lets a reply be as large as the server allows. The first would have 101 documents.

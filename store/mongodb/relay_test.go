@@ -253,3 +253,33 @@ func TestRelay_NeverFailsAWritersTransaction(t *testing.T) {
 	group.Wait()
 	testutil.Eventually(t, "all are delivered", func() bool { return t.Failed() || len(r.sent()) == writers*each })
 }
+
+func TestRelay_NoValueOfItsOwnFieldsHidesAnEvent(t *testing.T) {
+	s := full(t)
+	past, later := time.Now().Add(-time.Hour), event("later", "later")
+	later.Available = time.Now().Add(time.Hour)
+	s.smuggle(t, later, bson.M{"scheduled": true})
+	cases := []bson.M{
+		{"scheduled": true},
+		{"scheduled": false},
+		{"scheduled": past},
+		{"scheduled": bson.Null{}},
+		{"scheduled": bson.A{}},
+		{"scheduled": "yes", "available_at": past},
+		{"scheduled": true, "available_at": past, "queued_at": past},
+		{"scheduled": true, "available_at": "tomorrow"},
+		{"scheduled": true, "available_at": bson.Timestamp{T: 1}},
+		{"held": "retry"},
+		{"held": "retry", "retry_at": "soon"},
+		{"held": "behind", "scheduled": true},
+	}
+	for i, changes := range cases {
+		s.smuggle(t, event(fmt.Sprint(i), fmt.Sprint(i)), changes)
+	}
+	r := runRelay(t, s.store(t))
+	testutil.Eventually(t, "each is sent or blocked", func() bool { return s.count(t, bson.M{"held": bson.M{"$ne": "blocked"}}) == 1 })
+	blocked := s.count(t, bson.M{"last_error": bson.Regex{Pattern: "available_at is not a date"}})
+	if sent := r.sent(); blocked != 2 || len(sent) != len(cases)-2 || slices.Contains(sent, "later") {
+		t.Errorf("%d blocked, sent %q", blocked, sent)
+	}
+}

@@ -82,7 +82,7 @@ type Event struct {
 // An available_at that had passed at the insert schedules nothing. The time in seq can be ahead of
 // the clock, so it alone never makes an event due.
 func (e *Event) Unpromoted(now time.Time) bool {
-	return e.Held == "" && !e.placed && !e.Available.IsZero() && (e.Parked || e.Available.After(e.inserted) || e.Available.After(now))
+	return e.Held == "" && (e.Parked || !e.placed && !e.Available.IsZero() && (e.Available.After(e.inserted) || e.Available.After(now)))
 }
 
 // Oversized is the cause for a document that has no room for a cause of its own.
@@ -249,7 +249,7 @@ func (e *Event) readState(name []byte, v bsoncore.Value) {
 	case "last_error":
 		e.LastError, _ = v.StringValueOK()
 	case "scheduled":
-		e.Parked, _ = v.BooleanOK()
+		e.Parked = v.Type != bsoncore.TypeNull
 	case "malformed":
 		e.flaw(`it still has the field "malformed", with the values that were not valid`)
 	case "delivered_at", "died_at":

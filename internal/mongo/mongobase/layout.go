@@ -52,8 +52,9 @@ const (
 	IndexHeld = "held"
 	// IndexRetry is (retry_at, topic, lane) of the events that match [Retrying].
 	IndexRetry = "retry"
-	// IndexTimed is (scheduled, available_at, seq) of the events that match [Timed].
-	IndexTimed = "timed"
+	// IndexUnsorted and IndexParked are (available_at, seq) of the events that match [Unsorted] and [Parked].
+	IndexUnsorted = "unsorted"
+	IndexParked   = "parked"
 	// IndexTime is (delivered_at, seq) of the history, and (died_at, seq) of the dead letters.
 	IndexTime = "time"
 	// IndexEvent is (event_id) of the history and of the dead letters.
@@ -75,20 +76,22 @@ func Held() bson.M { return bson.M{"held": bson.M{"$exists": true}} }
 // Retrying matches the events that are held until their retry_at.
 func Retrying() bson.M { return bson.M{"held": "retry"} }
 
-// Timed matches the events with an available_at that no relay has given a place yet.
-func Timed() bson.M {
-	return bson.M{"available_at": bson.M{"$type": "date"}, "queued_at": nil, "held": nil}
+// Unsorted matches the hot events with an available_at that no relay has looked at yet.
+func Unsorted() bson.M {
+	return bson.M{"available_at": bson.M{"$type": "date"}, "queued_at": nil, "held": nil, "scheduled": nil}
 }
 
-// Unpromoted matches the scheduled events, due or not, as [Event.Unpromoted] does.
+// Parked matches the events that wait for their available_at outside [IndexHot]. Every document
+// is hot, held or parked, even if it has bypassed the validator.
+func Parked() bson.M { return bson.M{"held": nil, "scheduled": bson.M{"$exists": true, "$ne": nil}} }
+
+// Unpromoted matches the hot events that are scheduled, due or not, as [Event.Unpromoted] does.
 func Unpromoted() bson.M {
 	inserted := bson.M{"$convert": bson.M{"input": "$seq", "to": "date", "onError": nil}}
-	filter := Timed()
-	filter["$or"] = bson.A{
-		bson.M{"scheduled": true},
-		bson.M{"$expr": bson.M{"$gt": bson.A{"$available_at", bson.M{"$min": bson.A{"$$NOW", inserted}}}}},
+	return bson.M{
+		"available_at": bson.M{"$type": "date"}, "queued_at": nil,
+		"$expr": bson.M{"$gt": bson.A{"$available_at", bson.M{"$min": bson.A{"$$NOW", inserted}}}},
 	}
-	return filter
 }
 
 // Ascending returns the keys of an index, or a sort order.
@@ -151,7 +154,8 @@ func (c Collections) relayLayouts() []layout {
 			{Name: IndexHot, Keys: Ascending("topic", "seq", "lane", "key"), Partial: stable(Hot())},
 			{Name: IndexHeld, Keys: Ascending("topic", "key", "seq", "held", "retry_at"), Partial: stable(Held())},
 			{Name: IndexRetry, Keys: Ascending("retry_at", "topic", "lane"), Partial: stable(Retrying())},
-			{Name: IndexTimed, Keys: Ascending("scheduled", "available_at", "seq"), Partial: stable(Timed())},
+			{Name: IndexUnsorted, Keys: Ascending("available_at", "seq"), Partial: stable(Unsorted())},
+			{Name: IndexParked, Keys: Ascending("available_at", "seq"), Partial: stable(bson.M{"scheduled": bson.M{"$exists": true}})},
 		}},
 		{c.Delivered, requires("delivered_at"), []index{{Name: IndexTime, Keys: Ascending("delivered_at", "seq")}, event}},
 		{c.Dead, requires("died_at", "cause_class"), []index{{Name: IndexTime, Keys: Ascending("died_at", "seq")}, event}},
@@ -209,7 +213,7 @@ func eventValidator() bson.M {
 	})
 	size := func(field string) bson.M { return bson.M{"$binarySize": bson.M{"$ifNull": bson.A{"$" + field, ""}}} }
 	atMost := func(n any, limit int) bson.M { return bson.M{"$lte": bson.A{n, limit}} }
-	// Any other event with the field scheduled would be in no index that a relay reads.
+	// Any other event with the field scheduled would lose its place in the order.
 	waiting := bson.M{"required": bson.A{"available_at"}, "properties": bson.M{"available_at": of("date")}, "not": bson.M{"required": bson.A{"queued_at"}}}
 	headers := bson.M{"$ifNull": bson.A{bson.M{"$bsonSize": "$headers"}, 0}}
 	uuid := func(b byte) bson.Binary {

@@ -38,14 +38,12 @@ func (db *DB) Report(ctx context.Context) (relay.Report, error) {
 		t.ScheduledEvents += n.Future
 		t.OldestPendingSeconds = max(t.OldestPendingSeconds, float64(n.Oldest)/1000)
 	}
-	parked := Timed()
-	parked["scheduled"] = true
 	for _, c := range []struct {
 		count
 		add func(*relay.TopicReport, tally)
 	}{
 		{count{db.Outbox, Hot(), IndexHot, true}, pending},
-		{count{db.Outbox, parked, IndexTimed, false}, pending},
+		{count{db.Outbox, Parked(), IndexParked, false}, pending},
 		{count{db.Outbox, Held(), IndexHeld, true}, func(t *relay.TopicReport, n tally) {
 			pending(t, n)
 			t.HeldEvents += n.Rows

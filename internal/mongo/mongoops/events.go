@@ -141,7 +141,7 @@ func (h home) narrow(s operate.Search) bson.M {
 	and(s.Named(), named(s.Filter))
 	and(s.State == operate.Held, mongobase.Held())
 	and(s.Heads, bson.M{"held": bson.M{"$ne": relay.HeldBehind}})
-	and(s.State == operate.Scheduled, mongobase.Timed())
+	and(s.State == operate.Scheduled, bson.M{"$or": bson.A{mongobase.Unsorted(), mongobase.Parked()}})
 	and(s.State == operate.Scheduled, bson.M{"available_at": bson.M{"$gt": s.Now}})
 	and(h.at != "" && !s.Since.IsZero(), bson.M{h.at: bson.M{"$gte": s.Since}})
 	and(h.at != "" && !s.Until.IsZero(), bson.M{h.at: bson.M{"$lte": s.Until}})
