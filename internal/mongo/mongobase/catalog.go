@@ -63,7 +63,10 @@ func (db *DB) Check(ctx context.Context) (Format, []relay.Finding, error) {
 	if err != nil {
 		return Format{}, nil, err
 	}
-	var findings []relay.Finding
+	findings, err := db.harmfulIndexes(ctx)
+	if err != nil {
+		return Format{}, nil, err
+	}
 	if !catalog[db.Outbox.Name()].guarded() {
 		findings = append(findings, relay.Finding{
 			Problem: fmt.Sprintf("the validator of collection %q is missing or was changed, so it may accept malformed events", db.Outbox.Name()),
@@ -155,12 +158,12 @@ func (c catalog) check(ctx context.Context, layouts []layout) error {
 		if err := found.unfit(); err != nil {
 			return err
 		}
-		missing, err := l.missingIndexes(ctx)
+		missing, hidden, err := l.unusableIndexes(ctx)
 		if err != nil {
 			return err
 		}
-		if len(missing) > 0 {
-			return relay.Trouble(refuse(missingIndex.hint, "collection %q lacks the index %q", l.Name(), missing[0].Name), missingIndex.what)
+		if missing = append(missing, hidden...); len(missing) > 0 {
+			return relay.Trouble(refuse(missingIndex.hint, "collection %q lacks the index %q, or hides it", l.Name(), missing[0].Name), missingIndex.what)
 		}
 	}
 	return nil
@@ -187,14 +190,4 @@ func (c catalog) admit(ctx context.Context, l layout, migrated bool) error {
 		return cursor.Err()
 	}
 	return refuse(otherNames, "collection %q exists, and is not one of Postrider's", l.Name())
-}
-
-func (l layout) missingIndexes(ctx context.Context) ([]index, error) {
-	if len(l.indexes) == 0 {
-		return nil, nil
-	}
-	have, err := l.Indexes().ListSpecifications(ctx)
-	return slices.DeleteFunc(slices.Clone(l.indexes), func(want index) bool {
-		return slices.ContainsFunc(have, func(s mongo.IndexSpecification) bool { return s.Name == want.Name })
-	}), err
 }

@@ -119,14 +119,8 @@ func (db *DB) complete(ctx context.Context, l layout, c catalog) (changed bool, 
 			return false, err
 		}
 	}
-	missing, err := l.missingIndexes(ctx)
-	if err == nil && len(missing) > 0 {
-		err = db.command(ctx, bson.D{{Key: "createIndexes", Value: l.Name()}, {Key: "indexes", Value: missing}})
-	}
-	if HasCode(err, CodeDuplicateKey) {
-		err = relay.Hint(err, "correct or remove the documents that share a value or lack it, and migrate again")
-	}
-	return !exists || validate || len(missing) > 0, err
+	changed, err = db.completeIndexes(ctx, l)
+	return changed || !exists || validate, err
 }
 
 func (db *DB) setValidator(ctx context.Context, collection string, validator bson.M) error {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
-	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
@@ -17,8 +16,8 @@ import (
 type checker struct{ conn *Conn }
 
 func (c checker) Checks(doctor.Database) ([]doctor.Check, error) {
-	check := func(name string, ofTables bool, run func(*exam, context.Context) error) doctor.Check {
-		return doctor.Check{Name: name, OfTables: ofTables, Run: func(ctx context.Context) (doctor.Findings, error) {
+	check := func(name string, run func(*exam, context.Context) error) doctor.Check {
+		return doctor.Check{Name: name, Run: func(ctx context.Context) (doctor.Findings, error) {
 			var e exam
 			err := c.conn.use(ctx, "ask the server", func(db *mongobase.DB) error {
 				e.db = db
@@ -28,10 +27,9 @@ func (c checker) Checks(doctor.Database) ([]doctor.Check, error) {
 		}}
 	}
 	return []doctor.Check{
-		check("members", false, (*exam).members),
-		check("durability", false, (*exam).durability),
-		check("clock", false, (*exam).clock),
-		check("indexes", true, (*exam).indexes),
+		check("members", (*exam).members),
+		check("durability", (*exam).durability),
+		check("clock", (*exam).clock),
 	}, nil
 }
 
@@ -97,24 +95,4 @@ func (e *exam) clock(ctx context.Context) error {
 			"the database's clock and this machine's differ by %s: scheduled events and measured latencies are off by that", skew.Truncate(time.Second))
 	}
 	return err
-}
-
-// indexes finds the indexes that somebody has added, and that lose events or fail transactions.
-func (e *exam) indexes(ctx context.Context) error {
-	for _, c := range []*mongo.Collection{e.db.Outbox, e.db.Delivered, e.db.Dead} {
-		indexes, err := c.Indexes().ListSpecifications(ctx)
-		if err != nil {
-			return err
-		}
-		for _, index := range indexes {
-			drop := fmt.Sprintf("drop it: db.getCollection(%q).dropIndex(%q)", c.Name(), index.Name)
-			switch {
-			case index.ExpireAfterSeconds != nil && c != e.db.Delivered:
-				e.find(doctor.Action, drop, "the TTL index %q of collection %q deletes events that were never delivered", index.Name, c.Name())
-			case index.Unique != nil && *index.Unique && index.Name != mongobase.IndexSeq:
-				e.find(doctor.Action, drop, "the unique index %q of collection %q can refuse an event that is written, replayed or delivered twice", index.Name, c.Name())
-			}
-		}
-	}
-	return nil
 }

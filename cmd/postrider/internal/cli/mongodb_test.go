@@ -137,7 +137,7 @@ func TestMongoDB_DoctorFindsWhatLosesEvents(t *testing.T) {
 	url := server.Database(t)
 	db := mongotest.Open(t, url)
 	says(t, mongoEnv(url), "migrate up")
-	says(t, mongoEnv(url)[:1], "doctor", "durability, clock, indexes")
+	says(t, mongoEnv(url)[:1], "doctor", "durability, clock")
 	server.Run(t, "admin", bson.D{{Key: "setDefaultRWConcern", Value: 1}, {Key: "defaultWriteConcern", Value: bson.M{"w": 1}}})
 	var current struct{ Config bson.M }
 	testutil.Must(t, bson.Unmarshal(server.Run(t, "admin", bson.D{{Key: "replSetGetConfig", Value: 1}}), &current))
