@@ -134,15 +134,15 @@ func (c catalog) unguarded(layouts []layout) []layout {
 	return slices.DeleteFunc(slices.Clone(layouts), func(l layout) bool { return c[l.Name()].guarded() })
 }
 
-const otherNames = `choose other names with "--prefix", or rename or drop that collection`
-
 // unfit returns an error for the properties of a collection that no migration can change.
 func (c collection) unfit() error {
+	const remedy = `if it is your application's, choose another database with "--schema"; otherwise stop the writers and relays, ` +
+		`rename it, run "postrider migrate up", and copy its documents into the new collection`
 	switch locale := c.Options.Collation.Locale; {
 	case c.Type != "collection" || c.Options.Capped:
-		return refuse(otherNames, "%q is a view, a time series or a capped collection, which cannot keep events", c.Name)
+		return refuse(remedy, "%q is a view, a time series or a capped collection, which cannot keep events", c.Name)
 	case locale != "" && locale != "simple":
-		return refuse(otherNames, "collection %q has the default collation %q, under which different keys can be equal", c.Name, locale)
+		return refuse(remedy, "collection %q has the default collation %q, under which different keys can be equal", c.Name, locale)
 	}
 	return nil
 }
@@ -170,24 +170,39 @@ func (c catalog) check(ctx context.Context, layouts []layout) error {
 }
 
 // admit returns an error if a migration must not touch a collection that exists. Our validator on
-// an application's collection would refuse its inserts. A collection without our validator counts
-// as ours if the outbox was migrated before, or if it holds a document in our format.
-func (c catalog) admit(ctx context.Context, l layout, migrated bool) error {
-	found, exists := c[l.Name()]
-	if !exists {
-		return nil
+// an application's collection would refuse its inserts.
+func (db *DB) admit(ctx context.Context, c catalog, m migration, migrated bool) error {
+	for _, l := range m.layouts {
+		found, exists := c[l.Name()]
+		if !exists {
+			continue
+		}
+		if err := found.unfit(); err != nil {
+			return err
+		}
+		// The version vouches for the names that share its prefix. The outbox and the inbox can have any.
+		if found.ours() || migrated && m.version == 1 && l.Collection != db.Outbox {
+			continue
+		}
+		if ours, err := l.recognize(ctx); err != nil {
+			return err
+		} else if !ours {
+			return refuse(m.otherNames+", or drop that collection if it is empty and unused", "collection %q exists, and is not one of Postrider's", l.Name())
+		}
 	}
-	if err := found.unfit(); err != nil || found.ours() || migrated {
-		return err
+	return nil
+}
+
+// recognize reports whether a collection has all our indexes, or a document in our format.
+func (l layout) recognize(ctx context.Context) (bool, error) {
+	if missing, _, err := l.unusableIndexes(ctx); err != nil || len(l.indexes) > 0 && len(missing) == 0 {
+		return err == nil, err
 	}
 	sample := bson.A{bson.M{"$limit": 100}, bson.M{"$match": bson.M{"$jsonSchema": l.validator["$jsonSchema"]}}, bson.M{"$project": bson.M{"_id": 1}}}
 	cursor, err := l.Aggregate(ctx, sample, options.Aggregate().SetBatchSize(101))
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer cursor.Close(ctx) //nolint:errcheck // it has been read
-	if cursor.Next(ctx) || cursor.Err() != nil {
-		return cursor.Err()
-	}
-	return refuse(otherNames, "collection %q exists, and is not one of Postrider's", l.Name())
+	return cursor.Next(ctx), cursor.Err()
 }

@@ -31,10 +31,17 @@ type migration struct {
 	version int64
 	name    string
 	layouts []layout
+	// otherNames says how to avoid a collection of the application.
+	otherNames string
 }
 
-func (db *DB) outboxMigration() migration { return migration{1, "00001_outbox", db.outboxLayouts()} }
-func (db *DB) inboxMigration() migration  { return migration{2, "00002_inbox", db.inboxLayouts()} }
+func (db *DB) outboxMigration() migration {
+	return migration{1, "00001_outbox", db.outboxLayouts(), `choose other names with "--prefix" or "--table"`}
+}
+
+func (db *DB) inboxMigration() migration {
+	return migration{2, "00002_inbox", db.inboxLayouts(), `choose another database of this replica set with "--schema"`}
+}
 
 // Up creates or completes the collections of the outbox and the inbox, and returns the names of
 // the migrations that had something to do.
@@ -62,10 +69,8 @@ func (db *DB) up(ctx context.Context, migrations ...migration) (ran []string, er
 		return nil, err
 	}
 	for _, m := range migrations {
-		for _, l := range m.layouts {
-			if err := catalog.admit(ctx, l, format.Version > 0); err != nil {
-				return nil, err
-			}
+		if err := db.admit(ctx, catalog, m, format.Version > 0); err != nil {
+			return nil, err
 		}
 	}
 	for _, m := range migrations {

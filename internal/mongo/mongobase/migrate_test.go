@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/test/testenv"
@@ -198,5 +199,39 @@ func TestServer_RefusesAStandaloneServer(t *testing.T) {
 	_, err := db.Up(t.Context())
 	if wantRefusal(t, err, "standalone"); !relay.IsMisconfigured(err) {
 		t.Errorf("not final: %v", err)
+	}
+}
+
+func insert(t *testing.T, c *mongo.Collection, doc bson.M) {
+	t.Helper()
+	_, err := c.InsertOne(t.Context(), doc)
+	must(t, err)
+}
+
+func TestUp_LeavesOtherCollectionsAloneInAMigratedDatabase(t *testing.T) {
+	db := fresh(t)
+	up(t, db)
+	insert(t, db.Collection("users"), bson.M{"name": "a"})
+	must(t, db.CreateCollection(t.Context(), "empty"))
+	for _, name := range []string{"users", "empty"} {
+		for flag, names := range map[string]outbox.Names{"--prefix": {Table: name}, "--schema": {Inbox: name}} {
+			_, err := On(db.Database, names).Up(t.Context())
+			if wantRefusal(t, err, "not one of Postrider's"); !strings.Contains(relay.HintOf(err), flag) {
+				t.Errorf("%+v: the hint is %q", names, relay.HintOf(err))
+			}
+		}
+		insert(t, db.Collection(name), bson.M{"name": "b"})
+	}
+}
+
+func TestUp_RestoresValidators(t *testing.T) {
+	db := fresh(t)
+	up(t, db)
+	for _, l := range db.outboxLayouts() {
+		must(t, db.setValidator(t.Context(), l.Name(), bson.M{}))
+	}
+	up(t, db)
+	if status, err := db.Status(t.Context()); err != nil || !status[0].Applied {
+		t.Errorf("%+v, %v", status, err)
 	}
 }
