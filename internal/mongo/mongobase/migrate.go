@@ -163,8 +163,9 @@ func (db *DB) Status(ctx context.Context) ([]Migration, error) {
 	return all, nil
 }
 
-// Down drops the collections. It refuses while an event is undelivered or dead, also in the
-// inbox, and it leaves a collection that no migration has made.
+// Down drops the collections. It refuses while an event is undelivered or dead. It leaves a
+// collection that no migration has made, and an inbox that is not empty, because the consumers of
+// other outboxes may share it.
 func (db *DB) Down(ctx context.Context) (ran []string, err error) {
 	ran, err = db.down(ctx)
 	return ran, Wrap("remove the collections", err)
@@ -191,7 +192,13 @@ func (db *DB) down(ctx context.Context) (ran []string, err error) {
 			return nil, err
 		}
 	}
-	for _, m := range []migration{db.inboxMigration(), db.outboxMigration()} {
+	migrations := []migration{db.inboxMigration(), db.outboxMigration()}
+	if used, err := firstUsed(ctx, db.Inbox, db.InboxVersion, db.InboxDead); err != nil {
+		return nil, err
+	} else if used != "" {
+		migrations = migrations[1:]
+	}
+	for _, m := range migrations {
 		ours := slices.DeleteFunc(m.layouts, func(l layout) bool { return !catalog[l.Name()].ours() })
 		for _, l := range ours {
 			if err := l.Drop(ctx); err != nil {
@@ -223,15 +230,21 @@ func (db *DB) closeOutbox(ctx context.Context) error {
 const closing = "the outbox is being removed"
 
 func (db *DB) refuseLoss(ctx context.Context) error {
-	for _, c := range []*mongo.Collection{db.Outbox, db.Dead, db.InboxDead} {
+	used, err := firstUsed(ctx, db.Outbox, db.Dead)
+	if err != nil || used == "" {
+		return err
+	}
+	return relay.Hint(fmt.Errorf("collection %q still holds events", used),
+		"let a relay deliver the pending events, and retry or discard the dead letters")
+}
+
+// firstUsed returns the name of the first collection that has a document, or "".
+func firstUsed(ctx context.Context, collections ...*mongo.Collection) (string, error) {
+	for _, c := range collections {
 		err := c.FindOne(ctx, bson.M{}, options.FindOne().SetProjection(bson.M{"_id": 1})).Err()
-		if err == nil {
-			return relay.Hint(fmt.Errorf("collection %q still holds events", c.Name()),
-				"let a relay deliver the pending events, and retry or discard the dead letters")
-		}
 		if !errors.Is(err, mongo.ErrNoDocuments) {
-			return err
+			return c.Name(), err
 		}
 	}
-	return nil
+	return "", nil
 }

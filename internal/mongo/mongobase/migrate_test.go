@@ -235,3 +235,14 @@ func TestUp_RestoresValidators(t *testing.T) {
 		t.Errorf("%+v, %v", status, err)
 	}
 }
+
+func TestDown_KeepsAnInboxThatIsNotEmpty(t *testing.T) {
+	db := fresh(t)
+	up(t, db)
+	insert(t, db.Inbox, bson.M{"_id": bson.M{"consumer": "c", "event": "e"}, "applied_at": time.Now()})
+	ran, err := db.Down(t.Context())
+	must(t, err)
+	if status, err := db.Status(t.Context()); err != nil || len(ran) != 1 || status[0].Applied || !status[1].Applied {
+		t.Errorf("ran %v, left %+v, %v", ran, status, err)
+	}
+}
