@@ -182,7 +182,7 @@ func (f *fetch) readRetries(ctx context.Context) error {
 
 // readSchedule finds out whether Promote has work, and when it next will.
 func (f *fetch) readSchedule(ctx context.Context) error {
-	events, err := unsorted(manyUnsorted+1).fields(ctx, f.db, "available_at", "seq")
+	events, err := unsorted(manyUnsorted+1).fields(ctx, f.db, "available_at", "seq", "created_at")
 	if err != nil {
 		return err
 	}

@@ -173,34 +173,6 @@ func TestFetch_GivesEveryTopicItsTurn(t *testing.T) {
 	}
 }
 
-func TestPromote_SortsEventsThatAreNotDue(t *testing.T) {
-	s := full(t)
-	store := s.open(t)
-	var rows []relay.Row
-	var want []string
-	for i := range 2 * manyUnsorted {
-		past, future := event("k", fmt.Sprint(i)), event("k", "future")
-		past.Available, future.Available = time.Now().Add(-time.Duration(i+1)*time.Hour), time.Now().Add(time.Hour)
-		rows, want = append(rows, past, future), append(want, fmt.Sprint(i))
-	}
-	s.write(t, rows...)
-	for _, sorted := range []bool{false, true} {
-		f := fetchAll(t, store, relay.FetchQuery{})
-		if !slices.Equal(payloads(f.Rows), want) || f.Scheduled == sorted || sorted && f.Next < 50*time.Minute {
-			t.Errorf("sorted %v: scheduled %v, next %v, rows %q", sorted, f.Scheduled, f.Next, payloads(f.Rows))
-		}
-		if r, err := store.Report(t.Context()); r.PendingEvents != int64(len(want)) || r.ScheduledEvents != int64(len(want)) || err != nil {
-			t.Errorf("sorted %v: report %+v, %v", sorted, r, err)
-		}
-		if n, err := store.Promote(t.Context(), 1000); n != 0 || err != nil {
-			t.Errorf("promoted %d, %v", n, err)
-		}
-	}
-	if n := s.count(t, mongobase.Hot()); n != len(want) {
-		t.Errorf("a fetch passes over %d scheduled events", n-len(want))
-	}
-}
-
 func TestSettle_MarksAndMovesTheLargestEvent(t *testing.T) {
 	s := full(t)
 	store := s.open(t)

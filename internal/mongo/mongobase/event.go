@@ -72,7 +72,7 @@ type Event struct {
 	// Parked says that the document has the field scheduled.
 	Parked bool
 
-	inserted   time.Time // the second in seq
+	inserted   time.Time // the latest time at which it can have been inserted
 	placed     bool      // it has queued_at
 	identified bool      // it has a valid event_id
 }
@@ -123,12 +123,15 @@ func Decode(doc bson.Raw) (e Event) {
 		}
 	}
 	// The time in seq is cut to the second. The writer's clock adds the milliseconds if it agrees.
-	if e.Queued = e.inserted; e.placed {
-		e.Queued = queued
-	} else if created.Unix() == e.inserted.Unix() {
-		e.Queued = created
+	e.Queued, e.Created = e.inserted, cmp.Or(created, e.inserted)
+	if created.Unix() == e.inserted.Unix() {
+		e.Queued, e.inserted = created, created
+	} else {
+		e.inserted = e.inserted.Add(999 * time.Millisecond)
 	}
-	e.Created = cmp.Or(created, e.inserted)
+	if e.placed {
+		e.Queued = queued
+	}
 	return e
 }
 

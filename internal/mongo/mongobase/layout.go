@@ -87,10 +87,11 @@ func Parked() bson.M { return bson.M{"held": nil, "scheduled": bson.M{"$exists":
 
 // Unpromoted matches the hot events that are scheduled, due or not, as [Event.Unpromoted] does.
 func Unpromoted() bson.M {
-	inserted := bson.M{"$convert": bson.M{"input": "$seq", "to": "date", "onError": nil}}
+	second := bson.M{"$convert": bson.M{"input": "$seq", "to": "date", "onError": nil}}
+	created := bson.M{"$cond": bson.A{bson.M{"$gte": bson.A{"$created_at", second}}, "$created_at", nil}}
 	return bson.M{
 		"available_at": bson.M{"$type": "date"}, "queued_at": nil,
-		"$expr": bson.M{"$gt": bson.A{"$available_at", bson.M{"$min": bson.A{"$$NOW", inserted}}}},
+		"$expr": bson.M{"$gt": bson.A{"$available_at", bson.M{"$min": bson.A{"$$NOW", created, bson.M{"$add": bson.A{second, 999}}}}}},
 	}
 }
 
