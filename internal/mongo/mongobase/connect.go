@@ -37,7 +37,7 @@ func ParseURL(url string) (database string, err error) {
 	parsed, err := connstring.ParseAndValidate(url)
 	switch {
 	case err != nil:
-		return "", relay.Hint(err, urlForm)
+		return "", explainURL(url, err)
 	case srv && (len(parsed.Hosts) != 1 || strings.Contains(parsed.Hosts[0], ":")):
 		return "", relay.Hint(errors.New("a mongodb+srv URL has one host name and no port"), urlForm)
 	case parsed.Database == "":
@@ -46,6 +46,20 @@ func ParseURL(url string) (database string, err error) {
 		return "", relay.Hint(errors.New("the name of the URL's database "+databaseProblem(parsed.Database)), urlForm)
 	}
 	return parsed.Database, nil
+}
+
+// explainURL gives the position of an invalid option, whose name could be part of a password.
+func explainURL(url string, err error) error {
+	address, query, _ := strings.Cut(url, "?")
+	if _, whole := connstring.Parse(address); whole == nil {
+		for i, option := range strings.Split(query, "&") {
+			if _, err := connstring.Parse(address + "?" + option); err != nil {
+				return relay.Hint(fmt.Errorf("option %d of the URL is not valid", i+1),
+					"correct or remove it; options are NAME=VALUE, joined by &, with true and false in lower case")
+			}
+		}
+	}
+	return relay.Hint(err, urlForm)
 }
 
 // DB is one outbox and inbox in a database. It is safe for concurrent use.
@@ -196,6 +210,8 @@ func (h hello) unfit() error {
 			"the server is standalone, and transactions, snapshots and change streams need a replica set")
 	case h.Wire < oldestWire:
 		return refuse("upgrade to MongoDB 7.0 or later", "the server is older than MongoDB 7.0")
+	case h.Ghost:
+		return relay.Hint(errNotPrimary, notInitiated.hint)
 	case !h.Writable:
 		return errNotPrimary
 	}

@@ -8,7 +8,9 @@ import (
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/description"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/dns"
+	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/topology"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -52,6 +54,22 @@ func TestParseURL(t *testing.T) {
 	}
 	if *queries != 0 {
 		t.Errorf("%d DNS queries", *queries)
+	}
+}
+
+func TestParseURL_SaysWhichOptionIsWrong(t *testing.T) {
+	for _, option := range []string{"retryWrites=True", "authMechanism=DEFAULT", "amp;tls=true"} {
+		_, err := ParseURL("mongodb://user:secret@127.0.0.1/shop?w=1&" + option)
+		wantRefusal(t, err, "option 2 ")
+	}
+}
+
+func TestWrap_SaysHowToInitiateAReplicaSet(t *testing.T) {
+	ghost := description.Topology{Servers: []description.Server{{Kind: description.ServerKindRSGhost}}}
+	for _, err := range []error{topology.ServerSelectionError{Desc: ghost}, hello{Ghost: true, Wire: oldestWire}.unfit()} {
+		if hint := relay.HintOf(Wrap("open", err)); !strings.Contains(hint, "rs.initiate()") {
+			t.Errorf("%v: the hint is %q", err, hint)
+		}
 	}
 }
 

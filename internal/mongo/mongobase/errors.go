@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/auth"
+	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/description"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/topology"
 
 	"github.com/postrider/postrider/relay"
@@ -57,7 +58,8 @@ type trouble struct{ what, hint string }
 var (
 	loginRefused = trouble{"database unreachable: login refused", "check the user, the password and authSource, which is the URL's database by default"}
 	noPrimary    = trouble{"database unreachable: no primary", "check that most members of the replica set run, and that the URL has no directConnection to a secondary"}
-	unreachable  = trouble{"database unreachable", "check that the replica set has a primary, and that this host can reach the members under the names in rs.conf(); for one member behind a port mapping, add directConnection=true to the URL"}
+	unreachable  = trouble{"database unreachable", "check that the replica set has a primary, that the URL's replicaSet and tls are right, and that this host can reach the members under the names in rs.conf(); for one member behind a port mapping, add directConnection=true to the URL"}
+	notInitiated = trouble{noPrimary.what, "the server belongs to no replica set yet: if it is new, run rs.initiate() on it once"}
 	tooSlow      = trouble{"database: no answer in time", "check rs.status() for members that are down or behind, and db.currentOp() for what is slow"}
 	locked       = trouble{"database: locked", "look for a transaction that stays open, or for an index build, with db.currentOp()"}
 	noSpace      = trouble{"database: no space left", "free disk space, or shorten the retention"}
@@ -70,17 +72,18 @@ var troubles = map[int]trouble{
 	CodeNoCollection:  {"database: missing table", MigrateUp},
 	CodeLockTimeout:   locked,
 	CodeWriteConflict: locked,
-	50:                tooSlow,   // MaxTimeMSExpired
-	64:                tooSlow,   // WriteConcernTimeout
-	262:               tooSlow,   // ExceededTimeLimit
-	91:                noPrimary, // ShutdownInProgress
-	189:               noPrimary, // PrimarySteppedDown
-	10107:             noPrimary, // NotWritablePrimary
-	11600:             noPrimary, // InterruptedAtShutdown
-	11602:             noPrimary, // InterruptedDueToReplStateChange
-	13435:             noPrimary, // NotPrimaryNoSecondaryOk
-	13436:             noPrimary, // NotPrimaryOrSecondary
-	14031:             noSpace,   // OutOfDiskSpace
+	50:                tooSlow,                                                                                                                // MaxTimeMSExpired
+	64:                tooSlow,                                                                                                                // WriteConcernTimeout
+	262:               tooSlow,                                                                                                                // ExceededTimeLimit
+	91:                noPrimary,                                                                                                              // ShutdownInProgress
+	189:               noPrimary,                                                                                                              // PrimarySteppedDown
+	10107:             noPrimary,                                                                                                              // NotWritablePrimary
+	11600:             noPrimary,                                                                                                              // InterruptedAtShutdown
+	11602:             noPrimary,                                                                                                              // InterruptedDueToReplStateChange
+	13435:             noPrimary,                                                                                                              // NotPrimaryNoSecondaryOk
+	13436:             noPrimary,                                                                                                              // NotPrimaryOrSecondary
+	13297:             {"database: statement refused", "a database of this name exists in another letter case: spell it the same in the URL"}, // DatabaseDifferCase
+	14031:             noSpace,                                                                                                                // OutOfDiskSpace
 }
 
 // Wrap says what was being done, what the error means, and what to do next. It replaces the
@@ -101,7 +104,7 @@ func Wrap(what string, err error) error {
 }
 
 func troubleOf(err error) trouble {
-	_, selecting := errors.AsType[topology.ServerSelectionError](err)
+	selection, selecting := errors.AsType[topology.ServerSelectionError](err)
 	switch code := Code(err); {
 	case troubles[code].what != "":
 		return troubles[code]
@@ -113,6 +116,8 @@ func troubleOf(err error) trouble {
 		return trouble{what: "database: statement refused"}
 	case errors.Is(err, errNotPrimary):
 		return noPrimary
+	case slices.ContainsFunc(selection.Desc.Servers, func(s description.Server) bool { return s.Kind == description.ServerKindRSGhost }):
+		return notInitiated
 	case selecting:
 		return unreachable
 	case errors.Is(err, context.DeadlineExceeded), mongo.IsTimeout(err):
