@@ -31,6 +31,8 @@ type Broker struct {
 	producers producers
 	buffers   sync.Pool     // *[]byte of answered batches
 	turn      atomic.Uint32 // partition of the next event without a key
+
+	foundLimit atomic.Int64 // of a request; 0 until a server has closed a connection above it
 }
 
 var (

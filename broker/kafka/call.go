@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ type call struct {
 	events []relay.Event
 	errs   []error
 	parts  map[place]*part
-	// limit is the size of the largest request that may be sent.
+	// limit is the size up to which events may share a request.
 	limit int
 	// as is the producer id that this call has for itself.
 	as *producer
@@ -40,7 +41,6 @@ func (c *call) run(ctx context.Context) error {
 	if c.client, err = c.b.connect(); err != nil {
 		return err
 	}
-	c.limit = c.b.requestLimit()
 	for i := range c.errs {
 		c.errs[i] = errUndecided
 	}
@@ -54,6 +54,7 @@ func (c *call) run(ctx context.Context) error {
 		p.sequence = c.as.next[place]
 	}
 	for offers := 1; ; offers++ {
+		c.limit = c.b.requestLimit()
 		c.feedAll(ctx)
 		if !c.follow(ctx, offers < maxLeaders) {
 			break
@@ -220,6 +221,8 @@ type batch struct {
 	buffer *[]byte // of the pool, which raw may lie in
 	// doubt: it was sent, and the broker may have it although no answer came.
 	doubt bool
+	// fault is the result of its only event if the batch is given up, or nil.
+	fault error
 }
 
 // more reports whether the part has something to send.
@@ -253,9 +256,9 @@ func (p *part) fill(c *call) bool {
 			break
 		}
 		taken++
-		if overhead+len(raw) > c.limit { // it is alone, and may fit after compression
-			if size := overhead + len(seal(slices.Clone(raw), 1, time.Now(), *c.as, p.sequence, c.b.compressor)); size > c.limit {
-				p.fail(c, i, oversized(p.name, size, c.limit))
+		if largest := cmp.Or(c.b.cfg.MaxRequestBytes, kafkaLimit); overhead+len(raw) > largest { // it is alone, and may fit after compression
+			if size := overhead + len(seal(slices.Clone(raw), 1, time.Now(), *c.as, p.sequence, c.b.compressor)); size > largest {
+				p.fail(c, i, oversized(p.name, size, largest))
 				raw = raw[:before]
 				continue
 			}
@@ -307,7 +310,11 @@ func (p *part) takeBack(c *call) {
 func (p *part) giveUp(c *call, err error) {
 	if p.batch != nil {
 		p.unsure = p.unsure || p.batch.doubt
-		p.left = append(p.batch.events, p.left...)
+		if p.batch.fault != nil {
+			p.fail(c, p.batch.events[0], p.batch.fault)
+		} else {
+			p.left = append(p.batch.events, p.left...)
+		}
 	}
 	for _, i := range p.left {
 		p.fail(c, i, err)

@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay"
@@ -113,9 +112,9 @@ func fewestCopies(partitions []kmsg.MetadataResponseTopicPartition) int {
 	return fewest
 }
 
-// settingsOf returns the settings of topics by their names; nil for a topic whose
+// settingsOf returns the settings of topics or nodes by their names; nil for one whose
 // settings the user may not see.
-func settingsOf(ctx context.Context, client *kgo.Client, req *kmsg.DescribeConfigsRequest) (map[string]map[string]string, error) {
+func settingsOf(ctx context.Context, client kmsg.Requestor, req *kmsg.DescribeConfigsRequest) (map[string]map[string]string, error) {
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
 		return nil, err

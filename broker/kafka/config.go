@@ -62,7 +62,7 @@ type Config struct {
 	BatchBytes int
 	// MaxRequestBytes is the size of the largest request that the servers accept, as in their
 	// socket.request.max.bytes. An event that does not fit even after compression fails
-	// permanently. Default: 1,046,528 for Azure Event Hubs, else 100 MiB.
+	// permanently. Default 100 MiB.
 	MaxRequestBytes int
 	// ConnectTimeout is the time limit for connecting to one server, TLS included, and for
 	// getting AWS credentials or an OAuth token. Default 2s.

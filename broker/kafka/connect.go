@@ -90,11 +90,11 @@ func (c *Config) client() (opts []kgo.Opt, servers []string, err error) {
 	return opts, addr.servers, nil
 }
 
-// requestLimit returns the request limit of the servers that the client was made for.
+// requestLimit returns the size up to which events may share a request.
 func (b *Broker) requestLimit() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.cfg.requestLimit(b.servers)
+	return min(b.cfg.requestLimit(b.servers), cmp.Or(int(b.foundLimit.Load()), fullRequest), fullRequest)
 }
 
 // moveHouse makes the next call begin anew if the URL's file names other servers by

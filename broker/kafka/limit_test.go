@@ -1,17 +1,22 @@
 package kafka_test
 
 import (
+	"cmp"
+	"context"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"reflect"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -58,9 +63,7 @@ func (c *strictConn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// strictCluster returns a broker that knows its server's request limit, and a function that
-// counts the stored records. The test fails if the server has to close a connection.
-func strictCluster(t *testing.T, limit int, partitions int32, topic string, change ...func(*kafka.Config)) (b *kafka.Broker, records func() int) {
+func strictServer(t *testing.T, limit int, partitions int32, topic string) (*kfake.Cluster, *strictListener) {
 	t.Helper()
 	listener := &strictListener{limit: limit}
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(partitions, topic),
@@ -69,8 +72,16 @@ func strictCluster(t *testing.T, limit int, partitions int32, topic string, chan
 			return listener, err
 		}))
 	testutil.Must(t, err)
+	t.Cleanup(cluster.Close)
+	return cluster, listener
+}
+
+// strictCluster returns a broker that knows its server's request limit, and a function that
+// counts the stored records. The test fails if the server has to close a connection.
+func strictCluster(t *testing.T, limit int, partitions int32, topic string, change ...func(*kafka.Config)) (b *kafka.Broker, records func() int) {
+	t.Helper()
+	cluster, listener := strictServer(t, limit, partitions, topic)
 	t.Cleanup(func() {
-		cluster.Close()
 		if n := listener.closed.Load(); n > 0 {
 			t.Errorf("%d requests above the limit", n)
 		}
@@ -88,6 +99,14 @@ func strictCluster(t *testing.T, limit int, partitions int32, topic string, chan
 	}
 }
 
+func backlog(n, size int) []relay.Event {
+	events := make([]relay.Event, n)
+	for i := range events {
+		events[i] = event(fmt.Sprint(i), fmt.Sprint("key-", i%100), "orders", make([]byte, size))
+	}
+	return events
+}
+
 func TestRequestLimit_BacklogIsSplit(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -101,10 +120,7 @@ func TestRequestLimit_BacklogIsSplit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b, records := strictCluster(t, c.limit, c.partitions, "orders")
-			events := make([]relay.Event, c.events)
-			for i := range events {
-				events[i] = event(fmt.Sprint(i), fmt.Sprint("key-", i%100), "orders", make([]byte, c.size))
-			}
+			events := backlog(c.events, c.size)
 			for i, err := range b.Publish(t.Context(), events) {
 				if err != nil {
 					t.Fatalf("event %d: %v", i, err)
@@ -165,4 +181,71 @@ func TestRequestLimit_EverySizeNearIt(t *testing.T) {
 			t.Fatalf("payload of %d bytes: %v", size, err)
 		}
 	}
+}
+
+func isAmbiguous(err error) bool {
+	return reflect.TypeOf(err) == reflect.TypeOf(relay.Ambiguous(io.EOF))
+}
+
+// unconfigured returns a broker without max_request_bytes. Its server has a limit, and may tell it.
+func unconfigured(t *testing.T, limit int, tells bool, partitions int32) *kafka.Broker {
+	t.Helper()
+	cluster, _ := strictServer(t, limit, partitions, "orders")
+	cluster.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		node := kmsg.DescribeConfigsResponseResource{ResourceName: "0", ErrorCode: kerr.ClusterAuthorizationFailed.Code}
+		if tells {
+			node.ErrorCode = 0
+			node.Configs = []kmsg.DescribeConfigsResponseResourceConfig{{Name: "socket.request.max.bytes", Value: new(fmt.Sprint(limit))}}
+		}
+		return &kmsg.DescribeConfigsResponse{Version: req.GetVersion(), Resources: []kmsg.DescribeConfigsResponseResource{node}}, nil, true
+	})
+	return newBroker(t, kafka.Config{URL: "kafka://" + cluster.ListenAddrs()[0]})
+}
+
+func TestRequestLimit_BacklogDrainsWithoutTheOption(t *testing.T) {
+	t.Parallel()
+	events := backlog(400, 10_000)
+	if err := cmp.Or(unconfigured(t, 1_046_528, false, 8).Publish(t.Context(), events)...); err != nil {
+		t.Errorf("Event Hubs under another name: %v", err)
+	}
+	b := unconfigured(t, 50_000, true, 8)
+	b.Publish(t.Context(), events) // a batch that was sent is never split within its call
+	if err := cmp.Or(b.Publish(t.Context(), events)...); err != nil {
+		t.Errorf("a low limit that the server tells: %v", err)
+	}
+	err := unconfigured(t, 50_000, false, 8).Publish(t.Context(), events)[0]
+	if !strings.Contains(relay.HintOf(err), "max_request_bytes") || relay.IsPermanent(err) || isAmbiguous(err) {
+		t.Errorf("a low limit that is hidden: %v (%s), want an unknown outcome that names the option", err, relay.HintOf(err))
+	}
+}
+
+func TestRequestLimit_OversizedEventWithoutTheOption(t *testing.T) {
+	t.Parallel()
+	for _, tells := range []bool{true, false} {
+		errs := unconfigured(t, 1_046_528, tells, 1).Publish(t.Context(), []relay.Event{
+			event("before", "a", "orders", nil),
+			event("large", "a", "orders", make([]byte, 1_100_000)),
+			event("behind", "a", "orders", nil),
+			event("other key", "b", "orders", nil),
+		})
+		if relay.IsPermanent(errs[1]) != tells || isAmbiguous(errs[1]) == tells || !strings.Contains(relay.HintOf(errs[1]), "max_request_bytes") {
+			t.Errorf("limit told %t: %v (%s), want permanent if told, else ambiguous", tells, errs[1], relay.HintOf(errs[1]))
+		}
+		if errs[0] != nil || !errors.Is(errs[2], relay.ErrHeld) || relay.IsPermanent(errs[3]) || isAmbiguous(errs[3]) {
+			t.Errorf("limit told %t: %v, want only the large event at fault", tells, errs)
+		}
+	}
+}
+
+// A dedicated cluster of Event Hubs can take 20 MiB, and has the same host names as the other tiers.
+func TestRequestLimit_EventHubsMayTakeALargeEvent(t *testing.T) {
+	t.Parallel()
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"), kfake.BrokerConfigs(map[string]string{"message.max.bytes": "20971520"}))
+	testutil.Must(t, err)
+	t.Cleanup(cluster.Close)
+	b := newBroker(t, kafka.Config{URL: "kafka://shop.servicebus.windows.net:9093", Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, cluster.ListenAddrs()[0])
+	}})
+	testutil.Must(t, b.Publish(t.Context(), backlog(1, 2<<20))[0])
 }

@@ -2,7 +2,9 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -25,10 +27,10 @@ func (c *call) feed(ctx context.Context, leader int32, parts []*part) {
 				continue
 			}
 			grown := size + p.overhead() + len(p.batch.raw)
-			if len(sent) > 0 && grown > min(c.limit, fullRequest) {
+			if len(sent) > 0 && grown > c.limit {
 				continue
 			}
-			size = grown
+			size, p.batch.fault = grown, nil // only its last request counts
 			sent = append(sent, p)
 			add(req, p)
 		}
@@ -37,7 +39,7 @@ func (c *call) feed(ctx context.Context, leader int32, parts []*part) {
 		}
 		resp, err := req.RequestWith(ctx, c.client.Broker(int(leader)))
 		if err != nil {
-			c.unanswered(ctx, sent, err)
+			c.unanswered(ctx, sent, size, err)
 			continue
 		}
 		c.answered(sent, resp)
@@ -71,7 +73,7 @@ func add(req *kmsg.ProduceRequest, p *part) {
 // unanswered handles a request without an answer. As long as the call lasts, its
 // batches are offered once more, to whoever leads then, with the same sequence
 // numbers: a leader that has one already says so.
-func (c *call) unanswered(ctx context.Context, sent []*part, err error) {
+func (c *call) unanswered(ctx context.Context, sent []*part, size int, err error) {
 	known := beforeSending(err)
 	for _, p := range sent {
 		p.batch.doubt = p.batch.doubt || !known
@@ -85,6 +87,10 @@ func (c *call) unanswered(ctx context.Context, sent []*part, err error) {
 		default:
 			p.moved = fmt.Errorf("publish to kafka, topic %q: connection lost before the answer: %w", p.name, err)
 		}
+	}
+	givenUp := sent[len(sent)-1].batch == nil
+	if !known && !givenUp && !errors.Is(err, os.ErrDeadlineExceeded) {
+		c.suspectSize(ctx, sent, size)
 	}
 }
 
