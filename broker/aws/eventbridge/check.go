@@ -19,46 +19,18 @@ import (
 // Check implements [relay.Checker]. It looks at the buses that events went to;
 // before the first one it asks only whether EventBridge answers.
 func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
-	l, err := b.session.Link(ctx)
-	if err != nil {
-		return nil, err
-	}
 	b.mu.Lock()
 	addresses := slices.Sorted(maps.Keys(b.buses))
 	b.mu.Unlock()
-	if len(addresses) == 0 {
-		_, err := l.Client.ListEventBuses(ctx, &eventbridge.ListEventBusesInput{Limit: sdk.Int32(1)})
-		if err != nil && !session.Denied(err) { // publishing needs no such permission
-			return nil, fmt.Errorf("list the event buses of eventbridge: %w", b.session.Failed(ctx, l, 1, err))
-		}
-	}
-	var found []relay.Finding
-	for _, address := range addresses {
-		of, err := b.checkBus(ctx, l, address)
-		if err != nil {
-			return nil, err
-		}
-		found = append(found, of...)
-	}
-	return found, nil
+	return b.session.Check(ctx, addresses, b.checkBus, func(c *eventbridge.Client) (any, error) {
+		return c.ListEventBuses(ctx, &eventbridge.ListEventBusesInput{Limit: sdk.Int32(1)})
+	})
 }
 
 // CheckDestination implements [relay.DestinationChecker]. Only an event shows whether the bus
 // may be written to, so a bus without findings gives [errors.ErrUnsupported].
 func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]relay.Finding, error) {
-	l, err := b.session.Link(ctx)
-	if err != nil {
-		return nil, err
-	}
-	address, err := resource.Bus.Resolve(destination, l.Region, b.cfg.Account)
-	if err != nil {
-		return []relay.Finding{{Problem: err.Error(), Hint: relay.HintOf(err)}}, nil
-	}
-	found, err := b.checkBus(ctx, l, address)
-	if err == nil && len(found) == 0 {
-		return nil, errors.ErrUnsupported
-	}
-	return found, err
+	return b.session.CheckResource(ctx, resource.Bus, destination, b.checkBus)
 }
 
 func (b *Broker) checkBus(ctx context.Context, l *link, address string) ([]relay.Finding, error) {

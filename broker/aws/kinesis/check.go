@@ -19,47 +19,19 @@ import (
 // Check implements [relay.Checker]. It looks at the streams that events went to;
 // before the first one it asks only whether Kinesis answers.
 func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
-	l, err := b.session.Link(ctx)
-	if err != nil {
-		return nil, err
-	}
 	b.mu.Lock()
 	streams := slices.Sorted(maps.Keys(b.used))
 	b.mu.Unlock()
-	if len(streams) == 0 {
-		_, err := l.Client.ListStreams(ctx, &kinesis.ListStreamsInput{Limit: sdk.Int32(1)})
-		if err != nil && !session.Denied(err) { // publishing needs no such permission
-			return nil, fmt.Errorf("list the streams of kinesis: %w", b.session.Failed(ctx, l, 1, err))
-		}
-	}
-	var found []relay.Finding
-	for _, stream := range streams {
-		of, err := b.checkStream(ctx, l, stream)
-		if err != nil {
-			return nil, err
-		}
-		found = append(found, of...)
-	}
-	return found, nil
+	return b.session.Check(ctx, streams, b.checkStream, func(c *kinesis.Client) (any, error) {
+		return c.ListStreams(ctx, &kinesis.ListStreamsInput{Limit: sdk.Int32(1)})
+	})
 }
 
 // CheckDestination implements [relay.DestinationChecker]. Only a record shows whether the
 // stream may be written to, so a stream without findings gives [errors.ErrUnsupported]. A dry
 // run is no substitute, because a server that does not know the parameter stores the record.
 func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]relay.Finding, error) {
-	l, err := b.session.Link(ctx)
-	if err != nil {
-		return nil, err
-	}
-	stream, err := resource.Stream.Resolve(destination, l.Region, b.cfg.Account)
-	if err != nil {
-		return []relay.Finding{{Problem: err.Error(), Hint: relay.HintOf(err)}}, nil
-	}
-	found, err := b.checkStream(ctx, l, stream)
-	if err == nil && len(found) == 0 {
-		return nil, errors.ErrUnsupported
-	}
-	return found, err
+	return b.session.CheckResource(ctx, resource.Stream, destination, b.checkStream)
 }
 
 func (b *Broker) checkStream(ctx context.Context, l *session.Link[*kinesis.Client], stream string) ([]relay.Finding, error) {

@@ -19,28 +19,12 @@ import (
 // Check implements [relay.Checker]. It looks at the topics that events went to;
 // before the first one it asks only whether SNS answers.
 func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
-	l, err := b.session.Link(ctx)
-	if err != nil {
-		return nil, err
-	}
 	b.mu.Lock()
 	arns := slices.Sorted(maps.Keys(b.used))
 	b.mu.Unlock()
-	if len(arns) == 0 {
-		_, err := l.Client.ListTopics(ctx, &sns.ListTopicsInput{})
-		if err != nil && !session.Denied(err) { // publishing needs no such right
-			return nil, fmt.Errorf("list the topics of sns: %w", b.session.Failed(ctx, l, 1, err))
-		}
-	}
-	var found []relay.Finding
-	for _, arn := range arns {
-		of, err := b.checkTopic(ctx, l, arn)
-		if err != nil {
-			return nil, err
-		}
-		found = append(found, of...)
-	}
-	return found, nil
+	return b.session.Check(ctx, arns, b.checkTopic, func(c *sns.Client) (any, error) {
+		return c.ListTopics(ctx, &sns.ListTopicsInput{})
+	})
 }
 
 // CheckDestination implements [relay.DestinationChecker].

@@ -21,28 +21,12 @@ import (
 // Check implements [relay.Checker]. It looks at the queues that events went to;
 // before the first one it asks only whether SQS answers.
 func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
-	l, err := b.session.Link(ctx)
-	if err != nil {
-		return nil, err
-	}
 	b.mu.Lock()
 	urls := slices.Sorted(maps.Values(b.queues))
 	b.mu.Unlock()
-	if len(urls) == 0 {
-		_, err := l.Client.ListQueues(ctx, &sqs.ListQueuesInput{MaxResults: sdk.Int32(1)})
-		if err != nil && !session.Denied(err) { // publishing needs no such right
-			return nil, fmt.Errorf("list the queues of sqs: %w", b.failed(ctx, l, "", 1, err))
-		}
-	}
-	var found []relay.Finding
-	for _, url := range urls {
-		of, err := b.checkQueue(ctx, l, url)
-		if err != nil {
-			return nil, err
-		}
-		found = append(found, of...)
-	}
-	return found, nil
+	return b.session.Check(ctx, urls, b.checkQueue, func(c *sqs.Client) (any, error) {
+		return c.ListQueues(ctx, &sqs.ListQueuesInput{MaxResults: sdk.Int32(1)})
+	})
 }
 
 // CheckDestination implements [relay.DestinationChecker].
