@@ -84,6 +84,18 @@ func TestArtemis_OutagesAreNotTheEventsFault(t *testing.T) {
 	wantClass(t, publishTo(t, b, queue), errclass.Unavailable, "create the queue")
 }
 
+// Artemis keeps a large body in a file, but the headers must fit into one record of its journal.
+func TestArtemis_OversizedHeadersAreTheEventsFault(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	s := artemis(t)
+	b, queue := newBroker(t, amqp10.Config{URL: s.url}), s.queue(t, "q-", nil)
+	e := adaptertest.Event("e", "k", queue, nil)
+	e.Headers["note"] = strings.Repeat("x", 600_000)
+	wantClass(t, adaptertest.PublishOne(t, b, e), errclass.Permanent, "smaller")
+	testutil.Must(t, publishTo(t, b, queue))
+}
+
 // A full address refuses messages or stops giving credit. Either way, it has what it accepted.
 func TestArtemis_AFullAddressLosesNothing(t *testing.T) {
 	tier.Full(t)

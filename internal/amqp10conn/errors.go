@@ -32,6 +32,8 @@ func Condition(err error) amqp.ErrCond {
 		return ""
 	case e.Condition == Failed && strings.HasPrefix(e.Description, "AMQ119002:"): // the queue of an open link was deleted
 		return amqp.ErrCondNotFound
+	case e.Condition == Failed && strings.HasPrefix(e.Description, "AMQ149005:"): // the headers exceed a record of the journal
+		return amqp.ErrCondMessageSizeExceeded
 	}
 	return e.Condition
 }
