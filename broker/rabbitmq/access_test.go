@@ -3,6 +3,8 @@ package rabbitmq_test
 import (
 	"crypto/rand"
 	"fmt"
+	"io"
+	"net"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -150,6 +152,27 @@ func TestS75_RotatedPassword(t *testing.T) {
 func TestConnect_Silent(t *testing.T) {
 	t.Parallel()
 	adaptertest.SilentServer(t, func(addr string) relay.Broker { return newBroker(t, rabbitmq.Config{URL: "amqp://" + addr}) })
+}
+
+func TestConnect_NamesTheSchemeOfAnAMQP10Server(t *testing.T) {
+	t.Parallel()
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	go func() {
+		if conn, err := listener.Accept(); err == nil {
+			defer conn.Close()
+			_, _ = io.CopyN(io.Discard, conn, 8)
+			_, _ = io.WriteString(conn, "AMQP\x03\x01\x00\x00") // the version that it supports
+			_, _ = io.Copy(io.Discard, conn)
+		}
+	}()
+	_, err = newBroker(t, rabbitmq.Config{URL: "amqp://" + listener.Addr().String()}).Check(t.Context())
+	if !relay.IsUnavailable(err) || !strings.Contains(relay.HintOf(err), "amqp10://") {
+		t.Errorf("%v (%s), want an outage that names amqp10://", err, relay.HintOf(err))
+	}
 }
 
 func TestLogin_External(t *testing.T) {

@@ -123,6 +123,8 @@ func connectError(ctx context.Context, err error) error {
 		hint = "check user and password of the broker; the user guest may log in from the server's own host only"
 	case errors.As(err, &refused) && refused.Code == amqp.NotAllowed:
 		hint = "check that the vhost in the broker's URL exists, that the user may access it, and its limit of connections"
+	case strings.Contains(err.Error(), amqp.ErrFrameTooLarge.Reason): // another protocol's greeting, read as a frame
+		hint = "the server does not speak AMQP 0-9-1 on this port: check the port, and use amqp10:// for Artemis or sb:// for Service Bus"
 	case errors.As(err, &op):
 		hint = "check that the server runs and that host and port in the broker's URL are right"
 	}
