@@ -13,7 +13,9 @@ var (
 	serviceBusString   = regexp.MustCompile(`(?i)^(?:\w[\w ]*=[^;]*;\s*)*Endpoint\s*=`)
 	serviceBusEndpoint = regexp.MustCompile(`(?i)^(?:sb://)?((?:[\w.-]+|\[[\w:]+\])(?::\d{1,5})?)/?$`)
 	// serviceBusFields matches such a string that was copied without the name of its first field.
-	serviceBusFields = regexp.MustCompile(`(?is)^sb(?:\+emulator)?://.*;\s*SharedAccess\w*\s*=`)
+	serviceBusFields = regexp.MustCompile(`(?is)^sb(?:\+emulator)?://.*SharedAccess\w*\s*=`)
+	// runOnValue matches a name or a base64 key that runs on into a comment, a quote or the next field.
+	runOnValue = regexp.MustCompile(`[\s"']|=[^=]+=|(?i:SharedAccess\w*=)`)
 )
 
 // signatureUser is the user in the URL of a connection string with a SharedAccessSignature.
@@ -39,6 +41,8 @@ func serviceBus(text string) (Parsed, error) {
 		case name == "" && !ok:
 		case !ok:
 			return Parsed{}, errors.New("the Service Bus connection string has a field without = (copy it again from the portal)")
+		case among(name, "sharedaccesskeyname sharedaccesskey entitypath") && runOnValue.MatchString(value):
+			return Parsed{}, errors.New("a value in the Service Bus connection string has a space, a quote or another field in it (separate fields with ;)")
 		case name == "endpoint":
 			if m := serviceBusEndpoint.FindStringSubmatch(value); m != nil {
 				a.hosts = m[1]

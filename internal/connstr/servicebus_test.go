@@ -25,6 +25,12 @@ var serviceBusStrings = map[string]string{
 	"Endpoint=sb://shop.example;SharedAccessKey=s3cret;SharedAccessSignature=s3cret":                       "",
 	"Endpoint=sb://shop.example;UseDevelopmentEmulator=s3cret":                                             "",
 	"Endpoint=sb://shop.example;SharedAccessKeyName=n;SharedAccessKey=s3cret;TransportType=AmqpWebSockets": "",
+
+	"sb://shop.example/,SharedAccessKeyName=n,SharedAccessKey=s3cret":                       "",
+	"Endpoint=sb://shop.example;EntityPath=q SharedAccessKeyName=n SharedAccessKey=s3cret":  "",
+	"Endpoint=sb://shop.example;SharedAccessKeyName=n;SharedAccessKey=s3cret=EntityPath=q":  "",
+	"Endpoint=sb://shop.example;SharedAccessKeyName=n;SharedAccessKey=s3cret= # production": "",
+	`Endpoint=sb://shop.example;SharedAccessKeyName=n;SharedAccessKey=s3cret="`:             "",
 }
 
 func TestBroker_ServiceBusConnectionStrings(t *testing.T) {
