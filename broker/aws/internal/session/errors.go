@@ -211,6 +211,9 @@ func unanswered(ctx context.Context, err error) (meaning error, forget bool) {
 		if unreached(err) {
 			return relay.Unavailable(fmt.Errorf("no connection: %w", err)), false
 		}
+		if errors.Is(err, context.DeadlineExceeded) {
+			return fmt.Errorf("no answer within request_timeout: %w", err), false
+		}
 		return fmt.Errorf("no answer: %w", err), false
 	}
 	if _, ok := errors.AsType[*smithy.DeserializationError](err); ok {

@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 	"github.com/aws/smithy-go"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/internal/errclass"
@@ -153,5 +155,14 @@ func TestConfigure_RefusesOptionsOfOtherServices(t *testing.T) {
 				t.Errorf("%s, option %s: %v", c.service.Name, option, err)
 			}
 		}
+	}
+}
+
+// A large event on a slow link times out on every attempt.
+func TestFailed_ATimeoutNamesItsOption(t *testing.T) {
+	t.Parallel()
+	err, _ := Kinesis.Failed(t.Context(), 1, &smithyhttp.RequestSendError{Err: &url.Error{Op: "Post", Err: context.DeadlineExceeded}})
+	if errclass.Of(err) != errclass.Unknown || !strings.Contains(err.Error(), "request_timeout") {
+		t.Errorf("%v, want an unknown outcome that names request_timeout", err)
 	}
 }
