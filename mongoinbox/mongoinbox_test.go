@@ -49,6 +49,20 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
+// newPrivateWorld has a server of its own, with further command-line options.
+func newPrivateWorld(t *testing.T, flags ...string) (*world, *testenv.MongoDBServer) {
+	t.Parallel()
+	server := testenv.StartMongoDB(t, testenv.MongoDBConfig{Options: flags})
+	w := &world{t: t, url: server.Database(t)}
+	w.db = mongotest.Open(t, w.url)
+	for _, name := range []string{"inbox", "inbox_dead"} {
+		testutil.Must(t, w.db.CreateCollection(t.Context(), name))
+	}
+	_, err := w.db.Collection("totals").InsertOne(t.Context(), bson.M{"_id": 1, "n": 0})
+	testutil.Must(t, err)
+	return w, server
+}
+
 func (w *world) count(ctx context.Context, _ *mongo.Session, _ consumer.Event) error {
 	_, err := w.db.Collection("totals").UpdateByID(ctx, 1, bson.M{"$inc": bson.M{"n": 1}})
 	return err
@@ -221,7 +235,7 @@ func TestHandler_NoticesWhatAHandlerDoesToItsTransaction(t *testing.T) {
 			_, _ = w.db.Collection("totals").InsertOne(ctx, bson.M{"_id": 1})
 		}
 		return err
-	})
+	}, func(cfg *consumer.Config) { cfg.MaxAttempts = 2 })
 	w.drain(q)
 	w.requireTotal(1)
 	if dead := w.dead(); len(dead) != 2 || dead["aborts"] == "" || dead["commits"] == "" || !strings.Contains(w.log.String(), "ignored a failed write") {
@@ -231,15 +245,7 @@ func TestHandler_NoticesWhatAHandlerDoesToItsTransaction(t *testing.T) {
 
 func TestHandler_AFailoverUsesNoAttempt(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
-	server := testenv.StartMongoDB(t, testenv.MongoDBConfig{})
-	w := &world{t: t, url: server.Database(t)}
-	w.db = mongotest.Open(t, w.url)
-	for _, name := range []string{"inbox", "inbox_dead"} {
-		testutil.Must(t, w.db.CreateCollection(t.Context(), name))
-	}
-	_, err := w.db.Collection("totals").InsertOne(t.Context(), bson.M{"_id": 1, "n": 0})
-	testutil.Must(t, err)
+	w, server := newPrivateWorld(t)
 	faults := map[string]bson.M{
 		"step-down":   {"failCommands": bson.A{"update"}, "errorCode": 189},
 		"lost socket": {"failCommands": bson.A{"update"}, "closeConnection": true},

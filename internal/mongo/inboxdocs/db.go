@@ -8,7 +8,6 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
-	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/topology"
 
 	"github.com/postrider/postrider/internal/inboxdb"
@@ -31,6 +30,8 @@ type database[E any] struct {
 	cfg    inboxdb.Config
 	source Source
 	apply  Apply[E]
+
+	elections elections
 }
 
 // Open returns the database of one consumer. It does no I/O.
@@ -47,28 +48,36 @@ func (d *database[E]) Begin(ctx context.Context) (inboxdb.Tx[E], error) {
 	if err != nil {
 		return nil, err
 	}
+	electionID, err := d.elections.recent(ctx, db)
+	if err != nil {
+		return nil, err
+	}
 	session, err := mongoapp.Begin(db.Client())
 	if err != nil {
 		return nil, err
 	}
-	return &transaction[E]{database: d, db: db, session: session}, nil
+	return &transaction[E]{database: d, db: db, session: session, electionID: electionID}, nil
 }
 
 // The server's error codes that get special treatment.
 const (
 	illegalOperation  = 20
 	noSuchTransaction = 251
+	lifetimeExceeded  = 290
 )
 
 // outageCodes are the errors of a server that is not the primary, shuts down, is out of time or
 // disk space, or refuses a login whose password may be in rotation.
-var outageCodes = []int{6, 7, 18, 50, 64, 89, 91, 134, 189, 262, 290, 9001, 10107, 11600, 11601, 11602, 13435, 13436, 14031, noSuchTransaction}
+var outageCodes = []int{6, 7, 18, 50, 64, 89, 91, 134, 189, 262, 9001, 10107, 11600, 11601, 11602, 13435, 13436, 14031, noSuchTransaction, lifetimeExceeded}
 
-// Classify looks for outages first, because the driver calls them transient too.
+// Classify looks for outages before conflicts, because the driver calls them transient too.
 func (*database[E]) Classify(err error) inboxdb.Class {
 	_, noServer := errors.AsType[topology.ServerSelectionError](err)
 	_, noConnection := errors.AsType[topology.ConnectionError](err)
+	_, aborted := errors.AsType[*abortedError](err)
 	switch {
+	case aborted:
+		return inboxdb.Refused
 	case noServer, noConnection, mongo.IsNetworkError(err), mongo.IsTimeout(err), errors.Is(err, mongo.ErrClientDisconnected),
 		relay.IsUnavailable(err), mongoapp.HasLabel(err, mongoapp.UnknownCommit, "SystemOverloadedError"), mongobase.HasCode(err, outageCodes...):
 		return inboxdb.Unavailable
@@ -91,8 +100,9 @@ func (d *database[E]) Explain(err error) error {
 // transaction implements [inboxdb.Tx].
 type transaction[E any] struct {
 	*database[E]
-	db      *mongo.Database
-	session *mongo.Session
+	db         *mongo.Database
+	session    *mongo.Session
+	electionID bson.ObjectID // from before the transaction began
 }
 
 func (t *transaction[E]) in(ctx context.Context) context.Context {
@@ -107,26 +117,34 @@ func (t *transaction[E]) Guard(ctx context.Context, fn func(context.Context) err
 	return guard(t.in(ctx), fn)
 }
 
-func (t *transaction[E]) Apply(ctx context.Context, e E) error { return t.apply(t.in(ctx), t.db, e) }
+// Apply blames the handler for an aborted transaction. After an election, Rollback overrules that.
+func (t *transaction[E]) Apply(ctx context.Context, e E) error {
+	err := t.apply(t.in(ctx), t.db, e)
+	if isAborted(err) {
+		return &abortedError{err}
+	}
+	return err
+}
 
 // Commit waits for a majority even after a duplicate, which wrote nothing: a failover could
 // still undo the claim that the duplicate has met.
 func (t *transaction[E]) Commit(ctx context.Context) error {
 	defer t.session.EndSession(ctx)
 	err := t.session.CommitTransaction(ctx)
-	if mongobase.HasCode(err, noSuchTransaction) {
-		// The server does not say why. It may have been an election, so this is no attempt.
-		return relay.Unavailable(fmt.Errorf("%w (hint: unless the primary has changed, the handler has ignored a failed write "+
-			"or has outlasted transactionLifetimeLimitSeconds)", err))
+	if !isAborted(err) {
+		return err
 	}
-	return err
+	if outage := t.requireSamePrimary(ctx); outage != nil {
+		return fmt.Errorf("%w: %w", outage, err)
+	}
+	return &abortedError{err}
 }
 
-// Rollback reports whether the primary answers. The driver hides the errors of an abort, but the
-// consumer must learn of an outage that the handler has disguised as its own error.
+// Rollback reports whether the same primary answers. The driver hides the errors of an abort, but
+// the consumer must learn of an outage that the handler has disguised as its own error.
 func (t *transaction[E]) Rollback(ctx context.Context) error {
 	t.session.EndSession(ctx)
-	return t.db.Client().Ping(mongoapp.Outside(ctx), readpref.Primary())
+	return t.requireSamePrimary(ctx)
 }
 
 func (t *transaction[E]) dead() *mongo.Collection { return t.db.Collection(t.inbox.name + "_dead") }

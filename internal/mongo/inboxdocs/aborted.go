@@ -1,0 +1,81 @@
+package inboxdocs
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/postrider/postrider/internal/mongo/mongoapp"
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/relay"
+)
+
+// # A transaction that the server has aborted
+//
+// The server gives the same answer after a failed write, after the transaction's time limit and
+// after an election. The first two are the handler's fault and must use an attempt, or its key
+// would wait for ever. Each election, including that after a restart, gives the primary a new
+// electionId. A failure therefore counts only if that id is the same as before the transaction.
+
+// abortedError blames the handler for the end of its transaction.
+type abortedError struct{ err error }
+
+func (e *abortedError) Unwrap() error { return e.err }
+
+func (e *abortedError) Error() string {
+	return e.err.Error() + " (hint: unless the primary has changed, the handler has ignored a failed write " +
+		"or has outlasted transactionLifetimeLimitSeconds)"
+}
+
+func isAborted(err error) bool {
+	return mongobase.HasCode(err, noSuchTransaction, lifetimeExceeded) && !mongoapp.HasLabel(err, mongoapp.UnknownCommit)
+}
+
+var errNewPrimary = errors.New("the primary has changed")
+
+// election is the primary's electionId at some time.
+type election struct {
+	id bson.ObjectID
+	at time.Time
+}
+
+// electionAge is how long an electionId is reused, which saves most transactions a round trip.
+// An outdated id only leaves a failure uncounted.
+const electionAge = time.Second
+
+// elections remembers the latest election that was seen.
+type elections struct{ latest atomic.Pointer[election] }
+
+func (e *elections) recent(ctx context.Context, db *mongo.Database) (bson.ObjectID, error) {
+	if seen := e.latest.Load(); seen != nil && time.Since(seen.at) < electionAge {
+		return seen.id, nil
+	}
+	return e.current(ctx, db)
+}
+
+// current returns zero if the server is no primary.
+func (e *elections) current(ctx context.Context, db *mongo.Database) (bson.ObjectID, error) {
+	hello, err := db.RunCommand(mongoapp.Outside(ctx), bson.M{"hello": 1}).Raw()
+	if err != nil {
+		return bson.NilObjectID, err
+	}
+	id, _ := hello.Lookup("electionId").ObjectIDOK()
+	e.latest.Store(&election{id, time.Now()})
+	return id, nil
+}
+
+// requireSamePrimary reports an outage unless the transaction's primary is still in office.
+func (t *transaction[E]) requireSamePrimary(ctx context.Context) error {
+	id, err := t.elections.current(ctx, t.db)
+	if err != nil {
+		return relay.Unavailable(err)
+	}
+	if id != t.electionID {
+		return relay.Unavailable(errNewPrimary)
+	}
+	return nil
+}

@@ -1,0 +1,93 @@
+package mongoinbox_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/test/mongotest"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/wire"
+)
+
+func TestHandler_ATransactionThatTheServerAbortsUsesAnAttempt(t *testing.T) {
+	tier.Full(t)
+	w, _ := newPrivateWorld(t, "--setParameter", "transactionLifetimeLimitSeconds=2")
+	totals := w.db.Collection("totals")
+	ids := []string{"ignores", "ignores and writes", "outlasts", "outlasts and writes", "outlasts in a query"}
+	var events []wire.Event
+	for _, id := range ids {
+		events = append(events, wire.Event{Identity: id, Key: "k"})
+	}
+	q := w.queue(events...)
+	w.start(q, func(ctx context.Context, tx *mongo.Session, e consumer.Event) error {
+		err := w.count(ctx, tx, e)
+		switch {
+		case err != nil:
+		case strings.HasPrefix(e.ID, "ignores"):
+			_, _ = totals.InsertOne(ctx, bson.M{"_id": 1})
+		case strings.HasSuffix(e.ID, "query"):
+			err = totals.FindOne(ctx, bson.M{"$where": "while (true) sleep(100)"}).Err()
+		default: // a write outside the transaction waits for its end
+			_, err = totals.UpdateByID(t.Context(), 1, bson.M{"$inc": bson.M{"outside": 1}})
+		}
+		if err == nil && strings.HasSuffix(e.ID, "writes") {
+			err = w.count(ctx, tx, e)
+		}
+		return err
+	})
+	w.drain(q)
+	w.requireTotal(0)
+	letters := mongotest.Documents(t, w.db, "inbox_dead", "_id")
+	if len(letters) != len(ids) {
+		t.Errorf("dead letters: %v", w.dead())
+	}
+	for _, letter := range letters {
+		if !strings.Contains(letter.Lookup("cause").StringValue(), "transactionLifetimeLimitSeconds") {
+			t.Errorf("no cause is named: %v", letter)
+		}
+	}
+}
+
+func TestHandler_AnElectionOrARestartUsesNoAttempt(t *testing.T) {
+	tier.Full(t)
+	w, server := newPrivateWorld(t)
+	elect := func() {
+		server.Run(t, "admin", bson.D{{Key: "replSetStepDown", Value: 1}, {Key: "force", Value: true}})
+	}
+	faults := map[string]func(){"commits": elect, "writes": elect, "hides the error": elect, "commits after a restart": server.Restart}
+	var events []wire.Event
+	for id := range faults {
+		events = append(events, wire.Event{Identity: id, Key: "k"})
+	}
+	q := w.queue(events...)
+	w.start(q, func(ctx context.Context, tx *mongo.Session, e consumer.Event) error {
+		fault, first := faults[e.ID] // the events of a key take turns
+		if err := w.count(ctx, tx, e); err != nil || !first {
+			return err
+		}
+		delete(faults, e.ID)
+		fault()
+		testutil.Eventually(t, "the new primary", func() bool {
+			_, err := w.db.Collection("probes").InsertOne(t.Context(), bson.M{})
+			return err == nil
+		})
+		if strings.HasPrefix(e.ID, "commits") {
+			return nil
+		}
+		if err := w.count(ctx, tx, e); e.ID == "writes" {
+			return err
+		}
+		return errors.New("cannot count")
+	})
+	w.drain(q)
+	if w.requireTotal(4); len(w.dead()) > 0 {
+		t.Errorf("dead letters: %v", w.dead())
+	}
+}
