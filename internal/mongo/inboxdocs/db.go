@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -145,64 +144,6 @@ func (t *transaction[E]) Commit(ctx context.Context) error {
 func (t *transaction[E]) Rollback(ctx context.Context) error {
 	t.session.EndSession(ctx)
 	return t.requireSamePrimary(ctx)
-}
-
-func (t *transaction[E]) dead() *mongo.Collection { return t.db.Collection(t.inbox.name + "_dead") }
-
-func (t *transaction[E]) AddDead(ctx context.Context, d inboxdb.DeadLetter) error {
-	headers := make(map[string]string, len(d.Headers))
-	for name, value := range d.Headers {
-		headers[storable(name)] = storable(value)
-	}
-	letter := bson.D{
-		{Key: "topic", Value: storable(d.Topic)},
-		{Key: "key", Value: storable(d.Key)},
-		{Key: "type", Value: storable(d.Type)},
-		{Key: "content_type", Value: storable(d.ContentType)},
-		{Key: "headers", Value: mongoapp.Headers(headers)},
-		{Key: "payload", Value: mongoapp.Payload(d.Payload)},
-		{Key: "attempts", Value: int32(d.Attempts)},
-		{Key: "class", Value: d.Class},
-		{Key: "cause", Value: storable(d.Cause)},
-	}
-	// The fields of an existing letter come last, so they win.
-	unlessPresent := bson.A{bson.M{"$replaceWith": bson.M{"$mergeObjects": bson.A{bson.M{"$literal": letter}, bson.M{"died_at": "$$NOW"}, "$$ROOT"}}}}
-	_, err := t.dead().UpdateOne(t.in(ctx), byEvent(t.cfg.Consumer, d.ID), unlessPresent, upsert())
-	return mongoapp.Conceal(err)
-}
-
-// storable replaces the bytes that BSON forbids in a field name, and that other drivers cannot read.
-func storable(s string) string {
-	return strings.ReplaceAll(strings.ToValidUTF8(s, "\uFFFD"), "\x00", "\uFFFD")
-}
-
-func (t *transaction[E]) FindDead(ctx context.Context, id string) (inboxdb.Message, error) {
-	doc, err := t.dead().FindOne(t.in(ctx), byEvent(t.cfg.Consumer, id)).Raw()
-	if errors.Is(err, mongo.ErrNoDocuments) {
-		return inboxdb.Message{}, inboxdb.ErrNotDead
-	}
-	var letter struct {
-		Topic       string
-		ContentType string `bson:"content_type"`
-		Headers     map[string]string
-		Payload     *bson.Binary
-	}
-	if err == nil {
-		err = bson.Unmarshal(doc, &letter)
-	}
-	m := inboxdb.Message{Topic: letter.Topic, ContentType: letter.ContentType, Headers: letter.Headers}
-	if letter.Payload != nil {
-		m.Payload = append([]byte{}, letter.Payload.Data...)
-	}
-	return m, err
-}
-
-func (t *transaction[E]) RemoveDead(ctx context.Context, id string) error {
-	removed, err := t.dead().DeleteOne(t.in(ctx), byEvent(t.cfg.Consumer, id))
-	if err == nil && removed.DeletedCount == 0 {
-		return inboxdb.ErrNotDead
-	}
-	return err
 }
 
 func (t *transaction[E]) crashes() *mongo.Collection { return t.db.Collection(t.inbox.name + "_crash") }
