@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/internal/test/mongotest"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/mongooutbox"
 	"github.com/postrider/postrider/outbox"
 )
@@ -93,6 +94,16 @@ func TestWrite(t *testing.T) {
 	run("a missing collection is not created", 0, func(t *testing.T) {
 		err := write(newWriter(t, db, outbox.Config{Names: outbox.Names{Prefix: "misspelled"}}), order)
 		if err == nil || !strings.Contains(err.Error(), "postrider migrate up") || len(mongotest.Documents(t, db, "misspelled", "seq")) > 0 {
+			t.Errorf("got %v", err)
+		}
+	})
+	run("a unique index's error quotes no value", 0, func(t *testing.T) {
+		tier.Full(t)
+		_, err := db.Collection("unique").Indexes().CreateOne(t.Context(), mongo.IndexModel{Keys: bson.M{"key": 1}, Options: options.Index().SetUnique(true)})
+		testutil.Must(t, err)
+		e := outbox.Event{Topic: "orders", Key: "private"}
+		err = write(newWriter(t, db, outbox.Config{Names: outbox.Names{Table: "unique"}}), e, e)
+		if !mongo.IsDuplicateKeyError(err) || !strings.Contains(err.Error(), "key_1") || strings.Contains(err.Error(), "private") {
 			t.Errorf("got %v", err)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -100,7 +101,8 @@ const (
 const unauthorized = 13
 
 // Conceal removes what an error of the driver quotes: the document that a validator has refused,
-// or the command that the user may not run. The error keeps its type, its codes and its labels.
+// the value that a unique index has refused, or the command that the user may not run. The error
+// keeps its type, its codes and its labels.
 func Conceal(err error) error {
 	switch e := err.(type) { //nolint:errorlint // the driver returns these unwrapped
 	case mongo.CommandError:
@@ -110,15 +112,20 @@ func Conceal(err error) error {
 	case mongo.BulkWriteException:
 		e.WriteErrors = slices.Clone(e.WriteErrors)
 		for i := range e.WriteErrors {
-			e.WriteErrors[i].Details = nil
+			concealWrite(&e.WriteErrors[i].WriteError)
 		}
 		return e
 	case mongo.WriteException:
 		e.WriteErrors = slices.Clone(e.WriteErrors)
 		for i := range e.WriteErrors {
-			e.WriteErrors[i].Details = nil
+			concealWrite(&e.WriteErrors[i])
 		}
 		return e
 	}
 	return err
+}
+
+func concealWrite(e *mongo.WriteError) {
+	e.Message, _, _ = strings.Cut(e.Message, " dup key:")
+	e.Details = nil
 }
