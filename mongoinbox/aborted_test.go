@@ -91,3 +91,16 @@ func TestHandler_AnElectionOrARestartUsesNoAttempt(t *testing.T) {
 		t.Errorf("dead letters: %v", w.dead())
 	}
 }
+
+func TestHandler_ANewTransactionOfTheHandlerIsNotCommitted(t *testing.T) {
+	tier.Full(t)
+	w := newWorld(t)
+	q := w.queue(wire.Event{Identity: "1"}, wire.Event{Identity: "1"})
+	w.start(q, func(ctx context.Context, tx *mongo.Session, e consumer.Event) error {
+		return errors.Join(tx.AbortTransaction(ctx), tx.StartTransaction(), w.count(ctx, tx, e))
+	})
+	w.drain(q)
+	if w.requireTotal(0); len(w.dead()) != 1 {
+		t.Errorf("dead letters: %v", w.dead())
+	}
+}

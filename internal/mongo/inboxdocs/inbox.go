@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -122,15 +123,32 @@ func (endedError) Error() string {
 }
 
 // guard runs fn, and notices if fn has ended the transaction. Its later writes were then
-// committed one by one.
+// committed one by one, or are in a new transaction that lacks the claim.
 func guard(ctx context.Context, fn func(context.Context) error) error {
+	number := transactionNumber(ctx)
 	if err := fn(ctx); err != nil {
 		return err
 	}
-	if mongoapp.RequireTransaction(ctx) != nil {
+	if mongoapp.RequireTransaction(ctx) != nil || transactionNumber(ctx) != number {
 		return endedError{}
 	}
 	return nil
+}
+
+// transactionNumber tells the transactions of a session apart. The driver does not export it, and
+// asking the server would cost each event a round trip. It is 0 if the driver's fields have changed.
+func transactionNumber(ctx context.Context) int64 {
+	v := reflect.ValueOf(mongo.SessionFromContext(ctx))
+	for _, field := range []string{"clientSession", "Server", "TxnNumber"} {
+		if v = reflect.Indirect(v); v.Kind() != reflect.Struct {
+			return 0
+		}
+		v = v.FieldByName(field)
+	}
+	if !v.CanInt() {
+		return 0
+	}
+	return v.Int()
 }
 
 // Forget is [inbox.Inbox.Forget] in the transaction of ctx.
