@@ -229,6 +229,44 @@ async def test_the_servers_refusal_does_not_quote_the_event(w, db):
     assert "secret" not in f"{caught.value} {caught.value.details}"
 
 
+def assert_concealed(error, code):
+    assert error.code == code
+    assert "secret" not in f"{error!r} {error.details} {error.__cause__} {error.__context__}"
+
+
+@both
+async def test_a_missing_privilege_does_not_quote_the_event(w, db):
+    outbox = Outbox(w.db)
+    await w.transaction(lambda s: w.write(s, ORDER, outbox=outbox))  # this checks the migration
+
+    async def refuse(command, allowed):
+        reply = {"ok": 0, "code": 13, "errmsg": f"not authorized to execute command {command}"}
+        if 13 not in allowed:
+            raise OperationFailure(reply["errmsg"], 13, reply)
+        return reply
+
+    w.db.command = lambda command, allowable_errors=(), **_: w.adapted(refuse)(command, allowable_errors)
+    with pytest.raises(OperationFailure) as caught:
+        await w.transaction(lambda s: w.write(s, Event("t", b"secret"), outbox=outbox))
+    assert_concealed(caught.value, 13)
+    assert f"insert in {db.name}.outbox: not authorized" in str(caught.value)
+
+
+@both
+async def test_a_unique_index_or_a_refused_version_does_not_quote_the_key(w, db):
+    db.picky.create_index("key", unique=True)
+    outbox, twice = Outbox(w.db, Names(table="picky")), [Event("t", b"", key="secret")] * 2
+    with pytest.raises(WriteError, match="key_1") as caught:
+        await w.transaction(lambda s: w.write(s, *twice, outbox=outbox))
+    assert_concealed(caught.value, 11000)
+
+    db.create_collection("picky_version", validator={"version": 0}, check_exists=False)
+    inbox = Inbox(w.db, "c", Names(inbox="picky"), versions="skip_stale")
+    with pytest.raises(OperationFailure) as caught:
+        await w.commit(inbox, Received(id="1", topic="t", key="secret", subject_version=1), w.change)
+    assert_concealed(caught.value, 121)
+
+
 @both
 async def test_after_the_server_has_aborted_a_retry_writes_the_event_once(w, db):
     attempts = []

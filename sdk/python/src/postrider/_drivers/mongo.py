@@ -31,6 +31,9 @@ Steps = Generator[Command, Mapping[str, Any], T]
 
 _GUARD = "_postrider_transaction"
 _ENDED_EARLY = "the transaction ended during the call (hint: await each call before the next)"
+_UNAUTHORIZED = 13
+# PyMongo's exceptions for these codes would quote the command, an invalid document or a duplicate value.
+_QUOTING = _UNAUTHORIZED, 121, 11000
 
 
 class Transaction:
@@ -153,7 +156,8 @@ class Collections:
         try:
             command = next(steps)
             while True:
-                command = steps.send(self._checked(tx, self._send(_bound(tx, command), tx.session)))
+                reply = self._send(_bound(tx, command), tx.session, _QUOTING)
+                command = steps.send(self._checked(tx, command, reply))
         except StopIteration as end:
             result: T = end.value
             return result
@@ -166,13 +170,16 @@ class Collections:
         try:
             command = next(steps)
             while True:
-                command = steps.send(self._checked(tx, await self._send(_bound(tx, command), tx.session)))
+                reply = await self._send(_bound(tx, command), tx.session, _QUOTING)
+                command = steps.send(self._checked(tx, command, reply))
         except StopIteration as end:
             result: T = end.value
             return result
 
-    def _send(self, command: Command, session: Any) -> Any:
-        return self._database.command(command, session=session, read_preference=ReadPreference.PRIMARY)
+    def _send(self, command: Command, session: Any, unraised: tuple[int, ...] = ()) -> Any:
+        return self._database.command(
+            command, session=session, read_preference=ReadPreference.PRIMARY, allowable_errors=unraised
+        )
 
     def _require_same_client(self, tx: Transaction) -> None:
         if tx.session.client is not self._database.client:
@@ -200,16 +207,24 @@ class Collections:
                 )
         self._exist = True
 
-    def _checked(self, tx: Transaction, reply: Mapping[str, Any]) -> Mapping[str, Any]:
+    def _checked(self, tx: Transaction, command: Command, reply: Mapping[str, Any]) -> Mapping[str, Any]:
         if not tx.is_latest():  # the command may have joined the next transaction, such as a retry
             error = TransactionEndedError(_ENDED_EARLY)
             Transaction.of(tx.session).failure = error
             raise error
-        # The details of a write error are left out, because they quote the document.
-        for failure in reply.get("writeErrors", ()):
-            raise WriteError(f"write in {self._database.name}: {failure['errmsg']}", failure["code"])
+        for failure in reply.get("writeErrors", ()) if reply["ok"] else [reply]:
+            action, collection = next(iter(command.items()))
+            message = f"{action} in {self._database.name}.{collection}: {_reason(failure)}"
+            raise WriteError(message, failure["code"])
         tx.require_open(_ENDED_EARLY)  # a handler that ran now would commit its changes alone
         return reply
+
+
+def _reason(failure: Mapping[str, Any]) -> str:
+    """Return the server's message without what it quotes of the event."""
+    if failure["code"] == _UNAUTHORIZED:
+        return "not authorized (hint: a writer needs the action insert, and an inbox also find and update)"
+    return str(failure["errmsg"]).partition(" dup key:")[0]
 
 
 def _bound(tx: Transaction, command: Command) -> Command:
