@@ -295,6 +295,25 @@ async def test_the_inbox_joins_only_a_transaction_that_commits_with_a_majority(w
 
 
 @both
+async def test_a_handler_that_keeps_ignoring_a_failed_write_fails_soon(w, db):
+    db.changes.insert_one({"_id": 1})
+    for writes_on in (False, True):
+        runs = []
+
+        async def handler(session, _, runs=runs, writes_on=writes_on):
+            runs.append(None)
+            assert len(runs) <= 3
+            with suppress(DuplicateKeyError):
+                await w.change(session, id=1)
+            if writes_on:
+                await w.change(session)
+
+        with pytest.raises(TransactionEndedError, match="failed write"):
+            await w.commit(Inbox(w.db, "c"), RECEIVED, handler)
+        assert (len(runs), counts(db)) == (3, [1, 0, 0])
+
+
+@both
 async def test_a_handler_that_fails_commits_or_aborts_leaves_no_claim(w, db):
     for end in (lambda _: {}["no"], lambda s: s.commit_transaction(), lambda s: s.abort_transaction()):
 

@@ -19,7 +19,7 @@ from pymongo.database import Database
 
 from . import _outbox
 from ._drivers.guard import awaited_before_commit
-from ._drivers.mongo import Collections, Steps, Transaction, unfinished_of
+from ._drivers.mongo import AbortLimit, Collections, Steps, Transaction, unfinished_of
 from ._errors import GapError, NoTransactionError, RowsError, ValidationError
 from ._event import Event
 from ._inbox import CommittingInbox, require_finished
@@ -157,19 +157,27 @@ class Inbox(CommittingInbox):
 
         After a transient error, such as a conflict with another consumer, the handler can run again.
         """
+        limit = AbortLimit()
+
+        def attempt(session: ClientSession) -> bool:
+            with limit.attempt():
+                return self.process(session, event, handler)
+
         with self._collections.client(asynchronous=False).start_session() as session:
-            return bool(
-                session.with_transaction(lambda s: self.process(s, event, handler), **_OWN_TRANSACTION)
-            )
+            return bool(session.with_transaction(attempt, **_OWN_TRANSACTION))
 
     async def aprocess_and_commit(
         self, event: Received, handler: Callable[[AsyncClientSession, Received], Awaitable[object]]
     ) -> bool:
         """Like `process_and_commit`, for an asynchronous client and handler."""
+        limit = AbortLimit()
+
+        async def attempt(session: AsyncClientSession) -> bool:
+            with limit.attempt():
+                return await self.aprocess(session, event, handler)
+
         async with self._collections.client(asynchronous=True).start_session() as session:
-            return bool(
-                await session.with_transaction(lambda s: self.aprocess(s, event, handler), **_OWN_TRANSACTION)
-            )
+            return bool(await session.with_transaction(attempt, **_OWN_TRANSACTION))
 
     def process(
         self, session: ClientSession, event: Received, handler: Callable[[ClientSession, Received], object]

@@ -19,7 +19,7 @@ from pymongo.asynchronous.client_session import AsyncClientSession
 from pymongo.asynchronous.database import AsyncDatabase
 from pymongo.client_session import ClientSession
 from pymongo.database import Database
-from pymongo.errors import PyMongoError, WriteError
+from pymongo.errors import OperationFailure, PyMongoError, WriteError
 
 from .._errors import Error, NoTransactionError, TransactionEndedError
 from .base import ENDED, not_open
@@ -34,6 +34,8 @@ _ENDED_EARLY = "the transaction ended during the call (hint: await each call bef
 _UNAUTHORIZED = 13
 # PyMongo's exceptions for these codes would quote the command, an invalid document or a duplicate value.
 _QUOTING = _UNAUTHORIZED, 121, 11000
+_NO_SUCH_TRANSACTION = 251
+_MOST_ABORTS = 3
 
 
 class Transaction:
@@ -92,6 +94,31 @@ class Transaction:
                 "a call has not finished at the commit (hint: await it, and do not commit in a handler)"
             )
         return None
+
+
+class AbortLimit:
+    """Stops with_transaction from repeating a callback whose transaction the server keeps aborting.
+
+    The error is the same after an election and after an ignored failed write, but only the latter recurs.
+    """
+
+    def __init__(self) -> None:
+        self._aborts = 0
+
+    @contextmanager
+    def attempt(self) -> Iterator[None]:
+        if self._aborts >= _MOST_ABORTS:
+            raise TransactionEndedError(
+                f"the server aborted the transaction {self._aborts} times (hint: let the error of a "
+                "failed write propagate, and finish within transactionLifetimeLimitSeconds)"
+            )
+        try:
+            yield
+        except OperationFailure as error:
+            if error.code == _NO_SUCH_TRANSACTION:
+                self._aborts += 1
+            raise
+        self._aborts += 1  # another attempt follows only if the commit finds the transaction aborted
 
 
 def _guard_commit(session: Any) -> None:
