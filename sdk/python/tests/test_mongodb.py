@@ -409,6 +409,24 @@ def test_a_forgotten_await_prevents_the_commit(mongodb):
     assert counts(mongodb) == [0, 0, 0]
 
 
+def test_gathered_writes_keep_the_order_of_their_calls(mongodb):
+    async def main():
+        async with AsyncMongoClient(url()) as client:
+            w = World(client)
+            outbox, send, sending = Outbox(w.db), w.db.command, asyncio.Lock()
+
+            async def alone(*arguments, **options):
+                assert not sending.locked(), "concurrent commands can overtake each other"
+                async with sending:
+                    return await send(*arguments, **options)
+
+            w.db.command = alone
+            return await w.transaction(lambda s: asyncio.gather(*(outbox.awrite(s, ORDER) for _ in range(8))))
+
+    ids = asyncio.run(main())
+    assert [[str(e["event_id"].as_uuid())] for e in mongodb.outbox.find().sort("seq")] == ids
+
+
 def test_the_views_commit_for_themselves(mongodb, databases):
     def handler(session, _):
         mongodb.changes.insert_one({}, session=session)

@@ -10,6 +10,7 @@ Two habits of PyMongo would otherwise separate an event from its change:
   failed or is unfinished.
 """
 
+import asyncio
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, TypeVar
@@ -46,6 +47,7 @@ class Transaction:
         self.options = session._transaction.opts  # PyMongo makes a new object for each transaction
         self.unfinished: set[object] = set()
         self.failure: BaseException | None = None
+        self.turn = asyncio.Lock()  # concurrent calls would use several connections, and lose their order
 
     @classmethod
     def of(cls, session: Any) -> "Transaction":
@@ -191,17 +193,18 @@ class Collections:
 
     async def arun(self, tx: Transaction, steps: Steps[T]) -> T:
         self._require_same_client(tx)
-        if not self._exist:
-            async with self._database.client.start_session() as apart:
-                self._require_listed(await self._send(self._listing(), apart))
-        try:
-            command = next(steps)
-            while True:
-                reply = await self._send(_bound(tx, command), tx.session, _QUOTING)
-                command = steps.send(self._checked(tx, command, reply))
-        except StopIteration as end:
-            result: T = end.value
-            return result
+        async with tx.turn:
+            if not self._exist:
+                async with self._database.client.start_session() as apart:
+                    self._require_listed(await self._send(self._listing(), apart))
+            try:
+                command = next(steps)
+                while True:
+                    reply = await self._send(_bound(tx, command), tx.session, _QUOTING)
+                    command = steps.send(self._checked(tx, command, reply))
+            except StopIteration as end:
+                result: T = end.value
+                return result
 
     def _send(self, command: Command, session: Any, unraised: tuple[int, ...] = ()) -> Any:
         return self._database.command(
