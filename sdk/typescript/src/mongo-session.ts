@@ -12,6 +12,8 @@ import { perObject } from "./pending.js";
 import { hasMethod } from "./session.js";
 
 const UNAUTHORIZED = 13;
+/** The driver's errors with these codes quote the command, an invalid document or a duplicate value. */
+const QUOTING: unknown[] = [UNAUTHORIZED, 121, 11000];
 
 /** A `ClientSession` with an open transaction. A client, a database or a connection does not compile. */
 export interface Session {
@@ -39,7 +41,23 @@ interface Reply {
   n?: number;
   upserted?: unknown[];
   value?: Record<string, unknown> | null;
-  writeErrors?: { code: number; errmsg: string }[];
+  writeErrors?: Failure[];
+}
+
+interface Failure {
+  code: number;
+  errmsg: string;
+}
+
+function codeOf(error: unknown): unknown {
+  return (error as { code?: unknown } | null)?.code;
+}
+
+/** Returns the server's error without what it quotes of the event. */
+function concealed(what: string, { code, errmsg }: Failure): Error {
+  const reason = code === UNAUTHORIZED ? "not authorized (hint: a writer needs the action insert, and an inbox also find and update)"
+    : errmsg.replace(/ dup key:.*/s, "");
+  return Object.assign(new Error(`${what}: ${reason}`), { code });
 }
 
 /** Makes BSON values with the application's copy of `bson`. The driver refuses those of another major version. */
@@ -155,11 +173,9 @@ export class Transaction {
   async run(db: Database, name: "insert" | "update" | "findAndModify", collection: string, fields: object): Promise<Reply> {
     this.#requireOpen("before a command was sent");
     const command = { [name]: collection, ...fields, autocommit: false };
+    const what = `${name} in ${db.databaseName}.${collection}`;
     const reply = (await db.command(command, { session: this.session, readPreference: "primary" }).catch((cause: unknown) => {
-      if ((cause as { code?: unknown } | null)?.code !== UNAUTHORIZED) throw cause;
-      // The server's message quotes the whole command.
-      const message = `${name} in ${db.databaseName}.${collection}: not authorized (give the user the role that "postrider grants" prints)`;
-      throw Object.assign(new Error(message), { code: UNAUTHORIZED });
+      throw QUOTING.includes(codeOf(cause)) ? concealed(what, cause as Failure) : cause;
     })) as Reply;
     if (this.session.transaction !== this.#identity) {
       // The command may have joined the next transaction, such as a retry of withTransaction.
@@ -167,9 +183,8 @@ export class Transaction {
       fail(this.session.transaction, cause);
       throw cause;
     }
-    // The details of a write error are left out, because they quote the document.
     const [failure] = reply.writeErrors ?? [];
-    if (failure) throw Object.assign(new Error(`${name} in ${db.databaseName}.${collection}: ${failure.errmsg}`), { code: failure.code });
+    if (failure) throw concealed(what, failure);
     this.#requireOpen("while a command was sent"); // A handler that ran now would commit its changes alone.
     return reply;
   }

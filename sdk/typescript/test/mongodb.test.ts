@@ -162,6 +162,19 @@ describe.each(Object.entries(worlds))("MongoDB with %s", (_, { library, source, 
     expect(inspect(error, { depth: null })).not.toContain("secret");
   });
 
+  test("a unique index or a refused version does not quote the key", async () => {
+    await db.collection("picky").createIndex({ key: 1 }, { unique: true });
+    await db.createCollection("picky_version", { validator: { version: 0 } });
+    const secret = { ...event, key: "secret" };
+    const picky = new library.Inbox(source, { inbox: "picky", versions: "skip_stale" });
+    const errors = [
+      await transaction((session) => new library.Outbox(source, { table: "picky" }).write(session, [secret, secret])).catch((e: unknown) => e),
+      await picky.processAndCommit("c", { ...secret, id: "1", subjectVersion: 1 }, change).catch((e: unknown) => e),
+    ];
+    expect(errors).toMatchObject([{ code: 11000 }, { code: 121 }]);
+    expect(inspect(errors, { depth: null })).not.toContain("secret");
+  });
+
   test("a missing privilege does not quote the event", async () => {
     const refusal = Object.assign(new Error('not authorized to execute command { documents: [ { key: "secret" } ] }'), { code: 13 });
     await transaction((session) => outbox.write(session, event)); // The check of the migration is cached.
