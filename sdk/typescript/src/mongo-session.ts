@@ -14,6 +14,8 @@ import { hasMethod } from "./session.js";
 const UNAUTHORIZED = 13;
 /** The driver's errors with these codes quote the command, an invalid document or a duplicate value. */
 const QUOTING: unknown[] = [UNAUTHORIZED, 121, 11000];
+const NO_SUCH_TRANSACTION = 251;
+const MOST_ABORTS = 3;
 
 /** A `ClientSession` with an open transaction. A client, a database or a connection does not compile. */
 export interface Session {
@@ -91,6 +93,25 @@ export function migrationCheck(...names: string[]): (db: Database, tx: Transacti
 
 function isTransient(error: unknown): boolean {
   return hasMethod(error, "hasErrorLabel") && (error as { hasErrorLabel(label: string): boolean }).hasErrorLabel("TransientTransactionError");
+}
+
+/**
+ * Stops withTransaction from repeating `work` if the server keeps aborting its transaction. The
+ * error is the same after an election and after an ignored failed write, but only the latter recurs.
+ */
+export function limitAborts<S, T>(work: (session: S) => Promise<T>): (session: S) => Promise<T> {
+  let aborts = 0;
+  return async (session) => {
+    if (aborts >= MOST_ABORTS) throw new TransactionEndedError(`${aborts} times, after a failed write or transactionLifetimeLimitSeconds`);
+    try {
+      const result = await work(session);
+      aborts++; // Another run follows only if the commit finds the transaction aborted.
+      return result;
+    } catch (error) {
+      if (codeOf(error) === NO_SUCH_TRANSACTION) aborts++;
+      throw error;
+    }
+  };
 }
 
 interface State {

@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { GapError, NoTransactionError, RowsError } from "./errors.js";
 import { completer, type OutboxEvent, type OutboxOptions, type Row } from "./event.js";
 import { type Entry, entryMaker, type InboxMessage, type InboxOptions } from "./inbox.js";
-import { type Bson, type Database, migrationCheck, type Session, Transaction } from "./mongo-session.js";
+import { type Bson, type Database, limitAborts, migrationCheck, type Session, Transaction } from "./mongo-session.js";
 import { collectionsOf } from "./names.js";
 import { idsOf, isMany, recorderOf } from "./outbox.js";
 import { reportProgress } from "./progress.js";
@@ -129,7 +129,7 @@ export class MongoInbox<S extends Session> {
   async processAndCommit(consumer: string, message: InboxMessage<Key>, handler: (session: S) => unknown): Promise<boolean> {
     reportProgress("started");
     const options = { writeConcern: { w: "majority" }, readPreference: "primary" };
-    const applied = await this.#source.transaction((session) => this.#process(session, consumer, message, handler), options);
+    const applied = await this.#source.transaction(limitAborts((session) => this.#process(session, consumer, message, handler)), options);
     reportProgress(applied ? "applied" : "skipped");
     return applied;
   }

@@ -185,6 +185,18 @@ describe.each(Object.entries(worlds))("MongoDB with %s", (_, { library, source, 
     expect(inspect(error, { depth: null })).not.toContain("secret");
   });
 
+  test.each([false, true])("a handler that keeps ignoring a failed write fails soon (it writes on: %s)", async (writesOn) => {
+    await change(undefined, 1);
+    let runs = 0;
+    const outcome = inbox.processAndCommit("c", { id: "1" }, async (session: any) => {
+      expect(++runs).toBeLessThanOrEqual(3);
+      await change(session, 1).catch(() => {});
+      if (writesOn) await change(session);
+    });
+    await expect(outcome).rejects.toThrow(/failed write/);
+    expect([runs, await counts()]).toEqual([3, [1, 0, 0]]);
+  });
+
   test.each([false, true])("after the server has aborted, withTransaction writes the event once (error caught: %s)", async (caught) => {
     let attempts = 0;
     await transaction(async (session) => {
