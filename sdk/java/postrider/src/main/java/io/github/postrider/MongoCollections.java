@@ -4,6 +4,7 @@ import static java.util.Objects.requireNonNull;
 
 import com.mongodb.MongoBulkWriteException;
 import com.mongodb.MongoClientSettings;
+import com.mongodb.MongoCommandException;
 import com.mongodb.MongoException;
 import com.mongodb.MongoWriteException;
 import com.mongodb.ReadPreference;
@@ -13,11 +14,16 @@ import com.mongodb.client.MongoClient;
 import com.mongodb.client.MongoCollection;
 import com.mongodb.client.MongoDatabase;
 import java.util.List;
+import java.util.Set;
 import org.bson.BsonDocument;
 import org.bson.Document;
 
 /** The collections of an outbox or an inbox, and the rules for a transaction that writes to them. */
 final class MongoCollections {
+  private static final int UNAUTHORIZED = 13;
+  // The driver's exceptions for these codes quote the command, an invalid document or a duplicate value.
+  private static final Set<Integer> QUOTING = Set.of(UNAUTHORIZED, 121, 11000);
+
   private final MongoDatabase database;
   private final List<String> required;
   private volatile boolean exist;
@@ -66,7 +72,7 @@ final class MongoCollections {
     }
   }
 
-  /** Adds a remedy where the driver names none, and removes a write error's details, which quote the document. */
+  /** Adds a remedy where the driver names none, and removes what the server quotes of the event. */
   RuntimeException explain(RuntimeException failure) {
     // A MongoDatabase does not reveal its client, so only the driver can compare it with the session's.
     if (failure instanceof IllegalStateException
@@ -80,11 +86,17 @@ final class MongoCollections {
       error = single.getError();
     } else if (failure instanceof MongoBulkWriteException bulk && !bulk.getWriteErrors().isEmpty()) {
       error = bulk.getWriteErrors().get(0);
+    } else if (failure instanceof MongoCommandException command && QUOTING.contains(command.getCode())) {
+      error = new WriteError(command.getCode(), command.getErrorMessage(), new BsonDocument());
     }
     if (error == null) {
       return failure;
     }
-    var plain = new MongoException(error.getCode(), "write in " + database.getName() + ": " + error.getMessage());
+    String reason = error.getCode() == UNAUTHORIZED
+        ? "not authorized on " + String.join(" or ", required)
+            + " (hint: log in; a writer needs the action insert, and an inbox also find and update)"
+        : error.getMessage().replaceFirst("(?s) dup key:.*", "");
+    var plain = new MongoException(error.getCode(), "write in " + database.getName() + ": " + reason);
     ((MongoException) failure).getErrorLabels().forEach(plain::addLabel);
     return plain;
   }

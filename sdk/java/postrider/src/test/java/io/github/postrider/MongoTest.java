@@ -13,7 +13,9 @@ import static org.junit.jupiter.api.Assumptions.assumeTrue;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.mongodb.ConnectionString;
 import com.mongodb.MongoClientSettings;
+import com.mongodb.MongoCommandException;
 import com.mongodb.MongoException;
+import com.mongodb.ServerAddress;
 import com.mongodb.TransactionOptions;
 import com.mongodb.WriteConcern;
 import com.mongodb.client.ClientSession;
@@ -21,6 +23,7 @@ import com.mongodb.client.MongoClient;
 import com.mongodb.client.MongoClients;
 import com.mongodb.client.MongoDatabase;
 import com.mongodb.client.model.CreateCollectionOptions;
+import com.mongodb.client.model.IndexOptions;
 import com.mongodb.client.model.ValidationOptions;
 import com.mongodb.event.CommandFailedEvent;
 import com.mongodb.event.CommandListener;
@@ -253,6 +256,35 @@ class MongoTest {
         assertThrows(MongoException.class, () -> session.withTransaction(() -> strict.write(session, event)));
     assertEquals(121, refusal.getCode());
     assertFalse((refusal + " " + refusal.getCause()).contains("secret"));
+  }
+
+  @Test
+  void aMissingPrivilegeDoesNotQuoteTheEvent() {
+    var reply = BsonDocument.parse("{code: 13, errmsg: 'not authorized to execute command { key: secret }'}");
+    assertConcealed(13, () -> {
+      throw new MongoCollections(database, Names.DEFAULT, List.of("outbox"))
+          .explain(new MongoCommandException(reply, new ServerAddress()));
+    });
+  }
+
+  @Test
+  void aUniqueIndexOrARefusedVersionDoesNotQuoteTheKey() {
+    database.getCollection("picky").createIndex(new Document("key", 1), new IndexOptions().unique(true));
+    var writer = new MongoOutbox(database, Outbox.builder().names(new Names("", "picky", "", "")).build());
+    Event event = ORDER.toBuilder().key("secret").subjectVersion(1).build();
+    assertConcealed(11000, () -> session.withTransaction(() -> writer.write(session, List.of(event, event))));
+
+    var validation = new ValidationOptions().validator(new Document("version", 0));
+    database.createCollection("picky_version", new CreateCollectionOptions().validationOptions(validation));
+    var picky = new MongoInbox(database,
+        Inbox.builder("c").names(new Names("", "", "", "picky")).versions(Inbox.Versions.SKIP_STALE).build());
+    assertConcealed(121, () -> picky.processAndCommit(session, Testing.received(event), (s, e) -> change()));
+  }
+
+  private static void assertConcealed(int code, Runnable call) {
+    var refusal = assertThrows(MongoException.class, call::run);
+    assertEquals(code, refusal.getCode());
+    assertFalse((refusal + " " + refusal.getCause()).contains("secret"), refusal.toString());
   }
 
   @Test
