@@ -20,6 +20,7 @@ import org.bson.Document;
 
 /** The collections of an outbox or an inbox, and the rules for a transaction that writes to them. */
 final class MongoCollections {
+  static final int NO_SUCH_TRANSACTION = 251;
   private static final int UNAUTHORIZED = 13;
   // The driver's exceptions for these codes quote the command, an invalid document or a duplicate value.
   private static final Set<Integer> QUOTING = Set.of(UNAUTHORIZED, 121, 11000);
@@ -115,8 +116,7 @@ final class MongoCollections {
       client.getDatabase("admin").runCommand(session, new Document("abortTransaction", 1),
           ReadPreference.primary());
     } catch (RuntimeException e) {
-      int noSuchTransaction = 251;
-      if (!(e instanceof MongoException refusal && refusal.getCode() == noSuchTransaction)) {
+      if (!(e instanceof MongoException refusal && refusal.getCode() == NO_SUCH_TRANSACTION)) {
         failure.addSuppressed(e);
       }
     }

@@ -1,5 +1,6 @@
 package io.github.postrider;
 
+import com.mongodb.MongoException;
 import com.mongodb.ReadPreference;
 import com.mongodb.TransactionOptions;
 import com.mongodb.WriteConcern;
@@ -8,6 +9,7 @@ import com.mongodb.client.MongoDatabase;
 import com.mongodb.client.model.FindOneAndUpdateOptions;
 import com.mongodb.client.model.UpdateOptions;
 import java.util.List;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.bson.BsonDocument;
 import org.bson.Document;
 
@@ -23,6 +25,8 @@ public final class MongoInbox {
       List.of(BsonDocument.parse("{$set: {applied_at: {$ifNull: ['$applied_at', '$$NOW']}}}"));
   private static final TransactionOptions OWN_TRANSACTION = TransactionOptions.builder()
       .writeConcern(WriteConcern.MAJORITY).readPreference(ReadPreference.primary()).build();
+  // The server aborts a transaction after an election or an ignored failed write. Only the latter recurs.
+  private static final int MOST_ABORTS = 3;
 
   private final Inbox settings;
   private final String claims;
@@ -49,7 +53,24 @@ public final class MongoInbox {
    * After a transient error, such as a conflict with another consumer, the handler can run again.
    */
   public boolean processAndCommit(ClientSession session, Received event, Handler<RuntimeException> handler) {
-    return session.withTransaction(() -> process(session, event, handler), OWN_TRANSACTION);
+    var aborts = new AtomicInteger();
+    return session.withTransaction(() -> {
+      if (aborts.get() >= MOST_ABORTS) {
+        throw new PostriderException(
+            "the server aborted the transaction " + aborts + " times (hint: let the exception of a failed write"
+                + " propagate, and finish within transactionLifetimeLimitSeconds)");
+      }
+      try {
+        boolean applied = process(session, event, handler);
+        aborts.incrementAndGet(); // Another run follows only if the commit finds the transaction aborted.
+        return applied;
+      } catch (MongoException e) {
+        if (e.getCode() == MongoCollections.NO_SUCH_TRANSACTION) {
+          aborts.incrementAndGet();
+        }
+        throw e;
+      }
+    }, OWN_TRANSACTION);
   }
 
   /**

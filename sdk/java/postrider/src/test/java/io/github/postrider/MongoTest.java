@@ -325,6 +325,27 @@ class MongoTest {
   }
 
   @Test
+  void aHandlerThatKeepsIgnoringAFailedWriteFailsSoon() {
+    var taken = new Document("_id", 1);
+    database.getCollection("changes").insertOne(taken);
+    for (boolean writesOn : List.of(false, true)) {
+      var runs = new AtomicInteger();
+      MongoInbox.Handler<RuntimeException> handler = (s, e) -> {
+        assertTrue(runs.incrementAndGet() <= 3);
+        assertThrows(MongoException.class, () -> database.getCollection("changes").insertOne(s, taken));
+        if (writesOn) {
+          change();
+        }
+      };
+      var failure =
+          assertThrows(PostriderException.class, () -> inbox.processAndCommit(session, received, handler));
+      assertTrue(failure.getMessage().contains("failed write"), failure.getMessage());
+      assertEquals(3, runs.get());
+      assertEquals(List.of(1L, 0L, 0L), counts());
+    }
+  }
+
+  @Test
   void aHandlerThatAbortsIsNoSuccess() {
     Consumer<ClientSession> abort = ClientSession::abortTransaction;
     for (Consumer<ClientSession> end : List.of(abort, abort.andThen(ClientSession::startTransaction))) {

@@ -15,6 +15,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Function;
+import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 import org.springframework.data.mongodb.MongoDatabaseFactory;
 import org.springframework.data.mongodb.MongoTransactionManager;
@@ -25,6 +26,8 @@ import org.springframework.util.ReflectionUtils;
 
 /** Writes and claims in the session of a {@link MongoTransactionManager}. */
 final class MongoStorage implements Storage {
+  private static final int NO_SUCH_TRANSACTION = 251;
+
   private final MongoDatabaseFactory factory;
 
   MongoStorage(Object factory) {
@@ -74,9 +77,17 @@ final class MongoStorage implements Storage {
 
   @Override
   public boolean isTransient(RuntimeException failure) {
+    return hasCause(failure, e -> e.hasErrorLabel(MongoException.TRANSIENT_TRANSACTION_ERROR_LABEL));
+  }
+
+  @Override
+  public boolean isAborted(RuntimeException failure) {
+    return hasCause(failure, e -> e.getCode() == NO_SUCH_TRANSACTION);
+  }
+
+  private static boolean hasCause(Throwable failure, Predicate<MongoException> wanted) {
     for (Throwable cause = failure; cause != null; cause = cause.getCause()) {
-      if (cause instanceof MongoException e
-          && e.hasErrorLabel(MongoException.TRANSIENT_TRANSACTION_ERROR_LABEL)) {
+      if (cause instanceof MongoException e && wanted.test(e)) {
         return true;
       }
     }

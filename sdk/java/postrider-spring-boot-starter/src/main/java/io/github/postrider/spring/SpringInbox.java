@@ -1,6 +1,7 @@
 package io.github.postrider.spring;
 
 import io.github.postrider.Inbox;
+import io.github.postrider.PostriderException;
 import io.github.postrider.Received;
 import java.time.Duration;
 import java.util.concurrent.ThreadLocalRandom;
@@ -15,6 +16,8 @@ public class SpringInbox {
   private static final Duration RETRY_TIME = Duration.ofMinutes(2);
   private static final Duration FIRST_PAUSE = Duration.ofMillis(5);
   private static final Duration LONGEST_PAUSE = Duration.ofMillis(500);
+  // The server aborts a transaction after an election or an ignored failed write. Only the latter recurs.
+  private static final int MOST_ABORTS = 3;
 
   private final PlatformTransactionManager manager;
   private final Storage storage;
@@ -58,6 +61,7 @@ public class SpringInbox {
   /** Uses a transaction of its own, so that a normal return means that the event is committed. */
   <X extends Exception> boolean processAndCommit(Received event, Handler<X> handler) throws X {
     long start = System.nanoTime();
+    int aborts = 0;
     for (long pause = FIRST_PAUSE.toNanos(); ; pause = Math.min(2 * pause, LONGEST_PAUSE.toNanos())) {
       try {
         return attempt(event, handler);
@@ -66,6 +70,11 @@ public class SpringInbox {
             || System.nanoTime() - start > RETRY_TIME.toNanos()
             || Thread.currentThread().isInterrupted()) {
           throw failure;
+        }
+        if (storage.isAborted(failure) && ++aborts >= MOST_ABORTS) {
+          throw new PostriderException(
+              "the server aborted the transaction " + aborts + " times (hint: let the exception of a failed write"
+                  + " propagate, and finish within transactionLifetimeLimitSeconds)", failure);
         }
         LockSupport.parkNanos(ThreadLocalRandom.current().nextLong(pause));
       }

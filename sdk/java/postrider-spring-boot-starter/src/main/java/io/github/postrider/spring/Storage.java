@@ -30,6 +30,11 @@ interface Storage {
   /** Reports whether the inbox repeats its own transaction after this failure. */
   boolean isTransient(RuntimeException failure);
 
+  /** Reports whether a transient failure says only that the server had aborted the transaction earlier. */
+  default boolean isAborted(RuntimeException failure) {
+    return false;
+  }
+
   /** Inserts events. It asks for them only after an ORM's delayed changes are sent. */
   interface Writer {
     List<UUID> write(OpenTransaction transaction, Supplier<List<Event>> events);

@@ -240,6 +240,24 @@ class MongoShopTest {
   }
 
   @Test
+  void aHandlerThatKeepsIgnoringAFailedWriteFailsSoon() {
+    Runnable insert = () -> mongo.insert(new Document("_id", 1), "changes");
+    insert.run();
+    for (boolean writesOn : List.of(false, true)) {
+      var runs = new AtomicInteger();
+      assertThatThrownBy(() -> inbox.process(received, event -> {
+        assertThat(runs.incrementAndGet()).isLessThanOrEqualTo(3);
+        assertThatThrownBy(insert::run).isInstanceOf(DataAccessException.class);
+        if (writesOn) {
+          change();
+        }
+      })).hasMessageContaining("failed write");
+      assertThat(runs).hasValue(3);
+      assertCounts(1, 0, 0);
+    }
+  }
+
+  @Test
   void racingConsumersApplyAnEventOnce() throws Exception {
     var threads = Executors.newFixedThreadPool(4);
     Callable<Boolean> process = () -> inbox.process(received, event -> change());
