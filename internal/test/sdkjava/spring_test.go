@@ -21,7 +21,9 @@ import (
 // Each suite runs without the libraries of the other kind of database, as most applications do.
 const (
 	mongoLibraries = `mongo|bson`
-	jdbcLibraries  = `jdbc|Hikari|jpa|persistence-api|hibernate|jooq|flyway|liquibase|r2dbc|spring-orm|spring-aspects|spring-boot-sql`
+	jdbcLibraries  = `jdbc|Hikari|spring-boot-sql|` + optionalSQLLibraries
+	// The starter does not bring these.
+	optionalSQLLibraries = `postgresql|mysql|jpa|persistence-api|hibernate|jooq|flyway|liquibase|r2dbc|spring-orm|spring-aspects`
 )
 
 // Both versions of Spring Boot run the same class files, which are compiled for 3.5.
@@ -40,6 +42,10 @@ func TestSpring(t *testing.T) {
 				}
 			})
 		}
+		t.Run(boot+"/without a JDBC driver", func(t *testing.T) {
+			tier.Full(t)
+			runJUnit(t, boot, optionalSQLLibraries, "io.github.postrider.driverless", "POSTRIDER_JAVA_MONGODB="+migratedMongoDB(t))
+		})
 	}
 	t.Run("without optional libraries", runOrderService)
 	t.Run("with SQL and MongoDB", func(t *testing.T) {

@@ -6,6 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.github.postrider.Event;
 import io.github.postrider.MongoTesting;
 import io.github.postrider.Names;
+import io.github.postrider.mongodb.MongoShop;
 import io.github.postrider.spring.Postrider;
 import io.github.postrider.spring.PostriderAutoConfiguration;
 import io.github.postrider.spring.SpringOutbox;
@@ -48,6 +49,12 @@ class BothDatabasesTest {
     } finally {
       factory.destroy();
     }
+  }
+
+  // A driver is enough, because an embedded database or a container needs no setting.
+  @Test
+  void springBootConfiguresADataSourceIfThereIsADriver() {
+    assertThatThrownBy(() -> MongoShop.application().run()).hasStackTraceContaining("DataSourceProperties");
   }
 
   private static void write(PlatformTransactionManager manager, SpringOutbox outbox, String key) {

@@ -8,14 +8,14 @@ import org.springframework.context.annotation.Bean;
 import org.springframework.data.mongodb.MongoDatabaseFactory;
 import org.springframework.data.mongodb.MongoTransactionManager;
 
-/** A Spring Boot application on MongoDB. The Go launcher leaves JDBC out of its class path. */
+/** A Spring Boot application on MongoDB. The Go launcher leaves JDBC, or its drivers, out of the class path. */
 @EnableAutoConfiguration
-class MongoShop {
+public class MongoShop {
   static String url() {
     return Objects.requireNonNull(System.getenv("POSTRIDER_JAVA_MONGODB"), "set it to a migrated database");
   }
 
-  static SpringApplicationBuilder application() {
+  public static SpringApplicationBuilder application() {
     return new SpringApplicationBuilder(MongoShop.class)
         .web(WebApplicationType.NONE)
         .properties(
