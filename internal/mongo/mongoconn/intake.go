@@ -61,7 +61,11 @@ func (c *Conn) OpenIntake(cfg inboxdb.Config) (inboxdb.DB[[]dbapi.Row], error) {
 
 // store inserts a row. A dead letter passes through the outbox, which gives it its seq.
 func store(ctx context.Context, db *mongobase.DB, row dbapi.Row) error {
-	inserted, err := db.Outbox.InsertOne(ctx, mongoapp.Document(row.Event, time.Now()))
+	e := row.Event
+	if row.Cause != "" {
+		e.Payload = nil // a second copy could make the transaction too large for the server's cache
+	}
+	inserted, err := db.Outbox.InsertOne(ctx, mongoapp.Document(e, time.Now()))
 	if err != nil || row.Cause == "" {
 		return err
 	}
@@ -75,6 +79,7 @@ func store(ctx context.Context, db *mongobase.DB, row dbapi.Row) error {
 	}
 	letter, err := mongobase.Rewrite(doc, bson.D{
 		{Key: "_id", Value: bson.NewObjectID()},
+		{Key: "payload", Value: mongoapp.Payload(row.Event.Payload)},
 		{Key: "died_at", Value: now},
 		{Key: "cause_class", Value: "permanent"},
 		{Key: "cause", Value: row.Cause},
