@@ -21,7 +21,7 @@ var (
 		"postrider-encoded", headerPacked, headerRefused, headerTopic,
 	}
 	reservedSpellings = []string{"CC", "BCC", "Status"}
-	reservedPrefixes  = []string{"nats-", "cloudevents", "goog"}
+	reservedPrefixes  = []string{"nats-", "cloudevents", "goog", "_amq", "_hq"}
 )
 
 // packUnfitHeaders moves each header that could fail a delivery into headerPacked. Of names that

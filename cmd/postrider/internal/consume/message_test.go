@@ -33,7 +33,7 @@ func accepted(t *testing.T, m wire.Message, brokerKey string) consumer.Event {
 func TestUnfitHeadersArePackedReversibly(t *testing.T) {
 	unfit := map[string]string{
 		"Host": "h", "content-length": "1", "webhook-id": "w", "a b": "&", "a/b:c": "=", "A": "upper", "": "v", "\x00": "v",
-		"trace-bin": "\x00\xff%", "Nats-Rollup": "all", headerPacked: "x=y", headerRefused: "no",
+		"trace-bin": "\x00\xff%", "Nats-Rollup": "all", "_AMQ_LVQ_NAME": "n", "_HQ_DUPL_ID": "1", headerPacked: "x=y", headerRefused: "no",
 	}
 	m := binary(unfit)
 	m.Headers["a"] = "lower"
