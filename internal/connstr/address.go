@@ -23,7 +23,7 @@ const doubtNote = "the URL has an @ after its host, so the text before that @ is
 const pathNote = "the URL has two readings, and the host is taken from after the last @ (write an @ in the path as %40, and " + encodingHint + ")"
 
 // wrapper matches what is copied along with a URL from an .env file or a provider's console.
-var wrapper = regexp.MustCompile(`^(?:(?:export\s+)?(?:[A-Z0-9_]*(?:URL|URI|DSN)|(?i:\w*connection_?str\w*))\s*=|psql\s)`)
+var wrapper = regexp.MustCompile(`^(?:(?:export\s+)?(?:[A-Z0-9_]*(?:URL|URI|DSN)|(?i:\w*connection_?str\w*))\s*=|(?:psql|mongosh)\s)`)
 
 // unwrap returns the connection string in a pasted text.
 func unwrap(text string) string {

@@ -22,7 +22,7 @@ var kinds = map[string]string{
 }
 
 var (
-	errNoURL    = errors.New("not a URL (write postgres://USER:PASSWORD@HOST:PORT/DATABASE, mysql://USER:PASSWORD@HOST:PORT/DATABASE or sqlite:FILE)")
+	errNoURL    = errors.New("not a URL (write postgres://USER:PASSWORD@HOST:PORT/DATABASE, mysql://USER:PASSWORD@HOST:PORT/DATABASE, mongodb://HOST/DATABASE or sqlite:FILE)")
 	errControl  = errors.New("has a line break or another control character (write it on one line)")
 	errPair     = errors.New("a parameter is not NAME=VALUE (" + encodingHint + ")")
 	errPath     = errors.New("the name of the database is followed by other text (put ? before the first parameter and & before the others)")

@@ -220,3 +220,10 @@ func TestDatabase_HidesAPasswordThatLooksLikeParameters(t *testing.T) {
 		}
 	}
 }
+
+func TestDatabase_TakesAMongoshCommand(t *testing.T) {
+	const want = "mongodb://127.0.0.1/shop"
+	if got, err := Database(`mongosh "` + want + `"`); err != nil || got.URL != want {
+		t.Errorf("got %q, %v", got.URL, err)
+	}
+}
