@@ -29,7 +29,7 @@ import (
 //	inbox_version   {_id: {consumer, topic, key}, version}
 //	inbox_crash     {_id: {consumer, event}, crashes}
 //	inbox_dead      {_id: {consumer, event}, topic, key, type, content_type, headers, payload,
-//	                attempts, class, cause, died_at}
+//	                attempts, class, cause, died_at}; package inboxdocs splits a large one
 
 // FormatVersion is the version of the collections that this release writes. It also runs on the
 // next one.
