@@ -26,7 +26,7 @@ import (
 //
 // apply must return the error of each failed write, because the server has then aborted the
 // transaction. It must also finish within the server's transactionLifetimeLimitSeconds, by
-// default 60. Otherwise the attempt counts as rejected.
+// default 60. Two such aborts of an event use one attempt.
 func Handler(db *mongo.Database, apply func(ctx context.Context, tx *mongo.Session, e consumer.Event) error) consumer.Handler {
 	return consumer.Handler(inboxdb.NewHandler(func(cfg inboxdb.Config) (inboxdb.DB[consumer.Event], error) {
 		if db == nil {

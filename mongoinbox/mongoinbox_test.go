@@ -235,7 +235,7 @@ func TestHandler_NoticesWhatAHandlerDoesToItsTransaction(t *testing.T) {
 			_, _ = w.db.Collection("totals").InsertOne(ctx, bson.M{"_id": 1})
 		}
 		return err
-	}, func(cfg *consumer.Config) { cfg.MaxAttempts = 2 })
+	})
 	w.drain(q)
 	w.requireTotal(1)
 	if dead := w.dead(); len(dead) != 2 || dead["aborts"] == "" || dead["commits"] == "" || !strings.Contains(w.log.String(), "ignored a failed write") {

@@ -20,9 +20,13 @@ import (
 // after an election. The first two are the handler's fault and must use an attempt, or its key
 // would wait for ever. Each election, including that after a restart, gives the primary a new
 // electionId. A failure therefore counts only if that id is the same as before the transaction.
+// A stalled network also uses up the time limit, so an event is blamed only at its second abort.
 
-// abortedError blames the handler for the end of its transaction.
-type abortedError struct{ err error }
+// abortedError says that the server has ended the transaction.
+type abortedError struct {
+	err   error
+	again bool // it has also ended an earlier one of this event
+}
 
 func (e *abortedError) Unwrap() error { return e.err }
 
@@ -33,6 +37,15 @@ func (e *abortedError) Error() string {
 
 func isAborted(err error) bool {
 	return mongobase.HasCode(err, noSuchTransaction, lifetimeExceeded) && !mongoapp.HasLabel(err, mongoapp.UnknownCommit)
+}
+
+// aborted wraps the error of an aborted transaction, and remembers the event until it commits or is blamed.
+func (t *transaction[E]) aborted(err error) error {
+	_, again := t.abortedOnce.LoadAndDelete(t.event)
+	if !again {
+		t.abortedOnce.Store(t.event, nil)
+	}
+	return &abortedError{err, again}
 }
 
 var errNewPrimary = errors.New("the primary has changed")

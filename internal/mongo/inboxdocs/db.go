@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -30,7 +31,8 @@ type database[E any] struct {
 	source Source
 	apply  Apply[E]
 
-	elections elections
+	elections   elections
+	abortedOnce sync.Map // by event id
 }
 
 // Open returns the database of one consumer. It does no I/O.
@@ -73,9 +75,9 @@ var outageCodes = []int{6, 7, 18, 50, 64, 89, 91, 134, 189, 262, 9001, 10107, 11
 func (*database[E]) Classify(err error) inboxdb.Class {
 	_, noServer := errors.AsType[topology.ServerSelectionError](err)
 	_, noConnection := errors.AsType[topology.ConnectionError](err)
-	_, aborted := errors.AsType[*abortedError](err)
+	abort, aborted := errors.AsType[*abortedError](err)
 	switch {
-	case aborted:
+	case aborted && abort.again:
 		return inboxdb.Refused
 	case noServer, noConnection, mongo.IsNetworkError(err), mongo.IsTimeout(err), errors.Is(err, mongo.ErrClientDisconnected),
 		relay.IsUnavailable(err), mongoapp.HasLabel(err, mongoapp.UnknownCommit, "SystemOverloadedError"), mongobase.HasCode(err, outageCodes...):
@@ -102,6 +104,7 @@ type transaction[E any] struct {
 	db         *mongo.Database
 	session    *mongo.Session
 	electionID bson.ObjectID // from before the transaction began
+	event      string
 }
 
 func (t *transaction[E]) in(ctx context.Context) context.Context {
@@ -109,6 +112,7 @@ func (t *transaction[E]) in(ctx context.Context) context.Context {
 }
 
 func (t *transaction[E]) Process(ctx context.Context, m inbox.Message, fn func(context.Context) error) (bool, error) {
+	t.event = m.ID
 	return t.inbox.Process(t.in(ctx), t.db, t.cfg.Consumer, m, fn)
 }
 
@@ -120,7 +124,7 @@ func (t *transaction[E]) Guard(ctx context.Context, fn func(context.Context) err
 func (t *transaction[E]) Apply(ctx context.Context, e E) error {
 	err := t.apply(t.in(ctx), t.db, e)
 	if isAborted(err) {
-		return &abortedError{err}
+		return t.aborted(err)
 	}
 	return err
 }
@@ -131,12 +135,13 @@ func (t *transaction[E]) Commit(ctx context.Context) error {
 	defer t.session.EndSession(ctx)
 	err := t.session.CommitTransaction(ctx)
 	if !isAborted(err) {
+		t.abortedOnce.Delete(t.event)
 		return err
 	}
 	if outage := t.requireSamePrimary(ctx); outage != nil {
 		return fmt.Errorf("%w: %w", outage, err)
 	}
-	return &abortedError{err}
+	return t.aborted(err)
 }
 
 // Rollback reports whether the same primary answers. The driver hides the errors of an abort, but
