@@ -28,12 +28,12 @@ func TestFetch_AnAvailableAtOfNowKeepsItsPlace(t *testing.T) {
 		{"next second", nil, at(1000)},
 		{"library", at(500), at(500)},
 		{"plain", nil, at(999)},
-		{"backdated", at(-5000), at(500)},
+		{"slow writer", at(-1), at(600)},
 		{"ordinary", nil, nil},
 	} {
 		s.smuggle(t, event("k", c.name), bson.M{"seq": bson.Timestamp{T: uint32(second.Unix()), I: uint32(i)}, "created_at": c.created, "available_at": c.available})
 	}
-	for _, want := range []string{"library, plain, backdated, ordinary", "library, plain, backdated, ordinary, scheduled, next second"} {
+	for _, want := range []string{"library, plain, ordinary", "library, plain, ordinary, scheduled, slow writer, next second"} {
 		if got := strings.Join(payloads(fetchAll(t, store, relay.FetchQuery{}).Rows), ", "); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}

@@ -72,7 +72,7 @@ type Event struct {
 	// Parked says that the document has the field scheduled.
 	Parked bool
 
-	inserted   time.Time // the latest time at which it can have been inserted
+	inserted   time.Time // created_at within the second of seq, by default the end of that second
 	placed     bool      // it has queued_at
 	identified bool      // it has a valid event_id
 }
@@ -126,7 +126,7 @@ func Decode(doc bson.Raw) (e Event) {
 	e.Queued, e.Created = e.inserted, cmp.Or(created, e.inserted)
 	if created.Unix() == e.inserted.Unix() {
 		e.Queued, e.inserted = created, created
-	} else {
+	} else if created.IsZero() || created.After(e.inserted) {
 		e.inserted = e.inserted.Add(999 * time.Millisecond)
 	}
 	if e.placed {

@@ -88,7 +88,7 @@ func Parked() bson.M { return bson.M{"held": nil, "scheduled": bson.M{"$exists":
 // Unpromoted matches the hot events that are scheduled, due or not, as [Event.Unpromoted] does.
 func Unpromoted() bson.M {
 	second := bson.M{"$convert": bson.M{"input": "$seq", "to": "date", "onError": nil}}
-	created := bson.M{"$cond": bson.A{bson.M{"$gte": bson.A{"$created_at", second}}, "$created_at", nil}}
+	created := bson.M{"$cond": bson.A{bson.M{"$eq": bson.A{bson.M{"$type": "$created_at"}, "date"}}, bson.M{"$max": bson.A{"$created_at", second}}, nil}}
 	return bson.M{
 		"available_at": bson.M{"$type": "date"}, "queued_at": nil,
 		"$expr": bson.M{"$gt": bson.A{"$available_at", bson.M{"$min": bson.A{"$$NOW", created, bson.M{"$add": bson.A{second, 999}}}}}},
