@@ -33,6 +33,7 @@ const (
 	CodeInvalidDocument = 121
 	CodeNoTransaction   = 251
 	CodeDuplicateKey    = 11000
+	CodeInterrupted     = 11601
 )
 
 // HasCode reports whether the server answered with one of the codes.

@@ -47,15 +47,14 @@ func (db *DB) Transact(ctx context.Context, f func(context.Context) error) error
 		return err
 	}
 	id := session.ID().Lookup("id")
-	beat := func(ctx context.Context) error {
-		update := bson.M{"$set": bson.M{"user": user}, "$currentDate": bson.M{"beat_at": true}}
-		_, err := db.heartbeats().UpdateByID(ctx, id, update, options.UpdateOne().SetUpsert(true))
+	beat := bson.M{"$set": bson.M{"user": user}, "$currentDate": bson.M{"beat_at": true}}
+	if _, err := db.heartbeats().UpdateByID(ctx, id, beat, options.UpdateOne().SetUpsert(true)); err != nil {
 		return err
 	}
-	if err := beat(ctx); err != nil {
+	stop := repeat(ctx, func(ctx context.Context) error {
+		_, err := db.heartbeats().UpdateByID(ctx, id, beat) // no upsert, because it can arrive after the removal
 		return err
-	}
-	stop := repeat(ctx, beat)
+	})
 	err = Transact(ctx, session, f)
 	stop()
 
@@ -77,7 +76,8 @@ func (db *DB) Unblock(ctx context.Context) (stop func()) { return repeat(ctx, db
 
 // repeat calls f in the background until stop is called. The next call makes up for a failed one.
 func repeat(ctx context.Context, f func(context.Context) error) (stop func()) {
-	stopping, done := make(chan struct{}), make(chan struct{})
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
 	timer := time.AfterFunc(beatEvery, func() {
 		defer close(done)
 		for {
@@ -85,15 +85,15 @@ func repeat(ctx context.Context, f func(context.Context) error) (stop func()) {
 			_ = f(bounded)
 			cancel()
 			select {
-			case <-stopping:
+			case <-ctx.Done():
 				return
 			case <-time.After(beatEvery):
 			}
 		}
 	})
 	return func() {
-		if close(stopping); !timer.Stop() {
-			<-done // a cancelled heartbeat could reach the server after its removal
+		if cancel(); !timer.Stop() {
+			<-done
 		}
 	}
 }

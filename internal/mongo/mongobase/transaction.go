@@ -41,6 +41,7 @@ func Transact(ctx context.Context, session *mongo.Session, f func(context.Contex
 			return err
 		}
 		err := f(ctx)
+		interrupted := HasCode(err, CodeInterrupted) // an interrupted commit may have succeeded
 		if err == nil {
 			err = session.CommitTransaction(ctx)
 		} else {
@@ -48,7 +49,7 @@ func Transact(ctx context.Context, session *mongo.Session, f func(context.Contex
 			_ = session.AbortTransaction(aborting) // the driver reports no error of the server
 			cancel()
 		}
-		if !HasCode(err, CodeWriteConflict, CodeLockTimeout) && !killed(err) {
+		if !HasCode(err, CodeWriteConflict, CodeLockTimeout) && !interrupted && !killed(err) {
 			return err
 		}
 		select {
