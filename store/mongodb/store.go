@@ -2,6 +2,7 @@ package mongodb
 
 import (
 	"context"
+	"fmt"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -78,18 +79,23 @@ func (s *Store) Open(ctx context.Context) (out relay.Server, err error) {
 	return out, nil
 }
 
-// checkPrivileges tries what a relay does to the outbox, on no document. A relay that may read
-// but not settle would publish the same events again and again.
+// checkPrivileges tries what a settlement does, on no document. A relay that may read but not
+// settle would publish the same events again and again.
 func checkPrivileges(ctx context.Context, db *mongobase.DB) error {
 	none := bson.M{"_id": bson.M{"$in": bson.A{}}}
-	if _, err := db.Outbox.CountDocuments(ctx, none); err != nil {
-		return err
+	for _, c := range []*mongo.Collection{db.Outbox, db.Session} {
+		_, err := c.CountDocuments(ctx, none)
+		if err == nil {
+			_, err = c.BulkWrite(ctx, []mongo.WriteModel{
+				mongo.NewUpdateOneModel().SetFilter(none).SetUpdate(bson.M{"$set": bson.M{"attempts": 0}}),
+				mongo.NewDeleteOneModel().SetFilter(none),
+			})
+		}
+		if err != nil {
+			return fmt.Errorf("collection %q: %w", c.Name(), err)
+		}
 	}
-	_, err := db.Outbox.BulkWrite(ctx, []mongo.WriteModel{
-		mongo.NewUpdateOneModel().SetFilter(none).SetUpdate(bson.M{"$set": bson.M{"attempts": 0}}),
-		mongo.NewDeleteOneModel().SetFilter(none),
-	})
-	return err
+	return nil
 }
 
 // Migrate creates or completes the collections of the outbox and the inbox, as "postrider migrate

@@ -301,8 +301,11 @@ func TestOpen_WithALogin(t *testing.T) {
 	if _, err := store.Open(t.Context()); relay.TroubleOf(err) != "database: missing right" || !relay.IsMisconfigured(err) {
 		t.Errorf("without the privilege to settle: %v", err)
 	}
-	grant(may("outbox", "update", "remove"), may("outbox_relay", "insert", "update", "remove"), may("outbox_dead", "insert", "remove"),
-		may("outbox_session", "insert", "update", "remove"))
+	grant(may("outbox", "update", "remove"), may("outbox_relay", "insert", "update", "remove"), may("outbox_dead", "insert", "remove"))
+	if _, err := store.Open(t.Context()); !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), "outbox_session") {
+		t.Errorf("without the privilege to write a heartbeat: %v", err)
+	}
+	grant(may("outbox_session", "insert", "update", "remove"))
 	_, err := store.Open(t.Context())
 	testutil.Must(t, err)
 	if err := store.Listen(t.Context(), func() {}); !strings.Contains(relay.HintOf(err), "changeStream") {
