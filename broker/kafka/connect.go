@@ -115,8 +115,9 @@ func (b *Broker) moveHouse() {
 	}
 	b.client = nil
 	b.mu.Unlock()
-	// It may be another cluster: its topics and producer ids are its own.
+	// It may be another cluster: its topics, limit and producer ids are its own.
 	b.topics.forgetAll()
+	b.foundLimit.Store(0)
 	b.producers.dials.Add(1)
 	old.Close()
 }

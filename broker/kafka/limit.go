@@ -69,7 +69,7 @@ func (c *call) suspectSize(ctx context.Context, sent []*part, size int) {
 		return
 	}
 	told, up := c.askLimit(ctx, sent[0].leader)
-	if !up || size <= told {
+	if !up || size <= cmp.Or(told, c.b.cfg.MaxRequestBytes) {
 		return
 	}
 	// A server that hides its limit probably takes the 1 MB that other clients send by default.

@@ -188,7 +188,7 @@ func isAmbiguous(err error) bool {
 }
 
 // unconfigured returns a broker without max_request_bytes. Its server has a limit, and may tell it.
-func unconfigured(t *testing.T, limit int, tells bool, partitions int32) *kafka.Broker {
+func unconfigured(t *testing.T, limit int, tells bool, partitions int32, change ...func(*kafka.Config)) *kafka.Broker {
 	t.Helper()
 	cluster, _ := strictServer(t, limit, partitions, "orders")
 	cluster.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -200,7 +200,19 @@ func unconfigured(t *testing.T, limit int, tells bool, partitions int32) *kafka.
 		}
 		return &kmsg.DescribeConfigsResponse{Version: req.GetVersion(), Resources: []kmsg.DescribeConfigsResponseResource{node}}, nil, true
 	})
-	return newBroker(t, kafka.Config{URL: "kafka://" + cluster.ListenAddrs()[0]})
+	cfg := kafka.Config{URL: "kafka://" + cluster.ListenAddrs()[0]}
+	for _, f := range change {
+		f(&cfg)
+	}
+	return newBroker(t, cfg)
+}
+
+func TestRequestLimit_IsNotGuessedAgainstTheOption(t *testing.T) {
+	t.Parallel()
+	b := unconfigured(t, 1_046_528, false, 1, func(c *kafka.Config) { c.MaxRequestBytes = 20 << 20 })
+	if err := b.Publish(t.Context(), backlog(1, 2<<20))[0]; err == nil || relay.IsPermanent(err) || isAmbiguous(err) {
+		t.Errorf("got %v, want an unknown outcome", err)
+	}
 }
 
 func TestRequestLimit_BacklogDrainsWithoutTheOption(t *testing.T) {
