@@ -15,7 +15,7 @@ var errClosed = errors.New("the store is closed")
 // client owns the driver's client, and replaces it when its connections cannot be trusted.
 //
 // After a timeout, all pooled connections may be silent, and the driver would try them one by one.
-// After a refused login, the password may have been rotated.
+// After a refused login or command, the password or the user may have been rotated.
 type client struct {
 	cfg Config
 
@@ -46,7 +46,9 @@ func (c *client) use(ctx context.Context, f func(context.Context, *mongobase.DB)
 	if err != nil {
 		return err
 	}
-	defer func() { c.release(conn, mongo.IsTimeout(err) || mongobase.IsLoginRefused(err)) }()
+	defer func() {
+		c.release(conn, mongo.IsTimeout(err) || mongobase.IsLoginRefused(err) || mongobase.HasCode(err, mongobase.CodeUnauthorized))
+	}()
 	return f(ctx, conn.DB)
 }
 

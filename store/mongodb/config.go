@@ -31,8 +31,8 @@ type Config struct {
 	// URL is a mongodb:// or mongodb+srv:// connection string that names a database. The store
 	// ignores its read preference, read concern, write concern, pool sizes, retries and timeoutMS.
 	URL string
-	// URLFunc, if set, is asked for the URL at the first call, and again after a refused login or
-	// a timeout, so that a rotated password needs no restart. It is called concurrently.
+	// URLFunc, if set, is asked for the URL at the first call, and again after a refusal or
+	// a timeout, so that a rotated login needs no restart. It is called concurrently.
 	URLFunc func(context.Context) (string, error)
 	// Names are the names of the collections. Schema, if set, replaces the URL's database.
 	Names outbox.Names

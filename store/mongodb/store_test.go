@@ -319,6 +319,15 @@ func TestOpen_WithALogin(t *testing.T) {
 	if err != nil || out.Missed != 0 || !errors.Is(out.History, relay.ErrNoHistory) || strings.Contains(out.History.Error(), "secret") {
 		t.Errorf("without the privilege to keep a history: %+v, %v", out, err)
 	}
+
+	// The connections of a dropped user stay open, and only their commands are refused.
+	run(bson.E{Key: "createUser", Value: "next"}, bson.E{Key: "pwd", Value: testenv.Password}, bson.E{Key: "roles", Value: bson.A{"relay"}})
+	url = server.URL("next", s.Name())
+	run(bson.E{Key: "dropUser", Value: "relay"})
+	if _, err := store.Fetch(t.Context(), relay.FetchQuery{}); err == nil {
+		t.Error("a dropped user could fetch")
+	}
+	fetchAll(t, store, relay.FetchQuery{})
 }
 
 func TestFetch_RepairsHugeKeysOneAtATime(t *testing.T) {

@@ -63,11 +63,15 @@ func (s *Store) Arm(context.Context) error {
 // Listen implements relay.Waker.
 func (s *Store) Listen(ctx context.Context, ring func()) error {
 	for {
-		err := s.db.use(ctx, func(ctx context.Context, db *mongobase.DB) error { return s.watch(ctx, db, ring) })
-		if mongobase.HasCode(err, mongobase.CodeUnauthorized) {
-			err = relay.Hint(err, `the user needs the action changeStream on the outbox: run "postrider grants"`)
-		}
-		if err != nil {
+		var refused error // a relay can run without this privilege, so it is no reason to reconnect
+		err := s.db.use(ctx, func(ctx context.Context, db *mongobase.DB) error {
+			err := s.watch(ctx, db, ring)
+			if mongobase.HasCode(err, mongobase.CodeUnauthorized) {
+				refused, err = relay.Hint(err, `the user needs the action changeStream on the outbox: run "postrider grants"`), nil
+			}
+			return err
+		})
+		if err := cmp.Or(err, refused); err != nil {
 			return mongobase.Wrap("watch the outbox", err)
 		}
 		for !s.bell.armedWithin(keepStream) {
