@@ -26,10 +26,17 @@ func resumeBackoff() backoff { return backoff{base: 50 * time.Millisecond, cap: 
 // open tries to open the store until that succeeds or ctx ends. A Drain tries once. A Run passes
 // the result of each attempt to tried, which may end ctx.
 func (c *connection) open(ctx context.Context, tried func(error)) error {
-	for retry := databaseBackoff(); ; {
+	for retry, refused := databaseBackoff(), false; ; {
 		openCtx, cancel := context.WithTimeout(ctx, openTimeout)
 		server, err := c.db.Store.Open(openCtx)
 		cancel()
+		// A login that is rotated during Open looks like a missing privilege, so a refusal must repeat.
+		if IsMisconfigured(err) && !refused && !c.loop.once {
+			if refused = true; !sleep(ctx, retry.next()) {
+				return nil
+			}
+			continue
+		}
 		if !c.loop.once {
 			tried(err)
 		}

@@ -350,6 +350,21 @@ func TestStartup_FailsIfNoDatabaseCanBeServed(t *testing.T) {
 	})
 }
 
+func TestStartup_SurvivesALoginThatIsRotatedMeanwhile(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		refusal := relay.Misconfigured(errors.New("the user lacks UPDATE"))
+		stop := w.start(w.relay(func(c *relay.Config) {
+			c.Databases[0].Store = failingFor(time.Nanosecond, "Open", refusal, w.db.Connect())
+		}))
+		w.write("orders", []string{"a"}, 5)
+		w.drained(5 * time.Second)
+		stop()
+		w.check([]string{"a"}, 5)
+	})
+}
+
 func TestDrain_FinishesTheOtherDatabasesWhenOneFails(t *testing.T) {
 	t.Parallel()
 	for _, method := range []string{"Open", "Fetch"} {

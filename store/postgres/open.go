@@ -55,6 +55,10 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 		return relay.Server{}, wrap("open", err)
 	}
 	if err := s.catalog.checkTables(facts, tables); err != nil {
+		// The login may have been rotated. The connection that holds the lease's lock stays.
+		if p := s.db.pool.Load(); p != nil && p.work != p.leases {
+			p.work.Reset()
+		}
 		return relay.Server{}, relay.Misconfigured(err)
 	}
 	version, lanes, err := s.catalog.schemaVersion(ctx)
