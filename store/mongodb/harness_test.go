@@ -175,6 +175,7 @@ func (x tx) Commit(t testing.TB) {
 	t.Helper()
 	testutil.Must(t, x.session.CommitTransaction(t.Context()))
 }
+
 func (x tx) Rollback(t testing.TB) {
 	t.Helper()
 	testutil.Must(t, x.session.AbortTransaction(t.Context()))
