@@ -23,7 +23,7 @@ require (
 	github.com/knadh/koanf/v2 v2.4.1
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20261229010537-19bf271663c2
+	github.com/postrider/postrider v0.0.0-20261229035417-c7b3ae249f47
 	github.com/postrider/postrider/broker/aws v0.0.0-20261229010539-e3951588d783
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261229010539-e3951588d783
 	github.com/postrider/postrider/outbox v0.0.0-20261229010533-701879f56b7a
