@@ -209,7 +209,7 @@ func TestMongoDB_RefusesWhatItCannotDo(t *testing.T) {
 		"mongodb://" + login + "127.0.0.1:1,127.0.0.1:2":            "no database in the URL",
 		"mongodb://" + login + "127.0.0.1:1/admin":                  "MongoDB's own databases",
 		"mongodb://app:" + canary + "/@@127.0.0.1:1/shop":           "percent-encoded",
-		"mongodb://" + login + "127.0.0.1:1/shop?tls=" + canary:     "invalid option",
+		"mongodb://" + login + "127.0.0.1:1/shop?tls=" + canary:     "option 1 of the URL is not valid",
 		"mongodb+srv://" + login + "cluster.db.invalid:27017/shop":  "one host name and no port",
 		"mongodb+srv://" + login + "a.db.invalid,b.db.invalid/shop": "one host name and no port",
 	} {
