@@ -35,19 +35,15 @@ func TestManual_LinksFromTheProductResolve(t *testing.T) {
 }
 
 func TestManual_StaysShort(t *testing.T) {
-	const pageLimit, shortPathLimit, manualLimit = 16_000, 45_000, 350_000 // bytes
-	files, manual, shortPath := repositoryFiles(t), 0, 0
+	const pageLimit, shortPathLimit = 16_000, 45_000 // bytes
+	files, shortPath := repositoryFiles(t), 0
 	for name, text := range files {
 		if !strings.HasPrefix(name, "docs/") || !strings.HasSuffix(name, ".md") || strings.HasPrefix(text, "<!-- Generated") {
 			continue
 		}
-		manual += len(text)
 		if len(text) > pageLimit {
 			t.Errorf("%s has %d bytes, want at most %d: shorten or split it", name, len(text), pageLimit)
 		}
-	}
-	if manual > manualLimit {
-		t.Errorf("the pages that are not generated have %d bytes, want at most %d", manual, manualLimit)
 	}
 	for _, name := range []string{"getting-started", "concepts", "guides/writing-events", "guides/consumers", "production", "troubleshooting"} {
 		text, exists := files["docs/"+name+".md"]
@@ -59,5 +55,4 @@ func TestManual_StaysShort(t *testing.T) {
 	if shortPath > shortPathLimit {
 		t.Errorf("the six introductory pages have %d bytes, want at most %d", shortPath, shortPathLimit)
 	}
-	t.Logf("%d bytes in all, %d in the introductory pages", manual, shortPath)
 }

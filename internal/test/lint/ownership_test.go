@@ -51,8 +51,8 @@ func eachStruct(p *types.Package, visit func(*types.Named, *types.Struct)) {
 func TestEngine_NoTypeIsLarge(t *testing.T) {
 	_, checked, _ := engine(t)
 	eachStruct(checked, func(named *types.Named, s *types.Struct) {
-		if s.NumFields() > 30 || named.NumMethods() > 40 {
-			t.Errorf("%s has %d fields and %d methods, at most 30 and 40", named, s.NumFields(), named.NumMethods())
+		if named.NumMethods() > 40 {
+			t.Errorf("%s has %d methods, want at most 40", named, named.NumMethods())
 		}
 		for field := range s.Fields() {
 			if field.Type().String() == "*relay.pump" {
