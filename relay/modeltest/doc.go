@@ -3,4 +3,6 @@
 // against a small model of what must come of them. It is tests only: model_test.go
 // states the rules, world_test.go plays a history in virtual time, check_test.go
 // draws it, mariadb_test.go puts a real server under it.
+//
+// The receiver files draw destinations that half work. receiver_rules_test.go states their rules.
 package modeltest

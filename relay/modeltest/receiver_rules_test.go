@@ -1,0 +1,207 @@
+package modeltest
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// # Receivers that half work
+//
+// A failure's message begins with the rule that it breaks:
+//
+//	lost       After the repair, each event is accepted or is a dead letter, and the outbox is empty.
+//	duplicate  No event is accepted twice, or is both accepted and a dead letter.
+//	order      With lanes, only a dead letter is passed by a later event of its key.
+//	blame      Only an event that always gets a 500, or crashes the receiver, uses attempts.
+//	wait       A healthy event is sent within waitBound, not counting outages and their last pause.
+//	retry      A healthy event that has failed by chance waits only for its back-off in addition.
+//	requests   A receiver that is down, flaps or is overloaded gets few requests.
+//	verdict    While nearly all other events pass, those that may be blamed become dead letters.
+//	crashes    That takes a bounded number of crashes.
+
+const (
+	longestPause = 17 * time.Second // between two probes, with its jitter
+	// recoveryBound covers the longest pause, the longest back-off and the backlog.
+	recoveryBound = 3 * time.Minute
+	// triesToVerdict covers 20 points of evidence, the attempts, and a few points that are lost.
+	triesToVerdict = 30
+)
+
+// failingShare is the share of the first tries that fail while the receiver is up.
+func (p plot) failingShare() float64 { return 1 - (1-p.KeyShare)*(1-p.RandomShare) }
+
+// erratic reports whether the receiver may look down at any moment, so that no wait has a bound.
+func (p plot) erratic() bool { return p.Flap > 0 || p.Capacity > 0 || p.failingShare() > 0.8 }
+
+// independentRequests reports whether a slow request holds only its own key. A batch and a
+// competing claim end with their slowest event.
+func (p plot) independentRequests() bool { return p.Concurrency > 0 && p.Competing == "" }
+
+// perEvent is the time that one event takes from a relay.
+func (p plot) perEvent() time.Duration {
+	if p.Competing == relay.OnErrorStop { // a failure ends the claim, and a claim has three round trips
+		return p.Latency + 3*roundTrip
+	}
+	return p.Latency / 8
+}
+
+// waitBound is the 5 s of docs/guarantees.md, beyond the first tries of earlier events.
+func (p plot) waitBound() time.Duration {
+	queued := 2*p.Poison + int((p.Outage+min(p.Outage, longestPause)).Seconds())*eventRate
+	bound := 5*time.Second + time.Duration(queued)*p.perEvent()
+	if !p.independentRequests() {
+		bound += 4 * p.Slow
+	}
+	if p.failingShare() > 0.5 { // runs of failures look like short outages
+		bound += 2 * longestPause
+	}
+	return bound
+}
+
+// triesBound is how often an event may be tried before it is a dead letter.
+func (p plot) triesBound() int {
+	tries := triesToVerdict
+	if p.failingShare() > 0 || p.Poison > 0 || p.Outage > 0 || p.Crashers > 1 { // other failures cost points
+		tries *= 2
+	}
+	if p.Competing != "" { // each relay gathers its own evidence
+		tries *= p.Relays
+	}
+	return tries
+}
+
+// verdictBound is the time in which n events must become dead letters. Retries get an eighth
+// of the destination, and each crash costs a restart and a pause.
+func (p plot) verdictBound(n int) time.Duration {
+	round := 2*time.Second + 8*time.Duration(n)*p.perEvent() + time.Duration(p.Crashers)*(2*p.Restart+time.Second)
+	return p.Outage + longestPause + p.Slow + time.Duration(p.triesBound())*round
+}
+
+// condemned returns the events so far that must become dead letters.
+func (s *stage) condemned() (events []*ticket) {
+	if s.erratic() || s.failingShare() > 0.03 {
+		return nil
+	}
+	for _, e := range s.tickets {
+		if e.guilty() && (e.before == nil || e.before.healthy()) {
+			events = append(events, e)
+		}
+	}
+	return events
+}
+
+func (e *ticket) String() string {
+	return fmt.Sprintf("event %d (key %q, written at %s, %d tries)", e.index, e.key, e.written.UTC().Format("15:04:05.000"), e.tries)
+}
+
+// none reports the events that break a rule.
+func (s *stage) none(rule, what string, breaks func(*ticket) bool) {
+	s.t.Helper()
+	var found []*ticket
+	for _, e := range s.tickets {
+		if breaks(e) {
+			found = append(found, e)
+		}
+	}
+	if len(found) > 0 {
+		s.t.Errorf("%s: %d of %d events %s, first %v", rule, len(found), len(s.tickets), what, found[0])
+	}
+}
+
+func (s *stage) checkOutcomes() {
+	pending, attempts := map[*ticket]bool{}, map[*ticket]int{}
+	for _, row := range s.db.Pending() {
+		pending[s.ticketOf(row)], attempts[s.ticketOf(row)] = true, row.Attempts
+	}
+	for _, d := range s.db.Delivered() {
+		attempts[s.ticketOf(d.Row)] = d.Attempts
+	}
+	s.none("lost", fmt.Sprintf("are pending %v after the repair", recoveryBound), func(e *ticket) bool { return pending[e] })
+	s.none("lost", "have vanished", func(e *ticket) bool { return !pending[e] && e.accepted.IsZero() && e.dead.IsZero() })
+	s.none("duplicate", "ended twice", func(e *ticket) bool { return e.duplicate || !e.accepted.IsZero() && !e.dead.IsZero() })
+	s.none("order", "were overtaken", func(e *ticket) bool { return s.Competing == "" && e.overtaken && e.dead.IsZero() })
+	s.none("blame", "used attempts through no fault of theirs", func(e *ticket) bool { return !e.guilty() && (attempts[e] > 0 || !e.dead.IsZero()) })
+}
+
+func (s *stage) checkWaits() {
+	if s.erratic() {
+		return
+	}
+	var longest time.Duration
+	s.none("wait", fmt.Sprintf("were healthy and not sent within %v", s.waitBound()), func(e *ticket) bool {
+		longest = max(longest, s.waited(e, e.tried))
+		return s.waited(e, e.tried) > s.waitBound()
+	})
+	s.t.Logf("the longest wait is %v", longest)
+	if s.Poison > 0 || s.KeyShare > 0 || s.RandomShare > 0.1 { // among many retries, some run late
+		return
+	}
+	s.none("retry", "were healthy and retried late", func(e *ticket) bool {
+		backOff := 3 * time.Second << e.unlucky
+		return e.tries > 1 && s.waited(e, e.accepted) > s.waitBound()+backOff+time.Duration(e.tries)*s.Slow
+	})
+}
+
+// waited returns for how long before a moment a healthy event was the first of its key while
+// the relay could know that the receiver was up. The pauses double, so the last is about as
+// long as the outage.
+func (s *stage) waited(e *ticket, until time.Time) (wait time.Duration) {
+	if !e.healthy() || until.IsZero() { // an event that was never sent is reported as lost
+		return 0
+	}
+	from := e.written
+	if e.before != nil {
+		from = later(from, later(e.before.accepted, e.before.dead))
+	}
+	for from = from.Add(waitStep); from.Before(until); from = from.Add(waitStep) {
+		if !s.seemsDown(from) {
+			wait += waitStep
+		}
+	}
+	return wait
+}
+
+// waitStep is the precision of waited.
+const waitStep = 100 * time.Millisecond
+
+func (s *stage) seemsDown(at time.Time) bool {
+	for _, d := range s.downtimes {
+		if !at.Before(d.from) && at.Sub(d.to) < min(d.to.Sub(d.from), longestPause) {
+			return true
+		}
+	}
+	return false
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+func (s *stage) checkRequests() {
+	for _, d := range s.downtimes {
+		// These are the requests in flight, the run of failures that shows the outage, and the probes.
+		lasts := d.to.Sub(d.from)
+		if most := s.Relays * (s.Concurrency + 64 + int(lasts.Seconds())); d.requests > most {
+			s.t.Errorf("requests: %d in an outage of %v, want at most %d", d.requests, lasts, most)
+			break
+		}
+	}
+	if s.failingShare() == 0 && s.Poison == 0 && s.requests > 3*len(s.tickets) {
+		s.t.Errorf("requests: %d for %d events, want at most three for each", s.requests, len(s.tickets))
+	}
+}
+
+func (s *stage) checkCrashes(condemned []*ticket) {
+	for _, e := range condemned {
+		if e.crashed > s.triesBound() {
+			s.t.Errorf("crashes: %v caused %d, want at most %d", e, e.crashed, s.triesBound())
+		} else if e.crashes {
+			s.t.Logf("%v caused %d crashes", e, e.crashed)
+		}
+	}
+}
