@@ -81,7 +81,9 @@ func drawPlot(seed uint64) plot {
 		},
 		func() { p.Crashers, p.Restart = oneOf(r, 1, 1, 2), oneOf(r, time.Second/5, time.Second, 3*time.Second) },
 		func() { p.Outage, p.DownAnswer = oneOf(r, 3*time.Second, 40*time.Second), anyAnswer() },
-		func() { p.Flap, p.DownAnswer = oneOf(r, time.Second/10, 300*time.Millisecond, 2*time.Second), anyAnswer() },
+		func() {
+			p.Flap, p.DownAnswer = oneOf(r, time.Second/10, 300*time.Millisecond, 2*time.Second), anyAnswer()
+		},
 		func() { p.Capacity, p.DownAnswer = oneOf(r, eventRate/4, eventRate*9/10), anyAnswer() },
 	}
 	round := seed / uint64(len(faults))
@@ -122,13 +124,13 @@ func TestReceiver_Drawn(t *testing.T) {
 func TestReceiver_Typical(t *testing.T) {
 	t.Parallel()
 	for name, p := range map[string]plot{
-		"500 for a fifth of the keys": {KeyShare: 0.2, KeyAnswer: status500},
-		"503 for 640 events":          {Poison: 640, PoisonAnswer: status503},
-		"500 for 40 events":           {Poison: 40, PoisonAnswer: status500},
-		"500 for 320 events":          {Poison: 320, PoisonAnswer: status500},
-		"a few slow requests":         {SlowShare: 0.02, Slow: 10 * time.Second},
-		"crashed by an event":         {Crashers: 1, Restart: time.Second},
-		"500 for everything":          {Outage: 40 * time.Second, DownAnswer: status500},
+		"500 for two keys in five": {KeyShare: 0.4, KeyAnswer: status500},
+		"503 for 640 events":       {Poison: 640, PoisonAnswer: status503},
+		"500 for 40 events":        {Poison: 40, PoisonAnswer: status500},
+		"500 for 320 events":       {Poison: 320, PoisonAnswer: status500},
+		"a few slow requests":      {SlowShare: 0.02, Slow: 10 * time.Second},
+		"crashed by an event":      {Crashers: 1, Restart: time.Second},
+		"500 for everything":       {Outage: 40 * time.Second, DownAnswer: status500},
 	} {
 		p.Seed, p.Concurrency = 1, 32
 		t.Run(name, func(t *testing.T) {
