@@ -3,6 +3,8 @@ package relay
 import (
 	"context"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/mask"
 )
 
 // Outcome is what a relay would do with an event.
@@ -111,7 +113,7 @@ func (v *previewer) describe(m *PreviewMessage, t *topic, row *Row, e Event) err
 	}
 	m.Destination, m.Headers = shown.Destination, shown.Headers
 	if rt.escaper != nil {
-		m.Destination = strings.ReplaceAll(m.Destination, rt.escaper.EscapeToken(masked), masked)
+		m.Destination = strings.ReplaceAll(m.Destination, rt.escaper.EscapeToken(mask.Placeholder), mask.Placeholder)
 	}
 	m.Destination = maskURL(m.Destination)
 	m.ContentType, m.Bytes, m.Tombstone = e.ContentType, len(e.Payload), e.Payload == nil
@@ -124,7 +126,7 @@ func (v *previewer) describe(m *PreviewMessage, t *topic, row *Row, e Event) err
 func maskValues(headers map[string]string) map[string]string {
 	out := make(map[string]string, len(headers))
 	for name := range headers {
-		out[name] = masked
+		out[name] = mask.Placeholder
 	}
 	return out
 }
@@ -137,10 +139,10 @@ func maskURL(destination string) string {
 		return destination
 	}
 	if strings.Contains(rest, "@") {
-		return scheme + "://" + masked
+		return scheme + "://" + mask.Placeholder
 	}
 	if end := strings.IndexAny(rest, "/?#"); end >= 0 {
-		rest = rest[:end] + "/" + masked
+		rest = rest[:end] + "/" + mask.Placeholder
 	}
 	return scheme + "://" + rest
 }

@@ -1,0 +1,203 @@
+// Package mask removes what a text quotes of an event: its header values, its key, and pieces
+// of its payload, in each encoding in which a server may repeat them.
+//
+// A value that is an ordinary word, such as "a", "400" or "true", is in many messages by
+// chance. Masking it there would garble the message and let a reader guess the value. It is
+// masked only where the text cites it (words.go).
+package mask
+
+import (
+	"cmp"
+	"encoding/binary"
+	"encoding/json"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/postrider/postrider/wire"
+)
+
+// Placeholder stands in a text for what was taken out of it.
+const Placeholder = "***"
+
+const (
+	// commonBytes is the shortest piece of a payload that is looked for in a
+	// text. Shorter ones are in any text by chance.
+	commonBytes = 12
+	// wordBytes is the length below which a value is masked only where it stands
+	// as a word of its own: a key "1" must not garble every number.
+	wordBytes = 8
+)
+
+// Private holds the parts of an event that no text may show.
+type Private struct {
+	Payload []byte
+	Headers []map[string]string
+	// Key is replaced by KeyAlias. It is "" if it may be shown.
+	Key, KeyAlias string
+	// Escaper is the broker's encoding of values in an address. It may be nil.
+	Escaper wire.Escaper
+}
+
+// Redact returns the text without the event's private parts. It finds all of them in the
+// original text before it replaces any, so a replacement is never searched.
+func (p Private) Redact(text string) (redacted string, changed bool) {
+	if text == "" {
+		return "", false
+	}
+	r := redaction{text: text, covered: make([]bool, len(text))}
+	var values []needle
+	if len(p.Payload) < commonBytes {
+		values = spell(values, needle{text: string(p.Payload), with: Placeholder}, nil)
+	} else {
+		r.findPieces(p.Payload)
+	}
+	for _, headers := range p.Headers {
+		for name, value := range headers {
+			values = spell(values, needle{text: value, with: Placeholder, label: name}, p.Escaper)
+		}
+	}
+	values = spell(values, needle{text: p.Key, with: p.KeyAlias}, p.Escaper)
+	// A short value may begin where a long one ends, so the long ones are found first.
+	slices.SortStableFunc(values, func(a, b needle) int { return len(b.text) - len(a.text) })
+	for _, v := range values {
+		r.find(v)
+	}
+	return r.String(), len(r.cuts) > 0
+}
+
+// needle is one spelling of a private value.
+type needle struct {
+	text, with string
+	label      string // the name of the header, if the value is a header's
+}
+
+// spell appends the spellings in which a value may come back.
+func spell(all []needle, v needle, esc wire.Escaper) []needle {
+	if v.text == "" {
+		return all
+	}
+	quoted := strconv.Quote(v.text)
+	inJSON, _ := json.Marshal(v.text) // a string always encodes
+	spellings := []string{
+		v.text, quoted[1 : len(quoted)-1], string(inJSON[1 : len(inJSON)-1]),
+		url.QueryEscape(v.text), url.PathEscape(v.text), wire.EncodeValue(v.text),
+	}
+	if esc != nil {
+		spellings = append(spellings, esc.EscapeToken(v.text))
+	}
+	for i, spelling := range spellings {
+		if spelling != "" && !slices.Contains(spellings[:i], spelling) {
+			all = append(all, needle{spelling, v.with, v.label})
+		}
+	}
+	return all
+}
+
+// Redaction collects the parts of a text that must be replaced.
+type redaction struct {
+	text    string
+	covered []bool // by a cut, for each byte of the text
+	cuts    []excision
+}
+
+// excision replaces text[from:to].
+type excision struct {
+	from, to int
+	with     string
+}
+
+// find cuts out a long value everywhere, a short one where it is a word of its own, and an
+// ordinary word only where the text cites it.
+func (r *redaction) find(v needle) {
+	ordinary := isOrdinary(v.text)
+	for next := 0; ; {
+		at := strings.Index(r.text[next:], v.text)
+		if at < 0 {
+			return
+		}
+		from, to := next+at, next+at+len(v.text)
+		partOfWord := r.wordAt(from-1) || r.wordAt(to)
+		if partOfWord && (ordinary || len(v.text) < wordBytes) || ordinary && !cites(r.text[:from], v, r.text[to:]) {
+			next = from + 1
+			continue
+		}
+		r.cuts = append(r.cuts, excision{from, to, v.with})
+		for next = from; next < to; next++ {
+			r.covered[next] = true
+		}
+	}
+}
+
+// wordAt reports whether the byte at i remains in the text and belongs to a word.
+func (r *redaction) wordAt(i int) bool {
+	return i >= 0 && i < len(r.text) && !r.covered[i] && inWord(r.text[i])
+}
+
+// String applies the cuts. Cuts that overlap become one mask.
+func (r *redaction) String() string {
+	slices.SortStableFunc(r.cuts, func(a, b excision) int { return cmp.Or(a.from-b.from, b.to-a.to) })
+	var out strings.Builder
+	done := 0
+	for i := 0; i < len(r.cuts); {
+		c := r.cuts[i]
+		for i++; i < len(r.cuts) && r.cuts[i].from < c.to; i++ {
+			if r.cuts[i].to > c.to {
+				c = excision{c.from, r.cuts[i].to, Placeholder}
+			}
+		}
+		out.WriteString(r.text[done:c.from])
+		out.WriteString(c.with)
+		done = c.to
+	}
+	return out.String() + r.text[done:]
+}
+
+func inWord(c byte) bool {
+	return c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= 0x80
+}
+
+// findPieces cuts out every piece of the payload, as it is and as Go and JSON quote it.
+func (r *redaction) findPieces(payload []byte) {
+	markCommon(r.text, payload, r.covered)
+	if strings.Contains(r.text, `\`) {
+		markCommon(r.text, []byte(strconv.Quote(string(payload))), r.covered)
+	}
+	for i := 0; i < len(r.text); {
+		from := i
+		for i < len(r.text) && r.covered[i] == r.covered[from] {
+			i++
+		}
+		if r.covered[from] {
+			r.cuts = append(r.cuts, excision{from, i, Placeholder})
+		}
+	}
+}
+
+// markCommon marks what stands in the text and in the payload for commonBytes or
+// more. The payload may be a megabyte and is read once: a filter by four bytes
+// sorts out nearly every place of it.
+func markCommon(text string, payload []byte, common []bool) {
+	var filter [1 << 12]bool
+	slot := func(four uint32) uint32 { return four * 2654435761 >> 20 }
+	places := map[string][]int{}
+	for i := 0; i+commonBytes <= len(text); i++ {
+		piece := text[i : i+commonBytes]
+		places[piece] = append(places[piece], i)
+		filter[slot(binary.LittleEndian.Uint32([]byte(piece[:4])))] = true
+	}
+	if len(places) == 0 {
+		return
+	}
+	for i := 0; i+commonBytes <= len(payload); i++ {
+		if !filter[slot(binary.LittleEndian.Uint32(payload[i:]))] {
+			continue
+		}
+		for _, at := range places[string(payload[i:i+commonBytes])] {
+			for j := range commonBytes {
+				common[at+j] = true
+			}
+		}
+	}
+}
