@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/liveness"
 )
 
 // attendance owns the calls of an [Attender]: before each renewal, and often in between while
@@ -22,7 +24,7 @@ import (
 type attendance struct {
 	*env
 	attender Attender // nil if the store is none
-	detector *detector
+	detector *liveness.Detector
 
 	next     time.Time
 	failing  bool
@@ -38,7 +40,7 @@ const (
 	attendTimeout = 2 * time.Second
 )
 
-func newAttendance(e *env, d *detector) *attendance {
+func newAttendance(e *env, d *liveness.Detector) *attendance {
 	attender, _ := e.db.Store.(Attender)
 	if e.db.Claim == ClaimCompeting {
 		attender = nil
@@ -71,7 +73,7 @@ func (a *attendance) interrupted(members []Member, now time.Time) bool {
 // failed is told of a database failure of this relay.
 func (a *attendance) failed(now time.Time) {
 	a.broke = true
-	a.detector.blinded(now)
+	a.detector.Blinded(now)
 }
 
 func attends(m Member) bool { return m.Attends }
@@ -93,7 +95,7 @@ func (a *attendance) prepare(members []Member, now time.Time) func(context.Conte
 	}
 	attender := a.attender
 	return func(ctx context.Context, fence Fence) func() bool {
-		ctx, cancel := context.WithTimeout(ctx, min(a.cfg.Lease/renewalsPerLease, attendTimeout))
+		ctx, cancel := context.WithTimeout(ctx, min(a.cfg.Lease/liveness.RenewalsPerLease, attendTimeout))
 		defer cancel()
 		absent, err := attender.Attend(ctx, fence, watched)
 		if err != nil && ctx.Err() != nil {
@@ -108,15 +110,15 @@ func (a *attendance) returned(watched []Member, absent []string, err error, sent
 	case errors.Is(err, errors.ErrUnsupported):
 		a.attender = nil
 	case errors.Is(err, context.DeadlineExceeded): // such calls would keep the renewals waiting
-		a.detector.blinded(sent)
+		a.detector.Blinded(sent)
 		a.restEnds = latest(a.restEnds, sent.Add(a.cfg.Lease))
 	case err != nil:
-		if a.detector.blinded(sent); !a.failing {
+		if a.detector.Blinded(sent); !a.failing {
 			a.broke = true
 			a.next = sent // a new connection is needed before the peers give up
 		}
 	default:
-		news = a.detector.watched(watched, absent, sent)
+		news = a.detector.Watched(allVitals(watched), absent, sent)
 	}
 	a.failing = err != nil
 	return news

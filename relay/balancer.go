@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/liveness"
 )
 
 // balancer decides which lanes this relay should claim or give up. It owns the pace of a
@@ -15,7 +17,7 @@ import (
 type balancer struct {
 	*env
 	connection *connection
-	detector   *detector
+	detector   *liveness.Detector
 
 	handingOff bool
 	since      time.Time // when the handoff began or ended
@@ -59,7 +61,7 @@ func (b *balancer) plan(members []Member, releasing int, now time.Time) (claim L
 	}
 	// After an eviction this relay takes all free lanes, so that none waits for a peer's next
 	// renewal, or for a peer that has died too. It gives up the excess afterwards.
-	if b.detector.takeInheritance() && free != (Lanes{}) && indexOf(sharing, members[0]) >= 0 {
+	if b.detector.TakeInheritance() && free != (Lanes{}) && indexOf(sharing, members[0]) >= 0 {
 		return free, 0
 	}
 	excess := b.pace(max(owned-releasing-share, 0), members, sharing, now)
@@ -82,7 +84,7 @@ func (b *balancer) plan(members []Member, releasing int, now time.Time) (claim L
 
 // candidates returns the live relays that get a share, and those that get one lane for a recovery probe.
 func (b *balancer) candidates(members []Member) (sharing, probing []Member) {
-	live := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return !b.detector.looksAlive(&m) })
+	live := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return !b.detector.LooksAlive(vitals(m), time.Now()) })
 	for _, m := range live {
 		switch {
 		case m.handsOff(live):

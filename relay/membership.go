@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/liveness"
 )
 
 // membership owns this relay's lease and its lanes, the 256 virtual partitions of the keys.
@@ -19,7 +20,7 @@ import (
 // (heldkeys.go), and holds even if two relays believe that they own a lane.
 //
 // The database decides who owns a lane, and whether the fencing token of a write is current.
-// The process decides whether another relay is dead (detector.go).
+// The process decides whether another relay is dead (package liveness).
 //
 //	failure                     what happens
 //	relay killed                a peer evicts it when its session is gone or its lease is over,
@@ -36,7 +37,7 @@ type membership struct {
 	*env
 	events     laneEvents
 	connection *connection
-	detector   *detector
+	detector   *liveness.Detector
 	attendance *attendance
 	balancer   *balancer
 	leaser     Leaser // nil if the store has no leases
@@ -117,7 +118,7 @@ func (m *membership) standsIn(now time.Time) bool {
 }
 
 func (m *membership) renewSoon()          { m.nextRenew = time.Now() }
-func (m *membership) tick() time.Duration { return m.cfg.Lease / renewalsPerLease }
+func (m *membership) tick() time.Duration { return m.cfg.Lease / liveness.RenewalsPerLease }
 
 func (m *membership) step(now time.Time) {
 	if m.attendance.interrupted(m.members, now) {
@@ -240,9 +241,9 @@ func (m *membership) renewed(members []Member, now time.Time) {
 	if m.setOwned(members[0].Lanes); m.loop.stopping {
 		return
 	}
-	dead, lookAgain := m.detector.look(members[1:], now)
-	if m.nextRenew = earliest(m.nextRenew, lookAgain); dead != nil {
-		m.evict(*dead)
+	dead, lookAgain := m.detector.Look(allVitals(members[1:]), now)
+	if m.nextRenew = earliest(m.nextRenew, lookAgain); dead >= 0 {
+		m.evict(members[1+dead])
 		return
 	}
 	claim, giveUp := m.balancer.plan(members, m.releasing.Len(), now)
@@ -257,13 +258,26 @@ func (m *membership) renewed(members []Member, now time.Time) {
 	}
 }
 
+// vitals returns what the detector needs to know of a relay.
+func vitals(m Member) liveness.Member {
+	return liveness.Member{Instance: m.Instance, Epoch: m.Epoch, Beat: m.Beat, HasLanes: m.Lanes != Lanes{}, Silent: m.Silent}
+}
+
+func allVitals(members []Member) []liveness.Member {
+	all := make([]liveness.Member, len(members))
+	for i, m := range members {
+		all[i] = vitals(m)
+	}
+	return all
+}
+
 func (m *membership) setOwned(lanes Lanes) {
 	before := m.owned
 	m.owned = lanes
 	if gained := lanes.Minus(before).Len(); gained > 0 {
 		m.metrics.lanesMoved.Add(int64(gained))
 		m.log.Info("lanes gained", "lanes", gained, "owned", lanes.Len())
-		m.events.lanesGained(before == Lanes{}, m.detector.takeCrash())
+		m.events.lanesGained(before == Lanes{}, m.detector.TakeCrash())
 	}
 	if lost := before.Minus(lanes); lost != (Lanes{}) {
 		m.releasing = m.releasing.Minus(lost)
@@ -280,10 +294,10 @@ func (m *membership) evict(dead Member) {
 	}, func(err error) {
 		if done {
 			m.log.Warn("relay taken as dead", "instance", dead.Instance, "host", dead.Host, "lanes", dead.Lanes.Len())
-			m.detector.evicted(dead)
+			m.detector.Evicted(vitals(dead))
 		}
 		if err == nil {
-			m.detector.forget(dead)
+			m.detector.Forget(dead.Instance)
 			m.renewSoon() // its lanes are free
 		}
 	})

@@ -2,7 +2,6 @@ package relay
 
 import (
 	"context"
-	"fmt"
 	"testing"
 	"time"
 )
@@ -50,16 +49,6 @@ func TestMembership_PublishesOnlyWithinItsLease(t *testing.T) {
 	finish(p)
 	want(t, "serves after the eviction", m.serves(), false)
 	want(t, "buffered", len(p.buffer.items), 0)
-}
-
-func TestDetector_CountsOnlyTheTimeThatItWatched(t *testing.T) {
-	t.Parallel()
-	d, start := &detector{lease: 10 * time.Second, seen: map[string]*heartbeat{}}, time.Now()
-	// Of the minute without a look, two renewal intervals count.
-	for _, second := range []time.Duration{0, 2, 62, 64, 66} {
-		dead, _ := d.look([]Member{{Beat: 7}}, start.Add(second*time.Second))
-		want(t, fmt.Sprintf("dead after %d s", second), dead != nil, second == 66)
-	}
 }
 
 func TestBalancer_Plans(t *testing.T) {

@@ -1,6 +1,10 @@
 package relay
 
-import "time"
+import (
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/liveness"
+)
 
 // This file connects the components of a pump. A component holds those below it, and reports
 // upwards through a small interface or a function. All of these calls are synchronous, because
@@ -42,7 +46,7 @@ import "time"
 //	retries and held keys            retry, retrypace, heldkeys, keyscan
 //	poison event or outage           evidence
 //	events that crash the relay      slowstart, crashmarker
-//	sharing lanes, takeovers         membership, balancer, detector, attendance, handoff, vacancy
+//	sharing lanes, takeovers         membership, balancer, attendance, handoff, vacancy, internal/liveness
 //	competing claims                 competing, claim*
 //	removing event data from errors  privacy
 
@@ -55,7 +59,7 @@ func (p *pump) wire() {
 	e.pass.begin(e, p.connection)
 	e.health.noteVacancy(nil)
 	p.refresher = newRefresher(e, p.connection)
-	detector := &detector{lease: e.cfg.Lease, seen: map[string]*heartbeat{}}
+	detector := liveness.New(e.cfg.Lease)
 	attendance := newAttendance(e, detector)
 	p.membership = &membership{
 		env: e, events: p, connection: p.connection, leaser: leaser,

@@ -20,9 +20,8 @@ var owners = map[string][]string{
 	"destination.inTurn": {"rotation"}, "outletTurn": {"rotation"},
 	"destination.evicted": {"evictor"},
 	"circuit":             {"breaker"}, "suspect": {"breaker"},
-	"view":      {"changes"},
-	"pending":   {"settler"},
-	"heartbeat": {"detector"},
+	"view":    {"changes"},
+	"pending": {"settler"},
 	// Each claim mode builds its own batches.
 	"batch": {"batcher", "claim"}, "item.queue": {"buffer", "claim"}, "batch.resolution": {"publisher"},
 }

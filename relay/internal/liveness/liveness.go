@@ -1,19 +1,29 @@
-package relay
-
-import (
-	"slices"
-	"time"
-)
-
-// detector owns what this relay has seen of the other relays, and finds dead ones. There are
+// Package liveness finds the dead relays of an outbox. It reads no clock and evicts nobody. There are
 // two kinds of evidence:
 //
 //   - A relay's heartbeat has not changed for a lease, by this process's monotonic clock. At its
 //     first look, a process also counts the silence that the database reports. Otherwise relays
 //     that each live less than a lease would never evict a dead one. Later looks ignore the
 //     database's clock, so a step of that clock cannot evict a relay again and again.
-//   - A relay that attends (attendance.go) has been absent for absentFor.
-type detector struct {
+//   - A relay that attends, by holding a lock in its database session, has been absent for absentFor.
+package liveness
+
+import (
+	"slices"
+	"time"
+)
+
+// Member is what a relay's lease row says about it.
+type Member struct {
+	Instance    string
+	Epoch, Beat int64
+	HasLanes    bool
+	// Silent is the time since its last renewal by the database's clock, or 0 if that is not known.
+	Silent time.Duration
+}
+
+// Detector owns what this relay has seen of the other relays. It is not safe for concurrent use.
+type Detector struct {
 	lease  time.Duration
 	seen   map[string]*heartbeat
 	looked time.Time
@@ -39,39 +49,44 @@ type heartbeat struct {
 }
 
 const (
-	// renewalsPerLease is how often a relay renews its lease, and looks at the others, within one lease.
-	renewalsPerLease = 5
+	// RenewalsPerLease is how often a relay renews its lease, and looks at the others, within one lease.
+	RenewalsPerLease = 5
 	// absentFor leaves a live relay the time to replace a broken connection.
 	absentFor = time.Second
 )
 
-// look takes the other relays from a renewal. It returns one that is dead, or nil and the
-// earliest time at which one may be.
-func (d *detector) look(others []Member, now time.Time) (dead *Member, again time.Time) {
+// New returns a detector for relays whose leases have the given length.
+func New(lease time.Duration) *Detector {
+	return &Detector{lease: lease, seen: map[string]*heartbeat{}}
+}
+
+// Look takes the other relays from a renewal. It returns the index of one that is dead, or -1 and
+// the earliest time at which one may be.
+func (d *Detector) Look(others []Member, now time.Time) (dead int, again time.Time) {
 	first := d.looked.IsZero()
 	// Time in which this relay could not look does not count. Usually the database was
 	// unavailable, so nobody could renew, and the first relay back would evict all the others.
-	if blind := now.Sub(d.looked) - 2*(d.lease/renewalsPerLease); !first && blind > 0 {
+	if blind := now.Sub(d.looked) - 2*(d.lease/RenewalsPerLease); !first && blind > 0 {
 		for _, h := range d.seen {
 			h.since = h.since.Add(blind)
 		}
 	}
-	d.looked, again = now, now.Add(d.lease)
+	d.looked, dead, again = now, -1, now.Add(d.lease)
 	present := map[string]bool{}
 	for i, m := range others {
 		present[m.Instance] = true
-		h := d.unchanged(&m)
+		h := d.unchanged(m)
 		if h == nil {
 			h = &heartbeat{epoch: m.Epoch, beat: m.Beat, since: now}
 			if d.seen[m.Instance] = h; first {
 				h.since = now.Add(-max(m.Silent, 0))
 			}
 		}
-		h.hadLanes, h.abandoned = m.Lanes != Lanes{}, !h.absentSince.IsZero()
+		h.hadLanes, h.abandoned = m.HasLanes, !h.absentSince.IsZero()
 		if h.gone || now.Sub(h.since) >= d.lease {
-			dead = &others[i]
-		} else {
-			again = earliest(again, h.since.Add(d.lease))
+			dead = i
+		} else if expires := h.since.Add(d.lease); expires.Before(again) {
+			again = expires
 		}
 	}
 	for instance, h := range d.seen {
@@ -84,10 +99,10 @@ func (d *detector) look(others []Member, now time.Time) (dead *Member, again tim
 	return dead, again
 }
 
-// watched takes which of the watched relays are absent. It reports whether that calls for a look.
-func (d *detector) watched(watched []Member, absent []string, now time.Time) (news bool) {
+// Watched takes which of the watched relays are absent. It reports whether that calls for a look.
+func (d *Detector) Watched(watched []Member, absent []string, now time.Time) (news bool) {
 	for _, m := range watched {
-		switch h := d.unchanged(&m); {
+		switch h := d.unchanged(m); {
 		case h == nil:
 		case !slices.Contains(absent, m.Instance) || now.Before(d.blindUntil):
 			h.absentSince, h.gone, h.abandoned = time.Time{}, false, false
@@ -100,44 +115,46 @@ func (d *detector) watched(watched []Member, absent []string, now time.Time) (ne
 	return news
 }
 
-// blinded is told that this relay could not watch.
-func (d *detector) blinded(now time.Time) {
+// Blinded is told that this relay could not watch.
+func (d *Detector) Blinded(now time.Time) {
 	d.blindUntil = now.Add(d.lease)
 	for _, h := range d.seen {
 		h.absentSince, h.gone, h.abandoned = time.Time{}, false, false
 	}
 }
 
-func (d *detector) unchanged(m *Member) *heartbeat {
+func (d *Detector) unchanged(m Member) *heartbeat {
 	if h := d.seen[m.Instance]; h != nil && h.epoch == m.Epoch && h.beat == m.Beat {
 		return h
 	}
 	return nil
 }
 
-// looksAlive reports whether a relay's heartbeat still moves. Lanes that are left to a relay
+// LooksAlive reports whether a relay's heartbeat still moves. Lanes that are left to a relay
 // that was just killed would lie idle until its eviction.
-func (d *detector) looksAlive(m *Member) bool {
+func (d *Detector) LooksAlive(m Member, now time.Time) bool {
 	h := d.unchanged(m)
-	return h == nil || h.absentSince.IsZero() && time.Since(h.since) < d.lease/renewalsPerLease*3/2
+	return h == nil || h.absentSince.IsZero() && now.Sub(h.since) < d.lease/RenewalsPerLease*3/2
 }
 
-func (d *detector) evicted(m Member) {
-	if m.Lanes != (Lanes{}) {
+// Evicted is told that this relay has evicted m.
+func (d *Detector) Evicted(m Member) {
+	if m.HasLanes {
 		d.crashed, d.inherits = true, true
 	}
 }
 
-func (d *detector) forget(m Member) { delete(d.seen, m.Instance) }
+// Forget drops what was seen of a relay.
+func (d *Detector) Forget(instance string) { delete(d.seen, instance) }
 
-// takeCrash reports, once, that lanes which were just gained call for a slow start.
-func (d *detector) takeCrash() (crashed bool) {
+// TakeCrash reports, once, that lanes which were just gained call for a slow start.
+func (d *Detector) TakeCrash() (crashed bool) {
 	crashed, d.crashed = d.crashed, false
 	return crashed
 }
 
-// takeInheritance reports, once, that this relay has freed the lanes of a dead one.
-func (d *detector) takeInheritance() (inherits bool) {
+// TakeInheritance reports, once, that this relay has freed the lanes of a dead one.
+func (d *Detector) TakeInheritance() (inherits bool) {
 	inherits, d.inherits = d.inherits, false
 	return inherits
 }
