@@ -140,6 +140,13 @@ func TestReceiver_Typical(t *testing.T) {
 	}
 }
 
+// The events of a batch fail together in a crash. If they are also retried together, the
+// evidence against the healthy ones is as strong as that against the cause.
+func TestReceiver_ACrashBlamesNoOtherEventOfTheBatch(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, plot{Seed: 1, Crashers: 1, Restart: 3 * time.Second}.run)
+}
+
 // Each case compares the simulated time for a backlog with that at a receiver without the fault.
 func TestReceiver_BacklogKeepsItsRate(t *testing.T) {
 	t.Parallel()
