@@ -1,6 +1,6 @@
 package relay
 
-import "time"
+import "github.com/postrider/postrider/relay/internal/admit"
 
 // destination is a failure domain: a subject, a queue or a URL of one broker. The router
 // creates it. Each of its embedded parts belongs to one component.
@@ -13,14 +13,15 @@ type destination struct {
 	dynamic    bool   // its topic has other destinations too, so a fetch cannot exclude it
 	fixed      bool   // it is the only destination of a known topic
 
-	backlog       // the buffer's
-	circuit       // the breaker's
-	load          // the dispatcher's
-	ramp     ramp // the slow start's
-	inTurn   bool // the rotation's: it is in outlet.waiting
-	evicted  bool // the evictor's: it counts as paused until a batch returns
-	sizer    sizer
-	pace     retryPace
+	backlog             // the buffer's
+	circuit             // the breaker's
+	load     admit.Load // the dispatcher's
+	solos    int        // the dispatcher's: the batches in flight that hold one suspect
+	ramp     ramp       // the slow start's
+	inTurn   bool       // the rotation's: it is in outlet.waiting
+	evicted  bool       // the evictor's: it counts as paused until a batch returns
+	sizer    admit.Sizer
+	pace     admit.RetryPace
 	evidence evidence
 }
 
@@ -28,68 +29,8 @@ func (d *destination) fullName() string { return d.brokerName + "/" + d.name }
 
 // idle reports whether nothing is known about a destination that must be remembered.
 func (d *destination) idle() bool {
-	return d.batches == 0 && d.queued == 0 && !d.inTurn && !d.evicted && d.state == circuitClosed && len(d.suspects) == 0
+	return d.load.Batches == 0 && d.queued == 0 && !d.inTurn && !d.evicted && d.state == circuitClosed && len(d.suspects) == 0
 }
 
 // unproven reports whether a destination has not answered yet, or not since it failed.
-func (d *destination) unproven() bool { return d.state != circuitClosed || d.sizer.size == 0 }
-
-// sizer learns how many events a batch to one destination may hold.
-//
-// A batch starts with one event and doubles while the destination answers, up to what the measured
-// rate sends in half the publish timeout. So a batch to a slow destination does not time out
-// with most of its events unsent, and a destination that recovers is not flooded.
-type sizer struct {
-	size    int           // events of the next batch
-	rate    float64       // events a second, apart from the latency
-	latency time.Duration // the time that any batch takes
-	turn    time.Duration // the time that one more event of the same key takes
-	turns   int           // events of one key in the next batch
-	fitting int           // events whose resolved payloads fit in memory; 0 if not known
-}
-
-const maxBatchSize = 8192
-
-func (s *sizer) events() int {
-	if s.fitting > 0 {
-		return max(min(s.size, s.fitting), 1)
-	}
-	return max(s.size, 1)
-}
-
-func (s *sizer) eventsPerKey() int { return max(s.turns, 1) }
-func (s *sizer) limit(events int)  { s.fitting = events }
-
-// forget discards the measurements after a failure.
-func (s *sizer) forget() { *s = sizer{fitting: s.fitting} }
-
-// restart makes the next batch hold one event.
-func (s *sizer) restart() { s.size = 1 }
-
-// learn is told how many events of a batch were accepted or refused. Its longest key had turns events.
-//
-// A batch takes a fixed latency plus a time for each event, and only the second says how
-// many more events would fit. Otherwise a destination that needs a second for any answer
-// would get one event per batch forever.
-//
-// The events of one key may each wait for the acknowledgement of the one before. A batch
-// then lasts as long as its longest key, so that limit is learned separately.
-func (s *sizer) learn(events, turns int, took, timeout time.Duration) {
-	if turns > 0 {
-		turn := max(took/time.Duration(turns), time.Microsecond)
-		s.turn = max(turn, s.turn-(s.turn-turn)/4)
-		s.turns = min(2*max(s.turns, 1), max(int(timeout/2/s.turn), 1))
-	}
-	took = max(took, time.Microsecond)
-	s.latency += s.latency / 64 // the destination may have become slower
-	if s.latency == 0 || took < s.latency {
-		s.latency = took
-	}
-	rate := float64(events) / max(took-s.latency, took/16).Seconds()
-	if s.rate == 0 || rate < s.rate { // believed at once, because a batch that is too large times out
-		s.rate = rate
-	}
-	s.rate = 0.7*s.rate + 0.3*rate
-	left := max(timeout/2-s.latency, timeout/16)
-	s.size = max(1, min(2*max(s.size, 1), 1+int(s.rate*left.Seconds()), maxBatchSize))
-}
+func (d *destination) unproven() bool { return d.state != circuitClosed || d.sizer.Size() == 0 }

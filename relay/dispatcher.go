@@ -25,17 +25,6 @@ type dispatcher struct {
 	youngSince time.Time
 }
 
-// load is the dispatcher's part of a destination.
-type load struct {
-	batches     int       // in flight
-	solos       int       // those of them that hold one suspect
-	retrying    bool      // one of them holds retries
-	retriedLast bool      // the last one held retries
-	firstSent   time.Time // when its first batch began
-	lastFirst   time.Time // when a batch of first attempts last returned
-	moved       time.Time // when a batch last returned, or began after none
-}
-
 // outletLoad is the dispatcher's part of an outlet.
 type outletLoad struct {
 	batches int
@@ -100,16 +89,10 @@ func (s *dispatcher) start(b *batch, now time.Time) {
 		b.outlet.retries++
 	}
 	for _, d := range b.dests {
-		if d.batches++; d.batches == 1 {
-			d.moved = now
-		}
-		if d.firstSent.IsZero() {
-			d.firstSent = now
-		}
+		d.load.Start(b.retries > 0, now)
 		if b.solo {
 			d.solos++
 		}
-		d.retrying, d.retriedLast = d.retrying || b.retries > 0, b.retries > 0
 	}
 	if s.publisher.prepare(b); b.resolution != nil {
 		s.buffer.reserve(1)
@@ -197,15 +180,9 @@ func (s *dispatcher) returned(b *batch) {
 	}
 	now := time.Now()
 	for _, d := range b.dests {
-		d.batches--
-		d.moved = now
+		d.load.End(b.retries > 0, now)
 		if b.solo {
 			d.solos--
-		}
-		if b.retries > 0 {
-			d.retrying = false
-		} else {
-			d.lastFirst = now
 		}
 	}
 }

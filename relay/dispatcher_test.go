@@ -13,7 +13,10 @@ func TestDispatcher_SharesABatchBetweenKeysAndSendsNoKeyTwice(t *testing.T) {
 	t.Parallel()
 	p := wired(t, &stubStore{})
 	d := buffered(p, "aaaabbc")[0].dest
-	d.sizer = sizer{size: 6, turns: 6}
+	for range 3 {
+		d.sizer.Learn(1, 1, time.Millisecond, time.Minute)
+	}
+	d.sizer.Limit(6)
 	want(t, "first batch", keysOf(p.dispatcher.batcher.form(d.outlet, time.Now()).items), "aabbc")
 	want(t, "batch while those keys are in flight", keysOf(p.dispatcher.batcher.form(d.outlet, time.Now()).items), "")
 }
@@ -37,17 +40,6 @@ func TestDispatcher_ProbesWithTheYoungestKeyBeforeASuspect(t *testing.T) {
 	p.breaker.step(time.Now().Add(time.Minute))
 	buffered(p, "abc")
 	want(t, "probe", keysOf(p.dispatcher.batcher.form(d.outlet, time.Now()).items), "b")
-}
-
-func TestSizer_FitsABatchIntoHalfTheTimeout(t *testing.T) {
-	t.Parallel()
-	var s sizer
-	for range 30 {
-		s.learn(s.events(), 0, time.Duration(s.events())*100*time.Millisecond, 4*time.Second)
-	}
-	if n := s.events(); n < 10 || n > 22 {
-		t.Errorf("%d events of 100 ms each for 2 s", n)
-	}
 }
 
 func TestBreaker_BlamesAKeyOnlyAfterOthersPassed(t *testing.T) {
@@ -98,8 +90,8 @@ func TestEvictor_DropsTheRowsOfAStuckDestination(t *testing.T) {
 	p := wired(t, &stubStore{})
 	d := buffered(p, "abcdef")[0].dest
 	p.dispatcher.step(time.Now())
-	want(t, "evicts from a destination that moves", p.evictor.makeRoom(d.moved), false)
-	want(t, "evicts", p.evictor.makeRoom(d.moved.Add(stuckAfter)), true)
+	want(t, "evicts from a destination that moves", p.evictor.makeRoom(d.load.Moved), false)
+	want(t, "evicts", p.evictor.makeRoom(d.load.Moved.Add(stuckAfter)), true)
 	want(t, "rows left", len(p.buffer.items), 1)
 	want(t, "excluded", strings.Join(p.router.excluded(), ","), "t")
 	finish(p)

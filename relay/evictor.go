@@ -14,7 +14,7 @@ import "time"
 //
 // It also trims two kinds of backlog earlier, because each row in the buffer slows every fetch.
 // A destination that has not answered keeps only the keys for a round of probes. Retries that
-// would wait long are held in the store again (retrypace.go).
+// would wait long are held in the store again ([admit.RetryPace]).
 type evictor struct {
 	*env
 	router   *router
@@ -45,7 +45,7 @@ func (e *evictor) reset() {
 // step follows the dispatcher's step, so a destination without a batch has nothing left to send.
 func (e *evictor) step(now time.Time) {
 	for d := range e.excluded {
-		if d.batches == 0 {
+		if d.load.Batches == 0 {
 			e.include(d, now)
 		}
 	}
@@ -55,7 +55,7 @@ func (e *evictor) step(now time.Time) {
 	e.nextTrim = now.Add(trimEvery)
 	crowded := e.buffer.queued > e.db.Batch/8 && len(e.router.destinations) > 1
 	for _, d := range e.router.destinations {
-		if d.pace.failing >= paceKnown {
+		if d.pace.KeepsFailing() {
 			e.trimRetries(d, now)
 		}
 		if crowded && !d.dynamic && stalled(d, now) {
@@ -66,7 +66,7 @@ func (e *evictor) step(now time.Time) {
 
 // stalled reports whether a destination that has not proven itself is slow to answer.
 func stalled(d *destination, now time.Time) bool {
-	return d.batches > 0 && d.unproven() && now.Sub(d.firstSent) >= stuckAfter
+	return d.load.Batches > 0 && d.unproven() && now.Sub(d.load.FirstSent) >= stuckAfter
 }
 
 // keepProbes drops a destination's keys except the youngest and a few suspects.
@@ -84,7 +84,7 @@ func (e *evictor) keepProbes(d *destination) {
 
 // trimRetries holds the youngest retries that a destination will not reach soon.
 func (e *evictor) trimRetries(d *destination, now time.Time) (trimmed bool) {
-	keep := d.pace.keeps(max(e.db.Batch/4, 1))
+	keep := d.pace.Keeps(max(e.db.Batch/4, 1))
 	if len(d.retries) <= keep {
 		return false
 	}
@@ -92,7 +92,7 @@ func (e *evictor) trimRetries(d *destination, now time.Time) (trimmed bool) {
 	for _, q := range d.retries[keep:] {
 		excess[q] = true
 	}
-	e.holdReady(d, func(q *queue) bool { return excess[q] }, func(it *item) Mark { return deferred(it, d.pace.book(now), nil) })
+	e.holdReady(d, func(q *queue) bool { return excess[q] }, func(it *item) Mark { return deferred(it, d.pace.Book(now, firstRetry, longestRetry), nil) })
 	return true
 }
 
@@ -107,12 +107,12 @@ func (e *evictor) makeRoom(now time.Time) (evicted bool) {
 		// and would bring the same rows back at once.
 		switch {
 		case d.queued == 0:
-		case e.pauses.blocks(d) || stalled(d, now) || d.batches > 0 && (d.isHalfOpen() || e.loop.reached(d.moved.Add(stuckAfter), now)):
+		case e.pauses.blocks(d) || stalled(d, now) || d.load.Batches > 0 && (d.isHalfOpen() || e.loop.reached(d.load.Moved.Add(stuckAfter), now)):
 			evicted = true
 			if e.evict(d, now); d.queued > 0 {
 				stuck[d] = true
 			}
-		case d.pace.failing > 0:
+		case d.pace.Failing():
 			evicted = e.trimRetries(d, now) || evicted
 		}
 	}
@@ -137,7 +137,7 @@ func (e *evictor) evict(d *destination, now time.Time) {
 		e.holdReady(d, everyQueue, func(it *item) Mark { return deferred(it, wait, d.cause) })
 		return
 	}
-	if d.batches > 0 { // otherwise a pause already excludes its topics
+	if d.load.Batches > 0 { // otherwise a pause already excludes its topics
 		e.exclude(d)
 	}
 	e.buffer.dropWhere(func(q *queue) bool { return q.dest == d })

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+
+	"github.com/postrider/postrider/relay/internal/admit"
 )
 
 // Relay moves events from its databases to its brokers. Create it with New;
@@ -15,7 +17,7 @@ type Relay struct {
 	cfg      Config // without the fields that Reload replaces
 	topology atomic.Pointer[topology]
 	contact
-	limit     rateLimit
+	limit     admit.RateLimit
 	delivered atomic.Int64 // over all databases, removed ones included
 
 	lifecycle    sync.Mutex    // orders changes of the topology against the start and end of a run
@@ -29,7 +31,7 @@ type Relay struct {
 func New(cfg Config) (*Relay, error) {
 	fixed := cfg.withDefaults()
 	fixed.Databases, fixed.Brokers, fixed.Routes, fixed.Memory = nil, nil, nil, 0
-	r := &Relay{cfg: fixed, limit: rateLimit{rate: cfg.MaxRate}, reloading: make(chan struct{}, 1)}
+	r := &Relay{cfg: fixed, limit: admit.RateLimit{Rate: cfg.MaxRate}, reloading: make(chan struct{}, 1)}
 	r.topology.Store(&topology{})
 	if _, err := r.reconcile(cfg); err != nil {
 		return nil, err

@@ -31,7 +31,7 @@ func (r *router) endMove() (moved bool, unused []*destination) {
 		}
 	}
 	for id, d := range r.destinations {
-		busy := fixed[d] || d.queued > 0 || d.batches > 0
+		busy := fixed[d] || d.queued > 0 || d.load.Batches > 0
 		if !r.moves(d.lastTopic) || busy && r.keepsBroker(d) {
 			outlets[d.outlet] = true
 			continue

@@ -25,8 +25,8 @@ import (
 //	        │ who may be sent to   │     ▼
 //	     breaker ◄─────────────────┘  settler ──► database
 //
-// Each component writes only its own fields, none refers to pump, and no type has more than 30
-// fields or 40 methods. Tests in internal/test/lint enforce these rules. With competing claims,
+// Each component writes only its own fields, none refers to pump, and no type has more than
+// 40 methods. Tests in internal/test/lint enforce these rules. With competing claims,
 // competitor replaces the reader, the dispatcher and the settler.
 //
 // The files of the package, by subject:
@@ -40,10 +40,10 @@ import (
 //	when to fetch                    poller, arrivals, doorbell
 //	reading the log or the table     tailing, stream
 //	memory, row limits, expiry       buffer, evictor, freshness, screen
-//	routing and batching             router, resolve, dispatcher, batcher, ratelimit
+//	routing and batching             router, resolve, dispatcher, batcher, throttle, internal/admit
 //	results and maintenance          outcome, recorder, settler, maintenance
 //	outages and pauses               contact, destination, breaker, pauses, causelog, selfreport
-//	retries and held keys            retry, retrypace, heldkeys, keyscan
+//	retries and held keys            retry, heldkeys, keyscan
 //	poison event or outage           evidence
 //	events that crash the relay      slowstart, crashmarker
 //	sharing lanes, takeovers         membership, balancer, attendance, handoff, vacancy, internal/liveness
@@ -186,13 +186,13 @@ func (p *pump) pausesRead(paused []Control) {
 }
 
 func (p *pump) circuitOpened(d *destination) {
-	d.sizer.forget()
+	d.sizer.Forget()
 	p.changes.note()
 	p.buffer.dropReady(d, everyQueue)
 }
 
 func (p *pump) circuitHalfOpened(d *destination, now time.Time) {
-	d.sizer.restart()
+	d.sizer.Restart()
 	p.freshness.resumes(d)
 	p.readAgain(now)
 	p.rotation.add(d)

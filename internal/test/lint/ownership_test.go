@@ -15,7 +15,7 @@ var owners = map[string][]string{
 	"item": {"buffer"}, "queue": {"buffer"}, "backlog": {"buffer"},
 	"item.held": {"heldKeys"}, "heldKey": {"heldKeys"}, "item.confirmed": {"exclusion"},
 	"ramp": {"slowStart"}, "destination.ramp": {"slowStart"}, "markedSend": {"slowStart"}, "crashMarker": {"slowStart", ""},
-	"load": {"dispatcher"}, "outletLoad": {"dispatcher"},
+	"destination.solos": {"dispatcher"}, "outletLoad": {"dispatcher"},
 	"topic": {"router"}, "destination": {"router"},
 	"destination.inTurn": {"rotation"}, "outletTurn": {"rotation"},
 	"destination.evicted": {"evictor"},

@@ -1,0 +1,70 @@
+package admit
+
+import "time"
+
+// Sizer learns how many events a batch to one destination may hold.
+//
+// A batch starts with one event and doubles while the destination answers, up to what the measured
+// rate sends in half the publish timeout. So a batch to a slow destination does not time out
+// with most of its events unsent, and a destination that recovers is not flooded.
+type Sizer struct {
+	size    int           // events of the next batch
+	rate    float64       // events a second, apart from the latency
+	latency time.Duration // the time that any batch takes
+	turn    time.Duration // the time that one more event of the same key takes
+	turns   int           // events of one key in the next batch
+	fitting int           // events whose resolved payloads fit in memory; 0 if not known
+}
+
+const maxBatchSize = 8192
+
+// Size is the learned size of a batch. It is 0 until the destination has answered.
+func (s *Sizer) Size() int { return s.size }
+
+// Events returns the most events for the next batch.
+func (s *Sizer) Events() int {
+	if s.fitting > 0 {
+		return max(min(s.size, s.fitting), 1)
+	}
+	return max(s.size, 1)
+}
+
+// EventsPerKey returns the most events of one key for the next batch.
+func (s *Sizer) EventsPerKey() int { return max(s.turns, 1) }
+
+// Limit sets how many events fit in memory.
+func (s *Sizer) Limit(events int) { s.fitting = events }
+
+// Forget discards the measurements after a failure.
+func (s *Sizer) Forget() { *s = Sizer{fitting: s.fitting} }
+
+// Restart makes the next batch hold one event.
+func (s *Sizer) Restart() { s.size = 1 }
+
+// Learn is told how many events of a batch were accepted or refused. Its longest key had turns events.
+//
+// A batch takes a fixed latency plus a time for each event, and only the second says how
+// many more events would fit. Otherwise a destination that needs a second for any answer
+// would get one event per batch forever.
+//
+// The events of one key may each wait for the acknowledgement of the one before. A batch
+// then lasts as long as its longest key, so that limit is learned separately.
+func (s *Sizer) Learn(events, turns int, took, timeout time.Duration) {
+	if turns > 0 {
+		turn := max(took/time.Duration(turns), time.Microsecond)
+		s.turn = max(turn, s.turn-(s.turn-turn)/4)
+		s.turns = min(2*max(s.turns, 1), max(int(timeout/2/s.turn), 1))
+	}
+	took = max(took, time.Microsecond)
+	s.latency += s.latency / 64 // the destination may have become slower
+	if s.latency == 0 || took < s.latency {
+		s.latency = took
+	}
+	rate := float64(events) / max(took-s.latency, took/16).Seconds()
+	if s.rate == 0 || rate < s.rate { // believed at once, because a batch that is too large times out
+		s.rate = rate
+	}
+	s.rate = 0.7*s.rate + 0.3*rate
+	left := max(timeout/2-s.latency, timeout/16)
+	s.size = max(1, min(2*max(s.size, 1), 1+int(s.rate*left.Seconds()), maxBatchSize))
+}
