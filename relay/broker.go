@@ -21,7 +21,8 @@ type Broker interface {
 	//
 	// Errors say what to do by behaviour: [Unavailable], [Permanent],
 	// [Rejected], [RetryAfter], [Paused], [Ambiguous]. Any other error is of unknown
-	// cause and is never counted against the event.
+	// cause and is never counted against the event. Each error is about its own
+	// event: only the relay concludes from several that the destination is down.
 	Publish(ctx context.Context, events []Event) []error
 
 	// Close releases connections and waits for nothing. It is safe to call
@@ -47,11 +48,13 @@ type Mixer interface {
 }
 
 // Queuer is implemented by a broker that sends a limited number of requests at once, and
-// makes the others wait. That wait must not use up a request's timeout.
+// makes the others wait. The relay gives it one event per call, and makes up to Concurrency calls
+// at once for each destination. So a slow request delays only its own key.
 //
-// The context of Publish then carries a [RequestTimeout], and ends later than that. The
-// broker starts a request only while a whole request timeout is left, and gives it that much
-// time. It reports [ErrNotSent] for the events that it did not start.
+// The wait for a turn must not use up a request's timeout. The context of Publish therefore
+// carries a [RequestTimeout], and ends later than that. The broker starts a request only while a
+// whole request timeout is left, and gives it that much time. It reports [ErrNotSent] for the
+// events that it did not start.
 type Queuer interface {
 	// Concurrency is the most requests that one destination gets at once. 0 means that the
 	// broker is no Queuer after all, for wrappers.

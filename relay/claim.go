@@ -6,6 +6,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/judge"
 )
 
 // claim publishes the rows of one competing claim, and owns their outcomes.
@@ -13,10 +15,9 @@ import (
 // A claim takes the oldest rows, so rows that cannot be sent stand before all others each time.
 // Two rules get past them, and neither counts an attempt:
 //
-//   - An event that always times out or fails ambiguously looks like an outage until another key passes.
-//     From a destination's second failure on, an event of another key is therefore tried first.
-//     If a full claim has no key left to try, its rows are deferred until after the next probe,
-//     which then claims the rows behind them.
+//   - An event that always fails looks like an outage until another key passes. Other keys are
+//     therefore tried first (claim_order.go). If no probe of a full claim passes, its rows are
+//     deferred until after the next probe, which then claims the rows behind them.
 //   - A claim cannot exclude a paused destination that shares its topic with others. Its rows are
 //     deferred claim after claim, without a wait. The longer that has taken, the longer they are
 //     deferred, so that fewer of them are due again before the last was passed.
@@ -24,19 +25,19 @@ type claim struct {
 	c *competitor
 	outcomes
 	// sparing says that it leaves out retries, slow destinations and those that are to be probed.
-	sparing  bool
-	excluded int // the number of topics that were excluded before it, sparing apart
-	claimed  int
-	bytes    int64    // of the claimed payloads
-	full     bool     // the limit on rows or on bytes was reached
-	decided  int      // rows that were rejected for the first time, or that the screen stopped
-	deferred bool     // rows of a paused destination were deferred without a try
-	troubled bool     // a retry or a destination failed, a call was slow, or rows were deferred
-	late     bool     // rows were left for lack of time
-	ended    bool     // rows were left behind a failure
-	doubtful bool     // a failure that looks like an outage may be the fault of its event
-	notes    int      // the marks that only show a failure
-	slow     []string // the topics whose only destination was slow to answer first attempts
+	sparing   bool
+	excluded  int // the number of topics that were excluded before it, sparing apart
+	claimed   int
+	bytes     int64    // of the claimed payloads
+	full      bool     // the limit on rows or on bytes was reached
+	decided   int      // rows that were rejected for the first time, or that the screen stopped
+	deferred  bool     // rows of a paused destination were deferred without a try
+	troubled  bool     // a retry or a destination failed, a call was slow, or rows were deferred
+	late      bool     // rows were left for lack of time
+	ended     bool     // rows were left behind a failure
+	doubtful  bool     // a failure that looks like an outage may be the fault of its event
+	uncounted int      // the marks of failures that used no attempt
+	slow      []string // the topics whose only destination was slow to answer first attempts
 
 	publishing time.Duration // the time that was not spent in the database
 }
@@ -51,6 +52,8 @@ func (cl *claim) run(ctx context.Context) (err error) {
 	var locked, published time.Time
 	if cl.excluded = len(excluded); cl.sparing {
 		ctx, excluded = WithoutRetries(ctx), slices.Concat(excluded, c.router.probing(), c.pace.slow)
+	} else if cl.fresh = c.pace.freshProbes > 0 && len(c.router.probing()) > 0; cl.fresh {
+		ctx = WithoutRetries(ctx)
 	}
 	// Config.validate has checked that the store is a Claimer.
 	cl.claimed, err = c.db.Store.(Claimer).Compete(WithClaimBytes(ctx, c.share.budget), c.rows, excluded, func(ctx context.Context, rows []Row) Settlement {
@@ -78,25 +81,26 @@ func (cl *claim) publish(ctx context.Context, rows []Row) {
 	expired := 0
 	for i := range rows {
 		cl.bytes += int64(len(rows[i].Payload))
+		cl.retries += min(uncountedFailures(&rows[i]), 1)
 		t := c.router.route(&rows[i])
 		if t == nil { // it stays as it is
 			continue
 		}
 		d := c.router.destination(t, &rows[i])
 		it := &item{row: rows[i], dest: d, queue: &queue{key: rows[i].Key, topic: t, dest: d}}
-		if !c.judge.screen.stops(it) {
+		if !c.screen.stops(it) {
 			items = append(items, it)
 			continue
 		}
-		if c.judge.screen.expired(it) {
+		if c.screen.expired(it) {
 			expired++
 		}
-		cl.add(c.judge.screen.verdict(it))
+		cl.add(c.screen.verdict(it))
 		cl.decided++
 	}
-	c.judge.screen.logExpired(expired)
+	c.screen.logExpired(expired)
 	cl.full = len(rows) == c.rows || cl.bytes >= c.share.budget
-	probesFirst(items)
+	failedLast(items)
 	batches := cl.divide(items)
 	c.publisher.prepare(batches...)
 	// The end of Run must not cut a claim in two: what is claimed is sent.
@@ -108,28 +112,47 @@ func (cl *claim) publish(ctx context.Context, rows []Row) {
 			c.connection.adopt(b.resolution.server) // no fetch tells of a failover here
 		}
 	}
-	untried := func(it *item) bool { return !it.dest.failedAgain() || it.lastFailure() == 0 }
-	if cl.doubtful && cl.full && cl.len() == cl.notes && !slices.ContainsFunc(heads(items), untried) {
+	cl.search(items)
+}
+
+// search defers the rows of a full claim in which no probe has passed, so that the next claim
+// reaches those behind them.
+func (cl *claim) search(items []*item) {
+	hopeful := func(it *item) bool {
+		return !it.dest.failedAgain() || !it.dest.worthSearching() && (!cl.doubtful || it.standing().Rank == 0)
+	}
+	if cl.full && cl.len() == cl.uncounted && !slices.ContainsFunc(heads(items), hopeful) {
 		for _, it := range items {
-			cl.add(verdict{mark: deferred(it, max(time.Until(it.dest.until), 0)+firstRetry, it.dest.cause)})
+			cl.add(verdict{mark: it.dest.passedOver(it)})
 		}
 	}
 }
 
-// divide makes one batch for each outlet, or for each event if a failure ends the claim. The
-// events of a key stay in order, also if they go to several outlets.
+// divide makes one batch for each outlet. An event gets its own if a failure ends the claim, if its
+// broker is a [Queuer], or if the judge wants that. The events of a key stay in order, also if they
+// go to several outlets.
 func (cl *claim) divide(items []*item) []*batch {
 	var done, batches []*batch
 	queues := map[Key]*queue{}
 	flush := func() {
 		// Probes go last, because they may use up all the time.
-		slices.SortStableFunc(batches, func(a, b *batch) int { return cmp.Compare(a.items[0].dest.state, b.items[0].dest.state) })
-		done, batches = append(done, batches...), nil
+		slices.SortStableFunc(batches, func(a, b *batch) int {
+			return cmp.Compare(a.items[0].dest.judge.State(), b.items[0].dest.judge.State())
+		})
+		for _, b := range batches {
+			if b.outlet.perEvent() {
+				done = append(done, b.singles()...)
+			} else {
+				done = append(done, b)
+			}
+		}
+		batches = nil
 		clear(queues)
 	}
 	for _, it := range items {
 		key, o := it.row.Key, it.dest.outlet
-		if q := queues[key]; cl.c.db.OnError == OnErrorStop || q != nil && q.dest.outlet != o {
+		alone := it.standing().Alone
+		if q := queues[key]; alone || cl.c.db.OnError == OnErrorStop || q != nil && q.dest.outlet != o {
 			flush()
 		}
 		if q := queues[key]; q != nil {
@@ -141,7 +164,9 @@ func (cl *claim) divide(items []*item) []*batch {
 		if at < 0 {
 			at, batches = len(batches), append(batches, &batch{outlet: o})
 		}
-		batches[at].items = append(batches[at].items, it)
+		if batches[at].items = append(batches[at].items, it); alone {
+			flush()
+		}
 	}
 	flush()
 	return done
@@ -149,7 +174,7 @@ func (cl *claim) divide(items []*item) []*batch {
 
 // sift removes the events of destinations that must not be sent to. It reports whether some are left.
 func (cl *claim) sift(b *batch) bool {
-	b.items = slices.DeleteFunc(b.items, func(it *item) bool {
+	cl.leave(b, func(it *item) bool {
 		blocked := cl.c.pauses.blocks(it.dest) || cl.sparing && it.dest.isHalfOpen()
 		if blocked && cl.deferRow(it) {
 			cl.deferred, cl.troubled = true, true
@@ -159,18 +184,35 @@ func (cl *claim) sift(b *batch) bool {
 	return len(b.items) > 0
 }
 
+// leave removes the events that match from a batch. A later claim takes them again.
+func (cl *claim) leave(b *batch, match func(*item) bool) { b.items = slices.DeleteFunc(b.items, match) }
+
+// admit reports whether the judge lets a batch be sent now. If not, its event is deferred.
+func (cl *claim) admit(b *batch) bool {
+	it := b.items[0]
+	ok, _ := it.dest.judge.Admit(it.eventRef(), time.Now())
+	if ok = ok || len(b.items) > 1; !ok {
+		cl.add(verdict{mark: deferred(it, stuckAfter, nil)})
+	}
+	return ok
+}
+
 // begin is told that a batch is sent now, and returns that time.
 func (cl *claim) begin(b *batch) time.Time {
 	now := time.Now()
-	b.failSeq = cl.c.breaker.failSeq
+	b.began = cl.c.breaker.calls
+	if b.outlet.perEvent() {
+		b.items[0].dest.start(false, now)
+	}
 	cl.c.throttle.book(len(b.items), now)
 	return now
 }
 
-// record takes the results of a batch. It reports false if an event failed.
-func (cl *claim) record(r callResult) bool {
+// record takes the results of a batch. It reports false if an event failed. more says that
+// its outlet can get another batch in this claim.
+func (cl *claim) record(r callResult, more bool) bool {
 	c, b := cl.c, r.batch
-	accepted := c.judge.accept(b, r.errs, r.took, cl.deliver)
+	accepted := c.policy.accept(b, r.errs, r.took, cl.deliver)
 	for i, err := range r.errs {
 		it := b.items[i]
 		if t := it.queue.topic; r.took >= stuckAfter && it.row.Attempts == 0 && t.dest != nil && !slices.Contains(cl.slow, t.name) {
@@ -184,68 +226,42 @@ func (cl *claim) record(r callResult) bool {
 			cl.decided++
 		case refused(err):
 			cl.troubled = true
-		case errors.Is(err, errLeftOut) && c.db.OnError == OnErrorStop:
-			c.breaker.blame(it.dest, it.suspectRow()) // it is the oldest, so it would end every claim
-			fallthrough
 		default:
 			cl.troubled = true
 			cl.doubtful = cl.doubtful || isAmbiguous(err) || r.cut || errors.Is(err, context.DeadlineExceeded)
 		}
-		if v, atFault := c.judge.fail(b, it, err); atFault {
-			cl.add(v)
-		} else if note, ok := c.judge.note(it, err); !cl.deferRow(it) && ok {
-			cl.add(note)
-			cl.notes++
-		}
+		cl.fail(b, it, err, more)
+	}
+	if it := b.items[0]; b.outlet.perEvent() {
+		it.dest.load.End(false, time.Now())
+		it.dest.learnRequest(r.errs[0], r.took)
 	}
 	return accepted == len(b.items)
+}
+
+// fail decides about a failed row. Later events of its key pass a row that is held, so one that may
+// only have met the start of an outage stays in its place.
+func (cl *claim) fail(b *batch, it *item, err error, moreProbes bool) {
+	v, fault := cl.c.policy.fail(b, it, err, moreProbes)
+	switch {
+	case fault == judge.Proven:
+		cl.add(v)
+		return
+	case fault == judge.Own, fault == judge.Unclear && isAmbiguous(err):
+	case errors.Is(err, errLeftOut) && cl.c.db.OnError == OnErrorStop: // it is the oldest, so it would end every claim
+		v.mark.Held, v.mark.After = HeldRetry, firstRetry
+	case fault == judge.Unclear, cl.deferRow(it), !worthNoting(it, err):
+		return
+	}
+	cl.add(v)
+	cl.uncounted++
 }
 
 // deferRow defers a row for the pause of its destination, unless claims can exclude its topic.
 func (cl *claim) deferRow(it *item) bool {
 	if it.dest.dynamic {
 		wait := max(cl.c.pauses.deferral(it.dest, time.Now()), deferFactor*cl.c.passing)
-		cl.add(verdict{mark: deferred(it, wait, it.dest.cause)})
+		cl.add(verdict{mark: deferred(it, wait, it.dest.judge.Cause())})
 	}
 	return it.dest.dynamic
-}
-
-// failedAgain reports whether a destination has also failed when it was probed.
-func (c *circuit) failedAgain() bool { return c.failures > 1 }
-
-// heads returns the first event of each key. Only those may be tried before all others.
-func heads(items []*item) (out []*item) {
-	seen := map[suspectKey]bool{}
-	for _, it := range items {
-		if k := it.suspectKey(); !seen[k] {
-			out, seen[k] = append(out, it), true
-		}
-	}
-	return out
-}
-
-// lastFailure orders events by when they failed. It is 0 for those that have not.
-func (it *item) lastFailure() uint64 {
-	if s := it.dest.suspects[it.suspectRow()]; s != nil {
-		return s.seq
-	}
-	return 0
-}
-
-// probesFirst moves one head to the front of each destination that has failed again: the head
-// that failed longest ago, or never. After an ambiguous failure it prefers the youngest, because
-// poison events gather at the front. The order within each key stays.
-func probesFirst(items []*item) {
-	probes := map[*destination]*item{}
-	for _, it := range heads(items) {
-		best := probes[it.dest]
-		if it.dest.failedAgain() && (best == nil || it.lastFailure() < best.lastFailure() || it.lastFailure() == 0 && isAmbiguous(it.dest.cause)) {
-			probes[it.dest] = it
-		}
-	}
-	for d, probe := range probes {
-		first, at := slices.IndexFunc(items, func(it *item) bool { return it.dest == d }), slices.Index(items, probe)
-		copy(items[first+1:], items[first:at])
-		items[first] = probe
-	}
 }

@@ -8,8 +8,9 @@ import (
 
 // claimCalls owns the broker calls of one competing claim.
 //
-// The batches go one after the other, in the claim's order. Once a call has taken stuckAfter,
-// the other outlets no longer wait for it. Each outlet and each key still keeps its order.
+// The batches go one after the other, in the claim's order. Once an outlet has taken stuckAfter,
+// the other outlets no longer wait for it. Each outlet and each key still keeps its order. With
+// on_error: continue, a [Queuer] gets the events of different keys concurrently.
 //
 // Each call gets the whole publish timeout. Calls therefore begin only in the first part of a
 // claim, and the rows that are left go to the next claim.
@@ -23,7 +24,9 @@ type claimCalls struct {
 	stopped []*batch // with on_error: stop, those that failed while outlets went apart
 	results chan callResult
 	startBy time.Time
-	apart   bool // outlets do not wait for each other
+	outlet  *outlet   // that of the last batch
+	since   time.Time // when that batch began, or the first of its concurrent ones
+	apart   bool      // outlets do not wait for each other
 }
 
 type callResult struct {
@@ -45,7 +48,7 @@ func (c *claimCalls) run(ctx context.Context, batches []*batch) (late, ended boo
 	for c.startAll(ctx); len(c.running) > 0; c.startAll(ctx) {
 		var stuck <-chan time.Time
 		if !c.apart {
-			stuck = time.After(min(stuckAfter, c.cfg.PublishTimeout/8))
+			stuck = time.After(min(stuckAfter, c.cfg.PublishTimeout/8) - time.Since(c.since))
 		}
 		select {
 		case <-stuck:
@@ -65,13 +68,40 @@ func (c *claimCalls) returned(r callResult) (ended bool) {
 		c.pending = slices.Concat(r.batch.singles(), c.pending)
 		return false
 	}
-	if c.claim.record(r) || c.db.OnError != OnErrorStop || len(c.pending) == 0 {
+	more := c.concurrent(r.batch) && slices.ContainsFunc(c.pending, func(b *batch) bool {
+		return b.outlet == r.batch.outlet && b.items[0].queue != r.batch.items[0].queue
+	})
+	if c.claim.record(r, more) || len(c.pending) == 0 {
+		return false
+	}
+	if c.db.OnError != OnErrorStop {
+		c.holdBack(r)
 		return false
 	}
 	if c.stopped = append(c.stopped, r.batch); !c.apart {
 		c.pending = nil
 	}
 	return true
+}
+
+// holdBack leaves the later events of a failed key at its outlet to the next claim, as a broker
+// does within one call.
+func (c *claimCalls) holdBack(r callResult) {
+	failed := map[Key]bool{}
+	for i, it := range r.batch.items {
+		if r.errs[i] != nil && it.row.Key.Key != "" {
+			failed[it.row.Key] = true
+		}
+	}
+	for _, b := range c.pending {
+		c.claim.leave(b, func(it *item) bool { return b.outlet == r.batch.outlet && failed[it.row.Key] })
+	}
+	c.pending = slices.DeleteFunc(c.pending, func(b *batch) bool { return len(b.items) == 0 })
+}
+
+// concurrent reports whether a batch may be in flight beside others of its outlet.
+func (c *claimCalls) concurrent(b *batch) bool {
+	return b.outlet.perEvent() && c.db.OnError != OnErrorStop
 }
 
 // startAll starts the pending batches that wait for nothing.
@@ -83,15 +113,21 @@ func (c *claimCalls) startAll(ctx context.Context) {
 	for _, b := range c.stopped {
 		ahead.add(b)
 	}
-	inTime := time.Now().Before(c.startBy)
+	now := time.Now()
 	c.pending = slices.DeleteFunc(c.pending, func(b *batch) bool {
-		if !c.apart && len(c.running) > 0 {
+		if !c.apart && len(c.running) > 0 && (b.outlet != c.outlet || !c.concurrent(b)) {
+			if c.db.OnError != OnErrorStop {
+				ahead.add(b)
+			}
 			return false
 		}
 		if !c.claim.sift(b) {
 			return true
 		}
-		free := inTime && !ahead.hinder(b)
+		free := now.Before(c.startBy) && c.hasRoom(b, ahead, now) && !ahead.holdKey(b)
+		if free && !c.claim.admit(b) {
+			return true
+		}
 		if ahead.add(b); free {
 			c.start(ctx, b)
 		}
@@ -99,9 +135,21 @@ func (c *claimCalls) startAll(ctx context.Context) {
 	})
 }
 
+func (c *claimCalls) hasRoom(b *batch, ahead obstacles, now time.Time) bool {
+	it := b.items[0]
+	if !c.concurrent(b) || it.standing().Suspected { // a test must follow the other results
+		return !ahead.outlets[b.outlet]
+	}
+	at, ok := it.dest.nextRequest(it.dest.isHalfOpen())
+	return ok && !now.Before(at)
+}
+
 func (c *claimCalls) start(ctx context.Context, b *batch) {
 	c.running[b] = struct{}{}
 	began := c.claim.begin(b)
+	if b.outlet != c.outlet || !c.concurrent(b) {
+		c.outlet, c.since = b.outlet, began
+	}
 	go func() {
 		errs, cut := c.publisher.publishWithin(ctx, b, c.startBy.Sub(began))
 		c.results <- callResult{b, errs, cut, time.Since(began)}
@@ -121,8 +169,8 @@ func (o obstacles) add(b *batch) {
 	}
 }
 
-func (o obstacles) hinder(b *batch) bool {
-	return o.outlets[b.outlet] || slices.ContainsFunc(b.items, func(it *item) bool { return o.keys[it.row.Key] })
+func (o obstacles) holdKey(b *batch) bool {
+	return slices.ContainsFunc(b.items, func(it *item) bool { return o.keys[it.row.Key] })
 }
 
 // singles returns a batch for each event.

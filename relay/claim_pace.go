@@ -16,6 +16,8 @@ type claimPace struct {
 	// troubled is the claim before the sparing ones.
 	troubled struct{ unfinished, advanced bool }
 	ended    bool // the last claim ended at a failure
+	// freshProbes is how many more probes leave out the retries, which have filled a claim.
+	freshProbes int
 }
 
 const sparingFactor = 4
@@ -25,6 +27,11 @@ const sparingFactor = 4
 func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) {
 	endedBefore, again := p.ended, p.db.WhenFull == WhenFullAgain
 	p.ended = cl.ended
+	if cl.fresh {
+		p.freshProbes--
+	} else if cl.full && 2*cl.retries > cl.claimed {
+		p.freshProbes = sparingFactor
+	}
 	advanced := len(cl.delivered) > 0 || len(cl.dead) > 0 || cl.decided > 0
 	fullAgain := cl.full && (again || cl.claimed < p.db.Batch) // the memory bound may have made it smaller than a batch
 	if cl.troubled && !cl.sparing {

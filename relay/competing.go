@@ -37,7 +37,8 @@ type competitor struct {
 	breaker     *breaker
 	throttle    *throttle
 	publisher   *publisher
-	judge       *judge
+	policy      *policy
+	screen      *screen
 	pace        *claimPace
 
 	rows    int           // the limit of the next claim
@@ -90,7 +91,7 @@ func (c *competitor) run(ctx context.Context) (ending, error) {
 			wait = 0
 		}
 		for d := range c.breaker.open {
-			wait = min(wait, max(time.Until(d.until), 0))
+			wait = min(wait, max(time.Until(d.judge.Until()), 0))
 		}
 	}
 	return interrupted, nil

@@ -1,6 +1,10 @@
 package relay
 
-import "github.com/postrider/postrider/relay/internal/admit"
+import (
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/admit"
+)
 
 // destination is a failure domain: a subject, a queue or a URL of one broker. The router
 // creates it. Each of its embedded parts belongs to one component.
@@ -13,24 +17,67 @@ type destination struct {
 	dynamic    bool   // its topic has other destinations too, so a fetch cannot exclude it
 	fixed      bool   // it is the only destination of a known topic
 
-	backlog             // the buffer's
-	circuit             // the breaker's
-	load     admit.Load // the dispatcher's
-	solos    int        // the dispatcher's: the batches in flight that hold one suspect
-	ramp     ramp       // the slow start's
-	inTurn   bool       // the rotation's: it is in outlet.waiting
-	evicted  bool       // the evictor's: it counts as paused until a batch returns
-	sizer    admit.Sizer
-	pace     admit.RetryPace
-	evidence evidence
+	backlog            // the buffer's
+	circuit            // the breaker's
+	load    admit.Load // the dispatcher's
+	ramp    ramp       // the slow start's
+	inTurn  bool       // the rotation's: it is in outlet.waiting
+	evicted bool       // the evictor's: it counts as paused until a batch returns
+	sizer   admit.Sizer
+	pace    admit.RetryPace
+	window  admit.Window // only of a [Queuer]
 }
 
 func (d *destination) fullName() string { return d.brokerName + "/" + d.name }
 
 // idle reports whether nothing is known about a destination that must be remembered.
 func (d *destination) idle() bool {
-	return d.load.Batches == 0 && d.queued == 0 && !d.inTurn && !d.evicted && d.state == circuitClosed && len(d.suspects) == 0
+	return d.load.Batches == 0 && d.queued == 0 && !d.inTurn && !d.evicted && d.judge.Idle(time.Now())
 }
 
 // unproven reports whether a destination has not answered yet, or not since it failed.
-func (d *destination) unproven() bool { return d.state != circuitClosed || d.sizer.Size() == 0 }
+func (d *destination) unproven() bool { return !d.isClosed() || d.sizer.Size() == 0 }
+
+// nextRequest returns from when a [Queuer] may get another request. It reports false if one must
+// return first. single says that requests should go one at a time, unless they are slow.
+func (d *destination) nextRequest(single bool) (at time.Time, ok bool) {
+	return d.window.NextStart(d.load.Batches, single), d.load.Batches < d.outlet.concurrency
+}
+
+// start counts a batch that begins.
+func (d *destination) start(retries bool, now time.Time) {
+	d.load.Start(retries, now)
+	d.window.Start(now)
+}
+
+// learnRequest takes the result of a request to a [Queuer].
+func (d *destination) learnRequest(err error, took time.Duration) {
+	if postponed(err) || !d.isClosed() {
+		return
+	}
+	if err == nil || refused(err) || d.judge.FailuresLast() {
+		d.window.Answered(took, d.outlet.concurrency)
+	} else {
+		d.window.Failed()
+	}
+}
+
+// searchRounds bounds the writes that a search costs in a real outage. It lasts about a minute.
+const searchRounds = 10
+
+// worthSearching reports whether to look for events that pass behind those that were read. A
+// receiver can fail for more consecutive events than one read shows, and then seems to be down.
+func (d *destination) worthSearching() bool {
+	cause := d.judge.Cause()
+	perEvent := isAmbiguous(cause) || d.outlet.perEvent() && RetryDelay(cause) == 0
+	return perEvent && !d.hangs() && !d.isClosed() && d.judge.Pauses() <= searchRounds
+}
+
+// passedOver is the mark of an event that a search leaves behind until after the next probes.
+func (d *destination) passedOver(it *item) Mark {
+	cause := d.judge.Cause()
+	if showsFailure(&it.row) {
+		cause = nil
+	}
+	return deferred(it, max(time.Until(d.judge.Until()), 0)+firstRetry, cause)
+}

@@ -89,13 +89,10 @@ func (s *dispatcher) start(b *batch, now time.Time) {
 		b.outlet.retries++
 	}
 	for _, d := range b.dests {
-		d.load.Start(b.retries > 0, now)
-		if b.solo {
-			d.solos++
-		}
+		d.start(b.retries > 0, now)
 	}
 	if s.publisher.prepare(b); b.resolution != nil {
-		s.buffer.reserve(1)
+		s.buffer.reserve(b, s.share.resolveRoom)
 	}
 	if b.marked {
 		s.sendMarked(b)
@@ -108,6 +105,9 @@ func (s *dispatcher) start(b *batch, now time.Time) {
 func (s *dispatcher) send(b *batch) {
 	parent, epoch := s.loop.publishCtx, s.loop.resetEpoch
 	queueing := min(s.cfg.PublishTimeout/2, s.membership.slack(time.Now()))
+	if b.resolution != nil && b.outlet.perEvent() {
+		s.freeUnusedRoom(b)
+	}
 	s.loop.spawn(func() func() {
 		began := time.Now()
 		errs, _ := s.publisher.publishWithin(parent, b, queueing)
@@ -121,6 +121,15 @@ func (s *dispatcher) send(b *batch) {
 			}
 			s.readmit(b) // the results may have proven a destination
 		}
+	})
+}
+
+// freeUnusedRoom lowers a batch's reservation to the size of its payload once that is known. Whole
+// reservations would allow only resolveShare requests at once.
+func (s *dispatcher) freeUnusedRoom(b *batch) {
+	s.loop.spawn(func() func() {
+		<-b.resolution.done
+		return func() { s.buffer.reserve(b, min(b.reserved, b.resolution.bytes)) }
 	})
 }
 
@@ -172,18 +181,13 @@ func (s *dispatcher) returned(b *batch) {
 	if b.outlet.batches--; b.retries > 0 {
 		b.outlet.retries--
 	}
-	if b.resolution != nil {
-		s.buffer.reserve(-1)
-	}
+	s.buffer.reserve(b, 0)
 	if b.marked && s.buffer.items[b.items[0].row.ID] == b.items[0] { // otherwise the pump was reset
 		s.slowStart.returned(b)
 	}
 	now := time.Now()
 	for _, d := range b.dests {
 		d.load.End(b.retries > 0, now)
-		if b.solo {
-			d.solos--
-		}
 	}
 }
 

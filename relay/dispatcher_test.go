@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 	"weak"
+
+	"github.com/postrider/postrider/relay/internal/judge"
 )
 
 func TestDispatcher_SharesABatchBetweenKeysAndSendsNoKeyTwice(t *testing.T) {
@@ -32,33 +34,41 @@ func TestDispatcher_BatchesDoubleWhileTheySucceed(t *testing.T) {
 	}
 }
 
-func TestDispatcher_ProbesWithTheYoungestKeyBeforeASuspect(t *testing.T) {
+func TestDispatcher_ProbesWithTheYoungestKeyThatHasNotFailed(t *testing.T) {
 	t.Parallel()
 	p := wired(t, &stubStore{})
 	d := p.router.topic("t").dest
-	p.breaker.failed(d, suspectKey{Key: Key{"t", "c"}}, errDown)
+	failAlone(p, &item{row: testRow(3, "c"), dest: d})
 	p.breaker.step(time.Now().Add(time.Minute))
 	buffered(p, "abc")
 	want(t, "probe", keysOf(p.dispatcher.batcher.form(d.outlet, time.Now()).items), "b")
 }
 
+// failAlone records that a batch of one event has failed.
+func failAlone(p *pump, it *item) judge.Fault {
+	b := &batch{items: []*item{it}, began: p.breaker.calls}
+	p.breaker.observe(b, []error{errDown})
+	return p.breaker.decide(b, it, errDown, false).Fault
+}
+
 func TestBreaker_BlamesAKeyOnlyAfterOthersPassed(t *testing.T) {
 	t.Parallel()
 	p := wired(t, &stubStore{})
-	b, d, bad := p.breaker, buffered(p, "ab")[0].dest, suspectKey{Key: Key{"t", "bad"}}
-	want(t, "own failures", b.failed(d, bad, errDown), 0)
-	want(t, "state", d.state, circuitOpen)
+	items := buffered(p, "ab")
+	b, d, bad := p.breaker, items[0].dest, items[0]
+	want(t, "fault", failAlone(p, bad), judge.Outage)
+	want(t, "state", d.judge.State(), judge.Open)
 	want(t, "buffered rows", len(p.buffer.items), 0)
-	b.succeeded(d, suspectKey{}, 0)
-	want(t, "state after a success that began before the failure", d.state, circuitOpen)
-	b.step(d.until)
-	want(t, "state after the pause", d.state, circuitHalfOpen)
-	b.succeeded(d, suspectKey{}, b.failSeq)
-	want(t, "own failures after others passed", b.failed(d, bad, errDown), 1)
-	want(t, "state", d.state, circuitClosed)
+	b.observe(&batch{items: items[1:]}, []error{nil})
+	want(t, "state after a success that began before the failure", d.judge.State(), judge.Open)
+	b.step(d.judge.Until())
+	want(t, "state after the pause", d.judge.State(), judge.HalfOpen)
+	b.observe(&batch{items: items[1:], began: b.calls}, []error{nil})
+	want(t, "fault after others passed", failAlone(p, bad), judge.Own)
+	want(t, "state", d.judge.State(), judge.Closed)
 }
 
-func TestJudge_CountsOnlyTheBrokersAnswers(t *testing.T) {
+func TestPolicy_CountsOnlyTheBrokersAnswers(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		err      error
@@ -75,10 +85,11 @@ func TestJudge_CountsOnlyTheBrokersAnswers(t *testing.T) {
 		p, it := wired(t, &stubStore{}, Route{MaxAttempts: 3}), &item{row: testRow(1, c.key)}
 		it.row.Attempts = c.attempts
 		p.buffer.add(it, p.router.topic("t"), false)
+		p.breaker.observe(&batch{items: []*item{it}}, []error{c.err})
 		got := "nothing"
-		if v, atFault := p.competitor.judge.fail(&batch{}, it, c.err); v.death != nil {
+		if v, fault := p.competitor.policy.fail(&batch{}, it, c.err, false); v.death != nil {
 			got = fmt.Sprint("dead ", v.death.Attempts)
-		} else if atFault {
+		} else if fault != judge.Outage {
 			got = fmt.Sprint(v.mark.Held, " ", v.mark.Attempts)
 		}
 		want(t, fmt.Sprint(c), got, c.want)
@@ -118,7 +129,7 @@ func TestRouter_ForgetsUnusedTopics(t *testing.T) {
 	waiting := &item{row: Row{Ref: Ref{ID: IntID(1)}, Key: Key{Topic: "order.waiting", Key: "k"}}}
 	p.buffer.add(waiting, r.topic("order.waiting"), false)
 	down := r.topic("order.down").dest
-	down.state = circuitOpen
+	failAlone(p, &item{dest: down})
 	for i := range 50 * keptUnused {
 		r.topic(fmt.Sprintf("order.%d", i))
 	}

@@ -11,8 +11,9 @@ import (
 // earlier event of the same key failed in the same call.
 var ErrHeld = errors.New("held: an earlier event of the key failed")
 
-// ErrNotSent is reported by a [Queuer] for an event whose turn did not come in time. That is
-// no failure: the relay offers the event again.
+// ErrNotSent is reported by a broker for an event that it did not try, and for the later ones of
+// its key. That is no failure: the relay offers the event again at once. So the call must have
+// another result too, or have waited for the event's turn, as a [Queuer] does.
 var ErrNotSent = errors.New("not sent: it waited for its turn")
 
 // postponed reports whether an event was left for a later batch without a try.
@@ -31,8 +32,9 @@ var ErrClaimMode = errors.New("other relays use another claim mode")
 var ErrNoHistory = errors.New("history not writable")
 
 // Unavailable marks err as a failure of the destination, not of the event:
-// unreachable, authentication, quota, unknown destination. The destination
-// pauses and is probed; no attempt is counted. Unavailable(nil) is nil.
+// unreachable, authentication, quota, unknown destination. No attempt is counted.
+// The event's key waits, and if no other event passes, the destination pauses and is
+// probed. Unavailable(nil) is nil.
 func Unavailable(err error) error { return mark(err, unavailable, 0) }
 
 // Permanent marks err as the broker's final word on this very event (too
@@ -45,7 +47,7 @@ func Rejected(err error) error { return mark(err, rejected, 0) }
 
 // Ambiguous marks err as an answer to this very event that the event or the destination may
 // have caused, such as HTTP 500. It keeps the other marks of err. The relay counts no attempt
-// until the event has failed about twenty times while other events were accepted. Do not use it
+// until the event has failed many times while other events were accepted. Do not use it
 // for a failure that a part of the destination can cause, such as a partition without a leader.
 func Ambiguous(err error) error {
 	if err == nil {

@@ -1,6 +1,11 @@
 package relay
 
-import "time"
+import (
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/judge"
+)
 
 // evictor keeps destinations that fail from filling the buffer and starving the others.
 //
@@ -22,6 +27,7 @@ type evictor struct {
 	buffer   *buffer
 	changes  *changes
 	heldKeys *heldKeys
+	poller   *poller
 	// readAgain is called when rows that were excluded may be read again.
 	readAgain func(now time.Time)
 
@@ -66,20 +72,30 @@ func (e *evictor) step(now time.Time) {
 
 // stalled reports whether a destination that has not proven itself is slow to answer.
 func stalled(d *destination, now time.Time) bool {
-	return d.load.Batches > 0 && d.unproven() && now.Sub(d.load.FirstSent) >= stuckAfter
+	since := d.load.FirstSent
+	if d.worthSearching() { // its rows must stay for the whole round of probes
+		since = d.load.Moved
+	}
+	return d.load.Batches > 0 && d.unproven() && now.Sub(since) >= stuckAfter
 }
 
-// keepProbes drops a destination's keys except the youngest and a few suspects.
+// keepProbes drops a destination's keys except the youngest and a few retries.
 func (e *evictor) keepProbes(d *destination) {
 	e.exclude(d)
-	older, suspects := d.readyKeys()-probesPerRound, 0
-	e.buffer.dropReady(d, func(q *queue) bool {
-		if older--; suspected(d, q) {
-			suspects++
-			return suspects > probesPerRound
-		}
-		return older >= 0
-	})
+	keep := slices.Concat(d.ready[max(len(d.ready)-judge.ProbesPerRound, 0):], d.retries[:min(len(d.retries), judge.ProbesPerRound)])
+	e.buffer.dropReady(d, func(q *queue) bool { return !slices.Contains(keep, q) })
+}
+
+// search holds the keys among which a destination's probes have failed, if the table has more. The
+// next fetch then brings the rows behind them.
+func (e *evictor) search(d *destination) {
+	if !e.poller.backlog || !d.failedAgain() || !d.worthSearching() || 2*d.queued < e.buffer.queued {
+		return
+	}
+	sampled := func(q *queue) bool {
+		return len(q.waiting) > 0 && !q.held && !q.waiting[0].added.After(d.load.LastSent)
+	}
+	e.holdReady(d, sampled, d.passedOver)
 }
 
 // trimRetries holds the youngest retries that a destination will not reach soon.
@@ -107,9 +123,13 @@ func (e *evictor) makeRoom(now time.Time) (evicted bool) {
 		// and would bring the same rows back at once.
 		switch {
 		case d.queued == 0:
-		case e.pauses.blocks(d) || stalled(d, now) || d.load.Batches > 0 && (d.isHalfOpen() || e.loop.reached(d.load.Moved.Add(stuckAfter), now)):
+		case e.pauses.blocks(d) || e.stuck(d, now):
 			evicted = true
-			if e.evict(d, now); d.queued > 0 {
+			// A Queuer whose rows all wait behind slow requests still has slots for other keys.
+			if !d.outlet.perEvent() || d.unproven() || e.pauses.blocks(d) || d.readyKeys() > 0 {
+				e.evict(d, now)
+			}
+			if d.queued > 0 {
 				stuck[d] = true
 			}
 		case d.pace.Failing():
@@ -120,6 +140,11 @@ func (e *evictor) makeRoom(now time.Time) (evicted bool) {
 		e.holdBehindBatches(stuck)
 	}
 	return evicted
+}
+
+// stuck reports whether a destination's rows should not wait in a full buffer for its batches.
+func (e *evictor) stuck(d *destination, now time.Time) bool {
+	return stalled(d, now) || d.load.Batches > 0 && (d.isHalfOpen() && !d.worthSearching() || e.loop.reached(d.load.Moved.Add(stuckAfter), now))
 }
 
 // holdBehindBatches keeps one waiting row of each key that has a batch in flight to one of the destinations.
@@ -134,10 +159,10 @@ func (e *evictor) holdBehindBatches(stuck map[*destination]bool) {
 func (e *evictor) evict(d *destination, now time.Time) {
 	if d.dynamic {
 		wait := e.pauses.deferral(d, now)
-		e.holdReady(d, everyQueue, func(it *item) Mark { return deferred(it, wait, d.cause) })
+		e.holdReady(d, everyQueue, func(it *item) Mark { return deferred(it, wait, d.judge.Cause()) })
 		return
 	}
-	if d.load.Batches > 0 { // otherwise a pause already excludes its topics
+	if e.search(d); d.load.Batches > 0 { // otherwise a pause already excludes its topics
 		e.exclude(d)
 	}
 	e.buffer.dropWhere(func(q *queue) bool { return q.dest == d })

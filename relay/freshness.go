@@ -41,7 +41,9 @@ func (f *freshness) step(now time.Time) {
 			return false
 		}
 		age := now.Sub(q.waiting[0].added)
-		return age >= staleAfter || age >= stuckAfter && f.resuming[q.dest]
+		// The retries without a key are read together, so none may wait long for the judge.
+		awaited := q.held && q.key.Key == "" && q.waiting[0].standing().Suspected
+		return age >= staleAfter || age >= stuckAfter && (f.resuming[q.dest] || awaited)
 	})
 	if clear(f.resuming); f.buffer.queued < before {
 		f.readAgain(now)

@@ -75,14 +75,14 @@ func (o *outage) advance(now, pausedUntil time.Time, lease time.Duration) {
 // unreachable returns the list for the next renewal.
 func (b *breaker) unreachable(now time.Time) (names []string) {
 	for _, d := range b.router.destinations {
-		if d.state == circuitClosed || b.pauses.destination(d) { // no peer tries a paused one either
+		if d.isClosed() || b.pauses.destination(d) { // no peer tries a paused one either
 			d.outage = outage{}
 			continue
 		}
-		if now.Sub(d.since) <= b.cfg.Lease || d.outage.recovered {
+		if now.Sub(d.judge.Since()) <= b.cfg.Lease || d.outage.recovered {
 			continue
 		}
-		switch d.outage.advance(now, d.until, b.cfg.Lease); {
+		switch d.outage.advance(now, d.judge.Until(), b.cfg.Lease); {
 		case d.outage.probing:
 			names = append(names, probeMark+HashKey(d.id))
 		case !d.outage.recovered:

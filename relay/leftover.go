@@ -45,7 +45,7 @@ func (p *pump) idle(now time.Time) bool {
 		return false
 	case !p.membership.serves():
 		return true
-	case p.keyScan.busy() || p.heldKeys.busy() || len(p.buffer.items) > p.evictor.stranded() || !p.reader.empty || p.breaker.awaitsProbe():
+	case p.keyScan.busy() || p.heldKeys.busy() || len(p.buffer.items) > p.evictor.stranded() || !p.reader.empty || p.breaker.awaitsTry():
 		return false
 	case p.reader.emptyAt == p.changes.count || len(p.buffer.items) > 0: // stranded rows may leave no room for a fetch
 		return true

@@ -63,10 +63,10 @@ const pausedDeferral = longestRetry / 2
 
 // deferral is how long to hold an event of a blocked destination that a fetch cannot exclude.
 func (p *pauses) deferral(d *destination, now time.Time) time.Duration {
-	if wantsPause(d.cause) || p.destination(d) {
+	if wantsPause(d.judge.Cause()) || p.destination(d) {
 		return pausedDeferral
 	}
-	return max(d.until.Sub(now), retryDelay(d.failures+1))
+	return max(d.judge.Until().Sub(now), retryDelay(d.judge.Pauses()+1))
 }
 
 func wantsPause(err error) bool {

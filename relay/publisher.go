@@ -31,8 +31,8 @@ func (p *publisher) prepare(batches ...*batch) {
 			}
 			b.resolution = &resolution{
 				store:  p.db.Store.(Resolver), // checked by Config.validate
-				prober: prober,
-				route:  b.items[0].queue.topic.route, server: p.connection.server.Identity, room: p.share.resolveRoom,
+				prober: prober, done: make(chan struct{}),
+				route: b.items[0].queue.topic.route, server: p.connection.server.Identity, room: p.share.resolveRoom,
 			}
 		}
 		b.resolution.include(b.items)
@@ -43,7 +43,7 @@ func (p *publisher) prepare(batches ...*batch) {
 // queueing on top of it. cut says that the time ran out.
 func (p *publisher) publishWithin(ctx context.Context, b *batch, queueing time.Duration) (errs []error, cut bool) {
 	timeout := p.cfg.PublishTimeout
-	if b.outlet.concurrency > 0 {
+	if b.outlet.perEvent() {
 		ctx, timeout = WithRequestTimeout(ctx, timeout), timeout+max(queueing, 0)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -125,8 +125,8 @@ var errPanic = errors.New("panic in publish")
 func panicked(err error) bool { return errors.Is(err, errPanic) }
 
 // safePublish calls the broker. A panic is the failure of the event if it was
-// alone, and of unknown cause for each of several: they become suspects
-// (breaker.go). What the panic says is kept only then, because it
+// alone, and of unknown cause for each of several: each is then retried
+// alone. What the panic says is kept only then, because it
 // may quote any event of its batch.
 func safePublish(ctx context.Context, b Broker, events []Event) (errs []error) {
 	defer func() {

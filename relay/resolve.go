@@ -13,7 +13,7 @@ import (
 //
 // A route with a query (Route.Resolve) sends what the database answers for the
 // event at that moment in place of the payload in its row. One query is made for a
-// whole batch, or for a whole competing claim.
+// whole batch, or for a whole competing claim. A [Queuer]'s batch is one event.
 //
 // The query must answer for each event that it is asked for, once; a NULL is an
 // answer. One that it leaves out is not dropped: to this relay it has failed, as if
@@ -35,6 +35,7 @@ type resolution struct {
 	items  []*item
 
 	asked    sync.Once
+	done     chan struct{} // closed when the query has ended
 	err      error
 	at       map[RowID]int
 	payloads [][]byte
@@ -61,6 +62,7 @@ func (r *resolution) include(items []*item) { r.items = append(r.items, items...
 func (r *resolution) ask(ctx context.Context) { r.asked.Do(func() { r.query(ctx) }) }
 
 func (r *resolution) query(ctx context.Context) {
+	defer close(r.done)
 	r.fits = len(r.items)
 	r.payloads, r.answered = make([][]byte, r.fits), make([]bool, r.fits)
 	r.at = make(map[RowID]int, r.fits)

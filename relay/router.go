@@ -41,6 +41,9 @@ type outlet struct {
 	outletLoad // the dispatcher's
 }
 
+// perEvent reports whether each batch holds one event, so that its result waits for no other.
+func (o *outlet) perEvent() bool { return o.concurrency > 0 }
+
 // keptUnused is how many unused topics, and how many unused destinations, are remembered.
 const keptUnused = 1000
 
@@ -115,10 +118,7 @@ func (r *router) destination(t *topic, row *Row) *destination {
 	d := r.destinations[id]
 	if d == nil {
 		r.pruneDestinations()
-		d = &destination{
-			id: id, name: name, brokerName: rt.Broker, outlet: r.outlet(id, rt),
-			circuit: circuit{suspects: map[suspectKey]*suspect{}},
-		}
+		d = &destination{id: id, name: name, brokerName: rt.Broker, outlet: r.outlet(id, rt)}
 		r.destinations[id] = d
 	}
 	d.lastTopic = t

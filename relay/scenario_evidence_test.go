@@ -66,7 +66,7 @@ func (w *world) noAttempts() {
 
 func TestAmbiguous_PoisonEventsUseUpTheirAttempts(t *testing.T) {
 	t.Parallel()
-	for name, bad := range map[string][]string{"one": {"bad"}, "keyless": {"", "", ""}, "several": keys(12)} {
+	for name, bad := range map[string][]string{"one": {"bad"}, "keyless": {"", "", ""}, "several": keys(12), "many": keys(40)} {
 		inEachClaimMode(t, name, 3, func(t *testing.T, w *world, mode func(*relay.Config)) {
 			w.failWith(errInternal, isPoison)
 			for _, key := range bad {
@@ -137,7 +137,7 @@ func TestAmbiguous_APartialOutageUsesNoAttempt(t *testing.T) {
 		"partition down": {relay.Unavailable(errDown), 2},
 		"unknown cause":  {errDown, 2},
 		"throttled":      {relay.RetryAfter(errInternal, time.Second), 1},
-		"many keys":      {errInternal, 40},
+		"many keys":      {relay.Unavailable(errDown), 40},
 	} {
 		inEachClaimMode(t, name, 1, func(_ *testing.T, w *world, mode func(*relay.Config)) {
 			w.failWith(c.err, isPoison)

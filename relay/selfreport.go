@@ -43,8 +43,8 @@ func (s selfReporter) outages(now time.Time) (all []selfreport.Outage, partial b
 	for _, d := range s.router.destinations {
 		if d.isDown() {
 			down[d] = &selfreport.Outage{
-				Broker: d.brokerName, Destination: s.safeName(d), Seconds: int64(now.Sub(d.since).Seconds()),
-				Cause: safeError(d.cause), Hint: CleanText(HintOf(d.cause), maxErrorBytes), Keys: map[string][]string{},
+				Broker: d.brokerName, Destination: s.safeName(d), Seconds: int64(now.Sub(d.judge.Since()).Seconds()),
+				Cause: safeError(d.judge.Cause()), Hint: CleanText(HintOf(d.judge.Cause()), maxErrorBytes), Keys: map[string][]string{},
 			}
 		}
 	}
@@ -71,9 +71,9 @@ func (s selfReporter) outages(now time.Time) (all []selfreport.Outage, partial b
 		}
 	}
 	for d, o := range down {
-		for k := range d.suspects {
-			if !slices.Contains(o.Topics, k.Topic) {
-				waits(d, k.Topic, k.Key.Key)
+		for event := range d.judge.Failing() {
+			if k := event.key; !slices.Contains(o.Topics, k.Topic) {
+				waits(d, k.Topic, k.Key)
 			}
 		}
 		all = append(all, *o)

@@ -169,7 +169,7 @@ func (p *pump) describe(d *DatabaseStatus) {
 	if m.leaser == nil {
 		d.Lanes = AllLanes.Len()
 	}
-	d.InMemory, d.MemoryBytes = len(p.buffer.items), p.buffer.bytes+p.buffer.resolving*p.share.resolveRoom
+	d.InMemory, d.MemoryBytes = len(p.buffer.items), p.buffer.bytes+p.buffer.reserved
 	d.Destinations = p.breaker.unavailable()
 	for name, t := range p.router.topics {
 		if t.route == nil {

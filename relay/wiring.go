@@ -20,7 +20,7 @@ import (
 //	     buffer ◄─────────────────── heldKeys: reads the keys that have held rows
 //	        │ ready keys                 ▲
 //	        ▼                            │ failed events
-//	   dispatcher ──► broker ──► judge ──┤
+//	   dispatcher ──► broker ──► policy ─┤
 //	        ▲                      │     │ accepted events, and marks from heldKeys
 //	        │ who may be sent to   │     ▼
 //	     breaker ◄─────────────────┘  settler ──► database
@@ -41,10 +41,10 @@ import (
 //	reading the log or the table     tailing, stream
 //	memory, row limits, expiry       buffer, evictor, freshness, screen
 //	routing and batching             router, resolve, dispatcher, batcher, throttle, internal/admit
-//	results and maintenance          outcome, recorder, settler, maintenance
+//	results and maintenance          policy, outcome, recorder, settler, maintenance
 //	outages and pauses               contact, destination, breaker, pauses, causelog, selfreport
 //	retries and held keys            retry, heldkeys, keyscan
-//	poison event or outage           evidence
+//	poison event or outage           evidence, internal/judge
 //	events that crash the relay      slowstart, crashmarker
 //	sharing lanes, takeovers         membership, balancer, attendance, handoff, vacancy, internal/liveness
 //	competing claims                 competing, claim*
@@ -83,7 +83,8 @@ func (p *pump) wire() {
 	}
 	p.keyScan = &keyScan{env: e, heldKeys: p.heldKeys}
 	p.evictor = &evictor{
-		env: e, router: p.router, pauses: p.pauses, buffer: p.buffer, changes: p.changes, heldKeys: p.heldKeys, readAgain: p.readAgain,
+		env: e, router: p.router, pauses: p.pauses, buffer: p.buffer, changes: p.changes, heldKeys: p.heldKeys, poller: p.poller,
+		readAgain: p.readAgain,
 	}
 	p.freshness = &freshness{buffer: p.buffer, pauses: p.pauses, readAgain: p.readAgain, resuming: map[*destination]bool{}}
 	p.maintenance = &maintenance{
@@ -101,12 +102,8 @@ func (p *pump) wire() {
 		evictor: p.evictor, heldKeys: p.heldKeys, maintenance: p.maintenance,
 	}
 
-	suspectOf := (*item).suspectKey
-	if e.db.Claim == ClaimCompeting { // no key is held, so an event that passes says nothing about the one before it
-		suspectOf = (*item).suspectRow
-	}
 	publisher := &publisher{env: e, connection: p.connection}
-	judge := &judge{env: e, connection: p.connection, breaker: p.breaker, screen: screen, suspectOf: suspectOf}
+	policy := &policy{env: e, connection: p.connection, breaker: p.breaker, screen: screen}
 	p.dispatcher = &dispatcher{
 		env: e, membership: p.membership, buffer: p.buffer, rotation: p.rotation, evictor: p.evictor, freshness: p.freshness,
 		throttle: p.throttle, slowStart: p.slowStart, publisher: publisher, inFlight: map[*batch]time.Time{},
@@ -115,7 +112,7 @@ func (p *pump) wire() {
 			taken: eventSet{},
 		},
 		recorder: &recorder{
-			env: e, judge: judge, membership: p.membership, buffer: p.buffer, rotation: p.rotation,
+			env: e, policy: policy, breaker: p.breaker, screen: screen, membership: p.membership, buffer: p.buffer, rotation: p.rotation,
 			poller: p.poller, heldKeys: p.heldKeys, settler: p.settler, slowStart: p.slowStart,
 		},
 	}
@@ -125,7 +122,7 @@ func (p *pump) wire() {
 	}
 	p.competitor = &competitor{
 		env: e, events: p, connection: p.connection, membership: p.membership, maintenance: p.maintenance, router: p.router,
-		pauses: p.pauses, breaker: p.breaker, throttle: p.throttle, publisher: publisher, judge: judge,
+		pauses: p.pauses, breaker: p.breaker, throttle: p.throttle, publisher: publisher, policy: policy, screen: screen,
 		refresher: p.refresher, pace: &claimPace{env: e}, rows: e.db.Batch,
 	}
 	p.reset()
@@ -187,7 +184,9 @@ func (p *pump) pausesRead(paused []Control) {
 
 func (p *pump) circuitOpened(d *destination) {
 	d.sizer.Forget()
+	d.window.Forget()
 	p.changes.note()
+	p.evictor.search(d)
 	p.buffer.dropReady(d, everyQueue)
 }
 

@@ -12,7 +12,8 @@ type workers struct {
 	ended     <-chan struct{} // no more work is expected
 }
 
-const idleWorkers = 3
+// idleWorkers is a webhook's default concurrency, at which each request is a piece of work.
+const idleWorkers = 32
 
 func newWorkers(done chan<- func(), abandoned, ended <-chan struct{}) *workers {
 	return &workers{next: make(chan func() func()), done: done, abandoned: abandoned, ended: ended}

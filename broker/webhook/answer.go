@@ -48,7 +48,7 @@ func (c *call) post(ctx context.Context, t *target, e *relay.Event) error {
 	}
 	// What its status says holds, whatever becomes of the rest.
 	defer func() { _ = answer.Body.Close() }()
-	err = judge(answer, c.now(), c.Broker.cfg.RejectStatuses)
+	err = classify(answer, c.now(), c.Broker.cfg.RejectStatuses)
 	// A validation error is likely to describe the payload, so only these answers are quoted. The
 	// writer of an event must not be able to read from a host of its choice.
 	quoted := errors.Is(err, errInternal) || relay.IsRejected(err) && slices.Contains(c.Broker.cfg.RejectStatuses, answer.StatusCode)
@@ -97,10 +97,10 @@ func (c *call) failure(ctx context.Context, t *target, err error) error {
 	return relay.Unavailable(errors.New(text))
 }
 
-// judge sorts an answer. Only 2xx accepts. What may be the receiver's trouble is
+// classify sorts an answer. Only 2xx accepts. What may be the receiver's trouble is
 // never the event's fault: a deployment that answers 404 for an hour must not cost
 // an hour's events. The operator can list exceptions in rejects.
-func judge(answer *http.Response, now time.Time, rejects []int) error {
+func classify(answer *http.Response, now time.Time, rejects []int) error {
 	status, wait := answer.StatusCode, retryAfter(answer.Header, now)
 	err := fmt.Errorf("answered %d %s", status, http.StatusText(status))
 	switch {

@@ -73,6 +73,24 @@ func notSent(ctx context.Context) error {
 	return relay.ErrNotSent
 }
 
+// pause records that the URL has asked for a pause. The relay observes it, but cannot call back
+// the requests that already wait for their turn.
+func (t *turn) pause(err error) {
+	t.hosts.mu.Lock()
+	defer t.hosts.mu.Unlock()
+	t.slot.receiver.pause, t.slot.receiver.pausedAt = err, time.Now()
+}
+
+// pausedSince returns the answer by which the URL has asked for a pause since a time, or nil.
+func (t *turn) pausedSince(since time.Time) error {
+	t.hosts.mu.Lock()
+	defer t.hosts.mu.Unlock()
+	if r := t.slot.receiver; !r.pausedAt.Before(since) {
+		return r.pause
+	}
+	return nil
+}
+
 // leave ends a turn.
 func (t *turn) leave(how ending) {
 	t.hosts.mu.Lock()

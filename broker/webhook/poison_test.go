@@ -53,15 +53,19 @@ func TestPoison_WhichAnswersCount(t *testing.T) {
 	}
 }
 
-func TestPoison_OnlyManyFailuresEndABatch(t *testing.T) {
+func TestPublish_OnlyAWishForAPauseEndsACall(t *testing.T) {
 	t.Parallel()
-	b, err := New(Config{URL: hook, Concurrency: 1})
-	testutil.Must(t, err)
-	far := &receivers{answer: func(*request) int { return 500 }}
-	b.connections.transport = far
-	errs := b.Publish(t.Context(), slices.Repeat([]relay.Event{{Identity: "1", Topic: "t", Destination: "t"}}, 100))
-	if n := len(far.all(every)); n != toleratedErrors+1 || isOutage(errs[0]) || !isOutage(errs[99]) {
-		t.Errorf("%d requests; the first result is %v, the last %v", n, errs[0], errs[99])
+	for _, status := range []int{500, 503} {
+		for retryAfter, requests := range map[string]int{"": 400, "5": 1} {
+			b, err := New(Config{URL: hook, Concurrency: 1})
+			testutil.Must(t, err)
+			far := &receivers{answer: func(r *request) int { r.replies.Set("Retry-After", retryAfter); return status }}
+			b.connections.transport = far
+			errs := b.Publish(t.Context(), slices.Repeat([]relay.Event{{Identity: "1", Topic: "t", Destination: "t"}}, 400))
+			if n := len(far.all(every)); n != requests || errs[0].Error() != errs[399].Error() {
+				t.Errorf("%d with Retry-After %q: %d requests; the first result is %v, the last %v", status, retryAfter, n, errs[0], errs[399])
+			}
+		}
 	}
 }
 

@@ -141,7 +141,7 @@ func testPatience(t *testing.T, status int) {
 func TestS94_StatusClasses(t *testing.T) {
 	t.Parallel()
 	for status := 100; status <= 599; status++ {
-		err := judge(&http.Response{StatusCode: status, Header: http.Header{}}, time.Now(), nil)
+		err := classify(&http.Response{StatusCode: status, Header: http.Header{}}, time.Now(), nil)
 		var want string
 		switch {
 		case status >= 200 && status < 300:

@@ -19,9 +19,9 @@ import (
 // that a proven URL that has been quiet need not wait for their timeouts.
 //
 // Each URL also has a window of its own. It starts at half the slots, grows by one with each
-// answer, is halved when the receiver is overloaded, and falls to two when the URL hangs: one
-// event that hangs must leave room for another key. While the host has other URLs in use, one
-// URL leaves an eighth of the slots to them.
+// answer, and falls to two when the URL hangs: one event that hangs must leave room for another
+// key. While the host has other URLs in use, one URL leaves an eighth of the slots to them.
+// Failures change no window, because only the relay can tell an overload from failing events.
 type slots struct {
 	size      int
 	receivers map[string]*receiver
@@ -52,6 +52,8 @@ type receiver struct {
 	window          int
 	inFlight, slots int       // slots counts the waiting ones too
 	answered, tried time.Time // the last of each
+	pause           error     // its last answer that asked for one
+	pausedAt        time.Time
 }
 
 // slot is the place of one request.
@@ -68,7 +70,7 @@ type ending int
 const (
 	unsent ending = iota
 	answered
-	overloaded
+	failed
 	unanswered
 )
 
@@ -113,8 +115,8 @@ func (s *slots) release(done *slot, how ending, now time.Time) {
 	switch r.inFlight--; {
 	case how == answered:
 		r.standing, r.answered, r.window = proven, now, min(r.window+1, s.size)
-	case how == overloaded:
-		r.standing, r.window = min(r.standing, untried), max(r.window/2, 1)
+	case how == failed:
+		r.standing = min(r.standing, untried)
 	case how == unanswered && r.answered.Before(done.began): // otherwise only this event hangs
 		r.standing, r.window = hanging, 2
 	}

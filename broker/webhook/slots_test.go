@@ -116,7 +116,7 @@ func TestSlots_AURLsWindowFollowsItsAnswers(t *testing.T) {
 	for _, step := range []struct {
 		how    ending
 		window int
-	}{{unsent, 4}, {answered, 5}, {overloaded, 2}, {answered, 3}, {unanswered, 2}, {answered, 3}} {
+	}{{unsent, 4}, {answered, 5}, {failed, 5}, {answered, 6}, {unanswered, 2}, {answered, 3}} {
 		now = now.Add(time.Second)
 		if s.release(s.request("url", now), step.how, now); s.receivers["url"].window != step.window {
 			t.Fatalf("after ending %d the window is %d, want %d", step.how, s.receivers["url"].window, step.window)

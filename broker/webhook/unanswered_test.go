@@ -23,7 +23,7 @@ func TestSuspectUnanswered_BlamesOnlyARequestThatWasSent(t *testing.T) {
 		b, err := New(cfg)
 		testutil.Must(t, err)
 		events := []relay.Event{{Identity: "poison", Key: "a", Topic: "t", Destination: "t"}, {Identity: "fine", Key: "b", Topic: "t", Destination: "t"}}
-		if errs := b.Publish(t.Context(), events); errors.Is(errs[0], errUnanswered) != suspect || (errs[1] == nil) != suspect {
+		if errs := b.Publish(t.Context(), events); errors.Is(errs[0], errUnanswered) != suspect || errs[1] != nil {
 			t.Errorf("suspect_unanswered=%t: %v", suspect, errs)
 		}
 		server.Close()

@@ -15,15 +15,15 @@ var owners = map[string][]string{
 	"item": {"buffer"}, "queue": {"buffer"}, "backlog": {"buffer"},
 	"item.held": {"heldKeys"}, "heldKey": {"heldKeys"}, "item.confirmed": {"exclusion"},
 	"ramp": {"slowStart"}, "destination.ramp": {"slowStart"}, "markedSend": {"slowStart"}, "crashMarker": {"slowStart", ""},
-	"destination.solos": {"dispatcher"}, "outletLoad": {"dispatcher"},
-	"topic": {"router"}, "destination": {"router"},
+	"outletLoad": {"dispatcher"},
+	"topic":      {"router"}, "destination": {"router"},
 	"destination.inTurn": {"rotation"}, "outletTurn": {"rotation"},
 	"destination.evicted": {"evictor"},
-	"circuit":             {"breaker"}, "suspect": {"breaker"},
-	"view":    {"changes"},
-	"pending": {"settler"},
+	"circuit":             {"breaker"},
+	"view":                {"changes"},
+	"pending":             {"settler"},
 	// Each claim mode builds its own batches.
-	"batch": {"batcher", "claim"}, "item.queue": {"buffer", "claim"}, "batch.resolution": {"publisher"},
+	"batch": {"batcher", "claim"}, "item.queue": {"buffer", "claim"}, "batch.resolution": {"publisher"}, "batch.reserved": {"buffer"},
 }
 
 // engine type-checks package relay without its imports, which is enough to resolve its own fields.

@@ -8,10 +8,10 @@ import (
 
 // RetryPace shares one destination between retries and first attempts.
 //
-// A retry is an event that the broker has rejected before. Retries go in batches of their own,
-// one at a time, beside the batches of first attempts. So neither kind waits in line behind the
-// other. While most retries fail again and first attempts want the destination, the retries get
-// an eighth of it. While most retries pass, their batches double.
+// A retry is an event that has failed before. Retries go in batches of their own, beside the
+// batches of first attempts. So neither kind waits in line behind the other. While most retries
+// fail again and first attempts want the destination, the retries get an eighth of it. While most
+// retries pass, their share doubles.
 //
 // Retries that fall due faster than they are sent would fill the buffer, and hide other due keys
 // in the store. The evictor therefore holds the excess again, until the times that Book returns.
@@ -39,7 +39,10 @@ func (p *RetryPace) Limit(concurrency, batch int, contended bool) int {
 	if contended {
 		width /= retryShare
 	}
-	return max(p.size, width, 1)
+	if width = max(p.size, width, 1); concurrency > 0 { // retries that hang must leave room for a new event
+		return min(width, concurrency-concurrency/retryShare)
+	}
+	return width
 }
 
 // Failing reports whether most of the last retries failed.
@@ -55,6 +58,16 @@ func (p *RetryPace) Learn(events, limit, accepted int, took time.Duration) {
 		p.size, p.failing = min(2*events, maxBatchSize), 0
 	} else {
 		p.size, p.failing = 0, p.failing+1
+	}
+}
+
+// LearnOne is Learn for one of up to limit concurrent requests.
+func (p *RetryPace) LearnOne(limit int, accepted bool, took time.Duration) {
+	p.each += (took/time.Duration(limit) - p.each) / 4
+	if accepted {
+		p.size, p.failing = min(p.size, 2*limit)+1, p.failing/2
+	} else {
+		p.size, p.failing = max(p.size-1, 0), min(p.failing+1, 4*paceKnown)
 	}
 }
 

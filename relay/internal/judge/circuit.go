@@ -1,0 +1,198 @@
+package judge
+
+import (
+	"math/rand/v2"
+	"time"
+)
+
+// Circuit is the circuit breaker of a destination.
+//
+//	          an outage                 pause over
+//	Closed ────────────► Open ────────────────────────► HalfOpen
+//	  ▲                   ▲     all probes failed           │
+//	  │                   └─────────────────────────────────┤
+//	  └─────────────────────────────────────────────────────┘
+//	                       one event answered
+//
+// It opens when the destination asks for a pause, when outageRun events fail in a row, or when one
+// fails and none was answered for a second. It counts a run and not a rate, because a rate would
+// also stop the keys that work.
+//
+// Many failing keys make runs too, and the retries tell them apart from an overload. While hardly any
+// retry passes, retries do not count for a run, and the run that is tolerated doubles whenever the
+// circuit closes.
+type Circuit struct {
+	state  State
+	pauses int // of this outage
+	probes int // the probes that may still fail in this round
+	cause  error
+	since  time.Time
+	until  time.Time
+
+	opened     uint64 // Call.Ended of the failure that last opened it
+	lastAnswer Call   // with the highest Began of all answers
+	run        int
+	inRun      bool // the last failure counted for the run
+	doublings  int
+	futility   float64 // the moving share of retries that fail, less its initial value
+	closedAt   time.Time
+}
+
+// State is the state of a [Circuit].
+type State int
+
+// The states of a circuit.
+const (
+	Closed State = iota
+	Open
+	HalfOpen
+)
+
+const (
+	// ProbesPerRound is how many events are tried after a pause.
+	ProbesPerRound = 4
+	// LongestRetryAfter caps the pause that a destination may ask for.
+	LongestRetryAfter = time.Hour
+
+	outageRun     = 16
+	outageSilence = time.Second
+	maxDoublings  = 8
+	doublingsLife = time.Minute
+
+	// The share of failing retries begins high enough for fewer than outageRun of them to decide.
+	initialFutility = 0.9
+	lastingFutility = 0.93
+	futilityWeight  = 1.0 / 24
+
+	firstPause   = 100 * time.Millisecond
+	longestPause = 15 * time.Second
+)
+
+// State returns the circuit's state.
+func (b *Circuit) State() State { return b.state }
+
+// Pauses returns how often the circuit has opened since it was last closed.
+func (b *Circuit) Pauses() int { return b.pauses }
+
+// Cause returns the last error of the outage, or nil if there is none.
+func (b *Circuit) Cause() error { return b.cause }
+
+// Since returns when the last outage began.
+func (b *Circuit) Since() time.Time { return b.since }
+
+// Until returns when the pause ends.
+func (b *Circuit) Until() time.Time { return b.until }
+
+// Reschedule changes when the pause ends.
+func (b *Circuit) Reschedule(until time.Time) { b.until = until }
+
+// BeginProbes makes an open circuit half-open.
+func (b *Circuit) BeginProbes() { b.state, b.probes = HalfOpen, ProbesPerRound }
+
+// PickProbe chooses among n events that have not failed, of which the oldest has the index 0. It
+// prefers the youngest, because what cannot be sent grows old. It also tries others, because
+// failing events are often written together.
+func (b *Circuit) PickProbe(n int) int {
+	switch b.probes {
+	case ProbesPerRound - 1:
+		return 0
+	case ProbesPerRound - 2:
+		return rand.N(n)
+	}
+	return n - 1
+}
+
+// Reopen ends a round of probes without a result, as if at least that many rounds had failed before.
+func (b *Circuit) Reopen(pauses int, now time.Time) {
+	b.pauses = max(b.pauses, pauses)
+	b.open(b.cause, 0, Call{Ended: b.opened, Now: now})
+}
+
+// Close ends an outage without an answer.
+func (b *Circuit) Close() { b.state, b.pauses, b.cause, b.until = Closed, 0, nil, time.Time{} }
+
+// isProbe reports whether a call began during the outage. Earlier calls say nothing about its end.
+func (b *Circuit) isProbe(c Call) bool { return b.state != Closed && c.follows(b.opened) }
+
+func (b *Circuit) answeredIn(c Call) bool { return b.lastAnswer.Ended == c.Ended }
+
+func (b *Circuit) answeredAfter(ended uint64) bool {
+	return b.lastAnswer.Ended > 0 && b.lastAnswer.follows(ended)
+}
+
+func (b *Circuit) answered(c Call) {
+	if b.isProbe(c) {
+		b.Close()
+		b.doublings, b.closedAt = min(b.doublings+1, maxDoublings), c.Now
+	}
+	c.Began = max(c.Began, b.lastAnswer.Began)
+	b.lastAnswer, b.run = c, 0
+}
+
+func (b *Circuit) failed(own bool, now time.Time) {
+	b.inRun = !own || !b.FailuresLast() && now.Sub(b.lastAnswer.Now) < outageSilence
+	b.lengthenRun()
+}
+
+func (b *Circuit) lengthenRun() {
+	if b.inRun {
+		b.run++
+	}
+}
+
+// FailuresLast reports whether hardly any retry passes, so that sending less would cure nothing.
+func (b *Circuit) FailuresLast() bool { return initialFutility+b.futility > lastingFutility }
+
+func (b *Circuit) retried(failed bool) {
+	share := (initialFutility + b.futility) * (1 - futilityWeight)
+	if failed {
+		share += futilityWeight
+	}
+	b.futility = share - initialFutility
+}
+
+// weigh takes a failure, and reports whether the destination pauses because of it. own says that
+// the event has failed before while others were answered.
+func (b *Circuit) weigh(err error, retryAfter time.Duration, c Call, own, moreProbes bool) (paused bool) {
+	switch {
+	case retryAfter > 0:
+		paused = true
+	case b.state == HalfOpen && b.isProbe(c):
+		b.probes--
+		b.cause, paused = err, b.probes <= 0 || !moreProbes
+	case b.state == Closed && (!own || !b.FailuresLast()) && !b.answeredIn(c) && c.follows(b.opened):
+		if c.Now.Sub(b.closedAt) > doublingsLife || !b.FailuresLast() {
+			b.doublings = 0
+		}
+		paused = b.run >= outageRun<<b.doublings || !own && c.Now.Sub(b.lastAnswer.Now) >= outageSilence
+	}
+	if paused {
+		b.open(err, retryAfter, c)
+	}
+	return paused
+}
+
+// open opens the circuit, or extends its pause.
+func (b *Circuit) open(err error, retryAfter time.Duration, c Call) {
+	if b.state == Closed {
+		b.since = c.Now
+	}
+	if b.state != Open {
+		b.pauses++
+	}
+	wait := max(doubled(firstPause, b.pauses-1, longestPause), min(retryAfter, LongestRetryAfter))
+	b.until = latest(b.until, c.Now.Add(wait+rand.N(wait/10)))
+	b.state, b.cause, b.opened = Open, err, c.Ended
+}
+
+// doubled returns d doubled n times, but at most limit.
+func doubled(d time.Duration, n int, limit time.Duration) time.Duration {
+	return min(d<<min(max(n, 0), 20), limit)
+}
+
+func latest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

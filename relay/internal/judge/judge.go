@@ -1,0 +1,237 @@
+package judge
+
+import (
+	"iter"
+	"maps"
+	"time"
+)
+
+// Judge holds the evidence about one destination. ID identifies an event across its tries. The zero
+// value is ready for use.
+//
+// For each call of the broker, pass all results to Observe in their order, and then each failure to Decide.
+type Judge[ID comparable] struct {
+	Circuit
+	controls controls
+	tally    tally
+
+	records   map[ID]*record // of the events whose last try failed
+	nextSweep time.Time
+}
+
+// Kind classifies the result of a try.
+type Kind int
+
+// The kinds of results.
+const (
+	Accepted  Kind = iota
+	Refused        // the destination has answered that it does not take this event
+	Behind         // an earlier event of the key has failed in the same call
+	Failed         // for a reason that must never use an attempt
+	Ambiguous      // the event or the destination may be the cause
+)
+
+// Result is the result of one try of an event.
+type Result[ID comparable] struct {
+	ID   ID
+	Kind Kind
+	Err  error
+	// RetryAfter is the pause that the destination has asked for.
+	RetryAfter time.Duration
+	// Shared says that another event of the call may have caused the failure, as with a timeout.
+	// Panicked says that one of them certainly has.
+	Shared, Panicked bool
+
+	// Retry says that the event's row shows an earlier failure or delay, and Failures how many
+	// uncounted failures it shows. The row thus stands in for a record that the judge lacks.
+	Retry    bool
+	Failures int
+}
+
+// Call describes one call of the broker.
+type Call struct {
+	// Began and Ended are readings of a counter that rises whenever a call ends. They order the
+	// calls, which equal times could not.
+	Began, Ended uint64
+	Now          time.Time
+	Events       int
+}
+
+func (c Call) follows(ended uint64) bool { return c.Began >= ended }
+
+// Fault says who is at fault for a failure.
+type Fault int
+
+// The faults, by rising evidence against the event.
+const (
+	Outage  Fault = iota // the event waits with all others for the destination
+	Unclear              // the event waits alone, and nothing was accepted since it first failed
+	Own                  // the event waits alone, and has failed again after others were accepted
+	Proven               // the failure counts as an attempt
+)
+
+// Verdict is the decision about one failure.
+type Verdict struct {
+	Fault Fault
+	// Wait is the back-off after an Unclear or Own failure.
+	Wait time.Duration
+	// Failures is how often the event has failed since it last used an attempt.
+	Failures int
+	// Paused says that the failure has opened the circuit, or has extended its pause.
+	Paused bool
+}
+
+const (
+	// maxRecords bounds the memory. Further events are retried like any other, but wait for a
+	// score. Half of the records are reserved for failures that can score.
+	maxRecords = 4096
+	// An event that is recordLife late for its next try has left through another relay or an operator.
+	recordLife = 3 * time.Minute
+)
+
+// Observe takes a result as evidence about the destination.
+func (j *Judge[ID]) Observe(r *Result[ID], c Call) {
+	rec := j.records[r.ID]
+	switch r.Kind {
+	case Behind:
+		j.lengthenRun()
+		return
+	case Accepted, Refused:
+		j.answered(c)
+		j.tally.answer(rec, c.Now)
+		delete(j.records, r.ID)
+	default:
+		j.failed(j.outlasted(r, rec), c.Now)
+	}
+	if (rec != nil || r.Failures > 0) && j.State() == Closed {
+		j.retried(r.Kind >= Failed)
+	}
+	if rec == nil && !r.Retry && r.Kind != Refused {
+		j.controls.add(r.Kind == Accepted, c)
+	}
+}
+
+// outlasted reports whether the destination has answered other events since this one first failed.
+func (j *Judge[ID]) outlasted(r *Result[ID], rec *record) bool {
+	if rec == nil {
+		return r.Failures > 0 && j.answeredAfter(0)
+	}
+	return j.answeredAfter(rec.firstFailed)
+}
+
+// Decide judges a Failed or Ambiguous result. moreProbes says that other events are ready to be
+// sent, so that a round of probes can continue.
+func (j *Judge[ID]) Decide(r *Result[ID], c Call, moreProbes bool) (v Verdict) {
+	j.sweep(c.Now)
+	rec, probe := j.records[r.ID], j.isProbe(c)
+	own, known := j.outlasted(r, rec), rec != nil
+	if v.Paused = j.weigh(r.Err, r.RetryAfter, c, own, moreProbes); v.Paused {
+		j.controls.wentDown()
+	}
+	down := j.State() != Closed
+	if !known {
+		rec = j.newRecord(r, c, v.Paused || probe && c.Events == 1)
+	}
+	rec.failures = max(rec.failures, r.Failures) + 1
+	rec.lastFailed, rec.expires = c.Ended, c.Now.Add(recordLife)
+	rec.alone = r.Panicked || r.Shared && !j.answeredIn(c)
+	if !down {
+		rec.stalled++
+	}
+	won := r.Kind == Ambiguous && !probe && j.records[r.ID] != nil && j.controls.endRound(rec, c, down)
+	rec.crash.endTest()
+
+	v.Wait, v.Failures = rec.wait(), rec.failures
+	switch {
+	case won && rec.score >= provenScore:
+		v.Fault, rec.failures = Proven, 0
+	case own && r.RetryAfter == 0:
+		v.Fault = Own
+	case !down:
+		v.Fault = Unclear
+	}
+	if v.Fault != Outage {
+		j.tally.fail(rec, r.Err, c.Now)
+	}
+	return v
+}
+
+// newRecord makes the record of an event, and keeps it if there is room. A large batch that fails in an
+// outage says nothing about its events. Probes are always kept, so that the next ones are others.
+func (j *Judge[ID]) newRecord(r *Result[ID], c Call, always bool) *record {
+	rec, room := &record{firstFailed: c.Ended, stalled: r.Failures}, maxRecords
+	if r.Failures > 0 {
+		rec.firstFailed = 0
+	}
+	if r.Kind != Ambiguous && !r.Panicked {
+		room /= 2
+	}
+	if always || len(j.records) < room && (j.State() == Closed || c.Events <= outageRun || r.Panicked) {
+		if j.records == nil {
+			j.records = map[ID]*record{}
+		}
+		j.records[r.ID] = rec
+	}
+	return rec
+}
+
+func (j *Judge[ID]) sweep(now time.Time) {
+	if len(j.records) > 0 && !now.Before(j.nextSweep) {
+		j.nextSweep = now.Add(recordLife / 6)
+		maps.DeleteFunc(j.records, func(_ ID, rec *record) bool { return now.After(rec.expires) })
+	}
+}
+
+// Expect keeps the evidence against an event whose next try is at a time that the judge did not choose.
+func (j *Judge[ID]) Expect(id ID, next time.Time) {
+	if rec := j.records[id]; rec != nil {
+		rec.expires = next.Add(recordLife)
+	}
+}
+
+// Forget drops the evidence against an event that is not tried again.
+func (j *Judge[ID]) Forget(id ID) { delete(j.records, id) }
+
+// Idle reports whether the judge knows nothing that must be remembered.
+func (j *Judge[ID]) Idle(now time.Time) bool {
+	j.sweep(now)
+	return j.State() == Closed && len(j.records) == 0
+}
+
+// Failing lists the events that are known to have failed at their last try.
+func (j *Judge[ID]) Failing() iter.Seq[ID] { return maps.Keys(j.records) }
+
+// Standing is what the judge knows of an event. It is zero for one that is not known to have failed.
+type Standing struct {
+	// Rank orders probes: the lower it is, the likelier the event is to pass.
+	Rank uint64
+	// Alone says that the event needs a call of its own, so that the result is about it and no other.
+	Alone bool
+	// Suspected says that it may be crashing the destination, so that Admit chooses its moment.
+	Suspected bool
+}
+
+// Standing returns what is known of an event.
+func (j *Judge[ID]) Standing(id ID) Standing {
+	rec := j.records[id]
+	if rec == nil {
+		return Standing{}
+	}
+	s := Standing{Rank: rec.lastFailed, Suspected: rec.crash.suspected()}
+	s.Alone = rec.alone || s.Suspected || rec.score >= provenScore-1
+	if j.answeredAfter(rec.firstFailed) {
+		s.Rank += 1 << 63
+	}
+	return s
+}
+
+// Admit is asked just before a retry is sent. If the retry must wait, ask again after each
+// result, and at the returned time at the latest.
+func (j *Judge[ID]) Admit(id ID, now time.Time) (ok bool, latest time.Time) {
+	rec := j.records[id]
+	if rec == nil || !rec.crash.suspected() || j.State() != Closed {
+		return true, now
+	}
+	rec.expires = now.Add(recordLife)
+	return j.controls.admitTest(&rec.crash, now), rec.crash.deadline
+}
