@@ -207,6 +207,9 @@ func (d *database) liveReport() selfreport.Report {
 			Broker: dest.Broker, Destination: dest.Name, Seconds: int64(time.Since(dest.Since).Seconds()), Cause: dest.Cause,
 		})
 	}
+	for _, f := range d.live.Failing {
+		r.Failing = append(r.Failing, selfreport.Failing(f))
+	}
 	return r
 }
 

@@ -14,6 +14,7 @@ type selfReporter struct {
 	membership *membership
 	router     *router
 	buffer     *buffer
+	breaker    *breaker
 }
 
 // reportedKeys bounds the keys of one topic and destination in a report.
@@ -28,6 +29,9 @@ func (s selfReporter) attach(lines []string, read string, now time.Time) []strin
 	}
 	r := selfreport.Report{Error: safeError(s.health.err), Hint: CleanText(HintOf(s.health.err), maxErrorBytes)}
 	r.Outages, r.Partial = s.outages(now)
+	for _, f := range s.breaker.failing() {
+		r.Failing = append(r.Failing, selfreport.Failing(f))
+	}
 	for name, t := range s.router.topics {
 		if t.route == nil {
 			r.NoRoute = append(r.NoRoute, name)

@@ -56,6 +56,8 @@ type DatabaseStatus struct {
 	Destinations []DestinationStatus `json:"destinations,omitempty"`
 	NoRoute      []string            `json:"no_route,omitempty"`
 	Paused       []string            `json:"paused,omitempty"`
+	// Failing lists the destinations that work, but not for all events.
+	Failing []FailingDestination `json:"failing_destinations,omitempty"`
 	// SchemaTroubles are those of a [MultiSchema].
 	SchemaTroubles []SchemaTrouble `json:"schema_troubles,omitempty"`
 
@@ -83,6 +85,21 @@ type DestinationStatus struct {
 	Retry    time.Duration `json:"retry_in"`
 	Failures int           `json:"failures"`
 	Cause    string        `json:"cause"`
+}
+
+// FailingDestination is a destination at which some events fail without a refusal, while others pass.
+type FailingDestination struct {
+	Broker string `json:"broker"`
+	Name   string `json:"name"`
+	// Events were sent in the last minute or two, and Failed of them have failed.
+	Events int `json:"events"`
+	Failed int `json:"failed"`
+	// AtFault events have been shown to cause their failures, and use attempts. Crashing others are
+	// suspected of crashing the destination.
+	AtFault  int `json:"at_fault"`
+	Crashing int `json:"crashing"`
+	// Cause is the last failure.
+	Cause string `json:"cause"`
 }
 
 // Counts are totals since New.
@@ -127,6 +144,7 @@ func (p *pump) status(ctx context.Context) DatabaseStatus {
 	if last := p.lastStatus.Load(); last != nil {
 		d.Server, d.Instance, d.Error = last.Server, last.Instance, last.Error
 		d.Destinations, d.NoRoute, d.Paused = slices.Clone(last.Destinations), slices.Clone(last.NoRoute), slices.Clone(last.Paused)
+		d.Failing = slices.Clone(last.Failing)
 	}
 	p.metrics.describe(&d)
 	if findings := p.health.findings.Load(); findings != nil {
@@ -170,7 +188,7 @@ func (p *pump) describe(d *DatabaseStatus) {
 		d.Lanes = AllLanes.Len()
 	}
 	d.InMemory, d.MemoryBytes = len(p.buffer.items), p.buffer.bytes+p.buffer.reserved
-	d.Destinations = p.breaker.unavailable()
+	d.Destinations, d.Failing = p.breaker.unavailable(), p.breaker.failing()
 	for name, t := range p.router.topics {
 		if t.route == nil {
 			d.NoRoute = append(d.NoRoute, name)

@@ -231,6 +231,6 @@ func (p *pump) renewal(now time.Time) (lines []string, ok bool) {
 	if p.dispatcher.overdue(now) {
 		return nil, false
 	}
-	read, reporter := p.tailer.state(), selfReporter{env: p.env, membership: p.membership, router: p.router, buffer: p.buffer}
+	read, reporter := p.tailer.state(), selfReporter{env: p.env, membership: p.membership, router: p.router, buffer: p.buffer, breaker: p.breaker}
 	return reporter.attach(withRead(p.breaker.unreachable(now), read), read, now), true
 }

@@ -33,6 +33,9 @@ func (s *Status) current(r selfreport.Report) selfreport.Report {
 			now.Outages = append(now.Outages, o)
 		}
 	}
+	if s.PendingEvents > 0 {
+		now.Failing = r.Failing
+	}
 	return now
 }
 

@@ -52,6 +52,7 @@ type Assessment struct {
 
 	concerns []Concern
 	outages  []outage
+	failing  failingDestinations
 }
 
 // Add adds concerns that only the caller knows. database is "" for those about no database.
@@ -86,10 +87,13 @@ func (a *Assessment) AddStatus(s *Status) {
 	}
 }
 
-// AddReport adds a relay's outages and its topics without a route.
+// AddReport adds a relay's outages, its failing destinations and its topics without a route.
 func (a *Assessment) AddReport(database string, r selfreport.Report) {
 	for _, o := range r.Outages {
 		a.outages = append(a.outages, outage{o, database, r.Partial})
+	}
+	for _, f := range r.Failing {
+		a.failing.add(database, f)
 	}
 	for _, topic := range r.NoRoute {
 		a.Add(database, Concern{
@@ -107,6 +111,7 @@ func (a *Assessment) Verdict() Verdict {
 			all = append(all, c)
 		}
 	}
+	all = append(all, a.failing.concerns()...)
 	slices.SortStableFunc(all, func(a, b Concern) int {
 		return cmp.Or(cmp.Compare(slices.Index(kinds, a.Kind), slices.Index(kinds, b.Kind)), cmp.Compare(a.Database, b.Database), cmp.Compare(a.Text, b.Text))
 	})

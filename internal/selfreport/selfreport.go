@@ -19,6 +19,8 @@ type Report struct {
 	Error   string   `json:"error,omitempty"`
 	Hint    string   `json:"hint,omitempty"`
 	Outages []Outage `json:"outages,omitempty"`
+	// Failing has those with the most failed events first, and may lack the last ones.
+	Failing []Failing `json:"failing,omitempty"`
 	// NoRoute lists the topics that no route matches.
 	NoRoute []string `json:"no_route,omitempty"`
 	// Partial says that the lists are incomplete.
@@ -39,6 +41,17 @@ type Outage struct {
 	Keys map[string][]string `json:"keys,omitempty"`
 }
 
+// Failing is a destination that fails for some events. Its fields are those of relay.FailingDestination.
+type Failing struct {
+	Broker   string `json:"broker"`
+	Name     string `json:"name,omitempty"`
+	Events   int    `json:"events"`
+	Failed   int    `json:"failed"`
+	AtFault  int    `json:"at_fault,omitempty"`
+	Crashing int    `json:"crashing,omitempty"`
+	Cause    string `json:"cause,omitempty"`
+}
+
 // AllTopics returns the topics that are known to be affected, in order.
 func (o Outage) AllTopics() []string {
 	all := slices.Clone(o.Topics)
@@ -50,7 +63,9 @@ func (o Outage) AllTopics() []string {
 }
 
 // IsZero reports whether nothing is wrong.
-func (r Report) IsZero() bool { return r.Error == "" && len(r.Outages)+len(r.NoRoute) == 0 }
+func (r Report) IsZero() bool {
+	return r.Error == "" && len(r.Outages)+len(r.Failing)+len(r.NoRoute) == 0
+}
 
 const (
 	separator = ";report="
@@ -79,6 +94,9 @@ func (r Report) encode() string {
 		switch {
 		case len(text) <= maxBytes:
 			return base64.RawStdEncoding.EncodeToString(text)
+		case len(r.Failing) > 0:
+			r.Failing = r.Failing[:len(r.Failing)/2]
+			continue
 		case len(r.NoRoute) > max(len(r.Outages), 1):
 			r.NoRoute = r.NoRoute[:len(r.NoRoute)/2]
 		case len(r.Outages) > 1:
