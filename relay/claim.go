@@ -25,7 +25,10 @@ type claim struct {
 	c *competitor
 	outcomes
 	// sparing says that it leaves out retries, slow destinations and those that are to be probed.
-	sparing   bool
+	sparing bool
+	// fresh says that it leaves out only the retries, so that a probe is an event that has not failed.
+	fresh     bool
+	retries   int // the claimed rows that have failed or were deferred
 	excluded  int // the number of topics that were excluded before it, sparing apart
 	claimed   int
 	bytes     int64    // of the claimed payloads
@@ -81,7 +84,9 @@ func (cl *claim) publish(ctx context.Context, rows []Row) {
 	expired := 0
 	for i := range rows {
 		cl.bytes += int64(len(rows[i].Payload))
-		cl.retries += min(uncountedFailures(&rows[i]), 1)
+		if showsFailure(&rows[i]) {
+			cl.retries++
+		}
 		t := c.router.route(&rows[i])
 		if t == nil { // it stays as it is
 			continue

@@ -62,15 +62,16 @@ func (d *destination) learnRequest(err error, took time.Duration) {
 	}
 }
 
-// searchRounds bounds the writes that a search costs in a real outage. It lasts about a minute.
+// searchRounds ends a search after about a minute if the errors themselves say that the receiver
+// is unavailable. A search costs writes, and that is then almost certainly so.
 const searchRounds = 10
 
 // worthSearching reports whether to look for events that pass behind those that were read. A
 // receiver can fail for more consecutive events than one read shows, and then seems to be down.
 func (d *destination) worthSearching() bool {
 	cause := d.judge.Cause()
-	perEvent := isAmbiguous(cause) || d.outlet.perEvent() && RetryDelay(cause) == 0
-	return perEvent && !d.hangs() && !d.isClosed() && d.judge.Pauses() <= searchRounds
+	doubtful := isAmbiguous(cause) || d.outlet.perEvent() && RetryDelay(cause) == 0 && d.judge.Pauses() <= searchRounds
+	return doubtful && !d.hangs() && !d.isClosed()
 }
 
 // passedOver is the mark of an event that a search leaves behind until after the next probes.

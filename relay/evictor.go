@@ -86,14 +86,14 @@ func (e *evictor) keepProbes(d *destination) {
 	e.buffer.dropReady(d, func(q *queue) bool { return !slices.Contains(keep, q) })
 }
 
-// search holds the keys among which a destination's probes have failed, if the table has more. The
+// search holds a destination's keys up to its youngest failed probe, if they fill a fetch. The
 // next fetch then brings the rows behind them.
 func (e *evictor) search(d *destination) {
-	if !e.poller.backlog || !d.failedAgain() || !d.worthSearching() || 2*d.queued < e.buffer.queued {
+	if !d.failedAgain() || !d.worthSearching() || d.queued+judge.ProbesPerRound < e.db.Batch && (!e.poller.backlog || 2*d.queued < e.buffer.queued) {
 		return
 	}
 	sampled := func(q *queue) bool {
-		return len(q.waiting) > 0 && !q.held && !q.waiting[0].added.After(d.load.LastSent)
+		return len(q.waiting) > 0 && !q.held && q.waiting[0].row.ID.compare(d.probed) <= 0
 	}
 	e.holdReady(d, sampled, d.passedOver)
 }

@@ -8,7 +8,6 @@ type Load struct {
 	Retries     int       // those of them that hold retries
 	RetriedLast bool      // the last one held retries
 	FirstSent   time.Time // when the first batch began
-	LastSent    time.Time // when the last batch began
 	Moved       time.Time // when a batch last returned, or began after none
 
 	lastFirst time.Time // when a batch of first attempts last returned
@@ -22,7 +21,7 @@ func (l *Load) Start(retries bool, now time.Time) {
 	if l.Batches++; l.Batches == 1 {
 		l.Moved = now
 	}
-	if l.LastSent = now; l.FirstSent.IsZero() {
+	if l.FirstSent.IsZero() {
 		l.FirstSent = now
 	}
 	if l.RetriedLast = retries; retries {

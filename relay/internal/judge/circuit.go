@@ -32,8 +32,8 @@ type Circuit struct {
 	opened     uint64 // Call.Ended of the failure that last opened it
 	lastAnswer Call   // with the highest Began of all answers
 	run        int
-	inRun      bool // the last failure counted for the run
-	doublings  int
+	inRun      bool    // the last failure counted for the run
+	longRun    int     // what is tolerated while failures last
 	futility   float64 // the moving share of retries that fail, less its initial value
 	closedAt   time.Time
 }
@@ -56,8 +56,8 @@ const (
 
 	outageRun     = 16
 	outageSilence = time.Second
-	maxDoublings  = 8
-	doublingsLife = time.Minute
+	longestRun    = 4096
+	longRunLife   = time.Minute
 
 	// The share of failing retries begins high enough for fewer than outageRun of them to decide.
 	initialFutility = 0.9
@@ -123,7 +123,7 @@ func (b *Circuit) answeredAfter(ended uint64) bool {
 func (b *Circuit) answered(c Call) {
 	if b.isProbe(c) {
 		b.Close()
-		b.doublings, b.closedAt = min(b.doublings+1, maxDoublings), c.Now
+		b.longRun, b.closedAt = min(2*b.toleratedRun(c.Now), longestRun), c.Now
 	}
 	c.Began = max(c.Began, b.lastAnswer.Began)
 	b.lastAnswer, b.run = c, 0
@@ -161,15 +161,19 @@ func (b *Circuit) weigh(err error, retryAfter time.Duration, c Call, own, morePr
 		b.probes--
 		b.cause, paused = err, b.probes <= 0 || !moreProbes
 	case b.state == Closed && (!own || !b.FailuresLast()) && !b.answeredIn(c) && c.follows(b.opened):
-		if c.Now.Sub(b.closedAt) > doublingsLife || !b.FailuresLast() {
-			b.doublings = 0
-		}
-		paused = b.run >= outageRun<<b.doublings || !own && c.Now.Sub(b.lastAnswer.Now) >= outageSilence
+		paused = b.run >= b.toleratedRun(c.Now) || !own && c.Now.Sub(b.lastAnswer.Now) >= outageSilence
 	}
 	if paused {
 		b.open(err, retryAfter, c)
 	}
 	return paused
+}
+
+func (b *Circuit) toleratedRun(now time.Time) int {
+	if !b.FailuresLast() || now.Sub(b.closedAt) > longRunLife {
+		return outageRun
+	}
+	return b.longRun
 }
 
 // open opens the circuit, or extends its pause.
