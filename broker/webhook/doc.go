@@ -7,8 +7,8 @@
 //
 // Keys are sent concurrently, up to Config.Concurrency requests per host. The next event of
 // a key is sent after the previous one was accepted. After any failure, the later events
-// of that key are not sent and report relay.ErrHeld. A URL that is found unavailable gets
-// no further request in that call.
+// of that key are not sent and report relay.ErrHeld. A URL that answers with Retry-After or 410
+// gets no further request from the calls that have begun.
 //
 // # Untrusted URLs
 //
