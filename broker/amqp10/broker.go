@@ -51,7 +51,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 		return keychain.FailAll(errs, err)
 	}
 	newCall(conn, events, errs, b.cfg.MaxPending).run(ctx)
-	return errs
+	return keychain.Postpone(errs)
 }
 
 // Close implements [relay.Broker].

@@ -78,7 +78,7 @@ func (c *call) run(ctx context.Context) {
 		c.record(<-c.results)
 	}
 	for _, i := range c.ready {
-		c.fail(i, context.Cause(ctx))
+		c.fail(i, keychain.Untried(context.Cause(ctx)))
 	}
 	for i := range c.inFlight {
 		c.fail(i, relay.Hint(fmt.Errorf("no outcome from the server: %w", context.Cause(ctx)),

@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/internal/errclass"
 	"github.com/postrider/postrider/internal/test/servicebustest"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
@@ -308,4 +309,12 @@ func TestPublish_MoreDestinationsAndKeysThanItKeepsOpen(t *testing.T) {
 	if links := bus.Count("attach"); links <= 100 || len(bus.Messages("q99")) != 1 {
 		t.Errorf("%d links for two rounds, want some closed in between", links)
 	}
+}
+
+func TestPublish_AStalledEventFailsNoUnsentEvent(t *testing.T) {
+	t.Parallel()
+	bus := newBus(t, servicebustest.Config{})
+	proxy := testenv.Proxy(t, bus.Addr())
+	b := newBroker(t, amqp10.Config{URL: bus.ConnectionString(proxy.Addr()), MaxPending: 1})
+	adaptertest.StalledEvent(t, b, order("e", ""), proxy.DropReplies)
 }

@@ -14,7 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/kafka"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 )
@@ -213,4 +215,13 @@ func TestInvalid_EarlierEventsPass(t *testing.T) {
 	if n := stored(cluster); n != 1 {
 		t.Errorf("%d records, want 1", n)
 	}
+}
+
+func TestPublish_AStalledEventFailsNoUnsentEvent(t *testing.T) {
+	t.Parallel()
+	cluster, _ := fakeCluster(t, 1)
+	proxy := testenv.Proxy(t, cluster.ListenAddrs()[0])
+	b := newBroker(t, kafka.Config{URL: "kafka://" + proxy.Addr(), Dial: through(proxy), BatchBytes: 1})
+	testutil.Must(t, adaptertest.PublishOne(t, b, event("connect", "", "orders", nil))) // its producer id is not reused
+	adaptertest.StalledEvent(t, b, event("e", "", "orders", nil), proxy.DropReplies)
 }

@@ -68,7 +68,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	if err := c.run(ctx); err != nil {
 		return keychain.FailAll(errs, err)
 	}
-	return errs
+	return keychain.Postpone(errs)
 }
 
 // Destination implements [relay.Destinationer]. It is the Kafka topic, with the

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -320,6 +321,17 @@ func (p *part) giveUp(c *call, err error) {
 		p.fail(c, i, err)
 	}
 	p.left, p.batch, p.moved = nil, nil, nil
+}
+
+// cutOff is giveUp at the end of the call's time, which says nothing about the events that
+// were in no batch yet.
+func (p *part) cutOff(c *call, err error) {
+	left := p.left
+	p.left = nil
+	p.giveUp(c, err)
+	for _, i := range left {
+		p.fail(c, i, keychain.Untried(err))
+	}
 }
 
 // fail records the failure of an event, or that it waits behind one.

@@ -81,7 +81,7 @@ func (c *call) unanswered(ctx context.Context, sent []*part, size int, err error
 		case c.b.isClosed():
 			p.giveUp(c, relay.Unavailable(errClosed))
 		case ctx.Err() != nil:
-			p.giveUp(c, fmt.Errorf("publish to kafka, topic %q: no answer: %w", p.name, context.Cause(ctx)))
+			p.cutOff(c, fmt.Errorf("publish to kafka, topic %q: no answer: %w", p.name, context.Cause(ctx)))
 		case known:
 			p.moved = c.b.connectError(ctx, err)
 		default:

@@ -9,6 +9,7 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 	"github.com/eclipse/paho.golang/paho/session"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -75,7 +76,7 @@ func topicError(e *relay.Event, err error) error {
 	return fmt.Errorf("publish to mqtt, topic %q: %w", e.Topic, err)
 }
 
-func notSent(err error) error { return fmt.Errorf("not sent: %w", err) }
+func notSent(err error) error { return keychain.Untried(fmt.Errorf("not sent: %w", err)) }
 
 // answer turns the PUBACK of an event into its outcome. The reason string that
 // may come with it is left out: a server is free to quote the message there.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -150,4 +151,11 @@ func TestTrial_BlamesNobodyElse(t *testing.T) {
 		}
 		return blamed
 	})
+}
+
+func TestPublish_AStalledEventFailsNoUnsentEvent(t *testing.T) {
+	t.Parallel()
+	var silent atomic.Bool
+	b := newBroker(t, mqtt.Config{URL: "mqtt://" + answering(t, 1, func() (code byte, answered bool) { return 0, !silent.Load() })})
+	adaptertest.StalledEvent(t, b, event("e", "a", nil), func() { silent.Store(true) })
 }

@@ -63,7 +63,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 
 	chains, heads := keychain.New(events)
 	chains.Send(heads, l.workers(events), errs, func(i int32) error { return b.send(ctx, l, &events[i]) })
-	return errs
+	return keychain.Postpone(errs)
 }
 
 // Destination implements [relay.Destinationer]. It is the topic: what a server

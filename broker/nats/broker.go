@@ -80,7 +80,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	case <-b.closed.Done():
 	}
 	l.acks.end(c, b, context.Cause(ctx))
-	return errs
+	return keychain.Postpone(errs)
 }
 
 // Destination implements [relay.Destinationer]. It is the topic: one route makes

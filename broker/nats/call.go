@@ -185,7 +185,7 @@ func (a *acks) cutOff(c *call, b *Broker, i int32, cause error) {
 			<-b.slots
 			c.settle(i, gaveUp(b, &c.events[i], "no ack", cause))
 		case unsent:
-			c.settle(i, gaveUp(b, &c.events[i], "not sent", cause))
+			c.settle(i, keychain.Untried(gaveUp(b, &c.events[i], "not sent", cause)))
 		}
 		c.hold(i)
 		return

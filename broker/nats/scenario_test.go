@@ -13,6 +13,7 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/nats"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -384,4 +385,12 @@ func newEmbedded(t testing.TB) *server.Server {
 		t.Fatal("embedded server is not ready")
 	}
 	return s
+}
+
+func TestPublish_AStalledEventFailsNoUnsentEvent(t *testing.T) {
+	t.Parallel()
+	server := testenv.NATS(t)
+	proxy := testenv.Proxy(t, server.Addr())
+	d := newTarget(t, server.URL(), nats.Config{URL: proxy.URL(t, server.URL()), MaxPending: 1})
+	adaptertest.StalledEvent(t, d.Broker, event("e", d.Destination, nil), proxy.DropReplies)
 }

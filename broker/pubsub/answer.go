@@ -10,10 +10,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
 
 var errShort = errors.New("the service answered with another number of ids than messages")
+
+var errNoTurn = errors.New("the call ended before the request began")
 
 // isInvalid reports that the service refused a request for what it holds.
 func isInvalid(err error) bool { return status.Code(err) == codes.InvalidArgument }
@@ -25,6 +28,8 @@ func (c *call) explain(ctx context.Context, e *relay.Event, err error) error {
 	switch {
 	case c.b.closed.Raised():
 		return relay.Unavailable(errClosed)
+	case errors.Is(err, errNoTurn):
+		return keychain.Untried(wrap(context.Cause(ctx)))
 	case ctx.Err() != nil:
 		c.unanswered.Store(true)
 		return wrap(context.Cause(ctx))

@@ -58,7 +58,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	keychain.Each(c.runs(), cap(b.slots), func(r run) { c.deliver(ctx, r) })
 	c.shareOutage()
 	b.release(l, c.unanswered.Load())
-	return errs
+	return keychain.Postpone(errs)
 }
 
 // Destination implements [relay.Destinationer]: a topic of Pub/Sub.

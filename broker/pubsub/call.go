@@ -165,7 +165,9 @@ func (c *call) publish(ctx context.Context, r request) error {
 	case c.b.slots <- struct{}{}:
 		defer func() { <-c.b.slots }()
 	case <-ctx.Done():
-		return ctx.Err()
+	}
+	if ctx.Err() != nil {
+		return errNoTurn
 	}
 	c.b.topics.add(r.topic)
 	answer, err := c.link.client.Publish(ctx, &pubsubpb.PublishRequest{Topic: r.topic, Messages: r.messages})

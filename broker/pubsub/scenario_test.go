@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/pubsub"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -156,4 +157,11 @@ func TestKeepAlive(t *testing.T) {
 	if err := errors.Join(busy(), quiet()); err != nil {
 		t.Errorf("on new connections: %v", err)
 	}
+}
+
+func TestPublish_AStalledEventFailsNoUnsentEvent(t *testing.T) {
+	t.Parallel()
+	proxy := testenv.Proxy(t, newFake(t, "orders").Addr)
+	b := adaptertest.Open(t, pubsub.New, pubsub.Config{URL: "pubsub://shop", Emulator: proxy.Addr(), ConnectTimeout: time.Minute, MaxRequests: 1})
+	adaptertest.StalledEvent(t, b, event("e", ""), proxy.DropReplies)
 }

@@ -70,7 +70,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	for len(c.ready) > 0 {
 		c.turn(ctx)
 	}
-	return errs
+	return keychain.Postpone(errs)
 }
 
 // Close implements [relay.Broker].

@@ -73,7 +73,7 @@ func (c *call) turn(ctx context.Context) {
 // giveUp decides everything that is ready.
 func (c *call) giveUp(err func(*relay.Event) error) {
 	for _, i := range c.ready {
-		c.fail(i, err(&c.events[i]))
+		c.fail(i, keychain.Untried(err(&c.events[i])))
 	}
 	c.ready = nil
 }

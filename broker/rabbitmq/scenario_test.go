@@ -301,3 +301,11 @@ func TestS85_AddressTokens(t *testing.T) {
 		}
 	}
 }
+
+func TestPublish_AStalledEventFailsNoUnsentEvent(t *testing.T) {
+	t.Parallel()
+	server := testenv.RabbitMQ(t)
+	proxy := testenv.Proxy(t, server.Addr())
+	d := newTarget(t, server.URL(), rabbitmq.Config{URL: proxy.URL(t, server.URL()), MaxPending: 1})
+	adaptertest.StalledEvent(t, d.Broker, event("e", d.Destination, nil), proxy.DropReplies)
+}

@@ -59,9 +59,9 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 		b.takeTurn(ctx, c)
 	}
 	for _, i := range c.turn {
-		c.chains.Fail(errs, i, b.gaveUp(ctx, &events[i], "not sent"))
+		c.chains.Fail(errs, i, keychain.Untried(b.gaveUp(ctx, &events[i], "not sent")))
 	}
-	return errs
+	return keychain.Postpone(errs)
 }
 
 // Destination implements [relay.Destinationer]. It is the topic: one route makes

@@ -116,7 +116,7 @@ func (b *Broker) exchange(ctx context.Context, c *call, to *batch) {
 		}
 		if l.dead.Load() {
 			for n := from; n < end; n++ {
-				to.errs[n] = b.unsent(ctx, &c.events[to.events[n]])
+				to.errs[n] = keychain.Untried(b.unsent(ctx, &c.events[to.events[n]]))
 			}
 		} else {
 			b.pipeline(ctx, l, c, &w, to.events[from:end], to.errs[from:end])

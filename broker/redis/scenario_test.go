@@ -225,3 +225,11 @@ func checkPrefixes(t *testing.T, client *goredis.Client, stream string, events [
 	}
 	return cut
 }
+
+func TestPublish_AStalledEventFailsNoUnsentEvent(t *testing.T) {
+	t.Parallel()
+	server := testenv.StartRedis(t, testenv.RedisConfig{})
+	proxy := testenv.Proxy(t, server.Addr())
+	b := newBroker(t, redis.Config{URL: proxy.URL(t, server.URL())})
+	adaptertest.StalledEvent(t, b, event("e", "s", make([]byte, 1<<20)), proxy.DropReplies) // each fills a pipeline
+}

@@ -65,13 +65,16 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	}
 	chains, heads := keychain.New(events)
 	chains.Send(heads, b.db.Stats().MaxOpenConnections, errs, func(i int32) error { return b.apply(ctx, &events[i]) })
-	return errs
+	return keychain.Postpone(errs)
 }
 
 func (b *Broker) apply(ctx context.Context, e *relay.Event) error {
 	m, err := spell(e)
 	if err != nil {
 		return relay.Permanent(fmt.Errorf("apply event of topic %q: %w", e.Topic, err))
+	}
+	if err := ctx.Err(); err != nil {
+		return keychain.Untried(b.explain(ctx, fmt.Sprintf("apply event of topic %q", e.Topic), err))
 	}
 	if err := b.dialect.apply(ctx, b.db, m); err != nil {
 		return b.explain(ctx, fmt.Sprintf("apply event of topic %q", e.Topic), err)

@@ -159,3 +159,15 @@ func TestRecordOnly(t *testing.T) {
 		}
 	}
 }
+
+func TestPublish_AStalledEventFailsNoUnsentEvent(t *testing.T) {
+	t.Parallel()
+	s := newFile(t)
+	adaptertest.StalledEvent(t, newBroker(t, s.config(sqlinbox.Config{})), event("e"), func() {
+		tx, err := s.db.BeginTx(t.Context(), nil) // it holds the write lock until the test ends
+		testutil.Must(t, err)
+		t.Cleanup(func() { _ = tx.Rollback() })
+		_, err = tx.ExecContext(t.Context(), "DELETE FROM applied")
+		testutil.Must(t, err)
+	})
+}

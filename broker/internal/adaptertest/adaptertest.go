@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -140,5 +141,24 @@ func SilentServer(t *testing.T, open func(addr string) relay.Broker) {
 		if err := <-results; err == nil || relay.IsPermanent(err) {
 			t.Errorf("%v, want an error that is not the event's", err)
 		}
+	}
+}
+
+// StalledEvent checks that an event which gets no answer fails no event that waited for its turn.
+// The broker must send copies of e one at a time. After stall, the server must not answer.
+func StalledEvent(t *testing.T, b relay.Broker, e relay.Event, stall func()) {
+	t.Helper()
+	testutil.Must(t, PublishOne(t, b, e))
+	stall()
+	var events []relay.Event
+	for i, key := range []string{"a", "b", "c", "d", "d"} {
+		e.Key, e.Identity, e.DedupID = key, strconv.Itoa(i), strconv.Itoa(i)
+		events = append(events, e)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	errs := b.Publish(ctx, events)
+	if errs[0] == nil || errors.Is(errs[0], relay.ErrNotSent) || !errors.Is(errs[3], relay.ErrNotSent) || !errors.Is(errs[4], relay.ErrHeld) {
+		t.Errorf("%q, want the first key failed, and the last key not sent and held", errs)
 	}
 }

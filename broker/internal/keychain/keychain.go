@@ -7,6 +7,8 @@
 package keychain
 
 import (
+	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -83,6 +85,33 @@ func Each[T any](items []T, workers int, do func(T)) {
 func FailAll(errs []error, err error) []error {
 	for i := range errs {
 		errs[i] = err
+	}
+	return errs
+}
+
+// Untried marks err as the reason why an event was not sent at all. See [Postpone].
+func Untried(err error) error { return untried{err} }
+
+type untried struct{ error }
+
+func (u untried) Unwrap() error { return u.error }
+
+func isUntried(err error) bool {
+	_, ok := errors.AsType[untried](err)
+	return ok
+}
+
+// Postpone turns each [Untried] error into [relay.ErrNotSent] and returns errs, so that an event
+// does not fail because another one used up the call's time or its connection. If no event was
+// tried, the errors stay: the relay would otherwise repeat the call without a back-off.
+func Postpone(errs []error) []error {
+	if !slices.ContainsFunc(errs, func(err error) bool { return !isUntried(err) && !errors.Is(err, relay.ErrHeld) }) {
+		return errs
+	}
+	for i, err := range errs {
+		if isUntried(err) {
+			errs[i] = relay.ErrNotSent
+		}
 	}
 	return errs
 }

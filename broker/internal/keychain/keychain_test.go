@@ -2,6 +2,7 @@ package keychain
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -48,5 +49,20 @@ func TestSend_AllocatesNothingPerEvent(t *testing.T) {
 	})
 	if allocations > 30 {
 		t.Errorf("%v allocations for %d events", allocations, len(events))
+	}
+}
+
+func TestPostpone_NeedsAnEventThatWasTried(t *testing.T) {
+	t.Parallel()
+	failed := relay.Unavailable(errors.New("down"))
+	skipped := fmt.Errorf("publish: %w", Untried(failed))
+	for _, tried := range []error{nil, failed} {
+		got := Postpone([]error{skipped, relay.ErrHeld, tried})
+		if want := []error{relay.ErrNotSent, relay.ErrHeld, tried}; !slices.Equal(got, want) {
+			t.Errorf("%v, want %v", got, want)
+		}
+	}
+	if got := Postpone([]error{skipped, relay.ErrHeld}); !relay.IsUnavailable(got[0]) {
+		t.Errorf("%v, want the cause where nothing was tried", got)
 	}
 }
