@@ -55,8 +55,9 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 		return keychain.FailAll(errs, err)
 	}
 	c := &call{b: b, link: l, events: events, errs: errs}
-	keychain.Each(c.runs(), cap(b.slots), func(r run) { c.deliver(ctx, r) })
-	c.shareOutage()
+	chains, heads := keychain.New(events)
+	keychain.Each(c.runs(chains, heads), cap(b.slots), func(r run) { c.deliver(ctx, r) })
+	chains.ShareOutage(errs)
 	b.release(l, c.unanswered.Load())
 	return keychain.Postpone(errs)
 }

@@ -2,7 +2,6 @@ package pubsub
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
@@ -39,10 +38,9 @@ type run struct {
 }
 
 // runs puts each key's events into a run, and those without a key into several.
-func (c *call) runs() []run {
+func (c *call) runs(chains keychain.Chains, heads []int32) []run {
 	var runs []run
 	keyless := map[string]int{} // the last run of each destination
-	chains, heads := keychain.New(c.events)
 	for _, head := range heads {
 		e := &c.events[head]
 		r, known := keyless[e.Destination]
@@ -139,24 +137,6 @@ func (c *call) fail(events []int, err error) {
 func (c *call) hold(events []int) {
 	for _, i := range events {
 		c.errs[i] = relay.ErrHeld
-	}
-}
-
-// shareOutage: where the destination took nothing from anybody, no event waits for
-// another one of its key, but all of them for the destination.
-func (c *call) shareOutage() {
-	var down error
-	for _, err := range c.errs {
-		switch {
-		case errors.Is(err, relay.ErrHeld):
-		case relay.IsUnavailable(err):
-			down = err
-		default:
-			return
-		}
-	}
-	for i := range c.errs {
-		c.errs[i] = down
 	}
 }
 

@@ -165,3 +165,18 @@ func TestPublish_AStalledEventFailsNoUnsentEvent(t *testing.T) {
 	b := adaptertest.Open(t, pubsub.New, pubsub.Config{URL: "pubsub://shop", Emulator: proxy.Addr(), ConnectTimeout: time.Minute, MaxRequests: 1})
 	adaptertest.StalledEvent(t, b, event("e", ""), proxy.DropReplies)
 }
+
+func TestPublish_EachKeyKeepsItsOwnFailure(t *testing.T) {
+	t.Parallel()
+	f := newFake(t, "orders")
+	failures := map[string]codes.Code{"a": codes.ResourceExhausted, "b": codes.FailedPrecondition}
+	f.answer(func(r *pubsubpb.PublishRequest) error {
+		return status.Error(failures[r.GetMessages()[0].GetOrderingKey()], "")
+	})
+	events := []relay.Event{event("a1", "a"), event("b1", "b"), event("a2", "a")}
+	for i, err := range newBroker(t, f.Addr).Publish(t.Context(), events) {
+		if want := failures[events[i].Key].String(); !relay.IsUnavailable(err) || !strings.Contains(err.Error(), want) {
+			t.Errorf("event %s: %v, want %s", events[i].Identity, err, want)
+		}
+	}
+}

@@ -89,6 +89,20 @@ func FailAll(errs []error, err error) []error {
 	return errs
 }
 
+// ShareOutage gives each held event its predecessor's error if every chain found the
+// destination unavailable at its first event. It is [FailAll] for adapters that learn of an
+// outage only from their requests.
+func (c Chains) ShareOutage(errs []error) {
+	if slices.ContainsFunc(errs, func(err error) bool { return !relay.IsUnavailable(err) && !errors.Is(err, relay.ErrHeld) }) {
+		return
+	}
+	for i, next := range c.next {
+		if next >= 0 {
+			errs[next] = errs[i]
+		}
+	}
+}
+
 // Untried marks err as the reason why an event was not sent at all. See [Postpone].
 func Untried(err error) error { return untried{err} }
 
