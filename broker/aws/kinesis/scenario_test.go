@@ -80,6 +80,17 @@ func TestS86_EachRecordHasItsOwnResult(t *testing.T) {
 	}
 }
 
+func TestThrottling_OtherKeysGoOn(t *testing.T) {
+	t.Parallel()
+	endpoint, _ := fake(t, map[string]string{"hot": "ProvisionedThroughputExceededException"})
+	errs := newBroker(t, aws.Config{Endpoint: endpoint}).Publish(t.Context(), []relay.Event{
+		event("1", "hot", "s", nil), event("2", "a", "s", nil), event("3", "a", "s", nil),
+	})
+	if !relay.IsUnavailable(errs[0]) || relay.RetryDelay(errs[0]) != 0 || errors.Join(errs[1:]...) != nil {
+		t.Errorf("%v, want only the first to fail, without a delay for the stream", errs)
+	}
+}
+
 // TestS71_OnlyASequenceNumberCounts: a status of 200 makes no event accepted.
 func TestS71_OnlyASequenceNumberCounts(t *testing.T) {
 	t.Parallel()

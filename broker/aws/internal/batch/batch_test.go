@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"sync"
 	"testing"
 
@@ -156,5 +157,82 @@ func TestSender_StopsWhenUnavailable(t *testing.T) {
 	}
 	if requests > 2 {
 		t.Errorf("%d requests to a service that refuses the login", requests)
+	}
+}
+
+// keyed returns three events for each key, ordered by their position in the key.
+func keyed(keys int) []relay.Event {
+	events := make([]relay.Event, 3*keys)
+	for i := range events {
+		events[i] = relay.Event{Identity: fmt.Sprint(i), DedupID: fmt.Sprint(i), Key: fmt.Sprint(i % keys)}
+	}
+	return events
+}
+
+var errThrottled = relay.Unavailable(errors.New("throttled"))
+
+func TestSender_AThrottledEntryHoldsOnlyItsKey(t *testing.T) {
+	t.Parallel()
+	const keys = 2000
+	for _, every := range []int{keys, 100, 2} {
+		s := newService(nil)
+		s.Send = func(_ context.Context, _ string, messages []spell.Message) ([]error, error) {
+			return InOrder(len(messages), messages, func(m spell.Message) error {
+				if key, _ := strconv.Atoi(m.Group); key%every == 0 {
+					return errThrottled
+				}
+				return nil
+			})
+		}
+		for i, err := range s.Publish(t.Context(), keyed(keys)) {
+			var want error
+			if i%every == 0 {
+				want = []error{errThrottled, relay.ErrHeld, relay.ErrHeld}[i/keys]
+			}
+			if !errors.Is(err, want) {
+				t.Fatalf("one key in %d throttled: event %d: %v, want %v", every, i, err, want)
+			}
+		}
+	}
+}
+
+func TestSender_AThrottledRequestFailsOnlyItsEntries(t *testing.T) {
+	t.Parallel()
+	const keys = 2000
+	s := newService(nil)
+	s.Send = func(_ context.Context, _ string, messages []spell.Message) ([]error, error) {
+		if messages[0].Dedup == "0" {
+			return nil, errThrottled
+		}
+		return make([]error, len(messages)), nil
+	}
+	for i, err := range s.Publish(t.Context(), keyed(keys)) {
+		if failed := i%keys < s.Entries; failed != (err != nil) {
+			t.Fatalf("event %d: %v, want only the keys of the first request to fail", i, err)
+		}
+	}
+}
+
+func TestSender_AServiceThatFailsEveryEntryGetsFewRequests(t *testing.T) {
+	t.Parallel()
+	const keys = 2000
+	for _, failure := range []error{errThrottled, errors.New("internal error")} {
+		tried := 0
+		s := newService(func() error { tried++; return failure })
+		errs := s.Publish(t.Context(), keyed(keys))
+		if tried != s.Requests*s.Entries {
+			t.Errorf("%v: %d entries were sent, want %d requests", failure, tried, s.Requests)
+		}
+		for i, err := range errs {
+			want := relay.ErrHeld
+			if i < tried {
+				want = failure
+			} else if i < keys {
+				want = relay.ErrNotSent
+			}
+			if !errors.Is(err, want) {
+				t.Fatalf("event %d: %v, want %v", i, err, want)
+			}
+		}
 	}
 }

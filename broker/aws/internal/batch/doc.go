@@ -13,6 +13,12 @@
 //
 // Many keys fill batches; a single key costs one request per event.
 //
+// # When a call stops
+//
+// A failed entry holds only its own key. A request that achieves nothing is not replaced by
+// another until some request achieves something. So a service that throttles or fails
+// everything gets at most Config.Requests requests from a call, whatever the call's size.
+//
 // # A batch that is refused as a whole
 //
 // AWS refuses a whole batch for one invalid entry, and does not always say which.

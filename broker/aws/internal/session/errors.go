@@ -98,7 +98,7 @@ func (s Service) Entry(receipt, errorCode, message *string) error {
 		return relay.Permanent(relay.Hint(fmt.Errorf("refused: %s", code), "keep the payload's JSON within 1,000 levels, and its integers within 64 bits"))
 	case "InvalidArgument":
 		return relay.Rejected(fmt.Errorf("refused: %s", code))
-	case "NotAuthorizedForDetailTypeException": // as an outage, it would stop the events of all other types
+	case "NotAuthorizedForDetailTypeException": // the bus takes events of other types
 		return relay.Rejected(relay.Hint(fmt.Errorf("refused: %s", code), "allow the event's type as events:detail-type in the policy of the event bus"))
 	default:
 		return s.ofDestination(kindOf(code), code, sdk.ToString(message))
