@@ -227,3 +227,33 @@ func TestLogin_MistakesAreNamed(t *testing.T) {
 		}
 	}
 }
+
+// The server closes the channel for a forbidden routing key, and drops the messages behind it.
+func TestAccess_AForbiddenRoutingKeyHoldsOnlyItsEvents(t *testing.T) {
+	t.Parallel()
+	server := testenv.RabbitMQ(t)
+	far := &far{url: server.URL()}
+	exchange, queue := far.exchange(t, "topic"), far.queue(t, nil)
+	far.bind(t, queue, "#", exchange)
+	user := newUser(t, server, secret, ".*")
+	server.Eval(t, fmt.Sprintf(`rabbit_auth_backend_internal:set_topic_permissions(<<%q>>, <<"/">>, <<%q>>, <<"^open">>, <<"">>, <<"test">>).`, user, exchange))
+	events := make([]relay.Event, 40)
+	for i := range events {
+		events[i] = event(fmt.Sprint(i), exchange+"/open", nil)
+		if i%5 == 1 {
+			events[i].Destination = fmt.Sprint(exchange, "/private-", i%2)
+		}
+	}
+	b := newBroker(t, rabbitmq.Config{URL: "amqp://" + user + ":" + secret + "@" + server.Addr()})
+	for i, err := range b.Publish(t.Context(), events) {
+		switch {
+		case i%5 != 1 && err != nil:
+			t.Errorf("event %d: %v", i, err)
+		case i%5 == 1 && (!relay.IsUnavailable(err) || !strings.Contains(relay.HintOf(err), "topic permissions") || strings.Contains(err.Error(), "private")):
+			t.Errorf("event %d: %v (hint %q), want unavailable, a hint and no routing key", i, err, relay.HintOf(err))
+		}
+	}
+	if n := distinct(far.read(t, queue)); n != 32 {
+		t.Errorf("%d different messages, want 32", n)
+	}
+}

@@ -60,6 +60,18 @@ func refusal(exchange string, why *amqp.Error) (what, hint string) {
 	return "", ""
 }
 
+// forbidsKey reports whether a topic permission refused one routing key. Only the text tells
+// that from a refusal of the whole exchange.
+func forbidsKey(why *amqp.Error) bool {
+	return soft(why) && why.Code == amqp.AccessRefused && strings.Contains(why.Reason, "access to topic '")
+}
+
+func forbiddenKey(e *relay.Event) error {
+	exchange, _ := split(e.Destination)
+	err := fmt.Errorf("publish to rabbitmq, topic %q: no permission for the routing key in exchange %q", e.Topic, exchange)
+	return relay.Unavailable(relay.Hint(err, "allow the routing key in the topic permissions of the broker's user"))
+}
+
 // learn takes from a refusal what the server's limit is.
 func (l *link) learn(why *amqp.Error) (limit int, tooLarge bool) {
 	_, sizes, ok := strings.Cut(why.Reason, "message size ")
@@ -77,6 +89,9 @@ func (l *link) learn(why *amqp.Error) (limit int, tooLarge bool) {
 }
 
 func closedBy(e *relay.Event, why *amqp.Error) error {
+	if forbidsKey(why) { // the server's text has the routing key
+		return fmt.Errorf("publish to rabbitmq, topic %q: channel closed before the confirm: a routing key was refused", e.Topic)
+	}
 	if soft(why) {
 		return fmt.Errorf("publish to rabbitmq, topic %q: channel closed before the confirm: %s", e.Topic, why.Reason)
 	}

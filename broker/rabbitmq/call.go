@@ -1,6 +1,7 @@
 package rabbitmq
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -22,7 +23,11 @@ type call struct {
 	ready []int32
 	// missing are the errors of queues that could not be made.
 	missing map[string]error
-	msg     amqp.Publishing
+	// forbidden are the destinations whose routing key the user may not write to.
+	forbidden map[string]bool
+	// isolating says that events are sent one at a time, so that a refusal names its event.
+	isolating bool
+	msg       amqp.Publishing
 }
 
 func newCall(b *Broker, l *link, events []relay.Event, errs []error) *call {
@@ -36,6 +41,7 @@ func newCall(b *Broker, l *link, events []relay.Event, errs []error) *call {
 
 // accept lets the next event of the key follow.
 func (c *call) accept(i int32) {
+	c.errs[i] = nil
 	if next := c.chains.Next(i); next >= 0 {
 		c.ready = append(c.ready, next)
 	}
@@ -70,10 +76,10 @@ func (c *call) turn(ctx context.Context) {
 	}
 }
 
-// giveUp decides everything that is ready.
+// giveUp decides everything that is ready. An event that waits to be resent keeps its error.
 func (c *call) giveUp(err func(*relay.Event) error) {
 	for _, i := range c.ready {
-		c.fail(i, keychain.Untried(err(&c.events[i])))
+		c.fail(i, cmp.Or(c.errs[i], keychain.Untried(err(&c.events[i]))))
 	}
 	c.ready = nil
 }
@@ -130,6 +136,9 @@ func late(ctx context.Context) func(*relay.Event, bool) error {
 // send sends what is ready, as far as there may be unconfirmed messages.
 func (t *turn) send(ctx context.Context) {
 	most := cap(t.ch.returns)
+	if t.isolating {
+		most = 1
+	}
 	if len(t.ready) == 0 || len(t.flying) >= most {
 		return
 	}
@@ -146,6 +155,11 @@ func (t *turn) send(ctx context.Context) {
 		if err := t.missing[key]; err != nil && exchange == "" {
 			t.ready = t.ready[1:]
 			t.fail(i, err)
+			continue
+		}
+		if t.forbidden[e.Destination] {
+			t.ready = t.ready[1:]
+			t.fail(i, forbiddenKey(e))
 			continue
 		}
 		err := checkAddress(exchange, key)
@@ -248,12 +262,13 @@ func (t *turn) sweep() {
 }
 
 // lost ends a turn whose channel has closed. What was on its way and is not
-// confirmed is of unknown fate, unless the reason tells.
+// confirmed is of unknown fate, unless the reason tells. If the server refused one message, the
+// others are sent again: they would otherwise fail with it in each batch that they share.
 func (t *turn) lost(why *amqp.Error) {
 	t.sweep()
 	flying := t.flying
 	t.flying = nil
-	if err := closedFor(t.exchange, why); err != nil {
+	if err := closedFor(t.exchange, why); err != nil && !forbidsKey(why) {
 		for _, f := range flying {
 			t.fail(f.event, err(&t.events[f.event]))
 		}
@@ -269,15 +284,26 @@ func (t *turn) lost(why *amqp.Error) {
 		return
 	}
 	limit, tooLarge := t.l.learn(why)
+	var again []int32
 	for _, f := range flying {
 		e := &t.events[f.event]
-		err := closedBy(e, why)
-		switch {
+		switch err := closedBy(e, why); {
+		case !soft(why):
+			t.fail(f.event, err)
 		case tooLarge && len(e.Payload) > limit:
-			err = relay.Permanent(err)
-		case soft(why) && len(flying) == 1: // it was alone: the answer is for it
-			err = relay.Rejected(err)
+			t.fail(f.event, relay.Permanent(err))
+		case len(flying) > 1:
+			t.errs[f.event], again = err, append(again, f.event)
+		case forbidsKey(why):
+			if t.forbidden == nil {
+				t.forbidden = make(map[string]bool)
+			}
+			t.forbidden[e.Destination] = true
+			t.fail(f.event, forbiddenKey(e))
+		default: // it was alone: the answer is for it
+			t.fail(f.event, relay.Rejected(err))
 		}
-		t.fail(f.event, err)
 	}
+	t.isolating = t.isolating || len(again) == len(flying)
+	t.ready = append(again, t.ready...)
 }

@@ -27,7 +27,8 @@
 // missing exchange, a missing permission or an oversized message. All outstanding confirms
 // on that channel are then lost. With separate channels, calls share only the connection
 // and cannot fail each other. A channel with missing confirms is not reused, so late
-// confirms reach no other call.
+// confirms reach no other call. If the refusal was for one message, the call resends the
+// unconfirmed events on a new channel, one at a time unless the refusal shows which it was.
 //
 // # Why a late message cannot reorder a key
 //

@@ -199,17 +199,10 @@ func TestS80_Oversized(t *testing.T) {
 	if !relay.IsPermanent(errs[50]) {
 		t.Errorf("oversized event: %v, want it permanent", errs[50])
 	}
-	var again []relay.Event
 	for i, err := range errs {
-		if i != 50 && relay.IsPermanent(err) {
+		if i != 50 && err != nil {
 			t.Errorf("event %d: %v: it is small", i, err)
 		}
-		if i != 50 && err != nil {
-			again = append(again, events[i])
-		}
-	}
-	if len(again) > 0 {
-		deliver(t, b, again...)
 	}
 	if n := distinct(far.read(t, queue)); n != 100 {
 		t.Errorf("%d different messages, want 100", n)
