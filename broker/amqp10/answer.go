@@ -70,20 +70,28 @@ func attachError(err error) error {
 // cause can count against the event only if it was alone on the link.
 func unsettledError(err error, alone bool) error {
 	cause, sent := errors.AsType[*amqp.Error](err)
-	_, shared := errors.AsType[*amqp.ConnError](err)
 	if !sent {
 		return err
 	}
+	if alone && blamesMessage(err) {
+		return rejection(cause)
+	}
 	switch cause.Condition {
-	case amqp.ErrCondMessageSizeExceeded, amqp.ErrCondDecodeError, amqp.ErrCondInvalidField:
-		if alone && !shared {
-			return rejection(cause)
-		}
 	case amqp.ErrCondNotFound, amqp.ErrCondResourceDeleted, amqp.ErrCondUnauthorizedAccess, amqp.ErrCondResourceLimitExceeded,
 		amqp10conn.EntityDisabled, amqp10conn.ServerBusy:
 		return outage(cause)
 	}
 	return amqp10conn.Explain(cause)
+}
+
+// blamesMessage reports whether the server ended a link because of one of that link's messages.
+func blamesMessage(err error) bool {
+	switch amqp10conn.Condition(err) {
+	case amqp.ErrCondMessageSizeExceeded, amqp.ErrCondDecodeError, amqp.ErrCondInvalidField:
+		_, shared := errors.AsType[*amqp.ConnError](err)
+		return !shared
+	}
+	return false
 }
 
 // tooLarge reports whether the library refused a message because of the limit that the server

@@ -1,6 +1,7 @@
 package amqp10
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -20,6 +21,9 @@ type call struct {
 	errs   []error
 	chains keychain.Chains
 	window int
+	// isolating says that the server has ended a link because of a message. From then on the
+	// window is 1, so that the next such refusal names its event, and failed links are replaced.
+	isolating bool
 
 	ready    []int32        // the events that may be sent next
 	inFlight map[int32]bool // the events that have no result yet
@@ -47,6 +51,7 @@ type result struct {
 	event   int32
 	err     error
 	outcome bool
+	untried bool // the link had ended before its turn
 }
 
 func newCall(conn *connection, events []relay.Event, errs []error, window int) *call {
@@ -78,7 +83,7 @@ func (c *call) run(ctx context.Context) {
 		c.record(<-c.results)
 	}
 	for _, i := range c.ready {
-		c.fail(i, keychain.Untried(context.Cause(ctx)))
+		c.fail(i, cmp.Or(c.errs[i], keychain.Untried(context.Cause(ctx))))
 	}
 	for i := range c.inFlight {
 		c.fail(i, relay.Hint(fmt.Errorf("no outcome from the server: %w", context.Cause(ctx)),
@@ -94,6 +99,10 @@ func (c *call) start(ctx context.Context, i int32) {
 		return
 	}
 	l := c.links[e.Destination]
+	if l != nil && l.failed && c.isolating {
+		l.discard()
+		l = nil
+	}
 	if l == nil {
 		l = &link{queue: make(chan transfer, c.window), attached: make(chan *amqp10conn.Sender, 1)}
 		c.links[e.Destination] = l
@@ -106,12 +115,24 @@ func (c *call) start(ctx context.Context, i int32) {
 
 func (c *call) record(r result) {
 	l := c.links[c.events[r.event].Destination]
-	if !r.outcome {
-		r.err = unsettledError(r.err, l.unsettled == 1 && !l.failed)
-		l.failed = true
-	}
+	alone := l.unsettled == 1 && !l.failed
 	l.unsettled--
 	delete(c.inFlight, r.event)
+	c.errs[r.event] = nil
+	if !r.outcome {
+		l.failed = true
+		blamed := blamesMessage(r.err)
+		if r.err = unsettledError(r.err, alone); r.untried {
+			r.err = keychain.Untried(r.err)
+		}
+		if blamed {
+			c.isolating, c.window = true, 1
+		}
+		if blamed && !alone { // the error stands if the call ends before the event is resent
+			c.errs[r.event], c.ready = r.err, append(c.ready, r.event)
+			return
+		}
+	}
 	if r.err != nil {
 		c.fail(r.event, r.err)
 	} else if next := c.chains.Next(r.event); next >= 0 {
@@ -126,19 +147,24 @@ func (c *call) fail(i int32, err error) {
 // release hands back the links whose messages all have an outcome, and discards the others.
 func (c *call) release() {
 	for destination, l := range c.links {
-		close(l.queue)
-		if l.unsettled == 0 && !l.failed {
-			if sender := <-l.attached; sender != nil {
-				c.conn.keep(destination, sender)
-			}
+		if l.unsettled > 0 || l.failed {
+			l.discard()
 			continue
 		}
-		go func() {
-			if sender := <-l.attached; sender != nil {
-				sender.Discard()
-			}
-		}()
+		close(l.queue)
+		if sender := <-l.attached; sender != nil {
+			c.conn.keep(destination, sender)
+		}
 	}
+}
+
+func (l *link) discard() {
+	close(l.queue)
+	go func() {
+		if sender := <-l.attached; sender != nil {
+			sender.Discard()
+		}
+	}()
 }
 
 // send attaches the link, and gives each message of its queue one result.
@@ -152,7 +178,7 @@ func (l *link) send(ctx context.Context, conn *connection, destination string, r
 	l.attached <- sender
 	for t := range l.queue {
 		if err != nil {
-			results <- result{t.event, attachError(err), true}
+			results <- result{event: t.event, err: attachError(err), outcome: true}
 			continue
 		}
 		if ctx.Err() != nil {
@@ -160,18 +186,21 @@ func (l *link) send(ctx context.Context, conn *connection, destination string, r
 		}
 		receipt, err := sender.SendWithReceipt(ctx, t.message, nil)
 		if tooLarge(err) {
-			results <- result{t.event, sizeError(sender.MaxMessageSize()), true}
+			results <- result{event: t.event, err: sizeError(sender.MaxMessageSize()), outcome: true}
 			continue
 		}
 		if err != nil {
-			results <- result{t.event, err, false}
-			continue
+			results <- result{event: t.event, err: err}
+			for t := range l.queue {
+				results <- result{event: t.event, err: err, untried: true}
+			}
+			return
 		}
 		go func() {
 			if state, err := receipt.Wait(ctx); err != nil {
-				results <- result{t.event, err, false}
+				results <- result{event: t.event, err: err}
 			} else {
-				results <- result{t.event, outcomeError(state), true}
+				results <- result{event: t.event, err: outcomeError(state), outcome: true}
 			}
 		}()
 	}

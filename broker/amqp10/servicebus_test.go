@@ -255,16 +255,51 @@ func TestErrorCodes(t *testing.T) {
 	}
 }
 
-func TestPublish_ADetachWithSeveralInFlightBlamesNoEvent(t *testing.T) {
+func TestPublish_ADetachWithSeveralInFlightFailsOnlyItsEvent(t *testing.T) {
 	t.Parallel()
+	detached := false
 	bus := newBus(t, servicebustest.Config{Intercept: func(step string, m *amqp.Message) *servicebustest.Answer {
+		switch {
+		case step != "send":
+		case strings.HasSuffix(m.Properties.MessageID.(string), "3"):
+			detached = true
+			return &servicebustest.Answer{Detach: true, Condition: amqp.ErrCondMessageSizeExceeded}
+		case !detached:
+			return &servicebustest.Answer{Silent: true}
+		}
+		return nil
+	}})
+	var events []relay.Event
+	for i := range 40 {
+		events = append(events, order(fmt.Sprint(i), fmt.Sprint(i%20)))
+	}
+	for i, err := range busBroker(t, bus, "").Publish(t.Context(), events) {
+		switch i {
+		case 3, 13:
+			wantClass(t, err, errclass.Permanent, "message-size-exceeded")
+		case 23, 33:
+			wantClass(t, err, errclass.Unknown, relay.ErrHeld.Error())
+		default:
+			testutil.Must(t, err)
+		}
+	}
+	if got := len(bus.Messages("orders")); got != 36 {
+		t.Errorf("%d messages, want 36", got)
+	}
+}
+
+func TestPublish_ALostLinkFailsNoUnsentEvent(t *testing.T) {
+	t.Parallel()
+	bus := newBus(t, servicebustest.Config{Intercept: func(step string, _ *amqp.Message) *servicebustest.Answer {
 		if step != "send" {
 			return nil
 		}
-		return &servicebustest.Answer{Silent: m.Properties.MessageID == "1", Detach: true, Condition: amqp.ErrCondMessageSizeExceeded}
+		return &servicebustest.Answer{Detach: true, Condition: amqp.ErrCondDetachForced}
 	}})
-	for _, err := range busBroker(t, bus, "").Publish(t.Context(), []relay.Event{order("1", "a"), order("2", "b")}) {
-		wantClass(t, err, errclass.Unknown, "message-size-exceeded")
+	b := newBroker(t, amqp10.Config{URL: bus.ConnectionString(bus.Addr()), MaxPending: 1})
+	errs := b.Publish(t.Context(), []relay.Event{order("1", "a"), order("2", "b"), order("3", "c")})
+	if wantClass(t, errs[0], errclass.Unknown, "detach-forced"); !errors.Is(errs[2], relay.ErrNotSent) {
+		t.Errorf("%v, want the last event not sent", errs)
 	}
 }
 
