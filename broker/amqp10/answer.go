@@ -94,6 +94,16 @@ func blamesMessage(err error) bool {
 	return false
 }
 
+// isBroken reports a condition that can last as long as the link or its connection, although
+// the server leaves both open.
+func isBroken(err error) bool {
+	switch amqp10conn.Condition(err) {
+	case amqp.ErrCondInternalError, amqp.ErrCondIllegalState, amqp.ErrCondTransferLimitExceeded, amqp.ErrCondDetachForced, amqp.ErrCondConnectionForced:
+		return true
+	}
+	return false
+}
+
 // tooLarge reports whether the library refused a message because of the limit that the server
 // gave the link. Errors from the server are wrapped in those of a link, session or connection.
 func tooLarge(err error) bool {

@@ -46,6 +46,8 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	if len(events) == 0 {
 		return errs
 	}
+	b.dialer.enter()
+	defer b.dialer.leave()
 	conn, err := b.dialer.connect(ctx)
 	if err != nil {
 		return keychain.FailAll(errs, err)

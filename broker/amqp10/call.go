@@ -24,6 +24,8 @@ type call struct {
 	// isolating says that the server has ended a link because of a message. From then on the
 	// window is 1, so that the next such refusal names its event, and failed links are replaced.
 	isolating bool
+	// accepted says that the server has accepted an event.
+	accepted bool
 
 	ready    []int32        // the events that may be sent next
 	inFlight map[int32]bool // the events that have no result yet
@@ -37,6 +39,8 @@ type link struct {
 	// unsettled counts its messages without a result, and failed says that one got no outcome.
 	unsettled int
 	failed    bool
+	// broken says that the server reported a fault of its own, so no later call gets the link.
+	broken bool
 	// attached gets the sender, or nil, once.
 	attached chan *amqp10conn.Sender
 }
@@ -51,6 +55,7 @@ type result struct {
 	event   int32
 	err     error
 	outcome bool
+	broken  bool // the server reported a fault of its own, see isBroken
 	untried bool // the link had ended before its turn
 }
 
@@ -119,6 +124,8 @@ func (c *call) record(r result) {
 	l.unsettled--
 	delete(c.inFlight, r.event)
 	c.errs[r.event] = nil
+	l.broken = l.broken || r.broken || isBroken(r.err)
+	c.accepted = c.accepted || r.err == nil
 	if !r.outcome {
 		l.failed = true
 		blamed := blamesMessage(r.err)
@@ -144,10 +151,16 @@ func (c *call) fail(i int32, err error) {
 	c.chains.Fail(c.errs, i, fmt.Errorf("publish to amqp10 address %q: %w", c.events[i].Destination, err))
 }
 
-// release hands back the links whose messages all have an outcome, and discards the others.
+// release hands back the links that are sound and have no unsettled message, and discards the others.
 func (c *call) release() {
+	if c.accepted {
+		c.conn.brokenLinks.Store(0)
+	}
 	for destination, l := range c.links {
-		if l.unsettled > 0 || l.failed {
+		if l.broken && !c.accepted {
+			c.conn.brokenLinks.Add(1)
+		}
+		if l.unsettled > 0 || l.failed || l.broken {
 			l.discard()
 			continue
 		}
@@ -178,7 +191,7 @@ func (l *link) send(ctx context.Context, conn *connection, destination string, r
 	l.attached <- sender
 	for t := range l.queue {
 		if err != nil {
-			results <- result{event: t.event, err: attachError(err), outcome: true}
+			results <- result{event: t.event, err: attachError(err), outcome: true, broken: isBroken(err)}
 			continue
 		}
 		if ctx.Err() != nil {
@@ -200,7 +213,9 @@ func (l *link) send(ctx context.Context, conn *connection, destination string, r
 			if state, err := receipt.Wait(ctx); err != nil {
 				results <- result{event: t.event, err: err}
 			} else {
-				results <- result{event: t.event, err: outcomeError(state), outcome: true}
+				rejected, ok := state.(*amqp.StateRejected)
+				broken := ok && rejected.Error != nil && isBroken(rejected.Error)
+				results <- result{event: t.event, err: outcomeError(state), outcome: true, broken: broken}
 			}
 		}()
 	}

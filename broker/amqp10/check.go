@@ -19,6 +19,8 @@ func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 // CheckDestination implements [relay.DestinationChecker]. It attaches a link, which makes
 // Artemis create the queue if its settings allow that.
 func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]relay.Finding, error) {
+	b.dialer.enter()
+	defer b.dialer.leave()
 	conn, err := b.dialer.connect(ctx)
 	if err != nil {
 		return nil, err

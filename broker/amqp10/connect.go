@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/broker/internal/dial"
@@ -18,8 +19,9 @@ type dialer struct {
 	settings amqp10conn.Settings
 	closed   *shutdown.Signal
 
-	mu   sync.Mutex
-	last *attempt
+	mu    sync.Mutex
+	last  *attempt
+	calls int // those between enter and leave
 }
 
 // attempt has its conn or its err once done is closed.
@@ -46,6 +48,31 @@ func (d *dialer) connect(ctx context.Context) (*connection, error) {
 		return a.conn, a.err
 	case <-ctx.Done():
 		return nil, dial.Error("amqp10", context.Cause(ctx), "")
+	}
+}
+
+// enter keeps the connection from being replaced until leave.
+func (d *dialer) enter() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.calls++
+}
+
+// leave closes a connection on which a new link did not help. Only the last call does so,
+// because the connection may still serve other destinations.
+func (d *dialer) leave() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.calls--; d.calls > 0 || d.last == nil {
+		return
+	}
+	select {
+	case <-d.last.done:
+		if conn := d.last.conn; conn != nil && conn.brokenLinks.Load() > 1 {
+			d.last = nil
+			go conn.Close()
+		}
+	default:
 	}
 }
 
@@ -91,6 +118,8 @@ const maxIdleLinks = 64
 // connection is a connection with its idle links.
 type connection struct {
 	*amqp10conn.Conn
+	// brokenLinks counts the links that broke since an event was accepted.
+	brokenLinks atomic.Int32
 
 	mu   sync.Mutex
 	idle []idleLink // oldest first

@@ -353,3 +353,36 @@ func TestPublish_AStalledEventFailsNoUnsentEvent(t *testing.T) {
 	b := newBroker(t, amqp10.Config{URL: bus.ConnectionString(proxy.Addr()), MaxPending: 1})
 	adaptertest.StalledEvent(t, b, order("e", ""), proxy.DropReplies)
 }
+
+func TestPublish_AnInternalErrorReplacesTheLinkAndThenTheConnection(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		step, calls        string // x is a call whose step fails
+		links, connections int
+	}{
+		{"send", "x..", 2, 1},
+		{"send", "x.x.x.", 4, 1},
+		{"send", "xx..", 3, 2},
+		{"attach", "xx..", 3, 2},
+	} {
+		var failing atomic.Bool
+		bus := newBus(t, servicebustest.Config{Intercept: func(step string, _ *amqp.Message) *servicebustest.Answer {
+			if step == c.step && failing.Load() {
+				return &servicebustest.Answer{Condition: amqp.ErrCondInternalError}
+			}
+			return nil
+		}})
+		b := busBroker(t, bus, "")
+		for i, call := range c.calls {
+			failing.Store(call == 'x')
+			if err := adaptertest.PublishOne(t, b, order(fmt.Sprint(i), "k")); failing.Load() {
+				wantClass(t, err, errclass.Unavailable, "internal-error")
+			} else {
+				testutil.Must(t, err)
+			}
+		}
+		if links, connections := bus.Count("attach"), bus.Count("connect"); links != c.links || connections != c.connections {
+			t.Errorf("%+v: %d links and %d connections", c, links, connections)
+		}
+	}
+}

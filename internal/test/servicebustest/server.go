@@ -90,6 +90,9 @@ func Start(t testing.TB, cfg Config) *Server {
 	t.Cleanup(func() { close(stop); _ = listener.Close(); running.Wait() })
 	running.Go(func() {
 		for socket, err := s.listener.Accept(); err == nil; socket, err = s.listener.Accept() {
+			s.mu.Lock()
+			s.counts["connect"]++
+			s.mu.Unlock()
 			running.Go(func() { s.serve(socket, stop) })
 		}
 	})
@@ -138,7 +141,7 @@ func (s *Server) Messages(name string) (all []*amqp.Message) {
 	return all
 }
 
-// Count returns how often a management operation has succeeded, or "attach" was asked for.
+// Count returns how often a management operation has succeeded, or "connect" or "attach" was asked for.
 func (s *Server) Count(step string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
