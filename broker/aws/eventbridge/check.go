@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	sdk "github.com/aws/aws-sdk-go-v2/aws"
@@ -19,10 +18,7 @@ import (
 // Check implements [relay.Checker]. It looks at the buses that events went to;
 // before the first one it asks only whether EventBridge answers.
 func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
-	b.mu.Lock()
-	addresses := slices.Sorted(maps.Keys(b.buses))
-	b.mu.Unlock()
-	return b.session.Check(ctx, addresses, b.checkBus, func(c *eventbridge.Client) (any, error) {
+	return b.session.Check(ctx, b.session.Used(), b.checkBus, func(c *eventbridge.Client) (any, error) {
 		return c.ListEventBuses(ctx, &eventbridge.ListEventBusesInput{Limit: sdk.Int32(1)})
 	})
 }

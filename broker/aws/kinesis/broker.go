@@ -3,7 +3,6 @@ package kinesis
 import (
 	"cmp"
 	"context"
-	"sync"
 
 	sdk "github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/arn"
@@ -14,31 +13,22 @@ import (
 	"github.com/postrider/postrider/broker/aws/internal/batch"
 	"github.com/postrider/postrider/broker/aws/internal/resource"
 	"github.com/postrider/postrider/broker/aws/internal/session"
-	"github.com/postrider/postrider/relay"
 )
 
 // Broker publishes to Kinesis. It implements [relay.Broker] and the optional
 // Destinationer, Addresser, TopicAddresser, Checker and DestinationChecker. Safe for
 // concurrent use.
 type Broker struct {
+	shared
 	cfg     aws.Config
 	session *session.Session[*kinesis.Client]
-	sender  *batch.Sender[types.PutRecordsRequestEntry]
 	// expectedBytes is the record limit below which Check reports a stream.
 	expectedBytes int
-
-	mu   sync.Mutex
-	used map[string]bool // streams that events went to, for Check
 }
 
-var (
-	_ relay.Broker             = (*Broker)(nil)
-	_ relay.Destinationer      = (*Broker)(nil)
-	_ relay.Addresser          = (*Broker)(nil)
-	_ relay.TopicAddresser     = (*Broker)(nil)
-	_ relay.Checker            = (*Broker)(nil)
-	_ relay.DestinationChecker = (*Broker)(nil)
-)
+type shared = session.Broker
+
+var _ session.Adapter = (*Broker)(nil)
 
 // Each stream has its own record limit, and Kinesis refuses a whole request for one record
 // above it. So batches keep to the limit that every stream allows, and a larger record is sent
@@ -56,51 +46,25 @@ func New(cfg aws.Config) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Broker{cfg: cfg, expectedBytes: expected, used: map[string]bool{}}
+	b := &Broker{cfg: cfg, expectedBytes: expected}
 	b.session = session.New(session.Kinesis, cfg, newClient)
-	b.sender = batch.NewSender(batch.Config[types.PutRecordsRequestEntry]{
-		Name: "kinesis", MaxBytes: cfg.MaxBytes, Entries: maxEntries, BatchBytes: min(cfg.MaxBytes, defaultRecordBytes), Requests: cfg.Requests,
-		Encode: b.encode, Send: b.send,
+	b.shared = session.NewBroker(b.session, batch.Config[types.PutRecordsRequestEntry]{
+		Entries: maxEntries, BatchBytes: min(cfg.MaxBytes, defaultRecordBytes), Encode: b.encode, Send: b.send,
 	})
 	return b, nil
 }
 
 func newClient(cfg sdk.Config) *kinesis.Client { return kinesis.NewFromConfig(cfg) }
 
-// Publish implements [relay.Broker].
-func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
-	return b.sender.Publish(ctx, events)
-}
-
-// Destination implements [relay.Destinationer]. It is the stream.
-func (b *Broker) Destination(e relay.Event) string { return e.Destination }
-
-// EscapeToken implements [relay.Addresser], see [aws.EscapeToken].
-func (b *Broker) EscapeToken(token string) string { return aws.EscapeToken(token) }
-
 // EscapeTopic implements [relay.TopicAddresser]. It keeps the topic's dots.
 func (b *Broker) EscapeTopic(topic string) string { return resource.EscapeTopic(topic) }
 
-// Close implements [relay.Broker].
-func (b *Broker) Close(context.Context) error {
-	b.sender.Close()
-	b.session.Close()
-	return nil
-}
-
 // send sends one batch; see [batch.Config].
 func (b *Broker) send(ctx context.Context, destination string, records []types.PutRecordsRequestEntry) ([]error, error) {
-	l, err := b.session.Link(ctx)
+	l, stream, err := b.session.Resolve(ctx, resource.Stream, destination)
 	if err != nil {
 		return nil, err
 	}
-	stream, err := resource.Stream.Resolve(destination, l.Region, b.cfg.Account)
-	if err != nil {
-		return nil, err
-	}
-	b.mu.Lock()
-	b.used[stream] = true
-	b.mu.Unlock()
 	in := &kinesis.PutRecordsInput{Records: records}
 	in.StreamName, in.StreamARN = nameOrARN(stream)
 	out, err := l.Client.PutRecords(ctx, in)

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	sdk "github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kinesis"
@@ -19,10 +17,7 @@ import (
 // Check implements [relay.Checker]. It looks at the streams that events went to;
 // before the first one it asks only whether Kinesis answers.
 func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
-	b.mu.Lock()
-	streams := slices.Sorted(maps.Keys(b.used))
-	b.mu.Unlock()
-	return b.session.Check(ctx, streams, b.checkStream, func(c *kinesis.Client) (any, error) {
+	return b.session.Check(ctx, b.session.Used(), b.checkStream, func(c *kinesis.Client) (any, error) {
 		return c.ListStreams(ctx, &kinesis.ListStreamsInput{Limit: sdk.Int32(1)})
 	})
 }

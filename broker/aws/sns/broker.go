@@ -6,7 +6,6 @@ import (
 	"errors"
 	"strconv"
 	"strings"
-	"sync"
 
 	sdk "github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sns"
@@ -24,24 +23,16 @@ import (
 // Destinationer, Addresser, TopicAddresser, Checker and DestinationChecker. Safe for
 // concurrent use.
 type Broker struct {
+	shared
 	cfg     aws.Config
 	session *session.Session[*sns.Client]
-	sender  *batch.Sender[spell.Message]
 	// expectedBytes is the MaximumMessageSize below which Check reports a topic.
 	expectedBytes int
-
-	mu   sync.Mutex
-	used map[string]bool // topics that events went to, for Check
 }
 
-var (
-	_ relay.Broker             = (*Broker)(nil)
-	_ relay.Destinationer      = (*Broker)(nil)
-	_ relay.Addresser          = (*Broker)(nil)
-	_ relay.TopicAddresser     = (*Broker)(nil)
-	_ relay.Checker            = (*Broker)(nil)
-	_ relay.DestinationChecker = (*Broker)(nil)
-)
+type shared = session.Broker
+
+var _ session.Adapter = (*Broker)(nil)
 
 // A topic's MaximumMessageSize limits both a message and a batch, and reading it needs a
 // permission that publishers may lack. So batches keep to the default, and a larger message
@@ -58,37 +49,18 @@ func New(cfg aws.Config) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Broker{cfg: cfg, expectedBytes: expected, used: map[string]bool{}}
+	b := &Broker{cfg: cfg, expectedBytes: expected}
 	b.session = session.New(session.SNS, cfg, newClient)
-	b.sender = batch.NewSender(batch.Config[spell.Message]{
-		Name: "sns", MaxBytes: cfg.MaxBytes, Entries: spell.MaxEntries, BatchBytes: min(cfg.MaxBytes, defaultTopicBytes), Requests: cfg.Requests,
-		Encode: spell.Encoder(cfg.Attributes), Send: b.send,
+	b.shared = session.NewBroker(b.session, batch.Config[spell.Message]{
+		Entries: spell.MaxEntries, BatchBytes: min(cfg.MaxBytes, defaultTopicBytes), Encode: spell.Encoder(cfg.Attributes), Send: b.send,
 	})
 	return b, nil
 }
 
 func newClient(cfg sdk.Config) *sns.Client { return sns.NewFromConfig(cfg) }
 
-// Publish implements [relay.Broker].
-func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
-	return b.sender.Publish(ctx, events)
-}
-
-// Destination implements [relay.Destinationer]. It is the topic.
-func (b *Broker) Destination(e relay.Event) string { return e.Destination }
-
-// EscapeToken implements [relay.Addresser], see [aws.EscapeToken].
-func (b *Broker) EscapeToken(token string) string { return aws.EscapeToken(token) }
-
 // EscapeTopic implements [relay.TopicAddresser], see [aws.EscapeTopic].
 func (b *Broker) EscapeTopic(topic string) string { return aws.EscapeTopic(topic) }
-
-// Close implements [relay.Broker].
-func (b *Broker) Close(context.Context) error {
-	b.sender.Close()
-	b.session.Close()
-	return nil
-}
 
 // send sends one batch; see [batch.Config].
 func (b *Broker) send(ctx context.Context, destination string, messages []spell.Message) ([]error, error) {
@@ -100,9 +72,7 @@ func (b *Broker) send(ctx context.Context, destination string, messages []spell.
 	if err != nil {
 		return nil, err
 	}
-	b.mu.Lock()
-	b.used[arn] = true
-	b.mu.Unlock()
+	b.session.Use(arn)
 	in := &sns.PublishBatchInput{TopicArn: &arn, PublishBatchRequestEntries: make([]types.PublishBatchRequestEntry, len(messages))}
 	for i, m := range messages {
 		in.PublishBatchRequestEntries[i] = entry(strconv.Itoa(i), m, strings.HasSuffix(arn, fifo))

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -19,10 +17,7 @@ import (
 // Check implements [relay.Checker]. It looks at the topics that events went to;
 // before the first one it asks only whether SNS answers.
 func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
-	b.mu.Lock()
-	arns := slices.Sorted(maps.Keys(b.used))
-	b.mu.Unlock()
-	return b.session.Check(ctx, arns, b.checkTopic, func(c *sns.Client) (any, error) {
+	return b.session.Check(ctx, b.session.Used(), b.checkTopic, func(c *sns.Client) (any, error) {
 		return c.ListTopics(ctx, &sns.ListTopicsInput{})
 	})
 }

@@ -22,22 +22,17 @@ import (
 // Destinationer, Addresser, TopicAddresser, Checker and DestinationChecker. Safe for
 // concurrent use.
 type Broker struct {
+	shared
 	cfg     aws.Config
 	session *session.Session[*sqs.Client]
-	sender  *batch.Sender[spell.Message]
 
 	mu     sync.Mutex
 	queues map[string]string // URLs by destination
 }
 
-var (
-	_ relay.Broker             = (*Broker)(nil)
-	_ relay.Destinationer      = (*Broker)(nil)
-	_ relay.Addresser          = (*Broker)(nil)
-	_ relay.TopicAddresser     = (*Broker)(nil)
-	_ relay.Checker            = (*Broker)(nil)
-	_ relay.DestinationChecker = (*Broker)(nil)
-)
+type shared = session.Broker
+
+var _ session.Adapter = (*Broker)(nil)
 
 // maxBytes is SQS's own limit of a message and of a batch.
 const maxBytes = 1 << 20
@@ -50,9 +45,8 @@ func New(cfg aws.Config) (*Broker, error) {
 	}
 	b := &Broker{cfg: cfg, queues: map[string]string{}}
 	b.session = session.New(session.SQS, cfg, newClient)
-	b.sender = batch.NewSender(batch.Config[spell.Message]{
-		Name: "sqs", MaxBytes: cfg.MaxBytes, Entries: spell.MaxEntries, BatchBytes: cfg.MaxBytes, Requests: cfg.Requests,
-		Encode: spell.Encoder(cfg.Attributes), Send: b.send,
+	b.shared = session.NewBroker(b.session, batch.Config[spell.Message]{
+		Entries: spell.MaxEntries, BatchBytes: cfg.MaxBytes, Encode: spell.Encoder(cfg.Attributes), Send: b.send,
 	})
 	return b, nil
 }
@@ -65,26 +59,8 @@ func newClient(cfg sdk.Config) *sqs.Client {
 	})
 }
 
-// Publish implements [relay.Broker].
-func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
-	return b.sender.Publish(ctx, events)
-}
-
-// Destination implements [relay.Destinationer]. It is the queue.
-func (b *Broker) Destination(e relay.Event) string { return e.Destination }
-
-// EscapeToken implements [relay.Addresser], see [aws.EscapeToken].
-func (b *Broker) EscapeToken(token string) string { return aws.EscapeToken(token) }
-
 // EscapeTopic implements [relay.TopicAddresser], see [aws.EscapeTopic].
 func (b *Broker) EscapeTopic(topic string) string { return aws.EscapeTopic(topic) }
-
-// Close implements [relay.Broker].
-func (b *Broker) Close(context.Context) error {
-	b.sender.Close()
-	b.session.Close()
-	return nil
-}
 
 // send sends one batch; see [batch.Config].
 func (b *Broker) send(ctx context.Context, destination string, messages []spell.Message) ([]error, error) {

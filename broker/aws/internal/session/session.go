@@ -10,8 +10,10 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 
 	sdk "github.com/aws/aws-sdk-go-v2/aws"
@@ -20,6 +22,7 @@ import (
 	"github.com/aws/smithy-go/logging"
 
 	"github.com/postrider/postrider/broker/aws"
+	"github.com/postrider/postrider/broker/aws/internal/resource"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/relay"
 )
@@ -32,6 +35,7 @@ type Session[C any] struct {
 
 	mu   sync.Mutex
 	link *Link[C]
+	used map[string]bool
 }
 
 // Link is a client with its connections.
@@ -44,7 +48,7 @@ type Link[C any] struct {
 
 // New returns a session. It reads nothing yet.
 func New[C any](service Service, cfg aws.Config, client func(sdk.Config) C) *Session[C] {
-	return &Session[C]{service: service, cfg: cfg, make: client}
+	return &Session[C]{service: service, cfg: cfg, make: client, used: map[string]bool{}}
 }
 
 // Link returns the client, a new one after Forget.
@@ -60,6 +64,31 @@ func (s *Session[C]) Link(ctx context.Context) (*Link[C], error) {
 	}
 	s.link = &Link[C]{s.make(cfg), cfg.Region, transport}
 	return s.link, nil
+}
+
+// Resolve returns the client and the address for sending to a destination, and calls Use.
+func (s *Session[C]) Resolve(ctx context.Context, kind resource.Kind, destination string) (l *Link[C], address string, err error) {
+	if l, err = s.Link(ctx); err != nil {
+		return nil, "", err
+	}
+	if address, err = kind.Resolve(destination, l.Region, s.cfg.Account); err == nil {
+		s.Use(address)
+	}
+	return l, address, err
+}
+
+// Use records that events go to an address.
+func (s *Session[C]) Use(address string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.used[address] = true
+}
+
+// Used returns the addresses that events went to, sorted.
+func (s *Session[C]) Used() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Sorted(maps.Keys(s.used))
 }
 
 // Forget makes the next Link read the configuration again, unless that has
