@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -224,4 +225,25 @@ func TestPublish_AStalledEventFailsNoUnsentEvent(t *testing.T) {
 	b := newBroker(t, kafka.Config{URL: "kafka://" + proxy.Addr(), Dial: through(proxy), BatchBytes: 1})
 	testutil.Must(t, adaptertest.PublishOne(t, b, event("connect", "", "orders", nil))) // its producer id is not reused
 	adaptertest.StalledEvent(t, b, event("e", "", "orders", nil), proxy.DropReplies)
+}
+
+func TestPublish_AFailedPartitionHoldsOnlyItsEvents(t *testing.T) {
+	t.Parallel()
+	const partitions = 4
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(partitions, "orders"))
+	testutil.Must(t, err)
+	t.Cleanup(cluster.Close)
+	for partition, code := range []*kerr.Error{kerr.NotEnoughReplicas, kerr.NotLeaderForPartition, kerr.RequestTimedOut} {
+		cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Partitions: []int32{int32(partition)}, Err: code, Count: -1})
+	}
+	var events []relay.Event
+	for i := range 40 {
+		events = append(events, event(fmt.Sprint(i), "", fmt.Sprint("orders:", i%partitions), nil))
+	}
+	b := newBroker(t, kafka.Config{URL: "kafka://" + cluster.ListenAddrs()[0], BatchBytes: 1})
+	for i, err := range b.Publish(t.Context(), events) {
+		if healthy := i%partitions == 3; healthy != (err == nil) || relay.RetryDelay(err) > 0 {
+			t.Errorf("event for %s: %v, want only partition 3 accepted, and no delay for the topic", events[i].Destination, err)
+		}
+	}
 }
