@@ -83,6 +83,11 @@ func keyed(id, key string) relay.Event {
 
 // refusing is a server that answers every XADD with one error.
 func refusing(t *testing.T, answer string) (addr string) {
+	return answering(t, func() string { return "-" + answer })
+}
+
+// answering is a server with one replica that asks the test for the reply to each XADD.
+func answering(t *testing.T, xadd func() string) (addr string) {
 	return adaptertest.Serve(t, func(conn net.Conn) {
 		for in := bufio.NewReader(conn); ; {
 			command, err := readCommand(in)
@@ -94,7 +99,9 @@ func refusing(t *testing.T, answer string) (addr string) {
 			case "HELLO": // as before Redis 6
 				reply = "-ERR unknown command"
 			case "XADD":
-				reply = "-" + answer
+				reply = xadd()
+			case "WAIT":
+				reply = ":1"
 			}
 			if _, err := io.WriteString(conn, reply+"\r\n"); err != nil {
 				return

@@ -3,7 +3,7 @@ package redis
 import (
 	"context"
 	"errors"
-	"sync/atomic"
+	"sync"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
@@ -20,8 +20,8 @@ type Broker struct {
 	router router
 	// sentinels is empty without Config.SentinelMaster.
 	sentinels sentinels
-	// short is set while fewer replicas confirm than Config.WaitReplicas.
-	short atomic.Bool
+	// short has a key for each shard on which fewer replicas confirm than Config.WaitReplicas.
+	short sync.Map
 }
 
 var (

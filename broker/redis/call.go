@@ -178,7 +178,7 @@ func (b *Broker) confirm(ctx context.Context, l *link, e *relay.Event, confirmed
 		return b.outcome(ctx, l, e, err)
 	}
 	if n := int(confirmed.Val()); n < b.cfg.WaitReplicas {
-		b.short.Store(true)
+		b.short.Store(b.shard(l), true)
 		return b.fewReplicas(ctx, l, fmt.Sprintf("publish to redis, topic %q", e.Topic), n)
 	}
 	return nil
@@ -187,7 +187,7 @@ func (b *Broker) confirm(ctx context.Context, l *link, e *relay.Event, confirmed
 // enoughReplicas looks before it writes while replicas are missing: otherwise
 // each try of an event would leave one more entry of it on the master.
 func (b *Broker) enoughReplicas(ctx context.Context, l *link) error {
-	if !b.short.Load() {
+	if _, short := b.short.Load(b.shard(l)); !short {
 		return nil
 	}
 	cmd := b.wait(ctx)
@@ -197,8 +197,17 @@ func (b *Broker) enoughReplicas(ctx context.Context, l *link) error {
 	if n := int(cmd.Val()); n < b.cfg.WaitReplicas {
 		return b.fewReplicas(ctx, l, "publish to redis", n)
 	}
-	b.short.Store(false)
+	b.short.Delete(b.shard(l))
 	return nil
+}
+
+// shard names the set of replicas behind a link. Without a cluster there is only one, whichever
+// server is its master.
+func (b *Broker) shard(l *link) string {
+	if b.router.clustered() {
+		return l.addr
+	}
+	return ""
 }
 
 func (b *Broker) fewReplicas(ctx context.Context, l *link, doing string, n int) error {

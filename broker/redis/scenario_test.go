@@ -144,6 +144,28 @@ func TestWait_LooksBeforeItWrites(t *testing.T) {
 	adaptertest.WaitFor(t, "confirmed event", func() bool { return publishOne(t, b, event("e", "s", nil)) == nil })
 }
 
+func TestWait_EachNodeOfAClusterHasItsOwnReplicas(t *testing.T) {
+	t.Parallel()
+	alone := testenv.StartRedis(t, testenv.RedisConfig{})
+	var redirected atomic.Bool
+	healthy := answering(t, func() string {
+		if !redirected.Swap(true) {
+			return "-MOVED 1 " + alone.Addr()
+		}
+		return "+1-0"
+	})
+	b := newBroker(t, redis.Config{URL: "redis://" + healthy, WaitReplicas: 1, WaitTimeout: time.Millisecond})
+	for range 5 {
+		short, other := publishOne(t, b, event("e", "short", nil)), publishOne(t, b, event("e", "other", nil))
+		if !relay.IsUnavailable(short) || other != nil {
+			t.Fatalf("%v and %v, want only the node without a replica unavailable", short, other)
+		}
+	}
+	if n := alone.Do(t, "XLEN", "short"); n != int64(1) {
+		t.Errorf("%v entries after 5 tries, want 1", n)
+	}
+}
+
 // TestOrder_MemoryFreedWithinACall: a server that is full for one command and not
 // for the next takes nothing of a key behind the event that it refused.
 func TestOrder_MemoryFreedWithinACall(t *testing.T) {
