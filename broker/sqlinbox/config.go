@@ -211,6 +211,25 @@ func Parse(rawURL string, options map[string]string) (Config, error) {
 	return c, err
 }
 
+// serverURL returns a server's own URL, and its query with the TLS files under the given names.
+func (c Config) serverURL(text, ca, cert, key string) (*url.URL, url.Values, error) {
+	base, _, err := split(strings.TrimPrefix(text, "sql+"))
+	if err != nil {
+		return nil, nil, err
+	}
+	u, err := url.Parse(base)
+	if err != nil {
+		return nil, nil, errURL
+	}
+	query := u.Query()
+	for name, file := range map[string]string{ca: c.TLS.CAFile, cert: c.TLS.CertFile, key: c.TLS.KeyFile} {
+		if file != "" {
+			query.Set(name, file)
+		}
+	}
+	return u, query, nil
+}
+
 // split takes our options out of a URL's query. What is left is the database's.
 func split(rawURL string) (base string, ours url.Values, err error) {
 	base, query, _ := strings.Cut(rawURL, "?")

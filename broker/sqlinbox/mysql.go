@@ -7,9 +7,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"net/url"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -79,19 +77,9 @@ func (c Config) openMySQL(url string) (*sql.DB, dialect, error) {
 
 // parseMySQL never repeats the URL in an error: it may hold a password.
 func (c Config) parseMySQL(text string) (*mysql.Config, error) {
-	base, _, err := split(strings.TrimPrefix(text, "sql+"))
+	u, query, err := c.serverURL(text, "ssl-ca", "ssl-cert", "ssl-key")
 	if err != nil {
 		return nil, err
-	}
-	u, err := url.Parse(base)
-	if err != nil {
-		return nil, errURL
-	}
-	query := u.Query()
-	for name, file := range map[string]string{"ssl-ca": c.TLS.CAFile, "ssl-cert": c.TLS.CertFile, "ssl-key": c.TLS.KeyFile} {
-		if file != "" {
-			query.Set(name, file)
-		}
 	}
 	if c.TLS.CAFile != "" && !query.Has("ssl-mode") {
 		query.Set("ssl-mode", "VERIFY_IDENTITY")

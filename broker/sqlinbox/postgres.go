@@ -6,8 +6,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"net/url"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -81,19 +79,9 @@ func (c Config) openPostgres(url string) (*sql.DB, dialect, error) {
 
 // parsePostgres never repeats the URL in an error: it may hold a password.
 func (c Config) parsePostgres(text string) (*pgx.ConnConfig, error) {
-	base, _, err := split(strings.TrimPrefix(text, "sql+"))
+	u, query, err := c.serverURL(text, "sslrootcert", "sslcert", "sslkey")
 	if err != nil {
 		return nil, err
-	}
-	u, err := url.Parse(base)
-	if err != nil {
-		return nil, errURL
-	}
-	query := u.Query()
-	for name, file := range map[string]string{"sslrootcert": c.TLS.CAFile, "sslcert": c.TLS.CertFile, "sslkey": c.TLS.KeyFile} {
-		if file != "" {
-			query.Set(name, file)
-		}
 	}
 	if c.TLS.CAFile != "" && !query.Has("sslmode") {
 		// The driver's own default would not look at the certificate, and go on
