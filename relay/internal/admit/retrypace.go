@@ -40,7 +40,7 @@ func (p *RetryPace) Limit(concurrency, batch int, contended bool) int {
 		width /= retryShare
 	}
 	if width = max(p.size, width, 1); concurrency > 0 { // retries that hang must leave room for a new event
-		return min(width, concurrency-concurrency/retryShare)
+		return min(width, max(concurrency*(retryShare-1)/retryShare, 1))
 	}
 	return width
 }
