@@ -13,16 +13,18 @@ import (
 )
 
 // Broker applies events in another database. It implements [relay.Broker] and the
-// optional Checker. Safe for concurrent use.
+// optional Queuer and Checker. Safe for concurrent use.
 type Broker struct {
 	cfg     Config
 	db      *sql.DB
 	dialect dialect
+	turns   turns
 	closed  shutdown.Signal
 }
 
 var (
 	_ relay.Broker  = (*Broker)(nil)
+	_ relay.Queuer  = (*Broker)(nil)
 	_ relay.Checker = (*Broker)(nil)
 )
 
@@ -49,8 +51,12 @@ func New(cfg Config) (*Broker, error) {
 	if b.db, b.dialect, err = cfg.open(); err != nil {
 		return nil, err
 	}
+	b.turns = make(turns, b.db.Stats().MaxOpenConnections)
 	return b, nil
 }
+
+// Concurrency implements [relay.Queuer].
+func (b *Broker) Concurrency() int { return cap(b.turns) }
 
 // Publish implements [relay.Broker].
 func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
@@ -60,11 +66,16 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	}
 	ctx, cancel := b.closed.Bind(ctx, nil)
 	defer cancel()
+	ctx, end, ok := b.turns.take(ctx)
+	if !ok {
+		return keychain.FailAll(errs, relay.ErrNotSent)
+	}
+	defer end()
 	if err := b.connect(ctx); err != nil {
 		return keychain.FailAll(errs, err)
 	}
 	chains, heads := keychain.New(events)
-	chains.Send(heads, b.db.Stats().MaxOpenConnections, errs, func(i int32) error { return b.apply(ctx, &events[i]) })
+	chains.Send(heads, b.Concurrency(), errs, func(i int32) error { return b.apply(ctx, &events[i]) })
 	return keychain.Postpone(errs)
 }
 
