@@ -82,7 +82,6 @@ func TestArrows_HeavyLibrariesStayInTheirModules(t *testing.T) {
 		"github.com/aws/aws-sdk-go-v2":       {"broker/aws", "cmd"},
 		"github.com/Azure/azure-sdk-for-go":  {"cmd"},
 		"github.com/spf13/cobra":             {"cmd"},
-		"github.com/knadh/koanf":             {"cmd"},
 		"github.com/pressly/goose":           {"cmd"},
 		"github.com/nats-io/nats-server":     {"cmd"},
 		"go.opentelemetry.io/otel/sdk":       {"cmd"},

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/knadh/koanf/parsers/yaml"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -22,8 +22,8 @@ func renderChart(t *testing.T, kubeVersion, values string) manifests {
 		"--kube-version", kubeVersion, "--values", putFile(t, t.TempDir(), "values.yaml", values))
 	all := manifests{}
 	for document := range strings.SplitSeq(text, "\n---\n") {
-		object, err := yaml.Parser().Unmarshal([]byte(document))
-		if err != nil {
+		var object map[string]any
+		if err := yaml.Unmarshal([]byte(document), &object); err != nil {
 			t.Fatal(err)
 		}
 		all[fmt.Sprintf("%s/%s", object["kind"], valueAt(object, "metadata.name"))] = object
@@ -106,7 +106,8 @@ func TestChart_PrometheusRuleHasTheShippedAlerts(t *testing.T) {
 	}
 	m := renderChart(t, "1.27.0", "prometheusRule: {enabled: true, labels: {release: monitoring}}")
 	m.expect(t, "PrometheusRule/postrider", "metadata.labels.release", "monitoring")
-	want, err := yaml.Parser().Unmarshal([]byte(alerts))
+	var want map[string]any
+	err := yaml.Unmarshal([]byte(alerts), &want)
 	if got := valueAt(m["PrometheusRule/postrider"], "spec"); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("the rendered rules differ from the file: %v, %v", got, err)
 	}

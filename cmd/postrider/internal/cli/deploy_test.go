@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/knadh/koanf/parsers/yaml"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/internal/test/testenv"
@@ -118,8 +118,8 @@ func TestDeploy_TheChart(t *testing.T) {
 		"networkPolicy.egress[0].ports[0].port=5432,serviceAccountName=relay,env[0].name=A,podAnnotations.a=b,tolerations[0].key=a"),
 		"name: shop-postrider", "initContainers:", "/outbox/healthz", "/outbox/readyz", "/outbox/metrics", "[Ingress, Egress]", `serviceAccountName: "relay"`)
 
-	configMap, err := yaml.Parser().Unmarshal([]byte(helm("template postrider", "--show-only", "templates/configmap.yaml")))
-	if err != nil {
+	var configMap map[string]any
+	if err := yaml.Unmarshal([]byte(helm("template postrider", "--show-only", "templates/configmap.yaml")), &configMap); err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()

@@ -10,8 +10,6 @@ import (
 // the file, or a flag. It may be read as a number or as true and false, where a
 // text of the file itself may not, and it is never quoted in a problem, because
 // a wrong variable may well hold a password.
-//
-// Its fields are exported because koanf copies values by reflection.
 type Soft struct {
 	Text string
 	// From says where it came from, for problems: ${VAR}.

@@ -44,7 +44,7 @@ func FuzzLoad(f *testing.F) {
 		f.Add(string(text))
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		tree, err := limitedYAML(text).Read()
+		tree, err := parseYAML([]byte(text))
 		if err != nil {
 			_ = yamlProblem(err)
 			return

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 
@@ -21,13 +20,9 @@ const (
 
 var errTooDeep = fmt.Errorf("nested more than %d levels deep (check its brackets, indentation and aliases)", maxDepth)
 
-// limitedYAML is a koanf provider of a file's text. It refuses a document that would take
-// far more memory or time than its size suggests.
-type limitedYAML []byte
-
-func (limitedYAML) ReadBytes() ([]byte, error) { return nil, errors.ErrUnsupported }
-
-func (text limitedYAML) Read() (map[string]any, error) {
+// parseYAML returns the fields of a file. It refuses a document that would take far more memory
+// or time than its size suggests.
+func parseYAML(text []byte) (map[string]any, error) {
 	if countSeparators(text) > maxSeparators {
 		return nil, fmt.Errorf("more than %d fields, items and comments (check that it is the right file, or divide it among several relays)", maxSeparators)
 	}
@@ -43,7 +38,31 @@ func (text limitedYAML) Read() (map[string]any, error) {
 	}
 	var tree map[string]any
 	err := document.Decode(&tree)
-	return tree, err
+	return withTextNames(tree), err
+}
+
+// withTextNames copies a group. YAML allows field names such as 404 or true, which become strings
+// at every level.
+func withTextNames[K comparable](group map[K]any) map[string]any {
+	fields := make(map[string]any, len(group))
+	for name, value := range group {
+		fields[fmt.Sprint(name)] = valueWithTextNames(value)
+	}
+	return fields
+}
+
+func valueWithTextNames(value any) any {
+	switch v := value.(type) {
+	case map[string]any:
+		return withTextNames(v)
+	case map[any]any:
+		return withTextNames(v)
+	case []any:
+		for i, item := range v {
+			v[i] = valueWithTextNames(item)
+		}
+	}
+	return value
 }
 
 // countSeparators bounds the parser's memory before it runs. It counts the characters that

@@ -10,9 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/knadh/koanf/providers/env/v2"
-	"github.com/knadh/koanf/v2"
-
 	"github.com/postrider/postrider/internal/input"
 )
 
@@ -49,10 +46,6 @@ type Sources struct {
 // searchPath is where a configuration is looked for.
 var searchPath = []string{"postrider.yaml", "postrider.yml", "/etc/postrider/postrider.yaml", "/etc/postrider/postrider.yml"}
 
-// delimiter separates the steps of a path inside koanf. Names of headers and
-// options may hold dots and slashes, no name can hold this one.
-const delimiter = "\x00"
-
 // Load reads all layers and checks them as a whole. The error is a *Problems,
 // or says that the file cannot be read.
 func Load(s Sources, known Known) (*Config, error) {
@@ -66,25 +59,13 @@ func Load(s Sources, known Known) (*Config, error) {
 	if name == os.DevNull { // it stands for no file
 		problems.Source = ""
 	}
-	layers := koanf.New(delimiter)
-	if err := layers.Load(limitedYAML(text), nil); err != nil {
+	tree, err := parseYAML(text)
+	if err != nil {
 		problems.add("", "%.300s%s", yamlProblem(err), pasteHint(text))
 		return nil, problems
 	}
-	s.Read.describe(name, text, layers.Raw())
-	environment := env.Provider(delimiter, env.Opt{
-		Prefix:        "POSTRIDER_",
-		TransformFunc: variable,
-		EnvironFunc:   func() []string { return s.Env },
-	})
-	merge := koanf.WithMergeFunc(func(from, into map[string]any) error {
-		mergeFields(from, into, "", problems)
-		return nil
-	})
-	if err := layers.Load(environment, nil, merge); err != nil {
-		return nil, err
-	}
-	tree := layers.Raw()
+	s.Read.describe(name, text, tree)
+	mergeFields(variableTree(s.Env), tree, "", problems)
 	expand(tree, "", lookup, problems)
 	c := new(Config)
 	decode(tree, reflect.ValueOf(c).Elem(), "", problems)
@@ -145,16 +126,30 @@ func CheckFileName(name string) error {
 	return nil
 }
 
-// variable turns POSTRIDER_RELAY__LEASE into the path relay, lease. A variable
+// variableTree puts POSTRIDER_RELAY__LEASE at the path relay, lease. A variable
 // without the double underscore is no path; some of them have a meaning of their
-// own, and a cluster makes others (POSTRIDER_SERVICE_HOST).
-func variable(name, value string) (string, any) {
-	path := strings.TrimPrefix(name, "POSTRIDER_")
-	if !strings.Contains(path, "__") {
-		return "", nil
+// own, and a cluster makes others (POSTRIDER_SERVICE_HOST). Of two variables that
+// set the same field, the last one counts.
+func variableTree(environ []string) map[string]any {
+	tree := map[string]any{}
+	for _, variable := range environ {
+		name, value, set := strings.Cut(variable, "=")
+		path, ours := strings.CutPrefix(name, "POSTRIDER_")
+		if !set || !ours || !strings.Contains(path, "__") {
+			continue
+		}
+		group, steps := tree, strings.Split(strings.ToLower(path), "__")
+		for _, step := range steps[:len(steps)-1] {
+			inner, ok := group[step].(map[string]any)
+			if !ok {
+				inner = map[string]any{}
+				group[step] = inner
+			}
+			group = inner
+		}
+		group[steps[len(steps)-1]] = Soft{Text: strings.TrimSuffix(value, "\r"), From: name} // an env file with CRLF leaves the CR
 	}
-	path = strings.ReplaceAll(strings.ToLower(path), "__", delimiter)
-	return path, Soft{Text: strings.TrimSuffix(value, "\r"), From: name} // an env file with CRLF leaves the CR
+	return tree
 }
 
 func lookupIn(environ []string) func(string) (string, bool) {

@@ -3,14 +3,13 @@ package config
 import (
 	"reflect"
 
-	"github.com/knadh/koanf/parsers/yaml"
+	"go.yaml.in/yaml/v3"
 )
 
 // YAML spells the configuration, with every default, as a file that can be read
 // again. Show only what [Config.Redacted] returned.
 func (c *Config) YAML() ([]byte, error) {
-	tree, _ := treeOf(reflect.ValueOf(c).Elem()).(map[string]any)
-	return yaml.Parser().Marshal(tree)
+	return yaml.Marshal(treeOf(reflect.ValueOf(c).Elem()))
 }
 
 // treeOf is the reverse of decode. Empty texts, lists and maps are left out.

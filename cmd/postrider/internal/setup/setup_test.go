@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/knadh/koanf/parsers/yaml"
+	"go.yaml.in/yaml/v3"
 )
 
 func TestEndpoint_KeepsSecretsOutOfTheFile(t *testing.T) {
@@ -65,8 +65,8 @@ func TestFile_QuotesValuesAndItsCommentedSettingsAreYAML(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tree, err := yaml.Parser().Unmarshal(regexp.MustCompile(`(?m)^( *)# ((  )*(- )?[a-z_]+:)`).ReplaceAll(text, []byte("$1$2")))
-	if err != nil {
+	var tree map[string]any
+	if err := yaml.Unmarshal(regexp.MustCompile(`(?m)^( *)# ((  )*(- )?[a-z_]+:)`).ReplaceAll(text, []byte("$1$2")), &tree); err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}
 	database, broker := tree["databases"].([]any)[0].(map[string]any), tree["brokers"].([]any)[0].(map[string]any)
