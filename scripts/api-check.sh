@@ -24,12 +24,10 @@ with zipfile.ZipFile(sys.argv[1], "a") as api: api.writestr("module", sys.argv[2
 )
 
 write_api . "$tmp/new.api"
-for release in $FIRST_RELEASE $SECOND_RELEASE; do
+for release in $(awk '!/^#/ { print $3 }' scripts/releases.txt); do
 	old=$cache/apidiff/$APIDIFF/$release-$(go env GOVERSION).api
 	if [ ! -f "$old" ]; then
-		git cat-file -e "$release^{commit}" 2>/dev/null || die "this clone lacks the release $release; run \"git fetch --unshallow\""
-		mkdir "$tmp/$release"
-		git archive "$release" | tar -x -C "$tmp/$release"
+		scripts/extract.sh "$release" "$tmp/$release"
 		write_api "$tmp/$release" "$tmp/old.api"
 		mv "$tmp/old.api" "$old"
 	fi

@@ -2,8 +2,6 @@
 GO_OLD=go1.24.9                  # the outbox module also builds and tests with it
 GOLANGCI=2.12.2                  # conda-forge: golangci-lint
 APIDIFF=v0.0.0-20261211212107-2c960c75c82f # golang.org/x/exp/cmd/apidiff
-FIRST_RELEASE=77602ea5387a7a6c8de5e3b1d96fb107f89e21af # the commits that the compatibility checks compare with
-SECOND_RELEASE=74d6b8655d592990f70912d13239627569f66166
 POSTGRES="18.6 15.18"            # conda-forge: postgresql; 15 is for PostGIS, and Debian's comes first
 POSTGRES_SOAK="14.23 17.10"      # for "make soak" alone
 MYSQL=9.6.0                      # conda-forge: mysql-server

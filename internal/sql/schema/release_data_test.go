@@ -25,19 +25,57 @@ import (
 
 // send publishes the events of a recorded database. record.sh beside it says how the databases
 // were written.
-const send = "testdata/firstrelease/send.sh"
+const send = "testdata/send.sh"
 
-func TestFirstRelease_DatabasesOpenWhole(t *testing.T) {
-	t.Parallel()
-	opensWhole(t, "testdata/firstrelease/")
+const scripts = "../../../scripts/"
+
+// release is a line of scripts/releases.txt.
+type release struct {
+	name, commit string
+	schema       int
 }
 
-// opensWhole checks that every pending, scheduled, held, dead and delivered event in a folder's
-// databases is published exactly as the release that wrote them publishes it.
-func opensWhole(t *testing.T, recorded string) {
+// recorded returns the folder of the databases that the release wrote.
+func (r release) recorded() string { return "testdata/" + r.name + "release/" }
+
+func releases(t *testing.T) (all []release) {
+	t.Helper()
+	text, err := os.ReadFile(scripts + "releases.txt")
+	testutil.Must(t, err)
+	for line := range strings.Lines(string(text)) {
+		if !strings.HasPrefix(line, "#") {
+			var r release
+			_, err := fmt.Sscan(line, &r.name, &r.schema, &r.commit)
+			testutil.Must(t, err)
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
+func TestReleases_DatabasesOpenWhole(t *testing.T) {
+	t.Parallel()
 	program := testenv.Command(t)
+	for _, r := range releases(t) {
+		t.Run(r.name, func(t *testing.T) {
+			t.Parallel()
+			opensWhole(t, program, r)
+		})
+	}
+}
+
+// opensWhole checks that every pending, scheduled, held, dead and delivered event in a release's
+// databases is published exactly as that release publishes it.
+func opensWhole(t *testing.T, program string, r release) {
+	recorded := r.recorded()
 	for name, upgrade := range map[string]bool{"as recorded": false, "after migrate up": true} {
 		t.Run(name, func(t *testing.T) {
+			if r.hasMongoDB() {
+				t.Run("mongodb", func(t *testing.T) {
+					t.Parallel()
+					opensWholeOnMongoDB(t, program, recorded, upgrade)
+				})
+			}
 			each(t, func(t *testing.T, open func() database) {
 				d := open()
 				d.restore(t, recorded)
@@ -62,7 +100,12 @@ func (d database) publishesAsRecorded(t *testing.T, program, recorded string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "events.jsonl")
 	d.keeps(t, []string{"outbox WHERE topic = 'scheduled'", "inbox"}, send, program, d.url, file)
-	if got, want := byTopic(t, file), byTopic(t, recorded+string(d.dialect)+".jsonl"); !reflect.DeepEqual(got, want) {
+	sameEvents(t, file, recorded+string(d.dialect)+".jsonl")
+}
+
+func sameEvents(t *testing.T, published, recorded string) {
+	t.Helper()
+	if got, want := byTopic(t, published), byTopic(t, recorded); !reflect.DeepEqual(got, want) {
 		t.Errorf("published:\n%v\nwant:\n%v", got, want)
 	}
 }
@@ -70,15 +113,27 @@ func (d database) publishesAsRecorded(t *testing.T, program, recorded string) {
 // restore loads the recorded dump.
 func (d database) restore(t *testing.T, recorded string) {
 	t.Helper()
-	file, err := os.Open(recorded + string(d.dialect) + ".sql.gz")
+	d.SetMaxIdleConns(0) // a dump changes the settings of its session
+	d.exec(t, unzip(t, recorded+string(d.dialect)+".sql.gz"))
+}
+
+func unzip(t *testing.T, name string) string {
+	t.Helper()
+	file, err := os.Open(name)
 	testutil.Must(t, err)
 	defer file.Close()
 	unzipped, err := gzip.NewReader(file)
 	testutil.Must(t, err)
 	dump, err := io.ReadAll(unzipped)
 	testutil.Must(t, err)
-	d.SetMaxIdleConns(0) // a dump changes the settings of its session
-	d.exec(t, string(dump))
+	return string(dump)
+}
+
+func run(t *testing.T, name string, args ...string) {
+	t.Helper()
+	if out, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", name, err, out)
+	}
 }
 
 // keeps runs a command, and fails if that changes the rows of any of the tables.
@@ -90,9 +145,7 @@ func (d database) keeps(t *testing.T, tables []string, name string, args ...stri
 			t.Fatalf("no rows in %s", table)
 		}
 	}
-	if out, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", name, err, out)
-	}
+	run(t, name, args...)
 	for table, want := range before {
 		if got := d.content(t, table); !slices.Equal(got, want) {
 			t.Errorf("%s changed %s:\n got %v\nwant %v", name, table, got, want)

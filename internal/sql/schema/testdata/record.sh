@@ -1,21 +1,21 @@
 #!/bin/sh
-# Writes the files in this folder or in ../secondrelease with the postrider command of that
-# release (see scripts/versions.sh; run "make build" in a checkout of its commit).
+# Records a database that a release writes. Run it in a checkout of that release, after
+# "make build". NAME is the release's name in scripts/releases.txt.
 #
-#   record.sh POSTRIDER postgres://USER@HOST:PORT/DATABASE
-#   record.sh POSTRIDER mysql://USER@HOST:PORT/DATABASE      (MariaDB, without a password)
-#   record.sh POSTRIDER sqlite:FILE
+#   record.sh NAME bin/postrider postgres://USER@HOST:PORT/DATABASE
+#   record.sh NAME bin/postrider mysql://USER@HOST:PORT/DATABASE      (MariaDB, without a password)
+#   record.sh NAME bin/postrider sqlite:FILE
+#   record.sh NAME bin/postrider mongodb://HOST:PORT/DATABASE
 #
-# The database must be empty. DIALECT.sql.gz is its dump, with events in every state.
+# The database must be empty. The .gz file is its dump, with events in every state.
 # DIALECT.jsonl is what the release publishes from that state after send.sh.
 set -eu
-[ $# = 2 ] || { echo "usage: record.sh POSTRIDER DATABASE_URL" >&2; exit 2; }
-here=$(cd "$(dirname "$0")" && pwd) postrider=$1 url=$2 dialect=${2%%:*}
-case $("$postrider" version) in
-*'schema 2,'*) out=$here ;;
-*'schema 3,'*) out=$here/../secondrelease ;;
-*) echo "record: $postrider is neither the first nor the second release" >&2; exit 1 ;;
-esac
+[ $# = 3 ] || { echo "usage: record.sh NAME POSTRIDER DATABASE_URL" >&2; exit 2; }
+here=$(cd "$(dirname "$0")" && pwd) postrider=$2 url=$3 dialect=${3%%:*}
+out=$here/${1}release receiver=$url format=sql
+schema=$(awk -v name="$1" '$1 == name { print $2 }' "$here/../../../../scripts/releases.txt")
+"$postrider" version | grep -q "schema $schema," || { echo "record: $postrider is not the $1 release" >&2; exit 1; }
+mkdir -p "$out"
 tmp=$(mktemp -d); trap 'rm -rf "$tmp"' EXIT
 export POSTRIDER_DATABASE="$url" POSTRIDER_ADMIN__LISTEN=off
 
@@ -34,15 +34,22 @@ sqlite)
 	dump() { sql .dump; }
 	sql 'PRAGMA journal_mode = WAL'
 	;;
+mongodb) # The brokers below need SQL, so the dump program fills the inbox.
+	receiver=sqlite:$tmp/receiver.db format=json
+	sql() { sqlite3 "$tmp/receiver.db" "$1"; }
+	dump() { go run "$here/dump_mongodb.go" "$url"; }
+	sql 'PRAGMA journal_mode = WAL'
+	"$postrider" migrate up --database "$receiver"
+	;;
 esac
 
-# The broker "inbox" records events in the database's own inbox. The broker "refusing" rejects them.
+# The broker "inbox" records events in the receiver's inbox. The broker "refusing" rejects them.
 "$postrider" migrate up
 sql "CREATE TABLE refusing (consumer varchar(99), identity varchar(99), PRIMARY KEY (consumer, identity), CHECK (consumer = ''))"
 cat >"$tmp/postrider.yaml" <<YAML
 brokers:
-  - {name: inbox, url: "sql+$url", options: {record_only: true, consumer: billing}}
-  - {name: refusing, url: "sql+$url", options: {record_only: true, inbox: refusing}}
+  - {name: inbox, url: "sql+$receiver", options: {record_only: true, consumer: billing}}
+  - {name: refusing, url: "sql+$receiver", options: {record_only: true, inbox: refusing}}
 routes:
   - {topic: delivered, broker: inbox}
   - {topic: retried, broker: refusing}
@@ -68,7 +75,7 @@ write scheduled --at 2126-01-01T00:00:00Z
 write due --at 2s
 sleep 3
 
-dump >"$tmp/dump.sql"
-gzip -9n <"$tmp/dump.sql" >"$out/$dialect.sql.gz"
+dump >"$tmp/dump"
+gzip -9n <"$tmp/dump" >"$out/$dialect.$format.gz"
 "$here/send.sh" "$postrider" "$url" "$tmp/events.jsonl"
 cat "$tmp/events.jsonl" >"$out/$dialect.jsonl"

@@ -16,23 +16,29 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
-const secondRelease = "testdata/secondrelease/"
-
-func TestSecondRelease_DatabasesOpenWhole(t *testing.T) {
-	t.Parallel()
-	opensWhole(t, secondRelease)
-}
-
-func TestSecondRelease_RunsOnTheCurrentTables(t *testing.T) {
+// A relay accepts the schema version after its own. The latest release must always be able to run.
+func TestReleases_RunOnTheCurrentTables(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	released := buildSecondRelease(t)
+	all := releases(t)
+	for i, r := range all {
+		if r.schema+1 >= outbox.SchemaVersion || i == len(all)-1 {
+			t.Run(r.name, func(t *testing.T) { runsOnTheCurrentTables(t, r) })
+		}
+	}
+}
+
+func runsOnTheCurrentTables(t *testing.T, r release) {
+	released := r.build(t)
+	if r.hasMongoDB() {
+		t.Run("mongodb", func(t *testing.T) { opensWholeOnMongoDB(t, released, r.recorded(), true) })
+	}
 	t.Run("own outbox", func(t *testing.T) {
 		each(t, func(t *testing.T, open func() database) {
 			d := open()
-			d.restore(t, secondRelease)
+			d.restore(t, r.recorded())
 			testutil.Must(t, d.migrate(t, outbox.Names{}))
-			d.publishesAsRecorded(t, released, secondRelease)
+			d.publishesAsRecorded(t, released, r.recorded())
 		})
 	})
 	t.Run("adopted table", func(t *testing.T) {
@@ -46,18 +52,17 @@ func TestSecondRelease_RunsOnTheCurrentTables(t *testing.T) {
 	})
 }
 
-// buildSecondRelease builds the postrider command of that release from the repository's history.
-func buildSecondRelease(t *testing.T) string {
+// build builds the release's postrider command from the repository's history.
+func (r release) build(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	const extract = `cd ../../.. && . scripts/versions.sh && git archive "$SECOND_RELEASE" | tar -x -C "$0"`
-	if out, err := exec.CommandContext(t.Context(), "sh", "-c", extract, dir).CombinedOutput(); err != nil {
-		tier.Missing(t, "the second release's commit", fmt.Sprintf(`run "git fetch --unshallow" (%s)`, out))
+	if out, err := exec.CommandContext(t.Context(), scripts+"extract.sh", r.commit, dir).CombinedOutput(); err != nil {
+		tier.Missing(t, "the "+r.name+" release's commit", string(out))
 	}
 	build := exec.CommandContext(t.Context(), "go", "build", "-C", dir, "-ldflags=-s -w", "./cmd/postrider")
 	build.Env = append(os.Environ(), "GOWORK="+filepath.Join(dir, "go.work"))
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the second release: %v\n%s", err, out)
+		t.Fatalf("build the %s release: %v\n%s", r.name, err, out)
 	}
 	return filepath.Join(dir, "postrider")
 }
