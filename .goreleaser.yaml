@@ -12,6 +12,7 @@ builds:
     goos: [linux, darwin, windows]
     goarch: [amd64, arm64]
     flags: [-trimpath]
+    tags: [grpcnotrace] # gRPC's debug pages use templates, which keep the linker from dropping unused methods
     ldflags: ['-s -w -X main.release=v{{ .Version }}{{ if ne .FullCommit "none" }} -X main.commit={{ .FullCommit }}{{ end }}']
     mod_timestamp: "{{ .CommitTimestamp }}"
 

@@ -11,7 +11,7 @@ help: ## show this list
 deps: ## install all servers and tools, or with AREA=kafka only that area's
 	@needs=$(if $(AREA),$$(scripts/area.sh needs $(AREA)),all) && scripts/deps.sh cc $$needs
 
-demo: ## the whole story in under a minute, without any server
+demo: ## build and run the demonstration, which needs no server
 	go run ./cmd/postrider demo $(ARGS)
 
 test: ## run the tests that need only Go, or with AREA=kafka all tests of that area (scripts/areas.txt)
@@ -78,7 +78,7 @@ fmt: ## format all code the way lint wants it
 	@scripts/lint.sh fmt
 
 build: ## build bin/postrider
-	CGO_ENABLED=0 go build -trimpath -ldflags "-X main.commit=$$(git rev-parse HEAD 2>/dev/null)" -o bin/postrider ./cmd/postrider
+	CGO_ENABLED=0 go build -trimpath -tags grpcnotrace -ldflags "-X main.commit=$$(git rev-parse HEAD 2>/dev/null)" -o bin/postrider ./cmd/postrider
 
 cross: ## build for linux, darwin and windows on amd64 and arm64 (or PLATFORMS="windows/amd64 …")
 	@scripts/cross.sh $(PLATFORMS)

@@ -8,7 +8,7 @@ COPY . /src
 WORKDIR /src/cmd/postrider
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/go/cache \
     GOCACHE=/go/cache CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH \
-    /src/scripts/alone.sh go build -trimpath -ldflags "-s -w -X main.release=$VERSION -X main.commit=$COMMIT" -o /postrider .
+    /src/scripts/alone.sh go build -trimpath -tags grpcnotrace -ldflags "-s -w -X main.release=$VERSION -X main.commit=$COMMIT" -o /postrider .
 RUN mkdir /empty && mkdir -m 1777 /empty/tmp
 
 # The program is static, so it needs only CA certificates and time zones.

@@ -8,7 +8,7 @@ for platform in "$@"; do
 	export CGO_ENABLED=0 GOOS="${platform%/*}" GOARCH="${platform#*/}"
 	out=$PWD/bin/postrider-$GOOS-$GOARCH; [ "$GOOS" != windows ] || out=$out.exe
 	echo "== CGO_ENABLED=0 GOOS=$GOOS GOARCH=$GOARCH go build ./cmd/postrider"
-	go build -trimpath -o "$out" ./cmd/postrider
+	go build -trimpath -tags grpcnotrace -o "$out" ./cmd/postrider
 	# This compiles every package. "go build ./..." would also link the command again.
-	for dir in $(scripts/modules.sh); do go -C "$dir" list -trimpath -export ./... >/dev/null; done
+	for dir in $(scripts/modules.sh); do go -C "$dir" list -trimpath -tags grpcnotrace -export ./... >/dev/null; done
 done

@@ -43,6 +43,8 @@ has postinst "$(cat deb/DEBIAN/postinst)" "useradd .* $user\$"
 ! dpkg-deb --contents "$name.deb" | grep -vE '^[-d]rw.r-.r-. root/root ' || die "these files of the .deb have a wrong mode or owner"
 sections=$(readelf --wide --sections "$binary")
 ! echo "$sections" | grep -E '\.symtab|debug_info' || die "the binary is not stripped"
+megabytes=$(($(wc -c <"$binary") / 1000000))
+[ "$megabytes" -lt 72 ] || die "the binary has $megabytes MB, want less than 72; see \"The size of the command\" in CONTRIBUTING.md"
 "$binary" version | grep -F "v$version" || die "the binary is not version $version"
 bash -n deb/usr/share/bash-completion/completions/postrider
 has "man page" "$(gzip -dc deb/usr/share/man/man1/postrider.1.gz)" '^\.TH POSTRIDER 1 '

@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 umask 022
 out=bin/package
 rm -rf "$out"; mkdir -p "$out/completions"
-CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o "$out/postrider" ./cmd/postrider
+CGO_ENABLED=0 go build -trimpath -tags grpcnotrace -ldflags '-s -w' -o "$out/postrider" ./cmd/postrider
 for shell in bash zsh fish; do "$out/postrider" completion "$shell" >"$out/completions/postrider.$shell"; done
 "$out/postrider" man "$out/man1" --date "$(git log -1 --format=%cs 2>/dev/null || date +%F)"
 gzip -9n "$out"/man1/*.1

@@ -106,7 +106,6 @@ func (a *app) root() *cobra.Command {
 	root.SetIn(a.term.stdin)
 	root.SetOut(a.term.stdout)
 	root.SetErr(a.term.stderr)
-	a.addVersionFlag(root)
 	root.CompletionOptions.HiddenDefaultCmd = true
 	flags := root.PersistentFlags()
 	flags.StringVar(&a.loader.flags.config, "config", "", "configuration `FILE` (default: $POSTRIDER_CONFIG, ./postrider.yaml or /etc/postrider/postrider.yaml)")
@@ -123,6 +122,7 @@ func (a *app) root() *cobra.Command {
 		root.AddCommand(sub)
 	}
 	usage.Guard(root)
+	a.addVersionFlag(root)
 	help.Apply(root)
 	return root
 }
@@ -260,11 +260,16 @@ func newVersionCommand(a *app) *cobra.Command {
 	}
 }
 
-// addVersionFlag makes "postrider --version" print what "postrider version" prints.
+// addVersionFlag makes "postrider --version" print what "postrider version" prints. Cobra's own flag
+// would need a template for that, which keeps the linker from dropping unused methods.
 func (a *app) addVersionFlag(root *cobra.Command) {
-	root.Version = versionLine(a.build)
-	root.SetVersionTemplate("{{.Version}}\n")
-	root.Flags().Bool("version", false, "print the version and the commit")
+	asked, otherwise := root.Flags().Bool("version", false, "print the version and the commit"), root.RunE
+	root.RunE = func(cmd *cobra.Command, args []string) error {
+		if *asked {
+			return newVersionCommand(a).RunE(cmd, args)
+		}
+		return otherwise(cmd, args)
+	}
 }
 
 // versionLine has the commit last, so that the other fields keep their positions.

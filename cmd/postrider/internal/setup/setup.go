@@ -2,8 +2,6 @@
 package setup
 
 import (
-	"bytes"
-	_ "embed"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,9 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"text/template"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/escape"
@@ -23,28 +19,12 @@ import (
 // DefaultPath is the file that every command reads unless it is told otherwise.
 const DefaultPath = "postrider.yaml"
 
-//go:embed postrider.yaml.tmpl
-var fileTemplate string
-
 // File is the content of a first configuration file.
 type File struct {
 	Database, Broker      Endpoint
 	Schema, Table, Prefix string
 	// NATS reports that the broker is NATS, and CreateStream sets its option create_stream.
 	NATS, CreateStream bool
-}
-
-// Render returns the file as commented YAML.
-func (f File) Render() ([]byte, error) {
-	// YAML's double-quoted strings have all of Go's escapes. $${ keeps ${ from naming a variable.
-	quote := func(text string) string { return strconv.Quote(strings.ReplaceAll(text, "${", "$${")) }
-	t, err := template.New("").Funcs(template.FuncMap{"quote": quote}).Parse(fileTemplate)
-	if err != nil {
-		return nil, err
-	}
-	var out bytes.Buffer
-	err = t.Execute(&out, f)
-	return out.Bytes(), err
 }
 
 // CheckPath returns an error if Write would fail, so that init stops before it changes a
@@ -78,10 +58,6 @@ func exists(path string) error {
 
 // Write creates the file. It replaces an existing file only with force.
 func (f File) Write(path string, force bool) error {
-	text, err := f.Render()
-	if err != nil {
-		return err
-	}
 	mode := os.O_EXCL
 	if force {
 		mode = os.O_TRUNC
@@ -93,7 +69,7 @@ func (f File) Write(path string, force bool) error {
 	if err != nil {
 		return err
 	}
-	_, err = file.Write(text)
+	_, err = file.Write(f.Render())
 	return errors.Join(err, file.Close())
 }
 

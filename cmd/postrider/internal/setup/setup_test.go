@@ -61,10 +61,7 @@ func TestEndpoint_UsesTheVariableThatHoldsTheURL(t *testing.T) {
 
 func TestFile_QuotesValuesAndItsCommentedSettingsAreYAML(t *testing.T) {
 	const odd = "a: \"b\" #c\\ é\n${D}"
-	text, err := File{Database: Endpoint{URL: odd}, Broker: Endpoint{File: odd}, Schema: odd, Prefix: "no", NATS: true}.Render()
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := File{Database: Endpoint{URL: odd}, Broker: Endpoint{File: odd}, Schema: odd, Prefix: "no", NATS: true}.Render()
 	var tree map[string]any
 	if err := yaml.Unmarshal(regexp.MustCompile(`(?m)^( *)# ((  )*(- )?[a-z_]+:)`).ReplaceAll(text, []byte("$1$2")), &tree); err != nil {
 		t.Fatalf("%v\n%s", err, text)
