@@ -65,7 +65,7 @@ bench: ## run the Go benchmarks of all modules ("postrider bench" measures your 
 compare: ## measure Postrider beside a hand-written loop and Debezium, which it installs (not for CI)
 	@scripts/compare.sh $(ARGS)
 
-lint: ## golangci-lint over all modules, and the linters and type checkers of the other languages
+lint: ## golangci-lint over all modules, actionlint, and the linters and type checkers of the other languages
 	@scripts/lint.sh
 
 api-check: ## compare the exported Go API with that of each release

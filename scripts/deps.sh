@@ -83,7 +83,8 @@ need() {
 			debian umoci; debian rpm; debian jq; debian readelf binutils
 			[ -d /usr/share/ca-certificates/mozilla ] || ! have apt-get || packages="$packages ca-certificates" # for the image
 			;;
-		lint) need python typescript java rust; forge golangci-lint "$GOLANGCI"; npm_tools weblint admin/testdata/lint ;;
+		actionlint) forge actionlint "$ACTIONLINT" ;;
+		lint) need python typescript java rust actionlint; forge golangci-lint "$GOLANGCI"; npm_tools weblint admin/testdata/lint ;;
 		apidiff) cached "apidiff/$APIDIFF" installed go_install "golang.org/x/exp/cmd/apidiff@$APIDIFF" ;;
 		old-go) cached old-go "$GO_OLD" env GOWORK=off GOTOOLCHAIN="$GO_OLD" go -C outbox version ;;
 		maven) debian javac default-jdk-headless; debian mvn maven ;;

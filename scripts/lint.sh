@@ -1,6 +1,6 @@
 #!/bin/sh
-# Lints every module of go.work, the web page and the code in other languages, with the linters
-# that "make deps" installed. "lint.sh fmt" formats the Go code instead.
+# Lints every module of go.work, the web page, the workflows and the code in other languages, with
+# the linters that "make deps" installed. "lint.sh fmt" formats the Go code instead.
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/versions.sh
@@ -24,7 +24,12 @@ in_copy() (
 	cd "$dir/src" && GOLANGCI_LINT_CACHE=$dir/results "$@"
 )
 
+actionlint=$cache/tools/actionlint/bin/actionlint
+[ -x "$actionlint" ] || { echo 'lint: no actionlint; run "make deps"' >&2; exit 1; }
+
 failed=0
+echo "== actionlint"
+"$actionlint" .github/workflows/*.yml || failed=1
 echo "== golangci-lint run"
 # One run loads the modules' common dependencies once. Much of its time goes to garbage collection.
 packages=$(scripts/modules.sh all | sed 's,$,/...,')

@@ -1,6 +1,7 @@
 # Versions of what "make deps" installs. Sourced by the other scripts.
 GO_OLD=go1.24.9                  # the outbox module also builds and tests with it
 GOLANGCI=2.12.2                  # conda-forge: golangci-lint
+ACTIONLINT=1.7.12                # conda-forge
 APIDIFF=v0.0.0-20261211212107-2c960c75c82f # golang.org/x/exp/cmd/apidiff
 POSTGRES="18.6 15.18"            # conda-forge: postgresql; 15 is for PostGIS, and Debian's comes first
 POSTGRES_SOAK="14.23 17.10"      # for "make soak" alone

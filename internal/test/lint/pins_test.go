@@ -22,8 +22,10 @@ func newMiniature(t *testing.T) miniature {
 	t.Helper()
 	tier.Full(t)
 	m := miniature{t, t.TempDir()}
-	if err := os.CopyFS(filepath.Join(m.dir, "scripts"), os.DirFS(filepath.Join(repository(t), "scripts"))); err != nil {
-		t.Fatal(err)
+	for _, dir := range []string{"scripts", ".ci"} {
+		if err := os.CopyFS(filepath.Join(m.dir, dir), os.DirFS(filepath.Join(repository(t), dir))); err != nil {
+			t.Fatal(err)
+		}
 	}
 	mod := func(path string, requires ...string) string {
 		var text strings.Builder
@@ -132,6 +134,33 @@ func TestPins_FollowTheFilesThatGoIntoBuilds(t *testing.T) {
 	m.refuses("echo >>relay/r.go; scripts/pin.sh", "commit or stash")
 	// A rewritten history has the same files, but no longer the pinned commits.
 	m.refuses("git reset -q --hard; git checkout -q --orphan squashed"+commit+"scripts/pin.sh --check", "not in the history")
+}
+
+func TestPullRequest_NeedsNeitherPinsNorHistory(t *testing.T) {
+	t.Parallel()
+	m := newMiniature(t)
+	// The miniature has no servers to install and no tests, so CI ends at its first step after the pins.
+	const pastThePins = "reached the installation"
+	m.must(`printf '#!/bin/sh\necho ` + pastThePins + `; exit 1' >scripts/deps.sh; git commit -qam deps`)
+	release := strings.TrimSpace(m.must("git rev-parse HEAD"))
+	m.must(`scripts/pin.sh; git clone -q --depth 1 "file://$PWD" .git/fork`)
+
+	fork := miniature{t, filepath.Join(m.dir, ".git", "fork")}
+	fork.must("echo '// change' >>relay/r.go; git -c user.name=test -c user.email=test@example.com commit -qam change; go build work")
+	fork.refuses(".ci/run --pull-request", pastThePins)
+	fork.refuses(".ci/run", pastThePins)
+	if got, want := fork.must("scripts/extract.sh "+release+" .git/release; cat .git/release/go.mod"), m.must("git show "+release+":go.mod"); got != want {
+		t.Errorf("the extracted go.mod:\n%swant:\n%s", got, want)
+	}
+	fork.refuses("git remote remove origin; scripts/extract.sh "+release+" .git/again", "lacks the commit")
+
+	m.must("git pull -q --squash .git/fork topic; git commit -qm squashed")
+	m.refuses(".ci/run --pull-request", pastThePins)
+	if out, err := m.run(".ci/run"); err == nil || !strings.Contains(out, "is stale") || strings.Contains(out, pastThePins) {
+		t.Errorf("CI on main must stop at the stale pins, got %v:\n%s", err, out)
+	}
+	m.must("scripts/pin.sh; scripts/install-check.sh")
+	m.refuses(".ci/run", pastThePins)
 }
 
 func TestRelease_TagsEveryModuleAndLeavesMainInstallable(t *testing.T) {

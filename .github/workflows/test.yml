@@ -1,0 +1,49 @@
+# Runs .ci/run on each pull request, and for main.yml.
+name: test
+
+on:
+  pull_request:
+  workflow_call:
+    inputs:
+      commit:
+        description: The commit to test
+        type: string
+        required: true
+
+permissions:
+  contents: read
+
+concurrency:
+  group: test-${{ inputs.commit || github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    # scripts/deps.sh installs Debian 12's packages. The init process reaps the servers that tests kill.
+    container:
+      image: rust:1.95-bookworm
+      options: --init --shm-size 2g
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          ref: ${{ inputs.commit }}
+          fetch-depth: 0
+          persist-credentials: false
+      - run: git config --system --add safe.directory '*' # the checkout belongs to the runner's user
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache-dependency-path: "**/go.sum"
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: rustup component add clippy rustfmt
+      - if: github.event_name == 'pull_request'
+        run: .ci/run --pull-request
+      - if: github.event_name != 'pull_request'
+        run: .ci/run
