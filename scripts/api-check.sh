@@ -14,7 +14,7 @@ tmp=$(mktemp -d); trap 'rm -rf "$tmp"' EXIT
 # leaves out the examples and the command, which no program can import.
 write_api() (
 	cd "$1"
-	export GOWORK="$tmp/go.work"
+	export GOGC=400 GOWORK="$tmp/go.work"
 	sed -e '/\.\/examples/d' -e '/\.\/cmd\//d' -e "s,\([	 ]\)\.\(/\|\$\),\1$PWD/," go.work >"$GOWORK"
 	"$apidiff" -m -w "$2" "$root"
 	# In a workspace, apidiff records the module of whichever package it loads first, and pairs

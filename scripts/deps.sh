@@ -138,8 +138,8 @@ from_pypi() { python3 -m venv "$dir"; "$dir/bin/pip" install -q --disable-pip-ve
 from_npm() { cp "$1" "$dir"; (cd "$dir" && npm install --silent --no-fund --no-audit --no-package-lock); }
 from_pom() { mvn -q -B -f "$@" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$dir/libs"; }
 from_maven() { mvn -q -B dependency:copy -Dartifact="$1" -Dmdep.stripVersion=true -DoutputDirectory="$dir"; }
-go_install() { GOBIN=$dir GOFLAGS= go install "$1"; }
-build_nats() { GOWORK=off go build -o "$dir/nats-server" github.com/nats-io/nats-server/v2; }
+go_install() { GOGC=400 GOBIN=$dir GOFLAGS= go install "$1"; }
+build_nats() { GOGC=400 GOWORK=off go build -o "$dir/nats-server" github.com/nats-io/nats-server/v2; }
 build_sqlx() {
 	nice cargo build --quiet --locked --manifest-path examples/writers/rust/Cargo.toml --target-dir "$dir"
 	cp examples/writers/rust/Cargo.lock "$dir"

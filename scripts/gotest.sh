@@ -19,7 +19,7 @@ trap 'rm -rf "$POSTRIDER_TEST_RUN"' EXIT
 trap 'exit 130' INT TERM
 
 gotestsum=$PWD/bin/test/gotestsum tiers=$PWD/bin/test/tiers
-GOWORK=off go build -modfile=scripts/tools.mod -o "$gotestsum" gotest.tools/gotestsum
+GOGC=400 GOWORK=off go build -modfile=scripts/tools.mod -o "$gotestsum" gotest.tools/gotestsum
 go build -o "$tiers" ./internal/test/tier/tiers
 
 # gotest TITLE WRAPPER ARGUMENT... runs "go test" under a wrapper such as "env NAME=VALUE".
