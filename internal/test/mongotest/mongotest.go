@@ -38,6 +38,13 @@ func Migrated(t testing.TB) (db *mongo.Database, url string) {
 	return db, url
 }
 
+// MigratedURL is [Migrated] for a test that hands the database to another program.
+func MigratedURL(t testing.TB) string {
+	t.Helper()
+	_, url := Migrated(t)
+	return url
+}
+
 // Transact runs f with the driver's WithTransaction.
 func Transact(t testing.TB, db *mongo.Database, f func(context.Context) error) error {
 	session, err := db.Client().StartSession()

@@ -9,9 +9,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/test/mongotest"
 	"github.com/postrider/postrider/internal/test/testenv"
-	"github.com/postrider/postrider/internal/test/testutil"
 )
 
 // databases returns environment variables with the URLs of new databases. Only MongoDB's is migrated.
@@ -22,7 +21,7 @@ func databases(t *testing.T) []string {
 		"POSTRIDER_JDBC_POSTGRES=" + jdbcURL(t, "postgresql", testenv.Postgres(t).Database(t)),
 		"POSTRIDER_JDBC_MARIADB=" + jdbcURL(t, "mariadb", testenv.MariaDB(t).Database(t)),
 		"POSTRIDER_JDBC_MYSQL=" + jdbcURL(t, "mysql", testenv.MySQL(t).Database(t)) + "&sslMode=DISABLED&allowPublicKeyRetrieval=true",
-		"POSTRIDER_JAVA_MONGODB=" + migratedMongoDB(t),
+		"POSTRIDER_JAVA_MONGODB=" + mongotest.MigratedURL(t),
 	}
 }
 
@@ -80,15 +79,4 @@ func run(t *testing.T, dir string, env []string, program string, args ...string)
 		t.Fatalf("%s %q: %v\n%s", filepath.Base(program), args, err, out)
 	}
 	return string(out)
-}
-
-func migratedMongoDB(t *testing.T) string {
-	t.Helper()
-	database := testenv.MongoDB(t).Database(t)
-	db, err := mongobase.Connect(t.Context(), database, mongobase.Options{})
-	testutil.Must(t, err)
-	defer db.Close()
-	_, err = db.Up(t.Context())
-	testutil.Must(t, err)
-	return database
 }

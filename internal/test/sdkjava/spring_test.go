@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/mongotest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -36,7 +37,7 @@ func TestSpring(t *testing.T) {
 					tier.Full(t)
 				}
 				if driver == "mongodb" {
-					runJUnit(t, boot, jdbcLibraries, "io.github.postrider.mongodb", "POSTRIDER_JAVA_MONGODB="+migratedMongoDB(t))
+					runJUnit(t, boot, jdbcLibraries, "io.github.postrider.mongodb", "POSTRIDER_JAVA_MONGODB="+mongotest.MigratedURL(t))
 				} else {
 					runSpringSuite(t, boot, driver)
 				}
@@ -44,7 +45,7 @@ func TestSpring(t *testing.T) {
 		}
 		t.Run(boot+"/without a JDBC driver", func(t *testing.T) {
 			tier.Full(t)
-			runJUnit(t, boot, optionalSQLLibraries, "io.github.postrider.driverless", "POSTRIDER_JAVA_MONGODB="+migratedMongoDB(t))
+			runJUnit(t, boot, optionalSQLLibraries, "io.github.postrider.driverless", "POSTRIDER_JAVA_MONGODB="+mongotest.MigratedURL(t))
 		})
 	}
 	t.Run("without optional libraries", runOrderService)
@@ -52,7 +53,7 @@ func TestSpring(t *testing.T) {
 		tier.Full(t)
 		postgres := testenv.Postgres(t).Database(t, testenv.Migrated(outbox.Names{}))
 		runJUnit(t, "boot4", "r2dbc", "io.github.postrider.mixed",
-			"POSTRIDER_JDBC_POSTGRES="+jdbcURL(t, "postgresql", postgres), "POSTRIDER_JAVA_MONGODB="+migratedMongoDB(t))
+			"POSTRIDER_JDBC_POSTGRES="+jdbcURL(t, "postgresql", postgres), "POSTRIDER_JAVA_MONGODB="+mongotest.MigratedURL(t))
 	})
 }
 

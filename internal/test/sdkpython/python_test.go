@@ -10,9 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/test/mongotest"
 	"github.com/postrider/postrider/internal/test/testenv"
-	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
@@ -23,7 +22,7 @@ func TestPytest(t *testing.T) {
 		"POSTRIDER_PYTEST_POSTGRES=" + testenv.Postgres(t).Database(t),
 		"POSTRIDER_PYTEST_MARIADB=" + testenv.MariaDB(t).Database(t),
 		"POSTRIDER_PYTEST_MYSQL=" + testenv.MySQL(t).Database(t),
-		"POSTRIDER_PYTEST_MONGODB=" + migratedMongoDB(t),
+		"POSTRIDER_PYTEST_MONGODB=" + mongotest.MigratedURL(t),
 	}
 	t.Log(run(t, inRepository(t, "sdk/python"), env, "", python, "-m", "pytest", "-q", "--tb=short", "--basetemp", t.TempDir()))
 }
@@ -107,15 +106,4 @@ func run(t *testing.T, dir string, env []string, input, program string, args ...
 		t.Fatalf("%s: %v\n%s%s", filepath.Base(program), err, out, &stderr)
 	}
 	return string(out)
-}
-
-func migratedMongoDB(t *testing.T) string {
-	t.Helper()
-	database := testenv.MongoDB(t).Database(t)
-	db, err := mongobase.Connect(t.Context(), database, mongobase.Options{})
-	testutil.Must(t, err)
-	defer db.Close()
-	_, err = db.Up(t.Context())
-	testutil.Must(t, err)
-	return database
 }

@@ -11,9 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/test/mongotest"
 	"github.com/postrider/postrider/internal/test/testenv"
-	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
@@ -39,7 +38,7 @@ func TestLibrary(t *testing.T) {
 		cmd.Env = append(cmd.Env, "SDK_TEST_BINARY="+binary, "SDK_TEST_DIR="+t.TempDir(),
 			"SDK_TEST_POSTGRES="+postgres.Database(t),
 			"SDK_TEST_MARIADB="+testenv.MariaDB(t).Database(t),
-			"SDK_TEST_MONGODB="+migratedMongoDB(t),
+			"SDK_TEST_MONGODB="+mongotest.MigratedURL(t),
 			"SDK_TEST_MYSQL="+testenv.MySQL(t).Database(t))
 		t.Log(run(t, cmd))
 	})
@@ -48,7 +47,7 @@ func TestLibrary(t *testing.T) {
 		tier.Full(t)
 		t.Parallel()
 		cmd := command(t, sdk, filepath.Join(sdk, "node_modules", ".bin", "vitest"), "run", "--reporter=dot", "--configLoader=native", "mongodb")
-		cmd.Env = append(cmd.Env, "SDK_TEST_MONGOOSE=1", "SDK_TEST_MONGODB="+migratedMongoDB(t))
+		cmd.Env = append(cmd.Env, "SDK_TEST_MONGOOSE=1", "SDK_TEST_MONGODB="+mongotest.MigratedURL(t))
 		t.Log(run(t, cmd))
 	})
 
@@ -162,15 +161,4 @@ func write(t *testing.T, path string, content []byte) {
 	if err := os.WriteFile(path, content, 0o600); err != nil {
 		t.Fatal(err)
 	}
-}
-
-func migratedMongoDB(t *testing.T) string {
-	t.Helper()
-	database := testenv.MongoDB(t).Database(t)
-	db, err := mongobase.Connect(t.Context(), database, mongobase.Options{})
-	testutil.Must(t, err)
-	defer db.Close()
-	_, err = db.Up(t.Context())
-	testutil.Must(t, err)
-	return database
 }
