@@ -99,6 +99,7 @@ type Plan struct {
 	InFlightIDs []string `json:"maybe_in_flight_ids,omitempty"`
 
 	filter Filter
+	wanted func(Event) bool // narrows the filter, and may be nil
 	at     time.Time
 	set    []member
 }
@@ -126,11 +127,15 @@ func (pl Planner) Takes(a Action, e Event) bool { return a.takes(e, pl.claimsHol
 // Plan finds what an action would be done to. It only reads. What cannot work is a
 // [Refusal]; that nothing is selected is no error.
 func (pl Planner) Plan(ctx context.Context, a Action, f Filter) (*Plan, error) {
+	return pl.plan(ctx, a, f, nil)
+}
+
+func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Event) bool) (*Plan, error) {
 	now, err := pl.reader.Now(ctx)
 	if err != nil {
 		return nil, err
 	}
-	p := &Plan{Action: a, Selection: f.String(), Topics: map[string]int64{}, Sample: []Event{}, filter: f, at: now}
+	p := &Plan{Action: a, Selection: f.String(), Topics: map[string]int64{}, Sample: []Event{}, filter: f, wanted: wanted, at: now}
 	if err := cmp.Or(f.validate(), p.validate(), pl.reader.allows(a)); err != nil {
 		return nil, err
 	}
@@ -185,6 +190,9 @@ func (p *Plan) states() []State {
 func (pl Planner) find(ctx context.Context, p *Plan, add func(Event)) error {
 	for _, state := range p.states() {
 		err := pl.reader.walk(ctx, Search{State: state, Filter: p.filter, Limit: pageRows}, func(e Event) bool {
+			if p.wanted != nil && !p.wanted(e) {
+				return true
+			}
 			if pl.Takes(p.Action, e) {
 				add(e)
 			} else if e.Omitted {

@@ -149,6 +149,7 @@ var subcommands = []func(*app) *cobra.Command{
 	newPauseCommand,
 	newResumeCommand,
 	newReplayCommand,
+	newReconcileCommand,
 	newPruneCommand,
 	newOperationsCommand,
 	newAuditCommand,

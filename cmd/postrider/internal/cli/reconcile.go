@@ -1,0 +1,277 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/cmd/postrider/internal/reconcile"
+	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/outbox/inbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/wire"
+)
+
+// reconcileCommand compares a producer's events with a consumer's records, and replays the missing ones.
+type reconcileCommand struct {
+	term   *terminal
+	loader *configLoader
+	conn   connector
+	runner *operationRunner
+
+	name, database, schema, inbox string // of the consumer
+	selected                      selection
+	options                       reconcile.Options
+	grace                         config.Duration
+	repair, yes                   bool
+}
+
+func newReconcileCommand(a *app) *cobra.Command {
+	c := &reconcileCommand{term: a.term, loader: a.loader, conn: a.conn, grace: config.Duration(time.Minute)}
+	cmd := &cobra.Command{Use: "reconcile --consumer NAME", Args: cobra.NoArgs, RunE: c.run}
+	c.selected.cmd, c.runner = cmd, newOperationRunner(a.term, cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&c.name, "consumer", "", "`NAME` of a \"postrider consume\", or of a consumer in the inbox (required)")
+	flags.StringVar(&c.database, "consumer-database", "", "the consumer's database: a `URL`, @FILE, or a name in the configuration (default: the configured consumer's, or else the producer's)")
+	flags.StringVar(&c.schema, "consumer-schema", "", "database schema that contains the consumer's tables")
+	flags.StringVar(&c.inbox, "inbox-table", "", "name of the inbox table (default: inbox)")
+	flags.StringArrayVar(&c.options.Topics, "topic", nil, "check this `TOPIC`; * matches any text (repeatable)")
+	flags.StringVar(&c.selected.filter.Type, "type", "", "check this event type")
+	flags.StringVar(&c.selected.since, "since", "", "leave out events that were delivered or dead-lettered before this `time`: 2026-01-31T15:04:05Z, 2026-01-31, or 90m for 90 minutes ago")
+	flags.StringVar(&c.selected.until, "until", "", "leave out events that were written at or after this `time`")
+	flags.Var(&c.grace, "grace", "how long a delivered event counts as in flight")
+	flags.BoolVar(&c.options.AssumeMissing, "assume-missing", false, "count events as missing where the inbox cannot tell; a repair may then apply them twice")
+	flags.IntVar(&c.options.Limit, "limit", 1000, "maximum number of events to list; 0 means no limit")
+	flags.BoolVar(&c.repair, "repair", false, "replay the missing events")
+	flags.BoolVarP(&c.yes, "yes", "y", false, "do not ask for confirmation")
+	return cmd
+}
+
+func (c *reconcileCommand) checkFlags(cmd *cobra.Command) error {
+	switch c.name = strings.TrimPrefix(c.name, reconcile.IntakePrefix); {
+	case c.name == "":
+		return wrongWithHint(`it is the --name of "postrider consume", or the name that the consumer gives to its inbox`, "--consumer is missing")
+	case strings.Contains(c.name, "://"):
+		return wrongWithHint("give the URL to --consumer-database", "--consumer is a URL, not a name")
+	case slices.Contains(c.options.Topics, ""):
+		return wrongWithHint("is a variable of the shell not set?", "--topic is empty")
+	case c.database == "" && cmd.Flags().Changed("consumer-database"):
+		return wrongWithHint("is a variable of the shell not set?", "--consumer-database is empty")
+	case c.options.Limit < 0:
+		return wrong("--limit is negative")
+	}
+	if err := inbox.Check(c.name); err != nil {
+		return mistake{err}
+	}
+	return nil
+}
+
+func (c *reconcileCommand) run(cmd *cobra.Command, _ []string) error {
+	if err := c.checkFlags(cmd); err != nil {
+		return err
+	}
+	d, cfg, err := c.loader.oneDatabase()
+	if err != nil {
+		return err
+	}
+	collectSooner(c.loader.env)
+	ctx := cmd.Context()
+	db, err := c.openConsumer(ctx, d, cfg)
+	if err != nil {
+		return err
+	}
+	defer db.Close() //nolint:errcheck // it was only read
+	entries, err := optional[dbapi.InboxReader](db, `"postrider reconcile"`)
+	if err != nil {
+		return err
+	}
+	consumer := reconcile.Consumer{Name: c.name, Inbox: entries, Queue: operate.New(db.Backend(), false), DeadRetention: time.Duration(db.cfg.DeadRetention)}
+	var report *reconcile.Report
+	err = c.conn.withOutbox(ctx, d, func(o operate.Outbox) (err error) {
+		session := operatorSession{Outbox: o, database: d, plainKeys: cfg.Log.Keys == "plain", flags: c.loader.flags}
+		if report, err = c.check(ctx, session, cfg.Routes, consumer); err != nil {
+			return err
+		}
+		return c.act(ctx, session, report)
+	})
+	_, refused := errors.AsType[mistake](err)
+	switch failure, ofConsumer := errors.AsType[reconcile.ConsumerError](err); {
+	case ofConsumer && !refused:
+		return relay.Hint(explain(db.cfg, failure), "check --consumer-database, --consumer-schema and --inbox-table, and that the user may read the consumer's tables")
+	case err != nil:
+		return err
+	case report.Missing > 0 && !c.repair:
+		return relay.Hint(fmt.Errorf("consumer %q is missing %s", c.name, english.Plural(int(report.Missing), "event", "")), "--repair replays the missing events")
+	case !report.Conclusive:
+		return relay.Hint(errors.New("cannot tell whether every event has arrived"), "the notes say why")
+	}
+	return nil
+}
+
+// collectSooner keeps garbage from doubling the heap, unless the user has tuned the collector. Most
+// of a check's heap has no pointers, so a collection is cheap.
+func collectSooner(env []string) {
+	if !slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, "GOGC=") || strings.HasPrefix(v, "GOMEMLIMIT=") }) {
+		debug.SetGCPercent(50)
+	}
+}
+
+// consumerDatabase returns the settings of the database that has the consumer's tables.
+func (c *reconcileCommand) consumerDatabase(producer config.Database, cfg *config.Config) (config.Database, error) {
+	given := c.database
+	if i := slices.IndexFunc(cfg.Consumers, func(one config.Consumer) bool { return one.Name == c.name }); i >= 0 {
+		given = cmp.Or(given, cfg.Consumers[i].Database)
+	}
+	if i := slices.IndexFunc(cfg.Databases, func(d config.Database) bool { return d.Name == cmp.Or(given, producer.Name) }); i >= 0 {
+		return cfg.Databases[i], nil
+	}
+	// The file and the environment describe the producer, so they do not apply.
+	alone, err := config.Load(config.Sources{File: os.DevNull, Database: given, Secrets: c.term.secrets}, plugins.Known())
+	if err != nil {
+		return config.Database{}, wrongWithHint("give a URL, @FILE, or the name of a database in the configuration", "--consumer-database: %w", err)
+	}
+	d := alone.Databases[0]
+	d.Name = "consumer"
+	return d, nil
+}
+
+func (c *reconcileCommand) openConsumer(ctx context.Context, producer config.Database, cfg *config.Config) (*connection, error) {
+	d, err := c.consumerDatabase(producer, cfg)
+	if err != nil {
+		return nil, err
+	}
+	if d = d.WithSchema(c.schema); d.IsPattern() {
+		return nil, wrongWithHint("name one with --consumer-schema", "the consumer's schema %q is a pattern", d.Schema)
+	}
+	d.Prefix, d.Table, d.Columns = config.Consumer{Name: c.name}.Prefix(), "", nil
+	names := plugins.NamesOf(d)
+	names.Inbox = c.inbox
+	_, plugin, err := c.conn.pluginOf(d)
+	if err != nil {
+		return nil, err
+	}
+	if err := plugin.CheckNames(names); err != nil {
+		return nil, wrong("--consumer-schema or --inbox-table: %w", err)
+	}
+	return c.conn.openWith(ctx, d, plugins.OpenOptions{Names: names})
+}
+
+func (c *reconcileCommand) check(ctx context.Context, session operatorSession, routes []config.Route, consumer reconcile.Consumer) (*reconcile.Report, error) {
+	f, err := c.selected.read(ctx, session, nil)
+	if err != nil {
+		return nil, err
+	}
+	sources, err := eventSources(session.database.Name, routes)
+	if err != nil {
+		return nil, err
+	}
+	o := c.options
+	o.Since, o.Until, o.Type, o.Grace, o.Progress = f.Since, f.Until, f.Type, time.Duration(c.grace), readingProgress(c.term)
+	return reconcile.Check(ctx, reconcile.Producer{Outbox: session.Outbox, Retention: time.Duration(session.database.Retention), Sources: sources}, consumer, o)
+}
+
+// eventSources returns the CloudEvents sources that the events of a database can have.
+func eventSources(database string, routes []config.Route) ([]string, error) {
+	encoder, err := wire.New(wire.CloudEvents, "")
+	if err != nil {
+		return nil, err
+	}
+	sample, err := encoder.Encode(&wire.Event{Database: database, Identity: "id", Topic: "topic"})
+	if err != nil {
+		return nil, err
+	}
+	sources := []string{sample.Headers["ce-source"]}
+	for _, r := range routes {
+		if r.Source != "" && cmp.Or(r.Database, database) == database {
+			sources = append(sources, r.Source)
+		}
+	}
+	return sources, nil
+}
+
+// readingProgress prints a line every two seconds, so a quick check prints none.
+func readingProgress(term *terminal) func(table string, rows int) {
+	told := time.Now()
+	return func(table string, rows int) {
+		if time.Since(told) >= 2*time.Second {
+			told = time.Now()
+			fmt.Fprintf(term.stderr, "reading %s: %s rows\n", table, humanize.Comma(int64(rows)))
+		}
+	}
+}
+
+// act prints the report, and repairs if that was asked for.
+func (c *reconcileCommand) act(ctx context.Context, session operatorSession, report *reconcile.Report) (err error) {
+	session.hideKeys(report.MissingEvents)
+	session.hideKeys(report.UnknownEvents)
+	if !c.runner.asJSON {
+		c.print(report)
+	}
+	output := map[string]any{"database": session.database.Name, "report": report}
+	if c.repair && report.Missing > 0 {
+		err = c.replay(ctx, session, report, output)
+	}
+	if output["operation"] != nil { // the runner has printed the output
+		return err
+	}
+	return cmp.Or(err, c.term.printJSONIf(c.runner.asJSON, output))
+}
+
+func (c *reconcileCommand) replay(ctx context.Context, session operatorSession, report *reconcile.Report, output map[string]any) error {
+	plan, err := report.PlanRepair(ctx)
+	if err != nil { // events are missing, so even a refusal exits with 1
+		return relay.Hint(errors.New("repair: "+err.Error()), cmp.Or(relay.HintOf(err), "nothing was replayed"))
+	}
+	if plan.Total > 0 {
+		if !c.yes && attended(c.term.stdin) && !c.term.confirm(plan) {
+			return errors.New("not confirmed: nothing was changed")
+		}
+		err = c.runner.run(ctx, session, output, func(ctx context.Context) (operate.Operation, error) { return session.Start(ctx, plan, c.runner.by()) })
+	}
+	if left := report.Missing - plan.Total; err == nil && left > 0 {
+		return fmt.Errorf("repair: %s not replayed: %d without a payload, and %d no longer in the history",
+			english.Plural(int(left), "event was", "events were"), plan.Omitted, left-plan.Omitted)
+	}
+	return err
+}
+
+func (c *reconcileCommand) print(r *reconcile.Report) {
+	out := c.term.stdout
+	fmt.Fprintf(out, "consumer %q: checked=%d applied=%d in_flight=%d dead=%d missing=%d unknown=%d\n",
+		r.Consumer, r.Checked, r.Applied, r.InFlight, r.Dead, r.Missing, r.Unknown)
+	if len(r.Topics) > 1 {
+		rows := [][]any{{"TOPIC", "APPLIED", "IN FLIGHT", "DEAD", "MISSING", "UNKNOWN"}}
+		for _, t := range r.Topics {
+			rows = append(rows, []any{t.Topic, t.Applied, t.InFlight, t.Dead, t.Missing, t.Unknown})
+		}
+		fmt.Fprintln(out)
+		c.term.printRows(rows)
+	}
+	if r.Missing > 0 {
+		rows := [][]any{{"MISSING EVENT", "TOPIC", "KEY", "TYPE", "DELIVERED"}}
+		for _, e := range r.MissingEvents {
+			rows = append(rows, []any{e.Identity, e.Topic, e.Key, e.Type, e.At})
+		}
+		fmt.Fprintln(out)
+		c.term.printRows(rows)
+	}
+	if more := r.Missing - int64(len(r.MissingEvents)); more > 0 {
+		fmt.Fprintf(out, "and %d more; --limit 0 lists all\n", more)
+	}
+	for _, note := range r.Notes {
+		fmt.Fprintln(out, "note: "+oneLine(note.Text))
+	}
+}

@@ -1,0 +1,315 @@
+//go:build unix
+
+package cli
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/reconcile"
+	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/consumer/nats"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/test/mongotest"
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/mongoinbox"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+var reconcileDatabases = map[string]func(*testing.T) database{
+	"postgres": newPG, "mariadb": newMariaDB, "sqlite": newFileDB,
+	"mysql":   func(t *testing.T) database { return database{url: testenv.MySQL(t).Database(t)} },
+	"mongodb": func(t *testing.T) database { return database{url: testenv.MongoDB(t).Database(t)} },
+}
+
+type reconcileOutput struct {
+	Report    reconcile.Report
+	Operation operate.Operation
+}
+
+// lossyStream carries eight events to the consumer "billing", and loses three. Their payloads are
+// the numbers from 1, and the handler refuses the number 2.
+type lossyStream struct {
+	inflow
+	mu      sync.Mutex
+	handled []string
+}
+
+const lossyEvents = 8
+
+func (s *lossyStream) handle(payload string) error {
+	if payload == "2" {
+		return relay.Permanent(errors.New("refused"))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.handled = append(s.handled, payload)
+	return nil
+}
+
+func (s *lossyStream) startCommand(t *testing.T, d database) {
+	h := newRecordingHandler(t, func(body string) int {
+		if s.handle(body) != nil {
+			return http.StatusRequestEntityTooLarge
+		}
+		return http.StatusOK
+	})
+	startConsumer(t, d.env(), "billing", s.url, h.url)
+}
+
+func (s *lossyStream) startLibrary(t *testing.T, d database) {
+	d.migrated(t)
+	client, err := nats.New(nats.Config{URL: testenv.NATS(t).URL(), Stream: s.stream, Consumer: "billing"})
+	testutil.Must(t, err)
+	cfg := consumer.Config{Name: "billing", Client: client, Concurrency: 1}
+	if scheme, _, _ := strings.Cut(d.url, ":"); scheme == "mongodb" {
+		cfg.Handler = mongoinbox.Handler(mongotest.Open(t, d.url), func(_ context.Context, _ *mongo.Session, e consumer.Event) error { return s.handle(string(e.Payload)) })
+	} else {
+		cfg.Dialect = outbox.Dialect(scheme)
+		cfg.Handler = consumer.SQL(d.connect(t), func(_ context.Context, _ *sql.Tx, e consumer.Event) error { return s.handle(string(e.Payload)) })
+	}
+	c, err := consumer.New(cfg)
+	testutil.Must(t, err)
+	done := make(chan error, 1)
+	go func() { done <- c.Run(t.Context()) }()
+	t.Cleanup(func() {
+		defer closeSource(client)
+		testutil.Must(t, <-done)
+	})
+}
+
+// loseAndRepair takes a producer whose events are written, and a function that starts the consumer.
+func (s *lossyStream) loseAndRepair(t *testing.T, env []string, d database, start func(*testing.T, database)) {
+	env = append(env, "POSTRIDER_BROKER="+testenv.NATS(t).URL())
+	must(t, env, "relay", "--once")
+	stream, err := s.js.Stream(t.Context(), s.stream)
+	testutil.Must(t, err)
+	var lost []string
+	for _, sequence := range []uint64{3, 4, lossyEvents} {
+		m, err := stream.GetMsg(t.Context(), sequence)
+		testutil.Must(t, err)
+		testutil.Must(t, stream.DeleteMsg(t.Context(), sequence))
+		lost = append(lost, m.Header.Get("ce-id"))
+	}
+	start(t, d)
+
+	args := []string{"reconcile", "--consumer", "billing", "--consumer-database", d.url, "--since", "24h", "--grace", "0s"}
+	await := func(code int, want reconcile.Counts) (got reconcileOutput) {
+		var r result
+		eventually(t, func() bool {
+			if r = program(t, env, append(args, "--json")...); r.out != "" {
+				decodeJSON(t, r.out, &got)
+			}
+			return r.code == code && got.Report.Counts == want
+		}, func() string { return r.shown() })
+		return got
+	}
+	got := await(exitFailed, reconcile.Counts{Checked: lossyEvents, Applied: 4, Dead: 1, Missing: 3})
+	if !slices.EqualFunc(got.Report.MissingEvents, lost, func(e operate.Event, id string) bool { return e.Identity == id }) {
+		t.Fatalf("missing are %+v, want %v", got.Report.MissingEvents, lost)
+	}
+	contains(t, fails(t, env, args...), append(lost, "missing=3", "--repair")...)
+	contains(t, exits(t, exitMistake, env, append(args, "--consumer", "biling", "--repair")...).errors, `the inbox has "billing";`)
+
+	decodeJSON(t, must(t, env, append(args, "--repair", "--json")...), &got)
+	if got.Operation.Done != 3 {
+		t.Fatalf("the repair is %+v", got.Operation)
+	}
+	contains(t, must(t, env, append(args, "--repair")...), "in_flight=3 dead=1 missing=0")
+	contains(t, exits(t, exitFine, env, "relay", "--once").shown(), "delivered 3 events")
+	await(exitFine, reconcile.Counts{Checked: lossyEvents, Applied: 7, Dead: 1})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if got := strings.Join(s.handled, " "); got != "1 5 6 7 3 4 8" {
+		t.Errorf("the handler has applied %s", got)
+	}
+}
+
+func TestReconcile_NamesAndRepairsMessagesDeletedAtTheBroker(t *testing.T) {
+	t.Parallel()
+	kinds := []string{"postgres", "mongodb", "mariadb", "mysql", "sqlite"}
+	for i, from := range kinds {
+		to := kinds[(i+1)%len(kinds)]
+		for _, with := range []string{"consume", "library"} {
+			t.Run(from+" to "+with+" on "+to, func(t *testing.T) {
+				t.Parallel()
+				if !slices.Contains([]string{"consume postgres", "library mongodb", "library mariadb"}, with+" "+to) {
+					tier.Full(t)
+				}
+				s, env := &lossyStream{inflow: newInflow(t)}, reconcileDatabases[from](t).migrated(t).env()
+				for n := range lossyEvents {
+					must(t, env, "write", "--topic", s.stream+".orders", "--key", "k", "--payload", strconv.Itoa(n+1))
+				}
+				start := s.startCommand
+				if with == "library" {
+					start = s.startLibrary
+				}
+				s.loseAndRepair(t, env, reconcileDatabases[to](t), start)
+			})
+		}
+	}
+}
+
+// adoptedProducer returns the environment of a table whose events have ids that are no UUIDs.
+func adoptedProducer(t *testing.T, d database, topic, sent string) []string {
+	d.createFile(t)
+	d.exec(t, `CREATE TABLE events (id INTEGER PRIMARY KEY AUTOINCREMENT, topic TEXT, entity TEXT, body TEXT,
+		created_at DATETIME DEFAULT CURRENT_TIMESTAMP, sent_at DATETIME)`)
+	for n := range lossyEvents {
+		d.exec(t, fmt.Sprintf("INSERT INTO events (topic, entity, body) VALUES ('%s', 'k', '%d')", topic, n+1))
+	}
+	env := []string{"POSTRIDER_CONFIG=" + putFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf(
+		"databases: [{name: shop, url: %q, table: events, columns: {id: id, topic: '{topic}', key: '{entity}', payload: body, created_at: created_at, sent: %s}}]", d.url, sent))}
+	must(t, env, "migrate", "up")
+	return env
+}
+
+const markedAsSent = "{as: time, column: sent_at}"
+
+func TestReconcile_RepairsFromAnAdoptedTable(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	for name, sent := range map[string]string{"marked": markedAsSent, "deleted": "{as: delete}"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := &lossyStream{inflow: newInflow(t)}
+			s.loseAndRepair(t, adoptedProducer(t, newFileDB(t), s.stream+".orders", sent), newFileDB(t), s.startCommand)
+		})
+	}
+}
+
+func TestReconcile_AnIDThatIsNoUUIDCountsWithItsSource(t *testing.T) {
+	t.Parallel()
+	d := newFileDB(t)
+	env := adoptedProducer(t, d, "orders", markedAsSent)
+	must(t, env, "relay", "--once", "--broker", "stdout:")
+	var listed struct{ Events []operate.Event }
+	decodeJSON(t, must(t, env, "events", "--state", "delivered", "--json"), &listed)
+	for i, source := range []string{"", "postrider/shop ", "postrider/other ", "unknown ", "orders#7de598b3ff8a99638e1f9bf49260baa0 "} {
+		d.exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('billing', '"+source+listed.Events[i].Identity+"')")
+	}
+	contains(t, fails(t, env, "reconcile", "--consumer", "billing", "--grace", "0s", "--repair"),
+		"applied=4 in_flight=0 dead=0 missing=3 unknown=1", "from another source", "done=3", "cannot tell whether")
+}
+
+func TestReconcile_CannotTellInATableWithoutTimes(t *testing.T) {
+	t.Parallel()
+	d := newFileDB(t)
+	d.createFile(t)
+	d.exec(t, `CREATE TABLE events (id TEXT PRIMARY KEY, seq INTEGER, body TEXT, sent BOOLEAN);
+		INSERT INTO events VALUES ('a', 1, '1', true), ('b', 2, '2', true)`)
+	env := []string{"POSTRIDER_CONFIG=" + putFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf(
+		"databases: [{url: %q, table: events, columns: {id: id, order_by: seq, topic: =orders, payload: body, sent: {as: flag, column: sent}}}]", d.url))}
+	must(t, env, "migrate", "up")
+	d.exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('billing', 'a')")
+	contains(t, fails(t, env, "reconcile", "--consumer", "billing"), "applied=1 in_flight=0 dead=0 missing=0 unknown=1")
+	contains(t, must(t, env, "reconcile", "--consumer", "billing", "--assume-missing", "--repair"), "missing=1", "done=1")
+}
+
+func TestReconcile_ReadsEveryPageOfAnInbox(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	const events = 5100
+	shop := newFileDB(t).migrated(t)
+	shop.exec(t, fmt.Sprintf(`WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d)
+		INSERT INTO outbox (topic, key, payload) SELECT 'orders', i, '{}' FROM n`, events))
+	ids := shop.texts(t, "SELECT event_id FROM outbox ORDER BY id")
+	must(t, shop.env(), "relay", "--once", "--broker", "stdout:")
+	for kind, create := range reconcileDatabases {
+		t.Run(kind, func(t *testing.T) {
+			d := create(t).migrated(t)
+			var documents bson.A
+			var rows []string
+			for i, id := range ids {
+				name := "billing"
+				if neighbors := []string{"Billing", "billin", "billing2"}; events-i <= len(neighbors) {
+					name = neighbors[events-i-1]
+				}
+				rows = append(rows, fmt.Sprintf("('%s', '%s')", name, id))
+				documents = append(documents, bson.M{"_id": bson.D{{Key: "consumer", Value: name}, {Key: "event", Value: id}}, "applied_at": time.Now()})
+			}
+			if kind == "mongodb" {
+				_, err := mongotest.Open(t, d.url).Collection("inbox").InsertMany(t.Context(), documents)
+				testutil.Must(t, err)
+			} else {
+				d.exec(t, "INSERT INTO inbox (consumer, identity) VALUES "+strings.Join(rows, ", "))
+			}
+			contains(t, fails(t, shop.env(), "reconcile", "--consumer", "billing", "--consumer-database", d.url, "--grace", "0s"), "applied=5097 in_flight=0 dead=0 missing=3")
+		})
+	}
+}
+
+func TestReconcile_FindsTheConsumerAndExplainsMistakes(t *testing.T) {
+	t.Parallel()
+	shop, billing, empty := newFileDB(t).migrated(t), newFileDB(t).migrated(t), newFileDB(t)
+	empty.createFile(t)
+	shop.exec(t, "INSERT INTO outbox (topic, key, payload) VALUES ('orders', 'private', '1'), ('orders', 'private', '2'), ('orders', 'private', '3')")
+	must(t, shop.env(), "relay", "--once", "--broker", "stdout:")
+	ids := shop.texts(t, "SELECT event_id FROM outbox_delivered ORDER BY id")
+	billing.exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('billing', '"+ids[0]+"')")
+	args := []string{"reconcile", "--consumer", "billing", "--consumer-database", "@" + putFile(t, t.TempDir(), "url", billing.url), "--grace", "0s"}
+
+	file := putFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf(
+		"databases: [{name: shop, url: %q}, {name: books, url: %q}]\nconsumers: [{name: billing, database: books}]", shop.url, billing.url))
+	contains(t, must(t, nil, "reconcile", "--config", file, "--only", "shop", "--consumer", "billing", "--grace", "1h"), "applied=1 in_flight=2", "--grace 0s")
+	contains(t, fails(t, shop.env(), append(args, "--limit", "1")...), ids[1], relay.HashKey("private"), "and 1 more")
+	contains(t, must(t, shop.env(), append(args, "--type", "other")...), "checked=0")
+
+	for flag, want := range map[string]string{
+		"--consumer=":                     "--consumer is missing",
+		"--consumer=postgres://db/books":  "is a URL",
+		"--consumer-database=":            "is empty",
+		"--consumer-database=books":       "the name of a database",
+		"--consumer-database=" + shop.url: "the inbox is empty",
+		"--topic=":                        "is empty",
+		"--since=":                        "would select everything",
+		"--since=2150-01-01":              "in the future",
+		"--since=1h --until=2h":           "range of times is empty",
+		"--grace=-1s":                     "negative",
+		"--limit=-1":                      "negative",
+	} {
+		contains(t, exits(t, exitMistake, shop.env(), append(args, strings.Fields(flag)...)...).errors, want)
+	}
+	contains(t, exits(t, exitMistake, append(shop.env(), "POSTRIDER_DATABASES__0__RETENTION=0s"), args...).errors, "no history")
+	contains(t, fails(t, shop.env(), append(args, "--consumer-database", empty.url)...), `error: database "consumer": inbox:`, "--inbox-table")
+	contains(t, fails(t, shop.env(), append(args, "--consumer-database", "postgres://u:"+canary+"@"+closedPort(t)+"/books")...), `database "consumer": connect`)
+
+	billing.exec(t, "ALTER TABLE inbox RENAME TO seen; ALTER TABLE inbox_dead RENAME TO seen_dead")
+	args = append(args, "--inbox-table", "seen", "--repair")
+	must(t, shop.env(), "prune", "--id", ids[1])
+	contains(t, fails(t, shop.env(), args...), "done=1", "1 event was not replayed: 1 without a payload")
+	contains(t, fails(t, shop.env(), append(args, "--json")...), `"missing": 1`, "has its payload any more")
+	contains(t, must(t, shop.env(), "audit"), `missing at consumer "billing"`)
+}
+
+func TestReconcile_ShowsProgressEveryTwoSeconds(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		progress := readingProgress(&terminal{stderr: &out})
+		for second := range 6 {
+			progress("the inbox", 1000*second)
+			time.Sleep(time.Second)
+		}
+		if want := "reading the inbox: 2,000 rows\nreading the inbox: 4,000 rows\n"; out.String() != want {
+			t.Errorf("got %q, want %q", &out, want)
+		}
+	})
+}

@@ -1,0 +1,33 @@
+package consume
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/wire"
+)
+
+// RowEventID returns the event id that a consumer's outbox has for the event with an original id.
+func RowEventID(id string) outbox.ID { return eventID(id) }
+
+// derivedSource matches the source of a plain message, which ends in the digest of its content.
+var derivedSource = regexp.MustCompile(`#[0-9a-f]{32}$`)
+
+// NamesProducer reports whether a recorded source came with the message. Some formats have none.
+func NamesProducer(source string) bool {
+	return source != "" && source != unknownSource && !derivedSource.MatchString(source)
+}
+
+// ParseInboxID returns the source and the original id of the event that an inbox entry of
+// "postrider consume" stands for. The source is "" if the entry names none.
+func ParseInboxID(entry string) (source, id string) {
+	if at := strings.LastIndex(entry, " generation "); at >= 0 {
+		entry = entry[:at]
+	}
+	source, id, qualified := strings.Cut(entry, " ")
+	if !qualified {
+		return "", wire.DecodeValue(entry)
+	}
+	return wire.DecodeValue(source), wire.DecodeValue(id)
+}

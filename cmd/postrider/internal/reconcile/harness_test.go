@@ -1,0 +1,200 @@
+package reconcile
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	_ "modernc.org/sqlite"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/sqlmigrate"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/outbox"
+)
+
+const day = 24 * time.Hour
+
+// The prefixes of the two outboxes.
+const (
+	ofProducer = "outbox"
+	ofConsumer = "consume_billing"
+)
+
+// fixture has the tables of a producer and of the consumer "billing" in one SQLite file. Events
+// are known by their numbers, and times are ages.
+type fixture struct {
+	*testing.T
+	Options
+	db       *sql.DB
+	now      time.Time
+	producer Producer
+	consumer Consumer
+}
+
+func newFixture(t *testing.T) *fixture {
+	t.Parallel()
+	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "app.db")+"?_txlock=immediate&_pragma=synchronous(off)")
+	testutil.Must(t, err)
+	t.Cleanup(func() { db.Close() })
+	queue := sqlops.New(db, outbox.SQLite, namesOf(ofConsumer))
+	f := &fixture{
+		T: t, Options: Options{Grace: 5 * time.Minute}, db: db, now: time.Now(),
+		producer: Producer{Outbox: operate.New(sqlops.New(db, outbox.SQLite, namesOf(ofProducer)), false), Retention: day, Sources: []string{"postrider/shop"}},
+		consumer: Consumer{Name: "billing", Inbox: &sqlInbox{Backend: queue}, Queue: operate.New(queue, false)},
+	}
+	return f.migrate(ofProducer)
+}
+
+// sqlInbox is an inbox whose clock can be set back.
+type sqlInbox struct {
+	sqlops.Backend
+	behind time.Duration
+}
+
+func (i *sqlInbox) Now(ctx context.Context) (time.Time, error) {
+	now, err := i.Events().Now(ctx)
+	return now.Add(-i.behind), err
+}
+
+func namesOf(prefix string) outbox.Names {
+	return outbox.Names{Prefix: prefix}.WithDefaults(outbox.SQLite)
+}
+
+func (f *fixture) migrate(prefix string) *fixture {
+	_, err := sqlmigrate.New(f.db, outbox.SQLite, namesOf(prefix), outbox.MigrationOptions{}).Up(f.Context())
+	testutil.Must(f, err)
+	return f
+}
+
+const idFormat = "00000000-0000-4000-8000-%012d"
+
+func id(n int) string { return fmt.Sprintf(idFormat, n) }
+
+func (f *fixture) ago(age time.Duration) int64 { return f.now.Add(-age).UnixMilli() }
+
+func (f *fixture) exec(statement string, args ...any) {
+	f.Helper()
+	_, err := f.db.ExecContext(f.Context(), statement, args...)
+	testutil.Must(f, err)
+}
+
+const carried = "id, event_id, generation, topic, key, payload, content_type, created_at, queued_at, attempts"
+
+func (f *fixture) write(prefix, topic string, age time.Duration, events ...int) {
+	for _, n := range events {
+		f.exec("INSERT INTO "+prefix+" (event_id, topic, payload, created_at) VALUES (?, ?, '{}', ?)", id(n), topic, f.ago(age))
+	}
+}
+
+// settle delivers all pending events.
+func (f *fixture) settle(prefix string, age time.Duration) {
+	f.exec(fmt.Sprintf("INSERT INTO %s_delivered (%s, delivered_at) SELECT %[2]s, %d FROM %[1]s; DELETE FROM %[1]s", prefix, carried, f.ago(age)))
+}
+
+// fail makes dead letters of all pending events.
+func (f *fixture) fail(prefix string) {
+	f.exec(fmt.Sprintf("INSERT INTO %s_dead (%s, cause_class, cause) SELECT %[2]s, 'rejected', 'no' FROM %[1]s; DELETE FROM %[1]s", prefix, carried))
+}
+
+func (f *fixture) deliver(topic string, age time.Duration, events ...int) {
+	f.write(ofProducer, topic, age, events...)
+	f.settle(ofProducer, age)
+}
+
+func (f *fixture) entry(consumer, identity string, age time.Duration) {
+	f.exec("INSERT INTO inbox VALUES (?, ?, ?)", consumer, identity, f.ago(age))
+}
+
+func (f *fixture) apply(age time.Duration, events ...int) {
+	for _, n := range events {
+		f.entry("billing", id(n), age)
+	}
+}
+
+// receive stores events as "postrider consume" does.
+func (f *fixture) receive(age time.Duration, events ...int) {
+	for _, n := range events {
+		f.entry("consume:billing", id(n), age)
+	}
+	f.write(ofConsumer, "received", age, events...)
+}
+
+// established gives the inbox an entry that is older than all events.
+func (f *fixture) established() *fixture {
+	f.apply(30*day, 0)
+	return f
+}
+
+func (f *fixture) run(o operate.Outbox, plan *operate.Plan) {
+	by := operate.Actor{Name: "test"}
+	op, err := o.Start(f.Context(), plan, by)
+	testutil.Must(f, err)
+	_, err = o.Run(f.Context(), op.ID, by, operate.Pace{})
+	testutil.Must(f, err)
+}
+
+func (f *fixture) act(o operate.Outbox, action operate.Action, filter operate.Filter, events ...int) {
+	for _, n := range events {
+		testutil.Must(f, filter.AddID(id(n)))
+	}
+	plan, err := o.Plan(f.Context(), action, filter)
+	testutil.Must(f, err)
+	f.run(o, plan)
+}
+
+// expect runs a check, and compares its counts and the codes of its notes.
+func (f *fixture) expect(want Counts, notes ...string) *Report {
+	f.Helper()
+	r, err := Check(f.Context(), f.producer, f.consumer, f.Options)
+	testutil.Must(f, err)
+	var codes []string
+	for _, note := range r.Notes {
+		if note.Code != "history_begins" {
+			codes = append(codes, note.Code)
+		}
+	}
+	want.Checked = want.Applied + want.InFlight + want.Dead + want.Missing + want.Unknown
+	if r.Counts != want || !slices.Equal(codes, notes) {
+		f.Fatalf("got %+v with %v\nwant %+v with %v", r.Counts, r.Notes, want, notes)
+	}
+	doubts := want.Unknown > 0 || slices.ContainsFunc(notes, func(code string) bool {
+		return code == "history_pruned" || code == "no_history" || code == "discarded"
+	})
+	if r.Conclusive == doubts {
+		f.Errorf("conclusive is %t with %v", r.Conclusive, r.Notes)
+	}
+	return r
+}
+
+// expectRepair checks that a repair would replay exactly the events.
+func (f *fixture) expectRepair(r *Report, events ...int) *operate.Plan {
+	f.Helper()
+	plan, err := r.PlanRepair(f.Context())
+	testutil.Must(f, err)
+	if !slices.EqualFunc(plan.Sample, events, func(e operate.Event, n int) bool { return e.Identity == id(n) }) {
+		f.Fatalf("the repair has %+v, want the events %v", plan.Sample, events)
+	}
+	return plan
+}
+
+// before makes a change once, just before a check reads a table.
+func (f *fixture) before(table string, change func()) {
+	changed := false
+	f.Progress = func(next string, _ int) {
+		if next == table && !changed {
+			changed = true
+			change()
+		}
+	}
+	f.Cleanup(func() {
+		if !changed {
+			f.Errorf("no check has read %s", table)
+		}
+	})
+}

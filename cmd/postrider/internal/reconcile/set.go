@@ -1,0 +1,110 @@
+package reconcile
+
+import (
+	"bytes"
+	"iter"
+	"slices"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+// marks say where an event was seen.
+type marks uint16
+
+const (
+	unsent       marks = 1 << iota // in the producer's outbox
+	producerDead                   // among the producer's dead letters
+	claimed                        // in the inbox, under the consumer's name
+	inboxDead                      // among that inbox's dead letters
+	received                       // in the inbox, under the name that "postrider consume" uses
+	queued                         // in the outbox of "postrider consume"
+	queueDead                      // among its dead letters, or discarded from there
+	handled                        // in its history
+	otherSource                    // in the inbox, but from a source that is not the producer's
+	planned                        // in the replay that is being planned
+
+	// prunable are the consumer's records that expire.
+	prunable = claimed | received | handled
+	arrived  = prunable | inboxDead | queued | queueDead
+)
+
+// record is what a check keeps of an event. It has 32 bytes and no pointer.
+type record struct {
+	id      outbox.ID
+	at      int64 // [operate.Event.At] in microseconds
+	topic   int32 // an index of check.topics
+	marks   marks
+	verdict verdict
+}
+
+func (r *record) has(m marks) bool { return r.marks&m != 0 }
+
+// byMarks returns the verdict that the marks alone give.
+func (r *record) byMarks() verdict {
+	switch {
+	case r.has(inboxDead): // a dead letter has an inbox entry too
+		return dead
+	case r.has(claimed | handled):
+		return applied
+	case r.has(queued):
+		return inFlight
+	case r.has(queueDead):
+		return dead
+	case r.has(received): // it has left the queue
+		return applied
+	case r.has(unsent):
+		return inFlight
+	case r.has(producerDead):
+		return dead
+	}
+	return absent
+}
+
+// eventSet holds records in sorted slices, which take half the memory of a map. There are many
+// slices, so that growing one copies only a small part of the set.
+type eventSet [256][]record
+
+func (s *eventSet) bucket(id outbox.ID) *[]record {
+	var sum byte
+	for _, b := range id {
+		sum += b
+	}
+	return &s[sum]
+}
+
+func (s *eventSet) add(r record) {
+	bucket := s.bucket(r.id)
+	*bucket = append(*bucket, r)
+}
+
+// seal prepares the set for find. Of the records of one event, it keeps the last that was added.
+func (s *eventSet) seal() {
+	for i, bucket := range s {
+		slices.Reverse(bucket)
+		slices.SortStableFunc(bucket, func(a, b record) int { return compareID(a, b.id) })
+		s[i] = slices.CompactFunc(bucket, func(a, b record) bool { return a.id == b.id })
+	}
+}
+
+func compareID(r record, id outbox.ID) int { return bytes.Compare(r.id[:], id[:]) }
+
+// find returns the record of an event, or nil.
+func (s *eventSet) find(id outbox.ID) *record {
+	bucket := *s.bucket(id)
+	if i, ok := slices.BinarySearchFunc(bucket, id, compareID); ok {
+		return &bucket[i]
+	}
+	return nil
+}
+
+func (s *eventSet) all() iter.Seq[*record] {
+	return func(yield func(*record) bool) {
+		for _, bucket := range s {
+			for i := range bucket {
+				if !yield(&bucket[i]) {
+					return
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,33 @@
+package dbapi
+
+import (
+	"context"
+	"time"
+)
+
+// InboxReader is a [Conn] that can list what consumers have recorded. It locks nothing.
+type InboxReader interface {
+	// InboxEntries returns a page in the byte order of the identities. It has fewer than
+	// p.Limit entries only at the end.
+	InboxEntries(ctx context.Context, p InboxPage) ([]InboxEntry, error)
+	// Now returns the time of the database's clock. It needs no outbox.
+	Now(ctx context.Context) (time.Time, error)
+	// NextInboxConsumer returns the lowest name above after that has an entry, or "".
+	NextInboxConsumer(ctx context.Context, after string) (string, error)
+}
+
+// InboxPage selects entries of one consumer.
+type InboxPage struct {
+	Consumer string
+	// Dead selects the consumer's dead letters instead of its inbox.
+	Dead bool
+	// After is the last identity of the previous page.
+	After string
+	Limit int
+}
+
+// InboxEntry says when a consumer recorded an event, by the clock of its database.
+type InboxEntry struct {
+	Identity string
+	At       time.Time
+}

@@ -1,0 +1,22 @@
+package operate
+
+import "context"
+
+// Walk calls visit for each selected event of a state, until it returns false. It reads page by
+// page, so it can meet an event twice that moves meanwhile, or not at all.
+func (r Reader) Walk(ctx context.Context, state State, f Filter, visit func(Event) bool) error {
+	if err := f.validate(); err != nil {
+		return err
+	}
+	return r.walk(ctx, Search{State: state, Filter: f, Limit: pageRows}, visit)
+}
+
+// PlanReplayOf is [Planner.Plan] for a replay of the selected events that wanted accepts. It
+// serves sets that are too large to name in a filter. selection describes the set in the audit.
+func (pl Planner) PlanReplayOf(ctx context.Context, f Filter, selection string, wanted func(Event) bool) (*Plan, error) {
+	p, err := pl.plan(ctx, Replay, f, wanted)
+	if err == nil {
+		p.Selection = selection
+	}
+	return p, err
+}
