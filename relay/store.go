@@ -59,7 +59,8 @@ type Store interface {
 	// Delivered rows are as durable as the store is configured to make them;
 	// marks and dead letters always are. When Settle returns nil, all is
 	// committed; on an error, what was done is unknown and everything may be
-	// repeated.
+	// repeated. A repetition adds no second copy, and leaves unsent every later
+	// event, even an equal one that has reused a row's id.
 	Settle(ctx context.Context, s Settlement) (Settled, error)
 
 	// Promote gives up to limit scheduled rows that fell due their place in the

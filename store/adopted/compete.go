@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -134,7 +133,7 @@ func (c *claim) nameRows(ctx context.Context) error {
 func (c *claim) events() []relay.Row {
 	rows := make([]relay.Row, len(c.rows))
 	for i := range c.rows {
-		rows[i] = c.rows[i].Row
+		rows[i] = c.rows[i].Event()
 	}
 	return rows
 }
@@ -192,10 +191,7 @@ func (c *claim) lock(ctx context.Context, publish func([]relay.Row) relay.Settle
 	if err != nil && long.Err() != nil {
 		return context.Cause(long)
 	}
-	if err == nil {
-		err = errors.Join(w.stuck, c.namer.End(long, w.ended))
-	}
-	return err
+	return cmp.Or(err, w.stuck)
 }
 
 // lease takes the rows for twice the publish timeout, by a retry that is due then. A
@@ -274,10 +270,7 @@ func (c *claim) lease(ctx context.Context, publish func([]relay.Row) relay.Settl
 	if err == nil && lost > 0 {
 		err = fmt.Errorf("%d of %d rows: the claim ran out before they were settled", lost, len(c.rows))
 	}
-	if err == nil {
-		err = errors.Join(w.stuck, c.namer.End(long, w.ended))
-	}
-	return err
+	return cmp.Or(err, w.stuck)
 }
 
 func (c *claim) refs() []relay.Ref {

@@ -120,7 +120,7 @@ func (fe *fetcher) fetch(ctx context.Context, q relay.FetchQuery, out *relay.Fet
 	}
 	out.More = out.More || more || len(loaded) < len(open)
 	for i := range loaded {
-		out.Rows = append(out.Rows, loaded[i].Row)
+		out.Rows = append(out.Rows, loaded[i].Event())
 	}
 	for i := range closed {
 		out.Closed = append(out.Closed, relay.Row{Ref: closed[i].Ref, Key: closed[i].Row.Key})

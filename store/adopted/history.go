@@ -124,9 +124,6 @@ func (w *settlement) keepHistory(ctx context.Context, rows []*settledRow) error 
 	if retention <= 0 || len(rows) == 0 {
 		return nil
 	}
-	if err := w.namer.Name(ctx, w.tx, foundOf(rows), (*ledger.Ledger).Recall); err != nil {
-		return err
-	}
 	rows = slices.SortedStableFunc(slices.Values(rows), func(a, b *settledRow) int { return query.Compare(&a.Row, &b.Row) })
 	return w.copyAll(ctx, rows, retention, whole)
 }
@@ -221,13 +218,10 @@ func (w *settlement) deadLetter(ctx context.Context) error {
 		w.missed += len(w.batch.Dead)
 		return err
 	}
-	if err := w.nameDead(ctx); err != nil {
-		return err
-	}
 	var rows []*settledRow
 	for _, death := range w.batch.Dead {
 		r := w.find(death.Ref)
-		if r == nil || r.Held == heldSent || r.changedSince(death.Ref) {
+		if r == nil || r.Held == heldSent || w.changed(r, death.Ref) {
 			w.missed++
 			continue
 		}
@@ -261,19 +255,20 @@ func (w *settlement) deadLetter(ctx context.Context) error {
 	return w.markEnded(ctx, rows, (*query.Update).Dead)
 }
 
-// nameDead gives the dying rows their identities. A relay has recorded them, while an operator
-// can withdraw an event that no relay has read.
-func (w *settlement) nameDead(ctx context.Context) error {
+// nameEnding gives delivered and dying rows their identities. A relay has recorded them, while an
+// operator can withdraw an event that no relay has read.
+func (w *settlement) nameEnding(ctx context.Context, refs []relay.Ref) error {
 	var rows []*query.Row
-	for _, death := range w.batch.Dead {
-		if r := w.find(death.Ref); r != nil && r.Held != heldSent {
+	for _, ref := range refs {
+		if r := w.find(ref); r != nil && r.Held != heldSent {
 			rows = append(rows, &r.Row)
 		}
 	}
-	if w.fetched || w.claimed {
-		return w.namer.Name(ctx, w.tx, rows, (*ledger.Ledger).Recall)
+	if !w.fetched && !w.claimed {
+		return w.namer.Name(ctx, w.tx, rows, (*ledger.Ledger).Withdraw)
 	}
-	return w.namer.Name(ctx, w.tx, rows, (*ledger.Ledger).Withdraw)
+	retention, _ := w.history.policy()
+	return w.namer.Recognize(ctx, w.tx, rows, retention > 0 || len(w.batch.Dead) > 0)
 }
 
 // live is whether the caller's lease is, and keeps it from ending until the commit.

@@ -209,7 +209,7 @@ func (r *keyReader) fill(loaded []query.Row) []relay.KeyRead {
 	for i, rows := range r.found {
 		n := min(len(rows), len(loaded))
 		for _, f := range loaded[:n] {
-			r.reads[i].Rows = append(r.reads[i].Rows, f.Row)
+			r.reads[i].Rows = append(r.reads[i].Rows, f.Event())
 		}
 		r.reads[i].More = r.reads[i].More || n < len(rows)
 		loaded = loaded[n:]

@@ -451,3 +451,61 @@ func TestNaming_RoundedTimesKeepTheIDs(t *testing.T) {
 	n.exec(t, "UPDATE events SET at = substr(at, 1, 19)")
 	n.deliver(s, "a b")
 }
+
+// recycling returns a relay of a table whose rows all get the same id, time and content from write.
+func recycling(t *testing.T) (n *numbered, s *Store, write func()) {
+	n = newNumbered(t, newSQLite(t))
+	n.exec(t, "DROP TABLE events; CREATE TABLE events (id INTEGER PRIMARY KEY, k, payload, at)")
+	n.reset(t, SentDelete, "at")
+	return n, n.relay(), func() { n.fill(t, "payload, at", "'same', '2020-01-01 00:00:00'") }
+}
+
+func TestNaming_ARepeatedSettlementSparesAnEqualRow(t *testing.T) {
+	t.Parallel()
+	_, s, write := recycling(t)
+	delivered := func(r relay.Row) relay.Settlement { return relay.Settlement{Delivered: []relay.Ref{r.Ref}} }
+	for _, end := range []func(relay.Row) relay.Settlement{delivered, func(r relay.Row) relay.Settlement { return die(r) }} {
+		for _, fetchedMeanwhile := range []bool{false, true} {
+			write()
+			first := fetch(t, s, relay.FetchQuery{}).Rows[0]
+			settle(t, s, end(first))
+			if write(); fetchedMeanwhile {
+				fetch(t, s, relay.FetchQuery{})
+			}
+			settled, err := s.Settle(t.Context(), end(first))
+			must(t, err)
+			if rows := deliver(t, s); settled.Missed != 1 || len(rows) != 1 || rows[0].Identity == first.Identity {
+				t.Fatalf("missed %d; %s is followed by %+v", settled.Missed, first.Identity, rows)
+			}
+		}
+	}
+}
+
+func TestNaming_ARowAndItsRecordEndTogether(t *testing.T) {
+	t.Parallel()
+	n, s, write := recycling(t)
+	write()
+	batch := relay.Settlement{Delivered: refs(n.fetch(s, "same"))}
+	n.exec(t, "CREATE TRIGGER fail BEFORE UPDATE ON postrider_progress BEGIN SELECT RAISE(ABORT, 'full'); END")
+	if _, err := s.Settle(t.Context(), batch); err == nil {
+		t.Error("the settlement has succeeded without its record")
+	}
+	expect(t, "rows after the failure", n.count(t, "SELECT count(*) FROM events"), "1")
+	n.exec(t, "DROP TRIGGER fail")
+	settle(t, s, batch)
+	n.deliver(s, "")
+}
+
+func TestNaming_ARowThatVanishesInFlightEnds(t *testing.T) {
+	t.Parallel()
+	n := newNumbered(t, newSQLite(t))
+	n.reset(t, SentFlag, "")
+	s := n.relay()
+	for _, word := range []string{"a", "b", "c"} {
+		n.write(1, word)
+		rows := n.fetch(s, word)
+		n.removeFrom(1)
+		_, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(rows)})
+		must(t, err)
+	}
+}

@@ -44,7 +44,6 @@ func (s *Store) Settle(ctx context.Context, batch relay.Settlement) (relay.Settl
 	if err != nil {
 		return relay.Settled{}, s.pool.Wrap("settle events of", err)
 	}
-	w.stuck = errors.Join(w.stuck, sess.namer.End(ctx, w.ended))
 	sess.cursor.Settled(ctx, len(batch.Delivered))
 	if len(batch.Marks) > 0 {
 		s.fetches.waiting.Store(true)
@@ -81,6 +80,10 @@ type settledRow struct {
 	large bool // its payload is not kept in memory
 }
 
+// snapshotTries bounds the attempts of a settlement in a snapshot. A fetch that records an id
+// near the settled ones also fails an attempt, which can happen once for each id of a ledger's page.
+const snapshotTries = 200
+
 // commit runs the settlement in a transaction of its own.
 //
 // Nobody may change a row between its reading and its marking. Where the role may not lock
@@ -91,7 +94,7 @@ func (w *settlement) commit(ctx context.Context) (err error) {
 	if w.table.Catalog.Unlockable && w.cursor == nil {
 		options.Isolation = w.table.Dialect.SnapshotIsolation
 	}
-	for range 3 {
+	for range snapshotTries {
 		err = w.pool.Transact(ctx, options, w.table.Dialect.Begin(), func(tx *sql.Tx) error { return w.run(ctx, tx) })
 		if sqldialect.SQLState(err) != "40001" { // serialization_failure
 			break
@@ -124,6 +127,9 @@ func (w *settlement) run(ctx context.Context, tx *sql.Tx) error {
 	if err := w.readRows(ctx, slices.DeleteFunc(marked, func(ref relay.Ref) bool { return w.find(ref) != nil }), query.Inline(ctx), ""); err != nil {
 		return err
 	}
+	if err := w.nameEnding(ctx, slices.Concat(whole, unseen)); err != nil {
+		return err
+	}
 	if err := w.deadLetter(ctx); err != nil {
 		return err
 	}
@@ -135,7 +141,7 @@ func (w *settlement) run(ctx context.Context, tx *sql.Tx) error {
 				w.vanished, w.ended = true, append(w.ended, w.namer.Vanished(ref)...)
 			}
 			w.missed++
-		case row.changedSince(ref):
+		case w.changed(row, ref):
 			w.missed++
 			row.Generation = max(row.Generation+1, query.ChangedGeneration)
 			changed = append(changed, row)
@@ -152,12 +158,19 @@ func (w *settlement) run(ctx context.Context, tx *sql.Tx) error {
 	if err := w.markEnded(ctx, gone, (*query.Update).Sent); err != nil {
 		return err
 	}
-	return w.mark(ctx)
+	if err := w.mark(ctx); err != nil {
+		return err
+	}
+	return w.namer.End(ctx, tx, w.ended)
 }
 
-// changedSince reports whether the row holds other content than was fetched.
-func (r *settledRow) changedSince(fetched relay.Ref) bool {
-	return fetched.Digest != 0 && fetched.Digest != r.Digest && r.Held != heldSent
+// changed reports whether a row holds other content than was read, or a later event with its id.
+func (w *settlement) changed(r *settledRow, read relay.Ref) bool {
+	digest := r.Digest
+	if w.fetched || w.claimed {
+		digest = r.Event().Digest
+	}
+	return read.Digest != 0 && read.Digest != digest && r.Held != heldSent
 }
 
 // read reads the named rows that are unsent, with what we know of them.

@@ -66,6 +66,24 @@ var settleCases = []testcase{
 			t.Errorf("delivered %d", len(x.Delivered))
 		}
 	}},
+	{"a repeated settlement copies nothing twice and leaves later events alone", func(t *testing.T, d *desk) {
+		d.write(t, events("t", "", 3)...)
+		rows := d.fetch(t, relay.FetchQuery{}).Rows
+		batch := relay.Settlement{
+			Marks:     []relay.Mark{{Ref: rows[0].Ref, Held: relay.HeldBlocked, Attempts: 1, Error: "no"}},
+			Delivered: refs(rows[1:2]),
+			Dead:      []relay.Death{{Ref: rows[2].Ref, Attempts: 1, Class: "permanent", Cause: "no"}},
+		}
+		d.settle(t, batch)
+		later := d.write(t, events("t", "", 3)[1:]...) // they may get the ids of the rows that have left
+		for _, when := range []string{"before their fetch", "after their fetch"} {
+			out := d.settle(t, batch)
+			if x := d.Look(t); out.Missed != 2 || len(x.Pending) != 3 || len(x.Delivered) != 1 || len(x.Dead) != 1 {
+				t.Fatalf("%s: missed %d, pending %d, delivered %d, dead %d", when, out.Missed, len(x.Pending), len(x.Delivered), len(x.Dead))
+			}
+			same(t, when, d.fetch(t, relay.FetchQuery{}).Rows, later)
+		}
+	}},
 	{"a mark sets held, retry_at, attempts and last_error, as values", func(t *testing.T, d *desk) {
 		rows := d.write(t, event("t", "k", 1))
 		for range 2 { // repeated: the same

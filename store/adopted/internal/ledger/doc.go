@@ -7,6 +7,6 @@
 // of a table.
 //
 // Entries are stored in pages of consecutive numbers. Pages of old rows that have left the table
-// are replaced by one range. Relays change the ledger by compare-and-swap, so none holds a lock
-// between two statements.
+// are replaced by one range. A fetch changes the ledger by compare-and-swap. A settlement changes
+// it in the transaction that ends the rows.
 package ledger

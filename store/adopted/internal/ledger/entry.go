@@ -42,6 +42,15 @@ type entry struct {
 	phase          phase
 }
 
+// stamp returns the digest by which a settlement names a row. It includes the epoch, so that
+// a repeated settlement does not match an equal row that has reused the number.
+func stamp(digest uint64, epoch int64) uint64 {
+	if digest == 0 {
+		return 0
+	}
+	return digest ^ uint64(epoch)<<1 // digests are odd, so this is not 0
+}
+
 // Precise reports whether a time of creation has a fraction of a second. Two rows with one
 // number can share a whole second, but hardly such a time.
 func Precise(created int64) bool { return created%1e6 != 0 }

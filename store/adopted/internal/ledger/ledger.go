@@ -141,35 +141,37 @@ func (l *Ledger) Recall(ctx context.Context, q sqldialect.Querier, rows []Row) (
 	return names, nil
 }
 
-// End records that rows were marked or deleted, which must be committed.
-func (l *Ledger) End(ctx context.Context, db sqldialect.Querier, rows []Row) error {
+// End records rows that a transaction marks or deletes. It locks their pages, for which fetches
+// then wait, so it should be the transaction's last step.
+func (l *Ledger) End(ctx context.Context, tx sqldialect.Querier, rows []Row) error {
 	if rows = slices.DeleteFunc(slices.Clone(rows), l.kind.knownByTime); len(rows) == 0 {
 		return nil
 	}
-	_, err := l.change(ctx, db, pagesOf(rows), func(v *view) { l.end(v, rows) })
-	return err
-}
-
-func (l *Ledger) end(v *view, rows []Row) {
+	v, err := l.storage.lock(ctx, tx, pagesOf(rows))
+	if err != nil {
+		return err
+	}
 	for _, r := range rows {
+		e, ok := v.entry(r.Number)
+		if r.Digest == stamp(e.digest, e.epoch) { // only the reference of a vanished row is left
+			r.Digest = e.digest
+		}
 		// Another event may have the number by now.
-		if e, ok := v.entry(r.Number); ok && e.created == r.Created && (e.digest == r.Digest || e.digest == 0) {
+		if ok && e.created == r.Created && (e.digest == r.Digest || e.digest == 0) {
 			v.put(r.Number, l.kind.entry(r, e.epoch, l.kind.lastPhase(r)))
 		}
 	}
+	return l.storage.write(ctx, tx, v)
 }
 
-// Withdraw names and ends rows that a transaction makes dead letters, and that no relay need have read.
+// Withdraw names rows that a transaction makes dead letters, and that no relay need have read.
 func (l *Ledger) Withdraw(ctx context.Context, tx sqldialect.Querier, rows []Row) (names []Name, err error) {
 	rows = slices.Clone(rows)
 	for i := range rows {
-		rows[i].Tried, rows[i].Dead = true, true
+		rows[i].Tried = true
 	}
-	// Two changes, because a repeated attempt would take the rows that it has ended for new ones.
-	if _, err = l.change(ctx, tx, pagesOf(rows), func(v *view) { names = l.name(v, rows) }); err != nil {
-		return nil, err
-	}
-	return names, l.End(ctx, tx, rows)
+	_, err = l.change(ctx, tx, pagesOf(rows), func(v *view) { names = l.name(v, rows) })
+	return names, err
 }
 
 // Past is what was sent before there was a ledger.

@@ -198,6 +198,9 @@ func (n *Namer) Name(ctx context.Context, q sqldialect.Querier, all []*query.Row
 		if names[i].Epoch != 0 {
 			f.Identity = IdentityIn(n.Table.IdentityPrefix, names[i].Epoch, f.RawID)
 		}
+		if !n.Ledger.kind.knownByTime(rows[i]) {
+			f.Stamp = stamp(f.Digest, names[i].Epoch)
+		}
 		if names[i].Uncertain {
 			f.Flaw = UncertainFlaw
 		}
@@ -250,13 +253,23 @@ func (n *Namer) ReleaseHolds(ctx context.Context, assigned, closed []query.Row) 
 	return false, nil
 }
 
-// End records the events that a committed settlement has ended.
-func (n *Namer) End(ctx context.Context, ended []*query.Row) error {
-	if !n.relaying() {
+// Recognize names the rows of a relay's settlement as a fetch would now, which sets their stamps.
+// Unless identities are wanted, it reads nothing for rows that their times identify.
+func (n *Namer) Recognize(ctx context.Context, tx *sql.Tx, all []*query.Row, identities bool) error {
+	_, rows := n.evidence(all)
+	if !identities && !slices.ContainsFunc(rows, func(r Row) bool { return !n.Ledger.kind.knownByTime(r) }) {
+		return nil
+	}
+	return n.Name(ctx, tx, all, (*Ledger).Predict)
+}
+
+// End is [Ledger.End] for rows of the table.
+func (n *Namer) End(ctx context.Context, tx *sql.Tx, ended []*query.Row) error {
+	if n == nil {
 		return nil
 	}
 	_, rows := n.evidence(ended)
-	return n.Ledger.End(ctx, n.Pool.DB, rows)
+	return n.Ledger.End(ctx, tx, rows)
 }
 
 // Vanished describes a delivered event whose row is no longer unsent, as far as its reference can.

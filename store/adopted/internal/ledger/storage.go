@@ -40,14 +40,24 @@ type record struct {
 // key pads the index, so that the primary key orders the pages.
 func (s storage) key(index int64) string { return fmt.Sprintf("%s/%020d", s.name, uint64(index)) }
 
+// read returns the head and some pages.
 func (s storage) read(ctx context.Context, q sqldialect.Querier, indexes []int64) (*view, error) {
-	v, keys := &view{pages: map[int64]*page{}}, []string{s.d.Literal(s.name)}
+	return s.load(ctx, q, []string{s.d.Literal(s.name)}, indexes, "")
+}
+
+// lock returns pages without the head, and keeps them unchanged until the transaction ends.
+func (s storage) lock(ctx context.Context, tx sqldialect.Querier, indexes []int64) (*view, error) {
+	return s.load(ctx, tx, nil, indexes, " ORDER BY source"+s.d.ForUpdate)
+}
+
+func (s storage) load(ctx context.Context, q sqldialect.Querier, keys []string, indexes []int64, suffix string) (*view, error) {
+	v := &view{pages: map[int64]*page{}}
 	for _, index := range indexes {
 		if v.pages[index] == nil {
 			v.pages[index], keys = &page{entries: map[int]entry{}}, append(keys, s.d.Literal(s.key(index)))
 		}
 	}
-	text := "SELECT source, closed, seen, writers FROM " + s.table + " WHERE source IN (" + strings.Join(keys, ", ") + ")"
+	text := "SELECT source, closed, seen, writers FROM " + s.table + " WHERE source IN (" + strings.Join(keys, ", ") + ")" + suffix
 	return v, sqldialect.Each(ctx, q, text, nil, func(scan sqldialect.Scan) error {
 		var r record
 		err := scan(&r.key, &r.index, &r.version, &r.content)

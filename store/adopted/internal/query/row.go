@@ -24,6 +24,7 @@ type Row struct {
 	sortKey     string // of a hashed id
 	Metadata    []byte // what is sent beside the payload, for the digest
 	Size        int64  // of a payload that is not here yet; 0 if it is
+	Stamp       uint64 // replaces the digest in a relay's reference, unless it is 0
 	Closed      bool
 	Restarts    bool   // the ids of the table start again at this row
 	Dead        bool   // a settlement has made a dead letter of it
@@ -31,6 +32,13 @@ type Row struct {
 
 	Held    relay.Held
 	RetryAt int64
+}
+
+// Event returns the row as a relay gets it.
+func (f *Row) Event() relay.Row {
+	event := f.Row
+	event.Digest = cmp.Or(f.Stamp, f.Digest)
+	return event
 }
 
 // ChangedGeneration is the least generation of a row that the application changed while it
