@@ -509,3 +509,39 @@ func TestNaming_ARowThatVanishesInFlightEnds(t *testing.T) {
 		must(t, err)
 	}
 }
+
+func TestNaming_AReplayKeepsItsIDAfterAColumnIsConverted(t *testing.T) {
+	t.Parallel()
+	n := newNumbered(t, newSQLite(t))
+	for _, as := range []SentAs{SentFlag, SentTime} {
+		for _, c := range []struct{ createdAt, conversion string }{
+			{"at", "at = substr(at, 1, 19)"}, {"at", "at = substr(at, 1, 21)"}, {"", "k = upper(k)"},
+		} {
+			n.reset(t, as, c.createdAt)
+			n.clock = n.clock.Truncate(time.Second).Add(125 * time.Millisecond)
+			s := n.relay()
+			n.write(1, "a")
+			n.deliver(s, "a")
+			n.removeFrom(1)
+			n.write(1, "b c")
+			n.deliver(s, "b c")
+			n.exec(t, "UPDATE events SET "+c.conversion)
+			act(t, s, operate.Replay, "1")
+			act(t, s, operate.Replay, "2")
+			n.deliver(s, "b c")
+		}
+	}
+}
+
+func TestNaming_ANewRowInheritsNoReplay(t *testing.T) {
+	t.Parallel()
+	n := newNumbered(t, newSQLite(t))
+	n.reset(t, SentFlag, "")
+	s := n.relay()
+	n.write(1, "a b")
+	n.deliver(s, "a b")
+	act(t, s, operate.Replay, "2")
+	n.removeFrom(1)
+	n.write(1, "c d")
+	n.deliver(s, "c d")
+}

@@ -254,7 +254,11 @@ func (o *operated) unmark(ctx context.Context, tx *sql.Tx, op operate.Operation,
 		r.Held, r.RetryAt, r.Attempts, r.LastError, r.Generation = "", 0, 0, "", int(op.ID)
 		notes = append(notes, r)
 	}
-	return w.saveHolds(ctx, notes)
+	if err := w.saveHolds(ctx, notes); err != nil {
+		return err
+	}
+	// A migration may have respelled the rows since their delivery, and they are still the same events.
+	return o.namer.End(ctx, tx, foundOf(notes))
 }
 
 func (o *operated) makePending(ctx context.Context, tx *sql.Tx, refs []relay.Ref) error {

@@ -92,7 +92,7 @@ func (k Kind) compare(e entry, r Row, restarted bool) verdict {
 	switch {
 	case changed && restarted && !timed: // what is recorded about the row belongs to its predecessor
 		return newEvent
-	case timed && k == Untouched && rounded(e.created, r.Created): // a cursor sends such rows again
+	case timed && (r.Replayed || k == Untouched) && rounded(e.created, r.Created): // a cursor also sends such rows again
 		return sameEvent
 	case timed && r.Created < e.created && e.epoch > 0: // a restore has brought back a predecessor
 		return newEvent
@@ -122,7 +122,7 @@ func (k Kind) compare(e entry, r Row, restarted bool) verdict {
 
 // rounded reports whether a column that lost precision may have made one time of another.
 func rounded(was, is int64) bool {
-	for _, unit := range []int64{1e3, 1e6} {
+	for unit := int64(10); unit <= 1e6; unit *= 10 {
 		if is%unit == 0 && was%unit != 0 && max(is-was, was-is) < unit {
 			return true
 		}

@@ -141,8 +141,8 @@ func (l *Ledger) Recall(ctx context.Context, q sqldialect.Querier, rows []Row) (
 	return names, nil
 }
 
-// End records rows that a transaction marks or deletes. It locks their pages, for which fetches
-// then wait, so it should be the transaction's last step.
+// End records rows that a transaction marks, deletes or replays. It locks their pages, for which
+// fetches then wait, so it should be the transaction's last step.
 func (l *Ledger) End(ctx context.Context, tx sqldialect.Querier, rows []Row) error {
 	if rows = slices.DeleteFunc(slices.Clone(rows), l.kind.knownByTime); len(rows) == 0 {
 		return nil
@@ -157,7 +157,7 @@ func (l *Ledger) End(ctx context.Context, tx sqldialect.Querier, rows []Row) err
 			r.Digest = e.digest
 		}
 		// Another event may have the number by now.
-		if ok && e.created == r.Created && (e.digest == r.Digest || e.digest == 0) {
+		if ok && e.created == r.Created && (r.Replayed || e.digest == r.Digest || e.digest == 0) {
 			v.put(r.Number, l.kind.entry(r, e.epoch, l.kind.lastPhase(r)))
 		}
 	}
