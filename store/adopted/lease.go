@@ -63,6 +63,9 @@ func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) 
 	if err == nil {
 		s.rival.setMembers(len(members))
 	}
+	if len(members) > 1 {
+		s.used.NoteOtherRelays()
+	}
 	for i := range members {
 		members[i].Claim, _, _ = strings.Cut(members[i].Claim, " ")
 	}

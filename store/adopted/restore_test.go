@@ -90,3 +90,31 @@ func TestRestore_ALoneDrainWarnsAndGoesOn(t *testing.T) {
 		})
 	}
 }
+
+func TestRestore_OptimizeTableIsNoRestore(t *testing.T) {
+	t.Parallel()
+	n := newNumbered(t, newMariaDB(t))
+	n.reset(t, SentFlag, "at")
+	optimize := func() {
+		time.Sleep(time.Second) // MySQL dates tables in whole seconds
+		n.exec(t, "OPTIMIZE TABLE "+n.table("postrider_progress"))
+	}
+	s := n.open(t, n.config)
+	fence, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "first"}, Claim: relay.ClaimLanes})
+	must(t, err)
+	n.write(1, "a")
+	n.deliver(s, "a")
+	optimize()
+	n.write(2, "b")
+	n.deliver(s, "b")
+	expect(t, "identity", n.identity["b"], s.table.IdentityPrefix+"2")
+	expect(t, "findings", housekeep(t, n.database, s), "[]")
+
+	n.relay() // it may publish later rows, so the first relay has to wait for its check
+	_, err = s.Renew(t.Context(), fence, nil)
+	must(t, err)
+	optimize()
+	n.write(3, "c")
+	_, err = s.Fetch(t.Context(), relay.FetchQuery{Rows: 10})
+	expect(t, "beside another relay", relay.TroubleOf(err), "database: table rebuilt")
+}

@@ -22,6 +22,7 @@ type Memory struct {
 type assignment struct {
 	number, epoch int64
 	made          bool
+	shared        bool // another relay has run since, and may have made later ones
 }
 
 const (
@@ -37,6 +38,12 @@ func (m *Memory) lastAssigned() assignment {
 	return m.last
 }
 
+func (m *Memory) noteOthers() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.last.shared = true
+}
+
 // note remembers a view that is stored.
 func (m *Memory) note(v *view, assigned []Row) {
 	m.mu.Lock()
@@ -44,8 +51,8 @@ func (m *Memory) note(v *view, assigned []Row) {
 	for _, r := range assigned {
 		// A row that is sent again may have had its entry before the backup.
 		e, _ := v.entry(r.Number)
-		if seen, ok := m.entry(r.Number); !ok || seen.epoch < e.epoch {
-			m.last, m.created = assignment{r.Number, e.epoch, true}, e.created
+		if seen, ok := m.entry(r.Number); ok && seen.epoch < e.epoch || !ok && !r.Replayed && !r.Tried {
+			m.last, m.created = assignment{number: r.Number, epoch: e.epoch, made: true}, e.created
 		}
 	}
 	for index, p := range v.pages {

@@ -52,6 +52,9 @@ func NewUsedIDs() *UsedIDs {
 	return used
 }
 
+// NoteOtherRelays records that this relay is not the only one of its table.
+func (u *UsedIDs) NoteOtherRelays() { u.memory.noteOthers() }
+
 // NamerConfig is what a [Namer] needs of its store.
 type NamerConfig struct {
 	Table   *query.Table

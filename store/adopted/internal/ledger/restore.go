@@ -13,6 +13,9 @@ import (
 // Only a relay that has published since a backup can see that the ledger was restored. Any other
 // relay would give used names to new events if it came first. The ledger therefore records where
 // it is stored, and a relay that finds it elsewhere leaves the others time to repair it.
+//
+// In MySQL, a rebuilt table looks like a restored one. A relay that has published tells them apart
+// by its last assignment, so it need not warn, and waits only if others may have made later ones.
 
 // location identifies the server and the incarnation of the table that hold a ledger.
 type location struct{ Server, Table string }
@@ -22,6 +25,7 @@ type sighting struct {
 	location
 	first, last time.Time
 	trusted     bool
+	rebuilt     bool // the table is new, and this relay would notice if it had lost entries
 }
 
 const (
@@ -34,7 +38,7 @@ const (
 	// A server that takes over within longestFailover is a standby. Later it may be a restored backup.
 	longestFailover = time.Minute
 
-	restoreHint = "after a restore, set the table's sequence above the highest id ever used; after a move without loss, no action is needed"
+	restoreHint = "after a restore, set the table's sequence above the highest id ever used; after OPTIMIZE TABLE or a move without loss, no action is needed"
 )
 
 // ErrMoved says that rows are not named yet, because another relay may still repair the ledger.
@@ -59,7 +63,9 @@ func (n *Namer) checkLocation(ctx context.Context, hasRows bool) error {
 	seen := *before
 	server, _, _ := strings.Cut(*n.Server.Load(), ", restored") // what follows is counted by each process
 	if seen.Table != *table || seen.Server != server && now.Sub(seen.last) > longestFailover {
-		seen = sighting{first: now}
+		last := n.Used.memory.lastAssigned()
+		rebuilt := d.Rebuilds && last.made && seen.Server == server
+		seen = sighting{first: now, rebuilt: rebuilt, trusted: rebuilt && !last.shared}
 	}
 	seen.location, seen.last = location{server, *table}, now
 	if !seen.trusted || seen.location != before.location {
@@ -68,14 +74,17 @@ func (n *Namer) checkLocation(ctx context.Context, hasRows bool) error {
 		if err != nil {
 			return err
 		}
-		if moved && overdue {
+		if moved && overdue && !seen.rebuilt {
 			n.Used.unrepaired.Raise()
 		}
 		seen.trusted = seen.trusted || overdue || !moved
 	}
 	n.Used.sighting.Store(&seen)
-	if !seen.trusted && hasRows {
-		return relay.Trouble(relay.Hint(ErrMoved, restoreHint), "database: restored or moved")
+	switch {
+	case seen.trusted || !hasRows:
+		return nil
+	case seen.rebuilt:
+		return relay.Trouble(relay.Hint(ErrMoved, "no action is needed"), "database: table rebuilt")
 	}
-	return nil
+	return relay.Trouble(relay.Hint(ErrMoved, restoreHint), "database: restored or moved")
 }
