@@ -44,7 +44,7 @@ const DefaultMaxAge = 5 * time.Minute
 type Adopted struct {
 	Table string
 	// Faults compares the table with its mapping. It is called once the store is open.
-	Faults func(context.Context) ([]relay.Finding, error)
+	Faults func(context.Context) (Findings, error)
 }
 
 // Checkup is the result of an examination.
@@ -183,14 +183,14 @@ func (e *exam) setup(ctx context.Context) (found Findings, _ error) {
 		return unusable(err), nil
 	}
 	e.opened, e.Server = true, server.Describe
-	var faults []relay.Finding
+	var faults Findings
 	if e.Adopted != nil {
 		faults, err = e.Adopted.Faults(ctx)
 	}
-	for _, f := range slices.Concat(server.Findings, faults) {
+	for _, f := range server.Findings {
 		found.add(Action, f.Hint, "%s", f.Problem)
 	}
-	return found, err
+	return append(found, faults...), err
 }
 
 // unusable reports an error of the store. It is no check that could not be made: a

@@ -40,7 +40,7 @@ type: event_type
 payload: [feature_id, feature_version, event_type, routing_key, schema_version, created_at]
 created_at: created_at
 sent: {column: published_at, as: time}`,
-		weak: []string{"events have no uuid"},
+		weak: []string{"events have no uuid", "event_id,"},
 	},
 	"polling": {
 		name: "outbox",

@@ -289,7 +289,7 @@ func examineDatabase(ctx context.Context, conn connector, d config.Database, max
 	defer store.Close() //nolint:errcheck // likewise
 	patient := doctor.Database{Checker: db.Checker(), Store: store, DiskBudget: int64(d.DiskBudget), MaxAge: maxAge}
 	if d.Columns != nil {
-		patient.Adopted = &doctor.Adopted{Table: d.Table, Faults: func(ctx context.Context) ([]relay.Finding, error) { return faultsOf(ctx, d, db) }}
+		patient.Adopted = &doctor.Adopted{Table: d.Table, Faults: func(ctx context.Context) (doctor.Findings, error) { return faultsOf(ctx, d, db) }}
 	}
 	found := databaseCheckup{Name: d.Name, State: "fine", Checkup: doctor.Examine(ctx, patient)}
 	if found.Actions() > 0 {
@@ -299,7 +299,7 @@ func examineDatabase(ctx context.Context, conn connector, d config.Database, max
 }
 
 // faultsOf is the worst of what adopt would say of a table.
-func faultsOf(ctx context.Context, d config.Database, db *connection) (faults []relay.Finding, err error) {
+func faultsOf(ctx context.Context, d config.Database, db *connection) (faults doctor.Findings, err error) {
 	mapping, err := adopted.ParseMapping(d.Columns)
 	if err != nil {
 		return nil, err
@@ -313,8 +313,12 @@ func faultsOf(ctx context.Context, d config.Database, db *connection) (faults []
 		return nil, err
 	}
 	for _, w := range table.Weaknesses(mapping) {
+		severity := doctor.Note
 		if w.Fault {
-			faults = append(faults, relay.Finding{Problem: "table " + d.Table + ": " + w.Problem, Hint: w.Cure})
+			severity = doctor.Action
+		}
+		if w.Fault || w.Advised {
+			faults = append(faults, doctor.Finding{Severity: severity, Problem: "table " + d.Table + ": " + w.Problem, Hint: w.Cure})
 		}
 	}
 	return faults, nil

@@ -36,6 +36,7 @@ func TestDoctor_AnAdoptedTable(t *testing.T) {
 		must(t, env, "migrate", "up")
 		out := program(t, env, "doctor").out
 		contains(t, out, "action (setup): table theirs: no index has the unsent rows", "action (disk)")
+		contains(t, out, "note (setup): table theirs: events have no uuid", "map it as event_id")
 		_, cure, found := strings.Cut(out, "hint: CREATE INDEX")
 		if !found {
 			t.Fatal(out)

@@ -17,6 +17,8 @@ type Weakness struct {
 	// Fault says that it can lose or reorder events, or slows each fetch, and that a
 	// relay does not report it.
 	Fault bool
+	// Advised says that doctor recommends the cure, although nothing is wrong yet.
+	Advised bool
 }
 
 // weak collects what is weak about a table under a mapping.
@@ -126,7 +128,12 @@ func (w *weak) order() {
 		w.add("draw them from a sequence (in MySQL AUTO_INCREMENT, in SQLite INTEGER PRIMARY KEY AUTOINCREMENT)", "no sequence gives the ids of %s: one that comes back, or comes late, is another event's or out of order", w.id.Name)
 	}
 	if w.m.EventID == "" {
-		w.add("", "events have no uuid: their identity is NAME/SCHEMA.TABLE/ID, so no other database of these consumers may have the same name above")
+		w.list = append(w.list, Weakness{
+			Problem: "events have no uuid: their identity is NAME/SCHEMA.TABLE/ID, so the database's name must be unique among those of its consumers, " +
+				"and a restore can give a new event an old identity",
+			Cure:    "add a NOT NULL column with a new uuid for each row and map it as event_id, which needs no record of used ids; deliver the backlog first, because all rows get new identities",
+			Advised: true,
+		})
 	}
 	if w.m.Key == "" {
 		w.add("name the column as key: whose events have to stay in order", "no column was found to order events by: each is sent for itself")
