@@ -19,7 +19,7 @@ export const field = (label, name, value, attributes) => h("label", {}, label, h
 export const refresh = () => dispatchEvent(new Event("refresh"));
 
 const tones = {
-  bad: ["down", "stuck", "late", "blocked", "action", "refused"],
+  bad: ["loss", "down", "stuck", "late", "blocked", "action", "refused"],
   warn: ["dead", "paused", "unknown", "retry", "aborted", "degraded"],
   good: ["delivered", "finished", "up"],
 };

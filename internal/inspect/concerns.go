@@ -63,6 +63,9 @@ func (s *Status) failingRelays() (all []Concern) {
 
 // waiting is about events that have not left.
 func (s *Status) waiting(late time.Duration) (all []Concern) {
+	for _, loss := range s.Losses {
+		all = append(all, Concern{Kind: "loss", Text: "The database deletes undelivered events", Cause: loss.Problem, Hint: loss.Hint})
+	}
 	for _, op := range s.StalledOperations {
 		all = append(all, Concern{
 			Kind: "stuck", Text: fmt.Sprintf("Operation %d (%s by %s)%s has stalled", op.ID, op.Action, op.By, inSchema(op.Schema)), Cause: op.Account(),

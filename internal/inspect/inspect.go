@@ -69,6 +69,8 @@ type Status struct {
 	RelaysRead bool `json:"-"`
 	// Pauses are the details of Paused, if they were read.
 	Pauses []Pause `json:"-"`
+	// Losses are the settings by which the database deletes undelivered events.
+	Losses []relay.Finding `json:"-"`
 }
 
 // Pause is a topic or a destination that is paused.
@@ -103,6 +105,9 @@ func NewStatus(name string) Status {
 func (o Outbox) Complete(ctx context.Context, s *Status) error {
 	if s.Topics == nil {
 		s.Topics = []relay.TopicReport{}
+	}
+	if finder, ok := o.Backend.Monitor().(operate.LossFinder); ok {
+		s.Losses, _ = finder.Losses(ctx) // a role that may not look still gets the rest
 	}
 	relays, lanes, err := o.Relays(ctx)
 	if err != nil {

@@ -19,7 +19,7 @@ type Verdict struct {
 
 // Concern is one part of a [Verdict].
 type Concern struct {
-	// Kind is down, unknown, stuck, late, dead, paused or note.
+	// Kind is loss, down, unknown, stuck, late, dead, paused or note.
 	Kind     string `json:"kind"`
 	Database string `json:"database,omitempty"`
 	Text     string `json:"text"`
@@ -38,10 +38,10 @@ type Concern struct {
 
 // What cannot be seen is a concern too, so that no outage looks like calm.
 var (
-	kinds     = []string{"down", "unknown", "stuck", "late", "dead", "paused", "note"}
+	kinds     = []string{"loss", "down", "unknown", "stuck", "late", "dead", "paused", "note"}
 	headlines = map[string]string{
 		"down": "delivery is interrupted", "unknown": "the state is partly unknown", "stuck": "events are stuck",
-		"late": "events are late", "dead": "there are dead letters", "paused": "something is paused",
+		"late": "events are late", "dead": "there are dead letters", "paused": "something is paused", "loss": "events can be lost",
 	}
 )
 

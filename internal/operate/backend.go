@@ -214,6 +214,12 @@ type Monitor interface {
 	Privileges(ctx context.Context, f relay.Fence) (role, lacks string, err error)
 }
 
+// LossFinder is an optional interface of a [Monitor].
+type LossFinder interface {
+	// Losses returns the settings by which the database itself deletes undelivered events.
+	Losses(ctx context.Context) ([]relay.Finding, error)
+}
+
 // Lease is a relay's lease. Unreachable has all lines of its last renewal. Lanes and Read are not used.
 type Lease struct {
 	relay.Member

@@ -70,7 +70,7 @@ var (
 var troubles = map[int]trouble{
 	CodeUnauthorized:  {"database: missing right", `check that the URL has a user, and run "postrider grants"`},
 	CodeLoginRefused:  loginRefused,
-	CodeNoCollection:  {"database: missing table", MigrateUp},
+	CodeNoCollection:  {"database: missing collection", MigrateUp},
 	CodeLockTimeout:   locked,
 	CodeWriteConflict: locked,
 	50:                tooSlow,                                                                                                                // MaxTimeMSExpired

@@ -66,26 +66,36 @@ func (db *DB) completeIndexes(ctx context.Context, l layout) (changed bool, err 
 
 // harmfulIndexes finds the indexes that somebody has added, and that lose events or fail
 // transactions. They are no reason to stop a relay, because a TTL index would then lose more.
-func (db *DB) harmfulIndexes(ctx context.Context) (findings []relay.Finding, _ error) {
-	for _, c := range []*mongo.Collection{db.Outbox, db.Delivered, db.Dead} {
+func (db *DB) harmfulIndexes(ctx context.Context) ([]relay.Finding, error) {
+	expiring, err := db.ExpiringIndexes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	unique, err := findIndexes(ctx, "the unique index %q of collection %q can refuse an event that is written, replayed or delivered twice",
+		func(i storedIndex) bool { return i.Unique && i.Name != IndexSeq }, db.Outbox, db.Delivered, db.Dead)
+	return append(expiring, unique...), err
+}
+
+// ExpiringIndexes finds the TTL indexes that delete undelivered events.
+func (db *DB) ExpiringIndexes(ctx context.Context) ([]relay.Finding, error) {
+	return findIndexes(ctx, "the TTL index %q of collection %q deletes the documents of events that were never delivered",
+		func(i storedIndex) bool { return i.TTL != nil }, db.Outbox, db.Dead)
+}
+
+// findIndexes formats problem with the names of each harmful index and of its collection.
+func findIndexes(ctx context.Context, problem string, harmful func(storedIndex) bool, in ...*mongo.Collection) (findings []relay.Finding, _ error) {
+	for _, c := range in {
 		indexes, err := listIndexes(ctx, c)
 		if err != nil {
-			return nil, err
+			return findings, err
 		}
 		for _, index := range indexes {
-			var problem string
-			switch {
-			case index.TTL != nil && c != db.Delivered:
-				problem = "the TTL index %q of collection %q deletes events that were never delivered"
-			case index.Unique && index.Name != IndexSeq:
-				problem = "the unique index %q of collection %q can refuse an event that is written, replayed or delivered twice"
-			default:
-				continue
+			if harmful(index) {
+				findings = append(findings, relay.Finding{
+					Problem: fmt.Sprintf(problem, index.Name, c.Name()),
+					Hint:    fmt.Sprintf("drop it: db.getCollection(%q).dropIndex(%q)", c.Name(), index.Name),
+				})
 			}
-			findings = append(findings, relay.Finding{
-				Problem: fmt.Sprintf(problem, index.Name, c.Name()),
-				Hint:    fmt.Sprintf("drop it: db.getCollection(%q).dropIndex(%q)", c.Name(), index.Name),
-			})
 		}
 	}
 	return findings, nil

@@ -67,7 +67,7 @@ func Grants(url string, names outbox.Names, roles Roles) ([]string, error) {
 		own("operation_item", change+" listIndexes"),
 		own("counter", "find insert update"),
 		own("audit", "find insert"))
-	grant(roles.Monitor, own("health", "find"))
+	grant(roles.Monitor, own("health", "find"), on(names.Table, "listIndexes"), own("dead", "listIndexes")) // "status" looks for TTL indexes
 	return statements, nil
 }
 

@@ -95,3 +95,8 @@ func (m monitor) Health(ctx context.Context) (relay.Report, error) {
 func (monitor) Privileges(context.Context, relay.Fence) (role, lacks string, err error) {
 	return "", "", errors.ErrUnsupported
 }
+
+// Losses implements [operate.LossFinder].
+func (m monitor) Losses(ctx context.Context) ([]relay.Finding, error) {
+	return with(ctx, m.unchecked, "indexes", func(db *mongobase.DB) ([]relay.Finding, error) { return db.ExpiringIndexes(ctx) })
+}

@@ -241,3 +241,21 @@ func TestMongoDB_RefusesWhatItCannotDo(t *testing.T) {
 		complains(t, nil, exitMistake, []string{want}, "relay", "--once", "--broker", "stdout:", "--config", file)
 	}
 }
+
+func TestMongoDB_ATTLIndexFailsStatusAndDoctor(t *testing.T) {
+	t.Parallel()
+	db, url := mongotest.Migrated(t)
+	env := mongoEnv(url)[:1]
+	expire := func(collection string) {
+		index := bson.M{"name": "expiry", "key": bson.M{"created_at": 1}, "expireAfterSeconds": 60}
+		testutil.Must(t, db.RunCommand(t.Context(), bson.D{{Key: "createIndexes", Value: collection}, {Key: "indexes", Value: bson.A{index}}}).Err())
+	}
+	expire("outbox_delivered")
+	says(t, env, "status")
+	for _, collection := range []string{"outbox", "outbox_dead"} {
+		expire(collection)
+		problem := `the TTL index "expiry" of collection "` + collection + `" deletes the documents`
+		contains(t, fails(t, env, "status"), "Events can be lost", problem, "dropIndex")
+		contains(t, fails(t, env, "doctor"), problem, "dropIndex")
+	}
+}

@@ -79,12 +79,15 @@ func (c *statusCommand) run(cmd *cobra.Command, _ []string) error {
 	return judge(statuses, c.maxAge != "", time.Duration(limit))
 }
 
-// judge makes the exit code: a database that could not be read, or an event that
-// is too old.
+// judge makes the exit code: a database that could not be read or that deletes events, or
+// an event that is too old.
 func judge(statuses []outboxStatus, limited bool, limit time.Duration) error {
 	var errs []error
 	for _, s := range statuses {
 		errs = append(errs, s.unserved()...)
+		for _, loss := range s.Losses {
+			errs = append(errs, databaseError(s.Name, loss.Problem, loss.Hint))
+		}
 		age := time.Duration(s.OldestPendingSeconds * float64(time.Second))
 		switch {
 		case s.Error != "":
