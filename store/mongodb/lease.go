@@ -94,13 +94,13 @@ func (s *Store) Join(ctx context.Context, m relay.Member) (f relay.Fence, err er
 // insertLease looks for rivals after its insert, so of two that join at once, one sees the other.
 func insertLease(ctx context.Context, db *mongobase.DB, m relay.Member) (epoch int64, rivals []relay.Member, err error) {
 	m.Epoch = 1 + rand.Int64N(1<<52) // epochs are only compared for equality
-	_, err = db.Relay.UpdateByID(ctx, m.Instance, bson.M{
+	err = db.Upsert(ctx, db.Relay, m.Instance, bson.M{
 		"$set": bson.M{
 			"epoch": m.Epoch, "beat": int64(0), "host": m.Host, "version": m.Version, "claim": m.Claim,
 			"lanes": bson.A{}, "unreachable": bson.A{},
 		},
 		"$currentDate": bson.M{"started_at": true, "renewed_at": true},
-	}, options.UpdateOne().SetUpsert(true))
+	})
 	if err != nil {
 		return 0, nil, err
 	}
@@ -157,7 +157,7 @@ func (s *Store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (to
 			if free.Len() == 0 {
 				return nil
 			}
-			err = updateLease(ctx, db, f, bson.M{"$addToSet": bson.M{"lanes": bson.M{"$each": laneList(free)}}})
+			err = addLanes(ctx, db, f, free)
 			if err == nil {
 				took = free
 			}
@@ -167,6 +167,22 @@ func (s *Store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (to
 		}
 	})
 	return took, err
+}
+
+// addLanes fails while the unique index is missing or unfinished, as it is until the end of a
+// restore. Nothing else would keep two relays from taking the same lanes.
+func addLanes(ctx context.Context, db *mongobase.DB, f relay.Fence, lanes relay.Lanes) error {
+	return db.Into(ctx, db.Relay, func(leases mongobase.Existing) error {
+		// The list of indexes includes those that are being built, while a hint needs a finished one.
+		if _, err := db.Relay.CountDocuments(ctx, bson.M{"lanes": 0}, options.Count().SetHint(mongobase.IndexLanes)); err != nil {
+			return err
+		}
+		result, err := leases.UpdateOne(ctx, leaseOf(f), bson.M{"$addToSet": bson.M{"lanes": bson.M{"$each": laneList(lanes)}}}, options.UpdateOne())
+		if err == nil && result.MatchedCount == 0 {
+			return lease.Lost(f)
+		}
+		return err
+	})
 }
 
 // Release implements relay.Leaser.

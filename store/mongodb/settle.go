@@ -32,7 +32,7 @@ func (s *Store) Settle(ctx context.Context, b relay.Settlement) (out relay.Settl
 	err = s.db.run(ctx, "settle", func(ctx context.Context, db *mongobase.DB) error {
 		if len(b.Delivered) > 0 && s.db.cfg.Retention != NoRetention {
 			err := keepHistory(ctx, db, b.Delivered, s.db.cfg.History)
-			if mongobase.HasCode(err, mongobase.CodeUnauthorized, mongobase.CodeInvalidDocument) {
+			if mongobase.HasCode(err, mongobase.CodeUnauthorized, mongobase.CodeInvalidDocument) || errors.Is(err, mongobase.ErrNoCollection) {
 				out.History = mongobase.Wrap("settle", fmt.Errorf("%w: %w", relay.ErrNoHistory, err))
 			} else if err != nil {
 				return err
@@ -107,9 +107,9 @@ func keepHistory(ctx context.Context, db *mongobase.DB, refs []relay.Ref, histor
 		if len(copies) == 0 {
 			return nil
 		}
-		_, err := db.Delivered.InsertMany(ctx, copies, options.InsertMany().SetOrdered(false))
+		err := db.Into(ctx, db.Delivered, func(delivered mongobase.Existing) error { return exceptDuplicates(delivered.Insert(ctx, copies)) })
 		copies, size = nil, 0
-		return exceptDuplicates(err)
+		return err
 	}
 	for _, filter := range named(refs) {
 		var failed error
@@ -185,9 +185,11 @@ func deadLetter(ctx context.Context, db *mongobase.DB, fence relay.Fence, deaths
 	}
 	for more := len(deaths) > 0; more; {
 		var refs []relay.Ref
-		err := fenced(ctx, db, fence, func(ctx context.Context) (err error) {
-			refs, more, err = moveDead(ctx, db, byID)
-			return err
+		err := db.Into(ctx, db.Dead, func(dead mongobase.Existing) error {
+			return fenced(ctx, db, fence, func(ctx context.Context) (err error) {
+				refs, more, err = moveDead(ctx, db, dead, byID)
+				return err
+			})
 		})
 		if errors.Is(err, relay.ErrLeaseLost) {
 			return moved, nil
@@ -200,7 +202,7 @@ func deadLetter(ctx context.Context, db *mongobase.DB, fence relay.Fence, deaths
 }
 
 // moveDead moves the first of the events that are still in the outbox, and reports whether there may be more.
-func moveDead(ctx context.Context, db *mongobase.DB, deaths map[relay.RowID]relay.Death) (moved []relay.Ref, more bool, err error) {
+func moveDead(ctx context.Context, db *mongobase.DB, dead mongobase.Existing, deaths map[relay.RowID]relay.Death) (moved []relay.Ref, more bool, err error) {
 	var letters []any
 	var size int
 	var failed error
@@ -232,7 +234,7 @@ func moveDead(ctx context.Context, db *mongobase.DB, deaths map[relay.RowID]rela
 			return nil, false, err
 		}
 	}
-	if _, err := db.Dead.InsertMany(ctx, letters); err != nil {
+	if err := dead.Insert(ctx, letters); err != nil {
 		return nil, false, err
 	}
 	_, err = remove(ctx, db, moved)

@@ -6,7 +6,6 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
-	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/relay"
@@ -111,8 +110,7 @@ func (s *Store) Migrate(ctx context.Context) error {
 func (s *Store) SetPaused(ctx context.Context, c relay.Control) error {
 	return s.db.run(ctx, "pause", func(ctx context.Context, db *mongobase.DB) error {
 		id, update := mongobase.PauseID{Kind: c.Kind, Name: c.Name}, mongobase.PauseUpdate(clean(c.By), clean(c.Reason))
-		_, err := db.Control.UpdateByID(ctx, id, update, options.UpdateOne().SetUpsert(true))
-		return err
+		return db.Upsert(ctx, db.Control, id, update)
 	})
 }
 

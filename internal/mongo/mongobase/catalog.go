@@ -153,7 +153,7 @@ func (c catalog) check(ctx context.Context, layouts []layout) error {
 	for _, l := range layouts {
 		found, exists := c[l.Name()]
 		if !exists {
-			return relay.Trouble(refuse(MigrateUp, "collection %q: not found in database %q", l.Name(), l.Database().Name()), "database: missing collection")
+			return relay.Trouble(refuse(MigrateUp, "collection %q: not found in database %q", l.Name(), l.Database().Name()), noCollection.what)
 		}
 		if err := found.unfit(); err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -66,6 +67,7 @@ func explainURL(url string, err error) error {
 type DB struct {
 	*mongo.Database
 	Collections
+	incarnations sync.Map // for [DB.Into], by the names of collections
 }
 
 // Options are the choices of [Connect].

@@ -34,6 +34,8 @@ const (
 	CodeNoTransaction   = 251
 	CodeDuplicateKey    = 11000
 	CodeInterrupted     = 11601
+
+	codeOtherCollection = 361 // CollectionUUIDMismatch
 )
 
 // HasCode reports whether the server answered with one of the codes.
@@ -65,26 +67,28 @@ var (
 	locked       = trouble{"database: locked", "look for a transaction that stays open, or for an index build, with db.currentOp()"}
 	noSpace      = trouble{"database: no space left", "free disk space, or shorten the retention"}
 	missingIndex = trouble{"database: missing index", MigrateUp + ", unless a restore is still running"}
+	noCollection = trouble{"database: missing collection", missingIndex.hint}
 )
 
 var troubles = map[int]trouble{
-	CodeUnauthorized:  {"database: missing right", `check that the URL has a user, and run "postrider grants"`},
-	CodeLoginRefused:  loginRefused,
-	CodeNoCollection:  {"database: missing collection", MigrateUp},
-	CodeLockTimeout:   locked,
-	CodeWriteConflict: locked,
-	50:                tooSlow,                                                                                                                // MaxTimeMSExpired
-	64:                tooSlow,                                                                                                                // WriteConcernTimeout
-	262:               tooSlow,                                                                                                                // ExceededTimeLimit
-	91:                noPrimary,                                                                                                              // ShutdownInProgress
-	189:               noPrimary,                                                                                                              // PrimarySteppedDown
-	10107:             noPrimary,                                                                                                              // NotWritablePrimary
-	11600:             noPrimary,                                                                                                              // InterruptedAtShutdown
-	11602:             noPrimary,                                                                                                              // InterruptedDueToReplStateChange
-	13435:             noPrimary,                                                                                                              // NotPrimaryNoSecondaryOk
-	13436:             noPrimary,                                                                                                              // NotPrimaryOrSecondary
-	13297:             {"database: statement refused", "a database of this name exists in another letter case: spell it the same in the URL"}, // DatabaseDifferCase
-	14031:             noSpace,                                                                                                                // OutOfDiskSpace
+	CodeUnauthorized:    {"database: missing right", `check that the URL has a user, and run "postrider grants"`},
+	CodeLoginRefused:    loginRefused,
+	CodeNoCollection:    {noCollection.what, MigrateUp},
+	codeOtherCollection: noCollection,
+	CodeLockTimeout:     locked,
+	CodeWriteConflict:   locked,
+	50:                  tooSlow,                                                                                                                // MaxTimeMSExpired
+	64:                  tooSlow,                                                                                                                // WriteConcernTimeout
+	262:                 tooSlow,                                                                                                                // ExceededTimeLimit
+	91:                  noPrimary,                                                                                                              // ShutdownInProgress
+	189:                 noPrimary,                                                                                                              // PrimarySteppedDown
+	10107:               noPrimary,                                                                                                              // NotWritablePrimary
+	11600:               noPrimary,                                                                                                              // InterruptedAtShutdown
+	11602:               noPrimary,                                                                                                              // InterruptedDueToReplStateChange
+	13435:               noPrimary,                                                                                                              // NotPrimaryNoSecondaryOk
+	13436:               noPrimary,                                                                                                              // NotPrimaryOrSecondary
+	13297:               {"database: statement refused", "a database of this name exists in another letter case: spell it the same in the URL"}, // DatabaseDifferCase
+	14031:               noSpace,                                                                                                                // OutOfDiskSpace
 }
 
 // Wrap says what was being done, what the error means, and what to do next. It replaces the
@@ -109,6 +113,8 @@ func troubleOf(err error) trouble {
 	switch code := Code(err); {
 	case troubles[code].what != "":
 		return troubles[code]
+	case errors.Is(err, ErrNoCollection):
+		return noCollection
 	case lacksIndex(err):
 		return missingIndex
 	case IsLoginRefused(err):

@@ -48,7 +48,7 @@ func (db *DB) Transact(ctx context.Context, f func(context.Context) error) error
 	}
 	id := session.ID().Lookup("id")
 	beat := bson.M{"$set": bson.M{"user": user}, "$currentDate": bson.M{"beat_at": true}}
-	if _, err := db.heartbeats().UpdateByID(ctx, id, beat, options.UpdateOne().SetUpsert(true)); err != nil {
+	if err := db.Upsert(ctx, db.heartbeats(), id, beat); err != nil {
 		return err
 	}
 	stop := repeat(ctx, func(ctx context.Context) error {

@@ -13,6 +13,7 @@ import (
 
 func TestTransact_BeatsWhileItRunsAndLeavesNothing(t *testing.T) {
 	db := fresh(t)
+	up(t, db)
 	beat := func() int64 {
 		doc, err := db.heartbeats().FindOne(t.Context(), bson.M{}).Raw()
 		testutil.Must(t, err)
