@@ -24,7 +24,7 @@ import (
 type StoreConfig = store.Config
 
 // Database returns the database of db. url is the string that was given to ApplyURI, which the
-// driver cannot read back. It must name a database, but the relay always uses db's. The options
+// driver cannot read back. The relay uses db's database, whichever the URL names. The options
 // can change the store's configuration. For a password that rotates, pass an empty url and set
 // URLFunc in an option. Config.Names.Schema must be empty.
 func Database(db *mongo.Database, url string, options ...func(*StoreConfig)) postrider.Database[*mongo.Session] {

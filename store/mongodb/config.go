@@ -66,7 +66,7 @@ func (c Config) withDefaults() Config {
 func (c Config) validate() error {
 	errs := retention.Validate(c.Retention, string(c.History))
 	if c.URL != "" {
-		if _, err := mongobase.ParseURL(c.URL); err != nil {
+		if _, err := mongobase.DatabaseOf(c.URL, c.Names.Schema); err != nil {
 			errs = append(errs, fmt.Errorf("url: %w", err))
 		}
 	} else if c.URLFunc == nil {

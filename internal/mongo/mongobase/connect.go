@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -16,52 +14,10 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
-	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/connstring"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
-
-const urlForm = "write mongodb://USER:PASSWORD@HOST:PORT/DATABASE or mongodb+srv://USER:PASSWORD@HOST/DATABASE, with special characters percent-encoded"
-
-// ParseURL checks a mongodb:// or mongodb+srv:// URL and returns the name of its database. It
-// makes no DNS query, and its errors quote nothing of the URL.
-func ParseURL(url string) (database string, err error) {
-	rest, srv := strings.CutPrefix(url, "mongodb+srv://")
-	if srv { // the driver's parser would resolve the name
-		address, query, _ := strings.Cut(rest, "?")
-		kept := slices.DeleteFunc(strings.Split(query, "&"), func(o string) bool { return strings.HasPrefix(strings.ToLower(o), "srv") })
-		url = strings.TrimSuffix("mongodb://"+address+"?"+strings.Join(kept, "&"), "?")
-	} else if !strings.HasPrefix(url, "mongodb://") {
-		return "", relay.Hint(errors.New("not a MongoDB URL"), urlForm)
-	}
-	parsed, err := connstring.ParseAndValidate(url)
-	switch {
-	case err != nil:
-		return "", explainURL(url, err)
-	case srv && (len(parsed.Hosts) != 1 || strings.Contains(parsed.Hosts[0], ":")):
-		return "", relay.Hint(errors.New("a mongodb+srv URL has one host name and no port"), urlForm)
-	case parsed.Database == "":
-		return "", relay.Hint(errors.New("no database in the URL"), "put its name after the host, as in mongodb://HOST/DATABASE?OPTIONS")
-	case databaseProblem(parsed.Database) != "":
-		return "", relay.Hint(errors.New("the name of the URL's database "+databaseProblem(parsed.Database)), urlForm)
-	}
-	return parsed.Database, nil
-}
-
-// explainURL gives the position of an invalid option, whose name could be part of a password.
-func explainURL(url string, err error) error {
-	address, query, _ := strings.Cut(url, "?")
-	if _, whole := connstring.Parse(address); whole == nil {
-		for i, option := range strings.Split(query, "&") {
-			if _, err := connstring.Parse(address + "?" + option); err != nil {
-				return relay.Hint(fmt.Errorf("option %d of the URL is not valid", i+1),
-					"correct or remove it; options are NAME=VALUE, joined by &, with true and false in lower case")
-			}
-		}
-	}
-	return relay.Hint(err, urlForm)
-}
 
 // DB is one outbox and inbox in a database. It is safe for concurrent use.
 type DB struct {
@@ -85,12 +41,12 @@ type Options struct {
 // for DNS. Whatever the URL says, the client reads from the primary with read concern majority,
 // writes with write concern majority, and takes its timeouts from the contexts of its calls.
 func Connect(ctx context.Context, url string, o Options) (*DB, error) {
-	database, err := ParseURL(url)
+	database, err := DatabaseOf(url, o.Names.Schema)
 	if err = errors.Join(err, CheckNames(o.Names)); err != nil {
 		return nil, relay.Misconfigured(err)
 	}
 	parsed := make(chan *options.ClientOptions, 1)
-	go func() { parsed <- options.Client().ApplyURI(url) }() // its DNS queries take no context
+	go func() { parsed <- options.Client().ApplyURI(forDriver(url, false)) }() // its DNS queries take no context
 	var settings *options.ClientOptions
 	select {
 	case settings = <-parsed:
@@ -111,7 +67,7 @@ func Connect(ctx context.Context, url string, o Options) (*DB, error) {
 	if err != nil {
 		return nil, relay.Hint(err, "check the URL's host name, and the files that it names")
 	}
-	return On(client.Database(cmp.Or(o.Names.Schema, database)), o.Names), nil
+	return On(client.Database(database), o.Names), nil
 }
 
 // On returns the outbox in a database of the caller's client.

@@ -58,7 +58,7 @@ func TestParseURL(t *testing.T) {
 }
 
 func TestParseURL_SaysWhichOptionIsWrong(t *testing.T) {
-	for _, option := range []string{"retryWrites=True", "authMechanism=DEFAULT", "amp;tls=true"} {
+	for _, option := range []string{"retryWrites=True", "authMechanism=UNKNOWN", "amp;tls=true"} {
 		_, err := ParseURL("mongodb://user:secret@127.0.0.1/shop?w=1&" + option)
 		wantRefusal(t, err, "option 2 ")
 	}

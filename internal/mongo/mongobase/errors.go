@@ -34,6 +34,7 @@ const (
 	CodeNoTransaction   = 251
 	CodeDuplicateKey    = 11000
 	CodeInterrupted     = 11601
+	CodeNoSpace         = 14031
 
 	codeOtherCollection = 361 // CollectionUUIDMismatch
 )
@@ -41,15 +42,25 @@ const (
 // HasCode reports whether the server answered with one of the codes.
 func HasCode(err error, codes ...int) bool { return slices.Contains(codes, Code(err)) }
 
-// Code returns the code of the server's first error, or 0.
+// Code returns the code of the server's first error, or 0. For an error of Atlas, it returns the
+// code that a plain server has for the same cause, if there is one.
 func Code(err error) int {
-	if codes := mongo.ErrorCodes(err); len(codes) > 0 {
-		return codes[0]
+	if cause, ok := atlasCauseOf(err); ok {
+		return cause.code
+	}
+	code, _ := sentCode(err)
+	return code
+}
+
+// sentCode returns the code as it was sent, and the error in the chain that has the server's message.
+func sentCode(err error) (code int, source error) {
+	if e, ok := errors.AsType[mongo.ServerError](err); ok && len(e.ErrorCodes()) > 0 {
+		return e.ErrorCodes()[0], e
 	}
 	if e, ok := errors.AsType[driver.Error](err); ok { // as a failed login has it
-		return int(e.Code)
+		return int(e.Code), e
 	}
-	return 0
+	return 0, err
 }
 
 func refuse(hint, format string, args ...any) error {
@@ -88,7 +99,7 @@ var troubles = map[int]trouble{
 	13435:               noPrimary,                                                                                                              // NotPrimaryNoSecondaryOk
 	13436:               noPrimary,                                                                                                              // NotPrimaryOrSecondary
 	13297:               {"database: statement refused", "a database of this name exists in another letter case: spell it the same in the URL"}, // DatabaseDifferCase
-	14031:               noSpace,                                                                                                                // OutOfDiskSpace
+	CodeNoSpace:         noSpace,
 }
 
 // Wrap says what was being done, what the error means, and what to do next. It replaces the
@@ -109,6 +120,9 @@ func Wrap(what string, err error) error {
 }
 
 func troubleOf(err error) trouble {
+	if cause, ok := atlasCauseOf(err); ok {
+		return cause.trouble
+	}
 	selection, selecting := errors.AsType[topology.ServerSelectionError](err)
 	switch code := Code(err); {
 	case troubles[code].what != "":
@@ -125,6 +139,8 @@ func troubleOf(err error) trouble {
 		return noPrimary
 	case slices.ContainsFunc(selection.Desc.Servers, func(s description.Server) bool { return s.Kind == description.ServerKindRSGhost }):
 		return notInitiated
+	case slices.ContainsFunc(selection.Desc.Servers, func(s description.Server) bool { return isAtlas(string(s.Addr)) }):
+		return atlasAway
 	case selecting:
 		return unreachable
 	case errors.Is(err, context.DeadlineExceeded), mongo.IsTimeout(err):
@@ -150,7 +166,7 @@ func lacksIndex(err error) bool {
 // plain replaces the text of a server's error with its code and name, and keeps the chain.
 func plain(err error) error {
 	e, ok := errors.AsType[mongo.ServerError](err)
-	code := Code(err)
+	code, _ := sentCode(err)
 	if !ok || code == 0 {
 		return err
 	}
@@ -158,7 +174,9 @@ func plain(err error) error {
 	if command, ok := errors.AsType[mongo.CommandError](err); ok && command.Name != "" {
 		text += " (" + command.Name + ")"
 	}
-	switch {
+	switch cause, atlas := atlasCauseOf(err); {
+	case atlas:
+		text += ": " + cause.text
 	case lacksIndex(err):
 		text = "a collection lacks one of its indexes"
 	case code == CodeInvalidDocument:

@@ -67,8 +67,14 @@ func (db *DB) Into(ctx context.Context, c *mongo.Collection, write func(Existing
 	if uuid := found[0].UUID; uuid != nil {
 		fields = bson.D{{Key: "collectionUUID", Value: *uuid}}
 	}
-	db.incarnations.Store(c.Name(), fields)
-	return write(Existing{c, fields})
+	if err = write(Existing{c, fields}); HasCode(err, codeAtlas) { // its shared tiers do not promise to know the field
+		fields = nil
+		err = write(Existing{c, nil})
+	}
+	if err == nil {
+		db.incarnations.Store(c.Name(), fields)
+	}
+	return err
 }
 
 // Upsert updates or inserts a document of a collection that exists.

@@ -1,17 +1,24 @@
 package mongoconn
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/outbox"
 )
 
 // Roles name the roles that get privileges. An empty name gets none.
 type Roles struct{ Writer, Relay, Monitor string }
+
+type role struct {
+	name       string
+	privileges []privilege
+}
 
 type privilege struct {
 	Resource resource `json:"resource"`
@@ -25,30 +32,30 @@ type resource struct {
 }
 
 // Grants returns mongosh statements that create the roles in the outbox's database, and give each
-// the privileges that it needs and no others. They can be run again.
+// the privileges that it needs and no others. They can be run again. Atlas accepts no such
+// statements, so its URLs get commands of the Atlas CLI.
 func Grants(url string, names outbox.Names, roles Roles) ([]string, error) {
-	database, err := mongobase.ParseURL(url)
+	u, err := mongobase.ReadURL(url)
 	if err != nil {
 		return nil, err
 	}
-	database, names = cmp.Or(names.Schema, database), names.WithDefaults("")
+	database, err := u.Database(names.Schema)
+	if err != nil {
+		return nil, err
+	}
+	names = names.WithDefaults("")
 	on := func(collection, actions string) privilege {
 		return privilege{resource{database, collection}, strings.Fields(actions)}
 	}
 	own := func(tail, actions string) privilege { return on(names.Prefix+"_"+tail, actions) }
 	const change = "find insert update remove"
-	var statements []string
-	grant := func(role string, privileges ...privilege) {
-		if role == "" {
-			return
+	var all []role
+	grant := func(name string, privileges ...privilege) {
+		if i := slices.IndexFunc(all, func(r role) bool { return r.name == name }); i >= 0 {
+			all[i].privileges = append(all[i].privileges, privileges...)
+		} else if name != "" {
+			all = append(all, role{name, privileges})
 		}
-		db, lines := "db.getSiblingDB("+literal(database)+")", make([]string, len(privileges))
-		for i, p := range privileges {
-			lines[i] = "  " + literal(p)
-		}
-		statements = append(statements,
-			fmt.Sprintf(`if (!%s.getRole(%s)) %[1]s.createRole({"role": %[2]s, "privileges": [], "roles": []})`, db, literal(role)),
-			fmt.Sprintf("%s.grantPrivilegesToRole(%s, [\n%s\n])", db, literal(role), strings.Join(lines, ",\n")))
 	}
 	grant(roles.Writer, on(names.Table, "insert"))
 	grant(roles.Relay,
@@ -68,7 +75,52 @@ func Grants(url string, names outbox.Names, roles Roles) ([]string, error) {
 		own("counter", "find insert update"),
 		own("audit", "find insert"))
 	grant(roles.Monitor, own("health", "find"), on(names.Table, "listIndexes"), own("dead", "listIndexes")) // "status" looks for TTL indexes
-	return statements, nil
+	if u.Atlas {
+		return atlasCommands(all)
+	}
+	return shellStatements(database, all), nil
+}
+
+func shellStatements(database string, roles []role) (statements []string) {
+	for _, r := range roles {
+		db, lines := "db.getSiblingDB("+literal(database)+")", make([]string, len(r.privileges))
+		for i, p := range r.privileges {
+			lines[i] = "  " + literal(p)
+		}
+		statements = append(statements,
+			fmt.Sprintf(`if (!%s.getRole(%s)) %[1]s.createRole({"role": %[2]s, "privileges": [], "roles": []})`, db, literal(r.name)),
+			fmt.Sprintf("%s.grantPrivilegesToRole(%s, [\n%s\n])", db, literal(r.name), strings.Join(lines, ",\n")))
+	}
+	return statements
+}
+
+var (
+	atlasRoleName = regexp.MustCompile(`^\w[\w-]*$`)
+	capital       = regexp.MustCompile(`[A-Z]`)
+)
+
+// atlasCommands writes each privilege as ACTION@DATABASE.COLLECTION, where listIndexes is LIST_INDEXES.
+func atlasCommands(roles []role) (commands []string, _ error) {
+	for _, r := range roles {
+		if !atlasRoleName.MatchString(r.name) {
+			return nil, fmt.Errorf("role %q: a name in Atlas has only letters, digits, underscores and hyphens", r.name)
+		}
+		lines := []string{"atlas customDbRoles create " + r.name}
+		for _, p := range r.privileges {
+			on := strings.TrimSuffix(p.Resource.DB+"."+p.Resource.Collection, ".")
+			if strings.ContainsAny(on, `,@"`) {
+				return nil, fmt.Errorf("%q: the Atlas CLI cannot take a name with a comma, an at sign or a quotation mark", on)
+			}
+			for _, action := range p.Actions {
+				line := "--privilege " + escape.Shell(strings.ToUpper(capital.ReplaceAllString(action, "_$0"))+"@"+on)
+				if !slices.Contains(lines, line) {
+					lines = append(lines, line)
+				}
+			}
+		}
+		commands = append(commands, strings.Join(lines, " \\\n  "))
+	}
+	return commands, nil
 }
 
 // literal writes a value as JavaScript.

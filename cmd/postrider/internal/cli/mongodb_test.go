@@ -259,3 +259,13 @@ func TestMongoDB_ATTLIndexFailsStatusAndDoctor(t *testing.T) {
 		contains(t, fails(t, env, "doctor"), problem, "dropIndex")
 	}
 }
+
+func TestMongoDB_TakesAURLOfCompass(t *testing.T) {
+	t.Parallel()
+	db, _ := mongotest.Migrated(t)
+	env := mongoEnv("mongodb://" + testenv.MongoDB(t).Addr() + "/?authMechanism=DEFAULT&directConnection=true")
+	complains(t, env, exitMistake, []string{"no database in the URL", "--schema"}, "status")
+	schema := " --schema " + db.Name()
+	says(t, env, "relay --once"+schema, says(t, env, "write --topic orders --payload 1"+schema))
+	complains(t, mongoEnv("mongodb://app:<db_password>@127.0.0.1:1/shop"), exitMistake, []string{"placeholder"}, "config", "print")
+}

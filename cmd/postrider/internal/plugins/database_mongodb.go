@@ -14,14 +14,15 @@ import (
 )
 
 var mongodbDatabase = Database{
-	Name:       "MongoDB",
-	Schemes:    []string{"mongodb", "mongodb+srv"},
-	CheckURL:   checkMongoDB,
-	CheckNames: mongobase.CheckNames,
-	NewStore:   newMongoDB,
-	Open:       openMongoDB,
-	Hint:       func(_ string, err error) string { return mongoconn.Hint(err) },
-	Grants:     mongodbGrants,
+	Name:        "MongoDB",
+	Schemes:     []string{"mongodb", "mongodb+srv"},
+	CheckURL:    checkMongoDB,
+	CheckNames:  mongobase.CheckNames,
+	CheckSchema: checkMongoDatabase,
+	NewStore:    newMongoDB,
+	Open:        openMongoDB,
+	Hint:        func(_ string, err error) string { return mongoconn.Hint(err) },
+	Grants:      mongodbGrants,
 	Refusals: map[config.Feature]string{
 		config.AdoptedTables: "Postrider cannot adopt an existing collection of MongoDB, because its documents have no place in the order " +
 			`that the server has assigned (write to the outbox that "postrider migrate up" creates)`,
@@ -35,8 +36,20 @@ var mongodbDatabase = Database{
 }
 
 func checkMongoDB(url string) error {
-	_, err := mongobase.ParseURL(url)
-	if hint := relay.HintOf(err); hint != "" { // a problem of the configuration is one line
+	_, err := mongobase.ReadURL(url)
+	return withHintInline(err)
+}
+
+func checkMongoDatabase(url, schema string) (problem error) {
+	if u, err := mongobase.ReadURL(url); err == nil { // checkMongoDB reports any other URL
+		_, problem = u.Database(schema)
+	}
+	return withHintInline(problem)
+}
+
+// withHintInline moves a hint into the text, because a problem of the configuration is one line.
+func withHintInline(err error) error {
+	if hint := relay.HintOf(err); hint != "" {
 		return fmt.Errorf("%v (%s)", err, hint) //nolint:errorlint // the hint would be printed twice
 	}
 	return err

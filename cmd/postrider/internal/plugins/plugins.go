@@ -89,6 +89,8 @@ type Database struct {
 	Refusals map[config.Feature]string
 	// CheckNames finds table names that the database does not allow.
 	CheckNames func(outbox.Names) error
+	// CheckSchema finds what is wrong with a URL and the setting schema together.
+	CheckSchema func(url, schema string) error
 	// Hint says what to do about an error, or "".
 	Hint func(url string, err error) string
 	// Grants returns the statements that give roles their privileges.
@@ -291,6 +293,12 @@ func Known() config.Known {
 		},
 		Require: func(scheme string, f config.Feature) error { return databases[scheme].Require(f) },
 		Names: func(scheme string, d config.Database) error {
+			if check := databases[scheme].CheckSchema; check != nil {
+				url, _ := d.Connect() // a URL that cannot be read is reported where it is used
+				if err := check(url, d.Schema); err != nil {
+					return err
+				}
+			}
 			if check := databases[scheme].CheckNames; check != nil {
 				return check(NamesOf(d))
 			}
