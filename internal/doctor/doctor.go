@@ -235,7 +235,7 @@ func (e *exam) disk(ctx context.Context) (found Findings, _ error) {
 	}
 	used, err := sizer.DiskBytes(ctx)
 	if err == nil && used > e.DiskBudget {
-		found.add(Action, "deliver the backlog, shorten retention, or raise disk_budget", "the tables take %s, over the disk budget of %s",
+		found.add(Action, "deliver the backlog, shorten retention, or raise disk_budget", "the outbox takes %s, over the disk budget of %s",
 			humanize.IBytes(uint64(used)), humanize.IBytes(uint64(e.DiskBudget)))
 	}
 	return found, err

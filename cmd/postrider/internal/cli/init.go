@@ -173,11 +173,12 @@ func (c *initCommand) checkDatabase(ctx context.Context, d config.Database) (mig
 	if err != nil {
 		return false, err
 	}
+	tables := cmp.Or(db.plugin.Tables, "tables")
 	if slices.ContainsFunc(states, dbapi.Migration.Missing) {
-		fmt.Fprintf(c.term.stdout, "database %q: connected; Postrider's tables are missing or out of date\n", d.Name)
+		fmt.Fprintf(c.term.stdout, "database %q: connected; Postrider's %s are missing or out of date\n", d.Name, tables)
 		return false, nil
 	}
-	fmt.Fprintf(c.term.stdout, "database %q: connected; Postrider's tables are up to date\n", d.Name)
+	fmt.Fprintf(c.term.stdout, "database %q: connected; Postrider's %s are up to date\n", d.Name, tables)
 	return true, nil
 }
 

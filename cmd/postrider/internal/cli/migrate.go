@@ -49,7 +49,7 @@ func newMigrateCommand(a *app) *cobra.Command {
 			RunE: c.eachMigrator(false, func(cmd *cobra.Command, m dbapi.Migrator, name string) error {
 				ran, err := m.Down(cmd.Context())
 				if err == nil {
-					c.report(name, "undone", ran, "there are no tables")
+					c.report(name, "undone", ran, "there are no tables or collections")
 				}
 				return err
 			}),

@@ -38,7 +38,7 @@ func TestMongoDB_QuickStartOfTheREADME(t *testing.T) {
 	// The driver passes over a host that is down.
 	url := strings.Replace(server.Database(t), server.Addr(), server.Addr()+","+closedPort(t), 1)
 	script := strings.Replace(codeBlock(t, "README.md", "postrider init"), "sqlite:app.db", "'"+url+"'", 1)
-	contains(t, paste(t, dir, script), `"payload":{"total": 42}`, "delivered 1 event")
+	contains(t, paste(t, dir, script), `"payload":{"total": 42}`, "delivered 1 event", "collections are up to date")
 	contains(t, readFile(t, filepath.Join(dir, "postrider.yaml")), url)
 }
 

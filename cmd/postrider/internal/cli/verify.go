@@ -113,7 +113,7 @@ func (c *verifyCommand) crashTest(ctx context.Context, t verify.Test) (account v
 		return cmd
 	}
 	err = c.conn.withScratchTables(ctx, d, t.Topic, func(d config.Database, db *connection) error {
-		t.Log("%s: tables in database %q, a destination at broker %q", t.Topic, d.Name, b.Name)
+		t.Log("%s: an outbox in database %q, a destination at broker %q", t.Topic, d.Name, b.Name)
 		if t.Writer, err = db.Writer(0); err != nil {
 			return err
 		}

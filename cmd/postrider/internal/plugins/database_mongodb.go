@@ -23,6 +23,7 @@ var mongodbDatabase = Database{
 	Open:        openMongoDB,
 	Hint:        func(_ string, err error) string { return mongoconn.Hint(err) },
 	Grants:      mongodbGrants,
+	Tables:      "collections",
 	Refusals: map[config.Feature]string{
 		config.AdoptedTables: "Postrider cannot adopt an existing collection of MongoDB, because its documents have no place in the order " +
 			`that the server has assigned (write to the outbox that "postrider migrate up" creates)`,

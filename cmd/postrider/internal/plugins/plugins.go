@@ -83,6 +83,8 @@ type Database struct {
 
 	// The other fields are optional.
 
+	// Tables is its word for tables, if it has another.
+	Tables string
 	// Features are the settings that it supports. The others are refused.
 	Features []config.Feature
 	// Refusals replace the general error for a feature that it lacks.
