@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/input/zoneshift"
 	"github.com/postrider/postrider/internal/sql/pgpolicy"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
@@ -325,7 +326,7 @@ type zoneCheck struct {
 
 func zoneFindings(ctx context.Context, sess *session) ([]relay.Finding, error) {
 	m := sess.table.Mapping
-	for _, c := range sess.table.Columns([]string{m.CreatedAt, m.AvailableAt}) {
+	for _, c := range sess.table.Columns([]string{m.CreatedAt, m.AvailableAt, m.RetryAt}) {
 		if c.Name == "" || c.Kind != dialect.KindLocalTime && c.Kind != dialect.KindText {
 			continue
 		}
@@ -337,6 +338,8 @@ func zoneFindings(ctx context.Context, sess *session) ([]relay.Finding, error) {
 		sign, err := check.byDefault(ctx, c)
 		if err == nil && sign == "" && c.Name == m.CreatedAt {
 			sign, err = check.byNewestRow(ctx, c)
+		} else if err == nil && sign == "" {
+			sign, err = check.byDelays(ctx, c)
 		}
 		if err != nil {
 			return nil, err
@@ -367,11 +370,7 @@ func (z zoneCheck) byDefault(ctx context.Context, c dialect.Column) (sign string
 
 // byNewestRow notices a zone east of the mapping's, whose rows seem to come from the future.
 func (z zoneCheck) byNewestRow(ctx context.Context, c dialect.Column) (sign string, err error) {
-	order := ""
-	if z.table.ID.Integers() && z.table.ID.Indexed() {
-		order = " ORDER BY " + z.table.ID.Order() + " DESC"
-	}
-	value, err := pool.First[string](ctx, z.pool.DB, fmt.Sprintf("SELECT max(v) FROM (SELECT %s AS v FROM %s t%s LIMIT 100) o", z.table.TimeText(c.Name), z.table.Name, order))
+	value, err := pool.First[string](ctx, z.pool.DB, "SELECT max(v) FROM (SELECT "+z.table.TimeText(c.Name)+" AS v"+z.fromNewest()+") o")
 	if value == nil || !dialect.LacksZone(c, *value) {
 		return "", err
 	}
@@ -379,6 +378,39 @@ func (z zoneCheck) byNewestRow(ctx context.Context, c dialect.Column) (sign stri
 		return fmt.Sprintf("a row was created %s in the future", ahead.Round(time.Minute)), nil
 	}
 	return "", nil
+}
+
+// fromNewest ends a query for a few rows, which are the newest if an index finds those.
+func (z zoneCheck) fromNewest() string {
+	order := ""
+	if z.table.ID.Integers() && z.table.ID.Indexed() {
+		order = " ORDER BY " + z.table.ID.Order() + " DESC"
+	}
+	return " FROM " + z.table.Name + " t" + order + " LIMIT 100"
+}
+
+// byDelays compares due times with the times of creation, if the mapping names no zone.
+func (z zoneCheck) byDelays(ctx context.Context, c dialect.Column) (sign string, err error) {
+	m := z.table.Mapping
+	if m.TimeZone != "" || m.CreatedAt == "" || c.Type == "date" {
+		return "", nil
+	}
+	var delays []time.Duration
+	err = sqldialect.Each(ctx, z.pool.DB, "SELECT "+z.table.TimeText(m.CreatedAt)+", "+z.table.TimeText(c.Name)+z.fromNewest(), nil, func(scan sqldialect.Scan) error {
+		var created, due sql.NullString
+		err := scan(&created, &due)
+		switch {
+		case due.String == "" && c.Name == m.RetryAt: // only failures set it, and this row was due at once
+			delays = append(delays, 0)
+		case due.String != "" && created.String != "" && dialect.LacksZone(c, due.String):
+			delays = append(delays, z.table.Zone.Read(c, due.String).Sub(z.table.ParseCreated(created.String)))
+		}
+		return err
+	})
+	if offset := zoneshift.Of(delays); offset != 0 {
+		sign = "its distance from " + m.CreatedAt + " suggests " + offsetName(offset)
+	}
+	return sign, err
 }
 
 func offsetName(offset time.Duration) string {

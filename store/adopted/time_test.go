@@ -133,6 +133,24 @@ func TestZone_OpenNamesTheZoneOfADefault(t *testing.T) {
 	}
 }
 
+func TestZone_OpenNoticesLocalDueTimes(t *testing.T) {
+	t.Parallel()
+	everyKind(t, func(t *testing.T, d *database) {
+		local := map[outbox.Dialect]string{outbox.Postgres: "timestamp", outbox.MySQL: "datetime", outbox.SQLite: "text"}[d.dialect]
+		d.create(t, "events", "CREATE TABLE %s (id INTEGER PRIMARY KEY, at "+local+", due "+local+")", "SELECT, UPDATE, DELETE")
+		warns := func(m Mapping) bool {
+			m.ID, m.Topic, m.Payload, m.CreatedAt, m.Sent = "id", "=t", "id", "at", Sent{As: SentDelete}
+			return warnsOfZone(t, d, Config{Table: "events", Mapping: m})
+		}
+		d.fill(t, "id, at, due", "1, '2020-01-01 01:00:00', '2020-01-01 10:00:00'")
+		expect(t, "available_at", warns(Mapping{AvailableAt: "due"}), "true")
+		expect(t, "retry_at", warns(Mapping{RetryAt: "due"}), "true")
+		expect(t, "with a zone", warns(Mapping{AvailableAt: "due", TimeZone: "UTC"}), "false")
+		d.fill(t, "id, at, due", "2, '2020-01-01 02:00:00', '2020-01-01 02:00:00'")
+		expect(t, "beside a row that was due at once", warns(Mapping{AvailableAt: "due"}), "false")
+	})
+}
+
 func warnsOfZone(t *testing.T, d *database, c Config) bool {
 	t.Helper()
 	server, err := d.store(t, c).Open(t.Context())

@@ -162,6 +162,25 @@ func TestPropose_TimeZone(t *testing.T) {
 	})
 }
 
+func TestPropose_TimeZoneOfDueTimes(t *testing.T) {
+	t.Parallel()
+	// It is noon in UTC, which is also the database's zone.
+	with := func(row string, columns ...string) *Table {
+		table := events(append(columns, "sent_at timestamp")...)
+		table.clock = time.Date(2024, 1, 10, 12, 0, 0, 0, time.UTC)
+		table.rows("1 " + strings.ReplaceAll(row, "=", "=2024-01-10T"))
+		return table
+	}
+	const created, due, east = "created_at timestamp with time zone", "available_at timestamp", "--time-zone '+09:00'"
+	checkShapes(t, map[string]shape{
+		"due at once":      {table: with("created_at=01:00:00+00 available_at=01:00:00", created, due), has: has("!time_zone")},
+		"scheduled":        {table: with("created_at=11:00:00+00 available_at=15:07:00", created, due), has: has("!time_zone")},
+		"an old local row": {with("created_at=01:00:00+00 available_at=10:00:01", created, due), east, has("+09:00")},
+		"a retry time":     {with("created_at=01:00:00+00 retry_at=10:00:00", created, "retry_at timestamp"), east, has("+09:00")},
+		"no creation time": {with("available_at=20:59:00", due), east, has("+09:00")},
+	})
+}
+
 func TestPropose_AsksAboutLeftovers(t *testing.T) {
 	t.Parallel()
 	const sent = "sent_at timestamp"

@@ -1,12 +1,14 @@
 package existing
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/input/zoneshift"
 	"github.com/postrider/postrider/store/adopted"
 )
 
@@ -113,7 +115,7 @@ func (e *zoneEvidence) decide() (zone string, _ *Question) {
 	fresh := func(offset time.Duration) bool { return (e.lead - offset).Abs() <= clockSlack }
 	switch {
 	case !possible(0) && !possible(offset):
-		least := fixedZone((e.lead - clockSlack).Truncate(30*time.Minute) + 30*time.Minute).String()
+		least := leastZone(e.lead)
 		return "", e.question(least, fmt.Sprintf("the newest row is %s ahead of UTC, so the offset is at least %s", e.lead.Round(time.Minute), least))
 	case !possible(0):
 		return local, nil
@@ -142,11 +144,49 @@ func (f *timeFinder) timeZone() {
 	if f.draft.TimeZone = f.answers.TimeZone; f.draft.TimeZone != "" || e == nil {
 		return
 	}
-	switch zone, question := e.decide(); {
+	zone, question := e.decide()
+	if question == nil && (zone == "" || zone == "UTC") {
+		question = cmp.Or(f.askAboutDue(f.draft.AvailableAt), f.askAboutDue(f.draft.RetryAt))
+	}
+	switch {
 	case question != nil:
 		f.report.ask(question.Text, question.Seen, question.Options...)
 	case zone != "":
 		f.draft.TimeZone = zone
 		f.report.note("%s has no time zone and is read as %s. If the application writes another zone, or if this is an offset that changes in summer, name the zone with --time-zone.", e.column.Name, zone)
 	}
+}
+
+// askAboutDue returns a question if a column of due times does not look like UTC. It never
+// decides, because the events may be delayed on purpose.
+func (f *timeFinder) askAboutDue(name string) *Question {
+	t, c := f.table, f.table.column(name)
+	if c == nil || !t.sql().lacksZone(c) || name == f.draft.RetryAt && t.Sample.any(isUnset(c)) { // only failures set it
+		return nil
+	}
+	due := func(r Row) (time.Time, bool) {
+		at, err := time.Parse(time.DateTime, strings.Replace(r[name], "T", " ", 1))
+		return at, err == nil
+	}
+	var delays []time.Duration
+	for _, r := range t.Sample.rows() {
+		if at, ok := due(r); ok && isSetValue(r[f.draft.CreatedAt]) {
+			delays = append(delays, at.Sub(parseTime(r[f.draft.CreatedAt])))
+		}
+	}
+	e := zoneEvidence{column: c}
+	if offset := zoneshift.Of(delays); offset != 0 {
+		return e.question(fixedZone(offset).String(), fmt.Sprintf("the shortest delay from %s to %s is %s, which is the offset of a zone", f.draft.CreatedAt, name, offset))
+	}
+	_, newest := t.Sample.ends()
+	at, ok := due(newest)
+	if lead := at.Sub(t.clock); ok && delays == nil && lead > clockSlack && lead <= maxOffset+clockSlack {
+		return e.question(leastZone(lead), fmt.Sprintf("in UTC, the newest row is due only in %s", lead.Round(time.Minute)))
+	}
+	return nil
+}
+
+// leastZone names the westernmost zone whose clock can show a time that is ahead of UTC by lead.
+func leastZone(lead time.Duration) string {
+	return fixedZone((lead - clockSlack).Truncate(30*time.Minute) + 30*time.Minute).String()
 }
