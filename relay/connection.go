@@ -23,15 +23,15 @@ const resumeWithin = time.Second
 
 func resumeBackoff() backoff { return backoff{base: 50 * time.Millisecond, cap: resumeWithin} }
 
-// open tries to open the store until that succeeds or ctx ends. A Drain tries once. A Run passes
-// the result of each attempt to tried, which may end ctx.
+// open tries to open the store until that succeeds or ctx ends. A Drain tries again only after
+// a first refusal. A Run passes the result of each attempt to tried, which may end ctx.
 func (c *connection) open(ctx context.Context, tried func(error)) error {
 	for retry, refused := databaseBackoff(), false; ; {
 		openCtx, cancel := context.WithTimeout(ctx, openTimeout)
 		server, err := c.db.Store.Open(openCtx)
 		cancel()
-		// A login that is rotated during Open looks like a missing privilege, so a refusal must repeat.
-		if IsMisconfigured(err) && !refused && !c.loop.once {
+		// A login that is rotated during Open is refused or seems to lack a privilege, so a refusal must repeat.
+		if !refused && (IsMisconfigured(err) || c.loop.once && refusesLogin(err)) {
 			if refused = true; !sleep(ctx, retry.next()) {
 				return nil
 			}
@@ -59,6 +59,11 @@ func (c *connection) open(ctx context.Context, tried func(error)) error {
 			return nil
 		}
 	}
+}
+
+// refusesLogin reports whether the server has answered, and refused the login or one of its statements.
+func refusesLogin(err error) bool {
+	return concernsCatalog(err) || TroubleOf(err) == unreachable+": login refused"
 }
 
 // reopen opens the store again in the background, after a failover.
