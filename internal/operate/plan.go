@@ -97,6 +97,9 @@ type Plan struct {
 	// InFlightIDs names up to 1,000 of them.
 	InFlight    int64    `json:"maybe_in_flight,omitempty"`
 	InFlightIDs []string `json:"maybe_in_flight_ids,omitempty"`
+	// KeptWaiting and KeptDead count the undelivered events of the key that a [Prune] selects.
+	KeptWaiting int64 `json:"kept_waiting,omitempty"`
+	KeptDead    int64 `json:"kept_dead,omitempty"`
 
 	filter Filter
 	wanted func(Event) bool // narrows the filter, and may be nil
@@ -146,6 +149,10 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 		err = pl.find(ctx, p, newCancellation(pl, p).add)
 	case a == Erase:
 		if err = pl.refuseUndelivered(ctx, f); err == nil {
+			err = pl.find(ctx, p, p.add)
+		}
+	case a == Prune && f.Key != "":
+		if err = pl.countKept(ctx, p); err == nil {
 			err = pl.find(ctx, p, p.add)
 		}
 	default:
@@ -229,6 +236,24 @@ func (pl Planner) findHead(ctx context.Context, p *Plan) error {
 		p.add(head)
 	}
 	return err
+}
+
+// countKept keeps an operator from believing that a prune removes all events of a key.
+func (pl Planner) countKept(ctx context.Context, p *Plan) error {
+	for _, state := range []State{Scheduled, Pending, Dead} {
+		err := pl.reader.walk(ctx, Search{State: state, Filter: Filter{Topic: p.filter.Topic, Key: p.filter.Key}, Limit: pageRows}, func(Event) bool {
+			if state == Dead {
+				p.KeptDead++
+			} else {
+				p.KeptWaiting++
+			}
+			return true
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // refuseUndelivered keeps an operator from believing in an erasure while the event is

@@ -274,6 +274,12 @@ func (c *actionCommand) printPlan(p *operate.Plan) {
 	if p.Total > 0 && p.Action == operate.Cancel {
 		printInFlight(c.term.stdout, p)
 	}
+	if p.KeptWaiting > 0 {
+		fmt.Fprintf(c.term.stdout, "note: the key also has %s, which prune keeps; \"postrider cancel --key\" stops the delivery\n", english.Plural(int(p.KeptWaiting), "waiting event", ""))
+	}
+	if p.KeptDead > 0 {
+		fmt.Fprintf(c.term.stdout, "note: the key also has %s, which only \"postrider dead discard --key\" removes\n", english.Plural(int(p.KeptDead), "dead letter", ""))
+	}
 	if c.dryRun {
 		fmt.Fprintln(c.term.stdout, "dry run: nothing was changed")
 	}

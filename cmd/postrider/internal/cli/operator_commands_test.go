@@ -173,3 +173,15 @@ func TestResume_AfterAWebhookSaidGone(t *testing.T) {
 	contains(t, must(t, env, "resume", "--destination", name), "is resumed")
 	eventually(t, arrived.Load, startRelay(t, env).errors.String)
 }
+
+func TestPrune_NamesWhatItKeepsOfAKey(t *testing.T) {
+	t.Parallel()
+	d := newFileDB(t).migrated(t)
+	d.exec(t, "INSERT INTO outbox (topic, key) VALUES ('t', 'k')")
+	must(t, d.env(), "relay", "--once", "--broker", "stdout:")
+	d.exec(t, `INSERT INTO outbox (topic, key, held, available_at) VALUES ('dead', 'k', NULL, NULL), ('t', 'other', NULL, NULL),
+		('t', 'k', 'blocked', NULL), ('t', 'k', NULL, NULL), ('t', 'k', NULL, 99999999999999)`)
+	must(t, d.env(), "cancel", "--topic", "dead", "--yes")
+	contains(t, must(t, d.env(), "prune", "--key", "k", "--until", "0s", "--yes"), "1 selected", "3 waiting events", "1 dead letter")
+	contains(t, program(t, d.env(), "prune", "--key", "k", "--until", "0s", "--json").out, `"kept_waiting": 3`, `"kept_dead": 1`)
+}
