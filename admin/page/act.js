@@ -130,7 +130,7 @@ async function follow(dialog, title, scope, op, by) {
     update(progress,
       h("progress", { max: op.total, value: op.total - op.left, "aria-label": "Progress" }),
       h("p", {}, `Operation ${op.id} ${op.state}: ${account(op)}.`),
-      op.missed > 0 && quiet("Missed events changed state after the preview and were not touched."),
+      op.missed > 0 && quiet("Missed events changed state after the preview or are invalid, and were not touched."),
       op.state === "running" && quiet("The operation continues if you close this dialog. You can follow it under Activity."));
     if (op.state !== "running") return abort.remove();
     await new Promise((done) => setTimeout(done, 500));

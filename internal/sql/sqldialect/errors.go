@@ -56,6 +56,17 @@ func (d *Dialect) Classify(err error) Class {
 	return Refused
 }
 
+// IsInvalidRow reports whether a row has failed a check of its table, or does not fit into an index.
+func IsInvalidRow(err error) bool {
+	if err == nil {
+		return false
+	}
+	number, _ := MySQLError(err)
+	return slices.Contains([]string{"23514", "54000"}, SQLState(err)) || // check_violation, program_limit_exceeded
+		number == "3819" || number == "4025" || // MySQL, MariaDB
+		strings.Contains(err.Error(), "CHECK constraint failed") // SQLite
+}
+
 // wrapsText reports whether err, or an error that it wraps, has exactly this text.
 func wrapsText(err error, text string) bool {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {

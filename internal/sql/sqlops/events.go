@@ -314,12 +314,40 @@ func (o ownTables) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, 
 		if len(locked) == 0 {
 			continue
 		}
-		if err := o.change(ctx, tx, op, locked); err != nil {
+		if op.Action.Sends() {
+			locked, err = o.sendValid(ctx, tx, op, locked)
+		} else {
+			err = o.change(ctx, tx, op, locked)
+		}
+		if err != nil {
 			return nil, err
 		}
 		done = append(done, locked...)
 	}
 	return done, nil
+}
+
+// sendValid moves locked rows into the outbox, and returns those that it has accepted. A row that
+// was written while the outbox had no checks stays where it is, and must not stop the others.
+func (o ownTables) sendValid(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (sent []operate.Ref, _ error) {
+	if _, err := tx.ExecContext(ctx, "SAVEPOINT sending"); err != nil {
+		return nil, err
+	}
+	if err := o.change(ctx, tx, op, refs); !sqldialect.IsInvalidRow(err) {
+		return refs, err
+	}
+	if _, err := tx.ExecContext(ctx, "ROLLBACK TO SAVEPOINT sending"); err != nil || len(refs) == 1 {
+		return nil, err
+	}
+	slices.SortStableFunc(refs, func(a, b operate.Ref) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
+	for half := range slices.Chunk(refs, (len(refs)+1)/2) {
+		some, err := o.sendValid(ctx, tx, op, half)
+		if err != nil {
+			return nil, err
+		}
+		sent = append(sent, some...)
+	}
+	return sent, nil
 }
 
 // lock returns the rows that are still as named, and keeps them so.

@@ -349,7 +349,10 @@ func (r *operationRunner) run(ctx context.Context, session operatorSession, repo
 	case op.Missed > 0 && op.Action == operate.Cancel:
 		return relay.Hint(fmt.Errorf("%d events were not cancelled: they were delivered, fell due or were removed before their turn", op.Missed),
 			fmt.Sprintf(`"postrider operations show %d --events" names them; repeat the command for any that still wait`, op.ID))
-	case op.Missed > 0 && (op.Action.Sends() || op.Action == operate.Erase): // for the others an event that is gone is as good
+	case op.Missed > 0 && op.Action.Sends():
+		return relay.Hint(fmt.Errorf("%s had been moved or removed, or the outbox refused %s as invalid", english.Plural(int(op.Missed), "event", ""), english.PluralWord(int(op.Missed), "it", "them")),
+			fmt.Sprintf(`"postrider operations show %d --events" names them; an invalid event stays where it is until you correct its topic, key or headers`, op.ID))
+	case op.Missed > 0 && op.Action == operate.Erase: // for the others an event that is gone is as good
 		return relay.Hint(fmt.Errorf("%s had been moved or removed before %s turn", english.Plural(int(op.Missed), "event", ""), english.PluralWord(int(op.Missed), "its", "their")),
 			fmt.Sprintf(`"postrider operations show %d --events" names them`, op.ID))
 	}

@@ -185,3 +185,18 @@ func TestPrune_NamesWhatItKeepsOfAKey(t *testing.T) {
 	contains(t, must(t, d.env(), "prune", "--key", "k", "--until", "0s", "--yes"), "1 selected", "3 waiting events", "1 dead letter")
 	contains(t, program(t, d.env(), "prune", "--key", "k", "--until", "0s", "--json").out, `"kept_waiting": 3`, `"kept_dead": 1`)
 }
+
+func TestDeadRetry_PassesOverAnInvalidLetter(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, d database) {
+		d.migrated(t).exec(t, "INSERT INTO outbox (topic, type) VALUES ('t', 'a'), ('t', 'b'), ('t', 'c'), ('t', 'd'), ('t', 'e')")
+		must(t, d.env(), "cancel", "--all", "--yes")
+		d.exec(t, "UPDATE outbox_dead SET topic = '' WHERE type = 'b'")
+		contains(t, fails(t, d.env(), "dead", "retry", "--all", "--yes"), "finished", "1 event", "invalid")
+		for table, want := range map[string]string{"outbox": "acde", "outbox_dead": "b"} {
+			if got := strings.Join(d.texts(t, "SELECT type FROM "+table+" ORDER BY id"), ""); got != want {
+				t.Errorf("%s has %q, want %q", table, got, want)
+			}
+		}
+	})
+}
