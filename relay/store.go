@@ -265,7 +265,8 @@ type Settlement struct {
 	Delivered []Ref
 	// Marks change the relay's own columns of rows that stay.
 	Marks []Mark
-	// Dead rows leave the outbox for the dead letters.
+	// Dead rows leave the outbox for the dead letters. While those are locked, a store
+	// may hold the rows for a retry instead.
 	Dead []Death
 }
 

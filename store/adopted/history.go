@@ -21,6 +21,7 @@ import (
 	"github.com/postrider/postrider/store/adopted/internal/ledger"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
+	"github.com/postrider/postrider/store/internal/rules"
 )
 
 // # Copies of events
@@ -206,6 +207,22 @@ func (sess *session) tryHistory(ctx context.Context) *relay.Finding {
 		Problem: "the role may not insert into " + name + ": the sent rows of table " + sess.table.Source + " are deleted without a copy, and cannot be replayed",
 		Hint:    `run what "postrider grants" prints, or set retention: 0s to keep no history`,
 	}
+}
+
+// postponeLockedDead keeps a relay from waiting for a lock on the table of dead letters.
+func (w *settlement) postponeLockedDead(ctx context.Context) error {
+	d := w.table.Dialect
+	if len(w.batch.Dead) == 0 || d.TryLock == "" || !w.fetched && !w.claimed {
+		return nil
+	}
+	err := w.savepoint(ctx, func() error {
+		_, err := w.tx.ExecContext(ctx, w.table.Expand(d.TryLock.Of("{{dead}}")))
+		return err
+	})
+	if err != nil && !errors.Is(err, errBroken) && d.Classify(err) == sqldialect.Busy {
+		w.batch, err = rules.PostponeDead(w.batch), nil
+	}
+	return err
 }
 
 // deadLetter copies events that failed for good to Postrider's dead letters, whole, under the

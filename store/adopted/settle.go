@@ -45,7 +45,7 @@ func (s *Store) Settle(ctx context.Context, batch relay.Settlement) (relay.Settl
 		return relay.Settled{}, s.pool.Wrap("settle events of", err)
 	}
 	sess.cursor.Settled(ctx, len(batch.Delivered))
-	if len(batch.Marks) > 0 {
+	if len(w.batch.Marks) > 0 {
 		s.fetches.waiting.Store(true)
 	}
 	// All is committed, and when the caller repeats the settlement there is nothing
@@ -106,6 +106,9 @@ func (w *settlement) commit(ctx context.Context) (err error) {
 func (w *settlement) run(ctx context.Context, tx *sql.Tx) error {
 	w.tx, w.missed, w.stuck, w.unkept, w.rows, w.ended = tx, 0, nil, nil, nil, nil
 	if err := w.cursor.Lock(ctx, tx); err != nil {
+		return err
+	}
+	if err := w.postponeLockedDead(ctx); err != nil {
 		return err
 	}
 	// A dead row without a digest is compared with nothing, and may be too large to load.

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
 )
 
 // queries are the statements with the names of the tables filled in. Their texts
@@ -15,7 +16,7 @@ type queries struct {
 	pause, probe                        string
 	heldRows, keyless, keylessState     string
 	unheld, chosen, heldKeys            string
-	keep, drop, mark, bury              string
+	keep, drop, mark, bury, lockDead    string
 	lockRange, keepRange, dropRange     string
 	lockSingles, keepSingles            string
 	dropSingles                         string
@@ -42,7 +43,7 @@ func newQueries(c Config) queries {
 		pause: x(queryPause), probe: x(queryProbe),
 		heldRows: x(queryHeldRows), keyless: x(queryKeyless), keylessState: x(queryKeylessState),
 		unheld: x(queryUnheld), chosen: x(queryChosen), heldKeys: x(queryHeldKeys),
-		keep: x(queryKeep), drop: x(queryDrop), mark: x(queryMark), bury: x(queryBury),
+		keep: x(queryKeep), drop: x(queryDrop), mark: x(queryMark), bury: x(queryBury), lockDead: x(sqldialect.MySQL.TryLock.Of("{{dead}}")),
 		lockRange: x(queryLockRange), keepRange: x(queryKeepRange), dropRange: x(queryDropRange),
 		lockSingles: x(queryLockSingles), keepSingles: x(queryKeepSingles), dropSingles: x(queryDropSingles),
 		scheduled: x(queryScheduled), lockDue: x(queryLockDue), promote: x(queryPromote),

@@ -48,6 +48,9 @@ func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Se
 	var out relay.Settled
 	// Both tries use one connection. Another one may have a newer login, which could write the history.
 	err := se.db.on(ctx, work, func(ctx context.Context, c *conn) (err error) {
+		if batch, err = se.postponeLockedDead(ctx, c, batch); err != nil {
+			return err
+		}
 		if out, err = se.attempt(ctx, c, batch, history); err == nil || !history || !blamesHistory(err) {
 			return err
 		}
@@ -62,6 +65,18 @@ func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Se
 		return nil
 	})
 	return out, wrap("settle", err)
+}
+
+// postponeLockedDead keeps a settlement from waiting for a lock on the table of dead letters.
+func (se *settler) postponeLockedDead(ctx context.Context, c *conn, batch relay.Settlement) (relay.Settlement, error) {
+	if len(batch.Dead) == 0 {
+		return batch, nil
+	}
+	err := c.query(ctx, se.db.sql.lockDead, func(row) error { return nil })
+	if errorCode(err) == codeLockWait {
+		return rules.PostponeDead(batch), nil
+	}
+	return batch, err
 }
 
 // blamesHistory reports whether a settle without the history may succeed where this
@@ -209,10 +224,14 @@ func refList(rows []*relay.Ref) rawSQL {
 // settleClaimed settles in the claim's own transaction, without the history if that
 // cannot be written.
 func (se *settler) settleClaimed(ctx context.Context, c *conn, settled relay.Settlement) error {
+	settled, err := se.postponeLockedDead(ctx, c, settled)
+	if err != nil {
+		return err
+	}
 	end := statement{text: "\nCOMMIT"}
 	history := se.db.cfg.Retention != NoRetention
 	statements, _ := se.statements(settled, history)
-	err := c.queryAll(ctx, "SAVEPOINT settle;", append(statements, end))
+	err = c.queryAll(ctx, "SAVEPOINT settle;", append(statements, end))
 	if err == nil || !history || len(settled.Delivered) == 0 || !blamesHistory(err) {
 		return err
 	}

@@ -107,6 +107,11 @@ SELECT id, event_id, generation, topic, key, type, schema_version, subject_versi
 	payload, content_type, headers, created_at, queued_at, available_at, held, retry_at, attempts, cause, class, cause
 FROM gone` + replaceDead
 
+// queryTouchDead changes nothing. Unlike LOCK, it needs no transaction block.
+//
+// Locks: ROW EXCLUSIVE on the dead letters.
+const queryTouchDead = `DELETE FROM {{dead}} WHERE false`
+
 // replaceDead ends an INSERT of dead letters. A restore of the outbox can bring back a row that
 // is a dead letter already, and then the newer one counts.
 const replaceDead = `

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/internal/sql/reconnect"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -63,6 +64,9 @@ func (s *Store) Settle(ctx context.Context, batch relay.Settlement) (relay.Settl
 }
 
 func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Settled, error) {
+	if len(batch.Dead) > 0 && se.deadAreLocked(ctx) {
+		batch = rules.PostponeDead(batch)
+	}
 	history := se.db.cfg.Retention != NoRetention
 	out, err := se.attempt(ctx, batch, history)
 	if history && reconnect.MayHelp(err) { // the pool has reconnected, perhaps with a login that may write the history
@@ -77,6 +81,13 @@ func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Se
 	}
 	without.History = fmt.Errorf("%w: %w", relay.ErrNoHistory, redact(err))
 	return without, nil
+}
+
+// deadAreLocked reports whether a write to the dead letters would wait. The settlement itself
+// reports any other error.
+func (se *settler) deadAreLocked(ctx context.Context) bool {
+	err := se.db.run(ctx, []setting{{"lock_timeout", "100"}}, statement{sql: se.db.cfg.expand(queryTouchDead)})
+	return sqlState(err) == stateLockNotAvailable
 }
 
 // blamesHistory reports whether a settle without the history may succeed where
@@ -184,6 +195,16 @@ func sanitise(s string, limit int, unicode bool) string {
 // a subtransaction deletes gets a multixact as its xmax. Scans cannot mark the index entries
 // of such a row as dead, so each claim would visit all of them until the next vacuum.
 func (se *settler) settleClaimed(ctx context.Context, pg *pgconn.PgConn, settled relay.Settlement, utf8 bool) error {
+	if len(settled.Dead) > 0 {
+		lock := se.db.cfg.expand(sqldialect.Postgres.TryLock.Of("{{dead}}"))
+		err := pipeline(ctx, pg, []statement{{sql: "SAVEPOINT dead"}, {sql: lock}, {sql: "RELEASE dead"}})
+		if sqlState(err) == stateLockNotAvailable {
+			settled, err = rules.PostponeDead(settled), pipeline(ctx, pg, []statement{{sql: "ROLLBACK TO dead"}, {sql: "RELEASE dead"}})
+		}
+		if err != nil {
+			return err
+		}
+	}
 	statements, _ := se.statements(settled, false, utf8)
 	var history []statement
 	copied := -1

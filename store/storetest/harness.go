@@ -48,6 +48,8 @@ type Caps struct {
 	ShortClaim func(t testing.TB) relay.Store
 	// NoRetention, if set, opens a Store that keeps no history.
 	NoRetention func(t testing.TB) relay.Store
+	// LockDead, if set, keeps all writers out of the dead letters until unlock is called.
+	LockDead func(t testing.TB) (unlock func())
 	// Resolve is a query for [relay.Resolver] that answers with the payload of each
 	// row; empty if the store is none.
 	Resolve string

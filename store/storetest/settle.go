@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"bytes"
+	"context"
 	"math"
 	"strings"
 	"testing"
@@ -183,6 +184,39 @@ var settleCases = []testcase{
 		out = d.settle(t, relay.Settlement{Fence: f, Dead: []relay.Death{{Ref: rows[1].Ref, Class: "c", Cause: "c"}}})
 		if x := d.Look(t); out.Missed != 0 || len(x.Dead) != 1 {
 			t.Errorf("fence: missed %d, %d dead", out.Missed, len(x.Dead))
+		}
+	}},
+	{"a lock on the dead letters holds their rows and stops no other outcome", func(t *testing.T, d *desk) {
+		if d.Caps.LockDead == nil {
+			t.Skip("the dead letters cannot be locked")
+		}
+		unlock := d.Caps.LockDead(t)
+		defer unlock()
+		var deaths []relay.Death
+		outcomes := func(_ context.Context, rows []relay.Row) relay.Settlement {
+			death := relay.Death{Ref: rows[0].Ref, Attempts: 2, Class: "permanent", Cause: "too large"}
+			deaths = append(deaths, death)
+			return relay.Settlement{Dead: []relay.Death{death}, Delivered: refs(rows[1:])}
+		}
+		if claimer, ok := d.Store.(relay.Claimer); ok {
+			d.write(t, events("t", "", 2)...)
+			if n, err := claimer.Compete(t.Context(), 2, nil, outcomes); n != 2 || err != nil {
+				t.Fatalf("claimed %d, %v", n, err)
+			}
+		}
+		d.settle(t, outcomes(t.Context(), d.write(t, events("t", "", 2)...)))
+		unlock()
+		x := d.Look(t)
+		if len(x.Pending) != len(deaths) || len(x.Delivered) != len(deaths) {
+			t.Fatalf("pending %d, delivered %d, want %d of each", len(x.Pending), len(x.Delivered), len(deaths))
+		}
+		for _, r := range x.Pending {
+			if r.Held != relay.HeldRetry || r.Attempts != 2 || !strings.Contains(r.LastError, "too large") {
+				t.Errorf("%+v", r)
+			}
+		}
+		if d.settle(t, relay.Settlement{Dead: deaths}); len(d.Look(t).Dead) != len(deaths) {
+			t.Error("the rows are no dead letters after the lock has ended")
 		}
 	}},
 	{"an empty settlement is nothing", func(t *testing.T, d *desk) {

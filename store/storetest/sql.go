@@ -49,6 +49,28 @@ func (s SQL) Count(t testing.TB, query string, args ...any) (n int) {
 	return n
 }
 
+// LockDead is [Caps].LockDead. It skips the test in SQLite, which has no table locks.
+func (s SQL) LockDead(t testing.TB) (unlock func()) {
+	t.Helper()
+	lock, ok := map[outbox.Dialect]string{outbox.Postgres: "LOCK TABLE {{dead}}", outbox.MySQL: "LOCK TABLES {{dead}} WRITE"}[s.Dialect]
+	if !ok {
+		t.Skip("this database has no table locks")
+	}
+	tx, err := s.DB.BeginTx(t.Context(), nil)
+	if err == nil {
+		_, err = tx.ExecContext(t.Context(), s.Names.Expand(s.Dialect, lock))
+	}
+	if err != nil {
+		t.Fatalf("lock the dead letters: %v", err)
+	}
+	return func() { // a second call fails, and does no harm
+		if s.Dialect == outbox.MySQL {
+			_, _ = tx.ExecContext(t.Context(), "UNLOCK TABLES")
+		}
+		_ = tx.Rollback()
+	}
+}
+
 // Begin is a Harness's Begin.
 func (s SQL) Begin(t testing.TB) Tx {
 	t.Helper()

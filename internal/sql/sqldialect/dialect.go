@@ -94,6 +94,9 @@ type Dialect struct {
 	// blocks updates and deletes, and ForShare blocks deletes. SkipLocked is ForUpdate for the
 	// rows of the alias t that nobody else has locked. All are empty if SingleWriter is set.
 	ForUpdate, ForChange, ForShare, SkipLocked string
+	// TryLock takes a writer's lock on a table, and fails within a second if another session's
+	// lock is in the way. It is empty if SingleWriter is set.
+	TryLock Template
 	// WriteIsolation is for transactions that write, and SnapshotIsolation for those that read
 	// several tables at one moment. DirtyIsolation shows uncommitted rows if the database can.
 	WriteIsolation, SnapshotIsolation, DirtyIsolation sql.IsolationLevel

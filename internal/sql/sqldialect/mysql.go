@@ -42,6 +42,8 @@ var MySQL = &Dialect{
 		return " ON DUPLICATE KEY UPDATE " + assignments("`", "{} = VALUES({})", columns)
 	},
 
+	// MySQL's NOWAIT applies to rows only, and MariaDB ignores the hint.
+	TryLock:   "SELECT /*+ SET_VAR(lock_wait_timeout = 1) */ 1 FROM {} LIMIT 0 FOR UPDATE NOWAIT",
 	ForUpdate: " FOR UPDATE", ForChange: " FOR UPDATE", ForShare: " LOCK IN SHARE MODE", SkipLocked: " FOR UPDATE SKIP LOCKED",
 	WriteIsolation: sql.LevelReadCommitted, SnapshotIsolation: sql.LevelRepeatableRead, DirtyIsolation: sql.LevelReadUncommitted,
 

@@ -37,6 +37,7 @@ var Postgres = &Dialect{
 	Upsert:       onConflict,
 	Returning:    " RETURNING {}",
 
+	TryLock:   "LOCK TABLE {} IN ROW EXCLUSIVE MODE NOWAIT",
 	ForUpdate: " FOR UPDATE", ForChange: " FOR NO KEY UPDATE", ForShare: " FOR KEY SHARE", SkipLocked: " FOR UPDATE OF t SKIP LOCKED",
 	WriteIsolation: sql.LevelReadCommitted, SnapshotIsolation: sql.LevelRepeatableRead, DirtyIsolation: sql.LevelReadCommitted,
 

@@ -125,3 +125,24 @@ func AddTopic(r *relay.Report, t relay.TopicReport) {
 	r.OldestPendingSeconds = max(r.OldestPendingSeconds, t.OldestPendingSeconds)
 	r.Topics = append(r.Topics, t)
 }
+
+// postponement is how long an event waits after it could not become a dead letter.
+const postponement = 10 * time.Second
+
+// PostponeDead turns the dead letters of a settlement into retries, for use while their table is
+// locked. Waiting for that lock would stop the outcomes of all other keys too.
+func PostponeDead(s relay.Settlement) relay.Settlement {
+	dying := map[relay.RowID]bool{}
+	for _, d := range s.Dead {
+		dying[d.ID] = true
+	}
+	s.Marks = slices.DeleteFunc(slices.Clone(s.Marks), func(m relay.Mark) bool { return dying[m.ID] })
+	for _, d := range s.Dead {
+		s.Marks = append(s.Marks, relay.Mark{
+			Ref: d.Ref, Held: relay.HeldRetry, After: postponement, Attempts: d.Attempts,
+			Error: relay.CleanText("not a dead letter yet, because their table is locked: "+d.Cause, 1000),
+		})
+	}
+	s.Dead = nil
+	return s
+}
