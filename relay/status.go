@@ -94,7 +94,7 @@ type FailingDestination struct {
 	// Events were sent in the last minute or two, and Failed of them have failed.
 	Events int `json:"events"`
 	Failed int `json:"failed"`
-	// AtFault events have been shown to cause their failures, and use attempts. Crashing others are
+	// AtFault events have been shown to cause their failures, which uses attempts. Crashing others are
 	// suspected of crashing the destination.
 	AtFault  int `json:"at_fault"`
 	Crashing int `json:"crashing"`

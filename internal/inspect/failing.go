@@ -57,14 +57,14 @@ func (f failingDestination) concern() Concern {
 	}
 	c := Concern{Kind: "note", Database: f.database, Cause: f.Cause, State: "held"}
 	conclusion := "no event has been shown to be at fault"
-	c.Hint = "This is no outage. The failed events are retried without using attempts, and only their keys wait."
+	c.Hint = "The failed events are retried without using attempts, and only their keys wait."
 	switch {
 	case f.AtFault > 0:
 		conclusion = counted(int64(f.AtFault), "event is", "events are") + " at fault"
 		c.Hint = "An event that is at fault uses attempts until the route's max_attempts. Fix the receiver, or skip the event."
 	case f.Crashing > 0:
 		conclusion = counted(int64(f.Crashing), "event is", "events are") + " suspected of crashing it"
-		c.Hint = "The relay retries such an event until that is certain. To spare the receiver, skip the event."
+		c.Hint = "The relay retries such an event until that is certain. See the receiver's log."
 	}
 	c.Text = fmt.Sprintf("%s fails for %s of its recent events (%d of %d), and %s", subject, share, f.Failed, f.Events, conclusion)
 	return c

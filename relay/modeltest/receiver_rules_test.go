@@ -139,7 +139,7 @@ func (s *stage) checkWaits() {
 		return
 	}
 	s.none("retry", "were healthy and retried late", func(e *ticket) bool {
-		backOff := 3 * time.Second << e.unlucky
+		backOff := 3 * time.Second << min(e.unlucky, 8)
 		return e.tries > 1 && s.waited(e, e.accepted) > s.waitBound()+backOff+time.Duration(e.tries)*s.Slow
 	})
 }

@@ -41,7 +41,7 @@ type ticket struct {
 
 	written, tried, accepted, dead time.Time
 	tries                          int
-	unlucky                        int // its random failures
+	unlucky                        int // its random failures, and those in another event's crashes
 	crashed                        int // how often it has crashed the receiver
 	duplicate, overtaken           bool
 }
@@ -106,7 +106,9 @@ func (r *receiver) request(ctx context.Context, events []relay.Event) []error {
 		case failed[e.key]:
 			errs[i] = relay.ErrHeld
 		case err != nil:
-			errs[i] = err
+			if errs[i] = err; r.Crashers > 0 {
+				e.unlucky++
+			}
 		default:
 			errs[i] = r.handle(e)
 		}

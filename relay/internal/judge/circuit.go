@@ -19,8 +19,8 @@ import (
 // also stop the keys that work.
 //
 // Many failing keys make runs too, and the retries tell them apart from an overload. While hardly any
-// retry passes, retries do not count for a run, and the run that is tolerated doubles whenever the
-// circuit closes.
+// retry passes, retries do not count for a run, and the run that is tolerated doubles whenever one of
+// the first probes passes.
 type Circuit struct {
 	state  State
 	pauses int // of this outage
@@ -56,6 +56,7 @@ const (
 
 	outageRun     = 16
 	outageSilence = time.Second
+	falseAlarm    = 2 // pauses
 	longestRun    = 4096
 	longRunLife   = time.Minute
 
@@ -122,8 +123,11 @@ func (b *Circuit) answeredAfter(ended uint64) bool {
 
 func (b *Circuit) answered(c Call) {
 	if b.isProbe(c) {
+		if b.longRun = min(2*b.toleratedRun(c.Now), longestRun); b.pauses > falseAlarm {
+			b.longRun = outageRun
+		}
+		b.closedAt = c.Now
 		b.Close()
-		b.longRun, b.closedAt = min(2*b.toleratedRun(c.Now), longestRun), c.Now
 	}
 	c.Began = max(c.Began, b.lastAnswer.Began)
 	b.lastAnswer, b.run = c, 0
@@ -187,6 +191,12 @@ func (b *Circuit) open(err error, retryAfter time.Duration, c Call) {
 	wait := max(doubled(firstPause, b.pauses-1, longestPause), min(retryAfter, LongestRetryAfter))
 	b.until = latest(b.until, c.Now.Add(wait+rand.N(wait/10)))
 	b.state, b.cause, b.opened = Open, err, c.Ended
+}
+
+// shortenPause follows a round whose only probe may be a poison event. The next event should not
+// wait long for that, and the destination still gets no more requests than full rounds would make.
+func (b *Circuit) shortenPause(now time.Time) {
+	b.until = now.Add(min(b.until.Sub(now), longestPause/ProbesPerRound))
 }
 
 // doubled returns d doubled n times, but at most limit.

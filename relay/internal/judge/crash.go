@@ -19,15 +19,17 @@ import (
 // The wait also lets the other events through between two crashes. It is bounded, because no other
 // events may come, and short at first, because one coincidence proves little.
 type crashTest struct {
-	rounds  int
-	began   uint64 // Call.Ended of the failure that began this round
-	after   aftermath
-	watched bool      // it is in controls.watching
-	passed  int       // controls since the destination went down
-	upSince time.Time // the first of those
-	crashes int       // the rounds in which it went down
-	// failedTest says that this round began with a test. A restart can be over before the next
-	// control, so another test follows in any case. It is then worth one point.
+	rounds   int
+	began    uint64 // Call.Ended of the failure that began this round
+	after    aftermath
+	watched  bool      // it is in controls.watching
+	passed   int       // controls since the destination went down
+	upSince  time.Time // the first of those
+	crashes  int       // the recent rounds in which it went down
+	repeated int       // the tests in a row after which it went down again
+	// failedTest says that this round began with the test after a recovery. A restart can be over
+	// before the next control, so one more test follows in any case, which is worth one point. More
+	// would condemn an event at a receiver that refuses whatever comes just after another request.
 	failedTest bool
 
 	calm     time.Duration // how long it must be up before the test
@@ -55,6 +57,7 @@ const (
 	strongRatio, weakRatio = 20, 4
 
 	usualCalm   = 2 * time.Second
+	longestCalm = 8 * time.Minute
 	longestHunt = time.Minute
 )
 
@@ -63,7 +66,7 @@ func (t *crashTest) suspected() bool {
 }
 
 func (t *crashTest) beginRound(c Call, won bool) {
-	t.failedTest = won && t.uptime > 0
+	t.failedTest = won && t.uptime > 0 && t.after == recovered
 	t.rounds++
 	t.began, t.after, t.passed, t.watched = c.Ended, nothingYet, 0, true
 }
@@ -75,7 +78,9 @@ func (t *crashTest) wentDown() {
 		t.after = erratic
 	default:
 		t.after = wentDown
-		t.crashes++
+		if t.crashes++; t.failedTest {
+			t.repeated++
+		}
 	}
 }
 
@@ -85,6 +90,7 @@ func (t *crashTest) watch(passed bool, c Call) (done bool) {
 	case !c.follows(t.began), t.after == erratic: // an earlier call may have been accepted before the crash
 	case t.after == nothingYet && passed:
 		t.after, t.upSince = carriedOn, c.Now
+		t.crashes, t.repeated = max(t.crashes-1, 0), 0
 	case passed:
 		if t.passed++; t.passed == 1 {
 			t.upSince = c.Now
@@ -103,7 +109,7 @@ func (t *crashTest) watch(passed bool, c Call) (done bool) {
 // admitTest reports whether a suspected event may be sent now.
 func (s *controls) admitTest(t *crashTest, now time.Time) bool {
 	if t.deadline.IsZero() {
-		span := doubled(time.Second, t.crashes, max(usualCalm, 4*weakRatio*t.took))
+		span := doubled(time.Second, t.crashes, min(max(usualCalm, 2*strongRatio*t.took), longestCalm))
 		t.calm, t.deadline = rand.N(span), now.Add(span+doubled(time.Second, t.crashes-1, longestHunt))
 	}
 	uptime := s.lastPassed.Sub(latest(s.calmSince, t.upSince))

@@ -87,6 +87,8 @@ const (
 	maxRecords = 4096
 	// An event that is recordLife late for its next try has left through another relay or an operator.
 	recordLife = 3 * time.Minute
+	// In every fairRound-th round of probes, all failed events have the same chance.
+	fairRound = 4
 )
 
 // Observe takes a result as evidence about the destination.
@@ -128,12 +130,16 @@ func (j *Judge[ID]) Decide(r *Result[ID], c Call, moreProbes bool) (v Verdict) {
 	if v.Paused = j.weigh(r.Err, r.RetryAfter, c, own, moreProbes); v.Paused {
 		j.controls.wentDown()
 	}
+	if v.Paused && probe && known && len(j.records) == 1 && r.Kind == Ambiguous {
+		j.shortenPause(c.Now)
+	}
 	down := j.State() != Closed
 	if !known {
 		rec = j.newRecord(r, c, v.Paused || probe && c.Events == 1)
 	}
 	rec.failures = max(rec.failures, r.Failures) + 1
 	rec.lastFailed, rec.expires = c.Ended, c.Now.Add(recordLife)
+	rec.own = rec.own || own && !probe
 	rec.alone = r.Panicked || r.Shared && !j.answeredIn(c)
 	if !down {
 		rec.stalled++
@@ -150,7 +156,7 @@ func (j *Judge[ID]) Decide(r *Result[ID], c Call, moreProbes bool) (v Verdict) {
 	case !down:
 		v.Fault = Unclear
 	}
-	if v.Fault != Outage {
+	if v.Fault != Outage && (j.records[r.ID] != nil || r.Failures == 0) {
 		j.tally.fail(rec, r.Err, c.Now)
 	}
 	return v
@@ -190,7 +196,12 @@ func (j *Judge[ID]) Expect(id ID, next time.Time) {
 }
 
 // Forget drops the evidence against an event that is not tried again.
-func (j *Judge[ID]) Forget(id ID) { delete(j.records, id) }
+func (j *Judge[ID]) Forget(id ID) {
+	if rec := j.records[id]; rec != nil && rec.score >= provenScore {
+		j.tally.this.condemned++
+	}
+	delete(j.records, id)
+}
 
 // Idle reports whether the judge knows nothing that must be remembered.
 func (j *Judge[ID]) Idle(now time.Time) bool {
@@ -203,7 +214,7 @@ func (j *Judge[ID]) Failing() iter.Seq[ID] { return maps.Keys(j.records) }
 
 // Standing is what the judge knows of an event. It is zero for one that is not known to have failed.
 type Standing struct {
-	// Rank orders probes: the lower it is, the likelier the event is to pass.
+	// Rank orders the failed events where only some can be tried. The lowest goes first.
 	Rank uint64
 	// Alone says that the event needs a call of its own, so that the result is about it and no other.
 	Alone bool
@@ -219,7 +230,10 @@ func (j *Judge[ID]) Standing(id ID) Standing {
 	}
 	s := Standing{Rank: rec.lastFailed, Suspected: rec.crash.suspected()}
 	s.Alone = rec.alone || s.Suspected || rec.score >= provenScore-1
-	if j.answeredAfter(rec.firstFailed) {
+	switch {
+	case s.Suspected && j.State() == Closed: // its test must follow an accepted event
+		s.Rank = 1
+	case rec.own && (j.Pauses()+1)%fairRound != 0:
 		s.Rank += 1 << 63
 	}
 	return s

@@ -230,9 +230,46 @@ func TestSummary_CountsEventsAndNotTheirTries(t *testing.T) {
 	if s, ok := b.Summary(b.now); !ok || s.Events != 92 || s.Failed != 2 || s.AtFault != 1 {
 		t.Errorf("%+v, %v", s, ok)
 	}
-	b.try(1, Accepted)
+	b.Forget(1)
+	if s, _ := b.Summary(b.now); s.AtFault != 1 {
+		t.Errorf("after the last attempt: %+v", s)
+	}
 	b.try(2, Accepted)
 	if s, ok := b.Summary(b.now); ok {
 		t.Errorf("after all have passed: %+v", s)
+	}
+}
+
+func TestSummary_SuspectsAnEventOnlyAfterRepeatedTests(t *testing.T) {
+	t.Parallel()
+	for controls, want := range map[string]int{crashAndRecovery: 1, "-+++": 0} {
+		b := newBench()
+		for range 6 {
+			b.play(controls)
+			b.Admit(1, b.now)
+			b.try(1, Ambiguous)
+		}
+		b.play(controls)
+		if s, ok := b.Summary(b.now); !ok || s.Crashing != want {
+			t.Errorf("controls %q: %+v, %v", controls, s, ok)
+		}
+	}
+}
+
+func TestStanding_EveryFailedEventGetsATurnAsAProbe(t *testing.T) {
+	t.Parallel()
+	b := newBench()
+	for range 2 {
+		b.play("+")
+		b.try(1, Failed)
+	}
+	b.play(".")
+	for b.try(2, Failed); b.Standing(1).Rank > b.Standing(2).Rank; b.try(2, Failed) {
+		if b.Pauses() > fairRound {
+			t.Fatal("the event that began the outage is the only probe")
+		}
+	}
+	if b.Pauses() < 2 {
+		t.Error("an event that keeps failing was the first probe")
 	}
 }

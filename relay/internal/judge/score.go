@@ -39,7 +39,8 @@ const (
 type record struct {
 	firstFailed, lastFailed uint64 // as Call.Ended
 	failures                int
-	stalled                 int // the failures outside outages since it last won a round
+	stalled                 int  // the failures outside outages since it last won a round
+	own                     bool // it has failed again after others were accepted
 	alone                   bool
 	expires                 time.Time
 	tallied                 int64 // the period in which the tally last counted it

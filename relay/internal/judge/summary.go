@@ -6,7 +6,7 @@ import "time"
 type Summary struct {
 	// Events were sent in the last minute or two, and Failed of them have failed.
 	Events, Failed int
-	// AtFault events use attempts, and Crashing others are suspected of crashing the destination.
+	// AtFault of those use attempts or have used them up, and Crashing others are suspected of crashing the destination.
 	AtFault, Crashing int
 	// Cause is the last failure.
 	Cause error
@@ -21,10 +21,11 @@ func (j *Judge[ID]) Summary(now time.Time) (s Summary, ok bool) {
 	last := j.tally.last
 	s.Failed, s.Cause = last.failed+this.failed-this.again, j.tally.cause
 	s.Events = last.answered + this.answered + s.Failed
+	s.AtFault = last.condemned + this.condemned
 	for _, rec := range j.records {
 		if rec.score >= provenScore {
 			s.AtFault++
-		} else if rec.crash.suspected() && rec.crash.crashes > 1 {
+		} else if rec.crash.repeated > 1 && rec.score >= 2*crashPoints {
 			s.Crashing++
 		}
 	}
@@ -40,6 +41,7 @@ type tally struct {
 
 type period struct {
 	answered, failed int
+	condemned        int // the events that were at fault and have used their last attempt
 	again            int // the failed events that the period before has counted too
 }
 
