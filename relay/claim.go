@@ -17,7 +17,7 @@ import (
 //
 //   - An event that always fails looks like an outage until another key passes. Other keys are
 //     therefore tried first (claim_order.go). If no probe of a full claim passes, its rows are
-//     deferred until after the next probe, which then claims the rows behind them.
+//     deferred until after the next probe, which then claims the rows behind them (claim_search.go).
 //   - A claim cannot exclude a paused destination that shares its topic with others. Its rows are
 //     deferred claim after claim, without a wait. The longer that has taken, the longer they are
 //     deferred, so that fewer of them are due again before the last was passed.
@@ -39,6 +39,7 @@ type claim struct {
 	late      bool     // rows were left for lack of time
 	ended     bool     // rows were left behind a failure
 	doubtful  bool     // a failure that looks like an outage may be the fault of its event
+	retrySoon bool     // an event has failed outside an outage, without using an attempt
 	uncounted int      // the marks of failures that used no attempt
 	slow      []string // the topics whose only destination was slow to answer first attempts
 
@@ -105,6 +106,7 @@ func (cl *claim) publish(ctx context.Context, rows []Row) {
 	}
 	c.screen.logExpired(expired)
 	cl.full = len(rows) == c.rows || cl.bytes >= c.share.budget
+	items, behind := c.search.split(cl, items)
 	failedLast(items)
 	batches := cl.divide(items)
 	c.publisher.prepare(batches...)
@@ -117,19 +119,8 @@ func (cl *claim) publish(ctx context.Context, rows []Row) {
 			c.connection.adopt(b.resolution.server) // no fetch tells of a failover here
 		}
 	}
-	cl.search(items)
-}
-
-// search defers the rows of a full claim in which no probe has passed, so that the next claim
-// reaches those behind them.
-func (cl *claim) search(items []*item) {
-	hopeful := func(it *item) bool {
-		return !it.dest.failedAgain() || !it.dest.worthSearching() && (!cl.doubtful || it.standing().Rank == 0)
-	}
-	if cl.full && cl.len() == cl.uncounted && !slices.ContainsFunc(heads(items), hopeful) {
-		for _, it := range items {
-			cl.add(verdict{mark: it.dest.passedOver(it)})
-		}
+	for _, m := range c.search.passOver(cl, items, behind) {
+		cl.add(verdict{mark: m})
 	}
 }
 
@@ -214,7 +205,7 @@ func (cl *claim) begin(b *batch) time.Time {
 }
 
 // record takes the results of a batch. It reports false if an event failed. more says that
-// its outlet can get another batch in this claim.
+// other keys are left to probe its destination.
 func (cl *claim) record(r callResult, more bool) bool {
 	c, b := cl.c, r.batch
 	accepted := c.policy.accept(b, r.errs, r.took, cl.deliver)
@@ -248,11 +239,12 @@ func (cl *claim) record(r callResult, more bool) bool {
 // only have met the start of an outage stays in its place.
 func (cl *claim) fail(b *batch, it *item, err error, moreProbes bool) {
 	v, fault := cl.c.policy.fail(b, it, err, moreProbes)
+	cl.retrySoon = cl.retrySoon || fault == judge.Unclear || fault == judge.Own
 	switch {
 	case fault == judge.Proven:
 		cl.add(v)
 		return
-	case fault == judge.Own, fault == judge.Unclear && isAmbiguous(err):
+	case fault == judge.Own, fault == judge.Unclear && (isAmbiguous(err) || it.standing().Rank == 0): // without a record, only its row can remember
 	case errors.Is(err, errLeftOut) && cl.c.db.OnError == OnErrorStop: // it is the oldest, so it would end every claim
 		v.mark.Held, v.mark.After = HeldRetry, firstRetry
 	case fault == judge.Unclear, cl.deferRow(it), !worthNoting(it, err):

@@ -19,14 +19,20 @@ type claimCalls struct {
 	publisher *publisher
 	claim     *claim
 
-	pending []*batch
-	running map[*batch]struct{}
-	stopped []*batch // with on_error: stop, those that failed while outlets went apart
-	results chan callResult
-	startBy time.Time
-	outlet  *outlet   // that of the last batch
-	since   time.Time // when that batch began, or the first of its concurrent ones
-	apart   bool      // outlets do not wait for each other
+	pending  []*batch
+	running  map[*batch]struct{}
+	stopped  []*batch // with on_error: stop, those that failed while outlets went apart
+	heldBack map[outletKey]bool
+	results  chan callResult
+	startBy  time.Time
+	outlet   *outlet   // that of the last batch
+	since    time.Time // when that batch began, or the first of its concurrent ones
+	apart    bool      // outlets do not wait for each other
+}
+
+type outletKey struct {
+	outlet *outlet
+	key    Key
 }
 
 type callResult struct {
@@ -40,6 +46,7 @@ type callResult struct {
 // some because of a failure.
 func (c *claimCalls) run(ctx context.Context, batches []*batch) (late, ended bool) {
 	c.pending, c.running, c.results = batches, map[*batch]struct{}{}, make(chan callResult)
+	c.heldBack = map[outletKey]bool{}
 	// Stores give a claim twice the publish timeout. A query for payloads may take half of one.
 	c.startBy = time.Now().Add(c.cfg.PublishTimeout / 4)
 	if slices.ContainsFunc(batches, func(b *batch) bool { return b.resolution != nil }) {
@@ -68,14 +75,21 @@ func (c *claimCalls) returned(r callResult) (ended bool) {
 		c.pending = slices.Concat(r.batch.singles(), c.pending)
 		return false
 	}
-	more := c.concurrent(r.batch) && slices.ContainsFunc(c.pending, func(b *batch) bool {
-		return b.outlet == r.batch.outlet && b.items[0].queue != r.batch.items[0].queue
+	first := r.batch.items[0]
+	more := (c.concurrent(r.batch) || first.dest.worthSearching()) && slices.ContainsFunc(c.pending, func(b *batch) bool {
+		return b.outlet == r.batch.outlet && (b.items[0].row.Key != first.row.Key || first.row.Key.Key == "")
 	})
+	// Events that have failed before come last, and would never all get a turn if each ended its claim.
+	failedBefore := first.standing().Rank > 0
 	if c.claim.record(r, more) || len(c.pending) == 0 {
 		return false
 	}
-	if c.db.OnError != OnErrorStop {
-		c.holdBack(r)
+	if c.db.OnError != OnErrorStop || failedBefore && first.dest.isClosed() {
+		for i, it := range r.batch.items {
+			if r.errs[i] != nil {
+				c.holdBack(it)
+			}
+		}
 		return false
 	}
 	if c.stopped = append(c.stopped, r.batch); !c.apart {
@@ -84,19 +98,9 @@ func (c *claimCalls) returned(r callResult) (ended bool) {
 	return true
 }
 
-// holdBack leaves the later events of a failed key at its outlet to the next claim, as a broker
-// does within one call.
-func (c *claimCalls) holdBack(r callResult) {
-	failed := map[Key]bool{}
-	for i, it := range r.batch.items {
-		if r.errs[i] != nil && it.row.Key.Key != "" {
-			failed[it.row.Key] = true
-		}
-	}
-	for _, b := range c.pending {
-		c.claim.leave(b, func(it *item) bool { return b.outlet == r.batch.outlet && failed[it.row.Key] })
-	}
-	c.pending = slices.DeleteFunc(c.pending, func(b *batch) bool { return len(b.items) == 0 })
+// holdBack leaves the later events of a key at its outlet to the next claim, as a broker does within one call.
+func (c *claimCalls) holdBack(it *item) {
+	c.heldBack[outletKey{it.dest.outlet, it.row.Key}] = it.row.Key.Key != ""
 }
 
 // concurrent reports whether a batch may be in flight beside others of its outlet.
@@ -121,11 +125,13 @@ func (c *claimCalls) startAll(ctx context.Context) {
 			}
 			return false
 		}
+		c.claim.leave(b, func(it *item) bool { return c.heldBack[outletKey{b.outlet, it.row.Key}] })
 		if !c.claim.sift(b) {
 			return true
 		}
 		free := now.Before(c.startBy) && c.hasRoom(b, ahead, now) && !ahead.holdKey(b)
 		if free && !c.claim.admit(b) {
+			c.holdBack(b.items[0])
 			return true
 		}
 		if ahead.add(b); free {

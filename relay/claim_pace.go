@@ -18,6 +18,7 @@ type claimPace struct {
 	ended    bool // the last claim ended at a failure
 	// freshProbes is how many more probes leave out the retries, which have filled a claim.
 	freshProbes int
+	failed      time.Time // when a claim last left an event for an early retry
 }
 
 const sparingFactor = 4
@@ -27,6 +28,9 @@ const sparingFactor = 4
 func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) {
 	endedBefore, again := p.ended, p.db.WhenFull == WhenFullAgain
 	p.ended = cl.ended
+	if cl.retrySoon {
+		p.failed = time.Now()
+	}
 	if cl.fresh {
 		p.freshProbes--
 	} else if cl.full && 2*cl.retries > cl.claimed {
@@ -58,4 +62,19 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 		return false, true
 	}
 	return atOnce || p.troubled.unfinished && !(cl.full && !again), false
+}
+
+// For eagerFor after a failure, claims are at most eagerPoll apart. The retries would otherwise lose
+// their random times, and always come in one burst with the new events.
+const (
+	eagerPoll = 100 * time.Millisecond
+	eagerFor  = 2 * time.Second
+)
+
+// pollInterval returns the wait before a claim that does not follow at once.
+func (p *claimPace) pollInterval() time.Duration {
+	if time.Since(p.failed) < eagerFor {
+		return jitter(min(p.db.PollInterval, eagerPoll))
+	}
+	return jitter(p.db.PollInterval)
 }

@@ -40,6 +40,7 @@ type competitor struct {
 	policy      *policy
 	screen      *screen
 	pace        *claimPace
+	search      claimSearch
 
 	rows    int           // the limit of the next claim
 	passing time.Duration // spent on deferring rows since anything was sent
@@ -74,8 +75,11 @@ func (c *competitor) run(ctx context.Context) (ending, error) {
 		if err == nil {
 			failures.reset()
 			atOnce, done = c.pace.after(cl, time.Since(began))
+			wait = c.pace.pollInterval()
 		}
 		switch {
+		case c.loop.once && done && err == nil && c.breaker.awaitsTry():
+			wait = min(wait, eagerPoll)
 		case c.loop.once && done && err == nil && c.passedOver(ctx, began):
 			c.pass.awaitOthers(time.Now())
 			wait = min(wait, countEvery)

@@ -3,12 +3,15 @@ package relay_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -78,8 +81,7 @@ func TestPartial_SlowRequestsDelayNoOtherKey(t *testing.T) {
 
 func TestPartial_ADrainRetriesWhatFailsByChance(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, memory.ServerConfig{})
+	inEachClaimMode(t, "503", 1, func(t *testing.T, w *world, mode func(*relay.Config)) {
 		var tried sync.Map
 		w.failWith(relay.Unavailable(errDown), func(e relay.Event) bool {
 			_, again := tried.LoadOrStore(e.Identity, true)
@@ -88,7 +90,7 @@ func TestPartial_ADrainRetriesWhatFailsByChance(t *testing.T) {
 		w.write("orders", keys(100), 3)
 		w.put("orders", "bad", "!poison")
 		began := time.Now()
-		report, err := w.relay().Drain(t.Context())
+		report, err := w.relay(mode).Drain(t.Context())
 		if err != nil || report.Delivered != 300 || len(report.Left) == 0 || time.Since(began) > 10*time.Second {
 			t.Errorf("after %v: %+v, %v", time.Since(began), report, err)
 		}
@@ -132,6 +134,111 @@ func TestPartial_StatusAndLeaseGiveTheShareAndTheVerdict(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		if got := r.Status(t.Context()).Databases[0].Failing; len(got) > 0 {
 			t.Errorf("after the repair: %+v", got)
+		}
+	})
+}
+
+// A crash test follows directly on an accepted event, which is when this receiver fails.
+func TestPartial_AReceiverThatRefusesBurstsUsesNoAttemptAndKeepsUp(t *testing.T) {
+	t.Parallel()
+	inEachClaimMode(t, "500", 1, func(t *testing.T, w *world, mode func(*relay.Config)) {
+		var busyUntil atomic.Int64
+		w.broker.Configure(func(c *memory.ServerConfig) { c.PerCall = 2 * time.Millisecond })
+		w.failWith(errInternal, func(relay.Event) bool {
+			now, until := time.Now().UnixMilli(), busyUntil.Load()
+			return now%40_000 > 39_400 || now < until || !busyUntil.CompareAndSwap(until, now+20)
+		})
+		defer w.start(w.relay(mode, w.queuer))()
+		for i := range 1500 {
+			w.put("orders", fmt.Sprint(i), "healthy")
+			time.Sleep(250 * time.Millisecond)
+		}
+		if w.noAttempts(); len(w.db.Pending()) > 50 {
+			t.Errorf("%d events are pending", len(w.db.Pending()))
+		}
+	})
+}
+
+func TestPartial_ASearchInAnOutageReordersNoKey(t *testing.T) {
+	t.Parallel()
+	for _, n := range []int{10, 150} {
+		for _, outage := range []time.Duration{time.Second, 20 * time.Second} {
+			inEachClaimMode(t, fmt.Sprint(n, " keys for ", outage), 1, func(_ *testing.T, w *world, mode func(*relay.Config)) {
+				back := time.Now().Add(outage)
+				w.broker.Configure(func(c *memory.ServerConfig) { c.PerCall = time.Millisecond })
+				w.failWith(relay.Unavailable(errDown), func(relay.Event) bool { return time.Now().Before(back) })
+				w.write("orders", keys(n), 600/n)
+				defer w.start(w.relay(mode, w.queuer, batchOf(100)))()
+				w.drained(2*outage + 5*time.Second)
+				w.check(keys(n), 600/n)
+			})
+		}
+	}
+}
+
+func TestPartial_OnePoisonEventAtAQuietDestinationDelaysTheNextLittle(t *testing.T) {
+	t.Parallel()
+	inEachClaimMode(t, "500", 1, func(_ *testing.T, w *world, mode func(*relay.Config)) {
+		w.failWith(errInternal, isPoison)
+		w.put("orders", "bad", "!poison")
+		defer w.start(w.relay(mode))()
+		time.Sleep(30 * time.Second)
+		w.put("orders", "good", "good")
+		w.until(5*time.Second, "the healthy event", func() bool { return w.has("good") })
+	})
+}
+
+func TestCompeting_MoreFailingEventsThanTheJudgeRemembersStopNoOther(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{PerCall: 10 * time.Millisecond})
+		w.failWith(relay.Unavailable(errDown), isPoison)
+		for i := range 6000 {
+			w.put("orders", fmt.Sprint(i), []string{"healthy", "!poison"}[i%2])
+		}
+		defer w.start(w.relay(competing(onError(relay.OnErrorContinue))))()
+		w.until(time.Minute, "the healthy events", func() bool { time.Sleep(time.Second); return len(w.broker.Log()) == 3000 })
+	})
+}
+
+// claimsInOrder fails the test if a claim delivers an event behind a poison event of its key.
+type claimsInOrder struct {
+	*memory.Store
+	t *testing.T
+}
+
+func (s claimsInOrder) Compete(ctx context.Context, n int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (int, error) {
+	return s.Store.Compete(ctx, n, without, func(ctx context.Context, rows []relay.Row) relay.Settlement {
+		settlement, poisoned := publish(ctx, rows), map[relay.Key]bool{}
+		for _, r := range rows {
+			if poisoned[r.Key] && slices.ContainsFunc(settlement.Delivered, func(d relay.Ref) bool { return d.ID == r.ID }) {
+				s.t.Errorf("row %v has passed an earlier one of its claim", r.ID)
+			}
+			poisoned[r.Key] = poisoned[r.Key] || r.Payload[0] == '!'
+		}
+		return settlement
+	})
+}
+
+func TestCompeting_AnEventThatAwaitsItsCrashTestHoldsItsKeyInTheClaim(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{PerCall: 2 * time.Millisecond})
+		var crashed atomic.Int64
+		w.failWith(errInternal, func(e relay.Event) bool {
+			if isPoison(e) {
+				crashed.Store(time.Now().UnixMilli())
+			}
+			return time.Now().UnixMilli() < crashed.Load()+1000
+		})
+		defer w.start(w.relay(competing(func(d *relay.Database) { d.Store = claimsInOrder{w.db.Connect(), t} })))()
+		w.healthyTraffic(2 * time.Second)
+		w.put("orders", "bad", "!poison")
+		for _, key := range keys(200) {
+			w.put("orders", key, "healthy")
+			w.put("orders", "bad", "later")
+			time.Sleep(200 * time.Millisecond)
 		}
 	})
 }

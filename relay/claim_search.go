@@ -1,0 +1,61 @@
+package relay
+
+import (
+	"slices"
+	"time"
+)
+
+// claimSearch lets competing claims look behind rows that all fail, and owns the keys that it has
+// passed over.
+//
+// If no probe of a full claim passes, its rows are deferred until after the next probe, which thus
+// comes from the rows behind them. The destination may simply be down, and an outage should reorder
+// no key. So a claim that may lack the deferred rows sends no other row of their keys.
+type claimSearch struct {
+	keys map[Key]bool
+	due  time.Time // of the deferred rows
+}
+
+// split returns the events that a claim may send, and those whose keys were passed over.
+func (s *claimSearch) split(cl *claim, items []*item) (free, behind []*item) {
+	late := time.Since(s.due)
+	complete := !cl.sparing && !cl.fresh && late > stuckAfter // the wait begins with its mark
+	if complete && cl.retries == 0 || late > longestRetry {
+		s.keys = nil
+	}
+	if complete || s.keys == nil {
+		return items, nil
+	}
+	for _, it := range items {
+		if s.keys[it.row.Key] {
+			behind = append(behind, it)
+		} else {
+			free = append(free, it)
+		}
+	}
+	return free, behind
+}
+
+// passOver returns the marks that take the rows of a claim out of the next one's way.
+func (s *claimSearch) passOver(cl *claim, sent, behind []*item) (marks []Mark) {
+	if !cl.full {
+		return nil
+	}
+	hopeful := func(it *item) bool {
+		return !it.dest.failedAgain() || !it.dest.isOpen() || !it.dest.worthSearching() && (!cl.doubtful || it.standing().Rank == 0)
+	}
+	if cl.len() == cl.uncounted && !slices.ContainsFunc(heads(sent), hopeful) {
+		if s.keys == nil {
+			s.keys = map[Key]bool{}
+		}
+		for _, it := range sent {
+			m := it.dest.passedOver(it)
+			marks, s.due = append(marks, m), latest(s.due, time.Now().Add(m.After))
+			s.keys[it.row.Key] = it.row.Key.Key != ""
+		}
+	}
+	for _, it := range behind {
+		marks = append(marks, deferred(it, max(time.Until(s.due), 0), it.dest.judge.Cause()))
+	}
+	return marks
+}
