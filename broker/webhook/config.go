@@ -35,14 +35,14 @@ type Config struct {
 	// Several secrets, separated by white space, give one signature each. Default: requests
 	// are unsigned.
 	Secret string
-	// SecretFile holds the secrets instead. It is read again for each batch.
+	// SecretFile holds the secrets instead. It is read again for each request.
 	SecretFile string
 	// SecretDir is a directory with one file of secrets for each receiver, named after its
 	// host, so that receivers cannot forge requests to each other. Events for a host without a
 	// file wait. The files are read again for each request.
 	SecretDir string
 	// TokenFile holds a bearer token. It is sent only to the broker's URL, not to the URLs of
-	// routes and events, and is read again for each batch.
+	// routes and events, and is read again for each request.
 	TokenFile string
 
 	// TLS is needed for a private authority or a client certificate.
