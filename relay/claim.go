@@ -244,9 +244,13 @@ func (cl *claim) fail(b *batch, it *item, err error, moreProbes bool) {
 	case fault == judge.Proven:
 		cl.add(v)
 		return
-	case fault == judge.Own, fault == judge.Unclear && (isAmbiguous(err) || it.standing().Rank == 0): // without a record, only its row can remember
+	case fault == judge.Own:
+		if it.dest.judge.FailuresLast() {
+			v = v.heldFor(cl.c.policy.beforeExpiry(it, max(v.mark.After, cl.c.pace.leastWait())))
+		}
+	case fault == judge.Unclear && (isAmbiguous(err) || it.standing().Rank == 0): // without a record, only its row can remember
 	case errors.Is(err, errLeftOut) && cl.c.db.OnError == OnErrorStop: // it is the oldest, so it would end every claim
-		v.mark.Held, v.mark.After = HeldRetry, firstRetry
+		v = v.heldFor(firstRetry)
 	case fault == judge.Unclear, cl.deferRow(it), !worthNoting(it, err):
 		return
 	}

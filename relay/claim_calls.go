@@ -79,8 +79,8 @@ func (c *claimCalls) returned(r callResult) (ended bool) {
 	more := (c.concurrent(r.batch) || first.dest.worthSearching()) && slices.ContainsFunc(c.pending, func(b *batch) bool {
 		return b.outlet == r.batch.outlet && (b.items[0].row.Key != first.row.Key || first.row.Key.Key == "")
 	})
-	// Events that have failed before come last, and would never all get a turn if each ended its claim.
-	failedBefore := first.standing().Rank > 0
+	// Retries that use no attempt can be many, and would never all get a turn if each ended its claim.
+	failedBefore := first.isRetry() && !refused(r.errs[0])
 	if c.claim.record(r, more) || len(c.pending) == 0 {
 		return false
 	}

@@ -1,6 +1,9 @@
 package relay
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // claimPace decides what follows a competing claim, and when.
 //
@@ -18,6 +21,7 @@ type claimPace struct {
 	ended    bool // the last claim ended at a failure
 	// freshProbes is how many more probes leave out the retries, which have filled a claim.
 	freshProbes int
+	crowded     time.Time // since when retries have filled the claims; zero if they do not
 	failed      time.Time // when a claim last left an event for an early retry
 }
 
@@ -34,7 +38,9 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 	if cl.fresh {
 		p.freshProbes--
 	} else if cl.full && 2*cl.retries > cl.claimed {
-		p.freshProbes = sparingFactor
+		p.freshProbes, p.crowded = sparingFactor, cmp.Or(p.crowded, time.Now())
+	} else if !cl.sparing && cl.claimed > 0 {
+		p.crowded = time.Time{}
 	}
 	advanced := len(cl.delivered) > 0 || len(cl.dead) > 0 || cl.decided > 0
 	fullAgain := cl.full && (again || cl.claimed < p.db.Batch) // the memory bound may have made it smaller than a batch
@@ -77,4 +83,13 @@ func (p *claimPace) pollInterval() time.Duration {
 		return jitter(min(p.db.PollInterval, eagerPoll))
 	}
 	return jitter(p.db.PollInterval)
+}
+
+// leastWait is the shortest back-off of an event that keeps failing. It grows while retries fill the
+// claims, or the oldest would be due again before the youngest were reached.
+func (p *claimPace) leastWait() time.Duration {
+	if p.crowded.IsZero() {
+		return 0
+	}
+	return jitter(min(2*time.Since(p.crowded), longestRetry))
 }

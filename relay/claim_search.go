@@ -50,6 +50,11 @@ func (s *claimSearch) passOver(cl *claim, sent, behind []*item) (marks []Mark) {
 		}
 		for _, it := range sent {
 			m := it.dest.passedOver(it)
+			if it.standing().Own { // later events of its key have passed it already
+				m.After = max(m.After, cl.c.pace.leastWait())
+				marks = append(marks, m)
+				continue
+			}
 			marks, s.due = append(marks, m), latest(s.due, time.Now().Add(m.After))
 			s.keys[it.row.Key] = it.row.Key.Key != ""
 		}

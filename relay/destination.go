@@ -70,8 +70,14 @@ const searchRounds = 10
 // receiver can fail for more consecutive events than one read shows, and then seems to be down.
 func (d *destination) worthSearching() bool {
 	cause := d.judge.Cause()
-	doubtful := isAmbiguous(cause) || d.outlet.perEvent() && RetryDelay(cause) == 0 && d.judge.Pauses() <= searchRounds
+	doubtful := isAmbiguous(cause) || RetryDelay(cause) == 0 && d.judge.Pauses() <= searchRounds
 	return doubtful && !d.hangs() && !d.isClosed()
+}
+
+// worthHolding is worthSearching where relays share lanes. A fetch shows far more than a competing
+// claim, and held rows drain slowly, so a plain outage of a broker that takes batches holds none.
+func (d *destination) worthHolding() bool {
+	return d.worthSearching() && (d.outlet.perEvent() || isAmbiguous(d.judge.Cause()))
 }
 
 // passedOver is the mark of an event that a search leaves behind until after the next probes.

@@ -73,7 +73,7 @@ func (e *evictor) step(now time.Time) {
 // stalled reports whether a destination that has not proven itself is slow to answer.
 func stalled(d *destination, now time.Time) bool {
 	since := d.load.FirstSent
-	if d.worthSearching() { // its rows must stay for the whole round of probes
+	if d.worthHolding() { // its rows must stay for the whole round of probes
 		since = d.load.Moved
 	}
 	return d.load.Batches > 0 && d.unproven() && now.Sub(since) >= stuckAfter
@@ -89,7 +89,7 @@ func (e *evictor) keepProbes(d *destination) {
 // search holds a destination's keys up to its youngest failed probe, if they fill a fetch. The
 // next fetch then brings the rows behind them.
 func (e *evictor) search(d *destination) {
-	if !d.failedAgain() || !d.worthSearching() || d.queued+judge.ProbesPerRound < e.db.Batch && (!e.poller.backlog || 2*d.queued < e.buffer.queued) {
+	if !d.failedAgain() || !d.worthHolding() || d.queued+judge.ProbesPerRound < e.db.Batch && (!e.poller.backlog || 2*d.queued < e.buffer.queued) {
 		return
 	}
 	sampled := func(q *queue) bool {
@@ -144,7 +144,7 @@ func (e *evictor) makeRoom(now time.Time) (evicted bool) {
 
 // stuck reports whether a destination's rows should not wait in a full buffer for its batches.
 func (e *evictor) stuck(d *destination, now time.Time) bool {
-	return stalled(d, now) || d.load.Batches > 0 && (d.isHalfOpen() && !d.worthSearching() || e.loop.reached(d.load.Moved.Add(stuckAfter), now))
+	return stalled(d, now) || d.load.Batches > 0 && (d.isHalfOpen() && !d.worthHolding() || e.loop.reached(d.load.Moved.Add(stuckAfter), now))
 }
 
 // holdBehindBatches keeps one waiting row of each key that has a batch in flight to one of the destinations.

@@ -27,6 +27,7 @@ type crashTest struct {
 	upSince  time.Time // the first of those
 	crashes  int       // the recent rounds in which it went down
 	repeated int       // the tests in a row after which it went down again
+	strong   int       // the tests that were worth crashPoints
 	// failedTest says that this round began with the test after a recovery. A restart can be over
 	// before the next control, so one more test follows in any case, which is worth one point. More
 	// would condemn an event at a receiver that refuses whatever comes just after another request.
@@ -130,6 +131,9 @@ func (t *crashTest) points(now time.Time) int {
 	}
 	switch t.took = now.Sub(t.lastUp); {
 	case t.uptime >= strongRatio*t.took:
+		if t.after == recovered {
+			t.strong++
+		}
 		return crashPoints
 	case t.uptime >= weakRatio*t.took:
 		return 1

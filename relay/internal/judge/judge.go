@@ -218,6 +218,8 @@ type Standing struct {
 	Rank uint64
 	// Alone says that the event needs a call of its own, so that the result is about it and no other.
 	Alone bool
+	// Own says that it has failed again after others were accepted.
+	Own bool
 	// Suspected says that it may be crashing the destination, so that Admit chooses its moment.
 	Suspected bool
 }
@@ -228,7 +230,7 @@ func (j *Judge[ID]) Standing(id ID) Standing {
 	if rec == nil {
 		return Standing{}
 	}
-	s := Standing{Rank: rec.lastFailed, Suspected: rec.crash.suspected()}
+	s := Standing{Rank: rec.lastFailed, Own: rec.own, Suspected: rec.crash.suspected()}
 	s.Alone = rec.alone || s.Suspected || rec.score >= provenScore-1
 	switch {
 	case s.Suspected && j.State() == Closed: // its test must follow an accepted event

@@ -126,6 +126,8 @@ func (s *controls) points(r *record, c Call, down bool) int {
 		return 0
 	case after == carriedOn && !down && s.failing == 0 && passed >= 9*failed:
 		return 1
+	case after == carriedOn && r.crash.strong >= 2: // the failures may be from its crash at another relay
+		return 0
 	}
 	return -lostPenalty
 }
