@@ -17,6 +17,7 @@ import (
 // Join implements relay.Leaser.
 func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 	// The ledger asks whether a relay was here before, so it begins before this one leaves a trace.
+	s.used.NoteOtherRelays(true) // until a renewal shows otherwise
 	if sess := s.session.Load(); sess != nil {
 		if err := sess.namer.Begin(ctx); err != nil {
 			return relay.Fence{}, s.pool.Wrap("record the used ids of", err)
@@ -63,12 +64,11 @@ func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) 
 	if err == nil {
 		s.rival.setMembers(len(members))
 	}
-	if len(members) > 1 {
-		s.used.NoteOtherRelays()
-	}
 	for i := range members {
 		members[i].Claim, _, _ = strings.Cut(members[i].Claim, " ")
 	}
+	// A competing relay needs no lanes, so it can come and go between two renewals.
+	s.used.NoteOtherRelays(len(members) != 1 || members[0].Claim == relay.ClaimCompeting)
 	return members, err
 }
 

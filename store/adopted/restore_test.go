@@ -102,6 +102,8 @@ func TestRestore_OptimizeTableIsNoRestore(t *testing.T) {
 	s := n.open(t, n.config)
 	fence, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "first"}, Claim: relay.ClaimLanes})
 	must(t, err)
+	_, err = s.Renew(t.Context(), fence, nil)
+	must(t, err)
 	n.write(1, "a")
 	n.deliver(s, "a")
 	optimize()
@@ -116,5 +118,57 @@ func TestRestore_OptimizeTableIsNoRestore(t *testing.T) {
 	optimize()
 	n.write(3, "c")
 	_, err = s.Fetch(t.Context(), relay.FetchQuery{Rows: 10})
-	expect(t, "beside another relay", relay.TroubleOf(err), "database: table rebuilt")
+	expect(t, "beside another relay", relay.TroubleOf(err), "database: restored or moved")
+}
+
+// A relay that still finds its last entry knows nothing of the entries that others made later.
+func TestRestore_IsNotTakenForOptimizeTable(t *testing.T) {
+	t.Parallel()
+	// The step publish makes the relay's last entry. In the step crash, the other relay fetches that row first.
+	for name, steps := range map[string]string{
+		"another relay came and left":       "join renew publish other renew leave renew",
+		"no renewal since the last entry":   "join other renew publish",
+		"the relay had lost its lease":      "join renew publish other leave join renew",
+		"a competitor ran between renewals": "compete renew publish",
+		"the last row was only sent again":  "other crash leave join renew publish",
+	} {
+		t.Run(name, func(t *testing.T) {
+			if name != "another relay came and left" {
+				tier.Full(t)
+			}
+			t.Parallel()
+			n := newNumbered(t, newMariaDB(t))
+			n.reset(t, SentFlag, "at")
+			n.write(1001, "a") // beyond the page that a relay reads when it joins
+			s, fence := n.open(t, n.config), relay.Fence{Instance: "first"}
+			for step := range strings.FieldsSeq(steps) {
+				var err error
+				switch step {
+				case "join":
+					fence, err = s.Join(t.Context(), relay.Member{Fence: fence, Claim: relay.ClaimLanes})
+				case "compete":
+					fence, err = s.Join(t.Context(), relay.Member{Fence: fence, Claim: relay.ClaimCompeting})
+				case "renew":
+					_, err = s.Renew(t.Context(), fence, nil)
+				case "publish":
+					n.deliver(s, "a")
+				case "other":
+					n.relay()
+				case "crash":
+					n.fetch(n.latest, "a")
+				case "leave":
+					n.exec(t, "DELETE FROM "+n.table("postrider_relay")+" WHERE instance <> 'first'")
+				}
+				must(t, err)
+			}
+			// This leaves the table as a restore would that has undone the other relay's entries.
+			time.Sleep(time.Second) // MySQL dates tables in whole seconds
+			n.exec(t, "OPTIMIZE TABLE "+n.table("postrider_progress"))
+			n.write(1002, "c")
+			f, err := s.Fetch(t.Context(), relay.FetchQuery{Rows: 10})
+			if !errors.Is(err, ledger.ErrMoved) || !strings.Contains(relay.HintOf(err), "set the table's sequence") {
+				t.Errorf("fetched %q (%v; %s), want a warning of a restore", payloads(f.Rows), err, relay.HintOf(err))
+			}
+		})
+	}
 }

@@ -93,13 +93,16 @@ func (l *Ledger) name(v *view, rows []Row) []Name {
 // Assign names rows that are about to be published, and records that. db must not be a
 // transaction. Without rows, Assign only makes up for a restore of the ledger.
 func (l *Ledger) Assign(ctx context.Context, db sqldialect.Querier, rows []Row) (names []Name, err error) {
-	last := l.memory.lastAssigned()
+	last, unused := l.memory.lastAssigned(), make([]int64, len(rows))
 	v, err := l.change(ctx, db, append(pagesOf(rows), pageOf(last.number)), func(v *view) {
 		l.memory.restore(v, last, rows)
+		for i, r := range rows {
+			unused[i] = v.nextEpoch(r.Number, r.Created)
+		}
 		names = l.name(v, rows)
 	})
 	if err == nil {
-		l.memory.note(v, rows)
+		l.memory.note(v, rows, unused)
 	}
 	return names, err
 }

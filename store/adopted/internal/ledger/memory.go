@@ -14,6 +14,7 @@ type Memory struct {
 	// Entries are kept in two generations, which bounds their number.
 	young, old map[int64]entry
 	last       assignment
+	others     bool // other relays may be publishing
 	// highest and epoch are the maxima of all entries that were seen, and created is the time of last.
 	highest, epoch, created int64
 }
@@ -22,7 +23,7 @@ type Memory struct {
 type assignment struct {
 	number, epoch int64
 	made          bool
-	shared        bool // another relay has run since, and may have made later ones
+	shared        bool // another relay may have made later ones
 }
 
 const (
@@ -38,21 +39,21 @@ func (m *Memory) lastAssigned() assignment {
 	return m.last
 }
 
-func (m *Memory) noteOthers() {
+func (m *Memory) noteOthers(possible bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.last.shared = true
+	m.others, m.last.shared = possible, m.last.shared || possible
 }
 
-// note remembers a view that is stored.
-func (m *Memory) note(v *view, assigned []Row) {
+// note remembers a view that is stored. unused has the lowest free epoch of each row before its assignment.
+func (m *Memory) note(v *view, assigned []Row, unused []int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, r := range assigned {
+	for i, r := range assigned {
 		// A row that is sent again may have had its entry before the backup.
 		e, _ := v.entry(r.Number)
 		if seen, ok := m.entry(r.Number); ok && seen.epoch < e.epoch || !ok && !r.Replayed && !r.Tried {
-			m.last, m.created = assignment{number: r.Number, epoch: e.epoch, made: true}, e.created
+			m.last, m.created = assignment{number: r.Number, epoch: e.epoch, made: true, shared: m.others || e.epoch < unused[i]}, e.created
 		}
 	}
 	for index, p := range v.pages {

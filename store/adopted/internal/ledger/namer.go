@@ -52,8 +52,8 @@ func NewUsedIDs() *UsedIDs {
 	return used
 }
 
-// NoteOtherRelays records that this relay is not the only one of its table.
-func (u *UsedIDs) NoteOtherRelays() { u.memory.noteOthers() }
+// NoteOtherRelays records whether other relays may be publishing rows of the table.
+func (u *UsedIDs) NoteOtherRelays(possible bool) { u.memory.noteOthers(possible) }
 
 // NamerConfig is what a [Namer] needs of its store.
 type NamerConfig struct {

@@ -15,7 +15,7 @@ import (
 // it is stored, and a relay that finds it elsewhere leaves the others time to repair it.
 //
 // In MySQL, a rebuilt table looks like a restored one. A relay that has published tells them apart
-// by its last assignment, so it need not warn, and waits only if others may have made later ones.
+// by its last assignment, unless other relays may have made later ones.
 
 // location identifies the server and the incarnation of the table that hold a ledger.
 type location struct{ Server, Table string }
@@ -25,7 +25,6 @@ type sighting struct {
 	location
 	first, last time.Time
 	trusted     bool
-	rebuilt     bool // the table is new, and this relay would notice if it had lost entries
 }
 
 const (
@@ -64,8 +63,7 @@ func (n *Namer) checkLocation(ctx context.Context, hasRows bool) error {
 	server, _, _ := strings.Cut(*n.Server.Load(), ", restored") // what follows is counted by each process
 	if seen.Table != *table || seen.Server != server && now.Sub(seen.last) > longestFailover {
 		last := n.Used.memory.lastAssigned()
-		rebuilt := d.Rebuilds && last.made && seen.Server == server
-		seen = sighting{first: now, rebuilt: rebuilt, trusted: rebuilt && !last.shared}
+		seen = sighting{first: now, trusted: d.Rebuilds && last.made && !last.shared && seen.Server == server}
 	}
 	seen.location, seen.last = location{server, *table}, now
 	if !seen.trusted || seen.location != before.location {
@@ -74,17 +72,14 @@ func (n *Namer) checkLocation(ctx context.Context, hasRows bool) error {
 		if err != nil {
 			return err
 		}
-		if moved && overdue && !seen.rebuilt {
+		if moved && overdue {
 			n.Used.unrepaired.Raise()
 		}
 		seen.trusted = seen.trusted || overdue || !moved
 	}
 	n.Used.sighting.Store(&seen)
-	switch {
-	case seen.trusted || !hasRows:
+	if seen.trusted || !hasRows {
 		return nil
-	case seen.rebuilt:
-		return relay.Trouble(relay.Hint(ErrMoved, "no action is needed"), "database: table rebuilt")
 	}
 	return relay.Trouble(relay.Hint(ErrMoved, restoreHint), "database: restored or moved")
 }
