@@ -288,6 +288,7 @@ func splitSettlement(batch relay.Settlement) map[uint64]*relay.Settlement {
 // settleTenant is Settle, but does not give up the history for a lock: it has waited only
 // a moment.
 func (s *Store) settleTenant(ctx context.Context, batch relay.Settlement) (relay.Settled, error) {
+	batch = s.settler.postponeLockedDead(ctx, batch)
 	out, err := s.settler.attempt(ctx, batch, s.db.cfg.Retention != NoRetention)
 	if blamesHistory(err) && sqlState(err) != stateLockNotAvailable {
 		return s.Settle(ctx, batch)

@@ -144,6 +144,21 @@ func TestSchemas_ALockedOneHoldsNobodyAndRepeatsNothing(t *testing.T) {
 	}
 }
 
+func TestSchemas_LockedDeadLettersStopNoOtherOutcome(t *testing.T) {
+	e, a, _ := twoTenants(t)
+	s := e.open(t, impatient)
+	a.put(t, "a1")
+	a.put(t, "a2")
+	rows := await(t, s, "a1", "a2")
+	defer a.LockDead(t)()
+	_, err := s.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}, Dead: []relay.Death{{Ref: rows[1].Ref, Class: "permanent"}}})
+	must(t, err)
+	left, held := a.Count(t, `SELECT count(*) FROM {{outbox}}`), a.Count(t, `SELECT count(held) FROM {{outbox}}`)
+	if left != 1 || held != 1 || troubleOf(s, a).Problem != "" {
+		t.Errorf("%d rows are left and %d held, want 1 and 1; troubles %v", left, held, s.Troubles())
+	}
+}
+
 func TestSchemas_ABrokenOneHoldsNobody(t *testing.T) {
 	e, a, b := twoTenants(t)
 	s, role := e.open(t), identifier(a.relayRole)

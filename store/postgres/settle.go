@@ -64,9 +64,7 @@ func (s *Store) Settle(ctx context.Context, batch relay.Settlement) (relay.Settl
 }
 
 func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Settled, error) {
-	if len(batch.Dead) > 0 && se.deadAreLocked(ctx) {
-		batch = rules.PostponeDead(batch)
-	}
+	batch = se.postponeLockedDead(ctx, batch)
 	history := se.db.cfg.Retention != NoRetention
 	out, err := se.attempt(ctx, batch, history)
 	if history && reconnect.MayHelp(err) { // the pool has reconnected, perhaps with a login that may write the history
@@ -83,11 +81,17 @@ func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Se
 	return without, nil
 }
 
-// deadAreLocked reports whether a write to the dead letters would wait. The settlement itself
-// reports any other error.
-func (se *settler) deadAreLocked(ctx context.Context) bool {
+// postponeLockedDead keeps a settlement from waiting for a lock on the table of dead letters.
+// The settlement itself reports any other error.
+func (se *settler) postponeLockedDead(ctx context.Context, batch relay.Settlement) relay.Settlement {
+	if len(batch.Dead) == 0 {
+		return batch
+	}
 	err := se.db.run(ctx, []setting{{"lock_timeout", "100"}}, statement{sql: se.db.cfg.expand(queryTouchDead)})
-	return sqlState(err) == stateLockNotAvailable
+	if sqlState(err) == stateLockNotAvailable {
+		return rules.PostponeDead(batch)
+	}
+	return batch
 }
 
 // blamesHistory reports whether a settle without the history may succeed where
