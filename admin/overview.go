@@ -223,7 +223,7 @@ func (d *database) notes() (all []inspect.Concern) {
 	}
 	if budget := d.live.DiskBudgetBytes; budget > 0 && d.live.DiskBytes > budget {
 		all = append(all, inspect.Concern{
-			Kind: "note", Text: "The tables are over their disk budget of " + humanize.IBytes(uint64(budget)),
+			Kind: "note", Text: "The outbox is over its disk budget of " + humanize.IBytes(uint64(budget)),
 			Hint: "Deliver the backlog, shorten retention, or raise disk_budget.",
 		})
 	}

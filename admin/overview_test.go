@@ -44,6 +44,13 @@ func TestOverview_NoTroubleLooksLikeCalm(t *testing.T) {
 	(&world{t: t, page: admin.Handler(f, admin.Config{})}).get("status").has("concerns.*.cause", "refused hangs")
 }
 
+func TestOverview_TheDiskBudgetIsWordedForEveryDatabase(t *testing.T) {
+	t.Parallel()
+	f := &fake{}
+	f.set(relay.DatabaseStatus{Report: &relay.Report{}, DiskBytes: 2, DiskBudgetBytes: 1})
+	(&world{t: t, page: admin.Handler(f, admin.Config{})}).get("status").has("concerns.*.text", "The outbox is over its disk budget of 1 B")
+}
+
 func TestOverview_OneOutageIsOneConcern(t *testing.T) {
 	t.Parallel()
 	down := []relay.DestinationStatus{{Broker: "bus", Name: "orders", Cause: "refused"}, {Broker: "bus", Name: "bills", Cause: "refused"}}

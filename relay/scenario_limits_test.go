@@ -66,7 +66,7 @@ func TestLimits_ARowBeyondAFixedLimitIsBlocked(t *testing.T) {
 			t.Errorf("%d held, %d sent", len(w.db.Held()), len(w.broker.Log()))
 		}
 		for _, h := range w.db.Held() {
-			if h.State != relay.HeldBlocked || !strings.Contains(h.LastError, h.Key.Key) {
+			if h.State != relay.HeldBlocked || !strings.Contains(h.LastError, h.Key.Key) || !strings.Contains(h.LastError, "correct the event") {
 				t.Errorf("%s: %s, %s", h.Key.Key, h.State, h.LastError)
 			}
 		}

@@ -85,7 +85,7 @@ func (s *screen) problem(row *Row) error {
 	case len(row.ContentType) > maxNameBytes:
 		flaw = fmt.Sprintf("its content_type is longer than %d bytes", maxNameBytes)
 	}
-	return Hint(errors.New("the event cannot be sent: "+flaw), `correct the row and run "postrider retry", or remove the event with "postrider skip"`)
+	return Hint(errors.New("the event cannot be sent: "+flaw), `correct the event and run "postrider retry", or remove it with "postrider skip"`)
 }
 
 // logExpired reports the events that have expired together.
