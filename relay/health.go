@@ -106,6 +106,14 @@ func (h *health) noteHistory(err error) {
 	h.historyFails = err != nil
 }
 
+// logPostponed follows each announcement of dead letters that the store could not write.
+func (h *health) logPostponed(events int) {
+	if events > 0 {
+		h.log.Warn("dead letters not written yet: their table is locked", "events", events,
+			hintAttr("the events stay in the outbox, and are tried again until the lock ends"))
+	}
+}
+
 // noteFindings records the findings of housekeeping.
 func (h *health) noteFindings(findings []Finding) {
 	before := h.findings.Swap(&findings)

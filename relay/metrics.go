@@ -62,7 +62,8 @@ func (m *metrics) settled(o *outcomes, result Settled, err error, took time.Dura
 			m.held.Add(1)
 		}
 	}
-	m.dead.Add(int64(len(o.dead)))
+	m.held.Add(int64(result.postponed))
+	m.dead.Add(int64(len(o.dead) - result.postponed))
 	m.missed.Add(int64(result.Missed))
 	if result.History != nil {
 		m.historyLost.Add(1)

@@ -148,13 +148,16 @@ func (s *settler) write(p *pending, now time.Time) {
 	s.buffer.noteSettling(p.delivered)
 	settlement := p.settlement(s.membership.fence)
 	s.loop.query(settleTimeout, func(ctx context.Context) func() {
+		ctx, postponed := CountPostponed(ctx)
 		result, err := s.db.Store.Settle(ctx, settlement)
+		result.postponed = postponed()
 		return func() {
 			s.writing = false
 			s.health.note("settle", err)
 			s.metrics.settled(&p.outcomes, result, err, time.Since(now))
 			if err == nil {
 				s.health.noteHistory(result.History)
+				s.health.logPostponed(result.postponed)
 				s.committed(p)
 				return
 			}

@@ -3,6 +3,7 @@ package relay
 import (
 	"cmp"
 	"context"
+	"sync"
 	"time"
 
 	"github.com/postrider/postrider/outbox"
@@ -266,7 +267,7 @@ type Settlement struct {
 	// Marks change the relay's own columns of rows that stay.
 	Marks []Mark
 	// Dead rows leave the outbox for the dead letters. While those are locked, a store
-	// may hold the rows for a retry instead.
+	// may hold the rows for a retry instead, and then calls [NotePostponed].
 	Dead []Death
 }
 
@@ -291,6 +292,28 @@ type Death struct {
 	Class, Cause string
 }
 
+type postponedKey struct{}
+
+// CountPostponed returns a context for one call of Settle or Compete. After that call has
+// succeeded, count returns how many of its dead letters the store has held for a retry instead.
+func CountPostponed(ctx context.Context) (_ context.Context, count func() int) {
+	refs := new(sync.Map)
+	return context.WithValue(ctx, postponedKey{}, refs), func() (n int) {
+		for range refs.Range {
+			n++
+		}
+		return n
+	}
+}
+
+// NotePostponed tells the caller of Settle or Compete that a row of [Settlement].Dead is held for
+// a retry instead. A row counts once, however often it is noted.
+func NotePostponed(ctx context.Context, ref Ref) {
+	if refs, ok := ctx.Value(postponedKey{}).(*sync.Map); ok {
+		refs.Store(ref, nil)
+	}
+}
+
 // Settled says what a settlement met.
 type Settled struct {
 	// Missed counts rows that were not as named: settled by another relay,
@@ -299,6 +322,8 @@ type Settled struct {
 	// History is set when delivered rows were removed without being kept,
 	// because the history could not be written.
 	History error
+
+	postponed int // the relay sets it from [CountPostponed]
 }
 
 // Kept says what housekeeping did.

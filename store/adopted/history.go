@@ -220,7 +220,7 @@ func (w *settlement) postponeLockedDead(ctx context.Context) error {
 		return err
 	})
 	if err != nil && !errors.Is(err, errBroken) && d.Classify(err) == sqldialect.Busy {
-		w.batch, err = rules.PostponeDead(w.batch), nil
+		w.batch, err = rules.PostponeDead(ctx, w.batch), nil
 	}
 	return err
 }

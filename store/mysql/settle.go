@@ -74,7 +74,7 @@ func (se *settler) postponeLockedDead(ctx context.Context, c *conn, batch relay.
 	}
 	err := c.query(ctx, se.db.sql.lockDead, func(row) error { return nil })
 	if errorCode(err) == codeLockWait {
-		return rules.PostponeDead(batch), nil
+		return rules.PostponeDead(ctx, batch), nil
 	}
 	return batch, err
 }

@@ -89,7 +89,7 @@ func (se *settler) postponeLockedDead(ctx context.Context, batch relay.Settlemen
 	}
 	err := se.db.run(ctx, []setting{{"lock_timeout", "100"}}, statement{sql: se.db.cfg.expand(queryTouchDead)})
 	if sqlState(err) == stateLockNotAvailable {
-		return rules.PostponeDead(batch)
+		return rules.PostponeDead(ctx, batch)
 	}
 	return batch
 }
@@ -203,7 +203,7 @@ func (se *settler) settleClaimed(ctx context.Context, pg *pgconn.PgConn, settled
 		lock := se.db.cfg.expand(sqldialect.Postgres.TryLock.Of("{{dead}}"))
 		err := pipeline(ctx, pg, []statement{{sql: "SAVEPOINT dead"}, {sql: lock}, {sql: "RELEASE dead"}})
 		if sqlState(err) == stateLockNotAvailable {
-			settled, err = rules.PostponeDead(settled), pipeline(ctx, pg, []statement{{sql: "ROLLBACK TO dead"}, {sql: "RELEASE dead"}})
+			settled, err = rules.PostponeDead(ctx, settled), pipeline(ctx, pg, []statement{{sql: "ROLLBACK TO dead"}, {sql: "RELEASE dead"}})
 		}
 		if err != nil {
 			return err

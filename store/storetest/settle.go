@@ -192,6 +192,7 @@ var settleCases = []testcase{
 		}
 		unlock := d.Caps.LockDead(t)
 		defer unlock()
+		ctx, postponed := relay.CountPostponed(t.Context())
 		var deaths []relay.Death
 		outcomes := func(_ context.Context, rows []relay.Row) relay.Settlement {
 			death := relay.Death{Ref: rows[0].Ref, Attempts: 2, Class: "permanent", Cause: "too large"}
@@ -200,11 +201,13 @@ var settleCases = []testcase{
 		}
 		if claimer, ok := d.Store.(relay.Claimer); ok {
 			d.write(t, events("t", "", 2)...)
-			if n, err := claimer.Compete(t.Context(), 2, nil, outcomes); n != 2 || err != nil {
+			if n, err := claimer.Compete(ctx, 2, nil, outcomes); n != 2 || err != nil {
 				t.Fatalf("claimed %d, %v", n, err)
 			}
 		}
-		d.settle(t, outcomes(t.Context(), d.write(t, events("t", "", 2)...)))
+		if _, err := d.Store.Settle(ctx, outcomes(ctx, d.write(t, events("t", "", 2)...))); err != nil || postponed() != len(deaths) {
+			t.Fatalf("%d of %d dead letters are noted as postponed, %v", postponed(), len(deaths), err)
+		}
 		unlock()
 		x := d.Look(t)
 		if len(x.Pending) != len(deaths) || len(x.Delivered) != len(deaths) {

@@ -4,6 +4,7 @@ package rules
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -131,10 +132,11 @@ const postponement = 10 * time.Second
 
 // PostponeDead turns the dead letters of a settlement into retries, for use while their table is
 // locked. Waiting for that lock would stop the outcomes of all other keys too.
-func PostponeDead(s relay.Settlement) relay.Settlement {
+func PostponeDead(ctx context.Context, s relay.Settlement) relay.Settlement {
 	dying := map[relay.RowID]bool{}
 	for _, d := range s.Dead {
 		dying[d.ID] = true
+		relay.NotePostponed(ctx, d.Ref)
 	}
 	s.Marks = slices.DeleteFunc(slices.Clone(s.Marks), func(m relay.Mark) bool { return dying[m.ID] })
 	for _, d := range s.Dead {
