@@ -42,7 +42,7 @@ func (c *Consumer) finish(ctx, stop context.Context, j *job) bool {
 			continue
 		}
 		if err == nil {
-			c.database.over()
+			c.database.Succeed()
 			c.tries.forget(j.event.ID)
 			return true
 		}
@@ -51,7 +51,7 @@ func (c *Consumer) finish(ctx, stop context.Context, j *job) bool {
 		}
 		var delay time.Duration
 		if r, ok := errors.AsType[*refusal](err); ok {
-			c.database.over()
+			c.database.Succeed()
 			dead, delay = c.refused(j, r)
 		} else {
 			delay = c.hindered(j, began, err)

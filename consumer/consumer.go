@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/outage"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -23,7 +24,7 @@ type Consumer struct {
 	started time.Time
 
 	// The two things that can be away.
-	source, database trouble
+	source, database outage.Tracker
 }
 
 // New returns a consumer. It touches neither the broker nor the database; an error is
@@ -47,7 +48,7 @@ func New(cfg Config) (*Consumer, error) {
 		places: newPlaces(cfg.Concurrency),
 		tries:  tries{of: map[string]int{}},
 		// A source that has nothing to say is no trouble, so both begin well.
-		source: trouble{what: "source", log: log}, database: trouble{what: "database", log: log},
+		source: outage.Tracker{What: "source", Log: log}, database: outage.Tracker{What: "database", Log: log},
 	}, nil
 }
 
@@ -93,16 +94,16 @@ func (c *Consumer) receive(ctx context.Context, begin func(*job)) {
 	if room == 0 {
 		return
 	}
-	quiet := time.AfterFunc(longestSearch, c.source.over)
+	quiet := time.AfterFunc(longestSearch, c.source.Succeed)
 	deliveries, err := c.cfg.Client.Receive(ctx, room)
 	quiet.Stop()
 	if err != nil {
 		if ctx.Err() == nil {
-			wait(ctx, nil, c.source.add(time.Now(), err))
+			wait(ctx, nil, c.source.Fail(time.Now(), err))
 		}
 		return
 	}
-	c.source.over()
+	c.source.Succeed()
 	c.counts.received.Add(int64(len(deliveries)))
 	for _, d := range deliveries {
 		j := &job{Delivery: d}
@@ -172,7 +173,7 @@ func (c *Consumer) check(ctx context.Context) error {
 			return relay.Rejected(errChecked)
 		})
 		if errors.Is(err, errChecked) {
-			c.database.over()
+			c.database.Succeed()
 			return nil
 		}
 		if r, ok := errors.AsType[*refusal](err); ok {
@@ -181,7 +182,7 @@ func (c *Consumer) check(ctx context.Context) error {
 		if c.db.Classify(err) == inboxdb.Refused && ctx.Err() == nil {
 			return fmt.Errorf("consumer %q: database cannot be used: %w", c.cfg.Name, c.db.Explain(err))
 		}
-		wait(ctx, nil, c.database.add(began, err))
+		wait(ctx, nil, c.database.Fail(began, err))
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/outage"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -39,9 +40,9 @@ func (c *Consumer) hindered(j *job, began time.Time, err error) time.Duration {
 		return max(relay.RetryDelay(err), min(backoff(j.hindered), longestWait))
 	case c.db.Classify(err) == inboxdb.Busy:
 		j.hindered++ // somebody may have a lock for an hour
-		return jittered(min(5*time.Millisecond<<min(j.hindered, 10), time.Second))
+		return outage.Jitter(min(5*time.Millisecond<<min(j.hindered, 10), time.Second))
 	}
-	return c.database.add(began, errors.New(conceal(err, &j.event)))
+	return c.database.Fail(began, errors.New(conceal(err, &j.event)))
 }
 
 // longestWait bounds the wait for what a handler needs.

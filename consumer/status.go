@@ -2,12 +2,10 @@ package consumer
 
 import (
 	"context"
-	"log/slog"
-	"math/rand/v2"
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/outage"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -51,7 +49,7 @@ func (c *Consumer) Status() Status {
 	messages, bytes := c.hand.size()
 	n := &c.counts
 	return Status{
-		Name: c.cfg.Name, Source: c.source.text(), Database: c.database.text(),
+		Name: c.cfg.Name, Source: c.source.Cause(), Database: c.database.Cause(),
 		InHand: messages, Memory: bytes, Waiting: int(n.waiting.Load()),
 		Received: n.received.Load(), Applied: n.applied.Load(), Repeated: n.repeated.Load(), Dead: n.dead.Load(),
 		Rejected: n.rejected.Load(), Hindered: n.hindered.Load(), Returned: n.returned.Load(),
@@ -59,62 +57,10 @@ func (c *Consumer) Status() Status {
 	}
 }
 
-// trouble remembers since when something has been away, so that a log has one line
-// when it goes and one when it is back, whatever the number of messages that met it.
-type trouble struct {
-	what string
-	log  *slog.Logger
-
-	mu    sync.Mutex
-	since time.Time // zero while it is there
-	good  time.Time // when it last was
-	why   string
-}
-
-// add notes that a try failed which began then. It returns how long to wait: the longer
-// it lasts the longer, from a tenth of a second to 5 seconds.
-func (t *trouble) add(began time.Time, err error) time.Duration {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if began.Before(t.good) { // another has gone well since
-		return jittered(100 * time.Millisecond)
-	}
-	t.why = text(err)
-	if t.since.IsZero() {
-		t.since = time.Now()
-		attrs := []any{"error", t.why}
-		if hint := relay.HintOf(err); hint != "" {
-			attrs = append(attrs, "hint", hint)
-		}
-		t.log.Warn(t.what+" cannot be used: waiting for it", attrs...)
-	}
-	return jittered(min(max(time.Since(t.since)/2, 100*time.Millisecond), 5*time.Second))
-}
-
-func (t *trouble) over() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.good = time.Now()
-	if !t.since.IsZero() {
-		t.log.Info(t.what+" can be used again", "after", time.Since(t.since).Round(time.Millisecond))
-		t.since, t.why = time.Time{}, ""
-	}
-}
-
-func (t *trouble) text() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.why
-}
-
 // backoff is how long an event waits after its n-th rejection: 1, 2, 4 … 60 seconds.
 func backoff(n int) time.Duration {
-	return jittered(min(time.Second<<min(n-1, 10), time.Minute))
+	return outage.Jitter(min(time.Second<<min(n-1, 10), time.Minute))
 }
-
-// jittered is up to a tenth longer, so that those who failed together do not come back
-// together.
-func jittered(d time.Duration) time.Duration { return d + rand.N(d/10+1) }
 
 // wait waits for d, and reports false as soon as one of the channels is closed.
 func wait(ctx context.Context, lost <-chan struct{}, d time.Duration) bool {

@@ -58,9 +58,18 @@ func (m metric) desc() *prometheus.Desc {
 }
 
 // New returns a collector for consumers, which differ by their names.
-func New(consumers ...*consumer.Consumer) prometheus.Collector { return collector(consumers) }
+func New(consumers ...*consumer.Consumer) prometheus.Collector {
+	all := make(collector, len(consumers))
+	for i, c := range consumers {
+		all[i] = c.Status
+	}
+	return all
+}
 
-type collector []*consumer.Consumer
+// FromStatus returns a collector for one consumer, which calls status at each scrape.
+func FromStatus(status func() consumer.Status) prometheus.Collector { return collector{status} }
+
+type collector []func() consumer.Status
 
 // Describe implements [prometheus.Collector].
 func (collector) Describe(to chan<- *prometheus.Desc) {
@@ -71,8 +80,8 @@ func (collector) Describe(to chan<- *prometheus.Desc) {
 
 // Collect implements [prometheus.Collector].
 func (c collector) Collect(to chan<- prometheus.Metric) {
-	for _, one := range c {
-		s := one.Status()
+	for _, status := range c {
+		s := status()
 		for _, m := range metrics {
 			if m.histogram == nil {
 				to <- prometheus.MustNewConstMetric(m.desc(), m.kind, m.value(s), s.Name)

@@ -6,7 +6,6 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/internal/doctor"
-	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
@@ -101,26 +100,6 @@ type Scratch interface {
 type Inbox interface {
 	PruneInbox(ctx context.Context, consumer string, keep inbox.Retention) (removed int64, err error)
 	ForgetInInbox(ctx context.Context, consumer string, ids []string) (forgotten int64, err error)
-}
-
-// Intake is a [Conn] that can store what "postrider consume" receives. The command keeps it
-// open, so it must follow a password that rotates.
-type Intake interface {
-	// OpenIntake returns an inbox whose transactions apply a message by inserting its rows into
-	// the outbox, in their order. An error about a value of a row is marked with relay.Rejected.
-	// OpenIntake does no I/O.
-	OpenIntake(inboxdb.Config) (inboxdb.DB[[]Row], error)
-	// MaxPayload is the size of the largest payload that a row can hold.
-	MaxPayload() int
-	// Backlog counts the undelivered events, up to limit.
-	Backlog(ctx context.Context, limit int) (int, error)
-}
-
-// Row is a complete event that an [Intake] stores without validating it.
-type Row struct {
-	outbox.Event
-	// Cause, if set, makes the row a dead letter of the class "permanent".
-	Cause string
 }
 
 // Workload is what the writers of "bench write" commit, without the outbox and with one event.

@@ -71,8 +71,10 @@ const (
 // disk space, or refuses a login whose password may be in rotation.
 var outageCodes = []int{6, 7, 18, 50, 64, 89, 91, 134, 189, 262, 9001, 10107, 11600, 11601, 11602, 13435, 13436, 14031, noSuchTransaction, lifetimeExceeded}
 
+func (*database[E]) Classify(err error) inboxdb.Class { return Classify(err) }
+
 // Classify looks for outages before conflicts, because the driver calls them transient too.
-func (*database[E]) Classify(err error) inboxdb.Class {
+func Classify(err error) inboxdb.Class {
 	_, noServer := errors.AsType[topology.ServerSelectionError](err)
 	_, noConnection := errors.AsType[topology.ConnectionError](err)
 	abort, aborted := errors.AsType[*abortedError](err)

@@ -56,8 +56,7 @@ func (i *Inbox) Process(ctx context.Context, db *mongo.Database, consumer string
 	if err := i.admit(ctx, db, consumer, m.ID); err != nil {
 		return false, err
 	}
-	stamp := bson.A{bson.M{"$set": bson.M{"applied_at": bson.M{"$ifNull": bson.A{"$applied_at", "$$NOW"}}}}}
-	claim, err := db.Collection(i.name).UpdateOne(ctx, byEvent(consumer, m.ID), stamp, upsert())
+	claim, err := db.Collection(i.name).UpdateOne(ctx, byEvent(consumer, m.ID), stamp(), upsert())
 	if err != nil {
 		return false, fmt.Errorf("event %q of consumer %q: %w", m.ID, consumer, mongoapp.Conceal(err))
 	}
@@ -69,6 +68,32 @@ func (i *Inbox) Process(ctx context.Context, db *mongo.Database, consumer string
 	}
 	err = guard(ctx, fn)
 	return err == nil, err
+}
+
+// stamp is the update of a claim, which leaves an existing one as it is.
+func stamp() bson.A {
+	return bson.A{bson.M{"$set": bson.M{"applied_at": bson.M{"$ifNull": bson.A{"$applied_at", "$$NOW"}}}}}
+}
+
+// Claim records events in the transaction of ctx, and returns the ascending indexes of the new ones.
+func (i *Inbox) Claim(ctx context.Context, db *mongo.Database, consumer string, ids []string) (fresh []int, err error) {
+	if err := i.admit(ctx, db, consumer, ids...); err != nil || len(ids) == 0 {
+		return nil, err
+	}
+	claims := make([]mongo.WriteModel, len(ids))
+	for n, id := range ids {
+		claims[n] = mongo.NewUpdateOneModel().SetFilter(byEvent(consumer, id)).SetUpdate(stamp()).SetUpsert(true)
+	}
+	result, err := db.Collection(i.name).BulkWrite(ctx, claims)
+	if err != nil {
+		return nil, fmt.Errorf("%d events of consumer %q: %w", len(ids), consumer, mongoapp.Conceal(err))
+	}
+	for n := range ids {
+		if _, ok := result.UpsertedIDs[int64(n)]; ok {
+			fresh = append(fresh, n)
+		}
+	}
+	return fresh, nil
 }
 
 // admit makes the checks that precede a change in the transaction of ctx.

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/mongo/inboxdocs"
+	"github.com/postrider/postrider/internal/mongo/mongoapp"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/mongo/mongoops"
 	"github.com/postrider/postrider/internal/operate"
@@ -23,8 +24,10 @@ import (
 
 // Conn is a connection to one outbox. It is safe for concurrent use.
 type Conn struct {
-	readURL func() (string, error)
-	names   outbox.Names
+	readURL   func() (string, error)
+	names     outbox.Names
+	inbox     func() (*inboxdocs.Inbox, error)
+	hasOutbox mongoapp.Presence
 
 	mu      sync.Mutex
 	current *mongobase.DB // nil before the first use
@@ -41,7 +44,9 @@ var _ interface {
 // New returns a connection, which connects when it is used. It calls readURL from time to time,
 // and connects anew if the URL has changed.
 func New(readURL func() (string, error), names outbox.Names) *Conn {
-	return &Conn{readURL: readURL, names: names}
+	c := &Conn{readURL: readURL, names: names}
+	c.inbox = sync.OnceValues(func() (*inboxdocs.Inbox, error) { return inboxdocs.New(c.inboxConfig()) })
+	return c
 }
 
 // rereadAfter is how long a rotated password can go unnoticed.
@@ -178,7 +183,7 @@ func (c *Conn) inboxConfig() inbox.Config {
 }
 
 func (c *Conn) withInbox(ctx context.Context, f func(*inboxdocs.Inbox, *mongo.Database) error) error {
-	box, err := inboxdocs.New(c.inboxConfig())
+	box, err := c.inbox()
 	if err != nil {
 		return err
 	}

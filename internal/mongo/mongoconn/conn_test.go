@@ -1,14 +1,12 @@
 package mongoconn_test
 
 import (
-	"context"
 	"strings"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/postrider/postrider/internal/dbapi"
-	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/mongo/mongoconn"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/test/mongotest"
@@ -16,7 +14,6 @@ import (
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -26,18 +23,13 @@ func TestIntake_StoresTheLargestRowsAndRejectsAnInvalidOne(t *testing.T) {
 	_, url := mongotest.Migrated(t)
 	conn := mongoconn.New(func() (string, error) { return url, nil }, outbox.Names{})
 	defer conn.Close()
-	db, err := conn.OpenIntake(inboxdb.Config{Consumer: "billing"})
+	maxPayload, err := conn.MaxPayload(ctx)
 	testutil.Must(t, err)
 	store := func(id string, rows ...dbapi.Row) error {
-		tx, err := db.Begin(ctx)
-		testutil.Must(t, err)
-		if _, err := tx.Process(ctx, inbox.Message{ID: id}, func(ctx context.Context) error { return tx.Apply(ctx, rows) }); err != nil {
-			testutil.Must(t, tx.Rollback(ctx))
-			return err
-		}
-		return tx.Commit(ctx)
+		_, err := conn.Store(ctx, dbapi.Batch{Consumer: "billing", Messages: []dbapi.Message{{ID: id, Rows: rows}}})
+		return err
 	}
-	large := outbox.Event{ID: outbox.NewID(), Topic: "received", Payload: make([]byte, conn.MaxPayload()), Headers: map[string]string{"h": strings.Repeat("x", 128<<10)}}
+	large := outbox.Event{ID: outbox.NewID(), Topic: "received", Payload: make([]byte, maxPayload), Headers: map[string]string{"h": strings.Repeat("x", 128<<10)}}
 	testutil.Must(t, store("large", dbapi.Row{Event: large}, dbapi.Row{Event: large, Cause: "part 1"}, dbapi.Row{Event: large, Cause: "part 2"}))
 	if err := store("invalid", dbapi.Row{Event: outbox.Event{Key: "private"}}); !relay.IsRejected(err) || strings.Contains(err.Error(), "private") {
 		t.Errorf("a row without a topic: %v", err)

@@ -2,7 +2,6 @@ package mongoconn
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -18,7 +17,7 @@ import (
 )
 
 // MaxPayload leaves a mebibyte of a document to the headers and the other fields.
-func (*Conn) MaxPayload() int { return 15 << 20 }
+func (*Conn) MaxPayload(context.Context) (int, error) { return 15 << 20, nil }
 
 // Backlog counts along [mongobase.IndexSeq].
 func (c *Conn) Backlog(ctx context.Context, limit int) (events int, err error) {
@@ -30,43 +29,67 @@ func (c *Conn) Backlog(ctx context.Context, limit int) (events int, err error) {
 	return events, err
 }
 
-// OpenIntake implements [dbapi.Intake].
-func (c *Conn) OpenIntake(cfg inboxdb.Config) (inboxdb.DB[[]dbapi.Row], error) {
-	cfg.Inbox = c.inboxConfig()
-	source := func(ctx context.Context) (*mongo.Database, error) {
-		db, err := c.db(ctx)
-		if err != nil {
-			return nil, relay.Unavailable(err) // such as a failed DNS query
-		}
-		return db.Database, nil
+// Classify implements [dbapi.Intake].
+func (*Conn) Classify(err error) inboxdb.Class { return inboxdocs.Classify(err) }
+
+// Store implements [dbapi.Intake]. It commits even a batch of duplicates, which waits for a
+// majority: a failover could still undo the claims that they have met.
+func (c *Conn) Store(ctx context.Context, b dbapi.Batch) ([]int, error) {
+	db, err := c.db(ctx)
+	if err != nil {
+		return nil, relay.Unavailable(err) // such as a failed DNS query
 	}
-	var presence mongoapp.Presence
-	return inboxdocs.Open(source, cfg, func(ctx context.Context, database *mongo.Database, rows []dbapi.Row) error {
-		db := mongobase.On(database, c.names)
-		if err := presence.Require(ctx, database, db.Outbox.Name()); err != nil {
-			return err
-		}
-		for _, row := range rows {
-			err := mongoapp.Conceal(store(ctx, db, row))
-			if mongobase.HasCode(err, mongobase.CodeInvalidDocument) {
-				err = relay.Rejected(err)
-			}
-			if err != nil {
-				return fmt.Errorf("store the event: %w", err)
-			}
-		}
-		return nil
-	})
+	session, err := mongoapp.Begin(db.Database.Client())
+	if err != nil {
+		return nil, err
+	}
+	defer session.EndSession(ctx)
+	stored, err := c.store(mongo.NewSessionContext(ctx, session), db, b)
+	switch {
+	case mongobase.HasCode(err, mongobase.CodeInvalidDocument):
+		return nil, relay.Rejected(err)
+	case err != nil || b.DryRun:
+		return nil, err
+	}
+	return stored, session.CommitTransaction(ctx)
 }
 
-// store inserts a row. A dead letter passes through the outbox, which gives it its seq.
-func store(ctx context.Context, db *mongobase.DB, row dbapi.Row) error {
-	e := row.Event
-	if row.Cause != "" {
-		e.Payload = nil // a second copy could make the transaction too large for the server's cache
+func (c *Conn) store(ctx context.Context, db *mongobase.DB, b dbapi.Batch) ([]int, error) {
+	box, err := c.inbox()
+	if err != nil {
+		return nil, err
 	}
+	if err := c.hasOutbox.Require(ctx, db.Database, db.Outbox.Name()); err != nil {
+		return nil, err
+	}
+	ids := make([]string, len(b.Messages))
+	for i, m := range b.Messages {
+		ids[i] = m.ID
+	}
+	stored, err := box.Claim(ctx, db.Database, b.Consumer, ids)
+	if err != nil {
+		return nil, err
+	}
+	var docs []bson.D
+	for _, row := range b.Rows(stored) {
+		if row.Cause == "" {
+			docs = append(docs, mongoapp.Document(row.Event, time.Now()))
+		} else if err := storeDead(ctx, db, row); err != nil {
+			return nil, mongoapp.Conceal(err)
+		}
+	}
+	if len(docs) > 0 {
+		_, err = db.Outbox.InsertMany(ctx, docs)
+	}
+	return stored, mongoapp.Conceal(err)
+}
+
+// storeDead passes a row through the outbox, which gives it its seq.
+func storeDead(ctx context.Context, db *mongobase.DB, row dbapi.Row) error {
+	e := row.Event
+	e.Payload = nil // a second copy could make the transaction too large for the server's cache
 	inserted, err := db.Outbox.InsertOne(ctx, mongoapp.Document(e, time.Now()))
-	if err != nil || row.Cause == "" {
+	if err != nil {
 		return err
 	}
 	doc, err := db.Outbox.FindOneAndDelete(ctx, bson.M{"_id": inserted.InsertedID}).Raw()

@@ -113,16 +113,13 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 		return err
 	}
 	defer table.Close() //nolint:errcheck // an uncommitted message comes again
-	intake, err := consume.New(consume.Config{
+	intake := consume.New(consume.Config{
 		Name: one.Name, Source: source, Table: table, MaxBacklog: one.MaxBacklog, MaxPayload: int(cfg.Relay.Memory),
-		DrainTimeout: time.Duration(cfg.Relay.DrainTimeout), Logger: log, PlainKeys: cfg.Log.Keys == "plain",
+		DrainTimeout: time.Duration(cfg.Relay.DrainTimeout), Logger: log,
 	})
-	if err != nil {
-		return mistake{err}
-	}
 	otlp.Measure(ctx, a.relay, admin.Config{Aliases: aliases(cfg.Metrics.Aliases), MaxLabelValues: cfg.Metrics.MaxLabelValues})
 	ready := func() error { return c.intakeError(intake.Status()) }
-	listener := adminListener{term: c.term, conn: c.conn, ready: ready, collectors: []prometheus.Collector{metrics.New(intake)}}
+	listener := adminListener{term: c.term, conn: c.conn, ready: ready, collectors: []prometheus.Collector{metrics.FromStatus(intake.Status)}}
 	_, stopAdmin, err := listener.listen(ctx, cfg, a, log)
 	if err != nil {
 		return err
@@ -184,12 +181,12 @@ func closeSource(source consumer.Client) {
 	source.Close(ctx) //nolint:errcheck // the broker redelivers what was not acknowledged
 }
 
-func (c *consumeCommand) openTable(ctx context.Context, d config.Database, log *slog.Logger) (consume.Table, error) {
+func (c *consumeCommand) openTable(ctx context.Context, d config.Database, log *slog.Logger) (dbapi.Intake, error) {
 	text, plugin, err := c.conn.pluginOf(d)
 	if err != nil {
 		return nil, err
 	}
-	table, err := plugin.ConsumerTable(d, plugins.OpenOptions{
+	table, err := plugin.OpenIntake(d, plugins.OpenOptions{
 		StoreOptions: plugins.StoreOptions{Remember: c.conn.remember}, URL: text, Names: plugins.NamesOf(d),
 	})
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/consume"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
-	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/memory"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -19,7 +18,7 @@ import (
 
 // intakeRun stores the messages of a queue, which carries bytes that real brokers refuse.
 type intakeRun struct {
-	*consumer.Consumer
+	*consume.Reader
 	queue *memory.Queue
 }
 
@@ -27,13 +26,12 @@ func startIntake(t *testing.T, d database) intakeRun {
 	t.Helper()
 	plugin, err := plugins.DatabaseOf(d.url)
 	testutil.Must(t, err)
-	table, err := plugin.OpenConsumer(config.Database{URL: d.url}, plugins.StoreOptions{})
+	table, err := plugin.OpenIntake(config.Database{URL: d.url}, plugins.OpenOptions{})
 	testutil.Must(t, err)
 	queue := memory.New(0)
-	c, err := consume.New(consume.Config{
+	c := consume.New(consume.Config{
 		Name: "billing", Source: queue.Open(), Table: table, MaxBacklog: 1000, MaxPayload: 1 << 20, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	})
-	testutil.Must(t, err)
 	done := make(chan error)
 	go func() { done <- c.Run(t.Context()) }()
 	t.Cleanup(func() {
@@ -137,4 +135,19 @@ func TestConsume_RivalsStoreEachEventOnceAndInOrder(t *testing.T) {
 			t.Errorf("%d events are stored and %d counted, want %d", len(stored), applied, events)
 		}
 	})
+}
+
+func TestConsume_AFailedCommitMakesNoDeadLetter(t *testing.T) {
+	t.Parallel()
+	d := newPG(t).migrated(t)
+	d.exec(t, `CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'not now'; END $$;
+CREATE CONSTRAINT TRIGGER fail AFTER INSERT ON outbox INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION fail()`)
+	r := startIntake(t, d)
+	r.send("1", "waits", "note", "v")
+	testutil.Eventually(t, "commits have failed", func() bool { return r.Status().Hindered > 2 })
+	d.exec(t, "DROP TRIGGER fail ON outbox")
+	r.drain(t)
+	if got := d.texts(t, "SELECT payload FROM outbox"); !slices.Equal(got, []string{"waits"}) {
+		t.Errorf("pending: %q", got)
+	}
 }

@@ -3,81 +3,52 @@ package consume
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"time"
-
-	"github.com/postrider/postrider/consumer"
 )
 
-// limitedSource receives only while the table has room.
-type limitedSource struct {
-	consumer.Client
-	table Table
-	limit int
-	log   *slog.Logger
-
+// backlog lets the reader take messages only while the table has room.
+type backlog struct {
+	*database
 	credit    int // how many messages may be received before the next count
 	nextCount time.Time
 	warned    bool
 }
 
 const (
-	countTimeout = 30 * time.Second
 	// Counts are this many times their own duration apart, which bounds their cost.
 	countSpacing = 10
 	recheckFull  = 100 * time.Millisecond
 	longestPause = 5 * time.Second
 )
 
-func limitBacklog(cfg Config) consumer.Client {
-	limited := &limitedSource{Client: cfg.Source, table: cfg.Table, limit: cfg.MaxBacklog, log: cfg.Logger}
-	if extender, ok := cfg.Source.(consumer.Extender); ok {
-		return struct {
-			consumer.Client
-			consumer.Extender
-		}{limited, extender}
+// hasRoom counts the rows if the credit is used up and a count is due.
+func (b *backlog) hasRoom(ctx context.Context) bool {
+	if b.credit <= 0 && !time.Now().Before(b.nextCount) {
+		b.retry(ctx, b.count)
 	}
-	return limited
-}
-
-func (s *limitedSource) Receive(ctx context.Context, limit int) ([]consumer.Delivery, error) {
-	for s.credit <= 0 {
-		select {
-		case <-time.After(time.Until(s.nextCount)):
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-		if err := s.count(ctx); err != nil {
-			return nil, fmt.Errorf("count the backlog in the database: %w", err)
-		}
-	}
-	deliveries, err := s.Client.Receive(ctx, min(limit, s.credit))
-	s.credit -= len(deliveries)
-	return deliveries, err
+	return b.credit > 0
 }
 
 // count grants at most a tenth of the limit, because other processes fill the table too.
-func (s *limitedSource) count(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, countTimeout)
-	defer cancel()
+func (b *backlog) count(ctx context.Context) error {
 	began := time.Now()
-	backlog, err := s.table.Backlog(ctx, s.limit)
+	events, err := b.Table.Backlog(ctx, b.MaxBacklog)
 	if err != nil {
-		return err
+		return fmt.Errorf("count the backlog: %w", err)
 	}
-	s.credit = min(s.limit-backlog, s.limit/10+1)
+	b.credit = min(b.MaxBacklog-events, b.MaxBacklog/10+1)
 	pause := min(countSpacing*time.Since(began), longestPause)
-	if s.credit <= 0 {
+	if b.credit <= 0 {
 		pause = max(pause, recheckFull)
 	}
-	s.nextCount = time.Now().Add(pause)
+	b.nextCount = time.Now().Add(pause)
 	switch {
-	case s.credit <= 0 && !s.warned:
-		s.warned = true
-		s.log.Warn("backlog is full: further messages wait in the broker", "max_backlog", s.limit)
-	case backlog <= s.limit/2 && s.warned:
-		s.warned = false
-		s.log.Info("backlog has room again", "events", backlog)
+	case b.credit <= 0 && !b.warned:
+		b.warned = true
+		b.Logger.Warn("backlog is full: further messages wait in the broker", "max_backlog", b.MaxBacklog)
+	case events <= b.MaxBacklog/2 && b.warned:
+		b.warned = false
+		b.Logger.Info("backlog has room again", "events", events)
 	}
 	return nil
 }

@@ -1,9 +1,10 @@
-// Package consume joins a consumer and a relay for "postrider consume".
+// Package consume joins a reader and a relay for "postrider consume".
 //
-//	broker ──► consumer ──► the consumer's own outbox ──► relay ──► handler
+//	broker ──► reader ──► the consumer's own outbox ──► relay ──► handler
 //
-// The consumer stores each message once and then acknowledges it. Retries, dead letters and
-// the operator commands are the relay's. The sources are listed in plugins.sourcePlugins.
+// The reader stores messages in the order of their arrival, a batch in each transaction, and then
+// acknowledges them. Retries, dead letters and the operator commands are the relay's. The sources
+// are listed in plugins.sourcePlugins.
 //
 // A key stays in order when the broker moves it to another process. That process receives the
 // unacknowledged events again, and its inbox claim waits for any transaction that still stores
@@ -16,17 +17,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/outage"
 )
-
-// Table is the outbox of a consumer.
-type Table interface {
-	// Configure sets the fields that depend on the database. The handler that it sets stores
-	// the [Rows] of each event.
-	Configure(cfg *consumer.Config, maxPayload int)
-	// Backlog counts the undelivered events, up to limit.
-	Backlog(ctx context.Context, limit int) (int, error)
-	Close() error
-}
 
 // Config says what a consumer stores where.
 type Config struct {
@@ -35,35 +28,90 @@ type Config struct {
 	// Source delivers the messages. The caller closes it.
 	Source consumer.Client
 	// Table stores them. The caller closes it.
-	Table Table
+	Table dbapi.Intake
 	// MaxBacklog is the number of undelivered events at which reading stops.
 	MaxBacklog int
 	// MaxPayload is the size of the largest payload that the relay can load.
 	MaxPayload int
-	// DrainTimeout is how long a stop waits for open transactions.
+	// DrainTimeout is how long a stop waits for an open transaction.
 	DrainTimeout time.Duration
 	// Logger receives failures and state changes.
 	Logger *slog.Logger
-	// PlainKeys logs keys without hashing them.
-	PlainKeys bool
 }
 
-// New returns the consumer that moves messages from the source into the table.
-func New(cfg Config) (*consumer.Consumer, error) {
-	c := consumer.Config{
-		// The handler may claim the same events in the same inbox, under the plain name.
-		Name:   "consume:" + cfg.Name,
-		Client: limitBacklog(cfg),
-		Decode: decode,
-		// The consumer's own dead letters would be invisible to the operator commands.
-		MaxAttempts:  -1,
-		Messages:     min(cfg.MaxBacklog, 1000),
-		Memory:       16 << 20,
-		Timeout:      time.Minute,
-		DrainTimeout: cfg.DrainTimeout,
-		Logger:       cfg.Logger,
-		PlainKeys:    cfg.PlainKeys,
+// owner is the name of the reader's records in the inbox. The handler may claim the same events
+// in the same inbox, under the plain name.
+func (c *Config) owner() string { return "consume:" + c.Name }
+
+// Reader moves messages from the source into the table.
+type Reader struct {
+	source  *source
+	writer  *writer
+	backlog *backlog
+}
+
+// New returns a reader. It touches neither the broker nor the database.
+func New(cfg Config) *Reader {
+	cfg.Logger = cfg.Logger.With("consumer", cfg.owner())
+	db := &database{Config: &cfg, outage: outage.Tracker{What: "database", Log: cfg.Logger}}
+	return &Reader{source: newSource(&cfg), writer: &writer{database: db}, backlog: &backlog{database: db}}
+}
+
+// Run reads until ctx ends, and waits out every outage. It returns an error if the database
+// lacks a table or a privilege at the start. Call it once.
+func (r *Reader) Run(ctx context.Context) error {
+	if err := r.writer.check(ctx); err != nil {
+		return err
 	}
-	cfg.Table.Configure(&c, cfg.MaxPayload)
-	return consumer.New(c)
+	defer r.source.start(ctx)()
+	for ctx.Err() == nil {
+		var recount <-chan time.Time
+		if !r.request(ctx) {
+			recount = time.After(time.Until(r.backlog.nextCount))
+		}
+		select {
+		case messages := <-r.source.answer:
+			messages = r.source.gather(messages)
+			r.backlog.credit -= len(messages)
+			r.request(ctx) // the next messages arrive while these are stored
+			r.writer.store(ctx, messages)
+			r.source.settle(ctx, messages)
+		case <-recount:
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// request asks the source for messages if the table has room, and reports whether a request is open.
+func (r *Reader) request(ctx context.Context) bool {
+	if r.source.answer == nil && r.backlog.hasRoom(ctx) {
+		r.source.request(ctx, r.backlog.credit)
+	}
+	return r.source.answer != nil
+}
+
+// Status reports without asking the broker or the database.
+func (r *Reader) Status() consumer.Status {
+	s, w := r.source, r.writer
+	messages, size := s.unsettled()
+	status := consumer.Status{
+		Name: w.owner(), Source: s.outage.Cause(), Database: w.outage.Cause(), InHand: len(messages), Memory: size,
+		Received: s.received.Load(), Returned: s.returned.Load(), Applied: w.applied.Load(), Repeated: w.repeated.Load(),
+		Rejected: w.rejected.Load(), Hindered: w.hindered.Load(), ApplySeconds: w.applyTime.Snapshot(), LagSeconds: w.lag.Snapshot(),
+	}
+	if status.Database != "" {
+		status.Waiting = status.InHand
+	}
+	return status
+}
+
+// sleep reports whether d has passed before the end of ctx.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }

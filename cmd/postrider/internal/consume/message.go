@@ -52,7 +52,7 @@ const (
 )
 
 // decode never fails: a message that cannot be delivered is marked, and stored as a dead letter.
-func decode(d consumer.Delivery) (consumer.Event, error) {
+func decode(d consumer.Delivery) consumer.Event {
 	e, problem := normalize(d)
 	if problem != nil {
 		headers := map[string]string{}
@@ -61,7 +61,7 @@ func decode(d consumer.Delivery) (consumer.Event, error) {
 		}
 		e = refuse(consumer.Event{Topic: d.Topic, ContentType: d.ContentType, Headers: headers, Payload: d.Payload}, problem.Error())
 	}
-	return e, nil
+	return e
 }
 
 // normalize converts a message to binary mode, and checks that a row can hold it.
@@ -207,25 +207,22 @@ func refuse(e consumer.Event, cause string) consumer.Event {
 	return consumer.Event{ID: id.String(), Topic: e.Topic, ContentType: "application/octet-stream", Headers: headers, Payload: e.Payload}
 }
 
-// Row is what a [Table] stores.
-type Row = dbapi.Row
+// maxRejections is the number of safer forms that a message has, if the database rejects its values.
+const maxRejections = 1
 
-// Rows returns the row of an event. The relay can load payloads of maxPayload bytes, and the
+// rowsOf returns the row of an event. The relay can load payloads of maxPayload bytes, and the
 // database accepts maxStored. A payload beyond that is split into several dead letters.
-//
-// A table rejects an event only if the database refuses its values. The next attempt
-// therefore stores a dead letter.
-func Rows(e consumer.Event, maxPayload, maxStored int) []Row {
+func rowsOf(e consumer.Event, rejections, maxPayload, maxStored int) []dbapi.Row {
 	id := e.Headers[headerID]
 	switch {
 	case e.Headers[headerRefused] != "":
 		id = cmp.Or(wire.DecodeValue(id), e.ID)
 	case len(e.Payload) > maxStored:
 		e = refuse(e, fmt.Sprintf("the payload has %d bytes, and the database accepts %d", len(e.Payload), maxStored))
-	case e.Attempt > 1:
+	case rejections > 0:
 		e = refuse(e, "the database refused a value of the event (the log has its error)")
 	}
-	row := Row{
+	row := dbapi.Row{
 		Event: outbox.Event{ID: eventID(id), Topic: Topic, Key: e.Key, Type: e.Type, ContentType: e.ContentType, Headers: e.Headers, Payload: e.Payload},
 		Cause: e.Headers[headerRefused],
 	}
@@ -233,10 +230,10 @@ func Rows(e consumer.Event, maxPayload, maxStored int) []Row {
 		row.Cause = fmt.Sprintf("the payload has %d bytes, and relay.memory admits %d (raise it, then retry the dead letter)", len(row.Payload), maxPayload)
 	}
 	if len(row.Payload) <= maxStored {
-		return []Row{row}
+		return []dbapi.Row{row}
 	}
 	parts := slices.Collect(slices.Chunk(row.Payload, maxStored))
-	rows := slices.Repeat([]Row{row}, len(parts))
+	rows := slices.Repeat([]dbapi.Row{row}, len(parts))
 	for i, part := range parts {
 		rows[i].Payload, rows[i].Cause = part, fmt.Sprintf("%s; part %d of %d", row.Cause, i+1, len(parts))
 	}

@@ -28,7 +28,6 @@ import (
 	"github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/consume"
 	"github.com/postrider/postrider/cmd/postrider/internal/existing"
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/outbox"
@@ -104,9 +103,6 @@ type Database struct {
 	// OpenPage gives the web page connections of its own, which release closes. Without it,
 	// the page takes its backend from the relay's store.
 	OpenPage func(config.Database, StoreOptions) (page admin.Outbox, release io.Closer, err error)
-	// OpenConsumer opens the outbox that "postrider consume" fills. It does not connect. Without
-	// it, the command needs a connection that is a dbapi.Intake.
-	OpenConsumer func(config.Database, StoreOptions) (consume.Table, error)
 	// NewBroker makes the broker sql+<scheme>, which delivers into a database of this kind.
 	NewBroker brokerPlugin
 }
@@ -133,11 +129,9 @@ func (d Database) Unsupported(f config.Feature) error {
 	return errors.New(cmp.Or(d.Refusals[f], fmt.Sprintf("Postrider does not support %s with %s", f, d.Name)))
 }
 
-// ConsumerTable opens the outbox that "postrider consume" fills. It does not connect.
-func (d Database) ConsumerTable(cfg config.Database, o OpenOptions) (consume.Table, error) {
-	if d.OpenConsumer != nil {
-		return d.OpenConsumer(cfg, o.StoreOptions)
-	}
+// OpenIntake opens the outbox that "postrider consume" fills. It does not connect.
+func (d Database) OpenIntake(cfg config.Database, o OpenOptions) (dbapi.Intake, error) {
+	o.LongLived = true
 	conn, err := d.Open(cfg, o)
 	if err != nil {
 		return nil, err
@@ -146,7 +140,7 @@ func (d Database) ConsumerTable(cfg config.Database, o OpenOptions) (consume.Tab
 	if !ok {
 		return nil, errors.Join(d.Unsupported(ConsumeCommand), conn.Close())
 	}
-	return consume.NewTable(intake, conn), nil
+	return intake, nil
 }
 
 // HintFor says what to do about an error, or "".
@@ -169,6 +163,8 @@ type OpenOptions struct {
 	Names outbox.Names
 	// Create allows making the file of an embedded database.
 	Create bool
+	// LongLived asks for a connection that follows a rotated password and a failover.
+	LongLived bool
 }
 
 // Adopter is a connection that can examine the existing table that its configuration names.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/consume"
 	"github.com/postrider/postrider/cmd/postrider/internal/existing"
 	"github.com/postrider/postrider/cmd/postrider/internal/sqlbench"
 	"github.com/postrider/postrider/cmd/postrider/internal/sqlconsume"
@@ -44,7 +43,6 @@ type SQLDriver struct {
 // complete adds the shared functions to the registration of a SQL database.
 func (k SQLDriver) complete(d Database) Database {
 	d.NewStore, d.Open, d.OpenPage, d.PrintMigrations = k.newStore, k.open, k.openPage, k.printMigrations
-	d.OpenConsumer = k.openConsumer
 	d.CheckNames = func(names outbox.Names) error { return names.Validate(k.dialect) }
 	return d
 }
@@ -105,11 +103,23 @@ func adoptedGrant(dialect outbox.Dialect, d config.Database, role string) (strin
 }
 
 func (k SQLDriver) open(d config.Database, o OpenOptions) (dbapi.Conn, error) {
-	db, err := k.Open(o.URL, o.Create)
+	db, err := k.connect(d, o)
 	if err != nil {
 		return nil, err
 	}
-	return &sqlConn{driver: k, db: db, names: o.Names.WithDefaults(k.dialect), cfg: d, options: o.StoreOptions}, nil
+	names := o.Names.WithDefaults(k.dialect)
+	return &sqlConn{Table: sqlconsume.New(db, k.dialect, names), driver: k, db: db, names: names, cfg: d, options: o.StoreOptions}, nil
+}
+
+func (k SQLDriver) connect(d config.Database, o OpenOptions) (*sql.DB, error) {
+	if !o.LongLived {
+		return k.Open(o.URL, o.Create)
+	}
+	db, err := k.Pool(func() (string, error) { return o.ReadURL(d.Connect) }, SilenceLimit)
+	if err == nil {
+		db.SetConnMaxLifetime(time.Minute) // frees an idle server, and leaves a former primary
+	}
+	return db, err
 }
 
 // openPage opens a pool with one connection for a search, one for all that is quick, and none
@@ -124,16 +134,9 @@ func (k SQLDriver) openPage(d config.Database, s StoreOptions) (admin.Outbox, io
 	return admin.Outbox{DB: db, Dialect: k.dialect}, db, nil
 }
 
-func (k SQLDriver) openConsumer(d config.Database, s StoreOptions) (consume.Table, error) {
-	db, err := k.Pool(func() (string, error) { return s.ReadURL(d.Connect) }, SilenceLimit)
-	if err != nil {
-		return nil, err
-	}
-	return sqlconsume.New(db, k.dialect, NamesOf(d)), nil
-}
-
 // sqlConn hands a pool to the packages that contain the SQL.
 type sqlConn struct {
+	*sqlconsume.Table
 	driver  SQLDriver
 	db      *sql.DB
 	names   outbox.Names
@@ -144,6 +147,7 @@ type sqlConn struct {
 var _ interface {
 	dbapi.Inbox
 	dbapi.SchemaLister
+	dbapi.Intake
 	Adopter
 } = (*sqlConn)(nil)
 

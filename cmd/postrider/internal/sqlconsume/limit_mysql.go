@@ -2,8 +2,8 @@ package sqlconsume
 
 import (
 	"context"
-	"database/sql"
 
+	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -14,17 +14,15 @@ const (
 	driverPacket = 64 << 20
 	// otherColumns is the room in a statement for all but the payload.
 	otherColumns = 1 << 20
-	// smallPayload fits whatever the server's settings are.
-	smallPayload = 64 << 10
 )
 
-// maxStored returns the size of the largest payload that one statement can carry. MySQL answers
+// MaxPayload returns the size of the largest payload that one statement can carry. MySQL answers
 // a larger statement by closing the connection, which would look like an endless outage.
-func (t *table) maxStored(ctx context.Context, tx *sql.Tx, payload int) (int, error) {
-	if t.dialect.Name != outbox.MySQL || payload <= smallPayload {
+func (t *Table) MaxPayload(ctx context.Context) (int, error) {
+	if t.dialect.Name != outbox.MySQL {
 		return largestValue, nil
 	}
 	var packet int
-	err := tx.QueryRowContext(ctx, "SELECT @@max_allowed_packet").Scan(&packet)
-	return max((min(packet, driverPacket)-otherColumns)/2, smallPayload), err // escaping can double a payload
+	err := t.db.QueryRowContext(ctx, "SELECT @@max_allowed_packet").Scan(&packet)
+	return max((min(packet, driverPacket)-otherColumns)/2, dbapi.SmallPayload), err // escaping can double a payload
 }

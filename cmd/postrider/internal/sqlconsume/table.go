@@ -6,14 +6,15 @@ import (
 	"database/sql"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"strings"
+	"sync"
 	"time"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/consume"
-	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -25,59 +26,60 @@ const (
 	countRows = "SELECT count(*) FROM (SELECT 1 AS one FROM {{outbox}} LIMIT $1::bigint) AS backlog"
 )
 
-// connections bounds the pool.
-const connections = 8
-
-type table struct {
+// Table has the methods that make a SQL connection a [dbapi.Intake].
+type Table struct {
 	db      *sql.DB
 	dialect *sqldialect.Dialect
 	names   outbox.Names
-	insert  string
-	log     *slog.Logger
+	inbox   func() (*inbox.Inbox, error)
 }
 
-// New returns the outbox with the given names. It takes over the pool.
-func New(db *sql.DB, dialect outbox.Dialect, names outbox.Names) consume.Table {
-	db.SetMaxIdleConns(connections)
-	db.SetConnMaxLifetime(time.Minute) // frees an idle server, and leaves a former primary
-	d := sqldialect.For(dialect)
-	return &table{db: db, dialect: d, names: names, insert: d.Static(names, insertRows(1))}
+// New returns the outbox with the given names.
+func New(db *sql.DB, dialect outbox.Dialect, names outbox.Names) *Table {
+	box := sync.OnceValues(func() (*inbox.Inbox, error) { return inbox.New(dialect, inbox.Config{Names: names}) })
+	return &Table{db: db, dialect: sqldialect.For(dialect), names: names, inbox: box}
 }
 
-func (t *table) Close() error { return t.db.Close() }
+func (t *Table) render(statement string) string { return t.dialect.Static(t.names, statement) }
 
-func (t *table) Backlog(ctx context.Context, limit int) (events int, err error) {
-	err = t.db.QueryRowContext(ctx, t.dialect.Static(t.names, countRows), int64(limit)).Scan(&events)
+// Classify implements [dbapi.Intake].
+func (t *Table) Classify(err error) inboxdb.Class { return t.dialect.Classify(err) }
+
+// Backlog implements [dbapi.Intake].
+func (t *Table) Backlog(ctx context.Context, limit int) (events int, err error) {
+	err = t.db.QueryRowContext(ctx, t.render(countRows), int64(limit)).Scan(&events)
 	return events, err
 }
 
-func (t *table) Configure(cfg *consumer.Config, maxPayload int) {
-	t.log = cfg.Logger
-	cfg.Dialect, cfg.Inbox.Names = t.dialect.Name, t.names
-	cfg.Handler = consumer.SQL(t.db, func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
-		err := t.store(ctx, tx, e, maxPayload)
-		if err != nil && t.dialect.Classify(err) == sqldialect.Refused && !isDataException(err) {
-			return relay.Unavailable(err) // a missing table or privilege is not the event's fault
-		}
-		return err
-	})
+// Store implements [dbapi.Intake].
+func (t *Table) Store(ctx context.Context, b dbapi.Batch) ([]int, error) {
 	if t.dialect.SingleWriter {
-		cfg.Concurrency, cfg.Trace = 1, yieldLock
-		return
+		defer yieldLock(ctx, time.Now())
 	}
-	t.db.SetMaxOpenConns(connections)
-	t.commitInGroups(cfg)
+	tx, err := t.db.BeginTx(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
+	stored, err := t.claim(ctx, tx, b)
+	if err == nil {
+		err = t.insert(ctx, tx, b.Rows(stored))
+	}
+	switch {
+	case isDataException(err):
+		return nil, relay.Rejected(err)
+	case err != nil || b.DryRun:
+		return nil, err
+	}
+	return stored, tx.Commit()
 }
 
 // yieldLock pauses after a transaction for as long as it took. Writers poll for the lock of a
 // database file, so transactions without gaps would starve the relay and the application.
-func yieldLock(ctx context.Context, _ consumer.Event) (context.Context, func(bool, error)) {
-	began := time.Now()
-	return ctx, func(bool, error) {
-		select {
-		case <-time.After(min(time.Since(began), 20*time.Millisecond)):
-		case <-ctx.Done():
-		}
+func yieldLock(ctx context.Context, began time.Time) {
+	select {
+	case <-time.After(min(time.Since(began), 20*time.Millisecond)):
+	case <-ctx.Done():
 	}
 }
 
@@ -87,28 +89,52 @@ func isDataException(err error) bool {
 	return strings.HasPrefix(state, "22") || strings.HasPrefix(sqldialect.SQLState(err), "22")
 }
 
-func (t *table) store(ctx context.Context, tx *sql.Tx, e consumer.Event, maxPayload int) error {
-	maxStored, err := t.maxStored(ctx, tx, len(e.Payload))
+// claim returns the indexes of the messages that are new to the inbox.
+func (t *Table) claim(ctx context.Context, tx *sql.Tx, b dbapi.Batch) (fresh []int, err error) {
+	box, err := t.inbox()
 	if err != nil {
-		return fmt.Errorf("read the size limit of a statement: %w", err)
+		return nil, err
 	}
-	for _, row := range consume.Rows(e, maxPayload, maxStored) {
-		if row.Cause == "" {
-			_, err = tx.ExecContext(ctx, t.insert, arguments(row)...)
-		} else {
-			err = t.storeDead(ctx, tx, row)
-		}
-		if err != nil {
-			return fmt.Errorf("store the event: %w", err)
-		}
-		if row.Cause != "" {
-			t.log.Error("dead letter", "event", row.ID, "class", "permanent", "error", row.Cause)
-		}
+	messages := make([]inbox.Message, len(b.Messages))
+	for i, m := range b.Messages {
+		messages[i].ID = m.ID
 	}
-	return nil
+	_, err = box.ProcessBatch(ctx, tx, b.Consumer, messages, func(_ context.Context, indexes []int) error {
+		fresh = indexes
+		return nil
+	})
+	return fresh, err
 }
 
-func arguments(row consume.Row) []any {
+// insert gives consecutive small rows one statement, which numbers them in their order.
+func (t *Table) insert(ctx context.Context, tx *sql.Tx, rows []dbapi.Row) (err error) {
+	for len(rows) > 0 && err == nil {
+		if rows[0].Cause != "" {
+			rows, err = rows[1:], t.storeDead(ctx, tx, rows[0])
+			continue
+		}
+		n, args := 1, arguments(rows[0])
+		for ; n < len(rows) && rows[n].Cause == "" && len(rows[n-1].Payload) < dbapi.SmallPayload; n++ {
+			args = append(args, arguments(rows[n])...)
+		}
+		_, err = tx.ExecContext(ctx, t.render(insertRows(n)), args...)
+		rows = rows[n:]
+	}
+	return err
+}
+
+// insertRows returns the statement for n rows. The writer of package outbox cannot insert them,
+// because it reserves the headers of CloudEvents.
+func insertRows(n int) string {
+	rows := make([]string, n)
+	for i := range rows {
+		p := 7 * i
+		rows[i] = fmt.Sprintf("($%d::uuid, $%d::text, $%d::text, $%d::text, $%d::text, $%d::jsonb, $%d::bytea)", p+1, p+2, p+3, p+4, p+5, p+6, p+7)
+	}
+	return "INSERT INTO {{outbox}} (event_id, topic, key, type, content_type, headers, payload) VALUES " + strings.Join(rows, ", ")
+}
+
+func arguments(row dbapi.Row) []any {
 	headers, _ := json.Marshal(row.Headers) // a map of strings cannot fail
 	var payload any
 	if row.Payload != nil {
@@ -118,24 +144,24 @@ func arguments(row consume.Row) []any {
 }
 
 // storeDead passes a row through the outbox, which gives it a number.
-func (t *table) storeDead(ctx context.Context, tx *sql.Tx, row consume.Row) error {
+func (t *Table) storeDead(ctx context.Context, tx *sql.Tx, row dbapi.Row) error {
 	number, err := t.insertNumbered(ctx, tx, row)
 	if err != nil {
 		return err
 	}
-	if _, err := tx.ExecContext(ctx, t.dialect.Static(t.names, copyToDead), row.Cause, number); err != nil {
+	if _, err := tx.ExecContext(ctx, t.render(copyToDead), row.Cause, number); err != nil {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, t.dialect.Static(t.names, deleteRow), number)
+	_, err = tx.ExecContext(ctx, t.render(deleteRow), number)
 	return err
 }
 
-func (t *table) insertNumbered(ctx context.Context, tx *sql.Tx, row consume.Row) (number int64, err error) {
+func (t *Table) insertNumbered(ctx context.Context, tx *sql.Tx, row dbapi.Row) (number int64, err error) {
 	if t.dialect.Returning != "" {
-		err = tx.QueryRowContext(ctx, t.insert+t.dialect.Returning.Of("id"), arguments(row)...).Scan(&number)
+		err = tx.QueryRowContext(ctx, t.render(insertRows(1))+t.dialect.Returning.Of("id"), arguments(row)...).Scan(&number)
 		return number, err
 	}
-	result, err := tx.ExecContext(ctx, t.insert, arguments(row)...)
+	result, err := tx.ExecContext(ctx, t.render(insertRows(1)), arguments(row)...)
 	if err != nil {
 		return 0, err
 	}

@@ -1,0 +1,79 @@
+package consume
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/outage"
+)
+
+// attemptTimeout bounds one transaction or query, and so leaves a connection that fell silent.
+const attemptTimeout = time.Minute
+
+// database runs the reader's work on the table, and tracks its outages.
+type database struct {
+	*Config
+	outage   outage.Tracker
+	hindered atomic.Int64
+}
+
+// retry repeats do until it succeeds, and reports false if ctx ends first. A running attempt
+// outlives ctx by the drain timeout.
+func (db *database) retry(ctx context.Context, do func(context.Context) error) bool {
+	for conflicts := 0; ctx.Err() == nil; {
+		began := time.Now()
+		err := db.attempt(ctx, do)
+		if err == nil {
+			db.outage.Succeed()
+			return true
+		}
+		if db.hindered.Add(1); db.Table.Classify(err) == inboxdb.Busy {
+			conflicts++
+			sleep(ctx, outage.Jitter(5*time.Millisecond<<min(conflicts, 8)))
+		} else if ctx.Err() == nil {
+			sleep(ctx, db.outage.Fail(began, err))
+		}
+	}
+	return false
+}
+
+func (db *database) attempt(stop context.Context, do func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(stop), attemptTimeout)
+	defer cancel()
+	defer context.AfterFunc(stop, func() {
+		sleep(ctx, db.DrainTimeout)
+		cancel()
+	})()
+	return do(ctx)
+}
+
+// retryOutages is retry for work that the database may refuse, such as for a missing privilege.
+// It returns the refusal, or the error of ctx.
+func (db *database) retryOutages(ctx context.Context, do func(context.Context) error) (refusal error) {
+	answered := db.retry(ctx, func(ctx context.Context) error {
+		if refusal = do(ctx); refusal != nil && db.Table.Classify(refusal) != inboxdb.Refused {
+			return refusal
+		}
+		return nil
+	})
+	if !answered {
+		return ctx.Err()
+	}
+	return refusal
+}
+
+// check claims an id and rolls back.
+func (db *database) check(ctx context.Context) error {
+	err := db.retryOutages(ctx, func(ctx context.Context) error {
+		_, err := db.Table.Store(ctx, dbapi.Batch{Consumer: db.owner(), Messages: []dbapi.Message{{ID: "postrider:check"}}, DryRun: true})
+		return err
+	})
+	if err != nil && ctx.Err() == nil {
+		return fmt.Errorf("consumer %q: database cannot be used: %w", db.owner(), err)
+	}
+	return nil
+}

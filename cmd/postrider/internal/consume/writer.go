@@ -1,0 +1,117 @@
+package consume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/relay"
+)
+
+// A batch of several messages stays within these limits, so that it fits into one statement.
+const (
+	batchMessages = 128
+	batchBytes    = 1 << 20
+)
+
+// writer stores messages in their order. Only a value that the database rejects is a message's
+// fault. After every other error, the same batch is tried again.
+type writer struct {
+	*database
+	applied, repeated, rejected atomic.Int64
+	applyTime, lag              relay.Histogram
+}
+
+// store marks the messages that it has stored. The others are lost, or ctx has ended.
+func (w *writer) store(ctx context.Context, messages []*message) {
+	for len(messages) > 0 && ctx.Err() == nil {
+		n := batchLength(messages)
+		w.commit(ctx, messages[:n])
+		messages = messages[n:]
+	}
+}
+
+func batchLength(messages []*message) int {
+	size := 0
+	for i, m := range messages {
+		if size += len(m.Payload) + headerBytes(m.Headers); i == batchMessages || i > 0 && size > batchBytes {
+			return i
+		}
+	}
+	return len(messages)
+}
+
+// commit stores a batch. If a value is rejected, each message gets a transaction of its own.
+func (w *writer) commit(ctx context.Context, batch []*message) {
+	var err error
+	rejections := 0
+	w.retry(ctx, func(ctx context.Context) error {
+		batch = slices.DeleteFunc(slices.Clone(batch), (*message).isLost)
+		for err = w.transact(ctx, batch, rejections); relay.IsRejected(err) && rejections < maxRejections; err = w.transact(ctx, batch, rejections) {
+			if len(batch) > 1 {
+				return nil
+			}
+			rejections++
+			w.rejected.Add(1)
+			w.Logger.Warn("the database refused a value of a message", "error", err)
+		}
+		return err
+	})
+	if relay.IsRejected(err) && len(batch) > 1 {
+		for one := range slices.Chunk(batch, 1) {
+			w.commit(ctx, one)
+		}
+	}
+}
+
+func (w *writer) transact(ctx context.Context, batch []*message, rejections int) (err error) {
+	began, maxStored := time.Now(), dbapi.SmallPayload
+	b, events := dbapi.Batch{Consumer: w.owner()}, make([]consumer.Event, len(batch))
+	for i, m := range batch {
+		if events[i] = decode(m.Delivery); len(events[i].Payload) > maxStored {
+			if maxStored, err = w.Table.MaxPayload(ctx); err != nil {
+				return fmt.Errorf("read the size limit of a statement: %w", err)
+			}
+		}
+		b.Messages = append(b.Messages, dbapi.Message{ID: events[i].ID, Rows: rowsOf(events[i], rejections, w.MaxPayload, maxStored)})
+	}
+	stored, err := w.Table.Store(ctx, b)
+	if err != nil {
+		return concealed{err, events}
+	}
+	for _, m := range batch {
+		m.stored = true
+	}
+	w.applied.Add(int64(len(stored)))
+	w.repeated.Add(int64(len(batch) - len(stored)))
+	for _, i := range stored {
+		if w.applyTime.Observe(time.Since(began)); !events[i].Created.IsZero() {
+			w.lag.Observe(max(time.Since(events[i].Created), 0))
+		}
+		if row := b.Messages[i].Rows[0]; row.Cause != "" {
+			w.Logger.Error("dead letter", "event", row.ID, "class", "permanent", "error", row.Cause)
+		}
+	}
+	return nil
+}
+
+// concealed is an error whose text omits what it quotes of the events.
+type concealed struct {
+	err    error
+	events []consumer.Event
+}
+
+func (c concealed) Unwrap() error { return c.err }
+
+func (c concealed) Error() string {
+	err := c.err
+	for _, e := range c.events {
+		err = errors.New(relay.Conceal(err, &relay.Event{Key: e.Key, Payload: e.Payload, Headers: e.Headers}))
+	}
+	return err.Error()
+}

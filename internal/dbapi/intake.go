@@ -1,0 +1,59 @@
+package dbapi
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/outbox"
+)
+
+// Intake is a [Conn] that can store what "postrider consume" receives. The command keeps it
+// open, so it must follow a password that rotates.
+type Intake interface {
+	Inbox
+	// Store claims the messages in the inbox, and inserts the rows of the new ones into the outbox,
+	// in their order and in one transaction. It returns the indexes of those messages. Of two
+	// transactions that claim an id, at most one may commit. Only an error about a value of a
+	// message is marked with relay.Rejected.
+	Store(ctx context.Context, b Batch) (stored []int, err error)
+	// Classify sorts an error of the other methods.
+	Classify(err error) inboxdb.Class
+	// MaxPayload returns the size of the largest payload that a row can hold, at least [SmallPayload].
+	MaxPayload(ctx context.Context) (int, error)
+	// Backlog counts the undelivered events, up to limit.
+	Backlog(ctx context.Context, limit int) (int, error)
+	Close() error
+}
+
+// SmallPayload is a size that every [Intake] accepts.
+const SmallPayload = 64 << 10
+
+// Batch is one transaction of an [Intake].
+type Batch struct {
+	// Consumer is the name in the inbox.
+	Consumer string
+	Messages []Message
+	// DryRun rolls the transaction back.
+	DryRun bool
+}
+
+// Rows returns the rows of the messages with the given indexes.
+func (b Batch) Rows(indexes []int) (rows []Row) {
+	for _, i := range indexes {
+		rows = append(rows, b.Messages[i].Rows...)
+	}
+	return rows
+}
+
+// Message is what is stored once for each ID.
+type Message struct {
+	ID   string
+	Rows []Row
+}
+
+// Row is a complete event that an [Intake] stores without validating it.
+type Row struct {
+	outbox.Event
+	// Cause, if set, makes the row a dead letter of the class "permanent".
+	Cause string
+}
