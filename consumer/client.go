@@ -52,6 +52,10 @@ type Delivery struct {
 	// Position tells the message from all others of its Topic, and is the same in a redelivery.
 	// It is empty if the broker has no such value.
 	Position string
+	// ID is the message id that the producer gave the broker, if any. It need not be unique.
+	ID string
+	// Time is the broker's timestamp, if the client knows it. It is the same in a redelivery.
+	Time time.Time
 	// Lost is closed when the broker takes the message back: the partition has gone
 	// to another member, the channel is closed. A handler that runs ends as usual, and
 	// nothing else begins. A client may wait in Receive until each receipt of such

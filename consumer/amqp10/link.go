@@ -3,6 +3,7 @@ package amqp10
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -95,6 +96,10 @@ func (l *link) delivery(m *amqp.Message) consumer.Delivery {
 	}
 	if number, ok := m.Annotations["x-opt-sequence-number"].(int64); ok && l.source.conn.Server == amqp10conn.ServiceBus {
 		d.Position = strconv.FormatInt(number, 10)
+		d.Time, _ = m.Annotations["x-opt-enqueued-time"].(time.Time)
+	}
+	if p := m.Properties; p != nil && p.MessageID != nil {
+		d.ID = fmt.Sprint(p.MessageID)
 	}
 	return d
 }

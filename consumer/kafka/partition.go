@@ -122,6 +122,6 @@ func (r *receipt) delivery() consumer.Delivery {
 	}
 	return consumer.Delivery{
 		Message: m, Topic: r.record.Topic, Lost: r.of.lost, Receipt: r,
-		Key: string(r.record.Key), Position: fmt.Sprintf("%d/%d", r.record.Partition, r.record.Offset),
+		Key: string(r.record.Key), Position: fmt.Sprintf("%d/%d", r.record.Partition, r.record.Offset), Time: r.record.Timestamp,
 	}
 }

@@ -147,5 +147,6 @@ func (r *receipt) delivery() consumer.Delivery {
 	return consumer.Delivery{
 		Message: wire.Message{Headers: headers, ContentType: contentType, Payload: m.Data()},
 		Topic:   m.Subject(), Position: strconv.FormatUint(r.place, 10), Receipt: r, Lost: r.client.lost,
+		ID: m.Headers().Get(jetstream.MsgIDHeader), Time: r.stored,
 	}
 }

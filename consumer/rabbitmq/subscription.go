@@ -147,6 +147,6 @@ func (s *subscription) delivery(m amqp.Delivery, queue string) consumer.Delivery
 	}
 	return consumer.Delivery{
 		Message: wire.Message{Headers: headers, ContentType: m.ContentType, Payload: m.Body},
-		Topic:   queue, Lost: s.over, Receipt: receipt{m},
+		Topic:   queue, ID: m.MessageId, Lost: s.over, Receipt: receipt{m},
 	}
 }

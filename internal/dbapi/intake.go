@@ -22,6 +22,8 @@ type Intake interface {
 	MaxPayload(ctx context.Context) (int, error)
 	// Backlog counts the undelivered events, up to limit.
 	Backlog(ctx context.Context, limit int) (int, error)
+	// KeysWithout lists the keys of the undelivered events that lack a header.
+	KeysWithout(ctx context.Context, header string) ([]string, error)
 	Close() error
 }
 

@@ -29,6 +29,24 @@ func (c *Conn) Backlog(ctx context.Context, limit int) (events int, err error) {
 	return events, err
 }
 
+// KeysWithout implements [dbapi.Intake]. The result of the command distinct would be limited to one document.
+func (c *Conn) KeysWithout(ctx context.Context, header string) (keys []string, err error) {
+	var groups []struct {
+		Key string `bson:"_id"`
+	}
+	err = c.use(ctx, "read the outbox", func(db *mongobase.DB) error {
+		cursor, err := db.Outbox.Aggregate(ctx, bson.A{bson.M{"$match": bson.M{"headers." + header: nil}}, bson.M{"$group": bson.M{"_id": "$key"}}})
+		if err != nil {
+			return err
+		}
+		return cursor.All(ctx, &groups)
+	})
+	for _, g := range groups {
+		keys = append(keys, g.Key)
+	}
+	return keys, err
+}
+
 // Classify implements [dbapi.Intake].
 func (*Conn) Classify(err error) inboxdb.Class { return inboxdocs.Classify(err) }
 

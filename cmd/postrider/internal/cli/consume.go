@@ -101,7 +101,7 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 	}
 	defer closeSource(source)
 	otlp := telemetry.New(c.loader.env, c.assembler.version, log)
-	a, err := c.assembler.assemble(cfg, log, consume.ConfigureRelay, func(rc *relay.Config) { rc.Trace = otlp.Trace(ctx) })
+	a, err := c.assembler.assemble(cfg, log, deliveryOf(one), func(rc *relay.Config) { rc.Trace = otlp.Trace(ctx) })
 	if err != nil {
 		otlp.Stop()
 		return relay.Hint(err, `brokers[0] is the destination: --to, or "to" in the configuration`)
@@ -115,7 +115,7 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 	defer table.Close() //nolint:errcheck // an uncommitted message comes again
 	intake := consume.New(consume.Config{
 		Name: one.Name, Source: source, Table: table, MaxBacklog: one.MaxBacklog, MaxPayload: int(cfg.Relay.Memory),
-		DrainTimeout: time.Duration(cfg.Relay.DrainTimeout), Logger: log,
+		DrainTimeout: time.Duration(cfg.Relay.DrainTimeout), Logger: log, Decoder: decoderOf(one), Block: one.OnFailure == "block",
 	})
 	otlp.Measure(ctx, a.relay, admin.Config{Aliases: aliases(cfg.Metrics.Aliases), MaxLabelValues: cfg.Metrics.MaxLabelValues})
 	ready := func() error { return c.intakeError(intake.Status()) }
@@ -136,6 +136,15 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 	}
 	log.Info("consumer stopped")
 	return nil
+}
+
+func decoderOf(one config.Consumer) consume.Decoder {
+	return consume.Decoder{ID: one.IDFrom, Key: one.KeyFrom, Type: one.TypeFrom, KeylessSource: plugins.IsKeyless(one)}
+}
+
+// deliveryOf returns the change that makes a relay that of a consumer.
+func deliveryOf(one config.Consumer) func(*relay.Config) {
+	return func(rc *relay.Config) { consume.ConfigureRelay(rc, decoderOf(one), one.CallsFunction()) }
 }
 
 // intakeError returns why no messages arrive in the table, without secrets.

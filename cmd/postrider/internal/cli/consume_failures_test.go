@@ -46,8 +46,8 @@ func TestConsume_HintsNameTheConsumer(t *testing.T) {
 func TestConsume_SimilarMessagesStayApart(t *testing.T) {
 	t.Parallel()
 	d, in, h := newFileDB(t), newInflow(t), newRecordingHandler(t, acceptAll)
-	in.publish(t, "s", "no event")
-	in.publish(t, "s", "no event")
+	in.publish(t, "s", "no event", "ce-specversion", "0.3")
+	in.publish(t, "s", "no event", "ce-specversion", "0.3")
 	in.send(t, "1001", "k", "a", "Host", "shop")
 	in.send(t, "1001", "k", "b", "ce-source", "urn:till")
 	r := startConsumer(t, d.env(), "billing", in.url, h.url)

@@ -13,6 +13,9 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 )
@@ -117,4 +120,31 @@ func startConsumer(t *testing.T, env []string, name, from, to string, flags ...s
 	r := startCommand(t, env, append([]string{"consume", "--migrate", "--name", name, "--from", from, "--to", to}, flags...)...)
 	r.waitFor(t, "consumer started")
 	return r
+}
+
+// eachIntake runs a test on the migrated tables of the consumer "billing", in each kind of database.
+func eachIntake(t *testing.T, test func(t *testing.T, env []string, table dbapi.Intake)) {
+	run := func(t *testing.T, d database) { test(t, d.env(), openIntake(t, d)) }
+	eachKind(t, run)
+	t.Run("mongodb", func(t *testing.T) {
+		t.Parallel()
+		run(t, database{url: testenv.MongoDB(t).Database(t)})
+	})
+}
+
+func openIntake(t *testing.T, d database) dbapi.Intake {
+	t.Helper()
+	must(t, d.env(), "migrate", "up", "--consumer", "billing")
+	plugin, err := plugins.DatabaseOf(d.url)
+	testutil.Must(t, err)
+	cfg := config.Database{URL: d.url, Prefix: "consume_billing"}
+	table, err := plugin.OpenIntake(cfg, plugins.OpenOptions{Names: plugins.NamesOf(cfg)})
+	testutil.Must(t, err)
+	t.Cleanup(func() { table.Close() })
+	return table
+}
+
+// consumerFile returns a configuration file with settings for the consumer "billing".
+func consumerFile(t *testing.T, settings string) string {
+	return putFile(t, t.TempDir(), "postrider.yaml", "consumers: [{name: billing, "+settings+"}]\n")
 }

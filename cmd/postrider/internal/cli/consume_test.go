@@ -39,7 +39,7 @@ func TestConsume_DeliversEachEventOnceAsItWasSent(t *testing.T) {
 		secrets, err := webhooksig.ParseSecrets(secret)
 		testutil.Must(t, err)
 		got[0].expect(t, "\x00\xff", append(kept, "ce-id", "order-1", "webhook-id", "urn:shop%20order-1", "ce-source", "urn:shop", "ce-type", "placed", "ce-subject", "k",
-			"postrider-topic", "", "webhook-signature", webhooksig.Sign(secrets, "urn:shop%20order-1", got[0].Get("webhook-timestamp"), []byte("\x00\xff")))...)
+			"postrider-topic", in.stream+".order-1", "postrider-key-rule", "", "webhook-signature", webhooksig.Sign(secrets, "urn:shop%20order-1", got[0].Get("webhook-timestamp"), []byte("\x00\xff")))...)
 		got[1].expect(t, "", "ce-id", uuid, "webhook-id", uuid, "content-type", "", "ce-time", "")
 		got[2].expect(t, "", "content-type", "text/plain")
 		got[3].expect(t, `{"n": 1}`, "ce-source", "urn:other", "content-type", "application/json")
@@ -75,7 +75,7 @@ func TestConsume_OperatorCommandsWorkOnDeadLetters(t *testing.T) {
 		}
 		in.send(t, "order-1", "k", "poison")
 		in.send(t, "order-2", "k", "behind")
-		in.publish(t, "s", "no event")
+		in.publish(t, "s", "no event", "ce-specversion", "0.3")
 		r := startConsumer(t, d.env(), "billing", in.url, h.url+"?reject_statuses=409", "--max-attempts", "2")
 		h.await(t, r, 1)[0].expect(t, "behind")
 		d.awaitRows(t, r, "consume_billing_dead", 2)

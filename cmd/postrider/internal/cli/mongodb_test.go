@@ -172,7 +172,7 @@ func TestMongoDB_ConsumeStoresEachEventOnceAndKeepsDeadLetters(t *testing.T) {
 		}
 		return http.StatusOK
 	})
-	in.publish(t, "s", "no event")
+	in.publish(t, "s", "no event", "ce-specversion", "0.3")
 	in.send(t, "order-1", "k", "\x00\xff", "tenant", "acme")
 	in.send(t, "order-1", "k", "again")
 	in.send(t, "order-2", "k", "poison")

@@ -20,6 +20,9 @@ type Consumer struct {
 	From        Endpoint `yaml:"from" doc:"The broker to read."`
 	To          Endpoint `yaml:"to" doc:"The HTTP handler, SQL function or broker that gets the events."`
 	Destination string   `yaml:"destination" doc:"If \"to\" is a broker: the subject, topic or queue there. Default: the one that the event came from."`
+	IDFrom      string   `yaml:"id_from" doc:"Where a message's id is: header:NAME, json:PATH or position. Default: the id of its format, or else the broker's."`
+	KeyFrom     string   `yaml:"key_from" doc:"What orders messages: header:NAME, json:PATH, subject or none. Default: the broker's key, or else the partitionkey or the subject."`
+	TypeFrom    string   `yaml:"type_from" doc:"Where a message's type is: header:NAME or json:PATH. Default: the CloudEvents type, or else the topic."`
 	Timeout     Duration `yaml:"timeout" default:"30s" doc:"The time limit of one request. It replaces relay.publish_timeout, and raises relay.lease to twice its value."`
 	MaxAttempts int      `yaml:"max_attempts" default:"10" doc:"The number of rejections before on_failure applies. 0 means no limit."`
 	OnFailure   string   `yaml:"on_failure" default:"dead_letter" enum:"block,dead_letter" doc:"Whether a failed event stops its key until an operator acts, or becomes a dead letter."`
@@ -122,6 +125,9 @@ func (c *Config) checkConsumers(known Known, problems *Problems) {
 		if strings.ContainsAny(one.Destination, "{}") || strings.Contains(one.Destination, "://") {
 			problems.add(path+".destination", "must be a fixed name, not a template or a URL")
 		}
+		checkSelector(one.IDFrom, path+".id_from", problems, "position")
+		checkSelector(one.KeyFrom, path+".key_from", problems, "subject", "none")
+		checkSelector(one.TypeFrom, path+".type_from", problems)
 		positive(one.Timeout, path+".timeout", problems)
 		if one.MaxBacklog <= 0 {
 			problems.add(path+".max_backlog", "must be above 0")
@@ -133,6 +139,17 @@ func (c *Config) checkConsumers(known Known, problems *Problems) {
 		one.Retry.check(path+".retry", problems)
 	}
 }
+
+var selector = regexp.MustCompile(`^(header:\S+|json:[^.\s][^.]*(\.[^.]+)*)$`)
+
+func checkSelector(text, path string, problems *Problems, words ...string) {
+	if text != "" && !slices.Contains(words, text) && (!selector.MatchString(text) || strings.HasPrefix(text, "json:$.")) {
+		problems.add(path, "must be %s or json:PATH, as in json:order.id", strings.Join(append(words, "header:NAME"), ", "))
+	}
+}
+
+// CallsFunction reports whether the destination is a SQL function.
+func (c Consumer) CallsFunction() bool { return strings.HasPrefix(c.To.Broker().scheme(), "sql+") }
 
 // narrowTo replaces the application's outboxes, brokers and routes with those of a consumer.
 // Every command then works on the consumer as on any outbox.

@@ -69,3 +69,10 @@ func isJSON(contentType string) bool {
 	media = strings.TrimSpace(media)
 	return strings.HasSuffix(media, "/json") || strings.HasSuffix(media, "+json")
 }
+
+// claimsCloudEvent reports whether a message that cannot be decoded is a faulty CloudEvent, and
+// not a message of another format.
+func claimsCloudEvent(m wire.Message) bool {
+	return header(m.Headers, "ce-specversion") != "" || header(m.Headers, headerID) != "" ||
+		wire.IsEnvelope(cmp.Or(m.ContentType, header(m.Headers, "content-type")))
+}

@@ -29,6 +29,10 @@ type Config struct {
 	Source consumer.Client
 	// Table stores them. The caller closes it.
 	Table dbapi.Intake
+	// Decoder makes events of them.
+	Decoder Decoder
+	// Block leaves a message that cannot be delivered in the outbox, where it holds its key.
+	Block bool
 	// MaxBacklog is the number of undelivered events at which reading stops.
 	MaxBacklog int
 	// MaxPayload is the size of the largest payload that the relay can load.

@@ -3,7 +3,6 @@ package consume
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"strconv"
@@ -14,47 +13,88 @@ import (
 )
 
 // ConfigureRelay makes a relay deliver the rows of a consumer as the events that were received.
-// The relay must have one route.
-func ConfigureRelay(cfg *relay.Config) {
+// The relay must have one route. keyIsSubject is for a destination that shows an event's key to
+// the application, which expects the subject there.
+func ConfigureRelay(cfg *relay.Config, dec Decoder, keyIsSubject bool) {
 	r := &cfg.Routes[0]
 	r.Format, r.Destination = wire.Raw, cmp.Or(r.Destination, "{header."+headerTopic+"}")
-	cfg.Brokers[r.Broker] = destination{Broker: cfg.Brokers[r.Broker], byTopic: r.Destination == "{topic}"}
+	cfg.Brokers[r.Broker] = destination{Broker: cfg.Brokers[r.Broker], decoder: dec, byTopic: r.Destination == "{topic}", keyIsSubject: keyIsSubject}
 }
 
-// destination gives events their identity and their original topic and time back. Its other methods pass the
-// broker's optional interfaces on.
+// destination gives events their identity and their original topic and time back. It has no
+// state. Its other methods pass the broker's optional interfaces on.
 type destination struct {
 	relay.Broker
-	byTopic bool // the route addresses an event by its topic
+	decoder      Decoder
+	byTopic      bool // the route addresses an event by its topic
+	keyIsSubject bool
 }
 
-func (d destination) Publish(ctx context.Context, events []relay.Event) []error {
-	results := make([]error, len(events))
-	restored, positions := make([]relay.Event, 0, len(events)), make([]int, 0, len(events))
-	for i, e := range events {
-		if e.Headers[headerRefused] != "" { // it has no key, so it holds no other event back
-			results[i] = relay.Permanent(errors.New("the message was refused when it arrived: see its header " + headerRefused))
-			continue
-		}
-		if e = restore(e); d.byTopic {
-			e.Destination = d.EscapeToken(e.Topic)
-		}
-		restored, positions = append(restored, e), append(positions, i)
-	}
-	if len(restored) > 0 {
-		sent := d.Broker.Publish(ctx, restored)
-		for i, position := range positions {
-			results[position] = sent[i]
+// Publish calls the broker once, unless the broker could not keep the order of the rows' keys: it
+// sees no refused row, and with keyIsSubject it orders by other keys. Then the batch is cut there.
+func (d destination) Publish(ctx context.Context, rows []relay.Event) []error {
+	results, failed := make([]error, len(rows)), map[string]bool{}
+	var events []relay.Event
+	var indexes []int
+	sentAs, sentFor := map[string]string{}, map[string]string{} // a row's key to its event's, and back
+	record := func(i int, err error) {
+		if results[i] = err; err != nil && rows[i].Key != "" {
+			failed[rows[i].Key] = true
 		}
 	}
+	flush := func() {
+		if len(events) > 0 {
+			for n, err := range d.Broker.Publish(ctx, events) {
+				record(indexes[n], err)
+			}
+		}
+		events, indexes = nil, nil
+		clear(sentAs)
+		clear(sentFor)
+	}
+	for i, row := range rows {
+		e, err := d.eventOf(row)
+		if err != nil || differs(sentAs, row.Key, e.Key) || differs(sentFor, e.Key, row.Key) {
+			flush()
+		}
+		if failed[row.Key] {
+			err = relay.ErrHeld
+		}
+		if record(i, err); err == nil {
+			events, indexes = append(events, e), append(indexes, i)
+			sentAs[row.Key], sentFor[e.Key] = e.Key, row.Key
+		}
+	}
+	flush()
 	return results
+}
+
+func differs(pairs map[string]string, key, value string) bool {
+	other, ok := pairs[key]
+	return ok && key != "" && other != value
+}
+
+func (d destination) eventOf(row relay.Event) (_ relay.Event, err error) {
+	if row.Headers[headerRefused] != "" {
+		if row, err = d.decoder.reconsider(row); err != nil {
+			return row, relay.Permanent(fmt.Errorf("the message was refused when it arrived: %w", err))
+		}
+	}
+	e := restore(row)
+	if d.byTopic {
+		e.Destination = d.EscapeToken(e.Topic)
+	}
+	if d.keyIsSubject {
+		e.Key = cmp.Or(e.Headers[headerSubject], e.Headers[headerPartitionKey], e.Key)
+	}
+	return e, nil
 }
 
 func restore(e relay.Event) relay.Event {
 	headers := make(map[string]string, len(e.Headers))
 	maps.Copy(headers, e.Headers)
 	e.Identity, e.Topic = identity(headers[headerSource], cmp.Or(headers[headerID], e.Identity)), cmp.Or(headers[headerTopic], e.Topic)
-	delete(headers, headerTopic)
+	delete(headers, headerKeyRule)
 	e.Headers, e.DedupID = headers, e.Identity
 	e.Created, _ = time.Parse(time.RFC3339Nano, headers[headerTime]) // zero if the event has no time
 	// The generation is the sum of the producer's replays and the consumer's. A value that is no count stays.

@@ -18,7 +18,7 @@ var (
 		"authorization", "connection", "content-length", "expect", "host", "http2-settings", "keep-alive",
 		"proxy-authenticate", "proxy-authorization", "proxy-connection", "te", "trailer", "transfer-encoding", "upgrade",
 		"webhook-id", "webhook-signature", "webhook-timestamp",
-		"postrider-encoded", headerPacked, headerRefused, headerTopic,
+		"postrider-encoded", headerPacked, headerRefused, headerTopic, headerKeyRule,
 	}
 	reservedSpellings = []string{"CC", "BCC", "Status"}
 	reservedPrefixes  = []string{"nats-", "cloudevents", "goog", "_amq", "_hq"}
@@ -56,3 +56,17 @@ func isToken(name string) bool {
 }
 
 func isText(s string) bool { return utf8.ValidString(s) && !strings.Contains(s, "\x00") }
+
+// header returns the value of a header, and prefers the exact spelling of its name.
+func header(headers map[string]string, name string) string {
+	if value, ok := headers[name]; ok {
+		return value
+	}
+	found := ""
+	for other, value := range headers {
+		if strings.EqualFold(other, name) {
+			found = max(found, value) // the same in each redelivery
+		}
+	}
+	return found
+}

@@ -3,7 +3,6 @@ package consume
 import (
 	"cmp"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,7 +11,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/wire"
@@ -26,18 +24,16 @@ import (
 const Topic = "received"
 
 const (
-	headerID         = "ce-id"
-	headerSource     = "ce-source"
-	headerTime       = "ce-time"
-	headerGeneration = "ce-generation"
+	headerID           = "ce-id"
+	headerSource       = "ce-source"
+	headerSubject      = "ce-subject"
+	headerPartitionKey = "ce-partitionkey"
+	headerTime         = "ce-time"
+	headerGeneration   = "ce-generation"
 	// headerTopic is the topic, subject or queue that the message came from.
 	headerTopic = "postrider-topic"
-	// headerRefused marks a message that can never be delivered, and says why.
-	headerRefused = "postrider-refused"
-	// headerContentType is the content type of such a message.
-	headerContentType = "postrider-content-type"
-	// headerPosition is its place in the broker, which tells it from an identical message.
-	headerPosition = "postrider-position"
+	// headerKey is the broker's own key of the message.
+	headerKey = "postrider-key"
 )
 
 // unknownSource is the source of an event that names none.
@@ -51,54 +47,95 @@ const (
 	maxHeaders = 128 << 10
 )
 
-// decode never fails: a message that cannot be delivered is marked, and stored as a dead letter.
-func decode(d consumer.Delivery) consumer.Event {
-	e, problem := normalize(d)
+// Decoder says how a message becomes an event. The zero value needs no setting.
+type Decoder struct {
+	// ID, Key and Type are the settings id_from, key_from and type_from.
+	ID, Key, Type string
+	// KeylessSource says that the broker has no keys, and orders each topic as a whole.
+	KeylessSource bool
+}
+
+// event is a decoded message. Its ID is that of its claim in the inbox.
+type event struct {
+	consumer.Event
+	// formerKey is the Key by the rule that [formerKeys] describes.
+	formerKey string
+}
+
+// decode never fails: a message that cannot be delivered gets the form of [refuse].
+func (dec Decoder) decode(d consumer.Delivery) event {
+	e, problem := dec.normalize(d)
 	if problem != nil {
-		headers := map[string]string{}
-		if maps.Copy(headers, d.Headers); d.Position != "" {
-			headers[headerPosition] = d.Position
-		}
-		e = refuse(consumer.Event{Topic: d.Topic, ContentType: d.ContentType, Headers: headers, Payload: d.Payload}, problem.Error())
+		e.Event = refuse(d, e.Key, problem.Error())
 	}
 	return e
 }
 
-// normalize converts a message to binary mode, and checks that a row can hold it.
-func normalize(d consumer.Delivery) (consumer.Event, error) {
+// normalize converts a message to binary mode, and checks that a row can hold it. The keys are
+// set after an error too.
+func (dec Decoder) normalize(d consumer.Delivery) (e event, _ error) {
+	d.Topic = cmp.Or(d.Topic, Topic)
 	r, verbatim, err := readCloudEvent(d.Message)
-	if err != nil {
-		return consumer.Event{}, fmt.Errorf("%w (the producer must send the format cloudevents or structured)", err)
+	key := orderingKey(r, d.Key)
+	e.formerKey = storableKey(cmp.Or(r.Key, r.Headers[headerPartitionKey], d.Key))
+	if err != nil && !claimsCloudEvent(d.Message) {
+		if r, verbatim, err = readPlain(d), nil, nil; dec.KeylessSource {
+			key = cmp.Or(key, d.Topic)
+		}
 	}
-	r.Topic, r.Source = cmp.Or(d.Topic, Topic), cmp.Or(r.Source, unknownSource)
+	if err == nil {
+		key, err = dec.applySettings(d, &r, key)
+	}
+	if e.Key = storableKey(key); err != nil {
+		return e, err
+	}
+	r.Topic, r.Source = d.Topic, cmp.Or(r.Source, unknownSource)
+	m, err := encode(r, verbatim, d.Key)
+	if err != nil {
+		return e, err
+	}
+	e.Event = consumer.Event{
+		ID: inboxID(r), Topic: r.Topic, Key: e.Key, Type: r.Type,
+		ContentType: m.ContentType, Headers: m.Headers, Payload: m.Payload, Created: r.Created,
+	}
+	return e, cmp.Or(
+		checkText("the id", r.Identity, maxID), checkText("the source", r.Source, maxName),
+		checkText("the id with its source", identity(r.Source, r.Identity), maxID),
+		checkText("the key", r.Key, maxKey), checkText("the topic", r.Topic, maxName),
+		checkText("the type", r.Type, maxName), checkText("the content type", m.ContentType, maxName), checkHeaders(m.Headers),
+	)
+}
+
+func encode(r wire.Received, verbatim map[string]string, brokerKey string) (wire.Message, error) {
 	maps.DeleteFunc(r.Headers, func(name, _ string) bool {
 		return strings.EqualFold(name, "content-type") || strings.EqualFold(name, wire.DataContentType)
 	})
 	encoder, err := wire.New(wire.CloudEvents, unknownSource)
 	if err != nil {
-		return consumer.Event{}, err
+		return wire.Message{}, err
 	}
 	m, err := encoder.Encode(&r.Event)
 	if err != nil {
-		return consumer.Event{}, err
+		return m, err
 	}
-	maps.Copy(m.Headers, verbatim)
+	if maps.Copy(m.Headers, verbatim); brokerKey != "" && len(brokerKey) <= maxKey {
+		m.Headers[headerKey] = brokerKey
+	}
 	packUnfitHeaders(m.Headers)
 	m.Headers[headerTopic], m.Headers[headerSource] = r.Topic, r.Source
-	return consumer.Event{
-			ID: inboxID(r), Topic: r.Topic, Key: orderingKey(r, d.Key), Type: r.Type,
-			ContentType: m.ContentType, Headers: m.Headers, Payload: m.Payload, Created: r.Created,
-		}, cmp.Or(
-			checkText("the id", r.Identity, maxID), checkText("the source", r.Source, maxName),
-			checkText("the id with its source", identity(r.Source, r.Identity), maxID),
-			checkText("the key", r.Key, maxKey), checkText("the topic", r.Topic, maxName),
-			checkText("the type", r.Type, maxName), checkText("the content type", m.ContentType, maxName), checkHeaders(m.Headers),
-		)
+	return m, nil
 }
 
-// orderingKey returns the subject, or else the key by which the producer has ordered the event.
+// orderingKey returns the key by which the producer has ordered the event. A relay orders by the
+// subject, and derives the broker's key from it.
 func orderingKey(r wire.Received, brokerKey string) string {
-	key := cmp.Or(r.Key, r.Headers["ce-partitionkey"], brokerKey)
+	if r.Database != "" && r.Key != "" {
+		return r.Key
+	}
+	return cmp.Or(brokerKey, r.Headers[headerPartitionKey], r.Key)
+}
+
+func storableKey(key string) string {
 	if len(key) > maxKey || !isText(key) {
 		return eventID(key).String()
 	}
@@ -188,54 +225,3 @@ func StoredIDs(typed []string) ([]string, error) {
 }
 
 func isNumber(text string) bool { return text != "" && strings.Trim(text, "0123456789") == "" }
-
-// refuse returns a message in a form that every database can store without losing a byte.
-// Its ID depends on the whole content, so that only a redelivery counts as a duplicate.
-func refuse(e consumer.Event, cause string) consumer.Event {
-	headers := map[string]string{}
-	for name, value := range e.Headers {
-		headers[wire.EncodeValue(name)] = wire.EncodeValue(value)
-	}
-	headers[headerTopic], headers[headerContentType] = wire.EncodeValue(cmp.Or(e.Topic, Topic)), wire.EncodeValue(e.ContentType)
-	text, _ := json.Marshal(headers) // a map of strings cannot fail
-	id := eventID(fmt.Sprintf("%s%x", text, sha256.Sum256(e.Payload)))
-	if headerBytes(headers) > maxHeaders {
-		e.Payload, headers = slices.Concat(text, []byte("\n"), e.Payload), map[string]string{headerTopic: Topic}
-		cause += "; the first line of the payload holds the headers"
-	}
-	headers[headerRefused] = cause
-	return consumer.Event{ID: id.String(), Topic: e.Topic, ContentType: "application/octet-stream", Headers: headers, Payload: e.Payload}
-}
-
-// maxRejections is the number of safer forms that a message has, if the database rejects its values.
-const maxRejections = 1
-
-// rowsOf returns the row of an event. The relay can load payloads of maxPayload bytes, and the
-// database accepts maxStored. A payload beyond that is split into several dead letters.
-func rowsOf(e consumer.Event, rejections, maxPayload, maxStored int) []dbapi.Row {
-	id := e.Headers[headerID]
-	switch {
-	case e.Headers[headerRefused] != "":
-		id = cmp.Or(wire.DecodeValue(id), e.ID)
-	case len(e.Payload) > maxStored:
-		e = refuse(e, fmt.Sprintf("the payload has %d bytes, and the database accepts %d", len(e.Payload), maxStored))
-	case rejections > 0:
-		e = refuse(e, "the database refused a value of the event (the log has its error)")
-	}
-	row := dbapi.Row{
-		Event: outbox.Event{ID: eventID(id), Topic: Topic, Key: e.Key, Type: e.Type, ContentType: e.ContentType, Headers: e.Headers, Payload: e.Payload},
-		Cause: e.Headers[headerRefused],
-	}
-	if row.Cause == "" && len(row.Payload) > maxPayload {
-		row.Cause = fmt.Sprintf("the payload has %d bytes, and relay.memory admits %d (raise it, then retry the dead letter)", len(row.Payload), maxPayload)
-	}
-	if len(row.Payload) <= maxStored {
-		return []dbapi.Row{row}
-	}
-	parts := slices.Collect(slices.Chunk(row.Payload, maxStored))
-	rows := slices.Repeat([]dbapi.Row{row}, len(parts))
-	for i, part := range parts {
-		rows[i].Payload, rows[i].Cause = part, fmt.Sprintf("%s; part %d of %d", row.Cause, i+1, len(parts))
-	}
-	return rows
-}

@@ -23,11 +23,11 @@ func envelope(members string) wire.Message {
 
 func accepted(t *testing.T, m wire.Message, brokerKey string) consumer.Event {
 	t.Helper()
-	e, err := normalize(consumer.Delivery{Message: m, Key: brokerKey})
+	e, err := Decoder{}.normalize(consumer.Delivery{Message: m, Key: brokerKey})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return e
+	return e.Event
 }
 
 func TestUnfitHeadersArePackedReversibly(t *testing.T) {
@@ -65,13 +65,15 @@ func TestEnvelopeDataFollowsItsContentType(t *testing.T) {
 
 func TestOrderingKeyFallsBack(t *testing.T) {
 	for _, c := range []struct{ members, brokerKey, want string }{
-		{`"subject":"s","partitionkey":"p"`, "b", "s"},
-		{`"partitionkey":"p"`, "b", "p"},
+		{`"subject":"s","partitionkey":"p"`, "b", "b"},
+		{`"subject":"s","partitionkey":"p"`, "", "p"},
+		{`"subject":"s"`, "", "s"},
+		{`"subject":"s","source":"postrider/shop"`, "b", "s"},
 		{`"data":1`, "b", "b"},
 		{`"data":1`, "1", "1"},
 		{`"data":1`, "\xff", eventID("\xff").String()},
 	} {
-		if e := accepted(t, envelope(c.members), c.brokerKey); e.Key != c.want || c.want != "s" && e.Headers["ce-subject"] != "" {
+		if e := accepted(t, envelope(c.members), c.brokerKey); e.Key != c.want || strings.Contains(c.members, "subject") != (e.Headers[headerSubject] != "") {
 			t.Errorf("%q: key %q, headers %q", c, e.Key, e.Headers)
 		}
 	}

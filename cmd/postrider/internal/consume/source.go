@@ -23,7 +23,9 @@ const (
 // message is a delivery between its arrival and its acknowledgement.
 type message struct {
 	consumer.Delivery
-	stored bool
+	event            event
+	followsFormerKey bool
+	stored           bool
 }
 
 // isLost reports whether the broker has taken the message back.
@@ -132,7 +134,7 @@ func (s *source) receive(ctx context.Context, limit int) []*message {
 	s.received.Add(int64(len(deliveries)))
 	messages := make([]*message, len(deliveries))
 	for i, d := range deliveries {
-		messages[i], s.largest = &message{Delivery: d}, max(s.largest-s.largest/64, len(d.Payload))
+		messages[i], s.largest = &message{Delivery: d, event: s.Decoder.decode(d)}, max(s.largest-s.largest/64, len(d.Payload))
 		s.held.Store(messages[i], nil)
 	}
 	return messages

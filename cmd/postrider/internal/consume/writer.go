@@ -23,6 +23,7 @@ const (
 // fault. After every other error, the same batch is tried again.
 type writer struct {
 	*database
+	former                      formerKeys
 	applied, repeated, rejected atomic.Int64
 	applyTime, lag              relay.Histogram
 }
@@ -70,15 +71,18 @@ func (w *writer) commit(ctx context.Context, batch []*message) {
 }
 
 func (w *writer) transact(ctx context.Context, batch []*message, rejections int) (err error) {
+	if err := w.former.apply(ctx, w.Table, batch); err != nil {
+		return err
+	}
 	began, maxStored := time.Now(), dbapi.SmallPayload
 	b, events := dbapi.Batch{Consumer: w.owner()}, make([]consumer.Event, len(batch))
 	for i, m := range batch {
-		if events[i] = decode(m.Delivery); len(events[i].Payload) > maxStored {
+		if events[i] = m.event.Event; max(len(m.Payload), len(m.event.Payload)) > maxStored {
 			if maxStored, err = w.Table.MaxPayload(ctx); err != nil {
 				return fmt.Errorf("read the size limit of a statement: %w", err)
 			}
 		}
-		b.Messages = append(b.Messages, dbapi.Message{ID: events[i].ID, Rows: rowsOf(events[i], rejections, w.MaxPayload, maxStored)})
+		b.Messages = append(b.Messages, dbapi.Message{ID: events[i].ID, Rows: w.rows(m, rejections, maxStored)})
 	}
 	stored, err := w.Table.Store(ctx, b)
 	if err != nil {

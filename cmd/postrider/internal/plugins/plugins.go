@@ -40,7 +40,7 @@ var Databases = []Database{postgresDatabase, mysqlDatabase, sqliteDatabase, mong
 
 // brokers are the kinds of broker.
 var brokers = []brokerKind{
-	{schemes: "amqp amqps", create: adapter(rabbitmqConfig, rabbitmq.New), source: rabbitmqSource, scratch: scratchRabbitMQ},
+	{schemes: "amqp amqps", create: adapter(rabbitmqConfig, rabbitmq.New), source: rabbitmqSource, keyless: true, scratch: scratchRabbitMQ},
 	{schemes: "amqp10 amqp10s sb sb+emulator", create: adapter(amqp10Config, amqp10.New), source: amqp10Source, scratch: scratchAMQP10},
 	{schemes: "eventbridge", create: adapter(awsConfig, eventbridge.New)},
 	{schemes: "file", create: newFile, scratch: scratchFile},
@@ -48,9 +48,9 @@ var brokers = []brokerKind{
 	{schemes: "kafka", create: adapter(kafkaConfig, kafka.New), source: kafkaSource, scratch: scratchKafka},
 	{schemes: "kinesis", create: adapter(awsConfig, kinesis.New)},
 	{schemes: "mqtt mqtts", create: newMQTT},
-	{schemes: "nats tls", create: adapter(natsConfig, nats.New), source: natsSource, scratch: scratchNATS},
+	{schemes: "nats tls", create: adapter(natsConfig, nats.New), source: natsSource, keyless: true, scratch: scratchNATS},
 	{schemes: "pubsub", create: adapter(pubsubConfig, pubsub.New), source: pubsubSource},
-	{schemes: "redis rediss", create: adapter(redisConfig, redis.New), source: redisSource, scratch: scratchRedis},
+	{schemes: "redis rediss", create: adapter(redisConfig, redis.New), source: redisSource, keyless: true, scratch: scratchRedis},
 	{schemes: "sns", create: adapter(awsConfig, sns.New)},
 	{schemes: "sqs", create: adapter(awsConfig, sqs.New), source: sqsSource},
 	{schemes: "stdout", create: newFile},
@@ -63,6 +63,8 @@ type brokerKind struct {
 	create  brokerPlugin
 	// source lets "postrider consume" read it. It may be nil.
 	source sourcePlugin
+	// keyless says that the source's messages have no key of the broker's own.
+	keyless bool
 	// scratch gives "postrider bench" and "postrider verify" a destination of their own. It may be nil.
 	scratch scratchPlugin
 }

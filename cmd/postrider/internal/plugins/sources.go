@@ -42,6 +42,13 @@ func NewSource(c config.Consumer) (consumer.Client, error) {
 	return client, nil
 }
 
+// IsKeyless reports whether the messages of a consumer's broker have no key of the broker's own.
+func IsKeyless(c config.Consumer) bool {
+	text, _ := c.From.Broker().Connect() // NewSource reports the error
+	kind, err := lookUp(sourcesByScheme(), text)
+	return err == nil && kind.keyless
+}
+
 // sourceOptions hands out the options that say what to read. The rest say how to connect, and
 // are those of the broker.
 type sourceOptions struct {

@@ -51,6 +51,12 @@ func (t *Table) Backlog(ctx context.Context, limit int) (events int, err error) 
 	return events, err
 }
 
+// KeysWithout implements [dbapi.Intake].
+func (t *Table) KeysWithout(ctx context.Context, header string) ([]string, error) {
+	query := t.render("SELECT DISTINCT key FROM {{outbox}} WHERE ") + t.dialect.Header.Of(header) + " = ''"
+	return sqldialect.Collect(ctx, t.db, query, nil, sqldialect.Value[string])
+}
+
 // Store implements [dbapi.Intake].
 func (t *Table) Store(ctx context.Context, b dbapi.Batch) ([]int, error) {
 	if t.dialect.SingleWriter {

@@ -1,0 +1,146 @@
+package consume
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/wire"
+)
+
+const uuid = "0190c8e2-0000-7000-8000-00000000000a"
+
+func plain(payload, position string, headers ...string) consumer.Delivery {
+	d := consumer.Delivery{Topic: "orders", Position: position, Message: wire.Message{Payload: []byte(payload), Headers: map[string]string{}}}
+	for pair := range slices.Chunk(headers, 2) {
+		d.Headers[pair[0]] = pair[1]
+	}
+	return d
+}
+
+func TestEachFormatKeepsItsID(t *testing.T) {
+	for _, format := range []string{wire.CloudEvents, wire.Structured, wire.Raw, wire.Debezium, wire.Watermill} {
+		encoder, err := wire.New(format, "")
+		testutil.Must(t, err)
+		d := consumer.Delivery{Topic: "orders", Key: "k", Position: "1"}
+		d.Message, err = encoder.Encode(&wire.Event{Identity: uuid, Topic: "orders", Key: "k", ContentType: "application/json", Payload: []byte("17")})
+		testutil.Must(t, err)
+		if format == wire.Raw {
+			d.ID = uuid
+		}
+		if e := (Decoder{}).decode(d); e.ID != uuid || e.Key != "k" || e.Headers[headerKey] != "k" || string(e.Payload) != "17" || e.ContentType != "application/json" {
+			t.Errorf("%s: %+v", format, e)
+		}
+	}
+}
+
+func TestDifferentMessagesHaveDifferentIDs(t *testing.T) {
+	recreated, elsewhere, named := plain("a", "1"), plain("a", "1"), plain("a", "")
+	recreated.Time, elsewhere.Topic, named.ID = time.Unix(1, 0), "refunds", "m1"
+	seen := map[string]bool{}
+	for i, d := range []consumer.Delivery{
+		plain("a", "1"), plain("a", "2"), plain("b", "1"), recreated, elsewhere, named, plain("a", ""), plain("a", ""),
+		plain("a", "3", "id", "17"), plain("b", "4", "id", "17"), plain("", "5", "id", "17", "state", "on"), plain("", "6", "id", "17", "state", "off"),
+		plain("a", "7", "id", "\x00"),
+	} {
+		e, err := Decoder{}.normalize(d)
+		id := restore(relay.Event{Headers: e.Headers}).Identity
+		if stable := (Decoder{}).decode(d).ID == e.ID; err != nil || seen[id] || stable != (d.Position+d.ID != "") {
+			t.Errorf("message %d: id %q, stable %t, %v", i, id, stable, err)
+		}
+		seen[id] = true
+	}
+}
+
+// Inboxes hold these ids, so a change would apply redeliveries twice.
+func TestDerivedIDsNeverChange(t *testing.T) {
+	for want, d := range map[string]consumer.Delivery{"430b7efe-a241-8bda-a7de-0476d6905d59": plain("a", "1"), "orders#7de598b3ff8a99638e1f9bf49260baa0 17": plain("a", "1", "id", "17")} {
+		if got := (Decoder{}).decode(d).ID; got != want {
+			t.Errorf("id %q, want %q", got, want)
+		}
+	}
+}
+
+func TestSettingsSelectTheIDKeyAndType(t *testing.T) {
+	d := plain(`{"n": 9007199254740993, "order": {"id": "o1"}}`, "1", "id", "17", "Kind", "placed")
+	if e := (Decoder{ID: "json:n", Key: "json:order.id", Type: "header:kind"}).decode(d); e.ID != "orders 9007199254740993" || e.Key != "o1" || e.Type != "placed" {
+		t.Errorf("%+v", e)
+	}
+	for dec, want := range map[Decoder]string{{}: "", {KeylessSource: true}: "orders", {KeylessSource: true, Key: "none"}: ""} {
+		if got := dec.decode(d).Key; got != want {
+			t.Errorf("%+v: key %q, want %q", dec, got, want)
+		}
+	}
+	if _, err := (Decoder{Key: "json:order"}).normalize(d); err == nil || !strings.Contains(err.Error(), "key_from") {
+		t.Errorf("an object as the key: %v", err)
+	}
+}
+
+func rowsOf(dec Decoder, d consumer.Delivery, maxStored int) (events []relay.Event) {
+	for _, row := range new(Config).rows(&message{Delivery: d, event: dec.decode(d)}, 0, maxStored) {
+		events = append(events, relay.Event{Identity: row.ID.String(), Key: row.Key, Headers: row.Headers, Payload: row.Payload})
+	}
+	return events
+}
+
+func FuzzARetriedMessageIsDecodedAsOnArrival(f *testing.F) {
+	f.Add(`{"a":{"b":1}}`, "k", "v")
+	f.Add("\xff", "\x00%41", "\xfe %")
+	f.Fuzz(func(t *testing.T, payload, key, value string) {
+		d, dec := plain(payload, "0/1", "note", value), Decoder{Type: "json:a.b"}
+		d.Key, d.Time = key, time.Unix(17, 5000)
+		want, wantErr := dec.normalize(d)
+		row := refuse(d, "", "cause")
+		got, err := dec.reconsider(relay.Event{Headers: row.Headers, Payload: row.Payload})
+		if wantErr == nil && row.Headers[headerOrigin] != "" && (err != nil || !maps.Equal(got.Headers, want.Headers) || !bytes.Equal(got.Payload, want.Payload)) {
+			t.Errorf("%+v, %v, want %+v", got, err, want)
+		}
+	})
+}
+
+func TestOnlyAWholeMessageIsRetried(t *testing.T) {
+	older := relay.Event{Headers: map[string]string{headerTopic: "orders", headerContentType: "", headerPosition: "1"}, Payload: []byte("abcd")}
+	older.Identity = fingerprint(older.Headers, older.Payload)
+	older.Headers[headerRefused] = "not a CloudEvent"
+	if got, err := (Decoder{}).reconsider(older); err != nil || string(got.Payload) != "abcd" {
+		t.Errorf("an older version's dead letter: %+v, %v", got, err)
+	}
+	older.Payload = older.Payload[:2]
+	for i, part := range append(rowsOf(Decoder{ID: "json:id"}, plain("abcd", "1"), 2), older) {
+		if _, err := (Decoder{}).reconsider(part); err == nil {
+			t.Errorf("part %d would be delivered", i)
+		}
+	}
+}
+
+// failingSubject is a broker that rejects the key "bad".
+type failingSubject struct{ relay.Broker }
+
+func (failingSubject) Publish(_ context.Context, events []relay.Event) []error {
+	errs := make([]error, len(events))
+	for i, e := range events {
+		if e.Key == "bad" {
+			errs[i] = relay.Rejected(errors.New("bad"))
+		}
+	}
+	return errs
+}
+
+func TestPublishHoldsTheKeyOfARow(t *testing.T) {
+	var rows []relay.Event
+	for _, c := range [][2]string{{"a", "bad"}, {"b", "good"}, {"a", "next"}, {"b", "\x00"}, {"b", "good"}, {"c", "good"}} {
+		rows = append(rows, rowsOf(Decoder{}, consumer.Delivery{Key: c[0], Message: binary(map[string]string{headerSubject: c[1]})}, 1)...)
+	}
+	got := destination{Broker: failingSubject{}, keyIsSubject: true}.Publish(t.Context(), rows)
+	if !relay.IsRejected(got[0]) || got[1] != nil || !errors.Is(got[2], relay.ErrHeld) || !relay.IsPermanent(got[3]) || !errors.Is(got[4], relay.ErrHeld) || got[5] != nil {
+		t.Errorf("results: %v", got)
+	}
+}

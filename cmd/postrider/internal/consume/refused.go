@@ -1,0 +1,89 @@
+package consume
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/wire"
+)
+
+// A message that cannot be delivered is stored as it came, with its headers percent-encoded. Each
+// attempt to deliver that row decodes the message again, with the settings of that time.
+const (
+	// headerRefused marks such a row. Until the row is stored, it holds the cause.
+	headerRefused     = "postrider-refused"
+	headerContentType = "postrider-content-type"
+	// headerPosition is its place in the broker, which tells it from an identical message.
+	headerPosition = "postrider-position"
+	// headerOrigin holds the broker's key, id and time, encoded as a URL's query.
+	headerOrigin = "postrider-origin"
+)
+
+// causeSplit begins the cause of a row that holds a part of a payload.
+const causeSplit = "the payload has"
+
+// refuse returns a message in a form that every database can store without losing a byte.
+// Its ID depends on the whole content, so that only a redelivery counts as a duplicate.
+func refuse(d consumer.Delivery, key, cause string) consumer.Event {
+	headers := map[string]string{}
+	for name, value := range d.Headers {
+		headers[wire.EncodeValue(name)] = wire.EncodeValue(value)
+	}
+	headers[headerTopic], headers[headerContentType] = wire.EncodeValue(cmp.Or(d.Topic, Topic)), wire.EncodeValue(d.ContentType)
+	headers[headerPosition] = wire.EncodeValue(d.Position)
+	headers[headerOrigin] = url.Values{"key": {d.Key}, "id": {d.ID}, "time": {d.Time.UTC().Format(time.RFC3339Nano)}}.Encode()
+	id := fingerprint(headers, d.Payload)
+	if headerBytes(headers) > maxHeaders {
+		text, _ := json.Marshal(headers) // a map of strings cannot fail
+		d.Payload, headers = slices.Concat(text, []byte("\n"), d.Payload), map[string]string{headerTopic: Topic}
+		cause += "; the first line of the payload holds the headers"
+	}
+	headers[headerRefused] = cause
+	return consumer.Event{ID: id, Key: key, ContentType: "application/octet-stream", Headers: headers, Payload: d.Payload}
+}
+
+func fingerprint(headers map[string]string, payload []byte) string {
+	text, _ := json.Marshal(headers) // a map of strings cannot fail
+	return eventID(fmt.Sprintf("%s%x", text, sha256.Sum256(payload))).String()
+}
+
+// reconsider returns a refused row as the row that its message would be now.
+func (dec Decoder) reconsider(row relay.Event) (relay.Event, error) {
+	stored, cause := maps.Clone(row.Headers), row.Headers[headerRefused]
+	delete(stored, headerRefused)
+	// Older versions wrote no origin, and did not mark the parts of a message without an id.
+	whole := stored[headerOrigin] != "" || stored[headerID] != "" || fingerprint(stored, row.Payload) == row.Identity
+	if !whole || strings.HasPrefix(cause, causeSplit) {
+		return row, errors.New("it was too large to be stored whole")
+	}
+	origin, _ := url.ParseQuery(stored[headerOrigin]) // refuse has encoded it
+	d := consumer.Delivery{Message: wire.Message{Headers: map[string]string{}, Payload: row.Payload}, Key: origin.Get("key"), ID: origin.Get("id")}
+	d.Time, _ = time.Parse(time.RFC3339Nano, origin.Get("time")) // zero without an origin
+	for name, value := range stored {
+		switch value = wire.DecodeValue(value); name {
+		case headerTopic:
+			d.Topic = value
+		case headerContentType:
+			d.ContentType = value
+		case headerPosition:
+			d.Position = value
+		case headerOrigin, headerKeyRule:
+		default:
+			d.Headers[wire.DecodeValue(name)] = value
+		}
+	}
+	d.Position = cmp.Or(d.Position, row.Identity) // each attempt must have the same id
+	e, err := dec.normalize(d)
+	row.Type, row.ContentType, row.Headers, row.Payload = e.Type, e.ContentType, e.Headers, e.Payload
+	return row, err
+}
