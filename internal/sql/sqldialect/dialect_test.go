@@ -66,6 +66,11 @@ func TestClassify(t *testing.T) {
 		{MySQL, errors.New("Error 1203 (42000): User app already has more than 'max_user_connections' active connections"), Unavailable},
 		{MySQL, errors.New("Error 1226 (42000): User 'app' has exceeded the 'max_user_connections' resource"), Unavailable},
 		{MySQL, errors.New("Error 1213 (40001): Deadlock found"), Busy},
+		{MySQL, errors.New("Error 4031 (HY000): The client was disconnected by the server because of inactivity"), Unavailable},
+		{MySQL, errors.New("Error 3024 (HY000): Query execution was interrupted, maximum statement execution time exceeded"), Unavailable},
+		{MySQL, errors.New("Error 1969 (70100): Query execution was interrupted (max_statement_time exceeded)"), Unavailable},
+		{Postgres, &pgconn.PgError{Code: "25P03"}, Unavailable},
+		{Postgres, &pgconn.PgError{Code: "25P04"}, Unavailable},
 		{MySQL, errors.New("no such customer"), Refused},
 		{SQLite, sqliteError(9), Unavailable}, // the context ended
 		{SQLite, sqliteError(5 | 2<<8), Busy},

@@ -90,6 +90,7 @@ func classOfState(code string) Class {
 		return Busy
 	case strings.HasPrefix(code, "08"), strings.HasPrefix(code, "28"), // connection, login
 		strings.HasPrefix(code, "53"), strings.HasPrefix(code, "57"), strings.HasPrefix(code, "58"), // resources, operator, system
+		code == "25P03", code == "25P04", // the server ended the session: idle in a transaction, transaction_timeout
 		code == "25006": // a standby, until it is promoted
 		return Unavailable
 	}

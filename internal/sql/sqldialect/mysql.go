@@ -116,6 +116,8 @@ func classifyMySQL(err error) (class Class, known bool) {
 		return Unavailable, true
 	case "1317", "1927", "1203", "1226": // an operator ended the statement or the connection; the account is at a limit
 		return Unavailable, true
+	case "4031", "3024", "1969": // an idle session or a statement has timed out
+		return Unavailable, true
 	case "1021", "1114": // the disk is full
 		return Unavailable, true
 	default:
