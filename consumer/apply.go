@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -104,7 +105,9 @@ func (c *Consumer) try(ctx context.Context, j *job, dead *refusal) error {
 func (c *Consumer) transact(ctx context.Context, e *Event, do func(context.Context, transaction) error) (applied bool, err error) {
 	err = c.inTransaction(ctx, func(ctx context.Context, tx transaction) error {
 		var own, err error // own is the handler's, as it is
-		m := inbox.Message{ID: e.ID, Topic: e.Topic, Key: e.Key, SubjectVersion: e.SubjectVersion}
+		// "postrider consume" sends the events of all its topics to one place.
+		topic := cmp.Or(e.Headers["postrider-topic"], e.Topic)
+		m := inbox.Message{ID: e.ID, Topic: topic, Key: e.Key, SubjectVersion: e.SubjectVersion}
 		applied, err = tx.Process(ctx, m, func(ctx context.Context) error {
 			own = do(ctx, tx)
 			return own

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/memory"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
@@ -166,5 +168,20 @@ func TestRun_WarnsOnceOfAPoolThatKeepsTooFewConnections(t *testing.T) {
 		if got := strings.Count(w.log.String(), "SetMaxIdleConns(1)"); got != want {
 			t.Errorf("%d idle connections: %d warnings, want %d", idle, got, want)
 		}
+	}
+}
+
+func TestRun_KeepsVersionsByTheOriginalTopic(t *testing.T) {
+	t.Parallel()
+	w := newSQLiteWorld(t)
+	for i, topic := range []string{"orders", "orders", "customers"} {
+		w.send("17", fmt.Sprint(topic, 5-i), func(e *wire.Event) {
+			e.SubjectVersion, e.Headers = int64(5-i), map[string]string{"postrider-topic": topic}
+		})
+	}
+	w.start(t, note, func(c *consumer.Config) { c.Inbox.Versions = inbox.VersionsSkipStale })
+	testutil.Eventually(t, "all are acknowledged", func() bool { return w.queue.Len() == 0 })
+	if got := w.text(t, "SELECT group_concat(id) FROM applied"); got != "orders5,customers3" {
+		t.Errorf("applied %s", got)
 	}
 }

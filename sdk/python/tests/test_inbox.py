@@ -7,7 +7,7 @@ import asyncpg
 import pytest
 
 from drivers import each
-from postrider import Inbox, NoTransactionError, Received, ValidationError
+from postrider import Inbox, NoTransactionError, Received, ValidationError, from_webhook
 
 inbox = Inbox("billing")
 EVENT = Received(id="é-1")
@@ -141,3 +141,9 @@ def test_a_concurrent_duplicate_waits_for_the_first_delivery(postgres, commit):
         await asyncio.gather(first.close(), second.close())
 
     asyncio.run(race())
+
+
+def test_a_request_of_consume_names_its_topic():
+    headers = {"ce-specversion": "1.0", "ce-id": "1", "Postrider-Topic": "orders"}
+    assert from_webhook(headers, b"", unsigned=True).topic == "orders"
+    assert from_webhook(headers, b"", unsigned=True, topic="own").topic == "own"

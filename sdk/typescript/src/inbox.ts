@@ -23,7 +23,7 @@ export interface InboxMessage<K extends Key = string> {
   id: string;
   /** Needed only with `idsPerSource`. */
   source?: string;
-  /** Needed only with `versions`, which are kept for each topic and key. */
+  /** Needed only with `versions`, which are kept for each topic and key. An event of `postrider consume` names its own. */
   topic?: string;
   key?: K;
   subjectVersion?: number | bigint;
@@ -57,12 +57,14 @@ export function entryMaker(options: InboxOptions, limited: boolean): (consumer: 
     const identity = idsPerSource || headers?.["webhook-id"] === qualified ? qualified : message.id;
     check("id", textProblem(identity, 1024));
     const version = (versions && message.subjectVersion) || 0;
+    const origin = headers?.["postrider-topic"];
+    const topic = message.topic ?? (typeof origin === "string" ? origin : undefined);
     if (version) {
       check("subject_version", versionProblem(version, maxInt64));
-      check("topic", textProblem(message.topic, limited ? 255 : Infinity));
+      check("topic", textProblem(topic, limited ? 255 : Infinity));
       check("key", keyProblem(message.key ?? "", limited ? 1024 : Infinity));
     }
-    return { consumer, identity, topic: message.topic ?? "", key: String(message.key ?? ""), version: BigInt(version) };
+    return { consumer, identity, topic: topic ?? "", key: String(message.key ?? ""), version: BigInt(version) };
   };
 }
 

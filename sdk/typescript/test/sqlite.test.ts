@@ -87,6 +87,16 @@ test("versions need a topic, or those of different topics would be compared", ()
   expect(thrown(() => inTransaction(process))).toMatchObject({ name: "FieldError", field: "topic" });
 });
 
+test("versions are kept by the topic that postrider consume names", () => {
+  const inbox = new Inbox({ versions: "skip_stale" });
+  const applied: number[] = [];
+  for (const [topic, subjectVersion] of [["orders", 5], ["orders", 4], ["customers", 1]] as const) {
+    const event = { id: String(subjectVersion), key: "17", subjectVersion, headers: { "postrider-topic": topic } };
+    inTransaction(() => inbox.process(db, "mail", event, () => void applied.push(subjectVersion)));
+  }
+  expect(applied).toEqual([5, 1]);
+});
+
 test.each(vectors("identities"))("identity: $name", (c) => {
   const error = thrown(() => inTransaction(() => new Inbox({ idsPerSource: c.ids_per_source }).process(db, "mail", decodeVector(c), () => {})));
   expect(error instanceof ForeignMessageError || error?.field === "id").toBe(c.foreign);

@@ -84,7 +84,7 @@ def _event(
     return Received(
         id=known["id"],
         source=known.get("source", ""),
-        topic=topic,
+        topic=topic or own.get("postrider-topic", ""),
         key=known.get("subject", ""),
         type=known.get("type", ""),
         payload=payload,

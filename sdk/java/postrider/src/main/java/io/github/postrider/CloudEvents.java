@@ -61,7 +61,8 @@ final class CloudEvents {
         headers.put(name, attributes.get(name));
       }
     }
-    return new Received(topic, attributes, headers, contentType, payload);
+    String origin = topic.isEmpty() ? headers.getOrDefault("postrider-topic", "") : topic;
+    return new Received(origin, attributes, headers, contentType, payload);
   }
 
   /** Returns the envelope's event if the headers describe the same event, and otherwise null. */

@@ -47,7 +47,7 @@ public final class Received {
     return new Received(topic, attributes, all, contentType, payload);
   }
 
-  /** Returns where the message came from. It is empty for a webhook request. */
+  /** Returns where the message came from. It is empty for a webhook request of a relay. */
   public String topic() {
     return topic;
   }

@@ -164,6 +164,12 @@ class InboxTest extends DatabaseFixture {
   }
 
   @Test
+  void takesTheTopicFromARequestOfConsume() {
+    var headers = Map.of("ce-specversion", "1.0", "ce-id", "1", "Postrider-Topic", "orders");
+    assertEquals("orders", Webhook.unsigned().receive(headers, null).topic());
+  }
+
+  @Test
   void refusesVersionsWithoutATopic() {
     Inbox versioned = Inbox.builder("billing").versions(Inbox.Versions.SKIP_STALE).build();
     Received bare = Testing.received(ORDER.toBuilder().subjectVersion(1).build()).withTopic("");
