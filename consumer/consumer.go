@@ -25,6 +25,7 @@ type Consumer struct {
 
 	// The two things that can be away.
 	source, database outage.Tracker
+	acks             outage.Acks
 }
 
 // New returns a consumer. It touches neither the broker nor the database; an error is
@@ -132,7 +133,11 @@ func (c *Consumer) work(ctx, stop context.Context, j *job) {
 		} else {
 			c.counts.returned.Add(1)
 		}
-		if err := end(settle); err != nil {
+		err := end(settle)
+		if done {
+			c.acks.Record(c.cfg.Logger, j.Lost, err)
+		}
+		if err != nil {
 			c.cfg.Logger.Debug("message not settled: it comes again", "event", j.event.ID, "error", text(err))
 		}
 		cancel()

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -49,7 +50,7 @@ func (c *Consumer) Status() Status {
 	messages, bytes := c.hand.size()
 	n := &c.counts
 	return Status{
-		Name: c.cfg.Name, Source: c.source.Cause(), Database: c.database.Cause(),
+		Name: c.cfg.Name, Source: cmp.Or(c.source.Cause(), c.acks.Cause()), Database: c.database.Cause(),
 		InHand: messages, Memory: bytes, Waiting: int(n.waiting.Load()),
 		Received: n.received.Load(), Applied: n.applied.Load(), Repeated: n.repeated.Load(), Dead: n.dead.Load(),
 		Rejected: n.rejected.Load(), Hindered: n.hindered.Load(), Returned: n.returned.Load(),

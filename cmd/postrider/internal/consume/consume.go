@@ -12,6 +12,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -100,7 +101,7 @@ func (r *Reader) Status() consumer.Status {
 	s, w := r.source, r.writer
 	messages, size := s.unsettled()
 	status := consumer.Status{
-		Name: w.owner(), Source: s.outage.Cause(), Database: w.outage.Cause(), InHand: len(messages), Memory: size,
+		Name: w.owner(), Source: cmp.Or(s.outage.Cause(), s.acks.Cause()), Database: w.outage.Cause(), InHand: len(messages), Memory: size,
 		Received: s.received.Load(), Returned: s.returned.Load(), Applied: w.applied.Load(), Repeated: w.repeated.Load(),
 		Rejected: w.rejected.Load(), Hindered: w.hindered.Load(), ApplySeconds: w.applyTime.Snapshot(), LagSeconds: w.lag.Snapshot(),
 	}

@@ -42,6 +42,7 @@ func (m *message) isLost() bool {
 type source struct {
 	*Config
 	outage             outage.Tracker
+	acks               outage.Acks
 	received, returned atomic.Int64
 
 	answer   chan []*message // of the open request, or nil
@@ -152,8 +153,8 @@ func (s *source) settle(ctx context.Context, messages []*message) {
 			if !m.stored {
 				s.returned.Add(1)
 				m.Receipt.Return(ctx) //nolint:errcheck // it comes again either way
-			} else if err := m.Receipt.Ack(ctx); err != nil {
-				s.Logger.Debug("message not acknowledged: it comes again", "error", err)
+			} else {
+				s.acks.Record(s.Logger, m.Lost, m.Receipt.Ack(ctx))
 			}
 		})
 	}
