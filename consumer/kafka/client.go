@@ -71,7 +71,7 @@ func (c *Client) connect() error {
 	if c.kafka != nil {
 		return nil
 	}
-	g := newGroup(c.cfg.HandOver)
+	g := newGroup(c.cfg.Group, c.cfg.HandOver)
 	options, err := c.cfg.options(g)
 	if err != nil {
 		return err

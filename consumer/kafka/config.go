@@ -21,6 +21,9 @@ type Config struct {
 	Group string
 	// Topics are those to receive.
 	Topics []string
+	// Start is the time from which a partition is read if the group has no offset for it.
+	// Default: its oldest event.
+	Start time.Time
 	// SessionTimeout is after what silence a member's partitions are given to others:
 	// how long events stand still after a kill. The cluster allows 6s and more, if it is
 	// not set up otherwise. Default 10s.
@@ -74,6 +77,9 @@ func (c *Config) options(g *group) ([]kgo.Opt, error) {
 		kgo.MetadataMaxAge(time.Minute),              // until new partitions are found
 		kgo.FetchMaxBytes(16 << 20),                  // buffered for each server, beside what is in hand
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), // of producers that have transactions
+	}
+	if !c.Start.IsZero() {
+		options = append(options, kgo.ConsumeStartOffset(kgo.NewOffset().AfterMilli(c.Start.UnixMilli())), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	}
 	options = append(options, own...)
 	return append(options,

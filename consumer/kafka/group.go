@@ -17,6 +17,7 @@ import (
 // methods revoked and lost are called by franz-go, one at a time, and never between a
 // poll and the note of what it brought.
 type group struct {
+	name     string
 	handOver time.Duration
 	// closing is closed when the member leaves, and hurried has a token when the context
 	// of a Receive has ended: handlers are not waited for then.
@@ -29,9 +30,9 @@ type group struct {
 	begun map[string]map[int32]kgo.Offset
 }
 
-func newGroup(handOver time.Duration) *group {
+func newGroup(name string, handOver time.Duration) *group {
 	return &group{
-		handOver: handOver, closing: make(chan struct{}), hurried: make(chan struct{}, 1),
+		name: name, handOver: handOver, closing: make(chan struct{}), hurried: make(chan struct{}, 1),
 		partitions: map[string]map[int32]*partition{}, begun: map[string]map[int32]kgo.Offset{},
 	}
 }
@@ -83,7 +84,7 @@ func (g *group) add(client *kgo.Client, fetches kgo.Fetches) (received bool, los
 				p.topic, p.id, next, from.LogStartOffset-1)
 		}
 		for _, r := range from.Records {
-			g.ready = append(g.ready, p.receive(r))
+			g.ready = append(g.ready, p.receive(r, from.LogStartOffset))
 		}
 	})
 	return received, lost

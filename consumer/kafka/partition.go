@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -36,8 +37,11 @@ type partition struct {
 	gone    bool
 }
 
-func (p *partition) receive(record *kgo.Record) *receipt {
+func (p *partition) receive(record *kgo.Record, logStart int64) *receipt {
 	r := &receipt{of: p, at: kgo.EpochOffset{Epoch: record.LeaderEpoch, Offset: record.Offset}, record: record}
+	if r.from = record.Offset; p.next.Offset >= max(logStart, 0) {
+		r.from = min(p.next.Offset, record.Offset) // compacted records and transaction markers lie between
+	}
 	p.open = append(p.open, r)
 	p.next = kgo.EpochOffset{Epoch: record.LeaderEpoch, Offset: record.Offset + 1}
 	return r
@@ -76,6 +80,7 @@ type receipt struct {
 	// applied. The leader's epoch lets the cluster notice when its log was cut since.
 	at     kgo.EpochOffset
 	record *kgo.Record // nil once it is applied
+	from   int64       // see [sourcelog.Place]
 }
 
 var errGone = errors.New("the partition has gone to another member of the group, where the message comes again")
@@ -107,11 +112,22 @@ func (r *receipt) Return(context.Context) error {
 	return nil
 }
 
-// delivery undoes what broker/kafka does to an event: Kafka carries all bytes as they
-// are, and attributes of CloudEvents under "ce_".
+// Place implements [sourcelog.Placed].
+func (r *receipt) Place() sourcelog.Place {
+	return sourcelog.Place{Partition: partitionName(r.of.group.name, r.of.topic, r.of.id), From: r.from, Offset: r.at.Offset}
+}
+
 func (r *receipt) delivery() consumer.Delivery {
-	m := wire.Message{Headers: make(map[string]string, len(r.record.Headers)), Payload: r.record.Value}
-	for _, h := range r.record.Headers {
+	d := decode(r.record)
+	d.Lost, d.Receipt = r.of.lost, r
+	return d
+}
+
+// decode undoes what broker/kafka does to an event: Kafka carries all bytes as they
+// are, and attributes of CloudEvents under "ce_".
+func decode(record *kgo.Record) consumer.Delivery {
+	m := wire.Message{Headers: make(map[string]string, len(record.Headers)), Payload: record.Value}
+	for _, h := range record.Headers {
 		if attribute, ok := strings.CutPrefix(h.Key, "ce_"); ok {
 			m.Headers["ce-"+attribute] = string(h.Value)
 		} else if h.Key == "content-type" {
@@ -121,7 +137,7 @@ func (r *receipt) delivery() consumer.Delivery {
 		}
 	}
 	return consumer.Delivery{
-		Message: m, Topic: r.record.Topic, Lost: r.of.lost, Receipt: r,
-		Key: string(r.record.Key), Position: fmt.Sprintf("%d/%d", r.record.Partition, r.record.Offset), Time: r.record.Timestamp,
+		Message: m, Topic: record.Topic,
+		Key: string(record.Key), Position: fmt.Sprintf("%d/%d", record.Partition, record.Offset), Time: record.Timestamp,
 	}
 }

@@ -20,6 +20,7 @@ import (
 // [consumer.Extender].
 type Client struct {
 	cfg      Config
+	given    Config // without the defaults and the client's own connection
 	patience atomic.Int64
 
 	// What follows belongs to whoever receives.
@@ -31,6 +32,7 @@ type Client struct {
 	batch     jetstream.MessageBatch  // the request on its way, if any
 	pin       string                  // the server's name for this client, where it pins one
 	last      uint64                  // number of the last delivery
+	follows   uint64                  // the place after the last delivery, if that was a first delivery in this request
 	gathering bool
 	recall    *recall    // the last step of gathering, while it runs
 	ready     []*receipt // received, not returned yet
@@ -57,11 +59,12 @@ var errClosed = errors.New("nats consumer: closed")
 
 // New returns a client. It asks the server nothing: the first Receive does.
 func New(cfg Config) (*Client, error) {
+	given := cfg
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	c := &Client{cfg: cfg, receiving: make(chan struct{}, 1), gathering: !cfg.Shared, hand: hand{held: map[uint64]*receipt{}}}
+	c := &Client{cfg: cfg, given: given, receiving: make(chan struct{}, 1), gathering: !cfg.Shared, hand: hand{held: map[uint64]*receipt{}}}
 	c.lost = make(chan struct{})
 	c.patience.Store(int64(cfg.AckWait))
 	return c, nil
@@ -130,7 +133,7 @@ func (c *Client) next(ctx context.Context, limit int) error {
 		if err != nil {
 			return err
 		}
-		c.batch = batch
+		c.batch, c.follows = batch, 0
 	}
 	select {
 	case m, ok := <-c.batch.Messages():
@@ -181,9 +184,16 @@ func (c *Client) take(m jetstream.Msg) {
 	if !c.cfg.Shared && meta.Sequence.Consumer != c.last+1 {
 		c.gathering, c.recall = true, nil
 	}
+	from := meta.Sequence.Stream
+	if c.follows > 0 && meta.NumDelivered == 1 && meta.Sequence.Consumer == c.last+1 {
+		from = min(from, c.follows)
+	}
+	if c.follows = 0; meta.NumDelivered == 1 {
+		c.follows = meta.Sequence.Stream + 1
+	}
 	c.last, c.heard = meta.Sequence.Consumer, time.Now()
 	if r := c.hand.put(c, m, meta); r != nil {
-		c.ready = append(c.ready, r)
+		r.from, c.ready = from, append(c.ready, r)
 	}
 }
 

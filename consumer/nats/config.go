@@ -29,6 +29,8 @@ type Config struct {
 	Consumer string
 	// Subjects are those that a new consumer takes. Default: all of the stream.
 	Subjects []string
+	// Start is the time from which a new consumer reads. Default: the stream's oldest message.
+	Start time.Time
 	// AckWait is after what time the server gives a new consumer's message to somebody
 	// else: how long events stand still after a kill. Default 10s.
 	AckWait time.Duration
@@ -86,6 +88,9 @@ func (c Config) wanted(pinned bool) jetstream.ConsumerConfig {
 		w.FilterSubject = c.Subjects[0] // servers before 2.10 know no list
 	} else {
 		w.FilterSubjects = c.Subjects
+	}
+	if !c.Start.IsZero() {
+		w.DeliverPolicy, w.OptStartTime = jetstream.DeliverByStartTimePolicy, &c.Start
 	}
 	if pinned {
 		w.PriorityPolicy, w.PriorityGroups, w.PinnedTTL = jetstream.PriorityPolicyPinned, []string{group}, c.AckWait

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -18,6 +19,7 @@ type receipt struct {
 	client *Client
 	place  uint64    // in the stream
 	stored time.Time // there
+	from   uint64    // see [sourcelog.Place]
 	msg    jetstream.Msg
 	// doubted says that the server may not wait for it any more, until it comes again.
 	doubted bool
@@ -134,19 +136,29 @@ func (r *receipt) Ack(context.Context) error { return r.client.hand.end(r, jetst
 // Return implements [consumer.Receipt].
 func (r *receipt) Return(context.Context) error { return r.client.hand.end(r, jetstream.Msg.Nak) }
 
-// delivery undoes what broker/nats does to an event.
+// Place implements [sourcelog.Placed].
+func (r *receipt) Place() sourcelog.Place {
+	return sourcelog.Place{Partition: r.client.given.partitionName(), From: int64(r.from), Offset: int64(r.place)}
+}
+
 func (r *receipt) delivery() consumer.Delivery {
 	m := r.message()
+	d := decode(&jetstream.RawStreamMsg{Subject: m.Subject(), Sequence: r.place, Header: m.Headers(), Data: m.Data(), Time: r.stored})
+	d.Receipt, d.Lost = r, r.client.lost
+	return d
+}
+
+// decode undoes what broker/nats does to an event.
+func decode(m *jetstream.RawStreamMsg) consumer.Delivery {
 	headers, contentType := wire.Restore(func(yield func(string, string) bool) {
-		for name, values := range m.Headers() {
+		for name, values := range m.Header {
 			if len(values) > 0 && !strings.HasPrefix(name, "Nats-") && !yield(name, values[0]) {
 				return
 			}
 		}
 	})
 	return consumer.Delivery{
-		Message: wire.Message{Headers: headers, ContentType: contentType, Payload: m.Data()},
-		Topic:   m.Subject(), Position: strconv.FormatUint(r.place, 10), Receipt: r, Lost: r.client.lost,
-		ID: m.Headers().Get(jetstream.MsgIDHeader), Time: r.stored,
+		Message: wire.Message{Headers: headers, ContentType: contentType, Payload: m.Data},
+		Topic:   m.Subject, Position: strconv.FormatUint(m.Sequence, 10), ID: m.Header.Get(jetstream.MsgIDHeader), Time: m.Time,
 	}
 }

@@ -11,6 +11,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/sourcelog"
 )
 
 // Client receives from a Redis stream. It implements [consumer.Client] and [consumer.Extender].
@@ -51,7 +52,7 @@ func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, e
 	for ctx.Err() == nil {
 		r, err := c.read(ctx, min(limit, maxRead))
 		if len(r.entries) > 0 {
-			return c.hold(r.entries), nil
+			return c.hold(r), nil
 		}
 		if err == nil {
 			err = c.wait(ctx, r)
@@ -73,7 +74,7 @@ func (c *Client) read(ctx context.Context, limit int) (r reply, err error) {
 	if err := c.conn.open(ctx, c.cfg); err != nil {
 		return r, err
 	}
-	args := []any{c.cfg.Group, c.lease, c.cfg.Lease.Milliseconds(), limit, !c.sawGroup}
+	args := []any{c.cfg.Group, c.lease, c.cfg.Lease.Milliseconds(), limit, !c.sawGroup, c.cfg.startID()}
 	for id := range c.held.Range {
 		args = append(args, id)
 	}
@@ -105,12 +106,15 @@ func (c *Client) wait(ctx context.Context, r reply) error {
 	return nil
 }
 
-func (c *Client) hold(entries []any) []consumer.Delivery {
-	deliveries := make([]consumer.Delivery, len(entries))
-	for i, entry := range entries {
-		id := at[string](entry, 0)
-		c.held.Store(id, nil)
-		deliveries[i] = consumer.Delivery{Message: decode(at[[]any](entry, 1)), Topic: c.cfg.Stream, Position: id, Receipt: receipt{c, id}}
+func (c *Client) hold(r reply) []consumer.Delivery {
+	deliveries, follows := make([]consumer.Delivery, len(r.entries)), offsetOf(r.detail)+1
+	for i, entry := range r.entries {
+		record := c.cfg.record(entry)
+		place := sourcelog.Place{Partition: c.cfg.partitionName(), From: min(follows, record.Offset), Offset: record.Offset}
+		follows = max(follows, record.Offset+1) // a pending entry is before the group's position
+		c.held.Store(record.Position, nil)
+		record.Receipt = receipt{c, record.Position, place}
+		deliveries[i] = record.Delivery
 	}
 	return deliveries
 }
@@ -141,9 +145,13 @@ func (c *Client) Close(ctx context.Context) error {
 
 // receipt is an entry that its client holds.
 type receipt struct {
-	of *Client
-	id string
+	of    *Client
+	id    string
+	place sourcelog.Place
 }
+
+// Place implements [sourcelog.Placed].
+func (r receipt) Place() sourcelog.Place { return r.place }
 
 // Ack implements [consumer.Receipt]. After an error, the next read returns the entry again.
 func (r receipt) Ack(ctx context.Context) error {

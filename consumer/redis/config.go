@@ -17,9 +17,10 @@ type Config struct {
 	Connect func(ctx context.Context, stream string) (*goredis.Client, error)
 	// Stream is the stream's key.
 	Stream string
-	// Group is the consumer group. If it is missing at the first read, it is created at the
-	// stream's oldest entry.
+	// Group is the consumer group. If it is missing at the first read, it is created.
 	Group string
+	// Start is the time from which a new group reads. Default: the stream's oldest entry.
+	Start time.Time
 	// Lease is how long the other processes wait for a silent reader, so how long events stand
 	// still after a kill. At least 1s. Default 10s.
 	Lease time.Duration
@@ -48,4 +49,12 @@ func (c Config) validate() error {
 		bad("lease: %s is below 1s", c.Lease)
 	}
 	return errors.Join(errs...)
+}
+
+// startID returns the last id before Start.
+func (c Config) startID() string {
+	if c.Start.UnixMilli() <= 0 {
+		return "0"
+	}
+	return idAt(c.Start.UnixMilli()<<sequenceBits - 1)
 }

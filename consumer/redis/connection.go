@@ -20,7 +20,7 @@ const (
 	// interrupts a request, and that also fails the acknowledgements in flight.
 	cancelGrace = 2 * time.Second
 
-	privileges = "+eval +evalsha +script|load +exists +xinfo +xgroup +xreadgroup +xread +xrange +xpending +xack"
+	privileges = "+eval +evalsha +script|load +exists +xinfo +xgroup +xreadgroup +xread +xrange +xrevrange +xpending +xack"
 )
 
 var (

@@ -2,6 +2,8 @@ package dbapi
 
 import (
 	"context"
+	"errors"
+	"slices"
 
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/outbox"
@@ -16,6 +18,8 @@ type Intake interface {
 	// transactions that claim an id, at most one may commit. Only an error about a value of a
 	// message is marked with relay.Rejected.
 	Store(ctx context.Context, b Batch) (stored []int, err error)
+	// Positions returns the numbers that the batches of a consumer have stored, by name.
+	Positions(ctx context.Context, consumer string) (map[string]int64, error)
 	// Classify sorts an error of the other methods.
 	Classify(err error) inboxdb.Class
 	// MaxPayload returns the size of the largest payload that a row can hold, at least [SmallPayload].
@@ -35,8 +39,35 @@ type Batch struct {
 	// Consumer is the name in the inbox.
 	Consumer string
 	Messages []Message
+	// Moves come first in the transaction, in their order.
+	Moves []Move
 	// DryRun rolls the transaction back.
 	DryRun bool
+}
+
+// Move changes a position that is exactly From. Otherwise its batch fails with [ErrMoved].
+type Move struct {
+	Name     string
+	From, To int64
+}
+
+// Absent is the From of a [Move] that creates a position.
+const Absent = -1
+
+// PositionTopic is the topic under which positions are kept among the inbox's versions.
+const PositionTopic = "postrider:position"
+
+// ErrMoved says that a position is not where a [Move] expected it. Nothing was stored.
+var ErrMoved = errors.New("the stored position has changed")
+
+// Due returns the indexes of the messages to store, given those that were new to the inbox.
+func (b Batch) Due(fresh []int) (due []int) {
+	for i, m := range b.Messages {
+		if m.Again || slices.Contains(fresh, i) {
+			due = append(due, i)
+		}
+	}
+	return due
 }
 
 // Rows returns the rows of the messages with the given indexes.
@@ -51,6 +82,8 @@ func (b Batch) Rows(indexes []int) (rows []Row) {
 type Message struct {
 	ID   string
 	Rows []Row
+	// Again stores the rows even if the inbox has the ID.
+	Again bool
 }
 
 // Row is a complete event that an [Intake] stores without validating it.

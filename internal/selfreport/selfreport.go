@@ -25,6 +25,10 @@ type Report struct {
 	NoRoute []string `json:"no_route,omitempty"`
 	// Partial says that the lists are incomplete.
 	Partial bool `json:"partial,omitempty"`
+	// SourceBacklog counts the messages that wait in a consumer's broker, and SourceRemoved those
+	// that it has removed before they were read.
+	SourceBacklog int64 `json:"source_backlog,omitempty"`
+	SourceRemoved int64 `json:"source_removed,omitempty"`
 }
 
 // Outage is a destination that is down.
@@ -78,7 +82,7 @@ const (
 // Attach adds the report to the lines of a renewal.
 func (r Report) Attach(lines []string) []string {
 	switch last := len(lines) - 1; {
-	case r.IsZero():
+	case r.IsZero() && r.SourceBacklog+r.SourceRemoved == 0:
 		return lines
 	case last >= 0 && strings.HasPrefix(lines[last], "="):
 		return append(lines[:last:last], lines[last]+separator+r.encode())

@@ -1,5 +1,5 @@
-// Package sourcereport adds to a relay's self-report that "postrider consume" cannot take messages
-// from its source. The relay knows no source, so its context carries the check to the store.
+// Package sourcereport adds to a relay's self-report what "postrider consume" knows of
+// its source. The relay knows no source, so its context carries the check to the store.
 package sourcereport
 
 import (
@@ -12,26 +12,39 @@ import (
 // broker marks the outage of a source.
 const broker = "(source)"
 
+// RemovedHint is the remedy for messages that the broker has removed before they were read.
+const RemovedHint = "Replay them from the producer, and raise the broker's retention."
+
+// State is what a consumer reports.
+type State struct {
+	// Err is why it takes no messages.
+	Err error
+	// Backlog and Removed are as in [selfreport.Report].
+	Backlog, Removed int64
+}
+
 type checkKey struct{}
 
-// With returns a context whose lease renewals report the error of check.
-func With(ctx context.Context, check func() error) context.Context {
+// With returns a context whose lease renewals report the result of check.
+func With(ctx context.Context, check func() State) context.Context {
 	return context.WithValue(ctx, checkKey{}, check)
 }
 
-// Attach adds the source's error, if there is one, to the lines of a renewal.
+// Attach adds the source's state, if there is one, to the lines of a renewal.
 func Attach(ctx context.Context, lines []string) []string {
-	check, ok := ctx.Value(checkKey{}).(func() error)
+	check, ok := ctx.Value(checkKey{}).(func() State)
 	if !ok {
 		return lines
 	}
-	err := check()
-	if err == nil {
+	s := check()
+	if s.Err == nil && s.Backlog+s.Removed == 0 {
 		return lines
 	}
 	rest, encoded := selfreport.Detach(lines)
 	r := selfreport.Decode(encoded)
-	r.Outages = slices.Insert(r.Outages, 0, selfreport.Outage{Broker: broker, Cause: err.Error()})
+	if r.SourceBacklog, r.SourceRemoved = s.Backlog, s.Removed; s.Err != nil {
+		r.Outages = slices.Insert(r.Outages, 0, selfreport.Outage{Broker: broker, Cause: s.Err.Error()})
+	}
 	return r.Attach(slices.Clip(rest))
 }
 

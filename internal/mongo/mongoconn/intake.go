@@ -80,6 +80,11 @@ func (c *Conn) store(ctx context.Context, db *mongobase.DB, b dbapi.Batch) ([]in
 	if err := c.hasOutbox.Require(ctx, db.Database, db.Outbox.Name()); err != nil {
 		return nil, err
 	}
+	for _, m := range b.Moves {
+		if err := move(ctx, db, b.Consumer, m); err != nil {
+			return nil, err
+		}
+	}
 	ids := make([]string, len(b.Messages))
 	for i, m := range b.Messages {
 		ids[i] = m.ID
@@ -88,6 +93,7 @@ func (c *Conn) store(ctx context.Context, db *mongobase.DB, b dbapi.Batch) ([]in
 	if err != nil {
 		return nil, err
 	}
+	stored = b.Due(stored)
 	var docs []bson.D
 	for _, row := range b.Rows(stored) {
 		if row.Cause == "" {

@@ -18,7 +18,6 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/cmd/postrider/internal/telemetry"
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/consumer/metrics"
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/sourcereport"
 	"github.com/postrider/postrider/relay"
@@ -47,6 +46,7 @@ func newConsumeCommand(a *app) *cobra.Command {
 	flags.Var(&c.settings.Timeout, "timeout", "time limit of one request")
 	flags.IntVar(&c.settings.MaxAttempts, "max-attempts", c.settings.MaxAttempts, "rejections after which an event becomes a dead letter; 0 means no limit")
 	flags.IntVar(&c.settings.MaxBacklog, "max-backlog", c.settings.MaxBacklog, "stop reading while this many events are undelivered")
+	flags.StringVar(&c.settings.Start, "start", c.settings.Start, "where a new consumer starts: beginning, end or a `TIME`")
 	return cmd
 }
 
@@ -58,6 +58,9 @@ func (c *consumeCommand) load(cmd *cobra.Command) (*config.Config, error) {
 	c.loader.consumerFlags = func(one *config.Consumer) {
 		one.From.SetURL(c.from)
 		one.To.SetURL(c.to)
+		if cmd.Flags().Changed("start") {
+			one.Start = c.settings.Start
+		}
 		if cmd.Flags().Changed("timeout") {
 			one.Timeout = c.settings.Timeout
 		}
@@ -76,8 +79,6 @@ func (c *consumeCommand) load(cmd *cobra.Command) (*config.Config, error) {
 		return nil, wrongWithHint("name it with --database URL, in postrider.yaml, or in DATABASE_URL", "%w", errNoDatabase)
 	case !cfg.Consumers[0].From.IsSet():
 		return nil, wrongWithHint("for example: --from 'nats://localhost?stream=orders'", "consumer %q has no source", cfg.Consumers[0].Name)
-	case !cfg.Consumers[0].To.IsSet():
-		return nil, wrongWithHint("for example: --to http://localhost:3000/events", "consumer %q has no destination", cfg.Consumers[0].Name)
 	}
 	return cfg, nil
 }
@@ -86,6 +87,9 @@ func (c *consumeCommand) run(cmd *cobra.Command, _ []string) error {
 	cfg, err := c.load(cmd)
 	if err != nil {
 		return err
+	}
+	if !cfg.Consumers[0].To.IsSet() {
+		return wrongWithHint("for example: --to http://localhost:3000/events", "consumer %q has no destination", cfg.Consumers[0].Name)
 	}
 	log := c.term.logger(cfg.Log)
 	c.loader.logNotes(log)
@@ -119,7 +123,7 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 	})
 	otlp.Measure(ctx, a.relay, admin.Config{Aliases: aliases(cfg.Metrics.Aliases), MaxLabelValues: cfg.Metrics.MaxLabelValues})
 	ready := func() error { return c.intakeError(intake.Status()) }
-	listener := adminListener{term: c.term, conn: c.conn, ready: ready, collectors: []prometheus.Collector{metrics.FromStatus(intake.Status)}}
+	listener := adminListener{term: c.term, conn: c.conn, ready: ready, collectors: []prometheus.Collector{intake.Collector()}}
 	_, stopAdmin, err := listener.listen(ctx, cfg, a, log)
 	if err != nil {
 		return err
@@ -127,7 +131,11 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 	defer stopAdmin()
 
 	log.Info("consumer started", "version", c.assembler.version, "name", one.Name, "tables", d.Prefix, "inspect", c.term.scope.Command("postrider status"))
-	err = runTogether(sourcereport.With(ctx, ready), a.relay.Run, func(ctx context.Context) error {
+	report := func() sourcereport.State {
+		backlog, removed := intake.AtSource()
+		return sourcereport.State{Err: ready(), Backlog: max(backlog, 0), Removed: removed}
+	}
+	err = runTogether(sourcereport.With(ctx, report), a.relay.Run, func(ctx context.Context) error {
 		defer closeSource(source) // another process can read while the relay drains
 		return intake.Run(ctx)
 	})

@@ -201,6 +201,9 @@ func TestConsume_Mistakes(t *testing.T) {
 		"why 7 --consumer b":                                        "id:7",
 		valid + "?secret=" + canary:                                 "secret",
 		valid + " --max-backlog 0":                                  "above 0",
+		valid + " --start soon":                                     "a past time",
+		valid + " --start end --from amqp://" + server + "?queue=q": "from its beginning",
+		"rewind --consumer b --since 1h":                            "--yes",
 		valid + " --prefix p":                                       "do not apply",
 		valid + " --name " + strings.Repeat("n", 201):               "200 bytes",
 	} {

@@ -138,6 +138,7 @@ var subcommands = []func(*app) *cobra.Command{
 	newInitCommand,
 	newRelayCommand,
 	newConsumeCommand,
+	newRewindCommand,
 	newStatusCommand,
 	newWhyCommand,
 	newEventsCommand,

@@ -9,8 +9,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/postrider/postrider/internal/input"
 )
 
 // Consumer is what one "postrider consume" reads, and where it delivers.
@@ -20,6 +23,7 @@ type Consumer struct {
 	From        Endpoint `yaml:"from" doc:"The broker to read."`
 	To          Endpoint `yaml:"to" doc:"The HTTP handler, SQL function or broker that gets the events."`
 	Destination string   `yaml:"destination" doc:"If \"to\" is a broker: the subject, topic or queue there. Default: the one that the event came from."`
+	Start       string   `yaml:"start" default:"beginning" doc:"Where a new consumer starts in Kafka, JetStream or Redis: beginning, end, a time, or a duration before now."`
 	IDFrom      string   `yaml:"id_from" doc:"Where a message's id is: header:NAME, json:PATH or position. Default: the id of its format, or else the broker's."`
 	KeyFrom     string   `yaml:"key_from" doc:"What orders messages: header:NAME, json:PATH, subject or none. Default: the broker's key, or else the partitionkey or the subject."`
 	TypeFrom    string   `yaml:"type_from" doc:"Where a message's type is: header:NAME or json:PATH. Default: the CloudEvents type, or else the topic."`
@@ -125,6 +129,9 @@ func (c *Config) checkConsumers(known Known, problems *Problems) {
 		if strings.ContainsAny(one.Destination, "{}") || strings.Contains(one.Destination, "://") {
 			problems.add(path+".destination", "must be a fixed name, not a template or a URL")
 		}
+		if _, err := one.StartTime(time.Now()); err != nil {
+			problems.add(path+".start", "%v", err)
+		}
 		checkSelector(one.IDFrom, path+".id_from", problems, "position")
 		checkSelector(one.KeyFrom, path+".key_from", problems, "subject", "none")
 		checkSelector(one.TypeFrom, path+".type_from", problems)
@@ -146,6 +153,21 @@ func checkSelector(text, path string, problems *Problems, words ...string) {
 	if text != "" && !slices.Contains(words, text) && (!selector.MatchString(text) || strings.HasPrefix(text, "json:$.")) {
 		problems.add(path, "must be %s or json:PATH, as in json:order.id", strings.Join(append(words, "header:NAME"), ", "))
 	}
+}
+
+// StartTime returns the time from which a new consumer reads, which is zero for the beginning.
+func (c Consumer) StartTime(now time.Time) (time.Time, error) {
+	switch c.Start {
+	case "", "beginning":
+		return time.Time{}, nil
+	case "end":
+		return now, nil
+	}
+	t, err := input.Time(c.Start, now, input.Past)
+	if err != nil || t.After(now) {
+		return t, errors.New("must be beginning, end, a past time (2026-01-31 15:04:05) or a duration (7d)")
+	}
+	return t, nil
 }
 
 // CallsFunction reports whether the destination is a SQL function.

@@ -50,27 +50,35 @@ func (c *Config) owner() string { return "consume:" + c.Name }
 
 // Reader moves messages from the source into the table.
 type Reader struct {
-	source  *source
-	writer  *writer
-	backlog *backlog
+	source   *source
+	follower *follower
+	backlog  *backlog
 }
 
 // New returns a reader. It touches neither the broker nor the database.
 func New(cfg Config) *Reader {
 	cfg.Logger = cfg.Logger.With("consumer", cfg.owner())
 	db := &database{Config: &cfg, outage: outage.Tracker{What: "database", Log: cfg.Logger}}
-	return &Reader{source: newSource(&cfg), writer: &writer{database: db}, backlog: &backlog{database: db}}
+	room := &backlog{database: db}
+	return &Reader{source: newSource(&cfg), follower: newFollower(db, room), backlog: room}
 }
 
 // Run reads until ctx ends, and waits out every outage. It returns an error if the database
 // lacks a table or a privilege at the start. Call it once.
 func (r *Reader) Run(ctx context.Context) error {
-	if err := r.writer.check(ctx); err != nil {
+	if err := r.follower.check(ctx); err != nil {
 		return err
 	}
 	defer r.source.start(ctx)()
+	if r.follower.log != nil {
+		defer r.follower.log.Close()
+		r.follower.follow(ctx)
+	}
 	for ctx.Err() == nil {
-		var recount <-chan time.Time
+		var recount, survey <-chan time.Time
+		if r.follower.log != nil {
+			survey = time.After(time.Until(r.follower.nextSurvey))
+		}
 		if !r.request(ctx) {
 			recount = time.After(time.Until(r.backlog.nextCount))
 		}
@@ -79,8 +87,10 @@ func (r *Reader) Run(ctx context.Context) error {
 			messages = r.source.gather(messages)
 			r.backlog.credit -= len(messages)
 			r.request(ctx) // the next messages arrive while these are stored
-			r.writer.store(ctx, messages)
+			r.follower.store(ctx, messages)
 			r.source.settle(ctx, messages)
+		case <-survey:
+			r.follower.follow(ctx)
 		case <-recount:
 		case <-ctx.Done():
 		}
@@ -98,10 +108,10 @@ func (r *Reader) request(ctx context.Context) bool {
 
 // Status reports without asking the broker or the database.
 func (r *Reader) Status() consumer.Status {
-	s, w := r.source, r.writer
+	s, w := r.source, r.follower
 	messages, size := s.unsettled()
 	status := consumer.Status{
-		Name: w.owner(), Source: cmp.Or(s.outage.Cause(), s.acks.Cause()), Database: w.outage.Cause(), InHand: len(messages), Memory: size,
+		Name: w.owner(), Source: cmp.Or(s.outage.Cause(), w.gaps.Cause(), s.acks.Cause()), Database: w.outage.Cause(), InHand: len(messages), Memory: size,
 		Received: s.received.Load(), Returned: s.returned.Load(), Applied: w.applied.Load(), Repeated: w.repeated.Load(),
 		Rejected: w.rejected.Load(), Hindered: w.hindered.Load(), ApplySeconds: w.applyTime.Snapshot(), LagSeconds: w.lag.Snapshot(),
 	}
@@ -109,6 +119,12 @@ func (r *Reader) Status() consumer.Status {
 		status.Waiting = status.InHand
 	}
 	return status
+}
+
+// AtSource returns the broker's backlog, and how many messages it has removed before they were
+// read. The backlog is negative if it is unknown.
+func (r *Reader) AtSource() (backlog, removed int64) {
+	return r.follower.atBroker.Load(), r.follower.removed.Load()
 }
 
 // sleep reports whether d has passed before the end of ctx.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/sourcelog"
 )
 
 const (
@@ -23,6 +24,7 @@ const (
 // message is a delivery between its arrival and its acknowledgement.
 type message struct {
 	consumer.Delivery
+	place            sourcelog.Place // zero in a queue
 	event            event
 	followsFormerKey bool
 	stored           bool
@@ -136,6 +138,9 @@ func (s *source) receive(ctx context.Context, limit int) []*message {
 	messages := make([]*message, len(deliveries))
 	for i, d := range deliveries {
 		messages[i], s.largest = &message{Delivery: d, event: s.Decoder.decode(d)}, max(s.largest-s.largest/64, len(d.Payload))
+		if placed, ok := d.Receipt.(sourcelog.Placed); ok && placed.Place().Offset != sourcelog.Unknown {
+			messages[i].place = placed.Place()
+		}
 		s.held.Store(messages[i], nil)
 	}
 	return messages

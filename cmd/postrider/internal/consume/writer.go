@@ -23,18 +23,23 @@ const (
 // fault. After every other error, the same batch is tried again.
 type writer struct {
 	*database
+	positions                   positions
 	former                      formerKeys
 	applied, repeated, rejected atomic.Int64
 	applyTime, lag              relay.Histogram
 }
 
-// store marks the messages that it has stored. The others are lost, or ctx has ended.
-func (w *writer) store(ctx context.Context, messages []*message) {
-	for len(messages) > 0 && ctx.Err() == nil {
-		n := batchLength(messages)
-		w.commit(ctx, messages[:n])
+// write marks the messages that it has stored. It stops and reports false at a gap, if a position
+// has changed, or if ctx has ended.
+func (w *writer) write(ctx context.Context, messages []*message) bool {
+	for len(messages) > 0 {
+		n, _ := w.positions.plan(messages[:batchLength(messages)])
+		if n == 0 || !w.commit(ctx, messages[:n]) {
+			return false
+		}
 		messages = messages[n:]
 	}
+	return true
 }
 
 func batchLength(messages []*message) int {
@@ -48,46 +53,57 @@ func batchLength(messages []*message) int {
 }
 
 // commit stores a batch. If a value is rejected, each message gets a transaction of its own.
-func (w *writer) commit(ctx context.Context, batch []*message) {
+func (w *writer) commit(ctx context.Context, batch []*message) bool {
 	var err error
 	rejections := 0
-	w.retry(ctx, func(ctx context.Context) error {
+	answered := w.retry(ctx, func(ctx context.Context) error {
 		batch = slices.DeleteFunc(slices.Clone(batch), (*message).isLost)
-		for err = w.transact(ctx, batch, rejections); relay.IsRejected(err) && rejections < maxRejections; err = w.transact(ctx, batch, rejections) {
-			if len(batch) > 1 {
+		for {
+			switch err = w.transact(ctx, batch, rejections); {
+			case errors.Is(err, dbapi.ErrMoved), relay.IsRejected(err) && len(batch) > 1:
 				return nil
+			case !relay.IsRejected(err) || rejections == maxRejections:
+				return err
 			}
 			rejections++
 			w.rejected.Add(1)
 			w.Logger.Warn("the database refused a value of a message", "error", err)
 		}
-		return err
 	})
-	if relay.IsRejected(err) && len(batch) > 1 {
-		for one := range slices.Chunk(batch, 1) {
-			w.commit(ctx, one)
+	if !answered || !relay.IsRejected(err) {
+		return answered && err == nil
+	}
+	for one := range slices.Chunk(batch, 1) {
+		if !w.commit(ctx, one) {
+			return false
 		}
 	}
+	return true
 }
 
 func (w *writer) transact(ctx context.Context, batch []*message, rejections int) (err error) {
+	n, moves := w.positions.plan(batch)
+	if n < len(batch) { // a lost message has left a gap
+		return dbapi.ErrMoved
+	}
 	if err := w.former.apply(ctx, w.Table, batch); err != nil {
 		return err
 	}
 	began, maxStored := time.Now(), dbapi.SmallPayload
-	b, events := dbapi.Batch{Consumer: w.owner()}, make([]consumer.Event, len(batch))
+	b, events := dbapi.Batch{Consumer: w.owner(), Moves: moves}, make([]consumer.Event, len(batch))
 	for i, m := range batch {
 		if events[i] = m.event.Event; max(len(m.Payload), len(m.event.Payload)) > maxStored {
 			if maxStored, err = w.Table.MaxPayload(ctx); err != nil {
 				return fmt.Errorf("read the size limit of a statement: %w", err)
 			}
 		}
-		b.Messages = append(b.Messages, dbapi.Message{ID: events[i].ID, Rows: w.rows(m, rejections, maxStored)})
+		b.Messages = append(b.Messages, dbapi.Message{ID: events[i].ID, Rows: w.rows(m, rejections, maxStored), Again: w.positions.isRewound(m.place)})
 	}
 	stored, err := w.Table.Store(ctx, b)
 	if err != nil {
 		return concealed{err, events}
 	}
+	w.positions.apply(moves)
 	for _, m := range batch {
 		m.stored = true
 	}

@@ -22,7 +22,7 @@ func kafkaConfig(b config.Broker, options map[string]string) (kafka.Config, erro
 }
 
 func kafkaSource(c config.Consumer, o *sourceOptions) (consumer.Client, error) {
-	cfg := source.Config{Topics: o.names("topic"), Group: cmp.Or(o.text("group"), c.Name), SessionTimeout: o.duration("session_timeout")}
+	cfg := source.Config{Topics: o.names("topic"), Group: cmp.Or(o.text("group"), c.Name), SessionTimeout: o.duration("session_timeout"), Start: o.start}
 	cluster, err := kafkaConfig(c.From.Broker(), o.rest)
 	if err != nil {
 		return nil, err

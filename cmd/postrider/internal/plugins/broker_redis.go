@@ -20,7 +20,7 @@ func redisConfig(b config.Broker, options map[string]string) (redis.Config, erro
 }
 
 func redisSource(c config.Consumer, o *sourceOptions) (consumer.Client, error) {
-	cfg := source.Config{Stream: o.required("stream"), Group: cmp.Or(o.text("group"), c.Name), Lease: o.duration("lease")}
+	cfg := source.Config{Stream: o.required("stream"), Group: cmp.Or(o.text("group"), c.Name), Lease: o.duration("lease"), Start: o.start}
 	server, err := redisConfig(c.From.Broker(), o.rest)
 	if err == nil {
 		err = checkConnection(redis.New(server))

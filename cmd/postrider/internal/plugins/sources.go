@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -34,10 +35,16 @@ func NewSource(c config.Consumer) (consumer.Client, error) {
 		return nil, err
 	}
 	options := &sourceOptions{rest: all}
+	if options.start, err = c.StartTime(time.Now()); err != nil {
+		return nil, fmt.Errorf("start: %w", err)
+	}
 	client, err := kind.source(c, options)
 	if err = cmp.Or(options.err, err); err != nil {
 		slices.Sort(options.known)
 		return nil, relay.Hint(err, "besides the broker's options for connecting, this source takes "+strings.Join(slices.Compact(options.known), ", "))
+	}
+	if _, ok := client.(sourcelog.Source); !ok && !options.start.IsZero() {
+		return nil, errors.New("a queue is always read from its beginning (remove the setting start)")
 	}
 	return client, nil
 }
@@ -55,6 +62,7 @@ type sourceOptions struct {
 	rest  map[string]string
 	known []string // the names that the source has asked for
 	err   error
+	start time.Time
 }
 
 func (o *sourceOptions) text(name string) string {

@@ -46,6 +46,7 @@ func Metrics() (string, error) {
 	p.block("## Consumer")
 	p.block("A Go consumer exports these through the package `consumer/metrics`.")
 	p.table(ofConsumer, "Metric", "Type", "Labels", "Meaning")
+	p.block("`postrider consume` serves both sets, and [two metrics of its source](consume.md#the-brokers-backlog-and-losses).")
 	return p.String(), nil
 }
 

@@ -67,6 +67,11 @@ func (t *Table) Store(ctx context.Context, b dbapi.Batch) ([]int, error) {
 		return nil, err
 	}
 	defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
+	for _, m := range b.Moves {
+		if err := t.move(ctx, tx, b.Consumer, m); err != nil {
+			return nil, err
+		}
+	}
 	stored, err := t.claim(ctx, tx, b)
 	if err == nil {
 		err = t.insert(ctx, tx, b.Rows(stored))
@@ -95,7 +100,7 @@ func isDataException(err error) bool {
 	return strings.HasPrefix(state, "22") || strings.HasPrefix(sqldialect.SQLState(err), "22")
 }
 
-// claim returns the indexes of the messages that are new to the inbox.
+// claim returns the indexes of the messages to store.
 func (t *Table) claim(ctx context.Context, tx *sql.Tx, b dbapi.Batch) (fresh []int, err error) {
 	box, err := t.inbox()
 	if err != nil {
@@ -109,7 +114,7 @@ func (t *Table) claim(ctx context.Context, tx *sql.Tx, b dbapi.Batch) (fresh []i
 		fresh = indexes
 		return nil
 	})
-	return fresh, err
+	return b.Due(fresh), err
 }
 
 // insert gives consecutive small rows one statement, which numbers them in their order.

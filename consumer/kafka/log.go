@@ -1,0 +1,212 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/postrider/postrider/internal/sourcelog"
+)
+
+// Log lets "postrider consume" read messages again. Its result is internal to Postrider.
+func (c *Client) Log() sourcelog.Log { return &topicLog{cfg: c.cfg} }
+
+// topicLog reads without joining the group.
+type topicLog struct {
+	cfg       Config
+	kafka     *kgo.Client
+	addresses map[string]address // by the partition's name
+}
+
+type address struct {
+	topicID    [16]byte
+	id, leader int32
+}
+
+// These values have a special meaning in requests.
+const (
+	latest, earliest = -1, -2
+	readCommitted    = 1
+)
+
+func partitionName(group, topic string, id int32) string {
+	return fmt.Sprintf("kafka/%s/%d/%s", topic, id, group)
+}
+
+func (l *topicLog) Close() {
+	if l.kafka != nil {
+		l.kafka.Close()
+		l.kafka = nil
+	}
+}
+
+// Partitions leaves out those that are unavailable, so that they do not hold up the others.
+func (l *topicLog) Partitions(ctx context.Context) ([]sourcelog.Partition, error) {
+	all, err := l.describe(ctx)
+	if err != nil || len(all) == 0 {
+		l.Close() // the cluster may have moved
+		return nil, err
+	}
+	committed, err := l.committed(ctx, all)
+	if err != nil {
+		return nil, fmt.Errorf("offsets of group %q: %w", l.cfg.Group, err)
+	}
+	first, firstErr := l.offsets(ctx, earliest, all...)
+	end, endErr := l.offsets(ctx, latest, all...)
+	var available []sourcelog.Partition
+	for _, p := range all {
+		var hasFirst, hasEnd, hasOffset bool
+		p.First, hasFirst = first[p.Name]
+		if p.End, hasEnd = end[p.Name]; !hasFirst || !hasEnd {
+			continue
+		}
+		if p.Acked, hasOffset = committed[p.Name]; !hasOffset {
+			if p.Acked, err = l.Locate(ctx, p, l.cfg.Start); err != nil {
+				return nil, err
+			}
+		}
+		p.Backlog = max(p.End-max(p.Acked, p.First), 0)
+		available = append(available, p)
+	}
+	if len(available) == 0 {
+		return nil, cmp.Or(firstErr, endErr)
+	}
+	return available, nil
+}
+
+func (l *topicLog) describe(ctx context.Context) (all []sourcelog.Partition, err error) {
+	if l.kafka == nil {
+		options, err := l.cfg.Connect()
+		if err != nil {
+			return nil, err
+		}
+		if l.kafka, err = kgo.NewClient(options...); err != nil {
+			return nil, err
+		}
+	}
+	req := kmsg.NewPtrMetadataRequest()
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(l.cfg.Topics))) {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	resp, err := req.RequestWith(ctx, l.kafka)
+	if err != nil {
+		return nil, err
+	}
+	l.addresses = map[string]address{}
+	for _, topic := range resp.Topics { // Receive reports a missing topic
+		for _, p := range topic.Partitions {
+			name := partitionName(l.cfg.Group, *topic.Topic, p.Partition)
+			l.addresses[name] = address{topic.TopicID, p.Partition, p.Leader}
+			all = append(all, sourcelog.Partition{Name: name, Topic: *topic.Topic, Counted: true})
+		}
+	}
+	return all, nil
+}
+
+func (l *topicLog) byTopic(all []sourcelog.Partition) map[string][]int32 {
+	ids := map[string][]int32{}
+	for _, p := range all {
+		ids[p.Topic] = append(ids[p.Topic], l.addresses[p.Name].id)
+	}
+	return ids
+}
+
+func (l *topicLog) committed(ctx context.Context, all []sourcelog.Partition) (map[string]int64, error) {
+	req := kmsg.NewPtrOffsetFetchRequest()
+	req.Group = l.cfg.Group
+	for topic, ids := range l.byTopic(all) {
+		req.Topics = append(req.Topics, kmsg.OffsetFetchRequestTopic{Topic: topic, Partitions: ids})
+	}
+	resp, err := req.RequestWith(ctx, l.kafka)
+	if err != nil {
+		return nil, err
+	}
+	if resp.ErrorCode != kerr.GroupIDNotFound.Code {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	offsets := map[string]int64{}
+	for _, topic := range resp.Topics {
+		for _, p := range topic.Partitions {
+			if err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode)); p.Offset >= 0 {
+				offsets[partitionName(l.cfg.Group, topic.Topic, p.Partition)] = p.Offset
+			}
+		}
+	}
+	return offsets, err
+}
+
+// offsets returns what the leaders have answered, and the first error of the others.
+func (l *topicLog) offsets(ctx context.Context, timestamp int64, all ...sourcelog.Partition) (map[string]int64, error) {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.IsolationLevel = readCommitted
+	for name, ids := range l.byTopic(all) {
+		topic := kmsg.ListOffsetsRequestTopic{Topic: name}
+		for _, id := range ids {
+			p := kmsg.NewListOffsetsRequestTopicPartition()
+			p.Partition, p.Timestamp = id, timestamp
+			topic.Partitions = append(topic.Partitions, p)
+		}
+		req.Topics = append(req.Topics, topic)
+	}
+	resp, err := req.RequestWith(ctx, l.kafka)
+	if resp == nil {
+		return nil, err
+	}
+	offsets := map[string]int64{}
+	for _, topic := range resp.Topics {
+		for _, p := range topic.Partitions {
+			if err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode)); p.ErrorCode == 0 {
+				offsets[partitionName(l.cfg.Group, topic.Topic, p.Partition)] = p.Offset
+			}
+		}
+	}
+	return offsets, err
+}
+
+func (l *topicLog) Locate(ctx context.Context, p sourcelog.Partition, t time.Time) (int64, error) {
+	if t.UnixMilli() <= 0 || p.First == p.End {
+		return p.First, nil
+	}
+	found, err := l.offsets(ctx, t.UnixMilli(), p)
+	if found[p.Name] < 0 {
+		return p.End, err
+	}
+	return found[p.Name], err
+}
+
+// Read sends the fetch itself, because polling does not tell when a range has no more records.
+func (l *topicLog) Read(ctx context.Context, p sourcelog.Partition, from, to int64, limit int) (records []sourcelog.Record, _ int64, _ error) {
+	at, want := l.addresses[p.Name], kmsg.NewFetchRequestTopicPartition()
+	want.Partition, want.FetchOffset, want.PartitionMaxBytes = at.id, from, sourcelog.ReadBytes
+	req := kmsg.NewPtrFetchRequest()
+	req.IsolationLevel, req.MinBytes, req.MaxWaitMillis = readCommitted, 1, 1000
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, TopicID: at.topicID, Partitions: []kmsg.FetchRequestTopicPartition{want}}}
+	resp, err := req.RequestWith(ctx, l.kafka.Broker(int(at.leader)))
+	if err != nil {
+		return nil, 0, err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return nil, 0, cmp.Or(kerr.ErrorForCode(resp.ErrorCode), errNoRecords)
+	}
+	options := kgo.ProcessFetchPartitionOpts{Topic: p.Topic, Partition: at.id, Offset: from, IsolationLevel: kgo.ReadCommitted()}
+	fetched, next := kgo.ProcessFetchPartition(options, &resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+	if fetched.Err != nil || next <= from {
+		return nil, 0, cmp.Or(fetched.Err, errNoRecords)
+	}
+	for _, r := range fetched.Records {
+		if r.Offset >= to || len(records) == limit {
+			return records, min(r.Offset, to), nil
+		}
+		records = append(records, sourcelog.Record{Delivery: decode(r), Offset: r.Offset})
+	}
+	return records, min(next, to), nil
+}
+
+var errNoRecords = errors.New("the leader has sent no records")

@@ -1,0 +1,146 @@
+package nats
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/postrider/postrider/internal/sourcelog"
+)
+
+// Log lets "postrider consume" read messages again. Its result is internal to Postrider.
+func (c *Client) Log() sourcelog.Log { return &streamLog{own: &Client{cfg: c.given, given: c.given}} }
+
+// streamLog gets single messages from the stream, and so needs no consumer of its own.
+type streamLog struct {
+	own      *Client // holds the connection, and never receives
+	stream   jetstream.Stream
+	subjects []string
+}
+
+func (c Config) partitionName() string { return "nats/" + c.Stream + "/" + c.Consumer }
+
+// filters returns a consumer's sorted subjects, or none if it takes all.
+func filters(cfg jetstream.ConsumerConfig) []string {
+	if cfg.FilterSubject != "" {
+		return []string{cfg.FilterSubject}
+	}
+	return slices.Sorted(slices.Values(cfg.FilterSubjects))
+}
+
+func (l *streamLog) Close() {
+	if js := l.own.cfg.JetStream; js != nil && l.own.given.JetStream == nil {
+		js.Conn().Close()
+	}
+}
+
+func (l *streamLog) Partitions(ctx context.Context) ([]sourcelog.Partition, error) {
+	if err := l.open(ctx); err != nil {
+		return nil, fmt.Errorf("stream %q: %w", l.own.cfg.Stream, err)
+	}
+	durable, err := l.stream.Consumer(ctx, l.own.cfg.Consumer)
+	if errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	stream, info := l.stream.CachedInfo(), durable.CachedInfo()
+	if info.Config.DeliverPolicy == jetstream.DeliverLastPerSubjectPolicy {
+		return nil, errors.New("the durable consumer skips all but the last message of each subject")
+	}
+	l.subjects = filters(info.Config)
+	p := sourcelog.Partition{
+		Name: l.own.cfg.partitionName(), Topic: l.own.cfg.Stream, First: max(int64(stream.State.FirstSeq), 1), End: int64(stream.State.LastSeq) + 1,
+		Acked: sourcelog.Unknown, Backlog: int64(info.NumPending) + int64(info.NumAckPending),
+		// Under the other policies, the acknowledgements of other consumers remove messages all the time.
+		Counted: len(l.subjects) == 0 || stream.Config.Retention == jetstream.LimitsPolicy,
+	}
+	switch {
+	case !p.Counted:
+	case p.Backlog == 0 && len(l.subjects) > 0: // the rest has other subjects
+		p.Acked = p.End
+	case info.NumAckPending == 0:
+		p.Acked = int64(info.Delivered.Stream) + 1
+	case info.AckFloor.Consumer > 0:
+		p.Acked = int64(info.AckFloor.Stream) + 1
+	}
+	if len(l.subjects) == 0 {
+		l.subjects = []string{">"}
+	}
+	return []sourcelog.Partition{p}, nil
+}
+
+// open refreshes the stream's state. At first, it also makes sure that the user may get messages.
+func (l *streamLog) open(ctx context.Context) error {
+	if err := l.own.connect(); err != nil {
+		return err
+	}
+	stream, err := l.own.cfg.JetStream.Stream(ctx, l.own.cfg.Stream)
+	if err != nil {
+		return err
+	}
+	stream.CachedInfo().Config.AllowDirect = false // a replica that lags would deny that a message exists
+	if l.stream == nil {
+		if _, err := stream.GetMsg(ctx, math.MaxInt64); !errors.Is(err, jetstream.ErrMsgNotFound) && err != nil {
+			return err
+		}
+	}
+	l.stream = stream
+	return nil
+}
+
+// next returns the subject's first message at or after from. If there is none, its sequence is beyond all.
+func (l *streamLog) next(ctx context.Context, subject string, from int64) (*jetstream.RawStreamMsg, error) {
+	m, err := l.stream.GetMsg(ctx, uint64(from), jetstream.WithGetMsgSubject(subject))
+	if errors.Is(err, jetstream.ErrMsgNotFound) {
+		return &jetstream.RawStreamMsg{Sequence: math.MaxInt64}, nil
+	}
+	return m, err
+}
+
+// readMessages bounds a read, in which each message costs a round trip.
+const readMessages = 128
+
+// Read merges the messages of the consumer's subjects.
+func (l *streamLog) Read(ctx context.Context, _ sourcelog.Partition, from, to int64, limit int) (records []sourcelog.Record, next int64, err error) {
+	heads := make([]*jetstream.RawStreamMsg, len(l.subjects))
+	for size := 0; from < to && len(records) < min(limit, readMessages) && size < sourcelog.ReadBytes; {
+		for i, subject := range l.subjects {
+			if heads[i] == nil || int64(heads[i].Sequence) < from {
+				if heads[i], err = l.next(ctx, subject, from); err != nil {
+					return nil, 0, err
+				}
+			}
+		}
+		m := slices.MinFunc(heads, func(a, b *jetstream.RawStreamMsg) int { return cmp.Compare(a.Sequence, b.Sequence) })
+		if int64(m.Sequence) >= to {
+			return records, to, nil
+		}
+		records = append(records, sourcelog.Record{Delivery: decode(m), Offset: int64(m.Sequence)})
+		from, size = int64(m.Sequence)+1, size+len(m.Data)
+	}
+	return records, from, nil
+}
+
+// Locate bisects the stream, because servers before 2.11 cannot get a message by its time.
+func (l *streamLog) Locate(ctx context.Context, p sourcelog.Partition, t time.Time) (int64, error) {
+	low, high := p.First, p.End
+	for low < high {
+		middle := low + (high-low)/2
+		switch m, err := l.next(ctx, ">", middle); {
+		case err != nil:
+			return 0, err
+		case int64(m.Sequence) < high && m.Time.Before(t):
+			low = int64(m.Sequence) + 1
+		default:
+			high = middle
+		}
+	}
+	return low, nil
+}

@@ -1,0 +1,67 @@
+// Package sourcelog defines random access to a broker that keeps its messages after they are
+// acknowledged. "postrider consume" uses it to read what its database lacks.
+//
+// Offsets grow within a partition, and need not be consecutive. A position is the offset from
+// which messages are still to be read.
+package sourcelog
+
+import (
+	"context"
+	"time"
+
+	"github.com/postrider/postrider/consumer"
+)
+
+// Source is a consumer.Client whose receipts are [Placed].
+type Source interface {
+	// Log does no I/O. The log has a connection of its own.
+	Log() Log
+}
+
+// Log reads what its client subscribes to, and changes nothing at the broker. One goroutine uses
+// it, and passes it only partitions of its last call of Partitions.
+type Log interface {
+	// Partitions may return none until the client has created its group.
+	Partitions(ctx context.Context) ([]Partition, error)
+	// Read returns the first messages in [from, to), at most limit and about [ReadBytes]. They are
+	// all messages in [from, next), and next is above from. They have no receipts.
+	Read(ctx context.Context, p Partition, from, to int64, limit int) (records []Record, next int64, err error)
+	// Locate returns the position of the first message that is not older than t, or else p.End.
+	Locate(ctx context.Context, p Partition, t time.Time) (int64, error)
+	Close()
+}
+
+// ReadBytes is the size of the payloads at which a read ends.
+const ReadBytes = 1 << 20
+
+// Unknown stands for a number that the broker does not tell at the moment.
+const Unknown = -1
+
+// Partition is one ordered sequence of messages, as one group sees it.
+type Partition struct {
+	// Name is stored with the position, so it must never change.
+	Name, Topic string
+	// The broker has the messages in [First, End).
+	First, End int64
+	// Acked is the group's position, or Unknown.
+	Acked int64
+	// Backlog is the number of messages that the group has not acknowledged.
+	Backlog int64
+	// Counted says that a difference of offsets is a useful upper bound of the group's messages between them.
+	Counted bool
+}
+
+// Record is a message of a [Log].
+type Record struct {
+	consumer.Delivery
+	Offset int64
+}
+
+// Placed is a receipt that knows where its message is.
+type Placed interface{ Place() Place }
+
+// Place is where a message is. The group has never had a message in [From, Offset) to read.
+type Place struct {
+	Partition    string
+	From, Offset int64
+}
