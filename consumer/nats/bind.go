@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"strconv"
 	"strings"
 	"time"
@@ -27,6 +28,12 @@ func (c *Client) bind(ctx context.Context) error {
 	info := source.CachedInfo()
 	if err := fits(info.Config); err != nil {
 		return err
+	}
+	if want := c.given.updated(info.Config); c.cfg.Update && !reflect.DeepEqual(want, info.Config) {
+		if source, err = js.UpdateConsumer(ctx, c.cfg.Stream, want); err != nil {
+			return fmt.Errorf("apply the changed subjects or ack_wait: %w", err)
+		}
+		info = source.CachedInfo()
 	}
 	c.source, c.pin = source, "" // the library keeps the pin with the handle
 	c.know(info)

@@ -1,8 +1,10 @@
 package nats
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,7 +27,7 @@ type Config struct {
 	// Stream is the stream's name.
 	Stream string
 	// Consumer is the durable consumer's name. It is made where it does not exist; one
-	// that exists is never altered.
+	// that exists is altered only with Update.
 	Consumer string
 	// Subjects are those that a new consumer takes. Default: all of the stream.
 	Subjects []string
@@ -37,6 +39,9 @@ type Config struct {
 	// Shared lets all processes of a consumer receive at once. The order of keys is not
 	// kept then. Default false.
 	Shared bool
+	// Update applies Subjects and AckWait to a consumer that exists, if they are set. It also
+	// removes the subjects that an earlier client with Update has set. Default false.
+	Update bool
 }
 
 func (c Config) withDefaults() Config {
@@ -92,8 +97,28 @@ func (c Config) wanted(pinned bool) jetstream.ConsumerConfig {
 	if !c.Start.IsZero() {
 		w.DeliverPolicy, w.OptStartTime = jetstream.DeliverByStartTimePolicy, &c.Start
 	}
+	if c.Update && len(c.Subjects) > 0 {
+		w.Description = ownSubjects
+	}
 	if pinned {
 		w.PriorityPolicy, w.PriorityGroups, w.PinnedTTL = jetstream.PriorityPolicyPinned, []string{group}, c.AckWait
 	}
 	return w
+}
+
+// ownSubjects describes a consumer whose subjects follow the configuration. The subjects that
+// somebody else has given a consumer stay if the configuration has none.
+const ownSubjects = "Postrider sets the subjects of this consumer."
+
+// updated returns an existing consumer with the fields that c sets. c must not have its defaults.
+func (c Config) updated(have jetstream.ConsumerConfig) jetstream.ConsumerConfig {
+	if w := c.wanted(false); !slices.Equal(filters(w), filters(have)) && (len(c.Subjects) > 0 || have.Description == ownSubjects) {
+		have.FilterSubject, have.FilterSubjects, have.Description = w.FilterSubject, w.FilterSubjects, cmp.Or(have.Description, ownSubjects)
+	}
+	if c.AckWait > 0 && c.AckWait != have.AckWait {
+		if have.AckWait = c.AckWait; have.PinnedTTL > 0 {
+			have.PinnedTTL = c.AckWait
+		}
+	}
+	return have
 }

@@ -2,7 +2,11 @@ package cli
 
 import (
 	"crypto/rand"
+	"fmt"
+	"strconv"
+	"strings"
 	"testing"
+	"time"
 
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
 	"cloud.google.com/go/pubsub/v2/pstest"
@@ -76,4 +80,24 @@ func TestConsume_FromSQS(t *testing.T) {
 	testutil.Must(t, err)
 	url := "sqs://eu-west-1?endpoint=" + endpoint
 	relayAndConsume(t, queue, url+"&fifo=true", url+"&queue="+queue+".fifo")
+}
+
+func TestConsume_AppliesChangedSubjects(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	d, in := newFileDB(t), newInflow(t)
+	table := openIntake(t, d)
+	for n, options := range []string{"&subjects=S.s0", "&subjects=S.s0,S.s1&ack_wait=3s", ""} {
+		r, stop := readLog(t, table, logSource{url: in.url + strings.ReplaceAll(options, "S", in.stream)}, "")
+		in.publish(t, "s0", strconv.Itoa(2*n))
+		testutil.Eventually(t, "the client is bound", func() bool { return r.Status().Received > 0 })
+		in.publish(t, fmt.Sprint("s", n), strconv.Itoa(2*n+1))
+		d.awaitNumbers(t, 0, 2*n+2)
+		stop()
+	}
+	durable, err := in.js.Consumer(t.Context(), in.stream, "billing")
+	testutil.Must(t, err)
+	if got := durable.CachedInfo().Config.AckWait; got != 3*time.Second {
+		t.Errorf("ack_wait is %v", got)
+	}
 }

@@ -30,7 +30,7 @@ func natsSource(c config.Consumer, o *sourceOptions) (consumer.Client, error) {
 	}
 	cfg := source.Config{
 		Stream: o.required("stream"), Consumer: cmp.Or(o.text("consumer"), durable),
-		Subjects: splitList(o.text("subjects")), AckWait: o.duration("ack_wait"), Start: o.start,
+		Subjects: splitList(o.text("subjects")), AckWait: o.duration("ack_wait"), Start: o.start, Update: true,
 	}
 	server, err := natsConfig(c.From.Broker(), o.rest)
 	if err == nil {
