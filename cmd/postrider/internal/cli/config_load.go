@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -73,7 +74,10 @@ func (l *configLoader) loadFile(read *config.File) (*config.Config, error) {
 	}
 	if l.flags.consumer != "" || l.consumerFlags != nil {
 		l.flags.consumer = cfg.Consumers[0].Name
-		l.term.scope = l.flags.scope(config.Database{}, cfg)
+		// During a reload, other goroutines read the scope.
+		if scope := l.flags.scope(config.Database{}, cfg); !reflect.DeepEqual(scope, l.term.scope) {
+			l.term.scope = scope
+		}
 	}
 	return cfg, nil
 }

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"regexp"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
@@ -33,6 +31,7 @@ type consumeCommand struct {
 	from, to string
 	settings config.Consumer // the values of the other flags
 	migrate  bool
+	reloads  reloader
 }
 
 func newConsumeCommand(a *app) *cobra.Command {
@@ -71,7 +70,7 @@ func (c *consumeCommand) load(cmd *cobra.Command) (*config.Config, error) {
 			one.MaxBacklog = c.settings.MaxBacklog
 		}
 	}
-	cfg, err := c.loader.loadFile(nil)
+	cfg, err := c.loader.loadFile(&c.reloads.file)
 	switch {
 	case err != nil:
 		return nil, err
@@ -84,6 +83,7 @@ func (c *consumeCommand) load(cmd *cobra.Command) (*config.Config, error) {
 }
 
 func (c *consumeCommand) run(cmd *cobra.Command, _ []string) error {
+	c.reloads = reloader{loader: c.loader, assembler: c.assembler, hangUps: catchHangUps()}
 	cfg, err := c.load(cmd)
 	if err != nil {
 		return err
@@ -99,11 +99,17 @@ func (c *consumeCommand) run(cmd *cobra.Command, _ []string) error {
 
 func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
 	one, d := cfg.Consumers[0], cfg.Databases[0]
-	source, err := plugins.NewSource(one)
+	table, err := c.openTable(d)
 	if err != nil {
-		return mistake{fmt.Errorf("from: %w", err)}
+		return err
 	}
-	defer closeSource(source)
+	defer table.Close() //nolint:errcheck // an uncommitted message comes again
+	intake := &reading{table: table, log: log, next: make(chan *sourceReader)}
+	first, err := intake.newReader(cfg)
+	if err != nil {
+		return mistake{err}
+	}
+	intake.current.Store(first)
 	otlp := telemetry.New(c.loader.env, c.assembler.version, log)
 	a, err := c.assembler.assemble(cfg, log, deliveryOf(one), func(rc *relay.Config) { rc.Trace = otlp.Trace(ctx) })
 	if err != nil {
@@ -112,19 +118,15 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 	}
 	defer a.close()
 	defer otlp.Stop()
-	table, err := c.openTable(ctx, d, log)
-	if err != nil {
-		return err
+	if c.migrate {
+		if err := c.migrateUp(ctx, d, log); err != nil {
+			return err
+		}
 	}
-	defer table.Close() //nolint:errcheck // an uncommitted message comes again
-	intake := consume.New(consume.Config{
-		Name: one.Name, Source: source, Table: table, MaxBacklog: one.MaxBacklog, MaxPayload: int(cfg.Relay.Memory),
-		DrainTimeout: time.Duration(cfg.Relay.DrainTimeout), Logger: log, Decoder: decoderOf(one), Block: one.OnFailure == "block",
-	})
 	otlp.Measure(ctx, a.relay, admin.Config{Aliases: aliases(cfg.Metrics.Aliases), MaxLabelValues: cfg.Metrics.MaxLabelValues})
-	ready := func() error { return c.intakeError(intake.Status()) }
-	listener := adminListener{term: c.term, conn: c.conn, ready: ready, collectors: []prometheus.Collector{intake.Collector()}}
-	_, stopAdmin, err := listener.listen(ctx, cfg, a, log)
+	ready := func() error { return c.intakeError(intake.current.Load().Status()) }
+	listener := adminListener{term: c.term, conn: c.conn, ready: ready, collectors: []prometheus.Collector{intake}}
+	page, stopAdmin, err := listener.listen(ctx, cfg, a, log)
 	if err != nil {
 		return err
 	}
@@ -132,12 +134,15 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 
 	log.Info("consumer started", "version", c.assembler.version, "name", one.Name, "tables", d.Prefix, "inspect", c.term.scope.Command("postrider status"))
 	report := func() sourcereport.State {
-		backlog, removed := intake.AtSource()
+		backlog, removed := intake.current.Load().AtSource()
 		return sourcereport.State{Err: ready(), Backlog: max(backlog, 0), Removed: removed}
 	}
+	c.reloads.running, c.reloads.page, c.reloads.log, c.reloads.reading = a, page, log, intake
 	err = runTogether(sourcereport.With(ctx, report), a.relay.Run, func(ctx context.Context) error {
-		defer closeSource(source) // another process can read while the relay drains
-		return intake.Run(ctx)
+		return runTogether(ctx, intake.run, func(ctx context.Context) error {
+			c.reloads.run(ctx)
+			return nil
+		})
 	})
 	if err != nil {
 		return relay.Hint(errors.New(err.Error()), `--migrate creates the consumer's tables, and "postrider doctor" checks them and the privileges`)
@@ -198,7 +203,7 @@ func closeSource(source consumer.Client) {
 	source.Close(ctx) //nolint:errcheck // the broker redelivers what was not acknowledged
 }
 
-func (c *consumeCommand) openTable(ctx context.Context, d config.Database, log *slog.Logger) (dbapi.Intake, error) {
+func (c *consumeCommand) openTable(d config.Database) (dbapi.Intake, error) {
 	text, plugin, err := c.conn.pluginOf(d)
 	if err != nil {
 		return nil, err
@@ -208,12 +213,6 @@ func (c *consumeCommand) openTable(ctx context.Context, d config.Database, log *
 	})
 	if err != nil {
 		return nil, mistake{err}
-	}
-	if c.migrate {
-		if err := c.migrateUp(ctx, d, log); err != nil {
-			table.Close() //nolint:errcheck // it never connected
-			return nil, err
-		}
 	}
 	return table, nil
 }

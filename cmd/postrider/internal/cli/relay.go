@@ -419,6 +419,7 @@ type reloader struct {
 	assembler assembler
 	hangUps   <-chan os.Signal
 	file      config.File // the one in use
+	reading   *reading    // nil unless the relay is a consumer's
 
 	running *assembled
 	page    *admin.Server // nil without a listener
@@ -453,6 +454,7 @@ type candidate struct {
 	file         config.File
 	adapters     *adapters
 	needsRestart []string
+	reader       *sourceReader // nil unless a consumer needs a new one
 }
 
 func (r *reloader) reload(ctx context.Context) error {
@@ -461,7 +463,11 @@ func (r *reloader) reload(ctx context.Context) error {
 		if err := r.prepare(ctx, old, &next); err != nil {
 			return relay.Config{}, err
 		}
-		return next.adapters.engineConfig(), nil
+		rc := next.adapters.engineConfig()
+		if r.reading != nil {
+			deliveryOf(next.adapters.cfg.Consumers[0])(&rc)
+		}
+		return rc, nil
 	})
 	if err != nil {
 		next.adapters.closeExcept(old)
@@ -482,6 +488,9 @@ func (r *reloader) reload(ctx context.Context) error {
 	if !reflect.DeepEqual(old.cfg.Routes, cfg.Routes) {
 		r.log.Info("routes changed")
 	}
+	if next.reader != nil {
+		r.reading.replace(ctx, next.reader)
+	}
 	<-released
 	old.closeExcept(next.adapters)
 	r.log.Info("configuration reloaded", "databases", len(cfg.Databases), "brokers", len(cfg.Brokers), "routes", len(cfg.Routes))
@@ -498,6 +507,11 @@ func (r *reloader) prepare(ctx context.Context, old *adapters, next *candidate) 
 		return err
 	}
 	next.needsRestart = cfg.KeepFixed(old.cfg)
+	if r.reading != nil {
+		if err := r.reading.prepare(cfg, old.cfg, next); err != nil {
+			return err
+		}
+	}
 	made, err := r.assembler.newAdapters(cfg, old)
 	if err != nil {
 		return err

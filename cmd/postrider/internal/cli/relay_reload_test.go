@@ -25,7 +25,12 @@ type reloadable struct {
 
 func startReloadable(t *testing.T, file string) reloadable {
 	t.Helper()
-	cmd, stderr := startProcess(t, []string{"POSTRIDER_ADMIN__LISTEN=127.0.0.1:0"}, "relay", "--config", file)
+	return startReloading(t, file, "relay")
+}
+
+func startReloading(t *testing.T, file string, args ...string) reloadable {
+	t.Helper()
+	cmd, stderr := startProcess(t, []string{"POSTRIDER_ADMIN__LISTEN=127.0.0.1:0"}, append(args, "--config", file)...)
 	var log lockedBuffer
 	var reading sync.WaitGroup
 	reading.Go(func() {

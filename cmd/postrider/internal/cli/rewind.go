@@ -55,7 +55,7 @@ func (c *consumeCommand) rewind(ctx context.Context, cfg *config.Config, since t
 		return mistake{fmt.Errorf("from: %w", err)}
 	}
 	defer closeSource(source)
-	table, err := c.openTable(ctx, cfg.Databases[0], c.term.logger(cfg.Log))
+	table, err := c.openTable(cfg.Databases[0])
 	if err != nil {
 		return err
 	}
