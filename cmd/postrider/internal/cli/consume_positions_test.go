@@ -341,3 +341,15 @@ func TestConsume_APositionCommitsWithItsMessages(t *testing.T) {
 		}
 	})
 }
+
+func TestConsume_PrunesItsOwnOldEntries(t *testing.T) {
+	t.Parallel()
+	d, s := newFileDB(t), fakeKafkaLog(t)
+	table := openIntake(t, d)
+	d.exec(t, fmt.Sprintf("INSERT INTO inbox VALUES ('consume:billing', 'old', 1), ('billing', 'other', 1), ('consume:billing', 'recent', %d)", time.Now().Add(-48*time.Hour).UnixMilli()))
+	s.fill(0, 1)
+	readLog(t, table, s, "")
+	testutil.Eventually(t, "only the old entry is gone", func() bool {
+		return slices.Equal(d.texts(t, "SELECT identity FROM inbox WHERE length(identity) < 10 ORDER BY 1"), []string{"other", "recent"})
+	})
+}

@@ -43,6 +43,7 @@ func (r *reading) newReader(cfg *config.Config) (*sourceReader, error) {
 	settings := consume.Config{
 		Name: one.Name, Table: r.table, Decoder: decoderOf(one), Block: one.OnFailure == "block", MaxBacklog: one.MaxBacklog,
 		MaxPayload: int(cfg.Relay.Memory), DrainTimeout: time.Duration(cfg.Relay.DrainTimeout), Logger: r.log,
+		InboxRetention: time.Duration(one.InboxRetention),
 	}
 	complete := settings
 	complete.Source = source

@@ -32,6 +32,8 @@ type Consumer struct {
 	OnFailure   string   `yaml:"on_failure" default:"dead_letter" enum:"block,dead_letter" doc:"Whether a failed event stops its key until an operator acts, or becomes a dead letter."`
 	Retry       Retry    `yaml:"retry" doc:"The exponential backoff for a rejected event."`
 	MaxBacklog  int      `yaml:"max_backlog" default:"100000" doc:"The number of stored, undelivered events at which the consumer stops reading."`
+
+	InboxRetention Duration `yaml:"inbox_retention" doc:"How long the consumer recognizes a redelivered message, at least 1h. Default: a week beyond the oldest message of Kafka, JetStream or Redis, and forever for other sources."`
 }
 
 // Endpoint is a [Broker] without a name.
@@ -138,6 +140,9 @@ func (c *Config) checkConsumers(known Known, problems *Problems) {
 		positive(one.Timeout, path+".timeout", problems)
 		if one.MaxBacklog <= 0 {
 			problems.add(path+".max_backlog", "must be above 0")
+		}
+		if one.InboxRetention != 0 && time.Duration(one.InboxRetention) < time.Hour {
+			problems.add(path+".inbox_retention", "must be at least 1h")
 		}
 		if one.MaxAttempts < 0 {
 			problems.add(path+".max_attempts", "negative number")

@@ -15,6 +15,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/postrider/postrider/consumer"
@@ -38,6 +39,8 @@ type Config struct {
 	MaxBacklog int
 	// MaxPayload is the size of the largest payload that the relay can load.
 	MaxPayload int
+	// InboxRetention is how long the inbox remembers a message. With 0, that follows the source.
+	InboxRetention time.Duration
 	// DrainTimeout is how long a stop waits for an open transaction.
 	DrainTimeout time.Duration
 	// Logger receives failures and state changes.
@@ -69,6 +72,9 @@ func (r *Reader) Run(ctx context.Context) error {
 	if err := r.follower.check(ctx); err != nil {
 		return err
 	}
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { r.source.pruneInbox(ctx) })
 	defer r.source.start(ctx)()
 	if r.follower.log != nil {
 		defer r.follower.log.Close()
