@@ -29,10 +29,7 @@ type subscription struct {
 
 // subscribe opens a connection and begins to receive.
 func subscribe(cfg Config) (*subscription, error) {
-	conn, err := cfg.Dial()
-	if _, unread := errors.AsType[*url.Error](err); unread { // it quotes the URL, password and all
-		return nil, errors.New("dial: the URL cannot be read (hint: percent-encode user and password)")
-	}
+	conn, err := cfg.dial()
 	if err != nil {
 		return nil, err
 	}
@@ -48,6 +45,14 @@ func subscribe(cfg Config) (*subscription, error) {
 	}
 	go s.watch(s.channel.NotifyClose(make(chan *amqp.Error, 1)), cfg.Prefetch)
 	return s, nil
+}
+
+func (c Config) dial() (*amqp.Connection, error) {
+	conn, err := c.Dial()
+	if _, unread := errors.AsType[*url.Error](err); unread { // it quotes the URL, password and all
+		return nil, errors.New("dial: the URL cannot be read (hint: percent-encode user and password)")
+	}
+	return conn, err
 }
 
 // silence is as long as a connection without heartbeats is believed.

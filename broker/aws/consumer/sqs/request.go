@@ -204,3 +204,17 @@ func (g *gatherer) run(ctx context.Context) {
 		}
 	}
 }
+
+// Backlog returns the approximate number of messages that wait in the queue. It needs
+// sqs:GetQueueAttributes, and may be called during Receive.
+func (c *Client) Backlog(ctx context.Context) (messages int64, err error) {
+	const name = types.QueueAttributeNameApproximateNumberOfMessages
+	err = c.request(ctx, func(client *sqs.Client, url string) error {
+		out, err := client.GetQueueAttributes(ctx, &sqs.GetQueueAttributesInput{QueueUrl: &url, AttributeNames: []types.QueueAttributeName{name}})
+		if err == nil {
+			messages, err = strconv.ParseInt(out.Attributes[string(name)], 10, 64)
+		}
+		return err
+	})
+	return messages, err
+}

@@ -30,6 +30,22 @@ func relayAndConsume(t *testing.T, topic, broker, from string) {
 	r.mustStop(t)
 }
 
+// showsBacklog sends an event that a consumer with a full table leaves in the queue.
+func showsBacklog(t *testing.T, topic, broker, from string) {
+	t.Helper()
+	d := newFileDB(t).migrated(t)
+	must(t, d.env(), "write", "--topic", topic, "--key", "k", "--payload", "18")
+	must(t, d.env(), "relay", "--once", "--broker", broker)
+	must(t, d.env(), "migrate", "up", "--consumer", "billing")
+	d.exec(t, `INSERT INTO consume_billing (topic, headers) VALUES ('received', '{"postrider-topic":"t"}')`)
+	r := startConsumer(t, d.env(), "billing", from, "http://"+closedPort(t), "--max-backlog", "1")
+	eventually(t, func() bool {
+		_, text := get(t, "http://"+adminAddress(t, r)+"/metrics")
+		return strings.Contains(text, `inbox_source_backlog_messages{consumer="consume:billing"} 1`)
+	}, r.errors.String)
+	r.mustStop(t)
+}
+
 func TestConsume_FromKafka(t *testing.T) {
 	t.Parallel()
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders", "refunds"))
@@ -65,6 +81,7 @@ func TestConsume_FromRabbitMQ(t *testing.T) {
 	t.Parallel()
 	url, queue := testenv.RabbitMQ(t).URL(), rand.Text()
 	relayAndConsume(t, queue, url+"?create_queue=true", url+"?shared=true&queue="+queue)
+	showsBacklog(t, queue, url+"?create_queue=true", url+"?shared=true&queue="+queue)
 	ordered := startConsumer(t, newFileDB(t).env(), "billing", url+"?queue="+queue, "stdout:")
 	ordered.waitFor(t, "make the queue anew with x-single-active-consumer")
 }
@@ -80,6 +97,7 @@ func TestConsume_FromSQS(t *testing.T) {
 	testutil.Must(t, err)
 	url := "sqs://eu-west-1?endpoint=" + endpoint
 	relayAndConsume(t, queue, url+"&fifo=true", url+"&queue="+queue+".fifo")
+	showsBacklog(t, queue, url+"&fifo=true", url+"&queue="+queue+".fifo")
 }
 
 func TestConsume_AppliesChangedSubjects(t *testing.T) {

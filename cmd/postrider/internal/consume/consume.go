@@ -21,6 +21,7 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/sourcelog"
 )
 
 // Config says what a consumer stores where.
@@ -75,6 +76,7 @@ func (r *Reader) Run(ctx context.Context) error {
 	var background sync.WaitGroup
 	defer background.Wait()
 	background.Go(func() { r.source.pruneInbox(ctx) })
+	background.Go(func() { r.countQueue(ctx) })
 	defer r.source.start(ctx)()
 	if r.follower.log != nil {
 		defer r.follower.log.Close()
@@ -110,6 +112,24 @@ func (r *Reader) request(ctx context.Context) bool {
 		r.source.request(ctx, r.backlog.credit)
 	}
 	return r.source.answer != nil
+}
+
+// queueInterval is how often a queue is asked for its length.
+const queueInterval = 30 * time.Second
+
+// countQueue follows the backlog of a queue that can tell it.
+func (r *Reader) countQueue(ctx context.Context) {
+	queue, again := r.source.Source.(interface {
+		Backlog(context.Context) (int64, error)
+	})
+	for ; again; again = sleep(ctx, queueInterval) {
+		messages, err := queue.Backlog(ctx)
+		if err != nil {
+			messages = sourcelog.Unknown
+			r.source.Logger.Debug("the queue's backlog is unknown", "error", err)
+		}
+		r.follower.atBroker.Store(messages)
+	}
 }
 
 // Status reports without asking the broker or the database.
