@@ -59,6 +59,7 @@ func (cl *claim) run(ctx context.Context) (err error) {
 	} else if cl.fresh = c.pace.freshProbes > 0 && len(c.router.probing()) > 0; cl.fresh {
 		ctx = WithoutRetries(ctx)
 	}
+	ctx, postponedDead := CountPostponed(ctx)
 	// Config.validate has checked that the store is a Claimer.
 	cl.claimed, err = c.db.Store.(Claimer).Compete(WithClaimBytes(ctx, c.share.budget), c.rows, excluded, func(ctx context.Context, rows []Row) Settlement {
 		locked = time.Now()
@@ -69,7 +70,10 @@ func (cl *claim) run(ctx context.Context) (err error) {
 	cl.publishing = published.Sub(locked)
 	c.metrics.fetched(cmp.Or(locked, time.Now()).Sub(began))
 	if cl.len() > 0 {
-		c.metrics.settled(&cl.outcomes, Settled{}, err, time.Since(published))
+		c.metrics.settled(&cl.outcomes, Settled{postponed: postponedDead()}, err, time.Since(published))
+	}
+	if err == nil {
+		c.health.logPostponed(postponedDead())
 	}
 	return err
 }

@@ -42,7 +42,7 @@ func (s lockedDead) Compete(ctx context.Context, limit int, without []string, pu
 
 func TestDeadLetter_CountsOnlyOnceItIsWritten(t *testing.T) {
 	t.Parallel()
-	for _, claim := range []string{relay.ClaimLanes} {
+	for _, claim := range []string{relay.ClaimLanes, relay.ClaimCompeting} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, memory.ServerConfig{Verdict: func(relay.Event) error { return relay.Permanent(errRefused) }})
 			w.put("orders", "", "bad")
