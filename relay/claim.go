@@ -164,7 +164,7 @@ func (cl *claim) divide(items []*item) []*batch {
 		if at < 0 {
 			at, batches = len(batches), append(batches, &batch{outlet: o})
 		}
-		if batches[at].items = append(batches[at].items, it); alone {
+		if batches[at].items = append(batches[at].items, it); alone || it.dest.splitter.Full(len(batches[at].items)) {
 			flush()
 		}
 	}
@@ -232,9 +232,14 @@ func (cl *claim) record(r callResult, more bool) bool {
 		}
 		cl.fail(b, it, err, more)
 	}
-	if it := b.items[0]; b.outlet.perEvent() {
-		it.dest.load.End(false, time.Now())
-		it.dest.learnRequest(r.errs[0], r.took)
+	switch d := b.items[0].dest; {
+	case b.outlet.perEvent():
+		d.load.End(false, time.Now())
+		d.learnRequest(r.errs[0], r.took)
+	case accepted > 0:
+		d.splitter.Answered()
+	case isAmbiguous(r.errs[0]) && !d.isClosed():
+		d.splitter.Crashed(len(b.items))
 	}
 	return accepted == len(b.items)
 }

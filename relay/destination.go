@@ -17,15 +17,16 @@ type destination struct {
 	dynamic    bool   // its topic has other destinations too, so a fetch cannot exclude it
 	fixed      bool   // it is the only destination of a known topic
 
-	backlog            // the buffer's
-	circuit            // the breaker's
-	load    admit.Load // the dispatcher's
-	ramp    ramp       // the slow start's
-	inTurn  bool       // the rotation's: it is in outlet.waiting
-	evicted bool       // the evictor's: it counts as paused until a batch returns
-	sizer   admit.Sizer
-	pace    admit.RetryPace
-	window  admit.Window // only of a [Queuer]
+	backlog             // the buffer's
+	circuit             // the breaker's
+	load     admit.Load // the dispatcher's
+	ramp     ramp       // the slow start's
+	inTurn   bool       // the rotation's: it is in outlet.waiting
+	evicted  bool       // the evictor's: it counts as paused until a batch returns
+	sizer    admit.Sizer
+	pace     admit.RetryPace
+	window   admit.Window // only of a [Queuer]
+	splitter admit.Splitter
 }
 
 func (d *destination) fullName() string { return d.brokerName + "/" + d.name }

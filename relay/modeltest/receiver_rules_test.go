@@ -185,8 +185,11 @@ func later(a, b time.Time) time.Time {
 func (s *stage) checkRequests() {
 	for _, d := range s.downtimes {
 		// These are the requests in flight, the run of failures that shows the outage, and the probes.
-		lasts := d.to.Sub(d.from)
-		if most := s.Relays * (s.Concurrency + 64 + int(lasts.Seconds())); d.requests > most {
+		lasts, run := d.to.Sub(d.from), 64+s.Poison // a run of poison events raises the run that is tolerated
+		if s.Competing != "" && s.erratic() {
+			run += 100 // the retries of one claim, which had failed before the outage too
+		}
+		if most := s.Relays * (s.Concurrency + run + int(lasts.Seconds())); d.requests > most {
 			s.t.Errorf("requests: %d in an outage of %v, want at most %d", d.requests, lasts, most)
 			break
 		}

@@ -68,3 +68,31 @@ func (s *Sizer) Learn(events, turns int, took, timeout time.Duration) {
 	left := max(timeout/2-s.latency, timeout/16)
 	s.size = max(1, min(2*max(s.size, 1), 1+int(s.rate*left.Seconds()), maxBatchSize))
 }
+
+// Splitter limits the calls of a competing claim, which has no [Sizer], after a call that one of its
+// events may have crashed. Smaller calls find that event.
+type Splitter struct {
+	most int // 0 for no limit
+}
+
+const splitFactor = 8
+
+// Full reports whether a call may hold no more than these events.
+func (s *Splitter) Full(events int) bool { return s.most > 0 && events >= s.most }
+
+// Crashed is told of such a call.
+func (s *Splitter) Crashed(events int) {
+	if events > 1 {
+		s.most = max(events/splitFactor, 1)
+	}
+}
+
+// Answered is told of a call in which an event was accepted.
+func (s *Splitter) Answered() {
+	if s.most > 0 {
+		s.most += 1 + s.most/splitFactor
+	}
+	if s.most > maxBatchSize {
+		s.most = 0
+	}
+}

@@ -35,6 +35,7 @@ type crashTest struct {
 
 	calm     time.Duration // how long it must be up before the test
 	deadline time.Time     // when the event is retried without a test
+	asProbe  bool          // the destination was down when the deadline was set
 	uptime   time.Duration // before the test in flight; 0 if there is none
 	lastUp   time.Time     // when that uptime was last seen
 	took     time.Duration // from then to the failure, in the last test
@@ -107,14 +108,16 @@ func (t *crashTest) watch(passed bool, c Call) (done bool) {
 	return !t.watched
 }
 
-// admitTest reports whether a suspected event may be sent now.
-func (s *controls) admitTest(t *crashTest, now time.Time) bool {
-	if t.deadline.IsZero() {
+// admitTest reports whether a suspected event may be sent now. While the destination is down, it
+// waits for other probes, because a crash would then prove nothing. Its wait starts again once after that.
+func (s *controls) admitTest(t *crashTest, down bool, now time.Time) bool {
+	if t.deadline.IsZero() || t.asProbe && !down {
+		t.asProbe = down
 		span := doubled(time.Second, t.crashes, min(max(usualCalm, 2*strongRatio*t.took), longestCalm))
 		t.calm, t.deadline = rand.N(span), now.Add(span+doubled(time.Second, t.crashes-1, longestHunt))
 	}
 	uptime := s.lastPassed.Sub(latest(s.calmSince, t.upSince))
-	isUp := t.after != wentDown && s.failing == 0 && !s.calmSince.IsZero() && 2*strongRatio*now.Sub(s.lastPassed) <= uptime
+	isUp := !down && t.after != wentDown && s.failing == 0 && !s.calmSince.IsZero() && 2*strongRatio*now.Sub(s.lastPassed) <= uptime
 	if !isUp || uptime <= t.calm {
 		t.uptime = 0
 		return !now.Before(t.deadline)

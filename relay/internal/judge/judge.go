@@ -42,10 +42,10 @@ type Result[ID comparable] struct {
 	// Panicked says that one of them certainly has.
 	Shared, Panicked bool
 
-	// Retry says that the event's row shows an earlier failure or delay, and Failures how many
+	// Attempted says that the event's row shows an attempt, and Failures how many
 	// uncounted failures it shows. The row thus stands in for a record that the judge lacks.
-	Retry    bool
-	Failures int
+	Attempted bool
+	Failures  int
 }
 
 // Call describes one call of the broker.
@@ -108,7 +108,7 @@ func (j *Judge[ID]) Observe(r *Result[ID], c Call) {
 	if (rec != nil || r.Failures > 0) && j.State() == Closed {
 		j.retried(r.Kind >= Failed)
 	}
-	if rec == nil && !r.Retry && r.Kind != Refused {
+	if rec == nil && !r.Attempted && r.Failures == 0 && r.Kind != Refused {
 		j.controls.add(r.Kind == Accepted, c)
 	}
 }
@@ -235,6 +235,8 @@ func (j *Judge[ID]) Standing(id ID) Standing {
 	switch {
 	case s.Suspected && j.State() == Closed: // its test must follow an accepted event
 		s.Rank = 1
+	case s.Suspected:
+		s.Rank += 3 << 62
 	case rec.own && (j.Pauses()+1)%fairRound != 0:
 		s.Rank += 1 << 63
 	}
@@ -245,9 +247,9 @@ func (j *Judge[ID]) Standing(id ID) Standing {
 // result, and at the returned time at the latest.
 func (j *Judge[ID]) Admit(id ID, now time.Time) (ok bool, latest time.Time) {
 	rec := j.records[id]
-	if rec == nil || !rec.crash.suspected() || j.State() != Closed {
+	if rec == nil || !rec.crash.suspected() {
 		return true, now
 	}
 	rec.expires = now.Add(recordLife)
-	return j.controls.admitTest(&rec.crash, now), rec.crash.deadline
+	return j.controls.admitTest(&rec.crash, j.State() != Closed, now), rec.crash.deadline
 }

@@ -29,7 +29,7 @@ func (b *bench) try(id int, kind Kind) (v Verdict) {
 		b.now = latest(b.now, b.Until())
 		b.BeginProbes()
 	}
-	r, c := Result[int]{ID: id, Kind: kind, Err: errors.New("failed"), Retry: b.rows[id] > 0, Failures: b.rows[id]}, b.call()
+	r, c := Result[int]{ID: id, Kind: kind, Err: errors.New("failed"), Failures: b.rows[id]}, b.call()
 	if b.Observe(&r, c); kind >= Failed {
 		if v = b.Decide(&r, c, true); v.Fault != Outage {
 			b.rows[id] = v.Failures

@@ -30,7 +30,7 @@ const (
 	provenScore = 20
 	lostPenalty = 3
 
-	firstWait   = 250 * time.Millisecond
+	firstWait   = 125 * time.Millisecond
 	roundWait   = time.Second
 	longestWait = 40 * time.Second
 )
@@ -53,8 +53,8 @@ type record struct {
 // wait returns the time until the next try: about a second while rounds are won, and otherwise a back-off.
 func (r *record) wait() time.Duration {
 	mean := doubled(roundWait, r.stalled-2, longestWait)
-	if r.failures == 1 && r.score == 0 {
-		mean = firstWait
+	if r.score == 0 {
+		mean = doubled(firstWait, r.stalled-1, longestWait)
 	}
 	return mean/2 + rand.N(mean)
 }
