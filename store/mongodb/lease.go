@@ -8,6 +8,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/sourcereport"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/lease"
 )
@@ -118,6 +119,7 @@ func insertLease(ctx context.Context, db *mongobase.DB, m relay.Member) (epoch i
 
 // Renew implements relay.Leaser.
 func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) (all []relay.Member, err error) {
+	unreachable = sourcereport.Attach(ctx, unreachable)
 	err = s.db.run(ctx, "renew the lease", func(ctx context.Context, db *mongobase.DB) error {
 		err := updateLease(ctx, db, f, bson.M{
 			"$inc": bson.M{"beat": int64(1)}, "$set": bson.M{"unreachable": append([]string{}, unreachable...)}, "$currentDate": bson.M{"renewed_at": true},
