@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/internal/inboxdb"
@@ -108,8 +109,15 @@ func (c *Consumer) transact(ctx context.Context, e *Event, do func(context.Conte
 		// "postrider consume" sends the events of all its topics to one place.
 		topic := cmp.Or(e.Headers["postrider-topic"], e.Topic)
 		m := inbox.Message{ID: e.ID, Topic: topic, Key: e.Key, SubjectVersion: e.SubjectVersion}
-		applied, err = tx.Process(ctx, m, func(ctx context.Context) error {
-			own = do(ctx, tx)
+		_, err = tx.Process(ctx, m, func(ctx context.Context) error {
+			// Older releases kept the versions under a webhook's path, and those still count. Any
+			// other place could have the name of an original topic.
+			if topic != e.Topic && strings.HasPrefix(e.Topic, "/") && e.SubjectVersion > 0 && c.cfg.Inbox.Versions != inbox.VersionsIgnored {
+				if last, err := tx.Version(ctx, e.Topic, e.Key); err != nil || e.SubjectVersion <= last {
+					return err
+				}
+			}
+			applied, own = true, do(ctx, tx)
 			return own
 		})
 		if own != nil {

@@ -185,3 +185,19 @@ func TestRun_KeepsVersionsByTheOriginalTopic(t *testing.T) {
 		t.Errorf("applied %s", got)
 	}
 }
+
+func TestRun_RespectsTheVersionsOfEventsThatNamedNoTopic(t *testing.T) {
+	t.Parallel()
+	for name, w := range worlds(t) {
+		for _, e := range [][3]string{{"before", "5", ""}, {"named4", "4", "orders"}, {"named5", "5", "orders"}, {"named6", "6", "orders"}} {
+			w.queue.Send("/hook", wire.Message{Headers: map[string]string{
+				"ce-specversion": "1.0", "ce-id": e[0], "ce-subject": "17", "ce-subjectversion": e[1], "postrider-topic": e[2],
+			}})
+		}
+		w.start(t, note, func(c *consumer.Config) { c.Inbox.Versions = inbox.VersionsSkipStale })
+		testutil.Eventually(t, "all are acknowledged", func() bool { return w.queue.Len() == 0 })
+		if got := w.text(t, "SELECT min(id) FROM applied WHERE id <> 'before'"); got != "named6" {
+			t.Errorf("%s: applied %s after version 5", name, got)
+		}
+	}
+}

@@ -110,6 +110,8 @@ func (tx *memoryTx) Process(ctx context.Context, m inbox.Message, fn func(contex
 	return true, fn(ctx)
 }
 
+func (*memoryTx) Version(context.Context, string, string) (int64, error) { return 0, nil }
+
 func (*memoryTx) Guard(ctx context.Context, fn func(context.Context) error) error { return fn(ctx) }
 
 func (tx *memoryTx) Apply(_ context.Context, e consumer.Event) error { return tx.db.apply(tx, e) }

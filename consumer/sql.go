@@ -23,6 +23,7 @@ type sqlInbox struct {
 	inbox   *inbox.Inbox
 	dead    deadQueries
 	crashes crashQueries
+	version string // selectVersion in the dialect
 }
 
 // beginFunc begins a transaction of the user's driver and binds the handler to it.
@@ -41,6 +42,7 @@ func sqlHandler(pool *sql.DB, begin beginFunc) Handler {
 		return &sqlInbox{
 			cfg: cfg, pool: pool, begin: begin, dialect: d, inbox: box,
 			dead: deadQueriesOf(d, cfg.Inbox.Names), crashes: crashQueriesOf(d, cfg.Inbox.Names),
+			version: d.Static(cfg.Inbox.Names, selectVersion),
 		}, nil
 	}))
 }
@@ -85,6 +87,13 @@ func (t *sqlTx) Rollback(ctx context.Context) error       { return t.rollback(ct
 
 func (t *sqlTx) Process(ctx context.Context, m inbox.Message, fn func(context.Context) error) (bool, error) {
 	return t.db.inbox.Process(ctx, t.tx, t.db.cfg.Consumer, m, fn)
+}
+
+const selectVersion = `SELECT coalesce(max(version), 0) FROM {{inbox_version}} WHERE consumer = $1::text AND topic = $2::text AND key = $3::text`
+
+func (t *sqlTx) Version(ctx context.Context, topic, key string) (version int64, err error) {
+	err = t.row(ctx, t.db.version, t.db.cfg.Consumer, topic, key).Scan(&version)
+	return version, err
 }
 
 func (t *sqlTx) Guard(ctx context.Context, fn func(context.Context) error) error {

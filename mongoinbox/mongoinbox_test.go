@@ -218,6 +218,19 @@ func TestHandler_CountsCrashesAndSkipsStaleVersions(t *testing.T) {
 	}
 }
 
+func TestHandler_RespectsTheVersionsOfEventsThatNamedNoTopic(t *testing.T) {
+	tier.Full(t)
+	w, q := newWorld(t), memory.New(0)
+	for _, e := range [][3]string{{"17", "5", ""}, {"17", "4", "orders"}, {"17", "6", "orders"}, {"18", "1", "orders"}} {
+		q.Send("/hook", wire.Message{Headers: map[string]string{
+			"ce-specversion": "1.0", "ce-id": e[1], "ce-subject": e[0], "ce-subjectversion": e[1], "postrider-topic": e[2],
+		}})
+	}
+	w.start(q, w.count, func(cfg *consumer.Config) { cfg.Inbox.Versions = inbox.VersionsSkipStale })
+	w.drain(q)
+	w.requireTotal(3)
+}
+
 func TestHandler_NoticesWhatAHandlerDoesToItsTransaction(t *testing.T) {
 	tier.Full(t)
 	w := newWorld(t)

@@ -65,6 +65,8 @@ type Tx[E any] interface {
 	// version it returns false without running fn. Of two transactions that record the same
 	// message, at most one may commit.
 	Process(ctx context.Context, m inbox.Message, fn func(context.Context) error) (applied bool, err error)
+	// Version returns the last applied version of a subject, or 0.
+	Version(ctx context.Context, topic, key string) (int64, error)
 	// Guard runs fn and returns its error. If the transaction ended during fn and Commit would
 	// not report that, Guard returns inbox.ErrTransactionEnded.
 	Guard(ctx context.Context, fn func(context.Context) error) error

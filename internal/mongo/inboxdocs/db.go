@@ -118,6 +118,15 @@ func (t *transaction[E]) Process(ctx context.Context, m inbox.Message, fn func(c
 	return t.inbox.Process(t.in(ctx), t.db, t.cfg.Consumer, m, fn)
 }
 
+func (t *transaction[E]) Version(ctx context.Context, topic, key string) (int64, error) {
+	var doc struct{ Version int64 }
+	err := t.db.Collection(t.inbox.name+"_version").FindOne(t.in(ctx), bySubject(t.cfg.Consumer, topic, key)).Decode(&doc)
+	if errors.Is(err, mongo.ErrNoDocuments) {
+		return 0, nil
+	}
+	return doc.Version, mongoapp.Conceal(err)
+}
+
 func (t *transaction[E]) Guard(ctx context.Context, fn func(context.Context) error) error {
 	return guard(t.in(ctx), fn)
 }

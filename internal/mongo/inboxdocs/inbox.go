@@ -49,6 +49,10 @@ func eventID(consumer string, event any) bson.D {
 
 func byEvent(consumer, event string) bson.M { return bson.M{"_id": eventID(consumer, event)} }
 
+func bySubject(consumer, topic, key string) bson.M {
+	return bson.M{"_id": bson.D{{Key: "consumer", Value: consumer}, {Key: "topic", Value: topic}, {Key: "key", Value: key}}}
+}
+
 func upsert() *options.UpdateOneOptionsBuilder { return options.UpdateOne().SetUpsert(true) }
 
 // Process is [inbox.Inbox.Process] in the transaction of ctx.
@@ -112,7 +116,7 @@ func (i *Inbox) advance(ctx context.Context, db *mongo.Database, consumer string
 	if i.versions == inbox.VersionsIgnored || m.SubjectVersion == 0 {
 		return true, nil
 	}
-	subject := bson.M{"_id": bson.D{{Key: "consumer", Value: consumer}, {Key: "topic", Value: m.Topic}, {Key: "key", Value: m.Key}}}
+	subject := bySubject(consumer, m.Topic, m.Key)
 	last, known, err := upsertNumber(ctx, db.Collection(i.name+"_version"), subject, "$max", "version", m.SubjectVersion)
 	switch {
 	case err != nil:
