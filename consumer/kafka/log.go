@@ -72,7 +72,7 @@ func (l *topicLog) Partitions(ctx context.Context) ([]sourcelog.Partition, error
 				return nil, err
 			}
 		}
-		p.Backlog = max(p.End-max(p.Acked, p.First), 0)
+		p.Backlog, p.Incomplete = max(p.End-max(p.Acked, p.First), 0), min(len(first), len(end)) < len(all)
 		available = append(available, p)
 	}
 	if len(available) == 0 {

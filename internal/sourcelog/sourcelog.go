@@ -49,6 +49,8 @@ type Partition struct {
 	Backlog int64
 	// Counted says that a difference of offsets is a useful upper bound of the group's messages between them.
 	Counted bool
+	// Incomplete says that the list lacks a partition which is unavailable at the moment.
+	Incomplete bool
 }
 
 // Record is a message of a [Log].

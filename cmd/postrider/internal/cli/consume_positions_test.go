@@ -13,11 +13,13 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 	goredis "github.com/redis/go-redis/v9"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -299,6 +301,32 @@ func TestConsume_ReadsARecreatedStream(t *testing.T) {
 	if got := d.texts(t, "SELECT version FROM inbox_version"); !slices.Equal(got, []string{"3"}) {
 		t.Errorf("positions %v", got)
 	}
+}
+
+func TestConsume_KeepsItsStartWhileAPartitionIsUnavailable(t *testing.T) {
+	t.Parallel()
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	testutil.Must(t, err)
+	t.Cleanup(cluster.Close)
+	d, s := newFileDB(t), kafkaLogAt(t, cluster.ListenAddrs()[0])
+	table := openIntake(t, d)
+	s.fill(0, 3)
+	start := time.Now().Add(2 * time.Millisecond)
+	var available atomic.Bool
+	cluster.ControlKey(kmsg.ListOffsets.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		_, topic := s.destination(t)
+		partitions := []kmsg.ListOffsetsResponseTopicPartition{{Partition: 0, ErrorCode: kerr.UnknownServerError.Code}, {Partition: 1}}
+		return &kmsg.ListOffsetsResponse{Version: req.GetVersion(), Topics: []kmsg.ListOffsetsResponseTopic{{Topic: topic, Partitions: partitions}}}, nil, !available.Load()
+	})
+	cluster.ControlKey(kmsg.JoinGroup.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) { // it follows the first survey
+		available.Store(true)
+		return nil, nil, false
+	})
+	testutil.Eventually(t, "the clock has moved", func() bool { return time.Since(start) > 2*time.Millisecond })
+	readLog(t, table, s, start.Format(time.RFC3339Nano))
+	s.fill(3, 5)
+	d.awaitNumbers(t, 3, 5)
 }
 
 func TestConsume_ContinuesWithoutAccessToPositions(t *testing.T) {

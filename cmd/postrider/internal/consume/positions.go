@@ -86,6 +86,7 @@ func (p positions) align(all []sourcelog.Partition, arrived sourcelog.Place) (mo
 		case ok && at <= part.End:
 		case !ok && known[part.Topic]: // it was added to a topic that is being read
 			moves = append(moves, p.moveTo(part.Name, part.First))
+		case !ok && part.Incomplete: // or the unavailable partition would later pass for an added one
 		case part.Acked != sourcelog.Unknown:
 			moves = append(moves, p.moveTo(part.Name, min(max(part.First, part.Acked), part.End)))
 		case part.Name == arrived.Partition:

@@ -45,7 +45,7 @@ func (c *Config) retention(ctx context.Context) (time.Duration, error) {
 	log := source.Log()
 	defer log.Close()
 	all, err := log.Partitions(ctx)
-	if len(all) == 0 {
+	if len(all) == 0 || all[0].Incomplete {
 		return 0, err
 	}
 	var oldest time.Duration

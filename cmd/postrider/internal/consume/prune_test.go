@@ -13,14 +13,15 @@ import (
 // agedLog has one partition for each timestamp.
 type agedLog struct {
 	sourcelog.Log
-	times []time.Time
+	times      []time.Time
+	incomplete bool
 }
 
 func (agedLog) Close() {}
 
 func (l agedLog) Partitions(context.Context) (all []sourcelog.Partition, _ error) {
 	for i := range int64(len(l.times)) {
-		all = append(all, sourcelog.Partition{First: i, End: i + 1})
+		all = append(all, sourcelog.Partition{First: i, End: i + 1, Incomplete: l.incomplete})
 	}
 	return all, nil
 }
@@ -31,10 +32,11 @@ func (l agedLog) Read(_ context.Context, _ sourcelog.Partition, from, to int64, 
 
 type agedSource struct {
 	consumer.Client
-	times []time.Time
+	times      []time.Time
+	incomplete bool
 }
 
-func (s agedSource) Log() sourcelog.Log { return agedLog{times: s.times} }
+func (s agedSource) Log() sourcelog.Log { return agedLog{times: s.times, incomplete: s.incomplete} }
 
 func TestEntriesOutliveTheOldestMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -47,6 +49,7 @@ func TestEntriesOutliveTheOldestMessage(t *testing.T) {
 			"a setting":    {Config{InboxRetention: time.Hour}, time.Hour},
 			"no group":     {Config{Source: agedSource{}}, 0},
 			"no timestamp": {Config{Source: agedSource{times: []time.Time{now, {}}}}, 0},
+			"incomplete":   {Config{Source: agedSource{times: []time.Time{now}, incomplete: true}}, 0},
 			"an old one":   {Config{Source: agedSource{times: []time.Time{now, now.Add(-10 * pruneMargin), now}}}, 11 * pruneMargin},
 		} {
 			if got, err := c.cfg.retention(t.Context()); err != nil || got != c.want {
