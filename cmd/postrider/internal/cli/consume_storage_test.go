@@ -151,3 +151,8 @@ CREATE CONSTRAINT TRIGGER fail AFTER INSERT ON outbox INITIALLY DEFERRED FOR EAC
 		t.Errorf("pending: %q", got)
 	}
 }
+
+func TestConsume_GrantsNeedNoDatabase(t *testing.T) {
+	t.Parallel()
+	contains(t, must(t, nil, "grants", "--writer", "app", "--consumer", "billing"), `"public"."consume_billing" TO "app"`)
+}

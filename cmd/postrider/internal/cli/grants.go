@@ -91,6 +91,9 @@ func (c *grantsCommand) namedDatabases(ctx context.Context) ([]namedDatabase, er
 	}
 	if len(cfg.Databases) == 0 {
 		d := config.Database{Schema: c.loader.flags.schema, Table: c.loader.flags.table, Prefix: c.loader.flags.prefix}
+		if c.loader.flags.consumer != "" {
+			d.Prefix = cfg.Consumers[0].Prefix()
+		}
 		if d.IsPattern() {
 			return nil, wrongWithHint("name it with --database URL", "the schemas of a pattern are listed by the database: %w", errNoDatabase)
 		}
