@@ -35,11 +35,12 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 	if cl.retrySoon {
 		p.failed = time.Now()
 	}
-	if cl.fresh {
+	switch {
+	case cl.fresh:
 		p.freshProbes--
-	} else if cl.full && 2*cl.retries > cl.claimed {
+	case cl.full && 2*cl.retries > cl.claimed:
 		p.freshProbes, p.crowded = sparingFactor, cmp.Or(p.crowded, time.Now())
-	} else if !cl.sparing && cl.claimed > 0 {
+	case !cl.sparing && cl.claimed > 0:
 		p.crowded = time.Time{}
 	}
 	advanced := len(cl.delivered) > 0 || len(cl.dead) > 0 || cl.decided > 0

@@ -464,7 +464,7 @@ func TestNaming_ARepeatedSettlementSparesAnEqualRow(t *testing.T) {
 	t.Parallel()
 	_, s, write := recycling(t)
 	delivered := func(r relay.Row) relay.Settlement { return relay.Settlement{Delivered: []relay.Ref{r.Ref}} }
-	for _, end := range []func(relay.Row) relay.Settlement{delivered, func(r relay.Row) relay.Settlement { return die(r) }} {
+	for _, end := range []func(relay.Row) relay.Settlement{delivered, die} {
 		for _, fetchedMeanwhile := range []bool{false, true} {
 			write()
 			first := fetch(t, s, relay.FetchQuery{}).Rows[0]

@@ -118,7 +118,7 @@ func (s *lossyStream) loseAndRepair(t *testing.T, env []string, d database, star
 				decodeJSON(t, r.out, &got)
 			}
 			return r.code == code && got.Report.Counts == want
-		}, func() string { return r.shown() })
+		}, func() string { return r.shown() }) //nolint:gocritic // the method value would bind r before it is set
 		return got
 	}
 	got := await(exitFailed, reconcile.Counts{Checked: lossyEvents, Applied: 4, Dead: 1, Missing: 3})
