@@ -19,20 +19,16 @@ type claimCalls struct {
 	publisher *publisher
 	claim     *claim
 
-	pending  []*batch
-	running  map[*batch]struct{}
-	stopped  []*batch // with on_error: stop, those that failed while outlets went apart
-	heldBack map[outletKey]bool
-	results  chan callResult
-	startBy  time.Time
-	outlet   *outlet   // that of the last batch
-	since    time.Time // when that batch began, or the first of its concurrent ones
-	apart    bool      // outlets do not wait for each other
-}
-
-type outletKey struct {
-	outlet *outlet
-	key    Key
+	pending   []*batch
+	running   map[*batch]struct{}
+	stopped   []*batch // with on_error: stop, those that failed while outlets went apart
+	heldBack  map[Key]bool
+	results   chan callResult
+	startBy   time.Time
+	outlet    *outlet   // that of the last batch
+	since     time.Time // when that batch began, or the first of its concurrent ones
+	oneOutlet bool      // all batches have the same
+	apart     bool      // outlets do not wait for each other
 }
 
 type callResult struct {
@@ -46,7 +42,8 @@ type callResult struct {
 // some because of a failure.
 func (c *claimCalls) run(ctx context.Context, batches []*batch) (late, ended bool) {
 	c.pending, c.running, c.results = batches, map[*batch]struct{}{}, make(chan callResult)
-	c.heldBack = map[outletKey]bool{}
+	c.heldBack = map[Key]bool{}
+	c.oneOutlet = !slices.ContainsFunc(batches, func(b *batch) bool { return b.outlet != batches[0].outlet })
 	// Stores give a claim twice the publish timeout. A query for payloads may take half of one.
 	c.startBy = time.Now().Add(c.cfg.PublishTimeout / 4)
 	if slices.ContainsFunc(batches, func(b *batch) bool { return b.resolution != nil }) {
@@ -98,9 +95,9 @@ func (c *claimCalls) returned(r callResult) (ended bool) {
 	return true
 }
 
-// holdBack leaves the later events of a key at its outlet to the next claim, as a broker does within one call.
+// holdBack leaves the later events of a key to the next claim, as a broker does within one call.
 func (c *claimCalls) holdBack(it *item) {
-	c.heldBack[outletKey{it.dest.outlet, it.row.Key}] = it.row.Key.Key != ""
+	c.heldBack[it.row.Key] = it.row.Key.Key != ""
 }
 
 // concurrent reports whether a batch may be in flight beside others of its outlet.
@@ -117,15 +114,18 @@ func (c *claimCalls) startAll(ctx context.Context) {
 	for _, b := range c.stopped {
 		ahead.add(b)
 	}
-	now := time.Now()
+	now, busy := time.Now(), false
 	c.pending = slices.DeleteFunc(c.pending, func(b *batch) bool {
+		if busy { // each result of a large claim would otherwise cost a look at all its events
+			return false
+		}
 		if !c.apart && len(c.running) > 0 && (b.outlet != c.outlet || !c.concurrent(b)) {
 			if c.db.OnError != OnErrorStop {
 				ahead.add(b)
 			}
 			return false
 		}
-		c.claim.leave(b, func(it *item) bool { return c.heldBack[outletKey{b.outlet, it.row.Key}] })
+		c.claim.leave(b, func(it *item) bool { return c.heldBack[it.row.Key] })
 		if !c.claim.sift(b) {
 			return true
 		}
@@ -137,6 +137,7 @@ func (c *claimCalls) startAll(ctx context.Context) {
 		if ahead.add(b); free {
 			c.start(ctx, b)
 		}
+		busy = c.oneOutlet && len(c.running) >= max(b.outlet.concurrency, 1)
 		return free
 	})
 }

@@ -242,3 +242,26 @@ func TestCompeting_AnEventThatAwaitsItsCrashTestHoldsItsKeyInTheClaim(t *testing
 		}
 	})
 }
+
+func TestCompeting_AFailedEventHoldsItsKeyAtEveryDestinationOfTheClaim(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{relay.OnErrorStop, relay.OnErrorContinue} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, memory.ServerConfig{Destination: func(e relay.Event) string { return e.Destination }})
+			w.failWith(errInternal, isPoison)
+			write := func(key, destination, payload string) {
+				w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: key}, Type: destination, Payload: []byte(payload)})
+			}
+			defer w.start(w.relay(competing(onError(mode)), func(c *relay.Config) {
+				c.Databases[0].Store, c.Routes[0].Destination = claimsInOrder{w.db.Connect(), t}, "{type}"
+			}))()
+			for i, key := range keys(100) {
+				if write(key, "one", "healthy"); i == 10 {
+					write("bad", "one", "!poison")
+				}
+				write("bad", "other", "later")
+				time.Sleep(100 * time.Millisecond)
+			}
+		})
+	}
+}
