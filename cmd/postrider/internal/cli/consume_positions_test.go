@@ -321,7 +321,7 @@ func TestConsume_KeepsItsStartWhileAPartitionIsUnavailable(t *testing.T) {
 	})
 	cluster.ControlKey(kmsg.JoinGroup.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) { // it follows the first survey
 		available.Store(true)
-		return nil, nil, false
+		return nil, nil, false //nolint:nilnil // the fake then handles the request itself
 	})
 	testutil.Eventually(t, "the clock has moved", func() bool { return time.Since(start) > 2*time.Millisecond })
 	readLog(t, table, s, start.Format(time.RFC3339Nano))
