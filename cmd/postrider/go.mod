@@ -21,8 +21,8 @@ require (
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
 	github.com/postrider/postrider v0.0.0-20261229154145-1c854a6de9f1
-	github.com/postrider/postrider/broker/aws v0.0.0-20261229153332-5be54c0c7e62
-	github.com/postrider/postrider/broker/pubsub v0.0.0-20261229153332-5be54c0c7e62
+	github.com/postrider/postrider/broker/aws v0.0.0-20261229161931-8bc5d476d06d
+	github.com/postrider/postrider/broker/pubsub v0.0.0-20261229161931-8bc5d476d06d
 	github.com/postrider/postrider/outbox v0.0.0-20261229010533-701879f56b7a
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
