@@ -35,7 +35,8 @@ type crashTest struct {
 
 	calm     time.Duration // how long it must be up before the test
 	deadline time.Time     // when the event is retried without a test
-	asProbe  bool          // the destination was down when the deadline was set
+	asked    time.Time     // when the deadline was set
+	asProbe  bool          // the destination was down then
 	uptime   time.Duration // before the test in flight; 0 if there is none
 	lastUp   time.Time     // when that uptime was last seen
 	took     time.Duration // from then to the failure, in the last test
@@ -112,7 +113,7 @@ func (t *crashTest) watch(passed bool, c Call) (done bool) {
 // waits for other probes, because a crash would then prove nothing. Its wait starts again once after that.
 func (s *controls) admitTest(t *crashTest, down bool, now time.Time) bool {
 	if t.deadline.IsZero() || t.asProbe && !down {
-		t.asProbe = down
+		t.asked, t.asProbe = now, down
 		span := doubled(time.Second, t.crashes, min(max(usualCalm, 2*strongRatio*t.took), longestCalm))
 		t.calm, t.deadline = rand.N(span), now.Add(span+doubled(time.Second, t.crashes-1, longestHunt))
 	}
@@ -120,11 +121,19 @@ func (s *controls) admitTest(t *crashTest, down bool, now time.Time) bool {
 	isUp := !down && t.after != wentDown && s.failing == 0 && !s.calmSince.IsZero() && 2*strongRatio*now.Sub(s.lastPassed) <= uptime
 	if !isUp || uptime <= t.calm {
 		t.uptime = 0
-		return !now.Before(t.deadline)
+		return !now.Before(s.deadline(t))
 	}
 	t.uptime, t.lastUp = uptime, s.lastPassed
 	s.calmSince = time.Time{} // so that no other suspect shares the moment
 	return true
+}
+
+// deadline ends a long wait early if no controls pass, because no test is possible then.
+func (s *controls) deadline(t *crashTest) time.Time {
+	if quiet := latest(t.asked, s.lastPassed).Add(longestHunt); quiet.Before(t.deadline) {
+		return quiet
+	}
+	return t.deadline
 }
 
 // points scores the failure of a retry that followed a recovery.

@@ -251,5 +251,5 @@ func (j *Judge[ID]) Admit(id ID, now time.Time) (ok bool, latest time.Time) {
 		return true, now
 	}
 	rec.expires = now.Add(recordLife)
-	return j.controls.admitTest(&rec.crash, j.State() != Closed, now), rec.crash.deadline
+	return j.controls.admitTest(&rec.crash, j.State() != Closed, now), j.controls.deadline(&rec.crash)
 }

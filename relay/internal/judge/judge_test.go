@@ -273,3 +273,18 @@ func TestStanding_EveryFailedEventGetsATurnAsAProbe(t *testing.T) {
 		t.Error("an event that keeps failing was the first probe")
 	}
 }
+
+func TestAdmit_ASlowSuspectWaitsLongOnlyWhileOthersPass(t *testing.T) {
+	t.Parallel()
+	b := newBench()
+	for range 2 {
+		b.play("+")
+		b.try(1, Ambiguous)
+	}
+	b.play("-+")
+	b.records[1].crash.crashes, b.records[1].crash.took = 10, 10*time.Second
+	_, deadline := b.Admit(1, b.now)
+	if ok, _ := b.Admit(1, deadline); !ok || deadline.Sub(b.now) > longestHunt {
+		t.Errorf("admitted after %v: %v", deadline.Sub(b.now), ok)
+	}
+}
