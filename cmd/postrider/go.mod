@@ -20,7 +20,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20261229154145-1c854a6de9f1
+	github.com/postrider/postrider v0.0.0-20261229163422-39b1c336c1c9
 	github.com/postrider/postrider/broker/aws v0.0.0-20261229161931-8bc5d476d06d
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261229161931-8bc5d476d06d
 	github.com/postrider/postrider/outbox v0.0.0-20261229010533-701879f56b7a
