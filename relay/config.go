@@ -25,8 +25,8 @@ type Config struct {
 	Routes []Route
 
 	// Lease is how long a relay that has stopped renewing keeps its lanes, unless its
-	// database session shows earlier that it is dead. At least twice PublishTimeout.
-	// Default 10s.
+	// database session shows earlier that it is dead. A relay cancels its publishes when its
+	// lease expires. With ClaimCompeting, it is at least twice PublishTimeout. Default 10s.
 	Lease time.Duration
 	// PublishTimeout bounds one call of a broker, or one request of a [Queuer]. Default 5s.
 	PublishTimeout time.Duration
@@ -286,8 +286,10 @@ func (c Config) validate() error {
 			bad(path, "%v", err)
 		}
 	}
-	if c.Lease < 2*c.PublishTimeout {
-		bad("relay.lease", "%v is shorter than twice relay.publish_timeout (%v)", c.Lease, c.PublishTimeout)
+	if c.Lease < 2*c.PublishTimeout && slices.ContainsFunc(c.Databases, func(d Database) bool { return d.Claim == ClaimCompeting }) {
+		bad("relay.lease", "%v is shorter than twice relay.publish_timeout (%v), which competing claims need", c.Lease, c.PublishTimeout)
+	} else if c.Lease < min(2*c.PublishTimeout, time.Second) {
+		bad("relay.lease", "%v is too short to be renewed in time (use at least 1s)", c.Lease)
 	}
 	for path, d := range map[string]time.Duration{
 		"relay.lease": c.Lease, "relay.publish_timeout": c.PublishTimeout, "relay.drain_timeout": c.DrainTimeout,

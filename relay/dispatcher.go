@@ -103,14 +103,14 @@ func (s *dispatcher) start(b *batch, now time.Time) {
 
 // send publishes a batch in its own goroutine, so that encoding does not delay the loop.
 func (s *dispatcher) send(b *batch) {
-	parent, epoch := s.loop.publishCtx, s.loop.resetEpoch
-	queueing := min(s.cfg.PublishTimeout/2, s.membership.slack(time.Now()))
+	parent, epoch := s.membership.publishContext(), s.loop.resetEpoch
 	if b.resolution != nil && b.outlet.perEvent() {
 		s.freeUnusedRoom(b)
 	}
 	s.loop.spawn(func() func() {
 		began := time.Now()
-		errs, _ := s.publisher.publishWithin(parent, b, queueing)
+		errs, _ := s.publisher.publishWithin(parent, b, s.cfg.PublishTimeout/2)
+		excuseExpired(parent, errs)
 		took := time.Since(began)
 		return func() {
 			b.outlet.took = took

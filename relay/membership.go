@@ -27,8 +27,8 @@ import (
 //	                            claims its lanes and starts slowly
 //	relay paused (SIGSTOP)      the same; when it resumes, its lease has expired by its own
 //	                            clock, so it sends nothing, and its next renewal fails
-//	database unavailable        each relay stops sending when less than a publish timeout of
-//	                            its lease is left; the outage counts against no heartbeat
+//	database unavailable        each relay stops sending before its lease expires, and then
+//	                            cancels its batches; the outage counts against no heartbeat
 //	database fails over         each relay renews the same lease on the new server
 //	a batch never returns       the relay stops renewing after three publish timeouts
 //	two relays evict one        the row is locked and checked, so one of them does it
@@ -49,6 +49,7 @@ type membership struct {
 	err       error  // of the last such statement
 	nextRenew time.Time
 	goodUntil time.Time // by the monotonic clock
+	tenure    tenure
 
 	members     []Member // this relay first
 	owned       Lanes
@@ -79,15 +80,18 @@ func (m *membership) serves() bool {
 	return !m.connection.reopening && (m.leaser == nil || m.owned != Lanes{})
 }
 
-// mayPublish reports whether a batch that is sent now returns before the lease expires.
-func (m *membership) mayPublish(now time.Time) bool { return m.slack(now) >= 0 }
+// mayPublish reports whether enough of the lease is left to send a batch: the publish timeout,
+// or half a lease if that is less.
+func (m *membership) mayPublish(now time.Time) bool {
+	return m.leaser == nil || m.goodUntil.Sub(now) >= min(m.cfg.PublishTimeout, m.cfg.Lease/2)
+}
 
-// slack is how much longer than the publish timeout a batch that is sent now may take.
-func (m *membership) slack(now time.Time) time.Duration {
-	if m.leaser == nil {
-		return m.cfg.PublishTimeout
+// publishContext ends when the lease expires, or when a stop cancels the batches in flight.
+func (m *membership) publishContext() context.Context {
+	if m.tenure.ctx == nil {
+		return m.loop.publishCtx
 	}
-	return m.goodUntil.Sub(now.Add(m.cfg.PublishTimeout))
+	return m.tenure.ctx
 }
 
 // lanesToFetch returns nil for all lanes.
@@ -218,6 +222,7 @@ func (m *membership) renew(now time.Time) {
 			return
 		}
 		m.goodUntil = now.Add(m.cfg.Lease)
+		m.tenure.extend(m.loop.publishCtx, m.goodUntil)
 		m.renewed(members, time.Now())
 	})
 }
@@ -371,7 +376,7 @@ func (m *membership) lose() {
 // endTerm forgets what the renewals have told.
 func (m *membership) endTerm() {
 	m.term++
-	m.busy, m.goodUntil = false, time.Time{}
+	m.busy, m.goodUntil, m.tenure = false, time.Time{}, tenure{} // no later lease extends the batches in flight
 	m.owned, m.releasing, m.members = Lanes{}, Lanes{}, nil
 	m.renewSoon()
 }

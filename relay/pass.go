@@ -45,8 +45,10 @@ func (p *pass) begin(e *env, c *connection) {
 
 func (p *pass) progress() { p.progressed, p.futile, p.err = time.Now(), false, nil }
 
-// patience outlasts the lease of a dead relay.
-func (p *pass) patience() time.Duration { return max(2*p.cfg.Lease, 10*time.Second) }
+// patience outlasts the lease of a dead relay, and the slowest publish.
+func (p *pass) patience() time.Duration {
+	return max(2*p.cfg.Lease, 4*p.cfg.PublishTimeout, 10*time.Second)
+}
 
 // published takes the results of a batch.
 func (p *pass) published(items []*item, errs []error) {

@@ -46,7 +46,7 @@ import (
 //	retries and held keys            retry, heldkeys, keyscan
 //	poison event or outage           evidence, internal/judge
 //	events that crash the relay      slowstart, crashmarker
-//	sharing lanes, takeovers         membership, balancer, attendance, handoff, vacancy, internal/liveness
+//	sharing lanes, takeovers         membership, tenure, balancer, attendance, handoff, vacancy, internal/liveness
 //	competing claims                 competing, claim*
 //	removing event data from errors  privacy
 

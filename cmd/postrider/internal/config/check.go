@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/postrider/postrider/internal/connstr"
 	"github.com/postrider/postrider/internal/input"
@@ -227,8 +228,10 @@ func (c *Config) checkRelay(problems *Problems) {
 	r := c.Relay
 	positive(r.PublishTimeout, "relay.publish_timeout", problems)
 	positive(r.DrainTimeout, "relay.drain_timeout", problems)
-	if r.Lease < 2*r.PublishTimeout {
-		problems.add("relay.lease", "%v is shorter than twice relay.publish_timeout (%v)", r.Lease, r.PublishTimeout)
+	if r.Lease < 2*r.PublishTimeout && slices.ContainsFunc(c.Databases, func(d Database) bool { return d.Claim == "competing" }) {
+		problems.add("relay.lease", "%v is shorter than twice relay.publish_timeout (%v), which competing claims need", r.Lease, r.PublishTimeout)
+	} else if r.Lease < min(2*r.PublishTimeout, Duration(time.Second)) {
+		problems.add("relay.lease", "%v is too short to be renewed in time (use at least 1s)", r.Lease)
 	}
 	if r.Memory < 1<<20 {
 		problems.add("relay.memory", "less than 1MiB")

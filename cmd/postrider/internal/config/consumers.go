@@ -27,7 +27,7 @@ type Consumer struct {
 	IDFrom      string   `yaml:"id_from" doc:"Where a message's id is: header:NAME, json:PATH or position. Default: the id of its format, or else the broker's."`
 	KeyFrom     string   `yaml:"key_from" doc:"What orders messages: header:NAME, json:PATH, subject or none. Default: the broker's key, or else the partitionkey or the subject."`
 	TypeFrom    string   `yaml:"type_from" doc:"Where a message's type is: header:NAME or json:PATH. Default: the CloudEvents type, or else the topic."`
-	Timeout     Duration `yaml:"timeout" default:"30s" doc:"The time limit of one request. It replaces relay.publish_timeout, and raises relay.lease to twice its value."`
+	Timeout     Duration `yaml:"timeout" default:"30s" doc:"The time limit of one request. It replaces relay.publish_timeout."`
 	MaxAttempts int      `yaml:"max_attempts" default:"10" doc:"The number of rejections before on_failure applies. 0 means no limit."`
 	OnFailure   string   `yaml:"on_failure" default:"dead_letter" enum:"block,dead_letter" doc:"Whether a failed event stops its key until an operator acts, or becomes a dead letter."`
 	Retry       Retry    `yaml:"retry" doc:"The exponential backoff for a rejected event."`
@@ -197,7 +197,7 @@ func (c *Config) narrowTo(one Consumer, only, secret string) error {
 		d.Prefix, d.Table, d.Columns, d.Where, d.Hub = one.Prefix(), "", nil, "", ""
 		d.Read, d.Claim, d.WhenFull, d.OnError = "poll", "lanes", "again", "stop"
 	}
-	c.Relay.PublishTimeout, c.Relay.Lease = one.Timeout, max(c.Relay.Lease, 2*one.Timeout)
+	c.Relay.PublishTimeout = one.Timeout
 	c.Consumers, c.Brokers, c.Routes = []Consumer{one}, nil, nil
 	if !one.To.IsSet() {
 		return nil
