@@ -96,7 +96,7 @@ func answering(t *testing.T, xadd func() string) (addr string) {
 			}
 			reply := "+OK"
 			switch command {
-			case "HELLO": // as before Redis 6
+			case "HELLO", "EVAL": // as before Redis 6, and without scripts
 				reply = "-ERR unknown command"
 			case "XADD":
 				reply = xadd()

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
@@ -22,6 +24,8 @@ type Broker struct {
 	sentinels sentinels
 	// short has a key for each shard on which fewer replicas confirm than Config.WaitReplicas.
 	short sync.Map
+	// scriptsRefused is when a server last refused to run a script.
+	scriptsRefused atomic.Pointer[time.Time]
 }
 
 var (
@@ -53,7 +57,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 		return keychain.FailAll(errs, err)
 	}
 
-	c := &call{events: events, errs: errs, home: home}
+	c := &call{events: events, errs: errs, reached: make([]int32, len(events)), home: home}
 	c.chains, c.turn = keychain.New(events)
 	for len(c.turn) > 0 && ctx.Err() == nil && !b.links.closed() {
 		b.takeTurn(ctx, c)

@@ -24,6 +24,10 @@ type call struct {
 	turn []int32
 	// sentOn are the events that a cluster has sent to another node.
 	sentOn map[int32]redirect
+	// reached has, for each event of a turn, the last event that was stored with it (run.go).
+	reached []int32
+	// singly says that the rest of the call sends no runs.
+	singly bool
 	// home is the master, or the node that knows where a cluster's streams are.
 	home string
 }
@@ -58,9 +62,11 @@ func (b *Broker) takeTurn(ctx context.Context, c *call) {
 					continue
 				}
 			}
-			if err != nil {
+			if errors.Is(err, errRunRefused) {
+				c.turn, c.singly = append(c.turn, i), true
+			} else if err != nil {
 				c.chains.Fail(c.errs, i, err)
-			} else if next := c.chains.Next(i); next >= 0 {
+			} else if next := c.chains.Next(c.reached[i]); next >= 0 {
 				c.turn = append(c.turn, next)
 			}
 		}
@@ -128,7 +134,7 @@ func (b *Broker) exchange(ctx context.Context, c *call, to *batch) {
 // pipeline sends events of one batch and waits for their answers.
 func (b *Broker) pipeline(ctx context.Context, l *link, c *call, w *writer, events []int32, errs []error) {
 	pipe := l.client.Pipeline()
-	sent := make([]*goredis.StringCmd, len(events))
+	sent := make([]goredis.Cmder, len(events))
 	for n, i := range events {
 		args, err := w.xadd(&b.cfg, &c.events[i])
 		if err != nil {
@@ -138,7 +144,11 @@ func (b *Broker) pipeline(ctx context.Context, l *link, c *call, w *writer, even
 		if c.sentOn[i].asking {
 			_ = pipe.Process(ctx, goredis.NewStatusCmd(ctx, "ASKING")) // queues; cannot fail
 		}
-		sent[n] = goredis.NewStringCmd(ctx, args...)
+		if run := b.run(c, w, i, args); run != nil {
+			sent[n] = goredis.NewIntCmd(ctx, run...)
+		} else {
+			sent[n] = goredis.NewStringCmd(ctx, args...)
+		}
 		_ = pipe.Process(ctx, sent[n])
 	}
 	if pipe.Len() == 0 {
@@ -156,7 +166,12 @@ func (b *Broker) pipeline(ctx context.Context, l *link, c *call, w *writer, even
 			continue
 		}
 		e := &c.events[events[n]]
-		errs[n] = b.outcome(ctx, l, e, cmd.Err())
+		c.reached[events[n]] = events[n]
+		if run, ok := cmd.(*goredis.IntCmd); ok {
+			errs[n] = b.runOutcome(ctx, l, c, events[n], run)
+		} else {
+			errs[n] = b.outcome(ctx, l, e, cmd.Err())
+		}
 		if errs[n] == nil && confirmed != nil {
 			errs[n] = b.confirm(ctx, l, e, confirmed)
 		}

@@ -13,8 +13,8 @@
 // The server answers each command of a pipeline separately, and a failed command does not
 // stop the next. An event is therefore sent only after the previous event of its key was
 // accepted. After any failure, the later events of that key are not sent and report
-// relay.ErrHeld. Many keys share a pipeline, and a single key costs one round trip per
-// event.
+// relay.ErrHeld. Many keys share a pipeline, and a few busy keys send several events
+// in one script each, if the user may run scripts.
 //
 // # Why a late command cannot reorder a key
 //

@@ -1,0 +1,82 @@
+package redis
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+)
+
+// A run is a sequence of events of one key and one stream that a script stores in one atomic
+// step. A transaction would not do, because it continues after a command that fails.
+//
+// The script stops at the first failure, and returns how many events it has stored. It explains
+// nothing: an event that it could not store is sent again as a plain XADD, whose answer is
+// classified as any other. ARGV has each event's arguments after their number.
+const runScript = `local stored, at = 0, 1
+local function add(last) redis.call('XADD', KEYS[1], unpack(ARGV, at + 1, last)) end
+while at <= #ARGV do
+	local last = at + ARGV[at]
+	if not pcall(add, last) then break end
+	stored, at = stored + 1, last + 1
+end
+return stored`
+
+const (
+	// With more than runKeys keys in a turn, a pipeline costs the server less than scripts do.
+	runKeys = 16
+	// A script blocks the server, so runEvents and runBytes keep it to about a millisecond.
+	runEvents = 128
+	runBytes  = maxPipeline / runKeys
+	// scriptRest is how long no script is sent after a server has refused one.
+	scriptRest = 10 * time.Minute
+)
+
+var errRunRefused = errors.New("the script stored no event")
+
+// run returns the command that stores event i with its successors, or nil if the event is to be
+// sent alone. xadd is the event's own command.
+func (b *Broker) run(c *call, w *writer, i int32, xadd []any) []any {
+	if c.singly || len(c.turn) > runKeys || c.chains.Next(i) < 0 {
+		return nil
+	}
+	if at := b.scriptsRefused.Load(); at != nil && time.Since(*at) < scriptRest {
+		return nil
+	}
+	stream, size, events := c.events[i].Destination, sizeOf(&c.events[i]), 1
+	command := append([]any{"EVAL", runScript, 1, stream, len(xadd) - 2}, xadd[2:]...)
+	for i = c.chains.Next(i); i >= 0 && events < runEvents; i = c.chains.Next(i) {
+		e := &c.events[i]
+		if size += sizeOf(e); size > runBytes || e.Destination != stream {
+			break
+		}
+		next, err := w.xadd(&b.cfg, e)
+		if err != nil { // it fails in its own turn
+			break
+		}
+		command, events = append(append(command, len(next)-2), next[2:]...), events+1
+	}
+	if events == 1 {
+		return nil
+	}
+	return command
+}
+
+// runOutcome returns the outcome of the first event of a run, and notes how far the run came.
+func (b *Broker) runOutcome(ctx context.Context, l *link, c *call, first int32, run *goredis.IntCmd) error {
+	stored, err := run.Result()
+	if err != nil && (!isAnswer(err) || !l.up.Load()) {
+		return b.outcome(ctx, l, &c.events[first], err)
+	}
+	if goredis.HasErrorPrefix(err, "NOPERM") || goredis.HasErrorPrefix(err, "unknown command") {
+		b.scriptsRefused.Store(new(time.Now()))
+	}
+	if stored == 0 {
+		return errRunRefused
+	}
+	for range stored - 1 {
+		c.reached[first] = c.chains.Next(c.reached[first])
+	}
+	return nil
+}

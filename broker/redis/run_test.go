@@ -1,0 +1,83 @@
+package redis_test
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/broker/internal/adaptertest"
+	"github.com/postrider/postrider/broker/redis"
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/relay"
+)
+
+func busyKey(stream string, n int) []relay.Event {
+	events := make([]relay.Event, n)
+	for i := range events {
+		events[i] = adaptertest.Event(strconv.Itoa(i), "k", stream, []byte{0, 0xff, byte(i)})
+	}
+	return events
+}
+
+func wantEntries(t *testing.T, s *testenv.RedisServer, stream string, want []relay.Event) {
+	t.Helper()
+	got := read(t, s.Client(t), stream)
+	if len(got) != len(want) {
+		t.Fatalf("%d entries, want %d", len(got), len(want))
+	}
+	for i, e := range want {
+		if got[i].ID != e.Headers["ce-id"] || string(got[i].Payload) != string(e.Payload) {
+			t.Fatalf("entry %d is %+v", i, got[i])
+		}
+	}
+}
+
+func TestRun_ABusyKeyTakesFewRoundTrips(t *testing.T) {
+	t.Parallel()
+	s := testenv.StartRedis(t, testenv.RedisConfig{Extra: "user scripts on nopass ~* +xadd +eval\nuser plain on nopass ~* +xadd"})
+	for _, user := range []string{"scripts", "plain"} {
+		b, events := newBroker(t, redis.Config{URL: "redis://" + user + "@" + s.Addr()}), busyKey(user, 1280)
+		testutil.Must(t, errors.Join(b.Publish(t.Context(), events[:640])...))
+		testutil.Must(t, errors.Join(b.Publish(t.Context(), events[640:])...))
+		wantEntries(t, s, user, events)
+	}
+	_, evals, _ := strings.Cut(fmt.Sprint(s.Do(t, "INFO", "commandstats")), "cmdstat_eval:")
+	if evals, _, _ = strings.Cut(evals, "\r\n"); !strings.HasPrefix(evals, "calls=10,") || !strings.Contains(evals, "rejected_calls=1,") {
+		t.Errorf("EVAL: %s; want 10 calls and 1 refusal", evals)
+	}
+}
+
+func TestRun_StopsAtItsFirstFailure(t *testing.T) {
+	t.Parallel()
+	s := testenv.StartRedis(t, testenv.RedisConfig{})
+	b := newBroker(t, redis.Config{URL: s.URL()})
+	s.Do(t, "SET", "no stream", "x")
+	for stream, spoil := range map[string]func(*relay.Event){
+		"reserved header": func(e *relay.Event) { e.Headers["data"] = "x" },
+		"another stream":  func(e *relay.Event) { e.Destination = "no stream" },
+		"ids run out": func(e *relay.Event) {
+			s.Do(t, "XADD", e.Destination, "MAXLEN", "0", "18446744073709551615-18446744073709551612", "a", "b")
+		},
+	} {
+		events := busyKey(stream, 6)
+		spoil(&events[3])
+		errs := b.Publish(t.Context(), events)
+		if errors.Join(errs[:3]...) != nil || errs[3] == nil || errors.Is(errs[3], relay.ErrHeld) || !errors.Is(errs[4], relay.ErrHeld) {
+			t.Errorf("%s: %v", stream, errs)
+		}
+		wantEntries(t, s, stream, events[:3])
+	}
+}
+
+func TestRun_SendsAloneWhatAScriptCannotHold(t *testing.T) {
+	t.Parallel()
+	s, events := testenv.StartRedis(t, testenv.RedisConfig{}), busyKey("s", 6)
+	for i := range 5000 { // more than Lua's stack takes
+		events[2].Headers[strconv.Itoa(i)] = ""
+	}
+	testutil.Must(t, errors.Join(newBroker(t, redis.Config{URL: s.URL()}).Publish(t.Context(), events)...))
+	wantEntries(t, s, "s", events)
+}
