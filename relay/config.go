@@ -74,7 +74,9 @@ type Database struct {
 	// many. The wait grows with the rate of events: an idle relay does not wait, and from
 	// 2,000 events a second on it waits this long. Outcomes are recorded at most every four
 	// times Linger while the relay is busy. It has no effect with ClaimCompeting.
-	// Default 25ms; NoLinger gives the lowest latency, at a higher cost to the database.
+	// The default is 25ms, and longer if the fetches of all relays would otherwise keep the
+	// database busy for more than an eighth of the time. NoLinger gives the lowest latency, at a
+	// higher cost to the database.
 	Linger time.Duration
 	// SweepInterval is the longest wait before the relay rechecks held events. While the
 	// log brings the events, it is also the time between queries of the table. Default 2s.
@@ -194,7 +196,6 @@ func (d Database) withDefaults() Database {
 	d.Read = orDefault(d.Read, ReadPoll)
 	d.Claim = orDefault(d.Claim, ClaimLanes)
 	d.PollInterval = orDefault(d.PollInterval, 500*time.Millisecond)
-	d.Linger = orDefault(d.Linger, 25*time.Millisecond)
 	d.SweepInterval = orDefault(d.SweepInterval, 2*time.Second)
 	if d.Claim == ClaimCompeting {
 		d.Batch = orDefault(d.Batch, 100)

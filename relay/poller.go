@@ -12,11 +12,13 @@ import (
 // were gained. Otherwise it is due after a delay. The delay starts at a millisecond after a
 // fetch that brought rows, and doubles with each empty fetch, up to poll_interval. If the
 // store sends notifications, an idle poller waits for one instead (doorbell.go). A busy
-// poller spaces its fetches by the linger time (arrivals.go).
+// poller spaces its fetches by the linger time (arrivals.go). Except in a backlog, a fetch also
+// waits for the read budget (readbudget.go).
 type poller struct {
 	*env
 	doorbell *doorbell
-	arrivals arrivals
+	budget   *readBudget
+	arrivals arrivals // of the whole outbox, estimated from this relay's part
 
 	soon      bool // fetch as soon as the buffer has room
 	backlog   bool // the last fetch was full
@@ -40,17 +42,18 @@ const (
 	manyDue = 8
 )
 
-func newPoller(e *env) *poller {
-	p := &poller{env: e, doorbell: &doorbell{env: e, signal: make(chan struct{}, 1)}}
+func newPoller(e *env, m *membership) *poller {
+	p := &poller{env: e, budget: &readBudget{env: e, membership: m}, doorbell: &doorbell{env: e, signal: make(chan struct{}, 1)}}
 	p.reset()
 	return p
 }
 
 func (p *poller) reset() {
 	*p = poller{
-		env: p.env, doorbell: p.doorbell, arrivals: p.arrivals, soon: true,
+		env: p.env, doorbell: p.doorbell, budget: p.budget, arrivals: p.arrivals, soon: true,
 		failures: resumeBackoff(),
 	}
+	p.budget.reset()
 	p.doorbell.wake()
 }
 
@@ -73,9 +76,10 @@ func (p *poller) keepArmed(now time.Time) {
 	p.doorbell.extend(now, func() { p.delay, p.nextFetch = firstDelay, time.Now().Add(firstDelay) })
 }
 
-// due reports whether a fetch is due. If it is not, the loop wakes when it is.
+// due reports whether a fetch is due. If it is not, the loop wakes when it is. A sleeping relay
+// answers a notification at once and pays afterwards, because writers notify until it does.
 func (p *poller) due(now time.Time) bool {
-	return p.soon || p.notified || p.loop.reached(p.nextFetch, now)
+	return p.soon || p.notified && p.doorbell.asleep || (p.notified || p.loop.reached(p.nextFetch, now)) && p.budget.allows(now)
 }
 
 // beginFetch completes the query of a fetch that is about to be sent.
@@ -83,7 +87,8 @@ func (p *poller) beginFetch(q *FetchQuery, mayPeek bool, now time.Time) {
 	if p.doorbell.listening && !p.staysAwake(now) && !p.backlog {
 		q.Arm = armFor
 	}
-	q.Disarm = p.notified
+	// A relay that is awake answers late, when another may have armed the store again.
+	q.Disarm = p.notified && (p.doorbell.asleep || p.budget.relays() == 1)
 	p.beginQuery(q, mayPeek, now)
 	p.notified = false
 	p.doorbell.wake()
@@ -119,9 +124,12 @@ func (p *poller) failed(now time.Time) { p.nextFetch = now.Add(p.failures.next()
 // buffer, and dropped says that a later fetch must bring some rows again.
 func (p *poller) fetched(v *view, f Fetched, taken int, dropped bool, now time.Time) {
 	p.failures.reset()
-	p.arrivals.add(taken, now)
+	p.arrivals.add(taken*p.budget.relays(), now)
 	spacing := p.spacing(now)
 	p.backlog = f.More && taken > 0
+	if discarded := dropped && taken == 0; !p.backlog && !discarded { // its rows have waited once already
+		p.budget.charge(f, v.sent, now)
+	}
 	switch {
 	case p.backlog:
 		p.soon = true
@@ -136,6 +144,8 @@ func (p *poller) fetched(v *view, f Fetched, taken int, dropped bool, now time.T
 		p.delay = max(min(p.delay, 5*time.Millisecond), 2*firstDelay)
 	case p.expectsRow(now):
 		p.delay = max(p.gatherDelay(now)/2-now.Sub(v.sent), 0)
+	case v.query.Disarm && p.budget.relays() > 1: // the row was another relay's, which may stay awake and not arm again
+		p.delay = min(max(p.budget.linger()-now.Sub(v.sent), firstDelay), p.db.PollInterval)
 	default:
 		p.delay = min(max(2*p.delay, firstDelay), p.db.PollInterval)
 	}
@@ -167,7 +177,7 @@ func (p *poller) streamed(taken int, next time.Duration, now time.Time) {
 		p.dueAt = due
 		p.fetchBy(due)
 	}
-	p.arrivals.add(taken, now)
+	p.arrivals.add(taken*p.budget.relays(), now)
 }
 
 // beginSweep is told of a fetch beside the log stream. It counts as a sweep only if it succeeds.
@@ -189,7 +199,7 @@ func (p *poller) spacing(now time.Time) time.Duration {
 	if p.loop.once {
 		return 0
 	}
-	return min(p.arrivals.spacing(p.db.Linger, now), p.db.PollInterval)
+	return min(p.arrivals.spacing(p.budget.linger(), now), p.db.PollInterval)
 }
 
 // gatherDelay is the delay after a fetch that brought rows, where reads are not spaced. It is

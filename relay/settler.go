@@ -17,6 +17,7 @@ type settler struct {
 	membership *membership
 	buffer     *buffer
 	changes    *changes
+	budget     *readBudget
 	// delivered is told how many delivered rows have committed.
 	delivered func(rows int)
 
@@ -133,7 +134,7 @@ func (s *settler) linger(t traffic) time.Duration {
 	byRate := min(time.Duration(t.rate)*5*time.Microsecond, longestLinger)
 	switch {
 	case t.rate >= quietRows && !t.awaited && s.next.len() < s.db.Batch:
-		return max(byRate, steadyLinger, min(readsPerSettle*s.db.Linger, settleWithin))
+		return max(byRate, steadyLinger, min(s.budget.settleEvery(), settleWithin))
 	case t.busy:
 		return max(byRate, busyLinger)
 	}

@@ -41,6 +41,14 @@ type FloorQuery struct {
 	High   RowID
 }
 
+// Pinger is implemented by a [Store] that lets the relay tell the network's delay from the
+// database's work. Without it, the relay takes its fastest fetch to be all network.
+type Pinger interface {
+	// Ping makes one round trip that costs the database next to nothing. It returns the number
+	// of round trips of an ordinary fetch. A number that is too low delays events.
+	Ping(ctx context.Context) (fetchTrips int, err error)
+}
+
 // Claimer is implemented by a [Store] that offers competing claims: the
 // classical SELECT … FOR UPDATE SKIP LOCKED, publish, mark, commit.
 type Claimer interface {

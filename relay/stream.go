@@ -79,6 +79,8 @@ func (s *streamPacer) nextRead(failing bool, now time.Time) time.Time {
 		return p.nextFetch
 	case s.more && s.changes.inStep:
 		return now
+	case !s.changes.inStep && !p.budget.allows(now): // the read would be a fetch
+		return p.budget.spent.Next()
 	case p.notified && p.spacing(now) > 0:
 		return s.lastRead.Add(p.spacing(now))
 	case p.notified && p.arrivals.rate(now) >= gatherRows:

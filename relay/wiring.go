@@ -37,7 +37,7 @@ import (
 //	the end and report of a Drain    leftover, pass
 //	opening a store, its timeouts    startup, refresher, timeouts
 //	fetching in order, once          reader, exclusion, changes, floor
-//	when to fetch                    poller, arrivals, doorbell
+//	when to fetch                    poller, arrivals, readbudget, doorbell
 //	reading the log or the table     tailing, stream
 //	memory, row limits, expiry       buffer, evictor, freshness, screen
 //	routing and batching             router, resolve, dispatcher, batcher, throttle, internal/admit
@@ -66,7 +66,7 @@ func (p *pump) wire() {
 		detector: detector, attendance: attendance, balancer: &balancer{env: e, connection: p.connection, detector: detector},
 	}
 
-	p.poller, p.floors, p.pauses = newPoller(e), &floors{}, &pauses{env: e}
+	p.poller, p.floors, p.pauses = newPoller(e, p.membership), &floors{}, &pauses{env: e}
 	p.changes, p.rotation = &changes{poller: p.poller}, &rotation{pauses: p.pauses}
 	p.router = newRouter(e, p.plans.latest.Load().routes, p.pauses, func() map[string]bool { return p.buffer.topics() })
 	p.breaker = &breaker{env: e, events: p, router: p.router, pauses: p.pauses, open: map[*destination]struct{}{}}
@@ -75,7 +75,10 @@ func (p *pump) wire() {
 		env: e, router: p.router, rotation: p.rotation, changes: p.changes, screen: screen,
 		releasedHeld: func(it *item) { p.heldKeys.released(it) },
 	}
-	p.settler = &settler{env: e, membership: p.membership, buffer: p.buffer, changes: p.changes, delivered: func(rows int) { p.slowStart.delivered(rows) }}
+	p.settler = &settler{
+		env: e, membership: p.membership, buffer: p.buffer, changes: p.changes, budget: p.poller.budget,
+		delivered: func(rows int) { p.slowStart.delivered(rows) },
+	}
 	p.slowStart = &slowStart{env: e, settler: p.settler}
 	p.heldKeys = &heldKeys{
 		env: e, membership: p.membership, router: p.router, buffer: p.buffer, changes: p.changes,

@@ -22,6 +22,15 @@ var openCases = []testcase{
 			t.Errorf("lanes %v", one.Lanes)
 		}
 	}},
+	{"Ping succeeds on an open store", func(t *testing.T, d *desk) {
+		pinger, ok := d.Store.(relay.Pinger)
+		if !ok {
+			t.Skip("this store is no Pinger")
+		}
+		if trips, err := pinger.Ping(t.Context()); err != nil && !errors.Is(err, errors.ErrUnsupported) || trips < 0 {
+			t.Errorf("%d round trips, %v", trips, err)
+		}
+	}},
 	{"Close is safe to call twice, and methods fail after it", func(t *testing.T, d *desk) {
 		if err := errors.Join(d.Close(), d.Close()); err != nil {
 			t.Error(err)

@@ -151,7 +151,7 @@ func (a *adapters) engineDatabase(d config.Database) relay.Database {
 	return relay.Database{
 		Name: d.Name, Store: a.databases[d.Name].store, Read: d.Read, Claim: d.Claim,
 		PollInterval: time.Duration(d.PollInterval), SweepInterval: time.Duration(d.SweepInterval),
-		Linger: cmp.Or(time.Duration(d.Linger), relay.NoLinger),
+		Linger: lingerOf(d),
 		Batch:  d.Batch, WhenFull: d.WhenFull, OnError: d.OnError, DiskBudget: int64(d.DiskBudget),
 	}
 }
@@ -183,4 +183,12 @@ func (d *databaseAdapter) close() {
 		d.pagePool.Close() //nolint:errcheck // an interrupted operation can be continued
 	}
 	d.store.Close() //nolint:errcheck // all outcomes are recorded
+}
+
+// lingerOf returns a database's linger in the form of relay.Database.Linger.
+func lingerOf(d config.Database) time.Duration {
+	if !d.LingerIsSet() {
+		return 0
+	}
+	return cmp.Or(time.Duration(d.Linger), relay.NoLinger)
 }

@@ -39,7 +39,7 @@ type Database struct {
 	Read          string   `yaml:"read" default:"poll" enum:"poll,tail" doc:"How the relay finds new events: \"poll\" queries the table, and \"tail\" follows the log of PostgreSQL, MySQL or MariaDB."`
 	Claim         string   `yaml:"claim" default:"lanes" enum:"lanes,competing" doc:"How several relays share one outbox: \"lanes\" keeps each key in order, and \"competing\" keeps order only within a batch. All relays of an outbox need the same value."`
 	PollInterval  Duration `yaml:"poll_interval" default:"500ms" doc:"The longest wait between two checks for new events."`
-	Linger        Duration `yaml:"linger" default:"25ms" doc:"The longest time that a busy relay lets events gather for one query. It does not wait below 50 events a second, waits a fifth of this time up to 400, and all of it from 2,000. 0s gives the lowest latency but costs the database more. Competing claims ignore it."`
+	Linger        Duration `yaml:"linger" default:"25ms" doc:"The longest time that a busy relay lets events gather for one query. It does not wait below 50 events a second, waits a fifth of this time up to 400, and all of it from 2,000. Unless you set it, the relay waits longer when its queries exceed the read budget. 0s gives the lowest latency but costs the database more. Competing claims ignore it."`
 	SweepInterval Duration `yaml:"sweep_interval" default:"2s" doc:"The longest wait before the relay rechecks held events. With \"read: tail\" on PostgreSQL, also the time between queries of the outbox table."`
 	Batch         int      `yaml:"batch" default:"0" doc:"The most events that one query reads. 0 means 2000, or 100 with competing claims."`
 	WhenFull      string   `yaml:"when_full" default:"again" enum:"again,wait" doc:"With competing claims: after a full batch, claim again at once, or wait for poll_interval."`
@@ -49,7 +49,12 @@ type Database struct {
 	History       string   `yaml:"history" default:"full" enum:"full,head" doc:"What is kept of a delivered event. \"head\" omits the payload and headers, so the event cannot be replayed."`
 	DeadRetention Duration `yaml:"dead_retention" default:"0s" doc:"How long dead letters are kept. 0s keeps them forever."`
 	DiskBudget    Size     `yaml:"disk_budget" doc:"The combined size of outbox, history and dead letters above which the log, doctor and an alert warn. Nothing is deleted or refused. The size is measured about once a minute; it is an estimate in MySQL, and the whole file in SQLite."`
+
+	lingerSet bool
 }
+
+// LingerIsSet reports whether the user chose Linger. Only the default yields to the read budget.
+func (d Database) LingerIsSet() bool { return d.lingerSet }
 
 // Broker is one message broker.
 type Broker struct {

@@ -56,6 +56,9 @@ func decodeStruct(value any, target reflect.Value, path string, problems *Proble
 		if slot.Type() == reflect.TypeFor[Duration]() && isBlank(item) { // not 0s, which turns things off
 			continue
 		}
+		if d, ok := target.Addr().Interface().(*Database); ok && f.name == "linger" {
+			d.lingerSet = true
+		}
 		before := len(problems.List)
 		decode(item, slot, at, problems)
 		if len(problems.List) == before {

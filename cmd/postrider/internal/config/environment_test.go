@@ -145,7 +145,15 @@ func TestLoad_AnEmptyDurationIsTheDefault(t *testing.T) {
 	t.Parallel()
 	c, _ := loadNoting(t, "databases: [{url: 'sqlite:a.db', linger: '${UNFILLED}'}]\nbrokers: [{url: 'stdout:'}]\n",
 		"UNFILLED=", "POSTRIDER_DATABASES__0__RETENTION=")
-	if d := c.Databases[0]; d.Retention.String() != "24h" || d.Linger.String() != "25ms" {
+	if d := c.Databases[0]; d.Retention.String() != "24h" || d.Linger.String() != "25ms" || d.LingerIsSet() {
 		t.Errorf("retention %v, linger %v", d.Retention, d.Linger)
+	}
+}
+
+func TestLoad_ALingerIsSetEvenToItsDefault(t *testing.T) {
+	t.Parallel()
+	c, _ := loadNoting(t, "databases: [{url: 'sqlite:a.db'}]\nbrokers: [{url: 'stdout:'}]\n", "POSTRIDER_DATABASES__0__LINGER=25ms")
+	if text, err := c.Redacted().YAML(); err != nil || !c.Databases[0].LingerIsSet() || !strings.Contains(string(text), "linger: 25ms") {
+		t.Errorf("the linger is not set: %v\n%s", err, text)
 	}
 }

@@ -19,10 +19,13 @@ type field struct {
 
 // fieldsOf reads the tags of a struct, in the order of its fields.
 func fieldsOf(t reflect.Type) []field {
-	fields := make([]field, t.NumField())
-	for i := range fields {
+	fields := make([]field, 0, t.NumField())
+	for i := range t.NumField() {
+		if !t.Field(i).IsExported() {
+			continue
+		}
 		tag := t.Field(i).Tag
-		fields[i] = field{
+		fields = append(fields, field{
 			index:     i,
 			name:      tag.Get("yaml"),
 			byDefault: tag.Get("default"),
@@ -30,7 +33,7 @@ func fieldsOf(t reflect.Type) []field {
 			secret:    tag.Get("secret") == "true",
 			url:       tag.Get("url") == "true",
 			doc:       tag.Get("doc"),
-		}
+		})
 	}
 	return fields
 }

@@ -24,6 +24,9 @@ func treeOf(v reflect.Value) any {
 				tree[f.name] = treeOf(slot)
 			}
 		}
+		if d, ok := v.Interface().(Database); ok && !d.lingerSet { // a value would override the read budget
+			delete(tree, "linger")
+		}
 		return tree
 	case v.Kind() == reflect.Slice:
 		list := make([]any, v.Len())

@@ -1,0 +1,89 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/admit"
+)
+
+// readBudget makes fetches rarer when they are dear, or when several relays share the outbox
+// ([admit.Budget]). It owns the measurement of the network, whose delay is no load. The fetches
+// of a backlog are free, and a linger time that the user has set bounds the wait.
+type readBudget struct {
+	*env
+	membership *membership
+
+	spent    admit.Budget
+	nextPing time.Time
+}
+
+const (
+	defaultLinger = 25 * time.Millisecond
+	pingEvery     = 10 * time.Second
+	// Rarer fetches do not save the time that the rows themselves take, so it is not charged.
+	rowTime  = 4 * time.Microsecond
+	byteTime = 10 * time.Nanosecond
+)
+
+// relays is the number of relays that read the outbox.
+func (b *readBudget) relays() (n int) {
+	for i := range b.membership.members {
+		if b.membership.members[i].Lanes != (Lanes{}) {
+			n++
+		}
+	}
+	return max(n, 1)
+}
+
+// linger is the longest time that rows gather because of their rate.
+func (b *readBudget) linger() time.Duration { return orDefault(b.db.Linger, defaultLinger) }
+
+// settleEvery is how long a busy relay's outcomes gather. By default, several relays together
+// commit as often as one, and each repeats as many events after a crash as one would.
+func (b *readBudget) settleEvery() time.Duration {
+	return readsPerSettle * orDefault(b.db.Linger, defaultLinger*time.Duration(b.relays()))
+}
+
+// reset forgets the costs, which another server does not share.
+func (b *readBudget) reset() { b.spent, b.nextPing = admit.Budget{}, time.Time{} }
+
+// allows reports whether a fetch may be sent. If not, the loop wakes when it may.
+func (b *readBudget) allows(now time.Time) bool { return b.loop.reached(b.spent.Next(), now) }
+
+func (b *readBudget) charge(f Fetched, sent, now time.Time) {
+	if b.loop.once || b.db.Linger == NoLinger {
+		return
+	}
+	took := now.Sub(sent)
+	for i := range f.Rows {
+		took -= rowTime + byteTime*time.Duration(len(f.Rows[i].Payload))
+	}
+	limit := now.Add(b.db.PollInterval)
+	if b.db.Linger > 0 {
+		limit = earliest(limit, sent.Add(b.db.Linger))
+	}
+	b.spent.Charge(sent, max(took, 0), b.relays(), limit)
+	if pinger, ok := b.db.Store.(Pinger); ok && len(f.Rows) > 0 && !now.Before(b.nextPing) {
+		b.nextPing = now.Add(pingEvery)
+		b.ping(pinger)
+	}
+}
+
+// ping takes the fastest of three round trips, because one may have to connect first. Errors are
+// left to the next fetch to report.
+func (b *readBudget) ping(pinger Pinger) {
+	b.loop.query(pingEvery, func(ctx context.Context) func() {
+		var network [3]time.Duration
+		for i := range network {
+			began := time.Now()
+			trips, err := pinger.Ping(ctx)
+			if err != nil {
+				return func() {}
+			}
+			network[i] = time.Since(began) * time.Duration(trips)
+		}
+		return func() { b.spent.SetNetwork(slices.Min(network[:])) }
+	})
+}

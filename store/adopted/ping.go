@@ -1,0 +1,20 @@
+package adopted
+
+import (
+	"context"
+	"errors"
+
+	"github.com/postrider/postrider/relay"
+)
+
+var _ relay.Pinger = (*Store)(nil)
+
+// Ping implements relay.Pinger. A fetch adds its own queries to those of Config.Own.
+func (s *Store) Ping(ctx context.Context) (fetchTrips int, err error) {
+	own, ok := s.cfg.Own.(relay.Pinger)
+	if !ok {
+		return 0, errors.ErrUnsupported
+	}
+	fetchTrips, err = own.Ping(ctx)
+	return fetchTrips + 8, err
+}

@@ -1,0 +1,14 @@
+package mysql
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay"
+)
+
+var _ relay.Pinger = (*Store)(nil)
+
+// Ping implements relay.Pinger. It sends a query, because a proxy answers the protocol's ping itself.
+func (s *Store) Ping(ctx context.Context) (fetchTrips int, err error) {
+	return 3, wrap("ping", s.db.run(ctx, work, "DO 0"))
+}
