@@ -235,7 +235,7 @@ func (cl *claim) record(r callResult, more bool) bool {
 	switch d := b.items[0].dest; {
 	case b.outlet.perEvent():
 		d.load.End(false, time.Now())
-		d.learnRequest(r.errs[0], r.took)
+		d.learnRequest(r.errs[0], false, r.took)
 	case accepted > 0:
 		d.splitter.Answered()
 	case isAmbiguous(r.errs[0]) && !d.isClosed():

@@ -51,14 +51,15 @@ func (d *destination) start(retries bool, now time.Time) {
 	d.window.Start(now)
 }
 
-// learnRequest takes the result of a request to a [Queuer].
-func (d *destination) learnRequest(err error, took time.Duration) {
+// learnRequest takes the result of a request to a [Queuer]. While first tries are sent, only their
+// failures show an overload. Retries get every other place of a small window, and would keep it small.
+func (d *destination) learnRequest(err error, retry bool, took time.Duration) {
 	if postponed(err) || !d.isClosed() {
 		return
 	}
 	if err == nil || refused(err) || d.judge.FailuresLast() {
 		d.window.Answered(took, d.outlet.concurrency)
-	} else {
+	} else if !retry || !d.load.Contended(time.Now()) {
 		d.window.Failed()
 	}
 }

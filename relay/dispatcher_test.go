@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"errors"
 	"fmt"
 	"runtime"
 	"strings"
@@ -151,4 +152,18 @@ func TestRouter_KeepsExcludingAPausedDestination(t *testing.T) {
 		p.router.topic(fmt.Sprint(i))
 	}
 	want(t, "excluded", strings.Join(p.router.excluded(), ","), "0")
+}
+
+func TestDispatcher_FailingRetriesDoNotKeepTheWindowSmall(t *testing.T) {
+	t.Parallel()
+	d := wired(t, &stubStore{}).router.topic("t").dest
+	d.outlet.concurrency = 32
+	d.load.Start(false, time.Now())
+	for range 8 {
+		d.learnRequest(nil, false, time.Millisecond)
+		d.learnRequest(Unavailable(errors.New("503")), true, time.Millisecond)
+	}
+	want(t, "a ninth request starts at once", d.window.NextStart(8, false).IsZero(), true)
+	d.learnRequest(Unavailable(errors.New("503")), false, time.Millisecond)
+	want(t, "also after a first try has failed", d.window.NextStart(8, false).IsZero(), false)
 }
