@@ -153,6 +153,8 @@ type Route struct {
 	// at which they are published: see [Resolver]. Default: the payloads are as they
 	// were written.
 	Resolve string
+	// Serializer converts each message after Format has made it. Default: none.
+	Serializer Serializer
 }
 
 // The values of [Route].OnFailure.

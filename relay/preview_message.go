@@ -90,12 +90,12 @@ func (v *previewer) message(ctx context.Context, t *topic, row *Row) PreviewMess
 func (v *previewer) event(ctx context.Context, t *topic, row *Row) (Event, error) {
 	it := &item{row: *row, queue: &queue{topic: t}}
 	c := &batch{items: []*item{it}, outlet: &outlet{query: t.route.Resolve}}
+	ctx, cancel := context.WithTimeout(ctx, v.cfg.PublishTimeout)
+	defer cancel()
 	if v.publisher.prepare(c); c.resolution != nil {
-		ctx, cancel := context.WithTimeout(ctx, v.cfg.PublishTimeout)
-		defer cancel()
 		c.resolution.ask(ctx)
 	}
-	return v.publisher.makeEvent(c, it, &row)
+	return v.publisher.serializedEvent(ctx, c, it, &row)
 }
 
 // describe fills in what may be shown of the message e. Formats and destination templates

@@ -70,7 +70,7 @@ func (p *publisher) publish(ctx context.Context, b *batch) []error {
 		if errs[i] = broken[it.queue]; errs[i] != nil {
 			continue
 		}
-		e, err := p.makeEvent(b, it, &rows[i])
+		e, err := p.serializedEvent(ctx, b, it, &rows[i])
 		if err != nil {
 			errs[i] = err
 			if broken == nil {

@@ -116,6 +116,9 @@ func (t *topology) compile(cfg *Config) ([]*route, error) {
 }
 
 func (r *route) equal(o *route) bool {
+	if r.Serializer != nil && !identical(r.Serializer, o.Serializer) { // DeepEqual must not read its state
+		return false
+	}
 	return r.Database == o.Database && r.Topic == o.Topic && identical(r.broker, o.broker) && reflect.DeepEqual(r.Route, o.Route)
 }
 
