@@ -1,0 +1,174 @@
+package avrojson
+
+import (
+	"cmp"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/internal/test/testutil"
+)
+
+const (
+	money = `{"type":"bytes","logicalType":"decimal","precision":5,"scale":2}`
+	order = `{"type":"record","name":"Order","namespace":"shop","fields":[{"name":"id","type":"long"},
+		{"name":"state","type":{"type":"enum","name":"State","symbols":["NEW","PAID"]},"default":"PAID"},
+		{"name":"prices","type":{"type":"array","items":{"type":"map","values":` + money + `}},"default":[]},
+		{"name":"parent","type":["null","Order"]}]}`
+	events = `[{"type":"record","name":"shop.Noted","fields":[{"name":"id","type":"int"},{"name":"note","type":"string","default":""}]},
+		{"type":"record","name":"shop.Paid","fields":[{"name":"id","type":"int"}]},
+		{"type":"record","name":"shop.Cancelled","fields":[{"name":"id","type":"int"}]}]`
+	uuid = `"0190c8e2-0000-7000-8000-00000000000a"`
+)
+
+func logical(kind, name string) string {
+	return fmt.Sprintf(`{"type":%q,"logicalType":%q}`, kind, name)
+}
+
+func parse(t testing.TB, text string, references ...string) *Schema {
+	t.Helper()
+	s, err := Parse(text, references...)
+	testutil.Must(t, err)
+	return s
+}
+
+// In conversions, an empty back stands for the payload itself.
+var conversions = []struct{ schema, payload, avro, back string }{
+	{`"boolean"`, `true`, "01", ""},
+	{`"long"`, `9007199254740993`, "8280808080808020", ""},
+	{`"int"`, `1.20e1`, "18", "12"},
+	{`"float"`, `0.1`, "cdcccc3d", ""},
+	{`"float"`, `"-Infinity"`, "000080ff", ""},
+	{`"string"`, `"<ë"`, "063cc3ab", ""},
+	{`"bytes"`, `"AP8="`, "0400ff", ""},
+	{`"bytes"`, `""`, "00", ""},
+	{`{"type":"map","values":"int"}`, `{}`, "00", ""},
+	{`{"type":"fixed","name":"F","size":16}`, `"AAAAAAAAAAAAAAAAAAAAAA=="`, strings.Repeat("00", 16), ""},
+	{`["null",{"type":"fixed","name":"a.U","size":16,"logicalType":"uuid"}]`, uuid, "020190c8e200007000800000000000000a", ""},
+	{`{"type":"fixed","name":"D","size":12,"logicalType":"duration"}`, `"AQAAAAIAAAADAAAA"`, "010000000200000003000000", ""},
+	{`{"type":"fixed","name":"M","size":2,"logicalType":"decimal","precision":2,"scale":2}`, `-0.01`, "ffff", ""},
+	{`["null",` + money + `]`, `"1.5"`, "02040096", "1.50"},
+	{money, `"010"`, "0403e8", "10.00"},
+	{logical("bytes", "big-decimal"), `1.5`, "06020f02", ""},
+	{logical("int", "date"), `"1969-12-31"`, "01", ""},
+	{logical("int", "time-millis"), `"00:00:01.5"`, "b817", ""},
+	{logical("long", "time-micros"), `1`, "02", `"00:00:00.000001"`},
+	{`["null",` + logical("long", "timestamp-millis") + `]`, `"1970-01-01T01:00:00.001999+01:00"`, "0202", `"1970-01-01T00:00:00.001Z"`},
+	{logical("long", "timestamp-nanos"), `"1969-12-31T23:59:59.999999999Z"`, "01", ""},
+	{logical("long", "local-timestamp-micros"), `"1970-01-01 00:00:00.000002"`, "04", `"1970-01-01T00:00:00.000002"`},
+	{logical("long", "unheard-of"), `1`, "02", ""},
+	{`["string","null"]`, `null`, "02", ""},
+	{`["double","int","long"]`, `9007199254740993`, "048280808080808020", ""},
+	{`["bytes","string"]`, `"abcd"`, "020861626364", ""},
+	{`["string",{"type":"map","values":"string"}]`, `{"string":"a"}`, "02020c737472696e67026100", ""},
+	{`[{"type":"map","values":"string"},"string"]`, `"a"`, "020261", ""},
+	{`["null",{"type":"map","values":{"type":"map","values":"int"}}]`, `{}`, "0200", ""},
+	{`["null",{"type":"record","name":"R","fields":[{"name":"a","type":"int","default":1}]}]`, `{"a":2}`, "0204", ""},
+	{order, `{"id":1,"parent":{"id":2,"state":"NEW"}}`, "0202000204000000", `{"id":1,"parent":{"id":2,"parent":null,"prices":[],"state":"NEW"},"prices":[],"state":"PAID"}`},
+	{events, `{"id":1,"note":"a"}`, "00020261", ""},
+	{events, `{"shop.Cancelled":{"id":1}}`, "0402", `{"id":1}`},
+}
+
+func TestSchema_ConvertsBothWays(t *testing.T) {
+	for _, c := range conversions {
+		s := parse(t, c.schema)
+		data, err := s.Encode(nil, []byte(c.payload), Options{})
+		if err != nil || hex.EncodeToString(data) != c.avro {
+			t.Errorf("%s as %s: got %x, %v, want %s", c.payload, c.schema, data, err, c.avro)
+		}
+		if back, err := s.Decode(data); err != nil || string(back) != cmp.Or(c.back, c.payload) {
+			t.Errorf("%s as %s came back as %s, %v", c.payload, c.schema, back, err)
+		}
+	}
+}
+
+func TestEncode_NamesTheFieldAndNoValue(t *testing.T) {
+	const twins = `{"type":"record","name":"A","fields":[{"name":"n","type":["A",{"type":"record","name":"B","fields":[{"name":"n","type":["A","B"]}]}]}]}`
+	nested := func(opening string, n int) string {
+		return strings.Repeat(opening, n) + "null" + strings.Repeat("}", n)
+	}
+	for _, c := range [][3]string{
+		{order, `{}`, "field id: missing, and the schema has no default"},
+		{order, `{"id":1,"parent":{"id":"7"}}`, "field parent.id: expected long, found a string"},
+		{order, `{"id":1,"parent":[]}`, "field parent: expected null or shop.Order, found an array"},
+		{order, `{"id":1,"state":null}`, "field state: expected shop.State, found null"},
+		{order, `{"id":1,"state":"LOST"}`, "field state: not a symbol of shop.State"},
+		{order, `{"id":1,"prices":[{},{"private":1.001}]}`, "field prices[1][*]: more than 2 decimal places"},
+		{order, `{"id":1,"extra":1}`, "field extra: not in the schema"},
+		{order, `{"id":1,"a@example.com":1}`, "field [*]: not in the schema"},
+		{order, nested(`{"id":1,"parent":`, 10*maxDepth), "the payload is nested too deeply"},
+		{twins, nested(`{"n":`, 60), "the payload is nested too deeply"},
+		{events, `{"id":1}`, `fits both shop.Paid and shop.Cancelled (choose one by writing {"shop.Paid": {...}})`},
+		{events, `{"id":1,"note":1}`, "field note: expected string, found a number"},
+		{money, `-1000`, "more than 3 digits before the decimal point"},
+		{money, `"1/2"`, "not a decimal number"},
+		{money, strings.Repeat("1", 10*maxDigits), "not a decimal number"},
+		{`"int"`, `2147483648`, "out of range for int"},
+		{`"long"`, `9223372036854775808`, "out of range for long"},
+		{`"long"`, `1e999999999`, "out of range for long"},
+		{`"long"`, `1.5`, "expected long, found a fraction"},
+		{`"float"`, `1e39`, "out of range for float"},
+		{`"bytes"`, `"?"`, "not base64"},
+		{`{"type":"fixed","name":"F","size":3}`, `"AP8="`, "expected 3 bytes, found 2"},
+		{logical("string", "uuid"), `"7"`, "not a UUID"},
+		{logical("int", "time-millis"), `86400000`, "out of range for time-millis"},
+		{logical("long", "timestamp-nanos"), `"9999-01-01T00:00:00Z"`, "out of range for timestamp-nanos"},
+		{logical("long", "timestamp-millis"), `"2020-01-01T00:00:00"`, "expected timestamp-millis in the form 2026-01-31T15:04:05Z"},
+		{`"int"`, `1 2`, ErrNotJSON.Error()},
+		{`"int"`, ``, ErrNotJSON.Error()},
+		{`"string"`, "\"\xff\"", ErrNotJSON.Error()},
+	} {
+		if _, err := parse(t, c[0]).Encode(nil, []byte(c[1]), Options{}); err == nil || err.Error() != c[2] {
+			t.Errorf("%.80s: got %v, want %s", c[1], err, c[2])
+		}
+	}
+}
+
+func TestEncode_OptionsChooseTheRecord(t *testing.T) {
+	for o, want := range map[Options]string{
+		{IgnoreUnknown: true}:                      "00020261",
+		{IgnoreUnknown: true, Record: "shop.Paid"}: "0202",
+		{IgnoreUnknown: true, Record: "Cancelled"}: "0402",
+	} {
+		if data, err := parse(t, events).Encode(nil, []byte(`{"id":1,"note":"a","extra":1}`), o); err != nil || hex.EncodeToString(data) != want {
+			t.Errorf("%+v: got %x, %v, want %s", o, data, err, want)
+		}
+	}
+}
+
+func TestDecode_RefusesDamagedData(t *testing.T) {
+	for data, want := range map[string]string{"\x04a": "incomplete", "\x02abc": "2 bytes follow", "\x02\xff": "not UTF-8"} {
+		if _, err := parse(t, `"string"`).Decode([]byte(data)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %s", data, err, want)
+		}
+	}
+}
+
+func FuzzSchema(f *testing.F) {
+	var schemas []*Schema
+	for i, c := range conversions {
+		schemas = append(schemas, parse(f, c.schema))
+		f.Add(uint8(i), []byte(c.payload))
+	}
+	f.Fuzz(func(t *testing.T, i uint8, input []byte) {
+		s := schemas[int(i)%len(schemas)]
+		if text, err := s.Decode(input); err == nil && !json.Valid(text) {
+			t.Errorf("decoded to %q", text)
+		}
+		if data, err := s.Encode(nil, input, Options{}); err == nil {
+			_, err = s.Decode(data)
+			testutil.Must(t, err)
+		}
+	})
+}
+
+func BenchmarkEncode(b *testing.B) {
+	s, payload := parse(b, order), []byte(`{"id":1042,"state":"NEW","prices":[{"net":10.5,"tax":2.1}],"parent":{"id":7}}`)
+	for b.Loop() {
+		if _, err := s.Encode(nil, payload, Options{}); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,121 @@
+// Package avrojson converts between plain JSON and Avro's binary encoding.
+//
+// A library parses the schemas and reads and writes the bytes. This package maps the values,
+// because Avro's own JSON encoding is not what applications write: it wraps each union, and has
+// no readable form for times, decimals and bytes. No error quotes a value.
+package avrojson
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/twmb/avro"
+)
+
+// Schema is a parsed Avro schema. It is safe for concurrent use.
+type Schema struct {
+	codec *avro.Schema
+	root  *node
+}
+
+// node is a type with its references resolved, so a recursive type is a cycle.
+type node struct {
+	kind string // a primitive type, or record, enum, fixed, array, map or union
+	// name identifies the type in a union. It is the full name of a named type, and otherwise the kind.
+	name                   string
+	logical                string
+	size, precision, scale int
+	symbols                []string
+	fields                 []field
+	element                *node   // of an array or a map
+	branches               []*node // in the order in which a value tries them
+}
+
+type field struct {
+	name       string
+	node       *node
+	hasDefault bool
+}
+
+// Parse parses a schema. references are the schemas that it uses, each after those that it uses itself.
+func Parse(text string, references ...string) (*Schema, error) {
+	var cache avro.SchemaCache
+	s, named := &Schema{}, namedTypes{}
+	for _, one := range append(slices.Clone(references), text) {
+		codec, err := cache.Parse(one, avro.WithLaxNames(nil)) // registries accept namespaces with hyphens
+		if err != nil {
+			return nil, err
+		}
+		s.codec, s.root = codec, named.resolve(codec.Root(), "")
+	}
+	return s, nil
+}
+
+// namedTypes are the records, enums and fixed types by their full names.
+type namedTypes map[string]*node
+
+func (named namedTypes) resolve(from *avro.SchemaNode, namespace string) *node {
+	if known := cmp.Or(named[fullName(namespace, from.Type)], named[from.Type]); known != nil && from.Name == "" {
+		return known
+	}
+	n := &node{kind: from.Type, name: from.Type, size: from.Size, precision: from.Precision, scale: from.Scale, symbols: from.Symbols}
+	if from.OkLogicalType() {
+		n.logical = from.LogicalType
+	}
+	if n.kind == "error" {
+		n.kind = "record"
+	}
+	switch n.kind {
+	case "record", "enum", "fixed":
+		n.name = fullName(from.Namespace, from.Name)
+		named[n.name] = n
+		for _, f := range from.Fields {
+			n.fields = append(n.fields, field{f.Name, named.resolve(&f.Type, from.Namespace), f.HasDefault})
+		}
+	case "array":
+		n.element = named.resolve(from.Items, namespace)
+	case "map":
+		n.element = named.resolve(from.Values, namespace)
+	case "union":
+		for _, branch := range from.Branches {
+			n.branches = append(n.branches, named.resolve(&branch, namespace))
+		}
+		slices.SortStableFunc(n.branches, func(a, b *node) int { return a.rank() - b.rank() })
+	}
+	return n
+}
+
+func fullName(namespace, name string) string {
+	if namespace == "" || strings.Contains(name, ".") {
+		return name
+	}
+	return namespace + "." + name
+}
+
+// rank puts last the branches that would round a number or take a word for base64.
+func (n *node) rank() int {
+	return slices.Index([]string{"double", "float", "fixed", "bytes"}, cmp.Or(n.logical, n.kind))
+}
+
+// branch returns a union's branch by its name, or nil.
+func (n *node) branch(name string) *node {
+	for _, b := range n.branches {
+		if b.name == name {
+			return b
+		}
+	}
+	return nil
+}
+
+// String names the type for an error message.
+func (n *node) String() string {
+	if n.kind != "union" {
+		return cmp.Or(n.logical, n.name)
+	}
+	names := make([]string, len(n.branches))
+	for i, b := range n.branches {
+		names[i] = b.String()
+	}
+	return strings.Join(names, " or ")
+}
