@@ -18,7 +18,7 @@ conda=$(command -v micromamba || command -v mamba || command -v conda || true)
 need() {
 	for name; do
 		case $name in
-		all) need ci postgis writers spring deploy packaging old-go ;;
+		all) need ci postgis writers spring avro deploy packaging old-go ;;
 		ci) need cc servers cloudevents browser lint apidiff ;;
 		servers) need clients postgres pgbouncer mariadb mysql mongodb kafka nats rabbitmq artemis valkey mosquitto moto ;;
 		soak)
@@ -53,6 +53,11 @@ need() {
 		spring) need maven; cached spring-modulith "$(digest scripts/spring-modulith.pom.xml)" from_pom scripts/spring-modulith.pom.xml ;;
 		moto) need venv; cached moto "$MOTO" from_pypi "moto[server,sns,sqs]==$MOTO" ;;
 		cloudevents) need venv; cached cloudevents "$CLOUDEVENTS" from_pypi "cloudevents==$CLOUDEVENTS" ;;
+		avro)
+			need venv maven
+			cached apicurio "$APICURIO" unpack_apicurio
+			cached confluent-kafka "$CONFLUENT_KAFKA" from_pypi "confluent-kafka[avro]==$CONFLUENT_KAFKA"
+			;;
 		python) need venv; library python ;;
 		java) need maven; library java ;;
 		typescript) debian npm; debian c++ g++; library typescript ;;
@@ -140,6 +145,13 @@ from_pom() { mvn -q -B -f "$@" dependency:copy-dependencies -DincludeScope=runti
 from_maven() { mvn -q -B dependency:copy -Dartifact="$1" -Dmdep.stripVersion=true -DoutputDirectory="$dir"; }
 go_install() { GOGC=400 GOBIN=$dir GOFLAGS= go install "$1"; }
 build_nats() { GOGC=400 GOWORK=off go build -o "$dir/nats-server" github.com/nats-io/nats-server/v2; }
+unpack_apicurio() (
+	from_maven "io.apicurio:apicurio-registry-app:$APICURIO:tar.gz:all"
+	cd "$dir"
+	tar xzf ./*.tar.gz
+	rm ./*.tar.gz
+	mv ./*-runner.jar runner.jar
+)
 build_sqlx() {
 	nice cargo build --quiet --locked --manifest-path examples/writers/rust/Cargo.toml --target-dir "$dir"
 	cp examples/writers/rust/Cargo.lock "$dir"
