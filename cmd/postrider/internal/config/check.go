@@ -72,6 +72,7 @@ func (c *Config) check(known Known, problems *Problems) {
 	c.completeRoutes(problems)
 	c.checkRoutes(problems)
 	c.checkConsumers(known, problems)
+	c.checkAvro(problems)
 	c.checkRelay(problems)
 	c.checkAdmin(problems)
 	c.checkMetrics(known, problems)
@@ -162,11 +163,16 @@ func (b Broker) check(schemes []string, path string, problems *Problems) {
 	if local := scheme == "file" || scheme == "stdout"; local && b.TLS != (TLS{}) {
 		problems.add(path+".tls", "%s: has no connection to protect", scheme)
 	}
-	if (b.TLS.CertFile == "") != (b.TLS.KeyFile == "") {
+	b.TLS.check(path, problems)
+}
+
+// check takes the path of the section that holds the TLS settings.
+func (t TLS) check(path string, problems *Problems) {
+	if (t.CertFile == "") != (t.KeyFile == "") {
 		problems.add(path+".tls", "cert_file and key_file go together")
 	}
 	for _, f := range []struct{ name, file string }{
-		{"ca_file", b.TLS.CAFile}, {"cert_file", b.TLS.CertFile}, {"key_file", b.TLS.KeyFile},
+		{"ca_file", t.CAFile}, {"cert_file", t.CertFile}, {"key_file", t.KeyFile},
 	} {
 		checkFile(f.file, path+".tls."+f.name, problems)
 	}

@@ -87,6 +87,7 @@ type Route struct {
 	Retry       Retry             `yaml:"retry" doc:"The exponential backoff, with up to 10% of jitter, for an event that the broker rejects. It does not apply to outages."`
 	ExpireAfter Duration          `yaml:"expire_after" default:"0s" doc:"An event that has been due for this long becomes a dead letter of the class \"expired\", whatever on_failure says. 0s means never. The check happens at sending, so blocked and paused events stay. A replay restarts the time. An adopted table needs created_at, and its replayed rows never expire."`
 	Resolve     string            `yaml:"resolve" doc:"A query that builds payloads when events are sent. It takes a list of ids and returns the id and payload of each."`
+	Avro        Avro              `yaml:"avro" doc:"For Kafka: encodes JSON payloads as Avro, with schemas from a registry."`
 }
 
 // Retry is the schedule on which a route's rejected events are tried again. First and Longest

@@ -34,6 +34,8 @@ type Consumer struct {
 	MaxBacklog  int      `yaml:"max_backlog" default:"100000" doc:"The number of stored, undelivered events at which the consumer stops reading."`
 
 	InboxRetention Duration `yaml:"inbox_retention" doc:"How long the consumer recognizes a redelivered message, at least 1h. Default: a week beyond the oldest message of Kafka, JetStream or Redis, and forever for other sources."`
+
+	Avro AvroSource `yaml:"avro" doc:"For Kafka: decodes Avro values to JSON, with schemas from a registry."`
 }
 
 // Endpoint is a [Broker] without a name.

@@ -142,6 +142,9 @@ func (c *Config) Redacted() *Config {
 			copied.Routes[i].Destination = RedactURL(copied.Routes[i].Destination)
 		}
 	}
+	for _, r := range copied.registries() {
+		r.redact()
+	}
 	return &copied
 }
 

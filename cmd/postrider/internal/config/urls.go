@@ -66,6 +66,12 @@ func (c *Config) readURLs(s Sources, problems *Problems) {
 		read(connstr.Broker, one.From.URL, one.From.URLFile, index("consumers", i)+".from.url")
 		read(connstr.Broker, one.To.URL, one.To.URLFile, index("consumers", i)+".to.url")
 	}
+	for _, r := range c.registries() {
+		if s.Secrets != nil {
+			s.Secrets.AddURL(r.URL)
+			s.Secrets.Add(r.Password)
+		}
+	}
 }
 
 // IsConnectionString recognizes a URL where the name of a file belongs. An error about that

@@ -1,0 +1,144 @@
+package config
+
+import (
+	"cmp"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/wire"
+)
+
+// Avro says how a route encodes its payloads. It has no default tags, so that it stays zero in
+// a route without it.
+type Avro struct {
+	Registry      Registry `yaml:"registry" doc:"The schema registry."`
+	Subject       string   `yaml:"subject" doc:"The schema's subject, as a template that can use {destination}, {topic} and {type}. Default: {destination}-value."`
+	Version       int      `yaml:"version" doc:"Pins a version of the subject. Default 0: the latest."`
+	Refresh       Duration `yaml:"refresh" doc:"How long a schema is cached, at least 1s. Default 1m."`
+	UnknownFields string   `yaml:"unknown_fields" enum:"reject,ignore" doc:"What a JSON member that is not in the schema does to its event. Default: reject."`
+}
+
+// AvroSource says how a consumer decodes its messages.
+type AvroSource struct {
+	Registry Registry `yaml:"registry" doc:"The schema registry."`
+}
+
+// Registry is a schema registry with Confluent's API.
+type Registry struct {
+	URL          string `yaml:"url" secret:"true" doc:"The base URL of its Confluent-compatible API, or several separated by commas."`
+	Username     string `yaml:"username" doc:"The user or API key for basic authentication."`
+	Password     string `yaml:"password" secret:"true" doc:"The password or API secret."`
+	PasswordFile string `yaml:"password_file" doc:"A file that holds the password."`
+	TokenFile    string `yaml:"token_file" doc:"A file that holds a bearer token."`
+	TLS          TLS    `yaml:"tls" doc:"The PEM files of the connection."`
+}
+
+// SubjectOf fills in the subject's template.
+func (a Avro) SubjectOf(destination, topic, eventType string) string {
+	subject := strings.ReplaceAll(a.Subject, "{destination}", destination)
+	return strings.ReplaceAll(strings.ReplaceAll(subject, "{topic}", topic), "{type}", eventType)
+}
+
+// IsSet reports whether a registry is named.
+func (r Registry) IsSet() bool { return r.URL != "" }
+
+// Servers returns the registry's URLs.
+func (r Registry) Servers() []string {
+	servers := strings.Split(r.URL, ",")
+	for i := range servers {
+		servers[i] = strings.TrimSpace(servers[i])
+	}
+	return servers
+}
+
+// registries returns the registries of all routes and consumers, set or not.
+func (c *Config) registries() (all []*Registry) {
+	for i := range c.Routes {
+		all = append(all, &c.Routes[i].Avro.Registry)
+	}
+	for i := range c.Consumers {
+		all = append(all, &c.Consumers[i].Avro.Registry)
+	}
+	return all
+}
+
+func (r *Registry) redact() {
+	servers := r.Servers()
+	for i, server := range servers {
+		if strings.Contains(server, "@") { // the check allows no other place for a secret
+			servers[i] = RedactURL(server)
+		}
+	}
+	if r.URL = strings.Join(servers, ","); r.Password != "" {
+		r.Password = mask
+	}
+}
+
+// checkAvro also fills in the defaults of the routes that use Avro.
+func (c *Config) checkAvro(problems *Problems) {
+	for i := range c.Routes {
+		r, path := &c.Routes[i], index("routes", i)+".avro"
+		if r.Avro == (Avro{}) {
+			continue
+		}
+		r.Avro.complete(path, problems)
+		if r.Format == wire.Structured {
+			problems.add(path, "cannot be combined with the format structured, whose messages are JSON")
+		}
+		if slices.ContainsFunc(c.Brokers, func(b Broker) bool { return b.Name == r.Broker && b.isOtherThanKafka() }) {
+			problems.add(path, "needs a Kafka broker")
+		}
+	}
+	for i, one := range c.Consumers {
+		if path := index("consumers", i) + ".avro"; one.Avro != (AvroSource{}) {
+			if one.Avro.Registry.check(path+".registry", problems); one.From.Broker().isOtherThanKafka() {
+				problems.add(path, "needs a Kafka source")
+			}
+		}
+	}
+}
+
+func (b Broker) isOtherThanKafka() bool { return b.scheme() != "" && b.scheme() != "kafka" }
+
+func (a *Avro) complete(path string, problems *Problems) {
+	a.Subject, a.UnknownFields = cmp.Or(a.Subject, "{destination}-value"), cmp.Or(a.UnknownFields, "reject")
+	a.Refresh = cmp.Or(a.Refresh, Duration(time.Minute))
+	a.Registry.check(path+".registry", problems)
+	if strings.ContainsAny(a.SubjectOf("x", "x", "x"), "{}") {
+		problems.add(path+".subject", "unknown token (there are {destination}, {topic} and {type})")
+	}
+	if a.Version < 0 {
+		problems.add(path+".version", "negative number (leave it out for the latest version)")
+	}
+	if a.Refresh < Duration(time.Second) {
+		problems.add(path+".refresh", "must be at least 1s")
+	}
+}
+
+func (r Registry) check(path string, problems *Problems) {
+	if !r.IsSet() {
+		problems.add(path+".url", "missing")
+		return
+	}
+	for _, server := range r.Servers() {
+		u, err := url.Parse(server)
+		if err != nil || !isWebhook(u.Scheme) || u.Host == "" || strings.ContainsAny(server, "?#") || strings.Contains(u.Path, "@") {
+			problems.add(path+".url", "must be http[s]://HOST[:PORT][/PATH] (give credentials as username and password)")
+			break
+		}
+		if u.Scheme == "http" && r.TLS != (TLS{}) {
+			problems.add(path+".tls", "needs an https URL")
+		}
+	}
+	switch hasPassword := r.Password+r.PasswordFile != ""; {
+	case r.Password != "" && r.PasswordFile != "", r.TokenFile != "" && hasPassword:
+		problems.add(path, "only one of password, password_file and token_file can be set")
+	case hasPassword != (r.Username != ""):
+		problems.add(path, "username goes together with password or password_file")
+	}
+	checkFile(r.PasswordFile, path+".password_file", problems)
+	checkFile(r.TokenFile, path+".token_file", problems)
+	r.TLS.check(path, problems)
+}
