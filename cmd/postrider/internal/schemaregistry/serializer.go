@@ -1,0 +1,99 @@
+package schemaregistry
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/avrojson"
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/relay"
+)
+
+const contentType = "application/avro"
+
+type serializer struct {
+	cache    *cache
+	settings config.Avro
+}
+
+// Serializer returns the serializer of a route, or nil if the route has no Avro settings.
+func (p *Pool) Serializer(settings config.Avro) relay.Serializer {
+	if !settings.Registry.IsSet() {
+		return nil
+	}
+	return serializer{p.cache(settings.Registry), settings}
+}
+
+// Check reports why a route could not load the schema for an event like e. If the subject varies
+// within the topic, it checks only that the registry answers.
+func Check(ctx context.Context, settings config.Avro, e relay.Event, fixedDestination bool) error {
+	err := new(Pool).cache(settings.Registry).get(ctx, nameOf(settings, e), 0, requestTimeout).err
+	varies := strings.Contains(settings.Subject, "{type}") || !fixedDestination && strings.Contains(settings.Subject, "{destination}")
+	if varies && isDefinite(err) {
+		return nil
+	}
+	return err
+}
+
+func nameOf(settings config.Avro, e relay.Event) schemaName {
+	topic, _, _ := strings.Cut(e.Destination, ":") // a partition may follow
+	return schemaName{subject: settings.SubjectOf(topic, e.Topic, e.Type), version: cmp.Or(settings.Version, latest)}
+}
+
+// Serialize implements [relay.Serializer].
+func (s serializer) Serialize(ctx context.Context, e relay.Event) (_ relay.Event, err error) {
+	if e.Payload == nil {
+		return e, nil
+	}
+	if e.Type == "" && strings.Contains(s.settings.Subject, "{type}") {
+		return e, relay.Permanent(errors.New("avro.subject uses {type}, and the event has no type"))
+	}
+	if e.Payload, err = s.encode(ctx, e); err != nil {
+		return e, err
+	}
+	if e.ContentType != "" { // some formats send none
+		e.ContentType = contentType
+	}
+	for name := range e.Headers {
+		if strings.EqualFold(name, "content-type") {
+			e.Headers = maps.Clone(e.Headers)
+			e.Headers[name] = contentType
+		}
+	}
+	return e, nil
+}
+
+// encode blames a payload only if the registry has just confirmed the schema. An application may
+// use a new version as soon as it is registered.
+func (s serializer) encode(ctx context.Context, e relay.Event) ([]byte, error) {
+	name := nameOf(s.settings, e)
+	found := s.cache.get(ctx, name, time.Duration(s.settings.Refresh), briefWait)
+	if found.schema == nil {
+		return nil, relay.Unavailable(found.err)
+	}
+	value, err := s.frame(name, found.schema, e)
+	if err == nil || name.version != latest || errors.Is(err, avrojson.ErrNotJSON) {
+		return value, relay.Permanent(err)
+	}
+	if found = s.cache.get(ctx, name, retryInterval, requestTimeout); found.err != nil {
+		return nil, relay.Unavailable(fmt.Errorf("%w; a newer version cannot be looked up: %w", err, found.err))
+	}
+	value, err = s.frame(name, found.schema, e)
+	return value, relay.Rejected(relay.Hint(err, "register a version of the schema that fits, or skip the event"))
+}
+
+func (s serializer) frame(name schemaName, with *schema, e relay.Event) ([]byte, error) {
+	header := binary.BigEndian.AppendUint32(make([]byte, 1, headerBytes+len(e.Payload)/2), uint32(with.id))
+	value, err := with.Encode(header, e.Payload, avrojson.Options{IgnoreUnknown: s.settings.UnknownFields == "ignore", Record: e.Type})
+	if err != nil {
+		name.version = with.version
+		return nil, fmt.Errorf("encode with %s: %w", name, err)
+	}
+	return value, nil
+}
