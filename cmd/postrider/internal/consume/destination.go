@@ -53,7 +53,7 @@ func (d destination) Publish(ctx context.Context, rows []relay.Event) []error {
 		clear(sentFor)
 	}
 	for i, row := range rows {
-		e, err := d.eventOf(row)
+		e, err := d.eventOf(ctx, row)
 		if err != nil || differs(sentAs, row.Key, e.Key) || differs(sentFor, e.Key, row.Key) {
 			flush()
 		}
@@ -74,9 +74,13 @@ func differs(pairs map[string]string, key, value string) bool {
 	return ok && key != "" && other != value
 }
 
-func (d destination) eventOf(row relay.Event) (_ relay.Event, err error) {
+func (d destination) eventOf(ctx context.Context, row relay.Event) (relay.Event, error) {
 	if row.Headers[headerRefused] != "" {
-		if row, err = d.decoder.reconsider(row); err != nil {
+		dec, err := d.decoder.withValue(ctx, row.Payload)
+		if err != nil {
+			return row, err
+		}
+		if row, err = dec.reconsider(row); err != nil {
 			return row, relay.Permanent(fmt.Errorf("the message was refused when it arrived: %w", err))
 		}
 	}

@@ -209,7 +209,11 @@ func (f *follower) step(ctx context.Context, name string, to int64) error {
 	}
 	messages := make([]*message, len(records))
 	for i, r := range records {
-		messages[i] = &message{Delivery: r.Delivery, event: f.Decoder.decode(r.Delivery), place: sourcelog.Place{Partition: name, From: from, Offset: r.Offset}}
+		dec, err := f.Decoder.withValue(ctx, r.Payload)
+		if err != nil {
+			return err
+		}
+		messages[i] = &message{Delivery: r.Delivery, event: dec.decode(r.Delivery), place: sourcelog.Place{Partition: name, From: from, Offset: r.Offset}}
 		from = r.Offset + 1
 	}
 	f.backlog.credit -= len(messages)

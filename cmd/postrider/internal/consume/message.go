@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/schemaregistry"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/outbox"
@@ -53,6 +54,10 @@ type Decoder struct {
 	ID, Key, Type string
 	// KeylessSource says that the broker has no keys, and orders each topic as a whole.
 	KeylessSource bool
+	// Avro converts values to JSON.
+	Avro schemaregistry.Deserializer
+
+	converted *conversion // set by withValue
 }
 
 // event is a decoded message. Its ID is that of its claim in the inbox.

@@ -14,6 +14,9 @@ import (
 // missing id or key is an error, because a mistyped setting would silently duplicate or reorder
 // events. Only a tombstone, which has no fields, keeps its defaults.
 func (dec Decoder) applySettings(d consumer.Delivery, r *wire.Received, key string) (_ string, err error) {
+	if err := dec.converted.apply(r); err != nil { // the selectors read JSON
+		return key, err
+	}
 	required := func(setting, selector string) string {
 		value := selectValue(selector, d, r)
 		if value == "" && r.Payload != nil {

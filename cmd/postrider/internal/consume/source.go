@@ -133,11 +133,15 @@ func (s *source) receive(ctx context.Context, limit int) []*message {
 		}
 		return nil
 	}
+	events, ok := s.decodeAll(ctx, deliveries)
+	if !ok {
+		return nil
+	}
 	s.outage.Succeed()
 	s.received.Add(int64(len(deliveries)))
 	messages := make([]*message, len(deliveries))
 	for i, d := range deliveries {
-		messages[i], s.largest = &message{Delivery: d, event: s.Decoder.decode(d)}, max(s.largest-s.largest/64, len(d.Payload))
+		messages[i], s.largest = &message{Delivery: d, event: events[i]}, max(s.largest-s.largest/64, len(d.Payload))
 		if placed, ok := d.Receipt.(sourcelog.Placed); ok && placed.Place().Offset != sourcelog.Unknown {
 			messages[i].place = placed.Place()
 		}
