@@ -104,14 +104,14 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 		return err
 	}
 	defer table.Close() //nolint:errcheck // an uncommitted message comes again
-	intake := &reading{table: table, log: log, next: make(chan *sourceReader)}
+	intake := &reading{assembler: c.assembler, table: table, log: log, next: make(chan *sourceReader)}
 	first, err := intake.newReader(cfg)
 	if err != nil {
 		return mistake{err}
 	}
 	intake.current.Store(first)
 	otlp := telemetry.New(c.loader.env, c.assembler.version, log)
-	a, err := c.assembler.assemble(cfg, log, deliveryOf(one), func(rc *relay.Config) { rc.Trace = otlp.Trace(ctx) })
+	a, err := c.assembler.assemble(cfg, log, c.assembler.deliveryOf(one), func(rc *relay.Config) { rc.Trace = otlp.Trace(ctx) })
 	if err != nil {
 		otlp.Stop()
 		return relay.Hint(err, `brokers[0] is the destination: --to, or "to" in the configuration`)
@@ -151,13 +151,13 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 	return nil
 }
 
-func decoderOf(one config.Consumer) consume.Decoder {
-	return consume.Decoder{ID: one.IDFrom, Key: one.KeyFrom, Type: one.TypeFrom, KeylessSource: plugins.IsKeyless(one)}
+func (a assembler) decoderOf(one config.Consumer) consume.Decoder {
+	return consume.Decoder{ID: one.IDFrom, Key: one.KeyFrom, Type: one.TypeFrom, KeylessSource: plugins.IsKeyless(one), Avro: a.schemas.Deserializer(one.Avro.Registry)}
 }
 
 // deliveryOf returns the change that makes a relay that of a consumer.
-func deliveryOf(one config.Consumer) func(*relay.Config) {
-	return func(rc *relay.Config) { consume.ConfigureRelay(rc, decoderOf(one), one.CallsFunction()) }
+func (a assembler) deliveryOf(one config.Consumer) func(*relay.Config) {
+	return func(rc *relay.Config) { consume.ConfigureRelay(rc, a.decoderOf(one), one.CallsFunction()) }
 }
 
 // intakeError returns why no messages arrive in the table, without secrets.

@@ -23,6 +23,8 @@ type reading struct {
 	log     *slog.Logger
 	current atomic.Pointer[sourceReader]
 	next    chan *sourceReader
+
+	assembler assembler
 }
 
 // sourceReader is a reader with what it was made of.
@@ -41,7 +43,7 @@ func (r *reading) newReader(cfg *config.Config) (*sourceReader, error) {
 		return nil, fmt.Errorf("from: %w", err)
 	}
 	settings := consume.Config{
-		Name: one.Name, Table: r.table, Decoder: decoderOf(one), Block: one.OnFailure == "block", MaxBacklog: one.MaxBacklog,
+		Name: one.Name, Table: r.table, Decoder: r.assembler.decoderOf(one), Block: one.OnFailure == "block", MaxBacklog: one.MaxBacklog,
 		MaxPayload: int(cfg.Relay.Memory), DrainTimeout: time.Duration(cfg.Relay.DrainTimeout), Logger: r.log,
 		InboxRetention: time.Duration(one.InboxRetention),
 	}

@@ -155,13 +155,14 @@ func examineBroker(ctx context.Context, cfg *config.Config, b config.Broker, bro
 		all = addSampled(all, inUse, b.Name)
 	}
 	for _, a := range all {
-		found.Topics = append(found.Topics, a.examine(ctx, broker, send))
+		found.Topics = append(found.Topics, a.examineWithSchema(ctx, broker, send))
 	}
 	if found.checksDestinations && len(all) > 0 { // the broker now knows which streams the topics go to
 		if err := found.checkServer(ctx, broker); err != nil {
 			found.Findings = append(found.Findings, advice{oneLine(err.Error()), relay.HintOf(err)})
 		}
 	}
+	found.Findings = append(found.Findings, examineRegistries(ctx, cfg, b.Name, all)...)
 	if len(found.Findings) > 0 {
 		found.State = "findings"
 	}

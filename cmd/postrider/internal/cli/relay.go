@@ -465,7 +465,7 @@ func (r *reloader) reload(ctx context.Context) error {
 		}
 		rc := next.adapters.engineConfig()
 		if r.reading != nil {
-			deliveryOf(next.adapters.cfg.Consumers[0])(&rc)
+			r.assembler.deliveryOf(next.adapters.cfg.Consumers[0])(&rc)
 		}
 		return rc, nil
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/cmd/postrider/internal/schemaregistry"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -21,6 +22,7 @@ type assembler struct {
 	term    *terminal
 	conn    connector
 	version string
+	schemas *schemaregistry.Pool
 }
 
 // assembled is a relay with what it was made of.
@@ -66,6 +68,7 @@ type adapters struct {
 	cfg       *config.Config
 	databases map[string]*databaseAdapter
 	brokers   map[string]*brokerAdapter
+	schemas   *schemaregistry.Pool
 }
 
 type databaseAdapter struct {
@@ -83,7 +86,7 @@ type brokerAdapter struct {
 // newAdapters returns the adapters of cfg, and reuses the previous ones that fit. It connects to nothing.
 // The error lists all problems, each with its path.
 func (a assembler) newAdapters(cfg *config.Config, previous *adapters) (*adapters, error) {
-	next := &adapters{cfg: cfg, databases: map[string]*databaseAdapter{}, brokers: map[string]*brokerAdapter{}}
+	next := &adapters{cfg: cfg, schemas: a.schemas, databases: map[string]*databaseAdapter{}, brokers: map[string]*brokerAdapter{}}
 	problems := &config.Problems{}
 	if len(cfg.Databases) == 0 {
 		problems.Add("databases", "none (name one with --database URL, or in postrider.yaml)")
@@ -142,6 +145,7 @@ func (a *adapters) engineConfig() relay.Config {
 			Format: r.Format, Source: r.Source, Headers: r.Headers, OnFailure: r.OnFailure, MaxAttempts: r.MaxAttempts, Resolve: r.Resolve,
 			Retry:       relay.Retry{First: time.Duration(r.Retry.First), Factor: r.Retry.Factor, Longest: time.Duration(r.Retry.Longest)},
 			ExpireAfter: time.Duration(r.ExpireAfter),
+			Serializer:  a.schemas.Serializer(r.Avro),
 		})
 	}
 	return rc

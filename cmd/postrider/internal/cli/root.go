@@ -23,6 +23,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/buildid"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/help"
+	"github.com/postrider/postrider/cmd/postrider/internal/schemaregistry"
 	"github.com/postrider/postrider/cmd/postrider/internal/usage"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/outbox"
@@ -55,7 +56,7 @@ func newApp(stdin io.Reader, stdout, stderr io.Writer, env []string, build build
 	return &app{
 		term: term, conn: conn, env: env, build: build,
 		loader:    &configLoader{term: term, conn: conn, env: env},
-		assembler: assembler{term: term, conn: conn, version: build.Version},
+		assembler: assembler{term: term, conn: conn, version: build.Version, schemas: new(schemaregistry.Pool)},
 	}
 }
 

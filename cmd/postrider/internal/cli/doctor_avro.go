@@ -1,0 +1,53 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/schemaregistry"
+	"github.com/postrider/postrider/relay"
+)
+
+// examineWithSchema is examine followed by a check of the topic's Avro schema, if it has one.
+func (a address) examineWithSchema(ctx context.Context, broker relay.Broker, send bool) topicCheckup {
+	if !a.route.Avro.Registry.IsSet() {
+		return a.examine(ctx, broker, send)
+	}
+	found := a.examine(ctx, broker, false)
+	if send {
+		found.Findings = append(found.Findings, advice{"no test event was sent, because it would not fit the Avro schema", "leave out --send"})
+	}
+	if e, static, err := a.event(broker); err == nil {
+		found.Findings = appendProblem(found.Findings, schemaregistry.Check(ctx, a.route.Avro, e, static))
+	}
+	if len(found.Findings) > 0 {
+		found.State = "findings"
+	}
+	return found
+}
+
+// examineRegistries checks the registries of a broker's routes that no examined topic has used.
+// If the broker is a consumer's destination, it checks that consumer's registry.
+func examineRegistries(ctx context.Context, cfg *config.Config, broker string, examined []address) (findings []advice) {
+	seen := map[config.Registry]bool{}
+	for _, a := range examined {
+		seen[a.route.Avro.Registry] = true
+	}
+	for _, r := range cfg.Routes {
+		if r.Broker == broker && !seen[r.Avro.Registry] {
+			seen[r.Avro.Registry] = true
+			findings = appendProblem(findings, schemaregistry.CheckAccess(ctx, r.Avro.Registry))
+		}
+	}
+	if len(cfg.Consumers) == 1 && len(cfg.Databases) == 1 && cfg.Databases[0].Prefix == cfg.Consumers[0].Prefix() {
+		findings = appendProblem(findings, schemaregistry.CheckAccess(ctx, cfg.Consumers[0].Avro.Registry))
+	}
+	return findings
+}
+
+func appendProblem(findings []advice, err error) []advice {
+	if err == nil {
+		return findings
+	}
+	return append(findings, advice{oneLine(err.Error()), relay.HintOf(err)})
+}
