@@ -12,7 +12,8 @@ type Format string
 // The formats that Print writes.
 const (
 	// FormatGoose has both directions, as goose wants them. A SQL client reads the Down
-	// sections as comments. Migrating down needs goose 3.18 or later.
+	// sections as comments. Migrating down needs goose 3.18 or later. The Up sections skip
+	// what another tool has applied.
 	FormatGoose Format = "goose"
 	// FormatFlyway is Flyway's V<version>__<name>.sql, up only.
 	FormatFlyway Format = "flyway"
@@ -55,14 +56,17 @@ func Print(w io.Writer, f Format, d Dialect, n Names, o MigrationOptions) error 
 type printer struct {
 	format Format
 	expand func(sql string) string
-	plain  plainScript
+	ups    repeatable
 }
 
 func newPrinter(f Format, d Dialect, n Names) *printer {
-	return &printer{f, func(sql string) string { return n.Expand(d, sql) }, plainScript{dialect: d}}
+	return &printer{f, func(sql string) string { return n.Expand(d, sql) }, repeatable{dialect: d}}
 }
 
 const gooseDown = "-- +goose Down\n"
+
+// dropRecord removes the record of "postrider migrate", which would still list the undone migration.
+const dropRecord = "DROP TABLE IF EXISTS {{outbox_schema}};\n"
 
 // render returns a migration's file name and text. Flyway and Atlas verify the checksums of
 // applied files, so their text of a released migration must never change.
@@ -70,14 +74,17 @@ func (p *printer) render(t template) (file, body string, err error) {
 	up, down, _ := strings.Cut(t.text, gooseDown)
 	switch p.format {
 	case FormatGoose:
-		return t.name, p.expand(keepVersion(up)) + gooseDown + onlyForGoose(p.expand(down)), nil
+		if !isInbox(t.name) {
+			down += dropRecord
+		}
+		return t.name, p.expand(p.ups.forGoose(up)) + gooseDown + onlyForGoose(p.expand(down)), nil
 	case FormatFlyway:
 		number, title, _ := strings.Cut(t.name, "_")
 		return "V" + strings.TrimLeft(number, "0") + "__" + title, p.expand(withoutAnnotations(up)), nil
 	case FormatAtlas:
 		return t.name, p.expand(withoutAnnotations(up)), nil
 	case FormatSQL:
-		return t.name, p.expand(p.plain.next(withoutAnnotations(up))), nil
+		return t.name, p.expand(p.ups.forClient(up)), nil
 	}
 	return "", "", fmt.Errorf("migration format %q: not one of goose, flyway, atlas, sql", string(p.format))
 }

@@ -57,7 +57,8 @@ func (o MigrationOptions) validate() error {
 // flat directory in the format of goose: NNNNN_name.sql. Each is one
 // transaction, gives up after 3 s of waiting for a lock (PostgreSQL), and can
 // be run again when it did. MySQL and MariaDB have no transactions for this: there
-// a migration that was cut off is finished by running it again.
+// a migration that was cut off is finished by running it again. A migration that
+// another tool has applied changes nothing.
 //
 // The files have Down sections, which drop the tables, so give them only to goose.
 // [Print] writes SQL that any client can run.
@@ -66,15 +67,18 @@ func Migrations(d Dialect, n Names, o MigrationOptions) (fs.FS, error) {
 	if err != nil {
 		return nil, err
 	}
-	made := memoryDir{}
+	made, ups := memoryDir{}, repeatable{dialect: d}
 	for _, t := range all {
-		made[t.name] = []byte(n.Expand(d, t.text))
+		up, down, _ := strings.Cut(t.text, gooseDown)
+		made[t.name] = []byte(n.Expand(d, ups.forGoose(up)+gooseDown+down))
 	}
 	return made, nil
 }
 
 // template is a migration file whose names are not expanded yet.
 type template struct{ name, text string }
+
+func isInbox(file string) bool { return strings.HasSuffix(file, "_inbox.sql") }
 
 // templates validates its arguments and returns the migrations in their order.
 func templates(d Dialect, n Names, o MigrationOptions) ([]template, error) {
@@ -92,7 +96,7 @@ func templates(d Dialect, n Names, o MigrationOptions) ([]template, error) {
 	}
 	var all []template
 	for _, entry := range entries {
-		if o.InboxOnly && !strings.HasSuffix(entry.Name(), "_inbox.sql") {
+		if o.InboxOnly && !isInbox(entry.Name()) {
 			continue
 		}
 		text, err := fs.ReadFile(files, path.Join(dir, entry.Name()))

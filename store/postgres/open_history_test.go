@@ -12,6 +12,7 @@ import (
 // lookupMigration returns both directions of the migration that indexes the history.
 func (s *setup) lookupMigration(t *testing.T) (up, down string) {
 	t.Helper()
+	s.Exec(t, "UPDATE {{version}} SET version = 3") // The migration skips tables of a later version.
 	dir, err := outbox.Migrations(outbox.Postgres, s.names, outbox.MigrationOptions{})
 	must(t, err)
 	text, err := fs.ReadFile(dir, "00007_lookup.sql")

@@ -64,6 +64,12 @@ func (c Catalog) Taken() (tables []string, all bool) {
 	return tables, len(tables) == len(firstTables)
 }
 
+// Complete reports whether the first migration has made all its tables, with Postrider's columns.
+func (c Catalog) Complete() bool {
+	_, all := c.Taken()
+	return all && c.Columns("lane") == "epoch,lane,owner" && c.Columns("version") == "version"
+}
+
 // recorded returns the versions in the table of applied migrations.
 func (c Catalog) recorded(ctx context.Context, s Session) (map[string]bool, error) {
 	applied := map[string]bool{}
@@ -80,8 +86,7 @@ func (c Catalog) recorded(ctx context.Context, s Session) (map[string]bool, erro
 	return applied, nil
 }
 
-// refuseForeign returns an error if a table has one of our names and no recorded migration
-// created it.
+// refuseForeign returns an error if a table has one of our names and no migration created it.
 func (c Catalog) refuseForeign(applied map[string]bool) error {
 	prefix := c.names.Prefix
 	if c.Has("inbox") && !c.HasOurInbox() && !applied["2"] {
@@ -96,9 +101,8 @@ func (c Catalog) refuseForeign(applied map[string]bool) error {
 	case hasVersion && hasRecord:
 		return relay.Hint(fmt.Errorf("the tables of prefix %q exist, but %s_schema records no migration", prefix, prefix),
 			`after a schema-only dump or a test cleaner, "postrider migrate up" restores the missing rows`)
-	case hasVersion:
-		return relay.Hint(fmt.Errorf("the tables of prefix %q were created by another migration tool", prefix),
-			"keep using that tool, and do not call Migrate")
+	case c.Complete():
+		return nil // another tool created the tables, and the migrations skip what it has applied
 	}
 	if tables, _ := c.Taken(); len(tables) > 0 {
 		return relay.Hint(fmt.Errorf("table %q exists and is not a Postrider table", tables[0]), "choose other names with Names.Prefix")

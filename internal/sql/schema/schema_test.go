@@ -191,6 +191,21 @@ func TestUp_UpgradesAndKeepsEvents(t *testing.T) {
 	})
 }
 
+func TestUp_ContinuesAfterAnotherTool(t *testing.T) {
+	t.Parallel()
+	each(t, func(t *testing.T, open func() database) {
+		d := open()
+		var script strings.Builder
+		testutil.Must(t, outbox.Print(&script, outbox.FormatAtlas, d.dialect, outbox.Names{}, outbox.MigrationOptions{}))
+		firstRelease, _, _ := strings.Cut(script.String(), "-- file: 00005_")
+		d.exec(t, strings.TrimSpace(firstRelease), "INSERT INTO outbox (topic) VALUES ('t')")
+		testutil.Must(t, d.migrate(t, outbox.Names{}))
+		if got, want := d.rows(t, "SELECT version, topic FROM outbox_version, outbox"), fmt.Sprintf("[[%d t]]", outbox.SchemaVersion); got != want {
+			t.Errorf("version and event: %s, want %s", got, want)
+		}
+	})
+}
+
 func TestUp_LeavesForeignTablesAlone(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, open func() database) {
@@ -201,7 +216,7 @@ func TestUp_LeavesForeignTablesAlone(t *testing.T) {
 		}{
 			{[]string{"outbox"}, "not a Postrider table"},
 			{[]string{"inbox"}, "not a Postrider inbox"},
-			{[]string{"outbox", "outbox_version"}, "another migration tool"},
+			{[]string{"outbox", "outbox_version"}, "not a Postrider table"},
 			{[]string{"outbox", "outbox_version", "outbox_schema"}, "records no migration"},
 		} {
 			for _, table := range c.tables {

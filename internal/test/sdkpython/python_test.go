@@ -17,14 +17,29 @@ import (
 
 func TestPytest(t *testing.T) {
 	t.Parallel()
+	pytest(t, "not ("+variations+")")
+}
+
+func TestPytest_Variations(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	pytest(t, variations)
+}
+
+// variations selects the slow tests that repeat another with a different server or tool.
+const variations = "take_turns and not postgres-django and not sqlite-alembic"
+
+func pytest(t *testing.T, selection string) {
+	t.Helper()
 	python := tools(t)
 	env := []string{
+		"POSTRIDER_PYTEST_COMMAND=" + testenv.Command(t),
 		"POSTRIDER_PYTEST_POSTGRES=" + testenv.Postgres(t).Database(t),
 		"POSTRIDER_PYTEST_MARIADB=" + testenv.MariaDB(t).Database(t),
 		"POSTRIDER_PYTEST_MYSQL=" + testenv.MySQL(t).Database(t),
 		"POSTRIDER_PYTEST_MONGODB=" + mongotest.MigratedURL(t),
 	}
-	t.Log(run(t, inRepository(t, "sdk/python"), env, "", python, "-m", "pytest", "-q", "--tb=short", "--basetemp", t.TempDir()))
+	t.Log(run(t, inRepository(t, "sdk/python"), env, "", python, "-m", "pytest", "-q", "--tb=short", "-k", selection, "--basetemp", t.TempDir()))
 }
 
 func TestWheels_WriteRelayAndConsumeInAnEmptyEnvironment(t *testing.T) {

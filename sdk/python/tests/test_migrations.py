@@ -1,8 +1,11 @@
 """The generated migrations, in Alembic and in Django."""
 
 import io
+import os
 import runpy
 import shutil
+import sqlite3
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -11,9 +14,11 @@ from alembic.autogenerate import compare_metadata
 from alembic.migration import MigrationContext
 from alembic.operations import Operations
 from django.core.management import call_command
+from django.db import connections
 from django.test import override_settings
 
 import postrider.alembic
+from conftest import missing
 from postrider import Event, Names, Outbox
 from postrider.migrations import LATEST, statements, tables
 
@@ -111,3 +116,63 @@ def test_django(db, conn):
         assert ODD.inbox in manage("sqlmigrate", "postrider", "0002", database=db.name)
         manage("migrate", "postrider", "zero", database=db.name)
     assert table_names(conn) == before
+
+
+@pytest.mark.parametrize("tool", ["django", "alembic"])
+def test_a_tool_and_the_command_take_turns(db, conn, tool):
+    def command(*args):
+        binary = os.getenv("POSTRIDER_PYTEST_COMMAND") or missing("postrider")
+        url = f"sqlite:{db.url}" if db.dialect == "sqlite" else db.url
+        subprocess.run([binary, *args, "--database", url, "--prefix", "turns"], check=True, env={})
+
+    def move(start, end):
+        if tool == "django":
+            with override_settings(POSTRIDER={"names": names}):
+                call_command("migrate", "postrider", f"{end:04}" if end else "zero", database=db.name)
+        else:
+            change = postrider.alembic.upgrade if start < end else postrider.alembic.downgrade
+            with conn.begin(), Operations.context(MigrationContext.configure(conn)):
+                change(start, end, names=names)
+
+    def assert_current():
+        command("migrate", "status")
+        assert db.sql("SELECT * FROM turns_version") == db.sql("SELECT * FROM outbox_version")
+        assert len(db.ids("turns")) == 1
+
+    names, before = Names(prefix="turns", inbox="turns_inbox"), table_names(conn)
+    command("migrate", "up")
+    command("write", "--topic", "t", "--payload", "x")
+    for start, end in ((0, 4), (4, LATEST)):  # the first release had four steps
+        move(start, end)
+        assert_current()
+    move(LATEST, 4)  # this leaves that release's tables, and no record of the command
+    command("migrate", "up")
+    assert_current()
+    move(4, LATEST)
+    assert_current()
+    move(LATEST, 0)
+    assert table_names(conn) == before
+
+
+def test_an_existing_inbox_is_kept(db):
+    db.sql("INSERT INTO inbox (consumer, identity) VALUES ('c', '1')")
+    db.migrate(inbox_only=True)
+    assert db.column("SELECT count(*) FROM inbox") == [1]
+
+
+def test_an_applications_table_is_not_taken_for_the_inbox(sqlite):
+    sqlite.sql("BEGIN")
+    with pytest.raises(sqlite3.OperationalError, match="no such column"), sqlite.conn:
+        sqlite.migrate(names=Names(inbox="changes"), inbox_only=True)
+
+
+@pytest.mark.parametrize("inbox_only", [False, True])
+def test_a_missing_schema_is_created(postgres, inbox_only):
+    with postgres.conn.transaction(force_rollback=True):
+        postgres.migrate(names=Names(schema="New one"), inbox_only=inbox_only)
+        assert postgres.sql('SELECT * FROM "New one".inbox') == []
+
+
+def test_django_skips_a_database_of_another_kind(sqlite, monkeypatch):
+    monkeypatch.setattr(connections["sqlite"], "vendor", "oracle")
+    assert "CREATE" not in call_command("sqlmigrate", "postrider", "0001", database="sqlite")

@@ -11,7 +11,7 @@ import pg from "pg";
 import { tableNames } from "postrider";
 import { expect, onTestFinished, test } from "vitest";
 import { database } from "./drivers.js";
-import { postrider, scratch, sdk, setting } from "./world.js";
+import { postrider, scratch, sdk, setting, tiered } from "./world.js";
 
 const load = createRequire(import.meta.url);
 
@@ -147,4 +147,32 @@ test("Prisma gets the migrations, and proposes to drop the tables only without t
   expect(unfiltered.warnings.join()).toMatch(/drop the `outbox_lane` table/);
   expect(await engine.schemaPush({ schema, force: false, filters })).toEqual({ executedSteps: 1, warnings: [], unexecutable: [] }); // creates "Order"
   await pool.end();
+});
+
+const dialects = { POSTGRES: ["postgres", "node-postgres"], MARIADB: ["mysql", "mysql2"], SQLITE: ["sqlite", "better-sqlite3"] } as const;
+
+test.each(tiered([
+  ["prisma", "POSTGRES", "first"], ["prisma", "POSTGRES", "second"], ["drizzle", "POSTGRES", "second"],
+  ["drizzle", "MARIADB", "second"], ["drizzle", "SQLITE", "first"], ["drizzle", "SQLITE", "second"],
+] as const, ([tool, , turn]) => tool === "prisma" && turn === "second"))("%s on %s takes turns with the command, and goes %s", async (tool, server, turn) => {
+  const [dialect, flavor] = dialects[server];
+  const directory = tool === "drizzle" ? drizzleProject(dialect) : scratch();
+  const url = server === "SQLITE" ? `sqlite:${directory}/test.db` : await emptyDatabase(server);
+  const client = { POSTGRES: () => new pg.Client(url), MARIADB: () => mysql.createPool(url), SQLITE: () => new Database(`${directory}/test.db`) }[server]();
+  if (client instanceof pg.Client) await client.connect();
+  onTestFinished(async () => void (await ("end" in client ? client.end() : client.close())));
+  const command = (...args: string[]) => postrider(...args, "--database", url);
+  async function migrate(printed: string) {
+    const files = add(tool, directory, printed);
+    if (tool === "drizzle") return drizzleMigrate(flavor, client, directory);
+    for (const file of files) await (client as pg.Client).query(readFileSync(file, "utf8"));
+  }
+
+  const printed = postrider("migrate", "print", "--dialect", dialect);
+  if (turn === "second") command("migrate", "up");
+  await migrate(printed.slice(0, printed.indexOf("-- file: 00005_"))); // the first release
+  command("write", "--topic", "t", "--payload", "survivor");
+  command("migrate", "up");
+  await migrate(printed);
+  expect(command("relay", "--once", "--broker", "stdout:")).toContain("survivor");
 });

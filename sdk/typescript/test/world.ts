@@ -11,6 +11,11 @@ export function setting(name: string): string {
   return value;
 }
 
+/** Returns the usual cases, or all of them in the full tier. */
+export function tiered<T>(cases: readonly T[], usual: (each: T) => boolean): T[] {
+  return cases.filter((each) => process.env.SDK_TEST_VARIATIONS === "all" || usual(each));
+}
+
 export const sdk = fileURLToPath(new URL("..", import.meta.url));
 export const scratch = () => mkdtempSync(join(setting("DIR"), "test-"));
 export const postrider = (...args: string[]) => execFileSync(setting("BINARY"), args, { encoding: "utf8", stdio: "pipe" });

@@ -182,7 +182,7 @@ func (c *initCommand) checkDatabase(ctx context.Context, d config.Database) (mig
 	return true, nil
 }
 
-// ensureTables migrates, but accepts current tables that another tool has created.
+// ensureTables migrates unless the tables are current. A relay's role can check that, but cannot migrate.
 func ensureTables(ctx context.Context, m dbapi.Migrator) error {
 	if states, err := m.Status(ctx); err == nil && !slices.ContainsFunc(states, dbapi.Migration.Missing) {
 		return nil

@@ -65,7 +65,7 @@ func TestInit_SuggestsTheMigrationAndTheFile(t *testing.T) {
 	})
 }
 
-func TestInit_AcceptsCurrentTablesOfAnotherTool(t *testing.T) {
+func TestInit_UpgradesTheTablesOfAnotherTool(t *testing.T) {
 	t.Parallel()
 	eachKind(t, func(t *testing.T, d database) {
 		d.createFile(t)
@@ -73,9 +73,9 @@ func TestInit_AcceptsCurrentTablesOfAnotherTool(t *testing.T) {
 		args := []string{"init", "--database", d.url, "--broker", "stdout:", "--migrate"}
 		script := must(t, d.env(), "migrate", "print", "--format", "sql")
 		d.exec(t, script[:strings.LastIndex(script, "-- file: ")])
-		complains(t, env, exitFailed, []string{"made by another tool", "go on with that tool"}, args...)
-		d.exec(t, script)
 		contains(t, runSuggested(t, env, must(t, env, args...), 2).out, "world")
+		must(t, d.env(), "migrate", "status")
+		contains(t, must(t, env, append(args, "--force")...), "up to date")
 	})
 }
 

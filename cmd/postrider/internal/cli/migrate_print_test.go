@@ -79,21 +79,77 @@ func TestMigratePrint_PlainSQLUpgradesAndCanBeRepeated(t *testing.T) {
 	})
 }
 
+// goose returns goose with the printed migrations and its own record.
+func (d database) goose(t *testing.T) *goose.Provider {
+	t.Helper()
+	dir := fstest.MapFS{}
+	for _, file := range strings.Split(must(t, d.env(), "migrate", "print"), "-- file: ")[1:] {
+		name, text, _ := strings.Cut(file, "\n")
+		dir[name] = &fstest.MapFile{Data: []byte(text)}
+	}
+	scheme, _, _ := strings.Cut(d.url, ":")
+	dialects := map[string]goose.Dialect{"postgres": goose.DialectPostgres, "mysql": goose.DialectMySQL, "sqlite": goose.DialectSQLite3}
+	provider, err := goose.NewProvider(dialects[scheme], d.connect(t), dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return provider
+}
+
+func TestMigratePrint_GooseAndTheCommandTakeTurns(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, d database) {
+		provider := d.migrated(t).goose(t)
+		must(t, d.env(), "write", "--topic", "t", "--payload", "x")
+		thenTheCommand := func(_ []*goose.MigrationResult, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+			must(t, d.env(), "migrate", "up")
+			d.isCurrent(t)
+			contains(t, must(t, d.env(), "status"), "pending 1")
+		}
+		thenTheCommand(provider.UpTo(t.Context(), 4))            // the files of an earlier release
+		d.exec(t, "DELETE FROM outbox_schema WHERE version > 4") // the record of an earlier release
+		thenTheCommand(provider.Up(t.Context()))
+		thenTheCommand(provider.DownTo(t.Context(), 4))
+		thenTheCommand(provider.Up(t.Context()))
+	})
+}
+
+func TestMigratePrint_TheCommandUpgradesTheTablesOfEachFormat(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	for _, format := range []string{"goose", "atlas", "sql"} {
+		t.Run(format, func(t *testing.T) {
+			t.Parallel()
+			eachKind(t, func(t *testing.T, d database) {
+				d.createFile(t)
+				firstRelease, _, _ := strings.Cut(must(t, d.env(), "migrate", "print", "--format", format), "-- file: 00005_")
+				d.pipe(t, firstRelease)
+				d.exec(t, emptySeeds)
+				contains(t, must(t, d.env(), "migrate", "up"), "seed rows")
+				d.isCurrent(t)
+				d.deliversAnEvent(t)
+			})
+		})
+	}
+}
+
+// isCurrent checks the tables themselves as well as the record.
+func (d database) isCurrent(t *testing.T) {
+	t.Helper()
+	must(t, d.env(), "migrate", "status")
+	d.exec(t, "SELECT 1 FROM outbox_tracked")
+	contains(t, must(t, nil, "version"), "schema "+strings.Join(d.texts(t, "SELECT version FROM outbox_version"), " ")+",")
+}
+
 func TestMigratePrint_GooseRunsBothDirections(t *testing.T) {
 	t.Parallel()
 	eachKind(t, func(t *testing.T, d database) {
 		d.createFile(t)
-		dir := fstest.MapFS{}
-		for _, file := range strings.Split(must(t, d.env(), "migrate", "print"), "-- file: ")[1:] {
-			name, text, _ := strings.Cut(file, "\n")
-			dir[name] = &fstest.MapFile{Data: []byte(text)}
-		}
-		scheme, _, _ := strings.Cut(d.url, ":")
-		dialects := map[string]goose.Dialect{"postgres": goose.DialectPostgres, "mysql": goose.DialectMySQL, "sqlite": goose.DialectSQLite3}
-		provider, err := goose.NewProvider(dialects[scheme], d.connect(t), dir)
-		if err != nil {
-			t.Fatal(err)
-		}
+		provider := d.goose(t)
 		for range 2 {
 			if _, err := provider.Up(t.Context()); err != nil {
 				t.Fatal(err)

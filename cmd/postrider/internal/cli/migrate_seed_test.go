@@ -56,12 +56,6 @@ func TestMigrateStatus_OfPrintedMigrations(t *testing.T) {
 				t.Errorf("after four migrations: %s", line)
 			}
 		}
-		d.exec(t, emptySeeds)
-		complains(t, d.env(), exitFailed, []string{"made by another tool"}, "migrate", "up")
-		if got := valueOf(t, d.connect(t), "SELECT version FROM outbox_version"); got != "2" {
-			t.Errorf("schema version %s after four migrations", got)
-		}
-
 		d.exec(t, later)
 		must(t, d.env(), "migrate", "status")
 		d.exec(t, emptySeeds)

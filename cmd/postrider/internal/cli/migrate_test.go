@@ -65,7 +65,10 @@ func TestMigrate_TablesOfAnotherTool(t *testing.T) {
 		d.createFile(t)
 		d.exec(t, must(t, d.env(), "migrate", "print", "--format", "sql"))
 		must(t, append(d.env(), "POSTRIDER_BROKER=stdout:"), "relay", "--once")
-		complains(t, d.env(), exitFailed, []string{"made by another tool", "hint: go on with that tool"}, "migrate", "up")
+		if out := must(t, d.env(), "migrate", "up"); strings.Contains(out, "ran ") {
+			t.Errorf("current tables were migrated:\n%s", out)
+		}
+		complains(t, d.env(), exitFailed, []string{"made by another tool", "hint: remove them with that tool"}, "migrate", "down")
 	})
 }
 

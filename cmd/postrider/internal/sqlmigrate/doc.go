@@ -11,7 +11,7 @@
 // same one cannot commit.
 //
 // Whose tables: before anything is made, the names are looked for. A table that
-// no version record speaks of is somebody else's and is left alone.
+// none of our migrations made is somebody else's and is left alone.
 //
 // No loss: Down refuses while an event is undelivered or dead, and looks again
 // inside the transaction that drops the tables, under a lock that keeps writers
@@ -20,5 +20,5 @@
 // The record lies in <prefix>_schema beside the tables, so that several outboxes
 // share a database and the record goes where the tables go. Tables that were
 // made with another tool have no record here: Status reads the catalog for them,
-// and Up only restores their seed rows.
+// and Up starts a record only if it has to upgrade them.
 package sqlmigrate

@@ -72,7 +72,7 @@ func (m *Migrator) Up(ctx context.Context) (ran []string, err error) {
 		if err != nil {
 			return err
 		}
-		if ran, err = m.up(ctx, restored); restored {
+		if ran, err = m.up(ctx); restored {
 			ran = slices.Insert(ran, 0, seedRows)
 		}
 		if err == nil && m.triggers.want != dbapi.KeepTriggers {
@@ -89,9 +89,9 @@ func (m *Migrator) Up(ctx context.Context) (ran []string, err error) {
 	return ran, err
 }
 
-// up runs the migrations that are not recorded. Tables of another tool are refused, unless
-// they only lacked the seed rows that were just restored.
-func (m *Migrator) up(ctx context.Context, restored bool) ([]string, error) {
+// up runs the migrations that are not recorded. Tables of another tool are left alone if they
+// are current. Otherwise all migrations run, and each skips what that tool has applied.
+func (m *Migrator) up(ctx context.Context) ([]string, error) {
 	for last := -1; ; {
 		f, err := m.look(ctx)
 		if err != nil {
@@ -102,11 +102,12 @@ func (m *Migrator) up(ctx context.Context, restored bool) ([]string, error) {
 			return nil, err
 		}
 		if err := m.refuseForeign(f, applied); err != nil {
-			states, _ := m.migrations(ctx, f) // without them the refusal stands
-			if restored && len(states) > 0 && !slices.ContainsFunc(states, func(s dbapi.Migration) bool { return !s.Applied }) {
-				return nil, nil
-			}
 			return nil, err
+		}
+		if len(applied) == 0 && f.Complete() {
+			if states, err := m.migrations(ctx, f); err != nil || !slices.ContainsFunc(states, dbapi.Migration.Missing) {
+				return nil, err
+			}
 		}
 		var skip []int64
 		if f.HasOurInbox() && !applied[schema.InboxVersion] {
@@ -129,7 +130,7 @@ func (m *Migrator) up(ctx context.Context, restored bool) ([]string, error) {
 	}
 }
 
-// refuseForeign refuses to touch tables that no record of ours speaks of.
+// refuseForeign refuses to touch tables that have our names but are not ours.
 func (m *Migrator) refuseForeign(f schema.Catalog, applied map[int64]bool) error {
 	if len(applied) > 0 {
 		return nil
@@ -138,11 +139,7 @@ func (m *Migrator) refuseForeign(f schema.Catalog, applied map[int64]bool) error
 		return nil // a run that was cut off: that server keeps what it had made
 	}
 	switch tables, _ := f.Taken(); {
-	case f.Has("version"):
-		return relay.Hint(
-			fmt.Errorf("the tables of prefix %q were made by another tool than postrider migrate", m.names.Prefix),
-			"go on with that tool: postrider migrate print --format goose|flyway|atlas|sql")
-	case len(tables) > 0:
+	case len(tables) > 0 && !f.Complete():
 		return relay.Hint(
 			fmt.Errorf("%s in schema %s is not a table of Postrider's", strings.Join(tables, ", "), m.names.Schema),
 			"choose other names: --prefix my_outbox; an outbox that a team already has is not migrated but adopted")
@@ -184,6 +181,11 @@ func (m *Migrator) down(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	if len(applied) == 0 {
+		if f.Complete() {
+			return nil, relay.Hint(
+				fmt.Errorf("the tables of prefix %q were made by another tool than postrider migrate", m.names.Prefix),
+				"remove them with that tool")
+		}
 		if err := m.refuseForeign(f, applied); err != nil {
 			return nil, err
 		}

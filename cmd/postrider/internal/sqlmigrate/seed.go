@@ -37,10 +37,10 @@ type trace struct {
 // if nothing is recorded or the role may not read the record, as the relay's role may not.
 func (m *Migrator) applied(ctx context.Context, f schema.Catalog) (applied map[int64]bool, recorded bool, err error) {
 	applied, err = m.record.versions(ctx, m.db, f.Has("outbox_schema"))
-	if m.sql.IsDenied(err) && complete(f) {
+	if m.sql.IsDenied(err) && f.Complete() {
 		applied, err = map[int64]bool{}, nil
 	}
-	if err != nil || len(applied) > 0 || !complete(f) {
+	if err != nil || len(applied) > 0 || !f.Complete() {
 		return applied, len(applied) > 0, err
 	}
 	applied, _, err = m.traced(ctx, f)
@@ -99,7 +99,7 @@ func (m *Migrator) restoreRecord(ctx context.Context, f schema.Catalog) (restore
 
 // missingSeeds says whether rows of the lanes or the row of the schema version are missing.
 func (m *Migrator) missingSeeds(ctx context.Context, f schema.Catalog) (lanes, version bool, err error) {
-	if !complete(f) {
+	if !f.Complete() {
 		return false, false, nil
 	}
 	var laneRows, versionRows int64

@@ -8,12 +8,6 @@ import (
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 )
 
-// complete reports whether the first migration has made all its tables, with Postrider's columns.
-func complete(f schema.Catalog) bool {
-	_, all := f.Taken()
-	return all && f.Columns("lane") == "epoch,lane,owner" && f.Columns("version") == "version"
-}
-
 // look finds which names are taken.
 func (m *Migrator) look(ctx context.Context) (schema.Catalog, error) {
 	if m.unknown != nil {
@@ -42,7 +36,7 @@ func (m *Migrator) count(ctx context.Context, token string) (n int64, err error)
 // MySQL lists only the tables on which a user has a privilege, and refuses a query of any other
 // name with the same error, whether or not that table exists.
 func (m *Migrator) hidden(ctx context.Context, f schema.Catalog, token string) bool {
-	if f.Has(token) || !complete(f) {
+	if f.Has(token) || !f.Complete() {
 		return false
 	}
 	_, err := m.count(ctx, token)

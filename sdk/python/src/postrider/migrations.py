@@ -9,6 +9,7 @@ from importlib.resources import files
 from typing import Literal
 
 from ._names import Dialect, Names, bare, expand
+from ._repeatable import repeatable
 
 __all__ = ["LATEST", "Doorbell", "statements", "tables"]
 
@@ -24,6 +25,14 @@ _STEPS = [line.split() for line in _read("steps.txt").splitlines() if not line.s
 LATEST = len(_STEPS)
 """The number of this release's last step."""
 
+# A test runner's new database has no schema yet. IF NOT EXISTS would always need the privilege CREATE.
+_CREATE_SCHEMA = (
+    "DO $postrider$ BEGIN IF to_regnamespace($name${{schema}}$name$) IS NULL THEN "
+    "CREATE SCHEMA {{schema}}; END IF; END $postrider$"
+)
+# The record of "postrider migrate" would still list an undone step.
+_DROP_RECORD = "DROP TABLE IF EXISTS {{outbox_schema}}"
+
 
 def statements(
     dialect: Dialect,
@@ -37,17 +46,32 @@ def statements(
     """Return the statements that apply a step, or that undo it. Run them in one transaction.
 
     `doorbell` says whether PostgreSQL gets the trigger that wakes an idle relay. `inbox_only`
-    leaves the outbox out, for a database that only consumes.
+    leaves the outbox out, for a database that only consumes. A step that another tool has applied
+    changes nothing.
     """
     if not 1 <= step <= LATEST:
         raise ValueError(f"step {step}: this release of postrider has the steps 1 to {LATEST}")
     if doorbell not in ("auto", "on", "off"):
         raise ValueError(f'doorbell {doorbell!r}: not "auto", "on" or "off"')
-    file, *dialects = _STEPS[step - 1]
-    if dialect not in dialects or (inbox_only and not file.endswith("_inbox.sql")):
+    names = names or Names()
+    sections = {
+        number: _read(f"{dialect}/{file}").replace("{{doorbell}}", doorbell).split("-- +goose Down")
+        for number, (file, *dialects) in enumerate(_STEPS[:step], 1)
+        if dialect in dialects and (_is_inbox(number) or not inbox_only)
+    }
+    if step not in sections:
         return []
-    text = _read(f"{dialect}/{file}").replace("{{doorbell}}", doorbell).partition("-- +goose Down")
-    return [expand(sql, names or Names(), dialect) for sql in _split(text[2] if down else text[0])]
+    if down:
+        found = _split(sections[step][1]) + ([] if _is_inbox(step) else [_DROP_RECORD])
+    else:
+        found = repeatable(dialect, _split(sections[step][0]), "".join(up for up, _ in sections.values()))
+        if dialect == "postgres" and names.schema and step == min(sections):
+            found.insert(0, _CREATE_SCHEMA)
+    return [expand(sql, names, dialect) for sql in found]
+
+
+def _is_inbox(step: int) -> bool:
+    return _STEPS[step - 1][0].endswith("_inbox.sql")
 
 
 def _split(text: str) -> list[str]:

@@ -6,7 +6,7 @@ from django.conf import settings
 from django.db import router
 from django.db.migrations.operations.base import Operation
 
-from .._drivers.orm import dialect_of
+from .._drivers.orm import DIALECTS
 from ..migrations import statements
 
 
@@ -29,8 +29,9 @@ class Step(Operation):  # type: ignore[misc]
         self._run(app_label, schema_editor, down=True)
 
     def _run(self, app_label: str, editor: Any, *, down: bool) -> None:
-        if router.allow_migrate(editor.connection.alias, app_label):
+        dialect = DIALECTS.get(editor.connection.vendor)  # a project can have other databases too
+        if dialect and router.allow_migrate(editor.connection.alias, app_label):
             options = dict(getattr(settings, "POSTRIDER", {}))
             options.pop("flush", None)
-            for sql in statements(dialect_of(editor.connection.vendor), self.step, down=down, **options):
+            for sql in statements(dialect, self.step, down=down, **options):
                 editor.execute(sql, params=None)

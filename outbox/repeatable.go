@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// Migration tools run a migration once. A SQL client keeps no record, so its script has to be
-// repeatable. Released migrations never change, so Print rewrites them before it expands the names.
+// A migration tool knows only its own record, and a SQL client keeps none. Either may therefore run
+// a migration that was already applied. Released migrations never change, so they are rewritten
+// into a repeatable form before their names are expanded. The Python library has the same rules.
 
 var (
 	setVersion  = regexp.MustCompile(`(?m)^UPDATE \{\{version\}\} SET version = (\d+).*;$`)
@@ -23,35 +24,62 @@ func keepVersion(up string) string {
 		"INSERT INTO {{version}} (version) SELECT 1 FROM (SELECT count(*) AS n FROM {{version}}) AS versions WHERE n = 0;")
 }
 
-// plainScript turns the migrations of a dialect, in their order, into repeatable SQL.
-type plainScript struct {
+// repeatable rewrites the Up sections of a dialect, which it must be given in their order.
+type repeatable struct {
 	dialect Dialect
 	// version is the last schema version that a migration has set, or empty.
 	version string
 }
 
-// next returns the script for the Up section of the next migration.
-func (s *plainScript) next(up string) string {
-	if set := setVersion.FindStringSubmatch(up); set != nil {
+const gooseUp = "-- +goose Up\n"
+
+// forGoose returns the next Up section with goose's annotations.
+func (s *repeatable) forGoose(up string) string {
+	head, statements, _ := strings.Cut(up, gooseUp)
+	rewritten := s.rewrite(statements)
+	if strings.HasPrefix(rewritten, beginOnce) {
+		rewritten = "-- +goose StatementBegin\n" + withoutAnnotations(rewritten) + "-- +goose StatementEnd\n\n"
+	}
+	return head + gooseUp + rewritten
+}
+
+// forClient returns the next Up section as a script for a SQL client.
+func (s *repeatable) forClient(up string) string {
+	head, statements := splitComment(withoutAnnotations(up))
+	if s.dialect == MySQL { // Its DDL has no transactions.
+		return head + s.rewrite(statements)
+	}
+	return head + "BEGIN;\n" + s.rewrite(statements) + "COMMIT;\n"
+}
+
+// checkInbox fails if IF NOT EXISTS has skipped an application's own table of that name.
+const checkInbox = "SELECT consumer, identity, applied_at FROM {{inbox}} LIMIT 0;\n"
+
+func (s *repeatable) rewrite(statements string) string {
+	if set := setVersion.FindStringSubmatch(statements); set != nil {
 		s.version = set[1]
 	}
-	head, statements := splitComment(keepVersion(up))
+	statements = keepVersion(statements)
 	switch s.dialect {
-	case MySQL: // Its DDL has no transactions, and is therefore already repeatable.
-		return head + statements
+	case MySQL: // Its DDL is already repeatable.
 	case SQLite:
+		if strings.Contains(statements, "CREATE TABLE {{inbox}}") {
+			statements += checkInbox
+		}
 		statements = createAny.ReplaceAllString(statements, "$1 IF NOT EXISTS {{")
 		statements = strings.ReplaceAll(statements, "INSERT INTO {{lane}}", "INSERT OR IGNORE INTO {{lane}}")
 	case Postgres:
 		statements = s.unlessApplied(statements)
 	}
-	return head + "BEGIN;\n" + statements + "COMMIT;\n"
+	return statements
 }
+
+const beginOnce = "DO $postrider_once$ BEGIN\n"
 
 // unlessApplied skips a whole PostgreSQL migration, because CREATE INDEX IF NOT EXISTS would
 // still lock writers out. A migration is recognized by the last table that it creates. One that
 // creates none must be repeatable, and is skipped only where it could undo a later version.
-func (s *plainScript) unlessApplied(statements string) string {
+func (s *repeatable) unlessApplied(statements string) string {
 	var applied string
 	switch tables := createTable.FindAllStringSubmatch(statements, -1); {
 	case len(tables) > 0:
@@ -61,6 +89,6 @@ func (s *plainScript) unlessApplied(statements string) string {
 	default:
 		return statements
 	}
-	return "DO $postrider_once$ BEGIN\nIF " + applied + " THEN\n    RETURN; -- already applied\nEND IF;\n" +
+	return beginOnce + "IF " + applied + " THEN\n    RETURN; -- already applied\nEND IF;\n" +
 		statements + "END $postrider_once$;\n"
 }

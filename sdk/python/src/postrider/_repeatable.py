@@ -1,0 +1,44 @@
+"""Rewrites a migration so that it skips what another tool has applied.
+
+The rules are those of the Go module's outbox/repeatable.go. They need no query, so they also hold
+in the scripts of Django's sqlmigrate and of Alembic's offline mode.
+"""
+
+import re
+
+from ._names import Dialect
+
+_SET_VERSION = re.compile(r"^UPDATE \{\{version\}\} SET version = (\d+).*", re.MULTILINE)
+_RAISE_VERSION = (
+    r"UPDATE {{version}} SET version = \1 WHERE version < \1 "
+    "AND version = (SELECT newest FROM (SELECT max(version) AS newest FROM {{version}}) AS versions)"
+)
+_SEED_VERSION = re.compile(r"^INSERT (?:IGNORE )?INTO \{\{version\}\} .*")
+_SEED_ONCE = (
+    "INSERT INTO {{version}} (version) "
+    "SELECT 1 FROM (SELECT count(*) AS n FROM {{version}}) AS versions WHERE n = 0"
+)
+_CREATE = re.compile(r"^(CREATE (?:TABLE|VIEW|TRIGGER|(?:UNIQUE )?INDEX)) \{\{")
+# This fails if IF NOT EXISTS has skipped an application's own table of that name.
+_CHECK_INBOX = "SELECT consumer, identity, applied_at FROM {{inbox}} LIMIT 0"
+
+
+def repeatable(dialect: Dialect, statements: list[str], history: str) -> list[str]:
+    """Rewrite the statements of a step. `history` is the text of all steps up to and including it."""
+    statements = [_SEED_VERSION.sub(_SEED_ONCE, _SET_VERSION.sub(_RAISE_VERSION, sql)) for sql in statements]
+    script = "".join(f"{sql};\n" for sql in statements)
+    tables = re.findall(r"(?m)^CREATE TABLE (\{\{\w+\}\})", script)
+    if dialect == "mysql":  # its DDL is already repeatable
+        return statements
+    if dialect == "sqlite":
+        statements = [_CREATE.sub(r"\1 IF NOT EXISTS {{", sql) for sql in statements]
+        statements = [sql.replace("INTO {{lane}}", "OR IGNORE INTO {{lane}}") for sql in statements]
+        return [*statements, _CHECK_INBOX] if "{{inbox}}" in tables else statements
+    # PostgreSQL skips the whole step, because CREATE INDEX IF NOT EXISTS would still lock writers out.
+    if tables:
+        applied = f"to_regclass($name${tables[-1]}$name$) IS NOT NULL"
+    elif versions := _SET_VERSION.findall(history):
+        applied = "(SELECT max(version) FROM {{version}}) > " + versions[-1]
+    else:
+        return statements
+    return [f"DO $postrider_once$ BEGIN\nIF {applied} THEN RETURN; END IF;\n{script}END $postrider_once$"]
