@@ -91,3 +91,19 @@ export class SignatureError extends Error {
     super(`webhook: ${reason}`, options);
   }
 }
+
+/** A handler throws this while something that it needs is down. The answer is 503, and the event uses no attempt. */
+export class RetryLaterError extends Error {
+  override readonly name = "RetryLaterError";
+  /** How many milliseconds all requests to the handler pause. By default, the sender backs off. */
+  readonly delay: number | undefined;
+  constructor(message?: string, options?: ErrorOptions & { delay?: number }) {
+    super(message, options);
+    this.delay = options?.delay;
+  }
+}
+
+/** A handler throws this for an event that can never be applied. The answer is 413, which the relay and `consume` never retry. */
+export class NeverRetryError extends Error {
+  override readonly name = "NeverRetryError";
+}

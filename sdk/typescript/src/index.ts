@@ -2,7 +2,8 @@
 export type { ReceivedEvent } from "./cloudevent.js";
 export * from "./decode.js";
 export {
-  type Code, FieldError, ForeignMessageError, GapError, NoTransactionError, RowsError, SignatureError, TransactionEndedError, ValidationError,
+  type Code, FieldError, ForeignMessageError, GapError, NeverRetryError, NoTransactionError, RetryLaterError, RowsError, SignatureError,
+  TransactionEndedError, ValidationError,
 } from "./errors.js";
 export type { OutboxEvent, OutboxOptions } from "./event.js";
 export { newId } from "./id.js";

@@ -3,7 +3,8 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { ReceivedEvent } from "./cloudevent.js";
 import { decodeWebhook, type WebhookRequest, type WebhookVerifier } from "./decode.js";
-import { ForeignMessageError, SignatureError } from "./errors.js";
+import { ForeignMessageError, NeverRetryError, type RetryLaterError, SignatureError } from "./errors.js";
+import { verdictOf } from "./failure.js";
 import { type Progress, requestProgress } from "./progress.js";
 import { hasMethod } from "./session.js";
 
@@ -15,13 +16,23 @@ type Apply = (event: ReceivedEvent) => boolean | PromiseLike<boolean>;
 interface Options {
   /** The largest request body in bytes. Default 4 MiB. */
   maxBody?: number;
+  /** Reports a failure that is answered with 503 or 413, which the framework's error handler does not get. Default `console.error`. */
+  log?: (error: Error) => void;
 }
 
 const defaultMaxBody = 4 << 20;
 
-type Answer = [status: number, text?: string];
+type Answer = [status: number, text?: string, headers?: Record<string, string>];
 
-function receiver(verifiers: Verifiers, apply: Apply, maxBody: number): (request: WebhookRequest) => Promise<Answer> {
+const longestDelaySeconds = 3600; // A relay waits no longer.
+
+function answerTo(verdict: RetryLaterError | NeverRetryError): Answer {
+  if (verdict instanceof NeverRetryError) return [413, "webhook: the handler refused the event permanently"];
+  const seconds = Math.min(Math.ceil((verdict.delay ?? 0) / 1000), longestDelaySeconds);
+  return [503, "webhook: the event cannot be applied now", seconds > 0 ? { "retry-after": String(seconds) } : {}];
+}
+
+function receiver(verifiers: Verifiers, apply: Apply, maxBody: number, log: Options["log"]): (request: WebhookRequest) => Promise<Answer> {
   if (verifiers !== "unsigned" && ![verifiers].flat().some((each) => hasMethod(each, "verify"))) {
     throw new TypeError('webhook: no verifier (hint: pass new Webhook(secret) of the package standardwebhooks, or "unsigned")');
   }
@@ -41,7 +52,11 @@ function receiver(verifiers: Verifiers, apply: Apply, maxBody: number): (request
       applied = await requestProgress.run(progress, async () => apply(event));
     } catch (cause) {
       // Both frameworks would answer with the error's own status, which the relay could take as a rejection.
-      throw new Error(`webhook: event ${JSON.stringify(event.id)} failed: ${String(cause)}`, { cause });
+      const error = new Error(`webhook: event ${JSON.stringify(event.id)} failed: ${String(cause)}`, { cause });
+      const verdict = verdictOf(cause);
+      if (!verdict) throw error;
+      (log ?? console.error)(error); // An application's error handler would typically answer 500.
+      return answerTo(verdict);
     }
     const confirmed = applied === true ? progress.state !== "started" : applied === false && progress.state === "skipped";
     if (!confirmed) {
@@ -63,20 +78,20 @@ async function read(request: IncomingMessage, limit: number): Promise<Buffer> {
 }
 
 /** Returns a route handler that verifies a request, calls `apply` and then acknowledges the event. Add it before `express.json()`. */
-export function expressWebhook(verifiers: Verifiers, apply: Apply, { maxBody = defaultMaxBody }: Options = {}) {
-  const receive = receiver(verifiers, apply, maxBody);
+export function expressWebhook(verifiers: Verifiers, apply: Apply, { maxBody = defaultMaxBody, log }: Options = {}) {
+  const receive = receiver(verifiers, apply, maxBody, log);
   async function answer(request: IncomingMessage & { body?: unknown; rawBody?: unknown }): Promise<Answer> {
     const body = request.readableEnded ? (request.rawBody ?? request.body) : await read(request, maxBody);
     if (ArrayBuffer.isView(body) && body.byteLength > maxBody) return [413, `webhook: the body exceeds ${maxBody} bytes (hint: raise maxBody)`];
     return receive({ headers: request.headers, body: body as Uint8Array });
   }
   return (request: IncomingMessage, response: ServerResponse, next: (error: unknown) => void): void => {
-    answer(request).then(([status, text]) => response.writeHead(status, { "content-type": "text/plain" }).end(text)).catch(next);
+    answer(request).then(([status, text, headers]) => response.writeHead(status, { "content-type": "text/plain", ...headers }).end(text)).catch(next);
   };
 }
 
 interface FastifyReply {
-  code(status: number): { send(text?: string): unknown };
+  code(status: number): { headers(values: object): { send(text?: string): unknown } };
 }
 
 interface FastifyScope {
@@ -86,15 +101,15 @@ interface FastifyScope {
 }
 
 /** Returns a plugin that verifies a request, calls `apply` and then acknowledges the event. Register it with its path as `prefix`. */
-export function fastifyWebhook(verifiers: Verifiers, apply: Apply, { maxBody = defaultMaxBody }: Options = {}) {
-  const receive = receiver(verifiers, apply, maxBody);
+export function fastifyWebhook(verifiers: Verifiers, apply: Apply, { maxBody = defaultMaxBody, log }: Options = {}) {
+  const receive = receiver(verifiers, apply, maxBody, log);
   return async (instance: object): Promise<void> => {
     const scope = instance as FastifyScope;
     scope.removeAllContentTypeParsers(); // This affects only the plugin's own route.
     scope.addContentTypeParser("*", { parseAs: "buffer" }, async (_, body) => body);
     scope.post("/", { bodyLimit: maxBody }, async (request, reply) => {
-      const [status, text] = await receive(request);
-      return reply.code(status).send(text);
+      const [status, text, headers = {}] = await receive(request);
+      return reply.code(status).headers(headers).send(text);
     });
   };
 }

@@ -169,7 +169,7 @@ export const drivers = ([
   ["Kysely", "SQLITE", withKysely((path) => new SqliteDialect({ database: new Database(path) }))],
   ["controlled Kysely", "POSTGRES", withControlledKysely],
   ["Prisma", "POSTGRES", withPrisma("postgresql", (url) => new PrismaPg({ connectionString: url }))],
-  ["Prisma", "MARIADB", withPrisma("mysql", (url) => new PrismaMariaDb(`${url}?connectTimeout=60000&acquireTimeout=120000`))],
+  ["Prisma", "MARIADB", withPrisma("mysql", (url) => new PrismaMariaDb(url.includes("?") ? url : `${url}?connectTimeout=60000&acquireTimeout=120000`))],
   ["Prisma", "SQLITE", withPrisma("sqlite", (url) => new PrismaBetterSqlite3({ url }))],
   ["Knex", "POSTGRES", withKnex("pg")],
   ["Knex", "MARIADB", withKnex("mysql2")],
@@ -181,4 +181,4 @@ export const drivers = ([
   ["Sequelize", "MARIADB", withSequelize],
   ["MikroORM", "POSTGRES", withMikroOrm("postgresql")],
   ["MikroORM", "MARIADB", withMikroOrm("mysql")],
-] as const).map(([name, server, open]) => ({ name, server, dialect: dialects[server]!, open: () => open(database(server)) }));
+] as const).map(([name, server, open]) => ({ name, server, dialect: dialects[server]!, open: (url = database(server)) => open(url) }));

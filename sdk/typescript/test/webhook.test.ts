@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import Database from "better-sqlite3";
 import express, { type RequestHandler } from "express";
 import Fastify from "fastify";
-import { decodeWebhook, type ReceivedEvent, SignatureError } from "postrider";
+import { decodeWebhook, NeverRetryError, type ReceivedEvent, RetryLaterError, SignatureError } from "postrider";
 import { Inbox } from "postrider/better-sqlite3";
 import { expressWebhook, fastifyWebhook } from "postrider/webhook";
 import { Webhook } from "standardwebhooks";
@@ -14,7 +14,7 @@ import { thrown } from "./world.js";
 
 const secret = `whsec_${Buffer.alloc(24, 7).toString("base64")}`;
 const verifier = new Webhook(secret);
-const options = { maxBody: 100 };
+const options = { maxBody: 100, log: vi.fn() };
 type Apply = Parameters<typeof expressWebhook>[1];
 
 function signed(id: string, text?: string, headers: Record<string, string> = {}) {
@@ -33,7 +33,7 @@ function clientOf(server: Server) {
   onTestFinished(() => server.close().closeAllConnections());
   return async (request: RequestInit, path = "events") => {
     const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/${path}`, { method: "POST", ...request });
-    return { status: response.status, text: await response.text() };
+    return { status: response.status, text: await response.text(), retryAfter: response.headers.get("retry-after") ?? undefined };
   };
 }
 
@@ -76,6 +76,18 @@ describe.each([
     for (const source of ["/a", "/b", "/a"]) expect(await post(signed(`${source}%201`, "{}", { "ce-id": "1", "ce-source": source }))).toMatchObject({ status: 204 });
     expect(await post(signed("/a%201", "{}", { "ce-id": "1", "ce-source": "/c" }))).toMatchObject({ status: 401 });
     expect(seen).toEqual(["/a", "1", "/b", "1"]);
+  });
+
+  test.each([
+    [new RetryLaterError(), 503, undefined],
+    [new RetryLaterError("busy", { delay: 200 }), 503, "1"],
+    [new Error("wrapped", { cause: new RetryLaterError("", { delay: 36_000_000 }) }), 503, "3600"],
+    [new AggregateError([{ code: "ECONNREFUSED" }]), 503, undefined],
+    [new NeverRetryError("no such order", { cause: { code: "ECONNREFUSED" } }), 413, undefined],
+  ])("%s is answered with %d and logged", async (cause, status, retryAfter) => {
+    const post = await serve(() => Promise.reject(cause));
+    expect(await post(signed("1", "{}"))).toMatchObject({ status, retryAfter });
+    expect(options.log.mock.lastCall?.[0].cause).toBe(cause);
   });
 
   test("a bad request does not reach the application", async () => {

@@ -1,5 +1,7 @@
 """The library's exceptions. A driver's own exceptions pass through unchanged."""
 
+from datetime import timedelta
+
 
 class Error(Exception):
     """The base of the library's exceptions."""
@@ -44,3 +46,21 @@ class DecodeError(Error, ValueError):
 
 class SignatureError(Error):
     """A webhook request is not signed with a known secret, or its timestamp is not recent."""
+
+
+class RetryLaterError(Error):
+    """A handler raises this while something that it needs is down. The event uses no attempt.
+
+    A view answers 503. `delay`, in seconds or as a timedelta, pauses all requests to the view.
+    """
+
+    def __init__(self, message: str = "", *, delay: float | timedelta | None = None) -> None:
+        super().__init__(message)
+        self.delay = delay.total_seconds() if isinstance(delay, timedelta) else delay
+
+
+class NeverRetryError(Error):
+    """A handler raises this for an event that can never be applied.
+
+    A view answers 413, the status that the relay and `consume` never retry.
+    """

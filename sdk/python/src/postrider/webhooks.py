@@ -1,20 +1,24 @@
 """Views that verify a webhook request and apply its event once, in the application's transaction.
 
 A view answers 204 after the commit, also for a duplicate. It answers 401 for a wrong signature
-and 400 for a request that is not an event. Other exceptions reach the framework, which answers 500.
+and 400 for a request that is not an event. It answers 503 for an outage or a RetryLaterError, and
+413 for a NeverRetryError. Other exceptions reach the framework, which answers 500.
+
 `secret`, `unsigned` and `topic` are the arguments of `from_webhook`. An inbox of `postrider.mongodb`
 commits a transaction of its own, so its view takes no `transaction`.
 """
 
 import inspect
 import logging
+import math
 from collections.abc import Awaitable, Callable, Iterator, Mapping
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from ._commit import aapply_and_commit, apply_and_commit
-from ._errors import DecodeError, SignatureError
+from ._errors import DecodeError, NeverRetryError, SignatureError
+from ._failure import verdict
 from ._inbox import CommittingInbox, Inbox
 from ._receive import Headers, from_webhook
 from ._signature import verifiers
@@ -24,6 +28,8 @@ __all__ = ["django_view", "fastapi_view", "flask_view"]
 
 _Handler = Callable[[Any, Received], Any]
 _View = TypeVar("_View", bound=Callable[..., Any])
+
+_LONGEST_DELAY = 3600  # seconds; a relay waits no longer
 
 
 def django_view(
@@ -51,8 +57,18 @@ def django_view(
 
     def view(request: Any) -> Any:
         headers = _sent_headers(request.headers, request.body, request.META)
-        return HttpResponse(status=receiver.answer(headers, request.body))
+        try:
+            with ExitStack() as blocks:
+                for alias in connections:
+                    if connections.settings[alias]["ATOMIC_REQUESTS"]:
+                        blocks.enter_context(transaction.atomic(alias))
+                return HttpResponse(status=receiver.answer(headers, request.body))
+        except Exception as error:
+            status, retry = _failure_response(error)
+            return HttpResponse(status=status, headers=retry)
 
+    # Django would begin and commit ATOMIC_REQUESTS outside the view, where an outage becomes a 500.
+    vars(view).update(_non_atomic_requests=set(connections))
     vars(view).update(csrf_exempt=True, login_required=unsigned)  # the signature is the authentication
     return receiver.named(view)
 
@@ -67,13 +83,23 @@ def flask_view(
     topic: str = "",
 ) -> Callable[[], tuple[str, int]]:
     """Return a view that calls `handler(tx, event)` inside `with transaction() as tx`, which must commit."""
-    from flask import request
+    from flask import after_this_request, request
 
     receiver = _Receiver(inbox, handler, transaction, secret, unsigned, topic)
 
     def view() -> tuple[str, int]:
         body = request.get_data()
-        return "", receiver.answer(_sent_headers(request.headers, body, request.environ), body)
+        try:
+            return "", receiver.answer(_sent_headers(request.headers, body, request.environ), body)
+        except Exception as error:
+            status, retry = _failure_response(error)
+
+        @after_this_request
+        def add_headers(response: Any) -> Any:
+            response.headers.update(retry)
+            return response
+
+        return "", status
 
     return receiver.named(view)
 
@@ -97,9 +123,13 @@ def fastapi_view(
 
     async def view(request: Request) -> Response:
         body = await request.body()
-        if asynchronous:
-            return Response(status_code=await receiver.aanswer(request.headers, body))
-        return Response(status_code=await run_in_threadpool(receiver.answer, request.headers, body))
+        try:
+            if asynchronous:
+                return Response(status_code=await receiver.aanswer(request.headers, body))
+            return Response(status_code=await run_in_threadpool(receiver.answer, request.headers, body))
+        except Exception as error:
+            status, retry = _failure_response(error)
+            return Response(status_code=status, headers=retry)
 
     return receiver.named(view)
 
@@ -163,6 +193,19 @@ class _Receiver:
         except (SignatureError, DecodeError) as error:
             logging.getLogger("postrider").warning("%s", error)
             return 401 if isinstance(error, SignatureError) else 400
+
+
+def _failure_response(error: Exception) -> tuple[int, dict[str, str]]:
+    """Return the status and the headers for an exception, or raise it again if it is an ordinary failure."""
+    found, log = verdict(error), logging.getLogger("postrider")
+    if found is None:
+        raise error
+    if isinstance(found, NeverRetryError):
+        log.error("the handler refused an event permanently", exc_info=error)
+        return 413, {}
+    log.warning("an event cannot be applied now and will be retried", exc_info=error)
+    delay = min(found.delay or 0, _LONGEST_DELAY)
+    return 503, {"Retry-After": str(math.ceil(delay))} if delay > 0 else {}
 
 
 def _sent_headers(headers: Headers, body: bytes, environ: Mapping[str, Any]) -> Headers:

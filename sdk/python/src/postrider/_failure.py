@@ -1,0 +1,76 @@
+"""Tells an outage from a failure of one event, so that an outage makes no dead letters.
+
+The exceptions' classes alone cannot tell. For example, PyMySQL raises OperationalError both for a
+lost connection and for a violated CHECK constraint. No driver is imported.
+"""
+
+import errno
+import re
+import socket
+from collections.abc import Iterator
+
+from ._errors import NeverRetryError, RetryLaterError
+
+_SQLSTATES = (
+    *("08", "28", "3D000"),  # no connection or no login
+    *("53", "57", "58"),  # no resources, a shutdown, a timeout or an I/O error
+    *("25006", "25P03", "25P04"),  # a standby, or a session that timed out
+    *("40001", "40003", "40P01", "55P03"),  # a conflict with another transaction
+)
+_MYSQL_CODES = {
+    *(1040, 1044, 1045, 1049, 1129, 1203, 1226, 2002, 2003, 2005),  # no connection or no login
+    *(1047, 1053, 1152, 1158, 1159, 1160, 1161, 1927, 2006, 2013, 2055, 4031),  # a lost connection
+    *(1021, 1041, 1114, 1290, 1792, 1836),  # no resources, or a replica
+    *(1205, 1213, 1317, 1969, 3024),  # a conflict or a timeout
+}
+_SQLITE_MESSAGES = re.compile("is locked|readonly database|disk I/O|disk is full|unable to open database")
+_CLASSES = {
+    "asyncio.TimeoutError",
+    "psycopg2.PoolError",
+    "pymongo.ConnectionFailure",
+    "pymongo.ExecutionTimeout",
+    "pymongo.WriteConcernError",
+    "sqlalchemy.DisconnectionError",
+    "sqlalchemy.TimeoutError",
+}
+_MONGODB_LABELS = "TransientTransactionError", "UnknownTransactionCommitResult", "RetryableWriteError"
+_UNREACHABLE = errno.EHOSTUNREACH, errno.EHOSTDOWN, errno.ENETUNREACH, errno.ENETDOWN, errno.EADDRNOTAVAIL
+
+
+def verdict(error: BaseException) -> RetryLaterError | NeverRetryError | None:
+    """Return what an exception or its causes say about a retry, or None for an ordinary failure."""
+    for cause in _chain(error):
+        if isinstance(cause, RetryLaterError | NeverRetryError):
+            return cause
+        if _is_outage(cause):
+            return RetryLaterError()
+    return None
+
+
+def _chain(error: BaseException | None) -> Iterator[BaseException]:
+    seen = set()
+    while error is not None and id(error) not in seen:
+        seen.add(id(error))
+        yield error
+        error = error.__cause__ if error.__suppress_context__ else error.__context__
+
+
+def _is_outage(error: BaseException) -> bool:
+    kinds = {f"{kind.__module__.partition('.')[0]}.{kind.__name__}" for kind in type(error).__mro__}
+    if kinds & _CLASSES or isinstance(error, ConnectionError | TimeoutError | socket.gaierror):
+        return True
+    if isinstance(error, OSError):  # asyncio joins the errors of a host's addresses into one text
+        return error.errno in _UNREACHABLE or "Connect call failed" in str(error)
+    if kinds & {"pymysql.MySQLError", "MySQLdb.MySQLError"}:  # code 0 is a closed connection
+        return bool(error.args) and error.args[0] in (0, *_MYSQL_CODES)
+    if state := getattr(error, "sqlstate", None) or getattr(error, "pgcode", None):
+        return str(state).startswith(_SQLSTATES)
+    if kinds & {"psycopg.InterfaceError", "psycopg2.InterfaceError", "asyncpg.InterfaceError"}:
+        return bool(re.search("(connection|pool) (is|already) clos", str(error)))
+    if "sqlite3.OperationalError" in kinds:
+        return bool(_SQLITE_MESSAGES.search(str(error)))
+    if has_label := getattr(error, "has_error_label", None):
+        return any(map(has_label, _MONGODB_LABELS))
+    # Without a SQLSTATE, the server has not answered.
+    unanswered = bool(kinds & {"psycopg.OperationalError", "psycopg2.OperationalError"})
+    return unanswered or getattr(error, "connection_invalidated", False) is True

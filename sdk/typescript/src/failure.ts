@@ -1,0 +1,58 @@
+// Tells an outage from a failure of one event, so that an outage makes no dead letters. No driver is imported.
+import { NeverRetryError, RetryLaterError } from "./errors.js";
+
+const codes = [
+  /^E(CONN(REFUSED|RESET|ABORTED)|TIMEDOUT|PIPE|NOTFOUND|AI_AGAIN|ADDRNOTAVAIL|(HOST|NET)(UNREACH|DOWN))$/,
+  // PostgreSQL: no connection, login or resources, a shutdown, a timeout, a standby, or a conflict.
+  /^((08|28|53|57|58)\w{3}|3D000|25006|25P0[34]|4000[13]|40P01|55P03)$/,
+  /^(CONNECTION_(CLOSED|ENDED|DESTROYED)|CONNECT_TIMEOUT)$/, // postgres.js
+  /^PROTOCOL_(CONNECTION_LOST|SEQUENCE_TIMEOUT)$/, // mysql2
+  /^SQLITE_(BUSY|LOCKED|READONLY|IOERR|FULL|CANTOPEN)/,
+  /^P(100[0-38]|101[017]|2024|2034|2037)$/, // Prisma
+  /^(DatabaseNotReachable|ConnectionClosed|SocketTimeout|TooManyConnections|TlsConnectionError)$/, // Prisma's adapters
+];
+
+const mysqlNumbers = new Set([
+  1040, 1044, 1045, 1049, 1129, 1203, 1226, // no connection or no login
+  1047, 1053, 1152, 1158, 1159, 1160, 1161, 1927, 4031, // a lost connection
+  1021, 1041, 1114, 1290, 1792, 1836, // no resources, or a replica
+  1205, 1213, 1317, 1969, 3024, // a conflict or a timeout
+  45009, 45012, 45013, 45026, 45028, // the same in MariaDB's connector
+]);
+
+const names = /^(KnexTimeout|SequelizeConnection\w*|Mongo(ose)?ServerSelection|Mongo(Network\w*|PoolCleared|WaitQueueTimeout|OperationTimeout|WriteConcern))Error$/;
+const mongoLabels = ["TransientTransactionError", "UnknownTransactionCommitResult", "RetryableWriteError"];
+
+// These failures have no code of their own.
+const messages = [
+  /^(Connection terminated|timeout exceeded when trying to connect|timeout expired|Query read timeout|Client .* is not queryable)/, // pg
+  /^(Can't add new command when connection is in closed state|No connections available|Queue limit reached)/, // mysql2
+  /^Transaction API error: Unable to start a transaction in the given time/, // Prisma
+  /^(Operation `[^`]*`|Connection operation) buffering timed out/, // Mongoose
+];
+
+type Fields = Record<string, unknown>;
+
+function isOutage(error: Fields): boolean {
+  const matches = (patterns: RegExp[], ...values: unknown[]) =>
+    values.some((value) => typeof value === "string" && patterns.some((pattern) => pattern.test(value)));
+  const message = String(error.message).split(" - ").at(-1); // Knex puts the statement first.
+  return matches(codes, error.code, error.errorCode, error.originalCode, error.kind) ||
+    matches([names], error.name) || matches(messages, message) ||
+    mysqlNumbers.has(Number(error.errno ?? error.originalCode)) || error.syscall === "connect" ||
+    [error.errorLabels].flat().some((label) => mongoLabels.includes(label as string));
+}
+
+/** Returns what an error or its causes say about a retry, or undefined for an ordinary failure. */
+export function verdictOf(error: unknown): RetryLaterError | NeverRetryError | undefined {
+  const chain = new Set([error]); // The loop also visits what it adds, and nothing twice.
+  for (const each of chain) {
+    if (each instanceof RetryLaterError || each instanceof NeverRetryError) return each;
+    if (typeof each !== "object" || each === null) continue;
+    if (isOutage(each as Fields)) return new RetryLaterError();
+    // Each ORM keeps the driver's error under another name.
+    const { cause, errors, original, driverError, meta, driverAdapterError } = each as Fields;
+    for (const inner of [cause, errors, original, driverError, meta, driverAdapterError].flat()) chain.add(inner);
+  }
+  return undefined;
+}
