@@ -113,7 +113,7 @@ func classify(answer *http.Response, now time.Time, rejects []int) error {
 	case status == http.StatusGone:
 		return relay.Paused(relay.Hint(err, "the receiver wants no events any more: take it out of the routes, or mend it and resume the destination"))
 	case status == http.StatusRequestEntityTooLarge:
-		return relay.Permanent(relay.Hint(err, "raise the receiver's limit, or make the event smaller"))
+		return relay.Permanent(relay.Hint(err, "see the receiver's log: its handler may have refused the event permanently; otherwise raise the receiver's limit, or make the event smaller"))
 	case status >= 300 && status <= 399:
 		err = relay.Hint(err, "redirects are never followed: write the receiver's present URL")
 	case status == http.StatusUnauthorized, status == http.StatusForbidden, status == http.StatusProxyAuthRequired:
