@@ -47,13 +47,17 @@ def _routes(session: Any) -> bool:
     return session.get_bind.__module__ != "sqlalchemy.orm.session" or bool(_model_binds(session))
 
 
+def _pending_states(session: Any) -> Iterator[Any]:
+    for pending in (*session.new, *session.deleted, *filter(session.is_modified, session.dirty)):
+        yield pending._sa_instance_state
+
+
 def changed_states(session: Any, *, certain: bool = False) -> Iterator[Any]:
     """Yield the states of the objects that the transaction changes, as far as they are still alive.
 
     `certain` leaves out flushed updates, because they include assignments that changed nothing.
     """
-    for pending in (*session.new, *session.deleted, *filter(session.is_modified, session.dirty)):
-        yield pending._sa_instance_state
+    yield from _pending_states(session)
     transaction = session._transaction
     while transaction:
         for states in (transaction._new, transaction._deleted, () if certain else transaction._dirty):
@@ -80,6 +84,7 @@ class BindCheck:
             self.watch(connection)
         if _watch_new_connection not in session.dispatch.after_begin:
             event.listen(session, "after_begin", _watch_new_connection)
+        self._note(changed_states(session))
 
     @classmethod
     def of(cls, session: Any, bind: Any) -> "BindCheck | None":
@@ -113,8 +118,15 @@ class BindCheck:
         self._statements -= 1
 
     def note_objects(self) -> None:
-        """Call this before a flush, after which the session forgets objects that nothing refers to."""
-        mappers = {state.mapper for state in changed_states(self._session)}
+        """Call this before a flush, after which the session forgets objects that nothing refers to.
+
+        Flushed objects are read only at the first write and at the commit. Reading them at each
+        write would make a bulk transaction quadratic.
+        """
+        self._note(_pending_states(self._session))
+
+    def _note(self, states: Iterator[Any]) -> None:
+        mappers = {state.mapper for state in states}
         self._split |= any(write_bind(self._session, each).engine is not self._own.engine for each in mappers)
 
     def report(self) -> None:
@@ -124,7 +136,7 @@ class BindCheck:
             warn(f"the session's changes on another bind do not commit atomically with the event {_HINT}")
 
     def _checked_commit(self, **options: Any) -> None:
-        self.note_objects()
+        self._note(changed_states(self._session))
         self._root._prepare_impl()
         try:
             if self._split and self._unused and not self._statements:
