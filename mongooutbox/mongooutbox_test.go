@@ -129,3 +129,14 @@ func TestNewWriter_RefusesMistakes(t *testing.T) {
 		t.Error("a nil database is accepted")
 	}
 }
+
+func TestJSON_TakesTheDriversTypes(t *testing.T) {
+	id := bson.NewObjectID()
+	total, err := bson.ParseDecimal128("12.50")
+	testutil.Must(t, err)
+	e, err := outbox.JSON("orders", id.Hex(), "", bson.D{{Key: "id", Value: id}, {Key: "total", Value: total}})
+	testutil.Must(t, err)
+	if want := `{"id":"` + id.Hex() + `","total":"12.50"}`; string(e.Payload) != want {
+		t.Errorf("payload %s, want %s", e.Payload, want)
+	}
+}

@@ -4,10 +4,13 @@ import enum
 from dataclasses import dataclass
 from datetime import date, datetime, time, timezone
 from decimal import Decimal
+from ipaddress import ip_interface
+from types import MappingProxyType
 from uuid import UUID
 
 import pydantic
 import pytest
+from bson import Binary, DatetimeMS, Decimal128, Int64, ObjectId, json_util
 
 from postrider import Event, Outbox, ValidationError
 from postrider.testing import FakeTransaction
@@ -31,6 +34,9 @@ class Order(pydantic.BaseModel):
         (Decimal("12345678901234567890.10"), '"12345678901234567890.10"'),
         (datetime(2030, 1, 2, 3, 4, 5, 6, timezone.utc), '"2030-01-02T03:04:05.000006+00:00"'),
         ([date(2030, 1, 2), time(3, 4)], '["2030-01-02","03:04:00"]'),
+        ([ObjectId("ab" * 12), Decimal128("12.50"), Int64(7)], f'["{"ab" * 12}","12.50",7]'),
+        ([Binary.from_uuid(UUID(ID)), DatetimeMS(0)], f'["{ID}","1970-01-01T00:00:00"]'),
+        (MappingProxyType({"a": ip_interface("192.0.2.1/24")}), '{"a":"192.0.2.1/24"}'),
         (UUID(ID), f'"{ID}"'),
         (enum.Enum("State", {"PAID": "paid"}).PAID, '"paid"'),
         ({"a": Line(Decimal("1.10"))}, '{"a":{"price":"1.10"}}'),
@@ -46,6 +52,15 @@ def test_other_values_need_a_default(value):
     with pytest.raises(TypeError, match="default="):
         Event.json("t", value)
     assert Event.json("t", [value, Decimal(1)], default=lambda _: "é").payload == '["é","1"]'.encode()
+
+
+def test_a_default_can_give_a_drivers_type_another_form():
+    assert Event.json("t", Decimal128("1"), default=json_util.default).payload == b'{"$numberDecimal":"1"}'
+    assert Event.json("t", [{1}, Decimal128("1")], default=list).payload == b'[[1],"1"]'
+
+
+def test_an_object_id_is_a_key():
+    assert Event.json("t", 1, key=ObjectId("ab" * 12)).key == "ab" * 12
 
 
 def test_a_decimal_must_be_finite():

@@ -1,5 +1,6 @@
 // The rules for texts, numbers and headers. The vectors in sdk/vectors keep them equal to Go's.
 import type { Problem } from "./errors.js";
+import { hasMethod } from "./session.js";
 
 export const maxInt32 = 2n ** 31n - 1n;
 export const maxInt64 = 2n ** 63n - 1n;
@@ -18,12 +19,18 @@ export function textProblem(text: unknown, limit: number): Problem | undefined {
   return text.includes("\0") ? ["nul", "contains NUL"] : undefined;
 }
 
-/** What a key may be. An integer is stored as its digits. */
-export type Key = string | number | bigint;
+/** What a key may be. An integer is stored as its digits, and MongoDB's `ObjectId` or `UUID` as its usual text. */
+export type Key = string | number | bigint | { readonly _bsontype: string; toHexString(): string };
+
+/** Returns the name of a class of the package bson, which need not be installed. */
+export function bsonTypeOf(value: unknown): unknown {
+  return (value as { _bsontype?: unknown } | null | undefined)?._bsontype;
+}
 
 export function keyProblem(key: unknown, limit: number): Problem | undefined {
   if (typeof key === "string" || typeof key === "bigint" || Number.isSafeInteger(key)) return textProblem(String(key), limit);
-  return ["malformed", "not a string, a safe integer or a bigint"];
+  if (bsonTypeOf(key) && hasMethod(key, "toHexString")) return textProblem(String(key), limit);
+  return ["malformed", "not a string, a safe integer, a bigint or an ObjectId"];
 }
 
 export function requiredProblem(text: unknown, limit: number): Problem | undefined {

@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass
 from datetime import datetime
 from functools import partial
-from typing import Any
+from typing import Any, Protocol
 from uuid import UUID
 
-from ._values import plain_value
+from ._values import driver_value, plain_value
 
 JSON = "application/json"
 
@@ -34,6 +34,13 @@ def to_json(value: object, default: Callable[[Any], object] | None = None) -> st
     if default:
         return _new_encoder(default=partial(plain_value, default=default)).encode(value)
     return "".join(_chunks(value, 0))
+
+
+class _ObjectId(Protocol):
+    """PyMongo's ObjectId, which need not be installed."""
+
+    @property
+    def generation_time(self) -> datetime: ...
 
 
 @dataclass(slots=True)
@@ -66,7 +73,7 @@ class Event:
         topic: str,
         value: object,
         *,
-        key: str | int | UUID = "",
+        key: str | int | UUID | _ObjectId = "",
         type: str = "",
         headers: Mapping[str, str] | None = None,
         id: str | UUID | None = None,
@@ -77,22 +84,23 @@ class Event:
     ) -> Event:
         """Return an event whose payload is `value` in compact JSON.
 
-        Decimals, UUIDs, dates and times become strings, and dataclasses and pydantic models
+        Decimals, UUIDs, ObjectIds, dates and times become strings, and dataclasses and pydantic models
         become objects. `default` converts values of other types. The key is stored as text.
         """
         e = cls(topic, to_json(value, default).encode())  # assignments are quicker than keyword arguments
-        e.key = key if isinstance(key, str) else _key_text(key)
+        e.key = key if isinstance(key, str) else key_text(key)
         e.type, e.headers = type, headers
         e.id, e.available_at = id, available_at
         e.schema_version, e.subject_version = schema_version, subject_version
         return e
 
 
-def _key_text(key: object) -> Any:
-    """Return an integer or a UUID as text. Other values are left for the write to refuse."""
+def key_text(key: object) -> Any:
+    """Return an integer, a UUID or an ObjectId as text. Other values are left for the write to refuse."""
     if isinstance(key, int) and not isinstance(key, bool):
         return str(int(key))
-    return str(key) if isinstance(key, UUID) else key
+    ordinary = driver_value(key) or key
+    return str(ordinary) if isinstance(ordinary, UUID) else ordinary
 
 
 _lock = threading.Lock()
