@@ -13,6 +13,8 @@
 //	err := placeOrder(ctx, rec) // calls writer.Write(ctx, rec, …)
 //	rec.RequireWritten(t, outboxtest.Topic("orders"))
 //
+// Deliver posts the written events to a webhook handler.
+//
 // A running relay removes delivered events from the outbox. Run no relay during the test,
 // or check before the commit.
 package outboxtest

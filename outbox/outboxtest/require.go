@@ -43,7 +43,7 @@ func RequireNotWritten[R Rows](t testing.TB, q Querier[R], matches ...Match) {
 // the table's name.
 func RequireWrittenTo[R Rows](t testing.TB, q Querier[R], table string, matches ...Match) outbox.Event {
 	t.Helper()
-	events := read(t, q, table)
+	events := WrittenTo(t, q, table)
 	found, ok := find(events, matches)
 	if !ok {
 		t.Fatalf("no event written with %s", describe(events, matches))
@@ -54,7 +54,7 @@ func RequireWrittenTo[R Rows](t testing.TB, q Querier[R], table string, matches 
 // RequireNotWrittenTo is RequireNotWritten for an outbox of other names.
 func RequireNotWrittenTo[R Rows](t testing.TB, q Querier[R], table string, matches ...Match) {
 	t.Helper()
-	events := read(t, q, table)
+	events := WrittenTo(t, q, table)
 	if _, ok := find(events, matches); ok {
 		t.Fatalf("an event was written with %s", describe(events, matches))
 	}
@@ -66,8 +66,14 @@ const defaultTable = "outbox"
 // Table returns the outbox's name, qualified and quoted.
 func Table(d outbox.Dialect, n outbox.Names) string { return n.Expand(d, "{{outbox}}") }
 
-// read returns all pending events in the order of their ids.
-func read[R Rows](t testing.TB, q Querier[R], table string) []outbox.Event {
+// Written returns the events in the table "outbox", in the order in which they were written.
+func Written[R Rows](t testing.TB, q Querier[R]) []outbox.Event {
+	t.Helper()
+	return WrittenTo(t, q, defaultTable)
+}
+
+// WrittenTo is Written for an outbox of other names.
+func WrittenTo[R Rows](t testing.TB, q Querier[R], table string) []outbox.Event {
 	t.Helper()
 	events, err := query(t.Context(), q, table)
 	if err != nil {
