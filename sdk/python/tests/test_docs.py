@@ -4,6 +4,7 @@ import asyncio
 import re
 import runpy
 import sys
+import unittest
 from datetime import datetime, timezone
 from pathlib import Path
 from unittest.mock import Mock
@@ -21,7 +22,7 @@ from alembic.operations import Operations
 from alembic.runtime.environment import EnvironmentContext
 from django.conf import settings
 from django.db import models
-from django.test import RequestFactory
+from django.test import RequestFactory, override_settings
 from sqlalchemy import orm
 from standardwebhooks.webhooks import Webhook
 
@@ -112,6 +113,20 @@ def test_the_guides_django_writer(guide, sqlite):
     guide["pay_with_django"](Order(id=17))
     assert sqlite.sql("SELECT state, key FROM orders, outbox") == [("paid", "17")]
     sqlite.sql("DROP TABLE orders")
+
+
+def test_the_guides_django_test(guide, sqlite):
+    def model(name):
+        meta = type("Meta", (), {"app_label": "billing"})
+        sqlite.sql(f"CREATE TABLE billing_{name} (id integer PRIMARY KEY)")
+        return type(name, (models.Model,), {"Meta": meta, "__module__": __name__})
+
+    guide.update(Order=model("Order"), Invoice=model("Invoice"))
+    urls = guide["django_urls"](lambda *_: guide["Invoice"].objects.create(), SECRET)
+    with override_settings(ROOT_URLCONF=type("URLs", (), {"urlpatterns": urls}), WEBHOOK_SECRET=SECRET):
+        result = unittest.TestLoader().loadTestsFromTestCase(guide["BillingTest"]).run(unittest.TestResult())
+    sqlite.conn.executescript("DROP TABLE billing_order; DROP TABLE billing_invoice")
+    assert (result.testsRun, result.errors, result.failures, sqlite.ids()) == (1, [], [], [])
 
 
 def test_the_guides_consumers(guide, conn, postgres):

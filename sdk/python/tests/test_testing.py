@@ -1,13 +1,23 @@
-"""The pytest fixture."""
+"""The helpers for an application's tests."""
 
 import asyncio
+import subprocess
+import sys
 from contextlib import suppress
+from operator import attrgetter
+from pathlib import Path
 
+import flask
 import pytest
+from django.http import HttpResponse
+from django.test import AsyncClient, Client, override_settings
+from django.urls import path
 
 import drivers
-from postrider import Event, Outbox
-from postrider.testing import AsyncFakeTransaction, FakeTransaction
+import postrider.mongodb
+from postrider import Event, Outbox, from_webhook
+from postrider.testing import AsyncFakeTransaction, Events, FakeTransaction
+from test_webhooks import SECRET
 
 
 @pytest.mark.parametrize("driver", drivers.DRIVERS)
@@ -44,3 +54,63 @@ def test_an_asynchronous_fake(outbox_events):
     tx = AsyncFakeTransaction()
     asyncio.run(Outbox().awrite(tx, Event("t", None)))
     asyncio.run(outbox_events.awritten(tx)).assert_one(topic="t")
+
+
+def test_written_and_not_written():
+    events = Events([Event.json("t", 1, key=17), Event.json("t", 2, key=17)])
+    assert events.assert_written(key=17) is events[0]
+    events.assert_not_written(key=17, json=3)
+    with pytest.raises(AssertionError, match="0 of 2"):
+        events.assert_written(json=3)
+    with pytest.raises(AssertionError, match="2 of 2"):
+        events.assert_not_written(key=17)
+    with pytest.raises(TypeError, match="no field 'tpoic'"):
+        Events().assert_not_written(tpoic="t")
+
+
+def test_an_open_transaction_of_mongodb(mongodb, outbox_events):
+    with mongodb.client.start_session() as session:
+        session.start_transaction()
+        postrider.mongodb.Outbox(mongodb).write(session, Event("t", None))
+        outbox_events.written_in_mongodb(mongodb, session).assert_written(topic="t")
+    outbox_events.written_in_mongodb(mongodb).assert_not_written()
+
+
+def test_the_helpers_need_no_pytest():
+    script = "from postrider.testing import OutboxEvents"
+    subprocess.run([sys.executable, "-S", "-c", script], cwd=Path(postrider.__file__).parents[1], check=True)
+
+
+@pytest.mark.parametrize("kind", ["django", "django-async", "flask"])
+def test_deliver_keeps_every_field(databases, kind):
+    def receive(headers, body):
+        got.append(from_webhook(headers, body, secret=SECRET))
+        return ""
+
+    got, app = [], flask.Flask(__name__)
+    app.post("/")(lambda: receive(flask.request.headers, flask.request.get_data()))
+    urls = [path("", lambda request: HttpResponse(receive(request.headers, request.body)))]
+    odd = Event("é", b"\xff", key=" %41\n", type="ü", headers={"X-A": " é"}, content_type="a/b")
+    odd.schema_version, odd.subject_version = 2, 2**62
+    events = Events([odd, Event("t", b"", type="t"), Event("t", None, type="t", content_type="")])
+    with override_settings(ROOT_URLCONF=type("URLs", (), {"urlpatterns": urls})):
+        if kind == "django-async":
+            asyncio.run(events.adeliver(AsyncClient(), "/", secret=SECRET, twice=True))
+        else:
+            events.deliver(
+                Client() if kind == "django" else app.test_client(), "/", secret=SECRET, twice=True
+            )
+    fields = attrgetter(
+        "topic", "key", "type", "payload", "content_type", "schema_version", "subject_version"
+    )
+    assert list(map(fields, got[::2])) == list(map(fields, events))
+    assert got[0].headers["x-a"] == " é"
+    assert got[0].id == got[1].id != got[2].id
+
+
+def test_deliver_fails_unless_something_is_accepted():
+    client = flask.Flask(__name__).test_client()
+    with pytest.raises(AssertionError, match="no event"):
+        Events().deliver(client, "/")
+    with pytest.raises(AssertionError, match="answered 404"):
+        Events([Event("t", None)]).deliver(client, "/")

@@ -1,9 +1,12 @@
 // Helpers for tests. They return plain objects, so the matchers of Vitest and Jest apply.
+import { inspect, isDeepStrictEqual } from "node:util";
 import { contentTypeJson, type Row } from "./event.js";
 import { type Names, tablesOf } from "./names.js";
 import { record } from "./outbox.js";
-import { bufferOf } from "./rules.js";
+import { bufferOf, type Key } from "./rules.js";
 import type { DialectOption } from "./session.js";
+
+export { deliver, type DeliverOptions } from "./deliver.js";
 
 /** An event as it was written. */
 export interface WrittenEvent extends Omit<Row, "headers" | "subjectVersion"> {
@@ -21,6 +24,34 @@ function writtenOf(row: Row): WrittenEvent {
     json = undefined;
   }
   return { ...row, headers: row.headers ?? {}, subjectVersion: row.subjectVersion === null ? null : BigInt(row.subjectVersion), json };
+}
+
+/** The fields that an event must have. Each is compared as a whole. */
+export type Match = Partial<Omit<WrittenEvent, "key">> & { key?: Key };
+
+/** Throws unless an event matches, and returns the first that does. */
+export function assertWritten(events: readonly WrittenEvent[], match: Match = {}): WrittenEvent {
+  const found = find(events, match);
+  if (!found) throw mismatch("no written event matches", events, match);
+  return found;
+}
+
+/** Throws if an event matches. */
+export function assertNotWritten(events: readonly WrittenEvent[], match: Match = {}): void {
+  if (find(events, match)) throw mismatch("a written event matches", events, match);
+}
+
+function find(events: readonly WrittenEvent[], match: Match): WrittenEvent | undefined {
+  if ("then" in events) throw new TypeError("the events are a promise (hint: await it)");
+  return events.find((event) => Object.entries(match).every(([name, want]) => {
+    if (!(name in event)) throw new TypeError(`an event has no field "${name}"`);
+    return isDeepStrictEqual(event[name as keyof WrittenEvent], name === "key" ? String(want) : want);
+  }));
+}
+
+function mismatch(problem: string, events: readonly WrittenEvent[], match: Match): Error {
+  const shown = events.map(({ topic, key, type, headers, json, payload }) => ({ topic, key, type, headers, ...(json === undefined ? { payload } : { json }) }));
+  return new Error(`${problem} ${inspect(match, { depth: 5 })} among ${inspect(shown, { depth: 6, maxArrayLength: 20 })}`);
 }
 
 /** Collects events in a test that has no database. They are validated as in a real write. */
@@ -55,9 +86,9 @@ interface EventDocument {
   available_at?: Date;
 }
 
-/** Reads the committed events that wait in an outbox collection of MongoDB, in their order. */
-export async function writtenDocuments(outbox: Collection): Promise<WrittenEvent[]> {
-  const documents = (await outbox.find({}, { sort: { seq: 1 }, promoteBuffers: false }).toArray()) as EventDocument[];
+/** Reads the events that wait in an outbox collection of MongoDB, in their order. Uncommitted events need their `session`. */
+export async function writtenDocuments(outbox: Collection, session?: object): Promise<WrittenEvent[]> {
+  const documents = (await outbox.find({}, { sort: { seq: 1 }, promoteBuffers: false, session }).toArray()) as EventDocument[];
   return documents.map(({ payload, ...document }) => writtenOf({
     id: document.event_id.toString(),
     topic: document.topic,

@@ -1,7 +1,7 @@
 /* eslint-disable @typescript-eslint/no-explicit-any -- three copies of the driver have three sets of types */
 import { createHash } from "node:crypto";
 import { inspect } from "node:util";
-import { MongoClient, Timestamp } from "mongodb";
+import { Decimal128, Long, MongoClient, ObjectId, Timestamp, UUID } from "mongodb";
 import { Mongoose } from "mongoose";
 import { Mongoose as OldMongoose } from "mongoose-old";
 import { GapError, NoTransactionError, TransactionEndedError, ValidationError } from "postrider";
@@ -299,4 +299,16 @@ test("a Recorder stands in for a session", async () => {
   const recorder = new Recorder();
   await new forDriver.Outbox(db).write(recorder.transaction(), event);
   expect(recorder.events).toMatchObject([{ topic: "orders", json: event.payload }]);
+});
+
+test("the driver's own types are keys and payloads, and a test sees them before the commit", async () => {
+  const [id, uuid] = [new ObjectId(), new UUID()];
+  const payload = { id, uuid, total: new Decimal128("12.50"), count: Long.MAX_VALUE };
+  const json = { id: id.toHexString(), uuid: uuid.toHexString(), total: { $numberDecimal: "12.50" }, count: "9223372036854775807" };
+  await client.withSession(async (session) => {
+    session.startTransaction();
+    await new forDriver.Outbox(db).write(session, [id, uuid].map((key) => ({ topic: "orders", key, payload })));
+    expect(await writtenDocuments(db.collection("outbox"), session)).toMatchObject([{ key: json.id, json }, { key: json.uuid, json }]);
+  });
+  expect(await count("outbox")).toBe(0);
 });

@@ -1,16 +1,17 @@
-"""A pytest plugin with the fixture `outbox_events`. Installing the package enables it."""
+"""Helpers for tests. pytest has the fixture `outbox_events`, and unittest uses `with OutboxEvents()`."""
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
+from unittest.mock import patch
 from uuid import UUID
 
-import pytest
-
+from ._deliver import post, require_success
 from ._drivers import ADAPTERS, AsyncTransaction, Transaction, adapt, adapt_async
 from ._drivers.base import Args, AsyncDriver, Driver
-from ._event import Event
+from ._event import Event, key_text, new_id
 from ._names import Dialect, Names, render
 from ._outbox import Outbox, Row
 
@@ -22,6 +23,9 @@ class Events(list[Event]):
 
     def matching(self, **fields: Any) -> "Events":
         """Select by fields of Event. `json` is compared with the parsed payload."""
+        if unknown := fields.keys() - {"json", *Event.__dataclass_fields__}:
+            raise TypeError(f"an event has no field {min(unknown)!r}")
+        fields |= {name: key_text(fields[name]) for name in ("key", "id") if name in fields}
         return Events(e for e in self if all(_field(e, name) == want for name, want in fields.items()))
 
     def assert_one(self, **fields: Any) -> Event:
@@ -29,9 +33,47 @@ class Events(list[Event]):
         __tracebackhide__ = True
         found = self.matching(**fields)
         if len(found) != 1:
-            listing = "".join(f"\n  {e!r:.400}" for e in self[:20])
-            raise AssertionError(f"{len(found)} of {len(self)} written events match {fields}{listing}")
+            raise self._mismatch(fields)
         return found[0]
+
+    def assert_written(self, **fields: Any) -> Event:
+        """Fail the test unless an event matches, and return the first that does."""
+        __tracebackhide__ = True
+        if not (found := self.matching(**fields)):
+            raise self._mismatch(fields)
+        return found[0]
+
+    def assert_not_written(self, **fields: Any) -> None:
+        """Fail the test if an event matches."""
+        __tracebackhide__ = True
+        if self.matching(**fields):
+            raise self._mismatch(fields)
+
+    def _mismatch(self, fields: dict[str, Any]) -> AssertionError:
+        count, listing = len(self.matching(**fields)), "".join(f"\n  {e!r:.400}" for e in self[:20])
+        return AssertionError(f"{count} of {len(self)} written events match {fields}{listing}")
+
+    def deliver(self, client: Any, path: str, *, secret: str = "", twice: bool = False) -> None:
+        """Post the events to a view, through the test client of Django, Flask or FastAPI.
+
+        `secret` signs the requests, and `twice` repeats each. The test fails if there is no event,
+        or if a response is not a success.
+        """
+        __tracebackhide__ = True
+        for event in self._deliveries(twice):
+            require_success(event, post(client, path, event, secret))
+
+    async def adeliver(self, client: Any, path: str, *, secret: str = "", twice: bool = False) -> None:
+        """Like `deliver`, for an asynchronous client."""
+        __tracebackhide__ = True
+        for event in self._deliveries(twice):
+            require_success(event, await post(client, path, event, secret))
+
+    def _deliveries(self, twice: bool) -> Iterator[Event]:
+        if not self:
+            raise AssertionError("there is no event to deliver")
+        for event in self:
+            yield from [replace(event, id=event.id or new_id())] * (2 if twice else 1)
 
 
 def _field(event: Event, name: str) -> Any:
@@ -44,10 +86,27 @@ def _field(event: Event, name: str) -> Any:
 
 
 class OutboxEvents:
-    """Tells which of the events that the current test passed to an Outbox are in a database."""
+    """Tells which of the events that were passed to an Outbox during its `with` block are in a database."""
 
     def __init__(self) -> None:
         self._seen: dict[Names, dict[str, Event]] = {}
+
+    def __enter__(self) -> "OutboxEvents":
+        make_rows = Outbox._rows
+
+        def record(outbox: Outbox, dialect: Dialect, events: Sequence[Event]) -> list[Row]:
+            rows = make_rows(outbox, dialect, events)
+            seen = self._seen.setdefault(outbox.names, {})
+            for event, row in zip(events, rows, strict=True):
+                seen[row[0]] = replace(event, id=row[0], headers=json.loads(row[8] or "{}"))
+            return rows
+
+        self._patch: Any = patch.object(Outbox, "_rows", record)
+        self._patch.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._patch.stop()
 
     def written(self, tx: Transaction) -> Events:
         """Return the test's events that `tx` sees in the outbox. Rolled-back events are not among them."""
@@ -61,11 +120,12 @@ class OutboxEvents:
             events += self._find(names, await driver.query(_ids(names, driver)))
         return events
 
-    def written_in_mongodb(self, database: Any) -> Events:
-        """Return the test's committed events that are in the outbox of a synchronous PyMongo database."""
+    def written_in_mongodb(self, database: Any, session: Any = None) -> Events:
+        """Return the test's events in a synchronous PyMongo database. Uncommitted ones need `session`."""
         events = Events()
         for names in self._seen:
-            ids = (document["event_id"] for document in database[names.table].find(sort=[("seq", 1)]))
+            documents = database[names.table].find(sort=[("seq", 1)], session=session)
+            ids = (document["event_id"] for document in documents)
             events += self._find(names, [(id if isinstance(id, UUID) else id.as_uuid(),) for id in ids])
         return events
 
@@ -78,20 +138,14 @@ def _ids(names: Names, driver: Driver | AsyncDriver) -> str:
     return render("SELECT event_id FROM {{outbox}} ORDER BY id", names, driver.dialect, driver.placeholder)
 
 
-@pytest.fixture
-def outbox_events(monkeypatch: pytest.MonkeyPatch) -> OutboxEvents:
-    """Find the events that this test writes, with `outbox_events.written(conn)`."""
-    log, make_rows = OutboxEvents(), Outbox._rows
+with suppress(ModuleNotFoundError):  # a project that uses unittest need not have pytest
+    import pytest
 
-    def record(outbox: Outbox, dialect: Dialect, events: Sequence[Event]) -> list[Row]:
-        rows = make_rows(outbox, dialect, events)
-        seen = log._seen.setdefault(outbox.names, {})
-        for event, row in zip(events, rows, strict=True):
-            seen[row[0]] = replace(event, id=row[0], headers=json.loads(row[8] or "{}"))
-        return rows
-
-    monkeypatch.setattr(Outbox, "_rows", record)
-    return log
+    @pytest.fixture
+    def outbox_events() -> Iterator[OutboxEvents]:
+        """Find the events that this test writes, with `outbox_events.written(conn)`."""
+        with OutboxEvents() as events:
+            yield events
 
 
 class FakeTransaction:

@@ -1,0 +1,53 @@
+"""Posts an event through a web framework's test client, as "postrider consume" would send it."""
+
+import inspect
+from datetime import datetime, timezone
+from typing import Any
+from urllib.parse import quote
+
+from ._event import JSON, Event
+from ._signature import verifiers
+
+
+def post(client: Any, path: str, event: Event, secret: str) -> Any:
+    """Return the client's response, or its awaitable."""
+    headers, body = _headers(event, secret), event.payload or b""
+    if hasattr(client, "generic"):  # Django's post would encode the body again
+        content_type = headers.pop("content-type") if body else None
+        return client.generic("POST", path, body, content_type, headers=headers)
+    argument = "content" if "content" in inspect.signature(client.post).parameters else "data"
+    return client.post(path, headers=headers, **{argument: body})
+
+
+def require_success(event: Event, response: Any) -> None:
+    __tracebackhide__ = True
+    if inspect.iscoroutine(response):
+        response.close()
+        raise TypeError("with an asynchronous client, await adeliver instead")
+    if not 200 <= response.status_code <= 299:
+        raise AssertionError(f"the handler answered {response.status_code} to {event!r:.400}")
+
+
+def _headers(e: Event, secret: str) -> dict[str, str]:
+    id, now = str(e.id), datetime.now(timezone.utc)
+    headers = {**(e.headers or {}), "postrider-topic": e.topic}
+    if e.payload is not None:
+        headers["content-type"] = e.content_type or JSON
+    if encoded := [k for k, v in headers.items() if not (v.isascii() and v.isprintable() and v == v.strip())]:
+        headers |= {name: quote(headers[name]) for name in encoded}
+        headers["postrider-encoded"] = ",".join(encoded).lower()
+    attributes = {
+        "specversion": "1.0",
+        "id": id,
+        "source": "postrider/test",
+        "type": e.type or e.topic,
+        "subject": e.key,
+        "time": now.isoformat(),
+        "dataschemaversion": str(int(e.schema_version) or ""),
+        "subjectversion": str(int(e.subject_version) or ""),
+    }
+    headers |= {f"ce-{name}": quote(value.encode(), "/:+") for name, value in attributes.items() if value}
+    headers |= {"webhook-id": id, "webhook-timestamp": str(int(now.timestamp()))}
+    if signers := verifiers(secret, unsigned=not secret):
+        headers["webhook-signature"] = " ".join(each.sign(id, now, e.payload or b"") for each in signers)
+    return {name: str.__str__(value) for name, value in headers.items()}  # an Enum's value, not its name

@@ -1,0 +1,59 @@
+// Sends written events to a webhook handler in a test, as "postrider consume" would.
+import { createHmac } from "node:crypto";
+import { once } from "node:events";
+import { createServer, type RequestListener, type Server } from "node:http";
+import type { AddressInfo } from "node:net";
+import type { WrittenEvent } from "./testing.js";
+
+/** Says how `deliver` sends events. */
+export interface DeliverOptions {
+  /** The handler's path, such as `/events`. */
+  path?: string;
+  /** The handler's `whsec_…`. Without it, the requests are not signed. */
+  secret?: string;
+  /** Repeats each request, as a relay does when a response is lost. */
+  twice?: boolean;
+}
+
+/**
+ * Posts events in their order to an Express application, to an HTTP server that need not listen, or to a URL.
+ * Rejects if there is no event, or if a response is not a success.
+ */
+export async function deliver(events: readonly WrittenEvent[], to: RequestListener | Server | string, options: DeliverOptions = {}): Promise<void> {
+  if (events.length === 0) throw new Error("there is no event to deliver");
+  if (typeof to === "string") return post(events, to, options);
+  const server = createServer(typeof to === "function" ? to : (request, response) => to.emit("request", request, response));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  try {
+    await post(events, `http://127.0.0.1:${(server.address() as AddressInfo).port}`, options);
+  } finally {
+    server.close().closeAllConnections();
+  }
+}
+
+async function post(events: readonly WrittenEvent[], base: string, { path = "", secret, twice }: DeliverOptions): Promise<void> {
+  for (const event of twice ? events.flatMap((each) => [each, each]) : events) {
+    const body = event.payload && new Uint8Array(event.payload);
+    const response = await fetch(new URL(path, base), { method: "POST", headers: headersOf(event, secret), body, redirect: "manual" });
+    const text = await response.text();
+    if (!response.ok) throw new Error(`the handler answered ${response.status} to the event of topic "${event.topic}" and key "${event.key}": ${text.slice(0, 500)}`);
+  }
+}
+
+function headersOf(event: WrittenEvent, secret: string | undefined): Record<string, string> {
+  const headers: Record<string, string> = { ...event.headers, "postrider-topic": event.topic, ...(event.payload && { "content-type": event.contentType }) };
+  const encoded = Object.entries(headers).filter(([, value]) => /[^ -~]|^ | $/.test(value));
+  for (const [name, value] of encoded) headers[name] = encodeURI(value);
+  if (encoded.length > 0) headers["postrider-encoded"] = encoded.map(([name]) => name.toLowerCase()).join();
+  const attributes = {
+    specversion: "1.0", id: event.id, source: "postrider/test", type: event.type ?? event.topic, subject: event.key,
+    time: new Date().toISOString(), dataschemaversion: event.schemaVersion, subjectversion: event.subjectVersion,
+  };
+  for (const [name, value] of Object.entries(attributes)) if (value) headers[`ce-${name}`] = encodeURI(String(value));
+  const timestamp = String(Math.floor(Date.now() / 1000));
+  if (secret) {
+    const hmac = createHmac("sha256", Buffer.from(secret.replace(/^whsec_/, ""), "base64"));
+    headers["webhook-signature"] = `v1,${hmac.update(`${event.id}.${timestamp}.`).update(event.payload ?? "").digest("base64")}`;
+  }
+  return { ...headers, "webhook-id": event.id, "webhook-timestamp": timestamp };
+}
