@@ -50,12 +50,6 @@ func (db *DB) Up(ctx context.Context) (ran []string, err error) {
 	return ran, Wrap("migrate", err)
 }
 
-// UpInbox is [DB.Up] for a database that only consumes.
-func (db *DB) UpInbox(ctx context.Context) (ran []string, err error) {
-	ran, err = db.up(ctx, db.inboxMigration())
-	return ran, Wrap("migrate", err)
-}
-
 func (db *DB) up(ctx context.Context, migrations ...migration) (ran []string, err error) {
 	if _, err := db.Server(ctx); err != nil {
 		return nil, err
