@@ -1,11 +1,17 @@
 package wire
 
-import "strings"
+import (
+	"strconv"
+	"strings"
+)
 
 const (
 	debeziumID    = "id"
 	watermillUUID = "_watermill_message_uuid"
 )
+
+// GenerationHeader holds the generation of a replayed event in the formats debezium and watermill.
+const GenerationHeader = "postrider-generation"
 
 // raw adds nothing, so it copies nothing.
 func (enc *Encoder) raw(e *Event) (Message, error) {
@@ -33,6 +39,9 @@ func (enc *Encoder) plain(e *Event, id string) (Message, error) {
 		h[name] = value
 	}
 	h[id] = e.Identity
+	if e.Generation > 0 { // or a consumer could not tell a replay from a duplicate
+		h[GenerationHeader] = strconv.Itoa(e.Generation)
+	}
 	return Message{Headers: h, Payload: e.Payload}, nil
 }
 
