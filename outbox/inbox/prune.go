@@ -79,12 +79,18 @@ func (r Retention) validate() error {
 	return nil
 }
 
+// PrunedEarly is the name under which an inbox lists the consumers that were pruned with a
+// retention below a day. "postrider reconcile" then does not take their recent events for missing.
+const PrunedEarly = "postrider:pruned"
+
 // Prune forgets the consumer's events that are older than the retention, and returns
 // how many there were. Run it daily, say, by one process or several.
 //
 // It walks along the primary key and looks at a thousand rows in each statement,
 // which is a transaction of its own: so it needs no index that every consumer would
 // pay for, holds no lock for long, and can be stopped at any time.
+//
+// With a retention below a day, it also adds an entry under [PrunedEarly], if the role may insert.
 //
 // For a pool of pgx: stdlib.OpenDBFromPool.
 func (i *Inbox) Prune(ctx context.Context, db *sql.DB, consumer string, r Retention) (removed int64, err error) {
@@ -94,6 +100,9 @@ func (i *Inbox) Prune(ctx context.Context, db *sql.DB, consumer string, r Retent
 	}
 	if err := Check(consumer); err != nil {
 		return 0, err
+	}
+	if keep < 24*time.Hour {
+		_, _ = i.sql.insert.exec(ctx, db, PrunedEarly, consumer) // pruning needs only SELECT and DELETE
 	}
 	for after := ""; ; {
 		var last sql.NullString

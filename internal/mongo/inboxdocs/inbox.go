@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -213,6 +214,9 @@ func (i *Inbox) Prune(ctx context.Context, db *mongo.Database, consumer string, 
 	now, err := primary.Now(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("clock of the database: %w", err)
+	}
+	if keep < 24*time.Hour {
+		_, _ = primary.Inbox.UpdateOne(ctx, byEvent(inbox.PrunedEarly, consumer), stamp(), upsert()) // pruning needs only the action remove
 	}
 	old, err := primary.Inbox.DeleteMany(ctx, bson.M{"_id.consumer": consumer, "applied_at": bson.M{"$lt": now.Add(-keep)}})
 	if err != nil {
