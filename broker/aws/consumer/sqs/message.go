@@ -54,12 +54,16 @@ func (c *Client) latest(r *receipt) *string {
 	return r.handle
 }
 
-const groupAttribute = "MessageGroupId"
+const (
+	groupAttribute = "MessageGroupId"
+	idAttribute    = "MessageDeduplicationId"
+)
 
 func (c *Client) deliveries(receipts []*receipt) []consumer.Delivery {
 	deliveries := make([]consumer.Delivery, len(receipts))
 	for i, r := range receipts {
 		deliveries[i] = consumer.Delivery{Message: read(&r.message), Topic: c.cfg.Queue, Key: r.message.Attributes[groupAttribute], Receipt: r}
+		deliveries[i].ID = r.message.Attributes[idAttribute]
 		if id := r.message.MessageId; id != nil {
 			deliveries[i].Position = *id
 		}

@@ -97,6 +97,9 @@ func TestClient_ACopyOfAMessageInHandIsNoNewMessage(t *testing.T) {
 	testutil.Must(t, err)
 	c := open(t, queue.Name, server)
 	first := receive(t, c)
+	if first.ID != "1" {
+		t.Errorf("id %q, want the deduplication id", first.ID)
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*c.Patience())
 	defer cancel()
 	if d, err := c.Receive(ctx, 10); len(d) != 0 || !errors.Is(err, context.DeadlineExceeded) {

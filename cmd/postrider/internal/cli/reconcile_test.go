@@ -202,7 +202,7 @@ func TestReconcile_AnIDThatIsNoUUIDCountsWithItsSource(t *testing.T) {
 	must(t, env, "relay", "--once", "--broker", "stdout:")
 	var listed struct{ Events []operate.Event }
 	decodeJSON(t, must(t, env, "events", "--state", "delivered", "--json"), &listed)
-	for i, source := range []string{"", "postrider/shop ", "postrider/other ", "unknown ", "orders#7de598b3ff8a99638e1f9bf49260baa0 "} {
+	for i, source := range []string{"", "postrider/shop ", "postrider/other ", "unknown ", "orders#digest-7de598b3ff8a99638e1f9bf49260baa0 "} {
 		d.exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('billing', '"+source+listed.Events[i].Identity+"')")
 	}
 	contains(t, fails(t, env, "reconcile", "--consumer", "billing", "--grace", "0s", "--repair"),

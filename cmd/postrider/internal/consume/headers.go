@@ -24,14 +24,13 @@ var (
 	reservedPrefixes  = []string{"nats-", "cloudevents", "goog", "_amq", "_hq"}
 )
 
-// packUnfitHeaders moves each header that could fail a delivery into headerPacked. Of names that
-// differ only in case, the one in lower case stays.
-func packUnfitHeaders(headers map[string]string) {
+// packUnfitHeaders moves each header that could fail a delivery into headerPacked, along with
+// those in packed. Of names that differ only in case, the one in lower case stays.
+func packUnfitHeaders(headers map[string]string, packed url.Values) {
 	spellings := make(map[string]int, len(headers))
 	for name := range headers {
 		spellings[strings.ToLower(name)]++
 	}
-	packed := url.Values{}
 	for name, value := range headers {
 		if lower := strings.ToLower(name); !isToken(name) || isReserved(name) || !isText(value) || name != lower && spellings[lower] > 1 {
 			packed.Set(name, value)

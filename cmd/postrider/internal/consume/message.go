@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -91,6 +92,9 @@ func (dec Decoder) normalize(d consumer.Delivery) (e event, _ error) {
 	if err == nil {
 		key, err = dec.applySettings(d, &r, key)
 	}
+	if r.Identity == "" {
+		r.Identity = positionID(d)
+	}
 	if e.Key = storableKey(key); err != nil {
 		return e, err
 	}
@@ -119,14 +123,20 @@ func encode(r wire.Received, verbatim map[string]string, brokerKey string) (wire
 	if err != nil {
 		return wire.Message{}, err
 	}
+	packed := url.Values{}
 	m, err := encoder.Encode(&r.Event)
-	if err != nil {
-		return m, err
+	for ; err != nil; m, err = encoder.Encode(&r.Event) {
+		clash, ok := errors.AsType[*wire.HeaderError](err) // a plain message's header has the name of an attribute
+		if !ok || packed.Has(clash.Name) {
+			return m, err
+		}
+		packed.Set(clash.Name, r.Headers[clash.Name])
+		delete(r.Headers, clash.Name)
 	}
 	if maps.Copy(m.Headers, verbatim); brokerKey != "" && len(brokerKey) <= maxKey {
 		m.Headers[headerKey] = brokerKey
 	}
-	packUnfitHeaders(m.Headers)
+	packUnfitHeaders(m.Headers, packed)
 	m.Headers[headerTopic], m.Headers[headerSource] = r.Topic, r.Source
 	return m, nil
 }
@@ -174,9 +184,10 @@ func headerBytes(headers map[string]string) (size int) {
 }
 
 // identity is what a destination recognizes duplicates by. An id that is no UUID is unique only
-// within its source. The webhook decoders of the libraries accept exactly these two forms.
+// within its source, and so is one whose source has a digest. The webhook decoders of the libraries
+// accept exactly these two forms.
 func identity(source, id string) string {
-	if _, err := outbox.ParseID(id); err == nil {
+	if isUUID(id) && !derivedSource.MatchString(source) {
 		return id
 	}
 	return source + " " + id

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,11 +16,7 @@ import (
 	"github.com/postrider/postrider/wire"
 )
 
-// readPlain makes an event of a message that is no CloudEvent.
-//
-// A UUID is taken for unique. Any other id may name an entity, or start again in a new table, so
-// it counts only together with the content, whose digest is part of the source. The inboxes of
-// handlers hold these ids, so their derivation must never change.
+// readPlain makes an event of a message that is no CloudEvent. Its id may be empty.
 func readPlain(d consumer.Delivery) wire.Received {
 	r := wire.Received{Source: wire.EncodeValue(d.Topic), Event: wire.Event{
 		Headers: maps.Clone(d.Headers), Payload: d.Payload, Created: d.Time,
@@ -40,23 +37,56 @@ func readPlain(d consumer.Delivery) wire.Received {
 		r.ContentType = "application/octet-stream"
 	}
 
-	// A relay adds the generation of a replay to the broker's message id.
-	brokerID, suffix, _ := strings.Cut(d.ID, "#")
-	if generation, err := strconv.ParseUint(cmp.Or(suffix, "0"), 10, 31); err == nil && isUUID(brokerID) {
-		r.Generation = int(generation)
-	} else if brokerID = d.ID; d.Position != "" {
-		brokerID = ""
-	}
-	// Debezium's JSON converter quotes the id.
-	r.Identity = cmp.Or(d.Headers["_watermill_message_uuid"], strings.Trim(d.Headers["id"], `"`), brokerID)
-	switch {
-	case r.Identity == "" || r.Identity == (outbox.ID{}).String() || checkText("the id", r.Identity, maxID/2) != nil:
-		r.Identity = positionID(d)
-	case !isUUID(r.Identity):
-		r.Source += "#" + digest(d)
+	delete(r.Headers, wire.GenerationHeader)
+	var unique bool
+	if r.Identity, r.Generation, unique = plainID(d); r.Identity != "" && !unique {
+		r.Source += digestMark + digest(d)
 	}
 	return r
 }
+
+// digestMark precedes the digest in the source of a message whose id may not be unique.
+const digestMark = "#digest-"
+
+// plainID returns the id that a message carries, or "".
+//
+// Only a UUID from Watermill, or one by which the broker itself drops duplicates, is taken for
+// unique. Any other id may name an entity, or start again in a new table, so it counts only together
+// with the content. Giving the bare id to the first such message would not do: after a prune of
+// the reader's entries, a later one would get it too, and the handler's inbox would skip it.
+//
+// The inboxes of handlers hold these ids, so their derivation must never change.
+func plainID(d consumer.Delivery) (id string, generation int, unique bool) {
+	brokerID, generation := brokerUUID(d)
+	if brokerID == "" && d.Position == "" {
+		brokerID = d.ID
+	}
+	if n, err := strconv.ParseUint(d.Headers[wire.GenerationHeader], 10, 31); err == nil {
+		generation = int(n)
+	}
+	watermill, debezium := d.Headers["_watermill_message_uuid"], unquote(d.Headers["id"])
+	namesEntity := debezium == unquote(d.Key) || isUUID(debezium) && strings.Contains(d.Key+d.Topic, debezium)
+	if namesEntity && !strings.HasPrefix(d.ID, debezium) {
+		debezium = "" // an entity can have the same content twice
+	}
+	id = cmp.Or(watermill, debezium, brokerID)
+	if id == (outbox.ID{}).String() || checkText("the id", id, maxID/2) != nil {
+		id = ""
+	}
+	return id, generation, isUUID(id) && (id == watermill || id == brokerID && d.Position != "")
+}
+
+// brokerUUID returns the broker's message id if it is a UUID. A relay appends the generation of a replay.
+func brokerUUID(d consumer.Delivery) (id string, generation int) {
+	id, suffix, _ := strings.Cut(d.ID, "#")
+	if n, err := strconv.ParseUint(cmp.Or(suffix, "0"), 10, 31); err == nil && isUUID(id) {
+		return id, int(n)
+	}
+	return "", 0
+}
+
+// unquote removes the quotes that Debezium's JSON converter adds.
+func unquote(text string) string { return strings.Trim(text, `"`) }
 
 // positionID derives an id from the message's place. The time and the content tell it from a
 // message at the same place in a recreated topic. Without a position, a redelivery cannot be told
@@ -68,13 +98,20 @@ func positionID(d consumer.Delivery) string {
 	return eventID(fmt.Sprintf("%x %x %d %s", d.Topic, d.Position, d.Time.UnixMicro(), digest(d))).String()
 }
 
-// digest identifies a message's key and content. A message without a payload, such as a Redis
-// entry of plain fields, has its content in the headers.
+// varyingHeader matches the headers that tracers, brokers and Debezium change when a message is sent again.
+var varyingHeader = regexp.MustCompile(`(?i)^(` +
+	`(traceparent|tracestate|baggage|b3|uber-trace-id|x-amzn-trace-id|sentry-trace|elasticapmtraceparent|newrelic|diagnostic-id)$|` +
+	`x-b3-|x-datadog-|dd-pathway-|x-(delivery|acquired)-count|x-(first-|last-)?death|x-stream-offset|x-opt-|_amq|googclient_|` +
+	`__debezium|__dbz|postrider-generation)`)
+
+// digest identifies a message's key, payload and headers.
 func digest(d consumer.Delivery) string {
 	h := sha256.New()
-	h.Write(fmt.Appendf(nil, "%x ", d.Key))
-	if h.Write(d.Payload); len(d.Payload) == 0 {
-		for _, name := range slices.Sorted(maps.Keys(d.Headers)) {
+	brokerID, _ := brokerUUID(d)
+	h.Write(fmt.Appendf(nil, "%x %s %d ", d.Key, brokerID, len(d.Payload)))
+	h.Write(d.Payload)
+	for _, name := range slices.Sorted(maps.Keys(d.Headers)) {
+		if !varyingHeader.MatchString(name) {
 			h.Write(fmt.Appendf(nil, "%x %x ", name, d.Headers[name]))
 		}
 	}

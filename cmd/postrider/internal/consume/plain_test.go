@@ -36,7 +36,7 @@ func TestEachFormatKeepsItsID(t *testing.T) {
 		if format == wire.Raw {
 			d.ID = uuid
 		}
-		if e := (Decoder{}).decode(d); e.ID != uuid || e.Key != "k" || e.Headers[headerKey] != "k" || string(e.Payload) != "17" || e.ContentType != "application/json" {
+		if e := (Decoder{}).decode(d); e.Headers[headerID] != uuid || (e.ID == uuid) == (format == wire.Debezium) || e.Key != "k" || e.Headers[headerKey] != "k" || string(e.Payload) != "17" || e.ContentType != "application/json" {
 			t.Errorf("%s: %+v", format, e)
 		}
 	}
@@ -45,11 +45,18 @@ func TestEachFormatKeepsItsID(t *testing.T) {
 func TestDifferentMessagesHaveDifferentIDs(t *testing.T) {
 	recreated, elsewhere, named := plain("a", "1"), plain("a", "1"), plain("a", "")
 	recreated.Time, elsewhere.Topic, named.ID = time.Unix(1, 0), "refunds", "m1"
+	keyed := func(d consumer.Delivery) consumer.Delivery { d.Key = uuid; return d }
+	addressed := func(d consumer.Delivery) consumer.Delivery { d.Topic += "." + uuid; return d }
+	queued := func(d consumer.Delivery) consumer.Delivery { d.ID = uuid; return d }
 	seen := map[string]bool{}
 	for i, d := range []consumer.Delivery{
 		plain("a", "1"), plain("a", "2"), plain("b", "1"), recreated, elsewhere, named, plain("a", ""), plain("a", ""),
 		plain("a", "3", "id", "17"), plain("b", "4", "id", "17"), plain("", "5", "id", "17", "state", "on"), plain("", "6", "id", "17", "state", "off"),
 		plain("a", "7", "id", "\x00"),
+		plain("on", "8", "id", uuid), plain("off", "9", "id", uuid), queued(plain("on", "")), queued(plain("off", "")),
+		plain("{}", "10", "id", uuid, "type", "locked"), plain("{}", "11", "id", uuid, "type", "unlocked"),
+		keyed(plain("on", "12", "id", uuid)), keyed(plain("on", "13", "id", uuid)),
+		addressed(plain("on", "14", "id", uuid)), addressed(plain("on", "15", "id", uuid)),
 	} {
 		e, err := Decoder{}.normalize(d)
 		id := restore(relay.Event{Headers: e.Headers}).Identity
@@ -60,9 +67,37 @@ func TestDifferentMessagesHaveDifferentIDs(t *testing.T) {
 	}
 }
 
+func TestARepeatIsADuplicateAndAReplayIsNot(t *testing.T) {
+	for _, name := range []string{"id", "_watermill_message_uuid"} {
+		for _, id := range []string{uuid, "17"} {
+			first := Decoder{}.decode(plain("a", "1", name, id, "traceparent", "1", "__debezium.context.runId", "1"))
+			repeat := Decoder{}.decode(plain("a", "2", name, id, "traceparent", "2", "__debezium.context.runId", "2", "x-delivery-count", "1"))
+			replay := Decoder{}.decode(plain("a", "3", name, id, wire.GenerationHeader, "2"))
+			sent := restore(relay.Event{Headers: replay.Headers})
+			if _, recorded := ParseInboxID(replay.ID); repeat.ID != first.ID || replay.ID == first.ID || recorded != id || sent.Identity != first.ID || sent.Generation != 2 {
+				t.Errorf("%s: claimed as %q, %q and %q, and replayed as %+v", name, first.ID, repeat.ID, replay.ID, sent)
+			}
+		}
+	}
+	keyless := plain("a", "1", "id", uuid) // SQS needs a group, so a relay gives it the id
+	keyless.Key, keyless.ID = uuid, uuid
+	for dec, d := range map[Decoder]consumer.Delivery{{}: keyless, {ID: "header:id"}: plain("a", "1", "id", `"`+uuid+`"`)} {
+		if got := dec.decode(d).ID; got != uuid {
+			t.Errorf("%+v: id %q", dec, got)
+		}
+	}
+}
+
+func TestAPlainMessageMayHaveHeadersNamedLikeAttributes(t *testing.T) {
+	e, err := Decoder{}.normalize(plain("a", "1", "ce-type", "placed", "Ce-Subject", "b"))
+	if err != nil || e.Headers[headerPacked] != "Ce-Subject=b&ce-type=placed" {
+		t.Errorf("headers %v, %v", e.Headers, err)
+	}
+}
+
 // Inboxes hold these ids, so a change would apply redeliveries twice.
 func TestDerivedIDsNeverChange(t *testing.T) {
-	for want, d := range map[string]consumer.Delivery{"430b7efe-a241-8bda-a7de-0476d6905d59": plain("a", "1"), "orders#7de598b3ff8a99638e1f9bf49260baa0 17": plain("a", "1", "id", "17")} {
+	for want, d := range map[string]consumer.Delivery{"a7410b4e-cc15-8c7f-b0e6-0a1dc39f7369": plain("a", "1"), "orders#digest-98db5c08a6a8e5c5bcacf16ec1db7c0b 17": plain("a", "1", "id", "17")} {
 		if got := (Decoder{}).decode(d).ID; got != want {
 			t.Errorf("id %q, want %q", got, want)
 		}

@@ -12,7 +12,9 @@ import (
 func RowEventID(id string) outbox.ID { return eventID(id) }
 
 // derivedSource matches the source of a plain message, which ends in the digest of its content.
-var derivedSource = regexp.MustCompile(`#[0-9a-f]{32}$`)
+var derivedSource = regexp.MustCompile(digestMark + `[0-9a-f]{32}$`)
+
+func withoutDigest(source string) string { return derivedSource.ReplaceAllString(source, "") }
 
 // NamesProducer reports whether a recorded source came with the message. Some formats have none.
 func NamesProducer(source string) bool {

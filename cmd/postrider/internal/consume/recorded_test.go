@@ -14,13 +14,14 @@ func FuzzParseInboxID(f *testing.F) {
 	f.Add("the shop", "a generation 3", uint8(0))
 	f.Add("shop", "generation", uint8(4))
 	f.Add(unknownSource, "17", uint8(0))
+	f.Add("orders#digest-7de598b3ff8a99638e1f9bf49260baa0", uuid, uint8(1))
 	f.Fuzz(func(t *testing.T, source, id string, generation uint8) {
 		if source == "" || id == "" || len(source)+len(id) > maxID/4 {
 			return
 		}
 		var r wire.Received
 		r.Source, r.Identity, r.Generation = source, id, int(generation)
-		if _, err := outbox.ParseID(id); err == nil {
+		if _, err := outbox.ParseID(id); err == nil && !derivedSource.MatchString(source) {
 			source = ""
 		}
 		if gotSource, gotID := ParseInboxID(inboxID(r)); gotSource != source || gotID != id {

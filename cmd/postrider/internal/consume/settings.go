@@ -38,10 +38,10 @@ func (dec Decoder) applySettings(d consumer.Delivery, r *wire.Received, key stri
 	switch dec.ID {
 	case "":
 	case "position":
-		r.Identity = positionID(d)
+		r.Identity, r.Source = positionID(d), withoutDigest(r.Source)
 	default:
 		if value := required("id_from", dec.ID); value != "" {
-			r.Identity, r.Source = value, strings.TrimSuffix(r.Source, "#"+digest(d))
+			r.Identity, r.Source = unquote(value), withoutDigest(r.Source)
 		}
 	}
 	r.Type = cmp.Or(selectValue(dec.Type, d, r), r.Type)
