@@ -89,6 +89,7 @@ func (dec Decoder) normalize(d consumer.Delivery) (e event, _ error) {
 			key = cmp.Or(key, d.Topic)
 		}
 	}
+	ownID := r.Identity
 	if err == nil {
 		key, err = dec.applySettings(d, &r, key)
 	}
@@ -104,7 +105,7 @@ func (dec Decoder) normalize(d consumer.Delivery) (e event, _ error) {
 		return e, err
 	}
 	e.Event = consumer.Event{
-		ID: inboxID(r), Topic: r.Topic, Key: e.Key, Type: r.Type,
+		ID: inboxID(r, r.Identity != ownID), Topic: r.Topic, Key: e.Key, Type: r.Type,
 		ContentType: m.ContentType, Headers: m.Headers, Payload: m.Payload, Created: r.Created,
 	}
 	return e, cmp.Or(
@@ -195,15 +196,19 @@ func identity(source, id string) string {
 
 // inboxID identifies duplicates on arrival. A producer's replay is no duplicate here, because
 // the destination decides whether to apply it.
-func inboxID(r wire.Received) string {
+func inboxID(r wire.Received, substitute bool) string {
 	id := identity(wire.EncodeValue(r.Source), wire.EncodeValue(r.Identity))
 	if r.Generation > 0 {
 		id += fmt.Sprint(" generation ", r.Generation)
 	}
-	if len(id) > maxID {
-		return eventID(id).String()
+	mark := ""
+	if substitute {
+		mark = substituteMark
 	}
-	return id
+	if len(id+mark) > maxID {
+		id = eventID(id).String()
+	}
+	return id + mark
 }
 
 // eventID returns the UUID under which the event with an id is stored.

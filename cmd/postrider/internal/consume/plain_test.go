@@ -97,7 +97,7 @@ func TestAPlainMessageMayHaveHeadersNamedLikeAttributes(t *testing.T) {
 
 // Inboxes hold these ids, so a change would apply redeliveries twice.
 func TestDerivedIDsNeverChange(t *testing.T) {
-	for want, d := range map[string]consumer.Delivery{"a7410b4e-cc15-8c7f-b0e6-0a1dc39f7369": plain("a", "1"), "orders#digest-98db5c08a6a8e5c5bcacf16ec1db7c0b 17": plain("a", "1", "id", "17")} {
+	for want, d := range map[string]consumer.Delivery{"a7410b4e-cc15-8c7f-b0e6-0a1dc39f7369 substitute id": plain("a", "1"), "orders#digest-98db5c08a6a8e5c5bcacf16ec1db7c0b 17": plain("a", "1", "id", "17")} {
 		if got := (Decoder{}).decode(d).ID; got != want {
 			t.Errorf("id %q, want %q", got, want)
 		}
@@ -106,7 +106,7 @@ func TestDerivedIDsNeverChange(t *testing.T) {
 
 func TestSettingsSelectTheIDKeyAndType(t *testing.T) {
 	d := plain(`{"n": 9007199254740993, "order": {"id": "o1"}}`, "1", "id", "17", "Kind", "placed")
-	if e := (Decoder{ID: "json:n", Key: "json:order.id", Type: "header:kind"}).decode(d); e.ID != "orders 9007199254740993" || e.Key != "o1" || e.Type != "placed" {
+	if e := (Decoder{ID: "json:n", Key: "json:order.id", Type: "header:kind"}).decode(d); e.ID != "orders 9007199254740993 substitute id" || e.Key != "o1" || e.Type != "placed" {
 		t.Errorf("%+v", e)
 	}
 	for dec, want := range map[Decoder]string{{}: "", {KeylessSource: true}: "orders", {KeylessSource: true, Key: "none"}: ""} {

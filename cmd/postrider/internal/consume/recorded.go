@@ -21,9 +21,16 @@ func NamesProducer(source string) bool {
 	return source != "" && source != unknownSource && !derivedSource.MatchString(source)
 }
 
+// substituteMark ends the inbox entry of a message whose id comes from its position or from id_from.
+const substituteMark = " substitute id"
+
+// IsSubstitute reports whether an inbox entry of "postrider consume" may lack the id that the producer knows.
+func IsSubstitute(entry string) bool { return strings.HasSuffix(entry, substituteMark) }
+
 // ParseInboxID returns the source and the original id of the event that an inbox entry of
 // "postrider consume" stands for. The source is "" if the entry names none.
 func ParseInboxID(entry string) (source, id string) {
+	entry = strings.TrimSuffix(entry, substituteMark)
 	if at := strings.LastIndex(entry, " generation "); at >= 0 {
 		entry = entry[:at]
 	}

@@ -24,8 +24,11 @@ func FuzzParseInboxID(f *testing.F) {
 		if _, err := outbox.ParseID(id); err == nil && !derivedSource.MatchString(source) {
 			source = ""
 		}
-		if gotSource, gotID := ParseInboxID(inboxID(r)); gotSource != source || gotID != id {
-			t.Errorf("entry %q has the source %q and the id %q, want %q and %q", inboxID(r), gotSource, gotID, source, id)
+		for _, substitute := range []bool{false, true} {
+			entry := inboxID(r, substitute)
+			if gotSource, gotID := ParseInboxID(entry); gotSource != source || gotID != id || IsSubstitute(entry) != substitute {
+				t.Errorf("entry %q has the source %q and the id %q, want %q and %q", entry, gotSource, gotID, source, id)
+			}
 		}
 	})
 }

@@ -29,6 +29,7 @@ const (
 	inboxPruned   reason = "inbox_pruned"
 	topicUnread   reason = "topic_unread"
 	sourceDiffers reason = "other_source"
+	idDiffers     reason = "other_id"
 	moved         reason = "moved"
 )
 
@@ -39,6 +40,7 @@ var explanations = map[reason]string{
 	inboxPruned:   "cannot tell for %s: the consumer's records do not reach back that far; if they were not pruned, add --assume-missing",
 	topicUnread:   "cannot tell for %s: the consumer has no event of the same topic; select its topics with --topic, or add --assume-missing if it reads them and records Postrider's ids",
 	sourceDiffers: "cannot tell for %s: the inbox has the id from another source; use the relay's configuration, or add --assume-missing if that source is another producer",
+	idDiffers:     "cannot tell for %s: the consumer has since recorded messages by their position or by id_from; if those belong to other topics, add --assume-missing",
 	moved:         "cannot tell for %s that left the history during the check; check again",
 }
 
@@ -50,12 +52,14 @@ func (c *check) judgeAbsent(e operate.Event, r *record, seen evidence) (verdict,
 	case c.AssumeMissing:
 	case r.has(otherSource):
 		return unknown, sourceDiffers
-	case !written(e).After(seen.keptSince) && !c.tooYoungToPrune(e, t):
+	case !written(e).After(seen.keptSince) && (seen.prunedEarly || !c.tooYoungToPrune(e, t)):
 		return unknown, inboxPruned
 	case !t.read && !seen.lastUnmatched.Before(t.earliest): // those entries may be these events
 		return unknown, topicUnread
 	case !t.read && len(c.Topics) == 0 && len(c.topics) > 1: // the topic may be for other consumers
 		return unknown, topicUnread
+	case seen.lastSubstitute.After(written(e).Add(-clockMargin)) && !seen.lastSubstitute.IsZero():
+		return unknown, idDiffers
 	}
 	if e.At.After(seen.lastEntry) {
 		return missing, consumerIdle
@@ -67,8 +71,8 @@ func (c *check) judgeAbsent(e operate.Event, r *record, seen evidence) (verdict,
 const defaultReplay = 24 * time.Hour
 
 // tooYoungToPrune decides for a new consumer, whose oldest entry is newer than the events that
-// waited for it. A prune keeps entries for the producer's retention. It may have been told a
-// shorter one, so the consumer must also still know the event that the topic delivered first.
+// waited for it. A prune keeps entries for the producer's retention. Not every shorter one leaves
+// a trace, so the consumer must also still know the event that the topic delivered first.
 func (c *check) tooYoungToPrune(e operate.Event, t *topic) bool {
 	return written(e).After(c.began.Add(-min(c.producer.Retention, defaultReplay))) &&
 		t.first != nil && c.events.find(t.first.id).has(prunable) &&

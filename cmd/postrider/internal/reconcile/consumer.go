@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/outbox/inbox"
 )
 
 // IntakePrefix begins the name under which "postrider consume" records arrivals in the inbox.
@@ -26,6 +27,10 @@ type evidence struct {
 	// lastEntry is the time of the newest inbox entry, and lastUnmatched that of the newest which
 	// belongs to no selected event.
 	lastEntry, lastUnmatched time.Time
+	// lastSubstitute is the time of the newest unmatched entry that lacks its producer's id.
+	lastSubstitute time.Time
+	// prunedEarly says that a prune has kept less than a day.
+	prunedEarly bool
 }
 
 // records reads a consumer's tables, and marks the events of a check.
@@ -72,7 +77,9 @@ func (r *records) unknownName(ctx context.Context) (err error) {
 		if name == "" {
 			break
 		}
-		names = append(names, strconv.Quote(strings.TrimPrefix(name, IntakePrefix)))
+		if name != inbox.PrunedEarly {
+			names = append(names, strconv.Quote(strings.TrimPrefix(name, IntakePrefix)))
+		}
 	}
 	hint := "the inbox is empty, so check --consumer-database"
 	if slices.Sort(names); len(names) > 0 {
@@ -108,7 +115,13 @@ func (r *records) read(ctx context.Context) error {
 	if err := r.scan(ctx, "the inbox's dead letters", dbapi.InboxPage{Consumer: r.Name, Dead: true}, inboxDead); err != nil {
 		return err
 	}
-	return r.findKeptSince(ctx)
+	if err := r.findKeptSince(ctx); err != nil {
+		return err
+	}
+	pruned, err := r.page(ctx, dbapi.InboxPage{Consumer: inbox.PrunedEarly, Limit: pageRows})
+	r.prunedEarly = len(pruned) == pageRows ||
+		slices.ContainsFunc(pruned, func(e dbapi.InboxEntry) bool { return e.Identity == r.Name || e.Identity == IntakePrefix+r.Name })
+	return err
 }
 
 // scan reads all entries of a name. Looking events up by their ids would not find the entries that
@@ -127,6 +140,9 @@ func (r *records) scan(ctx context.Context, table string, p dbapi.InboxPage, mar
 			event := r.match(entry.Identity, mark)
 			if event == nil {
 				r.lastUnmatched = later(r.lastUnmatched, at)
+				if consume.IsSubstitute(entry.Identity) {
+					r.lastSubstitute = later(r.lastSubstitute, at)
+				}
 				continue
 			}
 			// The handler behind a queue says nothing about the position in the broker.
@@ -249,7 +265,7 @@ func (r *records) readDiscarded(ctx context.Context, since time.Time) error {
 	return err
 }
 
-// findKeptSince runs last, so that it accounts for a prune during the check. A queue knows an
+// findKeptSince follows the scans, so that it accounts for a prune during the check. A queue knows an
 // event for as long as either its inbox or its history does.
 func (r *records) findKeptSince(ctx context.Context) (err error) {
 	if r.hasInbox || !r.hasQueue {

@@ -127,6 +127,17 @@ func TestRepair_LeavesEventsWhoseEntriesMayBePruned(t *testing.T) {
 		f.AssumeMissing = true
 		f.expectRepair(f.expect(Counts{Applied: 2, Missing: 3}), 1, 3, 4)
 	})
+	t.Run("a short prune has spared the first event", func(t *testing.T) {
+		f := newFixture(t)
+		f.deliver("orders", 5*time.Hour, 1, 2)
+		f.apply(4*time.Hour, 2)
+		f.apply(time.Hour, 1) // it was retried
+		box, err := inbox.New(outbox.SQLite, inbox.Config{})
+		testutil.Must(t, err)
+		_, err = box.Prune(t.Context(), f.db, "billing", inbox.Retention{Replay: time.Hour, Redelivery: time.Hour})
+		testutil.Must(t, err)
+		f.expectRepair(f.expect(Counts{Applied: 1, Unknown: 1}, "inbox_pruned"))
+	})
 	t.Run("the events are old enough for any prune", func(t *testing.T) {
 		f := newFixture(t)
 		f.producer.Retention = 10 * day
@@ -185,6 +196,17 @@ func TestRepair_LeavesATopicThatTheConsumerMayNotRecord(t *testing.T) {
 	f.expectRepair(f.expect(Counts{Applied: 1, Missing: 1}), 2)
 	f.entry("billing", "mail/0/17", time.Hour) // the position of a message without an id
 	f.expectRepair(f.expect(Counts{Applied: 1, Unknown: 1}, "topic_unread"))
+}
+
+func TestRepair_LeavesEventsThatMayHaveArrivedUnderAnotherID(t *testing.T) {
+	f := newFixture(t).migrate(ofConsumer)
+	f.deliver("orders", 6*time.Hour, 1)
+	f.entry("consume:billing", id(1), 5*time.Hour)
+	f.deliver("orders", 4*time.Hour, 2)
+	f.entry("consume:billing", id(99)+" substitute id", 3*time.Hour)
+	f.deliver("orders", 2*time.Hour, 3, 4)
+	f.entry("consume:billing", id(4)+" substitute id", time.Hour) // id_from has found the producer's id
+	f.expectRepair(f.expect(Counts{Applied: 2, Missing: 1, Unknown: 1}, "other_id"), 3)
 }
 
 func TestCheck_SaysWhatTheHistoryLacks(t *testing.T) {
