@@ -12,11 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/sourcelog"
 )
 
-// Log lets "postrider consume" read messages again. Its result is internal to Postrider.
-func (c *Client) Log() sourcelog.Log { return &topicLog{cfg: c.cfg} }
+// Log lets a consumer read messages again. Its result is internal to Postrider.
+func (c *Client) Log() sourcelog.Log[consumer.Delivery] { return &topicLog{cfg: c.cfg} }
 
 // topicLog reads without joining the group.
 type topicLog struct {
@@ -182,7 +183,7 @@ func (l *topicLog) Locate(ctx context.Context, p sourcelog.Partition, t time.Tim
 }
 
 // Read sends the fetch itself, because polling does not tell when a range has no more records.
-func (l *topicLog) Read(ctx context.Context, p sourcelog.Partition, from, to int64, limit int) (records []sourcelog.Record, _ int64, _ error) {
+func (l *topicLog) Read(ctx context.Context, p sourcelog.Partition, from, to int64, limit int) (records []sourcelog.Record[consumer.Delivery], _ int64, _ error) {
 	at, want := l.addresses[p.Name], kmsg.NewFetchRequestTopicPartition()
 	want.Partition, want.FetchOffset, want.PartitionMaxBytes = at.id, from, sourcelog.ReadBytes
 	req := kmsg.NewPtrFetchRequest()
@@ -204,7 +205,7 @@ func (l *topicLog) Read(ctx context.Context, p sourcelog.Partition, from, to int
 		if r.Offset >= to || len(records) == limit {
 			return records, min(r.Offset, to), nil
 		}
-		records = append(records, sourcelog.Record{Delivery: decode(r), Offset: r.Offset})
+		records = append(records, sourcelog.Record[consumer.Delivery]{Delivery: decode(r), Offset: r.Offset})
 	}
 	return records, min(next, to), nil
 }

@@ -11,11 +11,14 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/sourcelog"
 )
 
-// Log lets "postrider consume" read messages again. Its result is internal to Postrider.
-func (c *Client) Log() sourcelog.Log { return &streamLog{own: &Client{cfg: c.given, given: c.given}} }
+// Log lets a consumer read messages again. Its result is internal to Postrider.
+func (c *Client) Log() sourcelog.Log[consumer.Delivery] {
+	return &streamLog{own: &Client{cfg: c.given, given: c.given}}
+}
 
 // streamLog gets single messages from the stream, and so needs no consumer of its own.
 type streamLog struct {
@@ -108,7 +111,7 @@ func (l *streamLog) next(ctx context.Context, subject string, from int64) (*jets
 const readMessages = 128
 
 // Read merges the messages of the consumer's subjects.
-func (l *streamLog) Read(ctx context.Context, _ sourcelog.Partition, from, to int64, limit int) (records []sourcelog.Record, next int64, err error) {
+func (l *streamLog) Read(ctx context.Context, _ sourcelog.Partition, from, to int64, limit int) (records []sourcelog.Record[consumer.Delivery], next int64, err error) {
 	heads := make([]*jetstream.RawStreamMsg, len(l.subjects))
 	for size := 0; from < to && len(records) < min(limit, readMessages) && size < sourcelog.ReadBytes; {
 		for i, subject := range l.subjects {
@@ -122,7 +125,7 @@ func (l *streamLog) Read(ctx context.Context, _ sourcelog.Partition, from, to in
 		if int64(m.Sequence) >= to {
 			return records, to, nil
 		}
-		records = append(records, sourcelog.Record{Delivery: decode(m), Offset: int64(m.Sequence)})
+		records = append(records, sourcelog.Record[consumer.Delivery]{Delivery: decode(m), Offset: int64(m.Sequence)})
 		from, size = int64(m.Sequence)+1, size+len(m.Data)
 	}
 	return records, from, nil

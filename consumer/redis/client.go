@@ -112,8 +112,8 @@ func (c *Client) hold(r reply) []consumer.Delivery {
 		record := c.cfg.record(entry)
 		place := sourcelog.Place{Partition: c.cfg.partitionName(), From: min(follows, record.Offset), Offset: record.Offset}
 		follows = max(follows, record.Offset+1) // a pending entry is before the group's position
-		c.held.Store(record.Position, nil)
-		record.Receipt = receipt{c, record.Position, place}
+		c.held.Store(record.Delivery.Position, nil)
+		record.Delivery.Receipt = receipt{c, record.Delivery.Position, place}
 		deliveries[i] = record.Delivery
 	}
 	return deliveries

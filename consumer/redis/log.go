@@ -14,8 +14,8 @@ import (
 	"github.com/postrider/postrider/internal/sourcelog"
 )
 
-// Log lets "postrider consume" read messages again. Its result is internal to Postrider.
-func (c *Client) Log() sourcelog.Log { return &streamLog{cfg: c.cfg} }
+// Log lets a consumer read messages again. Its result is internal to Postrider.
+func (c *Client) Log() sourcelog.Log[consumer.Delivery] { return &streamLog{cfg: c.cfg} }
 
 // streamLog reads ranges of the stream.
 type streamLog struct {
@@ -45,11 +45,11 @@ func (c Config) partitionName() string {
 	return "redis/" + url.PathEscape(c.Stream) + "/" + c.Group
 }
 
-func (c Config) record(entry any) sourcelog.Record {
+func (c Config) record(entry any) sourcelog.Record[consumer.Delivery] {
 	id := at[string](entry, 0)
-	r := sourcelog.Record{Delivery: consumer.Delivery{Message: decode(at[[]any](entry, 1)), Topic: c.Stream, Position: id}, Offset: offsetOf(id)}
+	r := sourcelog.Record[consumer.Delivery]{Delivery: consumer.Delivery{Message: decode(at[[]any](entry, 1)), Topic: c.Stream, Position: id}, Offset: offsetOf(id)}
 	if r.Offset != sourcelog.Unknown {
-		r.Time = time.UnixMilli(r.Offset >> sequenceBits)
+		r.Delivery.Time = time.UnixMilli(r.Offset >> sequenceBits)
 	}
 	return r
 }
@@ -120,13 +120,13 @@ while #entries < tonumber(ARGV[3]) and size < tonumber(ARGV[4]) do
 end
 return entries`
 
-func (l *streamLog) Read(ctx context.Context, _ sourcelog.Partition, from, to int64, limit int) (records []sourcelog.Record, next int64, _ error) {
+func (l *streamLog) Read(ctx context.Context, _ sourcelog.Partition, from, to int64, limit int) (records []sourcelog.Record[consumer.Delivery], next int64, _ error) {
 	entries, err := l.eval(ctx, rangeSource, idAt(from), idAt(to-1), min(limit, maxRead), sourcelog.ReadBytes)
 	next = to
 	for _, entry := range entries {
 		r := l.cfg.record(entry)
 		if r.Offset == sourcelog.Unknown {
-			return nil, 0, fmt.Errorf("the entry id %s has a sequence number above %d", r.Position, 1<<sequenceBits-1)
+			return nil, 0, fmt.Errorf("the entry id %s has a sequence number above %d", r.Delivery.Position, 1<<sequenceBits-1)
 		}
 		records, next = append(records, r), r.Offset+1
 	}

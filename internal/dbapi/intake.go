@@ -2,10 +2,10 @@ package dbapi
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -40,25 +40,10 @@ type Batch struct {
 	Consumer string
 	Messages []Message
 	// Moves come first in the transaction, in their order.
-	Moves []Move
+	Moves []sourcelog.Move
 	// DryRun rolls the transaction back.
 	DryRun bool
 }
-
-// Move changes a position that is exactly From. Otherwise its batch fails with [ErrMoved].
-type Move struct {
-	Name     string
-	From, To int64
-}
-
-// Absent is the From of a [Move] that creates a position.
-const Absent = -1
-
-// PositionTopic is the topic under which positions are kept among the inbox's versions.
-const PositionTopic = "postrider:position"
-
-// ErrMoved says that a position is not where a [Move] expected it. Nothing was stored.
-var ErrMoved = errors.New("the stored position has changed")
 
 // Due returns the indexes of the messages to store, given those that were new to the inbox.
 func (b Batch) Due(fresh []int) (due []int) {

@@ -1,31 +1,31 @@
 // Package sourcelog defines random access to a broker that keeps its messages after they are
-// acknowledged. "postrider consume" uses it to read what its database lacks.
+// acknowledged. A consumer uses it to read what its database lacks.
 //
 // Offsets grow within a partition, and need not be consecutive. A position is the offset from
 // which messages are still to be read.
+//
+// The type parameter D is always consumer.Delivery, which this package cannot import.
 package sourcelog
 
 import (
 	"context"
 	"time"
-
-	"github.com/postrider/postrider/consumer"
 )
 
 // Source is a consumer.Client whose receipts are [Placed].
-type Source interface {
+type Source[D any] interface {
 	// Log does no I/O. The log has a connection of its own.
-	Log() Log
+	Log() Log[D]
 }
 
 // Log reads what its client subscribes to, and changes nothing at the broker. One goroutine uses
 // it, and passes it only partitions of its last call of Partitions.
-type Log interface {
+type Log[D any] interface {
 	// Partitions may return none until the client has created its group.
 	Partitions(ctx context.Context) ([]Partition, error)
 	// Read returns the first messages in [from, to), at most limit and about [ReadBytes]. They are
 	// all messages in [from, next), and next is above from. They have no receipts.
-	Read(ctx context.Context, p Partition, from, to int64, limit int) (records []Record, next int64, err error)
+	Read(ctx context.Context, p Partition, from, to int64, limit int) (records []Record[D], next int64, err error)
 	// Locate returns the position of the first message that is not older than t, or else p.End.
 	Locate(ctx context.Context, p Partition, t time.Time) (int64, error)
 	Close()
@@ -54,9 +54,9 @@ type Partition struct {
 }
 
 // Record is a message of a [Log].
-type Record struct {
-	consumer.Delivery
-	Offset int64
+type Record[D any] struct {
+	Delivery D
+	Offset   int64
 }
 
 // Placed is a receipt that knows where its message is.

@@ -47,6 +47,15 @@ func (c *Conn) KeysWithout(ctx context.Context, header string) (keys []string, e
 	return keys, err
 }
 
+// Positions implements [dbapi.Intake].
+func (c *Conn) Positions(ctx context.Context, consumer string) (map[string]int64, error) {
+	db, err := c.db(ctx)
+	if err != nil {
+		return nil, relay.Unavailable(err)
+	}
+	return inboxdocs.Positions(ctx, db.InboxVersion, consumer)
+}
+
 // Classify implements [dbapi.Intake].
 func (*Conn) Classify(err error) inboxdb.Class { return inboxdocs.Classify(err) }
 
@@ -81,7 +90,7 @@ func (c *Conn) store(ctx context.Context, db *mongobase.DB, b dbapi.Batch) ([]in
 		return nil, err
 	}
 	for _, m := range b.Moves {
-		if err := move(ctx, db, b.Consumer, m); err != nil {
+		if err := inboxdocs.Move(ctx, db.InboxVersion, b.Consumer, m); err != nil {
 			return nil, err
 		}
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/consume"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -347,15 +348,15 @@ func TestConsume_APositionCommitsWithItsMessages(t *testing.T) {
 			from, to int64
 			want     error
 		}{
-			{0, 1, dbapi.ErrMoved},
-			{dbapi.Absent, 0, nil},
-			{dbapi.Absent, 5, dbapi.ErrMoved},
+			{0, 1, sourcelog.ErrMoved},
+			{sourcelog.Absent, 0, nil},
+			{sourcelog.Absent, 5, sourcelog.ErrMoved},
 			{0, 0, nil},
-			{1, 1, dbapi.ErrMoved},
+			{1, 1, sourcelog.ErrMoved},
 			{0, 1<<61 + 1, nil},
-			{1 << 61, 2, dbapi.ErrMoved},
+			{1 << 61, 2, sourcelog.ErrMoved},
 		} {
-			_, err := table.Store(t.Context(), dbapi.Batch{Consumer: "c", Messages: []dbapi.Message{m}, Moves: []dbapi.Move{{Name: "p", From: c.from, To: c.to}}})
+			_, err := table.Store(t.Context(), dbapi.Batch{Consumer: "c", Messages: []dbapi.Message{m}, Moves: []sourcelog.Move{{Name: "p", From: c.from, To: c.to}}})
 			if !errors.Is(err, c.want) {
 				t.Errorf("from %d to %d: %v, want %v", c.from, c.to, err, c.want)
 			}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/outage"
 	"github.com/postrider/postrider/internal/sourcelog"
@@ -23,28 +24,28 @@ const (
 	surveyTimeout  = 10 * time.Second
 )
 
-// follower stores messages so that the [positions] pass no message that the database lacks.
+// follower stores messages so that the positions pass no message that the database lacks.
 type follower struct {
 	*writer
-	log     sourcelog.Log // nil for a queue
+	log     sourcelog.Log[consumer.Delivery] // nil for a queue
 	backlog *backlog
 	gaps    outage.Tracker // fails while a gap cannot be read
 
 	nextSurvey time.Time
 	warned     bool
-	met        map[string]bool // the partitions that have delivered a message
-	earliest   positions       // the first that this process saw
+	met        map[string]bool     // the partitions that have delivered a message
+	earliest   sourcelog.Positions // the first that this process saw
 	// atBroker is the source's backlog or sourcelog.Unknown, and removed counts what it has dropped unread.
 	atBroker, removed atomic.Int64
 }
 
 func newFollower(db *database, room *backlog) *follower {
 	f := &follower{
-		writer: &writer{database: db, positions: positions{}}, backlog: room, met: map[string]bool{}, earliest: positions{},
+		writer: &writer{database: db, positions: sourcelog.Positions{}}, backlog: room, met: map[string]bool{}, earliest: sourcelog.Positions{},
 		gaps: outage.Tracker{What: "the source's log", Log: db.Logger},
 	}
 	f.atBroker.Store(sourcelog.Unknown)
-	if source, ok := db.Source.(sourcelog.Source); ok {
+	if source, ok := db.Source.(sourcelog.Source[consumer.Delivery]); ok {
 		f.log = source.Log()
 	}
 	return f
@@ -55,7 +56,7 @@ func (f *follower) store(ctx context.Context, messages []*message) {
 	for _, m := range messages {
 		if name := m.place.Partition; name != "" && !f.met[name] {
 			// The first message shows that the group exists. After a failure, one survey is enough.
-			if f.met[name] = true; len(f.met) == 1 || !f.positions.has(name) && !f.warned {
+			if f.met[name] = true; len(f.met) == 1 || !f.positions.Has(name) && !f.warned {
 				f.survey(ctx, m.place)
 			}
 		}
@@ -73,7 +74,7 @@ func (f *follower) store(ctx context.Context, messages []*message) {
 func (f *follower) follow(ctx context.Context) {
 	behind := false
 	for _, p := range f.survey(ctx, sourcelog.Place{}) {
-		to := min(max(p.First, p.Acked, f.positions[p.Name+rewound]), p.End)
+		to := min(max(p.First, p.Acked, f.positions[p.Name+sourcelog.Rewound]), p.End)
 		if at, ok := f.positions[p.Name]; ok && at < to {
 			behind = f.catchUp(ctx, p.Name, to) != nil || behind
 		}
@@ -91,9 +92,9 @@ func (f *follower) survey(ctx context.Context, arrived sourcelog.Place) []source
 	all, logErr := f.partitions(ctx)
 	f.nextSurvey = time.Now().Add(max(surveyInterval, surveySpacing*time.Since(began)))
 	if err = cmp.Or(err, logErr); err == nil {
-		err = f.move(ctx, f.positions.align(all, arrived)...)
+		err = f.move(ctx, f.positions.Align(all, arrived)...)
 	}
-	if errors.Is(err, dbapi.ErrMoved) { // another process has done it
+	if errors.Is(err, sourcelog.ErrMoved) { // another process has done it
 		err = f.load(ctx)
 	}
 	if err != nil && !f.warned && ctx.Err() == nil {
@@ -123,10 +124,10 @@ func (f *follower) load(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		var moves []dbapi.Move
+		var moves []sourcelog.Move
 		for name, at := range f.earliest {
 			if _, ok := stored[name]; !ok {
-				moves, stored[name] = append(moves, positions(stored).moveTo(name, at)), at
+				moves, stored[name] = append(moves, sourcelog.Positions(stored).MoveTo(name, at)), at
 			}
 		}
 		if len(moves) > 0 {
@@ -140,14 +141,14 @@ func (f *follower) load(ctx context.Context) error {
 
 func (f *follower) remember() {
 	for name, at := range f.positions {
-		if !f.earliest.has(name) && !strings.HasSuffix(name, rewound) {
+		if !f.earliest.Has(name) && !strings.HasSuffix(name, sourcelog.Rewound) {
 			f.earliest[name] = at
 		}
 	}
 }
 
 // move changes positions without storing a message.
-func (f *follower) move(ctx context.Context, moves ...dbapi.Move) error {
+func (f *follower) move(ctx context.Context, moves ...sourcelog.Move) error {
 	if len(moves) == 0 {
 		return nil
 	}
@@ -156,7 +157,7 @@ func (f *follower) move(ctx context.Context, moves ...dbapi.Move) error {
 		return err
 	})
 	if err == nil {
-		f.positions.apply(moves)
+		f.positions.Apply(moves)
 		f.remember()
 	}
 	return err
@@ -174,7 +175,7 @@ func (f *follower) catchUp(ctx context.Context, name string, to int64) error {
 	if n := f.applied.Load() - before; n > 0 {
 		f.Logger.Warn("messages were read again: the database was restored, lost commits or was rewound", "partition", name, "messages", n)
 	}
-	if err != nil && !errors.Is(err, dbapi.ErrMoved) && !errors.Is(err, errShrunk) && ctx.Err() == nil {
+	if err != nil && !errors.Is(err, sourcelog.ErrMoved) && !errors.Is(err, errShrunk) && ctx.Err() == nil {
 		sleep(ctx, f.gaps.Fail(time.Now(), fmt.Errorf("read %s from position %d: %w", name, f.positions[name], err)))
 	}
 	return err
@@ -218,20 +219,20 @@ func (f *follower) step(ctx context.Context, name string, to int64) error {
 	}
 	f.backlog.credit -= len(messages)
 	if !f.write(ctx, messages) {
-		return dbapi.ErrMoved
+		return sourcelog.ErrMoved
 	}
 	if from == next {
 		return nil
 	}
-	return f.move(ctx, f.positions.moveTo(name, next))
+	return f.move(ctx, f.positions.MoveTo(name, next))
 }
 
 // pass moves a position over removed messages. Only the process that moves it reports them.
 func (f *follower) pass(ctx context.Context, p sourcelog.Partition, from, to int64) error {
-	if err := f.move(ctx, f.positions.moveTo(p.Name, to)); err != nil {
+	if err := f.move(ctx, f.positions.MoveTo(p.Name, to)); err != nil {
 		return err
 	}
-	from = max(from, f.positions[p.Name+rewound]) // the messages before that were read
+	from = max(from, f.positions[p.Name+sourcelog.Rewound]) // the messages before that were read
 	if p.Counted && from < to {
 		f.removed.Add(to - from)
 		f.Logger.Error("the broker has removed messages before they were read", "partition", p.Name, "at_most", to-from, "first", from, "last", to-1,

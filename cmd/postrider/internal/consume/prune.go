@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/outage"
 	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/outbox/inbox"
@@ -36,7 +37,7 @@ func (c *Config) pruneInbox(ctx context.Context) {
 // retention returns the age from which entries are not needed, or 0 if it is unknown. It goes by
 // the oldest message, because a broker can keep messages beyond its configured retention.
 func (c *Config) retention(ctx context.Context) (time.Duration, error) {
-	source, ok := c.Source.(sourcelog.Source)
+	source, ok := c.Source.(sourcelog.Source[consumer.Delivery])
 	if c.InboxRetention > 0 || !ok {
 		return c.InboxRetention, nil
 	}
@@ -50,17 +51,17 @@ func (c *Config) retention(ctx context.Context) (time.Duration, error) {
 	}
 	var oldest time.Duration
 	for _, p := range all {
-		var first []sourcelog.Record
+		var first []sourcelog.Record[consumer.Delivery]
 		for from := p.First; from < p.End && len(first) == 0; {
 			if first, from, err = log.Read(ctx, p, from, p.End, 1); err != nil {
 				return 0, err
 			}
 		}
 		if len(first) > 0 {
-			if first[0].Time.Unix() <= 0 {
+			if first[0].Delivery.Time.Unix() <= 0 {
 				return 0, nil
 			}
-			oldest = max(oldest, time.Since(first[0].Time))
+			oldest = max(oldest, time.Since(first[0].Delivery.Time))
 		}
 	}
 	return oldest + pruneMargin, nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/outage"
@@ -17,7 +18,7 @@ import (
 // Rewind moves the consumer's positions back to a time, and returns the partitions that it has
 // moved. It needs the Name, Source and Table of cfg. Running readers notice it by themselves.
 func Rewind(ctx context.Context, cfg Config, since time.Time) (moved []string, _ error) {
-	source, ok := cfg.Source.(sourcelog.Source)
+	source, ok := cfg.Source.(sourcelog.Source[consumer.Delivery])
 	if !ok {
 		return nil, relay.Hint(errors.New("a queue keeps no acknowledged messages"), `"postrider replay" sends events again from the consumer's history`)
 	}
@@ -49,16 +50,16 @@ var errNoPosition = relay.Hint(errors.New("the consumer has no position in this 
 func (c *Config) moveBack(ctx context.Context, name string, to int64) (bool, error) {
 	for {
 		stored, err := c.Table.Positions(ctx, c.owner())
-		p := positions(stored)
-		if err != nil || !p.has(name) {
+		p := sourcelog.Positions(stored)
+		if err != nil || !p.Has(name) {
 			return false, cmp.Or(err, errNoPosition)
 		}
 		if p[name] <= to {
 			return false, nil
 		}
-		moves := []dbapi.Move{p.moveTo(name, to), p.moveTo(name+rewound, max(p[name], p[name+rewound]))}
+		moves := []sourcelog.Move{p.MoveTo(name, to), p.MoveTo(name+sourcelog.Rewound, max(p[name], p[name+sourcelog.Rewound]))}
 		_, err = c.Table.Store(ctx, dbapi.Batch{Consumer: c.owner(), Moves: moves})
-		if err == nil || !errors.Is(err, dbapi.ErrMoved) && c.Table.Classify(err) != inboxdb.Busy {
+		if err == nil || !errors.Is(err, sourcelog.ErrMoved) && c.Table.Classify(err) != inboxdb.Busy {
 			return err == nil, err
 		}
 		sleep(ctx, outage.Jitter(5*time.Millisecond)) // after its end, the next query fails

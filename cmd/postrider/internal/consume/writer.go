@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -23,7 +24,7 @@ const (
 // fault. After every other error, the same batch is tried again.
 type writer struct {
 	*database
-	positions                   positions
+	positions                   sourcelog.Positions
 	former                      formerKeys
 	applied, repeated, rejected atomic.Int64
 	applyTime, lag              relay.Histogram
@@ -33,7 +34,7 @@ type writer struct {
 // has changed, or if ctx has ended.
 func (w *writer) write(ctx context.Context, messages []*message) bool {
 	for len(messages) > 0 {
-		n, _ := w.positions.plan(messages[:batchLength(messages)])
+		n, _ := plan(w.positions, messages[:batchLength(messages)])
 		if n == 0 || !w.commit(ctx, messages[:n]) {
 			return false
 		}
@@ -60,7 +61,7 @@ func (w *writer) commit(ctx context.Context, batch []*message) bool {
 		batch = slices.DeleteFunc(slices.Clone(batch), (*message).isLost)
 		for {
 			switch err = w.transact(ctx, batch, rejections); {
-			case errors.Is(err, dbapi.ErrMoved), relay.IsRejected(err) && len(batch) > 1:
+			case errors.Is(err, sourcelog.ErrMoved), relay.IsRejected(err) && len(batch) > 1:
 				return nil
 			case !relay.IsRejected(err) || rejections == maxRejections:
 				return err
@@ -82,9 +83,9 @@ func (w *writer) commit(ctx context.Context, batch []*message) bool {
 }
 
 func (w *writer) transact(ctx context.Context, batch []*message, rejections int) (err error) {
-	n, moves := w.positions.plan(batch)
+	n, moves := plan(w.positions, batch)
 	if n < len(batch) { // a lost message has left a gap
-		return dbapi.ErrMoved
+		return sourcelog.ErrMoved
 	}
 	if err := w.former.apply(ctx, w.Table, batch); err != nil {
 		return err
@@ -97,13 +98,13 @@ func (w *writer) transact(ctx context.Context, batch []*message, rejections int)
 				return fmt.Errorf("read the size limit of a statement: %w", err)
 			}
 		}
-		b.Messages = append(b.Messages, dbapi.Message{ID: events[i].ID, Rows: w.rows(m, rejections, maxStored), Again: w.positions.isRewound(m.place)})
+		b.Messages = append(b.Messages, dbapi.Message{ID: events[i].ID, Rows: w.rows(m, rejections, maxStored), Again: isRewound(w.positions, m.place)})
 	}
 	stored, err := w.Table.Store(ctx, b)
 	if err != nil {
 		return concealed{err, events}
 	}
-	w.positions.apply(moves)
+	w.positions.Apply(moves)
 	for _, m := range batch {
 		m.stored = true
 	}

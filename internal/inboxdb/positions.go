@@ -1,0 +1,33 @@
+package inboxdb
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/outbox"
+)
+
+// Both statements go by the primary key.
+const (
+	insertPosition = "INTO {{inbox_version}} (version, consumer, topic, key) VALUES ($1::bigint, $2::text, $3::text, $4::text)"
+	updatePosition = "UPDATE {{inbox_version}} SET version = $1::bigint WHERE consumer = $2::text AND topic = $3::text AND key = $4::text AND version = $5::bigint"
+)
+
+// MoveInSQL makes a move in a SQL database. Its two positions must differ, because some databases
+// do not count a row that an update leaves as it is.
+func MoveInSQL(ctx context.Context, tx outbox.Tx, d *sqldialect.Dialect, names outbox.Names, consumer string, m sourcelog.Move) error {
+	statement, args := d.InsertIgnore.Of(insertPosition), []any{m.To, consumer, sourcelog.PositionTopic, m.Name}
+	if m.From != sourcelog.Absent {
+		statement, args = updatePosition, append(args, m.From)
+	}
+	result, err := tx.ExecContext(ctx, d.Static(names, statement), args...)
+	if err != nil {
+		return err
+	}
+	rows, err := result.RowsAffected()
+	if err == nil && rows == 0 {
+		return sourcelog.ErrMoved
+	}
+	return err
+}

@@ -1,0 +1,76 @@
+package sourcelog
+
+import (
+	"errors"
+)
+
+// Positions are a consumer's stored positions, as one process last saw them. A partition without
+// one is read as a queue.
+type Positions map[string]int64
+
+// PositionTopic is the topic under which positions are kept among the inbox's versions.
+const PositionTopic = "postrider:position"
+
+// Rewound is appended to a partition's name for the position that it had before a rewind, or 0.
+// Messages up to there are delivered although the inbox knows them.
+const Rewound = "\trewound"
+
+// Move changes a position that is exactly From. Otherwise its transaction fails with [ErrMoved].
+type Move struct {
+	Name     string
+	From, To int64
+}
+
+// Absent is the From of a [Move] that creates a position.
+const Absent = -1
+
+// ErrMoved says that a position is not where a [Move] expected it. Nothing was stored.
+var ErrMoved = errors.New("the stored position has changed")
+
+// MoveTo returns the move that changes or creates a position.
+func (p Positions) MoveTo(name string, to int64) Move {
+	from, ok := p[name]
+	if !ok {
+		from = Absent
+	}
+	return Move{Name: name, From: from, To: to}
+}
+
+// Apply records moves that have committed.
+func (p Positions) Apply(moves []Move) {
+	for _, m := range moves {
+		p[m.Name] = m.To
+	}
+}
+
+// Has reports whether a position exists.
+func (p Positions) Has(name string) bool {
+	_, ok := p[name]
+	return ok
+}
+
+// Align returns the moves that give new and recreated partitions a position, and end the rewinds
+// that are complete. arrived is a message's place, for a group whose position is unknown.
+func (p Positions) Align(all []Partition, arrived Place) (moves []Move) {
+	known := map[string]bool{}
+	for _, part := range all {
+		known[part.Topic] = known[part.Topic] || p.Has(part.Name)
+	}
+	for _, part := range all {
+		at, ok := p[part.Name]
+		switch {
+		case ok && at <= part.End:
+		case !ok && known[part.Topic]: // it was added to a topic that is being read
+			moves = append(moves, p.MoveTo(part.Name, part.First))
+		case !ok && part.Incomplete: // or the unavailable partition would later pass for an added one
+		case part.Acked != Unknown:
+			moves = append(moves, p.MoveTo(part.Name, min(max(part.First, part.Acked), part.End)))
+		case part.Name == arrived.Partition:
+			moves = append(moves, p.MoveTo(part.Name, arrived.Offset))
+		}
+		if until := p[part.Name+Rewound]; until > 0 && (at >= until || until > part.End) {
+			moves = append(moves, p.MoveTo(part.Name+Rewound, 0))
+		}
+	}
+	return moves
+}
