@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -102,10 +103,11 @@ func (l *topicLog) describe(ctx context.Context) (all []sourcelog.Partition, err
 	}
 	l.addresses = map[string]address{}
 	for _, topic := range resp.Topics { // Receive reports a missing topic
+		epoch := int64(binary.BigEndian.Uint64(topic.TopicID[:]) >> 1)
 		for _, p := range topic.Partitions {
 			name := partitionName(l.cfg.Group, *topic.Topic, p.Partition)
 			l.addresses[name] = address{topic.TopicID, p.Partition, p.Leader}
-			all = append(all, sourcelog.Partition{Name: name, Topic: *topic.Topic, Counted: true})
+			all = append(all, sourcelog.Partition{Name: name, Topic: *topic.Topic, Epoch: epoch, Counted: true})
 		}
 	}
 	return all, nil

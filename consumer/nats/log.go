@@ -64,6 +64,9 @@ func (l *streamLog) Partitions(ctx context.Context) ([]sourcelog.Partition, erro
 		// Under the other policies, the acknowledgements of other consumers remove messages all the time.
 		Counted: len(l.subjects) == 0 || stream.Config.Retention == jetstream.LimitsPolicy,
 	}
+	if stream.State.Msgs == 0 || !stream.State.FirstTime.Before(stream.Created) { // otherwise it is a copy, with the old numbers
+		p.Epoch = max(stream.Created.UnixMilli(), 0)
+	}
 	switch {
 	case !p.Counted:
 	case p.Backlog == 0 && len(l.subjects) > 0: // the rest has other subjects

@@ -15,6 +15,12 @@ const PositionTopic = "postrider:position"
 // Messages up to there are delivered although the inbox knows them.
 const Rewound = "\trewound"
 
+// Epoch is appended to a partition's name for the [Partition.Epoch] that its position belongs to.
+const Epoch = "\tepoch"
+
+// epochSlack allows for a server that tells a slightly different time of creation after a restart.
+const epochSlack = 1000
+
 // Move changes a position that is exactly From. Otherwise its transaction fails with [ErrMoved].
 type Move struct {
 	Name     string
@@ -58,7 +64,10 @@ func (p Positions) Align(all []Partition, arrived Place) (moves []Move) {
 	}
 	for _, part := range all {
 		at, ok := p[part.Name]
+		recreated := p.isRecreated(part)
 		switch {
+		case recreated: // its new group may have started anywhere
+			moves = append(moves, p.MoveTo(part.Name, part.First))
 		case ok && at <= part.End:
 		case !ok && known[part.Topic]: // it was added to a topic that is being read
 			moves = append(moves, p.MoveTo(part.Name, part.First))
@@ -68,9 +77,18 @@ func (p Positions) Align(all []Partition, arrived Place) (moves []Move) {
 		case part.Name == arrived.Partition:
 			moves = append(moves, p.MoveTo(part.Name, arrived.Offset))
 		}
-		if until := p[part.Name+Rewound]; until > 0 && (at >= until || until > part.End) {
+		if recreated || part.Epoch != 0 && !p.Has(part.Name+Epoch) {
+			moves = append(moves, p.MoveTo(part.Name+Epoch, part.Epoch))
+		}
+		if until := p[part.Name+Rewound]; until > 0 && (recreated || at >= until || until > part.End) {
 			moves = append(moves, p.MoveTo(part.Name+Rewound, 0))
 		}
 	}
 	return moves
+}
+
+func (p Positions) isRecreated(part Partition) bool {
+	stored, ok := p[part.Name+Epoch]
+	apart := max(stored-part.Epoch, part.Epoch-stored)
+	return ok && part.Epoch != 0 && (apart > epochSlack || apart > 0 && p[part.Name] > part.End)
 }

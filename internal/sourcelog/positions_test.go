@@ -17,3 +17,19 @@ func TestAlignGivesEachPartitionAPosition(t *testing.T) {
 		t.Errorf("positions %v, want %v", p, want)
 	}
 }
+
+func TestAlignStartsARecreatedPartitionAtItsBeginning(t *testing.T) {
+	for name, c := range map[string]struct{ epoch, end, want, wantEpoch int64 }{
+		"longer than before": {9000, 40, 1, 9000},
+		"recreated at once":  {5001, 10, 1, 5001},
+		"restarted":          {5001, 40, 20, 5000},
+		"truncated":          {5000, 10, 10, 5000},
+		"epoch unknown":      {0, 40, 20, 5000},
+	} {
+		p := Positions{"p": 20, "p" + Epoch: 5000}
+		p.Apply(p.Align([]Partition{{Name: "p", Epoch: c.epoch, First: 1, Acked: c.end, End: c.end}}, Place{}))
+		if p["p"] != c.want || p["p"+Epoch] != c.wantEpoch {
+			t.Errorf("%s: positions %v, want %d in epoch %d", name, p, c.want, c.wantEpoch)
+		}
+	}
+}

@@ -41,6 +41,9 @@ const Unknown = -1
 type Partition struct {
 	// Name is stored with the position, so it must never change.
 	Name, Topic string
+	// Epoch changes when the topic is recreated: it is a random number, or the time of creation in
+	// milliseconds. It is 0 if it is unknown, or if a new topic repeats no offset.
+	Epoch int64
 	// The broker has the messages in [First, End).
 	First, End int64
 	// Acked is the group's position, or Unknown.

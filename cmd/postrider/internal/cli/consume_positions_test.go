@@ -114,8 +114,9 @@ func transactionalLog(t *testing.T) logSource {
 	}}
 }
 
-func kafkaLogAt(t *testing.T, address string) logSource {
-	topic := rand.Text()
+func kafkaLogAt(t *testing.T, address string) logSource { return kafkaTopicAt(t, address, rand.Text()) }
+
+func kafkaTopicAt(t *testing.T, address, topic string) logSource {
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
 	testutil.Must(t, err)
 	t.Cleanup(client.Close)
@@ -297,11 +298,35 @@ func TestConsume_ReadsARecreatedStream(t *testing.T) {
 	_, err := in.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: in.stream, Subjects: []string{in.stream + ".>"}})
 	testutil.Must(t, err)
 	s.fill(0, 2)
-	readLog(t, table, s, "")
+	readLog(t, table, s, "end")
 	d.awaitNumbers(t, 0, 5, 0, 2)
-	if got := d.texts(t, "SELECT version FROM inbox_version"); !slices.Equal(got, []string{"3"}) {
+	if got := d.texts(t, "SELECT version FROM inbox_version WHERE key NOT LIKE '%epoch'"); !slices.Equal(got, []string{"3"}) {
 		t.Errorf("positions %v", got)
 	}
+}
+
+func TestConsume_ReadsARecreatedTopicThatHasPassedItsPosition(t *testing.T) {
+	t.Parallel()
+	eachLog(t, "kfake", "kafka", func(t *testing.T, s logSource) {
+		d := newFileDB(t)
+		table := openIntake(t, d)
+		s.fill(0, 3)
+		_, stop := readLog(t, table, s, "")
+		d.awaitNumbers(t, 0, 3)
+		stop()
+		broker, topic := s.destination(t)
+		address := strings.TrimPrefix(broker, "kafka://")
+		client, err := kgo.NewClient(kgo.SeedBrokers(address))
+		testutil.Must(t, err)
+		defer client.Close()
+		remove := kmsg.NewPtrDeleteTopicsRequest()
+		remove.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: &topic}}
+		_, err = remove.RequestWith(t.Context(), client)
+		testutil.Must(t, err)
+		kafkaTopicAt(t, address, topic).fill(3, 10)
+		readLog(t, table, s, "end")
+		d.awaitNumbers(t, 0, 10)
+	})
 }
 
 func TestConsume_KeepsItsStartWhileAPartitionIsUnavailable(t *testing.T) {

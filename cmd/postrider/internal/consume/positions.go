@@ -19,7 +19,8 @@ import (
 //	the group is ahead of the position    the [follower] reads the gap from the log first
 //	the group is behind it                its messages are stored as usual, and the inbox skips them
 //	the log begins after it               the messages in between are reported as removed
-//	the log ends before it                the topic was recreated, and the position starts again
+//	the log ends before it                the broker has lost its tail, and the group's position applies
+//	the log has another epoch             the topic was recreated, and is read from its beginning
 
 // plan returns how many of the first messages leave no gap, and the moves over them. The moves
 // are sorted, so that transactions do not deadlock.
