@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/postrider/postrider/internal/sourcereport"
 )
@@ -9,11 +10,15 @@ import (
 // atSource returns what the processes of a consumer report of their broker. Each knows the whole
 // backlog, and a share of the removed messages.
 func (s *Status) atSource() (concerns []Concern) {
-	var backlog, removed int64
+	var backlogs []int64
+	var removed int64
 	for _, r := range s.Relays {
 		if !r.expired {
-			backlog, removed = max(backlog, r.report.SourceBacklog), removed+r.report.SourceRemoved
+			backlogs, removed = append(backlogs, r.report.SourceBacklog), removed+r.report.SourceRemoved
 		}
+	}
+	if len(backlogs) == 0 {
+		return nil
 	}
 	if removed > 0 {
 		concerns = append(concerns, Concern{
@@ -21,7 +26,12 @@ func (s *Status) atSource() (concerns []Concern) {
 			Hint: sourcereport.RemovedHint + " A restart of the consumer clears this report.",
 		})
 	}
-	if backlog > 0 {
+	if backlog := slices.Max(backlogs); backlog < 0 {
+		concerns = append(concerns, Concern{
+			Kind: "note", Text: "Messages that wait in the broker: unknown",
+			Hint: "Pub/Sub and AMQP 1.0 show the number only in their own monitoring. Another broker has not answered yet, or the consumer lacks a privilege.",
+		})
+	} else if backlog > 0 {
 		concerns = append(concerns, Concern{
 			Kind: "note", Text: fmt.Sprintf("Messages that wait in the broker: %d", backlog),
 			Hint: "The consumer reads them while it has fewer than max_backlog undelivered events.",

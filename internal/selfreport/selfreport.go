@@ -26,7 +26,7 @@ type Report struct {
 	// Partial says that the lists are incomplete.
 	Partial bool `json:"partial,omitempty"`
 	// SourceBacklog counts the messages that wait in a consumer's broker, and SourceRemoved those
-	// that it has removed before they were read.
+	// that it has removed before they were read. An unknown backlog is negative.
 	SourceBacklog int64 `json:"source_backlog,omitempty"`
 	SourceRemoved int64 `json:"source_removed,omitempty"`
 }
@@ -82,7 +82,7 @@ const (
 // Attach adds the report to the lines of a renewal.
 func (r Report) Attach(lines []string) []string {
 	switch last := len(lines) - 1; {
-	case r.IsZero() && r.SourceBacklog+r.SourceRemoved == 0:
+	case r.IsZero() && r.SourceBacklog == 0 && r.SourceRemoved == 0:
 		return lines
 	case last >= 0 && strings.HasPrefix(lines[last], "="):
 		return append(lines[:last:last], lines[last]+separator+r.encode())

@@ -37,7 +37,7 @@ func Attach(ctx context.Context, lines []string) []string {
 		return lines
 	}
 	s := check()
-	if s.Err == nil && s.Backlog+s.Removed == 0 {
+	if s.Err == nil && s.Backlog == 0 && s.Removed == 0 {
 		return lines
 	}
 	rest, encoded := selfreport.Detach(lines)

@@ -135,7 +135,7 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 	log.Info("consumer started", "version", c.assembler.version, "name", one.Name, "tables", d.Prefix, "inspect", c.term.scope.Command("postrider status"))
 	report := func() sourcereport.State {
 		backlog, removed := intake.current.Load().AtSource()
-		return sourcereport.State{Err: ready(), Backlog: max(backlog, 0), Removed: removed}
+		return sourcereport.State{Err: ready(), Backlog: backlog, Removed: removed}
 	}
 	c.reloads.running, c.reloads.page, c.reloads.log, c.reloads.reading = a, page, log, intake
 	err = runTogether(sourcereport.With(ctx, report), a.relay.Run, func(ctx context.Context) error {

@@ -74,6 +74,12 @@ func TestConsume_FromPubSub(t *testing.T) {
 	testutil.Must(t, err)
 	url := "pubsub://shop?emulator=" + server.Addr
 	relayAndConsume(t, "orders", url, url+"&subscription=billing")
+
+	env := newFileDB(t).env()
+	startConsumer(t, env, "billing", url+"&subscription=billing", "stdout:")
+	testutil.Eventually(t, "status says that the backlog is unknown", func() bool {
+		return strings.Contains(must(t, env, "status", "--consumer", "billing"), "in the broker: unknown")
+	})
 }
 
 func TestConsume_FromRabbitMQ(t *testing.T) {
