@@ -29,7 +29,7 @@ func TestReleases_RunOnTheCurrentTables(t *testing.T) {
 }
 
 func runsOnTheCurrentTables(t *testing.T, r release) {
-	released := r.build(t)
+	released := testenv.ReleasedCommand(t, r.commit)
 	if r.hasMongoDB() {
 		t.Run("mongodb", func(t *testing.T) { opensWholeOnMongoDB(t, released, r.recorded(), true) })
 	}
@@ -50,21 +50,6 @@ func runsOnTheCurrentTables(t *testing.T, r release) {
 			}
 		})
 	})
-}
-
-// build builds the release's postrider command from the repository's history.
-func (r release) build(t *testing.T) string {
-	t.Helper()
-	dir := t.TempDir()
-	if out, err := exec.CommandContext(t.Context(), scripts+"extract.sh", r.commit, dir).CombinedOutput(); err != nil {
-		tier.Missing(t, "the "+r.name+" release's commit", string(out))
-	}
-	build := exec.CommandContext(t.Context(), "go", "build", "-C", dir, "-ldflags=-s -w", "./cmd/postrider")
-	build.Env = append(os.Environ(), "GOWORK="+filepath.Join(dir, "go.work"))
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the %s release: %v\n%s", r.name, err, out)
-	}
-	return filepath.Join(dir, "postrider")
 }
 
 const readOnlyMapping = `
