@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -22,6 +23,11 @@ type Consumer struct {
 	counts counters
 
 	started time.Time
+
+	checkpoints   *checkpointer // nil for a queue
+	firstDelivery sync.Once
+	// admitting is held to decode messages and to take them in hand.
+	admitting sync.Mutex
 
 	// The two things that can be away.
 	source, database outage.Tracker
@@ -68,22 +74,27 @@ func (c *Consumer) Run(ctx context.Context) error {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 
-	var extending, workers sync.WaitGroup
+	var extending, checkpointing, workers sync.WaitGroup
 	if e, ok := c.cfg.Client.(Extender); ok {
 		worked, stop := context.WithCancel(context.WithoutCancel(ctx))
 		defer extending.Wait()
 		defer stop()
 		extending.Go(func() { c.extend(worked, e) })
 	}
+	begin := func(j *job) { workers.Go(func() { c.work(life, ctx, j) }) }
+	if source, ok := c.cfg.Client.(sourcelog.Source[Delivery]); ok {
+		c.checkpoints = newCheckpointer(c, source.Log(), begin)
+		defer c.checkpoints.close(ctx)
+		checkpointing.Go(func() { c.checkpoints.run(ctx) })
+	}
 	checkPool := c.watchPool()
 	for ctx.Err() == nil {
 		checkPool()
-		c.receive(ctx, func(j *job) {
-			workers.Go(func() { c.work(life, ctx, j) })
-		})
+		c.receive(ctx, begin)
 	}
 	drained := time.AfterFunc(c.cfg.DrainTimeout, end)
 	defer drained.Stop()
+	checkpointing.Wait()
 	workers.Wait()
 	return nil
 }
@@ -105,15 +116,23 @@ func (c *Consumer) receive(ctx context.Context, begin func(*job)) {
 		return
 	}
 	c.source.Succeed()
-	c.counts.received.Add(int64(len(deliveries)))
+	if c.checkpoints != nil && len(deliveries) > 0 {
+		// The group exists by now. What a restore has lost must precede these messages.
+		c.firstDelivery.Do(func() { c.checkpoints.checkpoint(ctx, placeOf(deliveries[0].Receipt)) })
+	}
+	c.admitting.Lock()
+	defer c.admitting.Unlock()
 	for _, d := range deliveries {
-		j := &job{Delivery: d}
-		if j.event, err = c.decode(&d); err != nil {
-			j.foreign = err
-		}
-		if c.hand.put(j) {
-			begin(j)
-		}
+		c.admit(d, begin)
+	}
+}
+
+func (c *Consumer) admit(d Delivery, begin func(*job)) {
+	c.counts.received.Add(1)
+	j := &job{Delivery: d}
+	j.event, j.foreign = c.decode(&d)
+	if c.hand.put(j) {
+		begin(j)
 	}
 }
 
@@ -125,6 +144,9 @@ const longestSearch = time.Minute
 func (c *Consumer) work(ctx, stop context.Context, j *job) {
 	for ; j != nil; j = c.hand.next(j) {
 		done := c.finish(ctx, stop, j)
+		if done && c.checkpoints != nil {
+			c.checkpoints.trail.add(placeOf(j.Receipt), j.event.ID)
+		}
 		// A client whose broker does not answer must not hold the others up.
 		settle, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 		end := j.Receipt.Return

@@ -55,6 +55,7 @@ func (h *hand) room(ctx context.Context) int {
 	for waited := false; ctx.Err() == nil; {
 		switch n := h.free(); {
 		case n > 0 && (waited || n >= h.messages/4):
+			h.wake() // a checkpoint may wait for room too
 			return n
 		case n > 0:
 			wait(ctx, nil, 5*time.Millisecond)
@@ -67,6 +68,13 @@ func (h *hand) room(ctx context.Context) int {
 		}
 	}
 	return 0
+}
+
+func (h *hand) wake() {
+	select {
+	case h.freed <- struct{}{}:
+	default:
+	}
 }
 
 func (h *hand) free() int {
@@ -102,10 +110,7 @@ func (h *hand) next(j *job) *job {
 	defer h.mu.Unlock()
 	delete(h.jobs, j)
 	h.bytes -= int64(len(j.Payload))
-	select {
-	case h.freed <- struct{}{}:
-	default:
-	}
+	h.wake()
 	key := j.event.Key
 	if key == "" {
 		return nil
@@ -126,7 +131,9 @@ func (h *hand) receipts() []Receipt {
 	defer h.mu.Unlock()
 	all := make([]Receipt, 0, len(h.jobs))
 	for j := range h.jobs {
-		all = append(all, j.Receipt)
+		if _, own := j.Receipt.(logReceipt); !own {
+			all = append(all, j.Receipt)
+		}
 	}
 	return all
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/memory"
 	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox/inbox"
 )
@@ -68,10 +69,15 @@ func TestInbox_NeedsNoSQL(t *testing.T) {
 var errConflict = errors.New("write conflict")
 
 type records struct {
-	inbox   map[string]bool
-	dead    map[string]inboxdb.DeadLetter
-	crashes map[string]int
-	applied []string // the handler's own data
+	inbox     map[string]bool
+	dead      map[string]inboxdb.DeadLetter
+	crashes   map[string]int
+	applied   []string // the handler's own data
+	positions sourcelog.Positions
+}
+
+func (r records) clone() records {
+	return records{maps.Clone(r.inbox), maps.Clone(r.dead), maps.Clone(r.crashes), slices.Clone(r.applied), maps.Clone(r.positions)}
 }
 
 // memoryDB serves one consumer. It runs one transaction at a time, on a copy of its records.
@@ -85,7 +91,7 @@ func (db *memoryDB) open(inboxdb.Config) (inboxdb.DB[consumer.Event], error) { r
 
 func (db *memoryDB) Begin(context.Context) (inboxdb.Tx[consumer.Event], error) {
 	db.mu.Lock()
-	return &memoryTx{records{maps.Clone(db.inbox), maps.Clone(db.dead), maps.Clone(db.crashes), slices.Clone(db.applied)}, db}, nil
+	return &memoryTx{db.clone(), db}, nil
 }
 
 func (*memoryDB) Classify(err error) inboxdb.Class {
@@ -161,4 +167,24 @@ func (tx *memoryTx) SetCrashes(_ context.Context, id string, n int) error {
 func (tx *memoryTx) RemoveCrashes(_ context.Context, id string) error {
 	delete(tx.crashes, id)
 	return nil
+}
+
+func (tx *memoryTx) Positions(context.Context, []string) (sourcelog.Positions, error) {
+	return maps.Clone(tx.positions), nil
+}
+
+func (tx *memoryTx) Move(_ context.Context, m sourcelog.Move) error {
+	if tx.positions.MoveTo(m.Name, m.To) != m {
+		return sourcelog.ErrMoved
+	}
+	tx.positions[m.Name] = m.To
+	return nil
+}
+
+func (tx *memoryTx) Claim(_ context.Context, ids []string) (int, error) {
+	before := len(tx.inbox)
+	for _, id := range ids {
+		tx.inbox[id] = true
+	}
+	return len(tx.inbox) - before, nil
 }

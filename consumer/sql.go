@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
@@ -222,4 +223,40 @@ func (t *sqlTx) SetCrashes(ctx context.Context, id string, n int) error {
 func (t *sqlTx) RemoveCrashes(ctx context.Context, id string) error {
 	_, err := t.tx.ExecContext(ctx, t.db.crashes.remove, t.db.cfg.Consumer, id)
 	return err
+}
+
+const (
+	// checkPositions tests the privileges. It also begins a transaction of package pgxinbox, which a query does not.
+	checkPositions = `UPDATE {{inbox_version}} SET version = version WHERE 1 = 0`
+	selectPosition = `SELECT version FROM {{inbox_version}} WHERE consumer = $1::text AND topic = $2::text AND key = $3::text`
+)
+
+// Positions asks for each name, because [PgxTx] can query only single rows.
+func (t *sqlTx) Positions(ctx context.Context, names []string) (sourcelog.Positions, error) {
+	d, cfg := t.db.dialect, t.db.cfg
+	if _, err := t.tx.ExecContext(ctx, d.Static(cfg.Inbox.Names, checkPositions)); err != nil {
+		return nil, err
+	}
+	stored, query := sourcelog.Positions{}, d.Static(cfg.Inbox.Names, selectPosition)
+	for _, name := range names {
+		var at int64
+		if err := t.row(ctx, query, cfg.Consumer, sourcelog.PositionTopic, name).Scan(&at); err == nil {
+			stored[name] = at
+		} else if !errors.Is(err, sql.ErrNoRows) {
+			return nil, err
+		}
+	}
+	return stored, nil
+}
+
+func (t *sqlTx) Move(ctx context.Context, m sourcelog.Move) error {
+	return inboxdb.MoveInSQL(ctx, t.tx, t.db.dialect, t.db.cfg.Inbox.Names, t.db.cfg.Consumer, m)
+}
+
+func (t *sqlTx) Claim(ctx context.Context, ids []string) (int, error) {
+	messages := make([]inbox.Message, len(ids))
+	for i, id := range ids {
+		messages[i].ID = id
+	}
+	return t.db.inbox.ProcessBatch(ctx, t.tx, t.db.cfg.Consumer, messages, func(context.Context, []int) error { return nil })
 }

@@ -70,7 +70,7 @@ func (l *topicLog) Partitions(ctx context.Context) ([]sourcelog.Partition, error
 			continue
 		}
 		if p.Acked, hasOffset = committed[p.Name]; !hasOffset {
-			if p.Acked, err = l.Locate(ctx, p, l.cfg.Start); err != nil {
+			if p.Acked, err = l.start(ctx, p); err != nil {
 				return nil, err
 			}
 		}
@@ -81,6 +81,15 @@ func (l *topicLog) Partitions(ctx context.Context) ([]sourcelog.Partition, error
 		return nil, cmp.Or(firstErr, endErr)
 	}
 	return available, nil
+}
+
+// start returns where a new group begins. A start offset among the user's options cannot be
+// inspected, so the end stands for it.
+func (l *topicLog) start(ctx context.Context, p sourcelog.Partition) (int64, error) {
+	if l.kafka.OptValue(kgo.ConsumeStartOffset) != kgo.NewOffset().AtStart() {
+		return p.End, nil
+	}
+	return l.Locate(ctx, p, l.cfg.Start)
 }
 
 func (l *topicLog) describe(ctx context.Context) (all []sourcelog.Partition, err error) {

@@ -70,7 +70,8 @@ func (l *streamLog) eval(ctx context.Context, script string, args ...any) (reply
 	return reply, err
 }
 
-// stateSource returns the stream's first and last id, and the group's last id, pending entries and lag.
+// stateSource returns the stream's first and last id, and the group's last id, pending entries, lag
+// and first pending id.
 const stateSource = `
 local function record(list)
   local fields = {}
@@ -82,7 +83,8 @@ local stream = record(redis.call('XINFO', 'STREAM', KEYS[1]))
 for _, list in ipairs(redis.call('XINFO', 'GROUPS', KEYS[1])) do
   local group, first = record(list), stream['first-entry']
   if group.name == ARGV[1] then
-    return {first and first[1] or '', stream['last-generated-id'], group['last-delivered-id'], group.pending, group.lag or 0}
+    local oldest = redis.call('XPENDING', KEYS[1], ARGV[1])[2] or ''
+    return {first and first[1] or '', stream['last-generated-id'], group['last-delivered-id'], group.pending, group.lag or 0, oldest}
   end
 end
 return {}`
@@ -98,7 +100,7 @@ func (l *streamLog) Partitions(ctx context.Context) ([]sourcelog.Partition, erro
 	}
 	p := sourcelog.Partition{
 		Name: l.cfg.partitionName(), Topic: l.cfg.Stream, First: max(offsetOf(first), 0), End: offsetOf(last) + 1,
-		Acked: sourcelog.Unknown, Backlog: pending + at[int64](state, 4),
+		Acked: offsetOf(at[string](state, 5)), Backlog: pending + at[int64](state, 4),
 	}
 	if first == "" {
 		p.First = p.End

@@ -77,6 +77,7 @@ type Tx[E any] interface {
 
 	DeadLetters
 	CrashCounts
+	Checkpoints
 }
 
 // DeadLetters stores the messages that the consumer has given up.

@@ -8,6 +8,17 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
+// Checkpoints stores how far a consumer has applied the log of its source.
+type Checkpoints interface {
+	// Positions returns at least the named positions that exist. Even without a name, it fails if
+	// the role may not read them.
+	Positions(ctx context.Context, names []string) (sourcelog.Positions, error)
+	// Move makes a move whose two positions differ.
+	Move(ctx context.Context, m sourcelog.Move) error
+	// Claim records ids in the inbox, and returns how many were new.
+	Claim(ctx context.Context, ids []string) (fresh int, err error)
+}
+
 // Both statements go by the primary key.
 const (
 	insertPosition = "INTO {{inbox_version}} (version, consumer, topic, key) VALUES ($1::bigint, $2::text, $3::text, $4::text)"

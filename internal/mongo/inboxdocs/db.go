@@ -120,7 +120,7 @@ func (t *transaction[E]) Process(ctx context.Context, m inbox.Message, fn func(c
 
 func (t *transaction[E]) Version(ctx context.Context, topic, key string) (int64, error) {
 	var doc struct{ Version int64 }
-	err := t.db.Collection(t.inbox.name+"_version").FindOne(t.in(ctx), bySubject(t.cfg.Consumer, topic, key)).Decode(&doc)
+	err := t.versions().FindOne(t.in(ctx), bySubject(t.cfg.Consumer, topic, key)).Decode(&doc)
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		return 0, nil
 	}
