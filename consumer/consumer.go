@@ -1,9 +1,11 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,7 +24,8 @@ type Consumer struct {
 	tries  tries
 	counts counters
 
-	started time.Time
+	started   time.Time
+	ownDecode bool // the user's Decode alone chooses the keys
 
 	checkpoints   *checkpointer // nil for a queue
 	firstDelivery sync.Once
@@ -37,6 +40,7 @@ type Consumer struct {
 // New returns a consumer. It touches neither the broker nor the database; an error is
 // one of the configuration.
 func New(cfg Config) (*Consumer, error) {
+	ownDecode := cfg.Decode != nil
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -50,7 +54,7 @@ func New(cfg Config) (*Consumer, error) {
 	log := cfg.Logger.With("consumer", cfg.Name)
 	cfg.Logger = log
 	return &Consumer{
-		cfg: cfg, db: db, started: time.Now(),
+		cfg: cfg, db: db, started: time.Now(), ownDecode: ownDecode,
 		hand:   newHand(cfg.Messages, cfg.Memory),
 		places: newPlaces(cfg.Concurrency),
 		tries:  tries{of: map[string]int{}},
@@ -81,7 +85,8 @@ func (c *Consumer) Run(ctx context.Context) error {
 		defer stop()
 		extending.Go(func() { c.extend(worked, e) })
 	}
-	begin := func(j *job) { workers.Go(func() { c.work(life, ctx, j) }) }
+	var begin func(*job)
+	begin = func(j *job) { workers.Go(func() { c.work(life, ctx, j, begin) }) }
 	if source, ok := c.cfg.Client.(sourcelog.Source[Delivery]); ok {
 		c.checkpoints = newCheckpointer(c, source.Log(), begin)
 		defer c.checkpoints.close(ctx)
@@ -131,6 +136,9 @@ func (c *Consumer) admit(d Delivery, begin func(*job)) {
 	c.counts.received.Add(1)
 	j := &job{Delivery: d}
 	j.event, j.foreign = c.decode(&d)
+	if !c.ownDecode && !strings.HasPrefix(j.event.Source, "postrider/") { // a relay orders by the subject
+		j.producerKey = cmp.Or(d.Key, j.event.Headers["ce-partitionkey"])
+	}
 	if c.hand.put(j) {
 		begin(j)
 	}
@@ -141,8 +149,8 @@ func (c *Consumer) admit(d Delivery, begin func(*job)) {
 const longestSearch = time.Minute
 
 // work ends the messages of one key, one after the other, until none is left.
-func (c *Consumer) work(ctx, stop context.Context, j *job) {
-	for ; j != nil; j = c.hand.next(j) {
+func (c *Consumer) work(ctx, stop context.Context, j *job, begin func(*job)) {
+	for {
 		done := c.finish(ctx, stop, j)
 		if done && c.checkpoints != nil {
 			c.checkpoints.trail.add(placeOf(j.Receipt), j.event.ID)
@@ -163,6 +171,14 @@ func (c *Consumer) work(ctx, stop context.Context, j *job) {
 			c.cfg.Logger.Debug("message not settled: it comes again", "event", j.event.ID, "error", text(err))
 		}
 		cancel()
+		ready := c.hand.next(j)
+		if len(ready) == 0 {
+			return
+		}
+		for _, other := range ready[1:] {
+			begin(other)
+		}
+		j = ready[0]
 	}
 }
 

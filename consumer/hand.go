@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 )
@@ -10,6 +11,10 @@ import (
 type job struct {
 	Delivery
 	event Event
+	// producerKey is a key besides that of the event by which its producer has ordered it.
+	producerKey string
+	// behind counts the lines in which it is not the first.
+	behind int
 	// foreign is why the message is no event; nil for one that is.
 	foreign error
 	// hindered counts the tries that failed for want of what the handler needs.
@@ -23,8 +28,13 @@ type job struct {
 	returns int // noted tries that did
 }
 
+// keys returns those of its lines.
+func (j *job) keys() []string {
+	return slices.DeleteFunc(slices.Compact([]string{j.event.Key, j.producerKey}), func(key string) bool { return key == "" })
+}
+
 // hand is what the consumer has received and not yet ended, in one line per key. Only
-// the first of a line is worked on. A message without a key is a line of its own.
+// a message that is the first in all its lines is worked on. A message without a key is a line of its own.
 type hand struct {
 	messages int
 	memory   int64
@@ -90,40 +100,37 @@ func (h *hand) free() int {
 	return n
 }
 
-// put takes j in hand and reports whether it is the first of its line.
+// put takes j in hand and reports whether it is the first of its lines.
 func (h *hand) put(j *job) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	size := int64(len(j.Payload))
 	h.jobs[j], h.bytes, h.largest = struct{}{}, h.bytes+size, max(h.largest-h.largest/64, size)
-	if j.event.Key == "" {
-		return true
+	for _, key := range j.keys() {
+		if h.lines[key] = append(h.lines[key], j); len(h.lines[key]) > 1 {
+			j.behind++
+		}
 	}
-	key := j.event.Key
-	h.lines[key] = append(h.lines[key], j)
-	return len(h.lines[key]) == 1
+	return j.behind == 0
 }
 
-// next lets j go and returns the one behind it, nil if there is none.
-func (h *hand) next(j *job) *job {
+// next lets j go and returns those that have waited only for it.
+func (h *hand) next(j *job) (ready []*job) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.jobs, j)
 	h.bytes -= int64(len(j.Payload))
 	h.wake()
-	key := j.event.Key
-	if key == "" {
-		return nil
+	for _, key := range j.keys() {
+		line := h.lines[key]
+		line[0] = nil // the array lives on
+		if h.lines[key] = line[1:]; len(line) == 1 {
+			delete(h.lines, key)
+		} else if line[1].behind--; line[1].behind == 0 {
+			ready = append(ready, line[1])
+		}
 	}
-	line := h.lines[key]
-	line[0] = nil // the array lives on
-	line = line[1:]
-	if len(line) == 0 {
-		delete(h.lines, key)
-		return nil
-	}
-	h.lines[key] = line
-	return line[0]
+	return ready
 }
 
 func (h *hand) receipts() []Receipt {

@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox/inbox"
+	"github.com/postrider/postrider/wire"
 )
 
 func TestInbox_NeedsNoSQL(t *testing.T) {
@@ -61,6 +62,31 @@ func TestInbox_NeedsNoSQL(t *testing.T) {
 			t.Errorf("second revival: %v, want ErrNotDead", err)
 		}
 		if want = append(want, "payload of rejected"); !slices.Equal(db.applied, want) {
+			t.Errorf("applied %q, want %q", db.applied, want)
+		}
+	})
+}
+
+func TestOrder_FollowsBothTheSubjectAndTheProducersKey(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		db := &memoryDB{
+			records: records{inbox: map[string]bool{}, dead: map[string]inboxdb.DeadLetter{}},
+			apply: func(tx *memoryTx, e consumer.Event) error {
+				if tx.applied = append(tx.applied, e.ID); e.Attempt == 1 && (e.ID == "first" || e.ID == "same subject") {
+					return errors.New("not yet")
+				}
+				return nil
+			},
+		}
+		w := &world{queue: memory.New(0)}
+		for _, m := range [][3]string{{"first", "a", "x"}, {"same subject", "a", "y"}, {"same key", "b", "x"}, {"behind both", "b", "y"}, {"free", "c", "c"}} {
+			w.queue.Send("orders", wire.Message{Headers: map[string]string{"ce-specversion": "1.0", "ce-id": m[0], "ce-subject": m[1], "ce-partitionkey": m[2]}})
+		}
+		_, stop := w.start(t, nil, func(cfg *consumer.Config) { cfg.Handler = consumer.Handler(inboxdb.NewHandler(db.open)) })
+		time.Sleep(time.Minute) // simulated time for the retries
+		stop()
+		if want := []string{"free", "first", "same key", "same subject", "behind both"}; !slices.Equal(db.applied, want) {
 			t.Errorf("applied %q, want %q", db.applied, want)
 		}
 	})
