@@ -16,8 +16,8 @@ type Broker interface {
 	// Events with an empty Key are independent of each other.
 	//
 	// Publish does not retry, sleep or log, and keeps no event after it
-	// returns. A send that outlives ctx must not let a later event of its key
-	// pass.
+	// returns, unless the broker is a [Follower]. A send that outlives ctx
+	// must not let a later event of its key pass.
 	//
 	// Errors say what to do by behaviour: [Unavailable], [Permanent],
 	// [Rejected], [RetryAfter], [Paused], [Ambiguous]. Any other error is of unknown

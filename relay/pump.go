@@ -33,6 +33,7 @@ type pump struct {
 	// These are new for each run.
 	connection  *connection
 	refresher   *refresher
+	follower    *storeFollower
 	membership  *membership
 	pauses      *pauses
 	router      *router
@@ -72,6 +73,7 @@ func (p *pump) run(ctx context.Context, once bool, triedOpen func(error)) (repor
 		return report, err
 	}
 	defer p.plans.use()()
+	defer p.follower.start(ctx)()
 	p.rerouter.step(time.Now())
 	p.pass.progress() // opening may have been slow
 	if p.connection.server.Remote {
@@ -169,6 +171,9 @@ func (p *pump) beginStop() {
 
 // step starts all work that may start now, in the order in which each makes room for the next.
 func (p *pump) step(now time.Time) {
+	if p.follower.takeMove() {
+		p.startOver()
+	}
 	p.refresher.step(now)
 	p.membership.step(now)
 	p.heldKeys.step(now)

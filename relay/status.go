@@ -203,6 +203,9 @@ func (p *pump) describe(d *DatabaseStatus) {
 }
 
 func (p *pump) betweenClaims() {
+	if p.follower.takeMove() { // no rows are kept between claims
+		p.connection.reopen(resumeBackoff())
+	}
 	p.rerouter.step(time.Now())
 	var d DatabaseStatus
 	p.describe(&d)

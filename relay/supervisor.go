@@ -19,6 +19,7 @@ type supervisor struct {
 	// Relay.lifecycle guards these.
 	pumps    map[*pump]task
 	contacts map[string]brokerTask
+	followed map[string]followedBroker
 	startup  startup
 	tasks    sync.WaitGroup
 
@@ -39,23 +40,30 @@ type brokerTask struct {
 	broker Broker
 }
 
+type followedBroker struct {
+	broker Broker
+	stop   func()
+}
+
 func newSupervisor(ctx context.Context, r *Relay, once bool) *supervisor {
 	ctx, cancel := context.WithCancel(ctx)
 	return &supervisor{
 		relay: r, once: once, ctx: ctx, cancel: cancel,
-		pumps: map[*pump]task{}, contacts: map[string]brokerTask{}, errs: map[*pump]error{},
+		pumps: map[*pump]task{}, contacts: map[string]brokerTask{}, followed: map[string]followedBroker{}, errs: map[*pump]error{},
 	}
 }
 
 // follow stops what t lacks and starts what is new in t. finish waits until all else is unused.
 func (s *supervisor) follow(t *topology) (finish func()) {
 	stopped := s.followDatabases(t.pumps)
+	unfollow := s.followServers(t.brokers)
 	released := make(chan struct{})
 	if !s.once {
 		s.followBrokers(t.brokers, released)
 	}
 	return func() {
 		defer close(released)
+		defer unfollow()
 		// A batch that ignores its timeout may return only when its broker is closed.
 		overdue, cancel := context.WithTimeout(context.Background(), max(s.relay.cfg.DrainTimeout, 3*s.relay.cfg.PublishTimeout))
 		defer cancel()
@@ -129,6 +137,30 @@ func (s *supervisor) followBrokers(brokers map[string]Broker, released <-chan st
 	}
 }
 
+// followServers starts the switchover checks of new brokers. unfollow makes the last check of the
+// brokers that are no longer listed.
+func (s *supervisor) followServers(brokers map[string]Broker) (unfollow func()) {
+	var stops []func()
+	for name, old := range s.followed {
+		if !identical(old.broker, brokers[name]) {
+			stops = append(stops, old.stop)
+			delete(s.followed, name)
+		}
+	}
+	for name, b := range brokers {
+		if f, ok := b.(Follower); ok && s.followed[name].broker == nil && s.ctx.Err() == nil {
+			s.followed[name] = followedBroker{b, followBroker(s.ctx, &s.relay.cfg, name, f)}
+		}
+	}
+	return func() {
+		var stopping sync.WaitGroup
+		for _, stop := range stops {
+			stopping.Go(stop)
+		}
+		stopping.Wait()
+	}
+}
+
 // start runs work unless the run is ending.
 func (s *supervisor) start(work func(context.Context)) task {
 	ctx, stop := context.WithCancel(s.ctx)
@@ -172,8 +204,10 @@ func (s *supervisor) wait() (DrainReport, error) {
 	}
 	s.relay.lifecycle.Lock() // a reload that has not seen the end may still be starting tasks
 	pumps := s.relay.topology.Load().pumps
+	unfollow := s.followServers(nil)
 	s.relay.lifecycle.Unlock()
 	s.tasks.Wait()
+	unfollow()
 	var errs []error
 	for _, p := range pumps {
 		errs = append(errs, s.errs[p])

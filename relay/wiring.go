@@ -36,6 +36,7 @@ import (
 //	reloads                          reload, supervisor, plan, share, rerouter
 //	the end and report of a Drain    leftover, pass
 //	opening a store, its timeouts    startup, refresher, timeouts
+//	switchovers                      follower
 //	fetching in order, once          reader, exclusion, changes, floor
 //	when to fetch                    poller, arrivals, readbudget, doorbell
 //	reading the log or the table     tailing, stream
@@ -58,6 +59,7 @@ func (p *pump) wire() {
 	p.connection = &connection{env: e}
 	e.pass.begin(e, p.connection)
 	e.health.noteVacancy(nil)
+	p.follower = &storeFollower{env: e, connection: p.connection}
 	p.refresher = newRefresher(e, p.connection)
 	detector := liveness.New(e.cfg.Lease)
 	attendance := newAttendance(e, detector)
@@ -157,6 +159,11 @@ func (p *pump) reset() {
 // store is then opened again, and the lease renewed.
 func (p *pump) serverChanged(identity string) {
 	p.log.Warn("another server: memory dropped", "was", p.connection.server.Identity, "is", identity)
+	p.follower.noteFetchNoticed()
+	p.startOver()
+}
+
+func (p *pump) startOver() {
 	p.reset()
 	p.membership.serverChanged()
 	p.connection.reopen(resumeBackoff())

@@ -1,0 +1,85 @@
+package relay_test
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+type movingStore struct {
+	relay.Store
+	news  atomic.Pointer[relay.Switchover]
+	opens atomic.Int64
+}
+
+func (s *movingStore) Open(ctx context.Context) (relay.Server, error) {
+	s.opens.Add(1)
+	return s.Store.Open(ctx)
+}
+
+func (s *movingStore) Follow(context.Context) (relay.Switchover, error) {
+	if news := s.news.Swap(nil); news != nil {
+		return *news, nil
+	}
+	return relay.Switchover{}, nil
+}
+
+func TestFollower_AMoveToACloneIsLoggedAndOpensTheStoreAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, store, log := newWorld(t, memory.ServerConfig{}), &movingStore{}, &testutil.Buffer{}
+		w.node(nil, func(c *relay.Config) {
+			store.Store, c.Databases[0].Store, c.Logger, c.Lease = c.Databases[0].Store, store, log.Logger(), 10*time.Second
+		})
+		time.Sleep(time.Second)
+		store.news.Store(&relay.Switchover{From: "blue", To: "green", Moved: true, Left: 7})
+		time.Sleep(10 * time.Second)
+		if text := log.String(); store.opens.Load() != 2 || !strings.Contains(text, "was=blue is=green") || !strings.Contains(text, "server=blue events=7") {
+			t.Errorf("opened %d times, and logged:\n%s", store.opens.Load(), text)
+		}
+		w.write("orders", []string{"a"}, 10)
+		w.drained(5 * time.Second)
+	})
+}
+
+type checkedBroker struct {
+	relay.Broker
+	unchecked *atomic.Bool
+}
+
+func (b checkedBroker) Publish(ctx context.Context, events []relay.Event) []error {
+	time.Sleep(time.Second)
+	defer b.unchecked.Store(true)
+	return b.Broker.Publish(ctx, events)
+}
+
+func (b checkedBroker) Follow(ctx context.Context) (relay.Switchover, error) {
+	if ctx.Err() == nil {
+		b.unchecked.Store(false)
+	}
+	return relay.Switchover{}, ctx.Err()
+}
+
+func TestFollower_ABrokerIsCheckedAfterItsLastPublish(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, unchecked := newWorld(t, memory.ServerConfig{}), new(atomic.Bool)
+		w.put("orders", "a", "last")
+		n := w.node(nil, func(c *relay.Config) {
+			for name, b := range c.Brokers {
+				c.Brokers[name] = checkedBroker{b, unchecked}
+			}
+		})
+		time.Sleep(900 * time.Millisecond)
+		if n.stop(); !w.has("last") || unchecked.Load() {
+			t.Errorf("accepted %q, unchecked %v", w.accepted(), unchecked.Load())
+		}
+	})
+}
