@@ -3,8 +3,10 @@
 package testenv
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"net/url"
 	"os/exec"
 	"path/filepath"
@@ -28,6 +30,8 @@ type PgBouncerConfig struct {
 	// per connection. The test is skipped where PgBouncer is older than 1.21,
 	// which follows none. Default 0.
 	MaxPrepared int
+	// Via is the host:port by which the pooler reaches the server, such as that of a [Proxy].
+	Via string
 	// Settings are added to the section pgbouncer of pgbouncer.ini.
 	Settings map[string]string
 }
@@ -97,8 +101,12 @@ func newBouncer(bin string, pg *PG, cfg PgBouncerConfig) (*Bouncer, error) {
 	if err := writeFile(users, fmt.Sprintf("%q %q\n", admin, password), 0o600); err != nil {
 		return nil, err
 	}
+	host, serverPort, err := net.SplitHostPort(cmp.Or(cfg.Via, net.JoinHostPort(pg.admin.Hostname(), fmt.Sprint(pg.Port()))))
+	if err != nil {
+		return nil, err
+	}
 	var s strings.Builder
-	fmt.Fprintf(&s, "[databases]\n* = host=%s port=%d\n\n[pgbouncer]\n", pg.admin.Hostname(), pg.Port())
+	fmt.Fprintf(&s, "[databases]\n* = host=%s port=%s\n\n[pgbouncer]\n", host, serverPort)
 	fmt.Fprintf(&s, "listen_addr = 127.0.0.1\nlisten_port = %d\nunix_socket_dir =\n", port)
 	// Roles come and go during tests: the pooler asks the server for each one's
 	// secret, and logs in with what it learned from the client's own login.

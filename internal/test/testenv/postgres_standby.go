@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -58,6 +59,15 @@ func (p *PG) Promote(t testing.TB) {
 	if got := p.Query(t, p.Admin(), `SELECT pg_promote(true, 60)`); got[0] != "t" {
 		t.Fatal("standby not promoted within 60 s")
 	}
+}
+
+// Detach restarts a standby as a primary without a promotion. Like a server that was started from
+// a snapshot, it keeps its origin's system identifier and timeline.
+func (p *PG) Detach() {
+	p.private().Helper()
+	p.Stop()
+	p.check("detach", os.Remove(filepath.Join(p.data(), "standby.signal")))
+	p.Start()
 }
 
 func (p *PG) awaitStandby(t testing.TB, name, state string) {

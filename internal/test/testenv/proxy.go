@@ -11,12 +11,13 @@ import (
 // FaultProxy forwards TCP connections to a server and breaks them on demand.
 // Its methods may be called from several goroutines.
 type FaultProxy struct {
-	target   string
 	listener net.Listener
 	running  sync.WaitGroup
 
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced with every change of the faults
+	targets []string      // new connections go to each in turn
+	dialed  int
 	closed  bool
 	faults  faults
 	conns   map[*proxied]struct{}
@@ -48,7 +49,7 @@ func Proxy(t testing.TB, target string) *FaultProxy {
 	if err != nil {
 		t.Fatalf("proxy: %v", err)
 	}
-	p := &FaultProxy{target: target, listener: l, changed: make(chan struct{}), conns: map[*proxied]struct{}{}}
+	p := &FaultProxy{targets: []string{target}, listener: l, changed: make(chan struct{}), conns: map[*proxied]struct{}{}}
 	p.running.Go(p.accept)
 	t.Cleanup(p.close)
 	return p
@@ -66,6 +67,21 @@ func (p *FaultProxy) URL(t testing.TB, serverURL string) string {
 	}
 	u.Host = p.Addr()
 	return u.String()
+}
+
+// Redirect sends new connections to each of the targets in turn. Open connections stay where they
+// are, as after a change in DNS.
+func (p *FaultProxy) Redirect(targets ...string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.targets = targets
+}
+
+func (p *FaultProxy) nextTarget() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.dialed++
+	return p.targets[p.dialed%len(p.targets)]
 }
 
 // Cut resets every open connection. New ones pass.

@@ -34,7 +34,7 @@ func (p *FaultProxy) serve(client net.Conn) {
 		c.reset()
 		return
 	}
-	server, err := net.DialTimeout("tcp", p.target, grace)
+	server, err := net.DialTimeout("tcp", p.nextTarget(), grace)
 	p.mu.Lock()
 	c.server = server
 	refused := p.closed || p.faults.refuse
