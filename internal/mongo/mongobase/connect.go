@@ -24,6 +24,8 @@ type DB struct {
 	*mongo.Database
 	Collections
 	incarnations sync.Map // for [DB.Into], by the names of collections
+	closed       chan struct{}
+	closing      sync.Once
 }
 
 // Options are the choices of [Connect].
@@ -74,7 +76,7 @@ func Connect(ctx context.Context, url string, o Options) (*DB, error) {
 func On(db *mongo.Database, names outbox.Names) *DB {
 	safe := options.Database().SetReadPreference(readpref.Primary()).SetReadConcern(readconcern.Majority()).SetWriteConcern(durable())
 	db = db.Client().Database(db.Name(), safe)
-	return &DB{Database: db, Collections: collectionsOf(db, names)}
+	return &DB{Database: db, Collections: collectionsOf(db, names), closed: make(chan struct{})}
 }
 
 func durable() *writeconcern.WriteConcern {
@@ -83,6 +85,7 @@ func durable() *writeconcern.WriteConcern {
 
 // Close disconnects the client. It gives the server a moment to end the client's sessions.
 func (db *DB) Close() error {
+	db.closing.Do(func() { close(db.closed) })
 	ctx, cancel := context.WithTimeout(context.Background(), 250*time.Millisecond)
 	defer cancel()
 	if err := db.Client().Disconnect(ctx); !errors.Is(err, mongo.ErrClientDisconnected) {
@@ -114,6 +117,9 @@ type hello struct {
 	Passives  []string  `bson:"passives"`
 	Arbiters  []string  `bson:"arbiters"`
 	LocalTime time.Time `bson:"localTime"`
+	Topology  struct {
+		Process bson.ObjectID `bson:"processId"`
+	} `bson:"topologyVersion"`
 }
 
 func (db *DB) hello(ctx context.Context) (h hello, err error) {

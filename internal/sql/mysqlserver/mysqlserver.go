@@ -1,4 +1,4 @@
-// Package mysqlserver interprets what a MySQL or MariaDB server says: its version and its
+// Package mysqlserver connects to a MySQL or MariaDB server, and interprets its version and its
 // error messages.
 package mysqlserver
 

@@ -1,0 +1,44 @@
+package mongobase
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/postrider/postrider/internal/switchover"
+)
+
+// Track adds a client of [Connect] to t. The driver follows elections, but stays with its replica
+// set when the URL or its DNS records name another. The tracker then calls forget and closes the client.
+func (db *DB) Track(t *switchover.Tracker, forget func()) {
+	t.Add(switchover.Link{Identify: probe{db}.Identify, Closed: db.closed, End: func() { forget(); _ = db.Close() }})
+}
+
+// Dialer returns the function with which a tracker opens its probes.
+func Dialer(connect func(context.Context) (*DB, error)) func(context.Context) (switchover.Probe, error) {
+	return func(ctx context.Context) (switchover.Probe, error) {
+		db, err := connect(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return probe{db}, nil
+	}
+}
+
+type probe struct{ db *DB }
+
+// Identify takes the primary's process for the ID, because a clone has the same set and host names.
+func (p probe) Identify(ctx context.Context) (switchover.Server, error) {
+	h, err := p.db.hello(ctx)
+	slices.Sort(h.Hosts)
+	return switchover.Server{ID: h.Topology.Process.Hex(), Name: h.SetName + "/" + strings.Join(h.Hosts, ","), Writable: h.Writable}, err
+}
+
+func (p probe) Count(ctx context.Context, collection string) (int64, error) {
+	return p.db.Collection(collection).CountDocuments(ctx, bson.M{}, options.Count().SetLimit(switchover.MaxCount))
+}
+
+func (p probe) Close() { _ = p.db.Close() }

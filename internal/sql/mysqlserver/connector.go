@@ -1,0 +1,161 @@
+package mysqlserver
+
+import (
+	"context"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/postrider/postrider/internal/sql/mysqlurl"
+	"github.com/postrider/postrider/internal/switchover"
+)
+
+// ID is the expression for [switchover.Server.ID]. A clone can share all of these variables, so it
+// includes the end of a UUID, which is the host's hardware address or is drawn at the server's start.
+const ID = `CAST(CONCAT_WS('/', @@global.hostname, @@global.port, @@global.server_id /*!80000 , @@global.server_uuid */, RIGHT(UUID(), 12), DATABASE()) AS BINARY)`
+
+const queryServer = `SELECT ` + ID + `, CONCAT(@@global.hostname, ':', @@global.port, '/', COALESCE(DATABASE(), '')),
+	IF(CAST(@@global.read_only AS CHAR) IN ('0', 'OFF') AND NOT @@global.innodb_read_only, 'writable', '')`
+
+// Connector opens connections to MySQL and MariaDB.
+type Connector struct {
+	// Settings is called for each connection, so that a rotated password needs no restart. Its
+	// Timeout is required, and covers the login too.
+	Settings func(context.Context) (*mysql.Config, error)
+	// Tracker may be nil.
+	Tracker *switchover.Tracker
+	// KeepIsolation leaves out the corrections of [mysqlurl.NewConnector], for sessions that run
+	// the application's code.
+	KeepIsolation bool
+}
+
+// Driver implements [driver.Connector].
+func (Connector) Driver() driver.Driver { return mysql.MySQLDriver{} }
+
+// Connect implements [driver.Connector].
+func (c Connector) Connect(ctx context.Context) (driver.Conn, error) {
+	cfg, err := c.Settings(ctx)
+	if err != nil {
+		return nil, err
+	}
+	newConnector := mysqlurl.NewConnector
+	if c.KeepIsolation {
+		newConnector = mysql.NewConnector
+	}
+	inner, err := newConnector(cfg)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, cfg.Timeout) // the driver's own ends with the dial
+	defer cancel()
+	conn, err := inner.Connect(ctx)
+	if err != nil || c.Tracker == nil {
+		return conn, err
+	}
+	return track(ctx, c.Tracker, conn.(session))
+}
+
+// Dialer returns the function with which a tracker opens its probes.
+func Dialer(settings func(context.Context) (*mysql.Config, error)) func(context.Context) (switchover.Probe, error) {
+	return func(ctx context.Context) (switchover.Probe, error) {
+		conn, err := Connector{Settings: settings}.Connect(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return probe{conn.(session)}, nil
+	}
+}
+
+// session is what a connection of the driver can do.
+type session interface {
+	driver.Conn
+	driver.ConnBeginTx
+	driver.ConnPrepareContext
+	driver.ExecerContext
+	driver.QueryerContext
+	driver.NamedValueChecker
+	driver.Pinger
+	driver.SessionResetter
+	driver.Validator
+}
+
+// tracked is a connection that its pool discards once a tracker has ended it.
+type tracked struct {
+	session
+	ended      atomic.Bool
+	noteClosed func()
+}
+
+func track(ctx context.Context, t *switchover.Tracker, s session) (driver.Conn, error) {
+	server, err := probe{s}.Identify(ctx)
+	if _, refused := errors.AsType[*mysql.MySQLError](err); refused {
+		return s, nil // the connection works, and the tracker's checks report the refusal
+	}
+	if err != nil {
+		_ = s.Close()
+		return nil, err
+	}
+	closed := make(chan struct{})
+	c := &tracked{session: s, noteClosed: sync.OnceFunc(func() { close(closed) })}
+	t.Add(switchover.Link{Server: server, Closed: closed, End: func() { c.ended.Store(true) }})
+	return c, nil
+}
+
+func (c *tracked) IsValid() bool { return !c.ended.Load() && c.session.IsValid() }
+
+func (c *tracked) ResetSession(ctx context.Context) error {
+	if c.ended.Load() {
+		return driver.ErrBadConn
+	}
+	return c.session.ResetSession(ctx)
+}
+
+func (c *tracked) Close() error {
+	c.noteClosed()
+	return c.session.Close()
+}
+
+// Identify asks a connection of the driver for its server.
+func Identify(ctx context.Context, conn driver.Conn) (switchover.Server, error) {
+	return probe{conn.(session)}.Identify(ctx)
+}
+
+type probe struct{ conn session }
+
+func (p probe) Identify(ctx context.Context) (switchover.Server, error) {
+	row, err := p.row(ctx, queryServer, 3)
+	if err != nil {
+		return switchover.Server{}, err
+	}
+	return switchover.Server{ID: row[0], Name: row[1], Writable: row[2] != ""}, nil
+}
+
+func (p probe) Count(ctx context.Context, query string) (int64, error) {
+	row, err := p.row(ctx, fmt.Sprintf("SELECT CAST(count(*) AS CHAR) FROM (%s LIMIT %d) pending", query, switchover.MaxCount), 1)
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseInt(row[0], 10, 64)
+}
+
+// row reads one row of texts.
+func (p probe) row(ctx context.Context, query string, columns int) ([]string, error) {
+	rows, err := p.conn.QueryContext(ctx, query, nil)
+	if err != nil {
+		return nil, err
+	}
+	values, texts := make([]driver.Value, columns), make([]string, columns)
+	err = rows.Next(values)
+	for i, v := range values {
+		text, _ := v.([]byte)
+		texts[i] = string(text)
+	}
+	return texts, errors.Join(err, rows.Close())
+}
+
+func (p probe) Close() { _ = p.conn.Close() }

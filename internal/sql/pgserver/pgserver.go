@@ -1,0 +1,129 @@
+// Package pgserver lets connections to PostgreSQL follow a switchover. Every connection of pgx
+// starts from a pgconn.Config, so [Track] serves pools, listeners and replication alike.
+package pgserver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/postrider/postrider/internal/switchover"
+)
+
+// ID is the expression for [switchover.Server.ID]. A clone has its origin's system identifier and
+// timeline, but not its start time. It needs no privilege.
+const ID = `pg_catalog.concat(EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()), '/', pg_catalog.current_database())`
+
+const queryServer = `SELECT ` + ID + `,
+	pg_catalog.concat(pg_catalog.host(pg_catalog.inet_server_addr()), ':', pg_catalog.current_setting('port'), '/', pg_catalog.current_database()),
+	pg_catalog.current_setting('transaction_read_only')`
+
+const endedKey = "postrider.ended"
+
+// BeforeConnect returns the hook with which a pool gives each connection new settings, and adds it to t.
+func BeforeConnect(t *switchover.Tracker, settings func(context.Context) (*pgconn.Config, error)) func(context.Context, *pgx.ConnConfig) error {
+	return func(ctx context.Context, cc *pgx.ConnConfig) error {
+		fresh, err := settings(ctx)
+		if err == nil {
+			Track(t, fresh)
+			cc.Config = *fresh
+		}
+		return err
+	}
+}
+
+// Track adds the connections of cc to t, unless t is nil.
+func Track(t *switchover.Tracker, cc *pgconn.Config) {
+	if t == nil {
+		return
+	}
+	first := cc.AfterConnect
+	cc.AfterConnect = func(ctx context.Context, pg *pgconn.PgConn) error {
+		if cc.ConnectTimeout > 0 { // pgx does not apply it to this hook
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, cc.ConnectTimeout)
+			defer cancel()
+		}
+		if first != nil {
+			if err := first(ctx, pg); err != nil {
+				return err
+			}
+		}
+		server, err := probe{pg}.Identify(ctx)
+		if err == nil {
+			socket, ended := pg.Conn(), new(atomic.Bool)
+			pg.CustomData()[endedKey] = ended
+			t.Add(switchover.Link{Server: server, Closed: pg.CleanupDone(), End: func() { ended.Store(true); _ = socket.Close() }})
+		}
+		if pg.IsClosed() {
+			return err
+		}
+		return nil // the connection works, and the tracker's checks report a refused query
+	}
+}
+
+// Ended reports whether a tracker has closed the connection's socket.
+func Ended(pg *pgconn.PgConn) bool {
+	ended, ok := pg.CustomData()[endedKey].(*atomic.Bool)
+	return ok && ended.Load()
+}
+
+// Dialer returns the function with which a tracker opens its probes.
+func Dialer(settings func(context.Context) (*pgconn.Config, error)) func(context.Context) (switchover.Probe, error) {
+	return func(ctx context.Context) (switchover.Probe, error) {
+		cc, err := settings(ctx)
+		if err != nil {
+			return nil, err
+		}
+		pg, err := pgconn.ConnectConfig(ctx, cc)
+		if err != nil {
+			return nil, err
+		}
+		return probe{pg}, nil
+	}
+}
+
+type probe struct{ pg *pgconn.PgConn }
+
+func (p probe) Identify(ctx context.Context) (switchover.Server, error) {
+	row, err := p.row(ctx, queryServer, 3)
+	if err != nil {
+		return switchover.Server{}, err
+	}
+	return switchover.Server{ID: string(row[0]), Name: string(row[1]), Writable: string(row[2]) == "off"}, nil
+}
+
+// Count names its isolation level, because a serializable read could abort the application's writes.
+func (p probe) Count(ctx context.Context, query string) (int64, error) {
+	row, err := p.row(ctx, fmt.Sprintf("SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT pg_catalog.count(*) FROM (%s LIMIT %d) pending", query, switchover.MaxCount), 1)
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseInt(string(row[0]), 10, 64)
+}
+
+// row uses the simple protocol, which poolers and replication connections accept too.
+func (p probe) row(ctx context.Context, query string, columns int) ([][]byte, error) {
+	results, err := p.pg.Exec(ctx, query).ReadAll()
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range results {
+		if len(r.Rows) == 1 && len(r.Rows[0]) == columns {
+			return r.Rows[0], nil
+		}
+	}
+	return nil, errors.New("unexpected answer of the server")
+}
+
+func (p probe) Close() {
+	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+	defer cancel()
+	_ = p.pg.Close(ctx)
+}

@@ -1,0 +1,313 @@
+// Package switchover notices that a database's URL leads to another server while the old one
+// stays up. It serves every kind of database; pgserver, mysqlserver and mongobase connect it to
+// their drivers.
+//
+// No error tells of such a move, so a [Tracker] records the server of each connection, and
+// compares it with that of a new connection, the probe. It then ends the connections to other
+// servers. Their owners reconnect as they do after a crash.
+//
+// A URL can also lead to several servers on purpose. Three rules keep that from causing a loop:
+//
+//   - A read-only server is never the goal of a move.
+//   - Several probes in a row must reach the same server.
+//   - A server that was left twice is left again only after all probes of a minute have agreed.
+//     That time doubles with each further move. It does not delay the first move to a server.
+//
+// The last probe stays open as the witness. After a move it is the only way to the old server,
+// where it counts the events that were left, or that the application still writes there.
+package switchover
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/relay"
+)
+
+// Server is what a connection has reached.
+type Server struct {
+	// ID differs between two running servers, even if one is a clone. A restart may change it.
+	ID string
+	// Name is for people. A restart keeps it.
+	Name     string
+	Writable bool
+}
+
+// Probe is a connection that belongs to a [Tracker].
+type Probe interface {
+	Identify(ctx context.Context) (Server, error)
+	// Count counts the rows of a SQL query or the documents of a collection, up to [MaxCount].
+	Count(ctx context.Context, source string) (int64, error)
+	Close()
+}
+
+// MaxCount is where a count of events stops.
+const MaxCount = 10_000
+
+// Link is a connection that a [Tracker] may end. Its functions are called beside its normal use.
+type Link struct {
+	Server Server
+	// Identify replaces Server for a client that changes servers by itself, as in a replica set.
+	Identify func(context.Context) (Server, error)
+	// Closed is closed with the connection.
+	Closed <-chan struct{}
+	// End keeps the connection from being used again.
+	End func()
+}
+
+const (
+	confirmations = 4 // further probes before a move
+	freeMoves     = 2 // away from one server, without a wait
+	firstWait     = time.Minute
+	forgetAfter   = 24 * time.Hour
+	// watchFor is how long the old server is watched after its count has last changed.
+	watchFor = time.Hour
+	// askTimeout bounds a question to a server that may be gone.
+	askTimeout = 2 * time.Second
+	// Interval is the time between the checks of an unattended tracker.
+	Interval = silence.DefaultLease / 2
+)
+
+var errClosed = errors.New("closed")
+
+// Tracker follows one URL. It is safe for concurrent use.
+type Tracker struct {
+	dial       func(context.Context) (Probe, error)
+	unattended bool
+
+	mu        sync.Mutex
+	links     map[*Link]struct{}
+	scheduled bool
+	closed    bool
+
+	// The holder of turn owns the fields below it.
+	turn       chan struct{}
+	witness    witness
+	former     formerServer
+	answer     string // the ID that all probes have reached since agreed
+	agreed     time.Time
+	departures map[string]departure // by ID, also of the servers that were only moved to
+}
+
+type departure struct {
+	times int
+	last  time.Time
+}
+
+// New returns a tracker whose owner calls Check and Close. dial opens a connection with the
+// current URL.
+func New(dial func(context.Context) (Probe, error)) *Tracker {
+	return &Tracker{dial: dial, links: map[*Link]struct{}{}, turn: make(chan struct{}, 1), departures: map[string]departure{}}
+}
+
+// Unattended returns a tracker that checks by itself for as long as it has open connections. It
+// keeps no witness, and needs no Close.
+func Unattended(dial func(context.Context) (Probe, error)) *Tracker {
+	t := New(dial)
+	t.unattended = true
+	return t
+}
+
+// Add records a new connection.
+func (t *Tracker) Add(l Link) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.dropClosed()
+	t.links[&l] = struct{}{}
+	t.schedule()
+}
+
+func (t *Tracker) dropClosed() {
+	for l := range t.links {
+		select {
+		case <-l.Closed:
+			delete(t.links, l)
+		default:
+		}
+	}
+}
+
+func (t *Tracker) openLinks() []*Link {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.dropClosed()
+	return slices.Collect(maps.Keys(t.links))
+}
+
+func (t *Tracker) schedule() {
+	if !t.unattended || t.scheduled || len(t.links) == 0 {
+		return
+	}
+	t.scheduled = true
+	time.AfterFunc(Interval, func() {
+		if len(t.openLinks()) > 0 {
+			ctx, cancel := context.WithTimeout(context.Background(), 3*Interval)
+			defer cancel()
+			_, _ = t.Check(ctx, "") // the connections' own statements report an outage
+		}
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.scheduled = false
+		t.schedule()
+	})
+}
+
+// Result is the outcome of a check.
+type Result struct {
+	relay.Switchover
+	// Reached is the server of the probe.
+	Reached Server
+	// Sole says that it is writable, and that no connection to another server remains.
+	Sole bool
+}
+
+// Check opens a probe, and ends the connections to servers that the URL no longer leads to.
+// pending names the undelivered events for [Probe.Count], or is empty.
+func (t *Tracker) Check(ctx context.Context, pending string) (Result, error) {
+	select {
+	case t.turn <- struct{}{}:
+		defer t.endTurn()
+	case <-ctx.Done():
+		return Result{}, ctx.Err()
+	}
+	if t.isClosed() {
+		return Result{}, errClosed
+	}
+	probe, err := t.probe(ctx)
+	if err != nil {
+		return Result{}, err
+	}
+	defer probe.close()
+	r := Result{Reached: probe.Server}
+	if !probe.Writable {
+		return r, nil
+	}
+	strays, others := t.elsewhere(ctx, probe.ID)
+	if len(others) > 0 {
+		if sure, err := t.confirm(ctx, probe.ID, others); !sure {
+			r.Switchover = t.former.recount(ctx, pending)
+			return r, err
+		}
+		r.Switchover = t.leave(ctx, probe.Server, strays, others, pending)
+	} else {
+		r.Switchover = t.former.recount(ctx, pending)
+	}
+	t.witness, probe = probe, t.witness
+	r.Sole = true
+	return r, nil
+}
+
+func (t *Tracker) probe(ctx context.Context) (witness, error) {
+	conn, err := t.dial(ctx)
+	if err != nil {
+		return witness{}, err
+	}
+	server, err := conn.Identify(ctx)
+	if err != nil {
+		conn.Close()
+		return witness{}, err
+	}
+	if server.ID != t.answer {
+		t.answer, t.agreed = server.ID, time.Now()
+	}
+	return witness{server, conn}, nil
+}
+
+// elsewhere returns the connections to other servers than id, and the IDs of those servers and
+// of the witness's.
+func (t *Tracker) elsewhere(ctx context.Context, id string) (strays []*Link, others map[string]bool) {
+	others = map[string]bool{}
+	if t.witness.ID != "" && t.witness.ID != id {
+		others[t.witness.ID] = true
+	}
+	for _, l := range t.openLinks() {
+		server := l.Server
+		if l.Identify != nil {
+			server = ask(ctx, l.Identify)
+		}
+		if server.ID != id {
+			strays, others[server.ID] = append(strays, l), true
+		}
+	}
+	return strays, others
+}
+
+// confirm reports whether the other servers may be left for the server id.
+func (t *Tracker) confirm(ctx context.Context, id string, others map[string]bool) (bool, error) {
+	maps.DeleteFunc(t.departures, func(_ string, d departure) bool { return time.Since(d.last) > forgetAfter })
+	_, known := t.departures[id]
+	for other := range others {
+		if n := t.departures[other].times - freeMoves; known && n >= 0 && time.Since(t.agreed) < firstWait<<n {
+			return false, nil
+		}
+	}
+	for range confirmations {
+		again, err := t.probe(ctx)
+		if again.close(); err != nil || again.ID != id {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// leave ends the stray connections, and describes the move unless it was only a restart or an election.
+func (t *Tracker) leave(ctx context.Context, to Server, strays []*Link, others map[string]bool, pending string) (news relay.Switchover) {
+	for id := range others {
+		t.departures[id] = departure{t.departures[id].times + 1, time.Now()}
+	}
+	t.departures[to.ID] = departure{t.departures[to.ID].times, time.Now()}
+	from := t.witness
+	if from.ID == "" { // the move came before the first check
+		from.Server = strays[0].Server
+	}
+	if from.ID != "" && from.ID != to.ID && (from.Name != to.Name || from.answers(ctx)) {
+		t.former.close()
+		t.former, t.witness = newFormerServer(from, to), witness{}
+		news = t.former.announce(ctx, pending)
+		for _, l := range t.openLinks() {
+			if l.Identify != nil && !slices.Contains(strays, l) { // its pool may lead to both servers
+				strays = append(strays, l)
+			}
+		}
+	}
+	for _, l := range strays {
+		l.End()
+		t.mu.Lock()
+		delete(t.links, l)
+		t.mu.Unlock()
+	}
+	return news
+}
+
+// Close closes the tracker's own connections, or has a running check close them.
+func (t *Tracker) Close() {
+	t.mu.Lock()
+	t.closed = true
+	t.mu.Unlock()
+	select {
+	case t.turn <- struct{}{}:
+		t.endTurn()
+	default:
+	}
+}
+
+func (t *Tracker) isClosed() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.closed
+}
+
+func (t *Tracker) endTurn() {
+	t.mu.Lock() // until the turn is free, so that no Close falls in between
+	defer t.mu.Unlock()
+	if t.closed || t.unattended {
+		t.witness.close()
+		t.former.close()
+	}
+	<-t.turn
+}
