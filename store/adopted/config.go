@@ -34,7 +34,8 @@ type Config struct {
 	// letters, and the server's identity. Close closes it.
 	Own Own
 	// DB is another pool of connections to the same database, for this store alone,
-	// which limits it to three. It must not use prepared statements if a pooler is in
+	// which limits it to three and sets their lifetime.
+	// It must not use prepared statements if a pooler is in
 	// the way, and had better not anyway: a plan that was made for an empty table is slow
 	// in a burst (pgx: default_query_exec_mode=exec). Its default isolation level must not be
 	// SERIALIZABLE, or polling aborts the application's transactions. Open refuses READ

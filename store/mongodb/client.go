@@ -8,6 +8,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/switchover"
+	"github.com/postrider/postrider/relay"
 )
 
 var errClosed = errors.New("the store is closed")
@@ -22,12 +24,14 @@ type client struct {
 	mu      sync.Mutex
 	current *connection // nil until the next call connects
 	closed  bool
+	tracker *switchover.Tracker // new after each close
 }
 
 // connection is disconnected when it is no longer current and its last call has returned.
 type connection struct {
 	*mongobase.DB
-	calls int
+	tracker *switchover.Tracker
+	calls   int
 }
 
 // run calls f within Config.StatementTimeout, and explains its error.
@@ -56,14 +60,7 @@ func (c *client) acquire(ctx context.Context) (*connection, error) {
 	if conn, err := c.share(nil); conn != nil || err != nil {
 		return conn, err
 	}
-	url := c.cfg.URL
-	if c.cfg.URLFunc != nil {
-		var err error
-		if url, err = c.cfg.URLFunc(ctx); err != nil {
-			return nil, err
-		}
-	}
-	db, err := mongobase.Connect(ctx, url, mongobase.Options{Names: c.cfg.Names, ConnectTimeout: c.cfg.ConnectTimeout, NoRetries: true})
+	db, err := c.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -74,6 +71,35 @@ func (c *client) acquire(ctx context.Context) (*connection, error) {
 	return conn, err
 }
 
+func (c *client) connect(ctx context.Context) (db *mongobase.DB, err error) {
+	url := c.cfg.URL
+	if c.cfg.URLFunc != nil {
+		if url, err = c.cfg.URLFunc(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return mongobase.Connect(ctx, url, mongobase.Options{Names: c.cfg.Names, ConnectTimeout: c.cfg.ConnectTimeout, NoRetries: true})
+}
+
+// follow checks for a switchover.
+func (c *client) follow(ctx context.Context) (news relay.Switchover, err error) {
+	conn, err := c.acquire(ctx)
+	if err != nil {
+		return news, err
+	}
+	defer c.release(conn, false)
+	r, err := conn.tracker.Check(ctx, conn.Outbox.Name())
+	return r.Switchover, err
+}
+
+func (c *client) forget(db *mongobase.DB) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.current != nil && c.current.DB == db {
+		c.current = nil
+	}
+}
+
 // share counts a call of the current connection. If there is none, a fresh one takes its place.
 func (c *client) share(fresh *mongobase.DB) (*connection, error) {
 	c.mu.Lock()
@@ -82,7 +108,11 @@ func (c *client) share(fresh *mongobase.DB) (*connection, error) {
 		return nil, errClosed
 	}
 	if c.current == nil && fresh != nil {
-		c.current = &connection{DB: fresh}
+		if c.tracker == nil {
+			c.tracker = switchover.New(mongobase.Dialer(c.connect))
+		}
+		c.current = &connection{DB: fresh, tracker: c.tracker}
+		fresh.Track(c.tracker, func() { c.forget(fresh) })
 	}
 	if c.current != nil {
 		c.current.calls++
@@ -111,10 +141,13 @@ func (c *client) reopen() {
 
 func (c *client) close() error {
 	c.mu.Lock()
-	conn := c.current
-	c.current, c.closed = nil, true
+	conn, tracker := c.current, c.tracker
+	c.current, c.tracker, c.closed = nil, nil, true
 	idle := conn != nil && conn.calls == 0
 	c.mu.Unlock()
+	if tracker != nil {
+		tracker.Close()
+	}
 	if idle {
 		return conn.Close()
 	}

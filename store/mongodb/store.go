@@ -27,6 +27,7 @@ var (
 	_ relay.Waker    = (*Store)(nil)
 	_ relay.Pauser   = (*Store)(nil)
 	_ relay.Reporter = (*Store)(nil)
+	_ relay.Follower = (*Store)(nil)
 	_ relay.Sizer    = (*Store)(nil)
 )
 
@@ -142,6 +143,12 @@ func (s *Store) DiskBytes(ctx context.Context) (n int64, err error) {
 		return nil
 	})
 	return n, err
+}
+
+// Follow implements relay.Follower. It notices another replica set; the driver follows elections.
+func (s *Store) Follow(ctx context.Context) (relay.Switchover, error) {
+	news, err := s.db.follow(ctx)
+	return news, mongobase.Wrap("check for a switchover", err)
 }
 
 // Close implements relay.Store.

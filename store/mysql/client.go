@@ -14,9 +14,11 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
 	"github.com/postrider/postrider/internal/sql/reconnect"
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/switchover"
 )
 
 // client owns the connections to the server, and runs transactions on them.
@@ -25,9 +27,10 @@ type client struct {
 	sql   queries
 	pools atomic.Pointer[pools]
 	// opened is what Open learned; nil until it succeeded.
-	opened atomic.Pointer[facts]
-	mu     sync.Mutex
-	closed bool
+	opened  atomic.Pointer[facts]
+	mu      sync.Mutex
+	closed  bool
+	tracker *switchover.Tracker
 }
 
 // connector makes connections. The URL is asked for anew for each of them, and so
@@ -40,25 +43,15 @@ type connector struct {
 	leases bool
 }
 
-func (c connector) Driver() driver.Driver { return mysql.MySQLDriver{} }
-
-func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
-	// The driver's own Timeout ends when the server has taken the connection.
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.ConnectTimeout)
-	defer cancel()
-	cfg, err := c.settings(ctx)
-	if err != nil {
-		return nil, err
-	}
-	inner, err := mysqlurl.NewConnector(cfg)
-	if err != nil {
-		return nil, err
-	}
-	return inner.Connect(ctx)
+// pool returns a pool of such connections. t may be nil.
+func (c connector) pool(t *switchover.Tracker) *sql.DB {
+	return sql.OpenDB(mysqlserver.Connector{Settings: c.settings, Tracker: t})
 }
 
 // settings returns the driver's configuration for one new connection.
 func (c connector) settings(ctx context.Context) (*mysql.Config, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.ConnectTimeout)
+	defer cancel()
 	text, err := c.cfg.url(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("url: %w", err)
@@ -67,7 +60,7 @@ func (c connector) settings(ctx context.Context) (*mysql.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("url: %w", err)
 	}
-	cfg.Timeout, cfg.Logger = c.cfg.ConnectTimeout, silent{}
+	cfg.Timeout, cfg.Logger = c.cfg.ConnectTimeout, &mysql.NopLogger{} // it would write to standard error
 	// The driver ignores contexts while it discards the rest of an answer.
 	cfg.ReadTimeout = c.cfg.StatementTimeout + c.cfg.ConnectTimeout
 	// ClientFoundRows: a row that a mark leaves as it was has been found all the same.
@@ -85,12 +78,6 @@ func (c connector) settings(ctx context.Context) (*mysql.Config, error) {
 	return cfg, nil
 }
 
-// silent keeps the driver from writing to standard error: what happened is in the
-// error that it returns.
-type silent struct{}
-
-func (silent) Print(...any) {}
-
 // pools are the connections of a Store. The leases have one of their own: a renewal
 // must never wait for a settle that is stuck. So has the report, which may take long
 // where much is pending.
@@ -103,10 +90,10 @@ type pools struct {
 	pacers map[*sql.DB]*reconnect.Pacer
 }
 
-func newPools(c Config) *pools {
+func newPools(c Config, t *switchover.Tracker) *pools {
 	p := &pools{pacers: map[*sql.DB]*reconnect.Pacer{}}
 	pool := func(conns int, leases bool) *sql.DB {
-		db := sql.OpenDB(connector{cfg: c, leases: leases})
+		db := connector{cfg: c, leases: leases}.pool(t)
 		db.SetMaxOpenConns(conns)
 		db.SetMaxIdleConns(conns)
 		db.SetConnMaxIdleTime(5 * time.Minute)
@@ -320,7 +307,7 @@ func (db *client) connect() error {
 		return errNotOpen
 	}
 	if db.pools.Load() == nil {
-		db.pools.Store(newPools(db.cfg))
+		db.pools.Store(newPools(db.cfg, db.tracker))
 	}
 	return nil
 }
@@ -335,6 +322,7 @@ func (db *client) close() error {
 	defer db.mu.Unlock()
 	db.closed = true
 	db.opened.Store(nil)
+	db.tracker.Close()
 	if p := db.pools.Swap(nil); p != nil {
 		return p.close()
 	}

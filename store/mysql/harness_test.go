@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
+
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
 	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/internal/test/testenv"
@@ -84,7 +86,7 @@ func openDB(t testing.TB, url string) *sql.DB {
 	t.Helper()
 	cfg, err := ParseURL(url)
 	must(t, err)
-	cfg.MultiStatements, cfg.InterpolateParams, cfg.Logger = true, true, silent{}
+	cfg.MultiStatements, cfg.InterpolateParams, cfg.Logger = true, true, &mysql.NopLogger{}
 	if err := (mysqlurl.Session{Migrates: true}).Apply(cfg); err != nil { // for the servers with unusual settings
 		t.Fatal(err)
 	}

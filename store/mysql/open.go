@@ -199,7 +199,7 @@ func (f facts) findings() (out []relay.Finding) {
 func (s *Store) Migrate(ctx context.Context) error {
 	cfg := s.db.cfg
 	cfg.StatementTimeout = max(cfg.StatementTimeout, 2*schema.LockWait)
-	db := sql.OpenDB(connector{cfg: cfg, migrates: true})
+	db := connector{cfg: cfg, migrates: true}.pool(nil)
 	defer db.Close() //nolint:errcheck // the end of the session releases the lock
 	conn, err := db.Conn(ctx)
 	if err != nil {

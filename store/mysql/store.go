@@ -3,6 +3,8 @@ package mysql
 import (
 	"time"
 
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -38,7 +40,7 @@ func New(c Config) (*Store, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	s := &Store{db: &client{cfg: c, sql: newQueries(c)}}
+	s := &Store{db: &client{cfg: c, sql: newQueries(c), tracker: switchover.New(mysqlserver.Dialer(connector{cfg: c}.settings))}}
 	s.leaser = &leaser{db: s.db}
 	s.keys = &keyReader{db: s.db}
 	s.settler = &settler{db: s.db, leaser: s.leaser}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
@@ -147,7 +148,7 @@ func TestConnector_GivesUpAServerThatSaysNothing(t *testing.T) {
 	server := testenv.MariaDB(t)
 	proxy := testenv.Proxy(t, server.Addr())
 	proxy.Pause()
-	c := connector{cfg: Config{URL: proxy.URL(t, server.URL("", "mysql")), ConnectTimeout: time.Second}}
+	c := mysqlserver.Connector{Settings: connector{cfg: Config{URL: proxy.URL(t, server.URL("", "mysql")), ConnectTimeout: time.Second}}.settings}
 	done := make(chan error, 1)
 	go func() { _, err := c.Connect(context.Background()); done <- err }()
 	select {

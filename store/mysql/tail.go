@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/mysql/internal/binlog"
@@ -103,6 +105,13 @@ func (ta *tailer) readLog(ctx context.Context, t relay.Tail, p outbox.Publicatio
 		return server, nil, err
 	}
 	defer c.Close()
+	ctx, leave := context.WithCancel(ctx)
+	defer leave()
+	asking, cancel := context.WithTimeout(ctx, ta.db.cfg.ConnectTimeout)
+	defer cancel()
+	if reached, err := mysqlserver.Identify(asking, c.Session); err == nil { // a clone would pass stillServedBy
+		ta.db.tracker.Add(switchover.Link{Server: reached, Closed: ctx.Done(), End: leave})
+	}
 	answered := false
 	dump := binlog.Dump{
 		Schema: cmp.Or(p.Schema, server.database), Table: p.Table, Timeout: t.Timeout, Inserted: t.Ring,

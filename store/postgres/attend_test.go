@@ -147,7 +147,7 @@ func renewed(t *testing.T, s *Store, f relay.Fence) relay.Member {
 func TestAttend_ConnectionsOfTheLeasesDoNotExpire(t *testing.T) {
 	t.Parallel()
 	for _, conns := range []int{1, 4} {
-		p, err := newPools(t.Context(), Config{URL: "postgres://unused.invalid/app", MaxConns: conns}) // it does not connect
+		p, err := newPools(t.Context(), Config{URL: "postgres://unused.invalid/app", MaxConns: conns}, nil) // it does not connect
 		must(t, err)
 		if lifetime := p.leases.Config().MaxConnLifetime; lifetime < 10*365*24*time.Hour {
 			t.Errorf("%d connections: those of the leases last %v", conns, lifetime)

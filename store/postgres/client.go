@@ -18,9 +18,11 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/internal/sql/pgtext"
 	"github.com/postrider/postrider/internal/sql/reconnect"
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/switchover"
 )
 
 // client owns the connections to the server, and runs transactions on them.
@@ -39,6 +41,7 @@ type client struct {
 	mu      sync.Mutex
 	closed  bool
 	lineage lineage
+	tracker *switchover.Tracker
 }
 
 // pools are the connections of a store. One of them is the leases' alone: with a
@@ -52,8 +55,8 @@ type pools struct{ work, leases, resolves *pgxpool.Pool }
 // maxResolves is how many operators' queries run at once.
 const maxResolves = 4
 
-func newPools(ctx context.Context, c Config) (*pools, error) {
-	work, err := newPool(ctx, c, max(c.MaxConns-1, 1), func(pc *pgxpool.Config) {
+func newPools(ctx context.Context, c Config, t *switchover.Tracker) (*pools, error) {
+	work, err := newPool(ctx, c, t, max(c.MaxConns-1, 1), func(pc *pgxpool.Config) {
 		if c.MaxConns == 1 { // it serves the leases too
 			keepSessions(pc)
 		}
@@ -61,7 +64,7 @@ func newPools(ctx context.Context, c Config) (*pools, error) {
 	if err != nil {
 		return nil, err
 	}
-	resolves, err := newPool(ctx, c, maxResolves)
+	resolves, err := newPool(ctx, c, t, maxResolves)
 	if err != nil {
 		work.Close()
 		return nil, err
@@ -71,7 +74,7 @@ func newPools(ctx context.Context, c Config) (*pools, error) {
 	}
 	// They use one at a time. The room for another is for while a broken one is closed, or
 	// while an attempt to connect outlasts its caller.
-	leases, err := newPool(ctx, c, 2, keepSessions)
+	leases, err := newPool(ctx, c, t, 2, keepSessions)
 	if err != nil {
 		work.Close()
 		resolves.Close()
@@ -103,7 +106,7 @@ func (p *pools) close() {
 // A password that is rotated in a file reaches the next connection: the string
 // is asked for again in BeforeConnect, and everything that names the server and
 // the login is taken from it.
-func newPool(ctx context.Context, c Config, conns int, changes ...func(*pgxpool.Config)) (*pgxpool.Pool, error) {
+func newPool(ctx context.Context, c Config, t *switchover.Tracker, conns int, changes ...func(*pgxpool.Config)) (*pgxpool.Pool, error) {
 	url, err := c.url(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("connection string: %w", err)
@@ -112,7 +115,6 @@ func newPool(ctx context.Context, c Config, conns int, changes ...func(*pgxpool.
 	if err != nil {
 		return nil, fmt.Errorf("connection string: %w", redact(err))
 	}
-	c.prepare(&pc.ConnConfig.Config)
 	// Statements are unnamed everywhere; this is for the few calls that go
 	// through pgx itself.
 	pc.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec
@@ -122,32 +124,9 @@ func newPool(ctx context.Context, c Config, conns int, changes ...func(*pgxpool.
 	pc.MinConns = 0
 	pc.MaxConnIdleTime = 5 * time.Minute
 	// A ping before a query is a second round trip; a broken connection is
-	// reported by the query itself.
-	pc.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false }
-	if c.URLFunc != nil {
-		pc.BeforeConnect = func(ctx context.Context, cc *pgx.ConnConfig) error {
-			url, err := c.URLFunc(ctx)
-			if err != nil {
-				return fmt.Errorf("connection string: %w", err)
-			}
-			fresh, err := pgconn.ParseConfig(url)
-			if err != nil {
-				return fmt.Errorf("connection string: %w", redact(err))
-			}
-			c.prepare(fresh)
-			cc.Config = *fresh
-			return nil
-		}
-	}
-	if c.ConnConfigFunc != nil {
-		pc.BeforeConnect = func(ctx context.Context, cc *pgx.ConnConfig) error {
-			given, err := c.givenConfig(ctx)
-			if err == nil {
-				cc.Config = *given
-			}
-			return err
-		}
-	}
+	// reported by the query itself. The ping of an ended one fails at once, and the pool replaces it.
+	pc.ShouldPing = func(_ context.Context, p pgxpool.ShouldPingParams) bool { return pgserver.Ended(p.Conn.PgConn()) }
+	pc.BeforeConnect = pgserver.BeforeConnect(t, c.connConfig)
 	from := &origin{}
 	pc.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 		conn.PgConn().CustomData()[originKey] = from
@@ -197,32 +176,34 @@ func (c Config) url(ctx context.Context) (string, error) {
 	return c.URL, nil
 }
 
-// directConfig is that of a connection outside the pool.
-func (c Config) directConfig(ctx context.Context) (*pgconn.Config, error) {
-	if c.ConnConfigFunc != nil && c.DirectURL == "" && c.DirectURLFunc == nil {
+// connConfig returns the settings of one new connection.
+func (c Config) connConfig(ctx context.Context) (*pgconn.Config, error) {
+	if c.ConnConfigFunc != nil {
 		return c.givenConfig(ctx)
 	}
-	url, err := c.direct(ctx)
+	url, err := c.url(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("connection string: %w", err)
 	}
-	cc, err := pgconn.ParseConfig(url)
+	pc, err := pgxpool.ParseConfig(url) // it takes out the parameters that are not the server's
 	if err != nil {
 		return nil, fmt.Errorf("connection string: %w", redact(err))
 	}
-	c.prepare(cc)
-	return cc, nil
+	c.prepare(&pc.ConnConfig.Config)
+	return &pc.ConnConfig.Config, nil
 }
 
-// direct returns the connection string for LISTEN and for tailing.
-func (c Config) direct(ctx context.Context) (string, error) {
-	if c.DirectURLFunc != nil {
-		return c.DirectURLFunc(ctx)
+// directConfig returns the settings of a connection for LISTEN or for tailing.
+func (db *client) directConfig(ctx context.Context) (*pgconn.Config, error) {
+	c := db.cfg
+	if c.DirectURL != "" || c.DirectURLFunc != nil {
+		c.URL, c.URLFunc, c.ConnConfigFunc = c.DirectURL, c.DirectURLFunc, nil
 	}
-	if c.DirectURL != "" {
-		return c.DirectURL, nil
+	cc, err := c.connConfig(ctx)
+	if err == nil {
+		pgserver.Track(db.tracker, cc)
 	}
-	return c.url(ctx)
+	return cc, err
 }
 
 // acquire waits for a connection for a bounded time: with every connection
@@ -309,7 +290,7 @@ func (db *client) connect(ctx context.Context) error {
 	if db.pool.Load() != nil {
 		return nil
 	}
-	pool, err := newPools(ctx, db.cfg)
+	pool, err := newPools(ctx, db.cfg, db.tracker)
 	if err != nil {
 		return err
 	}
@@ -335,6 +316,7 @@ func (db *client) close() error {
 	db.closed = true
 	db.mu.Unlock()
 	db.opened.Store(nil)
+	db.tracker.Close()
 	if pool := db.pool.Swap(nil); pool != nil {
 		// pgxpool's Close waits for connections that are in use; Close of a store
 		// waits for nothing.

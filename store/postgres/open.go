@@ -428,7 +428,7 @@ func (ca *catalog) blameColumn(ctx context.Context, err error) error {
 // processes can call Migrate at once. It uses one connection and closes it before it returns.
 // The schema must exist.
 func (s *Store) Migrate(ctx context.Context) error {
-	pool, err := newPool(ctx, s.db.cfg, 1)
+	pool, err := newPool(ctx, s.db.cfg, nil, 1)
 	if err != nil {
 		return fmt.Errorf("migrate: %w", err)
 	}

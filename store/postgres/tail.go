@@ -47,7 +47,7 @@ func (s *Store) TailTable(ctx context.Context, t relay.Tail, p outbox.Publicatio
 }
 
 func (s *Store) tail(ctx context.Context, t relay.Tail, p outbox.Publication, into *stream) error {
-	cc, err := s.db.cfg.directConfig(ctx)
+	cc, err := s.db.directConfig(ctx)
 	if err != nil {
 		return err
 	}

@@ -110,7 +110,7 @@ func (no *notifier) listen(ctx context.Context, ring func()) error {
 	if err := no.haveBell(); err != nil {
 		return err
 	}
-	cc, err := no.db.cfg.directConfig(ctx)
+	cc, err := no.db.directConfig(ctx)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/reconnect"
@@ -25,6 +26,9 @@ type Pool struct {
 	d          dialect.Dialect
 	source     string
 	reconnects reconnect.Pacer
+
+	mu      sync.Mutex
+	dropped time.Time // by the last Reconnect
 }
 
 // New returns the pool for the table source, on which the role needs the given privileges.
@@ -39,6 +43,7 @@ const Size = 3
 // because only a transaction can carry settings through a pooler.
 func (p *Pool) Query(ctx context.Context, f func(db sqldialect.Querier) error) error {
 	if p.d.BeginReading() == nil {
+		p.limitAge(false)
 		return f(p.DB)
 	}
 	return p.Transact(ctx, sql.TxOptions{Isolation: p.d.WriteIsolation}, p.d.BeginReading(), func(tx *sql.Tx) error { return f(tx) })
@@ -83,7 +88,7 @@ func WithOptionalTimeout(ctx context.Context) (context.Context, context.CancelFu
 	return context.WithTimeout(ctx, limit)
 }
 
-// Wrap adds the operation and a remedy to an error, and drops the idle connections if the error
+// Wrap adds the operation and a remedy to an error, and drops the connections if the error
 // suggests that they are stale.
 func (p *Pool) Wrap(what string, err error) error {
 	if err == nil {
@@ -114,9 +119,31 @@ func (p *Pool) FinalIfRefused(err error, hint string) error {
 	return relay.Misconfigured(relay.Hint(err, hint))
 }
 
-// Reconnect drops the idle connections: they lead to a server that is no longer the
-// primary or to a file that was replaced, or they belong to a former login.
-func (p *Pool) Reconnect() { reconnect.CloseIdle(p.DB) }
+// Reconnect drops all connections, and those in use when they return. They lead to a server that is
+// no longer the primary or to a file that was replaced, or they belong to a former login.
+func (p *Pool) Reconnect() {
+	p.limitAge(true)
+	reconnect.CloseIdle(p.DB)
+}
+
+// maxAge ends a connection that was made while the URL briefly led to another server.
+const maxAge = time.Minute
+
+// limitAge expires the connections from before the last Reconnect. The pool may be the
+// application's, and database/sql has no other way to reach a connection that is in use.
+func (p *Pool) limitAge(dropAll bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if dropAll {
+		p.dropped = time.Now()
+	}
+	switch age := max(time.Since(p.dropped), time.Nanosecond); {
+	case !p.d.InProcess:
+		p.DB.SetConnMaxLifetime(min(age, maxAge))
+	case !p.dropped.IsZero():
+		p.DB.SetConnMaxLifetime(age)
+	}
+}
 
 // Write runs f in a transaction.
 func (p *Pool) Write(ctx context.Context, f func(tx *sql.Tx) error) error {
@@ -159,6 +186,7 @@ type Tx struct {
 
 // Begin applies the limits of ctx, and runs the statements of begin.
 func (p *Pool) Begin(ctx context.Context, options sql.TxOptions, begin []string) (_ *Tx, err error) {
+	p.limitAge(false)
 	t := &Tx{}
 	if begin, t.restore = p.d.AddLimits(silence.Of(ctx), begin); t.restore == "" {
 		t.Tx, err = p.DB.BeginTx(ctx, &options)

@@ -1,0 +1,20 @@
+package mysql
+
+import (
+	"context"
+	"strings"
+
+	"github.com/postrider/postrider/relay"
+)
+
+var _ relay.Follower = (*Store)(nil)
+
+// Follow implements relay.Follower.
+func (s *Store) Follow(ctx context.Context) (relay.Switchover, error) { return s.FollowTables(ctx) }
+
+// FollowTables is Follow for events that also wait in other tables, such as an adopted one. Each
+// query selects the number 1 for each undelivered event.
+func (s *Store) FollowTables(ctx context.Context, queries ...string) (relay.Switchover, error) {
+	r, err := s.db.tracker.Check(ctx, strings.Join(append([]string{s.db.cfg.expand("SELECT 1 FROM {{outbox}}")}, queries...), " UNION ALL "))
+	return r.Switchover, wrap("check for a switchover", err)
+}

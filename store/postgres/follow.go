@@ -1,0 +1,40 @@
+package postgres
+
+import (
+	"context"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/postrider/postrider/relay"
+)
+
+var (
+	_ relay.Follower = (*Store)(nil)
+	_ relay.Follower = (*Schemas)(nil)
+)
+
+const queryPending = "SELECT 1 FROM {{outbox}}"
+
+// Follow implements relay.Follower.
+func (s *Store) Follow(ctx context.Context) (relay.Switchover, error) { return s.FollowTables(ctx) }
+
+// FollowTables is Follow for events that also wait in other tables, such as an adopted one. Each
+// query selects the number 1 for each undelivered event.
+func (s *Store) FollowTables(ctx context.Context, queries ...string) (relay.Switchover, error) {
+	r, err := s.db.tracker.Check(ctx, strings.Join(append([]string{s.db.cfg.expand(queryPending)}, queries...), " UNION ALL "))
+	return r.Switchover, wrap("check for a switchover", err)
+}
+
+// Follow implements relay.Follower.
+func (s *Schemas) Follow(ctx context.Context) (relay.Switchover, error) {
+	var queries []string
+	s.mu.Lock()
+	for schema := range s.tenants {
+		if schema != s.cfg.Hub {
+			queries = append(queries, "SELECT 1 FROM "+pgx.Identifier{schema, s.cfg.Names.Table}.Sanitize())
+		}
+	}
+	s.mu.Unlock()
+	return s.hub.FollowTables(ctx, queries...)
+}
