@@ -5,21 +5,33 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/internal/sql/reconnect"
+	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/relay"
 )
 
 // Broker applies events in another database. It implements [relay.Broker] and the
-// optional Queuer and Checker. Safe for concurrent use.
+// optional Queuer, Checker and Follower. Safe for concurrent use.
 type Broker struct {
-	cfg     Config
+	cfg Config
+	target
+	turns  turns
+	closed shutdown.Signal
+
+	journal    journal
+	makingRoom chan struct{}                    // held by the one Publish that checks early
+	moved      atomic.Pointer[relay.Switchover] // until Follow returns it
+}
+
+// target is the database that holds the inbox.
+type target struct {
 	db      *sql.DB
 	dialect dialect
-	turns   turns
-	closed  shutdown.Signal
+	tracker *switchover.Tracker // nil for a file
 }
 
 var (
@@ -35,8 +47,9 @@ type dialect interface {
 	// connect returns a connection, or says that there can be none.
 	connect(ctx context.Context, db *sql.DB) (*sql.Conn, error)
 	// apply inserts the event's inbox row and, if it is new, has the event
-	// applied, in one transaction that it commits.
-	apply(ctx context.Context, db *sql.DB, m *message) error
+	// applied, in one transaction that it commits. It returns the ID of the server. If server is
+	// not empty, it changes nothing on any other.
+	apply(ctx context.Context, db *sql.DB, conn *sql.Conn, m *message, server string) (reached string, err error)
 	// classify marks an error by what is to be done about it, and leaves out
 	// what may quote an event.
 	classify(err error) error
@@ -46,9 +59,9 @@ type dialect interface {
 // New returns a broker. It does not connect: the first Publish or Check does.
 func New(cfg Config) (*Broker, error) {
 	cfg = cfg.withDefaults()
-	b := &Broker{cfg: cfg, closed: shutdown.New()}
+	b := &Broker{cfg: cfg, closed: shutdown.New(), journal: journal{chains: map[chainKey]*chain{}}, makingRoom: make(chan struct{}, 1)}
 	var err error
-	if b.db, b.dialect, err = cfg.open(); err != nil {
+	if b.target, err = cfg.open(); err != nil {
 		return nil, err
 	}
 	b.turns = make(turns, b.db.Stats().MaxOpenConnections)
@@ -71,6 +84,9 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 		return keychain.FailAll(errs, relay.ErrNotSent)
 	}
 	defer end()
+	if err := b.makeRoom(ctx); err != nil {
+		return keychain.FailAll(errs, err)
+	}
 	if err := b.connect(ctx); err != nil {
 		return keychain.FailAll(errs, err)
 	}
@@ -87,7 +103,7 @@ func (b *Broker) apply(ctx context.Context, e *relay.Event) error {
 	if err := ctx.Err(); err != nil {
 		return keychain.Untried(b.explain(ctx, fmt.Sprintf("apply event of topic %q", e.Topic), err))
 	}
-	if err := b.dialect.apply(ctx, b.db, m); err != nil {
+	if err := b.deliver(ctx, m.chainKey(), b.journal.serverOf(m.chainKey()), m); err != nil {
 		return b.explain(ctx, fmt.Sprintf("apply event of topic %q", e.Topic), err)
 	}
 	return nil
@@ -112,6 +128,9 @@ func (b *Broker) explain(ctx context.Context, what string, err error) error {
 	case ctx.Err() != nil:
 		return fmt.Errorf("%s: %w", what, context.Cause(ctx))
 	}
+	if earlier, ok := errors.AsType[*notResent](err); ok {
+		return fmt.Errorf("%s: %w", what, earlier.explain(b.dialect))
+	}
 	return fmt.Errorf("%s: %w", what, b.dialect.classify(err))
 }
 
@@ -133,6 +152,9 @@ func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 // Close implements [relay.Broker].
 func (b *Broker) Close(context.Context) error {
 	b.closed.Raise()
+	if b.tracker != nil {
+		b.tracker.Close()
+	}
 	return b.db.Close()
 }
 

@@ -2,7 +2,6 @@ package sqlinbox
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"net/url"
@@ -80,18 +79,18 @@ func (c Config) withDefaults() Config {
 }
 
 // open makes the pool of the URL's kind of database. It does not connect.
-func (c Config) open() (*sql.DB, dialect, error) {
+func (c Config) open() (target, error) {
 	url, err := c.url()
 	if err != nil {
-		return nil, nil, fmt.Errorf("sql inbox: %w", err)
+		return target{}, fmt.Errorf("sql inbox: %w", err)
 	}
 	scheme, _, _ := strings.Cut(url, ":")
 	kind, known := databases[scheme]
 	if !known {
-		return nil, nil, errURL
+		return target{}, errURL
 	}
 	if err := c.validate(kind); err != nil {
-		return nil, nil, err
+		return target{}, err
 	}
 	return kind.open(c, url)
 }
@@ -99,7 +98,7 @@ func (c Config) open() (*sql.DB, dialect, error) {
 // database is a kind of database that can hold the inbox.
 type database struct {
 	dialect outbox.Dialect
-	open    func(c Config, url string) (*sql.DB, dialect, error)
+	open    func(c Config, url string) (target, error)
 	// forbidden are the characters that Config.Apply must not contain.
 	forbidden string
 	// local says that the database is a file, which has no TLS.

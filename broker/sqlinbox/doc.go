@@ -35,5 +35,12 @@
 // abandoned statement may still commit later. The relay resends that event before its
 // successors, and the inbox applies only one of the two copies.
 //
+// # Switchovers
+//
+// The URL can move to another server while the old one still accepts events. Each transaction
+// therefore returns its server, and the broker keeps accepted events in memory until a later
+// check has found that the URL leads there. Any other server gets them again. A transaction does
+// nothing on another server than that of its key's last event, so the earlier events go first.
+//
 // The whole destination database is one failure domain.
 package sqlinbox

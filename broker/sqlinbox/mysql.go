@@ -7,13 +7,16 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"io"
 	"strconv"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
 	"github.com/postrider/postrider/internal/sql/reconnect"
+	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -27,7 +30,8 @@ import (
 // before its own work, and an event that it then refused would count as applied. It is
 // called by SET because MariaDB's DO turns errors into warnings.
 const (
-	recordMySQL = "INSERT IGNORE INTO {{inbox}} (consumer, identity) VALUES (?, ?)"
+	beginMySQL  = "START TRANSACTION; SET @postrider = " + mysqlserver.ID + "; SELECT @postrider; "
+	recordMySQL = "INSERT IGNORE INTO {{inbox}} (consumer, identity) SELECT ?, ? FROM DUAL WHERE CAST(? AS BINARY) IN ('', @postrider)"
 	applyMySQL  = "SET @postrider = IF(ROW_COUNT() = 0, NULL, %s(?, ?, ?, ?, ?, ?))"
 )
 
@@ -52,11 +56,12 @@ type mysqlServer struct {
 	schema, table, record, function string
 }
 
-func (c Config) openMySQL(url string) (*sql.DB, dialect, error) {
+func (c Config) openMySQL(url string) (target, error) {
 	if _, err := c.parseMySQL(url); err != nil {
-		return nil, nil, err
+		return target{}, err
 	}
-	db := sql.OpenDB(mysqlConnector{c})
+	tracker := switchover.New(mysqlserver.Dialer(c.mysqlSettings))
+	db := sql.OpenDB(mysqlConnector{mysqlserver.Connector{Settings: c.mysqlSettings, Tracker: tracker, KeepIsolation: true}})
 	db.SetMaxOpenConns(c.MaxConns)
 	db.SetMaxIdleConns(c.MaxConns)
 	db.SetConnMaxIdleTime(idleMySQL)
@@ -71,8 +76,8 @@ func (c Config) openMySQL(url string) (*sql.DB, dialect, error) {
 	if !c.RecordOnly {
 		work += "; " + fmt.Sprintf(applyMySQL, s.function)
 	}
-	s.query = "START TRANSACTION; " + work + "; COMMIT"
-	return db, s, nil
+	s.query = beginMySQL + work + "; COMMIT"
+	return target{db, s, tracker}, nil
 }
 
 // parseMySQL never repeats the URL in an error: it may hold a password.
@@ -101,57 +106,40 @@ func (c Config) parseMySQL(text string) (*mysql.Config, error) {
 	return cfg, sessionMySQL.Apply(cfg)
 }
 
-// mysqlConnector reads the URL and the files that it names again for each connection:
+// mysqlSettings reads the URL and the files that it names again for each connection:
 // a password or a certificate that was changed needs no restart.
-type mysqlConnector struct{ cfg Config }
+func (c Config) mysqlSettings(ctx context.Context) (*mysql.Config, error) {
+	url, err := c.connectionURL(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return c.parseMySQL(url)
+}
 
-func (mysqlConnector) Driver() driver.Driver { return mysql.MySQLDriver{} }
+// mysqlConnector marks the errors of connecting.
+type mysqlConnector struct{ driver.Connector }
 
 func (c mysqlConnector) Connect(ctx context.Context) (driver.Conn, error) {
-	conn, err := c.dial(ctx)
+	conn, err := c.Connector.Connect(ctx)
 	if err != nil {
 		return nil, &notConnected{err}
 	}
 	return conn, nil
 }
 
-func (c mysqlConnector) dial(ctx context.Context) (driver.Conn, error) {
-	url, err := c.cfg.connectionURL(ctx)
-	if err != nil {
-		return nil, err
-	}
-	cfg, err := c.cfg.parseMySQL(url)
-	if err != nil {
-		return nil, err
-	}
-	connector, err := mysql.NewConnector(cfg)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, cfg.Timeout) // the driver's own leaves out the login
-	defer cancel()
-	return connector.Connect(ctx)
-}
-
 func (*mysqlServer) connect(ctx context.Context, db *sql.DB) (*sql.Conn, error) { return db.Conn(ctx) }
 
-func (s *mysqlServer) apply(ctx context.Context, db *sql.DB, m *message) error {
-	conn, err := db.Conn(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close() //nolint:errcheck // back to the pool
+func (s *mysqlServer) apply(ctx context.Context, db *sql.DB, conn *sql.Conn, m *message, server string) (reached string, err error) {
 	// Past database/sql, which would try a request that is too large again as a prepared
 	// statement, and report the syntax error of that.
 	var failed error
 	err = conn.Raw(func(raw any) error {
-		session := raw.(driver.ExecerContext)
-		if _, failed = session.ExecContext(ctx, s.query, s.args(m)); failed == nil {
+		if reached, failed = s.request(ctx, raw.(driver.QueryerContext), s.args(m, server)); failed == nil {
 			return nil
 		}
 		// The next START TRANSACTION would commit this event's inbox row, so the
 		// connection is kept only if the rollback was answered.
-		if _, err := session.ExecContext(ctx, "ROLLBACK", nil); err != nil || needsNewSession(failed) {
+		if _, err := raw.(driver.ExecerContext).ExecContext(ctx, "ROLLBACK", nil); err != nil || needsNewSession(failed) {
 			return driver.ErrBadConn
 		}
 		return nil
@@ -159,11 +147,30 @@ func (s *mysqlServer) apply(ctx context.Context, db *sql.DB, m *message) error {
 	if needsNewSession(failed) {
 		reconnect.CloseIdle(db)
 	}
-	return cmp.Or(failed, err)
+	return reached, cmp.Or(failed, err)
 }
 
-func (s *mysqlServer) args(m *message) []driver.NamedValue {
-	values := []any{s.consumer, m.identity}
+// request returns the server's ID once the COMMIT is answered.
+func (s *mysqlServer) request(ctx context.Context, session driver.QueryerContext, args []driver.NamedValue) (string, error) {
+	rows, err := session.QueryContext(ctx, s.query, args)
+	if err != nil {
+		return "", err
+	}
+	defer rows.Close() //nolint:errcheck // all answers were read, or one was an error
+	row := make([]driver.Value, 1)
+	if err := rows.Next(row); err != nil {
+		return "", err
+	}
+	reached := fmt.Sprintf("%s", row[0])
+	// This passes over the answers without rows. Close would too, but without regard to ctx.
+	if err := rows.(driver.RowsNextResultSet).NextResultSet(); err != io.EOF { //nolint:errorlint // a wrapped EOF is no end of the answers
+		return "", cmp.Or(err, errors.New("unexpected answer of the server"))
+	}
+	return reached, nil
+}
+
+func (s *mysqlServer) args(m *message, server string) []driver.NamedValue {
+	values := []any{s.consumer, m.identity, server}
 	if !s.recordOnly {
 		values = append(values, m.args()...)
 	}

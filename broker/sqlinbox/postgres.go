@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"time"
@@ -13,9 +14,11 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/internal/sql/pgtext"
 	"github.com/postrider/postrider/internal/sql/reconnect"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -24,12 +27,22 @@ import (
 // copy of the event that is being applied; if that one commits, there is no row
 // here and the function is not called. RETURNING names no column and ON CONFLICT
 // no target, so that INSERT is the only right needed on the inbox.
-const applyPostgres = `WITH new AS (
-    INSERT INTO {{inbox}} (consumer, identity) VALUES ($1::text, $7::text) ON CONFLICT DO NOTHING RETURNING 1
+//
+// The function's rows are counted so that it may return any type, or a set. MATERIALIZED keeps
+// the planner from leaving out a call whose result is not used.
+const (
+	applyPostgres = claimPostgres + `, applied AS MATERIALIZED (
+    SELECT {{schema}}.%s($4::text, $5::text, $6::text, $7::bytea, $8::jsonb, $2::text) FROM new
 )
-SELECT {{schema}}.%s($2::text, $3::text, $4::text, $5::bytea, $6::jsonb, $7::text) FROM new`
+SELECT ` + pgserver.ID + ` FROM applied HAVING pg_catalog.count(*) >= 0`
 
-const recordPostgres = `INSERT INTO {{inbox}} (consumer, identity) VALUES ($1::text, $2::text) ON CONFLICT DO NOTHING`
+	recordPostgres = claimPostgres + ` SELECT ` + pgserver.ID
+
+	claimPostgres = `WITH new AS (
+    INSERT INTO {{inbox}} (consumer, identity) SELECT $1::text, $2::text WHERE $3::text IN ('', ` + pgserver.ID + `)
+    ON CONFLICT DO NOTHING RETURNING 1
+)`
+)
 
 // connectTimeout is in seconds, for URLs that name none: shorter than a publish
 // timeout, so that a call learns that there is no server.
@@ -42,25 +55,13 @@ type postgres struct {
 	inbox, function string
 }
 
-func (c Config) openPostgres(url string) (*sql.DB, dialect, error) {
+func (c Config) openPostgres(url string) (target, error) {
 	first, err := c.parsePostgres(url)
 	if err != nil {
-		return nil, nil, err
+		return target{}, err
 	}
-	// The URL and the files that it names are read again for each connection: a
-	// password or a certificate that was changed needs no restart.
-	db := stdlib.OpenDB(*first, stdlib.OptionBeforeConnect(func(ctx context.Context, cc *pgx.ConnConfig) error {
-		url, err := c.connectionURL(ctx)
-		if err != nil {
-			return &notConnected{err}
-		}
-		fresh, err := c.parsePostgres(url)
-		if err != nil {
-			return &notConnected{err}
-		}
-		*cc = *fresh
-		return nil
-	}))
+	tracker := switchover.New(pgserver.Dialer(c.postgresSettings))
+	db := stdlib.OpenDB(*first, stdlib.OptionBeforeConnect(pgserver.BeforeConnect(tracker, c.postgresSettings)))
 	db.SetMaxOpenConns(c.MaxConns)
 	db.SetMaxIdleConns(c.MaxConns)
 	db.SetConnMaxIdleTime(5 * time.Minute)
@@ -74,7 +75,21 @@ func (c Config) openPostgres(url string) (*sql.DB, dialect, error) {
 	if c.RecordOnly {
 		p.recordOnly, p.query = true, expand(recordPostgres)
 	}
-	return db, p, nil
+	return target{db, p, tracker}, nil
+}
+
+// postgresSettings reads the URL and the files that it names again for each connection: a
+// password or a certificate that was changed needs no restart.
+func (c Config) postgresSettings(ctx context.Context) (*pgconn.Config, error) {
+	url, err := c.connectionURL(ctx)
+	if err != nil {
+		return nil, &notConnected{err}
+	}
+	fresh, err := c.parsePostgres(url)
+	if err != nil {
+		return nil, &notConnected{err}
+	}
+	return &fresh.Config, nil
 }
 
 // parsePostgres never repeats the URL in an error: it may hold a password.
@@ -110,18 +125,20 @@ func (c Config) parsePostgres(text string) (*pgx.ConnConfig, error) {
 
 func (*postgres) connect(ctx context.Context, db *sql.DB) (*sql.Conn, error) { return db.Conn(ctx) }
 
-func (p *postgres) apply(ctx context.Context, db *sql.DB, m *message) error {
-	args := append([]any{p.consumer}, m.args()...)
-	if p.recordOnly {
-		args = []any{p.consumer, m.identity}
+func (p *postgres) apply(ctx context.Context, db *sql.DB, conn *sql.Conn, m *message, server string) (reached string, err error) {
+	args := []any{p.consumer, m.identity, server}
+	if !p.recordOnly {
+		args = append(args, m.topic, m.key, m.typ, m.payload, m.headers)
 	}
-	_, err := db.ExecContext(ctx, p.query, args...)
+	// The row arrives before the commit. pgx reads on to the commit's outcome before Scan returns.
+	err = conn.Raw(func(raw any) error { return raw.(*stdlib.Conn).Conn().QueryRow(ctx, p.query, args...).Scan(&reached) })
 	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == readOnly || reconnect.MayHelp(err) {
 		// The connections may lead to a former primary, or belong to a former login. The
 		// relay's circuit breaker limits how often this happens.
+		_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // the pool discards it
 		reconnect.CloseIdle(db)
 	}
-	return err
+	return reached, err
 }
 
 // checkPostgres reads catalogs only; a missing object gives NULL.

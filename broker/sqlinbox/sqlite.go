@@ -45,13 +45,13 @@ type sqliteFile struct {
 //   - busy_timeout: longer than other writers take, shorter than a publish
 //     timeout, as a context does not end this wait
 //   - foreign_keys: declared ones hold, as they do for the application
-func (c Config) openSQLite(text string) (*sql.DB, dialect, error) {
+func (c Config) openSQLite(text string) (target, error) {
 	name, query, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(text, "sql+sqlite:"), "//"), "?")
 	if name == "" || name == ":memory:" || strings.ContainsRune(name, 0) {
-		return nil, nil, errURL
+		return target{}, errURL
 	}
 	if _, _, err := split("?" + query); err != nil {
-		return nil, nil, err
+		return target{}, err
 	}
 	q := url.Values{
 		"mode":      {"rw"},
@@ -65,30 +65,25 @@ func (c Config) openSQLite(text string) (*sql.DB, dialect, error) {
 	}
 	connector, err := sqlite.NewConnector("file:" + strings.TrimPrefix((&url.URL{Path: path}).EscapedPath(), "./") + "?" + q.Encode())
 	if err != nil {
-		return nil, nil, errURL
+		return target{}, errURL
 	}
 	box, err := inbox.New(outbox.SQLite, inbox.Config{Names: c.names()})
 	if err != nil {
-		return nil, nil, fmt.Errorf("sql inbox: %w", err)
+		return target{}, fmt.Errorf("sql inbox: %w", err)
 	}
 	db := sql.OpenDB(connector)
 	db.SetMaxOpenConns(1)
-	return db, &sqliteFile{
+	return target{db: db, dialect: &sqliteFile{
 		consumer: c.Consumer, recordOnly: c.RecordOnly, inbox: box, table: c.Inbox, applies: c.Apply, path: name,
 		insert: c.names().Expand(outbox.SQLite, "INSERT INTO {{schema}}."+sqldialect.SQLite.Quote(c.Apply)+
 			" (topic, key, type, payload, headers, identity) VALUES (?, ?, ?, ?, ?, ?)"),
-	}, nil
+	}}, nil
 }
 
-func (s *sqliteFile) apply(ctx context.Context, db *sql.DB, m *message) error {
-	conn, err := s.connect(ctx, db)
-	if err != nil {
-		return err
-	}
-	defer conn.Close() //nolint:errcheck // back to the pool
+func (s *sqliteFile) apply(ctx context.Context, _ *sql.DB, conn *sql.Conn, m *message, _ string) (string, error) {
 	tx, err := conn.BeginTx(ctx, nil)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
 	_, err = s.inbox.Process(ctx, tx, s.consumer, inbox.Message{ID: m.identity}, func(ctx context.Context) error {
@@ -99,9 +94,9 @@ func (s *sqliteFile) apply(ctx context.Context, db *sql.DB, m *message) error {
 		return err
 	})
 	if err != nil {
-		return err
+		return "", err
 	}
-	return tx.Commit()
+	return "", tx.Commit()
 }
 
 // connect returns the one connection, to the file that now has the name. A
