@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/mongo/mongoops"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"
@@ -28,6 +29,7 @@ type Conn struct {
 	names     outbox.Names
 	inbox     func() (*inboxdocs.Inbox, error)
 	hasOutbox mongoapp.Presence
+	tracker   *switchover.Tracker
 
 	mu      sync.Mutex
 	current *mongobase.DB // nil before the first use
@@ -42,10 +44,16 @@ var _ interface {
 } = (*Conn)(nil)
 
 // New returns a connection, which connects when it is used. It calls readURL from time to time,
-// and connects anew if the URL has changed.
+// and connects anew if the URL has changed or leads to another replica set.
 func New(readURL func() (string, error), names outbox.Names) *Conn {
 	c := &Conn{readURL: readURL, names: names}
 	c.inbox = sync.OnceValues(func() (*inboxdocs.Inbox, error) { return inboxdocs.New(c.inboxConfig()) })
+	c.tracker = switchover.Unattended(mongobase.Dialer(func(ctx context.Context) (*mongobase.DB, error) {
+		c.mu.Lock()
+		url := c.url
+		c.mu.Unlock()
+		return mongobase.Connect(ctx, url, mongobase.Options{Names: names})
+	}))
 	return c
 }
 
@@ -79,6 +87,13 @@ func (c *Conn) connect(ctx context.Context, url string) error {
 		c.current.Close() //nolint:errcheck // its open transactions fail, and are repeated
 	}
 	c.current, c.url = db, url
+	db.Track(c.tracker, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.current == db {
+			c.current = nil
+		}
+	})
 	return nil
 }
 

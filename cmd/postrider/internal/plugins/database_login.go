@@ -11,12 +11,10 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/awsauth"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/mysql"
 )
 
 // Every connection to a database server gets its URL from signedURL. That is how a rotated
@@ -62,47 +60,20 @@ func unsignedPostgresConfig(text string) (*pgx.ConnConfig, error) {
 	return postgresConfig(u.Unsigned)
 }
 
-// postgresLogin makes a pool configure each new connection from a new URL.
-func postgresLogin(read func() (string, error)) stdlib.OptionOpenDB {
+// postgresLogin configures each new connection from a new URL.
+func postgresLogin(read func() (string, error)) func(context.Context) (*pgconn.Config, error) {
 	next := signedURL(read)
-	return stdlib.OptionBeforeConnect(func(ctx context.Context, c *pgx.ConnConfig) error {
+	return func(ctx context.Context) (*pgconn.Config, error) {
 		text, err := next(ctx)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		fresh, err := postgresConfig(text)
-		if err == nil {
-			*c = *fresh
-		}
-		return err
-	})
-}
-
-// mysqlConfig parses a pool's first URL. Each new connection takes its server, its login
-// and its TLS settings from a new URL.
-func mysqlConfig(first string, read func() (string, error)) (*driver.Config, error) {
-	u, err := awsauth.ParseURL(first)
-	if err != nil {
-		return nil, err
-	}
-	cfg, err := mysql.ParseURL(u.Unsigned)
-	if err != nil {
-		return nil, err
-	}
-	next := signedURL(read)
-	return cfg, cfg.Apply(driver.BeforeConnect(func(ctx context.Context, c *driver.Config) error {
-		text, err := next(ctx)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		fresh, err := mysql.ParseURL(text)
-		if err != nil {
-			return err
-		}
-		c.User, c.Passwd, c.Addr, c.Net = fresh.User, fresh.Passwd, fresh.Addr, fresh.Net
-		c.TLS, c.AllowFallbackToPlaintext, c.AllowCleartextPasswords = fresh.TLS, fresh.AllowFallbackToPlaintext, fresh.AllowCleartextPasswords
-		return nil
-	}))
+		return &fresh.Config, nil
+	}
 }
 
 // inboxLogin supplies the SQL inbox broker with URLs that carry an IAM token.

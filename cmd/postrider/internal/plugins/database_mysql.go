@@ -3,22 +3,22 @@ package plugins
 import (
 	"context"
 	"database/sql"
-	sqldriver "database/sql/driver"
 	"errors"
-	"fmt"
 	"time"
 
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
+	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/mysql"
 )
 
 // MySQL is the driver of MySQL and MariaDB.
-var MySQL = SQLDriver{dialect: outbox.MySQL, Open: openMySQL, Pool: poolMySQL, ownStore: newMySQL}
+var MySQL = SQLDriver{dialect: outbox.MySQL, Open: openMySQL, pool: poolMySQL, ownStore: newMySQL}
 
 var mysqlDatabase = MySQL.complete(Database{
 	Name:      "MySQL",
@@ -58,19 +58,7 @@ func checkMySQL(text string) error {
 // openMySQL connects as the commands other than relay do. A statement gives up
 // waiting for a lock after 3 s, so that no writer waits behind it.
 func openMySQL(text string, _ bool) (*sql.DB, error) {
-	cfg, err := mysqlConfig(text, func() (string, error) { return text, nil })
-	if err != nil {
-		return nil, err
-	}
-	cfg.Timeout = ConnectTimeout
-	if err := (mysqlurl.Session{Migrates: true, TableLockWait: 3 * time.Second}).Apply(cfg); err != nil {
-		return nil, fmt.Errorf("url: %w", err)
-	}
-	connector, err := mysqlurl.NewConnector(cfg)
-	if err != nil {
-		return nil, fmt.Errorf("url: %w", err)
-	}
-	return sql.OpenDB(connector), nil
+	return connectMySQL(func() (string, error) { return text, nil }, true, mysqlurl.Session{Migrates: true, TableLockWait: 3 * time.Second}.Apply)
 }
 
 // mysqlHint says what to do about an error of a MySQL or MariaDB server, or "".
@@ -99,37 +87,42 @@ func mysqlHint(text string, err error) string {
 	return ""
 }
 
-func poolMySQL(read func() (string, error), limit time.Duration) (*sql.DB, error) {
-	text, err := read()
-	if err != nil {
-		return nil, err
-	}
-	cfg, err := mysqlConfig(text, read)
-	if err != nil {
-		return nil, err
-	}
-	cfg.Timeout, cfg.InterpolateParams = ConnectTimeout, true
-	cfg.Logger = &driver.NopLogger{}                 // it would write timeouts to standard error, past the relay's log
-	cfg.ReadTimeout, cfg.WriteTimeout = limit, limit // the driver's COMMIT and ROLLBACK ignore contexts
-	if err := (mysqlurl.Session{UTC: true}).Apply(cfg); err != nil {
-		return nil, fmt.Errorf("url: %w", err)
-	}
-	connector, err := mysqlurl.NewConnector(cfg)
-	if err != nil {
-		return nil, fmt.Errorf("url: %w", err)
-	}
-	return sql.OpenDB(prompt{connector}), nil
+func poolMySQL(read func() (string, error), limit time.Duration, follow bool) (*sql.DB, error) {
+	return connectMySQL(read, follow, func(cfg *driver.Config) error {
+		cfg.InterpolateParams = true
+		cfg.ReadTimeout, cfg.WriteTimeout = limit, limit // the driver's COMMIT and ROLLBACK ignore contexts
+		return mysqlurl.Session{UTC: true}.Apply(cfg)
+	})
 }
 
-// prompt bounds the time in which a server must let a connection in: the driver's own
-// Timeout ends when it is made. A pool makes some without a context that ends, and those to
-// a server that hangs would take their places for ever.
-type prompt struct{ sqldriver.Connector }
-
-func (p prompt) Connect(ctx context.Context) (sqldriver.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, ConnectTimeout)
-	defer cancel()
-	return p.Connector.Connect(ctx)
+// connectMySQL checks the first URL, and returns a pool that configures each connection from a new one.
+func connectMySQL(read func() (string, error), follow bool, adjust func(*driver.Config) error) (*sql.DB, error) {
+	first, err := read()
+	if err == nil {
+		err = checkUnsigned(checkMySQL)(first)
+	}
+	if err != nil {
+		return nil, err
+	}
+	next := signedURL(read)
+	c := mysqlserver.Connector{Settings: func(ctx context.Context) (*driver.Config, error) {
+		ctx, cancel := context.WithTimeout(ctx, ConnectTimeout)
+		defer cancel()
+		text, err := next(ctx)
+		if err != nil {
+			return nil, err
+		}
+		cfg, err := mysql.ParseURL(text)
+		if err != nil {
+			return nil, err
+		}
+		cfg.Timeout, cfg.Logger = ConnectTimeout, &driver.NopLogger{} // it would write to standard error, past the log
+		return cfg, adjust(cfg)
+	}}
+	if follow {
+		c.Tracker = switchover.Unattended(mysqlserver.Dialer(c.Settings))
+	}
+	return sql.OpenDB(c), nil
 }
 
 func mysqlGrants(d config.Database, roles Roles, tail bool) ([]string, error) {

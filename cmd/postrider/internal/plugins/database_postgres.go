@@ -13,13 +13,16 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/pgconnector"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/sql/pgcatalog"
+	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/internal/sql/pgtext"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
@@ -27,7 +30,7 @@ import (
 )
 
 // Postgres is the driver of PostgreSQL.
-var Postgres = SQLDriver{dialect: outbox.Postgres, Open: openPostgres, Pool: poolPostgres, ownStore: newPostgres, publication: postgresPublication}
+var Postgres = SQLDriver{dialect: outbox.Postgres, Open: openPostgres, pool: poolPostgres, ownStore: newPostgres, publication: postgresPublication}
 
 var postgresDatabase = Postgres.complete(Database{
 	Name:       "PostgreSQL",
@@ -84,10 +87,10 @@ func checkPostgres(text string) error {
 // openPostgres connects without prepared statements, so that it works behind a
 // pooler in transaction mode.
 func openPostgres(text string, _ bool) (*sql.DB, error) {
-	return poolPostgres(func() (string, error) { return text, nil }, 0)
+	return poolPostgres(func() (string, error) { return text, nil }, 0, true)
 }
 
-func poolPostgres(read func() (string, error), limit time.Duration) (*sql.DB, error) {
+func poolPostgres(read func() (string, error), limit time.Duration, follow bool) (*sql.DB, error) {
 	text, err := read()
 	if err != nil {
 		return nil, err
@@ -96,7 +99,12 @@ func poolPostgres(read func() (string, error), limit time.Duration) (*sql.DB, er
 	if err != nil {
 		return nil, err
 	}
-	return pgconnector.Open(*cfg, limit, postgresLogin(read)), nil
+	settings := postgresLogin(read)
+	var tracker *switchover.Tracker
+	if follow {
+		tracker = switchover.Unattended(pgserver.Dialer(settings))
+	}
+	return pgconnector.Open(*cfg, limit, stdlib.OptionBeforeConnect(pgserver.BeforeConnect(tracker, settings))), nil
 }
 
 func postgresConfig(text string) (*pgx.ConnConfig, error) {

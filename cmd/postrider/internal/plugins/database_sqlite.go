@@ -23,7 +23,7 @@ import (
 )
 
 // SQLite is the driver of SQLite.
-var SQLite = SQLDriver{dialect: outbox.SQLite, Open: openSQLite, Pool: poolSQLite, ownStore: newSQLite}
+var SQLite = SQLDriver{dialect: outbox.SQLite, Open: openSQLite, pool: poolSQLite, ownStore: newSQLite}
 
 var sqliteDatabase = SQLite.complete(Database{
 	Name:      "SQLite",
@@ -69,7 +69,7 @@ func checkSQLite(text string) error {
 	return nil
 }
 
-func poolSQLite(read func() (string, error), _ time.Duration) (*sql.DB, error) {
+func poolSQLite(read func() (string, error), _ time.Duration, _ bool) (*sql.DB, error) {
 	text, err := read()
 	if err != nil {
 		return nil, err

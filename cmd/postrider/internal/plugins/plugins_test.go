@@ -59,7 +59,7 @@ func TestPoolMySQL_GivesUpAServerThatSaysNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	db, err := poolMySQL(func() (string, error) { return "mysql://u@" + l.Addr().String() + "/shop", nil }, SilenceLimit)
+	db, err := MySQL.Pool(func() (string, error) { return "mysql://u@" + l.Addr().String() + "/shop", nil }, SilenceLimit)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,13 +31,18 @@ type SQLDriver struct {
 	dialect outbox.Dialect
 	// Open connects for a command.
 	Open func(url string, create bool) (*sql.DB, error)
-	// Pool opens a long-lived pool. It calls read for each new connection, because a
-	// password may have been rotated. It replaces a connection that gives no answer for limit.
-	Pool func(read func() (string, error), limit time.Duration) (*sql.DB, error)
+	// pool is [SQLDriver.Pool], but checks for a switchover only with follow.
+	pool func(read func() (string, error), limit time.Duration, follow bool) (*sql.DB, error)
 	// ownStore makes the store of Postrider's own tables.
 	ownStore func(config.Database, StoreOptions) (relay.Store, error)
 	// publication is nil if the database's log can be read without one.
 	publication func(config.Database) *outbox.Publication
+}
+
+// Pool opens a long-lived pool that follows a switchover. It calls read for each new connection,
+// because a password may have been rotated. It replaces a connection that gives no answer for limit.
+func (k SQLDriver) Pool(read func() (string, error), limit time.Duration) (*sql.DB, error) {
+	return k.pool(read, limit, true)
 }
 
 // complete adds the shared functions to the registration of a SQL database.
@@ -81,7 +86,7 @@ func (k SQLDriver) newStore(d config.Database, s StoreOptions) (relay.Store, err
 	if err != nil {
 		return nil, fmt.Errorf("columns: %w", err)
 	}
-	db, err := k.Pool(func() (string, error) { return s.ReadURL(d.Connect) }, SilenceLimit)
+	db, err := k.pool(func() (string, error) { return s.ReadURL(d.Connect) }, SilenceLimit, false) // it moves with the store
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +122,7 @@ func (k SQLDriver) connect(d config.Database, o OpenOptions) (*sql.DB, error) {
 	}
 	db, err := k.Pool(func() (string, error) { return o.ReadURL(d.Connect) }, SilenceLimit)
 	if err == nil {
-		db.SetConnMaxLifetime(time.Minute) // frees an idle server, and leaves a former primary
+		db.SetConnMaxLifetime(time.Minute) // frees an idle server, and leaves a former login
 	}
 	return db, err
 }
@@ -130,7 +135,7 @@ func (k SQLDriver) openPage(d config.Database, s StoreOptions) (admin.Outbox, io
 		return admin.Outbox{}, nil, err
 	}
 	db.SetMaxOpenConns(2)
-	db.SetConnMaxLifetime(5 * time.Second) // an open page must not cling to a former primary or login
+	db.SetConnMaxLifetime(5 * time.Second) // an open page must not cling to a former login
 	return admin.Outbox{DB: db, Dialect: k.dialect}, db, nil
 }
 
