@@ -33,6 +33,11 @@
 // in a random order, beside crashes of relays. The rounds of several faults draw them too.
 // Events that a restore has undone may be missing from the stream; all others must be there.
 //
+// # Switchovers
+//
+// The relays' host name moves to a promoted standby or a clone, and the old server stays up and
+// writable. An event that is written there afterwards must be reported, and delivered by "relay --once".
+//
 // # Failovers of MongoDB
 //
 // In the soak, the primary of three members steps down, is killed and is paused. It also accepts
