@@ -147,7 +147,7 @@ func TestClassify_WhatTheEventMayHaveCaused(t *testing.T) {
 	ambiguous := reflect.TypeOf(relay.Ambiguous(errors.New("any")))
 	for want, errs := range map[bool][]error{
 		true:  {pg("XX000", "function"), my(1411, "HY000")},
-		false: {pg("XX000", ""), pg("XX001", "function"), pg(lockTimeout, "function"), my(1205, "HY000"), my(1213, "40001")},
+		false: {pg("XX000", ""), pg("XX001", "function"), pg("55P03", "function"), my(1205, "HY000"), my(1213, "40001")},
 	} {
 		for _, err := range errs {
 			if got := reflect.TypeOf(err) == ambiguous; got != want {

@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
 	"github.com/postrider/postrider/internal/sql/reconnect"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -254,13 +255,8 @@ func (*mysqlServer) classify(err error) error {
 
 // contended tells the failures that other sessions or the storage can cause for some rows only.
 func contended(my *mysql.MySQLError) bool {
-	switch my.Number {
-	case 1020, 1205, 1206, 3024, 3058, 3572: // a changed row, locks, a timeout
-		return true
-	case 1030, 1034, 1180, 1296, 1297, 1712, 3101: // the storage engine, a corrupt index, a refused commit
-		return true
-	}
-	return false
+	kind := mysqlserver.Kind(my)
+	return kind.Busy() || kind.In(sqlcode.Timeout, sqlcode.StorageFailure)
 }
 
 // exceedsPacket: the driver says ErrSkip where the values make a request too large.
@@ -282,10 +278,10 @@ func needsNewSession(err error) bool {
 // refusesEvent tells the failures that come from what an event holds. They are listed,
 // since most troubles of the server have the one SQLSTATE HY000.
 func refusesEvent(my *mysql.MySQLError) bool {
-	switch my.Number {
-	case 1172, 1364, 1366, 3819: // several rows for one, no value, a wrong value, CHECK
+	switch mysqlserver.Kind(my) {
+	case sqlcode.SeveralRows, sqlcode.NoDefault, sqlcode.BadValue, sqlcode.CheckFailed:
 		return true
-	case 1052, 1136, 1222, 1241: // mistakes in the function that have the SQLSTATE of bad data
+	case sqlcode.BadFunction: // some have the SQLSTATE of bad data
 		return false
 	}
 	switch string(my.SQLState[:2]) {
@@ -298,24 +294,22 @@ func refusesEvent(my *mysql.MySQLError) bool {
 // troubleOf tells the failures that would meet any event, and what to do.
 func troubleOf(my *mysql.MySQLError) (what, hint string) {
 	const broken, mend = "the function cannot work", "correct the function that the option apply names: it takes six parameters, returns a value and does not end the transaction"
-	switch my.Number {
-	case 1146, 1305:
+	switch mysqlserver.Kind(my) {
+	case sqlcode.NoTable, sqlcode.NoFunction:
 		return "a table or function is missing", `make the inbox with "postrider migrate up" in that database, and the function that the option apply names`
-	case 1142, 1143, 1370:
+	case sqlcode.Denied:
 		return "a right is missing, or what it is for", "grant the broker's user INSERT on the inbox and EXECUTE on the function that the option apply names"
-	case 1290, 1792, 1836:
+	case sqlcode.ReadOnly:
 		return "the server is read-only", "connect to the primary"
-	case 1021, 1037, 1041, 1114, 1226:
+	case sqlcode.DiskFull, sqlcode.NoResources, sqlcode.LimitReached:
 		return "the server is short of resources", "look at its disk, its memory and the limits of the broker's user"
-	case 1321, 1336, 1415, 1418, 1422, 1442, 1449: // what no function may do; its definer is gone
-		return broken, mend
-	case 1052, 1136, 1222, 1241: // an ambiguous column, a wrong number of columns
+	case sqlcode.BadFunction:
 		return broken, mend
 	}
 	switch string(my.SQLState[:2]) {
 	case classCode:
 		return broken, mend
-	case classConnection, classOperator:
+	case "08", "57": // the connection, an operator
 		return "no events are taken now", "the server is shutting down or in trouble, or the function asks to wait"
 	}
 	return "", ""

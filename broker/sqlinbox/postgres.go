@@ -7,6 +7,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -17,6 +18,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/internal/sql/pgtext"
 	"github.com/postrider/postrider/internal/sql/reconnect"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/outbox"
@@ -132,7 +134,7 @@ func (p *postgres) apply(ctx context.Context, db *sql.DB, conn *sql.Conn, m *mes
 	}
 	// The row arrives before the commit. pgx reads on to the commit's outcome before Scan returns.
 	err = conn.Raw(func(raw any) error { return raw.(*stdlib.Conn).Conn().QueryRow(ctx, p.query, args...).Scan(&reached) })
-	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == readOnly || reconnect.MayHelp(err) {
+	if sqlcode.Postgres(err) == sqlcode.ReadOnly || reconnect.MayHelp(err) {
 		// The connections may lead to a former primary, or belong to a former login. The
 		// relay's circuit breaker limits how often this happens.
 		_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // the pool discards it
@@ -171,28 +173,8 @@ func (p *postgres) check(ctx context.Context, db *sql.DB) ([]relay.Finding, erro
 	return found, nil
 }
 
-// SQLSTATEs and classes of them that decide what is done next.
-const (
-	readOnly         = "25006"
-	missingTable     = "42P01"
-	missingFunction  = "42883"
-	missingSchema    = "3F000"
-	missingDatabase  = "3D000"
-	forbidden        = "42501"
-	lockTimeout      = "55P03"
-	statementTimeout = "57014"
-	internalError    = "XX000" // also what extensions raise for data that they cannot parse
-	tooMuch          = "54000" // too large a row, or no transaction ids left
-
-	classAuthentication = "28"
-	classRollback       = "40" // deadlock, serialization
-	classCode           = "42" // names, types, syntax
-	classResources      = "53"
-	classConnection     = "08"
-	classOperator       = "57"
-	classSystem         = "58"
-	classInternal       = "XX" // whatever an extension did not expect
-)
+// classCode is the class of SQLSTATEs about names, types and syntax.
+const classCode = "42"
 
 // raiseRoutine is the server's routine that executes RAISE in PL/pgSQL. A function may
 // refuse an event with a code that, from the server, would not be about the event.
@@ -211,19 +193,19 @@ func (p *postgres) classify(err error) error {
 		}
 		return err // the connection broke: it may have committed or not
 	}
-	raised := pg.Routine == raiseRoutine
-	if undecided(pg.Code) || !raised && sessionFailed(pg.Code) {
+	kind, raised := sqlcode.Postgres(pg), pg.Routine == raiseRoutine
+	if kind.Busy() || kind.In(sqlcode.Timeout, sqlcode.Internal, sqlcode.StorageFailure) || !raised && sessionFailed(kind, pg.Code) {
 		err = fmt.Errorf("rolled back by the server (SQLSTATE %s)", pg.Code)
-		if pg.Code == internalError && pg.Where != "" { // in the function
+		if kind == sqlcode.Internal && pg.Where != "" { // in the function: extensions raise it for data that they cannot parse
 			return relay.Ambiguous(err)
 		}
 		return err
 	}
-	hint := hintFor(pg.Code)
+	hint := hintFor(kind, pg.Code)
 	if hint == "" && !raised {
 		hint = setupHint(pg.Code)
 	}
-	if pg.Code == tooMuch && pg.Where == "" { // not in the function, and an inbox row is never too large
+	if kind == sqlcode.TooLarge && pg.Where == "" { // not in the function, and an inbox row is never too large
 		hint = "the server has no transaction ids left: see its log, and vacuum"
 	}
 	if hint != "" {
@@ -240,44 +222,37 @@ func (p *postgres) classify(err error) error {
 	return relay.Rejected(relay.Hint(fmt.Errorf("%s (SQLSTATE %s)", what, pg.Code), "the server's log has the function's message"))
 }
 
-// undecided: rolled back for a reason that another try may not meet.
-func undecided(state string) bool {
-	class := state[:min(2, len(state))]
-	return class == classRollback || class == classInternal || state == lockTimeout || state == statementTimeout
-}
-
 // hintFor tells the failures that would meet any event, and what to do.
-func hintFor(state string) string {
-	switch state {
-	case missingTable, missingFunction, missingSchema:
+func hintFor(kind sqlcode.Kind, state string) string {
+	switch kind {
+	case sqlcode.NoTable, sqlcode.NoFunction, sqlcode.NoSchema:
 		return `make the inbox with "postrider migrate up" in that database, and the function that the option apply names`
-	case forbidden:
+	case sqlcode.Denied:
 		return "grant the broker's role USAGE on the schema, INSERT on the inbox and EXECUTE on the function, which may be SECURITY DEFINER"
-	case missingDatabase:
+	case sqlcode.NoDatabase:
 		return "create the database, or correct its name in the broker's URL"
-	case readOnly:
+	case sqlcode.ReadOnly:
 		return "this server is read-only: connect to the primary"
-	}
-	switch state[:min(2, len(state))] {
-	case classCode:
-		return "correct the function that the option apply names"
-	case classAuthentication:
+	case sqlcode.LoginRefused:
 		return "check user and password in the broker's URL, and the server's pg_hba.conf"
-	case classResources:
+	case sqlcode.NoResources, sqlcode.DiskFull, sqlcode.NoConnectionLeft, sqlcode.LimitReached:
 		return "the server is short of connections, memory or disk"
-	case classConnection, classOperator, classSystem:
+	case sqlcode.Disconnected, sqlcode.ProtocolViolation, sqlcode.Interrupted, sqlcode.Stopping, sqlcode.ServerFailure:
 		return "the server is shutting down, starting, or in trouble: see its log"
+	}
+	if strings.HasPrefix(state, classCode) {
+		return "correct the function that the option apply names"
 	}
 	return ""
 }
 
 // sessionFailed reports the server's errors that are about one session or transaction.
-func sessionFailed(state string) bool {
+func sessionFailed(kind sqlcode.Kind, state string) bool {
 	switch state[:min(2, len(state))] {
 	case "03", "26", "72": // an unfinished statement, a prepared statement that a pooler lost, an old snapshot
 		return true
 	}
-	return state == "25P03" || state == "25P04" // the transaction's timeouts
+	return kind.In(sqlcode.IdleTimeout, sqlcode.TransactionTimeout)
 }
 
 // setupHint is hintFor for the codes that fail every event only if the server itself

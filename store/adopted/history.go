@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
@@ -146,7 +147,7 @@ func (w *settlement) copyAll(ctx context.Context, rows []*settledRow, retention 
 		return nil
 	})
 	switch half := len(rows) / 2; {
-	case err == nil || errors.Is(err, errBroken) || ctx.Err() != nil || sqldialect.SQLState(err) == "40001" || sqldialect.SQLState(err) == "40P01":
+	case err == nil || errors.Is(err, errBroken) || ctx.Err() != nil || sqlcode.Postgres(err).In(sqlcode.Serialization, sqlcode.Deadlock):
 		return err
 	case w.table.Dialect.RowFault(err) && half > 0:
 		if err := w.copyAll(ctx, rows[:half], retention, whole); err != nil {

@@ -10,6 +10,8 @@ import (
 	"sync"
 
 	"github.com/postrider/postrider/internal/sourcereport"
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/lease"
 )
@@ -43,7 +45,7 @@ func (le *leaser) transact(ctx context.Context, what string, f func(context.Cont
 			}
 			return c.query(ctx, "COMMIT")
 		})
-		if errorCode(err) != codeDeadlock || try == leaseTries {
+		if mysqlserver.Kind(err) != sqlcode.Deadlock || try == leaseTries {
 			return wrap(what, err)
 		}
 	}
@@ -312,8 +314,7 @@ func (le *leaser) attend(ctx context.Context, f relay.Fence, others []relay.Memb
 		})
 		return held, absent, err
 	})
-	switch errorCode(err) {
-	case 1064, 1105, 1227, 1235, 1305, 1370: // not understood, prohibited, not supported, no such function, denied
+	if mysqlserver.Kind(err).In(sqlcode.Syntax, sqlcode.Internal, sqlcode.GlobalDenied, sqlcode.Unsupported, sqlcode.NoFunction, sqlcode.Denied) {
 		return nil, fmt.Errorf("%w: %w", errors.ErrUnsupported, err)
 	}
 	return absent, err

@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/seeds"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -92,12 +93,12 @@ func (s *Store) checkTables(ctx context.Context) error {
 func (s *Store) probe(ctx context.Context, n need, right string) error {
 	table := s.db.cfg.expand("{{" + n.token + "}}")
 	err := s.db.run(ctx, work, strings.NewReplacer("%[1]s", table, "%[2]s", n.column).Replace(probes[right]))
-	switch errorCode(err) {
-	case codeNoDefault: // what an INSERT may do is checked before what it says
+	switch mysqlserver.Kind(err) {
+	case sqlcode.NoDefault: // what an INSERT may do is checked before what it says
 		return nil
-	case codeNoTable:
+	case sqlcode.NoTable:
 		return relay.Misconfigured(relay.Hint(fmt.Errorf("table %s: not found", table), migrateUp))
-	case codeDenied, codeColumnDenied:
+	case sqlcode.Denied:
 		if n.optional {
 			return nil
 		}

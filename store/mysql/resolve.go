@@ -13,7 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/reconnect"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -148,19 +150,19 @@ func (c *conn) answers(ctx context.Context, query, ids string, pass func(id any,
 // wanted to write does not mean that the server is a replica.
 func explainQuery(err error) error {
 	const slow = "make the query faster, or raise relay.publish_timeout: it has half of that"
-	code := errorCode(err)
+	code := mysqlserver.Kind(err)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return relay.Hint(err, slow)
-	case code == 0, code != codeReadOnlyTx && isStale(err):
+	case code == sqlcode.None, code != sqlcode.ReadOnly && isStale(err):
 		return err
-	case code == codeReadOnlyTx:
+	case code == sqlcode.ReadOnly:
 		return relay.Hint(errors.New(err.Error()), "the query may only read")
-	case code == 3024, code == 1969, code == 1317: // took too long
+	case code.In(sqlcode.Timeout, sqlcode.Interrupted):
 		return relay.Hint(errors.New(err.Error()), slow)
-	case code == codeDenied, code == codeColumnDenied:
+	case code == sqlcode.Denied:
 		return relay.Hint(errors.New(err.Error()), "grant the relay's user SELECT on what the query reads")
-	case code == codeNoTable, code == 1054, code == 1064, code == 1267: // of names, of grammar, of collations
+	case code.In(sqlcode.NoTable, sqlcode.NoColumn, sqlcode.Syntax, sqlcode.WrongType):
 		return errors.New(err.Error())
 	}
 	return relay.Hint(errors.New(plain(err).Error()), "run the query by hand: the server's message is left out here, since it may quote data")

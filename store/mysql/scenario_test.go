@@ -11,8 +11,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/go-sql-driver/mysql"
-
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
@@ -161,10 +161,10 @@ func TestS54_WritersMeetNoLockOfTheRelay(t *testing.T) {
 						}
 					}
 					// Two relays that settle the same rows may get in each other's way.
-					if _, err := store.Settle(t.Context(), batch); err != nil && errorCode(err) != codeDeadlock && errorCode(err) != codeLockWait {
+					if _, err := store.Settle(t.Context(), batch); err != nil && mysqlserver.Kind(err) != sqlcode.Deadlock && mysqlserver.Kind(err) != sqlcode.LockTimeout {
 						t.Error(err)
 					}
-					if _, err := store.Keep(t.Context()); err != nil && errorCode(err) != codeDeadlock {
+					if _, err := store.Keep(t.Context()); err != nil && mysqlserver.Kind(err) != sqlcode.Deadlock {
 						t.Error(err)
 					}
 				}
@@ -263,7 +263,7 @@ func TestS55_ConsumersApplyEachEventOnce(t *testing.T) {
 						if err == nil {
 							break
 						}
-						if e, ok := errors.AsType[*mysql.MySQLError](err); !ok || e.Number != codeDeadlock {
+						if mysqlserver.Kind(err) != sqlcode.Deadlock {
 							t.Error(err)
 							return
 						}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -127,10 +128,10 @@ func (ta *tailer) readLog(ctx context.Context, t relay.Tail, p outbox.Publicatio
 		err = c.Dump(ctx, dump)
 	}
 	hungUp := errors.Is(err, binlog.ErrClosed) || errors.Is(err, binlog.ErrSilent) // as a proxy may
-	switch code := errorCode(err); {
-	case answered || code == 0 && !hungUp:
+	switch code := mysqlserver.Kind(err); {
+	case answered || code == sqlcode.None && !hungUp:
 		return server, nil, wrapTail(err)
-	case code == codeNoPrivilege || code == codeLoginDenied: // the latter for a refused dump, in some versions
+	case code == sqlcode.GlobalDenied || code == sqlcode.LoginRefused: // the latter for a refused dump, in some versions
 		return server, noRight.of(errors.New("the user lacks REPLICATION SLAVE or REPLICATION CLIENT")), nil
 	}
 	return server, refusedLog.of(fmt.Errorf("binary log: %w", plain(err))), nil
@@ -266,7 +267,7 @@ func (ta *tailer) watchCommits(ctx context.Context, t relay.Tail, refusal error)
 		asking, cancel := context.WithTimeout(ctx, t.Timeout+time.Second)
 		ring, err := committed(asking)
 		cancel()
-		if errorCode(err) != 0 { // the server refuses this too
+		if mysqlserver.Kind(err) != sqlcode.None { // the server refuses this too
 			return refusal
 		}
 		if err == nil {

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
+
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
@@ -214,7 +216,7 @@ func testPurgedLogs(t *testing.T, s *setup) {
 	c, _, err := store.tailer.connectToLog(t.Context())
 	must(t, err)
 	defer c.Close()
-	if err := c.Dump(t.Context(), binlog.Dump{File: "binlog.000001", Offset: 4, Timeout: storetest.Patience}); errorCode(err) != 1236 {
+	if err := c.Dump(t.Context(), binlog.Dump{File: "binlog.000001", Offset: 4, Timeout: storetest.Patience}); !errors.Is(err, &mysql.MySQLError{Number: 1236}) {
 		t.Errorf("a purged file: %v", err)
 	}
 }

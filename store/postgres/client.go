@@ -22,6 +22,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/pgtext"
 	"github.com/postrider/postrider/internal/sql/reconnect"
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/switchover"
 )
 
@@ -582,8 +583,7 @@ func prepare(ctx context.Context, pg *pgconn.PgConn, configure statement, list [
 
 // noteNames ends naming if names turn out not to last.
 func (db *client) noteNames(err error) {
-	switch sqlState(err) {
-	case "26000", "42P05": // no such statement; it is there already
+	if sqlcode.Postgres(err) == sqlcode.LostStatement {
 		db.unnamed.Store(true)
 	}
 }

@@ -1,17 +1,18 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/internal/sql/pgtext"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -24,40 +25,9 @@ var errNotOpen = errors.New("store not open")
 // the name is resolved again at the next try.
 var errNotPrimary = errors.New("server is read-only or in recovery")
 
-// SQLSTATEs that decide what is done next.
-const (
-	stateReadOnly         = "25006" // read_only_sql_transaction
-	stateDuplicatePS      = "42P05" // a pooler mixed up sessions
-	stateLimitExceeded    = "54000" // such as an index entry that is too large
-	stateNoPS             = "26000"
-	stateForbidden        = "42501" // insufficient_privilege
-	stateLockNotAvailable = "55P03" // lock_timeout has passed
-)
-
-func sqlState(err error) string {
-	if pg, ok := errors.AsType[*pgconn.PgError](err); ok {
-		return pg.Code
-	}
-	return ""
-}
-
 // isStale reports whether the pool's connections must not be trusted any more.
 func isStale(err error) bool {
-	if err == nil {
-		return false
-	}
-	if errors.Is(err, errNotPrimary) || isOutdatedPlan(err) {
-		return true
-	}
-	switch state := sqlState(err); state {
-	case stateReadOnly, stateDuplicatePS, stateNoPS:
-		return true
-	case "25P03", "25P04": // a transaction's timeout has ended the session
-		return true
-	default:
-		// 57P01 to 57P05: shut down, crashed, starting, database dropped, idle.
-		return strings.HasPrefix(state, "57P") || strings.HasPrefix(state, "08")
-	}
+	return errors.Is(err, errNotPrimary) || isOutdatedPlan(err) || sqlcode.Postgres(err).Stale()
 }
 
 // wrap says what the store was doing, without credentials, and what to do next.
@@ -68,48 +38,35 @@ func wrap(what string, err error) error {
 	return explain(fmt.Errorf("%s: %w", what, redact(err)))
 }
 
-// troubles are what people meet, by SQLSTATE or its class. None of them is final
-// for a relay that runs: a password may be rotated before it arrives here, a
-// database restored, a right granted.
-var troubles = map[string]struct{ what, hint string }{
-	"28":    {"database unreachable: login refused", "check the user and the password, and pg_hba.conf"},
-	"3D000": {"database unreachable: no such database", "check the name of the database in the URL"},
-	"53300": {"database unreachable: no connection left", "raise max_connections, or put a pooler in front"},
-	"57P":   {"database unreachable: starting, stopping or failing over", ""},
-	"08":    {"database unreachable", ""},
-	"42501": {"database: missing right", `run "postrider grants"`},
-	"42P01": {"database: missing table", `run "postrider migrate up"`},
-	"3F000": {"database: missing schema", `run "postrider migrate up"`},
-	"42703": {"database: missing column", `run "postrider migrate up"`},
-	"55P03": {"database: locked", "see pg_locks for who holds a lock on the tables of the outbox"},
-	"57014": {"database: no answer in time", "see pg_stat_activity for what is slow, and pg_locks for locks on the outbox"},
-	"25P03": {"database unreachable: connection silent", "the server ended a transaction in which the relay was silent: check the network, and whether the relay was paused"},
-	"25006": {"database: read-only", "give the address of the primary"},
-	"53100": {"database: no space left", "free disk space, or shorten the retention"},
+// hints complete those of [sqlcode.Kind.Trouble].
+var hints = map[sqlcode.Kind]string{
+	sqlcode.LoginRefused:     "check the user and the password, and pg_hba.conf",
+	sqlcode.NoConnectionLeft: "raise max_connections, or put a pooler in front",
+	sqlcode.LockTimeout:      "see pg_locks for who holds a lock on the tables of the outbox",
+	sqlcode.Timeout:          "see pg_stat_activity for what is slow, and pg_locks for locks on the outbox",
+}
+
+func describeKind(kind sqlcode.Kind) (what, hint string) {
+	what, hint = kind.Trouble()
+	return cmp.Or(what, "database: statement refused"), cmp.Or(hint, hints[kind])
 }
 
 // explain attaches to an error what it means and what to do, unless it says so
 // already.
 func explain(err error) error {
-	what, hint := "", ""
-	state := sqlState(err)
-	for n := len(state); n >= 2 && what == ""; n-- {
-		t := troubles[state[:n]]
-		what, hint = t.what, t.hint
-	}
+	var what, hint string
 	_, connecting := errors.AsType[*pgconn.ConnectError](err)
-	switch {
-	case what != "":
+	switch kind := sqlcode.Postgres(err); {
+	case kind != sqlcode.None:
+		what, hint = describeKind(kind)
 	case errors.Is(err, errNotPrimary):
-		what, hint = troubles[stateReadOnly].what, troubles[stateReadOnly].hint
-	case state != "":
-		what = "database: statement refused"
+		what, hint = describeKind(sqlcode.ReadOnly)
 	case connecting && pgtext.RefusedTLS(err):
 		what, hint = "database unreachable", "the URL demands TLS and the server offers none: turn on TLS in the server, or lower sslmode"
 	case connecting:
 		what, hint = "database unreachable", "check that the server runs, and the address in the URL"
 	case isTimeout(err):
-		what, hint = troubles["57014"].what, troubles["57014"].hint
+		what, hint = describeKind(sqlcode.Timeout)
 	case errors.Is(err, errResult):
 		what = "database: unexpected answer"
 	default:
@@ -159,3 +116,12 @@ func milliseconds(d time.Duration) string {
 
 // isTimeout reports whether a deadline ended the call.
 func isTimeout(err error) bool { return errors.Is(err, context.DeadlineExceeded) }
+
+// SQLSTATEs that decide what settling and housekeeping do next.
+const (
+	stateLimitExceeded    = "54000" // such as an index entry that is too large
+	stateForbidden        = "42501" // insufficient_privilege
+	stateLockNotAvailable = "55P03" // lock_timeout has passed
+)
+
+func sqlState(err error) string { return sqlcode.PostgresState(err) }

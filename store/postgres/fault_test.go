@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )
@@ -108,7 +109,7 @@ func TestS41_AReadOnlyServerIsLeft(t *testing.T) {
 	set("on")
 	eventually(t, "fetch is refused", func() bool { _, err := fetchAll(t.Context(), store); return errors.Is(err, errNotPrimary) })
 	mark := relay.Settlement{Marks: []relay.Mark{{Ref: f.Rows[0].Ref, Held: relay.HeldRetry, Attempts: 1}}}
-	if _, err := store.Settle(t.Context(), mark); sqlState(err) != stateReadOnly {
+	if _, err := store.Settle(t.Context(), mark); sqlcode.Postgres(err) != sqlcode.ReadOnly {
 		t.Errorf("settle: %v", err)
 	}
 	set("off")

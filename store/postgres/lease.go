@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/internal/sourcereport"
 	"github.com/postrider/postrider/internal/sql/seeds"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/lease"
 )
@@ -262,8 +263,7 @@ func (le *leaser) attend(ctx context.Context, f relay.Fence, others []relay.Memb
 	absent, err := le.attendance.Attend(f, others, func(watched []relay.Fence) (bool, []string, error) {
 		return le.checkLocks(ctx, f, watched)
 	})
-	switch sqlState(err) {
-	case stateForbidden, "42883", "0A000": // no such function; not supported
+	if sqlcode.Postgres(err).In(sqlcode.Denied, sqlcode.NoFunction, sqlcode.Unsupported) {
 		return nil, fmt.Errorf("attend: %w: %w", errors.ErrUnsupported, redact(err))
 	}
 	return absent, wrap("attend", err)

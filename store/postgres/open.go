@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/seeds"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -144,7 +145,7 @@ func (ca *catalog) identify(ctx context.Context) (identity, expression string, e
 			identity = ca.db.lineage.identity(string(v[0]), before)
 			return nil
 		}})
-		if err == nil || sqlState(err) == "" || isStale(err) {
+		if err == nil || sqlcode.Postgres(err) == sqlcode.None || isStale(err) {
 			return identity, expression, err
 		}
 	}
@@ -382,7 +383,7 @@ func (ca *catalog) sequenceFindings(ctx context.Context, floorsRefused bool) (ou
 // isOutdatedPlan recognizes "cached plan must not change result type" in any language.
 func isOutdatedPlan(err error) bool {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && pg.Code == "0A000" && pg.Routine == "RevalidateCachedQuery"
+	return ok && sqlcode.Postgres(pg) == sqlcode.Unsupported && pg.Routine == "RevalidateCachedQuery"
 }
 
 // decodes reports whether a value of type got has the binary format of type want.
@@ -410,9 +411,7 @@ const restoreColumn = `restore the column's type as "postrider migrate print" sh
 
 // blameColumn names the column behind an error about types or functions, if one has changed.
 func (ca *catalog) blameColumn(ctx context.Context, err error) error {
-	switch sqlState(err) {
-	case "42883", "42804", "42846", "42P18", "22P02": // no such function, mismatch, no cast, unknown type, bad literal
-	default:
+	if !sqlcode.Postgres(err).In(sqlcode.NoFunction, sqlcode.WrongType) {
 		return err
 	}
 	tables, describeErr := ca.describeTables(ctx)
@@ -459,10 +458,7 @@ func (s *Store) Migrate(ctx context.Context) error {
 	})
 }
 
-func lockTimedOut(err error) bool {
-	pg, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && pg.Code == "55P03"
-}
+func lockTimedOut(err error) bool { return sqlcode.Postgres(err) == sqlcode.LockTimeout }
 
 // migrationSession is a schema.Session in a transaction.
 type migrationSession struct{ tx pgx.Tx }

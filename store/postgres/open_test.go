@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -157,7 +158,7 @@ func TestGrants_AreEnoughAndNoMore(t *testing.T) {
 	for _, refused := range []string{`SELECT * FROM {{outbox}}`, `DELETE FROM {{outbox}}`, `SELECT setval('{{bell}}', 1)`, `SELECT * FROM {{dead}}`} {
 		rows := s.Count(t, `SELECT count(*) FROM {{outbox}}`)
 		for _, u := range []string{s.writer, monitor} {
-			if err := run(t, u, s.names.Expand(outbox.Postgres, refused)); sqlState(err) != stateForbidden {
+			if err := run(t, u, s.names.Expand(outbox.Postgres, refused)); sqlcode.Postgres(err) != sqlcode.Denied {
 				t.Errorf("%s: %v", refused, err)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )
@@ -42,7 +43,7 @@ func TestPrepared_AConnectionServesOnAfterAStatementWasRefused(t *testing.T) {
 	store := newSetup(t, option{}).open(t, func(c *Config) { c.MaxConns = 1 })
 	before, after := statement{sql: "SELECT 'before'"}, statement{sql: "SELECT 'after'"}
 	const undefinedTable = "42P01"
-	if err := store.db.run(t.Context(), nil, before, statement{sql: "SELECT FROM missing"}, after); sqlState(err) != undefinedTable {
+	if err := store.db.run(t.Context(), nil, before, statement{sql: "SELECT FROM missing"}, after); sqlcode.State(err) != undefinedTable {
 		t.Fatalf("error %v, want that of the missing table", err)
 	}
 	var named int64
@@ -70,7 +71,7 @@ func TestPrepared_ANameThatIsTakenEndsNaming(t *testing.T) {
 	delete(pg.CustomData()[preparedKey].(*prepared).names, taken[0].sql)
 
 	const duplicateStatement = "42P05"
-	if err := store.db.runOn(t.Context(), conn, nil, taken); sqlState(err) != duplicateStatement {
+	if err := store.db.runOn(t.Context(), conn, nil, taken); sqlcode.State(err) != duplicateStatement {
 		t.Fatalf("error %v, want that of a name that is taken", err)
 	}
 	if !store.db.unnamed.Load() {

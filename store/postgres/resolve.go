@@ -15,6 +15,7 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/reconnect"
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -137,15 +138,16 @@ func withoutData(err error) error {
 		return relay.Hint(err, slow)
 	}
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	if !ok || isStale(err) && pg.Code != stateReadOnly && pg.Code != "25P04" {
+	kind := sqlcode.Postgres(err)
+	if !ok || isStale(err) && !kind.In(sqlcode.ReadOnly, sqlcode.TransactionTimeout) {
 		return err
 	}
 	switch {
-	case pg.Code == stateReadOnly:
+	case kind == sqlcode.ReadOnly:
 		return relay.Hint(errors.New(pg.Message), "the query may only read")
-	case pg.Code == "57014", pg.Code == "25P04": // statement_timeout, transaction_timeout
+	case kind.In(sqlcode.Timeout, sqlcode.TransactionTimeout):
 		return relay.Hint(errors.New(pg.Message), slow)
-	case pg.Code == stateForbidden:
+	case kind == sqlcode.Denied:
 		return relay.Hint(errors.New(pg.Message), "grant the relay's role SELECT on what the query reads")
 	case strings.HasPrefix(pg.Code, "42"), strings.HasPrefix(pg.Code, "53"), strings.HasPrefix(pg.Code, "55"): // of names, of resources
 		return errors.New(pg.Message)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -104,7 +105,7 @@ func blamesTenant(err error) bool {
 	if _, connecting := errors.AsType[*pgconn.ConnectError](err); connecting || isStale(err) {
 		return false
 	}
-	return sqlState(err) != "" || relay.IsMisconfigured(err) || errors.Is(err, errResult)
+	return sqlcode.Postgres(err) != sqlcode.None || relay.IsMisconfigured(err) || errors.Is(err, errResult)
 }
 
 // storeOf opens a tenant's store, with all the checks of a single outbox.
@@ -290,7 +291,7 @@ func splitSettlement(batch relay.Settlement) map[uint64]*relay.Settlement {
 func (s *Store) settleTenant(ctx context.Context, batch relay.Settlement) (relay.Settled, error) {
 	batch = s.settler.postponeLockedDead(ctx, batch)
 	out, err := s.settler.attempt(ctx, batch, s.db.cfg.Retention != NoRetention)
-	if blamesHistory(err) && sqlState(err) != stateLockNotAvailable {
+	if blamesHistory(err) && sqlcode.Postgres(err) != sqlcode.LockTimeout {
 		return s.Settle(ctx, batch)
 	}
 	return out, wrap("settle", err)

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -143,21 +144,20 @@ var (
 	errOldTransaction = oldTransaction.of(errors.New("the replication slot waits for an old transaction to end"))
 )
 
-// obstacles are those that a replication connection meets, by SQLSTATE.
-var obstacles = map[string]obstacle{
-	stateForbidden:        {"replication right", `the role needs REPLICATION: see "postrider grants --tail --relay ROLE"`},
-	stateLockNotAvailable: oldTransaction,
-
-	"53300": {"max_wal_senders", "raise max_wal_senders"},
-	"53400": {"max_replication_slots", "raise max_replication_slots, or drop a slot that nobody uses"},
-	"42704": noPublication,
-	"08P01": notDirect, // a pooler refuses the parameter
-	"42601": notDirect, // or ignores it
+// obstacles are those that a replication connection meets.
+var obstacles = map[sqlcode.Kind]obstacle{
+	sqlcode.Denied:            {"replication right", `the role needs REPLICATION: see "postrider grants --tail --relay ROLE"`},
+	sqlcode.LockTimeout:       oldTransaction,
+	sqlcode.NoConnectionLeft:  {"max_wal_senders", "raise max_wal_senders"},
+	sqlcode.LimitReached:      {"max_replication_slots", "raise max_replication_slots, or drop a slot that nobody uses"},
+	sqlcode.NoObject:          noPublication,
+	sqlcode.ProtocolViolation: notDirect, // a pooler refuses the parameter
+	sqlcode.Syntax:            notDirect, // or ignores it
 }
 
 // wrapTail is wrap for an error of the replication connection.
 func wrapTail(what string, err error) error {
-	if o, known := obstacles[sqlState(err)]; known {
+	if o, known := obstacles[sqlcode.Postgres(err)]; known {
 		return o.of(fmt.Errorf("%s: %w", what, redact(err)))
 	}
 	return relay.Trouble(wrap(what, err), "connection")

@@ -5,6 +5,7 @@ package mysqlserver
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -85,6 +87,14 @@ func (v Version) RefusesAlter(sqlMode string) bool {
 // SaysBinaryLog reports whether the server's statements say BINARY LOG where older ones say
 // MASTER. MySQL has the new words from 8.2 on, and lacks the old ones from 8.4 on.
 func (v Version) SaysBinaryLog() bool { return !v.MariaDB && !v.before([3]int{8, 2, 0}) }
+
+// Kind returns the kind of a server's error by its number alone, because a trigger can signal any SQLSTATE.
+func Kind(err error) sqlcode.Kind {
+	if e, ok := errors.AsType[*mysql.MySQLError](err); ok {
+		return sqlcode.MySQL(e.Number, "")
+	}
+	return sqlcode.None
+}
 
 // namesOnly lists errors whose quoted parts are names of tables, columns, indexes,
 // constraints, functions, users or variables.

@@ -7,24 +7,18 @@
 package reconnect
 
 import (
-	"cmp"
 	"database/sql"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 )
 
 // MayHelp reports whether err is an error of PostgreSQL, MySQL or MariaDB about a privilege,
 // a type or a missing object.
 func MayHelp(err error) bool {
-	if err == nil {
-		return false
-	}
-	_, mysqlState := sqldialect.MySQLError(err)
-	state := cmp.Or(sqldialect.SQLState(err), mysqlState)
-	return strings.HasPrefix(state, "42") || state == "3D000" || state == "3F000" // no such database, no such schema
+	return strings.HasPrefix(sqlcode.State(err), "42") || sqlcode.Of(err).In(sqlcode.NoDatabase, sqlcode.NoSchema)
 }
 
 // CloseIdle closes the unused connections of a pool that may keep all its connections idle.

@@ -10,6 +10,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 )
 
 // Class is what an error says about a database.
@@ -25,8 +27,8 @@ const (
 // Classify sorts an error of any driver, or of code that calls one. An unknown error counts as
 // Refused, so that nothing is retried forever only because its error is unusual.
 func (d *Dialect) Classify(err error) Class {
-	if state := SQLState(err); state != "" {
-		return classOfState(state)
+	if kind := sqlcode.Postgres(err); kind != sqlcode.None {
+		return classOf(kind)
 	}
 	if d.classify != nil {
 		if class, known := d.classify(err); known {
@@ -61,9 +63,7 @@ func IsInvalidRow(err error) bool {
 	if err == nil {
 		return false
 	}
-	number, _ := MySQLError(err)
-	return slices.Contains([]string{"23514", "54000"}, SQLState(err)) || // check_violation, program_limit_exceeded
-		number == "3819" || number == "4025" || // MySQL, MariaDB
+	return sqlcode.Of(err).In(sqlcode.CheckFailed, sqlcode.TooLarge) ||
 		strings.Contains(err.Error(), "CHECK constraint failed") // SQLite
 }
 
@@ -76,23 +76,18 @@ func wrapsText(err error, text string) bool {
 }
 
 // SQLState returns the SQLSTATE of an error of pgx or lib/pq, or "".
-func SQLState(err error) string {
-	var coded interface{ SQLState() string }
-	if errors.As(err, &coded) {
-		return coded.SQLState()
-	}
-	return ""
-}
+func SQLState(err error) string { return sqlcode.PostgresState(err) }
 
-func classOfState(code string) Class {
+func classOf(kind sqlcode.Kind) Class {
 	switch {
-	case strings.HasPrefix(code, "40"), code == "55P03": // deadlock, serialization, lock_timeout
+	case kind.Busy():
 		return Busy
-	case strings.HasPrefix(code, "08"), strings.HasPrefix(code, "28"), // connection, login
-		strings.HasPrefix(code, "53"), strings.HasPrefix(code, "57"), strings.HasPrefix(code, "58"), // resources, operator, system
-		code == "25P03", code == "25P04", // the server ended the session: idle in a transaction, transaction_timeout
-		code == "25006": // a standby, until it is promoted
+	case kind.Unavailable():
 		return Unavailable
 	}
 	return Refused
+}
+
+func isKind(kinds ...sqlcode.Kind) func(error) bool {
+	return func(err error) bool { return sqlcode.Of(err).In(kinds...) }
 }

@@ -4,11 +4,11 @@ import (
 	"database/sql"
 	"encoding/hex"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -63,8 +63,8 @@ WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATABASE()) GROUP BY TABLE_NAME`,
 	// InnoDB holds the AUTO-INC lock for it unless innodb_autoinc_lock_mode is 2. MariaDB's default is 1.
 	InsertSelectBlocks: true,
 
-	IsLockTimeout: func(err error) bool { number, _ := MySQLError(err); return number == "1205" },
-	IsDenied:      deniedByMySQL,
+	IsLockTimeout: isKind(sqlcode.LockTimeout),
+	IsDenied:      isKind(sqlcode.Denied, sqlcode.DatabaseDenied, sqlcode.GlobalDenied),
 	classify:      classifyMySQL,
 }
 
@@ -93,40 +93,9 @@ func bindMySQL(text string, args []any) (string, []any) {
 	return text, placed
 }
 
-var mysqlError = regexp.MustCompile(`Error (\d+) \((\w{5})\)`)
-
-// MySQLError returns the number and the SQLSTATE of a server's error, or empty texts. It reads
-// the message, because the driver's errors have no method that returns them.
-func MySQLError(err error) (number, state string) {
-	if err != nil {
-		if match := mysqlError.FindStringSubmatch(err.Error()); match != nil {
-			return match[1], match[2]
-		}
-	}
-	return "", ""
-}
-
 func classifyMySQL(err error) (class Class, known bool) {
-	switch number, state := MySQLError(err); number {
-	case "":
-		return Unavailable, strings.Contains(err.Error(), "invalid connection") // the connection broke
-	case "1205", "1020": // lock wait timeout; a row changed since it was read (MariaDB 11.6.2 and later)
-		return Busy, true
-	case "1290", "1792", "1836": // read-only, until it is promoted
-		return Unavailable, true
-	case "1317", "1927", "1203", "1226": // an operator ended the statement or the connection; the account is at a limit
-		return Unavailable, true
-	case "4031", "3024", "1969": // an idle session or a statement has timed out
-		return Unavailable, true
-	case "1021", "1114": // the disk is full
-		return Unavailable, true
-	default:
-		return classOfState(state), true
+	if kind := sqlcode.Of(err); kind != sqlcode.None {
+		return classOf(kind), true
 	}
-}
-
-// deniedByMySQL knows the errors for a database, a table, a column and a global privilege.
-func deniedByMySQL(err error) bool {
-	number, _ := MySQLError(err)
-	return slices.Contains([]string{"1044", "1142", "1143", "1227"}, number)
+	return Unavailable, strings.Contains(err.Error(), "invalid connection") // the connection broke
 }

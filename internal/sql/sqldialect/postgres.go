@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -60,6 +61,6 @@ WHERE n.nspname = $1 AND c.relkind IN ('r', 'p', 'v', 'm', 'f')`,
 
 	CaseSensitiveNames: true, TransactionalDDL: true, SearchPath: true,
 
-	IsLockTimeout: func(err error) bool { return SQLState(err) == "55P03" },
-	IsDenied:      func(err error) bool { return SQLState(err) == "42501" },
+	IsLockTimeout: isKind(sqlcode.LockTimeout),
+	IsDenied:      isKind(sqlcode.Denied),
 }

@@ -2,9 +2,9 @@ package sqldoctor
 
 import (
 	"context"
-	"errors"
 
 	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -86,14 +86,10 @@ func (e *exam) replicationConnection(ctx context.Context, served bool) {
 	if err == nil {
 		return
 	}
-	var state string
-	if answer := (interface{ SQLState() string })(nil); errors.As(err, &answer) {
-		state = answer.SQLState()
-	}
-	switch state {
-	case "42501": // insufficient_privilege
+	switch sqlcode.Postgres(err) {
+	case sqlcode.Denied:
 		e.find(doctor.Action, `run what "postrider grants --tail --relay ROLE" prints`, "the relay's role lacks the REPLICATION attribute"+polls)
-	case "53300": // too_many_connections
+	case sqlcode.NoConnectionLeft:
 		e.exhausted(served, "walsender", "max_wal_senders")
 	default:
 		e.find(doctor.Action, "if a pooler is in the way, give the server's own address as direct_url", "no replication connection can be made"+polls+": %v", err)

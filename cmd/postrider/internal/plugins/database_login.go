@@ -8,12 +8,13 @@ import (
 	"fmt"
 	"net/url"
 
-	driver "github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/awsauth"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -119,14 +120,12 @@ func awsIAMHint(text string, err error) string {
 		return ""
 	}
 	const refused = "check that IAM database authentication is on, that the AWS identity is allowed rds-db:connect for this user, that the host is the AWS endpoint itself, and that "
-	pg, isPostgres := errors.AsType[*pgconn.PgError](err)
-	my, isMySQL := errors.AsType[*driver.MySQLError](err)
 	_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
 	_, unknownCA := errors.AsType[x509.UnknownAuthorityError](err)
 	switch {
-	case isPostgres && (pg.Code == "28P01" || pg.Code == "28000"):
+	case sqlcode.Postgres(err) == sqlcode.LoginRefused:
 		return refused + "the user has the role rds_iam"
-	case isMySQL && my.Number == 1045:
+	case mysqlserver.Kind(err) == sqlcode.LoginRefused:
 		return refused + "the user is identified with AWSAuthenticationPlugin"
 	case unverified || unknownCA:
 		return "name the certificate bundle of Amazon RDS in the URL (sslrootcert in PostgreSQL, ssl-ca in MySQL), and use the AWS endpoint as the host"

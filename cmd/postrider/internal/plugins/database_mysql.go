@@ -3,7 +3,6 @@ package plugins
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"time"
 
 	driver "github.com/go-sql-driver/mysql"
@@ -11,6 +10,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -66,25 +66,16 @@ func mysqlHint(text string, err error) string {
 	if hint := awsIAMHint(text, err); hint != "" {
 		return hint
 	}
-	e, ok := errors.AsType[*driver.MySQLError](err)
-	if !ok {
+	switch kind := mysqlserver.Kind(err); kind {
+	case sqlcode.None:
 		return postgresHint("", err) // of a network
-	}
-	switch e.Number {
-	case 1045, 1044, 1130, 1698:
+	case sqlcode.LoginRefused, sqlcode.DatabaseDenied:
 		return "check the user and the password in the URL, and from which hosts the user may come" + percentHint
-	case 1049:
-		return "create the database, or correct its name in the URL"
-	case 1146:
-		return `run "postrider migrate up", or name the tables with --schema, --table and --prefix`
-	case 1142, 1143, 1227:
+	case sqlcode.Denied, sqlcode.GlobalDenied:
 		return `grant the rights: "postrider grants" prints them; "migrate", "verify" and "bench" need a user who may create tables and views`
-	case 1290, 1836, 1792:
-		return "this server is read-only: connect to the primary"
-	case 1040, 1203:
-		return "the server has no connection left"
+	default:
+		return sqlHints[kind]
 	}
-	return ""
 }
 
 func poolMySQL(read func() (string, error), limit time.Duration, follow bool) (*sql.DB, error) {

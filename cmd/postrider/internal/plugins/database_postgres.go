@@ -21,6 +21,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/pgcatalog"
 	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/internal/sql/pgtext"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/outbox"
@@ -153,24 +154,14 @@ func postgresHint(text string, err error) string {
 	if hint := awsIAMHint(text, err); hint != "" {
 		return hint
 	}
-	if pg, ok := errors.AsType[*pgconn.PgError](err); ok {
-		switch pg.Code {
-		case "28P01", "28000":
-			return "check the user and the password in the URL, and the server's pg_hba.conf" + percentHint
-		case "3D000":
-			return "create the database, or correct its name in the URL"
-		case "42P01":
-			return `run "postrider migrate up", or name the tables with --schema, --table and --prefix`
-		case "42501":
-			return `grant the rights: "postrider grants" prints them; "migrate", "verify" and "bench" need a role that may create tables`
-		case "3F000":
-			return "create the schema, or name another with --schema"
-		case "25006":
-			return "this server is a standby: connect to the primary"
-		case "53300":
-			return "the server has no connection left"
-		}
-		return ""
+	switch kind := sqlcode.Postgres(err); kind {
+	case sqlcode.None:
+	case sqlcode.LoginRefused:
+		return "check the user and the password in the URL, and the server's pg_hba.conf" + percentHint
+	case sqlcode.Denied:
+		return `grant the rights: "postrider grants" prints them; "migrate", "verify" and "bench" need a role that may create tables`
+	default:
+		return sqlHints[kind]
 	}
 	if strings.Contains(err.Error(), "received unexpected message") {
 		return "the server does not answer as PostgreSQL does: check the port, or write mysql:// for MySQL and MariaDB"
@@ -182,6 +173,15 @@ func postgresHint(text string, err error) string {
 		return "check that the server runs and that host and port are right"
 	}
 	return ""
+}
+
+// sqlHints are the same for PostgreSQL and MySQL.
+var sqlHints = map[sqlcode.Kind]string{
+	sqlcode.NoDatabase:       "create the database, or correct its name in the URL",
+	sqlcode.NoTable:          `run "postrider migrate up", or name the tables with --schema, --table and --prefix`,
+	sqlcode.NoSchema:         "create the schema, or name another with --schema",
+	sqlcode.ReadOnly:         "this server is read-only: connect to the primary",
+	sqlcode.NoConnectionLeft: "the server has no connection left",
 }
 
 // percentHint follows a refused login. A % before two hexadecimal digits is decoded, so it is

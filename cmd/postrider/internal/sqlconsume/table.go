@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
@@ -96,8 +97,7 @@ func yieldLock(ctx context.Context, began time.Time) {
 
 // isDataException recognizes SQLSTATE class 22, such as a character that the database's encoding lacks.
 func isDataException(err error) bool {
-	_, state := sqldialect.MySQLError(err)
-	return strings.HasPrefix(state, "22") || strings.HasPrefix(sqldialect.SQLState(err), "22")
+	return strings.HasPrefix(sqlcode.State(err), "22")
 }
 
 // claim returns the indexes of the messages to store.

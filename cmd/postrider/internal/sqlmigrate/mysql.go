@@ -7,13 +7,13 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/schema"
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 )
 
 var mysqlKind = kind{
 	guard:       guardMySQL,
-	guardFailed: func(err error) bool { number, _ := sqldialect.MySQLError(err); return number == "1242" },
+	guardFailed: func(err error) bool { return sqlcode.Of(err) == sqlcode.SeveralRows },
 	exclusively: (*Migrator).exclusivelyMySQL,
 	explain:     mysqlserver.Explain,
 }

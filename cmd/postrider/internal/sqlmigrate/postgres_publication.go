@@ -2,12 +2,10 @@ package sqlmigrate
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -36,7 +34,7 @@ func (m *Migrator) publish(ctx context.Context, ran []string) ([]string, error) 
 	}
 	if _, err := m.db.ExecContext(ctx, m.publication.CreateSQL()); err != nil {
 		err = fmt.Errorf("%s: %w", state.Name, err)
-		if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "42501" {
+		if sqlcode.Postgres(err) == sqlcode.Denied {
 			err = relay.Hint(err, `it takes the table's owner, with CREATE on the database; "postrider migrate print --tail" ends with the statement`)
 		}
 		return ran, err

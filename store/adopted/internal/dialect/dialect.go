@@ -149,8 +149,6 @@ type TableSQL interface {
 	// Refused reports whether an error is about a statement that can no longer work, as
 	// after a change of the table.
 	Refused(err error) bool
-	// Stale reports whether an error says that the server has ended the session or is no longer the primary.
-	Stale(err error) bool
 }
 
 // Kind classifies the type of a column.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
@@ -328,11 +329,11 @@ func (d mysql) JoinList(verb string, t *Table, name string, key []string, on str
 		" STRAIGHT_JOIN ", name, " AS t FORCE INDEX (", d.Quote(t.Indexes[t.uniqueIndex(key)]), ") ON ", on)
 }
 
-// Classes of SQLSTATE: data exception, constraint, and what a trigger signals. 3819 is
-// a CHECK of MySQL, which has none of them, and 1643 and 1644 are a SIGNAL of any class.
+// Classes of SQLSTATE: data exception, constraint, and what a trigger signals. A CHECK of MySQL
+// has none of them, and a SIGNAL may have any.
 func (mysql) RowFault(err error) bool {
-	number, state := mysqlError(err)
-	return slices.Contains([]uint16{1643, 1644, 3819}, number) || slices.Contains([]string{"22", "23", "45"}, state[:2])
+	e, ok := errors.AsType[*driver.MySQLError](err)
+	return ok && (mysqlserver.Kind(e).In(sqlcode.Raised, sqlcode.CheckFailed) || slices.Contains([]string{"22", "23", "45"}, string(e.SQLState[:2])))
 }
 
 func (mysql) Reason(err error) error {
@@ -343,19 +344,4 @@ func (mysql) Reason(err error) error {
 	return fmt.Errorf("a trigger or constraint refuses it with error %d: %s", e.Number, mysqlserver.Message(e))
 }
 
-func (mysql) Refused(err error) bool {
-	_, state := mysqlError(err)
-	return state[:2] == "42"
-}
-
-func (mysql) Stale(err error) bool {
-	number, _ := mysqlError(err)
-	return slices.Contains([]uint16{1290, 1792, 1836, 3169, 4031}, number) // read-only, killed, idle for too long
-}
-
-func mysqlError(err error) (number uint16, state string) {
-	if e, ok := errors.AsType[*driver.MySQLError](err); ok {
-		return e.Number, string(e.SQLState[:])
-	}
-	return 0, "00000"
-}
+func (mysql) Refused(err error) bool { return strings.HasPrefix(sqlcode.State(err), "42") }

@@ -284,11 +284,6 @@ func (postgres) Refused(err error) bool {
 	return strings.HasPrefix(state, "42") || slices.Contains([]string{"0A000", "3F000", "55000"}, state)
 }
 
-func (postgres) Stale(err error) bool {
-	state := sqldialect.SQLState(err)
-	return slices.Contains([]string{"25006", "25P03", "25P04"}, state) || strings.HasPrefix(state, "57P") || strings.HasPrefix(state, "08")
-}
-
 // postgresTable reads the catalog alone, so that it works without rights on the
 // table. $1 schema, $2 table.
 const postgresTable = `

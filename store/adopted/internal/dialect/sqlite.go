@@ -219,7 +219,6 @@ func (sqlite) Reason(err error) error {
 // trigger raises.
 func (sqlite) RowFault(err error) bool { return sqldialect.SQLiteCode(err) == 19 }
 func (sqlite) Refused(err error) bool  { return sqldialect.SQLiteCode(err) == 1 }
-func (sqlite) Stale(error) bool        { return false }
 
 // There is no server that could end a transaction.
 func (sqlite) AddLimits(_ silence.Limits, begin []string) (limited []string, restore string) {

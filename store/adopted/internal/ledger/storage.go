@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
@@ -126,7 +127,7 @@ func (s storage) swap(ctx context.Context, q sqldialect.Querier, text string, wa
 		return nil
 	}
 	result, err := q.ExecContext(ctx, text)
-	if sqldialect.SQLState(err) == "40001" && !inTransaction(q) { // the default isolation is stricter than READ COMMITTED
+	if sqlcode.Postgres(err) == sqlcode.Serialization && !inTransaction(q) { // the default isolation is stricter than READ COMMITTED
 		return errConflict
 	}
 	if err != nil {

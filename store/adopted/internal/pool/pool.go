@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/reconnect"
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
@@ -94,7 +95,7 @@ func (p *Pool) Wrap(what string, err error) error {
 	if err == nil {
 		return nil
 	}
-	if p.d.Stale(err) || p.TimedOut(err) || p.reconnects.Due(err) {
+	if sqlcode.Of(err).Stale() || p.TimedOut(err) || p.reconnects.Due(err) {
 		p.Reconnect()
 	}
 	switch {
@@ -113,7 +114,7 @@ func (p *Pool) Wrap(what string, err error) error {
 // FinalIfRefused makes a statement's error final if the database has refused the statement. A
 // broken connection, a timeout or a lock is left to the relay's next try.
 func (p *Pool) FinalIfRefused(err error, hint string) error {
-	if p.d.Stale(err) || !p.d.IsDenied(err) && p.d.Classify(err) != sqldialect.Refused {
+	if sqlcode.Of(err).Stale() || !p.d.IsDenied(err) && p.d.Classify(err) != sqldialect.Refused {
 		return err
 	}
 	return relay.Misconfigured(relay.Hint(err, hint))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
@@ -204,12 +205,12 @@ func (pr *Pruner) Drop(ctx context.Context, p Partition) (Obstacle, error) {
 	literal := pr.table.Dialect.Literal
 	check := fmt.Sprintf(blockCheck, p.oid, literal(p.Name), literal(pr.table.Name), p.Name, pr.table.State.Undelivered())
 	_, err := pr.pool.DB.ExecContext(ctx, fmt.Sprintf(scriptDrop, pr.table.Name, p.Name, literal(check)))
-	switch sqldialect.SQLState(err) {
-	case "55P03", "57014", "40P01": // lock_timeout, statement_timeout, deadlock
+	switch sqlcode.Postgres(err) {
+	case sqlcode.LockTimeout, sqlcode.Timeout, sqlcode.Deadlock:
 		return Obstacle{"the table is busy", "it is tried again; if this lasts, look for long transactions, and see that unsent rows have an index"}, nil
-	case "P0001":
+	case sqlcode.Raised:
 		return Obstacle{"it has changed meanwhile", "it is looked at again"}, nil
-	case "2BP01", "42501":
+	case sqlcode.Dependents, sqlcode.Denied:
 		return pinned, nil
 	}
 	return Obstacle{}, err

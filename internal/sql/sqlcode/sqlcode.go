@@ -1,0 +1,111 @@
+// Package sqlcode has the table of error codes of PostgreSQL, and that of MySQL and MariaDB. Both
+// map codes to the same kinds. It imports no driver.
+package sqlcode
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Kind is what an error of a server means.
+type Kind int
+
+// The kinds of errors. The groups are ranges that the methods of [Kind] rely on.
+const (
+	None  Kind = iota // not an error of a server
+	Other             // a code that the tables lack
+
+	// Another transaction was in the way.
+	LockTimeout
+	Deadlock
+	Serialization
+	Conflict
+
+	// The server cannot be used now.
+	LoginRefused
+	NoConnectionLeft
+	LimitReached
+	DiskFull
+	NoResources
+	Timeout
+	Interrupted
+	ServerFailure
+
+	// The same, and its other sessions cannot be trusted either.
+	ReadOnly
+	Stopping
+	Disconnected
+	ProtocolViolation // also the refusals of PgBouncer
+	IdleTimeout
+	TransactionTimeout
+
+	// The server works, and refuses the statement.
+	LostStatement // a pooler has mixed up sessions
+	Denied
+	DatabaseDenied
+	GlobalDenied
+	NoDatabase
+	NoSchema
+	NoTable
+	NoColumn
+	NoFunction
+	NoObject
+	NoDefault
+	Syntax
+	WrongType
+	Unsupported
+	BadFunction
+	Dependents
+	CheckFailed
+	TooLarge
+	BadValue
+	SeveralRows
+	Raised
+	StorageFailure
+	Internal
+)
+
+// Of returns the kind of an error of either database.
+func Of(err error) Kind { return cmp.Or(Postgres(err), MySQL(mysqlError(err))) }
+
+// State returns the SQLSTATE of an error of either database, or "".
+func State(err error) string {
+	_, state := mysqlError(err)
+	return cmp.Or(PostgresState(err), state)
+}
+
+// In reports whether k is one of the kinds.
+func (k Kind) In(kinds ...Kind) bool { return slices.Contains(kinds, k) }
+
+// Busy reports whether another transaction was in the way.
+func (k Kind) Busy() bool { return LockTimeout <= k && k <= Conflict }
+
+// Unavailable reports whether the server cannot be used now.
+func (k Kind) Unavailable() bool { return LoginRefused <= k && k <= TransactionTimeout }
+
+// Stale reports whether a pool should replace all its connections.
+func (k Kind) Stale() bool { return ReadOnly <= k && k <= LostStatement }
+
+// Trouble returns the category under which a relay reports the kind, or "", and a hint that suits
+// both databases.
+func (k Kind) Trouble() (category, hint string) { return troubles[k][0], troubles[k][1] }
+
+var troubles = map[Kind][2]string{
+	LoginRefused:      {"database unreachable: login refused"},
+	DatabaseDenied:    {"database unreachable: login refused", "grant the user rights in the database"},
+	NoDatabase:        {"database unreachable: no such database", "check the name of the database in the URL"},
+	NoConnectionLeft:  {"database unreachable: no connection left"},
+	Stopping:          {"database unreachable: starting, stopping or failing over"},
+	Disconnected:      {"database unreachable"},
+	ProtocolViolation: {"database unreachable"},
+	IdleTimeout:       {"database unreachable: connection silent", "the server ended a transaction in which the relay was silent: check the network, and whether the relay was paused"},
+	Denied:            {"database: missing right", `run "postrider grants"`},
+	NoTable:           {"database: missing table", `run "postrider migrate up"`},
+	NoSchema:          {"database: missing schema", `run "postrider migrate up"`},
+	NoColumn:          {"database: missing column", `run "postrider migrate up"`},
+	LockTimeout:       {"database: locked"},
+	Deadlock:          {"database: deadlock"},
+	Timeout:           {"database: no answer in time"},
+	ReadOnly:          {"database: read-only", "give the address of the primary"},
+	DiskFull:          {"database: no space left", "free disk space, or shorten the retention"},
+}
