@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
@@ -96,7 +97,7 @@ func (w *settlement) commit(ctx context.Context) (err error) {
 	}
 	for range snapshotTries {
 		err = w.pool.Transact(ctx, options, w.table.Dialect.Begin(), func(tx *sql.Tx) error { return w.run(ctx, tx) })
-		if sqldialect.SQLState(err) != "40001" { // serialization_failure
+		if sqlcode.Postgres(err) != sqlcode.Serialization {
 			break
 		}
 	}

@@ -85,7 +85,3 @@ type quoting struct {
 
 func (q *quoting) Error() string { return q.text }
 func (q *quoting) Unwrap() error { return q.err }
-
-const codeLockWait, codeDeadlock = sqlcode.LockTimeout, sqlcode.Deadlock
-
-func errorCode(err error) sqlcode.Kind { return mysqlserver.Kind(err) }

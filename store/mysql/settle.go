@@ -11,6 +11,8 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -73,7 +75,7 @@ func (se *settler) postponeLockedDead(ctx context.Context, c *conn, batch relay.
 		return batch, nil
 	}
 	err := c.query(ctx, se.db.sql.lockDead, func(row) error { return nil })
-	if errorCode(err) == codeLockWait {
+	if mysqlserver.Kind(err) == sqlcode.LockTimeout {
 		return rules.PostponeDead(ctx, batch), nil
 	}
 	return batch, err
@@ -84,7 +86,7 @@ func (se *settler) postponeLockedDead(ctx context.Context, c *conn, batch relay.
 // nothing about the history, and the caller repeats the whole settlement.
 func blamesHistory(err error) bool {
 	_, refused := errors.AsType[*mysql.MySQLError](err)
-	return refused && !isStale(err) && errorCode(err) != codeDeadlock
+	return refused && !isStale(err) && mysqlserver.Kind(err) != sqlcode.Deadlock
 }
 
 func (se *settler) attempt(ctx context.Context, c *conn, batch relay.Settlement, history bool) (out relay.Settled, _ error) {

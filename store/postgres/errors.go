@@ -116,12 +116,3 @@ func milliseconds(d time.Duration) string {
 
 // isTimeout reports whether a deadline ended the call.
 func isTimeout(err error) bool { return errors.Is(err, context.DeadlineExceeded) }
-
-// SQLSTATEs that decide what settling and housekeeping do next.
-const (
-	stateLimitExceeded    = "54000" // such as an index entry that is too large
-	stateForbidden        = "42501" // insufficient_privilege
-	stateLockNotAvailable = "55P03" // lock_timeout has passed
-)
-
-func sqlState(err error) string { return sqlcode.PostgresState(err) }

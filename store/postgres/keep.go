@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -40,7 +41,7 @@ func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
 	}
 	var promoted int
 	move := statement{sql: promote, params: []param{int4Param(int32(min(max(limit, 1), 1<<20)))}, affected: &promoted}
-	if err = s.db.run(ctx, settleSettings, move); sqlState(err) == stateLimitExceeded {
+	if err = s.db.run(ctx, settleSettings, move); sqlcode.Postgres(err) == sqlcode.TooLarge {
 		err = s.db.run(ctx, settleSettings, statement{sql: s.db.sql.buryUnpromotable}, move)
 	}
 	return promoted, wrap("promote", err)
@@ -92,7 +93,7 @@ func (pr *pruner) pruneHistory(ctx context.Context) (relay.Kept, error) {
 		return relay.Kept{}, err
 	}
 	removed, err := pr.emptyPart(ctx, slot, look.params)
-	if sqlState(err) == stateLockNotAvailable {
+	if sqlcode.Postgres(err) == sqlcode.LockTimeout {
 		return relay.Kept{Findings: []relay.Finding{{
 			Problem: "an expired part of " + pr.db.cfg.expand("{{delivered}}") + " is not emptied: another session uses it",
 			Hint:    `it is tried again; if this lasts, "postrider doctor" names old transactions`,
@@ -189,7 +190,7 @@ func (pr *pruner) hasStandbys(ctx context.Context) (bool, error) {
 		}
 		return nil
 	}})
-	if sqlState(err) == stateForbidden { // the provider hides them, and DELETE is safe either way
+	if sqlcode.Postgres(err) == sqlcode.Denied { // the provider hides them, and DELETE is safe either way
 		pr.standbys.Store(true)
 		err = nil
 	}
@@ -207,7 +208,7 @@ func (pr *pruner) deleteHistory(ctx context.Context, age param) (relay.Kept, err
 	}
 	settings := []setting{{"lock_timeout", "100"}, {"synchronous_commit", "off"}, {"enable_seqscan", "off"}, {"enable_sort", "off"}, {"jit", "off"}}
 	err := pr.db.run(ctx, settings, list...)
-	if sqlState(err) == stateLockNotAvailable { // another relay is removing the same rows
+	if sqlcode.Postgres(err) == sqlcode.LockTimeout { // another relay is removing the same rows
 		return relay.Kept{}, nil
 	}
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/internal/sql/reconnect"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/rules"
@@ -88,7 +89,7 @@ func (se *settler) postponeLockedDead(ctx context.Context, batch relay.Settlemen
 		return batch
 	}
 	err := se.db.run(ctx, []setting{{"lock_timeout", "100"}}, statement{sql: se.db.cfg.expand(queryTouchDead)})
-	if sqlState(err) == stateLockNotAvailable {
+	if sqlcode.Postgres(err) == sqlcode.LockTimeout {
 		return rules.PostponeDead(ctx, batch)
 	}
 	return batch
@@ -96,14 +97,11 @@ func (se *settler) postponeLockedDead(ctx context.Context, batch relay.Settlemen
 
 // blamesHistory reports whether a settle without the history may succeed where
 // this one failed: the server refused the statement and is otherwise well. A
-// deadlock (40), a cancelled statement (57) and a lost connection (08) say nothing
+// deadlock, a cancelled statement and a lost connection say nothing
 // about the history, and the caller repeats the whole settlement.
 func blamesHistory(err error) bool {
-	state := sqlState(err)
-	if len(state) != 5 || isStale(err) {
-		return false
-	}
-	return state[:2] != "40" && state[:2] != "57" && state[:2] != "08"
+	kind := sqlcode.Postgres(err)
+	return !isStale(err) && !kind.In(sqlcode.None, sqlcode.Deadlock, sqlcode.Serialization, sqlcode.Conflict, sqlcode.Timeout, sqlcode.Interrupted)
 }
 
 func (se *settler) attempt(ctx context.Context, batch relay.Settlement, history bool) (relay.Settled, error) {
@@ -202,7 +200,7 @@ func (se *settler) settleClaimed(ctx context.Context, pg *pgconn.PgConn, settled
 	if len(settled.Dead) > 0 {
 		lock := se.db.cfg.expand(sqldialect.Postgres.TryLock.Of("{{dead}}"))
 		err := pipeline(ctx, pg, []statement{{sql: "SAVEPOINT dead"}, {sql: lock}, {sql: "RELEASE dead"}})
-		if sqlState(err) == stateLockNotAvailable {
+		if sqlcode.Postgres(err) == sqlcode.LockTimeout {
 			settled, err = rules.PostponeDead(ctx, settled), pipeline(ctx, pg, []statement{{sql: "ROLLBACK TO dead"}, {sql: "RELEASE dead"}})
 		}
 		if err != nil {
