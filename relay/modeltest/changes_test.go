@@ -30,6 +30,17 @@ func TestModel_TheDatabaseChangesUnderTheRelays(t *testing.T) {
 	})
 }
 
+// Floors are in use from the first step on, beside late commits, held keys and lanes that move.
+func TestModel_FloorsHideNothing(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(rt *rapid.T) {
+		h := drawHistory(rt, writing, writing, writing, joining, failing)
+		h.leases, h.floors = true, true
+		h.steps = append([]step{{op: "backup", wait: 5 * time.Second}}, withTrickle(rt, h.steps)...)
+		h.must(t, rt)
+	})
+}
+
 // administrator changes the database in memory, and tells the model which events that erases.
 type administrator struct {
 	world    *world

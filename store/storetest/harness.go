@@ -37,6 +37,8 @@ type Caps struct {
 	AnyKey bool
 	// Probes: a fetch answers [relay.FetchQuery].Probe.
 	Probes bool
+	// Floors: the store is a [relay.Floorer] that can prove floors here.
+	Floors bool
 	// Adopted: the table is a team's own, with fewer columns than ours. Its rows keep
 	// their ids, so that a scheduled one is fetched when it falls due and not promoted.
 	Adopted bool
@@ -104,6 +106,7 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 		{"Open", openCases},
 		{"Fetch", fetchCases},
 		{"Bounds", boundCases},
+		{"Floors", floorCases},
 		{"Bytes", byteCases},
 		{"Limits", limitCases},
 		{"Closed keys", keyCases},

@@ -23,7 +23,7 @@ func TestMemory(t *testing.T) {
 				c.Since = time.Now()
 				s.Database.Pause(c)
 			},
-			Caps: storetest.Caps{Lanes: true, Writers: true, AnyKey: true, Probes: true, Resolve: "the rows' own"},
+			Caps: storetest.Caps{Lanes: true, Writers: true, AnyKey: true, Probes: true, Floors: true, Resolve: "the rows' own"},
 		}
 	})
 }
