@@ -65,7 +65,7 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 		run("plain "+name, fetchSettings, store.fetcher.fetchStatement(t.Context(), q, open, plainFormOf(q)))
 		run(name+" by ranges", rangeSettings, store.fetcher.fetchStatement(t.Context(), q, open, rangesForm))
 	}
-	run("read keys", readKeysSettings, store.readKeysStatement(t.Context(), []relay.Key{{Topic: "t", Key: "held7"}}, batch))
+	run("read keys", readKeysSettings, store.readKeysStatement(t.Context(), nil, []relay.Key{{Topic: "t", Key: "held7"}}, batch))
 	ref := relay.Ref{ID: relay.IntID(200)}
 	all := relay.Settlement{Delivered: []relay.Ref{ref}, Marks: []relay.Mark{{Ref: ref}}, Dead: []relay.Death{{Ref: ref}}}
 	for _, history := range []bool{true, false} {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/horizon"
 )
 
 // indexReads makes each transaction of the store count the index entries of the outbox that it
@@ -37,6 +38,58 @@ func TestFetch_PassesOverDeletedRowsOnce(t *testing.T) {
 	f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 99, Bytes: 1 << 20})
 	if err != nil || len(f.Rows) != 30 || read() < deleted || read() > deleted+100 {
 		t.Errorf("read %d index entries for %d rows behind %d deleted ones: %v", read(), len(f.Rows), deleted, err)
+	}
+}
+
+func TestFloors_KeepEveryReadOffTheDeletedRows(t *testing.T) {
+	t.Parallel()
+	const deleted = 20000
+	s := newSetup(t, option{})
+	store := s.open(t)
+	old, err := s.db.BeginTx(t.Context(), nil)
+	must(t, err)
+	defer old.Rollback()
+	_, err = old.Exec(`SELECT pg_current_xact_id()`)
+	must(t, err)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' || i % 3 FROM generate_series(1, $1::int + 2) i`, deleted)
+	s.Exec(t, `DELETE FROM {{outbox}} WHERE id <= $1`, deleted)
+	floored := provenFloors(t, store, relay.FetchQuery{Rows: 100})
+	s.Exec(t, `INSERT INTO {{outbox}} (topic, key, held, retry_at) VALUES ('t1', 'k', 'retry', now()), ('t2', 'k', NULL, NULL)`)
+	buffers := func(q relay.FetchQuery) map[string]int {
+		floors, out := horizon.FloorsOf(q), map[string]int{}
+		for name, p := range map[string]plan{
+			"fetch":  store.explainFetch(t, q),
+			"peek":   store.explain(t, fetchSettings, store.fetcher.fetchStatement(t.Context(), q, store.db.opened.Load(), peekForm)),
+			"floors": store.explain(t, rangeSettings, statement{sql: store.db.sql.floors, params: floorParams(relay.FloorQuery{Floors: q.Floors, High: q.High}, deleted+4)}),
+			"retry":  store.explain(t, readKeysSettings, store.readKeysStatement(t.Context(), floors, []relay.Key{{Topic: "t1", Key: "k"}}, 10)),
+			"report": store.explain(t, fetchSettings, store.db.sql.count(reportRows, floors, nil)),
+		} {
+			out[name] = int(p.buffers())
+		}
+		return out
+	}
+	without, with := buffers(relay.FetchQuery{Rows: 100}), buffers(floored)
+	t.Logf("buffers without floors %v, with floors %v", without, with)
+	for name := range with {
+		if with[name] > 100 || without[name] < 250 {
+			t.Errorf("%s: %d buffers with floors, %d without", name, with[name], without[name])
+		}
+	}
+}
+
+func TestFloors_HideNoTopicBehindManyNewRows(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t, option{})
+	store := s.open(t)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic) VALUES ('paused')`)
+	q := provenFloors(t, store, relay.FetchQuery{Rows: 100, Without: []string{"paused"}})
+	s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 'paused' FROM generate_series(1, 10 * `+freshRows+`)`)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic) VALUES ('quiet')`)
+	for range 2 {
+		if f, err := store.Fetch(t.Context(), q); err != nil || len(f.Rows) != 1 {
+			t.Errorf("%d rows of 1 with floors up to %v: %v", len(f.Rows), q.High, err)
+		}
+		q = provenFloors(t, store, q)
 	}
 }
 

@@ -49,6 +49,8 @@ type fetcher struct {
 	// topics is about how many topics the last plain fetch has read.
 	topics atomic.Int64
 	proof  horizon.Proof
+	// inUse are the floors of the last fetch, which other reads use too.
+	inUse atomic.Pointer[horizon.Floors]
 	// floorsRefused says that floors were wanted, and the sequence did not allow a proof.
 	floorsRefused atomic.Bool
 }
@@ -67,6 +69,7 @@ func (fe *fetcher) fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched
 	if err := fe.policies.recheckPolicies(ctx); err != nil {
 		return relay.Fetched{}, wrap("fetch", err)
 	}
+	fe.inUse.Store(horizon.FloorsOf(q))
 	if q.Arm <= 0 && fe.plainRest.Add(-1) < 0 {
 		reader, err := fe.fetchPlain(ctx, q, open)
 		if err != nil || reader.completePlain(q) {
@@ -108,7 +111,7 @@ func (fe *fetcher) fetchBy(ctx context.Context, q relay.FetchQuery, open *opened
 	reader := &fetchReader{limit: q.Rows, decoder: open.decoder(), written: fe.db.lineage.reached()}
 	reader.out.Probed = horizon.Absent(q.Probe)
 	proven := fe.proof.Current()
-	if !vouches(proven, q.High) {
+	if !proven.Vouches(horizon.FloorsOf(q)) {
 		q.Floors = nil
 	}
 	st := fe.fetchStatement(ctx, q, open, form)
@@ -247,7 +250,7 @@ func settingsOf(q relay.FetchQuery, form fetchForm) []setting {
 }
 
 func plainFormOf(q relay.FetchQuery) fetchForm {
-	if q.Peek && q.Floors == nil && len(q.Without) == 0 {
+	if q.Peek && len(q.Without) == 0 {
 		return peekForm
 	}
 	return plainForm
@@ -268,6 +271,10 @@ func fetchSQL(names outbox.Names, identity string) map[fetchVariant]string {
 	out := map[fetchVariant]string{}
 	for form, text := range map[fetchForm]string{generalForm: queryFetch, plainForm: queryPlain, peekForm: queryPeek, rangesForm: queryRanges} {
 		for floors, topics := range map[bool]string{false: namesAll, true: namesKnown} {
+			text := text
+			if floors && form == peekForm {
+				text = queryPeekAbove
+			}
 			for lanes, filter := range map[bool]string{false: "", true: inLanes} {
 				sql := strings.NewReplacer("/names/", topics, "/closed/", closedKey, "/sent/", fetchSent, "/not in flight/", notInFlight).Replace(text)
 				sql = strings.NewReplacer("/hot/", hotRows, "/columns/", rowColumns, "/size/", rowSize, "/largest/", largestPart, "/headers/", headerSize,
@@ -487,11 +494,14 @@ func (fe *fetcher) floors(ctx context.Context, q relay.FloorQuery) (map[string]r
 	}
 	fe.floorsRefused.Store(now.Drawn == 0)
 	next, proven := fe.proof.Advance(now, writers)
-	if !proven {
+	last := fe.proof.Current()
+	if !proven { // an open writer stops the horizon, but the floors below it stay valid
+		next = last
+	}
+	if next.ID == 0 {
 		return nil, relay.RowID{}, nil
 	}
-	last := fe.proof.Current()
-	if !vouches(last, q.High) {
+	if !last.Vouches(&horizon.Floors{High: q.High}) {
 		q.Floors, q.High = nil, relay.RowID{}
 	}
 	floors := map[string]relay.RowID{}
@@ -505,12 +515,18 @@ func (fe *fetcher) floors(ctx context.Context, q relay.FloorQuery) (map[string]r
 	if last.ID > 0 && !fe.proof.Check(last, atLast) || !fe.proof.Accept(next, atNext) {
 		return nil, relay.RowID{}, nil
 	}
-	return floors, relay.RowID{Hi: next.Epoch, Lo: uint64(next.ID)}, nil
+	return floors, next.High(), nil
 }
 
-// vouches reports whether the floors up to high are valid as long as a horizon holds.
-func vouches(h horizon.Horizon, high relay.RowID) bool {
-	return h.ID > 0 && high.Hi == h.Epoch && high.Int() <= h.ID
+// readAbove runs a statement with floors, and again with nil if they no longer hold.
+func (fe *fetcher) readAbove(ctx context.Context, settings []setting, floors *horizon.Floors, build func(*horizon.Floors) statement) error {
+	if proven := fe.proof.Current(); proven.Vouches(floors) {
+		var observed horizon.Observation
+		if err := fe.db.run(ctx, settings, build(floors), fe.db.sql.observe(proven.ID, &observed)); err != nil || fe.proof.Check(proven, observed) {
+			return err
+		}
+	}
+	return fe.db.run(ctx, settings, build(nil))
 }
 
 // observe reads the state of the outbox around a horizon.
@@ -537,11 +553,16 @@ func floorParams(q relay.FloorQuery, upTo int64) []param {
 	if q.Lanes != nil {
 		lanes = byteaParam(laneBits(*q.Lanes))
 	}
-	topics := slices.Collect(maps.Keys(q.Floors))
-	return []param{
-		int8Param(upTo), lanes, texts(topics),
-		int8Array(len(topics), func(i int) int64 { return q.Floors[topics[i]].Int() }), int8Param(q.High.Int()),
+	return append([]param{int8Param(upTo), lanes}, namesParams(&horizon.Floors{Topics: q.Floors, High: q.High})...)
+}
+
+// namesParams returns the three parameters of namesKnown.
+func namesParams(f *horizon.Floors) []param {
+	if f == nil {
+		f = &horizon.Floors{}
 	}
+	topics := f.Behind(nil)
+	return []param{texts(topics), int8Array(len(topics), func(i int) int64 { return f.Of(topics[i]) }), int8Param(f.High.Int())}
 }
 
 // probeIDs begins a query that an array of ids completes. Its one value has the id and the event

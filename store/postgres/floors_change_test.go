@@ -62,8 +62,14 @@ func TestFloors_HideNothingAfterIDsAreReused(t *testing.T) {
 			s.Exec(t, `DELETE FROM {{outbox}}`)
 			q := provenFloors(t, fetching, relay.FetchQuery{Rows: 2000})
 			provenFloors(t, proving, q)
+			reporting := s.open(t)
+			_, err := reporting.Fetch(t.Context(), provenFloors(t, reporting, q))
+			must(t, err)
 			s.administer(t, script)
 			s.put(t, "later")
+			if r, err := reporting.Report(t.Context()); err != nil || int(r.PendingEvents) != s.Count(t, `SELECT count(*) FROM {{outbox}}`) {
+				t.Errorf("report: %d events, %v", r.PendingEvents, err)
+			}
 			check := func(what string, store *Store, q relay.FetchQuery) {
 				f, err := store.Fetch(t.Context(), q)
 				if want := s.Count(t, `SELECT count(*) FROM {{outbox}}`); err != nil || len(f.Rows) != want {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -32,14 +33,9 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 		return nil, errNotOpen
 	}
 	out := make([]relay.KeyRead, len(keys))
-	for i, k := range keys {
-		out[i].Key = k
-	}
 	allowed := make([]int, len(keys)) // rows before the bytes ran out
 	d := open.decoder()
-	st := s.readKeysStatement(ctx, keys, limit)
-	st.fields = eventFields(7)
-	st.row = func(v [][]byte) error {
+	read := func(v [][]byte) error {
 		place := int(int4Value(v[1])) - 1
 		if place < 0 || place >= len(out) {
 			return errResult
@@ -55,7 +51,15 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 		k.More = boolValue(v[6])
 		return nil
 	}
-	if err := s.db.run(ctx, readKeysSettings, st); err != nil {
+	err := s.fetcher.readAbove(ctx, readKeysSettings, s.fetcher.inUse.Load().ForKeys(keys), func(floors *horizon.Floors) statement {
+		for i, k := range keys {
+			out[i] = relay.KeyRead{Key: k}
+		}
+		st := s.readKeysStatement(ctx, floors, keys, limit)
+		st.fields, st.row = eventFields(7), read
+		return st
+	})
+	if err != nil {
 		return nil, wrap("read closed keys", err)
 	}
 	for i := range out {
@@ -76,7 +80,7 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 	return out, nil
 }
 
-func (s *Store) readKeysStatement(ctx context.Context, keys []relay.Key, limit int) statement {
+func (s *Store) readKeysStatement(ctx context.Context, floors *horizon.Floors, keys []relay.Key, limit int) statement {
 	return statement{sql: s.db.sql.readKeys, params: []param{
 		textArray(len(keys), func(i int) string { return keys[i].Topic }),
 		textArray(len(keys), func(i int) string { return keys[i].Key }),
@@ -84,6 +88,7 @@ func (s *Store) readKeysStatement(ctx context.Context, keys []relay.Key, limit i
 		s.db.cfg.longestWait(ctx),
 		int8Param(rules.ReadKeysBytes),
 		rowBytes(ctx),
+		int8Array(len(keys), func(i int) int64 { return floors.Of(keys[i].Topic) }),
 	}}
 }
 

@@ -181,7 +181,7 @@ func (s *setup) forbidAll(t testing.TB, store *Store) {
 	for i := range 999 {
 		keys = append(keys, relay.Key{Topic: fmt.Sprintf("t%d", i%5), Key: fmt.Sprintf("k%d", i)})
 	}
-	p := store.explain(t, readKeysSettings, store.readKeysStatement(t.Context(), keys, 10))
+	p := store.explain(t, readKeysSettings, store.readKeysStatement(t.Context(), nil, keys, 10))
 	p.walk(func(n plan) {
 		if n.NodeType == "Seq Scan" && n.Relation == s.names.Table {
 			t.Error("read keys: Seq Scan")
@@ -214,7 +214,7 @@ func (s *setup) forbidAll(t testing.TB, store *Store) {
 	forbid(t, "compete", s, store.explain(t, settleSettings, store.claimStatement(t.Context(), batch, nil)), 2*batch)
 	forbid(t, "copy", s, store.explain(t, settleSettings, store.settler.copyStatement(refs)), batch)
 	forbid(t, "ring", s, store.explain(t, nil, statement{sql: store.db.sql.ringState, params: []param{int8Param(1)}}), batch)
-	forbid(t, "report", s, store.explain(t, fetchSettings, statement{sql: store.db.sql.report, params: []param{limit}}), 5*batch)
+	forbid(t, "report", s, store.explain(t, fetchSettings, store.db.sql.count(batch, nil, nil)), 5*batch)
 }
 
 func TestS21_DeadRowsUnderAHeldSnapshot(t *testing.T) {

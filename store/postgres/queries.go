@@ -201,13 +201,10 @@ const queryLaneCount = `SELECT count(*) FROM {{lane}}`
 //
 // Index: outbox_hot, outbox_held, outbox_scheduled and outbox_dead_died for the
 // counts, loose scans of the first two for the topics. Locks: ACCESS SHARE.
-const queryReport = `
-WITH RECURSIVE hot(topic) AS (
-	(SELECT topic FROM {{outbox}} WHERE /hot/ ORDER BY topic, id LIMIT 1)
-	UNION ALL
-	SELECT (SELECT o.topic FROM {{outbox}} o WHERE o.topic > n.topic AND /hot/ ORDER BY o.topic, o.id LIMIT 1)
-	FROM hot n WHERE n.topic IS NOT NULL
-),
+//
+// $2 to $4 as for namesKnown.
+var queryReport = `
+WITH RECURSIVE ` + namesAt("$2", "$3", "$4") + `,
 closed(topic) AS (
 	(SELECT topic FROM {{outbox}} WHERE held IS NOT NULL ORDER BY topic, key, id LIMIT 1)
 	UNION ALL
@@ -215,17 +212,17 @@ closed(topic) AS (
 	FROM closed n WHERE n.topic IS NOT NULL
 ),
 states AS (
-	SELECT t.topic, 1 AS kind, c.* FROM hot t CROSS JOIN LATERAL (
+	SELECT t.topic, 1 AS kind, c.* FROM names t CROSS JOIN LATERAL (
 		SELECT count(*) AS n, (
 			SELECT min(at) FROM (
 				SELECT greatest(o.queued_at, o.available_at) AS at FROM {{outbox}} o
-				WHERE o.topic >= t.topic AND o.topic <= t.topic AND /hot/ ORDER BY o.topic, o.id LIMIT least($1::int, 500)
+				WHERE (o.topic, o.id) >= (t.topic, t.floor) AND o.topic <= t.topic AND /hot/ ORDER BY o.topic, o.id LIMIT least($1::int, 500)
 			) first
 		) AS oldest, count(*) >= $1 AS cut, 0::bigint AS blocked FROM (
 			SELECT FROM {{outbox}} o
-			WHERE o.topic >= t.topic AND o.topic <= t.topic AND /hot/ ORDER BY o.topic, o.id LIMIT $1
+			WHERE (o.topic, o.id) >= (t.topic, t.floor) AND o.topic <= t.topic AND /hot/ ORDER BY o.topic, o.id LIMIT $1
 		) s
-	) c WHERE t.topic IS NOT NULL
+	) c WHERE c.n > 0
 	UNION ALL
 	SELECT t.topic, 2, c.* FROM closed t CROSS JOIN LATERAL (
 		SELECT count(*), min(at), count(*) >= $1, count(DISTINCT key) FILTER (WHERE NOT /sendable/) FROM (

@@ -65,7 +65,7 @@ const rowColumns = `o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.sc
 //
 // $1 see notInFlight, $2 rows, $3 bytes, $4 the longest backoff in microseconds, $5
 // arm for so many milliseconds (0 not at all, -1 disarm), $6 lanes as a bit set,
-// $7 topics, $8 their floors, $9 highest id seen, $10 topics to leave out, $11 the
+// $7 topics, $8 their floors, $9 their horizon, $10 topics to leave out, $11 the
 // largest part that may be sent, $12 ids to probe.
 const queryFetch = `
 WITH RECURSIVE /names/, ` + topicQuota + `,
@@ -146,24 +146,44 @@ var fetchSent = `CASE WHEN closed THEN 2 ELSE 1 END, ` + sentWithin("$11::bigint
 
 // namesAll finds the topics by a loose index scan of outbox_hot. The scan passes over the dead
 // rows at the start of a topic. Its first live row is the floor, so the next scan need not.
-const namesAll = `names(topic, floor) AS (
-	(SELECT topic, greatest(id, 0) FROM {{outbox}} o WHERE /hot/ ORDER BY topic, id LIMIT 1)
+const namesAll = topicHeads + `, names AS (SELECT topic, greatest(floor, 0) AS floor FROM heads)`
+
+const topicHeads = `heads(topic, floor) AS (
+	(SELECT topic, id FROM {{outbox}} o WHERE /hot/ ORDER BY topic, id LIMIT 1)
 	UNION ALL
-	SELECT head.* FROM names n CROSS JOIN LATERAL (
-		SELECT o.topic, greatest(o.id, 0) FROM {{outbox}} o WHERE o.topic > n.topic AND /hot/ ORDER BY o.topic, o.id LIMIT 1
+	SELECT head.* FROM heads n CROSS JOIN LATERAL (
+		SELECT o.topic, o.id FROM {{outbox}} o WHERE o.topic > n.topic AND /hot/ ORDER BY o.topic, o.id LIMIT 1
 	) head
 )`
 
-// namesKnown takes the topics from the caller, each with the lowest id worth
-// scanning, and adds the topics of the next few hundred rows above the highest
-// id seen. Under a held snapshot the dead rows below the floors are not walked.
-const namesKnown = `names(topic, floor) AS (
-	SELECT * FROM unnest($7::text[], $8::bigint[]) AS known(topic, floor)
-	UNION ALL
-	SELECT DISTINCT fresh.topic, $9::bigint FROM (
-		SELECT topic FROM {{outbox}} o WHERE o.id > $9 ORDER BY o.id LIMIT 500
-	) fresh WHERE fresh.topic NOT IN (SELECT unnest($7::text[]))
+// namesKnown finds the topics without passing the dead rows below their floors. They are those
+// of $7 whose floor in $8 is at most the horizon $9, and those of the rows above it. Only if
+// there are too many such rows, or the horizon is 0, does the loose scan run.
+//
+// Topics meet their floors by grouping, because the settings would make a join a nested loop,
+// which is quadratic.
+const namesKnown = topicHeads + `,
+fresh AS MATERIALIZED (
+	SELECT topic, id, /hot/ AS hot FROM {{outbox}} o WHERE o.id > $9::bigint AND $9 > 0 ORDER BY o.id LIMIT ` + freshRows + `
+),
+names(topic, floor) AS (
+	SELECT topic, min(floor) FROM (
+		SELECT * FROM unnest($7::text[], $8::bigint[]) AS known(topic, floor) WHERE floor <= $9
+		UNION ALL
+		SELECT topic, id FROM fresh WHERE hot
+		UNION ALL
+		SELECT topic, CASE WHEN $9 = 0 THEN floor ELSE greatest(floor, $9 + 1) END FROM heads
+		WHERE $9 = 0 OR (SELECT count(*) FROM fresh) = ` + freshRows + `
+	) t GROUP BY topic
 )`
+
+// freshRows bounds the rows above the horizon that namesKnown reads.
+const freshRows = "2000"
+
+// namesAt returns namesKnown with other numbers for its three parameters.
+func namesAt(topics, floors, high string) string {
+	return strings.NewReplacer("$7", topics, "$8", floors, "$9", high).Replace(namesKnown)
+}
 
 // closedKey tells whether a row's key has a held row. While nothing at all is held,
 // which is nearly always, no look-up is made.
@@ -235,7 +255,9 @@ const isPrimary = `NOT pg_is_in_recovery() AND current_setting('transaction_read
 // the quota of each topic, from which the caller tells whether the result was cut.
 //
 // Index and locks as queryFetch. Parameters as queryFetch, but $3 is the bytes of one row.
-const queryPlain = plainHead + `
+const queryPlain = plainRows + plainStatus
+
+const plainRows = plainHead + `
 		SELECT /columns/, ` + plainKind + ` AS kind FROM {{outbox}} o
 		WHERE (o.topic, o.id) >= (t.topic, t.floor) AND o.topic <= t.topic AND /hot/ /lanes/
 			AND /not in flight/
@@ -254,7 +276,7 @@ const queryRanges = plainHead + `
 			WHERE o.topic = ANY (ARRAY[t.topic]) AND o.id BETWEEN greatest(ids.first, t.floor) AND ids.last AND /hot/ /lanes/
 				AND /not in flight/
 			ORDER BY o.topic, o.id LIMIT (SELECT rows FROM quota)
-		) p WHERE ids.last >= t.floor` + plainTail
+		) p WHERE ids.last >= t.floor` + plainTail + plainStatus
 
 // plainHead and plainTail enclose the query for the rows of one topic t.
 const (
@@ -267,7 +289,13 @@ SELECT ` + plainSent + ` FROM (
 ) c
 UNION ALL
 SELECT 3, (SELECT rows FROM quota), ` + statusColumns + `,
-	json_build_object(` + fetchStatus + `, ` + plainDisarm + `)::text, NULL`
+	`
+)
+
+// plainStatus and peekStatus end the last row.
+const (
+	plainStatus = `json_build_object(` + fetchStatus + `, ` + plainDisarm + `)::text, NULL`
+	peekStatus  = `json_build_object('primary', ` + isPrimary + `, 'paused', ` + fetchPaused + `, ` + plainDisarm + `)::text, NULL`
 )
 
 // queryPeek is queryPlain for when rows come every moment. It reads all topics in one scan,
@@ -285,7 +313,10 @@ SELECT ` + plainSent + ` FROM (
 ) c
 UNION ALL
 SELECT 3, $2::bigint, ` + statusColumns + `,
-	json_build_object('primary', ` + isPrimary + `, 'paused', ` + fetchPaused + `, ` + plainDisarm + `)::text, NULL`
+	` + peekStatus
+
+// queryPeekAbove is a peek with floors, which needs a scan for each topic.
+const queryPeekAbove = plainRows + peekStatus
 
 // plainKind is the first column of a row: kindOpen, kindClosed or kindOversized.
 const plainKind = `CASE WHEN 200::bigint + coalesce(octet_length(payload), 0) + octet_length(key) + /headers/
@@ -351,37 +382,24 @@ FROM ` + idSequence
 
 // queryFloors finds the lowest hot row of each topic that is of the asked lanes. It
 // walks over dead rows and over those of other lanes once, so that the fetches need
-// not, and begins where it ended the last time. Topics meet their old floors by grouping,
-// because the settings would make a join a nested loop, which is quadratic.
+// not, and begins where it ended the last time.
 //
-// Index: outbox_hot, one descent per topic for the names and one for the row, which is
+// Index: as namesKnown, and one descent of outbox_hot per topic for the row, which is
 // bounded as in queryRanges. Locks: ACCESS SHARE.
 //
 // $1 the id up to which all is decided, $2 lanes as a bit set or NULL for all, $3
 // topics and $4 their floors as they were, $5 the id up to which no other topic had a
 // row then.
-const queryFloors = `
-WITH RECURSIVE names(topic) AS (
-	(SELECT topic FROM {{outbox}} WHERE /hot/ ORDER BY topic, id LIMIT 1)
-	UNION ALL
-	SELECT (SELECT o.topic FROM {{outbox}} o WHERE o.topic > n.topic AND /hot/ ORDER BY o.topic, o.id LIMIT 1)
-	FROM names n WHERE n.topic IS NOT NULL
-),
-starts AS MATERIALIZED (
-	SELECT topic, coalesce(max(floor), $5::bigint + 1) AS floor FROM (
-		SELECT topic, NULL::bigint AS floor FROM names WHERE topic IS NOT NULL
-		UNION ALL
-		SELECT * FROM unnest($3::text[], $4::bigint[])
-	) t GROUP BY topic HAVING bool_or(floor IS NULL)
-)
+var queryFloors = `
+WITH RECURSIVE ` + namesAt("$3", "$4", "$5") + `
 SELECT n.topic, coalesce((
 	SELECT o.id FROM {{outbox}} o
 	WHERE o.topic = ANY (ARRAY[n.topic])
-		AND o.id >= n.floor AND o.id <= $1::bigint AND /hot/
+		AND o.id >= greatest(n.floor, 0) AND o.id <= $1::bigint AND /hot/
 		AND CASE WHEN $2::bytea IS NULL THEN true ELSE /lane/ END
 	ORDER BY o.topic, o.id LIMIT 1
 ), $1 + 1)
-FROM starts n`
+FROM names n`
 
 // queryCompete claims due rows, each branch by its own index: an OR over their
 // conditions would read and sort the whole backlog. What a branch locked

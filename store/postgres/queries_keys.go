@@ -19,13 +19,13 @@ package postgres
 // SHARE.
 //
 // $1 topics, $2 keys, $3 limit, $4 longest backoff in microseconds, $5 bytes, $6 the
-// largest part that may be sent.
+// largest part that may be sent, $7 the floor of each key's topic.
 var queryReadKeys = `
 WITH keys AS MATERIALIZED (
-	SELECT * FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS k(topic, key, place)
+	SELECT * FROM unnest($1::text[], $2::text[], $7::bigint[]) WITH ORDINALITY AS k(topic, key, floor, place)
 ),
 held AS MATERIALIZED (
-	SELECT k.place, r.*, row_number() OVER (PARTITION BY k.place ORDER BY r.id) AS n
+	SELECT k.place, k.floor, r.*, row_number() OVER (PARTITION BY k.place ORDER BY r.id) AS n
 	FROM keys k CROSS JOIN LATERAL (
 		SELECT /columns/, o.held,
 			CASE WHEN NOT o./sendable/ THEN true
@@ -38,14 +38,14 @@ held AS MATERIALIZED (
 	WHERE k.key <> ''
 ),
 ranges AS MATERIALIZED (
-	SELECT topic, max(id) AS high FROM held GROUP BY topic
+	SELECT topic, min(floor) AS low, max(id) AS high FROM held GROUP BY topic
 ),
 front AS MATERIALIZED (
 	SELECT h.topic, h.key, min(h.id) AS id
 	FROM (
 		SELECT o.topic, o.key, o.id FROM ranges r CROSS JOIN LATERAL (
 			SELECT o.topic, o.key, o.id FROM {{outbox}} o
-			WHERE o.topic = ANY (ARRAY[r.topic]) AND o.id < r.high AND /hot/
+			WHERE o.topic = ANY (ARRAY[r.topic]) AND o.id >= r.low AND o.id < r.high AND /hot/
 			ORDER BY o.topic, o.id OFFSET 0
 		) o
 	) h JOIN keys k ON k.topic = h.topic AND k.key = h.key

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
@@ -17,25 +18,33 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 	if s.db.opened.Load() == nil {
 		return relay.Report{}, errNotOpen
 	}
-	out := relay.Report{Topics: []relay.TopicReport{}}
-	err := s.db.run(ctx, fetchSettings, statement{
-		sql: s.db.sql.report, params: []param{int4Param(reportRows)},
+	var out relay.Report
+	err := s.fetcher.readAbove(ctx, fetchSettings, s.fetcher.inUse.Load().ForAllLanes(), func(floors *horizon.Floors) statement {
+		out = relay.Report{Topics: []relay.TopicReport{}}
+		return s.db.sql.count(reportRows, floors, &out)
+	})
+	if err != nil {
+		return relay.Report{}, wrap("report", err)
+	}
+	return out, nil
+}
+
+// count adds up to limit rows of each topic and state to a report.
+func (q *queries) count(limit int32, floors *horizon.Floors, out *relay.Report) statement {
+	return statement{
+		sql: q.report, params: append([]param{int4Param(limit)}, namesParams(floors)...),
 		row: func(v [][]byte) error {
 			t := relay.TopicReport{
 				Topic:         string(v[0]),
 				PendingEvents: int8Value(v[1]), HeldEvents: int8Value(v[3]), ScheduledEvents: int8Value(v[4]), DeadEvents: int8Value(v[5]),
 				OldestPendingSeconds: float64(int8Value(v[2])) / 1e6,
 			}
-			rules.AddTopic(&out, t)
+			rules.AddTopic(out, t)
 			out.BlockedKeys += int8Value(v[6])
 			out.Estimated = out.Estimated || boolValue(v[7])
 			return nil
 		},
-	})
-	if err != nil {
-		return relay.Report{}, wrap("report", err)
 	}
-	return out, nil
 }
 
 var _ relay.Sizer = (*Store)(nil)

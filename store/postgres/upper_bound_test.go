@@ -24,7 +24,7 @@ func TestScansUpToAnID_ReadNoBacklog(t *testing.T) {
 			s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' FROM generate_series(1, $1::int)`, backlog)
 			store := s.open(t)
 			floors := statement{sql: store.db.sql.floors, params: floorParams(relay.FloorQuery{}, bound)}
-			keys := store.readKeysStatement(t.Context(), []relay.Key{{Topic: "t", Key: "k"}}, bound-backlog)
+			keys := store.readKeysStatement(t.Context(), nil, []relay.Key{{Topic: "t", Key: "k"}}, bound-backlog)
 			for _, statistics := range []string{"of the empty table", "of the full table"} {
 				for name, p := range map[string]plan{
 					"floors":    store.explain(t, rangeSettings, floors),
