@@ -29,8 +29,12 @@ type floors struct {
 	known   map[string]RowID
 	high    RowID // everything up to it is decided
 	inUse   bool
-	seen    RowID // the highest id fetched
-	streak  int   // fetches without floors that were slow, one after the other
+	seen    RowID         // the highest id fetched
+	streak  int           // the weight of the fetches without floors that were slow, one after the other
+	fastest time.Duration // of all fetches
+	floored time.Duration // the fastest fetch with the last floors
+	rows    int           // fetched since floors were last asked for
+	busyAsk time.Time     // replaces nextAsk after busyRows
 	slow    bool
 	nextAsk time.Time
 	rescan  time.Time // from when on they are computed from scratch
@@ -41,19 +45,28 @@ type floors struct {
 }
 
 const (
-	// slowFetch and slowRow are what a fetch may take before it counts as slow.
-	slowFetch = 20 * time.Millisecond
-	slowRow   = 50 * time.Microsecond
-	// slowStreak of them call for floors. A single one was planned or met a busy
-	// moment, and floors cost round trips and rule out peeks.
-	slowStreak = 3
-	// floorEvery is how often floors move up.
-	floorEvery = 2 * time.Second
+	// A fetch is slow if it takes twice as long as the fastest one, and slowRow for each row.
+	// That limit stays between quickFetch and slowFetch, because a relay that starts beside an
+	// old snapshot never sees a fast fetch.
+	quickFetch = time.Millisecond
+	slowFetch  = 5 * time.Millisecond
+	slowRow    = 50 * time.Microsecond
+	// slowStreak slow fetches call for floors. A few may have met a busy moment, and floors cost
+	// statements. A fetch that takes more than verySlowFetch counts for a third of the streak.
+	slowStreak    = 30
+	verySlowFetch = 20 * time.Millisecond
+	// floorEvery is how often floors move up. Each fetch passes the rows that were settled
+	// since, so after busyRows they move up after busyFloorEvery.
+	floorEvery     = 2 * time.Second
+	busyFloorEvery = 500 * time.Millisecond
+	busyRows       = 100
+	// Floors from scratch walk over all dead rows. The next ones wait rescanRest times as long as
+	// that took, but beyond firstLife only scanRest times.
+	rescanRest = 100
 	// firstLife is how long floors are used before a fetch without them tells
 	// whether they are still needed; each time that they are it is twice as long,
-	// since that fetch is slow. Floors that have not moved up for firstLife, because
-	// a transaction that writes is open, are not used either: the fetch looks for
-	// topics that they do not name among the next few hundred rows only.
+	// since that fetch is slow. Floors that the store has not confirmed for
+	// firstLife are not used either, since nothing else would look below them.
 	firstLife   = 30 * time.Second
 	longestLife = 16 * time.Minute
 )
@@ -61,7 +74,7 @@ const (
 // apply sets a query's floors where there are some.
 func (f *floors) apply(q *FetchQuery, now time.Time) {
 	if f.inUse && (now.After(f.expire) || now.Sub(f.proven) > firstLife) {
-		f.inUse, f.slow = false, false
+		f.inUse, f.slow, f.nextAsk = false, false, time.Time{}
 	}
 	if f.inUse {
 		q.Floors, q.High = f.known, f.high
@@ -77,14 +90,30 @@ func (f *floors) learn(v *view, r Fetched, now time.Time) {
 		}
 	}
 	took := cmp.Or(r.Took, now.Sub(v.sent))
+	f.fastest = min(cmp.Or(f.fastest, took), took)
+	rows := len(r.Rows) + len(r.Closed)
+	if f.rows += rows; f.inUse && f.rows >= busyRows && f.busyAsk.Before(f.nextAsk) {
+		f.nextAsk = f.busyAsk
+	}
 	switch {
 	case v.query.Floors != nil:
-	case took > slowFetch && took > time.Duration(len(r.Rows)+len(r.Closed))*slowRow:
-		f.streak++
+		f.floored = min(cmp.Or(f.floored, took), took)
+	case took > f.slowAbove()+time.Duration(rows)*slowRow:
+		if took > verySlowFetch {
+			f.streak += slowStreak / 3
+		} else {
+			f.streak++
+		}
 		f.slow = f.slow || f.streak >= slowStreak
 	case !f.slow:
 		f.life, f.streak = 0, 0
 	}
+}
+
+// slowAbove is the time above which a fetch without rows is slow. Floors that have not paid for
+// their check, as behind a slow network, are not asked for again until they would.
+func (f *floors) slowAbove() time.Duration {
+	return max(min(2*f.fastest, slowFetch), quickFetch, min(f.floored, verySlowFetch))
 }
 
 // gained drops the floors: there may be rows of the new lanes below them.
@@ -100,7 +129,7 @@ func (f *floors) reset() { *f = floors{} }
 
 // request returns the query for new floors, and the function that takes its result.
 func (f *floors) request(lanes *Lanes, now time.Time) (FloorQuery, func(lowest map[string]RowID, upTo RowID)) {
-	f.nextAsk = now.Add(floorEvery)
+	f.nextAsk, f.busyAsk, f.rows = now.Add(floorEvery), now.Add(floorEvery), 0
 	gained := f.lanes
 	q := FloorQuery{Seen: f.seen, Lanes: lanes}
 	if f.inUse && now.Before(f.rescan) {
@@ -110,12 +139,15 @@ func (f *floors) request(lanes *Lanes, now time.Time) (FloorQuery, func(lowest m
 		if upTo == (RowID{}) || f.lanes != gained {
 			return
 		}
-		if f.proven = time.Now(); q.Floors == nil {
-			f.rescan = now.Add(scanRest * f.proven.Sub(now))
+		f.proven = time.Now()
+		took := f.proven.Sub(now)
+		f.busyAsk = now.Add(max(busyFloorEvery, scanRest*took))
+		if q.Floors == nil {
+			f.rescan = now.Add(max(floorEvery, min(rescanRest*took, firstLife), scanRest*took))
 		}
 		if !f.inUse {
 			f.life = min(max(2*f.life, firstLife), longestLife)
-			f.expire = f.proven.Add(f.life)
+			f.expire, f.floored = f.proven.Add(f.life), 0
 		}
 		f.known, f.high, f.inUse = lowest, upTo, true
 	}

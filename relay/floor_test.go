@@ -106,8 +106,7 @@ func TestFloors_SayNothingOfLanesThatAreGained(t *testing.T) {
 	})
 }
 
-// Floors that nothing moves up hide a topic that was quiet when they were proven:
-// the fetch looks for it among the next few hundred rows only.
+// Floors that are never computed again would hide a row with an explicit low id for ever.
 func TestFloors_AreNotUsedForLongWhileAWriterIsOpen(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -141,8 +140,8 @@ func TestFloors_AreNotUsedForLongWhileAWriterIsOpen(t *testing.T) {
 	})
 }
 
-// forgetful misses topics that the floors do not name, as a store does behind many
-// held or scheduled rows.
+// forgetful misses topics that the floors do not name, as a store does if their rows
+// have explicit low ids.
 type forgetful struct{ *floorsSeen }
 
 func (s forgetful) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
@@ -194,5 +193,77 @@ func TestFloors_AreNotUsedForOneSlowFetch(t *testing.T) {
 		if n := store.given.Load(); n > 0 {
 			t.Errorf("%d fetches with floors", n)
 		}
+	})
+}
+
+// bloated charges a microsecond for each id that a statement passes, as beside an old snapshot.
+type bloated struct {
+	*memory.Store
+	written, slowest, rescans atomic.Int64
+}
+
+func (s *bloated) walk(from relay.RowID) time.Duration {
+	return 200*time.Microsecond + time.Duration(s.written.Load()-from.Int())*time.Microsecond
+}
+
+func (s *bloated) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+	f, err := s.Store.Fetch(ctx, q)
+	f.Took = s.walk(q.High)
+	s.slowest.Store(max(s.slowest.Load(), int64(f.Took)))
+	return f, err
+}
+
+func (s *bloated) Floors(ctx context.Context, q relay.FloorQuery) (map[string]relay.RowID, relay.RowID, error) {
+	if q.Floors == nil {
+		s.rescans.Add(1)
+		time.Sleep(50 * time.Millisecond)
+	}
+	return s.Store.Floors(ctx, q)
+}
+
+func TestFloors_BeginEarlyAndFollowTheRows(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		store := &bloated{Store: w.db.Connect()}
+		stop := w.start(w.relay(func(c *relay.Config) { c.Databases[0].Store = store }))
+		for _, limit := range []time.Duration{4 * time.Millisecond, time.Millisecond} {
+			for range 500 {
+				store.written.Add(10)
+				w.write("orders", keys(10), 1)
+				time.Sleep(10 * time.Millisecond)
+			}
+			if took := time.Duration(store.slowest.Swap(0)); took > limit {
+				t.Errorf("a fetch took %v, want at most %v", took, limit)
+			}
+		}
+		if stop(); store.rescans.Load() != 2 {
+			t.Errorf("floors were computed from scratch %d times in 10 s, want 2", store.rescans.Load())
+		}
+	})
+}
+
+func TestFloors_AreDroppedIfTheySaveNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		var given atomic.Int64
+		store := editedFetch{w.db.Connect(), func(q relay.FetchQuery, f *relay.Fetched) {
+			if f.Took = 8 * time.Millisecond; q.Floors != nil {
+				f.Took += time.Millisecond
+				given.Add(1)
+			}
+		}}
+		stop := w.start(w.relay(func(c *relay.Config) { c.Databases[0].Store = store }))
+		for minute, want := range []bool{true, false} {
+			for range 120 {
+				w.put("orders", "", "filler")
+				time.Sleep(500 * time.Millisecond)
+			}
+			if n := given.Swap(0); n > 0 != want {
+				t.Errorf("minute %d: %d fetches with floors", minute, n)
+			}
+		}
+		stop()
 	})
 }
