@@ -26,9 +26,21 @@
 // The relay writes only to documents that are committed, and changes no index. So it never
 // conflicts with an application's transaction.
 //
+// # Floors
+//
+// The indexes keep the entries of deleted events for a while, and floors let a read begin above
+// them. A relay may not list open transactions, so any seq can still commit. The proof rests on
+// the oplog instead:
+//
+//  1. The store finds the floors in one snapshot, in which they are exact.
+//  2. From the time of that snapshot, a change stream reports each change that can put a ready
+//     event below them. A late insert lowers the floors, and any other such change ends them.
+//  3. A read uses the floors only once the stream has reached the time of the read's snapshot.
+//
+// If the stream is refused, slow, or resumed on any server, reads do without floors.
+//
 // # Limits
 //
 // MongoDB has no SKIP LOCKED and no lock that ends with a connection. The store therefore offers
-// no competing claims, and a takeover after a crash waits for the lease. It proves no low
-// watermarks either.
+// no competing claims, and a takeover after a crash waits for the lease.
 package mongodb

@@ -16,14 +16,15 @@ import (
 // maxDue bounds the due retries that one fetch looks at.
 const maxDue = 256
 
-// Fetch implements relay.Store. It ignores floors. It writes only to block a malformed document.
+// Fetch implements relay.Store. It writes only to block a malformed document.
 func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (out relay.Fetched, err error) {
 	if q.Arm > 0 { // before the snapshot, or an insert between the two would not ring
 		s.bell.arm(q.Arm)
 	}
+	s.floorer.wanted.Store(q.Floors != nil)
 	err = s.read(ctx, "fetch", func(ctx context.Context, db *mongobase.DB) error {
 		f := fetch{db: db, q: q, longest: limits.LongestWait(ctx, s.db.cfg.MaxBackoff)}
-		err := f.run(ctx, &s.pace)
+		err := f.run(ctx, &s.pace, &s.floorer)
 		out = f.out
 		return err
 	})
@@ -45,11 +46,11 @@ type fetch struct {
 	out     relay.Fetched
 }
 
-func (f *fetch) run(ctx context.Context, p *pace) (err error) {
+func (f *fetch) run(ctx context.Context, p *pace, fl *floorer) (err error) {
 	if err := f.readState(ctx); err != nil {
 		return err
 	}
-	if f.out.Rows, f.out.More, err = scanLanes(ctx, f.db, f.q, p); err != nil {
+	if f.out.Rows, f.out.More, err = scanLanes(ctx, f.db, f.q, p, fl.ifWanted(ctx, f.db)); err != nil {
 		return err
 	}
 	if err := f.probe(ctx); err != nil {

@@ -110,7 +110,7 @@ func (s *setup) harness() storetest.Harness {
 			testutil.Must(t, err)
 		},
 		Caps: storetest.Caps{
-			Lanes: true, Writers: true, AnyKey: true, Probes: true,
+			Lanes: true, Writers: true, AnyKey: true, Probes: true, Floors: true,
 			ShortRetention: with(func(c *Config) { c.Retention, c.DeadRetention = time.Second, time.Second }),
 			NoRetention:    with(func(c *Config) { c.Retention = NoRetention }),
 		},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -92,18 +93,18 @@ func (r keyReader) state(e *mongobase.Event) rules.Held {
 // ReadKeys implements relay.Store.
 func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) (reads []relay.KeyRead, err error) {
 	err = s.readHeld(ctx, "read keys", func(ctx context.Context, r keyReader) (err error) {
-		reads, err = r.read(ctx, keys, limit)
+		reads, err = r.read(ctx, s.floorer.ifWanted(ctx, r.db), keys, limit)
 		return err
 	})
 	return reads, err
 }
 
-func (r keyReader) read(ctx context.Context, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
+func (r keyReader) read(ctx context.Context, floors *horizon.Floors, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
 	held, err := firstHeld(ctx, r.db, ordered(slices.Clone(keys)), limit+1)
 	if err != nil {
 		return nil, err
 	}
-	unheld, err := r.firstUnheld(ctx, held)
+	unheld, err := r.firstUnheld(ctx, floors, held)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +130,7 @@ func (r keyReader) read(ctx context.Context, keys []relay.Key, limit int) ([]rel
 }
 
 // firstUnheld returns the lowest ready row of each key, if it can lie before one of the held rows.
-func (r keyReader) firstUnheld(ctx context.Context, held map[relay.Key][]mongobase.Event) (map[relay.Key]relay.RowID, error) {
+func (r keyReader) firstUnheld(ctx context.Context, floors *horizon.Floors, held map[relay.Key][]mongobase.Event) (map[relay.Key]relay.RowID, error) {
 	var keys []relay.Key
 	var highest relay.RowID
 	for k, events := range held {
@@ -141,12 +142,14 @@ func (r keyReader) firstUnheld(ctx context.Context, held map[relay.Key][]mongoba
 		return nil, nil //nolint:nilnil // an empty map
 	}
 	filter := and(ready(), among(ordered(keys)))
-	filter["seq"] = bson.M{"$lt": mongobase.SeqOf(highest)}
+	seq := bson.M{"$lt": mongobase.SeqOf(highest)}
+	index := aboveFloors(floors, keys, seq)
+	filter["seq"] = seq
 	cursor, err := r.db.Outbox.Aggregate(ctx, bson.A{
 		bson.M{"$match": filter},
 		bson.M{"$group": bson.M{"_id": bson.M{"topic": "$topic", "key": "$key"}, "seq": bson.M{"$min": "$seq"}}},
 		bson.M{"$project": bson.M{"topic": "$_id.topic", "key": "$_id.key", "seq": 1}},
-	}, options.Aggregate().SetHint(mongobase.IndexHot))
+	}, options.Aggregate().SetHint(index))
 	first := map[relay.Key]relay.RowID{}
 	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
 		e := mongobase.Decode(doc)

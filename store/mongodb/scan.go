@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
@@ -20,6 +22,10 @@ import (
 // the next topic, so small topics come several at a time, and a nearly empty outbox takes one
 // query. The topics that filled a share then divide the rest. If the walk itself uses up the
 // fetch, the next one goes on where it stopped.
+//
+// With floors, one query along the index (seq) replaces the walk, because the server notices the
+// end of a topic only after the deleted entries of the next. It reads the topics that have nothing
+// below the floors' High, and the others divide the rest.
 
 // shares is into how many parts the walk divides a fetch.
 const shares = 16
@@ -47,7 +53,7 @@ func otherLanes(q relay.FetchQuery) []int32 {
 // The writer computes the lane, and no validator can check it. An event with a wrong lane would
 // be missing from its key, and its successors would overtake it. So a relay that shares the outbox
 // also looks for its keys in the other lanes, and takes those events as well. They have a flaw.
-func scanLanes(ctx context.Context, db *mongobase.DB, q relay.FetchQuery, p *pace) (rows []relay.Row, more bool, err error) {
+func scanLanes(ctx context.Context, db *mongobase.DB, q relay.FetchQuery, p *pace, floors *horizon.Floors) (rows []relay.Row, more bool, err error) {
 	if q.Lanes != nil && q.Lanes.Len() == 0 {
 		return nil, false, nil
 	}
@@ -63,10 +69,10 @@ func scanLanes(ctx context.Context, db *mongobase.DB, q relay.FetchQuery, p *pac
 		} else if others != nil {
 			s.filter["lane"] = bson.M{"$nin": others}
 		}
-		if err := s.run(ctx); err != nil {
+		if err := s.run(ctx, floors); err != nil {
 			return nil, false, err
 		}
-		found, err := findStrays(ctx, db, s.rows, others, strays)
+		found, err := findStrays(ctx, db, floors, s.rows, others, strays)
 		if err != nil {
 			return nil, false, err
 		}
@@ -79,7 +85,7 @@ func scanLanes(ctx context.Context, db *mongobase.DB, q relay.FetchQuery, p *pac
 }
 
 // findStrays returns keys of the rows that have earlier events in other lanes and are not known yet.
-func findStrays(ctx context.Context, db *mongobase.DB, rows []relay.Row, others []int32, known []string) (strays []string, err error) {
+func findStrays(ctx context.Context, db *mongobase.DB, floors *horizon.Floors, rows []relay.Row, others []int32, known []string) (strays []string, err error) {
 	if others == nil {
 		return nil, nil
 	}
@@ -94,8 +100,10 @@ func findStrays(ctx context.Context, db *mongobase.DB, rows []relay.Row, others 
 	}
 	for some := range slices.Chunk(ordered(keys), keysPerQuery) {
 		filter := and(mongobase.Hot(), among(some))
-		filter["lane"], filter["seq"] = bson.M{"$in": others}, bson.M{"$not": bson.M{"$gte": mongobase.SeqOf(relay.RowID{Lo: highest})}}
-		found, err := query{mongobase.IndexHot, filter, len(some)}.fields(ctx, db, "key")
+		seq := bson.M{"$not": bson.M{"$gte": mongobase.SeqOf(relay.RowID{Lo: highest})}}
+		index := aboveFloors(floors, some, seq)
+		filter["lane"], filter["seq"] = bson.M{"$in": others}, seq
+		found, err := query{index, filter, len(some)}.fields(ctx, db, "key")
 		if err != nil {
 			return nil, err
 		}
@@ -129,13 +137,13 @@ type unfinished struct {
 	last  relay.RowID
 }
 
-func (s *scan) run(ctx context.Context) error {
-	deep, err := s.walk(ctx)
+func (s *scan) run(ctx context.Context, floors *horizon.Floors) error {
+	deep, err := s.begin(ctx, floors)
 	for err == nil && len(deep) > 0 && s.room() > 0 {
 		next := deep[0]
 		topic, share := bson.M{"$eq": next.topic}, (s.room()+len(deep)-1)/len(deep)
 		var full bool
-		if full, err = s.take(ctx, topic, next.last, share); full {
+		if full, err = s.take(ctx, mongobase.IndexHot, topic, next.last, share); full {
 			deep = append(deep, s.position())
 		}
 		deep = deep[1:]
@@ -145,6 +153,33 @@ func (s *scan) run(ctx context.Context) error {
 		s.rowSize = s.total / int64(len(s.rows))
 	}
 	return err
+}
+
+// begin takes the rows above the floors, and returns the topics that may have lower ones. It walks
+// instead if there are no floors, or so many rows or topics that they must take turns.
+func (s *scan) begin(ctx context.Context, floors *horizon.Floors) (deep []unfinished, err error) {
+	if floors == nil {
+		return s.walk(ctx)
+	}
+	behind, topics := floors.Behind(s.q.Without), bson.M{}
+	if len(behind) > shares {
+		return s.walk(ctx)
+	}
+	if others := slices.Concat(behind, s.q.Without); len(others) > 0 {
+		topics["$nin"] = others
+	}
+	share, before := max(s.q.Rows/4, 1), *s
+	if s.q.Peek {
+		share = s.room()
+	}
+	if s.more, err = s.take(ctx, mongobase.IndexSeq, topics, floors.High, share); s.more && !s.q.Peek {
+		*s = before
+		return s.walk(ctx)
+	}
+	for _, i := range rand.Perm(len(behind)) {
+		deep = append(deep, unfinished{behind[i], relay.IntID(floors.Of(behind[i]) - 1)})
+	}
+	return deep, err
 }
 
 // walk takes a share at each topic, once around, and returns the topics that have more.
@@ -175,7 +210,7 @@ func (s *scan) walk(ctx context.Context) (deep []unfinished, err error) {
 			full, err = query{index: mongobase.IndexHot, filter: and(s.filter, bson.M{"topic": topics})}.exists(ctx, s.db)
 		}
 		if full && err == nil {
-			full, err = s.take(ctx, topics, relay.RowID{}, share)
+			full, err = s.take(ctx, mongobase.IndexHot, topics, relay.RowID{}, share)
 		}
 		switch {
 		case err != nil:
@@ -209,7 +244,7 @@ func (s *scan) position() unfinished {
 
 // take appends up to n rows of some topics, above an id if that is not zero. It reports whether it
 // has added rows and the topic of the last one may have more.
-func (s *scan) take(ctx context.Context, topics bson.M, above relay.RowID, n int) (full bool, err error) {
+func (s *scan) take(ctx context.Context, index string, topics bson.M, above relay.RowID, n int) (full bool, err error) {
 	n = min(n, s.room())
 	if s.rowSize > 0 { // the server would send rows that do not fit
 		n = int(min(int64(n-1), max(s.bytes.Left, 0)/s.rowSize)) + 1
@@ -229,7 +264,7 @@ func (s *scan) take(ctx context.Context, topics bson.M, above relay.RowID, n int
 		filter["seq"] = seq
 	}
 	before := len(s.rows)
-	err = query{mongobase.IndexHot, filter, n}.load(ctx, s.db, func(r *relay.Row) bool {
+	err = query{index, filter, n}.load(ctx, s.db, func(r *relay.Row) bool {
 		size := rules.RowSize(r)
 		if s.spent = !s.bytes.Take(size); !s.spent {
 			s.rows, s.total = append(s.rows, *r), s.total+size

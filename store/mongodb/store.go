@@ -18,6 +18,7 @@ type Store struct {
 	db      *client
 	bell    bell
 	pace    pace
+	floorer floorer
 	watcher lease.Watcher
 }
 
@@ -28,6 +29,7 @@ var (
 	_ relay.Pauser   = (*Store)(nil)
 	_ relay.Reporter = (*Store)(nil)
 	_ relay.Follower = (*Store)(nil)
+	_ relay.Floorer  = (*Store)(nil)
 	_ relay.Sizer    = (*Store)(nil)
 )
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
@@ -97,11 +98,7 @@ func (s *Store) watch(ctx context.Context, db *mongobase.DB, ring func()) error 
 	if err != nil {
 		return err
 	}
-	defer func() {
-		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 250*time.Millisecond)
-		defer cancel()
-		_ = stream.Close(closing)
-	}()
+	defer closeStream(ctx, stream)
 	for inserted := true; ; { // the stream has missed the inserts since the relay's last fetch
 		if inserted && s.bell.armedWithin(0) {
 			ring()
@@ -119,4 +116,11 @@ func (s *Store) watch(ctx context.Context, db *mongobase.DB, ring func()) error 
 			return errStreamEnded
 		}
 	}
+}
+
+// closeStream closes a stream, also after ctx has ended. The server drops a forgotten cursor.
+func closeStream(ctx context.Context, stream *mongo.ChangeStream) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 250*time.Millisecond)
+	defer cancel()
+	_ = stream.Close(ctx)
 }

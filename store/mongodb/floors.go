@@ -1,0 +1,180 @@
+package mongodb
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/horizon"
+)
+
+// floorTopics bounds the topics that have a floor of their own. Each costs a query.
+const floorTopics = 64
+
+var errNoFloors = errors.New("the outbox has too many waiting topics or a malformed document")
+
+// floorer owns the floors. The package comment has the proof.
+//
+// It keeps them itself, because a late commit lowers them, and those of a query only ask for
+// their use. They cover all lanes, so that a fetch still finds an event with a wrong lane.
+type floorer struct {
+	wanted atomic.Bool // by the last fetch
+
+	mu    sync.Mutex
+	watch *floorWatch // nil if there are no floors
+}
+
+// Floors implements relay.Floorer. There are none without the privilege for change streams.
+func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (floors map[string]relay.RowID, upTo relay.RowID, err error) {
+	err = s.db.run(ctx, "floors", func(ctx context.Context, db *mongobase.DB) error {
+		var found *horizon.Floors
+		var at bson.Timestamp
+		err := db.Snapshot(ctx, func(ctx context.Context) (err error) {
+			if err := (&fetch{db: db}).readState(ctx); err != nil { // takes the snapshot
+				return err
+			}
+			var old *horizon.Floors
+			if at = mongo.SessionFromContext(ctx).SnapshotTime(); q.Floors != nil {
+				old = s.floorer.inSnapshot(ctx, db)
+			}
+			found, err = findFloors(ctx, db, old, s.floorer.nextHigh(at))
+			return err
+		})
+		var watch *floorWatch
+		if err == nil {
+			watch, err = watchFloors(ctx, db, found, at)
+		}
+		s.floorer.replace(ctx, watch)
+		switch {
+		case err == nil:
+			floors, upTo = found.Topics, found.High
+		case errors.Is(err, errNoFloors), mongobase.HasCode(err, mongobase.CodeUnauthorized):
+			return nil
+		}
+		return err
+	})
+	return floors, upTo, err
+}
+
+// nextHigh chooses the High of the floors of a snapshot. Any value is correct. The time of the
+// last floors lies below the events in flight, so that most topics need no floor of their own.
+func (fl *floorer) nextHigh(snapshot bson.Timestamp) relay.RowID {
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	if fl.watch != nil && fl.watch.since.Before(snapshot) {
+		return mongobase.IDOf(fl.watch.since)
+	}
+	return mongobase.IDOf(snapshot)
+}
+
+func (fl *floorer) replace(ctx context.Context, watch *floorWatch) {
+	fl.mu.Lock()
+	old := fl.watch
+	fl.watch = watch
+	fl.mu.Unlock()
+	if old != nil {
+		closeStream(ctx, old.stream)
+	}
+}
+
+// ifWanted is inSnapshot while the relay asks for floors, and otherwise returns nil.
+func (fl *floorer) ifWanted(ctx context.Context, db *mongobase.DB) *horizon.Floors {
+	if !fl.wanted.Load() {
+		return nil
+	}
+	return fl.inSnapshot(ctx, db)
+}
+
+// inSnapshot returns floors that hold in the snapshot which ctx has taken, or nil.
+func (fl *floorer) inSnapshot(ctx context.Context, db *mongobase.DB) *horizon.Floors {
+	at := mongo.SessionFromContext(ctx).SnapshotTime()
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	w := fl.watch
+	if w == nil || at.Before(w.since) {
+		return nil
+	}
+	if w.db != db || !w.readUpTo(ctx, at) {
+		closeStream(ctx, w.stream)
+		fl.watch = nil
+		return nil
+	}
+	if w.reached.Before(at) {
+		return nil
+	}
+	return w.floors
+}
+
+// findFloors finds each topic's first hot event up to high. It reads nothing below the old floors,
+// which may be nil. It passes events that were scheduled beyond the second of their insert, since
+// those get a new seq before they are ready.
+func findFloors(ctx context.Context, db *mongobase.DB, old *horizon.Floors, high relay.RowID) (*horizon.Floors, error) {
+	floors, topics := &horizon.Floors{Topics: map[string]relay.RowID{}, High: high}, []string{}
+	var last mongobase.Event
+	first := func(index string, where bson.M) (bool, error) {
+		where["$nor"] = bson.A{scheduledAhead()}
+		found, err := query{index, and(mongobase.Hot(), where), 1}.fields(ctx, db, "topic", "seq")
+		if err != nil || len(found) == 0 {
+			return false, err
+		}
+		if last = found[0]; last.ID == (relay.RowID{}) || last.Topic == "" || len(topics) == floorTopics || slices.Contains(topics, last.Topic) {
+			return false, errNoFloors
+		}
+		floors.Topics[last.Topic], topics = last.ID, append(topics, last.Topic)
+		return true, nil
+	}
+	from := func(id int64) bson.M {
+		return bson.M{"$gte": mongobase.SeqOf(relay.IntID(id)), "$lte": mongobase.SeqOf(high)}
+	}
+	if old == nil { // with $not, the ranges include values of a wrong type
+		where := bson.M{"seq": bson.M{"$not": bson.M{"$gt": mongobase.SeqOf(high)}}}
+		for {
+			if found, err := first(mongobase.IndexHot, where); !found {
+				return floors, err
+			}
+			where["topic"] = bson.M{"$not": bson.M{"$lte": last.Topic}}
+		}
+	}
+	for _, topic := range old.Behind(nil) {
+		if _, err := first(mongobase.IndexHot, bson.M{"topic": topic, "seq": from(old.Of(topic))}); err != nil {
+			return nil, err
+		}
+	}
+	for after := old.High; ; after = last.ID {
+		if found, err := first(mongobase.IndexSeq, bson.M{"topic": bson.M{"$nin": topics}, "seq": from(after.Int() + 1)}); !found {
+			return floors, err
+		}
+	}
+}
+
+// scheduledAhead matches the events that [mongobase.Unpromoted] matches at any time.
+func scheduledAhead() bson.M {
+	second := bson.M{"$convert": bson.M{"input": "$seq", "to": "date", "onError": nil}}
+	return bson.M{
+		"available_at": bson.M{"$type": "date"}, "queued_at": nil, "seq": bson.M{"$type": "timestamp"},
+		"$expr": bson.M{"$gt": bson.A{"$available_at", bson.M{"$add": bson.A{second, 999}}}},
+	}
+}
+
+// aboveFloors adds a lower bound to the conditions on seq of a search for the ready events of some
+// keys, and returns the index to use. floors may be nil.
+func aboveFloors(floors *horizon.Floors, keys []relay.Key, seq bson.M) (index string) {
+	if floors == nil {
+		return mongobase.IndexHot
+	}
+	lowest, index := floors.High.Int()+1, mongobase.IndexSeq
+	for _, k := range keys {
+		if floor := floors.Of(k.Topic); floor < lowest {
+			lowest, index = floor, mongobase.IndexHot
+		}
+	}
+	seq["$gte"] = mongobase.SeqOf(relay.IntID(lowest))
+	return index
+}

@@ -1,0 +1,211 @@
+package mongodb
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/storetest"
+)
+
+// floorsAbove returns a query whose floors were found after all events so far.
+func (s *setup) floorsAbove(t testing.TB, store *Store) relay.FetchQuery {
+	t.Helper()
+	last := s.write(t, event("delivered", ""))[0]
+	_, err := s.Outbox.DeleteOne(t.Context(), mongobase.Match(last.Ref))
+	testutil.Must(t, err)
+	return storetest.RaiseFloors(t, store, relay.FetchQuery{Rows: 1000}, last.ID)
+}
+
+func wantFetched(t testing.TB, store *Store, q relay.FetchQuery, want ...string) {
+	t.Helper()
+	f, err := store.Fetch(t.Context(), q)
+	var got []string
+	for _, r := range f.Rows {
+		got = append(got, string(r.Payload))
+	}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("fetched %q, want %q: %v", got, want, err)
+	}
+}
+
+func TestFloors_HideNoEventThatAppearsBelowThem(t *testing.T) {
+	t.Parallel()
+	s, ctx := newSetup(t), t.Context()
+	store, all := s.open(t), bson.M{}
+	must := func(_ any, err error) { t.Helper(); testutil.Must(t, err) }
+	first := func() bson.M { return and(document(new(event("k", "1"))), bson.M{"seq": bson.Timestamp{T: 1000}}) }
+	held, ahead := bson.M{"held": "blocked"}, bson.M{"available_at": time.Now().Add(time.Hour)}
+	for name, c := range map[string]struct {
+		before bson.M // the fields that keep the first event from being ready; nil if it is absent
+		change func()
+	}{
+		"import":      {nil, func() { must(s.Outbox.InsertOne(ctx, first())) }},
+		"release":     {held, func() { must(s.Outbox.UpdateOne(ctx, all, bson.M{"$unset": held})) }},
+		"unscheduled": {ahead, func() { must(s.Outbox.UpdateOne(ctx, all, bson.M{"$unset": ahead})) }},
+		"replacement": {held, func() {
+			doc := first()
+			delete(doc, "_id")
+			must(s.Outbox.ReplaceOne(ctx, all, doc))
+		}},
+		"restore": {nil, func() {
+			must(nil, s.Outbox.Drop(ctx))
+			must(s.Outbox.InsertOne(ctx, first()))
+			must(s.Up(ctx))
+		}},
+		"swap": {nil, func() {
+			must(s.Collection("copy").InsertOne(ctx, first()))
+			testenv.MongoDB(t).Run(t, "admin", bson.D{
+				{Key: "renameCollection", Value: s.Name() + ".copy"}, {Key: "to", Value: s.Name() + ".outbox"}, {Key: "dropTarget", Value: true},
+			})
+			must(s.Up(ctx))
+		}},
+	} {
+		t.Log(name)
+		if must(s.Outbox.DeleteMany(ctx, all)); c.before != nil {
+			must(s.Outbox.InsertOne(ctx, and(first(), c.before)))
+		}
+		q := s.floorsAbove(t, store)
+		if len(q.Floors) > 0 {
+			t.Errorf("floors %v without a ready event", q.Floors)
+		}
+		c.change()
+		second := s.write(t, event("k", "2"))[0]
+		wantFetched(t, store, q, "1", "2")
+		wantFetched(t, store, storetest.RaiseFloors(t, store, q, second.ID), "1", "2")
+	}
+}
+
+func TestFloors_HideNoMalformedEvent(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t)
+	store := s.open(t)
+	lane := relay.LaneOf("k", [16]byte{})
+	var mine relay.Lanes
+	mine.Add(lane)
+	for _, c := range []struct {
+		fields bson.M
+		want   []string
+	}{{bson.M{"lane": int32(lane + 1)}, []string{"1", "2"}}, {bson.M{"seq": "soon"}, nil}} {
+		for _, raises := range []int{0, 3} {
+			_, err := s.Outbox.DeleteMany(t.Context(), bson.M{})
+			testutil.Must(t, err)
+			q := s.floorsAbove(t, store)
+			q.Lanes = &mine
+			_, err = s.Outbox.InsertOne(t.Context(), and(document(new(event("k", "1"))), c.fields), options.InsertOne().SetBypassDocumentValidation(true))
+			testutil.Must(t, err)
+			for range raises {
+				_, _, err := store.Floors(t.Context(), relay.FloorQuery{Lanes: q.Lanes, Floors: q.Floors, High: q.High})
+				testutil.Must(t, err)
+			}
+			s.write(t, event("k", "2"))
+			wantFetched(t, store, q, c.want...)
+		}
+	}
+}
+
+func TestFloors_AreGivenUpForTooManyTopics(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t)
+	store := s.open(t)
+	q, rows := s.floorsAbove(t, store), make([]relay.Row, 10*floorTopics)
+	for i := range rows {
+		rows[i].Topic = fmt.Sprint("t", i)
+	}
+	s.write(t, rows...)
+	for range 3 {
+		wantFetched(t, store, q, make([]string, len(rows))...)
+		_, _, err := store.Floors(t.Context(), relay.FloorQuery{Floors: q.Floors, High: q.High})
+		testutil.Must(t, err)
+	}
+}
+
+// The server is private, because it is restarted and asks for a login.
+func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	server := testenv.StartMongoDB(t, testenv.MongoDBConfig{Auth: true})
+	s := setupAt(t, server.Database(t))
+	store := s.open(t)
+	t.Run("no read passes the deleted entries", func(t *testing.T) {
+		const deleted = 3000
+		s.fill(t, deleted, 10, 1)
+		_, err := s.Outbox.DeleteMany(t.Context(), bson.M{})
+		testutil.Must(t, err)
+		skipped := func() (n int64) {
+			stats, err := server.Run(t, "admin", bson.D{{Key: "serverStatus", Value: 1}}).Lookup("wiredTiger", "cursor").Document().Elements()
+			testutil.Must(t, err)
+			for _, stat := range stats {
+				if strings.HasPrefix(stat.Key(), "Total number of entries skipped by cursor") {
+					n += stat.Value().AsInt64()
+				}
+			}
+			return n
+		}
+		q, start := s.floorsAbove(t, store), skipped()
+		wantFetched(t, store, relay.FetchQuery{Rows: 10})
+		without := skipped() - start
+		wantFetched(t, store, q)
+		row := s.write(t, relay.Row{Key: relay.Key{Topic: "bench", Key: "k"}, Payload: []byte("1")})[0]
+		start = skipped()
+		q.Lanes = new(relay.Lanes)
+		q.Lanes.Add(relay.LaneOf("k", row.EventID))
+		wantFetched(t, store, q, "1")
+		_, err = store.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: row.Ref, Held: relay.HeldRetry}}})
+		testutil.Must(t, err)
+		_, err = store.ReadKeys(t.Context(), []relay.Key{row.Key}, 10)
+		testutil.Must(t, err)
+		wantFetched(t, store, storetest.RaiseFloors(t, store, q, row.ID))
+		with := skipped() - start
+		if t.Logf("%d entries skipped without floors, %d with", without, with); without < deleted || with > deleted/10 {
+			t.Error("want all deleted entries without floors, and few with them")
+		}
+	})
+	t.Run("there are no floors without the privilege", func(t *testing.T) {
+		may := bson.M{"resource": bson.M{"db": s.Name(), "collection": ""}, "actions": bson.A{"find"}}
+		server.Run(t, s.Name(), bson.D{{Key: "createRole", Value: "relay"}, {Key: "roles", Value: bson.A{}}, {Key: "privileges", Value: bson.A{may}}})
+		server.Run(t, s.Name(), bson.D{{Key: "createUser", Value: "relay"}, {Key: "pwd", Value: testenv.Password}, {Key: "roles", Value: bson.A{"relay"}}})
+		limited := s.store(t, func(c *Config) { c.URL = server.URL("relay", s.Name()) })
+		if _, high, err := limited.Floors(t.Context(), relay.FloorQuery{}); err != nil || high != (relay.RowID{}) {
+			t.Errorf("floors up to %v, %v", high, err)
+		}
+	})
+	t.Run("a restart ends the floors", func(t *testing.T) {
+		q := s.floorsAbove(t, store)
+		server.Kill()
+		server.Start()
+		setupAt(t, s.url).write(t, event("k", "2"))
+		// The server refuses a client of the old process until it has loaded its signing keys.
+		for deadline := time.Now().Add(storetest.Patience); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+			if _, err := store.Fetch(t.Context(), q); err == nil {
+				break
+			}
+		}
+		if wantFetched(t, store, q, "2"); store.floorer.watch != nil {
+			t.Error("the floors are still used")
+		}
+	})
+}
+
+func FuzzTimeOf(f *testing.F) {
+	for _, data := range []string{"826B3420F1000000072B0429296E1404", "816B3420F100000007", "826B", "soon"} {
+		f.Add(data)
+	}
+	f.Fuzz(func(t *testing.T, data string) {
+		token, err := bson.Marshal(bson.M{"_data": data})
+		testutil.Must(t, err)
+		if at, ok := timeOf(token); ok && !strings.HasPrefix(strings.ToUpper(data), fmt.Sprintf("82%08X%08X", at.T, at.I)) {
+			t.Errorf("%q has the time %v", data, at)
+		}
+	})
+}

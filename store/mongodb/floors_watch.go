@@ -1,0 +1,114 @@
+package mongodb
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/hex"
+	"maps"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/horizon"
+)
+
+const (
+	// catchUpTime is how long a read waits for the stream before it gives the floors up.
+	catchUpTime = time.Second
+	// catchUpReplies is after how many empty replies a read does without floors.
+	catchUpReplies = 3
+)
+
+// floorWatch keeps the floors of one snapshot valid for later ones.
+type floorWatch struct {
+	db      *mongobase.DB
+	stream  *mongo.ChangeStream
+	cursor  int64           // changes if the driver resumes the stream, perhaps on a restored server
+	floors  *horizon.Floors // replaced and never changed, because reads share it
+	since   bson.Timestamp  // the snapshot in which the floors were found
+	reached bson.Timestamp  // the floors hold in each snapshot from since to this one
+}
+
+// watchFloors opens a stream of the changes that can put a ready event below floors. It starts at the
+// snapshot and not after it, because a stream reports its start time before it has read that far.
+func watchFloors(ctx context.Context, db *mongobase.DB, floors *horizon.Floors, since bson.Timestamp) (*floorWatch, error) {
+	const updated = "updateDescription.updatedFields."
+	low, set, null := bson.M{"$not": bson.M{"$gt": mongobase.SeqOf(floors.High)}}, bson.M{"$exists": true}, bson.M{"$type": "null"}
+	stream, err := db.Outbox.Watch(ctx, bson.A{
+		bson.M{"$match": bson.M{"$or": bson.A{
+			bson.M{"operationType": "insert", "fullDocument.seq": low},
+			bson.M{"operationType": "replace", "fullDocument.seq": low, "fullDocument.held": nil},
+			bson.M{"operationType": "update", updated + "seq": low, "$or": bson.A{
+				bson.M{updated + "seq": set},
+				bson.M{updated + "topic": set},
+				bson.M{updated + "available_at": set},
+				bson.M{updated + "held": null},
+				bson.M{updated + "scheduled": null},
+				bson.M{"updateDescription.removedFields": bson.M{"$in": bson.A{"seq", "topic", "available_at", "held", "scheduled"}}},
+			}},
+			bson.M{"operationType": bson.M{"$in": bson.A{"drop", "rename", "dropDatabase", "invalidate"}}},
+		}}},
+		bson.M{"$project": bson.M{"clusterTime": 1, "seq": "$fullDocument.seq"}},
+	}, options.ChangeStream().SetStartAtOperationTime(&since).SetMaxAwaitTime(time.Millisecond))
+	if err != nil {
+		return nil, err
+	}
+	return &floorWatch{db: db, stream: stream, cursor: stream.ID(), floors: floors, since: since, reached: since}, nil
+}
+
+// readUpTo reads the stream towards a time. It reports false if the floors can no longer be used.
+func (w *floorWatch) readUpTo(ctx context.Context, at bson.Timestamp) bool {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
+	defer cancel()
+	for empty := 0; empty < catchUpReplies && w.reached.Before(at); {
+		changed := w.stream.TryNext(ctx)
+		if w.stream.Err() != nil || w.stream.ID() == 0 || w.stream.ID() != w.cursor {
+			return false
+		}
+		if changed {
+			if t, i, _ := w.stream.Current.Lookup("clusterTime").TimestampOK(); w.since.Equal(bson.Timestamp{T: t, I: i}) {
+				continue // the snapshot has it
+			}
+			id := mongobase.Decode(w.stream.Current).ID
+			if id == (relay.RowID{}) { // the change does not say where the event lies
+				return false
+			}
+			w.lowerTo(id)
+			continue
+		}
+		// After an empty reply, the token has the last oplog entry that the server has read.
+		scanned, ok := timeOf(w.stream.ResumeToken())
+		if !ok {
+			return false
+		}
+		w.reached = scanned
+		empty++
+	}
+	return true
+}
+
+// lowerTo makes reads of all topics begin at an id, or below it.
+func (w *floorWatch) lowerTo(id relay.RowID) {
+	if id.Int() > w.floors.High.Int() {
+		return
+	}
+	topics := maps.Clone(w.floors.Topics)
+	maps.DeleteFunc(topics, func(_ string, floor relay.RowID) bool { return floor.Int() >= id.Int() })
+	w.floors = &horizon.Floors{Topics: topics, High: relay.IntID(id.Int() - 1)}
+}
+
+// timeOf returns the cluster time of a resume token. Its data are a hexadecimal KeyString, which
+// begins with the type byte of a timestamp and then has its two halves.
+func timeOf(token bson.Raw) (bson.Timestamp, bool) {
+	const timestampType = 130
+	text, _ := token.Lookup("_data").StringValueOK()
+	data, err := hex.DecodeString(text)
+	if err != nil || len(data) < 9 || data[0] != timestampType {
+		return bson.Timestamp{}, false
+	}
+	return bson.Timestamp{T: binary.BigEndian.Uint32(data[1:]), I: binary.BigEndian.Uint32(data[5:])}, true
+}
