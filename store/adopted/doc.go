@@ -14,6 +14,11 @@
 // From the bottom, the layers are dialect; mapping and pool; query, which builds the SQL;
 // ledger (reused ids) and retention; and cursor (read-only tables).
 //
+// # No floors
+//
+// The store is no [relay.Floorer]. The application may choose the ids, and may make any old
+// row unsent or due again with an UPDATE, so the end of all open transactions proves nothing.
+//
 // # Rows that change in flight
 //
 // A row is read again before it is marked, and compared by a digest. That costs about a
