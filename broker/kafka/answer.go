@@ -50,7 +50,7 @@ var hints = map[*kerr.Error]string{
 	kerr.MessageTooLarge:            "raise max.message.bytes of the topic, or make the event smaller",
 	kerr.RecordListTooLarge:         "raise segment.bytes of the topic, or make the event smaller",
 	kerr.InvalidRecord:              "a compacted topic takes no event without a key: give the event a key, or route it to a topic without compaction",
-	kerr.InvalidTimestamp:           "records carry the time of publishing: check the relay's clock",
+	kerr.InvalidTimestamp:           "records carry the time of publishing: check the relay's clock, or the column that gives the timestamp",
 	kerr.UnsupportedCompressionType: "choose another compression",
 }
 

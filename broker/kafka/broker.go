@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -65,6 +66,9 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 		return errs
 	}
 	c := &call{b: b, events: events, errs: errs}
+	if b.cfg.Encoder != nil {
+		c.records = make([]Record, len(events))
+	}
 	if err := c.run(ctx); err != nil {
 		return keychain.FailAll(errs, err)
 	}
@@ -73,7 +77,12 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 
 // Destination implements [relay.Destinationer]. It is the Kafka topic, with the
 // partition where the route names one.
-func (b *Broker) Destination(e relay.Event) string { return e.Destination }
+func (b *Broker) Destination(e relay.Event) string {
+	if b.cfg.Encoder != nil {
+		return cmp.Or(b.cfg.Encoder.Topic(e.Topic), e.Destination)
+	}
+	return e.Destination
+}
 
 // Close implements [relay.Broker].
 func (b *Broker) Close(context.Context) error {

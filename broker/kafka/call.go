@@ -22,6 +22,8 @@ type call struct {
 	events []relay.Event
 	errs   []error
 	parts  map[place]*part
+	// records are those of the events if the broker has an Encoder, and otherwise nil.
+	records []Record
 	// limit is the size up to which events may share a request.
 	limit int
 	// as is the producer id that this call has for itself.
@@ -86,22 +88,27 @@ func (c *call) partition(ctx context.Context) error {
 	targets := map[string]*target{}
 	refused := map[string]bool{} // keys
 	var to *target
+	var previous string // the destination of to
 	for i := range c.events {
 		e := &c.events[i]
-		if i == 0 || e.Destination != c.events[i-1].Destination {
-			if to = targets[e.Destination]; to == nil {
-				to = c.target(ctx, e)
-				targets[e.Destination] = to
+		destination, err := c.encode(i)
+		if err == nil && (to == nil || destination != previous) {
+			if to, previous = targets[destination], destination; to == nil {
+				to = c.target(ctx, e, destination)
+				targets[destination] = to
 			}
 		}
 		switch {
 		case e.Key != "" && refused[e.Key]:
 			c.errs[i] = relay.ErrHeld
+		case err != nil:
+			c.errs[i] = err
+			refused[e.Key] = true
 		case to.err != nil:
 			c.errs[i] = to.err
 			refused[e.Key] = true
 		default:
-			p := c.part(to, e.Topic, c.b.partition(e, to.explicit, len(to.parts)))
+			p := c.part(to, e.Topic, c.partitionOf(i, to))
 			p.left = append(p.left, int32(i))
 		}
 	}
@@ -111,8 +118,8 @@ func (c *call) partition(ctx context.Context) error {
 	return nil
 }
 
-func (c *call) target(ctx context.Context, e *relay.Event) *target {
-	name, explicit, err := splitDestination(e.Destination)
+func (c *call) target(ctx context.Context, e *relay.Event, destination string) *target {
+	name, explicit, err := splitDestination(destination)
 	if err != nil {
 		return &target{err: relay.Permanent(fmt.Errorf("publish to kafka, topic %q: %w", e.Topic, err))}
 	}
@@ -243,7 +250,8 @@ func (p *part) fill(c *call) bool {
 	overhead := c.requestOverhead() + p.overhead()
 	room := min(int(p.about.room.Load()), c.limit-overhead)
 	events := make([]int32, 0, len(p.left))
-	taken := 0
+	taken, now := 0, time.Now().UnixMilli()
+	var times span
 	for _, i := range p.left {
 		e := &c.events[i]
 		if first, ok := p.failed[e.Key]; ok && i > first {
@@ -251,20 +259,23 @@ func (p *part) fill(c *call) bool {
 			taken++
 			continue
 		}
-		before := len(raw)
-		if raw = appendRecord(raw, e, len(events)); len(events) > 0 && len(raw) > room {
+		before, at := len(raw), c.timeOf(i, now)
+		if len(events) == 0 {
+			times = span{at, at}
+		}
+		if raw = c.appendRecord(raw, i, len(events), at-times.first); len(events) > 0 && len(raw) > room {
 			raw = raw[:before]
 			break
 		}
 		taken++
 		if largest := cmp.Or(c.b.cfg.MaxRequestBytes, kafkaLimit); overhead+len(raw) > largest { // it is alone, and may fit after compression
-			if size := overhead + len(seal(slices.Clone(raw), 1, time.Now(), *c.as, p.sequence, c.b.compressor)); size > largest {
+			if size := overhead + len(seal(slices.Clone(raw), 1, times, *c.as, p.sequence, c.b.compressor)); size > largest {
 				p.fail(c, i, oversized(p.name, size, largest))
 				raw = raw[:before]
 				continue
 			}
 		}
-		events = append(events, i)
+		events, times.latest = append(events, i), max(times.latest, at)
 		if len(events) == p.most {
 			break
 		}
@@ -275,7 +286,7 @@ func (p *part) fill(c *call) bool {
 		c.b.buffers.Put(buffer)
 		return false
 	}
-	p.batch = &batch{events: events, buffer: buffer, raw: seal(raw, len(events), time.Now(), *c.as, p.sequence, c.b.compressor)}
+	p.batch = &batch{events: events, buffer: buffer, raw: seal(raw, len(events), times, *c.as, p.sequence, c.b.compressor)}
 	return true
 }
 

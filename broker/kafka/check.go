@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -20,6 +21,11 @@ func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 
 // CheckDestination implements [relay.DestinationChecker].
 func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]relay.Finding, error) {
+	if b.cfg.Encoder != nil {
+		if destination = b.cfg.Encoder.Topic(UnescapeToken(destination)); destination == "" {
+			return nil, errors.ErrUnsupported
+		}
+	}
 	name, partition, err := splitDestination(destination)
 	if err != nil {
 		return []relay.Finding{{Problem: err.Error(), Hint: "correct the route's destination"}}, nil

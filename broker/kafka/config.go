@@ -75,6 +75,9 @@ type Config struct {
 	CreateTopic bool
 	// Topic is the kind of topic to make.
 	Topic Topic
+	// Encoder makes the records. Routes to the broker should then have the format raw and
+	// no destination. Default: a record has the key, payload and headers of its event.
+	Encoder Encoder
 }
 
 // Topic is what CreateTopic makes.

@@ -24,7 +24,7 @@ func TestParse(t *testing.T) {
 	}
 	// Every field can be set by an option, but for those that the configuration
 	// has elsewhere, and those that only Go can spell.
-	adaptertest.WantFieldsSet(t, c, "URLFile", "Login", "Dial", "Token", "AWSCredentials")
+	adaptertest.WantFieldsSet(t, c, "URLFile", "Login", "Dial", "Token", "AWSCredentials", "Encoder")
 	adaptertest.WantFieldsSet(t, c.Topic)
 	_, err = kafka.Parse("kafka://host?batch_bytes=x&nope=1", map[string]string{"create_topic": "perhaps"})
 	adaptertest.WantNamed(t, err, "batch_bytes", "nope", "create_topic")

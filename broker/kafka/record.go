@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -36,27 +35,39 @@ const (
 	headSize     = 61
 )
 
-// appendRecord appends an event as the offset-th record of a batch. Nothing in it
-// is encoded: Kafka carries any bytes in keys, values and headers. An empty key is
-// none, and a nil payload is null, which is what compaction takes as a removal.
-func appendRecord(dst []byte, e *relay.Event, offset int) []byte {
+// span has the first and the greatest timestamp of a batch, in milliseconds.
+type span struct{ first, latest int64 }
+
+// appendRecord appends the i-th event as the offset-th record of a batch. delay is its
+// timestamp minus the batch's first.
+func (c *call) appendRecord(dst []byte, i int32, offset int, delay int64) []byte {
 	// The length comes first and is known last: leave room for the longest one,
 	// and close the gap.
 	start := len(dst)
 	dst = append(dst, make([]byte, binary.MaxVarintLen32)...)
-	dst = append(dst, 0, 0) // attributes, and the time since the batch's
-	dst = binary.AppendVarint(dst, int64(offset))
+	dst = append(dst, 0) // attributes
+	dst = binary.AppendVarint(binary.AppendVarint(dst, delay), int64(offset))
+	if c.records == nil {
+		dst = appendEvent(dst, &c.events[i])
+	} else {
+		dst = c.records[i].appendTo(dst)
+	}
+	size := len(dst) - start - binary.MaxVarintLen32
+	n := binary.PutVarint(dst[start:], int64(size))
+	copy(dst[start+n:], dst[start+binary.MaxVarintLen32:])
+	return dst[:start+n+size]
+}
+
+// appendEvent appends the key, the value and the headers of an event. Nothing in it
+// is encoded: Kafka carries any bytes in keys, values and headers. An empty key is
+// none, and a nil payload is null, which is what compaction takes as a removal.
+func appendEvent(dst []byte, e *relay.Event) []byte {
 	if e.Key == "" {
 		dst = binary.AppendVarint(dst, -1)
 	} else {
 		dst = appendText(dst, e.Key)
 	}
-	if e.Payload == nil {
-		dst = binary.AppendVarint(dst, -1)
-	} else {
-		dst = binary.AppendVarint(dst, int64(len(e.Payload)))
-		dst = append(dst, e.Payload...)
-	}
+	dst = appendBytes(dst, e.Payload)
 	headers := len(e.Headers)
 	if e.ContentType != "" {
 		headers++
@@ -74,11 +85,14 @@ func appendRecord(dst []byte, e *relay.Event, offset int) []byte {
 	if e.ContentType != "" {
 		dst = appendText(appendText(dst, headerContentType), e.ContentType)
 	}
+	return dst
+}
 
-	size := len(dst) - start - binary.MaxVarintLen32
-	n := binary.PutVarint(dst[start:], int64(size))
-	copy(dst[start+n:], dst[start+binary.MaxVarintLen32:])
-	return dst[:start+n+size]
+func appendBytes(dst, b []byte) []byte {
+	if b == nil {
+		return binary.AppendVarint(dst, -1)
+	}
+	return append(binary.AppendVarint(dst, int64(len(b))), b...)
 }
 
 func appendText(dst []byte, s string) []byte {
@@ -86,7 +100,7 @@ func appendText(dst []byte, s string) []byte {
 }
 
 // seal fills in the head of a batch, after its records were compressed.
-func seal(raw []byte, records int, now time.Time, p producer, sequence int32, compressor kgo.Compressor) []byte {
+func seal(raw []byte, records int, times span, p producer, sequence int32, compressor kgo.Compressor) []byte {
 	var attributes uint16
 	if compressor != nil {
 		var packed bytes.Buffer
@@ -102,10 +116,8 @@ func seal(raw []byte, records int, now time.Time, p producer, sequence int32, co
 	raw[atMagic] = 2
 	put.PutUint16(raw[atAttributes:], attributes)
 	put.PutUint32(raw[atLastOffset:], uint32(records-1))
-	// The time of publishing. With that of the insert, a backlog older than the
-	// topic's retention would be removed before anybody has read it.
-	put.PutUint64(raw[atFirstTime:], uint64(now.UnixMilli()))
-	put.PutUint64(raw[atMaxTime:], uint64(now.UnixMilli()))
+	put.PutUint64(raw[atFirstTime:], uint64(times.first))
+	put.PutUint64(raw[atMaxTime:], uint64(times.latest))
 	put.PutUint64(raw[atProducer:], uint64(p.id))
 	put.PutUint16(raw[atProducer+8:], uint16(p.epoch))
 	put.PutUint32(raw[atSequence:], uint32(sequence))
