@@ -45,6 +45,7 @@ const (
 	Tail           Feature = "read: tail"
 	SchemaPatterns Feature = "a pattern of schemas"
 	AdoptedTables  Feature = "adopting an existing table"
+	CapturedTables Feature = "capturing a table"
 	AWSIAM         Feature = "aws_iam"
 )
 
@@ -71,6 +72,7 @@ func (c *Config) check(known Known, problems *Problems) {
 	c.checkBrokers(known, problems)
 	c.completeRoutes(problems)
 	c.checkRoutes(problems)
+	c.checkDebezium(problems)
 	c.checkConsumers(known, problems)
 	c.checkAvro(problems)
 	c.checkRelay(problems)
@@ -113,6 +115,7 @@ func (c *Config) checkDatabases(known Known, problems *Problems) {
 			problems.add(path+".prefix", "empty")
 		}
 		d.checkTable(known, path, problems)
+		d.checkCapture(scheme, known, path, problems)
 		c.checkSchemas(i, scheme, known, problems)
 		if scheme != "" && known.Names != nil {
 			if err := known.Names(scheme, *d); err != nil {

@@ -50,6 +50,8 @@ type Database struct {
 	DeadRetention Duration `yaml:"dead_retention" default:"0s" doc:"How long dead letters are kept. 0s keeps them forever."`
 	DiskBudget    Size     `yaml:"disk_budget" doc:"The combined size of outbox, history and dead letters above which the log, doctor and an alert warn. Nothing is deleted or refused. The size is measured about once a minute; it is an estimate in MySQL, and the whole file in SQLite."`
 
+	Capture []Capture `yaml:"capture" doc:"PostgreSQL, MySQL and MariaDB: the tables whose new rows a trigger copies into the outbox. \"capture install\" applies this setting."`
+
 	lingerSet bool
 }
 
@@ -63,6 +65,8 @@ type Broker struct {
 	URLFile string         `yaml:"url_file" doc:"A file that holds the URL. It is read again for each new connection."`
 	TLS     TLS            `yaml:"tls" doc:"The PEM files of the connection."`
 	Options map[string]any `yaml:"options" secret:"true" doc:"The options of this kind of broker. They override those in the URL's query."`
+
+	Debezium []Debezium `yaml:"debezium" doc:"Kafka: encodes events as Debezium's outbox event router does. \"import debezium\" writes this setting, and --broker leaves it in place."`
 }
 
 // TLS names the certificates of a connection. All are PEM files.

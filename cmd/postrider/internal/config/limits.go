@@ -41,6 +41,15 @@ func parseYAML(text []byte) (map[string]any, error) {
 	return withTextNames(tree), err
 }
 
+// ParseDocument reads another program's YAML under the limits of a configuration. Its error quotes no value.
+func ParseDocument(text []byte) (map[string]any, error) {
+	tree, err := parseYAML(text)
+	if err != nil {
+		return nil, fmt.Errorf("%.300s%s", yamlProblem(err), pasteHint(text))
+	}
+	return tree, nil
+}
+
 // withTextNames copies a group. YAML allows field names such as 404 or true, which become strings
 // at every level.
 func withTextNames[K comparable](group map[K]any) map[string]any {

@@ -75,9 +75,10 @@ func orElse(value, fallback string) string {
 func (c *Config) putBroker(b Broker, problems *Problems) {
 	for i := range c.Brokers {
 		if c.Brokers[i].Name == b.Name {
+			b.Debezium = c.Brokers[i].Debezium // another address must not change the records
 			c.Brokers[i] = b
 			for _, f := range fieldsOf(reflect.TypeFor[Broker]()) {
-				if f.name != "name" { // an unknown name leaves it open which broker is replaced
+				if f.name != "name" && f.name != "debezium" { // an unknown name leaves it open which broker is replaced
 					problems.replaced(index("brokers", i), f.name)
 				}
 			}

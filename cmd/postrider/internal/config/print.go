@@ -1,7 +1,12 @@
 package config
 
 import (
+	"bytes"
+	"errors"
+	"fmt"
 	"reflect"
+	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -10,6 +15,49 @@ import (
 // again. Show only what [Config.Redacted] returned.
 func (c *Config) YAML() ([]byte, error) {
 	return yaml.Marshal(treeOf(reflect.ValueOf(c).Elem()))
+}
+
+// BriefYAML returns a file for people to read, with only the fields that are neither zero nor at
+// their default. Texts are escaped so that they are not read as variables, except for URLs.
+func (c *Config) BriefYAML() ([]byte, error) {
+	var out bytes.Buffer
+	encoder := yaml.NewEncoder(&out)
+	encoder.SetIndent(2)
+	err := errors.Join(encoder.Encode(briefNode(reflect.ValueOf(c).Elem())), encoder.Close())
+	return out.Bytes(), err
+}
+
+func briefNode(v reflect.Value) *yaml.Node {
+	text := func(s string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s} }
+	n := &yaml.Node{Kind: yaml.MappingNode}
+	switch v.Kind() {
+	case reflect.Struct:
+		for _, f := range fieldsOf(v.Type()) {
+			switch slot := v.Field(f.index); {
+			case slot.IsZero() || isEmpty(slot) || fmt.Sprint(slot) == f.byDefault:
+			case f.url:
+				n.Content = append(n.Content, text(f.name), text(slot.String()))
+			default:
+				n.Content = append(n.Content, text(f.name), briefNode(slot))
+			}
+		}
+	case reflect.Map:
+		for _, name := range slices.SortedFunc(v.Seq(), func(a, b reflect.Value) int { return strings.Compare(a.String(), b.String()) }) {
+			n.Content = append(n.Content, text(name.String()), briefNode(v.MapIndex(name)))
+		}
+	case reflect.Slice:
+		if n.Kind = yaml.SequenceNode; v.Type().Elem().Kind() == reflect.String {
+			n.Style = yaml.FlowStyle
+		}
+		for _, item := range v.Seq2() {
+			n.Content = append(n.Content, briefNode(item))
+		}
+	case reflect.String:
+		return text(strings.ReplaceAll(v.String(), "${", "$${"))
+	default:
+		return &yaml.Node{Kind: yaml.ScalarNode, Value: fmt.Sprint(v)}
+	}
+	return n
 }
 
 // treeOf is the reverse of decode. Empty texts, lists and maps are left out.

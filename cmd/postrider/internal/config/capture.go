@@ -1,0 +1,88 @@
+package config
+
+import (
+	"slices"
+
+	"github.com/postrider/postrider/wire"
+)
+
+// Capture is a table whose new rows a trigger copies into the outbox.
+type Capture struct {
+	Table   string   `yaml:"table" doc:"The table, as NAME or SCHEMA.NAME."`
+	ID      string   `yaml:"id" doc:"The column with the event's id. If it holds no UUID, the event gets a new one."`
+	Topic   string   `yaml:"topic" doc:"The column with the topic, or a constant such as =orders."`
+	Key     string   `yaml:"key" doc:"The column with the key."`
+	Type    string   `yaml:"type" doc:"The column with the event's type."`
+	Payload string   `yaml:"payload" doc:"The column with the payload."`
+	Headers []string `yaml:"headers" doc:"The columns that become headers of the same name."`
+}
+
+// Debezium is Debezium's outbox event router with its converters.
+type Debezium struct {
+	Tables          []string          `yaml:"tables" doc:"The captured tables that this router is for. The first router also takes all other events."`
+	Reader          string            `yaml:"reader" doc:"The connector's replication slot in PostgreSQL, or its user in MySQL, for \"capture compare\"."`
+	Columns         map[string]string `yaml:"columns" doc:"The type of each column, as TYPE [not null] [default 'TEXT']."`
+	ID              string            `yaml:"id" doc:"The column for the header \"id\"."`
+	Key             string            `yaml:"key" doc:"The column for the record's key."`
+	Payload         string            `yaml:"payload" doc:"The column for the record's value."`
+	RouteBy         string            `yaml:"route_by" doc:"The column from which the topic is made."`
+	Topics          []TopicRule       `yaml:"topics" doc:"The rules that turn the value of route_by into the topic. They apply one after the other."`
+	Headers         []string          `yaml:"headers" doc:"Further headers, each as COLUMN or COLUMN:NAME."`
+	Constants       map[string]string `yaml:"constants" doc:"Further headers with a fixed text."`
+	Envelope        []string          `yaml:"envelope" doc:"The fields beside the payload in the value, each as COLUMN or COLUMN:NAME."`
+	EnvelopeName    string            `yaml:"envelope_name" doc:"The start of the name of the envelope's schema."`
+	EnvelopeVersion string            `yaml:"envelope_version" doc:"The column with the version of the envelope's schema."`
+	Partition       string            `yaml:"partition" doc:"The column with the partition. Default: by the key."`
+	Timestamp       string            `yaml:"timestamp" doc:"The column with the record's timestamp. Default: the time of publishing."`
+	ExpandJSON      bool              `yaml:"expand_json" default:"false" doc:"Treats a payload that is a JSON object as a struct instead of a string."`
+	KeepNulls       bool              `yaml:"keep_nulls" default:"false" doc:"With expand_json: keeps the members that are null."`
+	KeepEmptyArrays bool              `yaml:"keep_empty_arrays" default:"false" doc:"With expand_json: keeps the members that are empty arrays."`
+	Tombstones      bool              `yaml:"tombstones" default:"false" doc:"Sends a null value for a payload that is NULL or blank."`
+	KeyConverter    string            `yaml:"key_converter" default:"string" enum:"string,json,json_with_schema,bytes" doc:"The encoding of the key."`
+	ValueConverter  string            `yaml:"value_converter" default:"string" enum:"string,json,json_with_schema,bytes" doc:"The encoding of the value."`
+	HeaderConverter string            `yaml:"header_converter" default:"simple" enum:"simple,string,json,json_with_schema,bytes" doc:"The encoding of the headers."`
+}
+
+// TopicRule renames a topic, as Kafka Connect's RegexRouter does.
+type TopicRule struct {
+	Regex       string `yaml:"regex" doc:"A regular expression. A topic that does not match it as a whole stays as it is."`
+	Replacement string `yaml:"replacement" doc:"The new topic, in which $1 stands for the first group."`
+	If          string `yaml:"if" doc:"Applies the rule only to topics that also match this expression."`
+	Unless      string `yaml:"unless" doc:"Skips the rule for topics that match this expression."`
+}
+
+func (d *Database) checkCapture(scheme string, known Known, path string, problems *Problems) {
+	if path += ".capture"; len(d.Capture) == 0 || !known.require(scheme, CapturedTables, path, problems) {
+		return
+	}
+	if d.Columns != nil || d.IsPattern() {
+		problems.add(path, "needs Postrider's own outbox in one schema, so it works neither with columns nor with a pattern of schemas")
+	}
+	for i, c := range d.Capture {
+		if c.Table == "" || c.Topic == "" || c.Topic == "=" || c.Payload == "" {
+			problems.add(index(path, i), "needs table, topic and payload")
+		}
+		if slices.Contains(c.Headers, "") || len(c.Topic) > 256 {
+			problems.add(index(path, i), "has an empty header, or a topic of more than 255 bytes")
+		}
+	}
+}
+
+// checkDebezium makes sure that the routers get the events as they were written.
+func (c *Config) checkDebezium(problems *Problems) {
+	for i, b := range c.Brokers {
+		if len(b.Debezium) == 0 {
+			continue
+		}
+		url, _ := b.Connect() // checkBrokers reports a URL that cannot be read
+		if scheme, err := SchemeOf(url); err == nil && scheme != "kafka" {
+			problems.add(index("brokers", i)+".debezium", "works only with Kafka")
+		}
+	}
+	for i, r := range c.Routes {
+		encoded := slices.ContainsFunc(c.Brokers, func(b Broker) bool { return b.Name == r.Broker && len(b.Debezium) > 0 })
+		if encoded && (r.Format != wire.Raw || r.Destination != "") {
+			problems.add(index("routes", i), "needs format: raw and no destination, because the setting debezium of its broker makes the records")
+		}
+	}
+}
