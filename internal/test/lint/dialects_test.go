@@ -64,7 +64,7 @@ var (
 	operatorLogic = regexp.MustCompile(`^(internal/(operate|inspect|doctor)|relay/memory)$`)
 
 	// commandSQL matches the command's adapters for SQL, and the hand-written relay that it is compared with.
-	commandSQL = regexp.MustCompile(`^cmd/postrider/internal/(sqlmigrate|sqlbench|sqlconsume|compare/loop)$`)
+	commandSQL = regexp.MustCompile(`^cmd/postrider/internal/(sqlmigrate|sqlbench|sqlconsume|capture|compare/loop)$`)
 )
 
 func TestSQL_StaysOutOfThePageTheCommandsAndTheOperatorsLogic(t *testing.T) {

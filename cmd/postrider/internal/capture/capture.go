@@ -1,0 +1,269 @@
+// Package capture installs, checks and removes the triggers that copy the new rows of an
+// application's tables into the outbox.
+//
+// An error in a trigger fails the application's insert. So a trigger only copies columns, as
+// texts that do not depend on the writer's session, and replaces what the outbox would refuse:
+//
+//	an id that is no UUID                     a new UUID
+//	a topic that is NULL, empty or too long   InvalidTopic
+//	a key that is too long                    its SHA-256, which keeps the key's order
+//
+// A column that is listed as a header keeps its whole value. NULL gives no header.
+package capture
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+const (
+	// SourceHeader is the header with the table that an event was captured from.
+	SourceHeader = "captured-from"
+	// InvalidTopic is the topic of a row whose own the outbox cannot hold.
+	InvalidTopic = "postrider.invalid"
+)
+
+// Database is a database with an outbox, and with tables to capture.
+type Database struct {
+	db      *sql.DB
+	dialect outbox.Dialect
+	sql     *sqldialect.Dialect
+	names   outbox.Names
+	kind    kind
+}
+
+// kind is the SQL of one kind of database.
+type kind struct {
+	// The queries, whose columns are those that their only callers scan.
+	defaultSchema, tables, columns, triggers, newest, caughtUp string
+	// position is the query for the end of the log, if caughtUp needs it.
+	position string
+	// parseDefault fills in the Default or Computed of a column from the catalog's expression.
+	parseDefault func(c *Column, expression string)
+	// body returns the trigger's code as the catalog shows it.
+	body func(into string, r row) string
+	// change returns the statements that replace some triggers with others, so that no insert
+	// falls in between. abort cleans up the session after one has failed.
+	change func(schema string, drop, create []trigger) []string
+	abort  string
+	// localNames says that a trigger finds unqualified names in its table's schema. A copy of
+	// that schema then writes to its own outbox.
+	localNames bool
+	// privileges is the hint for a refused change. visibility says who cannot see tables and triggers, if anybody.
+	privileges, visibility string
+}
+
+var kinds = map[outbox.Dialect]kind{outbox.Postgres: postgresKind, outbox.MySQL: mysqlKind}
+
+// New returns the capture of the outbox with these names.
+func New(db *sql.DB, dialect outbox.Dialect, names outbox.Names) (*Database, error) {
+	k, err := sqldialect.Pick(kinds, dialect)
+	if err != nil {
+		return nil, err
+	}
+	return &Database{db: db, dialect: dialect, sql: sqldialect.For(dialect), names: names.WithDefaults(dialect), kind: k}, nil
+}
+
+// trigger is an installed or a wanted trigger.
+type trigger struct {
+	table      TableName
+	name, body string
+	enabled    bool
+}
+
+// row names the columns that make an event. Those that the configuration omits are nil.
+type row struct {
+	id, topic, key, eventType, payload *Column
+	headers                            []*Column
+	source, fixedTopic                 string
+}
+
+func (r row) contentType() string {
+	if r.payload.Binary() {
+		return "'application/octet-stream'"
+	}
+	return "'application/json'"
+}
+
+// installed returns the triggers whose code writes to this outbox.
+func (d *Database) installed(ctx context.Context, schema string) ([]trigger, error) {
+	all, err := sqldialect.Collect(ctx, d.db, d.kind.triggers, nil, func(scan sqldialect.Scan) (t trigger, err error) {
+		err = scan(&t.table.Schema, &t.table.Name, &t.name, &t.body, &t.enabled)
+		return t, err
+	})
+	return slices.DeleteFunc(all, func(t trigger) bool { return !strings.Contains(t.body, "INTO "+d.outboxFrom(t.table, schema)+" ") }), err
+}
+
+// outboxFrom returns the name by which a table's trigger refers to the outbox in a schema.
+func (d *Database) outboxFrom(table TableName, schema string) string {
+	if d.kind.localNames && table.Schema == schema {
+		return d.sql.Quote(d.names.Table)
+	}
+	return TableName{schema, d.names.Table}.quoted(d.sql)
+}
+
+func (d *Database) wanted(ctx context.Context, schema string, c config.Capture) (trigger, error) {
+	name := TableName{schema, c.Table}
+	if before, after, qualified := strings.Cut(c.Table, "."); qualified {
+		name = TableName{before, after}
+	}
+	if name == (TableName{schema, d.names.Table}) {
+		return trigger{}, relay.Hint(fmt.Errorf("table %s has the name of the outbox", name), "set prefix: postrider for the database")
+	}
+	columns, err := d.Columns(ctx, name)
+	if err != nil {
+		return trigger{}, err
+	}
+	find := func(column string) *Column {
+		if column != "" && columns[column] == nil {
+			err = mismatch{fmt.Errorf("table %s has no column %q", name, column)}
+		}
+		return columns[column]
+	}
+	r := row{id: find(c.ID), key: find(c.Key), eventType: find(c.Type), payload: find(c.Payload), source: c.Table}
+	if topic, fixed := strings.CutPrefix(c.Topic, "="); fixed {
+		r.fixedTopic = topic
+	} else {
+		r.topic = find(topic)
+	}
+	for _, header := range c.Headers {
+		r.headers = append(r.headers, find(header))
+	}
+	if err != nil {
+		return trigger{}, err
+	}
+	body := d.kind.body(d.outboxFrom(name, schema), r)
+	sum := crc32.ChecksumIEEE([]byte(body)) // each version has its own name
+	return trigger{table: name, name: fmt.Sprintf("postrider_capture_%08x", sum), body: body, enabled: true}, nil
+}
+
+// difference is what separates the installed triggers from the wanted ones.
+type difference struct {
+	schema                   string
+	wanted, surplus, missing []trigger
+}
+
+func (d *Database) compare(ctx context.Context, tables []config.Capture) (diff difference, err error) {
+	if diff.schema, err = d.Schema(ctx); err != nil {
+		return diff, err
+	}
+	if diff.surplus, err = d.installed(ctx, diff.schema); err != nil {
+		return diff, err
+	}
+	for _, c := range tables {
+		t, err := d.wanted(ctx, diff.schema, c)
+		if err != nil {
+			return diff, err
+		}
+		if slices.ContainsFunc(diff.wanted, t.sameTable) {
+			return diff, fmt.Errorf("table %s is listed twice under capture", t.table)
+		}
+		diff.wanted = append(diff.wanted, t)
+		if i := slices.Index(diff.surplus, t); i >= 0 {
+			diff.surplus = slices.Delete(diff.surplus, i, i+1)
+		} else {
+			diff.missing = append(diff.missing, t)
+		}
+	}
+	return diff, nil
+}
+
+func (t trigger) sameTable(other trigger) bool { return t.table == other.table }
+
+// Installation returns the statements that create or replace the tables' triggers, if any need it. It refuses
+// an outbox that captures other tables too, because their events would be encoded wrongly or,
+// without their triggers, be lost. With prune, it drops those triggers.
+func (d *Database) Installation(ctx context.Context, tables []config.Capture, prune bool) ([]string, error) {
+	diff, err := d.compare(ctx, tables)
+	if err != nil || len(diff.surplus)+len(diff.missing) == 0 {
+		return nil, err
+	}
+	for _, t := range diff.surplus {
+		if !prune && !slices.ContainsFunc(diff.wanted, t.sameTable) {
+			return nil, relay.Hint(fmt.Errorf("the outbox also captures table %s, which the configuration does not list", t.table),
+				`give each configuration its own --prefix, or drop that trigger with "postrider capture install --prune"`)
+		}
+	}
+	return d.kind.change(diff.schema, diff.surplus, diff.missing), nil
+}
+
+// CheckOutbox returns an error unless this user can insert into the outbox. A trigger runs with
+// the privileges of the user who has created it.
+func (d *Database) CheckOutbox(ctx context.Context) error {
+	_, err := d.db.ExecContext(ctx, d.names.Expand(d.dialect, "INSERT INTO {{outbox}} (topic, content_type) SELECT '', '' FROM {{version}} WHERE 1 = 0"))
+	if err != nil {
+		return relay.Hint(fmt.Errorf("a trigger could not write to the outbox: %w", err), `run "postrider migrate up" first, as the same user`)
+	}
+	return nil
+}
+
+// Apply runs the statements of [Database.Installation].
+func (d *Database) Apply(ctx context.Context, statements []string) error {
+	conn, err := d.db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close() //nolint:errcheck // it only goes back to the pool
+	for _, statement := range statements {
+		if _, err := conn.ExecContext(ctx, statement); err != nil {
+			_, abortErr := conn.ExecContext(context.WithoutCancel(ctx), d.kind.abort)
+			hint := d.kind.privileges
+			if d.sql.IsLockTimeout(err) {
+				hint = "a long transaction uses the table, and the command gave up so that writers do not wait: run it again"
+			}
+			return relay.Hint(fmt.Errorf("change the triggers: %w", errors.Join(err, abortErr)), hint)
+		}
+	}
+	return nil
+}
+
+// Captured lists the tables whose triggers write to the outbox.
+func (d *Database) Captured(ctx context.Context) (tables []TableName, _ error) {
+	diff, err := d.compare(ctx, nil)
+	for _, t := range diff.surplus {
+		tables = append(tables, t.table)
+	}
+	return tables, err
+}
+
+// Check compares the installed triggers with the configuration.
+func (d *Database) Check(ctx context.Context, tables []config.Capture) (found doctor.Findings, _ error) {
+	add := func(problem, hint string) {
+		found = append(found, doctor.Finding{Severity: doctor.Action, Problem: problem, Hint: hint})
+	}
+	const install = `run "postrider capture install"`
+	diff, err := d.compare(ctx, tables)
+	if _, wrong := errors.AsType[mismatch](err); wrong {
+		add(err.Error()+"; if a trigger is installed, inserts may fail", "correct the setting capture, and "+install)
+		return found, nil
+	} else if err != nil {
+		return nil, err
+	}
+	for _, t := range diff.missing {
+		if i := slices.IndexFunc(diff.surplus, t.sameTable); i >= 0 && diff.surplus[i].enabled {
+			add(fmt.Sprintf("the trigger on table %s does not match the configuration or the table's columns", t.table), install)
+		} else {
+			add(fmt.Sprintf("table %s has no active trigger, so its new rows are not sent", t.table), install+d.kind.visibility)
+		}
+	}
+	for _, t := range diff.surplus {
+		if !slices.ContainsFunc(diff.missing, t.sameTable) {
+			add(fmt.Sprintf("table %s has a trigger that the configuration does not list", t.table), `list it under capture, or run "postrider capture install --prune"`)
+		}
+	}
+	return found, nil
+}
+
+// mismatch is an error that says that a table is not as the configuration describes it.
+type mismatch struct{ error }

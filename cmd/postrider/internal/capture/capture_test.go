@@ -1,0 +1,148 @@
+package capture_test
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/capture"
+	"github.com/postrider/postrider/cmd/postrider/internal/capture/capturetest"
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/sqlbench"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+var servers = []string{"postgres", "mariadb", "mysql"}
+
+func onEach(t *testing.T, test func(*testing.T, capturetest.Database)) {
+	t.Parallel()
+	for _, server := range servers {
+		t.Run(server, func(t *testing.T) {
+			t.Parallel()
+			test(t, capturetest.Open(t, server))
+		})
+	}
+}
+
+func events(headers ...string) config.Capture {
+	return config.Capture{Table: "events", ID: "id", Topic: "t", Key: "k", Type: "t", Payload: "p", Headers: headers}
+}
+
+func captured(t *testing.T, d capturetest.Database, want int) []relay.Event {
+	t.Helper()
+	all, err := d.Newest(t.Context(), 100)
+	if err != nil || len(all) != want {
+		t.Fatalf("%d events, want %d: %v", len(all), want, err)
+	}
+	return all
+}
+
+func TestTrigger_NoValueFailsTheInsert(t *testing.T) {
+	onEach(t, func(t *testing.T, d capturetest.Database) {
+		const id = "F8E3BB2D-7A54-4DE4-906B-701C6959D501"
+		table, session := `text, j json, at timestamptz, day date, "it's \ $postrider$" int`, `SET timezone = 'Asia/Tokyo'; SET datestyle = 'German'`
+		odd := `('x', 'x', 'x', 'x', '"\u0000"', 'infinity', '0044-03-15 BC', 1)`
+		if d.Dialect() == outbox.MySQL {
+			d.Exec("ALTER DATABASE CHARACTER SET utf8mb4")
+			table, session = "longtext, j json, at timestamp(3) NULL, day date, `it's \\ $postrider$` int", "SET time_zone = '+09:00', sql_mode = ''"
+			odd = `('\0', '\0', '\0', '\0', 'null', '0000-00-00', '2026-00-00', 1), (x'EDA080', x'EDA080', x'EDA080', x'EDA080', NULL, NULL, NULL, 1)`
+		}
+		d.Exec("CREATE TABLE events (id text, t text, k text, p " + table + ")")
+		d.Install(events("id", "t", "k", "j", "at", "day", `it's \ $postrider$`))
+		d.Exec(session)
+		long := strings.Repeat("ë", 10*1024)
+		d.Exec(fmt.Sprintf(`BEGIN; INSERT INTO events VALUES ('%s', 'a', 'b', '🚚', '{"a": null}', '2026-03-01 10:00:02.5', '2026-03-01', 1),
+			(NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL), ('', '', '', '', NULL, NULL, NULL, NULL), ('%[2]s', '%[2]s', '%[2]s', '', NULL, NULL, NULL, NULL), %s;
+			DELETE FROM events; COMMIT`, id, long, odd))
+
+		all := captured(t, d, 4+strings.Count(odd, "("))
+		if e := all[0]; e.Identity != strings.ToLower(id) || e.Topic != "a" || e.Key != "b" || string(e.Payload) != "🚚" || e.Headers[`it's \ $postrider$`] != "1" ||
+			e.Headers["j"] != `{"a": null}` || !strings.HasPrefix(e.Headers["at"], "2026-03-01T01:00:02.5") || e.Headers["day"] != "2026-03-01" {
+			t.Errorf("usual values: %+v", e)
+		}
+		if e := all[1]; e.Topic != capture.InvalidTopic || e.Payload != nil || len(e.Headers) != 1 {
+			t.Errorf("NULL: %+v", e)
+		}
+		if e := all[2]; e.Topic != capture.InvalidTopic || e.Payload == nil || len(e.Headers) != 4 {
+			t.Errorf("empty values: %+v", e)
+		}
+		if e := all[3]; e.Topic != capture.InvalidTopic || len(e.Key) != 64 || e.Headers["k"] != long {
+			t.Errorf("long values: topic %.30q, key %.80q", e.Topic, e.Key)
+		}
+	})
+}
+
+func TestCheck_FindsEachDeviationAndInstallationRepairsIt(t *testing.T) {
+	onEach(t, func(t *testing.T, d capturetest.Database) {
+		finds := func(want string, tables ...config.Capture) {
+			t.Helper()
+			if found, err := d.Check(t.Context(), tables); err != nil || len(found) != 1 || !strings.Contains(found[0].Problem, want) {
+				t.Errorf("want %q, got %v, %v", want, found, err)
+			}
+		}
+		const insert = "INSERT INTO events VALUES (1, 't', 'k', 'p')"
+		d.Exec("CREATE TABLE events (id int, t text, k text, p text); " + insert)
+		finds("no active trigger", events())
+		d.Install(events())
+		finds("does not match", events("k"))
+		finds(`no column "gone"`, events("gone"))
+		finds("does not list")
+		if _, err := d.Installation(t.Context(), nil, false); err == nil {
+			t.Error("an unlisted trigger would be dropped without prune")
+		}
+		d.Install(events("k"))
+		if d.Dialect() == outbox.Postgres {
+			d.Exec("ALTER TABLE events DISABLE TRIGGER USER")
+			finds("no active trigger", events("k"))
+		}
+		d.Install(events("k"))
+		d.Exec(insert + "; UPDATE events SET p = 'q'")
+		d.Install()
+		d.Exec(insert)
+		captured(t, d, 1)
+	})
+}
+
+// BenchmarkInsert reports the server's CPU time for a transaction that inserts one row of 300 bytes. It needs Linux.
+func BenchmarkInsert(b *testing.B) {
+	for _, server := range servers {
+		for _, tables := range [][]config.Capture{nil, {events("id", "t", "k")}} {
+			b.Run(fmt.Sprintf("%s/captured=%t", server, tables != nil), func(b *testing.B) {
+				d := capturetest.Open(b, server)
+				columns, values := "uuid PRIMARY KEY, p jsonb", "gen_random_uuid(), $1"
+				if d.Dialect() == outbox.MySQL {
+					columns, values = "char(36) PRIMARY KEY, p json", "UUID(), ?"
+				}
+				d.Exec("CREATE TABLE events (id " + columns + ", t varchar(255), k varchar(255))")
+				d.Install(tables...)
+				pid, payload := serverProcess(b, d), `{"note":"`+strings.Repeat("x", 289)+`"}`
+				before, err := sqlbench.ProcessCPU(pid)
+				testutil.Must(b, err)
+				for b.Loop() {
+					d.Exec("INSERT INTO events VALUES ("+values+", 'order', '1042')", payload)
+				}
+				after, err := sqlbench.ProcessCPU(pid)
+				testutil.Must(b, err)
+				b.ReportMetric(float64((after-before).Microseconds())/float64(b.N), "server-µs/op")
+			})
+		}
+	}
+}
+
+func serverProcess(b *testing.B, d capturetest.Database) (pid int) {
+	if d.Dialect() == outbox.Postgres {
+		testutil.Must(b, d.SQL.QueryRow("SELECT pg_backend_pid()").Scan(&pid))
+		return pid
+	}
+	var file string
+	testutil.Must(b, d.SQL.QueryRow("SELECT @@pid_file").Scan(&file))
+	text, err := os.ReadFile(file)
+	testutil.Must(b, err)
+	pid, err = strconv.Atoi(strings.TrimSpace(string(text)))
+	testutil.Must(b, err)
+	return pid
+}

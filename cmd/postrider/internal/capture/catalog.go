@@ -1,0 +1,102 @@
+package capture
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"strings"
+
+	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/outbox"
+)
+
+// TableName names a table. In MySQL, the schema is a database.
+type TableName struct{ Schema, Name string }
+
+func (t TableName) String() string { return t.Schema + "." + t.Name }
+
+func (t TableName) quoted(d *sqldialect.Dialect) string {
+	return d.Quote(t.Schema) + "." + d.Quote(t.Name)
+}
+
+// Table is a table that the user can see.
+type Table struct {
+	TableName
+	// Root is the partitioned table of a PostgreSQL partition, and otherwise the table itself.
+	Root TableName
+}
+
+// Column is a column as the catalog describes it.
+type Column struct {
+	Name string
+	// Type is the database's name of the type, such as int8 or "int unsigned". A domain has its base type.
+	Type string
+	// Precision is the number of digits of a decimal, of fractional digits of a time, or of bits. It is -1 if unknown.
+	Precision, Scale int
+	// Labels are the values of an enum, separated by commas.
+	Labels  string
+	NotNull bool
+	// Default is the text of a constant default, or nil. Computed says that the default is an expression.
+	Default  *string
+	Computed bool
+}
+
+// Binary reports whether the column holds bytes.
+func (c *Column) Binary() bool {
+	return c.Type == "bytea" || strings.HasSuffix(c.Type, "blob") || strings.HasSuffix(c.Type, "binary")
+}
+
+// Dialect returns the kind of database.
+func (d *Database) Dialect() outbox.Dialect { return d.dialect }
+
+// Schema returns the schema of the outbox.
+func (d *Database) Schema(ctx context.Context) (schema string, err error) {
+	if schema = d.names.Schema; schema == "" {
+		err = d.db.QueryRowContext(ctx, d.kind.defaultSchema).Scan(&schema)
+	}
+	return schema, err
+}
+
+// OwnTables names the tables that the migrations and a relay write to, the outbox first. They need not exist.
+func (d *Database) OwnTables(ctx context.Context) ([]TableName, error) {
+	schema, err := d.Schema(ctx)
+	var tables []TableName
+	for token := range strings.FieldsSeq("outbox delivered delivered_0 dead relay lane control version outbox_schema outbox_audit outbox_operation") {
+		tables = append(tables, TableName{schema, sqldialect.BareName(d.names, token)})
+	}
+	return tables, err
+}
+
+// Tables lists the tables outside the system's schemas, by name.
+func (d *Database) Tables(ctx context.Context) ([]Table, error) {
+	return sqldialect.Collect(ctx, d.db, d.kind.tables, nil, func(scan sqldialect.Scan) (t Table, err error) {
+		err = scan(&t.Schema, &t.Name, &t.Root.Schema, &t.Root.Name)
+		return t, err
+	})
+}
+
+// Columns returns the columns of a table by name. It refuses a table that cannot be captured safely.
+func (d *Database) Columns(ctx context.Context, table TableName) (map[string]*Column, error) {
+	columns := map[string]*Column{}
+	err := sqldialect.Each(ctx, d.db, d.kind.columns, []any{table.Schema, table.Name}, func(scan sqldialect.Scan) error {
+		var c Column
+		var byDefault, obstacle sql.NullString
+		if err := scan(&c.Name, &c.Type, &c.Precision, &c.Scale, &c.Labels, &c.NotNull, &byDefault, &obstacle); err != nil {
+			return err
+		}
+		if obstacle.Valid {
+			return mismatch{fmt.Errorf("table %s cannot be captured: %s", table, obstacle.String)}
+		}
+		if byDefault.Valid {
+			d.kind.parseDefault(&c, byDefault.String)
+		}
+		columns[c.Name] = &c
+		return nil
+	})
+	if err == nil && len(columns) == 0 {
+		if err = fmt.Errorf("table %s was not found%s", table, d.kind.visibility); d.kind.visibility == "" {
+			err = mismatch{err}
+		}
+	}
+	return columns, err
+}

@@ -1,0 +1,136 @@
+package capture
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/outbox"
+)
+
+var mysql = sqldialect.For(outbox.MySQL)
+
+var mysqlKind = kind{
+	defaultSchema: `SELECT DATABASE()`,
+	tables: `
+SELECT table_schema, table_name, table_schema, table_name FROM information_schema.tables
+WHERE table_type = 'BASE TABLE' AND table_schema NOT IN ('mysql', 'sys', 'performance_schema') ORDER BY 1, 2`,
+	// MariaDB quotes a constant default. The query does the same for MySQL, which marks the others.
+	columns: `
+SELECT column_name, CONCAT(data_type, IF(column_type LIKE '%int% unsigned%', ' unsigned', '')),
+       COALESCE(datetime_precision, numeric_precision, -1), COALESCE(numeric_scale, 0),
+       IF(data_type = 'enum', REPLACE(SUBSTRING(column_type, 7, CHAR_LENGTH(column_type) - 8), ''',''', ','), ''),
+       is_nullable = 'NO',
+       IF(VERSION() LIKE '%MariaDB%' OR extra LIKE '%DEFAULT_GENERATED%', column_default, CONCAT('''', REPLACE(column_default, '''', ''''''), '''')),
+       NULL
+FROM information_schema.columns WHERE table_schema = ? AND table_name = ?`,
+	triggers: `
+SELECT event_object_schema, event_object_table, trigger_name, COALESCE(action_statement, ''), TRUE
+FROM information_schema.triggers WHERE trigger_name LIKE 'postrider_capture_%' ORDER BY 1, 2`,
+	newest: "SELECT event_id, topic, `key`, payload, headers, TIMESTAMPDIFF(SECOND, '1970-01-01', created_at) " +
+		`FROM {{outbox}} WHERE JSON_CONTAINS_PATH(headers, 'one', '$."` + SourceHeader + `"') ORDER BY id DESC LIMIT ?`,
+	caughtUp: `
+SELECT COALESCE(state, '') LIKE '%has sent all binlog%' FROM information_schema.processlist WHERE user = ? AND command LIKE 'Binlog Dump%'`,
+	parseDefault: mysqlDefault,
+	body:         mysqlBody,
+	change:       mysqlChange,
+	abort:        "UNLOCK TABLES",
+	localNames:   true,
+	privileges:   "the user needs TRIGGER, SELECT and LOCK TABLES, and with a binary log also SUPER or log_bin_trust_function_creators=1",
+	visibility:   " (only a user with SELECT and TRIGGER on a table sees it and its triggers)",
+}
+
+var mysqlConstant = regexp.MustCompile(`(?s)^(?:'?b'+([01])'+|'(.*)'|(-?[\d.]+))$`)
+
+// mysqlDefault leaves quotes doubled, as Debezium does.
+func mysqlDefault(c *Column, expression string) {
+	m := mysqlConstant.FindStringSubmatch(expression)
+	switch {
+	case m == nil:
+		c.Computed = expression != "NULL"
+	case !c.Binary() && !strings.HasPrefix(m[2], "0000-00-00"):
+		c.Default = new(m[1] + m[2] + m[3])
+	}
+}
+
+// mysqlLiteral uses no escapes, because they depend on sql_mode and the catalog does not keep them.
+func mysqlLiteral(text string) string {
+	if strings.ContainsFunc(text, func(r rune) bool { return r == '\'' || r == '\\' || r < ' ' || r > '~' }) {
+		return fmt.Sprintf("CONVERT(UNHEX('%X') USING utf8mb4)", text)
+	}
+	return "'" + text + "'"
+}
+
+// mysqlText returns the expression for a column's text. A zero date is NULL.
+func mysqlText(c *Column) string {
+	if c == nil {
+		return "NULL"
+	}
+	form := sqldialect.Template("{}")
+	switch {
+	case c.Binary():
+		form = "LOWER(HEX({}))"
+	case c.Type == "bit":
+		form = "{} + 0"
+	case c.Type == "float": // its own text has only six digits
+		form = "{} + 0e0"
+	case c.Type == "date" || c.Type == "datetime":
+		form = "IF(CONCAT({}) LIKE '%-00%', NULL, REPLACE({}, ' ', 'T'))"
+	case c.Type == "timestamp": // its own text is in the session's time zone
+		form = "IF(CONCAT({}) LIKE '%-00%', NULL, DATE_FORMAT(TIMESTAMPADD(MICROSECOND, UNIX_TIMESTAMP({}) * 1000000, '1970-01-01'), '%Y-%m-%dT%T.%fZ'))"
+	}
+	return "CONVERT(" + form.Of("NEW."+mysql.Quote(c.Name)) + " USING utf8mb4)"
+}
+
+func mysqlBody(into string, r row) string {
+	bytes := func(c *Column) string { return "CAST(" + mysqlText(c) + " AS BINARY)" }
+	id, topic, key := "UUID()", mysqlLiteral(r.fixedTopic), "''"
+	if r.id != nil {
+		id = fmt.Sprintf("IF(LENGTH(%s) = 36 AND %[1]s REGEXP '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$', LOWER(%[1]s), CONVERT(UUID() USING utf8mb4))", mysqlText(r.id))
+	}
+	if r.topic != nil {
+		topic = fmt.Sprintf("IF(LENGTH(%s) BETWEEN 1 AND 255 AND LOCATE(UNHEX('00'), %[1]s) = 0, %[1]s, '%s')", bytes(r.topic), InvalidTopic)
+	}
+	if r.key != nil {
+		key = fmt.Sprintf("IF(LENGTH(%s) > 1024 OR LOCATE(UNHEX('00'), %[1]s) > 0, SHA2(%[1]s, 256), COALESCE(%[1]s, ''))", bytes(r.key))
+	}
+	payload := bytes(r.payload)
+	if r.payload.Binary() {
+		payload = "NEW." + mysql.Quote(r.payload.Name)
+	}
+	headers := []string{mysqlLiteral(SourceHeader) + ", " + mysqlLiteral(r.source)}
+	for _, c := range r.headers { // without CONCAT, MariaDB would embed a JSON column instead of quoting it
+		headers = append(headers, mysqlLiteral(c.Name)+", CONCAT("+mysqlText(c)+")")
+	}
+	values := []string{
+		id, topic, key, "LEFT(" + mysqlText(r.eventType) + ", 16000)", payload, r.contentType(),
+		"JSON_MERGE_PATCH('{}', JSON_OBJECT(" + strings.Join(headers, ",\n        ") + "))",
+	}
+	return "INSERT INTO " + into + " (event_id, topic, `key`, type, payload, content_type, headers) VALUES (\n    " + strings.Join(values, ",\n    ") + ")"
+}
+
+// mysqlChange locks the tables, because each statement commits. It creates a trigger before it
+// drops the old one, so a run that is cut off leaves duplicates and no gap.
+func mysqlChange(_ string, drop, create []trigger) []string {
+	var locks []string
+	for _, t := range slices.Concat(drop, create) {
+		locks = append(locks, t.table.quoted(mysql)+" WRITE")
+	}
+	slices.Sort(locks)
+	statements := []string{"SET SESSION lock_wait_timeout = 3", "LOCK TABLES " + strings.Join(slices.Compact(locks), ", ")}
+	name := func(t trigger) string { return TableName{t.table.Schema, t.name}.quoted(mysql) }
+	var last []string
+	for _, t := range drop {
+		if slices.ContainsFunc(create, func(c trigger) bool { return name(c) == name(t) }) { // it was edited, or its table was renamed
+			statements = append(statements, "DROP TRIGGER "+name(t))
+		} else {
+			last = append(last, "DROP TRIGGER "+name(t))
+		}
+	}
+	for _, t := range create {
+		statements = append(statements, "CREATE TRIGGER "+name(t)+" AFTER INSERT ON "+t.table.quoted(mysql)+" FOR EACH ROW\n"+t.body)
+	}
+	return append(append(statements, last...), "UNLOCK TABLES")
+}

@@ -1,0 +1,150 @@
+package capture
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/outbox"
+)
+
+var postgres = sqldialect.For(outbox.Postgres)
+
+var postgresKind = kind{
+	tables: `
+SELECT n.nspname, c.relname, rn.nspname, r.relname
+FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+JOIN pg_class r ON r.oid = coalesce(pg_partition_root(c.oid), c.oid) JOIN pg_namespace rn ON rn.oid = r.relnamespace
+WHERE c.relkind IN ('r', 'p') AND n.nspname !~ '^(pg_|information_schema$)' ORDER BY 1, 2`,
+	// In other encodings, some texts have no form in UTF-8, and would fail the insert.
+	columns: `
+SELECT a.attname, CASE WHEN t.typtype = 'e' THEN 'enum' ELSE t.typname END,
+       CASE WHEN t.typname = 'numeric' THEN (m - 4) >> 16 WHEN m < 0 AND t.typcategory = 'D' THEN 6 ELSE m END, (m - 4) & 65535,
+       coalesce((SELECT string_agg(enumlabel, ',' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid), ''),
+       a.attnotnull, pg_get_expr(d.adbin, d.adrelid),
+       CASE WHEN getdatabaseencoding() NOT IN ('UTF8', 'LATIN1') THEN 'the encoding of the database is not UTF8' END
+FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
+JOIN pg_type own ON own.oid = a.atttypid JOIN pg_type t ON t.oid = coalesce(nullif(own.typbasetype, 0), own.oid)
+LEFT JOIN pg_attrdef d ON d.adrelid = c.oid AND d.adnum = a.attnum, greatest(a.atttypmod, own.typtypmod) m
+WHERE n.nspname = $1 AND c.relname = $2 AND c.relkind IN ('r', 'p')`,
+	// Each partition has a copy of the trigger, which can be disabled by itself.
+	triggers: `
+SELECT n.nspname, c.relname, t.tgname, p.prosrc,
+       NOT EXISTS (SELECT FROM pg_trigger WHERE tgfoid = t.tgfoid AND tgenabled NOT IN ('O', 'A'))
+FROM pg_trigger t JOIN pg_proc p ON p.oid = t.tgfoid JOIN pg_class c ON c.oid = t.tgrelid JOIN pg_namespace n ON n.oid = c.relnamespace
+WHERE t.tgname ~ '^postrider_capture_' AND t.tgparentid = 0 ORDER BY 1, 2`,
+	newest: `
+SELECT event_id::text, topic, key, payload, headers::text, extract(epoch FROM created_at)::bigint
+FROM {{outbox}} WHERE headers ->> '` + SourceHeader + `' IS NOT NULL ORDER BY id DESC LIMIT $1`,
+	position: `SELECT pg_current_wal_flush_lsn()::text`,
+	// An idle connector confirms nothing, but it reports what it has received as write_lsn.
+	caughtUp: `
+SELECT greatest(s.confirmed_flush_lsn, r.write_lsn) >= $2::text::pg_lsn
+FROM pg_replication_slots s JOIN pg_stat_replication r ON r.pid = s.active_pid
+WHERE s.slot_name = $1 AND s.database = current_database() AND r.state IS NOT NULL`,
+	parseDefault: postgresDefault,
+	body:         postgresBody,
+	change:       postgresChange,
+	abort:        "ROLLBACK",
+	privileges:   "run the command as the owner of the captured tables, with CREATE on the outbox's schema",
+}
+
+var postgresConstant = regexp.MustCompile(`^(?:'((?:[^']|'')*)'|\(?(-?[\d.]+|true|false)\)?)(?:::[\w ."]+(?:\([\d,]+\)[\w ]*)?)*$`)
+
+func postgresDefault(c *Column, expression string) {
+	m := postgresConstant.FindStringSubmatch(expression)
+	switch {
+	case m == nil:
+		c.Computed = !strings.HasPrefix(expression, "NULL::")
+	case !c.Binary():
+		c.Default = new(strings.ReplaceAll(m[1], "''", "'") + m[2])
+	}
+}
+
+// postgresLiteral does not depend on standard_conforming_strings.
+func postgresLiteral(text string) string {
+	quoted := "'" + strings.ReplaceAll(text, "'", "''") + "'"
+	if strings.Contains(text, `\`) {
+		return "E" + strings.ReplaceAll(quoted, `\`, `\\`)
+	}
+	return quoted
+}
+
+// postgresText returns the expression for a column's text.
+func postgresText(c *Column) string {
+	if c == nil {
+		return "NULL::text"
+	}
+	form := sqldialect.Template("{}::text")
+	switch c.Type {
+	case "bytea":
+		form = "encode({}, 'hex')"
+	case "bpchar": // a cast would drop the padding
+		form = "textin(bpcharout({}))"
+	case "date", "timestamp": // JSON ignores DateStyle
+		form = "(to_jsonb({}) #>> '{ }')"
+	case "timestamptz":
+		form = "replace((to_jsonb({} AT TIME ZONE 'UTC') #>> '{ }') || 'Z', 'infinityZ', 'infinity')"
+	}
+	return form.Of("NEW." + postgres.Quote(c.Name))
+}
+
+func postgresBody(into string, r row) string {
+	id, topic, key := "gen_random_uuid()", postgresLiteral(r.fixedTopic), "''"
+	if r.id != nil {
+		id = fmt.Sprintf(`CASE WHEN translate(%s COLLATE "C", '123456789abcdefABCDEF', '000000000000000000000') = '00000000-0000-0000-0000-000000000000'
+            THEN %[1]s::uuid ELSE %s END`, postgresText(r.id), id)
+		if r.id.Type == "uuid" {
+			id = "coalesce(NEW." + postgres.Quote(r.id.Name) + ", gen_random_uuid())"
+		}
+	}
+	if r.topic != nil {
+		topic = fmt.Sprintf("CASE WHEN octet_length(%s) BETWEEN 1 AND 255 THEN %[1]s ELSE '%s' END", postgresText(r.topic), InvalidTopic)
+	}
+	if r.key != nil {
+		key = fmt.Sprintf("CASE WHEN octet_length(%s) > 1024 THEN encode(sha256(convert_to(%[1]s, 'UTF8')), 'hex') ELSE coalesce(%[1]s, '') END", postgresText(r.key))
+	}
+	payload := "convert_to(" + postgresText(r.payload) + ", 'UTF8')"
+	if r.payload.Binary() {
+		payload = "NEW." + postgres.Quote(r.payload.Name)
+	}
+	headers := []string{postgresLiteral(SourceHeader) + ", " + postgresLiteral(r.source)}
+	for _, c := range r.headers {
+		headers = append(headers, postgresLiteral(c.Name)+", "+postgresText(c))
+	}
+	values := []string{
+		id, topic, key, postgresText(r.eventType), payload, r.contentType(),
+		"jsonb_strip_nulls(jsonb_object(ARRAY[" + strings.Join(headers, ",\n            ") + "]))",
+	}
+	return fmt.Sprintf(`
+BEGIN
+    INSERT INTO %s (event_id, topic, key, type, payload, content_type, headers) VALUES (
+        %s);
+    RETURN NULL;
+END `, into, strings.Join(values, ",\n        "))
+}
+
+// postgresChange makes functions that run as their owner, so the application needs no privilege
+// on the outbox. Nobody else may attach them to a table.
+func postgresChange(schema string, drop, create []trigger) []string {
+	statements := []string{"BEGIN", "SET LOCAL lock_timeout = '3s'"}
+	for _, t := range drop {
+		statements = append(statements,
+			"DROP TRIGGER IF EXISTS "+postgres.Quote(t.name)+" ON "+t.table.quoted(postgres),
+			"DROP FUNCTION IF EXISTS "+TableName{schema, t.name}.quoted(postgres)+"()")
+	}
+	for _, t := range create {
+		function, quote := TableName{schema, t.name}.quoted(postgres)+"()", "$postrider$"
+		for strings.Contains(t.body, quote) {
+			quote = "$_" + quote[1:]
+		}
+		statements = append(statements,
+			"CREATE OR REPLACE FUNCTION "+function+" RETURNS trigger LANGUAGE plpgsql\n"+
+				"    SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET extra_float_digits = 1 AS "+quote+t.body+quote,
+			"REVOKE ALL ON FUNCTION "+function+" FROM PUBLIC",
+			"CREATE TRIGGER "+postgres.Quote(t.name)+" AFTER INSERT ON "+t.table.quoted(postgres)+"\n    FOR EACH ROW EXECUTE FUNCTION "+function)
+	}
+	return append(statements, "COMMIT")
+}
