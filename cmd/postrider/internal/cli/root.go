@@ -135,6 +135,8 @@ var subcommands = []func(*app) *cobra.Command{
 	newManCommand,
 	newMigrateCommand,
 	newAdoptCommand,
+	newImportCommand,
+	newCaptureCommand,
 	newGrantsCommand,
 	newInitCommand,
 	newRelayCommand,
@@ -189,7 +191,7 @@ func (a *app) mark(sub *cobra.Command) {
 }
 
 // producerCommands refuse --consumer.
-const producerCommands = "relay write init adopt"
+const producerCommands = "relay write init adopt debezium install compare remove"
 
 // filterFlags select events, each by one value.
 const filterFlags = "topic key type cause since until from-row to-row"

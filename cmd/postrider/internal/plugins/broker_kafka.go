@@ -5,6 +5,7 @@ import (
 
 	"github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/debezium"
 	"github.com/postrider/postrider/consumer"
 	source "github.com/postrider/postrider/consumer/kafka"
 )
@@ -17,6 +18,11 @@ func kafkaConfig(b config.Broker, options map[string]string) (kafka.Config, erro
 	}
 	cfg.URLFile = b.URLFile
 	cfg.TLS.CAFile, cfg.TLS.CertFile, cfg.TLS.KeyFile = b.TLS.CAFile, b.TLS.CertFile, b.TLS.KeyFile
+	if len(b.Debezium) > 0 {
+		if cfg.Encoder, err = debezium.NewEncoder(b.Debezium); err != nil {
+			return cfg, err
+		}
+	}
 	err = login.apply(&cfg, b)
 	return cfg, err
 }

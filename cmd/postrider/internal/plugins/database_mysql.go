@@ -27,7 +27,7 @@ var mysqlDatabase = MySQL.complete(Database{
 	Hint:      mysqlHint,
 	Grants:    mysqlGrants,
 	NewBroker: newSQLInbox,
-	Features:  []config.Feature{config.AdoptedTables, config.AWSIAM, config.Tail},
+	Features:  []config.Feature{config.AdoptedTables, config.AWSIAM, config.CapturedTables, config.Tail},
 	Refusals: map[config.Feature]string{
 		config.DirectURL:      "is for PostgreSQL's doorbell; MySQL has none",
 		config.Doorbell:       "on is for PostgreSQL; in MySQL, read: tail wakes an idle relay",

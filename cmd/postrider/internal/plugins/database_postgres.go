@@ -41,7 +41,7 @@ var postgresDatabase = Postgres.complete(Database{
 	Grants:     postgresGrants,
 	Attachment: postgresAttachment,
 	NewBroker:  newSQLInbox,
-	Features:   []config.Feature{config.AdoptedTables, config.AWSIAM, config.DirectURL, config.Doorbell, config.SchemaPatterns, config.Tail},
+	Features:   []config.Feature{config.AdoptedTables, config.AWSIAM, config.CapturedTables, config.DirectURL, config.Doorbell, config.SchemaPatterns, config.Tail},
 })
 
 const patternsNeedPostgres = "a pattern and a hub are for PostgreSQL alone (name each as a database of its own)"

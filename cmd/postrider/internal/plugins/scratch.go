@@ -39,6 +39,7 @@ var liveOptions = []string{"create_stream", "stream", "subjects", "replicas", "d
 // changes b into a broker for it.
 func NewScratch(ctx context.Context, b *config.Broker, name string) (Scratch, error) {
 	s := Scratch{Remove: func() {}}
+	b.Debezium = nil // its routers would lead to the live topics
 	text, err := b.Connect()
 	if err != nil {
 		return s, err

@@ -164,7 +164,7 @@ func (c *sqlConn) Backend() operate.Backend { return sqlops.New(c.db, c.driver.d
 
 func (c *sqlConn) Migrator(o dbapi.MigrateOptions) dbapi.Migrator {
 	m := sqlmigrate.New(c.db, c.driver.dialect, c.names, outbox.MigrationOptions{Doorbell: outbox.Doorbell(o.Doorbell)})
-	return m.WithHub(o.Hub).WithTriggers(o.Triggers).WithPublication(c.driver.publicationOf(c.cfg, o.Tail))
+	return captureGuard{m.WithHub(o.Hub).WithTriggers(o.Triggers).WithPublication(c.driver.publicationOf(c.cfg, o.Tail)), c}
 }
 
 func (c *sqlConn) Scratch() dbapi.Scratch {
@@ -191,7 +191,7 @@ func (c *sqlConn) Checker() doctor.Checker {
 	} else if tail && c.driver.publication == nil {
 		server.Tail = &sqldoctor.Tail{}
 	}
-	return server
+	return captureChecker{server, c}
 }
 
 func (c *sqlConn) Describe(ctx context.Context) (*existing.Table, error) {

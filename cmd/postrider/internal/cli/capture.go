@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/capture"
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+)
+
+// captureCommand installs and removes the triggers of captured tables.
+type captureCommand struct {
+	term   *terminal
+	loader *configLoader
+	conn   connector
+
+	onlyPrint, prune bool
+}
+
+func newCaptureCommand(a *app) *cobra.Command {
+	c := &captureCommand{term: a.term, loader: a.loader, conn: a.conn}
+	install := &cobra.Command{Use: "install", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context(), false) }}
+	remove := &cobra.Command{Use: "remove", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context(), true) }}
+	install.Flags().BoolVar(&c.prune, "prune", false, "also drop the triggers of tables that the configuration no longer lists")
+	for _, sub := range []*cobra.Command{install, remove} {
+		sub.Flags().BoolVar(&c.onlyPrint, "print", false, "print the SQL and change nothing")
+	}
+	cmd := &cobra.Command{Use: "capture"}
+	cmd.AddCommand(install, newCaptureCompareCommand(a), remove)
+	return cmd
+}
+
+func (c *captureCommand) run(ctx context.Context, remove bool) error {
+	d, _, err := c.loader.oneDatabase()
+	switch {
+	case err != nil:
+		return err
+	case remove:
+		d.Capture = nil
+	case len(d.Capture) == 0:
+		return wrongWithHint("see docs/guides/capture.md", "database %q lists no table under capture", d.Name)
+	}
+	db, err := c.conn.openCapture(ctx, d)
+	if err != nil {
+		return err
+	}
+	defer db.Close() //nolint:errcheck // the work is done or has failed
+	statements, err := db.triggers.Installation(ctx, d.Capture, remove || c.prune)
+	if err == nil && c.onlyPrint {
+		printStatements(c.term, statements)
+		return nil
+	}
+	if err == nil && !remove {
+		err = db.triggers.CheckOutbox(ctx)
+	}
+	if err == nil {
+		err = db.change(ctx, c.term.stdout, statements)
+	}
+	if err != nil {
+		return explain(d, err)
+	}
+	return nil
+}
+
+func printStatements(term *terminal, statements []string) {
+	if len(statements) == 0 {
+		fmt.Fprintln(term.stdout, "-- The triggers need no change.")
+	}
+	for _, statement := range statements {
+		fmt.Fprintln(term.stdout, statement+";")
+	}
+}
+
+// captureConnection is an open database that can capture tables.
+type captureConnection struct {
+	*connection
+	triggers *capture.Database
+}
+
+func (c connector) openCapture(ctx context.Context, d config.Database) (*captureConnection, error) {
+	_, plugin, err := c.pluginOf(d)
+	if err != nil {
+		return nil, err
+	}
+	if err := plugin.Require(config.CapturedTables); err != nil {
+		return nil, mistake{err}
+	}
+	db := &captureConnection{}
+	if db.connection, err = c.open(ctx, d, false); err != nil {
+		return nil, err
+	}
+	capturer, err := optional[plugins.Capturer](db.connection, config.CapturedTables)
+	if err == nil {
+		db.triggers, err = capturer.Capture()
+	}
+	if err != nil {
+		db.Close() //nolint:errcheck // it was not used
+		return nil, err
+	}
+	return db, nil
+}
+
+// change runs the statements, and says which tables are captured afterwards.
+func (db *captureConnection) change(ctx context.Context, out io.Writer, statements []string) error {
+	if err := db.triggers.Apply(ctx, statements); err != nil {
+		return err
+	}
+	tables, err := db.triggers.Captured(ctx)
+	if err == nil && len(tables) == 0 {
+		fmt.Fprintf(out, "database %q: no table is captured into the outbox with the prefix %s\n", db.cfg.Name, db.cfg.Prefix)
+	}
+	for _, table := range tables {
+		fmt.Fprintf(out, "database %q: table %s is captured\n", db.cfg.Name, oneLine(table.String()))
+	}
+	return err
+}

@@ -1,0 +1,147 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/crosscheck"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/relay"
+)
+
+// captureCompareCommand decides whether the relay can take over from a connector.
+//
+// Creating a trigger waits for the table's writers, so every row that was not captured was committed
+// before every row that was. A connector sends in the order of commits. If the newest captured events
+// are in Kafka, it has therefore passed the start of capture. An idle table has no such event, and
+// there the database says how far the connector has read.
+type captureCompareCommand struct {
+	term   *terminal
+	loader *configLoader
+	conn   connector
+
+	limit  int
+	wait   config.Duration
+	reader string
+}
+
+func newCaptureCompareCommand(a *app) *cobra.Command {
+	c := &captureCompareCommand{term: a.term, loader: a.loader, conn: a.conn, wait: config.Duration(30 * time.Second)}
+	cmd := &cobra.Command{Use: "compare", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context()) }}
+	cmd.Flags().IntVar(&c.limit, "limit", 10_000, "compare at most this many of the newest captured events")
+	cmd.Flags().Var(&c.wait, "wait", "how long to wait for the connector")
+	cmd.Flags().StringVar(&c.reader, "reader", "", "`NAME` of the connector's replication slot or MySQL user, for an idle table (default: from the configuration)")
+	return cmd
+}
+
+func (c *captureCompareCommand) run(ctx context.Context) error {
+	if c.limit < 1 || c.wait <= 0 {
+		return wrong("--limit and --wait must be above 0")
+	}
+	d, cfg, err := c.loader.oneDatabase()
+	if err != nil {
+		return err
+	}
+	brokers := slices.DeleteFunc(slices.Clone(cfg.Brokers), func(b config.Broker) bool {
+		return len(b.Debezium) == 0 || !slices.ContainsFunc(cfg.Routes, func(r config.Route) bool { return r.Broker == b.Name && cmp.Or(r.Database, d.Name) == d.Name })
+	})
+	if len(d.Capture) == 0 || len(brokers) != 1 {
+		return wrongWithHint(`use the file that "postrider import debezium" wrote`, "database %q needs captured tables, and routes to one broker with the setting debezium", d.Name)
+	}
+	db, err := c.conn.openCapture(ctx, d)
+	if err != nil {
+		return err
+	}
+	defer db.Close() //nolint:errcheck // it was only read
+	findings, err := db.triggers.Check(ctx, d.Capture)
+	if len(findings) > 0 {
+		err = relay.Hint(errors.New(findings[0].Problem), findings[0].Hint)
+	}
+	if err != nil {
+		return explain(d, err)
+	}
+	events, err := db.triggers.Newest(ctx, c.limit)
+	if err != nil {
+		return explain(d, err)
+	}
+	if len(events) == 0 {
+		return c.awaitIdle(ctx, db, cmp.Or(c.reader, brokers[0].Debezium[0].Reader))
+	}
+	if err := applyRoutes(cfg, d, brokers[0].Name, events); err != nil {
+		return err
+	}
+	cluster, err := plugins.KafkaConfig(brokers[0])
+	if err != nil {
+		return mistake{err}
+	}
+	result, err := crosscheck.Compare(ctx, cluster, events, time.Duration(c.wait))
+	if err != nil {
+		return err
+	}
+	return c.report(result)
+}
+
+// applyRoutes gives the events the headers of their routes, all of which must lead to the broker.
+func applyRoutes(cfg *config.Config, d config.Database, broker string, events []relay.Event) error {
+	for i, e := range events {
+		r := slices.IndexFunc(cfg.Routes, func(r config.Route) bool { return r.Takes(e.Topic, d) })
+		if r < 0 || cfg.Routes[r].Broker != broker || cfg.Routes[r].Resolve != "" {
+			return wrong("no route takes the captured events of topic %q to broker %q unchanged", e.Topic, broker)
+		}
+		events[i].Headers = map[string]string{}
+		maps.Copy(events[i].Headers, cfg.Routes[r].Headers)
+		maps.Copy(events[i].Headers, e.Headers)
+	}
+	return nil
+}
+
+func (c *captureCompareCommand) report(r crosscheck.Result) error {
+	out := c.term.stdout
+	fmt.Fprintf(out, "%s: %d the same, %d different, %d not in Kafka\n",
+		english.Plural(r.Same+len(r.Different)+len(r.Missing), "captured event", ""), r.Same, len(r.Different), len(r.Missing))
+	if r.Reordered > 0 {
+		fmt.Fprintf(out, "In %d of the same, the objects of an array list their members in another order. Debezium's own order depends on its JVM.\n", r.Reordered)
+	}
+	switch {
+	case len(r.Different) > 0:
+		d := r.Different[0]
+		fmt.Fprintf(out, "Event %s (topic %q, partition %d, offset %d) differs in its %s:\n  connector: %s\n  relay:     %s\n",
+			d.Event, d.Topic, d.Partition, d.Offset, d.Part, d.Theirs, d.Ours)
+		return relay.Hint(errors.New("the relay would send other records than the connector"),
+			"keep the connector running; import its current file with --worker, or correct the setting debezium")
+	case len(r.Missing) > 0:
+		return relay.Hint(fmt.Errorf("event %s was not found in topic %q within %v", r.Missing[0].Event, r.Missing[0].Topic, c.wait),
+			"keep the connector running; check that it works and uses this topic, or raise --wait")
+	}
+	fmt.Fprintln(out, "The connector has passed the start of capture. Stop it, and then start the relay.")
+	return nil
+}
+
+func (c *captureCompareCommand) awaitIdle(ctx context.Context, db *captureConnection, reader string) error {
+	fmt.Fprintln(c.term.stdout, "No captured event is waiting, so no record was compared.")
+	if reader == "" {
+		return wrongWithHint("name its replication slot or MySQL user with --reader, or repeat the command after the next event", "the connector's name in the database is unknown")
+	}
+	caughtUp, err := db.triggers.WatchReader(ctx, reader)
+	if err != nil {
+		return explain(db.cfg, err)
+	}
+	for deadline := time.Now().Add(time.Duration(c.wait)); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
+		if done, err := caughtUp(ctx); err != nil {
+			return explain(db.cfg, err)
+		} else if done {
+			fmt.Fprintln(c.term.stdout, "The connector has read the log past the start of capture. Unless it reports trouble with Kafka, stop it, and then start the relay.")
+			return nil
+		}
+	}
+	return relay.Hint(fmt.Errorf("the connector has not reached the end of the log within %v", c.wait), "keep it running, and repeat the command")
+}
