@@ -224,7 +224,7 @@ func (sess *session) checkEmptied(ctx context.Context) error {
 	if err != nil || len(rows) == 0 || rows[0] == nil || *rows[0] > 0 {
 		return err
 	}
-	return mapping.Refuse("let the application keep the rows (Quarkus: quarkus.debezium-outbox.remove-after-insert=false), and the relay deletes them; "+
+	return mapping.Refuse(captureHint+", or let the application keep the rows (Quarkus: quarkus.debezium-outbox.remove-after-insert=false), and the relay deletes them; "+
 		"if the rows were deleted in another way, SELECT pg_stat_reset_single_table_counters('"+sess.table.Source+"'::regclass)",
 		"always empty: %d rows were inserted and %d deleted, and no relay was here: the application deletes its events in the transaction that writes them",
 		sess.table.Catalog.Inserts, sess.table.Catalog.Deletes)
@@ -245,6 +245,11 @@ func (s *Store) findings(ctx context.Context, sess *session) (out []relay.Findin
 		add("table "+s.source+" is ordered by "+m.CreatedAt+": events of one key with the same time, or written by several servers, may be sent out of order",
 			"an id from a sequence orders them: order: id")
 	}
+	advice, err := sess.captureFindings(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out = append(out, advice...)
 	if sess.cursor != nil && sess.cursor.Position.None() {
 		add("table "+s.source+" has no integer or time that orders its rows: each fetch reads all of it, and the record of sent rows never shrinks",
 			"map created_at or order_by")

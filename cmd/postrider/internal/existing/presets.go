@@ -70,7 +70,8 @@ const noRecipe = "There is NO SAFE WAY to relay this table while the framework r
 var recipes = map[string]string{
 	"brighter": "Write with DepositPost alone. Post, ClearOutbox and UseOutboxSweeper send the rows themselves, so remove them.",
 	"cap":      noRecipe + "CAP sends and marks each message right after the commit, and has no setting that stops its dispatcher.",
-	"debezium": "The application must not delete the rows that it inserts; with Quarkus, set quarkus.debezium-outbox.remove-after-insert=false. " +
+	"debezium": `Prefer "postrider import debezium", which keeps the order and the exact records. ` +
+		"The application must not delete the rows that it inserts; with Quarkus, set quarkus.debezium-outbox.remove-after-insert=false. " +
 		"With --read-only --start now, start the relay before you stop the connector.",
 	"eshop":       "Keep SaveEventAsync. Remove the code that publishes after the commit, together with its calls of MarkEventAsInProgressAsync and MarkEventAsPublishedAsync.",
 	"eventuate":   "Stop Eventuate's CDC service. With --read-only --start now, start the relay first.",

@@ -88,7 +88,7 @@ func TestWeaknesses(t *testing.T) {
 		}},
 		"always empty": {
 			&Table{Dialect: outbox.Postgres, Name: "outboxevent", Columns: table("x", "id uuid", "payload text").Columns, Indexes: table("x", "id uuid").Indexes, Inserts: 900, Deletes: 900},
-			[]string{"all of the 900 rows"},
+			[]string{"all of the 900 rows", "never sees that event", "capture the table instead"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -82,15 +82,27 @@ func (w *weak) role() string {
 	return w.sql().quoted(w.Role)
 }
 
+// orCapture adds the cure that needs no change to the table or the application.
+func (w *weak) orCapture(cure string) string {
+	if w.Dialect == outbox.SQLite {
+		return cure
+	}
+	return cure + "; or capture the table instead (docs/guides/capture.md)"
+}
+
 func (w *weak) rows() {
 	deletes := w.m.Sent.As == adopted.SentDelete
 	switch {
 	case deletes && w.Inserts > 0 && w.Deletes >= w.Inserts:
-		w.add("let the application keep its rows: the relay deletes them once they are sent",
+		w.add(w.orCapture("let the application keep its rows: the relay deletes them once they are sent"),
 			"all of the %d rows that were ever inserted are gone: an application of Debezium often deletes each in the transaction that inserts it. Then its events are in the transaction log alone, and a relay refuses the table", w.Inserts)
 	case deletes:
 		w.add("add a column, so that rows can stay: ALTER TABLE "+w.table()+" "+w.sql().addSentAt(),
 			"no column shows that an event was sent: the relay sends all rows that are there, and DELETES each once it is sent")
+	}
+	if (deletes || w.m.Sent.As == adopted.SentCursor) && w.Dialect != outbox.SQLite {
+		w.add(w.orCapture("make sure that nothing else deletes unsent rows"),
+			"if the application deletes a row in the transaction that inserts it, as is usual with Debezium, the relay never sees that event")
 	}
 	if w.Unlogged {
 		w.fault("ALTER TABLE "+w.table()+" SET LOGGED", "the table is unlogged: a crash of the server empties it")
@@ -117,7 +129,7 @@ func (w *weak) order() {
 		if w.time {
 			what = fmt.Sprintf("%s and %s cannot promise order: the rows of one transaction, or of two at once, may have the same time or times the wrong way round", w.m.CreatedAt, ids)
 		}
-		w.add(cure, "%s", what)
+		w.add(w.orCapture(cure), "%s", what)
 		return
 	}
 	if w.id.Cache > 1 {
