@@ -6,8 +6,11 @@
 #
 #   -rounds 3 -events 200000 -warm 8s -steady 15s -saturate 6s
 #   -only postrider,loop,debezium,postrider-no-triggers,postrider-0s,postrider-kafka,debezium-kafka,
+#         postrider-expanded,debezium-expanded,
 #         postrider-mysql,debezium-mysql,postrider-mongodb,postrider-mongodb-0s,loop-mongodb,debezium-mongodb
 #   -postrider BINARY   an absolute path; by default this checkout is built
+#
+# COMPARE_TEST names another test that needs Debezium.
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/versions.sh
@@ -33,4 +36,4 @@ for profile in engine mongodb; do
 	javac -proc:none -cp "$jars/$profile/*" -d "$jars/$profile" $package/testdata/Engine.java
 done
 
-POSTRIDER_TEST_REQUIRE=all exec go test $package -v -count=1 -timeout 0 -run '^TestCompare$' -args -debezium "$jars" "$@"
+POSTRIDER_TEST_REQUIRE=all exec go test $package -v -count=1 -timeout 0 -run "^${COMPARE_TEST:-TestCompare}\$" -args -debezium "$jars" "$@"

@@ -39,7 +39,7 @@ func contestants() []contestant {
 	toKafka.steady, toKafka.kafka = true, true
 	engine, connect := debezium("debezium", debeziumEngine), debezium("debezium-kafka", debeziumConnect)
 	engine.saturate, connect.kafka = true, true
-	return append([]contestant{standard, loop(), engine, noTriggers, noHistory, toKafka, connect, postriderOnMySQL(), debeziumOnMySQL()}, onMongoDB()...)
+	return append([]contestant{standard, loop(), engine, noTriggers, noHistory, toKafka, connect, postriderExpanded(), debeziumExpanded(), postriderOnMySQL(), debeziumOnMySQL()}, onMongoDB()...)
 }
 
 // postrider has its defaults, except for one optional setting of the database and the flags of its migration.
@@ -72,14 +72,16 @@ func loop() contestant {
 	}
 }
 
+const debeziumTable = `CREATE TABLE outbox (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), aggregatetype varchar(255) NOT NULL,
+	aggregateid varchar(255) NOT NULL, type varchar(255) NOT NULL, payload jsonb)`
+
 // debezium has the table that its event router expects by default. The slot exists before the
 // backlog, so Debezium reads the backlog from the log and takes no snapshot.
 func debezium(name string, relay func(*run) *exec.Cmd) contestant {
 	return contestant{
 		name: name, jvm: true, steady: true, columns: "aggregatetype, aggregateid, type, payload", payloadType: "jsonb", relay: relay,
 		create: func(r *run) {
-			r.exec(`CREATE TABLE outbox (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), aggregatetype varchar(255) NOT NULL,
-				aggregateid varchar(255) NOT NULL, type varchar(255) NOT NULL, payload jsonb)`)
+			r.exec(debeziumTable)
 			r.exec(`CREATE PUBLICATION dbz_publication FOR TABLE outbox WITH (publish = 'insert')`)
 			r.exec(`SELECT pg_create_logical_replication_slot(current_database(), 'pgoutput')`)
 		},
@@ -128,7 +130,9 @@ func embeddedEngine(r *run, settings string) *exec.Cmd {
 	return java(r, jars, "Engine", r.file("engine.properties", settings), r.sink.url())
 }
 
-func debeziumConnect(r *run) *exec.Cmd {
+func debeziumConnect(r *run) *exec.Cmd { return kafkaConnect(r, connector(r)) }
+
+func kafkaConnect(r *run, settings string) *exec.Cmd {
 	worker := fmt.Sprintf(`bootstrap.servers=%s
 listeners=http://%s
 offset.storage.file.filename=%s
@@ -141,7 +145,7 @@ producer.batch.size=262144
 producer.linger.ms=0
 `, r.stage.kafka.Addr(), testenv.UnusedAddr(r.t), filepath.Join(r.dir, "offsets"))
 	return java(r, "connect", "org.apache.kafka.connect.cli.ConnectStandalone",
-		r.file("worker.properties", worker), r.file("connector.properties", connector(r)))
+		r.file("worker.properties", worker), r.file("connector.properties", settings))
 }
 
 func java(r *run, jars string, args ...string) *exec.Cmd {

@@ -22,6 +22,10 @@
 //   - Debezium reads the log and applies its outbox event router. Its embedded engine publishes
 //     to JetStream (testdata/Engine.java), and Kafka Connect to Kafka. Nothing deletes its rows.
 //
+// The two "expanded" contestants drain Debezium's table to Kafka with table.expand.json.payload.
+// Postrider runs the configuration that it has imported from the same connector. TestSwitch, which
+// "make test-debezium" runs, moves from one to the other and back while an application writes.
+//
 // Postrider and the embedded engine also run from MySQL to JetStream, without the saturation
 // phase. There Postrider has read: tail, so both follow the binary log.
 //

@@ -59,6 +59,7 @@ func rows() []row {
 		{"To Kafka: commit to consumer at 500 events/s, p50 ms", p50, kafka},
 		{"To Kafka: commit to consumer at 500 events/s, p99 ms", p99, kafka},
 		{"To Kafka: drain, events/s", drainRate, kafka},
+		{"To Kafka: drain of a captured table with expanded JSON, events/s", drainRate, [3]string{"postrider-expanded", "debezium-expanded"}},
 		{"From MySQL: the server's CPU at 500 events/s, writers included, % of a core", databaseCPU, mysql},
 		{"From MySQL: the relay's CPU at 500 events/s, % of a core", relayCPU, mysql},
 		{"From MySQL: commit to consumer at 500 events/s, p50 ms", p50, mysql},

@@ -85,9 +85,10 @@ func printSelection(out io.Writer, tests []test) error {
 	return err
 }
 
-// launchers are test functions that check nothing, and start something only on request.
+// launchers are test functions that start something only on request.
 var launchers = []test{
 	{"cmd/postrider/internal/compare", "TestCompare"},
+	{"cmd/postrider/internal/compare", "TestSwitch"},
 	{"examples/tickets", "TestServe"},
 }
 

@@ -31,6 +31,11 @@
           <artifactId>debezium-connector-postgres</artifactId>
           <version>${debezium}</version>
         </dependency>
+        <dependency>
+          <groupId>io.debezium</groupId>
+          <artifactId>debezium-connector-mysql</artifactId>
+          <version>${debezium}</version>
+        </dependency>
       </dependencies>
     </profile>
     <profile>
