@@ -1,6 +1,7 @@
 package io.github.postrider.spring;
 
 import io.github.postrider.DecodeException;
+import io.github.postrider.FailureResponse;
 import io.github.postrider.Received;
 import io.github.postrider.Webhook;
 import io.github.postrider.WebhookSignatureException;
@@ -11,6 +12,7 @@ import java.util.Map;
 import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
 import org.jspecify.annotations.Nullable;
+import org.springframework.core.NestedExceptionUtils;
 import org.springframework.http.MediaType;
 import org.springframework.web.servlet.function.HandlerFunction;
 import org.springframework.web.servlet.function.ServerRequest;
@@ -20,7 +22,8 @@ import org.springframework.web.servlet.function.ServerResponse;
  * A Spring MVC handler that verifies a request and applies its event once, in one transaction.
  *
  * <p>It answers 204 after the commit, also for a duplicate. It answers 401 for a wrong signature, 400 for a
- * request that is not an event, 413 for an oversized body, and 500 after an exception.
+ * request that is not an event, and 413 for an oversized body. {@link FailureResponse} chooses the answer to
+ * an exception.
  */
 public final class WebhookHandler implements HandlerFunction<ServerResponse> {
   private static final Log LOG = LogFactory.getLog(WebhookHandler.class);
@@ -65,8 +68,14 @@ public final class WebhookHandler implements HandlerFunction<ServerResponse> {
       return receive(request.servletRequest());
     } catch (Throwable failure) {
       // The application's exception handlers could choose a status that acknowledges or rejects the event.
-      LOG.error("webhook: event " + request.servletRequest().getHeader("webhook-id") + " failed", failure);
-      return ServerResponse.status(500).build();
+      FailureResponse response = FailureResponse.of(failure);
+      String event = "webhook: event " + request.servletRequest().getHeader("webhook-id");
+      if (response.status() == 503) {
+        LOG.warn(event + " will be retried: " + NestedExceptionUtils.getMostSpecificCause(failure));
+      } else {
+        LOG.error(event + " failed", failure);
+      }
+      return ServerResponse.status(response.status()).headers(all -> all.setAll(response.headers())).build();
     }
   }
 

@@ -3,7 +3,9 @@ package io.github.postrider.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.postrider.Event;
+import io.github.postrider.NeverRetryException;
 import io.github.postrider.Received;
+import io.github.postrider.RetryLaterException;
 import io.github.postrider.Testing;
 import io.github.postrider.Webhook;
 import java.io.IOException;
@@ -11,17 +13,20 @@ import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.context.annotation.Bean;
+import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.web.bind.annotation.ExceptionHandler;
 import org.springframework.web.bind.annotation.RestControllerAdvice;
 import org.springframework.web.servlet.function.RouterFunction;
@@ -120,16 +125,58 @@ class WebhookHandlerTest {
     assertThat(Shop.JPA.state(id)).isEqualTo("paid");
   }
 
+  @Test
+  void answers503WhenTheConnectionIsLost() throws Exception {
+    boolean postgres = Shop.JPA.url().startsWith("jdbc:postgresql:");
+    Runnable disconnect = () -> {
+      JdbcTemplate jdbc = Shop.JPA.jdbc();
+      Long own = jdbc.queryForObject(postgres ? "SELECT pg_backend_pid()" : "SELECT connection_id()", Long.class);
+      String end = postgres ? "SELECT pg_terminate_backend(" + own + ", 60000)" : "KILL " + own;
+      CompletableFuture.runAsync(() -> jdbc.execute(end)).join();
+    };
+    HANDLER.set(unused -> {
+      disconnect.run();
+      Access.JPA.pay(id);
+    });
+    assertThat(post(event)).isEqualTo(503);
+    HANDLER.set(unused -> Shop.JPA.context().publishEvent(new ShopApplication.BeforeCommit(disconnect)));
+    assertThat(post(event)).isEqualTo(503);
+
+    recordAndPay();
+    assertThat(post(event)).isEqualTo(204);
+    assertThat(Shop.JPA.state(id)).isEqualTo("paid");
+  }
+
+  @Test
+  void theApplicationChoosesWhetherToRetry() throws Exception {
+    HANDLER.set(unused -> {
+      throw new RetryLaterException("the bank is closed", Duration.ofSeconds(30));
+    });
+    var later = send("/events", Testing.webhookHeaders(event, SECRET), event.payload());
+    assertThat(later.statusCode()).isEqualTo(503);
+    assertThat(later.headers().firstValue("Retry-After")).contains("30");
+    HANDLER.set(unused -> {
+      Access.JPA.pay(id);
+      throw new NeverRetryException("no such currency");
+    });
+    assertThat(post(event)).isEqualTo(413);
+    assertThat(Shop.JPA.state(id)).isEqualTo("new");
+  }
+
   private static int post(Received event) throws Exception {
     byte[] body = Objects.requireNonNullElse(event.payload(), new byte[0]);
     return post("/events", Testing.webhookHeaders(event, SECRET), body);
   }
 
   private static int post(String path, Map<String, String> headers, byte[] body) throws Exception {
+    return send(path, headers, body).statusCode();
+  }
+
+  private static HttpResponse<Void> send(String path, Map<String, String> headers, byte[] body) throws Exception {
     String port = Shop.JPA.context().getEnvironment().getProperty("local.server.port");
     HttpRequest.Builder request = HttpRequest.newBuilder(URI.create("http://127.0.0.1:" + port + path));
     headers.forEach(request::header);
     request.POST(HttpRequest.BodyPublishers.ofByteArray(body));
-    return CLIENT.send(request.build(), HttpResponse.BodyHandlers.discarding()).statusCode();
+    return CLIENT.send(request.build(), HttpResponse.BodyHandlers.discarding());
   }
 }

@@ -1,0 +1,31 @@
+package io.github.postrider;
+
+import java.util.List;
+import java.util.Map;
+
+/** The HTTP response that tells the sender what to do with an event whose handler or commit has failed. */
+public record FailureResponse(int status, Map<String, String> headers) {
+  /**
+   * Returns 503 for a {@link RetryLaterException} or an unavailable database, 413 for a {@link
+   * NeverRetryException}, and otherwise 500. The outermost exception that says anything decides.
+   *
+   * <p>If the rollback fails too, add its exception as a suppressed one, because it can reveal an outage.
+   */
+  public static FailureResponse of(Throwable failure) {
+    List<Throwable> causes = Outages.causes(failure);
+    boolean disconnected = Outages.preventedRollback(causes);
+    for (Throwable cause : causes) {
+      if (cause instanceof NeverRetryException && !disconnected) {
+        return new FailureResponse(413, Map.of()); // The relay retries every other status.
+      }
+      if (cause instanceof RetryLaterException later && !later.delay().isZero()) {
+        long seconds = later.delay().minusNanos(1).toSeconds() + 1;
+        return new FailureResponse(503, Map.of("Retry-After", Long.toString(seconds)));
+      }
+      if (cause instanceof RetryLaterException || Outages.isOutage(cause)) {
+        return new FailureResponse(503, Map.of());
+      }
+    }
+    return new FailureResponse(disconnected ? 503 : 500, Map.of());
+  }
+}
