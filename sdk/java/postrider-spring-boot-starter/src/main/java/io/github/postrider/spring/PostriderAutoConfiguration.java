@@ -13,6 +13,7 @@ import org.springframework.boot.context.properties.EnableConfigurationProperties
 import org.springframework.boot.sql.init.dependency.DependsOnDatabaseInitialization;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
+import org.springframework.context.annotation.Lazy;
 import org.springframework.util.ClassUtils;
 
 /**
@@ -52,7 +53,9 @@ public final class PostriderAutoConfiguration {
         () -> TransactionManagers.find(beans, properties.transactionManager()), writer.build(), serializer);
   }
 
+  // Only an application that uses the outbox needs a suitable transaction manager.
   @Bean
+  @Lazy
   @ConditionalOnMissingBean
   SpringOutbox postriderOutbox(Postrider postrider) {
     return postrider.outbox();

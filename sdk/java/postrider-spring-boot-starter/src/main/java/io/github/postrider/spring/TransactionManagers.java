@@ -18,7 +18,7 @@ import org.springframework.util.ReflectionUtils;
 /** Finds transaction managers and their databases. */
 final class TransactionManagers {
   // An application on reactive MongoDB has Spring Data's classes, but not the synchronous driver.
-  static final boolean HAS_MONGODB =
+  private static final boolean HAS_MONGODB =
       Stream.of("com.mongodb.client.ClientSession", "org.springframework.data.mongodb.MongoTransactionManager")
           .allMatch(name -> ClassUtils.isPresent(name, TransactionManagers.class.getClassLoader()));
 

@@ -13,7 +13,7 @@ import org.springframework.core.env.Environment;
 import org.springframework.core.io.ResourceLoader;
 
 /**
- * Lets an application with only MongoDB start. The starter brings a connection pool, so Spring Boot would
+ * Lets an application without SQL start. The starter brings a connection pool, so Spring Boot would
  * try to create a DataSource. That cannot succeed without a JDBC driver or a setting, and is then skipped.
  */
 final class UnusedDataSourceFilter
@@ -41,7 +41,7 @@ final class UnusedDataSourceFilter
 
   @Override
   public boolean[] match(@Nullable String[] candidates, AutoConfigurationMetadata metadata) {
-    boolean needed = hasSettings || hasDriver || !TransactionManagers.HAS_MONGODB;
+    boolean needed = hasSettings || hasDriver;
     boolean[] keep = new boolean[candidates.length];
     for (int i = 0; i < keep.length; i++) {
       String name = candidates[i];

@@ -194,8 +194,10 @@ class MongoShopTest {
 
   @Test
   void aMissingTransactionManagerIsNamed() {
-    assertThatThrownBy(() -> new AnnotationConfigApplicationContext(PostriderAutoConfiguration.class))
-        .hasMessageContaining("declare a MongoTransactionManager bean");
+    try (var context = new AnnotationConfigApplicationContext(PostriderAutoConfiguration.class)) {
+      assertThatThrownBy(() -> context.getBean(SpringOutbox.class))
+          .hasMessageContaining("declare a MongoTransactionManager bean");
+    }
   }
 
   @Test

@@ -31,13 +31,30 @@ class DataSourceTest {
   @OutboxEvent(topic = "orders", key = "id", outbox = "secondOutbox")
   record Archived(String id) {}
 
+  record Writer(SpringOutbox outbox) {}
+
   @AfterEach
   void close() {
     context.close();
   }
 
   @Test
+  void anUnusedOutboxNeedsNoChoice() {
+    addBothManagers();
+    context.refresh();
+    context.inTransaction("first", () -> assertCounts(0, 0));
+    assertThatThrownBy(this::write).hasMessageContaining("[first, second]");
+  }
+
+  @Test
+  void anUnusedOutboxNeedsNoManager() {
+    context.refresh();
+    assertThatThrownBy(this::write).hasMessageContaining("MongoTransactionManager");
+  }
+
+  @Test
   void severalManagersNeedAChoice() {
+    context.registerBean(Writer.class);
     addBothManagers();
     assertThatThrownBy(context::refresh).hasMessageContainingAll("[first, second]", "@Primary");
   }
@@ -137,6 +154,7 @@ class DataSourceTest {
 
   @Test
   void refusesToStartWithoutAManager() {
+    context.registerBean(Writer.class);
     assertThatThrownBy(context::refresh).hasMessageContaining("configure a JDBC DataSource");
   }
 
@@ -144,7 +162,7 @@ class DataSourceTest {
   void refusesToStartWithR2dbc() {
     String server = URI.create(Shop.JDBC.url().substring("jdbc:".length())).getAuthority();
     String url = "--spring.r2dbc.url=r2dbc:postgresql://unused@" + server + "/unused";
-    assertThatThrownBy(() -> Shop.application(ShopApplication.class).run(url))
+    assertThatThrownBy(() -> Shop.application(ShopApplication.class).sources(Writer.class).run(url))
         .hasMessageContainingAll("R2dbcTransactionManager", "R2DBC and JTA are not supported");
   }
 
