@@ -100,6 +100,7 @@
                 <argument>io.github.postrider.MigrationGenerator</argument>
                 <argument>${project.basedir}/../../../outbox/migrations</argument>
                 <argument>${project.build.outputDirectory}</argument>
+                <argument>${project.basedir}/src/main/h2</argument>
               </arguments>
             </configuration>
           </execution>

@@ -11,7 +11,9 @@ public enum Dialect {
   POSTGRES,
   /** MySQL and MariaDB. */
   MYSQL,
-  SQLITE;
+  SQLITE,
+  /** Only for tests, because no relay reads it. */
+  H2;
 
   /** Returns the dialect of a connection, without a round trip to the server. */
   public static Dialect of(Connection connection) throws SQLException {
@@ -20,20 +22,22 @@ public enum Dialect {
       case "PostgreSQL" -> POSTGRES;
       case "MySQL", "MariaDB" -> MYSQL;
       case "SQLite" -> SQLITE;
+      case "H2" -> H2;
       default -> throw new PostriderException(
-          product + " is not supported (hint: use PostgreSQL, MySQL, MariaDB or SQLite, also in tests)");
+          product + " is not supported (hint: use PostgreSQL, MySQL, MariaDB or SQLite, or H2 in tests)");
     };
   }
 
   String quote(String name) {
-    String mark = this == MYSQL ? "`" : "\"";
+    // H2 folds the case of a name in backticks, so that a test can write it without quotes.
+    String mark = this == MYSQL || this == H2 ? "`" : "\"";
     return mark + name.replace(mark, mark + mark) + mark;
   }
 
   String defaultSchema() {
     return switch (this) {
       case POSTGRES -> "public";
-      case MYSQL -> "";
+      case MYSQL, H2 -> "";
       case SQLITE -> "main";
     };
   }

@@ -93,7 +93,7 @@ public final class Inbox {
     return consumer;
   }
 
-  Names names() {
+  public Names names() {
     return names;
   }
 

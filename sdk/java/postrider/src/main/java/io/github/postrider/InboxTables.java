@@ -6,6 +6,8 @@ import java.sql.SQLException;
 
 /** The statements on one consumer's rows in the inbox. Each reports whether it changed a row. */
 record InboxTables(Connection connection, Dialect dialect, Names names, String consumer) {
+  private static final String DUPLICATE_KEY = "23505";
+
   boolean addIdentity(String identity) throws SQLException {
     return add("{{inbox}} (consumer, identity) VALUES (?, ?)", consumer, identity);
   }
@@ -31,9 +33,23 @@ record InboxTables(Connection connection, Dialect dialect, Names names, String c
   }
 
   private boolean add(String row, Object... values) throws SQLException {
-    return dialect == Dialect.MYSQL
-        ? change("INSERT IGNORE INTO " + row, values)
-        : change("INSERT INTO " + row + " ON CONFLICT DO NOTHING", values);
+    return switch (dialect) {
+      case POSTGRES, SQLITE -> change("INSERT INTO " + row + " ON CONFLICT DO NOTHING", values);
+      case MYSQL -> change("INSERT IGNORE INTO " + row, values);
+      case H2 -> changeUnlessDuplicate("INSERT INTO " + row, values);
+    };
+  }
+
+  // H2 has the other forms only in its compatibility modes, but its transactions survive an error.
+  private boolean changeUnlessDuplicate(String sql, Object... values) throws SQLException {
+    try {
+      return change(sql, values);
+    } catch (SQLException e) {
+      if (DUPLICATE_KEY.equals(e.getSQLState())) {
+        return false;
+      }
+      throw e;
+    }
   }
 
   private boolean change(String sql, Object... values) throws SQLException {

@@ -26,13 +26,14 @@ final class MigrationGenerator {
 
   private MigrationGenerator() {}
 
-  /** Takes the folder of the migrations and the folder of the classes. */
+  /** Takes the folders of the migrations, of the classes and of H2's migrations. */
   public static void main(String[] args) throws IOException {
     Path target = Path.of(args[1]);
     var changelog = new StringBuilder(CHANGELOG);
     for (Dialect dialect : Dialect.values()) {
       List<String> all = new ArrayList<>();
-      for (Path file : list(Path.of(args[0], Texts.lower(dialect.name())))) {
+      Path folder = dialect == Dialect.H2 ? Path.of(args[2]) : Path.of(args[0], Texts.lower(dialect.name()));
+      for (Path file : list(folder)) {
         String name = file.getFileName().toString();
         List<String> up = Files.readString(file).replace("{{doorbell}}", "auto").lines()
             .takeWhile(line -> !line.equals("-- +goose Down")).toList();
@@ -54,6 +55,7 @@ final class MigrationGenerator {
       case POSTGRES -> List.of("postgresql");
       case MYSQL -> List.of("mysql", "mariadb");
       case SQLITE -> List.of("sqlite");
+      case H2 -> List.of("h2");
     };
   }
 

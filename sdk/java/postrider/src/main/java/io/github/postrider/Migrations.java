@@ -11,7 +11,7 @@ import java.util.List;
  * The SQL of Postrider's tables. For the default names, the jar also has files for migration tools:
  *
  * <ul>
- *   <li>Flyway: {@code db/postrider/flyway/} and then postgresql, mysql, mariadb or sqlite
+ *   <li>Flyway: {@code db/postrider/flyway/} and then postgresql, mysql, mariadb, sqlite or h2
  *   <li>Liquibase: {@code db/postrider/liquibase/changelog.xml}
  * </ul>
  */

@@ -26,10 +26,14 @@ public final class Testing {
 
   /** Creates all tables in a database that has none, such as {@code jdbc:sqlite::memory:}, and commits. */
   public static void createTables(Connection connection, Names names) throws SQLException {
-    List<String> statements = Migrations.statements(Dialect.of(connection), names);
+    Dialect dialect = Dialect.of(connection);
+    List<String> statements = Migrations.statements(dialect, names);
     boolean autoCommit = connection.getAutoCommit();
     connection.setAutoCommit(false);
     try (Statement statement = connection.createStatement()) {
+      if (dialect == Dialect.H2 && !names.schema().isEmpty()) {
+        statement.execute(names.expand(dialect, "CREATE SCHEMA IF NOT EXISTS {{schema}}"));
+      }
       for (String sql : statements) {
         statement.execute(sql);
       }
@@ -51,7 +55,7 @@ public final class Testing {
       while (row.next()) {
         events.add(Event.builder(text(row.getObject("topic")))
             .id(UUID.fromString(row.getString("event_id")))
-            .key(text(row.getObject("key")))
+            .key(text(requireNonNullElse(row.getObject("key"), "")))
             .type(requireNonNullElse(row.getString("type"), ""))
             .body(row.getBytes("payload"))
             .contentType(row.getString("content_type"))
@@ -112,7 +116,7 @@ public final class Testing {
     }
     return switch (dialect) {
       case POSTGRES -> row.getObject(column, OffsetDateTime.class).toInstant();
-      case MYSQL -> row.getObject(column, LocalDateTime.class).toInstant(ZoneOffset.UTC);
+      case MYSQL, H2 -> row.getObject(column, LocalDateTime.class).toInstant(ZoneOffset.UTC);
       case SQLITE -> Instant.ofEpochMilli(row.getLong(column));
     };
   }

@@ -65,7 +65,7 @@ class OutboxTest extends DatabaseFixture {
         JsonNode at = want.get(Texts.lower(dialect.name()));
         Instant instant = switch (dialect) {
           case POSTGRES -> Vectors.time(at);
-          case MYSQL -> Instant.parse(at.asText().replace(' ', 'T') + "Z");
+          case MYSQL, H2 -> Instant.parse(at.asText().replace(' ', 'T') + "Z");
           case SQLITE -> Instant.ofEpochMilli(at.asLong());
         };
         assertEquals(instant, written().get(i).availableAt());

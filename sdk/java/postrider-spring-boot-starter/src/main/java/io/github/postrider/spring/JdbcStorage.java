@@ -3,18 +3,29 @@ package io.github.postrider.spring;
 import io.github.postrider.Inbox;
 import io.github.postrider.Outbox;
 import io.github.postrider.Received;
+import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.Objects;
+import javax.sql.DataSource;
+import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
 
 /** Writes and claims on the connection of a JDBC or JPA transaction. */
 final class JdbcStorage implements Storage {
+  private final DataSource source;
+
+  JdbcStorage(PlatformTransactionManager manager) {
+    source = Objects.requireNonNull(TransactionManagers.dataSource(manager));
+  }
+
   @Override
   public Writer writer(Outbox outbox) {
+    var tables = new H2Tables(source, outbox.names());
     return (transaction, events) -> {
       transaction.flushEntities();
       try {
-        return outbox.write(transaction.connection(), events.get());
+        return outbox.write(tables.prepare(transaction.connection()), events.get());
       } catch (SQLException e) {
         throw SqlErrors.translate("write to the outbox", e);
       }
@@ -23,12 +34,14 @@ final class JdbcStorage implements Storage {
 
   @Override
   public Claimer claimer(Inbox inbox) {
+    var tables = new H2Tables(source, inbox.names());
     return new Claimer() {
       @Override
       public <X extends Exception> boolean process(
           OpenTransaction transaction, Received event, SpringInbox.Handler<X> handler) throws X {
         try {
-          return inbox.<X>process(transaction.connection(), event, (unused, claimed) -> handler.handle(claimed));
+          Connection connection = tables.prepare(transaction.connection());
+          return inbox.<X>process(connection, event, (unused, claimed) -> handler.handle(claimed));
         } catch (SQLException e) {
           throw SqlErrors.translate("apply event " + event.id(), e);
         }

@@ -62,6 +62,7 @@ public final class PostriderFlyway {
         case POSTGRES -> "postgresql";
         case MYSQL -> "mysql";
         case SQLITE -> "sqlite";
+        case H2 -> "h2";
       };
     } catch (SQLException e) {
       throw new FlywayException("cannot identify the database for Postrider's migrations", e);

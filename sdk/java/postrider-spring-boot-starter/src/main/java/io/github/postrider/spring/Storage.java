@@ -17,7 +17,7 @@ import org.springframework.transaction.TransactionDefinition;
 interface Storage {
   static Storage of(PlatformTransactionManager manager) {
     Object factory = TransactionManagers.mongoFactory(manager);
-    return factory == null ? new JdbcStorage() : new MongoStorage(factory);
+    return factory == null ? new JdbcStorage(manager) : new MongoStorage(factory);
   }
 
   Writer writer(Outbox outbox);
