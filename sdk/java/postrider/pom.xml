@@ -118,6 +118,7 @@
         <configuration>
           <excludes>
             <exclude>**/MigrationGenerator*</exclude>
+            <exclude>**/MigrationTraces*</exclude>
           </excludes>
           <archive>
             <manifestEntries>

@@ -32,31 +32,26 @@ final class MigrationGenerator {
     var changelog = new StringBuilder(CHANGELOG);
     for (Dialect dialect : Dialect.values()) {
       List<String> all = new ArrayList<>();
+      var traces = new MigrationTraces(dialect);
+      var queries = new StringBuilder();
       Path folder = dialect == Dialect.H2 ? Path.of(args[2]) : Path.of(args[0], Texts.lower(dialect.name()));
       for (Path file : list(folder)) {
         String name = file.getFileName().toString();
         List<String> up = Files.readString(file).replace("{{doorbell}}", "auto").lines()
             .takeWhile(line -> !line.equals("-- +goose Down")).toList();
-        for (String vendor : vendors(dialect)) {
+        for (String vendor : Migrations.vendors(dialect)) {
           String versioned = name.replaceFirst("0*(\\d+)_", "V$1__");
           write(target.resolve("db/postrider/flyway/" + vendor + "/" + versioned), flyway(dialect, up));
         }
-        changelog.append(changeSet(dialect, name.replace(".sql", ""), split(up)));
+        String trace = traces.next(split(up));
+        queries.append(name.replaceFirst("0*(\\d+)_.*", "$1") + " " + trace + "\n");
+        changelog.append(changeSet(dialect, name.replace(".sql", ""), trace, split(up)));
         all.addAll(split(up));
       }
+      write(target.resolve(Migrations.tracesResource(dialect)), queries.toString());
       write(target.resolve(Migrations.resource(dialect)), String.join(Migrations.SEPARATOR, all));
     }
     write(target.resolve("db/postrider/liquibase/changelog.xml"), changelog + "</databaseChangeLog>\n");
-  }
-
-  /** Returns the names that Spring Boot and Liquibase have for the dialect's databases. */
-  private static List<String> vendors(Dialect dialect) {
-    return switch (dialect) {
-      case POSTGRES -> List.of("postgresql");
-      case MYSQL -> List.of("mysql", "mariadb");
-      case SQLITE -> List.of("sqlite");
-      case H2 -> List.of("h2");
-    };
   }
 
   /** Returns the same text as "postrider migrate print --format flyway". */
@@ -65,9 +60,13 @@ final class MigrationGenerator {
     return Names.DEFAULT.expand(dialect, text.stripTrailing() + "\n");
   }
 
-  private static String changeSet(Dialect dialect, String name, List<String> statements) {
+  private static String changeSet(Dialect dialect, String name, String trace, List<String> statements) {
     var xml = new StringBuilder("  <changeSet id=\"%s-%s\" author=\"postrider\" dbms=\"%s\">\n"
-        .formatted(Texts.lower(dialect.name()), name, String.join(",", vendors(dialect))));
+        .formatted(Texts.lower(dialect.name()), name, String.join(",", Migrations.vendors(dialect))));
+    // A precondition is no part of the checksum.
+    xml.append("    <preConditions onFail=\"MARK_RAN\" onSqlOutput=\"IGNORE\">\n")
+        .append("      <sqlCheck expectedResult=\"0\">" + trace + "</sqlCheck>\n")
+        .append("    </preConditions>\n");
     for (String statement : statements) {
       String sql = Names.DEFAULT.expand(dialect, statement).replace("&", "&amp;").replace("<", "&lt;");
       xml.append("    <sql splitStatements=\"false\" stripComments=\"false\">" + sql + "</sql>\n");

@@ -5,7 +5,13 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.UncheckedIOException;
+import java.sql.Connection;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.HashSet;
 import java.util.List;
+import java.util.Set;
 
 /**
  * The SQL of Postrider's tables. For the default names, the jar also has files for migration tools:
@@ -22,14 +28,52 @@ public final class Migrations {
 
   /** Returns the statements that create all tables in an existing schema. Run them in one transaction. */
   public static List<String> statements(Dialect dialect, Names names) {
-    try (InputStream in = Migrations.class.getResourceAsStream("/" + resource(dialect))) {
-      if (in == null) {
-        throw new IllegalStateException(resource(dialect) + " is missing from the class path");
+    return List.of(names.expand(dialect, read(resource(dialect))).split(SEPARATOR, -1));
+  }
+
+  /** Returns the numbers of the migrations that the tables show, whichever tool has applied them. */
+  static Set<String> applied(Connection connection) throws SQLException {
+    Dialect dialect = Dialect.of(connection);
+    String versionTable = Names.DEFAULT.expand(dialect, "{{version}}"); // The first migration creates it.
+    Set<String> applied = new HashSet<>();
+    for (String line : read(tracesResource(dialect)).lines().toList()) {
+      if (line.contains(versionTable) && !applied.contains("1")) {
+        continue;
       }
-      return List.of(names.expand(dialect, new String(in.readAllBytes(), UTF_8)).split(SEPARATOR, -1));
+      String[] trace = line.split(" ", 2);
+      try (Statement statement = connection.createStatement(); ResultSet row = statement.executeQuery(trace[1])) {
+        if (row.next() && row.getInt(1) == 1) {
+          applied.add(trace[0]);
+        }
+      }
+    }
+    return applied;
+  }
+
+  private static String read(String resource) {
+    try (InputStream in = Migrations.class.getResourceAsStream("/" + resource)) {
+      if (in == null) {
+        throw new IllegalStateException(resource + " is missing from the class path");
+      }
+      return new String(in.readAllBytes(), UTF_8);
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
+  }
+
+  /** Returns the names that Spring Boot and Liquibase have for the dialect's databases. */
+  static List<String> vendors(Dialect dialect) {
+    return switch (dialect) {
+      case POSTGRES -> List.of("postgresql");
+      case MYSQL -> List.of("mysql", "mariadb");
+      case SQLITE -> List.of("sqlite");
+      case H2 -> List.of("h2");
+    };
+  }
+
+  /** Names the file that has a line for each migration, with its number and the query that recognizes it. */
+  static String tracesResource(Dialect dialect) {
+    return "io/github/postrider/" + Texts.lower(dialect.name()) + ".traces";
   }
 
   static String resource(Dialect dialect) {

@@ -90,7 +90,7 @@ public record Names(String schema, String table, String prefix, String inbox) {
     return qualified && !qualifier.isEmpty() ? dialect.quote(qualifier) + "." + name : name;
   }
 
-  private String bare(String token) {
+  String bare(String token) {
     if (token.equals("outbox")) {
       return table;
     }

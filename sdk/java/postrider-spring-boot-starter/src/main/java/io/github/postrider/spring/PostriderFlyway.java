@@ -1,12 +1,10 @@
 package io.github.postrider.spring;
 
-import io.github.postrider.Dialect;
+import io.github.postrider.FlywayMigrations;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
-import java.sql.Connection;
 import java.sql.SQLException;
-import org.flywaydb.core.Flyway;
 import org.flywaydb.core.api.FlywayException;
 import org.flywaydb.core.api.callback.Callback;
 import org.flywaydb.core.api.callback.Context;
@@ -29,11 +27,11 @@ public final class PostriderFlyway {
 
   private static @Nullable Object invoke(Object proxy, Method method, Object[] arguments) throws Throwable {
     return switch (method.getName()) {
-      // Running earlier would make the application's Flyway refuse a schema that is no longer empty.
-      case "supports" -> arguments[0] == Event.AFTER_MIGRATE;
+      // Validation is the only event before Flyway checks that a new schema is empty.
+      case "supports" -> arguments[0] == Event.BEFORE_VALIDATE || arguments[0] == Event.AFTER_MIGRATE;
       case "canHandleInTransaction" -> false;
       case "handle" -> {
-        migrate((Context) arguments[1]);
+        handle((Event) arguments[0], (Context) arguments[1]);
         yield null;
       }
       case "getCallbackName", "toString" -> "postrider";
@@ -43,29 +41,15 @@ public final class PostriderFlyway {
     };
   }
 
-  private static void migrate(Context context) {
-    Flyway.configure(Dialect.class.getClassLoader())
-        .dataSource(context.getConfiguration().getDataSource())
-        .locations("classpath:db/postrider/flyway/" + vendor(context.getConnection()))
-        .failOnMissingLocations(true)
-        .placeholderReplacement(false)
-        .table("postrider_flyway_history")
-        .baselineOnMigrate(true)
-        .baselineVersion("0")
-        .load()
-        .migrate();
-  }
-
-  private static String vendor(Connection connection) {
+  private static void handle(Event event, Context context) {
     try {
-      return switch (Dialect.of(connection)) {
-        case POSTGRES -> "postgresql";
-        case MYSQL -> "mysql";
-        case SQLITE -> "sqlite";
-        case H2 -> "h2";
-      };
+      if (event == Event.BEFORE_VALIDATE) {
+        FlywayMigrations.prepare(context.getConfiguration());
+      } else {
+        FlywayMigrations.migrate(context.getConfiguration().getDataSource());
+      }
     } catch (SQLException e) {
-      throw new FlywayException("cannot identify the database for Postrider's migrations", e);
+      throw new FlywayException("cannot inspect the database for Postrider's migrations", e);
     }
   }
 }

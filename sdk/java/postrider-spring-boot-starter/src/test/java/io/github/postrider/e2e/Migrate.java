@@ -1,0 +1,53 @@
+package io.github.postrider.e2e;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import ch.qos.logback.classic.Level;
+import ch.qos.logback.classic.Logger;
+import io.github.postrider.FlywayMigrations;
+import io.github.postrider.spring.PostriderFlyway;
+import java.io.OutputStream;
+import liquibase.command.CommandScope;
+import org.flywaydb.core.Flyway;
+import org.slf4j.LoggerFactory;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
+
+/** Migrates databases as an application does at its start. Each argument is a step, "=" and a JDBC URL. */
+public final class Migrate {
+  private static final String CHANGELOG = "db/changelog/db.changelog-master.yaml";
+
+  private Migrate() {}
+
+  public static void main(String[] args) throws Exception {
+    ((Logger) LoggerFactory.getLogger(Logger.ROOT_LOGGER_NAME)).setLevel(Level.WARN);
+    System.setProperty("liquibase.analytics.enabled", "false");
+    for (String argument : args) {
+      System.out.println(argument);
+      String[] step = argument.split("=", 2);
+      var source = new DriverManagerDataSource(step[1]);
+      switch (step[0]) {
+        case "flyway" ->
+            Flyway.configure().dataSource(source).callbacks(PostriderFlyway.callback()).load().migrate();
+        case "old-flyway" -> Flyway.configure().dataSource(source).table("postrider_flyway_history")
+            .locations("db/postrider/flyway/" + step[1].split(":", 3)[1]).target("4").load().migrate();
+        case "only-flyway" -> FlywayMigrations.migrate(source);
+        case "liquibase" -> liquibase("update", step[1]).execute();
+        case "old-liquibase" -> {
+          liquibase("updateSql", step[1]).setOutput(OutputStream.nullOutputStream()).execute();
+          liquibase("updateCount", step[1]).addArgumentValue("count", 5).execute();
+        }
+        case "check" -> {
+          var jdbc = new JdbcTemplate(source);
+          assertThat(jdbc.queryForList("SELECT * FROM orders")).isEmpty();
+          assertThat(jdbc.queryForObject("SELECT version FROM outbox_version", Integer.class)).isGreaterThan(3);
+        }
+        default -> throw new IllegalArgumentException("unknown step " + step[0]);
+      }
+    }
+  }
+
+  private static CommandScope liquibase(String command, String url) throws Exception {
+    return new CommandScope(command).addArgumentValue("url", url).addArgumentValue("changelogFile", CHANGELOG);
+  }
+}

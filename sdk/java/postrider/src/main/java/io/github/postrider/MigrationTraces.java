@@ -1,0 +1,55 @@
+package io.github.postrider;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+
+/**
+ * Derives, for each migration, a query that returns 1 if any tool has applied it, and otherwise 0.
+ *
+ * <p>A migration is recognized by the last table that it creates, or else by the schema version that it sets.
+ * Any other migration is repeatable, and counts as applied only where it could undo a later version.
+ */
+final class MigrationTraces {
+  private static final Pattern TABLE = Pattern.compile("CREATE TABLE (?:IF NOT EXISTS )?\\{\\{(\\w+)}}");
+  private static final Pattern VERSION = Pattern.compile("UPDATE \\{\\{version}} SET version = (\\d+)");
+  private static final String STORED = "(SELECT max(version) FROM {{version}})";
+
+  private final Dialect dialect;
+  private String version = "1";
+
+  MigrationTraces(Dialect dialect) {
+    this.dialect = dialect;
+  }
+
+  /** Returns the query for the dialect's next migration. */
+  String next(List<String> statements) {
+    List<String> conditions = new ArrayList<>();
+    last(TABLE, statements).ifPresent(token -> conditions.add(exists(Names.DEFAULT.bare(token))));
+    Optional<String> set = last(VERSION, statements);
+    version = set.orElse(version);
+    // MySQL's DDL has no transactions, so a migration can have stopped after its last table.
+    if (set.isPresent() && (conditions.isEmpty() || dialect == Dialect.MYSQL)) {
+      conditions.add(STORED + " >= " + version);
+    }
+    String applied = conditions.isEmpty() ? STORED + " > " + version : String.join(" AND ", conditions);
+    return Names.DEFAULT.expand(dialect, "SELECT CASE WHEN " + applied + " THEN 1 ELSE 0 END");
+  }
+
+  private String exists(String table) {
+    return switch (dialect) {
+      case POSTGRES -> "to_regclass('public." + table + "') IS NOT NULL";
+      case MYSQL -> "EXISTS (SELECT 1 FROM information_schema.tables"
+          + " WHERE table_schema = DATABASE() AND table_name = '" + table + "')";
+      case SQLITE -> "EXISTS (SELECT 1 FROM sqlite_master WHERE name = '" + table + "')";
+      case H2 -> "1 = 0"; // Its migration is repeatable.
+    };
+  }
+
+  private static Optional<String> last(Pattern start, List<String> statements) {
+    return statements.stream().map(start::matcher).filter(Matcher::lookingAt).map(match -> match.group(1))
+        .reduce((unused, later) -> later);
+  }
+}
