@@ -22,7 +22,11 @@ final class JdbcStorage implements Storage {
   @Override
   public Writer writer(Outbox outbox) {
     var tables = new H2Tables(source, outbox.names());
-    return (transaction, events) -> {
+    return (transaction, payload, events) -> {
+      transaction.requireFlushable();
+      if (transaction.deferred().accepts(payload)) {
+        return transaction.deferred().add(outbox.prepare(events.get()));
+      }
       transaction.flushEntities();
       try {
         return outbox.write(tables.prepare(transaction.connection()), events.get());

@@ -40,6 +40,7 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
   private final @Nullable ConnectionHolder holder;
   private final boolean marked;
   private final boolean onMongo;
+  private final DeferredWrites deferred;
   private boolean suspended;
   private boolean sharesConnection;
   private boolean wrote;
@@ -47,11 +48,13 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
   private @Nullable String innerWriter;
 
   private OpenTransaction(
-      PlatformTransactionManager manager, String managerName, TransactionStatus status, RollbackProbe probe) {
+      PlatformTransactionManager manager, String managerName, TransactionStatus status, RollbackProbe probe,
+      boolean deferBulkWrites) {
     onMongo = TransactionManagers.mongoFactory(manager) != null;
     this.manager = manager;
     this.managerName = managerName;
     this.status = status;
+    deferred = new DeferredWrites(manager, deferBulkWrites);
     holder = boundHolder(manager);
     marked = holder != null && !status.isReadOnly() && probe.mark(holder);
   }
@@ -66,8 +69,9 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
   }
 
   static void track(
-      PlatformTransactionManager manager, String managerName, TransactionStatus status, RollbackProbe probe) {
-    var transaction = new OpenTransaction(manager, managerName, status, probe);
+      PlatformTransactionManager manager, String managerName, TransactionStatus status, RollbackProbe probe,
+      boolean deferBulkWrites) {
+    var transaction = new OpenTransaction(manager, managerName, status, probe, deferBulkWrites);
     for (OpenTransaction outer : OPEN.get()) {
       if (outer.uses(transaction.holder)) {
         outer.sharesConnection = true;
@@ -92,6 +96,9 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
       }
       return;
     }
+    if (!status.isGlobalRollbackOnly() && !current.deferred.isEmpty()) {
+      current.flushEntities();
+    }
     try {
       if (status.isGlobalRollbackOnly()) {
         // If a callback set this flag, Spring's JDBC manager commits and then reports a rollback.
@@ -104,6 +111,19 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
       throw SqlErrors.translate(
           "the transaction failed or ended before its commit (hint: let database errors such as deadlocks"
               + " propagate, and run no DDL in a MySQL transaction)", e);
+    }
+  }
+
+  /** Inserts the events that the current transaction has deferred, if there are any. */
+  static void insertDeferred() {
+    OpenTransaction current = OPEN.get().peek();
+    if (current != null && !current.suspended && !current.deferred.isEmpty()) {
+      try {
+        current.flushEntities();
+      } catch (RuntimeException e) {
+        current.preventCommit();
+        throw e;
+      }
     }
   }
 
@@ -154,18 +174,27 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
         "\"" + managerName + "\" does not expose its JDBC connection (hint: configure a JpaVendorAdapter)");
   }
 
-  /** Sends the ORM's delayed statements, so that their rows are locked before an event draws its id. */
-  void flushEntities() {
+  DeferredWrites deferred() {
+    return deferred;
+  }
+
+  /** Refuses a write whose entities cannot be flushed. */
+  void requireFlushable() {
     if (manager instanceof DataSourceTransactionManager) {
       UnsavedEntities.refuse(managerName);
-      return;
-    }
-    if (insideHibernate()) {
+    } else if (insideHibernate()) {
       throw new IllegalStateException(
           "an entity callback cannot write an event, because Hibernate cannot flush there"
               + " (hint: write it in the service method)");
     }
-    status.flush();
+  }
+
+  /** Sends the ORM's delayed statements, which lock their rows, and then the events that waited for that. */
+  void flushEntities() {
+    if (!(manager instanceof DataSourceTransactionManager)) {
+      status.flush();
+      deferred.insert(connection());
+    }
   }
 
   /** Makes the commit fail even if the caller catches the exception, as a failed inner method does. */
@@ -213,6 +242,18 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
   @Override
   public void resume() {
     suspended = false;
+  }
+
+  // A rollback to the savepoint must undo exactly the events that were written after it.
+  @Override
+  public void savepoint(Object savepoint) {
+    deferred.disable();
+    if (!deferred.isEmpty()) {
+      preventCommit();
+      throw new IllegalStateException(
+          "a savepoint cannot follow deferred events (hint: use Propagation.NESTED, or set"
+              + " postrider.defer-bulk-writes=false)");
+    }
   }
 
   @Override

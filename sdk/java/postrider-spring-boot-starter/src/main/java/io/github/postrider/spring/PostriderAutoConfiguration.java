@@ -14,6 +14,7 @@ import org.springframework.boot.sql.init.dependency.DependsOnDatabaseInitializat
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Lazy;
+import org.springframework.core.env.Environment;
 import org.springframework.util.ClassUtils;
 
 /**
@@ -26,8 +27,8 @@ public final class PostriderAutoConfiguration {
   PostriderAutoConfiguration() {}
 
   @Bean
-  static TransactionTracker postriderTransactionTracker() {
-    return new TransactionTracker();
+  static TransactionTracker postriderTransactionTracker(Environment environment) {
+    return new TransactionTracker(environment);
   }
 
   @Bean

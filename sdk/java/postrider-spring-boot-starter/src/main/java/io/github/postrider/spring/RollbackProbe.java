@@ -20,8 +20,9 @@ final class RollbackProbe {
   private final PlatformTransactionManager manager;
   private volatile boolean unsuitable;
 
-  RollbackProbe(PlatformTransactionManager manager) {
+  RollbackProbe(PlatformTransactionManager manager, boolean savepoint) {
     this.manager = manager;
+    unsuitable = !savepoint;
   }
 
   /** Sets a savepoint at the start of a MySQL transaction, and reports whether it did. */

@@ -7,6 +7,7 @@ import io.github.postrider.Received;
 import java.util.List;
 import java.util.UUID;
 import java.util.function.Supplier;
+import org.jspecify.annotations.Nullable;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 
@@ -35,9 +36,9 @@ interface Storage {
     return false;
   }
 
-  /** Inserts events. It asks for them only after an ORM's delayed changes are sent. */
+  /** Inserts events. If the payload holds entities, it asks for the events only after a flush. */
   interface Writer {
-    List<UUID> write(OpenTransaction transaction, Supplier<List<Event>> events);
+    List<UUID> write(OpenTransaction transaction, @Nullable Object payload, Supplier<List<Event>> events);
   }
 
   /** Claims an event and runs the handler, or returns false for a duplicate or stale event. */

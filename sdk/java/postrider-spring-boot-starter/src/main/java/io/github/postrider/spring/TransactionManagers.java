@@ -77,7 +77,7 @@ final class TransactionManagers {
     return HAS_MONGODB ? MongoStorage.factoryOf(target(manager)) : null;
   }
 
-  private static Object target(PlatformTransactionManager manager) {
+  static Object target(PlatformTransactionManager manager) {
     return Objects.requireNonNullElse(AopProxyUtils.getSingletonTarget(manager), manager);
   }
 

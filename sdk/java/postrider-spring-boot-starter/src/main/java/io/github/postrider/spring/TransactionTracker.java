@@ -4,6 +4,7 @@ import java.util.ArrayList;
 import org.jspecify.annotations.Nullable;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.core.PriorityOrdered;
+import org.springframework.core.env.Environment;
 import org.springframework.transaction.ConfigurableTransactionManager;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionExecution;
@@ -14,12 +15,21 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 
 /** Makes every transaction manager bean report the transactions that it begins. */
 final class TransactionTracker implements BeanPostProcessor, PriorityOrdered {
+  private final boolean savepoint;
+  private final boolean deferBulkWrites;
+
+  // A post-processor is created before PostriderProperties can be bound.
+  TransactionTracker(Environment environment) {
+    savepoint = environment.getProperty("postrider.savepoint", Boolean.class, true);
+    deferBulkWrites = environment.getProperty("postrider.defer-bulk-writes", Boolean.class, true);
+  }
+
   @Override
   public Object postProcessBeforeInitialization(Object bean, String name) {
     if (bean instanceof PlatformTransactionManager manager
         && bean instanceof ConfigurableTransactionManager configurable) {
       var listeners = new ArrayList<>(configurable.getTransactionExecutionListeners());
-      listeners.add(new Listener(manager, name, new RollbackProbe(manager)));
+      listeners.add(new Listener(manager, name, new RollbackProbe(manager, savepoint), deferBulkWrites));
       configurable.setTransactionExecutionListeners(listeners);
     }
     return bean;
@@ -30,12 +40,15 @@ final class TransactionTracker implements BeanPostProcessor, PriorityOrdered {
     return LOWEST_PRECEDENCE;
   }
 
-  private record Listener(PlatformTransactionManager manager, String name, RollbackProbe probe)
+  private record Listener(
+      PlatformTransactionManager manager, String name, RollbackProbe probe, boolean deferBulkWrites)
       implements TransactionExecutionListener {
     @Override
     public void beforeBegin(TransactionExecution execution) {
       if (execution.isNewTransaction()) {
         OpenTransaction.checkBegin(manager);
+      } else if (execution.isNested()) {
+        OpenTransaction.insertDeferred();
       }
     }
 
@@ -45,7 +58,7 @@ final class TransactionTracker implements BeanPostProcessor, PriorityOrdered {
           && execution.isNewTransaction()
           && execution instanceof TransactionStatus status
           && TransactionSynchronizationManager.isSynchronizationActive()) {
-        OpenTransaction.track(manager, name, status, probe);
+        OpenTransaction.track(manager, name, status, probe, deferBulkWrites);
       }
     }
 

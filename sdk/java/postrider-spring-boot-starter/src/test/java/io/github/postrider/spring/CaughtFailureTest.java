@@ -10,9 +10,11 @@ import io.github.postrider.ValidationException;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.Stream;
+import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
+import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.dao.DataAccessException;
 import org.springframework.transaction.UnexpectedRollbackException;
 
@@ -67,6 +69,19 @@ class CaughtFailureTest {
     };
     assertThatThrownBy(() -> shop.service().required(pay)).isInstanceOf(DataAccessException.class);
     assertThat(shop.events(id)).isEmpty();
+  }
+
+  @ParameterizedTest
+  @ValueSource(booleans = {true, false})
+  void onlyMySqlSetsASavepointAndAPropertyTurnsItOff(boolean savepoint) {
+    try (var context = new SmallContext()) {
+      context.addManager("manager", Shop.JDBC.bean(DataSource.class));
+      context.set("postrider.savepoint", Boolean.toString(savepoint));
+      context.refresh();
+      Throwable missing = catchThrowable(() ->
+          context.inTransaction("manager", () -> Shop.JDBC.jdbc().execute("RELEASE SAVEPOINT postrider_begin")));
+      assertThat(missing == null).isEqualTo(savepoint && Shop.JDBC.url().startsWith("jdbc:mysql:"));
+    }
   }
 
   private static void beforeCommit(Shop shop, Runnable work) {
