@@ -76,6 +76,9 @@ has "the Python library" "$(python3 -m zipfile -l "$dist"/postrider-*-py3-none-a
 has "the TypeScript library" "$(tar -tzf "$dist/postrider-${version%%+*}.tgz")" '^package/dist/index\.d\.ts$'
 has "the Java library" "$(python3 -m zipfile -l "$dist/postrider-${version%%+*}.jar")" '^db/postrider/liquibase/changelog\.xml '
 has "the Maven repository" "$(tar -tzf "$dist"/postrider-maven-*.tar.gz)" '/postrider-parent-.*\.pom$'
+mkdir maven; tar -xzf "$dist"/postrider-maven-*.tar.gz -C maven
+jars=$dist/postrider-${version%%+*}.jar:$(echo maven/io/github/postrider/postrider-bin/*/*.jar)
+java -cp "$jars" io.github.postrider.Command version | grep -F "v$version" || die "the jar of postrider-bin does not run version $version"
 
 echo "== image"
 mkdir oci; tar -xf "$name.oci.tar" -C oci

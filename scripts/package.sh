@@ -39,6 +39,6 @@ PACKAGE_VERSION=$version goreleaser release --snapshot --skip=sbom --timeout 2h 
 rm -rf dist; mkdir dist
 mv "$tmp/dist/postrider_${version}_${os}_$arch".* dist/
 for library in python typescript; do VERSION=$version "scripts/sdk-$library.sh" package "$PWD/dist" "$tmp"/dist/*/postrider >/dev/null; done
-VERSION=$version scripts/sdk-java.sh package dist
+VERSION=$version scripts/sdk-java.sh package dist "$tmp"/dist/*/postrider
 (cd dist && { sha256sum postrider* 2>/dev/null || shasum -a 256 postrider*; } >checksums.txt)
 ls -1 dist/*

@@ -5,7 +5,9 @@
 #   lint             runs Error Prone on all modules and their tests, and NullAway on the main source
 #   mvn ARGUMENT...  runs Maven in the current folder, with that repository
 #   copy DIR         copies what a build reads, so that DIR/sdk/java builds outside the checkout
-#   package DIR      writes the jars, and an archive that holds them in the layout of a Maven repository
+#   package DIR [BINARY]
+#                    writes the jars, and an archive that holds them in the layout of a Maven repository;
+#                    BINARY is the command for this platform, which the archive then has as postrider-bin
 #   classpath [KIND] builds the starter's tests if needed, and prints a class path: "service" (the default)
 #                    for io.github.postrider.e2e.OrderService, or "boot3" or "boot4" for the test suite
 #   bench URL...     compares a write with a hand-written INSERT; each JDBC URL names an empty database
@@ -56,10 +58,11 @@ copy)
 	copy "${2:?usage: $0 copy DIR}"
 	;;
 package)
-	out=$(mkdir -p "${2:?usage: $0 package DIR}" && cd "$2" && pwd)
+	out=$(mkdir -p "${2:?usage: $0 package DIR [BINARY]}" && cd "$2" && pwd)
 	version=${VERSION:-0.0.0-devel}; version=${version%%+*}
+	binary=${3:+$(cd "$(dirname "$3")" && pwd)/${3##*/}}
 	need_deps; enter_copy
-	sed -i.bak "s/0\.0\.0-SNAPSHOT/$version/" pom.xml */pom.xml
+	sed -i.bak "s/0\.0\.0-SNAPSHOT/$version/" pom.xml */pom.xml postrider-bin.pom
 	quietly mvn -B -o -Dmaven.test.skip package
 	# lay_out ARTIFACT FILE EXTENSION
 	lay_out() { dir=$tmp/io/github/postrider/$1/$version; mkdir -p "$dir"; cp "$2" "$dir/$1-$version.$3"; }
@@ -69,6 +72,13 @@ package)
 		lay_out "$module" "$pom" pom; lay_out "$module" "$jar" jar
 		cp "$jar" "$out"
 	done
+	if [ -n "$binary" ]; then
+		platform=bin/postrider-bin/$(go env GOHOSTOS)-$(go env GOHOSTARCH)
+		mkdir -p "$platform" bin/META-INF
+		cp "$binary" "$platform/postrider"; cp "$root/LICENSE" "$root/NOTICE" bin/META-INF
+		jar --create --file bin.jar --date 2026-01-01T00:00:00Z -C bin .
+		lay_out postrider-bin postrider-bin.pom pom; lay_out postrider-bin bin.jar jar
+	fi
 	tar -czf "$out/postrider-maven-$version.tar.gz" -C "$tmp" io/github/postrider
 	;;
 classpath)
@@ -103,5 +113,5 @@ bench)
 	quietly mvn -B -o test-compile dependency:build-classpath -Dmdep.outputFile=classpath
 	for url; do java -cp "target/classes:target/test-classes:$(cat classpath)" io.github.postrider.WriteBenchmark "$url"; done
 	;;
-*) die "usage: $0 deps|lint|mvn ARGUMENT...|copy DIR|package DIR|classpath [KIND]|bench URL..." ;;
+*) die "usage: $0 deps|lint|mvn ARGUMENT...|copy DIR|package DIR [BINARY]|classpath [KIND]|bench URL..." ;;
 esac

@@ -49,6 +49,12 @@ func TestSpring(t *testing.T) {
 		})
 	}
 	t.Run("without optional libraries", runOrderService)
+	t.Run("with a relay", func(t *testing.T) {
+		tier.Full(t)
+		_, jdbc := springDatabase(t, "postgresql")
+		runJUnit(t, "boot4", mongoLibraries+"|r2dbc|liquibase|jooq|jpa|hibernate", "io.github.postrider.relay",
+			"SPRING_DATASOURCE_URL="+jdbc, "POSTRIDER_RELAY_COMMAND="+testenv.Command(t))
+	})
 	t.Run("with SQL and MongoDB", func(t *testing.T) {
 		tier.Full(t)
 		postgres := testenv.Postgres(t).Database(t, testenv.Migrated(outbox.Names{}))

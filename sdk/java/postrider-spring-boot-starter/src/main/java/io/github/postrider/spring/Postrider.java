@@ -26,7 +26,7 @@ public class Postrider {
 
   /** Returns the outbox of this factory's database. */
   public SpringOutbox outbox() {
-    return new SpringOutbox(TransactionManagers.requireSupported(manager.get()), writer, serializer);
+    return new SpringOutbox(manager(), writer, serializer);
   }
 
   /** Returns the inbox of a consumer. Each consumer name applies an event once. */
@@ -38,6 +38,10 @@ public class Postrider {
   public SpringInbox inbox(String consumer, Consumer<Inbox.Builder> options) {
     Inbox.Builder builder = Inbox.builder(consumer).names(writer.names());
     options.accept(builder);
-    return new SpringInbox(TransactionManagers.requireSupported(manager.get()), builder.build());
+    return new SpringInbox(manager(), builder.build());
+  }
+
+  PlatformTransactionManager manager() {
+    return TransactionManagers.requireSupported(manager.get());
   }
 }

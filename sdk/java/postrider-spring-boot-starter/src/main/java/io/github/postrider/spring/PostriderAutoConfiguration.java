@@ -62,6 +62,12 @@ public final class PostriderAutoConfiguration {
     return postrider.outbox();
   }
 
+  @Bean
+  @ConditionalOnMissingBean
+  DevelopmentRelay postriderRelay(PostriderProperties properties, Postrider postrider) {
+    return new DevelopmentRelay(properties, postrider::manager);
+  }
+
   // A parent context also receives its children's events, so a second listener would write them twice.
   @Bean
   @ConditionalOnMissingBean

@@ -15,7 +15,16 @@ record PostriderProperties(
     @DefaultValue("") String inbox,
     @DefaultValue("1MB") DataSize maxPayload,
     @DefaultValue("32KB") DataSize maxHeaders,
-    @DefaultValue("true") boolean trace) {
+    @DefaultValue("true") boolean trace,
+    @DefaultValue Relay relay) {
+
+  /** The relay that runs beside the application if it has a broker or a configuration file. */
+  record Relay(
+      @DefaultValue("true") boolean enabled,
+      @DefaultValue("") String broker,
+      @DefaultValue("") String config,
+      @DefaultValue("") String database,
+      @DefaultValue("") String command) {}
 
   Names names() {
     return new Names(schema, table, prefix, inbox);
