@@ -24,7 +24,9 @@ const (
 	mongoLibraries = `mongo|bson`
 	jdbcLibraries  = `jdbc|Hikari|spring-boot-sql|` + optionalSQLLibraries
 	// The starter does not bring these.
-	optionalSQLLibraries = `postgresql|mysql|jpa|persistence-api|hibernate|jooq|flyway|liquibase|r2dbc|spring-orm|spring-aspects`
+	optionalSQLLibraries = `postgresql|mysql|^h2-|jpa|persistence-api|hibernate|jooq|flyway|liquibase|r2dbc|spring-orm|spring-aspects`
+	// An application with only JDBC and Flyway starts faster without these.
+	unusedByPlainJDBC = mongoLibraries + `|r2dbc|liquibase|jooq|jpa|hibernate|spring-data|boot-data|aspect`
 )
 
 // Both versions of Spring Boot run the same class files, which are compiled for 3.5.
@@ -43,6 +45,12 @@ func TestSpring(t *testing.T) {
 				}
 			})
 		}
+		t.Run(boot+"/h2", func(t *testing.T) {
+			if boot != "boot4" {
+				tier.Full(t)
+			}
+			runJUnit(t, boot, unusedByPlainJDBC, "io.github.postrider.guide")
+		})
 		t.Run(boot+"/without a JDBC driver", func(t *testing.T) {
 			tier.Full(t)
 			runJUnit(t, boot, optionalSQLLibraries, "io.github.postrider.driverless", "POSTRIDER_JAVA_MONGODB="+mongotest.MigratedURL(t))
@@ -52,7 +60,7 @@ func TestSpring(t *testing.T) {
 	t.Run("with a relay", func(t *testing.T) {
 		tier.Full(t)
 		_, jdbc := springDatabase(t, "postgresql")
-		runJUnit(t, "boot4", mongoLibraries+"|r2dbc|liquibase|jooq|jpa|hibernate", "io.github.postrider.relay",
+		runJUnit(t, "boot4", unusedByPlainJDBC, "io.github.postrider.relay",
 			"SPRING_DATASOURCE_URL="+jdbc, "POSTRIDER_RELAY_COMMAND="+testenv.Command(t))
 	})
 	t.Run("with SQL and MongoDB", func(t *testing.T) {

@@ -3,6 +3,9 @@ package io.github.postrider;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.mongodb.MongoClientSettings;
+import com.mongodb.client.ClientSession;
+import com.mongodb.client.FindIterable;
+import com.mongodb.client.MongoCollection;
 import com.mongodb.client.MongoDatabase;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -19,12 +22,21 @@ public final class MongoTesting {
 
   /** Returns the committed events that wait in the outbox, in order and with their ids. */
   public static List<Event> written(MongoDatabase database, Names names) {
+    return events(outbox(database, names).find());
+  }
+
+  /** Starts to watch what the session sees in the outbox, including its own uncommitted events. */
+  public static WrittenEvents watch(MongoDatabase database, ClientSession session, Names names) {
+    return new WrittenEvents(() -> events(outbox(database, names).find(session)));
+  }
+
+  private static MongoCollection<BsonDocument> outbox(MongoDatabase database, Names names) {
     return database.withCodecRegistry(MongoClientSettings.getDefaultCodecRegistry())
-        .getCollection(names.table(), BsonDocument.class)
-        .find()
-        .sort(new BsonDocument("seq", new BsonInt32(1)))
-        .map(MongoTesting::event)
-        .into(new ArrayList<>());
+        .getCollection(names.table(), BsonDocument.class);
+  }
+
+  private static List<Event> events(FindIterable<BsonDocument> found) {
+    return found.sort(new BsonDocument("seq", new BsonInt32(1))).map(MongoTesting::event).into(new ArrayList<>());
   }
 
   private static Event event(BsonDocument document) {

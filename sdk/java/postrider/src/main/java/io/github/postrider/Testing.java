@@ -69,6 +69,11 @@ public final class Testing {
     return events;
   }
 
+  /** Starts to watch what the connection sees in the outbox, including its own uncommitted events. */
+  public static WrittenEvents watch(Connection connection, Names names) {
+    return new WrittenEvents(() -> written(connection, names));
+  }
+
   /** Returns the event as a consumer receives it, from the source "test". It gets an id if it has none. */
   public static Received received(Event event) {
     Map<String, String> attributes = Map.of(
@@ -86,6 +91,10 @@ public final class Testing {
 
   /** Returns the headers of a webhook request that is signed now. Its body is the event's payload. */
   public static Map<String, String> webhookHeaders(Received event, String secret) {
+    return signedHeaders(event, Webhook.signed(secret));
+  }
+
+  static Map<String, String> signedHeaders(Received event, Webhook webhook) {
     Map<String, String> headers = new HashMap<>();
     event.attributes().forEach((name, value) -> headers.put("ce-" + name, percentEncode(value)));
     event.headers().forEach((name, value) -> headers.put(name, percentEncode(value)));
@@ -98,7 +107,7 @@ public final class Testing {
     byte[] body = requireNonNullElse(event.payload(), new byte[0]);
     headers.put(Webhook.ID, id);
     headers.put(Webhook.TIMESTAMP, timestamp);
-    headers.put(Webhook.SIGNATURE, String.join(" ", Webhook.signed(secret).sign(id, timestamp, body)));
+    headers.put(Webhook.SIGNATURE, String.join(" ", webhook.sign(id, timestamp, body)));
     return headers;
   }
 

@@ -5,11 +5,14 @@ import io.github.postrider.Names;
 import io.github.postrider.Testing;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.concurrent.atomic.AtomicBoolean;
 import javax.sql.DataSource;
 import org.apache.commons.logging.LogFactory;
 
 /** Creates the tables in H2 at their first use, because "postrider migrate up" cannot reach a test's database. */
 final class H2Tables {
+  private static final AtomicBoolean WARNED = new AtomicBoolean();
+
   private final DataSource source;
   private final Names names;
   private volatile boolean checked;
@@ -23,7 +26,9 @@ final class H2Tables {
   Connection prepare(Connection connection) throws SQLException {
     if (!checked) {
       if (Dialect.of(connection) == Dialect.H2) {
-        LogFactory.getLog(H2Tables.class).warn("the database is H2, which suits only tests: no relay can read it");
+        if (!WARNED.getAndSet(true)) {
+          LogFactory.getLog(H2Tables.class).warn("the database is H2, which suits only tests: no relay can read it");
+        }
         // DDL would commit the application's transaction.
         try (Connection other = source.getConnection()) {
           Testing.createTables(other, names);

@@ -1,12 +1,18 @@
 package io.github.postrider.spring;
 
+import io.github.postrider.Event;
 import io.github.postrider.Inbox;
+import io.github.postrider.Names;
 import io.github.postrider.Outbox;
 import io.github.postrider.Received;
+import io.github.postrider.Testing;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.List;
 import java.util.Objects;
+import java.util.concurrent.Callable;
 import javax.sql.DataSource;
+import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
@@ -49,6 +55,20 @@ final class JdbcStorage implements Storage {
         } catch (SQLException e) {
           throw SqlErrors.translate("apply event " + event.id(), e);
         }
+      }
+    };
+  }
+
+  @Override
+  public Callable<List<Event>> reader(Names names) {
+    var tables = new H2Tables(source, names);
+    return () -> {
+      OpenTransaction.insertDeferred();
+      Connection connection = DataSourceUtils.getConnection(source);
+      try {
+        return Testing.written(tables.prepare(connection), names);
+      } finally {
+        DataSourceUtils.releaseConnection(connection, source);
       }
     };
   }

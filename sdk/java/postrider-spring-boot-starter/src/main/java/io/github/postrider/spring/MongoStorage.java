@@ -3,9 +3,12 @@ package io.github.postrider.spring;
 import com.mongodb.MongoException;
 import com.mongodb.client.ClientSession;
 import com.mongodb.client.MongoDatabase;
+import io.github.postrider.Event;
 import io.github.postrider.Inbox;
 import io.github.postrider.MongoInbox;
 import io.github.postrider.MongoOutbox;
+import io.github.postrider.MongoTesting;
+import io.github.postrider.Names;
 import io.github.postrider.NoTransactionException;
 import io.github.postrider.Outbox;
 import io.github.postrider.Received;
@@ -13,11 +16,13 @@ import java.lang.reflect.Method;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Function;
 import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 import org.springframework.data.mongodb.MongoDatabaseFactory;
+import org.springframework.data.mongodb.MongoDatabaseUtils;
 import org.springframework.data.mongodb.MongoTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.interceptor.DefaultTransactionAttribute;
@@ -66,6 +71,11 @@ final class MongoStorage implements Storage {
         }
       }
     };
+  }
+
+  @Override
+  public Callable<List<Event>> reader(Names names) {
+    return () -> MongoTesting.written(MongoDatabaseUtils.getDatabase(factory), names);
   }
 
   @Override

@@ -1,11 +1,13 @@
 package io.github.postrider.spring;
 
 import io.github.postrider.Event;
+import io.github.postrider.Names;
 import io.github.postrider.Outbox;
 import java.io.IOException;
 import java.util.EventObject;
 import java.util.List;
 import java.util.UUID;
+import java.util.concurrent.Callable;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 import org.springframework.transaction.PlatformTransactionManager;
@@ -21,11 +23,13 @@ import org.springframework.transaction.PlatformTransactionManager;
 public class SpringOutbox {
   private final PlatformTransactionManager manager;
   private final Storage.Writer writer;
+  private final Names names;
   private final PayloadSerializer serializer;
 
   SpringOutbox(PlatformTransactionManager manager, Outbox writer, PayloadSerializer serializer) {
     this.manager = manager;
     this.writer = Storage.of(manager).writer(writer);
+    names = writer.names();
     this.serializer = serializer;
   }
 
@@ -51,6 +55,10 @@ public class SpringOutbox {
 
   UUID writeObject(Supplier<Event.Builder> event, Object payload) {
     return insert(payload, () -> List.of(withPayload(event.get(), payload))).get(0);
+  }
+
+  Callable<List<Event>> reader() {
+    return Storage.of(manager).reader(names);
   }
 
   static String keyText(@Nullable Object key) {

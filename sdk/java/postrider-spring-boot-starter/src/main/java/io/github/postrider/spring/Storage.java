@@ -2,10 +2,12 @@ package io.github.postrider.spring;
 
 import io.github.postrider.Event;
 import io.github.postrider.Inbox;
+import io.github.postrider.Names;
 import io.github.postrider.Outbox;
 import io.github.postrider.Received;
 import java.util.List;
 import java.util.UUID;
+import java.util.concurrent.Callable;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 import org.springframework.transaction.PlatformTransactionManager;
@@ -24,6 +26,9 @@ interface Storage {
   Writer writer(Outbox outbox);
 
   Claimer claimer(Inbox inbox);
+
+  /** Reads the outbox for a test, in the current transaction if there is one. */
+  Callable<List<Event>> reader(Names names);
 
   /** Describes the transaction that an inbox begins for itself. */
   TransactionDefinition inboxTransaction();

@@ -96,8 +96,25 @@ public final class WebhookHandler implements HandlerFunction<ServerResponse> {
     } catch (DecodeException e) {
       return refuse(400, e.getMessage());
     }
-    inbox.processAndCommit(topic.isEmpty() ? event : event.withTopic(topic), handler);
+    inbox.processAndCommit(named(event), handler);
     return ServerResponse.noContent().build();
+  }
+
+  Webhook webhook() {
+    return webhook;
+  }
+
+  /** Joins the current transaction, so that the handler sees a test's data and rolls back with it. */
+  int receiveInTest(Map<String, String> headers, byte[] body) throws Exception {
+    if (body.length > maxBody) {
+      return 413;
+    }
+    inbox.process(named(webhook.receive(headers, body)), handler);
+    return 204;
+  }
+
+  private Received named(Received event) {
+    return topic.isEmpty() ? event : event.withTopic(topic);
   }
 
   private static Map<String, String> headers(HttpServletRequest request) {

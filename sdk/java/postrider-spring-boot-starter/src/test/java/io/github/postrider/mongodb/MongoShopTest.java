@@ -7,19 +7,23 @@ import static org.springframework.transaction.TransactionDefinition.PROPAGATION_
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_SUPPORTS;
 
+import com.mongodb.client.ClientSession;
 import com.mongodb.client.MongoClient;
 import io.github.postrider.Event;
+import io.github.postrider.MongoOutbox;
 import io.github.postrider.MongoTesting;
 import io.github.postrider.Names;
 import io.github.postrider.NoTransactionException;
 import io.github.postrider.Received;
 import io.github.postrider.Testing;
 import io.github.postrider.ValidationException;
+import io.github.postrider.WrittenEvents;
 import io.github.postrider.spring.OutboxEvent;
 import io.github.postrider.spring.Postrider;
 import io.github.postrider.spring.PostriderAutoConfiguration;
 import io.github.postrider.spring.SpringInbox;
 import io.github.postrider.spring.SpringOutbox;
+import io.github.postrider.spring.TestOutbox;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
@@ -87,6 +91,23 @@ class MongoShopTest {
   @AfterAll
   static void stop() {
     SHOP.close();
+  }
+
+  @Test
+  void aTestSeesItsUncommittedEvents() {
+    TestOutbox events = TestOutbox.watch(outbox);
+    SHOP.getBean(TransactionTemplate.class).executeWithoutResult(status -> {
+      outbox.write(ORDER);
+      events.assertWritten("orders");
+      status.setRollbackOnly();
+    });
+    try (ClientSession session = SHOP.getBean(MongoClient.class).startSession()) {
+      WrittenEvents own = MongoTesting.watch(mongo.getDb(), session, Names.DEFAULT);
+      session.startTransaction();
+      new MongoOutbox(mongo.getDb()).write(session, ORDER);
+      own.assertWritten("orders");
+    }
+    events.assertNotWritten("orders");
   }
 
   @Test

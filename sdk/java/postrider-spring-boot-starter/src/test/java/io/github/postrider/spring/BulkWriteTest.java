@@ -69,6 +69,16 @@ class BulkWriteTest {
   }
 
   @Test
+  void aTestSeesTheWaitingEvents() {
+    inBulk(orders -> {
+      TestOutbox events = TestOutbox.watch(shop.outbox());
+      pay(orders.get(0));
+      events.assertWritten("bulk", key, "order.paid");
+    });
+    assertAllWritten();
+  }
+
+  @Test
   void aFailedFlushCommitsNoEvent() {
     assertThatThrownBy(() -> inBulk(orders -> {
       orders.get(0).state = "longer than the column allows";
