@@ -41,6 +41,7 @@ func TestMigrations_ToolsFollowEachOther(t *testing.T) {
 			run(t, dir, nil, "java", springArguments(t, boot, mongoLibraries, main...)...)
 			for _, database := range databases {
 				run(t, dir, nil, command, "relay", "--once", "--database", database, "--broker", "stdout:")
+				run(t, dir, nil, command, "migrate", "up", "--database", database)
 			}
 		})
 	}
