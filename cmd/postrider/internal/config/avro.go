@@ -90,6 +90,9 @@ func (c *Config) checkAvro(problems *Problems) {
 		if slices.ContainsFunc(c.Brokers, func(b Broker) bool { return b.Name == r.Broker && b.isOtherThanKafka() }) {
 			problems.add(path, "needs a Kafka broker")
 		}
+		if slices.ContainsFunc(c.Brokers, func(b Broker) bool { return b.Name == r.Broker && len(b.Debezium) > 0 }) {
+			problems.add(path, "cannot be combined with its broker's debezium setting")
+		}
 	}
 	for i, one := range c.Consumers {
 		if path := index("consumers", i) + ".avro"; one.Avro != (AvroSource{}) {

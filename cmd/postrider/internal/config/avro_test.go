@@ -36,3 +36,11 @@ func TestAvro_RedactedHidesCredentials(t *testing.T) {
 		t.Errorf("%v\n%s", err, text)
 	}
 }
+
+func TestAvro_IsRefusedBesideDebeziumsEncoding(t *testing.T) {
+	t.Parallel()
+	_, err := load(t, "brokers: [{url: 'stdout:', debezium: [{}]}]\nroutes: [{avro: {registry: {url: 'http://r'}}}]\n")
+	if err == nil || !strings.Contains(err.Error(), "its broker's debezium setting") {
+		t.Error(err)
+	}
+}
