@@ -26,13 +26,14 @@ var (
 	eventsFlag    = flag.Int("events", 200_000, "number of events in a backlog")
 	warmFlag      = flag.Duration("warm", 8*time.Second, "how long a load runs before it is measured")
 	steadyFlag    = flag.Duration("steady", 15*time.Second, "how long the steady load is measured")
+	sustainFlag   = flag.Duration("sustain", 90*time.Second, "how long each part of the sustained load lasts; 0s leaves it out")
 	saturateFlag  = flag.Duration("saturate", 6*time.Second, "how long the writers are measured, with and without events")
 )
 
 // sizes are the amounts of work in a run.
 type sizes struct {
-	events                 int
-	warm, steady, saturate time.Duration
+	events                          int
+	warm, steady, sustain, saturate time.Duration
 }
 
 // A stage is what all runs share.
@@ -56,7 +57,7 @@ func TestCompare(t *testing.T) {
 	}
 	order, err := choose(*onlyFlag)
 	testutil.Must(t, err)
-	s := newStage(t, sizes{events: *eventsFlag, warm: *warmFlag, steady: *steadyFlag, saturate: *saturateFlag})
+	s := newStage(t, sizes{events: *eventsFlag, warm: *warmFlag, steady: *steadyFlag, sustain: *sustainFlag, saturate: *saturateFlag})
 	if s.debezium, s.postrider = *debeziumFlag, *postriderFlag; s.postrider == "" {
 		s.postrider = build(t, "github.com/postrider/postrider/cmd/postrider")
 	}
@@ -79,6 +80,7 @@ func TestCompare(t *testing.T) {
 			})
 		}
 		slices.Reverse(order)
+		s.sustain = 0 // it takes minutes, so only the first round has it
 	}
 	fmt.Printf("\nPostgreSQL %d on %d cores. Median and range of the rounds (%d), with backlogs of %s events.\n\n%s\n",
 		s.pg.Version, runtime.NumCPU(), *roundsFlag, number(float64(s.events)), all.table())
@@ -131,7 +133,7 @@ func build(t *testing.T, pkg string) string {
 func TestMeasure_GivesEveryFigure(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	s := newStage(t, sizes{events: 300, steady: 200 * time.Millisecond, saturate: 100 * time.Millisecond})
+	s := newStage(t, sizes{events: 300, steady: 200 * time.Millisecond, sustain: 300 * time.Millisecond, saturate: 100 * time.Millisecond})
 	got := s.measure(t, loop())
 	for _, row := range rows() {
 		if _, ok := got[row.figure]; !ok {

@@ -25,6 +25,8 @@ type contestant struct {
 	jvm bool
 	// steady and saturate select the phases after the drain.
 	steady, saturate bool
+	// peers is the number of further relays in the sustained phase.
+	peers int
 	// columns are those for topic, key, type and payload. payloadType is the SQL type of the last.
 	columns, payloadType string
 	create               func(*run)
@@ -49,7 +51,7 @@ func postrider(name, setting string, migrate ...string) contestant {
 		return exec.Command(r.postrider, append(args, "--config", r.file("postrider.yaml", config))...)
 	}
 	return contestant{
-		name: name, columns: "topic, key, type, payload", payloadType: "bytea",
+		name: name, peers: 2, columns: "topic, key, type, payload", payloadType: "bytea",
 		create: func(r *run) {
 			cmd := command(r, append([]string{"migrate", "up"}, migrate...)...)
 			cmd.Env = r.environment()

@@ -8,7 +8,7 @@
 // run with fsync, so POSTRIDER_TEST_TMPDIR should be on a real disk. The servers, the relay and
 // the writers share the machine, so only figures of the same run are comparable.
 //
-// Autovacuum is off, so no figure includes the cost of vacuuming. That favors Postrider and the
+// Autovacuum is off outside the sustained phase. That favors Postrider and the
 // loop, which delete rows. Every contestant runs with wal_level = logical, which only Debezium
 // needs. That adds the row's key to the log record of each DELETE.
 //
@@ -36,7 +36,7 @@
 // # A run
 //
 // A run is one contestant in one round, with a new database and a new stream or topic. The
-// order of the contestants is reversed from round to round. A run has up to three phases:
+// order of the contestants is reversed from round to round. A run has up to four phases:
 //
 //   - Drain: the relay starts on a backlog. The rate is taken between the broker's times of
 //     the first and the last message, so the start of the process does not count. Debezium
@@ -44,6 +44,9 @@
 //   - Steady load: business transactions arrive at random, 500 a second on average. Each
 //     updates an account, inserts an order and writes an event. The latency lasts from sending
 //     COMMIT until a consumer has the event.
+//   - Sustained load, in the first round: the same with autovacuum on, in three parts of which the
+//     last third is measured. The second part adds two relays of Postrider; the others can run
+//     only one. The third also keeps a snapshot open, except on MongoDB, which ends it after a minute.
 //   - Saturation: 16 writers commit as fast as they can, first with events and the relay, then
 //     with neither. The difference in the log's growth is the cost of an event.
 //

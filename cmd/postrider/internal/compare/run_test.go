@@ -3,6 +3,7 @@
 package compare
 
 import (
+	"maps"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -50,7 +51,11 @@ func (s *stage) measure(t *testing.T, c contestant) figures {
 	counted := r.drain()
 	if c.steady {
 		r.database.analyze()
-		r.steadyLoad()
+		maps.Copy(r.figures, r.steadyLoad(s.warm, s.steady))
+	}
+	if c.steady && !c.kafka && s.sustain > 0 {
+		r.sustainedLoad()
+		r.database.analyze()
 	}
 	if c.saturate {
 		r.saturation()
@@ -165,7 +170,8 @@ func (r *run) walPosition() float64 {
 
 func (r *run) file(name, text string) string {
 	name = filepath.Join(r.dir, name)
-	r.check(os.WriteFile(name, []byte(text), 0o600))
+	r.check(os.WriteFile(name+".new", []byte(text), 0o600))
+	r.check(os.Rename(name+".new", name)) // a relay may be reading it
 	return name
 }
 
@@ -214,18 +220,19 @@ func (r *run) deliverBacklog(backlog int) {
 }
 
 // steadyLoad measures the CPU and the latency while a consumer reads.
-func (r *run) steadyLoad() {
+func (r *run) steadyLoad(warm, measured time.Duration) figures {
+	got := figures{}
 	var received sync.Map // event → time.Time
 	defer r.sink.read(onlyNew, func(body []byte, _ time.Time) {
 		now := time.Now()
 		received.LoadOrStore(parse(body), now)
 	})()
-	r.arrive(r.warm)
+	r.arrive(warm)
 	database, relay, began := r.cpu(r.serverPID), r.cpu(r.relay.Process.Pid), time.Now()
-	sent := r.arrive(r.steady)
+	sent := r.arrive(measured)
 	took := time.Since(began).Seconds()
-	r.figures[databaseCPU] = 100 * (r.cpu(r.serverPID) - database).Seconds() / took
-	r.figures[relayCPU] = 100 * (r.cpu(r.relay.Process.Pid) - relay).Seconds() / took
+	got[databaseCPU] = 100 * (r.cpu(r.serverPID) - database).Seconds() / took
+	got[relayCPU] = 100 * (r.cpu(r.relay.Process.Pid) - relay).Seconds() / took
 
 	var ms []float64
 	for e, committing := range sent {
@@ -238,7 +245,8 @@ func (r *run) steadyLoad() {
 		})
 	}
 	slices.Sort(ms)
-	r.figures[p50], r.figures[p99] = ms[len(ms)/2], ms[len(ms)*99/100]
+	got[p50], got[p99] = ms[len(ms)/2], ms[len(ms)*99/100]
+	return got
 }
 
 // arrive starts transactions at random times, whether or not the earlier ones have ended. It

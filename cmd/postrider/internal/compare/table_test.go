@@ -43,7 +43,7 @@ func rows() []row {
 	jetStream, kafka := [3]string{"postrider", "debezium", "loop"}, [3]string{"postrider-kafka", "debezium-kafka"}
 	noTriggers, mysql := [3]string{"postrider-no-triggers", "debezium", "loop"}, [3]string{"postrider-mysql", "debezium-mysql"}
 	mongo := [3]string{"postrider-mongodb", "debezium-mongodb", "loop-mongodb"}
-	return []row{
+	return slices.Concat([]row{
 		{"PostgreSQL's CPU at 500 events/s, writers included, % of a core", databaseCPU, jetStream},
 		{"The relay's CPU at 500 events/s, % of a core", relayCPU, jetStream},
 		{"Commit to consumer at 500 events/s, p50 ms", p50, jetStream},
@@ -72,7 +72,7 @@ func rows() []row {
 		{"From MongoDB: drain, events/s", drainRate, mongo},
 		{"From MongoDB: drain with `retention: 0s`, events/s", drainRate, [3]string{"postrider-mongodb-0s", "", "loop-mongodb"}},
 		{"From MongoDB: peak memory in a drain, MiB", peakMemory, mongo},
-	}
+	}, sustainedRows("PostgreSQL", jetStream), sustainedRows("MySQL", mysql), sustainedRows("MongoDB", mongo))
 }
 
 // table is Markdown. Its ratios divide the medians.
