@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,6 +19,8 @@ import (
 // [consumer.Client].
 type Client struct {
 	cfg Config
+	// latest is nil before the first Receive.
+	latest atomic.Pointer[member]
 
 	// receiving is held by Receive and Close, which use the rest.
 	receiving chan struct{}
@@ -28,6 +31,12 @@ type Client struct {
 	quiet     time.Duration      // after which the cluster is asked whether it is there
 	answered  time.Time          // when it last was
 	problem   error              // came along with messages, and is returned after them
+}
+
+// member is the result of an attempt to make a member of the group. It may be closed by now.
+type member struct {
+	kafka *kgo.Client
+	err   error
 }
 
 var _ consumer.Client = (*Client)(nil)
@@ -67,10 +76,11 @@ func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, e
 }
 
 // connect makes a member of the group where there is none. That takes no connection.
-func (c *Client) connect() error {
+func (c *Client) connect() (err error) {
 	if c.kafka != nil {
 		return nil
 	}
+	defer func() { c.latest.Store(&member{c.kafka, err}) }()
 	g := newGroup(c.cfg.Group, c.cfg.HandOver)
 	options, err := c.cfg.options(g)
 	if err != nil {

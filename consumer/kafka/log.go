@@ -12,16 +12,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/sourcelog"
 )
 
 // Log lets a consumer read messages again. Its result is internal to Postrider.
-func (c *Client) Log() sourcelog.Log[consumer.Delivery] { return &topicLog{cfg: c.cfg} }
+func (c *Client) Log() sourcelog.Log[consumer.Delivery] { return &topicLog{client: c, cfg: c.cfg} }
 
 // topicLog reads without joining the group.
 type topicLog struct {
+	client    *Client
 	cfg       Config
 	kafka     *kgo.Client
 	addresses map[string]address // by the partition's name
@@ -86,15 +88,41 @@ func (l *topicLog) Partitions(ctx context.Context) ([]sourcelog.Partition, error
 // start returns where a new group begins. A start offset among the user's options cannot be
 // inspected, so the end stands for it.
 func (l *topicLog) start(ctx context.Context, p sourcelog.Partition) (int64, error) {
-	if l.kafka.OptValue(kgo.ConsumeStartOffset) != kgo.NewOffset().AtStart() {
+	start := l.kafka.OptValue(kgo.ConsumeStartOffset)
+	if start != kgo.NewOffset().AtStart() && start != kgo.NewOffset().AfterMilli(l.cfg.Start.UnixMilli()) {
 		return p.End, nil
 	}
 	return l.Locate(ctx, p, l.cfg.Start)
 }
 
+// options copies how the member reaches the cluster. The user's options may also have hooks that
+// serve only one client, or make a client join the group.
+func (l *topicLog) options() ([]kgo.Opt, error) {
+	m := l.client.latest.Load()
+	if m == nil {
+		return l.cfg.Connect()
+	}
+	if m.err != nil {
+		return nil, m.err
+	}
+	seeds, _ := m.kafka.OptValue(kgo.SeedBrokers).([]string)
+	logins, _ := m.kafka.OptValue(kgo.SASL).([]sasl.Mechanism)
+	return []kgo.Opt{
+		kgo.SeedBrokers(seeds...), kgo.SASL(logins...), kgo.DisableClientMetrics(),
+		copyOption(m.kafka, kgo.Dialer), // includes TLS
+		copyOption(m.kafka, kgo.ClientID), copyOption(m.kafka, kgo.MaxVersions), copyOption(m.kafka, kgo.ConsumeStartOffset),
+		copyOption(m.kafka, kgo.ConnIdleTimeout), copyOption(m.kafka, kgo.RequestTimeoutOverhead),
+	}, nil
+}
+
+func copyOption[V any, O kgo.Opt](from *kgo.Client, option func(V) O) kgo.Opt {
+	value, _ := from.OptValue(option).(V)
+	return option(value)
+}
+
 func (l *topicLog) describe(ctx context.Context) (all []sourcelog.Partition, err error) {
 	if l.kafka == nil {
-		options, err := l.cfg.Connect()
+		options, err := l.options()
 		if err != nil {
 			return nil, err
 		}
