@@ -21,6 +21,7 @@ import (
 type Client struct {
 	cfg      Config
 	given    Config // without the defaults and the client's own connection
+	conn     connection
 	patience atomic.Int64
 
 	// What follows belongs to whoever receives.
@@ -219,11 +220,9 @@ func (c *Client) Close(ctx context.Context) error {
 		return nil
 	}
 	c.closed = true
+	defer c.conn.close()
 	if c.cfg.JetStream == nil {
-		return nil // never connected
-	}
-	if c.cfg.URL != "" || c.cfg.Connect != nil {
-		defer c.cfg.JetStream.Conn().Close()
+		return nil // never received
 	}
 	if c.batch != nil {
 		for m := range c.batch.Messages() { // until the request has ended
@@ -240,31 +239,11 @@ func (c *Client) Close(ctx context.Context) error {
 	return nil
 }
 
-// connect opens the client's own connection if it has none. The library closes a connection
-// for good after repeated login failures, so those are ignored and it keeps reconnecting.
-func (c *Client) connect() error {
-	if c.cfg.JetStream != nil {
-		return nil
+func (c *Client) connect() (err error) {
+	if c.cfg.JetStream == nil {
+		c.cfg.JetStream, err = c.conn.open(c.given)
 	}
-	if c.cfg.Connect != nil {
-		js, err := c.cfg.Connect()
-		if err != nil {
-			return fmt.Errorf("connect to nats: %w", err)
-		}
-		c.cfg.JetStream = js
-		return nil
-	}
-	conn, err := natsgo.Connect(c.cfg.URL, natsgo.Name("postrider consumer"), natsgo.MaxReconnects(-1), natsgo.IgnoreAuthErrorAbort())
-	if err != nil {
-		return fmt.Errorf("connect to nats: %w", err)
-	}
-	js, err := jetstream.New(conn)
-	if err != nil {
-		conn.Close()
-		return err
-	}
-	c.cfg.JetStream = js
-	return nil
+	return err
 }
 
 // validURLs reports whether the library can parse the list. Its own error would quote the

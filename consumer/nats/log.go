@@ -16,13 +16,11 @@ import (
 )
 
 // Log lets a consumer read messages again. Its result is internal to Postrider.
-func (c *Client) Log() sourcelog.Log[consumer.Delivery] {
-	return &streamLog{own: &Client{cfg: c.given, given: c.given}}
-}
+func (c *Client) Log() sourcelog.Log[consumer.Delivery] { return &streamLog{client: c} }
 
 // streamLog gets single messages from the stream, and so needs no consumer of its own.
 type streamLog struct {
-	own      *Client // holds the connection, and never receives
+	client   *Client
 	stream   jetstream.Stream
 	subjects []string
 }
@@ -37,17 +35,14 @@ func filters(cfg jetstream.ConsumerConfig) []string {
 	return slices.Sorted(slices.Values(cfg.FilterSubjects))
 }
 
-func (l *streamLog) Close() {
-	if js := l.own.cfg.JetStream; js != nil && l.own.given.JetStream == nil {
-		js.Conn().Close()
-	}
-}
+// Close leaves the connection to the client.
+func (*streamLog) Close() {}
 
 func (l *streamLog) Partitions(ctx context.Context) ([]sourcelog.Partition, error) {
 	if err := l.open(ctx); err != nil {
-		return nil, fmt.Errorf("stream %q: %w", l.own.cfg.Stream, err)
+		return nil, fmt.Errorf("stream %q: %w", l.client.given.Stream, err)
 	}
-	durable, err := l.stream.Consumer(ctx, l.own.cfg.Consumer)
+	durable, err := l.stream.Consumer(ctx, l.client.given.Consumer)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return nil, nil
 	} else if err != nil {
@@ -59,7 +54,7 @@ func (l *streamLog) Partitions(ctx context.Context) ([]sourcelog.Partition, erro
 	}
 	l.subjects = filters(info.Config)
 	p := sourcelog.Partition{
-		Name: l.own.cfg.partitionName(), Topic: l.own.cfg.Stream, First: max(int64(stream.State.FirstSeq), 1), End: int64(stream.State.LastSeq) + 1,
+		Name: l.client.given.partitionName(), Topic: l.client.given.Stream, First: max(int64(stream.State.FirstSeq), 1), End: int64(stream.State.LastSeq) + 1,
 		Acked: sourcelog.Unknown, Backlog: int64(info.NumPending) + int64(info.NumAckPending),
 		// Under the other policies, the acknowledgements of other consumers remove messages all the time.
 		Counted: len(l.subjects) == 0 || stream.Config.Retention == jetstream.LimitsPolicy,
@@ -84,10 +79,11 @@ func (l *streamLog) Partitions(ctx context.Context) ([]sourcelog.Partition, erro
 
 // open refreshes the stream's state. At first, it also makes sure that the user may get messages.
 func (l *streamLog) open(ctx context.Context) error {
-	if err := l.own.connect(); err != nil {
+	js, err := l.client.conn.open(l.client.given)
+	if err != nil {
 		return err
 	}
-	stream, err := l.own.cfg.JetStream.Stream(ctx, l.own.cfg.Stream)
+	stream, err := js.Stream(ctx, l.client.given.Stream)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 
 // Source is a consumer.Client whose receipts are [Placed].
 type Source[D any] interface {
-	// Log does no I/O. The log has a connection of its own.
+	// Log does no I/O. The log can be used beside Receive, until the client is closed.
 	Log() Log[D]
 }
 
