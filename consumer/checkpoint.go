@@ -53,6 +53,21 @@ type checkpointer struct {
 	warned bool
 }
 
+// sourceLog returns nil if the consumer keeps no positions.
+func (c *Consumer) sourceLog() sourcelog.Log[Delivery] {
+	source, ok := c.cfg.Client.(sourcelog.Source[Delivery])
+	if !ok {
+		return nil
+	}
+	log := source.Log()
+	if log.Client() != c.cfg.Client {
+		log.Close()
+		c.cfg.Logger.Warn("no position is stored for a client that wraps another: a restore of the database could skip events")
+		return nil
+	}
+	return log
+}
+
 func newCheckpointer(c *Consumer, log sourcelog.Log[Delivery], begin func(*job)) *checkpointer {
 	return &checkpointer{c: c, log: log, begin: begin, earliest: sourcelog.Positions{}, acked: map[string][2]int64{}}
 }

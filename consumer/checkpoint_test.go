@@ -72,7 +72,8 @@ func (r logReceipt) Ack(context.Context) error {
 	return nil
 }
 
-func (logReader) Close() {}
+func (logReader) Close()        {}
+func (l logReader) Client() any { return l.memoryLog }
 
 func (logReader) Locate(context.Context, sourcelog.Partition, time.Time) (int64, error) {
 	return 0, errors.ErrUnsupported
@@ -123,9 +124,12 @@ func inLogWorld(t *testing.T, test func(w *logWorld)) {
 	})
 }
 
-func (w *logWorld) start() (stop func()) {
+func (w *logWorld) start(options ...func(*consumer.Config)) (stop func()) {
 	_, stop = w.world.start(w.T, nil, func(cfg *consumer.Config) {
 		cfg.Client, cfg.Handler, cfg.Messages = w.log, consumer.Handler(inboxdb.NewHandler(w.db.open)), 20
+		for _, option := range options {
+			option(cfg)
+		}
 	})
 	return stop
 }
@@ -227,5 +231,25 @@ func TestCheckpoint_ReportsMessagesThatWereRemovedUnread(t *testing.T) {
 		if w.expect(8, 15); !strings.Contains(w.world.log.String(), "first=5 last=11") {
 			w.Errorf("log:\n%s", &w.world.log)
 		}
+	})
+}
+
+// renamingClient inherits the method Log, whose messages have the old ids.
+type renamingClient struct{ *memoryLog }
+
+func (c renamingClient) Receive(ctx context.Context, limit int) ([]consumer.Delivery, error) {
+	all, err := c.memoryLog.Receive(ctx, limit)
+	for i := range all {
+		all[i].Headers["ce-id"] += " renamed"
+		all[i].Receipt = struct{ consumer.Receipt }{all[i].Receipt}
+	}
+	return all, err
+}
+
+func TestCheckpoint_DoesNotBypassAClientThatWrapsAnother(t *testing.T) {
+	inLogWorld(t, func(w *logWorld) {
+		w.start(func(cfg *consumer.Config) { cfg.Client = renamingClient{w.log} })
+		w.fill(5, time.Minute)
+		w.expect(5, 0)
 	})
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/outage"
-	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -87,8 +86,8 @@ func (c *Consumer) Run(ctx context.Context) error {
 	}
 	var begin func(*job)
 	begin = func(j *job) { workers.Go(func() { c.work(life, ctx, j, begin) }) }
-	if source, ok := c.cfg.Client.(sourcelog.Source[Delivery]); ok {
-		c.checkpoints = newCheckpointer(c, source.Log(), begin)
+	if log := c.sourceLog(); log != nil {
+		c.checkpoints = newCheckpointer(c, log, begin)
 		defer c.checkpoints.close(ctx)
 		checkpointing.Go(func() { c.checkpoints.run(ctx) })
 	}

@@ -44,6 +44,8 @@ func partitionName(group, topic string, id int32) string {
 	return fmt.Sprintf("kafka/%s/%d/%s", topic, id, group)
 }
 
+func (l *topicLog) Client() any { return l.client }
+
 func (l *topicLog) Close() {
 	if l.kafka != nil {
 		l.kafka.Close()

@@ -35,6 +35,8 @@ func filters(cfg jetstream.ConsumerConfig) []string {
 	return slices.Sorted(slices.Values(cfg.FilterSubjects))
 }
 
+func (l *streamLog) Client() any { return l.client }
+
 // Close leaves the connection to the client.
 func (*streamLog) Close() {}
 

@@ -15,12 +15,13 @@ import (
 )
 
 // Log lets a consumer read messages again. Its result is internal to Postrider.
-func (c *Client) Log() sourcelog.Log[consumer.Delivery] { return &streamLog{cfg: c.cfg} }
+func (c *Client) Log() sourcelog.Log[consumer.Delivery] { return &streamLog{client: c, cfg: c.cfg} }
 
 // streamLog reads ranges of the stream.
 type streamLog struct {
-	cfg  Config
-	conn connection
+	client *Client
+	cfg    Config
+	conn   connection
 }
 
 // An offset is an id's milliseconds, followed by this many bits of its sequence number.
@@ -53,6 +54,8 @@ func (c Config) record(entry any) sourcelog.Record[consumer.Delivery] {
 	}
 	return r
 }
+
+func (l *streamLog) Client() any { return l.client }
 
 func (l *streamLog) Close() { l.conn.close() }
 

@@ -28,6 +28,9 @@ type Log[D any] interface {
 	Read(ctx context.Context, p Partition, from, to int64, limit int) (records []Record[D], next int64, err error)
 	// Locate returns the position of the first message that is not older than t, or else p.End.
 	Locate(ctx context.Context, p Partition, t time.Time) (int64, error)
+	// Client returns the client that made the log. A type that embeds that client is a [Source] too,
+	// but it may filter or change the messages.
+	Client() any
 	Close()
 }
 
