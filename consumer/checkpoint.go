@@ -56,7 +56,7 @@ type checkpointer struct {
 // sourceLog returns nil if the consumer keeps no positions.
 func (c *Consumer) sourceLog() sourcelog.Log[Delivery] {
 	source, ok := c.cfg.Client.(sourcelog.Source[Delivery])
-	if !ok {
+	if !ok || c.cfg.IgnorePositions {
 		return nil
 	}
 	log := source.Log()

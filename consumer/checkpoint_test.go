@@ -253,3 +253,13 @@ func TestCheckpoint_DoesNotBypassAClientThatWrapsAnother(t *testing.T) {
 		w.expect(5, 0)
 	})
 }
+
+func TestCheckpoint_IgnorePositionsLeavesEventsToTheMemberThatAcknowledgedThem(t *testing.T) {
+	inLogWorld(t, func(w *logWorld) {
+		w.start(func(cfg *consumer.Config) { cfg.IgnorePositions = true })
+		w.fill(5, time.Minute)
+		w.log.locked(func() { w.log.acked[5], w.log.delivered = true, 6 })
+		w.fill(10, time.Minute)
+		w.expect(9, 0)
+	})
+}

@@ -35,6 +35,10 @@ type Config struct {
 	// ID. After an error, the message is a dead letter. Default: CloudEvents, in binary or
 	// structured mode.
 	Decode func(Delivery) (Event, error)
+	// IgnorePositions relies on the broker's group alone, so events that a restore of the database
+	// has lost are not read again. Set it if the members of a group do not share one inbox and Name,
+	// or each would also apply the events of the others. Default false.
+	IgnorePositions bool
 
 	// Concurrency is how many handlers run at once, each with a connection of the
 	// database. database/sql keeps 2 idle ones by itself, and makes the others anew each
