@@ -15,6 +15,8 @@ import (
 	"github.com/postrider/postrider/consumer/memory"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -262,4 +264,17 @@ func TestCheckpoint_IgnorePositionsLeavesEventsToTheMemberThatAcknowledgedThem(t
 		w.fill(10, time.Minute)
 		w.expect(9, 0)
 	})
+}
+
+func TestCheckpoint_ARoleThatMayOnlyInsertKeepsWorking(t *testing.T) {
+	t.Parallel()
+	role := testenv.Postgres(t).Role(t, "")
+	w := newWorld(t)
+	w.db.SetMaxOpenConns(1)
+	w.exec(t, "GRANT INSERT ON inbox, inbox_dead, applied TO "+role+"; SET ROLE "+role)
+	c, _ := w.start(t, note, func(cfg *consumer.Config) { cfg.Client = &memoryLog{end: 5, acked: map[int64]bool{}} })
+	testutil.Eventually(t, "the events are applied", func() bool { return c.Status().Applied == 5 })
+	if log := w.log.String(); strings.Count(log, "permission denied for table inbox_version") != 1 {
+		t.Errorf("want one warning:\n%s", log)
+	}
 }
