@@ -229,7 +229,9 @@ func (m *membership) renew(now time.Time) {
 
 // renewed takes in who owns which lanes, and then evicts, claims or releases.
 func (m *membership) renewed(members []Member, now time.Time) {
+	alive := allVitals(members)
 	for i := range members {
+		alive[i].Lease = leaseOf(members[i].Unreachable, m.cfg)
 		members[i].Unreachable, members[i].Read = CutRead(members[i].Unreachable)
 	}
 	if m.members = members; len(members) == 0 {
@@ -246,7 +248,7 @@ func (m *membership) renewed(members []Member, now time.Time) {
 	if m.setOwned(members[0].Lanes); m.loop.stopping {
 		return
 	}
-	dead, lookAgain := m.detector.Look(allVitals(members[1:]), now)
+	dead, lookAgain := m.detector.Look(alive[1:], now)
 	if m.nextRenew = earliest(m.nextRenew, lookAgain); dead >= 0 {
 		m.evict(members[1+dead])
 		return

@@ -100,3 +100,20 @@ func TestLease_ItsExpiryEndsAPublishBeforeTheTakeover(t *testing.T) {
 		})
 	}
 }
+
+// The third release's consume raised its lease, and renews it rarely while it is alone.
+func TestLease_APeerWithTwiceTheTimeoutIsNotEvicted(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		slow := &ponderer{Broker: w.broker.Connect()}
+		w.node(nil, slow.serve, func(c *relay.Config) { c.Lease = 2 * c.PublishTimeout })
+		w.put("orders", "k", "slow")
+		time.Sleep(time.Second)
+		w.node(nil, slow.serve)
+		w.drained(42 * time.Second)
+		if calls := slow.calls.Load(); calls != 1 {
+			t.Errorf("%d calls, want 1", calls)
+		}
+	})
+}

@@ -28,6 +28,7 @@ func (s selfReporter) attach(lines []string, read string, now time.Time) []strin
 		return lines
 	}
 	r := selfreport.Report{Error: safeError(s.health.err), Hint: CleanText(HintOf(s.health.err), maxErrorBytes)}
+	r.ShortLease = s.cfg.Lease < 2*s.cfg.PublishTimeout
 	r.Outages, r.Partial = s.outages(now)
 	for _, f := range s.breaker.failing() {
 		r.Failing = append(r.Failing, selfreport.Failing(f))
@@ -86,4 +87,13 @@ func (s selfReporter) outages(now time.Time) (all []selfreport.Outage, partial b
 		return cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(a.Broker, b.Broker), cmp.Compare(a.Destination, b.Destination))
 	})
 	return all, partial
+}
+
+// leaseOf returns how long the relay with these lines of a renewal may be silent. Unless it reports
+// a short lease, it has at least twice the publish timeout, as every relay of the third release has.
+func leaseOf(lines []string, cfg *Config) time.Duration {
+	if _, report := selfreport.Detach(lines); cfg.Lease >= 2*cfg.PublishTimeout || selfreport.Decode(report).ShortLease {
+		return cfg.Lease
+	}
+	return 2 * cfg.PublishTimeout
 }

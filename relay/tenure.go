@@ -7,8 +7,8 @@ import (
 )
 
 // tenure cancels the publishes in flight when the lease expires. A publish may therefore take
-// longer than a lease, and still ends before another relay takes its keys. A timer does the
-// cancelling, so it does not wait for the loop.
+// longer than a lease, and is still given up before another relay takes its keys. A timer does
+// the cancelling, so it does not wait for the loop.
 type tenure struct {
 	ctx   context.Context //nolint:containedctx // the parent of the publishes
 	timer *time.Timer

@@ -20,6 +20,8 @@ type Member struct {
 	HasLanes    bool
 	// Silent is the time since its last renewal by the database's clock, or 0 if that is not known.
 	Silent time.Duration
+	// Lease replaces the detector's lease for this relay if it is longer.
+	Lease time.Duration
 }
 
 // Detector owns what this relay has seen of the other relays. It is not safe for concurrent use.
@@ -83,9 +85,9 @@ func (d *Detector) Look(others []Member, now time.Time) (dead int, again time.Ti
 			}
 		}
 		h.hadLanes, h.abandoned = m.HasLanes, !h.absentSince.IsZero()
-		if h.gone || now.Sub(h.since) >= d.lease {
+		if expires := h.since.Add(max(d.lease, m.Lease)); h.gone || !now.Before(expires) {
 			dead = i
-		} else if expires := h.since.Add(d.lease); expires.Before(again) {
+		} else if expires.Before(again) {
 			again = expires
 		}
 	}
