@@ -24,8 +24,9 @@ type Broker struct {
 	sentinels sentinels
 	// short has a key for each shard on which fewer replicas confirm than Config.WaitReplicas.
 	short sync.Map
-	// scriptsRefused is when a server last refused to run a script.
+	// scriptsRefused is when a server last refused a script, and scriptsRan says that one has run.
 	scriptsRefused atomic.Pointer[time.Time]
+	scriptsRan     atomic.Bool
 }
 
 var (

@@ -66,11 +66,14 @@ func (b *Broker) run(c *call, w *writer, i int32, xadd []any) []any {
 // runOutcome returns the outcome of the first event of a run, and notes how far the run came.
 func (b *Broker) runOutcome(ctx context.Context, l *link, c *call, first int32, run *goredis.IntCmd) error {
 	stored, err := run.Result()
+	_, moved := goredis.IsMovedError(err)
+	if err == nil {
+		b.scriptsRan.Store(true)
+	} else if goredis.HasErrorPrefix(err, "NOPERM") || !b.scriptsRan.Load() && l.up.Load() && !moved {
+		b.scriptsRefused.Store(new(time.Now())) // a proxy may refuse in any words, or by hanging up
+	}
 	if err != nil && (!isAnswer(err) || !l.up.Load()) {
 		return b.outcome(ctx, l, &c.events[first], err)
-	}
-	if goredis.HasErrorPrefix(err, "NOPERM") || goredis.HasErrorPrefix(err, "unknown command") {
-		b.scriptsRefused.Store(new(time.Now()))
 	}
 	if stored == 0 {
 		return errRunRefused

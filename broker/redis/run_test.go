@@ -1,8 +1,10 @@
 package redis_test
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
+	"net"
 	"strconv"
 	"strings"
 	"testing"
@@ -80,4 +82,25 @@ func TestRun_SendsAloneWhatAScriptCannotHold(t *testing.T) {
 	}
 	testutil.Must(t, errors.Join(newBroker(t, redis.Config{URL: s.URL()}).Publish(t.Context(), events)...))
 	wantEntries(t, s, "s", events)
+}
+
+func TestRun_EndsAtAProxyThatHangsUp(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t, redis.Config{URL: "redis://" + adaptertest.Serve(t, func(conn net.Conn) {
+		defer conn.Close()
+		for in := bufio.NewReader(conn); ; {
+			switch command, err := readCommand(in); {
+			case err != nil, command == "EVAL":
+				return
+			case command == "HELLO":
+				fmt.Fprint(conn, "-ERR unknown command\r\n")
+			default:
+				fmt.Fprint(conn, "+OK\r\n")
+			}
+		}
+	})})
+	if errs := b.Publish(t.Context(), busyKey("s", 3)); errs[0] == nil {
+		t.Error("an event without an answer was accepted")
+	}
+	testutil.Must(t, errors.Join(b.Publish(t.Context(), busyKey("s", 3))...))
 }
