@@ -94,6 +94,8 @@ var metrics = []metric{
 	number("outbox_topics_without_route", "Topics whose events match no route.", func(d relay.DatabaseStatus) float64 { return float64(len(d.NoRoute)) }),
 	number("outbox_schemas_in_trouble", "Tenant schemas that the relay cannot serve normally.",
 		func(d relay.DatabaseStatus) float64 { return float64(len(d.SchemaTroubles)) }),
+	number("outbox_old_server_events", "Undelivered events on the server that was left in a switchover, when they were last counted.",
+		func(d relay.DatabaseStatus) float64 { return float64(d.OldServerEvents) }),
 	number("outbox_housekeeping_findings", "Problems found by the last background maintenance. The log names each.",
 		func(d relay.DatabaseStatus) float64 { return float64(len(d.Housekeeping)) }),
 	number("outbox_last_settle_timestamp_seconds", "Unix time at which this relay last recorded an outcome; 0 before the first.",

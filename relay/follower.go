@@ -34,10 +34,10 @@ const leftHint = `unless the new server has copies, stop the old server's writer
 // followTimeout allows for a few slow logins.
 const followTimeout = 15 * time.Second
 
-// keepFollowing calls f until ctx ends, and calls moved after each move.
-func keepFollowing(ctx context.Context, f Follower, lease time.Duration, log *slog.Logger, moved func()) {
+// keepFollowing calls f until ctx ends, and passes on its news.
+func keepFollowing(ctx context.Context, f Follower, lease time.Duration, log *slog.Logger, tell func(Switchover)) {
 	for failures := 0; ; {
-		err := followOnce(ctx, f, followTimeout, log, moved)
+		err := followOnce(ctx, f, followTimeout, log, tell)
 		if failures++; err == nil {
 			failures = 0
 		}
@@ -50,13 +50,15 @@ func keepFollowing(ctx context.Context, f Follower, lease time.Duration, log *sl
 	}
 }
 
-func followOnce(ctx context.Context, f Follower, timeout time.Duration, log *slog.Logger, moved func()) error {
+func followOnce(ctx context.Context, f Follower, timeout time.Duration, log *slog.Logger, tell func(Switchover)) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	s, err := f.Follow(ctx)
 	if s.Moved {
 		log.Warn("the URL leads to another server", "was", s.From, "is", s.To)
-		moved()
+	}
+	if s != (Switchover{}) {
+		tell(s)
 	}
 	switch {
 	case s.Left > 0:
@@ -85,8 +87,8 @@ func background(ctx context.Context, work func(context.Context)) (stop func()) {
 func followBroker(ctx context.Context, cfg *Config, name string, f Follower) (stop func()) {
 	log := cfg.Logger.With("broker", name)
 	return background(context.WithoutCancel(ctx), func(ctx context.Context) {
-		keepFollowing(ctx, f, cfg.Lease, log, func() {})
-		if err := followOnce(context.WithoutCancel(ctx), f, min(cfg.PublishTimeout, cfg.DrainTimeout), log, func() {}); err != nil {
+		keepFollowing(ctx, f, cfg.Lease, log, func(Switchover) {})
+		if err := followOnce(context.WithoutCancel(ctx), f, min(cfg.PublishTimeout, cfg.DrainTimeout), log, func(Switchover) {}); err != nil {
 			log.Warn("last switchover check failed", "error", safeError(err),
 				hintAttr(`if the destination has just moved, send the last minutes again with "postrider replay"`))
 		}
@@ -109,8 +111,19 @@ func (f *storeFollower) start(ctx context.Context) (stop func()) {
 		return func() {}
 	}
 	return background(ctx, func(ctx context.Context) {
-		keepFollowing(ctx, store, f.cfg.Lease, f.log, func() { f.moved.Store(true); f.loop.nudge() })
+		keepFollowing(ctx, store, f.cfg.Lease, f.log, f.note)
 	})
+}
+
+// note runs outside the loop.
+func (f *storeFollower) note(s Switchover) {
+	if s.Left >= 0 {
+		f.health.onOldServer.Store(s.Left)
+	}
+	if s.Moved {
+		f.moved.Store(true)
+		f.loop.nudge()
+	}
 }
 
 func (f *storeFollower) noteFetchNoticed() { f.noticed = time.Now() }

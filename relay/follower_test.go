@@ -35,7 +35,7 @@ func TestFollower_AMoveToACloneIsLoggedAndOpensTheStoreAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w, store, log := newWorld(t, memory.ServerConfig{}), &movingStore{}, &testutil.Buffer{}
-		w.node(nil, func(c *relay.Config) {
+		n := w.node(nil, func(c *relay.Config) {
 			store.Store, c.Databases[0].Store, c.Logger, c.Lease = c.Databases[0].Store, store, log.Logger(), 10*time.Second
 		})
 		time.Sleep(time.Second)
@@ -43,6 +43,14 @@ func TestFollower_AMoveToACloneIsLoggedAndOpensTheStoreAgain(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		if text := log.String(); store.opens.Load() != 2 || !strings.Contains(text, "was=blue is=green") || !strings.Contains(text, "server=blue events=7") {
 			t.Errorf("opened %d times, and logged:\n%s", store.opens.Load(), text)
+		}
+		if left := n.relay.Status(t.Context()).Databases[0].OldServerEvents; left != 7 {
+			t.Errorf("the status has %d events on the old server, want 7", left)
+		}
+		store.news.Store(&relay.Switchover{From: "blue", To: "green"})
+		time.Sleep(10 * time.Second)
+		if left := n.relay.Status(t.Context()).Databases[0].OldServerEvents; left != 0 {
+			t.Errorf("the status has %d events on an empty old server", left)
 		}
 		w.write("orders", []string{"a"}, 10)
 		w.drained(5 * time.Second)

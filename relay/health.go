@@ -30,6 +30,9 @@ type health struct {
 	// vacancy is why some lanes cannot be served by any relay, or nil. Ready reads it.
 	vacancy atomic.Pointer[string]
 
+	// onOldServer is the last count of the events that a switchover has left behind. Status reads it.
+	onOldServer atomic.Int64
+
 	historyFails bool
 	schemas      []SchemaTrouble
 	findings     atomic.Pointer[[]Finding] // of the last housekeeping; Status reads them

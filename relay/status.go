@@ -47,6 +47,8 @@ type DatabaseStatus struct {
 	DiskBudgetBytes int64 `json:"disk_budget_bytes,omitempty"`
 	// Housekeeping is what was in its way when this relay last kept house.
 	Housekeeping []string `json:"housekeeping,omitempty"`
+	// OldServerEvents is the last count of the undelivered events on the server that was left in a [Switchover].
+	OldServerEvents int64 `json:"old_server_events,omitempty"`
 
 	Instance     string              `json:"instance,omitempty"`
 	Lanes        int                 `json:"lanes"`
@@ -137,7 +139,7 @@ func (r *Relay) Status(ctx context.Context) Status {
 
 // status runs outside the loop.
 func (p *pump) status(ctx context.Context) DatabaseStatus {
-	d := DatabaseStatus{Name: p.db.Name, Read: ReadPoll, Added: p.added}
+	d := DatabaseStatus{Name: p.db.Name, Read: ReadPoll, Added: p.added, OldServerEvents: p.health.onOldServer.Load()}
 	if p.wantsTail.Load() {
 		d.Read = "poll: the database is not open"
 	}

@@ -52,6 +52,15 @@ groups:
           summary: "{{ $value }} schemas of {{ $labels.database }} are in trouble: their events may be late without an alert."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxschemasintrouble
 
+      # After a switchover, all other gauges describe the new server.
+      - alert: OutboxEventsOnOldServer
+        expr: max by (job, database) (outbox_old_server_events) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} undelivered events of {{ $labels.database }} are on the server that the relay has left."
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxeventsonoldserver
+
       # A row that is left out is not pending, so OutboxEventsLate does not see it.
       - alert: OutboxRowsLeftOut
         expr: max by (job, database) (outbox_left_out_events) > 0

@@ -146,6 +146,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="OutboxSchemasInTrouble"}', value: 1}
 
+  - name: events on the old server
+    interval: 1m
+    input_series:
+      - {series: 'outbox_database_up{database="shop"}', values: 1+0x30}
+      - {series: 'outbox_blocked_keys{database="shop"}', values: 0+0x30}
+      - {series: 'outbox_old_server_events{database="shop"}', values: 7+0x30}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="OutboxEventsOnOldServer"}', value: 1}
+
   - name: counters that rise
     interval: 1m
     input_series:
