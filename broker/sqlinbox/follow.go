@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/reconnect"
+	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -56,6 +58,11 @@ func (b *Broker) deliver(ctx context.Context, key chainKey, server string, m *me
 	return errUnsteady
 }
 
+// withoutID rewrites a query for a server that refuses the expression id.
+func withoutID(query, id string) string {
+	return strings.ReplaceAll(query, id, "'"+switchover.Unidentified+"'")
+}
+
 // notResent is the failure of an event that another server has accepted.
 type notResent struct {
 	identity string
@@ -71,14 +78,14 @@ func (e *notResent) explain(d dialect) error {
 }
 
 // Follow implements [relay.Follower]. It sends the kept events to a new server. It returns an error
-// only while an accepted event is not known to be where the URL leads.
+// only while an accepted event is not known to be where the URL leads, or if that cannot be known.
 func (b *Broker) Follow(ctx context.Context) (news relay.Switchover, err error) {
 	if b.tracker == nil {
 		return news, nil
 	}
 	ctx, cancel := b.closed.Bind(ctx, nil)
 	defer cancel()
-	if err = b.follow(ctx); b.journal.confirmed() {
+	if err = b.follow(ctx); b.journal.confirmed() && !errors.Is(err, switchover.ErrUnidentified) {
 		err = nil
 	}
 	if moved := b.moved.Swap(nil); moved != nil {
@@ -90,10 +97,11 @@ func (b *Broker) Follow(ctx context.Context) (news relay.Switchover, err error) 
 func (b *Broker) follow(ctx context.Context) error {
 	position := b.journal.position()
 	r, err := b.tracker.Check(ctx, "")
-	if err != nil {
+	if err != nil && !errors.Is(err, switchover.ErrUnidentified) {
 		return b.explain(ctx, "check for a switchover", &notConnected{err})
 	}
 	if !r.Reached.Writable {
+		b.journal.confirm(r.Reached.ID, position) // MySQL lets privileged users write there
 		return errUnconfirmed
 	}
 	if r.Moved {
@@ -104,7 +112,7 @@ func (b *Broker) follow(ctx context.Context) error {
 	if !r.Sole { // a later check may reach the server that has the events
 		before = before.Add(-2 * keepFor)
 	}
-	err = b.resend(ctx, b.journal.behind(r.Reached.ID, before), r.Reached.ID)
+	err = cmp.Or(b.resend(ctx, b.journal.behind(r.Reached.ID, before), r.Reached.ID), err)
 	b.journal.confirm(r.Reached.ID, position)
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/broker/sqlinbox"
+	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -112,13 +113,62 @@ func TestFollow_AFullJournalWaitsForACheck(t *testing.T) {
 	s, url := publicShard(t, pg, pg.Database(t)), new(movingURL)
 	url.Store(s)
 	b := newBroker(t, sqlinbox.Config{URL: "sql+" + s.relay, URLSource: url, RecordOnly: true})
-	large := event("large")
-	large.Payload = make([]byte, 32<<20)
-	testutil.Must(t, b.Publish(t.Context(), []relay.Event{large})[0])
+	fillJournal(t, b)
 	url.Store(&shard{relay: pg.URL("", "missing")})
 	if err := send(t, b, "a1"); !relay.IsUnavailable(err) {
 		t.Fatalf("while no check succeeds: %v, want an outage", err)
 	}
 	url.Store(s)
+	testutil.Must(t, send(t, b, "a1"))
+}
+
+// fillJournal publishes an event after which delivery needs a check.
+func fillJournal(t *testing.T, b relay.Broker) {
+	t.Helper()
+	large := event("large")
+	large.Payload = make([]byte, 32<<20)
+	testutil.Must(t, b.Publish(t.Context(), []relay.Event{large})[0])
+}
+
+func TestFollow_DeliversToAServerThatHidesItsIdentity(t *testing.T) {
+	t.Parallel()
+	pg := testenv.Postgres(t)
+	database := pg.Database(t)
+	s := newShard(t, pg, database)
+	pg.Exec(t, database, "REVOKE EXECUTE ON FUNCTION pg_postmaster_start_time() FROM PUBLIC")
+	b := newBroker(t, s.config(sqlinbox.Config{}))
+	testutil.Must(t, errors.Join(send(t, b, "a1"), send(t, b, "a2"), send(t, b, "a1")))
+	s.wantApplied(t, "a1 a2")
+	if news, err := b.Follow(t.Context()); news.Moved || !errors.Is(err, switchover.ErrUnidentified) {
+		t.Errorf("%+v, %v, want a warning", news, err)
+	}
+	b = newBroker(t, s.config(sqlinbox.Config{RecordOnly: true}))
+	fillJournal(t, b)
+	testutil.Must(t, send(t, b, "a3"))
+}
+
+func TestFollow_LeavesTheOnlyConnectionToDelivery(t *testing.T) {
+	t.Parallel()
+	pg := testenv.Postgres(t)
+	s := newShard(t, pg, pg.Database(t))
+	pg.Exec(t, pg.Admin(), "ALTER ROLE "+strings.TrimPrefix(s.schema, "shard_")+" CONNECTION LIMIT 1")
+	b := newBroker(t, s.config(sqlinbox.Config{MaxConns: 1, RecordOnly: true}))
+	for range 2 { // the first check takes the connection, and the second finds no room
+		_, err := b.Follow(t.Context())
+		testutil.Must(t, err)
+	}
+	testutil.Eventually(t, "a delivery", func() bool { return send(t, b, "a1") == nil })
+	fillJournal(t, b)
+	testutil.Eventually(t, "a delivery after a check", func() bool { return send(t, b, "a2") == nil })
+}
+
+func TestFollow_DeliversForAUserWhoOverridesReadOnly(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	server := testenv.StartMariaDB(t, testenv.MySQLConfig{})
+	s := newMySQLShard(t, server, mysqlShard)
+	server.Exec(t, "GRANT READ_ONLY ADMIN ON *.* TO PUBLIC; SET GLOBAL read_only = 1")
+	b := newBroker(t, s.config(sqlinbox.Config{RecordOnly: true}))
+	fillJournal(t, b)
 	testutil.Must(t, send(t, b, "a1"))
 }

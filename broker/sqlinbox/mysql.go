@@ -153,7 +153,11 @@ func (s *mysqlServer) apply(ctx context.Context, db *sql.DB, conn *sql.Conn, m *
 
 // request returns the server's ID once the COMMIT is answered.
 func (s *mysqlServer) request(ctx context.Context, session driver.QueryerContext, args []driver.NamedValue) (string, error) {
-	rows, err := session.QueryContext(ctx, s.query, args)
+	query := s.query
+	if mysqlserver.Unidentified(session) {
+		query = withoutID(query, mysqlserver.ID)
+	}
+	rows, err := session.QueryContext(ctx, query, args)
 	if err != nil {
 		return "", err
 	}

@@ -133,7 +133,13 @@ func (p *postgres) apply(ctx context.Context, db *sql.DB, conn *sql.Conn, m *mes
 		args = append(args, m.topic, m.key, m.typ, m.payload, m.headers)
 	}
 	// The row arrives before the commit. pgx reads on to the commit's outcome before Scan returns.
-	err = conn.Raw(func(raw any) error { return raw.(*stdlib.Conn).Conn().QueryRow(ctx, p.query, args...).Scan(&reached) })
+	err = conn.Raw(func(raw any) error {
+		session, query := raw.(*stdlib.Conn).Conn(), p.query
+		if pgserver.Unidentified(session.PgConn()) {
+			query = withoutID(query, pgserver.ID)
+		}
+		return session.QueryRow(ctx, query, args...).Scan(&reached)
+	})
 	if sqlcode.Postgres(err) == sqlcode.ReadOnly || reconnect.MayHelp(err) {
 		// The connections may lead to a former primary, or belong to a former login. The
 		// relay's circuit breaker limits how often this happens.

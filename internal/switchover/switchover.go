@@ -14,7 +14,8 @@
 //     That time doubles with each further move. It does not delay the first move to a server.
 //
 // The last probe stays open as the witness. After a move it is the only way to the old server,
-// where it counts the events that were left, or that the application still writes there.
+// where it counts the events that were left, or that the application still writes there. A server
+// that is short of connections gets no witness, because delivery may need its place.
 package switchover
 
 import (
@@ -26,6 +27,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -36,6 +38,20 @@ type Server struct {
 	// Name is for people. A restart keeps it.
 	Name     string
 	Writable bool
+}
+
+// Unidentified is the ID of every server that refuses to tell its own.
+const Unidentified = "unidentified"
+
+// ErrUnidentified comes with the complete result of a check that has reached such a server.
+var ErrUnidentified = errors.New("the server refuses the query that identifies it, so a switchover needs a restart")
+
+// IfRefused turns the error of an identifying query into an unidentified server, unless it may pass.
+func IfRefused(err error) (Server, error) {
+	if kind := sqlcode.Of(err); kind == sqlcode.None || kind.Busy() || kind.Unavailable() {
+		return Server{}, err
+	}
+	return Server{ID: Unidentified, Name: "an unidentified server", Writable: true}, nil
 }
 
 // Probe is a connection that belongs to a [Tracker].
@@ -67,6 +83,8 @@ const (
 	forgetAfter   = 24 * time.Hour
 	// watchFor is how long the old server is watched after its count has last changed.
 	watchFor = time.Hour
+	// crowdedFor is how long no probe stays open after one has found no room.
+	crowdedFor = time.Hour
 	// askTimeout bounds a question to a server that may be gone.
 	askTimeout = 2 * time.Second
 	// Interval is the time between the checks of an unattended tracker.
@@ -91,6 +109,7 @@ type Tracker struct {
 	former     formerServer
 	answer     string // the ID that all probes have reached since agreed
 	agreed     time.Time
+	crowded    time.Time            // when a probe last found no room
 	departures map[string]departure // by ID, also of the servers that were only moved to
 }
 
@@ -199,23 +218,41 @@ func (t *Tracker) Check(ctx context.Context, pending string) (Result, error) {
 	}
 	t.witness, probe = probe, t.witness
 	r.Sole = true
+	if r.Reached.ID == Unidentified {
+		return r, ErrUnidentified
+	}
 	return r, nil
 }
 
 func (t *Tracker) probe(ctx context.Context) (witness, error) {
 	conn, err := t.dial(ctx)
 	if err != nil {
+		if sqlcode.Of(err).In(sqlcode.NoConnectionLeft, sqlcode.LimitReached, sqlcode.ProtocolViolation) {
+			t.giveWay()
+		}
 		return witness{}, err
 	}
 	server, err := conn.Identify(ctx)
 	if err != nil {
 		conn.Close()
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) { // a full pooler accepts the login and queues the query
+			t.giveWay()
+		}
 		return witness{}, err
 	}
 	if server.ID != t.answer {
 		t.answer, t.agreed = server.ID, time.Now()
 	}
-	return witness{server, conn}, nil
+	w := witness{server, conn}
+	if time.Since(t.crowded) < crowdedFor {
+		w.close()
+	}
+	return w, nil
+}
+
+func (t *Tracker) giveWay() {
+	t.crowded = time.Now()
+	t.witness.close()
 }
 
 // elsewhere returns the connections to other servers than id, and the IDs of those servers and

@@ -87,21 +87,19 @@ type session interface {
 // tracked is a connection that its pool discards once a tracker has ended it.
 type tracked struct {
 	session
+	server     string
 	ended      atomic.Bool
 	noteClosed func()
 }
 
 func track(ctx context.Context, t *switchover.Tracker, s session) (driver.Conn, error) {
 	server, err := probe{s}.Identify(ctx)
-	if _, refused := errors.AsType[*mysql.MySQLError](err); refused {
-		return s, nil // the connection works, and the tracker's checks report the refusal
-	}
 	if err != nil {
 		_ = s.Close()
 		return nil, err
 	}
 	closed := make(chan struct{})
-	c := &tracked{session: s, noteClosed: sync.OnceFunc(func() { close(closed) })}
+	c := &tracked{session: s, server: server.ID, noteClosed: sync.OnceFunc(func() { close(closed) })}
 	t.Add(switchover.Link{Server: server, Closed: closed, End: func() { c.ended.Store(true) }})
 	return c, nil
 }
@@ -120,6 +118,12 @@ func (c *tracked) Close() error {
 	return c.session.Close()
 }
 
+// Unidentified reports whether the server of a tracked connection may refuse [ID].
+func Unidentified(conn any) bool {
+	c, ok := conn.(*tracked)
+	return ok && c.server == switchover.Unidentified
+}
+
 // Identify asks a connection of the driver for its server.
 func Identify(ctx context.Context, conn driver.Conn) (switchover.Server, error) {
 	return probe{conn.(session)}.Identify(ctx)
@@ -127,10 +131,26 @@ func Identify(ctx context.Context, conn driver.Conn) (switchover.Server, error) 
 
 type probe struct{ conn session }
 
+// Identify asks a read-only server again in a transaction, because a proxy that sends a lone SELECT
+// to a replica sends a transaction to the primary.
 func (p probe) Identify(ctx context.Context) (switchover.Server, error) {
+	server, err := p.ask(ctx)
+	if err != nil || server.Writable {
+		return server, err
+	}
+	if _, err := p.conn.ExecContext(ctx, "START TRANSACTION", nil); err != nil {
+		return switchover.Server{}, err
+	}
+	if server, err = p.ask(ctx); err == nil {
+		_, err = p.conn.ExecContext(ctx, "ROLLBACK", nil)
+	}
+	return server, err
+}
+
+func (p probe) ask(ctx context.Context) (switchover.Server, error) {
 	row, err := p.row(ctx, queryServer, 3)
 	if err != nil {
-		return switchover.Server{}, err
+		return switchover.IfRefused(err)
 	}
 	return switchover.Server{ID: row[0], Name: row[1], Writable: row[2] != ""}, nil
 }

@@ -24,7 +24,10 @@ const queryServer = `SELECT ` + ID + `,
 	pg_catalog.concat(pg_catalog.host(pg_catalog.inet_server_addr()), ':', pg_catalog.current_setting('port'), '/', pg_catalog.current_database()),
 	pg_catalog.current_setting('transaction_read_only')`
 
-const endedKey = "postrider.ended"
+const (
+	endedKey  = "postrider.ended"
+	serverKey = "postrider.server"
+)
 
 // BeforeConnect returns the hook with which a pool gives each connection new settings, and adds it to t.
 func BeforeConnect(t *switchover.Tracker, settings func(context.Context) (*pgconn.Config, error)) func(context.Context, *pgx.ConnConfig) error {
@@ -58,13 +61,10 @@ func Track(t *switchover.Tracker, cc *pgconn.Config) {
 		server, err := probe{pg}.Identify(ctx)
 		if err == nil {
 			socket, ended := pg.Conn(), new(atomic.Bool)
-			pg.CustomData()[endedKey] = ended
+			pg.CustomData()[endedKey], pg.CustomData()[serverKey] = ended, server.ID
 			t.Add(switchover.Link{Server: server, Closed: pg.CleanupDone(), End: func() { ended.Store(true); _ = socket.Close() }})
 		}
-		if pg.IsClosed() {
-			return err
-		}
-		return nil // the connection works, and the tracker's checks report a refused query
+		return err
 	}
 }
 
@@ -72,6 +72,11 @@ func Track(t *switchover.Tracker, cc *pgconn.Config) {
 func Ended(pg *pgconn.PgConn) bool {
 	ended, ok := pg.CustomData()[endedKey].(*atomic.Bool)
 	return ok && ended.Load()
+}
+
+// Unidentified reports whether the server of a tracked connection may refuse [ID].
+func Unidentified(pg *pgconn.PgConn) bool {
+	return pg.CustomData()[serverKey] == switchover.Unidentified
 }
 
 // Dialer returns the function with which a tracker opens its probes.
@@ -93,8 +98,11 @@ type probe struct{ pg *pgconn.PgConn }
 
 func (p probe) Identify(ctx context.Context) (switchover.Server, error) {
 	row, err := p.row(ctx, queryServer, 3)
-	if err != nil {
+	if err != nil && p.pg.IsClosed() {
 		return switchover.Server{}, err
+	}
+	if err != nil {
+		return switchover.IfRefused(err)
 	}
 	return switchover.Server{ID: string(row[0]), Name: string(row[1]), Writable: string(row[2]) == "off"}, nil
 }
