@@ -83,13 +83,13 @@ func (p *poller) due(now time.Time) bool {
 }
 
 // beginFetch completes the query of a fetch that is about to be sent.
-func (p *poller) beginFetch(q *FetchQuery, mayPeek bool, now time.Time) {
+func (p *poller) beginFetch(q *FetchQuery, now time.Time) {
 	if p.doorbell.listening && !p.staysAwake(now) && !p.backlog {
 		q.Arm = armFor
 	}
 	// A relay that is awake answers late, when another may have armed the store again.
 	q.Disarm = p.notified && (p.doorbell.asleep || p.budget.relays() == 1)
-	p.beginQuery(q, mayPeek, now)
+	p.beginQuery(q, now)
 	p.notified = false
 	p.doorbell.wake()
 }
@@ -98,10 +98,10 @@ func (p *poller) beginFetch(q *FetchQuery, mayPeek bool, now time.Time) {
 // full fetch also tells what is held or scheduled, and costs the database about twice as
 // much. A peek is enough while rows arrive steadily, and right after a notification.
 // Notifications that keep coming do not put off a full fetch for more than poll_interval.
-func (p *poller) beginQuery(q *FetchQuery, mayPeek bool, now time.Time) {
+func (p *poller) beginQuery(q *FetchQuery, now time.Time) {
 	steady := q.Arm == 0 && now.Sub(p.lastFull) < fullEvery && (p.dueAt.IsZero() || now.Before(p.dueAt))
 	woken := p.notified && (p.doorbell.asleep || now.Sub(p.lastFull) < p.db.PollInterval)
-	if mayPeek && !p.loop.once && !p.soon && (woken || steady) {
+	if !p.loop.once && !p.soon && (woken || steady) {
 		q.Peek, q.Arm, q.Rows = true, 0, min(q.Rows, peekRows)
 	} else {
 		p.lastFull = now

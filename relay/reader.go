@@ -63,7 +63,7 @@ func (r *reader) step(now time.Time) {
 		r.stepTailing(FetchQuery{Rows: rows, Bytes: bytes}, now)
 	case r.poller.due(now):
 		q := FetchQuery{Lanes: r.membership.lanesToFetch(), Without: r.router.excluded(), Rows: rows, Bytes: bytes}
-		r.poller.beginFetch(&q, true, now)
+		r.poller.beginFetch(&q, now)
 		r.floors.apply(&q, now)
 		r.fetch(q, now)
 	}
@@ -80,7 +80,7 @@ func (r *reader) stepTailing(q FetchQuery, now time.Time) {
 		return
 	}
 	if r.stream.source == nil {
-		r.poller.beginQuery(&q, true, now)
+		r.poller.beginQuery(&q, now)
 	} else {
 		r.poller.beginSweep()
 	}

@@ -48,7 +48,7 @@ func TestPoller_BacksOffUpToThePollIntervalOrTheNextDueRow(t *testing.T) {
 	t.Parallel()
 	p, now := wired(t, &stubStore{}), time.Now()
 	v := &view{sent: now}
-	p.poller.beginFetch(&v.query, true, now)
+	p.poller.beginFetch(&v.query, now)
 	for _, delay := range []time.Duration{firstDelay, 2 * firstDelay, 4 * firstDelay} {
 		p.poller.fetched(v, Fetched{}, 0, false, now)
 		want(t, "delay", p.poller.nextFetch.Sub(now), delay)
@@ -69,7 +69,7 @@ func TestStreamPacer_ReadsTheStreamOnlyAfterAFetchWithoutAGap(t *testing.T) {
 	s := p.reader.stream
 	s.attach(struct{ Stream }{})
 	for _, gap := range []bool{true, false} {
-		p.poller.beginQuery(&FetchQuery{}, false, now)
+		p.poller.beginQuery(&FetchQuery{}, now)
 		v := p.changes.beginRead(FetchQuery{}, exclusion{}, now)
 		if gap {
 			p.changes.gap()
@@ -126,7 +126,7 @@ func TestPoller_EndlessNotificationsDoNotPreventFullFetches(t *testing.T) {
 	for end := now.Add(10 * p.db.PollInterval); now.Before(end); now = now.Add(20 * time.Millisecond) {
 		v := &view{sent: now}
 		p.poller.notify()
-		if p.poller.beginFetch(&v.query, true, now); !v.query.Peek {
+		if p.poller.beginFetch(&v.query, now); !v.query.Peek {
 			full++
 		}
 		p.poller.fetched(v, Fetched{}, 0, false, now)
