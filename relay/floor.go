@@ -82,14 +82,13 @@ func (f *floors) apply(q *FetchQuery, now time.Time) {
 }
 
 // learn notes the highest id and whether a fetch without floors was slow for
-// what it brought.
-func (f *floors) learn(v *view, r Fetched, now time.Time) {
+// what it brought. took is the time without the network.
+func (f *floors) learn(v *view, r Fetched, took time.Duration) {
 	for i := range r.Rows {
 		if id := r.Rows[i].ID; f.seen.compare(id) < 0 {
 			f.seen = id
 		}
 	}
-	took := cmp.Or(r.Took, now.Sub(v.sent))
 	f.fastest = min(cmp.Or(f.fastest, took), took)
 	rows := len(r.Rows) + len(r.Closed)
 	if f.rows += rows; f.inUse && f.rows >= busyRows && f.busyAsk.Before(f.nextAsk) {

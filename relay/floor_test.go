@@ -267,3 +267,35 @@ func TestFloors_AreDroppedIfTheySaveNothing(t *testing.T) {
 		stop()
 	})
 }
+
+// distant counts the requests for floors of a store that does not say how long its server took.
+type distant struct {
+	dear
+	asked *atomic.Int64
+}
+
+func (d distant) Floors(ctx context.Context, q relay.FloorQuery) (map[string]relay.RowID, relay.RowID, error) {
+	d.asked.Add(1)
+	return d.Store.Floors(ctx, q)
+}
+
+func TestFloors_BeginForASlowServerAndNotForASlowNetwork(t *testing.T) {
+	t.Parallel()
+	for _, cost := range []time.Duration{0, 10 * time.Millisecond} {
+		for _, linger := range []time.Duration{0, relay.NoLinger} {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, memory.ServerConfig{})
+				store := distant{dear{w.db.Connect(), cost, 20 * time.Millisecond, new(atomic.Int64)}, new(atomic.Int64)}
+				stop := w.start(w.relay(func(c *relay.Config) { c.Databases[0].Store, c.Databases[0].Linger = store, linger }))
+				time.Sleep(10 * time.Second) // an idle relay must know the network too
+				for range 50 {
+					w.put("orders", "", "filler")
+					time.Sleep(200 * time.Millisecond)
+				}
+				if stop(); store.asked.Load() > 0 != (cost > 0) {
+					t.Errorf("fetches of %v, linger %v: %d requests for floors", cost, linger, store.asked.Load())
+				}
+			})
+		}
+	}
+}

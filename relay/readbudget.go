@@ -17,6 +17,8 @@ type readBudget struct {
 
 	spent    admit.Budget
 	nextPing time.Time
+	network  time.Duration // of a fetch, at the last ping
+	pinged   bool
 }
 
 const (
@@ -47,7 +49,7 @@ func (b *readBudget) settleEvery() time.Duration {
 }
 
 // reset forgets the costs, which another server does not share.
-func (b *readBudget) reset() { b.spent, b.nextPing = admit.Budget{}, time.Time{} }
+func (b *readBudget) reset() { *b = readBudget{env: b.env, membership: b.membership} }
 
 // allows reports whether a fetch may be sent. If not, the loop wakes when it may.
 func (b *readBudget) allows(now time.Time) bool { return b.loop.reached(b.spent.Next(), now) }
@@ -67,13 +69,27 @@ func (b *readBudget) charge(f Fetched, sent, now time.Time) {
 	b.spent.Charge(sent, max(took, 0), b.relays(), limit)
 	if pinger, ok := b.db.Store.(Pinger); ok && len(f.Rows) > 0 && !now.Before(b.nextPing) {
 		b.nextPing = now.Add(pingEvery)
-		b.ping(pinger)
+		b.ping(pinger, b.spent.SetNetwork)
 	}
+}
+
+// serverTime returns how long the database worked on a fetch. If the store does not say, it
+// subtracts the network's time, which it measures once a fetch is slow enough for that to matter.
+func (b *readBudget) serverTime(f Fetched, sent, now time.Time) time.Duration {
+	if f.Took > 0 {
+		return f.Took
+	}
+	took := now.Sub(sent)
+	if pinger, ok := b.db.Store.(Pinger); ok && !b.pinged && took > quickFetch && !b.loop.once {
+		b.ping(pinger, func(time.Duration) {})
+	}
+	return max(took-b.network, time.Microsecond)
 }
 
 // ping takes the fastest of three round trips, because one may have to connect first. Errors are
 // left to the next fetch to report.
-func (b *readBudget) ping(pinger Pinger) {
+func (b *readBudget) ping(pinger Pinger, measured func(network time.Duration)) {
+	b.pinged = true
 	b.loop.query(pingEvery, func(ctx context.Context) func() {
 		var network [3]time.Duration
 		for i := range network {
@@ -84,6 +100,9 @@ func (b *readBudget) ping(pinger Pinger) {
 			}
 			network[i] = time.Since(began) * time.Duration(trips)
 		}
-		return func() { b.spent.SetNetwork(slices.Min(network[:])) }
+		return func() {
+			b.network = slices.Min(network[:])
+			measured(b.network)
+		}
 	})
 }

@@ -123,7 +123,7 @@ func (r *reader) fetched(v *view, f Fetched, err error) {
 	if schemas, ok := r.db.Store.(MultiSchema); ok {
 		r.health.noteSchemas(schemas.Troubles())
 	}
-	r.floors.learn(v, f, now)
+	r.floors.learn(v, f, r.poller.budget.serverTime(f, v.sent, now))
 	r.connection.noteClock(f.Now, now)
 	taken, dropped := 0, true
 	if r.complete(v, f) {
