@@ -1,9 +1,11 @@
 package mongodb
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -208,4 +210,55 @@ func FuzzTimeOf(f *testing.F) {
 			t.Errorf("%q has the time %v", data, at)
 		}
 	})
+}
+
+// Each writer has a topic, so the ids of a topic must arrive in ascending order.
+func TestFloors_KeepTheOrderOfConcurrentWriters(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	s := newSetup(t)
+	store := s.open(t)
+	q := s.floorsAbove(t, store)
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	for w := range 5 {
+		row := event("k", "")
+		row.Key.Topic = fmt.Sprint("t", w)
+		writers.Go(func() {
+			for i := range 30 {
+				late := s.begin(t)
+				late.Insert(t, row, row, row)
+				time.Sleep(time.Duration((i+w)%5) * 80 * time.Millisecond) // floors pass the rows meanwhile
+				late.Commit(t)
+				s.write(t, row)
+			}
+		})
+	}
+	writing, written := context.WithCancel(t.Context())
+	go func() { writers.Wait(); written() }()
+
+	last, below := map[string]int64{}, 0
+	for done := false; !done; {
+		done = writing.Err() != nil
+		q = storetest.RaiseFloors(t, store, q, relay.RowID{})
+		for range 3 {
+			f, err := store.Fetch(t.Context(), q)
+			testutil.Must(t, err)
+			for _, r := range f.Rows {
+				if r.ID.Int() <= last[r.Key.Topic] {
+					t.Fatalf("%s: id %v after %d", r.Key.Topic, r.ID, last[r.Key.Topic])
+				}
+				if _, known := q.Floors[r.Key.Topic]; !known && r.ID.Int() <= q.High.Int() {
+					below++
+				}
+				last[r.Key.Topic], done = r.ID.Int(), false
+				_, err := s.Outbox.DeleteOne(t.Context(), mongobase.Match(r.Ref))
+				testutil.Must(t, err)
+			}
+		}
+	}
+	t.Logf("%d events were committed below the floors", below)
+	if hidden := len(s.events(t, s.Outbox)); hidden > 0 {
+		t.Errorf("%d events are hidden", hidden)
+	}
 }
