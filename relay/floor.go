@@ -60,9 +60,6 @@ const (
 	floorEvery     = 2 * time.Second
 	busyFloorEvery = 500 * time.Millisecond
 	busyRows       = 100
-	// Floors from scratch walk over all dead rows. The next ones wait rescanRest times as long as
-	// that took, but beyond firstLife only scanRest times.
-	rescanRest = 100
 	// firstLife is how long floors are used before a fetch without them tells
 	// whether they are still needed; each time that they are it is twice as long,
 	// since that fetch is slow. Floors that the store has not confirmed for
@@ -142,7 +139,7 @@ func (f *floors) request(lanes *Lanes, now time.Time) (FloorQuery, func(lowest m
 		took := f.proven.Sub(now)
 		f.busyAsk = now.Add(max(busyFloorEvery, scanRest*took))
 		if q.Floors == nil {
-			f.rescan = now.Add(max(floorEvery, min(rescanRest*took, firstLife), scanRest*took))
+			f.rescan = now.Add(max(floorEvery, scanRest*took))
 		}
 		if !f.inUse {
 			f.life = min(max(2*f.life, firstLife), longestLife)

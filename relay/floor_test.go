@@ -237,8 +237,8 @@ func TestFloors_BeginEarlyAndFollowTheRows(t *testing.T) {
 				t.Errorf("a fetch took %v, want at most %v", took, limit)
 			}
 		}
-		if stop(); store.rescans.Load() != 2 {
-			t.Errorf("floors were computed from scratch %d times in 10 s, want 2", store.rescans.Load())
+		if stop(); store.rescans.Load() < 4 || store.rescans.Load() > 5 {
+			t.Errorf("floors were computed from scratch %d times in 10 s, want every 2 s", store.rescans.Load())
 		}
 	})
 }
