@@ -12,7 +12,6 @@
 // The id comes from the sequence and not from the table, where an import may have put a row
 // far above the ids that writers draw.
 //
-// MySQL does not show its writers to a relay, so the package mysql proves the id in another way.
 // The package mongodb shares only [Floors].
 //
 // # The check
