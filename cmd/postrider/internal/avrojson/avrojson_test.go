@@ -172,3 +172,12 @@ func BenchmarkEncode(b *testing.B) {
 		}
 	}
 }
+
+func TestEncode_DropsNoInvalidFieldToFitAnotherRecord(t *testing.T) {
+	s := parse(t, `[{"type":"record","name":"Paid","fields":[{"name":"id","type":"int"}]},
+		{"type":"record","name":"Refunded","fields":[{"name":"id","type":"int"},{"name":"amount","type":`+money+`}]}]`)
+	data, err := s.Encode(nil, []byte(`{"id":1,"amount":0.001,"extra":1}`), Options{IgnoreUnknown: true})
+	if want := "field amount: more than 2 decimal places"; err == nil || err.Error() != want {
+		t.Errorf("got %x, %v, want %s", data, err, want)
+	}
+}

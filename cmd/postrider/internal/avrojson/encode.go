@@ -183,9 +183,17 @@ func (e *encoder) union(n *node, value any) (any, error) {
 	var chosen *node
 	var result any
 	var problem error
+	var kept int // the most members that a tried record has fields for
 	for _, b := range branches {
 		if chosen != nil && (b.kind != "record" || !isObject || b.distance(members) > chosen.distance(members)) {
 			break
+		}
+		if b.kind == "record" {
+			shared := b.shared(members)
+			if shared < kept {
+				continue // it could fit only by dropping a field of a closer record
+			}
+			kept = shared
 		}
 		native, err := e.convert(b, value)
 		switch _, otherKind := errors.AsType[*kindError](err); {
