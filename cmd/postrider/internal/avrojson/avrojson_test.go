@@ -67,6 +67,8 @@ var conversions = []struct{ schema, payload, avro, back string }{
 	{`["null",{"type":"map","values":{"type":"map","values":"int"}}]`, `{}`, "0200", ""},
 	{`["null",{"type":"record","name":"R","fields":[{"name":"a","type":"int","default":1}]}]`, `{"a":2}`, "0204", ""},
 	{order, `{"id":1,"parent":{"id":2,"state":"NEW"}}`, "0202000204000000", `{"id":1,"parent":{"id":2,"parent":null,"prices":[],"state":"NEW"},"prices":[],"state":"PAID"}`},
+	{`{"type":"record","name":"shop.R","fields":[{"name":"a","type":{"type":"enum","name":"E","symbols":["X"]}},{"name":"b","type":["null","E"]}]}`, `{"a":"X","b":"X"}`, "000200", ""},
+	{`{"type":"record","name":"shop.R","namespace":"unused","fields":[{"name":"r","type":["null","R"]}]}`, `{"r":{"r":null}}`, "0200", ""},
 	{events, `{"id":1,"note":"a"}`, "00020261", ""},
 	{events, `{"shop.Cancelled":{"id":1}}`, "0402", `{"id":1}`},
 }

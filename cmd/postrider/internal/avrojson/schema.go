@@ -70,8 +70,9 @@ func (named namedTypes) resolve(from *avro.SchemaNode, namespace string) *node {
 	case "record", "enum", "fixed":
 		n.name = fullName(from.Namespace, from.Name)
 		named[n.name] = n
+		namespace = n.name[:max(strings.LastIndex(n.name, "."), 0)] // a name with dots overrides the attribute
 		for _, f := range from.Fields {
-			n.fields = append(n.fields, field{f.Name, named.resolve(&f.Type, from.Namespace), f.HasDefault})
+			n.fields = append(n.fields, field{f.Name, named.resolve(&f.Type, namespace), f.HasDefault})
 		}
 	case "array":
 		n.element = named.resolve(from.Items, namespace)
