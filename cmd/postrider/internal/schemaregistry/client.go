@@ -82,8 +82,9 @@ type client struct {
 }
 
 func (c *client) load(ctx context.Context, name schemaName) (_ *schema, err error) {
-	found := sr.SubjectSchema{ID: name.id}
+	found, parse := sr.SubjectSchema{ID: name.id}, avrojson.Parse
 	if name.subject == "" {
+		parse = avrojson.ParseWriter
 		found.Schema, err = c.api.SchemaByID(ctx, name.id)
 	} else {
 		found, err = c.api.SchemaByVersion(ctx, name.subject, name.version)
@@ -99,7 +100,7 @@ func (c *client) load(ctx context.Context, name schemaName) (_ *schema, err erro
 	if err := c.loadReferences(ctx, found.References); err != nil {
 		return nil, err
 	}
-	parsed, err := avrojson.Parse(found.Schema.Schema, c.references...)
+	parsed, err := parse(found.Schema.Schema, c.references...)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnusable, err)
 	}

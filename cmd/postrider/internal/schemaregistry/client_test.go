@@ -112,3 +112,13 @@ func TestFetch_NoResponseCostsAnEvent(t *testing.T) {
 		server.Close()
 	}
 }
+
+func TestDeserializer_IgnoresAnInvalidDefault(t *testing.T) {
+	registry := srfake.New()
+	t.Cleanup(registry.Close)
+	registry.SeedSchema("old", 1, 7, sr.Schema{Schema: `{"type":"record","name":"R","fields":[{"name":"default","type":["null","long"],"default":"null"}]}`})
+	text, err := new(Pool).Deserializer(config.Registry{URL: registry.URL()}).Deserialize(t.Context(), []byte{0, 0, 0, 0, 7, 2, 2})
+	if err != nil || string(text) != `{"default":1}` {
+		t.Errorf("got %s, %v", text, err)
+	}
+}
