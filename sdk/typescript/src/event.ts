@@ -2,7 +2,7 @@ import { type Problem, ValidationError } from "./errors.js";
 import { newId } from "./id.js";
 import type { Names } from "./names.js";
 import {
-  bsonTypeOf, bufferOf, headerProblem, type Key, keyProblem, kindOf, lineProblem, maxInt32, maxInt64, requiredProblem, textProblem, tooLong, versionProblem,
+  bufferOf, headerProblem, type Key, keyProblem, kindOf, lineProblem, maxInt32, maxInt64, requiredProblem, textProblem, tooLong, versionProblem,
 } from "./rules.js";
 import { activeTrace } from "./trace.js";
 import { warn, warnOfUnknownFields, warnOfUnknownOptions } from "./warnings.js";
@@ -122,13 +122,12 @@ function rowOf(index: number, event: OutboxEvent<Key>, maxPayload: number): Row 
   };
 }
 
-// As a JSON number, a bigint would lose digits in many consumers. MongoDB's Long would become its two halves.
-const quoteBigint = (_: string, value: unknown) => (typeof value === "bigint" || bsonTypeOf(value) === "Long" ? String(value) : value);
+// As a JSON number, a bigint would lose digits in many consumers.
+const quoteBigint = (_: string, value: unknown) => (typeof value === "bigint" ? String(value) : value);
 
 function stringify(value: unknown): string {
   try {
-    const json = JSON.stringify(value); // This is faster without a replacer, and most payloads need none.
-    return json.includes('"unsigned":') ? JSON.stringify(value, quoteBigint) : json;
+    return JSON.stringify(value); // This is faster without a replacer, and most payloads need none.
   } catch {
     return JSON.stringify(value, quoteBigint);
   }

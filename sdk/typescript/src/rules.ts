@@ -23,7 +23,7 @@ export function textProblem(text: unknown, limit: number): Problem | undefined {
 export type Key = string | number | bigint | { readonly _bsontype: string; toHexString(): string };
 
 /** Returns the name of a class of the package bson, which need not be installed. */
-export function bsonTypeOf(value: unknown): unknown {
+function bsonTypeOf(value: unknown): unknown {
   return (value as { _bsontype?: unknown } | null | undefined)?._bsontype;
 }
 

@@ -303,8 +303,8 @@ test("a Recorder stands in for a session", async () => {
 
 test("the driver's own types are keys and payloads, and a test sees them before the commit", async () => {
   const [id, uuid] = [new ObjectId(), new UUID()];
-  const payload = { id, uuid, total: new Decimal128("12.50"), count: Long.MAX_VALUE };
-  const json = { id: id.toHexString(), uuid: uuid.toHexString(), total: { $numberDecimal: "12.50" }, count: "9223372036854775807" };
+  const payload = { id, uuid, total: new Decimal128("12.50"), count: Long.MAX_VALUE.toBigInt(), long: Long.ONE };
+  const json = { id: id.toHexString(), uuid: uuid.toHexString(), total: { $numberDecimal: "12.50" }, count: "9223372036854775807", long: { low: 1, high: 0 } };
   await client.withSession(async (session) => {
     session.startTransaction();
     await new forDriver.Outbox(db).write(session, [id, uuid].map((key) => ({ topic: "orders", key, payload })));
