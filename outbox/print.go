@@ -3,6 +3,7 @@ package outbox
 import (
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 )
 
@@ -12,7 +13,7 @@ type Format string
 // The formats that Print writes.
 const (
 	// FormatGoose has both directions, as goose wants them. A SQL client reads the Down
-	// sections as comments. Migrating down needs goose 3.18 or later. The Up sections skip
+	// sections as comments. Migrating down needs goose 3.18 or later, and so does skipping
 	// what another tool has applied.
 	FormatGoose Format = "goose"
 	// FormatFlyway is Flyway's V<version>__<name>.sql, up only.
@@ -77,7 +78,7 @@ func (p *printer) render(t template) (file, body string, err error) {
 		if !isInbox(t.name) {
 			down += dropRecord
 		}
-		return t.name, p.expand(p.ups.forGoose(up)) + gooseDown + onlyForGoose(p.expand(down)), nil
+		return t.name, hideGuard(p.expand(p.ups.forGoose(up))) + gooseDown + onlyForGoose(p.expand(down)), nil
 	case FormatFlyway:
 		number, title, _ := strings.Cut(t.name, "_")
 		return "V" + strings.TrimLeft(number, "0") + "__" + title, p.expand(withoutAnnotations(up)), nil
@@ -89,11 +90,11 @@ func (p *printer) render(t template) (file, body string, err error) {
 	return "", "", fmt.Errorf("migration format %q: not one of goose, flyway, atlas, sql", string(p.format))
 }
 
-// hiddenDown is one block comment to a SQL client. goose replaces the unset variable with its
+// hidden is one block comment to a SQL client. goose replaces the unset variable with its
 // default, which closes the comment at once, and it ignores the last line.
-const hiddenDown = `-- Only goose 3.18 or later runs this section. A SQL client reads it as a comment.
+const hidden = `-- Only goose 3.18 or later runs this section. A SQL client reads it as a comment.
 -- +goose ENVSUB ON
-/* ${POSTRIDER_NEVER_SET:-*}/ SELECT 1;
+/* ${POSTRIDER_NEVER_SET:-*}/%s
 -- +goose ENVSUB OFF
 %s-- */
 `
@@ -104,8 +105,20 @@ func onlyForGoose(down string) string {
 	if strings.Contains(down, "*/") {
 		return "-- This section is omitted: a name in it would end the comment that hides it from SQL clients.\n"
 	}
-	return fmt.Sprintf(hiddenDown, down)
+	return fmt.Sprintf(hidden, " SELECT 1;", down)
 }
+
+// hideGuard leaves the DO block around a PostgreSQL migration to goose alone. Tools that parse
+// the file, such as sqlc, would not find the tables and functions inside it.
+func hideGuard(up string) string {
+	if guard := guardPart.FindString(up); strings.Contains(guard, "*/") || strings.Contains(guard, "/*") {
+		return up // a name would end or nest the comment
+	}
+	return guardPart.ReplaceAllStringFunc(up, func(part string) string { return fmt.Sprintf(hidden, "", part) })
+}
+
+// guardPart matches the text that unlessApplied puts before or after a migration.
+var guardPart = regexp.MustCompile(`(?ms)^DO \$postrider_once\$.*?^END IF;\n|^END \$postrider_once\$;\n`)
 
 // withoutAnnotations drops the lines that are meant for goose.
 func withoutAnnotations(up string) string {

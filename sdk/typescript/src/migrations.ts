@@ -12,6 +12,9 @@ interface Migration {
   statements: string[];
 }
 
+// These comments hide from other parsers the guard that skips an applied migration.
+const hiding = /^-- Only goose [^]*?ENVSUB OFF\r?\n|^-- \*\/\r?\n/gm;
+
 // In goose's format, a semicolon at a line's end closes a statement, except between two marks.
 function parse(printed: string): Migration[] {
   const files = printed.split(/^-- file: /m).slice(1);
@@ -19,7 +22,7 @@ function parse(printed: string): Migration[] {
     throw new Error(`the input is not in the format goose\n${usage}`);
   }
   return files.map((file) => {
-    const [name = "", ...lines] = file.replace(/^-- \+goose Down[^]*/m, "").split(/\r?\n/);
+    const [name = "", ...lines] = file.replace(/^-- \+goose Down[^]*/m, "").replace(hiding, "").split(/\r?\n/);
     // The printed SQL expects its schema to exist. Only PostgreSQL's has SET LOCAL.
     const schema = /^0*1_[^]*?\nSET LOCAL [^]*?\nCREATE TABLE ("(?:[^"]|"")+")\./.exec(file)?.[1];
     const statements = schema && schema !== '"public"' ? [`CREATE SCHEMA IF NOT EXISTS ${schema};`] : [];
