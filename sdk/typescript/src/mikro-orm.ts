@@ -53,10 +53,15 @@ function open(em: Transaction): Session {
   };
 }
 
+interface Options extends OutboxOptions {
+  /** Whether `write` flushes first. Without that, a key's order needs its row to be locked already. Default true. */
+  flush?: boolean;
+}
+
 /** Writes events in a transaction of MikroORM. */
 export class Outbox extends AsyncOutbox<Transaction> {
-  constructor(options: OutboxOptions = {}) {
-    super(open, "postgres", options);
+  constructor({ flush = true, ...options }: Options = {}) {
+    super(flush ? open : (em) => ({ ...open(em), flush: async () => {} }), "postgres", options);
   }
 }
 

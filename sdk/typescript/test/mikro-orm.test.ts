@@ -47,3 +47,11 @@ test("concurrent transactions can use the global EntityManager", async () => {
   const meet = () => new Promise<void>((resolve) => waiting.push(resolve) === 2 && waiting.forEach((go) => go()));
   expect(await Promise.all(["1", "2"].map((id) => em.transactional(() => inbox.process(em, "mail", { id }, meet))))).toEqual([true, true]);
 });
+
+test("with flush: false, a write leaves the entities to the commit", async () => {
+  await em.fork().transactional(async (tx) => {
+    tx.create(Parcel, { id: announced });
+    await new Outbox({ flush: false }).write(tx, { ...event, key: "before" });
+  });
+  expect(await column("SELECT key FROM outbox ORDER BY id")).toEqual(["before", "hook"]);
+});
