@@ -12,7 +12,8 @@ import (
 var (
 	setVersion  = regexp.MustCompile(`(?m)^UPDATE \{\{version\}\} SET version = (\d+).*;$`)
 	seedVersion = regexp.MustCompile(`(?m)^INSERT (?:IGNORE )?INTO \{\{version\}\} .*;$`)
-	createTable = regexp.MustCompile(`(?m)^CREATE TABLE (?:IF NOT EXISTS )?(\{\{\w+\}\})`)
+	createTable = regexp.MustCompile(`(?ms)^CREATE TABLE (?:IF NOT EXISTS )?(\{\{\w+\}\}) \((.*?)^\)`)
+	columnName  = regexp.MustCompile(`(?m)^ {4}[a-z_]+ `)
 	createAny   = regexp.MustCompile(`(?m)^(CREATE (?:TABLE|VIEW|TRIGGER|(?:UNIQUE )?INDEX)) \{\{`)
 )
 
@@ -52,8 +53,11 @@ func (s *repeatable) forClient(up string) string {
 	return head + "BEGIN;\n" + s.rewrite(statements) + "COMMIT;\n"
 }
 
-// checkInbox fails if IF NOT EXISTS has skipped an application's own table of that name.
-const checkInbox = "SELECT consumer, identity, applied_at FROM {{inbox}} LIMIT 0;\n"
+// columnsOf returns the columns in a table's definition. They tell the table from an
+// application's own of the same name.
+func columnsOf(definition string) []string {
+	return strings.Fields(strings.Join(columnName.FindAllString(definition, -1), ""))
+}
 
 func (s *repeatable) rewrite(statements string) string {
 	if set := setVersion.FindStringSubmatch(statements); set != nil {
@@ -63,10 +67,12 @@ func (s *repeatable) rewrite(statements string) string {
 	switch s.dialect {
 	case MySQL: // Its DDL is already repeatable.
 	case SQLite:
-		if strings.Contains(statements, "CREATE TABLE {{inbox}}") {
-			statements += checkInbox
+		parts := []string{statements}
+		for _, table := range createTable.FindAllStringSubmatch(statements, -1) {
+			name := table[1] // The query fails if IF NOT EXISTS has skipped a table that is not ours.
+			parts = append(parts, "SELECT "+name+"."+strings.Join(columnsOf(table[2]), ", "+name+".")+" FROM "+name+" LIMIT 0;\n")
 		}
-		statements = createAny.ReplaceAllString(statements, "$1 IF NOT EXISTS {{")
+		statements = createAny.ReplaceAllString(strings.Join(parts, ""), "$1 IF NOT EXISTS {{")
 		statements = strings.ReplaceAll(statements, "INSERT INTO {{lane}}", "INSERT OR IGNORE INTO {{lane}}")
 	case Postgres:
 		statements = s.unlessApplied(statements)
@@ -83,7 +89,9 @@ func (s *repeatable) unlessApplied(statements string) string {
 	var applied string
 	switch tables := createTable.FindAllStringSubmatch(statements, -1); {
 	case len(tables) > 0:
-		applied = "to_regclass($name$" + tables[len(tables)-1][1] + "$name$) IS NOT NULL"
+		last := tables[len(tables)-1]
+		applied = "ARRAY(SELECT attname::text FROM pg_attribute WHERE attrelid = to_regclass($name$" + last[1] + "$name$))\n" +
+			"    @> ARRAY['" + strings.Join(columnsOf(last[2]), "', '") + "']"
 	case s.version != "":
 		applied = "(SELECT max(version) FROM {{version}}) > " + s.version
 	default:

@@ -67,7 +67,10 @@ func (c Catalog) Taken() (tables []string, all bool) {
 // Complete reports whether the first migration has made all its tables, with Postrider's columns.
 func (c Catalog) Complete() bool {
 	_, all := c.Taken()
-	return all && c.Columns("lane") == "epoch,lane,owner" && c.Columns("version") == "version"
+	// The outbox is named apart from the prefix, so the other tables prove nothing about it.
+	has := func(column string) bool { return strings.Contains(","+c.Columns("outbox")+",", ","+column+",") }
+	return all && c.Columns("lane") == "epoch,lane,owner" && c.Columns("version") == "version" &&
+		has("generation") && has("held") && has("queued_at")
 }
 
 // recorded returns the versions in the table of applied migrations.

@@ -235,3 +235,29 @@ func TestUp_LeavesForeignTablesAlone(t *testing.T) {
 		}
 	})
 }
+
+func TestUp_DoesNotTakeAnApplicationsTableForAnotherToolsOutbox(t *testing.T) {
+	t.Parallel()
+	each(t, func(t *testing.T, open func() database) {
+		d := open()
+		testutil.Must(t, d.migrate(t, outbox.Names{}))
+		d.exec(t, "DROP TABLE outbox_schema", "CREATE TABLE orders (id integer)")
+		if err := d.migrate(t, outbox.Names{Prefix: "outbox", Table: "orders"}); err == nil || !strings.Contains(err.Error(), `"orders" exists and is not`) {
+			t.Errorf("got %v, want a refusal of the table", err)
+		}
+	})
+}
+
+func TestUp_DoesNotTakeAnApplicationsTableForALaterMigration(t *testing.T) {
+	t.Parallel()
+	for _, d := range []database{openPostgres(t), openSQLite(t)} {
+		t.Cleanup(func() { d.Close() })
+		d.exec(t, "CREATE TABLE outbox_audit (id integer)")
+		if err := d.migrate(t, outbox.Names{}); err == nil || !strings.Contains(err.Error(), "outbox_audit") {
+			t.Errorf("%s: got %v, want an error that names the table", d.dialect, err)
+		}
+		d.exec(t, "DROP TABLE outbox_audit")
+		testutil.Must(t, d.migrate(t, outbox.Names{}))
+		d.exec(t, "SELECT 1 FROM outbox_operation, outbox_audit")
+	}
+}

@@ -176,3 +176,10 @@ def test_a_missing_schema_is_created(postgres, inbox_only):
 def test_django_skips_a_database_of_another_kind(sqlite, monkeypatch):
     monkeypatch.setattr(connections["sqlite"], "vendor", "oracle")
     assert "CREATE" not in call_command("sqlmigrate", "postrider", "0001", database="sqlite")
+
+
+def test_an_applications_table_does_not_skip_a_step(postgres):
+    with postgres.conn.transaction(force_rollback=True):
+        postgres.sql("CREATE TABLE mine_audit (id integer)")
+        with pytest.raises(Exception, match='"mine_audit" already exists'):
+            postgres.migrate(names=Names(prefix="mine"))

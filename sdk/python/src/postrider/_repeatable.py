@@ -19,24 +19,30 @@ _SEED_ONCE = (
     "SELECT 1 FROM (SELECT count(*) AS n FROM {{version}}) AS versions WHERE n = 0"
 )
 _CREATE = re.compile(r"^(CREATE (?:TABLE|VIEW|TRIGGER|(?:UNIQUE )?INDEX)) \{\{")
-# This fails if IF NOT EXISTS has skipped an application's own table of that name.
-_CHECK_INBOX = "SELECT consumer, identity, applied_at FROM {{inbox}} LIMIT 0"
+_TABLE = re.compile(r"^CREATE TABLE (\{\{\w+\}\}) \((.*?)^\)", re.MULTILINE | re.DOTALL)
+_COLUMN = re.compile(r"^ {4}([a-z_]+) ", re.MULTILINE)
 
 
 def repeatable(dialect: Dialect, statements: list[str], history: str) -> list[str]:
     """Rewrite the statements of a step. `history` is the text of all steps up to and including it."""
     statements = [_SEED_VERSION.sub(_SEED_ONCE, _SET_VERSION.sub(_RAISE_VERSION, sql)) for sql in statements]
     script = "".join(f"{sql};\n" for sql in statements)
-    tables = re.findall(r"(?m)^CREATE TABLE (\{\{\w+\}\})", script)
+    # The columns tell a table from an application's own of the same name.
+    tables = [(name, _COLUMN.findall(definition)) for name, definition in _TABLE.findall(script)]
     if dialect == "mysql":  # its DDL is already repeatable
         return statements
     if dialect == "sqlite":
         statements = [_CREATE.sub(r"\1 IF NOT EXISTS {{", sql) for sql in statements]
         statements = [sql.replace("INTO {{lane}}", "OR IGNORE INTO {{lane}}") for sql in statements]
-        return [*statements, _CHECK_INBOX] if "{{inbox}}" in tables else statements
+        for name, columns in tables:  # this fails if IF NOT EXISTS has skipped a table that is not ours
+            qualified = ", ".join(f"{name}.{column}" for column in columns)
+            statements.append(f"SELECT {qualified} FROM {name} LIMIT 0")
+        return statements
     # PostgreSQL skips the whole step, because CREATE INDEX IF NOT EXISTS would still lock writers out.
     if tables:
-        applied = f"to_regclass($name${tables[-1]}$name$) IS NOT NULL"
+        name, columns = tables[-1]
+        found = f"SELECT attname::text FROM pg_attribute WHERE attrelid = to_regclass($name${name}$name$)"
+        applied = f"ARRAY({found}) @> ARRAY{columns}"
     elif versions := _SET_VERSION.findall(history):
         applied = "(SELECT max(version) FROM {{version}}) > " + versions[-1]
     else:
