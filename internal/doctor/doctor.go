@@ -187,8 +187,13 @@ func (e *exam) setup(ctx context.Context) (found Findings, _ error) {
 	if e.Adopted != nil {
 		faults, err = e.Adopted.Faults(ctx)
 	}
+	adviser, advises := e.Store.(interface{ IsAdvice(relay.Finding) bool })
 	for _, f := range server.Findings {
-		found.add(Action, f.Hint, "%s", f.Problem)
+		severity := Action
+		if advises && adviser.IsAdvice(f) {
+			severity = Note
+		}
+		found.add(severity, f.Hint, "%s", f.Problem)
 	}
 	return append(found, faults...), err
 }

@@ -11,6 +11,10 @@ import (
 
 const captureHint = "in PostgreSQL, MySQL or MariaDB, capture the table instead (docs/guides/capture.md)"
 
+// IsAdvice reports whether a finding of [Store.Open] names a risk that the table need not have.
+// For example, ids that are no integers still give an order if they are UUIDv7 or ULID.
+func (*Store) IsAdvice(f relay.Finding) bool { return strings.HasSuffix(f.Hint, captureHint) }
+
 // captureFindings reports the signs of a table that was made for a reader of the database's log.
 // Such a reader needs no column for the order, and sees rows that were deleted before the commit.
 func (sess *session) captureFindings(ctx context.Context) (out []relay.Finding, _ error) {

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 )
@@ -59,4 +60,21 @@ func TestImport_FromTheConnectorsFileToTheRemovalOfItsTrigger(t *testing.T) {
 	configured(exitFine, "capture", "remove")
 	contains(t, configured(exitFailed, "doctor"), "public.outbox has no active trigger")
 	configured(exitFine, "migrate", "down")
+}
+
+func TestDoctor_OnlyNotesTheRisksOfDebeziumsTable(t *testing.T) {
+	t.Parallel()
+	d := newPG(t)
+	d.exec(t, "CREATE TABLE events (id uuid PRIMARY KEY, aggregatetype text NOT NULL, aggregateid text NOT NULL, type text, payload jsonb)")
+	path := putFile(t, t.TempDir(), "postrider.yaml", "databases: [{table: events, prefix: postrider, columns: debezium}]")
+	must(t, d.env(), "migrate", "up", "--config", path)
+	var report struct{ Databases []doctor.Checkup }
+	decodeJSON(t, program(t, d.env(), "doctor", "--json", "--config", path).out, &report)
+	var notes []string
+	for _, f := range report.Databases[0].Findings {
+		if f.Severity == doctor.Note {
+			notes = append(notes, f.Problem)
+		}
+	}
+	contains(t, strings.Join(notes, "\n"), "if they are random", "never sent")
 }
