@@ -64,7 +64,7 @@ func (s *Status) failingRelays() (all []Concern) {
 // waiting is about events that have not left.
 func (s *Status) waiting(late time.Duration) (all []Concern) {
 	for _, loss := range s.Losses {
-		all = append(all, Concern{Kind: "loss", Text: "The database deletes undelivered events", Cause: loss.Problem, Hint: loss.Hint})
+		all = append(all, Concern{Kind: "loss", Text: "The database loses events", Cause: loss.Problem, Hint: loss.Hint})
 	}
 	for _, op := range s.StalledOperations {
 		all = append(all, Concern{

@@ -69,7 +69,7 @@ type Status struct {
 	RelaysRead bool `json:"-"`
 	// Pauses are the details of Paused, if they were read.
 	Pauses []Pause `json:"-"`
-	// Losses are the settings by which the database deletes undelivered events.
+	// Losses are the settings by which the database deletes undelivered events, or fails to capture them.
 	Losses []relay.Finding `json:"-"`
 }
 

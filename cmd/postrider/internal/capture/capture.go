@@ -47,6 +47,8 @@ type Database struct {
 type kind struct {
 	// The queries, whose columns are those that their only callers scan.
 	defaultSchema, tables, columns, triggers, newest, caughtUp string
+	// seesTriggers is the query for whether the user can see a table's triggers, if not all users can.
+	seesTriggers string
 	// position is the query for the end of the log, if caughtUp needs it.
 	position string
 	// parseDefault fills in the Default or Computed of a column from the catalog's expression.
@@ -113,11 +115,15 @@ func (d *Database) outboxFrom(table TableName, schema string) string {
 	return TableName{schema, d.names.Table}.quoted(d.sql)
 }
 
-func (d *Database) wanted(ctx context.Context, schema string, c config.Capture) (trigger, error) {
-	name := TableName{schema, c.Table}
-	if before, after, qualified := strings.Cut(c.Table, "."); qualified {
-		name = TableName{before, after}
+func tableOf(c config.Capture, defaultSchema string) TableName {
+	if schema, name, qualified := strings.Cut(c.Table, "."); qualified {
+		return TableName{schema, name}
 	}
+	return TableName{defaultSchema, c.Table}
+}
+
+func (d *Database) wanted(ctx context.Context, schema string, c config.Capture) (trigger, error) {
+	name := tableOf(c, schema)
 	if name == (TableName{schema, d.names.Table}) {
 		return trigger{}, relay.Hint(fmt.Errorf("table %s has the name of the outbox", name), "set prefix: postrider for the database")
 	}
@@ -237,24 +243,60 @@ func (d *Database) Captured(ctx context.Context) (tables []TableName, _ error) {
 	return tables, err
 }
 
+const install = `run "postrider capture install"`
+
+// Losses reports the tables that have no active trigger. If a table's triggers may be hidden from
+// this user, it returns an error beside the findings for the other tables.
+func (d *Database) Losses(ctx context.Context, tables []config.Capture) (found []relay.Finding, hidden error) {
+	schema, err := d.Schema(ctx)
+	if err != nil {
+		return nil, err
+	}
+	installed, err := d.installed(ctx, schema)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range tables {
+		table, visible := tableOf(c, schema), true
+		if slices.ContainsFunc(installed, func(t trigger) bool { return t.table == table && t.enabled }) {
+			continue
+		}
+		if d.kind.seesTriggers != "" {
+			if err := d.db.QueryRowContext(ctx, d.kind.seesTriggers, table.Schema, table.String()).Scan(&visible); err != nil {
+				return found, err
+			}
+		}
+		if visible {
+			found = append(found, relay.Finding{Problem: fmt.Sprintf("table %s has no active trigger, so its new rows are not sent", table), Hint: install})
+		} else {
+			hidden = fmt.Errorf("the trigger of table %s is missing, or is hidden because this user lacks the privilege TRIGGER on the table", table)
+		}
+	}
+	return found, hidden
+}
+
 // Check compares the installed triggers with the configuration.
 func (d *Database) Check(ctx context.Context, tables []config.Capture) (found doctor.Findings, _ error) {
 	add := func(problem, hint string) {
 		found = append(found, doctor.Finding{Severity: doctor.Action, Problem: problem, Hint: hint})
 	}
-	const install = `run "postrider capture install"`
+	losses, err := d.Losses(ctx, tables)
+	for _, loss := range losses {
+		add(loss.Problem, loss.Hint)
+	}
+	if err != nil {
+		return found, err
+	}
 	diff, err := d.compare(ctx, tables)
 	if _, wrong := errors.AsType[mismatch](err); wrong {
 		add(err.Error()+"; if a trigger is installed, inserts may fail", "correct the setting capture, and "+install)
 		return found, nil
 	} else if err != nil {
-		return nil, err
+		return found, err
 	}
 	for _, t := range diff.missing {
 		if i := slices.IndexFunc(diff.surplus, t.sameTable); i >= 0 && diff.surplus[i].enabled {
 			add(fmt.Sprintf("the trigger on table %s does not match the configuration or the table's columns", t.table), install)
-		} else {
-			add(fmt.Sprintf("table %s has no active trigger, so its new rows are not sent", t.table), install+d.kind.visibility)
 		}
 	}
 	for _, t := range diff.surplus {

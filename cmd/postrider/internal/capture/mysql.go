@@ -29,6 +29,12 @@ FROM information_schema.columns WHERE table_schema = ? AND table_name = ?`,
 	triggers: `
 SELECT event_object_schema, event_object_table, trigger_name, COALESCE(action_statement, ''), TRUE
 FROM information_schema.triggers WHERE trigger_name LIKE 'postrider_capture_%' ORDER BY 1, 2`,
+	seesTriggers: `
+SELECT COUNT(*) > 0 FROM (
+    SELECT grantee, privilege_type FROM information_schema.user_privileges
+    UNION ALL SELECT grantee, privilege_type FROM information_schema.schema_privileges WHERE ? LIKE table_schema
+    UNION ALL SELECT grantee, privilege_type FROM information_schema.table_privileges WHERE CONCAT(table_schema, '.', table_name) = ?
+) p WHERE privilege_type = 'TRIGGER' AND CAST(REPLACE(grantee, '''', '') AS BINARY) = CAST(CURRENT_USER() AS BINARY)`,
 	newest: "SELECT event_id, topic, `key`, payload, headers, TIMESTAMPDIFF(SECOND, '1970-01-01', created_at) " +
 		`FROM {{outbox}} WHERE JSON_CONTAINS_PATH(headers, 'one', '$."` + SourceHeader + `"') ORDER BY id DESC LIMIT ?`,
 	caughtUp: `

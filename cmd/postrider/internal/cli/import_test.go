@@ -57,7 +57,10 @@ func TestImport_FromTheConnectorsFileToTheRemovalOfItsTrigger(t *testing.T) {
 	contains(t, configured(exitFine, "capture", "compare"), "1 the same", "has passed the start")
 
 	configured(exitFine, "relay", "--once")
+	configured(exitFine, "status")
 	configured(exitFine, "capture", "remove")
+	contains(t, configured(exitFailed, "status"), "public.outbox has no active trigger")
+	contains(t, configured(exitFine, "relay", "--once"), "table not captured")
 	contains(t, configured(exitFailed, "doctor"), "public.outbox has no active trigger")
 	configured(exitFine, "migrate", "down")
 }

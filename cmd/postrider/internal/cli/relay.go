@@ -93,6 +93,7 @@ func (c *relayCommand) run(cmd *cobra.Command, _ []string) error {
 		otlp.Measure(ctx, a.relay, admin.Config{Aliases: aliases(cfg.Metrics.Aliases), MaxLabelValues: cfg.Metrics.MaxLabelValues})
 		defer otlp.Stop()
 		if c.once {
+			newCaptureWatch(c.conn, a, log).check(ctx)
 			return c.drain(ctx, a)
 		}
 		return c.serve(ctx, a, cfg, log, reloads)
@@ -143,11 +144,12 @@ func (c *relayCommand) serve(ctx context.Context, a *assembled, cfg *config.Conf
 	log.Info("relay started", "version", c.build.Version, "databases", len(cfg.Databases), "brokers", len(cfg.Brokers))
 	reloads.running, reloads.page, reloads.log = a, page, log
 	ctx, cancel := context.WithCancel(ctx)
-	var reloading sync.WaitGroup
-	reloading.Go(func() { reloads.run(ctx) })
+	var background sync.WaitGroup
+	background.Go(func() { reloads.run(ctx) })
+	background.Go(func() { newCaptureWatch(c.conn, a, log).run(ctx) })
 	err = a.relay.Run(ctx)
 	cancel()
-	if reloading.Wait(); err != nil {
+	if background.Wait(); err != nil {
 		return err
 	}
 	log.Info("relay stopped")

@@ -79,7 +79,7 @@ func (c *statusCommand) run(cmd *cobra.Command, _ []string) error {
 	return judge(statuses, c.maxAge != "", time.Duration(limit))
 }
 
-// judge makes the exit code: a database that could not be read or that deletes events, or
+// judge makes the exit code: a database that could not be read or that loses events, or
 // an event that is too old.
 func judge(statuses []outboxStatus, limited bool, limit time.Duration) error {
 	var errs []error
@@ -159,6 +159,8 @@ func (c *statusCommand) statusOf(ctx context.Context, d config.Database, lease t
 	if err := tables.Complete(ctx, &s.Status); err == nil && d.IsPattern() {
 		c.addTenants(ctx, d, db, &s)
 	}
+	uncaptured, _ := db.captureLosses(ctx) // a role that may not look still gets the rest
+	s.Losses = append(s.Losses, uncaptured...)
 	tables.CheckPrivileges(ctx, s.Relays)
 	for i := range s.Relays {
 		s.Relays[i].Host = oneLine(s.Relays[i].Host)
