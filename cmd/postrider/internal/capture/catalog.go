@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
@@ -65,6 +67,20 @@ func (d *Database) OwnTables(ctx context.Context) ([]TableName, error) {
 		tables = append(tables, TableName{schema, sqldialect.BareName(d.names, token)})
 	}
 	return tables, err
+}
+
+// InboxIsTaken reports whether a table of the application has the name of Postrider's inbox.
+func (d *Database) InboxIsTaken(ctx context.Context) (bool, error) {
+	schema, err := d.Schema(ctx)
+	if err != nil {
+		return false, err
+	}
+	inbox := TableName{schema, d.names.Inbox}
+	if tables, err := d.Tables(ctx); err != nil || !slices.Contains(tables, Table{inbox, inbox}) {
+		return false, err
+	}
+	columns, err := d.Columns(ctx, inbox)
+	return !slices.Equal(slices.Sorted(maps.Keys(columns)), []string{"applied_at", "consumer", "identity"}), err
 }
 
 // Tables lists the tables outside the system's schemas, by name.

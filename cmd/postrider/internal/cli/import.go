@@ -60,6 +60,9 @@ func (c *importCommand) run(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
+	if d.Inbox, err = c.inboxName(ctx, d); err != nil {
+		return err
+	}
 	db, err := c.conn.openCapture(ctx, d)
 	if err != nil {
 		return err
@@ -139,6 +142,22 @@ func (c *importCommand) endpoints() (d config.Database, b config.Broker, err err
 	return d, b, wrongWithHint("for example: --broker kafka://localhost:9092", "--broker must name the connector's Kafka cluster")
 }
 
+// inboxName returns the setting inbox, which avoids a table of the application.
+func (c *importCommand) inboxName(ctx context.Context, d config.Database) (string, error) {
+	db, err := c.conn.openCapture(ctx, d)
+	if err != nil {
+		return "", err
+	}
+	defer db.Close() //nolint:errcheck // it only read
+	switch taken, err := db.triggers.InboxIsTaken(ctx); {
+	case err != nil:
+		return "", explain(d, err)
+	case taken:
+		return d.Prefix + "_inbox", nil
+	}
+	return d.Inbox, nil
+}
+
 // render returns the configuration file, which has no password.
 func (c *importCommand) render(d config.Database, b config.Broker, plan *importer.Plan) ([]byte, error) {
 	databaseURL, databaseErr := d.Connect()
@@ -152,7 +171,7 @@ func (c *importCommand) render(d config.Database, b config.Broker, plan *importe
 	if err := errors.Join(databaseErr, brokerErr, optionsErr, kafkaErr); err != nil {
 		return nil, err
 	}
-	database := config.Database{Schema: d.Schema, Prefix: d.Prefix, Capture: plan.Capture}
+	database := config.Database{Schema: d.Schema, Prefix: d.Prefix, Inbox: d.Inbox, Capture: plan.Capture}
 	database.URL, database.URLFile = c.refer("database", setup.Database(setup.Given{URL: databaseURL, File: d.URLFile, Typed: d.URL}, c.env))
 	broker := config.Broker{Options: plan.BrokerOptions, Debezium: plan.Routers}
 	broker.URL, broker.URLFile = c.refer("broker", setup.Broker(setup.Given{URL: brokerURL, File: b.URLFile, Typed: b.URL}, c.env))

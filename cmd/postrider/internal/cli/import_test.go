@@ -20,7 +20,7 @@ func TestImport_FromTheConnectorsFileToTheRemovalOfItsTrigger(t *testing.T) {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "outbox.event.order"))
 	testutil.Must(t, err)
 	defer cluster.Close()
-	const table = "CREATE TABLE outbox (id bigint, aggregatetype text, aggregateid text, payload text)"
+	const table = "CREATE TABLE outbox (id bigint, aggregatetype text, aggregateid text, payload text); CREATE TABLE inbox (id uuid)"
 	pg.Exec(t, url, table)
 	connector := putFile(t, dir, "connector.json", `{"connector.class": "PostgresConnector", "database.password": "hunter2", "table.include.list": "public.outbox",
 		"transforms": "o", "transforms.o.type": "EventRouter", "key.converter": "StringConverter", "value.converter": "StringConverter"}`)
@@ -63,6 +63,7 @@ func TestImport_FromTheConnectorsFileToTheRemovalOfItsTrigger(t *testing.T) {
 	contains(t, configured(exitFine, "relay", "--once"), "table not captured")
 	contains(t, configured(exitFailed, "doctor"), "public.outbox has no active trigger")
 	configured(exitFine, "migrate", "down")
+	pg.Exec(t, url, "SELECT id FROM inbox") // the application's table has stayed
 }
 
 func TestDoctor_OnlyNotesTheRisksOfDebeziumsTable(t *testing.T) {

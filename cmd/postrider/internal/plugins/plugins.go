@@ -352,7 +352,7 @@ const SilenceLimit = 2 * time.Minute
 // d.Table names that table, so only the prefix applies.
 func NamesOf(d config.Database) outbox.Names {
 	if d.Columns != nil {
-		return outbox.Names{Schema: d.Schema, Prefix: d.Prefix}
+		return outbox.Names{Schema: d.Schema, Prefix: d.Prefix, Inbox: d.Inbox}
 	}
-	return outbox.Names{Schema: d.Schema, Table: d.Table, Prefix: d.Prefix}
+	return outbox.Names{Schema: d.Schema, Table: d.Table, Prefix: d.Prefix, Inbox: d.Inbox}
 }
