@@ -116,3 +116,23 @@ func (d *Database) Columns(ctx context.Context, table TableName) (map[string]*Co
 	}
 	return columns, err
 }
+
+// Log describes what a connector can read from the database's log.
+type Log struct {
+	// MayHaveReader is false if no connector can be running, as in a copy for development.
+	MayHaveReader bool
+	// Published has the tables of a publication that lists each by name. It is empty for any other.
+	Published []TableName
+}
+
+// Log describes the log, and the PostgreSQL publication of this name.
+func (d *Database) Log(ctx context.Context, publication string) (log Log, err error) {
+	if err := d.db.QueryRowContext(ctx, d.kind.mayHaveReader).Scan(&log.MayHaveReader); err != nil || d.kind.published == "" {
+		return log, err
+	}
+	log.Published, err = sqldialect.Collect(ctx, d.db, d.kind.published, []any{publication}, func(scan sqldialect.Scan) (t TableName, err error) {
+		err = scan(&t.Schema, &t.Name)
+		return t, err
+	})
+	return log, err
+}

@@ -39,13 +39,14 @@ SELECT COUNT(*) > 0 FROM (
 		`FROM {{outbox}} WHERE JSON_CONTAINS_PATH(headers, 'one', '$."` + SourceHeader + `"') ORDER BY id DESC LIMIT ?`,
 	caughtUp: `
 SELECT COALESCE(state, '') LIKE '%has sent all binlog%' FROM information_schema.processlist WHERE user = ? AND command LIKE 'Binlog Dump%'`,
-	parseDefault: mysqlDefault,
-	body:         mysqlBody,
-	change:       mysqlChange,
-	abort:        "UNLOCK TABLES",
-	localNames:   true,
-	privileges:   "the user needs TRIGGER, SELECT and LOCK TABLES, and with a binary log also SUPER or log_bin_trust_function_creators=1",
-	visibility:   " (only a user with SELECT and TRIGGER on a table sees it and its triggers)",
+	mayHaveReader: `SELECT @@log_bin + 0`,
+	parseDefault:  mysqlDefault,
+	body:          mysqlBody,
+	change:        mysqlChange,
+	abort:         "UNLOCK TABLES",
+	localNames:    true,
+	privileges:    "the user needs TRIGGER, SELECT and LOCK TABLES, and with a binary log also SUPER or log_bin_trust_function_creators=1",
+	visibility:    " (only a user with SELECT and TRIGGER on a table sees it and its triggers)",
 }
 
 var mysqlConstant = regexp.MustCompile(`(?s)^(?:'?b'+([01])'+|'(.*)'|(-?[\d.]+))$`)

@@ -107,6 +107,10 @@ func (catalog) OwnTables(context.Context) ([]capture.TableName, error) {
 	return []capture.TableName{{Schema: "public", Name: "postrider"}}, nil
 }
 
+func (catalog) Log(context.Context, string) (capture.Log, error) {
+	return capture.Log{MayHaveReader: true}, nil
+}
+
 func (catalog) Tables(context.Context) (tables []capture.Table, _ error) {
 	for _, name := range []string{"a", "b", "beat"} {
 		table := capture.TableName{Schema: "public", Name: name}
@@ -210,6 +214,36 @@ func TestEncode_NamesTheColumnOfABadValue(t *testing.T) {
 	} {
 		if _, err := encode(t, plan, e); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestPlan_WithoutAnIncludeListRefusesOnlyWhatWouldStopTheConnector(t *testing.T) {
+	t.Parallel()
+	d := capturetest.Open(t, "postgres")
+	d.Exec("CREATE TABLE events (id uuid, topic text, key text, payload text); CREATE TABLE orders (id int)")
+	for _, step := range []struct {
+		sql, mode string
+		refused   bool
+	}{
+		{"SELECT", "", false},
+		{"CREATE PUBLICATION dbz_publication FOR TABLE events; CREATE TABLE archive (LIKE events)", "disabled", false},
+		{"SELECT", "filtered", true},
+		{"DROP PUBLICATION dbz_publication; CREATE PUBLICATION dbz_publication FOR ALL TABLES", "", true},
+	} {
+		d.Exec(step.sql)
+		c, err := Read(connectorfile.Connector{Options: connectorfile.Options{
+			"connector.class": "PostgresConnector", "plugin.name": "pgoutput", "publication.autocreate.mode": step.mode,
+			"transforms": "o", "transforms.o.type": "EventRouter", "transforms.o.route.by.field": "topic", "transforms.o.table.field.event.key": "key",
+		}}, nil)
+		testutil.Must(t, err)
+		plan, err := c.Plan(t.Context(), d)
+		if step.refused {
+			if err == nil || !strings.Contains(err.Error(), "would also read") {
+				t.Errorf("%+v: got %v, want a refusal", step, err)
+			}
+		} else if err != nil || len(plan.Capture) != 1 || plan.Capture[0].Table != "events" {
+			t.Errorf("%+v: got %+v, %v", step, plan, err)
 		}
 	}
 }

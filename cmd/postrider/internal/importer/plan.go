@@ -23,6 +23,7 @@ type Catalog interface {
 	Tables(context.Context) ([]capture.Table, error)
 	Columns(context.Context, capture.TableName) (map[string]*capture.Column, error)
 	OwnTables(context.Context) ([]capture.TableName, error)
+	Log(ctx context.Context, publication string) (capture.Log, error)
 }
 
 // Plan has the settings that replace a connector.
@@ -95,13 +96,24 @@ func (c *Connector) selectTables(ctx context.Context, db Catalog) (selected []ca
 	if err != nil {
 		return nil, "", err
 	}
+	log, err := db.Log(ctx, c.limitingPublication())
+	if err != nil {
+		return nil, "", err
+	}
 	bySchema, byTable := c.filter(c.schemaFilter), c.filter("table")
-	reads := func(t capture.TableName) bool { return bySchema(t.Schema) && byTable(t.String()) }
+	reads := func(t capture.TableName) bool {
+		return bySchema(t.Schema) && byTable(t.String()) && (len(log.Published) == 0 || slices.Contains(log.Published, t))
+	}
 	if i := slices.IndexFunc(own, reads); i >= 0 && c.err() == nil {
-		c.refuse("the running connector would also read Postrider's table %s, and fail: narrow its table.include.list, or choose another --schema or --prefix", own[i])
+		say := c.warn
+		if log.MayHaveReader {
+			say = c.refuse
+		}
+		say("a running connector would also read Postrider's table %s, and fail: first set table.include.list to your outbox tables alone, in the connector and in its file", own[i])
 	}
 	for _, t := range all {
-		if reads(t.TableName) && !slices.ContainsFunc(selected, func(s capture.Table) bool { return s.Root == t.Root }) {
+		isOwn := slices.Contains(own, t.Root) || strings.HasPrefix(t.String(), own[0].String()+"_delivered_")
+		if !isOwn && reads(t.TableName) && !slices.ContainsFunc(selected, func(s capture.Table) bool { return s.Root == t.Root }) {
 			selected = append(selected, t)
 		}
 	}
@@ -112,6 +124,20 @@ func (c *Connector) selectTables(ctx context.Context, db Catalog) (selected []ca
 		}
 	}
 	return selected, own[0].Schema, c.err()
+}
+
+func (c *Connector) listsTables() bool {
+	return c.raw("table.include.list")+c.raw("table.whitelist") != ""
+}
+
+// limitingPublication names the publication that selects the tables in place of an include list, or is "".
+// In the mode filtered, the connector rewrites its publication at each start.
+func (c *Connector) limitingPublication() string {
+	mode := strings.ToLower(c.raw("publication.autocreate.mode"))
+	if c.listsTables() || c.raw("plugin.name") != "pgoutput" || mode == "filtered" || placeholder.MatchString(mode) {
+		return ""
+	}
+	return cmp.Or(c.raw("publication.name"), "dbz_publication")
 }
 
 // follow returns the router of a table, or false if the table is refused or has no events.
@@ -126,8 +152,9 @@ func (c *Connector) follow(table capture.TableName, columns map[string]*capture.
 		j.pass(t)
 	}
 	s := j.settings
+	isOutbox := j.has(s.ID) && j.has(s.Payload) && j.has(s.RouteBy)
 	switch {
-	case j.dropped, !j.has(s.Payload) && c.isAuxiliary(table):
+	case j.dropped, j.routed && !isOutbox && !c.listsTables(), !j.has(s.Payload) && c.isAuxiliary(table):
 		c.warn("table %s is not captured, because the connector sends no outbox events for it", table)
 		return s, false
 	case !j.routed:
