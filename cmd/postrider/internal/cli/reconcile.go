@@ -158,7 +158,7 @@ func (c *reconcileCommand) openConsumer(ctx context.Context, producer config.Dat
 	}
 	d.Prefix, d.Table, d.Columns = config.Consumer{Name: c.name}.Prefix(), "", nil
 	names := plugins.NamesOf(d)
-	names.Inbox = c.inbox
+	names.Inbox = cmp.Or(c.inbox, d.Inbox)
 	_, plugin, err := c.conn.pluginOf(d)
 	if err != nil {
 		return nil, err

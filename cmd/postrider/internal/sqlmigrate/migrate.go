@@ -146,7 +146,7 @@ func (m *Migrator) refuseForeign(f schema.Catalog, applied map[int64]bool) error
 	case f.Has("inbox") && !f.HasOurInbox():
 		return relay.Hint(
 			fmt.Errorf("%s in schema %s is not an inbox of Postrider's", m.names.Inbox, m.names.Schema),
-			"choose another schema: --schema postrider")
+			"choose another schema: --schema postrider; or another name, with the database's setting inbox")
 	}
 	return nil
 }
