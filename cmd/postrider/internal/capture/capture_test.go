@@ -76,6 +76,22 @@ func TestTrigger_NoValueFailsTheInsert(t *testing.T) {
 	})
 }
 
+func TestTrigger_TakesBytesThatAreNoCharacters(t *testing.T) {
+	t.Parallel()
+	for _, server := range []string{"mariadb", "mysql"} {
+		t.Run(server, func(t *testing.T) {
+			t.Parallel()
+			d := capturetest.Open(t, server)
+			d.Exec("SET sql_mode = 'TRADITIONAL'; CREATE TABLE events (id text, t text, k text, p text, place point) CHARACTER SET cp1250")
+			d.Install(events("k", "place"))
+			d.Exec("INSERT INTO events VALUES (x'81', x'81', x'81', x'8A81', POINT(1, 2))")
+			if e := captured(t, d, 1)[0]; string(e.Payload) != "Š?" || e.Headers["k"] != "?" || !strings.HasSuffix(e.Headers["place"], "f03f0000000000000040") {
+				t.Errorf("got %+v", e)
+			}
+		})
+	}
+}
+
 func TestCheck_FindsEachDeviationAndInstallationRepairsIt(t *testing.T) {
 	onEach(t, func(t *testing.T, d capturetest.Database) {
 		finds := func(want string, tables ...config.Capture) {

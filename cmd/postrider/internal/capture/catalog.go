@@ -43,7 +43,7 @@ type Column struct {
 	Computed bool
 }
 
-// Binary reports whether the column holds bytes.
+// Binary reports whether the column holds bytes. MySQL's spatial types do, and have the Type "spatial blob".
 func (c *Column) Binary() bool {
 	return c.Type == "bytea" || strings.HasSuffix(c.Type, "blob") || strings.HasSuffix(c.Type, "binary")
 }

@@ -19,7 +19,7 @@ SELECT table_schema, table_name, table_schema, table_name FROM information_schem
 WHERE table_type = 'BASE TABLE' AND table_schema NOT IN ('mysql', 'sys', 'performance_schema') ORDER BY 1, 2`,
 	// MariaDB quotes a constant default. The query does the same for MySQL, which marks the others.
 	columns: `
-SELECT column_name, CONCAT(data_type, IF(column_type LIKE '%int% unsigned%', ' unsigned', '')),
+SELECT column_name, CONCAT(IF(data_type REGEXP 'geom|point|linestring|polygon', 'spatial blob', data_type), IF(column_type LIKE '%int% unsigned%', ' unsigned', '')),
        COALESCE(datetime_precision, numeric_precision, -1), COALESCE(numeric_scale, 0),
        IF(data_type = 'enum', REPLACE(SUBSTRING(column_type, 7, CHAR_LENGTH(column_type) - 8), ''',''', ','), ''),
        is_nullable = 'NO',
@@ -103,7 +103,7 @@ func mysqlBody(into string, r row) string {
 	if r.key != nil {
 		key = fmt.Sprintf("IF(LENGTH(%s) > 1024 OR LOCATE(UNHEX('00'), %[1]s) > 0, SHA2(%[1]s, 256), COALESCE(%[1]s, ''))", bytes(r.key))
 	}
-	payload := bytes(r.payload)
+	payload := mysqlText(r.payload)
 	if r.payload.Binary() {
 		payload = "NEW." + mysql.Quote(r.payload.Name)
 	}
@@ -113,20 +113,28 @@ func mysqlBody(into string, r row) string {
 	}
 	values := []string{
 		id, topic, key, "LEFT(" + mysqlText(r.eventType) + ", 16000)", payload, r.contentType(),
-		"JSON_MERGE_PATCH('{}', JSON_OBJECT(" + strings.Join(headers, ",\n        ") + "))",
+		// Headers beyond max_allowed_packet would be NULL. The outbox refuses the text in their place.
+		"COALESCE(JSON_MERGE_PATCH('{}', JSON_OBJECT(" + strings.Join(headers, ",\n        ") + ")), 'headers too large')",
 	}
 	return "INSERT INTO " + into + " (event_id, topic, `key`, type, payload, content_type, headers) VALUES (\n    " + strings.Join(values, ",\n    ") + ")"
 }
 
 // mysqlChange locks the tables, because each statement commits. It creates a trigger before it
 // drops the old one, so a run that is cut off leaves duplicates and no gap.
+//
+// A trigger keeps the sql_mode of its creation. A strict one would fail the insert of a byte that
+// the column's character set leaves undefined.
 func mysqlChange(_ string, drop, create []trigger) []string {
 	var locks []string
 	for _, t := range slices.Concat(drop, create) {
 		locks = append(locks, t.table.quoted(mysql)+" WRITE")
 	}
 	slices.Sort(locks)
-	statements := []string{"SET SESSION lock_wait_timeout = 3", "LOCK TABLES " + strings.Join(slices.Compact(locks), ", ")}
+	statements := []string{
+		"SET @postrider_sql_mode = @@sql_mode",
+		"SET SESSION lock_wait_timeout = 3, sql_mode = 'NO_ENGINE_SUBSTITUTION'",
+		"LOCK TABLES " + strings.Join(slices.Compact(locks), ", "),
+	}
 	name := func(t trigger) string { return TableName{t.table.Schema, t.name}.quoted(mysql) }
 	var last []string
 	for _, t := range drop {
@@ -139,5 +147,5 @@ func mysqlChange(_ string, drop, create []trigger) []string {
 	for _, t := range create {
 		statements = append(statements, "CREATE TRIGGER "+name(t)+" AFTER INSERT ON "+t.table.quoted(mysql)+" FOR EACH ROW\n"+t.body)
 	}
-	return append(append(statements, last...), "UNLOCK TABLES")
+	return append(append(statements, last...), "UNLOCK TABLES", "SET SESSION sql_mode = @postrider_sql_mode")
 }
