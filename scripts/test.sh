@@ -35,7 +35,7 @@ versions() {
 # Packages start in the order given. The slowest go first, so that they do not run alone at the end.
 slowest='./cmd/postrider/internal/chaos ./cmd/postrider/internal/cli ./store/adopted ./store/postgres ./relay ./relay/modeltest ./store/mysql ./store/sqlite'
 # These simulations take minutes under the race detector, which only the run of their area uses.
-simulations='RejectedKeysStarve|Paused_ByABroker|Memory_IsBounded|S44_NoError|DownForAllMoves|S97_OneHanging|S98_StopIsNever|Linger_Bounds|Failover_DeliveryResumes|Ambiguous_.*UsesNoAttempt|Drain_EndsWhenAStatement'
+simulations='RejectedKeysStarve|Paused_ByABroker|Memory_IsBounded|S44_NoError|DownForAllMoves|S97_OneHanging|S98_StopIsNever|Linger_Bounds|Budget_BoundsTheLoad|Failover_DeliveryResumes|Ambiguous_.*UsesNoAttempt|Drain_EndsWhenAStatement'
 simulations=$simulations'|Takeover_WrongEvidence|CannotReachABrokerGives|APeerThatNeverTried|S102_AnOutageCounts'
 
 case $tier in
