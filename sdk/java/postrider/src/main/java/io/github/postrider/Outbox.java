@@ -58,18 +58,10 @@ public final class Outbox {
    */
   public List<UUID> write(Connection connection, List<Event> events) throws SQLException {
     Transactions.requireWritable(connection);
+    Insert insert = inserts.computeIfAbsent(Dialect.of(connection), dialect -> new Insert(dialect, names));
     List<Insert.Row> rows = rows(events);
-    insert(connection, rows);
+    insert.run(connection, rows);
     return ids(rows);
-  }
-
-  /** Does all of a write but the insert, for a framework that delays its own statements. */
-  public Prepared prepare(List<Event> events) {
-    return new Prepared(rows(events));
-  }
-
-  private void insert(Connection connection, List<Insert.Row> rows) throws SQLException {
-    inserts.computeIfAbsent(Dialect.of(connection), dialect -> new Insert(dialect, names)).run(connection, rows);
   }
 
   /** Validates the events, and gives them their ids and the current trace. */
@@ -99,30 +91,6 @@ public final class Outbox {
       headers.clear(); // A trace never fails a business transaction.
     }
     return headers;
-  }
-
-  /** Valid events with their ids and their trace. They are lost unless {@link #write} precedes the commit. */
-  public final class Prepared {
-    private final List<Insert.Row> rows;
-
-    private Prepared(List<Insert.Row> rows) {
-      this.rows = rows;
-    }
-
-    public List<UUID> ids() {
-      return Outbox.ids(rows);
-    }
-
-    /** Returns the size of the payloads and headers. */
-    public long bytes() {
-      return rows.stream().mapToLong(Insert.Row::size).sum();
-    }
-
-    /** Inserts the events in the connection's transaction. */
-    public void write(Connection connection) throws SQLException {
-      Transactions.requireWritable(connection);
-      insert(connection, rows);
-    }
   }
 
   /** Configures an {@link Outbox}. */

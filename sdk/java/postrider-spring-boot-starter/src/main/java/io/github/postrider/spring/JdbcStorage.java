@@ -28,11 +28,7 @@ final class JdbcStorage implements Storage {
   @Override
   public Writer writer(Outbox outbox) {
     var tables = new H2Tables(source, outbox.names());
-    return (transaction, payload, events) -> {
-      transaction.requireFlushable();
-      if (transaction.deferred().accepts(payload)) {
-        return transaction.deferred().add(outbox.prepare(events.get()));
-      }
+    return (transaction, events) -> {
       transaction.flushEntities();
       try {
         return outbox.write(tables.prepare(transaction.connection()), events.get());
@@ -63,7 +59,6 @@ final class JdbcStorage implements Storage {
   public Callable<List<Event>> reader(Names names) {
     var tables = new H2Tables(source, names);
     return () -> {
-      OpenTransaction.insertDeferred();
       Connection connection = DataSourceUtils.getConnection(source);
       try {
         return Testing.written(tables.prepare(connection), names);

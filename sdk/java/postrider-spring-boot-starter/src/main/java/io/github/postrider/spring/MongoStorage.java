@@ -46,7 +46,7 @@ final class MongoStorage implements Storage {
   @Override
   public Writer writer(Outbox outbox) {
     Function<ClientSession, MongoOutbox> outboxes = perDatabase(database -> new MongoOutbox(database, outbox));
-    return (transaction, payload, events) -> {
+    return (transaction, events) -> {
       ClientSession session = session();
       try {
         return outboxes.apply(session).write(session, events.get());

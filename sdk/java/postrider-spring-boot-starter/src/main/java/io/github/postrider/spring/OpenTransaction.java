@@ -40,7 +40,7 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
   private final @Nullable ConnectionHolder holder;
   private final boolean marked;
   private final boolean onMongo;
-  private final DeferredWrites deferred;
+  private final @Nullable PartialFlush partialFlush;
   private boolean suspended;
   private boolean sharesConnection;
   private boolean wrote;
@@ -49,12 +49,12 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
 
   private OpenTransaction(
       PlatformTransactionManager manager, String managerName, TransactionStatus status, RollbackProbe probe,
-      boolean deferBulkWrites) {
+      boolean partialFlush) {
     onMongo = TransactionManagers.mongoFactory(manager) != null;
     this.manager = manager;
     this.managerName = managerName;
     this.status = status;
-    deferred = new DeferredWrites(manager, deferBulkWrites);
+    this.partialFlush = partialFlush ? PartialFlush.of(TransactionManagers.target(manager)) : null;
     holder = boundHolder(manager);
     marked = holder != null && !status.isReadOnly() && probe.mark(holder);
   }
@@ -70,8 +70,8 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
 
   static void track(
       PlatformTransactionManager manager, String managerName, TransactionStatus status, RollbackProbe probe,
-      boolean deferBulkWrites) {
-    var transaction = new OpenTransaction(manager, managerName, status, probe, deferBulkWrites);
+      boolean partialFlush) {
+    var transaction = new OpenTransaction(manager, managerName, status, probe, partialFlush);
     for (OpenTransaction outer : OPEN.get()) {
       if (outer.uses(transaction.holder)) {
         outer.sharesConnection = true;
@@ -96,9 +96,6 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
       }
       return;
     }
-    if (!status.isGlobalRollbackOnly() && !current.deferred.isEmpty()) {
-      current.flushEntities();
-    }
     try {
       if (status.isGlobalRollbackOnly()) {
         // If a callback set this flag, Spring's JDBC manager commits and then reports a rollback.
@@ -111,19 +108,6 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
       throw SqlErrors.translate(
           "the transaction failed or ended before its commit (hint: let database errors such as deadlocks"
               + " propagate, and run no DDL in a MySQL transaction)", e);
-    }
-  }
-
-  /** Inserts the events that the current transaction has deferred, if there are any. */
-  static void insertDeferred() {
-    OpenTransaction current = OPEN.get().peek();
-    if (current != null && !current.suspended && !current.deferred.isEmpty()) {
-      try {
-        current.flushEntities();
-      } catch (RuntimeException e) {
-        current.preventCommit();
-        throw e;
-      }
     }
   }
 
@@ -174,26 +158,19 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
         "\"" + managerName + "\" does not expose its JDBC connection (hint: configure a JpaVendorAdapter)");
   }
 
-  DeferredWrites deferred() {
-    return deferred;
-  }
-
-  /** Refuses a write whose entities cannot be flushed. */
-  void requireFlushable() {
+  /** Sends the ORM's delayed statements, so that their rows are locked before an event draws its id. */
+  void flushEntities() {
     if (manager instanceof DataSourceTransactionManager) {
       UnsavedEntities.refuse(managerName);
-    } else if (insideHibernate()) {
+      return;
+    }
+    if (insideHibernate()) {
       throw new IllegalStateException(
           "an entity callback cannot write an event, because Hibernate cannot flush there"
               + " (hint: write it in the service method)");
     }
-  }
-
-  /** Sends the ORM's delayed statements, which lock their rows, and then the events that waited for that. */
-  void flushEntities() {
-    if (!(manager instanceof DataSourceTransactionManager)) {
+    if (partialFlush == null || !partialFlush.attempt()) {
       status.flush();
-      deferred.insert(connection());
     }
   }
 
@@ -242,18 +219,6 @@ final class OpenTransaction implements TransactionSynchronization, PriorityOrder
   @Override
   public void resume() {
     suspended = false;
-  }
-
-  // A rollback to the savepoint must undo exactly the events that were written after it.
-  @Override
-  public void savepoint(Object savepoint) {
-    deferred.disable();
-    if (!deferred.isEmpty()) {
-      preventCommit();
-      throw new IllegalStateException(
-          "a savepoint cannot follow deferred events (hint: use Propagation.NESTED, or set"
-              + " postrider.defer-bulk-writes=false)");
-    }
   }
 
   @Override

@@ -15,9 +15,7 @@ import org.springframework.transaction.PlatformTransactionManager;
 /**
  * Writes events in the current Spring transaction. It is safe for concurrent use.
  *
- * <p>An event is inserted after a flush of JPA: at once, or in a bulk transaction before the commit.
- *
- * <p>Each method throws {@code NoTransactionException} unless a writable transaction
+ * <p>Each method flushes JPA first, and throws {@code NoTransactionException} unless a writable transaction
  * is open on the outbox's database. After any other failure, the transaction can only roll back.
  */
 public class SpringOutbox {
@@ -45,16 +43,16 @@ public class SpringOutbox {
 
   /** Writes an event and returns its id. */
   public UUID write(Event event) {
-    return insert(null, () -> List.of(event)).get(0);
+    return insert(() -> List.of(event)).get(0);
   }
 
   /** Writes events in order and returns their ids. */
   public List<UUID> write(List<Event> events) {
-    return insert(null, () -> events);
+    return insert(() -> events);
   }
 
   UUID writeObject(Supplier<Event.Builder> event, Object payload) {
-    return insert(payload, () -> List.of(withPayload(event.get(), payload))).get(0);
+    return insert(() -> List.of(withPayload(event.get(), payload))).get(0);
   }
 
   Callable<List<Event>> reader() {
@@ -92,11 +90,11 @@ public class SpringOutbox {
     }
   }
 
-  private List<UUID> insert(@Nullable Object payload, Supplier<List<Event>> events) {
+  private List<UUID> insert(Supplier<List<Event>> events) {
     OpenTransaction transaction = OpenTransaction.require(manager);
     transaction.recordWrite();
     try {
-      return writer.write(transaction, payload, events);
+      return writer.write(transaction, events);
     } catch (RuntimeException | Error e) {
       transaction.preventCommit();
       throw e;

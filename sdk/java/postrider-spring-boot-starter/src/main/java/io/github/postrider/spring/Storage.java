@@ -9,7 +9,6 @@ import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.Callable;
 import java.util.function.Supplier;
-import org.jspecify.annotations.Nullable;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 
@@ -41,9 +40,9 @@ interface Storage {
     return false;
   }
 
-  /** Inserts events. If the payload holds entities, it asks for the events only after a flush. */
+  /** Inserts events. It asks for them only after an ORM's delayed changes are sent. */
   interface Writer {
-    List<UUID> write(OpenTransaction transaction, @Nullable Object payload, Supplier<List<Event>> events);
+    List<UUID> write(OpenTransaction transaction, Supplier<List<Event>> events);
   }
 
   /** Claims an event and runs the handler, or returns false for a duplicate or stale event. */

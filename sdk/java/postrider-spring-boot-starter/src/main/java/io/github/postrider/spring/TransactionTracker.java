@@ -1,6 +1,7 @@
 package io.github.postrider.spring;
 
 import java.util.ArrayList;
+import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.core.PriorityOrdered;
@@ -12,16 +13,23 @@ import org.springframework.transaction.TransactionExecutionListener;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.DefaultTransactionStatus;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ClassUtils;
 
 /** Makes every transaction manager bean report the transactions that it begins. */
 final class TransactionTracker implements BeanPostProcessor, PriorityOrdered {
+  private static final boolean KNOWN_HIBERNATE =
+      Stream.of("org.hibernate.Session", "org.springframework.orm.jpa.JpaTransactionManager")
+              .allMatch(name -> ClassUtils.isPresent(name, TransactionTracker.class.getClassLoader()))
+          // PartialFlush uses Hibernate's SPI, which can change in any minor version.
+          && org.hibernate.Version.getVersionString().matches("(6\\.6|7\\.[0-4])\\..*");
+
   private final boolean savepoint;
-  private final boolean deferBulkWrites;
+  private final boolean partialFlush;
 
   // A post-processor is created before PostriderProperties can be bound.
   TransactionTracker(Environment environment) {
     savepoint = environment.getProperty("postrider.savepoint", Boolean.class, true);
-    deferBulkWrites = environment.getProperty("postrider.defer-bulk-writes", Boolean.class, true);
+    partialFlush = KNOWN_HIBERNATE && environment.getProperty("postrider.partial-flush", Boolean.class, true);
   }
 
   @Override
@@ -29,7 +37,7 @@ final class TransactionTracker implements BeanPostProcessor, PriorityOrdered {
     if (bean instanceof PlatformTransactionManager manager
         && bean instanceof ConfigurableTransactionManager configurable) {
       var listeners = new ArrayList<>(configurable.getTransactionExecutionListeners());
-      listeners.add(new Listener(manager, name, new RollbackProbe(manager, savepoint), deferBulkWrites));
+      listeners.add(new Listener(manager, name, new RollbackProbe(manager, savepoint), partialFlush));
       configurable.setTransactionExecutionListeners(listeners);
     }
     return bean;
@@ -41,14 +49,12 @@ final class TransactionTracker implements BeanPostProcessor, PriorityOrdered {
   }
 
   private record Listener(
-      PlatformTransactionManager manager, String name, RollbackProbe probe, boolean deferBulkWrites)
+      PlatformTransactionManager manager, String name, RollbackProbe probe, boolean partialFlush)
       implements TransactionExecutionListener {
     @Override
     public void beforeBegin(TransactionExecution execution) {
       if (execution.isNewTransaction()) {
         OpenTransaction.checkBegin(manager);
-      } else if (execution.isNested()) {
-        OpenTransaction.insertDeferred();
       }
     }
 
@@ -58,7 +64,7 @@ final class TransactionTracker implements BeanPostProcessor, PriorityOrdered {
           && execution.isNewTransaction()
           && execution instanceof TransactionStatus status
           && TransactionSynchronizationManager.isSynchronizationActive()) {
-        OpenTransaction.track(manager, name, status, probe, deferBulkWrites);
+        OpenTransaction.track(manager, name, status, probe, partialFlush);
       }
     }
 

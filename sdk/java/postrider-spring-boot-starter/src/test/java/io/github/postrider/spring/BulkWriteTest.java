@@ -1,168 +1,301 @@
 package io.github.postrider.spring;
 
-import static io.github.postrider.spring.DeferredWrites.IMMEDIATE_WRITES;
-import static io.github.postrider.spring.DeferredWrites.SMALL_SESSION;
+import static io.github.postrider.spring.PartialFlush.FULL_FLUSHES;
+import static io.github.postrider.spring.PartialFlush.SMALL_SESSION;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.github.postrider.Event;
+import jakarta.persistence.CascadeType;
+import jakarta.persistence.ElementCollection;
+import jakarta.persistence.Embeddable;
+import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
-import java.time.Instant;
+import jakarta.persistence.Id;
+import jakarta.persistence.ManyToOne;
+import jakarta.persistence.PostUpdate;
+import jakarta.persistence.PreUpdate;
+import jakarta.persistence.Transient;
+import jakarta.persistence.Version;
+import java.sql.Savepoint;
 import java.util.ArrayList;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.UUID;
+import java.util.Set;
 import java.util.function.Consumer;
-import java.util.stream.IntStream;
-import org.junit.jupiter.api.AfterEach;
+import java.util.stream.Stream;
+import org.hibernate.SessionFactory;
+import org.hibernate.resource.jdbc.spi.StatementInspector;
+import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.Test;
-import org.springframework.dao.DataAccessException;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.Arguments;
+import org.junit.jupiter.params.provider.MethodSource;
+import org.springframework.dao.DataIntegrityViolationException;
+import org.springframework.dao.OptimisticLockingFailureException;
+import org.springframework.jdbc.core.ConnectionCallback;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.orm.jpa.JpaTransactionManager;
+import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.orm.jpa.persistenceunit.PersistenceManagedTypes;
+import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
+import org.springframework.transaction.NestedTransactionNotSupportedException;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.support.TransactionTemplate;
 
 class BulkWriteTest {
-  private final Shop shop = Shop.JPA;
-  private final String key = UUID.randomUUID().toString();
-  private final EntityManager entities =
-      SharedEntityManagerCreator.createSharedEntityManager(shop.bean(EntityManagerFactory.class));
-  private final List<UUID> ids = new ArrayList<>();
+  private static final JdbcTemplate JDBC =
+      new JdbcTemplate(new DriverManagerDataSource("jdbc:h2:mem:bulk;DB_CLOSE_DELAY=-1"));
+  private static final List<String> STATEMENTS = new ArrayList<>();
+  private static final EntityManagerFactory FACTORY = factory();
+  private static final EntityManager ENTITIES = SharedEntityManagerCreator.createSharedEntityManager(FACTORY);
+  private static final SmallContext PARTIAL = context(true);
+  private static final SmallContext FULL = context(false);
 
-  record Paid(String id, Instant at, List<Object> details) {}
+  @Entity(name = "Parcel")
+  static class Parcel {
+    @Id long id;
+    @Version int version;
+    String state;
+    int grams;
+    byte[] code;
+    Address address;
+    @ManyToOne(cascade = CascadeType.PERSIST) Courier courier;
+    @ElementCollection Set<String> tags = new HashSet<>();
+    @Transient Runnable afterUpdate = () -> {};
 
-  @AfterEach
-  void deleteTheEvents() {
-    shop.jdbc().update("DELETE FROM outbox WHERE topic = 'bulk'");
-  }
-
-  @Test
-  void locksEveryRowInOneFlushAndThenInsertsInOrder() {
-    List<Integer> writesAtUpdate = new ArrayList<>();
-    List<Integer> rowsAtUpdate = new ArrayList<>();
-    inBulk(10 * SMALL_SESSION, orders -> {
-      for (Order order : orders) {
-        order.afterUpdate = () -> writesAtUpdate.add(ids.size());
-        pay(order);
-      }
-      orders.get(orders.size() - 1).afterUpdate = () -> rowsAtUpdate.add(rows());
-    });
-    assertThat(writesAtUpdate).hasSize(10 * SMALL_SESSION - 1).containsOnly(ids.size());
-    assertThat(rowsAtUpdate).containsExactly(IMMEDIATE_WRITES);
-    assertAllWritten();
-  }
-
-  @Test
-  void anEntityInAPayloadHasItsNewVersion() {
-    inBulk(orders -> {
-      pay(orders.get(0));
-      orders.get(1).state = "paid";
-      write(new Paid(key, Instant.EPOCH, List.of(Map.of("order", orders.get(1)))));
-    });
-    assertAllWritten();
-    assertThat(shop.events(key).get(ids.size() - 1).text()).contains("{\"version\":1}");
-  }
-
-  @Test
-  void aListenerCanWriteBeforeTheCommit() {
-    inBulk(orders -> shop.context().publishEvent(new ShopApplication.BeforeCommit(() -> pay(orders.get(0)))));
-    assertThat(shop.events(key)).hasSize(IMMEDIATE_WRITES + 1);
-  }
-
-  @Test
-  void aTestSeesTheWaitingEvents() {
-    inBulk(orders -> {
-      TestOutbox events = TestOutbox.watch(shop.outbox());
-      pay(orders.get(0));
-      events.assertWritten("bulk", key, "order.paid");
-    });
-    assertAllWritten();
-  }
-
-  @Test
-  void aFailedFlushCommitsNoEvent() {
-    assertThatThrownBy(() -> inBulk(orders -> {
-      orders.get(0).state = "longer than the column allows";
-      write(Map.of());
-    })).isInstanceOf(DataAccessException.class);
-    assertThat(rows()).isZero();
-  }
-
-  @Test
-  void clearingTheSessionNeedsAFlush() {
-    assertThatThrownBy(() -> inBulk(orders -> {
-      pay(orders.get(0));
-      entities.clear();
-    })).hasMessageContaining("call flush() before clear()");
-    assertThat(rows()).isZero();
-
-    inBulk(orders -> {
-      entities.remove(orders.get(1));
-      pay(orders.get(0));
-      entities.flush();
-      entities.clear();
-    });
-    assertAllWritten();
-  }
-
-  @Test
-  void theWaitingEventsHaveALimit() {
-    int limit = DeferredWrites.MAX_BYTES >> 20;
-    Event large = Event.builder("bulk").key(key).payload("x".repeat(1 << 20)).build();
-    TransactionTest.failAfter(work -> inBulk(unused -> work.run()), () -> {
-      for (int i = 0; i < 10 * limit; i++) {
-        ids.add(shop.outbox().write(large));
-        assertThat(ids.size() - rows()).isBetween(0, limit);
-      }
-    });
-    assertThat(rows()).isZero();
-  }
-
-  @Test
-  void aPropertyMakesEveryWriteImmediate() {
-    try (var context = new SmallContext()) {
-      context.registerBean("jpa", JpaTransactionManager.class,
-          () -> new JpaTransactionManager(shop.bean(EntityManagerFactory.class)));
-      context.set("postrider.defer-bulk-writes", "false");
-      context.refresh();
-      context.inTransaction("jpa", () -> inBulk(orders -> {
-        pay(orders.get(0));
-        assertThat(rows()).isEqualTo(ids.size());
-      }));
+    @PostUpdate
+    void updated() {
+      afterUpdate.run();
     }
   }
 
-  private void inBulk(Consumer<List<Order>> work) {
-    inBulk(SMALL_SESSION + 1, work);
+  @Embeddable
+  static class Address {
+    String city;
   }
 
-  /** Runs the work in a transaction that has loaded new orders and used up its immediate writes. */
-  private void inBulk(int count, Consumer<List<Order>> work) {
-    ids.clear();
-    shop.service().required(() -> {
-      shop.jdbc().batchUpdate("INSERT INTO orders VALUES (?, 'new', 0)",
-          IntStream.range(0, count).mapToObj(i -> new Object[] {key + i}).toList());
-      for (int i = 0; i < IMMEDIATE_WRITES; i++) {
-        write(Map.of());
+  @Entity(name = "Courier")
+  static class Courier {
+    @Id long id;
+    String name;
+    @Transient Runnable beforeUpdate = () -> {};
+
+    @PreUpdate
+    void updating() {
+      beforeUpdate.run();
+    }
+  }
+
+  @AfterAll
+  static void close() {
+    PARTIAL.close();
+    FULL.close();
+    FACTORY.close();
+  }
+
+  static Stream<Arguments> changes() {
+    return Stream.of(
+        change("a field", false, parcel -> parcel.state = "paid"),
+        change("a primitive", false, parcel -> parcel.grams++),
+        change("null", false, parcel -> parcel.state = null),
+        change("an array", false, parcel -> parcel.code[0]++),
+        change("an embedded field", false, parcel -> parcel.address.city = "Oslo"),
+        change("a new entity", false, parcel -> ENTITIES.persist(new Courier())),
+        change("a collection that is read", false, parcel -> parcel.state = parcel.tags.toString()),
+        change("a new entity with a collection", true, parcel -> ENTITIES.persist(new Parcel())),
+        change("a cascade", true, parcel -> parcel.courier = new Courier()),
+        change("a collection", true, parcel -> parcel.tags.add("fragile")),
+        change("another collection", true, parcel -> parcel.tags = new HashSet<>(Set.of("fragile"))),
+        change("a removal", true, ENTITIES::remove),
+        change("a callback on a collection", true, parcel -> {
+          parcel.state = parcel.tags.toString();
+          var courier = new Courier();
+          ENTITIES.persist(courier);
+          courier.name = "express";
+          courier.beforeUpdate = () -> parcel.tags.add("late");
+        }));
+  }
+
+  @ParameterizedTest(name = "{0}")
+  @MethodSource("changes")
+  void sendsTheStatementsOfAFullFlush(String name, boolean needsFull, Consumer<Parcel> change) {
+    List<List<String>> runs = new ArrayList<>();
+    for (SmallContext context : List.of(FULL, PARTIAL)) {
+      inBulk(context, SMALL_SESSION + 2, parcels -> {
+        Parcel parcel = parcels.get(0);
+        long before = flushes();
+        change.accept(parcel);
+        write("first");
+        assertThat(flushes() - before).isEqualTo(needsFull || context.equals(FULL) ? 1 : 0);
+        STATEMENTS.add("written at version " + parcel.version);
+        parcel.state = "sent";
+        write("second");
+        STATEMENTS.add("written at version " + parcel.version);
+      });
+      runs.add(List.copyOf(STATEMENTS));
+    }
+    assertThat(runs.get(1)).as(name).hasSizeGreaterThan(2).isEqualTo(runs.get(0));
+  }
+
+  @Test
+  void locksEachRowBeforeItsEventWithoutAFullFlush() {
+    inBulk(PARTIAL, 10 * SMALL_SESSION, parcels -> {
+      long before = flushes();
+      for (Parcel parcel : parcels.subList(0, 10 * FULL_FLUSHES)) {
+        parcel.afterUpdate = () -> assertThat(keys()).doesNotContain(parcel.id);
+        pay(parcel);
+        assertThat(paid()).endsWith(parcel.id).isEqualTo(keys());
       }
-      work.accept(entities.createQuery("from ShopOrder where id like ?1", Order.class)
-          .setParameter(1, key + "%").getResultList());
+      assertThat(flushes()).isEqualTo(before);
     });
   }
 
-  private void pay(Order order) {
-    order.state = "paid";
-    write(new Paid(order.id, Instant.EPOCH, List.of(Map.of("cents", 999), UUID.randomUUID())));
+  @Test
+  void detachAndClearDiscardOnlyWhatFollowsTheLastWrite() {
+    inBulk(parcels -> {
+      pay(parcels.get(0));
+      parcels.get(1).state = "paid";
+      parcels.subList(0, 2).forEach(ENTITIES::detach);
+      pay(parcels.get(2));
+      parcels.get(3).state = "paid";
+      ENTITIES.clear();
+    });
+    assertThat(keys()).containsExactly(1L, 3L).isEqualTo(paid());
   }
 
-  private void write(Object payload) {
-    ids.add(shop.outbox().write("bulk", key, "order.paid", payload));
+  @Test
+  void seesEntitiesThatAreLoadedAgain() {
+    inBulk(parcels -> {
+      pay(parcels.get(0));
+      ENTITIES.detach(parcels.get(1));
+      pay(ENTITIES.find(Parcel.class, 2L));
+      assertThat(paid()).containsExactly(1L, 2L);
+      ENTITIES.refresh(parcels.get(2));
+      pay(parcels.get(2));
+      assertThat(paid()).containsExactly(1L, 2L, 3L);
+    });
   }
 
-  private int rows() {
-    return shop.jdbc().queryForObject("SELECT count(*) FROM outbox WHERE topic = 'bulk'", Integer.class);
+  @Test
+  void aJdbcSavepointUndoesAChangeAndItsEvent() {
+    inBulk(parcels -> JDBC.execute((ConnectionCallback<Void>) connection -> {
+      pay(parcels.get(0));
+      Savepoint savepoint = connection.setSavepoint();
+      pay(parcels.get(1));
+      connection.rollback(savepoint);
+      pay(parcels.get(2));
+      return null;
+    }));
+    assertThat(keys()).containsExactly(1L, 3L).isEqualTo(paid());
   }
 
-  private void assertAllWritten() {
-    assertThat(shop.events(key)).extracting(Event::id).isEqualTo(ids);
+  @Test
+  void aNestedTransactionIsRefusedBySpringAndLosesNoEvent() {
+    var nested = new TransactionTemplate(PARTIAL.getBean(JpaTransactionManager.class));
+    nested.setPropagationBehavior(TransactionDefinition.PROPAGATION_NESTED);
+    inBulk(parcels -> {
+      pay(parcels.get(0));
+      assertThatThrownBy(() -> nested.executeWithoutResult(status -> pay(parcels.get(1))))
+          .isInstanceOf(NestedTransactionNotSupportedException.class);
+      pay(parcels.get(2));
+    });
+    assertThat(keys()).containsExactly(1L, 3L).isEqualTo(paid());
+  }
+
+  @Test
+  void aFailedUpdateThrowsSpringsExceptionAndCommitsNoEvent() {
+    assertThatThrownBy(() -> inBulk(parcels -> {
+      parcels.get(0).state = "x".repeat(300);
+      write("1");
+    })).isInstanceOf(DataIntegrityViolationException.class);
+    assertThatThrownBy(() -> inBulk(parcels -> {
+      JDBC.update("UPDATE Parcel SET version = 7 WHERE id = 2");
+      parcels.forEach(BulkWriteTest::pay);
+    })).isInstanceOf(OptimisticLockingFailureException.class);
+    assertThat(keys()).isEmpty();
+  }
+
+  private static Arguments change(String name, boolean needsFull, Consumer<Parcel> change) {
+    return Arguments.of(name, needsFull, change);
+  }
+
+  private static void inBulk(Consumer<List<Parcel>> work) {
+    inBulk(PARTIAL, SMALL_SESSION + 10, work);
+  }
+
+  /** Runs the work in a transaction that has used up its full flushes and loaded new parcels. */
+  private static void inBulk(SmallContext context, int count, Consumer<List<Parcel>> work) {
+    context.inTransaction("jpa", () -> {
+      write("0"); // This creates the outbox.
+      Stream.of("outbox", "Parcel_tags", "Parcel", "Courier").forEach(table -> JDBC.update("DELETE FROM " + table));
+      JDBC.update("INSERT INTO Parcel (id, version, grams, state, code, city)"
+          + " SELECT x, 0, 500, 'new', X'01', 'Bern' FROM system_range(1, ?)", count);
+    });
+    context.inTransaction("jpa", () -> {
+      for (int i = 0; i < FULL_FLUSHES; i++) {
+        context.outbox().write(List.of());
+      }
+      List<Parcel> parcels = ENTITIES.createQuery("from Parcel order by id", Parcel.class).getResultList();
+      STATEMENTS.clear();
+      work.accept(parcels);
+    });
+  }
+
+  private static void pay(Parcel parcel) {
+    parcel.state = "paid";
+    write(Long.toString(parcel.id));
+  }
+
+  // The transaction's manager decides how to flush, so one outbox serves both contexts.
+  private static void write(String key) {
+    PARTIAL.outbox().write(Event.builder("parcels").key(key).payload("{}").build());
+  }
+
+  private static List<Long> keys() {
+    return JDBC.queryForList("SELECT `key` FROM outbox ORDER BY id", Long.class);
+  }
+
+  private static List<Long> paid() {
+    return JDBC.queryForList("SELECT id FROM Parcel WHERE state = 'paid' ORDER BY id", Long.class);
+  }
+
+  private static long flushes() {
+    return FACTORY.unwrap(SessionFactory.class).getStatistics().getFlushCount();
+  }
+
+  private static SmallContext context(boolean partial) {
+    var manager = new JpaTransactionManager(FACTORY);
+    manager.setNestedTransactionAllowed(true);
+    var context = new SmallContext();
+    context.registerBean("jpa", JpaTransactionManager.class, () -> manager);
+    if (!partial) {
+      context.set("postrider.partial-flush", "false");
+    }
+    context.refresh();
+    return context;
+  }
+
+  private static EntityManagerFactory factory() {
+    StatementInspector inspector = sql -> {
+      STATEMENTS.add(sql);
+      return sql;
+    };
+    var factory = new LocalContainerEntityManagerFactoryBean();
+    factory.setDataSource(JDBC.getDataSource());
+    factory.setJpaVendorAdapter(new HibernateJpaVendorAdapter());
+    factory.setManagedTypes(PersistenceManagedTypes.of(Parcel.class.getName(), Courier.class.getName()));
+    factory.setJpaPropertyMap(Map.of(
+        "hibernate.hbm2ddl.auto", "create",
+        "hibernate.jdbc.batch_size", "10",
+        "hibernate.generate_statistics", "true",
+        "hibernate.session.events.log", "false",
+        "hibernate.session_factory.statement_inspector", inspector));
+    factory.afterPropertiesSet();
+    return factory.getObject();
   }
 }
