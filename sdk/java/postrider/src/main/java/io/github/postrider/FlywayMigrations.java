@@ -28,9 +28,9 @@ public final class FlywayMigrations {
    * history table. Call this after the application's migrations.
    */
   public static void migrate(DataSource source) throws SQLException {
-    Dialect dialect;
+    SqlDialect dialect;
     try (Connection connection = source.getConnection()) {
-      dialect = Dialect.of(connection);
+      dialect = SqlDialect.of(connection);
     }
     Flyway flyway = configure(source, dialect).load();
     List<String> pending = Stream.of(flyway.info().pending()).map(info -> info.getVersion().getVersion()).toList();
@@ -52,8 +52,8 @@ public final class FlywayMigrations {
     }
   }
 
-  private static FluentConfiguration configure(DataSource source, Dialect dialect) {
-    return Flyway.configure(Dialect.class.getClassLoader())
+  private static FluentConfiguration configure(DataSource source, SqlDialect dialect) {
+    return Flyway.configure(SqlDialect.class.getClassLoader())
         .dataSource(source)
         .locations("classpath:db/postrider/flyway/" + Migrations.vendors(dialect).get(0))
         .failOnMissingLocations(true)
@@ -88,7 +88,7 @@ public final class FlywayMigrations {
       }
     }
     try (Connection connection = source.getConnection(); Statement statement = connection.createStatement()) {
-      Dialect dialect = Dialect.of(connection);
+      SqlDialect dialect = SqlDialect.of(connection);
       String table = (schema == null ? "" : dialect.quote(schema) + ".") + dialect.quote(application.getTable());
       statement.execute("DELETE FROM " + table + " WHERE type = 'BASELINE' AND description = '" + PLACEHOLDER + "'");
       if (!connection.getAutoCommit()) {
@@ -115,7 +115,7 @@ public final class FlywayMigrations {
   private static Set<String> tables(DataSource source, @Nullable String schema) throws SQLException {
     Set<String> tables = new HashSet<>();
     try (Connection connection = source.getConnection()) {
-      boolean isCatalog = schema != null && Dialect.of(connection) == Dialect.MYSQL;
+      boolean isCatalog = schema != null && SqlDialect.of(connection) == SqlDialect.MYSQL;
       try (ResultSet row = connection.getMetaData().getTables(
           isCatalog ? schema : connection.getCatalog(), schema == null ? connection.getSchema() : schema,
           "%", new String[] {"TABLE", "PARTITIONED TABLE"})) {

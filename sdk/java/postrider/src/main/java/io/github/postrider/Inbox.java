@@ -79,13 +79,13 @@ public final class Inbox {
    */
   public boolean claim(Connection connection, Received event) throws SQLException {
     Transactions.requireWritable(connection);
-    var tables = new InboxTables(connection, Dialect.of(connection), names, consumer);
+    var tables = new InboxTables(connection, SqlDialect.of(connection), names, consumer);
     String identity = identity(event);
     if (!checksVersion(event)) {
       return tables.addIdentity(identity);
     }
     // MySQL's INSERT IGNORE would cut a longer value, which would then never be found again.
-    checkSubject(event, tables.dialect() == Dialect.MYSQL);
+    checkSubject(event, tables.dialect() == SqlDialect.MYSQL);
     return tables.addIdentity(identity) && advance(tables, event);
   }
 

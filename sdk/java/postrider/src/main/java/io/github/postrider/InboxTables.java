@@ -5,7 +5,7 @@ import java.sql.PreparedStatement;
 import java.sql.SQLException;
 
 /** The statements on one consumer's rows in the inbox. Each reports whether it changed a row. */
-record InboxTables(Connection connection, Dialect dialect, Names names, String consumer) {
+record InboxTables(Connection connection, SqlDialect dialect, Names names, String consumer) {
   private static final String DUPLICATE_KEY = "23505";
 
   boolean addIdentity(String identity) throws SQLException {

@@ -53,10 +53,10 @@ final class Insert {
   private static final DateTimeFormatter TIME =
       DateTimeFormatter.ofPattern("uuuu-MM-dd HH:mm:ss.SSSSSS", Locale.ROOT).withZone(ZoneOffset.UTC);
 
-  private final Dialect dialect;
+  private final SqlDialect dialect;
   private final Map<Column, Template> templates = new EnumMap<>(Column.class);
 
-  Insert(Dialect dialect, Names names) {
+  Insert(SqlDialect dialect, Names names) {
     this.dialect = dialect;
     var head = new StringJoiner(", ", names.expand(dialect, "INSERT INTO {{outbox}} ("), ") VALUES ");
     var values = new StringJoiner(", ", "(", ")");
@@ -120,17 +120,17 @@ final class Insert {
   private void setTime(PreparedStatement statement, int index, @Nullable Instant at) throws SQLException {
     if (at == null) {
       setLiteral(statement, index, null);
-    } else if (dialect == Dialect.SQLITE) {
+    } else if (dialect == SqlDialect.SQLITE) {
       statement.setLong(index, at.toEpochMilli());
     } else {
       // As text, the time depends on neither the JVM's nor the session's time zone.
-      setLiteral(statement, index, TIME.format(at) + (dialect == Dialect.POSTGRES ? "Z" : ""));
+      setLiteral(statement, index, TIME.format(at) + (dialect == SqlDialect.POSTGRES ? "Z" : ""));
     }
   }
 
   /** Binds a text that the server parses as the column's type. */
   private void setLiteral(PreparedStatement statement, int index, @Nullable String text) throws SQLException {
-    if (dialect == Dialect.POSTGRES) {
+    if (dialect == SqlDialect.POSTGRES) {
       statement.setObject(index, text, Types.OTHER);
     } else {
       statement.setString(index, text);

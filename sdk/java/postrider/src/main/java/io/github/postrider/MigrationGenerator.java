@@ -30,11 +30,11 @@ final class MigrationGenerator {
   public static void main(String[] args) throws IOException {
     Path target = Path.of(args[1]);
     var changelog = new StringBuilder(CHANGELOG);
-    for (Dialect dialect : Dialect.values()) {
+    for (SqlDialect dialect : SqlDialect.values()) {
       List<String> all = new ArrayList<>();
       var traces = new MigrationTraces(dialect);
       var queries = new StringBuilder();
-      Path folder = dialect == Dialect.H2 ? Path.of(args[2]) : Path.of(args[0], Texts.lower(dialect.name()));
+      Path folder = dialect == SqlDialect.H2 ? Path.of(args[2]) : Path.of(args[0], Texts.lower(dialect.name()));
       for (Path file : list(folder)) {
         String name = file.getFileName().toString();
         List<String> up = Files.readString(file).replace("{{doorbell}}", "auto").lines()
@@ -55,12 +55,12 @@ final class MigrationGenerator {
   }
 
   /** Returns the same text as "postrider migrate print --format flyway". */
-  private static String flyway(Dialect dialect, List<String> up) {
+  private static String flyway(SqlDialect dialect, List<String> up) {
     String text = up.stream().filter(line -> !line.startsWith("-- +goose")).collect(Collectors.joining("\n"));
     return Names.DEFAULT.expand(dialect, text.stripTrailing() + "\n");
   }
 
-  private static String changeSet(Dialect dialect, String name, String trace, List<String> statements) {
+  private static String changeSet(SqlDialect dialect, String name, String trace, List<String> statements) {
     var xml = new StringBuilder("  <changeSet id=\"%s-%s\" author=\"postrider\" dbms=\"%s\">\n"
         .formatted(Texts.lower(dialect.name()), name, String.join(",", Migrations.vendors(dialect))));
     // A precondition is no part of the checksum.

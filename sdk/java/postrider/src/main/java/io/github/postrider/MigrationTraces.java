@@ -17,10 +17,10 @@ final class MigrationTraces {
   private static final Pattern VERSION = Pattern.compile("UPDATE \\{\\{version}} SET version = (\\d+)");
   private static final String STORED = "(SELECT max(version) FROM {{version}})";
 
-  private final Dialect dialect;
+  private final SqlDialect dialect;
   private String version = "1";
 
-  MigrationTraces(Dialect dialect) {
+  MigrationTraces(SqlDialect dialect) {
     this.dialect = dialect;
   }
 
@@ -31,7 +31,7 @@ final class MigrationTraces {
     Optional<String> set = last(VERSION, statements);
     version = set.orElse(version);
     // MySQL's DDL has no transactions, so a migration can have stopped after its last table.
-    if (set.isPresent() && (conditions.isEmpty() || dialect == Dialect.MYSQL)) {
+    if (set.isPresent() && (conditions.isEmpty() || dialect == SqlDialect.MYSQL)) {
       conditions.add(STORED + " >= " + version);
     }
     String applied = conditions.isEmpty() ? STORED + " > " + version : String.join(" AND ", conditions);

@@ -28,12 +28,16 @@ public final class Migrations {
 
   /** Returns the statements that create all tables in an existing schema. Run them in one transaction. */
   public static List<String> statements(Dialect dialect, Names names) {
+    return statements(SqlDialect.of(dialect), names);
+  }
+
+  static List<String> statements(SqlDialect dialect, Names names) {
     return List.of(names.expand(dialect, read(resource(dialect))).split(SEPARATOR, -1));
   }
 
   /** Returns the numbers of the migrations that the tables show, whichever tool has applied them. */
   static Set<String> applied(Connection connection) throws SQLException {
-    Dialect dialect = Dialect.of(connection);
+    SqlDialect dialect = SqlDialect.of(connection);
     String versionTable = Names.DEFAULT.expand(dialect, "{{version}}"); // The first migration creates it.
     Set<String> applied = new HashSet<>();
     for (String line : read(tracesResource(dialect)).lines().toList()) {
@@ -62,7 +66,7 @@ public final class Migrations {
   }
 
   /** Returns the names that Spring Boot and Liquibase have for the dialect's databases. */
-  static List<String> vendors(Dialect dialect) {
+  static List<String> vendors(SqlDialect dialect) {
     return switch (dialect) {
       case POSTGRES -> List.of("postgresql");
       case MYSQL -> List.of("mysql", "mariadb");
@@ -72,11 +76,11 @@ public final class Migrations {
   }
 
   /** Names the file that has a line for each migration, with its number and the query that recognizes it. */
-  static String tracesResource(Dialect dialect) {
+  static String tracesResource(SqlDialect dialect) {
     return "io/github/postrider/" + Texts.lower(dialect.name()) + ".traces";
   }
 
-  static String resource(Dialect dialect) {
+  static String resource(SqlDialect dialect) {
     return "io/github/postrider/" + Texts.lower(dialect.name()) + ".sql";
   }
 }

@@ -70,8 +70,8 @@ public record Names(String schema, String table, String prefix, String inbox) {
   }
 
   /** Replaces each {{token}} with a quoted and qualified name, and {{name:token}} with a quoted name. */
-  String expand(Dialect dialect, String sql) {
-    if (dialect == Dialect.MYSQL) {
+  String expand(SqlDialect dialect, String sql) {
+    if (dialect == SqlDialect.MYSQL) {
       checkForMysql("schema", schema);
       checkForMysql("prefix", prefix);
       checkForMysql("table", table);
@@ -81,7 +81,7 @@ public record Names(String schema, String table, String prefix, String inbox) {
         match -> Matcher.quoteReplacement(render(dialect, match.group(2), match.group(1) == null)));
   }
 
-  private String render(Dialect dialect, String token, boolean qualified) {
+  private String render(SqlDialect dialect, String token, boolean qualified) {
     String qualifier = schema.isEmpty() ? dialect.defaultSchema() : schema;
     if (token.equals("schema")) {
       return dialect.quote(qualifier);

@@ -23,7 +23,7 @@ public final class Outbox {
   private final Names names;
   private final EventRules rules;
   private final Consumer<Map<String, String>> trace;
-  private final Map<Dialect, Insert> inserts = new ConcurrentHashMap<>();
+  private final Map<SqlDialect, Insert> inserts = new ConcurrentHashMap<>();
 
   /** Creates a writer with the default names and limits. */
   public Outbox() {
@@ -58,7 +58,7 @@ public final class Outbox {
    */
   public List<UUID> write(Connection connection, List<Event> events) throws SQLException {
     Transactions.requireWritable(connection);
-    Insert insert = inserts.computeIfAbsent(Dialect.of(connection), dialect -> new Insert(dialect, names));
+    Insert insert = inserts.computeIfAbsent(SqlDialect.of(connection), dialect -> new Insert(dialect, names));
     List<Insert.Row> rows = rows(events);
     insert.run(connection, rows);
     return ids(rows);

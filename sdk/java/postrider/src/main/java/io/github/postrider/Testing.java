@@ -26,12 +26,12 @@ public final class Testing {
 
   /** Creates all tables in a database that has none, such as {@code jdbc:sqlite::memory:}, and commits. */
   public static void createTables(Connection connection, Names names) throws SQLException {
-    Dialect dialect = Dialect.of(connection);
+    SqlDialect dialect = SqlDialect.of(connection);
     List<String> statements = Migrations.statements(dialect, names);
     boolean autoCommit = connection.getAutoCommit();
     connection.setAutoCommit(false);
     try (Statement statement = connection.createStatement()) {
-      if (dialect == Dialect.H2 && !names.schema().isEmpty()) {
+      if (dialect == SqlDialect.H2 && !names.schema().isEmpty()) {
         statement.execute(names.expand(dialect, "CREATE SCHEMA IF NOT EXISTS {{schema}}"));
       }
       for (String sql : statements) {
@@ -48,7 +48,7 @@ public final class Testing {
 
   /** Returns the undelivered events that the connection sees in the outbox, in order and with their ids. */
   public static List<Event> written(Connection connection, Names names) throws SQLException {
-    Dialect dialect = Dialect.of(connection);
+    SqlDialect dialect = SqlDialect.of(connection);
     String sql = names.expand(dialect, "SELECT * FROM {{outbox}} ORDER BY id");
     List<Event> events = new ArrayList<>();
     try (Statement statement = connection.createStatement(); ResultSet row = statement.executeQuery(sql)) {
@@ -119,7 +119,7 @@ public final class Testing {
     return value instanceof byte[] bytes ? new String(bytes, UTF_8) : value.toString();
   }
 
-  private static @Nullable Instant time(Dialect dialect, ResultSet row, String column) throws SQLException {
+  private static @Nullable Instant time(SqlDialect dialect, ResultSet row, String column) throws SQLException {
     if (row.getObject(column) == null) {
       return null;
     }

@@ -13,10 +13,19 @@ import java.sql.SQLException;
 import java.time.Instant;
 import java.util.List;
 import java.util.UUID;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 class H2Test {
+  @Test
+  void isNoPublicDialect() throws SQLException {
+    assertEquals(List.of(Dialect.POSTGRES, Dialect.MYSQL, Dialect.SQLITE), List.of(Dialect.values()));
+    try (Connection connection = DriverManager.getConnection("jdbc:h2:mem:")) {
+      assertThrows(PostriderException.class, () -> Dialect.of(connection));
+    }
+  }
+
   @ParameterizedTest
   @ValueSource(strings = {
     "", ";MODE=PostgreSQL;DATABASE_TO_LOWER=TRUE", ";MODE=MySQL", ";MODE=MariaDB;DATABASE_TO_UPPER=FALSE"

@@ -118,7 +118,7 @@ class InboxTest extends DatabaseFixture {
   @Test
   void reportsATransactionThatDidNotSurviveTheHandler() throws SQLException {
     assertEnded((c, e) -> c.rollback());
-    if (Dialect.of(connection) == Dialect.POSTGRES) {
+    if (SqlDialect.of(connection) == SqlDialect.POSTGRES) {
       assertEnded((c, e) -> assertThrows(SQLException.class, () -> execute("SELECT x")));
     }
   }

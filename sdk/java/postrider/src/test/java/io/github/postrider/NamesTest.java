@@ -39,7 +39,7 @@ class NamesTest {
 
   private static String render(JsonNode vector, String token) {
     Function<String, String> name = field -> Vectors.text(vector.get("names").path(field));
-    Dialect dialect = Dialect.valueOf(vector.get("dialect").asText().toUpperCase(Locale.ROOT));
+    SqlDialect dialect = SqlDialect.valueOf(vector.get("dialect").asText().toUpperCase(Locale.ROOT));
     return new Names(name.apply("schema"), name.apply("table"), name.apply("prefix"), name.apply("inbox"))
         .expand(dialect, "{{" + token + "}}");
   }

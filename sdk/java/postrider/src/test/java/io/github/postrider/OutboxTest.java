@@ -52,7 +52,7 @@ class OutboxTest extends DatabaseFixture {
   }
 
   private void assertColumn(String name, JsonNode want) throws SQLException, IOException {
-    Dialect dialect = Dialect.of(connection);
+    SqlDialect dialect = SqlDialect.of(connection);
     List<List<String>> rows = query("SELECT o." + name + " FROM outbox o ORDER BY id");
     assertEquals(3, rows.size());
     for (int i = 0; i < rows.size(); i++) {

@@ -68,7 +68,7 @@ final class WriteBenchmark {
 
   /** Returns the shortest INSERT, which leaves the id and all other columns to their defaults. */
   private static Writer byHand(Connection connection) throws SQLException {
-    String column = Dialect.of(connection).quote("key");
+    String column = SqlDialect.of(connection).quote("key");
     String sql = "INSERT INTO bench_outbox (topic, " + column + ", type, payload) VALUES (?, ?, ?, ?)";
     return key -> {
       try (PreparedStatement statement = connection.prepareStatement(sql)) {

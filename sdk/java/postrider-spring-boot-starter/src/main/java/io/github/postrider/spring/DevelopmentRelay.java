@@ -101,7 +101,7 @@ final class DevelopmentRelay implements SmartLifecycle {
       String url;
       try (Connection connection = source.getConnection()) {
         url = connection.getMetaData().getURL();
-        if (Dialect.of(connection) == Dialect.H2 || Dialect.of(connection) == Dialect.SQLITE) {
+        if (H2Tables.isH2(connection) || Dialect.of(connection) == Dialect.SQLITE) {
           return url;
         }
       }

@@ -1,6 +1,5 @@
 package io.github.postrider.spring;
 
-import io.github.postrider.Dialect;
 import io.github.postrider.Names;
 import io.github.postrider.Testing;
 import java.sql.Connection;
@@ -22,10 +21,14 @@ final class H2Tables {
     this.names = names;
   }
 
+  static boolean isH2(Connection connection) throws SQLException {
+    return connection.getMetaData().getDatabaseProductName().equals("H2");
+  }
+
   /** Returns the connection, after it has made sure that the tables exist if the database is H2. */
   Connection prepare(Connection connection) throws SQLException {
     if (!checked) {
-      if (Dialect.of(connection) == Dialect.H2) {
+      if (isH2(connection)) {
         if (!WARNED.getAndSet(true)) {
           LogFactory.getLog(H2Tables.class).warn("the database is H2, which suits only tests: no relay can read it");
         }
