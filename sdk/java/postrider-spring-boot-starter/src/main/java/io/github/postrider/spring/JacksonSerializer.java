@@ -1,6 +1,7 @@
 package io.github.postrider.spring;
 
 import java.io.IOException;
+import org.apache.commons.logging.LogFactory;
 import org.jspecify.annotations.Nullable;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.util.ClassUtils;
@@ -36,9 +37,19 @@ final class JacksonSerializer implements PayloadSerializer {
     return found;
   }
 
+  // Jackson takes an ObjectId for a bean, and writes only its time. A copy of the mapper corrects that default.
   private static final class Version2 {
     static @Nullable PayloadSerializer find(BeanFactory beans) {
       var mapper = beans.getBeanProvider(com.fasterxml.jackson.databind.ObjectMapper.class).getIfAvailable();
+      if (mapper != null && ObjectIds.TYPE != null && ObjectIds.areLostBy(mapper::writeValueAsBytes)) {
+        try {
+          mapper = mapper.copy().registerModule(new com.fasterxml.jackson.databind.module.SimpleModule("postrider")
+              .addSerializer(ObjectIds.TYPE, com.fasterxml.jackson.databind.ser.std.ToStringSerializer.instance));
+        } catch (IllegalStateException e) {
+          LogFactory.getLog(JacksonSerializer.class).warn("an ObjectId in a payload keeps only its time, because"
+              + " the mapper cannot be copied (hint: register ToStringSerializer for ObjectId)", e);
+        }
+      }
       return mapper == null ? null : mapper::writeValueAsBytes;
     }
   }
@@ -46,6 +57,10 @@ final class JacksonSerializer implements PayloadSerializer {
   private static final class Version3 {
     static @Nullable PayloadSerializer find(BeanFactory beans) {
       var mapper = beans.getBeanProvider(tools.jackson.databind.ObjectMapper.class).getIfAvailable();
+      if (mapper != null && ObjectIds.TYPE != null && ObjectIds.areLostBy(mapper::writeValueAsBytes)) {
+        mapper = mapper.rebuild().addModule(new tools.jackson.databind.module.SimpleModule("postrider")
+            .addSerializer(ObjectIds.TYPE, tools.jackson.databind.ser.std.ToStringSerializer.instance)).build();
+      }
       return mapper == null ? null : mapper::writeValueAsBytes;
     }
   }

@@ -31,7 +31,7 @@ public class SpringOutbox {
     this.serializer = serializer;
   }
 
-  /** Writes an object as JSON and returns the event id. The key is a string, number, UUID or enum. */
+  /** Writes an object as JSON and returns the event id. The key is a string, number, UUID, ObjectId or enum. */
   public UUID write(String topic, Object key, String type, Object payload) {
     return writeObject(() -> Event.builder(topic).key(keyText(key)).type(type), payload);
   }
@@ -60,7 +60,8 @@ public class SpringOutbox {
   }
 
   static String keyText(@Nullable Object key) {
-    if (key instanceof CharSequence || key instanceof Number || key instanceof UUID) {
+    if (key instanceof CharSequence || key instanceof Number || key instanceof UUID
+        || (key != null && ObjectIds.isInstance(key))) {
       return key.toString();
     }
     if (key instanceof Enum<?> constant) {

@@ -32,6 +32,8 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
 import org.bson.Document;
+import org.bson.types.Decimal128;
+import org.bson.types.ObjectId;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -91,6 +93,17 @@ class MongoShopTest {
   @AfterAll
   static void stop() {
     SHOP.close();
+  }
+
+  @Test
+  void takesTheTypesOfTheDriver() {
+    var id = new ObjectId();
+    String total = "12345678901234567890.50";
+    TestOutbox events = TestOutbox.watch(outbox);
+    new TransactionTemplate(SHOP.getBean(MongoTransactionManager.class)).executeWithoutResult(unused ->
+        outbox.write("orders", id, "paid", new Document("id", id).append("total", Decimal128.parse(total))));
+    assertThat(events.assertWritten("orders", id.toHexString(), "paid").text())
+        .isEqualTo("{\"id\":\"%s\",\"total\":%s}", id, total);
   }
 
   @Test
