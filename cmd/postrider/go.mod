@@ -23,7 +23,7 @@ require (
 	github.com/postrider/postrider v0.0.0-20261229163422-39b1c336c1c9
 	github.com/postrider/postrider/broker/aws v0.0.0-20261229163429-0ea0fc84e259
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261229163429-0ea0fc84e259
-	github.com/postrider/postrider/outbox v0.0.0-20261229010533-701879f56b7a
+	github.com/postrider/postrider/outbox v0.0.0-20261229220215-ae12bdf088e5
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/procfs v0.23.0
