@@ -20,7 +20,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20261229163422-39b1c336c1c9
+	github.com/postrider/postrider v0.0.0-20261229220346-5d481c5bcd3d
 	github.com/postrider/postrider/broker/aws v0.0.0-20261229163429-0ea0fc84e259
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261229163429-0ea0fc84e259
 	github.com/postrider/postrider/outbox v0.0.0-20261229220215-ae12bdf088e5
