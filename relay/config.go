@@ -74,9 +74,9 @@ type Database struct {
 	// many. The wait grows with the rate of events: an idle relay does not wait, and from
 	// 2,000 events a second on it waits this long. Outcomes are recorded at most every four
 	// times Linger while the relay is busy. It has no effect with ClaimCompeting.
-	// The default is 25ms, and longer if the fetches of all relays would otherwise keep the
-	// database busy for more than an eighth of the time. NoLinger gives the lowest latency, at a
-	// higher cost to the database.
+	// The default is 25ms for each relay of the outbox, up to 75ms, and longer if their fetches
+	// would otherwise keep the database busy for more than an eighth of the time. NoLinger gives
+	// the lowest latency, at a higher cost to the database.
 	Linger time.Duration
 	// SweepInterval is the longest wait before the relay rechecks held events. While the
 	// log brings the events, it is also the time between queries of the table. Default 2s.

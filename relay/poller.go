@@ -23,6 +23,7 @@ type poller struct {
 	soon      bool // fetch as soon as the buffer has room
 	backlog   bool // the last fetch was full
 	notified  bool
+	answering bool // the last fetch followed a notification
 	nextFetch time.Time
 	delay     time.Duration
 	dueAt     time.Time // when the next retry or scheduled row is due; zero if none waits
@@ -35,7 +36,7 @@ const (
 	firstDelay = 500 * time.Microsecond
 	// busyDelay is the longest time between the fetches of a busy relay without a linger time.
 	busyDelay = 4 * time.Millisecond
-	// fullEvery is the time between two full fetches while rows arrive steadily.
+	// fullEvery is the time between two full fetches while rows arrive steadily. Up to three relays share that rate.
 	fullEvery = 100 * time.Millisecond
 	peekRows  = 256
 	// From manyDue due keys on, the next retries gather for a full fetch instead of causing one each.
@@ -90,7 +91,7 @@ func (p *poller) beginFetch(q *FetchQuery, now time.Time) {
 	// A relay that is awake answers late, when another may have armed the store again.
 	q.Disarm = p.notified && (p.doorbell.asleep || p.budget.relays() == 1)
 	p.beginQuery(q, now)
-	p.notified = false
+	p.answering, p.notified = p.notified, false
 	p.doorbell.wake()
 }
 
@@ -99,7 +100,7 @@ func (p *poller) beginFetch(q *FetchQuery, now time.Time) {
 // much. A peek is enough while rows arrive steadily, and right after a notification.
 // Notifications that keep coming do not put off a full fetch for more than poll_interval.
 func (p *poller) beginQuery(q *FetchQuery, now time.Time) {
-	steady := q.Arm == 0 && now.Sub(p.lastFull) < fullEvery && (p.dueAt.IsZero() || now.Before(p.dueAt))
+	steady := q.Arm == 0 && now.Sub(p.lastFull) < fullEvery*time.Duration(min(p.budget.relays(), 3)) && (p.dueAt.IsZero() || now.Before(p.dueAt))
 	woken := p.notified && (p.doorbell.asleep || now.Sub(p.lastFull) < p.db.PollInterval)
 	if !p.loop.once && !p.soon && (woken || steady) {
 		q.Peek, q.Arm, q.Rows = true, 0, min(q.Rows, peekRows)
@@ -144,8 +145,8 @@ func (p *poller) fetched(v *view, f Fetched, taken int, dropped bool, now time.T
 		p.delay = max(min(p.delay, 5*time.Millisecond), 2*firstDelay)
 	case p.expectsRow(now):
 		p.delay = max(p.gatherDelay(now)/2-now.Sub(v.sent), 0)
-	case v.query.Disarm && p.budget.relays() > 1: // the row was another relay's, which may stay awake and not arm again
-		p.delay = min(max(p.budget.linger()-now.Sub(v.sent), firstDelay), p.db.PollInterval)
+	case p.answering && p.budget.relays() > 1: // the row was another relay's, which may stay awake and not arm again
+		p.delay = min(max(min(p.budget.linger(), defaultLinger)-now.Sub(v.sent), firstDelay), p.db.PollInterval)
 	default:
 		p.delay = min(max(2*p.delay, firstDelay), p.db.PollInterval)
 	}

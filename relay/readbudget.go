@@ -23,6 +23,7 @@ type readBudget struct {
 
 const (
 	defaultLinger = 25 * time.Millisecond
+	sharedLinger  = quietTime * 3 / 4 // a relay that waited longer would seem idle
 	pingEvery     = 10 * time.Second
 	// Rarer fetches do not save the time that the rows themselves take, so it is not charged.
 	rowTime  = 4 * time.Microsecond
@@ -39,13 +40,10 @@ func (b *readBudget) relays() (n int) {
 	return max(n, 1)
 }
 
-// linger is the longest time that rows gather because of their rate.
-func (b *readBudget) linger() time.Duration { return orDefault(b.db.Linger, defaultLinger) }
-
-// settleEvery is how long a busy relay's outcomes gather. By default, several relays together
-// commit as often as one, and each repeats as many events after a crash as one would.
-func (b *readBudget) settleEvery() time.Duration {
-	return readsPerSettle * orDefault(b.db.Linger, defaultLinger*time.Duration(b.relays()))
+// linger is the longest time that rows gather because of their rate. By default, a few relays
+// together fetch and settle as often as one.
+func (b *readBudget) linger() time.Duration {
+	return orDefault(b.db.Linger, min(defaultLinger*time.Duration(b.relays()), sharedLinger))
 }
 
 // reset forgets the costs, which another server does not share.
@@ -59,6 +57,10 @@ func (b *readBudget) charge(f Fetched, sent, now time.Time) {
 		return
 	}
 	took := now.Sub(sent)
+	if f.Took > 0 {
+		took, b.nextPing = f.Took, now.Add(pingEvery)
+		b.spent.SetNetwork(0)
+	}
 	for i := range f.Rows {
 		took -= rowTime + byteTime*time.Duration(len(f.Rows[i].Payload))
 	}

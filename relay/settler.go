@@ -134,7 +134,7 @@ func (s *settler) linger(t traffic) time.Duration {
 	byRate := min(time.Duration(t.rate)*5*time.Microsecond, longestLinger)
 	switch {
 	case t.rate >= quietRows && !t.awaited && s.next.len() < s.db.Batch:
-		return max(byRate, steadyLinger, min(s.budget.settleEvery(), settleWithin))
+		return max(byRate, steadyLinger, min(readsPerSettle*s.budget.linger(), settleWithin))
 	case t.busy:
 		return max(byRate, busyLinger)
 	}
