@@ -22,7 +22,7 @@ type Broker struct {
 	turns  turns
 	closed shutdown.Signal
 
-	journal    journal
+	journal    *journal
 	makingRoom chan struct{}                    // held by the one Publish that checks early
 	moved      atomic.Pointer[relay.Switchover] // until Follow returns it
 }
@@ -59,7 +59,7 @@ type dialect interface {
 // New returns a broker. It does not connect: the first Publish or Check does.
 func New(cfg Config) (*Broker, error) {
 	cfg = cfg.withDefaults()
-	b := &Broker{cfg: cfg, closed: shutdown.New(), journal: journal{chains: map[chainKey]*chain{}}, makingRoom: make(chan struct{}, 1)}
+	b := &Broker{cfg: cfg, closed: shutdown.New(), journal: &journal{chains: map[chainKey]*chain{}}, makingRoom: make(chan struct{}, 1)}
 	var err error
 	if b.target, err = cfg.open(); err != nil {
 		return nil, err
