@@ -128,10 +128,10 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 }
 
 func (s *Store) inspect(ctx context.Context, schema int) (*session, error) {
-	if err := s.checkBytea(ctx); err != nil {
+	if err := checkBytea(ctx, s.pool.DB, s.cfg.Dialect); err != nil {
 		return nil, err
 	}
-	if err := s.checkIsolation(ctx); err != nil {
+	if err := checkIsolation(ctx, s.pool.DB, s.cfg.Dialect); err != nil {
 		return nil, err
 	}
 	t, err := s.d.Describe(ctx, s.pool.DB, s.cfg.Schema, s.cfg.Table)

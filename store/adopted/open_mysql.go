@@ -14,11 +14,11 @@ import (
 
 // checkIsolation refuses a pool whose sessions see uncommitted rows: the relay would publish
 // events whose transaction is then rolled back. Only MySQL and MariaDB have such sessions.
-func (s *Store) checkIsolation(ctx context.Context) error {
-	if s.cfg.Dialect != outbox.MySQL {
+func checkIsolation(ctx context.Context, db sqldialect.Querier, d outbox.Dialect) error {
+	if d != outbox.MySQL {
 		return nil
 	}
-	values, err := sqldialect.Collect(ctx, s.pool.DB, mysqlurl.QuerySettings, nil, func(scan func(...any) error) (value string, err error) {
+	values, err := sqldialect.Collect(ctx, db, mysqlurl.QuerySettings, nil, func(scan func(...any) error) (value string, err error) {
 		err = scan(new(string), &value)
 		return value, err
 	})
