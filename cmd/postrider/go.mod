@@ -20,7 +20,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20261229221630-6c84d747670f
+	github.com/postrider/postrider v0.0.0-20261229222833-7f3bc203a7ac
 	github.com/postrider/postrider/broker/aws v0.0.0-20261229221712-7e924b9419d3
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261229221712-7e924b9419d3
 	github.com/postrider/postrider/outbox v0.0.0-20261229220215-ae12bdf088e5
