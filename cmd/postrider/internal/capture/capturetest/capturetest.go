@@ -1,3 +1,5 @@
+//go:build unix
+
 // Package capturetest gives tests a database with an outbox named postrider.
 package capturetest
 
