@@ -46,7 +46,7 @@ func TestGuide_PrintsTheTestedCode(t *testing.T) {
 		testutil.Must(t, err)
 		return strings.ReplaceAll(string(text), "\t", "")
 	}
-	tests := read("guide_test.go") + read("components_test.go")
+	tests := read("guide_test.go") + read("components_test.go") + read("../../internal/test/outboxsql/guide_test.go")
 	code := read("main.go") + strings.ReplaceAll(tests, "testutil.Must(t, err)\n", "") + read("../../tracing/example_test.go")
 	for _, guide := range []string{"embedding", "writing-events", "consumers", "tracing"} {
 		blocks := strings.Split(read("../../docs/guides/"+guide+".md"), "```go\n")[1:]

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"net/http"
-	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -60,19 +59,6 @@ func TestGuide_AssertsAndDeliversUncommittedEvents(t *testing.T) {
 	must(t, tx.Rollback())
 	if requests != 2*len(events) || !reflect.DeepEqual(applied, events) {
 		t.Errorf("%d requests applied\n%+v, want\n%+v", requests, applied, events)
-	}
-}
-
-func TestGuide_ShowsTheTestedCode(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/guides/writing-events.md")
-	must(t, err)
-	source, err := os.ReadFile("guide_test.go")
-	must(t, err)
-	_, section, _ := strings.Cut(string(page), "### Test your code")
-	_, snippet, _ := strings.Cut(section, "```go\n")
-	snippet, _, found := strings.Cut(snippet, "```")
-	if !found || !strings.Contains(strings.ReplaceAll(string(source), "\t", ""), snippet) {
-		t.Errorf("guide_test.go does not run the guide's code:\n%s", snippet)
 	}
 }
 
