@@ -68,8 +68,8 @@ FROM ` + named + lockNamed
 // queryBeginRanges starts the count of the rows that are not locked yet. All rows get the same
 // time, so that the history has them in the order of their ids.
 //
-// number of rows.
-const queryBeginRanges = `SET @postrider_unlocked = ?, @postrider_delivered_at = UTC_TIMESTAMP(6)`
+// number of rows, time.
+const queryBeginRanges = `SET @postrider_unlocked = ?, @postrider_delivered_at = ?`
 
 const (
 	countLocked = "\nSELECT @postrider_unlocked - COUNT(*) INTO @postrider_unlocked FROM "
@@ -95,4 +95,4 @@ const (
 )
 
 // queryEndRanges says whether the rows were settled.
-const queryEndRanges = "\nSELECT " + allLocked + commit
+const queryEndRanges = "\nSELECT " + allLocked

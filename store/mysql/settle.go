@@ -24,7 +24,8 @@ type settler struct {
 }
 
 // Settle implements relay.Store. It is one transaction, in one round trip unless
-// there are dead letters or an attempt by ranges of ids finds a row changed or locked.
+// there are dead letters or an attempt by ranges of ids finds a row changed or locked. The large
+// settlements of a drain are two transactions, which overlap (settle_overlap.go).
 //
 // How durable it is, is the server's setting: innodb_flush_log_at_trx_commit is
 // nothing that a session may choose.
@@ -41,7 +42,7 @@ func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Se
 	if se.db.opened.Load() == nil {
 		return relay.Settled{}, errNotOpen
 	}
-	if len(batch.Delivered)+len(batch.Marks)+len(batch.Dead) == 0 {
+	if isEmpty(batch) {
 		return relay.Settled{}, nil
 	}
 	history := se.db.cfg.Retention != NoRetention && len(batch.Delivered) > 0
@@ -53,7 +54,10 @@ func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Se
 		if batch, err = se.postponeLockedDead(ctx, c, batch); err != nil {
 			return err
 		}
-		if out, err = se.attempt(ctx, c, batch, history); err == nil || !history || !blamesHistory(err) {
+		if batch.Delivered, err = se.overlap(ctx, c, batch, history); err == nil && !isEmpty(batch) {
+			out, err = se.attempt(ctx, c, batch, history)
+		}
+		if err == nil || !history || !blamesHistory(err) {
 			return err
 		}
 		again := c.query(ctx, "ROLLBACK")
@@ -68,6 +72,8 @@ func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Se
 	})
 	return out, wrap("settle", err)
 }
+
+func isEmpty(s relay.Settlement) bool { return len(s.Delivered)+len(s.Marks)+len(s.Dead) == 0 }
 
 // postponeLockedDead keeps a settlement from waiting for a lock on the table of dead letters.
 func (se *settler) postponeLockedDead(ctx context.Context, c *conn, batch relay.Settlement) (relay.Settlement, error) {

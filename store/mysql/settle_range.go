@@ -52,12 +52,17 @@ func planRanges(batch relay.Settlement) (rangeSettlement, bool) {
 
 // run reports whether it has settled the rows. If not, it has changed nothing and holds no lock.
 func (p rangeSettlement) run(ctx context.Context, c *conn, sql *queries, history bool) (settled bool, err error) {
+	return p.runAt(ctx, c, sql, history, "UTC_TIMESTAMP(6)", commit)
+}
+
+// runAt is run with the time of delivery, and the text that ends the round trip.
+func (p rangeSettlement) runAt(ctx context.Context, c *conn, sql *queries, history bool, at rawSQL, end string) (settled bool, err error) {
 	var statements []statement
 	add := func(query string, values ...any) {
 		statements = append(statements, statement{text: bind(query, values...)})
 	}
 	singles := refList(p.singles)
-	add(queryBeginRanges, p.rows)
+	add(queryBeginRanges, p.rows, at)
 	add(sql.lockSingles, singles)
 	for _, rows := range p.ranges {
 		add(sql.lockRange, inRange(rows), eventIDs(rows), rows[0].ID.Int())
@@ -73,7 +78,7 @@ func (p rangeSettlement) run(ctx context.Context, c *conn, sql *queries, history
 	}
 	add(sql.dropSingles, singles)
 	err = c.queryAll(ctx, beginWrite, append(statements, statement{
-		text: queryEndRanges,
+		text: queryEndRanges + end,
 		read: func(v row) error { settled = integer(v[0]) == 1; return nil },
 	}))
 	return settled, err
