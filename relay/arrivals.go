@@ -1,14 +1,16 @@
 package relay
 
-import "time"
+import (
+	"time"
+
+	"github.com/postrider/postrider/internal/pace"
+)
 
 const (
 	// A relay is busy while quietRows arrived in the last second, until quietTime passes
 	// without a row.
-	quietRows = 50
-	quietTime = 100 * time.Millisecond
-	// From fullLingerRows a second on, rows gather for all of [Database].Linger.
-	fullLingerRows = 2000
+	quietRows = pace.BusyRows
+	quietTime = pace.QuietTime
 )
 
 // arrivals counts the rows of the last second.
@@ -45,12 +47,9 @@ func (a *arrivals) busy(now time.Time) bool {
 }
 
 // spacing returns the time from one read to the next, or 0 if reads need not be spaced.
-//
-// A read costs the database as much as dozens of rows do, so a busy relay lets rows gather.
-// The time is a fifth of linger up to 400 rows a second, and grows with the rate to all of it.
 func (a *arrivals) spacing(linger time.Duration, now time.Time) time.Duration {
 	if linger <= 0 || !a.busy(now) {
 		return 0
 	}
-	return linger / fullLingerRows * time.Duration(min(max(a.rate(now), fullLingerRows/5), fullLingerRows))
+	return pace.Gather(linger, a.rate(now))
 }

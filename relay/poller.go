@@ -4,6 +4,8 @@ import (
 	"context"
 	"math/rand/v2"
 	"time"
+
+	"github.com/postrider/postrider/internal/pace"
 )
 
 // poller owns the time of the next fetch.
@@ -146,7 +148,7 @@ func (p *poller) fetched(v *view, f Fetched, taken int, dropped bool, now time.T
 	case p.expectsRow(now):
 		p.delay = max(p.gatherDelay(now)/2-now.Sub(v.sent), 0)
 	case p.answering && p.budget.relays() > 1: // the row was another relay's, which may stay awake and not arm again
-		p.delay = min(max(min(p.budget.linger(), defaultLinger)-now.Sub(v.sent), firstDelay), p.db.PollInterval)
+		p.delay = min(max(min(p.budget.linger(), pace.Linger(1))-now.Sub(v.sent), firstDelay), p.db.PollInterval)
 	default:
 		p.delay = min(max(2*p.delay, firstDelay), p.db.PollInterval)
 	}

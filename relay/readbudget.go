@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/pace"
 	"github.com/postrider/postrider/relay/internal/admit"
 )
 
@@ -22,9 +23,7 @@ type readBudget struct {
 }
 
 const (
-	defaultLinger = 25 * time.Millisecond
-	sharedLinger  = quietTime * 3 / 4 // a relay that waited longer would seem idle
-	pingEvery     = 10 * time.Second
+	pingEvery = 10 * time.Second
 	// Rarer fetches do not save the time that the rows themselves take, so it is not charged.
 	rowTime  = 4 * time.Microsecond
 	byteTime = 10 * time.Nanosecond
@@ -40,10 +39,9 @@ func (b *readBudget) relays() (n int) {
 	return max(n, 1)
 }
 
-// linger is the longest time that rows gather because of their rate. By default, a few relays
-// together fetch and settle as often as one.
+// linger is the longest time that rows gather because of their rate.
 func (b *readBudget) linger() time.Duration {
-	return orDefault(b.db.Linger, min(defaultLinger*time.Duration(b.relays()), sharedLinger))
+	return orDefault(b.db.Linger, pace.Linger(b.relays()))
 }
 
 // reset forgets the costs, which another server does not share.

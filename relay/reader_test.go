@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"github.com/postrider/postrider/internal/pace"
 )
 
 func TestReader_DropsRowsThatChangedDuringTheFetch(t *testing.T) {
@@ -141,7 +143,7 @@ func TestStreamPacer_AFullReadIsFollowedAtOnceDespiteLinger(t *testing.T) {
 	p.changes.scanned(p.changes.beginRead(FetchQuery{}, exclusion{}, now))
 	for _, more := range []bool{true, false} {
 		p.reader.stream.beginRead(nil, now)
-		p.reader.stream.streamed(Tailed{Fetched: Fetched{More: more}}, fullLingerRows, now)
+		p.reader.stream.streamed(Tailed{Fetched: Fetched{More: more}}, pace.FullRows, now)
 		p.poller.notify()
 		want(t, "the next read is due", p.reader.stream.nextRead(false, now).Equal(now), more)
 	}

@@ -3,6 +3,8 @@ package admit
 import (
 	"slices"
 	"time"
+
+	"github.com/postrider/postrider/internal/pace"
 )
 
 // Budget keeps the fetches of an outbox's relays to an eighth of the time of one database
@@ -21,11 +23,8 @@ type Budget struct {
 	paidAt time.Time
 }
 
-const (
-	budgetShare = 8
-	// budgetSaved is how long an idle relay saves its budget, so that it can fetch a few times at once.
-	budgetSaved = 250 * time.Millisecond
-)
+// budgetSaved is how long an idle relay saves its budget, so that it can fetch a few times at once.
+const budgetSaved = 250 * time.Millisecond
 
 // SetNetwork says how long a fetch spends in the network. Until then, all of the fastest fetch is
 // taken to be that time.
@@ -47,7 +46,7 @@ func (b *Budget) Charge(sent time.Time, took time.Duration, relays int, limit ti
 	if saved := sent.Add(-budgetSaved); b.paidAt.Before(saved) {
 		b.paidAt = saved
 	}
-	if b.paidAt = b.paidAt.Add(cost * time.Duration(relays*budgetShare)); b.paidAt.After(limit) {
+	if b.paidAt = b.paidAt.Add(pace.Budget(cost, relays)); b.paidAt.After(limit) {
 		b.paidAt = limit
 	}
 }
