@@ -22,6 +22,7 @@ type sizeCommand struct {
 func newSizeCommand(a *app) *cobra.Command {
 	c := &sizeCommand{term: a.term, workload: size.Load{
 		Row: 1000, Interval: 500 * time.Millisecond, Publish: 50 * time.Millisecond, Retention: time.Hour, Outage: time.Hour,
+		Fetch: time.Millisecond,
 	}}
 	cmd := &cobra.Command{Use: "size", Args: cobra.NoArgs, RunE: c.run}
 	flags := cmd.Flags()
@@ -32,6 +33,8 @@ func newSizeCommand(a *app) *cobra.Command {
 	flags.Var((*config.Duration)(&c.workload.Publish), "publish", "time to fetch a batch, publish it and record the outcome")
 	flags.Var((*config.Duration)(&c.workload.Retention), "retention", "how long delivered events are kept")
 	flags.Var((*config.Duration)(&c.workload.Outage), "outage", "longest outage to plan for")
+	flags.IntVar(&c.workload.Relays, "relays", 1, "number of relays that share the outbox")
+	flags.Var((*config.Duration)(&c.workload.Fetch), "fetch", "time that the database needs for a fetch that finds few events")
 	jsonFlag(cmd, &c.asJSON)
 	return cmd
 }

@@ -17,6 +17,14 @@ func TestSize_ReproducesTheReferenceDesign(t *testing.T) {
 		`"drain_seconds": 900`, `"growth_bytes_per_day": 17280000000,`, `"history_events": 720000,`)
 }
 
+func TestSize_FollowsTheLingerTimeAndTheReadBudget(t *testing.T) {
+	t.Parallel()
+	contains(t, must(t, nil, "size", "--rate", "2000"), "at most every 25 ms", "after 13.5 ms")
+	contains(t, must(t, nil, "size", "--relays", "3", "--fetch", "2ms"), "at most every 48 ms", "after 26 ms")
+	contains(t, must(t, nil, "size", "--fetch", "25ms", "--json"), `"fetch_spacing_seconds": 0.2,`, `"worst_latency_seconds": 0.25,`)
+	contains(t, must(t, nil, "size", "--fetch", "1s"), "at most every 500 ms")
+}
+
 func TestSize_AtTheEdges(t *testing.T) {
 	t.Parallel()
 	contains(t, must(t, nil, "size", "--rate", "1000"), "unbounded", "never")
@@ -24,7 +32,7 @@ func TestSize_AtTheEdges(t *testing.T) {
 	contains(t, must(t, nil, "size", "--retention", "0s", "--outage", "1d", "--json"), `"history_bytes": 0,`, `"peak_bytes": 17280000000`)
 	r := exits(t, exitFailed, nil, "size", "--rate", "10000", "--json")
 	contains(t, r.shown(), `"drain_seconds": null`, "hint: take larger batches")
-	for _, bad := range []string{"--rate=0", "--rate=NaN", "--rate=Inf", "--batch=0", "--row=0", "--row=big", "--publish=0s", "--interval=0s", "--outage=-1h"} {
+	for _, bad := range []string{"--rate=0", "--rate=NaN", "--rate=Inf", "--batch=0", "--row=0", "--row=big", "--publish=0s", "--interval=0s", "--outage=-1h", "--relays=0", "--fetch=0s"} {
 		flag, _, _ := strings.Cut(bad, "=")
 		complains(t, nil, exitMistake, []string{flag, "hint: "}, "size", bad)
 	}

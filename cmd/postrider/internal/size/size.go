@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+
+	"github.com/postrider/postrider/internal/pace"
 )
 
 // Load is what an estimate is made for.
@@ -23,6 +25,8 @@ type Load struct {
 	Publish   time.Duration // to fetch, publish and settle one batch
 	Retention time.Duration // of delivered events
 	Outage    time.Duration // in which nothing is delivered
+	Relays    int           // that share the outbox
+	Fetch     time.Duration // of a fetch that finds few events
 }
 
 // Estimate is what follows from a [Load]. The names of its fields in JSON are stable.
@@ -31,6 +35,10 @@ type Estimate struct {
 	Interval Pace `json:"fixed_interval"`
 	// Continuous is one that fetches again as soon as a batch is through.
 	Continuous Pace `json:"continuous"`
+	// SpacingSeconds is the least time between the fetches of one relay without a backlog.
+	SpacingSeconds float64 `json:"fetch_spacing_seconds"`
+	// WaitSeconds is then the median time from a commit until a relay has the event.
+	WaitSeconds float64 `json:"median_wait_seconds"`
 
 	GrowthBytesPerDay float64 `json:"growth_bytes_per_day"`
 	HistoryEvents     float64 `json:"history_events"`
@@ -66,6 +74,10 @@ func (l Load) Estimate() (Estimate, error) {
 		return Estimate{}, errors.New("--row and --batch must be at least 1")
 	case l.Interval <= 0 || l.Publish <= 0:
 		return Estimate{}, errors.New("--interval and --publish must be above 0")
+	case l.Relays < 1 || l.Relays > 256:
+		return Estimate{}, errors.New("--relays must be between 1 and 256")
+	case l.Fetch <= 0 || l.Fetch > time.Hour:
+		return Estimate{}, errors.New("--fetch must be above 0 and at most 1h")
 	}
 	row := float64(l.Row)
 	e := Estimate{
@@ -74,6 +86,11 @@ func (l Load) Estimate() (Estimate, error) {
 		GrowthBytesPerDay: l.eventsIn(24*time.Hour) * row,
 		HistoryEvents:     l.eventsIn(l.Retention),
 		OutageEvents:      l.eventsIn(l.Outage),
+	}
+	e.SpacingSeconds = l.spacing().Seconds()
+	e.WaitSeconds = e.SpacingSeconds/2 + l.Fetch.Seconds()
+	if worst := e.Continuous.WorstLatencySeconds; worst != nil {
+		*worst = max(*worst, e.SpacingSeconds+l.Publish.Seconds())
 	}
 	e.HistoryBytes, e.OutageBytes = e.HistoryEvents*row, e.OutageEvents*row
 	e.PeakBytes = e.OutageBytes
@@ -84,6 +101,12 @@ func (l Load) Estimate() (Estimate, error) {
 }
 
 func (l Load) eventsIn(d time.Duration) float64 { return l.Rate * d.Seconds() }
+
+// spacing assumes the default linger time.
+func (l Load) spacing() time.Duration {
+	gather := pace.Gather(pace.Linger(l.Relays), int(l.Rate)/l.Relays)
+	return min(max(gather, pace.Budget(l.Fetch, l.Relays)), l.Interval)
+}
 
 // pace is that of one batch in each period.
 func (l Load) pace(period time.Duration) Pace {
@@ -121,6 +144,10 @@ func Print(out io.Writer, l Load, e Estimate) error {
 The relay fetches continuously, so the interval does not limit its capacity. It only
 delays the first event after a quiet time, and only where nothing wakes the relay.
 `)
+	fmt.Fprintf(w, `
+Without a backlog, each relay fetches at most every %s to spare the database.
+The median event reaches a relay after %s, to which the broker adds its own time.
+`, span(e.SpacingSeconds), span(e.WaitSeconds))
 	return w.Flush()
 }
 
