@@ -136,8 +136,8 @@ func TestMeasure_GivesEveryFigure(t *testing.T) {
 	s := newStage(t, sizes{events: 300, steady: 200 * time.Millisecond, sustain: 300 * time.Millisecond, saturate: 100 * time.Millisecond})
 	got := s.measure(t, loop())
 	for _, row := range rows() {
-		if _, ok := got[row.figure]; !ok {
-			t.Errorf("no %s in %v", row.figure, got)
+		if _, ok := got[row.figure]; ok != shown("loop", row.figure) {
+			t.Errorf("%s measured: %v, in %v", row.figure, ok, got)
 		}
 	}
 	for _, f := range []figure{p50, p99, drainRate, peakMemory, businessRatio} {

@@ -53,7 +53,7 @@ func (s *stage) measure(t *testing.T, c contestant) figures {
 		r.database.analyze()
 		maps.Copy(r.figures, r.steadyLoad(s.warm, s.steady))
 	}
-	if c.steady && !c.kafka && s.sustain > 0 {
+	if s.sustain > 0 && shown(c.name, aloneCPU) {
 		r.sustainedLoad()
 		r.database.analyze()
 	}

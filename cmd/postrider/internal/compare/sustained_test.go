@@ -25,8 +25,8 @@ func sustainedRows(server string, contestants [3]string) []row {
 	return []row{
 		{prefix + ", one relay: the server's CPU, % of a core", aloneCPU, contestants},
 		{prefix + ", one relay: p50 ms", aloneP50, contestants},
-		{prefix + ", three relays: the server's CPU, % of a core", severalCPU, contestants},
-		{prefix + ", three relays: p50 ms", severalP50, contestants},
+		{prefix + ", three relays: the server's CPU, % of a core", severalCPU, [3]string{contestants[0]}},
+		{prefix + ", three relays: p50 ms", severalP50, [3]string{contestants[0]}},
 		{prefix + ", beside an old snapshot: the server's CPU, % of a core", snapshotCPU, contestants},
 		{prefix + ", beside an old snapshot: p50 ms", snapshotP50, contestants},
 	}
@@ -42,7 +42,9 @@ func (r *run) sustainedLoad() {
 	for range r.c.peers {
 		defer r.startPeer()()
 	}
-	r.sustainFor(severalCPU, severalP50)
+	if r.c.peers > 0 {
+		r.sustainFor(severalCPU, severalP50)
+	}
 	if d, ok := r.database.(interface{ holdSnapshot() (release func()) }); ok {
 		defer d.holdSnapshot()()
 		r.sustainFor(snapshotCPU, snapshotP50)

@@ -75,6 +75,11 @@ func rows() []row {
 	}, sustainedRows("PostgreSQL", jetStream), sustainedRows("MySQL", mysql), sustainedRows("MongoDB", mongo))
 }
 
+// shown reports whether the table has a figure of a contestant.
+func shown(contestant string, f figure) bool {
+	return slices.ContainsFunc(rows(), func(r row) bool { return r.figure == f && slices.Contains(r.contestants[:], contestant) })
+}
+
 // table is Markdown. Its ratios divide the medians.
 func (all results) table() string {
 	var b strings.Builder
