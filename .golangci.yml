@@ -3,7 +3,7 @@
 version: "2"
 
 run:
-  timeout: 20m
+  timeout: 60m # beside the tests, it gets little of the processor
 
 linters:
   default: none

@@ -34,9 +34,11 @@ versions() {
 
 # Packages start in the order given. The slowest go first, so that they do not run alone at the end.
 slowest='./cmd/postrider/internal/chaos ./cmd/postrider/internal/cli ./store/adopted ./store/postgres ./relay ./relay/modeltest ./store/mysql ./store/sqlite'
+slowest=$slowest' ./internal/test/sdkjava ./internal/test/sdkpython ./internal/test/sdktypescript'
 # These simulations take minutes under the race detector, which only the run of their area uses.
 simulations='RejectedKeysStarve|Paused_ByABroker|Memory_IsBounded|S44_NoError|DownForAllMoves|S97_OneHanging|S98_StopIsNever|Linger_Bounds|Budget_BoundsTheLoad|Failover_DeliveryResumes|Ambiguous_.*UsesNoAttempt|Drain_EndsWhenAStatement'
 simulations=$simulations'|Takeover_WrongEvidence|CannotReachABrokerGives|APeerThatNeverTried|S102_AnOutageCounts'
+simulations=$simulations'|OnlyASlowKeysBacklog|Partial_MoreFailingKeys|Partial_ASearchInAnOutage|Partial_AReceiverThatRefusesBursts|Ambiguous_PoisonEventsUseUp|S72_EveryVectorOfOutcomes'
 
 case $tier in
 quick)
