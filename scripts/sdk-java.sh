@@ -101,8 +101,12 @@ classpath)
 	service) libraries=$(cat "$build/service.classpath"):$(tr : '\n' <"$build/suite.classpath" | grep /org/postgresql/postgresql/) ;;
 	boot3) libraries=$(cat "$build/suite.classpath") ;;
 	boot4)
-		quietly mvn -B -o -Pclasspath,boot4 -Dmaven.main.skip -Dexec.skip compile
-		libraries=$(cat $starter/target/suite.classpath)
+		list=$resolved.boot4 # it depends only on the POMs
+		if [ ! -f "$list" ]; then
+			quietly mvn -B -o -Pclasspath,boot4 -Dmaven.main.skip -Dexec.skip compile
+			cp $starter/target/suite.classpath "$list.$$"; mv "$list.$$" "$list"
+		fi
+		libraries=$(cat "$list")
 		;;
 	esac
 	echo "$build/core:$build/classes:$build/test-classes:$libraries"
