@@ -21,7 +21,7 @@ deps)
 	echo "deps: will install the Python library's tools and drivers (PyPI) into the cache"
 	rm -rf "$venv"; "${PYTHON:-python3}" -m venv "$venv"
 	pip() { "$venv/bin/python3" -m pip -q --disable-pip-version-check "$@" --only-binary :all:; }
-	pip install --no-compile -r "$sdk/tools/requirements.txt"
+	pip install -r "$sdk/tools/requirements.txt"
 	# The tests install these two into empty environments, without a network.
 	pip download --no-deps -d "$venv/wheels" $(grep -E '^(flit_core|standardwebhooks)==' "$sdk/tools/requirements.txt")
 	cp "$sdk/tools/requirements.txt" "$venv"
