@@ -68,7 +68,8 @@ postgres) # every version but the first, which the other tiers run
 mysql)
 	for m in $MYSQL_SOAK; do
 		version=POSTRIDER_TEST_MYSQL_VERSION=$m
-		run "$version $variations" -skip '/(MariaDB|mariadb|postgres|pgx|sqlite)' ./store/mysql ./internal/operate ./internal/test/outboxsql
+		run "$version $variations" -skip '/(MariaDB|mariadb|postgres|pgx|sqlite)' ./store/mysql
+		run "$version" -skip '/(MariaDB|mariadb|postgres|pgx|sqlite)' ./internal/operate ./internal/test/outboxsql # MySQL is a variation there
 		run "$version" -run '^TestMySQL|TestBroker_MySQL|TestCommands_Unusual/MySQL' ./internal/sql/sqldoctor ./broker/sqlinbox ./cmd/postrider/internal/cli
 		run "$version POSTRIDER_SOAK=1" -run 'TestSuite_MySQL' ./store/adopted
 	done

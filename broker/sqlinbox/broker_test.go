@@ -37,6 +37,7 @@ func TestBroker_Postgres(t *testing.T) {
 }
 
 func TestBroker_MariaDB(t *testing.T) {
+	tier.Full(t)
 	brokertest.Run(t, mysqlHarness(testenv.MariaDB(t), testenv.StartMariaDB))
 }
 

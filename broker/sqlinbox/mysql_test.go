@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -55,6 +56,9 @@ func newMySQLShard(t testing.TB, server *testenv.MySQLServer, script string) *sh
 func onBoth(t *testing.T, test func(*testing.T, *testenv.MySQLServer)) {
 	for name, server := range map[string]func(testing.TB) *testenv.MySQLServer{"MariaDB": testenv.MariaDB, "MySQL": testenv.MySQL} {
 		t.Run(name, func(t *testing.T) {
+			if name == "MySQL" {
+				tier.Full(t)
+			}
 			t.Parallel()
 			test(t, server(t))
 		})

@@ -26,6 +26,7 @@ import (
 
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/outboxtest"
 )
@@ -213,6 +214,7 @@ func TestBun_PassingTheWrapperIsAnErrorOnPostgreSQL(t *testing.T) {
 
 // Drivers of database/sql pass many events alike: order, bytes and NULLs.
 func TestEveryDriver_ManyEvents(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	all := make([]byte, 256)
 	for i := range all {

@@ -23,6 +23,7 @@ import (
 	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/internal/test/mongotest"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/mongooutbox"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -96,7 +97,7 @@ func newWorld(t *testing.T, server string) *world {
 		return w
 	case "postgres":
 		pg := testenv.Postgres(t)
-		w.Dialect, admin, w.role = outbox.Postgres, pg.Database(t), pg.Role(t, "")
+		w.Dialect, admin, w.role = outbox.Postgres, pg.Database(t, testenv.Migrated(w.Names)), pg.Role(t, "")
 		w.url, grants = testenv.As(t, admin, w.role), postgres.Grants(w.Names, postgres.Roles{Relay: w.role})
 	case "sqlite":
 		admin = filepath.Join(t.TempDir(), "app.db")
@@ -109,7 +110,9 @@ func newWorld(t *testing.T, server string) *world {
 	w.owner, w.DB = w.connect(admin), w.connect(w.url)
 	w.Outbox = operate.New(sqlops.New(w.DB, w.Dialect, w.Names), false)
 	var script strings.Builder
-	w.check(outbox.Print(&script, outbox.FormatSQL, w.Dialect, w.Names, outbox.MigrationOptions{}))
+	if w.Dialect != outbox.Postgres {
+		w.check(outbox.Print(&script, outbox.FormatSQL, w.Dialect, w.Names, outbox.MigrationOptions{}))
+	}
 	w.exec(script.String() + strings.Join(grants, ";"))
 	return w
 }
@@ -204,6 +207,9 @@ func on(t *testing.T, servers string, test func(*world)) {
 	t.Parallel()
 	for name := range strings.FieldsSeq(servers) {
 		t.Run(name, func(t *testing.T) {
+			if name == "mysql" || name == "mariadb-adopted" {
+				tier.Full(t)
+			}
 			t.Parallel()
 			server, theirs := strings.CutSuffix(name, "-adopted")
 			w := newWorld(t, server)

@@ -86,6 +86,9 @@ func TestLiveness_HealthyEventsAreDeliveredWithinTheBound(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(tier.Scale(24, 800)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			if seed >= 12 {
+				tier.Full(t)
+			}
 			t.Parallel()
 			synctest.Test(t, drawSiege(seed).run)
 		})

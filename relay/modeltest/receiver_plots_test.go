@@ -114,6 +114,9 @@ func TestReceiver_Drawn(t *testing.T) {
 	for i := range cmp.Or(*receiverSeeds, tier.Scale(32, 1600)) {
 		seed := uint64(i + 1)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			if seed > 12 {
+				tier.Full(t)
+			}
 			t.Parallel()
 			t.Logf("rerun: go test ./relay/modeltest -run 'Receiver_Drawn/^%d$' -receiver.seeds %[1]d -receiver.log", seed)
 			synctest.Test(t, drawPlot(seed).run)

@@ -68,7 +68,7 @@ func everyMark(t *testing.T, test func(t *testing.T, n *numbered)) {
 		for _, as := range []SentAs{SentDelete, SentCursor, SentFlag, SentTime, SentStatus} {
 			for _, createdAt := range []string{"at", ""} {
 				t.Run(fmt.Sprint(as, ",created_at=", createdAt), func(t *testing.T) {
-					if as == SentTime || as == SentStatus || d.dialect != outbox.SQLite && createdAt != "" {
+					if as == SentTime || as == SentStatus || d.dialect != outbox.SQLite && (createdAt != "" || as == SentFlag) {
 						tier.Full(t)
 					}
 					n.reset(t, as, createdAt)

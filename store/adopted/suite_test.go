@@ -103,6 +103,7 @@ func TestSuite_Postgres(t *testing.T) {
 }
 
 func TestSuite_MariaDB(t *testing.T) {
+	tier.Full(t)
 	suite(t, suiteMySQL, false, func(t *testing.T) *database { return newMariaDB(t) })
 }
 

@@ -17,8 +17,8 @@ import (
 // driver is added to a copy of go.mod, so that applications that embed the relay do not get
 // it as a requirement.
 func TestMattn(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
-	tier.CI(t)
 	testenv.NeverCache(t)
 	if cgo, err := exec.Command("go", "env", "CGO_ENABLED").Output(); err != nil || strings.TrimSpace(string(cgo)) != "1" {
 		tier.Missing(t, "cgo", "install a C compiler, and do not set CGO_ENABLED=0")

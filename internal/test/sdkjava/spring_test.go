@@ -46,9 +46,7 @@ func TestSpring(t *testing.T) {
 			})
 		}
 		t.Run(boot+"/h2", func(t *testing.T) {
-			if boot != "boot4" {
-				tier.Full(t)
-			}
+			tier.Full(t)
 			runJUnit(t, boot, unusedByPlainJDBC, "io.github.postrider.guide")
 		})
 		t.Run(boot+"/without a JDBC driver", func(t *testing.T) {

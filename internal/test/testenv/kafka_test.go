@@ -33,6 +33,7 @@ func kafkaClient(t *testing.T, opts ...kgo.Opt) *kgo.Client {
 }
 
 func TestStartKafka_KeepsRecordsOverCrashes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	k := StartKafka(t)
 	c := kafkaClient(t, kgo.SeedBrokers(k.Addr()))

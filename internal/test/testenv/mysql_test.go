@@ -4,6 +4,8 @@ package testenv
 
 import (
 	"testing"
+
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 func TestStartMariaDB_KeepsItsDataOverCrashes(t *testing.T) {
@@ -12,6 +14,7 @@ func TestStartMariaDB_KeepsItsDataOverCrashes(t *testing.T) {
 }
 
 func TestStartMySQL_KeepsItsDataOverCrashes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	keepsData(t, StartMySQL(t, MySQLConfig{Options: []string{"--sql-mode=ANSI"}}))
 }

@@ -80,7 +80,7 @@ func TestDryRun_ChangesNothingAndShowsWhatIsThenSent(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			eachKind(t, func(t *testing.T, d database) {
-				if name != "own" && name != "cursor" && !d.isFile() {
+				if name != "own" && !d.isFile() {
 					tier.Full(t)
 				}
 				out := filepath.Join(t.TempDir(), "out")
