@@ -68,17 +68,20 @@ func (p *PG) Database(t testing.TB, options ...DatabaseOption) string {
 	return p.URL("", name)
 }
 
-// statement returns the SQL that creates a database from a template without connections.
-func (o databaseOptions) statement(name, template string) string {
+// fromTemplate creates a database from a template without connections.
+func (p *PG) fromTemplate(name, template string, o databaseOptions) error {
 	sql := fmt.Sprintf(`CREATE DATABASE %s TEMPLATE %s ENCODING '%s' LC_COLLATE 'C' LC_CTYPE 'C'`, name, template, o.encoding)
 	if o.owner != "" {
 		sql += " OWNER " + quote(o.owner)
 	}
-	return sql
+	if p.proc != nil && p.Version >= 15 { // Without fsync, a checkpoint costs less than logging each page.
+		sql += " STRATEGY FILE_COPY"
+	}
+	return execute(p.Admin(), sql)
 }
 
 func (p *PG) createDatabase(name string, o databaseOptions) error {
-	if err := execute(p.Admin(), o.statement(name, "template0")); err != nil || !o.migrated {
+	if err := p.fromTemplate(name, "template0", o); err != nil || !o.migrated {
 		return err
 	}
 	var script strings.Builder
@@ -105,11 +108,7 @@ func (p *PG) copyDatabase(name string, o databaseOptions) error {
 	if err != nil {
 		return err
 	}
-	sql := o.statement(name, template)
-	if p.Version >= 15 { // Without fsync, a checkpoint costs less than logging each page.
-		sql += " STRATEGY FILE_COPY"
-	}
-	return execute(p.Admin(), sql)
+	return p.fromTemplate(name, template, o)
 }
 
 // Role makes a role with [Password] and the given attributes ("LOGIN" if
