@@ -33,7 +33,9 @@ echo "== actionlint"
 echo "== golangci-lint run"
 # One run loads the modules' common dependencies once. Much of its time goes to garbage collection.
 packages=$(scripts/modules.sh all | sed 's,$,/...,')
-in_copy env GOGC=400 GOMEMLIMIT=8GiB "$linter" run --allow-parallel-runners $packages || failed=1
+# The linter compiles our packages only for their types, which is faster without inlining and debug information.
+flags="$(go env GOFLAGS) '-gcflags=github.com/postrider/postrider/...=-l -dwarf=false'"
+in_copy env GOFLAGS="$flags" GOGC=400 GOMEMLIMIT=8GiB "$linter" run --allow-parallel-runners $packages || failed=1
 scripts/sdk-java.sh lint & # it uses one core, and so do the linters below
 scripts/lint-web.sh || failed=1
 scripts/lint-rust.sh || failed=1
