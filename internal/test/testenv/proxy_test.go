@@ -8,6 +8,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/postrider/postrider/internal/test/testutil"
 )
 
 // echo is a server that answers each line with the same line.
@@ -151,9 +153,4 @@ func TestProxy_SetDelayHoldsChunksBack(t *testing.T) {
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testutil.Must

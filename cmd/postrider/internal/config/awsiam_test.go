@@ -1,6 +1,10 @@
 package config
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/postrider/postrider/internal/test/testutil"
+)
 
 func TestAWSIAM_FieldsReachBothURLs(t *testing.T) {
 	t.Parallel()
@@ -31,9 +35,4 @@ func TestAWSIAM_ADatabaseUserWithoutAPasswordIsNoSecret(t *testing.T) {
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testutil.Must
