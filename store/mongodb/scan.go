@@ -3,6 +3,7 @@ package mongodb
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -37,6 +38,7 @@ const longSkip = 500
 type pace struct {
 	after   atomic.Pointer[string] // the topic after which the walk begins
 	rowSize atomic.Int64           // the mean of the last fetch
+	timed   atomic.Bool            // a scan has met an event that may be scheduled
 }
 
 // otherLanes returns the lanes that a fetch leaves out, or nil. Naming these instead of its own
@@ -60,7 +62,11 @@ func scanLanes(ctx context.Context, db *mongobase.DB, q relay.FetchQuery, p *pac
 	others := otherLanes(q)
 	var strays []string
 	for {
-		s := scan{db: db, q: q, filter: ready(), rowSize: p.rowSize.Load(), bytes: rules.Budget{Left: cmp.Or(q.Bytes, math.MaxInt64)}}
+		s := scan{db: db, q: q, filter: mongobase.Hot(), rowSize: p.rowSize.Load(), bytes: rules.Budget{Left: cmp.Or(q.Bytes, math.MaxInt64)}}
+		timed := p.timed.Load()
+		if timed {
+			s.filter = ready()
+		}
 		if after := p.after.Load(); after != nil {
 			s.after = *after
 		}
@@ -69,7 +75,14 @@ func scanLanes(ctx context.Context, db *mongobase.DB, q relay.FetchQuery, p *pac
 		} else if others != nil {
 			s.filter["lane"] = bson.M{"$nin": others}
 		}
-		if err := s.run(ctx, floors); err != nil {
+		// The condition on available_at is a fifth of the cost of a small query, so scans leave it
+		// out until it could make a difference.
+		err := s.run(ctx, floors)
+		if _, broken := errors.AsType[*brokenError](err); !timed && (s.timed || broken) {
+			p.timed.Store(true)
+			continue
+		}
+		if err != nil {
 			return nil, false, err
 		}
 		found, err := findStrays(ctx, db, floors, s.rows, others, strays)
@@ -128,6 +141,7 @@ type scan struct {
 	rows  []relay.Row
 	total int64 // bytes of rows
 	spent bool  // a row did not fit
+	timed bool  // a row had an available_at
 	more  bool
 }
 
@@ -265,6 +279,7 @@ func (s *scan) take(ctx context.Context, index string, topics bson.M, above rela
 	}
 	before := len(s.rows)
 	err = query{index, filter, n}.load(ctx, s.db, func(r *relay.Row) bool {
+		s.timed = s.timed || !r.Available.IsZero()
 		size := rules.RowSize(r)
 		if s.spent = !s.bytes.Take(size); !s.spent {
 			s.rows, s.total = append(s.rows, *r), s.total+size
