@@ -1,6 +1,7 @@
 package mongodb
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -79,10 +80,19 @@ func named(refs []relay.Ref) (filters []bson.M) {
 	return filters
 }
 
+// remove deletes events by ascending id, also where their generations differ. The server works in
+// batches of ten, within which it keeps no order.
 func remove(ctx context.Context, db *mongobase.DB, refs []relay.Ref) (int, error) {
+	refs = slices.Clone(refs)
+	slices.SortFunc(refs, func(a, b relay.Ref) int { return cmp.Compare(a.ID.Lo, b.ID.Lo) })
 	var deletes []mongo.WriteModel
-	for _, filter := range named(refs) {
-		deletes = append(deletes, mongo.NewDeleteManyModel().SetFilter(filter).SetHint(mongobase.IndexSeq))
+	for len(refs) > 0 {
+		n := 1
+		for n < len(refs) && refs[n].Generation == refs[0].Generation {
+			n++
+		}
+		deletes = append(deletes, mongo.NewDeleteManyModel().SetFilter(named(refs[:n])[0]).SetHint(mongobase.IndexSeq))
+		refs = refs[n:]
 	}
 	if len(deletes) == 0 {
 		return 0, nil
