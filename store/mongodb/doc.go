@@ -35,7 +35,8 @@
 //  1. The store finds the floors in one snapshot, in which they are exact.
 //  2. From the time of that snapshot, a change stream reports each change that can put a ready
 //     event below them. A late insert lowers the floors, and any other such change ends them.
-//  3. A read uses the floors only once the stream has reached the time of the read's snapshot.
+//  3. A read trusts the floors only once the stream has reached the time of the read's snapshot.
+//     A fetch scans while it waits for that, and scans again if the floors have changed.
 //
 // If the stream is refused, slow, or resumed on any server, reads do without floors.
 //

@@ -46,75 +46,35 @@ type fetch struct {
 	out     relay.Fetched
 }
 
-func (f *fetch) run(ctx context.Context, p *pace, fl *floorer) (err error) {
-	if err := f.readState(ctx); err != nil {
+func (f *fetch) run(ctx context.Context, p *pace, fl *floorer) error {
+	likely, proof := fl.beginProof(ctx, f.db)
+	defer proof()
+	o, err := readOverview(ctx, f.db, f.q.Probe)
+	if err != nil {
 		return err
 	}
-	if f.out.Rows, f.out.More, err = scanLanes(ctx, f.db, f.q, p, fl.ifWanted(ctx, f.db)); err != nil {
-		return err
+	f.out = relay.Fetched{Server: o.format.Outbox.Hex(), Now: o.now, Paused: o.paused, Probed: o.probed}
+	turn := p.after.Load()
+	f.out.Rows, f.out.More, err = scanLanes(ctx, f.db, f.q, p, likely)
+	if err == nil && likely != nil {
+		if proven := fl.complete(ctx, f.db, proof()); proven != likely {
+			f.out.Rows = nil // two scans must not be in memory at once
+			p.after.Store(turn)
+			f.out.Rows, f.out.More, err = scanLanes(ctx, f.db, f.q, p, proven)
+		}
 	}
-	if err := f.probe(ctx); err != nil {
-		return err
-	}
-	if f.q.Peek && len(f.out.Rows) == 0 {
-		return nil
-	}
-	anyHeld, err := query{index: mongobase.IndexHeld, filter: mongobase.Held()}.exists(ctx, f.db)
-	if err == nil && anyHeld {
+	if err == nil && o.anyHeld {
 		err = f.separateClosed(ctx)
 	}
 	if err != nil || f.q.Peek {
 		return err
 	}
-	if anyHeld {
+	if o.anyHeld {
 		if err := f.readRetries(ctx); err != nil {
 			return err
 		}
 	}
 	return f.readSchedule(ctx)
-}
-
-// readState reads the identity of the outbox, the clock and the pauses.
-func (f *fetch) readState(ctx context.Context) error {
-	cursor, err := f.db.Version.Aggregate(ctx, bson.A{
-		bson.M{"$set": bson.M{"now": "$$NOW"}},
-		bson.M{"$unionWith": f.db.Control.Name()},
-	})
-	var format mongobase.Format
-	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
-		var pause mongobase.Pause
-		if id, ok := doc.Lookup("outbox").ObjectIDOK(); ok {
-			version, _ := doc.Lookup("version").AsInt64OK()
-			format = mongobase.Format{Version: int(version), Outbox: id}
-			f.out.Now, _ = doc.Lookup("now").TimeOK()
-		} else {
-			_ = bson.Unmarshal(doc, &pause) // a malformed reason must not lift the pause
-			f.out.Paused = append(f.out.Paused, pause.Control())
-		}
-		return true
-	})
-	if err != nil {
-		return err
-	}
-	f.out.Server = format.Outbox.Hex()
-	return format.Check()
-}
-
-// probe looks up the ids in flight. They can be reused after a restore, while the cluster time is
-// ahead of the clock and seq therefore counts like a sequence.
-func (f *fetch) probe(ctx context.Context) error {
-	if len(f.q.Probe) == 0 {
-		return nil
-	}
-	found, err := bySeq(f.q.Probe).fields(ctx, f.db, "seq", "event_id")
-	f.out.Probed = make(map[relay.RowID]relay.Ref, len(f.q.Probe))
-	for _, id := range f.q.Probe {
-		f.out.Probed[id] = relay.Ref{}
-	}
-	for _, e := range found {
-		f.out.Probed[e.ID] = relay.Ref{ID: e.ID, EventID: e.EventID}
-	}
-	return err
 }
 
 // separateClosed moves the rows of keys that have held rows from Rows to Closed.

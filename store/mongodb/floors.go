@@ -37,14 +37,17 @@ func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (floors map[stri
 		var found *horizon.Floors
 		var at bson.Timestamp
 		err := db.Snapshot(ctx, func(ctx context.Context) (err error) {
-			if err := (&fetch{db: db}).readState(ctx); err != nil { // takes the snapshot
+			if _, err := readOverview(ctx, db, nil); err != nil { // takes the snapshot
 				return err
 			}
 			var old *horizon.Floors
 			if at = mongo.SessionFromContext(ctx).SnapshotTime(); q.Floors != nil {
 				old = s.floorer.inSnapshot(ctx, db)
 			}
-			found, err = findFloors(ctx, db, old, s.floorer.nextHigh(at))
+			high, err := nextHigh(ctx, db, s.floorer.lastFound(at), at)
+			if err == nil {
+				found, err = findFloors(ctx, db, old, high)
+			}
 			return err
 		})
 		var watch *floorWatch
@@ -63,15 +66,26 @@ func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (floors map[stri
 	return floors, upTo, err
 }
 
-// nextHigh chooses the High of the floors of a snapshot. Any value is correct. The time of the
-// last floors lies below the events in flight, so that most topics need no floor of their own.
-func (fl *floorer) nextHigh(snapshot bson.Timestamp) relay.RowID {
+// nextHigh chooses the High of the floors of a snapshot. Any value is correct. It lies just below
+// the first event since the last floors, so that reads pass few deleted entries, and the topics of
+// the events in flight need no floor of their own.
+func nextHigh(ctx context.Context, db *mongobase.DB, last, snapshot bson.Timestamp) (relay.RowID, error) {
+	recent := and(mongobase.Hot(), bson.M{"seq": bson.M{"$gt": last, "$lte": snapshot}})
+	first, err := query{mongobase.IndexSeq, recent, 1}.fields(ctx, db, "seq")
+	if len(first) == 0 || first[0].ID == (relay.RowID{}) {
+		return mongobase.IDOf(snapshot), err
+	}
+	return relay.IntID(first[0].ID.Int() - 1), err
+}
+
+// lastFound returns the time of the last floors before a snapshot, or else that of the snapshot.
+func (fl *floorer) lastFound(snapshot bson.Timestamp) bson.Timestamp {
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
 	if fl.watch != nil && fl.watch.since.Before(snapshot) {
-		return mongobase.IDOf(fl.watch.since)
+		return fl.watch.since
 	}
-	return mongobase.IDOf(snapshot)
+	return snapshot
 }
 
 func (fl *floorer) replace(ctx context.Context, watch *floorWatch) {
@@ -92,24 +106,52 @@ func (fl *floorer) ifWanted(ctx context.Context, db *mongobase.DB) *horizon.Floo
 	return fl.inSnapshot(ctx, db)
 }
 
+// beginProof returns the floors that are likely to hold in the next snapshot, or nil, and reads the
+// stream in the background. The server holds back an empty reply for a millisecond, in which the
+// caller can scan. It may use the rows only if [floorer.complete] returns the same floors.
+func (fl *floorer) beginProof(ctx context.Context, db *mongobase.DB) (likely *horizon.Floors, wait func() floorProof) {
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	var reading sync.WaitGroup
+	var proof floorProof
+	if fl.watch != nil && fl.wanted.Load() {
+		likely = fl.watch.floors
+		reading.Go(func() { proof = fl.advance(ctx, db, endOfTime, 1) })
+	}
+	return likely, func() floorProof {
+		reading.Wait()
+		return proof
+	}
+}
+
+// complete is inSnapshot, but asks the server only if a proof does not cover the snapshot.
+func (fl *floorer) complete(ctx context.Context, db *mongobase.DB, proof floorProof) *horizon.Floors {
+	if floors := proof.at(mongo.SessionFromContext(ctx).SnapshotTime()); floors != nil {
+		return floors
+	}
+	return fl.inSnapshot(ctx, db)
+}
+
 // inSnapshot returns floors that hold in the snapshot which ctx has taken, or nil.
 func (fl *floorer) inSnapshot(ctx context.Context, db *mongobase.DB) *horizon.Floors {
-	at := mongo.SessionFromContext(ctx).SnapshotTime()
+	snapshot := mongo.SessionFromContext(ctx).SnapshotTime()
+	return fl.advance(ctx, db, snapshot, catchUpReplies).at(snapshot)
+}
+
+// advance calls [floorWatch.readUpTo], and gives the floors up if that fails.
+func (fl *floorer) advance(ctx context.Context, db *mongobase.DB, to bson.Timestamp, replies int) floorProof {
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
 	w := fl.watch
-	if w == nil || at.Before(w.since) {
-		return nil
+	if w == nil {
+		return floorProof{}
 	}
-	if w.db != db || !w.readUpTo(ctx, at) {
+	if w.db != db || !w.readUpTo(ctx, to, replies) {
 		closeStream(ctx, w.stream)
 		fl.watch = nil
-		return nil
+		return floorProof{}
 	}
-	if w.reached.Before(at) {
-		return nil
-	}
-	return w.floors
+	return w.floorProof
 }
 
 // findFloors finds each topic's first hot event up to high. It reads nothing below the old floors,

@@ -262,3 +262,17 @@ func TestFloors_KeepTheOrderOfConcurrentWriters(t *testing.T) {
 		t.Errorf("%d events are hidden", hidden)
 	}
 }
+
+func TestFloors_EndJustBelowTheEventsInFlight(t *testing.T) {
+	s := full(t)
+	store := s.open(t)
+	q := s.floorsAbove(t, store)
+	rows := s.write(t, event("k", "1"), event("k", "2"))
+	_, err := store.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}})
+	testutil.Must(t, err)
+	q.Floors, q.High, err = store.Floors(t.Context(), relay.FloorQuery{Floors: q.Floors, High: q.High})
+	if err != nil || len(q.Floors) > 0 || q.High.Int() != rows[1].ID.Int()-1 {
+		t.Errorf("floors %v up to %v with the event %v: %v", q.Floors, q.High, rows[1].ID, err)
+	}
+	wantFetched(t, store, q, "2")
+}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"maps"
+	"math"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -23,14 +24,29 @@ const (
 	catchUpReplies = 3
 )
 
-// floorWatch keeps the floors of one snapshot valid for later ones.
-type floorWatch struct {
-	db      *mongobase.DB
-	stream  *mongo.ChangeStream
-	cursor  int64           // changes if the driver resumes the stream, perhaps on a restored server
+var endOfTime = bson.Timestamp{T: math.MaxUint32, I: math.MaxUint32}
+
+// floorProof says in which snapshots some floors hold.
+type floorProof struct {
 	floors  *horizon.Floors // replaced and never changed, because reads share it
 	since   bson.Timestamp  // the snapshot in which the floors were found
 	reached bson.Timestamp  // the floors hold in each snapshot from since to this one
+}
+
+// at returns the floors if they hold in a snapshot, and otherwise nil.
+func (p floorProof) at(snapshot bson.Timestamp) *horizon.Floors {
+	if snapshot.Before(p.since) || p.reached.Before(snapshot) {
+		return nil
+	}
+	return p.floors
+}
+
+// floorWatch keeps the floors of one snapshot valid for later ones.
+type floorWatch struct {
+	floorProof
+	db     *mongobase.DB
+	stream *mongo.ChangeStream
+	cursor int64 // changes if the driver resumes the stream, perhaps on a restored server
 }
 
 // watchFloors opens a stream of the changes that can put a ready event below floors. It starts at the
@@ -57,14 +73,15 @@ func watchFloors(ctx context.Context, db *mongobase.DB, floors *horizon.Floors, 
 	if err != nil {
 		return nil, err
 	}
-	return &floorWatch{db: db, stream: stream, cursor: stream.ID(), floors: floors, since: since, reached: since}, nil
+	return &floorWatch{db: db, stream: stream, cursor: stream.ID(), floorProof: floorProof{floors, since, since}}, nil
 }
 
-// readUpTo reads the stream towards a time. It reports false if the floors can no longer be used.
-func (w *floorWatch) readUpTo(ctx context.Context, at bson.Timestamp) bool {
+// readUpTo reads the stream towards a time, for at most so many empty replies. It reports false if
+// the floors can no longer be used.
+func (w *floorWatch) readUpTo(ctx context.Context, at bson.Timestamp, replies int) bool {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
 	defer cancel()
-	for empty := 0; empty < catchUpReplies && w.reached.Before(at); {
+	for empty := 0; empty < replies && w.reached.Before(at); {
 		changed := w.stream.TryNext(ctx)
 		if w.stream.Err() != nil || w.stream.ID() == 0 || w.stream.ID() != w.cursor {
 			return false

@@ -1,0 +1,71 @@
+package mongodb
+
+import (
+	"context"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/relay"
+)
+
+// overview is all that an ordinary fetch reads besides its rows. One command reads it, because a
+// command costs more than any of these look-ups.
+type overview struct {
+	format  mongobase.Format
+	now     time.Time
+	paused  []relay.Control
+	anyHeld bool
+	probed  map[relay.RowID]relay.Ref
+}
+
+// readOverview also looks up some ids in flight. They can be reused after a restore, while the
+// cluster time is ahead of the clock and seq therefore counts like a sequence.
+func readOverview(ctx context.Context, db *mongobase.DB, probe []relay.RowID) (o overview, err error) {
+	union := func(collection string, stages ...any) bson.M {
+		return bson.M{"$unionWith": bson.M{"coll": collection, "pipeline": stages}}
+	}
+	pipeline := bson.A{
+		bson.M{"$match": mongobase.Held()},
+		bson.M{"$limit": 1},
+		bson.M{"$project": bson.M{"_id": 0, "held": 1}},
+		union(db.Version.Name(), bson.M{"$set": bson.M{"now": "$$NOW"}}),
+		bson.M{"$unionWith": db.Control.Name()},
+	}
+	if len(probe) > 0 {
+		o.probed = make(map[relay.RowID]relay.Ref, len(probe))
+		for _, id := range probe {
+			o.probed[id] = relay.Ref{}
+		}
+		// A union takes no hint, but only the index (seq) fits.
+		pipeline = append(pipeline, union(db.Outbox.Name(),
+			bson.M{"$match": bySeq(probe).filter}, bson.M{"$project": bson.M{"_id": 0, "seq": 1, "event_id": 1}}))
+	}
+	cursor, err := db.Outbox.Aggregate(ctx, pipeline, options.Aggregate().SetHint(mongobase.IndexHeld).SetBatchSize(wholeBatch))
+	if err := each(ctx, cursor, err, o.add); err != nil {
+		return o, err
+	}
+	return o, o.format.Check()
+}
+
+// add tells the parts of the union apart by their fields. Those of the outbox have no _id.
+func (o *overview) add(doc bson.Raw) (more bool) {
+	switch outbox, isFormat := doc.Lookup("outbox").ObjectIDOK(); {
+	case isFormat:
+		version, _ := doc.Lookup("version").AsInt64OK()
+		o.format = mongobase.Format{Version: int(version), Outbox: outbox}
+		o.now, _ = doc.Lookup("now").TimeOK()
+	case !doc.Lookup("_id").IsZero():
+		var pause mongobase.Pause
+		_ = bson.Unmarshal(doc, &pause) // a malformed reason must not lift the pause
+		o.paused = append(o.paused, pause.Control())
+	case !doc.Lookup("seq").IsZero():
+		e := mongobase.Decode(doc)
+		o.probed[e.ID] = relay.Ref{ID: e.ID, EventID: e.EventID}
+	default:
+		o.anyHeld = true
+	}
+	return true
+}
