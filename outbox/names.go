@@ -1,6 +1,10 @@
 package outbox
 
-import "strings"
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
 
 // Names are the names of Postrider's tables in one database. The zero value
 // means the defaults.
@@ -41,7 +45,7 @@ func (n Names) WithDefaults(d Dialect) Names {
 // {{version}}, {{health}}, {{write}}, {{check}}, {{bell}}, {{ring}} and {{inbox}}
 // become quoted, schema-qualified names; {{outbox_x}}, {{inbox_x}} and {{delivered_0}} to
 // {{delivered_7}} likewise; with "name:" before them they are quoted but not qualified, and
-// {{schema}} is the quoted schema.
+// {{schema}} is the quoted schema. On MySQL, "text:" before any of these gives the name as a string.
 //
 // Every statement of Postrider is qualified, so it works with an empty
 // search_path and several outboxes share one database. Without a schema, which
@@ -69,6 +73,14 @@ func (n Names) Expand(d Dialect, sql string) string {
 func (n Names) token(d Dialect, token string) string {
 	if token == "schema" {
 		return d.quote(n.Schema)
+	}
+	if bare, ok := strings.CutPrefix(token, "text:"); ok && d == MySQL {
+		if bare == "schema" {
+			return mysqlText(n.Schema)
+		}
+		if name := n.bare(bare); name != "" {
+			return mysqlText(name)
+		}
 	}
 	bare, unqualified := strings.CutPrefix(token, "name:")
 	name := n.bare(bare)
@@ -110,6 +122,20 @@ func (d Dialect) quote(name string) string {
 		mark = "`"
 	}
 	return mark + strings.ReplaceAll(name, mark, mark+mark) + mark
+}
+
+var plainName = regexp.MustCompile(`^\w+$`)
+
+// mysqlText makes a name a string. It uses no escapes, because they depend on sql_mode.
+// Only the schema can be empty, and it is then the connection's database.
+func mysqlText(name string) string {
+	switch {
+	case name == "":
+		return "DATABASE()"
+	case plainName.MatchString(name):
+		return "'" + name + "'"
+	}
+	return fmt.Sprintf("x'%x'", name)
 }
 
 // display is a table's name as messages have it.
