@@ -92,7 +92,7 @@ func (s *repeatable) unlessApplied(statements string) string {
 		last := tables[len(tables)-1]
 		applied = "ARRAY(SELECT attname::text FROM pg_attribute WHERE attrelid = to_regclass($name$" + last[1] + "$name$))\n" +
 			"    @> ARRAY['" + strings.Join(columnsOf(last[2]), "', '") + "']"
-	case s.version != "":
+	case s.version != "" && !strings.Contains(statements, "{{inbox"): // The version says nothing about an inbox.
 		applied = "(SELECT max(version) FROM {{version}}) > " + s.version
 	default:
 		return statements

@@ -147,6 +147,16 @@ func TestMigrations_InboxOnly(t *testing.T) {
 	}
 }
 
+func TestMigrations_ANewInboxBesideACurrentOutboxIsCurrent(t *testing.T) {
+	t.Parallel()
+	db := openStdlib(t, outbox.Names{})
+	db.names.Inbox = "applied"
+	must(t, db.run(t, half(t, db, outbox.MigrationOptions{}, false)))
+	if db.count(t, `SELECT count(*) FROM pg_proc WHERE proname = 'applied_add_row'`) != 1 {
+		t.Error("the inbox's last migration was skipped")
+	}
+}
+
 // S50: a migration gives up on a lock instead of queueing every writer behind
 // it, and can be run again.
 func TestS50_AMigrationDoesNotQueueWritersBehindALock(t *testing.T) {

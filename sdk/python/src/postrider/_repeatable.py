@@ -43,7 +43,7 @@ def repeatable(dialect: Dialect, statements: list[str], history: str) -> list[st
         name, columns = tables[-1]
         found = f"SELECT attname::text FROM pg_attribute WHERE attrelid = to_regclass($name${name}$name$)"
         applied = f"ARRAY({found}) @> ARRAY{columns}"
-    elif versions := _SET_VERSION.findall(history):
+    elif "{{inbox" not in script and (versions := _SET_VERSION.findall(history)):  # an inbox has no version
         applied = "(SELECT max(version) FROM {{version}}) > " + versions[-1]
     else:
         return statements

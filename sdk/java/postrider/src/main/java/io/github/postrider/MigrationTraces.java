@@ -34,6 +34,9 @@ final class MigrationTraces {
     if (set.isPresent() && (conditions.isEmpty() || dialect == SqlDialect.MYSQL)) {
       conditions.add(STORED + " >= " + version);
     }
+    if (conditions.isEmpty() && statements.stream().anyMatch(sql -> sql.contains("{{inbox"))) {
+      conditions.add("1 = 0"); // The version says nothing about an inbox.
+    }
     String applied = conditions.isEmpty() ? STORED + " > " + version : String.join(" AND ", conditions);
     return Names.DEFAULT.expand(dialect, "SELECT CASE WHEN " + applied + " THEN 1 ELSE 0 END");
   }
