@@ -50,6 +50,8 @@ def test_options():
     assert "'off' = 'on'" in "".join(statements("postgres", 1, doorbell="off"))
     assert statements("sqlite", 1, inbox_only=True) == []
     assert statements("sqlite", 2, inbox_only=True)
+    assert statements("mysql", 11, inbox_only=True) == []
+    assert statements("postgres", 10) == statements("postgres", 10, inbox_only=True)
 
 
 @pytest.fixture
@@ -79,6 +81,9 @@ def test_alembic(conn):
         postrider.alembic.upgrade(2, LATEST, names=ODD)
         if conn.dialect.name == "postgresql":
             assert conn.exec_driver_sql("SHOW lock_timeout").scalar() == "0"
+        elif conn.dialect.name != "sqlite":
+            indexes = "SELECT index_name FROM information_schema.statistics WHERE table_schema = DATABASE()"
+            assert f"{ODD.prefix}_key" in conn.exec_driver_sql(indexes).scalars().all()
         Outbox(ODD).write(conn, Event("t", None))
         assert {ODD.table, ODD.inbox} < table_names(conn) - before <= tables(ODD)
 

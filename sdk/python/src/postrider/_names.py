@@ -59,7 +59,10 @@ def bare(names: Names, token: str) -> str:
 
 
 def expand(sql: str, names: Names, dialect: Dialect) -> str:
-    """Replace each {{token}} with a quoted and qualified name, and {{name:token}} with a quoted name."""
+    """Replace each {{token}} with a quoted and qualified name, and {{name:token}} with a quoted name.
+
+    {{text:token}} becomes the name as a MySQL string.
+    """
     if dialect == "mysql":
         for field in ("schema", "prefix", "table", "inbox"):
             if getattr(names, field).endswith(" "):
@@ -71,12 +74,21 @@ def expand(sql: str, names: Names, dialect: Dialect) -> str:
         return mark + name.replace(mark, mark * 2) + mark
 
     def replace(match: re.Match[str]) -> str:
+        if match[1] == "text:":
+            return _mysql_text(schema if match[2] == "schema" else bare(names, match[2]))
         if match[2] == "schema":
             return quote(schema)
         name = quote(bare(names, match[2]))
         return name if match[1] or not schema else f"{quote(schema)}.{name}"
 
-    return re.sub(r"\{\{(name:)?(\w+)\}\}", replace, sql)
+    return re.sub(r"\{\{(name:|text:)?(\w+)\}\}", replace, sql)
+
+
+def _mysql_text(name: str) -> str:
+    """Make a name a string without escapes, which depend on sql_mode. Only the schema can be empty."""
+    if not name:
+        return "DATABASE()"
+    return f"'{name}'" if re.fullmatch(r"\w+", name, re.ASCII) else f"x'{name.encode().hex()}'"
 
 
 @lru_cache(maxsize=256)

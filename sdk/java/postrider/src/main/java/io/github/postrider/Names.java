@@ -1,7 +1,10 @@
 package io.github.postrider;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import java.util.Collections;
 import java.util.HashSet;
+import java.util.HexFormat;
 import java.util.List;
 import java.util.Set;
 import java.util.regex.Matcher;
@@ -30,7 +33,7 @@ public record Names(String schema, String table, String prefix, String inbox) {
   private static final int MAX_IDENTIFIER = 63; // PostgreSQL cuts a longer name without an error.
   private static final List<String> SYNTAX =
       List.of(";", "--", "/*", "${", "$postrider$", "$name$", "{{", "}}");
-  private static final Pattern TOKEN = Pattern.compile("\\{\\{(name:)?(\\w+)}}");
+  private static final Pattern TOKEN = Pattern.compile("\\{\\{(name:|text:)?(\\w+)}}");
 
   /** The names that the relay uses by default. */
   public static final Names DEFAULT = new Names("", "", "", "");
@@ -77,8 +80,17 @@ public record Names(String schema, String table, String prefix, String inbox) {
       checkForMysql("table", table);
       checkForMysql("inbox", inbox);
     }
-    return TOKEN.matcher(sql).replaceAll(
-        match -> Matcher.quoteReplacement(render(dialect, match.group(2), match.group(1) == null)));
+    return TOKEN.matcher(sql).replaceAll(match -> Matcher.quoteReplacement("text:".equals(match.group(1))
+        ? mysqlText(match.group(2)) : render(dialect, match.group(2), match.group(1) == null)));
+  }
+
+  /** Makes a name a string without escapes, which depend on sql_mode. Only the schema can be empty. */
+  private String mysqlText(String token) {
+    String name = token.equals("schema") ? schema : bare(token);
+    if (name.isEmpty()) {
+      return "DATABASE()";
+    }
+    return name.matches("\\w+") ? "'" + name + "'" : "x'" + HexFormat.of().formatHex(name.getBytes(UTF_8)) + "'";
   }
 
   private String render(SqlDialect dialect, String token, boolean qualified) {

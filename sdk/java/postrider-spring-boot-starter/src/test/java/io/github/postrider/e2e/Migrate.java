@@ -40,7 +40,7 @@ public final class Migrate {
         case "check" -> {
           var jdbc = new JdbcTemplate(source);
           assertThat(jdbc.queryForList("SELECT * FROM orders")).isEmpty();
-          assertThat(jdbc.queryForObject("SELECT version FROM outbox_version", Integer.class)).isGreaterThan(3);
+          assertThat(jdbc.queryForObject("SELECT version FROM outbox_version", Integer.class)).isGreaterThan(4);
         }
         default -> throw new IllegalArgumentException("unknown step " + step[0]);
       }

@@ -19,7 +19,7 @@ class MigrationTest {
         .load()
         .migrate();
     assertThat(versions("flyway_schema_history")).containsExactly("1", "2");
-    assertThat(versions("postrider_flyway_history")).contains("1", "2", "9").isEqualTo(before);
+    assertThat(versions("postrider_flyway_history")).contains("1", "2", "9", "11").isEqualTo(before);
   }
 
   @Test
