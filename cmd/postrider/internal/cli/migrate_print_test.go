@@ -142,6 +142,9 @@ func (d database) isCurrent(t *testing.T) {
 	t.Helper()
 	must(t, d.env(), "migrate", "status")
 	d.exec(t, "SELECT 1 FROM outbox_tracked")
+	if d.my != nil {
+		d.exec(t, "SELECT 1 FROM outbox FORCE INDEX (outbox_key)")
+	}
 	contains(t, must(t, nil, "version"), "schema "+strings.Join(d.texts(t, "SELECT version FROM outbox_version"), " ")+",")
 }
 

@@ -64,6 +64,26 @@ func TestMigrateStatus_OfPrintedMigrations(t *testing.T) {
 	})
 }
 
+func TestMigrateUp_FromSchema4WithoutARecord(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, d database) {
+		d.createFile(t)
+		earlier, _, _ := strings.Cut(must(t, d.env(), "migrate", "print", "--format", "sql"), "-- file: 00011_")
+		d.exec(t, earlier)
+		for _, line := range lines(exits(t, exitFailed, d.env(), "migrate", "status").out) {
+			if fields := strings.Fields(line); (fields[2] == "applied") != (fields[1] < "00011") {
+				t.Errorf("on schema 4: %s", line)
+			}
+		}
+		if out := program(t, d.env(), "doctor").out; strings.Contains(out, "action (indexes)") {
+			t.Errorf("doctor fails on schema 4:\n%s", out)
+		}
+		d.exec(t, emptySeeds) // Only the catalog now shows what is missing.
+		must(t, d.env(), "migrate", "up")
+		d.isCurrent(t)
+	})
+}
+
 // The relay's role has no privilege on the record of migrations or on the inbox.
 func TestMigrateStatus_AsTheRelaysRole(t *testing.T) {
 	t.Parallel()

@@ -25,8 +25,10 @@ type kind struct {
 	explain func(ctx context.Context, db *sql.DB, err error) error
 	// holders describes the sessions that keep the tables locked.
 	holders func(m *Migrator, ctx context.Context) string
-	// laterTraces adds the applied migrations that created no table.
+	// laterTraces adds the applied migrations up to schema version 4 that created no table.
 	laterTraces func(m *Migrator, ctx context.Context, applied map[int64]bool) error
+	// fitsVersion5 reports whether tables of schema version 4 lack nothing of version 5 but its number.
+	fitsVersion5 func(ctx context.Context, m *Migrator, applied map[int64]bool) (bool, error)
 	// triggerState describes the step that removes or restores the triggers.
 	triggerState func(s triggerSwitch, ctx context.Context) (dbapi.Migration, error)
 	// afterDown removes what the numbered migrations did not create.

@@ -12,10 +12,20 @@ import (
 )
 
 var mysqlKind = kind{
-	guard:       guardMySQL,
-	guardFailed: func(err error) bool { return sqlcode.Of(err) == sqlcode.SeveralRows },
-	exclusively: (*Migrator).exclusivelyMySQL,
-	explain:     mysqlserver.Explain,
+	guard:        guardMySQL,
+	guardFailed:  func(err error) bool { return sqlcode.Of(err) == sqlcode.SeveralRows },
+	exclusively:  (*Migrator).exclusivelyMySQL,
+	explain:      mysqlserver.Explain,
+	fitsVersion5: hasKeyIndex,
+}
+
+func hasKeyIndex(ctx context.Context, m *Migrator, _ map[int64]bool) (found bool, err error) {
+	const query = `SELECT EXISTS (SELECT 1 FROM information_schema.statistics
+WHERE table_schema = {{text:schema}} AND table_name = {{text:outbox}} AND index_name = {{text:outbox_key}})`
+	if err := m.db.QueryRowContext(ctx, m.names.Expand(m.dialect, query)).Scan(&found); err != nil {
+		return false, fmt.Errorf("list of indexes: %w", err)
+	}
+	return found, nil
 }
 
 // guardMySQL fails where a subquery that may have one row has a second one, since

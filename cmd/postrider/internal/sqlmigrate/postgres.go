@@ -18,6 +18,7 @@ var postgresKind = kind{
 	exclusively:  (*Migrator).exclusivelyPostgres,
 	holders:      (*Migrator).holders,
 	laterTraces:  (*Migrator).traceLater,
+	fitsVersion5: hasAllLater,
 	triggerState: triggerSwitch.state,
 	afterDown:    (*Migrator).unpublish,
 	exposure:     sqldoctor.Exposure,
@@ -109,8 +110,12 @@ FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespa
 	LEFT JOIN pg_catalog.pg_class c ON c.relnamespace = n.oid AND c.relname = $3
 WHERE n.nspname = $1 AND p.proname = $2`
 
-// firstLater is the first migration that selectLater recognizes.
-const firstLater = 6
+// These are the first and the last migration that selectLater recognizes.
+const firstLater, lastLater = 6, 10
+
+func hasAllLater(_ context.Context, _ *Migrator, applied map[int64]bool) (bool, error) {
+	return applied[lastLater], nil
+}
 
 func (m *Migrator) traceLater(ctx context.Context, applied map[int64]bool) error {
 	var last int64

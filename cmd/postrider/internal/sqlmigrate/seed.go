@@ -25,6 +25,7 @@ var traces = []trace{
 	{4, "outbox_audit", 2},
 	{5, "outbox_tracked", 3},
 	{9, "", 4},
+	{11, "", 5},
 }
 
 type trace struct {
@@ -55,16 +56,17 @@ func (m *Migrator) traced(ctx context.Context, f schema.Catalog) (applied map[in
 	}
 	stored := m.schemaVersion(ctx)
 	for _, t := range traces {
-		var found bool
+		// A migration that only sets the version is applied by restoring a lost version.
+		found := stored == 0 || stored >= t.version
 		switch {
 		case t.table != "":
 			// The schema version stands in for a hidden table. Version 1 proves only the first migration.
 			found = f.Has(t.table) || m.hidden(ctx, f, t.table) && stored >= max(t.version, 2)
-		case m.kind.laterTraces != nil:
+		case t.version == 4 && m.kind.laterTraces != nil:
 			err = m.kind.laterTraces(m, ctx, applied)
 			found = err == nil && applied[t.migration]
-		default: // The migration only sets the version, so restoring a lost version applies it.
-			found = stored == 0 || stored >= t.version
+		case t.version == 5 && found && m.kind.fitsVersion5 != nil:
+			found, err = m.kind.fitsVersion5(ctx, m, applied)
 		}
 		if !found {
 			break
