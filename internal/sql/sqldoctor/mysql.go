@@ -46,7 +46,20 @@ func (e *exam) mysqlRights(ctx context.Context) error {
 }
 
 func (e *exam) mysqlIndexes(ctx context.Context) error {
-	return e.requireIndexes(ctx, `SELECT INDEX_NAME FROM information_schema.STATISTICS WHERE `+mysqlSchema, "hot", "retry", "dead_died")
+	const query = `SELECT INDEX_NAME FROM information_schema.STATISTICS WHERE ` + mysqlSchema
+	if err := e.requireIndexes(ctx, query, "hot", "retry", "dead_died"); err != nil || e.Adopted != nil {
+		return err
+	}
+	// Tables before schema version 5 lack this index, and a relay runs without it.
+	var found bool
+	byKey := e.Names.Prefix + "_key"
+	args := []any{e.Names.Schema, e.Names.Table, byKey}
+	return e.each(ctx, `SELECT EXISTS (`+query+` AND TABLE_NAME = ? AND INDEX_NAME = ?)`, args, []any{&found}, func() {
+		if !found {
+			e.find(doctor.Note, `run "postrider migrate up"; if the index was dropped, run the script of "postrider migrate print --format sql"`,
+				"index %s of schema version 5 is missing: without it, fetches slow down while an old transaction is open", byKey)
+		}
+	})
 }
 
 // mysqlAlter finds the versions of MySQL on which an operator cannot alter our tables.

@@ -67,6 +67,8 @@ func mysqlStory(p *patient) {
 	p.owner.SetMaxOpenConns(1) // MySQL before 8.0.24 alters our tables only without NO_ZERO_DATE
 	p.exec("SET SESSION sql_mode = 'STRICT_ALL_TABLES'", "ALTER TABLE outbox_dead ENGINE = MyISAM")
 	p.cure(p.finds("durability", doctor.Action, "MyISAM"), "ALTER TABLE")
+	p.exec("DROP INDEX outbox_key ON outbox")
+	p.finds("indexes", doctor.Note, "outbox_key of schema version 5 is missing", "migrate up")
 	p.exec("REVOKE INSERT, DELETE ON outbox_delivered FROM "+p.role, "DROP INDEX outbox_dead_died ON outbox_dead")
 	p.finds("rights", doctor.Action, "cannot write the history")
 	p.finds("rights", doctor.Action, "cannot empty the history")
