@@ -12,6 +12,7 @@ const maxIdentifier = 63
 
 // nameTails are what a prefix is followed by in the migrations; the longest one
 // decides how long a prefix may be. A test compares the list with the files.
+// MySQL's index <prefix>_key is not listed, because a table may have the same name.
 var nameTails = []string{
 	"delivered", "delivered_0", "delivered_1", "delivered_2", "delivered_3",
 	"delivered_4", "delivered_5", "delivered_6", "delivered_7",

@@ -42,6 +42,17 @@ func TestExpand(t *testing.T) {
 	}
 }
 
+func TestExpand_NamesAsMySQLStrings(t *testing.T) {
+	for n, want := range map[Names]string{
+		{}: "DATABASE() 'outbox' 'outbox_key' {{text:x}}",
+		{Schema: "shop", Table: `'\`, Prefix: "é"}: "'shop' x'275c' x'c3a95f6b6579' {{text:x}}",
+	} {
+		if got := n.Expand(MySQL, "{{text:schema}} {{text:outbox}} {{text:outbox_key}} {{text:x}}"); got != want {
+			t.Errorf("%+v: got %s, want %s", n, got, want)
+		}
+	}
+}
+
 func FuzzExpand(f *testing.F) {
 	f.Add("out", "INSERT INTO {{outbox}} {{name:outbox_hot}} {{x")
 	f.Add(`a"b{{dead}}`, "{{{{outbox}}}}")
@@ -68,6 +79,7 @@ func TestNames_Validate(t *testing.T) {
 		{Schema: "My Tenant"},
 		{Prefix: `Out"box`},
 		{Table: "été"},
+		{Table: "outbox_key"},
 		{Schema: strings.Repeat("s", 63), Prefix: strings.Repeat("p", 63-longest(nameTails)), Inbox: "x.y", Table: "a'b$1"},
 	} {
 		if err := n.Validate(Postgres); err != nil {

@@ -12,6 +12,7 @@ import (
 // upgrade runs the migration to schema version 4 again.
 func (s *setup) upgrade(t *testing.T) {
 	t.Helper()
+	s.Exec(t, "UPDATE {{version}} SET version = 4") // The migration skips tables of a later version.
 	dir, err := outbox.Migrations(outbox.Postgres, s.names, outbox.MigrationOptions{})
 	must(t, err)
 	text, err := fs.ReadFile(dir, "00009_version4.sql")

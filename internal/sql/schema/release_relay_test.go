@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testenv"
@@ -41,6 +42,14 @@ func runsOnTheCurrentTables(t *testing.T, r release) {
 			d.publishesAsRecorded(t, released, r.recorded())
 		})
 	})
+	t.Run("during the migration", func(t *testing.T) {
+		each(t, func(t *testing.T, open func() database) { open().relaysDuringMigration(t, released) })
+		t.Run("mysql", func(t *testing.T) {
+			d := openOn(t, testenv.MySQL(t))
+			defer d.Close()
+			d.relaysDuringMigration(t, released)
+		})
+	})
 	t.Run("adopted table", func(t *testing.T) {
 		current := testenv.Command(t)
 		each(t, func(t *testing.T, open func() database) {
@@ -50,6 +59,46 @@ func runsOnTheCurrentTables(t *testing.T, r release) {
 			}
 		})
 	})
+}
+
+// relaysDuringMigration upgrades a release's tables while its relay and a writer run.
+func (d database) relaysDuringMigration(t *testing.T, released string) {
+	run(t, released, "migrate", "up", "--database", d.url)
+	file := filepath.Join(t.TempDir(), "events.jsonl")
+	relay := exec.CommandContext(t.Context(), released, "relay", "--database", d.url, "--broker", "file:"+file)
+	relay.Env, relay.Stderr = []string{"POSTRIDER_ADMIN__LISTEN=off"}, t.Output()
+	testutil.Must(t, relay.Start())
+	t.Cleanup(func() { relay.Wait() })
+
+	written := 0
+	write := func() {
+		run(t, released, "write", "--database", d.url, "--topic", "orders", "--key", "k", "--payload", fmt.Sprintf(`"event-%d."`, written))
+		written++
+	}
+	deliver := func() {
+		write()
+		testutil.Eventually(t, "the last event is published", func() bool {
+			text, _ := os.ReadFile(file)
+			return strings.Contains(string(text), fmt.Sprintf("event-%d.", written-1))
+		})
+	}
+	deliver()
+	migrated := make(chan error, 1)
+	go func() { migrated <- d.migrate(t, outbox.Names{}) }()
+	for len(migrated) == 0 {
+		write()
+	}
+	testutil.Must(t, <-migrated)
+	deliver()
+	next := 0
+	for _, line := range byTopic(t, file)["orders"] {
+		if strings.Contains(line, fmt.Sprintf("event-%d.", next)) {
+			next++
+		}
+	}
+	if next != written {
+		t.Errorf("%d of %d events were published in order", next, written)
+	}
 }
 
 const readOnlyMapping = `

@@ -62,8 +62,9 @@ func openPostgres(t *testing.T) database {
 	}
 }
 
-func openMariaDB(t *testing.T) database {
-	server := testenv.MariaDB(t)
+func openMariaDB(t *testing.T) database { return openOn(t, testenv.MariaDB(t)) }
+
+func openOn(t *testing.T, server *testenv.MySQLServer) database {
 	url := server.Database(t)
 	cfg, err := mysql.ParseURL(url)
 	testutil.Must(t, err)
@@ -113,7 +114,12 @@ func (d database) exec(t *testing.T, statements ...string) {
 
 func (d database) describe(t *testing.T) string {
 	t.Helper()
-	return d.rows(t, d.columns) + d.rows(t, "SELECT version FROM outbox_schema ORDER BY 1") +
+	var indexes string
+	if d.dialect == outbox.MySQL {
+		indexes = d.rows(t, `SELECT TABLE_NAME, INDEX_NAME, COLUMN_NAME FROM information_schema.STATISTICS
+			WHERE TABLE_SCHEMA = DATABASE() ORDER BY 1, 2, SEQ_IN_INDEX`)
+	}
+	return d.rows(t, d.columns) + indexes + d.rows(t, "SELECT version FROM outbox_schema ORDER BY 1") +
 		d.rows(t, "SELECT version, (SELECT count(*) FROM outbox_lane) FROM outbox_version")
 }
 
