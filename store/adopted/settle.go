@@ -213,8 +213,7 @@ func (w *settlement) readRows(ctx context.Context, refs []relay.Ref, e query.Pro
 	}
 	d, st := w.table.Dialect, w.table.Dialect.NewStmt()
 	st.Add("SELECT ", w.reader.Columns(w.holds.Note(), e), ", ", d.NowText(), ", h.id IS NOT NULL, coalesce(h.held, ''), coalesce(h.retry_at, 0)",
-		" FROM (SELECT * FROM ", w.table.Name, " t WHERE ", w.table.ID.Among(st, refs), " AND ", w.backlog.Filtered(), lock, ") t LEFT JOIN ", w.table.HoldTable,
-		" h ON h.source = ", d.Literal(w.table.Source), " AND h.id = ", w.table.ID.Raw(), " AND h.guard = ", w.table.Guard())
+		" FROM (SELECT * FROM ", w.table.Name, " t WHERE ", w.table.ID.Among(st, refs), " AND ", w.table.ID.Recheck(w.backlog.Filtered()), lock, ") t", w.holds.LeftJoin())
 	if w.rows == nil {
 		w.rows = make(map[relay.RowID][]*settledRow, len(refs))
 	}
@@ -387,7 +386,7 @@ type marking func(*query.Update) *dialect.Stmt
 func (w *settlement) markListed(rows []*settledRow, how marking) *dialect.Stmt {
 	id, refs := w.exactly(rows), refsOf(rows)
 	if w.table.Deletes() {
-		return id.Remove(refs).Add(" AND ", w.backlog.Unsent())
+		return id.Remove(refs).Add(" AND ", id.Recheck(w.backlog.Unsent()))
 	}
 	st := how(w.backlog.Update(w.now))
 	return st.Add(" AND ", id.Among(st, refs))
@@ -550,7 +549,8 @@ func (w *settlement) savepoint(ctx context.Context, do func() error) error {
 // unmarked finds the rows that are unsent after all, with their guards.
 func (w *settlement) unmarked(ctx context.Context, rows []*settledRow, refused map[*settledRow]error) (map[relay.RowID]string, error) {
 	st := w.table.Dialect.NewStmt()
-	st.Add("SELECT ", w.table.ID.Raw(), ", ", w.table.Guard(), " FROM ", w.table.Name, " t WHERE ", w.backlog.Unsent(), " AND ", w.exactly(rows).Among(st, refsOf(rows)))
+	st.Add("SELECT ", w.table.ID.Raw(), ", ", w.table.Guard(), " FROM ", w.table.Name, " t WHERE ", w.table.ID.Recheck(w.backlog.Unsent()),
+		" AND ", w.exactly(rows).Among(st, refsOf(rows)))
 	left := map[relay.RowID]string{}
 	_, err := sqldialect.Collect(ctx, w.tx, st.String(), st.Args, func(scan func(...any) error) (struct{}, error) {
 		var raw, guard string

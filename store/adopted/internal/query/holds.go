@@ -22,8 +22,20 @@ const StatementRows = 100
 
 // Lookup returns a subquery for an expression of the hold on row t.
 func (h *Holds) Lookup(what string) string {
-	return "(SELECT " + what + " FROM " + h.table.HoldTable + " h WHERE h.source = " + h.table.Dialect.Literal(h.table.Source) +
-		" AND h.id = " + h.table.ID.Raw() + " AND h.guard = " + h.table.Guard() + ")"
+	return "(SELECT " + what + " FROM " + h.table.HoldTable + " h WHERE " + h.onRow() + ")"
+}
+
+// LeftJoin joins each row t with its hold h, if it has one.
+func (h *Holds) LeftJoin() string {
+	if h.table.Dialect.Lateral { // OFFSET keeps it a look-up for each row
+		return " LEFT JOIN LATERAL (SELECT * FROM " + h.table.HoldTable + " h WHERE " + h.onRow() + " OFFSET 0) h ON true"
+	}
+	return " LEFT JOIN " + h.table.HoldTable + " h ON " + h.onRow()
+}
+
+// onRow returns the condition that h is the hold on row t.
+func (h *Holds) onRow() string {
+	return "h.source = " + h.table.Dialect.Literal(h.table.Source) + " AND h.id = " + h.table.ID.Raw() + " AND h.guard = " + h.table.Guard()
 }
 
 // Note returns SQL for the attempts, the generation and the last error of h, as one text.

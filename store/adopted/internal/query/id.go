@@ -351,6 +351,22 @@ func (k IDSQL) Among(st *dialect.Stmt, refs []relay.Ref) string {
 	return k.d.Pairs(st, k.t, k.Key[0], *k.Created, ids, times)
 }
 
+// Recheck wraps a condition on rows that [IDSQL.Among] names, so that only the index of ids can
+// find them. PostgreSQL would rather read a whole partial index that its statistics call empty,
+// although it holds a backlog, or every row that was sent since the oldest snapshot.
+//
+// Where the ids alone may not lead to few rows or partitions, the planner still sees the condition.
+func (k IDSQL) Recheck(condition string) string {
+	key := []string{k.Key[0].Name}
+	if k.Created != nil {
+		key = append(key, k.Created.Name)
+	}
+	if !k.d.Lateral || k.Composite() || !k.Indexed() || !k.t.IsUnique(key...) {
+		return condition
+	}
+	return Likely(condition)
+}
+
 // encodeRefs returns all spellings of the rows' ids, each with its time where ids repeat.
 func (k IDSQL) encodeRefs(refs []relay.Ref) (ids, times []string) {
 	for _, ref := range refs {

@@ -103,6 +103,10 @@ func (u *Update) where(condition string) *dialect.Stmt {
 	return u.st.Add(" WHERE ", condition)
 }
 
+func (u *Update) whereUnsent() *dialect.Stmt {
+	return u.where(u.table.ID.Recheck(u.backlog.Unsent()))
+}
+
 func (u *Update) setSent() {
 	switch sent := u.m.Sent; sent.As {
 	case mapping.SentFlag:
@@ -121,7 +125,7 @@ func (u *Update) setSent() {
 func (u *Update) Sent() *dialect.Stmt {
 	u.setSent()
 	u.clear(u.m.LastError)
-	return u.where(u.backlog.Unsent())
+	return u.whereUnsent()
 }
 
 // Dead marks unsent rows as dead letters. Without a status for that they are marked as
@@ -133,7 +137,7 @@ func (u *Update) Dead() *dialect.Stmt {
 	} else {
 		u.setConstant(u.m.Status.Column, u.m.Status.Dead)
 	}
-	return u.where(u.backlog.Unsent())
+	return u.whereUnsent()
 }
 
 // Failed writes how often and why an event failed, and when it is tried again unless that
@@ -155,7 +159,7 @@ func (u *Update) Failed(again time.Time, attempts int, cause string) *dialect.St
 	if u.written == nil {
 		return nil
 	}
-	return u.where(u.backlog.Unsent())
+	return u.whereUnsent()
 }
 
 // Pending takes all marks off rows, so that they are sent again.
