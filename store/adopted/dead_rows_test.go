@@ -2,7 +2,11 @@ package adopted
 
 import (
 	"database/sql"
+	"slices"
+	"strings"
 	"testing"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
@@ -60,4 +64,33 @@ func entriesRead(t *testing.T, tx *sql.Tx, schema string) int {
 	n, err := sqldialect.Collect(t.Context(), tx, text, []any{schema}, sqldialect.Value[int])
 	must(t, err)
 	return n[0]
+}
+
+// Each scan passes over all dead rows.
+func TestS22_AFetchScansOnce(t *testing.T) {
+	t.Parallel()
+	d, seen := migratedPostgres(t), &recorder{}
+	d.connect = func(t testing.TB) *sql.DB {
+		return openPostgres(t, d.url, func(c *pgx.ConnConfig) { c.Tracer = seen })
+	}
+	c := backlog(t, d, fewRows+5, false)
+	scansOnce := func(name string, s *Store, q relay.FetchQuery, rows int, more bool) {
+		t.Helper()
+		seen.queries = nil
+		f := fetch(t, s, q)
+		scans := slices.DeleteFunc(seen.queries, func(q pgx.TraceQueryStartData) bool { return !strings.Contains(q.SQL, "ORDER BY") })
+		if len(scans) != 1 || len(f.Rows) != rows || f.More != more {
+			t.Errorf("%s: %d scans for %d rows, more: %t", name, len(scans), len(f.Rows), f.More)
+		}
+	}
+	s := d.open(t, c)
+	scansOnce("the peek before a competing claim", s, relay.FetchQuery{Peek: true, Rows: 1}, 1, true)
+	scansOnce("a full peek", s, relay.FetchQuery{Peek: true, Rows: fewRows + 1}, fewRows+1, true)
+
+	var some []relay.RowID
+	for _, row := range fetch(t, s, relay.FetchQuery{}).Rows[:10] {
+		some = append(some, row.ID)
+	}
+	scansOnce("a little less than a few rows", s, relay.FetchQuery{Skip: some}, fewRows-5, false)
+	scansOnce("a little more than a few rows", s, relay.FetchQuery{}, fewRows+5, false)
 }

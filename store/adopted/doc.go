@@ -18,6 +18,7 @@
 //
 // The store is no [relay.Floorer]. The application may choose the ids, and may make any old
 // row unsent or due again with an UPDATE, so the end of all open transactions proves nothing.
+// A check for such a row below a floor would be the very scan that the floor is meant to save.
 //
 // # Rows that change in flight
 //

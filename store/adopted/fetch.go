@@ -61,7 +61,7 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 			return relay.Fetched{}, s.pool.Wrap("fetch from", err)
 		}
 	}
-	if s.fetches.waiting.Load() {
+	if !q.Peek && s.fetches.waiting.Load() {
 		if err := s.fetcher(sess).waits(ctx, q, &out); err != nil {
 			return relay.Fetched{}, s.pool.Wrap("look for retries of", err)
 		}
@@ -78,7 +78,7 @@ type fetcher struct {
 // fetchState is what a fetch knows from earlier ones.
 type fetchState struct {
 	waiting  atomic.Bool // rows may wait for a retry, which a fetch then looks for
-	busy     atomic.Bool // the last fetch found more than a few rows
+	busy     atomic.Bool // the next fetch may well find more than fewRows
 	fairness fairness
 }
 
@@ -99,7 +99,7 @@ func (fe *fetcher) fetch(ctx context.Context, q relay.FetchQuery, out *relay.Fet
 	if err != nil {
 		return err
 	}
-	fe.busy.Store(more || len(rows) > fewRows)
+	fe.busy.Store(more || len(rows) > fewRows/2) // with a margin, because a wrong guess costs a second scan
 	bytes := q.Bytes
 	if bytes <= 0 {
 		bytes = 1 << 62
@@ -135,15 +135,15 @@ const fewRows = 64
 func (fe *fetcher) lowest(ctx context.Context, now time.Time, q relay.FetchQuery) (rows []query.Row, more bool, err error) {
 	limit := max(q.Rows, 1)
 	if fe.table.Dialect.BeginReading() != nil && !fe.busy.Load() {
-		if rows, more, err = fe.pending(ctx, fe.pool.DB, now, q, min(limit, fewRows), nil); err != nil || !more {
-			return rows, false, err
+		if rows, more, err = fe.pending(ctx, fe.pool.DB, now, q, min(limit, fewRows), nil); err != nil || !more || q.Peek && limit <= fewRows {
+			return rows, more, err
 		}
 	}
 	err = fe.pool.Query(ctx, func(db sqldialect.Querier) error {
 		if err := fe.backlog.FollowIndex(ctx, db); err != nil {
 			return err
 		}
-		if rows, more, err = fe.pending(ctx, db, now, q, limit, nil); err == nil && more {
+		if rows, more, err = fe.pending(ctx, db, now, q, limit, nil); err == nil && more && !q.Peek {
 			rows, err = fe.fair(ctx, db, now, q, limit, rows)
 		}
 		return err
