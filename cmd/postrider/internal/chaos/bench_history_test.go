@@ -159,6 +159,10 @@ func (r *rig) compare(rounds int, chore func() (end func())) {
 	r.ReportMetric(took[0].Seconds()/took[1].Seconds(), "×drain")
 	r.ReportMetric(percentile(writes[1], 99), "write-p99-ms")
 	r.ReportMetric(percentile(writes[1], 99)/percentile(writes[0], 99), "×write-p99")
+	// These tell one short stall from a slowdown that lasts.
+	r.ReportMetric(percentile(writes[1], 50)/percentile(writes[0], 50), "×write-p50")
+	r.ReportMetric(percentile(writes[1], 100), "write-max-ms")
+	r.ReportMetric(percentile(writes[0], 100), "baseline-write-max-ms")
 }
 
 // write has four writers commit up to 100 events a second each; stop returns how long each took.
