@@ -18,12 +18,34 @@
 // server or session setting can reinterpret. The differences between MySQL and MariaDB are
 // in open.go.
 //
+// # Floors
+//
+// A floor needs the proof that no transaction can still commit a row up to some id. The lists
+// of open transactions need server-wide privileges, so the store takes three steps that need
+// only SELECT on the outbox:
+//
+//  1. It reads the table's AUTO_INCREMENT counter. Later statements draw higher ids. The counter
+//     must have moved since the store first saw it, or a restore may still be loading rows.
+//  2. It sees in SHOW OPEN TABLES a moment at which no statement uses the table. A statement has
+//     the table open from before it draws an id until it has inserted the row, and its unused
+//     ids are discarded. So each id below the counter now has its row, or never will.
+//  3. It lists the committed ids, and then the ids at READ UNCOMMITTED. The first id that is only
+//     in the second list may belong to an open transaction, and the horizon stays below it.
+//
+// If step 2 finds no such moment, the horizon stays where it is. Step 3 cannot see a row that its
+// own open transaction has deleted. If ROLLBACK TO SAVEPOINT brings that row back, it is like one
+// with an explicit id.
+//
+// An import, a restore or a TRUNCATE can put rows below a floor, so order does not rest on this
+// proof. Each read with floors looks up, in its own snapshot, the first ready row of every key that
+// it returns. If one lies below its floor, the proof is revoked and the read is repeated without
+// floors. Other hidden rows are found by Floors, which makes the check of the package horizon and
+// regularly starts from scratch. Without the index outbox_key there are no floors.
+//
 // # Limits
 //
 // Neither server can notify a client of a new row, so an idle relay polls unless it tails
-// the binary log (tail.go). The store also cannot prove a low watermark, because an id is
-// assigned before its transaction is visible anywhere. Each fetch therefore begins at the
-// lowest row of a topic.
+// the binary log (tail.go).
 //
 // Tailing is not the default. It needs a privilege that reveals every table, and a large
 // write to any table delays the wake-up. Polling relays do not watch GTIDs either: those

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,6 +27,8 @@ import (
 //  3. what the small topics left, for those that could use more
 //
 // With very many topics, a search for those that have rows follows the first (topicSearch).
+// With floors, the topics come from the floors and from the rows above them (floors_read.go),
+// and the last round trip checks the keys.
 //
 // The rows of a topic come from its index in order and end at a limit. Bytes are
 // counted as they arrive; how many rows of a topic fit is guessed from what the last
@@ -49,22 +52,37 @@ type topicCursor struct {
 }
 
 // Fetch implements relay.Store.
-func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (out relay.Fetched, err error) {
 	if s.db.opened.Load() == nil {
 		return relay.Fetched{}, errNotOpen
 	}
-	f := &fetch{db: s.db, cursor: &s.topics, q: q, rows: max(q.Rows, 1), bytes: q.Bytes, decoder: newDecoder(ctx)}
+	floors := horizon.FloorsOf(q)
+	s.floorer.inUse.Store(floors)
+	err = s.floorer.read(floors, func(floors *horizon.Floors) (err error) {
+		out, err = s.fetch(ctx, q, floors)
+		return err
+	})
+	return out, wrap("fetch", err)
+}
+
+func (s *Store) fetch(parent context.Context, q relay.FetchQuery, floors *horizon.Floors) (relay.Fetched, error) {
+	ctx, abort := context.WithTimeout(parent, s.db.cfg.StatementTimeout)
+	defer abort()
+	f := &fetch{
+		db: s.db, floorer: s.floorer, cursor: &s.topics, q: q, floors: floors,
+		rows: max(q.Rows, 1), bytes: q.Bytes, decoder: newDecoder(ctx), abort: abort,
+	}
 	if q.Bytes <= 0 {
 		f.bytes = 1 << 60
 	}
-	ctx, f.abort = context.WithTimeout(ctx, s.db.cfg.StatementTimeout)
-	defer f.abort()
-	err := s.db.on(ctx, work, f.run)
-	if err != nil && !f.gaveUp {
-		return relay.Fetched{}, wrap("fetch", err)
+	if err := s.db.on(ctx, work, f.run); err != nil && !f.gaveUp {
+		return relay.Fetched{}, err
+	}
+	if f.gaveUp && floors != nil { // the snapshot has ended before the keys were checked
+		return s.fetch(parent, q, nil)
 	}
 	for _, t := range f.topics {
-		f.out.More = f.out.More || t.full || t.limit > 0 && t.got >= t.limit
+		f.out.More = f.out.More || t.full || t.deep()
 	}
 	return f.out, nil
 }
@@ -80,15 +98,19 @@ func (s *Store) SetPaused(ctx context.Context, c relay.Control) error {
 
 // fetch is one call of Fetch.
 type fetch struct {
-	db     *client
-	cursor *topicCursor
-	q      relay.FetchQuery
-	out    relay.Fetched
+	db      *client
+	floorer *floorer
+	cursor  *topicCursor
+	q       relay.FetchQuery
+	out     relay.Fetched
 
 	rows   int   // left of q.Rows
 	bytes  int64 // left of q.Bytes
 	held   bool  // any row of the outbox is
 	topics []*topicRead
+
+	floors *horizon.Floors // nil if none hold
+	fresh  freshTopics
 
 	decoder decoder
 	waste   int64
@@ -104,17 +126,21 @@ type topicRead struct {
 	last        int64
 	rows, bytes int64
 	full        bool // the next row does not fit
+	left        int  // an upper bound of the rows that were not read yet
 }
 
+// deep reports whether the topic may have more rows than the last pass has asked for.
+func (t *topicRead) deep() bool { return t.limit > 0 && t.got >= t.limit && t.left > 0 }
+
 func (f *fetch) run(ctx context.Context, c *conn) error {
-	names, err := f.look(ctx, c)
+	outside := notInFlight(f.q.Skip)
+	names, err := f.look(ctx, c, outside)
 	if err != nil {
 		return err
 	}
 	if f.q.Lanes != nil && f.q.Lanes.Len() == 0 {
 		return c.query(ctx, "COMMIT")
 	}
-	outside := notInFlight(f.q.Skip)
 	want := wantedRows{without: f.q.Without, filter: outside + " " + inLanes(f.q.Lanes), topics: min(maxTopics, f.rows)}
 	if names, f.out.More, err = f.cursor.search.choose(ctx, c, &f.db.sql, names, want); err != nil {
 		return err
@@ -124,27 +150,60 @@ func (f *fetch) run(ctx context.Context, c *conn) error {
 	}
 	f.arrange(names)
 	quota := max(1, f.rows/len(f.topics))
-	if err := f.read(ctx, c, f.topics, quota, outside); err != nil || len(f.topics) == 1 {
+	if err := f.read(ctx, c, f.topics, quota, outside); err != nil || f.endsWithRead() {
 		return err
 	}
-	deep := slices.DeleteFunc(slices.Clone(f.topics), func(t *topicRead) bool { return t.got < t.limit || t.full })
-	if f.rows > 0 && len(deep) > 0 {
+	deep := slices.DeleteFunc(slices.Clone(f.topics), func(t *topicRead) bool { return !t.deep() || t.full })
+	if f.rows > 0 && len(deep) > 0 && len(f.topics) > 1 {
 		if err := f.read(ctx, c, deep, max(1, f.rows/len(deep)), outside); err != nil {
 			return err
 		}
 	}
-	return c.query(ctx, "COMMIT")
+	return f.end(ctx, c)
+}
+
+// endsWithRead reports whether the round trip that reads the rows can also end the snapshot.
+func (f *fetch) endsWithRead() bool { return len(f.topics) == 1 && f.floors == nil }
+
+// end checks that the floors hid no earlier row of a key that was read, and ends the snapshot.
+func (f *fetch) end(ctx context.Context, c *conn) error {
+	var statements []statement
+	if f.floors != nil {
+		if keys := oneOfEachKey(f.out.Rows, f.out.Closed); len(keys) > 0 {
+			statements = append(statements, f.floorer.checkKeys(f.floors, keys, nil))
+		}
+	}
+	return c.queryAll(ctx, "", append(statements, statement{text: "COMMIT"}))
+}
+
+// oneOfEachKey returns the id of one row of each key that is not empty.
+func oneOfEachKey(lists ...[]relay.Row) map[relay.Key]int64 {
+	ids := map[relay.Key]int64{}
+	for _, rows := range lists {
+		for i := range rows {
+			if r := &rows[i]; r.Key.Key != "" {
+				ids[r.Key] = r.ID.Int()
+			}
+		}
+	}
+	return ids
 }
 
 // look is the first round trip. It returns the first topics of the outbox.
-func (f *fetch) look(ctx context.Context, c *conn) (names []string, err error) {
+func (f *fetch) look(ctx context.Context, c *conn, outside rawSQL) (names []string, err error) {
 	backoff := f.db.cfg.longestWait(ctx)
 	statements := []string{
 		bind(f.db.sql.paused, rawSQL(identityOf(f.db.opened.Load().server))),
 		bind(f.db.sql.next, backoff),
-		bind(f.db.sql.topics, maxTopics),
 	}
-	readers := []func(row) error{f.readServer, f.readPaused, f.readNext, readTopics(&names)}
+	readers := []func(row) error{f.readServer, f.readPaused, f.readNext}
+	list, floored := bind(f.db.sql.topics, maxTopics), f.floors != nil
+	if floored {
+		statements = append(statements, bind(f.db.sql.fresh, inLanes(f.q.Lanes), f.floors.High.Int(), outside, freshRows))
+		readers = append(readers, f.fresh.read)
+	} else {
+		statements, readers = append(statements, list), append(readers, readTopics(&names))
+	}
 	if f.out.Probed = horizon.Absent(f.q.Probe); len(f.q.Probe) > 0 {
 		statements = append(statements, bind(f.db.sql.probe, hasID(f.q.Probe)))
 		readers = append(readers, readProbed(f.out.Probed))
@@ -154,7 +213,13 @@ func (f *fetch) look(ctx context.Context, c *conn) (names []string, err error) {
 		statements = append(statements, bind(f.db.sql.due, without, lanes, backoff, without, lanes))
 		readers = append(readers, f.readDue, f.readDue)
 	}
-	err = c.query(ctx, beginRead+strings.Join(statements, ";"), readers...)
+	if err := c.query(ctx, beginRead+strings.Join(statements, ";"), readers...); err != nil || !floored {
+		return names, err
+	}
+	if ready, complete := f.fresh.with(f.floors); complete {
+		return ready, nil
+	}
+	err = c.query(ctx, list, readTopics(&names))
 	return names, err
 }
 
@@ -206,7 +271,10 @@ func (f *fetch) arrange(names []string) {
 	}
 	share := f.bytes / int64(len(names))
 	for _, name := range names {
-		t := &topicRead{name: name, fit: strangerRows}
+		t := &topicRead{name: name, fit: strangerRows, left: f.fresh.atMost(f.floors, name)}
+		if t.left < math.MaxInt {
+			t.last = f.fresh.topics[name].first - 1
+		}
 		if size := cursor.sizes[name]; size > 0 {
 			t.fit = int(min(share*5/4/size+2, 1<<20))
 		}
@@ -214,8 +282,7 @@ func (f *fetch) arrange(names []string) {
 	}
 }
 
-// read reads up to quota further rows of each topic. With a single topic nothing
-// comes after it, and the snapshot ends in the same round trip.
+// read reads up to quota further rows of each topic.
 func (f *fetch) read(ctx context.Context, c *conn, topics []*topicRead, quota int, outside rawSQL) error {
 	closed := rawSQL("0")
 	if f.held {
@@ -228,8 +295,10 @@ func (f *fetch) read(ctx context.Context, c *conn, topics []*topicRead, quota in
 		where := outside
 		if t.last > 0 {
 			where += rawSQL(bind(" AND o.id > ?", t.last))
+		} else {
+			where += aboveFloor(f.floors, t.name)
 		}
-		t.limit, t.got = min(t.fit, quota), 0
+		t.limit, t.got = min(t.fit, quota, t.left), 0
 		statements[i] = bind(query, closed, bytesValue(t.name), where, inLanes(f.q.Lanes), t.limit)
 		left := int64(len(topics) - i)
 		share := int64(-1)
@@ -241,7 +310,7 @@ func (f *fetch) read(ctx context.Context, c *conn, topics []*topicRead, quota in
 		}
 	}
 	text := strings.Join(statements, ";")
-	if len(f.topics) == 1 {
+	if f.endsWithRead() {
 		text += commit
 	}
 	err := c.query(ctx, text, readers...)
@@ -252,6 +321,7 @@ func (f *fetch) read(ctx context.Context, c *conn, topics []*topicRead, quota in
 // take takes a row in, if there is room.
 func (f *fetch) take(v row, t *topicRead, share int64) error {
 	t.got++
+	t.left--
 	if t.full || f.rows == 0 {
 		return f.drop(v, t)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -33,7 +34,8 @@ const (
 
 // keyReader reads the keys that have held events.
 type keyReader struct {
-	db *client
+	db      *client
+	floorer *floorer
 }
 
 // heldRow is what the first round trip says of a row.
@@ -43,11 +45,15 @@ type heldRow struct {
 }
 
 // ReadKeys implements relay.Store.
-func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
-	return s.keys.read(ctx, keys, limit)
+func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) (out []relay.KeyRead, err error) {
+	err = s.floorer.read(s.floorer.inUse.Load().ForKeys(keys), func(floors *horizon.Floors) (err error) {
+		out, err = s.keys.read(ctx, floors, keys, limit)
+		return err
+	})
+	return out, err
 }
 
-func (kr *keyReader) read(ctx context.Context, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
+func (kr *keyReader) read(ctx context.Context, floors *horizon.Floors, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
 	if kr.db.opened.Load() == nil {
 		return nil, errNotOpen
 	}
@@ -62,7 +68,7 @@ func (kr *keyReader) read(ctx context.Context, keys []relay.Key, limit int) ([]r
 		if err := kr.lookAtKeys(ctx, c, keys, limit, held, out); err != nil {
 			return err
 		}
-		unheld, err := kr.unheld(ctx, c, keys, held)
+		unheld, err := kr.unheld(ctx, c, floors, keys, held)
 		if err != nil {
 			return err
 		}
@@ -130,15 +136,20 @@ func (kr *keyReader) lookAtKeys(ctx context.Context, c *conn, keys []relay.Key, 
 
 // unheld returns, of the keys that have one in front of a held row, the lowest row
 // that is not held.
-func (kr *keyReader) unheld(ctx context.Context, c *conn, keys []relay.Key, held [][]heldRow) (map[relay.Key]int64, error) {
-	highest, names := map[string]int64{}, map[string][]string{}
+func (kr *keyReader) unheld(ctx context.Context, c *conn, floors *horizon.Floors, keys []relay.Key, held [][]heldRow) (map[relay.Key]int64, error) {
+	highest, names, heads := map[string]int64{}, map[string][]string{}, map[relay.Key]int64{}
 	for i, k := range keys {
 		if n := len(held[i]); n > 0 && k.Key != "" {
 			highest[k.Topic] = max(highest[k.Topic], held[i][n-1].id)
 			names[k.Topic] = append(names[k.Topic], k.Key)
+			heads[k] = held[i][0].id
 		}
 	}
 	found := map[relay.Key]int64{}
+	if floors != nil && len(heads) > 0 {
+		check := kr.floorer.checkKeys(floors, heads, found)
+		return found, c.query(ctx, check.text, check.read)
+	}
 	var statements []string
 	var readers []func(row) error
 	for topic, id := range highest {

@@ -171,6 +171,11 @@ func (f facts) unfit() error {
 	return nil
 }
 
+// severalPrimaries reports whether the server is one of a cluster's writable nodes.
+func (f facts) severalPrimaries() bool {
+	return f.variables["wsrep_on"] == "ON" || f.variables["group_replication_single_primary_mode"] == "OFF"
+}
+
 // isReadOnly reads the variable, which newer MariaDBs have more values of.
 func isReadOnly(value string) bool { return value != "" && value != "OFF" && value != "0" }
 

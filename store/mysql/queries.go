@@ -29,6 +29,9 @@ type queries struct {
 	freeOf, take, release               string
 	claimRetries, claimScheduled, claim string
 	reportTopic, reportRest             string
+	edge, ids, fresh, firstReady        string
+	newTopics, heldTopics               string
+	readyUpTo, firstOfKey, needKeyIndex string
 	version, closedKey                  string
 }
 
@@ -55,6 +58,9 @@ func newQueries(c Config) queries {
 		freeOf: x(queryFreeOf), take: x(queryTake), release: x(queryRelease),
 		claimRetries: x(queryClaimRetries), claimScheduled: x(queryClaimScheduled), claim: x(queryClaim),
 		reportTopic: x(queryReportTopic), reportRest: x(queryReportRest),
+		edge: x(queryEdge), ids: x(queryIDs), fresh: x(queryFresh), firstReady: x(queryFirstReady),
+		newTopics: x(queryNewTopics), heldTopics: x(queryHeldTopics),
+		readyUpTo: x(queryReadyUpTo), firstOfKey: x(queryFirstOfKey), needKeyIndex: x(queryNeedKeyIndex),
 		version: x(queryVersion),
 	}
 }
@@ -62,7 +68,8 @@ func newQueries(c Config) queries {
 // queryServer asks what is connected to. No table of ours is touched.
 const queryServer = `
 SELECT VERSION();
-SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'binlog_format', 'read_only', 'auto_increment_increment', 'innodb_flush_log_at_trx_commit', 'sync_binlog')`
+SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'binlog_format', 'read_only', 'auto_increment_increment', 'innodb_flush_log_at_trx_commit', 'sync_binlog',
+	'wsrep_on', 'group_replication_single_primary_mode')`
 
 // queryVersion is the version of our tables, and the number of lanes.
 const queryVersion = `
@@ -164,12 +171,12 @@ SELECT DISTINCT l.owner FROM {{lane}} l WHERE l.owner IS NOT NULL AND NOT EXISTS
 //
 // Index: outbox_hot. Locks: none.
 //
-// topic, limit, topic; topic, limit.
+// topic, floor (aboveFloor), limit, topic, floor, 1 or 0; topic, limit.
 const queryReportTopic = `
 SELECT (SELECT COUNT(*) FROM (SELECT 1 FROM {{outbox}} o FORCE INDEX ({{name:outbox_hot}})
-		WHERE o.topic = ? AND o.state = 0 AND o.held_key = '' LIMIT ?) hot),
+		WHERE o.topic = ? AND o.state = 0 AND o.held_key = '' ? LIMIT ?) hot),
 	TIMESTAMPDIFF(MICROSECOND, (SELECT o.queued_at FROM {{outbox}} o FORCE INDEX ({{name:outbox_hot}})
-		WHERE o.topic = ? AND o.state = 0 AND o.held_key = '' ORDER BY o.id LIMIT 1), UTC_TIMESTAMP(6));
+		WHERE o.topic = ? AND o.state = 0 AND o.held_key = '' ? ORDER BY o.id LIMIT ?), UTC_TIMESTAMP(6));
 SELECT COUNT(*), TIMESTAMPDIFF(MICROSECOND, MIN(h.since), UTC_TIMESTAMP(6)), COUNT(DISTINCT h.blocked) FROM (
 	SELECT GREATEST(o.queued_at, COALESCE(o.available_at, o.queued_at)) AS since,
 		CASE WHEN o.held = 'blocked' AND o.held_key <> '' THEN o.held_key END AS blocked

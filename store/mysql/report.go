@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
@@ -25,9 +26,12 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 		return relay.Report{}, errNotOpen
 	}
 	r := &counts{topics: map[string]*relay.TopicReport{}}
-	var names []string
-	err := s.db.run(ctx, report, bind(s.db.sql.topics, reportTopics)+";"+bind(s.db.sql.reportRest, reportRows, reportRows),
-		func(v row) error { names = append(names, text(v[0])); return nil },
+	var fresh freshTopics
+	names, floors, err := s.topicsToReport(ctx, &fresh)
+	if err != nil {
+		return relay.Report{}, wrap("report", err)
+	}
+	err = s.db.run(ctx, report, bind(s.db.sql.reportRest, reportRows, reportRows),
 		func(v row) error {
 			if integer(v[1]) != 0 { // due, and promoted at the next poll
 				r.pending(text(v[0]), integer(v[2]), v[3])
@@ -39,7 +43,7 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 		func(v row) error { r.topic(text(v[0])).DeadEvents = r.count(integer(v[1])); return nil })
 	r.Estimated = r.Estimated || len(names) == reportTopics
 	if err == nil && len(names) > 0 {
-		err = s.reportTopicsOf(ctx, names, r)
+		err = s.reportTopicsOf(ctx, names, floors, &fresh, r)
 	}
 	if err != nil {
 		return relay.Report{}, wrap("report", err)
@@ -47,12 +51,35 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 	return r.sum(), nil
 }
 
-func (s *Store) reportTopicsOf(ctx context.Context, names []string, r *counts) error {
+// topicsToReport lists the topics that may have ready or held rows, and returns the floors that
+// hold for them.
+func (s *Store) topicsToReport(ctx context.Context, fresh *freshTopics) (names []string, floors *horizon.Floors, err error) {
+	ctx, cancel := context.WithTimeout(ctx, s.db.cfg.StatementTimeout)
+	defer cancel()
+	err = s.db.on(ctx, report, func(ctx context.Context, c *conn) error {
+		if floors = s.floorer.forReport(); floors != nil {
+			var held []string
+			text := bind(s.db.sql.fresh, rawSQL(""), floors.High.Int(), rawSQL(""), freshRows) + ";" + bind(s.db.sql.heldTopics, freshRows)
+			if err := c.query(ctx, beginRead+text+commit, fresh.read, readTopics(&held)); err != nil {
+				return err
+			}
+			if ready, complete := fresh.with(floors); complete && len(held) < freshRows {
+				names = slices.Compact(slices.Sorted(slices.Values(append(ready, held...))))
+				names = names[:min(len(names), reportTopics)]
+				return nil
+			}
+		}
+		return c.query(ctx, bind(s.db.sql.topics, reportTopics)+commit, readTopics(&names))
+	})
+	return names, floors, err
+}
+
+func (s *Store) reportTopicsOf(ctx context.Context, names []string, floors *horizon.Floors, fresh *freshTopics, r *counts) error {
 	var statements []string
 	var readers []func(row) error
 	for _, name := range names {
-		topic := bytesValue(name)
-		statements = append(statements, bind(s.db.sql.reportTopic, topic, reportRows, topic, topic, reportRows))
+		topic, floor, ready := bytesValue(name), aboveFloor(floors, name), min(fresh.atMost(floors, name), reportRows)
+		statements = append(statements, bind(s.db.sql.reportTopic, topic, floor, ready, topic, floor, min(ready, 1), topic, reportRows))
 		readers = append(readers,
 			func(v row) error { r.pending(name, integer(v[0]), v[1]); return nil },
 			func(v row) error {

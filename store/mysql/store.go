@@ -14,6 +14,7 @@ import (
 type Store struct {
 	// Each part depends only on parts above it, and none knows the Store.
 	db      *client
+	floorer *floorer
 	leaser  *leaser
 	keys    *keyReader
 	settler *settler
@@ -30,6 +31,7 @@ var (
 	_ relay.Claimer  = (*Store)(nil)
 	_ relay.Pauser   = (*Store)(nil)
 	_ relay.Reporter = (*Store)(nil)
+	_ relay.Floorer  = (*Store)(nil)
 	_ relay.Tailer   = (*Store)(nil)
 )
 
@@ -41,8 +43,9 @@ func New(c Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{db: &client{cfg: c, sql: newQueries(c), tracker: switchover.New(mysqlserver.Dialer(connector{cfg: c}.settings))}}
+	s.floorer = &floorer{db: s.db}
 	s.leaser = &leaser{db: s.db}
-	s.keys = &keyReader{db: s.db}
+	s.keys = &keyReader{db: s.db, floorer: s.floorer}
 	s.settler = &settler{db: s.db, leaser: s.leaser}
 	s.claimer = &claimer{db: s.db, settler: s.settler}
 	s.pruner = &pruner{db: s.db}
