@@ -19,12 +19,13 @@ import (
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
-// A fetch is one snapshot, in two round trips, or three where there are several
-// topics:
+// A fetch is one snapshot. While few rows are ready, it takes two round trips (fetch_short.go):
 //
-//  1. what is paused, due and scheduled, and which topics there are
-//  2. of each topic an equal share of the rows
-//  3. what the small topics left, for those that could use more
+//  1. whether anything is paused, held or scheduled, and all ready rows
+//  2. the details of what is paused, held or scheduled, if anything is
+//
+// Otherwise the first round trip lists the topics instead of the rows. The second also reads an
+// equal share of each topic, and a third gives what the small topics left to the others.
 //
 // With very many topics, a search for those that have rows follows the first (topicSearch).
 // With floors, the topics come from the floors and from the rows above them (floors_read.go),
@@ -49,6 +50,8 @@ type topicCursor struct {
 	sizes map[string]int64 // average bytes of a row
 
 	search topicSearch
+	short  shortGuess
+	trips  atomic.Int32 // of the last fetch, without a search among many topics
 }
 
 // Fetch implements relay.Store.
@@ -59,17 +62,17 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (out relay.Fetche
 	floors := horizon.FloorsOf(q)
 	s.floorer.inUse.Store(floors)
 	err = s.floorer.read(floors, func(floors *horizon.Floors) (err error) {
-		out, err = s.fetch(ctx, q, floors)
+		out, err = s.fetch(ctx, q, floors, s.topics.short.plan(q, floors))
 		return err
 	})
 	return out, wrap("fetch", err)
 }
 
-func (s *Store) fetch(parent context.Context, q relay.FetchQuery, floors *horizon.Floors) (relay.Fetched, error) {
+func (s *Store) fetch(parent context.Context, q relay.FetchQuery, floors *horizon.Floors, short *shortRead) (relay.Fetched, error) {
 	ctx, abort := context.WithTimeout(parent, s.db.cfg.StatementTimeout)
 	defer abort()
 	f := &fetch{
-		db: s.db, floorer: s.floorer, cursor: &s.topics, q: q, floors: floors,
+		db: s.db, floorer: s.floorer, cursor: &s.topics, q: q, floors: floors, short: short,
 		rows: max(q.Rows, 1), bytes: q.Bytes, decoder: newDecoder(ctx), abort: abort,
 	}
 	if q.Bytes <= 0 {
@@ -78,12 +81,14 @@ func (s *Store) fetch(parent context.Context, q relay.FetchQuery, floors *horizo
 	if err := s.db.on(ctx, work, f.run); err != nil && !f.gaveUp {
 		return relay.Fetched{}, err
 	}
-	if f.gaveUp && floors != nil { // the snapshot has ended before the keys were checked
-		return s.fetch(parent, q, nil)
+	if f.gaveUp && (floors != nil || f.topics == nil) { // the keys are unchecked, or no row was kept
+		return s.fetch(parent, q, nil, nil)
 	}
 	for _, t := range f.topics {
 		f.out.More = f.out.More || t.full || t.deep()
 	}
+	s.topics.trips.Store(f.trips)
+	s.topics.short.learn(&f.out, f.held)
 	return f.out, nil
 }
 
@@ -108,10 +113,13 @@ type fetch struct {
 	bytes  int64 // left of q.Bytes
 	held   bool  // any row of the outbox is
 	topics []*topicRead
+	short  *shortRead  // nil if none is tried
+	later  []statement // go first in the next round trip
 
 	floors *horizon.Floors // nil if none hold
 	fresh  freshTopics
 
+	trips   int32
 	decoder decoder
 	waste   int64
 	abort   context.CancelFunc
@@ -134,19 +142,27 @@ func (t *topicRead) deep() bool { return t.limit > 0 && t.got >= t.limit && t.le
 
 func (f *fetch) run(ctx context.Context, c *conn) error {
 	outside := notInFlight(f.q.Skip)
-	names, err := f.look(ctx, c, outside)
-	if err != nil {
+	var names []string
+	first := f.listTopics(outside, &names)
+	if f.short != nil {
+		first = f.readShort(ctx, outside)
+	}
+	if err := f.look(ctx, c, first); err != nil {
 		return err
 	}
-	if f.q.Lanes != nil && f.q.Lanes.Len() == 0 {
-		return c.query(ctx, "COMMIT")
+	if f.acceptShort() || f.q.Lanes != nil && f.q.Lanes.Len() == 0 {
+		return f.end(ctx, c)
+	}
+	err := f.completeTopics(ctx, c, outside, &names)
+	if err != nil {
+		return err
 	}
 	want := wantedRows{without: f.q.Without, filter: outside + " " + inLanes(f.q.Lanes), topics: min(maxTopics, f.rows)}
 	if names, f.out.More, err = f.cursor.search.choose(ctx, c, &f.db.sql, names, want); err != nil {
 		return err
 	}
 	if len(names) == 0 {
-		return c.query(ctx, "COMMIT")
+		return f.end(ctx, c)
 	}
 	f.arrange(names)
 	quota := max(1, f.rows/len(f.topics))
@@ -173,7 +189,7 @@ func (f *fetch) end(ctx context.Context, c *conn) error {
 			statements = append(statements, f.floorer.checkKeys(f.floors, keys, nil))
 		}
 	}
-	return c.queryAll(ctx, "", append(statements, statement{text: "COMMIT"}))
+	return f.send(ctx, c, append(statements, statement{text: "COMMIT"})...)
 }
 
 // oneOfEachKey returns the id of one row of each key that is not empty.
@@ -189,44 +205,70 @@ func oneOfEachKey(lists ...[]relay.Row) map[relay.Key]int64 {
 	return ids
 }
 
-// look is the first round trip. It returns the first topics of the outbox.
-func (f *fetch) look(ctx context.Context, c *conn, outside rawSQL) (names []string, err error) {
-	backoff := f.db.cfg.longestWait(ctx)
-	statements := []string{
-		bind(f.db.sql.paused, rawSQL(identityOf(f.db.opened.Load().server))),
-		bind(f.db.sql.next, backoff),
-	}
-	readers := []func(row) error{f.readServer, f.readPaused, f.readNext}
-	list, floored := bind(f.db.sql.topics, maxTopics), f.floors != nil
-	if floored {
-		statements = append(statements, bind(f.db.sql.fresh, inLanes(f.q.Lanes), f.floors.High.Int(), outside, freshRows))
-		readers = append(readers, f.fresh.read)
-	} else {
-		statements, readers = append(statements, list), append(readers, readTopics(&names))
-	}
-	if f.out.Probed = horizon.Absent(f.q.Probe); len(f.q.Probe) > 0 {
-		statements = append(statements, bind(f.db.sql.probe, hasID(f.q.Probe)))
-		readers = append(readers, readProbed(f.out.Probed))
-	}
-	if !f.q.Peek {
-		without, lanes := bytesList(f.q.Without), inLanes(f.q.Lanes)
-		statements = append(statements, bind(f.db.sql.due, without, lanes, backoff, without, lanes))
-		readers = append(readers, f.readDue, f.readDue)
-	}
-	if err := c.query(ctx, beginRead+strings.Join(statements, ";"), readers...); err != nil || !floored {
-		return names, err
-	}
-	if ready, complete := f.fresh.with(f.floors); complete {
-		return ready, nil
-	}
-	err = c.query(ctx, list, readTopics(&names))
-	return names, err
+// send runs the statements that were left for later, and then the given ones.
+func (f *fetch) send(ctx context.Context, c *conn, statements ...statement) error {
+	statements, f.later = append(f.later, statements...), nil
+	f.trips++
+	return c.queryAll(ctx, "", statements)
 }
 
-func (f *fetch) readServer(v row) error {
+// look is the first round trip, which ends with the given statement.
+func (f *fetch) look(ctx context.Context, c *conn, last statement) error {
+	statements := []statement{{
+		bind(f.db.sql.state, rawSQL(identityOf(f.db.opened.Load().server))),
+		func(v row) error { return f.readState(v, f.db.cfg.longestWait(ctx)) },
+	}}
+	if f.out.Probed = horizon.Absent(f.q.Probe); len(f.q.Probe) > 0 {
+		statements = append(statements, statement{bind(f.db.sql.probe, hasID(f.q.Probe)), readProbed(f.out.Probed)})
+	}
+	f.trips++
+	return c.queryAll(ctx, beginRead, append(statements, last))
+}
+
+// listTopics returns the statement that begins the search for topics.
+func (f *fetch) listTopics(outside rawSQL, names *[]string) statement {
+	if f.floors != nil {
+		return statement{bind(f.db.sql.fresh, inLanes(f.q.Lanes), f.floors.High.Int(), outside, freshRows), f.fresh.read}
+	}
+	return statement{bind(f.db.sql.topics, maxTopics), readTopics(names)}
+}
+
+// completeTopics lists the first topics of the outbox, unless the first round trip has done so.
+func (f *fetch) completeTopics(ctx context.Context, c *conn, outside rawSQL, names *[]string) error {
+	if f.short != nil {
+		if err := f.send(ctx, c, f.listTopics(outside, names)); err != nil {
+			return err
+		}
+	}
+	if f.floors == nil {
+		return nil
+	}
+	if ready, complete := f.fresh.with(f.floors); complete {
+		*names = ready
+		return nil
+	}
+	return f.send(ctx, c, statement{bind(f.db.sql.topics, maxTopics), readTopics(names)})
+}
+
+// readState reads the answer of queryState, and asks for the details of what there is.
+func (f *fetch) readState(v row, backoff int64) error {
 	f.out.Now, f.out.Server = moment(v[0]), text(v[1])
 	if isReadOnly(variable(v[2])) {
 		return errReadOnly
+	}
+	paused, scheduled := integer(v[3]) != 0, integer(v[4]) != 0
+	f.held = integer(v[5]) != 0
+	if paused {
+		f.later = append(f.later, statement{f.db.sql.paused, f.readPaused})
+	}
+	if scheduled || f.held {
+		f.later = append(f.later, statement{bind(f.db.sql.next, backoff), f.readNext})
+	}
+	if f.held && !f.q.Peek {
+		without, lanes := bytesList(f.q.Without), inLanes(f.q.Lanes)
+		for query := range strings.SplitSeq(bind(f.db.sql.due, without, lanes, backoff, without, lanes), ";") {
+			f.later = append(f.later, statement{query, f.readDue})
+		}
 	}
 	return nil
 }
@@ -247,9 +289,8 @@ func (f *fetch) readDue(v row) error {
 }
 
 func (f *fetch) readNext(v row) error {
-	f.held = integer(v[0]) != 0
-	f.out.Scheduled = integer(v[1]) != 0
-	for _, next := range v[2:4] {
+	f.out.Scheduled = integer(v[0]) != 0
+	for _, next := range v[1:3] {
 		if d := limits.Wait(integer(next), time.Microsecond); next != nil && (f.out.Next == 0 || d < f.out.Next) {
 			f.out.Next = max(d, time.Microsecond)
 		}
@@ -284,13 +325,8 @@ func (f *fetch) arrange(names []string) {
 
 // read reads up to quota further rows of each topic.
 func (f *fetch) read(ctx context.Context, c *conn, topics []*topicRead, quota int, outside rawSQL) error {
-	closed := rawSQL("0")
-	if f.held {
-		closed = rawSQL(f.db.sql.closedKey)
-	}
 	query := within(ctx, f.db.sql.rows)
-	statements := make([]string, len(topics))
-	readers := make([]func(row) error, len(topics))
+	statements := make([]statement, len(topics))
 	for i, t := range topics {
 		where := outside
 		if t.last > 0 {
@@ -299,23 +335,30 @@ func (f *fetch) read(ctx context.Context, c *conn, topics []*topicRead, quota in
 			where += aboveFloor(f.floors, t.name)
 		}
 		t.limit, t.got = min(t.fit, quota, t.left), 0
-		statements[i] = bind(query, closed, bytesValue(t.name), where, inLanes(f.q.Lanes), t.limit)
+		statements[i].text = bind(query, f.closedKey(f.held), bytesValue(t.name), where, inLanes(f.q.Lanes), t.limit)
 		left := int64(len(topics) - i)
 		share := int64(-1)
-		readers[i] = func(v row) error {
+		statements[i].read = func(v row) error {
 			if share < 0 {
 				share = t.bytes + f.bytes/left // what those before it left is shared too
 			}
 			return f.take(v, t, share)
 		}
 	}
-	text := strings.Join(statements, ";")
 	if f.endsWithRead() {
-		text += commit
+		statements = append(statements, statement{text: "COMMIT"})
 	}
-	err := c.query(ctx, text, readers...)
+	err := f.send(ctx, c, statements...)
 	f.remember(topics) // also where it gave up, or the next one does too
 	return err
+}
+
+// closedKey is the expression for whether a row's key has a held row.
+func (f *fetch) closedKey(held bool) rawSQL {
+	if !held {
+		return "0"
+	}
+	return rawSQL(f.db.sql.closedKey)
 }
 
 // take takes a row in, if there is room.

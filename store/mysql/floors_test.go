@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/storetest"
 )
 
@@ -241,10 +242,11 @@ func (s *setup) readsSkipDeletedRows(t *testing.T) {
 	pages := func(q relay.FetchQuery) map[string]int {
 		due := fetchRows(t, store, q).Due
 		return map[string]int{
-			"fetch":  s.pagesRead(t, func() (any, error) { return store.Fetch(t.Context(), q) }),
-			"retry":  s.pagesRead(t, func() (any, error) { return store.ReadKeys(t.Context(), due, 10) }),
-			"report": s.pagesRead(t, func() (any, error) { return store.Report(t.Context()) }),
-			"floors": s.pagesRead(t, func() (any, error) { return storetest.RaiseFloors(t, store, q, q.High), nil }),
+			"fetch":          s.pagesRead(t, func() (any, error) { return store.Fetch(t.Context(), q) }),
+			"fetch by topic": s.pagesRead(t, func() (any, error) { return store.fetch(t.Context(), q, horizon.FloorsOf(q), nil) }),
+			"retry":          s.pagesRead(t, func() (any, error) { return store.ReadKeys(t.Context(), due, 10) }),
+			"report":         s.pagesRead(t, func() (any, error) { return store.Report(t.Context()) }),
+			"floors":         s.pagesRead(t, func() (any, error) { return storetest.RaiseFloors(t, store, q, q.High), nil }),
 		}
 	}
 	store.floorer.ofAllLanes.Load().at = time.Now().Add(time.Hour) // however slow the machine is

@@ -10,5 +10,5 @@ var _ relay.Pinger = (*Store)(nil)
 
 // Ping implements relay.Pinger. It sends a query, because a proxy answers the protocol's ping itself.
 func (s *Store) Ping(ctx context.Context) (fetchTrips int, err error) {
-	return 3, wrap("ping", s.db.run(ctx, work, "DO 0"))
+	return max(int(s.topics.trips.Load()), 2), wrap("ping", s.db.run(ctx, work, "DO 0"))
 }

@@ -13,7 +13,7 @@ import (
 type queries struct {
 	next, due, paused, topics, rows     string
 	readyRows, wantedTopics             string
-	pause, probe                        string
+	pause, probe, state, allRows        string
 	heldRows, keyless, keylessState     string
 	unheld, chosen, heldKeys            string
 	keep, drop, mark, bury, lockDead    string
@@ -43,7 +43,7 @@ func newQueries(c Config) queries {
 		closedKey: x(closedKey),
 		next:      x(queryNext), due: x(queryDue), paused: x(queryPaused), topics: x(queryTopics), rows: x(queryRows),
 		readyRows: x(queryReadyRows), wantedTopics: x(queryWantedTopics),
-		pause: x(queryPause), probe: x(queryProbe),
+		pause: x(queryPause), probe: x(queryProbe), state: x(queryState), allRows: x(queryAllRows),
 		heldRows: x(queryHeldRows), keyless: x(queryKeyless), keylessState: x(queryKeylessState),
 		unheld: x(queryUnheld), chosen: x(queryChosen), heldKeys: x(queryHeldKeys),
 		keep: x(queryKeep), drop: x(queryDrop), mark: x(queryMark), bury: x(queryBury), lockDead: x(sqldialect.MySQL.TryLock.Of("{{dead}}")),

@@ -65,6 +65,16 @@ SELECT /columns/, ? FROM {{outbox}} o FORCE INDEX ({{name:outbox_hot}})
 WHERE o.topic = ? AND o.state = 0 AND o.held_key = '' ? ?
 ORDER BY o.id LIMIT ?`
 
+// queryAllRows reads ready rows of all topics. It has no order, for which a server might sort a
+// whole backlog, so its result counts only if it stays below the limit.
+//
+// Index: outbox_retry. Locks: none.
+//
+// closedKey or 0, conditions on the id, limit.
+const queryAllRows = `
+SELECT /columns/, ? FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
+WHERE o.state = 0 AND o.due_at IS NULL ? LIMIT ?`
+
 // queryProbe finds the events that have some ids.
 //
 // Index: the primary key. Locks: none.
@@ -77,7 +87,7 @@ SELECT o.id, o.event_id FROM {{outbox}} o FORCE INDEX (PRIMARY) WHERE ?`
 const closedKey = "o.`key` <> '' AND EXISTS (SELECT 1 FROM {{outbox}} h FORCE INDEX ({{name:outbox_hot}}) " +
 	"WHERE h.topic = o.topic AND h.state = 2 AND h.held_key = o.`key`)"
 
-// queryNext says whether any row is held, whether a scheduled one fell due, and how
+// queryNext says whether a scheduled row fell due, and how
 // long until the next retry and the next scheduled row. A retry further ahead than
 // the longest backoff was written by a clock that has since been set back, and counts
 // as due.
@@ -86,8 +96,7 @@ const closedKey = "o.`key` <> '' AND EXISTS (SELECT 1 FROM {{outbox}} h FORCE IN
 //
 // longest backoff.
 const queryNext = `
-SELECT EXISTS (SELECT 1 FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}}) WHERE o.state = 2),
-	EXISTS (SELECT 1 FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}}) WHERE o.state = 1 AND o.due_at <= UTC_TIMESTAMP(6)),
+SELECT EXISTS (SELECT 1 FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}}) WHERE o.state = 1 AND o.due_at <= UTC_TIMESTAMP(6)),
 	TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), (SELECT o.due_at FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
 		WHERE o.state = 2 AND o.due_at > UTC_TIMESTAMP(6) AND o.due_at <= UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND
 		ORDER BY o.due_at LIMIT 1)),
@@ -116,11 +125,18 @@ ORDER BY o.due_at LIMIT 100`
 const headOfKey = `(o.held_key = '' OR o.id = (SELECT h.id FROM {{outbox}} h FORCE INDEX ({{name:outbox_hot}})
 	WHERE h.topic = o.topic AND h.state = 2 AND h.held_key = o.held_key ORDER BY h.topic, h.state, h.held_key, h.id LIMIT 1))`
 
-// queryPaused lists what operators paused, and says whose answer this is.
+// queryState says whose answer this is, and whether anything is paused, scheduled or held.
+//
+// Index: two descents of outbox_retry. Locks: none.
 //
 // the server's identity.
-const queryPaused = "\nSELECT UTC_TIMESTAMP(6), ?, @@global.read_only;\n" +
-	"SELECT c.kind, c.name, c.`by`, c.reason, c.since FROM {{control}} c"
+const queryState = `
+SELECT UTC_TIMESTAMP(6), ?, @@global.read_only, EXISTS (SELECT 1 FROM {{control}}),
+	EXISTS (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}}) WHERE state = 1),
+	EXISTS (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}}) WHERE state = 2)`
+
+// queryPaused lists what operators paused.
+const queryPaused = "\nSELECT c.kind, c.name, c.`by`, c.reason, c.since FROM {{control}} c"
 
 // queryPause writes what a broker wants paused, and leaves an operator's pause as it is.
 //

@@ -1,0 +1,74 @@
+package mysql
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync/atomic"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/horizon"
+)
+
+// A relay that keeps up finds few ready rows. One statement then reads them all, whatever their
+// topics. If they do not all fit into the fetch, it discards them and reads by topic, which is fair.
+// So does a fetch that leaves out topics or lanes, whose rows only outbox_hot can skip.
+
+// shortRows bounds the rows of a short read.
+const shortRows = 500
+
+// shortGuess predicts from the last fetch whether a short read will succeed.
+type shortGuess struct{ backlog, held atomic.Bool }
+
+// plan returns the short read for a fetch, or nil if none is worth trying.
+func (g *shortGuess) plan(q relay.FetchQuery, floors *horizon.Floors) *shortRead {
+	partial := len(q.Without) > 0 || q.Lanes != nil && *q.Lanes != relay.AllLanes
+	if partial || g.backlog.Load() || floors != nil && len(floors.Behind(nil)) > 0 {
+		return nil
+	}
+	return &shortRead{held: g.held.Load()}
+}
+
+func (g *shortGuess) learn(f *relay.Fetched, held bool) {
+	g.backlog.Store(f.More || len(f.Rows) > shortRows/2)
+	g.held.Store(held)
+}
+
+// shortRead is one attempt to read all ready rows.
+type shortRead struct {
+	held     bool // it looks up whether keys are closed
+	taken    topicRead
+	overflow bool
+}
+
+// readShort returns the statement of the short read.
+func (f *fetch) readShort(ctx context.Context, outside rawSQL) statement {
+	if f.floors != nil {
+		outside += rawSQL(bind(" AND o.id > ?", f.floors.High.Int()))
+	}
+	short, share, left := f.short, f.bytes, min(shortRows-1, f.rows)+1
+	query := bind(within(ctx, f.db.sql.allRows), f.closedKey(short.held), outside, left)
+	return statement{query, func(v row) error {
+		left--
+		err := f.take(v, &short.taken, share)
+		short.overflow = left == 0 || short.taken.full
+		return err
+	}}
+}
+
+// acceptShort reports whether a short read has found all rows, and otherwise discards them.
+func (f *fetch) acceptShort() bool {
+	if f.short == nil {
+		return false
+	}
+	if !f.short.overflow && (f.short.held || !f.held) {
+		byID := func(a, b relay.Row) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) }
+		slices.SortFunc(f.out.Rows, byID)
+		slices.SortFunc(f.out.Closed, byID)
+		return true
+	}
+	f.rows += len(f.out.Rows) + len(f.out.Closed)
+	f.bytes += f.short.taken.bytes
+	f.out.Rows, f.out.Closed, f.waste = nil, nil, 0
+	return false
+}

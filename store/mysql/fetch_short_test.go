@@ -1,0 +1,31 @@
+package mysql
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+func TestFetch_ReadsFewRowsOfAllTopicsInOneStatement(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{})
+		store := s.open(t)
+		s.Exec(t, insertRows("'busy'", 10*shortRows)+";"+insertRows("a.lane", 20))
+		f := fetchRows(t, store, relay.FetchQuery{})
+		if quiet := slices.DeleteFunc(f.Rows, func(r relay.Row) bool { return r.Topic == "busy" }); len(quiet) != 20 || !f.More {
+			t.Errorf("%d rows of 20 behind a backlog, more %t", len(quiet), f.More)
+		}
+		s.Exec(t, "DELETE FROM {{outbox}} WHERE topic = 'busy'")
+		// The first fetch still expects a backlog, and reads by topic.
+		for _, want := range []struct{ selects, trips int }{{22, 3}, {2, 2}} {
+			n := counted(t, store, "Com_select", func() { f = fetchRows(t, store, relay.FetchQuery{}) })
+			trips, err := store.Ping(t.Context())
+			must(t, err)
+			if len(f.Rows) != 20 || f.More || n != want.selects || trips != want.trips {
+				t.Errorf("%d rows, more %t, in %d statements and %d round trips, want %+v", len(f.Rows), f.More, n, trips, want)
+			}
+		}
+	})
+}
