@@ -236,6 +236,12 @@ func (s *setup) readsSkipDeletedRows(t *testing.T) {
 	const topic = "LPAD(a.lane % 3, 250, 't')" // long, so that few rows fill many pages
 	s.Exec(t, insertRows(topic, 30000)+"; UPDATE {{outbox}} SET `key` = CONCAT('other', id % 100)")
 	floored := s.floorsAbove(t, store)
+	if n := s.pagesRead(t, func() (any, error) {
+		keys, _, err := store.HeldKeys(t.Context(), relay.Key{}, 10)
+		return keys, err
+	}); n > 20 {
+		t.Errorf("held keys: %d pages while nothing is held", n)
+	}
 	ofOneLane := storetest.RaiseFloors(t, store, relay.FetchQuery{Lanes: &relay.Lanes{1}}, floored.High)
 	s.Exec(t, insertRows(topic, 6)+"; UPDATE {{outbox}} SET `key` = 'k', held = 'retry', retry_at = UTC_TIMESTAMP() ORDER BY id LIMIT 1")
 	s.Exec(t, "UPDATE {{outbox}} SET `key` = id WHERE held IS NULL")

@@ -209,12 +209,14 @@ func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys 
 // heldKeys reads the rest of the topic of after, and then the later topics together.
 func (kr *keyReader) heldKeys(ctx context.Context, c *conn, after relay.Key, limit int) (keys []relay.Key, next relay.Key, err error) {
 	longest := kr.db.cfg.longestWait(ctx)
+	var sample []string
+	if err := c.query(ctx, bind(kr.db.sql.heldTopics, keysPerStatement), readTopics(&sample)); err != nil {
+		return nil, relay.Key{}, err
+	}
 	for looked, inTopic := 0, after != (relay.Key{}); ; {
 		where := bind("topic = ? AND held_key > ?", bytesValue(after.Topic), bytesValue(after.Key))
 		if !inTopic {
-			var topics []string
-			later := rawSQL(bind("t.topic > ?", bytesValue(after.Topic)))
-			err := c.query(ctx, bind(kr.db.sql.wantedTopics, later, bytesList(nil), isHeld, keysPerStatement), readTopics(&topics))
+			topics, err := kr.heldTopics(ctx, c, sample, after.Topic)
 			if err != nil || len(topics) == 0 {
 				return keys, relay.Key{}, err
 			}
@@ -242,6 +244,18 @@ func (kr *keyReader) heldKeys(ctx context.Context, c *conn, after relay.Key, lim
 		}
 		inTopic = full
 	}
+}
+
+// heldTopics returns the next topics that have held rows. It prefers a complete sample of those rows,
+// because a search by topic passes the delivered rows that an old snapshot keeps.
+func (kr *keyReader) heldTopics(ctx context.Context, c *conn, sample []string, after string) (topics []string, err error) {
+	if len(sample) < keysPerStatement {
+		topics = slices.Compact(slices.Sorted(slices.Values(sample)))
+		return slices.DeleteFunc(topics, func(topic string) bool { return topic <= after }), nil
+	}
+	later := rawSQL(bind("t.topic > ?", bytesValue(after)))
+	err = c.query(ctx, bind(kr.db.sql.wantedTopics, later, bytesList(nil), isHeld, keysPerStatement), readTopics(&topics))
+	return topics, err
 }
 
 func compareKeys(a, b relay.Key) int {
