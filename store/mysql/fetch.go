@@ -141,7 +141,7 @@ type topicRead struct {
 func (t *topicRead) deep() bool { return t.limit > 0 && t.got >= t.limit && t.left > 0 }
 
 func (f *fetch) run(ctx context.Context, c *conn) error {
-	outside := notInFlight(f.q.Skip)
+	outside := skipping(f.q.Skip)
 	var names []string
 	first := f.listTopics(outside, &names)
 	if f.short != nil {
@@ -504,6 +504,18 @@ type run struct{ low, high int64 }
 
 // maxRuns bounds the ranges of a statement.
 const maxRuns = 64
+
+// skipping is the cheapest condition for the rows that are not in skip. A relay that has only some
+// lanes has scattered ids in flight, and planning a range costs more than passing a few index
+// entries. The addition keeps the server from making ranges of the list.
+func skipping(skip []relay.RowID) rawSQL {
+	const fewRuns, entriesPerRange = 4, 8
+	ids := rules.Integers(skip)
+	if runs := min(len(runsOf(ids)), maxRuns); runs > fewRuns && len(ids) <= runs*entriesPerRange {
+		return "AND o.id + 0 NOT IN (" + intList(ids) + ")"
+	}
+	return notInFlight(skip)
+}
 
 // notInFlight is the condition for the rows that are not in skip, which is ascending. It names
 // the ranges between runs of ids, so that the server does not read the rows in flight.

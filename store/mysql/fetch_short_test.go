@@ -29,3 +29,18 @@ func TestFetch_ReadsFewRowsOfAllTopicsInOneStatement(t *testing.T) {
 		}
 	})
 }
+
+func TestFetch_SkipsScatteredRowsInFlight(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{})
+		store := s.open(t)
+		s.Exec(t, insertRows("'t'", 20))
+		var skip []relay.RowID
+		var want []int64
+		for pair := range slices.Chunk(fetchRows(t, store, relay.FetchQuery{}).Rows, 2) {
+			skip, want = append(skip, pair[0].ID), append(want, pair[1].ID.Int())
+		}
+		wantIDs(t, fetchRows(t, store, relay.FetchQuery{Skip: skip}).Rows, want...)
+		wantIDs(t, fetchRows(t, store, relay.FetchQuery{Skip: skip, Without: []string{"other"}}).Rows, want...)
+	})
+}
