@@ -135,7 +135,7 @@ func (d *decoder) payload(v any) []byte {
 	if !ok {
 		return nil
 	}
-	if len(b) > chunk/4 {
+	if len(b) == 0 || len(b) > chunk/4 { // an empty slice of a nil room would be a tombstone
 		return append(make([]byte, 0, len(b)), b...)
 	}
 	if cap(d.room)-len(d.room) < len(b) {
