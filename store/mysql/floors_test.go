@@ -235,6 +235,7 @@ func (s *setup) readsSkipDeletedRows(t *testing.T) {
 	must(t, err)
 	const topic = "LPAD(a.lane % 3, 250, 't')" // long, so that few rows fill many pages
 	s.Exec(t, insertRows(topic, 30000)+"; UPDATE {{outbox}} SET `key` = CONCAT('other', id % 100)")
+	s.Exec(t, insertRows("'a'", 30000)) // outbox_retry has no topic, so it needs more rows
 	floored := s.floorsAbove(t, store)
 	if n := s.pagesRead(t, func() (any, error) {
 		keys, _, err := store.HeldKeys(t.Context(), relay.Key{}, 10)
@@ -262,8 +263,8 @@ func (s *setup) readsSkipDeletedRows(t *testing.T) {
 	without := pages(relay.FetchQuery{Rows: 100})
 	t.Logf("pages without floors %v, with floors %v", without, with)
 	for name := range with {
-		// The deleted rows fill about 30 pages of the smallest index.
-		if with[name] > 200 || with[name] > without[name]-20 {
+		// The deleted rows fill over 60 pages of the smallest index.
+		if with[name] > 200 || with[name] > without[name]-40 {
 			t.Errorf("%s: %d pages with floors, %d without", name, with[name], without[name])
 		}
 	}
