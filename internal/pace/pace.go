@@ -19,7 +19,7 @@ func Linger(relays int) time.Duration {
 	return min(25*time.Millisecond*time.Duration(relays), QuietTime*3/4)
 }
 
-// Gather is the time between the reads of a relay that gets so many rows a second.
+// Gather is the time between the reads of a relay whose outbox gets so many rows a second.
 //
 // A read costs the database as much as dozens of rows do, so a busy relay lets rows gather.
 // The time is a fifth of linger up to 400 rows a second, and grows with the rate to all of it.
