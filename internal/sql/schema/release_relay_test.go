@@ -68,7 +68,7 @@ func (d database) relaysDuringMigration(t *testing.T, released string) {
 	relay := exec.CommandContext(t.Context(), released, "relay", "--database", d.url, "--broker", "file:"+file)
 	relay.Env, relay.Stderr = []string{"POSTRIDER_ADMIN__LISTEN=off"}, t.Output()
 	testutil.Must(t, relay.Start())
-	t.Cleanup(func() { relay.Wait() })
+	t.Cleanup(func() { _ = relay.Wait() }) // The end of the test kills it.
 
 	written := 0
 	write := func() {
