@@ -235,7 +235,7 @@ func (s *setup) readsSkipDeletedRows(t *testing.T) {
 	must(t, err)
 	const topic = "LPAD(a.lane % 3, 250, 't')" // long, so that few rows fill many pages
 	s.Exec(t, insertRows(topic, 30000)+"; UPDATE {{outbox}} SET `key` = CONCAT('other', id % 100)")
-	s.Exec(t, insertRows("'a'", 30000)) // outbox_retry has no topic, so it needs more rows
+	s.Exec(t, insertRows("'a'", 65000)) // outbox_retry has no topic, so it needs more rows
 	floored := s.floorsAbove(t, store)
 	if n := s.pagesRead(t, func() (any, error) {
 		keys, _, err := store.HeldKeys(t.Context(), relay.Key{}, 10)
