@@ -60,7 +60,7 @@ func (b *readBudget) charge(f Fetched, sent, now time.Time) {
 		b.spent.SetNetwork(0)
 	}
 	for i := range f.Rows {
-		took -= rowTime + byteTime*time.Duration(len(f.Rows[i].Payload))
+		took -= rowTime + f.PerRow + byteTime*time.Duration(len(f.Rows[i].Payload))
 	}
 	limit := now.Add(b.db.PollInterval)
 	if b.db.Linger > 0 {

@@ -36,6 +36,17 @@ func TestReader_AFetchIsEmptyOnlyIfNothingChangedMeanwhile(t *testing.T) {
 	}
 }
 
+// Each wait would otherwise gather more rows, whose time would lengthen the next wait.
+func TestReadBudget_DoesNotChargeTheWorkForEachRow(t *testing.T) {
+	t.Parallel()
+	b, now := wired(t, &stubStore{}).settler.budget, time.Now()
+	for range 100 {
+		now = now.Add(25 * time.Millisecond)
+		want(t, "a fetch is allowed", b.spent.Next().Before(now), true)
+		b.charge(Fetched{Rows: make([]Row, 250), Took: 7 * time.Millisecond, PerRow: 20 * time.Microsecond}, now, now)
+	}
+}
+
 func TestLoop_AResetDropsTheResultsOfQueries(t *testing.T) {
 	t.Parallel()
 	p, ran := wired(t, &stubStore{}), ""
