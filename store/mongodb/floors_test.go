@@ -276,3 +276,61 @@ func TestFloors_EndJustBelowTheEventsInFlight(t *testing.T) {
 	}
 	wantFetched(t, store, q, "2")
 }
+
+// The stream can answer before a fetch has taken its snapshot.
+func TestFloors_AreNotProvenByAReplyBeforeTheSnapshot(t *testing.T) {
+	s := full(t)
+	store := s.open(t)
+	wantFetched(t, store, s.floorsAbove(t, store))
+	imported := bson.Timestamp{T: 1000}
+	testutil.Must(t, store.read(t.Context(), "fetch", func(ctx context.Context, db *mongobase.DB) error {
+		likely, wait := store.floorer.beginProof(ctx, db)
+		early := wait()
+		s.smuggle(t, event("k", "1"), bson.M{"seq": imported})
+		if _, err := readOverview(ctx, db, nil); err != nil {
+			return err
+		}
+		proven := store.floorer.complete(ctx, db, early)
+		if likely == nil || proven == likely || proven != nil && proven.High.Int() >= mongobase.IDOf(imported).Int() {
+			t.Errorf("floors %v before the import, and %v after it", likely, proven)
+		}
+		return nil
+	}))
+}
+
+// A store leaves out the condition on available_at until it meets such an event.
+func TestFloors_LetNoFirstScheduledEventThrough(t *testing.T) {
+	for name, seq := range map[string]bson.Timestamp{"above": {}, "below": {T: 1000}} {
+		t.Run(name, func(t *testing.T) {
+			s := full(t)
+			store := s.open(t)
+			q := s.floorsAbove(t, store)
+			q.Peek, q.Rows = true, 1
+			s.smuggle(t, event("k", "later"), bson.M{"seq": seq, "available_at": time.Now().Add(time.Hour)})
+			s.write(t, event("k", "now"))
+			wantFetched(t, store, q, "now")
+		})
+	}
+}
+
+func TestFloors_HideNoImportOnANewPrimary(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	set := testenv.StartMongoDBSet(t)
+	s := setupAt(t, set.Database())
+	store := s.open(t)
+	q := s.floorsAbove(t, store)
+	wantFetched(t, store, q)
+	set.StepDown() // the stream may stay open on the old primary
+	set.Primary()
+	s = setupAt(t, s.url)
+	s.smuggle(t, event("k", "1"), bson.M{"seq": bson.Timestamp{T: 1000}})
+	s.write(t, event("k", "2"))
+	f, err := store.Fetch(t.Context(), q)
+	for deadline := time.Now().Add(storetest.Patience); err != nil && time.Now().Before(deadline); {
+		f, err = store.Fetch(t.Context(), q)
+	}
+	if got := payloads(f.Rows); !slices.Equal(got, []string{"1", "2"}) {
+		t.Errorf("fetched %q: %v", got, err)
+	}
+}
