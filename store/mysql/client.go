@@ -85,8 +85,6 @@ type pools struct {
 	work, leases, report *sql.DB
 	// resolves are for operators' queries (resolve.go).
 	resolves *sql.DB
-	// overlaps is for the second half of a large settlement (settle_overlap.go).
-	overlaps *sql.DB
 	// pacers has one entry for each pool. A refusal resets that pool alone, so that a privilege
 	// which only housekeeping lacks does not end the named lock of the lease.
 	pacers map[*sql.DB]*reconnect.Pacer
@@ -103,13 +101,12 @@ func newPools(c Config, t *switchover.Tracker) *pools {
 		return db
 	}
 	p.work, p.leases, p.report = pool(2, false), pool(1, true), pool(1, false)
-	p.resolves, p.overlaps = pool(4, false), pool(1, false)
-	p.overlaps.SetConnMaxIdleTime(5 * time.Second)
+	p.resolves = pool(4, false)
 	return p
 }
 
 func (p *pools) close() error {
-	return errors.Join(p.work.Close(), p.leases.Close(), p.report.Close(), p.resolves.Close(), p.overlaps.Close())
+	return errors.Join(p.work.Close(), p.leases.Close(), p.report.Close(), p.resolves.Close())
 }
 
 // reset closes the connections that nobody uses: the server can no longer be trusted
@@ -123,7 +120,7 @@ func (p *pools) reset() {
 // resetAfterTimeout closes unused connections, which may all have gone silent and would each
 // cost another timeout. That of the leases stays, because it holds the named lock.
 func (p *pools) resetAfterTimeout() {
-	for _, db := range []*sql.DB{p.work, p.report, p.resolves, p.overlaps} {
+	for _, db := range []*sql.DB{p.work, p.report, p.resolves} {
 		reconnect.CloseIdle(db)
 	}
 }

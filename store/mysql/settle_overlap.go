@@ -2,7 +2,6 @@ package mysql
 
 import (
 	"context"
-	"database/sql"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -12,7 +11,8 @@ import (
 
 // One connection uses one core of the server, which limits a drain. So two connections each move
 // half of a large settlement. The halves are ranges of ids, which are cheaper to move than the
-// scattered rows of some keys.
+// scattered rows of some keys. The second connection is that of the reports, which is mostly idle,
+// so a drain needs no higher connection limit.
 //
 // A key can have rows in both halves. The upper half therefore commits only after the lower one,
 // and both get the same time of delivery. A crash leaves no row behind a settled one, and the
@@ -59,7 +59,7 @@ func (se *settler) overlap(ctx context.Context, c *conn, batch relay.Settlement,
 	return rows, err
 }
 
-// prepare starts to move rows on a connection of their own. finish commits or rolls back, and
+// prepare starts to move rows on the second connection. finish commits or rolls back, and
 // reports whether the rows are settled. It does not wait for a connection. Errors are not reported,
 // because the caller then settles the rows itself, and meets any error that lasts.
 func (se *settler) prepare(ctx context.Context, plan rangeSettlement, history bool, at rawSQL) (finish func(keep bool) bool) {
@@ -67,7 +67,7 @@ func (se *settler) prepare(ctx context.Context, plan rangeSettlement, history bo
 	decision, result := make(chan bool, 1), make(chan bool, 1)
 	go func() {
 		committed := false
-		err := se.db.on(ctx, func(p *pools) *sql.DB { return p.overlaps }, func(ctx context.Context, c *conn) error {
+		err := se.db.on(ctx, report, func(ctx context.Context, c *conn) error {
 			if taken.Swap(true) {
 				return nil
 			}

@@ -23,7 +23,7 @@ func newOverlapFixture(t *testing.T, d *database, rows int) rangeFixture {
 	if len(f.batch.Delivered) != rows {
 		t.Fatalf("fetched %d rows of %d", len(f.batch.Delivered), rows)
 	}
-	must(t, f.store.db.pools.Load().overlaps.PingContext(t.Context()))
+	must(t, f.store.db.pools.Load().report.PingContext(t.Context()))
 	return f
 }
 
@@ -75,7 +75,7 @@ func TestOverlap_SettlesWhatOneConnectionWould(t *testing.T) {
 		})
 		t.Run("no second connection", func(t *testing.T) {
 			f := newOverlapFixture(t, d, overlapRows)
-			taken, err := f.store.db.pools.Load().overlaps.Conn(t.Context())
+			taken, err := f.store.db.pools.Load().report.Conn(t.Context())
 			must(t, err)
 			defer taken.Close()
 			f.settleAll(t, 0, 0, overlapRows)
@@ -104,7 +104,7 @@ func TestOverlap_FreesItsLocksIfTheLowerHalfIsStuck(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		f := newOverlapFixture(t, d, overlapRows)
 		plan, _ := planRanges(f.batch)
-		pool := f.store.db.pools.Load().overlaps
+		pool := f.store.db.pools.Load().report
 		finish := f.store.settler.prepare(t.Context(), plan, true, "UTC_TIMESTAMP(6)")
 		eventually(t, "the upper half begins", func() bool { return pool.Stats().InUse == 1 })
 		eventually(t, "the upper half gives up", func() bool { return pool.Stats().InUse == 0 })
