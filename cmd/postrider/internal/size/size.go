@@ -145,7 +145,7 @@ The relay fetches continuously, so the interval does not limit its capacity. It 
 delays the first event after a quiet time, and only where nothing wakes the relay.
 `)
 	fmt.Fprintf(w, `
-Without a backlog, each relay fetches at most every %s to spare the database.
+Under steady load, each relay fetches at most every %s to spare the database.
 The median event reaches a relay after %s, to which the broker adds its own time.
 `, span(e.SpacingSeconds), span(e.WaitSeconds))
 	return w.Flush()
