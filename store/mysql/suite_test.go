@@ -26,7 +26,11 @@ func TestSuite_UnusualSettings(t *testing.T) {
 			t.Parallel()
 			d := newDatabase(t, start(t))
 			migratesAllLanes(t, d)
-			storetest.Run(t, func(t *testing.T) storetest.Harness { return newSetup(t, d, outbox.Names{}).harness() })
+			storetest.Run(t, func(t *testing.T) storetest.Harness {
+				h := newSetup(t, d, outbox.Names{}).harness()
+				h.Caps.Floors = false // auto_increment_increment is above 1
+				return h
+			})
 		})
 	}
 }
