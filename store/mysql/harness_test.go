@@ -87,7 +87,9 @@ func openDB(t testing.TB, url string) *sql.DB {
 	cfg, err := ParseURL(url)
 	must(t, err)
 	cfg.MultiStatements, cfg.InterpolateParams, cfg.Logger = true, true, &mysql.NopLogger{}
-	if err := (mysqlurl.Session{Migrates: true}).Apply(cfg); err != nil { // for the servers with unusual settings
+	strict := strings.HasPrefix(testenv.MySQLVersion(), "8.0.") // before 8.0.24, the default sql_mode refuses DDL on our tables
+
+	if err := (mysqlurl.Session{Strict: strict, Migrates: true}).Apply(cfg); err != nil { // for the servers with unusual settings
 		t.Fatal(err)
 	}
 	db, err := sql.Open("mysql", cfg.FormatDSN())
