@@ -12,7 +12,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/sqs v1.55.2
 	github.com/aws/smithy-go v1.31.2
 	github.com/postrider/postrider v0.0.0-20261229222833-7f3bc203a7ac
-	github.com/postrider/postrider/outbox v0.0.0-20261229220215-ae12bdf088e5
+	github.com/postrider/postrider/outbox v0.0.0-20261230005657-a56e25560419
 )
 
 require github.com/aws/aws-sdk-go-v2/aws/protocol/eventstream v1.7.27 // indirect

@@ -23,7 +23,7 @@ require (
 	github.com/postrider/postrider v0.0.0-20261229222833-7f3bc203a7ac
 	github.com/postrider/postrider/broker/aws v0.0.0-20261230001030-5e071dee343d
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261230001030-5e071dee343d
-	github.com/postrider/postrider/outbox v0.0.0-20261229220215-ae12bdf088e5
+	github.com/postrider/postrider/outbox v0.0.0-20261230005657-a56e25560419
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/procfs v0.23.0
