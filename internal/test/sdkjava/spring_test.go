@@ -64,7 +64,7 @@ func TestSpring(t *testing.T) {
 	t.Run("with SQL and MongoDB", func(t *testing.T) {
 		tier.Full(t)
 		postgres := testenv.Postgres(t).Database(t, testenv.Migrated(outbox.Names{}))
-		runJUnit(t, "boot4", "r2dbc", "io.github.postrider.mixed",
+		runJUnit(t, "boot4", "r2dbc|^h2-", "io.github.postrider.mixed",
 			"POSTRIDER_JDBC_POSTGRES="+jdbcURL(t, "postgresql", postgres), "POSTRIDER_JAVA_MONGODB="+mongotest.MigratedURL(t))
 	})
 }
