@@ -45,6 +45,12 @@ func (d *destination) nextRequest(single bool) (at time.Time, ok bool) {
 	return d.window.NextStart(d.load.Batches, single), d.load.Batches < d.outlet.concurrency
 }
 
+// contended reports whether retries would take places that first attempts want. The destinations
+// of a [Queuer] may share their places, as the URLs of one host do.
+func (d *destination) contended(now time.Time) bool {
+	return len(d.ready) > 0 || d.load.Contended(now) || d.outlet.perEvent() && d.outlet.brokerLoad.Contended(now)
+}
+
 // start counts a batch that begins.
 func (d *destination) start(retries bool, now time.Time) {
 	d.load.Start(retries, now)

@@ -1,6 +1,10 @@
 package relay
 
-import "time"
+import (
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/admit"
+)
 
 // dispatcher sends the batches that the batcher forms. It owns the batches in flight.
 type dispatcher struct {
@@ -30,6 +34,8 @@ type outletLoad struct {
 	batches int
 	retries int           // those of them that hold retries
 	took    time.Duration // its last batch
+
+	brokerLoad *admit.Load // shared by all outlets of its broker
 }
 
 // maxBatches bounds the batches that begin within stuckAfter and have not returned. Older ones
@@ -88,6 +94,7 @@ func (s *dispatcher) start(b *batch, now time.Time) {
 	if b.outlet.batches++; b.retries > 0 {
 		b.outlet.retries++
 	}
+	b.outlet.brokerLoad.Start(b.retries > 0, now)
 	for _, d := range b.dests {
 		d.start(b.retries > 0, now)
 	}
@@ -186,6 +193,7 @@ func (s *dispatcher) returned(b *batch) {
 		s.slowStart.returned(b)
 	}
 	now := time.Now()
+	b.outlet.brokerLoad.End(b.retries > 0, now)
 	for _, d := range b.dests {
 		d.load.End(b.retries > 0, now)
 	}

@@ -1,5 +1,7 @@
 package relay
 
+import "github.com/postrider/postrider/relay/internal/admit"
+
 // router owns the topics, destinations and outlets that a pump has met, and finds them for a row.
 type router struct {
 	*env
@@ -15,6 +17,7 @@ type router struct {
 	topics       map[string]*topic
 	destinations map[string]*destination
 	outlets      map[string]*outlet
+	brokerLoads  map[string]*admit.Load // by the broker's name
 	// Unused entries are pruned when their number reaches these limits.
 	topicLimit, destinationLimit int
 }
@@ -51,6 +54,7 @@ func newRouter(e *env, routes []*route, p *pauses, buffered func() map[string]bo
 	return &router{
 		env: e, routes: routes, pauses: p, buffered: buffered,
 		topics: map[string]*topic{}, destinations: map[string]*destination{}, outlets: map[string]*outlet{},
+		brokerLoads: map[string]*admit.Load{},
 	}
 }
 
@@ -133,8 +137,12 @@ func (r *router) outlet(id string, rt *route) *outlet {
 			id += "\x00\x00" + rt.Resolve
 		}
 	}
+	if r.brokerLoads[rt.Broker] == nil {
+		r.brokerLoads[rt.Broker] = &admit.Load{}
+	}
 	if r.outlets[id] == nil {
-		r.outlets[id] = &outlet{broker: broker, query: rt.Resolve, concurrency: concurrencyOf(broker)}
+		load := outletLoad{brokerLoad: r.brokerLoads[rt.Broker]}
+		r.outlets[id] = &outlet{broker: broker, query: rt.Resolve, concurrency: concurrencyOf(broker), outletLoad: load}
 	}
 	return r.outlets[id]
 }

@@ -83,7 +83,7 @@ func TestConcurrency_FailuresOnTheSameHostLeaveMostOfIt(t *testing.T) {
 				w.write(fmt.Sprint("hangs", i), 2, 1, nil)
 			}
 		},
-		"keys are rejected": func(w *world) { w.write("rejected", 1000, 1, nil) },
+		"keys are rejected": func(w *world) { w.write("rejected", 2000, 1, nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -2,7 +2,7 @@ package admit
 
 import "time"
 
-// Load counts the batches that are in flight to one destination.
+// Load counts the batches that are in flight to one destination or broker.
 type Load struct {
 	Batches     int
 	Retries     int       // those of them that hold retries
