@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,12 +83,12 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	c.Concurrency = orDefault(c.Concurrency, 16)
-	c.Messages = orDefault(c.Messages, 1000)
-	c.Memory = orDefault(c.Memory, 64<<20)
-	c.MaxAttempts = orDefault(c.MaxAttempts, 10)
-	c.Timeout = orDefault(c.Timeout, 5*time.Minute)
-	c.DrainTimeout = orDefault(c.DrainTimeout, 20*time.Second)
+	c.Concurrency = cmp.Or(c.Concurrency, 16)
+	c.Messages = cmp.Or(c.Messages, 1000)
+	c.Memory = cmp.Or(c.Memory, 64<<20)
+	c.MaxAttempts = cmp.Or(c.MaxAttempts, 10)
+	c.Timeout = cmp.Or(c.Timeout, 5*time.Minute)
+	c.DrainTimeout = cmp.Or(c.DrainTimeout, 20*time.Second)
 	if c.Decode == nil {
 		c.Decode = decodeCloudEvent
 	}
@@ -100,14 +101,6 @@ func (c Config) withDefaults() Config {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	return c
-}
-
-func orDefault[T comparable](v, def T) T {
-	var zero T
-	if v == zero {
-		return def
-	}
-	return v
 }
 
 // validate reports every error at once. The dialect and the names are checked by the

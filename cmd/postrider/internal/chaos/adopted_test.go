@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -49,7 +50,7 @@ func TestChaos_AdoptedTablesSoak(t *testing.T) {
 				t.Run(fmt.Sprintf("%s/%s/random-%d", database, table.name, n), func(t *testing.T) {
 					t.Parallel()
 					p := p
-					p.seed, p.changes = or(seedFromEnvironment()+uint64(n), 1), !p.sqlite
+					p.seed, p.changes = cmp.Or(seedFromEnvironment()+uint64(n), 1), !p.sqlite
 					newStage(t, p).playRandom()
 				})
 			}

@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"syscall"
@@ -115,7 +116,7 @@ func (s *stage) take() *process {
 	}
 	r := free[s.rng.IntN(len(free))]
 	if s.plan.tail {
-		r = or(tailer(free), r)
+		r = cmp.Or(tailer(free), r)
 	}
 	s.taken[r] = true
 	s.note("it is %s", r.name)

@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -40,7 +41,7 @@ func TestChaos_MariaDB(t *testing.T) {
 	for n := range tier.Scale(2, 10) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()
-			newStage(t, plan{maria: true, changes: true, seed: or(seedFromEnvironment()+uint64(n), 1)}).playRandom()
+			newStage(t, plan{maria: true, changes: true, seed: cmp.Or(seedFromEnvironment()+uint64(n), 1)}).playRandom()
 		})
 	}
 }

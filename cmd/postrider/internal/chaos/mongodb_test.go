@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,7 +43,7 @@ func TestChaos_MongoDBFailovers(t *testing.T) {
 	tier.Soak(t)
 	for n := range tier.Scale(1, 10) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			s := newStage(t, plan{mongoMembers: 3, slowWriters: true, seed: or(seedFromEnvironment()+uint64(n), 1)})
+			s := newStage(t, plan{mongoMembers: 3, slowWriters: true, seed: cmp.Or(seedFromEnvironment()+uint64(n), 1)})
 			s.playRandom(failovers...)
 		})
 	}

@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -28,7 +29,7 @@ func TestChaos_RandomFaults(t *testing.T) {
 	for n := range rounds {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()
-			p := plan{version: versions[n%len(versions)], seed: or(seed+uint64(n), 1), pooled: true, ownProxies: true, changes: true}
+			p := plan{version: versions[n%len(versions)], seed: cmp.Or(seed+uint64(n), 1), pooled: true, ownProxies: true, changes: true}
 			rng := rand.New(rand.NewPCG(p.seed, 2))
 			if n%3 == 0 { // a promotion needs other addresses for the relays
 				p.standby, p.pooled, p.ownProxies = true, false, false

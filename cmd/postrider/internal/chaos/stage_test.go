@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -70,23 +71,15 @@ type plan struct {
 }
 
 func (p plan) withDefaults() plan {
-	p.version = or(p.version, testenv.DefaultPostgres())
-	p.relays = or(p.relays, 4)
-	p.writers = or(p.writers, 6)
-	p.lease = or(p.lease, 2*time.Second)
-	p.publish = or(p.publish, time.Second)
-	p.drain = or(p.drain, 5*time.Second)
-	p.retention = or(p.retention, 24*time.Hour)
-	p.seed = or(p.seed, seedFromEnvironment())
+	p.version = cmp.Or(p.version, testenv.DefaultPostgres())
+	p.relays = cmp.Or(p.relays, 4)
+	p.writers = cmp.Or(p.writers, 6)
+	p.lease = cmp.Or(p.lease, 2*time.Second)
+	p.publish = cmp.Or(p.publish, time.Second)
+	p.drain = cmp.Or(p.drain, 5*time.Second)
+	p.retention = cmp.Or(p.retention, 24*time.Hour)
+	p.seed = cmp.Or(p.seed, seedFromEnvironment())
 	return p
-}
-
-func or[T comparable](v, def T) T {
-	var zero T
-	if v == zero {
-		return def
-	}
-	return v
 }
 
 // stage is a running installation.

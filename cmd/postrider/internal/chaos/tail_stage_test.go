@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/crc32"
@@ -44,7 +45,7 @@ func onEachVersion(t *testing.T, p plan, test func(*stage)) {
 // calm makes a plan whose time-outs do not lapse on a busy machine, so that a duplicate
 // has no excuse. It has one relay by default.
 func calm(p plan) plan {
-	p.relays, p.lease, p.publish, p.drain = or(p.relays, 1), 2*time.Minute, time.Minute, time.Minute
+	p.relays, p.lease, p.publish, p.drain = cmp.Or(p.relays, 1), 2*time.Minute, time.Minute, time.Minute
 	return p
 }
 

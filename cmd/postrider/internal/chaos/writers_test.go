@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -151,7 +152,7 @@ type change struct {
 // transaction changes some accounts and writes events about the changes. One in
 // ten is rolled back, some hold their ids for long before they commit.
 func (w *writer) transaction(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, or(w.stage.plan.transaction, 10*time.Second))
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(w.stage.plan.transaction, 10*time.Second))
 	defer cancel()
 	if w.conn == nil {
 		pg := w.stage.primary.Load()

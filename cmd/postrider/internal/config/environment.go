@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"net/url"
 	"reflect"
 	"regexp"
@@ -91,7 +92,7 @@ func ambientURL(lookup func(string) (string, bool)) (text, from string) {
 // firstProblem says what would be wrong with a database of this URL and of the flags, or "".
 func (s Sources) firstProblem(text string, known Known) string {
 	d := defaults[Database]().WithSchema(s.Schema)
-	d.URL, d.Table, d.Prefix = text, s.Table, orElse(s.Prefix, d.Prefix)
+	d.URL, d.Table, d.Prefix = text, s.Table, cmp.Or(s.Prefix, d.Prefix)
 	trial, problems := &Config{Databases: []Database{d}}, new(Problems)
 	trial.readURLs(Sources{Secrets: s.Secrets}, problems)
 	if trial.checkDatabases(known, problems); len(problems.List) == 0 {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"reflect"
 	"strings"
 
@@ -51,8 +52,8 @@ func (c *Config) overlay(s Sources, known Known, lookup func(string) (string, bo
 			}
 		}
 		*d = d.WithSchema(s.Schema)
-		d.Table = orElse(s.Table, d.Table)
-		d.Prefix = orElse(s.Prefix, d.Prefix)
+		d.Table = cmp.Or(s.Table, d.Table)
+		d.Prefix = cmp.Or(s.Prefix, d.Prefix)
 	}
 }
 
@@ -63,13 +64,6 @@ func firstOf(flag, flagName, variable string, lookup func(string) (string, bool)
 	}
 	value, _ = lookup(variable)
 	return value, variable
-}
-
-func orElse(value, fallback string) string {
-	if value == "" {
-		return fallback
-	}
-	return value
 }
 
 func (c *Config) putBroker(b Broker, problems *Problems) {

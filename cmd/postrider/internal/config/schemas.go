@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -21,8 +22,8 @@ func (d Database) IsHub() bool { return d.Hub != "" && d.Hub == d.Schema }
 // pattern gets its hub, and a schema keeps it if it is one of that pattern.
 func (d Database) WithSchema(schema string) Database {
 	was := d
-	d.Schema = orElse(schema, d.Schema)
-	hub := orElse(d.Hub, defaultHub)
+	d.Schema = cmp.Or(schema, d.Schema)
+	hub := cmp.Or(d.Hub, defaultHub)
 	switch {
 	case d.IsPattern(), was.IsPattern() && (schema == hub || relay.MatchTopic(was.Schema, schema)):
 		d.Hub = hub
