@@ -21,6 +21,7 @@ import (
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -53,25 +54,7 @@ type world struct {
 	keep    time.Duration // the retention of SQLite's history
 	page    *admin.Server
 	headers []string // of each request
-	log     logBuffer
-}
-
-type logBuffer struct {
-	sync.Mutex
-	text string
-}
-
-func (b *logBuffer) Write(line []byte) (int, error) {
-	b.Lock()
-	defer b.Unlock()
-	b.text += string(line)
-	return len(line), nil
-}
-
-func (b *logBuffer) String() string {
-	b.Lock()
-	defer b.Unlock()
-	return b.text
+	log     testutil.Buffer
 }
 
 func ok[T any](v T, err error) func(*world) T {

@@ -50,7 +50,7 @@ func TestConsume_ContinuesWhereTheThirdReleaseStopped(t *testing.T) {
 				return http.StatusOK
 			})
 
-			var log lockedBuffer
+			var log testutil.Buffer
 			old := exec.CommandContext(t.Context(), released, "consume", "--migrate", "--database", billing.url, "--name", "billing", "--from", s.url, "--to", h.url)
 			old.Env, old.Stderr = []string{"POSTRIDER_ADMIN__LISTEN=off"}, &log
 			testutil.Must(t, old.Start())

@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
@@ -129,7 +130,7 @@ func TestDeploy_TheChart(t *testing.T) {
 	text := configMap["data"].(map[string]any)["postrider.yaml"].(string)
 	file := putFile(t, dir, "postrider.yaml", strings.ReplaceAll(text, "/run/secrets/postrider", dir))
 	for _, args := range [][]string{{"config", "check"}, {"migrate", "up", "--database", "@" + filepath.Join(dir, "database-url")}, {"status"}} {
-		var out lockedBuffer // not by program, which sets admin.listen
+		var out testutil.Buffer // not by program, which sets admin.listen
 		if code := run(t.Context(), args, nil, &out, &out, []string{"POSTRIDER_CONFIG=" + file}); code != exitFine {
 			t.Errorf("%v with the chart's configuration: %s", args, out.String())
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/buildid"
 	"github.com/postrider/postrider/internal/test/leaktest"
+	"github.com/postrider/postrider/internal/test/testutil"
 )
 
 // TestMain lets the test binary stand in for the program, so that tests of
@@ -59,7 +60,7 @@ func programWith(t *testing.T, stdin string, env []string, args ...string) resul
 
 func programUntil(ctx context.Context, t *testing.T, stdin string, env []string, args ...string) result {
 	t.Helper()
-	var out, errors lockedBuffer
+	var out, errors testutil.Buffer
 	env = append([]string{"POSTRIDER_ADMIN__LISTEN=127.0.0.1:0"}, env...)
 	code := run(ctx, args, strings.NewReader(stdin), &out, &errors, append(env, sharedHeap))
 	r := result{code, out.String(), errors.String()}

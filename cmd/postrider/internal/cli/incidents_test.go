@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
@@ -23,7 +24,7 @@ type incident struct {
 	t        *testing.T
 	env      []string
 	down     atomic.Bool
-	received lockedBuffer
+	received testutil.Buffer
 	traffic  <-chan time.Time // if set, it paces other events while the test waits for a verdict
 	printed  string
 	commands int

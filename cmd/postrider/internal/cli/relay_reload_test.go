@@ -14,6 +14,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/postrider/postrider/internal/test/testutil"
 )
 
 // reloadable is a relay process with its configuration file.
@@ -31,7 +33,7 @@ func startReloadable(t *testing.T, file string) reloadable {
 func startReloading(t *testing.T, file string, args ...string) reloadable {
 	t.Helper()
 	cmd, stderr := startProcess(t, []string{"POSTRIDER_ADMIN__LISTEN=127.0.0.1:0"}, append(args, "--config", file)...)
-	var log lockedBuffer
+	var log testutil.Buffer
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		for stderr.Scan() {

@@ -20,6 +20,8 @@ import (
 	traces "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/postrider/postrider/internal/test/testutil"
 )
 
 const (
@@ -28,7 +30,7 @@ const (
 )
 
 // collector receives OTLP. It notes each request whole, and a line for each span and sum.
-type collector struct{ lockedBuffer }
+type collector struct{ testutil.Buffer }
 
 func (c *collector) receive(method string, decode func(proto.Message) error) error {
 	var spans traces.ExportTraceServiceRequest
@@ -87,7 +89,7 @@ func (c *collector) listen(t *testing.T) string {
 func startExporting(t *testing.T, endpoint string, env ...string) running {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	var log lockedBuffer
+	var log testutil.Buffer
 	cmd := exec.CommandContext(ctx, os.Args[0], "relay")
 	cmd.Stderr, cmd.Cancel = &log, func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.Env = append([]string{

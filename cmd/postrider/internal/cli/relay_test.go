@@ -18,11 +18,12 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 )
 
 // running is a relay that runs in this process.
 type running struct {
-	errors *lockedBuffer
+	errors *testutil.Buffer
 	stop   func() int // ends it and returns its exit code
 }
 
@@ -34,7 +35,7 @@ func startRelay(t *testing.T, env []string, args ...string) running {
 func startCommand(t *testing.T, env []string, args ...string) running {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	var out, errors lockedBuffer
+	var out, errors testutil.Buffer
 	code := make(chan int, 1)
 	env = append([]string{"POSTRIDER_ADMIN__LISTEN=127.0.0.1:0", "POSTRIDER_RELAY__LEASE=2s", "POSTRIDER_RELAY__PUBLISH_TIMEOUT=1s"}, env...)
 	go func() {

@@ -10,13 +10,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
 // watcher is a tail command that runs in this process.
 type watcher struct {
-	out, errors lockedBuffer
+	out, errors testutil.Buffer
 	stop        func() int
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/cmd/postrider/internal/verify"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
@@ -103,7 +104,7 @@ func TestVerify_CleansUpWhenInterrupted(t *testing.T) {
 	d, dir := newPG(t), t.TempDir()
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
-	var log lockedBuffer
+	var log testutil.Buffer
 	go func() {
 		defer interrupt()
 		for ctx.Err() == nil && !strings.Contains(log.String(), "round 2") {
