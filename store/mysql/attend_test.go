@@ -8,15 +8,16 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/attendtest"
 )
 
 func TestAttend_SurvivesARollbackAndIsRestoredOnANewConnection(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		s := newSetup(t, d, outbox.Names{})
 		one, two := s.open(t), s.open(t)
-		a, b := attending(t, one, "a"), attending(t, two, "b")
+		a, b := attendtest.Join(t, one, "a"), attendtest.Join(t, two, "b")
 		err := one.leaser.transact(t.Context(), "fail", func(ctx context.Context, c *conn) error { return c.query(ctx, beginWrite+"SIGNAL SQLSTATE '45000'") })
-		if absent := absentTo(t, two, b.Fence, a); err == nil || len(absent) != 0 || !a.Attends {
+		if absent := attendtest.Attend(t, two, b.Fence, a); err == nil || len(absent) != 0 || !a.Attends {
 			t.Fatalf("after a rollback (%v): absent %q, %+v", err, absent, a)
 		}
 		for what, end := range map[string]func(){
@@ -26,12 +27,12 @@ func TestAttend_SurvivesARollbackAndIsRestoredOnANewConnection(t *testing.T) {
 			},
 		} {
 			end()
-			eventually(t, what+": a is absent", func() bool { return len(absentTo(t, two, b.Fence, a)) == 1 })
+			eventually(t, what+": a is absent", func() bool { return len(attendtest.Attend(t, two, b.Fence, a)) == 1 })
 			if _, err := one.Attend(t.Context(), a.Fence, nil); errors.Is(err, errors.ErrUnsupported) {
 				t.Errorf("%s: %v", what, err)
 			}
-			absentTo(t, one, a.Fence)
-			if absent := absentTo(t, two, b.Fence, a); len(absent) != 0 || !renewed(t, one, a.Fence).Attends {
+			attendtest.Attend(t, one, a.Fence)
+			if absent := attendtest.Attend(t, two, b.Fence, a); len(absent) != 0 || !attendtest.Renew(t, one, a.Fence).Attends {
 				t.Errorf("%s: not restored; absent: %q", what, absent)
 			}
 		}
@@ -42,9 +43,9 @@ func TestRenew_RaisesTheBeatAfterTheClockSteppedBack(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		s := newSetup(t, d, outbox.Names{})
 		store := s.open(t)
-		a := attending(t, store, "a")
+		a := attendtest.Join(t, store, "a")
 		s.Exec(t, `UPDATE {{relay}} SET beat = beat + 2 * 3600000`)
-		if m := renewed(t, store, a.Fence); m.Beat <= a.Beat+2*3600000 || m.Silent != 0 || !m.Attends {
+		if m := attendtest.Renew(t, store, a.Fence); m.Beat <= a.Beat+2*3600000 || m.Silent != 0 || !m.Attends {
 			t.Errorf("%+v after %+v", m, a)
 		}
 	})
@@ -53,7 +54,7 @@ func TestRenew_RaisesTheBeatAfterTheClockSteppedBack(t *testing.T) {
 func TestJoin_EndsALongSilentRivalAtFirstSight(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		s := newSetup(t, d, outbox.Names{})
-		attending(t, s.open(t), "renewed")
+		attendtest.Join(t, s.open(t), "renewed")
 		s.Exec(t, `UPDATE {{relay}} SET beat = beat - 2 * 120000`)
 		s.Exec(t, `INSERT INTO {{relay}} (instance, epoch, beat, host, version, started_at) VALUES ('joined', 1, 0, '', '', UTC_TIMESTAMP(6) - INTERVAL 2 MINUTE)`)
 		m := relay.Member{Fence: relay.Fence{Instance: "b"}, Claim: relay.ClaimCompeting}
@@ -61,27 +62,4 @@ func TestJoin_EndsALongSilentRivalAtFirstSight(t *testing.T) {
 			t.Errorf("first join: %v", err)
 		}
 	})
-}
-
-// attending joins, attends and renews, and returns the lease row.
-func attending(t *testing.T, s *Store, name string) relay.Member {
-	t.Helper()
-	f, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: name}, Claim: relay.ClaimLanes})
-	must(t, err)
-	absentTo(t, s, f)
-	return renewed(t, s, f)
-}
-
-func absentTo(t *testing.T, s *Store, f relay.Fence, others ...relay.Member) []string {
-	t.Helper()
-	absent, err := s.Attend(t.Context(), f, others)
-	must(t, err)
-	return absent
-}
-
-func renewed(t *testing.T, s *Store, f relay.Fence) relay.Member {
-	t.Helper()
-	members, err := s.Renew(t.Context(), f, nil)
-	must(t, err)
-	return members[0]
 }

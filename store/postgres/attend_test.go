@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/attendtest"
 )
 
 const advisoryLocks = ` FROM pg_locks WHERE locktype = 'advisory' AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`
@@ -17,15 +18,15 @@ func TestAttend_BehindAPoolerOnlyWatches(t *testing.T) {
 	d := newDatabase(t, databaseOption{pooler: &testenv.PgBouncerConfig{PoolMode: "transaction", PoolSize: 2}})
 	s := newSetup(t, option{in: d})
 	pooled, direct := s.open(t), s.open(t, func(c *Config) { c.URL = s.relay })
-	a, b := attending(t, pooled, "a"), attending(t, direct, "b")
+	a, b := attendtest.Join(t, pooled, "a"), attendtest.Join(t, direct, "b")
 	if a.Attends || !b.Attends {
 		t.Errorf("attends behind the pooler: %v, directly: %v", a.Attends, b.Attends)
 	}
-	if absent := absentTo(t, pooled, a.Fence, b); len(absent) != 0 {
+	if absent := attendtest.Attend(t, pooled, a.Fence, b); len(absent) != 0 {
 		t.Errorf("absent: %q", absent)
 	}
 	must(t, direct.Close())
-	eventually(t, "b is absent", func() bool { return len(absentTo(t, pooled, a.Fence, b)) == 1 })
+	eventually(t, "b is absent", func() bool { return len(attendtest.Attend(t, pooled, a.Fence, b)) == 1 })
 	if n := s.Count(t, `SELECT count(*)`+advisoryLocks); n != 0 {
 		t.Errorf("%d advisory locks", n)
 	}
@@ -35,18 +36,18 @@ func TestAttend_IsRestoredAfterItsSessionWasTerminated(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t, option{})
 	one, two := s.open(t), s.open(t)
-	a := attending(t, one, "a")
+	a := attendtest.Join(t, one, "a")
 	s.Exec(t, `SELECT pg_terminate_backend(pid)`+advisoryLocks)
-	b := attending(t, two, "b")
-	eventually(t, "a is absent", func() bool { return len(absentTo(t, two, b.Fence, a)) == 1 })
+	b := attendtest.Join(t, two, "b")
+	eventually(t, "a is absent", func() bool { return len(attendtest.Attend(t, two, b.Fence, a)) == 1 })
 	if _, err := one.Attend(t.Context(), a.Fence, []relay.Member{b}); err == nil || errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("attend over the terminated session: %v", err)
 	}
-	if renewed(t, one, a.Fence).Attends {
+	if attendtest.Renew(t, one, a.Fence).Attends {
 		t.Error("attends without its lock")
 	}
-	absentTo(t, one, a.Fence, b)
-	if absent := absentTo(t, two, b.Fence, a); len(absent) != 0 || !renewed(t, one, a.Fence).Attends {
+	attendtest.Attend(t, one, a.Fence, b)
+	if absent := attendtest.Attend(t, two, b.Fence, a); len(absent) != 0 || !attendtest.Renew(t, one, a.Fence).Attends {
 		t.Errorf("not restored; absent: %q", absent)
 	}
 }
@@ -56,7 +57,7 @@ func TestAttend_LeavesNoLocksOfEndedLeases(t *testing.T) {
 	s := newSetup(t, option{})
 	store := s.open(t)
 	for i := range 10 {
-		m := attending(t, store, fmt.Sprint(i))
+		m := attendtest.Join(t, store, fmt.Sprint(i))
 		// Overlapping calls leave the pool with two connections, here with the holder last in line.
 		leases := store.db.pool.Load().leases
 		holder, err := leases.Acquire(t.Context())
@@ -66,9 +67,9 @@ func TestAttend_LeavesNoLocksOfEndedLeases(t *testing.T) {
 		holder.Release()
 		spare.Release()
 		if i%2 == 0 {
-			absentTo(t, store, m.Fence)
+			attendtest.Attend(t, store, m.Fence)
 		}
-		if n := s.Count(t, `SELECT count(*)`+advisoryLocks); n != 1 || !renewed(t, store, m.Fence).Attends {
+		if n := s.Count(t, `SELECT count(*)`+advisoryLocks); n != 1 || !attendtest.Renew(t, store, m.Fence).Attends {
 			t.Fatalf("lease %d: %d advisory locks, or it does not attend", i, n)
 		}
 		must(t, store.Leave(t.Context(), m.Fence))
@@ -79,10 +80,10 @@ func TestAttend_ASoleRelayNeedsNoRoundTrip(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t, option{})
 	store := s.open(t)
-	a := attending(t, store, "a")
+	a := attendtest.Join(t, store, "a")
 	s.Exec(t, `SELECT pg_terminate_backend(pid)`+advisoryLocks)
 	eventually(t, "the session is gone", func() bool { return s.Count(t, `SELECT count(*)`+advisoryLocks) == 0 })
-	absentTo(t, store, a.Fence) // a statement would fail
+	attendtest.Attend(t, store, a.Fence) // a statement would fail
 }
 
 func TestAttend_IsUnsupportedWithoutTheRightToLock(t *testing.T) {
@@ -92,7 +93,7 @@ func TestAttend_IsUnsupportedWithoutTheRightToLock(t *testing.T) {
 	store := s.open(t)
 	f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
 	must(t, err)
-	if _, err := store.Attend(t.Context(), f, nil); !errors.Is(err, errors.ErrUnsupported) || renewed(t, store, f).Attends {
+	if _, err := store.Attend(t.Context(), f, nil); !errors.Is(err, errors.ErrUnsupported) || attendtest.Renew(t, store, f).Attends {
 		t.Errorf("attend: %v", err)
 	}
 }
@@ -101,9 +102,9 @@ func TestRenew_RaisesTheBeatAfterTheClockSteppedBack(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t, option{})
 	store := s.open(t)
-	a := attending(t, store, "a")
+	a := attendtest.Join(t, store, "a")
 	s.Exec(t, `UPDATE {{relay}} SET beat = beat + 2 * 3600000`)
-	if m := renewed(t, store, a.Fence); m.Beat <= a.Beat+2*3600000 || m.Silent != 0 || !m.Attends {
+	if m := attendtest.Renew(t, store, a.Fence); m.Beat <= a.Beat+2*3600000 || m.Silent != 0 || !m.Attends {
 		t.Errorf("%+v after %+v", m, a)
 	}
 }
@@ -111,36 +112,13 @@ func TestRenew_RaisesTheBeatAfterTheClockSteppedBack(t *testing.T) {
 func TestJoin_EndsALongSilentRivalAtFirstSight(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t, option{})
-	attending(t, s.open(t), "renewed")
+	attendtest.Join(t, s.open(t), "renewed")
 	s.Exec(t, fmt.Sprintf(`UPDATE {{relay}} SET beat = beat - 2 * %d`, (2*time.Minute).Milliseconds()))
 	s.Exec(t, `INSERT INTO {{relay}} (instance, epoch, beat, host, version, started_at) VALUES ('joined', 1, 0, '', '', now() - interval '2 minutes')`)
 	m := relay.Member{Fence: relay.Fence{Instance: "b"}, Claim: relay.ClaimCompeting}
 	if _, err := s.open(t).Join(t.Context(), m); err != nil {
 		t.Errorf("first join: %v", err)
 	}
-}
-
-// attending joins, attends and renews, and returns the lease row.
-func attending(t *testing.T, s *Store, name string) relay.Member {
-	t.Helper()
-	f, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: name}, Claim: relay.ClaimLanes})
-	must(t, err)
-	absentTo(t, s, f)
-	return renewed(t, s, f)
-}
-
-func absentTo(t *testing.T, s *Store, f relay.Fence, others ...relay.Member) []string {
-	t.Helper()
-	absent, err := s.Attend(t.Context(), f, others)
-	must(t, err)
-	return absent
-}
-
-func renewed(t *testing.T, s *Store, f relay.Fence) relay.Member {
-	t.Helper()
-	members, err := s.Renew(t.Context(), f, nil)
-	must(t, err)
-	return members[0]
 }
 
 // A session lock ends with its connection.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/attendtest"
 )
 
 func TestAttend_IsSeenThroughASymbolicLinkAndABorrowedPool(t *testing.T) {
@@ -14,8 +14,8 @@ func TestAttend_IsSeenThroughASymbolicLinkAndABorrowedPool(t *testing.T) {
 	link := filepath.Join(t.TempDir(), "link.db")
 	must(t, os.Symlink(name, link))
 	linked, borrowed := openStore(t, link), openStore(t, name, func(c *Config) { c.URL, c.DB = "", db })
-	a, b := attending(t, linked, "a"), attending(t, borrowed, "b")
-	if absent := append(absentTo(t, linked, a.Fence, b), absentTo(t, borrowed, b.Fence, a)...); len(absent) != 0 || !a.Attends || !b.Attends {
+	a, b := attendtest.Join(t, linked, "a"), attendtest.Join(t, borrowed, "b")
+	if absent := append(attendtest.Attend(t, linked, a.Fence, b), attendtest.Attend(t, borrowed, b.Fence, a)...); len(absent) != 0 || !a.Attends || !b.Attends {
 		t.Errorf("absent %q of %+v and %+v", absent, a, b)
 	}
 	must(t, borrowed.Close())
@@ -27,32 +27,9 @@ func TestAttend_IsSeenThroughASymbolicLinkAndABorrowedPool(t *testing.T) {
 func TestRenew_RaisesTheBeatAfterTheClockSteppedBack(t *testing.T) {
 	t.Parallel()
 	s, db := newStore(t)
-	a := attending(t, s, "a")
+	a := attendtest.Join(t, s, "a")
 	mustExec(t, db, `UPDATE outbox_relay SET beat = beat + 2 * 3600000`)
-	if m := renewed(t, s, a.Fence); m.Beat <= a.Beat+2*3600000 || m.Silent != 0 || !m.Attends {
+	if m := attendtest.Renew(t, s, a.Fence); m.Beat <= a.Beat+2*3600000 || m.Silent != 0 || !m.Attends {
 		t.Errorf("%+v after %+v", m, a)
 	}
-}
-
-// attending joins, attends and renews, and returns the lease row.
-func attending(t *testing.T, s *Store, name string) relay.Member {
-	t.Helper()
-	f, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: name}, Claim: relay.ClaimLanes})
-	must(t, err)
-	absentTo(t, s, f)
-	return renewed(t, s, f)
-}
-
-func absentTo(t *testing.T, s *Store, f relay.Fence, others ...relay.Member) []string {
-	t.Helper()
-	absent, err := s.Attend(t.Context(), f, others)
-	must(t, err)
-	return absent
-}
-
-func renewed(t *testing.T, s *Store, f relay.Fence) relay.Member {
-	t.Helper()
-	members, err := s.Renew(t.Context(), f, nil)
-	must(t, err)
-	return members[0]
 }
