@@ -4,7 +4,6 @@ package testenv
 
 import (
 	"fmt"
-	"net/http"
 	"syscall"
 	"testing"
 	"time"
@@ -57,14 +56,6 @@ func newApicurio(jar string) (*ApicurioServer, error) {
 }
 
 func (a *ApicurioServer) healthy() error {
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: grace}
-	resp, err := client.Get(a.url + "/subjects")
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close() //nolint:errcheck // nothing was written
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("subjects: %s", resp.Status)
-	}
-	return nil
+	_, err := httpGet(a.url + "/subjects")
+	return err
 }

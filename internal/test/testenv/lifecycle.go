@@ -5,6 +5,9 @@ package testenv
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"syscall"
 	"testing"
@@ -114,4 +117,19 @@ func (s *server) check(what string, err error) {
 	if err != nil {
 		s.tb.Fatalf("%s %s: %v", what, s.name, err)
 	}
+}
+
+// httpGet reads a server's page over a new connection. Any status but 200 is an error.
+func httpGet(url string) ([]byte, error) {
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: grace}
+	resp, err := client.Get(url)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close() //nolint:errcheck // nothing was written
+	page, err := io.ReadAll(resp.Body)
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s: %s: %s", url, resp.Status, page)
+	}
+	return page, err
 }

@@ -4,8 +4,6 @@ package testenv
 
 import (
 	_ "embed"
-	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -81,16 +79,8 @@ func newMoto() (*MotoServer, error) {
 }
 
 func (m *MotoServer) healthy() error {
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: grace}
-	resp, err := client.Get(m.url + "/moto-api/")
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close() //nolint:errcheck // nothing was written
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("moto-api: %s", resp.Status)
-	}
-	return nil
+	_, err := httpGet(m.url + "/moto-api/")
+	return err
 }
 
 // findMoto returns the Python that has moto installed.

@@ -4,8 +4,6 @@ package testenv
 
 import (
 	"fmt"
-	"io"
-	"net/http"
 	"net/url"
 	"os/exec"
 	"path/filepath"
@@ -173,22 +171,8 @@ func (n *NATSServer) writeConfig() error {
 // healthy asks the monitoring page, which answers only when JetStream has
 // recovered its streams: the client port opens before that.
 func (n *NATSServer) healthy() error {
-	_, err := n.monitorPage("/healthz")
+	_, err := httpGet(n.MonitorURL() + "/healthz")
 	return err
-}
-
-func (n *NATSServer) monitorPage(path string) ([]byte, error) {
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: grace}
-	resp, err := client.Get(n.MonitorURL() + path)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close() //nolint:errcheck // nothing was written
-	page, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s: %s", path, resp.Status, page)
-	}
-	return page, err
 }
 
 // findBinary also looks where Debian puts servers, which is not on the PATH of

@@ -87,7 +87,7 @@ func (c *NATSCluster) await(t testing.TB, what string, is func(jetStreamReport) 
 				continue
 			}
 			r := jetStreamReport{node: n.name}
-			page, err := n.monitorPage("/jsz?streams=true")
+			page, err := httpGet(n.MonitorURL() + "/jsz?streams=true")
 			if err == nil {
 				err = json.Unmarshal(page, &r)
 			}
