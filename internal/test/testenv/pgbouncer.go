@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -26,10 +25,6 @@ type PgBouncerConfig struct {
 	// PoolSize is the number of server connections per user and database.
 	// Default 5.
 	PoolSize int
-	// MaxPrepared is the number of prepared statements that the pooler follows
-	// per connection. The test is skipped where PgBouncer is older than 1.21,
-	// which follows none. Default 0.
-	MaxPrepared int
 	// Via is the host:port by which the pooler reaches the server, such as that of a [Proxy].
 	Via string
 	// Settings are added to the section pgbouncer of pgbouncer.ini.
@@ -51,9 +46,6 @@ func PgBouncer(t testing.TB, pg *PG, cfg PgBouncerConfig) *Bouncer {
 	if err != nil {
 		tier.Missing(t, "pgbouncer", `run "make deps", or install the package pgbouncer`)
 	}
-	if cfg.MaxPrepared > 0 && !followsPrepared(bin) {
-		t.Skip("SKIPPED: this pgbouncer is older than 1.21 and does not follow prepared statements")
-	}
 	b, err := newBouncer(bin, pg, cfg)
 	if err != nil {
 		t.Fatalf("PgBouncer: %v", err)
@@ -61,15 +53,6 @@ func PgBouncer(t testing.TB, pg *PG, cfg PgBouncerConfig) *Bouncer {
 	b.adopt(t, nil)
 	b.Start()
 	return b
-}
-
-func followsPrepared(bin string) bool {
-	out, err := exec.Command(bin, "--version").Output()
-	var major, minor int
-	if _, errScan := fmt.Sscanf(string(out), "PgBouncer %d.%d", &major, &minor); err != nil || errScan != nil {
-		return false
-	}
-	return major > 1 || minor >= 21
 }
 
 func newBouncer(bin string, pg *PG, cfg PgBouncerConfig) (*Bouncer, error) {
@@ -114,9 +97,6 @@ func newBouncer(bin string, pg *PG, cfg PgBouncerConfig) (*Bouncer, error) {
 	fmt.Fprintf(&s, "pool_mode = %s\ndefault_pool_size = %d\nmax_client_conn = 500\n", cfg.PoolMode, cfg.PoolSize)
 	// A server that is back must be found at once, not after 15 seconds.
 	s.WriteString("server_login_retry = 0.2\n")
-	if cfg.MaxPrepared > 0 {
-		fmt.Fprintf(&s, "max_prepared_statements = %d\n", cfg.MaxPrepared)
-	}
 	for name, value := range cfg.Settings {
 		fmt.Fprintf(&s, "%s = %s\n", name, value)
 	}
