@@ -27,9 +27,9 @@ type AvroSource struct {
 
 // Registry is a schema registry with Confluent's API.
 type Registry struct {
-	URL          string `yaml:"url" secret:"true" doc:"The base URL of its Confluent-compatible API, or several separated by commas."`
+	URL          string `yaml:"url" doc:"The base URL of its Confluent-compatible API, or several separated by commas."`
 	Username     string `yaml:"username" doc:"The user or API key for basic authentication."`
-	Password     string `yaml:"password" secret:"true" doc:"The password or API secret."`
+	Password     string `yaml:"password" doc:"The password or API secret."`
 	PasswordFile string `yaml:"password_file" doc:"A file that holds the password."`
 	TokenFile    string `yaml:"token_file" doc:"A file that holds a bearer token."`
 	TLS          TLS    `yaml:"tls" doc:"The PEM files of the connection."`

@@ -23,9 +23,9 @@ type Config struct {
 // Database is one database with an outbox.
 type Database struct {
 	Name          string   `yaml:"name" default:"default" doc:"A unique name. It appears in metrics, in logs and in the source attribute of messages."`
-	URL           string   `yaml:"url" secret:"true" url:"true" doc:"The database's URL: postgres://…, mysql://… (also for MariaDB), sqlite:FILE, mongodb://…, mongodb+srv://…, or another client's connection string. This or url_file is required."`
+	URL           string   `yaml:"url" url:"true" doc:"The database's URL: postgres://…, mysql://… (also for MariaDB), sqlite:FILE, mongodb://…, mongodb+srv://…, or another client's connection string. This or url_file is required."`
 	URLFile       string   `yaml:"url_file" doc:"A file that holds the URL. It is read again for each new connection."`
-	DirectURL     string   `yaml:"direct_url" secret:"true" url:"true" doc:"PostgreSQL: a URL that bypasses the connection pooler, for LISTEN and tail mode. Default: \"url\"."`
+	DirectURL     string   `yaml:"direct_url" url:"true" doc:"PostgreSQL: a URL that bypasses the connection pooler, for LISTEN and tail mode. Default: \"url\"."`
 	DirectURLFile string   `yaml:"direct_url_file" doc:"A file that holds direct_url. It is read again for each new connection."`
 	AWSIAM        bool     `yaml:"aws_iam" default:"false" doc:"Log in to Amazon RDS or Aurora with an IAM token instead of a password. aws_iam, aws_region and aws_profile also work as URL parameters, and as options of a SQL inbox broker."`
 	AWSRegion     string   `yaml:"aws_region" doc:"With aws_iam: the region of the database. Default: from the host name, else from the environment or the AWS profile."`
@@ -62,10 +62,10 @@ func (d Database) LingerIsSet() bool { return d.lingerSet }
 // Broker is one message broker.
 type Broker struct {
 	Name    string         `yaml:"name" default:"default" doc:"A unique name, by which routes refer to the broker."`
-	URL     string         `yaml:"url" secret:"true" url:"true" doc:"The broker's URL, whose scheme selects the kind of broker. Its query may hold options. This or url_file is required."`
+	URL     string         `yaml:"url" url:"true" doc:"The broker's URL, whose scheme selects the kind of broker. Its query may hold options. This or url_file is required."`
 	URLFile string         `yaml:"url_file" doc:"A file that holds the URL. It is read again for each new connection."`
 	TLS     TLS            `yaml:"tls" doc:"The PEM files of the connection."`
-	Options map[string]any `yaml:"options" secret:"true" doc:"The options of this kind of broker. They override those in the URL's query."`
+	Options map[string]any `yaml:"options" doc:"The options of this kind of broker. They override those in the URL's query."`
 
 	Debezium []Debezium `yaml:"debezium" doc:"Kafka: encodes events as Debezium's outbox event router does. \"import debezium\" writes this setting, and --broker leaves it in place."`
 }

@@ -40,10 +40,10 @@ type Consumer struct {
 
 // Endpoint is a [Broker] without a name.
 type Endpoint struct {
-	URL     string         `yaml:"url" secret:"true" url:"true" doc:"The URL, as for a broker. This or url_file is required."`
+	URL     string         `yaml:"url" url:"true" doc:"The URL, as for a broker. This or url_file is required."`
 	URLFile string         `yaml:"url_file" doc:"A file that holds the URL."`
 	TLS     TLS            `yaml:"tls" doc:"The PEM files of the connection."`
-	Options map[string]any `yaml:"options" secret:"true" doc:"Options, which override those in the URL's query."`
+	Options map[string]any `yaml:"options" doc:"Options, which override those in the URL's query."`
 }
 
 // Broker returns the endpoint as the broker "default".

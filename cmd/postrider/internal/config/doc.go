@@ -9,10 +9,10 @@
 //	yaml     its name
 //	default  its value when nothing is said (text, decoded like any other)
 //	enum     the allowed values, separated by commas
-//	secret   "true": never printed; has a twin with _file behind its name
 //	url      "true": printed without the password and the secret options in it
 //	doc      its description in the JSON Schema and in docs/reference/configuration.md
 //
+// [Config.Redacted] must mask any secret field that has no url tag.
 // Every problem is found at once and carries its path. Values that came from a
 // variable, and values of secret fields, are never quoted in a problem.
 package config

@@ -9,12 +9,12 @@ import (
 
 // field is a field of a configuration struct with what its tags say.
 type field struct {
-	index       int
-	name        string
-	byDefault   string
-	enum        []string
-	secret, url bool
-	doc         string
+	index     int
+	name      string
+	byDefault string
+	enum      []string
+	url       bool
+	doc       string
 }
 
 // fieldsOf reads the tags of a struct, in the order of its fields.
@@ -30,7 +30,6 @@ func fieldsOf(t reflect.Type) []field {
 			name:      tag.Get("yaml"),
 			byDefault: tag.Get("default"),
 			enum:      list(tag.Get("enum")),
-			secret:    tag.Get("secret") == "true",
 			url:       tag.Get("url") == "true",
 			doc:       tag.Get("doc"),
 		})
