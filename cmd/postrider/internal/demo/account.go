@@ -31,7 +31,7 @@ func account(ctx context.Context, s *streamServer, c *consumer, log *writeLog) (
 		}
 	}
 	for id, times := range applied {
-		if _, ok := log.committed[id]; !ok {
+		if !log.committed[id] {
 			a.Invented++
 		} else if times > 1 {
 			a.Invented += times - 1
@@ -75,7 +75,7 @@ func (a *Account) read(ctx context.Context, s *streamServer, log *writeLog) erro
 			continue
 		}
 		seen[id] = true
-		if _, ok := log.committed[id]; !ok {
+		if !log.committed[id] {
 			a.Invented++
 		}
 		var body struct {

@@ -101,7 +101,7 @@ func causeTrouble(ctx context.Context, db *database, w *outbox.Writer, store rel
 
 func keepWriting(ctx context.Context, db *database, w *outbox.Writer) error {
 	for i := 0; pause(ctx) == nil; i++ {
-		if _, err := writeOne(ctx, db, w, outbox.NewID(), accountName(i), true); err != nil {
+		if err := writeOne(ctx, db, w, outbox.NewID(), accountName(i), true); err != nil {
 			return err
 		}
 	}

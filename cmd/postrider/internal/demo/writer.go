@@ -50,16 +50,10 @@ func (d *database) pending(ctx context.Context) (int, error) {
 	return int(report.PendingEvents), err
 }
 
-// writeLog is what the writers know: which events they committed, in the order
-// of their accounts.
+// writeLog is what the writers know: which events they committed.
 type writeLog struct {
-	committed  map[string]change
+	committed  map[string]bool
 	rolledBack int
-}
-
-type change struct {
-	account string
-	version int64
 }
 
 const accounts = 20
@@ -69,48 +63,47 @@ func accountName(i int) string { return fmt.Sprintf("account-%02d", i%accounts) 
 // writeEvents changes accounts and writes an event about each change, in one
 // transaction. Every tenth transaction is rolled back, change and event.
 func writeEvents(ctx context.Context, db *database, n int, log *writeLog) error {
-	log.committed = make(map[string]change, n)
+	log.committed = make(map[string]bool, n)
 	writer, err := outbox.NewWriter(outbox.SQLite, outbox.Config{})
 	if err != nil {
 		return err
 	}
 	for i := range n {
 		id := outbox.NewID()
-		c, err := writeOne(ctx, db, writer, id, accountName(i), i%10 != 9)
-		if err != nil {
+		if err := writeOne(ctx, db, writer, id, accountName(i), i%10 != 9); err != nil {
 			return err
 		}
 		if i%10 == 9 {
 			log.rolledBack++
 			continue
 		}
-		log.committed[id.String()] = c
+		log.committed[id.String()] = true
 	}
 	return nil
 }
 
-func writeOne(ctx context.Context, db *database, w *outbox.Writer, id outbox.ID, account string, commit bool) (change, error) {
-	c := change{account: account}
+func writeOne(ctx context.Context, db *database, w *outbox.Writer, id outbox.ID, account string, commit bool) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
-		return c, err
+		return err
 	}
 	defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
+	var version int64
 	err = tx.QueryRowContext(ctx, `INSERT INTO account VALUES (?, 1)
-		ON CONFLICT (name) DO UPDATE SET version = version + 1 RETURNING version`, account).Scan(&c.version)
+		ON CONFLICT (name) DO UPDATE SET version = version + 1 RETURNING version`, account).Scan(&version)
 	if err != nil {
-		return c, err
+		return err
 	}
-	event, err := outbox.JSON(topic, account, "account.changed", map[string]any{"account": account, "version": c.version})
+	event, err := outbox.JSON(topic, account, "account.changed", map[string]any{"account": account, "version": version})
 	if err != nil {
-		return c, err
+		return err
 	}
-	event.ID, event.SubjectVersion = id, c.version
+	event.ID, event.SubjectVersion = id, version
 	if err := w.Write(ctx, tx, event); err != nil {
-		return c, err
+		return err
 	}
 	if !commit {
-		return c, nil
+		return nil
 	}
-	return c, tx.Commit()
+	return tx.Commit()
 }
