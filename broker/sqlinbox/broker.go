@@ -17,7 +17,6 @@ import (
 // Broker applies events in another database. It implements [relay.Broker] and the
 // optional Queuer, Checker and Follower. Safe for concurrent use.
 type Broker struct {
-	cfg Config
 	target
 	turns  turns
 	closed shutdown.Signal
@@ -59,7 +58,7 @@ type dialect interface {
 // New returns a broker. It does not connect: the first Publish or Check does.
 func New(cfg Config) (*Broker, error) {
 	cfg = cfg.withDefaults()
-	b := &Broker{cfg: cfg, closed: shutdown.New(), journal: &journal{chains: map[chainKey]*chain{}}, makingRoom: make(chan struct{}, 1)}
+	b := &Broker{closed: shutdown.New(), journal: &journal{chains: map[chainKey]*chain{}}, makingRoom: make(chan struct{}, 1)}
 	var err error
 	if b.target, err = cfg.open(); err != nil {
 		return nil, err

@@ -65,7 +65,6 @@ type Migrator interface {
 
 // Migration is one migration and whether it was applied.
 type Migration struct {
-	Version int64
 	Name    string
 	Applied bool
 	// Hidden says that the user lacks the privileges to find out whether it was applied.

@@ -98,10 +98,8 @@ func (db *DB) Close() error {
 type Server struct {
 	// Version is as in "8.0.23".
 	Version string
-	SetName string
 	// Members counts the members that can become the primary or hold data, Arbiters the others.
 	Members, Arbiters int
-	Now               time.Time
 }
 
 // oldestWire is the version of the wire protocol of MongoDB 7.0.
@@ -161,7 +159,7 @@ func (db *DB) Server(ctx context.Context) (Server, error) {
 		Version string `bson:"version"`
 	}
 	err = db.RunCommand(ctx, bson.D{{Key: "buildInfo", Value: 1}}).Decode(&build)
-	return Server{Version: build.Version, SetName: h.SetName, Members: len(h.Hosts) + len(h.Passives), Arbiters: len(h.Arbiters), Now: h.LocalTime}, err
+	return Server{Version: build.Version, Members: len(h.Hosts) + len(h.Passives), Arbiters: len(h.Arbiters)}, err
 }
 
 func (h hello) unfit() error {

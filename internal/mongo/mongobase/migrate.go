@@ -22,7 +22,6 @@ import (
 
 // Migration is one group of collections, and whether all of them are complete.
 type Migration struct {
-	Version int64
 	Name    string
 	Applied bool
 }
@@ -152,7 +151,7 @@ func (db *DB) Status(ctx context.Context) ([]Migration, error) {
 			return nil, Wrap("list the indexes", err)
 		}
 		applied := err == nil && len(catalog.unguarded(m.layouts)) == 0 && (m.version != 1 || format.Version > 0)
-		all = append(all, Migration{m.version, m.name, applied})
+		all = append(all, Migration{m.name, applied})
 	}
 	return all, nil
 }

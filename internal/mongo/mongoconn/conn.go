@@ -184,7 +184,7 @@ func (m migrator) Status(ctx context.Context) ([]dbapi.Migration, error) {
 	found, err := db.Status(ctx)
 	all := make([]dbapi.Migration, len(found))
 	for i, one := range found {
-		all[i] = dbapi.Migration{Version: one.Version, Name: one.Name, Applied: one.Applied}
+		all[i] = dbapi.Migration{Name: one.Name, Applied: one.Applied}
 	}
 	return all, err
 }

@@ -37,8 +37,6 @@ type WebhookRequest struct {
 	Header http.Header
 	// Body is what was sent, byte for byte.
 	Body []byte
-	// At is when the body was complete.
-	At time.Time
 }
 
 // WebhookServer receives webhooks in the test's own process. What it kept survives
@@ -154,7 +152,7 @@ func (s *WebhookServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
-	got := WebhookRequest{Method: r.Method, URI: r.RequestURI, Proto: r.Proto, Header: r.Header, Body: body, At: time.Now()}
+	got := WebhookRequest{Method: r.Method, URI: r.RequestURI, Proto: r.Proto, Header: r.Header, Body: body}
 	status := http.StatusNoContent
 	if s.cfg.Answer != nil {
 		status = s.cfg.Answer(w, got)

@@ -266,7 +266,7 @@ func (m *Migrator) migrations(ctx context.Context, f schema.Catalog) ([]dbapi.Mi
 	for _, s := range p.ListSources() {
 		done := applied[s.Version] || s.Version == schema.InboxVersion && f.HasOurInbox()
 		hidden := !done && s.Version == schema.InboxVersion && m.hidden(ctx, f, "inbox")
-		states = append(states, dbapi.Migration{Version: s.Version, Name: baseName(s.Path), Applied: done, Hidden: hidden})
+		states = append(states, dbapi.Migration{Name: baseName(s.Path), Applied: done, Hidden: hidden})
 	}
 	return states, nil
 }
