@@ -139,7 +139,7 @@ func (c *Client) next(ctx context.Context, limit int) error {
 	select {
 	case m, ok := <-c.batch.Messages():
 		if !ok {
-			return c.endOfBatch(ctx)
+			return c.endOfBatch()
 		}
 		c.take(m)
 	case <-ctx.Done():
@@ -149,7 +149,7 @@ func (c *Client) next(ctx context.Context, limit int) error {
 		select {
 		case m, ok := <-c.batch.Messages():
 			if !ok {
-				return c.endOfBatch(ctx)
+				return c.endOfBatch()
 			}
 			c.take(m)
 		default:
@@ -159,7 +159,7 @@ func (c *Client) next(ctx context.Context, limit int) error {
 	return nil
 }
 
-func (c *Client) endOfBatch(ctx context.Context) error {
+func (c *Client) endOfBatch() error {
 	err := c.batch.Error()
 	c.batch = nil
 	if errors.Is(err, jetstream.ErrPinIDMismatch) {

@@ -123,7 +123,7 @@ func (fe *fetcher) fetchBy(ctx context.Context, q relay.FetchQuery, open *opened
 	if err := fe.db.poll(ctx, settingsOf(q, form), list...); err != nil {
 		return &fetchReader{}, wrap("fetch", fe.catalog.blameColumn(ctx, err))
 	}
-	if err := reader.finish(fe.db, q); err != nil {
+	if err := reader.finish(fe.db); err != nil {
 		return &fetchReader{}, wrap("fetch", err)
 	}
 	if q.Floors != nil && !fe.proof.Check(proven, observed) {
@@ -402,7 +402,7 @@ func (st *fetchStatusRow) controls() (paused []relay.Control) {
 	return paused
 }
 
-func (f *fetchReader) finish(db *client, q relay.FetchQuery) error {
+func (f *fetchReader) finish(db *client) error {
 	var st fetchStatusRow
 	if err := json.Unmarshal(f.status, &st); err != nil {
 		return fmt.Errorf("status: %w", errResult)

@@ -158,7 +158,7 @@ func (s *Schemas) glance(ctx context.Context, r *round) error {
 	if err := s.hub.db.run(ctx, fetchSettings, status, s.readNotes(noted, true)); err != nil {
 		return err
 	}
-	if err := reader.finish(s.hub.db, r.query); err != nil {
+	if err := reader.finish(s.hub.db); err != nil {
 		return err
 	}
 	if err := s.meet(ctx, noted); err != nil {

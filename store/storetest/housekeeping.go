@@ -25,7 +25,8 @@ var scheduledCases = []testcase{
 	{"an event available in the past is an ordinary one", func(t *testing.T, d *desk) {
 		r := event("t", "k", 1)
 		r.Available = time.Now().Add(-time.Hour)
-		same(t, "rows", d.fetchAfter(t, d.write(t, r)), []relay.Row{r})
+		d.write(t, r)
+		same(t, "rows", d.fetch(t, relay.FetchQuery{}).Rows, []relay.Row{r})
 	}},
 	{"rows that fell due are promoted in (available_at, id) order, with a new id", func(t *testing.T, d *desk) {
 		rows := d.schedule(t, 300, 100, 200, 100)
@@ -58,12 +59,6 @@ var scheduledCases = []testcase{
 			t.Errorf("missed %d", out.Missed)
 		}
 	}},
-}
-
-// fetchAfter fetches what was written before.
-func (d *desk) fetchAfter(t testing.TB, _ []relay.Row) []relay.Row {
-	t.Helper()
-	return d.fetch(t, relay.FetchQuery{}).Rows
 }
 
 // keepAll keeps house until there is nothing to do.

@@ -66,7 +66,7 @@ func (d Drain) Run(ctx context.Context, e *Env) (DrainResult, error) {
 	if res, err = d.drain(ctx, e, broker); err != nil {
 		return res, err
 	}
-	if err := d.checkHeld(ctx, e); err != nil {
+	if err := d.checkHeld(ctx); err != nil {
 		return res, err
 	}
 	res.RawPerSecond = perSecond(d.Events, raw)
@@ -210,7 +210,7 @@ func (d Drain) hold(ctx context.Context, e *Env) error {
 }
 
 // checkHeld fails if the relay has released held events, which it would count as the backlog's.
-func (d Drain) checkHeld(ctx context.Context, e *Env) error {
+func (d Drain) checkHeld(ctx context.Context) error {
 	if d.Held == 0 {
 		return nil
 	}
