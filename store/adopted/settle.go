@@ -253,11 +253,7 @@ func (w *settlement) find(ref relay.Ref) (named *settledRow) {
 }
 
 func refsOf(rows []*settledRow) []relay.Ref {
-	refs := make([]relay.Ref, len(rows))
-	for i, r := range rows {
-		refs[i] = r.Ref
-	}
-	return refs
+	return xslices.Map(rows, func(r *settledRow) relay.Ref { return r.Ref })
 }
 
 func foundOf(rows []*settledRow) []*query.Row {
