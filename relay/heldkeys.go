@@ -145,12 +145,16 @@ func behind(it *item) Mark { return Mark{Ref: it.row.Ref, Held: HeldBehind, Keep
 func (h *heldKeys) settleFirst(rows []*item, v verdict) {
 	head, q := rows[0], rows[0].queue
 	if q.key.Key == "" {
-		h.settler.add(head, v, h.poller.fetchSoon)
+		h.settler.add(head, v, h.poller.fetchWithinBudget)
 		return
 	}
 	k, committed := h.decide(q.key)
 	k.wantRead = k.wantRead || q.held
-	h.settler.add(head, v, func() { committed(); h.poller.fetchSoon() })
+	fetch := h.poller.fetchWithinBudget
+	if len(rows) > 1 || len(q.waiting) > 0 { // the key has a backlog
+		fetch = h.poller.fetchSoon
+	}
+	h.settler.add(head, v, func() { committed(); fetch() })
 	h.buffer.drop(q, rows[1:])
 }
 
@@ -309,6 +313,6 @@ func (h *heldKeys) take(k *heldKey, r *KeyRead) {
 	case more:
 		h.readLater(k, rereadAfter)
 	case r.Open:
-		h.poller.fetchSoon()
+		h.poller.fetchWithinBudget()
 	}
 }

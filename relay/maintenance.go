@@ -50,7 +50,7 @@ func (m *maintenance) step(now time.Time) {
 			n, err := m.db.Store.Promote(ctx, promoteRows)
 			return func() {
 				m.changes.note()
-				m.poller.fetchSoon()
+				m.poller.fetchWithinBudget()
 				m.promote = n == promoteRows
 			}, err
 		})

@@ -23,6 +23,7 @@ type poller struct {
 	arrivals arrivals // of the whole outbox, estimated from this relay's part
 
 	soon      bool // fetch as soon as the buffer has room
+	budgeted  bool // with soon: and the read budget allows it
 	backlog   bool // the last fetch was full
 	notified  bool
 	answering bool // the last fetch followed a notification
@@ -60,8 +61,14 @@ func (p *poller) reset() {
 	p.doorbell.wake()
 }
 
-func (p *poller) fetchSoon()          { p.soon = true }
+func (p *poller) fetchSoon()          { p.soon, p.budgeted = true, false }
 func (p *poller) fetchBy(t time.Time) { p.nextFetch = earliest(p.nextFetch, t) }
+
+// fetchWithinBudget is fetchSoon for causes that can recur with every fetch.
+func (p *poller) fetchWithinBudget() { p.soon, p.budgeted = true, !p.urgent() }
+
+// urgent reports whether the next fetch waits for nothing but room in the buffer.
+func (p *poller) urgent() bool { return p.soon && !p.budgeted }
 
 // listen keeps a connection for notifications until ctx ends, and then closes the returned channel.
 func (p *poller) listen(ctx context.Context) <-chan struct{} {
@@ -82,7 +89,7 @@ func (p *poller) keepArmed(now time.Time) {
 // due reports whether a fetch is due. If it is not, the loop wakes when it is. A sleeping relay
 // answers a notification at once and pays afterwards, because writers notify until it does.
 func (p *poller) due(now time.Time) bool {
-	return p.soon || p.notified && p.doorbell.asleep || (p.notified || p.loop.reached(p.nextFetch, now)) && p.budget.allows(now)
+	return p.urgent() || p.notified && p.doorbell.asleep || (p.soon || p.notified || p.loop.reached(p.nextFetch, now)) && p.budget.allows(now)
 }
 
 // beginFetch completes the query of a fetch that is about to be sent.
@@ -135,7 +142,7 @@ func (p *poller) fetched(v *view, f Fetched, taken int, dropped bool, now time.T
 	}
 	switch {
 	case p.backlog:
-		p.soon = true
+		p.fetchSoon()
 	case spacing > 0 && !dropped:
 		p.delay = max(spacing-now.Sub(v.sent), firstDelay)
 	case taken > 0:

@@ -200,7 +200,7 @@ func (p *pump) settle(now time.Time) bool {
 	p.settler.step(now, traffic{
 		rate:    p.poller.arrivals.rate(now),
 		busy:    len(p.dispatcher.inFlight) > 0 || p.changes.reading(),
-		awaited: p.loop.stopping || p.loop.once || p.poller.soon || p.slowStart.active() || len(p.heldKeys.keys) > 0,
+		awaited: p.loop.stopping || p.loop.once || p.poller.urgent() || p.slowStart.active() || len(p.heldKeys.keys) > 0,
 	})
 	return p.settler.idle()
 }

@@ -73,8 +73,10 @@ func (s *streamPacer) attach(source Stream) {
 // nextRead returns when the stream or the table must be read.
 func (s *streamPacer) nextRead(failing bool, now time.Time) time.Time {
 	switch p := s.poller; {
-	case p.soon:
+	case p.urgent():
 		return now
+	case p.soon:
+		return p.budget.spent.Next()
 	case failing: // notifications must not undo the back-off
 		return p.nextFetch
 	case s.more && s.changes.inStep:
