@@ -123,8 +123,9 @@ func (f *floors) suspend() { f.inUse = false }
 
 func (f *floors) reset() { *f = floors{} }
 
-// request returns the query for new floors, and the function that takes its result.
-func (f *floors) request(lanes *Lanes, now time.Time) (FloorQuery, func(lowest map[string]RowID, upTo RowID)) {
+// request returns the query for new floors, and the function that takes its result. The relays of
+// an outbox share the time for these queries.
+func (f *floors) request(lanes *Lanes, relays int, now time.Time) (FloorQuery, func(lowest map[string]RowID, upTo RowID)) {
 	f.nextAsk, f.busyAsk, f.rows = now.Add(floorEvery), now.Add(floorEvery), 0
 	gained := f.lanes
 	q := FloorQuery{Seen: f.seen, Lanes: lanes}
@@ -136,10 +137,10 @@ func (f *floors) request(lanes *Lanes, now time.Time) (FloorQuery, func(lowest m
 			return
 		}
 		f.proven = time.Now()
-		took := f.proven.Sub(now)
-		f.busyAsk = now.Add(max(busyFloorEvery, scanRest*took))
+		rest := scanRest * time.Duration(relays) * f.proven.Sub(now)
+		f.busyAsk = now.Add(max(busyFloorEvery, rest))
 		if q.Floors == nil {
-			f.rescan = now.Add(max(floorEvery, scanRest*took))
+			f.rescan = now.Add(max(floorEvery, rest))
 		}
 		if !f.inUse {
 			f.life = min(max(2*f.life, firstLife), longestLife)

@@ -285,7 +285,7 @@ func TestFloors_BeginForASlowServerAndNotForASlowNetwork(t *testing.T) {
 		for _, linger := range []time.Duration{0, relay.NoLinger} {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, memory.ServerConfig{})
-				store := distant{dear{w.db.Connect(), cost, 20 * time.Millisecond, new(atomic.Int64)}, new(atomic.Int64)}
+				store := distant{dear{w.db.Connect(), cost, 20 * time.Millisecond, 0, new(atomic.Int64)}, new(atomic.Int64)}
 				stop := w.start(w.relay(func(c *relay.Config) { c.Databases[0].Store, c.Databases[0].Linger = store, linger }))
 				time.Sleep(10 * time.Second) // an idle relay must know the network too
 				for range 50 {

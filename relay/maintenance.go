@@ -101,7 +101,7 @@ func (m *maintenance) stepFloors(now time.Time) {
 	if !ok || !m.floors.slow || !m.loop.reached(m.floors.nextAsk, now) {
 		return
 	}
-	q, proven := m.floors.request(m.membership.lanesToFetch(), now)
+	q, proven := m.floors.request(m.membership.lanesToFetch(), m.poller.budget.relays(), now)
 	m.run(func(ctx context.Context) (func(), error) {
 		lowest, upTo, err := store.Floors(ctx, q)
 		return func() { proven(lowest, upTo) }, err

@@ -39,7 +39,7 @@ const (
 	firstDelay = 500 * time.Microsecond
 	// busyDelay is the longest time between the fetches of a busy relay without a linger time.
 	busyDelay = 4 * time.Millisecond
-	// fullEvery is the time between two full fetches while rows arrive steadily. Up to three relays share that rate.
+	// fullEvery is the least time between two full fetches while rows arrive steadily. Up to three relays share that rate.
 	fullEvery = 100 * time.Millisecond
 	peekRows  = 256
 	// From manyDue due keys on, the next retries gather for a full fetch instead of causing one each.
@@ -109,7 +109,7 @@ func (p *poller) beginFetch(q *FetchQuery, now time.Time) {
 // much. A peek is enough while rows arrive steadily, and right after a notification.
 // Notifications that keep coming do not put off a full fetch for more than poll_interval.
 func (p *poller) beginQuery(q *FetchQuery, now time.Time) {
-	steady := q.Arm == 0 && now.Sub(p.lastFull) < fullEvery*time.Duration(min(p.budget.relays(), 3)) && (p.dueAt.IsZero() || now.Before(p.dueAt))
+	steady := q.Arm == 0 && now.Sub(p.lastFull) < p.budget.fullSpacing() && (p.dueAt.IsZero() || now.Before(p.dueAt))
 	woken := p.notified && (p.doorbell.asleep || now.Sub(p.lastFull) < p.db.PollInterval)
 	if !p.loop.once && !p.soon && (woken || steady) {
 		q.Peek, q.Arm, q.Rows = true, 0, min(q.Rows, peekRows)
@@ -138,7 +138,7 @@ func (p *poller) fetched(v *view, f Fetched, taken int, dropped bool, now time.T
 	spacing := p.spacing(now)
 	p.backlog = f.More && taken > 0
 	if discarded := dropped && taken == 0; !p.backlog && !discarded { // its rows have waited once already
-		p.budget.charge(f, v.sent, now)
+		p.budget.charge(f, v.query.Peek, v.sent, now)
 	}
 	switch {
 	case p.backlog:

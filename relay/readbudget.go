@@ -50,7 +50,13 @@ func (b *readBudget) reset() { *b = readBudget{env: b.env, membership: b.members
 // allows reports whether a fetch may be sent. If not, the loop wakes when it may.
 func (b *readBudget) allows(now time.Time) bool { return b.loop.reached(b.spent.Next(), now) }
 
-func (b *readBudget) charge(f Fetched, sent, now time.Time) {
+// fullSpacing is the time between two full fetches while rows arrive steadily.
+func (b *readBudget) fullSpacing() time.Duration {
+	relays := b.relays()
+	return max(fullEvery*time.Duration(min(relays, 3)), min(b.spent.FullEvery(relays), b.db.PollInterval))
+}
+
+func (b *readBudget) charge(f Fetched, peek bool, sent, now time.Time) {
 	if b.loop.once || b.db.Linger == NoLinger {
 		return
 	}
@@ -66,7 +72,7 @@ func (b *readBudget) charge(f Fetched, sent, now time.Time) {
 	if b.db.Linger > 0 {
 		limit = earliest(limit, sent.Add(b.db.Linger))
 	}
-	b.spent.Charge(sent, max(took, 0), b.relays(), limit)
+	b.spent.Charge(sent, max(took, 0), peek, b.relays(), limit)
 	if pinger, ok := b.db.Store.(Pinger); ok && len(f.Rows) > 0 && !now.Before(b.nextPing) {
 		b.nextPing = now.Add(pingEvery)
 		b.ping(pinger, b.spent.SetNetwork)

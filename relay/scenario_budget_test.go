@@ -16,12 +16,17 @@ import (
 type dear struct {
 	*memory.Store
 	cost, roundTrip time.Duration
+	full            time.Duration // on top of cost, unless the fetch is a peek
 	busy            *atomic.Int64
 }
 
 func (d dear) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
-	defer time.Sleep(d.cost + 2*d.roundTrip) // a statement takes its snapshot first
-	d.busy.Add(int64(d.cost))
+	cost := d.cost
+	if !q.Peek {
+		cost += d.full
+	}
+	defer time.Sleep(cost + 2*d.roundTrip) // a statement takes its snapshot first
+	d.busy.Add(int64(cost))
 	return d.Store.Fetch(ctx, q)
 }
 
@@ -35,12 +40,13 @@ func TestBudget_BoundsTheLoadOfAllRelays(t *testing.T) {
 	const ms, eighth = time.Millisecond, 0.135 // the rows' own time comes on top
 	// A relay that was woken for another's row pays for two fetches before its next.
 	for name, c := range map[string]struct {
-		relays, rate                  int
-		cost, roundTrip, linger, wait time.Duration
-		share                         float64
+		relays, rate                        int
+		cost, full, roundTrip, linger, wait time.Duration
+		share                               float64
 	}{
 		"cheap fetches":        {relays: 1, rate: 500, cost: ms / 2, share: eighth, wait: 8 * ms},
 		"dear fetches":         {relays: 1, rate: 500, cost: 10 * ms, share: eighth, wait: 90 * ms},
+		"dear full fetches":    {relays: 1, rate: 500, cost: ms / 4, full: 20 * ms, share: eighth, wait: 45 * ms},
 		"few events":           {relays: 1, rate: 20, cost: 10 * ms, share: eighth, wait: 90 * ms},
 		"three relays":         {relays: 3, rate: 500, cost: 2 * ms, share: eighth, wait: 100 * ms},
 		"three cheap relays":   {relays: 3, rate: 500, cost: ms / 4, share: 0.05, wait: 25 * ms},
@@ -55,7 +61,7 @@ func TestBudget_BoundsTheLoadOfAllRelays(t *testing.T) {
 				w, busy := newWorld(t, memory.ServerConfig{}), new(atomic.Int64)
 				for range c.relays {
 					w.node(nil, func(cfg *relay.Config) {
-						cfg.Databases[0].Store, cfg.Databases[0].Linger = dear{w.db.Connect(), c.cost, c.roundTrip, busy}, c.linger
+						cfg.Databases[0].Store, cfg.Databases[0].Linger = dear{w.db.Connect(), c.cost, c.roundTrip, c.full, busy}, c.linger
 					})
 				}
 				time.Sleep(15 * time.Second)
@@ -80,13 +86,50 @@ func TestBudget_BoundsTheLoadOfAllRelays(t *testing.T) {
 	}
 }
 
+func TestBudget_HoldsForEventsThatAskForAnotherFetch(t *testing.T) {
+	t.Parallel()
+	for name, write := range map[string]func(*world, string){
+		"scheduled": func(w *world, key string) {
+			w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: key}, Payload: []byte(key), Available: time.Now().Add(200 * time.Millisecond)})
+		},
+		"dead letters": func(w *world, key string) {
+			w.put("orders", key, key)
+			w.put("expiring", key, key)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				w, busy := newWorld(t, memory.ServerConfig{}), new(atomic.Int64)
+				w.node(nil, func(cfg *relay.Config) {
+					cfg.Databases[0].Store = dear{Store: w.db.Connect(), cost: 5 * time.Millisecond, busy: busy}
+					expiring := cfg.Routes[0]
+					expiring.Topic, expiring.ExpireAfter = "expiring", time.Millisecond
+					cfg.Routes = append([]relay.Route{expiring}, cfg.Routes...)
+				})
+				for i := range 3000 {
+					if i == 1000 {
+						busy.Store(0)
+					}
+					write(w, fmt.Sprint(i))
+					time.Sleep(2 * time.Millisecond)
+				}
+				if share := time.Duration(busy.Load()).Seconds() / 4; share > 0.135 {
+					t.Errorf("the database was busy for %.3f of the time", share)
+				}
+				w.drained(time.Second)
+			})
+		})
+	}
+}
+
 func TestBudget_DoesNotSlowABacklog(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const cost, fetches = 50 * time.Millisecond, 40
 		w := newWorld(t, memory.ServerConfig{})
 		w.node(nil, func(cfg *relay.Config) {
-			cfg.Databases[0].Store, cfg.Databases[0].Batch = dear{w.db.Connect(), cost, 0, new(atomic.Int64)}, 50
+			cfg.Databases[0].Store, cfg.Databases[0].Batch = dear{w.db.Connect(), cost, 0, 0, new(atomic.Int64)}, 50
 		})
 		w.put("orders", "", "measures the network")
 		time.Sleep(10 * time.Second)

@@ -10,17 +10,22 @@ import (
 // Budget keeps the fetches of an outbox's relays to an eighth of the time of one database
 // connection. Each relay keeps to an equal part of that, so they need not talk to each other.
 //
-// It is a token bucket. A fetch is charged the median time of the latest fetches, so that a
-// single stall delays nothing, less its time in the network.
+// It is a token bucket. A fetch is charged the median time of the latest fetches of its kind, so
+// that a single stall delays nothing, less its time in the network.
 type Budget struct {
-	latest  [9]time.Duration
-	fetches int
-	fastest time.Duration
+	peeks, full timings
+	fastest     time.Duration
 
 	network  time.Duration
 	measured bool
 
 	paidAt time.Time
+}
+
+// timings are the durations of the latest fetches.
+type timings struct {
+	latest [9]time.Duration
+	count  int
 }
 
 // budgetSaved is how long an idle relay saves its budget, so that it can fetch a few times at once.
@@ -31,25 +36,35 @@ const budgetSaved = 250 * time.Millisecond
 func (b *Budget) SetNetwork(d time.Duration) { b.network, b.measured = d, true }
 
 // Charge books a fetch of one of several relays. The next fetch waits until limit at the latest.
-func (b *Budget) Charge(sent time.Time, took time.Duration, relays int, limit time.Time) {
-	if b.fetches == 0 || took < b.fastest {
+func (b *Budget) Charge(sent time.Time, took time.Duration, peek bool, relays int, limit time.Time) {
+	if b.peeks.count+b.full.count == 0 || took < b.fastest {
 		b.fastest = took
 	}
-	b.latest[b.fetches%len(b.latest)] = took
-	b.fetches++
-	sorted, network := b.latest, b.fastest
-	slices.Sort(sorted[:])
-	if b.measured {
-		network = b.network
+	kind := &b.full
+	if peek {
+		kind = &b.peeks
 	}
-	cost := max(sorted[len(sorted)/2]-network, 0)
+	kind.latest[kind.count%len(kind.latest)] = took
+	kind.count++
 	if saved := sent.Add(-budgetSaved); b.paidAt.Before(saved) {
 		b.paidAt = saved
 	}
-	if b.paidAt = b.paidAt.Add(pace.Budget(cost, relays)); b.paidAt.After(limit) {
+	if b.paidAt = b.paidAt.Add(pace.Budget(b.cost(*kind), relays)); b.paidAt.After(limit) {
 		b.paidAt = limit
 	}
 }
+
+func (b *Budget) cost(t timings) time.Duration {
+	network := b.fastest
+	if b.measured {
+		network = b.network
+	}
+	slices.Sort(t.latest[:])
+	return max(t.latest[len(t.latest)/2]-network, 0)
+}
+
+// FullEvery returns the time between full fetches that leaves three quarters of the budget to peeks.
+func (b *Budget) FullEvery(relays int) time.Duration { return 4 * pace.Budget(b.cost(b.full), relays) }
 
 // Next returns the earliest time for the next fetch.
 func (b *Budget) Next() time.Time { return b.paidAt }
