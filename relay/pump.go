@@ -207,6 +207,6 @@ func (p *pump) settle(now time.Time) bool {
 
 func (p *pump) shutDown() {
 	if !p.loop.shutDown(p.settle) {
-		p.log.Warn("stopped with calls on their way", "calls", len(p.dispatcher.inFlight))
+		p.log.Warn("stopped with calls in flight", "calls", len(p.dispatcher.inFlight))
 	}
 }
