@@ -45,11 +45,3 @@ func (a *arrivals) rate(now time.Time) (sum int) {
 func (a *arrivals) busy(now time.Time) bool {
 	return now.Sub(a.last) < quietTime && a.rate(now) >= quietRows
 }
-
-// spacing returns the time from one read to the next, or 0 if reads need not be spaced.
-func (a *arrivals) spacing(linger time.Duration, now time.Time) time.Duration {
-	if linger <= 0 || !a.busy(now) {
-		return 0
-	}
-	return pace.Gather(linger, a.rate(now))
-}

@@ -155,7 +155,7 @@ func (p *poller) fetched(v *view, f Fetched, taken int, dropped bool, now time.T
 	case p.expectsRow(now):
 		p.delay = max(p.gatherDelay(now)/2-now.Sub(v.sent), 0)
 	case p.answering && p.budget.relays() > 1: // the row was another relay's, which may stay awake and not arm again
-		p.delay = min(max(min(p.budget.linger(), pace.Linger(1))-now.Sub(v.sent), firstDelay), p.db.PollInterval)
+		p.delay = min(max(min(p.budget.linger(), pace.Linger)-now.Sub(v.sent), firstDelay), p.db.PollInterval)
 	default:
 		p.delay = min(max(2*p.delay, firstDelay), p.db.PollInterval)
 	}
@@ -206,10 +206,10 @@ func (p *poller) waitForSweep() {
 
 // spacing is the time between two reads that the linger time asks for now, or 0.
 func (p *poller) spacing(now time.Time) time.Duration {
-	if p.loop.once {
+	if p.loop.once || !p.arrivals.busy(now) {
 		return 0
 	}
-	return min(p.arrivals.spacing(p.budget.linger(), now), p.db.PollInterval)
+	return min(p.budget.gather(p.arrivals.rate(now)), p.db.PollInterval)
 }
 
 // gatherDelay is the delay after a fetch that brought rows, where reads are not spaced. It is

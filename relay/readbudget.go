@@ -39,9 +39,18 @@ func (b *readBudget) relays() (n int) {
 	return max(n, 1)
 }
 
-// linger is the longest time that rows gather because of their rate.
+// linger paces the settlements. By default, several relays settle half as often each. Any longer,
+// and passing each other's unsettled rows would cost their fetches more than the commits save.
 func (b *readBudget) linger() time.Duration {
-	return orDefault(b.db.Linger, pace.Linger(b.relays()))
+	return orDefault(b.db.Linger, pace.Linger*time.Duration(min(b.relays(), 2)))
+}
+
+// gather is the time between the reads of a busy relay whose outbox gets so many rows a second.
+func (b *readBudget) gather(rows int) time.Duration {
+	if b.db.Linger == 0 {
+		return pace.DefaultGather(b.relays(), rows)
+	}
+	return pace.Gather(max(b.db.Linger, 0), rows)
 }
 
 // reset forgets the costs, which another server does not share.

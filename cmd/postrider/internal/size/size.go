@@ -104,7 +104,7 @@ func (l Load) eventsIn(d time.Duration) float64 { return l.Rate * d.Seconds() }
 
 // spacing assumes the default linger time.
 func (l Load) spacing() time.Duration {
-	gather := pace.Gather(pace.Linger(l.Relays), int(l.Rate))
+	gather := pace.DefaultGather(l.Relays, int(l.Rate))
 	return min(max(gather, pace.Budget(l.Fetch, l.Relays)), l.Interval)
 }
 
