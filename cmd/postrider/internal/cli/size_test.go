@@ -22,6 +22,7 @@ func TestSize_FollowsTheLingerTimeAndTheReadBudget(t *testing.T) {
 	contains(t, must(t, nil, "size", "--rate", "2000"), "at most every 25 ms", "after 13.5 ms")
 	contains(t, must(t, nil, "size", "--rate", "1000", "--relays", "3"), "at most every 62.5 ms")
 	contains(t, must(t, nil, "size", "--relays", "3", "--fetch", "2ms"), "at most every 48 ms", "after 26 ms")
+	contains(t, must(t, nil, "size", "--fetch", "2s", "--json"), `"worst_latency_seconds": 4,`)
 	contains(t, must(t, nil, "size", "--fetch", "25ms", "--json"), `"fetch_spacing_seconds": 0.2,`, `"worst_latency_seconds": 0.25,`)
 	contains(t, must(t, nil, "size", "--fetch", "1s"), "at most every 500 ms")
 }

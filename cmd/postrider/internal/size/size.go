@@ -79,6 +79,7 @@ func (l Load) Estimate() (Estimate, error) {
 	case l.Fetch <= 0 || l.Fetch > time.Hour:
 		return Estimate{}, errors.New("--fetch must be above 0 and at most 1h")
 	}
+	l.Publish = max(l.Publish, l.Fetch) // a batch includes its fetch
 	row := float64(l.Row)
 	e := Estimate{
 		Interval:          l.pace(max(l.Interval, l.Publish)),
@@ -123,7 +124,7 @@ func (l Load) pace(period time.Duration) Pace {
 func Print(out io.Writer, l Load, e Estimate) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	outage := span(l.Outage.Seconds())
-	fmt.Fprintf(w, "%s events/s of %s; a batch of %s takes %s\n\n", humanize.Commaf(l.Rate), bytes(float64(l.Row)), count(float64(l.Batch)), span(l.Publish.Seconds()))
+	fmt.Fprintf(w, "%s events/s of %s; a batch of %s takes %s\n\n", humanize.Commaf(l.Rate), bytes(float64(l.Row)), count(float64(l.Batch)), span(max(l.Publish, l.Fetch).Seconds()))
 
 	fmt.Fprintf(w, "\tone batch every %s\tcontinuous fetching\n", span(l.Interval.Seconds()))
 	both := func(name string, of func(Pace) string) {
