@@ -16,6 +16,10 @@ import (
 // maxDue bounds the due retries that one fetch looks at.
 const maxDue = 256
 
+// rowTime is what each event adds to a fetch. Besides its document, the server reads the oplog's
+// entries of its insert and its settlement for the floors.
+const rowTime = 50 * time.Microsecond
+
 // Fetch implements relay.Store. It writes only to block a malformed document.
 func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (out relay.Fetched, err error) {
 	if q.Arm > 0 { // before the snapshot, or an insert between the two would not ring
@@ -53,7 +57,7 @@ func (f *fetch) run(ctx context.Context, p *pace, fl *floorer) error {
 	if err != nil {
 		return err
 	}
-	f.out = relay.Fetched{Server: o.format.Outbox.Hex(), Now: o.now, Paused: o.paused, Probed: o.probed}
+	f.out = relay.Fetched{Server: o.format.Outbox.Hex(), Now: o.now, Paused: o.paused, Probed: o.probed, PerRow: rowTime}
 	turn := p.after.Load()
 	f.out.Rows, f.out.More, err = scanLanes(ctx, f.db, f.q, p, likely)
 	if err == nil && likely != nil {
