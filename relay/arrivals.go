@@ -18,6 +18,8 @@ type arrivals struct {
 	rows  [10]int // by tenth of a second
 	tenth int64
 	last  time.Time
+	// unseenUntil ends the read budget's wait after the last row. That wait is no sign of quiet.
+	unseenUntil time.Time
 }
 
 func (a *arrivals) add(rows int, now time.Time) {
@@ -43,5 +45,5 @@ func (a *arrivals) rate(now time.Time) (sum int) {
 
 // busy reports whether rows arrive steadily.
 func (a *arrivals) busy(now time.Time) bool {
-	return now.Sub(a.last) < quietTime && a.rate(now) >= quietRows
+	return min(now.Sub(a.last), now.Sub(a.unseenUntil)) < quietTime && a.rate(now) >= quietRows
 }

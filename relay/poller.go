@@ -140,6 +140,9 @@ func (p *poller) fetched(v *view, f Fetched, taken int, dropped bool, now time.T
 	if discarded := dropped && taken == 0; !p.backlog && !discarded { // its rows have waited once already
 		p.budget.charge(f, v.query.Peek, v.sent, now)
 	}
+	if taken > 0 {
+		p.arrivals.unseenUntil = p.budget.spent.Next()
+	}
 	switch {
 	case p.backlog:
 		p.fetchSoon()

@@ -30,6 +30,11 @@ func (d dear) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, err
 	return d.Store.Fetch(ctx, q)
 }
 
+func (d dear) Promote(ctx context.Context, rows int) (int, error) {
+	defer time.Sleep(d.cost)
+	return d.Store.Promote(ctx, rows)
+}
+
 func (d dear) Ping(context.Context) (int, error) {
 	time.Sleep(d.roundTrip)
 	return 2, nil
@@ -42,11 +47,12 @@ func TestBudget_BoundsTheLoadOfAllRelays(t *testing.T) {
 	for name, c := range map[string]struct {
 		relays, rate                        int
 		cost, full, roundTrip, linger, wait time.Duration
+		warm                                int // events before the relay peeks, which wait for full fetches
 		share                               float64
 	}{
 		"cheap fetches":        {relays: 1, rate: 500, cost: ms / 2, share: eighth, wait: 8 * ms},
 		"dear fetches":         {relays: 1, rate: 500, cost: 10 * ms, share: eighth, wait: 90 * ms},
-		"dear full fetches":    {relays: 1, rate: 500, cost: ms / 4, full: 20 * ms, share: eighth, wait: 45 * ms},
+		"dear full fetches":    {relays: 1, rate: 500, cost: ms / 4, full: 20 * ms, warm: 250, share: eighth, wait: 45 * ms},
 		"few events":           {relays: 1, rate: 20, cost: 10 * ms, share: eighth, wait: 90 * ms},
 		"three relays":         {relays: 3, rate: 500, cost: 2 * ms, share: eighth, wait: 100 * ms},
 		"three cheap relays":   {relays: 3, rate: 500, cost: ms / 4, share: 0.03, wait: 40 * ms},
@@ -76,7 +82,7 @@ func TestBudget_BoundsTheLoadOfAllRelays(t *testing.T) {
 					t.Errorf("the database was busy for %.3f of the time, want at most %v", share, c.share)
 				}
 				w.drained(3 * time.Second)
-				for _, a := range w.broker.Log() {
+				for _, a := range w.broker.Log()[c.warm:] {
 					if waited := a.At.Sub(a.Created) - c.cost - 2*c.roundTrip; waited > c.wait {
 						t.Fatalf("event %s waited %v for its fetch, want at most %v", a.Payload, waited, c.wait)
 					}
