@@ -15,7 +15,7 @@ tmp=$(mktemp -d); trap 'rm -rf "$tmp"' EXIT
 write_api() (
 	cd "$1"
 	export GOGC=400 GOWORK="$tmp/go.work"
-	sed -e '/\.\/examples/d' -e '/\.\/cmd\//d' -e "s,\([	 ]\)\.\(/\|\$\),\1$PWD/," go.work >"$GOWORK"
+	sed -E -e '/\.\/examples/d' -e '/\.\/cmd\//d' -e "s,([[:blank:]])\.(/|\$),\1$PWD/," go.work >"$GOWORK"
 	"$apidiff" -m -w "$2" "$root"
 	# In a workspace, apidiff records the module of whichever package it loads first, and pairs
 	# packages by their path below that module. Both files must therefore name the root module.
