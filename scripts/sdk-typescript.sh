@@ -132,6 +132,8 @@ package() {
 
 case ${1:-}:$# in
 deps:1)
+	found=$(node -p process.versions.node 2>/dev/null) || die "Node.js is missing; install version 20 or later"
+	[ "${found%%.*}" -ge 20 ] || die "Node.js $found is too old; install version 20 or later, and put it first in PATH"
 	dir=$(tools)
 	[ -d "$dir" ] || install "$dir"
 	build
