@@ -39,6 +39,9 @@ jobs:
 
   test:
     needs: pin
+    # If the pins could not be pushed, this tests the merged commit.
+    if: ${{ !cancelled() && !github.event.repository.fork }}
     uses: ./.github/workflows/test.yml
     with:
-      commit: ${{ needs.pin.outputs.commit }}
+      commit: ${{ needs.pin.outputs.commit || github.sha }}
+      pinned: ${{ needs.pin.result == 'success' }}

@@ -9,6 +9,10 @@ on:
         description: The commit to test
         type: string
         required: true
+      pinned:
+        description: Whether the commit's pins were renewed. Stale pins would stop .ci/run before any test.
+        type: boolean
+        required: true
 
 permissions:
   contents: read
@@ -43,7 +47,7 @@ jobs:
         with:
           init-shell: none
       - run: rustup component add clippy rustfmt
-      - if: github.event_name == 'pull_request'
+      - if: ${{ !inputs.pinned }}
         run: .ci/run --pull-request
-      - if: github.event_name != 'pull_request'
+      - if: inputs.pinned
         run: .ci/run
