@@ -1,5 +1,5 @@
 # The archives and Linux packages of a release. "make package" uses this file for one
-# platform; CONTRIBUTING.md describes a release.
+# platform; docs/contributing/releasing.md describes a release.
 version: 2
 project_name: postrider
 

@@ -2,7 +2,7 @@
 # Makes the commits and tags of a release in a temporary clone of HEAD, and installs
 # the result as users do.
 #
-#   scripts/release.sh rehearse [VERSION]   then discards them (CI runs this)
+#   scripts/release.sh rehearse [VERSION]   then discards them ("make test-all" runs this)
 #   scripts/release.sh tag [VERSION]        then fetches them into this repository
 #
 # Each module is tagged after its go.mod requires the new tags of its siblings.
