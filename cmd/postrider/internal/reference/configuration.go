@@ -56,6 +56,9 @@ func settingRows(prefix string, t reflect.Type) (rows [][]string) {
 		return settingRows(prefix+"NAME.", t.Elem())
 	case reflect.Struct:
 		for field := range t.Fields() {
+			if !field.IsExported() {
+				continue
+			}
 			name := prefix + field.Tag.Get("yaml")
 			rows = append(rows, []string{code(name), valueOf(field), code(field.Tag.Get("default")), prose(field.Tag.Get("doc"))})
 			rows = append(rows, settingRows(name+".", field.Type)...)

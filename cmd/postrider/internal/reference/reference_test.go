@@ -48,6 +48,18 @@ func TestBrokerOptions_NeedADescription(t *testing.T) {
 	}
 }
 
+func TestSettingRows_LeaveOutUnexportedFields(t *testing.T) {
+	t.Parallel()
+	type section struct {
+		Name string `yaml:"name" default:"a" doc:"The name."`
+		_    bool
+	}
+	got := settingRows("", reflect.TypeFor[section]())
+	if want := [][]string{{"`name`", "string", "`a`", "The name."}}; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestTable_ShowsPlainTextLiterally(t *testing.T) {
 	t.Parallel()
 	var p page
