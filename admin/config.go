@@ -38,7 +38,7 @@ type Config struct {
 	// BrokerURLs holds the URL of each broker by its name. The page shows only the scheme,
 	// host and port. Default: none, and brokers are shown without an address.
 	BrokerURLs map[string]string
-	// Actions lets the page retry, skip, discard, replay, pause and resume. It needs
+	// Actions lets the page retry, skip, cancel, discard, replay, pause and resume. It needs
 	// [Server.Run]. Default false.
 	Actions bool
 	// Payloads lets the page show an event's payload and headers when asked.
