@@ -117,7 +117,7 @@ FROM family f JOIN pg_trigger t ON t.tgrelid = f.oid WHERE tgenabled IN ('O', 'A
 }
 
 func (e *exam) postgresTriggers(ctx context.Context) error {
-	const hint = `run no relay of an earlier release, which does not check rows; "postrider migrate up --triggers" restores the triggers`
+	const hint = `run no relay of the first two releases, which do not check rows; "postrider migrate up --triggers" restores the triggers`
 	checks, rings, err := e.postgresFiring(ctx)
 	switch {
 	case err != nil || checks || e.Adopted != nil:

@@ -38,7 +38,7 @@ func newMigrateCommand(a *app) *cobra.Command {
 					warnOfExposure(cmd.Context(), c.term, m, name)
 				}
 				if slices.Contains(ran, "no-triggers") {
-					fmt.Fprintf(c.term.stderr, "warning: database %q: inserts are no longer checked, and a relay of an earlier release publishes invalid rows\n", name)
+					fmt.Fprintf(c.term.stderr, "warning: database %q: inserts are no longer checked, and a relay of the first two releases publishes invalid rows\n", name)
 				}
 				return err
 			}),

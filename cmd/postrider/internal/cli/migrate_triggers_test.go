@@ -21,7 +21,7 @@ func TestNoTriggers_LastsUntilItIsUndone(t *testing.T) {
 	t.Parallel()
 	d := newPG(t)
 	env := d.env()
-	contains(t, exits(t, exitFine, env, "migrate", "up", "--no-triggers").shown(), "ran no-triggers", "earlier release")
+	contains(t, exits(t, exitFine, env, "migrate", "up", "--no-triggers").shown(), "ran no-triggers", "the first two releases")
 	contains(t, must(t, env, "migrate", "up", "--no-triggers"), "nothing to do")
 	contains(t, must(t, env, "migrate", "up"), "nothing to do")
 	d.exec(t, must(t, env, "migrate", "print", "--format", "sql"))
