@@ -128,7 +128,7 @@ func untilStopped(ctx context.Context, log *slog.Logger, work func(context.Conte
 				return silent(exitFailed)
 			}
 			first = time.Now()
-			log.Info("stopping: waiting for what is on its way", "signal", s.String())
+			log.Info("stopping: waiting for the events in flight", "signal", s.String())
 			stop()
 		}
 	}
