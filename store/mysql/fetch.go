@@ -218,8 +218,12 @@ func (f *fetch) send(ctx context.Context, c *conn, statements ...statement) erro
 
 // look is the first round trip, which ends with the given statement.
 func (f *fetch) look(ctx context.Context, c *conn, last statement) error {
+	scheduled := rawSQL(f.db.sql.anyScheduled)
+	if f.q.Peek {
+		scheduled = "0"
+	}
 	statements := []statement{{
-		bind(f.db.sql.state, rawSQL(identityOf(f.db.opened.Load().server))),
+		bind(f.db.sql.state, rawSQL(identityOf(f.db.opened.Load().server)), scheduled),
 		func(v row) error { return f.readState(v, f.db.cfg.longestWait(ctx)) },
 	}}
 	if f.out.Probed = horizon.Absent(f.q.Probe); len(f.q.Probe) > 0 {
@@ -265,10 +269,13 @@ func (f *fetch) readState(v row, backoff int64) error {
 	if paused {
 		f.later = append(f.later, statement{f.db.sql.paused, f.readPaused})
 	}
+	if f.q.Peek {
+		return nil
+	}
 	if scheduled || f.held {
 		f.later = append(f.later, statement{bind(f.db.sql.next, backoff), f.readNext})
 	}
-	if f.held && !f.q.Peek {
+	if f.held {
 		without, lanes := bytesList(f.q.Without), inLanes(f.q.Lanes)
 		for query := range strings.SplitSeq(bind(f.db.sql.due, without, lanes, backoff, without, lanes), ";") {
 			f.later = append(f.later, statement{query, f.readDue})

@@ -43,11 +43,15 @@ type shortRead struct {
 
 // readShort returns the statement of the short read.
 func (f *fetch) readShort(ctx context.Context, outside rawSQL) statement {
+	query := f.db.sql.allRows
 	if f.floors != nil {
 		outside += rawSQL(bind(" AND o.id > ?", f.floors.High.Int()))
+		if f.floorer.drawn.Load()-f.floors.High.Int() < freshRows { // or it might pass many rows that are not ready
+			query = f.db.sql.allFresh
+		}
 	}
 	short, share, left := f.short, f.bytes, min(shortRows-1, f.rows)+1
-	query := bind(within(ctx, f.db.sql.allRows), f.closedKey(short.held), outside, left)
+	query = bind(within(ctx, query), f.closedKey(short.held), outside, left)
 	return statement{query, func(v row) error {
 		left--
 		err := f.take(v, &short.taken, share)

@@ -82,7 +82,7 @@ func aboveFloor(floors *horizon.Floors, topic string) rawSQL {
 	if floors == nil {
 		return ""
 	}
-	return rawSQL(bind(" AND o.id >= ?", floors.Of(topic)))
+	return rawSQL(bind(" AND o.id >= ?"+inRangeOnly, floors.Of(topic)))
 }
 
 // freshTopics collects the answer of queryFresh.

@@ -195,6 +195,9 @@ func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
 	for name, start := range map[string]func(testing.TB, testenv.MySQLConfig) *testenv.MySQLServer{"MariaDB": testenv.StartMariaDB, "MySQL": testenv.StartMySQL} {
 		t.Run(name, func(t *testing.T) {
 			s := newSetup(t, newDatabase(t, start(t, testenv.MySQLConfig{})), outbox.Names{Prefix: "own"})
+			s.keepDeletedRows(t) // or the purge after one case would add to the pages of the next
+			t.Run("one row causes no scan", newSetup(t, s.database, outbox.Names{Prefix: "one"}).oneRowCausesNoScan)
+			t.Run("no peek passes deleted scheduled rows", newSetup(t, s.database, outbox.Names{Prefix: "peek"}).peeksSkipDeletedScheduledRows)
 			t.Run("no read passes the deleted rows", s.readsSkipDeletedRows)
 			for name, change := range map[string]func(){
 				"a restart":         func() { s.server.Kill(); s.server.Start() },

@@ -54,6 +54,7 @@ func TestS22_S53_PlansOfTheHotStatements(t *testing.T) {
 			"fetch in flight":  {bind(store.db.sql.rows, closed, topic, notInFlight(skip), inLanes(&relay.Lanes{7}), 100), "hot"},
 			"short fetch":      {bind(store.db.sql.allRows, closed, rawSQL(""), 100), "retry"},
 			"short in flight":  {bind(store.db.sql.allRows, closed, notInFlight(skip[:3]), 100), "retry"},
+			"short with floor": {bind(store.db.sql.allFresh, closed, notInFlight(skip[:3])+" AND o.id > 1", 100), "PRIMARY"},
 			"fetch, scattered": {bind(store.db.sql.rows, closed, topic, skipping(skip), inLanes(&relay.Lanes{7}), 100), "hot"},
 			"claim":            {bind(store.db.sql.claim, topic, 100), "hot"},
 			"claim of retries": {bind(store.db.sql.claimRetries, store.db.cfg.longestWait(t.Context()), bytesList(nil), 100), "retry"},

@@ -30,9 +30,9 @@ type queries struct {
 	claimRetries, claimScheduled, claim string
 	reportTopic, reportRest             string
 	edge, ids, fresh, firstReady        string
-	newTopics, heldTopics               string
+	newTopics, heldTopics, allFresh     string
 	readyUpTo, firstOfKey, needKeyIndex string
-	version, closedKey                  string
+	version, closedKey, anyScheduled    string
 }
 
 func newQueries(c Config) queries {
@@ -40,8 +40,8 @@ func newQueries(c Config) queries {
 		return c.expand(strings.NewReplacer("/columns/", rowColumns, "/moved/", movedColumns, "/into/", strings.ReplaceAll(movedColumns, "o.", ""), "/payload/", historyPayload(c.History)).Replace(sql))
 	}
 	return queries{
-		closedKey: x(closedKey),
-		next:      x(queryNext), due: x(queryDue), paused: x(queryPaused), topics: x(queryTopics), rows: x(queryRows),
+		closedKey: x(closedKey), anyScheduled: x(anyScheduled),
+		next: x(queryNext), due: x(queryDue), paused: x(queryPaused), topics: x(queryTopics), rows: x(queryRows),
 		readyRows: x(queryReadyRows), wantedTopics: x(queryWantedTopics),
 		pause: x(queryPause), probe: x(queryProbe), state: x(queryState), allRows: x(queryAllRows),
 		heldRows: x(queryHeldRows), keyless: x(queryKeyless), keylessState: x(queryKeylessState),
@@ -59,7 +59,7 @@ func newQueries(c Config) queries {
 		claimRetries: x(queryClaimRetries), claimScheduled: x(queryClaimScheduled), claim: x(queryClaim),
 		reportTopic: x(queryReportTopic), reportRest: x(queryReportRest),
 		edge: x(queryEdge), ids: x(queryIDs), fresh: x(queryFresh), firstReady: x(queryFirstReady),
-		newTopics: x(queryNewTopics), heldTopics: x(queryHeldTopics),
+		newTopics: x(queryNewTopics), heldTopics: x(queryHeldTopics), allFresh: x(queryAllFresh),
 		readyUpTo: x(queryReadyUpTo), firstOfKey: x(queryFirstOfKey), needKeyIndex: x(queryNeedKeyIndex),
 		version: x(queryVersion),
 	}

@@ -75,6 +75,13 @@ const queryAllRows = `
 SELECT /columns/, ? FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
 WHERE o.state = 0 AND o.due_at IS NULL ? LIMIT ?`
 
+// queryAllFresh is queryAllRows for the rows above a horizon. A range ends only at a live row, so
+// in outbox_retry it would also pass the deleted rows that were scheduled.
+//
+// Index: the primary key. Locks: none.
+const queryAllFresh = `
+SELECT /columns/, ? FROM {{outbox}} o FORCE INDEX (PRIMARY) WHERE o.state = 0 ? LIMIT ?`
+
 // queryProbe finds the events that have some ids.
 //
 // Index: the primary key. Locks: none.
@@ -90,18 +97,18 @@ const closedKey = "o.`key` <> '' AND EXISTS (SELECT 1 FROM {{outbox}} h FORCE IN
 // queryNext says whether a scheduled row fell due, and how
 // long until the next retry and the next scheduled row. A retry further ahead than
 // the longest backoff was written by a clock that has since been set back, and counts
-// as due.
+// as due. With LIMIT or EXISTS instead of MIN, MySQL would scan the whole index of a nearly empty
+// outbox, and with it all deleted rows.
 //
 // Index: one descent of outbox_retry each. Locks: none.
 //
 // longest backoff.
 const queryNext = `
-SELECT EXISTS (SELECT 1 FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}}) WHERE o.state = 1 AND o.due_at <= UTC_TIMESTAMP(6)),
-	TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), (SELECT o.due_at FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
-		WHERE o.state = 2 AND o.due_at > UTC_TIMESTAMP(6) AND o.due_at <= UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND
-		ORDER BY o.due_at LIMIT 1)),
-	TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), (SELECT o.due_at FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
-		WHERE o.state = 1 AND o.due_at > UTC_TIMESTAMP(6) ORDER BY o.due_at LIMIT 1))`
+SELECT (SELECT MIN(o.due_at) FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}}) WHERE o.state = 1) <= UTC_TIMESTAMP(6),
+	TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), (SELECT MIN(o.due_at) FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
+		WHERE o.state = 2 AND o.due_at > UTC_TIMESTAMP(6) AND o.due_at <= UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND)),
+	TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), (SELECT MIN(o.due_at) FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
+		WHERE o.state = 1 AND o.due_at > UTC_TIMESTAMP(6)))`
 
 // queryDue finds the closed keys whose head may be tried again, the earliest first, and
 // those whose retry_at lies further ahead than any backoff. Events without a key come as
@@ -129,11 +136,13 @@ const headOfKey = `(o.held_key = '' OR o.id = (SELECT h.id FROM {{outbox}} h FOR
 //
 // Index: two descents of outbox_retry. Locks: none.
 //
-// the server's identity.
+// the server's identity, anyScheduled or 0.
 const queryState = `
-SELECT UTC_TIMESTAMP(6), ?, @@global.read_only, EXISTS (SELECT 1 FROM {{control}}),
-	EXISTS (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}}) WHERE state = 1),
+SELECT UTC_TIMESTAMP(6), ?, @@global.read_only, EXISTS (SELECT 1 FROM {{control}}), ?,
 	EXISTS (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}}) WHERE state = 2)`
+
+// anyScheduled passes the deleted rows that were scheduled, so a peek leaves it out.
+const anyScheduled = "EXISTS (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}}) WHERE state = 1)"
 
 // queryPaused lists what operators paused.
 const queryPaused = "\nSELECT c.kind, c.name, c.`by`, c.reason, c.since FROM {{control}} c"

@@ -2,6 +2,10 @@ package mysql
 
 // The statements about floors take no row locks.
 
+// inRangeOnly is always true, but needs a column that is in no index. If an index has all columns
+// of a statement and the outbox is nearly empty, MySQL scans the whole index instead of a range.
+const inRangeOnly = " AND LENGTH(o.event_id) >= 0"
+
 // beginChecked begins a read whose first statement takes the snapshot, after it has opened the
 // outbox. No TRUNCATE or swap of the table can then come between the snapshot and queryCounter.
 const beginChecked = "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION READ ONLY;\n"
@@ -38,7 +42,7 @@ const queryInUse = "\nSHOW OPEN TABLES FROM ? WHERE `Table` = ?"
 //
 // the id below the range, the last id, limit.
 const queryIDs = `
-SELECT o.id FROM {{outbox}} o FORCE INDEX (PRIMARY) WHERE o.id > ? AND o.id <= ? ORDER BY o.id LIMIT ?`
+SELECT o.id FROM {{outbox}} o FORCE INDEX (PRIMARY) WHERE o.id > ? AND o.id <= ?` + inRangeOnly + ` ORDER BY o.id LIMIT ?`
 
 // queryFresh lists the rows above a horizon, and whether each is ready. Index: the primary key.
 //
