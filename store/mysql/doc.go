@@ -26,7 +26,7 @@
 //
 //  1. It reads the table's AUTO_INCREMENT counter. Later statements draw higher ids. The counter
 //     must have moved since the store first saw it, or a restore may still be loading rows.
-//  2. It sees in SHOW OPEN TABLES a moment at which no statement uses the table. A statement has
+//  2. It sees in SHOW OPEN TABLES a moment at which only fetches use the table. A statement has
 //     the table open from before it draws an id until it has inserted the row, and its unused
 //     ids are discarded. So each id below the counter now has its row, or never will.
 //  3. It lists the committed ids, and then the ids at READ UNCOMMITTED. The first id that is only

@@ -213,7 +213,7 @@ func oneOfEachKey(lists ...[]relay.Row) map[relay.Key]int64 {
 func (f *fetch) send(ctx context.Context, c *conn, statements ...statement) error {
 	statements, f.later = append(f.later, statements...), nil
 	f.trips++
-	return c.queryAll(ctx, "", statements)
+	return c.queryAll(ctx, "", f.floorer.inserts.label(statements))
 }
 
 // look is the first round trip, which ends with the given statement.
@@ -230,7 +230,7 @@ func (f *fetch) look(ctx context.Context, c *conn, last statement) error {
 		statements = append(statements, statement{bind(f.db.sql.probe, hasID(f.q.Probe)), readProbed(f.out.Probed)})
 	}
 	f.trips++
-	return c.queryAll(ctx, beginRead, append(statements, last))
+	return c.queryAll(ctx, beginRead, f.floorer.inserts.label(append(statements, last)))
 }
 
 // listTopics returns the statement that begins the search for topics.

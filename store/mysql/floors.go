@@ -3,7 +3,6 @@ package mysql
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -13,8 +12,6 @@ import (
 )
 
 const (
-	// idleLooks is how often one proof looks for a moment at which no statement uses the outbox.
-	idleLooks = 8
 	// proofRows bounds the rows that the horizon passes in one step.
 	proofRows = 20000
 	// floorTopics is the number of topics with rows from which on there are no floors.
@@ -23,8 +20,9 @@ const (
 
 // floorer proves floors and checks them. The package comment has the proof.
 type floorer struct {
-	db    *client
-	proof horizon.Proof
+	db      *client
+	inserts insertWatch
+	proof   horizon.Proof
 	// drawn is the counter at the last proof. The next one goes no further, so that the horizon
 	// stays below the rows in flight, and most topics need no floor of their own.
 	drawn atomic.Int64
@@ -84,8 +82,8 @@ func (fl *floorer) prove(ctx context.Context, c *conn, last horizon.Horizon) (ho
 	if now.Drawn = before; now.Drawn <= last.ID {
 		return last, nil
 	}
-	idle, err := fl.seenIdle(ctx, c)
-	if err != nil || !idle {
+	none, err := fl.inserts.seesNone(ctx, c)
+	if err != nil || !none {
 		return last, err
 	}
 	if now.Drawn, err = fl.committedUpTo(ctx, c, last.ID, now.Drawn); err != nil {
@@ -93,30 +91,6 @@ func (fl *floorer) prove(ctx context.Context, c *conn, last horizon.Horizon) (ho
 	}
 	next, _ := fl.proof.Advance(now, nil)
 	return next, nil
-}
-
-// seenIdle reports whether it has seen a moment at which no statement used the outbox. A server
-// that does not list the table proves nothing.
-func (fl *floorer) seenIdle(ctx context.Context, c *conn) (bool, error) {
-	database := fl.db.cfg.Names.Schema
-	if database == "" {
-		if err := c.query(ctx, "SELECT DATABASE()", func(v row) error { database = text(v[0]); return nil }); err != nil {
-			return false, err
-		}
-	}
-	// In a transaction that may write, so that no proxy sends it to a replica.
-	look := bind(beginWrite+queryInUse+commit, rawSQL("`"+strings.ReplaceAll(database, "`", "``")+"`"), textValue(fl.db.cfg.Names.Table))
-	for range idleLooks {
-		listed, used := false, false
-		err := c.query(ctx, look, func(v row) error {
-			listed, used = true, used || variable(v[2]) != "0"
-			return nil
-		})
-		if err != nil || !used {
-			return listed, err
-		}
-	}
-	return false, nil
 }
 
 // committedUpTo returns an id from low to high, up to which no row above low is uncommitted.

@@ -46,23 +46,33 @@ func confirm(t testing.TB, store *Store, q relay.FetchQuery) {
 	})
 }
 
-// An insert that waits for a gap lock has its id, but not even a dirty read sees its row.
+// stalledInsert starts an insert that waits for a gap lock. It has its id, but not even a dirty read
+// sees its row.
+func (s *setup) stalledInsert(t *testing.T) (finish func()) {
+	t.Helper()
+	gap, err := s.DB.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
+	must(t, err)
+	t.Cleanup(func() { gap.Rollback() })
+	_, err = gap.Exec(s.names.Expand(outbox.MySQL, "SELECT id FROM {{outbox}} FORCE INDEX (PRIMARY) WHERE id > 0 FOR UPDATE"))
+	must(t, err)
+	inserted := make(chan error, 1)
+	go func() {
+		_, err := s.DB.Exec(s.names.Expand(outbox.MySQL, "INSERT INTO {{outbox}} (topic) VALUES ('t')"))
+		inserted <- err
+	}()
+	return func() {
+		must(t, gap.Rollback())
+		must(t, <-inserted)
+	}
+}
+
 func TestFloors_S06_StayBelowAnIDThatHasNoRowYet(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		s := newSetup(t, d, outbox.Names{})
 		store := s.watching(t)
 		s.write(t, outbox.Event{Topic: "t"})
 		q := s.floorsAbove(t, store)
-		gap, err := s.DB.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
-		must(t, err)
-		defer gap.Rollback()
-		_, err = gap.Exec(s.names.Expand(outbox.MySQL, "SELECT id FROM {{outbox}} FORCE INDEX (PRIMARY) WHERE id > 0 FOR UPDATE"))
-		must(t, err)
-		inserted := make(chan error, 1)
-		go func() {
-			_, err := s.DB.Exec(s.names.Expand(outbox.MySQL, "INSERT INTO {{outbox}} (topic) VALUES ('t')"))
-			inserted <- err
-		}()
+		finish := s.stalledInsert(t)
 		eventually(t, "the drawn id", func() bool {
 			q = storetest.RaiseFloors(t, store, q, q.High)
 			return store.floorer.drawn.Load() == 2
@@ -70,8 +80,7 @@ func TestFloors_S06_StayBelowAnIDThatHasNoRowYet(t *testing.T) {
 		if q = storetest.RaiseFloors(t, store, q, q.High); q.High.Int() != 1 {
 			t.Errorf("proven up to %v while the insert of id 2 waits", q.High)
 		}
-		must(t, gap.Rollback())
-		must(t, <-inserted)
+		finish()
 		if q = storetest.RaiseFloors(t, store, q, relay.IntID(2)); len(fetchRows(t, store, q).Rows) != 1 {
 			t.Errorf("floors %v hide the row", q.Floors)
 		}

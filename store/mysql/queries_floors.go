@@ -33,10 +33,14 @@ FROM information_schema.TABLES WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATA
 const queryEdge = `
 SELECT o.event_id FROM {{outbox}} o FORCE INDEX (PRIMARY) WHERE o.id = 1 OR o.id > ? AND o.id <= ?`
 
-// queryInUse returns in its third column how many statements have a table open.
+// queryInUse returns in its third column how often statements have a table open.
 //
 // quoted database, table.
 const queryInUse = "\nSHOW OPEN TABLES FROM ? WHERE `Table` = ?"
+
+// queryProcesses lists at least the user's own sessions: id, user, host, database, command, time,
+// state and the start of the statement.
+const queryProcesses = "\nSHOW PROCESSLIST"
 
 // queryIDs lists the ids in a range. Index: the primary key.
 //

@@ -43,7 +43,7 @@ func New(c Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{db: &client{cfg: c, sql: newQueries(c), tracker: switchover.New(mysqlserver.Dialer(connector{cfg: c}.settings))}}
-	s.floorer = &floorer{db: s.db}
+	s.floorer = &floorer{db: s.db, inserts: newInsertWatch(s.db.cfg)}
 	s.leaser = &leaser{db: s.db}
 	s.keys = &keyReader{db: s.db, floorer: s.floorer}
 	s.settler = &settler{db: s.db, leaser: s.leaser}
