@@ -59,7 +59,7 @@ func TestCompare(t *testing.T) {
 	testutil.Must(t, err)
 	s := newStage(t, sizes{events: *eventsFlag, warm: *warmFlag, steady: *steadyFlag, sustain: *sustainFlag, saturate: *saturateFlag})
 	if s.debezium, s.postrider = *debeziumFlag, *postriderFlag; s.postrider == "" {
-		s.postrider = build(t, "github.com/postrider/postrider/cmd/postrider")
+		s.postrider = buildRelease(t)
 	}
 	if slices.ContainsFunc(order, func(c contestant) bool { return c.kafka }) {
 		s.kafka = testenv.StartKafka(t)
@@ -119,10 +119,17 @@ func newStage(t *testing.T, size sizes) *stage {
 	}
 }
 
-func build(t *testing.T, pkg string) string {
+// buildRelease builds Postrider as a release does, because the program's file is half of its memory.
+func buildRelease(t *testing.T) string {
+	t.Helper()
+	t.Setenv("CGO_ENABLED", "0")
+	return build(t, "github.com/postrider/postrider/cmd/postrider", "-trimpath", "-tags=grpcnotrace")
+}
+
+func build(t *testing.T, pkg string, flags ...string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), filepath.Base(pkg))
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", file, pkg)
+	cmd := exec.CommandContext(t.Context(), "go", slices.Concat([]string{"build", "-ldflags=-s -w", "-o", file}, flags, []string{pkg})...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("build %s: %v\n%s", pkg, err, out)
 	}
