@@ -11,8 +11,7 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// BenchmarkSchemas makes the figures of docs/benchmarks.md, which are those of
-// POSTRIDER_SOAK=1.
+// BenchmarkSchemas compares a schema pattern with a single outbox. POSTRIDER_SOAK=1 gives it 500 schemas.
 func BenchmarkSchemas(b *testing.B) {
 	measure := func(name string, do func(i int)) {
 		b.Run(name, func(b *testing.B) {
