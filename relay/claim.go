@@ -35,6 +35,7 @@ type claim struct {
 	full      bool     // the limit on rows or on bytes was reached
 	decided   int      // rows that were rejected for the first time, or that the screen stopped
 	deferred  bool     // rows of a paused destination were deferred without a try
+	skipped   bool     // nothing was sent, so that the next claim gets the probes
 	troubled  bool     // a retry or a destination failed, a call was slow, or rows were deferred
 	late      bool     // rows were left for lack of time
 	ended     bool     // rows were left behind a failure
@@ -110,6 +111,9 @@ func (cl *claim) publish(ctx context.Context, rows []Row) {
 	}
 	c.screen.logExpired(expired)
 	cl.full = len(rows) == c.rows || cl.bytes >= c.share.budget
+	if cl.skipped = c.search.skip(cl, items); cl.skipped {
+		return
+	}
 	items, behind := c.search.split(cl, items)
 	failedLast(items)
 	batches := cl.divide(items)

@@ -36,6 +36,9 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 		p.failed = time.Now()
 	}
 	switch {
+	case cl.skipped:
+		p.freshProbes = 0
+		return true, false
 	case cl.fresh:
 		p.freshProbes--
 	case cl.full && 2*cl.retries > cl.claimed:

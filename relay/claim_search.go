@@ -16,6 +16,35 @@ type claimSearch struct {
 	due  time.Time // of the deferred rows
 }
 
+// skip reports whether a claim should leave the probes to the next, and defers the rows that would
+// fill that one too. Events that have failed would otherwise take round after round, while those
+// that were passed over wait behind them without a try.
+func (s *claimSearch) skip(cl *claim, items []*item) bool {
+	if s.keys == nil || len(items) == 0 {
+		return false
+	}
+	var hopeless []*item
+	for _, it := range items {
+		d, failures := it.dest, uncountedFailures(&it.row)
+		searching := d.isHalfOpen() && d.worthSearching() && d.judge.Pauses() <= searchRounds
+		if !searching || failures == 0 && it.standing().Rank == 0 {
+			return false
+		}
+		if failures > 0 && d.judge.Outlasted(it.eventRef(), failures) {
+			hopeless = append(hopeless, it)
+		}
+	}
+	if !cl.full {
+		return cl.fresh
+	}
+	if cl.deferred = 2*len(hopeless) > len(items); cl.deferred {
+		for _, it := range hopeless {
+			cl.add(verdict{mark: deferred(it, max(firstRetry, deferFactor*cl.c.passing, cl.c.pace.leastWait()), nil)})
+		}
+	}
+	return cl.deferred
+}
+
 // split returns the events that a claim may send, and those whose keys were passed over.
 func (s *claimSearch) split(cl *claim, items []*item) (free, behind []*item) {
 	late := time.Since(s.due)

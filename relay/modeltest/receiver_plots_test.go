@@ -150,6 +150,33 @@ func TestReceiver_ACrashBlamesNoOtherEventOfTheBatch(t *testing.T) {
 	synctest.Test(t, plot{Seed: 1, Crashers: 1, Restart: 3 * time.Second}.run)
 }
 
+// A run of failures opens the circuit, and the search defers the healthy events of the same claim.
+// They then stand behind all older retries.
+func TestReceiver_ProbesReachEventsThatWerePassedOver(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := plot{Competing: relay.OnErrorContinue, Concurrency: 8, Keyless: true}.start(t)
+		s.breakReceiver()
+		write := func(n int, fails func(int) bool) {
+			events := make([]*ticket, n)
+			for i := range events {
+				if events[i] = new(ticket); fails(i) {
+					events[i].fails = status503
+				}
+			}
+			s.write(events)
+		}
+		write(3000, func(i int) bool { return i%4 < 3 && i > 20 })
+		time.Sleep(15 * time.Second)
+		write(110, func(i int) bool { return i < 20 || i >= 99 })
+		time.Sleep(20 * time.Second)
+		s.finish()
+		s.none("wait", "were healthy and not sent within 15 s", func(e *ticket) bool {
+			return e.healthy() && e.accepted.Sub(e.written) > 15*time.Second
+		})
+	})
+}
+
 // Each case compares the simulated time for a backlog with that at a receiver without the fault.
 func TestReceiver_BacklogKeepsItsRate(t *testing.T) {
 	t.Parallel()

@@ -121,6 +121,12 @@ func (j *Judge[ID]) outlasted(r *Result[ID], rec *record) bool {
 	return j.answeredAfter(rec.firstFailed)
 }
 
+// Outlasted reports whether an event has failed, and the destination has answered others since.
+// failures is as in [Result].
+func (j *Judge[ID]) Outlasted(id ID, failures int) bool {
+	return j.outlasted(&Result[ID]{Failures: failures}, j.records[id])
+}
+
 // Decide judges a Failed or Ambiguous result. moreProbes says that other events are ready to be
 // sent, so that a round of probes can continue.
 func (j *Judge[ID]) Decide(r *Result[ID], c Call, moreProbes bool) (v Verdict) {
