@@ -43,6 +43,8 @@ func (a *arrivals) rate(now time.Time) (sum int) {
 	return sum
 }
 
+func (a *arrivals) pauseUntil(t time.Time) { a.unseenUntil = t }
+
 // busy reports whether rows arrive steadily.
 func (a *arrivals) busy(now time.Time) bool {
 	return min(now.Sub(a.last), now.Sub(a.unseenUntil)) < quietTime && a.rate(now) >= quietRows

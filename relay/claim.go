@@ -112,6 +112,7 @@ func (cl *claim) publish(ctx context.Context, rows []Row) {
 	c.screen.logExpired(expired)
 	cl.full = len(rows) == c.rows || cl.bytes >= c.share.budget
 	if cl.skipped = c.search.skip(cl, items); cl.skipped {
+		cl.deferred = cl.full
 		return
 	}
 	items, behind := c.search.split(cl, items)

@@ -37,12 +37,13 @@ func (s *claimSearch) skip(cl *claim, items []*item) bool {
 	if !cl.full {
 		return cl.fresh
 	}
-	if cl.deferred = 2*len(hopeless) > len(items); cl.deferred {
-		for _, it := range hopeless {
-			cl.add(verdict{mark: deferred(it, max(firstRetry, deferFactor*cl.c.passing, cl.c.pace.leastWait()), nil)})
-		}
+	if 2*len(hopeless) <= len(items) {
+		return false
 	}
-	return cl.deferred
+	for _, it := range hopeless {
+		cl.add(verdict{mark: deferred(it, max(firstRetry, deferFactor*cl.c.passing, cl.c.pace.leastWait()), nil)})
+	}
+	return true
 }
 
 // split returns the events that a claim may send, and those whose keys were passed over.

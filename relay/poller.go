@@ -141,7 +141,7 @@ func (p *poller) fetched(v *view, f Fetched, taken int, dropped bool, now time.T
 		p.budget.charge(f, v.query.Peek, v.sent, now)
 	}
 	if taken > 0 {
-		p.arrivals.unseenUntil = p.budget.spent.Next()
+		p.arrivals.pauseUntil(p.budget.spent.Next())
 	}
 	switch {
 	case p.backlog:
