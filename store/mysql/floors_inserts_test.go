@@ -18,7 +18,7 @@ func (s *setup) slowFetch(t *testing.T) {
 	peer, alias := s.open(t), rand.Text()
 	peer.db.sql.allRows = s.names.Expand(outbox.MySQL, "\nSELECT BENCHMARK(1000000000000, SHA2(o.id, 256)) AS `"+alias+"`, (SELECT 1 FROM {{outbox}} h WHERE h.id = o.id), ? FROM {{outbox}} o WHERE TRUE ? LIMIT ?")
 	var fetching sync.WaitGroup
-	fetching.Go(func() { peer.Fetch(context.WithoutCancel(t.Context()), relay.FetchQuery{}) })
+	fetching.Go(func() { _, _ = peer.Fetch(context.WithoutCancel(t.Context()), relay.FetchQuery{}) })
 	var session int
 	eventually(t, "the slow fetch", func() bool {
 		session = s.Count(t, "SELECT COALESCE(MAX(id), 0) FROM information_schema.PROCESSLIST WHERE id <> CONNECTION_ID() AND state IN ('executing', 'Sending data') AND LOCATE('"+alias+"', info) BETWEEN 1 AND 200")
