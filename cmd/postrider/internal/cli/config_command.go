@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 
-	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
@@ -40,8 +39,8 @@ func newConfigCommand(a *app) *cobra.Command {
 			if err := c.checkRelay(cfg); err != nil {
 				return err
 			}
-			fmt.Fprintf(c.term.stdout, "fine: %s, %s, %s\n", english.Plural(len(cfg.Databases), "database", ""),
-				english.Plural(len(cfg.Brokers), "broker", ""), english.Plural(len(cfg.Routes), "route", ""))
+			fmt.Fprintf(c.term.stdout, "fine: %d databases, %d brokers, %d routes\n",
+				len(cfg.Databases), len(cfg.Brokers), len(cfg.Routes))
 			return nil
 		},
 	}, &cobra.Command{

@@ -20,7 +20,7 @@ routes:
 `
 	writeFile(t, file, text)
 	env := []string{"PASSWORD=" + canary, "POSTRIDER_CONFIG=" + file}
-	contains(t, must(t, env, "config", "check"), "1 database, 1 broker, 1 route\n")
+	contains(t, must(t, env, "config", "check"), "1 databases, 1 brokers, 1 routes")
 	printed := must(t, env, "config", "print")
 	contains(t, printed, "retention: 48h", "postgres://app:***@db/shop", "lease: 10s", "max_pending: 100")
 
