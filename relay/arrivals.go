@@ -18,7 +18,8 @@ type arrivals struct {
 	rows  [10]int // by tenth of a second
 	tenth int64
 	last  time.Time
-	// unseenUntil ends the read budget's wait after the last row. That wait is no sign of quiet.
+	// unseenUntil is when the read budget allows a fetch after the last row. Until then, the relay
+	// cannot tell whether the outbox is quiet.
 	unseenUntil time.Time
 }
 

@@ -23,7 +23,7 @@ type poller struct {
 	arrivals arrivals // of the whole outbox, estimated from this relay's part
 
 	soon      bool // fetch as soon as the buffer has room
-	budgeted  bool // with soon: and the read budget allows it
+	budgeted  bool // that fetch must also wait for the read budget
 	backlog   bool // the last fetch was full
 	notified  bool
 	answering bool // the last fetch followed a notification

@@ -39,8 +39,8 @@ func (b *readBudget) relays() (n int) {
 	return max(n, 1)
 }
 
-// linger paces the settlements. By default, several relays settle half as often each. Any longer,
-// and passing each other's unsettled rows would cost their fetches more than the commits save.
+// linger paces the settlements. The default doubles if relays share the outbox. It grows no further,
+// because each fetch must pass the rows that the other relays have not settled yet.
 func (b *readBudget) linger() time.Duration {
 	return orDefault(b.db.Linger, pace.Linger*time.Duration(min(b.relays(), 2)))
 }
