@@ -74,8 +74,9 @@ func (b *readBudget) charge(f Fetched, peek bool, sent, now time.Time) {
 		took, b.nextPing = f.Took, now.Add(pingEvery)
 		b.spent.SetNetwork(0)
 	}
+	took -= f.Exempt
 	for i := range f.Rows {
-		took -= rowTime + f.PerRow + byteTime*time.Duration(len(f.Rows[i].Payload))
+		took -= rowTime + byteTime*time.Duration(len(f.Rows[i].Payload))
 	}
 	limit := now.Add(b.db.PollInterval)
 	if b.db.Linger > 0 {

@@ -43,7 +43,7 @@ func TestReadBudget_DoesNotChargeTheWorkForEachRow(t *testing.T) {
 	for range 100 {
 		now = now.Add(25 * time.Millisecond)
 		want(t, "a fetch is allowed", b.spent.Next().Before(now), true)
-		b.charge(Fetched{Rows: make([]Row, 250), Took: 7 * time.Millisecond, PerRow: 20 * time.Microsecond}, true, now, now)
+		b.charge(Fetched{Rows: make([]Row, 250), Took: 7 * time.Millisecond, Exempt: 5 * time.Millisecond}, true, now, now)
 	}
 }
 

@@ -234,9 +234,9 @@ type Fetched struct {
 	// Took is how long the database worked on the fetch, without the network.
 	// If it is 0, the relay uses the duration of the call.
 	Took time.Duration
-	// PerRow estimates the database's work for each row beyond reading it. Rarer fetches would not
-	// save that time, so it does not make them rarer.
-	PerRow time.Duration
+	// Exempt is the part of that time which rarer fetches would not save, such as a check of each
+	// key or the reading of a log. The read budget does not count it.
+	Exempt time.Duration
 }
 
 // Control is one thing that an operator paused.

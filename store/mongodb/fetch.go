@@ -16,8 +16,8 @@ import (
 // maxDue bounds the due retries that one fetch looks at.
 const maxDue = 256
 
-// rowTime is what each event adds to a fetch. Besides its document, the server reads the oplog's
-// entries of its insert and its settlement for the floors.
+// rowTime is what each event adds to the fetches besides being read. They pass over it while it is
+// in flight or another relay's, and after it was deleted.
 const rowTime = 50 * time.Microsecond
 
 // Fetch implements relay.Store. It writes only to block a malformed document.
@@ -57,16 +57,21 @@ func (f *fetch) run(ctx context.Context, p *pace, fl *floorer) error {
 	if err != nil {
 		return err
 	}
-	f.out = relay.Fetched{Server: o.format.Outbox.Hex(), Now: o.now, Paused: o.paused, Probed: o.probed, PerRow: rowTime}
+	f.out = relay.Fetched{Server: o.format.Outbox.Hex(), Now: o.now, Paused: o.paused, Probed: o.probed}
 	turn := p.after.Load()
 	f.out.Rows, f.out.More, err = scanLanes(ctx, f.db, f.q, p, likely)
 	if err == nil && likely != nil {
-		if proven := fl.complete(ctx, f.db, proof()); proven != likely {
+		// The server reads all of its oplog for the proof, however often the relay fetches.
+		scanned := time.Now()
+		proven := fl.complete(ctx, f.db, proof())
+		f.out.Exempt = time.Since(scanned)
+		if proven != likely {
 			f.out.Rows = nil // two scans must not be in memory at once
 			p.after.Store(turn)
 			f.out.Rows, f.out.More, err = scanLanes(ctx, f.db, f.q, p, proven)
 		}
 	}
+	f.out.Exempt += rowTime * time.Duration(len(f.out.Rows))
 	if err == nil && o.anyHeld {
 		err = f.separateClosed(ctx)
 	}

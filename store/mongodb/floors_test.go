@@ -173,6 +173,22 @@ func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
 			t.Error("want all deleted entries without floors, and few with them")
 		}
 	})
+	// Each wait for the budget would otherwise leave more of the oplog, which would lengthen the next.
+	t.Run("the read budget does not count the reading of the oplog", func(t *testing.T) {
+		const delay = 300 * time.Millisecond
+		failPoint := func(mode string) {
+			slow := bson.M{"failCommands": bson.A{"getMore"}, "blockConnection": true, "blockTimeMS": delay.Milliseconds()}
+			server.Run(t, "admin", bson.D{{Key: "configureFailPoint", Value: "failCommand"}, {Key: "mode", Value: mode}, {Key: "data", Value: slow}})
+		}
+		q := s.floorsAbove(t, store)
+		failPoint("alwaysOn")
+		defer failPoint("off")
+		testutil.Eventually(t, "a fetch that exempts the delay", func() bool { // a scan that stalls hides a part of it
+			f, err := store.Fetch(t.Context(), q)
+			testutil.Must(t, err)
+			return f.Exempt > delay/2
+		})
+	})
 	t.Run("there are no floors without the privilege", func(t *testing.T) {
 		may := bson.M{"resource": bson.M{"db": s.Name(), "collection": ""}, "actions": bson.A{"find"}}
 		server.Run(t, s.Name(), bson.D{{Key: "createRole", Value: "relay"}, {Key: "roles", Value: bson.A{}}, {Key: "privileges", Value: bson.A{may}}})

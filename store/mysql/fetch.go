@@ -190,7 +190,7 @@ func (f *fetch) end(ctx context.Context, c *conn) error {
 	if f.floors != nil {
 		if keys := oneOfEachKey(f.out.Rows, f.out.Closed); len(keys) > 0 {
 			statements = append(statements, f.floorer.checkKeys(f.floors, keys, nil))
-			f.out.PerRow = keyCheckTime * time.Duration(len(keys)) / time.Duration(len(f.out.Rows)+len(f.out.Closed))
+			f.out.Exempt = keyCheckTime * time.Duration(len(keys))
 		}
 	}
 	return f.send(ctx, c, append(statements, statement{text: "COMMIT"})...)
