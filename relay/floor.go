@@ -94,7 +94,7 @@ func (f *floors) learn(v *view, r Fetched, took time.Duration) {
 	switch {
 	case v.query.Floors != nil:
 		f.floored = min(cmp.Or(f.floored, took), took)
-	case took > f.slowAbove()+time.Duration(rows)*slowRow:
+	case took-r.Exempt > f.slowAbove()+time.Duration(rows)*slowRow:
 		if took > verySlowFetch {
 			f.streak += slowStreak / 3
 		} else {

@@ -268,6 +268,29 @@ func TestFloors_AreDroppedIfTheySaveNothing(t *testing.T) {
 	})
 }
 
+func TestFloors_DoNotBeginForWorkThatTheyCannotSave(t *testing.T) {
+	t.Parallel()
+	for _, exempt := range []time.Duration{0, 30 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, memory.ServerConfig{})
+			var given atomic.Int64
+			store := editedFetch{w.db.Connect(), func(q relay.FetchQuery, f *relay.Fetched) {
+				if f.Took, f.Exempt = 31*time.Millisecond, exempt; q.Floors != nil {
+					given.Add(1)
+				}
+			}}
+			stop := w.start(w.relay(func(c *relay.Config) { c.Databases[0].Store = store }))
+			for range 20 {
+				w.put("orders", "", "filler")
+				time.Sleep(500 * time.Millisecond)
+			}
+			if stop(); given.Load() > 0 != (exempt == 0) {
+				t.Errorf("%v exempt: %d fetches with floors", exempt, given.Load())
+			}
+		})
+	}
+}
+
 // distant counts the requests for floors of a store that does not say how long its server took.
 type distant struct {
 	dear
