@@ -36,11 +36,11 @@
 // own open transaction has deleted. If ROLLBACK TO SAVEPOINT brings that row back, it is like one
 // with an explicit id.
 //
-// An import, a restore or a TRUNCATE can put rows below a floor, so order does not rest on this
-// proof. Each read with floors looks up, in its own snapshot, the first ready row of every key that
-// it returns. If one lies below its floor, the proof is revoked and the read is repeated without
-// floors. Other hidden rows are found by Floors, which makes the check of the package horizon and
-// regularly starts from scratch. Without the index outbox_key there are no floors.
+// An import, a restore, a TRUNCATE or replication can put rows below a floor, so order does not rest
+// on this proof. Each read with floors looks up, in its own snapshot, the first ready row of every
+// key that it returns. If one lies below its floor, the proof is revoked and the read is repeated
+// without floors. Other hidden rows are found by Floors, which makes the check of the package horizon
+// and regularly starts from scratch. Without the index outbox_key there are no floors.
 //
 // # Limits
 //

@@ -25,6 +25,10 @@ const (
 // few relays keep that count above zero for good. So fetches label their statements, and a look
 // subtracts those that the process list shows executing before and after it. A user needs no
 // privilege to list its own sessions. A fetch that is not listed counts as an insert.
+//
+// Writers are never recognized by their text or their user: the count comes from the server's table
+// cache, which triggers, routines and prepared statements use too. A statement opens all its tables
+// before its state says that it executes, and leaves that state before it closes them.
 type insertWatch struct {
 	schema, table string
 	from          string // how a statement opens the outbox
@@ -94,11 +98,11 @@ func (w insertWatch) note(fetches sightings, database string, v row) {
 	state := text(v[6])
 	if ours && (w.schema != "" || text(v[3]) == database) && (state == "executing" || state == "Sending data") {
 		label, _, _ = strings.Cut(label, " */")
-		fetches[label]++
+		fetches[fmt.Sprintf("%s %v", label, v[0])]++ // a proxy may run a copy in another session
 	}
 }
 
-// sightings counts, by label, the process lists that showed a statement executing.
+// sightings counts, by label and session, the process lists that showed a statement executing.
 type sightings map[string]int
 
 // openThroughout returns how often the statements that were in all lists have the outbox open.

@@ -46,9 +46,11 @@ func confirm(t testing.TB, store *Store, q relay.FetchQuery) {
 	})
 }
 
-// stalledInsert starts an insert that waits for a gap lock. It has its id, but not even a dirty read
+const plainInsert = "INSERT INTO {{outbox}} (topic) VALUES ('t')"
+
+// stalled starts a script whose insert waits for a gap lock. It has its id, but not even a dirty read
 // sees its row.
-func (s *setup) stalledInsert(t *testing.T) (finish func()) {
+func (s *setup) stalled(t *testing.T, script string) (finish func()) {
 	t.Helper()
 	gap, err := s.DB.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
 	must(t, err)
@@ -57,7 +59,7 @@ func (s *setup) stalledInsert(t *testing.T) (finish func()) {
 	must(t, err)
 	inserted := make(chan error, 1)
 	go func() {
-		_, err := s.DB.Exec(s.names.Expand(outbox.MySQL, "INSERT INTO {{outbox}} (topic) VALUES ('t')"))
+		_, err := s.DB.Exec(s.names.Expand(outbox.MySQL, script))
 		inserted <- err
 	}()
 	return func() {
@@ -72,7 +74,7 @@ func TestFloors_S06_StayBelowAnIDThatHasNoRowYet(t *testing.T) {
 		store := s.watching(t)
 		s.write(t, outbox.Event{Topic: "t"})
 		q := s.floorsAbove(t, store)
-		finish := s.stalledInsert(t)
+		finish := s.stalled(t, plainInsert)
 		eventually(t, "the drawn id", func() bool {
 			q = storetest.RaiseFloors(t, store, q, q.High)
 			return store.floorer.drawn.Load() == 2
