@@ -6,6 +6,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/horizon"
+	"github.com/postrider/postrider/store/storetest"
 )
 
 // indexReads makes each transaction of the store count the index entries of the outbox that it
@@ -74,6 +75,39 @@ func TestFloors_KeepEveryReadOffTheDeletedRows(t *testing.T) {
 		if with[name] > 100 || without[name] < 250 {
 			t.Errorf("%s: %d buffers with floors, %d without", name, with[name], without[name])
 		}
+	}
+}
+
+func TestReport_SkipsDeletedRowsWithFloorsOfSomeLanes(t *testing.T) {
+	t.Parallel()
+	const deleted = 5000
+	s := newSetup(t, option{})
+	store := s.open(t)
+	old, err := s.db.BeginTx(t.Context(), nil)
+	must(t, err)
+	defer old.Rollback()
+	_, err = old.Exec(`SELECT pg_current_xact_id()`)
+	must(t, err)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic, key) SELECT 't' || i % 3, i FROM generate_series(1, $1::int + 20) i`, deleted)
+	s.Exec(t, `DELETE FROM {{outbox}} WHERE id <= $1`, deleted)
+	q := relay.FetchQuery{Rows: 100, Lanes: &relay.Lanes{1}}
+	for added := range int64(3) { // from scratch, and then from the last floors
+		q = storetest.RaiseFloors(t, store, q, relay.IntID(deleted+20+added))
+		_, err = store.Fetch(t.Context(), q)
+		must(t, err)
+		s.Exec(t, `INSERT INTO {{outbox}} (topic) VALUES ('new')`)
+		if r, err := store.Report(t.Context()); err != nil || r.PendingEvents != 21+added {
+			t.Errorf("%d events of %d: %v", r.PendingEvents, 21+added, err)
+		}
+	}
+	with := store.explain(t, fetchSettings, store.db.sql.count(reportRows, store.fetcher.forReport(), nil)).buffers()
+	if without := store.explain(t, fetchSettings, store.db.sql.count(reportRows, nil, nil)).buffers(); with > without/3 {
+		t.Errorf("%d buffers with floors, %d without", with, without)
+	}
+	s.Exec(t, `TRUNCATE {{outbox}} RESTART IDENTITY`)
+	s.put(t, "reused")
+	if r, err := store.Report(t.Context()); err != nil || r.PendingEvents != 1 {
+		t.Errorf("%d events of 1 after ids were reused: %v", r.PendingEvents, err)
 	}
 }
 

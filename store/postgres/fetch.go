@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -51,6 +52,8 @@ type fetcher struct {
 	proof  horizon.Proof
 	// inUse are the floors of the last fetch, which other reads use too.
 	inUse atomic.Pointer[horizon.Floors]
+	// ofAllLanes are the last floors that were computed from scratch and leave out no lane.
+	ofAllLanes atomic.Pointer[horizon.Floors]
 	// floorsRefused says that floors were wanted, and the sequence did not allow a proof.
 	floorsRefused atomic.Bool
 }
@@ -504,9 +507,10 @@ func (fe *fetcher) floors(ctx context.Context, q relay.FloorQuery) (map[string]r
 	if !last.Vouches(&horizon.Floors{High: q.High}) {
 		q.Floors, q.High = nil, relay.RowID{}
 	}
-	floors := map[string]relay.RowID{}
+	floors, starts := map[string]relay.RowID{}, map[string]relay.RowID{}
 	read := statement{sql: fe.db.sql.floors, params: floorParams(q, next.ID), row: func(v [][]byte) error {
-		floors[string(v[0])] = relay.IntID(int8Value(v[1]))
+		topic := string(v[0])
+		floors[topic], starts[topic] = relay.IntID(int8Value(v[1])), relay.IntID(int8Value(v[2]))
 		return nil
 	}}
 	if err := fe.db.run(ctx, rangeSettings, fe.db.sql.observe(next.ID, &atNext), read, fe.db.sql.observe(last.ID, &atLast)); err != nil {
@@ -515,7 +519,19 @@ func (fe *fetcher) floors(ctx context.Context, q relay.FloorQuery) (map[string]r
 	if last.ID > 0 && !fe.proof.Check(last, atLast) || !fe.proof.Accept(next, atNext) {
 		return nil, relay.RowID{}, nil
 	}
+	if q.High.Int() == 0 {
+		fe.ofAllLanes.Store(&horizon.Floors{Topics: starts, High: next.High()})
+	}
 	return floors, next.High(), nil
+}
+
+// forReport returns floors of all lanes if fetches use floors, and otherwise nil.
+func (fe *fetcher) forReport() *horizon.Floors {
+	inUse := fe.inUse.Load()
+	if inUse == nil {
+		return nil
+	}
+	return cmp.Or(inUse.ForAllLanes(), fe.ofAllLanes.Load())
 }
 
 // readAbove runs a statement with floors, and again with nil if they no longer hold.

@@ -382,7 +382,8 @@ FROM ` + idSequence
 
 // queryFloors finds the lowest hot row of each topic that is of the asked lanes. It
 // walks over dead rows and over those of other lanes once, so that the fetches need
-// not, and begins where it ended the last time.
+// not, and begins where it ended the last time. If $5 is 0, its third column is the
+// topic's floor for all lanes.
 //
 // Index: as namesKnown, and one descent of outbox_hot per topic for the row, which is
 // bounded as in queryRanges. Locks: ACCESS SHARE.
@@ -398,7 +399,7 @@ SELECT n.topic, coalesce((
 		AND o.id >= greatest(n.floor, 0) AND o.id <= $1::bigint AND /hot/
 		AND CASE WHEN $2::bytea IS NULL THEN true ELSE /lane/ END
 	ORDER BY o.topic, o.id LIMIT 1
-), $1 + 1)
+), $1 + 1), least(n.floor, $1 + 1)
 FROM names n`
 
 // queryCompete claims due rows, each branch by its own index: an OR over their

@@ -19,7 +19,7 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 		return relay.Report{}, errNotOpen
 	}
 	var out relay.Report
-	err := s.fetcher.readAbove(ctx, fetchSettings, s.fetcher.inUse.Load().ForAllLanes(), func(floors *horizon.Floors) statement {
+	err := s.fetcher.readAbove(ctx, fetchSettings, s.fetcher.forReport(), func(floors *horizon.Floors) statement {
 		out = relay.Report{Topics: []relay.TopicReport{}}
 		return s.db.sql.count(reportRows, floors, &out)
 	})
