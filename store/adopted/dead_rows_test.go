@@ -82,6 +82,9 @@ func TestS22_AFetchScansOnce(t *testing.T) {
 		if len(scans) != 1 || len(f.Rows) != rows || f.More != more {
 			t.Errorf("%s: %d scans for %d rows, more: %t", name, len(scans), len(f.Rows), f.More)
 		}
+		if f.Exempt > 0 != (rows > 0) {
+			t.Errorf("%s: the read budget is charged for the rows' own time", name)
+		}
 	}
 	s := d.open(t, c)
 	scansOnce("the peek before a competing claim", s, relay.FetchQuery{Peek: true, Rows: 1}, 1, true)

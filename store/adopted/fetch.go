@@ -32,6 +32,10 @@ import (
 // topic with a large backlog would keep the others waiting; fetcher.fair looks
 // past it now and then.
 
+// rowTime is about what the mapping's expressions and the look-ups of held rows add to each row,
+// beyond the time that the relay allows for a row of any store. See BenchmarkFetch.
+const rowTime = 5 * time.Microsecond
+
 // Fetch implements relay.Store.
 func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
 	sess, err := s.open()
@@ -61,6 +65,7 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 			return relay.Fetched{}, s.pool.Wrap("fetch from", err)
 		}
 	}
+	out.Exempt = rowTime * time.Duration(len(out.Rows))
 	if !q.Peek && s.fetches.waiting.Load() {
 		if err := s.fetcher(sess).waits(ctx, q, &out); err != nil {
 			return relay.Fetched{}, s.pool.Wrap("look for retries of", err)
