@@ -3,6 +3,7 @@
 package compare
 
 import (
+	"cmp"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -47,7 +48,7 @@ func contestants() []contestant {
 // postrider has its defaults, except for one optional setting of the database and the flags of its migration.
 func postrider(name, setting string, migrate ...string) contestant {
 	command := func(r *run, args ...string) *exec.Cmd {
-		config := fmt.Sprintf("databases: [{url: %q, %s}]\nbrokers: [{url: %q}]\nadmin: {listen: 'off'}\n", r.url, setting, r.sink.url())
+		config := fmt.Sprintf("databases: [{url: %q, %s}]\nbrokers: [{url: %q}]\nadmin: {listen: %q}\n", r.url, setting, r.sink.url(), cmp.Or(r.admin, "off"))
 		return exec.Command(r.postrider, append(args, "--config", r.file("postrider.yaml", config))...)
 	}
 	return contestant{

@@ -42,6 +42,7 @@ type run struct {
 	figures   figures
 
 	relay *exec.Cmd     // nil while none runs
+	admin string        // where it serves Postrider's metrics, if it does
 	ended chan struct{} // closed when the relay has exited
 }
 
@@ -228,11 +229,15 @@ func (r *run) steadyLoad(warm, measured time.Duration) figures {
 		received.LoadOrStore(parse(body), now)
 	})()
 	r.arrive(warm)
+	before := r.fetches()
 	database, relay, began := r.cpu(r.serverPID), r.cpu(r.relay.Process.Pid), time.Now()
 	sent := r.arrive(measured)
 	took := time.Since(began).Seconds()
 	got[databaseCPU] = 100 * (r.cpu(r.serverPID) - database).Seconds() / took
 	got[relayCPU] = 100 * (r.cpu(r.relay.Process.Pid) - relay).Seconds() / took
+	if after := r.fetches(); after.count > before.count {
+		got[fetchTime] = 1000 * (after.seconds - before.seconds) / (after.count - before.count)
+	}
 
 	var ms []float64
 	for e, committing := range sent {

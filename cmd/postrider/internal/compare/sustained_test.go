@@ -27,6 +27,9 @@ func sustainedRows(server string, contestants [3]string) []row {
 		{prefix + ", one relay: p50 ms", aloneP50, contestants},
 		{prefix + ", three relays: the server's CPU, % of a core", severalCPU, [3]string{contestants[0]}},
 		{prefix + ", three relays: p50 ms", severalP50, [3]string{contestants[0]}},
+		{prefix + ", one relay: mean fetch, ms", fetchTime, [3]string{contestants[0]}},
+		{prefix + ", one relay: the wait that `size` estimates, ms", aloneEstimate, [3]string{contestants[0]}},
+		{prefix + ", three relays: the wait that `size` estimates, ms", severalEstimate, [3]string{contestants[0]}},
 		{prefix + ", beside an old snapshot: the server's CPU, % of a core", snapshotCPU, contestants},
 		{prefix + ", beside an old snapshot: p50 ms", snapshotP50, contestants},
 	}
@@ -38,7 +41,13 @@ func (r *run) sustainedLoad() {
 		r.setAutovacuum("on")
 		defer r.setAutovacuum("off")
 	}
-	r.sustainFor(aloneCPU, aloneP50)
+	if r.c.peers > 0 {
+		r.restartWithMetrics()
+	}
+	if ms, ok := r.sustainFor(aloneCPU, aloneP50)[fetchTime]; ok {
+		maps.Copy(r.figures, figures{fetchTime: ms, aloneEstimate: r.estimate(ms, 1), severalEstimate: r.estimate(ms, 1+r.c.peers)})
+	}
+	r.admin = "" // the peers cannot share it
 	for range r.c.peers {
 		defer r.startPeer()()
 	}
@@ -52,9 +61,10 @@ func (r *run) sustainedLoad() {
 }
 
 // sustainFor measures the last third of one part, when dead rows have piled up.
-func (r *run) sustainFor(cpu, latency figure) {
+func (r *run) sustainFor(cpu, latency figure) figures {
 	got := r.steadyLoad(r.sustain*2/3, r.sustain/3)
 	maps.Copy(r.figures, figures{cpu: got[databaseCPU], latency: got[p50]})
+	return got
 }
 
 // startPeer starts a further relay. stop fails the run if that relay has failed.
