@@ -24,7 +24,7 @@ import (
 type Circuit struct {
 	state  State
 	pauses int // of this outage
-	probes int // the probes that may still fail in this round
+	probes int // that have failed in this round
 	cause  error
 	since  time.Time
 	until  time.Time
@@ -35,6 +35,7 @@ type Circuit struct {
 	inRun      bool    // the last failure counted for the run
 	longRun    int     // what is tolerated while failures last
 	futility   float64 // the moving share of retries that fail, less its initial value
+	usualRun   float64 // the moving mean of the first tries that fail between two that pass
 	closedAt   time.Time
 }
 
@@ -49,7 +50,7 @@ const (
 )
 
 const (
-	// ProbesPerRound is how many events are tried after a pause.
+	// ProbesPerRound is how many events are tried after a pause, if first tries usually pass.
 	ProbesPerRound = 4
 	// LongestRetryAfter caps the pause that a destination may ask for.
 	LongestRetryAfter = time.Hour
@@ -64,6 +65,7 @@ const (
 	initialFutility = 0.9
 	lastingFutility = 0.93
 	futilityWeight  = 1.0 / 24
+	usualRunWeight  = 1.0 / 16
 
 	firstPause   = 100 * time.Millisecond
 	longestPause = 15 * time.Second
@@ -88,16 +90,31 @@ func (b *Circuit) Until() time.Time { return b.until }
 func (b *Circuit) Reschedule(until time.Time) { b.until = until }
 
 // BeginProbes makes an open circuit half-open.
-func (b *Circuit) BeginProbes() { b.state, b.probes = HalfOpen, ProbesPerRound }
+func (b *Circuit) BeginProbes() { b.state, b.probes = HalfOpen, 0 }
+
+// roundSize returns how many probes may fail in this round. Where many events fail anyway, a few
+// probes would often miss the end of an outage. A round therefore has as many as usually contain
+// ProbesPerRound that pass, but grows by at most one for each second of the pause before it.
+func (b *Circuit) roundSize() int {
+	return ProbesPerRound + int(min(ProbesPerRound*b.usualRun, b.pause().Seconds()))
+}
+
+// firstTryPassed is told how many first tries have failed since the last that passed.
+func (b *Circuit) firstTryPassed(run int) {
+	b.usualRun += usualRunWeight * (float64(min(run, outageRun)) - b.usualRun)
+}
+
+// pause returns the length of the current or last pause, without jitter and Retry-After.
+func (b *Circuit) pause() time.Duration { return doubled(firstPause, b.pauses-1, longestPause) }
 
 // PickProbe chooses among n events that have not failed, of which the oldest has the index 0. It
 // prefers the youngest, because what cannot be sent grows old. It also tries others, because
 // failing events are often written together.
 func (b *Circuit) PickProbe(n int) int {
-	switch b.probes {
-	case ProbesPerRound - 1:
+	switch b.probes % ProbesPerRound {
+	case 1:
 		return 0
-	case ProbesPerRound - 2:
+	case 2:
 		return rand.N(n)
 	}
 	return n - 1
@@ -162,8 +179,8 @@ func (b *Circuit) weigh(err error, retryAfter time.Duration, c Call, own, morePr
 	case retryAfter > 0:
 		paused = true
 	case b.state == HalfOpen && b.isProbe(c):
-		b.probes--
-		b.cause, paused = err, b.probes <= 0 || !moreProbes
+		b.probes++
+		b.cause, paused = err, b.probes >= b.roundSize() || !moreProbes
 	case b.state == Closed && (!own || !b.FailuresLast()) && !b.answeredIn(c) && c.follows(b.opened):
 		paused = b.run >= b.toleratedRun(c.Now) || !own && c.Now.Sub(b.lastAnswer.Now) >= outageSilence
 	}
@@ -188,7 +205,7 @@ func (b *Circuit) open(err error, retryAfter time.Duration, c Call) {
 	if b.state != Open {
 		b.pauses++
 	}
-	wait := max(doubled(firstPause, b.pauses-1, longestPause), min(retryAfter, LongestRetryAfter))
+	wait := max(b.pause(), min(retryAfter, LongestRetryAfter))
 	b.until = latest(b.until, c.Now.Add(wait+rand.N(wait/10)))
 	b.state, b.cause, b.opened = Open, err, c.Ended
 }

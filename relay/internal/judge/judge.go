@@ -109,6 +109,9 @@ func (j *Judge[ID]) Observe(r *Result[ID], c Call) {
 		j.retried(r.Kind >= Failed)
 	}
 	if rec == nil && !r.Attempted && r.Failures == 0 && r.Kind != Refused {
+		if r.Kind == Accepted {
+			j.firstTryPassed(j.controls.failing)
+		}
 		j.controls.add(r.Kind == Accepted, c)
 	}
 }

@@ -205,6 +205,26 @@ func TestCircuit_ToleratesLongerRunsOnlyWhileRetriesFail(t *testing.T) {
 	}
 }
 
+func TestCircuit_ProbesMoreWhereManyEventsFailAnyway(t *testing.T) {
+	t.Parallel()
+	for usual, want := range map[string][10]int{
+		"+":             {4, 4, 4, 4, 4, 4, 4, 4, 4, 4},
+		"-+++++++++":    {4, 4, 4, 4, 4, 4, 4, 4, 4, 4},
+		"---+":          {4, 4, 4, 4, 5, 7, 10, 15, 15, 15},
+		"------------+": {4, 4, 4, 4, 5, 7, 10, 16, 19, 19},
+	} {
+		b := newBench()
+		b.play("+" + strings.Repeat(usual, 100) + ".-")
+		var probes [10]int
+		for ; b.Pauses() <= len(probes); b.play("-") {
+			probes[b.Pauses()-1]++
+		}
+		if probes != want {
+			t.Errorf("after %s: the rounds have %v probes, want %v", usual, probes, want)
+		}
+	}
+}
+
 func TestAdmit_ASuspectDoesNotWaitForEventsThatNeverCome(t *testing.T) {
 	t.Parallel()
 	b := newBench()
