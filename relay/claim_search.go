@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
@@ -11,9 +12,39 @@ import (
 // If no probe of a full claim passes, its rows are deferred until after the next probe, which thus
 // comes from the rows behind them. The destination may simply be down, and an outage should reorder
 // no key. So a claim that may lack the deferred rows sends no other row of their keys.
+//
+// Another relay may reach the destination long before that probe. The database therefore holds the
+// rows for at most longestHold, and the claim that meets them too early defers them again.
 type claimSearch struct {
 	keys map[Key]bool
 	due  time.Time // of the deferred rows
+	// early has the rows that the database releases before their time, with that time.
+	early map[RowID]time.Time
+}
+
+// longestHold is well below the 5 s for which a healthy event may wait.
+const longestHold = 3 * time.Second
+
+// hold returns the mark that keeps a row out of this relay's probes for a time.
+func (s *claimSearch) hold(it *item, wait time.Duration) Mark {
+	m := it.dest.passedOver(it)
+	if m.After = min(wait, longestRetry); wait > longestHold && !it.dest.dynamic { // claims would meet those all through the pause
+		s.early[m.ID], m.After = time.Now().Add(wait), longestHold
+	}
+	return m
+}
+
+// holdAgain defers the rows that would be probed before their time, and reports whether there were any.
+func (s *claimSearch) holdAgain(cl *claim, items []*item) (held bool) {
+	maps.DeleteFunc(s.early, func(_ RowID, due time.Time) bool { return time.Until(due) <= 0 })
+	for _, it := range items {
+		if due, ok := s.early[it.row.ID]; ok && cl.full && it.dest.isHalfOpen() {
+			delete(s.early, it.row.ID)
+			cl.add(verdict{mark: s.hold(it, time.Until(due))})
+			held = true
+		}
+	}
+	return held
 }
 
 // skip reports whether a claim should leave the probes to the next, and defers the rows that would
@@ -22,6 +53,9 @@ type claimSearch struct {
 func (s *claimSearch) skip(cl *claim, items []*item) bool {
 	if s.keys == nil || len(items) == 0 {
 		return false
+	}
+	if s.holdAgain(cl, items) {
+		return true
 	}
 	var hopeless []*item
 	for _, it := range items {
@@ -51,7 +85,7 @@ func (s *claimSearch) split(cl *claim, items []*item) (free, behind []*item) {
 	late := time.Since(s.due)
 	complete := !cl.sparing && !cl.fresh && late > stuckAfter // the wait begins with its mark
 	if complete && cl.retries == 0 || late > longestRetry {
-		s.keys = nil
+		s.keys, s.early = nil, nil
 	}
 	if complete || s.keys == nil {
 		return items, nil
@@ -76,7 +110,7 @@ func (s *claimSearch) passOver(cl *claim, sent, behind []*item) (marks []Mark) {
 	}
 	if cl.len() == cl.uncounted && !slices.ContainsFunc(heads(sent), hopeful) {
 		if s.keys == nil {
-			s.keys = map[Key]bool{}
+			s.keys, s.early = map[Key]bool{}, map[RowID]time.Time{}
 		}
 		for _, it := range sent {
 			m := it.dest.passedOver(it)
@@ -85,12 +119,12 @@ func (s *claimSearch) passOver(cl *claim, sent, behind []*item) (marks []Mark) {
 				marks = append(marks, m)
 				continue
 			}
-			marks, s.due = append(marks, m), latest(s.due, time.Now().Add(m.After))
+			marks, s.due = append(marks, s.hold(it, m.After)), latest(s.due, time.Now().Add(m.After))
 			s.keys[it.row.Key] = it.row.Key.Key != ""
 		}
 	}
 	for _, it := range behind {
-		marks = append(marks, deferred(it, max(time.Until(s.due), 0), it.dest.judge.Cause()))
+		marks = append(marks, s.hold(it, max(time.Until(s.due), 0)))
 	}
 	return marks
 }

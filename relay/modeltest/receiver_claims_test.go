@@ -34,3 +34,25 @@ func TestReceiver_HealthyKeysGoBeforeNewEventsOfFailingKeys(t *testing.T) {
 		})
 	})
 }
+
+// startOutage starts a relay with competing claims, and returns when an outage of 30 s begins. The
+// relay probes shortly before its end, and then pauses for 15 s.
+func startOutage(t *testing.T) *stage {
+	s := plot{Competing: relay.OnErrorContinue, Concurrency: 8, Outage: 30 * time.Second, DownAnswer: status500}.start(t)
+	s.breakReceiver()
+	time.Sleep(time.Until(s.downtimes[0].from))
+	return s
+}
+
+func TestReceiver_ALongPauseKeepsNoEventsFromAnotherRelay(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := startOutage(t)
+		s.write(tickets("good-", 1000, ""))
+		time.Sleep(s.Outage)
+		joined := time.Now()
+		s.join(1)
+		s.finish()
+		s.none("wait", "were not sent within 5 s", func(e *ticket) bool { return e.accepted.Sub(joined) > 5*time.Second })
+	})
+}

@@ -32,6 +32,7 @@ type stage struct {
 	db      *memory.Store
 	last    map[string]*ticket // of each key
 	regular int                // the events of the regular traffic so far
+	join    func(i int)        // starts a relay
 	stop    func()
 }
 
@@ -92,7 +93,7 @@ func (p plot) start(t *testing.T) *stage {
 	var running sync.WaitGroup
 	s.stop = func() { cancel(); running.Wait() }
 	timeout := max(publishTimeout, 2*p.Slow)
-	for i := range p.Relays {
+	s.join = func(i int) {
 		distant := fault.New(func(fault.Call) fault.Fault { return fault.Fault{Before: roundTrip} })
 		cfg := relay.Config{
 			Databases:      []relay.Database{{Name: "db", Store: fault.NewStore(s.db.Connect(), distant), OnError: p.Competing}},
@@ -118,6 +119,9 @@ func (p plot) start(t *testing.T) *stage {
 				t.Error(err)
 			}
 		})
+	}
+	for i := range p.Relays {
+		s.join(i)
 	}
 	time.Sleep(2 * timeout)
 	return s
