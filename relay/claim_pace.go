@@ -36,7 +36,7 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 		p.failed = time.Now()
 	}
 	switch {
-	case cl.skipped:
+	case cl.skipped, cl.fresh && cl.claimed == 0: // after a wait, the rows that were passed over would be due again
 		p.freshProbes = 0
 		return true, false
 	case cl.fresh:

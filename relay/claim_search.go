@@ -11,13 +11,13 @@ import (
 //
 // If no probe of a full claim passes, its rows are deferred until after the next probe, which thus
 // comes from the rows behind them. The destination may simply be down, and an outage should reorder
-// no key. So a claim that may lack the deferred rows sends no other row of their keys.
+// no key. So a claim that may lack the deferred rows sends no later row of their keys.
 //
 // Another relay may reach the destination long before that probe. The database therefore holds the
 // rows for at most longestHold, and the claim that meets them too early defers them again.
 type claimSearch struct {
-	keys map[Key]bool
-	due  time.Time // of the deferred rows
+	keys map[Key]RowID // with the first deferred row, which can overtake no other
+	due  time.Time     // of the deferred rows
 	// early has the rows that the database releases before their time, with that time.
 	early map[RowID]time.Time
 }
@@ -91,7 +91,7 @@ func (s *claimSearch) split(cl *claim, items []*item) (free, behind []*item) {
 		return items, nil
 	}
 	for _, it := range items {
-		if s.keys[it.row.Key] {
+		if first, ok := s.keys[it.row.Key]; ok && first != it.row.ID {
 			behind = append(behind, it)
 		} else {
 			free = append(free, it)
@@ -110,8 +110,9 @@ func (s *claimSearch) passOver(cl *claim, sent, behind []*item) (marks []Mark) {
 	}
 	if cl.len() == cl.uncounted && !slices.ContainsFunc(heads(sent), hopeful) {
 		if s.keys == nil {
-			s.keys, s.early = map[Key]bool{}, map[RowID]time.Time{}
+			s.keys, s.early = map[Key]RowID{}, map[RowID]time.Time{}
 		}
+		seen := map[Key]bool{}
 		for _, it := range sent {
 			m := it.dest.passedOver(it)
 			if it.standing().Own { // later events of its key have passed it already
@@ -120,7 +121,9 @@ func (s *claimSearch) passOver(cl *claim, sent, behind []*item) (marks []Mark) {
 				continue
 			}
 			marks, s.due = append(marks, s.hold(it, m.After)), latest(s.due, time.Now().Add(m.After))
-			s.keys[it.row.Key] = it.row.Key.Key != ""
+			if k := it.row.Key; k.Key != "" && !seen[k] {
+				s.keys[k], seen[k] = it.row.ID, true
+			}
 		}
 	}
 	for _, it := range behind {

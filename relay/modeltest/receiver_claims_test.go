@@ -56,3 +56,15 @@ func TestReceiver_ALongPauseKeepsNoEventsFromAnotherRelay(t *testing.T) {
 		s.none("wait", "were not sent within 5 s", func(e *ticket) bool { return e.accepted.Sub(joined) > 5*time.Second })
 	})
 }
+
+func TestReceiver_TheSearchAdvancesAfterLongPauses(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := startOutage(t)
+		s.write(append(tickets("bad-", 100, status500), tickets("good-", 100, "")...))
+		time.Sleep(s.Outage + 2*longestPause + 5*time.Second)
+		repaired := time.Now()
+		s.finish()
+		s.none("wait", "were healthy and not found in two rounds", func(e *ticket) bool { return e.healthy() && e.accepted.After(repaired) })
+	})
+}
