@@ -29,6 +29,7 @@ type claim struct {
 	// fresh says that it leaves out only the retries, so that a probe is an event that has not failed.
 	fresh     bool
 	retries   int // the claimed rows that have failed or were deferred
+	failed    int // those of them that have failed
 	excluded  int // the number of topics that were excluded before it, sparing apart
 	claimed   int
 	bytes     int64    // of the claimed payloads
@@ -92,6 +93,9 @@ func (cl *claim) publish(ctx context.Context, rows []Row) {
 		cl.bytes += int64(len(rows[i].Payload))
 		if showsFailure(&rows[i]) {
 			cl.retries++
+		}
+		if rows[i].Attempts > 0 || uncountedFailures(&rows[i]) > 0 {
+			cl.failed++
 		}
 		t := c.router.route(&rows[i])
 		if t == nil { // it stays as it is

@@ -21,7 +21,7 @@ type claimPace struct {
 	ended    bool // the last claim ended at a failure
 	// freshProbes is how many more probes leave out the retries, which have filled a claim.
 	freshProbes int
-	crowded     time.Time // since when retries have filled the claims; zero if they do not
+	crowded     time.Time // since when failed events have filled the claims; zero if they do not
 	failed      time.Time // when a claim last left an event for an early retry
 }
 
@@ -42,7 +42,10 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 	case cl.fresh:
 		p.freshProbes--
 	case cl.full && 2*cl.retries > cl.claimed:
-		p.freshProbes, p.crowded = sparingFactor, cmp.Or(p.crowded, time.Now())
+		p.freshProbes = sparingFactor
+		if 2*cl.failed > cl.claimed { // rows that an outage has only deferred are a backlog, which drains
+			p.crowded = cmp.Or(p.crowded, time.Now())
+		}
 	case !cl.sparing && cl.claimed > 0:
 		p.crowded = time.Time{}
 	}

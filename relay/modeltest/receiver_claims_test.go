@@ -68,3 +68,22 @@ func TestReceiver_TheSearchAdvancesAfterLongPauses(t *testing.T) {
 		s.none("wait", "were healthy and not found in two rounds", func(e *ticket) bool { return e.healthy() && e.accepted.After(repaired) })
 	})
 }
+
+// The rows that a search has deferred fill claims as retries do, but need no longer back-off to drain.
+func TestReceiver_AnOutageDoesNotLengthenLaterBackOffs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := startOutage(t)
+		events := tickets("key-", 600, "")
+		for i := 2; i < len(events); i += 3 {
+			events[i].fails = status503
+		}
+		s.write(events)
+		for len(s.db.Delivered()) < 400 && time.Since(events[0].written) < recoveryBound {
+			time.Sleep(waitStep)
+		}
+		repaired := time.Now()
+		s.finish()
+		s.none("retry", "were retried late", func(e *ticket) bool { return e.accepted.Sub(repaired) > 20*time.Second })
+	})
+}
