@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -164,11 +165,11 @@ const (
 )
 
 func (c Config) withDefaults() Config {
-	c.Lease = orDefault(c.Lease, silence.DefaultLease)
-	c.PublishTimeout = orDefault(c.PublishTimeout, 5*time.Second)
-	c.DrainTimeout = orDefault(c.DrainTimeout, 20*time.Second)
-	c.Memory = orDefault(c.Memory, 64<<20)
-	c.Version = orDefault(c.Version, "devel")
+	c.Lease = cmp.Or(c.Lease, silence.DefaultLease)
+	c.PublishTimeout = cmp.Or(c.PublishTimeout, 5*time.Second)
+	c.DrainTimeout = cmp.Or(c.DrainTimeout, 20*time.Second)
+	c.Memory = cmp.Or(c.Memory, 64<<20)
+	c.Version = cmp.Or(c.Version, "devel")
 	if c.Host == "" {
 		c.Host, _ = os.Hostname()
 	}
@@ -185,9 +186,9 @@ func (c Config) withDefaults() Config {
 	c.Databases = databases
 	routes := make([]Route, len(c.Routes))
 	for i, r := range c.Routes {
-		r.Topic = orDefault(r.Topic, "*")
-		r.Broker = orDefault(r.Broker, "default")
-		r.Format = orDefault(r.Format, "cloudevents")
+		r.Topic = cmp.Or(r.Topic, "*")
+		r.Broker = cmp.Or(r.Broker, "default")
+		r.Format = cmp.Or(r.Format, "cloudevents")
 		routes[i] = r
 	}
 	c.Routes = routes
@@ -195,25 +196,17 @@ func (c Config) withDefaults() Config {
 }
 
 func (d Database) withDefaults() Database {
-	d.Read = orDefault(d.Read, ReadPoll)
-	d.Claim = orDefault(d.Claim, ClaimLanes)
-	d.PollInterval = orDefault(d.PollInterval, 500*time.Millisecond)
-	d.SweepInterval = orDefault(d.SweepInterval, 2*time.Second)
+	d.Read = cmp.Or(d.Read, ReadPoll)
+	d.Claim = cmp.Or(d.Claim, ClaimLanes)
+	d.PollInterval = cmp.Or(d.PollInterval, 500*time.Millisecond)
+	d.SweepInterval = cmp.Or(d.SweepInterval, 2*time.Second)
 	if d.Claim == ClaimCompeting {
-		d.Batch = orDefault(d.Batch, 100)
+		d.Batch = cmp.Or(d.Batch, 100)
 	}
-	d.Batch = orDefault(d.Batch, 2000)
-	d.WhenFull = orDefault(d.WhenFull, WhenFullAgain)
-	d.OnError = orDefault(d.OnError, OnErrorStop)
+	d.Batch = cmp.Or(d.Batch, 2000)
+	d.WhenFull = cmp.Or(d.WhenFull, WhenFullAgain)
+	d.OnError = cmp.Or(d.OnError, OnErrorStop)
 	return d
-}
-
-func orDefault[T comparable](v, def T) T {
-	var zero T
-	if v == zero {
-		return def
-	}
-	return v
 }
 
 // validate reports every error at once, each with the path of its field.

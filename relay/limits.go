@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"time"
@@ -35,7 +36,7 @@ func WithLimits(ctx context.Context, l Limits) context.Context {
 // [math.MaxInt64] and [LongestWait].
 func LimitsOf(ctx context.Context) Limits {
 	l, _ := ctx.Value(limitsKey{}).(Limits)
-	return Limits{RowBytes: orDefault(l.RowBytes, math.MaxInt64), LongestWait: orDefault(l.LongestWait, LongestWait)}
+	return Limits{RowBytes: cmp.Or(l.RowBytes, math.MaxInt64), LongestWait: cmp.Or(l.LongestWait, LongestWait)}
 }
 
 // WithClaimBytes returns a context that bounds the payloads of one call of [Claimer].Compete.

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -42,7 +43,7 @@ func (b *readBudget) relays() (n int) {
 // linger paces the settlements. The default doubles if relays share the outbox. It grows no further,
 // because each fetch must pass the rows that the other relays have not settled yet.
 func (b *readBudget) linger() time.Duration {
-	return orDefault(b.db.Linger, pace.Linger*time.Duration(min(b.relays(), 2)))
+	return cmp.Or(b.db.Linger, pace.Linger*time.Duration(min(b.relays(), 2)))
 }
 
 // gather is the time between the reads of a busy relay whose outbox gets so many rows a second.

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"math"
 	"math/rand/v2"
 	"time"
@@ -57,9 +58,9 @@ const (
 const LongestWait = max(longestRetry, longestRetryAfter) * 11 / 10
 
 func (r Retry) withDefaults() Retry {
-	r.Longest = orDefault(r.Longest, max(longestRetry, r.First))
-	r.First = orDefault(r.First, min(firstRetry, r.Longest))
-	r.Factor = orDefault(r.Factor, 2)
+	r.Longest = cmp.Or(r.Longest, max(longestRetry, r.First))
+	r.First = cmp.Or(r.First, min(firstRetry, r.Longest))
+	r.Factor = cmp.Or(r.Factor, 2)
 	return r
 }
 
