@@ -15,11 +15,21 @@ import (
 //
 // Another relay may reach the destination long before that probe. The database therefore holds the
 // rows for at most longestHold, and the claim that meets them too early defers them again.
+//
+// Each full claim that fails also extends the time of the rows before it, so that the search advances.
+// It restarts from the oldest rows when that time runs out: at the end of the outbox, or when
+// deferring them all takes longer than firstRetry. That bounds its writes and its memory.
 type claimSearch struct {
 	keys map[Key]RowID // with the first deferred row, which can overtake no other
 	due  time.Time     // of the deferred rows
-	// early has the rows that the database releases before their time, with that time.
-	early map[RowID]time.Time
+	// early has the rows that the database releases before their time.
+	early map[RowID]*earlyRow
+}
+
+type earlyRow struct {
+	dest *destination
+	due  time.Time
+	held bool // the database now holds the row until it is due
 }
 
 // longestHold is well below the 5 s for which a healthy event may wait.
@@ -29,22 +39,35 @@ const longestHold = 3 * time.Second
 func (s *claimSearch) hold(it *item, wait time.Duration) Mark {
 	m := it.dest.passedOver(it)
 	if m.After = min(wait, longestRetry); wait > longestHold && !it.dest.dynamic { // claims would meet those all through the pause
-		s.early[m.ID], m.After = time.Now().Add(wait), longestHold
+		s.early[m.ID], m.After = &earlyRow{dest: it.dest, due: time.Now().Add(wait)}, longestHold
 	}
 	return m
 }
 
 // holdAgain defers the rows that would be probed before their time, and reports whether there were any.
 func (s *claimSearch) holdAgain(cl *claim, items []*item) (held bool) {
-	maps.DeleteFunc(s.early, func(_ RowID, due time.Time) bool { return time.Until(due) <= 0 })
+	maps.DeleteFunc(s.early, func(_ RowID, r *earlyRow) bool { return time.Until(r.due) <= 0 })
 	for _, it := range items {
-		if due, ok := s.early[it.row.ID]; ok && cl.full && it.dest.isHalfOpen() {
-			delete(s.early, it.row.ID)
-			cl.add(verdict{mark: s.hold(it, time.Until(due))})
+		if r := s.early[it.row.ID]; r != nil && !r.held && cl.full && it.dest.isHalfOpen() {
+			r.held = true
+			cl.add(verdict{mark: s.hold(it, max(time.Until(r.due), 0))})
 			held = true
 		}
 	}
 	return held
+}
+
+// extend keeps the rows that were passed over before these events out of the next probes too.
+func (s *claimSearch) extend(sent []*item) {
+	due := map[*destination]time.Time{}
+	for _, it := range sent {
+		due[it.dest] = time.Now().Add(it.dest.passedOver(it).After)
+	}
+	for _, r := range s.early {
+		if at, ok := due[r.dest]; ok {
+			r.due, r.held, s.due = at, false, latest(s.due, at)
+		}
+	}
 }
 
 // skip reports whether a claim should leave the probes to the next, and defers the rows that would
@@ -110,8 +133,9 @@ func (s *claimSearch) passOver(cl *claim, sent, behind []*item) (marks []Mark) {
 	}
 	if cl.len() == cl.uncounted && !slices.ContainsFunc(heads(sent), hopeful) {
 		if s.keys == nil {
-			s.keys, s.early = map[Key]RowID{}, map[RowID]time.Time{}
+			s.keys, s.early = map[Key]RowID{}, map[RowID]*earlyRow{}
 		}
+		s.extend(sent)
 		seen := map[Key]bool{}
 		for _, it := range sent {
 			m := it.dest.passedOver(it)

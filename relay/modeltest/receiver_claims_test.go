@@ -2,10 +2,12 @@ package modeltest
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -86,4 +88,29 @@ func TestReceiver_AnOutageDoesNotLengthenLaterBackOffs(t *testing.T) {
 		s.finish()
 		s.none("retry", "were retried late", func(e *ticket) bool { return e.accepted.Sub(repaired) > 20*time.Second })
 	})
+}
+
+// The outage lasts until every row was deferred, so that no claim of new events finds the healthy ones.
+func TestReceiver_TheSearchReachesEveryBatch(t *testing.T) {
+	t.Parallel()
+	for _, bad := range []struct{ before, behind int }{{300, 0}, {1000, 0}, {0, 300}} {
+		t.Run(fmt.Sprintf("%d before and %d behind", bad.before, bad.behind), func(t *testing.T) {
+			if bad.before != 300 {
+				tier.Full(t)
+			}
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				events := slices.Concat(tickets("before-", bad.before, status500), tickets("good-", 100, ""), tickets("behind-", bad.behind, status500))
+				search := time.Duration(len(events)/100+1) * longestPause // a round for each batch, and one to spare
+				s := plot{Competing: relay.OnErrorContinue, Concurrency: 8, Outage: search, DownAnswer: status500}.start(t)
+				s.breakReceiver()
+				time.Sleep(time.Until(s.downtimes[0].from))
+				s.write(events)
+				time.Sleep(s.Outage + search)
+				repaired := time.Now()
+				s.finish()
+				s.none("wait", "were healthy and not found", func(e *ticket) bool { return e.healthy() && e.accepted.After(repaired) })
+			})
+		})
+	}
 }
