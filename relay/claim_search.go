@@ -20,7 +20,7 @@ import (
 // It restarts from the oldest rows when that time runs out: at the end of the outbox, or when
 // deferring them all takes longer than firstRetry. That bounds its writes and its memory.
 type claimSearch struct {
-	keys map[Key]RowID // with the first deferred row, which can overtake no other
+	keys map[Key]RowID // with the first deferred row, which can overtake no other deferred row
 	due  time.Time     // of the deferred rows
 	// early has the rows that the database releases before their time.
 	early map[RowID]*earlyRow
@@ -113,9 +113,10 @@ func (s *claimSearch) split(cl *claim, items []*item) (free, behind []*item) {
 	if complete || s.keys == nil {
 		return items, nil
 	}
+	waiting := map[Key]bool{} // an earlier row may have been locked or held when its key was passed over
 	for _, it := range items {
-		if first, ok := s.keys[it.row.Key]; ok && first != it.row.ID {
-			behind = append(behind, it)
+		if first, ok := s.keys[it.row.Key]; ok && (first != it.row.ID || waiting[it.row.Key]) {
+			behind, waiting[it.row.Key] = append(behind, it), true
 		} else {
 			free = append(free, it)
 		}
