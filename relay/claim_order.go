@@ -23,7 +23,9 @@ func failingByKey(items []*item) map[Key]int {
 		if seen[it.dest] || it.row.Key.Key == "" {
 			continue
 		}
-		seen[it.dest] = true
+		if seen[it.dest] = true; it.dest.judge.Scoring() {
+			continue
+		}
 		for ref := range it.dest.judge.Failing() {
 			if ref.key.Key != "" {
 				failing[ref.key]++

@@ -114,3 +114,14 @@ func TestReceiver_TheSearchReachesEveryBatch(t *testing.T) {
 		})
 	}
 }
+
+// If the new events of failing keys came just before its retries, a poison event would lose its rounds.
+func TestReceiver_FailingKeysDoNotDelayAVerdict(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	p := drawPlot(80)
+	if p.Competing == "" || p.KeyShare == 0 {
+		t.Fatalf("the seed no longer draws competing claims with failing keys: %+v", p)
+	}
+	synctest.Test(t, p.run)
+}
