@@ -55,9 +55,7 @@ func Connect(ctx context.Context, url string, o Options) (*DB, error) {
 	case <-ctx.Done():
 		return nil, fmt.Errorf("look up the servers of the URL: %w", ctx.Err())
 	}
-	wait := cmp.Or(o.ConnectTimeout, 5*time.Second)
-	settings.ConnectTimeout = cmp.Or(settings.ConnectTimeout, &wait)
-	settings.ServerSelectionTimeout = cmp.Or(settings.ServerSelectionTimeout, &wait)
+	setTimeouts(settings, cmp.Or(o.ConnectTimeout, 5*time.Second))
 	settings.AppName = cmp.Or(settings.AppName, new("postrider"))
 	// The URL is often the application's. A change stream would occupy a pool of one connection.
 	settings.Timeout, settings.MinPoolSize, settings.MaxPoolSize = nil, nil, nil
@@ -70,6 +68,18 @@ func Connect(ctx context.Context, url string, o Options) (*DB, error) {
 		return nil, relay.Hint(err, "check the URL's host name, and the files that it names")
 	}
 	return On(client.Database(database), o.Names), nil
+}
+
+// setTimeouts fills in the times that the URL has left out.
+//
+// The driver can miss a primary that it discovers just as a call begins to wait for one. That call
+// continues only after the next heartbeat, which must therefore come before its timeout.
+func setTimeouts(settings *options.ClientOptions, wait time.Duration) {
+	const shortestHeartbeat, usualHeartbeat = 500 * time.Millisecond, 10 * time.Second // the driver's
+	settings.ConnectTimeout = cmp.Or(settings.ConnectTimeout, &wait)
+	settings.ServerSelectionTimeout = cmp.Or(settings.ServerSelectionTimeout, &wait)
+	heartbeat := min(max(*settings.ServerSelectionTimeout/2, shortestHeartbeat), usualHeartbeat)
+	settings.HeartbeatInterval = cmp.Or(settings.HeartbeatInterval, &heartbeat)
 }
 
 // On returns the outbox in a database of the caller's client.

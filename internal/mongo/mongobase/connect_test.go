@@ -6,8 +6,10 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/description"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/dns"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/topology"
@@ -135,4 +137,21 @@ func FuzzDecode(f *testing.F) {
 			t.Errorf("row %d, broken %v, flaw %q", e.ID.Int(), e.Broken, e.Flaw)
 		}
 	})
+}
+
+func TestSetTimeouts_AHeartbeatComesWhileACallWaitsForAPrimary(t *testing.T) {
+	t.Parallel()
+	for query, want := range map[string]time.Duration{
+		"":                               2500 * time.Millisecond,
+		"serverSelectionTimeoutMS=2000":  time.Second,
+		"serverSelectionTimeoutMS=1":     500 * time.Millisecond,
+		"serverSelectionTimeoutMS=60000": 10 * time.Second,
+		"heartbeatFrequencyMS=30000":     30 * time.Second,
+	} {
+		settings := options.Client().ApplyURI("mongodb://127.0.0.1/?" + query)
+		setTimeouts(settings, 5*time.Second)
+		if err := settings.Validate(); err != nil || *settings.HeartbeatInterval != want {
+			t.Errorf("%q: a heartbeat every %v, want %v: %v", query, *settings.HeartbeatInterval, want, err)
+		}
+	}
 }

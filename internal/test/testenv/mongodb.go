@@ -230,7 +230,7 @@ func (s *MongoDBServer) run(db string, command bson.D, reply any) error {
 			return err
 		}
 		_ = probe.Close()
-		settings.SetDirect(true).SetServerSelectionTimeout(10 * time.Second)
+		settings.SetDirect(true).SetServerSelectionTimeout(10 * time.Second).SetHeartbeatInterval(2 * time.Second)
 	}
 	client, err := mongo.Connect(settings)
 	if err != nil {
