@@ -23,7 +23,7 @@ type claimSearch struct {
 	keys map[Key]RowID // with the first deferred row, which can overtake no other deferred row
 	due  time.Time     // of the deferred rows
 	// early has the rows that the database releases before their time.
-	early map[RowID]*earlyRow
+	early map[RowID]earlyRow
 }
 
 type earlyRow struct {
@@ -39,17 +39,17 @@ const longestHold = 3 * time.Second
 func (s *claimSearch) hold(it *item, wait time.Duration) Mark {
 	m := it.dest.passedOver(it)
 	if m.After = min(wait, longestRetry); wait > longestHold && !it.dest.dynamic { // claims would meet those all through the pause
-		s.early[m.ID], m.After = &earlyRow{dest: it.dest, due: time.Now().Add(wait)}, longestHold
+		s.early[m.ID], m.After = earlyRow{dest: it.dest, due: time.Now().Add(wait)}, longestHold
 	}
 	return m
 }
 
 // holdAgain defers the rows that would be probed before their time, and reports whether there were any.
 func (s *claimSearch) holdAgain(cl *claim, items []*item) (held bool) {
-	maps.DeleteFunc(s.early, func(_ RowID, r *earlyRow) bool { return time.Until(r.due) <= 0 })
+	maps.DeleteFunc(s.early, func(_ RowID, r earlyRow) bool { return time.Until(r.due) <= 0 })
 	for _, it := range items {
-		if r := s.early[it.row.ID]; r != nil && !r.held && cl.full && it.dest.isHalfOpen() {
-			r.held = true
+		if r, ok := s.early[it.row.ID]; ok && !r.held && cl.full && it.dest.isHalfOpen() {
+			s.early[it.row.ID] = earlyRow{dest: r.dest, due: r.due, held: true}
 			cl.add(verdict{mark: s.hold(it, max(time.Until(r.due), 0))})
 			held = true
 		}
@@ -63,9 +63,9 @@ func (s *claimSearch) extend(sent []*item) {
 	for _, it := range sent {
 		due[it.dest] = time.Now().Add(it.dest.passedOver(it).After)
 	}
-	for _, r := range s.early {
+	for id, r := range s.early {
 		if at, ok := due[r.dest]; ok {
-			r.due, r.held, s.due = at, false, latest(s.due, at)
+			s.early[id], s.due = earlyRow{dest: r.dest, due: at}, latest(s.due, at)
 		}
 	}
 }
@@ -134,7 +134,7 @@ func (s *claimSearch) passOver(cl *claim, sent, behind []*item) (marks []Mark) {
 	}
 	if cl.len() == cl.uncounted && !slices.ContainsFunc(heads(sent), hopeful) {
 		if s.keys == nil {
-			s.keys, s.early = map[Key]RowID{}, map[RowID]*earlyRow{}
+			s.keys, s.early = map[Key]RowID{}, map[RowID]earlyRow{}
 		}
 		s.extend(sent)
 		seen := map[Key]bool{}
