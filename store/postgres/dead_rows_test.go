@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"context"
 	"testing"
 
 	"github.com/postrider/postrider/outbox"
@@ -22,18 +23,23 @@ func (s *setup) indexReads(store *Store) func() int64 {
 	return func() int64 { return read }
 }
 
-// An open snapshot keeps the deleted rows from being marked as dead.
+// keepDeletedRows holds a transaction open, so that rows deleted from now on are not marked as dead.
+func (s *setup) keepDeletedRows(t *testing.T) {
+	t.Helper()
+	old, err := s.db.BeginTx(context.WithoutCancel(t.Context()), nil)
+	must(t, err)
+	t.Cleanup(func() { _ = old.Rollback() })
+	_, err = old.Exec(`SELECT pg_current_xact_id()`)
+	must(t, err)
+}
+
 func TestFetch_PassesOverDeletedRowsOnce(t *testing.T) {
 	t.Parallel()
 	const deleted = 3000
 	s := newSetup(t, option{})
 	store := s.open(t)
 	s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' || i % 3 FROM generate_series(1, $1::int + 30) i`, deleted)
-	old, err := s.db.BeginTx(t.Context(), nil)
-	must(t, err)
-	defer old.Rollback()
-	_, err = old.Exec(`SELECT pg_current_xact_id()`)
-	must(t, err)
+	s.keepDeletedRows(t)
 	s.Exec(t, `DELETE FROM {{outbox}} WHERE id <= $1`, deleted)
 	read := s.indexReads(store)
 	f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 99, Bytes: 1 << 20})
@@ -47,11 +53,7 @@ func TestFloors_KeepEveryReadOffTheDeletedRows(t *testing.T) {
 	const deleted = 20000
 	s := newSetup(t, option{})
 	store := s.open(t)
-	old, err := s.db.BeginTx(t.Context(), nil)
-	must(t, err)
-	defer old.Rollback()
-	_, err = old.Exec(`SELECT pg_current_xact_id()`)
-	must(t, err)
+	s.keepDeletedRows(t)
 	s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' || i % 3 FROM generate_series(1, $1::int + 2) i`, deleted)
 	s.Exec(t, `DELETE FROM {{outbox}} WHERE id <= $1`, deleted)
 	floored := provenFloors(t, store, relay.FetchQuery{Rows: 100})
@@ -83,17 +85,13 @@ func TestReport_SkipsDeletedRowsWithFloorsOfSomeLanes(t *testing.T) {
 	const deleted = 5000
 	s := newSetup(t, option{})
 	store := s.open(t)
-	old, err := s.db.BeginTx(t.Context(), nil)
-	must(t, err)
-	defer old.Rollback()
-	_, err = old.Exec(`SELECT pg_current_xact_id()`)
-	must(t, err)
+	s.keepDeletedRows(t)
 	s.Exec(t, `INSERT INTO {{outbox}} (topic, key) SELECT 't' || i % 3, i FROM generate_series(1, $1::int + 20) i`, deleted)
 	s.Exec(t, `DELETE FROM {{outbox}} WHERE id <= $1`, deleted)
 	q := relay.FetchQuery{Rows: 100, Lanes: &relay.Lanes{1}}
 	for added := range int64(3) { // from scratch, and then from the last floors
 		q = storetest.RaiseFloors(t, store, q, relay.IntID(deleted+20+added))
-		_, err = store.Fetch(t.Context(), q)
+		_, err := store.Fetch(t.Context(), q)
 		must(t, err)
 		s.Exec(t, `INSERT INTO {{outbox}} (topic) VALUES ('new')`)
 		if r, err := store.Report(t.Context()); err != nil || r.PendingEvents != 21+added {
