@@ -20,7 +20,7 @@ import (
 // It restarts from the oldest rows when that time runs out: at the end of the outbox, or when
 // deferring them all takes longer than firstRetry. That bounds its writes and its memory.
 type claimSearch struct {
-	keys map[Key]RowID // with the first deferred row, which can overtake no other deferred row
+	keys map[Key]RowID // the first deferred row of each key, which may be probed again
 	due  time.Time     // of the deferred rows
 	// early has the rows that the database releases before their time.
 	early map[RowID]earlyRow
@@ -35,10 +35,11 @@ type earlyRow struct {
 // longestHold is well below the 5 s for which a healthy event may wait.
 const longestHold = 3 * time.Second
 
-// hold returns the mark that keeps a row out of this relay's probes for a time.
+// hold returns the mark that keeps a row out of this relay's probes for a time. A row of a dynamic
+// destination is held for all of it: claims cannot exclude its topic, and would keep meeting it.
 func (s *claimSearch) hold(it *item, wait time.Duration) Mark {
 	m := it.dest.passedOver(it)
-	if m.After = min(wait, longestRetry); wait > longestHold && !it.dest.dynamic { // claims would meet those all through the pause
+	if m.After = min(wait, longestRetry); wait > longestHold && !it.dest.dynamic {
 		s.early[m.ID], m.After = earlyRow{dest: it.dest, due: time.Now().Add(wait)}, longestHold
 	}
 	return m

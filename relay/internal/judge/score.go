@@ -132,8 +132,8 @@ func (s *controls) points(r *record, c Call, down bool) int {
 	return -lostPenalty
 }
 
-// Scoring reports whether the circuit is closed and an event has a score. Its controls must then keep
-// their order: if those that are likely to fail came just before its retries, it would lose its rounds.
+// Scoring reports whether the circuit is closed and an event has a score. New events must then keep
+// their order. They are the controls, and a retry that follows a failed control proves nothing.
 func (j *Judge[ID]) Scoring() bool {
 	for _, rec := range j.records {
 		if rec.score > 0 {
