@@ -19,7 +19,7 @@ import (
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
-// A fetch is one snapshot. While few rows are ready, it takes two round trips (fetch_short.go):
+// A fetch is one snapshot. While few rows are ready, it takes at most two round trips (fetch_short.go):
 //
 //  1. whether anything is paused, held or scheduled, and all ready rows
 //  2. the details of what is paused, held or scheduled, if anything is
@@ -84,6 +84,9 @@ func (s *Store) fetch(parent context.Context, q relay.FetchQuery, floors *horizo
 	if f.gaveUp && (floors != nil || f.topics == nil) { // the keys are unchecked, or no row was kept
 		return s.fetch(parent, q, nil, nil)
 	}
+	if f.endedEarly {
+		return s.fetch(parent, q, floors, nil)
+	}
 	for _, t := range f.topics {
 		f.out.More = f.out.More || t.full || t.deep()
 	}
@@ -124,6 +127,8 @@ type fetch struct {
 	waste   int64
 	abort   context.CancelFunc
 	gaveUp  bool
+	// endedEarly says that a short read has ended the snapshot, although more must be read in it.
+	endedEarly bool
 }
 
 // topicRead is what was read of a topic.
@@ -143,12 +148,16 @@ func (t *topicRead) deep() bool { return t.limit > 0 && t.got >= t.limit && t.le
 func (f *fetch) run(ctx context.Context, c *conn) error {
 	outside := skipping(f.q.Skip)
 	var names []string
-	first := f.listTopics(outside, &names)
+	first := []statement{f.listTopics(outside, &names)}
 	if f.short != nil {
 		first = f.readShort(ctx, outside)
 	}
 	if err := f.look(ctx, c, first); err != nil {
 		return err
+	}
+	if f.short != nil && f.short.commits {
+		f.endedEarly = !f.acceptShort() || len(f.later) > 0
+		return nil
 	}
 	if f.acceptShort() || f.q.Lanes != nil && f.q.Lanes.Len() == 0 {
 		return f.end(ctx, c)
@@ -216,8 +225,8 @@ func (f *fetch) send(ctx context.Context, c *conn, statements ...statement) erro
 	return c.queryAll(ctx, "", f.floorer.inserts.label(statements))
 }
 
-// look is the first round trip, which ends with the given statement.
-func (f *fetch) look(ctx context.Context, c *conn, last statement) error {
+// look is the first round trip, which ends with the given statements.
+func (f *fetch) look(ctx context.Context, c *conn, last []statement) error {
 	scheduled := rawSQL(f.db.sql.anyScheduled)
 	if f.q.Peek {
 		scheduled = "0"
@@ -230,7 +239,7 @@ func (f *fetch) look(ctx context.Context, c *conn, last statement) error {
 		statements = append(statements, statement{bind(f.db.sql.probe, hasID(f.q.Probe)), readProbed(f.out.Probed)})
 	}
 	f.trips++
-	return c.queryAll(ctx, beginRead, f.floorer.inserts.label(append(statements, last)))
+	return c.queryAll(ctx, beginRead, f.floorer.inserts.label(append(statements, last...)))
 }
 
 // listTopics returns the statement that begins the search for topics.

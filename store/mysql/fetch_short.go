@@ -13,12 +13,15 @@ import (
 // A relay that keeps up finds few ready rows. One statement then reads them all, whatever their
 // topics. If they do not all fit into the fetch, it discards them and reads by topic, which is fair.
 // So does a fetch that leaves out topics or lanes, whose rows only outbox_hot can skip.
+//
+// A peek nearly always needs no more than that, so its first round trip also ends the snapshot. If it
+// does need more, the fetch starts again.
 
 // shortRows bounds the rows of a short read.
 const shortRows = 500
 
 // shortGuess predicts from the last fetch whether a short read will succeed.
-type shortGuess struct{ backlog, held atomic.Bool }
+type shortGuess struct{ backlog, held, paused atomic.Bool }
 
 // plan returns the short read for a fetch, or nil if none is worth trying.
 func (g *shortGuess) plan(q relay.FetchQuery, floors *horizon.Floors) *shortRead {
@@ -26,23 +29,25 @@ func (g *shortGuess) plan(q relay.FetchQuery, floors *horizon.Floors) *shortRead
 	if partial || g.backlog.Load() || floors != nil && len(floors.Behind(nil)) > 0 {
 		return nil
 	}
-	return &shortRead{held: g.held.Load()}
+	return &shortRead{held: g.held.Load(), commits: q.Peek && floors == nil && !g.paused.Load()}
 }
 
 func (g *shortGuess) learn(f *relay.Fetched, held bool) {
 	g.backlog.Store(f.More || len(f.Rows) > shortRows/2)
 	g.held.Store(held)
+	g.paused.Store(len(f.Paused) > 0)
 }
 
 // shortRead is one attempt to read all ready rows.
 type shortRead struct {
 	held     bool // it looks up whether keys are closed
+	commits  bool // its round trip ends the snapshot
 	taken    topicRead
 	overflow bool
 }
 
-// readShort returns the statement of the short read.
-func (f *fetch) readShort(ctx context.Context, outside rawSQL) statement {
+// readShort returns the statements of the short read.
+func (f *fetch) readShort(ctx context.Context, outside rawSQL) []statement {
 	query := f.db.sql.allRows
 	if f.floors != nil {
 		outside += rawSQL(bind(" AND o.id > ?", f.floors.High.Int()))
@@ -52,12 +57,16 @@ func (f *fetch) readShort(ctx context.Context, outside rawSQL) statement {
 	}
 	short, share, left := f.short, f.bytes, min(shortRows-1, f.rows)+1
 	query = bind(within(ctx, query), f.closedKey(short.held), outside, left)
-	return statement{query, func(v row) error {
+	statements := []statement{{query, func(v row) error {
 		left--
 		err := f.take(v, &short.taken, share)
 		short.overflow = left == 0 || short.taken.full
 		return err
-	}}
+	}}}
+	if short.commits {
+		statements = append(statements, statement{text: "COMMIT"})
+	}
+	return statements
 }
 
 // acceptShort reports whether a short read has found all rows, and otherwise discards them.

@@ -44,3 +44,34 @@ func TestFetch_SkipsScatteredRowsInFlight(t *testing.T) {
 		wantIDs(t, fetchRows(t, store, relay.FetchQuery{Skip: skip, Without: []string{"other"}}).Rows, want...)
 	})
 }
+
+func TestFetch_APeekTakesOneRoundTripUnlessItNeedsMore(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{})
+		store := s.open(t)
+		peek := func() (relay.Fetched, int32) {
+			f := fetchRows(t, store, relay.FetchQuery{Peek: true})
+			return f, store.topics.trips.Load()
+		}
+		s.Exec(t, insertRows("'t'", 20)+"; UPDATE {{outbox}} SET `key` = 'k'")
+		if f, trips := peek(); len(f.Rows) != 20 || f.More || trips != 1 {
+			t.Errorf("%d rows of 20 in %d round trips, more %t", len(f.Rows), trips, f.More)
+		}
+		s.Exec(t, "UPDATE {{outbox}} SET held = 'blocked' ORDER BY id LIMIT 1")
+		if f, _ := peek(); len(f.Rows) != 0 || len(f.Closed) != 19 {
+			t.Errorf("%d rows and %d closed ones behind a blocked row", len(f.Rows), len(f.Closed))
+		}
+		must(t, store.SetPaused(t.Context(), relay.Control{Kind: "topic", Name: "other"}))
+		for range 2 { // unexpected, and then expected
+			if f, _ := peek(); len(f.Paused) != 1 || len(f.Closed) != 19 {
+				t.Errorf("the pauses %v and %d closed rows", f.Paused, len(f.Closed))
+			}
+		}
+		s.Exec(t, "DELETE FROM {{control}}; DELETE FROM {{outbox}}")
+		peek()
+		s.Exec(t, insertRows("'t'", 10*shortRows))
+		if f, _ := peek(); len(f.Rows) == 0 || !f.More {
+			t.Errorf("%d rows of a backlog, more %t", len(f.Rows), f.More)
+		}
+	})
+}
