@@ -22,6 +22,7 @@ func TestSize_FollowsTheLingerTimeAndTheReadBudget(t *testing.T) {
 	contains(t, must(t, nil, "size", "--rate", "2000"), "at most every 25 ms", "after 13.5 ms")
 	contains(t, must(t, nil, "size", "--rate", "1000", "--relays", "3"), "at most every 62.5 ms")
 	contains(t, must(t, nil, "size", "--relays", "3", "--fetch", "2ms"), "at most every 48 ms", "after 26 ms")
+	contains(t, must(t, nil, "size", "--relays", "3", "--fetch", "2ms", "--read", "tail"), "at most every 16 ms", "after 10 ms")
 	contains(t, must(t, nil, "size", "--fetch", "2s", "--json"), `"worst_latency_seconds": 4,`)
 	contains(t, must(t, nil, "size", "--fetch", "25ms", "--json"), `"fetch_spacing_seconds": 0.2,`, `"worst_latency_seconds": 0.25,`)
 	contains(t, must(t, nil, "size", "--fetch", "1s"), "at most every 500 ms")
@@ -34,7 +35,7 @@ func TestSize_AtTheEdges(t *testing.T) {
 	contains(t, must(t, nil, "size", "--retention", "0s", "--outage", "1d", "--json"), `"history_bytes": 0,`, `"peak_bytes": 17280000000`)
 	r := exits(t, exitFailed, nil, "size", "--rate", "10000", "--json")
 	contains(t, r.shown(), `"drain_seconds": null`, "hint: take larger batches")
-	for _, bad := range []string{"--rate=0", "--rate=NaN", "--rate=Inf", "--batch=0", "--row=0", "--row=big", "--publish=0s", "--interval=0s", "--outage=-1h", "--relays=0", "--fetch=0s"} {
+	for _, bad := range []string{"--rate=0", "--rate=NaN", "--rate=Inf", "--batch=0", "--row=0", "--row=big", "--publish=0s", "--interval=0s", "--outage=-1h", "--relays=0", "--read=log", "--fetch=0s"} {
 		flag, _, _ := strings.Cut(bad, "=")
 		complains(t, nil, exitMistake, []string{flag, "hint: "}, "size", bad)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/postrider/postrider/internal/pace"
+	"github.com/postrider/postrider/relay"
 )
 
 // Load is what an estimate is made for.
@@ -26,6 +27,7 @@ type Load struct {
 	Retention time.Duration // of delivered events
 	Outage    time.Duration // in which nothing is delivered
 	Relays    int           // that share the outbox
+	Read      string        // relay.ReadPoll or relay.ReadTail
 	Fetch     time.Duration // of a fetch that finds few events
 }
 
@@ -76,6 +78,8 @@ func (l Load) Estimate() (Estimate, error) {
 		return Estimate{}, errors.New("--interval and --publish must be above 0")
 	case l.Relays < 1 || l.Relays > 256:
 		return Estimate{}, errors.New("--relays must be between 1 and 256")
+	case l.Read != relay.ReadPoll && l.Read != relay.ReadTail:
+		return Estimate{}, errors.New("--read must be poll or tail")
 	case l.Fetch <= 0 || l.Fetch > time.Hour:
 		return Estimate{}, errors.New("--fetch must be above 0 and at most 1h")
 	}
@@ -105,8 +109,12 @@ func (l Load) eventsIn(d time.Duration) float64 { return l.Rate * d.Seconds() }
 
 // spacing assumes the default linger time.
 func (l Load) spacing() time.Duration {
-	gather := pace.DefaultGather(l.Relays, int(l.Rate))
-	return min(max(gather, pace.Budget(l.Fetch, l.Relays)), l.Interval)
+	readers := l.Relays
+	if l.Read == relay.ReadTail { // the others stand by
+		readers = 1
+	}
+	gather := pace.DefaultGather(readers, int(l.Rate))
+	return min(max(gather, pace.Budget(l.Fetch, readers)), l.Interval)
 }
 
 // pace is that of one batch in each period.
