@@ -47,7 +47,7 @@
 //   - Sustained load, in the first round: the same with autovacuum on, in three parts of which the
 //     last third is measured. The second part adds two relays of Postrider; the others can run
 //     only one, and skip it. The third also keeps a snapshot open, except on MongoDB, which ends it
-//     after a minute. "postrider size" gets the mean fetch time of the first part.
+//     after a minute. "postrider size" gets the mean fetch time of the part that it estimates.
 //   - Saturation: 16 writers commit as fast as they can, first with events and the relay, then
 //     with neither. The difference in the log's growth is the cost of an event.
 //

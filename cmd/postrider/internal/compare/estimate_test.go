@@ -22,6 +22,7 @@ import (
 const (
 	fetchTime       figure = "fetch_ms"
 	aloneEstimate   figure = "estimated_wait_ms"
+	severalFetch    figure = "several_relays_fetch_ms"
 	severalEstimate figure = "several_relays_estimated_wait_ms"
 )
 
@@ -61,6 +62,9 @@ func (r *run) fetches() (all fetchTotals) {
 // estimate returns the median wait in milliseconds that "postrider size" predicts for the steady load.
 func (r *run) estimate(fetchMS float64, relays int) float64 {
 	cmd := exec.Command(r.postrider, "size", "--json", "--rate", fmt.Sprint(steadyRate), "--relays", fmt.Sprint(relays), "--fetch", fmt.Sprintf("%.3fms", fetchMS))
+	if r.c.mysql {
+		cmd.Args = append(cmd.Args, "--read", "tail")
+	}
 	cmd.Env = r.environment()
 	out, err := cmd.Output()
 	r.check(err)

@@ -29,6 +29,7 @@ func sustainedRows(server string, contestants [3]string) []row {
 		{prefix + ", three relays: p50 ms", severalP50, [3]string{contestants[0]}},
 		{prefix + ", one relay: mean fetch, ms", fetchTime, [3]string{contestants[0]}},
 		{prefix + ", one relay: the wait that `size` estimates, ms", aloneEstimate, [3]string{contestants[0]}},
+		{prefix + ", three relays: mean fetch, ms", severalFetch, [3]string{contestants[0]}},
 		{prefix + ", three relays: the wait that `size` estimates, ms", severalEstimate, [3]string{contestants[0]}},
 		{prefix + ", beside an old snapshot: the server's CPU, % of a core", snapshotCPU, contestants},
 		{prefix + ", beside an old snapshot: p50 ms", snapshotP50, contestants},
@@ -45,14 +46,17 @@ func (r *run) sustainedLoad() {
 		r.restartWithMetrics()
 	}
 	if ms, ok := r.sustainFor(aloneCPU, aloneP50)[fetchTime]; ok {
-		maps.Copy(r.figures, figures{fetchTime: ms, aloneEstimate: r.estimate(ms, 1), severalEstimate: r.estimate(ms, 1+r.c.peers)})
+		maps.Copy(r.figures, figures{fetchTime: ms, aloneEstimate: r.estimate(ms, 1)})
 	}
+	admin := r.admin
 	r.admin = "" // the peers cannot share it
 	for range r.c.peers {
 		defer r.startPeer()()
 	}
+	r.admin = admin
 	if r.c.peers > 0 {
-		r.sustainFor(severalCPU, severalP50)
+		ms := r.sustainFor(severalCPU, severalP50)[fetchTime]
+		maps.Copy(r.figures, figures{severalFetch: ms, severalEstimate: r.estimate(ms, 1+r.c.peers)})
 	}
 	if d, ok := r.database.(interface{ holdSnapshot() (release func()) }); ok {
 		defer d.holdSnapshot()()
