@@ -6,6 +6,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/storetest"
 )
 
 // A healthy outbox is empty when autovacuum looks at it. To the planner every plan then costs
@@ -78,5 +79,9 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 	run("compete", settleSettings, store.claimStatement(t.Context(), batch, nil))
 	run("copy", settleSettings, store.settler.copyStatement(all.Delivered))
 	run("promote", settleSettings, statement{sql: store.db.sql.promote, params: []param{limit}})
+	_, err := store.Fetch(t.Context(), storetest.RaiseFloors(t, store, relay.FetchQuery{}, relay.IntID(1)))
+	must(t, err)
+	run("schedule floor", rangeSettings, store.fetcher.raiseSchedule(store.fetcher.inUse.Load(), nil))
+	run("promote with floors", settleSettings, store.fetcher.promotion(int32(batch)))
 	return read
 }

@@ -65,7 +65,7 @@ func TestFloors_KeepEveryReadOffTheDeletedRows(t *testing.T) {
 			"peek":   store.explain(t, fetchSettings, store.fetcher.fetchStatement(t.Context(), q, store.db.opened.Load(), peekForm)),
 			"floors": store.explain(t, rangeSettings, statement{sql: store.db.sql.floors, params: floorParams(relay.FloorQuery{Floors: q.Floors, High: q.High}, deleted+4)}),
 			"retry":  store.explain(t, readKeysSettings, store.readKeysStatement(t.Context(), floors, []relay.Key{{Topic: "t1", Key: "k"}}, 10)),
-			"report": store.explain(t, fetchSettings, store.db.sql.count(reportRows, floors, nil)),
+			"report": store.explain(t, fetchSettings, store.fetcher.count(reportRows, floors, nil)),
 		} {
 			out[name] = int(p.buffers())
 		}
@@ -98,8 +98,8 @@ func TestReport_SkipsDeletedRowsWithFloorsOfSomeLanes(t *testing.T) {
 			t.Errorf("%d events of %d: %v", r.PendingEvents, 21+added, err)
 		}
 	}
-	with := store.explain(t, fetchSettings, store.db.sql.count(reportRows, store.fetcher.forReport(), nil)).buffers()
-	if without := store.explain(t, fetchSettings, store.db.sql.count(reportRows, nil, nil)).buffers(); with > without/3 {
+	with := store.explain(t, fetchSettings, store.fetcher.count(reportRows, store.fetcher.forReport(), nil)).buffers()
+	if without := store.explain(t, fetchSettings, store.fetcher.count(reportRows, nil, nil)).buffers(); with > without/3 {
 		t.Errorf("%d buffers with floors, %d without", with, without)
 	}
 	s.Exec(t, `TRUNCATE {{outbox}} RESTART IDENTITY`)

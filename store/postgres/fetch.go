@@ -54,6 +54,8 @@ type fetcher struct {
 	inUse atomic.Pointer[horizon.Floors]
 	// ofAllLanes are the last floors that were computed from scratch and leave out no lane.
 	ofAllLanes atomic.Pointer[horizon.Floors]
+	// schedule was computed with the last floors.
+	schedule atomic.Pointer[scheduleFloor]
 	// floorsRefused says that floors were wanted, and the sequence did not allow a proof.
 	floorsRefused atomic.Bool
 }
@@ -160,10 +162,13 @@ func (fe *fetcher) fetchStatement(ctx context.Context, q relay.FetchQuery, open 
 	if q.Lanes != nil {
 		lanes = *q.Lanes
 	}
-	var ranges []param
+	var optional []param
 	if form == rangesForm {
 		r := fe.rangesOf(q)
-		q.Skip, ranges = r.skip, r.params()
+		q.Skip, optional = r.skip, r.params()
+	}
+	if q.Floors != nil {
+		optional = append(optional, fe.schedule.Load().under(horizon.FloorsOf(q)))
 	}
 	bounds := runBounds(q.Skip)
 	return statement{sql: open.fetch[variantOf(q, form)], params: append([]param{
@@ -179,7 +184,7 @@ func (fe *fetcher) fetchStatement(ctx context.Context, q relay.FetchQuery, open 
 		texts(q.Without),
 		rowBytes(ctx),
 		int8Array(len(q.Probe), func(i int) int64 { return q.Probe[i].Int() }),
-	}, ranges...)}
+	}, optional...)}
 }
 
 // runBounds returns, in ascending order, the first id of each run of consecutive ids and the id
@@ -278,6 +283,7 @@ func fetchSQL(names outbox.Names, identity string) map[fetchVariant]string {
 			if floors && form == peekForm {
 				text = queryPeekAbove
 			}
+			text = strings.ReplaceAll(text, "/schedule floor/", scheduleCondition(form, floors))
 			for lanes, filter := range map[bool]string{false: "", true: inLanes} {
 				sql := strings.NewReplacer("/names/", topics, "/closed/", closedKey, "/sent/", fetchSent, "/not in flight/", notInFlight).Replace(text)
 				sql = strings.NewReplacer("/hot/", hotRows, "/columns/", rowColumns, "/size/", rowSize, "/largest/", largestPart, "/headers/", headerSize,
@@ -287,6 +293,17 @@ func fetchSQL(names outbox.Names, identity string) map[fetchVariant]string {
 		}
 	}
 	return out
+}
+
+// scheduleCondition starts a fetch's scans of outbox_scheduled at the floor in its last parameter.
+func scheduleCondition(form fetchForm, floors bool) string {
+	switch {
+	case !floors:
+		return ""
+	case form == rangesForm:
+		return "AND o.available_at >= " + scheduleStart("$15")
+	}
+	return "AND o.available_at >= " + scheduleStart("$13")
 }
 
 // The server reads a row before it can tell that the row is in flight. While a backlog drains,
@@ -513,12 +530,15 @@ func (fe *fetcher) floors(ctx context.Context, q relay.FloorQuery) (map[string]r
 		floors[topic], starts[topic] = relay.IntID(int8Value(v[1])), relay.IntID(int8Value(v[2]))
 		return nil
 	}}
-	if err := fe.db.run(ctx, rangeSettings, fe.db.sql.observe(next.ID, &atNext), read, fe.db.sql.observe(last.ID, &atLast)); err != nil {
+	schedule := &scheduleFloor{high: next.High()}
+	earliest := fe.raiseSchedule(&horizon.Floors{High: q.High}, schedule)
+	if err := fe.db.run(ctx, rangeSettings, fe.db.sql.observe(next.ID, &atNext), read, earliest, fe.db.sql.observe(last.ID, &atLast)); err != nil {
 		return nil, relay.RowID{}, wrap("floors", err)
 	}
 	if last.ID > 0 && !fe.proof.Check(last, atLast) || !fe.proof.Accept(next, atNext) {
 		return nil, relay.RowID{}, nil
 	}
+	fe.schedule.Store(schedule)
 	if q.High.Int() == 0 {
 		fe.ofAllLanes.Store(&horizon.Floors{Topics: starts, High: next.High()})
 	}

@@ -31,16 +31,17 @@ func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
 	if s.db.opened.Load() == nil {
 		return 0, errNotOpen
 	}
-	var promote string
+	var added string
 	err := s.db.run(ctx, nil, statement{sql: s.db.sql.added, params: []param{texts(outboxColumns)}, row: func(v [][]byte) error {
-		promote = strings.ReplaceAll(s.db.sql.promote, "/*added*/", string(v[0]))
+		added = string(v[0])
 		return nil
 	}})
 	if err != nil {
 		return 0, wrap("promote", err)
 	}
 	var promoted int
-	move := statement{sql: promote, params: []param{int4Param(int32(min(max(limit, 1), 1<<20)))}, affected: &promoted}
+	move := s.fetcher.promotion(int32(min(max(limit, 1), 1<<20)))
+	move.sql, move.affected = strings.ReplaceAll(move.sql, "/*added*/", added), &promoted
 	if err = s.db.run(ctx, settleSettings, move); sqlcode.Postgres(err) == sqlcode.TooLarge {
 		err = s.db.run(ctx, settleSettings, statement{sql: s.db.sql.buryUnpromotable}, move)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/horizon"
 )
 
 // The plans that these tests forbid were all seen: each made a relay ten to a
@@ -211,10 +212,15 @@ func (s *setup) forbidAll(t testing.TB, store *Store) {
 	}
 	limit := int4Param(batch)
 	forbid(t, "promote", s, store.explain(t, settleSettings, statement{sql: store.db.sql.promote, params: []param{limit}}), batch)
+	forbid(t, "schedule floor", s, store.explain(t, rangeSettings, store.fetcher.raiseSchedule(&horizon.Floors{High: relay.IntID(10)}, nil)), batch)
+	known, high, err := store.Floors(t.Context(), relay.FloorQuery{}) // an empty table has none
+	must(t, err)
+	store.fetcher.inUse.Store(&horizon.Floors{Topics: known, High: high})
+	forbid(t, "promote with floors", s, store.explain(t, settleSettings, store.fetcher.promotion(batch)), batch)
 	forbid(t, "compete", s, store.explain(t, settleSettings, store.claimStatement(t.Context(), batch, nil)), 2*batch)
 	forbid(t, "copy", s, store.explain(t, settleSettings, store.settler.copyStatement(refs)), batch)
 	forbid(t, "ring", s, store.explain(t, nil, statement{sql: store.db.sql.ringState, params: []param{int8Param(1)}}), batch)
-	forbid(t, "report", s, store.explain(t, fetchSettings, store.db.sql.count(batch, nil, nil)), 5*batch)
+	forbid(t, "report", s, store.explain(t, fetchSettings, store.fetcher.count(batch, nil, nil)), 5*batch)
 }
 
 func TestS21_DeadRowsUnderAHeldSnapshot(t *testing.T) {

@@ -14,6 +14,7 @@ type queries struct {
 	readKeys, heldKeys                   string
 	keep, copy, drop, mark, bury         string
 	promote, added, buryUnpromotable     string
+	promoteAbove, scheduleFloor          string
 	join, rivals, members, renew, fenced string
 	evict, evictLanes, claim, release    string
 	ringState                            string
@@ -38,6 +39,7 @@ func newQueries(c Config) queries {
 		readKeys: x(queryReadKeys), heldKeys: x(queryHeldKeys),
 		keep: x(queryKeep), copy: x(queryCopy), drop: x(queryDrop), mark: x(queryMark), bury: x(queryBury),
 		promote: x(queryPromote), added: x(queryAdded), buryUnpromotable: x(queryBuryUnpromotable),
+		promoteAbove: x(queryPromoteAbove), scheduleFloor: x(queryScheduleFloor),
 		join: x(queryJoin), rivals: x(queryRivals), members: x(queryMembers), renew: x(queryRenew), fenced: x(queryFenced),
 		evict: x(queryEvict), evictLanes: x(queryEvictLanes), claim: x(queryClaim), release: x(queryRelease),
 		ringState: x(queryRingState), ring: newRingQueries(c), allLanes: x(queryAllLanes), pair: x(queryPair),
@@ -119,9 +121,14 @@ const (
 //
 // Index: outbox_scheduled, outbox_pkey. Locks: FOR UPDATE on the promoted rows.
 const queryPromote = `
-WITH due AS MATERIALIZED (
+WITH ` + promoteDue + promoteMove
+
+// A further condition on the rows may stand between promoteDue and promoteMove.
+const promoteDue = `due AS MATERIALIZED (
 	SELECT o.id FROM {{outbox}} o
-	WHERE o.held IS NULL AND o.available_at > o.queued_at AND o.available_at <= statement_timestamp()
+	WHERE ` + scheduledRows + ` AND o.available_at <= statement_timestamp()`
+
+const promoteMove = `
 	ORDER BY o.available_at, o.id LIMIT $1::int FOR UPDATE
 ),
 moved AS (DELETE FROM {{outbox}} o USING due WHERE o.id = ANY (ARRAY[due.id]) RETURNING /columns/ /*added*/)
@@ -202,7 +209,7 @@ const queryLaneCount = `SELECT count(*) FROM {{lane}}`
 // Index: outbox_hot, outbox_held, outbox_scheduled and outbox_dead_died for the
 // counts, loose scans of the first two for the topics. Locks: ACCESS SHARE.
 //
-// $2 to $4 as for namesKnown.
+// $2 to $4 as for namesKnown, $5 the scheduleFloor.
 var queryReport = `
 WITH RECURSIVE ` + namesAt("$2", "$3", "$4") + `,
 closed(topic) AS (
@@ -239,7 +246,8 @@ states AS (
 ),
 waiting AS MATERIALIZED (
 	SELECT o.topic, o.available_at AS at FROM {{outbox}} o
-	WHERE o.held IS NULL AND o.available_at > o.queued_at ORDER BY o.available_at, o.id LIMIT $1
+	WHERE ` + scheduledRows + ` AND o.available_at >= ` + scheduleStart("$5") + `
+	ORDER BY o.available_at, o.id LIMIT $1
 ),
 buried AS MATERIALIZED (
 	SELECT topic FROM {{dead}} ORDER BY died_at, id LIMIT $1

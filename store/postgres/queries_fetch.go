@@ -66,7 +66,8 @@ const rowColumns = `o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.sc
 // $1 see notInFlight, $2 rows, $3 bytes, $4 the longest backoff in microseconds, $5
 // arm for so many milliseconds (0 not at all, -1 disarm), $6 lanes as a bit set,
 // $7 topics, $8 their floors, $9 their horizon, $10 topics to leave out, $11 the
-// largest part that may be sent, $12 ids to probe.
+// largest part that may be sent, $12 ids to probe. With floors, a last parameter
+// has the scheduleFloor.
 const queryFetch = `
 WITH RECURSIVE /names/, ` + topicQuota + `,
 one AS MATERIALIZED (
@@ -163,9 +164,7 @@ const topicHeads = `heads(topic, floor) AS (
 // Topics meet their floors by grouping, because the settings would make a join a nested loop,
 // which is quadratic.
 const namesKnown = topicHeads + `,
-fresh AS MATERIALIZED (
-	SELECT topic, id, /hot/ AS hot FROM {{outbox}} o WHERE o.id > $9::bigint AND $9 > 0 ORDER BY o.id LIMIT ` + freshRows + `
-),
+` + freshAbove + `,
 names(topic, floor) AS (
 	SELECT topic, min(floor) FROM (
 		SELECT * FROM unnest($7::text[], $8::bigint[]) AS known(topic, floor) WHERE floor <= $9
@@ -177,7 +176,13 @@ names(topic, floor) AS (
 	) t GROUP BY topic
 )`
 
-// freshRows bounds the rows above the horizon that namesKnown reads.
+// freshAbove lists the rows above the horizon $9, with the time of those that are scheduled.
+const freshAbove = `fresh AS MATERIALIZED (
+	SELECT topic, id, /hot/ AS hot, CASE WHEN ` + scheduledRows + ` THEN o.available_at END AS due
+	FROM {{outbox}} o WHERE o.id > $9::bigint AND $9 > 0 ORDER BY o.id LIMIT ` + freshRows + `
+)`
+
+// freshRows bounds the rows that freshAbove reads.
 const freshRows = "2000"
 
 // namesAt returns namesKnown with other numbers for its three parameters.
@@ -234,13 +239,13 @@ const fetchStatus = `
 				ORDER BY h.topic, h.key, h.id LIMIT 1))
 		GROUP BY topic, key ORDER BY min(retry_at) LIMIT 500
 	) d),
-	'scheduled', EXISTS (SELECT FROM {{outbox}} o WHERE o.held IS NULL AND o.available_at > o.queued_at
+	'scheduled', EXISTS (SELECT FROM {{outbox}} o WHERE ` + scheduledRows + ` /schedule floor/
 		AND o.available_at <= statement_timestamp()),
 	'next', (SELECT ceil(extract(epoch FROM least(
 		(SELECT o.retry_at FROM {{outbox}} o WHERE o.held IS NOT NULL AND o.retry_at > statement_timestamp()
 			AND o.retry_at <= statement_timestamp() + $4::bigint * interval '1 microsecond' ORDER BY o.retry_at LIMIT 1),
 		(SELECT least(o.available_at, statement_timestamp() + interval '720 hours') FROM {{outbox}} o
-			WHERE o.held IS NULL AND o.available_at > o.queued_at
+			WHERE ` + scheduledRows + ` /schedule floor/
 			AND o.available_at > statement_timestamp() AND o.available_at < 'infinity' ORDER BY o.available_at LIMIT 1)
 		) - statement_timestamp()) * 1000000)::bigint),
 	'paused', ` + fetchPaused

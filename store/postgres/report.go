@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"slices"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/horizon"
@@ -21,7 +22,7 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 	var out relay.Report
 	err := s.fetcher.readAbove(ctx, fetchSettings, s.fetcher.forReport(), func(floors *horizon.Floors) statement {
 		out = relay.Report{Topics: []relay.TopicReport{}}
-		return s.db.sql.count(reportRows, floors, &out)
+		return s.fetcher.count(reportRows, floors, &out)
 	})
 	if err != nil {
 		return relay.Report{}, wrap("report", err)
@@ -30,9 +31,10 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 }
 
 // count adds up to limit rows of each topic and state to a report.
-func (q *queries) count(limit int32, floors *horizon.Floors, out *relay.Report) statement {
+func (fe *fetcher) count(limit int32, floors *horizon.Floors, out *relay.Report) statement {
 	return statement{
-		sql: q.report, params: append([]param{int4Param(limit)}, namesParams(floors)...),
+		sql:    fe.db.sql.report,
+		params: slices.Concat([]param{int4Param(limit)}, namesParams(floors), []param{fe.schedule.Load().under(floors)}),
 		row: func(v [][]byte) error {
 			t := relay.TopicReport{
 				Topic:         string(v[0]),

@@ -19,7 +19,7 @@ func TestS25_AReportReadsNoHistoryAndABoundedBacklog(t *testing.T) {
 	s.fillMixed(t, scale(100_000), 99)
 	s.Exec(t, `ANALYZE {{outbox}}, {{delivered}}, {{dead}}`)
 	store, limit := s.open(t), scale(reportRows)
-	store.explain(t, fetchSettings, store.db.sql.count(int32(limit), nil, nil)).walk(func(n plan) {
+	store.explain(t, fetchSettings, store.fetcher.count(int32(limit), nil, nil)).walk(func(n plan) {
 		if n.NodeType == "Seq Scan" || strings.Contains(n.Relation, "delivered") || n.Rows > float64(limit) {
 			t.Errorf("%s of %s: %.0f rows", n.NodeType, n.Relation, n.Rows)
 		}
