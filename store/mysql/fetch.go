@@ -227,9 +227,9 @@ func (f *fetch) send(ctx context.Context, c *conn, statements ...statement) erro
 
 // look is the first round trip, which ends with the given statements.
 func (f *fetch) look(ctx context.Context, c *conn, last []statement) error {
-	scheduled := rawSQL(f.db.sql.anyScheduled)
+	scheduled := rawSQL(f.db.sql.untilScheduled)
 	if f.q.Peek {
-		scheduled = "0"
+		scheduled = "NULL"
 	}
 	statements := []statement{{
 		bind(f.db.sql.state, rawSQL(identityOf(f.db.opened.Load().server)), scheduled),
@@ -273,15 +273,17 @@ func (f *fetch) readState(v row, backoff int64) error {
 	if isReadOnly(variable(v[2])) {
 		return errReadOnly
 	}
-	paused, scheduled := integer(v[3]) != 0, integer(v[4]) != 0
 	f.held = integer(v[5]) != 0
-	if paused {
+	if paused := integer(v[3]) != 0; paused {
 		f.later = append(f.later, statement{f.db.sql.paused, f.readPaused})
 	}
 	if f.q.Peek {
 		return nil
 	}
-	if scheduled || f.held {
+	if f.out.Scheduled = v[4] != nil && integer(v[4]) <= 0; !f.out.Scheduled {
+		f.noteWait(v[4])
+	}
+	if f.out.Scheduled || f.held {
 		f.later = append(f.later, statement{bind(f.db.sql.next, backoff), f.readNext})
 	}
 	if f.held {
@@ -309,13 +311,16 @@ func (f *fetch) readDue(v row) error {
 }
 
 func (f *fetch) readNext(v row) error {
-	f.out.Scheduled = integer(v[0]) != 0
-	for _, next := range v[1:3] {
-		if d := limits.Wait(integer(next), time.Microsecond); next != nil && (f.out.Next == 0 || d < f.out.Next) {
-			f.out.Next = max(d, time.Microsecond)
-		}
-	}
+	f.noteWait(v[0])
+	f.noteWait(v[1])
 	return nil
+}
+
+// noteWait lowers Next to a number of microseconds, unless that is NULL.
+func (f *fetch) noteWait(micros any) {
+	if d := limits.Wait(integer(micros), time.Microsecond); micros != nil && (f.out.Next == 0 || d < f.out.Next) {
+		f.out.Next = max(d, time.Microsecond)
+	}
 }
 
 // arrange makes the list of topics to read, no more than there may be rows, with

@@ -70,4 +70,14 @@ func (s *setup) peeksSkipDeletedScheduledRows(t *testing.T) {
 			t.Errorf("%d pages after %s", n, insert)
 		}
 	}
+
+	// A full fetch passes them once, as a promotion does.
+	q.Peek = false
+	s.Exec(t, "INSERT INTO {{outbox}} (topic, available_at) VALUES ('t', UTC_TIMESTAMP() + INTERVAL 2 DAY)")
+	s.Exec(t, "UPDATE {{outbox}} SET held = NULL, retry_at = NULL")
+	once := s.pagesRead(t, func() (any, error) { return s.DB.Exec(bind(store.db.sql.scheduled, 10)) })
+	full := s.pagesRead(t, func() (any, error) { return store.Fetch(t.Context(), q) })
+	if t.Logf("a full fetch reads %d pages, a promotion %d", full, once); full > once*3/2 {
+		t.Error("a full fetch passes the deleted rows more than once")
+	}
 }

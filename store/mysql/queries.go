@@ -32,7 +32,7 @@ type queries struct {
 	edge, ids, fresh, firstReady        string
 	newTopics, heldTopics, allFresh     string
 	readyUpTo, firstOfKey, needKeyIndex string
-	version, closedKey, anyScheduled    string
+	version, closedKey, untilScheduled  string
 }
 
 func newQueries(c Config) queries {
@@ -40,7 +40,7 @@ func newQueries(c Config) queries {
 		return c.expand(strings.NewReplacer("/columns/", rowColumns, "/moved/", movedColumns, "/into/", strings.ReplaceAll(movedColumns, "o.", ""), "/payload/", historyPayload(c.History)).Replace(sql))
 	}
 	return queries{
-		closedKey: x(closedKey), anyScheduled: x(anyScheduled),
+		closedKey: x(closedKey), untilScheduled: x(untilScheduled),
 		next: x(queryNext), due: x(queryDue), paused: x(queryPaused), topics: x(queryTopics), rows: x(queryRows),
 		readyRows: x(queryReadyRows), wantedTopics: x(queryWantedTopics),
 		pause: x(queryPause), probe: x(queryProbe), state: x(queryState), allRows: x(queryAllRows),

@@ -94,8 +94,7 @@ SELECT o.id, o.event_id FROM {{outbox}} o FORCE INDEX (PRIMARY) WHERE ?`
 const closedKey = "o.`key` <> '' AND EXISTS (SELECT 1 FROM {{outbox}} h FORCE INDEX ({{name:outbox_hot}}) " +
 	"WHERE h.topic = o.topic AND h.state = 2 AND h.held_key = o.`key`)"
 
-// queryNext says whether a scheduled row fell due, and how
-// long until the next retry and the next scheduled row. A retry further ahead than
+// queryNext says how long until the next retry and the next scheduled row. A retry further ahead than
 // the longest backoff was written by a clock that has since been set back, and counts
 // as due. With LIMIT or EXISTS instead of MIN, MySQL would scan the whole index of a nearly empty
 // outbox, and with it all deleted rows.
@@ -104,8 +103,7 @@ const closedKey = "o.`key` <> '' AND EXISTS (SELECT 1 FROM {{outbox}} h FORCE IN
 //
 // longest backoff.
 const queryNext = `
-SELECT (SELECT MIN(o.due_at) FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}}) WHERE o.state = 1) <= UTC_TIMESTAMP(6),
-	TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), (SELECT MIN(o.due_at) FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
+SELECT TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), (SELECT MIN(o.due_at) FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
 		WHERE o.state = 2 AND o.due_at > UTC_TIMESTAMP(6) AND o.due_at <= UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND)),
 	TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), (SELECT MIN(o.due_at) FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
 		WHERE o.state = 1 AND o.due_at > UTC_TIMESTAMP(6)))`
@@ -136,13 +134,15 @@ const headOfKey = `(o.held_key = '' OR o.id = (SELECT h.id FROM {{outbox}} h FOR
 //
 // Index: two descents of outbox_retry. Locks: none.
 //
-// the server's identity, anyScheduled or 0.
+// the server's identity, untilScheduled or NULL.
 const queryState = `
 SELECT UTC_TIMESTAMP(6), ?, @@global.read_only, EXISTS (SELECT 1 FROM {{control}}), ?,
 	EXISTS (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}}) WHERE state = 2)`
 
-// anyScheduled passes the deleted rows that were scheduled, so a peek leaves it out.
-const anyScheduled = "EXISTS (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}}) WHERE state = 1)"
+// untilScheduled is the microseconds until the earliest scheduled row is due, or NULL if there is
+// none. It passes the deleted rows that were scheduled, so a peek leaves it out.
+const untilScheduled = `TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6),
+	(SELECT MIN(o.due_at) FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}}) WHERE o.state = 1))`
 
 // queryPaused lists what operators paused.
 const queryPaused = "\nSELECT c.kind, c.name, c.`by`, c.reason, c.since FROM {{control}} c"
