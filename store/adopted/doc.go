@@ -14,11 +14,11 @@
 // From the bottom, the layers are dialect; mapping and pool; query, which builds the SQL;
 // ledger (reused ids) and retention; and cursor (read-only tables).
 //
-// # No floors
+// # Floors
 //
-// The store is no [relay.Floorer]. The application may choose the ids, and may make any old
-// row unsent or due again with an UPDATE, so the end of all open transactions proves nothing.
-// A check for such a row below a floor would be the very scan that the floor is meant to save.
+// The store proves floors only on PostgreSQL, and only if a sequence orders the table. Where
+// the application chooses the order, the end of all open transactions proves nothing. An
+// UPDATE can make any unsent row due, so a read never skips one. floors.go has the proof.
 //
 // # Rows that change in flight
 //

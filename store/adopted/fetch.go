@@ -2,6 +2,7 @@ package adopted
 
 import (
 	"context"
+	"database/sql"
 	"math"
 	"slices"
 	"strconv"
@@ -20,7 +21,7 @@ import (
 // A fetch is two queries, also when the outbox is idle: one of Postrider's store's, for
 // what operators paused and which server this is, and one of the application's table. A
 // third follows only while rows wait for a retry, and further ones for payloads that
-// are large and for ids that may be reused.
+// are large, for ids that may be reused, and for floors.
 //
 // # What the adopted table cannot do
 //
@@ -56,6 +57,7 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 		s.pool.Reconnect()
 	}
 	s.rival.setLanes(q.Lanes)
+	sess.floors.wanted.Store(q.Floors != nil)
 	out := relay.Fetched{Server: own.Server, Now: own.Now, Paused: own.Paused}
 	if q.Lanes != nil && q.Lanes.Len() == 0 {
 		return out, nil
@@ -136,34 +138,53 @@ func (fe *fetcher) fetch(ctx context.Context, q relay.FetchQuery, out *relay.Fet
 // fewRows is a limit at which PostgreSQL finds no query worth compiling.
 const fewRows = 64
 
-// lowest returns the rows of a fetch. While they are few it saves the round trips of a transaction.
+// lowest returns the rows of a fetch.
 func (fe *fetcher) lowest(ctx context.Context, now time.Time, q relay.FetchQuery) (rows []query.Row, more bool, err error) {
-	limit := max(q.Rows, 1)
-	if fe.table.Dialect.BeginReading() != nil && !fe.busy.Load() {
-		if rows, more, err = fe.pending(ctx, fe.pool.DB, now, q, min(limit, fewRows), nil); err != nil || !more || q.Peek && limit <= fewRows {
-			return rows, more, err
-		}
-	}
-	err = fe.pool.Query(ctx, func(db sqldialect.Querier) error {
-		if err := fe.backlog.FollowIndex(ctx, db); err != nil {
-			return err
-		}
-		if rows, more, err = fe.pending(ctx, db, now, q, limit, nil); err == nil && more && !q.Peek {
-			rows, err = fe.fair(ctx, db, now, q, limit, rows)
+	err = fe.floors.read(ctx, q.Floors != nil, func(f *floor) error {
+		rows, more, err = fe.lowestAbove(ctx, f, now, q)
+		// The floor may hide earlier rows of the same replay.
+		if f != nil && err == nil && slices.ContainsFunc(rows, func(r query.Row) bool { return r.Generation > 0 }) {
+			rows, more, err = fe.lowestAbove(ctx, nil, now, q)
 		}
 		return err
 	})
 	return rows, more, err
 }
 
+// lowestAbove reads with a floor. While the rows are few it saves the round trips of a transaction.
+func (fe *fetcher) lowestAbove(ctx context.Context, f *floor, now time.Time, q relay.FetchQuery) (rows []query.Row, more bool, err error) {
+	limit := max(q.Rows, 1)
+	if fe.table.Dialect.BeginReading() != nil && !fe.busy.Load() && !f.split() {
+		if rows, more, err = fe.pending(ctx, fe.pool.DB, f, now, q, min(limit, fewRows), nil); err != nil || !more || q.Peek && limit <= fewRows {
+			return rows, more, err
+		}
+	}
+	read := func(db sqldialect.Querier) error {
+		if err := fe.backlog.FollowIndex(ctx, db); err != nil {
+			return err
+		}
+		if rows, more, err = fe.pending(ctx, db, f, now, q, limit, nil); err == nil && more && !q.Peek {
+			rows, err = fe.fair(ctx, db, f, now, q, limit, rows)
+		}
+		return err
+	}
+	if f.split() { // in one snapshot, or a straggler could be held after the next row of its key was read
+		err = fe.pool.Read(ctx, func(tx *sql.Tx) error { return read(tx) })
+	} else {
+		err = fe.pool.Query(ctx, read)
+	}
+	return rows, more, err
+}
+
 // pending returns the lowest rows that may be sent now, at most limit, and whether
 // there are more. except are topics to leave out besides q.Without.
-func (fe *fetcher) pending(ctx context.Context, db sqldialect.Querier, now time.Time, q relay.FetchQuery, limit int, except []string) (rows []query.Row, more bool, err error) {
+func (fe *fetcher) pending(ctx context.Context, db sqldialect.Querier, f *floor, now time.Time, q relay.FetchQuery, limit int, except []string) (rows []query.Row, more bool, err error) {
 	without := slices.Concat(q.Without, except)
 	if topic, constant := fe.table.ConstantTopic(); constant && slices.Contains(without, topic) {
 		return nil, false, nil
 	}
-	return fe.backlog.Collect(ctx, db, func(way query.Scan) *dialect.Stmt { return fe.selectPending(way, now, q, without, query.Inline(ctx)) }, now, limit, "")
+	build := func(way query.Scan) *dialect.Stmt { return fe.selectPending(way, now, q, without, query.Inline(ctx)) }
+	return fe.floors.above(f).Collect(ctx, db, build, now, limit, "")
 }
 
 func (fe *fetcher) selectPending(way query.Scan, now time.Time, q relay.FetchQuery, without []string, e query.Projection) *dialect.Stmt {
@@ -201,7 +222,7 @@ const fairnessRest = 20
 
 // fair makes room for other topics in a fetch that is full: half of it, or what they
 // need.
-func (fe *fetcher) fair(ctx context.Context, db sqldialect.Querier, now time.Time, q relay.FetchQuery, limit int, rows []query.Row) ([]query.Row, error) {
+func (fe *fetcher) fair(ctx context.Context, db sqldialect.Querier, f *floor, now time.Time, q relay.FetchQuery, limit int, rows []query.Row) ([]query.Row, error) {
 	if _, constant := fe.table.ConstantTopic(); constant {
 		return rows, nil
 	}
@@ -218,7 +239,7 @@ func (fe *fetcher) fair(ctx context.Context, db sqldialect.Querier, now time.Tim
 			topics = append(topics, rows[i].Topic)
 		}
 	}
-	other, _, err := fe.pending(ctx, db, now, q, max(limit/2, 1), topics)
+	other, _, err := fe.pending(ctx, db, f, now, q, max(limit/2, 1), topics)
 	took := time.Since(began)
 	o.next = began.Add(took + fairnessRest*took)
 	if err != nil || len(other) == 0 {

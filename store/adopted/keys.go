@@ -30,12 +30,15 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) (out 
 }
 
 func (sess *session) readKeys(ctx context.Context, keys []relay.Key, limit int) (out []relay.KeyRead, err error) {
-	r := &keyReader{session: sess, limit: max(limit, 1), reads: make([]relay.KeyRead, len(keys)), found: make([][]query.Row, len(keys))}
+	var r *keyReader
 	var loaded []query.Row
-	err = sess.pool.Read(ctx, func(tx *sql.Tx) (err error) {
-		r.tx = tx
-		loaded, err = r.readAll(ctx, keys)
-		return err
+	err = sess.floors.read(ctx, sess.floors.wanted.Load(), func(f *floor) error {
+		r = &keyReader{session: sess, floor: f, limit: max(limit, 1), reads: make([]relay.KeyRead, len(keys)), found: make([][]query.Row, len(keys))}
+		return sess.pool.Read(ctx, func(tx *sql.Tx) (err error) {
+			r.tx = tx
+			loaded, err = r.readAll(ctx, keys)
+			return err
+		})
 	})
 	if err == nil {
 		err = sess.namer.Assign(ctx, sess.pool.DB, loaded)
@@ -66,6 +69,7 @@ func (r *keyReader) readAll(ctx context.Context, keys []relay.Key) ([]query.Row,
 type keyReader struct {
 	*session
 	tx      *sql.Tx
+	floor   *floor
 	now     time.Time
 	longest time.Duration // a retry that lies further ahead is due
 	limit   int
@@ -158,7 +162,7 @@ func (r *keyReader) stopBeforeUnheld(ctx context.Context) error {
 
 // unheld finds the due rows of some keys that are not held, up to a row and perhaps beyond.
 func (r *keyReader) unheld(ctx context.Context, keys []string, last *query.Row) (all []query.Row, err error) {
-	ways, err := r.backlog.Scans(ctx, r.tx)
+	ways, err := r.floors.above(r.floor).Scans(ctx, r.tx)
 	if err != nil {
 		return nil, err
 	}

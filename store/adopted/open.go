@@ -30,6 +30,7 @@ type session struct {
 	times   *query.Timestamps
 	backlog *query.Backlog
 	holds   *query.Holds
+	floors  *floors
 	cursor  *cursor.Cursor // nil unless the table is never written
 	namer   *ledger.Namer  // nil unless row numbers name the events
 	pruner  *retention.Pruner
@@ -64,7 +65,8 @@ func (s *Store) newSession(catalog *dialect.Table) (*session, error) {
 	}
 	sess.backlog = query.NewBacklog(sent, sess.reader, sess.times)
 	sess.holds = query.NewHolds(sess.backlog)
-	sess.counter = &counter{pool: s.pool, table: t, times: sess.times, backlog: sess.backlog, holds: sess.holds, cursor: sess.cursor, cache: &s.leftOut}
+	sess.floors = newFloors(s.pool, t, sess.backlog)
+	sess.counter = &counter{pool: s.pool, table: t, times: sess.times, floors: sess.floors, holds: sess.holds, cursor: sess.cursor, cache: &s.leftOut}
 	return sess, nil
 }
 
@@ -267,7 +269,7 @@ func (s *Store) findings(ctx context.Context, sess *session) (out []relay.Findin
 		out = append(out, *finding)
 	}
 	var report relay.Report
-	if err := sess.counter.countLeftOut(ctx, &report, false); err != nil {
+	if err := sess.counter.countLeftOut(ctx, nil, &report, false); err != nil {
 		return nil, errors.Join(errors.New("count the rows that are left out"), err)
 	}
 	for _, left := range report.LeftOut {

@@ -17,10 +17,10 @@ import (
 // # Sending a row again
 //
 // Nothing is inserted into their table. A row is sent again by taking its mark off, so it
-// becomes pending in its old place, below ids that relays have long passed: this store can
-// have no floors. Its generation is noted among the held rows and forgotten when it is
-// sent. A count from there would give 1 to each replay, and a broker would drop the second
-// as a repeat; so the generation is the operation's id.
+// becomes pending in its old place. A relay whose floor has passed it finds it when it next
+// asks for floors from scratch. Its generation is noted among the held rows and forgotten
+// when it is sent. A count from there would give 1 to each replay, and a broker would drop
+// the second as a repeat; so the generation is the operation's id.
 
 func (o *operated) Allows(a operate.Action) error {
 	switch a {

@@ -29,16 +29,21 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 	if err != nil {
 		return relay.Report{}, err
 	}
-	report, err := s.cfg.Own.Report(ctx)
+	own, err := s.cfg.Own.Report(ctx)
 	if err != nil {
-		return report, err
+		return own, err
 	}
-	err = sess.counter.countPending(ctx, &report)
+	var report relay.Report
+	err = sess.floors.read(ctx, sess.floors.wanted.Load(), func(f *floor) error {
+		report = own
+		report.Topics, report.LeftOut = slices.Clone(own.Topics), slices.Clone(own.LeftOut)
+		if err := sess.counter.countPending(ctx, f, &report); err != nil {
+			return err
+		}
+		return sess.counter.countLeftOut(ctx, f, &report, true)
+	})
 	if err == nil {
 		err = sess.counter.countHeld(ctx, &report)
-	}
-	if err == nil {
-		err = sess.counter.countLeftOut(ctx, &report, true)
 	}
 	slices.SortFunc(report.Topics, func(a, b relay.TopicReport) int { return cmp.Compare(a.Topic, b.Topic) })
 	return report, s.pool.Wrap("report on", err)
@@ -46,13 +51,13 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 
 // counter counts the table's rows for reports and previews.
 type counter struct {
-	pool    *pool.Pool
-	table   *query.Table
-	times   *query.Timestamps
-	backlog *query.Backlog
-	holds   *query.Holds
-	cursor  *cursor.Cursor
-	cache   *countCache
+	pool   *pool.Pool
+	table  *query.Table
+	times  *query.Timestamps
+	floors *floors
+	holds  *query.Holds
+	cursor *cursor.Cursor
+	cache  *countCache
 }
 
 // topicOf returns a topic's part of a report.
@@ -65,12 +70,12 @@ func topicOf(r *relay.Report, name string) *relay.TopicReport {
 	return &r.Topics[i]
 }
 
-func (ct *counter) countPending(ctx context.Context, report *relay.Report) error {
+func (ct *counter) countPending(ctx context.Context, f *floor, report *relay.Report) error {
 	now, err := ct.pool.Now(ctx, ct.pool.DB)
 	if err != nil {
 		return err
 	}
-	ways, err := ct.backlog.Scans(ctx, ct.pool.DB)
+	ways, err := ct.floors.above(f).Scans(ctx, ct.pool.DB)
 	for _, way := range ways {
 		if err := ct.countScan(ctx, way, now, report); err != nil {
 			return err
@@ -170,12 +175,12 @@ const (
 
 // omissions lists the reasons that apply to the mapping. Those that no index of unsent rows
 // serves are listed only if all is set.
-func (ct *counter) omissions(ctx context.Context, all bool) (list []omission, err error) {
+func (ct *counter) omissions(ctx context.Context, f *floor, all bool) (list []omission, err error) {
 	table := func(condition string) []string {
-		return []string{" FROM " + ct.table.Name + " t WHERE " + condition + ct.table.AndWhere()}
+		return xslices.Map(ct.floors.scans(f, condition+ct.table.AndWhere()), func(way query.Scan) string { return way.From })
 	}
 	if valid := ct.table.Valid(); len(valid) > 0 {
-		ways, err := ct.backlog.Scans(ctx, ct.pool.DB)
+		ways, err := ct.floors.above(f).Scans(ctx, ct.pool.DB)
 		if err != nil {
 			return nil, err
 		}
@@ -214,8 +219,8 @@ func (ct *counter) omissions(ctx context.Context, all bool) (list []omission, er
 }
 
 // countLeftOut adds the rows that are left out to a report.
-func (ct *counter) countLeftOut(ctx context.Context, report *relay.Report, all bool) error {
-	list, err := ct.omissions(ctx, all)
+func (ct *counter) countLeftOut(ctx context.Context, f *floor, report *relay.Report, all bool) error {
+	list, err := ct.omissions(ctx, f, all)
 	if err != nil {
 		return err
 	}

@@ -51,6 +51,7 @@ type Features struct {
 
 	Incarnation   string              // selects a text that changes when the table with a schema and a name is created again; optional
 	LastDrawn     string              // selects the last value of the sequence of a table and a column, where explicit ids do not advance it; optional
+	Sequence      string              // selects the Table and Drawn of a horizon.Observation for a table and a column; optional
 	CheckDeferred string              // runs deferred triggers; optional
 	HistoryTime   string              // selects the millisecond for copies in the history, where the clock is too coarse; optional
 	HexBytes      sqldialect.Template // bytes from hexadecimal digits; optional

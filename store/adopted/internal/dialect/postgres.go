@@ -30,6 +30,7 @@ func postgresDialect() Dialect {
 		LocalOffset:   "SELECT CAST(extract(timezone FROM now()) AS bigint)",
 		Incarnation:   "SELECT oid || '/' || to_regclass(quote_ident($1) || '.' || quote_ident($2))::oid FROM pg_catalog.pg_database WHERE datname = current_database()",
 		LastDrawn:     "SELECT CASE WHEN has_sequence_privilege(s, 'SELECT, USAGE') THEN pg_catalog.pg_sequence_last_value(s::regclass) END FROM pg_get_serial_sequence(%s, %s) s",
+		Sequence:      postgresSequence,
 		CheckDeferred: "SET CONSTRAINTS ALL IMMEDIATE",
 		HexBytes:      "decode('{}', 'hex')",
 		HeldKey:       "o.held IS NOT NULL AND o.key = {}",
@@ -393,6 +394,25 @@ WHERE l.locktype = 'relation' AND l.database = (SELECT oid FROM pg_database WHER
 	AND (c.oid = theirs.oid OR c.oid IN (SELECT relid FROM pg_partition_tree(theirs.oid))
 		OR c.relkind = 'S' AND NOT EXISTS (SELECT FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid
 			AND d.refclassid = 'pg_class'::regclass AND d.deptype IN ('a', 'i') AND d.refobjid <> theirs.oid))`
+
+// postgresSequence selects the identity of table $1, and the last value of the sequence that its
+// column $2 owns and is filled from. It selects no row, or the value 0, if that proves nothing:
+// with a cache or a larger increment, clients keep low values for later, and postgresWriters does
+// not see all writers of a foreign partition, of an inheriting table, or of the table's parent.
+//
+// TRUNCATE gives a table or a partition a new file, and ALTER SEQUENCE the sequence. A server that
+// is put back to a snapshot keeps them, but restarts.
+const postgresSequence = `
+SELECT concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), q.seqrelid, pg_relation_filepath(c.oid), pg_relation_filenode(q.seqrelid), leaves.files),
+	coalesce(CASE WHEN q.seqcache = 1 AND q.seqincrement = 1 AND has_sequence_privilege(q.seqrelid, 'SELECT, USAGE')
+		THEN pg_sequence_last_value(q.seqrelid) END, 0)
+FROM pg_class c, pg_sequence q, (SELECT string_agg(pg_relation_filepath(relid), ' ' ORDER BY relid) AS files,
+		count(*) = count(pg_relation_filepath(relid)) AS are_local FROM pg_partition_tree(CAST($1 AS text)::regclass) WHERE isleaf) leaves
+WHERE c.oid = CAST($1 AS text)::regclass AND (c.relkind = 'r' AND NOT c.relhassubclass OR c.relkind = 'p' AND leaves.are_local) AND NOT c.relispartition
+	AND q.seqrelid = pg_get_serial_sequence(CAST($1 AS text), CAST($2 AS text))::regclass
+	AND (SELECT a.attidentity <> '' OR (SELECT pg_get_expr(d.adbin, d.adrelid) FROM pg_attrdef d WHERE d.adrelid = c.oid AND d.adnum = a.attnum)
+			= 'nextval(' || quote_literal(q.seqrelid::regclass::text) || '::regclass)'
+		FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attname = CAST($2 AS text))`
 
 // postgresTransactions lists the transactions of the database's other clients. Each holds a
 // lock on its own id.

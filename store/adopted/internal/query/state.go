@@ -79,6 +79,19 @@ func (s States) Ended() string {
 	return "(" + s.Delivered() + " OR " + s.Has(s.Values.Dead) + ")"
 }
 
+// Open returns the condition that a row is pending, or in any other state than those that the
+// relay writes when an event ends. Where the table has no other states, it equals [States.Pending].
+func (s States) Open() string {
+	if s.Status.Name == "" && (s.as != mapping.SentFlag || s.Mark.Kind == dialect.KindBool) {
+		return s.Pending()
+	}
+	ended := s.Delivered() + " AND " + s.Prunable()
+	if s.Values.Dead != "" {
+		ended += " OR " + s.Has(s.Values.Dead)
+	}
+	return "NOT coalesce(" + ended + ", false)"
+}
+
 // Processing returns the condition that another relay has claimed a row that is not taken over.
 func (s States) Processing() string {
 	if s.Values.TakeOver || len(s.Values.Processing) == 0 {
