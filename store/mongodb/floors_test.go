@@ -88,6 +88,38 @@ func TestFloors_HideNoEventThatAppearsBelowThem(t *testing.T) {
 	}
 }
 
+func TestFloors_ChangeNoCount(t *testing.T) {
+	s := full(t)
+	store := s.open(t)
+	s.smuggle(t, event("k", "later"), bson.M{"available_at": time.Now().Add(time.Hour)})
+	s.smuggle(t, event("b", "blocked"), bson.M{"held": "blocked"})
+	q := s.floorsAbove(t, store)
+	q.Rows = 1
+	for name, change := range map[string]func(){
+		"a new event": func() { s.write(t, event("k", "1")) },
+		"an import":   func() { s.smuggle(t, event("k", "0"), bson.M{"seq": bson.Timestamp{T: 1000}}) },
+		"a backlog before another topic": func() {
+			s.fill(t, 11000, 10, 1)
+			s.write(t, relay.Row{Key: relay.Key{Topic: "quiet"}})
+		},
+	} {
+		change()
+		_, err := store.Fetch(t.Context(), q)
+		testutil.Must(t, err)
+		got, err := store.Report(t.Context())
+		testutil.Must(t, err)
+		want, err := s.Report(t.Context())
+		testutil.Must(t, err)
+		sameCounts := func(a, b relay.TopicReport) bool {
+			a.OldestPendingSeconds = b.OldestPendingSeconds
+			return a == b
+		}
+		if !slices.EqualFunc(got.Topics, want.Topics, sameCounts) || got.Estimated != want.Estimated || got.ScheduledEvents != 1 {
+			t.Errorf("%s: %+v with floors, %+v without", name, got, want)
+		}
+	}
+}
+
 func TestFloors_HideNoMalformedEvent(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t)
@@ -168,6 +200,8 @@ func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
 		_, err = store.ReadKeys(t.Context(), []relay.Key{row.Key}, 10)
 		testutil.Must(t, err)
 		wantFetched(t, store, storetest.RaiseFloors(t, store, q, row.ID))
+		_, err = store.Report(t.Context())
+		testutil.Must(t, err)
 		with := skipped() - start
 		if t.Logf("%d entries skipped without floors, %d with", without, with); without < deleted || with > deleted/10 {
 			t.Error("want all deleted entries without floors, and few with them")

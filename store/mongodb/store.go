@@ -120,8 +120,21 @@ func (s *Store) SetPaused(ctx context.Context, c relay.Control) error {
 // Report implements relay.Reporter. A count that reached 10,000 is a lower bound and sets Estimated.
 func (s *Store) Report(ctx context.Context) (r relay.Report, err error) {
 	err = s.db.run(ctx, "report", func(ctx context.Context, db *mongobase.DB) (err error) {
-		r, err = db.Report(ctx)
-		return err
+		if !s.floorer.wanted.Load() {
+			r, err = db.Report(ctx)
+			return err
+		}
+		return db.Snapshot(ctx, func(ctx context.Context) (err error) {
+			if _, err := readOverview(ctx, db, nil); err != nil { // takes the snapshot
+				return err
+			}
+			if floors := s.floorer.inSnapshot(ctx, db); floors != nil {
+				r, err = db.ReportFrom(ctx, lowestOf(floors))
+			} else {
+				r, err = db.Report(ctx)
+			}
+			return err
+		})
 	})
 	return r, err
 }

@@ -29,8 +29,25 @@ type tally struct {
 }
 
 // Report counts the events by topic and state. A count that reached 10,000 is a lower bound and
-// sets Estimated. Each count has its own snapshot.
+// sets Estimated. Each count has its own snapshot, unless ctx has one.
 func (db *DB) Report(ctx context.Context) (relay.Report, error) {
+	return db.report(ctx, count{db.Outbox, Hot(), IndexHot, true})
+}
+
+// ReportFrom is Report for a caller who knows that all hot events below an id are [Unsorted]. It
+// does not pass the deleted events there, unless it has to count a backlog by topic.
+func (db *DB) ReportFrom(ctx context.Context, id relay.RowID) (relay.Report, error) {
+	from, below := count{db.Outbox, Hot(), IndexSeq, false}, count{db.Outbox, Unsorted(), IndexUnsorted, false}
+	from.filter["seq"], below.filter["seq"] = bson.M{"$gte": SeqOf(id)}, bson.M{"$lt": SeqOf(id)}
+	r, err := db.report(ctx, from, below)
+	if err == nil && r.Estimated && r.PendingEvents+r.ScheduledEvents-r.HeldEvents >= reportRows {
+		return db.Report(ctx)
+	}
+	return r, err
+}
+
+// report takes the counts that together cover the hot events.
+func (db *DB) report(ctx context.Context, hot ...count) (relay.Report, error) {
 	r := relay.Report{Topics: []relay.TopicReport{}}
 	topics := map[string]*relay.TopicReport{}
 	pending := func(t *relay.TopicReport, n tally) {
@@ -38,11 +55,11 @@ func (db *DB) Report(ctx context.Context) (relay.Report, error) {
 		t.ScheduledEvents += n.Future
 		t.OldestPendingSeconds = max(t.OldestPendingSeconds, float64(n.Oldest)/1000)
 	}
-	for _, c := range []struct {
+	type part struct {
 		count
 		add func(*relay.TopicReport, tally)
-	}{
-		{count{db.Outbox, Hot(), IndexHot, true}, pending},
+	}
+	parts := []part{
 		{count{db.Outbox, Parked(), IndexParked, false}, pending},
 		{count{db.Outbox, Held(), IndexHeld, true}, func(t *relay.TopicReport, n tally) {
 			pending(t, n)
@@ -50,7 +67,11 @@ func (db *DB) Report(ctx context.Context) (relay.Report, error) {
 			r.BlockedKeys += n.Blocked
 		}},
 		{count{db.Dead, bson.M{}, IndexTime, false}, func(t *relay.TopicReport, n tally) { t.DeadEvents += n.Rows }},
-	} {
+	}
+	for _, c := range hot {
+		parts = append(parts, part{c, pending})
+	}
+	for _, c := range parts {
 		tallies, cut, err := c.all(ctx)
 		if err != nil {
 			return relay.Report{}, err
