@@ -4,7 +4,7 @@
 # or later. The first run installs Debezium's jars into the cache.
 # cmd/postrider/internal/compare describes the method. Arguments go to its test:
 #
-#   -rounds 3 -events 200000 -warm 8s -steady 15s -sustain 90s -saturate 6s
+#   -rounds 3 -events 200000 -rate 500 -warm 8s -steady 15s -sustain 90s -saturate 6s
 #   -only postrider,loop,debezium,postrider-no-triggers,postrider-0s,postrider-kafka,debezium-kafka,
 #         postrider-expanded,debezium-expanded,
 #         postrider-mysql,debezium-mysql,postrider-mongodb,postrider-mongodb-0s,loop-mongodb,debezium-mongodb

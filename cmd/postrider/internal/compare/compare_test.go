@@ -24,6 +24,7 @@ var (
 	onlyFlag      = flag.String("only", "", "comma-separated `names` of contestants (default: all)")
 	roundsFlag    = flag.Int("rounds", 3, "number of rounds")
 	eventsFlag    = flag.Int("events", 200_000, "number of events in a backlog")
+	rateFlag      = flag.Int("rate", 500, "mean number of transactions a second in the steady and the sustained load")
 	warmFlag      = flag.Duration("warm", 8*time.Second, "how long a load runs before it is measured")
 	steadyFlag    = flag.Duration("steady", 15*time.Second, "how long the steady load is measured")
 	sustainFlag   = flag.Duration("sustain", 90*time.Second, "how long each part of the sustained load lasts; 0s leaves it out")
@@ -52,8 +53,8 @@ func TestCompare(t *testing.T) {
 	if *debeziumFlag == "" {
 		t.Skip(`"make compare" runs the comparison`)
 	}
-	if *roundsFlag < 1 || *eventsFlag < 2 || *warmFlag < 0 || *steadyFlag <= 0 || *saturateFlag <= 0 {
-		t.Fatal("-rounds must be at least 1, -events at least 2, -warm at least 0s, -steady and -saturate above 0s")
+	if *roundsFlag < 1 || *rateFlag < 1 || *eventsFlag < 2 || *warmFlag < 0 || *steadyFlag <= 0 || *saturateFlag <= 0 {
+		t.Fatal("-rounds and -rate must be at least 1, -events at least 2, -warm at least 0s, -steady and -saturate above 0s")
 	}
 	order, err := choose(*onlyFlag)
 	testutil.Must(t, err)

@@ -41,9 +41,10 @@
 //   - Drain: the relay starts on a backlog. The rate is taken between the broker's times of
 //     the first and the last message, so the start of the process does not count. Debezium
 //     drains a second backlog after its JVM has compiled the code, and that one counts.
-//   - Steady load: business transactions arrive at random, 500 a second on average. Each
+//   - Steady load: business transactions arrive at random, by default 500 a second. Each
 //     updates an account, inserts an order and writes an event. The latency lasts from sending
-//     COMMIT until a consumer has the event.
+//     COMMIT until a consumer has the event. If the writers alone fill the machine, as MongoDB's
+//     can on two cores, lower -rate, or the latency is only the wait for a core.
 //   - Sustained load, in the first round: the same with autovacuum on, in three parts of which the
 //     last third is measured. The second part adds two relays of Postrider; the others can run
 //     only one, and skip it. The third also keeps a snapshot open, except on MongoDB, which ends it

@@ -61,7 +61,7 @@ func (r *run) fetches() (all fetchTotals) {
 
 // estimate returns the median wait in milliseconds that "postrider size" predicts for the steady load.
 func (r *run) estimate(fetchMS float64, relays int) float64 {
-	cmd := exec.Command(r.postrider, "size", "--json", "--rate", fmt.Sprint(steadyRate), "--relays", fmt.Sprint(relays), "--fetch", fmt.Sprintf("%.3fms", fetchMS))
+	cmd := exec.Command(r.postrider, "size", "--json", "--rate", fmt.Sprint(*rateFlag), "--relays", fmt.Sprint(relays), "--fetch", fmt.Sprintf("%.3fms", fetchMS))
 	if r.c.mysql {
 		cmd.Args = append(cmd.Args, "--read", "tail")
 	}

@@ -193,9 +193,6 @@ func (r *run) check(err error) {
 	testutil.Must(r.t, err)
 }
 
-// steadyRate is the mean number of transactions a second in the steady load.
-const steadyRate = 500
-
 // drain starts the relay on a backlog, and returns the number of the backlog that counts.
 func (r *run) drain() (backlog int) {
 	r.deliverBacklog(1)
@@ -264,7 +261,7 @@ func (r *run) arrive(d time.Duration) map[event]time.Time {
 		random = rand.New(rand.NewPCG(2, 2))
 		began  = time.Now()
 	)
-	for at := time.Duration(0); at < d; at += time.Duration(random.ExpFloat64() * float64(time.Second) / steadyRate) {
+	for at := time.Duration(0); at < d; at += time.Duration(random.ExpFloat64() * float64(time.Second) / float64(*rateFlag)) {
 		time.Sleep(time.Until(began.Add(at)))
 		group.Go(func() error {
 			e, committing, err := r.transact(true)

@@ -55,8 +55,9 @@ func (r *run) sustainedLoad() {
 	}
 	r.admin = admin
 	if r.c.peers > 0 {
-		ms := r.sustainFor(severalCPU, severalP50)[fetchTime]
-		maps.Copy(r.figures, figures{severalFetch: ms, severalEstimate: r.estimate(ms, 1+r.c.peers)})
+		if ms, ok := r.sustainFor(severalCPU, severalP50)[fetchTime]; ok {
+			maps.Copy(r.figures, figures{severalFetch: ms, severalEstimate: r.estimate(ms, 1+r.c.peers)})
+		}
 	}
 	if d, ok := r.database.(interface{ holdSnapshot() (release func()) }); ok {
 		defer d.holdSnapshot()()
