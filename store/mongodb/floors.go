@@ -220,12 +220,3 @@ func aboveFloors(floors *horizon.Floors, keys []relay.Key, seq bson.M) (index st
 	seq["$gte"] = mongobase.SeqOf(relay.IntID(lowest))
 	return index
 }
-
-// lowestOf returns the lowest id that a ready event of any topic can have.
-func lowestOf(floors *horizon.Floors) relay.RowID {
-	lowest := floors.High.Int() + 1
-	for _, floor := range floors.Topics {
-		lowest = min(lowest, floor.Int())
-	}
-	return relay.IntID(lowest)
-}

@@ -120,6 +120,32 @@ func TestFloors_ChangeNoCount(t *testing.T) {
 	}
 }
 
+func TestFloors_LetNoCountReadTheParkedEventsTwice(t *testing.T) {
+	const parked = 500
+	s, ctx := full(t), t.Context()
+	store := s.open(t)
+	s.write(t, event("k", "waits"))
+	s.fill(t, parked, 10, 1)
+	_, err := s.Outbox.UpdateMany(ctx, bson.M{"topic": "bench"}, bson.M{"$set": bson.M{"scheduled": true, "available_at": time.Now().Add(time.Hour)}})
+	testutil.Must(t, err)
+	q := s.floorsAbove(t, store)
+	wantFetched(t, store, q, "waits")
+
+	testutil.Must(t, s.RunCommand(ctx, bson.M{"profile": 2}).Err())
+	r, err := store.Report(ctx)
+	testutil.Must(t, err)
+	testutil.Must(t, s.RunCommand(ctx, bson.M{"profile": 0}).Err())
+	var examined int64
+	cursor, err := s.Collection("system.profile").Find(ctx, bson.M{"docsExamined": bson.M{"$exists": true}})
+	testutil.Must(t, each(ctx, cursor, err, func(doc bson.Raw) bool {
+		examined += doc.Lookup("docsExamined").AsInt64()
+		return true
+	}))
+	if r.PendingEvents != 1 || r.ScheduledEvents != parked || examined >= 2*parked {
+		t.Errorf("read %d documents for %+v", examined, r)
+	}
+}
+
 func TestFloors_HideNoMalformedEvent(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t)

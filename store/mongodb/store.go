@@ -128,8 +128,9 @@ func (s *Store) Report(ctx context.Context) (r relay.Report, err error) {
 			if _, err := readOverview(ctx, db, nil); err != nil { // takes the snapshot
 				return err
 			}
-			if floors := s.floorer.inSnapshot(ctx, db); floors != nil {
-				r, err = db.ReportFrom(ctx, lowestOf(floors))
+			// From the floor of a topic that waits, the count would read every later event in any state.
+			if floors := s.floorer.inSnapshot(ctx, db); floors != nil && len(floors.Behind(nil)) == 0 {
+				r, err = db.ReportFrom(ctx, relay.IntID(floors.High.Int()+1))
 			} else {
 				r, err = db.Report(ctx)
 			}
