@@ -84,9 +84,10 @@ type fetcher struct {
 
 // fetchState is what a fetch knows from earlier ones.
 type fetchState struct {
-	waiting  atomic.Bool // rows may wait for a retry, which a fetch then looks for
-	busy     atomic.Bool // the next fetch may well find more than fewRows
-	fairness fairness
+	waiting   atomic.Bool // rows may wait for a retry, which a fetch then looks for
+	busy      atomic.Bool // the next fetch may well find more than fewRows
+	replaying atomic.Bool // the last fetch had replayed rows, so the next one does without a floor
+	fairness  fairness
 }
 
 func (s *Store) fetcher(sess *session) *fetcher { return &fetcher{sess, &s.fetches} }
@@ -140,15 +141,20 @@ const fewRows = 64
 
 // lowest returns the rows of a fetch.
 func (fe *fetcher) lowest(ctx context.Context, now time.Time, q relay.FetchQuery) (rows []query.Row, more bool, err error) {
-	err = fe.floors.read(ctx, q.Floors != nil, func(f *floor) error {
+	err = fe.floors.read(ctx, q.Floors != nil && !fe.replaying.Load(), func(f *floor) error {
 		rows, more, err = fe.lowestAbove(ctx, f, now, q)
 		// The floor may hide earlier rows of the same replay.
-		if f != nil && err == nil && slices.ContainsFunc(rows, func(r query.Row) bool { return r.Generation > 0 }) {
+		if f != nil && err == nil && anyReplayed(rows) {
 			rows, more, err = fe.lowestAbove(ctx, nil, now, q)
 		}
 		return err
 	})
+	fe.replaying.Store(anyReplayed(rows))
 	return rows, more, err
+}
+
+func anyReplayed(rows []query.Row) bool {
+	return slices.ContainsFunc(rows, func(r query.Row) bool { return r.Generation > 0 })
 }
 
 // lowestAbove reads with a floor. While the rows are few it saves the round trips of a transaction.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -443,4 +444,18 @@ func TestReplayedRowsKeepTheirOrderAcrossAFloor(t *testing.T) {
 		INSERT INTO case_0.postrider_hold SELECT 'case_0.events', id, '', topic, key, 0, id FROM %s WHERE sent_at IS NULL;
 		UPDATE case_0.postrider_hold SET generation = 7`)
 	f.expect("first", "second")
+}
+
+func TestAReplayAboveAFloorLeavesRoomForOtherTopics(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	f := newFlooredTable(t, "time", "")
+	f.pass()
+	f.exec(`INSERT INTO %s (payload) SELECT 'replayed' FROM generate_series(1, 100);
+		INSERT INTO case_0.postrider_hold SELECT 'case_0.events', id, '', topic, key, 0, id FROM %s WHERE sent_at IS NULL;
+		UPDATE case_0.postrider_hold SET generation = 7; INSERT INTO %s (topic, payload) VALUES ('other', 'live')`)
+	f.q.Rows = 2
+	fetch(t, f.s, f.q)
+	f.s.fetches.fairness.next = time.Time{}
+	f.expect("replayed", "live")
 }
