@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -12,7 +11,9 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -45,6 +46,8 @@ const (
 	maxStragglers = 256
 	// walkRows bounds one search for open rows that the index of unsent rows may lack.
 	walkRows = 100_000
+	// timeoutRest is how many times longer than a search that timed out the rest after it is.
+	timeoutRest = 10
 )
 
 var _ relay.Floorer = (*Store)(nil)
@@ -58,12 +61,7 @@ func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (map[string]rela
 	if err != nil || sess.floors.position == "" {
 		return nil, relay.RowID{}, err
 	}
-	bounded, cancel := pool.WithOptionalTimeout(ctx)
-	defer cancel()
-	f, err := sess.floors.raise(bounded, q.Floors == nil)
-	if s.d.IsDenied(err) || ctx.Err() == nil && errors.Is(bounded.Err(), context.DeadlineExceeded) {
-		err = nil // fetches can do without floors
-	}
+	f, err := sess.floors.tryRaise(ctx, q.Floors == nil)
 	if f == nil {
 		return nil, relay.RowID{}, s.pool.Wrap("find the floor of", err)
 	}
@@ -75,6 +73,7 @@ type floor struct {
 	horizon    horizon.Horizon
 	from       int64   // at most one above the horizon
 	stragglers []int64 // the positions of the open rows below from, in ascending order
+	stuck      bool    // it has not risen, because there are too many stragglers
 }
 
 // floors proves and checks the floor of a table.
@@ -87,10 +86,12 @@ type floors struct {
 	position string // SQL for the column; "" if the table can have no floor
 	open     string // the condition that a row is open
 
-	raising sync.Mutex
-	proof   horizon.Proof
-	latest  atomic.Pointer[floor]
-	wanted  atomic.Bool // the last fetch had floors, so other reads use them too
+	raising   sync.Mutex
+	restUntil time.Time // under raising
+
+	proof  horizon.Proof
+	latest atomic.Pointer[floor]
+	wanted atomic.Bool // the last fetch had floors, so other reads use them too
 }
 
 func newFloors(p *pool.Pool, t *query.Table, b *query.Backlog) *floors {
@@ -106,11 +107,29 @@ func newFloors(p *pool.Pool, t *query.Table, b *query.Backlog) *floors {
 	return fs
 }
 
+// tryRaise is raise without the errors that only mean that fetches must do without a floor.
+func (fs *floors) tryRaise(ctx context.Context, rescan bool) (*floor, error) {
+	fs.raising.Lock()
+	defer fs.raising.Unlock()
+	began := time.Now()
+	if began.Before(fs.restUntil) {
+		return nil, nil
+	}
+	bounded, cancel := pool.WithOptionalTimeout(ctx)
+	defer cancel()
+	f, err := fs.raise(bounded, rescan)
+	if err != nil && ctx.Err() == nil && (bounded.Err() != nil || sqlcode.Of(err) == sqlcode.Timeout) {
+		fs.restUntil, err = time.Now().Add(timeoutRest*time.Since(began)), nil
+	}
+	if fs.table.Dialect.IsDenied(err) {
+		err = nil
+	}
+	return f, err
+}
+
 // raise computes a new floor, or returns nil if none is proven. With rescan it also looks for
 // rows that have become unsent below the last one.
 func (fs *floors) raise(ctx context.Context, rescan bool) (*floor, error) {
-	fs.raising.Lock()
-	defer fs.raising.Unlock()
 	last := fs.current()
 	now, err := fs.observe(ctx, last)
 	if err != nil {
@@ -162,7 +181,11 @@ func (fs *floors) search(ctx context.Context, last *floor, h horizon.Horizon, re
 		}
 		open := fs.open
 		if open != fs.backlog.Filtered() { // no index of unsent rows is known to have them all
-			end, err := lowest(above(), walkRows, 1)
+			walk := walkRows
+			if last.stuck {
+				walk = maxStragglers
+			}
+			end, err := lowest(above(), walk, 1)
 			if err != nil {
 				return err
 			}
@@ -184,6 +207,7 @@ func (fs *floors) search(ctx context.Context, last *floor, h horizon.Horizon, re
 		}
 		return nil
 	})
+	next.stuck = next.from <= last.from && len(next.stragglers) == maxStragglers
 	// Open rows just below the floor are mostly in flight. To begin at them saves each read a statement.
 	if i, _ := slices.BinarySearch(next.stragglers, next.edge()); i < len(next.stragglers) {
 		next.from, next.stragglers = next.stragglers[i], next.stragglers[:i]

@@ -325,6 +325,40 @@ func TestAFloorStopsAtTooManyStragglers(t *testing.T) {
 	}
 }
 
+func TestAStuckFloorDoesNotWalkTheHistoryAgain(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	const history = 20_000
+	f := newFlooredTable(t, "status", fmt.Sprintf(`INSERT INTO %%s (status) SELECT 'draft' FROM generate_series(1, %d);
+		INSERT INTO %%s (status) SELECT 'sent' FROM generate_series(1, %d); ANALYZE %%s`, 10*maxStragglers, history))
+	f.pass()
+	f.ask(relay.FloorQuery{})
+	if n := f.cost(func() { f.ask(relay.FloorQuery{}) }); n > history/4 {
+		t.Errorf("read %d rows and index entries", n)
+	}
+	f.exec("UPDATE %s SET status = 'sent'")
+	for range 2 {
+		f.ask(relay.FloorQuery{})
+	}
+	if last := f.s.session.Load().floors.current(); last.from != last.horizon.ID+1 {
+		t.Errorf("the floor stays at %+v", last)
+	}
+}
+
+func TestASearchForAFloorThatTimesOutIsNoFailure(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	f := newFlooredTable(t, "time", "")
+	f.deliver(10)
+	floors := f.s.session.Load().floors
+	floors.open = "case_0.times_out()"
+	f.exec(`CREATE FUNCTION case_0.times_out() RETURNS bool LANGUAGE plpgsql AS 'BEGIN RAISE query_canceled; END';
+		GRANT EXECUTE ON FUNCTION case_0.times_out TO PUBLIC`)
+	if high := f.ask(relay.FloorQuery{}); high != (relay.RowID{}) || floors.restUntil.IsZero() {
+		t.Errorf("proven up to %v, and the next search is at %v", high, floors.restUntil)
+	}
+}
+
 func TestAFloorWalksALongHistoryInSteps(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
