@@ -28,7 +28,7 @@ type poolChecker interface {
 }
 
 // Config says which table is relayed. All fields are required but Schema, Where,
-// Retention and PublishTimeout.
+// Floors, Retention and PublishTimeout.
 type Config struct {
 	// Own keeps what is not about their table: leases, what operators paused, dead
 	// letters, and the server's identity. Close closes it.
@@ -56,6 +56,10 @@ type Config struct {
 	// Where is a condition in SQL; rows that do not meet it are not events. Columns
 	// are named as they are, or with t. before them.
 	Where string
+	// Floors lets reads start above the sent rows, which keeps them fast beside an old snapshot.
+	// A row that is then restored or imported with a low id can be overtaken by later events of
+	// its key. Open has a finding if the table can have no floor.
+	Floors bool
 	// Retention is how long sent rows stay where Mapping.Sent.Prune is set. Required
 	// then, and at least a second. With SentCursor it is how long a row that appears late
 	// is still found, if it is longer than a day. With SentDelete, Own's retention counts.

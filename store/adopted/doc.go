@@ -16,9 +16,9 @@
 //
 // # Floors
 //
-// The store proves floors only on PostgreSQL, and only if a sequence orders the table. Where
-// the application chooses the order, the end of all open transactions proves nothing. An
-// UPDATE can make any unsent row due, so a read never skips one. floors.go has the proof.
+// The store proves floors only on request, on PostgreSQL, and if a sequence orders the table.
+// Where the application chooses the order, the end of all open transactions proves nothing.
+// An UPDATE can make any unsent row due, so a read never skips one. floors.go has the proof.
 //
 // # Rows that change in flight
 //

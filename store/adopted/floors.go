@@ -39,7 +39,7 @@ import (
 //
 // A row that has ended and is made unsent again is a replay, for which no order is promised.
 // Below the edge, it waits until the relay asks for floors from scratch. So does a row that
-// is inserted with an explicit low position.
+// is inserted with an explicit low position, which is why floors are off by default.
 
 const (
 	// maxStragglers bounds the open rows that a floor passes. It stops at the next one.
@@ -53,7 +53,7 @@ const (
 var _ relay.Floorer = (*Store)(nil)
 
 // Floors implements relay.Floorer, for a writable table in PostgreSQL that is ordered by a
-// column from its own sequence. For any other table it proves nothing.
+// column from its own sequence. For any other table, or without [Config].Floors, it proves nothing.
 //
 // The floor stays in the store. A fetch that passes the result back uses the latest one.
 func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (map[string]relay.RowID, relay.RowID, error) {
@@ -94,17 +94,31 @@ type floors struct {
 	wanted atomic.Bool // the last fetch had floors, so other reads use them too
 }
 
-func newFloors(p *pool.Pool, t *query.Table, b *query.Backlog) *floors {
+func newFloors(p *pool.Pool, t *query.Table, b *query.Backlog, allowed bool) *floors {
 	fs := &floors{pool: p, table: t, backlog: b, column: t.OrderColumn()}
 	if fs.column == "" && t.ID.Integers() {
 		fs.column = t.ID.Key[0].Name
 	}
 	c, indexed := t.Column(fs.column), slices.Contains(t.Catalog.Predicates[fs.column], "")
-	if t.Dialect.Sequence == "" || t.ReadOnly() || t.ByTime || c.Kind != dialect.KindInt || !c.Serial || c.Nullable || !indexed {
+	if !allowed || t.Dialect.Sequence == "" || t.ReadOnly() || t.ByTime || c.Kind != dialect.KindInt || !c.Serial || c.Nullable || !indexed {
 		return fs
 	}
 	fs.position, fs.open = t.Ref(c.Name), t.State.Open()
 	return fs
+}
+
+// possible reports whether a proof can succeed. A sequence that was never used says nothing, so an
+// empty table passes.
+func (fs *floors) possible(ctx context.Context) (bool, error) {
+	if fs.position == "" {
+		return false, nil
+	}
+	o, err := fs.observe(ctx, nil)
+	if err != nil || o.Table == "" || o.Drawn > 0 {
+		return o.Drawn > 0, err
+	}
+	empty, err := sqldialect.Collect(ctx, fs.pool.DB, "SELECT max("+fs.position+") IS NULL FROM "+fs.table.Name+" t", nil, sqldialect.Value[bool])
+	return slices.Contains(empty, true), err
 }
 
 // tryRaise is raise without the errors that only mean that fetches must do without a floor.

@@ -85,6 +85,7 @@ func newFlooredTable(t *testing.T, kind, script string, change ...func(*Config))
 	}
 	f.exec("SELECT 1; " + script)
 	c := pruned("events", "")
+	c.Floors = true
 	c.Mapping.Topic, c.Mapping.Key, c.Mapping.AvailableAt = "topic", "key", "due"
 	for _, apply := range append(change, f.change) {
 		apply(&c)
@@ -466,7 +467,42 @@ func TestNoFloorsWithoutAProof(t *testing.T) {
 				}
 			}
 			f.expect("a")
+			if !f.warns() {
+				t.Error("no finding")
+			}
 		})
+	}
+}
+
+// warns reports whether Open says that the table can have no floor.
+func (f *flooredTable) warns() bool {
+	f.t.Helper()
+	server, err := f.s.Open(f.t.Context())
+	must(f.t, err)
+	return slices.ContainsFunc(server.Findings, func(found relay.Finding) bool { return strings.Contains(found.Problem, "no floor") })
+}
+
+func TestAnImportKeepsItsOrderUnlessFloorsAreAllowed(t *testing.T) {
+	t.Parallel()
+	f := newFlooredTable(t, "delete", "", func(c *Config) { c.Floors = false })
+	f.deliver(2 * horizon.EdgeIDs)
+	for range 3 {
+		f.ask(relay.FloorQuery{})
+	}
+	f.exec("INSERT INTO %s (id, payload) VALUES (1, 'imported')")
+	f.write("next")
+	if f.expect("imported", "next"); f.warns() {
+		t.Error("a finding about floors that nobody asked for")
+	}
+}
+
+func TestATableThatCanHaveAFloorHasNoFinding(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	f := newFlooredTable(t, "time", "")
+	whileEmpty := f.warns()
+	if f.write("a"); whileEmpty || f.warns() {
+		t.Errorf("a finding (for the empty table: %t)", whileEmpty)
 	}
 }
 

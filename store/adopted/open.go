@@ -65,7 +65,7 @@ func (s *Store) newSession(catalog *dialect.Table) (*session, error) {
 	}
 	sess.backlog = query.NewBacklog(sent, sess.reader, sess.times)
 	sess.holds = query.NewHolds(sess.backlog)
-	sess.floors = newFloors(s.pool, t, sess.backlog)
+	sess.floors = newFloors(s.pool, t, sess.backlog, s.cfg.Floors)
 	sess.counter = &counter{pool: s.pool, table: t, times: sess.times, floors: sess.floors, holds: sess.holds, cursor: sess.cursor, cache: &s.leftOut}
 	return sess, nil
 }
@@ -265,6 +265,16 @@ func (s *Store) findings(ctx context.Context, sess *session) (out []relay.Findin
 		return nil, err
 	}
 	out = append(out, zones...)
+	if s.cfg.Floors {
+		possible, err := sess.floors.possible(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if !possible {
+			add("table "+s.source+" can have no floor, so an old snapshot slows its fetches down",
+				`floors need a writable table in PostgreSQL that is ordered by an indexed serial or identity column, and SELECT on its uncached sequence: see "postrider grants"`)
+		}
+	}
 	if finding := sess.tryHistory(ctx); finding != nil {
 		out = append(out, *finding)
 	}

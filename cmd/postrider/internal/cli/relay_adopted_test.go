@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/postrider/postrider/broker/file"
@@ -167,6 +168,26 @@ func TestAdopted_GrantsSuffice(t *testing.T) {
 			contains(t, must(t, asRole, "relay", "--once"), `"n":`)
 			complains(t, asRole, exitMistake, []string{"columns"}, "write", "--topic", "t", "--payload", "1")
 		})
+	}
+}
+
+func TestAdopted_FloorsNeedTheGrantsThatArePrinted(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	d := newPG(t)
+	role := d.pg.Role(t, "")
+	d.exec(t, `CREATE TABLE theirs (id bigserial PRIMARY KEY, body text, sent_at timestamptz); INSERT INTO theirs (body) VALUES ('{}')`)
+	file := func(url string, floors bool) string {
+		return putFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf(`{brokers: [{url: "stdout:"}], databases: [{url: %q, floors: %t,
+  table: theirs, columns: {id: id, topic: =t, payload: body, sent: {column: sent_at, as: time}}}]}`, url, floors))
+	}
+	must(t, nil, "migrate", "up", "--config", file(d.url, true))
+	for _, granted := range []bool{false, true} {
+		d.exec(t, must(t, nil, "grants", "--relay", role, "--config", file(d.url, granted)))
+		got := program(t, nil, "relay", "--once", "--config", file(testenv.As(t, d.url, role), true))
+		if got.code != exitFine || strings.Contains(got.errors, "can have no floor") == granted {
+			t.Errorf("with the grants for floors (%t): %+v", granted, got)
+		}
 	}
 }
 

@@ -131,6 +131,9 @@ func (d *Database) checkTable(known Known, path string, problems *Problems) {
 		if d.Where != "" {
 			problems.add(path+".where", "has an effect only with columns, for a table that is not ours")
 		}
+		if d.Floors {
+			problems.add(path+".floors", "has an effect only with columns: Postrider's own table gets floors without it")
+		}
 		return
 	}
 	if d.Table == "" {

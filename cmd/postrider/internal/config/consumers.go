@@ -197,7 +197,7 @@ func (c *Config) narrowTo(one Consumer, only, secret string) error {
 			return errors.New("a consumer's tables need one schema, not a pattern (name it with --schema)")
 		}
 		d.Prefix, d.Table, d.Columns, d.Where, d.Hub = one.Prefix(), "", nil, "", ""
-		d.Capture = nil
+		d.Capture, d.Floors = nil, false
 		d.Read, d.Claim, d.WhenFull, d.OnError = "poll", "lanes", "again", "stop"
 	}
 	c.Relay.PublishTimeout = one.Timeout

@@ -75,6 +75,9 @@ func treeOf(v reflect.Value) any {
 		if d, ok := v.Interface().(Database); ok && !d.lingerSet { // a value would override the read budget
 			delete(tree, "linger")
 		}
+		if tree["floors"] == false { // earlier releases refuse the key
+			delete(tree, "floors")
+		}
 		return tree
 	case v.Kind() == reflect.Slice:
 		list := make([]any, v.Len())

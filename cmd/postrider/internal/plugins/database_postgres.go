@@ -26,6 +26,7 @@ import (
 	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/adopted"
 	"github.com/postrider/postrider/store/postgres"
 )
 
@@ -225,7 +226,7 @@ func postgresGrants(d config.Database, roles Roles, tail bool) ([]string, error)
 		if err != nil {
 			return nil, err
 		}
-		if column := cmp.Or(mapping.OrderBy, mapping.ID); column != "" {
+		if column := cmp.Or(mapping.OrderBy, mapping.ID); (d.Floors || mapping.Sent.As == adopted.SentCursor) && column != "" {
 			quote, schema := sqldialect.Postgres.Quote, NamesOf(d).WithDefaults(outbox.Postgres).Schema
 			statements = append(statements, pgcatalog.GrantSequence(quote(schema)+"."+quote(d.Table), column, quote(roles.Relay)))
 		}

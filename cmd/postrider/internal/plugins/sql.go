@@ -92,7 +92,7 @@ func (k SQLDriver) newStore(d config.Database, s StoreOptions) (relay.Store, err
 	}
 	return adopted.New(adopted.Config{
 		Own: keeper, DB: db, Dialect: k.dialect, Names: NamesOf(d), Database: d.Name,
-		Schema: d.Schema, Table: d.Table, Mapping: mapping, Where: d.Where, PublishTimeout: s.PublishTimeout,
+		Schema: d.Schema, Table: d.Table, Mapping: mapping, Where: d.Where, Floors: d.Floors, PublishTimeout: s.PublishTimeout,
 		Retention: time.Duration(d.Retention),
 	})
 }
