@@ -46,6 +46,8 @@ const (
 	maxStragglers = 256
 	// walkRows bounds one search for open rows that the index of unsent rows may lack.
 	walkRows = 100_000
+	// stuckWalkRows replaces that until a floor rises again. It is enough to pass an open row.
+	stuckWalkRows = 4 * horizon.EdgeIDs
 	// timeoutRest is how many times longer than a search that timed out the rest after it is.
 	timeoutRest = 10
 )
@@ -73,7 +75,7 @@ type floor struct {
 	horizon    horizon.Horizon
 	from       int64   // at most one above the horizon
 	stragglers []int64 // the positions of the open rows below from, in ascending order
-	stuck      bool    // it has not risen, because there are too many stragglers
+	stuck      bool    // open rows have kept it from rising
 }
 
 // floors proves and checks the floor of a table.
@@ -197,7 +199,7 @@ func (fs *floors) search(ctx context.Context, last *floor, h horizon.Horizon, re
 		if open != fs.backlog.Filtered() { // no index of unsent rows is known to have them all
 			walk := walkRows
 			if last.stuck {
-				walk = maxStragglers
+				walk = stuckWalkRows
 			}
 			end, err := lowest(above(), walk, 1)
 			if err != nil {
@@ -221,11 +223,11 @@ func (fs *floors) search(ctx context.Context, last *floor, h horizon.Horizon, re
 		}
 		return nil
 	})
-	next.stuck = next.from <= last.from && len(next.stragglers) == maxStragglers
 	// Open rows just below the floor are mostly in flight. To begin at them saves each read a statement.
 	if i, _ := slices.BinarySearch(next.stragglers, next.edge()); i < len(next.stragglers) {
 		next.from, next.stragglers = next.stragglers[i], next.stragglers[:i]
 	}
+	next.stuck = next.from <= last.from && next.from <= h.ID
 	return next, err
 }
 
