@@ -190,19 +190,21 @@ func (f *fetch) run(ctx context.Context, c *conn) error {
 // endsWithRead reports whether the round trip that reads the rows can also end the snapshot.
 func (f *fetch) endsWithRead() bool { return len(f.topics) == 1 && f.floors == nil }
 
-// keyCheckTime is about what the server needs to find the first row of a key.
-const keyCheckTime = 25 * time.Microsecond
-
 // end checks that the floors hid no earlier row of a key that was read, and ends the snapshot.
 func (f *fetch) end(ctx context.Context, c *conn) error {
-	var statements []statement
+	var keys map[relay.Key]int64
 	if f.floors != nil {
-		if keys := oneOfEachKey(f.out.Rows, f.out.Closed); len(keys) > 0 {
-			statements = append(statements, f.floorer.checkKeys(f.floors, keys, nil))
-			f.out.Exempt = keyCheckTime * time.Duration(len(keys))
-		}
+		keys = oneOfEachKey(f.out.Rows, f.out.Closed)
 	}
-	return f.send(ctx, c, append(statements, statement{text: "COMMIT"})...)
+	if len(keys) == 0 {
+		return f.send(ctx, c, statement{text: "COMMIT"})
+	}
+	began := time.Now()
+	if err := f.send(ctx, c, f.floorer.checkKeys(f.floors, keys, nil), statement{text: "COMMIT"}); err != nil {
+		return err
+	}
+	f.out.Exempt = f.floorer.checks.exempt(len(keys), time.Since(began))
+	return nil
 }
 
 // oneOfEachKey returns the id of one row of each key that is not empty.

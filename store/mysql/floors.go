@@ -22,6 +22,7 @@ const (
 type floorer struct {
 	db      *client
 	inserts insertWatch
+	checks  checkCost
 	proof   horizon.Proof
 	// drawn is the counter at the last proof. The next one goes no further, so that the horizon
 	// stays below the rows in flight, and most topics need no floor of their own.

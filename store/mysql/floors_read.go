@@ -1,10 +1,12 @@
 package mysql
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -75,6 +77,24 @@ func (fl *floorer) checkKeys(floors *horizon.Floors, rows, first map[relay.Key]i
 		}
 		return nil
 	}}
+}
+
+// The check of a key takes longer with each of its delivered events that the server keeps. Rarer
+// fetches do not save that time unless they bring a key twice, so charging it would only add
+// latency. A key that exceeds slowKeyCheck recurs often, and the rest of its time is charged.
+const (
+	quickKeyCheck = 25 * time.Microsecond
+	slowKeyCheck  = 150 * time.Microsecond
+)
+
+// checkCost tells the time for the keys of a check from that of its round trip.
+type checkCost struct{ fastest atomic.Int64 }
+
+// exempt returns the part of a check's time that the read budget must not count.
+func (c *checkCost) exempt(keys int, took time.Duration) time.Duration {
+	fastest := min(cmp.Or(time.Duration(c.fastest.Load()), took), took)
+	c.fastest.Store(int64(fastest))
+	return min(max(took-fastest, quickKeyCheck*time.Duration(keys)), slowKeyCheck*time.Duration(keys))
 }
 
 // aboveFloor is the condition that starts a scan of a topic's ready rows at its floor.
