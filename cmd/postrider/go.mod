@@ -20,7 +20,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20261230113615-1ddae24fbe48
+	github.com/postrider/postrider v0.0.0-20261230133902-65ca9fe9b582
 	github.com/postrider/postrider/broker/aws v0.0.0-20261230113627-ede917b9afc1
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261230113627-ede917b9afc1
 	github.com/postrider/postrider/outbox v0.0.0-20261230005657-a56e25560419
