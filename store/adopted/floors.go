@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -52,6 +53,8 @@ const (
 	timeoutRest = 10
 )
 
+var errNoFloor = errors.New("no floor is proven")
+
 var _ relay.Floorer = (*Store)(nil)
 
 // Floors implements relay.Floorer, for a writable table in PostgreSQL that is ordered by a
@@ -64,7 +67,9 @@ func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (map[string]rela
 		return nil, relay.RowID{}, err
 	}
 	f, err := sess.floors.tryRaise(ctx, q.Floors == nil)
-	if f == nil {
+	if errors.Is(err, errNoFloor) {
+		return nil, relay.RowID{}, nil
+	} else if err != nil {
 		return nil, relay.RowID{}, s.pool.Wrap("find the floor of", err)
 	}
 	return map[string]relay.RowID{}, f.horizon.High(), nil
@@ -123,28 +128,28 @@ func (fs *floors) possible(ctx context.Context) (bool, error) {
 	return slices.Contains(empty, true), err
 }
 
-// tryRaise is raise without the errors that only mean that fetches must do without a floor.
+// tryRaise is raise, but also returns errNoFloor after a timeout or a denial.
 func (fs *floors) tryRaise(ctx context.Context, rescan bool) (*floor, error) {
 	fs.raising.Lock()
 	defer fs.raising.Unlock()
 	began := time.Now()
 	if began.Before(fs.restUntil) {
-		return nil, nil
+		return nil, errNoFloor
 	}
 	bounded, cancel := pool.WithOptionalTimeout(ctx)
 	defer cancel()
 	f, err := fs.raise(bounded, rescan)
 	if err != nil && ctx.Err() == nil && (bounded.Err() != nil || sqlcode.Of(err) == sqlcode.Timeout) {
-		fs.restUntil, err = time.Now().Add(timeoutRest*time.Since(began)), nil
+		fs.restUntil, err = time.Now().Add(timeoutRest*time.Since(began)), errNoFloor
 	}
 	if fs.table.Dialect.IsDenied(err) {
-		err = nil
+		err = errNoFloor
 	}
 	return f, err
 }
 
-// raise computes a new floor, or returns nil if none is proven. With rescan it also looks for
-// rows that have become unsent below the last one.
+// raise computes a new floor, or returns errNoFloor. With rescan it also looks for rows
+// that have become unsent below the last one.
 func (fs *floors) raise(ctx context.Context, rescan bool) (*floor, error) {
 	last := fs.current()
 	now, err := fs.observe(ctx, last)
@@ -156,7 +161,7 @@ func (fs *floors) raise(ctx context.Context, rescan bool) (*floor, error) {
 	}
 	if now.Drawn <= 0 {
 		fs.proof.Revoke()
-		return nil, nil
+		return nil, errNoFloor
 	}
 	writers, err := fs.table.Dialect.Writers(ctx, fs.pool.DB, fs.table.Name, false)
 	if err != nil {
@@ -167,7 +172,7 @@ func (fs *floors) raise(ctx context.Context, rescan bool) (*floor, error) {
 		h = fs.proof.Current()
 	}
 	if h.ID <= 0 || h.ID == math.MaxInt64 {
-		return nil, nil
+		return nil, errNoFloor
 	}
 	next, err := fs.search(ctx, cmp.Or(last, &floor{from: math.MinInt64}), h, rescan)
 	if err != nil {
@@ -178,7 +183,7 @@ func (fs *floors) raise(ctx context.Context, rescan bool) (*floor, error) {
 		return nil, err
 	}
 	if last != nil && !fs.proof.Check(last.horizon, now) || !fs.proof.Accept(h, now) {
-		return nil, nil
+		return nil, errNoFloor
 	}
 	fs.latest.Store(next)
 	return next, nil

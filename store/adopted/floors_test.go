@@ -156,7 +156,7 @@ func (f *flooredTable) cost(call func()) int {
 	call()
 	tx, err := f.d.BeginTx(f.t.Context(), nil)
 	must(f.t, err)
-	defer tx.Rollback() //nolint:errcheck // it has only read
+	defer tx.Rollback()
 	before := entriesRead(f.t, tx, f.d.names.Schema)
 	for _, q := range f.seen.queries {
 		args := slices.DeleteFunc(q.Args, func(arg any) bool { _, option := arg.(pgx.QueryResultFormatsByOID); return option })
@@ -187,7 +187,7 @@ func TestS22_ReadsWithAFloorPassNoDeadRows(t *testing.T) {
 			f.exec("ANALYZE %s")
 			old, err := f.d.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
 			must(t, err)
-			defer old.Rollback() //nolint:errcheck // it has only read
+			defer old.Rollback()
 			_, err = old.ExecContext(t.Context(), "SELECT 1")
 			must(t, err)
 			f.exec("INSERT INTO %s (key, due) VALUES ('scheduled', now() + interval '1 day')")
