@@ -114,18 +114,28 @@ func newFloors(p *pool.Pool, t *query.Table, b *query.Backlog, allowed bool) *fl
 	return fs
 }
 
-// possible reports whether a proof can succeed. A sequence that was never used says nothing, so an
-// empty table passes.
-func (fs *floors) possible(ctx context.Context) (bool, error) {
-	if fs.position == "" {
-		return false, nil
+// obstacle says why no proof can succeed, or returns "". A sequence that was never used says
+// nothing, so an empty table passes.
+func (fs *floors) obstacle(ctx context.Context) (string, error) {
+	switch {
+	case fs.table.Dialect.Sequence == "":
+		return "it is not in PostgreSQL", nil
+	case fs.table.ReadOnly():
+		return "its mapping is read-only", nil
+	case fs.position == "":
+		return "it is not ordered by a serial or identity column that is NOT NULL and leads an index of all rows", nil
 	}
-	o, err := fs.observe(ctx, nil)
-	if err != nil || o.Table == "" || o.Drawn > 0 {
-		return o.Drawn > 0, err
+	switch o, err := fs.observe(ctx, nil); {
+	case err != nil || o.Drawn > 0:
+		return "", err
+	case o.Table == "":
+		return "column " + fs.column + " does not own its sequence, or the table is a partition, or has foreign partitions or inheriting tables", nil
 	}
 	empty, err := sqldialect.Collect(ctx, fs.pool.DB, "SELECT max("+fs.position+") IS NULL FROM "+fs.table.Name+" t", nil, sqldialect.Value[bool])
-	return slices.Contains(empty, true), err
+	if err != nil || slices.Contains(empty, true) {
+		return "", err
+	}
+	return `its sequence needs CACHE 1 and INCREMENT 1, and the relay needs SELECT on it (see "postrider grants")`, nil
 }
 
 // tryRaise is raise, but also returns errNoFloor after a timeout or a denial.

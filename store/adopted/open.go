@@ -266,13 +266,12 @@ func (s *Store) findings(ctx context.Context, sess *session) (out []relay.Findin
 	}
 	out = append(out, zones...)
 	if s.cfg.Floors {
-		possible, err := sess.floors.possible(ctx)
+		obstacle, err := sess.floors.obstacle(ctx)
 		if err != nil {
 			return nil, err
 		}
-		if !possible {
-			add("table "+s.source+" can have no floor, so an old snapshot slows its fetches down",
-				`floors need a writable table in PostgreSQL that is ordered by an indexed serial or identity column, and SELECT on its uncached sequence: see "postrider grants"`)
+		if obstacle != "" {
+			add("table "+s.source+" can have no floor: "+obstacle, "change that, or remove floors; without a floor, an old snapshot slows fetches down")
 		}
 	}
 	if finding := sess.tryHistory(ctx); finding != nil {
