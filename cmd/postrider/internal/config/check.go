@@ -136,6 +136,9 @@ func (d *Database) checkTable(known Known, path string, problems *Problems) {
 		}
 		return
 	}
+	if d.Floors && d.Claim == "competing" {
+		problems.add(path+".floors", "has no effect with claim: competing")
+	}
 	if d.Table == "" {
 		problems.add(path+".table", "missing: columns are those of an existing table")
 	}
