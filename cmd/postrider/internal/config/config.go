@@ -37,7 +37,7 @@ type Database struct {
 	Inbox         string   `yaml:"inbox" doc:"The name of the consumers' inbox table, if your application has its own table named inbox. Set it before \"migrate up\". Default: \"inbox\"."`
 	Columns       any      `yaml:"columns" doc:"Relays a table that you already have. The value is a mapping of its columns, or \"debezium\" for Debezium's standard outbox table."`
 	Where         string   `yaml:"where" doc:"With \"columns\": a SQL condition that a row must meet to be relayed."`
-	Floors        bool     `yaml:"floors" default:"false" doc:"With \"columns\" on PostgreSQL: start polls above the sent rows, which keeps them fast beside an old snapshot. Later events can then overtake a row that is restored or imported with a low id while the relay runs."`
+	Floors        bool     `yaml:"floors" default:"false" doc:"With \"columns\" on PostgreSQL: start polls above the sent rows, which keeps them fast beside an old snapshot. Later events can then overtake an old row that becomes unsent again, or that is restored or imported while the relay runs."`
 	Read          string   `yaml:"read" default:"poll" enum:"poll,tail" doc:"How the relay finds new events: \"poll\" queries the table, and \"tail\" follows the log of PostgreSQL, MySQL or MariaDB."`
 	Claim         string   `yaml:"claim" default:"lanes" enum:"lanes,competing" doc:"How several relays share one outbox: \"lanes\" keeps each key in order, and \"competing\" keeps order only within a batch. All relays of an outbox need the same value."`
 	PollInterval  Duration `yaml:"poll_interval" default:"500ms" doc:"The longest wait between two checks for new events."`
