@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -50,6 +51,22 @@ func (d *desk) deliver(t testing.TB, n int) relay.RowID {
 	rows := d.write(t, events("t", "delivered", n)...)
 	d.settle(t, relay.Settlement{Delivered: refs(rows)})
 	return rows[n-1].ID
+}
+
+// heldState describes what a fetch and a read of some keys say about held rows.
+func (d *desk) heldState(t testing.TB, q relay.FetchQuery, keys []relay.Key) string {
+	t.Helper()
+	f := d.fetch(t, q)
+	reads, err := d.ReadKeys(t.Context(), keys, 100)
+	if err != nil {
+		t.Fatalf("read keys: %v", err)
+	}
+	var state strings.Builder
+	for _, k := range reads {
+		fmt.Fprintf(&state, "%v: closed %v, due %t, rows %v, open %t, blocked %t\n",
+			k.Key, ids(ofTopic(f.Closed, k.Key.Topic)), slices.Contains(f.Due, k.Key), ids(k.Rows), k.Open, k.Blocked)
+	}
+	return state.String()
 }
 
 var floorCases = []testcase{
@@ -129,6 +146,29 @@ var floorCases = []testcase{
 		same(t, "rows", f.Rows, rows[1:2])
 		if !slices.Equal(ids(f.Closed), ids(rows[2:])) || f.More {
 			t.Errorf("closed %v, more %t", ids(f.Closed), f.More)
+		}
+	}},
+	{"floors hide no held row and no retry", func(t *testing.T, d *desk) {
+		store, _ := d.floored(t)
+		random := rand.New(rand.NewPCG(3, 4))
+		keys := []relay.Key{{Topic: "t", Key: keyOfLane(1)}, {Topic: "t", Key: keyOfLane(2)}, {Topic: "u", Key: keyOfLane(1)}, {Topic: "t"}}
+		var waiting []relay.Row
+		for step := range 12 {
+			k := keys[step%len(keys)]
+			waiting = append(waiting, d.write(t, events(k.Topic, k.Key, 2)...)...)
+			q := RaiseFloors(t, store, relay.FetchQuery{}, d.deliver(t, 1))
+			for n := 0; n < 2 && len(waiting) > 0; n++ {
+				i := random.IntN(min(len(waiting), 4))
+				if held := []relay.Held{relay.HeldRetry, relay.HeldRetry, relay.HeldBlocked, ""}[random.IntN(4)]; held != "" {
+					d.mark(t, waiting[i], held, 0)
+					continue
+				}
+				d.settle(t, relay.Settlement{Delivered: refs(waiting[:i+1])})
+				waiting = waiting[i+1:]
+			}
+			if got, want := d.heldState(t, q, keys), d.heldState(t, relay.FetchQuery{}, keys); got != want {
+				t.Fatalf("step %d: with floors\n%s\nbut without\n%s", step, got, want)
+			}
 		}
 	}},
 	{"the bounds of a fetch hold on both sides of High", func(t *testing.T, d *desk) {
