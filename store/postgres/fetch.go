@@ -54,6 +54,8 @@ type fetcher struct {
 	ofAllLanes atomic.Pointer[horizon.Floors]
 	// schedule was computed with the last floors.
 	schedule atomic.Pointer[scheduleFloor]
+	// held was computed with ofAllLanes.
+	held atomic.Pointer[heldFloor]
 	// floorsRefused says that floors were wanted, and the sequence did not allow a proof.
 	floorsRefused atomic.Bool
 }
@@ -165,8 +167,9 @@ func (fe *fetcher) fetchStatement(ctx context.Context, q relay.FetchQuery, open 
 		r := fe.rangesOf(q)
 		q.Skip, optional = r.skip, r.params()
 	}
-	if q.Floors != nil {
-		optional = append(optional, fe.schedule.Load().under(horizon.FloorsOf(q)))
+	if floors := horizon.FloorsOf(q); floors != nil {
+		held := fe.held.Load().under(floors)
+		optional = slices.Concat(optional, []param{fe.schedule.Load().under(floors)}, held.params(), []param{boolParam(held.askFirst)})
 	}
 	bounds := runBounds(q.Skip)
 	return statement{sql: open.fetch[variantOf(q, form)], params: append([]param{
@@ -281,9 +284,9 @@ func fetchSQL(names outbox.Names, identity string) map[fetchVariant]string {
 			if floors && form == peekForm {
 				text = queryPeekAbove
 			}
-			text = strings.ReplaceAll(text, "/schedule floor/", scheduleCondition(form, floors))
+			text = floorConditions(form, floors).Replace(text)
 			for lanes, filter := range map[bool]string{false: "", true: inLanes} {
-				sql := strings.NewReplacer("/names/", topics, "/closed/", closedKey, "/sent/", fetchSent, "/not in flight/", notInFlight).Replace(text)
+				sql := strings.NewReplacer("/names/", topics, "/sent/", fetchSent, "/not in flight/", notInFlight).Replace(text)
 				sql = strings.NewReplacer("/hot/", hotRows, "/columns/", rowColumns, "/size/", rowSize, "/largest/", largestPart, "/headers/", headerSize,
 					"/lanes/", filter, "/identity/", identity, "/bell/", literal(names.Expand(outbox.Postgres, "{{bell}}"))).Replace(sql)
 				out[fetchVariant{form, floors, lanes}] = names.Expand(outbox.Postgres, sql)
@@ -291,17 +294,6 @@ func fetchSQL(names outbox.Names, identity string) map[fetchVariant]string {
 		}
 	}
 	return out
-}
-
-// scheduleCondition starts a fetch's scans of outbox_scheduled at the floor in its last parameter.
-func scheduleCondition(form fetchForm, floors bool) string {
-	switch {
-	case !floors:
-		return ""
-	case form == rangesForm:
-		return "AND o.available_at >= " + scheduleStart("$15")
-	}
-	return "AND o.available_at >= " + scheduleStart("$13")
 }
 
 // The server reads a row before it can tell that the row is in flight. While a backlog drains,

@@ -49,15 +49,20 @@ func (fe *fetcher) floors(ctx context.Context, q relay.FloorQuery) (map[string]r
 		return nil
 	}}
 	schedule := &scheduleFloor{high: next.High()}
-	earliest := fe.raiseSchedule(&horizon.Floors{High: q.High}, schedule)
-	if err := fe.db.run(ctx, rangeSettings, fe.db.sql.observe(next.ID, &atNext), read, earliest, fe.db.sql.observe(last.ID, &atLast)); err != nil {
+	list := []statement{fe.db.sql.observe(next.ID, &atNext), read, fe.raiseSchedule(&horizon.Floors{High: q.High}, schedule)}
+	fromScratch, held := q.High.Int() == 0, new(heldFloor)
+	if fromScratch {
+		list = append(list, fe.db.sql.findHeldFloor(next, proven, starts, held))
+	}
+	if err := fe.db.run(ctx, rangeSettings, append(list, fe.db.sql.observe(last.ID, &atLast))...); err != nil {
 		return nil, relay.RowID{}, wrap("floors", err)
 	}
 	if last.ID > 0 && !fe.proof.Check(last, atLast) || !fe.proof.Accept(next, atNext) {
 		return nil, relay.RowID{}, nil
 	}
 	fe.schedule.Store(schedule)
-	if q.High.Int() == 0 {
+	if fromScratch {
+		fe.held.Store(held)
 		fe.ofAllLanes.Store(&horizon.Floors{Topics: starts, High: next.High()})
 	}
 	return floors, next.High(), nil
@@ -86,7 +91,7 @@ func (fe *fetcher) readAbove(ctx context.Context, settings []setting, floors *ho
 // observe reads the state of the outbox around a horizon.
 func (q *queries) observe(id int64, into *horizon.Observation) statement {
 	return statement{sql: q.observation, params: []param{int8Param(id - horizon.EdgeIDs), int8Param(id)}, row: func(v [][]byte) error {
-		*into = horizon.Observation{Table: string(v[0]), Drawn: int8Value(v[1]), Edge: map[outbox.ID]bool{}}
+		*into = horizon.Observation{Table: string(v[0]), Drawn: int8Value(v[1]), Edge: map[outbox.ID]bool{}, Clock: int8Value(v[3])}
 		for event := range slices.Chunk(v[2], len(outbox.ID{})) {
 			into.Edge[outbox.ID(event)] = true
 		}

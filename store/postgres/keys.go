@@ -81,7 +81,7 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 }
 
 func (s *Store) readKeysStatement(ctx context.Context, floors *horizon.Floors, keys []relay.Key, limit int) statement {
-	return statement{sql: s.db.sql.readKeys, params: []param{
+	return statement{sql: s.db.sql.readKeys, params: append([]param{
 		textArray(len(keys), func(i int) string { return keys[i].Topic }),
 		textArray(len(keys), func(i int) string { return keys[i].Key }),
 		int4Param(int32(min(max(limit, 1), 1<<20))),
@@ -89,7 +89,7 @@ func (s *Store) readKeysStatement(ctx context.Context, floors *horizon.Floors, k
 		int8Param(rules.ReadKeysBytes),
 		rowBytes(ctx),
 		int8Array(len(keys), func(i int) int64 { return floors.Of(keys[i].Topic) }),
-	}}
+	}, s.fetcher.held.Load().under(floors).params()...)}
 }
 
 // keysLooked is how many closed keys one HeldKeys looks at.

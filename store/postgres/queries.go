@@ -27,6 +27,7 @@ type queries struct {
 	report, lookUp                       string
 	sequence                             string
 	writers, observation, floors         string
+	heldFloor                            string
 }
 
 func newQueries(c Config) queries {
@@ -47,7 +48,7 @@ func newQueries(c Config) queries {
 		orphanLanes: x(queryOrphanLanes), forgetBeat: x(queryForgetBeat),
 		compete: x(queryCompete), arm: x(queryArm), pause: x(queryPause), lookUp: x(queryLookUp),
 		report: x(queryReport), writers: x(queryWriters), observation: x(queryObservation), floors: x(queryFloors),
-		sequence: x(querySequence),
+		sequence: x(querySequence), heldFloor: x(queryHeldFloor),
 	}
 }
 

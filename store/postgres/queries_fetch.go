@@ -66,8 +66,8 @@ const rowColumns = `o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.sc
 // $1 see notInFlight, $2 rows, $3 bytes, $4 the longest backoff in microseconds, $5
 // arm for so many milliseconds (0 not at all, -1 disarm), $6 lanes as a bit set,
 // $7 topics, $8 their floors, $9 their horizon, $10 topics to leave out, $11 the
-// largest part that may be sent, $12 ids to probe. With floors, a last parameter
-// has the scheduleFloor.
+// largest part that may be sent, $12 ids to probe. With floors, four last parameters
+// have the scheduleFloor and the heldFloor (floorConditions).
 const queryFetch = `
 WITH RECURSIVE /names/, ` + topicQuota + `,
 one AS MATERIALIZED (
@@ -192,8 +192,29 @@ func namesAt(topics, floors, high string) string {
 
 // closedKey tells whether a row's key has a held row. While nothing at all is held,
 // which is nearly always, no look-up is made.
-const closedKey = `CASE WHEN o.key = '' OR NOT (SELECT EXISTS (SELECT FROM {{outbox}} h WHERE h.held IS NOT NULL)) THEN false
+const closedKey = `CASE WHEN o.key = '' OR ` + nothingHeld + ` THEN false
 	ELSE coalesce((SELECT true FROM {{outbox}} h WHERE h.topic = o.topic AND h.key = o.key AND h.held IS NOT NULL LIMIT 1), false) END`
+
+const nothingHeld = `NOT (SELECT EXISTS (SELECT FROM {{outbox}} h WHERE h.held IS NOT NULL))`
+
+// floorConditions fills in the parts of a fetch that depend on whether it has floors. Their
+// parameters come last: the scheduleFloor, and the id, the retry and askFirst of the heldFloor.
+func floorConditions(form fetchForm, floors bool) *strings.Replacer {
+	if !floors {
+		return strings.NewReplacer("/schedule floor/", "", "/retry floor/", "", "/closed/", closedKey,
+			"/held of key/", heldRowsOf("o", "'-9223372036854775808'"))
+	}
+	schedule, id, retry, askFirst := "$13", "$14", "$15", "$16"
+	if form == rangesForm {
+		schedule, id, retry, askFirst = "$15", "$16", "$17", "$18"
+	}
+	return strings.NewReplacer(
+		"/schedule floor/", "AND o.available_at >= "+scheduleStart(schedule),
+		"/retry floor/", "AND o.retry_at >= "+retry+"::timestamptz",
+		"/closed/", `CASE WHEN o.key = '' OR `+askFirst+`::bool AND `+nothingHeld+` THEN false
+			ELSE coalesce((SELECT true `+heldRowsOf("o", id)+` LIMIT 1), false) END`,
+		"/held of key/", heldRowsOf("o", id))
+}
 
 // rowSize is what a row costs to send. One with a part that is too large costs little.
 const rowSize = `CASE WHEN c.closed THEN 0 WHEN ` + largestPart + ` > $11::bigint THEN 200 + octet_length(c.key)
@@ -227,16 +248,14 @@ const fetchStatus = `
 	'due', (SELECT json_agg(json_build_array(topic, key)) FROM (
 		SELECT topic, key FROM (
 			(SELECT o.topic, o.key, o.id, o.event_id, o.retry_at FROM {{outbox}} o
-			WHERE o.held IS NOT NULL AND o.retry_at <= statement_timestamp() ORDER BY o.retry_at LIMIT 20000)
+			WHERE o.held IS NOT NULL /retry floor/ AND o.retry_at <= statement_timestamp() ORDER BY o.retry_at LIMIT 20000)
 			UNION ALL
 			(SELECT o.topic, o.key, o.id, o.event_id, o.retry_at FROM {{outbox}} o
 			WHERE o.held IS NOT NULL AND o.retry_at > statement_timestamp() + $4::bigint * interval '1 microsecond'
 			ORDER BY o.retry_at DESC LIMIT 100)
 		) o
 		WHERE o.topic NOT IN (SELECT unnest($10::text[])) /lanes/
-			AND (o.key = '' OR o.id = (
-				SELECT h.id FROM {{outbox}} h WHERE h.topic = o.topic AND h.key = o.key AND h.held IS NOT NULL
-				ORDER BY h.topic, h.key, h.id LIMIT 1))
+			AND (o.key = '' OR o.id = (SELECT h.id /held of key/ LIMIT 1))
 		GROUP BY topic, key ORDER BY min(retry_at) LIMIT 500
 	) d),
 	'scheduled', EXISTS (SELECT FROM {{outbox}} o WHERE ` + scheduledRows + ` /schedule floor/
@@ -382,7 +401,8 @@ SELECT concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), q.seqrelid
 		pg_relation_filepath(/table/::regclass), pg_relation_filenode(q.seqrelid)),
 	coalesce(CASE WHEN q.seqcache = 1 AND q.seqincrement > 0 AND has_sequence_privilege(q.seqrelid, 'SELECT, USAGE')
 		THEN pg_sequence_last_value(q.seqrelid) END, 0),
-	(SELECT string_agg(uuid_send(o.event_id), '') FROM {{outbox}} o WHERE o.id > $1::bigint AND o.id <= $2::bigint)
+	(SELECT string_agg(uuid_send(o.event_id), '') FROM {{outbox}} o WHERE o.id > $1::bigint AND o.id <= $2::bigint),
+	statement_timestamp()
 FROM ` + idSequence
 
 // queryFloors finds the lowest hot row of each topic that is of the asked lanes. It

@@ -19,7 +19,7 @@ package postgres
 // SHARE.
 //
 // $1 topics, $2 keys, $3 limit, $4 longest backoff in microseconds, $5 bytes, $6 the
-// largest part that may be sent, $7 the floor of each key's topic.
+// largest part that may be sent, $7 the floor of each key's topic, $8 and $9 the heldFloor.
 var queryReadKeys = `
 WITH keys AS MATERIALIZED (
 	SELECT * FROM unnest($1::text[], $2::text[], $7::bigint[]) WITH ORDINALITY AS k(topic, key, floor, place)
@@ -31,9 +31,7 @@ held AS MATERIALIZED (
 			CASE WHEN NOT o./sendable/ THEN true
 				ELSE coalesce(o.retry_at > statement_timestamp()
 					AND o.retry_at <= statement_timestamp() + $4::bigint * interval '1 microsecond', false) END AS waits, o.retry_at
-		FROM {{outbox}} o
-		WHERE o.topic = k.topic AND o.key = k.key AND o.held IS NOT NULL
-		ORDER BY o.topic, o.key, o.id LIMIT $3::int + 1
+		FROM (SELECT h.* ` + heldRowsOf("k", "$8") + ` LIMIT $3::int + 1) o
 	) r
 	WHERE k.key <> ''
 ),
@@ -60,7 +58,7 @@ loose AS MATERIALIZED (
 	SELECT k.place, r.* FROM keys k CROSS JOIN LATERAL (
 		(SELECT /columns/ FROM {{outbox}} o
 		WHERE o.held IS NOT NULL AND o./sendable/ AND o.topic = k.topic AND o.key = ''
-			AND o.retry_at <= statement_timestamp()
+			AND o.retry_at >= $9::timestamptz AND o.retry_at <= statement_timestamp()
 		ORDER BY o.retry_at LIMIT $3 + 1)
 		UNION ALL
 		(SELECT /columns/ FROM {{outbox}} o
@@ -90,9 +88,9 @@ FROM sized WHERE total <= $5::bigint OR nth = 1
 UNION ALL
 SELECT 2, k.place::int,
 	(SELECT count(*) FROM rows r WHERE r.place = k.place)::int,
-	(SELECT true FROM {{outbox}} o WHERE o.topic = k.topic AND o.key = k.key AND o.held IS NOT NULL LIMIT 1) IS NULL,
+	(SELECT true ` + heldRowsOf("k", "$8") + ` LIMIT 1) IS NULL,
 	CASE WHEN k.key <> '' THEN (SELECT NOT h./sendable/ FROM held h WHERE h.place = k.place AND h.n = 1)
-		ELSE (SELECT true FROM {{outbox}} o WHERE o.topic = k.topic AND o.key = '' AND o.held IS NOT NULL AND o./sendable/ LIMIT 1) IS NULL END,
+		ELSE (SELECT true FROM (SELECT h.held ` + heldRowsOf("k", "$8") + ` OFFSET 0) o WHERE o./sendable/ LIMIT 1) IS NULL END,
 	ceil(extract(epoch FROM CASE WHEN k.key <> ''
 		THEN (SELECT h.retry_at FROM held h WHERE h.place = k.place AND h.n = 1 AND h.waits AND h./sendable/)
 		ELSE (SELECT o.retry_at FROM {{outbox}} o WHERE o.held IS NOT NULL AND o./sendable/ AND o.topic = k.topic AND o.key = ''

@@ -45,6 +45,8 @@ type Observation struct {
 	Drawn int64
 	// Edge holds the events among the last [EdgeIDs] ids of a horizon.
 	Edge map[outbox.ID]bool
+	// Clock is the server's time, in a unit of the store's choice. It is optional.
+	Clock int64
 }
 
 // Horizon is an id at or below which no row can still appear.
@@ -53,6 +55,8 @@ type Horizon struct {
 	ID int64
 	// Epoch rises when a horizon is revoked. What was derived from another epoch is invalid.
 	Epoch uint64
+	// Clock is that of the observation of ID. All who were writing the table then have ended.
+	Clock int64
 
 	table string
 	edge  map[outbox.ID]bool
@@ -90,7 +94,7 @@ func (p *Proof) Current() Horizon {
 func (p *Proof) Advance(o Observation, writers []string) (h Horizon, proven bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	next := Horizon{ID: o.Drawn, Epoch: p.current.Epoch, table: o.Table}
+	next := Horizon{ID: o.Drawn, Epoch: p.current.Epoch, Clock: o.Clock, table: o.Table}
 	if p.candidate.ID <= 0 || !p.candidate.reachedBy(o) || len(writers) == 0 {
 		p.candidate, p.awaited = next, writers
 	}

@@ -1,0 +1,134 @@
+package postgres
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/horizon"
+	"github.com/postrider/postrider/store/storetest"
+)
+
+const insertRetry = `INSERT INTO {{outbox}} (topic, key, held, retry_at) VALUES ('t', $1, 'retry', clock_timestamp())`
+
+func TestFloors_KeepFetchesOffTheRetriedRows(t *testing.T) {
+	t.Parallel()
+	const deleted = 6000
+	s := newSetup(t, option{})
+	store := s.open(t)
+	s.keepDeletedRows(t)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic, key, held, retry_at)
+		SELECT 't', (ARRAY['k', 'other', ''])[i % 3 + 1], 'retry', now() - i * interval '1 ms' FROM generate_series(1, $1::int) i`, deleted)
+	s.Exec(t, `DELETE FROM {{outbox}}`)
+	q := provenFloors(t, store, relay.FetchQuery{Rows: 100})
+	s.Exec(t, `INSERT INTO {{outbox}} (topic, key) VALUES ('t', 'k'), ('t', 'other')`)
+	keys := []relay.Key{{Topic: "t", Key: "k"}, {Topic: "t"}}
+
+	read := s.indexReads(store)
+	entries := func(name string, settings []setting, st statement) {
+		t.Helper()
+		var before int64
+		count := statement{sql: store.db.guards[0].sql, row: func(v [][]byte) error { before = int8Value(v[0]); return nil }}
+		must(t, store.db.run(t.Context(), settings, count, st))
+		if read()-before > 100 {
+			t.Errorf("%s reads %d index entries behind %d deleted rows", name, read()-before, deleted)
+		}
+	}
+	for _, state := range []string{"nothing held", "retries due"} {
+		for name, form := range map[string]fetchForm{"general": generalForm, "plain": plainForm, "peek": peekForm, "ranges": rangesForm} {
+			entries(state+": "+name, form.settings(), store.fetcher.fetchStatement(t.Context(), q, store.db.opened.Load(), form))
+		}
+		entries(state+": keys", readKeysSettings, store.readKeysStatement(t.Context(), horizon.FloorsOf(q), keys, 10))
+		s.Exec(t, insertRetry, "k")
+		s.Exec(t, insertRetry, "")
+	}
+	if f, err := store.Fetch(t.Context(), q); err != nil || len(f.Rows) != 1 || len(f.Closed) != 1 || len(f.Due) != 2 {
+		t.Errorf("%d rows of 1, %d closed of 1, due %v: %v", len(f.Rows), len(f.Closed), f.Due, err)
+	}
+}
+
+// Without a floor near the horizon, each row of a key would pass that key's deleted rows.
+func TestFloors_PassTheRetriedRowsOnceIfTheyLag(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	const deleted = 10 * nearHorizon
+	s := newSetup(t, option{})
+	store := s.open(t)
+	s.keepDeletedRows(t)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic) VALUES ('paused')`)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic, key, held) SELECT 't', 'k', 'behind' FROM generate_series(1, $1::int)`, deleted)
+	s.Exec(t, `DELETE FROM {{outbox}} WHERE topic = 't'`)
+	q := provenFloors(t, store, relay.FetchQuery{Rows: 100, Without: []string{"paused"}})
+	s.Exec(t, `INSERT INTO {{outbox}} (topic, key) SELECT 't', 'k' FROM generate_series(1, 50)`)
+	store.explainFetch(t, q).walk(func(n plan) {
+		if n.Loops > 1 && n.buffers() > 1000 {
+			t.Errorf("%s reads %.0f buffers in %.0f loops", n.NodeType, n.buffers(), n.Loops)
+		}
+	})
+}
+
+func TestFloors_HideNoHeldRow(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, databaseOption{})
+	const hold = `UPDATE {{outbox}} SET held = 'retry', retry_at = clock_timestamp() WHERE id = 1`
+	// Each case makes row 1 a due retry. floors computes them from scratch for some lanes.
+	for name, change := range map[string]func(t *testing.T, s *setup, floors func(*relay.Lanes)){
+		"a mark that commits late": func(t *testing.T, s *setup, floors func(*relay.Lanes)) {
+			floors(nil)
+			late, err := s.DB.BeginTx(t.Context(), nil)
+			must(t, err)
+			defer late.Rollback()
+			_, err = late.Exec(s.names.Expand(outbox.Postgres, hold))
+			must(t, err)
+			for range 3 {
+				floors(nil)
+			}
+			must(t, late.Commit())
+		},
+		"a mark in another relay's lane": func(t *testing.T, s *setup, floors func(*relay.Lanes)) {
+			floors(&relay.Lanes{})
+			s.Exec(t, hold)
+		},
+		"a key behind many closed ones": func(t *testing.T, s *setup, floors func(*relay.Lanes)) {
+			s.Exec(t, `INSERT INTO {{outbox}} (topic, key, held) SELECT 'a', i, 'blocked' FROM generate_series(1, $1::int) i`, 10*floorKeys)
+			s.Exec(t, hold)
+			floors(nil)
+		},
+		"a manual UPDATE, and floors from scratch": func(t *testing.T, s *setup, floors func(*relay.Lanes)) {
+			floors(nil)
+			s.Exec(t, `UPDATE {{outbox}} SET held = 'retry', retry_at = '2001-01-01' WHERE id = 1`)
+			floors(nil)
+		},
+		"ids that are reused": func(t *testing.T, s *setup, floors func(*relay.Lanes)) {
+			s.Exec(t, `DELETE FROM {{outbox}}`)
+			floors(nil)
+			s.Exec(t, `TRUNCATE {{outbox}} RESTART IDENTITY`)
+			s.Exec(t, `INSERT INTO {{outbox}} (topic, key, held, retry_at) VALUES ('t', 'k', 'retry', '2001-01-01')`)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if name != "a mark that commits late" {
+				tier.Full(t)
+			}
+			s := newSetup(t, option{in: d})
+			store, key := s.open(t), relay.Key{Topic: "t", Key: "k"}
+			s.Exec(t, `INSERT INTO {{outbox}} (topic, key) VALUES ('t', 'k')`)
+			s.Exec(t, `SELECT setval(pg_get_serial_sequence('{{outbox}}', 'id'), 1000)`)
+			var q relay.FetchQuery
+			change(t, s, func(lanes *relay.Lanes) {
+				q = storetest.RaiseFloors(t, store, relay.FetchQuery{Rows: 10, Lanes: lanes}, relay.IntID(1000))
+			})
+			s.Exec(t, `INSERT INTO {{outbox}} (topic, key) VALUES ('t', 'k')`)
+			q.Lanes = nil
+			f, err := store.Fetch(t.Context(), q)
+			if err != nil || len(f.Rows) != 0 || len(f.Closed) != 1 || !slices.Contains(f.Due, key) {
+				t.Errorf("%d open rows of 0, %d closed of 1, due %v: %v", len(f.Rows), len(f.Closed), f.Due, err)
+			}
+			if k, err := store.ReadKeys(t.Context(), []relay.Key{key}, 10); err != nil || len(k[0].Rows) != 1 || k[0].Open {
+				t.Errorf("read %+v: %v", k, err)
+			}
+		})
+	}
+}
