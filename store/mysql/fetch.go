@@ -29,7 +29,8 @@ import (
 //
 // With very many topics, a search for those that have rows follows the first (topicSearch).
 // With floors, the topics come from the floors and from the rows above them (floors_read.go),
-// and the last round trip checks the keys.
+// and the last round trip checks the keys. A peek with floors guesses from the last fetch whether
+// anything is held. If it guesses no, that check also confirms that its keys are open.
 //
 // The rows of a topic come from its index in order and end at a limit. Bytes are
 // counted as they arrive; how many rows of a topic fit is guessed from what the last
@@ -84,7 +85,8 @@ func (s *Store) fetch(parent context.Context, q relay.FetchQuery, floors *horizo
 	if f.gaveUp && (floors != nil || f.topics == nil) { // the keys are unchecked, or no row was kept
 		return s.fetch(parent, q, nil, nil)
 	}
-	if f.endedEarly {
+	if f.endedEarly || f.guessedWrong {
+		q.Peek = q.Peek && !f.guessedWrong
 		return s.fetch(parent, q, floors, nil)
 	}
 	for _, t := range f.topics {
@@ -129,6 +131,8 @@ type fetch struct {
 	gaveUp  bool
 	// endedEarly says that a short read has ended the snapshot, although more must be read in it.
 	endedEarly bool
+	// guessedWrong says that a key is closed, although nothing was taken to be held.
+	guessedWrong bool
 }
 
 // topicRead is what was read of a topic.
@@ -190,6 +194,9 @@ func (f *fetch) run(ctx context.Context, c *conn) error {
 // endsWithRead reports whether the round trip that reads the rows can also end the snapshot.
 func (f *fetch) endsWithRead() bool { return len(f.topics) == 1 && f.floors == nil }
 
+// guessesHeld reports whether the fetch takes from the last one whether anything is held.
+func (f *fetch) guessesHeld() bool { return f.q.Peek && f.floors != nil }
+
 // end checks that the floors hid no earlier row of a key that was read, and ends the snapshot.
 func (f *fetch) end(ctx context.Context, c *conn) error {
 	var keys map[relay.Key]int64
@@ -199,8 +206,12 @@ func (f *fetch) end(ctx context.Context, c *conn) error {
 	if len(keys) == 0 {
 		return f.send(ctx, c, statement{text: "COMMIT"})
 	}
-	began := time.Now()
-	if err := f.send(ctx, c, f.floorer.checkKeys(f.floors, keys, nil), statement{text: "COMMIT"}); err != nil {
+	check, began := f.floorer.checkKeys(f.floors, keys, nil, f.closedKey(f.guessesHeld() && !f.held)), time.Now()
+	read := func(v row) error {
+		f.guessedWrong = f.guessedWrong || integer(v[2]) != 0
+		return check.read(v)
+	}
+	if err := f.send(ctx, c, statement{check.text, read}, statement{text: "COMMIT"}); err != nil {
 		return err
 	}
 	f.out.Exempt = f.floorer.checks.exempt(len(keys), time.Since(began))
@@ -229,12 +240,15 @@ func (f *fetch) send(ctx context.Context, c *conn, statements ...statement) erro
 
 // look is the first round trip, which ends with the given statements.
 func (f *fetch) look(ctx context.Context, c *conn, last []statement) error {
-	scheduled := rawSQL(f.db.sql.untilScheduled)
+	scheduled, held := rawSQL(f.db.sql.untilScheduled), rawSQL(f.db.sql.anyHeld)
 	if f.q.Peek {
 		scheduled = "NULL"
 	}
+	if f.guessesHeld() {
+		held = rawSQL(strconv.FormatBool(f.cursor.short.held.Load()))
+	}
 	statements := []statement{{
-		bind(f.db.sql.state, rawSQL(identityOf(f.db.opened.Load().server)), scheduled),
+		bind(f.db.sql.state, rawSQL(identityOf(f.db.opened.Load().server)), scheduled, held),
 		func(v row) error { return f.readState(v, f.db.cfg.longestWait(ctx)) },
 	}}
 	if f.out.Probed = horizon.Absent(f.q.Probe); len(f.q.Probe) > 0 {

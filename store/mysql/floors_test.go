@@ -209,6 +209,7 @@ func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
 			s.keepDeletedRows(t) // or the purge after one case would add to the pages of the next
 			t.Run("one row causes no scan", newSetup(t, s.database, outbox.Names{Prefix: "one"}).oneRowCausesNoScan)
 			t.Run("no peek passes deleted scheduled rows", newSetup(t, s.database, outbox.Names{Prefix: "peek"}).peeksSkipDeletedScheduledRows)
+			t.Run("no peek passes deleted held rows", newSetup(t, s.database, outbox.Names{Prefix: "held"}).peeksSkipDeletedHeldRows)
 			t.Run("no read passes the deleted rows", s.readsSkipDeletedRows)
 			for name, change := range map[string]func(){
 				"a restart":         func() { s.server.Kill(); s.server.Start() },

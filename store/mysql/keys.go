@@ -147,7 +147,7 @@ func (kr *keyReader) unheld(ctx context.Context, c *conn, floors *horizon.Floors
 	}
 	found := map[relay.Key]int64{}
 	if floors != nil && len(heads) > 0 {
-		check := kr.floorer.checkKeys(floors, heads, found)
+		check := kr.floorer.checkKeys(floors, heads, found, "0")
 		return found, c.query(ctx, check.text, check.read)
 	}
 	var statements []string

@@ -63,7 +63,7 @@ func TestS22_S53_PlansOfTheHotStatements(t *testing.T) {
 			"settle":           {first(bind(store.db.sql.drop, refs)), "PRIMARY"},
 			"settle a range":   {bind(strings.Replace(store.db.sql.dropRange, allLocked, "TRUE", 1), inRange([]*relay.Ref{{ID: relay.IntID(1)}, {ID: relay.IntID(1 << 40)}})), "PRIMARY"},
 			"probe":            {bind(store.db.sql.probe, hasID(skip[:maxRuns])), "PRIMARY"},
-			"first of a key":   {bind(store.db.sql.firstOfKey, hasID(skip[:3])), "PRIMARY"},
+			"first of a key":   {bind(store.db.sql.firstOfKey, rawSQL("0"), hasID(skip[:3])), "PRIMARY"},
 			"mark":             {first(bind(store.db.sql.mark, refs, rawSQL("o.held = 'blocked'"))), "PRIMARY"},
 		}
 		for _, rows := range []int{0, 3, 3000} {

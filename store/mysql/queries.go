@@ -33,6 +33,7 @@ type queries struct {
 	newTopics, heldTopics, allFresh     string
 	readyUpTo, firstOfKey, needKeyIndex string
 	version, closedKey, untilScheduled  string
+	anyHeld                             string
 }
 
 func newQueries(c Config) queries {
@@ -40,7 +41,7 @@ func newQueries(c Config) queries {
 		return c.expand(strings.NewReplacer("/columns/", rowColumns, "/moved/", movedColumns, "/into/", strings.ReplaceAll(movedColumns, "o.", ""), "/payload/", historyPayload(c.History)).Replace(sql))
 	}
 	return queries{
-		closedKey: x(closedKey), untilScheduled: x(untilScheduled),
+		closedKey: x(closedKey), untilScheduled: x(untilScheduled), anyHeld: x(anyHeld),
 		next: x(queryNext), due: x(queryDue), paused: x(queryPaused), topics: x(queryTopics), rows: x(queryRows),
 		readyRows: x(queryReadyRows), wantedTopics: x(queryWantedTopics),
 		pause: x(queryPause), probe: x(queryProbe), state: x(queryState), allRows: x(queryAllRows),

@@ -134,10 +134,12 @@ const headOfKey = `(o.held_key = '' OR o.id = (SELECT h.id FROM {{outbox}} h FOR
 //
 // Index: two descents of outbox_retry. Locks: none.
 //
-// the server's identity, untilScheduled or NULL.
+// the server's identity, untilScheduled or NULL, anyHeld or a guess.
 const queryState = `
-SELECT UTC_TIMESTAMP(6), ?, @@global.read_only, EXISTS (SELECT 1 FROM {{control}}), ?,
-	EXISTS (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}}) WHERE state = 2)`
+SELECT UTC_TIMESTAMP(6), ?, @@global.read_only, EXISTS (SELECT 1 FROM {{control}}), ?, ?`
+
+// anyHeld passes the deleted rows that were held, so a peek with floors guesses instead.
+const anyHeld = `EXISTS (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}}) WHERE state = 2)`
 
 // untilScheduled is the microseconds until the earliest scheduled row is due, or NULL if there is
 // none. It passes the deleted rows that were scheduled, so a peek leaves it out.

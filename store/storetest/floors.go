@@ -166,6 +166,10 @@ var floorCases = []testcase{
 				d.settle(t, relay.Settlement{Delivered: refs(waiting[:i+1])})
 				waiting = waiting[i+1:]
 			}
+			q.Peek = true
+			peeked := d.fetch(t, q)
+			same(t, "rows of a peek", ofTopic(peeked.Rows, "t"), ofTopic(d.fetch(t, relay.FetchQuery{}).Rows, "t"))
+			q.Peek = false
 			if got, want := d.heldState(t, q, keys), d.heldState(t, relay.FetchQuery{}, keys); got != want {
 				t.Fatalf("step %d: with floors\n%s\nbut without\n%s", step, got, want)
 			}
