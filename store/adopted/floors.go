@@ -138,6 +138,18 @@ func (fs *floors) obstacle(ctx context.Context) (string, error) {
 	return `its sequence needs CACHE 1 and INCREMENT 1, and the relay needs SELECT on it (see "postrider grants")`, nil
 }
 
+// findings reports a floor in use that open rows keep far below the horizon.
+func (fs *floors) findings(source string) []relay.Finding {
+	f := fs.current()
+	if f == nil || !fs.wanted.Load() || !f.stuck || f.from > f.horizon.ID-stuckWalkRows {
+		return nil
+	}
+	return []relay.Finding{{
+		Problem: fmt.Sprintf("the floor of table %s does not rise, because more than %d old rows are unsent, so an old snapshot slows fetches down", source, maxStragglers),
+		Hint:    "this ends once a backlog is delivered; mark or delete old rows that will never be sent",
+	}}
+}
+
 // tryRaise is raise, but also returns errNoFloor after a timeout or a denial.
 func (fs *floors) tryRaise(ctx context.Context, rescan bool) (*floor, error) {
 	fs.raising.Lock()

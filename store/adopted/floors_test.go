@@ -307,6 +307,16 @@ func TestAFloorStopsAtTooManyStragglers(t *testing.T) {
 	f := newFlooredTable(t, "time", fmt.Sprintf(`INSERT INTO %%s (payload, due, sent_at)
 		SELECT n, now() + interval '1 day', CASE WHEN n %% 3 <> 0 THEN now() END FROM generate_series(1, %d) n`, 3*n))
 	f.pass()
+	warned := func() bool {
+		f.ask(relay.FloorQuery{})
+		f.expect()
+		kept, err := f.s.Keep(t.Context())
+		must(t, err)
+		return slices.ContainsFunc(kept.Findings, func(f relay.Finding) bool { return strings.Contains(f.Problem, "does not rise") })
+	}
+	if !warned() {
+		t.Error("no finding says that the floor has stopped")
+	}
 	f.exec("UPDATE %s SET due = NULL WHERE sent_at IS NULL")
 	f.q.Rows = 300
 	for done := 0; done < n; done += f.q.Rows {
@@ -323,6 +333,9 @@ func TestAFloorStopsAtTooManyStragglers(t *testing.T) {
 	}
 	if last := f.s.session.Load().floors.current(); last.split() || last.from != last.horizon.ID+1 {
 		t.Errorf("the floor stays at %+v", last)
+	}
+	if warned() {
+		t.Error("the finding stays after the floor has risen")
 	}
 }
 

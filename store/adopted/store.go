@@ -156,7 +156,7 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	if err != nil {
 		return kept, s.pool.Wrap("sample", err)
 	}
-	kept.Findings = append(kept.Findings, rivals...)
+	kept.Findings = append(append(kept.Findings, rivals...), sess.floors.findings(s.source)...)
 	if err := sess.namer.Maintain(ctx, &kept); err != nil {
 		return kept, s.pool.Wrap("record the used ids of", err)
 	}
