@@ -87,6 +87,13 @@ on_dead: {note: "=gave up"}
 	}
 }
 
+func TestParseMapping_AMissingSentIsOneMistake(t *testing.T) {
+	_, err := ParseMapping(map[string]any{"id": "id", "topic": "=t", "payload": "p", "sent_at": "sent_at"})
+	if err == nil || !strings.Contains(err.Error(), "sent: missing") || strings.Contains(err.Error(), "removes the row") {
+		t.Error(err)
+	}
+}
+
 func TestParseMapping_FindsEveryMistakeAtOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		tree any

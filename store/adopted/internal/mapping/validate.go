@@ -20,9 +20,11 @@ func (m Spec) Validate() error {
 	}
 	if m.Sent == (Sent{Prune: m.Sent.Prune}) && m.Status.Column == "" {
 		v.wrong("sent", "missing: say which column shows it, {column: sent_at, as: time}, or {as: delete}")
+		v.Sent.As = "" // the other checks must not speak of a default that the user did not choose
+	} else {
+		v.checkSent()
+		v.checkPrune()
 	}
-	v.checkSent()
-	v.checkPrune()
 	v.checkStatus()
 	v.checkWritten()
 	v.checkStart()
