@@ -70,6 +70,9 @@ func (c *adoptCommand) run(ctx context.Context) error {
 	}
 	table, err := adopter.Describe(ctx)
 	if errors.Is(err, existing.ErrNotFound) {
+		if d.Schema != "" {
+			err = fmt.Errorf("%w in schema %q", err, d.Schema)
+		}
 		err = relay.Hint(err, "name it with --table, and its schema with --schema")
 	}
 	if err != nil {

@@ -203,5 +203,6 @@ func TestAdopt_SaysWhyNot(t *testing.T) {
 	must(t, d.env(), "migrate", "up")
 	complains(t, d.env(), exitFailed, []string{"Postrider's own", "without columns"}, "adopt", "--table", "outbox")
 	complains(t, d.env(), exitFailed, []string{"no such table", "--schema"}, "adopt", "--table", "nowhere")
+	complains(t, d.env(), exitFailed, []string{`no such table in schema "other"`}, "adopt", "--table", "words", "--schema", "other")
 	complains(t, d.env(), exitMistake, []string{"no table is named"}, "adopt")
 }
