@@ -23,6 +23,15 @@ func (s *setup) indexReads(store *Store) func() int64 {
 	return func() int64 { return read }
 }
 
+// entriesRead returns the index entries of the outbox that a statement reads.
+func (s *setup) entriesRead(t *testing.T, store *Store, settings []setting, st statement) int64 {
+	t.Helper()
+	read, before := s.indexReads(store), int64(0)
+	count := statement{sql: store.db.guards[0].sql, row: func(v [][]byte) error { before = int8Value(v[0]); return nil }}
+	must(t, store.db.run(t.Context(), settings, count, st))
+	return read() - before
+}
+
 // keepDeletedRows holds a transaction open, so that rows deleted from now on are not marked as dead.
 func (s *setup) keepDeletedRows(t *testing.T) {
 	t.Helper()

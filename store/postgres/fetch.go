@@ -56,6 +56,8 @@ type fetcher struct {
 	schedule atomic.Pointer[scheduleFloor]
 	// held was computed with ofAllLanes.
 	held atomic.Pointer[heldFloor]
+	// heldRead counts the held rows that were read since, and may now be deleted rows above it.
+	heldRead atomic.Int64
 	// floorsRefused says that floors were wanted, and the sequence did not allow a proof.
 	floorsRefused atomic.Bool
 }
@@ -169,7 +171,8 @@ func (fe *fetcher) fetchStatement(ctx context.Context, q relay.FetchQuery, open 
 	}
 	if floors := horizon.FloorsOf(q); floors != nil {
 		held := fe.held.Load().under(floors)
-		optional = slices.Concat(optional, []param{fe.schedule.Load().under(floors)}, held.params(), []param{boolParam(held.askFirst)})
+		askFirst := held.askFirst || fe.heldRead.Load() > fewRetried
+		optional = slices.Concat(optional, []param{fe.schedule.Load().under(floors)}, held.params(), []param{boolParam(askFirst)})
 	}
 	bounds := runBounds(q.Skip)
 	return statement{sql: open.fetch[variantOf(q, form)], params: append([]param{

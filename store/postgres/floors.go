@@ -50,7 +50,7 @@ func (fe *fetcher) floors(ctx context.Context, q relay.FloorQuery) (map[string]r
 	}}
 	schedule := &scheduleFloor{high: next.High()}
 	list := []statement{fe.db.sql.observe(next.ID, &atNext), read, fe.raiseSchedule(&horizon.Floors{High: q.High}, schedule)}
-	fromScratch, held := q.High.Int() == 0, new(heldFloor)
+	fromScratch, held, heldRead := q.High.Int() == 0, new(heldFloor), fe.heldRead.Load()
 	if fromScratch {
 		list = append(list, fe.db.sql.findHeldFloor(next, proven, starts, held))
 	}
@@ -63,6 +63,7 @@ func (fe *fetcher) floors(ctx context.Context, q relay.FloorQuery) (map[string]r
 	fe.schedule.Store(schedule)
 	if fromScratch {
 		fe.held.Store(held)
+		fe.heldRead.Add(-heldRead)
 		fe.ofAllLanes.Store(&horizon.Floors{Topics: starts, High: next.High()})
 	}
 	return floors, next.High(), nil

@@ -14,12 +14,12 @@ import (
 // entries of retried rows that an old snapshot keeps. Both are computed after a horizon was proven.
 //
 // No held row can have an id below id. A row keeps its id when it is held, and only a ready row can
-// become held. So id is the lowest of the ready rows, of the held rows in a snapshot that is no
-// older, and of the ids above the horizon.
+// become held, as long as no relay has competing claims. So id is the lowest of the ready rows, of
+// the held rows in a snapshot that is no older, and of the ids above the horizon.
 //
-// No row can have a retry_at before retry. Whoever sets that column holds a writer's lock, and
-// writes the clock's time or a later one. So retry is the earlier of the first retry_at and the
-// time since which all writers have ended. If the clock is set back, a retry can wait for the next
+// No held row can have a retry_at before retry. Whoever sets that column holds a writer's lock, and
+// writes the clock's time or a later one. So retry is the earlier of the first retry_at and a time
+// whose writers have all ended. If the clock is set back, a retry can wait for the next
 // computation, during which its key stays closed.
 type heldFloor struct {
 	epoch uint64
@@ -35,8 +35,9 @@ const (
 	// floorKeys is the number of closed keys from which on the held rows have no lowest id. A
 	// look-up then passes the deleted rows of its own key.
 	floorKeys = 2000
-	// nearHorizon is by how many ids a floor may lag behind the horizon and still spare the look-ups.
-	nearHorizon = 2000
+	// fewRetried is how many deleted rows the look-up for each row of a fetch may pass. More can lie
+	// above a floor that lags so many ids behind the horizon, or after so many held rows were read.
+	fewRetried = 256
 )
 
 // under returns the floors that hold together with f. The receiver and f may be nil.
@@ -64,9 +65,10 @@ func heldRowsOf(alias, floor string) string {
 // queryHeldFloor finds the lowest id of the held rows, the number of closed keys up to floorKeys,
 // and the floor of the retries.
 //
-// Index: outbox_held, one descent for each closed key; outbox_retry. Locks: ACCESS SHARE.
+// Index: outbox_held, one descent for each closed key; outbox_retry. It passes the deleted rows of
+// both once. Locks: ACCESS SHARE.
 //
-// $1 the time since which all writers have ended.
+// $1 a time whose writers have all ended.
 var queryHeldFloor = `
 WITH RECURSIVE heads(topic, key, id) AS (
 	(SELECT topic, key, id FROM {{outbox}} WHERE held IS NOT NULL ORDER BY topic, key, id LIMIT 1)
@@ -90,7 +92,7 @@ func (q *queries) findHeldFloor(h horizon.Horizon, recent bool, ready map[string
 		}
 		switch keys := int8Value(v[1]); keys {
 		case 0:
-			into.askFirst = !recent || into.id < h.ID-nearHorizon
+			into.askFirst = !recent || into.id < h.ID-fewRetried
 		case floorKeys:
 			into.id = math.MinInt64
 		default:

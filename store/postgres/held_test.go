@@ -26,47 +26,59 @@ func TestFloors_KeepFetchesOffTheRetriedRows(t *testing.T) {
 	s.Exec(t, `INSERT INTO {{outbox}} (topic, key) VALUES ('t', 'k'), ('t', 'other')`)
 	keys := []relay.Key{{Topic: "t", Key: "k"}, {Topic: "t"}}
 
-	read := s.indexReads(store)
-	entries := func(name string, settings []setting, st statement) {
-		t.Helper()
-		var before int64
-		count := statement{sql: store.db.guards[0].sql, row: func(v [][]byte) error { before = int8Value(v[0]); return nil }}
-		must(t, store.db.run(t.Context(), settings, count, st))
-		if read()-before > 100 {
-			t.Errorf("%s reads %d index entries behind %d deleted rows", name, read()-before, deleted)
-		}
-	}
-	for _, state := range []string{"nothing held", "retries due"} {
+	entries := func(q relay.FetchQuery) map[string]int64 {
+		out := map[string]int64{"keys": s.entriesRead(t, store, readKeysSettings, store.readKeysStatement(t.Context(), horizon.FloorsOf(q), keys, 10))}
 		for name, form := range map[string]fetchForm{"general": generalForm, "plain": plainForm, "peek": peekForm, "ranges": rangesForm} {
-			entries(state+": "+name, form.settings(), store.fetcher.fetchStatement(t.Context(), q, store.db.opened.Load(), form))
+			out[name] = s.entriesRead(t, store, form.settings(), store.fetcher.fetchStatement(t.Context(), q, store.db.opened.Load(), form))
 		}
-		entries(state+": keys", readKeysSettings, store.readKeysStatement(t.Context(), horizon.FloorsOf(q), keys, 10))
-		s.Exec(t, insertRetry, "k")
-		s.Exec(t, insertRetry, "")
+		return out
 	}
+	check := func(state string) {
+		without := entries(relay.FetchQuery{Rows: 100})
+		for name, n := range entries(q) {
+			if n > 100 || without[name] < deleted/3 {
+				t.Errorf("%s, %s: %d index entries with floors, %d without", state, name, n, without[name])
+			}
+		}
+	}
+	check("nothing held")
+	s.Exec(t, insertRetry, "k")
+	s.Exec(t, insertRetry, "")
+	check("retries due")
+	q = provenFloors(t, store, relay.FetchQuery{Rows: 100})
+	check("retries due when the floors were computed")
 	if f, err := store.Fetch(t.Context(), q); err != nil || len(f.Rows) != 1 || len(f.Closed) != 1 || len(f.Due) != 2 {
 		t.Errorf("%d rows of 1, %d closed of 1, due %v: %v", len(f.Rows), len(f.Closed), f.Due, err)
 	}
 }
 
-// Without a floor near the horizon, each row of a key would pass that key's deleted rows.
-func TestFloors_PassTheRetriedRowsOnceIfTheyLag(t *testing.T) {
+// Where the floor lies below them, each row of a key would otherwise pass that key's deleted rows.
+func TestFloors_PassTheRetriedRowsAboveThemOnce(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)
-	const deleted = 10 * nearHorizon
-	s := newSetup(t, option{})
-	store := s.open(t)
-	s.keepDeletedRows(t)
-	s.Exec(t, `INSERT INTO {{outbox}} (topic) VALUES ('paused')`)
-	s.Exec(t, `INSERT INTO {{outbox}} (topic, key, held) SELECT 't', 'k', 'behind' FROM generate_series(1, $1::int)`, deleted)
-	s.Exec(t, `DELETE FROM {{outbox}} WHERE topic = 't'`)
-	q := provenFloors(t, store, relay.FetchQuery{Rows: 100, Without: []string{"paused"}})
-	s.Exec(t, `INSERT INTO {{outbox}} (topic, key) SELECT 't', 'k' FROM generate_series(1, 50)`)
-	store.explainFetch(t, q).walk(func(n plan) {
-		if n.Loops > 1 && n.buffers() > 1000 {
-			t.Errorf("%s reads %.0f buffers in %.0f loops", n.NodeType, n.buffers(), n.Loops)
-		}
-	})
+	const deleted, ready = 10 * fewRetried, 50
+	d := newDatabase(t, databaseOption{})
+	for _, cause := range []string{"an old ready row", "a backlog that drains later"} {
+		t.Run(cause, func(t *testing.T) {
+			s := newSetup(t, option{in: d})
+			store, q := s.open(t), relay.FetchQuery{Rows: 100, Without: []string{"paused"}}
+			s.keepDeletedRows(t)
+			s.Exec(t, `INSERT INTO {{outbox}} (topic) VALUES ('paused')`)
+			s.Exec(t, `INSERT INTO {{outbox}} (topic, key, held) SELECT 't', 'k', 'behind' FROM generate_series(1, $1::int)`, deleted)
+			if cause == "a backlog that drains later" {
+				q = provenFloors(t, store, q)
+				_, err := store.ReadKeys(t.Context(), []relay.Key{{Topic: "t", Key: "k"}}, deleted)
+				must(t, err)
+			}
+			s.Exec(t, `DELETE FROM {{outbox}} WHERE topic = 't'`)
+			q = provenFloors(t, store, q)
+			s.Exec(t, `INSERT INTO {{outbox}} (topic, key) SELECT 't', 'k' FROM generate_series(1, $1::int)`, ready)
+			n := s.entriesRead(t, store, fetchSettings, store.fetcher.fetchStatement(t.Context(), q, store.db.opened.Load(), peekForm))
+			if n < deleted || n > 3*deleted {
+				t.Errorf("%d index entries for %d rows behind %d deleted ones", n, ready, deleted)
+			}
+		})
+	}
 }
 
 func TestFloors_HideNoHeldRow(t *testing.T) {

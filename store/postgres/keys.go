@@ -64,6 +64,7 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 	}
 	for i := range out {
 		k := &out[i]
+		s.fetcher.heldRead.Add(int64(len(k.Rows)))
 		if err := ascending(k.Rows); err != nil {
 			return nil, wrap("read closed keys", err)
 		}

@@ -52,14 +52,9 @@ func TestFloors_KeepEveryReadOffThePromotedRows(t *testing.T) {
 	_, err := store.Fetch(t.Context(), q)
 	must(t, err)
 
-	read := s.indexReads(store)
-	// A count can include earlier transactions, so one also runs before the statement.
 	entries := func(name string, settings []setting, st statement) {
 		t.Helper()
-		var before int64
-		count := statement{sql: store.db.guards[0].sql, row: func(v [][]byte) error { before = int8Value(v[0]); return nil }}
-		must(t, store.db.run(t.Context(), settings, count, st))
-		if t.Logf("%s: %d index entries", name, read()-before); read()-before > deleted/8 { // the check of the horizon reads its edge
+		if s.entriesRead(t, store, settings, st) > deleted/8 { // the check of the horizon reads its edge
 			t.Errorf("%s passes the %d deleted rows", name, deleted)
 		}
 	}
