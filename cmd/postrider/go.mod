@@ -20,7 +20,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20261230143000-f96b93dec754
+	github.com/postrider/postrider v0.0.0-20261230194258-6fcd50d6540b
 	github.com/postrider/postrider/broker/aws v0.0.0-20261230143442-eb9e3ab91b70
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261230143442-eb9e3ab91b70
 	github.com/postrider/postrider/outbox v0.0.0-20261230005657-a56e25560419
