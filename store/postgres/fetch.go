@@ -56,7 +56,8 @@ type fetcher struct {
 	schedule atomic.Pointer[scheduleFloor]
 	// held was computed with ofAllLanes.
 	held atomic.Pointer[heldFloor]
-	// heldRead counts the held rows that were read since, and may now be deleted rows above it.
+	// heldRead bounds the held rows of any one key that were read since, and may now be deleted
+	// rows above it. It leaves out those that were in flight then.
 	heldRead atomic.Int64
 	// floorsRefused says that floors were wanted, and the sequence did not allow a proof.
 	floorsRefused atomic.Bool

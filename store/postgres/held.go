@@ -35,8 +35,8 @@ const (
 	// floorKeys is the number of closed keys from which on the held rows have no lowest id. A
 	// look-up then passes the deleted rows of its own key.
 	floorKeys = 2000
-	// fewRetried is how many deleted rows the look-up for each row of a fetch may pass. More can lie
-	// above a floor that lags so many ids behind the horizon, or after so many held rows were read.
+	// fewRetried is about how many deleted rows the look-up for each row of a fetch may pass. More can
+	// lie above a floor that lags so many ids behind the horizon, or after so many of a key were read.
 	fewRetried = 256
 )
 

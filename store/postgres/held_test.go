@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/tier"
@@ -78,6 +79,29 @@ func TestFloors_PassTheRetriedRowsAboveThemOnce(t *testing.T) {
 				t.Errorf("%d index entries for %d rows behind %d deleted ones", n, ready, deleted)
 			}
 		})
+	}
+}
+
+// No key has many deleted rows here, so the look-ups are cheaper than asking whether anything is held.
+func TestFloors_HoldWhileManyKeysAreRetried(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	keys := make([]relay.Key, 10*fewRetried)
+	for i := range keys {
+		keys[i] = relay.Key{Topic: "t", Key: strconv.Itoa(i)}
+	}
+	s := newSetup(t, option{})
+	store := s.open(t)
+	s.keepDeletedRows(t)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic, key, held, retry_at) SELECT 't', i, 'retry', now() FROM generate_series(0, $1::int - 1) i`, len(keys))
+	s.Exec(t, `DELETE FROM {{outbox}} WHERE id > 1000`)
+	q := provenFloors(t, store, relay.FetchQuery{Rows: 100})
+	_, err := store.ReadKeys(t.Context(), keys[:1000], 1)
+	must(t, err)
+	s.Exec(t, `DELETE FROM {{outbox}}`)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic, key) VALUES ('t', '1'), ('t', '2')`)
+	if n := s.entriesRead(t, store, fetchSettings, store.fetcher.fetchStatement(t.Context(), q, store.db.opened.Load(), peekForm)); n > 100 {
+		t.Errorf("%d index entries for 2 rows", n)
 	}
 }
 

@@ -62,9 +62,10 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 	if err != nil {
 		return nil, wrap("read closed keys", err)
 	}
+	most := 0
 	for i := range out {
 		k := &out[i]
-		s.fetcher.heldRead.Add(int64(len(k.Rows)))
+		most = max(most, len(k.Rows))
 		if err := ascending(k.Rows); err != nil {
 			return nil, wrap("read closed keys", err)
 		}
@@ -78,6 +79,7 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 			k.Wait = 0
 		}
 	}
+	s.fetcher.heldRead.Add(int64(most))
 	return out, nil
 }
 
