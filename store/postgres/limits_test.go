@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -54,6 +55,8 @@ func TestTimesAtTheEndsOfTheRangeFailNothing(t *testing.T) {
 		store := s.open(t)
 		if f, err := fetchAll(t.Context(), store); err != nil || f.Next != map[string]time.Duration{"294276-12-31": 30 * 24 * time.Hour}[at] {
 			t.Errorf("%s: next %v, %v", at, f.Next, err)
+		} else if len(f.Due) != 2 || slices.Contains(f.Due, relay.Key{Topic: "t", Key: "b"}) { // a Drain would never end
+			t.Errorf("%s: due are %v, but only the two retries should be", at, f.Due)
 		}
 		reads, err := store.ReadKeys(t.Context(), []relay.Key{{Topic: "t"}, {Topic: "t", Key: "r"}, {Topic: "t", Key: "b"}}, 9)
 		must(t, err)

@@ -241,20 +241,20 @@ const queryPause = `INSERT INTO {{control}} (kind, name, by, reason) VALUES ($1:
 // fetchStatus are members of the JSON object in the answer's last row.
 //
 // Due keys come from a bounded number of rows: behind more due rows than that,
-// of topics left out or of other lanes, HeldKeys finds the rest.
+// of topics left out, of other lanes or of blocked keys, HeldKeys finds the rest.
 const fetchStatus = `
 	'server', /identity/,
 	'primary', ` + isPrimary + `,
 	'due', (SELECT json_agg(json_build_array(topic, key)) FROM (
 		SELECT topic, key FROM (
-			(SELECT o.topic, o.key, o.id, o.event_id, o.retry_at FROM {{outbox}} o
+			(SELECT o.topic, o.key, o.id, o.event_id, o.held, o.retry_at FROM {{outbox}} o
 			WHERE o.held IS NOT NULL /retry floor/ AND o.retry_at <= statement_timestamp() ORDER BY o.retry_at LIMIT 20000)
 			UNION ALL
-			(SELECT o.topic, o.key, o.id, o.event_id, o.retry_at FROM {{outbox}} o
+			(SELECT o.topic, o.key, o.id, o.event_id, o.held, o.retry_at FROM {{outbox}} o
 			WHERE o.held IS NOT NULL AND o.retry_at > statement_timestamp() + $4::bigint * interval '1 microsecond'
 			ORDER BY o.retry_at DESC LIMIT 100)
 		) o
-		WHERE o.topic NOT IN (SELECT unnest($10::text[])) /lanes/
+		WHERE o.` + sendable + ` AND o.topic NOT IN (SELECT unnest($10::text[])) /lanes/
 			AND (o.key = '' OR o.id = (SELECT h.id /held of key/ LIMIT 1))
 		GROUP BY topic, key ORDER BY min(retry_at) LIMIT 500
 	) d),
