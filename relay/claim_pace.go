@@ -43,7 +43,10 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 		p.freshProbes--
 	case cl.full && 2*cl.retries > cl.claimed:
 		p.freshProbes = sparingFactor
-		if 2*cl.failed > cl.claimed { // rows that an outage has only deferred are a backlog, which drains
+		// Retries that pass, and rows that an outage has only deferred, are a backlog, which drains.
+		if 2*len(cl.delivered) > cl.claimed {
+			p.crowded = time.Time{}
+		} else if 2*cl.failed > cl.claimed {
 			p.crowded = cmp.Or(p.crowded, time.Now())
 		}
 	case !cl.sparing && cl.claimed > 0:
