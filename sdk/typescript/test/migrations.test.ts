@@ -38,6 +38,13 @@ async function emptyDatabase(server: "POSTGRES" | "MARIADB"): Promise<string> {
   return url.href;
 }
 
+/** A pool's `end` does not wait for its sessions, so dropping the database can still end one of them. */
+function droppablePool(url: string): pg.Pool {
+  return new pg.Pool({ connectionString: url }).on("error", (error) => {
+    if ((error as pg.DatabaseError).code !== "57P01") throw error;
+  });
+}
+
 function drizzleProject(dialect: string): string {
   const directory = scratch();
   mkdirSync(join(directory, "meta"));
@@ -68,7 +75,7 @@ function expectOnlyOrders(output: string): void {
 test("Drizzle creates the tables in a PostgreSQL schema of their own, and push leaves them alone", async () => {
   const [url, directory] = [await emptyDatabase("POSTGRES"), drizzleProject("postgresql")];
   addInTwoSteps("drizzle", directory, "postgres", "--schema", "postrider");
-  const pool = new pg.Pool({ connectionString: url });
+  const pool = droppablePool(url);
   await drizzleMigrate("node-postgres", pool, directory).finally(() => pool.end());
   expectOnlyOrders(drizzleKit(directory, "pg", { dialect: "postgresql", dbCredentials: { url } }, "push", "--verbose", "--force"));
   postrider("relay", "--dry-run", "--database", url, "--schema", "postrider", "--broker", `file:${directory}/out`);
@@ -127,7 +134,7 @@ async function prismaEngine(url: string, schema: string) {
 test("tableNames lists everything that postrider migrate up creates, also for a consumer and a hub", async () => {
   const url = await emptyDatabase("POSTGRES");
   for (const flags of [[], ["--consumer", "Billing"], ["--schema", "tenant_*"]]) postrider("migrate", "up", "--database", url, ...flags);
-  const pool = new pg.Pool({ connectionString: url });
+  const pool = droppablePool(url);
   const { rows } = await pool.query("SELECT DISTINCT table_name FROM information_schema.tables WHERE table_schema IN ('public', 'postrider')");
   await pool.end();
   const listed = tableNames({}, { consumers: ["Billing"] }).filter((name) => !/^consume_.*_note$/.test(name)); // A consumer has no hub.
