@@ -334,7 +334,14 @@ func TestBackfill_EndsAKeyWithARowThatIsInsertedAtAnyStep(t *testing.T) {
 			testutil.Must(t, b.Run(stopAt{t.Context(), func() { _ = insert() }, left}, func(capture.Filled) {}))
 			finished = len(left) > 0
 			testutil.Must(t, insert())
-			if got := waiting(t, d); len(got) < 4 || !slices.Equal(got[len(got)-4:], []int{1, 2, 3, 4}) {
+			// The driver also asks the context during a statement, and MySQL then numbers the trigger's
+			// event among the copies. So that event may stand anywhere, if the backfill has repeated it.
+			got := waiting(t, d)
+			own := slices.Clone(got)
+			if first := slices.Index(own, 4); first >= 0 && first < len(own)-1 {
+				own = slices.Delete(own, first, first+1)
+			}
+			if len(own) < 4 || !slices.Equal(own[len(own)-4:], []int{1, 2, 3, 4}) {
 				t.Fatalf("with an insert at step %d, the outbox has %v", steps, got)
 			}
 		}
