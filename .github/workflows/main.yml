@@ -27,7 +27,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
-          cache: false # it would take the place of the tests' cache
+          cache: false
       # If another merge comes first, the push fails, and that merge's run renews the pins.
       - id: pin
         run: |

@@ -39,11 +39,23 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
-          cache-dependency-path: "**/go.sum"
+          cache: false # it restores only an exact key, and each new pin changes a go.sum
+      - id: go
+        run: |
+          echo "build=$(go env GOCACHE)" >>"$GITHUB_OUTPUT"
+          echo "modules=$(go env GOMODCACHE)" >>"$GITHUB_OUTPUT"
+          echo "version=$(go env GOVERSION)" >>"$GITHUB_OUTPUT"
+      - uses: actions/cache@v5
+        with:
+          path: |
+            ${{ steps.go.outputs.build }}
+            ${{ steps.go.outputs.modules }}
+          key: test-${{ steps.go.outputs.version }}-${{ hashFiles('**/go.sum') }}
+          restore-keys: test-${{ steps.go.outputs.version }}-
       - uses: actions/setup-node@v5
         with:
           node-version: 20
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: rustup component add clippy rustfmt
