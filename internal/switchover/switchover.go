@@ -257,8 +257,9 @@ func (t *Tracker) CheckOutbox(ctx context.Context, o Outbox) (Result, error) {
 }
 
 // Crowded reports whether a check has failed because the server had no connection left.
+// Poolers have no code for that: PgBouncer reports a protocol violation, and Supavisor an internal error.
 func Crowded(err error) bool {
-	return err != nil && sqlcode.Of(err).In(sqlcode.NoConnectionLeft, sqlcode.LimitReached, sqlcode.ProtocolViolation)
+	return err != nil && sqlcode.Of(err).In(sqlcode.NoConnectionLeft, sqlcode.LimitReached, sqlcode.ProtocolViolation, sqlcode.Internal)
 }
 
 func (t *Tracker) reserve(ctx context.Context) (release func(), err error) {

@@ -94,6 +94,34 @@ func TestCheck_FollowsAMoveAndWatchesTheOldServer(t *testing.T) {
 	})
 }
 
+// refusal is an error of PostgreSQL with this SQLSTATE.
+type refusal string
+
+func (r refusal) Error() string    { return "login refused with " + string(r) }
+func (r refusal) SQLState() string { return string(r) }
+
+func TestCheck_GivesUpItsConnectionAtAFullServerOrPooler(t *testing.T) {
+	for state, want := range map[refusal]int64{"53300": 0, "08P01": 0, "XX000": 0, "28P01": 1} {
+		db, full := primary("db"), false
+		tracker := New(func(context.Context) (Probe, error) {
+			if full {
+				return nil, state
+			}
+			db.probes.Add(1)
+			return db, nil
+		})
+		for _, full = range []bool{false, true, false} {
+			if _, err := tracker.Check(t.Context(), "outbox"); (err != nil) != full {
+				t.Errorf("%s: the check returned %v while full is %t", state, err, full)
+			}
+		}
+		if got := db.probes.Load(); got != want {
+			t.Errorf("%s: %d connections stay open, want %d", state, got, want)
+		}
+		tracker.Close()
+	}
+}
+
 func TestCheck_TellsARestartFromACloneAndAFailover(t *testing.T) {
 	for name, test := range map[string]struct {
 		newName string
