@@ -34,6 +34,25 @@ func TestTopicsAndKeys(t *testing.T) {
 	open(t, "docs/guides/topics-and-keys.md").follow()
 }
 
+func TestScheduling(t *testing.T) {
+	t.Parallel()
+	open(t, "docs/guides/scheduling.md").follow()
+}
+
+func TestSizing(t *testing.T) {
+	t.Parallel()
+	open(t, "docs/guides/sizing.md").follow()
+}
+
+func TestTroubleshooting(t *testing.T) {
+	t.Parallel()
+	r := open(t, "docs/troubleshooting.md")
+	r.run(`export POSTRIDER_DATABASE=sqlite:app.db
+		postrider migrate up
+		postrider write --topic orders --key o-17 --payload '{}'`)
+	r.follow()
+}
+
 func TestLimits_TwoDestinations(t *testing.T) {
 	t.Parallel()
 	open(t, "docs/limits.md").follow()
