@@ -165,6 +165,15 @@ groups:
           summary: "Relays of {{ $labels.database }} keep losing their leases, which causes duplicates."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxleaseslost
 
+      # Each relay has its own copy of the file, so this alert keeps the instance.
+      - alert: OutboxReloadRefused
+        expr: outbox_config_last_reload_successful == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has refused its changed configuration, which its next start would read."
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxreloadrefused
+
       - alert: OutboxNotTailing
         expr: max by (job, database) (outbox_tail_fallback{reason!="backlog"}) > 0
         for: 30m

@@ -237,6 +237,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="OutboxHousekeepingHindered"}', value: 1}
 
+  - name: a refused reload that nobody corrects
+    interval: 1m
+    input_series:
+      - {series: 'outbox_database_up{database="shop"}', values: 1+0x40}
+      - {series: 'outbox_blocked_keys{database="shop"}', values: 0+0x40}
+      - {series: 'outbox_config_last_reload_successful{instance="corrected"}', values: 1 0 0 1+0x37}
+      - {series: 'outbox_config_last_reload_successful{instance="forgotten"}', values: 1 0+0x39}
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="OutboxReloadRefused"}', value: 1}
+
   - name: the log cannot be tailed
     interval: 1m
     input_series:
