@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 const (
@@ -77,7 +78,10 @@ func (w insertWatch) seesNone(ctx context.Context, c *conn) (bool, error) {
 // proves nothing.
 func (w insertWatch) look(ctx context.Context, c *conn, database string, withProcesses bool) (bool, error) {
 	listed, open, fetches := false, int64(0), sightings{}
-	count := statement{bind(queryInUse, rawSQL("`"+strings.ReplaceAll(database, "`", "``")+"`"), textValue(w.table)), func(v row) error {
+	count := statement{bind(queryInUse, rawSQL("`"+strings.ReplaceAll(database, "`", "``")+"`"), tablePattern(w.table)), func(v row) error {
+		if !strings.EqualFold(text(v[1]), w.table) {
+			return nil
+		}
 		n, isNumber := v[2].(int64)
 		listed, open = isNumber, open+n
 		return nil
@@ -90,6 +94,23 @@ func (w insertWatch) look(ctx context.Context, c *conn, database string, withPro
 	// In a transaction that may write, so that no proxy sends it to a replica.
 	err := c.queryAll(ctx, beginWrite, append(statements, statement{text: "COMMIT"}))
 	return err == nil && listed && open == fetches.openThroughout(), err
+}
+
+// tablePattern returns a quoted LIKE pattern that matches a table's name, and perhaps a few others.
+//
+// SHOW takes no hexadecimal literal, and the meaning of a backslash depends on sql_mode. So the
+// pattern escapes nothing, and has a wildcard for each character that might need it. Capitals become
+// wildcards too, because the server compares bytes, and may keep the name in lower case.
+func tablePattern(table string) rawSQL {
+	return rawSQL("'" + strings.Map(func(r rune) rune {
+		switch {
+		case 'a' <= r && r <= 'z', '0' <= r && r <= '9':
+			return r
+		case r < utf8.RuneSelf:
+			return '_'
+		}
+		return '%' // several bytes
+	}, table) + "'")
 }
 
 // note counts a row of queryProcesses if it is a fetch that has this outbox open.

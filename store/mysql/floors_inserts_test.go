@@ -119,6 +119,42 @@ func floorsStayBelowEachWriter(t *testing.T, d *database) {
 	}
 }
 
+func TestInsertWatch_AsksForItsTableByAPattern(t *testing.T) {
+	for table, want := range map[string]string{
+		"outbox":    "'outbox'",
+		"shop_2":    "'shop_2'",
+		"Outbox":    "'_utbox'",
+		`it's\50%?`: "'it_s_50__'",
+		"bücher":    "'b%cher'",
+	} {
+		if got := bind(queryInUse, rawSQL("app"), tablePattern(table)); !strings.HasSuffix(got, " LIKE "+want) {
+			t.Errorf("table %q: %s, want the pattern %s", table, got, want)
+		}
+	}
+}
+
+// The pattern also matches the other table, which stays open.
+func TestInsertWatch_CountsOnlyItsOwnTable(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{Prefix: "alike", Table: "Bücher_box"})
+		s.Exec(t, "CREATE TABLE `bucher_box` (n INT)")
+		s.Exec(t, "GRANT SELECT ON `bucher_box` TO "+d.relayUser)
+		locker, err := d.db.Conn(t.Context())
+		must(t, err)
+		defer locker.Close()
+		_, err = locker.ExecContext(t.Context(), "LOCK TABLES `bucher_box` READ")
+		must(t, err)
+
+		store := s.watching(t)
+		s.Exec(t, plainInsert)
+		if q := s.floorsAbove(t, store); q.High.Int() < 1 {
+			t.Errorf("proven up to %v, want the first row", q.High)
+		}
+		_, err = locker.ExecContext(t.Context(), "UNLOCK TABLES")
+		must(t, err)
+	})
+}
+
 func TestInsertWatch_SubtractsOnlyFetchesThatHadItsOutboxOpen(t *testing.T) {
 	watch := func(table string) insertWatch {
 		return newInsertWatch(Config{Names: outbox.Names{Table: table}.WithDefaults(outbox.MySQL)})

@@ -33,10 +33,12 @@ FROM information_schema.TABLES WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATA
 const queryEdge = `
 SELECT o.event_id FROM {{outbox}} o FORCE INDEX (PRIMARY) WHERE o.id = 1 OR o.id > ? AND o.id <= ?`
 
-// queryInUse returns in its third column how often statements have a table open.
+// queryInUse returns the names of tables in its second column, and in its third how often statements
+// have each open. The server applies LIKE while it walks its table cache, but WHERE only after it has
+// copied every table of the database and checked the privileges on it.
 //
-// quoted database, table.
-const queryInUse = "\nSHOW OPEN TABLES FROM ? WHERE `Table` = ?"
+// quoted database, tablePattern.
+const queryInUse = "\nSHOW OPEN TABLES FROM ? LIKE ?"
 
 // queryProcesses lists at least the user's own sessions: id, user, host, database, command, time,
 // state and the start of the statement.
