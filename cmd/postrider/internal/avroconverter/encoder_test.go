@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/sr"
@@ -110,11 +109,12 @@ func TestEncoder_FindsWhatItRegisteredInARealRegistry(t *testing.T) {
 	registering, payloads := encoderAt(t, url, config.RegisterSchema), []string{`{"a":1}`, `{"a":1,"b":{"c":[1.5]}}`, `"text"`}
 	var sent []kafka.Record
 	for _, payload := range payloads {
-		r, err := registering.EncodeContext(t.Context(), eventOf(payload))
-		for i := 0; i < 20 && relay.IsUnavailable(err); i++ { // a new server is slow, and each attempt waits for it
-			time.Sleep(time.Second)
+		var r kafka.Record
+		var err error
+		testutil.Eventually(t, "an answer of the registry", func() bool { // a new server is slow
 			r, err = registering.EncodeContext(t.Context(), eventOf(payload))
-		}
+			return !relay.IsUnavailable(err)
+		})
 		testutil.Must(t, err)
 		sent = append(sent, r)
 	}
