@@ -15,6 +15,7 @@ type balancer struct {
 	*env
 	connection *connection
 	detector   *liveness.Detector
+	agreement  *agreement
 	planner    lanes.Planner
 	demand     lanes.Demand
 
@@ -39,8 +40,8 @@ const (
 	hurriedRenewal = 250 * time.Millisecond
 )
 
-func newBalancer(e *env, c *connection, d *liveness.Detector) *balancer {
-	return &balancer{env: e, connection: c, detector: d, planner: lanes.Planner{Lease: e.cfg.Lease}, enough: true}
+func newBalancer(e *env, c *connection, d *liveness.Detector, a *agreement) *balancer {
+	return &balancer{env: e, connection: c, detector: d, agreement: a, planner: lanes.Planner{Lease: e.cfg.Lease}, enough: true}
 }
 
 // hear takes the relays of a renewal, this one first. A relay that has only joined has said nothing yet.
@@ -60,10 +61,12 @@ func (b *balancer) hear(members []Member, reports []selfreport.Report, now time.
 // others returns the live relays except this one.
 func (b *balancer) others() []peer { return b.live[min(1, len(b.live)):] }
 
-func (b *balancer) members() []lanes.Member {
-	all := make([]lanes.Member, len(b.live))
-	for i := range b.live {
-		all[i] = b.live[i].Member
+// members returns this relay and the live ones with which it may share the lanes.
+func (b *balancer) members() (all []lanes.Member) {
+	for i, p := range b.live {
+		if i == 0 || !b.agreement.barred[p.Instance] {
+			all = append(all, p.Member)
+		}
 	}
 	return all
 }
@@ -83,6 +86,13 @@ func (b *balancer) plan(s laneState, now time.Time) (claim, giveUp Lanes, next t
 		next = hurriedRenewal // its first check may be about to pass, and others would believe the list
 	case s.shared && b.db.Claim != ClaimCompeting:
 		next = sharedRenewal
+	}
+	if b.agreement.yields() != slices.Contains(b.live[0].Unreachable, selfreport.Yields) {
+		next = hurriedRenewal // the others go by its last renewal
+	}
+	if b.agreement.yields() {
+		b.testable = false
+		return Lanes{}, s.owned.Minus(s.releasing), next
 	}
 	if b.db.Claim == ClaimCompeting { // the lanes only choose the relay that does maintenance
 		return s.free, Lanes{}, next

@@ -64,7 +64,12 @@ func (c *competitor) run(ctx context.Context) (ending, error) {
 			return givenUp, nil
 		}
 		c.breaker.step(time.Now())
-		wait = jitter(c.db.PollInterval)
+		if wait = jitter(c.db.PollInterval); c.membership.agreement.yields() {
+			if c.loop.once {
+				c.pass.awaitOthers(time.Now())
+			}
+			continue
+		}
 		began := time.Now()
 		cl, err := c.claim(ctx)
 		if c.metrics.polled(); cl == nil {

@@ -24,6 +24,9 @@ type Config struct {
 	// Routes say which events go where. The first match wins; an event that
 	// none matches is pending and reported as having no route.
 	Routes []Route
+	// Targets describe the brokers, by name, to the other relays of an outbox. Default: none,
+	// so that only the brokers' names and the routes' destinations are compared.
+	Targets map[string]Target
 
 	// Lease is how long a relay that has stopped renewing keeps its lanes, unless its
 	// database session shows earlier that it is dead. A relay cancels its publishes when its

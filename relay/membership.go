@@ -40,6 +40,7 @@ type membership struct {
 	connection *connection
 	detector   *liveness.Detector
 	attendance *attendance
+	agreement  *agreement
 	balancer   *balancer
 	leaser     Leaser // nil if the store has no leases
 
@@ -265,6 +266,7 @@ func (m *membership) renewed(members []Member, now time.Time) {
 		return
 	}
 	dead, lookAgain := m.detector.Look(alive[1:], now)
+	m.agreement.hear(members, reports, now)
 	m.balancer.hear(members, reports, now)
 	defer func() { // after the plan
 		if m.events.heard(now) {

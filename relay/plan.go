@@ -3,12 +3,16 @@ package relay
 import (
 	"sync"
 	"sync/atomic"
+
+	"github.com/postrider/postrider/internal/selfreport"
 )
 
 // plan is what a reload may change about a pump without stopping it.
 type plan struct {
 	routes []*route // those that may match events of its database
 	share  share
+	// announced are the routes as the other relays see them.
+	announced []selfreport.Route
 
 	applied     chan struct{} // closed when no earlier plan is in use
 	markApplied func()
@@ -23,7 +27,7 @@ func newPlan(cfg *Config, database string, all []*route) *plan {
 	}
 	applied := make(chan struct{})
 	return &plan{
-		routes: routes, share: shareOf(cfg, routes),
+		routes: routes, share: shareOf(cfg, routes), announced: announcedRoutes(cfg, database, routes),
 		applied: applied, markApplied: sync.OnceFunc(func() { close(applied) }),
 	}
 }

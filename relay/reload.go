@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Reload takes Databases, Brokers, Routes and Memory from the configuration that load returns,
-// also while Run is running. All other settings stay as New got them. If load fails, or New
+// Reload takes Databases, Brokers, Routes, Targets and Memory from the configuration that load
+// returns, also while Run is running. All other settings stay as New got them. If load fails, or New
 // would, nothing changes and [Status].ReloadFailed is set. Reload also fails during a Drain.
 //
 // A database keeps its lease and its buffer if it has the same Store value and the same settings,
@@ -50,6 +50,7 @@ type topology struct {
 func (r *Relay) reconcile(next Config) (finish func(), err error) {
 	cfg := r.cfg
 	cfg.Databases, cfg.Brokers, cfg.Routes, cfg.Memory = next.Databases, maps.Clone(next.Brokers), next.Routes, next.Memory
+	cfg.Targets = next.Targets
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err

@@ -13,11 +13,13 @@ import (
 type selfReporter struct {
 	*env
 	balancer  *balancer
+	agreement *agreement
 	reach     *reach
 	readiness *readiness
 	router    *router
 	buffer    *buffer
 	breaker   *breaker
+	plans     *plans
 }
 
 const (
@@ -29,7 +31,7 @@ const (
 
 // lines returns the lines of a renewal. read is how this relay reads.
 func (s selfReporter) lines(read string, now time.Time) []string {
-	lines := withRead(s.reach.unreachable(now), read)
+	lines := withRead(s.agreement.marked(s.reach.unreachable(now)), read)
 	r := selfreport.Report{Error: safeError(s.health.err), Hint: CleanText(HintOf(s.health.err), maxErrorBytes)}
 	r.ShortLease, r.Fleet = s.cfg.Lease < 2*s.cfg.PublishTimeout, s.announcement(now)
 	r.Outages, r.Partial = s.outages(now)
@@ -50,6 +52,7 @@ func (s selfReporter) announcement(now time.Time) *selfreport.Announcement {
 		Active: s.cfg.Active, LeaseMillis: s.cfg.Lease.Milliseconds(),
 		OneIsEnough: s.balancer.oneIsEnough(s.router.routes, now) && !s.readiness.onTrial,
 		Spread:      s.share.databases > 1, Reaches: s.reach.answers(now), Delivers: s.reach.delivers(now),
+		Routes: s.plans.latest.Load().announced,
 	}
 	for _, d := range s.router.destinations { // a hash must not bring lanes back to a relay that has failed with them
 		a.Spread = a.Spread && d.isClosed()

@@ -49,6 +49,8 @@ type DatabaseStatus struct {
 	Housekeeping []string `json:"housekeeping,omitempty"`
 	// UnownedLanes is how many lanes had no owner at this relay's last renewal. It is 0 with [ClaimCompeting].
 	UnownedLanes int `json:"unowned_lanes,omitempty"`
+	// ConflictingRelays is how many other relays send a topic to another place than this one does.
+	ConflictingRelays int `json:"conflicting_relays,omitempty"`
 	// OldServerEvents is the last count of the undelivered events on the server that was left in a [Switchover].
 	OldServerEvents int64 `json:"old_server_events,omitempty"`
 	// InboxGaps is the number of periods whose events a [Locator] may lack after a switchover.
@@ -170,7 +172,7 @@ func (p *pump) status(ctx context.Context) DatabaseStatus {
 	if last := p.lastStatus.Load(); last != nil {
 		d.Server, d.Instance, d.Error = last.Server, last.Instance, last.Error
 		d.Destinations, d.NoRoute, d.Paused = slices.Clone(last.Destinations), slices.Clone(last.NoRoute), slices.Clone(last.Paused)
-		d.Failing = slices.Clone(last.Failing)
+		d.Failing, d.ConflictingRelays = slices.Clone(last.Failing), last.ConflictingRelays
 	}
 	p.metrics.describe(&d)
 	if findings := p.health.findings.Load(); findings != nil {
@@ -210,6 +212,7 @@ func (p *pump) describe(d *DatabaseStatus) {
 	}
 	p.tailer.describe(d)
 	d.Instance, d.Relays, d.Lanes = m.fence.Instance, m.members, m.owned.Len()
+	d.ConflictingRelays = len(m.agreement.conflicts)
 	if m.leaser == nil {
 		d.Lanes = AllLanes.Len()
 	} else if p.db.Claim != ClaimCompeting {

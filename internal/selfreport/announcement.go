@@ -26,4 +26,6 @@ type Announcement struct {
 	Delivers []string `json:"delivers,omitempty"`
 	// Routed lists the topics for which this relay has a route and another relay has none.
 	Routed []string `json:"routed,omitempty"`
+	// Routes are its first routes for this outbox, in the order in which they are matched.
+	Routes []Route `json:"routes,omitempty"`
 }
