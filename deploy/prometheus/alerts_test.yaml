@@ -119,6 +119,21 @@ tests:
         exp_samples:
           - {labels: '{alertname="OutboxLanesUnowned"}', value: 1}
 
+  - name: relays that keep conflicting fire, and a rollout does not
+    interval: 1m
+    input_series:
+      - {series: 'outbox_database_up{database="shop"}', values: 1+0x40}
+      - {series: 'outbox_blocked_keys{database="shop"}', values: 0+0x40}
+      - {series: 'outbox_conflicting_relays{database="shop"}', values: 1+0x10 0+0x3 1+0x25}
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 35m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="OutboxRelaysConflict"}', value: 1}
+
   - name: events that cannot leave
     interval: 1m
     input_series:

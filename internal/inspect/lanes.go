@@ -84,8 +84,9 @@ func (o Outbox) settledRelays(ctx context.Context) ([]Relay, Lanes, error) {
 }
 
 // Unassigned returns a concern for each case in which relays run, but the events go to none
-// that can send them.
-func (s *Status) Unassigned() (all []Concern) {
+// that can send them, or to relays that send them to different places.
+func (s *Status) Unassigned() []Concern {
+	all := s.conflicts()
 	if s.UnownedLanes > 0 {
 		all = append(all, Concern{
 			Kind: "down", Text: counted(int64(s.UnownedLanes), "lane has", "lanes have") + " no owner, so their events wait",

@@ -44,6 +44,15 @@ groups:
           summary: "{{ $value }} lanes of {{ $labels.database }} have no owner: their events are not delivered."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxlanesunowned
 
+      # Relays conflict for the length of a rollout that moves a route.
+      - alert: OutboxRelaysConflict
+        expr: max by (job, database) (outbox_conflicting_relays) > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "Relays of {{ $labels.database }} send a topic to different places: each event reaches only one."
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxrelaysconflict
+
       - alert: OutboxKeysBlocked
         expr: max by (job, database) (outbox_blocked_keys) > 0
         for: 1m

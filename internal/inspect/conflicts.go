@@ -1,0 +1,44 @@
+package inspect
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/relay"
+)
+
+// conflicts returns a concern for each two live relays that send a topic to different places. Of
+// relays with the same routes, the one with the most lanes stands for all.
+func (s *Status) conflicts() (all []Concern) {
+	var distinct []Relay
+	for _, r := range s.Relays {
+		if r.expired || r.Beat == 0 { // a relay that has only joined has said nothing yet
+			continue
+		}
+		if i := slices.IndexFunc(distinct, func(o Relay) bool { return slices.Equal(r.report.Routes(), o.report.Routes()) }); i < 0 {
+			distinct = append(distinct, r)
+		} else if r.Lanes > distinct[i].Lanes {
+			distinct[i] = r
+		}
+	}
+	for i, a := range distinct {
+		for _, b := range distinct[i+1:] {
+			if conflict, found := selfreport.Compare(a.report.Routes(), b.report.Routes(), relay.MatchTopic); found {
+				all = append(all, Concern{
+					Kind: "loss", Text: fmt.Sprintf("The relays %s and %s send %s", a.describe(), b.describe(), conflict),
+					Hint: "Each event reaches only one of those places. Finish the rollout, stop the wrong relay, or give all relays the same handler or routes.",
+				})
+			}
+		}
+	}
+	return all
+}
+
+// describe names the instance too, because an application and a separate relay often share a host.
+func (r Relay) describe() string {
+	if slices.Contains(r.unreachable, selfreport.Yields) {
+		return r.Instance + " on " + r.Host + " (standing by)"
+	}
+	return r.Instance + " on " + r.Host
+}
