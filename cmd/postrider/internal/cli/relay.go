@@ -51,6 +51,7 @@ func newRelayCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "relay", Args: cobra.NoArgs, RunE: c.run}
 	cmd.Flags().BoolVar(&c.once, "once", false, "deliver the events that are due, then exit; exit with 1 if any are left")
 	cmd.Flags().StringVar(&c.logFormat, "log-format", "", "log format: text or json (overrides log.format)")
+	cmd.Flags().StringVar(&c.assembler.handler, "handler-name", "", "tell other relays that the default broker is the parent's handler of this `name`")
 	c.dry, c.child = newDryRun(a, cmd), newChildMode(a.term, cmd)
 	return cmd
 }

@@ -23,6 +23,7 @@ type assembler struct {
 	conn    connector
 	version string
 	schemas *schemaregistry.Pool
+	handler string // the name of the application's handler behind the broker "default", if there is one
 }
 
 // assembled is a relay with what it was made of.
@@ -84,6 +85,7 @@ type adapters struct {
 	cfg       *config.Config
 	databases map[string]*databaseAdapter
 	brokers   map[string]*brokerAdapter
+	targets   map[string]relay.Target
 	schemas   *schemaregistry.Pool
 }
 
@@ -103,6 +105,7 @@ type brokerAdapter struct {
 // The error lists all problems, each with its path.
 func (a assembler) newAdapters(cfg *config.Config, previous *adapters) (*adapters, error) {
 	next := &adapters{cfg: cfg, schemas: a.schemas, databases: map[string]*databaseAdapter{}, brokers: map[string]*brokerAdapter{}}
+	next.targets = a.targetsOf(cfg)
 	problems := &config.Problems{}
 	if len(cfg.Databases) == 0 {
 		problems.Add("databases", "none (name one with --database URL, or in postrider.yaml)")
@@ -136,11 +139,23 @@ func (a assembler) newAdapters(cfg *config.Config, previous *adapters) (*adapter
 	return next, nil
 }
 
+func (a assembler) targetsOf(cfg *config.Config) map[string]relay.Target {
+	targets := map[string]relay.Target{}
+	for _, b := range cfg.Brokers {
+		targets[b.Name] = plugins.TargetOf(b)
+	}
+	if a.handler != "" {
+		targets["default"] = relay.Target{Handler: a.handler}
+	}
+	return targets
+}
+
 // engineConfig translates the configuration for package relay.
 func (a *adapters) engineConfig() relay.Config {
 	cfg := a.cfg
 	rc := relay.Config{
 		Brokers:        map[string]relay.Broker{},
+		Targets:        a.targets,
 		Lease:          time.Duration(cfg.Relay.Lease),
 		PublishTimeout: time.Duration(cfg.Relay.PublishTimeout),
 		DrainTimeout:   time.Duration(cfg.Relay.DrainTimeout),

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -24,7 +25,13 @@ type child struct {
 
 func startChild(t *testing.T, env ...string) child {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "relay", "--until-stdin-closes", "--report-start", "--config", os.DevNull, "--broker", "stdout:")
+	return startChildWith(t, nil, env...)
+}
+
+func startChildWith(t *testing.T, flags []string, env ...string) child {
+	t.Helper()
+	args := append([]string{"relay", "--until-stdin-closes", "--report-start", "--config", os.DevNull, "--broker", "stdout:"}, flags...)
+	cmd := exec.CommandContext(t.Context(), os.Args[0], args...)
 	cmd.Env = append([]string{"POSTRIDER_TEST_AS_PROGRAM=1", "POSTRIDER_ADMIN__LISTEN=off"}, env...)
 	stdin, inErr := cmd.StdinPipe()
 	stdout, outErr := cmd.StdoutPipe()
@@ -53,6 +60,28 @@ func TestRelayChild_StopsCleanlyWhenItsParentIsGone(t *testing.T) {
 	testutil.Must(t, c.Wait())
 	if left := valueOf(t, d.connect(t), "SELECT (SELECT count(*) FROM outbox) + (SELECT count(*) FROM outbox_lane WHERE owner IS NOT NULL)"); left != "0" {
 		t.Errorf("%s events or lanes are left", left)
+	}
+}
+
+func TestRelayChild_StatusFailsBesideAnotherTarget(t *testing.T) {
+	t.Parallel()
+	d := newFileDB(t).migrated(t)
+	env := append(d.env(), "POSTRIDER_RELAY__LEASE=10m") // no relay counts as dead on a busy machine
+	db := d.connect(t)
+	var children []child
+	join := func(flags ...string) {
+		children = append(children, startChildWith(t, flags, env...))
+		testutil.Eventually(t, "a renewal of each relay, and an owner", func() bool {
+			return valueOf(t, db, "SELECT count(*) FROM outbox_relay WHERE beat > 0 AND EXISTS (SELECT 1 FROM outbox_lane WHERE owner IS NOT NULL)") == strconv.Itoa(len(children))
+		})
+	}
+	join("--handler-name=shop")
+	join("--handler-name=shop")
+	must(t, env, "status")
+	join()
+	contains(t, exits(t, exitFailed, env, "status").errors, `send topic "*" to different places`, "handler shop", "stdout")
+	for _, c := range children {
+		testutil.Must(t, errors.Join(c.stdin.Close(), c.Wait()))
 	}
 }
 
