@@ -15,6 +15,7 @@ from django.db import connection, connections
 from django.test import override_settings
 
 from postrider import Event, Outbox
+from postrider._handler_name import name_of
 from postrider.celery import enqueue
 from postrider.django._url import database_url
 from postrider.django.relay import create_relay
@@ -94,6 +95,17 @@ def test_an_alias_replaces_the_database_in_the_settings(databases, monkeypatch):
             assert create_relay(using="default").get("database") == url
     with override_settings(POSTRIDER={"relay": {"config": "postrider.yaml", "using": "default"}}):
         assert create_relay().get("database") == url
+
+
+def test_the_relay_is_named_after_the_handler_and_the_celery_application(databases, monkeypatch):
+    monkeypatch.setattr("postrider.django.relay.Relay", dict)
+    (app := new_app()).main = "shop"
+    for options, name in (
+        ({"handler": "asyncio.sleep"}, "asyncio.tasks.sleep"),
+        ({"celery": app}, "postrider.celery.forward(shop)"),
+        ({"celery": app, "handler": print}, "postrider.celery.forward(shop, builtins.print)"),
+    ):
+        assert name_of(create_relay(**options)["handler"]) == name
 
 
 def test_the_command_explains_what_is_missing(databases):

@@ -8,15 +8,17 @@ import signal
 import socket
 import threading
 import time
+from functools import partial, wraps
 from http.client import HTTPConnection
 from pathlib import Path
 from queue import SimpleQueue
-from subprocess import PIPE
+from subprocess import PIPE, run
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
 from postrider import Event, Names, NeverRetryError, Outbox, Relay, RelayError, RetryLaterError
+from postrider._handler_name import name_of
 from postrider._listener import Listener, receipt, sign
 from processes import PATIENCE, alive, lines, python, until
 
@@ -175,6 +177,40 @@ def test_a_file_routes_between_the_handler_and_a_broker(shop, tmp_path, monkeypa
         until(lambda: not shop.ids())
     assert [e.id for e in got] == [order]
     assert audit in (tmp_path / "out").read_text()
+
+
+@pytest.mark.full_tier
+def test_only_replicas_share_an_outbox(shop, command, caplog):
+    def status():
+        return run([command, "status", "--database", url(shop)], capture_output=True, text=True, check=False)
+
+    got, other = SimpleQueue(), []
+    with Relay(url(shop), got.put), Relay(url(shop), got.put):
+        write(shop, Event("orders", b"1"))
+        got.get(timeout=PATIENCE)
+        assert status().returncode == 0
+        with Relay(url(shop), other.append, handler_name="billing"):
+            until(lambda: "standing by" in caplog.text)
+            ids = write(shop, *(Event("orders", b"1", key=str(n)) for n in range(20)))
+            assert {got.get(timeout=PATIENCE).id for _ in ids} == set(ids)
+            assert (refused := status()).returncode == 1
+            assert "handler SimpleQueue.put" in refused.stdout
+            assert "handler billing" in refused.stdout
+    assert other == []
+
+
+def test_a_handler_is_named_after_its_definition(tmp_path):
+    class Callable:
+        def __call__(self, event): ...
+
+    assert {name_of(h) for h in (url, partial(url), wraps(url)(lambda _: None))} == {"test_relay.url"}
+    assert name_of(Callable()).endswith(".Callable")
+    (tmp_path / "billing.py").write_text(
+        "from postrider._handler_name import name_of\ndef handle(event): ...\nprint(name_of(handle))"
+    )
+    for args in (["billing.py"], ["-m", "billing"], ["-c", "import billing"]):
+        with python(*args, cwd=tmp_path, stdout=PIPE) as process:
+            assert process.stdout.read() == "billing.handle\n"
 
 
 def test_a_first_start_that_fails_raises(command, tmp_path):

@@ -14,6 +14,7 @@ from queue import Empty, SimpleQueue
 from typing import Literal
 
 from ._errors import RelayError, RetryLaterError
+from ._handler_name import name_of
 from ._inbox import require_finished
 from ._listener import Listener
 from ._names import Names
@@ -38,6 +39,9 @@ class Relay:
     limit), unless it is an outage or a RetryLaterError. After the last attempt or a
     NeverRetryError, the event becomes a dead letter, or with `on_failure="block"` holds its key.
 
+    The relay stands by while one with another target serves the outbox. Relays compare handlers by
+    `handler_name`, which is the handler's dotted path by default.
+
     `config` is a configuration file, in which the handler or `broker` replaces the broker
     "default". The file's routes then set the attempts, and `database` is optional.
     `command` is the path of the command, if it is neither beside Python nor on the PATH.
@@ -55,6 +59,7 @@ class Relay:
         concurrency: int = 8,
         max_attempts: int | None = None,
         on_failure: Literal["dead_letter", "block"] | None = None,
+        handler_name: str | None = None,
         command: str | os.PathLike[str] | None = None,
     ) -> None:
         for name, url in (("database", database), ("broker", broker)):
@@ -73,7 +78,7 @@ class Relay:
             raise ValueError("timeout and concurrency must be positive")
 
         self._database, self._handler, self._broker, self._config = database, handler, broker, config
-        self._names, self._command = names, command
+        self._names, self._handler_name, self._command = names, handler_name, command
         self._concurrency, self._max_attempts, self._on_failure = concurrency, max_attempts, on_failure
         self._run: _Run | None = None
 
@@ -157,6 +162,8 @@ class Relay:
         args = [os.fspath(self._command or find_command()), "relay", "--until-stdin-closes", "--report-start"]
         # An empty file keeps the command from finding one that is meant for another relay.
         args += ["--log-format=json", f"--config={os.fspath(self._config or os.devnull)}"]
+        if self._handler is not None:
+            args.append(f"--handler-name={self._handler_name or name_of(self._handler)}")
         if names := self._names:
             args += [f"--{field}={name}" for field in _NAMES if (name := getattr(names, field))]
         return args

@@ -17,6 +17,7 @@ from ._canvas import CONTENT_TYPE, Freezer, decode, encode
 from ._errors import RetryLaterError
 from ._event import Event
 from ._failure import causes
+from ._handler_name import name_of
 from ._relay import Handler, is_asynchronous
 from ._wire import Received
 
@@ -97,6 +98,8 @@ def forward(app: Any, *, otherwise: Handler | None = None) -> Handler:
         result: Any = handle(event)
         return await result
 
+    targets = app.main, None if otherwise is None else name_of(otherwise)
+    handle.__qualname__ = ahandle.__qualname__ = f"forward({', '.join(filter(None, targets))})"  # for name_of
     return ahandle if is_asynchronous(otherwise) else handle
 
 

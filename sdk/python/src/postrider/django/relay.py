@@ -1,5 +1,6 @@
 """A Relay that is configured by a Django project's settings."""
 
+from functools import update_wrapper, wraps
 from typing import Any
 
 from asgiref.sync import async_to_sync
@@ -36,7 +37,7 @@ def create_relay(**overrides: Any) -> Relay:
     if not options.get("database") and (alias or not options.get("config")):
         options["database"] = database_url(connection.vendor, connection.settings_dict)
     if is_asynchronous(handler):  # the ORM's calls then run in this thread, with its connections
-        handler = async_to_sync(handler)
+        handler = update_wrapper(async_to_sync(handler), handler, updated=())
     if app is not None:
         from ..celery import forward
 
@@ -51,6 +52,7 @@ def _imported(value: Any) -> Any:
 def _like_a_request(handler: Handler) -> Handler:
     """Without this, a thread would keep a broken connection forever, and ignore CONN_MAX_AGE."""
 
+    @wraps(handler, updated=())  # the relay is named after the handler
     def handle(event: Received) -> object:
         reset_queries()
         close_old_connections()
