@@ -1,7 +1,8 @@
 // Runs the relay with the application, as a supervised child process.
 import cluster from "node:cluster";
+import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { resolve } from "node:path";
+import { basename, dirname, join, relative, resolve, sep } from "node:path";
 import { type Handler, Listener } from "./listener.js";
 import { Supervisor } from "./supervisor.js";
 import { unknownNames } from "./warnings.js";
@@ -15,6 +16,11 @@ export interface RelayOptions {
   database?: string | undefined;
   /** Gets each event at least once, and those of a key in order. */
   handler?: Handler | undefined;
+  /**
+   * The name by which relays compare handlers. A relay stands by while one with another target serves
+   * the outbox. Default the package's name and the entry script, such as `shop/dist/server`.
+   */
+  handlerName?: string | undefined;
   /** The URL of a broker to publish to. */
   broker?: string | undefined;
   /** The path of a configuration file. A `handler` or `broker` replaces its broker `default`. */
@@ -51,7 +57,7 @@ const defaultTimeout = 30_000;
 const exitTime = 2000; // A relay records its last outcomes after it has drained.
 
 const warnOfUnknown = unknownNames("option", [
-  "database", "handler", "broker", "config", "schema", "table", "prefix", "timeout", "concurrency", "maxAttempts", "onFailure", "binary", "log",
+  "database", "handler", "handlerName", "broker", "config", "schema", "table", "prefix", "timeout", "concurrency", "maxAttempts", "onFailure", "binary", "log",
 ]);
 
 /**
@@ -119,9 +125,28 @@ function findBinary(): string {
   return "postrider";
 }
 
-function argumentsOf({ config, schema, table, prefix }: RelayOptions): string[] {
-  // An empty file keeps the relay from reading a postrider.yaml that happens to be there.
-  const flags = { config: config || (process.platform === "win32" ? "NUL" : "/dev/null"), schema, table, prefix };
+// Most handlers have no name. This one is the same in all replicas, wherever they are installed.
+function applicationName(): string {
+  const script = resolve(process.argv[1] ?? "index");
+  const bare = (path: string) => path.replace(/\.[cm]?[jt]s$/, "").split(sep);
+  for (let directory = script; ; directory = dirname(directory)) {
+    try {
+      const { name } = JSON.parse(readFileSync(join(directory, "package.json"), "utf8")) as { name?: string };
+      if (name) return [name, ...bare(relative(directory, script))].filter(Boolean).join("/");
+    } catch {
+      // The package may begin further up.
+    }
+    if (directory === dirname(directory)) return bare(basename(script)).join("");
+  }
+}
+
+function argumentsOf({ config, schema, table, prefix, handler, handlerName }: RelayOptions): string[] {
+  const flags = {
+    // An empty file keeps the relay from reading a postrider.yaml that happens to be there.
+    config: config || (process.platform === "win32" ? "NUL" : "/dev/null"),
+    schema, table, prefix,
+    "handler-name": handler && (handlerName || applicationName()),
+  };
   return ["relay", "--until-stdin-closes", "--report-start", ...Object.entries(flags).flatMap(([name, value]) => (value ? [`--${name}=${value}`] : []))];
 }
 

@@ -150,6 +150,20 @@ function application(program: string, destination = 'handler: (event) => console
   return shop(directory);
 }
 
+variation("a relay stands by while another application serves the outbox", async () => {
+  const { directory, database, write } = application("await run();");
+  writeFileSync(join(directory, "package.json"), JSON.stringify({ name: "shop" }));
+  const app = launch(directory, "node", "app.mjs");
+  write({ key: "first" });
+  await app.lines.until((lines) => lines.includes("handled first"));
+  const [log, handler] = [new Feed<string>(), vi.fn()];
+  await start({ database, handler, handlerName: "billing", log: log.push });
+  await log.until((lines) => lines.some((line) => line.includes("(handler billing, and handler shop/app)")));
+  write({ key: "second" });
+  await app.lines.until((lines) => lines.includes("handled second"));
+  expect(handler).not.toHaveBeenCalled();
+});
+
 test("a relay ends with its killed parent, although another child lives on", async () => {
   const { directory } = application(`
     await run();
