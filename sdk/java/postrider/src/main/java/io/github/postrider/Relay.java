@@ -7,6 +7,7 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -129,11 +130,14 @@ public final class Relay implements AutoCloseable {
 
     private @Nullable String database;
     private @Nullable Handler handler;
+    private @Nullable String handlerName;
     private @Nullable String broker;
     private @Nullable Path config;
     private @Nullable String command;
     private @Nullable Integer maxAttempts;
-    private Names names = Names.DEFAULT;
+    private @Nullable Names names;
+    // A handler usually needs a connection, and HikariCP's default of 10 must also serve the application.
+    private int concurrency = 8;
     private Duration timeout = Duration.ofSeconds(30);
 
     private Builder() {}
@@ -150,6 +154,27 @@ public final class Relay implements AutoCloseable {
       return this;
     }
 
+    /**
+     * Sets the name by which relays compare handlers. A relay stands by while one with another target serves the
+     * outbox. The default is the top-level class that defines the handler.
+     */
+    public Builder handlerName(String name) {
+      if (name.isEmpty()) {
+        throw new IllegalArgumentException("the handler's name is empty");
+      }
+      handlerName = name;
+      return this;
+    }
+
+    /** Sets how many calls of the handler may run at once. The default is 8. */
+    public Builder concurrency(int calls) {
+      if (calls < 1) {
+        throw new IllegalArgumentException("concurrency " + calls + ": less than 1");
+      }
+      concurrency = calls;
+      return this;
+    }
+
     /** Publishes to the broker with this URL. */
     public Builder broker(String url) {
       broker = requireNonNull(url, "url is null");
@@ -162,7 +187,7 @@ public final class Relay implements AutoCloseable {
       return this;
     }
 
-    /** Sets the names of the tables. */
+    /** Sets the names of the tables, in place of the defaults or those of the configuration file. */
     public Builder names(Names names) {
       this.names = requireNonNull(names, "names is null");
       return this;
@@ -224,14 +249,22 @@ public final class Relay implements AutoCloseable {
       }
     }
 
-    private List<String> options() {
+    List<String> options() {
       // Without a file, the relay would look for one that may be meant for another relay.
       String empty = File.separatorChar == '/' ? "/dev/null" : "NUL";
-      return List.of("--config=" + (config == null ? empty : config),
-          "--schema=" + names.schema(), "--table=" + names.table(), "--prefix=" + names.prefix());
+      List<String> all = new ArrayList<>(List.of("--config=" + (config == null ? empty : config)));
+      if (names != null) {
+        all.addAll(List.of("--schema=" + names.schema(), "--table=" + names.table(), "--prefix=" + names.prefix()));
+      }
+      if (handler != null) {
+        // After the "$", the name of a lambda's class differs between two runs.
+        all.add("--handler-name="
+            + (handlerName == null ? handler.getClass().getName().replaceFirst("(?<=.)\\$.*", "") : handlerName));
+      }
+      return all;
     }
 
-    private Map<String, String> variables(@Nullable RelayListener listener) {
+    Map<String, String> variables(@Nullable RelayListener listener) {
       Map<String, String> all = new HashMap<>();
       if (database != null) {
         all.put("POSTRIDER_DATABASE", database);
@@ -240,7 +273,7 @@ public final class Relay implements AutoCloseable {
         all.put("POSTRIDER_BROKER", broker);
       }
       if (listener != null) {
-        all.put("POSTRIDER_BROKER", listener.url());
+        all.put("POSTRIDER_BROKER", listener.url() + "&concurrency=" + concurrency);
         all.put("POSTRIDER_RELAY__PUBLISH_TIMEOUT", timeout.toMillis() + "ms");
         all.put("POSTRIDER_RELAY__DRAIN_TIMEOUT", timeout.toMillis() + "ms");
       }

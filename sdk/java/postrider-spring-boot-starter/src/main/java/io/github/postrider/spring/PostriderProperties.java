@@ -26,6 +26,8 @@ record PostriderProperties(
   record Relay(
       @DefaultValue("true") boolean enabled,
       @DefaultValue("") String handler,
+      @DefaultValue("") String handlerName,
+      @DefaultValue("8") int concurrency,
       @DefaultValue("") String broker,
       @DefaultValue("") String config,
       @DefaultValue("") String database,

@@ -4,7 +4,9 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.github.postrider.Dialect;
 import io.github.postrider.Names;
+import io.github.postrider.Received;
 import io.github.postrider.Relay;
+import java.lang.reflect.AnnotatedElement;
 import java.net.URLEncoder;
 import java.nio.file.Path;
 import java.sql.Connection;
@@ -15,12 +17,16 @@ import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.apache.commons.logging.LogFactory;
 import org.jspecify.annotations.Nullable;
+import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.DisposableBean;
 import org.springframework.boot.jdbc.DataSourceBuilder;
 import org.springframework.context.SmartLifecycle;
+import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.jdbc.datasource.SimpleDriverDataSource;
+import org.springframework.scheduling.annotation.Async;
 import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.util.ClassUtils;
 
 /** Runs a relay with the application. It starts after the migrations and the web server, and stops first. */
 final class RelayLifecycle implements SmartLifecycle, DisposableBean {
@@ -39,11 +45,16 @@ final class RelayLifecycle implements SmartLifecycle, DisposableBean {
 
   @Override
   public void start() {
+    if (settings.enabled() && settings.handler().isEmpty() && !settings.handlerName().isEmpty()) {
+      throw new IllegalStateException(
+          "postrider.relay.handler-name is set without a handler (hint: name the bean in postrider.relay.handler)");
+    }
     if (!settings.enabled() || Stream.of(settings.handler(), settings.broker(), settings.config()).allMatch(String::isEmpty)) {
       return;
     }
-    Relay.Builder builder = Relay.builder().names(names).timeout(settings.timeout());
-    ifSet(settings.handler(), name -> builder.handler(beans.getBean(name, Relay.Handler.class)));
+    Relay.Builder builder = Relay.builder().names(names).timeout(settings.timeout()).concurrency(settings.concurrency());
+    ifSet(settings.handler(), name -> deliverToBean(builder, name));
+    ifSet(settings.handlerName(), builder::handlerName);
     ifSet(settings.broker(), builder::broker);
     ifSet(settings.config(), file -> builder.config(Path.of(file)));
     ifSet(settings.command(), builder::command);
@@ -56,6 +67,18 @@ final class RelayLifecycle implements SmartLifecycle, DisposableBean {
     } else {
       relay = builder.database(database).start();
     }
+  }
+
+  private void deliverToBean(Relay.Builder builder, String name) {
+    Relay.Handler handler = beans.getBean(name, Relay.Handler.class);
+    Class<?> type = AopProxyUtils.ultimateTargetClass(handler);
+    if (Stream.<AnnotatedElement>of(type, ClassUtils.getMethod(type, "handle", Received.class))
+        .anyMatch(element -> AnnotatedElementUtils.hasAnnotation(element, Async.class))) {
+      throw new IllegalStateException(
+          "the handler \"" + name + "\" is @Async, so an event would count as delivered before it is handled"
+              + " (hint: remove the annotation; the relay already calls the handler on several threads)");
+    }
+    builder.handler(handler).handlerName(type.getName().replaceFirst("(?<=.)\\$.*", "") + "." + name);
   }
 
   private static void ifSet(String property, Consumer<String> setter) {

@@ -34,6 +34,7 @@ import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.scheduling.annotation.Async;
 import org.springframework.transaction.support.TransactionTemplate;
 
 @Timeout(300)
@@ -46,6 +47,15 @@ class RelayTest {
     @Bean
     Recorder handler() {
       return new Recorder();
+    }
+
+    @Bean
+    Relay.Handler hasty() {
+      return new Relay.Handler() {
+        @Async
+        @Override
+        public void handle(Received event) {}
+      };
     }
   }
 
@@ -99,7 +109,8 @@ class RelayTest {
       awaitEmptyOutbox(context);
 
       ProcessHandle first = ProcessHandle.current().children().findFirst().orElseThrow();
-      assertThat(first.info().commandLine().orElseThrow()).doesNotContain("whsec_", "jdbc:");
+      assertThat(first.info().commandLine().orElseThrow())
+          .doesNotContain("whsec_", "jdbc:").contains("--handler-name=io.github.postrider.relay.RelayTest.handler");
       first.destroyForcibly();
       first.onExit().join();
       UUID id = write(context, "orders", "{}");
@@ -164,6 +175,8 @@ class RelayTest {
     HANDLER + " --postrider.relay.database=REFUSED, the relay cannot open its database.*",
     HANDLER + " --postrider.relay.command=/no/such/command, .*/no/such/command.*",
     HANDLER + " --postrider.relay.broker=stdout:, .*both a handler and a broker.*",
+    "--postrider.relay.handler-name=handler, .*without a handler.*",
+    "--postrider.relay.handler=hasty, .*is @Async.*",
     "--postrider.relay.handler=unknown, No bean named 'unknown'.*"
   })
   void aRelayThatCannotWorkStopsTheStart(String arguments, String message) {

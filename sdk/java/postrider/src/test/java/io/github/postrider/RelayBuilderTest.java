@@ -1,0 +1,37 @@
+package io.github.postrider;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.List;
+import org.junit.jupiter.api.Test;
+
+class RelayBuilderTest {
+  // The flags would replace the file's names, and the command refuses them beside several databases.
+  @Test
+  void aConfigurationFileKeepsItsOwnNames() {
+    Relay.Builder builder = Relay.builder().config(Path.of("relay.yaml"));
+    assertEquals(List.of("--config=relay.yaml"), builder.options());
+    assertTrue(builder.names(new Names("", "events", "", "")).options().contains("--table=events"));
+  }
+
+  @Test
+  void aHandlerHasTheSameNameInEachRun() {
+    Relay.Builder builder = Relay.builder().handler(event -> {});
+    assertTrue(builder.options().contains("--handler-name=io.github.postrider.RelayBuilderTest"));
+    assertTrue(builder.handlerName("billing").options().contains("--handler-name=billing"));
+  }
+
+  @Test
+  void handlersLeaveConnectionsOfADefaultPoolToTheApplication() throws IOException {
+    try (var listener = new RelayListener(event -> {})) {
+      Relay.Builder builder = Relay.builder();
+      assertEquals(listener.url() + "&concurrency=8", builder.variables(listener).get("POSTRIDER_BROKER"));
+      assertEquals(listener.url() + "&concurrency=2", builder.concurrency(2).variables(listener).get("POSTRIDER_BROKER"));
+      assertThrows(IllegalArgumentException.class, () -> builder.concurrency(0));
+    }
+  }
+}
