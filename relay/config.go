@@ -163,6 +163,15 @@ type Route struct {
 	Resolve string
 	// Serializer converts each message after Format has made it. Default: none.
 	Serializer Serializer
+	// Branches each get a copy of the events that meet their conditions. An event that none
+	// takes fails for good, unless Drop is set. Default: the route itself sends the events.
+	Branches []Branch
+	// Drop settles events without sending them: all, or with Branches those that no branch
+	// takes. They stay in the history. Default false.
+	Drop bool
+	// Formerly names branches that this route or branch replaces. It delivers the events that
+	// still wait for them, before any new one. Default: none.
+	Formerly []string
 }
 
 // The values of [Route].OnFailure.

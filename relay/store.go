@@ -267,6 +267,9 @@ type Settlement struct {
 	Fence Fence
 	// Delivered rows leave the outbox for the history.
 	Delivered []Ref
+	// Dropped are those of Delivered that their route has dropped. A store that keeps a history
+	// gives them [DroppedNote] as their last error there.
+	Dropped []Ref
 	// Marks change the relay's own columns of rows that stay.
 	Marks []Mark
 	// Dead rows leave the outbox for the dead letters. While those are locked, a store

@@ -1,0 +1,119 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"strings"
+)
+
+// Splitter is implemented by a [Store] that can replace an event by one copy for each branch of
+// its route. A copy is an ordinary row whose topic is made by [CopyTopic], so all that goes by
+// topic keeps the branches apart.
+//
+// The store records which branches a topic has, as a control of the kind [ControlBranches]. A
+// fetch that no longer finds an event because it was split lists that record in Fetched.Paused.
+// So relays with different routes cannot let an event overtake a copy of an earlier one.
+//
+// Several calls may run at once, but never two of Split with rows of one key from one relay.
+type Splitter interface {
+	// Split locks the rows in order, waiting for other relays, inserts their copies in that order,
+	// and removes the rows without adding them to the history. A copy has a new id, no attempts
+	// and no hold, is not scheduled, and otherwise equals its row but for the topic. A row that is
+	// not as its Ref names it is passed over, because another relay or an operator has taken it.
+	// No copy is visible without the [BranchGuards], which Split writes again if they are missing.
+	//
+	// It changes nothing and returns [ErrOtherBranches] unless the record is s.Branches. After any
+	// other error, what was done is unknown and the call may be repeated. A repetition may add
+	// copies twice only in a store without transactions, and never out of order.
+	//
+	// If the database refuses a copy, for example for a user's constraint, its row stays and gets
+	// no copy at all. The result, which is nil or as long as s.Rows, then has the cause for that row
+	// and [ErrBehindRefused] for later rows of its key, unless the key is empty. All others are split.
+	Split(ctx context.Context, s Split) (refused []error, err error)
+
+	// SetBranches records the branches of a topic, in ascending order, and writes their
+	// [BranchGuards]. Without branches, it removes the record and the guard of the topic itself.
+	// The guards of copies stay, because an operator may still retry or replay one.
+	//
+	// A new branch or a plain route may send to the place of a branch that is gone. So if branches
+	// is empty or has a name that the record lacks, and the outbox has copies of the topic for
+	// names outside branches, it changes nothing and returns those names. It excludes Split on the
+	// same topic, so that no such copy can appear after it has looked.
+	SetBranches(ctx context.Context, topic string, branches []string) (waiting []string, err error)
+}
+
+// Split names the rows of one topic that are to be replaced by copies.
+type Split struct {
+	Topic string
+	// Branches are all branches of the caller's route, in ascending order.
+	Branches []string
+	// Rows are in the order of delivery.
+	Rows []SplitRow
+}
+
+// SplitRow is one row of a [Split].
+type SplitRow struct {
+	Ref
+	Key string
+	// Branches are those that get a copy. There is at least one.
+	Branches []string
+}
+
+var (
+	// ErrOtherBranches is returned by [Splitter.Split] when the topic's record names other branches.
+	ErrOtherBranches = errors.New("other branches are recorded for the topic")
+	// ErrBehindRefused marks a row that was not split because an earlier row of its key was refused.
+	ErrBehindRefused = errors.New("an earlier event of the key could not be copied")
+)
+
+// The controls that concern branches.
+const (
+	// ControlBranches is the kind of the record of a topic's branches: see [BranchRecord].
+	ControlBranches = "branches"
+	// ControlBranch is the kind of an operator's pause of a branch. Its name is the [CopyTopic] of
+	// the topic as an operator's pause would name it, or of the empty topic for all topics.
+	ControlBranch = "branch"
+	// GuardAuthor is the Control.By of a guard: see [BranchGuards].
+	GuardAuthor = "postrider/branches"
+)
+
+// DroppedNote is the last_error that the history has for a row of [Settlement].Dropped.
+const DroppedNote = "dropped by its route"
+
+// copyMark stands between a topic and a branch. Its control character keeps it out of the topics
+// that applications write.
+const copyMark = "\x1f@"
+
+// CopyTopic returns the topic under which a branch's copies of a topic are stored.
+func CopyTopic(topic, branch string) string { return topic + copyMark + branch }
+
+// CutBranch undoes [CopyTopic]. For any other topic, it returns that topic and no branch.
+func CutBranch(stored string) (topic, branch string) {
+	at := strings.LastIndex(stored, copyMark)
+	if at < 0 || at+len(copyMark) == len(stored) {
+		return stored, ""
+	}
+	return stored[:at], stored[at+len(copyMark):]
+}
+
+// BranchRecord returns the control that records the branches of a topic.
+func BranchRecord(topic string, branches []string) Control {
+	return Control{Kind: ControlBranches, Name: topic, By: GuardAuthor, Reason: strings.Join(branches, ",")}
+}
+
+// BranchGuards returns the pauses that keep relays of releases without branches from a topic and its
+// copies. Such a relay would send a copy by any route that matches, and an event to only one
+// place. Relays that know branches ignore these pauses. A guard never replaces an operator's pause.
+func BranchGuards(topic string, branches []string) []Control {
+	guards := []Control{{Kind: "topic", Name: topic, By: GuardAuthor,
+		Reason: "the topic has branches, which this release cannot serve; if you resume it, new events overtake waiting copies and reach only one place"}}
+	for _, branch := range branches {
+		guards = append(guards, Control{Kind: "topic", Name: CopyTopic(topic, branch), By: GuardAuthor,
+			Reason: "copies for a branch, which this release would send to the wrong place; do not resume"})
+	}
+	return guards
+}
+
+// IsGuard reports whether c is the record of a topic's branches or one of their guards, and so
+// no operator's pause.
+func (c Control) IsGuard() bool { return c.By == GuardAuthor }
