@@ -17,12 +17,16 @@ type Event struct {
 	Identity string
 	// DedupID is for the broker's own de-duplication: Identity, with
 	// "#<generation>" behind it where Generation is above 0, so that a replay is
-	// not swallowed.
+	// not swallowed. For a branch, "@<branch>" follows the identity, so that one
+	// branch's message does not swallow another's.
 	DedupID string
 	// Database is the name of the database the event comes from.
 	Database string
 	// Topic, Key and Type are as the writer wrote them.
 	Topic, Key, Type string
+	// Branch is the name under which a [Branch] has got the event, and otherwise empty.
+	// No call of Publish has events of two branches.
+	Branch string
 	// Destination is the name at the broker, made from the route's template:
 	// a subject, a topic, a queue, a URL. Each token that came from the event
 	// is percent-encoded where the broker's names forbid its characters.

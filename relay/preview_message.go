@@ -17,6 +17,7 @@ const (
 	OutcomeNoRoute Outcome = "no_route" // no route takes the topic
 	OutcomePaused  Outcome = "paused"   // the topic or the destination is paused
 	OutcomeBehind  Outcome = "behind"   // an earlier event of the key is not sent
+	OutcomeDrop    Outcome = "drop"     // the route or branch settles the event without sending it
 )
 
 // PreviewMessage is an event as its route would hand it to the broker. A hidden value reads
@@ -24,6 +25,7 @@ const (
 type PreviewMessage struct {
 	Identity string  `json:"event_id"`
 	Topic    string  `json:"topic"`
+	Branch   string  `json:"branch,omitempty"`
 	Key      string  `json:"key"`
 	Type     string  `json:"type"`
 	Outcome  Outcome `json:"outcome"`

@@ -96,6 +96,8 @@ func (r *Relay) Alive(ctx context.Context) error {
 // DrainReport says what a Drain did and what it left, over all databases.
 type DrainReport struct {
 	Delivered, Dead int64
+	// Dropped counts the events that their routes have dropped.
+	Dropped int64
 	// Left says for each reason why due events are still pending.
 	Left []Leftover
 }
@@ -106,6 +108,7 @@ type Leftover struct{ Database, What, Why string }
 func (d *DrainReport) add(database string, o DrainReport) {
 	d.Delivered += o.Delivered
 	d.Dead += o.Dead
+	d.Dropped += o.Dropped
 	for _, l := range o.Left {
 		l.Database = database
 		d.Left = append(d.Left, l)

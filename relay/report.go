@@ -32,7 +32,9 @@ type LeftOut struct {
 
 // TopicReport is the part of a report about one topic.
 type TopicReport struct {
-	Topic                string  `json:"topic"`
+	Topic string `json:"topic"`
+	// Branch is empty in the report of a store: see [Report.WithBranches].
+	Branch               string  `json:"branch,omitempty"`
 	PendingEvents        int64   `json:"pending_events"`
 	OldestPendingSeconds float64 `json:"oldest_pending_seconds"`
 	HeldEvents           int64   `json:"held_events"`

@@ -17,9 +17,9 @@ import (
 // Several calls may run at once, but never two of Split with rows of one key from one relay.
 type Splitter interface {
 	// Split locks the rows in order, waiting for other relays, inserts their copies in that order,
-	// and removes the rows without adding them to the history. A copy has a new id, no attempts
-	// and no hold, is not scheduled, and otherwise equals its row but for the topic. A row that is
-	// not as its Ref names it is passed over, because another relay or an operator has taken it.
+	// and removes the rows without adding them to the history. A copy has a new id, no attempts,
+	// no last error and no hold, is not scheduled, and otherwise equals its row but for the topic. A row
+	// that is not as its Ref names it is passed over, because another relay or an operator has taken it.
 	// No copy is visible without the [BranchGuards], which Split writes again if they are missing.
 	//
 	// It changes nothing and returns [ErrOtherBranches] unless the record is s.Branches. After any

@@ -64,6 +64,9 @@ type DatabaseStatus struct {
 	Destinations []DestinationStatus `json:"destinations,omitempty"`
 	NoRoute      []string            `json:"no_route,omitempty"`
 	Paused       []string            `json:"paused,omitempty"`
+	// BranchWaits are the reasons for which events wait after a change of branches. Copies without a
+	// route are listed here, and not in NoRoute.
+	BranchWaits []BranchWait `json:"branch_waits,omitempty"`
 	// Failing lists the destinations that work, but not for all events.
 	Failing []FailingDestination `json:"failing_destinations,omitempty"`
 	// SchemaTroubles are those of a [MultiSchema].
@@ -73,6 +76,8 @@ type DatabaseStatus struct {
 	// Delivered are the delivered events since New by topic and type; the first of
 	// them, where there are very many, the rest as [OtherTypes].
 	Delivered []TypeCount `json:"delivered,omitempty"`
+	// Dropped are the dropped events since New by topic and branch, bounded like Delivered.
+	Dropped []DropCount `json:"dropped,omitempty"`
 	// LastSettle is when a settle last committed, LastFetch when a fetch last
 	// returned; zero if none has.
 	LastSettle time.Time `json:"last_settle"`
@@ -103,6 +108,7 @@ type CaptureStatus struct {
 type DestinationStatus struct {
 	Broker   string        `json:"broker"`
 	Name     string        `json:"name"`
+	Branch   string        `json:"branch,omitempty"`
 	State    string        `json:"state"` // paused or probing
 	Since    time.Time     `json:"since"`
 	Retry    time.Duration `json:"retry_in"`
@@ -116,6 +122,7 @@ type DestinationStatus struct {
 type FailingDestination struct {
 	Broker string `json:"broker"`
 	Name   string `json:"name"`
+	Branch string `json:"branch,omitempty"`
 	// Events were sent in the last minute or two, and Failed of them have failed.
 	Events int `json:"events"`
 	Failed int `json:"failed"`
@@ -144,6 +151,9 @@ type Counts struct {
 	LanesMoved  int64 `json:"lanes_moved"`
 	LeaseLosses int64 `json:"lease_losses"`
 	HistoryLost int64 `json:"history_lost"`
+	// Dropped events are not among Delivered. Split counts the events that were replaced by copies.
+	Dropped int64 `json:"dropped,omitempty"`
+	Split   int64 `json:"split,omitempty"`
 }
 
 // Status asks each database's loop for its state, and the database itself for
@@ -193,7 +203,7 @@ func (p *pump) status(ctx context.Context) DatabaseStatus {
 	d.DiskBytes, d.DiskBudgetBytes = p.disk.bytes.Load(), p.db.DiskBudget
 	if reporter, ok := p.db.Store.(Reporter); ok {
 		if report, err := reporter.Report(p.withLimits(ctx)); err == nil {
-			d.Report, d.NoRoute = &report, slices.DeleteFunc(d.NoRoute, report.lacks)
+			d.Report, d.NoRoute = new(report.WithBranches()), slices.DeleteFunc(d.NoRoute, report.lacks)
 		} else if d.Error == "" {
 			d.Error = safeError(err)
 		}

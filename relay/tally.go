@@ -21,8 +21,10 @@ type kind struct{ topic, typ string }
 // TypeCount is how many events of a topic and type were delivered.
 type TypeCount struct {
 	Topic string `json:"topic"`
-	Type  string `json:"type"`
-	Count int64  `json:"count"`
+	// Branch is empty for a route without branches.
+	Branch string `json:"branch,omitempty"`
+	Type   string `json:"type"`
+	Count  int64  `json:"count"`
 }
 
 // talliedPairs is how many topics and types are counted apart.
@@ -74,7 +76,8 @@ func (t *tally) find(k kind) int {
 	}
 	k = kind{k.topic, strings.Clone(k.typ)} // or the tally would keep all of a type that was cut
 	t.at[k] = len(t.pairs)
-	t.pairs = append(t.pairs, TypeCount{Topic: k.topic, Type: k.typ})
+	topic, branch := CutBranch(k.topic)
+	t.pairs = append(t.pairs, TypeCount{Topic: topic, Branch: branch, Type: k.typ})
 	return t.at[k]
 }
 

@@ -59,6 +59,7 @@ type Outage struct {
 type Failing struct {
 	Broker   string `json:"broker"`
 	Name     string `json:"name,omitempty"`
+	Branch   string `json:"branch,omitempty"`
 	Events   int    `json:"events"`
 	Failed   int    `json:"failed"`
 	AtFault  int    `json:"at_fault,omitempty"`

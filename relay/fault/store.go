@@ -175,6 +175,22 @@ func (s *store) SetPaused(ctx context.Context, c relay.Control) error {
 	return err
 }
 
+func (s *store) Split(ctx context.Context, split relay.Split) ([]error, error) {
+	splitter, ok := s.inner.(relay.Splitter)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	return do(ctx, s.in, "Split", len(split.Rows), func(ctx context.Context) ([]error, error) { return splitter.Split(ctx, split) })
+}
+
+func (s *store) SetBranches(ctx context.Context, topic string, branches []string) ([]string, error) {
+	splitter, ok := s.inner.(relay.Splitter)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	return do(ctx, s.in, "SetBranches", 0, func(ctx context.Context) ([]string, error) { return splitter.SetBranches(ctx, topic, branches) })
+}
+
 func (s *store) Report(ctx context.Context) (relay.Report, error) {
 	r, ok := s.inner.(relay.Reporter)
 	if !ok {

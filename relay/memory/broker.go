@@ -59,8 +59,11 @@ type Broker struct {
 
 	mu     sync.Mutex
 	closed bool
-	flying map[relay.Key]int // keys in a call that is under way
+	flying map[branchKey]int // keys in a call that is under way
 }
+
+// branchKey is a key within one branch, which has an order of its own.
+type branchKey struct{ Topic, Branch, Key string }
 
 var (
 	_ relay.Broker        = (*Broker)(nil)
@@ -81,7 +84,7 @@ func (s *Server) Connect() *Broker {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.clients++
-	return &Broker{Server: s, client: s.clients, flying: map[relay.Key]int{}}
+	return &Broker{Server: s, client: s.clients, flying: map[branchKey]int{}}
 }
 
 // Configure changes the configuration; calls that are under way keep theirs.
@@ -229,8 +232,8 @@ func (s *Server) Repeated() int {
 
 // Violations returns what relays did against the rules of a Publish call:
 //
-//   - a key in two calls of one client at once: its order would be the
-//     network's;
+//   - a key of one branch in two calls of one client at once: its order would
+//     be the network's;
 //   - an event twice in one call;
 //   - a call without events;
 //   - a call that mixes destinations of a broker that does not mix;
@@ -254,7 +257,7 @@ func (b *Broker) enter(cfg ServerConfig, events []relay.Event) {
 		note("a call without events")
 	}
 	seen := map[string]bool{}
-	keys := map[relay.Key]bool{}
+	keys := map[branchKey]bool{}
 	destinations := map[string]bool{}
 	for _, e := range events {
 		if e.Identity == "" || e.DedupID == "" {
@@ -265,7 +268,7 @@ func (b *Broker) enter(cfg ServerConfig, events []relay.Event) {
 		}
 		seen[e.Identity] = true
 		if e.Key != "" {
-			keys[relay.Key{Topic: e.Topic, Key: e.Key}] = true
+			keys[branchKey{e.Topic, e.Branch, e.Key}] = true
 		}
 		if cfg.Destination != nil {
 			destinations[cfg.Destination(e)] = true
@@ -290,9 +293,9 @@ func (b *Broker) enter(cfg ServerConfig, events []relay.Event) {
 func (b *Broker) leave(events []relay.Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	keys := map[relay.Key]bool{}
+	keys := map[branchKey]bool{}
 	for _, e := range events {
-		keys[relay.Key{Topic: e.Topic, Key: e.Key}] = true
+		keys[branchKey{e.Topic, e.Branch, e.Key}] = true
 	}
 	for k := range keys {
 		if b.flying[k]--; b.flying[k] <= 0 {

@@ -50,10 +50,7 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 // SetPaused implements [relay.Pauser].
 func (s *Store) SetPaused(ctx context.Context, c relay.Control) error {
 	_, err := call(ctx, s, "SetPaused", func() (none, error) {
-		if !slices.ContainsFunc(s.tables.controls, func(o relay.Control) bool { return o.Kind == c.Kind && o.Name == c.Name }) {
-			c.Since = time.Now()
-			s.tables.controls = append(slices.Clip(s.tables.controls), c)
-		}
+		s.tables.addControls(c)
 		return none{}, nil
 	})
 	return err

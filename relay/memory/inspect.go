@@ -57,21 +57,23 @@ func (d *Database) Members() []relay.Member {
 // Pause writes a row of the control table, as an operator's command does. A
 // second one of the same kind and name takes its place.
 func (d *Database) Pause(c relay.Control) {
-	d.Resume(c.Kind, c.Name)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	c.Since = time.Now()
-	d.tables.controls = append(d.tables.controls, c)
+	d.tables.setPause(c.Kind, c.Name, c)
 }
 
 // Resume removes a row of the control table.
 func (d *Database) Resume(kind, name string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	// A fetch may have handed out the slice, so it is not changed in place.
-	d.tables.controls = slices.DeleteFunc(slices.Clone(d.tables.controls), func(c relay.Control) bool {
-		return c.Kind == kind && c.Name == name
-	})
+	d.tables.setPause(kind, name)
+}
+
+// Controls returns the rows of the control table.
+func (d *Database) Controls() []relay.Control {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Clone(d.tables.controls)
 }
 
 // Backup is the content of a database at one moment.

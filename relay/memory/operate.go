@@ -398,11 +398,10 @@ func withoutProbeRequest(controls []relay.Control, target operate.Target) []rela
 func (w writer) replacePause(ctx context.Context, method string, target operate.Target, by operate.Actor, pause ...relay.Control) (bool, error) {
 	return call(ctx, w.s, method, func() (bool, error) {
 		t := &w.s.tables
-		next := append(filter(t.controls, func(c relay.Control) bool { return c.Kind != target.Kind || c.Name != target.Name }), pause...)
-		if len(next) == len(t.controls) {
+		if t.isPaused(target.Kind, target.Name) == (len(pause) > 0) {
 			return false, nil
 		}
-		t.controls = next
+		t.setPause(target.Kind, target.Name, pause...)
 		t.journal.record(by, strings.ToLower(method), 0, target.String())
 		return true, nil
 	})

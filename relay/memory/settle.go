@@ -10,13 +10,19 @@ import (
 
 // settle is one transaction. A row is touched only if it is as named in full.
 func (t *tables) settle(b relay.Settlement, now time.Time) (out relay.Settled) {
+	dropped := make(map[relay.RowID]bool, len(b.Dropped))
+	for _, ref := range b.Dropped {
+		dropped[ref.ID] = true
+	}
 	for _, ref := range b.Delivered {
 		r := t.find(ref)
 		if r == nil {
 			out.Missed++
 			continue
 		}
-		t.remove(r)
+		if t.remove(r); dropped[ref.ID] {
+			r.LastError = relay.DroppedNote
+		}
 		t.delivered = append(t.delivered, Delivered{r.Row, now})
 	}
 	for _, m := range b.Marks {

@@ -21,6 +21,9 @@ type Config struct {
 	// Resolve answers the query of a route for the pending rows of the asked ids: it
 	// calls answer for each row of the result. Default: each row's own payload.
 	Resolve func(ctx context.Context, query string, rows []relay.Row, answer func(relay.RowID, []byte) error) error
+	// CheckCopy is a constraint on the copies of a split: an error refuses the copy. It is called
+	// with the database locked. Default: none.
+	CheckCopy func(relay.Row) error
 	// Sessions lets relays attend (relay.Attender). A relay's session ends when its Store is closed.
 	Sessions bool
 	// Hook, if set, is called in each method of a Store, once before its effect

@@ -1,0 +1,142 @@
+package memory
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+var _ relay.Splitter = (*Store)(nil)
+
+// topicBytes bounds the topic of a copy, as in the other stores.
+const topicBytes = 255
+
+// Split implements [relay.Splitter].
+func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
+	return call(ctx, s, "Split", func() (refused []error, _ error) {
+		t := &s.tables
+		if !slices.Equal(t.branches(split.Topic), split.Branches) {
+			return nil, fmt.Errorf("topic %q: %w", split.Topic, relay.ErrOtherBranches)
+		}
+		defer s.logAbove(t.sequence)
+		t.addControls(relay.BranchGuards(split.Topic, split.Branches)...)
+		stopped := map[string]bool{}
+		for i, row := range split.Rows {
+			err := relay.ErrBehindRefused
+			if !stopped[row.Key] {
+				err = s.replace(row)
+			}
+			if err == nil {
+				continue
+			}
+			if refused == nil {
+				refused = make([]error, len(split.Rows))
+			}
+			refused[i], stopped[row.Key] = err, row.Key != ""
+		}
+		return refused, nil
+	})
+}
+
+// replace puts all copies of a row in its place, or none.
+func (d *Database) replace(row relay.SplitRow) error {
+	r := d.tables.find(row.Ref)
+	if r == nil {
+		return nil
+	}
+	copies := make([]*record, len(row.Branches))
+	for i, branch := range row.Branches {
+		c := &record{Row: r.copy()}
+		c.Topic, c.Attempts, c.LastError = relay.CopyTopic(r.Topic, branch), 0, ""
+		if c.scheduled() {
+			c.Queued = c.Available
+		}
+		if len(c.Topic) > topicBytes {
+			return fmt.Errorf("a topic has at most %d bytes", topicBytes)
+		}
+		if d.cfg.CheckCopy != nil {
+			if err := d.cfg.CheckCopy(c.Row); err != nil {
+				return err
+			}
+		}
+		copies[i] = c
+	}
+	d.tables.remove(r)
+	for _, c := range copies {
+		c.ID = d.tables.draw()
+		d.tables.add(c)
+	}
+	return nil
+}
+
+// SetBranches implements [relay.Splitter].
+func (s *Store) SetBranches(ctx context.Context, topic string, branches []string) ([]string, error) {
+	return call(ctx, s, "SetBranches", func() ([]string, error) {
+		t := &s.tables
+		recorded := t.branches(topic)
+		if len(branches) == 0 || slices.ContainsFunc(branches, func(name string) bool { return !slices.Contains(recorded, name) }) {
+			if waiting := t.copiesOutside(topic, branches); len(waiting) > 0 {
+				return waiting, nil
+			}
+		}
+		t.controls = filter(t.controls, func(c relay.Control) bool { return !c.IsGuard() || c.Name != topic })
+		if len(branches) > 0 {
+			t.addControls(append(relay.BranchGuards(topic, branches), relay.BranchRecord(topic, branches))...)
+		}
+		return nil, nil
+	})
+}
+
+// branches returns the recorded branches of a topic.
+func (t *tables) branches(topic string) []string {
+	if at := t.control(relay.ControlBranches, topic); at >= 0 {
+		return strings.Split(t.controls[at].Reason, ",")
+	}
+	return nil
+}
+
+// copiesOutside returns the names, other than branches, under which a topic has copies in the outbox.
+func (t *tables) copiesOutside(topic string, branches []string) (names []string) {
+	for _, r := range t.rows {
+		if of, branch := relay.CutBranch(r.Topic); of == topic && branch != "" && !slices.Contains(branches, branch) {
+			names = append(names, branch)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// control returns the index of a row of the control table, or -1.
+func (t *tables) control(kind, name string) int {
+	return slices.IndexFunc(t.controls, func(c relay.Control) bool { return c.Name == name && c.Kind == kind })
+}
+
+// addControls writes those of the controls whose kind and name the table lacks.
+func (t *tables) addControls(controls ...relay.Control) {
+	for _, c := range controls {
+		if t.control(c.Kind, c.Name) < 0 {
+			c.Since = time.Now()
+			t.controls = append(t.controls, c)
+		}
+	}
+}
+
+// isPaused reports whether the control table has a pause that is no guard.
+func (t *tables) isPaused(kind, name string) bool {
+	at := t.control(kind, name)
+	return at >= 0 && !t.controls[at].IsGuard()
+}
+
+// setPause replaces a row of the control table by a pause or by none. In the second case, a topic
+// with branches gets its guard back.
+func (t *tables) setPause(kind, name string, pause ...relay.Control) {
+	t.controls = filter(t.controls, func(c relay.Control) bool { return c.Kind != kind || c.Name != name })
+	t.addControls(pause...)
+	if branches := t.branches(name); branches != nil {
+		t.addControls(relay.BranchGuards(name, branches)...)
+	}
+}
