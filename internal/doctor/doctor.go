@@ -29,6 +29,8 @@ type Database struct {
 	InUse bool
 	// Adopted is the outbox where that is a team's own table, else nil.
 	Adopted *Adopted
+	// Branched says that a route with branches takes events of the outbox.
+	Branched bool
 	// DiskBudget is in bytes; 0 is none.
 	DiskBudget int64
 	// MaxAge is the age from which a pending event or an open transaction is a finding.
@@ -112,6 +114,9 @@ type Check struct {
 	// OfTables omits the check if the store did not open, because it would repeat why.
 	OfTables bool
 }
+
+// BranchesCheck names the check for what would refuse the copies of an event. A relay makes it too.
+const BranchesCheck = "branches"
 
 // CheckTime bounds one check: a locked table must not hide who has locked it.
 const CheckTime = 30 * time.Second

@@ -21,6 +21,8 @@ type Server struct {
 	DB      *sql.DB
 	Dialect outbox.Dialect
 	Names   outbox.Names
+	// Schemas is the pattern of the tenants' schemas if Names has their hub, and otherwise empty.
+	Schemas string
 	// Tail is nil unless the log is to be tailed.
 	Tail *Tail
 	// History says that delivered events are to be kept, Doorbell that an idle relay is
@@ -51,6 +53,9 @@ func (s Server) Checks(d doctor.Database) ([]doctor.Check, error) {
 	own, err := sqldialect.Pick(serverChecks, s.Dialect)
 	if c, ok := tailChecks[s.Dialect]; ok && s.Tail != nil {
 		own = append(slices.Clip(own), c)
+	}
+	if d.Branched {
+		own = append(slices.Clip(own), check{name: doctor.BranchesCheck, run: (*exam).uniqueIndexes, ofTables: true})
 	}
 	checks := make([]doctor.Check, len(own))
 	for i, c := range own {

@@ -180,7 +180,7 @@ func (c *sqlConn) Schemas(ctx context.Context) ([]string, error) {
 func (c *sqlConn) Checker() doctor.Checker {
 	d, server := c.cfg, sqldoctor.Server{DB: c.db, Dialect: c.driver.dialect, Names: c.names}
 	if d.IsPattern() { // the store answers for the other schemas
-		server.Names.Schema = d.Hub
+		server.Names.Schema, server.Schemas = d.Hub, d.Schema
 	}
 	if d.Columns == nil {
 		server.History, server.Doorbell = d.Retention > 0, d.Doorbell != "off" && d.Claim != relay.ClaimCompeting
