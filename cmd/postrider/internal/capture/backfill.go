@@ -155,12 +155,17 @@ func (b *Backfill) knownEvents(ctx context.Context) (map[TableName]map[string]kn
 	for _, table := range b.names {
 		known[table] = map[string]knownEvent{}
 	}
+	copies := branchCopies{}
 	for _, token := range eventTables {
-		query := d.expand("SELECT " + d.sql.Header.Of(SourceHeader) + ", " + d.surveyor().text("event_id") + " FROM {{" + token + "}}")
+		query := d.expand("SELECT " + d.sql.Header.Of(SourceHeader) + ", topic, " + d.surveyor().text("event_id") + " FROM {{" + token + "}}")
 		err := sqldialect.Each(ctx, d.db, query, nil, func(scan sqldialect.Scan) error {
-			var source, id string
-			err := scan(&source, &id)
-			if events := known[b.selection.sourceTable(source)]; events != nil {
+			var source, topic, id string
+			err := scan(&source, &topic, &id)
+			table := b.selection.sourceTable(source)
+			events := known[table]
+			if _, branch := relay.CutBranch(topic); events != nil && branch != "" {
+				copies.add(table, id, branch, token == "dead")
+			} else if events != nil {
 				events[id] = knownEvent{count: events[id].count + 1, dead: token == "dead"}
 			}
 			return err
@@ -169,6 +174,7 @@ func (b *Backfill) knownEvents(ctx context.Context) (map[TableName]map[string]kn
 			return nil, err
 		}
 	}
+	copies.addTo(known)
 	return known, nil
 }
 

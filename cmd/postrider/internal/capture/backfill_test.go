@@ -353,3 +353,22 @@ func TestBackfill_RefusesATableWhoseRowsAPolicyHides(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestBackfill_TheCopiesOfAnEventAnswerForOneRow(t *testing.T) {
+	tier.Full(t)
+	onEach(t, func(t *testing.T, d capturetest.Database) {
+		d.Exec("CREATE TABLE events (n serial PRIMARY KEY, id char(36), t text, k text, p text)")
+		rollOut(t, d, events())
+		insertRows(d, "a", 1, 1)
+		for _, branch := range []string{"a", "b"} {
+			d.Exec("INSERT INTO postrider (topic, event_id, headers) SELECT '" + relay.CopyTopic("t", branch) + "', event_id, headers FROM postrider WHERE topic = 't'")
+		}
+		d.Exec("DELETE FROM postrider WHERE topic = 't'")
+		dropTriggers(t, d)
+		insertRows(d, "a", 1, 1)
+		rollOut(t, d, events())
+		if filled := backfill(t, d, events(), nil); filled[0].Missed != 1 {
+			t.Errorf("got %+v, want one missed row", filled)
+		}
+	})
+}

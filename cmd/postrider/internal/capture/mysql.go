@@ -34,7 +34,7 @@ SELECT COUNT(*) > 0 FROM (
     UNION ALL SELECT grantee, privilege_type FROM information_schema.schema_privileges WHERE ? LIKE table_schema
     UNION ALL SELECT grantee, privilege_type FROM information_schema.table_privileges WHERE CONCAT(table_schema, '.', table_name) = ?
 ) p WHERE privilege_type = 'TRIGGER' AND CAST(REPLACE(grantee, '''', '') AS BINARY) = CAST(CURRENT_USER() AS BINARY)`,
-	newest: "SELECT event_id, topic, `key`, payload, headers, TIMESTAMPDIFF(SECOND, '1970-01-01', created_at) " +
+	newest: "SELECT event_id, topic, `key`, coalesce(type, ''), payload, headers, TIMESTAMPDIFF(SECOND, '1970-01-01', created_at) " +
 		`FROM {{outbox}} WHERE JSON_CONTAINS_PATH(headers, 'one', '$."` + SourceHeader + `"') AND (` + mysqlUnmapped + `) IS NOT TRUE ORDER BY id DESC LIMIT ?`,
 	unmapped: `
 SELECT JSON_UNQUOTE(JSON_EXTRACT(headers, '$."` + SourceHeader + `"')), JSON_UNQUOTE(JSON_EXTRACT(headers, '$."` + unmappedHeader + `"')), COUNT(*)

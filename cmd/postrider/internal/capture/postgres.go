@@ -40,7 +40,7 @@ SELECT n.nspname, c.relname, t.tgname, p.prosrc,
 FROM pg_trigger t JOIN pg_proc p ON p.oid = t.tgfoid JOIN pg_class c ON c.oid = t.tgrelid JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE t.tgname ~ '^postrider_capture_' AND t.tgparentid = 0 ORDER BY 1, 2`,
 	newest: `
-SELECT event_id::text, topic, key, payload, headers::text, extract(epoch FROM created_at)::bigint
+SELECT event_id::text, topic, key, coalesce(type, ''), payload, headers::text, extract(epoch FROM created_at)::bigint
 FROM {{outbox}} WHERE headers ->> '` + SourceHeader + `' IS NOT NULL AND headers ->> '` + unmappedHeader + `' IS NULL ORDER BY id DESC LIMIT $1`,
 	unmapped: `
 SELECT headers ->> '` + SourceHeader + `', headers ->> '` + unmappedHeader + `', count(*)

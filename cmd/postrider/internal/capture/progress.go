@@ -55,12 +55,13 @@ func (d *Database) eachEvent(ctx context.Context, token string, limit int, more 
 		var e relay.Event
 		var headers []byte
 		var created int64
-		if err := scan(&e.Identity, &e.Topic, &e.Key, &e.Payload, &headers, &created); err != nil {
+		if err := scan(&e.Identity, &e.Topic, &e.Key, &e.Type, &e.Payload, &headers, &created); err != nil {
 			return err
 		}
 		if err := json.Unmarshal(headers, &e.Headers); err != nil {
 			return fmt.Errorf("headers of event %s: %w", e.Identity, err)
 		}
+		e.Topic, e.Branch = relay.CutBranch(e.Topic)
 		if e.Created = time.Unix(created, 0); !more(&e) {
 			return errEnough
 		}
