@@ -59,18 +59,19 @@ type Withdrawal struct {
 	// Prefix limits the events to those whose value begins with it. It has no wildcard of LIKE.
 	Prefix string
 	// Choose gets a value for each such event, "" for a missing header, and returns the indexes of
-	// the events to move. Its error ends the transaction.
+	// the events to move. Its error ends the transaction. It may be called again for the events that are left.
 	Choose func(ctx context.Context, values []string) ([]int, error)
 }
 
 // WithdrawnCause is the cause of the dead letters that a [Withdrawal] makes.
 const WithdrawnCause = "set aside by a rewind until its message is read again; retry it only if it is still here when the rewind has finished"
 
-// Copies selects the dead letters of the class "withdrawn" that have one of the ids, and one of the
-// values in a header.
+// Copies selects the dead letters of the class "withdrawn" that have one of the ids, one of the
+// topics as they are stored, and one of the values in a header.
 type Copies struct {
 	Header string
 	IDs    []outbox.ID
+	Topics []string
 	Values []string
 }
 

@@ -105,6 +105,7 @@ func removeCopies(ctx context.Context, db *mongobase.DB, c dbapi.Copies) error {
 	}
 	_, err := db.Dead.DeleteMany(ctx, bson.M{
 		"event_id": bson.M{"$in": ids}, "cause_class": operate.WithdrawnClass, "headers." + c.Header: bson.M{"$in": c.Values},
+		"topic": bson.M{"$in": c.Topics},
 	})
 	return err
 }

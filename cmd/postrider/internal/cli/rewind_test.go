@@ -127,7 +127,7 @@ func TestRewind_ACopyGoesOnlyWithItsOwnMessage(t *testing.T) {
 			}
 			return all, nil
 		}}}, "dead 1101\n")
-		first := dbapi.Copies{Header: "the-place", IDs: []outbox.ID{id}, Values: []string{"0"}}
+		first := dbapi.Copies{Header: "the-place", IDs: []outbox.ID{id}, Topics: []string{"received"}, Values: []string{"0"}}
 		store(dbapi.Batch{Replaces: first, DryRun: true}, "dead 1101\n")
 		store(dbapi.Batch{Replaces: first}, "dead 1100\n")
 	})

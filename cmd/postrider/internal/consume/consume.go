@@ -36,7 +36,9 @@ type Config struct {
 	Decoder Decoder
 	// Block leaves a message that cannot be delivered in the outbox, where it holds its key.
 	Block bool
-	// MaxBacklog is the number of undelivered events at which reading stops.
+	// Takers are the present and former names of the branches that take new events, separated by spaces.
+	Takers string
+	// MaxBacklog is the number of undelivered events at which reading stops. Each copy counts.
 	MaxBacklog int
 	// MaxPayload is the size of the largest payload that the relay can load.
 	MaxPayload int

@@ -127,12 +127,13 @@ func (r *rewinder) rewind(ctx context.Context, p sourcelog.Partition, since time
 	}
 	// Reading the log for most rows now keeps the transaction short.
 	w := &withdrawal{log: r.log, partition: p, from: to, to: r.positions[p.Name], lowest: r.positions[p.Name], read: map[int64]bool{}, present: map[mark]bool{}}
+	w.forget()
 	if _, err := w.choose(ctx, r.waiting); err != nil {
 		return result, err
 	}
 	result.Moved, err = r.moveBack(ctx, w)
 	if result.Moved {
-		result.Withdrawn, result.Kept = w.chosen, w.kept
+		result.Withdrawn, result.Kept = len(w.chosen), len(w.kept)
 	}
 	return result, err
 }
@@ -151,6 +152,7 @@ func (r *rewinder) moveBack(ctx context.Context, w *withdrawal) (bool, error) {
 			return false, nil
 		}
 		w.to = max(p[name], p[name+sourcelog.Rewound])
+		w.forget()
 		_, err = r.Table.Store(ctx, dbapi.Batch{
 			Consumer: r.owner(), Moves: movesBack(p, name, w.from, w.lowest),
 			Withdraw: &dbapi.Withdrawal{Header: headerKeyRule, Prefix: markPrefix(name), Choose: w.choose},

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/relay"
 )
 
 // withdrawal chooses the waiting rows that a rewind of one partition will store again.
@@ -19,9 +21,12 @@ type withdrawal struct {
 	read    map[int64]bool // the offsets that were looked up
 	present map[mark]bool  // what the log has there
 	lowest  int64          // no chosen row has a lower offset
-	// The counts of the last choice. A kept row is in the range, and not in the log.
-	chosen, kept int
+	// The messages of the rows in the range, each once however many copies it has. A kept one is not in the log.
+	chosen, kept map[mark]bool
 }
+
+// forget drops the result of earlier choices.
+func (w *withdrawal) forget() { w.chosen, w.kept = map[mark]bool{}, map[mark]bool{} }
 
 // choose implements [dbapi.Withdrawal.Choose].
 func (w *withdrawal) choose(ctx context.Context, values []string) (chosen []int, _ error) {
@@ -39,10 +44,11 @@ func (w *withdrawal) choose(ctx context.Context, values []string) (chosen []int,
 	}
 	for i := range values {
 		if m, ok := marks[i]; ok && w.present[m] {
-			chosen, w.lowest = append(chosen, i), min(w.lowest, m.offset)
+			chosen, w.lowest, w.chosen[m] = append(chosen, i), min(w.lowest, m.offset), true
+		} else if ok {
+			w.kept[m] = true
 		}
 	}
-	w.chosen, w.kept = len(chosen), len(marks)-len(chosen)
 	return chosen, nil
 }
 
@@ -63,13 +69,17 @@ func (w *withdrawal) lookUp(ctx context.Context, offsets []int64) error {
 	return nil
 }
 
-// copiesOf names the dead letters that a rewind may have made of the messages' earlier rows.
-func copiesOf(p sourcelog.Positions, messages []*message) dbapi.Copies {
-	c := dbapi.Copies{Header: headerKeyRule}
+// copiesOf names the dead letters that a rewind may have made of the messages' earlier rows. A
+// branch that takes no new events will not get the messages again, so it keeps its dead letters.
+func (c *Config) copiesOf(p sourcelog.Positions, messages []*message) dbapi.Copies {
+	named := dbapi.Copies{Header: headerKeyRule, Topics: []string{Topic}}
+	for branch := range strings.FieldsSeq(c.Takers) {
+		named.Topics = append(named.Topics, relay.CopyTopic(Topic, branch))
+	}
 	for _, m := range messages {
 		if isRewound(p, m.place) && m.place.Offset >= firstAtRisk(p, m.place.Partition) {
-			c.IDs, c.Values = append(c.IDs, eventID(m.event.id)), append(c.Values, markOf(m))
+			named.IDs, named.Values = append(named.IDs, eventID(m.event.id)), append(named.Values, markOf(m))
 		}
 	}
-	return c
+	return named
 }

@@ -102,7 +102,7 @@ func (w *writer) transact(ctx context.Context, batch []*message, rejections int)
 		return err
 	}
 	began, maxStored := time.Now(), dbapi.SmallPayload
-	b, events := dbapi.Batch{Consumer: w.owner(), Moves: moves, Replaces: copiesOf(w.positions, batch)}, make([]consumer.Event, len(batch))
+	b, events := dbapi.Batch{Consumer: w.owner(), Moves: moves, Replaces: w.copiesOf(w.positions, batch)}, make([]consumer.Event, len(batch))
 	for i, m := range batch {
 		if events[i] = m.event.Event; max(len(m.Payload), len(m.event.Payload)) > maxStored {
 			if maxStored, err = w.Table.MaxPayload(ctx); err != nil {

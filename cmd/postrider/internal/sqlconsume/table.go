@@ -63,7 +63,11 @@ func (t *Table) Store(ctx context.Context, b dbapi.Batch) ([]int, error) {
 	if t.dialect.SingleWriter {
 		defer yieldLock(ctx, time.Now())
 	}
-	tx, err := t.db.BeginTx(ctx, nil)
+	var options sql.TxOptions
+	if b.Withdraw != nil { // it must see the copies that a relay commits meanwhile
+		options.Isolation = t.dialect.WriteIsolation
+	}
+	tx, err := t.db.BeginTx(ctx, &options)
 	if err != nil {
 		return nil, err
 	}

@@ -18,11 +18,21 @@ const withdrawnRows = 500
 const copyWithdrawn = "INTO {{dead}} (" + copiedColumns + ", cause_class, cause) SELECT " + copiedColumns +
 	", '" + operate.WithdrawnClass + "', $1::text FROM {{outbox}} WHERE "
 
-// withdraw scans the outbox, which max_backlog keeps small.
+// withdraw looks twice if a chosen row has gone in the meantime, because a relay may have replaced
+// it by copies for its branches. Those are never replaced.
 func (t *Table) withdraw(ctx context.Context, tx *sql.Tx, w *dbapi.Withdrawal) error {
 	if w == nil {
 		return nil
 	}
+	gone, err := t.withdrawListed(ctx, tx, w)
+	if gone > 0 && err == nil {
+		_, err = t.withdrawListed(ctx, tx, w)
+	}
+	return err
+}
+
+// withdrawListed scans the outbox, which max_backlog keeps small. It counts the chosen rows that it no longer found.
+func (t *Table) withdrawListed(ctx context.Context, tx *sql.Tx, w *dbapi.Withdrawal) (gone int64, _ error) {
 	var ids []int64
 	var values []string
 	header := t.dialect.Header.Of(w.Header)
@@ -35,11 +45,11 @@ func (t *Table) withdraw(ctx context.Context, tx *sql.Tx, w *dbapi.Withdrawal) e
 		return err
 	})
 	if err != nil {
-		return err
+		return 0, err
 	}
 	chosen, err := w.Choose(ctx, values)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	numbers := make([]int64, len(chosen))
 	for n, i := range chosen {
@@ -50,13 +60,19 @@ func (t *Table) withdraw(ctx context.Context, tx *sql.Tx, w *dbapi.Withdrawal) e
 		// A restore of the outbox can bring back a row that is a dead letter already.
 		keep := t.dialect.InsertIgnore.Of(copyWithdrawn + among(some) + " ORDER BY id" + t.dialect.ForUpdate)
 		if _, err := tx.ExecContext(ctx, t.render(keep), dbapi.WithdrawnCause); err != nil {
-			return err
+			return 0, err
 		}
-		if _, err := tx.ExecContext(ctx, t.render("DELETE FROM {{outbox}} WHERE ")+among(some)); err != nil {
-			return err
+		result, err := tx.ExecContext(ctx, t.render("DELETE FROM {{outbox}} WHERE ")+among(some))
+		if err != nil {
+			return 0, err
 		}
+		deleted, err := result.RowsAffected()
+		if err != nil {
+			return 0, err
+		}
+		gone += int64(len(some)) - deleted
 	}
-	return nil
+	return gone, nil
 }
 
 // removeCopies scans the dead letters in a query of its own, because MySQL would lock every row
@@ -71,11 +87,11 @@ func (t *Table) removeCopies(ctx context.Context, tx *sql.Tx, c dbapi.Copies) er
 	}
 	var numbers []int64
 	from := t.render(" FROM {{dead}} WHERE cause_class = '"+operate.WithdrawnClass+"'") + " AND event_id IN (" + strings.Join(list, ", ") + ")"
-	err := sqldialect.Each(ctx, tx, "SELECT id, "+t.dialect.Header.Of(c.Header)+from, nil, func(scan sqldialect.Scan) error {
+	err := sqldialect.Each(ctx, tx, "SELECT id, topic, "+t.dialect.Header.Of(c.Header)+from, nil, func(scan sqldialect.Scan) error {
 		var number int64
-		var value string
-		err := scan(&number, &value)
-		if slices.Contains(c.Values, value) {
+		var topic, value string
+		err := scan(&number, &topic, &value)
+		if slices.Contains(c.Values, value) && slices.Contains(c.Topics, topic) {
 			numbers = append(numbers, number)
 		}
 		return err
