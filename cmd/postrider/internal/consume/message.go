@@ -81,15 +81,15 @@ type event struct {
 func (dec Decoder) decode(d consumer.Delivery) event {
 	e, problem := dec.normalize(d)
 	if problem != nil {
-		e.Event = refuse(d, e.Key, problem.Error())
+		e.Event = refuse(d, e.Key, e.Type, problem.Error())
 	} else if dec.ID != "" {
 		e.evidence = nil
 	}
 	return e
 }
 
-// normalize converts a message to binary mode, and checks that a row can hold it. The keys and
-// the ids are set after an error too.
+// normalize converts a message to binary mode, and checks that a row can hold it. The keys, the
+// ids and the type are set after an error too.
 func (dec Decoder) normalize(d consumer.Delivery) (e event, _ error) {
 	d.Topic = cmp.Or(d.Topic, Topic)
 	if d.Position == "" && dec.randomID == "" {
@@ -116,7 +116,7 @@ func (dec Decoder) normalize(d consumer.Delivery) (e event, _ error) {
 	if r.Identity == "" {
 		r.Identity = cmp.Or(d.Headers[headerID], dec.positionID(d))
 	}
-	if e.id, e.Key = r.Identity, storableKey(key); err != nil {
+	if e.id, e.Key, e.Type = r.Identity, storableKey(key), r.Type; err != nil {
 		return e, err
 	}
 	r.Topic, r.Source = d.Topic, cmp.Or(r.Source, unknownSource)

@@ -133,7 +133,7 @@ func FuzzARetriedMessageIsDecodedAsOnArrival(f *testing.F) {
 		d, dec := plain(payload, "0/1", "note", value), Decoder{Type: "json:a.b"}
 		d.Key, d.Time = key, time.Unix(17, 5000)
 		want, wantErr := dec.normalize(d)
-		row := refuse(d, "", "cause")
+		row := refuse(d, "", "", "cause")
 		got, err := dec.reconsider(relay.Event{Headers: row.Headers, Payload: row.Payload})
 		if wantErr == nil && row.Headers[headerOrigin] != "" && (err != nil || !maps.Equal(got.Headers, want.Headers) || !bytes.Equal(got.Payload, want.Payload)) {
 			t.Errorf("%+v, %v, want %+v", got, err, want)
@@ -177,5 +177,14 @@ func TestPublishHoldsTheKeyOfARow(t *testing.T) {
 	got := destination{Broker: failingSubject{}, keyIsSubject: true}.Publish(t.Context(), rows)
 	if !relay.IsRejected(got[0]) || got[1] != nil || !errors.Is(got[2], relay.ErrHeld) || !relay.IsPermanent(got[3]) || !errors.Is(got[4], relay.ErrHeld) || got[5] != nil {
 		t.Errorf("results: %v", got)
+	}
+}
+
+func TestARefusedMessageKeepsItsTypeForTheBranches(t *testing.T) {
+	for eventType, want := range map[string]string{"order.paid": "order.paid", "a\x00b": "", "é": ""} {
+		e := Decoder{ID: "json:missing", Type: "header:kind"}.decode(plain("{}", "0/1", "kind", eventType))
+		if e.Headers[headerRefused] == "" || e.Type != want {
+			t.Errorf("%q: got %+v, want a refused message of the type %q", eventType, e.Event, want)
+		}
 	}
 }

@@ -35,7 +35,11 @@ const causeSplit = "the payload has"
 
 // refuse returns a message in a form that every database can store without losing a byte.
 // Its ID depends on the whole content, so that only a redelivery counts as a duplicate.
-func refuse(d consumer.Delivery, key, cause string) consumer.Event {
+// It keeps a type that any database can store, because branches select by it.
+func refuse(d consumer.Delivery, key, eventType, cause string) consumer.Event {
+	if len(eventType) > maxName || strings.ContainsFunc(eventType, func(r rune) bool { return r < ' ' || r > '~' }) {
+		eventType = ""
+	}
 	headers := map[string]string{}
 	for name, value := range d.Headers {
 		headers[wire.EncodeValue(name)] = wire.EncodeValue(value)
@@ -53,7 +57,7 @@ func refuse(d consumer.Delivery, key, cause string) consumer.Event {
 		cause += "; the first line of the payload holds the headers"
 	}
 	headers[headerRefused] = cause
-	return consumer.Event{ID: id, Key: key, ContentType: "application/octet-stream", Headers: headers, Payload: d.Payload}
+	return consumer.Event{ID: id, Key: key, Type: eventType, ContentType: "application/octet-stream", Headers: headers, Payload: d.Payload}
 }
 
 // stamp adds to the form of [refuse] what a retry needs to give the message the id that it had on arrival.

@@ -39,10 +39,10 @@ func (c *Config) rows(m *message, rejections, maxStored int) []dbapi.Row {
 		e.Key = eventID(e.Key).String()
 	}
 	if rejections > 0 {
-		e = refuse(m.Delivery, e.Key, "the database refused a value of the event (the log has its error)")
+		e = refuse(m.Delivery, e.Key, e.Type, "the database refused a value of the event (the log has its error)")
 	}
 	if len(e.Payload) > maxStored {
-		e = refuse(m.Delivery, e.Key, fmt.Sprintf("%s %d bytes, and the database accepts %d", causeSplit, len(e.Payload), maxStored))
+		e = refuse(m.Delivery, e.Key, e.Type, fmt.Sprintf("%s %d bytes, and the database accepts %d", causeSplit, len(e.Payload), maxStored))
 	}
 	if e.Headers[headerRefused] != "" {
 		e.Headers = maps.Clone(e.Headers)
