@@ -39,8 +39,8 @@ type Config struct {
 	// RecordOnly records each event's id in the inbox and calls no function. A trigger on the
 	// inbox table can react to it.
 	RecordOnly bool
-	// Consumer is the name under which the inbox records events. Two brokers that send the
-	// same events to one database need different names, or each skips what the other has
+	// Consumer is the name under which the inbox records events. Two brokers or branches that send
+	// the same events to one database need different names, or each skips what the other has
 	// applied. Default "postrider".
 	Consumer string
 	// Schema is the schema of the inbox table and the function. Default "public" in

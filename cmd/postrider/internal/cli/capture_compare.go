@@ -55,7 +55,7 @@ func (c *captureCompareCommand) run(ctx context.Context) error {
 		return err
 	}
 	brokers := slices.DeleteFunc(slices.Clone(cfg.Brokers), func(b config.Broker) bool {
-		return len(b.Debezium) == 0 || !slices.ContainsFunc(cfg.Routes, func(r config.Route) bool { return r.Broker == b.Name && cmp.Or(r.Database, d.Name) == d.Name })
+		return len(b.Debezium) == 0 || !cfg.Feeds(d, b)
 	})
 	if len(d.Capture) == 0 || len(brokers) != 1 {
 		return wrongWithHint(`use the file that "postrider import debezium" wrote`, "database %q needs captured tables, and routes to one broker with the setting debezium", d.Name)
@@ -77,6 +77,11 @@ func (c *captureCompareCommand) run(ctx context.Context) error {
 	if err != nil {
 		return explain(d, err)
 	}
+	events = slices.DeleteFunc(events, func(e relay.Event) bool { // the copies of branches that lead elsewhere
+		return e.Branch != "" && !slices.ContainsFunc(cfg.TargetsOf(e.Topic, d), func(t config.Target) bool {
+			return t.Condition.Name == e.Branch && t.Broker == brokers[0].Name
+		})
+	})
 	if len(events) == 0 {
 		if err := c.awaitIdle(ctx, db, cmp.Or(c.reader, brokers[0].Debezium[0].Reader)); err != nil {
 			return err
@@ -157,12 +162,15 @@ func (c *captureCompareCommand) lookBack(ctx context.Context, db *captureConnect
 // applyRoutes gives the events the headers of their routes, all of which must lead to the broker.
 func applyRoutes(cfg *config.Config, d config.Database, broker string, events []relay.Event) error {
 	for i, e := range events {
-		r := slices.IndexFunc(cfg.Routes, func(r config.Route) bool { return r.Takes(e.Topic, d) })
-		if r < 0 || cfg.Routes[r].Broker != broker || cfg.Routes[r].Resolve != "" {
+		targets := cfg.TargetsOf(e.Topic, d)
+		r := slices.IndexFunc(targets, func(t config.Target) bool {
+			return t.Broker == broker && (e.Branch != "" && t.Condition.Name == e.Branch || e.Branch == "" && t.Condition.Takes(e.Type, e.Headers))
+		})
+		if r < 0 || targets[r].Resolve != "" {
 			return wrong("no route takes the captured events of topic %q to broker %q unchanged", e.Topic, broker)
 		}
 		events[i].Headers = map[string]string{}
-		maps.Copy(events[i].Headers, cfg.Routes[r].Headers)
+		maps.Copy(events[i].Headers, targets[r].Headers)
 		maps.Copy(events[i].Headers, e.Headers)
 	}
 	return nil

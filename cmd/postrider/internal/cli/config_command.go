@@ -33,7 +33,7 @@ func newConfigCommand(a *app) *cobra.Command {
 				}
 				fmt.Fprintf(c.term.stdout, "fine: consumer %q\n", one.Name)
 			}
-			if len(cfg.Consumers) > 0 && len(cfg.Brokers) == 0 {
+			if len(cfg.Consumers) > 0 && len(cfg.Brokers)+len(cfg.Routes) == 0 {
 				return nil
 			}
 			if err := c.checkRelay(cfg); err != nil {
@@ -91,7 +91,7 @@ func (c *configCommand) checkConsumer(one config.Consumer) error {
 	loader, term := *c.loader, *c.term // the selection must not outlast this check
 	loader.flags.consumer, loader.term = one.Name, &term
 	cfg, err := loader.load()
-	if err != nil || !one.To.IsSet() {
+	if err != nil || !one.HasDestinations() {
 		return err
 	}
 	return c.checkRelay(cfg)

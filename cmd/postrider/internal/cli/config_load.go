@@ -69,8 +69,9 @@ func (l *configLoader) loadFile(read *config.File) (*config.Config, error) {
 		l.term.secrets.AddOptions(b.Options)
 	}
 	for _, c := range cfg.Consumers {
-		l.term.secrets.AddOptions(c.From.Options)
-		l.term.secrets.AddOptions(c.To.Options)
+		for _, e := range c.Endpoints() {
+			l.term.secrets.AddOptions(e.Options)
+		}
 	}
 	if l.flags.consumer != "" || l.consumerFlags != nil {
 		l.flags.consumer = cfg.Consumers[0].Name

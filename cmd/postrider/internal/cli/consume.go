@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"regexp"
+	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
@@ -49,7 +50,7 @@ func newConsumeCommand(a *app) *cobra.Command {
 	return cmd
 }
 
-// load returns a configuration with exactly one consumer, database and broker.
+// load returns a configuration with exactly one consumer and one database.
 func (c *consumeCommand) load(cmd *cobra.Command) (*config.Config, error) {
 	if c.loader.flags.broker != "" {
 		return nil, wrongWithHint("name the broker to read with --from, and the destination with --to", "--broker does not apply to a consumer")
@@ -65,6 +66,9 @@ func (c *consumeCommand) load(cmd *cobra.Command) (*config.Config, error) {
 		}
 		if cmd.Flags().Changed("max-attempts") {
 			one.MaxAttempts = c.settings.MaxAttempts
+			for i := range one.Branches {
+				one.Branches[i].MaxAttempts = c.settings.MaxAttempts
+			}
 		}
 		if cmd.Flags().Changed("max-backlog") {
 			one.MaxBacklog = c.settings.MaxBacklog
@@ -88,8 +92,12 @@ func (c *consumeCommand) run(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	if !cfg.Consumers[0].To.IsSet() {
-		return wrongWithHint("for example: --to http://localhost:3000/events", "consumer %q has no destination", cfg.Consumers[0].Name)
+	switch one := cfg.Consumers[0]; {
+	case one.HasDestinations():
+	case len(one.Branches) > 0:
+		return wrongWithHint(`give each branch a "to", or the consumer one for all`, "a branch of consumer %q has no destination", one.Name)
+	default:
+		return wrongWithHint("for example: --to http://localhost:3000/events", "consumer %q has no destination", one.Name)
 	}
 	log := c.term.logger(cfg.Log)
 	c.loader.logNotes(log)
@@ -114,6 +122,9 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 	a, err := c.assembler.assemble(cfg, log, c.assembler.deliveryOf(one), func(rc *relay.Config) { rc.Trace = otlp.Trace(ctx) })
 	if err != nil {
 		otlp.Stop()
+		if len(one.Branches) > 0 {
+			return relay.Hint(err, `the brokers are the branches' "to", in their order, without the branches that drop`)
+		}
 		return relay.Hint(err, `brokers[0] is the destination: --to, or "to" in the configuration`)
 	}
 	defer a.close()
@@ -140,6 +151,9 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 	c.reloads.running, c.reloads.page, c.reloads.log, c.reloads.reading = a, page, log, intake
 	err = runTogether(sourcereport.With(ctx, report), a.relay.Run, func(ctx context.Context) error {
 		return runTogether(ctx, intake.run, func(ctx context.Context) error {
+			var checking sync.WaitGroup
+			defer checking.Wait()
+			checking.Go(func() { newCopyCheck(c.conn, a, log).run(ctx) })
 			c.reloads.run(ctx)
 			return nil
 		})
@@ -157,7 +171,13 @@ func (a assembler) decoderOf(one config.Consumer) consume.Decoder {
 
 // deliveryOf returns the change that makes a relay that of a consumer.
 func (a assembler) deliveryOf(one config.Consumer) func(*relay.Config) {
-	return func(rc *relay.Config) { consume.ConfigureRelay(rc, a.decoderOf(one), one.CallsFunction()) }
+	var functions []string
+	for _, h := range one.Handlers() {
+		if h.CallsFunction() {
+			functions = append(functions, h.Name)
+		}
+	}
+	return func(rc *relay.Config) { consume.ConfigureRelay(rc, a.decoderOf(one), functions...) }
 }
 
 // intakeError returns why no messages arrive in the table, without secrets.

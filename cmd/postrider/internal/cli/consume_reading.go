@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -43,18 +44,29 @@ func (r *reading) newReader(cfg *config.Config) (*sourceReader, error) {
 		return nil, fmt.Errorf("from: %w", err)
 	}
 	settings := consume.Config{
-		Name: one.Name, Table: r.table, Decoder: r.assembler.decoderOf(one), Block: one.OnFailure == "block", MaxBacklog: one.MaxBacklog,
+		Name: one.Name, Table: r.table, Decoder: r.assembler.decoderOf(one), Block: one.Blocks(), MaxBacklog: one.MaxBacklog,
 		MaxPayload: int(cfg.Relay.Memory), DrainTimeout: time.Duration(cfg.Relay.DrainTimeout), Logger: r.log,
-		InboxRetention: time.Duration(one.InboxRetention),
+		InboxRetention: time.Duration(one.InboxRetention), Takers: takersOf(one),
 	}
 	complete := settings
 	complete.Source = source
 	return &sourceReader{consume.New(complete), source, one.From.Broker().Fingerprint(), settings}, nil
 }
 
+// takersOf returns the value of [consume.Config].Takers.
+func takersOf(one config.Consumer) string {
+	var names []string
+	for _, h := range one.Handlers() {
+		if !h.Retired {
+			names = append(append(names, h.Name), h.Formerly...)
+		}
+	}
+	return strings.TrimSpace(strings.Join(names, " "))
+}
+
 // prepare is a consumer's part of [reloader.prepare].
 func (r *reading) prepare(cfg, running *config.Config, next *candidate) error {
-	if one := cfg.Consumers[0]; !one.From.IsSet() || !one.To.IsSet() {
+	if one := cfg.Consumers[0]; !one.From.IsSet() || !one.HasDestinations() {
 		return fmt.Errorf("consumer %q has no source or no destination", one.Name)
 	}
 	if cfg.Consumers[0].Timeout != running.Consumers[0].Timeout {

@@ -40,10 +40,19 @@ type checkup struct {
 
 // topicCheckup is what doctor found out about where the events of a topic go.
 type topicCheckup struct {
-	Topic string `json:"topic"`
+	Topic  string `json:"topic"`
+	Branch string `json:"branch,omitempty"`
 	// State is "fine", "findings", or "unknown": only an event can show it.
 	State    string   `json:"state"`
 	Findings []advice `json:"findings"`
+}
+
+// subject names the topic, and the branch if there is one.
+func (t topicCheckup) subject() string {
+	if t.Branch == "" {
+		return fmt.Sprintf("topic %q", oneLine(t.Topic))
+	}
+	return fmt.Sprintf("topic %q, branch %q", oneLine(t.Topic), t.Branch)
 }
 
 // advice is something that needs action.
@@ -221,11 +230,11 @@ func (c *doctorCommand) printCheckups(checkups []checkup) {
 		for _, t := range b.Topics {
 			switch t.State {
 			case "fine":
-				say("  ", fmt.Sprintf("topic %q: takes events", oneLine(t.Topic)))
+				say("  ", t.subject()+": takes events")
 			case "unknown":
-				say("  ", fmt.Sprintf("topic %q: only an event shows whether its destination takes one (--send)", oneLine(t.Topic)))
+				say("  ", t.subject()+": only an event shows whether its destination takes one (--send)")
 			default:
-				say("  ", fmt.Sprintf("topic %q:", oneLine(t.Topic)))
+				say("  ", t.subject()+":")
 				advise("    ", t.Findings)
 			}
 		}
@@ -291,7 +300,7 @@ func examineDatabase(ctx context.Context, conn connector, cfg *config.Config, d 
 		return unreachable(err)
 	}
 	defer store.Close() //nolint:errcheck // likewise
-	patient := doctor.Database{Checker: db.Checker(), Store: store, DiskBudget: int64(d.DiskBudget), MaxAge: maxAge}
+	patient := doctor.Database{Checker: db.Checker(), Store: store, DiskBudget: int64(d.DiskBudget), MaxAge: maxAge, Branched: cfg.HasBranches(d)}
 	if d.Columns != nil {
 		patient.Adopted = &doctor.Adopted{Table: d.Table, Faults: func(ctx context.Context) (doctor.Findings, error) { return faultsOf(ctx, d, db) }}
 	}
@@ -355,11 +364,11 @@ func (c *doctorCommand) printDatabaseCheckups(checkups []databaseCheckup) {
 	}
 }
 
-// address is a topic with the route that its events take.
+// address is a topic with one of the places that its events go to.
 type address struct {
 	topic    string
 	database config.Database
-	route    config.Route
+	route    config.Target
 }
 
 // addresses are the topics whose route leads to a broker: those that were asked for,
@@ -375,13 +384,10 @@ func addresses(cfg *config.Config, broker string, topics []string) []address {
 	var out []address
 	for _, topic := range topics {
 		for _, database := range sources(cfg) {
-			i := slices.IndexFunc(cfg.Routes, func(r config.Route) bool { return r.Takes(topic, database) })
-			if i < 0 || cfg.Routes[i].Broker != broker {
-				continue
-			}
-			a := address{topic, database, cfg.Routes[i]}
-			if !slices.ContainsFunc(out, a.same) {
-				out = append(out, a)
+			for _, target := range cfg.TargetsOf(topic, database) {
+				if a := (address{topic, database, target}); target.Broker == broker && !slices.ContainsFunc(out, a.same) {
+					out = append(out, a)
+				}
 			}
 		}
 	}
@@ -405,7 +411,8 @@ func sources(cfg *config.Config) []config.Database {
 
 // same reports whether two databases' events of a topic go to one place.
 func (a address) same(b address) bool {
-	return a.topic == b.topic && a.route.Destination == b.route.Destination && !strings.Contains(a.route.Destination, "{database}")
+	return a.topic == b.topic && a.route.Condition.Name == b.route.Condition.Name &&
+		a.route.Destination == b.route.Destination && !strings.Contains(a.route.Destination, "{database}")
 }
 
 // testKey and testType mark an event of doctor for its consumers.
@@ -450,7 +457,7 @@ func (a address) event(broker relay.Broker) (e relay.Event, static bool, err err
 
 // examine finds out whether the topic's destination takes events.
 func (a address) examine(ctx context.Context, broker relay.Broker, send bool) topicCheckup {
-	found := topicCheckup{Topic: a.topic, State: "unknown", Findings: []advice{}}
+	found := topicCheckup{Topic: a.topic, Branch: a.route.Condition.Name, State: "unknown", Findings: []advice{}}
 	e, static, err := a.event(broker)
 	checker, ok := broker.(relay.DestinationChecker)
 	var findings []relay.Finding
@@ -505,8 +512,8 @@ func sampleAddresses(ctx context.Context, cfg *config.Config, d config.Database,
 			continue
 		}
 		seen[e.Topic] = true
-		if i := slices.IndexFunc(cfg.Routes, func(r config.Route) bool { return r.Takes(e.Topic, d) }); i >= 0 {
-			found = append(found, address{e.Topic, d, cfg.Routes[i]})
+		for _, target := range cfg.TargetsOf(e.Topic, d) {
+			found = append(found, address{e.Topic, d, target})
 		}
 	}
 	return found

@@ -34,7 +34,7 @@ func examineRegistries(ctx context.Context, cfg *config.Config, broker string, e
 	for _, a := range examined {
 		seen[a.route.Avro.Registry] = true
 	}
-	for _, r := range cfg.Routes {
+	for _, r := range cfg.Targets() {
 		if r.Broker == broker && !seen[r.Avro.Registry] {
 			seen[r.Avro.Registry] = true
 			findings = appendProblem(findings, schemaregistry.CheckAccess(ctx, r.Avro.Registry))

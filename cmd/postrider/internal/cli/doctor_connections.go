@@ -24,7 +24,7 @@ func readDemand(ctx context.Context, cfg *config.Config, d config.Database, db *
 	if err != nil {
 		return doctor.Demand{}, err
 	}
-	resolves := slices.ContainsFunc(cfg.Routes, func(r config.Route) bool { return r.Resolve != "" && cmp.Or(r.Database, d.Name) == d.Name })
+	resolves := slices.ContainsFunc(cfg.Targets(), func(t config.Target) bool { return t.Resolve != "" && t.Route.Serves(d.Name) })
 	demand := doctor.Demand{Capacity: capacity, PerRelay: plugins.PeakConnections(d, resolves), Pooled: d.DirectURL != "" || d.DirectURLFile != ""}
 	backend := db.Backend()
 	if d.Hub != "" {

@@ -179,7 +179,7 @@ func (c *importCommand) render(d config.Database, b config.Broker, plan *importe
 	database.URL, database.URLFile = c.refer("database", setup.Database(setup.Given{URL: databaseURL, File: d.URLFile, Typed: d.URL}, c.env))
 	broker := config.Broker{Options: plan.BrokerOptions, Debezium: plan.Routers}
 	broker.URL, broker.URLFile = c.refer("broker", setup.Broker(setup.Given{URL: brokerURL, File: b.URLFile, Typed: b.URL}, c.env))
-	cfg := config.Config{Databases: []config.Database{database}, Brokers: []config.Broker{broker}, Routes: []config.Route{{Format: wire.Raw}}}
+	cfg := config.Config{Databases: []config.Database{database}, Brokers: []config.Broker{broker}, Routes: []config.Route{{Sending: config.Sending{Format: wire.Raw}}}}
 	text, err := cfg.BriefYAML()
 	return append([]byte("# Sends the records of a Debezium outbox connector. See docs/reference/debezium.md.\n"), text...), err
 }

@@ -124,7 +124,7 @@ type sides struct {
 
 // withSides connects to all databases, calls do, and closes them.
 func (c *reconcileCommand) withSides(ctx context.Context, d config.Database, cfg *config.Config, do func(context.Context, sides) error) error {
-	sources, err := eventSources(d.Name, cfg.Routes)
+	sources, err := eventSources(d.Name, cfg.Targets())
 	if err != nil {
 		return err
 	}
@@ -252,7 +252,7 @@ func (c *reconcileCommand) readOptions(ctx context.Context, session operatorSess
 }
 
 // eventSources returns the CloudEvents sources that the events of a database can have.
-func eventSources(database string, routes []config.Route) ([]string, error) {
+func eventSources(database string, targets []config.Target) ([]string, error) {
 	encoder, err := wire.New(wire.CloudEvents, "")
 	if err != nil {
 		return nil, err
@@ -262,8 +262,8 @@ func eventSources(database string, routes []config.Route) ([]string, error) {
 		return nil, err
 	}
 	sources := []string{sample.Headers["ce-source"]}
-	for _, r := range routes {
-		if r.Source != "" && cmp.Or(r.Database, database) == database {
+	for _, r := range targets {
+		if r.Source != "" && r.Route.Serves(database) {
 			sources = append(sources, r.Source)
 		}
 	}

@@ -104,6 +104,7 @@ func (c *relayCommand) run(cmd *cobra.Command, _ []string) error {
 		defer otlp.Stop()
 		if c.once {
 			watch.check(ctx)
+			newCopyCheck(c.conn, a, log).check(ctx)
 			return errors.Join(c.drain(ctx, a), watch.losses())
 		}
 		return c.serve(ctx, a, cfg, log, reloads, watch)
@@ -157,6 +158,7 @@ func (c *relayCommand) serve(ctx context.Context, a *assembled, cfg *config.Conf
 	var background sync.WaitGroup
 	background.Go(func() { reloads.run(ctx) })
 	background.Go(func() { watch.run(ctx) })
+	background.Go(func() { newCopyCheck(c.conn, a, log).run(ctx) })
 	err = a.relay.Run(ctx)
 	cancel()
 	if background.Wait(); err != nil {
@@ -178,6 +180,9 @@ func (c *relayCommand) drain(ctx context.Context, a *assembled) error {
 		return err
 	}
 	summary := "delivered " + english.Plural(int(report.Delivered), "event", "")
+	if report.Dropped > 0 {
+		summary += fmt.Sprintf(", dropped %d", report.Dropped)
+	}
 	if report.Dead > 0 {
 		summary += ", " + english.Plural(int(report.Dead), "became a dead letter", "became dead letters")
 	}
@@ -431,7 +436,7 @@ func (b checkup) forPage() admin.Checkup {
 	}
 	for _, t := range b.Topics {
 		for _, f := range t.Findings {
-			addFinding(&page, doctor.Action, fmt.Sprintf("topic %q: %s", t.Topic, f.Problem), f.Hint)
+			addFinding(&page, doctor.Action, t.subject()+": "+f.Problem, f.Hint)
 		}
 	}
 	return page

@@ -107,7 +107,7 @@ func (a assembler) newAdapters(cfg *config.Config, previous *adapters) (*adapter
 	if len(cfg.Databases) == 0 {
 		problems.Add("databases", "none (name one with --database URL, or in postrider.yaml)")
 	}
-	if len(cfg.Brokers) == 0 {
+	if len(cfg.Brokers) == 0 && len(cfg.Routes) == 0 { // routes without a broker drop their events
 		problems.Add("brokers", "none (name one with --broker URL, with POSTRIDER_BROKER, or in postrider.yaml)")
 	}
 	options := plugins.StoreOptions{PublishTimeout: time.Duration(cfg.Relay.PublishTimeout), Lease: time.Duration(cfg.Relay.Lease), Remember: a.conn.remember}
@@ -156,15 +156,28 @@ func (a *adapters) engineConfig() relay.Config {
 		rc.Brokers[name] = b.client
 	}
 	for _, r := range cfg.Routes {
-		rc.Routes = append(rc.Routes, relay.Route{
-			Topic: r.Topic, Database: r.Database, Schema: r.Schema, Broker: r.Broker, Destination: r.Destination,
-			Format: r.Format, Source: r.Source, Headers: r.Headers, OnFailure: r.OnFailure, MaxAttempts: r.MaxAttempts, Resolve: r.Resolve,
-			Retry:       relay.Retry{First: time.Duration(r.Retry.First), Factor: r.Retry.Factor, Longest: time.Duration(r.Retry.Longest)},
-			ExpireAfter: time.Duration(r.ExpireAfter),
-			Serializer:  a.schemas.Serializer(r.Avro),
-		})
+		route := a.engineRoute(r.Sending, r.Disposal)
+		route.Topic, route.Database, route.Schema = r.Topic, r.Database, r.Schema
+		for _, b := range r.Branches {
+			route.Branches = append(route.Branches, relay.Branch{
+				Name: b.Name, Type: b.Type, WhenHeaders: b.WhenHeaders, Retired: b.Retired, Route: a.engineRoute(b.Sending, b.Disposal),
+			})
+		}
+		rc.Routes = append(rc.Routes, route)
 	}
 	return rc
+}
+
+// engineRoute translates the settings that a route and a branch share.
+func (a *adapters) engineRoute(s config.Sending, d config.Disposal) relay.Route {
+	return relay.Route{
+		Broker: s.Broker, Destination: s.Destination, Format: s.Format, Source: s.Source, Headers: s.Headers,
+		OnFailure: s.OnFailure, MaxAttempts: s.MaxAttempts, Resolve: s.Resolve,
+		Retry:       relay.Retry{First: time.Duration(s.Retry.First), Factor: s.Retry.Factor, Longest: time.Duration(s.Retry.Longest)},
+		ExpireAfter: time.Duration(s.ExpireAfter),
+		Serializer:  a.schemas.Serializer(s.Avro),
+		Drop:        d.Drop, Formerly: d.Formerly,
+	}
 }
 
 func (a *adapters) engineDatabase(d config.Database) relay.Database {

@@ -77,10 +77,10 @@ type dryRunWarning struct {
 
 // run prints what a relay with this configuration would send next.
 func (c *dryRun) run(ctx context.Context, cfg *config.Config) error {
-	noBroker := len(cfg.Brokers) == 0
+	noBroker := len(cfg.Brokers)+len(cfg.Routes) == 0
 	if noBroker { // a relay needs one, and a preview never calls it
 		cfg.Brokers = []config.Broker{{Name: "default", URL: "stdout:"}}
-		cfg.Routes = []config.Route{{Broker: "default"}}
+		cfg.Routes = []config.Route{{Sending: config.Sending{Broker: "default"}}}
 	}
 	c.plainKeys = c.plainKeys || cfg.Log.Keys == "plain"
 	a, err := c.assembler.assemble(cfg, slog.New(slog.DiscardHandler), func(rc *relay.Config) { rc.PlainKeys = c.plainKeys })
@@ -196,8 +196,11 @@ func messageRows(m relay.PreviewMessage, payload bool) [][]any {
 		{"event", m.Identity},
 		{"outcome", strings.TrimSuffix(string(m.Outcome)+": "+m.Reason, ": ")},
 		{"topic", m.Topic},
-		{"key", m.Key},
 	}
+	if m.Branch != "" {
+		rows = append(rows, []any{"branch", m.Branch})
+	}
+	rows = append(rows, []any{"key", m.Key})
 	if m.Broker != "" {
 		rows = append(rows, []any{"route", fmt.Sprintf("broker %s, format %s", m.Broker, m.Format)})
 	}

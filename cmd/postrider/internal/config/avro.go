@@ -65,8 +65,8 @@ func commaSeparated(list string) []string {
 
 // registries returns the registries of all routes, consumers and brokers, set or not.
 func (c *Config) registries() (all []*Registry) {
-	for i := range c.Routes {
-		all = append(all, &c.Routes[i].Avro.Registry)
+	for _, s := range c.sendings() {
+		all = append(all, &s.Avro.Registry)
 	}
 	for i := range c.Consumers {
 		all = append(all, &c.Consumers[i].Avro.Registry)
@@ -91,8 +91,8 @@ func (r *Registry) redact() {
 
 // checkAvro also fills in the defaults of the routes that use Avro.
 func (c *Config) checkAvro(problems *Problems) {
-	for i := range c.Routes {
-		r, path := &c.Routes[i], index("routes", i)+".avro"
+	for _, r := range c.Targets() {
+		path := r.path + ".avro"
 		if r.Avro == (Avro{}) {
 			continue
 		}

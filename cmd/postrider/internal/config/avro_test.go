@@ -31,7 +31,7 @@ func TestAvro_Mistakes(t *testing.T) {
 func TestAvro_RedactedHidesCredentials(t *testing.T) {
 	t.Parallel()
 	registry := Registry{URL: "http://a/api, http://user:hunter2@b", Password: "hunter2"}
-	c := Config{Routes: []Route{{Avro: Avro{Registry: registry}}}, Consumers: []Consumer{{Avro: AvroSource{registry}}}}
+	c := Config{Routes: []Route{{Sending: Sending{Avro: Avro{Registry: registry}}}}, Consumers: []Consumer{{Avro: AvroSource{registry}}}}
 	c.Brokers = []Broker{{Debezium: []Debezium{{KeyAvro: AvroConverter{Registry: registry}, ValueAvro: AvroConverter{Registry: registry}}}}}
 	text, err := c.Redacted().YAML()
 	if err != nil || strings.Contains(string(text), "hunter2") || strings.Count(string(text), "http://a/api") != 4 ||

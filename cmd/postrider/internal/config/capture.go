@@ -97,7 +97,7 @@ func (d Debezium) WithInputs(inputs Inputs) Debezium {
 
 // Feeds reports whether a route takes events of a database to a broker.
 func (c *Config) Feeds(d Database, b Broker) bool {
-	return slices.ContainsFunc(c.Routes, func(r Route) bool { return r.Broker == b.Name && (r.Database == "" || r.Database == d.Name) })
+	return slices.ContainsFunc(c.Targets(), func(t Target) bool { return t.Broker == b.Name && t.Route.Serves(d.Name) })
 }
 
 // completeRouters gives each router its inputs.
@@ -109,7 +109,7 @@ func (c *Config) completeRouters() {
 				inputs.Capture = append(inputs.Capture, d.Capture...)
 			}
 		}
-		for _, r := range c.Routes {
+		for _, r := range c.Targets() {
 			if r.Broker == b.Name {
 				inputs.Headers = append(inputs.Headers, slices.Sorted(maps.Keys(r.Headers))...)
 			}
@@ -161,10 +161,10 @@ func (c *Config) checkDebezium(problems *Problems) {
 			problems.add(index("brokers", i)+".debezium", "works only with Kafka")
 		}
 	}
-	for i, r := range c.Routes {
+	for _, r := range c.Targets() {
 		encoded := slices.ContainsFunc(c.Brokers, func(b Broker) bool { return b.Name == r.Broker && len(b.Debezium) > 0 })
 		if encoded && (r.Format != wire.Raw || r.Destination != "") {
-			problems.add(index("routes", i), "needs format: raw and no destination, because the setting debezium of its broker makes the records")
+			problems.add(r.path, "needs format: raw and no destination, because the setting debezium of its broker makes the records")
 		}
 	}
 }

@@ -82,9 +82,16 @@ type TLS struct {
 
 // Route sends matching events to a destination of a broker.
 type Route struct {
-	Topic       string            `yaml:"topic" default:"*" doc:"Matches the events whose topic fits this pattern. * matches any text, including dots."`
-	Database    string            `yaml:"database" doc:"Matches only the events of the database with this name."`
-	Schema      string            `yaml:"schema" doc:"With a schema for each tenant: matches only the schemas that fit this pattern."`
+	Topic    string `yaml:"topic" default:"*" doc:"Matches the events whose topic fits this pattern. * matches any text, including dots."`
+	Database string `yaml:"database" doc:"Matches only the events of the database with this name."`
+	Schema   string `yaml:"schema" doc:"With a schema for each tenant: matches only the schemas that fit this pattern."`
+	Sending
+	Disposal
+	Branches []Branch `yaml:"branches" doc:"Gives a copy of each event to every branch whose conditions it meets. An event that no branch takes fails for good, unless the route has \"drop\". A branch also accepts the route's settings from \"broker\" to \"avro\", which default to the route's values, and \"drop\" and \"formerly\"."`
+}
+
+// Sending says where and how a route or a branch sends events.
+type Sending struct {
 	Broker      string            `yaml:"broker" doc:"The name of the broker. Default: the only one, or the one named \"default\"."`
 	Destination string            `yaml:"destination" doc:"The subject, topic or queue at the broker, as a template that can use {topic}, {key}, {type}, {database}, {schema} and {header.NAME}. Default: {topic}, or outbox.event.{topic} in the format debezium."`
 	Format      string            `yaml:"format" default:"cloudevents" enum:"cloudevents,structured,raw,debezium,watermill" doc:"The message format."`

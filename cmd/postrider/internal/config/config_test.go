@@ -146,16 +146,16 @@ func TestFields(t *testing.T) {
 		for _, f := range fieldsOf(s) {
 			at := join(path, f.name)
 			if f.name == "" || !strings.HasSuffix(f.doc, ".") {
-				t.Errorf("%s.%s: no name or no sentence", path, s.Field(f.index).Name)
+				t.Errorf("%s.%s: no name or no sentence", path, s.FieldByIndex(f.index).Name)
 			}
-			inner := s.Field(f.index).Type
+			inner := s.FieldByIndex(f.index).Type
 			for inner.Kind() == reflect.Slice || inner.Kind() == reflect.Map {
 				inner = inner.Elem()
 			}
 			if inner.Kind() == reflect.Struct {
 				walk(inner, at)
 			}
-			if err := setText(reflect.New(s.Field(f.index).Type).Elem(), f.byDefault); err != nil {
+			if err := setText(reflect.New(s.FieldByIndex(f.index).Type).Elem(), f.byDefault); err != nil {
 				t.Errorf("%s: default %q: %v", at, f.byDefault, err)
 			}
 		}
@@ -191,7 +191,7 @@ func TestDocs(t *testing.T) {
 	var walk func(reflect.Type)
 	walk = func(s reflect.Type) {
 		for _, f := range fieldsOf(s) {
-			inner := s.Field(f.index).Type
+			inner := s.FieldByIndex(f.index).Type
 			for inner.Kind() == reflect.Slice || inner.Kind() == reflect.Map {
 				inner = inner.Elem()
 			}

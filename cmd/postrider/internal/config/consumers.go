@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,24 +17,32 @@ import (
 
 // Consumer is what one "postrider consume" reads, and where it delivers.
 type Consumer struct {
-	Name        string   `yaml:"name" doc:"A unique name of up to 200 bytes. It names the consumer's tables and its group at the broker, so never change it."`
-	Database    string   `yaml:"database" doc:"The name of the database that stores the events. Default: the only one."`
-	From        Endpoint `yaml:"from" doc:"The broker to read."`
-	To          Endpoint `yaml:"to" doc:"The HTTP handler, SQL function or broker that gets the events."`
-	Destination string   `yaml:"destination" doc:"If \"to\" is a broker: the subject, topic or queue there. Default: the one that the event came from."`
-	Start       string   `yaml:"start" default:"beginning" doc:"Where a new consumer starts in Kafka, JetStream or Redis: beginning, end, a time, or a duration before now."`
-	IDFrom      string   `yaml:"id_from" doc:"Where a message's id is: header:NAME, json:PATH or position. Default: the id of its format, or else the broker's."`
-	KeyFrom     string   `yaml:"key_from" doc:"What orders messages: header:NAME, json:PATH, subject or none. Default: the broker's key, or else the partitionkey or the subject."`
-	TypeFrom    string   `yaml:"type_from" doc:"Where a message's type is: header:NAME or json:PATH. Default: the CloudEvents type, or else the topic."`
-	Timeout     Duration `yaml:"timeout" default:"30s" doc:"The time limit of one request. It replaces relay.publish_timeout."`
-	MaxAttempts int      `yaml:"max_attempts" default:"10" doc:"The number of rejections before on_failure applies. 0 means no limit."`
-	OnFailure   string   `yaml:"on_failure" default:"dead_letter" enum:"block,dead_letter" doc:"Whether a failed event stops its key until an operator acts, or becomes a dead letter."`
-	Retry       Retry    `yaml:"retry" doc:"The exponential backoff for a rejected event."`
-	MaxBacklog  int      `yaml:"max_backlog" default:"100000" doc:"The number of stored, undelivered events at which the consumer stops reading."`
+	Name     string   `yaml:"name" doc:"A unique name of up to 200 bytes. It names the consumer's tables and its group at the broker, so never change it."`
+	Database string   `yaml:"database" doc:"The name of the database that stores the events. Default: the only one."`
+	From     Endpoint `yaml:"from" doc:"The broker to read."`
+	Handler
+	Start      string   `yaml:"start" default:"beginning" doc:"Where a new consumer starts in Kafka, JetStream or Redis: beginning, end, a time, or a duration before now."`
+	IDFrom     string   `yaml:"id_from" doc:"Where a message's id is: header:NAME, json:PATH or position. Default: the id of its format, or else the broker's."`
+	KeyFrom    string   `yaml:"key_from" doc:"What orders messages: header:NAME, json:PATH, subject or none. Default: the broker's key, or else the partitionkey or the subject."`
+	TypeFrom   string   `yaml:"type_from" doc:"Where a message's type is: header:NAME or json:PATH. Default: the CloudEvents type, or else the topic."`
+	Timeout    Duration `yaml:"timeout" default:"30s" doc:"The time limit of one request. It replaces relay.publish_timeout."`
+	MaxBacklog int      `yaml:"max_backlog" default:"100000" doc:"The number of stored, undelivered events at which the consumer stops reading."`
 
 	InboxRetention Duration `yaml:"inbox_retention" doc:"How long the consumer recognizes a redelivered message, at least 1h. Default: a week beyond the oldest message of Kafka, JetStream or Redis, and forever for other sources."`
 
 	Avro AvroSource `yaml:"avro" doc:"For Kafka: decodes Avro values to JSON, with schemas from a registry."`
+
+	Disposal
+	Branches []ConsumerBranch `yaml:"branches" doc:"Gives each event to every branch whose conditions it meets, as a route's branches do. A branch also accepts the consumer's settings from \"to\" to \"retry\", which default to the consumer's values, and \"drop\" and \"formerly\"."`
+}
+
+// Handler says where and how a consumer or one of its branches delivers events.
+type Handler struct {
+	To          Endpoint `yaml:"to" doc:"The HTTP handler, SQL function or broker that gets the events."`
+	Destination string   `yaml:"destination" doc:"If \"to\" is a broker: the subject, topic or queue there. Default: the one that the event came from."`
+	MaxAttempts int      `yaml:"max_attempts" default:"10" doc:"The number of rejections before on_failure applies. 0 means no limit."`
+	OnFailure   string   `yaml:"on_failure" default:"dead_letter" enum:"block,dead_letter" doc:"Whether a failed event stops its key until an operator acts, or becomes a dead letter."`
+	Retry       Retry    `yaml:"retry" doc:"The exponential backoff for a rejected event."`
 }
 
 // Endpoint is a [Broker] without a name.
@@ -127,12 +134,7 @@ func (c *Config) checkConsumers(known Known, problems *Problems) {
 		if one.From.IsSet() {
 			one.From.Broker().check(known.Sources, path+".from", problems)
 		}
-		if one.To.IsSet() {
-			one.To.Broker().check(known.Brokers, path+".to", problems)
-		}
-		if strings.ContainsAny(one.Destination, "{}") || strings.Contains(one.Destination, "://") {
-			problems.add(path+".destination", "must be a fixed name, not a template or a URL")
-		}
+		one.checkHandlers(known, path, problems)
 		if _, err := one.StartTime(time.Now()); err != nil {
 			problems.add(path+".start", "%v", err)
 		}
@@ -146,11 +148,6 @@ func (c *Config) checkConsumers(known Known, problems *Problems) {
 		if one.InboxRetention != 0 && time.Duration(one.InboxRetention) < time.Hour {
 			problems.add(path+".inbox_retention", "must be at least 1h")
 		}
-		if one.MaxAttempts < 0 {
-			problems.add(path+".max_attempts", "negative number")
-		}
-		one.Retry.complete()
-		one.Retry.check(path+".retry", problems)
 	}
 }
 
@@ -177,9 +174,6 @@ func (c Consumer) StartTime(now time.Time) (time.Time, error) {
 	return t, nil
 }
 
-// CallsFunction reports whether the destination is a SQL function.
-func (c Consumer) CallsFunction() bool { return strings.HasPrefix(c.To.Broker().scheme(), "sql+") }
-
 // narrowTo replaces the application's outboxes, brokers and routes with those of a consumer.
 // Every command then works on the consumer as on any outbox.
 func (c *Config) narrowTo(one Consumer, only, secret string) error {
@@ -202,51 +196,12 @@ func (c *Config) narrowTo(one Consumer, only, secret string) error {
 	}
 	c.Relay.PublishTimeout = one.Timeout
 	c.Consumers, c.Brokers, c.Routes = []Consumer{one}, nil, nil
-	if !one.To.IsSet() {
+	if !one.HasDestinations() {
 		return nil
 	}
-	to, err := one.destination(secret)
-	route := defaults[Route]()
-	route.Broker, route.Destination = to.Name, one.Destination
-	if to.ignoresDestinations() { // with a single destination, the relay waits out an outage without holding each row
-		route.Destination = "{topic}"
-	}
-	route.OnFailure, route.MaxAttempts, route.Retry = one.OnFailure, one.MaxAttempts, one.Retry
-	c.Brokers, c.Routes = []Broker{to}, []Route{route}
+	brokers, route, err := one.relayed(secret)
+	c.Brokers, c.Routes = brokers, []Route{route}
 	return err
-}
-
-// destination returns the broker that gets the events, with the defaults that suit a handler.
-func (c Consumer) destination(secret string) (Broker, error) {
-	b := c.To.Broker()
-	given, err := b.AllOptions()
-	if err != nil {
-		return b, fmt.Errorf("to: %w", err)
-	}
-	options := map[string]any{}
-	switch scheme := b.scheme(); {
-	case isWebhook(scheme):
-		options["allow_private"], options["suspect_unanswered"] = "127.0.0.0/8,::1", "true"
-		if secret != "" && given["secret"]+given["secret_file"]+given["secret_dir"] == "" {
-			options["secret"] = secret
-		}
-	case strings.HasPrefix(scheme, "sql+"): // under a shared name, two consumers would skip each other's events
-		options["consumer"] = c.Name
-	}
-	for name := range given {
-		delete(options, name)
-	}
-	maps.Copy(options, b.Options)
-	if isWebhook(b.scheme()) {
-		options["reject_statuses"] = strings.TrimSuffix("500,"+given["reject_statuses"], ",")
-	}
-	b.Options = options
-	return b, nil
-}
-
-func (b Broker) ignoresDestinations() bool {
-	text, _ := b.Connect()
-	return strings.HasPrefix(b.scheme(), "sql+") || isWebhook(b.scheme()) && !strings.Contains(text, "destination")
 }
 
 // scheme returns "" for a URL that is not valid.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"maps"
 	"reflect"
 	"slices"
@@ -15,9 +16,10 @@ import (
 func decode(value any, target reflect.Value, path string, problems *Problems) {
 	switch target.Kind() {
 	case reflect.Struct:
+		setDefaults(fieldsOf(target.Type()), target)
 		decodeStruct(value, target, path, problems)
 	case reflect.Slice:
-		decodeSlice(value, target, path, problems)
+		decodeSlice(value, target, path, problems, nil)
 	case reflect.Map:
 		decodeMap(value, target, path, problems)
 	case reflect.Interface:
@@ -29,9 +31,9 @@ func decode(value any, target reflect.Value, path string, problems *Problems) {
 	}
 }
 
+// decodeStruct replaces only the values that the tree names.
 func decodeStruct(value any, target reflect.Value, path string, problems *Problems) {
 	fields := fieldsOf(target.Type())
-	setDefaults(fields, target)
 	if value == nil {
 		return
 	}
@@ -42,7 +44,7 @@ func decodeStruct(value any, target reflect.Value, path string, problems *Proble
 	}
 	for _, name := range slices.Sorted(maps.Keys(tree)) {
 		if !slices.ContainsFunc(fields, func(f field) bool { return f.name == name }) {
-			problems.add(join(path, printable(name)), "unknown field%s", suggest(name, fields))
+			problems.add(join(path, printable(name)), "unknown field%s", cmp.Or(misplaced(name, target.Type()), suggest(name, fields)))
 		}
 	}
 	for _, f := range fields {
@@ -50,7 +52,7 @@ func decodeStruct(value any, target reflect.Value, path string, problems *Proble
 		if !given || item == nil { // "retention:" without a value is its default
 			continue
 		}
-		at, slot := join(path, f.name), target.Field(f.index)
+		at, slot := join(path, f.name), target.FieldByIndex(f.index)
 		if isBlank(item) && f.blankIsDefault(item, slot.Kind()) {
 			continue
 		}
@@ -58,7 +60,14 @@ func decodeStruct(value any, target reflect.Value, path string, problems *Proble
 			d.lingerSet = true
 		}
 		before := len(problems.List)
-		decode(f.asWord(item), slot, at, problems)
+		switch section, branches := target.Addr().Interface().(branching); {
+		case branches && f.name == "branches": // the last field, so the section is complete
+			decodeSlice(item, slot, at, problems, section.newBranch())
+		case slot.Kind() == reflect.Struct:
+			decodeStruct(item, slot, at, problems)
+		default:
+			decode(f.asWord(item), slot, at, problems)
+		}
 		if len(problems.List) == before {
 			checkTags(f, slot, at, problems)
 		}
@@ -80,15 +89,27 @@ func checkTags(f field, v reflect.Value, path string, problems *Problems) {
 	}
 }
 
-func decodeSlice(value any, target reflect.Value, path string, problems *Problems) {
+// decodeSlice starts each item from the struct inherited, or from the defaults if that is nil.
+func decodeSlice(value any, target reflect.Value, path string, problems *Problems, inherited any) {
 	list, ok := value.([]any)
+	if _, single := textOf(value); single && target.Type() == reflect.TypeFor[Names]() {
+		if isBlank(value) {
+			return
+		}
+		list, ok = []any{value}, true
+	}
 	if !ok {
 		problems.addUnread(path, "%s instead of a list", kindOf(value))
 		return
 	}
 	out := reflect.MakeSlice(target.Type(), len(list), len(list))
 	for i, item := range list {
-		decode(item, out.Index(i), index(path, i), problems)
+		if inherited == nil {
+			decode(item, out.Index(i), index(path, i), problems)
+			continue
+		}
+		out.Index(i).Set(reflect.ValueOf(inherited))
+		decodeStruct(item, out.Index(i), index(path, i), problems)
 	}
 	target.Set(out)
 }

@@ -13,6 +13,7 @@
 //	url      "true": printed without the password and the secret options in it
 //	doc      its description in the JSON Schema and in docs/reference/configuration.md
 //
+// The fields of an embedded struct count as fields of the section that embeds it.
 // [Config.Redacted] must mask any secret field that has no url tag.
 // Every problem is found at once and carries its path. Values that came from a
 // variable, and values of secret fields, are never quoted in a problem.

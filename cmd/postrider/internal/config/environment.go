@@ -180,7 +180,7 @@ func nearestVariable(name string) string {
 func fieldVariables(section reflect.Type, prefix string) []string {
 	var names []string
 	for _, f := range fieldsOf(section) {
-		name, t := prefix+strings.ToUpper(f.name), section.Field(f.index).Type
+		name, t := prefix+strings.ToUpper(f.name), section.FieldByIndex(f.index).Type
 		if t.Kind() == reflect.Slice {
 			name, t = name+"__0", t.Elem()
 		}

@@ -9,7 +9,7 @@ import (
 
 // field is a field of a configuration struct with what its tags say.
 type field struct {
-	index     int
+	index     []int
 	name      string
 	byDefault string
 	enum      []string
@@ -18,16 +18,17 @@ type field struct {
 	doc       string
 }
 
-// fieldsOf reads the tags of a struct, in the order of its fields.
+// fieldsOf reads the tags of a struct, in the order of its fields. The fields of an embedded
+// struct count as its own.
 func fieldsOf(t reflect.Type) []field {
 	fields := make([]field, 0, t.NumField())
-	for i := range t.NumField() {
-		if !t.Field(i).IsExported() {
+	for _, f := range reflect.VisibleFields(t) {
+		if !f.IsExported() || f.Anonymous {
 			continue
 		}
-		tag := t.Field(i).Tag
+		tag := f.Tag
 		fields = append(fields, field{
-			index:     i,
+			index:     f.Index,
 			name:      tag.Get("yaml"),
 			byDefault: tag.Get("default"),
 			enum:      list(tag.Get("enum")),
@@ -49,7 +50,7 @@ func list(tag string) []string {
 // setDefaults gives every field of a struct the value that its tag says.
 func setDefaults(fields []field, target reflect.Value) {
 	for _, f := range fields {
-		slot := target.Field(f.index)
+		slot := target.FieldByIndex(f.index)
 		switch {
 		case slot.Kind() == reflect.Struct:
 			setDefaults(fieldsOf(slot.Type()), slot)

@@ -33,7 +33,7 @@ func briefNode(v reflect.Value) *yaml.Node {
 	switch v.Kind() {
 	case reflect.Struct:
 		for _, f := range fieldsOf(v.Type()) {
-			switch slot := v.Field(f.index); {
+			switch slot := v.FieldByIndex(f.index); {
 			case slot.IsZero() || isEmpty(slot) || fmt.Sprint(slot) == f.byDefault:
 			case f.url, v.Type() == reflect.TypeFor[Registry]() && slot.Kind() == reflect.String: // it may refer to a variable
 				n.Content = append(n.Content, text(f.name), text(slot.String()))
@@ -68,15 +68,21 @@ func treeOf(v reflect.Value) any {
 	case v.Kind() == reflect.Struct:
 		tree := map[string]any{}
 		for _, f := range fieldsOf(v.Type()) {
-			if slot := v.Field(f.index); !isEmpty(slot) {
+			if slot := v.FieldByIndex(f.index); !isEmpty(slot) {
 				tree[f.name] = treeOf(slot)
 			}
 		}
 		if d, ok := v.Interface().(Database); ok && !d.lingerSet { // a value would override the read budget
 			delete(tree, "linger")
 		}
-		if tree["floors"] == false { // earlier releases refuse the key
-			delete(tree, "floors")
+		for _, name := range []string{"floors", "drop"} { // earlier releases refuse these keys
+			if tree[name] == false {
+				delete(tree, name)
+			}
+		}
+		if r, ok := v.Interface().(Route); ok && !r.sends() { // each branch shows what it has inherited
+			delete(tree, "max_attempts")
+			delete(tree, "expire_after")
 		}
 		return tree
 	case v.Kind() == reflect.Slice:

@@ -127,20 +127,24 @@ func (c *Config) Redacted() *Config {
 	}
 	copied.Consumers = slices.Clone(c.Consumers)
 	for i := range copied.Consumers {
-		for _, e := range []*Endpoint{&copied.Consumers[i].From, &copied.Consumers[i].To} {
+		copied.Consumers[i].Branches = slices.Clone(c.Consumers[i].Branches)
+		for _, e := range copied.Consumers[i].Endpoints() {
 			redactURLs(reflect.ValueOf(e).Elem(), connstr.Broker)
 			e.Options, _ = redactTree(e.Options).(map[string]any)
 		}
 	}
 	copied.Routes = slices.Clone(c.Routes)
-	for i := range copied.Routes { // a header may carry a token to a webhook
-		headers := make(map[string]string, len(copied.Routes[i].Headers))
-		for name := range copied.Routes[i].Headers {
+	for i := range copied.Routes {
+		copied.Routes[i].Branches = slices.Clone(c.Routes[i].Branches)
+	}
+	for _, s := range copied.sendings() { // a header may carry a token to a webhook
+		headers := make(map[string]string, len(s.Headers))
+		for name := range s.Headers {
 			headers[name] = mask
 		}
-		copied.Routes[i].Headers = headers
-		if scheme, _ := SchemeOf(copied.Routes[i].Destination); isWebhook(scheme) {
-			copied.Routes[i].Destination = RedactURL(copied.Routes[i].Destination)
+		s.Headers = headers
+		if scheme, _ := SchemeOf(s.Destination); isWebhook(scheme) {
+			s.Destination = RedactURL(s.Destination)
 		}
 	}
 	for _, r := range copied.registries() {
@@ -152,7 +156,7 @@ func (c *Config) Redacted() *Config {
 // redactURLs redacts the fields of a section whose tags say that they are URLs.
 func redactURLs(section reflect.Value, parse parser) {
 	for _, f := range fieldsOf(section.Type()) {
-		if slot := section.Field(f.index); f.url && slot.String() != "" {
+		if slot := section.FieldByIndex(f.index); f.url && slot.String() != "" {
 			slot.SetString(redactWith(parse, slot.String()))
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"regexp"
+	"slices"
 )
 
 // File describes the configuration file as [Load] read it.
@@ -50,11 +51,11 @@ func (f File) endsLine() bool { return bytes.HasSuffix(f.text, []byte("\n")) }
 func (c *Config) KeepFixed(running *Config) (differed []string) {
 	next, old := reflect.ValueOf(c).Elem(), reflect.ValueOf(running).Elem()
 	for _, group := range fieldsOf(next.Type()) {
-		if next.Field(group.index).Kind() != reflect.Struct { // databases, brokers and routes
+		if next.FieldByIndex(group.index).Kind() != reflect.Struct { // databases, brokers and routes
 			continue
 		}
-		for _, f := range fieldsOf(next.Field(group.index).Type()) {
-			path, at := group.name+"."+f.name, []int{group.index, f.index}
+		for _, f := range fieldsOf(next.FieldByIndex(group.index).Type()) {
+			path, at := group.name+"."+f.name, slices.Concat(group.index, f.index)
 			if is, was := next.FieldByIndex(at), old.FieldByIndex(at); path != "relay.memory" && !reflect.DeepEqual(is.Interface(), was.Interface()) {
 				differed = append(differed, path)
 				is.Set(was)

@@ -3,7 +3,7 @@ package config
 import "testing"
 
 func TestUnrepeatable_NamesTheSetting(t *testing.T) {
-	cfg := Config{Routes: []Route{{Broker: "inbox"}, {Broker: "inbox", Database: "shop", Resolve: "query"}}}
+	cfg := Config{Routes: []Route{{Sending: Sending{Broker: "inbox"}}, {Database: "shop", Sending: Sending{Broker: "inbox", Resolve: "query"}}}}
 	for _, test := range []struct {
 		database     Database
 		broker, want string

@@ -14,12 +14,6 @@ import (
 // completeRoutes fills in what may be left out: without routes, everything goes
 // to the only broker, or to the one named default.
 func (c *Config) completeRoutes(problems *Problems) {
-	if len(c.Brokers) == 0 {
-		if len(c.Routes) > 0 {
-			problems.add("brokers", "missing: there are routes")
-		}
-		return
-	}
 	fallback := "" // none if there are several and none is named default
 	if len(c.Brokers) == 1 || slices.ContainsFunc(c.Brokers, func(b Broker) bool { return b.Name == "default" }) {
 		fallback = "default"
@@ -27,7 +21,7 @@ func (c *Config) completeRoutes(problems *Problems) {
 			fallback = c.Brokers[0].Name
 		}
 	}
-	if len(c.Routes) == 0 {
+	if len(c.Routes) == 0 && len(c.Brokers) > 0 {
 		if fallback == "" {
 			problems.add("routes", "missing: there are %d brokers and none is named default", len(c.Brokers))
 			return
@@ -35,16 +29,40 @@ func (c *Config) completeRoutes(problems *Problems) {
 		c.Routes = []Route{defaults[Route]()}
 	}
 	for i := range c.Routes {
-		r := &c.Routes[i]
-		r.Retry.complete()
-		if r.Broker == "" {
-			r.Broker = fallback
-			if fallback == "" {
-				problems.add(index("routes", i)+".broker", "missing: there are %d brokers and none is named default", len(c.Brokers))
-			}
+		c.Routes[i].complete()
+	}
+	targets := c.Targets()
+	if len(c.Brokers) == 0 {
+		if len(targets) > 0 {
+			problems.add("brokers", "missing: there are routes")
+		}
+		return
+	}
+	for _, t := range targets {
+		if t.Broker = cmp.Or(t.Broker, fallback); t.Broker == "" {
+			problems.add(t.path+".broker", "missing: there are %d brokers and none is named default", len(c.Brokers))
 		}
 	}
 }
+
+// complete fills in the waits, and clears the settings that have no effect. A route that sends
+// nothing itself keeps only those for the events that it cannot pass on to a branch.
+func (r *Route) complete() {
+	r.Retry.complete()
+	for i := range r.Branches {
+		if b := &r.Branches[i]; b.Drop {
+			b.Sending = Sending{}
+		} else {
+			b.Retry.complete()
+		}
+	}
+	if !r.sends() {
+		r.Sending = Sending{OnFailure: r.OnFailure, Retry: r.Retry}
+	}
+}
+
+// sends reports whether the route itself sends events.
+func (r Route) sends() bool { return len(r.Branches) == 0 && !r.Drop }
 
 func (c *Config) checkRoutes(problems *Problems) {
 	for i, r := range c.Routes {
@@ -52,19 +70,27 @@ func (c *Config) checkRoutes(problems *Problems) {
 		if r.Topic == "" {
 			problems.add(path+".topic", "empty")
 		}
-		known := slices.ContainsFunc(c.Brokers, func(b Broker) bool { return b.Name == r.Broker })
-		if r.Broker != "" && !known && len(c.Brokers) > 0 {
-			problems.add(path+".broker", "no broker is named %q", r.Broker)
-		}
 		named := slices.ContainsFunc(c.Databases, func(d Database) bool { return d.Name == r.Database })
 		if r.Database != "" && !named {
 			problems.add(path+".database", "no database is named %q", r.Database)
 		}
-		checkTemplate(r.Destination, path+".destination", problems)
-		r.Retry.check(path+".retry", problems)
-		for name := range r.Headers {
+		if !r.sends() {
+			r.Retry.check(path+".retry", problems)
+		}
+		r.checkBranches(path, problems)
+		r.checkOutboxes(c.Databases, path, problems)
+		r.checkInboxes(c.Brokers, path, problems)
+	}
+	for _, t := range c.Targets() {
+		known := slices.ContainsFunc(c.Brokers, func(b Broker) bool { return b.Name == t.Broker })
+		if t.Broker != "" && !known && len(c.Brokers) > 0 {
+			problems.add(t.path+".broker", "no broker is named %q", t.Broker)
+		}
+		checkTemplate(t.Destination, t.path+".destination", problems)
+		t.Retry.check(t.path+".retry", problems)
+		for name := range t.Headers {
 			if name == "" {
-				problems.add(path+".headers", "a header without a name")
+				problems.add(t.path+".headers", "a header without a name")
 			}
 		}
 	}
@@ -123,9 +149,12 @@ func checkTemplate(template, path string, problems *Problems) {
 	}
 }
 
+// Serves reports whether the route may take events of the database with this name.
+func (r Route) Serves(database string) bool { return r.Database == "" || r.Database == database }
+
 // Takes reports whether the route takes the events of a topic in a database, which
 // may be one schema of a pattern.
 func (r Route) Takes(topic string, d Database) bool {
-	return (r.Database == "" || r.Database == d.Name) && relay.MatchTopic(r.Topic, topic) &&
+	return r.Serves(d.Name) && relay.MatchTopic(r.Topic, topic) &&
 		(r.Schema == "" || d.Hub != "" && relay.MatchTopic(r.Schema, d.Schema))
 }

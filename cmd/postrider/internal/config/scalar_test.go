@@ -87,7 +87,7 @@ func TestSchema_AgreesWithTheDecoder(t *testing.T) {
 	var walk func(reflect.Type, jsonSchema, string)
 	walk = func(section reflect.Type, schema jsonSchema, path string) {
 		for _, f := range fieldsOf(section) {
-			kind, own := section.Field(f.index).Type, schema.Properties[f.name]
+			kind, own := section.FieldByIndex(f.index).Type, schema.Properties[f.name]
 			if kind.Kind() == reflect.Slice && kind.Elem().Kind() == reflect.Struct {
 				kind, own = kind.Elem(), *own.Items
 			}

@@ -58,10 +58,12 @@ func schemaOf(t reflect.Type) map[string]any {
 			"type": []any{"integer", "string", "null"}, "minimum": 0,
 			"pattern": textPattern(`[0-9.]+ *([KMGTkmgt]([Ii]?[Bb]|[Ii])|[Bb])`, numberPattern),
 		}
+	case t == reflect.TypeFor[Names]():
+		return map[string]any{"type": []any{"array", "string", "number", "null"}, "items": schemaOf(t.Elem())}
 	case t.Kind() == reflect.Struct:
 		properties := map[string]any{}
 		for _, f := range fieldsOf(t) {
-			properties[f.name] = fieldSchema(f, t.Field(f.index).Type)
+			properties[f.name] = fieldSchema(f, t.FieldByIndex(f.index).Type)
 		}
 		return map[string]any{"type": []any{"object", "null"}, "additionalProperties": false, "properties": properties}
 	case t.Kind() == reflect.Slice:

@@ -61,9 +61,9 @@ func (c *Config) checkSchemas(i int, scheme string, known Known, problems *Probl
 	if d.Claim == relay.ClaimCompeting {
 		problems.add(path+".claim", "competing: "+apart)
 	}
-	for j, r := range c.Routes {
-		if r.Resolve != "" && (r.Database == "" || r.Database == d.Name) {
-			problems.add(index("routes", j)+".resolve", apart)
+	for _, t := range c.Targets() {
+		if t.Resolve != "" && t.Route.Serves(d.Name) {
+			problems.add(t.path+".resolve", apart)
 		}
 	}
 }

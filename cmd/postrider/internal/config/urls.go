@@ -63,8 +63,9 @@ func (c *Config) readURLs(s Sources, problems *Problems) {
 		read(connstr.Broker, b.URL, b.URLFile, index("brokers", i)+".url")
 	}
 	for i, one := range c.Consumers {
-		read(connstr.Broker, one.From.URL, one.From.URLFile, index("consumers", i)+".from.url")
-		read(connstr.Broker, one.To.URL, one.To.URLFile, index("consumers", i)+".to.url")
+		for path, e := range one.Endpoints() {
+			read(connstr.Broker, e.URL, e.URLFile, index("consumers", i)+"."+path+".url")
+		}
 	}
 	for _, r := range c.registries() {
 		if s.Secrets != nil {

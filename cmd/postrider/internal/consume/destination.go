@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -17,14 +18,24 @@ import (
 const originalTopic = "{header." + headerTopic + "}"
 
 // ConfigureRelay makes a relay deliver the rows of a consumer as the events that were received.
-// The relay must have one route. keyIsSubject is for a destination that shows an event's key to
-// the application, which expects the subject there.
-func ConfigureRelay(cfg *relay.Config, dec Decoder, keyIsSubject bool) {
-	r := &cfg.Routes[0]
-	r.Format, r.Destination = wire.Raw, cmp.Or(r.Destination, originalTopic)
-	cfg.Brokers[r.Broker] = destination{
-		Broker: cfg.Brokers[r.Broker], decoder: dec, keyIsSubject: keyIsSubject,
-		byTopic: r.Destination == "{topic}", byHeader: r.Destination == originalTopic,
+// The relay must have one route, and each of its branches a broker of its own. showKeys names the
+// branches, or with "" the route, whose destination shows an event's key to the application, which
+// expects the subject there.
+func ConfigureRelay(cfg *relay.Config, dec Decoder, showKeys ...string) {
+	configure := func(r *relay.Route, branch string) {
+		if r.Drop || len(r.Branches) > 0 {
+			return
+		}
+		r.Format, r.Destination = wire.Raw, cmp.Or(r.Destination, originalTopic)
+		cfg.Brokers[r.Broker] = destination{
+			Broker: cfg.Brokers[r.Broker], decoder: dec, keyIsSubject: slices.Contains(showKeys, branch),
+			byTopic: r.Destination == "{topic}", byHeader: r.Destination == originalTopic,
+		}
+	}
+	route := &cfg.Routes[0]
+	configure(route, "")
+	for i, b := range route.Branches {
+		configure(&route.Branches[i].Route, b.Name)
 	}
 }
 
@@ -108,6 +119,9 @@ func restore(e relay.Event) relay.Event {
 	e.Identity, e.Topic = identity(headers[headerSource], cmp.Or(headers[headerID], e.Identity)), cmp.Or(headers[headerTopic], e.Topic)
 	delete(headers, headerKeyRule)
 	e.Headers, e.DedupID = headers, e.Identity
+	if e.Branch != "" { // one stream or queue must not take another branch's copy for a duplicate
+		e.DedupID += "@" + e.Branch
+	}
 	e.Created, _ = time.Parse(time.RFC3339Nano, headers[headerTime]) // zero if the event has no time
 	// The generation is the sum of the producer's replays and the consumer's. A value that is no count stays.
 	received, err := strconv.ParseUint(cmp.Or(headers[headerGeneration], "0"), 10, 31)

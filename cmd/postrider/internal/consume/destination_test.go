@@ -15,7 +15,7 @@ func TestAWebhooksDestinationIsNamedByTheOriginalTopic(t *testing.T) {
 	defer broker.Close(t.Context())
 	for template, shown := range map[string]bool{"": true, "refunds": false} {
 		cfg := relay.Config{Brokers: map[string]relay.Broker{"to": broker}, Routes: []relay.Route{{Broker: "to", Destination: template}}}
-		ConfigureRelay(&cfg, Decoder{}, false)
+		ConfigureRelay(&cfg, Decoder{})
 		d, _ := cfg.Brokers["to"].(relay.Destinationer)
 		if name := d.Destination(relay.Event{Topic: Topic, Destination: "refunds"}); strings.Contains(name, "refunds") != shown {
 			t.Errorf("the destination %q has the name %q", template, name)

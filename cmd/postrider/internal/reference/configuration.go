@@ -10,6 +10,7 @@ import (
 	"maps"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
@@ -47,21 +48,25 @@ func Configuration(repository fs.FS) (string, error) {
 	return p.String(), nil
 }
 
-// settingRows lists the settings inside a type, nested ones included.
-func settingRows(prefix string, t reflect.Type) (rows [][]string) {
+// settingRows lists the settings inside a type, nested ones included. It leaves out the embedded
+// structs that the enclosing section has too, so a branch does not repeat its route's settings.
+func settingRows(prefix string, t reflect.Type, enclosing ...reflect.Type) (rows [][]string) {
 	switch t.Kind() {
 	case reflect.Slice:
-		return settingRows(prefix, t.Elem())
+		return settingRows(prefix, t.Elem(), enclosing...)
 	case reflect.Map:
-		return settingRows(prefix+"NAME.", t.Elem())
+		return settingRows(prefix+"NAME.", t.Elem(), enclosing...)
 	case reflect.Struct:
 		for field := range t.Fields() {
-			if !field.IsExported() {
-				continue
+			switch {
+			case !field.IsExported(), field.Anonymous && slices.Contains(enclosing, field.Type):
+			case field.Anonymous:
+				rows, enclosing = append(rows, settingRows(prefix, field.Type)...), append(slices.Clip(enclosing), field.Type)
+			default:
+				name := prefix + field.Tag.Get("yaml")
+				rows = append(rows, []string{code(name), valueOf(field), code(field.Tag.Get("default")), prose(field.Tag.Get("doc"))})
+				rows = append(rows, settingRows(name+".", field.Type, enclosing...)...)
 			}
-			name := prefix + field.Tag.Get("yaml")
-			rows = append(rows, []string{code(name), valueOf(field), code(field.Tag.Get("default")), prose(field.Tag.Get("doc"))})
-			rows = append(rows, settingRows(name+".", field.Type)...)
 		}
 		return rows
 	default:

@@ -60,6 +60,31 @@ func TestSettingRows_LeaveOutUnexportedFields(t *testing.T) {
 	}
 }
 
+func TestSettingRows_ListAnEmbeddedStructOnce(t *testing.T) {
+	t.Parallel()
+	type Shared struct {
+		Broker string `yaml:"broker"`
+	}
+	type Own struct {
+		Name string `yaml:"name"`
+	}
+	type branch struct {
+		Own
+		Shared
+	}
+	type section struct {
+		Shared
+		Branches []branch `yaml:"branches"`
+	}
+	var names []string
+	for _, row := range settingRows("", reflect.TypeFor[section]()) {
+		names = append(names, row[0])
+	}
+	if got := strings.Join(names, " "); got != "`broker` `branches` `branches.name`" {
+		t.Errorf("got %s", got)
+	}
+}
+
 func TestTable_ShowsPlainTextLiterally(t *testing.T) {
 	t.Parallel()
 	var p page

@@ -25,6 +25,7 @@ brokers:
 
 # Without routes, each event goes to the destination that has the name of its topic.
 # With routes, the first matching route wins, and an event that matches none stays pending.
+# A route with "branches" sends each event to several places.
 # routes:
 #   - topic: "orders.*"
 #     destination: "shop.{topic}"

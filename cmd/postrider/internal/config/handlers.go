@@ -1,0 +1,154 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// ConsumerBranch is one of several handlers of a consumer.
+type ConsumerBranch struct {
+	Condition
+	Handler
+	Disposal
+}
+
+// newBranch leaves the endpoint and the destination to [Consumer.Handlers], because a flag can
+// still change the consumer's, and because they belong together.
+func (c *Consumer) newBranch() any {
+	return ConsumerBranch{Handler: Handler{MaxAttempts: c.MaxAttempts, OnFailure: c.OnFailure, Retry: c.Retry}}
+}
+
+// Handlers returns the branches with all that they inherit. A consumer without branches has one
+// handler, whose name is empty.
+func (c Consumer) Handlers() []ConsumerBranch {
+	if len(c.Branches) == 0 {
+		return []ConsumerBranch{{Handler: c.Handler, Disposal: c.Disposal}}
+	}
+	all := slices.Clone(c.Branches)
+	for i := range all {
+		b := &all[i]
+		if b.To.IsSet() { // the consumer's secrets are not for another server
+			continue
+		}
+		options := map[string]any{}
+		maps.Copy(options, c.To.Options)
+		maps.Copy(options, b.To.Options)
+		b.To = Endpoint{URL: c.To.URL, URLFile: c.To.URLFile, TLS: cmp.Or(b.To.TLS, c.To.TLS), Options: options}
+		b.Destination = cmp.Or(b.Destination, c.Destination)
+	}
+	return all
+}
+
+// Endpoints yields the source and the destinations as the file has them, each with its path.
+func (c *Consumer) Endpoints() iter.Seq2[string, *Endpoint] {
+	return func(yield func(string, *Endpoint) bool) {
+		more := yield("from", &c.From) && yield("to", &c.To)
+		for i := 0; more && i < len(c.Branches); i++ {
+			more = yield(index("branches", i)+".to", &c.Branches[i].To)
+		}
+	}
+}
+
+// HasDestinations reports whether each handler has a URL, or drops its events.
+func (c Consumer) HasDestinations() bool {
+	return !slices.ContainsFunc(c.Handlers(), func(h ConsumerBranch) bool { return !h.Drop && !h.To.IsSet() })
+}
+
+// Blocks reports whether a failed event stops its key at any handler.
+func (c Consumer) Blocks() bool {
+	return slices.ContainsFunc(c.Handlers(), func(h ConsumerBranch) bool { return h.OnFailure == "block" })
+}
+
+// CallsFunction reports whether the destination is a SQL function.
+func (h Handler) CallsFunction() bool { return strings.HasPrefix(h.To.Broker().scheme(), "sql+") }
+
+// checkHandlers also fills in their waits.
+func (c *Consumer) checkHandlers(known Known, path string, problems *Problems) {
+	c.Handler.check(known, path, problems)
+	for i := range c.Branches {
+		c.Branches[i].Handler.check(known, index(path+".branches", i), problems)
+	}
+	brokers, route, _ := c.relayed("") // a command that selects the consumer reports the error
+	route.checkBranches(path, problems)
+	route.checkInboxes(brokers, path, problems)
+}
+
+func (h *Handler) check(known Known, path string, problems *Problems) {
+	if h.To.IsSet() {
+		h.To.Broker().check(known.Brokers, path+".to", problems)
+	}
+	if strings.ContainsAny(h.Destination, "{}") || strings.Contains(h.Destination, "://") {
+		problems.add(path+".destination", "must be a fixed name, not a template or a URL")
+	}
+	if h.MaxAttempts < 0 {
+		problems.add(path+".max_attempts", "negative number")
+	}
+	h.Retry.complete()
+	h.Retry.check(path+".retry", problems)
+}
+
+// relayed returns the brokers and the route of the consumer's relay. A branch has a broker of its
+// own name.
+func (c Consumer) relayed(secret string) (brokers []Broker, route Route, err error) {
+	route = defaults[Route]()
+	route.OnFailure, route.Retry, route.Disposal = c.OnFailure, c.Retry, c.Disposal
+	for _, h := range c.Handlers() {
+		s := defaults[Sending]()
+		s.Destination, s.OnFailure, s.MaxAttempts, s.Retry = h.Destination, h.OnFailure, h.MaxAttempts, h.Retry
+		if !h.Drop {
+			to, toErr := h.To.forHandler(c.Name, secret)
+			if toErr != nil && h.Name != "" {
+				toErr = fmt.Errorf("branch %q: %w", h.Name, toErr)
+			}
+			to.Name = cmp.Or(h.Name, to.Name)
+			brokers, s.Broker, err = append(brokers, to), to.Name, cmp.Or(err, toErr)
+			if to.ignoresDestinations() { // with a single destination, the relay waits out an outage without holding each row
+				s.Destination = "{topic}"
+			}
+		}
+		if len(c.Branches) == 0 {
+			route.Sending = s
+		} else {
+			route.Branches = append(route.Branches, Branch{h.Condition, s, h.Disposal})
+		}
+	}
+	route.complete()
+	return brokers, route, err
+}
+
+// forHandler returns the broker that gets a consumer's events, with the defaults that suit a handler.
+func (e Endpoint) forHandler(consumer, secret string) (Broker, error) {
+	b := e.Broker()
+	given, err := b.AllOptions()
+	if err != nil {
+		return b, fmt.Errorf("to: %w", err)
+	}
+	options := map[string]any{}
+	switch scheme := b.scheme(); {
+	case isWebhook(scheme):
+		options["allow_private"], options["suspect_unanswered"] = "127.0.0.0/8,::1", "true"
+		if secret != "" && given["secret"]+given["secret_file"]+given["secret_dir"] == "" {
+			options["secret"] = secret
+		}
+	case strings.HasPrefix(scheme, "sql+"): // under a shared name, two consumers would skip each other's events
+		options["consumer"] = consumer
+	}
+	for name := range given {
+		delete(options, name)
+	}
+	maps.Copy(options, b.Options)
+	if isWebhook(b.scheme()) {
+		options["reject_statuses"] = strings.TrimSuffix("500,"+given["reject_statuses"], ",")
+	}
+	b.Options = options
+	return b, nil
+}
+
+func (b Broker) ignoresDestinations() bool {
+	text, _ := b.Connect()
+	return strings.HasPrefix(b.scheme(), "sql+") || isWebhook(b.scheme()) && !strings.Contains(text, "destination")
+}
