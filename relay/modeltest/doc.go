@@ -6,4 +6,5 @@
 //
 // The receiver files draw destinations that half work. receiver_rules_test.go states their rules.
 // The fleet files draw relays that differ, and rollouts. fleet_rules_test.go states their rules.
+// The branches files draw routes with branches, and changes of them. branches_test.go states their rules.
 package modeltest

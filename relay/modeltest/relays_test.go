@@ -52,7 +52,7 @@ func (w *world) disturb(ctx context.Context, p *process, s step) {
 	case "errors": // without effect, which is no fault that excuses a duplicate
 		// Leases are left alone: a lost one does excuse a duplicate.
 		p.in.Use(w.watch(fault.Random(s.seed, fault.Rates{Fail: 0.2, Hang: 0.05, Err: errors.New("connection refused"), Methods: []string{
-			"Fetch", "ReadKeys", "HeldKeys", "Settle", "Promote", "Keep", "Listen", "Arm", "Publish", "Resolve", "Tail", "Next",
+			"Fetch", "ReadKeys", "HeldKeys", "Settle", "Promote", "Keep", "Listen", "Arm", "Publish", "Resolve", "Tail", "Next", "Split", "SetBranches",
 		}})))
 		time.AfterFunc(s.lasts, func() { p.in.Use(p.calm) })
 	case "losses":
@@ -117,14 +117,21 @@ func (w *world) start(ctx context.Context) {
 		b.Topic, b.Resolve = "b", "payload"
 		routes = []relay.Route{b, routes[0]}
 	}
-	r, err := relay.New(relay.Config{
+	cfg := relay.Config{
 		Databases: []relay.Database{{Name: "db", Store: fault.NewStore(store, p.in), Batch: w.h.batch}},
 		Brokers:   map[string]relay.Broker{"default": fault.NewBroker(w.server.Connect(), p.in)},
 		Routes:    routes,
 		Active:    relay.AllLanes.Len(), // so that lanes move with each relay that joins
 		Logger:    slog.New(slog.NewTextHandler(&w.log, nil)).With("relay", len(w.relays)),
 		PlainKeys: true,
-	})
+	}
+	if w.routes != nil {
+		if w.h.tails {
+			cfg.Databases[0].Read = relay.ReadTail // or a reload would end it
+		}
+		cfg = w.routes.configure(p, cfg)
+	}
+	r, err := relay.New(cfg)
 	if err != nil {
 		panic(err)
 	}

@@ -46,10 +46,11 @@ type history struct {
 	perEvent    time.Duration
 	perTopic    bool // a destination for each topic
 	mixes       bool
-	lag         bool // requests and replies take up to 300 ms each, which is no fault
-	resolves    bool // the database makes the payloads of topic b when they are sent
-	tails       bool // relays start with read: tail
-	floors      bool // fetches are slow, so that relays use floors
+	lag         bool   // requests and replies take up to 300 ms each, which is no fault
+	resolves    bool   // the database makes the payloads of topic b when they are sent
+	tails       bool   // relays start with read: tail
+	floors      bool   // fetches are slow, so that relays use floors
+	branches    uint64 // the seed of the first routes with branches; 0 for none
 	steps       []step
 	open        func(*testing.T) database // nil: in memory
 }
@@ -62,6 +63,7 @@ type world struct {
 	server *memory.Server
 	model  model
 	admin  administrator
+	routes *rollout // nil without branches
 
 	mu      sync.Mutex
 	answers map[string]int       // answers given, by payload
@@ -111,7 +113,7 @@ func (h history) run(t *testing.T) []string {
 		answers: map[string]int{}, fates: map[string]fate{}, down: map[string]time.Time{},
 		txs: map[int]*openTx{},
 	}
-	w.db = inMemory{memory.New(memory.Config{Name: "model", Resolve: w.resolve, Hook: w.admin.hook}).Database}
+	w.db = inMemory{memory.New(memory.Config{Name: "model", Resolve: w.resolve, Hook: w.admin.hook, CheckCopy: w.checkCopy}).Database}
 	w.admin.world = w
 	if h.open != nil {
 		w.db = h.open(t)
@@ -120,6 +122,10 @@ func (h history) run(t *testing.T) []string {
 	cfg := memory.ServerConfig{Verdict: w.verdict, PerCall: h.perCall, PerEvent: h.perEvent, Mixes: h.mixes}
 	if h.perTopic {
 		cfg.Destination = func(e relay.Event) string { return e.Topic }
+	}
+	if h.branches != 0 {
+		w.routes = newRollout(w, h.branches)
+		cfg.Verdict = w.routes.answer
 	}
 	w.server = memory.NewBroker(cfg).Server
 	for range h.relays {
@@ -153,6 +159,9 @@ func (w *world) settleDown(ctx context.Context) (breaches []string) {
 	if alive == 0 {
 		w.start(ctx)
 	}
+	if w.routes != nil {
+		breaches = w.routes.finish()
+	}
 	// Quiet for longer than the longest backoff, so that no late outcome is on
 	// its way: a relay without a lease may change what another one wrote.
 	for i, calm := 0, 0; calm < 90; i++ {
@@ -182,7 +191,12 @@ func (w *world) settleDown(ctx context.Context) (breaches []string) {
 	if w.spins != "" {
 		breaches = append(breaches, w.spins)
 	}
-	if breaches = append(breaches, w.model.check(w.db, w.server)...); len(breaches) > 0 {
+	if w.routes != nil {
+		breaches = append(breaches, w.routes.check()...)
+	} else {
+		breaches = append(breaches, w.model.check(w.db, w.server)...)
+	}
+	if len(breaches) > 0 {
 		breaches = append(breaches, "the last lines of the relays' logs:\n"+w.log.last(40))
 	}
 	return breaches
@@ -256,6 +270,8 @@ func (w *world) play(ctx context.Context, s step) {
 		w.admin.failOver(s)
 	case "backup", "restore", "promotion", "reset ids", "import", "swap", "rotate login":
 		w.admin.play(s)
+	case "edit routes", "roll":
+		w.routes.play(ctx, s)
 	case "hang up":
 		w.db.(inMemory).HangUp()
 	case "start":
@@ -276,6 +292,9 @@ func (w *world) insert(tx *openTx, s step) {
 		row := relay.Row{Key: relay.Key{Topic: s.topic, Key: s.key}, Payload: fmt.Appendf(nil, "%s/%s/%d", s.topic, s.key, e.n)}
 		if s.schedule > 0 {
 			row.Available = e.inserted.Add(s.schedule)
+		}
+		if w.routes != nil {
+			describeEvent(&row, e.n)
 		}
 		e.row = tx.Insert(row)[0]
 		tx.events = append(tx.events, e)

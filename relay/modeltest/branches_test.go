@@ -1,0 +1,193 @@
+package modeltest
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// # Branches
+//
+// The histories of check_test.go, with routes that have branches and keep changing. The rules:
+//
+//  1. No wrong place: a copy reaches the place of its branch, as it was written, and only if some
+//     version of the routes sends its event there.
+//  2. Nothing lost: some version that was in force while an event waited has been carried out in
+//     full. Each of its places has the event, or has refused it for good. If it has no place, the
+//     event is dropped or a dead letter, as that version says.
+//  3. In order: at each place, first deliveries keep the order of model_test.go.
+//  4. Without a fault, no place gets an event twice. Changing the routes is no fault.
+func TestModel_BranchesKeepTheGuarantees(t *testing.T) {
+	t.Parallel()
+	editing := []string{"edit routes", "edit routes", "roll", "roll"}
+	rapid.Check(t, func(rt *rapid.T) {
+		var h history
+		switch rapid.SampledFrom([]string{"fixed routes", "faultless", "faults", "leaseless", "leaseless"}).Draw(rt, "kind") {
+		case "fixed routes":
+			h = drawHistory(rt, writing, joining, failing, breaking)
+			h.leases = true
+		case "faultless":
+			h = drawHistory(rt, writing, editing, joining, failing)
+			h.leases = true
+		case "faults":
+			h = drawHistory(rt, writing, editing, joining, failing, breaking)
+			h.leases = true
+		case "leaseless": // each relay believes that it owns every lane
+			h = drawHistory(rt, writing, editing, failing, []string{"restart", "losses", "pause"})
+			h.relays = 3
+			h.steps = append([]step{{op: "losses", lasts: time.Second}}, h.steps...)
+		}
+		h.branches, h.tails, h.floors = rapid.Uint64Min(1).Draw(rt, "routes"), rapid.Bool().Draw(rt, "tails"), rapid.IntRange(0, 3).Draw(rt, "floors") == 3
+		h.maxAttempts, h.resolves, h.perEvent = 0, false, min(h.perEvent, 50*time.Millisecond)
+		h.steps = withTrickle(rt, h.steps)
+		h.must(t, rt)
+	})
+}
+
+// describeEvent gives an event what the conditions of branches look at.
+func describeEvent(row *relay.Row, n int) {
+	row.Type = []string{"paid", "sent", "paid.late"}[n%3]
+	if n%2 == 0 {
+		row.Headers = map[string]string{"region": []string{"eu", "us"}[n/2%2]}
+	}
+}
+
+// answer is the verdict of the places. An outage and an event's fate concern one of them each.
+func (o *rollout) answer(e relay.Event) error {
+	w := o.world
+	w.mu.Lock()
+	down := time.Now().Before(w.down[map[string]string{"x": "a", "y": "b"}[e.Destination]])
+	w.mu.Unlock()
+	if down {
+		return relay.Unavailable(errors.New("connection refused"))
+	}
+	if e.Destination != fatedPlace(e.Topic) {
+		return nil
+	}
+	e.Topic = "" // which is never down
+	return w.verdict(e)
+}
+
+func fatedPlace(topic string) string { return map[string]string{"a": "x", "b": "y"}[topic] }
+
+// checkCopy refuses the copies of some events for a while.
+func (w *world) checkCopy(row relay.Row) error {
+	if w.leavesOut(string(row.Payload)) {
+		return errors.New("constraint violated")
+	}
+	return nil
+}
+
+// arrival is an event at a place.
+type arrival struct{ place, body string }
+
+// outcome is what the tables say about an event in the end.
+type outcome struct {
+	gone          time.Time // its own row had left by then
+	dead, dropped bool
+}
+
+// check returns every breach of the rules.
+func (o *rollout) check() (breaches []string) {
+	breach := func(format string, args ...any) { breaches = append(breaches, fmt.Sprintf(format, args...)) }
+	w, events := o.world, map[string]*written{}
+	for _, e := range w.model.events {
+		events[e.body()] = e
+	}
+	first := map[arrival]int{}
+	for i, a := range w.server.Log() {
+		e, at := events[string(a.Payload)], arrival{a.Event.Destination, string(a.Payload)}
+		if first[at] == 0 {
+			first[at] = i + 1
+		} else if !w.model.faulty {
+			breach("duplicate without a fault: %v", at)
+		}
+		switch {
+		case e == nil || e.committed.IsZero():
+			breach("invented: %v", at)
+		case a.Topic != e.row.Topic || a.Event.Key != e.row.Key.Key || a.Identity != e.row.EventID.String():
+			breach("changed: %v arrived as topic %q, key %q", at, a.Topic, a.Event.Key)
+		case a.Branch != "" && !strings.HasPrefix(a.Branch, at.place),
+			!slices.ContainsFunc(o.inForce(e, a.At), func(v *version) bool { return slices.Contains(v.placesOf(e.row), at.place) }):
+			breach("wrong place: %v by the branch %q", at, a.Branch)
+		}
+	}
+	outcomes := o.outcomes(events, first, breach)
+	for _, e := range w.model.events {
+		out := outcomes[e.body()]
+		carriedOut := func(v *version) bool {
+			all := v.placesOf(e.row)
+			if len(all) == 0 {
+				return v.drop && out.dropped || !v.drop && out.dead
+			}
+			return !slices.ContainsFunc(all, func(place string) bool {
+				return first[arrival{place, e.body()}] == 0 && !(out.dead && e.fate.final && place == fatedPlace(e.row.Topic))
+			})
+		}
+		if !e.committed.IsZero() && !slices.ContainsFunc(o.inForce(e, out.gone), carriedOut) {
+			breach("lost: %s, of type %q with %v: %+v", e.body(), e.row.Type, e.row.Headers, out)
+		}
+	}
+	for _, place := range places {
+		arrived := slices.DeleteFunc(slices.Clone(w.model.events), func(e *written) bool {
+			return first[arrival{place, e.body()}] == 0 || outcomes[e.body()].dead
+		})
+		for _, a := range arrived {
+			for _, b := range arrived {
+				// Copies have other ids, so those no longer tell the order within one promotion.
+				together := scheduled(a) && scheduled(b) && (a.tx == b.tx || a.row.Queued.Equal(b.row.Queued))
+				if !together && a.precedes(b) && first[arrival{place, a.body()}] > first[arrival{place, b.body()}] {
+					breach("out of order at %s: %s after %s", place, a.body(), b.body())
+				}
+			}
+		}
+	}
+	for _, v := range w.server.Violations() {
+		breach("violation: %s", v)
+	}
+	return breaches
+}
+
+// outcomes reads the tables, by payload.
+func (o *rollout) outcomes(events map[string]*written, first map[arrival]int, breach func(string, ...any)) map[string]outcome {
+	all := map[string]outcome{}
+	note := func(row relay.Row, at time.Time, dead, dropped bool) {
+		body := string(row.Payload)
+		out := all[body]
+		if out.gone.IsZero() || at.Before(out.gone) {
+			out.gone = at
+		}
+		all[body], events[body].row.Queued = outcome{out.gone, out.dead || dead, out.dropped || dropped}, row.Queued
+	}
+	for _, d := range o.world.db.Delivered() {
+		_, branch := relay.CutBranch(d.Topic)
+		dropped := d.LastError == relay.DroppedNote
+		if note(d.Row, d.At, false, dropped); !dropped && first[arrival{(branch + places[0])[:1], string(d.Payload)}] == 0 {
+			breach("lost: %s is in the history for the branch %q, and never was accepted", d.Payload, branch)
+		}
+	}
+	for _, d := range o.world.db.Dead() {
+		if note(d.Row, d.At, true, false); !events[string(d.Payload)].fate.final && !strings.Contains(d.Cause, "no branch takes") {
+			breach("dead without a reason: %s (%s)", d.Payload, d.Cause)
+		}
+	}
+	for _, row := range o.world.db.Pending() {
+		breach("left behind: %s in %q", row.Payload, row.Topic)
+	}
+	return all
+}
+
+// inForce returns the versions that may have decided about an event until some time. After a fault,
+// a relay may act late on any version that it has had.
+func (o *rollout) inForce(e *written, until time.Time) []*version {
+	return slices.DeleteFunc(slices.Clone(o.versions), func(v *version) bool {
+		return v.from.After(until) || !o.world.model.faulty && !v.until.IsZero() && v.until.Before(e.committed)
+	})
+}
