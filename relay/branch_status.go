@@ -69,3 +69,11 @@ func topicAttr(stored string) slog.Attr {
 	}
 	return slog.Group("", "topic", topic, "branch", branch)
 }
+
+// branchAttr is empty without a branch, and handlers then omit it.
+func branchAttr(branch string) slog.Attr {
+	if branch == "" {
+		return slog.Attr{}
+	}
+	return slog.String("branch", branch)
+}

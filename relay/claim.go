@@ -100,7 +100,7 @@ func (cl *claim) publish(ctx context.Context, rows []Row) {
 			cl.failed++
 		}
 		t := c.router.route(&rows[i])
-		if t == nil { // it stays as it is
+		if t == nil || t.branch != "" && c.pauses.topic(t) { // it stays as it is
 			continue
 		}
 		d := c.router.destination(t, &rows[i])
@@ -217,7 +217,7 @@ func (cl *claim) begin(b *batch) time.Time {
 	if b.outlet.perEvent() {
 		b.items[0].dest.start(false, now)
 	}
-	cl.c.throttle.book(len(b.items), now)
+	cl.c.throttle.bookBatch(b, now)
 	return now
 }
 

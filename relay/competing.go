@@ -39,6 +39,7 @@ type competitor struct {
 	publisher   *publisher
 	policy      *policy
 	screen      *screen
+	records     *records
 	pace        *claimPace
 	search      claimSearch
 
@@ -78,7 +79,7 @@ func (c *competitor) run(ctx context.Context) (ending, error) {
 			wait = c.pace.pollInterval()
 		}
 		switch {
-		case c.loop.once && done && err == nil && c.breaker.awaitsTry():
+		case c.loop.once && done && err == nil && (c.breaker.awaitsTry() || c.records.busy()):
 			wait = min(wait, eagerPoll)
 		case c.loop.once && done && err == nil && c.passedOver(ctx, began):
 			c.pass.awaitOthers(time.Now())
@@ -159,6 +160,7 @@ func (c *competitor) attend(ctx context.Context, wait time.Duration, ready func(
 		c.maintenance.stepHousekeeping(now)
 		c.pass.step(now)
 		c.events.betweenClaims()
+		c.records.step(now)
 		if c.loop.reached(until, now) && ready() {
 			return true
 		}

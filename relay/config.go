@@ -203,8 +203,11 @@ func (c Config) withDefaults() Config {
 	routes := make([]Route, len(c.Routes))
 	for i, r := range c.Routes {
 		r.Topic = cmp.Or(r.Topic, "*")
-		r.Broker = cmp.Or(r.Broker, "default")
+		if r.sends() {
+			r.Broker = cmp.Or(r.Broker, "default")
+		}
 		r.Format = cmp.Or(r.Format, "cloudevents")
+		r.Branches = r.branchesWithDefaults()
 		routes[i] = r
 	}
 	c.Routes = routes
@@ -271,32 +274,8 @@ func (c Config) validate() error {
 	}
 	for i, r := range c.Routes {
 		path := fmt.Sprintf("routes[%d]", i)
-		if b, ok := c.Brokers[r.Broker]; !ok || b == nil {
-			bad(path+".broker", "no broker is named %q", r.Broker)
-		}
-		if r.Database != "" && !names[r.Database] {
-			bad(path+".database", "no database is named %q", r.Database)
-		}
-		for _, d := range c.Databases {
-			_, ok := d.Store.(Resolver)
-			if r.Resolve != "" && !ok && d.Store != nil && (r.Database == "" || r.Database == d.Name) {
-				bad(path+".resolve", "the store of database %q cannot resolve payloads", d.Name)
-			}
-		}
-		if r.MaxAttempts < 0 {
-			bad(path+".max_attempts", "negative")
-		}
-		if r.Retry.validate(bad, path+".retry"); r.ExpireAfter < 0 {
-			bad(path+".expire_after", "negative")
-		}
-		oneOf(bad, path+".on_failure", r.OnFailure, "", OnFailureBlock, OnFailureDeadLetter)
-		compiled, err := compileRoute(r, c.Brokers[r.Broker])
-		if err == nil {
-			err = compiled.checkSchemas(c.Databases)
-		}
-		if err != nil {
-			bad(path, "%v", err)
-		}
+		c.validateRoute(bad, path, r)
+		c.validateBranches(bad, path, r)
 	}
 	if c.Lease < 2*c.PublishTimeout && slices.ContainsFunc(c.Databases, func(d Database) bool { return d.Claim == ClaimCompeting }) {
 		bad("relay.lease", "%v is shorter than twice relay.publish_timeout (%v), which competing claims need", c.Lease, c.PublishTimeout)
@@ -320,6 +299,36 @@ func (c Config) validate() error {
 		bad("relay.active", "negative")
 	}
 	return errors.Join(errs...)
+}
+
+// validateRoute checks the settings that a route and a branch have in common.
+func (c Config) validateRoute(bad func(path, format string, args ...any), path string, r Route) {
+	if r.sends() && c.Brokers[r.Broker] == nil {
+		bad(path+".broker", "no broker is named %q", r.Broker)
+	}
+	if r.Database != "" && !slices.ContainsFunc(c.Databases, func(d Database) bool { return d.Name == r.Database }) {
+		bad(path+".database", "no database is named %q", r.Database)
+	}
+	for _, d := range c.Databases {
+		_, ok := d.Store.(Resolver)
+		if r.sends() && r.Resolve != "" && !ok && d.Store != nil && (r.Database == "" || r.Database == d.Name) {
+			bad(path+".resolve", "the store of database %q cannot resolve payloads", d.Name)
+		}
+	}
+	if r.MaxAttempts < 0 {
+		bad(path+".max_attempts", "negative")
+	}
+	if r.Retry.validate(bad, path+".retry"); r.ExpireAfter < 0 {
+		bad(path+".expire_after", "negative")
+	}
+	oneOf(bad, path+".on_failure", r.OnFailure, "", OnFailureBlock, OnFailureDeadLetter)
+	compiled, err := compileRoute(r, c.Brokers[r.Broker])
+	if err == nil {
+		err = compiled.checkSchemas(c.Databases)
+	}
+	if err != nil {
+		bad(path, "%v", err)
+	}
 }
 
 func oneOf(bad func(path, format string, args ...any), path, v string, allowed ...string) {

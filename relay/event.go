@@ -53,9 +53,12 @@ func (r *Row) identity() string {
 	return r.EventID.String()
 }
 
-// dedupID appends the generation to the identity, so that a broker's de-duplication does
-// not swallow a replay.
-func (r *Row) dedupID(identity string) string {
+// dedupID returns [Event].DedupID. branch is the name under which a copy is stored, which a
+// rename does not change.
+func (r *Row) dedupID(identity, branch string) string {
+	if branch != "" {
+		identity += "@" + branch
+	}
 	if r.Generation == 0 {
 		return identity
 	}

@@ -47,6 +47,8 @@ func (p *pump) idle(now time.Time) bool {
 		return true
 	case p.keyScan.busy() || p.heldKeys.busy() || len(p.buffer.items) > p.evictor.stranded() || !p.reader.empty || p.breaker.awaitsTry():
 		return false
+	case p.records.busy() || p.splitting.resting():
+		return false
 	case p.reader.emptyAt == p.changes.count || len(p.buffer.items) > 0: // stranded rows may leave no room for a fetch
 		return true
 	case !p.poller.soon:
@@ -119,17 +121,21 @@ func plural[N int | int64](n N, one, many string) string {
 // obstacles lists the unavailable destinations, the topics without a route, and the pauses.
 func (p *pump) obstacles() (left []Leftover) {
 	for _, d := range p.breaker.unavailable() {
-		left = append(left, Leftover{What: "destination " + d.Name, Why: "unavailable: " + d.Cause})
+		what := "destination " + d.Name
+		if d.Branch != "" {
+			what += " of branch " + d.Branch
+		}
+		left = append(left, Leftover{What: what, Why: "unavailable: " + d.Cause})
 	}
 	for name, t := range p.router.topics {
-		if t.unroutable {
+		if t.unroutable && t.branch == "" {
 			left = append(left, Leftover{What: "topic " + name, Why: "no route"})
 		}
 	}
 	for paused := range p.pauses.active {
 		left = append(left, Leftover{What: paused.String(), Why: "paused until somebody resumes it"})
 	}
-	return left
+	return append(left, p.records.leftovers()...)
 }
 
 // leftInStore lists the held events of a store, and the rows that it leaves out.

@@ -15,7 +15,8 @@ type metrics struct {
 	lanesMoved, leaseLosses, tailed, tailStarts     atomic.Int64
 	lastSettle, lastFetch                           atomic.Int64 // Unix nanoseconds
 	publishTime, fetchTime, settleTime, commitToAck Histogram
-	tally                                           tally
+	tally, drops                                    tally
+	dropped, split                                  atomic.Int64
 }
 
 // fetched records a fetch, or the part of a claim that reads rows.
@@ -54,9 +55,14 @@ func (m *metrics) settled(o *outcomes, result Settled, err error, took time.Dura
 	if err != nil {
 		return
 	}
-	m.delivered.Add(int64(len(o.delivered)))
-	m.relayDelivered.Add(int64(len(o.delivered)))
-	m.tally.add(len(o.delivered), func(i int) *Row { return &o.delivered[i].row })
+	sent, dropped := o.sentAndDropped()
+	m.delivered.Add(int64(len(sent)))
+	m.relayDelivered.Add(int64(len(sent)))
+	m.tally.add(len(sent), func(i int) *Row { return &sent[i].row })
+	if len(dropped) > 0 {
+		m.dropped.Add(int64(len(dropped)))
+		m.drops.add(len(dropped), func(i int) *Row { return &Row{Key: dropped[i].row.Key} })
+	}
 	for i := range o.marks {
 		if held := o.marks[i].Held; held == HeldRetry || held == HeldBlocked {
 			m.held.Add(1)
@@ -71,15 +77,21 @@ func (m *metrics) settled(o *outcomes, result Settled, err error, took time.Dura
 	m.lastSettle.Store(time.Now().UnixNano())
 }
 
+// finished is the number of rows that have left the outbox for good.
+func (m *metrics) finished() int64 { return m.delivered.Load() + m.dropped.Load() + m.dead.Load() }
+
 func (m *metrics) describe(d *DatabaseStatus) {
 	d.Counts = Counts{
 		Delivered: m.delivered.Load(), Failed: m.failed.Load(), Dead: m.dead.Load(),
 		Held: m.held.Load(), Missed: m.missed.Load(), Fetches: m.fetches.Load(), Settles: m.settles.Load(),
 		Wakeups: m.wakeups.Load(), Kept: m.kept.Load(), LanesMoved: m.lanesMoved.Load(),
 		LeaseLosses: m.leaseLosses.Load(), HistoryLost: m.historyLost.Load(), Attempts: m.attempts.Load(),
-		Tailed: m.tailed.Load(), TailStarts: m.tailStarts.Load(),
+		Tailed: m.tailed.Load(), TailStarts: m.tailStarts.Load(), Dropped: m.dropped.Load(), Split: m.split.Load(),
 	}
 	d.Delivered = m.tally.counts()
+	for _, c := range m.drops.counts() {
+		d.Dropped = append(d.Dropped, DropCount{Topic: c.Topic, Branch: c.Branch, Count: c.Count})
+	}
 	d.PublishSeconds, d.FetchSeconds = m.publishTime.Snapshot(), m.fetchTime.Snapshot()
 	d.SettleSeconds, d.CommitToAckSeconds = m.settleTime.Snapshot(), m.commitToAck.Snapshot()
 	if n := m.lastSettle.Load(); n != 0 {

@@ -96,7 +96,7 @@ func (p *pass) count(now time.Time) {
 		return
 	}
 	p.counting = true
-	finished := p.metrics.delivered.Load() + p.metrics.dead.Load()
+	finished := p.metrics.finished()
 	p.loop.statement(fetchTimeout, func(ctx context.Context) func() {
 		report, err := reporter.Report(ctx)
 		return func() {

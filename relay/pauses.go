@@ -27,24 +27,31 @@ type pauses struct {
 
 type pause struct{ kind, name string }
 
-func (p pause) String() string { return p.kind + " " + p.name }
+func (p pause) String() string {
+	if p.kind == "topic" || p.kind == ControlBranch {
+		return topicLabel(p.name)
+	}
+	return p.kind + " " + p.name
+}
 
 func (p *pauses) reset() { p.active, p.requested = nil, nil }
 
 // replace takes the pauses from a fetch, and reports whether they have changed.
 func (p *pauses) replace(controls []Control) bool {
-	if len(controls) == 0 && len(p.active) == 0 {
+	if len(p.active) == 0 && !slices.ContainsFunc(controls, isPause) {
 		return false
 	}
 	before := p.active
-	p.active = make(map[pause]struct{}, len(controls))
+	p.active = map[pause]struct{}{}
 	for _, c := range controls {
-		if c.Kind != selfreport.ProbeRequest {
+		if isPause(c) {
 			p.active[pause{c.Kind, c.Name}] = struct{}{}
 		}
 	}
 	return !maps.Equal(before, p.active)
 }
+
+func isPause(c Control) bool { return c.Kind != selfreport.ProbeRequest && !c.IsGuard() }
 
 // newProbeRequests takes the pauses from a fetch, and returns the names in the probe requests that
 // the fetch before did not have.
@@ -68,13 +75,29 @@ func (p *pauses) has(kind, name string) bool {
 	return ok
 }
 
+// topic reports whether a topic is paused. The pause of a topic holds its copies too.
 func (p *pauses) topic(t *topic) bool {
-	return len(p.active) > 0 && (p.has("topic", t.name) || t.schema != "" && p.has("topic", EverySchema+t.written))
+	switch {
+	case len(p.active) == 0:
+		return false
+	case p.has("topic", t.base) || t.schema != "" && p.has("topic", EverySchema+t.written):
+		return true
+	}
+	return t.branch != "" && (p.has("topic", t.name) || p.branch(t, t.branch) || t.route != nil && p.branch(t, t.route.rule.owner))
+}
+
+// branch reports whether a branch is paused for a topic, or for all topics.
+func (p *pauses) branch(t *topic, name string) bool {
+	scopes := []string{t.base, ""}
+	if t.schema != "" {
+		scopes = append(scopes, EverySchema+t.written, EverySchema, SchemaPrefix(t.schema))
+	}
+	return slices.ContainsFunc(scopes, func(scope string) bool { return p.has(ControlBranch, CopyTopic(scope, name)) })
 }
 
 // destination reports whether d is paused, by its name alone or together with its broker's.
 func (p *pauses) destination(d *destination) bool {
-	return len(p.active) > 0 && (p.has("destination", d.name) || p.has("destination", d.fullName()))
+	return len(p.active) > 0 && d.brokerName != "" && (p.has("destination", d.name) || p.has("destination", d.fullName()))
 }
 
 // blocks reports whether nothing may be sent to d now.

@@ -25,7 +25,9 @@ type policy struct {
 
 // accept records the results of a batch, and passes each accepted event to deliver. It returns their number.
 func (p *policy) accept(b *batch, errs []error, took time.Duration, deliver func(*item)) (n int) {
-	p.metrics.published(b.items, errs, took, p.connection.now())
+	if b.sink() == "" {
+		p.metrics.published(b.items, errs, took, p.connection.now())
+	}
 	p.pass.published(b.items, errs)
 	p.breaker.observe(b, errs)
 	for i, it := range b.items {
@@ -73,7 +75,7 @@ func (p *policy) count(it *item, err error) verdict {
 		m.Held, m.After = HeldRetry, p.beforeExpiry(it, rt.Retry.wait(m.Attempts))
 		return verdict{mark: m}
 	}
-	attrs := []any{"topic", row.Topic, "key", p.safeKey(row.Key.Key), "event", row.EventID, "attempts", m.Attempts, "error", m.Error}
+	attrs := []any{topicAttr(row.Topic), "key", p.safeKey(row.Key.Key), "event", row.EventID, "attempts", m.Attempts, "error", m.Error}
 	if rt.deadLetters(row.Key.Key) || isDeclined(err) && rt.OnFailure == "" {
 		p.log.Warn("dead letter", attrs...)
 		return verdict{death: &Death{Ref: row.Ref, Attempts: m.Attempts, Class: string(classOf(err)), Cause: m.Error}}

@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 )
@@ -20,7 +21,7 @@ type PreviewOptions struct {
 type Preview struct {
 	Database string
 	// Messages are in sending order within each key. Of a topic that is paused or has no
-	// route, only the first event is listed.
+	// route, only the first event is listed. An event has a message for each branch that takes it.
 	Messages []PreviewMessage
 	// Report counts the whole outbox. It is nil if the store is no [Reporter].
 	Report *Report
@@ -47,7 +48,7 @@ func (r *Relay) Preview(ctx context.Context, o PreviewOptions) []Preview {
 		plan := p.plans.latest.Load()
 		e := newEnv(&r.cfg, p.db, plan.share, slog.New(slog.DiscardHandler), &r.delivered)
 		router := newRouter(e, plan.routes, &pauses{env: e}, func() map[string]bool { return nil })
-		v := &previewer{PreviewOptions: o, env: e, router: router, stopped: map[Key]bool{}}
+		v := &previewer{PreviewOptions: o, env: e, router: router, stopped: map[Key]bool{}, records: map[string]string{}}
 		all[i] = v.preview(e.share.limit(ctx))
 	}
 	return all
@@ -66,13 +67,16 @@ type previewer struct {
 	without []string
 	// stopped are the keys whose later events would wait behind a listed one.
 	stopped map[Key]bool
+	events  int      // listed so far
+	sources []string // the stored topic of each message's row
+	records map[string]string
 }
 
 // previewPages bounds the queries of each kind, and with them the number of held rows that
 // a preview passes over.
 const previewPages = 20
 
-func (v *previewer) room() int { return v.Limit - len(v.out.Messages) }
+func (v *previewer) room() int { return v.Limit - v.events }
 
 func (v *previewer) preview(ctx context.Context) Preview {
 	v.out.Database = v.db.Name
@@ -101,7 +105,8 @@ func (v *previewer) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		v.out.Report = &report
+		v.awaitFormerBranches(report)
+		v.out.Report = new(report.WithBranches())
 	}
 	return nil
 }
@@ -119,6 +124,7 @@ func (v *previewer) readPending(ctx context.Context) error {
 			return err
 		}
 		v.router.pauses.replace(f.Paused)
+		maps.Copy(v.records, recordsOf(f.Paused))
 		v.publisher.connection.noteClock(f.Now, time.Now())
 		v.list(ctx, f.Rows)
 		for _, row := range slices.Concat(f.Rows, f.Closed) {
@@ -170,6 +176,9 @@ func (v *previewer) list(ctx context.Context, rows []Row) {
 		if v.router.paused(t) {
 			v.without = append(v.without, row.Topic)
 		}
-		v.out.Messages = append(v.out.Messages, v.message(ctx, t, row))
+		v.events++
+		for _, m := range v.messages(ctx, t, row) {
+			v.out.Messages, v.sources = append(v.out.Messages, m), append(v.sources, row.Topic)
+		}
 	}
 }

@@ -48,20 +48,21 @@ type PreviewMessage struct {
 
 // message decides what would become of a row.
 func (v *previewer) message(ctx context.Context, t *topic, row *Row) PreviewMessage {
-	m := PreviewMessage{Identity: row.identity(), Topic: t.name, Key: v.safeKey(row.Key.Key), Type: row.Type, Outcome: OutcomeSend}
+	m := PreviewMessage{Identity: row.identity(), Topic: t.base, Branch: t.branch, Key: v.safeKey(row.Key.Key), Type: row.Type, Outcome: OutcomeSend}
 	if t.route == nil {
 		m.Outcome, m.Reason = OutcomeNoRoute, "no route takes the topic, so all its events wait"
+		if t.branch != "" {
+			m.Reason = "no route has the branch, so all its events wait (hint: " + MissingBranch(t.base, t.branch).Hint + ")"
+		}
 		return m
 	}
-	m.Broker, m.Format = t.route.Broker, t.route.Format
 	screen := &screen{env: v.env, connection: v.publisher.connection}
-	e, err := v.event(ctx, t, row)
-	if err == nil && !beyondLimits(row) {
-		err = v.describe(&m, t, row, e)
-	}
+	err := v.compose(ctx, &m, t, row)
 	switch {
 	case v.router.pauses.destination(v.router.destination(t, row)):
 		m.Outcome, m.Reason = OutcomePaused, "the destination is paused, so all its events wait"
+	case v.router.paused(t) && t.branch != "":
+		m.Outcome, m.Reason = OutcomePaused, "the branch or its topic is paused, so all its events wait"
 	case v.router.paused(t):
 		m.Outcome, m.Reason = OutcomePaused, "the topic is paused, so all its events wait"
 	case v.stopped[row.Key]:
@@ -86,6 +87,19 @@ func (v *previewer) message(ctx context.Context, t *topic, row *Row) PreviewMess
 	}
 	v.stopped[row.Key] = row.Key.Key != ""
 	return m
+}
+
+// compose fills in what the route makes of a row. The error is the event's failure.
+func (v *previewer) compose(ctx context.Context, m *PreviewMessage, t *topic, row *Row) error {
+	if !t.route.given.sends() {
+		return sinkOutcome(m, t, row)
+	}
+	m.Broker, m.Format = t.route.Broker, t.route.Format
+	e, err := v.event(ctx, t, row)
+	if err == nil && !beyondLimits(row) {
+		err = v.describe(m, t, row, e)
+	}
+	return err
 }
 
 // event makes what the broker would be given, as a publish batch of this one row does.

@@ -14,6 +14,7 @@ type publisher struct {
 	*env
 	connection *connection
 	resenders  *resenders // nil if nothing is published
+	splitting  *splitting // likewise
 }
 
 // prepare gives a resolution to the batches that resolve their payloads. Batches with the
@@ -62,6 +63,12 @@ func (p *publisher) publishWithin(ctx context.Context, b *batch, queueing time.D
 // or its format cannot carry its encoding. The later events of its key in the batch are held
 // back. They are also held back behind an event whose payload was not resolved.
 func (p *publisher) publish(ctx context.Context, b *batch) []error {
+	switch b.sink() {
+	case splits:
+		return p.splitting.publish(ctx, b)
+	case drops:
+		return make([]error, len(b.items))
+	}
 	errs := make([]error, len(b.items))
 	rows := make([]*Row, len(b.items)) // as they are sent
 	if b.resolution != nil {

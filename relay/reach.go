@@ -40,7 +40,9 @@ func brokerEntry(name string) string { return selfreport.BrokerMark + HashKey(na
 // brokersOf returns the names of the brokers to which routes lead.
 func brokersOf(routes []*route) (names []string) {
 	for _, r := range routes {
-		names = append(names, r.Broker)
+		if r.Broker != "" { // a sink has no name
+			names = append(names, r.Broker)
+		}
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
@@ -95,7 +97,9 @@ func (r *reach) unreachable(now time.Time) []string {
 
 func (r *reach) noteAccepted() {
 	for _, d := range r.router.destinations {
-		r.accepted[d.brokerName] = latest(r.accepted[d.brokerName], d.accepted)
+		if d.brokerName != "" {
+			r.accepted[d.brokerName] = latest(r.accepted[d.brokerName], d.accepted)
+		}
 	}
 }
 

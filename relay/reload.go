@@ -16,8 +16,11 @@ import (
 // apart from Read. Any other stops as at the end of Run, before its successor starts. A topic
 // whose route or Broker value changes is paused until its batches in flight have returned.
 //
-// Reload does not wait for that. It closes released when the caller may close the stores and
-// brokers that are no longer configured. The next Reload waits until then before it calls load.
+// A branch that the new routes lack still delivers the copies that wait for it, while its Broker
+// value stays configured. If that goes too and such copies wait, Reload fails.
+//
+// Reload does not wait for any of that. It closes released when the caller may close the stores
+// and brokers that are no longer configured. The next Reload waits until then before it calls load.
 func (r *Relay) Reload(load func() (Config, error)) (released <-chan struct{}, err error) {
 	r.reloading <- struct{}{}
 	var finish func()
@@ -56,6 +59,9 @@ func (r *Relay) reconcile(next Config) (finish func(), err error) {
 	}
 	old := r.topology.Load()
 	routes, err := old.compile(&cfg)
+	if err == nil {
+		err = old.checkStranded(&cfg, routes)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -98,28 +104,42 @@ func (t *topology) pump(database string) *pump {
 	return nil
 }
 
-// compile returns the routes of cfg. A route that t has too keeps its address, by which a
-// router recognizes it.
+// compile returns the routes of cfg, and what follows them in a list of routes (branch_route.go).
+// A route that t has too keeps its address, by which a router recognizes it.
 func (t *topology) compile(cfg *Config) ([]*route, error) {
+	inUse := map[[2]string][]*route{}
+	for _, r := range t.routes {
+		name := [2]string{r.Topic, r.rule.name}
+		inUse[name] = append(inUse[name], r)
+	}
+	reuse := func(r *route) *route {
+		similar := inUse[[2]string{r.Topic, r.rule.name}]
+		if at := slices.IndexFunc(similar, r.equal); at >= 0 {
+			return similar[at]
+		}
+		return r
+	}
 	routes := make([]*route, len(cfg.Routes))
 	for i, r := range cfg.Routes {
 		compiled, err := compileRoute(r, cfg.Brokers[r.Broker])
+		if err == nil {
+			err = compiled.attach(cfg.Brokers, reuse)
+		}
 		if err != nil {
 			return nil, err
 		}
-		if at := slices.IndexFunc(t.routes, compiled.equal); at >= 0 {
-			compiled = t.routes[at]
-		}
-		routes[i] = compiled
+		routes[i] = reuse(compiled)
 	}
-	return routes, nil
+	return withBranches(slices.Concat(routes, t.outgoing(cfg, routes))), nil
 }
 
+// equal compares branches by their addresses.
 func (r *route) equal(o *route) bool {
-	if r.Serializer != nil && !identical(r.Serializer, o.Serializer) { // DeepEqual must not read its state
+	if r.given.Serializer != nil && !identical(r.given.Serializer, o.given.Serializer) { // DeepEqual must not read its state
 		return false
 	}
-	return r.Database == o.Database && r.Topic == o.Topic && identical(r.broker, o.broker) && reflect.DeepEqual(r.Route, o.Route)
+	return r.Database == o.Database && r.age == o.age && identical(r.broker, o.broker) && reflect.DeepEqual(r.settings(), o.settings()) &&
+		reflect.DeepEqual(r.rule, o.rule) && slices.Equal(r.branches, o.branches) && maps.Equal(r.takers, o.takers)
 }
 
 // continuesAs reports whether the pump of d can serve next.

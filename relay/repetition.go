@@ -39,13 +39,13 @@ func (p *repetition) run(ctx context.Context, archive Archive, q RecallQuery) er
 		queues[i] = make(chan Row)
 		workers.Go(func() {
 			for row := range queues[i] {
-				if err := p.send(ctx, row); err != nil {
+				if err := p.sendAll(ctx, row); err != nil {
 					cancel(err)
 				}
 			}
 		})
 	}
-	q.Topic = func(name string) bool { return p.topic(name) != nil }
+	q.Topic = func(name string) bool { return len(p.topics(name)) > 0 }
 	var told time.Time
 	missing, err := archive.Recall(ctx, q, func(row Row) error {
 		if p.loop.once && time.Since(told) >= time.Second { // a Drain must not give up on the events that wait for this
@@ -67,19 +67,41 @@ func (p *repetition) run(ctx context.Context, archive Archive, q RecallQuery) er
 	return cmp.Or(context.Cause(ctx), err)
 }
 
-// topic returns nil for a topic of another broker.
-func (p *repetition) topic(name string) *topic {
+// topics returns how the delivered events of a topic reach the broker, if they do. Those that were
+// sent before their route got branches go by each branch that leads there.
+func (p *repetition) topics(name string) (all []*topic) {
 	names := router{env: p.env}
 	t := names.parse(name)
-	if rt := names.match(p.routes, t); rt != nil && rt.Broker == p.broker {
-		return &topic{name: t.name, schema: t.schema, written: t.written, route: rt}
+	rt := names.match(p.routes, t)
+	if rt == nil {
+		return nil
+	}
+	for _, way := range append([]*route{rt}, rt.branches...) {
+		if way.Broker == p.broker {
+			all = append(all, &topic{name: t.name, base: t.base, branch: way.rule.name, schema: t.schema, written: t.written, route: way})
+		}
+	}
+	return all
+}
+
+// sendAll returns an error that is not about the event.
+func (p *repetition) sendAll(ctx context.Context, row Row) error {
+	_, branch := CutBranch(row.Topic)
+	for _, t := range p.topics(row.Topic) {
+		if row.LastError == DroppedNote || t.branch != branch && !t.route.rule.takes(&row) {
+			continue
+		}
+		if t.branch != branch { // a refusal holds back the later copies of the key
+			row.Topic = CopyTopic(t.base, t.branch)
+		}
+		if err := p.send(ctx, t, row); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
-// send returns an error that is not about the event.
-func (p *repetition) send(ctx context.Context, row Row) error {
-	t := p.topic(row.Topic)
+func (p *repetition) send(ctx context.Context, t *topic, row Row) error {
 	if p.skips(t, row.Key) {
 		return nil
 	}

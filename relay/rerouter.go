@@ -20,6 +20,7 @@ type rerouter struct {
 	changes    *changes
 	breaker    *breaker
 	dispatcher *dispatcher
+	records    *records
 	readAgain  func(now time.Time)
 
 	plan *plan // the latest that it has seen
@@ -39,7 +40,7 @@ func (r *rerouter) step(now time.Time) {
 	for _, d := range unused {
 		r.breaker.forget(d)
 	}
-	if moved {
+	if r.records.rerouted(now); moved {
 		r.changes.gap()
 		r.readAgain(now)
 		r.loop.wakeBy(now)

@@ -13,18 +13,30 @@ import (
 // encoded by its format.
 type route struct {
 	Route
+	given   Route // as configured, which differs in a route that sends nothing
 	address *wire.Template
 	encoder *wire.Encoder
 	broker  Broker
 	escaper wire.Escaper
+
+	fork            // its branches (branch_route.go)
+	rule branchRule // if it is a branch
+	age  int        // how many configurations ago it was replaced (outgoing.go)
 }
 
 func compileRoute(r Route, broker Broker) (*route, error) {
 	if r.Topic == "" {
 		return nil, errors.New("topic: empty pattern")
 	}
+	given := r
+	if !r.sends() {
+		r, broker = r.asSink()
+	}
 	if r.Destination == "" {
 		r.Destination = wire.DefaultDestination(r.Format)
+	}
+	if given.sends() {
+		given = r
 	}
 	encoder, err := wire.New(r.Format, r.Source)
 	if err != nil {
@@ -35,7 +47,7 @@ func compileRoute(r Route, broker Broker) (*route, error) {
 		return nil, err
 	}
 	escaper, _ := broker.(Addresser)
-	return &route{Route: r, address: address, encoder: encoder, broker: broker, escaper: escaper}, nil
+	return &route{Route: r, given: given, address: address, encoder: encoder, broker: broker, escaper: escaper}, nil
 }
 
 // matches reports whether the route is for events of this topic.
@@ -49,10 +61,10 @@ func (r *route) matches(database string, t *topic) bool {
 // last must end it, and each between must follow in order. Taking the earliest
 // place for each is enough, since an asterisk takes any text.
 func MatchTopic(pattern, topic string) bool {
-	pieces := strings.Split(pattern, "*")
-	if len(pieces) == 1 {
+	if !strings.Contains(pattern, "*") {
 		return topic == pattern
 	}
+	pieces := strings.Split(pattern, "*")
 	rest, ok := strings.CutPrefix(topic, pieces[0])
 	if !ok {
 		return false
@@ -98,7 +110,7 @@ func (r *route) event(database string, t *topic, row *Row) (Event, error) {
 		return Event{}, err
 	}
 	e := Event{
-		Identity: src.Identity, DedupID: row.dedupID(src.Identity), Database: database,
+		Identity: src.Identity, DedupID: row.dedupID(src.Identity, t.branch), Database: database, Branch: t.branch,
 		Topic: t.written, Key: row.Key.Key, Type: row.Type, Destination: destination,
 		ContentType: m.ContentType, Generation: row.Generation,
 		Payload: m.Payload, Headers: m.Headers, Created: src.Created, Due: writable(row.Queued),

@@ -65,7 +65,7 @@ func (s *screen) verdict(it *item) verdict {
 	}
 	if row.Unholdable {
 		cause := "the event can be neither sent nor held: " + row.Flaw
-		s.log.Warn("dead letter", "topic", CleanText(row.Topic, 255), "event", row.EventID, "error", cause)
+		s.log.Warn("dead letter", "topic", CleanText(it.queue.topic.base, 255), branchAttr(it.queue.topic.branch), "event", row.EventID, "error", cause)
 		return verdict{death: &Death{Ref: row.Ref, Attempts: row.Attempts, Class: string(permanent), Cause: cause}}
 	}
 	m := lastError(it, causeOf(s.problem(row)))
@@ -73,7 +73,7 @@ func (s *screen) verdict(it *item) verdict {
 		m.Held, m.After = HeldRetry, recheckSize
 	}
 	if m.Error != row.LastError {
-		s.log.Warn("event held: beyond a limit", "topic", row.Topic, "key", s.safeKey(row.Key.Key), "event", row.EventID, "error", m.Error)
+		s.log.Warn("event held: beyond a limit", topicAttr(row.Topic), "key", s.safeKey(row.Key.Key), "event", row.EventID, "error", m.Error)
 	}
 	return verdict{mark: m}
 }

@@ -18,6 +18,7 @@ type selfReporter struct {
 	router    *router
 	buffer    *buffer
 	breaker   *breaker
+	records   *records
 }
 
 const (
@@ -32,6 +33,10 @@ func (s selfReporter) lines(read string, now time.Time) []string {
 	lines := withRead(s.reach.unreachable(now), read)
 	r := selfreport.Report{Error: safeError(s.health.err), Hint: CleanText(HintOf(s.health.err), maxErrorBytes)}
 	r.ShortLease, r.Fleet = s.cfg.Lease < 2*s.cfg.PublishTimeout, s.announcement(now)
+	if r.Fleet.Branches = s.records.seniority.announcement(); r.Error == "" {
+		conflict := s.records.conflict()
+		r.Error, r.Hint = conflict.Problem, conflict.Hint
+	}
 	r.Outages, r.Partial = s.outages(now)
 	for _, f := range s.breaker.failing() {
 		r.Failing = append(r.Failing, selfreport.Failing(f))

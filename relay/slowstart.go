@@ -116,14 +116,14 @@ func (s *slowStart) sentence(it *item) (m Mark, held bool) {
 	case marker.sudden() >= suspectAfter:
 		m = lastError(it, fmt.Sprintf("suspect: alone in flight when a relay died, %d times", marker.sudden()))
 		m.Held = HeldBlocked
-		s.log.Warn("key blocked: suspect", "topic", it.row.Topic, "key", s.safeKey(it.row.Key.Key), "event", it.row.EventID, "crashes", marker.sudden(),
+		s.log.Warn("key blocked: suspect", topicAttr(it.row.Topic), "key", s.safeKey(it.row.Key.Key), "event", it.row.EventID, "crashes", marker.sudden(),
 			"hint", `this event was alone in flight at each of these crashes: look at it, then "postrider retry" or "postrider skip" with its --id or --key`)
 		return m, true
 	case marker.sudden() == 0 && marker.sends > 1 && !marker.waited:
 		marker.waited = true
 		m = lastError(it, marker.String())
 		m.Held, m.After = HeldRetry, retryDelay(marker.sends/2)
-		s.log.Warn("event held: it was in flight at several crashes", "topic", it.row.Topic, "key", s.safeKey(it.row.Key.Key), "event", it.row.EventID,
+		s.log.Warn("event held: it was in flight at several crashes", topicAttr(it.row.Topic), "key", s.safeKey(it.row.Key.Key), "event", it.row.EventID,
 			"crashes", marker.sends, "hint", `it is sent again soon; if the relay dies of it each time, remove it with "postrider skip"`)
 		return m, true
 	}

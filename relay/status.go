@@ -180,7 +180,7 @@ func (p *pump) status(ctx context.Context) DatabaseStatus {
 	if last := p.lastStatus.Load(); last != nil {
 		d.Server, d.Instance, d.Error = last.Server, last.Instance, last.Error
 		d.Destinations, d.NoRoute, d.Paused = slices.Clone(last.Destinations), slices.Clone(last.NoRoute), slices.Clone(last.Paused)
-		d.Failing = slices.Clone(last.Failing)
+		d.Failing, d.BranchWaits = slices.Clone(last.Failing), slices.Clone(last.BranchWaits)
 	}
 	p.metrics.describe(&d)
 	if findings := p.health.findings.Load(); findings != nil {
@@ -204,6 +204,7 @@ func (p *pump) status(ctx context.Context) DatabaseStatus {
 	if reporter, ok := p.db.Store.(Reporter); ok {
 		if report, err := reporter.Report(p.withLimits(ctx)); err == nil {
 			d.Report, d.NoRoute = new(report.WithBranches()), slices.DeleteFunc(d.NoRoute, report.lacks)
+			d.BranchWaits = slices.DeleteFunc(d.BranchWaits, func(w BranchWait) bool { return w.Branch != "" && report.lacks(CopyTopic(w.Topic, w.Branch)) })
 		} else if d.Error == "" {
 			d.Error = safeError(err)
 		}
@@ -227,8 +228,9 @@ func (p *pump) describe(d *DatabaseStatus) {
 	}
 	d.InMemory, d.MemoryBytes = len(p.buffer.items), p.buffer.bytes+p.buffer.reserved
 	d.Destinations, d.Failing = p.breaker.unavailable(), p.breaker.failing()
+	d.BranchWaits = p.records.waits()
 	for name, t := range p.router.topics {
-		if t.route == nil {
+		if t.route == nil && t.branch == "" {
 			d.NoRoute = append(d.NoRoute, name)
 		}
 	}

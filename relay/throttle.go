@@ -19,6 +19,13 @@ func (t *throttle) admitsBatch(now time.Time) bool { return t.loop.reached(t.nex
 
 func (t *throttle) book(events int, now time.Time) { t.nextBatch = t.limit.Book(events, now) }
 
+// bookBatch books the events of a batch, unless no broker gets them.
+func (t *throttle) bookBatch(b *batch, now time.Time) {
+	if b.sink() == "" {
+		t.book(len(b.items), now)
+	}
+}
+
 // admitKeyRead returns how many rows of held keys may be read now. Under a rate limit a
 // backlog keeps the buffer full for a long time, so these reads take turns with fetches.
 func (t *throttle) admitKeyRead(roomForFetch bool) int {

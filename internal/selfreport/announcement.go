@@ -12,6 +12,8 @@ func IsBroker(name string) bool { return strings.HasPrefix(name, BrokerMark) }
 // Announcement is what a relay tells the other relays of its outbox, so that all compute the same
 // shares of the lanes. Older releases send none.
 type Announcement struct {
+	// Branches is nil while no relay of the outbox has a route with branches.
+	Branches *Branches `json:"branches,omitempty"`
 	// Active is the setting of that name, and LeaseMillis the length of the lease.
 	Active      int   `json:"active,omitempty"`
 	LeaseMillis int64 `json:"lease_ms,omitempty"`

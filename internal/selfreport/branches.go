@@ -1,0 +1,9 @@
+package selfreport
+
+// Branches tells relays whose routes have different branches which of them has the newer ones.
+type Branches struct {
+	// Digest is equal only if each topic has the same branches. It is empty if none has any.
+	Digest string `json:"digest,omitempty"`
+	// SinceMillis is when the relay got those branches, in Unix time by its own clock.
+	SinceMillis int64 `json:"since_ms"`
+}
