@@ -1,0 +1,98 @@
+// Package branches holds the rules of [relay.Splitter] that are the same for every database. It
+// contains no SQL and does no I/O.
+package branches
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// Record returns the reason that the record of these branches has.
+func Record(branches []string) string { return relay.BranchRecord("", branches).Reason }
+
+// NeedsDrain reports whether a change of a topic's record must wait for the copies of other
+// branches. record is the present reason, or "" if there is none.
+func NeedsDrain(record string, branches []string) bool {
+	recorded := strings.Split(record, ",")
+	return len(branches) == 0 || slices.ContainsFunc(branches, func(name string) bool { return !slices.Contains(recorded, name) })
+}
+
+// Others returns, in ascending order, the names outside branches for which stored has a copy of
+// the topic. stored may repeat topics, and list unrelated ones.
+func Others(topic string, branches, stored []string) (names []string) {
+	for _, s := range stored {
+		if of, name := relay.CutBranch(s); of == topic && name != "" && !slices.Contains(branches, name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// Range returns bounds, both exclusive, between which the topics of a topic's copies lie in the
+// order of bytes.
+func Range(topic string) (above, below string) {
+	above = relay.CopyTopic(topic, "")
+	last := len(above) - 1
+	return above, above[:last] + string(above[last]+1)
+}
+
+// Names returns the names of some controls.
+func Names(controls []relay.Control) []string {
+	names := make([]string, len(controls))
+	for i, c := range controls {
+		names[i] = c.Name
+	}
+	return names
+}
+
+// Copies are the copies that a split makes for one branch.
+type Copies struct {
+	// Topic is the stored topic.
+	Topic string
+	// Rows are ascending indexes of the split's rows.
+	Rows []int
+}
+
+// ByBranch groups the copies of a split. A store inserts one group after the other, so that the
+// copies of a branch get consecutive ids, which are the cheapest to fetch and to settle.
+func ByBranch(s relay.Split) []Copies {
+	groups, places := make([]Copies, len(s.Branches)), make(map[string]int, len(s.Branches))
+	for i, name := range s.Branches {
+		groups[i].Topic, places[name] = relay.CopyTopic(s.Topic, name), i
+	}
+	for i, row := range s.Rows {
+		for _, name := range row.Branches {
+			group := &groups[places[name]]
+			group.Rows = append(group.Rows, i)
+		}
+	}
+	return slices.DeleteFunc(groups, func(c Copies) bool { return len(c.Rows) == 0 })
+}
+
+// Digest returns the [relay.Ref].Digest of a row with a stored topic: for a copy the first eight
+// bytes of the topic's SHA-256, and otherwise 0.
+//
+// The copies of an event share its event id and generation. If a failover or a restore undoes a
+// split, the next one can give a copy's id to another branch. Without the digest, a late settlement
+// for the first branch would remove that copy unsent.
+func Digest(stored string) uint64 {
+	if _, branch := relay.CutBranch(stored); branch == "" {
+		return 0
+	}
+	sum := sha256.Sum256([]byte(stored))
+	return binary.BigEndian.Uint64(sum[:])
+}
+
+// Dropped returns the set of a settlement's dropped rows.
+func Dropped(s relay.Settlement) map[relay.Ref]bool {
+	set := make(map[relay.Ref]bool, len(s.Dropped))
+	for _, ref := range s.Dropped {
+		set[ref] = true
+	}
+	return set
+}

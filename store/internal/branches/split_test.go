@@ -1,0 +1,110 @@
+package branches
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/postrider/postrider/relay"
+)
+
+var errConstraint = errors.New("constraint")
+
+// table is a database that refuses some rows, and counts its work.
+type table struct {
+	bad         map[relay.RowID]bool
+	most        int // rows of one transaction
+	split       []relay.RowID
+	tries, rows int
+	largest     int // in copies
+}
+
+func (x *table) try(part relay.Split) (int, error) {
+	x.tries, x.rows, x.largest = x.tries+1, x.rows+len(part.Rows), max(x.largest, len(part.Rows)*len(part.Branches))
+	rows := part.Rows[:min(len(part.Rows), x.most)]
+	if slices.ContainsFunc(rows, func(r relay.SplitRow) bool { return x.bad[r.ID] }) {
+		return 0, Refused(errConstraint)
+	}
+	for _, r := range rows {
+		x.split = append(x.split, r.ID)
+	}
+	return len(rows), nil
+}
+
+func batch(n int, key func(int) string) relay.Split {
+	s := relay.Split{Topic: "t", Branches: []string{"a", "b"}}
+	for i := range n {
+		s.Rows = append(s.Rows, relay.SplitRow{Ref: relay.Ref{ID: relay.IntID(int64(i))}, Key: key(i), Branches: s.Branches})
+	}
+	return s
+}
+
+func keyless(int) string { return "" }
+
+func TestSplit_EqualsSplittingRowByRow(t *testing.T) {
+	for seed := range uint64(500) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		keys, share, maxCopies := 1+random.IntN(30), random.Float64()*random.Float64(), 2+random.IntN(300)
+		s := batch(random.IntN(200), func(int) string { return fmt.Sprintf("%.d", random.IntN(keys)) })
+		x := &table{bad: map[relay.RowID]bool{}, most: 1 + random.IntN(200)}
+		var wantSplit []relay.RowID
+		want, stopped := make([]error, len(s.Rows)), map[string]bool{}
+		for i, row := range s.Rows {
+			switch x.bad[row.ID] = random.Float64() < share; {
+			case stopped[row.Key]:
+				want[i] = relay.ErrBehindRefused
+			case x.bad[row.ID]:
+				want[i], stopped[row.Key] = errConstraint, row.Key != ""
+			default:
+				wantSplit = append(wantSplit, row.ID)
+			}
+		}
+		if errors.Join(want...) == nil {
+			want = nil
+		}
+		refused, err := Split(s, maxCopies, x.try)
+		if err != nil || !slices.Equal(refused, want) || !slices.Equal(x.split, wantSplit) || x.largest > maxCopies {
+			t.Fatalf("seed %d: refused %v, want %v; split %v, want %v; %d copies at once; %v", seed, refused, want, x.split, wantSplit, x.largest, err)
+		}
+	}
+}
+
+func TestSplit_RefusalsCostLinearWork(t *testing.T) {
+	const n = 20000
+	for every, tries := range map[int]int{1: n + 20, 2: 2*n + 20, 100: n / 4, n: 40, n + 1: 1} {
+		x := &table{bad: map[relay.RowID]bool{}, most: n}
+		for i := every - 1; i < n; i += every {
+			x.bad[relay.IntID(int64(i))] = true
+		}
+		if _, err := Split(batch(n, keyless), 2*n, x.try); err != nil || len(x.split) != n-len(x.bad) || x.tries > tries || x.rows > 8*n {
+			t.Errorf("one row in %d refused: %d split, in %d transactions over %d rows, %v", every, len(x.split), x.tries, x.rows, err)
+		}
+	}
+}
+
+func TestSplit_OtherBranchesMeansThatNothingHasChanged(t *testing.T) {
+	for _, failAt := range []int{1, 2} {
+		tries := 0
+		_, err := Split(batch(2, keyless), 2, func(relay.Split) (int, error) {
+			if tries++; tries == failAt {
+				return 0, relay.ErrOtherBranches
+			}
+			return 1, nil
+		})
+		if err == nil || errors.Is(err, relay.ErrOtherBranches) != (failAt == 1) {
+			t.Errorf("at transaction %d: %v", failAt, err)
+		}
+	}
+}
+
+func TestSplit_RefusesToLoseARowOrToLeaveACopyUnguarded(t *testing.T) {
+	for _, names := range [][]string{nil, {"a", "c"}} {
+		s, x := batch(2, keyless), &table{most: 2}
+		s.Rows[1].Branches = names
+		if _, err := Split(s, 100, x.try); err == nil || x.tries > 0 {
+			t.Errorf("branches %v: %d transactions, %v", names, x.tries, err)
+		}
+	}
+}
