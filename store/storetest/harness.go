@@ -52,6 +52,14 @@ type Caps struct {
 	NoRetention func(t testing.TB) relay.Store
 	// LockDead, if set, keeps all writers out of the dead letters until unlock is called.
 	LockDead func(t testing.TB) (unlock func())
+	// TellsCopies: a settlement tells the copies of one event apart, even if one has taken the id
+	// of another. A [relay.Splitter] needs this if a failover can undo a split that was fetched.
+	TellsCopies bool
+	// RefuseCopies, if set, makes the database refuse the copy for the branch b, which is the second,
+	// of each event of the type [RefusedType], until the test ends.
+	RefuseCopies func(t testing.TB)
+	// RemovePause, if set, deletes a control and does nothing else, as an earlier release does.
+	RemovePause func(t testing.TB, kind, name string)
 	// Resolve is a query for [relay.Resolver] that answers with the payload of each
 	// row; empty if the store is none.
 	Resolve string
@@ -69,9 +77,10 @@ type Tx interface {
 
 // Tables is what lies in the tables.
 type Tables struct {
-	Pending   []Record    // by id
-	Delivered []relay.Row // by id
-	Dead      []Dead      // by id
+	Pending   []Record        // by id
+	Delivered []relay.Row     // by id
+	Dead      []Dead          // by id
+	Controls  []relay.Control // in any order; needed only for a [relay.Splitter]
 }
 
 // Record is a row of the outbox.
@@ -111,6 +120,8 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 		{"Limits", limitCases},
 		{"Closed keys", keyCases},
 		{"Settle", settleCases},
+		{"Split", splitCases},
+		{"Branches", branchCases},
 		{"Scheduled", scheduledCases},
 		{"Keep", keepCases},
 		{"Lease", leaseCases},

@@ -1,9 +1,11 @@
 package storetest
 
 import (
+	"context"
 	"database/sql"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -86,6 +88,32 @@ func (s SQL) Begin(t testing.TB) Tx {
 func (s SQL) Pause(t testing.TB, c relay.Control) {
 	t.Helper()
 	s.Exec(t, `INSERT INTO {{control}} (kind, name, by, reason) VALUES ($1, $2, $3, $4)`, c.Kind, c.Name, c.By, c.Reason)
+}
+
+// RemovePause is [Caps].RemovePause.
+func (s SQL) RemovePause(t testing.TB, kind, name string) {
+	t.Helper()
+	s.Exec(t, `DELETE FROM {{control}} WHERE kind = $1 AND name = $2`, kind, name)
+}
+
+// RefuseCopies is [Caps].RefuseCopies.
+func (s SQL) RefuseCopies(t testing.TB) {
+	t.Helper()
+	const unique = `CREATE UNIQUE INDEX {{name:outbox_refusing}} ON %s (event_id) WHERE type = '` + RefusedType + `'`
+	constraint := map[outbox.Dialect][2]string{
+		outbox.Postgres: {fmt.Sprintf(unique, "{{outbox}}"), `DROP INDEX {{outbox_refusing}}`},
+		outbox.SQLite:   {fmt.Sprintf(unique, "{{name:outbox}}"), `DROP INDEX {{outbox_refusing}}`},
+		outbox.MySQL: { // it has no partial indexes
+			`ALTER TABLE {{outbox}} ADD CONSTRAINT {{name:outbox_refusing}} CHECK (type <> '` + RefusedType + `' OR topic NOT LIKE '%b')`,
+			`ALTER TABLE {{outbox}} DROP CONSTRAINT {{name:outbox_refusing}}`,
+		},
+	}[s.Dialect]
+	s.Exec(t, constraint[0])
+	t.Cleanup(func() {
+		if _, err := s.DB.ExecContext(context.WithoutCancel(t.Context()), s.Names.Expand(s.Dialect, constraint[1])); err != nil {
+			t.Errorf("%s: %v", constraint[1], err)
+		}
+	})
 }
 
 type sqlTx struct {
@@ -192,6 +220,15 @@ func (s SQL) Look(t testing.TB) (out Tables) {
 	s.rows(t, "{{dead}}", "cause_class, cause", func(r relay.Row, a, b string, _ time.Time) {
 		out.Dead = append(out.Dead, Dead{r, a, b})
 	})
+	query, _ := s.sql(`SELECT kind, name, by, reason FROM {{control}}`, nil)
+	var err error
+	out.Controls, err = sqldialect.Collect(t.Context(), s.DB, query, nil, func(scan func(...any) error) (c relay.Control, err error) {
+		err = scan(&c.Kind, &c.Name, &c.By, &c.Reason)
+		return c, err
+	})
+	if err != nil {
+		t.Fatalf("%s: %v", query, err)
+	}
 	return out
 }
 

@@ -153,7 +153,7 @@ func (r *recall) run(ctx context.Context, f operate.Filter, each func(relay.Row)
 	return r.checkRemovals(ctx)
 }
 
-// list returns the events in the order in which a replay would queue them. That of the history is
+// list returns the events that were not dropped, in the order in which a replay would queue them. That of the history is
 // not the order of a key, because the rows of one settlement get their times in any order.
 func (r *recall) list(ctx context.Context, f operate.Filter) (entries []entry, _ error) {
 	for cursor, more := "", true; more; more = cursor != "" {
@@ -163,7 +163,7 @@ func (r *recall) list(ctx context.Context, f operate.Filter) (entries []entry, _
 			return nil, err
 		}
 		for _, e := range events {
-			if key := (relay.Key{Topic: r.prefix + e.Topic, Key: e.Key}); r.query.Topic(key.Topic) {
+			if key := (relay.Key{Topic: r.prefix + e.Topic, Key: e.Key}); e.Cause != relay.DroppedNote && r.query.Topic(key.Topic) {
 				entries = append(entries, entry{e.Ref, key, e.Identity, e.Type, e.Place, e.Created})
 			}
 		}

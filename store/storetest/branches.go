@@ -1,0 +1,173 @@
+package storetest
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+var branchCases = []testcase{
+	{"SetBranches writes the record and the guards, and those of copies stay", func(t *testing.T, d *desk) {
+		s := d.branched(t)
+		d.hasControls(t)
+		for range 2 {
+			setBranches(t, s, []string{"a", "b"})
+			d.hasControls(t, recordAndGuards("a", "b")...)
+		}
+		setBranches(t, s, []string{"b", "c"})
+		guards := relay.BranchGuards("t", []string{"a", "b", "c"})
+		d.hasControls(t, append(guards, relay.BranchRecord("t", []string{"b", "c"}))...)
+		setBranches(t, s, nil)
+		d.hasControls(t, guards[1:]...)
+	}},
+	{"every fetch after a split lists the record", func(t *testing.T, d *desk) {
+		s, other := d.branched(t, "a", "b"), &desk{Harness: d.Harness, Store: d.Connect(t)}
+		split(t, s, toAll(d.write(t, event("t", "k", 0)), "a", "b"))
+		for _, peek := range []bool{true, true, false, false} {
+			paused := other.fetch(t, relay.FetchQuery{Peek: peek}).Paused
+			paused = slices.DeleteFunc(paused, func(c relay.Control) bool { return c.Kind == "topic" && c.IsGuard() })
+			if len(paused) != 1 {
+				t.Fatalf("peek %v: paused %+v", peek, paused)
+			}
+			if paused[0].Since = (time.Time{}); paused[0] != relay.BranchRecord("t", []string{"a", "b"}) {
+				t.Errorf("peek %v: the record is %+v", peek, paused[0])
+			}
+		}
+	}},
+	{"a new taker waits for the copies of vanished branches, ready or held", func(t *testing.T, d *desk) {
+		s := d.branched(t, "a", "b", "c")
+		split(t, s, toAll(d.write(t, event("t", "k", 0)), "a", "b", "c"))
+		copies := d.pending(t)
+		d.mark(t, ofTopic(copies, relay.CopyTopic("t", "b"))[0], relay.HeldBlocked, 0)
+		for _, topic := range []string{"t", "t-", "T", relay.CopyTopic("tt", "x"), relay.CopyTopic("", "x"), "t@x", relay.CopyTopic(relay.CopyTopic("t", "x"), "y")} {
+			d.write(t, event(topic, "k", 1))
+		}
+		setBranches(t, s, nil, "a", "b", "c")
+		setBranches(t, s, []string{"c", "d"}, "a", "b")
+		d.hasControls(t, recordAndGuards("a", "b", "c")...)
+
+		setBranches(t, s, []string{"a", "b", "c", "d"}) // only adds
+		setBranches(t, s, []string{"c"})                // only removes
+		setBranches(t, s, []string{"c", "d"}, "a", "b") // the record no longer names them
+		setBranches(t, s, []string{"a", "b", "c"})      // they come back
+		d.settle(t, relay.Settlement{Delivered: refs(copies)})
+		setBranches(t, s, nil)
+	}},
+	{"a topic without a record waits for copies too, and gets no record meanwhile", func(t *testing.T, d *desk) {
+		s := d.branched(t)
+		d.write(t, copiesFor("a", event("t", "k", 0))...) // as a replay leaves it
+		setBranches(t, s, nil, "a")
+		setBranches(t, s, []string{"b"}, "a")
+		d.hasControls(t)
+	}},
+	{"a guard never replaces an operator's pause, and the pause outlasts the branches", func(t *testing.T, d *desk) {
+		s, pause := d.branched(t), relay.Control{Kind: "topic", Name: "t", By: "me", Reason: "mine"}
+		d.Pause(t, pause)
+		setBranches(t, s, []string{"a"})
+		split(t, s, toAll(d.write(t, event("t", "k", 0)), "a"))
+		d.hasControls(t, append(recordAndGuards("a")[1:], pause)...)
+		d.settle(t, relay.Settlement{Delivered: refs(d.pending(t))})
+		setBranches(t, s, nil)
+		d.hasControls(t, relay.BranchGuards("t", []string{"a"})[1], pause)
+	}},
+	{"a split writes the guards again that somebody has removed", func(t *testing.T, d *desk) {
+		s := d.branched(t, "a", "b")
+		if d.Caps.RemovePause == nil {
+			t.Skip("this harness removes no pause")
+		}
+		for i, guard := range relay.BranchGuards("t", []string{"a", "b"}) {
+			d.Caps.RemovePause(t, guard.Kind, guard.Name)
+			split(t, s, toAll(d.write(t, event("t", "k", i)), "a", "b"))
+			d.hasControls(t, recordAndGuards("a", "b")...)
+		}
+	}},
+	{"the copies of an event are held, kept and dead-lettered each by itself", func(t *testing.T, d *desk) {
+		all := []string{"a", "b", "c", "d", "e", "f"}
+		s := d.branched(t, all...)
+		rows := d.write(t, event("t", "k", 0))
+		split(t, s, toAll(rows, all...))
+		copies := d.fetch(t, relay.FetchQuery{}).Rows
+		slices.SortFunc(copies, func(a, b relay.Row) int { return strings.Compare(a.Topic, b.Topic) })
+		out := d.settle(t, relay.Settlement{
+			Delivered: refs(copies[:2]), Dead: []relay.Death{{Ref: copies[2].Ref}, {Ref: copies[3].Ref}},
+			Marks: []relay.Mark{{Ref: copies[4].Ref, Held: relay.HeldBlocked}},
+		})
+		x := d.Look(t)
+		if out.Missed != 0 || len(x.Delivered) != 2 || len(x.Dead) != 2 || len(x.Pending) != 2 {
+			t.Fatalf("missed %d, delivered %d, dead %d, pending %d", out.Missed, len(x.Delivered), len(x.Dead), len(x.Pending))
+		}
+		same(t, "delivered", x.Delivered, copies[:2])
+		same(t, "dead", []relay.Row{x.Dead[0].Row, x.Dead[1].Row}, copies[2:4])
+		same(t, "ready", d.fetch(t, relay.FetchQuery{}).Rows, copies[5:])
+	}},
+	{"a settlement leaves the copy for another branch that has taken its id", func(t *testing.T, d *desk) {
+		s := d.branched(t, "a", "b")
+		if !d.Caps.TellsCopies {
+			t.Skip("this store does not tell the copies of an event apart")
+		}
+		split(t, s, toAll(d.write(t, events("t", "k", 100)...), "a", "b"))
+		got := d.fetch(t, relay.FetchQuery{}).Rows
+		stale := refs(ofTopic(got, relay.CopyTopic("t", "a")))
+		for i, r := range ofTopic(got, relay.CopyTopic("t", "b")) {
+			stale[i].ID = r.ID
+		}
+		missed := d.settle(t, relay.Settlement{Delivered: stale}).Missed + d.settle(t, relay.Settlement{Delivered: stale[:1]}).Missed
+		if left := len(d.pending(t)); missed != len(stale)+1 || left != len(got) {
+			t.Errorf("missed %d of %d, and %d of %d are pending", missed, len(stale)+1, left, len(got))
+		}
+	}},
+	{"Recall returns copies under their stored topics, and no dropped event", func(t *testing.T, d *desk) {
+		s, a := d.branched(t, "a", "b"), archiveOf(t, d.Store)
+		rows := d.write(t, events("t", "k", 2)...)
+		split(t, s, toAll(rows[:1], "a", "b"))
+		_, began := readCheckpoint(t, a, "shard")
+		d.settle(t, relay.Settlement{Delivered: refs(d.pending(t)), Dropped: refs(rows[1:])})
+		var got []relay.Row
+		q := relay.RecallQuery{Since: began, Until: began.Add(time.Hour), Topic: func(name string) bool { return name != relay.CopyTopic("t", "b") }}
+		if missing, err := a.Recall(t.Context(), q, func(r relay.Row) error { got = append(got, r); return nil }); err != nil || missing != "" {
+			t.Fatalf("recall: missing %q, %v", missing, err)
+		}
+		same(t, "recalled", got, copiesFor("a", rows[0]))
+	}},
+	{"dropped rows have the note in the history, and others keep their last error", func(t *testing.T, d *desk) {
+		rows := d.write(t, events("t", "", 100)...)
+		d.mark(t, rows[1], relay.HeldRetry, 0)
+		d.mark(t, rows[2], relay.HeldRetry, 0)
+		dropped := []relay.Row{rows[0], rows[2], rows[3], rows[99]}
+		if out := d.settle(t, relay.Settlement{Delivered: refs(rows), Dropped: refs(dropped)}); out.Missed != 0 {
+			t.Errorf("missed %d", out.Missed)
+		}
+		if x := d.hasDropped(t, rows, dropped); !d.Caps.Adopted && x.Delivered[1].LastError != "refused" {
+			t.Errorf("the last error is %q", x.Delivered[1].LastError)
+		}
+	}},
+	{"a competing claim can drop rows", func(t *testing.T, d *desk) {
+		c := d.claimer(t)
+		rows := d.write(t, events("t", "k", 3)...)
+		_, err := c.Compete(t.Context(), 3, nil, func(_ context.Context, claimed []relay.Row) relay.Settlement {
+			return relay.Settlement{Delivered: refs(claimed), Dropped: refs(claimed[1:2])}
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		d.hasDropped(t, rows, rows[1:2])
+	}},
+}
+
+// hasDropped checks that all rows have left, and that exactly the dropped ones have the note. An
+// adopted table that keeps its rows has no place for it.
+func (d *desk) hasDropped(t testing.TB, all, dropped []relay.Row) Tables {
+	t.Helper()
+	x := d.Look(t)
+	if len(x.Pending) != 0 || len(x.Delivered) != len(all) {
+		t.Fatalf("pending %d, delivered %d of %d", len(x.Pending), len(x.Delivered), len(all))
+	}
+	if !d.Caps.Adopted {
+		same(t, "dropped", slices.DeleteFunc(slices.Clone(x.Delivered), func(r relay.Row) bool { return r.LastError != relay.DroppedNote }), dropped)
+	}
+	return x
+}
