@@ -198,6 +198,7 @@ func limitTo(st relay.Settlement, own []int64) relay.Settlement {
 		return !ok
 	}
 	st.Delivered = slices.DeleteFunc(slices.Clone(st.Delivered), foreign)
+	st.Dropped = slices.DeleteFunc(slices.Clone(st.Dropped), foreign)
 	st.Marks = slices.DeleteFunc(slices.Clone(st.Marks), func(m relay.Mark) bool { return foreign(m.Ref) })
 	st.Dead = slices.DeleteFunc(slices.Clone(st.Dead), func(d relay.Death) bool { return foreign(d.Ref) })
 	return st

@@ -1,5 +1,7 @@
 package sqlite
 
+import "github.com/postrider/postrider/relay"
+
 // Every statement of this package, with the index that it uses and the lock
 // that it takes. The file has one write lock; "reads" means that it takes none.
 //
@@ -16,8 +18,9 @@ const (
 
 	// moved are the columns that a row takes along to the history and to the
 	// dead letters.
-	moved = `id, event_id, generation, topic, key, type, schema_version, subject_version, payload,
-		content_type, headers, created_at, queued_at, available_at, held, retry_at, attempts, last_error`
+	moved     = movedAsIs + `, last_error`
+	movedAsIs = `id, event_id, generation, topic, key, type, schema_version, subject_version, payload,
+		content_type, headers, created_at, queued_at, available_at, held, retry_at, attempts`
 
 	// noLimit and noneParked stand in a statement until largeRows.bounded replaces them.
 	noLimit    = `/* limit */ 9223372036854775807`
@@ -115,7 +118,9 @@ const (
 		EXISTS (SELECT 1 FROM {{outbox}} INDEXED BY {{name:outbox_scheduled}}
 			WHERE ` + scheduled + ` AND available_at <= ?1 AND ` + notParked + `)`
 
-	selectControl = `SELECT kind, name, by, reason, since FROM {{control}} ORDER BY kind, name`
+	// The guards of branches are left out, because only earlier releases obey them.
+	selectControl = `SELECT kind, name, by, reason, since FROM {{control}}
+		WHERE kind <> 'topic' OR by <> '` + relay.GuardAuthor + `' ORDER BY kind, name`
 	insertControl = `INSERT INTO {{control}} (kind, name, by, reason) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING`
 )
 
@@ -162,14 +167,17 @@ const (
 	selectRefs = `SELECT o.id, CAST(o.event_id AS TEXT), CAST(o.generation AS INTEGER), ` + largest + `
 		FROM json_each(?1) j CROSS JOIN {{outbox}} o ON o.id = j.value`
 
+	selectTopicsOf = `SELECT o.id, CAST(o.topic AS TEXT) FROM json_each(?1) j CROSS JOIN {{outbox}} o ON o.id = j.value`
+
+	// ?3 replaces the last error, unless it is NULL.
 	insertHistory = `INSERT INTO {{delivered}} (delivered_at, ` + moved + `)
-		SELECT ?2, ` + moved + ` FROM {{outbox}} WHERE id IN (SELECT value FROM json_each(?1))`
+		SELECT ?2, ` + movedAsIs + `, coalesce(?3, last_error) FROM {{outbox}} WHERE id IN (SELECT value FROM json_each(?1))`
 	// The word in place of the headers keeps a replay from taking the event for a tombstone.
 	insertHistoryHead = `INSERT INTO {{delivered}} (delivered_at, id, event_id, generation, topic, key, type,
 		schema_version, subject_version, content_type, created_at, queued_at, available_at, held, retry_at,
 		attempts, last_error, headers)
 		SELECT ?2, id, event_id, generation, topic, key, type, schema_version, subject_version, content_type,
-		created_at, queued_at, available_at, held, retry_at, attempts, last_error, '"omitted"'
+		created_at, queued_at, available_at, held, retry_at, attempts, coalesce(?3, last_error), '"omitted"'
 		FROM {{outbox}} WHERE id IN (SELECT value FROM json_each(?1))`
 	deleteRows = `DELETE FROM {{outbox}} WHERE id IN (SELECT value FROM json_each(?1))`
 
@@ -188,6 +196,36 @@ const (
 	deleteRow = `DELETE FROM {{outbox}} WHERE id = ?1`
 
 	selectFence = `SELECT EXISTS (SELECT 1 FROM {{relay}} WHERE instance = ?1 AND epoch = ?2)`
+)
+
+// Split and SetBranches: under the write lock, by primary key. ?1 is the topic, or the ids.
+const (
+	selectRecord = `SELECT reason FROM {{control}} WHERE kind = '` + relay.ControlBranches + `' AND name = ?1`
+	upsertRecord = `INSERT INTO {{control}} (kind, name, by, reason) VALUES ('` + relay.ControlBranches + `', ?1, '` + relay.GuardAuthor + `', ?2)
+		ON CONFLICT (kind, name) DO UPDATE SET reason = excluded.reason, since = excluded.since WHERE reason <> excluded.reason`
+	deleteRecord = `DELETE FROM {{control}} WHERE kind IN ('` + relay.ControlBranches + `', 'topic') AND name = ?1 AND by = '` + relay.GuardAuthor + `'`
+
+	// CROSS JOIN keeps the order of the given ids.
+	insertCopies = `INSERT INTO {{outbox}} (event_id, generation, topic, key, type, schema_version, subject_version,
+		payload, content_type, headers, created_at, queued_at, available_at)
+		SELECT o.event_id, o.generation, ?2, o.key, o.type, o.schema_version, o.subject_version, o.payload, o.content_type,
+		o.headers, o.created_at, max(o.queued_at, coalesce(o.available_at, o.queued_at)), o.available_at
+		FROM json_each(?1) j CROSS JOIN {{outbox}} o ON o.id = j.value`
+
+	// Loose scans of outbox_hot and outbox_held, above ?1 and below ?2.
+	selectTopicsBetween = `WITH RECURSIVE ready(name) AS (
+		SELECT ?1
+		UNION ALL
+		SELECT (SELECT topic FROM {{outbox}} INDEXED BY {{name:outbox_hot}}
+			WHERE ` + hot + ` AND topic > ready.name AND topic < ?2 ORDER BY topic LIMIT 1)
+		FROM ready WHERE name IS NOT NULL
+	), closed(name) AS (
+		SELECT ?1
+		UNION ALL
+		SELECT (SELECT topic FROM {{outbox}} INDEXED BY {{name:outbox_held}}
+			WHERE held IS NOT NULL AND topic > closed.name AND topic < ?2 ORDER BY topic LIMIT 1)
+		FROM closed WHERE name IS NOT NULL
+	) SELECT name FROM ready WHERE name > ?1 UNION ALL SELECT name FROM closed WHERE name > ?1`
 )
 
 // Promote and Keep: under the write lock.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
@@ -29,7 +30,7 @@ func scanRow(ctx context.Context, rows *sql.Rows, behind ...any) (relay.Row, err
 	if err != nil {
 		return relay.Row{}, err
 	}
-	r.ID = relay.IntID(id)
+	r.ID, r.Digest = relay.IntID(id), branches.Digest(r.Topic)
 	var isUUID bool
 	if r.EventID, isUUID = parseID(event); !isUUID {
 		r.Identity = event

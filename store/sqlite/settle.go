@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
@@ -83,13 +84,11 @@ func (se *settler) settleIn(ctx context.Context, tx transaction, st relay.Settle
 	if err != nil {
 		return out, err
 	}
-	delivered := make([]int64, 0, len(st.Delivered))
-	for _, ref := range st.Delivered {
-		if found.take(ref) {
-			delivered = append(delivered, ref.ID.Int())
-		}
+	dropped, delivered := found.takeAll(st.Dropped), found.takeAll(st.Delivered)
+	if err := se.deliver(ctx, tx, delivered, history, ""); err != nil {
+		return out, err
 	}
-	if err := se.deliver(ctx, tx, delivered, history); err != nil {
+	if err := se.deliver(ctx, tx, dropped, history, relay.DroppedNote); err != nil {
 		return out, err
 	}
 	buried, err := se.deadLetter(ctx, tx, st, found)
@@ -97,7 +96,7 @@ func (se *settler) settleIn(ctx context.Context, tx transaction, st relay.Settle
 		return out, err
 	}
 	marked, err := se.mark(ctx, tx, st.Marks, found)
-	out.Missed = len(st.Delivered) - len(delivered) + len(st.Dead) - buried + len(st.Marks) - marked
+	out.Missed = len(st.Delivered) - len(delivered) - len(dropped) + len(st.Dead) - buried + len(st.Marks) - marked
 	return out, err
 }
 
@@ -124,27 +123,66 @@ func (f rowsFound) take(ref relay.Ref) bool {
 	return ok
 }
 
-func (se *settler) find(ctx context.Context, tx transaction, st relay.Settlement) (rowsFound, error) {
-	ids := make([]int64, 0, len(st.Delivered)+len(st.Marks)+len(st.Dead))
-	for _, ref := range st.Delivered {
-		ids = append(ids, ref.ID.Int())
+// takeAll returns the ids of the rows that it could take.
+func (f rowsFound) takeAll(refs []relay.Ref) []int64 {
+	ids := make([]int64, 0, len(refs))
+	for _, ref := range refs {
+		if f.take(ref) {
+			ids = append(ids, ref.ID.Int())
+		}
 	}
-	for _, m := range st.Marks {
-		ids = append(ids, m.ID.Int())
-	}
-	for _, d := range st.Dead {
-		ids = append(ids, d.ID.Int())
-	}
-	return se.large.findIDs(ctx, tx, ids)
+	return ids
 }
 
-func (se *settler) deliver(ctx context.Context, tx transaction, ids []int64, history bool) error {
+// keepOnly forgets those of some rows whose topic is not the expected one.
+func (f rowsFound) keepOnly(ctx context.Context, tx transaction, db *client, ids []int64, expected func(id int64, topic string) bool) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	_, err := collect(ctx, tx, db.sql(selectTopicsOf), []any{intList(ids)}, func(rows *sql.Rows) (id int64, err error) {
+		var topic string
+		if err = rows.Scan(&id, &topic); err == nil && !expected(id, topic) {
+			delete(f, id)
+		}
+		return id, err
+	})
+	return err
+}
+
+func (se *settler) find(ctx context.Context, tx transaction, st relay.Settlement) (rowsFound, error) {
+	ids := make([]int64, 0, len(st.Delivered)+len(st.Marks)+len(st.Dead))
+	var copies []int64
+	digests := map[int64]uint64{}
+	add := func(ref relay.Ref) {
+		id := ref.ID.Int()
+		if ids = append(ids, id); ref.Digest != 0 {
+			copies, digests[id] = append(copies, id), ref.Digest
+		}
+	}
+	for _, ref := range st.Delivered {
+		add(ref)
+	}
+	for _, m := range st.Marks {
+		add(m.Ref)
+	}
+	for _, d := range st.Dead {
+		add(d.Ref)
+	}
+	found, err := se.large.findIDs(ctx, tx, ids)
+	if err != nil {
+		return nil, err
+	}
+	return found, found.keepOnly(ctx, tx, se.db, copies, func(id int64, topic string) bool { return branches.Digest(topic) == digests[id] })
+}
+
+// deliver moves rows to the history, with a note in place of their last error unless it is empty.
+func (se *settler) deliver(ctx context.Context, tx transaction, ids []int64, history bool, note string) error {
 	if len(ids) == 0 {
 		return nil
 	}
 	list := intList(ids)
 	if history {
-		if err := se.keepHistory(ctx, tx, list); err != nil {
+		if err := se.keepHistory(ctx, tx, list, note); err != nil {
 			if isBusy(err) || ctx.Err() != nil {
 				return err
 			}
@@ -155,7 +193,7 @@ func (se *settler) deliver(ctx context.Context, tx transaction, ids []int64, his
 	return err
 }
 
-func (se *settler) keepHistory(ctx context.Context, tx transaction, ids string) error {
+func (se *settler) keepHistory(ctx context.Context, tx transaction, ids, note string) error {
 	copyRows := insertHistory
 	if se.db.cfg.History == HistoryHead {
 		copyRows = insertHistoryHead
@@ -164,7 +202,7 @@ func (se *settler) keepHistory(ctx context.Context, tx transaction, ids string) 
 	if err := tx.QueryRowContext(ctx, se.db.sql(sqldialect.SQLiteHistoryTime)).Scan(&at); err != nil {
 		return err
 	}
-	_, err := tx.ExecContext(ctx, se.db.sql(copyRows), ids, at)
+	_, err := tx.ExecContext(ctx, se.db.sql(copyRows), ids, at, nullable(note))
 	return err
 }
 

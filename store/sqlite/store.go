@@ -8,7 +8,7 @@ import (
 
 // Store is an outbox in a SQLite file. It is safe for concurrent use. Besides
 // [relay.Store] it is a [relay.Leaser] of one lane, a [relay.Waker], a
-// [relay.Claimer], a [relay.Reporter] and a [relay.Resolver].
+// [relay.Claimer], a [relay.Reporter], a [relay.Resolver] and a [relay.Splitter].
 type Store struct {
 	// Each part depends only on parts above it, and none knows the Store.
 	db       *client
@@ -18,6 +18,7 @@ type Store struct {
 	keys     *keyReader
 	settler  *settler
 	claimer  *claimer
+	splitter *splitter
 	reporter *reporter
 	bell     bell
 }
@@ -31,6 +32,7 @@ var (
 	_ relay.Pauser   = (*Store)(nil)
 	_ relay.Reporter = (*Store)(nil)
 	_ relay.Resolver = (*Store)(nil)
+	_ relay.Splitter = (*Store)(nil)
 )
 
 // New makes a store. It does not touch the file.
@@ -46,6 +48,7 @@ func New(cfg Config) (*Store, error) {
 	s.keys = &keyReader{db: s.db, large: s.large}
 	s.settler = &settler{db: s.db, large: s.large, leaser: s.leaser}
 	s.claimer = &claimer{db: s.db, large: s.large, settler: s.settler}
+	s.splitter = &splitter{db: s.db, large: s.large}
 	s.reporter = &reporter{db: s.db, large: s.large}
 	s.bell.armed = make(chan struct{}, 1)
 	return s, nil

@@ -1,0 +1,32 @@
+package sqlite
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
+)
+
+func TestSplit_RefusesARowWhoseCopyATriggerSkips(t *testing.T) {
+	t.Parallel()
+	s, db := newStore(t)
+	mustExec(t, db, `CREATE TRIGGER sift BEFORE INSERT ON outbox WHEN new.key = 'skipped' AND new.topic LIKE '%b' BEGIN SELECT RAISE(IGNORE); END`)
+	insert(t, db, "t", "skipped", "1")
+	insert(t, db, "t", "k", "2")
+	split := relay.Split{Topic: "t", Branches: []string{"a", "b"}}
+	for _, r := range fetch(t, s, relay.FetchQuery{}).Rows {
+		split.Rows = append(split.Rows, relay.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: split.Branches})
+	}
+	if _, err := s.SetBranches(t.Context(), "t", split.Branches); err != nil {
+		t.Fatal(err)
+	}
+	if refused, err := s.Split(t.Context(), split); err != nil || len(refused) != 2 || !errors.Is(refused[0], branches.ErrSuppressed) || refused[1] != nil {
+		t.Errorf("refused %v, %v", refused, err)
+	}
+	f := fetch(t, s, relay.FetchQuery{})
+	equal(t, "rows", payloads(f.Rows), []string{"1", "2", "2"})
+	if len(f.Paused) != 1 {
+		t.Errorf("a fetch lists more than the record: %v", f.Paused)
+	}
+}
