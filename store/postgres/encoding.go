@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
@@ -143,6 +144,7 @@ func (d *decoder) row(v [][]byte, r *relay.Row) error {
 	copy(r.EventID[:], v[1])
 	r.Generation = int(int32(binary.BigEndian.Uint32(v[2])))
 	r.Topic = d.intern(v[3])
+	r.Digest = branches.Digest(r.Topic)
 	r.Key.Key = string(v[4])
 	r.Type = d.intern(v[5])
 	if len(v[6]) == 4 {

@@ -28,6 +28,9 @@ type queries struct {
 	sequence                             string
 	writers, observation, floors         string
 	heldFloor                            string
+	split, shareRecord, ownRecord        string
+	setRecord, dropRecord, topicsFrom    string
+	countPauses, guard                   string
 }
 
 func newQueries(c Config) queries {
@@ -49,6 +52,8 @@ func newQueries(c Config) queries {
 		compete: x(queryCompete), arm: x(queryArm), pause: x(queryPause), lookUp: x(queryLookUp),
 		report: x(queryReport), writers: x(queryWriters), observation: x(queryObservation), floors: x(queryFloors),
 		sequence: x(querySequence), heldFloor: x(queryHeldFloor),
+		split: x(querySplit), shareRecord: x(queryShareRecord), ownRecord: x(queryOwnRecord), setRecord: x(querySetRecord),
+		dropRecord: x(queryDropRecord), topicsFrom: x(queryTopicsFrom), countPauses: x(queryCountPauses), guard: x(queryGuard),
 	}
 }
 
@@ -203,6 +208,14 @@ const queryAllLanes = `SELECT lane FROM {{lane}} WHERE owner IS NOT NULL ORDER B
 // queryLaneCount counts the rows of the table of lanes.
 const queryLaneCount = `SELECT count(*) FROM {{lane}}`
 
+// heldTopics finds the topics that have held rows, by a loose index scan of outbox_held.
+const heldTopics = `closed(topic) AS (
+	(SELECT topic FROM {{outbox}} WHERE held IS NOT NULL ORDER BY topic, key, id LIMIT 1)
+	UNION ALL
+	SELECT (SELECT o.topic FROM {{outbox}} o WHERE o.topic > n.topic AND o.held IS NOT NULL ORDER BY o.topic, o.key, o.id LIMIT 1)
+	FROM closed n WHERE n.topic IS NOT NULL
+)`
+
 // queryReport counts per topic, at most $1 rows per topic and state; a count that
 // reached it says so. Rows get their time with their id, so the oldest of a backlog is among
 // its first, and the rest is counted in the index alone.
@@ -213,12 +226,7 @@ const queryLaneCount = `SELECT count(*) FROM {{lane}}`
 // $2 to $4 as for namesKnown, $5 the scheduleFloor.
 var queryReport = `
 WITH RECURSIVE ` + namesAt("$2", "$3", "$4") + `,
-closed(topic) AS (
-	(SELECT topic FROM {{outbox}} WHERE held IS NOT NULL ORDER BY topic, key, id LIMIT 1)
-	UNION ALL
-	SELECT (SELECT o.topic FROM {{outbox}} o WHERE o.topic > n.topic AND o.held IS NOT NULL ORDER BY o.topic, o.key, o.id LIMIT 1)
-	FROM closed n WHERE n.topic IS NOT NULL
-),
+` + heldTopics + `,
 states AS (
 	SELECT t.topic, 1 AS kind, c.* FROM names t CROSS JOIN LATERAL (
 		SELECT count(*) AS n, (

@@ -1,5 +1,7 @@
 package postgres
 
+import "github.com/postrider/postrider/relay"
+
 // queryHub tells whether the relay may use the table of notes; no row if there is none.
 //
 // $1 its name.
@@ -53,10 +55,10 @@ SELECT clock_timestamp(), json_build_object(
 	)::text`
 
 // queryTidy replaces the notes of a schema by what is true: one note if it has events or
-// pauses, one that is not pending if it has only dead letters, else none. One statement,
-// hence one snapshot: it sees the rows of every transaction whose note it removes. A single
-// note that is right is left alone, or relays would wake each other for ever; only then is
-// no row returned.
+// pauses, one that is not pending if it has only dead letters, else none. The records and
+// guards of branches are no pauses. One statement, hence one snapshot: it sees the rows of
+// every transaction whose note it removes. A single note that is right is left alone, or
+// relays would wake each other for ever; only then is no row returned.
 //
 // Index: primary keys. Locks: the notes that go, without waiting for another relay;
 // ACCESS SHARE on the schema's tables.
@@ -64,7 +66,8 @@ SELECT clock_timestamp(), json_build_object(
 // $1 the schema, $2 replace even a note that is right.
 const queryTidy = `
 WITH truth AS MATERIALIZED (
-	SELECT CASE WHEN (SELECT max(id) FROM {{outbox}}) IS NOT NULL OR EXISTS (SELECT FROM {{control}}) THEN true
+	SELECT CASE WHEN (SELECT max(id) FROM {{outbox}}) IS NOT NULL
+		OR EXISTS (SELECT FROM {{control}} WHERE by <> '` + relay.GuardAuthor + `') THEN true
 		WHEN (SELECT max(id) FROM {{dead}}) IS NOT NULL THEN false END AS pending
 ),
 seen AS MATERIALIZED (

@@ -1,9 +1,10 @@
 package postgres
 
-// eventColumns are the outbox's columns that the history and the dead letters
-// have too.
+import "github.com/postrider/postrider/relay"
+
+// eventColumns are the outbox's columns that the history takes over as they are.
 const eventColumns = `id, event_id, generation, topic, key, type, schema_version, subject_version,
-	/payload/, created_at, queued_at, available_at, held, retry_at, attempts, last_error`
+	/payload/, created_at, queued_at, available_at, held, retry_at, attempts`
 
 // historyPayload is the part of the event that history: head leaves out. The word in
 // place of the headers keeps a replay from taking the event for a tombstone.
@@ -19,10 +20,15 @@ func historyPayload(h History) string {
 // the arrays at its distance from the start of its run. A gap in a run has generation -1.
 //
 // $1 and $2 the first and last id of each run, $3 the subscript of its first id, $4 event ids,
-// $5 generations.
+// $5 generations, $6 digests (branches.Digest), or none if no row is a copy.
 const inRuns = `unnest($1::bigint[], $2::bigint[], $3::int[]) AS r(first, last, at)
-	WHERE o.id BETWEEN r.first AND r.last AND o.event_id = ($4::uuid[])[r.at + (o.id - r.first)]
-		AND o.generation = nullif(($5::int[])[r.at + (o.id - r.first)], -1)`
+	WHERE o.id BETWEEN r.first AND r.last AND o.event_id = ($4::uuid[])[` + runSubscript + `]
+		AND o.generation = nullif(($5::int[])[` + runSubscript + `], -1)
+		AND CASE WHEN cardinality($6::bigint[]) = 0 OR $6[` + runSubscript + `] = 0 THEN true
+			ELSE int8send($6[` + runSubscript + `]) = substr(sha256(convert_to(o.topic, 'UTF8')), 1, 8) END`
+
+// runSubscript is where the guards of a row stand in the arrays of inRuns.
+const runSubscript = `(r.at + (o.id - r.first))`
 
 // queryKeep settles delivered rows by moving them into the history. One
 // statement, so that a row is in exactly one of the two under any crash.
@@ -33,7 +39,7 @@ const inRuns = `unnest($1::bigint[], $2::bigint[], $3::int[]) AS r(first, last, 
 // Index: outbox_pkey, one look-up per run (settleSettings). Locks: ROW EXCLUSIVE on
 // outbox and on the one part of the history that is being filled.
 //
-// $1 to $5 as inRuns, $6 width of a slot in seconds.
+// $1 to $6 as inRuns, $7 width of a slot in seconds, $8 the runBounds of the dropped rows.
 const queryKeep = `
 WITH gone AS (
 	DELETE FROM {{outbox}} o USING ` + inRuns + `
@@ -52,7 +58,8 @@ WITH gone AS (
 const keepGone = `
 INSERT INTO {{delivered}} (slot, delivered_at, id, event_id, generation, topic, key, type, schema_version, subject_version,
 	payload, content_type, headers, created_at, queued_at, available_at, held, retry_at, attempts, last_error)
-SELECT (SELECT (floor(extract(epoch FROM statement_timestamp()) / $6::float8)::bigint % 8)::smallint), statement_timestamp(), ` + eventColumns + `
+SELECT (SELECT (floor(extract(epoch FROM statement_timestamp()) / $7::float8)::bigint % 8)::smallint), statement_timestamp(), ` + eventColumns + `,
+	CASE WHEN width_bucket(id, $8::bigint[]) % 2 = 1 THEN '` + relay.DroppedNote + `' ELSE last_error END
 FROM gone`
 
 // queryDrop settles delivered rows without a history.

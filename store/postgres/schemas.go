@@ -63,6 +63,7 @@ var (
 	_ relay.Attender    = (*Schemas)(nil)
 	_ relay.MultiSchema = (*Schemas)(nil)
 	_ relay.Reporter    = (*Schemas)(nil)
+	_ relay.Splitter    = (*Schemas)(nil)
 )
 
 // NewSchemas makes a Schemas. It connects to nothing; Open does. An error is

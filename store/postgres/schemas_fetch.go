@@ -166,7 +166,7 @@ func (s *Schemas) glance(ctx context.Context, r *round) error {
 	}
 	r.server, _, _ = strings.Cut(said.Server, "@")
 	r.out = reader.out
-	qualifyPauses(relay.EverySchema, r.out.Paused)
+	r.out.Paused = qualifyPauses(relay.EverySchema, slices.DeleteFunc(r.out.Paused, isBranchRecord))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.tenants {
@@ -260,9 +260,10 @@ func (s *Schemas) fetchFrom(ctx context.Context, r *round, t *tenant, store *Sto
 	if f.Next > 0 {
 		t.dueAt = began.Add(f.Next)
 	}
-	if t.schema != s.cfg.Hub {
-		t.paused = qualifyPauses(t.prefix, f.Paused)
+	if t.schema == s.cfg.Hub { // the glance has its pauses
+		f.Paused = slices.DeleteFunc(f.Paused, func(c relay.Control) bool { return !isBranchRecord(c) })
 	}
+	t.paused = qualifyPauses(t.prefix, f.Paused)
 	if !f.More && !f.Scheduled && len(f.Due)+len(f.Closed) == 0 {
 		for i := range f.Rows {
 			q.skip = append(q.skip, f.Rows[i].ID)
@@ -293,8 +294,8 @@ func (s *Schemas) sumUp(r *round) {
 
 // qualifyPauses leaves destinations as they are: they belong to no schema.
 func qualifyPauses(prefix string, paused []relay.Control) []relay.Control {
-	for i := range paused {
-		if paused[i].Kind == "topic" {
+	for i, c := range paused {
+		if c.Kind == "topic" || c.Kind == relay.ControlBranch || c.Kind == relay.ControlBranches {
 			paused[i].Name = prefix + paused[i].Name
 		}
 	}

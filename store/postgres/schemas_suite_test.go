@@ -28,10 +28,15 @@ func TestSchemas_Suite_S51(t *testing.T) {
 				return oneOf{s, a.names.Schema}
 			}
 		}
+		pause := e.hub.Pause
+		if strings.Contains(t.Name(), "/Branches/") { // these pauses meet the guards, which are the tenant's
+			pause = a.Pause
+		}
 		return storetest.Harness{
-			Connect: keeping(0, 0), Begin: a.Begin, Look: a.Look, Pause: e.hub.Pause,
+			Connect: keeping(0, 0), Begin: a.Begin, Look: a.Look, Pause: pause,
 			Caps: storetest.Caps{
 				Lanes: true, Writers: true, AnyKey: true, Probes: true,
+				TellsCopies: true, RefuseCopies: a.RefuseCopies, RemovePause: a.RemovePause,
 				NoRetention: keeping(NoRetention, 0), ShortRetention: keeping(time.Second, time.Second),
 			},
 		}
@@ -94,7 +99,9 @@ func (o oneOf) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, er
 		}
 	}
 	f.Rows, f.Closed, f.Due = changed(f.Rows, o.rowOut), changed(f.Closed, o.rowOut), changed(f.Due, o.keyOut)
-	f.Paused = changed(f.Paused, func(c *relay.Control) { c.Name = strings.TrimPrefix(c.Name, relay.EverySchema) })
+	f.Paused = changed(f.Paused, func(c *relay.Control) {
+		c.Name = strings.TrimPrefix(strings.TrimPrefix(c.Name, relay.EverySchema), relay.SchemaPrefix(o.schema))
+	})
 	return f, err
 }
 
@@ -115,9 +122,21 @@ func (o oneOf) HeldKeys(ctx context.Context, after relay.Key, limit int) ([]rela
 
 func (o oneOf) Settle(ctx context.Context, s relay.Settlement) (relay.Settled, error) {
 	s.Delivered = changed(s.Delivered, func(r *relay.Ref) { o.idIn(&r.ID) })
+	s.Dropped = changed(s.Dropped, func(r *relay.Ref) { o.idIn(&r.ID) })
 	s.Marks = changed(s.Marks, func(m *relay.Mark) { o.idIn(&m.ID) })
 	s.Dead = changed(s.Dead, func(d *relay.Death) { o.idIn(&d.ID) })
 	return o.Schemas.Settle(ctx, s)
+}
+
+func (o oneOf) Split(ctx context.Context, s relay.Split) ([]error, error) {
+	o.topicIn(&s.Topic)
+	s.Rows = changed(s.Rows, func(r *relay.SplitRow) { o.idIn(&r.ID) })
+	return o.Schemas.Split(ctx, s)
+}
+
+func (o oneOf) SetBranches(ctx context.Context, topic string, names []string) ([]string, error) {
+	o.topicIn(&topic)
+	return o.Schemas.SetBranches(ctx, topic, names)
 }
 
 // Promote comes after a fetch, as it does in a relay.

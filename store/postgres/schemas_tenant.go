@@ -130,6 +130,9 @@ func (s *Schemas) storeOf(ctx context.Context, t *tenant) (*Store, error) {
 	store.db.unnamed.Store(s.hub.db.unnamed.Load())
 	store.db.always = []setting{{"lock_timeout", milliseconds(s.cfg.LockTimeout)}}
 	store.db.sql.bury = strings.ReplaceAll(store.db.sql.bury, c.expand("{{relay}}"), s.hub.db.cfg.expand("{{relay}}"))
+	if t.schema != s.cfg.Hub {
+		store.splitter.hub = &s.hub.db.sql
+	}
 	server, err := store.Open(ctx)
 	if err != nil {
 		return nil, err
@@ -275,6 +278,10 @@ func splitSettlement(batch relay.Settlement) map[uint64]*relay.Settlement {
 	for _, ref := range batch.Delivered {
 		part := of(ref.ID)
 		part.Delivered = append(part.Delivered, ref)
+	}
+	for _, ref := range batch.Dropped {
+		part := of(ref.ID)
+		part.Dropped = append(part.Dropped, ref)
 	}
 	for _, mark := range batch.Marks {
 		part := of(mark.ID)

@@ -141,11 +141,10 @@ func (se *settler) statements(batch relay.Settlement, history, utf8 bool) (list 
 		list, done = append(list, statement{sql: sql, params: params, affected: n}), append(done, n)
 	}
 	if len(batch.Delivered) > 0 {
-		refs := runParams(batch.Delivered)
 		if history {
-			add(se.db.sql.keep, append(refs, float8Param(se.db.cfg.slotWidth().Seconds()))...)
+			add(se.db.sql.keep, se.historyParams(batch)...)
 		} else {
-			add(se.db.sql.drop, refs...)
+			add(se.db.sql.drop, runsOf(batch.Delivered).params()...)
 		}
 	}
 	if rows := rules.LockOrder(batch.Marks, func(m *relay.Mark) *relay.Ref { return &m.Ref }); len(rows) > 0 {
@@ -212,7 +211,7 @@ func (se *settler) settleClaimed(ctx context.Context, pg *pgconn.PgConn, settled
 	var history []statement
 	copied := -1
 	if se.db.cfg.Retention != NoRetention && len(settled.Delivered) > 0 {
-		keep := se.copyStatement(settled.Delivered)
+		keep := se.copyStatement(settled)
 		keep.affected = &copied
 		history = []statement{{sql: "SAVEPOINT history"}, keep, {sql: "RELEASE history"}}
 	}
@@ -230,8 +229,19 @@ func (se *settler) settleClaimed(ctx context.Context, pg *pgconn.PgConn, settled
 }
 
 // copyStatement copies rows into the history, each once however often it is named.
-func (se *settler) copyStatement(delivered []relay.Ref) statement {
-	return statement{sql: se.db.sql.copy, params: append(runParams(delivered), float8Param(se.db.cfg.slotWidth().Seconds()))}
+func (se *settler) copyStatement(batch relay.Settlement) statement {
+	return statement{sql: se.db.sql.copy, params: se.historyParams(batch)}
+}
+
+// historyParams makes the parameters of queryKeep.
+func (se *settler) historyParams(batch relay.Settlement) []param {
+	dropped := make([]relay.RowID, len(batch.Dropped))
+	for i, ref := range batch.Dropped {
+		dropped[i] = ref.ID
+	}
+	bounds := runBounds(dropped)
+	return append(runsOf(batch.Delivered).params(),
+		float8Param(se.db.cfg.slotWidth().Seconds()), int8Array(len(bounds), func(i int) int64 { return bounds[i] }))
 }
 
 // longestGap is the most ids that a run may pass over. Reading a few rows in vain costs less
@@ -247,7 +257,7 @@ type runs struct {
 
 // runsOf arranges rows in ascending order of id, so that two settles never lock the same rows
 // in different orders. A row that is named twice appears once.
-func runsOf(refs []relay.Ref) runs {
+func runsOf(refs []relay.Ref) *runs {
 	rows := make([]*relay.Ref, len(refs))
 	for i := range refs {
 		rows[i] = &refs[i]
@@ -256,10 +266,11 @@ func runsOf(refs []relay.Ref) runs {
 		if a.ID.Lo != b.ID.Lo {
 			return cmp.Compare(a.ID.Int(), b.ID.Int())
 		}
-		return cmp.Or(slices.Compare(a.EventID[:], b.EventID[:]), cmp.Compare(rules.Saturate(a.Generation), rules.Saturate(b.Generation)))
+		return cmp.Or(slices.Compare(a.EventID[:], b.EventID[:]), cmp.Compare(rules.Saturate(a.Generation), rules.Saturate(b.Generation)),
+			cmp.Compare(a.Digest, b.Digest))
 	}
 	slices.SortFunc(rows, compare)
-	r := runs{guards: make([]*relay.Ref, 0, len(rows))}
+	r := &runs{guards: make([]*relay.Ref, 0, len(rows))}
 	for _, row := range slices.CompactFunc(rows, func(a, b *relay.Ref) bool { return compare(a, b) == 0 }) {
 		r.add(row)
 	}
@@ -280,9 +291,12 @@ func (r *runs) add(row *relay.Ref) {
 	r.guards = append(r.guards, row)
 }
 
-// runParams makes the parameters of inRuns.
-func runParams(refs []relay.Ref) []param {
-	r := runsOf(refs)
+// params makes the parameters of inRuns.
+func (r *runs) params() []param {
+	var digests int
+	if slices.ContainsFunc(r.guards, func(ref *relay.Ref) bool { return ref != nil && ref.Digest != 0 }) {
+		digests = len(r.guards)
+	}
 	return []param{
 		int8Array(len(r.first), func(i int) int64 { return r.first[i] }),
 		int8Array(len(r.last), func(i int) int64 { return r.last[i] }),
@@ -298,6 +312,12 @@ func runParams(refs []relay.Ref) []param {
 				return -1
 			}
 			return rules.Saturate(r.guards[i].Generation)
+		}),
+		int8Array(digests, func(i int) int64 {
+			if r.guards[i] == nil {
+				return 0
+			}
+			return int64(r.guards[i].Digest)
 		}),
 	}
 }

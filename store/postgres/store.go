@@ -17,6 +17,7 @@ type Store struct {
 	policies *policyChecker
 	fetcher  *fetcher
 	settler  *settler
+	splitter *splitter
 	leaser   *leaser
 	pruner   *pruner
 	notifier *notifier
@@ -52,6 +53,7 @@ var (
 	_ relay.Reporter = (*Store)(nil)
 	_ relay.Floorer  = (*Store)(nil)
 	_ relay.Resolver = (*Store)(nil)
+	_ relay.Splitter = (*Store)(nil)
 )
 
 // New makes a Store. It connects to nothing; Open does. An error is
@@ -66,6 +68,7 @@ func New(c Config) (*Store, error) {
 	s.policies = &policyChecker{db: s.db}
 	s.fetcher = &fetcher{db: s.db, catalog: s.catalog, policies: s.policies}
 	s.settler = &settler{db: s.db, policies: s.policies}
+	s.splitter = &splitter{db: s.db, policies: s.policies}
 	s.leaser = &leaser{db: s.db}
 	s.pruner = &pruner{db: s.db}
 	s.notifier = &notifier{db: s.db}

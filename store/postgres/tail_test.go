@@ -105,6 +105,7 @@ func TestTail(t *testing.T) {
 			"a row that the table has otherwise is a gap":   tailLeavesChangedRows,
 			"savepoints and prepared transactions":          tailFollowsTransactions,
 			"a promoted row is in the stream":               tailBringsPromotions,
+			"copies are in the stream, with their record":   tailBringsCopies,
 			"S64 a transaction that does not fit is a gap":  tailOverflows,
 			"S62 the log is confirmed though nobody reads":  tailConfirms,
 			"a table that is swapped in is a gap":           tailNoticesASwap,

@@ -1,0 +1,197 @@
+package postgres
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
+)
+
+// A split is one transaction of three round trips:
+//
+//	share the lock of the topic's record ─► replace the rows in one statement ─► commit
+//
+// A change of the branches locks that record alone, and only then looks for copies. The commit is
+// as durable as the server makes an application's, so no crash undoes a split whose copies were sent.
+// Neither locks anything that an insert waits for.
+
+// splitCopies bounds the copies of one transaction.
+const splitCopies = 20000
+
+// splitSettings keep the sort of the copies in memory.
+var splitSettings = append(slices.Clip(settleSettings), setting{"work_mem", "32MB"})
+
+// splitter replaces events by their copies, and keeps the records of branches.
+type splitter struct {
+	db       *client
+	policies *policyChecker
+	// hub is set for the outbox of a tenant, whose copies are guarded in the hub too.
+	hub *queries
+}
+
+// Split implements relay.Splitter.
+func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
+	refused, err := branches.Split(split, splitCopies, func(part relay.Split) (int, error) {
+		return len(part.Rows), s.db.converse(ctx, splitSettings, func(send sender) error { return s.splitter.split(send, part) })
+	})
+	return refused, wrap("split", err)
+}
+
+func (sp *splitter) split(send sender, part relay.Split) error {
+	var record, added string
+	look, missing := sp.guards(part.Topic, part.Branches)
+	err := send(append(look,
+		statement{sql: sp.db.sql.shareRecord, params: []param{textParam(part.Topic)}, row: readText(&record)},
+		statement{sql: sp.db.sql.added, params: []param{texts(outboxColumns)}, row: readText(&added)})...)
+	if err != nil {
+		return err
+	}
+	if record == "" || record != branches.Record(part.Branches) {
+		return relay.ErrOtherBranches
+	}
+	var complete bool
+	move := sp.moveStatement(part, added)
+	move.row = func(v [][]byte) error {
+		if complete = boolValue(v[1]); int8Value(v[0]) < int64(len(part.Rows)) { // a policy may have hidden the others
+			sp.policies.suspect()
+		}
+		return nil
+	}
+	if err = send(slices.Concat(missing(), []statement{move}, sp.db.guards)...); err == nil && !complete {
+		return branches.Refused(branches.ErrSuppressed)
+	}
+	if err == nil {
+		err = send(commit) // a deferred constraint refuses only now
+	}
+	if branches.Refuses(sqlcode.Postgres(err)) {
+		return branches.Refused(redact(err))
+	}
+	return err
+}
+
+// moveStatement returns querySplit. added is the result of queryAdded.
+func (sp *splitter) moveStatement(part relay.Split, added string) statement {
+	groups, numbers := branches.ByBranch(part), make([][]int32, len(part.Rows))
+	for n, copies := range groups {
+		for _, i := range copies.Rows {
+			numbers[i] = append(numbers[i], int32(n+1))
+		}
+	}
+	refs, places := make([]relay.Ref, len(part.Rows)), make(map[relay.Ref]int32, len(part.Rows))
+	for i, row := range part.Rows {
+		refs[i], places[row.Ref] = row.Ref, int32(i)
+	}
+	r := runsOf(refs)
+	place, first, last := make([]int32, len(r.guards)), make([]int32, len(r.guards)), make([]int32, len(r.guards))
+	var all []int32
+	for i, ref := range r.guards {
+		if ref != nil {
+			place[i], first[i] = places[*ref], int32(len(all)+1)
+			all = append(all, numbers[place[i]]...)
+			last[i] = int32(len(all))
+		}
+	}
+	params := append(r.params(), textParam(part.Topic), textArray(len(groups), func(i int) string { return groups[i].Topic }))
+	for _, list := range [][]int32{place, first, last, all} {
+		params = append(params, int4Array(len(list), func(i int) int32 { return list[i] }))
+	}
+	return statement{sql: strings.ReplaceAll(sp.db.sql.split, "/*added*/", added), params: params}
+}
+
+// guards returns the statements that look for the guards of a topic. Once they have run, missing
+// returns those that write what is lacking. A write of no row would still leave a note in a hub.
+func (sp *splitter) guards(topic string, names []string) (look []statement, missing func() []statement) {
+	var writes []statement
+	ensure := func(in *queries, guards []relay.Control) {
+		paused := texts(branches.Names(guards))
+		look = append(look, statement{sql: in.countPauses, params: []param{paused}, row: func(v [][]byte) error {
+			if int8Value(v[0]) < int64(len(guards)) {
+				writes = append(writes, statement{sql: in.guard, params: []param{paused, textArray(len(guards), func(i int) string { return guards[i].Reason })}})
+			}
+			return nil
+		}})
+	}
+	guards := relay.BranchGuards(topic, names)
+	if ensure(&sp.db.sql, guards); sp.hub != nil {
+		ensure(sp.hub, slices.DeleteFunc(slices.Clone(guards), func(c relay.Control) bool { return c.Name == topic }))
+	}
+	return look, func() []statement { return writes }
+}
+
+// SetBranches implements relay.Splitter.
+func (s *Store) SetBranches(ctx context.Context, topic string, names []string) (waiting []string, err error) {
+	err = s.db.converse(ctx, settleSettings, func(send sender) (err error) {
+		waiting, err = s.splitter.setBranches(send, topic, names)
+		return err
+	})
+	if err != nil {
+		return nil, wrap("record branches", err)
+	}
+	return waiting, nil
+}
+
+func (sp *splitter) setBranches(send sender, topic string, names []string) (waiting []string, err error) {
+	var record string
+	of := textParam(topic)
+	look, missing := sp.guards(topic, names)
+	if err := send(append([]statement{{sql: sp.db.sql.ownRecord, params: []param{of}, row: readText(&record)}}, look...)...); err != nil {
+		return nil, err
+	}
+	if branches.NeedsDrain(record, names) {
+		var stored []string
+		err := send(statement{sql: sp.db.sql.topicsFrom, params: []param{textParam(relay.CopyTopic(topic, ""))}, row: func(v [][]byte) error {
+			stored = append(stored, string(v[0]))
+			return nil
+		}})
+		if err != nil {
+			return nil, err
+		}
+		waiting = branches.Others(topic, names, stored)
+	}
+	changes := missing()
+	switch reason := branches.Record(names); {
+	case len(names) == 0:
+		changes = []statement{{sql: sp.db.sql.dropRecord, params: []param{of}}}
+	case reason != record:
+		changes = append(changes, statement{sql: sp.db.sql.setRecord, params: []param{of, textParam(reason)}})
+	}
+	if len(waiting) > 0 || len(changes) == 0 {
+		return waiting, send(statement{sql: "ROLLBACK"})
+	}
+	if err := send(append(changes, sp.db.guards...)...); err != nil {
+		return nil, err
+	}
+	return nil, send(commit)
+}
+
+// sender runs statements in one round trip.
+type sender func(...statement) error
+
+// converse runs a transaction of several round trips. The first one begins it. f ends it, or
+// returns an error.
+func (db *client) converse(ctx context.Context, settings []setting, f func(sender) error) (err error) {
+	if db.opened.Load() == nil {
+		return errNotOpen
+	}
+	ctx, cancel := silence.Bound(ctx, db.cfg.StatementTimeout+5*time.Second)
+	defer cancel()
+	conn, err := db.acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { db.release(conn, err) }()
+	first := beginOn(conn.Value, db.configure(silence.Of(ctx), settings))
+	return f(func(list ...statement) error {
+		list, first = append(first, list...), nil
+		return pipeline(ctx, conn.Value, list)
+	})
+}
+
+func readText(into *string) func([][]byte) error {
+	return func(v [][]byte) error { *into = string(v[0]); return nil }
+}

@@ -1,0 +1,169 @@
+package postgres
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
+)
+
+// splitAll records the branches a and b for the topic of some rows, and gives both a copy of each.
+func splitAll(t *testing.T, store relay.Splitter, rows []relay.Row) (refused []error) {
+	t.Helper()
+	split := splitOf(rows)
+	_, err := store.SetBranches(t.Context(), split.Topic, split.Branches)
+	must(t, err)
+	refused, err = store.Split(t.Context(), split)
+	must(t, err)
+	return refused
+}
+
+func splitOf(rows []relay.Row) relay.Split {
+	split := relay.Split{Topic: rows[0].Topic, Branches: []string{"a", "b"}}
+	for _, r := range rows {
+		split.Rows = append(split.Rows, relay.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: split.Branches})
+	}
+	return split
+}
+
+func describeControls(controls []relay.Control) (out []string) {
+	for _, c := range controls {
+		out = append(out, c.Kind+" "+c.Name)
+	}
+	slices.Sort(out)
+	return out
+}
+
+func TestSplit_OnAnAlteredTable(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t, option{})
+	s.asOwner(t, `ALTER TABLE {{outbox}} ADD "Tenant" text, ADD n int GENERATED ALWAYS AS IDENTITY;
+		CREATE FUNCTION {{outbox_sift}}() RETURNS trigger LANGUAGE plpgsql AS
+			'BEGIN RETURN CASE WHEN NEW.key = ''skipped'' AND NEW.topic LIKE ''%b'' THEN NULL ELSE NEW END; END';
+		CREATE TRIGGER sift BEFORE INSERT ON {{outbox}} FOR EACH ROW EXECUTE FUNCTION {{outbox_sift}}();
+		ALTER TABLE {{outbox}} ADD once int UNIQUE DEFERRABLE INITIALLY DEFERRED;
+		INSERT INTO {{outbox}} (topic, key, "Tenant", once) VALUES ('t', 'skipped', 'x', NULL), ('t', 'deferred', 'y', 1), ('t', 'k', 'z', NULL)`)
+	store := s.open(t)
+	f, err := fetchAll(t.Context(), store)
+	must(t, err)
+	if refused := splitAll(t, store, f.Rows); len(refused) != 3 || !errors.Is(refused[0], branches.ErrSuppressed) || refused[1] == nil || refused[2] != nil {
+		t.Errorf("refused %v", refused)
+	}
+	all, copies := s.Count(t, `SELECT count(*) FROM {{outbox}}`), s.Count(t, `SELECT count(*) FROM {{outbox}} WHERE topic <> 't' AND "Tenant" = 'z' AND n = 3`)
+	if all != 4 || copies != 2 {
+		t.Errorf("%d rows, of which %d are copies with the added values", all, copies)
+	}
+}
+
+// A trigger stops the split after it has inserted its copies.
+func TestSplit_BlocksNoWriterButAChangeOfTheBranches(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t, option{})
+	store, rows := s.open(t), s.write(t, "k")
+	_, err := store.SetBranches(t.Context(), rows[0].Topic, []string{"a", "b"})
+	must(t, err)
+	s.asOwner(t, `CREATE FUNCTION {{outbox_gate}}() RETURNS trigger LANGUAGE plpgsql SET lock_timeout = 0 AS
+			'BEGIN PERFORM pg_advisory_xact_lock(64); RETURN NULL; END';
+		CREATE TRIGGER gate AFTER INSERT ON {{outbox}} FOR EACH ROW WHEN (NEW.topic LIKE '%@b') EXECUTE FUNCTION {{outbox_gate}}()`)
+	gate, err := s.db.BeginTx(t.Context(), nil)
+	must(t, err)
+	defer gate.Rollback()
+	_, err = gate.Exec(`SELECT pg_advisory_xact_lock(64)`)
+	must(t, err)
+	done := make(chan error, 1)
+	go func() { _, err := store.Split(t.Context(), splitOf(rows)); done <- err }()
+	eventually(t, "the split waits", func() bool {
+		return s.Count(t, `SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'`) == 1
+	})
+	s.put(t, "meanwhile")
+	other := s.open(t)
+	other.db.always = []setting{{"lock_timeout", "1"}}
+	if waiting, err := other.SetBranches(t.Context(), rows[0].Topic, nil); relay.TroubleOf(err) != "database: locked" {
+		t.Errorf("the record was changed during a split: waiting %v, %v", waiting, err)
+	}
+	must(t, gate.Rollback())
+	must(t, <-done)
+}
+
+func tailBringsCopies(t *testing.T, s *setup) {
+	store := s.open(t)
+	s.put(t, "1", "2")
+	x := whole(t, store)
+	f, err := fetchAll(t.Context(), store)
+	must(t, err)
+	splitAll(t, store, f.Rows)
+	x.rung(t, 1)
+	f, err = fetchAll(t.Context(), store)
+	must(t, err)
+	slices.SortStableFunc(f.Rows, func(a, b relay.Row) int { return strings.Compare(a.Topic, b.Topic) })
+	if got := x.next(t); len(got.Rows) != 4 || !reflect.DeepEqual(got.Rows, f.Rows) || fmt.Sprint(describeControls(got.Paused)) != "[branches t]" {
+		t.Errorf("the stream has %d rows and the controls %v, and a fetch %d rows", len(got.Rows), got.Paused, len(f.Rows))
+	}
+}
+
+func TestSchemas_BranchesBelongToOneSchemaAndLeaveItIdle(t *testing.T) {
+	t.Parallel()
+	e, a, b := twoTenants(t)
+	s := e.open(t)
+	a.put(t, "a")
+	b.put(t, "b")
+	e.hub.put(t, "hub")
+	for _, row := range await(t, s, "a", "b", "hub") {
+		if string(row.Payload) != "b" {
+			splitAll(t, s, []relay.Row{row})
+		}
+	}
+	a.Pause(t, relay.Control{Kind: relay.ControlBranch, Name: relay.CopyTopic("t", "a")})
+	e.hub.Pause(t, relay.Control{Kind: relay.ControlBranch, Name: relay.CopyTopic("t", "b")})
+	rows := await(t, s, "a", "a", "b", "hub", "hub")
+	inA := relay.SchemaPrefix(a.names.Schema) + "t"
+	want := describeControls([]relay.Control{
+		relay.BranchRecord(inA, nil), relay.BranchRecord(relay.SchemaPrefix(e.hub.names.Schema)+"t", nil),
+		{Kind: relay.ControlBranch, Name: relay.CopyTopic(inA, "a")}, {Kind: relay.ControlBranch, Name: relay.CopyTopic(relay.EverySchema+"t", "b")},
+	})
+	if got := describeControls(ask(t, s, relay.FetchQuery{}).Paused); !slices.Equal(got, want) {
+		t.Errorf("controls %q, want %q", got, want)
+	}
+	deliver(t, s, rows)
+	a.RemovePause(t, relay.ControlBranch, relay.CopyTopic("t", "a"))
+	e.hub.RemovePause(t, relay.ControlBranch, relay.CopyTopic("t", "b"))
+	e.rest(t, s)
+	_, err := s.SetBranches(t.Context(), inA, []string{"a", "b"})
+	must(t, err)
+	if n := e.hub.Count(t, `SELECT count(*) FROM {{outbox_note}}`); n != 0 {
+		t.Errorf("%d notes after a call that changes nothing", n)
+	}
+}
+
+func TestSchemas_ASplitGuardsCopiesInTheHubAndFailsOnlyItself(t *testing.T) {
+	t.Parallel()
+	e, a, b := twoTenants(t)
+	s := e.open(t, impatient)
+	a.put(t, "a")
+	split := splitOf(await(t, s, "a"))
+	eventually(t, "branches", func() bool { _, err := s.SetBranches(t.Context(), split.Topic, split.Branches); return err == nil })
+	e.hub.Exec(t, `DELETE FROM {{control}}`)
+
+	unlock := a.lockOutbox(t)
+	defer unlock()
+	if _, err := s.Split(t.Context(), split); err == nil {
+		t.Error("a split in a locked schema has succeeded")
+	}
+	b.put(t, "b")
+	await(t, s, "b")
+	unlock()
+	eventually(t, "the split", func() bool {
+		ask(t, s, relay.FetchQuery{})
+		_, err := s.Split(t.Context(), split)
+		return err == nil
+	})
+	await(t, s, "a", "a", "b")
+	if got, want := describeControls(e.hub.Look(t).Controls), describeControls(relay.BranchGuards("t", split.Branches)[1:]); !slices.Equal(got, want) {
+		t.Errorf("the hub has %q, want %q", got, want)
+	}
+}
