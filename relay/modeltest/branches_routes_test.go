@@ -116,38 +116,38 @@ func (v version) remedied() *version {
 	return &v
 }
 
-// rollout gives the relays of a world their routes, and changes them.
-type rollout struct {
+// rerouting gives the relays of a world their routes, and changes them.
+type rerouting struct {
 	world    *world
 	versions []*version
 	has      map[*process]*version
 	configs  map[*process]relay.Config
 }
 
-func newRollout(w *world, seed uint64) *rollout {
+func newRerouting(w *world, seed uint64) *rerouting {
 	v, r := &version{drop: seed%2 == 0}, rand.New(rand.NewPCG(seed, 64))
 	for range r.IntN(6) {
 		v = v.changed(r)
 	}
-	return &rollout{world: w, versions: []*version{v}, has: map[*process]*version{}, configs: map[*process]relay.Config{}}
+	return &rerouting{world: w, versions: []*version{v}, has: map[*process]*version{}, configs: map[*process]relay.Config{}}
 }
 
-func (o *rollout) latest() *version { return o.versions[len(o.versions)-1] }
+func (o *rerouting) latest() *version { return o.versions[len(o.versions)-1] }
 
-func (o *rollout) add(v *version) {
+func (o *rerouting) add(v *version) {
 	v.from, v.until = time.Now(), time.Time{}
 	o.versions = append(o.versions, v)
 }
 
 // configure gives a relay the latest routes.
-func (o *rollout) configure(p *process, cfg relay.Config) relay.Config {
+func (o *rerouting) configure(p *process, cfg relay.Config) relay.Config {
 	cfg.Routes = o.latest().routes()
 	o.has[p], o.configs[p] = o.latest(), cfg
 	return cfg
 }
 
 // play edits the routes or not, and gives the latest to one relay, by a reload or a restart.
-func (o *rollout) play(ctx context.Context, s step) {
+func (o *rerouting) play(ctx context.Context, s step) {
 	r := rand.New(rand.NewPCG(s.seed, 64))
 	if s.op == "edit routes" {
 		o.add(o.latest().changed(r))
@@ -169,7 +169,7 @@ func (o *rollout) play(ctx context.Context, s step) {
 	}
 }
 
-func (o *rollout) reload(p *process) {
+func (o *rerouting) reload(p *process) {
 	if _, err := p.relay.Reload(func() (relay.Config, error) { return o.configure(p, o.configs[p]), nil }); err != nil {
 		panic(err)
 	}
@@ -177,7 +177,7 @@ func (o *rollout) reload(p *process) {
 
 // finish ends the rollout. Events may then wait only for the copies of a branch that the routes lack,
 // and only until an operator brings that back.
-func (o *rollout) finish() (breaches []string) {
+func (o *rerouting) finish() (breaches []string) {
 	for _, p := range o.world.live() {
 		o.reload(p)
 	}
@@ -194,7 +194,7 @@ func (o *rollout) finish() (breaches []string) {
 	return breaches
 }
 
-func (o *rollout) awaitsOperator() bool {
+func (o *rerouting) awaitsOperator() bool {
 	stranded, waiting := map[string]bool{}, map[string]bool{}
 	for _, row := range o.world.db.Pending() {
 		switch topic, branch := relay.CutBranch(row.Topic); {

@@ -60,7 +60,7 @@ func describeEvent(row *relay.Row, n int) {
 }
 
 // answer is the verdict of the places. An outage and an event's fate concern one of them each.
-func (o *rollout) answer(e relay.Event) error {
+func (o *rerouting) answer(e relay.Event) error {
 	w := o.world
 	w.mu.Lock()
 	down := time.Now().Before(w.down[map[string]string{"x": "a", "y": "b"}[e.Destination]])
@@ -95,7 +95,7 @@ type outcome struct {
 }
 
 // check returns every breach of the rules.
-func (o *rollout) check() (breaches []string) {
+func (o *rerouting) check() (breaches []string) {
 	breach := func(format string, args ...any) { breaches = append(breaches, fmt.Sprintf(format, args...)) }
 	w, events := o.world, map[string]*written{}
 	for _, e := range w.model.events {
@@ -156,7 +156,7 @@ func (o *rollout) check() (breaches []string) {
 }
 
 // outcomes reads the tables, by payload.
-func (o *rollout) outcomes(events map[string]*written, first map[arrival]int, breach func(string, ...any)) map[string]outcome {
+func (o *rerouting) outcomes(events map[string]*written, first map[arrival]int, breach func(string, ...any)) map[string]outcome {
 	all := map[string]outcome{}
 	note := func(row relay.Row, at time.Time, dead, dropped bool) {
 		body := string(row.Payload)
@@ -186,7 +186,7 @@ func (o *rollout) outcomes(events map[string]*written, first map[arrival]int, br
 
 // inForce returns the versions that may have decided about an event until some time. After a fault,
 // a relay may act late on any version that it has had.
-func (o *rollout) inForce(e *written, until time.Time) []*version {
+func (o *rerouting) inForce(e *written, until time.Time) []*version {
 	return slices.DeleteFunc(slices.Clone(o.versions), func(v *version) bool {
 		return v.from.After(until) || !o.world.model.faulty && !v.until.IsZero() && v.until.Before(e.committed)
 	})

@@ -63,7 +63,7 @@ type world struct {
 	server *memory.Server
 	model  model
 	admin  administrator
-	routes *rollout // nil without branches
+	routes *rerouting // nil without branches
 
 	mu      sync.Mutex
 	answers map[string]int       // answers given, by payload
@@ -124,7 +124,7 @@ func (h history) run(t *testing.T) []string {
 		cfg.Destination = func(e relay.Event) string { return e.Topic }
 	}
 	if h.branches != 0 {
-		w.routes = newRollout(w, h.branches)
+		w.routes = newRerouting(w, h.branches)
 		cfg.Verdict = w.routes.answer
 	}
 	w.server = memory.NewBroker(cfg).Server
