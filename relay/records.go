@@ -216,7 +216,7 @@ func (r *records) step(now time.Time) {
 		return
 	}
 	var calls []*recordCall
-	newer := r.seniority.newerRelay()
+	newer := r.seniority.newerRelay(r.membership.unowned())
 	r.next = now.Add(time.Hour)
 	for name, c := range r.changes {
 		rt := r.router.topic(name).route

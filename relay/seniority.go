@@ -56,9 +56,10 @@ func (s *seniority) differs(p peer) bool {
 }
 
 // newerRelay returns the host of a relay that owns lanes and has newer, different branches, or "".
-func (s *seniority) newerRelay() string {
+// Any relay may have claimed the lanes that were free at the last renewal.
+func (s *seniority) newerRelay(free Lanes) string {
 	for _, p := range s.balancer.others() {
-		if p.Lanes == 0 || !s.differs(p) {
+		if p.Lanes+free.Len() == 0 || !s.differs(p) {
 			continue
 		}
 		theirs, ours := p.Says.Branches.SinceMillis, s.since.UnixMilli()
