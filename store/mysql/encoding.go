@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
@@ -118,6 +119,7 @@ func (d *decoder) row(v row, r *relay.Row) error {
 	}
 	r.ID, r.EventID, r.Generation = relay.IntID(integer(v[0])), id, int(integer(v[2]))
 	r.Topic, r.Key.Key = again(&d.topic, v[3]), text(v[4])
+	r.Digest = branches.Digest(r.Topic)
 	r.Type, r.SchemaVersion, r.SubjectVersion = again(&d.typ, v[5]), int(integer(v[6])), integer(v[7])
 	r.Payload = d.payload(v[8])
 	headers, _ := v[10].([]byte)

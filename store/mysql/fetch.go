@@ -24,6 +24,9 @@ import (
 //  1. whether anything is paused, held or scheduled, and all ready rows
 //  2. the details of what is paused, held or scheduled, if anything is
 //
+// Pauses last long, and the records of branches for good. So if the last fetch found any, the first
+// round trip lists them.
+//
 // Otherwise the first round trip lists the topics instead of the rows. The second also reads an
 // equal share of each topic, and a third gives what the small topics left to the others.
 //
@@ -247,10 +250,14 @@ func (f *fetch) look(ctx context.Context, c *conn, last []statement) error {
 	if f.guessesHeld() {
 		held = rawSQL(strconv.FormatBool(f.cursor.short.held.Load()))
 	}
+	listsPauses := f.cursor.short.paused.Load()
 	statements := []statement{{
 		bind(f.db.sql.state, rawSQL(identityOf(f.db.opened.Load().server)), scheduled, held),
-		func(v row) error { return f.readState(v, f.db.cfg.longestWait(ctx)) },
+		func(v row) error { return f.readState(v, listsPauses, f.db.cfg.longestWait(ctx)) },
 	}}
+	if listsPauses {
+		statements = append(statements, statement{f.db.sql.paused, f.readPaused})
+	}
 	if f.out.Probed = horizon.Absent(f.q.Probe); len(f.q.Probe) > 0 {
 		statements = append(statements, statement{bind(f.db.sql.probe, hasID(f.q.Probe)), readProbed(f.out.Probed)})
 	}
@@ -284,13 +291,13 @@ func (f *fetch) completeTopics(ctx context.Context, c *conn, outside rawSQL, nam
 }
 
 // readState reads the answer of queryState, and asks for the details of what there is.
-func (f *fetch) readState(v row, backoff int64) error {
+func (f *fetch) readState(v row, listsPauses bool, backoff int64) error {
 	f.out.Now, f.out.Server = moment(v[0]), text(v[1])
 	if isReadOnly(variable(v[2])) {
 		return errReadOnly
 	}
 	f.held = integer(v[5]) != 0
-	if paused := integer(v[3]) != 0; paused {
+	if paused := integer(v[3]) != 0; paused && !listsPauses {
 		f.later = append(f.later, statement{f.db.sql.paused, f.readPaused})
 	}
 	if f.q.Peek {

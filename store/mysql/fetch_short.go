@@ -29,7 +29,7 @@ func (g *shortGuess) plan(q relay.FetchQuery, floors *horizon.Floors) *shortRead
 	if partial || g.backlog.Load() || floors != nil && len(floors.Behind(nil)) > 0 {
 		return nil
 	}
-	return &shortRead{held: g.held.Load(), commits: q.Peek && floors == nil && !g.paused.Load()}
+	return &shortRead{held: g.held.Load(), commits: q.Peek && floors == nil}
 }
 
 func (g *shortGuess) learn(f *relay.Fetched, held bool) {

@@ -192,6 +192,7 @@ func (s *setup) harness() storetest.Harness {
 		Begin:   s.Begin, Look: s.Look, Pause: s.Pause,
 		Caps: storetest.Caps{
 			Lanes: true, Writers: true, AnyKey: true, Probes: true, Floors: true, LockDead: s.LockDead,
+			TellsCopies: true, RefuseCopies: s.RefuseCopies, RemovePause: s.RemovePause,
 			Resolve: s.names.Expand(outbox.MySQL, "SELECT id, payload FROM {{outbox}} WHERE id IN "+askedIDs),
 			NoRetention: func(t testing.TB) relay.Store {
 				return s.open(t, func(c *Config) { c.Retention = NoRetention })

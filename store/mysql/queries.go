@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"strconv"
 	"strings"
 
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
@@ -34,6 +35,10 @@ type queries struct {
 	readyUpTo, firstOfKey, needKeyIndex string
 	version, closedKey, untilScheduled  string
 	anyHeld                             string
+	shareRecord, setRecord, dropRecord  string
+	countPauses, nextTopic              string
+	lockSplit, insertCopies             string
+	loadContent                         string
 }
 
 func newQueries(c Config) queries {
@@ -62,7 +67,9 @@ func newQueries(c Config) queries {
 		edge: x(queryEdge), ids: x(queryIDs), fresh: x(queryFresh), firstReady: x(queryFirstReady),
 		newTopics: x(queryNewTopics), heldTopics: x(queryHeldTopics), allFresh: x(queryAllFresh),
 		readyUpTo: x(queryReadyUpTo), firstOfKey: x(queryFirstOfKey), needKeyIndex: x(queryNeedKeyIndex),
-		version: x(queryVersion),
+		version: x(queryVersion), shareRecord: x(queryShareRecord), setRecord: x(querySetRecord), dropRecord: x(queryDropRecord),
+		countPauses: x(queryCountPauses), nextTopic: x(queryNextTopic), insertCopies: x(insertCopies), loadContent: x(queryLoadContent),
+		lockSplit: x(strings.ReplaceAll(queryLockSplit, "/inline/", strconv.Itoa(inlineBytes))),
 	}
 }
 

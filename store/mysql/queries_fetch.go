@@ -136,7 +136,7 @@ const headOfKey = `(o.held_key = '' OR o.id = (SELECT h.id FROM {{outbox}} h FOR
 //
 // the server's identity, untilScheduled or NULL, anyHeld or a guess.
 const queryState = `
-SELECT UTC_TIMESTAMP(6), ?, @@global.read_only, EXISTS (SELECT 1 FROM {{control}}), ?, ?`
+SELECT UTC_TIMESTAMP(6), ?, @@global.read_only, EXISTS (SELECT 1 FROM {{control}} c WHERE NOT ` + isGuard + `), ?, ?`
 
 // anyHeld passes the deleted rows that were held, so a peek with floors guesses instead.
 const anyHeld = `EXISTS (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}}) WHERE state = 2)`
@@ -146,8 +146,8 @@ const anyHeld = `EXISTS (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_ret
 const untilScheduled = `TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6),
 	(SELECT MIN(o.due_at) FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}}) WHERE o.state = 1))`
 
-// queryPaused lists what operators paused.
-const queryPaused = "\nSELECT c.kind, c.name, c.`by`, c.reason, c.since FROM {{control}} c"
+// queryPaused lists what operators paused, and the records of branches.
+const queryPaused = "\nSELECT c.kind, c.name, c.`by`, c.reason, c.since FROM {{control}} c WHERE NOT " + isGuard
 
 // queryPause writes what a broker wants paused, and leaves an operator's pause as it is.
 //

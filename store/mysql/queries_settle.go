@@ -18,18 +18,23 @@ func historyPayload(h History) string {
 // reference, whatever the server thinks of the table's size. A DELETE of `id IN (…)`
 // reads a short table from end to end instead, with or without FORCE INDEX, and so
 // waits for every row that a writer has not committed yet.
-const named = `JSON_TABLE(?, '$[*]' COLUMNS (id BIGINT PATH '$[0]', event_id VARCHAR(36) CHARACTER SET ascii PATH '$[1]', generation INT PATH '$[2]')) s
-STRAIGHT_JOIN {{outbox}} o FORCE INDEX (PRIMARY) ON o.id = s.id AND o.event_id = s.event_id AND o.generation = s.generation`
+const named = `JSON_TABLE(?, '$[*]' COLUMNS (id BIGINT PATH '$[0]', event_id VARCHAR(36) CHARACTER SET ascii PATH '$[1]', generation INT PATH '$[2]',
+	digest VARCHAR(16) CHARACTER SET ascii PATH '$[3]')) s
+STRAIGHT_JOIN {{outbox}} o FORCE INDEX (PRIMARY) ON o.id = s.id AND o.event_id = s.event_id AND o.generation = s.generation
+	AND (s.digest IS NULL OR UNHEX(s.digest) = ` + topicDigest + `)`
+
+// topicDigest is branches.Digest of a copy o, as bytes.
+const topicDigest = `LEFT(UNHEX(SHA2(o.topic, 256)), 8)`
 
 // queryKeep copies delivered rows into the history and locks them, so that no other
 // relay settles them before queryDrop has removed them.
 //
 // Index: the primary key. Locks: the named rows.
 //
-// refs.
+// the last error, refs.
 const queryKeep = `
 INSERT INTO {{delivered}} (delivered_at, /into/, payload, headers, attempts, last_error)
-SELECT UTC_TIMESTAMP(6), /moved/, /payload/, o.attempts, o.last_error
+SELECT UTC_TIMESTAMP(6), /moved/, /payload/, o.attempts, ?
 FROM ` + named + lockNamed
 
 // queryDrop removes rows and says how many.
@@ -80,9 +85,9 @@ SELECT @postrider_delivered_at, /moved/, /payload/, o.attempts, o.last_error FRO
 	ranged = "{{outbox}} o FORCE INDEX (PRIMARY) WHERE ?"
 )
 
-// range (inRange); for the lock also the event ids (eventIDs) and the first id.
+// range (inRange); for the lock also the event ids (eventIDs), the first id and hasDigest.
 const (
-	queryLockRange = countLocked + ranged + " AND o.event_id = SUBSTRING(?, (o.id - ?) * 36 + 1, 36) FOR UPDATE SKIP LOCKED"
+	queryLockRange = countLocked + ranged + " AND o.event_id = SUBSTRING(?, (o.id - ?) * 36 + 1, 36) ? FOR UPDATE SKIP LOCKED"
 	queryKeepRange = keepLocked + ranged + " AND " + allLocked
 	queryDropRange = "\nDELETE o FROM " + ranged + " AND " + allLocked
 )

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
@@ -130,12 +131,19 @@ func (se *settler) statements(batch relay.Settlement, history bool) (statements 
 		statements = append(statements, statement{bind(se.db.sql.drop, refs), count})
 		*left += n
 	}
-	if rows := rules.LockOrder(batch.Delivered, func(r *relay.Ref) *relay.Ref { return r }); len(rows) > 0 {
-		refs := refList(rows)
-		if history {
-			statements = append(statements, statement{text: bind(se.db.sql.keep, refs)})
+	dropped, note := branches.Dropped(batch), bind("?", textValue(relay.DroppedNote))
+	lastError := func(r relay.Ref) string {
+		if dropped[r] {
+			return note
 		}
-		drop(refs, len(rows))
+		return "o.last_error"
+	}
+	for _, group := range groups(batch.Delivered, lastError, func(r *relay.Ref) *relay.Ref { return r }) {
+		refs := refList(group.rows)
+		if history {
+			statements = append(statements, statement{text: bind(se.db.sql.keep, rawSQL(group.values), refs)})
+		}
+		drop(refs, len(group.rows))
 	}
 	for _, group := range groups(batch.Marks, markValues, func(m *relay.Mark) *relay.Ref { return &m.Ref }) {
 		statements = append(statements, statement{bind(se.db.sql.mark, refList(group.rows), rawSQL(group.values)), count})
@@ -209,7 +217,7 @@ func groups[T any](items []T, values func(T) string, ref func(*T) *relay.Ref) (o
 
 func byID(a, b *relay.Ref) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) }
 
-// refList names rows, as a JSON array of [id, event id, generation].
+// refList names rows, as a JSON array of [id, event id, generation], and for a copy its digest.
 func refList(rows []*relay.Ref) rawSQL {
 	var b strings.Builder
 	b.Grow(64 * len(rows))
@@ -224,6 +232,9 @@ func refList(rows []*relay.Ref) rawSQL {
 		b.WriteString(r.EventID.String())
 		b.WriteString(`",`)
 		b.WriteString(strconv.FormatInt(int64(rules.Saturate(r.Generation)), 10))
+		if r.Digest != 0 {
+			fmt.Fprintf(&b, `,"%016x"`, r.Digest)
+		}
 		b.WriteByte(']')
 	}
 	b.WriteString("]'")

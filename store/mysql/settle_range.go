@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
@@ -17,7 +18,7 @@ const minRange = 64
 // It is one optimistic transaction in one round trip. It first locks the rows without waiting, and
 // changes nothing unless it has locked every row with its expected event id and generation.
 type rangeSettlement struct {
-	// ranges each have consecutive ids and one generation.
+	// ranges each have consecutive ids, one generation and one digest.
 	ranges [][]*relay.Ref
 	// singles are the other rows. They include the row after each range: InnoDB also locks the
 	// record that ends a scan, which could otherwise be a writer's uncommitted row.
@@ -27,7 +28,7 @@ type rangeSettlement struct {
 
 // planRanges reports false unless the batch has only delivered rows, at least half of them in ranges.
 func planRanges(batch relay.Settlement) (rangeSettlement, bool) {
-	if len(batch.Delivered) <= minRange || len(batch.Marks)+len(batch.Dead) > 0 {
+	if len(batch.Delivered) <= minRange || len(batch.Dropped)+len(batch.Marks)+len(batch.Dead) > 0 {
 		return rangeSettlement{}, false
 	}
 	rows := rules.LockOrder(batch.Delivered, func(r *relay.Ref) *relay.Ref { return r })
@@ -38,7 +39,7 @@ func planRanges(batch relay.Settlement) (rangeSettlement, bool) {
 			if next.ID == r.ID { // a row must not be counted twice
 				return rangeSettlement{}, false
 			}
-			if next.ID.Int() == r.ID.Int()+1 && next.Generation == r.Generation {
+			if next.ID.Int() == r.ID.Int()+1 && next.Generation == r.Generation && next.Digest == r.Digest {
 				continue
 			}
 		}
@@ -65,7 +66,7 @@ func (p rangeSettlement) runAt(ctx context.Context, c *conn, sql *queries, histo
 	add(queryBeginRanges, p.rows, at)
 	add(sql.lockSingles, singles)
 	for _, rows := range p.ranges {
-		add(sql.lockRange, inRange(rows), eventIDs(rows), rows[0].ID.Int())
+		add(sql.lockRange, inRange(rows), eventIDs(rows), rows[0].ID.Int(), hasDigest(rows[0]))
 	}
 	for _, rows := range p.ranges {
 		if history {
@@ -89,6 +90,14 @@ func (p rangeSettlement) runAt(ctx context.Context, c *conn, sql *queries, histo
 func inRange(rows []*relay.Ref) rawSQL {
 	first, last := rows[0], rows[len(rows)-1]
 	return rawSQL(bind("o.id BETWEEN ? AND ? AND o.generation = ?", first.ID.Int(), last.ID.Int(), int64(rules.Saturate(first.Generation))))
+}
+
+// hasDigest is the condition for the copies of one branch, or "" for other rows.
+func hasDigest(r *relay.Ref) rawSQL {
+	if r.Digest == 0 {
+		return ""
+	}
+	return rawSQL(fmt.Sprintf("AND %s = x'%016x'", topicDigest, r.Digest))
 }
 
 // eventIDs concatenates the event ids. The string is binary, so SUBSTRING takes constant time.

@@ -11,15 +11,16 @@ import (
 // claims and a report. Safe for concurrent use.
 type Store struct {
 	// Each part depends only on parts above it, and none knows the Store.
-	db      *client
-	floorer *floorer
-	leaser  *leaser
-	keys    *keyReader
-	settler *settler
-	claimer *claimer
-	pruner  *pruner
-	tailer  *tailer
-	topics  topicCursor // what one fetch leaves for the next
+	db       *client
+	floorer  *floorer
+	leaser   *leaser
+	keys     *keyReader
+	settler  *settler
+	claimer  *claimer
+	splitter *splitter
+	pruner   *pruner
+	tailer   *tailer
+	topics   topicCursor // what one fetch leaves for the next
 }
 
 var (
@@ -30,6 +31,7 @@ var (
 	_ relay.Pauser   = (*Store)(nil)
 	_ relay.Reporter = (*Store)(nil)
 	_ relay.Floorer  = (*Store)(nil)
+	_ relay.Splitter = (*Store)(nil)
 	_ relay.Tailer   = (*Store)(nil)
 )
 
@@ -46,6 +48,7 @@ func New(c Config) (*Store, error) {
 	s.keys = &keyReader{db: s.db, floorer: s.floorer}
 	s.settler = &settler{db: s.db, leaser: s.leaser}
 	s.claimer = &claimer{db: s.db, settler: s.settler}
+	s.splitter = &splitter{db: s.db}
 	s.pruner = &pruner{db: s.db}
 	s.tailer = &tailer{db: s.db}
 	return s, nil

@@ -1,0 +1,74 @@
+package mysql
+
+import "github.com/postrider/postrider/relay"
+
+// isGuard is true of a pause c that only earlier releases obey.
+const isGuard = "(c.kind = 'topic' AND c.`by` = '" + relay.GuardAuthor + "')"
+
+// queryShareRecord reads a topic's record, and keeps it from changing until the commit.
+//
+// Index: the primary key. Locks: the record, shared.
+//
+// topic.
+const queryShareRecord = `
+SELECT reason FROM {{control}} WHERE kind = '` + relay.ControlBranches + `' AND name = ? LOCK IN SHARE MODE`
+
+// querySetRecord and queryDropRecord change a record that the transaction has locked. The second
+// also removes the guard of the topic itself.
+//
+// Index: the primary key.
+//
+// reason and topic; topic.
+const (
+	querySetRecord = `
+UPDATE {{control}} SET reason = ?, since = UTC_TIMESTAMP(6) WHERE kind = '` + relay.ControlBranches + `' AND name = ?`
+	queryDropRecord = `
+DELETE FROM {{control}} WHERE kind IN ('` + relay.ControlBranches + "', 'topic') AND name = ? AND `by` = '" + relay.GuardAuthor + "'"
+)
+
+// queryCountPauses counts the paused topics in a list. Index: the primary key. Locks: none.
+//
+// topics.
+const queryCountPauses = `
+SELECT COUNT(*) FROM {{control}} WHERE kind = 'topic' AND name IN (?)`
+
+// queryNextTopic finds the first topic between two others that has ready or held rows.
+//
+// Index: outbox_hot. Locks: none.
+//
+// the topic below, the topic above.
+const queryNextTopic = `
+SELECT o.topic FROM {{outbox}} o FORCE INDEX ({{name:outbox_hot}}) WHERE o.topic > ? AND o.topic < ? AND o.state <> 1 ORDER BY o.topic LIMIT 1`
+
+// queryLockSplit locks the rows to split. It returns the id and the size of those that are still
+// there, and then the values of insertCopies. The last four are NULL for a row above inlineBytes.
+//
+// Index: the primary key. Locks: the named rows, in their order and without SKIP LOCKED, as in
+// queryLockDue.
+//
+// refs, topic.
+const queryLockSplit = "\nSELECT o.id, " + contentSize + ", o.event_id, o.generation, o.`key`, o.schema_version, o.subject_version,\n" +
+	"	o.created_at, GREATEST(o.queued_at, COALESCE(o.available_at, o.queued_at)), o.available_at,\n" +
+	"	" + ifInline + "o.payload END, " + ifInline + "o.headers END, " + ifInline + "o.type END, " + ifInline + "o.content_type END\n" +
+	"FROM " + named + " WHERE o.topic = ?" + lockNamed
+
+const (
+	contentSize = "COALESCE(LENGTH(o.payload), 0) + COALESCE(LENGTH(o.headers), 0) + COALESCE(LENGTH(o.type), 0) + LENGTH(o.content_type)"
+	ifInline    = "CASE WHEN " + contentSize + " <= /inline/ THEN "
+)
+
+// insertCopies begins the insert of a list of copies. InnoDB knows the number of its rows, and so
+// does not hold the AUTO-INC lock as it would for INSERT … SELECT: see queryPromote.
+//
+// Locks: the new rows.
+const insertCopies = "\nINSERT INTO {{outbox}} (event_id, generation, `key`, schema_version, subject_version,\n" +
+	"	created_at, queued_at, available_at, payload, headers, type, content_type, topic) VALUES "
+
+// queryLoadContent puts the content of a locked row into contentVariables.
+//
+// Index: the primary key.
+//
+// id.
+const queryLoadContent = "\nSELECT payload, headers, type, content_type INTO " + contentVariables + " FROM {{outbox}} WHERE id = ?"
+
+const contentVariables = "@payload, @headers, @type, @content_type"

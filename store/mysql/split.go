@@ -1,0 +1,274 @@
+package mysql
+
+import (
+	"context"
+	"strconv"
+	"strings"
+
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
+	"github.com/postrider/postrider/store/internal/rules"
+)
+
+// A split is one transaction, usually of two round trips:
+//
+//	share the lock of the topic's record, lock and read the rows ─► insert the copies, delete, commit
+//
+// The rows pass through the relay, because INSERT … SELECT would make every writer wait. Only the
+// content of a large row stays on the server, in session variables, so that no statement exceeds
+// max_allowed_packet. A change of the branches locks the record alone, and only then looks for copies.
+
+const (
+	// splitCopies and splitBytes bound the copies of one transaction.
+	splitCopies = 5000
+	splitBytes  = 64 << 20
+	// inlineBytes is the size of the largest content that passes through the relay.
+	inlineBytes = 8 << 10
+)
+
+// splitter replaces events by their copies, and keeps the records of branches.
+type splitter struct{ db *client }
+
+// Split implements relay.Splitter.
+func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
+	refused, err := branches.Split(split, splitCopies, func(part relay.Split) (done int, err error) {
+		err = s.splitter.transact(ctx, func(ctx context.Context, c *conn) (err error) {
+			done, err = s.splitter.split(ctx, c, part)
+			return err
+		})
+		return done, err
+	})
+	return refused, wrap("split", err)
+}
+
+func (sp *splitter) transact(ctx context.Context, f func(context.Context, *conn) error) error {
+	if sp.db.opened.Load() == nil {
+		return errNotOpen
+	}
+	ctx, cancel := context.WithTimeout(ctx, sp.db.cfg.StatementTimeout)
+	defer cancel()
+	return sp.db.on(ctx, work, f)
+}
+
+func (sp *splitter) split(ctx context.Context, c *conn, part relay.Split) (done int, err error) {
+	var record string
+	var writes []statement
+	locked := map[relay.Ref]original{}
+	err = c.queryAll(ctx, beginWrite, []statement{
+		sp.readRecord(part.Topic, &record),
+		sp.findGuards(part.Topic, part.Branches, &writes),
+		{bind(sp.db.sql.lockSplit, splitRefs(part.Rows), bytesValue(part.Topic)), func(v row) error {
+			id, err := outbox.ParseID(text(v[2]))
+			locked[relay.Ref{ID: relay.IntID(integer(v[0])), EventID: id, Generation: int(integer(v[3]))}] = readOriginal(v)
+			return err
+		}},
+	})
+	if err != nil {
+		return 0, err
+	}
+	if record == "" || record != branches.Record(part.Branches) {
+		return 0, relay.ErrOtherBranches
+	}
+	var originals []original
+	part.Rows, originals, done = chooseLocked(part.Rows, locked)
+	w := &copyWriter{sql: &sp.db.sql, pending: writes}
+	if err = w.copyAll(ctx, c, part, originals); err == nil {
+		err = w.flush(ctx, c, statement{text: queryForgetPromoted}, statement{bind(sp.db.sql.drop, splitRefs(part.Rows)) + commit, func(row) error { return nil }})
+	}
+	if branches.Refuses(mysqlserver.Kind(err)) {
+		return 0, branches.Refused(plain(err))
+	}
+	return done, err
+}
+
+func splitRefs(rows []relay.SplitRow) rawSQL {
+	refs := make([]*relay.Ref, len(rows))
+	for i, row := range rules.LockOrder(rows, func(r *relay.SplitRow) *relay.Ref { return &r.Ref }) {
+		refs[i] = &row.Ref
+	}
+	return refList(refs)
+}
+
+// original is a locked row.
+type original struct {
+	id, size int64
+	// values are those of insertCopies up to the topic, each followed by a comma.
+	values string
+}
+
+// readOriginal reads a row of queryLockSplit.
+func readOriginal(v row) original {
+	const key, payload = 4, 10 // the columns that are no text
+	o := original{id: integer(v[0]), size: integer(v[1])}
+	var b strings.Builder
+	for i := 2; i < len(v); i++ {
+		if i == payload && o.size > inlineBytes {
+			b.WriteString(contentVariables + ",")
+			break
+		}
+		switch value := v[i].(type) {
+		case int64:
+			b.WriteString(strconv.FormatInt(value, 10))
+		case []byte:
+			if i != key && i != payload {
+				b.WriteString("_utf8mb4 ")
+			}
+			writeHex(&b, string(value))
+		default:
+			b.WriteString("NULL")
+		}
+		b.WriteByte(',')
+	}
+	o.values = b.String()
+	return o
+}
+
+// chooseLocked looks at as many rows as one transaction may copy. It returns those that are
+// locked, and how many it has looked at.
+func chooseLocked(rows []relay.SplitRow, locked map[relay.Ref]original) (chosen []relay.SplitRow, originals []original, looked int) {
+	var bytes int64
+	for i, row := range rows {
+		o, ok := locked[relay.Ref{ID: row.ID, EventID: row.EventID, Generation: row.Generation}]
+		if !ok {
+			continue
+		}
+		if bytes += o.size * int64(len(row.Branches)); bytes > splitBytes && len(chosen) > 0 {
+			return chosen, originals, i
+		}
+		chosen, originals = append(chosen, row), append(originals, o)
+	}
+	return chosen, originals, len(rows)
+}
+
+// copyWriter gathers copies into inserts, and those into round trips of a bounded size.
+type copyWriter struct {
+	sql     *queries
+	pending []statement
+	insert  strings.Builder // the statement that comes after pending
+	bytes   int             // of both
+}
+
+func (w *copyWriter) copyAll(ctx context.Context, c *conn, part relay.Split, originals []original) error {
+	for _, copies := range branches.ByBranch(part) {
+		topic := bind("?)", bytesValue(copies.Topic))
+		for _, i := range copies.Rows {
+			if w.add(originals[i], topic); w.bytes < maxText/2 {
+				continue
+			}
+			if err := w.flush(ctx, c); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (w *copyWriter) add(o original, topic string) {
+	if o.size > inlineBytes {
+		w.endInsert()
+		w.pending = append(w.pending, statement{text: bind(w.sql.loadContent, o.id)})
+	}
+	if w.insert.Len() == 0 {
+		w.insert.WriteString(w.sql.insertCopies + "(")
+	} else {
+		w.insert.WriteString(",(")
+	}
+	w.insert.WriteString(o.values)
+	w.insert.WriteString(topic)
+	w.bytes += len(o.values) + len(topic)
+}
+
+func (w *copyWriter) endInsert() {
+	if w.insert.Len() > 0 {
+		w.pending = append(w.pending, statement{text: w.insert.String()})
+		w.insert.Reset()
+	}
+}
+
+// flush runs what was gathered, and then the given statements.
+func (w *copyWriter) flush(ctx context.Context, c *conn, last ...statement) error {
+	w.endInsert()
+	last, w.pending, w.bytes = append(w.pending, last...), nil, 0
+	return c.queryAll(ctx, "", last)
+}
+
+func (sp *splitter) readRecord(topic string, into *string) statement {
+	return statement{bind(sp.db.sql.shareRecord, bytesValue(topic)), func(v row) error { *into = text(v[0]); return nil }}
+}
+
+// findGuards looks for the guards of a topic. If one is missing, it adds the statements that write them.
+func (sp *splitter) findGuards(topic string, names []string, writes *[]statement) statement {
+	guards := relay.BranchGuards(topic, names)
+	return statement{bind(sp.db.sql.countPauses, bytesList(branches.Names(guards))), func(v row) error {
+		if integer(v[0]) < int64(len(guards)) {
+			for _, c := range guards {
+				*writes = append(*writes, sp.ensure(c))
+			}
+		}
+		return nil
+	}}
+}
+
+// ensure writes a control unless there is one of its kind and name, and locks it in both cases.
+func (sp *splitter) ensure(c relay.Control) statement {
+	return statement{text: bind(sp.db.sql.pause, bytesValue(c.Kind), bytesValue(c.Name), textValue(c.By), textValue(c.Reason))}
+}
+
+// SetBranches implements relay.Splitter.
+func (s *Store) SetBranches(ctx context.Context, topic string, names []string) (waiting []string, err error) {
+	err = s.splitter.transact(ctx, func(ctx context.Context, c *conn) (err error) {
+		waiting, err = s.splitter.setBranches(ctx, c, topic, names)
+		return err
+	})
+	if err != nil {
+		return nil, wrap("record branches", err)
+	}
+	return waiting, nil
+}
+
+func (sp *splitter) setBranches(ctx context.Context, c *conn, topic string, names []string) (waiting []string, err error) {
+	var record string
+	var writes []statement
+	// Where there is no record to lock, an empty one stands in until it is filled or taken back.
+	err = c.queryAll(ctx, beginWrite, []statement{
+		sp.ensure(relay.BranchRecord(topic, nil)), sp.readRecord(topic, &record), sp.findGuards(topic, names, &writes),
+	})
+	if err != nil {
+		return nil, err
+	}
+	if branches.NeedsDrain(record, names) {
+		stored, err := sp.topicsOfCopies(ctx, c, topic)
+		if err != nil {
+			return nil, err
+		}
+		if waiting = branches.Others(topic, names, stored); len(waiting) > 0 {
+			return waiting, c.query(ctx, "ROLLBACK")
+		}
+	}
+	switch reason := branches.Record(names); {
+	case len(names) == 0:
+		writes = []statement{{text: bind(sp.db.sql.dropRecord, bytesValue(topic))}}
+	case reason != record:
+		writes = append(writes, statement{text: bind(sp.db.sql.setRecord, textValue(reason), bytesValue(topic))})
+	}
+	return nil, c.queryAll(ctx, "", append(writes, statement{text: "\nCOMMIT"}))
+}
+
+// topicsOfCopies takes one descent for each topic. The server's own plan for DISTINCT may read a
+// whole backlog.
+func (sp *splitter) topicsOfCopies(ctx context.Context, c *conn, topic string) (stored []string, err error) {
+	above, below := branches.Range(topic)
+	for {
+		known := len(stored)
+		err := c.query(ctx, bind(sp.db.sql.nextTopic, bytesValue(above), bytesValue(below)), func(v row) error {
+			above = text(v[0])
+			stored = append(stored, above)
+			return nil
+		})
+		if err != nil || len(stored) == known {
+			return stored, err
+		}
+	}
+}

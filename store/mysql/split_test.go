@@ -1,0 +1,86 @@
+package mysql
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+// splitOfAll records the branches a and b for the topic t, and returns the split of all rows.
+func splitOfAll(t *testing.T, store *Store) relay.Split {
+	t.Helper()
+	split := relay.Split{Topic: "t", Branches: []string{"a", "b"}}
+	_, err := store.SetBranches(t.Context(), "t", split.Branches)
+	must(t, err)
+	for _, r := range fetchRows(t, store, relay.FetchQuery{}).Rows {
+		split.Rows = append(split.Rows, relay.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: split.Branches})
+	}
+	return split
+}
+
+// A trigger stops the split in the middle of its INSERT, while a writer inserts.
+func TestSplit_BlocksNoWriter(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{Prefix: "gated"})
+		store := s.open(t)
+		s.Exec(t, insertRows("'t'", 20))
+		split := splitOfAll(t, store)
+		s.Exec(t, "CREATE TRIGGER gate AFTER INSERT ON {{outbox}} FOR EACH ROW SET @gate = IF(NEW.topic LIKE '%b', GET_LOCK(DATABASE(), 600), 0)")
+		gate, err := s.DB.Conn(t.Context())
+		must(t, err)
+		defer gate.Close()
+		if _, err := gate.ExecContext(t.Context(), "DO GET_LOCK(DATABASE(), 0)"); err != nil {
+			t.Fatal(err)
+		}
+		done := make(chan error, 1)
+		go func() { _, err := store.Split(t.Context(), split); done <- err }()
+		eventually(t, "the split waits", func() bool {
+			return s.Count(t, "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE DB = DATABASE() AND STATE = 'User lock'") == 1
+		})
+		for _, statement := range []string{"SET innodb_lock_wait_timeout = 1", "INSERT INTO gated (topic) VALUES ('t'), ('s'), ('u')", "DO RELEASE_LOCK(DATABASE())"} {
+			if _, err := gate.ExecContext(t.Context(), statement); err != nil {
+				t.Errorf("%s: %v", statement, err)
+			}
+		}
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestSplit_InsertsInBulkAndCostsAPeekNoRoundTrip(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{})
+		store := s.open(t)
+		s.Exec(t, insertRows("'t'", 100))
+		split := splitOfAll(t, store)
+		inserts := counted(t, store, "Com_insert", func() {
+			_, err := store.Split(t.Context(), split)
+			must(t, err)
+		})
+		f := fetchRows(t, store, relay.FetchQuery{Peek: true})
+		if trips := store.topics.trips.Load(); inserts != 1 || len(f.Rows) != 200 || len(f.Paused) != 1 || trips != 1 {
+			t.Errorf("%d inserts; a peek has %d rows and the controls %v after %d round trips", inserts, len(f.Rows), f.Paused, trips)
+		}
+	})
+}
+
+func TestSplit_AUniqueEventIDRefusesEachRowAndQuotesNothing(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{Prefix: "once"})
+		store := s.open(t)
+		s.Exec(t, "ALTER TABLE {{outbox}} ADD UNIQUE (event_id); INSERT INTO {{outbox}} (topic) VALUES ('t'), ('t')")
+		split := splitOfAll(t, store)
+		refused, err := store.Split(t.Context(), split)
+		if err != nil || len(refused) != 2 || s.Count(t, "SELECT COUNT(*) FROM {{outbox}}") != 2 {
+			t.Fatalf("refused %v, %v", refused, err)
+		}
+		for i, cause := range refused {
+			if cause == nil || strings.Contains(cause.Error(), split.Rows[i].EventID.String()) {
+				t.Errorf("row %d: %v", i, cause)
+			}
+		}
+	})
+}
