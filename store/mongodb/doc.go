@@ -9,7 +9,7 @@
 // queries of one read share a snapshot of what a majority has committed, so a read neither sees
 // an event without its committed predecessors nor an event that a failover can lose.
 //
-// # No transactions, with one exception
+// # Few transactions
 //
 // MongoDB does not end a transaction when its client dies. Its locks stay for a minute, and would
 // stall the relay that takes over. So the store uses writes that are atomic for one document and
@@ -19,9 +19,9 @@
 //	marks       update the documents in order
 //	leases      one document for each relay, with its lanes under a unique index
 //
-// A dead letter does need a transaction, because it must move under a live lease. It writes a
-// heartbeat, as the operators' transactions do, and a relay that waits for it kills it once the
-// heartbeat has stopped.
+// A dead letter does need a transaction, because it must move under a live lease, and so does a
+// split (split.go). Each writes a heartbeat, as the operators' transactions do, and a relay that
+// waits for it kills it once the heartbeat has stopped.
 //
 // The relay writes only to documents that are committed, and changes no index. So it never
 // conflicts with an application's transaction.

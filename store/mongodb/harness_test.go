@@ -110,7 +110,11 @@ func (s *setup) harness() storetest.Harness {
 			testutil.Must(t, err)
 		},
 		Caps: storetest.Caps{
-			Lanes: true, Writers: true, AnyKey: true, Probes: true, Floors: true,
+			Lanes: true, Writers: true, AnyKey: true, Probes: true, Floors: true, RefuseCopies: s.refuseCopies,
+			RemovePause: func(t testing.TB, kind, name string) {
+				_, err := s.Control.DeleteOne(t.Context(), bson.M{"_id": mongobase.PauseID{Kind: kind, Name: name}})
+				testutil.Must(t, err)
+			},
 			ShortRetention: with(func(c *Config) { c.Retention, c.DeadRetention = time.Second, time.Second }),
 			NoRetention:    with(func(c *Config) { c.Retention = NoRetention }),
 		},
@@ -211,5 +215,6 @@ func (s *setup) look(t testing.TB) (x storetest.Tables) {
 	for _, e := range s.events(t, s.Dead) {
 		x.Dead = append(x.Dead, storetest.Dead{Row: e.Row, Class: e.Class, Cause: e.Cause})
 	}
+	x.Controls = s.controls(t)
 	return x
 }
