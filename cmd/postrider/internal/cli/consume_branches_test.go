@@ -1,0 +1,123 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/consume"
+	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+func bodiesOf(requests []handledRequest) string {
+	var bodies []string
+	for _, r := range requests {
+		bodies = append(bodies, r.body)
+	}
+	return strings.Join(bodies, " ")
+}
+
+func TestConsume_EachBranchHasItsOwnOrderAndFailures(t *testing.T) {
+	t.Parallel()
+	var up atomic.Bool
+	d, in, out := newFileDB(t), newInflow(t), newInflow(t)
+	picky := newRecordingHandler(t, func(body string) int {
+		return map[bool]int{true: http.StatusInternalServerError, false: http.StatusOK}[body == "1"]
+	})
+	late := newRecordingHandler(t, func(string) int {
+		return map[bool]int{true: http.StatusOK, false: http.StatusServiceUnavailable}[up.Load()]
+	})
+	broker, _, _ := strings.Cut(out.url, "?")
+	env := append(d.env(), "POSTRIDER_CONFIG="+consumerFile(t, fmt.Sprintf(`drop: true, branches: [
+		{name: picky, type: placed, max_attempts: 1}, {name: late, type: placed, to: {url: %q}},
+		{name: a, type: placed, to: {url: %q}, destination: %s.a}, {name: b, type: placed, to: {url: %[2]q}, destination: %[3]s.b}]`, late.url, broker, out.stream)))
+	r := startConsumer(t, env, "billing", in.url, picky.url)
+	in.send(t, "unwanted", "k", "noise", "ce-type", "other")
+	for n := range 3 {
+		in.send(t, fmt.Sprint("order-", n), "k", strconv.Itoa(n))
+	}
+	if got := bodiesOf(picky.await(t, r, 2)); got != "0 2" {
+		t.Errorf("the handler that rejects an event accepted %s", got)
+	}
+	up.Store(true)
+	requests := late.await(t, r, 3)
+	if got := bodiesOf(requests); got != "0 1 2" {
+		t.Errorf("the handler that was down accepted %s", got)
+	}
+	requests[0].expect(t, "0", "webhook-id", "urn:shop%20order-0")
+	eventually(t, func() bool { return len(d.texts(t, "SELECT id FROM consume_billing")) == 0 }, r.errors.String)
+	r.mustStop(t)
+
+	stream, err := out.js.Stream(t.Context(), out.stream)
+	testutil.Must(t, err)
+	if n := stream.CachedInfo().State.Msgs; n != 6 {
+		t.Errorf("the stream of two branches has %d messages, want 6", n)
+	}
+	if dead := d.texts(t, "SELECT topic FROM consume_billing_dead"); !slices.Equal(dead, []string{relay.CopyTopic(consume.Topic, "picky")}) {
+		t.Errorf("dead letters of %q", dead)
+	}
+	if dropped := d.texts(t, "SELECT payload FROM consume_billing_delivered WHERE last_error = '"+relay.DroppedNote+"'"); !slices.Equal(dropped, []string{"noise"}) {
+		t.Errorf("dropped %q", dropped)
+	}
+}
+
+func TestRewind_AppliesToEachBranchAndLosesNoCopy(t *testing.T) {
+	t.Parallel()
+	d, s := newFileDB(t), jetStreamLog(t)
+	d.storeLog(t, openIntake(t, d), s, 2, 4)
+	const columns = "event_id, key, type, content_type, headers, payload"
+	for _, branch := range []string{"old", "gone"} {
+		d.exec(t, "INSERT INTO consume_billing (topic, "+columns+") SELECT '"+relay.CopyTopic(consume.Topic, branch)+"', "+columns+
+			" FROM consume_billing WHERE topic = 'received' ORDER BY id")
+	}
+	d.exec(t, "DELETE FROM consume_billing WHERE topic = 'received'")
+	_, said := d.rewindAll(t, s)
+	contains(t, said, "2 waiting events")
+
+	h := newRecordingHandler(t, acceptAll)
+	env := append(d.env(), "POSTRIDER_CONFIG="+consumerFile(t, "branches: [{name: renamed, formerly: old}, {name: gone, retired: true}]"))
+	r := startConsumer(t, env, "billing", s.url, h.url)
+	if got := bodiesOf(h.await(t, r, 4)); got != "0 1 2 3" {
+		t.Errorf("the handler got %s", got)
+	}
+	r.mustStop(t)
+	gone := relay.CopyTopic(consume.Topic, "gone")
+	if dead := d.texts(t, "SELECT topic FROM consume_billing_dead"); !slices.Equal(dead, []string{gone, gone}) {
+		t.Errorf("dead letters of %q, want those of the retired branch", dead)
+	}
+}
+
+func TestRewind_WithdrawsTheCopiesOfASplitThatItHasMissed(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	eachServer(t, func(t *testing.T, d database) {
+		table := openIntake(t, d)
+		row := dbapi.Row{Event: outbox.Event{ID: outbox.NewID(), Topic: consume.Topic, Headers: map[string]string{"the-place": "0"}}}
+		_, err := table.Store(t.Context(), dbapi.Batch{Consumer: "c", Messages: []dbapi.Message{{ID: "1", Rows: []dbapi.Row{row}}}})
+		testutil.Must(t, err)
+		split := false
+		_, err = table.Store(t.Context(), dbapi.Batch{Consumer: "c", Withdraw: &dbapi.Withdrawal{
+			Header: "the-place", Choose: func(context.Context, []string) ([]int, error) {
+				if !split {
+					split = true
+					d.exec(t, "INSERT INTO consume_billing (topic, event_id, headers) SELECT 'copy', event_id, headers FROM consume_billing;\n"+
+						"DELETE FROM consume_billing WHERE topic = 'received'")
+				}
+				return []int{0}, nil
+			},
+		}})
+		testutil.Must(t, err)
+		if left, dead := d.texts(t, "SELECT topic FROM consume_billing"), d.texts(t, "SELECT topic FROM consume_billing_dead"); len(left) > 0 || !slices.Equal(dead, []string{"copy"}) {
+			t.Errorf("%q still wait, and %q are withdrawn", left, dead)
+		}
+	})
+}
