@@ -149,6 +149,9 @@ func (s *stage) check() tally {
 	s.checkWriters(&o, facts, lost)
 	if s.plan.table != nil {
 		s.checkTeamTable(&o, stored)
+	} else if s.plan.branches {
+		s.hook.check(&o, facts)
+		s.checkTables(&o, 2*len(facts)+s.hook.bypassed)
 	} else {
 		s.checkTables(&o, len(facts))
 	}
@@ -210,12 +213,16 @@ func (s *stage) leftovers() leftovers {
 	if s.mongo != nil {
 		return s.mongo.leftovers(s)
 	}
+	once := "event_id"
+	if s.plan.branches {
+		once += ", topic" // which names a copy's branch
+	}
 	return leftovers{
 		pending:   s.ask(`SELECT count(*) FROM outbox`),
 		dead:      s.ask(`SELECT count(*) FROM outbox_dead`),
 		history:   s.ask(`SELECT count(*) FROM outbox_delivered`),
 		attempted: s.ask(`SELECT count(*) FROM outbox_delivered WHERE attempts > 0`),
-		twice:     s.ask(`SELECT count(*) - count(DISTINCT event_id) FROM outbox_delivered`),
+		twice:     s.ask(`SELECT count(*) - (SELECT count(*) FROM (SELECT DISTINCT ` + once + ` FROM outbox_delivered) d) FROM outbox_delivered`),
 	}
 }
 

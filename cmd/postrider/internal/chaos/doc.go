@@ -43,6 +43,12 @@
 // In the soak, the primary of three members steps down, is killed and is paused. It also accepts
 // commits alone that the next primary lacks. Their events count as invented if they were published.
 //
+// # Branches
+//
+// One route sends each event to the stream and to a webhook. Each is taken down in turn while
+// relays are killed, and the other must go on. The checker then reads both. In another round, a
+// relay of the last release must send no copy that it finds.
+//
 // # Tailing
 //
 // Polling alone would pass the checker. So a round with read: tail also wants

@@ -179,8 +179,12 @@ func (m *mongodb) pending(s *stage) int { return m.count(s, m.Outbox, bson.M{}) 
 func (m *mongodb) leftovers(s *stage) leftovers {
 	s.Helper()
 	var distinct []struct{ N int }
+	once := bson.D{{Key: "event", Value: "$event_id"}}
+	if s.plan.branches {
+		once = append(once, bson.E{Key: "topic", Value: "$topic"})
+	}
 	m.ask(s, "the history", func(ctx context.Context) error {
-		cursor, err := m.Delivered.Aggregate(ctx, bson.A{bson.M{"$group": bson.M{"_id": "$event_id"}}, bson.M{"$count": "n"}})
+		cursor, err := m.Delivered.Aggregate(ctx, bson.A{bson.M{"$group": bson.M{"_id": once}}, bson.M{"$count": "n"}})
 		if err != nil {
 			return err
 		}

@@ -68,6 +68,8 @@ type plan struct {
 	settings map[string]string
 	// changes lets an administrator change the database under the relays.
 	changes bool
+	// branches sends each event to the stream and to a webhook.
+	branches bool
 	// seed draws faults and transactions. Default: a random one.
 	seed uint64
 }
@@ -106,6 +108,7 @@ type stage struct {
 	died     int // how often the pooler died by itself
 	nats     *testenv.NATSServer
 	toNATS   *testenv.FaultProxy
+	hook     *receiver // nil without branches
 	toPG     []*testenv.FaultProxy
 	toStream *testenv.FaultProxy
 	database string // its name
@@ -142,6 +145,9 @@ func newStage(t *testing.T, p plan) *stage {
 	s.nats = testenv.StartNATS(t, testenv.NATSConfig{})
 	s.toNATS = testenv.Proxy(t, s.nats.Addr())
 	s.makeStream()
+	if p.branches {
+		s.hook = newReceiver(t)
+	}
 	switch {
 	case p.maria:
 		s.maria = newMariaDB(s)
@@ -284,18 +290,22 @@ admin: {listen: "off"}
 `, database, s.toNATS.URL(s.T, s.nats.URL()), name)))
 		return
 	}
-	listen := "off"
+	listen, moreBrokers, branches := "off", "", ""
+	if s.plan.branches {
+		moreBrokers = fmt.Sprintf(", {name: hook, url: %q, options: {allow_private: 127.0.0.0/8}}", s.hook.url())
+		branches = ", branches: [{name: stream}, {name: hook, broker: hook}]"
+	}
 	if s.plan.tail {
 		database, listen = database+", read: tail", "127.0.0.1:0"
 	}
 	s.relays = append(s.relays, newProcess(s.T, s.dir, name, fmt.Sprintf(`
 databases: [{name: app, %s, retention: %v, sweep_interval: 1s}]
-brokers: [{name: default, url: %q, options: {name: %s, ping_interval: %v}}]
-routes: [{headers: {relay: %s}}]
+brokers: [{name: default, url: %q, options: {name: %s, ping_interval: %v}}%s]
+routes: [{headers: {relay: %s}%s}]
 relay: {lease: %v, publish_timeout: %v, drain_timeout: %v, active: 256}
 admin: {listen: %q}
 log: {level: debug, keys: plain}
-`, database, s.plan.retention, s.toNATS.URL(s.T, s.nats.URL()), name, s.plan.publish, name, s.plan.lease, s.plan.publish, s.plan.drain, listen)))
+`, database, s.plan.retention, s.toNATS.URL(s.T, s.nats.URL()), name, s.plan.publish, moreBrokers, name, branches, s.plan.lease, s.plan.publish, s.plan.drain, listen)))
 }
 
 // urlFile writes the file that some relays read the database's address from.
