@@ -34,9 +34,9 @@ func TestTopicsAndKeys(t *testing.T) {
 	open(t, "docs/guides/topics-and-keys.md").follow()
 }
 
-func TestLimits_TwoDestinations(t *testing.T) {
+func TestBranches(t *testing.T) {
 	t.Parallel()
-	open(t, "docs/limits.md").follow()
+	open(t, "docs/guides/branches.md").follow()
 }
 
 func TestLargePayloads(t *testing.T) {
