@@ -1,0 +1,216 @@
+package relay_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+// copiesWait returns a world in which the event "1" has reached the branch b, and waits for a.
+func copiesWait(t *testing.T) *world {
+	w := newWorld(t, memory.ServerConfig{})
+	down := w.outageAt("a")
+	w.put("orders", "k", "1")
+	if report := w.drainWith(branched(to("a"), to("b"))); len(report.Left) != 1 || !strings.Contains(report.Left[0].What, "branch a") {
+		t.Fatalf("%+v", report)
+	}
+	down.Store(false)
+	w.put("orders", "k", "2")
+	return w
+}
+
+// successor returns a branch that sends to the place of the branch a.
+func successor(name string, formerly ...string) relay.Branch {
+	return relay.Branch{Name: name, Route: relay.Route{Destination: "a", Formerly: formerly}}
+}
+
+func TestBranches_ASuccessorDeliversTheWaitingCopiesFirst(t *testing.T) {
+	t.Parallel()
+	plain := routed(relay.Route{Destination: "a", Formerly: []string{"a"}})
+	for name, change := range map[string][]func(*relay.Config){
+		"renamed":   {branched(successor("c", "a"), to("b"))},
+		"merged":    {branched(successor("b", "a"))},
+		"plain":     {plain},
+		"competing": {plain, func(c *relay.Config) { c.Databases[0].Claim = relay.ClaimCompeting }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w := copiesWait(t)
+				w.broker.Configure(func(c *memory.ServerConfig) { c.Verdict = nil })
+				w.db.Pause(relay.Control{Kind: relay.ControlBranch, Name: relay.CopyTopic("orders", "a")})
+				if report := w.drainWith(change...); len(w.at("a")) > 0 || len(report.Left) != 2 {
+					t.Fatalf("behind a paused copy: %q, %+v", w.at("a"), report)
+				}
+				w.db.Resume(relay.ControlBranch, relay.CopyTopic("orders", "a"))
+				if report := w.drainWith(change...); len(report.Left) > 0 {
+					t.Errorf("%+v", report)
+				}
+				w.wantAt("a", "1", "2")
+				if e := w.broker.At("a")[0]; e.DedupID != e.Identity+"@a" {
+					t.Errorf("the dedup id has changed to %s", e.DedupID)
+				}
+				guarded := slices.ContainsFunc(w.db.Controls(), func(c relay.Control) bool { return c.Name == "orders" })
+				if w.empty(); guarded != (name == "renamed" || name == "merged") {
+					t.Errorf("controls: %+v", w.db.Controls())
+				}
+			})
+		})
+	}
+}
+
+func TestBranches_CopiesOfAMissingBranchWaitAndAreReported(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		routes func(*relay.Config)
+		holds  bool
+	}{
+		"removed": {branched(to("b")), false},
+		"renamed": {branched(successor("c"), to("b")), true},
+		"plain":   {routed(relay.Route{Destination: "a"}), true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w := copiesWait(t)
+				report := w.drainWith(test.routes)
+				if len(report.Left) != 1 || !strings.Contains(report.Left[0].Why, "cancel --branch a") {
+					t.Errorf("%+v", report)
+				}
+				var log testutil.Buffer
+				n := w.reloading(nil, test.routes, func(c *relay.Config) { c.Logger = log.Logger() })
+				time.Sleep(time.Minute)
+				s := n.status()
+				if len(s.BranchWaits) != 1 || s.BranchWaits[0].Branch != "a" || !s.BranchWaits[0].NoRoute || s.BranchWaits[0].HoldsTopic != test.holds ||
+					len(s.Paused) > 0 || n.in.Calls("SetBranches") > 40 || len(w.at("a")) > 0 || (len(w.at("b")) == 1) != test.holds {
+					t.Errorf("%d calls, %+v", n.in.Calls("SetBranches"), s)
+				}
+				s.Relays = nil
+				noStoredForm(t, []any{s, report, log.String()})
+
+				n.reload(branched(to("a"), to("b")))
+				w.drained(5 * time.Second)
+				if w.wantAt("b", "1", "2"); w.at("a")[0] != "1" || len(n.status().BranchWaits) > 0 {
+					t.Errorf("at a: %q, %+v", w.at("a"), n.status().BranchWaits)
+				}
+			})
+		})
+	}
+}
+
+func TestBranches_AReloadDrainsARemovedBranchOrIsRefused(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		down, a := w.outageAt("a"), to("a")
+		a.Broker = "old"
+		n := w.reloading(nil, branched(a, to("b")), func(c *relay.Config) { c.Brokers["old"] = w.broker.Connect() })
+		w.put("orders", "k", "1")
+		time.Sleep(time.Second)
+		withoutBroker := func() error {
+			cfg := n.cfg
+			cfg.Brokers, cfg.Routes = map[string]relay.Broker{"default": n.cfg.Brokers["default"]}, []relay.Route{{Destination: "a"}}
+			_, err := n.relay.Reload(func() (relay.Config, error) { return cfg, nil })
+			return err
+		}
+		for range 3 {
+			if err := withoutBroker(); !strings.Contains(fmt.Sprint(err), `wait for the branch "a"`) {
+				t.Fatal(err)
+			}
+			n.reload(routed(relay.Route{Destination: "a"}))
+		}
+		w.put("orders", "k", "2")
+		time.Sleep(10 * time.Second)
+		if waits := n.status().BranchWaits; len(waits) != 1 || waits[0].NoRoute {
+			t.Errorf("%+v", waits)
+		}
+		down.Store(false)
+		w.drained(time.Minute)
+		w.wantAt("a", "1", "2")
+		testutil.Must(t, withoutBroker())
+	})
+}
+
+func TestBranches_TheNewerOfTwoRelaysKeepsTheRecord(t *testing.T) {
+	t.Parallel()
+	one, two, plain := branched(to("a")), branched(to("a"), to("b")), routed(relay.Route{Destination: "a", Formerly: []string{"a"}})
+	for name, routes := range map[string][2]func(*relay.Config){"add": {one, two}, "remove": {two, one}, "branch": {plain, one}, "plain": {one, plain}} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w, written := newWorld(t, memory.ServerConfig{}), 0
+				write := func(rounds int) {
+					for range rounds {
+						for _, k := range keys(10) {
+							w.put("orders", k, fmt.Sprint(k, " ", written))
+						}
+						written++
+						time.Sleep(2 * time.Second)
+					}
+				}
+				older := w.node(nil, routes[0])
+				write(2)
+				newer := w.node(nil, routes[1])
+				write(5)
+				calls := func() int { return older.in.Calls("SetBranches") + newer.in.Calls("SetBranches") }
+				before, delivered := calls(), newer.relay.Delivered()
+				write(30)
+				waits := older.status().BranchWaits
+				most := 6
+				if name == "plain" { // it announces its routes only when it has heard of branches, one renewal later
+					most = 14
+				}
+				if calls() != before || before > most || newer.relay.Delivered() == delivered || len(waits) != 1 || !strings.Contains(waits[0].Problem, "newer routes") {
+					t.Errorf("%d and then %d calls, waits %+v", before, calls(), waits)
+				}
+				if !slices.ContainsFunc(w.db.Members(), func(m relay.Member) bool {
+					_, encoded := selfreport.Detach(m.Unreachable)
+					return strings.Contains(selfreport.Decode(encoded).Error, "newer routes")
+				}) {
+					t.Error("no lease tells of the wait")
+				}
+				newer.stop() // a rollback
+				w.drained(10 * time.Second)
+				w.checkAt("a", keys(10), written)
+			})
+		})
+	}
+}
+
+// A read of held keys lists no record, and may come before the fetch that does.
+func TestBranches_AHeldEventDoesNotOvertakeACopy(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := copiesWait(t)
+		second := w.db.Pending()[1]
+		_, err := w.db.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: second.Ref, Held: relay.HeldBehind, Keep: true}}})
+		testutil.Must(t, err)
+		w.node(fault.Script{{Method: "Fetch", Fault: fault.Fault{Before: time.Second}}}.Plan(), routed(relay.Route{Destination: "a", Formerly: []string{"a"}}))
+		w.drained(time.Minute)
+		w.wantAt("a", "1", "2")
+	})
+}
+
+// Otherwise the event would be split after a later one, if other conditions take it after the crash.
+func TestBranches_AnEventIsDroppedBeforeLaterOnesAreSplit(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		w.db.Insert(
+			relay.Row{Key: relay.Key{Topic: "t", Key: "k"}, Payload: []byte("1")},
+			relay.Row{Key: relay.Key{Topic: "t", Key: "k"}, Payload: []byte("2"), Type: "paid"},
+		)
+		paid := to("a")
+		paid.Type = "paid"
+		n := w.node(fault.Script{{Method: "Settle", Fault: fault.Fault{Err: errDown}}}.Plan(), routed(relay.Route{Drop: true, Branches: []relay.Branch{paid}}))
+		time.Sleep(time.Minute)
+		n.kill()
+		w.node(nil, branched(to("a")))
+		w.drained(time.Minute)
+		w.wantAt("a", "1", "2")
+	})
+}
