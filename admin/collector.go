@@ -36,6 +36,10 @@ type served struct {
 	desc *prometheus.Desc
 	// from are the indexes of the labels in the metric's own.
 	from []int
+	// branchAt is the index of the label that has the branch, or -1, and plain describes the
+	// series without that label.
+	branchAt int
+	plain    *prometheus.Desc
 }
 
 // Collector returns the metrics of a relay for a registry of the application's own. Of cfg
@@ -64,16 +68,20 @@ func newCollector(r Relay, cfg Config) *collector {
 
 func (c *collector) add(m metric, name string, labels, ours []string) {
 	s := served{metric: m, desc: prometheus.NewDesc(name, m.help, labels, nil)}
+	if s.branchAt, s.plain = slices.Index(ours, branchLabel), s.desc; s.branchAt >= 0 {
+		s.plain = prometheus.NewDesc(name, m.help, slices.Delete(slices.Clone(labels), s.branchAt, s.branchAt+1), nil)
+	}
 	for _, label := range ours {
 		s.from = append(s.from, slices.Index(m.allLabels(), label))
 	}
 	c.served = append(c.served, s)
 }
 
-// Describe implements [prometheus.Collector].
+// Describe implements [prometheus.Collector]. A registry takes one description for each name, and
+// accepts the series of that name with and without a branch.
 func (c *collector) Describe(out chan<- *prometheus.Desc) {
 	for _, s := range c.served {
-		out <- s.desc
+		out <- s.plain
 	}
 }
 
@@ -85,6 +93,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	for i := range status.Databases {
 		status.Databases[i].Report = bounded(status.Databases[i].Report, c.max)
 		status.Databases[i].Delivered = boundedTypes(status.Databases[i].Delivered, c.max)
+		status.Databases[i].Dropped = boundedDrops(status.Databases[i].Dropped, c.max)
 		status.Databases[i].Destinations = boundedDestinations(status.Databases[i].Destinations, c.max)
 	}
 	for _, s := range c.served {
@@ -156,6 +165,9 @@ func addHistograms(a, b *relay.HistogramSnapshot) *relay.HistogramSnapshot {
 }
 
 func (s served) metricOf(x sample) prometheus.Metric {
+	if s.branchAt >= 0 && x.labels[s.branchAt] == "" {
+		s.desc, x.labels = s.plain, slices.Delete(x.labels, s.branchAt, s.branchAt+1)
+	}
 	if x.histogram == nil {
 		return prometheus.MustNewConstMetric(s.desc, s.kind, x.value, x.labels...)
 	}

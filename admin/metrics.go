@@ -36,6 +36,9 @@ const (
 	histogram = prometheus.ValueType(0)
 )
 
+// branchLabel is absent, and not empty, in the series of routes without branches.
+const branchLabel = "branch"
+
 // metrics is the one list. The gauges of a table come from the relay that
 // reports on it, one per outbox, so that relays do not count the same rows.
 var metrics = []metric{
@@ -93,7 +96,7 @@ var metrics = []metric{
 	},
 	number("outbox_in_memory_events", "Events in this relay's memory.", func(d relay.DatabaseStatus) float64 { return float64(d.InMemory) }),
 	number("outbox_memory_bytes", "Payload bytes in this relay's memory.", func(d relay.DatabaseStatus) float64 { return float64(d.MemoryBytes) }),
-	number("outbox_topics_without_route", "Topics whose events match no route.", func(d relay.DatabaseStatus) float64 { return float64(len(d.NoRoute)) }),
+	number("outbox_topics_without_route", "Topics whose events match no route, and former branches whose copies have none.", withoutRoute),
 	number("outbox_schemas_in_trouble", "Tenant schemas that the relay cannot serve normally.",
 		func(d relay.DatabaseStatus) float64 { return float64(len(d.SchemaTroubles)) }),
 	number("outbox_old_server_events", "Undelivered events on the server that was left in a switchover, when they were last counted.",
@@ -121,18 +124,22 @@ var metrics = []metric{
 		func(d relay.DatabaseStatus) float64 { return unix(d.LastSettle) }),
 	{
 		name: "outbox_destination_down_seconds", help: "How long a destination has been down; absent while it works.",
-		kind: gauge, labels: []string{"broker", "destination"}, peak: true,
+		kind: gauge, labels: []string{"broker", "destination", branchLabel}, peak: true,
 		read: func(d relay.DatabaseStatus) []sample {
 			var samples []sample
 			for _, x := range d.Destinations {
-				samples = append(samples, sample{labels: []string{x.Broker, x.Name}, value: time.Since(x.Since).Seconds()})
+				samples = append(samples, sample{labels: []string{x.Broker, x.Name, x.Branch}, value: time.Since(x.Since).Seconds()})
 			}
 			return samples
 		},
 	},
 	{
 		name: "outbox_delivered_total", help: "Events that the broker accepted and whose delivery was recorded.",
-		kind: counter, labels: []string{"topic", "type"}, read: delivered,
+		kind: counter, labels: []string{"topic", "type", branchLabel}, read: delivered,
+	},
+	{
+		name: "outbox_dropped_total", help: "Events that a route or a branch dropped without sending them.",
+		kind: counter, labels: []string{"topic", branchLabel}, read: dropped,
 	},
 	total("outbox_attempts_total", "Sends of an event, whatever their outcome.", func(c relay.Counts) int64 { return c.Attempts }),
 	total("outbox_failed_total", "Sends of an event that failed, for any reason.", func(c relay.Counts) int64 { return c.Failed }),
@@ -172,13 +179,13 @@ func (m metric) allLabels() []string {
 }
 
 func byTopic(name, help string, value func(relay.TopicReport) float64) metric {
-	return metric{name: name, help: help, kind: gauge, labels: []string{"topic"}, read: func(d relay.DatabaseStatus) []sample {
+	return metric{name: name, help: help, kind: gauge, labels: []string{"topic", branchLabel}, read: func(d relay.DatabaseStatus) []sample {
 		if d.Report == nil {
 			return nil
 		}
 		var samples []sample
 		for _, t := range d.Report.Topics {
-			samples = append(samples, sample{labels: []string{t.Topic}, value: value(t)})
+			samples = append(samples, sample{labels: []string{t.Topic, t.Branch}, value: value(t)})
 		}
 		return samples
 	}}
@@ -229,13 +236,35 @@ func times(name, help string, value func(relay.DatabaseStatus) *relay.HistogramS
 // without either, so that a rate is zero and not absent.
 func delivered(d relay.DatabaseStatus) []sample {
 	if len(d.Delivered) == 0 {
-		return []sample{{labels: []string{"", ""}, value: float64(d.Counts.Delivered)}}
+		return []sample{{labels: []string{"", "", ""}, value: float64(d.Counts.Delivered)}}
 	}
 	var samples []sample
 	for _, c := range d.Delivered {
-		samples = append(samples, sample{labels: []string{c.Topic, c.Type}, value: float64(c.Count)})
+		samples = append(samples, sample{labels: []string{c.Topic, c.Type, c.Branch}, value: float64(c.Count)})
 	}
 	return samples
+}
+
+// dropped has a sample without a topic before the first drop, as delivered has.
+func dropped(d relay.DatabaseStatus) []sample {
+	if len(d.Dropped) == 0 {
+		return []sample{{labels: []string{"", ""}}}
+	}
+	var samples []sample
+	for _, c := range d.Dropped {
+		samples = append(samples, sample{labels: []string{c.Topic, c.Branch}, value: float64(c.Count)})
+	}
+	return samples
+}
+
+func withoutRoute(d relay.DatabaseStatus) float64 {
+	n := len(d.NoRoute)
+	for _, w := range d.BranchWaits {
+		if w.NoRoute {
+			n++
+		}
+	}
+	return float64(n)
 }
 
 func one(value float64) []sample { return []sample{{value: value}} }

@@ -54,6 +54,18 @@ func boundedTypes(all []relay.TypeCount, limit int) []relay.TypeCount {
 	return append(cut, rest)
 }
 
+// boundedDrops is boundedTypes for dropped events.
+func boundedDrops(all []relay.DropCount, limit int) []relay.DropCount {
+	if len(all) <= limit {
+		return all
+	}
+	rest := relay.DropCount{Topic: relay.OtherTypes}
+	for _, c := range all[limit:] {
+		rest.Count += c.Count
+	}
+	return append(all[:limit:limit], rest)
+}
+
 // boundedDestinations leaves their names to those that have been down the longest. A
 // route with {key} in its destination can have one for each key.
 func boundedDestinations(all []relay.DestinationStatus, limit int) []relay.DestinationStatus {

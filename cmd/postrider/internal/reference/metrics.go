@@ -46,7 +46,7 @@ func Metrics() (string, error) {
 	}
 	p := newPage("Metrics", "admin/metrics.go, consumer/metrics/metrics.go and cmd/postrider/internal/reconcile/metrics.go")
 	p.block("## Relay")
-	p.block("A relay serves these at [`/metrics`](output.md#http-endpoints).")
+	p.block("A relay serves these at [`/metrics`](output.md#http-endpoints). Only the series of a route's branches have the label `branch`. Each copy of an event counts as one event.")
 	p.table(ofRelay, "Metric", "Type", "Labels", "Meaning")
 	p.block("## Consumer")
 	p.block("A Go consumer exports these through the package `consumer/metrics`.")
@@ -82,8 +82,10 @@ func (sampleRelay) Status(context.Context) relay.Status {
 	return relay.Status{
 		Brokers: []relay.BrokerStatus{{}},
 		Databases: []relay.DatabaseStatus{{
-			Report:       &relay.Report{Topics: []relay.TopicReport{{}}},
-			Destinations: []relay.DestinationStatus{{}},
+			Report:       &relay.Report{Topics: []relay.TopicReport{{Branch: "sample"}}},
+			Destinations: []relay.DestinationStatus{{Branch: "sample"}},
+			Delivered:    []relay.TypeCount{{Branch: "sample"}},
+			Dropped:      []relay.DropCount{{Branch: "sample"}},
 			DiskBytes:    1, DiskBudgetBytes: 1, TailFallback: "sample", Capture: &relay.CaptureStatus{},
 		}},
 	}
