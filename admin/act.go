@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/relay"
 )
 
 // # Preview and confirmation
@@ -102,7 +103,12 @@ func (a actions) work(ctx context.Context, r request, by operate.Actor, begin fu
 	defer close(begun)
 	job := func(ctx context.Context) {
 		if id, ok := <-begun; ok {
-			if _, err := r.outbox.Run(ctx, id, by, operate.Pace{Rate: cmp.Or(int(r.body.Rate), defaultRate)}); err != nil {
+			pace := operate.Pace{Rate: cmp.Or(int(r.body.Rate), defaultRate)}
+			op, err := r.outbox.Run(ctx, id, by, pace)
+			if err == nil {
+				_, err = r.outbox.CancelCopies(ctx, op, by, pace)
+			}
+			if err != nil {
 				a.cfg.Logger.Error("operation stopped", "database", r.Get("database"), "operation", id,
 					"error", a.cfg.Scrub(err.Error()), "hint", "continue or abort it")
 			}
@@ -140,12 +146,28 @@ func (a actions) control(action string, do func(operatorSession, context.Context
 		if err != nil {
 			return nil, err
 		}
-		changed, err := do(r.outbox, ctx, operate.Target{Kind: r.Get("kind"), Name: r.Get("name")}, by)
+		target, err := r.target(ctx)
+		if err != nil {
+			return nil, err
+		}
+		changed, err := do(r.outbox, ctx, target, by)
 		if changed {
 			a.logAction(r, by, action)
 		}
 		return object{"changed": changed}, err
 	}
+}
+
+// target reads what is to be paused or resumed. A topic with a branch means that branch.
+func (r request) target(ctx context.Context) (operate.Target, error) {
+	t := operate.Target{Kind: r.Get("kind"), Name: r.Get("name"), Branch: r.Get("branch")}
+	if t.Kind == "topic" && r.Has("branch") {
+		t.Kind = relay.ControlBranch
+	}
+	if err := t.Validate(); err != nil {
+		return t, err
+	}
+	return t, r.outbox.CheckBranch(ctx, t.Name, t.Branch)
 }
 
 // resume ends a pause, or else the wait of a destination that is down.

@@ -53,13 +53,13 @@ func (v eventViews) events(ctx context.Context, r request) (any, error) {
 // filter reads a selection from the query, which may also have the other parameters.
 // One that is misspelled or empty is refused, since it would select everything.
 func (r request) filter(ctx context.Context, others ...string) (f operate.Filter, err error) {
-	known := append(others, "database", "schema", "id", "topic", "key", "type", "cause", "since", "until") //nolint:gocritic // others is ours
+	known := append(others, "database", "schema", "id", "topic", "branch", "key", "type", "cause", "since", "until") //nolint:gocritic // others is ours
 	for name, values := range r.Values {
 		if !slices.Contains(known, name) || values[0] == "" || len(values) > 1 && name != "id" {
-			return f, operate.Refuse("select by id, topic, key, type, cause, since and until", "a parameter is unknown, empty, or given twice")
+			return f, operate.Refuse("select by id, topic, branch, key, type, cause, since and until", "a parameter is unknown, empty, or given twice")
 		}
 	}
-	f = operate.Filter{Topic: r.Get("topic"), Key: r.Get("key"), Type: r.Get("type"), Cause: r.Get("cause")}
+	f = operate.Filter{Topic: r.Get("topic"), Branch: r.Get("branch"), Key: r.Get("key"), Type: r.Get("type"), Cause: r.Get("cause")}
 	now, err := r.outbox.Now(ctx)
 	if err == nil && r.Has("since") {
 		f.Since, err = operate.ParseTime(r.Get("since"), now)
@@ -86,7 +86,7 @@ func (c Config) hideKeys(events ...operate.Event) []operate.Event {
 // locate finds the one event that a request is about.
 func (r request) locate(ctx context.Context) (operate.Event, error) {
 	seen, _ := operate.ParseTime(r.Get("at"), time.Now()) // it only saves reading
-	e, found, err := r.outbox.Locate(ctx, r.Get("id"), seen)
+	e, found, err := r.outbox.Locate(ctx, r.Get("id"), r.Get("branch"), seen)
 	if err == nil && !found {
 		err = failure{http.StatusNotFound, "no event with this id was found", inspect.UnknownHint}
 	}
@@ -108,7 +108,41 @@ func (v eventViews) event(ctx context.Context, r request) (any, error) {
 	}
 	// An event whose content cannot be read is just one that somebody has to look at.
 	content, _ := r.outbox.Content(ctx, e)
-	return object{"event": v.cfg.hideKeys(e)[0], "reasons": reasons, "trace_id": traceID(content)}, nil
+	answer := object{"event": v.cfg.hideKeys(e)[0], "reasons": reasons, "trace_id": traceID(content)}
+	if e.Branch != "" {
+		answer["branches"], err = branchStates(ctx, r.outbox.inspect, e)
+	}
+	return answer, err
+}
+
+// branchState is what has become of an event in one branch. It has no row if the branch has no copy.
+type branchState struct {
+	Branch  string           `json:"branch"`
+	Row     string           `json:"id,omitempty"`
+	State   string           `json:"state,omitempty"`
+	Held    string           `json:"held,omitempty"`
+	Reasons []inspect.Reason `json:"reasons"`
+}
+
+// branchStates explains each copy of an event, in the order of the branches' names.
+func branchStates(ctx context.Context, o inspect.Outbox, e operate.Event) (all []branchState, _ error) {
+	copies, err := o.Find(ctx, e.Identity)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range copies {
+		reasons, err := o.Why(ctx, c, nil)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, branchState{c.Branch, c.ID, c.State, c.Held, reasons})
+	}
+	_, without, err := o.WithoutCopy(ctx, copies)
+	for _, branch := range without {
+		all = append(all, branchState{Branch: branch, Reasons: []inspect.Reason{inspect.NoCopy}})
+	}
+	slices.SortStableFunc(all, func(a, b branchState) int { return strings.Compare(a.Branch, b.Branch) })
+	return list(all), err
 }
 
 func (v eventViews) neighbours(ctx context.Context, r request) (any, error) {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -82,7 +83,8 @@ func (m *monitor) sample(ctx context.Context) {
 // topicRate is what this relay has delivered of one topic. The page shows it where the
 // outbox has no history to read.
 type topicRate struct {
-	Topic string `json:"topic"`
+	Topic  string `json:"topic"`
+	Branch string `json:"branch,omitempty"`
 	// Delivered counts since the relay started.
 	Delivered int64 `json:"delivered_events"`
 	// PerSecond is the mean since an earlier sample, or null if there is none yet.
@@ -97,26 +99,27 @@ type topicRates struct {
 
 type topicCounts struct {
 	at     time.Time
-	counts map[string]int64
+	counts map[string]int64 // by stored topic
 }
 
 // add takes a sample and returns the rates of up to limit topics, the busiest first.
 func (t *topicRates) add(d relay.DatabaseStatus, now time.Time, limit int) []topicRate {
 	current := topicCounts{now, map[string]int64{}}
 	for _, c := range d.Delivered {
-		current.counts[c.Topic] += c.Count
+		current.counts[operate.StoredTopic(c.Topic, c.Branch)] += c.Count
 	}
 	base := t.rotate(d.Name, current)
 	rates := []topicRate{}
 	for topic, n := range current.counts {
-		rate := topicRate{Topic: topic, Delivered: n}
+		rate := topicRate{Delivered: n}
+		rate.Topic, rate.Branch = relay.CutBranch(topic)
 		if passed := now.Sub(base.at); passed >= fineStep {
 			rate.PerSecond = new(float64(max(n-base.counts[topic], 0)) / passed.Seconds())
 		}
 		rates = append(rates, rate)
 	}
 	slices.SortFunc(rates, func(a, b topicRate) int {
-		return cmp.Or(cmp.Compare(b.Delivered, a.Delivered), cmp.Compare(a.Topic, b.Topic))
+		return cmp.Or(cmp.Compare(b.Delivered, a.Delivered), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Branch, b.Branch))
 	})
 	return rates[:min(len(rates), limit)]
 }

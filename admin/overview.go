@@ -108,7 +108,7 @@ func count(ctx context.Context, store relay.Store, d *relay.DatabaseStatus) {
 		d.Error = failureOf(err).Text
 		return
 	}
-	d.Report = &report
+	d.Report = new(report.WithBranches())
 	if many, ok := store.(relay.MultiSchema); ok {
 		d.SchemaTroubles = many.Troubles()
 	}
@@ -163,11 +163,9 @@ func (o *source) complete(ctx context.Context, d *database) error {
 		}
 		read[schema] = true
 		tenant := tables.inspect.Tenant(schema)
-		paused, err := tenant.Paused(ctx)
-		if err != nil {
+		if err := tenant.AddControls(ctx, &d.Status, schema); err != nil {
 			return err
 		}
-		d.AddPauses(schema, paused)
 		tenant.AddStalled(ctx, &d.Status, schema)
 	}
 	return nil
@@ -227,6 +225,11 @@ func (d *database) notes() (all []inspect.Concern) {
 			Kind: "note", Text: "The outbox is over its disk budget of " + humanize.IBytes(uint64(budget)),
 			Hint: "Deliver the backlog, shorten retention, or raise disk_budget.",
 		})
+	}
+	for _, w := range d.live.BranchWaits {
+		if !d.RelaysRead || !w.NoRoute && w.Branch != "" { // the relays' reports have the other waits
+			all = append(all, inspect.BranchConcern(w))
+		}
 	}
 	if d.live.Counts.HistoryLost > 0 {
 		all = append(all, inspect.Concern{

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -18,6 +19,7 @@ const (
 	stateUnchecked = "unchecked" // the broker has not been checked, and no destination is down
 	stateDegraded  = "degraded"  // some destinations are down
 	stateDown      = "down"
+	stateDrops     = "drops" // the route sends nothing
 )
 
 // brokerView is one broker on the page.
@@ -38,11 +40,15 @@ type downDestination struct {
 	Cause    string    `json:"cause"`
 }
 
-// routeView is one route on the page. It leaves out the headers, which may hold a token.
+// routeView is one route, or one of its branches, on the page. It leaves out the headers, which may hold a token.
 type routeView struct {
-	Topic       string    `json:"topic"`
-	Database    string    `json:"database,omitempty"`
-	Schema      string    `json:"schema,omitempty"`
+	Topic    string `json:"topic"`
+	Database string `json:"database,omitempty"`
+	Schema   string `json:"schema,omitempty"`
+	Branch   string `json:"branch,omitempty"`
+	// Type and Retired are those of a branch.
+	Type        string    `json:"type,omitempty"`
+	Retired     bool      `json:"retired,omitempty"`
 	Broker      string    `json:"broker"`
 	Destination string    `json:"destination"`
 	Format      string    `json:"format"`
@@ -78,26 +84,68 @@ const listedPerRow = 10
 
 // routing answers with the routes and brokers. It shares the queries of the overview.
 func (s *Server) routing(ctx context.Context, _ request) (any, error) {
-	var routes []relay.Route
-	if r, ok := s.relay.(interface{ Routes() []relay.Route }); ok {
-		routes = r.Routes()
-	}
-	databases := s.monitor.overview(ctx).Databases
-	brokers := s.brokerViews(routes, databases)
-	views := make([]routeView, len(routes))
-	for i, r := range routes {
-		views[i] = routeView{
-			Topic: r.Topic, Database: r.Database, Schema: r.Schema, Broker: r.Broker, Destination: publicDestination(r.Destination),
-			Format: r.Format, OnFailure: r.OnFailure, MaxAttempts: r.MaxAttempts, State: routeState(r, routes, brokers[r.Broker], databases),
-			Retry: retryViewOf(r.Retry), ExpireAfterSeconds: r.ExpireAfter.Seconds(),
+	routes := s.relayRoutes()
+	exits := exitsOf(routes)
+	var sending []relay.Route
+	for _, x := range exits {
+		if !x.Drop {
+			sending = append(sending, x.Route)
 		}
 	}
-	unrouted := s.assignTopics(routes, views, databases)
+	databases := s.monitor.overview(ctx).Databases
+	brokers := s.brokerViews(sending, databases)
+	views := make([]routeView, len(exits))
+	for i, x := range exits {
+		v := routeView{Topic: x.Topic, Database: x.Database, Schema: x.Schema, Branch: x.Name, Type: x.Type, Retired: x.Retired, State: stateDrops}
+		if !x.Drop {
+			v.Broker, v.Destination, v.Format, v.OnFailure, v.MaxAttempts = x.Broker, publicDestination(x.Destination), x.Format, x.OnFailure, x.MaxAttempts
+			v.Retry, v.ExpireAfterSeconds = retryViewOf(x.Retry), x.ExpireAfter.Seconds()
+			v.State = routeState(x, sending, brokers[x.Broker], databases)
+		}
+		views[i] = v
+	}
+	unrouted := s.assignTopics(routes, exits, views, databases)
 	for _, b := range brokers {
 		b.markDown(views)
 	}
 	byName := slices.SortedFunc(maps.Values(brokers), func(a, b *brokerView) int { return cmp.Compare(a.Name, b.Name) })
 	return object{"routes": views, "brokers": list(byName), "unrouted_topics": unrouted}, nil
+}
+
+func (s *Server) relayRoutes() []relay.Route {
+	if r, ok := s.relay.(interface{ Routes() []relay.Route }); ok {
+		return r.Routes()
+	}
+	return nil
+}
+
+// configuredBranches returns the branches of the routes that may take events of a database.
+func (s *Server) configuredBranches(database string) (all operate.Branches) {
+	for _, x := range exitsOf(s.relayRoutes()) {
+		if x.Name != "" && cmp.Or(x.Database, database) == database {
+			all = append(all, operate.Branch{Topic: x.Topic, Name: x.Name})
+		}
+	}
+	return all
+}
+
+// exit is a way by which events leave: a branch, or a route that sends or drops events itself.
+type exit struct {
+	relay.Branch
+	route int // the index of the route
+}
+
+func exitsOf(routes []relay.Route) (all []exit) {
+	for i, r := range routes {
+		for _, b := range r.Branches {
+			b.Topic, b.Database, b.Schema = r.Topic, r.Database, r.Schema
+			all = append(all, exit{b, i})
+		}
+		if len(r.Branches) == 0 || r.Drop {
+			all = append(all, exit{relay.Branch{Route: r}, i})
+		}
+	}
+	return all
 }
 
 func (s *Server) brokerViews(routes []relay.Route, databases []*database) map[string]*brokerView {
@@ -151,7 +199,8 @@ func destinationPattern(r relay.Route) string {
 // routeState derives a route's state from the destinations of its broker that are down.
 // A name may be hashed, or be the broker's own name for a group of destinations. A name
 // that matches no template therefore counts against every route of the broker.
-func routeState(r relay.Route, routes []relay.Route, b *brokerView, databases []*database) string {
+func routeState(x exit, routes []relay.Route, b *brokerView, databases []*database) string {
+	r := x.Route
 	if b.State != stateDegraded {
 		return b.State
 	}
@@ -161,7 +210,7 @@ func routeState(r relay.Route, routes []relay.Route, b *brokerView, databases []
 			serves := func(r relay.Route) bool { return r.Broker == dest.Broker && (r.Database == "" || r.Database == d.Name) }
 			produces := func(r relay.Route) bool { return serves(r) && relay.MatchTopic(destinationPattern(r), dest.Name) }
 			switch {
-			case !serves(r):
+			case !serves(r), dest.Branch != "" && dest.Branch != x.Name:
 			case destinationPattern(r) == dest.Name:
 				return stateDown
 			case produces(r), perEvent.MatchString(r.Destination), !slices.ContainsFunc(routes, produces):
@@ -202,18 +251,21 @@ func (b *brokerView) markDown(routes []routeView) {
 var perEvent = regexp.MustCompile(`\{(key|type|header\.)`)
 
 // assignTopics adds each known topic to its route, and returns the topics that have none.
-func (s *Server) assignTopics(routes []relay.Route, views []routeView, databases []*database) []string {
+func (s *Server) assignTopics(routes []relay.Route, exits []exit, views []routeView, databases []*database) []string {
 	unrouted := []string{}
 	for _, d := range databases {
 		unrouted = append(unrouted, d.live.NoRoute...)
-		add := func(name string, delivered, pending int64) {
+		add := func(name, branch string, delivered, pending int64) {
 			schema, topic := "", name
 			if o := s.inventory.Load().outbox(d.Name); o != nil && o.Hub != "" {
 				schema, topic = relay.SplitTopic(name)
 			}
-			i := slices.IndexFunc(routes, func(r relay.Route) bool {
+			route := slices.IndexFunc(routes, func(r relay.Route) bool {
 				return (r.Database == "" || r.Database == d.Name) && relay.MatchTopic(r.Topic, topic) &&
 					(r.Schema == "" || schema != "" && relay.MatchTopic(r.Schema, schema))
+			})
+			i := slices.IndexFunc(exits, func(x exit) bool {
+				return x.route == route && (x.Name == branch || slices.Contains(x.Formerly, branch))
 			})
 			if i >= 0 {
 				views[i].Topics = append(views[i].Topics, name)
@@ -222,10 +274,10 @@ func (s *Server) assignTopics(routes []relay.Route, views []routeView, databases
 			}
 		}
 		for _, c := range d.live.Delivered {
-			add(c.Topic, c.Count, 0)
+			add(c.Topic, c.Branch, c.Count, 0)
 		}
 		for _, t := range d.Topics {
-			add(t.Topic, 0, t.PendingEvents)
+			add(t.Topic, t.Branch, 0, t.PendingEvents)
 		}
 	}
 	for i := range views {

@@ -65,7 +65,8 @@ type latency struct {
 }
 
 type topicTraffic struct {
-	Topic string `json:"topic"`
+	Topic  string `json:"topic"`
+	Branch string `json:"branch,omitempty"`
 	flow
 	// Trend counts the deliveries in equal parts of the time, oldest first.
 	Trend []int `json:"trend"`
@@ -108,6 +109,7 @@ func (s *Server) traffic(ctx context.Context, r request) (any, error) {
 
 func (w window) traffic(mostTopics int) traffic {
 	t := traffic{History: historyKept, Topics: []topicTraffic{}}
+	w.deliveries = slices.DeleteFunc(slices.Clone(w.deliveries), func(d operate.Delivery) bool { return d.Dropped })
 	span := max(w.to.Sub(w.from), time.Millisecond)
 	if w.truncated {
 		t.RowLimit = recentRows
@@ -136,6 +138,7 @@ func (w window) traffic(mostTopics int) traffic {
 		for _, d := range byTopic[topic.Topic] {
 			topic.Trend[steps.index(d.At)]++
 		}
+		topic.Topic, topic.Branch = relay.CutBranch(topic.Topic)
 	}
 	return t
 }

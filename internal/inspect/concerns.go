@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -101,9 +102,10 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 	}
 	const longest = 9e9 // seconds; an absurd date must not overflow into calm
 	if age := time.Duration(min(s.OldestPendingSeconds, longest) * float64(time.Second)); age >= late && len(s.Topics) > 0 {
-		topic := slices.MaxFunc(s.Topics, func(a, b relay.TopicReport) int { return cmp.Compare(a.OldestPendingSeconds, b.OldestPendingSeconds) }).Topic
+		t := slices.MaxFunc(s.Topics, func(a, b relay.TopicReport) int { return cmp.Compare(a.OldestPendingSeconds, b.OldestPendingSeconds) })
 		all = append(all, Concern{
-			Kind: "late", Text: fmt.Sprintf("The oldest event, of topic %q, has waited %s", topic, age.Truncate(time.Second)), State: "pending", Topic: topic,
+			Kind: "late", Text: fmt.Sprintf("The oldest event, of %s, has waited %s", operate.DescribeTopic(t.Topic, t.Branch), age.Truncate(time.Second)),
+			State: "pending", Topic: t.Topic, Branch: t.Branch,
 			Hint: "Look up why it is waiting. If the backlog is falling, the relay is catching up.",
 		})
 	}
@@ -120,7 +122,7 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 func (s *Status) pauses() (all []Concern) {
 	const waits = "Its events wait until it is resumed."
 	for _, p := range s.Pauses {
-		text := fmt.Sprintf("The %s %q was paused by %s", p.Kind, p.Name, cmp.Or(p.By, "an operator")) + inSchema(p.Schema)
+		text := fmt.Sprintf("The %s was paused by %s", p.Target(), cmp.Or(p.By, "an operator")) + inSchema(p.Schema)
 		all = append(all, Concern{Kind: "paused", Text: text, Cause: p.Reason, Hint: waits, Pause: &p})
 	}
 	if len(s.Pauses) == 0 { // without the tables, only the relay tells

@@ -21,7 +21,7 @@ const maxFailing = 5
 
 func (all *failingDestinations) add(database string, f selfreport.Failing) {
 	for i := range *all {
-		if sum := &(*all)[i]; sum.database == database && sum.Broker == f.Broker && sum.Name == f.Name {
+		if sum := &(*all)[i]; sum.database == database && sum.Broker == f.Broker && sum.Name == f.Name && sum.Branch == f.Branch {
 			sum.Events += f.Events
 			sum.Failed += f.Failed
 			sum.AtFault += f.AtFault
@@ -51,11 +51,14 @@ func (f failingDestination) concern() Concern {
 	if f.Name != "" {
 		subject = fmt.Sprintf("Destination %q of broker %q", f.Name, f.Broker)
 	}
+	if f.Branch != "" {
+		subject += fmt.Sprintf(" in branch %q", f.Branch)
+	}
 	share := "under 1%"
 	if percent := 100 * float64(f.Failed) / float64(max(f.Events, 1)); percent >= 1 {
 		share = fmt.Sprintf("%.0f%%", percent)
 	}
-	c := Concern{Kind: "note", Database: f.database, Cause: f.Cause, State: "held"}
+	c := Concern{Kind: "note", Database: f.database, Cause: f.Cause, State: "held", Branch: f.Branch}
 	conclusion := "no event has been shown to be at fault"
 	c.Hint = "The failed events are retried without using attempts, and only their keys wait."
 	switch {

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
 )
 
 // ErrNoID is returned by [Outbox.Find] for a text that is no id at all.
@@ -31,7 +32,8 @@ func (o Outbox) Finder() operate.Finder {
 }
 
 // Find returns all that is known of an event, by its event id or by the number
-// of its row. A replayed event has several entries; pending ones come first.
+// of its row. It has an entry for each copy, also if the number is that of one copy. Pending
+// ones come first.
 func (o Outbox) Find(ctx context.Context, id string) ([]Event, error) {
 	var named operate.Filter
 	if o.Backend.Traits().Adopted {
@@ -45,7 +47,11 @@ func (o Outbox) Find(ctx context.Context, id string) ([]Event, error) {
 	} else {
 		return nil, ErrNoID
 	}
-	return o.Finder().Find(ctx, named)
+	found, err := o.Finder().Find(ctx, named)
+	if err == nil && len(named.EventIDs) == 0 && !o.Backend.Traits().Adopted && len(found) > 0 && found[0].Branch != "" {
+		return o.Find(ctx, found[0].UUID)
+	}
+	return found, err
 }
 
 // EventOf returns a listed event as [Outbox.Why] takes it; now is the database's clock.
@@ -60,11 +66,14 @@ func EventOf(e operate.Event, now time.Time) Event {
 		e.Due = operate.Latest
 	}
 	out := Event{
-		ID: e.Row, EventID: e.Identity, Generation: e.Generation, Topic: e.Topic, Key: e.Key, Type: e.Type,
+		ID: e.Row, EventID: e.Identity, Generation: e.Generation, Topic: e.Topic, Branch: e.Branch, Key: e.Key, Type: e.Type,
 		State: string(e.State), Held: string(e.Held), QueuedSeconds: since(e.At), DueInSeconds: -since(e.Due),
 		Attempts: e.Attempts, Cause: e.Cause, CauseClass: e.CauseClass, Place: e.Place, UUID: e.Ref.EventID.String(),
 	}
-	if e.State == operate.Delivered || e.State == operate.Dead {
+	if e.State == operate.Dropped {
+		out.Cause = ""
+	}
+	if e.State == operate.Delivered || e.State == operate.Dropped || e.State == operate.Dead {
 		out.QueuedSeconds, out.EndedSeconds = since(e.Created), since(e.At)
 	}
 	return out
@@ -96,10 +105,11 @@ func (l listFinder) each(ctx context.Context, f operate.Filter, visit func(Event
 	return nil
 }
 
-// Find looks in the order in which events move.
+// Find looks in the order in which events move. It reads the history unless it has found the only row.
 func (l listFinder) Find(ctx context.Context, named operate.Filter) (found []Event, err error) {
 	add := func(e Event) { found = append(found, e) }
-	if err := l.each(ctx, named, add, operate.Scheduled, operate.Pending, operate.Dead); err != nil || found != nil {
+	err = l.each(ctx, named, add, operate.Scheduled, operate.Pending, operate.Dead)
+	if err != nil || found != nil && !slices.ContainsFunc(found, func(e Event) bool { return e.Branch != "" }) {
 		return found, err
 	}
 	err = l.each(ctx, named, add, operate.Delivered)
@@ -109,10 +119,11 @@ func (l listFinder) Find(ctx context.Context, named operate.Filter) (found []Eve
 	return found, err
 }
 
-// eachOfKey is each for exactly one key, the empty one too; in all topics if topic is "".
-func (l listFinder) eachOfKey(ctx context.Context, topic, key string, visit func(Event), states ...operate.State) error {
-	return l.each(ctx, operate.Filter{Topic: topic, Key: key}, func(e Event) {
-		if e.Key == key && (topic == "" || e.Topic == topic) {
+// eachOfKey is each for exactly one key, the empty one too; in all topics if the stored topic is "".
+func (l listFinder) eachOfKey(ctx context.Context, stored, key string, visit func(Event), states ...operate.State) error {
+	topic, branch := relay.CutBranch(stored)
+	return l.each(ctx, operate.Filter{Topic: topic, Branch: branch, Key: key}, func(e Event) {
+		if e.Key == key && (stored == "" || storedTopic(e) == stored) {
 			visit(e)
 		}
 	}, states...)
@@ -130,7 +141,7 @@ func (l listFinder) Head(ctx context.Context, topic, key string) (head Event, ok
 
 func (l listFinder) TopicsOf(ctx context.Context, key string) ([]string, error) {
 	topics := map[string]bool{}
-	err := l.eachOfKey(ctx, "", key, func(e Event) { topics[e.Topic] = true }, operate.Scheduled, operate.Pending, operate.Dead)
+	err := l.eachOfKey(ctx, "", key, func(e Event) { topics[storedTopic(e)] = true }, operate.Scheduled, operate.Pending, operate.Dead)
 	return slices.Sorted(maps.Keys(topics)), err
 }
 

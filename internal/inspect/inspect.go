@@ -42,7 +42,8 @@ func (o Outbox) hubBackend() operate.Backend {
 
 // Health is [operate.Monitor.Health].
 func (o Outbox) Health(ctx context.Context) (relay.Report, error) {
-	return o.Backend.Monitor().Health(ctx)
+	report, err := o.Backend.Monitor().Health(ctx)
+	return report.WithBranches(), err
 }
 
 // longestSeconds is 200 years. A time.Duration overflows at 292.
@@ -81,10 +82,14 @@ type Status struct {
 	RelaysRead bool `json:"-"`
 	// Pauses are the details of Paused, if they were read.
 	Pauses []Pause `json:"-"`
+	// Branches are those that the outbox knows of, if they were read.
+	Branches operate.Branches `json:"-"`
 	// Losses are the settings by which the database deletes undelivered events.
 	Losses []relay.Finding `json:"-"`
 	// Capture is nil without captured tables.
 	Capture *relay.CaptureStatus `json:"capture,omitempty"`
+
+	only string // the branch of [Status.Narrow]
 }
 
 // AllLosses returns Losses, and the tables whose rows do not reach the outbox.
@@ -95,19 +100,38 @@ func (s *Status) AllLosses() []relay.Finding {
 	return slices.Concat(s.Losses, s.Capture.Losses)
 }
 
-// Pause is a topic or a destination that is paused.
+// Pause is a topic, a branch or a destination that is paused. Its fields are those of [operate.Target].
 type Pause struct {
 	Schema string `json:"schema,omitempty"`
 	Kind   string `json:"kind"`
 	Name   string `json:"name"`
+	Branch string `json:"branch,omitempty"`
 	By     string `json:"by"`
 	Reason string `json:"reason"`
+}
+
+// Target returns what is paused.
+func (p Pause) Target() operate.Target {
+	return operate.Target{Kind: p.Kind, Name: p.Name, Branch: p.Branch}
 }
 
 // AddPauses adds to Pauses. schema is "" except for one schema of a pattern.
 func (s *Status) AddPauses(schema string, paused []relay.Control) {
 	for _, c := range paused {
-		s.Pauses = append(s.Pauses, Pause{schema, c.Kind, c.Name, c.By, c.Reason})
+		t := operate.TargetOf(c)
+		s.Pauses = append(s.Pauses, Pause{schema, t.Kind, t.Name, t.Branch, c.By, c.Reason})
+	}
+}
+
+// ListPauses sets Paused from Pauses.
+func (s *Status) ListPauses() {
+	s.Paused = nil
+	for _, p := range s.Pauses {
+		text := p.Target().Label()
+		if p.Schema != "" {
+			text += " in schema " + p.Schema
+		}
+		s.Paused = append(s.Paused, text)
 	}
 }
 
@@ -137,12 +161,9 @@ func (o Outbox) Complete(ctx context.Context, s *Status) error {
 	}
 	s.Relays, s.Lanes, s.RelaysRead = relays, append(s.Lanes, lanes.Groups()...), true
 	s.UnownedLanes = lanes.unowned(relays)
-	paused, err := o.Paused(ctx)
-	for _, p := range paused {
-		s.Paused = append(s.Paused, p.Kind+" "+p.Name)
-	}
+	err = o.AddControls(ctx, s, "")
+	s.ListPauses()
 	o.AddStalled(ctx, s, "")
-	s.AddPauses("", paused)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/postrider/postrider/relay"
 )
 
 // Lanes says who owns the lanes of the keys.
@@ -98,14 +100,17 @@ func (s *Status) Unassigned() (all []Concern) {
 		}
 		for _, topic := range s.current(r.report).NoRoute {
 			if other := s.routing(topic); other != nil {
-				all = append(all, Concern{
-					Kind: "stuck", Text: fmt.Sprintf("No route matches topic %q in the relay on %s, although the relay on %s has one", topic, r.Host, other.Host),
-					State: "pending", Topic: topic, Hint: "Its events wait in the outbox. Give all relays the same routes, and reload or restart them.",
-				})
+				c := Concern{
+					Kind: "stuck", Text: fmt.Sprintf("No route matches %s in the relay on %s, although the relay on %s has one", describeStored(topic), r.Host, other.Host),
+					State: "pending", Hint: "Its events wait in the outbox. Give all relays the same routes, and reload or restart them.",
+				}
+				c.Topic, c.Branch = relay.CutBranch(topic)
+				all = append(all, c)
 			}
 		}
 	}
-	return all
+	outdated := slices.DeleteFunc(s.outdatedRelays(), func(c Concern) bool { return c.Kind == "note" })
+	return slices.Concat(all, s.strandedCopies(), outdated)
 }
 
 // routing returns a live relay that has a route for a topic which another relay lacks, or nil.

@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/relay"
 )
 
 // outage is a destination that one relay of a database reports as down.
@@ -23,9 +25,9 @@ type outage struct {
 func (s *Status) current(r selfreport.Report) selfreport.Report {
 	pending := map[string]bool{}
 	for _, t := range s.Topics {
-		pending[t.Topic] = t.PendingEvents > 0
+		pending[operate.StoredTopic(t.Topic, t.Branch)] = t.PendingEvents > 0
 	}
-	empty := func(topic string) bool { return !s.Estimated && !pending[topic] }
+	empty := func(topic string) bool { return !s.Estimated && !pending[topic] || !s.Covers(relay.CutBranch(topic)) }
 	now := selfreport.Report{Partial: r.Partial, NoRoute: slices.DeleteFunc(slices.Clone(r.NoRoute), empty)}
 	for _, o := range r.Outages {
 		topics := o.AllTopics()
@@ -35,7 +37,7 @@ func (s *Status) current(r selfreport.Report) selfreport.Report {
 		}
 	}
 	if s.PendingEvents > 0 {
-		now.Failing = r.Failing
+		now.Failing = slices.DeleteFunc(slices.Clone(r.Failing), func(f selfreport.Failing) bool { return s.only != "" && f.Branch != s.only })
 	}
 	return now
 }
@@ -141,7 +143,8 @@ func brokerDown(outages []outage) Concern {
 		c.Text, c.Resume = c.Text+askedWait(subject, longest.Outage), longest.FullName()
 	}
 	if len(topics) == 1 && len(first.Topics) == 1 && c.Database != "" {
-		c.State, c.Topic = "pending", first.Topics[0]
+		c.State = "pending"
+		c.Topic, c.Branch = relay.CutBranch(first.Topics[0])
 	}
 	return c
 }

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/selfreport"
 	"github.com/postrider/postrider/internal/sourcereport"
@@ -91,12 +90,18 @@ func (o Outbox) Relays(ctx context.Context) ([]Relay, Lanes, error) {
 
 // Paused returns what operators paused.
 func (o Outbox) Paused(ctx context.Context) ([]relay.Control, error) {
-	controls, err := o.Backend.Monitor().Paused(ctx)
+	_, paused, err := o.controls(ctx)
+	return paused, err
+}
+
+// controls returns the branches of the outbox, and its pauses with those of its hub.
+func (o Outbox) controls(ctx context.Context) (operate.Branches, []relay.Control, error) {
+	own, err := o.Backend.Monitor().Controls(ctx)
+	var everywhere []relay.Control
 	if err == nil && o.hasHub() {
-		everywhere, err := o.hub().Paused(ctx)
-		return append(controls, everywhere...), err
+		everywhere, err = o.hub().Controls(ctx)
 	}
-	return controls, err
+	return operate.BranchesOf(own), operate.Pauses(slices.Concat(own, everywhere)), err
 }
 
 // Silent reports whether a relay's beat stands still for the given time. A relay
@@ -203,11 +208,11 @@ func reportedReasons(e Event, relays []Relay, owner string) (reasons []Reason) {
 		if r.report.Error != "" {
 			add(Reason{Code: "relay_failing", Text: "its relay gets errors from the database: " + r.report.Error, Hint: r.report.Hint, Relay: r.Instance})
 		}
-		if slices.Contains(r.report.NoRoute, e.Topic) {
+		if slices.Contains(r.report.NoRoute, storedTopic(e)) {
 			add(noRoute(e))
 		}
 		own := slices.IndexFunc(r.report.Outages, func(o selfreport.Outage) bool {
-			return slices.Contains(o.Topics, e.Topic) || slices.Contains(o.Keys[e.Topic], relay.HashKey(cmp.Or(e.Key, e.UUID)))
+			return slices.Contains(o.Topics, storedTopic(e)) || slices.Contains(o.Keys[storedTopic(e)], relay.HashKey(cmp.Or(e.Key, e.UUID)))
 		})
 		if own >= 0 {
 			add(downReason(e, r.report.Outages[own], r.Instance))
@@ -219,6 +224,9 @@ func reportedReasons(e Event, relays []Relay, owner string) (reasons []Reason) {
 }
 
 func noRoute(e Event) Reason {
+	if e.Branch != "" {
+		return Reason{Code: "no_route", Text: "no route has " + describeStored(storedTopic(e)), Hint: relay.MissingBranch(e.Topic, e.Branch).Hint}
+	}
 	return Reason{
 		Code: "no_route", Text: fmt.Sprintf("no route takes topic %q", e.Topic),
 		Hint: "add a route for it to the configuration; " + cancelHint(e),
@@ -227,5 +235,5 @@ func noRoute(e Event) Reason {
 
 // cancelHint names the event by its id, because every outbox has the same row numbers.
 func cancelHint(e Event) string {
-	return fmt.Sprintf(`if the event must not be sent, "postrider cancel --id %s"`, escape.Shell(e.EventID))
+	return fmt.Sprintf(`if the event must not be sent, "postrider cancel --id %s"`, selector(e))
 }

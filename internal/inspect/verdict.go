@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/relay"
 )
 
 // Verdict answers "is anything late, lost or stuck, and what do I do?" for "status" and the page.
@@ -26,9 +27,10 @@ type Concern struct {
 	// Cause is the error behind it.
 	Cause string `json:"cause,omitempty"`
 	Hint  string `json:"hint"`
-	// State and Topic select the events that it is about.
-	State string `json:"state,omitempty"`
-	Topic string `json:"topic,omitempty"`
+	// State, Topic and Branch select the events that it is about.
+	State  string `json:"state,omitempty"`
+	Topic  string `json:"topic,omitempty"`
+	Branch string `json:"branch,omitempty"`
 	// Pause is what a resume would end.
 	Pause *Pause `json:"pause,omitempty"`
 	// Broker is the one that is down, and Role the database role that lacks a privilege.
@@ -70,7 +72,7 @@ func (a *Assessment) Add(database string, concerns ...Concern) {
 
 // AddStatus adds what a database's tables say, with the reports of its relays.
 func (a *Assessment) AddStatus(s *Status) {
-	a.Add(s.Name, slices.Concat(s.unserved(), s.Unassigned(), s.waiting(a.LateAfter), s.pauses(), s.atSource(), s.rewinds())...)
+	a.Add(s.Name, slices.Concat(s.unserved(), s.Unassigned(), s.outdatedRelays(), s.waiting(a.LateAfter), s.pauses(), s.atSource(), s.rewinds())...)
 	for _, r := range s.Relays {
 		if r.source != "" && !r.expired {
 			a.Add(s.Name, Concern{
@@ -107,7 +109,12 @@ func (a *Assessment) AddReport(database string, r selfreport.Report) {
 	for _, f := range r.Failing {
 		a.failing.add(database, f)
 	}
-	for _, topic := range r.NoRoute {
+	for _, stored := range r.NoRoute {
+		topic, branch := relay.CutBranch(stored)
+		if branch != "" {
+			a.Add(database, missingBranch(topic, branch))
+			continue
+		}
 		a.Add(database, Concern{
 			Kind: "stuck", Text: fmt.Sprintf("No route matches topic %q", topic), State: "pending", Topic: topic,
 			Hint: "Its events wait in the outbox. Add a route, or cancel them if the topic is a mistake.",

@@ -9,7 +9,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/waitnote"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -17,9 +17,10 @@ import (
 
 // Reason is one thing that keeps an event from leaving, or says that it left.
 type Reason struct {
-	// Code is for programs: delivered, dead, scheduled, head_blocked, head_retry,
-	// behind, topic_paused, destination_paused, no_route, no_relay, lane_free,
-	// lane_owned, destination_down, relay_failing, unmarked, unknown.
+	// Code is for programs: delivered, dropped, dead, scheduled, head_blocked, head_retry,
+	// behind, topic_paused, branch_paused, destination_paused, no_route, no_relay, lane_free,
+	// lane_owned, destination_down, relay_failing, relay_outdated, unsplit, former_branch,
+	// no_copy, unmarked, unknown.
 	Code string `json:"code"`
 	// Text is the sentence for people.
 	Text string `json:"text"`
@@ -29,9 +30,9 @@ type Reason struct {
 	Relay string `json:"relay,omitempty"`
 }
 
-// Routed says whether any route takes the events of a topic. Why cannot know the
+// Routed says whether any route takes the events of a topic, or its copies for a branch. Why cannot know the
 // routes of a relay; its caller does.
-type Routed func(topic string) bool
+type Routed func(topic, branch string) bool
 
 // Why says why an event that was found is where it is: the nearest reason first.
 func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, error) {
@@ -41,11 +42,16 @@ func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, erro
 			return []Reason{{Code: "delivered", Text: "marked as sent"}}, nil
 		}
 		return []Reason{{Code: "delivered", Text: "delivered " + ago(e.EndedSeconds)}}, nil
+	case "dropped":
+		return []Reason{{
+			Code: "dropped", Text: "dropped by its route " + ago(e.EndedSeconds) + ", and not sent",
+			Hint: fmt.Sprintf(`to send it after all, change the route, then "postrider replay %s"`, selector(e)),
+		}}, nil
 	case "dead":
 		return []Reason{{
 			Code: "dead", Text: fmt.Sprintf("a dead letter since %s after %s: %s: %s",
 				length(e.EndedSeconds), english.Plural(e.Attempts, "attempt", ""), e.CauseClass, e.Cause),
-			Hint: fmt.Sprintf(`fix the cause, then "postrider dead retry %s"`, escape.Shell(e.EventID)),
+			Hint: fmt.Sprintf(`fix the cause, then "postrider dead retry %s"`, selector(e)),
 		}}, nil
 	case "scheduled":
 		return []Reason{{Code: "scheduled", Text: "scheduled by its writer: due in " + length(e.DueInSeconds), Hint: cancelHint(e)}}, nil
@@ -61,7 +67,7 @@ func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, erro
 		}
 		reasons = append(reasons, headReasons(e, head)...)
 	}
-	paused, err := o.Paused(ctx)
+	branches, paused, err := o.controls(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -74,10 +80,11 @@ func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, erro
 	if err != nil {
 		return nil, err
 	}
+	reasons = append(reasons, branchReasons(e, branches, relays, lane.Relay)...)
 	reported := reportedReasons(e, relays, lane.Relay)
 	if i := slices.Index(reported, noRoute(e)); i >= 0 {
 		reasons, reported = append(reasons, noRoute(e)), slices.Delete(reported, i, i+1)
-	} else if routed != nil && !routed(e.Topic) {
+	} else if routed != nil && !routed(e.Topic, e.Branch) {
 		reasons = append(reasons, noRoute(e))
 	}
 	return append(append(reasons, lane), reported...), nil
@@ -88,7 +95,7 @@ func (o Outbox) headOf(ctx context.Context, e Event) (Event, error) {
 	if e.Key == "" {
 		return e, nil
 	}
-	head, ok, err := o.Finder().Head(ctx, e.Topic, e.Key)
+	head, ok, err := o.Finder().Head(ctx, storedTopic(e), e.Key)
 	if err != nil || !ok || head.ID == e.ID || head.Place > e.Place {
 		return e, err
 	}
@@ -109,7 +116,7 @@ func headReasons(e, head Event) []Reason {
 		return []Reason{{
 			Code: code + "_blocked",
 			Text: fmt.Sprintf("%s blocks the key after %s, queued %s: %s", subject, english.Plural(head.Attempts, "attempt", ""), ago(head.QueuedSeconds), head.Cause),
-			Hint: fmt.Sprintf(`fix the cause, then "postrider retry --id %[1]s"; or give it up with "postrider skip --id %[1]s"`, escape.Shell(head.EventID)),
+			Hint: fmt.Sprintf(`fix the cause, then "postrider retry --id %[1]s"; or give it up with "postrider skip --id %[1]s"`, selector(head)),
 		}}
 	case relay.HeldRetry:
 		if note, cause, ok := waitnote.Cut(head.Cause); ok && note.Until.After(note.Due()) {
@@ -117,7 +124,7 @@ func headReasons(e, head Event) []Reason {
 				Code: code + "_retry",
 				Text: fmt.Sprintf("%s is held, next try in %s, as its destination asked (Retry-After): %s",
 					subject, length(head.DueInSeconds+note.Until.Sub(note.Due()).Seconds()), cause),
-				Hint: fmt.Sprintf(`to try it sooner, "postrider retry --id %s"`, escape.Shell(head.EventID)),
+				Hint: fmt.Sprintf(`to try it sooner, "postrider retry --id %s"`, selector(head)),
 			}}
 		}
 		when := "now"
@@ -127,7 +134,7 @@ func headReasons(e, head Event) []Reason {
 		return []Reason{{
 			Code: code + "_retry",
 			Text: fmt.Sprintf("%s %s, next try %s: %s", subject, failures(head.Attempts), when, head.Cause),
-			Hint: fmt.Sprintf(`fix the cause, or give it up with "postrider skip --id %s"`, escape.Shell(head.EventID)),
+			Hint: fmt.Sprintf(`fix the cause, or give it up with "postrider skip --id %s"`, selector(head)),
 		}}
 	}
 	if head.Cause != "" {
@@ -150,18 +157,19 @@ func failures(attempts int) string {
 func pauseReasons(e Event, paused []relay.Control) []Reason {
 	var reasons []Reason
 	for _, c := range paused {
-		if c.Kind == "topic" && c.Name != e.Topic {
+		t := operate.TargetOf(c)
+		if t.Kind == "topic" && t.Name != e.Topic || t.Branch != "" && (t.Branch != e.Branch || t.Name != "" && t.Name != e.Topic) {
 			continue
 		}
 		by := c.By
 		if by == "" {
 			by = "an operator"
 		}
-		text := fmt.Sprintf("%s %q is paused by %s", c.Kind, c.Name, by)
+		text := fmt.Sprintf("%s is paused by %s", t, by)
 		if c.Reason != "" {
 			text += ": " + c.Reason
 		}
-		hint := fmt.Sprintf(`run "postrider resume --%s %s"`, c.Kind, escape.Shell(c.Name))
+		hint := fmt.Sprintf(`run "postrider resume %s"`, t.Flags())
 		reasons = append(reasons, Reason{Code: c.Kind + "_paused", Text: text, Hint: hint})
 	}
 	return reasons

@@ -76,7 +76,7 @@ type Search struct {
 }
 
 // Finder is an optional interface of an [EventReader] that speeds up "why". Without it, the
-// answers are computed from pages.
+// answers are computed from pages. Its arguments and TopicsOf have stored topics.
 type Finder interface {
 	// Find returns the records of the one event that a filter names, pending ones first.
 	Find(ctx context.Context, named Filter) ([]EventStatus, error)
@@ -100,9 +100,10 @@ type EventStatus struct {
 	EventID    string `json:"event_id"`
 	Generation int    `json:"generation"`
 	Topic      string `json:"topic"`
+	Branch     string `json:"branch,omitempty"`
 	Key        string `json:"key"`
 	Type       string `json:"type,omitempty"`
-	// State is pending, scheduled, held, delivered or dead.
+	// State is pending, scheduled, held, delivered, dropped or dead.
 	State string `json:"state"`
 	// Held is the state of a held event: retry, blocked or behind.
 	Held string `json:"held,omitempty"`
@@ -139,6 +140,8 @@ type Delivery struct {
 	Due int64
 	// At is when the delivery was recorded. It is never before Due.
 	At int64
+	// Dropped says that the event was not sent.
+	Dropped bool
 }
 
 // Tally summarizes the history rows that are stamped with one second.
@@ -175,7 +178,9 @@ type Writer interface {
 	// AddItems appends items to the set of an operation, and DropItems removes a range of them.
 	AddItems(ctx context.Context, id int64, items []Item) error
 	DropItems(ctx context.Context, id, after, upTo int64) error
-	// Pause and Resume report whether they changed anything, and then add an audit entry.
+	// Pause and Resume report whether they changed anything, and then add an audit entry. A guard
+	// is no pause: Pause replaces it, and Resume leaves it. After the pause of a topic that has a
+	// record of branches, Resume writes the [TopicGuard].
 	Pause(ctx context.Context, t Target, by Actor) (changed bool, err error)
 	Resume(ctx context.Context, t Target, by Actor) (changed bool, err error)
 	// RequestProbe writes a probe request for a destination, in place of an earlier one, and adds
@@ -205,7 +210,8 @@ type Tx interface {
 	// NotMissed returns Identity and Place of the other items of a range.
 	NotMissed(ctx context.Context, id, after, upTo int64) ([]Item, error)
 	// Apply does op.Action to each event for which [Action.RefOf] is still one of refs and
-	// [Operation.Takes] holds. It returns their references.
+	// [Operation.Takes] holds. It returns their references. An action that sends also writes the
+	// missing [CopyGuards].
 	Apply(ctx context.Context, op Operation, refs []Ref) ([]Ref, error)
 }
 
@@ -217,8 +223,9 @@ type Monitor interface {
 	LaneOwners(ctx context.Context) (map[int]string, error)
 	// Beat returns a relay's heartbeat, or 0 if it has no lease.
 	Beat(ctx context.Context, instance string) (int64, error)
-	// Paused returns the pauses, sorted by kind and name. A probe request is none.
-	Paused(ctx context.Context) ([]relay.Control, error)
+	// Controls returns the pauses, guards and records of branches, sorted by kind and name. It
+	// leaves out probe requests.
+	Controls(ctx context.Context) ([]relay.Control, error)
 	// Health counts the events with the least privileges. It need not count blocked keys.
 	Health(ctx context.Context) (relay.Report, error)
 	// Privileges returns a relay's role and the privileges that the role lacks. The error is

@@ -18,11 +18,13 @@ import (
 type State string
 
 // The states. A search for pending events finds the held ones too, as status counts them.
+// Dropped events are in the history, so a search for delivered events finds them.
 const (
 	Pending   State = "pending"
 	Held      State = "held"
 	Scheduled State = "scheduled"
 	Delivered State = "delivered"
+	Dropped   State = "dropped"
 	Dead      State = "dead"
 )
 
@@ -32,7 +34,9 @@ type Event struct {
 	Row        string `json:"id"`
 	Identity   string `json:"event_id"`
 	Generation int    `json:"generation"`
-	Topic      string `json:"topic"`
+	// Topic is as it was written. Branch is empty unless the row is a copy.
+	Topic  string `json:"topic"`
+	Branch string `json:"branch,omitempty"`
 	// Key is in plain text; who shows it decides whether to hash it.
 	Key   string     `json:"key"`
 	Type  string     `json:"type,omitempty"`
@@ -101,7 +105,12 @@ func checkLimit(limit int) error {
 }
 
 // Reader lists and finds events.
-type Reader struct{ backend Backend }
+type Reader struct {
+	// Configured are the branches of the caller's routes, which the outbox may not know yet.
+	Configured Branches
+
+	backend Backend
+}
 
 // Now is the database's clock, from which "an hour ago" counts.
 func (r Reader) Now(ctx context.Context) (time.Time, error) { return r.backend.Events().Now(ctx) }
@@ -165,7 +174,9 @@ func listSearch(state State, f Filter, cursor string, limit int) (Search, error)
 
 func (r Ref) cursor() string { return base64.RawURLEncoding.EncodeToString([]byte(r.encode())) }
 
-func (s State) includes(other State) bool { return s == other || s == Pending && other == Held }
+func (s State) includes(other State) bool {
+	return s == other || s == Pending && other == Held || s == Delivered && other == Dropped
+}
 
 // walk calls visit for each selected event until it returns false. Each page is a query
 // of its own: a snapshot that is held open would slow every relay.
@@ -205,12 +216,17 @@ func Expressible(t time.Time) time.Time {
 	return t
 }
 
-// page is [EventReader.Page] without the times that are not expressible, which an adopted table may return.
+// page is [EventReader.Page] as operators see it: with branches and dropped events told apart, and
+// without the times that are not expressible, which an adopted table may return.
 func (r Reader) page(ctx context.Context, s Search) ([]Event, error) {
 	events, err := r.backend.Events().Page(ctx, s)
 	for i := range events {
 		e := &events[i]
 		e.At, e.Created, e.Due = Expressible(e.At), Expressible(e.Created), Expressible(e.Due)
+		e.Topic, e.Branch = relay.CutBranch(e.Topic)
+		if e.State == Delivered && e.Cause == relay.DroppedNote {
+			e.State = Dropped
+		}
 	}
 	return events, err
 }
@@ -290,10 +306,22 @@ func (r Reader) FailedEvents(ctx context.Context, limit int) (events []Event, mo
 	return events, more, err
 }
 
-// Cause is the dead letters of a topic that died alike.
+// CountBlocked counts the selected events that wait for an operator, each at the head of its key.
+func (r Reader) CountBlocked(ctx context.Context, wanted func(Event) bool) (n int64, err error) {
+	err = r.walk(ctx, Search{State: Held, Heads: true, Limit: pageRows}, func(e Event) bool {
+		if e.Held == relay.HeldBlocked && wanted(e) {
+			n++
+		}
+		return true
+	})
+	return n, err
+}
+
+// Cause is the dead letters of a topic and a branch that died alike.
 type Cause struct {
-	Topic string `json:"topic"`
-	Class string `json:"cause_class"`
+	Topic  string `json:"topic"`
+	Branch string `json:"branch,omitempty"`
+	Class  string `json:"cause_class"`
 	// Text is their error; where they are Various, that of the first.
 	Text    string    `json:"cause"`
 	Various bool      `json:"various,omitempty"`
@@ -311,12 +339,12 @@ func (r Reader) Causes(ctx context.Context, limit int) (causes []Cause, more boo
 	events, next, err := r.Events(ctx, Dead, Filter{}, "", limit)
 	classes := map[[2]string][]Cause{}
 	for _, e := range events {
-		class := [2]string{e.Topic, e.CauseClass}
+		class := [2]string{e.StoredTopic(), e.CauseClass}
 		groups := classes[class]
 		i := slices.IndexFunc(groups, func(c Cause) bool { return c.Various || c.Text == e.Cause })
 		switch {
 		case i < 0 && len(groups) < mostTexts:
-			i, groups = len(groups), append(groups, Cause{Topic: e.Topic, Class: e.CauseClass, Text: e.Cause})
+			i, groups = len(groups), append(groups, Cause{Topic: e.Topic, Branch: e.Branch, Class: e.CauseClass, Text: e.Cause})
 		case i < 0:
 			for _, other := range groups[1:] {
 				groups[0].Events += other.Events
@@ -332,7 +360,8 @@ func (r Reader) Causes(ctx context.Context, limit int) (causes []Cause, more boo
 		causes = append(causes, groups...)
 	}
 	slices.SortFunc(causes, func(a, b Cause) int {
-		return cmp.Or(cmp.Compare(b.Events, a.Events), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Class, b.Class), cmp.Compare(a.Text, b.Text))
+		return cmp.Or(cmp.Compare(b.Events, a.Events), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Branch, b.Branch),
+			cmp.Compare(a.Class, b.Class), cmp.Compare(a.Text, b.Text))
 	})
 	return causes, next != "", err
 }

@@ -28,7 +28,9 @@ type Filter struct {
 	// FromRow and ToRow are a range of row numbers, both included.
 	FromRow, ToRow int64
 	// Topic is a pattern, in which * is any text.
-	Topic     string
+	Topic string
+	// Branch selects only the copies for that branch.
+	Branch    string `json:",omitempty"`
 	Key, Type string
 	// Cause is the class of a dead letter, or a part of the last error.
 	Cause string
@@ -104,7 +106,8 @@ func (f Filter) validate() error {
 			return errTime(t.Format(time.RFC3339))
 		}
 	}
-	return errors.Join(checkText("topic", f.Topic, 255), checkText("key", f.Key, 1024), checkText("type", f.Type, 1024), checkText("cause", f.Cause, 1000))
+	return errors.Join(checkText("topic", f.Topic, 255), checkText("branch", f.Branch, 255),
+		checkText("key", f.Key, 1024), checkText("type", f.Type, 1024), checkText("cause", f.Cause, 1000))
 }
 
 func checkText(what, text string, limit int) error {
@@ -143,6 +146,7 @@ func (f Filter) selects(e Event) bool {
 		(f.FromRow == 0 || numbered && row >= f.FromRow) &&
 		(f.ToRow == 0 || numbered && row <= f.ToRow) &&
 		(f.Topic == "" || relay.MatchTopic(f.Topic, e.Topic)) &&
+		(f.Branch == "" || f.Branch == e.Branch) &&
 		(f.Key == "" || f.Key == e.Key) &&
 		(f.Type == "" || f.Type == e.Type) &&
 		f.selectsCause(e) &&
@@ -182,6 +186,7 @@ func (f Filter) String() string {
 	add(f.ToRow != 0, "to-row=%d", f.ToRow)
 	add(f.Only != "", "state=%s", f.Only)
 	add(f.Topic != "", "topic=%q", f.Topic)
+	add(f.Branch != "", "branch=%q", f.Branch)
 	add(f.Key != "", "key=%s", relay.HashKey(f.Key))
 	add(f.Type != "", "type=%q", f.Type)
 	add(f.Cause != "", "cause=%q", f.Cause)

@@ -79,6 +79,9 @@ func (j Journal) admit(ctx context.Context, by Actor) error {
 	if by.Name == "" {
 		return Refuse("say who you are with --by", "the audit needs a name")
 	}
+	if by.Name == relay.GuardAuthor {
+		return Refuse("say who you are with --by", "the name %q is reserved for relays", by.Name)
+	}
 	if err := errors.Join(checkText("name", by.Name, 255), checkText("reason", by.Reason, 500)); err != nil {
 		return err
 	}
@@ -173,6 +176,7 @@ const setRetention = 7 * 24 * time.Hour
 // Item is what became of one event of an operation.
 type Item struct {
 	Identity string `json:"event_id"`
+	Branch   string `json:"branch,omitempty"`
 	// Outcome is done, missed or left.
 	Outcome string `json:"outcome"`
 
@@ -180,6 +184,13 @@ type Item struct {
 	Place  int64  `json:"-"`
 	Ref    string `json:"-"`
 	Missed bool   `json:"-"`
+}
+
+// Decoded returns an item of a [Backend] with its Branch. The stored identity carries the branch
+// as a stored topic does.
+func (it Item) Decoded() Item {
+	it.Identity, it.Branch = relay.CutBranch(it.Identity)
+	return it
 }
 
 // Items returns up to limit events of an operation in their order, without the first
@@ -195,6 +206,7 @@ func (j Journal) Items(ctx context.Context, op Operation, after, limit int64) ([
 		return nil, relay.Hint(fmt.Errorf("operation %d has no list of its events", op.ID), "a prune has none; the others' are kept for 7 days after their end")
 	}
 	for i := range items {
+		items[i] = items[i].Decoded()
 		switch it := &items[i]; {
 		case after+int64(i) >= op.passed():
 			it.Outcome = "left"
@@ -228,50 +240,4 @@ func (j Journal) Audit(ctx context.Context, before int64, limit int) ([]Entry, e
 		return nil, err
 	}
 	return j.stored.Audit(ctx, before, limit)
-}
-
-// Target is what can be paused.
-type Target struct {
-	// Kind is topic or destination.
-	Kind string `json:"kind"`
-	// Name is no pattern. A destination's means that one at every broker, unless it is
-	// BROKER/NAME, as a relay writes it.
-	Name string `json:"name"`
-}
-
-func (t Target) String() string { return fmt.Sprintf("%s %q", t.Kind, t.Name) }
-
-// Validate returns a [Refusal] for what no relay would obey.
-func (t Target) Validate() error {
-	switch {
-	case t.Kind != "topic" && t.Kind != "destination" || t.Name == "":
-		return Refuse(`"postrider status" lists the topics, and what is paused`, "needs --topic or --destination, one of them")
-	case t.Kind == "topic" && strings.Contains(t.Name, "*"):
-		return Refuse("name each topic by itself", "topics are not paused by a pattern")
-	}
-	return checkText(t.Kind, t.Name, 1024)
-}
-
-// Pause makes every relay leave the events of a target waiting, from its next fetch on.
-// changed is false if it was paused already; the first reason then stands.
-func (j Journal) Pause(ctx context.Context, t Target, by Actor) (changed bool, err error) {
-	return j.control(ctx, "pause", t, by, j.writer.Pause)
-}
-
-// Resume ends a pause, an operator's or a relay's. changed is false if there was none.
-func (j Journal) Resume(ctx context.Context, t Target, by Actor) (changed bool, err error) {
-	return j.control(ctx, "resume", t, by, j.writer.Resume)
-}
-
-func (j Journal) control(ctx context.Context, action string, t Target, by Actor, change func(context.Context, Target, Actor) (bool, error)) (changed bool, err error) {
-	if err := t.Validate(); err != nil {
-		return false, err
-	}
-	if err := j.admit(ctx, by); err != nil {
-		return false, err
-	}
-	if changed, err = change(ctx, t, by); err != nil {
-		return false, fmt.Errorf("%s %s: %w", action, t, err)
-	}
-	return changed, nil
 }

@@ -47,7 +47,7 @@ type Outbox struct {
 
 // New returns the outbox of a backend. competing says that its relays make competing claims.
 func New(b Backend, competing bool) Outbox {
-	reader, journal := Reader{b}, Journal{b.Journal(), b.Writer(), b.Events().Now}
+	reader, journal := Reader{backend: b}, Journal{b.Journal(), b.Writer(), b.Events().Now}
 	traits := b.Traits()
 	claimsHold := competing && traits.ClaimsHoldRows
 	return Outbox{

@@ -7,7 +7,9 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -86,9 +88,15 @@ type Plan struct {
 	Action Action `json:"action"`
 	// Selection is the filter in words.
 	Selection string `json:"selection"`
-	// Total counts the events, Topics those of each topic.
-	Total  int64            `json:"total"`
-	Topics map[string]int64 `json:"topics"`
+	// Total counts the events, and each copy as one. Topics counts those of each topic, and
+	// Branches the copies for each branch.
+	Total    int64            `json:"total"`
+	Topics   map[string]int64 `json:"topics"`
+	Branches map[string]int64 `json:"branches,omitempty"`
+	// FormerBranches are those of Branches that a topic no longer has, if the action sends.
+	FormerBranches []string `json:"former_branches,omitempty"`
+	// Unsplit counts the events that a [Cancel] for one branch leaves, because they have no copies yet.
+	Unsplit int64 `json:"unsplit,omitempty"`
 	// Omitted counts the events that are left out because their payload is gone.
 	Omitted int64 `json:"payload_omitted,omitempty"`
 	// First and Last are the least and the greatest [Event.At].
@@ -112,7 +120,7 @@ type Plan struct {
 
 type member struct {
 	ref      Ref
-	identity string
+	identity string // as [Item.Decoded] takes it
 	place    int64
 	last     bool // its turn comes after all the others
 }
@@ -141,7 +149,10 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 	if err != nil {
 		return nil, err
 	}
-	p := &Plan{Action: a, Selection: f.String(), Topics: map[string]int64{}, Sample: []Event{}, filter: f, wanted: wanted, at: now}
+	p := &Plan{
+		Action: a, Selection: f.String(), Topics: map[string]int64{}, Branches: map[string]int64{},
+		Sample: []Event{}, filter: f, wanted: wanted, at: now,
+	}
 	if err := cmp.Or(f.validate(), p.validate(), pl.reader.allows(a)); err != nil {
 		return nil, err
 	}
@@ -149,11 +160,13 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 	case a == Skip && !f.Named():
 		err = pl.findHead(ctx, p)
 	case a == Cancel:
-		err = pl.find(ctx, p, newCancellation(pl, p).add)
-	case a == Erase:
-		if err = pl.refuseUndelivered(ctx, f); err == nil {
-			err = pl.find(ctx, p, p.add)
+		if err = pl.countUnsplit(ctx, p); err == nil {
+			err = pl.find(ctx, p, newCancellation(pl, p).add)
 		}
+	case a == Erase:
+		err = pl.findErasable(ctx, p)
+	case a.Sends():
+		err = pl.findSendable(ctx, p)
 	case a == Prune && f.Key != "":
 		if err = pl.countKept(ctx, p); err == nil {
 			err = pl.find(ctx, p, p.add)
@@ -227,16 +240,20 @@ func (pl Planner) find(ctx context.Context, p *Plan, add func(Event)) error {
 func (pl Planner) findHead(ctx context.Context, p *Plan) error {
 	heads := map[string]Event{}
 	err := pl.reader.walk(ctx, Search{State: Held, Filter: p.filter, Limit: pageRows}, func(e Event) bool {
-		if head, ok := heads[e.Topic]; pl.Takes(Skip, e) && (!ok || e.Place < head.Place) {
-			heads[e.Topic] = e
+		if head, ok := heads[e.StoredTopic()]; pl.Takes(Skip, e) && (!ok || e.Place < head.Place) {
+			heads[e.StoredTopic()] = e
 		}
 		return true
 	})
-	if len(heads) > 1 {
-		return Refuse("name one with --topic", "the key has a failed event in %d topics", len(heads))
-	}
 	for _, head := range heads {
 		p.add(head)
+	}
+	switch {
+	case len(p.Topics) > 1:
+		return Refuse("name one with --topic", "the key has a failed event in %d topics", len(p.Topics))
+	case len(heads) > 1:
+		return Refuse("name one with --branch ("+strings.Join(slices.Sorted(maps.Keys(p.Branches)), ", ")+"), or the event with --id",
+			"the key has a failed event in %d places of its topic", len(heads))
 	}
 	return err
 }
@@ -244,7 +261,7 @@ func (pl Planner) findHead(ctx context.Context, p *Plan) error {
 // countKept keeps an operator from believing that a prune removes all events of a key.
 func (pl Planner) countKept(ctx context.Context, p *Plan) error {
 	for _, state := range []State{Scheduled, Pending, Dead} {
-		err := pl.reader.walk(ctx, Search{State: state, Filter: Filter{Topic: p.filter.Topic, Key: p.filter.Key}, Limit: pageRows}, func(Event) bool {
+		err := pl.reader.walk(ctx, Search{State: state, Filter: Filter{Topic: p.filter.Topic, Branch: p.filter.Branch, Key: p.filter.Key}, Limit: pageRows}, func(Event) bool {
 			if state == Dead {
 				p.KeptDead++
 			} else {
@@ -259,6 +276,17 @@ func (pl Planner) countKept(ctx context.Context, p *Plan) error {
 	return nil
 }
 
+// findErasable finds every copy of the named events.
+func (pl Planner) findErasable(ctx context.Context, p *Plan) error {
+	if err := pl.reader.includeOtherCopies(ctx, &p.filter); err != nil {
+		return err
+	}
+	if err := pl.refuseUndelivered(ctx, p.filter); err != nil {
+		return err
+	}
+	return pl.find(ctx, p, p.add)
+}
+
 // refuseUndelivered keeps an operator from believing in an erasure while the event is
 // still to be sent. It looks in the order in which events move.
 func (pl Planner) refuseUndelivered(ctx context.Context, f Filter) error {
@@ -268,7 +296,11 @@ func (pl Planner) refuseUndelivered(ctx context.Context, f Filter) error {
 			return err
 		}
 		if len(events) > 0 {
-			return relay.Hint(fmt.Errorf("event %s is %s: without its payload it would be sent as a tombstone", events[0].Identity, events[0].State),
+			e, standing := events[0], string(events[0].State)
+			if e.Branch != "" {
+				standing += fmt.Sprintf(" in branch %q", e.Branch)
+			}
+			return relay.Hint(fmt.Errorf("event %s is %s: without its payload it would be sent as a tombstone", e.Identity, standing),
 				`erase it once it is delivered, or after "postrider cancel --id"`)
 		}
 	}
@@ -284,11 +316,14 @@ func (p *Plan) add(e Event) {
 	}
 	p.Total++
 	p.Topics[e.Topic]++
+	if e.Branch != "" {
+		p.Branches[e.Branch]++
+	}
 	if len(p.Sample) < 10 {
 		p.Sample = append(p.Sample, e)
 	}
 	if p.Action != Prune {
-		p.set = append(p.set, member{ref: e.Ref, identity: e.Identity, place: e.Place})
+		p.set = append(p.set, member{ref: e.Ref, identity: StoredTopic(e.Identity, e.Branch), place: e.Place})
 	}
 }
 
@@ -324,7 +359,7 @@ func (c *cancellation) add(e Event) {
 	if e.Ref = Cancel.RefOf(e); c.scheduled[e.Ref] { // it fell due during the search
 		return
 	}
-	p, key := c.plan, relay.Key{Topic: e.Topic, Key: e.Key}
+	p, key := c.plan, relay.Key{Topic: e.StoredTopic(), Key: e.Key}
 	p.add(e)
 	// Removing a failed event releases its key, and a relay would send the events of later batches.
 	p.set[len(p.set)-1].last = c.planner.Takes(Skip, e)
@@ -335,7 +370,7 @@ func (c *cancellation) add(e Event) {
 		c.blockedAt[key] = e.Place
 	case e.Held == relay.HeldBehind && blocked && head <= e.Place && !c.planner.competing:
 	default:
-		if p.InFlight++; len(p.InFlightIDs) < mostIDs {
+		if p.InFlight++; len(p.InFlightIDs) < mostIDs && !slices.Contains(p.InFlightIDs, e.Identity) {
 			p.InFlightIDs = append(p.InFlightIDs, e.Identity)
 		}
 	}

@@ -15,11 +15,14 @@ import (
 // the key or the id again. No index helps with that, so they read the events in the order in
 // which events move, and the history last.
 
-// Select adds ids to a filter and resolves its key. An id may be shortened and the key may be
-// hashed. Set the other fields first: they narrow the search.
+// Select adds ids to a filter, checks its branch and resolves its key. An id may be shortened and
+// the key may be hashed. Set the other fields first: they narrow the search.
 func (r Reader) Select(ctx context.Context, f *Filter, ids []string) (err error) {
 	if len(ids) > mostIDs {
 		return errManyIDs
+	}
+	if err := r.CheckBranch(ctx, f.Topic, f.Branch); err != nil {
+		return err
 	}
 	for _, text := range ids {
 		id, found, err := r.FullID(ctx, text)
@@ -111,14 +114,14 @@ func (r Reader) everywhere(ctx context.Context, f Filter, visit func(Event) bool
 
 // Locate finds an event by an id that [Reader.Select] takes, looking in the order in which
 // events move. seen is its [Event.At] when it was last listed, or zero. Without that,
-// all of the history may be read.
-func (r Reader) Locate(ctx context.Context, id string, seen time.Time) (e Event, found bool, err error) {
+// all of the history may be read. Without a branch, any copy of the event may be found.
+func (r Reader) Locate(ctx context.Context, id, branch string, seen time.Time) (e Event, found bool, err error) {
 	id, known, err := r.FullID(ctx, id)
 	if err != nil || !known {
 		return e, false, err
 	}
-	var named Filter
-	if err := r.AddID(&named, id); err != nil {
+	named := Filter{Branch: branch}
+	if err := cmp.Or(r.AddID(&named, id), r.CheckBranch(ctx, "", branch)); err != nil {
 		return e, false, err
 	}
 	then, later := named, named
@@ -154,12 +157,12 @@ func (r Reader) Neighbours(ctx context.Context, e Event, n int) ([]Event, error)
 	order := func(a, b Event) int { return cmp.Or(cmp.Compare(a.Place, b.Place), cmp.Compare(a.Row, b.Row)) }
 	near := []Event{e}
 	for _, state := range []State{Pending, Dead, Delivered} {
-		s := Search{State: state, Filter: Filter{Topic: e.Topic, Key: e.Key}, Limit: pageRows}
+		s := Search{State: state, Filter: Filter{Topic: e.Topic, Branch: e.Branch, Key: e.Key}, Limit: pageRows}
 		if state == Delivered && Plausible(e.At) {
 			s.Since, s.Until = e.At.Add(-neighbourhood), e.At.Add(neighbourhood)
 		}
 		err := r.walkKept(ctx, s, func(other Event) bool {
-			if i, known := slices.BinarySearchFunc(near, other, order); !known && other.Topic == e.Topic {
+			if i, known := slices.BinarySearchFunc(near, other, order); !known && other.StoredTopic() == e.StoredTopic() {
 				near = slices.Insert(near, i, other)
 				middle, _ := slices.BinarySearchFunc(near, e, order)
 				near = near[max(middle-n, 0):min(middle+n+1, len(near))]

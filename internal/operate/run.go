@@ -1,12 +1,12 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -71,13 +71,22 @@ func (r Runner) Continue(ctx context.Context, id int64, by Actor) error {
 func (r Runner) create(ctx context.Context, p *Plan, by Actor) (id int64, err error) {
 	var remainder []byte
 	if p.Action == Prune {
-		if remainder, err = json.Marshal(Search{State: Delivered, Filter: p.filter}); err != nil {
+		if remainder, err = encodeRemainder(Search{State: Delivered, Filter: p.filter}); err != nil {
 			return 0, err
 		}
 	}
 	return r.writer.Create(ctx, Operation{
 		Action: p.Action, Selection: p.Selection, By: by.Name, Reason: by.Reason, Total: p.Total, Remainder: string(remainder), Planned: p.at,
 	})
+}
+
+// encodeRemainder also puts the branch into the topic. An earlier release that continues the prune
+// knows no other field for it, and would remove the copies of all branches.
+func encodeRemainder(s Search) ([]byte, error) {
+	if s.Branch != "" {
+		s.Topic = relay.CopyTopic(cmp.Or(s.Topic, "*"), s.Branch)
+	}
+	return json.Marshal(s)
 }
 
 func (r Runner) freeze(ctx context.Context, id int64, set []member) error {
@@ -149,7 +158,6 @@ func avoidOverlap(ctx context.Context, tx Tx, op Operation, peers []Operation) e
 	if len(peers) == 0 {
 		return nil
 	}
-	byIdentity := func(a, b Item) int { return strings.Compare(a.Identity, b.Identity) }
 	mine, err := tx.NotMissed(ctx, op.ID, op.passed(), op.Total)
 	if err != nil {
 		return err
@@ -164,9 +172,9 @@ func avoidOverlap(ctx context.Context, tx Tx, op Operation, peers []Operation) e
 		if err != nil {
 			return err
 		}
-		slices.SortFunc(theirs, byIdentity)
+		shares := sharedWith(theirs)
 		for _, event := range mine {
-			if _, shared := slices.BinarySearchFunc(theirs, event, byIdentity); !shared {
+			if !shares(event) {
 				continue
 			}
 			if op.Stage == Freezing || p.Stage == Running {
@@ -176,6 +184,20 @@ func avoidOverlap(ctx context.Context, tx Tx, op Operation, peers []Operation) e
 		}
 	}
 	return tx.Miss(ctx, op.ID, sent)
+}
+
+// sharedWith returns a test for whether an item sends an event where one of the items sends it too.
+// An event that is not split yet goes to every branch.
+func sharedWith(items []Item) func(Item) bool {
+	branches := make(map[string][]string, len(items))
+	for _, it := range items {
+		it = it.Decoded()
+		branches[it.Identity] = append(branches[it.Identity], it.Branch)
+	}
+	return func(it Item) bool {
+		it = it.Decoded()
+		return slices.ContainsFunc(branches[it.Identity], func(branch string) bool { return branch == it.Branch || branch == "" || it.Branch == "" })
+	}
 }
 
 // Pace says how an operation is run. The zero value works.
@@ -294,6 +316,9 @@ func (r Runner) nextOfRange(ctx context.Context, op Operation, size int) (b batc
 	if err := json.Unmarshal([]byte(op.Remainder), &s); err != nil {
 		return b, err
 	}
+	if s.Branch != "" {
+		s.Topic, _ = relay.CutBranch(s.Topic)
+	}
 	size = int(min(int64(size), op.Left))
 	s.Limit, b.last = size+1, true
 	err = r.reader.walk(ctx, s, func(e Event) bool {
@@ -304,7 +329,7 @@ func (r Runner) nextOfRange(ctx context.Context, op Operation, size int) (b batc
 		return b, err
 	}
 	s.After = &b.refs[len(b.refs)-1]
-	text, err := json.Marshal(s)
+	text, err := encodeRemainder(s)
 	b.remainder = string(text)
 	return b, err
 }

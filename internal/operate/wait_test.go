@@ -22,7 +22,7 @@ func TestWaits_EndTheWaitOfARunningRelay(t *testing.T) {
 		ctx, waits := w.t.Context(), operate.Waits{Outbox: w.Outbox}
 		w.check(w.Backend.Writer().RequestProbe(ctx, orders, bob)) // as a killed command leaves it
 		w.equal("requests", len(w.controls()), "1")
-		w.equal("pauses", len(ok(w.Backend.Monitor().Paused(ctx))(w)), "0")
+		w.equal("pauses", len(ok(w.Backend.Monitor().Controls(ctx))(w)), "0")
 		w.equal("ended without a wait", ok(waits.End(ctx, orders, ann))(w), "false")
 		w.equal("requests", len(w.controls()), "0")
 

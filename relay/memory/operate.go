@@ -125,6 +125,7 @@ func (t *tables) act(a operate.Action, row relay.Row, now time.Time) {
 		}
 	}
 	if a.Sends() {
+		t.addControls(operate.CopyGuards(row.Topic)...)
 		t.requeue(row, now)
 	}
 }
@@ -174,7 +175,10 @@ func (h historyReader) Deliveries(ctx context.Context, since, until time.Time, l
 	return call(ctx, h.s, "Deliveries", func() (all []operate.Delivery, _ error) {
 		for _, d := range slices.Backward(h.s.tables.delivered) {
 			if at := d.At.UnixMicro(); at >= since.UnixMicro() && at <= until.UnixMicro() && len(all) < limit {
-				all = append(all, operate.Delivery{Topic: d.Topic, Due: min(max(d.Queued.UnixMicro(), d.Available.UnixMicro()), at), At: at})
+				all = append(all, operate.Delivery{
+					Topic: d.Topic, Due: min(max(d.Queued.UnixMicro(), d.Available.UnixMicro()), at), At: at,
+					Dropped: d.LastError == relay.DroppedNote,
+				})
 			}
 		}
 		return all, nil
@@ -230,8 +234,8 @@ func (m monitor) Beat(ctx context.Context, instance string) (int64, error) {
 	return call(ctx, m.s, "Beat", func() (int64, error) { return cmp.Or(m.s.tables.members[instance], &member{}).Beat, nil })
 }
 
-func (m monitor) Paused(ctx context.Context) ([]relay.Control, error) {
-	return call(ctx, m.s, "Paused", func() ([]relay.Control, error) {
+func (m monitor) Controls(ctx context.Context) ([]relay.Control, error) {
+	return call(ctx, m.s, "Controls", func() ([]relay.Control, error) {
 		paused := filter(m.s.tables.controls, func(c relay.Control) bool { return c.Kind != selfreport.ProbeRequest })
 		return slices.SortedFunc(slices.Values(paused), func(a, b relay.Control) int {
 			return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
@@ -364,7 +368,7 @@ func (w writer) replaceSet(ctx context.Context, method string, id int64, next fu
 }
 
 func (w writer) Pause(ctx context.Context, t operate.Target, by operate.Actor) (bool, error) {
-	return w.replacePause(ctx, "Pause", t, by, relay.Control{Kind: t.Kind, Name: t.Name, By: by.Name, Reason: by.Reason, Since: time.Now()})
+	return w.replacePause(ctx, "Pause", t, by, relay.Control{Kind: t.Kind, Name: t.StoredName(), By: by.Name, Reason: by.Reason, Since: time.Now()})
 }
 
 func (w writer) Resume(ctx context.Context, t operate.Target, by operate.Actor) (bool, error) {
@@ -398,10 +402,10 @@ func withoutProbeRequest(controls []relay.Control, target operate.Target) []rela
 func (w writer) replacePause(ctx context.Context, method string, target operate.Target, by operate.Actor, pause ...relay.Control) (bool, error) {
 	return call(ctx, w.s, method, func() (bool, error) {
 		t := &w.s.tables
-		if t.isPaused(target.Kind, target.Name) == (len(pause) > 0) {
+		if t.isPaused(target.Kind, target.StoredName()) == (len(pause) > 0) {
 			return false, nil
 		}
-		t.setPause(target.Kind, target.Name, pause...)
+		t.setPause(target.Kind, target.StoredName(), pause...)
 		t.journal.record(by, strings.ToLower(method), 0, target.String())
 		return true, nil
 	})

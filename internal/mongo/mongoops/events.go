@@ -3,6 +3,7 @@ package mongoops
 import (
 	"context"
 	"encoding/json"
+	"regexp"
 	"strconv"
 	"time"
 
@@ -135,7 +136,8 @@ func (h home) narrow(s operate.Search) bson.M {
 		}
 	}
 	and(s.ToRow != 0, bson.M{"seq": bson.M{"$lte": seqOf(s.ToRow)}})
-	and(s.ExactTopic() != "", bson.M{"topic": s.Topic})
+	topics := storedTopics(s.Filter)
+	and(len(topics) > 0, bson.M{"topic": bson.M{"$in": topics}})
 	and(s.Key != "", bson.M{"key": s.Key})
 	and(s.Type != "", bson.M{"type": s.Type})
 	and(s.Named(), named(s.Filter))
@@ -149,6 +151,21 @@ func (h home) narrow(s operate.Search) bson.M {
 		conditions = append(conditions, h.beyond(*s.After, s.Newest))
 	}
 	return bson.M{"$and": conditions}
+}
+
+// storedTopics returns the names and patterns of the topics that a filter can select, or none for all.
+func storedTopics(f operate.Filter) (topics bson.A) {
+	exact, prefix, suffix := f.StoredTopics()
+	if exact != "" {
+		topics = append(topics, exact)
+	}
+	if prefix != "" {
+		topics = append(topics, bson.Regex{Pattern: "^" + regexp.QuoteMeta(prefix)})
+	}
+	if suffix != "" {
+		topics = append(topics, bson.Regex{Pattern: regexp.QuoteMeta(suffix) + "$"})
+	}
+	return topics
 }
 
 func seqOf(row int64) bson.Timestamp { return mongobase.SeqOf(relay.IntID(row)) }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/relay"
 )
 
 // history implements [operate.HistoryReader], along [mongobase.IndexTime].
@@ -16,7 +17,7 @@ type history backend
 
 func (h history) Deliveries(ctx context.Context, since, until time.Time, limit int) ([]operate.Delivery, error) {
 	return with(ctx, h.source, "history", func(db *mongobase.DB) ([]operate.Delivery, error) {
-		fields := bounded("topic", "seq", "created_at", "queued_at", "available_at", "delivered_at")
+		fields := bounded("topic", "seq", "created_at", "queued_at", "available_at", "delivered_at", "last_error")
 		cursor, err := db.Delivered.Find(ctx, bson.M{"delivered_at": bson.M{"$gte": ceiling(since), "$lte": until}},
 			options.Find().SetSort(bson.M{"delivered_at": -1}).SetLimit(int64(limit)).SetProjection(fields))
 		topics := map[string]string{} // callers keep the list, so equal topics share one string
@@ -29,7 +30,8 @@ func (h history) Deliveries(ctx context.Context, since, until time.Time, limit i
 			if e.Available.After(due) {
 				due = e.Available
 			}
-			return operate.Delivery{Topic: topics[e.Topic], Due: min(due.UnixMicro(), e.Ended.UnixMicro()), At: e.Ended.UnixMicro()}
+			at := e.Ended.UnixMicro()
+			return operate.Delivery{Topic: topics[e.Topic], Due: min(due.UnixMicro(), at), At: at, Dropped: e.LastError == relay.DroppedNote}
 		})
 	})
 }

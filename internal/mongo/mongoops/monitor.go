@@ -53,7 +53,7 @@ func (m monitor) Beat(ctx context.Context, instance string) (int64, error) {
 	return 0, err
 }
 
-func (m monitor) Paused(ctx context.Context) ([]relay.Control, error) {
+func (m monitor) Controls(ctx context.Context) ([]relay.Control, error) {
 	return with(ctx, m.source, "paused topics", func(db *mongobase.DB) ([]relay.Control, error) {
 		cursor, err := db.Control.Find(ctx, bson.M{"_id.kind": bson.M{"$ne": selfreport.ProbeRequest}},
 			options.Find().SetSort(mongobase.Ascending("_id.kind", "_id.name")))

@@ -10,7 +10,6 @@ import (
 	"github.com/postrider/postrider/internal/mongo/mongoapp"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/selfreport"
 )
 
 // writer implements [operate.Writer].
@@ -72,52 +71,6 @@ func (w writer) AddItems(ctx context.Context, id int64, items []operate.Item) er
 func (w writer) DropItems(ctx context.Context, id, after, upTo int64) error {
 	return w.write(ctx, func(ctx context.Context, t transaction) error {
 		_, err := t.db.OperationItem.DeleteMany(ctx, between(id, after, upTo))
-		return err
-	})
-}
-
-func (w writer) Pause(ctx context.Context, target operate.Target, by operate.Actor) (changed bool, err error) {
-	err = w.write(ctx, func(ctx context.Context, t transaction) error {
-		result, err := t.db.Control.UpdateByID(ctx, mongobase.PauseID(target), mongobase.PauseUpdate(by.Name, by.Reason), options.UpdateOne().SetUpsert(true))
-		if changed = err == nil && result.UpsertedCount > 0; !changed {
-			return err
-		}
-		return t.Record(ctx, by, "pause", 0, target.String())
-	})
-	return changed, err
-}
-
-func (w writer) Resume(ctx context.Context, target operate.Target, by operate.Actor) (changed bool, err error) {
-	err = w.write(ctx, func(ctx context.Context, t transaction) error {
-		result, err := t.db.Control.DeleteOne(ctx, bson.M{"_id": mongobase.PauseID(target)})
-		if changed = err == nil && result.DeletedCount > 0; !changed {
-			return err
-		}
-		return t.Record(ctx, by, "resume", 0, target.String())
-	})
-	return changed, err
-}
-
-func probeRequest(destination operate.Target) operate.Target {
-	return operate.Target{Kind: selfreport.ProbeRequest, Name: destination.Name}
-}
-
-func (w writer) RequestProbe(ctx context.Context, target operate.Target, by operate.Actor) error {
-	if err := w.RemoveProbeRequest(ctx, target); err != nil {
-		return err
-	}
-	return w.write(ctx, func(ctx context.Context, t transaction) error {
-		id := mongobase.PauseID(probeRequest(target))
-		if _, err := t.db.Control.UpdateByID(ctx, id, mongobase.PauseUpdate(by.Name, by.Reason), options.UpdateOne().SetUpsert(true)); err != nil {
-			return err
-		}
-		return t.Record(ctx, by, "resume", 0, target.String())
-	})
-}
-
-func (w writer) RemoveProbeRequest(ctx context.Context, target operate.Target) error {
-	return w.write(ctx, func(ctx context.Context, t transaction) error {
-		_, err := t.db.Control.DeleteOne(ctx, bson.M{"_id": mongobase.PauseID(probeRequest(target))})
 		return err
 	})
 }

@@ -156,6 +156,9 @@ func (o ownTables) ordered(s operate.State, from, tail string) string {
 	return "(" + strings.Join(parts, " UNION ALL ") + ") parts" + tail
 }
 
+// likeEscaper avoids the backslash, whose meaning depends on the session's settings.
+var likeEscaper = strings.NewReplacer("!", "!!", "%", "!%", "_", "!_")
+
 // narrow is what the database can check of a search.
 func (o ownTables) narrow(s operate.Search) (where string, args []any) {
 	_, at := home(s.State)
@@ -165,7 +168,17 @@ func (o ownTables) narrow(s operate.Search) (where string, args []any) {
 			where += " AND " + fmt.Sprintf(format, values...)
 		}
 	}
-	for _, c := range [][2]string{{"topic", s.ExactTopic()}, {"key", s.Key}, {"type", s.Type}} {
+	if exact, prefix, suffix := s.StoredTopics(); prefix != "" {
+		args = append(args, exact, likeEscaper.Replace(prefix)+"%")
+		and(true, "(topic = $1 OR topic LIKE $2 ESCAPE '!')")
+	} else if exact != "" {
+		args = append(args, exact)
+		and(true, "topic = $1")
+	} else if suffix != "" {
+		args = append(args, "%"+likeEscaper.Replace(suffix))
+		and(true, "topic LIKE $1 ESCAPE '!'")
+	}
+	for _, c := range [][2]string{{"key", s.Key}, {"type", s.Type}} {
 		if c[1] != "" {
 			args = append(args, c[1])
 			and(true, "%s = $%d", c[0], len(args))
@@ -339,7 +352,7 @@ func (o ownTables) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, 
 		size = 1
 	}
 	for some := range slices.Chunk(refs, max(size, 1)) {
-		locked, err := o.lock(ctx, tx, op, some)
+		locked, topics, err := o.lock(ctx, tx, op, some)
 		if err != nil {
 			return nil, err
 		}
@@ -347,7 +360,9 @@ func (o ownTables) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, 
 			continue
 		}
 		if op.Action.Sends() {
-			locked, err = o.sendValid(ctx, tx, op, locked)
+			if err = o.writeGuards(ctx, tx, operate.CopyGuards(topics...)...); err == nil {
+				locked, err = o.sendValid(ctx, tx, op, locked)
+			}
 		} else {
 			err = o.change(ctx, tx, op, locked)
 		}
@@ -382,16 +397,16 @@ func (o ownTables) sendValid(ctx context.Context, tx *sql.Tx, op operate.Operati
 	return sent, nil
 }
 
-// lock returns the rows that are still as named, and keeps them so.
-func (o ownTables) lock(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (locked []operate.Ref, err error) {
+// lock returns the rows that are still as named, with their stored topics, and keeps them so.
+func (o ownTables) lock(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (locked []operate.Ref, topics []string, err error) {
 	table, _ := home(refs[0].State)
 	events, err := o.read(ctx, tx, "SELECT "+o.columns(refs[0].State)+" FROM "+table+" WHERE "+o.among(refs...)+o.sql().ForUpdate)
 	for _, e := range events {
 		if ref := op.Action.RefOf(e); slices.Contains(refs, ref) && op.Takes(e) {
-			locked = append(locked, ref)
+			locked, topics = append(locked, ref), append(topics, e.Topic)
 		}
 	}
-	return locked, err
+	return locked, topics, err
 }
 
 func (o ownTables) change(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (err error) {
@@ -475,7 +490,13 @@ func (o ownTables) namedPage(ctx context.Context, s operate.Search) (page []oper
 		missing := func(id outbox.ID) bool {
 			return !slices.ContainsFunc(page, func(e operate.Event) bool { return e.Ref.EventID == id })
 		}
-		return !slices.ContainsFunc(s.EventIDs, missing), err
+		// An id that is dated ahead says nothing about when the other copies were delivered.
+		made, _ := firstMade(s.EventIDs)
+		olderCopies := func(e operate.Event) bool {
+			_, branch := relay.CutBranch(e.Topic)
+			return branch != "" && e.Created.Before(made.Add(-clockMargin))
+		}
+		return !slices.ContainsFunc(s.EventIDs, missing) && !slices.ContainsFunc(page, olderCopies), err
 	})
 	return page[:min(len(page), s.Limit)], err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/relay"
 )
 
 // finder adds [operate.Finder] to the reader of Postrider's own tables.
@@ -32,7 +33,7 @@ FROM {{outbox}}`
 func (f finder) fromDelivered() string {
 	return `
 SELECT id, ` + f.sql().Cast("event_id", "text") + `, generation, topic, key, coalesce(type, ''), 'delivered', '',
-       -` + f.until("queued_at") + `, 0.0, attempts, '', '', -` + f.until("delivered_at") + `
+       -` + f.until("queued_at") + `, 0.0, attempts, coalesce(last_error, ''), '', -` + f.until("delivered_at") + `
 FROM {{delivered}}`
 }
 
@@ -52,7 +53,7 @@ func (f finder) Find(ctx context.Context, named operate.Filter) ([]operate.Event
 	} else {
 		arg = named.EventIDs[0].String()
 	}
-	const order = " ORDER BY generation DESC LIMIT 10"
+	const order = " ORDER BY generation DESC, id LIMIT 1000" // an event has a row for each branch
 	var events []operate.EventStatus
 	for _, from := range []string{f.fromOutbox(), f.fromDead()} {
 		found, err := f.events(ctx, f.DB, from+where+order, arg)
@@ -86,7 +87,7 @@ func (f finder) Head(ctx context.Context, topic, key string) (head operate.Event
 func (f finder) TopicsOf(ctx context.Context, key string) ([]string, error) {
 	var topics []string
 	err := f.each(ctx, "topics of a key", `
-		SELECT topic FROM {{outbox}} WHERE key = $1 UNION SELECT topic FROM {{dead}} WHERE key = $1 ORDER BY 1 LIMIT 100`,
+		SELECT topic FROM {{outbox}} WHERE key = $1 UNION SELECT topic FROM {{dead}} WHERE key = $1 ORDER BY 1 LIMIT 1000`,
 		[]any{key}, func(scan sqldialect.Scan) error {
 			var topic string
 			err := scan(&topic)
@@ -113,6 +114,13 @@ func (f finder) events(ctx context.Context, q sqldialect.Conn, query string, arg
 		err := scan(&e.Place, &e.EventID, &e.Generation, &e.Topic, &e.Key, &e.Type, &e.State, &e.Held,
 			&e.QueuedSeconds, &e.DueInSeconds, &e.Attempts, &e.Cause, &e.CauseClass, &e.EndedSeconds)
 		e.ID, e.UUID = strconv.FormatInt(e.Place, 10), e.EventID
+		e.Topic, e.Branch = relay.CutBranch(e.Topic)
+		if e.State == string(operate.Delivered) {
+			if e.Cause == relay.DroppedNote {
+				e.State = string(operate.Dropped)
+			}
+			e.Cause = ""
+		}
 		events = append(events, e)
 		return err
 	})

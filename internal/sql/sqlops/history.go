@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
 )
 
 // history implements [operate.HistoryReader].
@@ -27,8 +28,8 @@ func (h history) Deliveries(ctx context.Context, since, until time.Time, limit i
 	const due = "(CASE WHEN available_at > queued_at THEN available_at ELSE queued_at END)"
 	from := "{{delivered}} WHERE delivered_at >= " + h.sql().Time(since) + " AND delivered_at <= " + h.sql().Time(until)
 	text := "SELECT topic, coalesce(" + h.micros(due) + ", " + h.micros("delivered_at") + "), " + h.micros("delivered_at") +
-		" FROM " + ownTables{Database: h.Database}.ordered(operate.Delivered, from, " ORDER BY delivered_at DESC LIMIT "+strconv.Itoa(limit))
-	all, err := collect(ctx, h.Database, q, func(d *operate.Delivery) []any { return []any{&d.Topic, &d.Due, &d.At} }, text)
+		", coalesce(last_error, '') = $1 FROM " + ownTables{Database: h.Database}.ordered(operate.Delivered, from, " ORDER BY delivered_at DESC LIMIT "+strconv.Itoa(limit))
+	all, err := collect(ctx, h.Database, q, func(d *operate.Delivery) []any { return []any{&d.Topic, &d.Due, &d.At, &d.Dropped} }, text, relay.DroppedNote)
 	if err != nil {
 		return nil, fmt.Errorf("history: %w", err)
 	}
@@ -37,7 +38,7 @@ func (h history) Deliveries(ctx context.Context, since, until time.Time, limit i
 		if _, known := topics[d.Topic]; !known {
 			topics[d.Topic] = d.Topic
 		}
-		all[i] = operate.Delivery{Topic: topics[d.Topic], Due: min(d.Due, d.At), At: d.At}
+		all[i] = operate.Delivery{Topic: topics[d.Topic], Due: min(d.Due, d.At), At: d.At, Dropped: d.Dropped}
 	}
 	return all, nil
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/selfreport"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -138,46 +137,6 @@ func (w writer) AddItems(ctx context.Context, id int64, items []operate.Item) er
 func (w writer) DropItems(ctx context.Context, id, after, upTo int64) error {
 	_, err := w.exec(ctx, w.DB, "DELETE FROM {{outbox_operation_item}}"+between, id, after, upTo)
 	return err
-}
-
-func (w writer) Pause(ctx context.Context, t operate.Target, by operate.Actor) (changed bool, err error) {
-	return w.control(ctx, "pause", t, by,
-		w.sql().InsertIgnore.Of("INTO {{control}} (kind, name, by, reason) VALUES ($1, $2, $3, $4)"),
-		t.Kind, t.Name, by.Name, by.Reason)
-}
-
-func (w writer) Resume(ctx context.Context, t operate.Target, by operate.Actor) (changed bool, err error) {
-	return w.control(ctx, "resume", t, by, "DELETE FROM {{control}} WHERE kind = $1 AND name = $2", t.Kind, t.Name)
-}
-
-const deleteProbeRequest = "DELETE FROM {{control}} WHERE kind = '" + selfreport.ProbeRequest + "' AND name = $1"
-
-func (w writer) RequestProbe(ctx context.Context, t operate.Target, by operate.Actor) error {
-	if err := w.RemoveProbeRequest(ctx, t); err != nil {
-		return err
-	}
-	_, err := w.control(ctx, "resume", t, by,
-		w.sql().InsertIgnore.Of("INTO {{control}} (kind, name, by, reason) VALUES ($1, $2, $3, $4)"),
-		selfreport.ProbeRequest, t.Name, by.Name, by.Reason)
-	return err
-}
-
-func (w writer) RemoveProbeRequest(ctx context.Context, t operate.Target) error {
-	return w.write(ctx, func(ctx context.Context, tx *sql.Tx) error {
-		_, err := w.exec(ctx, tx, deleteProbeRequest, t.Name)
-		return err
-	})
-}
-
-func (w writer) control(ctx context.Context, action string, t operate.Target, by operate.Actor, text string, args ...any) (changed bool, err error) {
-	err = w.write(ctx, func(ctx context.Context, tx *sql.Tx) error {
-		rows, err := w.exec(ctx, tx, text, args...)
-		if changed = rows > 0; !changed {
-			return err
-		}
-		return transaction{w.Database, w.table, tx}.Record(ctx, by, action, 0, t.String())
-	})
-	return changed, err
 }
 
 func (w writer) Transact(ctx context.Context, f func(context.Context, operate.Tx) error) error {

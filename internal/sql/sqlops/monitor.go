@@ -57,10 +57,10 @@ func (m monitor) Beat(ctx context.Context, instance string) (n int64, err error)
 	return n, err
 }
 
-// selectControls reads what operators paused: a handful of rows.
+// selectControls reads the pauses, and a few rows for each topic with branches.
 const selectControls = `SELECT kind, name, by, reason FROM {{control}} WHERE kind <> '` + selfreport.ProbeRequest + `' ORDER BY kind, name`
 
-func (m monitor) Paused(ctx context.Context) ([]relay.Control, error) {
+func (m monitor) Controls(ctx context.Context) ([]relay.Control, error) {
 	var controls []relay.Control
 	err := m.each(ctx, "paused topics", selectControls, nil, func(scan sqldialect.Scan) error {
 		var c relay.Control

@@ -163,7 +163,7 @@ func (r *recall) list(ctx context.Context, f operate.Filter) (entries []entry, _
 			return nil, err
 		}
 		for _, e := range events {
-			if key := (relay.Key{Topic: r.prefix + e.Topic, Key: e.Key}); e.Cause != relay.DroppedNote && r.query.Topic(key.Topic) {
+			if key := (relay.Key{Topic: r.prefix + e.StoredTopic(), Key: e.Key}); e.State != operate.Dropped && r.query.Topic(key.Topic) {
 				entries = append(entries, entry{e.Ref, key, e.Identity, e.Type, e.Place, e.Created})
 			}
 		}

@@ -28,7 +28,7 @@ type listCommand struct {
 func newEventsCommand(a *app) *cobra.Command {
 	c := &listCommand{term: a.term, loader: a.loader}
 	cmd := c.bind(&cobra.Command{Use: "events [ID...]", Args: cobra.ArbitraryArgs})
-	cmd.Flags().StringVar(&c.state, "state", "pending", "state to list: pending (includes held), held, scheduled, delivered or dead")
+	cmd.Flags().StringVar(&c.state, "state", "pending", "state to list: pending (includes held), held, scheduled, delivered (includes dropped) or dead")
 	return cmd
 }
 
@@ -110,14 +110,14 @@ func (c *listCommand) run(cmd *cobra.Command, args []string) error {
 }
 
 func printEvents(term *terminal, events []operate.Event) {
-	rows := [][]any{{"ROW", "EVENT", "TOPIC", "KEY", "TYPE", "STATE", "SINCE", "ATTEMPTS", "CAUSE"}}
+	rows := [][]any{{"ROW", "EVENT", "TOPIC", branchColumn, "KEY", "TYPE", "STATE", "SINCE", "ATTEMPTS", "CAUSE"}}
 	for _, e := range events {
 		rows = append(rows, []any{
-			term.shorten(e.Row, nameWidth), term.shorten(e.Identity, nameWidth), term.shorten(e.Topic, nameWidth), term.shorten(e.Key, nameWidth),
-			term.shorten(e.Type, textWidth), standing(e), e.At, e.Attempts, term.shorten(e.Cause, textWidth),
+			term.shorten(e.Row, nameWidth), term.shorten(e.Identity, nameWidth), term.shorten(e.Topic, nameWidth), e.Branch,
+			term.shorten(e.Key, nameWidth), term.shorten(e.Type, textWidth), standing(e), e.At, e.Attempts, term.shorten(e.Cause, textWidth),
 		})
 	}
-	term.printRows(rows)
+	term.printRows(withoutEmptyBranches(rows))
 }
 
 // The widest cells of the table of events, in characters. One wide cell pads every row.
@@ -141,6 +141,11 @@ func (c *listCommand) printDetails(events []listedEvent) {
 			{"row", e.Row},
 			{"generation", e.Generation},
 			{"topic", e.Topic},
+		}
+		if e.Branch != "" {
+			rows = append(rows, []any{"branch", e.Branch})
+		}
+		rows = append(rows, [][]any{
 			{"key", e.Key},
 			{"type", e.Type},
 			{"state", standing(e.Event)},
@@ -149,7 +154,7 @@ func (c *listCommand) printDetails(events []listedEvent) {
 			{"due", e.Due},
 			{"attempts", e.Attempts},
 			{"cause", e.Cause},
-		}
+		}...)
 		if e.Content != nil {
 			rows = append(rows, []any{"content type", e.ContentType}, []any{"headers", string(e.Headers)})
 		}

@@ -38,6 +38,7 @@ func (l *configLoader) withSession(cmd *cobra.Command, do func(context.Context, 
 		return err
 	}
 	return l.conn.withOutbox(cmd.Context(), d, func(o operate.Outbox) error {
+		o.Configured = configuredBranches(cfg, d)
 		return do(cmd.Context(), operatorSession{o, d, cfg.Log.Keys == "plain", l.flags})
 	})
 }
@@ -64,6 +65,7 @@ func selectionFlags(cmd *cobra.Command) *selection {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&s.ids, "id", nil, "select the event with this `ID` or row number (repeatable)")
 	flags.StringVar(&s.filter.Topic, "topic", "", "select this topic; * matches any text")
+	flags.StringVar(&s.filter.Branch, "branch", "", "select only the copies for this branch (default: an event with all its copies)")
 	flags.StringVar(&s.filter.Key, "key", "", "select this ordering key")
 	flags.StringVar(&s.filter.Type, "type", "", "select this event type")
 	flags.StringVar(&s.filter.Cause, "cause", "", "select a class of dead letters (permanent, rejected, expired, skipped, cancelled), or text in the last error")
@@ -207,7 +209,7 @@ func (c *actionCommand) run(cmd *cobra.Command, args []string) error {
 		}
 		report := map[string]any{"database": session.database.Name, "dry_run": c.dryRun, "plan": plan}
 		if !c.runner.asJSON {
-			c.printPlan(plan)
+			c.printPlan(plan, filter)
 		}
 		if c.dryRun || plan.Total == 0 {
 			return errors.Join(c.term.printJSONIf(c.runner.asJSON, report), nothingNamed(plan, filter))
@@ -226,7 +228,7 @@ func (s operatorSession) plan(ctx context.Context, action operate.Action, f oper
 	case action == operate.Replay && s.database.Columns == nil && s.database.Retention == 0:
 		return nil, operate.Refuse("set a retention for what is delivered from now on", "retention is 0s: no delivered event is kept")
 	case f.IsZero() && !all:
-		return nil, operate.Refuse("select by --id, --topic, --key, --type, --cause, --since or --until, or say --all", "nothing is selected")
+		return nil, operate.Refuse("select by --id, --topic, --branch, --key, --type, --cause, --since or --until, or say --all", "nothing is selected")
 	case action == operate.Prune && f.Named():
 		action = operate.Erase
 	}
@@ -250,7 +252,7 @@ func nothingNamed(p *operate.Plan, f operate.Filter) error {
 	return relay.Hint(fmt.Errorf("%s: no event of this id or key is in a state for it", p.Action), hint)
 }
 
-func (c *actionCommand) printPlan(p *operate.Plan) {
+func (c *actionCommand) printPlan(p *operate.Plan, f operate.Filter) {
 	fmt.Fprintf(c.term.stdout, "%s: %d selected (%s)\n", p.Action, p.Total, p.Selection)
 	if !p.First.IsZero() {
 		fmt.Fprintf(c.term.stdout, "  from %s to %s\n", p.First.Format(time.RFC3339), p.Last.Format(time.RFC3339))
@@ -261,6 +263,9 @@ func (c *actionCommand) printPlan(p *operate.Plan) {
 			break
 		}
 		fmt.Fprintf(c.term.stdout, "  topic %q: %d\n", topic, p.Topics[topic])
+	}
+	for _, branch := range slices.Sorted(maps.Keys(p.Branches)) {
+		fmt.Fprintf(c.term.stdout, "  copies for branch %q: %d\n", branch, p.Branches[branch])
 	}
 	if p.Omitted > 0 {
 		fmt.Fprintf(c.term.stdout, "  left out: %d whose payload was erased or not kept\n", p.Omitted)
@@ -280,6 +285,9 @@ func (c *actionCommand) printPlan(p *operate.Plan) {
 	if p.KeptDead > 0 {
 		fmt.Fprintf(c.term.stdout, "note: the key also has %s, which only \"postrider dead discard --key\" removes\n", english.Plural(int(p.KeptDead), "dead letter", ""))
 	}
+	for _, note := range branchNotes(p, f) {
+		fmt.Fprintln(c.term.stdout, "note: "+oneLine(note))
+	}
 	if c.dryRun {
 		fmt.Fprintln(c.term.stdout, "dry run: nothing was changed")
 	}
@@ -296,7 +304,7 @@ func printInFlight(out io.Writer, p *operate.Plan) {
 	for _, id := range shown {
 		fmt.Fprintln(out, "  "+oneLine(id))
 	}
-	if more := p.InFlight - int64(len(shown)); more > 0 {
+	if more := p.InFlight - int64(len(shown)); len(p.InFlightIDs) > len(shown) { // copies share an id
 		fmt.Fprintf(out, "  and %d more; --json names up to 1,000\n", more)
 	}
 }
@@ -340,7 +348,17 @@ func (r *operationRunner) run(ctx context.Context, session operatorSession, repo
 		}
 		return relay.Hint(err, goOn)
 	}
+	copies, copiesErr := session.CancelCopies(ctx, op, r.by(), operate.Pace{Rate: int(r.rate)})
+	if copies.ID != 0 {
+		report["copies_operation"] = copies
+	}
 	if err := printOperation(r.term, op, r.asJSON, report); err != nil {
+		return err
+	}
+	if copies.ID != 0 && !r.asJSON {
+		fmt.Fprintf(r.term.stdout, "%s (%s)\n", accountOf(copies), copies.Selection)
+	}
+	if err := copiesLeft(op, copies, copiesErr); err != nil {
 		return err
 	}
 	switch {
@@ -356,7 +374,7 @@ func (r *operationRunner) run(ctx context.Context, session operatorSession, repo
 		return relay.Hint(fmt.Errorf("%s had been moved or removed before %s turn", english.Plural(int(op.Missed), "event", ""), english.PluralWord(int(op.Missed), "its", "their")),
 			fmt.Sprintf(`"postrider operations show %d --events" names them`, op.ID))
 	}
-	return nil
+	return session.CheckErased(ctx, op)
 }
 
 func accountOf(op operate.Operation) string {
@@ -460,7 +478,7 @@ func (c *operationsCommand) showCommand() *cobra.Command {
 			}
 			if report["events"] = items; !asJSON {
 				for _, it := range items {
-					fmt.Fprintln(c.term.stdout, oneLine(it.Identity), it.Outcome)
+					fmt.Fprintln(c.term.stdout, oneLine(it.Identity+" "+it.Outcome+inBranch(it.Branch)))
 				}
 			}
 		}

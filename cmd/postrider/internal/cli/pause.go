@@ -33,28 +33,30 @@ type pauseChange struct {
 	before []string // what was paused
 }
 
-// pauseResumeCommand pauses or resumes a topic or a destination in every selected database.
+// pauseResumeCommand pauses or resumes a topic, a branch or a destination in every selected database.
 type pauseResumeCommand struct {
 	term   *terminal
 	loader *configLoader
 	conn   connector
 
-	verb               string // "pause" or "resume"
-	topic, destination string
-	by                 func() operate.Actor
-	dryRun, asJSON     bool
+	verb                       string // "pause" or "resume"
+	topic, branch, destination string
+	by                         func() operate.Actor
+	dryRun, asJSON             bool
 }
 
 func newPauseResumeCommand(a *app, verb string) *cobra.Command {
 	c := &pauseResumeCommand{term: a.term, loader: a.loader, conn: a.conn, verb: verb}
-	cmd := &cobra.Command{Use: c.verb + " --topic TOPIC | " + c.verb + " --destination NAME", Args: cobra.NoArgs}
+	cmd := &cobra.Command{Use: c.verb + " --topic TOPIC | " + c.verb + " --branch NAME | " + c.verb + " --destination NAME", Args: cobra.NoArgs}
 	c.by = actorFlags(cmd)
 	jsonFlag(cmd, &c.asJSON)
 	flags := cmd.Flags()
 	flags.StringVar(&c.topic, "topic", "", "name of the topic; patterns are not allowed")
+	flags.StringVar(&c.branch, "branch", "", "name of a branch of --topic, or without --topic of every topic")
 	flags.StringVar(&c.destination, "destination", "", "name of the destination: NAME for every broker, or BROKER/NAME for one")
 	flags.BoolVar(&c.dryRun, "dry-run", false, "show what would change, and change nothing")
 	cmd.MarkFlagsMutuallyExclusive("topic", "destination")
+	cmd.MarkFlagsMutuallyExclusive("branch", "destination")
 	cmd.RunE = c.run
 	return cmd
 }
@@ -63,7 +65,12 @@ func (c *pauseResumeCommand) run(cmd *cobra.Command, _ []string) error {
 	if err := c.loader.takeSchemaOff(cmd.Context(), &c.topic); err != nil {
 		return err
 	}
-	target := operate.Target{Kind: "topic", Name: c.topic}
+	for _, name := range []string{"topic", "branch"} {
+		if f := cmd.Flag(name); f.Changed && f.Value.String() == "" && c.topic+c.branch != "" {
+			return wrongWithHint("is a variable of the shell not set?", "--%s is empty, and the command would %s more than you named", name, c.verb)
+		}
+	}
+	target := operate.TopicTarget(c.topic, c.branch)
 	if c.destination != "" {
 		target = operate.Target{Kind: "destination", Name: c.destination}
 	}
@@ -72,6 +79,9 @@ func (c *pauseResumeCommand) run(cmd *cobra.Command, _ []string) error {
 	}
 	databases, cfg, err := c.loader.databases()
 	if err != nil {
+		return err
+	}
+	if err := c.conn.checkBranch(cmd.Context(), databases, cfg, c.topic, c.branch); err != nil {
 		return err
 	}
 	changes := []pauseChange{}
@@ -101,9 +111,9 @@ func (c *pauseResumeCommand) run(cmd *cobra.Command, _ []string) error {
 }
 
 func setPause(ctx context.Context, o operate.Outbox, t operate.Target, by operate.Actor, pause, dryRun bool) (change pauseChange, err error) {
-	paused, err := o.Backend.Monitor().Paused(ctx)
-	for _, p := range paused {
-		change.before = append(change.before, operate.Target{Kind: p.Kind, Name: p.Name}.String())
+	controls, err := o.Backend.Monitor().Controls(ctx)
+	for _, p := range operate.Pauses(controls) {
+		change.before = append(change.before, operate.TargetOf(p).String())
 	}
 	switch {
 	case err != nil:
@@ -129,8 +139,8 @@ func pausedInHub(ctx context.Context, o operate.Outbox, hub string, t operate.Ta
 	if hub == "" || hub == o.Backend.Traits().Schema {
 		return nil
 	}
-	paused, err := o.Backend.InSchema(hub).Monitor().Paused(ctx)
-	if slices.ContainsFunc(paused, func(p relay.Control) bool { return p.Kind == t.Kind && p.Name == t.Name }) {
+	controls, err := o.Backend.InSchema(hub).Monitor().Controls(ctx)
+	if slices.ContainsFunc(operate.Pauses(controls), func(p relay.Control) bool { return operate.TargetOf(p) == t }) {
 		return relay.Hint(fmt.Errorf("%s is still paused for all schemas", t), "resume it in the hub: --schema "+hub)
 	}
 	return err

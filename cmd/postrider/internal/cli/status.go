@@ -33,8 +33,8 @@ type statusCommand struct {
 	loader *configLoader
 	conn   connector
 
-	maxAge string
-	asJSON bool
+	maxAge, branch string
+	asJSON         bool
 }
 
 func newStatusCommand(a *app) *cobra.Command {
@@ -42,6 +42,7 @@ func newStatusCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "status", Args: cobra.NoArgs, RunE: c.run}
 	jsonFlag(cmd, &c.asJSON)
 	cmd.Flags().StringVar(&c.maxAge, "max-age", "", "exit with 1 if a pending event or a left-out row is older than this `duration`")
+	cmd.Flags().StringVar(&c.branch, "branch", "", "count only the copies for this branch, and the events that are still to be split for it")
 	return cmd
 }
 
@@ -52,6 +53,9 @@ func (c *statusCommand) run(cmd *cobra.Command, _ []string) error {
 		if limit, err = config.ParseDuration(c.maxAge); err != nil {
 			return mistake{fmt.Errorf("--max-age: %w", err)}
 		}
+	}
+	if c.branch == "" && cmd.Flags().Changed("branch") {
+		return wrongWithHint("is a variable of the shell not set?", "--branch is empty")
 	}
 	c.loader.manySchemas = true
 	databases, cfg, err := c.loader.databases()
@@ -64,19 +68,72 @@ func (c *statusCommand) run(cmd *cobra.Command, _ []string) error {
 		statuses[i] = c.statusOf(cmd.Context(), d, time.Duration(cfg.Relay.Lease))
 		statuses[i].scope = c.loader.flags.scope(d, cfg)
 		statuses[i].Hint = c.term.scoped(statuses[i].Hint)
+	}
+	if err := c.narrow(cmd.Context(), databases, cfg, statuses); err != nil {
+		return err
+	}
+	for i := range statuses {
 		assessment.AddStatus(&statuses[i].Status)
 	}
 	verdict := assessment.Verdict()
 	if c.asJSON {
 		err = c.term.printJSON(map[string]any{"verdict": verdict.Headline, "concerns": verdict.Concerns, "databases": statuses})
 	} else {
-		adviser{c.term, c.conn, databases, statuses, len(cfg.Databases) > 1}.print(cmd.Context(), verdict)
+		adviser{c.term, c.conn, databases, statuses, len(cfg.Databases) > 1, c.branch}.print(cmd.Context(), verdict)
 		err = c.printStatus(statuses)
 	}
 	if err != nil {
 		return err
 	}
 	return judge(statuses, c.maxAge != "", time.Duration(limit))
+}
+
+// narrow limits the statuses to the branch of --branch.
+func (c *statusCommand) narrow(ctx context.Context, databases []config.Database, cfg *config.Config, statuses []outboxStatus) error {
+	if c.branch == "" {
+		return nil
+	}
+	all := make([]*inspect.Status, len(statuses))
+	for i, d := range databases {
+		all[i] = &statuses[i].Status
+		all[i].Branches = append(all[i].Branches, configuredBranches(cfg, d)...)
+	}
+	unread := slices.ContainsFunc(all, func(s *inspect.Status) bool { return s.Error != "" }) // which fails the command
+	if err := inspect.CheckBranch(c.branch, all...); err != nil && !unread {
+		return mistake{err}
+	}
+	for i, s := range all {
+		if s.Narrow(c.branch); s.BlockedKeys > 0 {
+			if n, err := c.countBlocked(ctx, databases[i], s); err == nil {
+				s.BlockedKeys = n
+			}
+		}
+	}
+	return nil
+}
+
+// countBlocked counts the blocked keys of a narrowed status, which a store does not count by topic.
+func (c *statusCommand) countBlocked(ctx context.Context, d config.Database, s *inspect.Status) (blocked int64, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	byPrefix := map[string]config.Database{"": d}
+	if d.IsPattern() {
+		clear(byPrefix)
+		for _, schema := range schemasWith("held", s.Topics) {
+			byPrefix[relay.SchemaPrefix(schema)] = d.WithSchema(schema)
+		}
+	}
+	for prefix, one := range byPrefix {
+		err := c.conn.withOutbox(ctx, one, func(o operate.Outbox) error {
+			n, err := o.CountBlocked(ctx, func(e operate.Event) bool { return s.Covers(prefix+e.Topic, e.Branch) })
+			blocked += n
+			return err
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	return blocked, nil
 }
 
 // judge makes the exit code: a database that could not be read or checked or that loses events, events
@@ -162,6 +219,7 @@ func (c *statusCommand) statusOf(ctx context.Context, d config.Database, lease t
 		s.fail(d, err)
 		return s
 	}
+	s.Report = s.WithBranches()
 	tables := db.outbox()
 	tables.Lease = lease
 	// A role for monitoring may read the view alone: then there is nothing to say
@@ -257,13 +315,9 @@ func (c *statusCommand) addTenants(ctx context.Context, d config.Database, hub *
 		}
 		o := hub.outbox().Tenant(schema)
 		o.AddStalled(ctx, &s.Status, schema)
-		if paused, err := o.Paused(ctx); err == nil {
-			s.AddPauses(schema, paused)
-			for _, p := range paused {
-				s.Paused = append(s.Paused, fmt.Sprintf("%s %s in schema %s", p.Kind, p.Name, schema))
-			}
-		}
+		_ = o.AddControls(ctx, &s.Status, schema) // the other schemas are still read
 	}
+	s.ListPauses()
 }
 
 // unserved has an error for each schema that is missing in the counts.
@@ -328,15 +382,22 @@ func (c *statusCommand) printOne(s outboxStatus) error {
 			op.Action, op.By, op.Updated.Format(time.RFC3339), op.Account(), scope.Command(fmt.Sprint("postrider operations continue ", op.ID)))))
 	}
 	w := tabwriter.NewWriter(c.term.stdout, 0, 0, 2, ' ', 0)
+	branched := slices.ContainsFunc(s.Topics, func(t relay.TopicReport) bool { return t.Branch != "" })
+	name := func(topic, branch string) string {
+		if !branched {
+			return oneLine(topic)
+		}
+		return oneLine(topic) + "\t" + cmp.Or(oneLine(branch), "-")
+	}
 	if len(s.Topics) > 0 {
-		fmt.Fprintln(w, "\n  TOPIC\tPENDING\tOLDEST\tHELD\tSCHEDULED\tDEAD")
+		fmt.Fprintln(w, "\n  "+name("TOPIC", branchColumn)+"\tPENDING\tOLDEST\tHELD\tSCHEDULED\tDEAD")
 	}
 	for i, t := range byBacklog(s.Topics) {
 		if i == screenTopics {
 			fmt.Fprintf(w, "  and %d more\n", len(s.Topics)-i)
 			break
 		}
-		fmt.Fprintf(w, "  %s\t%d\t%s\t%d\t%d\t%d\n", oneLine(t.Topic), t.PendingEvents, span(t.OldestPendingSeconds),
+		fmt.Fprintf(w, "  %s\t%d\t%s\t%d\t%d\t%d\n", name(t.Topic, t.Branch), t.PendingEvents, span(t.OldestPendingSeconds),
 			t.HeldEvents, t.ScheduledEvents, t.DeadEvents)
 	}
 	switch {
@@ -402,7 +463,7 @@ func span(seconds float64) string {
 func byBacklog(topics []relay.TopicReport) []relay.TopicReport {
 	sorted := slices.Clone(topics)
 	slices.SortStableFunc(sorted, func(a, b relay.TopicReport) int {
-		return cmp.Or(cmp.Compare(b.PendingEvents, a.PendingEvents), cmp.Compare(b.DeadEvents, a.DeadEvents), cmp.Compare(a.Topic, b.Topic))
+		return cmp.Or(cmp.Compare(b.PendingEvents, a.PendingEvents), cmp.Compare(b.DeadEvents, a.DeadEvents), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Branch, b.Branch))
 	})
 	return sorted
 }
@@ -414,6 +475,7 @@ type adviser struct {
 	databases []config.Database
 	statuses  []outboxStatus // in the same order
 	several   bool           // the configuration has several databases
+	branch    string         // that the statuses are limited to
 }
 
 const (
@@ -451,6 +513,9 @@ func (a adviser) printConcern(ctx context.Context, indent string, c inspect.Conc
 	var steps []string
 	for _, t := range targets[:min(len(targets), screenSchemas)] {
 		c.Topic = t.topic
+		if c.Topic == "" && c.State != "" && c.State != "scheduled" { // only due events are split
+			c.Branch = cmp.Or(c.Branch, a.branch)
+		}
 		example := a.example(ctx, t.database, c)
 		c.Cause = cmp.Or(c.Cause, example.Cause)
 		for _, step := range nextSteps(c, example) {
@@ -544,8 +609,9 @@ func (a adviser) example(ctx context.Context, d config.Database, c inspect.Conce
 	err := a.conn.withOutbox(ctx, d, func(o operate.Outbox) (err error) {
 		if c.State == "held" {
 			events, _, err = o.FailedEvents(ctx, 100)
+			events = slices.DeleteFunc(events, func(e operate.Event) bool { return c.Branch != "" && e.Branch != "" && e.Branch != c.Branch })
 		} else {
-			events, _, err = o.Events(ctx, operate.Pending, operate.Filter{Topic: c.Topic}, "", 1)
+			events, _, err = o.Events(ctx, operate.Pending, operate.Filter{Topic: c.Topic, Branch: c.Branch}, "", 1)
 		}
 		return err
 	})
@@ -565,7 +631,7 @@ func nextSteps(c inspect.Concern, example operate.Event) (steps []string) {
 	case c.Role != "":
 		return []string{"to print the SQL for the tables' owner: postrider grants --relay " + escape.Shell(c.Role)}
 	case c.Pause != nil:
-		return []string{"to resume it: postrider resume --" + escape.Shell(c.Pause.Kind) + " " + escape.Shell(c.Pause.Name)}
+		return []string{"to resume it: postrider resume " + c.Pause.Target().Flags()}
 	case c.Broker != "":
 		steps = append(steps, "to check the broker: postrider doctor"+topic)
 	}
@@ -573,15 +639,18 @@ func nextSteps(c inspect.Concern, example operate.Event) (steps []string) {
 		steps = append(steps, "to end the wait: postrider resume --destination "+escape.Shell(c.Resume))
 	}
 	if example.Identity != "" {
-		steps = append(steps, "to see why: postrider why "+escape.Shell(example.Identity))
+		steps = append(steps, "to see why: postrider why "+escape.Shell(example.Identity)+inspect.BranchFlag(example.Branch))
 	}
 	if c.State != "" {
-		steps = append(steps, "to list the events: postrider events --state "+c.State+topic)
+		steps = append(steps, "to list the events: postrider events --state "+c.State+topic+inspect.BranchFlag(c.Branch))
 	}
 	switch {
 	case c.State == "scheduled":
 		steps = append(steps, "if one is a mistake: postrider cancel --id ID")
-	case topic != "" && c.Kind != "late" && !strings.Contains(c.Topic, "*"): // a pattern would select other topics too
+	case topic == "" || c.Kind == "late" || strings.Contains(c.Topic, "*"): // a pattern would select other topics too
+	case c.Branch != "":
+		steps = append(steps, "only if the branch must not get them: postrider cancel"+topic+inspect.BranchFlag(c.Branch))
+	default:
 		steps = append(steps, "only if the topic is a mistake: postrider cancel"+topic)
 	}
 	return steps

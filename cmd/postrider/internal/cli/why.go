@@ -20,7 +20,8 @@ import (
 type finding struct {
 	Database string           `json:"database"`
 	Event    *inspect.Event   `json:"event,omitempty"`
-	Topic    string           `json:"topic,omitempty"` // of a key without a pending event
+	Topic    string           `json:"topic,omitempty"` // of a key, or of a branch without a copy
+	Branch   string           `json:"branch,omitempty"`
 	Pending  int64            `json:"key_pending_events,omitempty"`
 	Dead     int64            `json:"key_dead_events,omitempty"`
 	Reasons  []inspect.Reason `json:"reasons"`
@@ -32,8 +33,8 @@ type whyCommand struct {
 	loader *configLoader
 	conn   connector
 
-	key, topic string
-	asJSON     bool
+	key, topic, branch string
+	asJSON             bool
 }
 
 func newWhyCommand(a *app) *cobra.Command {
@@ -41,6 +42,7 @@ func newWhyCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "why ID | why --key KEY", Args: cobra.MaximumNArgs(1), RunE: c.run}
 	cmd.Flags().StringVar(&c.key, "key", "", "explain the first waiting event of this ordering key")
 	cmd.Flags().StringVar(&c.topic, "topic", "", "with --key: look only at this topic (default: all topics)")
+	cmd.Flags().StringVar(&c.branch, "branch", "", "look only at this branch (default: all branches)")
 	jsonFlag(cmd, &c.asJSON)
 	return cmd
 }
@@ -64,12 +66,16 @@ func (c *whyCommand) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	if err := c.conn.checkBranch(cmd.Context(), databases, cfg, c.topic, c.branch); err != nil {
+		return err
+	}
 	all := []finding{}
 	err = eachDatabase(c.term, databases, func(d config.Database) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), time.Minute)
 		defer cancel()
 		return c.conn.withOutbox(ctx, d, func(tables operate.Outbox) error {
 			found, err := whyIn(ctx, tables, d, cfg, ids, c.topic, c.key)
+			found = slices.DeleteFunc(found, func(f finding) bool { return c.branch != "" && f.Branch != "" && f.Branch != c.branch })
 			for _, f := range found {
 				for i, r := range f.Reasons {
 					f.Reasons[i].Hint = c.loader.flags.scope(d, cfg).Hint(r.Hint)
@@ -132,39 +138,47 @@ func whyIn(ctx context.Context, tables operate.Outbox, d config.Database, cfg *c
 		return nil, mistake{err}
 	}
 	var all []finding
-	for i := range events {
-		reasons, reasonErr := reasonsFor(ctx, o, d, cfg, events[i])
+	why := explainer{o, d, cfg, map[string]bool{}}
+	for i, e := range events {
+		reasons, reasonErr := why.reasonsFor(ctx, e)
 		err = errors.Join(err, reasonErr)
-		all = append(all, finding{Database: d.Name, Event: &events[i], Reasons: reasons})
+		all = append(all, finding{Database: d.Name, Event: &events[i], Branch: e.Branch, Reasons: reasons})
 	}
-	return all, err
+	topic, without, branchErr := o.WithoutCopy(ctx, events)
+	for _, branch := range without {
+		all = append(all, finding{Database: d.Name, Topic: topic, Branch: branch, Reasons: []inspect.Reason{inspect.NoCopy}})
+	}
+	return all, errors.Join(err, branchErr)
 }
 
 func whyKey(ctx context.Context, o inspect.Outbox, d config.Database, cfg *config.Config, topic, key string) ([]finding, error) {
-	topics := []string{topic}
-	if topic == "" {
-		var err error
-		if topics, err = o.Finder().TopicsOf(ctx, key); err != nil {
-			return nil, err
-		}
+	topics, err := o.Finder().TopicsOf(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	if topic != "" && !slices.Contains(topics, topic) { // the list is bounded
+		topics = append(topics, topic)
 	}
 	var all []finding
-	for _, topic := range topics {
-		f := finding{Database: d.Name, Topic: topic}
-		var err error
-		if f.Pending, f.Dead, err = o.Finder().Waiting(ctx, topic, key); err != nil {
+	why := explainer{o, d, cfg, map[string]bool{}}
+	for _, stored := range topics {
+		f := finding{Database: d.Name}
+		if f.Topic, f.Branch = relay.CutBranch(stored); topic != "" && f.Topic != topic {
+			continue
+		}
+		if f.Pending, f.Dead, err = o.Finder().Waiting(ctx, stored, key); err != nil {
 			return nil, err
 		}
 		if f.Pending+f.Dead == 0 {
 			continue
 		}
-		head, ok, err := o.Finder().Head(ctx, topic, key)
+		head, ok, err := o.Finder().Head(ctx, stored, key)
 		if err != nil {
 			return nil, err
 		}
 		if ok {
 			f.Event = &head
-			if f.Reasons, err = reasonsFor(ctx, o, d, cfg, head); err != nil {
+			if f.Reasons, err = why.reasonsFor(ctx, head); err != nil {
 				return nil, err
 			}
 		} else {
@@ -175,25 +189,35 @@ func whyKey(ctx context.Context, o inspect.Outbox, d config.Database, cfg *confi
 	return all, nil
 }
 
+// explainer explains the events of one outbox.
+type explainer struct {
+	outbox   inspect.Outbox
+	database config.Database
+	cfg      *config.Config
+	// silent has the relays whose heartbeat was awaited. The copies of an event share a relay.
+	silent map[string]bool
+}
+
 // reasonsFor are those of the tables and, for an event that could leave, whether its relay is alive.
-func reasonsFor(ctx context.Context, o inspect.Outbox, d config.Database, cfg *config.Config, e inspect.Event) ([]inspect.Reason, error) {
+func (x explainer) reasonsFor(ctx context.Context, e inspect.Event) ([]inspect.Reason, error) {
+	o, d, cfg := x.outbox, x.database, x.cfg
 	d.Name, _, _ = strings.Cut(d.Name, "/") // without the schema of a pattern
 	var routed inspect.Routed
 	if len(cfg.Routes) > 0 {
-		routed = func(topic string) bool {
-			return slices.ContainsFunc(cfg.Routes, func(r config.Route) bool { return r.Takes(topic, d) })
-		}
+		routed = func(topic, branch string) bool { return routes(cfg, d, topic, branch) }
 	}
 	reasons, err := o.Why(ctx, e, routed)
 	owned := slices.IndexFunc(reasons, func(r inspect.Reason) bool { return r.Code == "lane_owned" })
 	if err != nil || owned < 0 {
 		return reasons, err
 	}
-	silent, err := o.Silent(ctx, reasons[owned].Relay, time.Duration(cfg.Relay.Lease)/5+time.Second/2)
-	if err != nil {
-		return nil, err
+	owner := reasons[owned].Relay
+	if _, known := x.silent[owner]; !known {
+		if x.silent[owner], err = o.Silent(ctx, owner, time.Duration(cfg.Relay.Lease)/5+time.Second/2); err != nil {
+			return nil, err
+		}
 	}
-	if !silent {
+	if !x.silent[owner] {
 		return o.Why(ctx, e, routed) // the heartbeat has brought a new report
 	}
 	reasons[owned].Text += ", which gives no sign of life"
@@ -208,10 +232,10 @@ func (c *whyCommand) printFindings(all []finding) {
 		}
 		if f.Event != nil {
 			e := f.Event
-			fmt.Fprintln(c.term.stdout, c.term.secrets.Scrub(oneLine(fmt.Sprintf("event %s (row %s of %q, generation %d) of topic %q: %s",
-				e.EventID, e.ID, f.Database, e.Generation, e.Topic, e.State))))
+			fmt.Fprintln(c.term.stdout, c.term.secrets.Scrub(oneLine(fmt.Sprintf("event %s (row %s of %q, generation %d) of %s: %s",
+				e.EventID, e.ID, f.Database, e.Generation, operate.DescribeTopic(e.Topic, e.Branch), e.State))))
 		} else {
-			fmt.Fprintln(c.term.stdout, oneLine(fmt.Sprintf("topic %q of %q", f.Topic, f.Database)))
+			fmt.Fprintln(c.term.stdout, oneLine(fmt.Sprintf("%s of %q", operate.DescribeTopic(f.Topic, f.Branch), f.Database)))
 		}
 		if f.Pending+f.Dead > 0 {
 			fmt.Fprintf(c.term.stdout, "  the key has %d pending and %d dead events\n", f.Pending, f.Dead)

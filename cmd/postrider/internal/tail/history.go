@@ -2,6 +2,7 @@ package tail
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
@@ -46,12 +47,13 @@ func (h Marked) Now(ctx context.Context) (time.Time, error) {
 	return h.Outbox.Now(ctx)
 }
 
-// Read implements [History].
+// Read implements [History]. A dropped event is no delivery.
 func (h Marked) Read(ctx context.Context, since, until time.Time, cursor string) ([]operate.Event, string, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	h.Filter.Since, h.Filter.Until = since, until
-	return h.Outbox.Events(ctx, operate.Delivered, h.Filter, cursor, pageRows)
+	events, next, err := h.Outbox.Events(ctx, operate.Delivered, h.Filter, cursor, pageRows)
+	return slices.DeleteFunc(events, func(e operate.Event) bool { return e.State == operate.Dropped }), next, err
 }
 
 // Own is Postrider's own history table, whose primary key orders it by the time of delivery.

@@ -33,6 +33,7 @@ func (l Line) Text() string {
 		}
 	}
 	add(true, "topic", l.Topic)
+	add(l.Branch != "", "branch", l.Branch)
 	add(l.Key != "", "key", l.Key)
 	add(l.Type != "", "type", l.Type)
 	add(true, "id", l.Identity)

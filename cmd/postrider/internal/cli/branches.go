@@ -1,0 +1,128 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/relay"
+)
+
+// This file has what the operators' commands share about branches.
+
+// configuredBranches returns the branches of the routes that may take events of a database. An
+// operator can name them before a relay has recorded them, and pause one before it starts.
+func configuredBranches(cfg *config.Config, d config.Database) (all operate.Branches) {
+	name, _, _ := strings.Cut(d.Name, "/") // without the schema of a pattern
+	for _, r := range cfg.Routes {
+		for _, b := range r.Branches {
+			if r.Serves(name) {
+				all = append(all, operate.Branch{Topic: r.Topic, Name: b.Name})
+			}
+		}
+	}
+	return all
+}
+
+// routes reports whether the configuration delivers a topic of a database, or its copies for a branch.
+func routes(cfg *config.Config, d config.Database, topic, branch string) bool {
+	i := slices.IndexFunc(cfg.Routes, func(r config.Route) bool { return r.Takes(topic, d) })
+	if i < 0 || branch == "" {
+		return i >= 0
+	}
+	return slices.Contains(cfg.Routes[i].Formerly, branch) ||
+		slices.ContainsFunc(cfg.Routes[i].Branches, func(b config.Branch) bool { return b.Name == branch || slices.Contains(b.Formerly, branch) })
+}
+
+// checkBranch refuses a branch that none of the databases has. A database that cannot be read is
+// the error only if no other has the branch.
+func (c connector) checkBranch(ctx context.Context, databases []config.Database, cfg *config.Config, topic, branch string) (unread error) {
+	if branch == "" {
+		return nil
+	}
+	var known operate.Branches
+	for _, d := range databases {
+		found := false
+		err := c.withOutbox(ctx, d, func(o operate.Outbox) error {
+			o.Configured = configuredBranches(cfg, d)
+			branches, err := o.Branches(ctx)
+			known, found = append(known, branches...), err == nil && o.CheckBranch(ctx, topic, branch) == nil
+			return err
+		})
+		if found {
+			return nil
+		}
+		if err != nil {
+			unread = err
+		}
+	}
+	if unread != nil {
+		return unread
+	}
+	return mistake{known.Check(topic, branch)}
+}
+
+// inBranch continues a line about a copy.
+func inBranch(branch string) string {
+	if branch == "" {
+		return ""
+	}
+	return fmt.Sprintf(" in branch %q", branch)
+}
+
+// branchColumn is where a table has its branches: after the topics.
+const branchColumn = "BRANCH"
+
+// withoutEmptyBranches removes the column of branches from a table that has no copy.
+func withoutEmptyBranches(rows [][]any) [][]any {
+	at := slices.Index(rows[0], any(branchColumn))
+	if !slices.ContainsFunc(rows[1:], func(row []any) bool { return row[at] != "" }) {
+		for i := range rows {
+			rows[i] = slices.Delete(rows[i], at, at+1)
+		}
+	}
+	return rows
+}
+
+// branchNotes says what a plan leaves out, or cannot send, because of branches.
+func branchNotes(p *operate.Plan, f operate.Filter) (notes []string) {
+	for _, branch := range p.FormerBranches {
+		notes = append(notes, fmt.Sprintf(`%q is no longer a branch of its topic; its copies will wait unless a route names it in "formerly"`, branch))
+	}
+	if p.Unsplit > 0 {
+		notes = append(notes, fmt.Sprintf("%s not split yet, and can still reach the branch; pause the branch and repeat the command, or leave out --branch",
+			english.Plural(int(p.Unsplit), "further event is", "further events are")))
+	}
+	switch {
+	case f.Branch == "" || p.Total == 0:
+	case p.Action == operate.Replay:
+		notes = append(notes, "this is no backfill: the branch gets only events that it had before")
+	case p.Action == operate.Erase, p.Action == operate.Prune, p.Action == operate.Discard:
+		notes = append(notes, "the copies for other branches keep their payloads; leave out --branch to remove those too")
+	}
+	return notes
+}
+
+// copiesLeft returns an error if a relay has split events during their cancellation, and a copy may
+// have been sent or may still wait. copies and err are the results of [operate.Outbox.CancelCopies].
+func copiesLeft(op, copies operate.Operation, err error) error {
+	const again = "repeat the command"
+	switch {
+	case err != nil:
+		return relay.Hint(fmt.Errorf("copies of the events of operation %d may still wait: %w", op.ID, err), again)
+	case copies.ID == 0:
+		return nil
+	case copies.Stage != operate.Finished:
+		return relay.Hint(fmt.Errorf("operation %d was aborted, so copies of the events still wait", copies.ID), again)
+	case op.Missed+copies.Missed > 0:
+		return relay.Hint(fmt.Errorf("a relay has split or delivered events during the cancellation: %s cancelled afterwards, and others may have been sent",
+			english.Plural(int(copies.Done), "copy was", "copies were")),
+			fmt.Sprintf(`"postrider operations show %d --events" names the events, and "postrider why" shows each branch; %s for any that still wait`, op.ID, again))
+	}
+	return nil
+}

@@ -1,0 +1,215 @@
+package inspect
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/relay"
+)
+
+// This file has what status and why say about branches. The relays' reports have topics in their
+// stored form, whereas a [Status] and an [Event] have the topic and the branch apart.
+
+// AddControls adds the pauses and the branches of an outbox. schema is "" except for one schema of a pattern.
+func (o Outbox) AddControls(ctx context.Context, s *Status, schema string) error {
+	branches, paused, err := o.controls(ctx)
+	s.AddPauses(schema, paused)
+	for _, b := range branches {
+		if schema == "" {
+			s.Branches = append(s.Branches, b)
+		}
+		if o.Hub != "" && !o.hasHub() || schema != "" { // a pattern's topics begin with their schema, also the hub's
+			b.Topic = relay.SchemaPrefix(o.Backend.Traits().Schema) + b.Topic
+			s.Branches = append(s.Branches, b)
+		}
+	}
+	return err
+}
+
+// CheckBranch returns an [operate.Refusal] unless one of the outboxes has the branch.
+func CheckBranch(name string, statuses ...*Status) error {
+	var all operate.Branches
+	for _, s := range statuses {
+		all = append(all, s.Branches...)
+		for _, t := range s.Topics {
+			if t.Branch != "" {
+				all = append(all, operate.Branch{Topic: t.Topic, Name: t.Branch})
+			}
+		}
+	}
+	return all.Check("", name)
+}
+
+// Covers reports whether the events of a topic and branch are part of the status. After
+// [Status.Narrow], those are the branch's copies, and the events that are still to be split for it.
+func (s *Status) Covers(topic, branch string) bool {
+	return s.only == "" || branch == s.only || branch == "" && slices.Contains(s.Branches.Recorded(topic), s.only)
+}
+
+// Narrow limits the counts and the pauses to one branch. BlockedKeys becomes an upper bound.
+func (s *Status) Narrow(branch string) {
+	s.only = branch
+	all := s.Report
+	s.Report = relay.Report{Topics: []relay.TopicReport{}, Estimated: all.Estimated}
+	for _, t := range all.Topics {
+		if s.Covers(t.Topic, t.Branch) {
+			s.Topics = append(s.Topics, t)
+			s.PendingEvents += t.PendingEvents
+			s.HeldEvents += t.HeldEvents
+			s.ScheduledEvents += t.ScheduledEvents
+			s.DeadEvents += t.DeadEvents
+			s.OldestPendingSeconds = max(s.OldestPendingSeconds, t.OldestPendingSeconds)
+		}
+	}
+	s.BlockedKeys = min(all.BlockedKeys, s.HeldEvents)
+	s.Pauses = slices.DeleteFunc(s.Pauses, func(p Pause) bool {
+		return p.Branch != "" && p.Branch != branch || p.Kind == "topic" && !slices.Contains(slices.Concat(s.Branches.Known(p.Name), s.Branches.Known("*/"+p.Name)), branch)
+	})
+	s.ListPauses()
+}
+
+// missingBranch is about copies whose branch is gone.
+func missingBranch(topic, branch string) Concern {
+	f := relay.MissingBranch(topic, branch)
+	return Concern{Kind: "stuck", Text: capital(f.Problem), Hint: capital(f.Hint) + ".", State: "pending", Topic: topic, Branch: branch}
+}
+
+// BranchConcern is for a wait that a relay reports to its own page.
+func BranchConcern(w relay.BranchWait) Concern {
+	c := Concern{Kind: "note", Text: capital(w.Problem), Hint: w.Hint, State: "pending", Topic: w.Topic, Branch: w.Branch}
+	if w.NoRoute {
+		c.Kind = "stuck"
+	}
+	return c
+}
+
+// holdsTopic reports whether copies without a route keep the new events of their topic waiting. A
+// relay takes a branch out of the record as soon as nothing can overtake its copies.
+func holdsTopic(branches operate.Branches, topic, branch string) bool {
+	return slices.Contains(branches.Recorded(topic), branch)
+}
+
+// strandedCopies is about copies for which no relay has a route, and the topics that wait for them.
+func (s *Status) strandedCopies() (all []Concern) {
+	add := func(c Concern) {
+		if !slices.Contains(all, c) {
+			all = append(all, c)
+		}
+	}
+	for _, r := range s.Relays {
+		if r.expired || r.Lanes == 0 {
+			continue
+		}
+		for _, stored := range s.current(r.report).NoRoute {
+			topic, branch := relay.CutBranch(stored)
+			if branch == "" || s.routing(stored) != nil {
+				continue
+			}
+			if add(missingBranch(topic, branch)); holdsTopic(s.Branches, topic, branch) {
+				add(Concern{
+					Kind: "stuck", Text: fmt.Sprintf("The new events of topic %q wait until its former branch %q has no events left", topic, branch),
+					Hint: "They would otherwise overtake those events.",
+				})
+			}
+		}
+	}
+	return all
+}
+
+// knowsBranches reports whether the relay can serve a topic with branches. The releases that cannot
+// also announce nothing to other relays.
+func (r Relay) knowsBranches() bool { return r.report.Fleet != nil }
+
+const replaceHint = "replace it with the current release; do not resume the pauses that it shows, which keep it from sending events to the wrong place"
+
+// outdatedRelays is about relays that own lanes and leave the events of topics with branches waiting.
+func (s *Status) outdatedRelays() (all []Concern) {
+	waiting := slices.ContainsFunc(s.Topics, func(t relay.TopicReport) bool {
+		return t.PendingEvents > 0 && (t.Branch != "" || len(s.Branches.Recorded(t.Topic)) > 0)
+	})
+	if !waiting && !slices.ContainsFunc(s.Branches, func(b operate.Branch) bool { return b.Recorded }) {
+		return nil
+	}
+	for _, r := range s.Relays {
+		if r.expired || r.knowsBranches() || r.Lanes == 0 && !r.competes() {
+			continue
+		}
+		c := Concern{
+			Kind: "note", Hint: capital(replaceHint) + ".",
+			Text: fmt.Sprintf("The relay on %s is of an earlier release, so the events of topics with branches wait in its lanes until it is replaced", r.Host),
+		}
+		if waiting {
+			c.Kind = "stuck"
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// branchReasons returns what the branches of its topic mean for a waiting event. owner has its lane.
+func branchReasons(e Event, branches operate.Branches, relays []Relay, owner string) (reasons []Reason) {
+	recorded := branches.Recorded(e.Topic)
+	if e.Branch == "" && len(recorded) == 0 {
+		return nil
+	}
+	if e.Branch == "" {
+		reasons = append(reasons, Reason{Code: "unsplit", Text: "waits to be split among the branches " + strings.Join(recorded, ", ")})
+	}
+	i := slices.IndexFunc(relays, func(r Relay) bool { return r.Instance == owner && !r.expired })
+	if i < 0 {
+		return reasons
+	}
+	if !relays[i].knowsBranches() {
+		return append(reasons, Reason{Code: "relay_outdated", Text: "its relay is of an earlier release, which cannot serve branches", Hint: replaceHint, Relay: owner})
+	}
+	for _, stored := range relays[i].report.NoRoute {
+		if topic, branch := relay.CutBranch(stored); e.Branch == "" && topic == e.Topic && holdsTopic(branches, topic, branch) {
+			reasons = append(reasons, Reason{
+				Code: "former_branch", Text: fmt.Sprintf("its topic waits until the former branch %q has no events left", branch),
+				Hint: relay.MissingBranch(topic, branch).Hint, Relay: owner,
+			})
+		}
+	}
+	return reasons
+}
+
+// NoCopy explains that a branch has no record of an event whose other copies were found.
+var NoCopy = Reason{
+	Code: "no_copy",
+	Text: "has no copy of the event: its conditions did not match, it took no events at that time, or the copy has since been removed",
+}
+
+// WithoutCopy returns the recorded branches that have no copy among the records of one event. It
+// returns none for an event that was never split.
+func (o Outbox) WithoutCopy(ctx context.Context, records []Event) (topic string, branches []string, _ error) {
+	i := slices.IndexFunc(records, func(e Event) bool { return e.Branch != "" })
+	if i < 0 {
+		return "", nil, nil
+	}
+	all, _, err := o.controls(ctx)
+	return records[i].Topic, slices.DeleteFunc(all.Recorded(records[i].Topic), func(branch string) bool {
+		return slices.ContainsFunc(records, func(e Event) bool { return e.Branch == branch })
+	}), err
+}
+
+// BranchFlag continues a command that selects an event, so that it leaves the other copies alone.
+func BranchFlag(branch string) string {
+	if branch == "" {
+		return ""
+	}
+	return " --branch " + escape.Shell(branch)
+}
+
+// selector names an event or one of its copies, as the value of --id or as an argument.
+func selector(e Event) string { return escape.Shell(e.EventID) + BranchFlag(e.Branch) }
+
+func storedTopic(e Event) string { return operate.StoredTopic(e.Topic, e.Branch) }
+
+// describeStored names a stored topic in a sentence.
+func describeStored(stored string) string { return operate.DescribeTopic(relay.CutBranch(stored)) }
+
+func capital(text string) string { return strings.ToUpper(text[:1]) + text[1:] }

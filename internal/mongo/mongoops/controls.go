@@ -1,0 +1,82 @@
+package mongoops
+
+import (
+	"context"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/relay"
+)
+
+// insertControl leaves an existing control of the same kind and name as it is.
+func (t transaction) insertControl(ctx context.Context, c relay.Control) (inserted bool, _ error) {
+	result, err := t.db.Control.UpdateByID(ctx, mongobase.PauseID{Kind: c.Kind, Name: c.Name}, mongobase.PauseUpdate(c.By, c.Reason), options.UpdateOne().SetUpsert(true))
+	return err == nil && result.UpsertedCount > 0, err
+}
+
+func controlID(target operate.Target) mongobase.PauseID {
+	return mongobase.PauseID{Kind: target.Kind, Name: target.StoredName()}
+}
+
+func (w writer) Pause(ctx context.Context, target operate.Target, by operate.Actor) (changed bool, err error) {
+	err = w.write(ctx, func(ctx context.Context, t transaction) error {
+		id := controlID(target)
+		_, err := t.db.Control.DeleteOne(ctx, bson.M{"_id": id, "by": relay.GuardAuthor})
+		if err != nil {
+			return err
+		}
+		if changed, err = t.insertControl(ctx, relay.Control{Kind: id.Kind, Name: id.Name, By: by.Name, Reason: by.Reason}); !changed {
+			return err
+		}
+		return t.Record(ctx, by, "pause", 0, target.String())
+	})
+	return changed, err
+}
+
+func (w writer) Resume(ctx context.Context, target operate.Target, by operate.Actor) (changed bool, err error) {
+	err = w.write(ctx, func(ctx context.Context, t transaction) error {
+		result, err := t.db.Control.DeleteOne(ctx, bson.M{"_id": controlID(target), "by": bson.M{"$ne": relay.GuardAuthor}})
+		if changed = err == nil && result.DeletedCount > 0; !changed {
+			return err
+		}
+		if target.Kind == "topic" {
+			if err := t.restoreGuard(ctx, target.Name); err != nil {
+				return err
+			}
+		}
+		return t.Record(ctx, by, "resume", 0, target.String())
+	})
+	return changed, err
+}
+
+// restoreGuard writes the guard of a topic if it has a record of branches.
+func (t transaction) restoreGuard(ctx context.Context, topic string) error {
+	records, err := t.db.Control.CountDocuments(ctx, bson.M{"_id": mongobase.PauseID{Kind: relay.ControlBranches, Name: topic}})
+	if records > 0 {
+		_, err = t.insertControl(ctx, operate.TopicGuard(topic))
+	}
+	return err
+}
+
+func (w writer) RequestProbe(ctx context.Context, target operate.Target, by operate.Actor) error {
+	if err := w.RemoveProbeRequest(ctx, target); err != nil {
+		return err
+	}
+	return w.write(ctx, func(ctx context.Context, t transaction) error {
+		if _, err := t.insertControl(ctx, relay.Control{Kind: selfreport.ProbeRequest, Name: target.Name, By: by.Name, Reason: by.Reason}); err != nil {
+			return err
+		}
+		return t.Record(ctx, by, "resume", 0, target.String())
+	})
+}
+
+func (w writer) RemoveProbeRequest(ctx context.Context, target operate.Target) error {
+	return w.write(ctx, func(ctx context.Context, t transaction) error {
+		_, err := t.db.Control.DeleteOne(ctx, bson.M{"_id": mongobase.PauseID{Kind: selfreport.ProbeRequest, Name: target.Name}})
+		return err
+	})
+}

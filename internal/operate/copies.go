@@ -1,0 +1,207 @@
+package operate
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+// An operation freezes rows, but an operator means events, and the copies of an event come and go
+// while the operation is planned and run. This file has what the actions do about that.
+
+// includeOtherCopies makes a filter that names the row of a copy select all copies of its event.
+func (r Reader) includeOtherCopies(ctx context.Context, f *Filter) error {
+	if len(f.Rows) == 0 || f.Branch != "" {
+		return nil
+	}
+	if branches, err := r.Branches(ctx); err != nil || len(branches) == 0 {
+		return err
+	}
+	f.EventIDs = slices.Clip(f.EventIDs)
+	return r.everywhere(ctx, Filter{Rows: f.Rows}, func(e Event) bool {
+		if e.Branch != "" && !slices.Contains(f.EventIDs, e.Ref.EventID) {
+			f.Rows = slices.DeleteFunc(slices.Clone(f.Rows), func(row int64) bool { return row == e.Place })
+			f.EventIDs = append(f.EventIDs, e.Ref.EventID)
+		}
+		return true
+	})
+}
+
+// countUnsplit counts the events that a cancellation for one branch cannot take yet.
+func (pl Planner) countUnsplit(ctx context.Context, p *Plan) error {
+	if p.filter.Branch == "" {
+		return nil
+	}
+	branches, err := pl.reader.Branches(ctx)
+	if err != nil {
+		return err
+	}
+	f := p.filter
+	f.Branch = ""
+	for _, state := range p.states() {
+		err := pl.reader.walk(ctx, Search{State: state, Filter: f, Limit: pageRows}, func(e Event) bool {
+			if e.Branch == "" && slices.Contains(branches, Branch{e.Topic, p.filter.Branch, true}) {
+				p.Unsplit++
+			}
+			return true
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// findSendable finds the events of a replay or of a retry of dead letters.
+//
+// A copy returns to its branch at once, whereas an event from before the branches must be split
+// first, and its copies then join the end of the outbox. One replay of both would reorder their key.
+func (pl Planner) findSendable(ctx context.Context, p *Plan) error {
+	branches, err := pl.reader.Branches(ctx)
+	if err != nil {
+		return err
+	}
+	split, former := map[string]bool{}, map[string]bool{}
+	for _, b := range branches {
+		split[b.Topic] = split[b.Topic] || b.Recorded
+	}
+	whole, copied := map[relay.Key]time.Time{}, map[relay.Key]bool{}
+	err = pl.find(ctx, p, func(e Event) {
+		p.add(e)
+		if e.Branch != "" && !slices.Contains(branches, Branch{e.Topic, e.Branch, true}) {
+			former[e.Branch] = true
+		}
+		switch key := (relay.Key{Topic: e.Topic, Key: e.Key}); {
+		case e.Key == "" || e.State != Delivered || !split[e.Topic] || p.wanted != nil:
+		case e.Branch == "":
+			whole[key] = e.At
+		case !whole[key].IsZero():
+			copied[key] = true
+		}
+	})
+	if err != nil {
+		return err
+	}
+	p.FormerBranches = slices.Sorted(maps.Keys(former))
+	if len(copied) > 0 {
+		last := slices.MaxFunc(slices.Collect(maps.Values(whole)), time.Time.Compare).Add(time.Microsecond)
+		return Refuse(fmt.Sprintf("replay with --until %s first, wait for the delivery, and then replay the later period with its own --since and --until", last.Format(time.RFC3339Nano)),
+			"some keys have events from before and after their topic got branches, and one replay of both would reorder them")
+	}
+	return pl.refuseBackfill(ctx, p)
+}
+
+// refuseBackfill explains an empty replay for a branch. Only a relay knows which events a branch
+// takes, so a command that made copies for it could send events where they must not go.
+func (pl Planner) refuseBackfill(ctx context.Context, p *Plan) error {
+	f := p.filter
+	if p.Action != Replay || f.Branch == "" || p.Total > 0 || p.wanted != nil {
+		return nil
+	}
+	f.Branch = ""
+	others, _, err := pl.reader.Events(ctx, Delivered, f, "", 1)
+	if err != nil || len(others) == 0 {
+		return err
+	}
+	return Refuse("to fill a new branch, write the events again, or replay without --branch what was delivered before the topic had branches; both reach every branch",
+		"branch %q has delivered none of the selected events, and a replay does not backfill: it sends a branch only what that branch had before", p.filter.Branch)
+}
+
+// eachItem visits the frozen set of an operation.
+func (j Journal) eachItem(ctx context.Context, op Operation, visit func(ref Ref, branch string)) error {
+	for after := int64(0); after < op.Total; after += pageRows {
+		items, err := j.Items(ctx, op, after, pageRows)
+		if err != nil {
+			return err
+		}
+		for _, it := range items {
+			var ref Ref
+			if err := json.Unmarshal([]byte(it.Ref), &ref); err != nil {
+				return err
+			}
+			visit(ref, it.Branch)
+		}
+	}
+	return nil
+}
+
+// CancelCopies completes a finished cancellation, some of whose events a relay may have split since
+// the plan. It cancels their waiting copies in a further operation, and returns that. The operation
+// is zero if none was needed, and for any other action.
+func (o Outbox) CancelCopies(ctx context.Context, op Operation, by Actor, pace Pace) (Operation, error) {
+	if op.Action != Cancel || op.Stage != Finished {
+		return Operation{}, nil
+	}
+	if branches, err := o.Branches(ctx); err != nil || len(branches) == 0 {
+		return Operation{}, err
+	}
+	// Without transactions, a split can also copy a row that the cancellation has taken.
+	generations := map[outbox.ID]int{}
+	err := o.eachItem(ctx, op, func(ref Ref, branch string) {
+		if branch == "" {
+			generations[ref.EventID] = ref.Generation
+		}
+	})
+	if err != nil || len(generations) == 0 {
+		return Operation{}, err
+	}
+	var f Filter
+	if len(generations) <= mostIDs {
+		f.EventIDs = slices.Collect(maps.Keys(generations))
+	}
+	p, err := o.plan(ctx, Cancel, f, func(e Event) bool {
+		generation, meant := generations[e.Ref.EventID]
+		return meant && e.Branch != "" && e.Generation == generation
+	})
+	if err != nil || p.Total == 0 {
+		return Operation{}, err
+	}
+	p.Selection = fmt.Sprintf("copies of the events of operation %d", op.ID)
+	next, err := o.Start(ctx, p, by)
+	if err != nil {
+		return next, err
+	}
+	return o.Run(ctx, next.ID, by, pace)
+}
+
+// namesBranch finds the branch in a [Filter.String], outside its quoted texts.
+var namesBranch = regexp.MustCompile(`^(?:[^"]|"(?:[^"\\]|\\.)*")*\bbranch="`)
+
+// CheckErased returns an error if a finished erasure, which was not limited to one branch, has left
+// the payload in a copy of one of its events. A copy can escape the plan by moving between two of its
+// queries. For any other action, it returns nil.
+func (o Outbox) CheckErased(ctx context.Context, op Operation) error {
+	if op.Action != Erase || op.Stage != Finished || namesBranch.MatchString(op.Selection) {
+		return nil
+	}
+	copied := map[outbox.ID]bool{}
+	err := o.eachItem(ctx, op, func(ref Ref, branch string) {
+		if branch != "" {
+			copied[ref.EventID] = true
+		}
+	})
+	var left error
+	for ids := range slices.Chunk(slices.Collect(maps.Keys(copied)), mostIDs) {
+		if err != nil || left != nil {
+			break
+		}
+		err = o.everywhere(ctx, Filter{EventIDs: ids}, func(e Event) bool {
+			if !e.Omitted {
+				left = relay.Hint(fmt.Errorf("event %s still has its payload in %s, where it is %s", e.Identity, DescribeTopic(e.Topic, e.Branch), e.State),
+					"cancel it if it waits, and erase it again with no other filter than --id")
+			}
+			return left == nil
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("search for further copies: %w", err)
+	}
+	return left
+}

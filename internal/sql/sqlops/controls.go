@@ -1,0 +1,87 @@
+package sqlops
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/relay"
+)
+
+const (
+	deleteGuard        = "DELETE FROM {{control}} WHERE kind = $1 AND name = $2 AND by = $3"
+	deletePause        = "DELETE FROM {{control}} WHERE kind = $1 AND name = $2 AND by <> $3"
+	countControl       = "SELECT count(*) FROM {{control}} WHERE kind = $1 AND name = $2"
+	deleteProbeRequest = "DELETE FROM {{control}} WHERE kind = '" + selfreport.ProbeRequest + "' AND name = $1"
+)
+
+// insertControl leaves an existing control of the same kind and name as it is.
+func (db Database) insertControl(ctx context.Context, tx *sql.Tx, c relay.Control) (inserted bool, _ error) {
+	rows, err := db.exec(ctx, tx, db.sql().InsertIgnore.Of("INTO {{control}} (kind, name, by, reason) VALUES ($1, $2, $3, $4)"), c.Kind, c.Name, c.By, c.Reason)
+	return rows > 0, err
+}
+
+func (db Database) writeGuards(ctx context.Context, tx *sql.Tx, guards ...relay.Control) error {
+	for _, guard := range guards {
+		if _, err := db.insertControl(ctx, tx, guard); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Pause tries twice, because a relay may write the guard between the two statements.
+func (w writer) Pause(ctx context.Context, t operate.Target, by operate.Actor) (changed bool, err error) {
+	pause := relay.Control{Kind: t.Kind, Name: t.StoredName(), By: by.Name, Reason: by.Reason}
+	return w.control(ctx, "pause", t, by, func(ctx context.Context, tx *sql.Tx) (inserted bool, err error) {
+		for try := 0; try < 2 && !inserted && err == nil; try++ {
+			if _, err = w.exec(ctx, tx, deleteGuard, pause.Kind, pause.Name, relay.GuardAuthor); err == nil {
+				inserted, err = w.insertControl(ctx, tx, pause)
+			}
+		}
+		return inserted, err
+	})
+}
+
+func (w writer) Resume(ctx context.Context, t operate.Target, by operate.Actor) (changed bool, err error) {
+	return w.control(ctx, "resume", t, by, func(ctx context.Context, tx *sql.Tx) (bool, error) {
+		rows, err := w.exec(ctx, tx, deletePause, t.Kind, t.StoredName(), relay.GuardAuthor)
+		if rows == 0 || t.Kind != "topic" {
+			return rows > 0, err
+		}
+		var records int
+		if err := w.on(tx).Row(ctx, countControl, relay.ControlBranches, t.Name)(&records); err != nil || records == 0 {
+			return true, err
+		}
+		return true, w.writeGuards(ctx, tx, operate.TopicGuard(t.Name))
+	})
+}
+
+func (w writer) RequestProbe(ctx context.Context, t operate.Target, by operate.Actor) error {
+	if err := w.RemoveProbeRequest(ctx, t); err != nil {
+		return err
+	}
+	_, err := w.control(ctx, "resume", t, by, func(ctx context.Context, tx *sql.Tx) (bool, error) {
+		return w.insertControl(ctx, tx, relay.Control{Kind: selfreport.ProbeRequest, Name: t.Name, By: by.Name, Reason: by.Reason})
+	})
+	return err
+}
+
+func (w writer) RemoveProbeRequest(ctx context.Context, t operate.Target) error {
+	return w.write(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := w.exec(ctx, tx, deleteProbeRequest, t.Name)
+		return err
+	})
+}
+
+// control makes a change in a transaction, and tells the audit if anything has changed.
+func (w writer) control(ctx context.Context, action string, t operate.Target, by operate.Actor, change func(context.Context, *sql.Tx) (bool, error)) (changed bool, err error) {
+	err = w.write(ctx, func(ctx context.Context, tx *sql.Tx) (err error) {
+		if changed, err = change(ctx, tx); !changed || err != nil {
+			return err
+		}
+		return transaction{w.Database, w.table, tx}.Record(ctx, by, action, 0, t.String())
+	})
+	return changed, err
+}
