@@ -49,6 +49,7 @@ func newReconcileCommand(a *app) *cobra.Command {
 	flags.StringVar(&c.schema, "consumer-schema", "", "database schema that contains the consumer's tables")
 	flags.StringVar(&c.inbox, "inbox-table", "", "name of the inbox table (default: inbox)")
 	flags.StringArrayVar(&c.options.Topics, "topic", nil, "check this `TOPIC`; * matches any text (repeatable)")
+	flags.StringVar(&c.options.Branch, "branch", "", "check the copies for this branch; required if a topic has several")
 	flags.StringVar(&c.selected.filter.Type, "type", "", "check this event type")
 	flags.StringVar(&c.selected.since, "since", "", "leave out events that were delivered or dead-lettered before this `time`: 2026-01-31T15:04:05Z, 2026-01-31, or 90m for 90 minutes ago")
 	flags.StringVar(&c.selected.until, "until", "", "leave out events that were written at or after this `time`")
@@ -148,6 +149,7 @@ func (c *reconcileCommand) withSides(ctx context.Context, d config.Database, cfg
 		hint += `, and that the user of "to" may read the function's inbox`
 	}
 	err = c.conn.withOutbox(ctx, d, func(o operate.Outbox) error {
+		o.Configured = configuredBranches(cfg, d)
 		session := operatorSession{Outbox: o, database: d, plainKeys: cfg.Log.Keys == "plain", flags: c.loader.flags}
 		return do(ctx, sides{session, reconcile.Producer{Outbox: o, Retention: time.Duration(d.Retention), Sources: sources}, consumer})
 	})

@@ -47,9 +47,9 @@ func prunedUntil(op operate.Operation) time.Time {
 // prunesAll reports whether a prune has no condition but its upper bound.
 func prunesAll(op operate.Operation) bool { return strings.HasPrefix(op.Selection, "until=") }
 
-// visitDiscarded visits the ids of the dead letters that an operator has removed, as far as the
+// visitDiscarded visits the dead letters that an operator has removed, as far as the
 // operations still list them.
-func visitDiscarded(ctx context.Context, o operate.Outbox, since time.Time, visit func(id string)) error {
+func visitDiscarded(ctx context.Context, o operate.Outbox, since time.Time, visit func(operate.Item)) error {
 	discards, err := operationsSince(ctx, o, operate.Discard, since)
 	for _, op := range discards {
 		for after, passed := int64(0), op.Done+op.Missed; after < passed; after += pageRows {
@@ -59,7 +59,7 @@ func visitDiscarded(ctx context.Context, o operate.Outbox, since time.Time, visi
 			}
 			for _, item := range items {
 				if !item.Missed {
-					visit(item.Identity)
+					visit(item.Decoded())
 				}
 			}
 		}

@@ -23,7 +23,9 @@ type tracked struct {
 	// alarm is missing or unknown once a search has said so. It outlasts a replay.
 	alarm verdict
 	// pending says that the last read of the outbox has met it.
-	pending  bool
+	pending bool
+	// unsplit says that it was last met before its split, which may give the branch no copy.
+	unsplit  bool
 	arrived  bool
 	replayed bool
 }
@@ -105,13 +107,23 @@ func (l *ledger) meet(e operate.Event, proven time.Time) bool {
 }
 
 // noteDepartures takes the pending events that the last read has not met for delivered. If the
-// history lacks one of them, a search will call it unknown.
+// history lacks one of them, a search will call it unknown. An event that was split is met again as its copy.
 func (l *ledger) noteDepartures(now time.Time) {
-	for _, t := range l.events {
+	for id, t := range l.events {
+		if t.unsplit && !t.pending && t.alarm == undecided {
+			delete(l.events, id)
+		}
 		if t.has(unsent) && !t.pending {
 			t.marks, t.delivered = t.marks&^unsent, now
 		}
 		t.pending = false
+	}
+}
+
+// drop forgets an event that its route has dropped. A missing one is still missing.
+func (l *ledger) drop(e operate.Event) {
+	if t := l.find(e); t != nil && t.alarm != missing && !t.has(unsent) {
+		delete(l.events, consume.RowEventID(e.Identity))
 	}
 }
 

@@ -45,6 +45,10 @@ func (r *records) lookUp(ctx context.Context, ids []string, since time.Time, wai
 }
 
 func (r *records) followQueue(ctx context.Context, since time.Time, waiting bool) error {
+	if !waiting { // one handled copy proves nothing while another waits, and a role may not see the branches
+		branches, err := r.Queue.Branches(ctx)
+		waiting = err != nil || len(branches) > 0
+	}
 	if waiting {
 		if err := r.readRows(ctx, operate.Pending, time.Time{}); err != nil {
 			return err

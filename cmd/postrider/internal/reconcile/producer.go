@@ -37,9 +37,16 @@ func written(e operate.Event) time.Time {
 	return e.Created
 }
 
-// filter is the part of the selection that the database can check.
+// filter is the part of the selection that the database can check in the history and the dead letters.
 func (c *check) filter(since time.Time) operate.Filter {
-	f := operate.Filter{Since: since, Type: c.Type}
+	f := c.pendingFilter()
+	f.Since, f.Branch = since, c.Branch
+	return f
+}
+
+// pendingFilter is that part for the outbox, where events wait that have no branch yet.
+func (c *check) pendingFilter() operate.Filter {
+	f := operate.Filter{Type: c.Type}
 	if len(c.Topics) == 1 {
 		f.Topic = c.Topics[0]
 	}
@@ -48,8 +55,11 @@ func (c *check) filter(since time.Time) operate.Filter {
 
 // selects is the rest of the selection.
 func (c *check) selects(e operate.Event) bool {
-	return (c.Until.IsZero() || written(e).Before(c.Until)) &&
-		(len(c.Topics) == 0 || slices.ContainsFunc(c.Topics, func(pattern string) bool { return relay.MatchTopic(pattern, e.Topic) }))
+	return e.State != operate.Dropped && (c.Until.IsZero() || written(e).Before(c.Until)) && c.selectsTopic(e.Topic) && c.selectsBranch(e)
+}
+
+func (c *check) selectsTopic(topic string) bool {
+	return len(c.Topics) == 0 || slices.ContainsFunc(c.Topics, func(pattern string) bool { return relay.MatchTopic(pattern, topic) })
 }
 
 // recordOf returns the record of a row of the producer, or nil if the row is not selected.
@@ -65,7 +75,7 @@ type blockedKeys map[[2]string]bool
 
 // mark takes the events of an outbox in their order, and returns blocked for those of such a key.
 func (b blockedKeys) mark(e operate.Event) marks {
-	key := [2]string{e.Topic, e.Key}
+	key := [2]string{e.StoredTopic(), e.Key}
 	if e.Held == relay.HeldBlocked && e.Key != "" {
 		b[key] = true
 	}
@@ -77,23 +87,24 @@ func (b blockedKeys) mark(e operate.Event) marks {
 
 // readProducer fills the set. It reads the outbox twice, because a replay moves events back there.
 func (c *check) readProducer(ctx context.Context) error {
-	numbers := map[string]int32{}
+	numbers, copies := map[string]int32{}, copiesByTopic{}
 	for _, table := range []struct {
-		state operate.State
-		since time.Time
-		marks marks
+		state  operate.State
+		filter operate.Filter
+		marks  marks
 	}{
-		{operate.Pending, time.Time{}, unsent},
-		{operate.Dead, c.Since, producerDead},
-		{operate.Delivered, c.Since, 0},
-		{operate.Pending, time.Time{}, unsent},
+		{operate.Pending, c.pendingFilter(), unsent},
+		{operate.Dead, c.filter(c.Since), producerDead},
+		{operate.Delivered, c.filter(c.Since), 0},
+		{operate.Pending, c.pendingFilter(), unsent},
 	} {
 		keys := blockedKeys{}
-		err := c.walk(ctx, "producer", c.producer.Outbox, table.state, c.filter(table.since), func(e operate.Event) {
+		err := c.walk(ctx, "producer", c.producer.Outbox, table.state, table.filter, func(e operate.Event) {
 			held := keys.mark(e)
 			if !c.selects(e) {
 				return
 			}
+			copies.add(e)
 			number, known := numbers[e.Topic]
 			if !known {
 				number = int32(len(c.topics))
@@ -109,6 +120,9 @@ func (c *check) readProducer(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+	}
+	if err := copies.check(); err != nil {
+		return err
 	}
 	c.events.seal()
 	for _, pattern := range c.Topics {

@@ -38,8 +38,8 @@ func (r *records) byQueueClock(t time.Time) time.Time {
 
 // readOutcomes reads the discarded dead letters and the history.
 func (r *records) readOutcomes(ctx context.Context, since time.Time) error {
-	err := visitDiscarded(ctx, r.Queue, since, func(id string) {
-		if event := r.find(id); event != nil && (event.has(received) || !event.has(otherSource)) {
+	err := visitDiscarded(ctx, r.Queue, since, func(it operate.Item) {
+		if event := r.find(it.Identity); event != nil && (event.has(received) || !event.has(otherSource)) {
 			event.marks |= queueDead
 		}
 	})
@@ -51,9 +51,11 @@ func (r *records) readOutcomes(ctx context.Context, since time.Time) error {
 
 var rowMarks = map[operate.State]marks{operate.Pending: queued, operate.Dead: queueDead, operate.Delivered: handled}
 
-// readRows marks the events that one table of the queue has.
+// readRows marks the events that one table of the queue has. An event with copies is handled once
+// none of them waits or is dead. One that the consumer has only dropped counts as discarded.
 func (r *records) readRows(ctx context.Context, state operate.State, since time.Time) (failure error) {
 	keys, mark := blockedKeys{}, rowMarks[state]
+	var dropped []*record
 	err := r.check.walk(ctx, "consumer", r.Queue, state, operate.Filter{Since: since}, func(row operate.Event) {
 		if mark == handled && !r.behindQueue {
 			r.newest.rows.add(rowWitness(row))
@@ -74,15 +76,24 @@ func (r *records) readRows(ctx context.Context, state operate.State, since time.
 				return
 			}
 		}
-		if row.CauseClass == operate.WithdrawnClass { // that is no outcome
+		switch {
+		case row.CauseClass == operate.WithdrawnClass: // that is no outcome
 			event.marks |= withdrawn
-		} else {
+		case row.State == operate.Dropped:
+			dropped = append(dropped, event)
+		case mark == handled && row.Branch != "" && event.has(queued|queueDead):
+		default:
 			event.marks |= mark | held
 		}
 		r.hasFirstArrival = r.hasFirstArrival || row.Place == 1 && event.has(original)
 	})
 	if err != nil {
 		return err
+	}
+	for _, event := range dropped {
+		if !event.has(handled | queued) {
+			event.marks |= queueDead
+		}
 	}
 	return failure
 }

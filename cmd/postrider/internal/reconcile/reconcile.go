@@ -47,6 +47,8 @@ type Options struct {
 	Since, Until time.Time
 	// Topics are patterns. Without any, all topics are selected.
 	Topics []string
+	// Branch selects the copies for one branch. It is required if a selected topic has several.
+	Branch string
 	Type   string
 	// Grace is how long an event may take from the broker to the consumer's database.
 	Grace time.Duration
@@ -71,10 +73,11 @@ type check struct {
 	Options
 	producer Producer
 	// began is the start by the producer's clock, to which the consumer's times are converted.
-	began  time.Time
-	events eventSet
-	topics []topic
-	report Report
+	began    time.Time
+	branches operate.Branches
+	events   eventSet
+	topics   []topic
+	report   Report
 	// rows counts the rows that were read.
 	rows int
 
@@ -115,7 +118,10 @@ func begin(ctx context.Context, p Producer, consumer Consumer, o Options) (*chec
 		return nil, nil, operate.Refuse("set a retention for what is delivered from now on", "retention is 0s: there is no history to compare with")
 	}
 	c := &check{Options: o, producer: p, report: newReport(consumer.Name)}
-	c.report.check = c
+	c.report.check, c.report.Branch = c, o.Branch
+	if err := c.checkBranch(ctx); err != nil {
+		return nil, nil, err
+	}
 	records, err := openRecords(ctx, c, consumer)
 	if err != nil {
 		return nil, nil, ConsumerError{err}

@@ -47,6 +47,7 @@ type Note struct {
 // Report is the result of [Check].
 type Report struct {
 	Consumer string `json:"consumer"`
+	Branch   string `json:"branch,omitempty"`
 	Counts
 	// Conclusive is false if an event is unknown, overdue or blocked, or the history lacks a part of the period.
 	Conclusive    bool            `json:"conclusive"`

@@ -128,7 +128,10 @@ func (w *Watch) readProducer(ctx context.Context, c *check, since time.Time) err
 	meet := func(state operate.State, f operate.Filter) error {
 		step := c.progress("the producer's new events")
 		return c.producer.Walk(ctx, state, f, func(e operate.Event) bool {
-			if step(); !c.selects(e) {
+			if step(); e.State == operate.Dropped {
+				w.ledger.drop(e)
+			}
+			if !c.selects(e) {
 				return true
 			}
 			if pending++; state == operate.Pending && pending > w.ledger.mostPending || !w.ledger.meet(e, w.proven()) {
@@ -136,11 +139,12 @@ func (w *Watch) readProducer(ctx context.Context, c *check, since time.Time) err
 				w.ledger.lacksPending = w.ledger.lacksPending || state == operate.Pending
 				return false
 			}
+			w.ledger.find(e).unsplit = c.unsplit(e)
 			return true
 		})
 	}
 	w.ledger.lacksPending = false
-	if err := meet(operate.Pending, c.filter(time.Time{})); err != nil {
+	if err := meet(operate.Pending, c.pendingFilter()); err != nil {
 		return err
 	}
 	w.ledger.noteDepartures(c.began)
@@ -148,7 +152,12 @@ func (w *Watch) readProducer(ctx context.Context, c *check, since time.Time) err
 	if err != nil {
 		return err
 	}
-	if err := visitDiscarded(ctx, c.producer.Outbox, from, w.ledger.markDead); err != nil {
+	err = visitDiscarded(ctx, c.producer.Outbox, from, func(it operate.Item) {
+		if c.Branch == "" || it.Branch == c.Branch {
+			w.ledger.markDead(it.Identity)
+		}
+	})
+	if err != nil {
 		return err
 	}
 	if err := meet(operate.Delivered, c.filter(from)); err != nil {
