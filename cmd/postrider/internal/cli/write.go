@@ -156,6 +156,11 @@ var errCommitUnknown = errors.New("the commit failed, and it is unknown whether 
 
 // commitEvents writes events in one transaction.
 func (c *writeCommand) commitEvents(ctx context.Context, d config.Database, events []outbox.Event) error {
+	for i, e := range events {
+		if _, branch := relay.CutBranch(e.Topic); branch != "" { // it would bypass the route, and reach that branch alone
+			return mistake{&outbox.ValidationError{Field: "topic", Index: i, Reason: "has U+001F before @, which marks a relay's copies for a branch"}}
+		}
+	}
 	db, err := c.conn.open(ctx, d, false)
 	if err != nil {
 		return err
