@@ -26,12 +26,13 @@ export function actionButtons(names, filter, what) {
 }
 
 export function eventButtons(scope, e) {
-  if (e.state === "delivered") return !e.payload_omitted && actionButtons(["replay"], { ...scope, ...filterOf([e]) }, `event ${e.event_id}`);
+  const what = `event ${e.event_id}${e.branch ? ` in branch ${e.branch}` : ""}`;
+  if (e.state === "delivered" || e.state === "dropped") return !e.payload_omitted && actionButtons(["replay"], { ...scope, ...filterOf([e]) }, what);
   const names = {
     dead: ["dead retry", "dead discard"], retry: ["retry", "skip"], blocked: ["retry", "skip"],
     pending: ["cancel"], behind: ["cancel"], scheduled: ["cancel"],
   }[e.held ?? e.state];
-  return names && actionButtons(names, { ...scope, id: e.event_id }, `event ${e.event_id}`);
+  return names && actionButtons(names, { ...scope, id: e.event_id, branch: e.branch }, what);
 }
 
 const pauseEffects = {
@@ -39,13 +40,18 @@ const pauseEffects = {
   resume: "Delivery of the waiting events starts within 30 seconds.",
 };
 
-export function pauseButton(route, { kind, name, ...scope }) {
-  const title = `${capital(route)} ${kind} ${name}`;
-  const open = () => confirm(route, title, pauseEffects[route], { ...scopeOf(scope), kind, name });
+function targetName({ kind, name, branch }) {
+  if (!branch) return `${kind} ${name}`;
+  return name ? `branch ${branch} of topic ${name}` : `branch ${branch}`;
+}
+
+export function pauseButton(route, { kind, name, branch, ...scope }) {
+  const title = `${capital(route)} ${targetName({ kind, name, branch })}`;
+  const open = () => confirm(route, title, pauseEffects[route], { ...scopeOf(scope), kind, name, branch });
   return session.actions && button(`${capital(route)}…`, open, { "aria-label": title });
 }
 
-export const pause = (target) => confirm("pause", `Pause ${target.kind} ${target.name}`, pauseEffects.pause, target);
+export const pause = (target) => confirm("pause", `Pause ${targetName(target)}`, pauseEffects.pause, target);
 
 // confirm is the dialog of a change that needs no preview.
 export function confirm(route, title, effect, params) {
@@ -81,6 +87,7 @@ const place = ({ database, schema }) => [["Database", database], ["Schema", sche
 function preview(plan, params) {
   const sample = (some) => table("Some of the events", some, [
     ["Event", shortID, "tight"],
+    plan.branches && ["Branch", (e) => e.branch],
     plan.action === "replay" ? ["Type", (e) => e.type] : ["Cause", (e) => e.cause],
     plan.action === "cancel" && ["In flight", (e) => (plan.maybe_in_flight_ids?.includes(e.event_id) ? "possibly" : "no"), "tight"],
   ]);
@@ -90,6 +97,9 @@ function preview(plan, params) {
       ["Selection", Array.isArray(params.id) ? plural(params.id.length, "event") : code(plan.selection)],
       ["Delivered", plan.action === "replay" && plan.first_at && `${moment(plan.first_at)} to ${moment(plan.last_at)}`],
       ["Topics", Object.entries(plan.topics).map(([topic, n]) => `${topic} (${number(n)})`).join(", ")],
+      ["Copies", Object.entries(plan.branches ?? {}).map(([branch, n]) => `${branch} (${number(n)})`).join(", ")],
+      ["Former branches", plan.former_branches && `The copies for ${plan.former_branches.join(", ")} wait unless a route names their branch in "formerly"`],
+      ["Not split yet", plan.unsplit && `${plural(plan.unsplit, "further event")} can still reach the branch`],
       ["In flight", plan.maybe_in_flight && `${plural(plan.maybe_in_flight, "event")} may already be in flight, and can still arrive`],
       ["Left out", plan.payload_omitted && `${plural(plan.payload_omitted, "event")} without a stored payload`],
     ]),

@@ -17,7 +17,7 @@ export async function* activity(params, read, again) {
   const older = (list, items, text) => row(link("activity", { ...scope, [list]: items.at(-1).id }, text));
   yield [
     title(),
-    session.actions && card("Pause a topic or a destination", pauseForm(scope)),
+    session.actions && card("Pause a topic, a branch or a destination", pauseForm(scope)),
     card("Operations", operations(scope, started.operations), started.more && older("operations", started.operations, "Older operations")),
     card("Audit log", entries(audit.entries), audit.more && older("audit", audit.entries, "Older entries")),
   ];
@@ -27,6 +27,7 @@ function pauseForm(scope) {
   return form((target) => pause({ ...scope, ...target }),
     h("label", {}, "Kind", h("select", { name: "kind" }, h("option", {}, "topic"), h("option", {}, "destination"))),
     field("Name", "name", "", { required: true }),
+    field("Branch (optional)", "branch", ""),
     h("button", {}, "Pause…"));
 }
 

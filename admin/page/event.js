@@ -5,23 +5,22 @@ import { scopeOf, session } from "./api.js";
 import { h, show } from "./dom.js";
 import { capital, plural } from "./format.js";
 import { formattedJSON } from "./json.js";
-import { address, badge, button, card, code, eventLink, facts, heading, keyTitle, problem, quiet, row, shortID, table, time } from "./parts.js";
+import { address, badge, button, card, code, eventLink, facts, heading, keyTitle, link, problem, quiet, row, shortID, table, time } from "./parts.js";
 
 export async function* event(params, read) {
   const scope = scopeOf(params);
-  const { event: e, reasons, trace_id } = await read("event", { ...scope, id: params.id?.trim(), at: params.at });
-  const about = { ...scope, id: e.event_id, at: e.at };
+  const { event: e, reasons, trace_id, branches } = await read("event", { ...scope, id: params.id?.trim(), branch: params.branch, at: params.at });
+  const about = { ...scope, id: e.event_id, branch: e.branch, at: e.at };
   history.replaceState(null, "", address("event", about)); // a retry gives it another row
   let payload = payloadOffer;
   const draw = (others) => [
     row(heading(["Event ", code(e.event_id)]), badge(e.held ?? e.state)),
-    card("Status",
-      h("ul", {}, reasons.map((r) => h("li", {}, capital(r.text), r.hint && quiet(r.hint)))),
-      row(eventButtons(scope, e))),
+    card(e.branch ? `Status in branch ${e.branch}` : "Status", reasonList(reasons), row(eventButtons(scope, e))),
+    branches && card("Branches", branchTable(scope, e, branches)),
     h("div", { class: "columns" },
       card("Timeline", timeline(e)),
       card("Details", facts([
-        ["Database", scope.database], ["Schema", scope.schema], ["Topic", e.topic], [keyTitle(), e.key && code(e.key)],
+        ["Database", scope.database], ["Schema", scope.schema], ["Topic", e.topic], ["Branch", e.branch], [keyTitle(), e.key && code(e.key)],
         ["Type", e.type], ["Row", e.id], ["Trace id", trace_id && code(trace_id)], ["Size", plural(e.payload_bytes, "byte")],
       ]))),
     card("Events of the same key", h("div", {}, others)),
@@ -42,13 +41,27 @@ export async function* event(params, read) {
   if (e.key) yield draw(await read("neighbours", about).then(({ events }) => neighbours(scope, e, events), problem));
 }
 
+const reasonList = (reasons) => h("ul", {}, reasons.map((r) => h("li", {}, capital(r.text), r.hint && quiet(r.hint))));
+
+function branchTable(scope, self, branches) {
+  const name = (b) => {
+    if (b.id === self.id) return [b.branch, " ", badge("this one")];
+    return b.id && b.branch ? link("event", { ...scope, id: self.event_id, branch: b.branch }, b.branch) : b.branch || "–";
+  };
+  return table("Branches", branches, [
+    ["Branch", name, "tight"],
+    ["State", (b) => badge(b.held ?? b.state ?? "no copy"), "tight"],
+    ["Why", (b) => reasonList(b.reasons), "wide"],
+  ]);
+}
+
 function timeline(e) {
   const step = (title, at, detail) => h("li", {}, h("strong", {}, title), " ", time(at), detail && h("p", {}, detail));
-  const ended = e.state === "delivered" || e.state === "dead";
+  const ended = ["delivered", "dropped", "dead"].includes(e.state);
   return h("ol", { class: "timeline" },
     step("Written", e.created_at),
     e.generation > 0 && step("Queued again by an operator", !ended && e.at, `Generation ${e.generation}`),
-    (e.attempts > 0 || e.cause) && step(e.attempts > 0 ? plural(e.attempts, "failed attempt") : "No attempt counted", null, e.cause && ["Latest cause: ", code(e.cause)]),
+    e.state !== "dropped" && (e.attempts > 0 || e.cause) && step(e.attempts > 0 ? plural(e.attempts, "failed attempt") : "No attempt counted", null, e.cause && ["Latest cause: ", code(e.cause)]),
     step(...{
       pending: ["Waiting to be sent"],
       scheduled: ["Scheduled for", e.due_at],
@@ -57,6 +70,7 @@ function timeline(e) {
       behind: ["Waiting behind an earlier event of its key"],
       dead: ["Became a dead letter", e.at, `Class: ${e.cause_class}`],
       delivered: ["Delivered", e.at],
+      dropped: ["Dropped by its route", e.at],
     }[e.held ?? e.state] ?? [`Held: ${e.held}`]));
 }
 

@@ -38,7 +38,7 @@ function concern(c, databases) {
     // A list is of one schema: the first that has such events.
     const first = databases.find((d) => d.name === c.database).topics.find((t) => t[`${c.state}_events`] > 0);
     const { topic, ...scope } = topicScope(c.database, c.topic ?? first?.topic);
-    action = link("events", { ...scope, topic: c.topic && topic, state: c.state, order: c.kind === "late" && "oldest" }, `Show ${c.state} events`);
+    action = link("events", { ...scope, topic: c.topic && topic, branch: c.branch, state: c.state, order: c.kind === "late" && "oldest" }, `Show ${c.state} events`);
   }
   if (c.resume && outboxOf(c.database)) {
     action = pauseButton("resume", { database: c.database, kind: "destination", name: c.resume }) || action;

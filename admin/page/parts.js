@@ -90,4 +90,7 @@ export const keyTitle = () => (session.plain_keys ? "Key" : "Key (hashed)");
 // shortID keeps the end: ids that are ordered by time all begin alike. The version 1 ids
 // that MySQL and MariaDB make all end alike instead.
 export const shortID = (e) => code(e.event_id[14] === "1" ? `${e.event_id.slice(0, 13)}…` : `…${e.event_id.slice(-12)}`);
-export const eventLink = (scope, e) => link("event", { ...scope, id: e.event_id, at: e.at }, shortID(e));
+export const eventLink = (scope, e) => link("event", { ...scope, id: e.event_id, branch: e.branch, at: e.at }, shortID(e));
+
+// topicName names the topic of anything that has one, with the branch if it is about copies.
+export const topicName = ({ topic, branch }) => (branch ? `${topic} → ${branch}` : topic);

@@ -7,7 +7,8 @@ import { badge, card, code, heading, problem, quiet, row, table, time } from "./
 /** @typedef {{ database: string, name: string, since: string, cause: string }} Destination */
 /** @typedef {{ name: string, address: string, state: string, cause?: string, hint?: string, down: Destination[] }} Broker */
 /**
- * @typedef {{ topic: string, database?: string, schema?: string, broker: string, destination: string, format: string,
+ * @typedef {{ topic: string, database?: string, schema?: string, branch?: string, type?: string, retired?: boolean,
+ *   broker: string, destination: string, format: string,
  *   on_failure?: string, max_attempts?: number, state: string, topics: string[], more_topics?: number,
  *   delivered_events: number, pending_events: number }} Route
  */
@@ -66,14 +67,17 @@ function routeTable(all) {
   /** @type {[string, (r: Route) => unknown, string?][]} */
   const columns = [
     ["Topic pattern", (r) => [code(r.topic), r.database && quiet(`Database ${r.database}`), r.schema && quiet(`Schema ${r.schema}`)]],
-    ["Broker", (r) => r.broker, "tight"],
-    ["Destination", (r) => [code(r.destination), quiet(r.format)]],
+    ["Broker", (r) => r.broker || "–", "tight"],
+    ["Destination", (r) => (r.state === "drops" ? "–" : [code(r.destination), quiet(r.format)])],
     ["State", (r) => badge(r.state), "tight"],
     ["Topics", (r) => [r.topics.join(", ") || "–", r.more_topics && ` and ${number(r.more_topics)} more`]],
     ["On failure", (r) => [policies[r.on_failure ?? ""] ?? "Default", r.max_attempts && quiet(`after ${plural(r.max_attempts, "attempt")}`)]],
     ["Delivered", (r) => number(r.delivered_events), "number"],
     ["Pending", (r) => number(r.pending_events), "number"],
   ];
+  if (all.some((r) => r.branch)) {
+    columns.splice(1, 0, ["Branch", (r) => [r.branch ?? "–", r.type && quiet(`Type ${r.type}`), r.retired && quiet("Retired")]]);
+  }
   return [
     table("Routes", all, columns),
     quiet("An event takes the first route that matches. Delivered counts this relay's deliveries since it started."),

@@ -5,7 +5,7 @@ import { h } from "./dom.js";
 import { number } from "./format.js";
 import { button, refresh } from "./parts.js";
 
-/** @typedef {{ event_id: string, state: string, held?: string, at?: string, payload_omitted?: boolean }} ListedEvent */
+/** @typedef {{ id: string, event_id: string, branch?: string, state: string, held?: string, at?: string, payload_omitted?: boolean }} ListedEvent */
 /** @typedef {{ events: ListedEvent[] }} Page */
 
 /** @type {Set<ListedEvent>} */
@@ -35,13 +35,14 @@ function selectable(e) {
 
 /**
  * Returns the filter that names the events. For delivered events it includes their range
- * of time, because the history is indexed only by time.
+ * of time, because the history is indexed only by time. A copy is named by its row, because
+ * the copies for other branches have the same event id.
  * @param {ListedEvent[]} events
  * @returns {{ id: string[], since?: string, until?: string }}
  */
 export function filterOf(events) {
-  const id = events.map((e) => e.event_id);
-  const times = events.map((e) => (e.state === "delivered" ? Date.parse(e.at ?? "") : NaN));
+  const id = events.map((e) => (e.branch ? e.id : e.event_id));
+  const times = events.map((e) => (e.state === "delivered" || e.state === "dropped" ? Date.parse(e.at ?? "") : NaN));
   if (times.some(Number.isNaN)) return { id };
   return { id, since: new Date(Math.min(...times)).toISOString(), until: new Date(Math.max(...times) + 1).toISOString() };
 }
@@ -68,7 +69,7 @@ export function selectionOf(page) {
   };
   return {
     chosen,
-    box: (e) => checkbox(selectable(e) ? [e] : [], `Select event ${e.event_id}`),
+    box: (e) => checkbox(selectable(e) ? [e] : [], `Select event ${e.event_id}${e.branch ? ` in branch ${e.branch}` : ""}`),
     controls: (live) => [
       all.length > 0 && h("label", {}, checkbox(all), "Select all on this page"),
       h("strong", { role: "status" }, chosen.length > 0 && `${number(chosen.length)} selected${live ? " (live updates paused)" : ""}`),

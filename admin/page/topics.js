@@ -3,7 +3,7 @@
 import { pauseButton } from "./act.js";
 import { outboxOf, session, topicScope } from "./api.js";
 import { capital, number } from "./format.js";
-import { badge, folded, link, quiet, table } from "./parts.js";
+import { badge, folded, link, quiet, table, topicName } from "./parts.js";
 import { latency, rate } from "./plot.js";
 import { awaitsTraffic, flowColumns, flowNote, trafficOf } from "./traffic.js";
 
@@ -28,11 +28,13 @@ const relayColumns = [
  * @returns {Topic[]}
  */
 function merge(d, flows, status) {
+  /** @type {(t: { topic: string, branch?: string }) => string} */
+  const nameOf = (t) => JSON.stringify([t.topic, t.branch]);
   /** @type {Map<string, Topic>} */
-  const byName = new Map(flows.map((flow) => [flow.topic, { ...nothingWaits, ...flow }]));
-  for (const t of d.topics) byName.set(t.topic, { ...byName.get(t.topic), ...t });
+  const byName = new Map(flows.map((flow) => [nameOf(flow), { ...nothingWaits, ...flow }]));
+  for (const t of d.topics) byName.set(nameOf(t), { ...byName.get(nameOf(t)), ...t });
   const troubled = d.topics.filter((t) => t.held_events + t.dead_events > 0 || t.oldest_pending_seconds >= status.late_after_seconds);
-  return [...new Set([...troubled.map((t) => t.topic), ...byName.keys()])].flatMap((name) => byName.get(name) ?? []);
+  return [...new Set([...troubled.map(nameOf), ...byName.keys()])].flatMap((name) => byName.get(name) ?? []);
 }
 
 /**
@@ -61,7 +63,7 @@ export function topics(d, status) {
 function columnsOf(d, status, flow) {
   const hasTables = Boolean(outboxOf(d.name));
   /** @type {(t: Topic, state: string, text: string) => unknown} */
-  const listLink = (t, state, text) => (hasTables ? link("events", { ...topicScope(d.name, t.topic), state }, text) : text);
+  const listLink = (t, state, text) => (hasTables ? link("events", { ...topicScope(d.name, t.topic), branch: t.branch, state }, text) : text);
   /** @type {(state: "pending" | "held" | "scheduled" | "dead") => Column} */
   const count = (state) => [capital(state), (t) => {
     const n = t[`${state}_events`];
@@ -73,17 +75,19 @@ function columnsOf(d, status, flow) {
   /** @type {(t: Topic) => Database["pauses"][number] | undefined} */
   const pauseOf = (t) => {
     const { schema, topic } = topicScope(d.name, t.topic);
-    return d.pauses.find((p) => p.kind === "topic" && p.name === topic && (!p.schema || p.schema === schema));
+    /** @type {(p: Database["pauses"][number]) => boolean} */
+    const holds = (p) => (p.kind === "branch" ? p.branch === t.branch && (!p.name || p.name === topic) : p.kind === "topic" && p.name === topic);
+    return d.pauses.find((p) => holds(p) && (!p.schema || p.schema === schema));
   };
   /** @type {(t: Topic) => unknown} */
   const control = (t) => {
     const { topic, ...scope } = topicScope(d.name, t.topic);
     const pause = pauseOf(t);
-    return pause ? pauseButton("resume", { database: d.name, ...pause }) : pauseButton("pause", { ...scope, kind: "topic", name: topic });
+    return pause ? pauseButton("resume", { database: d.name, ...pause }) : pauseButton("pause", { ...scope, kind: "topic", name: topic, branch: t.branch });
   };
   /** @type {Column[]} */
   const columns = [
-    ["Topic", (t) => [listLink(t, "delivered", t.topic), " ", pauseOf(t) && badge("paused")]],
+    ["Topic", (t) => [listLink(t, "delivered", topicName(t)), " ", pauseOf(t) && badge("paused")]],
     ...flow, count("pending"), ["Oldest", age, "number"], count("held"), count("scheduled"), count("dead"),
   ];
   if (/** @type {{ actions?: boolean }} */ (session).actions && hasTables) columns.push(["Action", control, "actions"]);

@@ -5,21 +5,21 @@ import { get, outboxOf, scopeOf } from "./api.js";
 import { charts } from "./chart.js";
 import { h } from "./dom.js";
 import { duration, number, plural } from "./format.js";
-import { card, field, heading, link, quiet, row, searchForm, table } from "./parts.js";
+import { card, field, heading, link, quiet, row, searchForm, table, topicName } from "./parts.js";
 import { figure, latency, plot, rate } from "./plot.js";
 
 /** @typedef {{ latency_p50_seconds?: number | null, latency_p99_seconds?: number | null }} Latency */
-/** @typedef {Latency & { topic: string, delivered_events: number, per_second: number | null, trend?: number[] }} TopicFlow */
+/** @typedef {Latency & { topic: string, branch?: string, delivered_events: number, per_second: number | null, trend?: number[] }} TopicFlow */
 /** @typedef {{ pending_events: number, oldest_pending_seconds: number }} Backlog */
 /** @typedef {Latency & Backlog & { per_second: number }} Point */
 /**
  * @typedef {Latency & { history: string, seconds: number, row_limit?: number, per_second: number,
  *   points: Point[], topics: TopicFlow[], more_topics?: number }} Traffic
  */
-/** @typedef {Backlog & { topic: string, held_events: number, scheduled_events: number, dead_events: number }} TopicReport */
+/** @typedef {Backlog & { topic: string, branch?: string, held_events: number, scheduled_events: number, dead_events: number }} TopicReport */
 /**
  * @typedef {Backlog & { name: string, counted: boolean, estimated?: boolean, history: (Backlog & { at: string })[],
- *   topics: TopicReport[], relay_deliveries: TopicFlow[], pauses: { kind: string, name: string, schema?: string }[] }} Database
+ *   topics: TopicReport[], relay_deliveries: TopicFlow[], pauses: { kind: string, name: string, branch?: string, schema?: string }[] }} Database
  */
 /** @typedef {{ at: string, late_after_seconds: number }} Status */
 /** @typedef {[title: string, cell: (t: Partial<TopicFlow>) => unknown, className?: string]} Column */
@@ -186,7 +186,7 @@ export async function* traffic(params, read, again) {
     return;
   }
   /** @type {Column} */
-  const name = ["Topic", ({ topic }) => link("events", { ...scope, topic, state: "delivered" }, topic)];
+  const name = ["Topic", ({ topic, branch }) => link("events", { ...scope, topic, branch, state: "delivered" }, topicName({ topic, branch }))];
   yield [title(), card([scope.database, scope.schema].filter(Boolean).join(" / "),
     h("div", { class: "charts" }, flowCharts(t)), source(coverage(t)),
     t.topics.length > 0 && [h("h3", {}, "Topics"), table("Topics", t.topics, [name, ...flowColumns]), flowNote(t)])];

@@ -5,7 +5,7 @@ import { actionButtons, eventButtons } from "./act.js";
 import { get, outboxOf, session, topicScope } from "./api.js";
 import { h } from "./dom.js";
 import { number } from "./format.js";
-import { badge, code, eventLink, folded, keyTitle, link, problem, quiet, table, time } from "./parts.js";
+import { badge, code, eventLink, folded, keyTitle, link, problem, quiet, table, time, topicName } from "./parts.js";
 
 const keepFor = 30_000;
 const mostSchemas = 3;
@@ -55,7 +55,7 @@ function heldKeys(scope, { events, more }) {
   return [
     table("Keys with held events", events, [
       ["Failed event", (e) => eventLink(scope, e), "tight"],
-      ["Topic", (e) => e.topic],
+      ["Topic", topicName],
       [keyTitle(), (e) => code(e.key)],
       ["Cause", (e) => [badge(e.held), " ", e.cause], "wide"],
       ["Attempts", (e) => number(e.attempts), "number"],
@@ -66,13 +66,13 @@ function heldKeys(scope, { events, more }) {
 }
 
 function causes(scope, { causes, more }) {
-  const filter = (c) => ({ ...scope, topic: c.topic, cause: (!c.various && c.cause) || c.cause_class });
+  const filter = (c) => ({ ...scope, topic: c.topic, branch: c.branch, cause: (!c.various && c.cause) || c.cause_class });
   const draw = (some) => table("Dead letters by cause", some, [
-    ["Topic", (c) => c.topic],
+    ["Topic", topicName],
     ["Cause", (c) => [badge(c.cause_class), c.various ? " various, such as: " : " ", c.cause], "wide"],
     ["Latest", (c) => time(c.last_at), "tight"],
     ["Events", (c) => link("events", { ...filter(c), state: "dead" }, number(c.events)), "number"],
-    session.actions && ["Action", (c) => actionButtons(["dead retry", "dead discard"], filter(c), `dead letters of ${c.topic}`), "actions"],
+    session.actions && ["Action", (c) => actionButtons(["dead retry", "dead discard"], filter(c), `dead letters of ${topicName(c)}`), "actions"],
   ]);
   const grouped = causes.reduce((sum, c) => sum + c.events, 0);
   return [folded(causes, 5, draw), more && quiet(`The groups cover only the oldest ${number(grouped)} dead letters.`)];
