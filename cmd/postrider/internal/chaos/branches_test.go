@@ -87,7 +87,7 @@ func eachStore(t *testing.T, p plan, round func(*stage)) {
 	}
 }
 
-// goesOn returns when one side has all that was committed so far, and n events more.
+// goesOn returns when one side has n events more than were committed so far.
 func (s *stage) goesOn(side string, read func() []message, n int) {
 	s.Helper()
 	goal := s.ledger.written() + n

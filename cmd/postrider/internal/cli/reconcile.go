@@ -139,8 +139,9 @@ func (c *reconcileCommand) withSides(ctx context.Context, d config.Database, cfg
 		return err
 	}
 	hint := "check --consumer-database, --consumer-schema and --inbox-table, and that the user may read the consumer's tables"
-	// A --consumer-database without the queue's tables is the function's own.
-	if one := c.configured(cfg); one.CallsFunction() && (c.database == "" || db.Backend().Journal().CheckVersion(ctx) == nil) {
+	// A --consumer-database without the queue's tables is the function's own. With branches, no
+	// single function has to have every event.
+	if one := c.configured(cfg); one.CallsFunction() && len(one.Branches) == 0 && (c.database == "" || db.Backend().Journal().CheckVersion(ctx) == nil) {
 		function, err := c.openFunction(ctx, one, &consumer)
 		if err != nil {
 			return err
