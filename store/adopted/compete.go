@@ -285,6 +285,7 @@ func (c *claim) refs() []relay.Ref {
 // only leaves of a settlement what is about the given rows.
 func only(batch relay.Settlement, has func(relay.RowID) bool) relay.Settlement {
 	batch.Delivered = slices.DeleteFunc(slices.Clone(batch.Delivered), func(r relay.Ref) bool { return !has(r.ID) })
+	batch.Dropped = slices.DeleteFunc(slices.Clone(batch.Dropped), func(r relay.Ref) bool { return !has(r.ID) })
 	batch.Marks = slices.DeleteFunc(slices.Clone(batch.Marks), func(m relay.Mark) bool { return !has(m.ID) })
 	batch.Dead = slices.DeleteFunc(slices.Clone(batch.Dead), func(d relay.Death) bool { return !has(d.ID) })
 	return batch

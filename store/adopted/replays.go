@@ -140,6 +140,9 @@ func ownPart(batch relay.Settlement) relay.Settlement {
 	for i := range own.Delivered {
 		own.Delivered[i].ID.Hi = 0
 	}
+	for i := range own.Dropped {
+		own.Dropped[i].ID.Hi = 0
+	}
 	for i := range own.Marks {
 		own.Marks[i].ID.Hi = 0
 	}

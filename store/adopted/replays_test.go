@@ -53,6 +53,25 @@ func TestDelete_AReplayIsTheSameEvent(t *testing.T) {
 	})
 }
 
+func TestDelete_DroppedRowsAndReplaysHaveTheNoteInTheHistory(t *testing.T) {
+	t.Parallel()
+	d := newSQLite(t)
+	s := d.open(t, deletingTable(t, d))
+	d.fill(t, "id, payload", "1, 'a'", "2, 'b'")
+	settleAndDrop := func(dropped int) {
+		rows := refs(fetch(t, s, relay.FetchQuery{}).Rows)
+		_, err := s.Settle(t.Context(), relay.Settlement{Delivered: rows, Dropped: rows[dropped : dropped+1]})
+		must(t, err)
+		causes := xslices.Map(list(t, s, operate.Delivered), func(e operate.Event) string { return e.Cause })
+		if len(causes) != 2 || causes[dropped] != relay.DroppedNote || causes[1-dropped] != "" {
+			t.Errorf("row %d was dropped, and the history has the notes %q", dropped, causes)
+		}
+	}
+	settleAndDrop(0)
+	expect(t, "replayed", act(t, s, operate.Replay, "1", "2"), "2")
+	settleAndDrop(1)
+}
+
 func TestDelete_RowsWaitBehindAHeldReplay(t *testing.T) {
 	t.Parallel()
 	everyKind(t, func(t *testing.T, d *database) {

@@ -157,6 +157,11 @@ func (w *settlement) run(ctx context.Context, tx *sql.Tx) error {
 	if err := w.saveHolds(ctx, changed); err != nil {
 		return err
 	}
+	for _, ref := range w.batch.Dropped {
+		if row := w.find(ref); row != nil && row.Held != heldSent {
+			row.LastError = relay.DroppedNote
+		}
+	}
 	if err := w.keepHistory(ctx, gone); err != nil {
 		return err
 	}
