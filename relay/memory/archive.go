@@ -37,7 +37,7 @@ func (a archive) Recall(ctx context.Context, q relay.RecallQuery, each func(rela
 		}
 		for _, d := range a.s.tables.delivered {
 			switch {
-			case d.At.Before(q.Since) || d.At.After(q.Until) || !q.Topic(d.Topic):
+			case d.At.Before(q.Since) || d.At.After(q.Until) || d.LastError == relay.DroppedNote || !q.Topic(d.Topic):
 			case slices.Contains(a.s.tables.erased, d.Ref):
 				missing = "the history does not have their payloads"
 			default:

@@ -1,6 +1,8 @@
 package storetest_test
 
 import (
+	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,7 +16,13 @@ import (
 func TestMemory(t *testing.T) {
 	t.Parallel()
 	storetest.Run(t, func(t *testing.T) storetest.Harness {
-		s := memory.New(memory.Config{Retention: 24 * time.Hour, Sessions: true})
+		var refusing atomic.Bool
+		s := memory.New(memory.Config{Retention: 24 * time.Hour, Sessions: true, CheckCopy: func(r relay.Row) error {
+			if refusing.Load() && r.Type == storetest.RefusedType && r.Topic == relay.CopyTopic("t", "b") {
+				return errors.New("a constraint is violated")
+			}
+			return nil
+		}})
 		return storetest.Harness{
 			Connect: func(testing.TB) relay.Store { return s.Database.Connect() },
 			Begin:   func(testing.TB) storetest.Tx { return memoryTx{s.Database.Begin()} },
@@ -23,7 +31,10 @@ func TestMemory(t *testing.T) {
 				c.Since = time.Now()
 				s.Database.Pause(c)
 			},
-			Caps: storetest.Caps{Lanes: true, Writers: true, AnyKey: true, Probes: true, Floors: true, Resolve: "the rows' own"},
+			Caps: storetest.Caps{
+				Lanes: true, Writers: true, AnyKey: true, Probes: true, Floors: true, Resolve: "the rows' own",
+				RefuseCopies: func(testing.TB) { refusing.Store(true) },
+			},
 		}
 	})
 }
@@ -53,5 +64,6 @@ func look(d *memory.Database) (out storetest.Tables) {
 	for _, r := range d.Dead() {
 		out.Dead = append(out.Dead, storetest.Dead{Row: r.Row, Class: r.Class, Cause: r.Cause})
 	}
+	out.Controls = d.Controls()
 	return out
 }

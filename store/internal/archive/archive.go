@@ -153,8 +153,9 @@ func (r *recall) run(ctx context.Context, f operate.Filter, each func(relay.Row)
 	return r.checkRemovals(ctx)
 }
 
-// list returns the events that were not dropped, in the order in which a replay would queue them. That of the history is
-// not the order of a key, because the rows of one settlement get their times in any order.
+// list returns the events that were not dropped, in the order in which a replay would queue them.
+// That of the history is not the order of a key, because the rows of one settlement get their times
+// in any order.
 func (r *recall) list(ctx context.Context, f operate.Filter) (entries []entry, _ error) {
 	for cursor, more := "", true; more; more = cursor != "" {
 		page, cancel := context.WithTimeout(ctx, queryTimeout)
