@@ -187,7 +187,7 @@ func (db *client) converse(ctx context.Context, settings []setting, f func(sende
 	defer func() { db.release(conn, err) }()
 	first := beginOn(conn.Value, db.configure(silence.Of(ctx), settings))
 	return f(func(list ...statement) error {
-		list, first = append(first, list...), nil
+		list, first = slices.Concat(first, list), nil
 		return pipeline(ctx, conn.Value, list)
 	})
 }

@@ -107,7 +107,6 @@ func tailBringsCopies(t *testing.T, s *setup) {
 }
 
 func TestSchemas_BranchesBelongToOneSchemaAndLeaveItIdle(t *testing.T) {
-	t.Parallel()
 	e, a, b := twoTenants(t)
 	s := e.open(t)
 	a.put(t, "a")
@@ -141,7 +140,6 @@ func TestSchemas_BranchesBelongToOneSchemaAndLeaveItIdle(t *testing.T) {
 }
 
 func TestSchemas_ASplitGuardsCopiesInTheHubAndFailsOnlyItself(t *testing.T) {
-	t.Parallel()
 	e, a, b := twoTenants(t)
 	s := e.open(t, impatient)
 	a.put(t, "a")
