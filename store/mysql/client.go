@@ -269,21 +269,23 @@ const maxText = 2 << 20
 
 // queryAll runs statements in their order, in as few round trips as may be.
 func (c *conn) queryAll(ctx context.Context, begin string, statements []statement) error {
-	text := begin
+	var text strings.Builder
+	text.WriteString(begin)
 	var readers []func(row) error
 	for i, s := range statements {
-		text += s.text
+		text.WriteString(s.text)
 		if s.read != nil {
 			readers = append(readers, s.read)
 		}
-		if i < len(statements)-1 && len(text)+len(statements[i+1].text) < maxText {
-			text += ";"
+		if i < len(statements)-1 && text.Len()+len(statements[i+1].text) < maxText {
+			text.WriteByte(';')
 			continue
 		}
-		if err := c.query(ctx, text, readers...); err != nil {
+		if err := c.query(ctx, text.String(), readers...); err != nil {
 			return err
 		}
-		text, readers = "", nil
+		text.Reset()
+		readers = nil
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -190,7 +191,7 @@ func (w *copyWriter) endInsert() {
 // flush runs what was gathered, and then the given statements.
 func (w *copyWriter) flush(ctx context.Context, c *conn, last ...statement) error {
 	w.endInsert()
-	last, w.pending, w.bytes = append(w.pending, last...), nil, 0
+	last, w.pending, w.bytes = slices.Concat(w.pending, last), nil, 0
 	return c.queryAll(ctx, "", last)
 }
 
