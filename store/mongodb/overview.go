@@ -32,7 +32,7 @@ func readOverview(ctx context.Context, db *mongobase.DB, probe []relay.RowID) (o
 		bson.M{"$limit": 1},
 		bson.M{"$project": bson.M{"_id": 0, "held": 1}},
 		union(db.Version.Name(), bson.M{"$set": bson.M{"now": "$$NOW"}}),
-		union(db.Control.Name(), withoutGuards()),
+		union(db.Control.Name(), bson.M{"$match": withoutGuards()}),
 	}
 	if len(probe) > 0 {
 		o.probed = make(map[relay.RowID]relay.Ref, len(probe))

@@ -248,9 +248,9 @@ func (sp splitter) topicsOfCopies(ctx context.Context, topic string) (stored []s
 	return stored, nil
 }
 
-// withoutGuards is the stage that leaves out the pauses which only earlier releases obey.
+// withoutGuards is the filter that leaves out the pauses which only earlier releases obey.
 func withoutGuards() bson.M {
-	return bson.M{"$match": bson.M{"$nor": bson.A{bson.M{"_id.kind": "topic", "by": relay.GuardAuthor}}}}
+	return bson.M{"$nor": bson.A{bson.M{"_id.kind": "topic", "by": relay.GuardAuthor}}}
 }
 
 // noteDropped gives dropped events their note in the history. It comes between their copy and their
