@@ -103,7 +103,8 @@ type Ref struct {
 	// guards in place of EventID where the table has none.
 	Created time.Time
 	// Digest is a store's hash of the content that it returned, or 0. A store whose rows
-	// the application may change uses it to leave a changed row unsent.
+	// the application may change uses it to leave a changed row unsent, and a [Splitter] to tell
+	// the copies of one event apart.
 	Digest uint64
 }
 
