@@ -214,3 +214,30 @@ func TestBranches_AnEventIsDroppedBeforeLaterOnesAreSplit(t *testing.T) {
 		w.wantAt("a", "1", "2")
 	})
 }
+
+func TestBranches_AFailoverThatLosesSplitsReordersNothing(t *testing.T) {
+	t.Parallel()
+	for _, failing := range []int{8, 9} { // a batch makes one call for each topic
+		synctest.Test(t, func(t *testing.T) {
+			w, topics := newWorld(t, memory.ServerConfig{}), keys(2)
+			for _, topic := range topics {
+				w.write(topic, []string{topic}, 50)
+				_, err := w.db.SetBranches(t.Context(), topic, []string{"a"})
+				testutil.Must(t, err)
+			}
+			standby := w.db.Backup()
+			w.node(func(c fault.Call) fault.Fault {
+				switch {
+				case c.Method == "Fetch":
+					return fault.Fault{Before: time.Second}
+				case c.Method == "Split" && c.Number == failing:
+					w.db.Restore(standby, "standby")
+					return fault.Fault{Err: errDown}
+				}
+				return fault.Fault{}
+			}, branched(to("a")))
+			w.drained(time.Minute)
+			w.firsts(topics, 50)
+		})
+	}
+}

@@ -17,7 +17,8 @@ import (
 //
 //   - An event that was split has left the table, and needs no settlement.
 //   - A failed call is the database's trouble and no event's. It opens no circuit, which all topics
-//     would share. The topic's rows go back to the table, and the topic rests for a moment.
+//     would share. The topic rests for a moment. The rows of all topics go back to the table,
+//     because the server may have failed over, and lost the splits of earlier rows.
 type splitting struct {
 	*env
 	router    *router
@@ -60,10 +61,10 @@ func (s *splitting) publish(ctx context.Context, b *batch) []error {
 	if len(untaken) > 0 && !s.drop(ctx, untaken) {
 		return sameResult(ErrNotSent, len(errs))
 	}
-	began := time.Now()
+	began, healthy := time.Now(), true
 	for _, call := range calls {
-		if time.Since(began) < s.cfg.PublishTimeout/2 && ctx.Err() == nil {
-			s.split(ctx, b, call, errs)
+		if healthy && time.Since(began) < s.cfg.PublishTimeout/2 && ctx.Err() == nil {
+			healthy = s.split(ctx, b, call, errs)
 			continue
 		}
 		for _, i := range call.at {
@@ -112,7 +113,8 @@ func (s *splitting) drop(ctx context.Context, items []*item) bool {
 	}
 }
 
-func (s *splitting) split(ctx context.Context, b *batch, call *topicSplit, errs []error) {
+// split makes one call, and reports whether the database has answered it.
+func (s *splitting) split(ctx context.Context, b *batch, call *topicSplit, errs []error) bool {
 	deadline, _ := ctx.Deadline() // a batch always has one
 	// Config.validate has checked that the store is a Splitter.
 	refusals, err := s.db.Store.(Splitter).Split(silence.WithServer(ctx, time.Until(deadline)), call.Split)
@@ -131,6 +133,7 @@ func (s *splitting) split(ctx context.Context, b *batch, call *topicSplit, errs 
 			errs[i] = s.withhold(refusedCopy(refusals[j]), it.queue.topic.route, &it.row)
 		}
 	}
+	return err == nil || errors.Is(err, ErrOtherBranches)
 }
 
 func refusedCopy(cause error) error {
@@ -162,7 +165,7 @@ func (s *splitting) returned(b *batch, errs []error) {
 		}
 	}
 	if failed {
-		s.buffer.dropWhere(s.router.waits)
+		s.buffer.dropWhere(func(q *queue) bool { return q.topic.route.broker == splits })
 	}
 }
 
