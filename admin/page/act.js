@@ -45,6 +45,7 @@ function targetName({ kind, name, branch }) {
   return name ? `branch ${branch} of topic ${name}` : `branch ${branch}`;
 }
 
+/** @type {(route: string, target: { kind: string, name: string, branch?: string, database?: string, schema?: string }) => unknown} */
 export function pauseButton(route, { kind, name, branch, ...scope }) {
   const title = `${capital(route)} ${targetName({ kind, name, branch })}`;
   const open = () => confirm(route, title, pauseEffects[route], { ...scopeOf(scope), kind, name, branch });

@@ -93,4 +93,5 @@ export const shortID = (e) => code(e.event_id[14] === "1" ? `${e.event_id.slice(
 export const eventLink = (scope, e) => link("event", { ...scope, id: e.event_id, branch: e.branch, at: e.at }, shortID(e));
 
 // topicName names the topic of anything that has one, with the branch if it is about copies.
+/** @type {(of: { topic?: string, branch?: string }) => string | undefined} */
 export const topicName = ({ topic, branch }) => (branch ? `${topic} → ${branch}` : topic);

@@ -62,7 +62,7 @@ export function topics(d, status) {
  */
 function columnsOf(d, status, flow) {
   const hasTables = Boolean(outboxOf(d.name));
-  /** @type {(t: Topic, state: string, text: string) => unknown} */
+  /** @type {(t: Topic, state: string, text?: string) => unknown} */
   const listLink = (t, state, text) => (hasTables ? link("events", { ...topicScope(d.name, t.topic), branch: t.branch, state }, text) : text);
   /** @type {(state: "pending" | "held" | "scheduled" | "dead") => Column} */
   const count = (state) => [capital(state), (t) => {

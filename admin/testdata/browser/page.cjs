@@ -218,6 +218,23 @@ const steps = {
 
   ...require("./health.cjs")({ currentPage: () => page, view, still, audit, confirm }),
 
+  async "one copy of an event is cancelled, and the event shows each branch"() {
+    await page.goto(`${ORIGIN}/branched/#events?state=pending`);
+    await see("orders → search");
+    await role("checkbox", "in branch stream").check();
+    await role("button", "Cancel the selected events").click();
+    await see("stream (1)");
+    await confirm("Cancel 1 waiting event", 1);
+    await page.getByText("orders → stream").waitFor({ state: "detached" });
+    await role("table", "Events").getByRole("link").click();
+    await view("Status in branch search");
+    await see("Has no copy of the event");
+    await audit("branches");
+    await role("table", "Branches").getByRole("link", { name: "stream" }).click();
+    await view("Status in branch stream");
+    await see("Class: cancelled");
+  },
+
   async "the policy refuses markup, and other sites get nothing"() {
     assert.deepEqual(faults, []);
     await assert.rejects(page.evaluate(() => (document.body.innerHTML = "<b></b>")), /TrustedHTML/);
