@@ -95,7 +95,7 @@ func branchNotes(p *operate.Plan, f operate.Filter) (notes []string) {
 		notes = append(notes, fmt.Sprintf(`%q is no longer a branch of its topic; its copies will wait unless a route names it in "formerly"`, branch))
 	}
 	if p.Unsplit > 0 {
-		notes = append(notes, fmt.Sprintf("%s not split yet, and can still reach the branch; pause the branch and repeat the command, or leave out --branch",
+		notes = append(notes, fmt.Sprintf("%s not split yet; if the branch still takes new events, pause it and repeat the command, or leave out --branch",
 			english.Plural(int(p.Unsplit), "further event is", "further events are")))
 	}
 	switch {
