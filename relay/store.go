@@ -103,7 +103,8 @@ type Ref struct {
 	// guards in place of EventID where the table has none.
 	Created time.Time
 	// Digest is a store's hash of the content that it returned, or 0. A store whose rows
-	// the application may change uses it to leave a changed row unsent.
+	// the application may change uses it to leave a changed row unsent, and a [Splitter] to tell
+	// the copies of one event apart.
 	Digest uint64
 }
 
@@ -267,6 +268,9 @@ type Settlement struct {
 	Fence Fence
 	// Delivered rows leave the outbox for the history.
 	Delivered []Ref
+	// Dropped are those of Delivered that their route has dropped. A store that keeps a history
+	// gives them [DroppedNote] as their last error there.
+	Dropped []Ref
 	// Marks change the relay's own columns of rows that stay.
 	Marks []Mark
 	// Dead rows leave the outbox for the dead letters. While those are locked, a store

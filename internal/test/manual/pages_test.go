@@ -53,9 +53,9 @@ func TestTroubleshooting(t *testing.T) {
 	r.follow()
 }
 
-func TestLimits_TwoDestinations(t *testing.T) {
+func TestBranches(t *testing.T) {
 	t.Parallel()
-	open(t, "docs/limits.md").follow()
+	open(t, "docs/guides/branches.md").follow()
 }
 
 func TestLargePayloads(t *testing.T) {

@@ -49,6 +49,7 @@ func newReconcileCommand(a *app) *cobra.Command {
 	flags.StringVar(&c.schema, "consumer-schema", "", "database schema that contains the consumer's tables")
 	flags.StringVar(&c.inbox, "inbox-table", "", "name of the inbox table (default: inbox)")
 	flags.StringArrayVar(&c.options.Topics, "topic", nil, "check this `TOPIC`; * matches any text (repeatable)")
+	flags.StringVar(&c.options.Branch, "branch", "", "check the copies for this branch; required if a topic has several")
 	flags.StringVar(&c.selected.filter.Type, "type", "", "check this event type")
 	flags.StringVar(&c.selected.since, "since", "", "leave out events that were delivered or dead-lettered before this `time`: 2026-01-31T15:04:05Z, 2026-01-31, or 90m for 90 minutes ago")
 	flags.StringVar(&c.selected.until, "until", "", "leave out events that were written at or after this `time`")
@@ -124,7 +125,7 @@ type sides struct {
 
 // withSides connects to all databases, calls do, and closes them.
 func (c *reconcileCommand) withSides(ctx context.Context, d config.Database, cfg *config.Config, do func(context.Context, sides) error) error {
-	sources, err := eventSources(d.Name, cfg.Routes)
+	sources, err := eventSources(d.Name, cfg.Targets())
 	if err != nil {
 		return err
 	}
@@ -138,8 +139,9 @@ func (c *reconcileCommand) withSides(ctx context.Context, d config.Database, cfg
 		return err
 	}
 	hint := "check --consumer-database, --consumer-schema and --inbox-table, and that the user may read the consumer's tables"
-	// A --consumer-database without the queue's tables is the function's own.
-	if one := c.configured(cfg); one.CallsFunction() && (c.database == "" || db.Backend().Journal().CheckVersion(ctx) == nil) {
+	// A --consumer-database without the queue's tables is the function's own. With branches, no
+	// single function has to have every event.
+	if one := c.configured(cfg); one.CallsFunction() && len(one.Branches) == 0 && (c.database == "" || db.Backend().Journal().CheckVersion(ctx) == nil) {
 		function, err := c.openFunction(ctx, one, &consumer)
 		if err != nil {
 			return err
@@ -148,6 +150,7 @@ func (c *reconcileCommand) withSides(ctx context.Context, d config.Database, cfg
 		hint += `, and that the user of "to" may read the function's inbox`
 	}
 	err = c.conn.withOutbox(ctx, d, func(o operate.Outbox) error {
+		o.Configured = configuredBranches(cfg, d)
 		session := operatorSession{Outbox: o, database: d, plainKeys: cfg.Log.Keys == "plain", flags: c.loader.flags}
 		return do(ctx, sides{session, reconcile.Producer{Outbox: o, Retention: time.Duration(d.Retention), Sources: sources}, consumer})
 	})
@@ -252,7 +255,7 @@ func (c *reconcileCommand) readOptions(ctx context.Context, session operatorSess
 }
 
 // eventSources returns the CloudEvents sources that the events of a database can have.
-func eventSources(database string, routes []config.Route) ([]string, error) {
+func eventSources(database string, targets []config.Target) ([]string, error) {
 	encoder, err := wire.New(wire.CloudEvents, "")
 	if err != nil {
 		return nil, err
@@ -262,8 +265,8 @@ func eventSources(database string, routes []config.Route) ([]string, error) {
 		return nil, err
 	}
 	sources := []string{sample.Headers["ce-source"]}
-	for _, r := range routes {
-		if r.Source != "" && cmp.Or(r.Database, database) == database {
+	for _, r := range targets {
+		if r.Source != "" && r.Route.Serves(database) {
 			sources = append(sources, r.Source)
 		}
 	}
