@@ -20,7 +20,7 @@ func copiesWait(t *testing.T) *world {
 	w := newWorld(t, memory.ServerConfig{})
 	down := w.outageAt("a")
 	w.put("orders", "k", "1")
-	if report := w.drainWith(branched(to("a"), to("b"))); len(report.Left) != 1 || !strings.Contains(report.Left[0].What, "branch a") {
+	if report := w.drainWith(branched(branchTo("a"), branchTo("b"))); len(report.Left) != 1 || !strings.Contains(report.Left[0].What, "branch a") {
 		t.Fatalf("%+v", report)
 	}
 	down.Store(false)
@@ -37,7 +37,7 @@ func TestBranches_ASuccessorDeliversTheWaitingCopiesFirst(t *testing.T) {
 	t.Parallel()
 	plain := routed(relay.Route{Destination: "a", Formerly: []string{"a"}})
 	for name, change := range map[string][]func(*relay.Config){
-		"renamed":   {branched(successor("c", "a"), to("b"))},
+		"renamed":   {branched(successor("c", "a"), branchTo("b"))},
 		"merged":    {branched(successor("b", "a"))},
 		"plain":     {plain},
 		"competing": {plain, func(c *relay.Config) { c.Databases[0].Claim = relay.ClaimCompeting }},
@@ -73,8 +73,8 @@ func TestBranches_CopiesOfAMissingBranchWaitAndAreReported(t *testing.T) {
 		routes func(*relay.Config)
 		holds  bool
 	}{
-		"removed": {branched(to("b")), false},
-		"renamed": {branched(successor("c"), to("b")), true},
+		"removed": {branched(branchTo("b")), false},
+		"renamed": {branched(successor("c"), branchTo("b")), true},
 		"plain":   {routed(relay.Route{Destination: "a"}), true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -95,7 +95,7 @@ func TestBranches_CopiesOfAMissingBranchWaitAndAreReported(t *testing.T) {
 				s.Relays = nil
 				noStoredForm(t, []any{s, report, log.String()})
 
-				n.reload(branched(to("a"), to("b")))
+				n.reload(branched(branchTo("a"), branchTo("b")))
 				w.drained(5 * time.Second)
 				if w.wantAt("b", "1", "2"); w.at("a")[0] != "1" || len(n.status().BranchWaits) > 0 {
 					t.Errorf("at a: %q, %+v", w.at("a"), n.status().BranchWaits)
@@ -108,9 +108,9 @@ func TestBranches_CopiesOfAMissingBranchWaitAndAreReported(t *testing.T) {
 func TestBranches_AReloadDrainsARemovedBranchOrIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
-		down, a := w.outageAt("a"), to("a")
+		down, a := w.outageAt("a"), branchTo("a")
 		a.Broker = "old"
-		n := w.reloading(nil, branched(a, to("b")), func(c *relay.Config) { c.Brokers["old"] = w.broker.Connect() })
+		n := w.reloading(nil, branched(a, branchTo("b")), func(c *relay.Config) { c.Brokers["old"] = w.broker.Connect() })
 		w.put("orders", "k", "1")
 		time.Sleep(time.Second)
 		withoutBroker := func() error {
@@ -139,7 +139,7 @@ func TestBranches_AReloadDrainsARemovedBranchOrIsRefused(t *testing.T) {
 
 func TestBranches_TheNewerOfTwoRelaysKeepsTheRecord(t *testing.T) {
 	t.Parallel()
-	one, two, plain := branched(to("a")), branched(to("a"), to("b")), routed(relay.Route{Destination: "a", Formerly: []string{"a"}})
+	one, two, plain := branched(branchTo("a")), branched(branchTo("a"), branchTo("b")), routed(relay.Route{Destination: "a", Formerly: []string{"a"}})
 	for name, routes := range map[string][2]func(*relay.Config){"add": {one, two}, "remove": {two, one}, "branch": {plain, one}, "plain": {one, plain}} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -204,12 +204,12 @@ func TestBranches_AnEventIsDroppedBeforeLaterOnesAreSplit(t *testing.T) {
 			relay.Row{Key: relay.Key{Topic: "t", Key: "k"}, Payload: []byte("1")},
 			relay.Row{Key: relay.Key{Topic: "t", Key: "k"}, Payload: []byte("2"), Type: "paid"},
 		)
-		paid := to("a")
+		paid := branchTo("a")
 		paid.Type = "paid"
 		n := w.node(fault.Script{{Method: "Settle", Fault: fault.Fault{Err: errDown}}}.Plan(), routed(relay.Route{Drop: true, Branches: []relay.Branch{paid}}))
 		time.Sleep(time.Minute)
 		n.kill()
-		w.node(nil, branched(to("a")))
+		w.node(nil, branched(branchTo("a")))
 		w.drained(time.Minute)
 		w.wantAt("a", "1", "2")
 	})
@@ -235,7 +235,7 @@ func TestBranches_AFailoverThatLosesSplitsReordersNothing(t *testing.T) {
 					return fault.Fault{Err: errDown}
 				}
 				return fault.Fault{}
-			}, branched(to("a")))
+			}, branched(branchTo("a")))
 			w.drained(time.Minute)
 			w.firsts(topics, 50)
 		})

@@ -19,8 +19,8 @@ import (
 	"github.com/postrider/postrider/relay/memory"
 )
 
-// to returns a branch that sends to the destination of its name.
-func to(name string) relay.Branch {
+// branchTo returns a branch that sends to the destination of its name.
+func branchTo(name string) relay.Branch {
 	return relay.Branch{Name: name, Route: relay.Route{Destination: name}}
 }
 
@@ -108,17 +108,17 @@ func TestBranches_NewRefusesWhatCannotWork(t *testing.T) {
 	t.Parallel()
 	named := func(name string, r relay.Route) relay.Branch { return relay.Branch{Name: name, Route: r} }
 	also := func(change func(*relay.Config)) func(*relay.Config) {
-		return func(c *relay.Config) { branched(to("a"))(c); change(c) }
+		return func(c *relay.Config) { branched(branchTo("a"))(c); change(c) }
 	}
 	for want, change := range map[string]func(*relay.Config){
-		`branches[0].name: "" is not a name`:        branched(to("")),
-		`branches[0].name: "a,b" is not a name`:     branched(to("a,b")),
-		`nnnn" is not a name of 1 to 64`:            branched(to(strings.Repeat("n", 65))),
-		`branches[1].name: "a" is used twice`:       branched(to("a"), to("a")),
-		`branches[1].formerly: "a" is used twice`:   branched(to("a"), named("b", relay.Route{Formerly: []string{"a"}})),
+		`branches[0].name: "" is not a name`:        branched(branchTo("")),
+		`branches[0].name: "a,b" is not a name`:     branched(branchTo("a,b")),
+		`nnnn" is not a name of 1 to 64`:            branched(branchTo(strings.Repeat("n", 65))),
+		`branches[1].name: "a" is used twice`:       branched(branchTo("a"), branchTo("a")),
+		`branches[1].formerly: "a" is used twice`:   branched(branchTo("a"), named("b", relay.Route{Formerly: []string{"a"}})),
 		`routes[0].formerly: "a b" is not a name`:   routed(relay.Route{Formerly: []string{"a b"}}),
 		`routes[0].formerly: a route with branches`: also(func(c *relay.Config) { c.Routes[0].Formerly = []string{"b"} }),
-		`a branch cannot have branches`:             branched(named("a", relay.Route{Branches: []relay.Branch{to("b")}})),
+		`a branch cannot have branches`:             branched(named("a", relay.Route{Branches: []relay.Branch{branchTo("b")}})),
 		`a branch has the topic`:                    branched(named("a", relay.Route{Topic: "t"})),
 		`branches[0].broker: no broker is named`:    branched(named("a", relay.Route{Broker: "gone"})),
 		`branches[0].on_failure`:                    branched(named("a", relay.Route{OnFailure: "shrug"})),
@@ -166,7 +166,7 @@ func TestBranches_EachGetsTheEventsThatMeetItsConditions(t *testing.T) {
 		write("2", "sent", nil)
 		write("3", "paid.late", map[string]string{"region": "us"})
 		write("4", "sent", map[string]string{"region": "eu"})
-		paid, eu, retired, noise := to("paid"), to("eu"), to("retired"), to("noise")
+		paid, eu, retired, noise := branchTo("paid"), branchTo("eu"), branchTo("retired"), branchTo("noise")
 		paid.Type, eu.WhenHeaders, retired.Retired = "paid*", map[string]string{"region": "eu*"}, true
 		noise.Type, noise.Drop = "paid.late", true
 		r := w.relay(routed(relay.Route{Drop: true, Branches: []relay.Branch{paid, eu, retired, noise}}))
@@ -234,7 +234,7 @@ func TestBranches_AnEventThatCannotBeCopiedHoldsOnlyItsKey(t *testing.T) {
 				}
 				return nil
 			}})
-			a, b := to("a"), to("b")
+			a, b := branchTo("a"), branchTo("b")
 			if bad.Type != "" {
 				a.Type, b.Type = "good", "good"
 			}
@@ -256,7 +256,7 @@ func TestBranches_AFailingSplitUsesNoAttemptAndIsReported(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		n := w.node(fault.Script{{Method: "Split", Fault: fault.Fault{Err: relay.Trouble(errRefused, "database: read only")}}}.Plan(),
-			routed(relay.Route{Topic: "plain"}, relay.Route{MaxAttempts: 1, Branches: []relay.Branch{to("a")}}))
+			routed(relay.Route{Topic: "plain"}, relay.Route{MaxAttempts: 1, Branches: []relay.Branch{branchTo("a")}}))
 		w.write("orders", keys(5), 5)
 		w.put("plain", "k", "plain")
 		for range 60 {
@@ -305,7 +305,7 @@ func TestBranches_OneInTroubleDelaysNoOther(t *testing.T) {
 					w.db.Pause(relay.Control{Kind: relay.ControlBranch, Name: relay.CopyTopic("orders", "bad")})
 				}
 				var log testutil.Buffer
-				n := w.node(nil, branched(to("bad"), to("good")), func(c *relay.Config) {
+				n := w.node(nil, branched(branchTo("bad"), branchTo("good")), func(c *relay.Config) {
 					c.Brokers["default"] = slowAt{w.broker.Connect(), "bad", takes}
 					c.Databases[0].Batch, c.Memory, c.Logger = 50, 1<<20, log.Logger()
 				})
@@ -342,7 +342,7 @@ func TestBranches_CopiesFollowTheirSplitAtOnce(t *testing.T) {
 		for _, fetch := range []time.Duration{0, 25 * time.Millisecond} { // a slow fetch brings floors into use
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, memory.ServerConfig{})
-				n := w.node(fault.Script{{Method: "Fetch", Fault: fault.Fault{Before: fetch}}}.Plan(), branched(to("a"), to("b")),
+				n := w.node(fault.Script{{Method: "Fetch", Fault: fault.Fault{Before: fetch}}}.Plan(), branched(branchTo("a"), branchTo("b")),
 					func(c *relay.Config) { c.Databases[0].Read, c.Databases[0].PollInterval = read, 5*time.Second })
 				for i := range 20 {
 					time.Sleep(3 * time.Second)
@@ -376,9 +376,9 @@ func TestBranches_Pauses(t *testing.T) {
 			w := newWorld(t, memory.ServerConfig{})
 			w.db.Insert(relay.Row{Key: relay.Key{Topic: relay.CopyTopic("s/t", "a")}}, relay.Row{Key: relay.Key{Topic: relay.CopyTopic("s/t", "old")}})
 			w.db.Pause(relay.Control{Kind: test.kind, Name: test.name})
-			b := to("b")
+			b := branchTo("b")
 			b.Formerly = []string{"old"}
-			config := []func(*relay.Config){branched(to("a"), b), func(c *relay.Config) { c.Databases[0].Store = manySchemas{Store: w.db} }}
+			config := []func(*relay.Config){branched(branchTo("a"), b), func(c *relay.Config) { c.Databases[0].Store = manySchemas{Store: w.db} }}
 			report := w.drainWith(config...)
 			if len(w.at("a")) != test.a || len(w.at("b")) != test.b || len(report.Left) != 1 || report.Left[0].What != test.shown {
 				t.Errorf("%+v: %d at a, %d at b, left %+v", test, len(w.at("a")), len(w.at("b")), report.Left)
@@ -409,9 +409,9 @@ func TestBranches_HaveTheirOwnExpiryPayloadAndDeadLetters(t *testing.T) {
 		w.put("t", "k", "old")
 		w.db.Insert(relay.Row{Key: relay.Key{Topic: "t", Key: "k"}, Payload: []byte("scheduled"), Available: time.Now().Add(time.Hour)})
 		time.Sleep(30 * time.Minute)
-		patient, resolved, picky := to("patient"), to("resolved"), to("picky")
+		patient, resolved, picky := branchTo("patient"), branchTo("resolved"), branchTo("picky")
 		patient.ExpireAfter, resolved.Resolve, picky.OnFailure = 24*time.Hour, "fresh", relay.OnFailureDeadLetter
-		w.node(nil, routed(relay.Route{ExpireAfter: time.Minute, Branches: []relay.Branch{to("hasty"), patient, resolved, picky}}),
+		w.node(nil, routed(relay.Route{ExpireAfter: time.Minute, Branches: []relay.Branch{branchTo("hasty"), patient, resolved, picky}}),
 			func(c *relay.Config) { c.Databases[0].PollInterval, c.Lease = time.Minute, time.Minute })
 		time.Sleep(29 * time.Minute)
 		w.wantAt("patient", "old")
@@ -436,7 +436,7 @@ func TestBranches_ManyBranchesAndManyTopics(t *testing.T) {
 				w := newWorld(t, memory.ServerConfig{PerCall: time.Millisecond})
 				var branches []relay.Branch
 				for _, name := range keys(size.branches) {
-					branches = append(branches, to(name))
+					branches = append(branches, branchTo(name))
 				}
 				for _, topic := range keys(size.topics) {
 					w.write(topic, []string{topic}, size.events)

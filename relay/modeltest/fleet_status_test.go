@@ -85,7 +85,7 @@ func (m leaseMonitor) LaneOwners(context.Context) (map[int]string, error) {
 	return owners, nil
 }
 
-func (m leaseMonitor) Paused(ctx context.Context) ([]relay.Control, error) {
+func (m leaseMonitor) Controls(ctx context.Context) ([]relay.Control, error) {
 	peek, err := m.db.Fetch(ctx, relay.FetchQuery{Peek: true, Rows: 1, Bytes: 1})
 	return peek.Paused, err
 }
