@@ -214,3 +214,36 @@ func TestTargets_ADrainSaysWhyItStoodBy(t *testing.T) {
 		})
 	}
 }
+
+func TestTargets_BranchesAreComparedAsAWhole(t *testing.T) {
+	t.Parallel()
+	branches := func(destination string, names ...string) func(*relay.Config) {
+		return func(c *relay.Config) {
+			for _, name := range names {
+				c.Routes[0].Branches = append(c.Routes[0].Branches, relay.Branch{Name: name, Route: relay.Route{Destination: destination + name}})
+			}
+		}
+	}
+	for name, c := range map[string]struct {
+		other     func(*relay.Config)
+		conflicts int
+	}{
+		"the same in another order": {branches("to-", "b", "a"), 0},
+		"other destinations":        {branches("elsewhere-", "a", "b"), 1},
+		"a plain route":             {func(*relay.Config) {}, 1},
+		"a route that drops":        {func(c *relay.Config) { c.Routes[0].Drop = true }, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, memory.ServerConfig{})
+				first, second := w.node(nil, to(kafkaTarget), branches("to-", "a", "b")), w.node(nil, to(kafkaTarget), c.other)
+				time.Sleep(defaultLease)
+				if a, b := first.status().ConflictingRelays, second.status().ConflictingRelays; a != c.conflicts || b != c.conflicts {
+					t.Errorf("the relays count %d and %d conflicts, want %d", a, b, c.conflicts)
+				}
+				w.wantLanes(defaultLease, 128, 128)
+			})
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/postrider/postrider/internal/selfreport"
@@ -29,17 +30,30 @@ func announcedRoutes(cfg *Config, database string, routes []*route) (all []selfr
 		return many && d.Name == database
 	})
 	for _, r := range routes {
-		if r.Schema != "" && !hasSchemas {
+		if !r.isConfigured() || r.Schema != "" && !hasSchemas {
 			continue
 		}
-		t := cfg.Targets[r.Broker]
-		if t.Handler != "" {
-			t = Target{Kind: selfreport.HandlerKind + t.Handler}
-		}
-		all = append(all, selfreport.Route{
-			Topic: r.Topic, Schema: r.Schema, Kind: CleanText(t.Kind, maxKindBytes), Path: HashKey(t.Path),
-			Destination: HashKey(r.Broker + "\x00" + r.Destination),
-		})
+		place := placeOf(cfg, r)
+		place.Topic, place.Schema = r.Topic, r.Schema
+		all = append(all, place)
 	}
 	return selfreport.FirstRoutes(all)
+}
+
+// placeOf returns where a route sends. One with branches or drop has no single kind, and its
+// destination stands for all its branches. A difference is then only reported, because the topic's
+// record keeps relays with other branches from sharing its events.
+func placeOf(cfg *Config, r *route) selfreport.Route {
+	if !r.given.sends() {
+		places := map[string]selfreport.Route{}
+		for _, b := range r.branches {
+			places[b.rule.name] = placeOf(cfg, b)
+		}
+		return selfreport.Route{Destination: HashKey(fmt.Sprint(r.given.Drop, places))} // a map prints in order
+	}
+	t := cfg.Targets[r.Broker]
+	if t.Handler != "" {
+		t = Target{Kind: selfreport.HandlerKind + t.Handler}
+	}
+	return selfreport.Route{Kind: CleanText(t.Kind, maxKindBytes), Path: HashKey(t.Path), Destination: HashKey(r.Broker + "\x00" + r.Destination)}
 }
