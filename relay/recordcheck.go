@@ -1,14 +1,13 @@
 package relay
 
-// recordCheck keeps the rows of a held key from overtaking a copy. It owns a read of held keys
-// that waits for a fetch.
+// recordCheck owns a read of held keys that waits for a fetch. Such a read lists no controls, so its
+// rows count only after a later fetch wherever the relay's own list may be too old:
 //
-// Another relay may have split the key's first rows, and this one may have a plain route. A fetch
-// would show that by the topic's record, but a read of held keys lists no controls. So its rows
-// count only after a fetch that was sent later: if that lists no record, no copy waits.
+//   - The relay has not fetched with its present lanes, so it may not know of a pause.
+//   - It has a plain route, and has seen a record of the topic's branches. Another relay may have
+//     split the key's first rows. If the later fetch lists no record, no copy waits.
 //
-// Most reads need no such check. Only a lane's owner splits, and only under a record. So nothing is
-// to be feared for a topic of which this relay has seen no record, once it has fetched with its lanes.
+// Only a lane's owner splits, and only under a record, so no other read needs the check.
 type recordCheck struct {
 	*env
 	membership *membership
@@ -27,23 +26,21 @@ func (c *recordCheck) gained() { c.informed, c.informs = false, false }
 
 // admit calls take when the rows of some held keys may enter the buffer.
 func (c *recordCheck) admit(reads []KeyRead, take func()) {
-	if _, splitter := c.db.Store.(Splitter); splitter {
-		for i := range reads {
-			if r := &reads[i]; len(r.Rows) > 0 && r.Key.Key != "" && c.doubts(r.Topic) {
-				c.take = take
-				c.poller.fetchSoon()
-				return
-			}
+	for i := range reads {
+		if r := &reads[i]; len(r.Rows) > 0 && (!c.informed || c.mayOvertakeCopy(r.Key)) {
+			c.take = take
+			c.poller.fetchSoon()
+			return
 		}
 	}
 	take()
 }
 
-func (c *recordCheck) doubts(name string) bool {
-	if c.informed && c.membership.leaser != nil && c.records.known[name] == nil {
+func (c *recordCheck) mayOvertakeCopy(k Key) bool {
+	if _, splitter := c.db.Store.(Splitter); !splitter || k.Key == "" || c.membership.leaser != nil && c.records.known[k.Topic] == nil {
 		return false
 	}
-	t := c.router.topic(name)
+	t := c.router.topic(k.Topic)
 	return t.branch == "" && (t.moving || t.route != nil && t.route.broker != splits) // a split checks the record itself
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
@@ -301,3 +302,32 @@ func TestPaused_ResumedWhereATopicHasManyDestinations(t *testing.T) {
 		})
 	}
 }
+
+func TestPaused_HeldEventsWaitForARelaysFirstFetch(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"topic", "destination"} {
+		for name, key := range map[string]string{"with a key": "a", "without": ""} {
+			t.Run(kind+" "+name, func(t *testing.T) {
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) {
+					w := newWorld(t, memory.ServerConfig{Destination: func(e relay.Event) string { return e.Destination }})
+					row := w.put("orders", key, "a 0")
+					_, err := w.db.Connect().Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: row.Ref, Held: relay.HeldRetry, Attempts: 1}}})
+					testutil.Must(t, err)
+					w.db.Pause(relay.Control{Kind: kind, Name: "orders", By: "op"})
+					w.node(fault.Script{{Method: "Fetch", Call: 1, Fault: fault.Fault{Before: time.Second}}}.Plan(),
+						func(c *relay.Config) { c.Databases[0].Store = unsplit{c.Databases[0].Store} })
+					time.Sleep(10 * time.Second)
+					if w.has("a 0") {
+						t.Fatal("a held event of what is paused was sent")
+					}
+					w.db.Resume(kind, "orders")
+					w.until(time.Minute, "the event", func() bool { return w.has("a 0") })
+				})
+			})
+		}
+	}
+}
+
+// unsplit is a store without any optional ability.
+type unsplit struct{ relay.Store }

@@ -71,6 +71,8 @@ func TestHeldKeys_HoldsAllRowsOfAKeyInOneSettlement(t *testing.T) {
 func TestHeldKeys_ReadsAgainIfTheLaneWasAwayDuringTheRead(t *testing.T) {
 	t.Parallel()
 	p := wired(t, &stubStore{readKeys: func([]Key) []KeyRead { return []KeyRead{{Rows: []Row{testRow(1, "a")}}} }})
+	p.recordCheck.beginFetch()
+	p.recordCheck.fetched()
 	p.heldKeys.requestRead(Key{"t", "a"})
 	p.heldKeys.step(time.Now())
 	p.heldKeys.loseLanes(AllLanes)
