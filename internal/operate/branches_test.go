@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -190,6 +191,9 @@ func TestBranches_ErasureFindsCopiesFromBeforeTheTimeOfTheirID(t *testing.T) {
 
 func TestBranches_ACancellationFollowsAnEventThatIsSplit(t *testing.T) {
 	on(t, backends, func(w *world) {
+		if w.memory == nil && w.Dialect != outbox.SQLite {
+			tier.Full(w.t)
+		}
 		ctx := w.t.Context()
 		w.setBranches("orders", twoBranches...)
 		w.write("orders", "a1 b1")
