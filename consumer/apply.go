@@ -115,14 +115,11 @@ func (c *Consumer) try(ctx context.Context, j *job, dead *refusal) error {
 // returns false without running do if the row was there.
 func (c *Consumer) transact(ctx context.Context, e *Event, w witness, do func(context.Context, transaction) error) (applied bool, err error) {
 	err = c.inTransaction(ctx, func(ctx context.Context, tx transaction) error {
-		if err := w.find(ctx, tx); err != nil {
-			return err
-		}
 		var own, err error // own is the handler's, as it is
 		// "postrider consume" sends the events of all its topics to one place.
 		topic := cmp.Or(e.Headers["postrider-topic"], e.Topic)
 		m := inbox.Message{ID: e.ID, Topic: topic, Key: e.Key, SubjectVersion: e.SubjectVersion}
-		_, err = tx.Process(ctx, m, func(ctx context.Context) error {
+		err = w.process(ctx, tx, m, func(ctx context.Context) error {
 			// Older releases kept the versions under a webhook's path, and those still count. Any
 			// other place could have the name of an original topic.
 			if topic != e.Topic && strings.HasPrefix(e.Topic, "/") && e.SubjectVersion > 0 && c.cfg.Inbox.Versions != inbox.VersionsIgnored {

@@ -3,7 +3,6 @@ package consumer
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -134,14 +133,6 @@ func (g *gate) arrive(at sourcelog.Place) {
 	})
 }
 
-// witness is what a transaction must find before it may apply an event.
-type witness struct {
-	partition string
-	events    []string
-	position  int64 // none if it is not positive
-	overtaken chan struct{}
-}
-
 // enter waits until a message may be tried, and gives it its witness. It reports false if the
 // message is to be handed back.
 func (g *gate) enter(stop context.Context, j *job) bool {
@@ -182,33 +173,8 @@ func (p *partitionGate) witness(name string, keys []string) witness {
 		}
 		w.events = append(w.events, last.applied, last.found)
 	}
-	w.events = slices.DeleteFunc(w.events, func(id string) bool { return id == "" })
+	w.events = slices.Compact(slices.DeleteFunc(w.events, func(id string) bool { return id == "" }))
 	return w
-}
-
-// find must come first in its transaction.
-func (w witness) find(ctx context.Context, tx transaction) error {
-	if w.position > 0 {
-		if stored, err := tx.Peek(ctx, w.partition); err != nil {
-			return fmt.Errorf("read the position: %w", err)
-		} else if stored < w.position {
-			return errEventsLost
-		}
-	}
-	return findEvents(ctx, tx, w.events...)
-}
-
-// findEvents claims the ids, which unlike a query needs no further privilege. After an error, the
-// transaction must be rolled back.
-func findEvents(ctx context.Context, tx transaction, ids ...string) error {
-	if len(ids) == 0 {
-		return nil
-	}
-	fresh, err := tx.Claim(ctx, ids)
-	if err == nil && fresh > 0 {
-		return errEventsLost
-	}
-	return err
 }
 
 // record makes an event that is in the inbox a witness of its keys. Beyond trailEvents keys, a

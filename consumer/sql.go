@@ -17,14 +17,16 @@ import (
 
 // sqlInbox implements inboxdb.DB for every SQL dialect and driver.
 type sqlInbox struct {
-	cfg     inboxdb.Config
-	pool    *sql.DB // nil with pgx
-	begin   beginFunc
-	dialect *sqldialect.Dialect
-	inbox   *inbox.Inbox
-	dead    deadQueries
-	crashes crashQueries
-	version string // selectVersion in the dialect
+	cfg       inboxdb.Config
+	pool      *sql.DB // nil with pgx
+	begin     beginFunc
+	dialect   *sqldialect.Dialect
+	inbox     *inbox.Inbox
+	dead      deadQueries
+	crashes   crashQueries
+	witnesses witnessQueries
+	version   string // selectVersion in the dialect
+	claim     string // insertClaim in the dialect
 }
 
 // beginFunc begins a transaction of the user's driver and binds the handler to it.
@@ -43,7 +45,8 @@ func sqlHandler(pool *sql.DB, begin beginFunc) Handler {
 		return &sqlInbox{
 			cfg: cfg, pool: pool, begin: begin, dialect: d, inbox: box,
 			dead: deadQueriesOf(d, cfg.Inbox.Names), crashes: crashQueriesOf(d, cfg.Inbox.Names),
-			version: d.Static(cfg.Inbox.Names, selectVersion),
+			version: d.Static(cfg.Inbox.Names, selectVersion), claim: d.Static(cfg.Inbox.Names, insertClaim),
+			witnesses: witnessQueriesOf(d, cfg.Inbox.Names),
 		}, nil
 	}))
 }
@@ -281,7 +284,17 @@ func (t *sqlTx) Move(ctx context.Context, m sourcelog.Move) error {
 	return inboxdb.MoveInSQL(ctx, t.tx, t.db.dialect, t.db.cfg.Inbox.Names, t.db.cfg.Consumer, m)
 }
 
+const insertClaim = `INSERT INTO {{inbox}} (consumer, identity) VALUES ($1::text, $2::text)`
+
 func (t *sqlTx) Claim(ctx context.Context, ids []string) (int, error) {
+	// The inbox expects a new id, and needs a second statement to prove a duplicate. A witness is nearly always one.
+	if isDuplicate := t.db.dialect.IsDuplicate; isDuplicate != nil && len(ids) == 1 {
+		_, err := t.tx.ExecContext(ctx, t.db.claim, t.db.cfg.Consumer, ids[0])
+		if err != nil && isDuplicate(err) {
+			return 0, nil
+		}
+		return 1, err
+	}
 	messages := make([]inbox.Message, len(ids))
 	for i, id := range ids {
 		messages[i].ID = id
