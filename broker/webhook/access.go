@@ -88,13 +88,16 @@ func unreadable(err error) error { return relay.Unavailable(fmt.Errorf("webhook 
 
 func (c *Config) base() (*base, error) { return endpoint.LoadURL(c.URL, c.URLFile, c.parseBase) }
 
+// A brace makes package url encode the whole path anew, so it sees this word for the place.
+const stand = "postrider-destination"
+
+var hidePlace = strings.NewReplacer(place, stand, "%7Bdestination%7D", stand, "%7bdestination%7d", stand)
+
 func (c *Config) parseBase(raw string) (*base, error) {
 	if _, err := parseURL(raw); err != nil {
 		return nil, err
 	}
-	// A brace makes package url encode the whole path anew, so it sees none.
-	const stand = "postrider-destination"
-	u, err := parseURL(strings.NewReplacer(place, stand, "%7Bdestination%7D", stand, "%7bdestination%7d", stand).Replace(raw))
+	u, err := parseURL(hidePlace.Replace(raw))
 	if err != nil {
 		return nil, err
 	}
