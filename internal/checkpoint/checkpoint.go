@@ -18,6 +18,8 @@ import (
 	"time"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/postrider/postrider/internal/instant"
 )
 
 // Margin is how long a span outlives its last write. A standby stops receiving before its name
@@ -74,7 +76,7 @@ func Join(spans ...Span) Span {
 		if s.Server.ID != all.Server.ID {
 			all.Server = Server{Name: all.Server.Name}
 		}
-		all.From, all.Until, all.Lowest = earlier(all.From, s.From), later(all.Until, s.Until), min(all.Lowest, s.Lowest)
+		all.From, all.Until, all.Lowest = instant.Earlier(all.From, s.From), instant.Later(all.Until, s.Until), min(all.Lowest, s.Lowest)
 		all.Unkept, all.Reported, all.Refused = all.Unkept || s.Unkept, all.Reported && s.Reported, all.Refused || s.Refused
 	}
 	return all
@@ -138,7 +140,7 @@ func (r *Record) add(s Span) {
 
 // Confirm records that the URL led to a server at a time.
 func (r *Record) Confirm(id string, at time.Time) {
-	r.Spans = slices.DeleteFunc(r.Spans, func(s Span) bool { return s.isOn(id) && at.Sub(later(s.Until, s.Copied)) > Margin })
+	r.Spans = slices.DeleteFunc(r.Spans, func(s Span) bool { return s.isOn(id) && at.Sub(instant.Later(s.Until, s.Copied)) > Margin })
 }
 
 // NoteUnkept records that the history has missed events of the present spans.
@@ -211,7 +213,7 @@ func (r *Record) Repeated(p Repetition, now time.Time) (lost bool) {
 func (r *Record) addGap(g Gap) {
 	if n := len(r.Lost); n > 0 {
 		if last := &r.Lost[n-1]; n == maxGaps || last.Server == g.Server && g.From.Sub(last.Until) <= Margin {
-			last.From, last.Until = earlier(last.From, g.From), later(last.Until, g.Until)
+			last.From, last.Until = instant.Earlier(last.From, g.From), instant.Later(last.Until, g.Until)
 			return
 		}
 	}
@@ -233,20 +235,6 @@ func (r *Record) Gaps() []Gap {
 func (r *Record) Acknowledge() {
 	r.Lost, r.Refusal = nil, ""
 	r.Spans = slices.DeleteFunc(r.Spans, func(s Span) bool { return s.Refused })
-}
-
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }
 
 // ascii escapes the other characters of a JSON text.

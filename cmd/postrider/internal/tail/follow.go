@@ -15,6 +15,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/operate"
 )
 
@@ -118,7 +119,7 @@ func (f *Follower) Poll(ctx context.Context) (rest time.Duration, err error) {
 	since, settled := f.from, now.Add(-Window).Truncate(time.Second)
 	full := !now.Before(f.nextFull) || now.Before(f.lastPoll) // or the clock was set back
 	if !full {
-		since, settled = later(since, f.lastPoll.Add(-shortWindow).Truncate(time.Second)), time.Time{}
+		since, settled = instant.Later(since, f.lastPoll.Add(-shortWindow).Truncate(time.Second)), time.Time{}
 	}
 	var cost time.Duration
 	if tallier, ok := f.history.(Tallier); ok {
@@ -159,7 +160,7 @@ func (f *Follower) readChanged(ctx context.Context, tallier Tallier, since, sett
 			continue
 		}
 		until := time.Unix(tallies[n-1].Second+1, 0)
-		if _, err := f.read(ctx, later(since, time.Unix(tallies[0].Second, 0)), until); err != nil {
+		if _, err := f.read(ctx, instant.Later(since, time.Unix(tallies[0].Second, 0)), until); err != nil {
 			return 0, err
 		}
 		// A row that committed after the tally changes the next tally, so it is not lost.
@@ -212,14 +213,7 @@ func (f *Follower) showOnce(ctx context.Context, e operate.Event) error {
 
 // forgetBefore stops watching the time before a whole second.
 func (f *Follower) forgetBefore(t time.Time) {
-	f.from = later(f.from, t)
+	f.from = instant.Later(f.from, t)
 	maps.DeleteFunc(f.tallies, func(second int64, _ Tally) bool { return second < t.Unix() })
 	maps.DeleteFunc(f.shown, func(second int64, _ map[delivery]struct{}) bool { return second < t.Unix() })
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }
