@@ -1,13 +1,15 @@
 #!/bin/sh
 # Measures Postrider beside a hand-written loop and Debezium on private servers, and
-# prints a Markdown table. It needs Linux, "make deps", Maven and a JDK of version 17
+# prints Markdown tables. It needs Linux, "make deps", Maven and a JDK of version 17
 # or later. The first run installs Debezium's jars into the cache.
 # cmd/postrider/internal/compare describes the method. Arguments go to its test:
 #
-#   -rounds 3 -events 200000 -rate 500 -warm 8s -steady 15s -sustain 90s -saturate 6s
-#   -only postrider,loop,debezium,postrider-no-triggers,postrider-0s,postrider-kafka,debezium-kafka,
-#         postrider-expanded,debezium-expanded,
-#         postrider-mysql,debezium-mysql,postrider-mongodb,postrider-mongodb-0s,loop-mongodb,debezium-mongodb
+#   -rounds 3 -events 200000 -warm 8s -steady 15s -sustain 90s -saturate 6s
+#   -rate N             transactions a second; by default 500, and 200 on MongoDB
+#   -databases postgres,mysql,mongodb
+#   -phases drain,steady,sustained,saturation
+#   -only NAMES         contestants, such as postrider,debezium; a wrong name lists all
+#   -out FOLDER         an absolute path for the results; by default a new one in bin/compare
 #   -postrider BINARY   an absolute path; by default this checkout is built
 #
 # COMPARE_TEST names another test that needs Debezium.
@@ -36,4 +38,5 @@ for profile in engine mongodb; do
 	javac -proc:none -cp "$jars/$profile/*" -d "$jars/$profile" $package/testdata/Engine.java
 done
 
-POSTRIDER_TEST_REQUIRE=all exec go test $package -v -count=1 -timeout 0 -run "^${COMPARE_TEST:-TestCompare}\$" -args -debezium "$jars" "$@"
+POSTRIDER_TEST_REQUIRE=all exec go test $package -v -count=1 -timeout 0 -run "^${COMPARE_TEST:-TestCompare}\$" -args \
+	-debezium "$jars" -out "$PWD/bin/compare/$(date -u +%Y%m%d-%H%M%S)" "$@"

@@ -41,6 +41,9 @@ type database interface {
 	// eventCounts and setEventCounts read and write the number of events of each account.
 	eventCounts() []int
 	setEventCounts(counts []int)
+	// deleteEvents empties the outbox in the order of its primary key, cleanupRows at a time.
+	deleteEvents() (deleted int64)
+	isEmpty() bool
 	analyze()
 	// releaseLog frees what a stopped relay has reserved on the server.
 	releaseLog()

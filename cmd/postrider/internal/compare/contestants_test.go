@@ -3,31 +3,31 @@
 package compare
 
 import (
-	"cmp"
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/compare/report"
 	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 // A contestant is an outbox table and its relay.
 type contestant struct {
-	name string
+	name     string
+	database report.Database
+	phases   []phase
 	// kafka selects the broker. The default is JetStream.
 	kafka bool
-	// mysql and mongo select the database. The default is PostgreSQL.
-	mysql, mongo bool
 	// document makes an event for the outbox in MongoDB.
 	document func(topic, key string, payload []byte) bson.D
 	// jvm makes the second of two backlogs count.
 	jvm bool
-	// steady and saturate select the phases after the drain.
-	steady, saturate bool
-	// peers is the number of further relays in the sustained phase.
-	peers int
+	// ours is set for Postrider, which runs several relays and has metrics.
+	ours    bool
+	deleter deleter
 	// columns are those for topic, key, type and payload. payloadType is the SQL type of the last.
 	columns, payloadType string
 	create               func(*run)
@@ -35,24 +35,37 @@ type contestant struct {
 }
 
 func contestants() []contestant {
-	standard, noHistory, toKafka := postrider("postrider", ""), postrider("postrider-0s", "retention: 0s"), postrider("postrider-kafka", "")
-	standard.steady, standard.saturate = true, true
-	noTriggers := postrider("postrider-no-triggers", "", "--no-triggers")
-	noTriggers.steady, noTriggers.saturate = true, true
-	toKafka.steady, toKafka.kafka = true, true
+	standard, noTriggers, toKafka := postrider("postrider", ""), postrider("postrider-no-triggers", "", "--no-triggers"), postrider("postrider-kafka", "")
 	engine, connect := debezium("debezium", debeziumEngine), debezium("debezium-kafka", debeziumConnect)
-	engine.saturate, connect.kafka = true, true
-	return append([]contestant{standard, loop(), engine, noTriggers, noHistory, toKafka, connect, postriderExpanded(), debeziumExpanded(), postriderOnMySQL(), debeziumOnMySQL()}, onMongoDB()...)
+	standard.phases, engine.phases, noTriggers.phases = allPhases(), allPhases(), []phase{drain, steady, saturation}
+	toKafka.kafka, connect.kafka = true, true
+	return slices.Concat([]contestant{
+		standard, loop(), engine, noTriggers, withoutHistory("postrider-0s", ""), withCleanup(engine),
+		toKafka, connect, postriderExpanded(), debeziumExpanded(),
+	}, onMySQL(), onMongoDB())
+}
+
+// withoutHistory deletes what it has delivered. Each further setting ends with a comma.
+func withoutHistory(name, settings string) contestant {
+	c := postrider(name, settings+"retention: 0s")
+	c.phases, c.deleter = []phase{drain}, byRelay
+	return c
+}
+
+func withCleanup(c contestant) contestant {
+	c.name, c.phases, c.deleter = c.name+"-cleanup", []phase{drain}, byJob
+	return c
 }
 
 // postrider has its defaults, except for one optional setting of the database and the flags of its migration.
 func postrider(name, setting string, migrate ...string) contestant {
 	command := func(r *run, args ...string) *exec.Cmd {
-		config := fmt.Sprintf("databases: [{url: %q, %s}]\nbrokers: [{url: %q}]\nadmin: {listen: %q}\n", r.url, setting, r.sink.url(), cmp.Or(r.admin, "off"))
+		config := fmt.Sprintf("databases: [{url: %q, %s}]\nbrokers: [{url: %q}]\n", r.url, setting, r.sink.url())
 		return exec.Command(r.postrider, append(args, "--config", r.file("postrider.yaml", config))...)
 	}
 	return contestant{
-		name: name, peers: 2, columns: "topic, key, type, payload", payloadType: "bytea",
+		name: name, database: report.Postgres, phases: []phase{drain, steady}, ours: true,
+		columns: "topic, key, type, payload", payloadType: "bytea",
 		create: func(r *run) {
 			cmd := command(r, append([]string{"migrate", "up"}, migrate...)...)
 			cmd.Env = r.environment()
@@ -66,7 +79,8 @@ func postrider(name, setting string, migrate ...string) contestant {
 
 func loop() contestant {
 	return contestant{
-		name: "loop", steady: true, saturate: true, columns: "topic, key, type, payload", payloadType: "bytea",
+		name: "loop", database: report.Postgres, phases: allPhases(), deleter: byRelay,
+		columns: "topic, key, type, payload", payloadType: "bytea",
 		create: func(r *run) {
 			r.exec(`CREATE TABLE outbox (id bigserial PRIMARY KEY, topic text NOT NULL, key text NOT NULL, type text NOT NULL,
 				payload bytea NOT NULL, created_at timestamptz NOT NULL DEFAULT now())`)
@@ -82,7 +96,8 @@ const debeziumTable = `CREATE TABLE outbox (id uuid PRIMARY KEY DEFAULT gen_rand
 // backlog, so Debezium reads the backlog from the log and takes no snapshot.
 func debezium(name string, relay func(*run) *exec.Cmd) contestant {
 	return contestant{
-		name: name, jvm: true, steady: true, columns: "aggregatetype, aggregateid, type, payload", payloadType: "jsonb", relay: relay,
+		name: name, database: report.Postgres, phases: []phase{drain, steady}, jvm: true,
+		columns: "aggregatetype, aggregateid, type, payload", payloadType: "jsonb", relay: relay,
 		create: func(r *run) {
 			r.exec(debeziumTable)
 			r.exec(`CREATE PUBLICATION dbz_publication FOR TABLE outbox WITH (publish = 'insert')`)
@@ -126,8 +141,11 @@ func debeziumEngine(r *run) *exec.Cmd { return embeddedEngine(r, connector(r)) }
 
 func embeddedEngine(r *run, settings string) *exec.Cmd {
 	settings += "record.processing.threads=1\noffset.storage.file.filename=" + filepath.Join(r.dir, "offsets")
+	if r.c.deleter == byJob {
+		settings += "\nskipped.operations=t,d" // the router would drop the deletions later
+	}
 	jars := "engine"
-	if r.c.mongo {
+	if r.c.database == report.MongoDB {
 		jars = "mongodb"
 	}
 	return java(r, jars, "Engine", r.file("engine.properties", settings), r.sink.url())

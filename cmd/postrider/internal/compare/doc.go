@@ -1,6 +1,7 @@
 // Package compare measures Postrider beside a hand-written polling loop and Debezium. It
 // holds tests only, and needs Linux. "make compare" installs Debezium and runs TestCompare,
-// which prints a Markdown table; "go test" checks the harness and skips the measurement.
+// which prints Markdown tables; "go test" checks the harness and skips the measurement. The
+// results are also saved in bin/compare, and package report puts them into the manual.
 //
 // # Servers
 //
@@ -14,13 +15,15 @@
 //
 // # Contestants
 //
-// Each contestant has its own outbox table, and its relay is a process of its own:
+// Each contestant has its own outbox table, and each relay is a process of its own:
 //
-//   - Postrider has its default settings. One further entry has no triggers, and one retention: 0s.
+//   - Postrider has its default settings and two relays, as the Helm chart has. Their CPU and their
+//     memory are added up. One further entry has no triggers, and one on each database retention: 0s.
 //   - The loop (./loop) selects 1,000 rows, publishes them to JetStream, deletes them, and
 //     sleeps for 100 ms unless the batch was full.
 //   - Debezium reads the log and applies its outbox event router. Its embedded engine publishes
-//     to JetStream (testdata/Engine.java), and Kafka Connect to Kafka. Nothing deletes its rows.
+//     to JetStream (testdata/Engine.java), and Kafka Connect to Kafka. It deletes no rows,
+//     so a further entry on each database has a clean-up job.
 //
 // The two "expanded" contestants drain Debezium's table to Kafka with table.expand.json.payload.
 // Postrider runs the configuration that it has imported from the same connector. TestSwitch, which
@@ -36,21 +39,29 @@
 // # A run
 //
 // A run is one contestant in one round, with a new database and a new stream or topic. The
-// order of the contestants is reversed from round to round. A run has up to four phases:
+// order of the contestants is reversed from round to round. A run has up to four phases, of
+// which -phases chooses:
 //
-//   - Drain: the relay starts on a backlog. The rate is taken between the broker's times of
-//     the first and the last message, so the start of the process does not count. Debezium
-//     drains a second backlog after its JVM has compiled the code, and that one counts.
-//   - Steady load: business transactions arrive at random, by default 500 a second. Each
-//     updates an account, inserts an order and writes an event. The latency lasts from sending
-//     COMMIT until a consumer has the event. If the writers alone fill the machine, as MongoDB's
-//     can on two cores, lower -rate, or the latency is only the wait for a core.
-//   - Sustained load, in the first round: the same with autovacuum on, in three parts of which the
-//     last third is measured. The second part adds two relays of Postrider; the others can run
-//     only one, and skip it. The third also keeps a snapshot open, except on MongoDB, which ends it
-//     after a minute. "postrider size" gets the mean fetch time of the part that it estimates.
+//   - Drain: the relays start on a backlog. The rate is taken between the broker's times of
+//     the first and the last message, so the start of a process does not count. Debezium
+//     drains a second backlog after its JVM has compiled the code, and that one counts. It gets the
+//     first one even without this phase.
+//   - A drain with clean-up is the same phase, but lasts until the table is empty too. Debezium's job
+//     starts with the first message, and deletes 1,000 rows at a time by the primary key. That is in
+//     its favor: it needs no index on a time, and the connector skips deletions.
+//   - Steady load: business transactions arrive at random, by default 500 a second and
+//     200 on MongoDB. Each updates an account, inserts an order and writes an event. The latency
+//     lasts from sending COMMIT until a consumer has the event. If the writers alone fill the
+//     machine, lower -rate, or the latency is only the wait for a core.
+//   - Sustained load, in the first round: the same with autovacuum on, in up to three parts of which
+//     the last third is measured. In the second, only on PostgreSQL, Postrider's relays share the
+//     lanes. The third keeps a snapshot open, except on MongoDB, which ends it after a minute.
+//     "postrider size" gets the mean fetch time of the part that it estimates.
 //   - Saturation: 16 writers commit as fast as they can, first with events and the relay, then
 //     with neither. The difference in the log's growth is the cost of an event.
+//
+// Postrider's relays are restarted before each phase after the drain, because they would share the
+// lanes for a minute after its backlog. The tables say how many owned lanes in the steady load.
 //
 // Then the whole stream or topic is read. A run fails if an event is missing, or if the events of
 // an account are out of order.

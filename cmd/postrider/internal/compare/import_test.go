@@ -9,12 +9,12 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/compare/report"
 	"github.com/postrider/postrider/internal/test/testenv"
 )
 
@@ -25,7 +25,7 @@ key.converter=org.apache.kafka.connect.storage.StringConverter
 value.converter=org.apache.kafka.connect.json.JsonConverter
 value.converter.schemas.enable=false
 `
-	if r.c.mysql { // by default, Debezium parses the DDL of Postrider's tables and triggers too
+	if r.c.database == report.MySQL { // by default, Debezium parses the DDL of Postrider's tables and triggers too
 		return mysqlConnector(r) + expansion + "schema.history.internal.store.only.captured.tables.ddl=false\n"
 	}
 	return connector(r) + expansion
@@ -33,19 +33,19 @@ value.converter.schemas.enable=false
 
 func debeziumExpanded() contestant {
 	c := debezium("debezium-expanded", func(r *run) *exec.Cmd { return kafkaConnect(r, expandedConnector(r)) })
-	c.kafka, c.steady = true, false
+	c.kafka, c.phases = true, []phase{drain}
 	return c
 }
 
 func postriderExpanded() contestant {
 	c := debeziumExpanded()
-	c.name, c.jvm = "postrider-expanded", false
+	c.name, c.jvm, c.ours = "postrider-expanded", false, true
 	c.create = func(r *run) {
 		r.exec(debeziumTable)
 		importConnector(r)
 	}
 	c.relay = func(r *run) *exec.Cmd {
-		return exec.Command("env", "POSTRIDER_ADMIN__LISTEN=off", r.postrider, "relay", "--database", r.url)
+		return exec.Command(r.postrider, "relay", "--database", r.url)
 	}
 	return c
 }
@@ -77,24 +77,24 @@ func TestSwitch(t *testing.T) {
 	}
 	t.Run("postgres", func(t *testing.T) {
 		s.pg = testenv.StartPostgres(t, testenv.PGConfig{})
-		r := s.newRun(t, switching(false, func(r *run) {
+		r := s.newRun(t, switching(report.Postgres, func(r *run) {
 			r.exec(debeziumTable)
 			r.exec(`CREATE PUBLICATION dbz_publication FOR ALL TABLES`) // as by default
 			r.exec(`SELECT pg_create_logical_replication_slot(current_database(), 'pgoutput')`)
-			r.startRelay()
+			r.startRelays()
 		}))
 		thereAndBack(r, func(sql string) { r.exec(sql) })
 	})
 	t.Run("mysql", func(t *testing.T) {
 		s.mysql = testenv.StartMySQL(t, testenv.MySQLConfig{})
-		r := s.newRun(t, switching(true, debeziumOnMySQL().create))
+		r := s.newRun(t, switching(report.MySQL, debeziumOnMySQL().create))
 		thereAndBack(r, func(sql string) { r.database.(mysqlDatabase).exec(sql) })
 	})
 }
 
-func switching(mysql bool, create func(*run)) contestant {
+func switching(database report.Database, create func(*run)) contestant {
 	c := debeziumExpanded()
-	c.mysql, c.create = mysql, create
+	c.database, c.create = database, create
 	return c
 }
 
@@ -110,10 +110,8 @@ func thereAndBack(r *run, execute func(sql string)) {
 		}
 	}
 	replaceRelay := func(next contestant) {
-		r.check(r.relay.Process.Signal(syscall.SIGTERM))
-		<-r.ended
 		r.c.relay = next.relay
-		r.startRelay()
+		r.replaceRelays()
 	}
 
 	stop := keepWriting(r)

@@ -5,6 +5,7 @@ package compare
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os/exec"
 	"strconv"
@@ -15,18 +16,22 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/compare/report"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
 func onMongoDB() []contestant {
-	standard, noHistory := postrider("postrider-mongodb", ""), postrider("postrider-mongodb-0s", "retention: 0s")
-	standard.steady = true
+	standard, noHistory := postrider("postrider-mongodb", ""), withoutHistory("postrider-mongodb-0s", "")
 	standard.document, noHistory.document = postriderDocument, postriderDocument
-	all := []contestant{standard, noHistory, loopOnMongoDB(), debeziumOnMongoDB()}
+	all := []contestant{standard, loopOnMongoDB(), debeziumOnMongoDB()}
 	for i := range all {
-		all[i].mongo = true
+		all[i].phases = []phase{drain, steady, sustained}
+	}
+	all = append(all, noHistory, withCleanup(debeziumOnMongoDB()))
+	for i := range all {
+		all[i].database = report.MongoDB
 	}
 	return all
 }
@@ -53,7 +58,7 @@ func createOutbox(r *run) {
 
 func loopOnMongoDB() contestant {
 	c := loop()
-	c.name, c.saturate, c.create = "loop-mongodb", false, createOutbox
+	c.name, c.create = "loop-mongodb", createOutbox
 	var count atomic.Uint64
 	c.document = func(topic, key string, payload []byte) bson.D {
 		var id bson.ObjectID // the driver's own counter can wrap around within a second
@@ -75,7 +80,7 @@ func debeziumOnMongoDB() contestant {
 	c := debezium("debezium-mongodb", func(r *run) *exec.Cmd { return embeddedEngine(r, mongoConnector(r)) })
 	c.create = func(r *run) {
 		createOutbox(r)
-		r.startRelay()
+		r.startRelays()
 		r.await("Debezium to open its change stream", r.database.(mongoDatabase).watched)
 	}
 	c.document = func(topic, key string, payload []byte) bson.D {
@@ -169,6 +174,31 @@ func (d mongoDatabase) setEventCounts(counts []int) {
 	}
 	_, err := d.Collection("account").BulkWrite(d.r.t.Context(), updates)
 	d.r.check(err)
+}
+
+// deleteEvents deletes ranges of ids, which costs less than lists of them.
+func (d mongoDatabase) deleteEvents() (deleted int64) {
+	ctx, events := d.r.t.Context(), d.Collection("outbox")
+	lastOfBatch := options.FindOne().SetSort(bson.M{"_id": 1}).SetProjection(bson.M{"_id": 1}).SetSkip(cleanupRows - 1)
+	for after, more := (bson.ObjectID{}), true; more; {
+		ids := bson.M{"$gt": after}
+		last, err := events.FindOne(ctx, bson.M{"_id": ids}, lastOfBatch).Raw()
+		if more = !errors.Is(err, mongo.ErrNoDocuments); more {
+			d.r.check(err)
+			after = last.Lookup("_id").ObjectID()
+			ids["$lte"] = after
+		}
+		result, err := events.DeleteMany(ctx, bson.M{"_id": ids})
+		d.r.check(err)
+		deleted += result.DeletedCount
+	}
+	return deleted
+}
+
+func (d mongoDatabase) isEmpty() bool {
+	n, err := d.Collection("outbox").CountDocuments(d.r.t.Context(), bson.M{}, options.Count().SetLimit(1))
+	d.r.check(err)
+	return n == 0
 }
 
 // analyze forces a checkpoint, so that no phase inherits the dirty pages of the one before it.

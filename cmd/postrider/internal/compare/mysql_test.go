@@ -16,8 +16,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/compare/report"
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 )
 
 func startMySQL(t *testing.T) *testenv.MySQLServer {
@@ -28,21 +30,36 @@ func startMySQL(t *testing.T) *testenv.MySQLServer {
 	}})
 }
 
-func postriderOnMySQL() contestant {
-	c := postrider("postrider-mysql", "read: tail")
-	c.mysql, c.steady, c.columns = true, true, "topic, `key`, type, payload"
-	return c
+// mysqlVersion leaves out the patch level.
+func mysqlVersion(t *testing.T, server *testenv.MySQLServer) (version string) {
+	cfg, err := mysqlurl.Parse(server.Database(t))
+	testutil.Must(t, err)
+	dialer, err := mysqlurl.NewConnector(cfg)
+	testutil.Must(t, err)
+	db := sql.OpenDB(dialer)
+	defer db.Close()
+	testutil.Must(t, db.QueryRowContext(t.Context(), "SELECT SUBSTRING_INDEX(VERSION(), '.', 2)").Scan(&version))
+	return version
+}
+
+func onMySQL() []contestant {
+	standard, noHistory := postrider("postrider-mysql", "read: tail"), withoutHistory("postrider-mysql-0s", "read: tail, ")
+	standard.phases = []phase{drain, steady, sustained}
+	for _, c := range []*contestant{&standard, &noHistory} {
+		c.database, c.columns = report.MySQL, "topic, `key`, type, payload"
+	}
+	return []contestant{standard, debeziumOnMySQL(), noHistory, withCleanup(debeziumOnMySQL())}
 }
 
 // debeziumOnMySQL starts before the first backlog, because MySQL has no slot to keep its position.
 func debeziumOnMySQL() contestant {
 	c := debezium("debezium-mysql", func(r *run) *exec.Cmd { return embeddedEngine(r, mysqlConnector(r)) })
-	c.mysql = true
+	c.database, c.phases = report.MySQL, []phase{drain, steady, sustained}
 	c.create = func(r *run) {
 		d := r.database.(mysqlDatabase)
 		d.exec(`CREATE TABLE outbox (id char(36) CHARACTER SET ascii PRIMARY KEY DEFAULT (UUID()), aggregatetype varchar(255) NOT NULL,
 			aggregateid varchar(255) NOT NULL, type varchar(255) NOT NULL, payload json)`)
-		r.startRelay()
+		r.startRelays()
 		r.await("Debezium to read the binary log", func() bool { return len(d.logReaders()) > 0 })
 	}
 	return c
@@ -155,6 +172,20 @@ func (d mysqlDatabase) setEventCounts(counts []int) {
 	d.r.check(err)
 	d.exec("INSERT INTO account (id, events) SELECT c.place - 1, c.n FROM "+countsTable+" ON DUPLICATE KEY UPDATE events = c.n", string(list))
 }
+
+func (d mysqlDatabase) deleteEvents() (deleted int64) {
+	for {
+		result, err := d.db.ExecContext(d.r.t.Context(), "DELETE FROM outbox ORDER BY id LIMIT ?", cleanupRows)
+		d.r.check(err)
+		rows, err := result.RowsAffected()
+		d.r.check(err)
+		if deleted += rows; rows < cleanupRows {
+			return deleted
+		}
+	}
+}
+
+func (d mysqlDatabase) isEmpty() bool { return len(d.integers("SELECT 1 FROM outbox LIMIT 1")) == 0 }
 
 func (d mysqlDatabase) analyze() { d.exec("ANALYZE LOCAL TABLE account, orders, outbox") }
 

@@ -73,6 +73,20 @@ func (d postgresDatabase) setEventCounts(counts []int) {
 	d.exec("UPDATE account SET events = c.n FROM unnest($1::int[]) WITH ORDINALITY AS c(n, place) WHERE id = c.place - 1", counts)
 }
 
+func (d postgresDatabase) deleteEvents() (deleted int64) {
+	for {
+		tag, err := d.db.Exec(d.t.Context(), fmt.Sprintf("DELETE FROM outbox WHERE ctid = ANY (ARRAY(SELECT ctid FROM outbox ORDER BY id LIMIT %d))", cleanupRows))
+		d.check(err)
+		if deleted += tag.RowsAffected(); tag.RowsAffected() < cleanupRows {
+			return deleted
+		}
+	}
+}
+
+func (d postgresDatabase) isEmpty() bool {
+	return ask[bool](d.run, "SELECT NOT EXISTS (SELECT FROM outbox)")
+}
+
 func (d postgresDatabase) analyze() { d.exec("VACUUM ANALYZE") }
 
 // releaseLog drops Debezium's slot, which would keep the log and the database.

@@ -6,20 +6,17 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/prometheus/procfs"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/compare/report"
 	"github.com/postrider/postrider/cmd/postrider/internal/sqlbench"
 	"github.com/postrider/postrider/internal/test/testutil"
 )
@@ -39,44 +36,54 @@ type run struct {
 	topic     string
 	sink      sink
 	written   atomic.Int64 // committed events
-	figures   figures
-
-	relay *exec.Cmd     // nil while none runs
-	admin string        // where it serves Postrider's metrics, if it does
-	ended chan struct{} // closed when the relay has exited
+	figures   report.Figures
+	relays    []*process // nil while none runs
 }
 
 // measure plays the phases of a contestant, and checks what it has delivered.
-func (s *stage) measure(t *testing.T, c contestant) figures {
+func (s *stage) measure(t *testing.T, c contestant) report.Figures {
 	r := s.newRun(t, c)
-	counted := r.drain()
-	if c.steady {
+	var counted int
+	var emptied time.Time
+	if c.plays(drain) {
+		counted, emptied = r.drain()
+	} else if c.jvm {
+		r.deliverBacklog(1) // so that it compiles its code
+	}
+	if c.plays(steady) {
 		r.database.analyze()
+		r.calmRelays()
 		maps.Copy(r.figures, r.steadyLoad(s.warm, s.steady))
 	}
-	if s.sustain > 0 && shown(c.name, aloneCPU) {
+	if c.plays(sustained) {
 		r.sustainedLoad()
 		r.database.analyze()
 	}
-	if c.saturate {
+	if c.plays(saturation) {
+		r.calmRelays()
 		r.saturation()
 	}
-	r.stopRelay()
-	r.figures[drainRate] = r.verify().rate(counted, s.events)
+	r.stopRelays()
+	if delivered := r.verify(); c.plays(drain) {
+		r.figures[report.DrainRate] = delivered.rate(counted, s.events, time.Time{})
+		if c.deleter != unmeasured {
+			r.figures[report.CleanRate] = delivered.rate(counted, s.events, emptied)
+		}
+	}
 	return r.figures
 }
 
 func (s *stage) newRun(t *testing.T, c contestant) *run {
-	r := &run{stage: s, t: t, c: c, dir: t.TempDir(), figures: figures{}}
-	switch {
-	case c.mysql:
+	r := &run{stage: s, t: t, c: c, dir: t.TempDir(), figures: report.Figures{}}
+	switch c.database {
+	case report.MySQL:
 		r.database = openMySQL(r)
-	case c.mongo:
+	case report.MongoDB:
 		r.database = openMongoDB(r)
 	default:
 		r.database = openPostgres(r)
 	}
-	t.Cleanup(r.stopRelay)
+	t.Cleanup(r.stopRelays)
 	if c.kafka {
 		r.sink = newTopic(t, s.kafka, r.topic)
 	} else {
@@ -90,44 +97,14 @@ func (s *stage) newRun(t *testing.T, c contestant) *run {
 	return r
 }
 
-func (r *run) startRelay() {
-	output, err := os.Create(filepath.Join(r.dir, "relay.log"))
-	r.check(err)
-	defer output.Close()
-	cmd, ended := r.c.relay(r), make(chan struct{})
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = r.dir, r.environment(), output, output
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	r.check(cmd.Start())
-	r.relay, r.ended = cmd, ended
-	go func() {
-		_ = cmd.Wait() // a relay ends by being killed, or await reports it
-		close(ended)
-	}()
-}
-
-// environment leaves out the variables that would change Postrider's settings.
-func (r *run) environment() []string {
-	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "POSTRIDER_") })
-}
-
-func (r *run) stopRelay() {
-	if r.relay == nil {
-		return
-	}
-	_ = r.relay.Process.Kill() // it may have ended
-	<-r.ended
-	r.relay, r.ended = nil, nil
-	if r.t.Failed() {
-		text, _ := os.ReadFile(filepath.Join(r.dir, "relay.log"))
-		r.t.Logf("end of the relay's log:\n%s", text[max(0, len(text)-4000):])
-	}
-	r.database.releaseLog()
+func (r *run) awaitDelivery() {
+	r.await("all events to reach the broker", func() bool { return r.sink.count() >= r.written.Load() })
 }
 
 // catchUp waits until the broker has every event, and then for up to five seconds until the
 // database has finished recording that.
 func (r *run) catchUp() {
-	r.await("all events to reach the broker", func() bool { return r.sink.count() >= r.written.Load() })
+	r.awaitDelivery()
 	const step = 200 * time.Millisecond
 	for range 25 {
 		before := r.cpu(r.serverPID)
@@ -140,10 +117,13 @@ func (r *run) catchUp() {
 func (r *run) await(what string, done func() bool) {
 	r.t.Helper()
 	for began := time.Now(); !done(); {
-		select {
-		case <-r.ended:
-			r.t.Fatalf("the relay ended while waiting for %s", what)
-		case <-time.After(50 * time.Millisecond):
+		time.Sleep(50 * time.Millisecond)
+		for _, p := range r.relays {
+			select {
+			case <-p.ended:
+				r.t.Fatalf("a relay ended while waiting for %s", what)
+			default:
+			}
 		}
 		if time.Since(began) > patience {
 			r.t.Fatalf("waited %v for %s", patience, what)
@@ -155,14 +135,6 @@ func (r *run) cpu(pid int) time.Duration {
 	used, err := sqlbench.ProcessCPU(pid)
 	r.check(err)
 	return used
-}
-
-func (r *run) peakMiB() float64 {
-	p, err := procfs.NewProc(r.relay.Process.Pid)
-	r.check(err)
-	status, err := p.NewStatus()
-	r.check(err)
-	return float64(status.VmHWM) / (1 << 20)
 }
 
 func (r *run) walPosition() float64 {
@@ -193,47 +165,28 @@ func (r *run) check(err error) {
 	testutil.Must(r.t, err)
 }
 
-// drain starts the relay on a backlog, and returns the number of the backlog that counts.
-func (r *run) drain() (backlog int) {
-	r.deliverBacklog(1)
-	r.figures[peakMemory] = r.peakMiB()
-	if !r.c.jvm {
-		return 1
-	}
-	r.deliverBacklog(2)
-	return 2
-}
-
-// deliverBacklog writes a backlog before the relay starts, or while it is suspended.
-func (r *run) deliverBacklog(backlog int) {
-	if r.relay == nil {
-		r.writeBacklog(backlog)
-		r.startRelay()
-	} else {
-		r.check(r.relay.Process.Signal(syscall.SIGSTOP))
-		r.writeBacklog(backlog)
-		r.check(r.relay.Process.Signal(syscall.SIGCONT))
-	}
-	r.catchUp()
-}
-
 // steadyLoad measures the CPU and the latency while a consumer reads.
-func (r *run) steadyLoad(warm, measured time.Duration) figures {
-	got := figures{}
+func (r *run) steadyLoad(warm, measured time.Duration) report.Figures {
+	got := report.Figures{}
 	var received sync.Map // event → time.Time
 	defer r.sink.read(onlyNew, func(body []byte, _ time.Time) {
 		now := time.Now()
 		received.LoadOrStore(parse(body), now)
 	})()
 	r.arrive(warm)
-	before := r.fetches()
-	database, relay, began := r.cpu(r.serverPID), r.cpu(r.relay.Process.Pid), time.Now()
+	before, err := r.metrics()
+	r.check(err)
+	database, relays, began := r.cpu(r.serverPID), r.relaysCPU(), time.Now()
 	sent := r.arrive(measured)
 	took := time.Since(began).Seconds()
-	got[databaseCPU] = 100 * (r.cpu(r.serverPID) - database).Seconds() / took
-	got[relayCPU] = 100 * (r.cpu(r.relay.Process.Pid) - relay).Seconds() / took
-	if after := r.fetches(); after.count > before.count {
-		got[fetchTime] = 1000 * (after.seconds - before.seconds) / (after.count - before.count)
+	got[report.DatabaseCPU] = 100 * (r.cpu(r.serverPID) - database).Seconds() / took
+	got[report.RelayCPU] = 100 * (r.relaysCPU() - relays).Seconds() / took
+	after, err := r.metrics()
+	if r.check(err); r.c.ours {
+		got[report.Delivering] = float64(after.owners)
+	}
+	if after.fetches > before.fetches {
+		got[report.FetchTime] = 1000 * (after.fetchSeconds - before.fetchSeconds) / (after.fetches - before.fetches)
 	}
 
 	var ms []float64
@@ -247,7 +200,7 @@ func (r *run) steadyLoad(warm, measured time.Duration) figures {
 		})
 	}
 	slices.Sort(ms)
-	got[p50], got[p99] = ms[len(ms)/2], ms[len(ms)*99/100]
+	got[report.P50], got[report.P99] = ms[len(ms)/2], ms[len(ms)*99/100]
 	return got
 }
 
@@ -261,7 +214,7 @@ func (r *run) arrive(d time.Duration) map[event]time.Time {
 		random = rand.New(rand.NewPCG(2, 2))
 		began  = time.Now()
 	)
-	for at := time.Duration(0); at < d; at += time.Duration(random.ExpFloat64() * float64(time.Second) / float64(*rateFlag)) {
+	for at := time.Duration(0); at < d; at += time.Duration(random.ExpFloat64() * float64(time.Second) / float64(r.rateOn(r.c.database))) {
 		time.Sleep(time.Until(began.Add(at)))
 		group.Go(func() error {
 			e, committing, err := r.transact(true)
@@ -282,15 +235,15 @@ func (r *run) saturation() {
 	start := r.walPosition()
 	commits, rate := r.commitFor(r.saturate, true)
 	// A relay that falls behind leaves the writers more CPU than it could in the long run.
-	r.figures[behind] = 100 * float64(r.written.Load()-r.sink.count()) / commits
+	r.figures[report.Behind] = 100 * float64(r.written.Load()-r.sink.count()) / commits
 	r.catchUp()
 	logged := r.walPosition() - start
-	r.stopRelay()
+	r.stopRelays()
 
 	start = r.walPosition()
 	bareCommits, bareRate := r.commitFor(r.saturate, false)
-	r.figures[businessRatio] = rate / bareRate
-	r.figures[walPerEvent] = logged/commits - (r.walPosition()-start)/bareCommits
+	r.figures[report.BusinessRatio] = rate / bareRate
+	r.figures[report.WALPerEvent] = logged/commits - (r.walPosition()-start)/bareCommits
 }
 
 // commitFor lets every writer commit as fast as it can, and at least once.

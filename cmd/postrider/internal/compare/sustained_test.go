@@ -4,37 +4,15 @@ package compare
 
 import (
 	"database/sql"
-	"maps"
-	"syscall"
+	"encoding/json"
+	"fmt"
+	"os/exec"
 
 	"github.com/jackc/pgx/v5"
-)
 
-// The figures of the sustained phase.
-const (
-	aloneCPU    figure = "sustained_cpu_percent"
-	aloneP50    figure = "sustained_p50_ms"
-	severalCPU  figure = "several_relays_cpu_percent"
-	severalP50  figure = "several_relays_p50_ms"
-	snapshotCPU figure = "old_snapshot_cpu_percent"
-	snapshotP50 figure = "old_snapshot_p50_ms"
+	"github.com/postrider/postrider/cmd/postrider/internal/compare/report"
+	"github.com/postrider/postrider/cmd/postrider/internal/size"
 )
-
-func sustainedRows(server string, contestants [3]string) []row {
-	prefix := "Sustained on " + server
-	return []row{
-		{prefix + ", one relay: the server's CPU, % of a core", aloneCPU, contestants},
-		{prefix + ", one relay: p50 ms", aloneP50, contestants},
-		{prefix + ", three relays: the server's CPU, % of a core", severalCPU, [3]string{contestants[0]}},
-		{prefix + ", three relays: p50 ms", severalP50, [3]string{contestants[0]}},
-		{prefix + ", one relay: mean fetch, ms", fetchTime, [3]string{contestants[0]}},
-		{prefix + ", one relay: the wait that `size` estimates, ms", aloneEstimate, [3]string{contestants[0]}},
-		{prefix + ", three relays: mean fetch, ms", severalFetch, [3]string{contestants[0]}},
-		{prefix + ", three relays: the wait that `size` estimates, ms", severalEstimate, [3]string{contestants[0]}},
-		{prefix + ", beside an old snapshot: the server's CPU, % of a core", snapshotCPU, contestants},
-		{prefix + ", beside an old snapshot: p50 ms", snapshotP50, contestants},
-	}
-}
 
 // sustainedLoad adds what production has to the steady load, one thing after the other.
 func (r *run) sustainedLoad() {
@@ -42,45 +20,42 @@ func (r *run) sustainedLoad() {
 		r.setAutovacuum("on")
 		defer r.setAutovacuum("off")
 	}
-	if r.c.peers > 0 {
-		r.restartWithMetrics()
-	}
-	if ms, ok := r.sustainFor(aloneCPU, aloneP50)[fetchTime]; ok {
-		maps.Copy(r.figures, figures{fetchTime: ms, aloneEstimate: r.estimate(ms, 1)})
-	}
-	admin := r.admin
-	r.admin = "" // the peers cannot share it
-	for range r.c.peers {
-		defer r.startPeer()()
-	}
-	r.admin = admin
-	if r.c.peers > 0 {
-		if ms, ok := r.sustainFor(severalCPU, severalP50)[fetchTime]; ok {
-			maps.Copy(r.figures, figures{severalFetch: ms, severalEstimate: r.estimate(ms, 1+r.c.peers)})
-		}
+	r.calmRelays()
+	r.sustainFor(report.Sustained)
+	if r.c.ours && r.c.database == report.Postgres { // relays that follow a log never share
+		r.calmRelays(fmt.Sprint("POSTRIDER_RELAY__ACTIVE=", shippedRelays))
+		r.sustainFor(report.Sharing)
+		r.calmRelays()
 	}
 	if d, ok := r.database.(interface{ holdSnapshot() (release func()) }); ok {
 		defer d.holdSnapshot()()
-		r.sustainFor(snapshotCPU, snapshotP50)
+		r.sustainFor(report.OldSnapshot)
 	}
 }
 
 // sustainFor measures the last third of one part, when dead rows have piled up.
-func (r *run) sustainFor(cpu, latency figure) figures {
+func (r *run) sustainFor(part report.Part) {
 	got := r.steadyLoad(r.sustain*2/3, r.sustain/3)
-	maps.Copy(r.figures, figures{cpu: got[databaseCPU], latency: got[p50]})
-	return got
+	if ms, ok := got[report.FetchTime]; ok {
+		got[report.Estimate] = r.estimate(ms, max(int(got[report.Delivering]), 1))
+	}
+	for f, value := range got {
+		r.figures[f.In(part)] = value
+	}
 }
 
-// startPeer starts a further relay. stop fails the run if that relay has failed.
-func (r *run) startPeer() (stop func()) {
-	cmd := r.c.relay(r)
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = r.dir, r.environment(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	r.check(cmd.Start())
-	return func() {
-		r.check(cmd.Process.Signal(syscall.SIGTERM))
-		r.check(cmd.Wait())
+// estimate returns the median wait in milliseconds that "postrider size" predicts for the steady load.
+func (r *run) estimate(fetchMS float64, relays int) float64 {
+	cmd := exec.Command(r.postrider, "size", "--json", "--rate", fmt.Sprint(r.rateOn(r.c.database)), "--relays", fmt.Sprint(relays), "--fetch", fmt.Sprintf("%.3fms", fetchMS))
+	if r.c.database == report.MySQL {
+		cmd.Args = append(cmd.Args, "--read", "tail")
 	}
+	cmd.Env = r.environment()
+	out, err := cmd.Output()
+	r.check(err)
+	var e size.Estimate
+	r.check(json.Unmarshal(out, &e))
+	return 1000 * e.WaitSeconds
 }
 
 func (r *run) setAutovacuum(value string) {

@@ -61,11 +61,13 @@ func (l *ledger) state() (distinct int64, err error) {
 	return l.distinct, l.err
 }
 
-// rate is the events a second of one backlog. Kafka's times are whole milliseconds.
-func (l *ledger) rate(backlog, events int) float64 {
+// rate is the events a second of one backlog, up to its last message or until, whichever is later.
+// Kafka's times are whole milliseconds.
+func (l *ledger) rate(backlog, events int, until time.Time) float64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return float64(events) / max(l.last[backlog].Sub(l.first[backlog]), time.Millisecond).Seconds()
+	first := l.first[backlog]
+	return float64(events) / max(l.last[backlog].Sub(first), until.Sub(first), time.Millisecond).Seconds()
 }
 
 // verify reads everything that the relay has delivered, and fails unless it is complete and in order.
@@ -86,8 +88,13 @@ func TestLedger_FindsGapsAndAcceptsDuplicates(t *testing.T) {
 	for i, e := range []event{{1, 1, 1}, {2, 1, 1}, {1, 2, 1}, {1, 1, 1}, {1, 3, 0}} {
 		l.note(e.payload(), start.Add(time.Duration(i)*time.Second))
 	}
-	if distinct, err := l.state(); distinct != 4 || err != nil || l.rate(1, 3) != 1.5 {
-		t.Errorf("%d events at %v a second, %v", distinct, l.rate(1, 3), err)
+	if distinct, err := l.state(); distinct != 4 || err != nil {
+		t.Errorf("%d events, %v", distinct, err)
+	}
+	for emptied, want := range map[time.Time]float64{{}: 1.5, start.Add(time.Second): 1.5, start.Add(6 * time.Second): 0.5} {
+		if got := l.rate(1, 3, emptied); got != want {
+			t.Errorf("%v events a second until %v, want %v", got, emptied, want)
+		}
 	}
 	for _, body := range [][]byte{event{Account: 1, Nth: 2}.payload(), []byte("{}"), nil} {
 		l := newLedger()
