@@ -105,11 +105,15 @@ func BranchRecord(topic string, branches []string) Control {
 // copies. Such a relay would send a copy by any route that matches, and an event to only one
 // place. Relays that know branches ignore these pauses. A guard never replaces an operator's pause.
 func BranchGuards(topic string, branches []string) []Control {
-	guards := []Control{{Kind: "topic", Name: topic, By: GuardAuthor,
-		Reason: "the topic has branches, which this release cannot serve; if you resume it, new events overtake waiting copies and reach only one place"}}
+	guards := []Control{{
+		Kind: "topic", Name: topic, By: GuardAuthor,
+		Reason: "the topic has branches, which this release cannot serve; if you resume it, new events overtake waiting copies and reach only one place",
+	}}
 	for _, branch := range branches {
-		guards = append(guards, Control{Kind: "topic", Name: CopyTopic(topic, branch), By: GuardAuthor,
-			Reason: "copies for a branch, which this release would send to the wrong place; do not resume"})
+		guards = append(guards, Control{
+			Kind: "topic", Name: CopyTopic(topic, branch), By: GuardAuthor,
+			Reason: "copies for a branch, which this release would send to the wrong place; do not resume",
+		})
 	}
 	return guards
 }

@@ -36,7 +36,8 @@ func TestCompare(t *testing.T) {
 			routes{{Topic: "a", Kind: "kafka", Destination: "e"}, {Topic: "b", Kind: "nats"}}, kafka, `topic "b" to different places (nats, and kafka)`,
 		},
 		"patterns that overlap": {
-			routes{{Topic: "orders.*", Schema: "eu_*", Kind: "nats"}}, routes{{Topic: "*.paid", Kind: "kafka"}},
+			routes{{Topic: "orders.*", Schema: "eu_*", Kind: "nats"}},
+			routes{{Topic: "*.paid", Kind: "kafka"}},
 			`topic "orders.*.paid" of schema "eu_*" to different places (nats, and kafka)`,
 		},
 	} {

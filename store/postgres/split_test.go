@@ -123,7 +123,8 @@ func TestSchemas_BranchesBelongToOneSchemaAndLeaveItIdle(t *testing.T) {
 	inA := relay.SchemaPrefix(a.names.Schema) + "t"
 	want := describeControls([]relay.Control{
 		relay.BranchRecord(inA, nil), relay.BranchRecord(relay.SchemaPrefix(e.hub.names.Schema)+"t", nil),
-		{Kind: relay.ControlBranch, Name: relay.CopyTopic(inA, "a")}, {Kind: relay.ControlBranch, Name: relay.CopyTopic(relay.EverySchema+"t", "b")},
+		{Kind: relay.ControlBranch, Name: relay.CopyTopic(inA, "a")},
+		{Kind: relay.ControlBranch, Name: relay.CopyTopic(relay.EverySchema+"t", "b")},
 	})
 	if got := describeControls(ask(t, s, relay.FetchQuery{}).Paused); !slices.Equal(got, want) {
 		t.Errorf("controls %q, want %q", got, want)

@@ -147,12 +147,13 @@ func (s *stage) check() tally {
 	s.checkGaps(&o, seen)
 	inOrder(&o, stream, facts)
 	s.checkWriters(&o, facts, lost)
-	if s.plan.table != nil {
+	switch {
+	case s.plan.table != nil:
 		s.checkTeamTable(&o, stored)
-	} else if s.plan.branches {
+	case s.plan.branches:
 		s.hook.check(&o, facts)
 		s.checkTables(&o, 2*len(facts)+s.hook.bypassed)
-	} else {
+	default:
 		s.checkTables(&o, len(facts))
 	}
 	for _, kind := range o.kinds {

@@ -79,13 +79,14 @@ func (c Condition) overlaps(other Condition) bool {
 // patternsOverlap reports whether some text fits both patterns. If both have an asterisk, only
 // their beginnings and their ends can exclude each other.
 func patternsOverlap(a, b string) bool {
-	if !strings.Contains(a, "*") {
+	headA, _, openA := strings.Cut(a, "*")
+	headB, _, openB := strings.Cut(b, "*")
+	if !openA {
 		return relay.MatchTopic(b, a)
 	}
-	if !strings.Contains(b, "*") {
+	if !openB {
 		return relay.MatchTopic(a, b)
 	}
-	headA, headB := a[:strings.Index(a, "*")], b[:strings.Index(b, "*")]
 	tailA, tailB := a[strings.LastIndex(a, "*")+1:], b[strings.LastIndex(b, "*")+1:]
 	return (strings.HasPrefix(headA, headB) || strings.HasPrefix(headB, headA)) && (strings.HasSuffix(tailA, tailB) || strings.HasSuffix(tailB, tailA))
 }
