@@ -18,7 +18,7 @@ import (
 // lease rows in one order, and bar each relay that conflicts with an earlier one that is not barred.
 // The order keeps the events going where they have gone:
 //
-//  1. relays that own lanes
+//  1. relays that own lanes, and older releases with competing claims, which need none
 //  2. older releases, which cannot stand by
 //  3. relays that are not standing by yet, so that a replica succeeds its own kind
 //  4. by instance name
@@ -49,7 +49,8 @@ func (c contender) compare(o contender) (selfreport.Conflict, bool) {
 
 func bySeniority(a, b contender) int {
 	rank := func(c contender) []int {
-		return []int{lastIf(c.Lanes == Lanes{}), lastIf(!c.older), lastIf(c.yields())}
+		delivers := c.Lanes != Lanes{} || c.older && c.Claim == ClaimCompeting
+		return []int{lastIf(!delivers), lastIf(!c.older), lastIf(c.yields())}
 	}
 	return cmp.Or(slices.Compare(rank(a), rank(b)), cmp.Compare(a.Instance, b.Instance))
 }

@@ -194,6 +194,54 @@ func TestTargets_AHandlerDoesNotShareWithAnOlderRelay(t *testing.T) {
 	})
 }
 
+// With competing claims, an older relay delivers although it gets no lane.
+func TestTargets_AHandlerDoesNotCompeteWithAnOlderRelay(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		handler := w.node(nil, to(shopHandler), claiming(relay.ClaimCompeting))
+		time.Sleep(time.Second)
+		store := w.db.Connect()
+		fence, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "older"}, Claim: relay.ClaimCompeting})
+		testutil.Must(t, err)
+		for second := range 20 {
+			_, err = store.Renew(t.Context(), fence, nil)
+			testutil.Must(t, err)
+			if time.Sleep(time.Second); second == 10 {
+				w.write("orders", keys(20), 1)
+			}
+		}
+		if n := handler.in.Calls("Publish"); n > 0 {
+			t.Errorf("the handler got %d calls beside the older relay", n)
+		}
+		testutil.Must(t, store.Leave(t.Context(), fence))
+		w.drained(2 * defaultLease)
+	})
+}
+
+func TestTargets_ADrainTakesOverFromADeadRelay(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{relay.ClaimLanes, relay.ClaimCompeting} {
+		for _, silence := range []time.Duration{0, time.Hour} {
+			t.Run(fmt.Sprint(mode, " after ", silence), func(t *testing.T) {
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) {
+					w := newWorld(t, memory.ServerConfig{})
+					dead := w.node(nil, to(shopHandler), claiming(mode))
+					time.Sleep(time.Second)
+					dead.kill()
+					time.Sleep(silence)
+					w.write("orders", keys(20), 1)
+					report, err := w.relay(to(kafkaTarget), claiming(mode)).Drain(t.Context())
+					if testutil.Must(t, err); report.Delivered != 20 {
+						t.Errorf("%+v", report)
+					}
+				})
+			})
+		}
+	}
+}
+
 func TestTargets_ADrainSaysWhyItStoodBy(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{relay.ClaimLanes, relay.ClaimCompeting} {
