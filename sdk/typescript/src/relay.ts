@@ -1,8 +1,8 @@
 // Runs the relay with the application, as a supervised child process.
 import cluster from "node:cluster";
-import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { basename, dirname, join, relative, resolve, sep } from "node:path";
+import { resolve } from "node:path";
+import { applicationName } from "./application-name.js";
 import { type Handler, Listener } from "./listener.js";
 import { Supervisor } from "./supervisor.js";
 import { unknownNames } from "./warnings.js";
@@ -125,27 +125,12 @@ function findBinary(): string {
   return "postrider";
 }
 
-// Most handlers have no name. This one is the same in all replicas, wherever they are installed.
-function applicationName(): string {
-  const script = resolve(process.argv[1] ?? "index");
-  const bare = (path: string) => path.replace(/\.[cm]?[jt]s$/, "").split(sep);
-  for (let directory = script; ; directory = dirname(directory)) {
-    try {
-      const { name } = JSON.parse(readFileSync(join(directory, "package.json"), "utf8")) as { name?: string };
-      if (name) return [name, ...bare(relative(directory, script))].filter(Boolean).join("/");
-    } catch {
-      // The package may begin further up.
-    }
-    if (directory === dirname(directory)) return bare(basename(script)).join("");
-  }
-}
-
 function argumentsOf({ config, schema, table, prefix, handler, handlerName }: RelayOptions): string[] {
   const flags = {
     // An empty file keeps the relay from reading a postrider.yaml that happens to be there.
     config: config || (process.platform === "win32" ? "NUL" : "/dev/null"),
     schema, table, prefix,
-    "handler-name": handler && (handlerName || applicationName()),
+    "handler-name": handler && (handlerName || applicationName(process)),
   };
   return ["relay", "--until-stdin-closes", "--report-start", ...Object.entries(flags).flatMap(([name, value]) => (value ? [`--${name}=${value}`] : []))];
 }
