@@ -46,7 +46,7 @@ func BenchmarkBranches(b *testing.B) {
 					postrider(b, "write", "--config", file, "--jsonl", input)
 					began := time.Now()
 					out, err := exec.Command(program, "relay", "--once", "--config", file).CombinedOutput()
-					if err != nil || !strings.Contains(string(out), fmt.Sprintf("delivered %d events", messages)) {
+					if err != nil || !strings.Contains(strings.ReplaceAll(string(out), ",", ""), fmt.Sprintf("delivered %d events", messages)) {
 						b.Fatalf("%s: %v\n%s", name, err, out)
 					}
 					return time.Since(began)
