@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
@@ -181,7 +182,7 @@ func (c *relayCommand) drain(ctx context.Context, a *assembled) error {
 	}
 	summary := "delivered " + english.Plural(int(report.Delivered), "event", "")
 	if report.Dropped > 0 {
-		summary += fmt.Sprintf(", dropped %d", report.Dropped)
+		summary += ", dropped " + humanize.Comma(report.Dropped)
 	}
 	if report.Dead > 0 {
 		summary += ", " + english.Plural(int(report.Dead), "became a dead letter", "became dead letters")
