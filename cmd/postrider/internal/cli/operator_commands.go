@@ -68,7 +68,7 @@ func selectionFlags(cmd *cobra.Command) *selection {
 	flags.StringVar(&s.filter.Branch, "branch", "", "select only the copies for this branch (default: an event with all its copies)")
 	flags.StringVar(&s.filter.Key, "key", "", "select this ordering key")
 	flags.StringVar(&s.filter.Type, "type", "", "select this event type")
-	flags.StringVar(&s.filter.Cause, "cause", "", "select a class of dead letters (permanent, rejected, expired, skipped, cancelled), or text in the last error")
+	flags.StringVar(&s.filter.Cause, "cause", "", "select a class of dead letters (permanent, rejected, expired, skipped, cancelled, withdrawn), or text in the last error")
 	flags.StringVar(&s.since, "since", "", "select events delivered, dead-lettered or queued at or after this `time`: 2026-01-31T15:04:05Z, 2026-01-31, or 90m for 90 minutes ago")
 	flags.StringVar(&s.until, "until", "", "select events delivered, dead-lettered or queued before this `time`")
 	flags.Int64Var(&s.filter.FromRow, "from-row", 0, "select rows with this number or a higher one")
