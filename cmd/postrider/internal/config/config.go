@@ -7,7 +7,7 @@ type Config struct {
 	// Brokers: the message brokers that events are sent to.
 	Brokers []Broker `yaml:"brokers" doc:"The message brokers that events are sent to."`
 	// Routes: which events go where.
-	Routes []Route `yaml:"routes" doc:"Which events go where. An event takes the first route that matches, and stays in the outbox if none does. Without routes, every event goes to the only broker, or to the one named \"default\"."`
+	Routes []Route `yaml:"routes" doc:"Which events go where. An event takes the first route that matches, and stays in the outbox if none does. A route with branches sends it to several places. Without routes, every event goes to the only broker, or to the one named \"default\"."`
 	// Consumers: what "postrider consume" runs.
 	Consumers []Consumer `yaml:"consumers" doc:"The consumers, each of which is run by its own \"postrider consume\". A relay ignores them."`
 	// Relay: how a relay process works.
