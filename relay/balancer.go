@@ -50,8 +50,9 @@ func (b *balancer) hear(members []Member, reports []selfreport.Report, now time.
 		if i > 0 && (m.Beat == 0 || !b.detector.LooksAlive(vitals(m), now)) {
 			continue
 		}
+		tails := m.Read != ReadPoll && (reports[i].Fleet == nil || !reports[i].Fleet.TailIsOptional)
 		b.live = append(b.live, peer{host: m.Host, report: reports[i], Member: lanes.Member{
-			Instance: m.Instance, Beat: m.Beat, Lanes: m.Lanes.Len(), Tails: m.Read != ReadPoll,
+			Instance: m.Instance, Beat: m.Beat, Lanes: m.Lanes.Len(), Tails: tails,
 			Unreachable: m.Unreachable, Says: reports[i].Fleet,
 		}})
 	}

@@ -72,8 +72,10 @@ type Database struct {
 	Store Store
 	// Claim is ClaimLanes or ClaimCompeting. Default ClaimLanes.
 	Claim string
-	// Read is ReadPoll or ReadTail. ReadTail needs ClaimLanes and a store that is a
-	// [Tailer]; while something is in its way the relay polls. Default ReadPoll.
+	// Read is ReadPoll, ReadTail or ReadAuto. ReadTail needs ClaimLanes and a store that is a
+	// [Tailer]; while something is in its way the relay polls. If all relays have it, only one
+	// delivers. ReadAuto lets relays share the lanes as ReadPoll does, and tails a
+	// [DefaultTailer] while this relay owns them all. Default ReadAuto.
 	Read string
 	// PollInterval is the longest time between two looks at the table.
 	// Default 500ms.
@@ -113,6 +115,7 @@ const NoLinger time.Duration = -1
 const (
 	ReadPoll        = "poll"
 	ReadTail        = "tail"
+	ReadAuto        = "auto"
 	ClaimLanes      = "lanes"
 	ClaimCompeting  = "competing"
 	WhenFullAgain   = "again"
@@ -203,7 +206,7 @@ func (c Config) withDefaults() Config {
 }
 
 func (d Database) withDefaults() Database {
-	d.Read = cmp.Or(d.Read, ReadPoll)
+	d.Read = cmp.Or(d.Read, ReadAuto)
 	d.Claim = cmp.Or(d.Claim, ClaimLanes)
 	d.PollInterval = cmp.Or(d.PollInterval, 500*time.Millisecond)
 	d.SweepInterval = cmp.Or(d.SweepInterval, 2*time.Second)

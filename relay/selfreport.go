@@ -27,11 +27,13 @@ const (
 	routedTopics = 20
 )
 
-// lines returns the lines of a renewal. read is how this relay reads.
-func (s selfReporter) lines(read string, now time.Time) []string {
+// lines returns the lines of a renewal. read is how this relay reads, and optional says that
+// it asks for no lanes in order to tail.
+func (s selfReporter) lines(read string, optional bool, now time.Time) []string {
 	lines := withRead(s.reach.unreachable(now), read)
 	r := selfreport.Report{Error: safeError(s.health.err), Hint: CleanText(HintOf(s.health.err), maxErrorBytes)}
 	r.ShortLease, r.Fleet = s.cfg.Lease < 2*s.cfg.PublishTimeout, s.announcement(now)
+	r.Fleet.TailIsOptional = optional
 	r.Outages, r.Partial = s.outages(now)
 	for _, f := range s.breaker.failing() {
 		r.Failing = append(r.Failing, selfreport.Failing(f))

@@ -164,7 +164,7 @@ func (r *Relay) Status(ctx context.Context) Status {
 func (p *pump) status(ctx context.Context) DatabaseStatus {
 	d := DatabaseStatus{Name: p.db.Name, Read: ReadPoll, Added: p.added, OldServerEvents: p.health.onOldServer.Load()}
 	d.InboxGaps = int(p.health.inboxGaps.Load())
-	if p.wantsTail.Load() {
+	if p.read.tails() {
 		d.Read = "poll: the database is not open"
 	}
 	if last := p.lastStatus.Load(); last != nil {

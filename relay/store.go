@@ -197,6 +197,12 @@ type FetchQuery struct {
 	// fetch finds nothing. Disarm takes that back.
 	Arm    time.Duration
 	Disarm bool
+	// Tailing says that the relay also reads the store's [Stream]. The stream may then drop the
+	// rows of this fetch's snapshot: if the relay does not take them all, it fetches again first.
+	Tailing bool
+	// Sweep says that this fetch only checks that stream. If the stream holds all the rows that
+	// the store finds, it may return none of them, and must then keep them in the stream.
+	Sweep bool
 }
 
 // Fetched is the result of a fetch, all from one snapshot.

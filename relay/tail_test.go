@@ -286,3 +286,63 @@ func TestTail_AFetchFromBeforeAGapDoesNotCloseIt(t *testing.T) {
 		w.expect("second", "third")
 	})
 }
+
+// tailsByDefault is a store whose log needs no setup.
+type tailsByDefault struct{ *memory.Store }
+
+func (tailsByDefault) TailsByDefault() {}
+
+func TestTail_ByDefaultARelayTailsOnlyWhileItHasAllLanesAnyway(t *testing.T) {
+	for active, want := range map[int][]string{0: {"tail", "tail: standing by"}, 2: {"poll: relays share the lanes", "poll: relays share the lanes"}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, memory.ServerConfig{})
+			auto := func(c *relay.Config) { c.Active, c.Databases[0].Store = active, tailsByDefault{w.db.Connect()} }
+			first := w.node(nil, auto)
+			time.Sleep(5 * time.Second)
+			second := w.node(nil, auto)
+			time.Sleep(time.Minute)
+			a, b := first.status(), second.status()
+			if got := []string{a.Read, b.Read}; !slices.Equal(got, want) || a.TailFallback+b.TailFallback != "" {
+				t.Errorf("active %d: read %q, fallbacks %q and %q", active, got, a.TailFallback, b.TailFallback)
+			}
+			second.stop()
+			w.until(10*time.Second, "the last relay tails", func() bool { return first.status().Tailing })
+			testutil.Must(t, first.relay.SetRead("db", relay.ReadPoll))
+			w.until(time.Second, "it polls", func() bool { return first.status().Read == relay.ReadPoll })
+		})
+	}
+}
+
+// losesAReply is a store whose stream drops the rows of a fetch. It can lose that fetch's reply.
+type losesAReply struct {
+	*memory.Store
+	lose   atomic.Bool
+	stream atomic.Pointer[relay.Stream]
+}
+
+func (s *losesAReply) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+	if !q.Tailing || !s.lose.Swap(false) {
+		return s.Store.Fetch(ctx, q)
+	}
+	s.Insert(relay.Row{Key: relay.Key{Topic: "t", Key: "k"}, Payload: []byte("first")})
+	_, _ = (*s.stream.Load()).Next(ctx, 1, 1)
+	s.Insert(relay.Row{Key: relay.Key{Topic: "t", Key: "k"}, Payload: []byte("second")})
+	return relay.Fetched{}, errDown
+}
+
+func (s *losesAReply) Tail(ctx context.Context, t relay.Tail) error {
+	started := t.Started
+	t.Started = func(stream relay.Stream) { s.stream.Store(&stream); started(stream) }
+	return s.Store.Tail(ctx, t)
+}
+
+func TestTail_AFailedFetchIsAGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		store := &losesAReply{Store: w.db}
+		w.tailing(nil, func(c *relay.Config) { c.Databases[0].Store = store })
+		store.lose.Store(true)
+		time.Sleep(5 * time.Second)
+		w.expect("first", "second")
+	})
+}

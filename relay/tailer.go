@@ -14,6 +14,14 @@ type Tailer interface {
 	Tail(ctx context.Context, t Tail) error
 }
 
+// DefaultTailer is a [Tailer] whose log needs no setup, and costs the database no more than
+// polling does. [ReadAuto] tails it.
+type DefaultTailer interface {
+	Tailer
+	// TailsByDefault only marks the store.
+	TailsByDefault()
+}
+
 // Tail is what a [Tailer] is given. All fields are required. The functions return
 // soon, and are not called after Tailer.Tail has returned.
 type Tail struct {
@@ -40,6 +48,9 @@ type Stream interface {
 	// stream; one that is gone, held or scheduled is dropped. rows and bytes bound the
 	// result as in a [FetchQuery]. After an error, rows may be missing.
 	//
+	// A store whose log describes snapshots needs no look-up, and may order the rows as a fetch
+	// does. It must still return no row that was committed after a pause that it has not reported.
+	//
 	// The relay runs it in the place of a Fetch, never beside one.
 	Next(ctx context.Context, rows int, bytes int64) (Tailed, error)
 }
@@ -51,7 +62,7 @@ type Tailed struct {
 	Fetched
 	// Gap says that the stream lacks rows: from before its start, dropped, or updated since.
 	// It is said, with no rows, up to and including the first call that finds all their
-	// transactions visible, so that the next fetch sees them.
+	// transactions visible, so that the next fetch sees them, or else until a fetch has seen them.
 	Gap bool
 	// Waiting says that a transaction is not visible yet. Nothing rings when it is.
 	Waiting bool

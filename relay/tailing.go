@@ -24,9 +24,12 @@ import (
 // A relay with read: tail says so in its renewals, with the reason if it polls. If all
 // relays say so, one gets all lanes and the others stand by. Each relay computes the shares
 // by itself, so relays that differ in this setting share the lanes and poll.
+//
+// [ReadAuto] does not ask for all lanes. Such a relay tails while it has them anyway, as it
+// does while one relay is enough. Polling beside other relays is then no fallback.
 type tailer struct {
 	*env
-	wanted     *atomic.Bool // the current value of Database.Read; SetRead changes it
+	wanted     *readMode
 	membership *membership
 	doorbell   *doorbell
 	stream     *streamPacer
@@ -38,6 +41,21 @@ type tailer struct {
 	retryAt  time.Time
 	retries  backoff
 }
+
+// readMode is the current value of [Database].Read, which SetRead changes. It is [ReadAuto]
+// only if that tails.
+type readMode struct{ value atomic.Value }
+
+// set reports whether the mode has changed.
+func (m *readMode) set(d Database, read string) (changed bool) {
+	if _, tails := d.Store.(DefaultTailer); read == ReadAuto && (!tails || d.Claim == ClaimCompeting) {
+		read = ReadPoll
+	}
+	return m.value.Swap(read) != read
+}
+
+func (m *readMode) tails() bool    { return m.optional() || m.value.Load() == ReadTail }
+func (m *readMode) optional() bool { return m.value.Load() == ReadAuto }
 
 const (
 	// streamShare is the part of the memory budget that a stream may fill on top of it.
@@ -64,7 +82,7 @@ func (r *Relay) SetRead(database, read string) error {
 
 // setRead runs outside the loop.
 func (p *pump) setRead(read string) {
-	if tail := read == ReadTail; p.wantsTail.Swap(tail) != tail {
+	if p.read.set(p.db, read) {
 		p.log.Info("read changed", "read", read)
 		p.loop.call(context.Background(), func() { p.membership.renewSoon() })
 	}
@@ -73,9 +91,9 @@ func (p *pump) setRead(read string) {
 func (d Database) canRead(read string) error {
 	_, tails := d.Store.(Tailer)
 	switch {
-	case read == ReadPoll:
+	case read == ReadPoll, read == ReadAuto:
 	case read != ReadTail:
-		return fmt.Errorf("%q is not one of poll, tail", read)
+		return fmt.Errorf("%q is not one of poll, tail, auto", read)
 	case d.Claim == ClaimCompeting:
 		return errors.New("tail needs claim: lanes")
 	case !tails && d.Store != nil:
@@ -94,7 +112,7 @@ func (t *tailer) step(now time.Time) {
 	}
 }
 
-func (t *tailer) enabled() bool { return t.wanted.Load() && !t.loop.once }
+func (t *tailer) enabled() bool { return t.wanted.tails() && !t.loop.once }
 
 // fetched is told whether a fetch left rows behind.
 func (t *tailer) fetched(more bool) { t.caughtUp = !more }
@@ -157,6 +175,7 @@ func (t *tailer) noteObstacle(err error) {
 
 // What the relay itself has in the way of tailing.
 var (
+	errSharing     = errors.New("relays share the lanes")
 	errSharedLanes = Trouble(Hint(errors.New("other relays own lanes"), "give all relays read: tail"), "shared lanes")
 	errBacklog     = Trouble(errors.New("a backlog is read first"), "backlog")
 	errStarting    = Trouble(errors.New("the tail is starting"), "starting")
@@ -167,6 +186,8 @@ func (t *tailer) fallback() error {
 	switch {
 	case !t.enabled() || t.up || !t.membership.serves():
 		return nil
+	case t.membership.lanesToFetch() != nil && t.wanted.optional():
+		return errSharing
 	case t.membership.lanesToFetch() != nil:
 		return errSharedLanes
 	case t.obstacle != nil:
@@ -199,7 +220,7 @@ func (t *tailer) describe(d *DatabaseStatus) {
 	if t.up {
 		d.Wakeup = "log"
 	}
-	if why := t.fallback(); why != nil {
+	if why := t.fallback(); why != nil && !errors.Is(why, errSharing) {
 		d.TailFallback = TroubleOf(why)
 	}
 }

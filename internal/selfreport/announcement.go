@@ -19,6 +19,8 @@ type Announcement struct {
 	OneIsEnough bool `json:"one_is_enough,omitempty"`
 	// Spread asks that a hash choose the active relay, because this process serves several outboxes.
 	Spread bool `json:"spread,omitempty"`
+	// TailIsOptional says that this relay tails only if it has all lanes anyway.
+	TailIsOptional bool `json:"tail_is_optional,omitempty"`
 	// Reaches answers whether this relay reaches what others list as unreachable. A name is
 	// absent while it has no evidence.
 	Reaches map[string]bool `json:"reaches,omitempty"`
