@@ -1,6 +1,7 @@
 package mongodb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -100,6 +101,20 @@ func (c *client) use(ctx context.Context, f func(context.Context, *mongobase.DB)
 		return errLeft
 	}
 	return err
+}
+
+// useForStream is use for a change stream. A relay can do without that privilege, so a refusal is
+// no reason to reconnect. Nor is the end of ctx, which the driver can report as a timeout.
+func (c *client) useForStream(ctx context.Context, f func(context.Context, *mongobase.DB) error) error {
+	var harmless error
+	err := c.use(ctx, func(inner context.Context, db *mongobase.DB) error {
+		err := f(inner, db)
+		if ctx.Err() != nil || mongobase.HasCode(err, mongobase.CodeUnauthorized) {
+			harmless, err = cmp.Or(ctx.Err(), err), nil
+		}
+		return err
+	})
+	return cmp.Or(err, harmless)
 }
 
 // offer lets the tracker keep a client as its way to the old server.

@@ -26,6 +26,12 @@
 // The relay writes only to documents that are committed, and changes no index. So it never
 // conflicts with an application's transaction.
 //
+// # Tail mode
+//
+// By default, a relay that owns all lanes takes new events from a change stream. The stream has no
+// stored position. It only continues the relay's last fetch, and whatever it cannot describe is
+// left to another fetch. That stream then also wakes the relay and proves the floors.
+//
 // # Floors
 //
 // The indexes keep the entries of deleted events for a while, and floors let a read begin above

@@ -27,35 +27,21 @@ var errNoFloors = errors.New("the outbox has too many waiting topics or a malfor
 type floorer struct {
 	wanted atomic.Bool // by the last fetch
 	loaded func() bool // whether the store is under load
+	tail   *atomic.Pointer[stream]
 
 	mu    sync.Mutex
-	watch *floorWatch // nil if there are no floors
+	watch *floorWatch // nil if there are no floors, or if the tail has them
 }
 
 // Floors implements relay.Floorer. There are none without the privilege for change streams.
 func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (floors map[string]relay.RowID, upTo relay.RowID, err error) {
-	err = s.db.run(ctx, "floors", func(ctx context.Context, db *mongobase.DB) error {
+	err = s.db.run(ctx, "floors", func(ctx context.Context, db *mongobase.DB) (err error) {
 		var found *horizon.Floors
-		var at bson.Timestamp
-		err := db.Snapshot(ctx, func(ctx context.Context) (err error) {
-			if _, err := readOverview(ctx, db, nil); err != nil { // takes the snapshot
-				return err
-			}
-			var old *horizon.Floors
-			if at = mongo.SessionFromContext(ctx).SnapshotTime(); q.Floors != nil {
-				old = s.floorer.inSnapshot(ctx, db)
-			}
-			high, err := nextHigh(ctx, db, s.floorer.lastFound(at), at)
-			if err == nil {
-				found, err = findFloors(ctx, db, old, high)
-			}
-			return err
-		})
-		var watch *floorWatch
-		if err == nil {
-			watch, err = watchFloors(ctx, db, found, at)
+		if tailed := s.floorer.tailed(db); tailed != nil {
+			found, err = tailed.renew(ctx, db)
+		} else {
+			found, err = s.floorer.renew(ctx, db, q.Floors == nil)
 		}
-		s.floorer.replace(ctx, watch)
 		switch {
 		case err == nil:
 			floors, upTo = found.Topics, found.High
@@ -65,6 +51,40 @@ func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (floors map[stri
 		return err
 	})
 	return floors, upTo, err
+}
+
+// renew finds new floors, and opens a stream for them.
+func (fl *floorer) renew(ctx context.Context, db *mongobase.DB, fromScratch bool) (*horizon.Floors, error) {
+	found, at, err := searchFloors(ctx, db, func(ctx context.Context, snapshot bson.Timestamp) (old *horizon.Floors, since bson.Timestamp) {
+		if !fromScratch {
+			old = fl.inSnapshot(ctx, db)
+		}
+		return old, fl.lastFound(snapshot)
+	})
+	var watch *floorWatch
+	if err == nil {
+		watch, err = watchFloors(ctx, db, found, at)
+	}
+	fl.replace(ctx, watch)
+	return found, err
+}
+
+// searchFloors finds the floors of a new snapshot, and returns its time. last is called in that
+// snapshot. It returns floors to start from, or nil, and the time at which floors were last found.
+func searchFloors(ctx context.Context, db *mongobase.DB, last func(context.Context, bson.Timestamp) (*horizon.Floors, bson.Timestamp)) (found *horizon.Floors, at bson.Timestamp, err error) {
+	err = db.Snapshot(ctx, func(ctx context.Context) error {
+		if _, err := readOverview(ctx, db, nil); err != nil { // takes the snapshot
+			return err
+		}
+		at = mongo.SessionFromContext(ctx).SnapshotTime()
+		old, since := last(ctx, at)
+		high, err := nextHigh(ctx, db, since, at)
+		if err == nil {
+			found, err = findFloors(ctx, db, old, high)
+		}
+		return err
+	})
+	return found, at, err
 }
 
 // nextHigh chooses the High of the floors of a snapshot. Any value is correct. It lies just below
@@ -92,11 +112,28 @@ func (fl *floorer) lastFound(snapshot bson.Timestamp) bson.Timestamp {
 func (fl *floorer) replace(ctx context.Context, watch *floorWatch) {
 	fl.mu.Lock()
 	old := fl.watch
-	fl.watch = watch
+	if fl.watch = watch; fl.tail.Load() != nil && watch != nil { // the tail has begun meanwhile
+		fl.watch = nil
+		defer closeStream(ctx, watch.stream)
+	}
 	fl.mu.Unlock()
 	if old != nil {
 		closeStream(ctx, old.stream)
 	}
+}
+
+// tailed returns the floors of the tail, or nil if the relay does not tail over this client.
+func (fl *floorer) tailed(db *mongobase.DB) *tailFloors {
+	if tail := fl.tail.Load(); tail != nil && tail.db == db {
+		return tail.floors
+	}
+	return nil
+}
+
+// anyTailed reports whether the tail has floors. They cost nothing, so reads use them unasked.
+func (fl *floorer) anyTailed() bool {
+	tail := fl.tail.Load()
+	return tail != nil && tail.floors.latest().floors != nil
 }
 
 // ifWanted is inSnapshot while the relay asks for floors, and otherwise returns nil.
@@ -135,6 +172,9 @@ func (fl *floorer) complete(ctx context.Context, db *mongobase.DB, proof floorPr
 // inSnapshot returns floors that hold in the snapshot which ctx has taken, or nil.
 func (fl *floorer) inSnapshot(ctx context.Context, db *mongobase.DB) *horizon.Floors {
 	snapshot := mongo.SessionFromContext(ctx).SnapshotTime()
+	if tailed := fl.tailed(db); tailed != nil {
+		return tailed.await(ctx, snapshot)
+	}
 	return fl.advance(ctx, db, snapshot, catchUpReplies).at(snapshot)
 }
 

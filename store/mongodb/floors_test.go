@@ -43,8 +43,15 @@ func wantFetched(t testing.TB, store *Store, q relay.FetchQuery, want ...string)
 
 func TestFloors_HideNoEventThatAppearsBelowThem(t *testing.T) {
 	t.Parallel()
-	s, ctx := newSetup(t), t.Context()
-	store, all := s.open(t), bson.M{}
+	floorsHideNoEvent(t, newSetup(t), false)
+}
+
+func TestFloors_OfTheTailHideNoEventThatAppearsBelowThem(t *testing.T) {
+	floorsHideNoEvent(t, full(t), true)
+}
+
+func floorsHideNoEvent(t *testing.T, s *setup, tails bool) {
+	store, ctx, all := s.open(t), t.Context(), bson.M{}
 	must := func(_ any, err error) { t.Helper(); testutil.Must(t, err) }
 	first := func() bson.M { return and(document(new(event("k", "1"))), bson.M{"seq": bson.Timestamp{T: 1000}}) }
 	held, ahead := bson.M{"held": "blocked"}, bson.M{"available_at": time.Now().Add(time.Hour)}
@@ -77,8 +84,11 @@ func TestFloors_HideNoEventThatAppearsBelowThem(t *testing.T) {
 		if must(s.Outbox.DeleteMany(ctx, all)); c.before != nil {
 			must(s.Outbox.InsertOne(ctx, and(first(), c.before)))
 		}
+		if tails {
+			store = s.inStep(t).store
+		}
 		q := s.floorsAbove(t, store)
-		if len(q.Floors) > 0 {
+		if q.Tailing = tails; len(q.Floors) > 0 {
 			t.Errorf("floors %v without a ready event", q.Floors)
 		}
 		c.change()
@@ -197,21 +207,21 @@ func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
 	server := testenv.StartMongoDB(t, testenv.MongoDBConfig{Auth: true})
 	s := setupAt(t, server.Database(t))
 	store := s.open(t)
+	const deleted = 3000
+	skipped := func() (n int64) {
+		stats, err := server.Run(t, "admin", bson.D{{Key: "serverStatus", Value: 1}}).Lookup("wiredTiger", "cursor").Document().Elements()
+		testutil.Must(t, err)
+		for _, stat := range stats {
+			if strings.HasPrefix(stat.Key(), "Total number of entries skipped by cursor") {
+				n += stat.Value().AsInt64()
+			}
+		}
+		return n
+	}
 	t.Run("no read passes the deleted entries", func(t *testing.T) {
-		const deleted = 3000
 		s.fill(t, deleted, 10, 1)
 		_, err := s.Outbox.DeleteMany(t.Context(), bson.M{})
 		testutil.Must(t, err)
-		skipped := func() (n int64) {
-			stats, err := server.Run(t, "admin", bson.D{{Key: "serverStatus", Value: 1}}).Lookup("wiredTiger", "cursor").Document().Elements()
-			testutil.Must(t, err)
-			for _, stat := range stats {
-				if strings.HasPrefix(stat.Key(), "Total number of entries skipped by cursor") {
-					n += stat.Value().AsInt64()
-				}
-			}
-			return n
-		}
 		q, start := s.floorsAbove(t, store), skipped()
 		wantFetched(t, store, relay.FetchQuery{Rows: 10})
 		without := skipped() - start
@@ -231,6 +241,21 @@ func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
 		with := skipped() - start
 		if t.Logf("%d entries skipped without floors, %d with", without, with); without < deleted || with > deleted/10 {
 			t.Error("want all deleted entries without floors, and few with them")
+		}
+	})
+	t.Run("no fetch beside the tail passes them", func(t *testing.T) {
+		x := s.inStep(t)
+		s.fill(t, deleted, 10, 1)
+		_, err := s.Outbox.DeleteMany(t.Context(), bson.M{})
+		testutil.Must(t, err)
+		x.catchUp(t) // or the inserts would lower the floors
+		s.floorsAbove(t, x.store)
+		start := skipped()
+		x.fetch(t, relay.FetchQuery{})
+		x.fetch(t, relay.FetchQuery{Sweep: true})
+		_, _, err = x.store.Floors(t.Context(), relay.FloorQuery{})
+		if n := skipped() - start; err != nil || n > deleted/10 {
+			t.Errorf("%d entries skipped: %v", n, err)
 		}
 	})
 	// Each wait for the budget would otherwise leave more of the oplog, which would lengthen the next.

@@ -64,7 +64,7 @@ func watchFloors(ctx context.Context, db *mongobase.DB, floors *horizon.Floors, 
 				bson.M{updated + "available_at": set},
 				bson.M{updated + "held": null},
 				bson.M{updated + "scheduled": null},
-				bson.M{"updateDescription.removedFields": bson.M{"$in": bson.A{"seq", "topic", "available_at", "held", "scheduled"}}},
+				bson.M{"updateDescription.removedFields": bson.M{"$in": mongobase.PlacingFields()}},
 			}},
 			bson.M{"operationType": bson.M{"$in": bson.A{"drop", "rename", "dropDatabase", "invalidate"}}},
 		}}},
@@ -109,13 +109,20 @@ func (w *floorWatch) readUpTo(ctx context.Context, at bson.Timestamp, replies in
 }
 
 // lowerTo makes reads of all topics begin at an id, or below it.
-func (w *floorWatch) lowerTo(id relay.RowID) {
-	if id.Int() > w.floors.High.Int() {
+func (p *floorProof) lowerTo(id relay.RowID) {
+	if p.floors == nil || id.Int() > p.floors.High.Int() {
 		return
 	}
-	topics := maps.Clone(w.floors.Topics)
+	topics := maps.Clone(p.floors.Topics)
 	maps.DeleteFunc(topics, func(_ string, floor relay.RowID) bool { return floor.Int() >= id.Int() })
-	w.floors = &horizon.Floors{Topics: topics, High: relay.IntID(id.Int() - 1)}
+	p.floors = &horizon.Floors{Topics: topics, High: relay.IntID(id.Int() - 1)}
+}
+
+// closeStream closes a stream, also after ctx has ended. The server drops a forgotten cursor.
+func closeStream(ctx context.Context, stream *mongo.ChangeStream) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 250*time.Millisecond)
+	defer cancel()
+	_ = stream.Close(ctx)
 }
 
 // timeOf returns the cluster time of a resume token. Its data are a hexadecimal KeyString, which

@@ -58,9 +58,7 @@ func (o *overview) add(doc bson.Raw) (more bool) {
 		o.format = mongobase.Format{Version: int(version), Outbox: outbox}
 		o.now, _ = doc.Lookup("now").TimeOK()
 	case !doc.Lookup("_id").IsZero():
-		var pause mongobase.Pause
-		_ = bson.Unmarshal(doc, &pause) // a malformed reason must not lift the pause
-		o.paused = append(o.paused, pause.Control())
+		o.paused = append(o.paused, decodePause(doc))
 	case !doc.Lookup("seq").IsZero():
 		e := mongobase.Decode(doc)
 		o.probed[e.ID] = relay.Ref{ID: e.ID, EventID: e.EventID}
@@ -68,4 +66,20 @@ func (o *overview) add(doc bson.Raw) (more bool) {
 		o.anyHeld = true
 	}
 	return true
+}
+
+func decodePause(doc bson.Raw) relay.Control {
+	var pause mongobase.Pause
+	_ = bson.Unmarshal(doc, &pause) // a malformed reason must not lift the pause
+	return pause.Control()
+}
+
+// readPauses is the cheapest read of [overview].paused alone.
+func readPauses(ctx context.Context, db *mongobase.DB) (paused []relay.Control, err error) {
+	cursor, err := db.Control.Find(ctx, bson.D{})
+	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
+		paused = append(paused, decodePause(doc))
+		return true
+	})
+	return paused, err
 }

@@ -33,17 +33,24 @@ func event(key, payload string) relay.Row {
 }
 
 // running is a relay and its broker.
-type running struct{ *memory.Broker }
+type running struct {
+	*memory.Broker
+	relay *relay.Relay
+}
 
-func runRelay(t *testing.T, store *Store) running {
+func runRelay(t *testing.T, store *Store, changes ...func(*relay.Config)) running {
 	t.Helper()
 	broker := memory.NewBroker(memory.ServerConfig{})
-	r, err := relay.New(relay.Config{
+	cfg := relay.Config{
 		Databases: []relay.Database{{Name: "shop", Store: store}},
 		Brokers:   map[string]relay.Broker{"default": broker},
 		Routes:    []relay.Route{{Topic: "*"}},
 		Lease:     4 * time.Second, PublishTimeout: 2 * time.Second,
-	})
+	}
+	for _, change := range changes {
+		change(&cfg)
+	}
+	r, err := relay.New(cfg)
 	testutil.Must(t, err)
 	var group sync.WaitGroup
 	t.Cleanup(group.Wait)
@@ -52,7 +59,11 @@ func runRelay(t *testing.T, store *Store) running {
 			t.Error(err)
 		}
 	})
-	return running{broker}
+	return running{broker, r}
+}
+
+func (r running) status(t *testing.T) relay.DatabaseStatus {
+	return r.relay.Status(t.Context()).Databases[0]
 }
 
 // sent returns the payloads in the order of their first delivery.

@@ -274,7 +274,7 @@ func TestListen_RingsAgainAfterTheRelayWasBusy(t *testing.T) {
 	store.bell.arm(time.Hour)
 	testutil.Eventually(t, "it rings", func() bool { return rings.Load() > before })
 	testutil.Must(t, s.Outbox.Drop(t.Context()))
-	if err := <-ended; !errors.Is(err, errStreamEnded) {
+	if err := <-ended; !errors.Is(err, mongobase.ErrStreamEnded) {
 		t.Errorf("after a drop: %v", err)
 	}
 }

@@ -3,24 +3,19 @@ package mongodb
 import (
 	"cmp"
 	"context"
-	"errors"
 	"sync/atomic"
 	"time"
 
-	"go.mongodb.org/mongo-driver/v2/bson"
-	"go.mongodb.org/mongo-driver/v2/mongo"
-	"go.mongodb.org/mongo-driver/v2/mongo/options"
-
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/sql/silence"
-	"github.com/postrider/postrider/relay"
 )
 
 // # Wake-ups
 //
-// A change stream reports the inserts once a majority has them, so the next snapshot has the
-// event. It costs the writers nothing, but the server reads the oplog for it. A busy relay polls
-// and does not arm the bell, so the stream is closed until the relay is idle again.
+// These are for a relay that does not tail. A change stream reports the inserts once a majority
+// has them, so the next snapshot has the event. It costs the writers nothing, but the server reads
+// the oplog for it. A busy relay polls and does not arm the bell, so the stream is closed until
+// the relay is idle again.
 
 const (
 	// armFor is how long Arm arms the bell.
@@ -30,8 +25,6 @@ const (
 	// streamWait is how long the server holds back an empty reply.
 	streamWait = time.Second
 )
-
-var errStreamEnded = errors.New("the collection was dropped or renamed")
 
 // bell says whether the relay wants to hear of inserts.
 type bell struct {
@@ -69,15 +62,7 @@ func (s *Store) Listen(ctx context.Context, ring func()) error {
 	}
 	defer release()
 	for {
-		var refused error // a relay can run without this privilege, so it is no reason to reconnect
-		err := s.db.use(ctx, func(ctx context.Context, db *mongobase.DB) error {
-			err := s.watch(ctx, db, ring)
-			if mongobase.HasCode(err, mongobase.CodeUnauthorized) {
-				refused, err = relay.Hint(err, `the user needs the action changeStream on the outbox: run "postrider grants"`), nil
-			}
-			return err
-		})
-		if err := cmp.Or(err, refused); err != nil {
+		if err := s.db.useForStream(ctx, func(ctx context.Context, db *mongobase.DB) error { return s.watch(ctx, db, ring) }); err != nil {
 			return mongobase.Wrap("watch the outbox", err)
 		}
 		for !s.bell.armedWithin(keepStream) {
@@ -96,14 +81,11 @@ func (s *Store) watch(ctx context.Context, db *mongobase.DB, ring func()) error 
 	patience := streamWait + cmp.Or(silence.Of(ctx).Server, s.db.cfg.StatementTimeout)
 	opening, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	stream, err := db.Outbox.Watch(opening, bson.A{
-		bson.M{"$match": bson.M{"operationType": "insert"}},
-		bson.M{"$project": bson.M{"_id": 1}},
-	}, options.ChangeStream().SetMaxAwaitTime(streamWait))
+	changes, err := db.OpenChanges(opening, mongobase.ChangeQuery{WakeUps: true})
 	if err != nil {
 		return err
 	}
-	defer closeStream(ctx, stream)
+	defer changes.Close(ctx)
 	for inserted := true; ; { // the stream has missed the inserts since the relay's last fetch
 		if inserted && s.bell.armedWithin(0) {
 			ring()
@@ -112,20 +94,11 @@ func (s *Store) watch(ctx context.Context, db *mongobase.DB, ring func()) error 
 			return nil
 		}
 		waiting, cancel := context.WithTimeout(ctx, patience)
-		inserted = stream.TryNext(waiting)
+		batch, err := changes.Next(waiting, streamWait)
 		cancel()
-		if err := cmp.Or(stream.Err(), ctx.Err()); err != nil {
+		if err != nil {
 			return err
 		}
-		if !inserted && stream.ID() == 0 {
-			return errStreamEnded
-		}
+		inserted = len(batch.Changes) > 0
 	}
-}
-
-// closeStream closes a stream, also after ctx has ended. The server drops a forgotten cursor.
-func closeStream(ctx context.Context, stream *mongo.ChangeStream) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 250*time.Millisecond)
-	defer cancel()
-	_ = stream.Close(ctx)
 }
