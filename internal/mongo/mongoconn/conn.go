@@ -25,6 +25,9 @@ import (
 
 // Conn is a connection to one outbox. It is safe for concurrent use.
 type Conn struct {
+	// Read is the relays' setting of that name, for the checks. Set it before the first use.
+	Read string
+
 	readURL   func() (string, error)
 	names     outbox.Names
 	inbox     func() (*inboxdocs.Inbox, error)

@@ -26,11 +26,17 @@ func (c checker) Checks(doctor.Database) ([]doctor.Check, error) {
 			return e.findings, err
 		}}
 	}
-	return []doctor.Check{
+	checks := []doctor.Check{
 		check("members", (*exam).members),
 		check("durability", (*exam).durability),
 		check("clock", (*exam).clock),
-	}, nil
+	}
+	if c.conn.Read != relay.ReadPoll {
+		tail := check("tail", func(e *exam, ctx context.Context) error { return e.tail(ctx, c.conn.Read == relay.ReadTail) })
+		tail.OfTables = true
+		checks = append(checks, tail)
+	}
+	return checks, nil
 }
 
 // exam is one check in progress.
@@ -53,6 +59,23 @@ func (e *exam) members(ctx context.Context) error {
 	case server.Members < 3:
 		e.find(doctor.Note, "use three members in production", "the replica set has fewer than three members, so it cannot fail over")
 	}
+	return nil
+}
+
+// tail opens the change stream as a relay does. A refusal needs action only if tail mode was asked for.
+func (e *exam) tail(ctx context.Context, asked bool) error {
+	changes, err := e.db.OpenChanges(ctx, mongobase.ChangeQuery{})
+	if err == nil {
+		changes.Close(ctx)
+	}
+	if !mongobase.HasCode(err, mongobase.CodeUnauthorized) {
+		return err
+	}
+	severity := doctor.Note
+	if asked {
+		severity = doctor.Action
+	}
+	e.find(severity, mongobase.ChangeStreamHint, "this user may not read the outbox's change stream, so a relay polls and events wait longer")
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,7 +35,7 @@ func newBenchCommand(a *app) *cobra.Command {
 	c := &benchCommand{term: a.term, loader: a.loader, conn: a.conn}
 	cmd := &cobra.Command{Use: "bench"}
 	flags := cmd.PersistentFlags()
-	flags.StringVar(&c.common.read, "read", relay.ReadPoll, "how the relay finds new events: poll, or tail for the database's log")
+	flags.StringVar(&c.common.read, "read", "", "how the relay finds new events: poll, or tail for the database's log (default: poll, but tail on MongoDB unless read is set)")
 	flags.Func("linger", "the longest `duration` that an event may wait for others to share a fetch; 0s is none (default: the relay's)", c.common.setLinger)
 	cmd.AddCommand(c.drainCommand(), c.latencyCommand(), c.writeCommand())
 	return cmd
@@ -186,7 +187,7 @@ func (c *benchCommand) printCosts(costs ...cost) {
 
 // withBench makes the bench's tables, calls do, and removes them.
 func (c *benchCommand) withBench(ctx context.Context, do func(context.Context, *bench.Env) error) error {
-	if c.common.read != relay.ReadPoll && c.common.read != relay.ReadTail {
+	if c.common.read != "" && c.common.read != relay.ReadPoll && c.common.read != relay.ReadTail {
 		return wrong("--read: must be poll or tail")
 	}
 	d, cfg, err := c.loader.oneDatabase()
@@ -196,6 +197,10 @@ func (c *benchCommand) withBench(ctx context.Context, do func(context.Context, *
 	if len(cfg.Brokers) == 0 {
 		return wrongWithHint("name one with --broker URL", "no broker")
 	}
+	if c.common.read == "" && d.Read == "" { // a single relay would tail
+		c.common.read = relay.ReadTail
+	}
+	c.common.read = cmp.Or(c.common.read, relay.ReadPoll)
 	d.Read = c.common.read
 	return c.conn.withScratchTables(ctx, d, bench.Prefix, func(d config.Database, db *connection) error {
 		b := cfg.Brokers[0]

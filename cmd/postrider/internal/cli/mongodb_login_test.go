@@ -92,3 +92,29 @@ func TestMongoDB_ConsumeFollowsARotatedPassword(t *testing.T) {
 	}, r.errors.String)
 	r.mustStop(t)
 }
+
+func TestMongoDB_DoctorSaysWhyARelayPolls(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	server := testenv.StartMongoDB(t, testenv.MongoDBConfig{Auth: true})
+	server.Run(t, "shop", bson.D{{Key: "createUser", Value: "owner"}, {Key: "pwd", Value: testenv.Password}, {Key: "roles", Value: bson.A{"readWrite", "dbAdmin"}}})
+	owner := mongoEnv(server.URL("owner", "shop"))
+	says(t, owner, "migrate up")
+	script := must(t, owner, "grants", "--relay", "granted") + strings.Replace(must(t, owner, "grants", "--relay", "limited"), `"changeStream",`, "", 1)
+	urlOf := createMongoUsers(t, server, script)
+	for _, c := range []struct {
+		user, setting string
+		finds, fails  bool
+	}{
+		{"granted", ", read: tail", false, false},
+		{"limited", "", true, false},
+		{"limited", ", read: tail", true, true},
+		{"limited", ", read: poll", false, false},
+	} {
+		file := putFile(t, t.TempDir(), "postrider.yaml", "databases: [{url: '"+urlOf(c.user)+"'"+c.setting+"}]\n")
+		r := program(t, nil, "doctor", "--config", file)
+		if strings.Contains(r.out, "the action changeStream") != c.finds || (r.code != 0) != c.fails {
+			t.Errorf("%+v: exit code %d\n%s", c, r.code, r.shown())
+		}
+	}
+}

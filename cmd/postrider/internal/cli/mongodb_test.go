@@ -222,7 +222,6 @@ func TestMongoDB_RefusesWhatItCannotDo(t *testing.T) {
 	env := mongoEnv("mongodb://" + login + "127.0.0.1:1,127.0.0.1:2/shop")
 	for command, want := range map[string]string{
 		"migrate print":                                 "no migration script",
-		"grants --relay r --tail":                       "MongoDB has no log to tail",
 		"status --schema tenant_*":                      "PostgreSQL",
 		"status --prefix system.x":                      "MongoDB refuses",
 		"relay --broker sql+mongodb://127.0.0.1:1/shop": "no adapter for sql+mongodb",
@@ -230,7 +229,6 @@ func TestMongoDB_RefusesWhatItCannotDo(t *testing.T) {
 		complains(t, env, exitMistake, []string{want}, strings.Fields(command)...)
 	}
 	for setting, want := range map[string]string{
-		"read: tail":       "no tail mode",
 		"doorbell: on":     "change stream",
 		"claim: competing": "no competing claims",
 		"aws_iam: true":    "have IAM logins",
@@ -240,6 +238,26 @@ func TestMongoDB_RefusesWhatItCannotDo(t *testing.T) {
 		file := putFile(t, t.TempDir(), "postrider.yaml", "databases: [{url: 'mongodb://127.0.0.1:1/shop', "+setting+"}]\n")
 		complains(t, nil, exitMistake, []string{want}, "relay", "--once", "--broker", "stdout:", "--config", file)
 	}
+}
+
+func TestMongoDB_TailsUnlessReadIsSet(t *testing.T) {
+	t.Parallel()
+	printed := func(database string) string {
+		return must(t, nil, "config", "print", "--config", putFile(t, t.TempDir(), "postrider.yaml", "databases: [{"+database+"}]\n"))
+	}
+	const url = "url: 'mongodb://127.0.0.1:1/shop'"
+	if text := printed(url); strings.Contains(text, " read:") {
+		t.Errorf("the printed configuration fixes the mode:\n%s", text)
+	}
+	contains(t, printed(url+", read: poll"), "read: poll")
+	contains(t, printed(url+", read: tail"), "read: tail")
+	contains(t, printed("url: 'postgres://127.0.0.1:1/shop'"), "read: poll")
+
+	env := mongoEnv(testenv.MongoDB(t).Database(t))
+	says(t, env, "migrate up")
+	r := startCommand(t, env, "relay", "--broker", "stdout:")
+	eventually(t, func() bool { return strings.Contains(program(t, env, "status", "--json").out, `"read": "tail"`) }, r.errors.String)
+	r.mustStop(t)
 }
 
 func TestMongoDB_ATTLIndexFailsStatusAndDoctor(t *testing.T) {

@@ -34,7 +34,7 @@ func newSizeCommand(a *app) *cobra.Command {
 	flags.Var((*config.Duration)(&c.workload.Retention), "retention", "how long delivered events are kept")
 	flags.Var((*config.Duration)(&c.workload.Outage), "outage", "longest outage to plan for")
 	flags.IntVar(&c.workload.Relays, "relays", 1, "number of relays that share the lanes, without standbys, for the time between fetches")
-	flags.StringVar(&c.workload.Read, "read", relay.ReadPoll, "how the relays find new events: poll, or tail, with which only one of them reads")
+	flags.StringVar(&c.workload.Read, "read", relay.ReadPoll, "how the relays find new events: poll; tail, with which only one of them reads; or stream, as by default on MongoDB")
 	flags.Var((*config.Duration)(&c.workload.Fetch), "fetch", "time that the database needs for a fetch that finds few events")
 	jsonFlag(cmd, &c.asJSON)
 	return cmd

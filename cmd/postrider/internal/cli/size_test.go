@@ -24,6 +24,8 @@ func TestSize_FollowsTheLingerTimeAndTheReadBudget(t *testing.T) {
 	contains(t, must(t, nil, "size", "--rate", "1000", "--relays", "3", "--fetch", "0.25ms"), "at most every 12.5 ms")
 	contains(t, must(t, nil, "size", "--relays", "3", "--fetch", "2ms"), "at most every 48 ms", "after 26 ms")
 	contains(t, must(t, nil, "size", "--relays", "3", "--fetch", "2ms", "--read", "tail"), "at most every 16 ms", "after 10 ms")
+	contains(t, must(t, nil, "size", "--fetch", "8ms", "--read", "stream"), "gather for 5 ms", "waits for 2.5 ms")
+	contains(t, must(t, nil, "size", "--relays", "3", "--fetch", "2ms", "--read", "stream"), "at most every 48 ms", "after 26 ms")
 	contains(t, must(t, nil, "size", "--fetch", "2s", "--json"), `"worst_latency_seconds": 4,`)
 	contains(t, must(t, nil, "size", "--fetch", "25ms", "--json"), `"fetch_spacing_seconds": 0.2,`, `"worst_latency_seconds": 0.25,`)
 	contains(t, must(t, nil, "size", "--fetch", "1s"), "at most every 500 ms")

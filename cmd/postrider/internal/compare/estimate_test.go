@@ -64,6 +64,8 @@ func (r *run) estimate(fetchMS float64, relays int) float64 {
 	cmd := exec.Command(r.postrider, "size", "--json", "--rate", fmt.Sprint(*rateFlag), "--relays", fmt.Sprint(relays), "--fetch", fmt.Sprintf("%.3fms", fetchMS))
 	if r.c.mysql {
 		cmd.Args = append(cmd.Args, "--read", "tail")
+	} else if r.c.mongo {
+		cmd.Args = append(cmd.Args, "--read", size.ReadStream)
 	}
 	cmd.Env = r.environment()
 	out, err := cmd.Output()

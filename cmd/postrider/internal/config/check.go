@@ -44,6 +44,7 @@ const (
 	DirectURL       Feature = "direct_url"
 	Doorbell        Feature = "doorbell: on"
 	Tail            Feature = "read: tail"
+	DefaultTail     Feature = "tailing by default"
 	SchemaPatterns  Feature = "a pattern of schemas"
 	AdoptedTables   Feature = "adopting an existing table"
 	CapturedTables  Feature = "capturing a table"
@@ -117,6 +118,9 @@ func (c *Config) checkDatabases(known Known, problems *Problems) {
 		}
 		if d.Columns != nil {
 			known.require(scheme, AdoptedTables, path+".columns", problems)
+		}
+		if !d.readSet && d.Read == "poll" && scheme != "" && known.Require != nil && known.Require(scheme, DefaultTail) == nil {
+			d.Read = "" // the relay chooses, and a printed configuration must not fix that choice
 		}
 		if d.Read == "tail" {
 			known.require(scheme, Tail, path+".read", problems)

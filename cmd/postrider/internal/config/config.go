@@ -38,11 +38,11 @@ type Database struct {
 	Columns       any      `yaml:"columns" doc:"Relays a table that you already have. The value is a mapping of its columns, or \"debezium\" for Debezium's standard outbox table."`
 	Where         string   `yaml:"where" doc:"With \"columns\": a SQL condition that a row must meet to be relayed."`
 	Floors        bool     `yaml:"floors" default:"false" doc:"With \"columns\" on PostgreSQL: start polls above the sent rows, which keeps them fast beside an old snapshot. Later events can then overtake an old row that becomes unsent again, or that is restored or imported while the relay runs."`
-	Read          string   `yaml:"read" default:"poll" enum:"poll,tail" doc:"How the relay finds new events: \"poll\" queries the table, and \"tail\" follows the log of PostgreSQL, MySQL or MariaDB."`
+	Read          string   `yaml:"read" default:"poll" enum:"poll,tail" doc:"How the relay finds new events: \"poll\" queries the table, and \"tail\" follows the log of PostgreSQL, MySQL, MariaDB or MongoDB. Unless you set it, a relay on MongoDB tails while it owns all lanes."`
 	Claim         string   `yaml:"claim" default:"lanes" enum:"lanes,competing" doc:"How several relays share one outbox: \"lanes\" keeps each key in order, and \"competing\" keeps order only within a batch. All relays of an outbox need the same value."`
 	PollInterval  Duration `yaml:"poll_interval" default:"500ms" doc:"The longest wait between two checks for new events."`
 	Linger        Duration `yaml:"linger" default:"25ms" doc:"The longest time that a busy relay lets events gather for one query. It does not wait below 50 events a second, waits a fifth of this time up to 400, and all of it from 2,000. Unless you set it, the relay waits longer when its queries exceed the read budget. 0s gives the lowest latency but costs the database more. Competing claims ignore it."`
-	SweepInterval Duration `yaml:"sweep_interval" default:"2s" doc:"The longest wait before the relay rechecks held events. With \"read: tail\" on PostgreSQL, also the time between queries of the outbox table."`
+	SweepInterval Duration `yaml:"sweep_interval" default:"2s" doc:"The longest wait before the relay rechecks held events. In tail mode on PostgreSQL and MongoDB, also the time between queries of the outbox table."`
 	Batch         int      `yaml:"batch" default:"0" doc:"The most events that one query reads. 0 means 2000, or 100 with competing claims."`
 	WhenFull      string   `yaml:"when_full" default:"again" enum:"again,wait" doc:"With competing claims: after a full batch, claim again at once, or wait for poll_interval."`
 	OnError       string   `yaml:"on_error" default:"stop" enum:"stop,continue" doc:"With competing claims: whether a failed event stops the batch. \"stop\" sends one event at a time, so it is slower. With either value, other destinations do not wait for a slow one."`
@@ -56,7 +56,7 @@ type Database struct {
 
 	Capture []Capture `yaml:"capture" doc:"PostgreSQL, MySQL and MariaDB: the tables whose new rows a trigger copies into the outbox. \"capture install\" applies this setting."`
 
-	lingerSet bool
+	lingerSet, readSet bool
 }
 
 // LingerIsSet reports whether the user chose Linger. Only the default yields to the read budget.

@@ -54,8 +54,8 @@ func decodeStruct(value any, target reflect.Value, path string, problems *Proble
 		if isBlank(item) && f.blankIsDefault(item, slot.Kind()) {
 			continue
 		}
-		if d, ok := target.Addr().Interface().(*Database); ok && f.name == "linger" {
-			d.lingerSet = true
+		if d, ok := target.Addr().Interface().(*Database); ok {
+			d.lingerSet, d.readSet = d.lingerSet || f.name == "linger", d.readSet || f.name == "read"
 		}
 		before := len(problems.List)
 		decode(f.asWord(item), slot, at, problems)

@@ -77,7 +77,7 @@ func (f Fingerprint) Equal(other Fingerprint) bool { return reflect.DeepEqual(f,
 
 // Fingerprint returns the fingerprint of the database's store, which serves either value of Read.
 func (d Database) Fingerprint() Fingerprint {
-	d.Read = ""
+	d.Read, d.readSet = "", false
 	return Fingerprint{settings: d, servers: []string{withoutLogin(d.Connect()), withoutLogin(d.ConnectDirect())}}
 }
 
