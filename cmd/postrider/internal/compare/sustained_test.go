@@ -47,8 +47,8 @@ func (r *run) sustainFor(part report.Part) {
 // estimate returns the median wait in milliseconds that "postrider size" predicts for the steady load.
 func (r *run) estimate(fetchMS float64, relays int) float64 {
 	cmd := exec.Command(r.postrider, "size", "--json", "--rate", fmt.Sprint(r.rateOn(r.c.database)), "--relays", fmt.Sprint(relays), "--fetch", fmt.Sprintf("%.3fms", fetchMS))
-	if r.c.database == report.MySQL {
-		cmd.Args = append(cmd.Args, "--read", "tail")
+	if read, tails := map[report.Database]string{report.MySQL: "tail", report.MongoDB: size.ReadStream}[r.c.database]; tails {
+		cmd.Args = append(cmd.Args, "--read", read)
 	}
 	cmd.Env = r.environment()
 	out, err := cmd.Output()
