@@ -45,7 +45,8 @@ func (s *Schemas) Split(ctx context.Context, split relay.Split) (refused []error
 	return refused, nil
 }
 
-// SetBranches implements relay.Splitter.
+// SetBranches implements relay.Splitter. A schema that is gone has no copies and needs no record.
+// If another takes its name, the first split there asks for one.
 func (s *Schemas) SetBranches(ctx context.Context, topic string, names []string) (waiting []string, err error) {
 	err = s.inSchemaOf(ctx, topic, func(t *tenant, store *Store, topic string) (err error) {
 		if waiting, err = store.SetBranches(ctx, topic, names); err == nil && len(waiting) == 0 && !t.attached.Load() {
@@ -53,6 +54,9 @@ func (s *Schemas) SetBranches(ctx context.Context, topic string, names []string)
 		}
 		return err
 	})
+	if errors.Is(err, errNoOutbox) {
+		return nil, nil
+	}
 	return waiting, err
 }
 

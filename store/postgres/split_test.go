@@ -165,3 +165,26 @@ func TestSchemas_ASplitGuardsCopiesInTheHubAndFailsOnlyItself(t *testing.T) {
 		t.Errorf("the hub has %q, want %q", got, want)
 	}
 }
+
+// A relay repeats a failed change of branches, and reports it, for as long as it runs.
+func TestSchemas_ASchemaThatIsGoneNeedsNoRecord(t *testing.T) {
+	e, a, _ := twoTenants(t)
+	s := e.open(t)
+	a.put(t, "a")
+	split := splitOf(await(t, s, "a"))
+	a.Exec(t, `DROP SCHEMA {{schema}} CASCADE`)
+	eventually(t, "the end of the schema", func() bool {
+		ask(t, s, relay.FetchQuery{})
+		return s.tenant(a.names.Schema) == nil
+	})
+	for _, names := range [][]string{split.Branches, nil} {
+		if waiting, err := s.SetBranches(t.Context(), split.Topic, names); err != nil || len(waiting) > 0 {
+			t.Errorf("branches %q: waiting %q, error %v", names, waiting, err)
+		}
+	}
+
+	e.tenant(t, "a").put(t, "new")
+	if _, err := s.Split(t.Context(), splitOf(await(t, s, "new"))); !errors.Is(err, relay.ErrOtherBranches) {
+		t.Errorf("a split in a new schema of that name, without a record: %v", err)
+	}
+}
