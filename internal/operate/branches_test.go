@@ -263,13 +263,15 @@ func TestBranches_AReplayNeitherBackfillsNorReorders(t *testing.T) {
 }
 
 func TestBranches_EachHasItsOwnFailedEvent(t *testing.T) {
-	on(t, "memory sqlite", func(w *world) {
+	on(t, "memory sqlite postgres", func(w *world) {
 		w.write("orders", "a1")
 		w.split("orders", twoBranches...)
 		for _, r := range w.fetch() {
 			w.settle(relay.Settlement{Marks: []relay.Mark{{Ref: r.Ref, Held: relay.HeldBlocked, Attempts: 1, Error: "no"}}})
 		}
 		w.refuses(operate.Skip, keyA, "2 places")
+		w.equal("held in the topic", w.list(operate.Held, operate.Filter{Topic: "orders", Key: "a"}), "[a1 a1]")
+		w.equal("held in another", w.list(operate.Held, operate.Filter{Topic: "order"}), "[]")
 		w.do(operate.Skip, operate.Filter{Key: "a", Branch: "stream"}, 1)
 		w.do(operate.Skip, keyA, 1)
 		causes, _, err := w.Causes(w.t.Context(), 10)

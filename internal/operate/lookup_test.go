@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
 )
 
 // idMadeAt is a UUID of version 7 from a writer whose clock shows the given time.
@@ -109,5 +110,18 @@ func TestLookUp_ReadsLittleOfALargeHistory(t *testing.T) {
 			w.exec(fmt.Sprint("DROP INDEX outbox_lookup_", slot))
 		}
 		readsLittle(operate.Filter{EventIDs: []outbox.ID{id}})
+	})
+}
+
+// A topic selects its copies too, which must not cost "retry" and "skip" their index.
+func TestLookUp_FindsTheHeldEventsOfAKeyByTheirIndex(t *testing.T) {
+	on(t, "sqlite", func(w *world) {
+		text := w.PageQuery(operate.Search{State: operate.Held, Filter: operate.Filter{Topic: "t", Key: "k"}, Limit: 50})
+		var unused int
+		var step string
+		w.check(w.DB.QueryRowContext(w.t.Context(), "EXPLAIN QUERY PLAN "+text, "t", relay.CopyTopic("t", "%"), "k").Scan(&unused, &unused, &unused, &step))
+		if !strings.Contains(step, "outbox_held (topic=? AND key=?)") {
+			w.t.Error(step)
+		}
 	})
 }

@@ -114,6 +114,9 @@ type Dialect struct {
 	WriteSetup string
 	// IndexScanSetup makes the queries of a transaction read in the order of an index.
 	IndexScanSetup string
+	// HeldTopics defines the table names(name), which lists the topics of the outbox's held rows.
+	// It is set where a LIKE for the beginning of a topic may not use an index.
+	HeldTopics string
 	// SuspendAutocommit and RestoreAutocommit run before and after a consumer's transaction
 	// if the database can end a transaction and still accept further statements.
 	SuspendAutocommit, RestoreAutocommit string
@@ -199,3 +202,11 @@ func assignments(mark string, assignment Template, columns []string) string {
 	}
 	return strings.Join(list, ", ")
 }
+
+// heldTopics takes one descent of outbox_held for each topic.
+const heldTopics = `WITH RECURSIVE names(name) AS (
+	SELECT (SELECT topic FROM {{outbox}} WHERE held IS NOT NULL ORDER BY topic LIMIT 1)
+	UNION ALL
+	SELECT (SELECT topic FROM {{outbox}} WHERE held IS NOT NULL AND topic > names.name ORDER BY topic LIMIT 1)
+	FROM names WHERE name IS NOT NULL
+)`

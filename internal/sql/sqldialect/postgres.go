@@ -49,6 +49,7 @@ var Postgres = &Dialect{
 	// sort a whole range instead of stopping at the limit.
 	IndexScanSetup: `SELECT set_config('enable_seqscan', 'off', true),
 		set_config('enable_bitmapscan', 'off', true), set_config('enable_sort', 'off', true), set_config('jit', 'off', true)`,
+	HeldTopics: heldTopics,
 
 	ListTables: `
 SELECT c.relname::text, coalesce((SELECT string_agg(a.attname, ',' ORDER BY a.attname) FROM pg_catalog.pg_attribute a

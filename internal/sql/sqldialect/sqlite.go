@@ -35,6 +35,8 @@ var SQLite = &Dialect{
 	InsertIgnore: "INSERT {} ON CONFLICT DO NOTHING",
 	Upsert:       onConflict,
 
+	HeldTopics: heldTopics,
+
 	ListTables: `
 SELECT m.name, CASE WHEN m.type = 'table' AND m.sql NOT LIKE 'CREATE VIRTUAL%'
 	THEN (SELECT group_concat(name) FROM (SELECT p.name FROM pragma_table_info(m.name) p ORDER BY p.name)) ELSE '' END

@@ -159,6 +159,15 @@ func (o ownTables) ordered(s operate.State, from, tail string) string {
 // likeEscaper avoids the backslash, whose meaning depends on the session's settings.
 var likeEscaper = strings.NewReplacer("!", "!!", "%", "!%", "_", "!_")
 
+// topicOrCopies is the condition for the topic $1 and those that match $2. Only the index of held
+// rows can serve it.
+func (o ownTables) topicOrCopies(s operate.State) string {
+	if names := o.sql().HeldTopics; names != "" && s == operate.Held {
+		return "topic IN (" + names + " SELECT name FROM names WHERE name = $1 OR name LIKE $2 ESCAPE '!')"
+	}
+	return "(topic = $1 OR topic LIKE $2 ESCAPE '!')"
+}
+
 // narrow is what the database can check of a search.
 func (o ownTables) narrow(s operate.Search) (where string, args []any) {
 	_, at := home(s.State)
@@ -170,7 +179,7 @@ func (o ownTables) narrow(s operate.Search) (where string, args []any) {
 	}
 	if exact, prefix, suffix := s.StoredTopics(); prefix != "" {
 		args = append(args, exact, likeEscaper.Replace(prefix)+"%")
-		and(true, "(topic = $1 OR topic LIKE $2 ESCAPE '!')")
+		and(true, "%s", o.topicOrCopies(s.State))
 	} else if exact != "" {
 		args = append(args, exact)
 		and(true, "topic = $1")
