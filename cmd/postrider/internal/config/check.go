@@ -119,9 +119,7 @@ func (c *Config) checkDatabases(known Known, problems *Problems) {
 		if d.Columns != nil {
 			known.require(scheme, AdoptedTables, path+".columns", problems)
 		}
-		if !d.readSet && d.Read == "poll" && scheme != "" && known.Require != nil && known.Require(scheme, DefaultTail) == nil {
-			d.Read = "" // the relay chooses, and a printed configuration must not fix that choice
-		}
+		d.completeRead(scheme != "" && known.Require != nil && known.Require(scheme, DefaultTail) == nil)
 		if d.Read == "tail" {
 			known.require(scheme, Tail, path+".read", problems)
 		}

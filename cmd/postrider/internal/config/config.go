@@ -62,6 +62,16 @@ type Database struct {
 // LingerIsSet reports whether the user chose Linger. Only the default yields to the read budget.
 func (d Database) LingerIsSet() bool { return d.lingerSet }
 
+// completeRead empties a Read that nobody has set, if the database tails by default. The relay then
+// chooses, and a printed configuration does not fix that choice.
+func (d *Database) completeRead(tailsByDefault bool) {
+	if !tailsByDefault {
+		d.readSet = false // "poll" means the same either way
+	} else if !d.readSet {
+		d.Read = ""
+	}
+}
+
 // Broker is one message broker.
 type Broker struct {
 	Name    string         `yaml:"name" default:"default" doc:"A unique name, by which routes refer to the broker."`
