@@ -81,7 +81,7 @@ func (s *Store) watch(ctx context.Context, db *mongobase.DB, ring func()) error 
 	patience := streamWait + cmp.Or(silence.Of(ctx).Server, s.db.cfg.StatementTimeout)
 	opening, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	changes, err := db.OpenChanges(opening, mongobase.ChangeQuery{WakeUps: true})
+	changes, err := mongobase.OpenChanges(opening, db, mongobase.ChangeQuery{WakeUps: true})
 	if err != nil {
 		return err
 	}

@@ -70,7 +70,7 @@ type ChangeBatch struct {
 }
 
 // OpenChanges opens the stream of the database, or that of the outbox if the server refuses it.
-func (db *DB) OpenChanges(ctx context.Context, q ChangeQuery) (*Changes, error) {
+func OpenChanges(ctx context.Context, db *DB, q ChangeQuery) (*Changes, error) {
 	session, err := db.Client().StartSession(options.Session().SetCausalConsistency(false))
 	if err != nil {
 		return nil, err

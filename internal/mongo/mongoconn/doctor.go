@@ -64,7 +64,7 @@ func (e *exam) members(ctx context.Context) error {
 
 // tail opens the change stream as a relay does. A refusal needs action only if tail mode was asked for.
 func (e *exam) tail(ctx context.Context, asked bool) error {
-	changes, err := e.db.OpenChanges(ctx, mongobase.ChangeQuery{})
+	changes, err := mongobase.OpenChanges(ctx, e.db, mongobase.ChangeQuery{})
 	if err == nil {
 		changes.Close(ctx)
 	}
