@@ -21,8 +21,8 @@ require (
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
 	github.com/postrider/postrider v0.0.0-20261231100629-9732cfa06675
-	github.com/postrider/postrider/broker/aws v0.0.0-20261231064815-af8efa81650c
-	github.com/postrider/postrider/broker/pubsub v0.0.0-20261231064815-af8efa81650c
+	github.com/postrider/postrider/broker/aws v0.0.0-20261231100637-256dfbb52307
+	github.com/postrider/postrider/broker/pubsub v0.0.0-20261231100637-256dfbb52307
 	github.com/postrider/postrider/outbox v0.0.0-20261231062603-700fccbe269d
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
