@@ -55,11 +55,11 @@ func (n *node) stop() time.Duration {
 	return time.Since(began)
 }
 
-// kill ends a node as kill -9 does: nothing of it has an effect any more.
+// kill ends a node as kill -9 does: nothing of it has an effect any more. It takes no time, so it
+// does not wait for Run, which may try to settle its events until the stop's timeout.
 func (n *node) kill() {
-	n.t.Helper()
 	n.in.Crash()
-	n.stop()
+	n.cancel()
 }
 
 func (n *node) status() relay.DatabaseStatus {
