@@ -294,7 +294,7 @@ func TestResolve_PayloadsCountInTheMemory(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				const budget = 1 << 20
-				largest := int64(0) // of the payloads in one call
+				broker := &weighing{}
 				w := newResolving(t, memory.ServerConfig{PerCall: time.Millisecond})
 				w.use(func(ctx context.Context, rows []relay.Row, answer func(relay.RowID, []byte) error) error {
 					return everyRow(ctx, rows, func(id relay.RowID, payload []byte) error {
@@ -305,7 +305,8 @@ func TestResolve_PayloadsCountInTheMemory(t *testing.T) {
 				w.write("maps", keys(10), 30)
 				n := w.node(nil, routes, mode, func(c *relay.Config) {
 					c.Memory = budget
-					c.Brokers["default"] = weighing{w.broker.Connect(), &largest}
+					broker.Broker = w.broker.Connect()
+					c.Brokers["default"] = broker
 				})
 				for len(w.db.Pending()) > 0 {
 					if peak := n.status().MemoryBytes; peak > budget {
@@ -313,7 +314,7 @@ func TestResolve_PayloadsCountInTheMemory(t *testing.T) {
 					}
 					time.Sleep(20 * time.Millisecond)
 				}
-				if largest > budget/8+40_100 {
+				if largest := broker.largest(); largest > budget/8+40_100 {
 					t.Errorf("%d bytes in one call", largest)
 				}
 				next := map[string]int{}
@@ -332,18 +333,27 @@ func TestResolve_PayloadsCountInTheMemory(t *testing.T) {
 	}
 }
 
-// weighing notes the payloads of the largest call.
+// weighing notes the bytes of payload in the largest call. Several calls may run at once.
 type weighing struct {
 	*memory.Broker
-	largest *int64
+	mu   sync.Mutex
+	most int64
 }
 
-func (b weighing) Publish(ctx context.Context, events []relay.Event) []error {
+func (b *weighing) largest() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.most
+}
+
+func (b *weighing) Publish(ctx context.Context, events []relay.Event) []error {
 	sum := int64(0)
 	for _, e := range events {
 		sum += int64(len(e.Payload))
 	}
-	*b.largest = max(*b.largest, sum)
+	b.mu.Lock()
+	b.most = max(b.most, sum)
+	b.mu.Unlock()
 	return b.Broker.Publish(ctx, events)
 }
 
