@@ -55,9 +55,10 @@ type refutation struct {
 	err     error
 }
 
-// heard judges the last renewal.
-func (r *readiness) heard(now time.Time) {
-	found, others := []doubt{}, r.balancer.others()
+// heard judges the last renewal. It reports whether the next should come soon, because a trial is
+// running, or has ended and the others must learn that.
+func (r *readiness) heard(now time.Time) (hurry bool) {
+	found, others, was := []doubt{}, r.balancer.others(), r.onTrial
 	if r.onTrial = false; len(r.balancer.live) > 0 {
 		self := r.balancer.live[0]
 		if r.trialEnds.IsZero() || !r.hadLanes && self.Lanes > 0 && now.Before(r.trialEnds) {
@@ -73,6 +74,7 @@ func (r *readiness) heard(now time.Time) {
 		r.log.Warn("not ready", "cause", r.doubts.proven(),
 			hintAttr("compare this relay's network rules, addresses and secrets with those of the other relay"))
 	}
+	return r.onTrial && now.Before(r.trialEnds) || was && !r.onTrial
 }
 
 // doubtsAbout weighs the answers to a name that this relay lists as unreachable.

@@ -110,6 +110,22 @@ func TestRollout_ARelayWhoseSendsAreRefusedIsNotReady(t *testing.T) {
 	}
 }
 
+// Relays that share the lanes deliver later than one, and cannot tail.
+func TestRollout_TheLanesReturnSoonAfterATrial(t *testing.T) {
+	t.Parallel()
+	for offset := range 8 { // against the other relay's renewals
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, memory.ServerConfig{})
+			first := w.node(nil, active(0))
+			w.steady(keys(20), 100*time.Millisecond)
+			time.Sleep(defaultLease + time.Duration(offset)*250*time.Millisecond)
+			added := w.node(nil, active(0))
+			w.until(defaultLease, "the trial", func() bool { return added.in.Calls("Publish") > 0 })
+			w.until(3500*time.Millisecond, "all lanes at one relay", func() bool { return max(first.lanes(), added.lanes()) == 256 })
+		})
+	}
+}
+
 func TestRollout_AHealthyRelayIsSoonReady(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
