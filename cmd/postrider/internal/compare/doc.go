@@ -61,7 +61,9 @@
 //     with neither. The difference in the log's growth is the cost of an event.
 //
 // Postrider's relays are restarted before each phase after the drain, because they would share the
-// lanes for a minute after its backlog. The tables say how many owned lanes in the steady load.
+// lanes for a minute after its backlog. They also share them for a few seconds after their start, while
+// the second one is on trial, so the warm-up lasts until that is over. The tables say how many owned
+// lanes in the steady load.
 //
 // Then the whole stream or topic is read. A run fails if an event is missing, or if the events of
 // an account are out of order.

@@ -129,6 +129,7 @@ type metrics struct {
 	fetchSeconds, fetches float64
 	lanes                 float64
 	owners                int // the relays that have a lane
+	tried                 int // those that have delivered an event
 }
 
 // metrics returns zero for the other contestants.
@@ -155,6 +156,12 @@ func (all *metrics) add(address string) error {
 	for _, m := range families["outbox_fetch_seconds"].GetMetric() {
 		all.fetchSeconds += m.GetHistogram().GetSampleSum()
 		all.fetches += float64(m.GetHistogram().GetSampleCount())
+	}
+	for _, m := range families["outbox_delivered_total"].GetMetric() {
+		if m.GetCounter().GetValue() > 0 {
+			all.tried++
+			break
+		}
 	}
 	for _, m := range families["outbox_lanes"].GetMetric() {
 		if owned := m.GetGauge().GetValue(); owned > 0 {

@@ -173,7 +173,7 @@ func (r *run) steadyLoad(warm, measured time.Duration) report.Figures {
 		now := time.Now()
 		received.LoadOrStore(parse(body), now)
 	})()
-	r.arrive(warm)
+	r.warmUp(warm)
 	before, err := r.metrics()
 	r.check(err)
 	database, relays, began := r.cpu(r.serverPID), r.relaysCPU(), time.Now()
@@ -202,6 +202,22 @@ func (r *run) steadyLoad(warm, measured time.Duration) report.Figures {
 	slices.Sort(ms)
 	got[report.P50], got[report.P99] = ms[len(ms)/2], ms[len(ms)*99/100]
 	return got
+}
+
+// warmUp runs the load for at least d. A new relay of Postrider shares the lanes on trial until
+// its first delivery, so the load continues until that is over, for at most longestTrial in all.
+func (r *run) warmUp(d time.Duration) {
+	const step, longestTrial = 500 * time.Millisecond, 15 * time.Second
+	r.arrive(d)
+	if d < step || !r.c.ours || r.c.database == report.MySQL { // there, tail mode leaves the trial out
+		return
+	}
+	for settled := false; !settled && d < longestTrial; d += step {
+		m, err := r.metrics()
+		r.check(err)
+		settled = m.tried == len(r.relays) && m.owners == 1 && m.lanes == lanes
+		r.arrive(step)
+	}
 }
 
 // arrive starts transactions at random times, whether or not the earlier ones have ended. It
