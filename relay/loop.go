@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/sql/silence"
 )
 
@@ -198,16 +199,6 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-func earliest(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
-}
+func earliest(a, b time.Time) time.Time { return instant.Earlier(a, b) }
 
-func latest(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
+func latest(a, b time.Time) time.Time { return instant.Later(a, b) }

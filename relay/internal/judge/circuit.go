@@ -3,6 +3,8 @@ package judge
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/postrider/postrider/internal/instant"
 )
 
 // Circuit is the circuit breaker of a destination.
@@ -244,9 +246,4 @@ func doubled(d time.Duration, n int, limit time.Duration) time.Duration {
 	return min(d<<min(max(n, 0), 20), limit)
 }
 
-func latest(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
+func latest(a, b time.Time) time.Time { return instant.Later(a, b) }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/consume"
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -193,16 +194,6 @@ func describePrune(op operate.Operation) string {
 	return fmt.Sprintf("operation %d has pruned the producer's history (%s): those events cannot be checked", op.ID, op.Selection)
 }
 
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
-}
+func earlier(a, b time.Time) time.Time { return instant.Earlier(a, b) }
 
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
-}
+func later(a, b time.Time) time.Time { return instant.Later(a, b) }
