@@ -35,9 +35,30 @@ func (s *Status) conflicts() (all []Concern) {
 	return all
 }
 
+// onlyStandbys returns a concern for each live relay if all of them stand by. Their rivals are then
+// gone, and they leave those a lease for a restart.
+func (s *Status) onlyStandbys() (all []Concern) {
+	for _, r := range s.Relays {
+		switch {
+		case r.expired:
+		case !r.yields():
+			return nil
+		default:
+			all = append(all, Concern{
+				Kind: "down", Text: "The relay on " + r.Host + " stands by for a relay with another target that has stopped, so all events wait",
+				Hint: "It takes over one lease after that stop. If the events must not go to its target, stop it, and start the other relay again.",
+			})
+		}
+	}
+	return all
+}
+
+// yields reports whether the relay stands by because of a conflict.
+func (r Relay) yields() bool { return slices.Contains(r.unreachable, selfreport.Yields) }
+
 // describe names the instance too, because an application and a separate relay often share a host.
 func (r Relay) describe() string {
-	if slices.Contains(r.unreachable, selfreport.Yields) {
+	if r.yields() {
 		return r.Instance + " on " + r.Host + " (standing by)"
 	}
 	return r.Instance + " on " + r.Host

@@ -1,7 +1,6 @@
 package inspect_test
 
 import (
-	"context"
 	"regexp"
 	"testing"
 	"testing/synctest"
@@ -16,17 +15,10 @@ func TestStatus_ShowsRelaysThatSendATopicToDifferentPlaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, broker := memory.New(memory.Config{}), memory.NewBroker(memory.ServerConfig{})
 		start := func(host, topic string, target relay.Target) (stop func()) {
-			r, err := relay.New(relay.Config{
+			return runWith(t, relay.Config{
 				Databases: []relay.Database{{Name: "shop", Store: db.Connect()}}, Brokers: map[string]relay.Broker{"default": broker.Connect()},
 				Routes: []relay.Route{{Topic: topic}}, Targets: map[string]relay.Target{"default": target}, Host: host,
 			})
-			testutil.Must(t, err)
-			ctx, cancel := context.WithCancel(t.Context())
-			ended := make(chan error)
-			go func() { ended <- r.Run(ctx) }()
-			t.Cleanup(func() { testutil.Must(t, <-ended) })
-			time.Sleep(10 * time.Second)
-			return func() { cancel(); time.Sleep(time.Second) }
 		}
 		want := func(pattern string) {
 			t.Helper()
@@ -50,4 +42,28 @@ func TestStatus_ShowsRelaysThatSendATopicToDifferentPlaces(t *testing.T) {
 		testutil.Must(t, err)
 		want(`loss: The relays \S+ on web-1 and older on old send topic "\*" to different places \(handler shop, and a broker that is not announced\)`)
 	})
+}
+
+func TestStatus_ShowsARelayThatWaitsOutItsRivalsLease(t *testing.T) {
+	for _, claim := range []string{relay.ClaimLanes, relay.ClaimCompeting} {
+		synctest.Test(t, func(t *testing.T) {
+			db, broker := memory.New(memory.Config{}), memory.NewBroker(memory.ServerConfig{})
+			start := func(host string, target relay.Target) (stop func()) {
+				return runWith(t, relay.Config{
+					Databases: []relay.Database{{Name: "shop", Store: db.Connect(), Claim: claim}}, Brokers: map[string]relay.Broker{"default": broker.Connect()},
+					Routes: []relay.Route{{}}, Targets: map[string]relay.Target{"default": target}, Host: host,
+				})
+			}
+			stop := start("web", relay.Target{Handler: "shop"})
+			start("next", relay.Target{Kind: "file"})
+			stop()
+			if got := concerns(t, db); got != "down: The relay on next stands by for a relay with another target that has stopped, so all events wait" {
+				t.Errorf("%s: %q", claim, got)
+			}
+			time.Sleep(15 * time.Second)
+			if got := concerns(t, db); got != "" {
+				t.Errorf("%s, after the lease: %q", claim, got)
+			}
+		})
+	}
 }

@@ -89,7 +89,9 @@ func (o Outbox) settledRelays(ctx context.Context) ([]Relay, Lanes, error) {
 // that can send them, or to relays that send them to different places.
 func (s *Status) Unassigned() []Concern {
 	all := s.conflicts()
-	if s.UnownedLanes > 0 {
+	if standbys := s.onlyStandbys(); len(standbys) > 0 {
+		all = append(all, standbys...)
+	} else if s.UnownedLanes > 0 {
 		all = append(all, Concern{
 			Kind: "down", Text: counted(int64(s.UnownedLanes), "lane has", "lanes have") + " no owner, so their events wait",
 			Hint: `Give all relays the same relay.active. If rows of the table of lanes are missing, run "postrider migrate up".`,

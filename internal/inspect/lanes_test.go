@@ -1,6 +1,7 @@
 package inspect_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -14,16 +15,25 @@ import (
 	"github.com/postrider/postrider/relay/memory"
 )
 
+func outboxOf(db *memory.Store) inspect.Outbox {
+	return inspect.Outbox{Backend: db.OperatorBackend(), Lease: 10 * time.Second}
+}
+
+func statusOf(t *testing.T, db *memory.Store) *inspect.Status {
+	t.Helper()
+	s := inspect.NewStatus("shop")
+	report, err := db.Report(t.Context())
+	testutil.Must(t, err)
+	s.Report = report.WithBranches()
+	testutil.Must(t, outboxOf(db).Complete(t.Context(), &s))
+	return &s
+}
+
 // concerns returns the verdict of status on a database, a concern to a line.
 func concerns(t *testing.T, db *memory.Store) string {
 	t.Helper()
-	s := inspect.NewStatus("shop")
-	var err error
-	s.Report, err = db.Report(t.Context())
-	testutil.Must(t, err)
-	testutil.Must(t, inspect.Outbox{Backend: db.OperatorBackend(), Lease: 10 * time.Second}.Complete(t.Context(), &s))
 	all := inspect.Assessment{LateAfter: time.Hour}
-	all.AddStatus(&s)
+	all.AddStatus(statusOf(t, db))
 	var lines []string
 	for _, c := range all.Verdict().Concerns {
 		lines = append(lines, c.Kind+": "+c.Text)
@@ -34,14 +44,21 @@ func concerns(t *testing.T, db *memory.Store) string {
 // run starts a relay on a host, and gives it the time to join.
 func run(t *testing.T, db *memory.Store, host string, broker relay.Broker, routes ...relay.Route) {
 	t.Helper()
-	r, err := relay.New(relay.Config{
+	runWith(t, relay.Config{
 		Databases: []relay.Database{{Name: "shop", Store: db.Connect()}}, Brokers: map[string]relay.Broker{"default": broker}, Routes: routes, Host: host,
 	})
+}
+
+func runWith(t *testing.T, cfg relay.Config) (stop func()) {
+	t.Helper()
+	r, err := relay.New(cfg)
 	testutil.Must(t, err)
+	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
-	go func() { ended <- r.Run(t.Context()) }()
+	go func() { ended <- r.Run(ctx) }()
 	t.Cleanup(func() { testutil.Must(t, <-ended) })
 	time.Sleep(10 * time.Second)
+	return func() { cancel(); time.Sleep(time.Second) }
 }
 
 func TestStatus_ShowsLanesThatStayWithoutAnOwner(t *testing.T) {
