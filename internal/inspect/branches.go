@@ -100,8 +100,13 @@ func (s *Status) strandedCopies() (all []Concern) {
 			all = append(all, c)
 		}
 	}
+	for _, stored := range s.unrouted() {
+		if topic, branch := relay.CutBranch(stored); branch != "" {
+			add(missingBranch(topic, branch))
+		}
+	}
 	for _, r := range s.Relays {
-		if r.expired || r.Lanes == 0 {
+		if !r.delivers() {
 			continue
 		}
 		for _, stored := range s.current(r.report).NoRoute {

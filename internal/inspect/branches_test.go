@@ -99,3 +99,34 @@ func TestWhy_SaysWhatAnUnsplitEventWaitsFor(t *testing.T) {
 		}
 	}
 }
+
+func TestVerdict_GoesByTheCallersRoutesUnlessARelayDelivers(t *testing.T) {
+	const (
+		missing = `stuck: Events of topic "orders" wait for the branch "old", which no route has`
+		typo    = `stuck: No route matches topic "ordres"`
+		both    = missing + "; " + typo
+	)
+	competing := current(selfreport.Report{NoRoute: []string{relay.CopyTopic("orders", "old")}})
+	competing.Claim = relay.ClaimCompeting
+	for name, c := range map[string]struct {
+		change func(*Status)
+		want   string
+		fails  int
+	}{
+		"no relay":                 {func(s *Status) { s.Relays = nil }, "down: No relay serves this outbox; " + both, 1},
+		"a dead relay":             {func(s *Status) { s.Relays[0].expired = true }, "down: The relay on h has been silent for 0s; " + both, 1},
+		"a role that sees none":    {func(s *Status) { s.Relays, s.RelaysRead = nil, false }, both, 1},
+		"no routes":                {func(s *Status) { s.Relays, s.Routed = nil, nil }, "down: No relay serves this outbox", 0},
+		"a relay that has a route": {func(*Status) {}, "", 0},
+		"a competing relay":        {func(s *Status) { s.Relays[0] = competing }, missing, 1},
+	} {
+		s := branchedStatus("new", current(selfreport.Report{}),
+			relay.TopicReport{Topic: "orders", Branch: "old", PendingEvents: 1}, relay.TopicReport{Topic: "orders", Branch: "new", PendingEvents: 1},
+			relay.TopicReport{Topic: "orders", Branch: "empty"}, relay.TopicReport{Topic: "ordres", PendingEvents: 1})
+		s.Routed = func(topic, branch string) bool { return topic == "orders" && branch == "new" }
+		c.change(s)
+		if got := concernsOf(s); got != c.want || len(s.Unassigned()) != c.fails {
+			t.Errorf("%s: %q with %d failures, want %q with %d", name, got, len(s.Unassigned()), c.want, c.fails)
+		}
+	}
+}

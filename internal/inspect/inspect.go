@@ -84,6 +84,8 @@ type Status struct {
 	Pauses []Pause `json:"-"`
 	// Branches are those that the outbox knows of, if they were read.
 	Branches operate.Branches `json:"-"`
+	// Routed is nil if the caller has no routes. It gets the topics as Topics has them.
+	Routed Routed `json:"-"`
 	// Losses are the settings by which the database deletes undelivered events.
 	Losses []relay.Finding `json:"-"`
 	// Capture is nil without captured tables.

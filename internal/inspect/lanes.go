@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -86,7 +87,8 @@ func (o Outbox) settledRelays(ctx context.Context) ([]Relay, Lanes, error) {
 }
 
 // Unassigned returns a concern for each case in which relays run, but the events go to none
-// that can send them, or to relays that send them to different places.
+// that can send them, or to relays that send them to different places. Copies without a route
+// count even if no relay runs.
 func (s *Status) Unassigned() []Concern {
 	all := s.conflicts()
 	if standbys := s.onlyStandbys(); len(standbys) > 0 {
@@ -124,4 +126,18 @@ func (s *Status) routing(topic string) *Relay {
 		}
 	}
 	return nil
+}
+
+// unrouted returns the stored topics whose pending events the caller's routes do not take. It returns
+// none while a relay is known to deliver, because that one reports by the routes that are in force.
+func (s *Status) unrouted() (stored []string) {
+	if s.Routed == nil || slices.ContainsFunc(s.Relays, Relay.delivers) {
+		return nil
+	}
+	for _, t := range s.Topics {
+		if t.PendingEvents > 0 && !s.Routed(t.Topic, t.Branch) {
+			stored = append(stored, operate.StoredTopic(t.Topic, t.Branch))
+		}
+	}
+	return stored
 }

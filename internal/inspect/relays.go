@@ -194,6 +194,9 @@ func ofSchema(r selfreport.Report, schema string) selfreport.Report {
 
 func (r Relay) competes() bool { return strings.HasPrefix(r.Claim, relay.ClaimCompeting) }
 
+// delivers reports whether the relay is alive and in charge of some events.
+func (r Relay) delivers() bool { return !r.expired && (r.Lanes > 0 || r.competes()) }
+
 // reportedReasons returns what the relays that would send an event report about it.
 func reportedReasons(e Event, relays []Relay, owner string) (reasons []Reason) {
 	add := func(r Reason) {

@@ -73,6 +73,7 @@ func (a *Assessment) Add(database string, concerns ...Concern) {
 // AddStatus adds what a database's tables say, with the reports of its relays.
 func (a *Assessment) AddStatus(s *Status) {
 	a.Add(s.Name, slices.Concat(s.unserved(), s.Unassigned(), s.outdatedRelays(), s.waiting(a.LateAfter), s.pauses(), s.atSource(), s.rewinds())...)
+	a.AddReport(s.Name, selfreport.Report{NoRoute: s.unrouted()})
 	for _, r := range s.Relays {
 		if r.source != "" && !r.expired {
 			a.Add(s.Name, Concern{
@@ -89,7 +90,7 @@ func (a *Assessment) AddStatus(s *Status) {
 		}
 		switch {
 		case r.expired:
-		case r.Lanes > 0 || r.competes():
+		case r.delivers():
 			report.NoRoute = slices.DeleteFunc(report.NoRoute, func(topic string) bool { return !r.competes() && s.routing(topic) != nil })
 			a.AddReport(s.Name, report)
 		case len(report.Outages) > 0:

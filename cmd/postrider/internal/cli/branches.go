@@ -9,6 +9,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
@@ -27,6 +28,21 @@ func configuredBranches(cfg *config.Config, d config.Database) (all operate.Bran
 		}
 	}
 	return all
+}
+
+// routedBy returns nil for a configuration without routes. The topics of a pattern begin with their schema.
+func routedBy(cfg *config.Config, d config.Database) inspect.Routed {
+	if len(cfg.Routes) == 0 {
+		return nil
+	}
+	d.Name, _, _ = strings.Cut(d.Name, "/") // without the schema of a pattern
+	return func(topic, branch string) bool {
+		if !d.IsPattern() {
+			return routes(cfg, d, topic, branch)
+		}
+		schema, topic := relay.SplitTopic(topic)
+		return routes(cfg, d.WithSchema(schema), topic, branch)
+	}
 }
 
 // routes reports whether the configuration delivers a topic of a database, or its copies for a branch.

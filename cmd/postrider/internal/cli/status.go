@@ -66,7 +66,7 @@ func (c *statusCommand) run(cmd *cobra.Command, _ []string) error {
 	assessment := inspect.Assessment{LateAfter: time.Duration(cfg.Admin.StallAfter)}
 	for i, d := range databases {
 		statuses[i] = c.statusOf(cmd.Context(), d, time.Duration(cfg.Relay.Lease))
-		statuses[i].scope = c.loader.flags.scope(d, cfg)
+		statuses[i].scope, statuses[i].Routed = c.loader.flags.scope(d, cfg), routedBy(cfg, d)
 		statuses[i].Hint = c.term.scoped(statuses[i].Hint)
 	}
 	if err := c.narrow(cmd.Context(), databases, cfg, statuses); err != nil {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -200,12 +199,7 @@ type explainer struct {
 
 // reasonsFor are those of the tables and, for an event that could leave, whether its relay is alive.
 func (x explainer) reasonsFor(ctx context.Context, e inspect.Event) ([]inspect.Reason, error) {
-	o, d, cfg := x.outbox, x.database, x.cfg
-	d.Name, _, _ = strings.Cut(d.Name, "/") // without the schema of a pattern
-	var routed inspect.Routed
-	if len(cfg.Routes) > 0 {
-		routed = func(topic, branch string) bool { return routes(cfg, d, topic, branch) }
-	}
+	o, cfg, routed := x.outbox, x.cfg, routedBy(x.cfg, x.database)
 	reasons, err := o.Why(ctx, e, routed)
 	owned := slices.IndexFunc(reasons, func(r inspect.Reason) bool { return r.Code == "lane_owned" })
 	if err != nil || owned < 0 {
