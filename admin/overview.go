@@ -226,8 +226,8 @@ func (d *database) notes() (all []inspect.Concern) {
 			Hint: "Deliver the backlog, shorten retention, or raise disk_budget.",
 		})
 	}
-	for _, w := range d.live.BranchWaits {
-		if !d.RelaysRead || !w.NoRoute && w.Branch != "" { // the relays' reports have the other waits
+	if !d.RelaysRead { // otherwise the relays' reports have these waits
+		for _, w := range d.live.BranchWaits {
 			all = append(all, inspect.BranchConcern(w))
 		}
 	}

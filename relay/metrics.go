@@ -17,6 +17,7 @@ type metrics struct {
 	publishTime, fetchTime, settleTime, commitToAck Histogram
 	tally, drops                                    tally
 	dropped, split                                  atomic.Int64
+	drains                                          drainClock
 }
 
 // fetched records a fetch, or the part of a claim that reads rows.
@@ -56,6 +57,7 @@ func (m *metrics) settled(o *outcomes, result Settled, err error, took time.Dura
 		return
 	}
 	sent, dropped := o.sentAndDropped()
+	m.drains.left(o.delivered)
 	m.delivered.Add(int64(len(sent)))
 	m.relayDelivered.Add(int64(len(sent)))
 	m.tally.add(len(sent), func(i int) *Row { return &sent[i].row })

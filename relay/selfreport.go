@@ -51,6 +51,7 @@ func (s selfReporter) lines(read string, optional bool, now time.Time) []string 
 		}
 	}
 	slices.Sort(r.NoRoute)
+	r.Drains = s.metrics.drains.watch(s.records.waits(), now)
 	return r.Attach(lines)
 }
 

@@ -52,7 +52,7 @@ func (s *Status) Covers(topic, branch string) bool {
 
 // Narrow limits the counts and the pauses to one branch. BlockedKeys becomes an upper bound.
 func (s *Status) Narrow(branch string) {
-	s.only = branch
+	s.only, s.whole = branch, s.Topics
 	all := s.Report
 	s.Report = relay.Report{Topics: []relay.TopicReport{}, Estimated: all.Estimated}
 	for _, t := range all.Topics {
@@ -70,6 +70,14 @@ func (s *Status) Narrow(branch string) {
 		return p.Branch != "" && p.Branch != branch || p.Kind == "topic" && !slices.Contains(slices.Concat(s.Branches.Known(p.Name), s.Branches.Known("*/"+p.Name)), branch)
 	})
 	s.ListPauses()
+}
+
+// allTopics returns Topics with those that [Status.Narrow] has removed, which can hold up its branch.
+func (s *Status) allTopics() []relay.TopicReport {
+	if s.only != "" {
+		return s.whole
+	}
+	return s.Topics
 }
 
 // missingBranch is about copies whose branch is gone.
@@ -158,26 +166,22 @@ func (s *Status) outdatedRelays() (all []Concern) {
 // branchReasons returns what the branches of its topic mean for a waiting event. owner has its lane.
 func branchReasons(e Event, branches operate.Branches, relays []Relay, owner string) (reasons []Reason) {
 	recorded := branches.Recorded(e.Topic)
+	i := slices.IndexFunc(relays, func(r Relay) bool { return !r.expired && (r.Instance == owner || r.competes()) })
+	if i >= 0 && e.Branch == "" {
+		if reasons = formerBranchReasons(e.Topic, recorded, relays[i]); reasons != nil {
+			return reasons // the record is outdated, so it does not tell where the event will go
+		}
+	}
 	if e.Branch == "" && len(recorded) == 0 {
 		return nil
 	}
 	if e.Branch == "" {
 		reasons = append(reasons, Reason{Code: "unsplit", Text: "waits to be split among the branches " + strings.Join(recorded, ", ")})
 	}
-	i := slices.IndexFunc(relays, func(r Relay) bool { return r.Instance == owner && !r.expired })
-	if i < 0 {
-		return reasons
-	}
-	if !relays[i].knowsBranches() {
-		return append(reasons, Reason{Code: "relay_outdated", Text: "its relay is of an earlier release, which cannot serve branches", Hint: replaceHint, Relay: owner})
-	}
-	for _, stored := range relays[i].report.NoRoute {
-		if topic, branch := relay.CutBranch(stored); e.Branch == "" && topic == e.Topic && holdsTopic(branches, topic, branch) {
-			reasons = append(reasons, Reason{
-				Code: "former_branch", Text: fmt.Sprintf("its topic waits until the former branch %q has no events left", branch),
-				Hint: relay.MissingBranch(topic, branch).Hint, Relay: owner,
-			})
-		}
+	if i >= 0 && !relays[i].knowsBranches() {
+		reasons = append(reasons, Reason{
+			Code: "relay_outdated", Text: "its relay is of an earlier release, which cannot serve branches", Hint: replaceHint, Relay: relays[i].Instance,
+		})
 	}
 	return reasons
 }

@@ -87,7 +87,7 @@ func TestWhy_SaysWhatAnUnsplitEventWaitsFor(t *testing.T) {
 	for want, r := range map[string]Relay{
 		"unsplit":                current(selfreport.Report{}),
 		"unsplit relay_outdated": {},
-		"unsplit former_branch":  current(selfreport.Report{NoRoute: []string{relay.CopyTopic("orders", "old")}}),
+		"former_branch":          current(selfreport.Report{NoRoute: []string{relay.CopyTopic("orders", "old")}}),
 	} {
 		s := branchedStatus("old", r)
 		var got []string

@@ -91,7 +91,8 @@ type Status struct {
 	// Capture is nil without captured tables.
 	Capture *relay.CaptureStatus `json:"capture,omitempty"`
 
-	only string // the branch of [Status.Narrow]
+	only  string              // the branch of [Status.Narrow]
+	whole []relay.TopicReport // Topics before that
 }
 
 // AllLosses returns Losses, and the tables whose rows do not reach the outbox.

@@ -186,7 +186,13 @@ func ofSchema(r selfreport.Report, schema string) selfreport.Report {
 			outages = append(outages, o)
 		}
 	}
-	if r.Outages, r.NoRoute = outages, own(r.NoRoute); r.Fleet != nil {
+	var drains []selfreport.Drain
+	for _, d := range r.Drains {
+		if name, ok := strings.CutPrefix(d.Copies, prefix); ok {
+			drains = append(drains, selfreport.Drain{Copies: name, IdleSeconds: d.IdleSeconds})
+		}
+	}
+	if r.Outages, r.Drains, r.NoRoute = outages, drains, own(r.NoRoute); r.Fleet != nil {
 		r.Fleet.Routed = own(r.Fleet.Routed)
 	}
 	return r

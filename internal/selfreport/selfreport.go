@@ -23,6 +23,8 @@ type Report struct {
 	Failing []Failing `json:"failing,omitempty"`
 	// NoRoute lists the topics that no route matches.
 	NoRoute []string `json:"no_route,omitempty"`
+	// Drains are the former branches that keep their topics waiting, and may lack the last ones.
+	Drains []Drain `json:"drains,omitempty"`
 	// Partial says that the lists are incomplete.
 	Partial bool `json:"partial,omitempty"`
 	// SourceBacklog counts the messages that wait in a consumer's broker, and SourceRemoved those
@@ -67,6 +69,14 @@ type Failing struct {
 	Cause    string `json:"cause,omitempty"`
 }
 
+// Drain is a former branch whose copies must be delivered before the new events of their topic.
+type Drain struct {
+	// Copies is the stored topic of the copies.
+	Copies string `json:"copies"`
+	// IdleSeconds is for how long this relay has waited without delivering one of them.
+	IdleSeconds int64 `json:"idle_seconds,omitempty"`
+}
+
 // ProbeRequest is the kind of a row among the pauses that pauses nothing. It asks the relays to end
 // the wait of the destination that it names, as an [Outage] does.
 const ProbeRequest = "probe"
@@ -86,7 +96,7 @@ func (o Outage) AllTopics() []string {
 
 // IsZero reports whether nothing is wrong.
 func (r Report) IsZero() bool {
-	return r.Error == "" && len(r.Outages)+len(r.Failing)+len(r.NoRoute) == 0
+	return r.Error == "" && len(r.Outages)+len(r.Failing)+len(r.NoRoute)+len(r.Drains) == 0
 }
 
 const (
@@ -118,6 +128,9 @@ func (r Report) encode() string {
 			return base64.RawStdEncoding.EncodeToString(text)
 		case len(r.Failing) > 0:
 			r.Failing = r.Failing[:len(r.Failing)/2]
+			continue
+		case len(r.Drains) > 0:
+			r.Drains = r.Drains[:len(r.Drains)/2]
 			continue
 		case len(r.NoRoute) > max(len(r.Outages), 1):
 			r.NoRoute = r.NoRoute[:len(r.NoRoute)/2]

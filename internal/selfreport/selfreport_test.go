@@ -26,7 +26,8 @@ func TestAttach_AddsNoDestinationForOlderRelays(t *testing.T) {
 
 func TestAttach_ShortensALargeReport(t *testing.T) {
 	topics := slices.Repeat([]string{strings.Repeat("t", 255)}, 500)
-	lines := Report{NoRoute: topics, Outages: slices.Repeat([]Outage{{Cause: "refused", Topics: topics}}, 9)}.Attach(nil)
+	drains := slices.Repeat([]Drain{{Copies: topics[0]}}, 1000)
+	lines := Report{NoRoute: topics, Drains: drains, Outages: slices.Repeat([]Outage{{Cause: "refused", Topics: topics}}, 9)}.Attach(nil)
 	_, encoded := Detach(lines)
 	if got := Decode(encoded); len(encoded) > 40_000 || !got.Partial || len(got.NoRoute) == 0 || got.Outages[0].Cause != "refused" {
 		t.Errorf("%d bytes: %+v", len(encoded), got)

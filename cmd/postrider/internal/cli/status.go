@@ -85,7 +85,7 @@ func (c *statusCommand) run(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	return judge(statuses, c.maxAge != "", time.Duration(limit))
+	return judge(statuses, assessment.LateAfter, c.maxAge != "", time.Duration(limit))
 }
 
 // narrow limits the statuses to the branch of --branch.
@@ -137,8 +137,8 @@ func (c *statusCommand) countBlocked(ctx context.Context, d config.Database, s *
 }
 
 // judge makes the exit code: a database that could not be read or checked or that loses events, events
-// that no running relay is in charge of, or an event that is too old.
-func judge(statuses []outboxStatus, limited bool, limit time.Duration) error {
+// that no running relay is in charge of, a drain without progress, or an event that is too old.
+func judge(statuses []outboxStatus, stallAfter time.Duration, limited bool, limit time.Duration) error {
 	var errs []error
 	for _, s := range statuses {
 		errs = append(errs, s.unserved()...)
@@ -149,7 +149,7 @@ func judge(statuses []outboxStatus, limited bool, limit time.Duration) error {
 		for _, g := range s.Gaps {
 			errs = append(errs, databaseError(s.Name, oneLine(g.String()), ""))
 		}
-		for _, c := range s.Unassigned() {
+		for _, c := range slices.Concat(s.Unassigned(), s.StuckDrains(stallAfter)) {
 			errs = append(errs, databaseError(s.Name, oneLine(strings.ToLower(c.Text[:1])+c.Text[1:]), ""))
 		}
 		age := time.Duration(s.OldestPendingSeconds * float64(time.Second))

@@ -1,0 +1,49 @@
+package relay
+
+import (
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/internal/selfreport"
+)
+
+// drainClock owns the time of the last progress of each drain: a former branch whose copies have a
+// route, and keep the new events of their topic waiting. It is safe for concurrent use.
+type drainClock struct {
+	mu    sync.Mutex
+	moved map[string]time.Time // by the topic of the copies
+}
+
+// left is told of rows that have left the outbox.
+func (c *drainClock) left(items []*item) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.moved) == 0 {
+		return
+	}
+	now := time.Now()
+	for _, it := range items {
+		if _, watched := c.moved[it.row.Topic]; watched {
+			c.moved[it.row.Topic] = now
+		}
+	}
+}
+
+// watch returns the drains among the waits. It starts the clocks of new ones, and forgets all others.
+func (c *drainClock) watch(waits []BranchWait, now time.Time) (all []selfreport.Drain) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	moved := map[string]time.Time{}
+	for _, w := range waits {
+		if w.Branch == "" || w.NoRoute {
+			continue
+		}
+		copies := CopyTopic(w.Topic, w.Branch)
+		if moved[copies] = c.moved[copies]; moved[copies].IsZero() {
+			moved[copies] = now
+		}
+		all = append(all, selfreport.Drain{Copies: copies, IdleSeconds: int64(now.Sub(moved[copies]).Seconds())})
+	}
+	c.moved = moved
+	return all
+}
