@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/internal/sourcereport"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -127,6 +128,30 @@ func TestVerdict_GoesByTheCallersRoutesUnlessARelayDelivers(t *testing.T) {
 		c.change(s)
 		if got := concernsOf(s); got != c.want || len(s.Unassigned()) != c.fails {
 			t.Errorf("%s: %q with %d failures, want %q with %d", name, got, len(s.Unassigned()), c.want, c.fails)
+		}
+	}
+}
+
+func TestVerdict_NamesTheHandlerThatStopsAConsumersReading(t *testing.T) {
+	const stopped = `The consumer has stopped reading for all handlers, because the events for "billing" fill max_backlog`
+	for _, c := range []struct {
+		full         bool
+		branch, want string
+		age          float64
+	}{
+		{full: true, branch: "billing", age: 1, want: "note: " + stopped},
+		{full: true, branch: "billing", age: 60, want: "late: " + stopped},
+		{full: true, age: 1, want: "note: The consumer has stopped reading, because it has max_backlog undelivered events"},
+		{branch: "billing", age: 60},
+	} {
+		ctx := sourcereport.With(t.Context(), func() sourcereport.State { return sourcereport.State{Full: c.full} })
+		_, encoded := selfreport.Detach(sourcereport.Attach(ctx, nil))
+		s := branchedStatus("billing mail", current(selfreport.Decode(encoded)),
+			relay.TopicReport{Topic: "orders", Branch: "mail", PendingEvents: 1, OldestPendingSeconds: 2},
+			relay.TopicReport{Topic: "orders", Branch: c.branch, PendingEvents: 99, OldestPendingSeconds: c.age})
+		s.Narrow("mail") // the handler that suffers from it
+		if got := concernsOf(s); got != c.want {
+			t.Errorf("%q, want %q", got, c.want)
 		}
 	}
 }

@@ -1,10 +1,13 @@
 package inspect
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/postrider/postrider/internal/sourcereport"
+	"github.com/postrider/postrider/relay"
 )
 
 // atSource returns what the processes of a consumer report of their broker. Each knows the whole
@@ -38,6 +41,30 @@ func (s *Status) atSource() (concerns []Concern) {
 		})
 	}
 	return concerns
+}
+
+// fullIntake is about a consumer that has stopped reading. It names the branch that has the most
+// events, because the others wait for it. That is normal for a short time, while it catches up.
+func (s *Status) fullIntake(late time.Duration) []Concern {
+	if len(s.allTopics()) == 0 || !slices.ContainsFunc(s.Relays, func(r Relay) bool { return !r.expired && r.report.IntakeFull }) {
+		return nil
+	}
+	t := slices.MaxFunc(s.allTopics(), func(a, b relay.TopicReport) int { // counts stop at a limit, so they can be equal
+		return cmp.Or(cmp.Compare(a.PendingEvents, b.PendingEvents), cmp.Compare(a.OldestPendingSeconds, b.OldestPendingSeconds))
+	})
+	c := Concern{
+		Kind: "note", Text: "The consumer has stopped reading, because it has max_backlog undelivered events",
+		Hint: "Further messages wait in the broker. If that lasts, fix the handler, or raise max_backlog.",
+	}
+	if t.Branch != "" {
+		c.Text = fmt.Sprintf("The consumer has stopped reading for all handlers, because the events for %q fill max_backlog", t.Branch)
+		c.Hint = `Further messages wait in the broker. If that lasts, fix that handler, or raise max_backlog. To go on without it, ` +
+			`give its branch "drop: true", and replay its events within the retention.`
+	}
+	if seconds(t.OldestPendingSeconds) >= late {
+		c.Kind = "late"
+	}
+	return []Concern{c}
 }
 
 // rewinds is about events that are still to be read again, which no count of the outbox includes.

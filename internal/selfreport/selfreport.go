@@ -31,6 +31,8 @@ type Report struct {
 	// that it has removed before they were read. An unknown backlog is negative.
 	SourceBacklog int64 `json:"source_backlog,omitempty"`
 	SourceRemoved int64 `json:"source_removed,omitempty"`
+	// IntakeFull says that a consumer has stopped reading because it has max_backlog undelivered events.
+	IntakeFull bool `json:"intake_full,omitempty"`
 	// ShortLease says that the lease is shorter than twice the publish timeout.
 	ShortLease bool `json:"short_lease,omitempty"`
 	// Fleet is nil for a relay of an older release.
@@ -110,7 +112,7 @@ const (
 // Attach adds the report to the lines of a renewal.
 func (r Report) Attach(lines []string) []string {
 	switch last := len(lines) - 1; {
-	case r.IsZero() && r.SourceBacklog == 0 && r.SourceRemoved == 0 && !r.ShortLease && r.Fleet == nil:
+	case r.IsZero() && r.SourceBacklog == 0 && r.SourceRemoved == 0 && !r.IntakeFull && !r.ShortLease && r.Fleet == nil:
 		return lines
 	case last >= 0 && strings.HasPrefix(lines[last], "="):
 		return append(lines[:last:last], lines[last]+separator+r.encode())

@@ -21,6 +21,8 @@ type State struct {
 	Err error
 	// Backlog and Removed are as in [selfreport.Report].
 	Backlog, Removed int64
+	// Full says that it has stopped reading because its table is full.
+	Full bool
 }
 
 type checkKey struct{}
@@ -37,12 +39,12 @@ func Attach(ctx context.Context, lines []string) []string {
 		return lines
 	}
 	s := check()
-	if s.Err == nil && s.Backlog == 0 && s.Removed == 0 {
+	if s.Err == nil && s.Backlog == 0 && s.Removed == 0 && !s.Full {
 		return lines
 	}
 	rest, encoded := selfreport.Detach(lines)
 	r := selfreport.Decode(encoded)
-	if r.SourceBacklog, r.SourceRemoved = s.Backlog, s.Removed; s.Err != nil {
+	if r.SourceBacklog, r.SourceRemoved, r.IntakeFull = s.Backlog, s.Removed, s.Full; s.Err != nil {
 		r.Outages = slices.Insert(r.Outages, 0, selfreport.Outage{Broker: broker, Cause: s.Err.Error()})
 	}
 	return r.Attach(slices.Clip(rest))

@@ -145,8 +145,9 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 
 	log.Info("consumer started", "version", c.assembler.version, "name", one.Name, "tables", d.Prefix, "inspect", c.term.scope.Command("postrider status"))
 	report := func() sourcereport.State {
-		backlog, removed := intake.current.Load().AtSource()
-		return sourcereport.State{Err: ready(), Backlog: backlog, Removed: removed}
+		reader := intake.current.Load()
+		backlog, removed := reader.AtSource()
+		return sourcereport.State{Err: ready(), Backlog: backlog, Removed: removed, Full: reader.Full()}
 	}
 	c.reloads.running, c.reloads.page, c.reloads.log, c.reloads.reading = a, page, log, intake
 	err = runTogether(sourcereport.With(ctx, report), a.relay.Run, func(ctx context.Context) error {

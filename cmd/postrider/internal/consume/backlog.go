@@ -3,15 +3,20 @@ package consume
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 )
 
 // backlog lets the reader take messages only while the table has room.
+//
+// All branches share the limit. The broker has one position for them, so reading on for some would
+// mean that the copies for a handler that is down grow without a bound, or are lost.
 type backlog struct {
 	*database
 	credit    int // how many messages may be received before the next count
 	nextCount time.Time
 	warned    bool
+	full      atomic.Bool // the last count left no room
 }
 
 const (
@@ -37,6 +42,7 @@ func (b *backlog) count(ctx context.Context) error {
 		return fmt.Errorf("count the backlog: %w", err)
 	}
 	b.credit = min(b.MaxBacklog-events, b.MaxBacklog/10+1)
+	b.full.Store(b.credit <= 0)
 	pause := min(countSpacing*time.Since(began), longestPause)
 	if b.credit <= 0 {
 		pause = max(pause, recheckFull)

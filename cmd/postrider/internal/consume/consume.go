@@ -155,6 +155,9 @@ func (r *Reader) AtSource() (backlog, removed int64) {
 	return r.follower.atBroker.Load(), r.follower.removed.Load()
 }
 
+// Full reports whether the reading has stopped because the table has [Config].MaxBacklog events.
+func (r *Reader) Full() bool { return r.backlog.full.Load() }
+
 // sleep reports whether d has passed before the end of ctx.
 func sleep(ctx context.Context, d time.Duration) bool {
 	select {
