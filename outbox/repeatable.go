@@ -18,9 +18,11 @@ var (
 )
 
 // keepVersion keeps a repeated migration from lowering the schema version or adding a second row.
+// It also hides the row 1000, which is no version: it keeps earlier releases from an outbox with branches.
 func keepVersion(up string) string {
 	up = setVersion.ReplaceAllString(up, "UPDATE {{version}} SET version = $1 WHERE version < $1\n"+
 		"    AND version = (SELECT newest FROM (SELECT max(version) AS newest FROM {{version}}) AS versions);")
+	up = strings.ReplaceAll(up, "AS newest FROM {{version}})", "AS newest FROM {{version}} WHERE version < 1000)")
 	return seedVersion.ReplaceAllString(up,
 		"INSERT INTO {{version}} (version) SELECT 1 FROM (SELECT count(*) AS n FROM {{version}}) AS versions WHERE n = 0;")
 }
@@ -98,7 +100,7 @@ func (s *repeatable) unlessApplied(statements string) string {
 			statements = keepLeftovers(statements, last[1])
 		}
 	case s.version != "" && !strings.Contains(statements, "{{inbox"): // The version says nothing about an inbox.
-		applied = "(SELECT max(version) FROM {{version}}) > " + s.version
+		applied = "(SELECT max(version) FROM {{version}} WHERE version < 1000) > " + s.version
 	default:
 		return statements
 	}

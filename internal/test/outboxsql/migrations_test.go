@@ -336,3 +336,22 @@ func TestPrint_EveryFormatMakesTheTables(t *testing.T) {
 		})
 	}
 }
+
+// The row 1000 keeps earlier releases from an outbox with branches.
+func TestMigrations_RunBesideTheVersionFence(t *testing.T) {
+	t.Parallel()
+	for name, open := range map[string]func(*testing.T, outbox.Names) *database{"postgres": openStdlib, "sqlite": openSQLite} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db := open(t, outbox.Names{})
+			db.exec(t, db.spell(`UPDATE {{version}} SET version = 3`))
+			db.exec(t, db.spell(`INSERT INTO {{version}} VALUES (1000)`))
+			for _, state := range []string{"pending", "applied"} {
+				must(t, db.run(t, half(t, db, outbox.MigrationOptions{}, false)))
+				if sum := db.count(t, `SELECT sum(version) FROM {{version}}`); sum != 1000+outbox.SchemaVersion {
+					t.Fatalf("after migrations that were %s, the rows add up to %d", state, sum)
+				}
+			}
+		})
+	}
+}

@@ -13,6 +13,8 @@ _RAISE_VERSION = (
     r"UPDATE {{version}} SET version = \1 WHERE version < \1 "
     "AND version = (SELECT newest FROM (SELECT max(version) AS newest FROM {{version}}) AS versions)"
 )
+# The row 1000 is no version: it keeps earlier releases from an outbox with branches.
+_NEWEST = ("AS newest FROM {{version}})", "AS newest FROM {{version}} WHERE version < 1000)")
 _SEED_VERSION = re.compile(r"^INSERT (?:IGNORE )?INTO \{\{version\}\} .*")
 _SEED_ONCE = (
     "INSERT INTO {{version}} (version) "
@@ -44,6 +46,7 @@ def _keep_leftover(sql: str, last_table: str) -> str:
 def repeatable(dialect: Dialect, statements: list[str], history: str) -> list[str]:
     """Rewrite the statements of a step. `history` is the text of all steps up to and including it."""
     statements = [_SEED_VERSION.sub(_SEED_ONCE, _SET_VERSION.sub(_RAISE_VERSION, sql)) for sql in statements]
+    statements = [sql.replace(*_NEWEST) for sql in statements]
     script = "".join(f"{sql};\n" for sql in statements)
     # The columns tell a table from an application's own of the same name.
     tables = [(name, _COLUMN.findall(definition)) for name, definition in _TABLE.findall(script)]
@@ -63,7 +66,7 @@ def repeatable(dialect: Dialect, statements: list[str], history: str) -> list[st
         applied = f"ARRAY({found}) @> ARRAY{columns}"
         script = "".join(f"{_keep_leftover(sql, name)};\n" for sql in statements)
     elif "{{inbox" not in script and (versions := _SET_VERSION.findall(history)):  # an inbox has no version
-        applied = "(SELECT max(version) FROM {{version}}) > " + versions[-1]
+        applied = "(SELECT max(version) FROM {{version}} WHERE version < 1000) > " + versions[-1]
     else:
         return statements
     return [f"DO $postrider_once$ BEGIN\nIF {applied} THEN RETURN; END IF;\n{script}END $postrider_once$"]

@@ -15,7 +15,8 @@ import java.util.regex.Pattern;
 final class MigrationTraces {
   private static final Pattern TABLE = Pattern.compile("CREATE TABLE (?:IF NOT EXISTS )?\\{\\{(\\w+)}}");
   private static final Pattern VERSION = Pattern.compile("UPDATE \\{\\{version}} SET version = (\\d+)");
-  private static final String STORED = "(SELECT max(version) FROM {{version}})";
+  // The row 1000 is no version: it keeps earlier releases from an outbox with branches.
+  private static final String STORED = "(SELECT max(version) FROM {{version}} WHERE version < 1000)";
 
   private final SqlDialect dialect;
   private String version = "1";
