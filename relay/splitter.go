@@ -14,6 +14,10 @@ import (
 // fetch that no longer finds an event because it was split lists that record in Fetched.Paused.
 // So relays with different routes cannot let an event overtake a copy of an earlier one.
 //
+// A store that releases without branches can open also keeps a version fence: from the transaction
+// of the outbox's first record to that which removes the last, they find a version that they refuse.
+// Split writes a missing fence again.
+//
 // Several calls may run at once, but never two of Split with rows of one key from one relay.
 type Splitter interface {
 	// Split locks the rows in order, waiting for other relays, inserts their copies in that order,

@@ -68,6 +68,7 @@ func (p *pool) take(t *testing.T) *setup {
 			_, err := c.DeleteMany(p.owner.Context(), bson.M{})
 			testutil.Must(t, err)
 		}
+		s.removeFence(p.owner)
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.idle = append(p.idle, s)
@@ -111,6 +112,7 @@ func (s *setup) harness() storetest.Harness {
 		},
 		Caps: storetest.Caps{
 			Lanes: true, Writers: true, AnyKey: true, Probes: true, Floors: true, RefuseCopies: s.refuseCopies,
+			Fenced: s.fenced, RemoveFence: s.removeFence,
 			RemovePause: func(t testing.TB, kind, name string) {
 				_, err := s.Control.DeleteOne(t.Context(), bson.M{"_id": mongobase.PauseID{Kind: kind, Name: name}})
 				testutil.Must(t, err)

@@ -55,7 +55,7 @@ func (o *overview) add(doc bson.Raw) (more bool) {
 	switch outbox, isFormat := doc.Lookup("outbox").ObjectIDOK(); {
 	case isFormat:
 		version, _ := doc.Lookup("version").AsInt64OK()
-		o.format = mongobase.Format{Version: int(version), Outbox: outbox}
+		o.format = mongobase.Format{Version: int(version), Outbox: outbox}.Unfenced(doc)
 		o.now, _ = doc.Lookup("now").TimeOK()
 	case !doc.Lookup("_id").IsZero():
 		o.paused = append(o.paused, decodePause(doc))

@@ -162,7 +162,7 @@ func (sp splitter) insertCopies(ctx context.Context, part relay.Split, contents 
 	return err
 }
 
-// guard writes the guards that are missing.
+// guard writes the guards that are missing, and the fence.
 func (sp splitter) guard(ctx context.Context, topic string, names []string) error {
 	guards := relay.BranchGuards(topic, names)
 	ids, writes := make(bson.A, len(guards)), make([]mongo.WriteModel, len(guards))
@@ -170,7 +170,7 @@ func (sp splitter) guard(ctx context.Context, topic string, names []string) erro
 		ids[i] = mongobase.PauseID{Kind: c.Kind, Name: c.Name}
 		writes[i] = mongo.NewUpdateOneModel().SetFilter(bson.M{"_id": ids[i]}).SetUpdate(mongobase.PauseUpdate(c.By, c.Reason)).SetUpsert(true)
 	}
-	n, err := sp.db.Control.CountDocuments(ctx, bson.M{"_id": bson.M{"$in": ids}})
+	n, err := sp.countGuards(ctx, ids)
 	if err == nil && n < int64(len(guards)) {
 		_, err = sp.db.Control.BulkWrite(ctx, writes)
 	}
@@ -180,10 +180,17 @@ func (sp splitter) guard(ctx context.Context, topic string, names []string) erro
 // SetBranches implements relay.Splitter.
 func (s *Store) SetBranches(ctx context.Context, topic string, names []string) (waiting []string, err error) {
 	err = s.db.run(ctx, "record branches", func(ctx context.Context, db *mongobase.DB) error {
+		sp := splitter{db}
+		moves, err := sp.movesFence(ctx, names)
+		if err != nil {
+			return err
+		}
 		return db.Into(ctx, db.Control, func(control mongobase.Existing) error {
 			return db.Transact(ctx, func(ctx context.Context) (err error) {
-				waiting, err = splitter{db}.setBranches(ctx, control, topic, names)
-				return err
+				if waiting, err = sp.setBranches(ctx, control, topic, names); err != nil || len(waiting) > 0 || !moves {
+					return err
+				}
+				return sp.moveFence(ctx)
 			})
 		})
 	})

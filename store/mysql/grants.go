@@ -51,6 +51,8 @@ func Grants(names outbox.Names, roles Roles) []string {
 			grant(n.rights, n.token, roles.Relay)
 		}
 		grant("INSERT", "lane", roles.Relay) // only to restore deleted rows
+		// For branches, which keep earlier releases out with a row there.
+		grant("INSERT,DELETE", "version", roles.Relay)
 		// For an outbox table that is not ours (store/adopted).
 		grant("SELECT,INSERT,UPDATE,DELETE", "hold", roles.Relay)
 		grant("SELECT,INSERT,UPDATE,DELETE", "outbox_progress", roles.Relay)

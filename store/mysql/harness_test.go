@@ -150,7 +150,7 @@ func (s *setup) leave(t testing.TB) {
 	}
 	for _, statement := range []string{
 		"DELETE FROM {{outbox}}", "DELETE FROM {{delivered}}", "DELETE FROM {{dead}}", "DELETE FROM {{relay}}", "DELETE FROM {{control}}",
-		"UPDATE {{lane}} SET owner = NULL, epoch = 0",
+		"UPDATE {{lane}} SET owner = NULL, epoch = 0", "DELETE FROM {{version}} WHERE version = 1000",
 	} {
 		if _, err := s.DB.ExecContext(context.Background(), s.names.Expand(outbox.MySQL, statement)); err != nil {
 			t.Errorf("%s: %v", statement, err)
@@ -193,6 +193,7 @@ func (s *setup) harness() storetest.Harness {
 		Caps: storetest.Caps{
 			Lanes: true, Writers: true, AnyKey: true, Probes: true, Floors: true, LockDead: s.LockDead,
 			TellsCopies: true, RefuseCopies: s.RefuseCopies, RemovePause: s.RemovePause,
+			Fenced: s.Fenced, RemoveFence: s.RemoveFence,
 			Resolve: s.names.Expand(outbox.MySQL, "SELECT id, payload FROM {{outbox}} WHERE id IN "+askedIDs),
 			NoRetention: func(t testing.TB) relay.Store {
 				return s.open(t, func(c *Config) { c.Retention = NoRetention })

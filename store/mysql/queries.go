@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 )
 
@@ -68,7 +69,7 @@ func newQueries(c Config) queries {
 		newTopics: x(queryNewTopics), heldTopics: x(queryHeldTopics), allFresh: x(queryAllFresh),
 		readyUpTo: x(queryReadyUpTo), firstOfKey: x(queryFirstOfKey), needKeyIndex: x(queryNeedKeyIndex),
 		version: x(queryVersion), shareRecord: x(queryShareRecord), setRecord: x(querySetRecord), dropRecord: x(queryDropRecord),
-		countPauses: x(queryCountPauses), nextTopic: x(queryNextTopic), insertCopies: x(insertCopies), loadContent: x(queryLoadContent),
+		countPauses: x(queryCountGuards), nextTopic: x(queryNextTopic), insertCopies: x(insertCopies), loadContent: x(queryLoadContent),
 		lockSplit: x(strings.ReplaceAll(queryLockSplit, "/inline/", strconv.Itoa(inlineBytes))),
 	}
 }
@@ -81,7 +82,7 @@ SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'binlog_format', 'read_
 
 // queryVersion is the version of our tables, and the number of lanes.
 const queryVersion = `
-SELECT COALESCE(MAX(version), 0), (SELECT COUNT(*) FROM {{lane}}) FROM {{version}}`
+SELECT ` + schema.Version + `, (SELECT COUNT(*) FROM {{lane}}) FROM {{version}}`
 
 // queryColumns describes the outbox, as far as the user has any right on it.
 //

@@ -199,7 +199,7 @@ func (sp *splitter) readRecord(topic string, into *string) statement {
 	return statement{bind(sp.db.sql.shareRecord, bytesValue(topic)), func(v row) error { *into = text(v[0]); return nil }}
 }
 
-// findGuards looks for the guards of a topic. If one is missing, it adds the statements that write them.
+// findGuards looks for a topic's guards and for the fence, and adds the statements that write what is missing.
 func (sp *splitter) findGuards(topic string, names []string, writes *[]statement) statement {
 	guards := relay.BranchGuards(topic, names)
 	return statement{bind(sp.db.sql.countPauses, bytesList(branches.Names(guards))), func(v row) error {
@@ -208,7 +208,10 @@ func (sp *splitter) findGuards(topic string, names []string, writes *[]statement
 				*writes = append(*writes, sp.ensure(c))
 			}
 		}
-		return nil
+		if len(names) == 0 {
+			return nil
+		}
+		return sp.missingFence(v, writes)
 	}}
 }
 
@@ -247,6 +250,9 @@ func (sp *splitter) setBranches(ctx context.Context, c *conn, topic string, name
 		if waiting = branches.Others(topic, names, stored); len(waiting) > 0 {
 			return waiting, c.query(ctx, "ROLLBACK")
 		}
+	}
+	if err := sp.moveFence(ctx, c, topic, len(names) > 0); err != nil {
+		return nil, err
 	}
 	switch reason := branches.Record(names); {
 	case len(names) == 0:

@@ -40,6 +40,8 @@ func Grants(names outbox.Names, roles Roles) []string {
 		}
 		out = append(out, pgcatalog.GrantSequence(names.Expand(outbox.Postgres, "{{outbox}}"), "id", identifier(roles.Relay)))
 		grant("INSERT", "TABLE {{lane}}", roles.Relay) // only to restore deleted rows
+		// For branches, which keep earlier releases out with a row there.
+		grant("INSERT,DELETE", "TABLE {{version}}", roles.Relay)
 		// For an outbox table that is not ours (store/adopted).
 		grant("SELECT,INSERT,UPDATE,DELETE", "TABLE {{hold}}", roles.Relay)
 		grant("SELECT,INSERT,UPDATE,DELETE", "TABLE {{outbox_progress}}", roles.Relay)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/pgcatalog"
 	"github.com/postrider/postrider/internal/sql/pgpolicy"
+	"github.com/postrider/postrider/internal/sql/schema"
 )
 
 // queries are the statements with the names of the tables filled in. The fetch's
@@ -27,7 +28,7 @@ type queries struct {
 	report, lookUp                       string
 	sequence                             string
 	writers, observation, floors         string
-	heldFloor                            string
+	heldFloor, fence                     string
 	split, shareRecord, ownRecord        string
 	setRecord, dropRecord, topicsFrom    string
 	countPauses, guard                   string
@@ -51,7 +52,7 @@ func newQueries(c Config) queries {
 		orphanLanes: x(queryOrphanLanes), forgetBeat: x(queryForgetBeat),
 		compete: x(queryCompete), arm: x(queryArm), pause: x(queryPause), lookUp: x(queryLookUp),
 		report: x(queryReport), writers: x(queryWriters), observation: x(queryObservation), floors: x(queryFloors),
-		sequence: x(querySequence), heldFloor: x(queryHeldFloor),
+		sequence: x(querySequence), heldFloor: x(queryHeldFloor), fence: x(queryFence),
 		split: x(querySplit), shareRecord: x(queryShareRecord), ownRecord: x(queryOwnRecord), setRecord: x(querySetRecord),
 		dropRecord: x(queryDropRecord), topicsFrom: x(queryTopicsFrom), countPauses: x(queryCountPauses), guard: x(queryGuard),
 	}
@@ -96,7 +97,7 @@ FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE n.nspname = $1::text AND c.relname = ANY($2::text[]) AND ` + pgcatalog.PlainNames
 
 // queryVersion is the version of our tables, and the number of lanes.
-const queryVersion = `SELECT max(version)::int, (SELECT count(*) FROM {{lane}}) FROM {{version}}`
+const queryVersion = `SELECT ` + schema.Version + `::int, (SELECT count(*) FROM {{lane}}) FROM {{version}}`
 
 // Ways to tell this server and this history from others, the first that the
 // role may run: the cluster's system identifier and the timeline that is being

@@ -37,6 +37,7 @@ func TestSchemas_Suite_S51(t *testing.T) {
 			Caps: storetest.Caps{
 				Lanes: true, Writers: true, AnyKey: true, Probes: true,
 				TellsCopies: true, RefuseCopies: a.RefuseCopies, RemovePause: a.RemovePause,
+				Fenced: a.Fenced, RemoveFence: a.RemoveFence,
 				NoRetention: keeping(NoRetention, 0), ShortRetention: keeping(time.Second, time.Second),
 			},
 		}

@@ -103,8 +103,8 @@ func (sp *splitter) moveStatement(part relay.Split, added string) statement {
 	return statement{sql: strings.ReplaceAll(sp.db.sql.split, "/*added*/", added), params: params}
 }
 
-// guards returns the statements that look for the guards of a topic. Once they have run, missing
-// returns those that write what is lacking. A write of no row would still leave a note in a hub.
+// guards returns the statements that look for a topic's guards and for the fence. Once they have run,
+// missing returns those that write what is lacking. A write of no row would still leave a note in a hub.
 func (sp *splitter) guards(topic string, names []string) (look []statement, missing func() []statement) {
 	var writes []statement
 	ensure := func(in *queries, guards []relay.Control) {
@@ -119,6 +119,9 @@ func (sp *splitter) guards(topic string, names []string) (look []statement, miss
 	guards := relay.BranchGuards(topic, names)
 	if ensure(&sp.db.sql, guards); sp.hub != nil {
 		ensure(sp.hub, slices.DeleteFunc(slices.Clone(guards), func(c relay.Control) bool { return c.Name == topic }))
+	}
+	if len(names) > 0 {
+		look = append(look, sp.findFence(&writes))
 	}
 	return look, func() []statement { return writes }
 }
@@ -162,6 +165,9 @@ func (sp *splitter) setBranches(send sender, topic string, names []string) (wait
 	}
 	if len(waiting) > 0 || len(changes) == 0 {
 		return waiting, send(statement{sql: "ROLLBACK"})
+	}
+	if err := sp.moveFence(send, len(names) > 0, &changes); err != nil {
+		return nil, err
 	}
 	if err := send(append(changes, sp.db.guards...)...); err != nil {
 		return nil, err

@@ -1,6 +1,9 @@
 package sqlite
 
-import "github.com/postrider/postrider/relay"
+import (
+	"github.com/postrider/postrider/internal/sql/schema"
+	"github.com/postrider/postrider/relay"
+)
 
 // Every statement of this package, with the index that it uses and the lock
 // that it takes. The file has one write lock; "reads" means that it takes none.
@@ -64,7 +67,7 @@ const (
 	selectObjects       = `SELECT name, coalesce(sql, '') FROM main.sqlite_schema WHERE type IN ('table', 'index')`
 	selectColumns       = `SELECT name FROM pragma_table_info(?1)`
 	selectLaneCount     = `SELECT count(*) FROM {{lane}}`
-	selectSchemaVersion = `SELECT coalesce(max(version), 0) FROM {{version}}`
+	selectSchemaVersion = `SELECT ` + schema.Version + ` FROM {{version}}`
 )
 
 // Fetch: all read, in one snapshot.

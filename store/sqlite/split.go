@@ -149,8 +149,10 @@ func (sp *splitter) record(ctx context.Context, tx transaction, topic string) (r
 
 func (sp *splitter) setRecord(ctx context.Context, tx transaction, topic string, names []string) error {
 	if len(names) == 0 {
-		_, err := tx.ExecContext(ctx, sp.db.sql(deleteRecord), topic)
-		return err
+		if _, err := tx.ExecContext(ctx, sp.db.sql(deleteRecord), topic); err != nil {
+			return err
+		}
+		return sp.moveFence(ctx, tx)
 	}
 	if _, err := tx.ExecContext(ctx, sp.db.sql(upsertRecord), topic, branches.Record(names)); err != nil {
 		return err
@@ -158,12 +160,12 @@ func (sp *splitter) setRecord(ctx context.Context, tx transaction, topic string,
 	return sp.guard(ctx, tx, topic, names)
 }
 
-// guard writes the guards that are missing.
+// guard writes the guards that are missing, and the fence.
 func (sp *splitter) guard(ctx context.Context, tx transaction, topic string, names []string) error {
 	for _, c := range relay.BranchGuards(topic, names) {
 		if _, err := tx.ExecContext(ctx, sp.db.sql(insertControl), c.Kind, c.Name, c.By, c.Reason); err != nil {
 			return err
 		}
 	}
-	return nil
+	return sp.moveFence(ctx, tx)
 }

@@ -60,6 +60,10 @@ type Caps struct {
 	RefuseCopies func(t testing.TB)
 	// RemovePause, if set, deletes a control and does nothing else, as an earlier release does.
 	RemovePause func(t testing.TB, kind, name string)
+	// Fenced, if set, reports whether a release without branches would refuse the stored version.
+	// RemoveFence then undoes that and nothing else, as an operator does.
+	Fenced      func(t testing.TB) bool
+	RemoveFence func(t testing.TB)
 	// Resolve is a query for [relay.Resolver] that answers with the payload of each
 	// row; empty if the store is none.
 	Resolve string
@@ -122,6 +126,7 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 		{"Settle", settleCases},
 		{"Split", splitCases},
 		{"Branches", branchCases},
+		{"Version fence", fenceCases},
 		{"Scheduled", scheduledCases},
 		{"Keep", keepCases},
 		{"Lease", leaseCases},

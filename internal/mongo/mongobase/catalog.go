@@ -18,6 +18,8 @@ type Format struct {
 	Version int `bson:"version"`
 	// Outbox identifies the outbox. The first migration chooses it.
 	Outbox bson.ObjectID `bson:"outbox"`
+	// Fenced says that releases without branches see another version: see fence.go.
+	Fenced bool `bson:"-"`
 }
 
 const formatID = "format"
@@ -35,10 +37,14 @@ func (f Format) Check() error {
 
 // Format reads the version of the collections, which is 0 before the first migration.
 func (db *DB) Format(ctx context.Context) (f Format, err error) {
-	if err := db.Version.FindOne(ctx, bson.M{"_id": formatID}).Decode(&f); !errors.Is(err, mongo.ErrNoDocuments) {
-		return f, err
+	doc, err := db.Version.FindOne(ctx, TheFormat()).Raw()
+	if errors.Is(err, mongo.ErrNoDocuments) {
+		return Format{}, nil
 	}
-	return Format{}, nil
+	if err == nil {
+		err = bson.Unmarshal(doc, &f)
+	}
+	return f.Unfenced(doc), err
 }
 
 // storedFormat is Format for a migration, which must not change the collections of a later release.

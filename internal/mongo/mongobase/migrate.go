@@ -1,6 +1,7 @@
 package mongobase
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -169,10 +170,11 @@ func (db *DB) down(ctx context.Context) (ran []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := db.storedFormat(ctx, catalog); err != nil {
+	format, err := db.storedFormat(ctx, catalog)
+	if err != nil {
 		return nil, err
 	}
-	if err := db.refuseLoss(ctx); err != nil {
+	if err := cmp.Or(db.refuseLoss(ctx), refuseFenced(db, format)); err != nil {
 		return nil, err
 	}
 	if catalog[db.Outbox.Name()].ours() {

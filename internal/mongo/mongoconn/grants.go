@@ -66,7 +66,7 @@ func Grants(url string, names outbox.Names, roles Roles) ([]string, error) {
 		own("relay", change+" listIndexes"),
 		own("control", change),
 		own("session", change),
-		own("version", "find"),
+		own("version", "find update"), // branches keep earlier releases out with an update
 		own("health", "find"),
 		on(names.Inbox, "listIndexes"), // for "migrate status"
 		// For operators' commands, which can add to the audit but not change it.

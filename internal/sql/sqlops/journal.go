@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -23,7 +24,7 @@ const firstVersion = 2
 
 func (j journal) CheckVersion(ctx context.Context) error {
 	var version int
-	if err := j.on(j.DB).Row(ctx, `SELECT max(version) FROM {{version}}`)(&version); err != nil {
+	if err := j.on(j.DB).Row(ctx, `SELECT `+schema.Version+` FROM {{version}}`)(&version); err != nil {
 		return fmt.Errorf("version of the tables: %w", err)
 	}
 	switch {

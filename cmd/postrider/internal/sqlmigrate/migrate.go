@@ -195,6 +195,9 @@ func (m *Migrator) down(ctx context.Context) ([]string, error) {
 		if err := m.refuseLoss(ctx); err != nil {
 			return nil, err
 		}
+		if err := m.refuseFenced(ctx, f); err != nil {
+			return nil, err
+		}
 	}
 	dropInbox := false
 	if applied[schema.InboxVersion] && f.HasOurInbox() {
@@ -245,6 +248,19 @@ func (m *Migrator) refuseLoss(ctx context.Context) error {
 		return errLoss(fmt.Sprintf("%d undelivered and %d dead events", pending, dead))
 	}
 	return nil
+}
+
+// refuseFenced refuses while the version fence stands, on which the migrations' ways down would fail.
+func (m *Migrator) refuseFenced(ctx context.Context, f schema.Catalog) error {
+	if !f.Has("version") {
+		return nil
+	}
+	var fences int
+	if err := m.db.QueryRowContext(ctx, m.names.Expand(m.dialect, "SELECT "+schema.Fences+" FROM {{version}}")).Scan(&fences); err != nil || fences == 0 {
+		return err
+	}
+	return relay.Hint(fmt.Errorf("table %s says that the outbox has branches; nothing was changed", m.bare("version")),
+		"go back to plain routes, or stop the relays and run "+m.names.Expand(m.dialect, schema.DeleteFence))
 }
 
 func errLoss(what string) error {

@@ -78,7 +78,7 @@ func (m *Migrator) traced(ctx context.Context, f schema.Catalog) (applied map[in
 
 // schemaVersion returns the version that the tables have, or 0 if it cannot be read.
 func (m *Migrator) schemaVersion(ctx context.Context) (version int) {
-	_ = m.db.QueryRowContext(ctx, m.names.Expand(m.dialect, "SELECT max(version) FROM {{version}}")).Scan(&version)
+	_ = m.db.QueryRowContext(ctx, m.names.Expand(m.dialect, "SELECT "+schema.Version+" FROM {{version}}")).Scan(&version)
 	return version
 }
 
@@ -105,7 +105,7 @@ func (m *Migrator) missingSeeds(ctx context.Context, f schema.Catalog) (lanes, v
 		return false, false, nil
 	}
 	var laneRows, versionRows int64
-	query := m.names.Expand(m.dialect, "SELECT (SELECT count(*) FROM {{lane}}), (SELECT count(*) FROM {{version}})")
+	query := m.names.Expand(m.dialect, "SELECT (SELECT count(*) FROM {{lane}}), "+schema.VersionRows)
 	if err := m.db.QueryRowContext(ctx, query).Scan(&laneRows, &versionRows); err != nil {
 		return false, false, fmt.Errorf("%s: %w", seedRows, err)
 	}

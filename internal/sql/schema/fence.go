@@ -1,0 +1,51 @@
+package schema
+
+import (
+	"fmt"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// # The version fence
+//
+// While an outbox has a record of branches, its version table has a second row, 1000. A release
+// without branches takes the highest row for the version, and so refuses the outbox.
+//
+// The fence is written only on version 5 and later, so it counts as version 5 here. That matters
+// because an earlier release's library can repeat migration 9, which deletes all rows but the highest.
+
+// Expressions over {{version}}, and statements for all dialects.
+const (
+	// Version is the version of the tables, or 0 if they have none.
+	Version = `coalesce(max(CASE version WHEN 1000 THEN 5 ELSE version END), 0)`
+	// Fences is 1 if the fence stands, and otherwise 0.
+	Fences = `count(CASE version WHEN 1000 THEN 1 END)`
+	// VersionRows counts the rows other than the fence.
+	VersionRows = `(SELECT count(*) AS n FROM {{version}} WHERE version < 1000)`
+
+	// IntoFence completes an INSERT of the fence.
+	IntoFence = `INTO {{version}} (version) VALUES (1000)`
+	// KeepVersion comes before DeleteFence, in case the fence is the only row.
+	KeepVersion = `INSERT INTO {{version}} (version) SELECT 5 FROM ` + VersionRows + ` AS versions WHERE n = 0`
+	// DeleteFence removes the fence.
+	DeleteFence = `DELETE FROM {{version}} WHERE version = 1000`
+)
+
+// branchesVersion is the last version that the libraries of earlier releases can migrate to. Beside
+// the fence, they would skip a migration that is pending.
+const branchesVersion = 5
+
+// CheckBranches returns a [relay.Misconfigured] error if tables of this version cannot get the fence.
+func CheckBranches(version int) error {
+	if version >= branchesVersion {
+		return nil
+	}
+	return relay.Misconfigured(relay.Hint(
+		fmt.Errorf("tables of version %d: branches need version %d", version, branchesVersion), `run "postrider migrate up"`))
+}
+
+// FenceDenied returns the error for a role that may not write the fence in a table.
+func FenceDenied(table string) error {
+	return relay.Misconfigured(relay.Hint(
+		fmt.Errorf("table %s: the role lacks INSERT or DELETE, which branches need", table), `run "postrider grants"`))
+}

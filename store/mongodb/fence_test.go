@@ -1,0 +1,68 @@
+package mongodb
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/relay"
+)
+
+// fenced reads the version as the releases without branches do.
+func (s *setup) fenced(t testing.TB) bool {
+	t.Helper()
+	var format mongobase.Format
+	testutil.Must(t, s.Version.FindOne(t.Context(), mongobase.TheFormat()).Decode(&format))
+	return format.Check() != nil
+}
+
+func (s *setup) removeFence(t testing.TB) {
+	t.Helper()
+	_, err := s.Version.UpdateOne(context.WithoutCancel(t.Context()), bson.M{}, bson.M{"$set": bson.M{"version": 1}})
+	testutil.Must(t, err)
+}
+
+func TestVersionFence_OnlyTheWayDownIsRefused(t *testing.T) {
+	s := newSetup(t)
+	_, err := s.open(t).SetBranches(t.Context(), "t", []string{"a"})
+	testutil.Must(t, err)
+	if ran, err := s.Up(t.Context()); err != nil || len(ran) > 0 || !s.fenced(t) {
+		t.Errorf("up: ran %v, %v", ran, err)
+	}
+	if ran, err := s.Down(t.Context()); !strings.Contains(fmt.Sprint(err), "has branches") || len(ran) > 0 {
+		t.Errorf("down: ran %v, %v", ran, err)
+	}
+	s.removeFence(t)
+	_, err = s.Down(t.Context())
+	testutil.Must(t, err)
+}
+
+func TestVersionFence_OnlyBranchesNeedThePrivilege(t *testing.T) {
+	tier.Full(t)
+	server := testenv.StartMongoDB(t, testenv.MongoDBConfig{Auth: true})
+	s := setupAt(t, server.URL("", "shop"))
+	privileges := bson.A{bson.M{"resource": bson.M{"db": "shop", "collection": ""}, "actions": bson.A{"find", "listCollections", "listIndexes"}}}
+	for _, name := range []string{s.Outbox.Name(), s.Session.Name(), s.Control.Name()} {
+		privileges = append(privileges, bson.M{"resource": bson.M{"db": "shop", "collection": name}, "actions": bson.A{"insert", "update", "remove"}})
+	}
+	server.Run(t, "shop", bson.D{{Key: "createRole", Value: "relay"}, {Key: "roles", Value: bson.A{}}, {Key: "privileges", Value: privileges}})
+	server.Run(t, "shop", bson.D{{Key: "createUser", Value: "relay"}, {Key: "pwd", Value: testenv.Password}, {Key: "roles", Value: bson.A{"relay"}}})
+	store := s.open(t, func(c *Config) { c.URL = server.URL("relay", "shop") })
+
+	_, err := store.SetBranches(t.Context(), "t", []string{"a"})
+	if !strings.Contains(fmt.Sprint(err), "action update") || relay.HintOf(err) != `run "postrider grants"` || len(s.controls(t)) > 0 {
+		t.Errorf("%v, controls %v", err, s.controls(t))
+	}
+	_, err = s.open(t).SetBranches(t.Context(), "t", []string{"a"})
+	testutil.Must(t, err)
+	if _, err = store.SetBranches(t.Context(), "t", nil); err != nil || len(s.controls(t)) != 1 || !s.fenced(t) {
+		t.Errorf("back to a plain route: %v, controls %v", err, s.controls(t))
+	}
+}

@@ -1,0 +1,68 @@
+package mysql
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/sql/schema"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/relay"
+)
+
+// The version fence (package schema) stands while the outbox has a record of branches. A change of a
+// record locks the version table's rows until its commit, so it sees all earlier changes. A split
+// needs no such lock, because its own record cannot be removed meanwhile.
+
+// queryCountGuards is queryCountPauses, followed by the version and the number of fences.
+//
+// topics.
+const queryCountGuards = "\nSELECT (" + queryCountPauses + "), " + schema.Version + ", " + schema.Fences + " FROM {{version}}"
+
+// queryOtherRecords says whether another topic has a record. As part of a DELETE, it would lock them.
+//
+// Index: the primary key. Locks: none.
+//
+// topic.
+const queryOtherRecords = "\nSELECT EXISTS (SELECT 1 FROM {{control}} WHERE kind = '" + relay.ControlBranches + "' AND name <> ?)"
+
+const (
+	queryLockFence  = "\nSELECT " + schema.Fences + " FROM {{version}} FOR UPDATE"
+	queryRaiseFence = "\nINSERT IGNORE " + schema.IntoFence
+)
+
+// missingFence takes a row of queryCountGuards. If the fence is missing, it adds the statement that writes it.
+func (sp *splitter) missingFence(v row, writes *[]statement) error {
+	if integer(v[2]) > 0 {
+		return nil
+	}
+	*writes = append(*writes, statement{text: sp.db.cfg.expand(queryRaiseFence)})
+	return schema.CheckBranches(int(integer(v[1])))
+}
+
+// moveFence comes before the change of a topic's record. A user who may not remove the fence
+// leaves it, so that plain routes keep working.
+func (sp *splitter) moveFence(ctx context.Context, c *conn, topic string, branched bool) error {
+	x := sp.db.cfg.expand
+	err := c.query(ctx, fmt.Sprintf(probes["INSERT"]+";\n"+probes["DELETE"], x("{{version}}"), "version"))
+	switch denied := mysqlserver.Kind(err) == sqlcode.Denied; {
+	case denied && branched:
+		return schema.FenceDenied(x("{{version}}"))
+	case denied:
+		return nil
+	case err != nil:
+		return err
+	}
+	var stands, others bool
+	err = c.queryAll(ctx, "", []statement{
+		{x(queryLockFence), func(v row) error { stands = integer(v[0]) > 0; return nil }},
+		{bind(x(queryOtherRecords), bytesValue(topic)), func(v row) error { others = integer(v[0]) > 0; return nil }},
+	})
+	switch {
+	case err == nil && branched && !stands:
+		return c.query(ctx, x(queryRaiseFence))
+	case err == nil && !branched && stands && !others:
+		return c.query(ctx, x(schema.KeepVersion+";\n"+schema.DeleteFence))
+	}
+	return err
+}

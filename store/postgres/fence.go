@@ -1,0 +1,77 @@
+package postgres
+
+import (
+	"github.com/postrider/postrider/internal/sql/schema"
+	"github.com/postrider/postrider/relay"
+)
+
+// The version fence (package schema) stands while the outbox has a record of branches.
+//
+// A change that writes a record always runs the insert, and so holds ROW EXCLUSIVE on the version
+// table. One that removes a record takes a conflicting lock before it looks for other records. A
+// split needs no lock, because its own record cannot be removed meanwhile.
+//
+// With a pattern, each schema has its own fence: an earlier release checks a schema's version
+// before it first reads there.
+
+// queryFence returns the version, the number of fences, and whether the role may write one.
+//
+// Locks: ACCESS SHARE.
+const queryFence = `SELECT ` + schema.Version + `::int, ` + schema.Fences + `,
+	coalesce(bool_and(has_table_privilege(tableoid, 'INSERT') AND has_table_privilege(tableoid, 'DELETE')), false) FROM {{version}}`
+
+const (
+	queryRaiseFence = `INSERT ` + schema.IntoFence + ` ON CONFLICT DO NOTHING`
+	queryLockFence  = `LOCK TABLE {{version}} IN SHARE ROW EXCLUSIVE MODE`
+	queryLowerFence = schema.DeleteFence + ` AND NOT EXISTS (SELECT FROM {{control}} WHERE kind = '` + relay.ControlBranches + `')`
+)
+
+// fenceState is the result of queryFence.
+type fenceState struct {
+	version          int
+	stands, writable bool
+}
+
+func (sp *splitter) readFence(then func(fenceState) error) statement {
+	return statement{sql: sp.db.sql.fence, row: func(v [][]byte) error {
+		return then(fenceState{int(int4Value(v[0])), int8Value(v[1]) > 0, boolValue(v[2])})
+	}}
+}
+
+// raiseFence adds the statement that writes the fence.
+func (sp *splitter) raiseFence(f fenceState, writes *[]statement) error {
+	if err := schema.CheckBranches(f.version); err != nil {
+		return err
+	}
+	if !f.writable {
+		return schema.FenceDenied(sp.db.cfg.expand("{{version}}"))
+	}
+	*writes = append(*writes, statement{sql: sp.db.cfg.expand(queryRaiseFence)})
+	return nil
+}
+
+// findFence looks for the fence. If that is missing, it adds the statement that writes it.
+func (sp *splitter) findFence(writes *[]statement) statement {
+	return sp.readFence(func(f fenceState) error {
+		if f.stands {
+			return nil
+		}
+		return sp.raiseFence(f, writes)
+	})
+}
+
+// moveFence adds the statements that must follow the change of a record. A role that may not remove
+// the fence leaves it, so that its plain routes keep working.
+func (sp *splitter) moveFence(send sender, branched bool, writes *[]statement) error {
+	return send(sp.readFence(func(f fenceState) error {
+		if branched {
+			return sp.raiseFence(f, writes)
+		}
+		if f.stands && f.writable {
+			for _, query := range []string{queryLockFence, schema.KeepVersion, queryLowerFence} {
+				*writes = append(*writes, statement{sql: sp.db.cfg.expand(query)})
+			}
+		}
+		return nil
+	}))
+}

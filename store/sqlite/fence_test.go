@@ -1,0 +1,14 @@
+package sqlite
+
+import (
+	"testing"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/store/storetest"
+)
+
+func TestVersionFence_OtherVersions(t *testing.T) {
+	t.Parallel()
+	name, db := newFile(t)
+	storetest.SQL{DB: db, Dialect: outbox.SQLite}.CheckOtherVersions(t, openStore(t, name))
+}
