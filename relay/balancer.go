@@ -2,6 +2,7 @@ package relay
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/postrider/postrider/internal/selfreport"
@@ -20,6 +21,7 @@ type balancer struct {
 	demand     lanes.Demand
 
 	live       []peer // this relay first
+	older      string // the host, in quotes, of an earlier release's relay that has a lease, live or not
 	testable   bool   // events can come to this relay, or it has failed with some
 	handingOff bool
 	enough     bool // what this relay last announced about its load
@@ -46,8 +48,11 @@ func newBalancer(e *env, c *connection, d *liveness.Detector, a *agreement) *bal
 
 // hear takes the relays of a renewal, this one first. A relay that has only joined has said nothing yet.
 func (b *balancer) hear(members []Member, reports []selfreport.Report, now time.Time) {
-	b.live = nil
+	b.live, b.older = nil, ""
 	for i, m := range members {
+		if i > 0 && m.Beat > 0 && reports[i].Fleet == nil {
+			b.older = strconv.Quote(m.Host)
+		}
 		if i > 0 && (m.Beat == 0 || !b.detector.LooksAlive(vitals(m), now)) {
 			continue
 		}

@@ -24,6 +24,9 @@ import (
 // Relays whose routes differ would overwrite each other's records for as long as they run. So a
 // relay leaves a record to one with newer routes (seniority.go). Where relays do not hear of each
 // other, the time between two changes of a record grows.
+//
+// A record makes releases without branches refuse the outbox, but only when they open it. While a
+// relay of such a release has a lease, every topic with branches therefore waits, and gets no record.
 type records struct {
 	*env
 	router     *router
@@ -36,6 +39,7 @@ type records struct {
 	known   map[string]*recordPace   // the topics that have had a record during this run
 	changes map[string]*recordChange // the topics that wait
 	next    time.Time                // of the first call that is due
+	older   string                   // the host of an earlier release's relay, as of the last renewal
 	running bool
 	failing bool
 }
@@ -51,7 +55,8 @@ type recordChange struct {
 	due      time.Time
 	pauses   backoff
 	waiting  []string // the former branches whose copies wait
-	yieldsTo string   // the host of the relay with newer routes
+	yieldsTo string   // the host of the relay with newer routes, or of an earlier release
+	toOlder  bool     // it is the latter
 	err      error
 	// finished is the number of events that had left the outbox before the last call, or -1.
 	finished int64
@@ -124,6 +129,21 @@ func (r *records) rerouted(now time.Time) {
 	for _, pace := range r.known {
 		pace.restart()
 	}
+	r.reviewAll(now)
+}
+
+// heard follows each renewal.
+func (r *records) heard(now time.Time) {
+	if older := r.seniority.olderRelay(); older != r.older {
+		r.older = older
+		r.reviewAll(now)
+	}
+}
+
+// barred reports whether the topics of a route wait for an earlier release's relay.
+func (r *records) barred(rt *route) bool { return r.older != "" && rt.record != "" }
+
+func (r *records) reviewAll(now time.Time) {
 	for _, c := range r.changes {
 		c.restart(now)
 	}
@@ -137,7 +157,7 @@ func (r *records) review(topics []string) {
 	began, ended := false, false
 	for _, name := range topics {
 		switch t, record := r.router.topic(name), r.listed[name]; {
-		case t.route == nil || !t.fits() || record == t.route.record:
+		case t.route == nil || !t.fits() || record == t.route.record && !r.barred(t.route):
 			ended = r.end(name) || ended
 		case record != "":
 			began = true
@@ -221,9 +241,13 @@ func (r *records) step(now time.Time) {
 	for name, c := range r.changes {
 		rt := r.router.topic(name).route
 		switch {
+		case r.barred(rt):
+			if c.yield(r.older, true, now) {
+				r.logWaits(name, c)
+			}
 		case now.Before(c.due):
 		case newer != "" && r.known[name] != nil && r.listed[name] != rt.record:
-			if c.yield(newer, now) {
+			if c.yield(newer, false, now) {
 				r.logWaits(name, c)
 			}
 		default:
@@ -287,6 +311,9 @@ func (r *records) written(calls []*recordCall, finished int64, rest time.Duratio
 		c := r.changes[call.topic]
 		switch {
 		case call.err == nil && len(call.waiting) == 0:
+			if r.listed[call.topic] == "" { // an earlier release may have opened the outbox since the last renewal
+				r.membership.renewSoon()
+			}
 			r.list(call.topic, call.route.record)
 			r.known[call.topic].changed(now)
 			recorded = append(recorded, call.topic)
@@ -323,9 +350,9 @@ func (c *recordChange) restart(now time.Time) {
 }
 
 // yield reports whether the wait is new.
-func (c *recordChange) yield(host string, now time.Time) bool {
-	first := c.yieldsTo == ""
-	c.due, c.yieldsTo, c.waiting, c.err = now.Add(yieldFor), host, nil, nil
+func (c *recordChange) yield(host string, older bool, now time.Time) bool {
+	first := c.yieldsTo == "" || c.toOlder != older
+	c.due, c.yieldsTo, c.toOlder, c.waiting, c.err = now.Add(yieldFor), host, older, nil, nil
 	return first
 }
 

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/postrider/postrider/internal/selfreport"
 )
 
 // This file says why events wait after a change of branches.
@@ -30,6 +32,13 @@ func (r *records) waits() (all []BranchWait) {
 
 // waitsOf describes what a topic waits for.
 func (r *records) waitsOf(topic string, c *recordChange) (all []BranchWait) {
+	if c.yieldsTo != "" && c.toOlder {
+		return []BranchWait{{
+			Topic: topic, HoldsTopic: true,
+			Problem: fmt.Sprintf("events of topic %q wait, because the relay on %s is of an earlier release, which cannot serve branches", topic, c.yieldsTo),
+			Hint:    "replace that relay with the current release, or stop it",
+		}}
+	}
 	if c.yieldsTo != "" {
 		return []BranchWait{{
 			Topic: topic, HoldsTopic: true,
@@ -65,7 +74,7 @@ func (r *records) logWaits(topic string, c *recordChange) {
 	}
 }
 
-// conflict describes a topic that waits for a relay with newer routes, if there is one.
+// conflict describes a topic that waits for another relay, if there is one.
 func (r *records) conflict() (f Finding) {
 	first := ""
 	for name, c := range r.changes {
@@ -75,6 +84,18 @@ func (r *records) conflict() (f Finding) {
 		}
 	}
 	return f
+}
+
+// announcement is the seniority's, and also says whether a topic waits for an earlier release's relay.
+func (r *records) announcement() *selfreport.Branches {
+	a := r.seniority.announcement()
+	if a == nil || r.older == "" || !r.active() {
+		return a
+	}
+	for _, c := range r.changes {
+		a.Barred = a.Barred || c.yieldsTo != "" && c.toOlder
+	}
+	return a
 }
 
 // leftovers lists the waits for a Drain's report.

@@ -37,7 +37,7 @@ func (s selfReporter) lines(read string, optional bool, now time.Time) []string 
 	r := selfreport.Report{Error: safeError(s.health.err), Hint: CleanText(HintOf(s.health.err), maxErrorBytes)}
 	r.ShortLease, r.Fleet = s.cfg.Lease < 2*s.cfg.PublishTimeout, s.announcement(now)
 	r.Fleet.TailIsOptional = optional
-	if r.Fleet.Branches = s.records.seniority.announcement(); r.Error == "" {
+	if r.Fleet.Branches = s.records.announcement(); r.Error == "" {
 		conflict := s.records.conflict()
 		r.Error, r.Hint = conflict.Problem, conflict.Hint
 	}

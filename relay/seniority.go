@@ -55,6 +55,10 @@ func (s *seniority) differs(p peer) bool {
 	return p.Says != nil && p.Says.Branches != nil && p.Says.Branches.Digest != s.digest
 }
 
+// olderRelay returns the host of a relay of a release without branches, or "". Such a relay counts until
+// its lease ends, even without lanes or with a late heartbeat, because it may still claim some.
+func (s *seniority) olderRelay() string { return s.balancer.older }
+
 // newerRelay returns the host of a relay that owns lanes and has newer, different branches, or "".
 // Any relay may have claimed the lanes that were free at the last renewal.
 func (s *seniority) newerRelay(free Lanes) string {

@@ -126,21 +126,27 @@ func (r Relay) knowsBranches() bool { return r.report.Fleet != nil }
 
 const replaceHint = "replace it with the current release; do not resume the pauses that it shows, which keep it from sending events to the wrong place"
 
-// outdatedRelays is about relays that own lanes and leave the events of topics with branches waiting.
+// barred reports whether the relay splits nothing, because one of an earlier release has a lease.
+func (r Relay) barred() bool {
+	return !r.expired && r.knowsBranches() && r.report.Fleet.Branches != nil && r.report.Fleet.Branches.Barred
+}
+
+// outdatedRelays is about relays that keep the events of topics with branches waiting.
 func (s *Status) outdatedRelays() (all []Concern) {
-	waiting := slices.ContainsFunc(s.Topics, func(t relay.TopicReport) bool {
+	barred := slices.ContainsFunc(s.Relays, Relay.barred)
+	waiting := barred || slices.ContainsFunc(s.Topics, func(t relay.TopicReport) bool {
 		return t.PendingEvents > 0 && (t.Branch != "" || len(s.Branches.Recorded(t.Topic)) > 0)
 	})
 	if !waiting && !slices.ContainsFunc(s.Branches, func(b operate.Branch) bool { return b.Recorded }) {
 		return nil
 	}
 	for _, r := range s.Relays {
-		if r.expired || r.knowsBranches() || r.Lanes == 0 && !r.competes() {
+		if r.expired || r.knowsBranches() || r.Lanes == 0 && !r.competes() && !barred {
 			continue
 		}
 		c := Concern{
 			Kind: "note", Hint: capital(replaceHint) + ".",
-			Text: fmt.Sprintf("The relay on %s is of an earlier release, so the events of topics with branches wait in its lanes until it is replaced", r.Host),
+			Text: fmt.Sprintf("The relay on %s is of an earlier release, so the events of topics with branches wait until it is replaced", r.Host),
 		}
 		if waiting {
 			c.Kind = "stuck"

@@ -42,7 +42,7 @@ func TestVerdict_SaysWhatBranchesWaitFor(t *testing.T) {
 	stranded := current(selfreport.Report{NoRoute: []string{relay.CopyTopic("orders", "old")}})
 	const (
 		missing  = `stuck: Events of topic "orders" wait for the branch "old", which no route has`
-		outdated = "The relay on h is of an earlier release, so the events of topics with branches wait in its lanes until it is replaced"
+		outdated = "The relay on h is of an earlier release, so the events of topics with branches wait until it is replaced"
 	)
 	for name, c := range map[string]struct {
 		status *Status

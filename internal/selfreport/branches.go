@@ -6,4 +6,6 @@ type Branches struct {
 	Digest string `json:"digest,omitempty"`
 	// SinceMillis is when the relay got those branches, in Unix time by its own clock.
 	SinceMillis int64 `json:"since_ms"`
+	// Barred says that a topic waits because a relay of an earlier release has a lease.
+	Barred bool `json:"barred,omitempty"`
 }
