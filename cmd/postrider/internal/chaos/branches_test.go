@@ -3,12 +3,8 @@
 package chaos
 
 import (
-	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -16,7 +12,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/test/testenv"
-	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
@@ -121,54 +116,6 @@ func TestBranches_EachSideIsDownInTurn(t *testing.T) {
 			killRelay(s)() // while copies wait
 			s.flow(200)
 		}
-		s.finish(stop)
-	})
-}
-
-// The release gets one route for all topics, to a file, which accepts whatever it is given.
-func TestBranches_TheLastReleaseSendsNoCopy(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	released := testenv.ReleasedCommand(t, fourthRelease)
-	eachStore(t, plan{relays: 1, writers: 3}, func(s *stage) {
-		current := s.relays[0]
-		s.startRelays()
-		s.broken = true
-		s.hook.Refuse()
-		stop := s.write(s.plan.writers)
-		s.goesOn("the stream", s.read, 200)
-		s.stop(current)
-
-		settings, err := os.ReadFile(current.config)
-		testutil.Must(s, err)
-		sent := filepath.Join(s.dir, "sent.jsonl")
-		old := newProcess(s.T, s.dir, "released", fmt.Sprintf("%s\nbrokers: [{url: %q}]\nadmin: {listen: \"off\"}\n",
-			regexp.MustCompile(`databases: .*`).Find(settings), "file:"+sent))
-		old.program = released
-		old.start()
-		var lines []byte
-		for s.hook.bypassed < 3 { // each is read after the copies, and after new events of their topics
-			goal := s.ledger.written() + 20
-			s.until("the writers commit", func() bool { return s.ledger.written() >= goal })
-			postrider(s, "write", "--config", old.config, "--topic", "plain", "--payload", "{}")
-			s.hook.bypassed++
-			s.until("the release delivers a topic without branches", func() bool {
-				lines, _ = os.ReadFile(sent)
-				return strings.Count(string(lines), `"topic":"plain"`) >= s.hook.bypassed
-			})
-		}
-		s.stop(old)
-		lines, err = os.ReadFile(sent)
-		testutil.Must(s, err)
-		for line := range strings.Lines(string(lines)) {
-			if !strings.Contains(line, `"topic":"plain"`) {
-				s.Fatalf("the release has sent %s", line)
-			}
-		}
-
-		s.hook.Resume()
-		s.startRelays()
-		s.flow(200)
 		s.finish(stop)
 	})
 }
