@@ -1,8 +1,10 @@
 package relay_test
 
 import (
+	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -90,5 +92,33 @@ func TestBranches_TheFirstRecordIsFollowedByARenewal(t *testing.T) {
 		if len(w.db.Controls()) == 0 {
 			t.Error("it was noticed before the record")
 		}
+	})
+}
+
+func TestBranches_ARefusedRecordIsAnnouncedUntilItIsWritten(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		var granted atomic.Bool
+		w.node(func(c fault.Call) fault.Fault {
+			if c.Method == "SetBranches" && !granted.Load() {
+				return fault.Fault{Err: relay.Misconfigured(errors.New("the role lacks INSERT"))}
+			}
+			return fault.Fault{}
+		}, branched(branchTo("a")))
+		announced := func() bool {
+			_, encoded := selfreport.Detach(w.db.Members()[0].Unreachable)
+			report := selfreport.Decode(encoded)
+			return report.Fleet.Branches.Refused && strings.Contains(report.Error, "lacks INSERT")
+		}
+		w.put("orders", "k", "1")
+		if time.Sleep(defaultLease); !announced() {
+			t.Error("the lease does not tell of the refusal")
+		}
+		granted.Store(true)
+		w.drained(5 * time.Second)
+		if time.Sleep(defaultLease); announced() {
+			t.Error("the refusal has outlived its cause")
+		}
+		w.wantAt("a", "1")
 	})
 }

@@ -86,14 +86,15 @@ func (r *records) conflict() (f Finding) {
 	return f
 }
 
-// announcement is the seniority's, and also says whether a topic waits for an earlier release's relay.
+// announcement is the seniority's, and also says whether a topic waits for an operator.
 func (r *records) announcement() *selfreport.Branches {
 	a := r.seniority.announcement()
-	if a == nil || r.older == "" || !r.active() {
+	if a == nil || !r.active() {
 		return a
 	}
 	for _, c := range r.changes {
 		a.Barred = a.Barred || c.yieldsTo != "" && c.toOlder
+		a.Refused = a.Refused || IsMisconfigured(c.err)
 	}
 	return a
 }

@@ -144,6 +144,19 @@ func (r Relay) barred() bool {
 	return !r.expired && r.knowsBranches() && r.report.Fleet.Branches != nil && r.report.Fleet.Branches.Barred
 }
 
+// refusedBranches is about relays that cannot record a topic's branches until an operator acts.
+func (s *Status) refusedBranches() (all []Concern) {
+	for _, r := range s.Relays {
+		if r.delivers() && r.knowsBranches() && r.report.Fleet.Branches != nil && r.report.Fleet.Branches.Refused {
+			all = append(all, Concern{
+				Kind: "stuck", Text: "The outbox is not set up for the branches of the relay on " + r.Host + ", so their events wait",
+				Cause: r.report.Error, Hint: `Run "postrider migrate up", and apply "postrider grants" again.`,
+			})
+		}
+	}
+	return all
+}
+
 // outdatedRelays is about relays that keep the events of topics with branches waiting.
 func (s *Status) outdatedRelays() (all []Concern) {
 	barred := slices.ContainsFunc(s.Relays, Relay.barred)

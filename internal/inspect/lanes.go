@@ -115,7 +115,7 @@ func (s *Status) Unassigned() []Concern {
 		}
 	}
 	outdated := slices.DeleteFunc(s.outdatedRelays(), func(c Concern) bool { return c.Kind == "note" })
-	return slices.Concat(all, s.strandedCopies(), outdated)
+	return slices.Concat(all, s.strandedCopies(), s.refusedBranches(), outdated)
 }
 
 // routing returns a live relay that has a route for a topic which another relay lacks, or nil.

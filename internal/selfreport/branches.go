@@ -8,4 +8,7 @@ type Branches struct {
 	SinceMillis int64 `json:"since_ms"`
 	// Barred says that a topic waits because a relay of an earlier release has a lease.
 	Barred bool `json:"barred,omitempty"`
+	// Refused says that a topic waits because the outbox or the relay's role is not set up for
+	// branches. [Report].Error has the cause.
+	Refused bool `json:"refused,omitempty"`
 }
