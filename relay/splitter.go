@@ -22,6 +22,11 @@ type Splitter interface {
 	// that is not as its Ref names it is passed over, because another relay or an operator has taken it.
 	// No copy is visible without the [BranchGuards], which Split writes again if they are missing.
 	//
+	// A row stays if the outbox has an earlier ready or held row of its topic and non-empty key that
+	// does not precede it in s.Rows, as after a restore that has undone a split. Split looks for such
+	// rows in its transaction, before a copy gets its place, and no earlier than it finds the named
+	// rows. The result has [ErrBehindEarlier] for that row and for those of its key that follow it.
+	//
 	// It changes nothing and returns [ErrOtherBranches] unless the record is s.Branches. After any
 	// other error, what was done is unknown and the call may be repeated. A repetition may add
 	// copies twice only in a store without transactions, and never out of order.
@@ -64,6 +69,8 @@ var (
 	ErrOtherBranches = errors.New("other branches are recorded for the topic")
 	// ErrBehindRefused marks a row that was not split because an earlier row of its key was refused.
 	ErrBehindRefused = errors.New("an earlier event of the key could not be copied")
+	// ErrBehindEarlier marks a row that was not split because an earlier row of its key must be split first.
+	ErrBehindEarlier = errors.New("an earlier event of the key is still in the outbox")
 )
 
 // The controls that concern branches.

@@ -13,12 +13,12 @@ import (
 // It owns the rests of the topics whose split has failed.
 //
 // A key is in one batch at a time, so its copies are inserted in its order. The results are those
-// of a broker, with two differences:
+// of a broker, with three differences:
 //
 //   - An event that was split has left the table, and needs no settlement.
 //   - A failed call is the database's trouble and no event's. It opens no circuit, which all topics
-//     would share. The topic rests for a moment. The rows of all topics go back to the table,
-//     because the server may have failed over, and lost the splits of earlier rows.
+//     would share. The topic rests for a moment.
+//   - An event that is behind an earlier row of the table has not failed. Its key is read again.
 type splitting struct {
 	*env
 	router    *router
@@ -44,6 +44,9 @@ type splitFailure struct{ cause error }
 
 func (f *splitFailure) Error() string { return f.cause.Error() }
 func (f *splitFailure) Unwrap() error { return ErrNotSent }
+
+// errReadAgain is the result of an event for which Split has returned [ErrBehindEarlier].
+var errReadAgain = fmt.Errorf("%w: %w", ErrNotSent, ErrBehindEarlier)
 
 func (s *splitting) reset() { s.rests = map[string]*rest{} }
 
@@ -129,6 +132,8 @@ func (s *splitting) split(ctx context.Context, b *batch, call *topicSplit, errs 
 			s.metrics.split.Add(1)
 		case errors.Is(refusals[j], ErrBehindRefused):
 			errs[i] = ErrHeld
+		case errors.Is(refusals[j], ErrBehindEarlier):
+			errs[i] = errReadAgain
 		default:
 			errs[i] = s.withhold(refusedCopy(refusals[j]), it.queue.topic.route, &it.row)
 		}
@@ -149,7 +154,7 @@ func refusedCopy(cause error) error {
 
 // returned takes the results of a batch, before the recorder does.
 func (s *splitting) returned(b *batch, errs []error) {
-	seen, failed := map[*topic]bool{}, false
+	seen := map[*topic]bool{}
 	for i, it := range b.items {
 		t := it.queue.topic
 		failure, isFailure := errors.AsType[*splitFailure](errs[i])
@@ -160,12 +165,7 @@ func (s *splitting) returned(b *batch, errs []error) {
 		default:
 			s.rest(t, it.dest, failure.cause)
 		}
-		if isFailure {
-			seen[t], failed = true, true
-		}
-	}
-	if failed {
-		s.buffer.dropWhere(func(q *queue) bool { return q.topic.route.broker == splits })
+		seen[t] = seen[t] || isFailure
 	}
 }
 
@@ -182,6 +182,7 @@ func (s *splitting) rest(t *topic, d *destination, cause error) {
 	r.begin(time.Now())
 	s.next = earliest(s.next, r.until)
 	s.router.setWait(t.name, forRest, true)
+	s.buffer.dropWhere(s.router.waits)
 }
 
 func (r *rest) begin(now time.Time)    { r.until, r.over = now.Add(r.pauses.next()), false }

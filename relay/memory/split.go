@@ -24,11 +24,15 @@ func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
 		}
 		defer s.logAbove(t.sequence)
 		t.addControls(relay.BranchGuards(split.Topic, split.Branches)...)
-		stopped := map[string]bool{}
+		stopped := map[string]error{} // the result of a key's later rows
 		for i, row := range split.Rows {
-			err := relay.ErrBehindRefused
-			if !stopped[row.Key] {
-				err = s.replace(row)
+			err := stopped[row.Key]
+			if err == nil && t.hasEarlier(row.Ref) {
+				err, stopped[row.Key] = relay.ErrBehindEarlier, relay.ErrBehindEarlier
+			} else if err == nil {
+				if err = s.replace(row); err != nil && row.Key != "" {
+					stopped[row.Key] = relay.ErrBehindRefused
+				}
 			}
 			if err == nil {
 				continue
@@ -36,10 +40,20 @@ func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
 			if refused == nil {
 				refused = make([]error, len(split.Rows))
 			}
-			refused[i], stopped[row.Key] = err, row.Key != ""
+			refused[i] = err
 		}
 		return refused, nil
 	})
+}
+
+// hasEarlier reports whether a row is in the outbox behind a ready or held row of its key.
+func (t *tables) hasEarlier(ref relay.Ref) bool {
+	r := t.find(ref)
+	if r == nil || r.Key.Key == "" {
+		return false
+	}
+	at, _ := slices.BinarySearchFunc(t.rows, r.ID, byID)
+	return slices.ContainsFunc(t.rows[:at], func(e *record) bool { return e.Key == r.Key && !e.scheduled() })
 }
 
 // replace puts all copies of a row in its place, or none.

@@ -29,9 +29,12 @@ func TestModel_BranchesKeepTheGuarantees(t *testing.T) {
 	editing := []string{"edit routes", "edit routes", "roll", "roll"}
 	rapid.Check(t, func(rt *rapid.T) {
 		var h history
-		switch rapid.SampledFrom([]string{"fixed routes", "faultless", "faults", "leaseless", "leaseless"}).Draw(rt, "kind") {
+		switch rapid.SampledFrom([]string{"fixed routes", "restores", "faultless", "faults", "leaseless", "leaseless"}).Draw(rt, "kind") {
 		case "fixed routes":
 			h = drawHistory(rt, writing, joining, failing, breaking)
+			h.leases = true
+		case "restores":
+			h = drawHistory(rt, writing, joining, failing, []string{"backup", "backup", "restore", "restore", "promotion"})
 			h.leases = true
 		case "faultless":
 			h = drawHistory(rt, writing, editing, joining, failing)
@@ -131,7 +134,7 @@ func (o *rerouting) check() (breaches []string) {
 				return first[arrival{place, e.body()}] == 0 && !(out.dead && e.fate.final && place == fatedPlace(e.row.Topic))
 			})
 		}
-		if !e.committed.IsZero() && !slices.ContainsFunc(o.inForce(e, out.gone), carriedOut) {
+		if !e.committed.IsZero() && !e.erased && !slices.ContainsFunc(o.inForce(e, out.gone), carriedOut) {
 			breach("lost: %s, of type %q with %v: %+v", e.body(), e.row.Type, e.row.Headers, out)
 		}
 	}

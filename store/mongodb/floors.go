@@ -171,7 +171,11 @@ func (fl *floorer) complete(ctx context.Context, db *mongobase.DB, proof floorPr
 
 // inSnapshot returns floors that hold in the snapshot which ctx has taken, or nil.
 func (fl *floorer) inSnapshot(ctx context.Context, db *mongobase.DB) *horizon.Floors {
-	snapshot := mongo.SessionFromContext(ctx).SnapshotTime()
+	return fl.upTo(ctx, db, mongo.SessionFromContext(ctx).SnapshotTime())
+}
+
+// upTo returns floors that hide no event which is ready at a time, or nil.
+func (fl *floorer) upTo(ctx context.Context, db *mongobase.DB, snapshot bson.Timestamp) *horizon.Floors {
 	if tailed := fl.tailed(db); tailed != nil {
 		return tailed.await(ctx, snapshot)
 	}

@@ -141,11 +141,16 @@ func (r keyReader) firstUnheld(ctx context.Context, floors *horizon.Floors, held
 	if len(keys) == 0 {
 		return nil, nil //nolint:nilnil // an empty map
 	}
-	filter := and(ready(), among(ordered(keys)))
+	return firstReady(ctx, r.db, floors, ordered(keys), highest)
+}
+
+// firstReady returns the lowest ready row below an id of each of the ordered keys. floors may be nil.
+func firstReady(ctx context.Context, db *mongobase.DB, floors *horizon.Floors, keys []relay.Key, highest relay.RowID) (map[relay.Key]relay.RowID, error) {
+	filter := and(ready(), among(keys))
 	seq := bson.M{"$lt": mongobase.SeqOf(highest)}
 	index := aboveFloors(floors, keys, seq)
 	filter["seq"] = seq
-	cursor, err := r.db.Outbox.Aggregate(ctx, bson.A{
+	cursor, err := db.Outbox.Aggregate(ctx, bson.A{
 		bson.M{"$match": filter},
 		bson.M{"$group": bson.M{"_id": bson.M{"topic": "$topic", "key": "$key"}, "seq": bson.M{"$min": "$seq"}}},
 		bson.M{"$project": bson.M{"topic": "$_id.topic", "key": "$_id.key", "seq": 1}},

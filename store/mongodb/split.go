@@ -42,7 +42,7 @@ func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
 	return branches.Split(split, splitCopies, func(part relay.Split) (done int, err error) {
 		err = s.db.run(ctx, "split", func(ctx context.Context, db *mongobase.DB) error {
 			return db.Transact(ctx, func(ctx context.Context) (err error) {
-				done, err = splitter{db}.split(ctx, part)
+				done, err = splitter{db}.split(ctx, &s.floorer, part)
 				return err
 			})
 		})
@@ -64,7 +64,7 @@ func recordID(topic string) mongobase.PauseID {
 // lockRecord is an update that always writes.
 func lockRecord() bson.M { return bson.M{"$inc": bson.M{"transactions": int64(1)}} }
 
-func (sp splitter) split(ctx context.Context, part relay.Split) (done int, err error) {
+func (sp splitter) split(ctx context.Context, fl *floorer, part relay.Split) (done int, err error) {
 	result, err := sp.db.Control.UpdateOne(ctx, bson.M{"_id": recordID(part.Topic), "reason": branches.Record(part.Branches)}, lockRecord())
 	if err != nil {
 		return 0, err
@@ -84,6 +84,9 @@ func (sp splitter) split(ctx context.Context, part relay.Split) (done int, err e
 		return done, nil
 	}
 	if _, err := sp.db.Outbox.DeleteMany(ctx, bySeq(splitIDs(part.Rows)).filter, options.DeleteMany().SetHint(mongobase.IndexSeq)); err != nil {
+		return 0, err
+	}
+	if err := sp.checkOrder(ctx, fl, part); err != nil {
 		return 0, err
 	}
 	return done, sp.insertCopies(ctx, part, contents)

@@ -261,12 +261,19 @@ func (s *setup) readsSkipDeletedRows(t *testing.T) {
 	ofOneLane := storetest.RaiseFloors(t, store, relay.FetchQuery{Lanes: &relay.Lanes{1}}, floored.High)
 	s.Exec(t, insertRows(topic, 6)+"; UPDATE {{outbox}} SET `key` = 'k', held = 'retry', retry_at = UTC_TIMESTAMP() ORDER BY id LIMIT 1")
 	s.Exec(t, "UPDATE {{outbox}} SET `key` = id WHERE held IS NULL")
+	s.Exec(t, "INSERT INTO {{outbox}} (topic, `key`) VALUES (LPAD(0, 250, 't'), 'two'), (LPAD(0, 250, 't'), 'two')")
+	pending := s.Look(t).Pending
+	second, names := pending[len(pending)-1], []string{"a"}
+	behind := relay.Split{Topic: second.Topic, Branches: names, Rows: []relay.SplitRow{{Ref: second.Ref, Key: "two", Branches: names}}}
+	_, err = store.SetBranches(t.Context(), behind.Topic, names)
+	must(t, err)
 	pages := func(q relay.FetchQuery) map[string]int {
 		due := fetchRows(t, store, q).Due
 		return map[string]int{
 			"fetch":          s.pagesRead(t, func() (any, error) { return store.Fetch(t.Context(), q) }),
 			"fetch by topic": s.pagesRead(t, func() (any, error) { return store.fetch(t.Context(), q, horizon.FloorsOf(q), nil) }),
 			"retry":          s.pagesRead(t, func() (any, error) { return store.ReadKeys(t.Context(), due, 10) }),
+			"split":          s.pagesRead(t, func() (any, error) { return store.Split(t.Context(), behind) }),
 			"report":         s.pagesRead(t, func() (any, error) { return store.Report(t.Context()) }),
 			"floors":         s.pagesRead(t, func() (any, error) { return storetest.RaiseFloors(t, store, q, q.High), nil }),
 		}

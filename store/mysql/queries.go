@@ -39,6 +39,8 @@ type queries struct {
 	countPauses, nextTopic              string
 	lockSplit, insertCopies             string
 	loadContent                         string
+	earlierReady, earlierHeld           string
+	earlierOfKeys                       string
 }
 
 func newQueries(c Config) queries {
@@ -70,6 +72,8 @@ func newQueries(c Config) queries {
 		version: x(queryVersion), shareRecord: x(queryShareRecord), setRecord: x(querySetRecord), dropRecord: x(queryDropRecord),
 		countPauses: x(queryCountPauses), nextTopic: x(queryNextTopic), insertCopies: x(insertCopies), loadContent: x(queryLoadContent),
 		lockSplit: x(strings.ReplaceAll(queryLockSplit, "/inline/", strconv.Itoa(inlineBytes))),
+
+		earlierReady: x(queryEarlierReady), earlierHeld: x(queryEarlierHeld), earlierOfKeys: x(queryEarlierOfKeys),
 	}
 }
 

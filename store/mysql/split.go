@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -10,12 +11,13 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
+	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
 // A split is one transaction, usually of two round trips:
 //
-//	share the lock of the topic's record, lock and read the rows ─► insert the copies, delete, commit
+//	share the lock of the topic's record, lock and read the rows, look for earlier ones ─► insert the copies, delete, commit
 //
 // The rows pass through the relay, because INSERT … SELECT would make every writer wait. Only the
 // content of a large row stays on the server, in session variables, so that no statement exceeds
@@ -35,9 +37,11 @@ type splitter struct{ db *client }
 // Split implements relay.Splitter.
 func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
 	refused, err := branches.Split(split, splitCopies, func(part relay.Split) (done int, err error) {
-		err = s.splitter.transact(ctx, func(ctx context.Context, c *conn) (err error) {
-			done, err = s.splitter.split(ctx, c, part)
-			return err
+		err = s.floorer.read(s.floorer.inUse.Load(), func(floors *horizon.Floors) error {
+			return s.splitter.transact(ctx, func(ctx context.Context, c *conn) (err error) {
+				done, err = s.splitter.split(ctx, c, part, floors != nil)
+				return err
+			})
 		})
 		return done, err
 	})
@@ -53,11 +57,11 @@ func (sp *splitter) transact(ctx context.Context, f func(context.Context, *conn)
 	return sp.db.on(ctx, work, f)
 }
 
-func (sp *splitter) split(ctx context.Context, c *conn, part relay.Split) (done int, err error) {
+func (sp *splitter) split(ctx context.Context, c *conn, part relay.Split, byKey bool) (done int, err error) {
 	var record string
 	var writes []statement
-	locked := map[relay.Ref]original{}
-	err = c.queryAll(ctx, beginWrite, []statement{
+	locked, earlier := map[relay.Ref]original{}, branches.Earlier{}
+	err = c.queryAll(ctx, beginWrite, append([]statement{
 		sp.readRecord(part.Topic, &record),
 		sp.findGuards(part.Topic, part.Branches, &writes),
 		{bind(sp.db.sql.lockSplit, splitRefs(part.Rows), bytesValue(part.Topic)), func(v row) error {
@@ -65,7 +69,7 @@ func (sp *splitter) split(ctx context.Context, c *conn, part relay.Split) (done 
 			locked[relay.Ref{ID: relay.IntID(integer(v[0])), EventID: id, Generation: int(integer(v[3]))}] = readOriginal(v)
 			return err
 		}},
-	})
+	}, sp.findEarlier(part, byKey, earlier)...))
 	if err != nil {
 		return 0, err
 	}
@@ -73,7 +77,16 @@ func (sp *splitter) split(ctx context.Context, c *conn, part relay.Split) (done 
 		return 0, relay.ErrOtherBranches
 	}
 	var originals []original
-	part.Rows, originals, done = chooseLocked(part.Rows, locked)
+	someGone := len(locked) < len(part.Rows)
+	if part.Rows, originals, done = chooseLocked(part.Rows, locked); someGone {
+		clear(earlier)
+		if again := sp.findEarlier(part, byKey, earlier); again != nil {
+			err = c.queryAll(ctx, "", again)
+		}
+	}
+	if err := cmp.Or(err, earlier.Check(part.Rows)); err != nil {
+		return 0, err
+	}
 	w := &copyWriter{sql: &sp.db.sql, pending: writes}
 	if err = w.copyAll(ctx, c, part, originals); err == nil {
 		err = w.flush(ctx, c, statement{text: queryForgetPromoted}, statement{bind(sp.db.sql.drop, splitRefs(part.Rows)) + commit, func(row) error { return nil }})

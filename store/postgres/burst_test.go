@@ -78,7 +78,7 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 	limit := int4Param(int32(batch))
 	run("compete", settleSettings, store.claimStatement(t.Context(), batch, nil))
 	run("copy", settleSettings, store.settler.copyStatement(all))
-	run("split", splitSettings, store.splitter.moveStatement(splitOf([]relay.Row{{Ref: ref, Key: relay.Key{Topic: "t"}}}), ""))
+	run("split", splitSettings, store.splitter.moveStatement(splitOf([]relay.Row{{Ref: ref, Key: relay.Key{Topic: "t"}}}), "", nil))
 	run("topics of copies", settleSettings, statement{sql: store.db.sql.topicsFrom, params: []param{textParam("t")}})
 	run("promote", settleSettings, statement{sql: store.db.sql.promote, params: []param{limit}})
 	_, err := store.Fetch(t.Context(), storetest.RaiseFloors(t, store, relay.FetchQuery{}, relay.IntID(1)))

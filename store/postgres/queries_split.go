@@ -51,7 +51,32 @@ WITH RECURSIVE ` + topicHeads + `,
 ` + heldTopics + `
 SELECT topic FROM (SELECT topic FROM heads UNION ALL SELECT topic FROM closed) t WHERE starts_with(topic COLLATE "C", $1::text)`
 
-// querySplit replaces rows by their copies, and says whether all copies were inserted.
+// earlierRows finds the keys of a split that have a ready or held row which it does not name, before
+// their last named row. Keys meet their last ids in a jsonb, which is searched by halves.
+//
+// Index: outbox_pkey as querySplit; outbox_hot from the topic's floor, bounded as in queryRanges;
+// one descent of outbox_held for each key, unless nothing is held.
+//
+// $13 the floor, $14 and $15 the id and askFirst of the heldFloor.
+var earlierRows = `
+named AS MATERIALIZED (SELECT o.id, o.key FROM {{outbox}} o, ` + inRuns + ` AND o.topic = $7::text AND o.key <> ''),
+last AS MATERIALIZED (SELECT jsonb_object_agg(key, id ORDER BY id) AS of_key, max(id) AS id FROM named),
+earlier AS MATERIALIZED (
+	SELECT key, min(id) AS id FROM (
+		(SELECT o.key, o.id FROM {{outbox}} o
+		WHERE o.topic = ANY (ARRAY[$7::text]) AND o.id >= $13::bigint AND o.id < (SELECT id FROM last) AND /hot/
+		ORDER BY o.topic, o.id OFFSET 0)
+		UNION ALL
+		SELECT k.key, h.id FROM (SELECT $7::text AS topic, jsonb_object_keys(of_key) AS key FROM last) k CROSS JOIN LATERAL (
+			SELECT id FROM (SELECT h.id ` + heldRowsOf("k", "$14") + ` OFFSET 0) h WHERE id NOT IN (SELECT id FROM named) LIMIT 1
+		) h WHERE NOT ($15::bool AND ` + nothingHeld + `)
+	) o WHERE CASE WHEN id NOT IN (SELECT id FROM named) THEN id < ((SELECT of_key FROM last) ->> key)::bigint END
+	GROUP BY key
+)`
+
+// querySplit replaces rows by their copies, and says whether all copies were inserted. If there are
+// earlierRows, it changes nothing and lists them. One snapshot serves both, so the copies of an
+// earlier row that it no longer sees have their ids already.
 //
 // The delete locks the rows by ascending id, and waits for a rival. The sort needs all of them
 // before the first copy draws its id. So a rival's copies of earlier rows have lower ids, and are
@@ -63,9 +88,10 @@ SELECT topic FROM (SELECT topic FROM heads UNION ALL SELECT topic FROM closed) t
 // $1 to $6 as inRuns, $7 the topic, $8 the topics of the copies. The rest have the subscripts of
 // $4: $9 the row's place in the order, $10 and $11 the bounds of its slice of $12, which has
 // subscripts of $8.
-const querySplit = `
-WITH gone AS (
-	DELETE FROM {{outbox}} o USING ` + inRuns + ` AND o.topic = $7::text
+var querySplit = `
+WITH ` + earlierRows + `,
+gone AS (
+	DELETE FROM {{outbox}} o USING ` + inRuns + ` AND o.topic = $7::text AND NOT EXISTS (SELECT FROM earlier)
 	RETURNING ` + runSubscript + `::int AS postrider_at, o.*
 ),
 made AS (
@@ -79,4 +105,6 @@ made AS (
 	) copies ORDER BY postrider_branch, ($9::int[])[postrider_at]
 	RETURNING 1
 )
-SELECT count(*), (SELECT count(*) FROM made) = coalesce(sum(($11::int[])[postrider_at] - ($10::int[])[postrider_at] + 1), 0) FROM gone`
+SELECT count(*), (SELECT count(*) FROM made) = coalesce(sum(($11::int[])[postrider_at] - ($10::int[])[postrider_at] + 1), 0), NULL::text FROM gone
+UNION ALL
+SELECT id, NULL, key FROM earlier`

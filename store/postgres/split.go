@@ -1,7 +1,9 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
+	"github.com/postrider/postrider/store/internal/horizon"
 )
 
 // A split is one transaction of three round trips:
@@ -23,13 +26,17 @@ import (
 // splitCopies bounds the copies of one transaction.
 const splitCopies = 20000
 
-// splitSettings keep the sort of the copies in memory.
-var splitSettings = append(slices.Clip(settleSettings), setting{"work_mem", "32MB"})
+// splitSettings keep the sort of the copies in memory. enable_sort is as in rangeSettings.
+var splitSettings = append(slices.Clip(settleSettings), setting{"work_mem", "32MB"}, setting{"enable_sort", "off"})
+
+// errFloorsRevoked makes a split begin again without floors.
+var errFloorsRevoked = errors.New("the floors no longer hold")
 
 // splitter replaces events by their copies, and keeps the records of branches.
 type splitter struct {
 	db       *client
 	policies *policyChecker
+	fetcher  *fetcher
 	// hub is set for the outbox of a tenant, whose copies are guarded in the hub too.
 	hub *queries
 }
@@ -37,12 +44,19 @@ type splitter struct {
 // Split implements relay.Splitter.
 func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
 	refused, err := branches.Split(split, splitCopies, func(part relay.Split) (int, error) {
-		return len(part.Rows), s.db.converse(ctx, splitSettings, func(send sender) error { return s.splitter.split(send, part) })
+		try := func(floors *horizon.Floors) error {
+			return s.db.converse(ctx, splitSettings, func(send sender) error { return s.splitter.split(send, part, floors) })
+		}
+		err := try(s.fetcher.inUse.Load().ForKeys(branches.KeysOf(part).Keys))
+		if errors.Is(err, errFloorsRevoked) {
+			err = try(nil)
+		}
+		return len(part.Rows), err
 	})
 	return refused, wrap("split", err)
 }
 
-func (sp *splitter) split(send sender, part relay.Split) error {
+func (sp *splitter) split(send sender, part relay.Split, floors *horizon.Floors) error {
 	var record, added string
 	look, missing := sp.guards(part.Topic, part.Branches)
 	err := send(append(look,
@@ -54,17 +68,7 @@ func (sp *splitter) split(send sender, part relay.Split) error {
 	if record == "" || record != branches.Record(part.Branches) {
 		return relay.ErrOtherBranches
 	}
-	var complete bool
-	move := sp.moveStatement(part, added)
-	move.row = func(v [][]byte) error {
-		if complete = boolValue(v[1]); int8Value(v[0]) < int64(len(part.Rows)) { // a policy may have hidden the others
-			sp.policies.suspect()
-		}
-		return nil
-	}
-	if err = send(slices.Concat(missing(), []statement{move}, sp.db.guards)...); err == nil && !complete {
-		return branches.Refused(branches.ErrSuppressed)
-	}
+	err = sp.move(send, missing(), part, added, floors)
 	if err == nil {
 		err = send(commit) // a deferred constraint refuses only now
 	}
@@ -74,8 +78,46 @@ func (sp *splitter) split(send sender, part relay.Split) error {
 	return err
 }
 
-// moveStatement returns querySplit. added is the result of queryAdded.
-func (sp *splitter) moveStatement(part relay.Split, added string) statement {
+// move runs some statements and then querySplit. It fails unless the transaction may commit.
+func (sp *splitter) move(send sender, first []statement, part relay.Split, added string, floors *horizon.Floors) error {
+	var (
+		observed horizon.Observation
+		observe  []statement
+		moved    int64
+		complete bool
+	)
+	proven, earlier := sp.fetcher.proof.Current(), branches.Earlier{}
+	if proven.Vouches(floors) {
+		observe = append(observe, sp.db.sql.observe(proven.ID, &observed))
+	} else {
+		floors = nil
+	}
+	move := sp.moveStatement(part, added, floors)
+	move.row = func(v [][]byte) error {
+		if v[2] != nil {
+			earlier.Note(string(v[2]), int8Value(v[0]))
+		} else {
+			moved, complete = int8Value(v[0]), boolValue(v[1])
+		}
+		return nil
+	}
+	switch err := send(slices.Concat(first, []statement{move}, observe, sp.db.guards)...); {
+	case err != nil:
+		return err
+	case floors != nil && !sp.fetcher.proof.Check(proven, observed):
+		return errFloorsRevoked
+	case len(earlier) > 0:
+		return cmp.Or(earlier.Check(part.Rows), errResult)
+	case !complete:
+		return branches.Refused(branches.ErrSuppressed)
+	case moved < int64(len(part.Rows)): // a policy may have hidden the others
+		sp.policies.suspect()
+	}
+	return nil
+}
+
+// moveStatement returns querySplit. added is the result of queryAdded. floors may be nil.
+func (sp *splitter) moveStatement(part relay.Split, added string, floors *horizon.Floors) statement {
 	groups, numbers := branches.ByBranch(part), make([][]int32, len(part.Rows))
 	for n, copies := range groups {
 		for _, i := range copies.Rows {
@@ -100,6 +142,8 @@ func (sp *splitter) moveStatement(part relay.Split, added string) statement {
 	for _, list := range [][]int32{place, first, last, all} {
 		params = append(params, int4Array(len(list), func(i int) int32 { return list[i] }))
 	}
+	held := sp.fetcher.held.Load().under(floors)
+	params = append(params, int8Param(floors.Of(part.Topic)), int8Param(held.id), boolParam(held.askFirst || sp.fetcher.heldRead.Load() > fewRetried))
 	return statement{sql: strings.ReplaceAll(sp.db.sql.split, "/*added*/", added), params: params}
 }
 

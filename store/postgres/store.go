@@ -68,7 +68,7 @@ func New(c Config) (*Store, error) {
 	s.policies = &policyChecker{db: s.db}
 	s.fetcher = &fetcher{db: s.db, catalog: s.catalog, policies: s.policies}
 	s.settler = &settler{db: s.db, policies: s.policies}
-	s.splitter = &splitter{db: s.db, policies: s.policies}
+	s.splitter = &splitter{db: s.db, policies: s.policies, fetcher: s.fetcher}
 	s.leaser = &leaser{db: s.db}
 	s.pruner = &pruner{db: s.db}
 	s.notifier = &notifier{db: s.db}

@@ -205,6 +205,16 @@ const (
 		ON CONFLICT (kind, name) DO UPDATE SET reason = excluded.reason, since = excluded.since WHERE reason <> excluded.reason`
 	deleteRecord = `DELETE FROM {{control}} WHERE kind IN ('` + relay.ControlBranches + `', 'topic') AND name = ?1 AND by = '` + relay.GuardAuthor + `'`
 
+	// The rows that a split of the ids ?2 leaves: the ready ones below the id ?3, from outbox_hot, and
+	// the first held one for the key of each id in ?4, from outbox_held.
+	selectEarlier = `SELECT CAST(key AS TEXT), min(id) FROM {{outbox}} INDEXED BY {{name:outbox_hot}}
+		WHERE ` + hot + ` AND topic = ?1 AND id < ?3 AND +id NOT IN (SELECT value FROM json_each(?2)) GROUP BY key
+		UNION ALL
+		SELECT CAST(o.key AS TEXT), (SELECT h.id FROM {{outbox}} h INDEXED BY {{name:outbox_held}}
+			WHERE h.held IS NOT NULL AND h.topic = ?1 AND h.key = o.key AND +h.id NOT IN (SELECT value FROM json_each(?2)) ORDER BY h.id LIMIT 1)
+		FROM (SELECT 1 FROM {{outbox}} INDEXED BY {{name:outbox_held}} WHERE held IS NOT NULL AND topic = ?1 LIMIT 1)
+		CROSS JOIN json_each(?4) j CROSS JOIN {{outbox}} o ON o.id = j.value`
+
 	// CROSS JOIN keeps the order of the given ids.
 	insertCopies = `INSERT INTO {{outbox}} (event_id, generation, topic, key, type, schema_version, subject_version,
 		payload, content_type, headers, created_at, queued_at, available_at)

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/limits"
+	"github.com/postrider/postrider/store/internal/rules"
 )
 
 // The file's write lock keeps splits and changes of branches apart. The application's writers wait
@@ -61,6 +62,9 @@ func (sp *splitter) split(ctx context.Context, tx transaction, part relay.Split)
 	for i, row := range part.Rows {
 		all[i] = row.ID.Int()
 	}
+	if err := sp.checkOrder(ctx, tx, part, all); err != nil {
+		return 0, err
+	}
 	for _, copies := range branches.ByBranch(part) {
 		ids := make([]int64, len(copies.Rows))
 		for i, at := range copies.Rows {
@@ -102,6 +106,26 @@ func (sp *splitter) choose(ctx context.Context, tx transaction, part relay.Split
 		rows = append(rows, row)
 	}
 	return rows, len(part.Rows), nil
+}
+
+// checkOrder fails if a row of a part, which has the given ids, is behind an earlier one.
+func (sp *splitter) checkOrder(ctx context.Context, tx transaction, part relay.Split, ids []int64) error {
+	keys, earlier := branches.KeysOf(part), branches.Earlier{}
+	if len(keys.Keys) == 0 {
+		return nil
+	}
+	args := []any{part.Topic, intList(ids), keys.Highest.Int(), intList(rules.Integers(keys.Last))}
+	_, err := collect(ctx, tx, sp.db.sql(selectEarlier), args, func(rows *sql.Rows) (key string, err error) {
+		var id sql.NullInt64
+		if err = rows.Scan(&key, &id); id.Valid {
+			earlier.Note(key, id.Int64)
+		}
+		return key, err
+	})
+	if err != nil {
+		return err
+	}
+	return earlier.Check(part.Rows)
 }
 
 // changeEach runs a statement that must change one row for each id.

@@ -121,6 +121,7 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 		{"Closed keys", keyCases},
 		{"Settle", settleCases},
 		{"Split", splitCases},
+		{"SplitOrder", splitOrderCases},
 		{"Branches", branchCases},
 		{"Scheduled", scheduledCases},
 		{"Keep", keepCases},

@@ -109,7 +109,8 @@ func (d *desk) refusing(t testing.TB) relay.Splitter {
 	return s
 }
 
-// outcomes has a letter for each row of a split: s if it is split, r if refused, and b if behind that.
+// outcomes has a letter for each row of a split: s if it is split, r if refused, b if behind that,
+// and e if behind an earlier row.
 func outcomes(refused []error) string {
 	letters := make([]byte, len(refused))
 	for i, err := range refused {
@@ -118,6 +119,8 @@ func outcomes(refused []error) string {
 			letters[i] = 's'
 		case errors.Is(err, relay.ErrBehindRefused):
 			letters[i] = 'b'
+		case errors.Is(err, relay.ErrBehindEarlier):
+			letters[i] = 'e'
 		default:
 			letters[i] = 'r'
 		}
@@ -187,7 +190,7 @@ var splitCases = []testcase{
 	}},
 	{"a row that is not as named is passed over, so a split can be repeated", func(t *testing.T, d *desk) {
 		s := d.branched(t, "a", "b")
-		rows := d.write(t, events("t", "k", 5)...)
+		rows := d.write(t, event("t", "l", 0), event("t", "m", 1), event("t", "k", 2), event("t", "", 3), event("t", "k", 4))
 		given := toAll(rows, "a", "b")
 		given.Rows[0].EventID, given.Rows[1].Generation, given.Rows[3].ID = outbox.NewID(), 1, relay.IntID(rows[4].ID.Int()+1000)
 		split(t, s, given)
@@ -237,7 +240,7 @@ var splitCases = []testcase{
 	}},
 	{"of a split and a change that removes its branch, exactly one succeeds", func(t *testing.T, d *desk) {
 		s, other := d.branched(t, "a"), d.Connect(t).(relay.Splitter)
-		for round, row := range d.write(t, events("t", "k", 12)...) {
+		for round, row := range d.write(t, events("t", "", 12)...) {
 			var splitErr error
 			var relays sync.WaitGroup
 			relays.Go(func() { _, splitErr = s.Split(t.Context(), toAll([]relay.Row{row}, "a")) })

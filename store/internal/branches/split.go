@@ -20,7 +20,8 @@ import (
 // Every part leaves a state that a shorter split could have left too.
 
 // Try splits the first rows of a part in one transaction, and returns their number, which is at
-// least one if the part has rows. After an error it has split none, or else the error is not [Refused].
+// least one if the part has rows. After an error it has split none, or else the error is
+// neither [Refused] nor that of [Earlier.Check].
 type Try func(part relay.Split) (done int, err error)
 
 type refusal struct{ error }
@@ -46,6 +47,7 @@ func Split(s relay.Split, maxCopies int, try Try) (refused []error, err error) {
 	if err := sp.check(); err != nil {
 		return nil, err
 	}
+	sp.stopDescending()
 	for next, size, begun := 0, len(s.Rows), false; ; {
 		part, places := sp.part(next, size)
 		if len(places) == 0 && begun { // even without rows, the first part checks the record
@@ -53,7 +55,10 @@ func Split(s relay.Split, maxCopies int, try Try) (refused []error, err error) {
 		}
 		done, err := try(part)
 		cause, isRefusal := errors.AsType[refusal](err)
+		overtaking, overtakes := errors.AsType[overtakingError](err)
 		switch {
+		case overtakes:
+			sp.stop(places, overtaking.earlier)
 		case isRefusal && len(places) > 1:
 			size = len(places) / 2
 		case isRefusal && len(places) == 1:
@@ -130,7 +135,11 @@ func (s *split) part(next, size int) (part relay.Split, places []int) {
 
 func (s *split) result() []error {
 	for i := range s.refused {
-		if s.behind(i) {
+		switch {
+		case !s.behind(i):
+		case errors.Is(s.refused[s.firstRefused[s.Rows[i].Key]], relay.ErrBehindEarlier):
+			s.refused[i] = relay.ErrBehindEarlier
+		default:
 			s.refused[i] = relay.ErrBehindRefused
 		}
 	}

@@ -108,3 +108,44 @@ func TestSplit_RefusesToLoseARowOrToLeaveACopyUnguarded(t *testing.T) {
 		}
 	}
 }
+
+// Some rows of the table are left out of the call, and others change places in it.
+func TestSplit_NoRowOvertakesAnEarlierOne(t *testing.T) {
+	for seed := range uint64(500) {
+		random := rand.New(rand.NewPCG(seed, 1))
+		keys := 1 + random.IntN(30)
+		s := batch(2+random.IntN(100), func(int) string { return fmt.Sprintf("%.d", random.IntN(keys)) })
+		all, x := slices.Clone(s.Rows), &table{bad: map[relay.RowID]bool{s.Rows[random.IntN(len(s.Rows))].ID: true}, most: 1 + random.IntN(100)}
+		i, j := random.IntN(len(all)), random.IntN(len(all))
+		s.Rows[i], s.Rows[j] = s.Rows[j], s.Rows[i]
+		s.Rows = slices.DeleteFunc(s.Rows, func(relay.SplitRow) bool { return random.IntN(10) == 0 })
+		var want []relay.RowID
+		stopped := map[string]bool{}
+		for _, row := range s.Rows {
+			waits := slices.ContainsFunc(all[:row.ID.Int()], func(r relay.SplitRow) bool { return r.Key == row.Key && !slices.Contains(want, r.ID) })
+			if stopped[row.Key] = row.Key != "" && (stopped[row.Key] || waits || x.bad[row.ID]); !stopped[row.Key] && !x.bad[row.ID] {
+				want = append(want, row.ID)
+			}
+		}
+		results, err := Split(s, 2+random.IntN(300), func(part relay.Split) (int, error) {
+			earlier := Earlier{}
+			for _, r := range all {
+				if !slices.Contains(x.split, r.ID) && !slices.ContainsFunc(part.Rows, func(p relay.SplitRow) bool { return p.ID == r.ID }) {
+					earlier.Note(r.Key, r.ID.Int())
+				}
+			}
+			if err := earlier.Check(part.Rows); err != nil {
+				return 0, err
+			}
+			return x.try(part)
+		})
+		if err != nil || !slices.Equal(x.split, want) {
+			t.Fatalf("seed %d: split %v, want %v; %v", seed, x.split, want, err)
+		}
+		for i, row := range s.Rows {
+			if stays := results != nil && results[i] != nil; stays == slices.Contains(want, row.ID) {
+				t.Fatalf("seed %d: row %d has the wrong result in %v", seed, i, results)
+			}
+		}
+	}
+}

@@ -1,0 +1,44 @@
+package mongodb
+
+import (
+	"context"
+
+	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
+	"github.com/postrider/postrider/store/internal/horizon"
+)
+
+// checkOrder fails if a row of a part is behind an earlier one. The transaction has deleted the
+// rows of the part, so it finds only others.
+//
+// The server does not tell the time of a transaction's snapshot, but that of its last reply is no
+// earlier. Floors that hold then hide only rows which have left since, and no split has taken
+// those, or this one would have met it at the record.
+func (sp splitter) checkOrder(ctx context.Context, fl *floorer, part relay.Split) error {
+	of := branches.KeysOf(part)
+	if len(of.Keys) == 0 {
+		return nil
+	}
+	var floors *horizon.Floors
+	if replied := mongo.SessionFromContext(ctx).OperationTime(); replied != nil && fl.wanted.Load() {
+		floors = fl.upTo(ctx, sp.db, *replied)
+	}
+	keys, earlier := ordered(of.Keys), branches.Earlier{}
+	first, err := firstReady(ctx, sp.db, floors, keys, of.Highest)
+	if err != nil {
+		return err
+	}
+	for k, id := range first {
+		earlier.Note(k.Key, id.Int())
+	}
+	held, err := firstHeld(ctx, sp.db, keys, 1)
+	if err != nil {
+		return err
+	}
+	for k, events := range held {
+		earlier.Note(k.Key, events[0].ID.Int())
+	}
+	return earlier.Check(part.Rows)
+}

@@ -1,0 +1,46 @@
+package postgres
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/horizon"
+)
+
+func TestSplit_PassesNeitherDeletedRowsNorTheBacklog(t *testing.T) {
+	t.Parallel()
+	const many = 5000
+	s := newSetup(t, option{})
+	store := s.open(t)
+	s.keepDeletedRows(t)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic, key, held) SELECT 't', 'k', CASE WHEN i % 2 = 0 THEN 'behind' END FROM generate_series(1, 2 * $1::int) i`, many)
+	s.Exec(t, `DELETE FROM {{outbox}}`)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic, key, held) VALUES ('t', 'blocked', 'blocked')`)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic, key) SELECT 't', 'k' FROM generate_series(1, $1::int)`, many)
+	q := provenFloors(t, store, relay.FetchQuery{Rows: 10})
+	f, err := store.Fetch(t.Context(), q)
+	must(t, err)
+	with := s.entriesRead(t, store, splitSettings, store.splitter.moveStatement(splitOf(f.Rows[:5]), "", horizon.FloorsOf(q)))
+	without := s.entriesRead(t, store, splitSettings, store.splitter.moveStatement(splitOf(f.Rows[5:]), "", nil))
+	if left := s.Count(t, `SELECT count(*) FROM {{outbox}} WHERE topic = 't' AND key = 'k'`); with > 100 || without < 2*many || left != many-10 {
+		t.Errorf("%d index entries with floors, %d without; %d rows left", with, without, left)
+	}
+}
+
+func TestSplit_TrustsNoFloorAfterARestore(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t, option{})
+	store := s.open(t)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic, key) VALUES ('t', 'k'), ('t', 'k'); CREATE TABLE {{outbox_backup}} AS TABLE {{outbox}}`)
+	f, err := fetchAll(t.Context(), store)
+	must(t, err)
+	splitAll(t, store, f.Rows[:1])
+	q := provenFloors(t, store, relay.FetchQuery{Rows: 10})
+	_, err = store.Fetch(t.Context(), q)
+	must(t, err)
+	s.administer(t, `TRUNCATE {{outbox}}; INSERT INTO {{outbox}} OVERRIDING SYSTEM VALUE TABLE {{outbox_backup}}`)
+	if results := splitAll(t, store, f.Rows[1:]); q.Floors["t"] != f.Rows[1].ID || !errors.Is(errors.Join(results...), relay.ErrBehindEarlier) {
+		t.Errorf("results %v with the floors %v", results, q.Floors)
+	}
+}
