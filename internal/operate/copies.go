@@ -142,7 +142,6 @@ func (o Outbox) CancelCopies(ctx context.Context, op Operation, by Actor, pace P
 	if branches, err := o.Branches(ctx); err != nil || len(branches) == 0 {
 		return Operation{}, err
 	}
-	// Without transactions, a split can also copy a row that the cancellation has taken.
 	generations := map[outbox.ID]int{}
 	err := o.eachItem(ctx, op, func(ref Ref, branch string) {
 		if branch == "" {

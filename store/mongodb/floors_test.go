@@ -238,6 +238,8 @@ func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
 		wantFetched(t, store, storetest.RaiseFloors(t, store, q, row.ID))
 		_, err = store.Report(t.Context())
 		testutil.Must(t, err)
+		_, err = store.Split(t.Context(), splitForA(t, store, row))
+		testutil.Must(t, err)
 		with := skipped() - start
 		if t.Logf("%d entries skipped without floors, %d with", without, with); without < deleted || with > deleted/10 {
 			t.Error("want all deleted entries without floors, and few with them")

@@ -2,6 +2,7 @@ package mongodb
 
 import (
 	"context"
+	"sync"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -9,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/storetest"
@@ -56,5 +58,84 @@ func TestSplit_ACopyOfAPlainInsertKeepsItsTimes(t *testing.T) {
 	}
 	if c := f.Rows[0]; c.Topic != relay.CopyTopic("t", "a") || !c.Created.Equal(row.Created) || !c.Queued.Equal(row.Queued) || c.Flaw != "" {
 		t.Errorf("the copy is %+v, and its row was %+v", c, row)
+	}
+}
+
+// splitForA records the branch a for the topic of a row, and returns the split of that row.
+func splitForA(t testing.TB, store *Store, row relay.Row) relay.Split {
+	t.Helper()
+	names := []string{"a"}
+	_, err := store.SetBranches(t.Context(), row.Topic, names)
+	testutil.Must(t, err)
+	return relay.Split{Topic: row.Topic, Branches: names, Rows: []relay.SplitRow{{Ref: row.Ref, Key: row.Key.Key, Branches: names}}}
+}
+
+// cancelRace is an event with its split and its cancellation.
+type cancelRace struct {
+	*setup
+	store *Store
+	split relay.Split
+	ref   operate.Ref
+}
+
+func newCancelRace(t *testing.T) cancelRace {
+	t.Helper()
+	s := newSetup(t)
+	store := s.open(t)
+	split := splitForA(t, store, s.write(t, event("k", "1"))[0])
+	plan, err := operate.New(store.OperatorBackend(), false).Plan(t.Context(), operate.Cancel, operate.Filter{Key: "k"})
+	testutil.Must(t, err)
+	return cancelRace{s, store, split, plan.Sample[0].Ref}
+}
+
+// cancel calls tried after each attempt, and returns how many events it has cancelled.
+func (r cancelRace) cancel(t *testing.T, tried func()) int {
+	t.Helper()
+	var done []operate.Ref
+	err := r.store.OperatorBackend().Writer().Transact(t.Context(), func(ctx context.Context, tx operate.Tx) (err error) {
+		defer tried()
+		done, err = tx.Apply(ctx, operate.Operation{Action: operate.Cancel}, []operate.Ref{r.ref})
+		return err
+	})
+	if err != nil {
+		t.Error(err)
+	}
+	return len(done)
+}
+
+// splitBetween splits the event. Its first attempt calls before once it has its snapshot, and after
+// before its commit.
+func (r cancelRace) splitBetween(t *testing.T, before, after func()) {
+	t.Helper()
+	before, after = sync.OnceFunc(before), sync.OnceFunc(after)
+	testutil.Must(t, r.store.db.use(t.Context(), func(ctx context.Context, db *mongobase.DB) error {
+		return db.Transact(ctx, func(ctx context.Context) error {
+			if _, err := db.Outbox.CountDocuments(ctx, bson.M{}); err != nil {
+				return err
+			}
+			before()
+			defer after()
+			_, err := splitter{db}.split(ctx, &r.store.floorer, r.split)
+			return err
+		})
+	}))
+}
+
+func TestSplit_ACancellationMissesAnEventWhoseCopiesAreInserted(t *testing.T) {
+	r, tried, cancelled := newCancelRace(t), make(chan struct{}), make(chan int, 1)
+	r.splitBetween(t, func() {}, func() {
+		go func() { cancelled <- r.cancel(t, sync.OnceFunc(func() { close(tried) })) }()
+		<-tried
+	})
+	if n, x := <-cancelled, r.look(t); n != 0 || len(x.Dead) != 0 || len(x.Pending) != 1 || x.Pending[0].Topic == r.split.Topic {
+		t.Errorf("%d cancelled: %+v", n, x)
+	}
+}
+
+func TestSplit_CopiesNoEventThatIsCancelledAfterItsSnapshot(t *testing.T) {
+	r, cancelled := newCancelRace(t), 0
+	r.splitBetween(t, func() { cancelled = r.cancel(t, func() {}) }, func() {})
+	if x := r.look(t); cancelled != 1 || len(x.Dead) != 1 || len(x.Pending) != 0 {
+		t.Errorf("%d cancelled: %+v", cancelled, x)
 	}
 }
