@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"testing"
@@ -19,10 +20,11 @@ func postrider(t testing.TB, args ...string) string {
 	t.Helper()
 	cmd := exec.Command(testenv.Command(t), args...)
 	cmd.Env = append(os.Environ(), "POSTRIDER_ADMIN__LISTEN=off")
-	cmd.Stderr = os.Stderr
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("postrider %v: %v\n%s", args[0], err, out)
+		t.Fatalf("postrider %v: %v\n%s%s", args[0], err, out, &stderr)
 	}
 	return string(out)
 }
