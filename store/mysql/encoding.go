@@ -55,8 +55,12 @@ func bind(query string, values ...any) string {
 }
 
 func writeHex(b *strings.Builder, s string) {
+	var digits [512]byte
+	b.Grow(2*len(s) + len("x''"))
 	b.WriteString("x'")
-	_, _ = hex.NewEncoder(b).Write([]byte(s)) // a Builder does not fail
+	for ; s != ""; s = s[min(len(s), len(digits)/2):] {
+		b.Write(hex.AppendEncode(digits[:0], []byte(s[:min(len(s), len(digits)/2)])))
+	}
 	b.WriteByte('\'')
 }
 

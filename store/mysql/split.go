@@ -117,6 +117,7 @@ func readOriginal(v row) original {
 	const key, payload = 4, 10 // the columns that are no text
 	o := original{id: integer(v[0]), size: integer(v[1])}
 	var b strings.Builder
+	b.Grow(2*int(min(o.size, inlineBytes)) + 384) // with the other columns of a usual row
 	for i := 2; i < len(v); i++ {
 		if i == payload && o.size > inlineBytes {
 			b.WriteString(contentVariables + ",")
@@ -184,6 +185,7 @@ func (w *copyWriter) add(o original, topic string) {
 		w.endInsert()
 		w.pending = append(w.pending, statement{text: bind(w.sql.loadContent, o.id)})
 	}
+	w.insert.Grow(len(o.values) + len(topic) + len(",(")) // it doubles, where a write would add a quarter
 	if w.insert.Len() == 0 {
 		w.insert.WriteString(w.sql.insertCopies + "(")
 	} else {
