@@ -227,6 +227,7 @@ func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
 		without := skipped() - start
 		wantFetched(t, store, q)
 		row := s.write(t, relay.Row{Key: relay.Key{Topic: "bench", Key: "k"}, Payload: []byte("1")})[0]
+		split := splitForA(t, store, row)
 		start = skipped()
 		q.Lanes = new(relay.Lanes)
 		q.Lanes.Add(relay.LaneOf("k", row.EventID))
@@ -238,7 +239,7 @@ func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
 		wantFetched(t, store, storetest.RaiseFloors(t, store, q, row.ID))
 		_, err = store.Report(t.Context())
 		testutil.Must(t, err)
-		_, err = store.Split(t.Context(), splitForA(t, store, row))
+		_, err = store.Split(t.Context(), split)
 		testutil.Must(t, err)
 		with := skipped() - start
 		if t.Logf("%d entries skipped without floors, %d with", without, with); without < deleted || with > deleted/10 {

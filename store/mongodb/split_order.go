@@ -3,8 +3,10 @@ package mongodb
 import (
 	"context"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
+	"github.com/postrider/postrider/internal/mongo/mongoapp"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/horizon"
@@ -12,18 +14,14 @@ import (
 
 // checkOrder fails if a row of a part is behind an earlier one. The transaction has deleted the
 // rows of the part, so it finds only others.
-//
-// The server does not tell the time of a transaction's snapshot, but that of its last reply is no
-// earlier. Floors that hold then hide only rows which have left since, and no split has taken
-// those, or this one would have met it at the record.
 func (sp splitter) checkOrder(ctx context.Context, fl *floorer, part relay.Split) error {
 	of := branches.KeysOf(part)
 	if len(of.Keys) == 0 {
 		return nil
 	}
-	var floors *horizon.Floors
-	if replied := mongo.SessionFromContext(ctx).OperationTime(); replied != nil && fl.wanted.Load() {
-		floors = fl.upTo(ctx, sp.db, *replied)
+	floors, err := sp.floors(ctx, fl)
+	if err != nil {
+		return err
 	}
 	keys, earlier := ordered(of.Keys), branches.Earlier{}
 	first, err := firstReady(ctx, sp.db, floors, keys, of.Highest)
@@ -41,4 +39,22 @@ func (sp splitter) checkOrder(ctx context.Context, fl *floorer, part relay.Split
 		earlier.Note(k.Key, events[0].ID.Int())
 	}
 	return earlier.Check(part.Rows)
+}
+
+// floors returns floors for the transaction while fetches use some, and otherwise nil.
+//
+// The server does not tell the time of a transaction's snapshot, but that of its last reply is no
+// earlier. Floors that hold then hide only rows which have left since, and no split has taken
+// those, or this one would have met it at the record.
+func (sp splitter) floors(ctx context.Context, fl *floorer) (*horizon.Floors, error) {
+	replied := mongo.SessionFromContext(ctx).OperationTime()
+	if replied == nil || !fl.wanted.Load() {
+		return nil, nil //nolint:nilnil // no floors
+	}
+	// A stream has only what a majority has, and the transaction's heartbeat has not waited for
+	// one. A write that changes nothing waits for all earlier ones.
+	if _, err := sp.db.Session.DeleteOne(mongoapp.Outside(ctx), bson.M{"_id": bson.M{"$in": bson.A{}}}); err != nil {
+		return nil, err
+	}
+	return fl.upTo(ctx, sp.db, *replied), nil
 }
