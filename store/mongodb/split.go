@@ -6,6 +6,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/relay"
@@ -141,28 +142,41 @@ func chooseFound(rows []relay.SplitRow, found map[relay.Ref]bson.Raw) (chosen []
 }
 
 // insertCopies inserts in order, and in pieces, because the driver holds each several times in memory.
+// Its own command spares the driver's work on each document.
 func (sp splitter) insertCopies(ctx context.Context, part relay.Split, contents []bson.Raw) error {
-	var docs []any
+	var piece []copyOf
 	var bytes int
+	flush := func() error {
+		docs := array(piece, func(dst []byte, key string, c copyOf) []byte { return c.appendTo(dst, key) })
+		piece, bytes = piece[:0], 0
+		return sp.db.RunCommand(ctx, bson.D{{Key: "insert", Value: sp.db.Outbox.Name()}, {Key: "documents", Value: docs}}).Err()
+	}
 	for _, copies := range branches.ByBranch(part) {
 		for _, i := range copies.Rows {
-			if bytes >= splitBytes/4 {
-				if _, err := sp.db.Outbox.InsertMany(ctx, docs); err != nil {
+			if len(piece) > 0 && bytes+len(contents[i]) > splitBytes/4 { // the largest event fills a command by itself
+				if err := flush(); err != nil {
 					return err
 				}
-				docs, bytes = nil, 0
 			}
-			doc, err := mongobase.Rewrite(contents[i], bson.D{
-				{Key: "_id", Value: bson.NewObjectID()}, {Key: "seq", Value: bson.Timestamp{}}, {Key: "topic", Value: copies.Topic},
-			})
-			if err != nil {
-				return err
-			}
-			docs, bytes = append(docs, doc), bytes+len(doc)
+			piece, bytes = append(piece, copyOf{contents[i], copies.Topic}), bytes+len(contents[i])
 		}
 	}
-	_, err := sp.db.Outbox.InsertMany(ctx, docs)
-	return err
+	return flush()
+}
+
+// copyOf is the copy of a result of [splitter.read] for one stored topic.
+type copyOf struct {
+	content bson.Raw
+	topic   string
+}
+
+func (c copyOf) appendTo(dst []byte, key string) []byte {
+	start, dst := bsoncore.AppendDocumentElementStart(dst, key)
+	dst = bsoncore.AppendObjectIDElement(dst, "_id", bson.NewObjectID())
+	dst = bsoncore.AppendTimestampElement(dst, "seq", 0, 0) // the server fills it in
+	dst = bsoncore.AppendStringElement(dst, "topic", c.topic)
+	dst, _ = bsoncore.AppendDocumentEnd(append(dst, c.content[4:len(c.content)-1]...), start) // start is valid
+	return dst
 }
 
 // guard writes the guards that are missing.
