@@ -26,7 +26,7 @@ func TestS22_PlansMadeForAnEmptyOutboxBearABurst(t *testing.T) {
 			"selectKey": selectKey, "selectUnheld": selectUnheld, "selectHeldKeys": selectHeldKeys, "selectRefs": selectRefs,
 			"insertHistory": insertHistory, "insertHistoryHead": insertHistoryHead, "deleteRows": deleteRows,
 			"updateMark": updateMark, "updateBehind": updateBehind, "insertDead": insertDead, "insertPromoted": insertPromoted,
-			"selectClaim": selectClaim, "updateClaimed": updateClaimed, "selectClaimed": selectClaimed,
+			"selectClaim": selectClaim, "updateClaimed": updateClaimed, "selectClaimed": selectClaimed, "selectEarlier": selectEarlier,
 		} {
 			var args []any
 			for strings.Contains(query, fmt.Sprint("?", len(args)+1)) {

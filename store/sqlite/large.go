@@ -244,7 +244,7 @@ func (l *largeRows) findIDs(ctx context.Context, tx transaction, ids []int64) (r
 		var id int64
 		var event string
 		var c current
-		if err := rows.Scan(&id, &event, &c.generation, &c.size); err != nil {
+		if err := rows.Scan(&id, &event, &c.generation, &c.topic, &c.size); err != nil {
 			return nil, err
 		}
 		c.event, _ = parseID(event)

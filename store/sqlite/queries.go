@@ -164,10 +164,8 @@ const (
 
 // Settle: under the write lock, each by primary key.
 const (
-	selectRefs = `SELECT o.id, CAST(o.event_id AS TEXT), CAST(o.generation AS INTEGER), ` + largest + `
+	selectRefs = `SELECT o.id, CAST(o.event_id AS TEXT), CAST(o.generation AS INTEGER), CAST(o.topic AS TEXT), ` + largest + `
 		FROM json_each(?1) j CROSS JOIN {{outbox}} o ON o.id = j.value`
-
-	selectTopicsOf = `SELECT o.id, CAST(o.topic AS TEXT) FROM json_each(?1) j CROSS JOIN {{outbox}} o ON o.id = j.value`
 
 	// ?3 replaces the last error, unless it is NULL.
 	insertHistory = `INSERT INTO {{delivered}} (delivered_at, ` + moved + `)

@@ -104,6 +104,7 @@ func (se *settler) settleIn(ctx context.Context, tx transaction, st relay.Settle
 type current struct {
 	event      outbox.ID
 	generation int
+	topic      string
 	size       int64 // of its largest part
 }
 
@@ -111,7 +112,7 @@ type rowsFound map[int64]current
 
 func (f rowsFound) has(ref relay.Ref) bool {
 	c, ok := f[ref.ID.Int()]
-	return ok && c.event == ref.EventID && c.generation == ref.Generation
+	return ok && c.event == ref.EventID && c.generation == ref.Generation && (ref.Digest == 0 || ref.Digest == branches.Digest(c.topic))
 }
 
 // take is has for a row that leaves the outbox: it is there once.
@@ -134,45 +135,18 @@ func (f rowsFound) takeAll(refs []relay.Ref) []int64 {
 	return ids
 }
 
-// keepOnly forgets those of some rows whose topic is not the expected one.
-func (f rowsFound) keepOnly(ctx context.Context, tx transaction, db *client, ids []int64, expected func(id int64, topic string) bool) error {
-	if len(ids) == 0 {
-		return nil
-	}
-	_, err := collect(ctx, tx, db.sql(selectTopicsOf), []any{intList(ids)}, func(rows *sql.Rows) (id int64, err error) {
-		var topic string
-		if err = rows.Scan(&id, &topic); err == nil && !expected(id, topic) {
-			delete(f, id)
-		}
-		return id, err
-	})
-	return err
-}
-
 func (se *settler) find(ctx context.Context, tx transaction, st relay.Settlement) (rowsFound, error) {
 	ids := make([]int64, 0, len(st.Delivered)+len(st.Marks)+len(st.Dead))
-	var copies []int64
-	digests := map[int64]uint64{}
-	add := func(ref relay.Ref) {
-		id := ref.ID.Int()
-		if ids = append(ids, id); ref.Digest != 0 {
-			copies, digests[id] = append(copies, id), ref.Digest
-		}
-	}
 	for _, ref := range st.Delivered {
-		add(ref)
+		ids = append(ids, ref.ID.Int())
 	}
 	for _, m := range st.Marks {
-		add(m.Ref)
+		ids = append(ids, m.ID.Int())
 	}
 	for _, d := range st.Dead {
-		add(d.Ref)
+		ids = append(ids, d.ID.Int())
 	}
-	found, err := se.large.findIDs(ctx, tx, ids)
-	if err != nil {
-		return nil, err
-	}
-	return found, found.keepOnly(ctx, tx, se.db, copies, func(id int64, topic string) bool { return branches.Digest(topic) == digests[id] })
+	return se.large.findIDs(ctx, tx, ids)
 }
 
 // deliver moves rows to the history, with a note in place of their last error unless it is empty.

@@ -88,13 +88,10 @@ func (sp *splitter) choose(ctx context.Context, tx transaction, part relay.Split
 	if err != nil {
 		return nil, 0, err
 	}
-	if err := found.keepOnly(ctx, tx, sp.db, ids, func(_ int64, topic string) bool { return topic == part.Topic }); err != nil {
-		return nil, 0, err
-	}
 	var bytes int64
 	for i, row := range part.Rows {
 		size := found[row.ID.Int()].size
-		if !found.take(row.Ref) {
+		if found[row.ID.Int()].topic != part.Topic || !found.take(row.Ref) {
 			continue
 		}
 		if bytes += size * int64(len(row.Branches)); bytes > splitBytes && len(rows) > 0 {
