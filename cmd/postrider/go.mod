@@ -23,7 +23,7 @@ require (
 	github.com/postrider/postrider v0.0.0-20261231100629-9732cfa06675
 	github.com/postrider/postrider/broker/aws v0.0.0-20261231100637-256dfbb52307
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261231100637-256dfbb52307
-	github.com/postrider/postrider/outbox v0.0.0-20261231062603-700fccbe269d
+	github.com/postrider/postrider/outbox v0.0.0-20261231115754-61110e9288fa
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.72.0
