@@ -55,7 +55,7 @@ func TestBranches_ASuccessorDeliversTheWaitingCopiesFirst(t *testing.T) {
 					t.Errorf("%+v", report)
 				}
 				w.wantAt("a", "1", "2")
-				if e := w.broker.At("a")[0]; e.DedupID != e.Identity+"@a" {
+				if e := w.broker.At("a")[0]; e.DedupID != e.Identity+"@branch=a" {
 					t.Errorf("the dedup id has changed to %s", e.DedupID)
 				}
 				guarded := slices.ContainsFunc(w.db.Controls(), func(c relay.Control) bool { return c.Name == "orders" })

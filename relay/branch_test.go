@@ -177,7 +177,7 @@ func TestBranches_EachGetsTheEventsThatMeetItsConditions(t *testing.T) {
 		w.wantAt("paid", "1", "3")
 		w.wantAt("eu", "1", "4")
 		w.empty()
-		if e := w.broker.At("eu")[0]; len(w.broker.Log()) != 4 || e.Topic != "orders" || e.Identity != first.EventID.String() || e.DedupID != e.Identity+"@eu" {
+		if e := w.broker.At("eu")[0]; len(w.broker.Log()) != 4 || e.Topic != "orders" || e.Identity != first.EventID.String() || e.DedupID != e.Identity+"@branch=eu" {
 			t.Errorf("%+v", w.broker.Log())
 		}
 		for _, d := range w.db.Delivered() {

@@ -3,6 +3,8 @@ package relay
 import (
 	"strconv"
 	"time"
+
+	"github.com/postrider/postrider/wire"
 )
 
 // Event is what a [Broker] is given: addressed, encoded and ready to send. The
@@ -17,8 +19,8 @@ type Event struct {
 	Identity string
 	// DedupID is for the broker's own de-duplication: Identity, with
 	// "#<generation>" behind it where Generation is above 0, so that a replay is
-	// not swallowed. For a branch, "@<branch>" follows the identity, so that one
-	// branch's message does not swallow another's.
+	// not swallowed. For a branch, [wire.BranchMark] and its name follow the
+	// identity, so that one branch's message does not swallow another's.
 	DedupID string
 	// Database is the name of the database the event comes from.
 	Database string
@@ -57,7 +59,7 @@ func (r *Row) identity() string {
 // rename does not change.
 func (r *Row) dedupID(identity, branch string) string {
 	if branch != "" {
-		identity += "@" + branch
+		identity += wire.BranchMark + branch
 	}
 	if r.Generation == 0 {
 		return identity

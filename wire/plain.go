@@ -14,6 +14,10 @@ const (
 // and in the format raw if a broker adds it.
 const GenerationHeader = "postrider-generation"
 
+// BranchMark stands between an event's id and the name of a branch in the id by which a broker drops
+// duplicates. A bare "@" would not tell that id from another producer's ENTITY@VERSION.
+const BranchMark = "@branch="
+
 // raw adds nothing, so it copies nothing.
 func (enc *Encoder) raw(e *Event) (Message, error) {
 	return Message{Headers: e.Headers, ContentType: e.plainType(), Payload: e.Payload}, nil

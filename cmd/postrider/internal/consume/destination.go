@@ -120,7 +120,7 @@ func restore(e relay.Event) relay.Event {
 	delete(headers, headerKeyRule)
 	e.Headers, e.DedupID = headers, e.Identity
 	if e.Branch != "" { // one stream or queue must not take another branch's copy for a duplicate
-		e.DedupID += "@" + e.Branch
+		e.DedupID += wire.BranchMark + e.Branch
 	}
 	e.Created, _ = time.Parse(time.RFC3339Nano, headers[headerTime]) // zero if the event has no time
 	// The generation is the sum of the producer's replays and the consumer's. A value that is no count stays.

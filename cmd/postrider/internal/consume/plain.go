@@ -93,19 +93,26 @@ func generationOf(d consumer.Delivery) int {
 
 // otherID returns the broker's message id, unless that only repeats the event's id.
 func otherID(d consumer.Delivery, id string) string {
-	if before, _, _ := strings.Cut(d.ID, "#"); d.ID == id || before == id || wire.DecodeValue(before) == id {
+	if before, _ := cutMarks(d.ID); d.ID == id || before == id || wire.DecodeValue(before) == id {
 		return ""
 	}
 	return d.ID
 }
 
-// brokerUUID returns the broker's message id if it is a UUID. A relay appends the generation of a replay.
+// brokerUUID returns the broker's message id if it is a UUID.
 func brokerUUID(d consumer.Delivery) (id string, generation int) {
-	id, suffix, _ := strings.Cut(d.ID, "#")
+	id, suffix := cutMarks(d.ID)
 	if n, err := strconv.ParseUint(cmp.Or(suffix, "0"), 10, 31); err == nil && isUUID(id) {
 		return id, int(n)
 	}
 	return "", 0
+}
+
+// cutMarks removes what a relay appends to a message id: a branch, and then the generation of a replay.
+func cutMarks(messageID string) (id, generation string) {
+	id, generation, _ = strings.Cut(messageID, "#")
+	id, _, _ = strings.Cut(id, wire.BranchMark)
+	return id, generation
 }
 
 // unquote removes the quotes that Debezium's JSON converter adds.

@@ -247,10 +247,19 @@ func TestAReplayOfAWritersOwnCloudEventIsNoDuplicate(t *testing.T) {
 	first := consumer.Delivery{Message: envelope(`"data":1`), ID: uuid}
 	marked := first
 	marked.Headers = map[string]string{wire.GenerationHeader: "1"}
-	for _, replay := range []consumer.Delivery{marked, named(uuid+"#1", first)} {
+	for _, replay := range []consumer.Delivery{marked, named(uuid+"#1", first), named(uuid+"@branch=a#1", first)} {
 		c := newChain()
 		if c.receive(t, first, replay, replay); len(c.table.rows) != 2 || c.handled(t) != "1" {
 			t.Errorf("%d rows, of which the handler applies %q", len(c.table.rows), c.handled(t))
+		}
+	}
+}
+
+func TestARawCopyHasTheIDOfItsEvent(t *testing.T) {
+	for messageID, same := range map[string]bool{uuid: true, uuid + "@branch=a": true, uuid + "@branch=a#2": true, uuid + "@v2": false} {
+		d := named(messageID, plain("7", "1"))
+		if id, unique := plainID(d); (id == uuid && unique) != same || (otherID(d, uuid) == "") != same {
+			t.Errorf("%s has the id %q, and the other id %q", messageID, id, otherID(d, uuid))
 		}
 	}
 }
