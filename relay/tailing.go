@@ -22,8 +22,8 @@ import (
 // for the end of a backlog, because the server would decode its settles for nothing.
 //
 // A relay with read: tail says so in its renewals, with the reason if it polls. If all
-// relays say so, one gets all lanes and the others stand by. Each relay computes the shares
-// by itself, so relays that differ in this setting share the lanes and poll.
+// relays say so, one gets all lanes and the others stand by. Relays that differ in this setting
+// may share the lanes, and then poll.
 //
 // [ReadAuto] does not ask for all lanes. Such a relay tails while it has them anyway, as it
 // does while one relay is enough. Polling beside other relays is then no fallback.
