@@ -65,13 +65,17 @@ final class MigrationGenerator {
         .formatted(Texts.lower(dialect.name()), name, String.join(",", Migrations.vendors(dialect))));
     // A precondition is no part of the checksum.
     xml.append("    <preConditions onFail=\"MARK_RAN\" onSqlOutput=\"IGNORE\">\n")
-        .append("      <sqlCheck expectedResult=\"0\">" + trace + "</sqlCheck>\n")
+        .append("      <sqlCheck expectedResult=\"0\">" + escape(trace) + "</sqlCheck>\n")
         .append("    </preConditions>\n");
     for (String statement : statements) {
-      String sql = Names.DEFAULT.expand(dialect, statement).replace("&", "&amp;").replace("<", "&lt;");
+      String sql = escape(Names.DEFAULT.expand(dialect, statement));
       xml.append("    <sql splitStatements=\"false\" stripComments=\"false\">" + sql + "</sql>\n");
     }
     return xml + "  </changeSet>\n";
+  }
+
+  private static String escape(String text) {
+    return text.replace("&", "&amp;").replace("<", "&lt;");
   }
 
   /** Splits as goose does: at a semicolon that ends a line, except in a marked statement. */
