@@ -141,16 +141,15 @@ func TestFloors_LetNoCountReadTheParkedEventsTwice(t *testing.T) {
 	q := s.floorsAbove(t, store)
 	wantFetched(t, store, q, "waits")
 
-	testutil.Must(t, s.RunCommand(ctx, bson.M{"profile": 2}).Err())
-	r, err := store.Report(ctx)
-	testutil.Must(t, err)
-	testutil.Must(t, s.RunCommand(ctx, bson.M{"profile": 0}).Err())
+	var r relay.Report
 	var examined int64
-	cursor, err := s.Collection("system.profile").Find(ctx, bson.M{"docsExamined": bson.M{"$exists": true}})
-	testutil.Must(t, each(ctx, cursor, err, func(doc bson.Raw) bool {
-		examined += doc.Lookup("docsExamined").AsInt64()
-		return true
-	}))
+	s.profile(t, func() {
+		r, err = store.Report(ctx)
+		testutil.Must(t, err)
+	}, func(operation bson.Raw) {
+		documents, _ := operation.Lookup("docsExamined").AsInt64OK()
+		examined += documents
+	})
 	if r.PendingEvents != 1 || r.ScheduledEvents != parked || examined >= 2*parked {
 		t.Errorf("read %d documents for %+v", examined, r)
 	}

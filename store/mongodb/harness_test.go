@@ -220,3 +220,19 @@ func (s *setup) look(t testing.TB) (x storetest.Tables) {
 	x.Controls = s.controls(t)
 	return x
 }
+
+// profile calls f, and then visit for each operation that the database has run meanwhile.
+func (s *setup) profile(t testing.TB, f func(), visit func(operation bson.Raw)) {
+	t.Helper()
+	ctx, log := t.Context(), s.Collection("system.profile")
+	testutil.Must(t, s.RunCommand(ctx, bson.M{"drop": log.Name()}).Err())
+	testutil.Must(t, s.RunCommand(ctx, bson.D{{Key: "create", Value: log.Name()}, {Key: "capped", Value: true}, {Key: "size", Value: 64 << 20}}).Err())
+	testutil.Must(t, s.RunCommand(ctx, bson.M{"profile": 2}).Err())
+	f()
+	testutil.Must(t, s.RunCommand(ctx, bson.M{"profile": 0}).Err())
+	cursor, err := log.Find(ctx, bson.M{})
+	testutil.Must(t, each(ctx, cursor, err, func(doc bson.Raw) bool {
+		visit(doc)
+		return true
+	}))
+}

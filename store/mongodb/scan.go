@@ -34,6 +34,10 @@ const shares = 16
 // longSkip is from how many rows on it pays to avoid a query that lists them.
 const longSkip = 500
 
+// cachedBytes is how much of the rows in flight a query may read again. They are likely to be in
+// the server's cache, which has at least 256 MB.
+const cachedBytes = 32 << 20
+
 // pace is what one fetch leaves for the next.
 type pace struct {
 	after   atomic.Pointer[string] // the topic after which the walk begins
@@ -268,7 +272,9 @@ func (s *scan) take(ctx context.Context, index string, topics bson.M, above rela
 		filter["topic"] = topics
 	}
 	from, _ := slices.BinarySearchFunc(s.q.Skip, above, func(a, b relay.RowID) int { return cmp.Compare(a.Lo, b.Lo) })
-	if skip := s.q.Skip[from:]; len(skip) > 0 {
+	if skip := s.q.Skip[from:]; len(skip) > longSkip && int64(len(skip))*s.rowSize <= cachedBytes {
+		filterOut(filter, skip)
+	} else if len(skip) > 0 {
 		seq["$nin"] = seqs(skip)
 	}
 	if above != (relay.RowID{}) {
@@ -288,4 +294,12 @@ func (s *scan) take(ctx context.Context, index string, topics bson.M, above rela
 	})
 	added := len(s.rows) - before
 	return err == nil && added > 0 && (added == n || s.spent), err
+}
+
+// filterOut adds a condition that means the same as $nin on seq. For $nin, the server builds an
+// index range between each two ids, whatever their topics, and seeks each range. Testing the cached
+// documents is cheaper. Every document has an _id, and that clause keeps the list out of the index.
+func filterOut(filter bson.M, ids []relay.RowID) {
+	others, _ := filter["$nor"].(bson.A)
+	filter["$nor"] = append(bson.A{and(bySeq(ids).filter, bson.M{"_id": bson.M{"$exists": true}})}, others...)
 }

@@ -348,3 +348,51 @@ func TestFetch_RepairsHugeKeysOneAtATime(t *testing.T) {
 		t.Errorf("%d blocked, fetched %q", blocked, got)
 	}
 }
+
+func TestFetch_LeavesOutExactlyTheRowsOfALongList(t *testing.T) {
+	s, ctx := full(t), t.Context()
+	store := s.open(t)
+	q := relay.FetchQuery{Rows: 2000}
+	var docs []any
+	var want []relay.RowID
+	for i := range 10 * longSkip {
+		row, seq := relay.Row{Key: relay.Key{Topic: fmt.Sprint("t", i%3)}}, bson.Timestamp{T: 1000, I: uint32(i)}
+		docs = append(docs, and(document(&row), bson.M{"seq": seq}))
+		if i%10 == 5 { // as after a late commit
+			want = append(want, mongobase.IDOf(seq))
+		} else {
+			q.Skip = append(q.Skip, mongobase.IDOf(seq))
+		}
+	}
+	_, err := s.Outbox.InsertMany(ctx, docs)
+	testutil.Must(t, err)
+	q.Without = []string{"paused"} // without a condition on the topic, no query has index ranges
+	fetch := func(rowSize int64) (examined int64) {
+		t.Helper()
+		var got []relay.RowID
+		var cpu int64
+		store.pace.rowSize.Store(rowSize)
+		s.profile(t, func() {
+			f, err := store.Fetch(ctx, q)
+			testutil.Must(t, err)
+			for _, r := range f.Rows {
+				got = append(got, r.ID)
+			}
+		}, func(operation bson.Raw) {
+			documents, _ := operation.Lookup("docsExamined").AsInt64OK()
+			nanoseconds, _ := operation.Lookup("cpuNanos").AsInt64OK()
+			examined, cpu = examined+documents, cpu+nanoseconds
+		})
+		if len(got) != len(want) || slices.ContainsFunc(want, func(id relay.RowID) bool { return !slices.Contains(got, id) }) {
+			t.Errorf("rows of %d bytes: fetched %v, want %v", rowSize, got, want)
+		}
+		t.Logf("rows of %d bytes: the server examined %d documents in %d µs of CPU time", rowSize, examined, cpu/1000)
+		return examined
+	}
+	for range 2 {
+		if small, large := fetch(300), fetch(1<<20); small < int64(len(docs)) || large > int64(len(q.Skip)/2) {
+			t.Error("want the small rows in flight to be read, and the large ones to be passed in the index")
+		}
+		s.smuggle(t, event("k", "later"), bson.M{"available_at": time.Now().Add(time.Hour)}) // adds a condition
+	}
+}
