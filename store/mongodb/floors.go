@@ -28,6 +28,7 @@ type floorer struct {
 	wanted atomic.Bool // by the last fetch
 	loaded func() bool // whether the store is under load
 	tail   *atomic.Pointer[stream]
+	splits searchBudget
 
 	mu    sync.Mutex
 	watch *floorWatch // nil if there are no floors, or if the tail has them

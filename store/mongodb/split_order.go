@@ -2,6 +2,8 @@ package mongodb
 
 import (
 	"context"
+	"sync"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -19,12 +21,8 @@ func (sp splitter) checkOrder(ctx context.Context, fl *floorer, part relay.Split
 	if len(of.Keys) == 0 {
 		return nil
 	}
-	floors, err := sp.floors(ctx, fl)
-	if err != nil {
-		return err
-	}
 	keys, earlier := ordered(of.Keys), branches.Earlier{}
-	first, err := firstReady(ctx, sp.db, floors, keys, of.Highest)
+	first, err := sp.firstReady(ctx, fl, keys, of.Highest)
 	if err != nil {
 		return err
 	}
@@ -39,6 +37,20 @@ func (sp splitter) checkOrder(ctx context.Context, fl *floorer, part relay.Split
 		earlier.Note(k.Key, events[0].ID.Int())
 	}
 	return earlier.Check(part.Rows)
+}
+
+// firstReady is [firstReady] in the transaction. A quiet tail takes up to [tailWait] to prove its
+// floors, so the search does without them while that is cheap.
+func (sp splitter) firstReady(ctx context.Context, fl *floorer, keys []relay.Key, highest relay.RowID) (map[relay.Key]relay.RowID, error) {
+	if began := time.Now(); fl.tailed(sp.db) != nil && fl.wanted.Load() && fl.splits.allows(began) {
+		defer func() { fl.splits.spend(began, time.Since(began)) }()
+		return firstReady(ctx, sp.db, nil, keys, highest)
+	}
+	floors, err := sp.floors(ctx, fl)
+	if err != nil {
+		return nil, err
+	}
+	return firstReady(ctx, sp.db, floors, keys, highest)
 }
 
 // floors returns floors for the transaction while fetches use some, and otherwise nil.
@@ -57,4 +69,33 @@ func (sp splitter) floors(ctx context.Context, fl *floorer) (*horizon.Floors, er
 		return nil, err
 	}
 	return fl.upTo(ctx, sp.db, *replied), nil
+}
+
+const (
+	// searchRest is how many times its duration a search takes from a [searchBudget].
+	searchRest = 25
+	// searchSavings is how much unused time that budget keeps, for events that arrive close together.
+	searchSavings = time.Second
+)
+
+// searchBudget limits the searches that forgo floors to a share of the time. It is safe for
+// concurrent use.
+type searchBudget struct {
+	mu    sync.Mutex
+	spent time.Time // the time up to which the budget is used
+}
+
+func (b *searchBudget) allows(now time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !b.spent.After(now)
+}
+
+func (b *searchBudget) spend(began time.Time, took time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if oldest := began.Add(-searchSavings); b.spent.Before(oldest) {
+		b.spent = oldest
+	}
+	b.spent = b.spent.Add(searchRest * took)
 }

@@ -2,8 +2,10 @@ package mongodb
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"testing"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -137,5 +139,69 @@ func TestSplit_CopiesNoEventThatIsCancelledAfterItsSnapshot(t *testing.T) {
 	r.splitBetween(t, func() { cancelled = r.cancel(t, func() {}) }, func() {})
 	if x := r.look(t); cancelled != 1 || len(x.Dead) != 1 || len(x.Pending) != 0 {
 		t.Errorf("%d cancelled: %+v", cancelled, x)
+	}
+}
+
+func TestSplit_BesideTheTailWaitsForFloorsOnlyIfItsBudgetIsSpent(t *testing.T) {
+	s := full(t)
+	x := s.inStep(t)
+	x.fetch(t, s.floorsAbove(t, x.store))
+	split := splitForA(t, x.store, s.write(t, event("k", "2"))[0])
+	earlier := s.smuggle(t, event("k", "1"), bson.M{"seq": bson.Timestamp{T: 1000}})
+	waits := func(want error) (n int) {
+		t.Helper()
+		s.profile(t, func() {
+			refused, err := x.store.Split(t.Context(), split)
+			if err = errors.Join(append(refused, err)...); !errors.Is(err, want) {
+				t.Errorf("%v, want %v", err, want)
+			}
+		}, func(operation bson.Raw) {
+			if !operation.Lookup("command", "q", "_id", "$in").IsZero() { // the wait for a majority
+				n++
+			}
+		})
+		return n
+	}
+	budget := &x.store.floorer.splits
+	if n := waits(relay.ErrBehindEarlier); n != 0 || budget.spent.IsZero() {
+		t.Errorf("%d waits within the budget, which is spent until %v", n, budget.spent)
+	}
+	budget.spend(time.Now(), time.Hour)
+	if n := waits(relay.ErrBehindEarlier); n == 0 {
+		t.Error("no wait beyond the budget")
+	}
+	budget.spent = time.Time{}
+	_, err := s.Outbox.DeleteOne(t.Context(), earlier)
+	testutil.Must(t, err)
+	if n, left := waits(nil), s.count(t, bson.M{"topic": split.Topic}); n != 0 || left != 0 {
+		t.Errorf("%d waits, and %d events are not split", n, left)
+	}
+}
+
+func TestSearchBudget(t *testing.T) {
+	const period = 1000 * time.Second
+	// Events arrive in bursts of five, at an interval.
+	play := func(interval, search time.Duration) (searching time.Duration, refused int) {
+		var b searchBudget
+		start := time.Now()
+		for at := time.Duration(0); at < period; at += interval {
+			for range 5 {
+				if now := start.Add(at); b.allows(now) {
+					b.spend(now, search)
+					searching += search
+				} else {
+					refused++
+				}
+			}
+		}
+		return searching, refused
+	}
+	if _, refused := play(time.Second/2, 2*time.Millisecond); refused > 0 {
+		t.Errorf("%d cheap searches of a trickle were refused", refused)
+	}
+	for _, search := range []time.Duration{time.Millisecond, 20 * time.Millisecond, 3 * time.Second} {
+		if took, _ := play(50*time.Millisecond, search); took < period/searchRest-search || took > (period+searchSavings)/searchRest+search {
+			t.Errorf("searches of %v took %v of %v", search, took, period)
+		}
 	}
 }
