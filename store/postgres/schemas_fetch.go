@@ -264,6 +264,9 @@ func (s *Schemas) fetchFrom(ctx context.Context, r *round, t *tenant, store *Sto
 		f.Paused = slices.DeleteFunc(f.Paused, func(c relay.Control) bool { return !isBranchRecord(c) })
 	}
 	t.paused = qualifyPauses(t.prefix, f.Paused)
+	s.locked(func() {
+		t.records = slices.DeleteFunc(slices.Clone(t.paused), func(c relay.Control) bool { return !isBranchRecord(c) })
+	})
 	if !f.More && !f.Scheduled && len(f.Due)+len(f.Closed) == 0 {
 		for i := range f.Rows {
 			q.skip = append(q.skip, f.Rows[i].ID)
@@ -280,6 +283,9 @@ func (s *Schemas) sumUp(r *round) {
 	defer s.mu.Unlock()
 	for _, t := range s.tenants {
 		r.out.Paused = append(r.out.Paused, t.paused...)
+		if t.notes == "" && t.paused == nil {
+			r.out.Paused = append(r.out.Paused, t.records...)
+		}
 		switch {
 		case t.down:
 			r.wakeIn(time.Until(t.until))

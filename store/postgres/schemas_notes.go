@@ -146,17 +146,18 @@ func (s *Schemas) tend(ctx context.Context) error {
 			continue
 		}
 		right := t.notes
+		var records []relay.Control
 		done, err := s.use(ctx, t, func(store *Store) error {
 			st := s.tidying(store, check)
 			st.row = func([][]byte) error { right = ""; return nil } // one that another relay held may be left
-			return wrap("tidy notes", store.db.run(ctx, asyncSettings, st))
+			return wrap("tidy notes", store.db.run(ctx, asyncSettings, st, t.readRecords(store, &records)))
 		})
 		if err != nil {
 			return err
 		}
 		if done {
 			t.tidied, t.tidiedNotes = now, right
-			s.locked(func() { t.unchecked = false })
+			s.locked(func() { t.unchecked, t.records = false, records })
 		}
 	}
 	return nil

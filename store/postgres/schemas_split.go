@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -13,6 +14,8 @@ import (
 //
 // A topic's record and guards are in its own schema, so a fetch reads them in the snapshot of the
 // rows. They alone keep no note alive, or no schema that ever had a branch would be idle again.
+// While a schema is idle, fetches list its records as they were last seen. So a plain route
+// removes them, and the fence with them, without waiting for an event.
 //
 // The guards of copies are in the hub too. A relay of an earlier release learns a schema's pauses
 // only when it fetches from that schema, and may retry held copies before that.
@@ -49,10 +52,13 @@ func (s *Schemas) Split(ctx context.Context, split relay.Split) (refused []error
 // If another takes its name, the first split there asks for one.
 func (s *Schemas) SetBranches(ctx context.Context, topic string, names []string) (waiting []string, err error) {
 	err = s.inSchemaOf(ctx, topic, func(t *tenant, store *Store, topic string) (err error) {
-		if waiting, err = store.SetBranches(ctx, topic, names); err == nil && len(waiting) == 0 && !t.attached.Load() {
+		if waiting, err = store.SetBranches(ctx, topic, names); err != nil || len(waiting) > 0 {
+			return err
+		}
+		if s.locked(func() { t.noteRecord(topic, names) }); !t.attached.Load() {
 			return s.tidy(ctx, store)
 		}
-		return err
+		return nil
 	})
 	if errors.Is(err, errNoOutbox) {
 		return nil, nil
@@ -90,3 +96,23 @@ func (s *Schemas) inSchemaOf(ctx context.Context, name string, do func(t *tenant
 // isBranchRecord reports whether a control is the record of a topic's branches. In the hub, it is
 // about the hub's own outbox, and not about all schemas as a pause is.
 func isBranchRecord(c relay.Control) bool { return c.Kind == relay.ControlBranches }
+
+// readRecords returns the statement that lists a tenant's records.
+//
+// Index: primary key. Locks: ACCESS SHARE.
+func (t *tenant) readRecords(store *Store, into *[]relay.Control) statement {
+	const query = `SELECT name, reason FROM {{control}} WHERE kind = '` + relay.ControlBranches + `'`
+	return statement{sql: store.db.cfg.expand(query), row: func(v [][]byte) error {
+		*into = append(*into, relay.BranchRecord(t.prefix+string(v[0]), strings.Split(string(v[1]), ",")))
+		return nil
+	}}
+}
+
+// noteRecord is told what a topic's record is now. Another relay may remove the note of the change
+// before this one has looked, and there is no note if nothing has changed.
+func (t *tenant) noteRecord(topic string, names []string) {
+	t.records = slices.DeleteFunc(t.records, func(c relay.Control) bool { return c.Name == t.prefix+topic })
+	if len(names) > 0 {
+		t.records = append(t.records, relay.BranchRecord(t.prefix+topic, names))
+	}
+}

@@ -51,6 +51,7 @@ type tenant struct {
 	findings  []relay.Finding
 	sequence  []relay.Finding // housekeeping renews these
 	keepErr   error
+	records   []relay.Control // of branches, as last seen
 
 	err   error // why it last went down
 	down  bool

@@ -1,0 +1,50 @@
+package postgres
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+// Otherwise an idle schema would keep its fence, and an earlier release would refuse it after a rollback.
+func TestSchemas_APlainRouteRemovesTheRecordOfAnIdleSchema(t *testing.T) {
+	t.Parallel()
+	e := newEstate(t, newDatabase(t, databaseOption{}))
+	a, s := e.tenant(t, "a"), e.open(t)
+	topic := relay.SchemaPrefix(a.names.Schema) + "t"
+	record := func(names ...string) {
+		t.Helper()
+		_, err := s.SetBranches(t.Context(), topic, names)
+		must(t, err)
+	}
+	lists := func(s *Schemas, want ...string) {
+		t.Helper()
+		e.rest(t, s)
+		var got []string
+		for _, c := range ask(t, s, relay.FetchQuery{}).Paused {
+			if isBranchRecord(c) {
+				got = append(got, c.Name, c.Reason)
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("records %q, want %q", got, want)
+		}
+	}
+	record("a")
+	lists(s, topic, "a")
+	other := e.open(t)
+	lists(other, topic, "a")
+	record("a", "b")
+	lists(s, topic, "a,b")
+
+	_, err := relayOver(t, e.open(t), memory.NewBroker(memory.ServerConfig{})).Drain(t.Context())
+	if err != nil || a.Fenced(t) {
+		t.Fatalf("fenced %v, %v", a.Fenced(t), err)
+	}
+	e.rest(t, other)
+	record() // s has missed the removal, so its relay would repeat it
+	e.rest(t, other)
+	lists(s)
+}
