@@ -8,6 +8,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
 )
 
 // The version fence (package schema) stands while the outbox has a record of branches. A change of a
@@ -65,4 +66,17 @@ func (sp *splitter) moveFence(ctx context.Context, c *conn, topic string, branch
 		return c.query(ctx, x(schema.KeepVersion+";\n"+schema.DeleteFence))
 	}
 	return err
+}
+
+// restoreFence writes the fence again if a record lacks it, as after a restore.
+func restoreFence(ctx context.Context, s *Store) error {
+	var topic, record string
+	err := s.db.run(ctx, work, "\n"+s.db.cfg.expand(schema.Unfenced), func(v row) error {
+		topic, record = text(v[0]), text(v[1])
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return branches.RestoreFence(ctx, s, topic, record)
 }

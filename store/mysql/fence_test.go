@@ -14,3 +14,10 @@ func TestVersionFence_OtherVersionsAndPrivileges(t *testing.T) {
 		s.CheckFencePrivileges(t, store, func() { s.Exec(t, `REVOKE INSERT, DELETE ON {{version}} FROM `+account(s.relayUser)) })
 	})
 }
+
+func TestVersionFence_HousekeepingRestoresIt(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{Prefix: "refenced"})
+		s.CheckLostFence(t, s.open(t))
+	})
+}

@@ -89,7 +89,7 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 		out.Findings = seeds.Lanes(s.db.cfg.expand("{{lane}}"), integer(v[1]), 256)
 		return nil
 	})
-	return out, wrap("keep", errors.Join(err, lanesErr, s.leaser.removeGone(ctx)))
+	return out, wrap("keep", errors.Join(err, lanesErr, s.leaser.removeGone(ctx), restoreFence(ctx, s)))
 }
 
 // prune removes a batch of what is older than the retention.

@@ -1,8 +1,11 @@
 package postgres
 
 import (
+	"context"
+
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
 )
 
 // The version fence (package schema) stands while the outbox has a record of branches.
@@ -74,4 +77,17 @@ func (sp *splitter) moveFence(send sender, branched bool, writes *[]statement) e
 		}
 		return nil
 	}))
+}
+
+// restoreFence writes the fence again if a record lacks it, as after a restore.
+func restoreFence(ctx context.Context, s *Store) error {
+	var topic, record string
+	err := s.db.run(ctx, nil, statement{sql: s.db.cfg.expand(schema.Unfenced), row: func(v [][]byte) error {
+		topic, record = string(v[0]), string(v[1])
+		return nil
+	}})
+	if err != nil {
+		return err
+	}
+	return branches.RestoreFence(ctx, s, topic, record)
 }

@@ -70,7 +70,7 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	lanes, lanesErr := s.leaser.missingLanes(ctx)
 	sequence, sequenceErr := s.catalog.sequenceFindings(ctx, s.fetcher.floorsRefused.Load())
 	out.Findings = slices.Concat(out.Findings, lanes, sequence)
-	return out, wrap("keep", errors.Join(err, deadErr, lanesErr, sequenceErr, s.leaser.removeGone(ctx)))
+	return out, wrap("keep", errors.Join(err, deadErr, lanesErr, sequenceErr, s.leaser.removeGone(ctx), restoreFence(ctx, s)))
 }
 
 // pruneHistory empties the part of the history that has been past its retention

@@ -285,11 +285,12 @@ func (s *Schemas) Keep(ctx context.Context) (relay.Kept, error) {
 			history, historyErr := store.pruner.pruneHistory(ctx)
 			dead, deadErr := store.pruner.pruneDead(ctx)
 			sequence, sequenceErr := store.catalog.sequenceFindings(ctx, store.fetcher.floorsRefused.Load())
+			fenceErr := restoreFence(ctx, store)
 			out.Findings = append(out.Findings, history.Findings...)
 			more := history.More || dead.More
 			out.Removed, out.More = out.Removed+history.Removed+dead.Removed, out.More || more
 			s.locked(func() {
-				t.kept, t.sequence, t.keepErr = time.Now(), sequence, wrap("keep", errors.Join(historyErr, deadErr, sequenceErr))
+				t.kept, t.sequence, t.keepErr = time.Now(), sequence, wrap("keep", errors.Join(historyErr, deadErr, sequenceErr, fenceErr))
 				if more {
 					t.kept = before // due again, behind the others
 				} else if t.keepErr != nil || len(sequence) > 0 {

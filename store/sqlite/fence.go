@@ -2,13 +2,16 @@ package sqlite
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
 )
 
-// The version fence (package schema) stands while the outbox has a record of branches. All of this
-// runs under the write lock.
+// The version fence (package schema) stands while the outbox has a record of branches. It changes
+// only under the write lock.
 const (
 	selectVersionFence = `SELECT ` + schema.Version + `, ` + schema.Fences + `,
 		EXISTS (SELECT 1 FROM {{control}} WHERE kind = '` + relay.ControlBranches + `') FROM {{version}}`
@@ -32,4 +35,19 @@ func (sp *splitter) moveFence(ctx context.Context, tx transaction) error {
 		}
 	}
 	return err
+}
+
+// restoreFence writes the fence again if a record lacks it, as after a restore.
+func restoreFence(ctx context.Context, s *Store) error {
+	var topic, record string
+	err := s.db.read(ctx, func(tx transaction) error {
+		if err := tx.QueryRowContext(ctx, s.db.sql(schema.Unfenced)).Scan(&topic, &record); !errors.Is(err, sql.ErrNoRows) {
+			return err
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return branches.RestoreFence(ctx, s, topic, record)
 }

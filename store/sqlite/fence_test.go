@@ -12,3 +12,9 @@ func TestVersionFence_OtherVersions(t *testing.T) {
 	name, db := newFile(t)
 	storetest.SQL{DB: db, Dialect: outbox.SQLite}.CheckOtherVersions(t, openStore(t, name))
 }
+
+func TestVersionFence_HousekeepingRestoresIt(t *testing.T) {
+	t.Parallel()
+	name, db := newFile(t)
+	storetest.SQL{DB: db, Dialect: outbox.SQLite}.CheckLostFence(t, openStore(t, name))
+}

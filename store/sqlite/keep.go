@@ -45,6 +45,9 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	if err == nil {
 		err = s.forgetStatistics(ctx)
 	}
+	if err == nil {
+		err = restoreFence(ctx, s)
+	}
 	if err != nil {
 		return relay.Kept{}, s.db.explain("housekeeping of outbox", err)
 	}

@@ -46,6 +46,19 @@ func (s SQL) CheckOtherVersions(t testing.TB, store relay.Store) {
 	}
 }
 
+// CheckLostFence checks that housekeeping writes the fence again, without any new event. A restore of
+// data into migrated tables loses it, because the other row of its table is there already.
+func (s SQL) CheckLostFence(t testing.TB, store relay.Store) {
+	t.Helper()
+	for _, branches := range [][]string{{"a", "b"}, nil} {
+		setBranches(t, store.(relay.Splitter), branches)
+		s.RemoveFence(t)
+		if _, err := store.Keep(t.Context()); err != nil || s.Fenced(t) != (branches != nil) {
+			t.Errorf("with the branches %v: fenced %v, %v", branches, s.Fenced(t), err)
+		}
+	}
+}
+
 // CheckFencePrivileges checks a store whose role loses the privileges that only branches need.
 func (s SQL) CheckFencePrivileges(t testing.TB, store relay.Store, revoke func()) {
 	t.Helper()

@@ -23,6 +23,10 @@ const (
 	// VersionRows counts the rows other than the fence.
 	VersionRows = `(SELECT count(*) AS n FROM {{version}} WHERE version < 1000)`
 
+	// Unfenced finds the topic and the reason of one record of branches, if the fence is missing.
+	Unfenced = `SELECT name, reason FROM {{control}} WHERE kind = '` + relay.ControlBranches + `'
+		AND NOT EXISTS (SELECT 1 FROM {{version}} WHERE version = 1000) LIMIT 1`
+
 	// IntoFence completes an INSERT of the fence.
 	IntoFence = `INTO {{version}} (version) VALUES (1000)`
 	// KeepVersion comes before DeleteFence, in case the fence is the only row.

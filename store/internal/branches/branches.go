@@ -1,5 +1,5 @@
 // Package branches holds the rules of [relay.Splitter] that are the same for every database. It
-// contains no SQL and does no I/O.
+// contains no SQL, and leaves all I/O to the stores.
 package branches
 
 import (
