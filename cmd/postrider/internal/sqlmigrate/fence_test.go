@@ -12,7 +12,6 @@ import (
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	_ "github.com/postrider/postrider/store/sqlite" // for its driver
 )
 
@@ -36,11 +35,17 @@ func TestMigrator_BesideTheVersionFence(t *testing.T) {
 			t.Errorf("%s: the rows add up to %d, %v", change, sum, err)
 		}
 	}
+	testutil.Must(t, second(db.ExecContext(ctx, "INSERT INTO outbox (topic) VALUES ('t')")))
 	_, err = m.Down(ctx)
-	_, remedy, found := strings.Cut(relay.HintOf(err), " and run ")
-	if !found || !strings.Contains(fmt.Sprint(err), "has branches") {
-		t.Fatalf("down: %v", err)
+	var highest int
+	testutil.Must(t, db.QueryRowContext(ctx, "SELECT max(version) FROM outbox_version").Scan(&highest))
+	if !strings.Contains(fmt.Sprint(err), "would be lost") || highest != 1000 {
+		t.Fatalf("down with an event: version %d, %v", highest, err)
 	}
-	testutil.Must(t, second(db.ExecContext(ctx, remedy)))
+	testutil.Must(t, second(db.ExecContext(ctx, "DELETE FROM outbox")))
 	testutil.Must(t, second(m.Down(ctx)))
+	var left int
+	if err := db.QueryRowContext(ctx, "SELECT count(*) FROM sqlite_schema WHERE name LIKE 'outbox%'").Scan(&left); err != nil || left > 0 {
+		t.Errorf("%d objects are left, %v", left, err)
+	}
 }

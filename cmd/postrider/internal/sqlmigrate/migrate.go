@@ -195,7 +195,7 @@ func (m *Migrator) down(ctx context.Context) ([]string, error) {
 		if err := m.refuseLoss(ctx); err != nil {
 			return nil, err
 		}
-		if err := m.refuseFenced(ctx, f); err != nil {
+		if err := m.removeFence(ctx, f); err != nil {
 			return nil, err
 		}
 	}
@@ -250,8 +250,9 @@ func (m *Migrator) refuseLoss(ctx context.Context) error {
 	return nil
 }
 
-// refuseFenced refuses while the version fence stands, on which the migrations' ways down would fail.
-func (m *Migrator) refuseFenced(ctx context.Context, f schema.Catalog) error {
+// removeFence removes the version fence, on which the migrations' ways down would fail. An outbox
+// without events has no copy to protect, and a split would write the fence again.
+func (m *Migrator) removeFence(ctx context.Context, f schema.Catalog) error {
 	if !f.Has("version") {
 		return nil
 	}
@@ -259,8 +260,12 @@ func (m *Migrator) refuseFenced(ctx context.Context, f schema.Catalog) error {
 	if err := m.db.QueryRowContext(ctx, m.names.Expand(m.dialect, "SELECT "+schema.Fences+" FROM {{version}}")).Scan(&fences); err != nil || fences == 0 {
 		return err
 	}
-	return relay.Hint(fmt.Errorf("table %s says that the outbox has branches; nothing was changed", m.bare("version")),
-		"go back to plain routes, or stop the relays and run "+m.names.Expand(m.dialect, schema.DeleteFence))
+	for _, statement := range []string{schema.KeepVersion, schema.DeleteFence} {
+		if _, err := m.db.ExecContext(ctx, m.names.Expand(m.dialect, statement)); err != nil {
+			return fmt.Errorf("table %s: %w", m.bare("version"), err)
+		}
+	}
+	return nil
 }
 
 func errLoss(what string) error {
