@@ -54,3 +54,13 @@ func (sp splitter) moveFence(ctx context.Context) error {
 	}
 	return mongobase.SetFence(ctx, sp.db, format, records > 0)
 }
+
+// anyRecord returns one record of branches, or the zero Control.
+func anyRecord(ctx context.Context, db *mongobase.DB) (record relay.Control, _ error) {
+	cursor, err := db.Control.Find(ctx, bson.M{"_id.kind": relay.ControlBranches})
+	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
+		record = decodePause(doc)
+		return false
+	})
+	return record, err
+}

@@ -29,19 +29,29 @@ func (s *setup) removeFence(t testing.TB) {
 	testutil.Must(t, err)
 }
 
-func TestVersionFence_OnlyTheWayDownIsRefused(t *testing.T) {
+func TestVersionFence_StopsNoMigration(t *testing.T) {
 	s := newSetup(t)
 	_, err := s.open(t).SetBranches(t.Context(), "t", []string{"a"})
 	testutil.Must(t, err)
 	if ran, err := s.Up(t.Context()); err != nil || len(ran) > 0 || !s.fenced(t) {
 		t.Errorf("up: ran %v, %v", ran, err)
 	}
-	if ran, err := s.Down(t.Context()); !strings.Contains(fmt.Sprint(err), "has branches") || len(ran) > 0 {
+	if ran, err := s.Down(t.Context()); err != nil || len(ran) == 0 {
 		t.Errorf("down: ran %v, %v", ran, err)
 	}
-	s.removeFence(t)
-	_, err = s.Down(t.Context())
-	testutil.Must(t, err)
+}
+
+func TestVersionFence_HousekeepingRestoresIt(t *testing.T) {
+	s := newSetup(t)
+	store := s.open(t)
+	for _, names := range [][]string{{"a", "b"}, nil} {
+		_, err := store.SetBranches(t.Context(), "t", names)
+		testutil.Must(t, err)
+		s.removeFence(t)
+		if _, err := store.Keep(t.Context()); err != nil || s.fenced(t) != (names != nil) {
+			t.Errorf("with the branches %v: fenced %v, %v", names, s.fenced(t), err)
+		}
+	}
 }
 
 func TestVersionFence_OnlyBranchesNeedThePrivilege(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
 )
 
 // # Scheduled events
@@ -110,6 +111,7 @@ const pruneRows = 2000
 // Keep implements relay.Store. It also checks the collections, because a query finds nothing
 // wrong with one that was dropped.
 func (s *Store) Keep(ctx context.Context) (out relay.Kept, err error) {
+	var unfenced relay.Control
 	err = s.db.run(ctx, "keep", func(ctx context.Context, db *mongobase.DB) error {
 		now, err := db.Now(ctx)
 		if err != nil {
@@ -120,11 +122,13 @@ func (s *Store) Keep(ctx context.Context) (out relay.Kept, err error) {
 		if retention := s.db.cfg.DeadRetention; retention > 0 {
 			err = cmp.Or(err, prune(ctx, &out, db.Dead, "died_at", now.Add(-retention)))
 		}
-		_, findings, unfit := db.Check(ctx)
-		out.Findings = findings
+		format, findings, unfit := db.Check(ctx)
+		if out.Findings = findings; unfit == nil && err == nil && !format.Fenced {
+			unfenced, err = anyRecord(ctx, db)
+		}
 		return cmp.Or(unfit, err, s.removeGone(ctx, db), db.PruneHeartbeats(ctx))
 	})
-	return out, err
+	return out, cmp.Or(err, branches.RestoreFence(ctx, s, unfenced.Name, unfenced.Reason))
 }
 
 // prune removes the oldest documents whose time in field lies before a given one.

@@ -2,11 +2,8 @@ package mongobase
 
 import (
 	"context"
-	"fmt"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
-
-	"github.com/postrider/postrider/relay"
 )
 
 // # The version fence
@@ -55,13 +52,4 @@ func MaySetFence(ctx context.Context, db *DB) (bool, error) {
 		return false, nil
 	}
 	return err == nil, err
-}
-
-// refuseFenced keeps a migration from removing the collections while the fence stands.
-func refuseFenced(db *DB, f Format) error {
-	if !f.Fenced {
-		return nil
-	}
-	return relay.Hint(fmt.Errorf("collection %q says that the outbox has branches; nothing was changed", db.Version.Name()),
-		fmt.Sprintf(`go back to plain routes, or stop the relays and run db.getCollection(%q).updateOne({}, {$set: {version: %d}})`, db.Version.Name(), f.Version))
 }

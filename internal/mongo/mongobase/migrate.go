@@ -1,7 +1,6 @@
 package mongobase
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -170,11 +169,10 @@ func (db *DB) down(ctx context.Context) (ran []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	format, err := db.storedFormat(ctx, catalog)
-	if err != nil {
+	if _, err := db.storedFormat(ctx, catalog); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(db.refuseLoss(ctx), refuseFenced(db, format)); err != nil {
+	if err := db.refuseLoss(ctx); err != nil {
 		return nil, err
 	}
 	if catalog[db.Outbox.Name()].ours() {
