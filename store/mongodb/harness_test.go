@@ -158,9 +158,13 @@ func (s *setup) begin(t testing.TB) tx {
 	return tx{s, session}
 }
 
+func (x tx) context(t testing.TB) context.Context {
+	return mongo.NewSessionContext(t.Context(), x.session)
+}
+
 func (x tx) Insert(t testing.TB, rows ...relay.Row) []relay.Row {
 	t.Helper()
-	ctx := mongo.NewSessionContext(t.Context(), x.session)
+	ctx := x.context(t)
 	rows = append([]relay.Row{}, rows...)
 	docs, ids, places := make([]any, len(rows)), make(bson.A, len(rows)), map[outbox.ID]int{}
 	for i := range rows {

@@ -55,7 +55,7 @@ func (c change) readies() (id relay.RowID, ok bool) {
 		return c.updateReadies()
 	}
 	doc, _ := c.raw.Lookup("fullDocument").DocumentOK()
-	if held := doc.Lookup("held"); c.kind == "" || !held.IsZero() && held.Type != bson.TypeNull {
+	if held := doc.Lookup("held"); c.kind == "" || c.kind == "delete" || !held.IsZero() && held.Type != bson.TypeNull {
 		return id, false
 	}
 	return idOf(doc), true

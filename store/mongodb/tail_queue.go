@@ -61,6 +61,10 @@ func (q *queue) add(changes []change, complete bool, after time.Time) (news bool
 			continue
 		}
 		switch row, wait, ok := c.inserted(); {
+		case c.kind == "delete":
+			if n := len(q.rows); n > 0 && q.rows[n-1].at.Equal(c.at) {
+				q.dropUpTo(c.at)
+			}
 		case !ok || q.bytes+rules.RowSize(&row) > q.limit:
 			q.dropUpTo(c.at)
 		case wait > 0:

@@ -102,6 +102,7 @@ func TestTailFloors_AreLoweredByChangesDuringTheirSearch(t *testing.T) {
 		"a mark":        {update(bson.M{"held": "retry"}, "retry_at"), 50},
 		"a promotion":   {update(bson.M{"seq": tick(100)}, "scheduled"), 50},
 		"a release":     {update(bson.M{}, "held"), 0},
+		"a delete":      {changeOf(t, 101, "delete", nil), 50},
 		"a new topic":   {update(bson.M{"topic": "t"}), 0},
 	} {
 		for _, during := range []bool{true, false} {

@@ -27,6 +27,7 @@ var tailCases = map[string]func(*testing.T, *tailing){
 	"a row behind a held one is closed":            tailClosesHeldKeys,
 	"no row that follows a pause is returned":      tailSeesAPause,
 	"a scheduled row only says when it is due":     tailLeavesScheduledRows,
+	"a row that its transaction deletes is a gap":  tailLeavesAWithdrawnRow,
 	"any other change is a gap":                    tailLeavesOtherChanges,
 	"S64 a transaction that does not fit is a gap": tailOverflows,
 }
@@ -196,6 +197,17 @@ func tailLeavesScheduledRows(t *testing.T, x *tailing) {
 	if next := x.wantRows(t, "now").Next; next < 30*time.Minute || next > time.Hour+time.Minute {
 		t.Errorf("next in %v", next)
 	}
+}
+
+// MongoDB has no savepoints, so a writer takes an event back by deleting it.
+func tailLeavesAWithdrawnRow(t *testing.T, x *tailing) {
+	writer := x.setup.begin(t)
+	withdrawn := writer.Insert(t, event("k", "before"), event("k", "withdrawn"))[1]
+	_, err := writer.Outbox.DeleteOne(writer.context(t), mongobase.Match(withdrawn.Ref))
+	testutil.Must(t, err)
+	writer.Insert(t, event("k", "after"))
+	writer.Commit(t)
+	wantPayloads(t, x.wantGap(t).Rows, "before", "after")
 }
 
 func tailLeavesOtherChanges(t *testing.T, x *tailing) {

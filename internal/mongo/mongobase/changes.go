@@ -47,8 +47,9 @@ type ChangeQuery struct {
 }
 
 // Changes is a change stream. It reports what a majority has committed, in commit order: the
-// inserts, updates and replacements in the outbox, and any change of the pauses if SeesPauses is
-// set. Of an update, it reports only [PlacingFields]. It is not safe for concurrent use.
+// inserts, updates and replacements in the outbox, the deletes there that are part of a
+// transaction, and any change of the pauses if SeesPauses is set. Of an update, it reports only
+// [PlacingFields]. It is not safe for concurrent use.
 type Changes struct {
 	// SeesPauses says that the user may watch the whole database.
 	SeesPauses bool
@@ -96,7 +97,10 @@ func (c *Changes) stages(q ChangeQuery) (filter, fields bson.M) {
 	if q.WakeUps {
 		return bson.M{"operationType": oneOf("insert", "drop", "rename")}, bson.M{"operationType": 1}
 	}
-	filter = bson.M{"operationType": oneOf("insert", "update", "replace", "drop", "rename")}
+	filter = bson.M{"$or": bson.A{
+		bson.M{"operationType": oneOf("insert", "update", "replace", "drop", "rename")},
+		bson.M{"operationType": "delete", "txnNumber": bson.M{"$exists": true}},
+	}}
 	if outbox, control := c.db.Outbox.Name(), c.db.Control.Name(); c.SeesPauses {
 		filter["ns.coll"] = outbox
 		filter = bson.M{"$or": bson.A{filter, bson.M{"ns.coll": control}, bson.M{"operationType": "rename", "to.coll": oneOf(outbox, control)}}}
