@@ -43,7 +43,8 @@ func (c change) inserted() (row relay.Row, due time.Duration, ok bool) {
 	}
 	committed, ok := c.raw.Lookup("wallTime").TimeOK()
 	if e.Unpromoted(committed) {
-		return row, max(e.Available.Sub(committed), 1), ok
+		// An event that will get no new seq must precede later rows as soon as it is due.
+		return row, max(e.Available.Sub(committed), 1), ok && e.Unpromoted(e.Available)
 	}
 	return e.Row, 0, ok
 }

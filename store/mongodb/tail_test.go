@@ -28,6 +28,7 @@ var tailCases = map[string]func(*testing.T, *tailing){
 	"no row that follows a pause is returned":      tailSeesAPause,
 	"a scheduled row only says when it is due":     tailLeavesScheduledRows,
 	"a row that its transaction deletes is a gap":  tailLeavesAWithdrawnRow,
+	"so is one that will fall due in its place":    tailLeavesARowThatKeepsItsPlace,
 	"any other change is a gap":                    tailLeavesOtherChanges,
 	"S64 a transaction that does not fit is a gap": tailOverflows,
 }
@@ -196,6 +197,15 @@ func tailLeavesScheduledRows(t *testing.T, x *tailing) {
 	x.setup.write(t, latest, later, event("k", "now"))
 	if next := x.wantRows(t, "now").Next; next < 30*time.Minute || next > time.Hour+time.Minute {
 		t.Errorf("next in %v", next)
+	}
+}
+
+// A fetch will return this row before the later ones of its key.
+func tailLeavesARowThatKeepsItsPlace(t *testing.T, x *tailing) {
+	clock := time.Now().Add(time.Hour)
+	x.setup.smuggle(t, event("k", "early"), bson.M{"seq": bson.Timestamp{T: uint32(clock.Unix())}, "created_at": clock, "available_at": clock})
+	if f := x.wantGap(t); len(f.Rows) > 0 || f.Next == 0 {
+		t.Errorf("fetched %d rows, and the next is due in %v", len(f.Rows), f.Next)
 	}
 }
 
