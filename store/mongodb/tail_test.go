@@ -27,6 +27,7 @@ var tailCases = map[string]func(*testing.T, *tailing){
 	"a row behind a held one is closed":            tailClosesHeldKeys,
 	"no row that follows a pause is returned":      tailSeesAPause,
 	"a scheduled row only says when it is due":     tailLeavesScheduledRows,
+	"the copies of a split come from the stream":   tailHasTheCopiesOfASplit,
 	"a row that its transaction deletes is a gap":  tailLeavesAWithdrawnRow,
 	"so is one that will fall due in its place":    tailLeavesARowThatKeepsItsPlace,
 	"any other change is a gap":                    tailLeavesOtherChanges,
@@ -218,6 +219,19 @@ func tailLeavesAWithdrawnRow(t *testing.T, x *tailing) {
 	writer.Insert(t, event("k", "after"))
 	writer.Commit(t)
 	wantPayloads(t, x.wantGap(t).Rows, "before", "after")
+}
+
+// A split writes the topic's record and deletes its rows.
+func tailHasTheCopiesOfASplit(t *testing.T, x *tailing) {
+	names := []string{"a", "b"}
+	_, err := x.store.SetBranches(t.Context(), "t", names)
+	testutil.Must(t, err)
+	x.fetch(t, relay.FetchQuery{})
+	row := x.setup.write(t, event("k", "split"))[0]
+	x.wantRows(t, "split")
+	_, err = x.store.Split(t.Context(), relay.Split{Topic: "t", Branches: names, Rows: []relay.SplitRow{{Ref: row.Ref, Key: "k", Branches: names}}})
+	testutil.Must(t, err)
+	x.wantRows(t, "split", "split")
 }
 
 func tailLeavesOtherChanges(t *testing.T, x *tailing) {

@@ -103,7 +103,9 @@ func (c *Changes) stages(q ChangeQuery) (filter, fields bson.M) {
 	}}
 	if outbox, control := c.db.Outbox.Name(), c.db.Control.Name(); c.SeesPauses {
 		filter["ns.coll"] = outbox
-		filter = bson.M{"$or": bson.A{filter, bson.M{"ns.coll": control}, bson.M{"operationType": "rename", "to.coll": oneOf(outbox, control)}}}
+		// Each split locks its topic's record with an update of this field, which changes no pause.
+		pauses := bson.M{"ns.coll": control, "updateDescription.updatedFields.transactions": bson.M{"$exists": false}}
+		filter = bson.M{"$or": bson.A{filter, pauses, bson.M{"operationType": "rename", "to.coll": oneOf(outbox, control)}}}
 	}
 	fields = bson.M{
 		"operationType": 1, "clusterTime": 1, "wallTime": 1, "ns.coll": 1, "updateDescription.removedFields": 1,
