@@ -86,8 +86,9 @@ func TestTail_OutlastsTheStreamForWakeUps(t *testing.T) {
 	x := s.inStep(t)
 	x.store.bell.arm(time.Hour)
 	listening, stop := context.WithCancel(t.Context())
-	ended := make(chan error)
-	go func() { ended <- x.store.Listen(listening, func() {}) }()
+	opened, ended := make(chan struct{}), make(chan error)
+	go func() { ended <- x.store.Listen(listening, func() { close(opened) }) }()
+	<-opened // before that, a cancellation loses the cursor's id
 	testutil.Eventually(t, "two streams", func() bool { return s.streams(t) == 2 })
 	if stop(); !errors.Is(<-ended, context.Canceled) {
 		t.Error("Listen has ended otherwise")
@@ -95,6 +96,20 @@ func TestTail_OutlastsTheStreamForWakeUps(t *testing.T) {
 	s.write(t, event("k", "1"))
 	x.wantRows(t, "1")
 	testutil.Eventually(t, "one stream", func() bool { return s.streams(t) == 1 })
+}
+
+func TestTail_LeavesNoCursorBehindASlowNetwork(t *testing.T) {
+	s := full(t)
+	store, proxy := s.behindProxy(t)
+	store.bell.arm(time.Hour)
+	listening, stop := context.WithCancel(t.Context())
+	opened, ended := make(chan struct{}), make(chan error)
+	go func() { ended <- store.Listen(listening, func() { close(opened) }) }()
+	<-opened
+	proxy.SetDelay(300 * time.Millisecond)
+	stop()
+	<-ended
+	testutil.Eventually(t, "no stream is left", func() bool { return s.streams(t) == 0 })
 }
 
 func wantPayloads(t *testing.T, rows []relay.Row, want ...string) {

@@ -187,12 +187,20 @@ func (c *Changes) Next(ctx context.Context, wait time.Duration) (ChangeBatch, er
 	return batch, nil
 }
 
-// Close ends the stream, also after ctx has ended. The server drops a forgotten cursor.
+// Close ends the stream, also after ctx has ended. A cancelled request has closed its connection, so
+// this may need a new one. It goes on in the background if that takes more than a moment. The server
+// drops a forgotten cursor.
 func (c *Changes) Close(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 250*time.Millisecond)
-	defer cancel()
-	if c.cursor != 0 {
-		_, _ = c.run(ctx, bson.D{{Key: "killCursors", Value: c.collection}, {Key: "cursors", Value: bson.A{c.cursor}}})
+	ctx, done := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	go func() {
+		defer done()
+		if c.cursor != 0 {
+			_, _ = c.run(ctx, bson.D{{Key: "killCursors", Value: c.collection}, {Key: "cursors", Value: bson.A{c.cursor}}})
+		}
+		c.session.EndSession(ctx)
+	}()
+	select {
+	case <-ctx.Done():
+	case <-time.After(250 * time.Millisecond):
 	}
-	c.session.EndSession(ctx)
 }
