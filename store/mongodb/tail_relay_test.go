@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -90,7 +91,7 @@ func (x *series) through(t *testing.T, fault func()) {
 func TestTail_ARelayHasOneStreamAndRepeatsNothing(t *testing.T) {
 	s := full(t)
 	store := s.store(t)
-	x := s.series(t, store)
+	x := s.series(t, store, func(c *relay.Config) { c.Lease, c.PublishTimeout = 2*time.Minute, time.Minute }) // a timeout repeats events
 	for range 5 {
 		_, high, err := store.Floors(t.Context(), relay.FloorQuery{})
 		if x.add(t, 40); err != nil || high == (relay.RowID{}) {
