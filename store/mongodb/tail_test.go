@@ -29,7 +29,7 @@ var tailCases = map[string]func(*testing.T, *tailing){
 	"a scheduled row only says when it is due":     tailLeavesScheduledRows,
 	"the copies of a split come from the stream":   tailHasTheCopiesOfASplit,
 	"a row that its transaction deletes is a gap":  tailLeavesAWithdrawnRow,
-	"so is one that will fall due in its place":    tailLeavesARowThatKeepsItsPlace,
+	"a row that falls due in its place is a gap":   tailLeavesARowThatKeepsItsPlace,
 	"any other change is a gap":                    tailLeavesOtherChanges,
 	"S64 a transaction that does not fit is a gap": tailOverflows,
 }
@@ -64,6 +64,19 @@ func TestTail_WithALogin(t *testing.T) {
 		})
 	}
 	t.Run("a replaced collection ends the stream", func(t *testing.T) { tailEndsWithItsCollection(t, server, s) })
+	t.Run("a stream that cannot be read does not start", func(t *testing.T) {
+		fail := func(mode string) {
+			data := bson.M{"failCommands": bson.A{"getMore"}, "errorCode": 286} // ChangeStreamHistoryLost
+			server.Run(t, "admin", bson.D{{Key: "configureFailPoint", Value: "failCommand"}, {Key: "mode", Value: mode}, {Key: "data", Value: data}})
+		}
+		store := s.open(t)
+		fail("alwaysOn")
+		defer fail("off")
+		x := s.startTail(t, store)
+		if x.failed(t, "database: statement refused"); x.stream != nil {
+			t.Error("it has started")
+		}
+	})
 	t.Run("a relay without the privilege polls and says why", func(t *testing.T) {
 		s.loginAs(t, server, "limited")
 		r := runRelay(t, s.store(t))
