@@ -64,6 +64,7 @@ func TestTail_WithALogin(t *testing.T) {
 		})
 	}
 	t.Run("a replaced collection ends the stream", func(t *testing.T) { tailEndsWithItsCollection(t, server, s) })
+	t.Run("a new collection is a gap", func(t *testing.T) { tailWaitsForARestore(t, s) })
 	t.Run("a stream that cannot be read does not start", func(t *testing.T) {
 		fail := func(mode string) {
 			data := bson.M{"failCommands": bson.A{"getMore"}, "errorCode": 286} // ChangeStreamHistoryLost
@@ -92,6 +93,8 @@ func TestTail_WithALogin(t *testing.T) {
 func TestTail_EndsWithItsCollection(t *testing.T) {
 	tailEndsWithItsCollection(t, testenv.MongoDB(t), full(t))
 }
+
+func TestTail_WaitsForARestore(t *testing.T) { tailWaitsForARestore(t, full(t)) }
 
 // The relay stops listening when the tail has started.
 func TestTail_OutlastsTheStreamForWakeUps(t *testing.T) {
@@ -324,4 +327,25 @@ func tailEndsWithItsCollection(t *testing.T, server *testenv.MongoDBServer, s *s
 		_, err := s.Up(t.Context())
 		testutil.Must(t, err)
 	}
+}
+
+// A restore inserts in no order, and a fetch fails until it has built the indexes.
+func tailWaitsForARestore(t *testing.T, s *setup) {
+	store := s.open(t)
+	testutil.Must(t, s.Outbox.Drop(t.Context()))
+	testutil.Must(t, s.CreateCollection(t.Context(), "later")) // the stream begins after the drop
+	x := s.startTail(t, store)
+	if x.stream == nil {
+		t.Fatal(x.err)
+	}
+	x.wantGap(t)
+	s.smuggle(t, event("k", "restored"), nil)
+	if out := x.next(t, 10, 0); !out.Gap || len(out.Rows) > 0 {
+		t.Errorf("gap %v with %d rows, want a gap", out.Gap, len(out.Rows))
+	}
+	_, err := s.Up(t.Context())
+	testutil.Must(t, err)
+	wantPayloads(t, x.wantGap(t).Rows, "restored")
+	_, err = s.Outbox.DeleteMany(t.Context(), bson.M{})
+	testutil.Must(t, err)
 }

@@ -47,8 +47,8 @@ type ChangeQuery struct {
 }
 
 // Changes is a change stream. It reports what a majority has committed, in commit order: the
-// inserts, updates and replacements in the outbox, the deletes there that are part of a
-// transaction, and any change of the pauses if SeesPauses is set. Of an update, it reports only
+// creation of the outbox, the inserts, updates and replacements in it, the deletes that are part of
+// a transaction, and any change of the pauses if SeesPauses is set. Of an update, it reports only
 // [PlacingFields]. It is not safe for concurrent use.
 type Changes struct {
 	// SeesPauses says that the user may watch the whole database.
@@ -98,7 +98,7 @@ func (c *Changes) stages(q ChangeQuery) (filter, fields bson.M) {
 		return bson.M{"operationType": oneOf("insert", "drop", "rename")}, bson.M{"operationType": 1}
 	}
 	filter = bson.M{"$or": bson.A{
-		bson.M{"operationType": oneOf("insert", "update", "replace", "drop", "rename")},
+		bson.M{"operationType": oneOf("insert", "update", "replace", "create", "drop", "rename")},
 		bson.M{"operationType": "delete", "txnNumber": bson.M{"$exists": true}},
 	}}
 	if outbox, control := c.db.Outbox.Name(), c.db.Control.Name(); c.SeesPauses {
@@ -127,6 +127,9 @@ func (c *Changes) open(ctx context.Context, q ChangeQuery) error {
 		target = 1 // the database
 	}
 	start := bson.M{}
+	if !q.WakeUps { // a stream can begin between the drop and the create of a restore
+		start["showExpandedEvents"] = true
+	}
 	if !q.Since.IsZero() {
 		start["startAtOperationTime"] = q.Since
 	}
