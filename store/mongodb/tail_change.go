@@ -43,7 +43,8 @@ func (c change) inserted() (row relay.Row, due time.Duration, ok bool) {
 	}
 	committed, ok := c.raw.Lookup("wallTime").TimeOK()
 	if e.Unpromoted(committed) {
-		return row, max(e.Available.Sub(committed), 1), ok
+		// An event that will get no new seq must precede later rows as soon as it is due.
+		return row, max(e.Available.Sub(committed), 1), ok && e.Unpromoted(e.Available)
 	}
 	return e.Row, 0, ok
 }
@@ -55,7 +56,7 @@ func (c change) readies() (id relay.RowID, ok bool) {
 		return c.updateReadies()
 	}
 	doc, _ := c.raw.Lookup("fullDocument").DocumentOK()
-	if held := doc.Lookup("held"); c.kind == "" || !held.IsZero() && held.Type != bson.TypeNull {
+	if held := doc.Lookup("held"); c.kind == "" || c.kind == "delete" || !held.IsZero() && held.Type != bson.TypeNull {
 		return id, false
 	}
 	return idOf(doc), true

@@ -27,6 +27,9 @@ var tailCases = map[string]func(*testing.T, *tailing){
 	"a row behind a held one is closed":            tailClosesHeldKeys,
 	"no row that follows a pause is returned":      tailSeesAPause,
 	"a scheduled row only says when it is due":     tailLeavesScheduledRows,
+	"the copies of a split come from the stream":   tailHasTheCopiesOfASplit,
+	"a row that its transaction deletes is a gap":  tailLeavesAWithdrawnRow,
+	"a row that falls due in its place is a gap":   tailLeavesARowThatKeepsItsPlace,
 	"any other change is a gap":                    tailLeavesOtherChanges,
 	"S64 a transaction that does not fit is a gap": tailOverflows,
 }
@@ -61,6 +64,20 @@ func TestTail_WithALogin(t *testing.T) {
 		})
 	}
 	t.Run("a replaced collection ends the stream", func(t *testing.T) { tailEndsWithItsCollection(t, server, s) })
+	t.Run("a new collection is a gap", func(t *testing.T) { tailWaitsForARestore(t, s) })
+	t.Run("a stream that cannot be read does not start", func(t *testing.T) {
+		fail := func(mode string) {
+			data := bson.M{"failCommands": bson.A{"getMore"}, "errorCode": 286} // ChangeStreamHistoryLost
+			server.Run(t, "admin", bson.D{{Key: "configureFailPoint", Value: "failCommand"}, {Key: "mode", Value: mode}, {Key: "data", Value: data}})
+		}
+		store := s.open(t)
+		fail("alwaysOn")
+		defer fail("off")
+		x := s.startTail(t, store)
+		if x.failed(t, "database: statement refused"); x.stream != nil {
+			t.Error("it has started")
+		}
+	})
 	t.Run("a relay without the privilege polls and says why", func(t *testing.T) {
 		s.loginAs(t, server, "limited")
 		r := runRelay(t, s.store(t))
@@ -77,14 +94,17 @@ func TestTail_EndsWithItsCollection(t *testing.T) {
 	tailEndsWithItsCollection(t, testenv.MongoDB(t), full(t))
 }
 
+func TestTail_WaitsForARestore(t *testing.T) { tailWaitsForARestore(t, full(t)) }
+
 // The relay stops listening when the tail has started.
 func TestTail_OutlastsTheStreamForWakeUps(t *testing.T) {
 	s := full(t)
 	x := s.inStep(t)
 	x.store.bell.arm(time.Hour)
 	listening, stop := context.WithCancel(t.Context())
-	ended := make(chan error)
-	go func() { ended <- x.store.Listen(listening, func() {}) }()
+	opened, ended := make(chan struct{}), make(chan error)
+	go func() { ended <- x.store.Listen(listening, func() { close(opened) }) }()
+	<-opened // before that, a cancellation loses the cursor's id
 	testutil.Eventually(t, "two streams", func() bool { return s.streams(t) == 2 })
 	if stop(); !errors.Is(<-ended, context.Canceled) {
 		t.Error("Listen has ended otherwise")
@@ -92,6 +112,20 @@ func TestTail_OutlastsTheStreamForWakeUps(t *testing.T) {
 	s.write(t, event("k", "1"))
 	x.wantRows(t, "1")
 	testutil.Eventually(t, "one stream", func() bool { return s.streams(t) == 1 })
+}
+
+func TestTail_LeavesNoCursorBehindASlowNetwork(t *testing.T) {
+	s := full(t)
+	store, proxy := s.behindProxy(t)
+	store.bell.arm(time.Hour)
+	listening, stop := context.WithCancel(t.Context())
+	opened, ended := make(chan struct{}), make(chan error)
+	go func() { ended <- store.Listen(listening, func() { close(opened) }) }()
+	<-opened
+	proxy.SetDelay(300 * time.Millisecond)
+	stop()
+	<-ended
+	testutil.Eventually(t, "no stream is left", func() bool { return s.streams(t) == 0 })
 }
 
 func wantPayloads(t *testing.T, rows []relay.Row, want ...string) {
@@ -198,6 +232,39 @@ func tailLeavesScheduledRows(t *testing.T, x *tailing) {
 	}
 }
 
+// A fetch will return this row before the later ones of its key.
+func tailLeavesARowThatKeepsItsPlace(t *testing.T, x *tailing) {
+	clock := time.Now().Add(time.Hour)
+	x.setup.smuggle(t, event("k", "early"), bson.M{"seq": bson.Timestamp{T: uint32(clock.Unix())}, "created_at": clock, "available_at": clock})
+	if f := x.wantGap(t); len(f.Rows) > 0 || f.Next == 0 {
+		t.Errorf("fetched %d rows, and the next is due in %v", len(f.Rows), f.Next)
+	}
+}
+
+// MongoDB has no savepoints, so a writer takes an event back by deleting it.
+func tailLeavesAWithdrawnRow(t *testing.T, x *tailing) {
+	writer := x.setup.begin(t)
+	withdrawn := writer.Insert(t, event("k", "before"), event("k", "withdrawn"))[1]
+	_, err := writer.Outbox.DeleteOne(writer.context(t), mongobase.Match(withdrawn.Ref))
+	testutil.Must(t, err)
+	writer.Insert(t, event("k", "after"))
+	writer.Commit(t)
+	wantPayloads(t, x.wantGap(t).Rows, "before", "after")
+}
+
+// A split writes the topic's record and deletes its rows.
+func tailHasTheCopiesOfASplit(t *testing.T, x *tailing) {
+	names := []string{"a", "b"}
+	_, err := x.store.SetBranches(t.Context(), "t", names)
+	testutil.Must(t, err)
+	x.fetch(t, relay.FetchQuery{})
+	row := x.setup.write(t, event("k", "split"))[0]
+	x.wantRows(t, "split")
+	_, err = x.store.Split(t.Context(), relay.Split{Topic: "t", Branches: names, Rows: []relay.SplitRow{{Ref: row.Ref, Key: "k", Branches: names}}})
+	testutil.Must(t, err)
+	x.wantRows(t, "split", "split")
+}
+
 func tailLeavesOtherChanges(t *testing.T, x *tailing) {
 	s, ctx, all := x.setup, t.Context(), bson.M{}
 	must := func(_ any, err error) { t.Helper(); testutil.Must(t, err) }
@@ -260,4 +327,25 @@ func tailEndsWithItsCollection(t *testing.T, server *testenv.MongoDBServer, s *s
 		_, err := s.Up(t.Context())
 		testutil.Must(t, err)
 	}
+}
+
+// A restore inserts in no order, and a fetch fails until it has built the indexes.
+func tailWaitsForARestore(t *testing.T, s *setup) {
+	store := s.open(t)
+	testutil.Must(t, s.Outbox.Drop(t.Context()))
+	testutil.Must(t, s.CreateCollection(t.Context(), "later")) // the stream begins after the drop
+	x := s.startTail(t, store)
+	if x.stream == nil {
+		t.Fatal(x.err)
+	}
+	x.wantGap(t)
+	s.smuggle(t, event("k", "restored"), nil)
+	if out := x.next(t, 10, 0); !out.Gap || len(out.Rows) > 0 {
+		t.Errorf("gap %v with %d rows, want a gap", out.Gap, len(out.Rows))
+	}
+	_, err := s.Up(t.Context())
+	testutil.Must(t, err)
+	wantPayloads(t, x.wantGap(t).Rows, "restored")
+	_, err = s.Outbox.DeleteMany(t.Context(), bson.M{})
+	testutil.Must(t, err)
 }

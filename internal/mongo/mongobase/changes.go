@@ -47,8 +47,9 @@ type ChangeQuery struct {
 }
 
 // Changes is a change stream. It reports what a majority has committed, in commit order: the
-// inserts, updates and replacements in the outbox, and any change of the pauses if SeesPauses is
-// set. Of an update, it reports only [PlacingFields]. It is not safe for concurrent use.
+// creation of the outbox, the inserts, updates and replacements in it, the deletes that are part of
+// a transaction, and any change of the pauses if SeesPauses is set. Of an update, it reports only
+// [PlacingFields]. It is not safe for concurrent use.
 type Changes struct {
 	// SeesPauses says that the user may watch the whole database.
 	SeesPauses bool
@@ -96,10 +97,15 @@ func (c *Changes) stages(q ChangeQuery) (filter, fields bson.M) {
 	if q.WakeUps {
 		return bson.M{"operationType": oneOf("insert", "drop", "rename")}, bson.M{"operationType": 1}
 	}
-	filter = bson.M{"operationType": oneOf("insert", "update", "replace", "drop", "rename")}
+	filter = bson.M{"$or": bson.A{
+		bson.M{"operationType": oneOf("insert", "update", "replace", "create", "drop", "rename")},
+		bson.M{"operationType": "delete", "txnNumber": bson.M{"$exists": true}},
+	}}
 	if outbox, control := c.db.Outbox.Name(), c.db.Control.Name(); c.SeesPauses {
 		filter["ns.coll"] = outbox
-		filter = bson.M{"$or": bson.A{filter, bson.M{"ns.coll": control}, bson.M{"operationType": "rename", "to.coll": oneOf(outbox, control)}}}
+		// Each split locks its topic's record with an update of this field, which changes no pause.
+		pauses := bson.M{"ns.coll": control, "updateDescription.updatedFields.transactions": bson.M{"$exists": false}}
+		filter = bson.M{"$or": bson.A{filter, pauses, bson.M{"operationType": "rename", "to.coll": oneOf(outbox, control)}}}
 	}
 	fields = bson.M{
 		"operationType": 1, "clusterTime": 1, "wallTime": 1, "ns.coll": 1, "updateDescription.removedFields": 1,
@@ -121,6 +127,9 @@ func (c *Changes) open(ctx context.Context, q ChangeQuery) error {
 		target = 1 // the database
 	}
 	start := bson.M{}
+	if !q.WakeUps { // a stream can begin between the drop and the create of a restore
+		start["showExpandedEvents"] = true
+	}
 	if !q.Since.IsZero() {
 		start["startAtOperationTime"] = q.Since
 	}
@@ -181,12 +190,20 @@ func (c *Changes) Next(ctx context.Context, wait time.Duration) (ChangeBatch, er
 	return batch, nil
 }
 
-// Close ends the stream, also after ctx has ended. The server drops a forgotten cursor.
+// Close ends the stream, also after ctx has ended. A cancelled request has closed its connection, so
+// this may need a new one. It goes on in the background if that takes more than a moment. The server
+// drops a forgotten cursor.
 func (c *Changes) Close(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 250*time.Millisecond)
-	defer cancel()
-	if c.cursor != 0 {
-		_, _ = c.run(ctx, bson.D{{Key: "killCursors", Value: c.collection}, {Key: "cursors", Value: bson.A{c.cursor}}})
+	ctx, done := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	go func() {
+		defer done()
+		if c.cursor != 0 {
+			_, _ = c.run(ctx, bson.D{{Key: "killCursors", Value: c.collection}, {Key: "cursors", Value: bson.A{c.cursor}}})
+		}
+		c.session.EndSession(ctx)
+	}()
+	select {
+	case <-ctx.Done():
+	case <-time.After(250 * time.Millisecond):
 	}
-	c.session.EndSession(ctx)
 }
