@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -163,7 +164,21 @@ type body struct {
 	payload []byte
 }
 
-func (b *body) reader() io.ReadCloser { return &reader{of: b, size: len(b.payload)} }
+// short is the size up to which a payload usually fits into the client's write buffer, behind
+// the headers.
+const short = 3 << 10
+
+// reader returns a copy of a short payload, because the client sends the headers and the body in
+// one write only if it knows the reader's type. Such a request has no half to hold back: when its
+// context ends, the client closes its connection or its stream.
+func (b *body) reader() io.ReadCloser {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if n := len(b.payload); n > 0 && n <= short {
+		return io.NopCloser(bytes.NewReader(bytes.Clone(b.payload)))
+	}
+	return &reader{of: b, size: len(b.payload)}
+}
 
 // end takes the payload back.
 func (b *body) end() {
