@@ -113,11 +113,12 @@ func (c *call) failure(ctx context.Context, t *target, err error) error {
 // never the event's fault: a deployment that answers 404 for an hour must not cost
 // an hour's events. The operator can list exceptions in rejects.
 func classify(answer *http.Response, now time.Time, rejects []int) error {
-	status, wait := answer.StatusCode, retryAfter(answer.Header, now)
-	err := fmt.Errorf("answered %d %s", status, http.StatusText(status))
-	switch {
-	case status >= 200 && status <= 299:
+	status := answer.StatusCode
+	if status >= 200 && status <= 299 {
 		return nil
+	}
+	wait, err := retryAfter(answer.Header, now), fmt.Errorf("answered %d %s", status, http.StatusText(status))
+	switch {
 	case status == http.StatusRequestEntityTooLarge && strings.EqualFold(answer.Header.Get(webhooksig.HeaderRetry), webhooksig.RetryNever):
 		return relay.Declined(relay.Hint(errDeclined, "see the receiver's log"))
 	case wait == 0 && slices.Contains(rejects, status):
