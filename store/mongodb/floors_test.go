@@ -252,6 +252,9 @@ func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
 		testutil.Must(t, err)
 		x.catchUp(t) // or the inserts would lower the floors
 		s.floorsAbove(t, x.store)
+		if strings.HasPrefix(testenv.MongoDBVersion(), "7.") { // a seek beyond the last live entry walks backwards there
+			s.write(t, event("k", "live"))
+		}
 		start := skipped()
 		x.fetch(t, relay.FetchQuery{})
 		x.fetch(t, relay.FetchQuery{Sweep: true})
