@@ -253,7 +253,11 @@ func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
 		x.catchUp(t) // or the inserts would lower the floors
 		s.floorsAbove(t, x.store)
 		if strings.HasPrefix(testenv.MongoDBVersion(), "7.") { // a seek beyond the last live entry walks backwards there
-			s.write(t, event("k", "live"))
+			live := s.write(t, event("k", "live"))[0]
+			defer func() {
+				_, err := s.Outbox.DeleteOne(t.Context(), mongobase.Match(live.Ref))
+				testutil.Must(t, err)
+			}()
 		}
 		start := skipped()
 		x.fetch(t, relay.FetchQuery{})
