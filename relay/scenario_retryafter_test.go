@@ -181,13 +181,11 @@ func TestRetryAfter_OfOneInstanceInThreeDelaysOnlyItsEvents(t *testing.T) {
 		defer l.start(l.relay(options...))()
 		l.traffic(2 * time.Second)
 		requests, random := 0, rand.New(rand.NewPCG(1, 2))
-		l.limit(func(relay.Event) bool {
-			if requests++; requests < 30 { // before any evidence, a few in a row would be an outage
-				return requests%3 == 0
-			}
-			return random.IntN(3) == 0
-		})
+		// Before any evidence, a few refusals in a row would be an outage. That lasts for a time and
+		// not for a number of requests, because the first answer may pause the destination.
+		l.limit(func(relay.Event) bool { requests++; return requests%3 == 0 })
 		l.traffic(15 * time.Second)
+		l.limit(func(relay.Event) bool { return random.IntN(3) == 0 })
 		l.prompt(30 * time.Second)
 		l.drained(5 * time.Minute)
 		l.patient()
