@@ -50,6 +50,22 @@ func TestSettler_LingersOnlyWhileMoreOutcomesAreLikely(t *testing.T) {
 	}
 }
 
+func TestSettler_LingersForAHundredRowsBesideAStream(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	s := wired(t, &stubStore{}).settler
+	for load, linger := range map[traffic]time.Duration{
+		{rate: 10}: 0, {rate: 50}: 500 * ms, {rate: 400}: 250 * ms, {rate: 10_000}: 100 * ms, {rate: 400, awaited: true}: 0,
+	} {
+		load.streamed = true
+		want(t, fmt.Sprintf("%+v", load), s.linger(load), linger)
+	}
+	for setting, linger := range map[time.Duration]time.Duration{NoLinger: steadyLinger, 5 * ms: 100 * ms, time.Minute: settleWithin} {
+		s.db.Linger = setting
+		want(t, fmt.Sprint("linger ", setting), s.linger(traffic{rate: 100, streamed: true}), linger)
+	}
+}
+
 func TestHeldKeys_HoldsAllRowsOfAKeyInOneSettlement(t *testing.T) {
 	t.Parallel()
 	var marks []Held
