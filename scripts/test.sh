@@ -16,13 +16,14 @@ if [ "$tier" = area ]; then run=area-$1; packages=$(scripts/area.sh packages "$1
 . scripts/gotest.sh
 unset POSTRIDER_TEST_TIER
 export POSTRIDER_TEST_REQUIRE="${POSTRIDER_TEST_REQUIRE-all}"
+launcher=env
 
 # SQLite and its C library are C translated to Go, which the race detector makes many
 # times slower and in which it could find nothing of ours. The detector multiplies the memory that
 # a heap takes, so these tests collect garbage at Go's default pace.
 race() {
 	title=$1 plain='-race=false -d=checkptr=0'; shift
-	gotest "$title, under the race detector" env -race -parallel "$cores" -exec 'env -u GOGC' \
+	gotest "$title, under the race detector" "$launcher" -race -parallel "$cores" -exec 'env -u GOGC' \
 		-gcflags="modernc.org/sqlite/lib=$plain" -gcflags="modernc.org/libc/...=$plain" -gcflags="modernc.org/memory=$plain" "$@"
 }
 
@@ -35,11 +36,17 @@ versions() {
 # Packages start in the order given. The slowest go first, so that they do not run alone at the end.
 slowest='./cmd/postrider/internal/chaos ./cmd/postrider/internal/cli ./store/adopted ./store/postgres ./relay ./relay/modeltest ./store/mysql ./store/sqlite'
 slowest=$slowest' ./internal/test/sdkjava ./internal/test/sdkpython ./internal/test/sdktypescript'
+slowest_with_servers='./cmd/postrider/internal/cli ./store/adopted ./store/mysql ./store/postgres ./internal/operate ./internal/test/sdkjava'
+slowest_with_servers=$slowest_with_servers' ./internal/test/sdkpython ./internal/test/sdktypescript ./store/mongodb ./cmd/postrider/internal/chaos'
 # These simulations take minutes under the race detector, which only the run of their area uses.
 simulations='RejectedKeysStarve|Paused_ByABroker|Memory_IsBounded|S44_NoError|DownForAllMoves|S97_OneHanging|S98_StopIsNever|Linger_Bounds|Budget_BoundsTheLoad|Failover_DeliveryResumes|Ambiguous_.*UsesNoAttempt|Drain_EndsWhenAStatement'
 simulations=$simulations'|Takeover_WrongEvidence|CannotReachABrokerGives|APeerThatNeverTried|S102_AnOutageCounts'
 simulations=$simulations'|OnlyASlowKeysBacklog|Partial_MoreFailingKeys|Partial_ASearchInAnOutage|Partial_AReceiverThatRefusesBursts|Ambiguous_PoisonEventsUseUp|S72_EveryVectorOfOutcomes'
 simulations=$simulations'|Tenants_ManyBusyOnes|Tenants_ABacklogBeyond|Tenants_SkippedRowsStayInOrder'
+# CI also runs these without the race detector, under which it runs other tests of the same mechanisms.
+variations='RetryAfter_DelaysOnlyTheLimited|RetryAfter_OfOneInstance|Rollout_ABrokerThatIsDown|Rollout_TheLanesReturn|Resender_TheNextRelaySends'
+variations=$variations'|Branches_ASplitWaitsForTheSettlement|Branches_OneInTrouble|Expiry_AnOutageOrARefusal|Skipped_ALookThatTheStore'
+variations=$variations'|Tenants_AHealthyWait|Fleet_ARelayThatIsCutOff'
 
 case $tier in
 quick)
@@ -50,8 +57,17 @@ servers)
 	export POSTRIDER_TEST_TIER=ci
 	# The results of quick say which tests it left to this tier.
 	left=$("$tiers" left bin/test/quick/*) || { echo 'test: run "make test" first' >&2; exit 1; }
-	gotest "the tests with servers" env $left "$@"
-	race "the engine" -short -skip "$simulations" "$@" ./relay ./consumer ./admin
+	# The engine's tests run in simulated time, so they can use the processor whenever the others wait.
+	(
+		launcher=nice
+		race "the engine" -short -skip "$simulations|$variations" "$@" ./relay
+		[ -z "$failed" ]
+	) >"$POSTRIDER_TEST_RUN/engine.log" 2>&1 &
+	engine=$!
+	gotest "the tests with servers" env "${left%% *}" $slowest_with_servers ${left#* } "$@"
+	race "the consumer and the admin API" -short -skip "$simulations" "$@" ./consumer ./admin
+	wait $engine || failed="$failed\n  the engine, under the race detector"
+	cat "$POSTRIDER_TEST_RUN/engine.log"
 	;;
 area)
 	race "$run" "$@" $packages
