@@ -30,6 +30,13 @@ const (
 	maintenanceTimeout = 30 * time.Second
 )
 
+// The kinds of work for [health]. Housekeeping checks more than the other tasks do, such as that all
+// tables exist, so their success does not end its error.
+const (
+	housekeeping = "housekeeping"
+	otherTask    = "maintenance"
+)
+
 func (m *maintenance) reset() {
 	m.running, m.promote, m.nextKeep, m.stoodIn = false, false, time.Time{}, false
 }
@@ -43,10 +50,10 @@ func (m *maintenance) step(now time.Time) {
 		m.stepHousekeeping(now)
 	case len(m.pauses.requested) > 0:
 		write := m.pauses.takeRequested()
-		m.run(func(ctx context.Context) (func(), error) { return m.poller.fetchSoon, write(ctx) })
+		m.run(otherTask, func(ctx context.Context) (func(), error) { return m.poller.fetchSoon, write(ctx) })
 	case m.promote:
 		m.promote = false
-		m.run(func(ctx context.Context) (func(), error) {
+		m.run(otherTask, func(ctx context.Context) (func(), error) {
 			n, err := m.db.Store.Promote(ctx, promoteRows)
 			return func() {
 				m.changes.note()
@@ -70,7 +77,7 @@ func (m *maintenance) stepHousekeeping(now time.Time) {
 	if m.stoodIn && !standsIn { // it may never do housekeeping again, so nothing else would clear these
 		m.stoodIn = false
 		m.health.noteFindings(nil)
-		m.health.succeeded("maintenance")
+		m.health.succeeded(housekeeping)
 	}
 	if !m.membership.serves() && !standsIn || !m.loop.reached(m.nextKeep, now) {
 		return
@@ -83,10 +90,11 @@ func (m *maintenance) stepHousekeeping(now time.Time) {
 	if m.loop.once { // a Drain ends between two pieces, however long they take
 		m.nextKeep = m.nextKeep.Add(maintenanceTimeout)
 	}
-	m.run(func(ctx context.Context) (func(), error) {
+	m.run(housekeeping, func(ctx context.Context) (func(), error) {
 		m.disk.measure(ctx) // also if housekeeping fails, because the tables grow then
 		kept, err := m.db.Store.Keep(ctx)
 		return func() {
+			m.health.succeeded(otherTask) // it may never run again
 			m.metrics.kept.Add(kept.Removed)
 			m.health.noteFindings(kept.Findings)
 			if kept.More {
@@ -102,20 +110,20 @@ func (m *maintenance) stepFloors(now time.Time) {
 		return
 	}
 	q, proven := m.floors.request(m.membership.lanesToFetch(), m.poller.budget.relays(), now)
-	m.run(func(ctx context.Context) (func(), error) {
+	m.run(otherTask, func(ctx context.Context) (func(), error) {
 		lowest, upTo, err := store.Floors(ctx, q)
 		return func() { proven(lowest, upTo) }, err
 	})
 }
 
 // run starts a task. If the task succeeds, the loop calls the function that it returns.
-func (m *maintenance) run(task func(context.Context) (func(), error)) {
+func (m *maintenance) run(work string, task func(context.Context) (func(), error)) {
 	m.running = true
 	m.loop.query(maintenanceTimeout, func(ctx context.Context) func() {
 		then, err := task(ctx)
 		return func() {
 			m.running = false
-			if m.health.note("maintenance", err); err == nil {
+			if m.health.note(work, err); err == nil {
 				then()
 			}
 		}

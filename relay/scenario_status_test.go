@@ -264,6 +264,24 @@ func TestEachDatabaseTroubleIsSaidOnce(t *testing.T) {
 	})
 }
 
+func TestATroubleOfHousekeepingIsNotEndedByOtherMaintenance(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		var log bytes.Buffer
+		missing := fault.Fault{Err: relay.Trouble(errors.New("not found"), "database: missing collection")}
+		n := w.node(fault.Script{{Method: "Keep", Fault: missing}}.Plan(), func(c *relay.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		for range 10 {
+			w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: "k"}, Available: time.Now().Add(time.Second)})
+			time.Sleep(5 * time.Second)
+		}
+		n.stop()
+		if text := log.String(); n.in.Calls("Promote") == 0 || strings.Count(text, "missing collection") != 1 || strings.Contains(text, "database reachable") {
+			t.Errorf("%d promotions, and the log:\n%s", n.in.Calls("Promote"), text)
+		}
+	})
+}
+
 // Housekeeping moves away with a lane: nothing here would tell that it works again.
 func TestATroubleDoesNotOutliveTheWorkThatMetIt(t *testing.T) {
 	t.Parallel()
