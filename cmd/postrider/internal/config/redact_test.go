@@ -55,6 +55,15 @@ func TestScrub_TakesNoTruthValueForASecret(t *testing.T) {
 	}
 }
 
+func TestScrub_TakesNoAllowedNetworkForASecret(t *testing.T) {
+	t.Parallel()
+	var s Scrubber
+	s.AddURL("https://receiver/in?allow_private=10.1.0.0/16&code=canary")
+	if got := s.Scrub("allow its network: allow_private=10.1.0.0/16, canary"); got != "allow its network: allow_private=10.1.0.0/16, ***" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestScrubValues_KeepsNames(t *testing.T) {
 	t.Parallel()
 	var s Scrubber

@@ -47,8 +47,10 @@ func (s *Scrubber) AddURL(text string) {
 		}
 		for name, values := range u.Query() {
 			for _, value := range values {
-				// Masking a webhook's switch would mask every truth value in JSON output too.
-				if isSwitch := value == "true" || value == "false"; IsSecretName(name) || isWebhook(u.Scheme) && !isSwitch {
+				// Masking a webhook's switch would mask every truth value in JSON output too, and
+				// masking its networks would mask addresses in errors and hints.
+				public := value == "true" || value == "false" || name == "allow_private"
+				if IsSecretName(name) || isWebhook(u.Scheme) && !public {
 					s.Add(value)
 				}
 			}
