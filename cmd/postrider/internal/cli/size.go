@@ -2,25 +2,28 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/cmd/postrider/internal/size"
 	"github.com/postrider/postrider/relay"
 )
 
 // sizeCommand estimates the capacity and the disk space that a load needs.
 type sizeCommand struct {
-	term *terminal
+	term   *terminal
+	loader *configLoader
 
 	workload size.Load
 	asJSON   bool
 }
 
 func newSizeCommand(a *app) *cobra.Command {
-	c := &sizeCommand{term: a.term, workload: size.Load{
+	c := &sizeCommand{term: a.term, loader: a.loader, workload: size.Load{
 		Row: 1000, Interval: 500 * time.Millisecond, Publish: 50 * time.Millisecond, Retention: time.Hour, Outage: time.Hour,
 		Fetch: time.Millisecond,
 	}}
@@ -34,13 +37,19 @@ func newSizeCommand(a *app) *cobra.Command {
 	flags.Var((*config.Duration)(&c.workload.Retention), "retention", "how long delivered events are kept")
 	flags.Var((*config.Duration)(&c.workload.Outage), "outage", "longest outage to plan for")
 	flags.IntVar(&c.workload.Relays, "relays", 1, "number of relays that share the lanes, without standbys, for the time between fetches")
-	flags.StringVar(&c.workload.Read, "read", relay.ReadPoll, "how the relays find new events: poll; tail, with which only one of them reads; or stream, as by default on MongoDB")
+	flags.StringVar(&c.workload.Read, "read", "", "how the relays find new events: poll; tail, with which only one of them reads; or stream, as by default on MongoDB (default: as the configured database does, or else poll)")
 	flags.Var((*config.Duration)(&c.workload.Fetch), "fetch", "time that the database needs for a fetch that finds few events")
 	jsonFlag(cmd, &c.asJSON)
 	return cmd
 }
 
-func (c *sizeCommand) run(*cobra.Command, []string) error {
+func (c *sizeCommand) run(cmd *cobra.Command, _ []string) error {
+	if !cmd.Flags().Changed("read") {
+		c.workload.Read = relay.ReadPoll
+		if err := c.readAsConfigured(); err != nil && !errors.Is(err, errNoDatabase) { // an estimate needs no configuration
+			fmt.Fprintln(c.term.stderr, "warning: without --read, the estimate assumes polling:", c.term.secrets.Scrub(oneLine(withHint(err.Error(), relay.HintOf(err)))))
+		}
+	}
 	e, err := c.workload.Estimate()
 	if err != nil {
 		return wrongWithHint("for example: postrider size --rate 200 --row 1kB --batch 500 --publish 50ms", "%w", err)
@@ -55,4 +64,28 @@ func (c *sizeCommand) run(*cobra.Command, []string) error {
 	}
 	return relay.Hint(errors.New("no capacity to spare: a backlog would never end"),
 		`take larger batches or run more relays; "postrider bench drain" measures what your servers do`)
+}
+
+// readAsConfigured makes the workload find events as the relays of the configured database do.
+func (c *sizeCommand) readAsConfigured() error {
+	c.loader.ambient, c.loader.manySchemas = config.AmbientIfValid, true
+	d, _, err := c.loader.oneDatabase()
+	if err != nil || d.Read == relay.ReadPoll || d.Claim == relay.ClaimCompeting {
+		return err
+	}
+	text, err := d.Connect()
+	if err != nil {
+		return err
+	}
+	plugin, err := plugins.DatabaseOf(text)
+	switch {
+	case err != nil:
+	case plugin.Require(config.DefaultTail) != nil:
+		c.workload.Read = relay.ReadTail
+	case d.Read == relay.ReadTail: // the other relays stand by
+		c.workload.Read, c.workload.Relays = size.ReadStream, min(c.workload.Relays, 1)
+	default:
+		c.workload.Read = size.ReadStream
+	}
+	return err
 }

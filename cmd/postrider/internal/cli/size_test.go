@@ -1,8 +1,12 @@
 package cli
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/postrider/postrider/internal/test/testutil"
 )
 
 func TestSize_ReproducesTheReferenceDesign(t *testing.T) {
@@ -41,5 +45,31 @@ func TestSize_AtTheEdges(t *testing.T) {
 	for _, bad := range []string{"--rate=0", "--rate=NaN", "--rate=Inf", "--batch=0", "--row=0", "--row=big", "--publish=0s", "--interval=0s", "--outage=-1h", "--relays=0", "--read=log", "--fetch=0s"} {
 		flag, _, _ := strings.Cut(bad, "=")
 		complains(t, nil, exitMistake, []string{flag, "hint: "}, "size", bad)
+	}
+}
+
+func TestSize_ReadsAsTheConfiguredDatabaseDoes(t *testing.T) {
+	t.Parallel()
+	const mongodb, postgres = `url: "mongodb://127.0.0.1:1/shop"`, `url: "postgres://127.0.0.1:1/shop"`
+	const both = "{name: a, " + mongodb + "}, {name: b, " + postgres + "}"
+	for _, c := range []struct{ databases, flags, like, warning string }{
+		{databases: "{" + mongodb + "}", like: "--read stream"},
+		{databases: "{" + mongodb + "}", flags: "--read poll", like: "--read poll"},
+		{databases: "{" + mongodb + "}", flags: "--relays 3", like: "--read poll --relays 3"},
+		{databases: "{read: poll, " + mongodb + "}", like: "--read poll"},
+		{databases: "{read: tail, " + mongodb + "}", flags: "--relays 3", like: "--read stream"},
+		{databases: "{" + postgres + "}", flags: "--relays 3", like: "--read poll --relays 3"},
+		{databases: "{read: tail, " + postgres + "}", flags: "--relays 3", like: "--read tail --relays 3"},
+		{databases: both, flags: "--only a", like: "--read stream"},
+		{databases: both, like: "--read poll", warning: "--only"},
+		{databases: "{read: never, " + mongodb + "}", like: "--read poll", warning: "assumes polling"},
+	} {
+		file := filepath.Join(t.TempDir(), "postrider.yaml")
+		testutil.Must(t, os.WriteFile(file, []byte("databases: ["+c.databases+"]"), 0o600))
+		got := exits(t, exitFine, nil, append(strings.Fields("size "+c.flags), "--config", file)...)
+		if want := must(t, nil, strings.Fields("size "+c.like)...); got.out != want || c.warning == "" && got.errors != "" {
+			t.Errorf("%s %s: not as with %s:\n%s", c.databases, c.flags, c.like, got.shown())
+		}
+		contains(t, got.errors, c.warning)
 	}
 }
