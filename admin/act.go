@@ -140,7 +140,7 @@ func (a actions) abort(ctx context.Context, r request) (any, error) {
 }
 
 // control makes the route that pauses, or the one that resumes.
-func (a actions) control(action string, do func(operatorSession, context.Context, operate.Target, operate.Actor) (bool, error)) answerFunc {
+func (a actions) control(action string, do func(operatorSession, context.Context, operate.Target, operate.Actor) (object, error)) answerFunc {
 	return func(ctx context.Context, r request) (any, error) {
 		by, err := r.actor()
 		if err != nil {
@@ -150,11 +150,11 @@ func (a actions) control(action string, do func(operatorSession, context.Context
 		if err != nil {
 			return nil, err
 		}
-		changed, err := do(r.outbox, ctx, target, by)
-		if changed {
+		answer, err := do(r.outbox, ctx, target, by)
+		if answer["changed"] == true {
 			a.logAction(r, by, action)
 		}
-		return object{"changed": changed}, err
+		return answer, err
 	}
 }
 
@@ -170,12 +170,23 @@ func (r request) target(ctx context.Context) (operate.Target, error) {
 	return t, r.outbox.CheckBranch(ctx, t.Name, t.Branch)
 }
 
-// resume ends a pause, or else the wait of a destination that is down.
-func (o operatorSession) resume(ctx context.Context, t operate.Target, by operate.Actor) (bool, error) {
-	if changed, err := o.Resume(ctx, t, by); changed || err != nil {
-		return changed, err
+// pause stores a pause, and waits until the relays obey it.
+func (o operatorSession) pause(ctx context.Context, t operate.Target, by operate.Actor) (object, error) {
+	changed, err := o.Pause(ctx, t, by)
+	if err != nil {
+		return nil, err
 	}
-	return operate.Waits{Outbox: o.Outbox, Hub: o.inspect.Hub, Lease: o.inspect.Lease}.End(ctx, t, by)
+	older, err := operate.Confirmation{Outbox: o.Outbox, Hub: o.inspect.Hub, Lease: o.inspect.Lease}.Await(ctx, t)
+	return object{"changed": changed, "confirmed": err == nil && len(older) == 0}, err
+}
+
+// resume ends a pause, or else the wait of a destination that is down.
+func (o operatorSession) resume(ctx context.Context, t operate.Target, by operate.Actor) (object, error) {
+	changed, err := o.Resume(ctx, t, by)
+	if !changed && err == nil {
+		changed, err = operate.Waits{Outbox: o.Outbox, Hub: o.inspect.Hub, Lease: o.inspect.Lease}.End(ctx, t, by)
+	}
+	return object{"changed": changed}, err
 }
 
 func (a actions) logAction(r request, by operate.Actor, action string) {

@@ -47,7 +47,7 @@ func TestAPI_S18_S19_FromTroubleToCalm(t *testing.T) {
 			t.Errorf("%d events arrived, want all but the discarded one", n)
 		}
 
-		w.post("pause?kind=topic&name=orders", `{"by":"bob"}`).has("changed", "true")
+		w.post("pause?kind=topic&name=orders", `{"by":"bob"}`).has("changed confirmed", "true true")
 		w.await("status", "concerns.*.pause.by", "bob (web)")
 		w.post("resume?kind=topic&name=orders", `{"by":"bob"}`).has("changed", "true")
 		w.get("audit").has("entries.*.action", "resume pause dead retry dead retry dead discard dead discard skip skip retry retry")

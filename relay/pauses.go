@@ -19,8 +19,9 @@ import (
 // committed, and if the store cannot write it, the circuit stays open for longestRetryAfter.
 type pauses struct {
 	*env
-	active    map[pause]struct{}
-	requested []Control // to be written
+	active    map[pause]int64 // since when, in microseconds
+	version   int             // rises when active changes
+	requested []Control       // to be written
 	// probeRequests are those in the table, which were obeyed already (internal/operate/wait.go).
 	probeRequests []Control
 }
@@ -34,7 +35,7 @@ func (p pause) String() string {
 	return p.kind + " " + p.name
 }
 
-func (p *pauses) reset() { p.active, p.requested = nil, nil }
+func (p *pauses) reset() { p.active, p.requested, p.version = nil, nil, p.version+1 }
 
 // replace takes the pauses from a fetch, and reports whether they have changed.
 func (p *pauses) replace(controls []Control) bool {
@@ -42,13 +43,17 @@ func (p *pauses) replace(controls []Control) bool {
 		return false
 	}
 	before := p.active
-	p.active = map[pause]struct{}{}
+	p.active = map[pause]int64{}
 	for _, c := range controls {
 		if isPause(c) {
-			p.active[pause{c.Kind, c.Name}] = struct{}{}
+			p.active[pause{c.Kind, c.Name}] = c.Since.UnixMicro()
 		}
 	}
-	return !maps.Equal(before, p.active)
+	if maps.Equal(before, p.active) {
+		return false
+	}
+	p.version++
+	return true
 }
 
 func isPause(c Control) bool { return c.Kind != selfreport.ProbeRequest && !c.IsGuard() }

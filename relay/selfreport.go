@@ -21,6 +21,7 @@ type selfReporter struct {
 	breaker   *breaker
 	plans     *plans
 	records   *records
+	obedience *obedience
 }
 
 const (
@@ -60,7 +61,7 @@ func (s selfReporter) announcement(now time.Time) *selfreport.Announcement {
 		Active: s.cfg.Active, LeaseMillis: s.cfg.Lease.Milliseconds(),
 		OneIsEnough: s.balancer.oneIsEnough(s.router.routes, now) && !s.readiness.onTrial,
 		Spread:      s.share.databases > 1, Reaches: s.reach.answers(now), Delivers: s.reach.delivers(now),
-		Routes: s.plans.latest.Load().announced,
+		Routes: s.plans.latest.Load().announced, Obeys: s.obedience.obeyed,
 	}
 	for _, d := range s.router.destinations { // a hash must not bring lanes back to a relay that has failed with them
 		a.Spread = a.Spread && d.isClosed()

@@ -251,6 +251,7 @@ func (p *pump) betweenClaims() {
 		p.connection.reopen(resumeBackoff())
 	}
 	p.rerouter.step(time.Now())
+	p.obedience.step(time.Now())
 	var d DatabaseStatus
 	p.describe(&d)
 	p.lastStatus.Store(&d)

@@ -86,8 +86,8 @@ func Pauses(controls []relay.Control) []relay.Control {
 	return slices.DeleteFunc(slices.Clone(controls), relay.Control.IsGuard)
 }
 
-// Pause makes every relay leave the events of a target waiting, from its next fetch on.
-// changed is false if it was paused already; the first reason then stands.
+// Pause makes every relay leave the events of a target waiting, from its next fetch on, which
+// a [Confirmation] waits for. changed is false if it was paused already; the first reason then stands.
 func (j Journal) Pause(ctx context.Context, t Target, by Actor) (changed bool, err error) {
 	return j.control(ctx, "pause", t, by, j.writer.Pause)
 }

@@ -32,4 +32,6 @@ type Announcement struct {
 	Routed []string `json:"routed,omitempty"`
 	// Routes are its first routes for this outbox, in the order in which they are matched.
 	Routes []Route `json:"routes,omitempty"`
+	// Obeys is for an operator who has paused something. It is nil while nothing is paused.
+	Obeys *Obeyed `json:"obeys,omitempty"`
 }

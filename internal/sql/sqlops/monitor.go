@@ -3,6 +3,7 @@ package sqlops
 import (
 	"context"
 	"strings"
+	"time"
 
 	"github.com/postrider/postrider/internal/heartbeat"
 	"github.com/postrider/postrider/internal/operate"
@@ -58,13 +59,18 @@ func (m monitor) Beat(ctx context.Context, instance string) (n int64, err error)
 }
 
 // selectControls reads the pauses, and a few rows for each topic with branches.
-const selectControls = `SELECT kind, name, by, reason FROM {{control}} WHERE kind <> '` + selfreport.ProbeRequest + `' ORDER BY kind, name`
+func (m monitor) selectControls() string {
+	return `SELECT kind, name, by, reason, coalesce(` + m.sql().Micros.Of("since") + `, 0)
+FROM {{control}} WHERE kind <> '` + selfreport.ProbeRequest + `' ORDER BY kind, name`
+}
 
 func (m monitor) Controls(ctx context.Context) ([]relay.Control, error) {
 	var controls []relay.Control
-	err := m.each(ctx, "paused topics", selectControls, nil, func(scan sqldialect.Scan) error {
+	err := m.each(ctx, "paused topics", m.selectControls(), nil, func(scan sqldialect.Scan) error {
 		var c relay.Control
-		err := scan(&c.Kind, &c.Name, &c.By, &c.Reason)
+		var since int64
+		err := scan(&c.Kind, &c.Name, &c.By, &c.Reason, &since)
+		c.Since = time.UnixMicro(since).UTC()
 		controls = append(controls, c)
 		return err
 	})

@@ -29,6 +29,8 @@ type pauseChange struct {
 	Changed bool   `json:"changed"`
 	// WaitEnded says that the change is the end of a destination's wait, and not of a pause.
 	WaitEnded bool `json:"wait_ended,omitempty"`
+	// Confirmed says that nothing more of the paused target is sent.
+	Confirmed bool `json:"confirmed,omitempty"`
 
 	before []string // what was paused
 }
@@ -101,6 +103,9 @@ func (c *pauseResumeCommand) run(cmd *cobra.Command, _ []string) error {
 			return err
 		})
 	})
+	if c.verb == "pause" && !c.dryRun { // every database has its pause before any is waited for
+		err = cmp.Or(err, c.confirm(cmd.Context(), databases, time.Duration(cfg.Relay.Lease), target, changes))
+	}
 	if !c.asJSON {
 		c.printPauses(changes, target)
 	}
@@ -125,6 +130,25 @@ func setPause(ctx context.Context, o operate.Outbox, t operate.Target, by operat
 		change.Changed, err = o.Resume(ctx, t, by)
 	}
 	return change, err
+}
+
+// confirm waits until the relays obey the pauses that were stored.
+func (c *pauseResumeCommand) confirm(ctx context.Context, databases []config.Database, lease time.Duration, t operate.Target, changes []pauseChange) error {
+	return eachDatabase(c.term, databases, func(d config.Database) error {
+		at := slices.IndexFunc(changes, func(change pauseChange) bool { return change.Name == d.Name })
+		if at < 0 {
+			return nil
+		}
+		return c.conn.withOutbox(ctx, d, func(o operate.Outbox) error {
+			readEvery := time.Duration(max(d.PollInterval, d.SweepInterval))
+			older, err := operate.Confirmation{Outbox: o, Hub: d.Hub, Lease: lease, ReadEvery: readEvery, Within: 2 * lease}.Await(ctx, t)
+			for _, name := range older {
+				fmt.Fprintf(c.term.stderr, "warning: %s: %s is of an earlier release and cannot confirm the pause, so events that it has read may still arrive\n", d.Name, name)
+			}
+			changes[at].Confirmed = err == nil && len(older) == 0
+			return err
+		})
+	})
 }
 
 func (c *pauseResumeCommand) endWait(ctx context.Context, waits operate.Waits, t operate.Target) (bool, error) {
@@ -155,6 +179,8 @@ func (c *pauseResumeCommand) printPauses(changes []pauseChange, t operate.Target
 			fmt.Fprintf(c.term.stdout, "%s: the wait of %s is ended\n", change.Name, t)
 		case change.Changed && c.dryRun:
 			fmt.Fprintf(c.term.stdout, "%s: %s would be %sd\n", change.Name, t, c.verb)
+		case c.verb == "pause" && !c.dryRun && !change.Confirmed:
+			fmt.Fprintf(c.term.stdout, "%s: %s is paused, but not every relay has confirmed it\n", change.Name, t)
 		case change.Changed:
 			fmt.Fprintf(c.term.stdout, "%s: %s is %sd\n", change.Name, t, c.verb)
 		case c.verb == "pause":

@@ -1,0 +1,127 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/relay"
+)
+
+// # Confirming a pause
+//
+// A relay learns of a pause with its next read, and sends from its buffer until then. Once it has
+// read the pause and its batches with paused events have returned, it says so in its lease. The
+// operator waits for that from every relay that delivers. No other relay can send a paused event:
+// a standby reads the outbox before it sends, and a relay whose lease is over sends nothing.
+
+// Confirmation waits until the relays obey a pause.
+type Confirmation struct {
+	// Outbox has the pause, and Hub is the schema of its leases where that is another.
+	Outbox Outbox
+	Hub    string
+	// Lease is the lease time of a relay that does not announce its own.
+	Lease time.Duration
+	// ReadEvery is the longest time between two reads of a relay.
+	ReadEvery time.Duration
+	// Within is how long a relay may take beyond ReadEvery. The least is 20s.
+	Within time.Duration
+}
+
+// Await returns once nothing more of a paused target is sent, and fails if a relay does not
+// confirm that in time. A relay of an earlier release cannot confirm. It is given ReadEvery to read
+// the pause, and is named in older.
+func (c Confirmation) Await(ctx context.Context, t Target) (older []string, err error) {
+	began, limit := time.Now(), c.ReadEvery+max(c.Within, confirmWithin)
+	for {
+		waited := time.Since(began)
+		silent, older, err := c.unconfirmed(ctx, t)
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("confirm the pause of %s: %w", t, err)
+		case len(silent) == 0 && (len(older) == 0 || waited >= c.ReadEvery):
+			return older, nil
+		case waited >= limit:
+			return older, relay.Hint(fmt.Errorf("the pause of %s is stored, but its events may still be sent: no confirmation within %v from %s",
+				t, limit, strings.Join(silent, ", ")), `see "postrider status", and pause again to wait longer`)
+		}
+		select {
+		case <-ctx.Done():
+			return nil, fmt.Errorf("the pause of %s is stored, but not confirmed: %w", t, ctx.Err())
+		case <-time.After(confirmEvery):
+		}
+	}
+}
+
+// unconfirmed names the relays that deliver and have not confirmed the pause.
+func (c Confirmation) unconfirmed(ctx context.Context, t Target) (silent, older []string, err error) {
+	leases, err := c.delivering(ctx)
+	if err != nil || len(leases) == 0 {
+		return nil, nil, err
+	}
+	names, err := c.names(ctx, t)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, l := range leases {
+		name := fmt.Sprintf("relay %s on %q", l.Instance, l.Host)
+		if fleet := l.report().Fleet; fleet == nil && l.Beat != 0 { // before its first renewal, no relay announces anything
+			older = append(older, name)
+		} else if fleet == nil || !slices.ContainsFunc(names, fleet.Obeys.Has) {
+			silent = append(silent, name)
+		}
+	}
+	return silent, older, nil
+}
+
+// delivering returns the live relays that own lanes or compete.
+func (c Confirmation) delivering(ctx context.Context) ([]Lease, error) {
+	monitor := Waits{Outbox: c.Outbox, Hub: c.Hub}.monitor()
+	owners, err := monitor.LaneOwners(ctx)
+	if err != nil {
+		return nil, err
+	}
+	leases, err := monitor.Leases(ctx)
+	active := slices.Collect(maps.Values(owners))
+	leases = slices.DeleteFunc(leases, func(l Lease) bool {
+		lease := c.Lease
+		if fleet := l.report().Fleet; fleet != nil {
+			lease = cmp.Or(time.Duration(fleet.LeaseMillis)*time.Millisecond, lease)
+		}
+		return lease > 0 && l.Silent > lease || !slices.Contains(active, l.Instance) && !strings.HasPrefix(l.Claim, relay.ClaimCompeting)
+	})
+	// A competing relay that yields to a rival reads nothing. Without a rival, it may have taken over.
+	yields := func(l Lease) bool {
+		return slices.Contains(l.Unreachable, selfreport.Yields) && !slices.Contains(active, l.Instance)
+	}
+	if rivals := slices.DeleteFunc(slices.Clone(leases), yields); len(rivals) > 0 {
+		leases = rivals
+	}
+	return leases, err
+}
+
+// names returns the forms in which a relay may know the pause. A relay of several schemas puts the
+// schema before the name of a topic.
+func (c Confirmation) names(ctx context.Context, t Target) (names []selfreport.Pause, _ error) {
+	controls, err := c.Outbox.Backend.Monitor().Controls(ctx)
+	if err != nil {
+		return nil, err
+	}
+	pauses := Pauses(controls)
+	at := slices.IndexFunc(pauses, func(p relay.Control) bool { return TargetOf(p) == t })
+	if at < 0 {
+		return nil, relay.Hint(errResumed, `"postrider audit" shows who resumed it`)
+	}
+	for _, prefix := range []string{"", relay.EverySchema, relay.SchemaPrefix(c.Outbox.Backend.Traits().Schema)} {
+		names = append(names, selfreport.Pause{Kind: t.Kind, Name: prefix + pauses[at].Name, Since: pauses[at].Since.UnixMicro()})
+	}
+	return names, nil
+}
+
+var errResumed = errors.New("it has been resumed meanwhile")

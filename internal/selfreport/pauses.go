@@ -1,0 +1,54 @@
+package selfreport
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"slices"
+)
+
+// Pause identifies one pause. If a target is resumed and paused again, that is another.
+type Pause struct {
+	Kind, Name string
+	// Since is when it was written, in microseconds of the database's clock.
+	Since int64
+}
+
+func (p Pause) digest() string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %d", p.Kind, p.Name, p.Since))
+	return base64.RawStdEncoding.EncodeToString(sum[:9])
+}
+
+// Obeyed describes the pauses that a relay has read, and of which it has no event in flight.
+type Obeyed struct {
+	// Newest has the digests of the latest pauses.
+	Newest []string `json:"newest"`
+	// UpTo is the time of the latest pause that is left out of Newest, or 0 if none is.
+	UpTo int64 `json:"up_to,omitempty"`
+}
+
+// listedPauses bounds [Obeyed].Newest.
+const listedPauses = 64
+
+// Obey describes a list of pauses, which it sorts. It returns nil for none.
+func Obey(pauses []Pause) *Obeyed {
+	if len(pauses) == 0 {
+		return nil
+	}
+	slices.SortFunc(pauses, func(a, b Pause) int { return cmp.Compare(b.Since, a.Since) })
+	o := &Obeyed{}
+	for _, p := range pauses {
+		if len(o.Newest) == listedPauses {
+			o.UpTo = p.Since
+			break
+		}
+		o.Newest = append(o.Newest, p.digest())
+	}
+	return o
+}
+
+// Has reports whether a pause is obeyed. o may be nil.
+func (o *Obeyed) Has(p Pause) bool {
+	return o != nil && (o.UpTo != 0 && p.Since <= o.UpTo || slices.Contains(o.Newest, p.digest()))
+}

@@ -1,0 +1,125 @@
+package relay_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+var ordersTopic = operate.TopicTarget("orders", "")
+
+// pauseAndAwait does what "postrider pause" does.
+func (w *world) pauseAndAwait(t operate.Target) (older []string, err error) {
+	o := operate.New(w.db.OperatorBackend(), false)
+	_, err = o.Pause(w.t.Context(), t, operator)
+	testutil.Must(w.t, err)
+	return operate.Confirmation{Outbox: o, Lease: time.Minute, ReadEvery: 2 * time.Second}.Await(w.t.Context(), t)
+}
+
+// oneByOne is a broker that takes a while for each event, so that a batch is still sending long after it began.
+type oneByOne struct{ *memory.Broker }
+
+func (b oneByOne) Publish(ctx context.Context, events []relay.Event) (errs []error) {
+	for i := range events {
+		time.Sleep(20 * time.Millisecond)
+		errs = append(errs, b.Broker.Publish(ctx, events[i:i+1])...)
+	}
+	return errs
+}
+
+func TestPause_NothingIsSentOnceItIsConfirmed(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []struct{ read, claim string }{{relay.ReadPoll, relay.ClaimLanes}, {relay.ReadTail, relay.ClaimLanes}, {relay.ReadPoll, relay.ClaimCompeting}} {
+		for _, target := range []operate.Target{ordersTopic, ordersDestination} {
+			t.Run(fmt.Sprint(mode, target.Kind), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					w := newWorld(t, memory.ServerConfig{Destination: func(e relay.Event) string { return e.Destination }})
+					for range 2 {
+						defer w.node(nil, func(c *relay.Config) {
+							d := &c.Databases[0]
+							d.Store, d.Read, d.Claim, d.Batch = w.db.Connect(), mode.read, mode.claim, 50
+							c.Brokers["default"] = oneByOne{w.broker.Connect()}
+						}).stop()
+					}
+					time.Sleep(10 * time.Second)
+					for i := range 1000 {
+						w.put("orders", fmt.Sprint(i%10), fmt.Sprint(i))
+					}
+					for range 2 { // the confirmation of the first pause is none of the second
+						before := len(w.accepted())
+						w.until(time.Minute, "events flow", func() bool { return len(w.accepted()) > before })
+						older, err := w.pauseAndAwait(target)
+						sent := len(w.accepted())
+						if time.Sleep(10 * time.Second); err != nil || len(older) > 0 || len(w.accepted()) != sent || sent == 1000 {
+							t.Fatalf("%d events were sent before the confirmation and %d after it: %v, %v", sent, len(w.accepted())-sent, older, err)
+						}
+						_, err = operate.New(w.db.OperatorBackend(), false).Resume(t.Context(), target, operator)
+						testutil.Must(t, err)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestPause_FailsWithoutTheRelaysConfirmation(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		n := w.node(nil)
+		time.Sleep(time.Second)
+		n.in.Use(fault.Script{{Method: "Fetch", Fault: fault.Fault{Err: errDown}}}.Plan())
+		began := time.Now()
+		if _, err := w.pauseAndAwait(ordersTopic); err == nil || !strings.Contains(err.Error(), "no confirmation within 22s from relay ") || time.Since(began) > 23*time.Second {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+		n.in.Use(fault.Script{}.Plan())
+		if _, err := w.pauseAndAwait(ordersTopic); err != nil {
+			t.Errorf("the next try: %v", err)
+		}
+		n.stop()
+	})
+}
+
+func TestPause_WaitsOutTheLeaseOfAKilledRelay(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		n := w.node(nil, func(c *relay.Config) { c.Lease = 10 * time.Second })
+		time.Sleep(time.Second)
+		n.kill()
+		began := time.Now()
+		if _, err := w.pauseAndAwait(ordersTopic); err != nil || time.Since(began) < 8*time.Second {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+	})
+}
+
+func TestPause_NamesARelayOfAnEarlierRelease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		began, store := time.Now(), w.db.Connect()
+		if older, err := w.pauseAndAwait(ordersDestination); err != nil || len(older) > 0 || time.Since(began) > 0 {
+			t.Errorf("without a relay, after %v: %v, %v", time.Since(began), older, err)
+		}
+		fence, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "old"}, Host: "h", Claim: relay.ClaimLanes})
+		testutil.Must(t, err)
+		_, err = store.Renew(t.Context(), fence, nil)
+		testutil.Must(t, err)
+		_, err = store.Claim(t.Context(), fence, relay.AllLanes)
+		testutil.Must(t, err)
+		if older, err := w.pauseAndAwait(ordersTopic); err != nil || fmt.Sprint(older) != `[relay old on "h"]` || time.Since(began) != 2*time.Second {
+			t.Errorf("after %v: %v, %v", time.Since(began), older, err)
+		}
+	})
+}
