@@ -48,6 +48,10 @@ func TestPage_SettingsAndManySchemas(t *testing.T) {
 	api, tenant := "http://"+adminAddress(t, r)+"/api/", "?database=shop&schema=tenant_a"
 	answers(t, api+"status", `"pause":{"schema":"tenant_a","kind":"topic","name":"t"`)
 	answers(t, api+"event"+tenant+"&id=1", "topic_paused")
+	for _, schema := range []string{"tenant_a", "postrider"} { // the relay knows these pauses under other names
+		contains(t, must(t, env, "pause", "--schema", schema, "--topic", "other", "--json"), `"confirmed": true`)
+		must(t, env, "resume", "--schema", schema, "--topic", "other")
+	}
 	answers(t, api+"events"+tenant+"&state=pending", `"key":"k"`)
 	answers(t, api+"content"+tenant+"&id=1", `"YWJj"`)
 	answers(t, api+"events?database=shop&schema=public&state=pending", "does not serve")
