@@ -62,6 +62,8 @@ func TestS22_S53_PlansOfTheHotStatements(t *testing.T) {
 			"scheduled":        {bind(store.db.sql.scheduled, 100), "retry"},
 			"settle":           {first(bind(store.db.sql.drop, refs)), "PRIMARY"},
 			"settle a range":   {bind(strings.Replace(store.db.sql.dropRange, allLocked, "TRUE", 1), inRange([]*relay.Ref{{ID: relay.IntID(1)}, {ID: relay.IntID(1 << 40)}})), "PRIMARY"},
+			"split a range":    {bind(store.db.sql.removeRange, inRange([]*relay.Ref{{ID: relay.IntID(1)}, {ID: relay.IntID(1 << 40)}})), "PRIMARY"},
+			"split singles":    {bind(store.db.sql.removeSingles, rawSQL("'[1,2]'")), "PRIMARY"},
 			"probe":            {bind(store.db.sql.probe, hasID(skip[:maxRuns])), "PRIMARY"},
 			"first of a key":   {bind(store.db.sql.firstOfKey, rawSQL("0"), hasID(skip[:3])), "PRIMARY"},
 			"mark":             {first(bind(store.db.sql.mark, refs, rawSQL("o.held = 'blocked'"))), "PRIMARY"},

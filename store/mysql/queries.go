@@ -40,6 +40,7 @@ type queries struct {
 	countPauses, nextTopic              string
 	lockSplit, insertCopies             string
 	loadContent                         string
+	removeRange, removeSingles          string
 	earlierReady, earlierHeld           string
 	earlierOfKeys                       string
 }
@@ -75,6 +76,7 @@ func newQueries(c Config) queries {
 		lockSplit: x(strings.ReplaceAll(queryLockSplit, "/inline/", strconv.Itoa(inlineBytes))),
 
 		earlierReady: x(queryEarlierReady), earlierHeld: x(queryEarlierHeld), earlierOfKeys: x(queryEarlierOfKeys),
+		removeRange: x(queryRemoveRange), removeSingles: x(queryRemoveSingles),
 	}
 }
 

@@ -40,17 +40,30 @@ SELECT COUNT(*) FROM {{control}} WHERE kind = 'topic' AND name IN (?)`
 const queryNextTopic = `
 SELECT o.topic FROM {{outbox}} o FORCE INDEX ({{name:outbox_hot}}) WHERE o.topic > ? AND o.topic < ? AND o.state <> 1 ORDER BY o.topic LIMIT 1`
 
-// queryLockSplit locks the rows to split. It returns the id and the size of those that are still
-// there, and then the values of insertCopies. The last four are NULL for a row above inlineBytes.
+// withIDs is named for ids alone, which the server reads in half the time.
+const withIDs = `JSON_TABLE(?, '$[*]' COLUMNS (id BIGINT PATH '$')) s STRAIGHT_JOIN {{outbox}} o FORCE INDEX (PRIMARY) ON o.id = s.id`
+
+// queryRemoveRange and queryRemoveSingles delete rows that queryLockSplit has locked.
+//
+// Index: the primary key.
+//
+// range (inRange); ids (idList).
+const (
+	queryRemoveRange   = "\nDELETE o FROM " + ranged
+	queryRemoveSingles = "\nDELETE o FROM " + withIDs
+)
+
+// queryLockSplit locks the rows to split, which may be other events by now. It returns their id and
+// size, and then the values of insertCopies. The last four are NULL for a row above inlineBytes.
 //
 // Index: the primary key. Locks: the named rows, in their order and without SKIP LOCKED, as in
 // queryLockDue.
 //
-// refs, topic.
+// ids (idList), topic.
 const queryLockSplit = "\nSELECT o.id, " + contentSize + ", o.event_id, o.generation, o.`key`, o.schema_version, o.subject_version,\n" +
 	"	o.created_at, GREATEST(o.queued_at, COALESCE(o.available_at, o.queued_at)), o.available_at,\n" +
 	"	" + ifInline + "o.payload END, " + ifInline + "o.headers END, " + ifInline + "o.type END, " + ifInline + "o.content_type END\n" +
-	"FROM " + named + " WHERE o.topic = ?" + lockNamed
+	"FROM " + withIDs + " WHERE o.topic = ?" + lockNamed
 
 const (
 	contentSize = "COALESCE(LENGTH(o.payload), 0) + COALESCE(LENGTH(o.headers), 0) + COALESCE(LENGTH(o.type), 0) + LENGTH(o.content_type)"

@@ -64,7 +64,7 @@ func (sp *splitter) split(ctx context.Context, c *conn, part relay.Split, byKey 
 	err = c.queryAll(ctx, beginWrite, append([]statement{
 		sp.readRecord(part.Topic, &record),
 		sp.findGuards(part.Topic, part.Branches, &writes),
-		{bind(sp.db.sql.lockSplit, splitRefs(part.Rows), bytesValue(part.Topic)), func(v row) error {
+		{bind(sp.db.sql.lockSplit, idList(splitRefs(part.Rows)), bytesValue(part.Topic)), func(v row) error {
 			id, err := outbox.ParseID(text(v[2]))
 			locked[relay.Ref{ID: relay.IntID(integer(v[0])), EventID: id, Generation: int(integer(v[3]))}] = readOriginal(v)
 			return err
@@ -77,8 +77,8 @@ func (sp *splitter) split(ctx context.Context, c *conn, part relay.Split, byKey 
 		return 0, relay.ErrOtherBranches
 	}
 	var originals []original
-	someGone := len(locked) < len(part.Rows)
-	if part.Rows, originals, done = chooseLocked(part.Rows, locked); someGone {
+	all := len(part.Rows)
+	if part.Rows, originals, done = chooseLocked(part.Rows, locked); len(part.Rows) < all {
 		clear(earlier)
 		if again := sp.findEarlier(part, byKey, earlier); again != nil {
 			err = c.queryAll(ctx, "", again)
@@ -89,7 +89,7 @@ func (sp *splitter) split(ctx context.Context, c *conn, part relay.Split, byKey 
 	}
 	w := &copyWriter{sql: &sp.db.sql, pending: writes}
 	if err = w.copyAll(ctx, c, part, originals); err == nil {
-		err = w.flush(ctx, c, statement{text: queryForgetPromoted}, statement{bind(sp.db.sql.drop, splitRefs(part.Rows)) + commit, func(row) error { return nil }})
+		err = w.flush(ctx, c, statement{text: queryForgetPromoted}, statement{text: sp.removal(part.Rows) + commit})
 	}
 	if branches.Refuses(mysqlserver.Kind(err)) {
 		return 0, branches.Refused(plain(err))
@@ -97,12 +97,38 @@ func (sp *splitter) split(ctx context.Context, c *conn, part relay.Split, byKey 
 	return done, err
 }
 
-func splitRefs(rows []relay.SplitRow) rawSQL {
+// removal returns the statements that delete locked rows. The scan of a range ends at one of the
+// single rows, so it meets no row of a writer as long as those are deleted last.
+func (sp *splitter) removal(rows []relay.SplitRow) string {
+	var text strings.Builder
+	singles, refs := splitRefs(rows), make([]relay.Ref, len(rows))
+	for i, ref := range singles {
+		refs[i] = *ref
+	}
+	if plan, ok := planRanges(relay.Settlement{Delivered: refs}); ok {
+		for _, consecutive := range plan.ranges {
+			text.WriteString(bind(sp.db.sql.removeRange, inRange(consecutive)) + ";")
+		}
+		singles = plan.singles
+	}
+	return text.String() + bind(sp.db.sql.removeSingles, idList(singles))
+}
+
+// splitRefs returns the references of some rows, in the order in which they are locked.
+func splitRefs(rows []relay.SplitRow) []*relay.Ref {
 	refs := make([]*relay.Ref, len(rows))
 	for i, row := range rules.LockOrder(rows, func(r *relay.SplitRow) *relay.Ref { return &r.Ref }) {
 		refs[i] = &row.Ref
 	}
-	return refList(refs)
+	return refs
+}
+
+// idList is a JSON array of ids, for withIDs.
+func idList(refs []*relay.Ref) rawSQL {
+	if len(refs) == 0 {
+		return "'[]'"
+	}
+	return "'[" + list(len(refs), func(b *strings.Builder, i int) { b.WriteString(strconv.FormatInt(refs[i].ID.Int(), 10)) }) + "]'"
 }
 
 // original is a locked row.

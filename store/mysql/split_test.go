@@ -1,6 +1,8 @@
 package mysql
 
 import (
+	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -81,6 +83,32 @@ func TestSplit_AUniqueEventIDRefusesEachRowAndQuotesNothing(t *testing.T) {
 			if cause == nil || strings.Contains(cause.Error(), split.Rows[i].EventID.String()) {
 				t.Errorf("row %d: %v", i, cause)
 			}
+		}
+	})
+}
+
+// A writer's uncommitted row follows the last range, and a row that is not named lies between two.
+func TestSplit_DeletesConsecutiveRowsByRanges(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		const rows, spared = 400, 200
+		s := newSetup(t, d, outbox.Names{})
+		store := s.open(t)
+		s.Exec(t, insertRows("'t'", rows))
+		split := splitOfAll(t, store)
+		kept := split.Rows[spared].ID.Int()
+		split.Rows = slices.Delete(split.Rows, spared, spared+1)
+		writer, err := s.DB.BeginTx(t.Context(), nil)
+		must(t, err)
+		defer writer.Rollback()
+		_, err = writer.ExecContext(t.Context(), store.db.cfg.expand("INSERT INTO {{outbox}} (topic) VALUES ('t')"))
+		must(t, err)
+		scanned := counted(t, store, "Handler_read_next", func() {
+			refused, err := store.Split(t.Context(), split)
+			must(t, errors.Join(append(refused, err)...))
+		})
+		left, lowest := s.Count(t, "SELECT COUNT(*) FROM {{outbox}} WHERE topic = 't'"), s.Count(t, "SELECT MIN(id) FROM {{outbox}}")
+		if scanned < rows-10 || scanned > rows+10 || left != 1 || int64(lowest) != kept {
+			t.Errorf("%d rows were scanned; %d are left, from id %d, want only %d", scanned, left, lowest, kept)
 		}
 	})
 }
