@@ -153,10 +153,11 @@ func readOriginal(v row) original {
 		case int64:
 			b.WriteString(strconv.FormatInt(value, 10))
 		case []byte:
-			if i != key && i != payload {
-				b.WriteString("_utf8mb4 ")
+			if i == key || i == payload {
+				writeHex(&b, string(value))
+			} else {
+				writeText(&b, value)
 			}
-			writeHex(&b, string(value))
 		default:
 			b.WriteString("NULL")
 		}
@@ -164,6 +165,21 @@ func readOriginal(v row) original {
 	}
 	o.values = b.String()
 	return o
+}
+
+// writeText writes a text as a literal. Ids, times and usual types need no hexadecimal, which costs
+// the server more: their characters mean the same in every sql_mode and character set. The empty
+// text does not.
+func writeText(b *strings.Builder, text []byte) {
+	special := func(c byte) bool { return (c < 'a' || c > 'z') && (c < '-' || c > ':') && c != ' ' }
+	if len(text) == 0 || slices.ContainsFunc(text, special) {
+		b.WriteString("_utf8mb4 ")
+		writeHex(b, string(text))
+		return
+	}
+	b.WriteByte('\'')
+	b.Write(text)
+	b.WriteByte('\'')
 }
 
 // chooseLocked looks at as many rows as one transaction may copy. It returns those that are

@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -111,4 +112,38 @@ func TestSplit_DeletesConsecutiveRowsByRanges(t *testing.T) {
 			t.Errorf("%d rows were scanned; %d are left, from id %d, want only %d", scanned, left, lowest, kept)
 		}
 	})
+}
+
+func TestSplit_SendsLittleBesideTheCopies(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		const rows, bytesPerCopy = 200, 180
+		s := newSetup(t, d, outbox.Names{})
+		store := s.open(t)
+		s.Exec(t, insertRows("'t'", rows))
+		split := splitOfAll(t, store)
+		sent := counted(t, store, "Bytes_received", func() {
+			_, err := store.Split(t.Context(), split)
+			must(t, err)
+		})
+		if sent > 2*rows*bytesPerCopy {
+			t.Errorf("%d bytes for each copy, want at most %d", sent/(2*rows), bytesPerCopy)
+		}
+	})
+}
+
+func TestWriteText_QuotesOnlyWhatEveryModeReadsAlike(t *testing.T) {
+	t.Parallel()
+	const plain = " -./0123456789:abcdefghijklmnopqrstuvwxyz"
+	want := map[string]string{"": "_utf8mb4 x''", plain: "'" + plain + "'"}
+	for c := range 256 {
+		if text := []byte{'a', byte(c)}; strings.IndexByte(plain, byte(c)) < 0 {
+			want[string(text)] = fmt.Sprintf("_utf8mb4 x'%x'", text)
+		}
+	}
+	for text, literal := range want {
+		var b strings.Builder
+		if writeText(&b, []byte(text)); b.String() != literal {
+			t.Errorf("%q is written as %s, want %s", text, b.String(), literal)
+		}
+	}
 }
