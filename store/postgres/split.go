@@ -45,7 +45,7 @@ type splitter struct {
 func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
 	refused, err := branches.Split(split, splitCopies, func(part relay.Split) (int, error) {
 		try := func(floors *horizon.Floors) error {
-			return s.db.converse(ctx, splitSettings, func(send sender) error { return s.splitter.split(send, part, floors) })
+			return s.db.converse(ctx, splitSettings, s.splitter.toPrepare(), func(send sender) error { return s.splitter.split(send, part, floors) })
 		}
 		err := try(s.fetcher.inUse.Load().ForKeys(branches.KeysOf(part).Keys))
 		if errors.Is(err, errFloorsRevoked) {
@@ -116,6 +116,15 @@ func (sp *splitter) move(send sender, first []statement, part relay.Split, added
 	return nil
 }
 
+// toPrepare returns querySplit for an outbox without added columns, because planning it costs more
+// than splitting a few rows. The plans of many tenants would only displace each other.
+func (sp *splitter) toPrepare() []statement {
+	if sp.hub != nil {
+		return nil
+	}
+	return []statement{sp.moveStatement(relay.Split{}, "", nil)}
+}
+
 // moveStatement returns querySplit. added is the result of queryAdded. floors may be nil.
 func (sp *splitter) moveStatement(part relay.Split, added string, floors *horizon.Floors) statement {
 	groups, numbers := branches.ByBranch(part), make([][]int32, len(part.Rows))
@@ -172,7 +181,7 @@ func (sp *splitter) guards(topic string, names []string) (look []statement, miss
 
 // SetBranches implements relay.Splitter.
 func (s *Store) SetBranches(ctx context.Context, topic string, names []string) (waiting []string, err error) {
-	err = s.db.converse(ctx, settleSettings, func(send sender) (err error) {
+	err = s.db.converse(ctx, settleSettings, nil, func(send sender) (err error) {
 		waiting, err = s.splitter.setBranches(send, topic, names)
 		return err
 	})
@@ -223,8 +232,8 @@ func (sp *splitter) setBranches(send sender, topic string, names []string) (wait
 type sender func(...statement) error
 
 // converse runs a transaction of several round trips. The first one begins it. f ends it, or
-// returns an error.
-func (db *client) converse(ctx context.Context, settings []setting, f func(sender) error) (err error) {
+// returns an error. Statements with the text of one in reused are prepared, where names last.
+func (db *client) converse(ctx context.Context, settings []setting, reused []statement, f func(sender) error) (err error) {
 	if db.opened.Load() == nil {
 		return errNotOpen
 	}
@@ -234,10 +243,27 @@ func (db *client) converse(ctx context.Context, settings []setting, f func(sende
 	if err != nil {
 		return err
 	}
-	defer func() { db.release(conn, err) }()
+	defer func() { db.noteNames(err); db.release(conn, err) }()
+	var direct bool
+	if len(reused) > 0 {
+		if direct, err = db.direct(ctx, conn.Value); err != nil {
+			return err
+		}
+	}
+	if direct {
+		settings = append(slices.Clip(settings), genericPlans)
+		if err := name(ctx, conn.Value, db.configure(silence.Of(ctx), settings), reused); err != nil {
+			return err
+		}
+	}
 	first := beginOn(conn.Value, db.configure(silence.Of(ctx), settings))
 	return f(func(list ...statement) error {
 		list, first = slices.Concat(first, list), nil
+		for i := range list {
+			if at := slices.IndexFunc(reused, func(st statement) bool { return st.sql == list[i].sql }); at >= 0 {
+				list[i].name = reused[at].name
+			}
+		}
 		return pipeline(ctx, conn.Value, list)
 	})
 }

@@ -189,3 +189,25 @@ func TestSchemas_ASchemaThatIsGoneNeedsNoRecord(t *testing.T) {
 		t.Errorf("a split in a new schema of that name, without a record: %v", err)
 	}
 }
+
+func TestSplit_IsPlannedOnceForAConnection(t *testing.T) {
+	t.Parallel()
+	const splits = 3
+	s := newSetup(t, option{})
+	store := s.open(t, func(c *Config) { c.MaxConns = 1 })
+	s.Exec(t, `INSERT INTO {{outbox}} (topic, key) SELECT 't', 'k' FROM generate_series(1, $1::int)`, splits)
+	f, err := fetchAll(t.Context(), store)
+	must(t, err)
+	for i := range splits {
+		splitAll(t, store, f.Rows[i:i+1])
+	}
+	var reused, planned int64
+	must(t, store.db.run(t.Context(), nil, statement{
+		sql:    "SELECT generic_plans, custom_plans FROM pg_prepared_statements WHERE statement = $1::text",
+		params: []param{textParam(store.splitter.moveStatement(splitOf(f.Rows), "", nil).sql)},
+		row:    func(v [][]byte) error { reused, planned = int8Value(v[0]), int8Value(v[1]); return nil },
+	}))
+	if reused != splits || planned != 0 {
+		t.Errorf("of %d splits, %d used the prepared plan and %d had their own", splits, reused, planned)
+	}
+}
