@@ -53,6 +53,7 @@ SELECT topic FROM (SELECT topic FROM heads UNION ALL SELECT topic FROM closed) t
 
 // earlierRows finds the keys of a split that have a ready or held row which it does not name, before
 // their last named row. Keys meet their last ids in a jsonb, which is searched by halves.
+// It is built only if a row is held, or one of those keys has a row that is not named.
 //
 // Index: outbox_pkey as querySplit; outbox_hot from the topic's floor, bounded as in queryRanges;
 // one descent of outbox_held for each key, unless nothing is held.
@@ -60,17 +61,18 @@ SELECT topic FROM (SELECT topic FROM heads UNION ALL SELECT topic FROM closed) t
 // $13 the floor, $14 and $15 the id and askFirst of the heldFloor.
 var earlierRows = `
 named AS MATERIALIZED (SELECT o.id, o.key FROM {{outbox}} o, ` + inRuns + ` AND o.topic = $7::text AND o.key <> ''),
-last AS MATERIALIZED (SELECT jsonb_object_agg(key, id ORDER BY id) AS of_key, max(id) AS id FROM named),
+last AS MATERIALIZED (SELECT jsonb_object_agg(key, id ORDER BY id) AS of_key FROM named),
 earlier AS MATERIALIZED (
 	SELECT key, min(id) AS id FROM (
 		(SELECT o.key, o.id FROM {{outbox}} o
-		WHERE o.topic = ANY (ARRAY[$7::text]) AND o.id >= $13::bigint AND o.id < (SELECT id FROM last) AND /hot/
+		WHERE o.topic = ANY (ARRAY[$7::text]) AND o.id >= $13::bigint AND o.id < (SELECT max(id) FROM named) AND /hot/
 		ORDER BY o.topic, o.id OFFSET 0)
 		UNION ALL
 		SELECT k.key, h.id FROM (SELECT $7::text AS topic, jsonb_object_keys(of_key) AS key FROM last) k CROSS JOIN LATERAL (
 			SELECT id FROM (SELECT h.id ` + heldRowsOf("k", "$14") + ` OFFSET 0) h WHERE id NOT IN (SELECT id FROM named) LIMIT 1
 		) h WHERE NOT ($15::bool AND ` + nothingHeld + `)
-	) o WHERE CASE WHEN id NOT IN (SELECT id FROM named) THEN id < ((SELECT of_key FROM last) ->> key)::bigint END
+	) o WHERE CASE WHEN id NOT IN (SELECT id FROM named) AND key IN (SELECT key FROM named)
+		THEN id < ((SELECT of_key FROM last) ->> key)::bigint END
 	GROUP BY key
 )`
 

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/postrider/postrider/relay"
@@ -42,5 +43,24 @@ func TestSplit_TrustsNoFloorAfterARestore(t *testing.T) {
 	s.administer(t, `TRUNCATE {{outbox}}; INSERT INTO {{outbox}} OVERRIDING SYSTEM VALUE TABLE {{outbox_backup}}`)
 	if results := splitAll(t, store, f.Rows[1:]); q.Floors["t"] != f.Rows[1].ID || !errors.Is(errors.Join(results...), relay.ErrBehindEarlier) {
 		t.Errorf("results %v with the floors %v", results, q.Floors)
+	}
+}
+
+// The rows of other keys are those of a split that is in flight.
+func TestSplit_GathersNoLastIDsForRowsOfOtherKeys(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t, option{})
+	store := s.open(t)
+	s.Exec(t, `INSERT INTO {{outbox}} (topic, key) SELECT 't', 'k' || i FROM generate_series(1, 20) i`)
+	f, err := fetchAll(t.Context(), store)
+	must(t, err)
+	var plan []string
+	move := store.splitter.moveStatement(splitOf(f.Rows[10:]), "", nil)
+	move.sql = "EXPLAIN (ANALYZE, COSTS OFF) " + move.sql
+	move.row = func(v [][]byte) error { plan = append(plan, string(v[0])); return nil }
+	must(t, store.db.run(t.Context(), splitSettings, move))
+	_, last, _ := strings.Cut(strings.Join(plan, "\n"), "CTE last\n")
+	if step, _, _ := strings.Cut(last, "\n"); !strings.Contains(step, "never executed") {
+		t.Errorf("the last ids were gathered:\n%s", strings.Join(plan, "\n"))
 	}
 }
