@@ -17,6 +17,7 @@ type balancer struct {
 	connection *connection
 	detector   *liveness.Detector
 	agreement  *agreement
+	branched   func() bool // the routes or the outbox have branches
 	planner    lanes.Planner
 	demand     lanes.Demand
 
@@ -42,8 +43,8 @@ const (
 	hurriedRenewal = 250 * time.Millisecond
 )
 
-func newBalancer(e *env, c *connection, d *liveness.Detector, a *agreement) *balancer {
-	return &balancer{env: e, connection: c, detector: d, agreement: a, planner: lanes.Planner{Lease: e.cfg.Lease}, enough: true}
+func newBalancer(e *env, c *connection, d *liveness.Detector, a *agreement, branched func() bool) *balancer {
+	return &balancer{env: e, connection: c, detector: d, agreement: a, branched: branched, planner: lanes.Planner{Lease: e.cfg.Lease}, enough: true}
 }
 
 // hear takes the relays of a renewal, this one first. A relay that has only joined has said nothing yet.
@@ -67,10 +68,11 @@ func (b *balancer) hear(members []Member, reports []selfreport.Report, now time.
 // others returns the live relays except this one.
 func (b *balancer) others() []peer { return b.live[min(1, len(b.live)):] }
 
-// members returns this relay and the live ones with which it may share the lanes.
+// members returns this relay and the live ones with which it may share the lanes. With branches,
+// an earlier release gets none: with new lanes, it can send held copies before it reads their guards.
 func (b *balancer) members() (all []lanes.Member) {
 	for i, p := range b.live {
-		if i == 0 || !b.agreement.barred[p.Instance] {
+		if i == 0 || !b.agreement.barred[p.Instance] && (p.Says != nil || !b.branched()) {
 			all = append(all, p.Member)
 		}
 	}

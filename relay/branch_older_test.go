@@ -122,3 +122,26 @@ func TestBranches_ARefusedRecordIsAnnouncedUntilItIsWritten(t *testing.T) {
 		w.wantAt("a", "1")
 	})
 }
+
+// A relay that was frozen while the first record was written joins again without opening the outbox.
+// With new lanes, it would read held copies before the guards.
+func TestBranches_AnOlderRelayThatComesLaterGetsNoLanes(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		down := w.outageAt("a")
+		n := w.reloading(nil, branched(branchTo("a")))
+		w.put("orders", "k", "1")
+		time.Sleep(time.Second)
+		w.node(nil, w.older(false), routed(relay.Route{Topic: "other"}))
+		if time.Sleep(time.Minute); n.lanes() != 256 || moved(n.node) != 256 {
+			t.Fatalf("with branches: lanes %v", lanesOf(w.db))
+		}
+		n.reload(routed(relay.Route{Destination: "a", Formerly: []string{"a"}}))
+		if time.Sleep(time.Minute); n.lanes() != 256 || moved(n.node) != 256 {
+			t.Fatalf("while a copy waits: lanes %v", lanesOf(w.db))
+		}
+		down.Store(false)
+		w.drained(time.Minute)
+		w.wantLanes(time.Minute, 128, 128)
+	})
+}

@@ -140,6 +140,9 @@ func (r *records) heard(now time.Time) {
 	}
 }
 
+// branched reports whether the routes have branches, or the outbox may still have copies.
+func (r *records) branched() bool { return r.seniority.digest != "" || len(r.listed) > 0 }
+
 // barred reports whether the topics of a route wait for an earlier release's relay.
 func (r *records) barred(rt *route) bool { return r.older != "" && rt.record != "" }
 
