@@ -67,6 +67,40 @@ func TestBranches_ASuccessorDeliversTheWaitingCopiesFirst(t *testing.T) {
 	}
 }
 
+func TestBranches_ALateFormerlyWaitsForTheCopiesToo(t *testing.T) {
+	t.Parallel()
+	for _, how := range []string{"reload", "restart"} {
+		t.Run(how, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w := newWorld(t, memory.ServerConfig{})
+				for _, name := range []string{"a", "gone"} {
+					w.db.Pause(relay.Control{Kind: relay.ControlBranch, Name: relay.CopyTopic("orders", name)})
+				}
+				w.put("orders", "k", "1")
+				w.drainWith(branched(branchTo("a"), branchTo("b"), branchTo("gone")))
+				n := w.reloading(nil, branched(branchTo("b")))
+				time.Sleep(time.Minute)
+				if merged := branched(successor("b", "a")); how == "reload" {
+					n.reload(merged)
+				} else {
+					n.stop()
+					n = w.reloading(nil, merged)
+				}
+				time.Sleep(time.Second)
+				w.put("orders", "k", "2")
+				time.Sleep(time.Minute)
+				holds := func(wait relay.BranchWait) bool { return wait.Branch == "a" && wait.HoldsTopic && !wait.NoRoute }
+				if waits := n.status().BranchWaits; len(w.at("a")) > 0 || !slices.ContainsFunc(waits, holds) {
+					t.Fatalf("behind a paused copy: %q, %+v", w.at("a"), waits)
+				}
+				w.db.Resume(relay.ControlBranch, relay.CopyTopic("orders", "a"))
+				time.Sleep(2 * time.Minute)
+				w.wantAt("a", "1", "2") // the copy of a branch without a successor holds nothing
+			})
+		})
+	}
+}
+
 func TestBranches_CopiesOfAMissingBranchWaitAndAreReported(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {

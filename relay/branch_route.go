@@ -79,6 +79,7 @@ type fork struct {
 	branches []*route          // as configured
 	takers   map[string]*route // by the name of the copies, former ones included
 	names    []string          // of branches, in ascending order
+	former   []string          // the names that they take over
 	record   string            // the names as the topic's record has them
 	longest  int               // the length of the longest of them
 }
@@ -99,7 +100,7 @@ func (r *route) attach(brokers map[string]Broker, reuse func(*route) *route) err
 		errs = append(errs, add(r.given, branchRule{name: former, owner: former, retired: true}))
 	}
 	var branches []*route
-	var names []string
+	var names, formers []string
 	longest := 0
 	for _, b := range r.given.Branches {
 		rule := branchRule{name: b.Name, owner: b.Name, typ: b.Type, headers: b.WhenHeaders, retired: b.Retired}
@@ -107,10 +108,11 @@ func (r *route) attach(brokers map[string]Broker, reuse func(*route) *route) err
 		for _, former := range b.Formerly {
 			errs = append(errs, add(b.within(r.given), branchRule{name: former, owner: b.Name, retired: true}))
 		}
+		formers = append(formers, b.Formerly...)
 		branches, names, longest = append(branches, takers[b.Name]), append(names, b.Name), max(longest, len(b.Name))
 	}
 	slices.Sort(names)
-	r.fork = fork{branches: branches, takers: takers, names: names, record: BranchRecord("", names).Reason, longest: longest}
+	r.fork = fork{branches: branches, takers: takers, names: names, former: formers, record: BranchRecord("", names).Reason, longest: longest}
 	return errors.Join(errs...)
 }
 

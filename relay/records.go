@@ -25,6 +25,10 @@ import (
 // relay leaves a record to one with newer routes (seniority.go). Where relays do not hear of each
 // other, the time between two changes of a record grows.
 //
+// A branch may take over from one that has already left the record, so that the store sees no change.
+// A topic whose branches name former ones therefore also waits until this relay has seen that their
+// copies are gone.
+//
 // A record makes releases without branches refuse the outbox, but only when they open it. While a
 // relay of such a release has a lease, every topic with branches therefore waits, and gets no record.
 type records struct {
@@ -37,6 +41,7 @@ type records struct {
 
 	listed  map[string]string        // by topic, as of the last read or the last change
 	known   map[string]*recordPace   // the topics that have had a record during this run
+	cleared map[string]*route        // by topic, the route whose former branches had no copies under the listed record
 	changes map[string]*recordChange // the topics that wait
 	next    time.Time                // of the first call that is due
 	older   string                   // the host of an earlier release's relay, as of the last renewal
@@ -71,7 +76,7 @@ const (
 
 func (r *records) reset() {
 	r.listed, r.known, r.changes = map[string]string{}, map[string]*recordPace{}, map[string]*recordChange{}
-	r.running, r.failing = false, false
+	r.cleared, r.running, r.failing = map[string]*route{}, false, false
 }
 
 // read takes the controls of a read, before its rows. A store that is no [Splitter] has no copies,
@@ -115,6 +120,7 @@ func recordsOf(controls []Control) map[string]string {
 }
 
 func (r *records) list(topic, record string) {
+	delete(r.cleared, topic)
 	if r.listed[topic] = record; record == "" {
 		delete(r.listed, topic)
 	}
@@ -160,7 +166,7 @@ func (r *records) review(topics []string) {
 	began, ended := false, false
 	for _, name := range topics {
 		switch t, record := r.router.topic(name), r.listed[name]; {
-		case t.route == nil || !t.fits() || record == t.route.record && !r.barred(t.route):
+		case t.route == nil || !t.fits() || record == t.route.record && !r.barred(t.route) && !r.inherits(t):
 			ended = r.end(name) || ended
 		case record != "":
 			began = true
@@ -174,6 +180,11 @@ func (r *records) review(topics []string) {
 		r.readAgain(time.Now())
 		r.loop.wakeBy(time.Now())
 	}
+}
+
+// inherits reports whether copies may wait that the branches of a topic take over.
+func (r *records) inherits(t *topic) bool {
+	return len(t.route.former) > 0 && r.cleared[t.name] != t.route
 }
 
 // meet is told of each topic with branches of which a read has brought a row. It saves the
@@ -285,6 +296,10 @@ func (c *recordCall) run(ctx context.Context, store Splitter, timeout time.Durat
 	if c.err == nil {
 		c.waiting, c.err = store.SetBranches(ctx, c.topic, c.route.names)
 	}
+	if c.err == nil && len(c.waiting) == 0 && len(c.route.former) > 0 { // no split adds to them any more
+		c.waiting, c.err = store.WaitingBranches(ctx, c.topic)
+		c.waiting = slices.DeleteFunc(c.waiting, func(name string) bool { return !slices.Contains(c.route.former, name) })
+	}
 	if c.err != nil {
 		c.err = fmt.Errorf("record the branches of topic %q: %w", c.topic, c.err)
 	}
@@ -319,6 +334,7 @@ func (r *records) written(calls []*recordCall, finished int64, rest time.Duratio
 			}
 			r.list(call.topic, call.route.record)
 			r.known[call.topic].changed(now)
+			r.cleared[call.topic] = call.route
 			recorded = append(recorded, call.topic)
 		case c == nil || r.router.topic(call.topic).route != call.route: // the answer is outdated
 		case c.postpone(call, finished, now, rest):

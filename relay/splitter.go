@@ -49,6 +49,10 @@ type Splitter interface {
 	// names outside branches, it changes nothing and returns those names. It excludes Split on the
 	// same topic, so that no such copy can appear after it has looked.
 	SetBranches(ctx context.Context, topic string, branches []string) (waiting []string, err error)
+
+	// WaitingBranches returns, in ascending order, the names for which the outbox has ready or held
+	// copies of a topic, whatever its record says.
+	WaitingBranches(ctx context.Context, topic string) ([]string, error)
 }
 
 // Split names the rows of one topic that are to be replaced by copies.

@@ -191,6 +191,14 @@ func (s *store) SetBranches(ctx context.Context, topic string, branches []string
 	return do(ctx, s.in, "SetBranches", 0, func(ctx context.Context) ([]string, error) { return splitter.SetBranches(ctx, topic, branches) })
 }
 
+func (s *store) WaitingBranches(ctx context.Context, topic string) ([]string, error) {
+	splitter, ok := s.inner.(relay.Splitter)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	return do(ctx, s.in, "WaitingBranches", 0, func(ctx context.Context) ([]string, error) { return splitter.WaitingBranches(ctx, topic) })
+}
+
 func (s *store) Report(ctx context.Context) (relay.Report, error) {
 	r, ok := s.inner.(relay.Reporter)
 	if !ok {

@@ -105,6 +105,11 @@ func (s *Store) SetBranches(ctx context.Context, topic string, branches []string
 	})
 }
 
+// WaitingBranches implements [relay.Splitter].
+func (s *Store) WaitingBranches(ctx context.Context, topic string) ([]string, error) {
+	return call(ctx, s, "WaitingBranches", func() ([]string, error) { return s.tables.copiesOutside(topic, nil), nil })
+}
+
 // branches returns the recorded branches of a topic.
 func (t *tables) branches(topic string) []string {
 	if at := t.control(relay.ControlBranches, topic); at >= 0 {

@@ -140,6 +140,11 @@ func (o oneOf) SetBranches(ctx context.Context, topic string, names []string) ([
 	return o.Schemas.SetBranches(ctx, topic, names)
 }
 
+func (o oneOf) WaitingBranches(ctx context.Context, topic string) ([]string, error) {
+	o.topicIn(&topic)
+	return o.Schemas.WaitingBranches(ctx, topic)
+}
+
 // Promote comes after a fetch, as it does in a relay.
 func (o oneOf) Promote(ctx context.Context, limit int) (int, error) {
 	if _, err := o.Fetch(ctx, relay.FetchQuery{}); err != nil {

@@ -10,6 +10,13 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
+func copiesWaitFor(t testing.TB, s relay.Splitter, branches ...string) {
+	t.Helper()
+	if waiting, err := s.WaitingBranches(t.Context(), "t"); err != nil || !slices.Equal(waiting, branches) {
+		t.Fatalf("copies wait for %v, want %v; %v", waiting, branches, err)
+	}
+}
+
 var branchCases = []testcase{
 	{"SetBranches writes the record and the guards, and those of copies stay", func(t *testing.T, d *desk) {
 		s := d.branched(t)
@@ -53,8 +60,10 @@ var branchCases = []testcase{
 		setBranches(t, s, []string{"a", "b", "c", "d"}) // only adds
 		setBranches(t, s, []string{"c"})                // only removes
 		setBranches(t, s, []string{"c", "d"}, "a", "b") // the record no longer names them
-		setBranches(t, s, []string{"a", "b", "c"})      // they come back
+		copiesWaitFor(t, s, "a", "b", "c")
+		setBranches(t, s, []string{"a", "b", "c"}) // they come back
 		d.settle(t, relay.Settlement{Delivered: refs(copies)})
+		copiesWaitFor(t, s)
 		setBranches(t, s, nil)
 	}},
 	{"a topic without a record waits for copies too, and gets no record meanwhile", func(t *testing.T, d *desk) {

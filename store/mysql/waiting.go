@@ -1,0 +1,17 @@
+package mysql
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/store/internal/branches"
+)
+
+// WaitingBranches implements relay.Splitter.
+func (s *Store) WaitingBranches(ctx context.Context, topic string) ([]string, error) {
+	var stored []string
+	err := s.splitter.transact(ctx, func(ctx context.Context, c *conn) (err error) {
+		stored, err = s.splitter.topicsOfCopies(ctx, c, topic)
+		return err
+	})
+	return branches.Others(topic, nil, stored), wrap("look for copies", err)
+}
