@@ -15,7 +15,7 @@ import (
 // checker implements [doctor.Checker]. The store's Open has checked the collections.
 type checker struct{ conn *Conn }
 
-func (c checker) Checks(doctor.Database) ([]doctor.Check, error) {
+func (c checker) Checks(d doctor.Database) ([]doctor.Check, error) {
 	check := func(name string, run func(*exam, context.Context) error) doctor.Check {
 		return doctor.Check{Name: name, Run: func(ctx context.Context) (doctor.Findings, error) {
 			var e exam
@@ -35,6 +35,11 @@ func (c checker) Checks(doctor.Database) ([]doctor.Check, error) {
 		tail := check("tail", func(e *exam, ctx context.Context) error { return e.tail(ctx, c.conn.Read == relay.ReadTail) })
 		tail.OfTables = true
 		checks = append(checks, tail)
+	}
+	if d.Branched {
+		branches := check(doctor.BranchesCheck, (*exam).branches)
+		branches.OfTables = true
+		checks = append(checks, branches)
 	}
 	return checks, nil
 }
@@ -60,6 +65,16 @@ func (e *exam) members(ctx context.Context) error {
 		e.find(doctor.Note, "use three members in production", "the replica set has fewer than three members, so it cannot fail over")
 	}
 	return nil
+}
+
+// branches asks for the privilege to write the version fence.
+func (e *exam) branches(ctx context.Context) error {
+	may, err := mongobase.MaySetFence(ctx, e.db)
+	if err == nil && !may {
+		e.find(doctor.Action, `run what "postrider grants --relay ROLE" prints`,
+			"the user lacks the action update on collection %s, which branches need: the events of their topics wait", e.db.Version.Name())
+	}
+	return err
 }
 
 // tail opens the change stream as a relay does. A refusal needs action only if tail mode was asked for.

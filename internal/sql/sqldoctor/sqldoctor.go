@@ -55,7 +55,7 @@ func (s Server) Checks(d doctor.Database) ([]doctor.Check, error) {
 		own = append(slices.Clip(own), c)
 	}
 	if d.Branched {
-		own = append(slices.Clip(own), check{name: doctor.BranchesCheck, run: (*exam).uniqueIndexes, ofTables: true})
+		own = append(slices.Clip(own), check{name: doctor.BranchesCheck, run: (*exam).branches, ofTables: true})
 	}
 	checks := make([]doctor.Check, len(own))
 	for i, c := range own {
