@@ -133,7 +133,7 @@ func TestVerdict_GoesByTheCallersRoutesUnlessARelayDelivers(t *testing.T) {
 }
 
 func TestVerdict_NamesTheHandlerThatStopsAConsumersReading(t *testing.T) {
-	const stopped = `The consumer has stopped reading for all handlers, because the events for "billing" fill max_backlog`
+	const stopped = `The consumer has stopped reading for all handlers, because its backlog is full, and "billing" has the most events`
 	for _, c := range []struct {
 		full         bool
 		branch, want string

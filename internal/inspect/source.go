@@ -57,9 +57,9 @@ func (s *Status) fullIntake(late time.Duration) []Concern {
 		Hint: "Further messages wait in the broker. If that lasts, fix the handler, or raise max_backlog.",
 	}
 	if t.Branch != "" {
-		c.Text = fmt.Sprintf("The consumer has stopped reading for all handlers, because the events for %q fill max_backlog", t.Branch)
-		c.Hint = `Further messages wait in the broker. If that lasts, fix that handler, or raise max_backlog. To go on without it, ` +
-			`give its branch "drop: true", and replay its events within the retention.`
+		c.Text = fmt.Sprintf("The consumer has stopped reading for all handlers, because its backlog is full, and %q has the most events", t.Branch)
+		c.Hint = `Further messages wait in the broker while each handler has max_backlog events, or all together have max_stored. ` +
+			`If that lasts, fix that handler, or raise the limit. To go on without it, give its branch "drop: true", and replay its events within the retention.`
 	}
 	if seconds(t.OldestPendingSeconds) >= late {
 		c.Kind = "late"

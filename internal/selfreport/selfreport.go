@@ -31,7 +31,7 @@ type Report struct {
 	// that it has removed before they were read. An unknown backlog is negative.
 	SourceBacklog int64 `json:"source_backlog,omitempty"`
 	SourceRemoved int64 `json:"source_removed,omitempty"`
-	// IntakeFull says that a consumer has stopped reading because it has max_backlog undelivered events.
+	// IntakeFull says that a consumer has stopped reading at max_backlog or max_stored.
 	IntakeFull bool `json:"intake_full,omitempty"`
 	// ShortLease says that the lease is shorter than twice the publish timeout.
 	ShortLease bool `json:"short_lease,omitempty"`

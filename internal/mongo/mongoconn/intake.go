@@ -29,6 +29,26 @@ func (c *Conn) Backlog(ctx context.Context, limit int) (events int, err error) {
 	return events, err
 }
 
+// TopicBacklog implements [dbapi.Intake].
+func (c *Conn) TopicBacklog(ctx context.Context, topic string, limit int) (events int, err error) {
+	err = c.use(ctx, "count the outbox", func(db *mongobase.DB) error {
+		events = 0
+		for index, filter := range map[string]bson.M{mongobase.IndexHot: mongobase.Hot(), mongobase.IndexHeld: mongobase.Held()} {
+			if events >= limit {
+				break
+			}
+			filter["topic"] = topic
+			n, err := db.Outbox.CountDocuments(ctx, filter, options.Count().SetLimit(int64(limit-events)).SetHint(index))
+			if err != nil {
+				return err
+			}
+			events += int(n)
+		}
+		return nil
+	})
+	return events, err
+}
+
 // KeysWithout implements [dbapi.Intake]. The result of the command distinct would be limited to one document.
 func (c *Conn) KeysWithout(ctx context.Context, header string) (keys []string, err error) {
 	var groups []struct {

@@ -18,7 +18,7 @@ import (
 // withdrawnDocuments bounds one command.
 const withdrawnDocuments = 500
 
-// withdraw scans the outbox, which max_backlog keeps small.
+// withdraw scans the outbox, which max_backlog or max_stored bounds.
 func withdraw(ctx context.Context, db *mongobase.DB, w *dbapi.Withdrawal) error {
 	if w == nil {
 		return nil

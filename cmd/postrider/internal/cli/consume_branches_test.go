@@ -10,8 +10,12 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
+
 	"github.com/postrider/postrider/cmd/postrider/internal/consume"
 	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/test/mongotest"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
@@ -68,6 +72,67 @@ func TestConsume_EachBranchHasItsOwnOrderAndFailures(t *testing.T) {
 	if dropped := d.texts(t, "SELECT payload FROM consume_billing_delivered WHERE last_error = '"+relay.DroppedNote+"'"); !slices.Equal(dropped, []string{"noise"}) {
 		t.Errorf("dropped %q", dropped)
 	}
+}
+
+func TestConsume_AHandlerThatIsDownDelaysNoOther(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	const limit = 5
+	d, in, h := newFileDB(t), newInflow(t), newRecordingHandler(t, acceptAll)
+	env := append(d.env(), "POSTRIDER_CONFIG="+consumerFile(t, fmt.Sprintf(`branches: [{name: down, to: {url: "http://%s"}}, {name: up}]`, closedPort(t))))
+	r := startConsumer(t, env, "billing", in.url, h.url, "--max-backlog", strconv.Itoa(limit))
+	for n := range 10 * limit {
+		in.send(t, fmt.Sprint("order-", n), "k", strconv.Itoa(n))
+		h.await(t, r, n+1)
+	}
+	r.mustStop(t)
+}
+
+func TestIntake_CountsTheBacklogOfEachBranch(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	count := func(t *testing.T, table dbapi.Intake) {
+		for branch, want := range map[string][2]int{"a": {2, 3}, "b": {1, 1}, "none": {0, 0}} {
+			for i, limit := range []int{2, 10} {
+				if n, err := table.TopicBacklog(t.Context(), relay.CopyTopic(consume.Topic, branch), limit); n != want[i] || err != nil {
+					t.Errorf("branch %s up to %d: %d, want %d; %v", branch, limit, n, want[i], err)
+				}
+			}
+		}
+	}
+	topics := []string{"a", "a", "a", "b", "ab"}
+	fill := func(t *testing.T, d database) dbapi.Intake {
+		table, batch := openIntake(t, d), dbapi.Batch{Consumer: "c"}
+		for i, topic := range topics {
+			row := dbapi.Row{Event: outbox.Event{ID: outbox.NewID(), Topic: topic, Headers: map[string]string{}}}
+			batch.Messages = append(batch.Messages, dbapi.Message{ID: strconv.Itoa(i), Rows: []dbapi.Row{row}})
+		}
+		_, err := table.Store(t.Context(), batch)
+		testutil.Must(t, err)
+		return table
+	}
+	eachKind(t, func(t *testing.T, d database) {
+		table := fill(t, d)
+		for _, topic := range topics {
+			d.exec(t, "UPDATE consume_billing SET topic = '"+relay.CopyTopic(consume.Topic, topic)+"' WHERE topic = '"+topic+"'")
+		}
+		d.exec(t, "UPDATE consume_billing SET held = 'behind' WHERE id < 3")
+		count(t, table)
+	})
+	t.Run("mongodb", func(t *testing.T) {
+		t.Parallel()
+		d := database{url: testenv.MongoDB(t).Database(t)}
+		table, events := fill(t, d), mongotest.Open(t, d.url).Collection("consume_billing")
+		for i, topic := range topics {
+			set := bson.M{"topic": relay.CopyTopic(consume.Topic, topic)}
+			if i < 2 {
+				set["held"] = "behind"
+			}
+			_, err := events.UpdateOne(t.Context(), bson.M{"topic": topic}, bson.M{"$set": set})
+			testutil.Must(t, err)
+		}
+		count(t, table)
+	})
 }
 
 func TestRewind_AppliesToEachBranchAndLosesNoCopy(t *testing.T) {

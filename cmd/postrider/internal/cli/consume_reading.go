@@ -46,7 +46,7 @@ func (r *reading) newReader(cfg *config.Config) (*sourceReader, error) {
 	settings := consume.Config{
 		Name: one.Name, Table: r.table, Decoder: r.assembler.decoderOf(one), Block: one.Blocks(), MaxBacklog: one.MaxBacklog,
 		MaxPayload: int(cfg.Relay.Memory), DrainTimeout: time.Duration(cfg.Relay.DrainTimeout), Logger: r.log,
-		InboxRetention: time.Duration(one.InboxRetention), Takers: takersOf(one),
+		InboxRetention: time.Duration(one.InboxRetention), Takers: takersOf(one), Handlers: handlersOf(one), MaxStored: one.StoredLimit(),
 	}
 	complete := settings
 	complete.Source = source
@@ -62,6 +62,17 @@ func takersOf(one config.Consumer) string {
 		}
 	}
 	return strings.TrimSpace(strings.Join(names, " "))
+}
+
+// handlersOf returns the value of [consume.Config].Handlers. A branch that drops never has a backlog.
+func handlersOf(one config.Consumer) string {
+	var names []string
+	for _, b := range one.Branches {
+		if !b.Retired && !b.Drop {
+			names = append(names, b.Name)
+		}
+	}
+	return strings.Join(names, " ")
 }
 
 // prepare is a consumer's part of [reloader.prepare].

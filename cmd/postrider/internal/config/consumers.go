@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -26,7 +27,8 @@ type Consumer struct {
 	KeyFrom    string   `yaml:"key_from" doc:"What orders messages: header:NAME, json:PATH, subject or none. Default: the broker's key, or else the partitionkey or the subject."`
 	TypeFrom   string   `yaml:"type_from" doc:"Where a message's type is: header:NAME or json:PATH. Default: the CloudEvents type, or else the topic."`
 	Timeout    Duration `yaml:"timeout" default:"30s" doc:"The time limit of one request. It replaces relay.publish_timeout."`
-	MaxBacklog int      `yaml:"max_backlog" default:"100000" doc:"The number of stored, undelivered events at which the consumer stops reading."`
+	MaxBacklog int      `yaml:"max_backlog" default:"100000" doc:"The number of stored, undelivered events at which the consumer stops reading. With branches, it stops when each of them has that many."`
+	MaxStored  int      `yaml:"max_stored" doc:"With branches: the number of undelivered copies, for all branches together, at which the consumer stops reading. Default: ten times max_backlog, and at least 1,000,000."`
 
 	InboxRetention Duration `yaml:"inbox_retention" doc:"How long the consumer recognizes a redelivered message, at least 1h. Default: a week beyond the oldest message of Kafka, JetStream or Redis, and forever for other sources."`
 
@@ -34,6 +36,14 @@ type Consumer struct {
 
 	Disposal
 	Branches []ConsumerBranch `yaml:"branches" doc:"Gives each event to every branch whose conditions it meets, as a route's branches do. A branch also accepts the consumer's settings from \"to\" to \"retry\", which default to the consumer's values, and \"drop\" and \"formerly\"."`
+}
+
+// StoredLimit returns MaxStored or its default, which a flag can still change.
+func (c Consumer) StoredLimit() int {
+	if c.MaxStored > 0 {
+		return c.MaxStored
+	}
+	return max(10*min(c.MaxBacklog, math.MaxInt/20), 1_000_000)
 }
 
 // Handler says where and how a consumer or one of its branches delivers events.
@@ -144,6 +154,9 @@ func (c *Config) checkConsumers(known Known, problems *Problems) {
 		positive(one.Timeout, path+".timeout", problems)
 		if one.MaxBacklog <= 0 {
 			problems.add(path+".max_backlog", "must be above 0")
+		}
+		if one.MaxStored < 0 {
+			problems.add(path+".max_stored", "negative number")
 		}
 		if one.InboxRetention != 0 && time.Duration(one.InboxRetention) < time.Hour {
 			problems.add(path+".inbox_retention", "must be at least 1h")

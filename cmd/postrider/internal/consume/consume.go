@@ -38,8 +38,12 @@ type Config struct {
 	Block bool
 	// Takers are the present and former names of the branches that take new events, separated by spaces.
 	Takers string
-	// MaxBacklog is the number of undelivered events at which reading stops. Each copy counts.
+	// Handlers are the branches that deliver new events, separated by spaces.
+	Handlers string
+	// MaxBacklog is the number of undelivered events at which reading stops, if every handler has them.
 	MaxBacklog int
+	// MaxStored is the number of rows at which a consumer with Handlers stops reading in any case.
+	MaxStored int
 	// MaxPayload is the size of the largest payload that the relay can load.
 	MaxPayload int
 	// InboxRetention is how long the inbox remembers a message. With 0, that follows the source.
@@ -95,7 +99,7 @@ func (r *Reader) Run(ctx context.Context) error {
 		select {
 		case messages := <-r.source.answer:
 			messages = r.source.gather(messages)
-			r.backlog.credit -= len(messages)
+			r.backlog.take(len(messages))
 			r.request(ctx) // the next messages arrive while these are stored
 			r.follower.store(ctx, messages)
 			r.source.settle(ctx, messages)
@@ -155,7 +159,7 @@ func (r *Reader) AtSource() (backlog, removed int64) {
 	return r.follower.atBroker.Load(), r.follower.removed.Load()
 }
 
-// Full reports whether the reading has stopped because the table has [Config].MaxBacklog events.
+// Full reports whether the reading has stopped at [Config].MaxBacklog or [Config].MaxStored.
 func (r *Reader) Full() bool { return r.backlog.full.Load() }
 
 // sleep reports whether d has passed before the end of ctx.

@@ -27,6 +27,12 @@ const (
 	countRows = "SELECT count(*) FROM (SELECT 1 AS one FROM {{outbox}} LIMIT $1::bigint) AS backlog"
 )
 
+// byTopic has a condition for each index that finds ready or held rows by their topic.
+var (
+	byTopic        = map[outbox.Dialect][]string{outbox.Postgres: partialIndexes, outbox.SQLite: partialIndexes, outbox.MySQL: {"state <> 1"}}
+	partialIndexes = []string{"held IS NULL AND (available_at IS NULL OR available_at <= queued_at)", "held IS NOT NULL"}
+)
+
 // Table has the methods that make a SQL connection a [dbapi.Intake].
 type Table struct {
 	db      *sql.DB
@@ -50,6 +56,25 @@ func (t *Table) Classify(err error) inboxdb.Class { return t.dialect.Classify(er
 func (t *Table) Backlog(ctx context.Context, limit int) (events int, err error) {
 	err = t.db.QueryRowContext(ctx, t.render(countRows), int64(limit)).Scan(&events)
 	return events, err
+}
+
+// TopicBacklog implements [dbapi.Intake]. The range and the order leave the planner only an index
+// that begins with the topic.
+func (t *Table) TopicBacklog(ctx context.Context, topic string, limit int) (events int, err error) {
+	indexes, err := sqldialect.Pick(byTopic, t.dialect.Name)
+	if err != nil {
+		return 0, err
+	}
+	for _, rows := range indexes {
+		var n int
+		query := "SELECT count(*) FROM (SELECT 1 AS one FROM {{outbox}} WHERE topic >= $1::text AND topic <= $2::text AND " + rows +
+			" ORDER BY topic LIMIT $3::bigint) AS backlog"
+		if err := t.db.QueryRowContext(ctx, t.render(query), topic, topic, int64(limit-events)).Scan(&n); err != nil {
+			return 0, err
+		}
+		events += n
+	}
+	return events, nil
 }
 
 // KeysWithout implements [dbapi.Intake].

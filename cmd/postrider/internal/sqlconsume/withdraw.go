@@ -31,7 +31,7 @@ func (t *Table) withdraw(ctx context.Context, tx *sql.Tx, w *dbapi.Withdrawal) e
 	return err
 }
 
-// withdrawListed scans the outbox, which max_backlog keeps small. It counts the chosen rows that it no longer found.
+// withdrawListed scans the outbox, which max_backlog or max_stored bounds. It counts the chosen rows that it no longer found.
 func (t *Table) withdrawListed(ctx context.Context, tx *sql.Tx, w *dbapi.Withdrawal) (gone int64, _ error) {
 	var ids []int64
 	var values []string
