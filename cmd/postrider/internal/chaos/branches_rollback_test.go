@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"database/sql"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,6 +19,11 @@ import (
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
+const (
+	deleteFence = "DELETE FROM outbox_version WHERE version = 1000"
+	noneHeld    = "no held events\n"
+)
+
 // The release gets one route for all topics, to a file, which accepts whatever it is given.
 func TestBranches_TheLastReleaseSendsNoCopy(t *testing.T) {
 	tier.Full(t)
@@ -28,13 +34,19 @@ func TestBranches_TheLastReleaseSendsNoCopy(t *testing.T) {
 		testutil.Must(s, err)
 		databases := string(regexp.MustCompile(`databases: .*`).Find(settings))
 		s.rollBackInAnEmergency(released, databases)
-		rollBackWithHeldCopies(s.T, released, databases)
+		rollBackWithHeldCopies(s.T, released, databases, s.removeFence)
 	})
 	t.Run("SQLite", func(t *testing.T) {
 		t.Parallel()
-		url := "sqlite:" + filepath.Join(t.TempDir(), "app.db")
-		postrider(t, "migrate", "up", "--database", url)
-		rollBackWithHeldCopies(t, released, fmt.Sprintf("databases: [{url: %q}]", url))
+		file := filepath.Join(t.TempDir(), "app.db")
+		postrider(t, "migrate", "up", "--database", "sqlite:"+file)
+		rollBackWithHeldCopies(t, released, fmt.Sprintf("databases: [{url: %q}]", "sqlite:"+file), func() {
+			db, err := sql.Open("sqlite", file)
+			testutil.Must(t, err)
+			defer db.Close()
+			_, err = db.ExecContext(t.Context(), deleteFence)
+			testutil.Must(t, err)
+		})
 	})
 	t.Run("a pattern of schemas", func(t *testing.T) {
 		t.Parallel()
@@ -42,12 +54,13 @@ func TestBranches_TheLastReleaseSendsNoCopy(t *testing.T) {
 		url := pg.Database(t)
 		pg.Exec(t, url, "CREATE SCHEMA tenant_a")
 		postrider(t, "migrate", "up", "--database", url, "--schema", "tenant_*")
-		rollBackWithHeldCopies(t, released, fmt.Sprintf(`databases: [{url: %q, schema: "tenant_*"}]`, url), "--schema", "tenant_a")
+		removeFence := func() { pg.Exec(t, url, "SET search_path = tenant_a; "+deleteFence) }
+		rollBackWithHeldCopies(t, released, fmt.Sprintf(`databases: [{url: %q, schema: "tenant_*"}]`, url), removeFence, "--schema", "tenant_a")
 	})
 }
 
 // rollBackWithHeldCopies begins with an empty outbox. where tells the operator's commands which schema to use.
-func rollBackWithHeldCopies(t *testing.T, released, databases string, where ...string) {
+func rollBackWithHeldCopies(t *testing.T, released, databases string, removeFence func(), where ...string) {
 	t.Helper()
 	dir, current := t.TempDir(), testenv.Command(t)
 	config, sent := filepath.Join(dir, "postrider.yaml"), filepath.Join(dir, "sent.jsonl")
@@ -84,6 +97,40 @@ func rollBackWithHeldCopies(t *testing.T, released, databases string, where ...s
 	route(`{}`)
 	operate("write", "--topic", "orders", "--key", "k", "--payload", "{}")
 	once(released, "delivered 1", 3)
+
+	// The same in an emergency. The event that no branch takes is held too, and so is the one behind it.
+	write := func(n int, typ string) {
+		operate("write", "--topic", "orders", "--key", "k", "--type", typ, "--payload", fmt.Sprintf(`{"n":%d}`, n))
+	}
+	cancel := func() { operate("cancel", "--topic", "orders", "--state", "pending", "--yes") }
+	route(`{branches: [{name: b, type: taken, destination: "{header.none}"}]}`)
+	for n, typ := range []string{"taken", "taken", "untaken", "taken"} {
+		write(n, typ)
+	}
+	once(current, "delivered 0", 3)
+	operate("retry", "--key", "k", "--yes")
+	if operate("events", "--state", "held") == noneHeld {
+		t.Fatal("nothing is held")
+	}
+	cancel()
+	if held := operate("events", "--state", "held"); held != noneHeld {
+		t.Fatalf("after the cancellation:\n%s", held)
+	}
+	removeFence()
+	route(`{}`)
+	write(4, "taken")
+	operate("write", "--topic", "plain", "--payload", "{}")
+	once(released, "delivered 1", 4)
+
+	cancel()
+	operate("dead", "retry", "--topic", "orders", "--cause", "cancelled", "--since", "1h", "--yes")
+	route(`{branches: [{name: b}]}`)
+	once(current, "delivered 5", 9)
+	lines, err := os.ReadFile(sent)
+	testutil.Must(t, err)
+	if got := strings.Join(regexp.MustCompile(`"n":\d`).FindAllString(string(lines), -1), " "); got != `"n":0 "n":1 "n":2 "n":3 "n":4` {
+		t.Errorf("the events are out of order:\n%s", lines)
+	}
 }
 
 // rollBackInAnEmergency removes the version fence under load, while copies wait but none is held.
@@ -101,6 +148,9 @@ func (s *stage) rollBackInAnEmergency(released, databases string) {
 	old.start()
 	if err := old.await(); err == nil || !strings.Contains(old.tail(10), "newer release") {
 		s.Fatalf("the release has not refused the outbox: %v\n%s", err, old.tail(10))
+	}
+	if held := postrider(s, "events", "--config", old.config, "--state", "held"); held != noneHeld {
+		s.Fatalf("the fence may be removed only while no event is held:\n%s", held)
 	}
 	s.removeFence()
 	old.start()
@@ -131,15 +181,14 @@ func (s *stage) rollBackInAnEmergency(released, databases string) {
 
 // removeFence runs the manual's statement.
 func (s *stage) removeFence() {
-	const statement = "DELETE FROM outbox_version WHERE version = 1000"
 	var err error
 	switch {
 	case s.mongo != nil:
 		_, err = s.mongo.Version.UpdateOne(s.Context(), bson.M{}, bson.M{"$set": bson.M{"version": 1}})
 	case s.maria != nil:
-		_, err = s.maria.db.ExecContext(s.Context(), statement)
+		_, err = s.maria.db.ExecContext(s.Context(), deleteFence)
 	default:
-		s.exec(statement)
+		s.exec(deleteFence)
 	}
 	testutil.Must(s, err)
 }
