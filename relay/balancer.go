@@ -109,6 +109,9 @@ func (b *balancer) plan(s laneState, now time.Time) (claim, giveUp Lanes, next t
 		Members: b.members(), Free: s.free.Len(), Releasing: s.releasing.Len(), Active: b.cfg.Active,
 		Indivisible: !b.connection.server.Lanes, Inherits: b.detector.TakeInheritance(),
 	}, now)
+	if b.older != "" && b.branched() && !plan.HandsOff {
+		plan.GiveUp = 0 // the earlier release would claim lanes that are meant for a current relay
+	}
 	from := s.owned.Minus(s.releasing)
 	if plan.Trial {
 		from = from.Minus(AllLanes.Minus(s.failing))

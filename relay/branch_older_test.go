@@ -145,3 +145,20 @@ func TestBranches_AnOlderRelayThatComesLaterGetsNoLanes(t *testing.T) {
 		w.wantLanes(time.Minute, 128, 128)
 	})
 }
+
+// The older relay would claim its share of the lanes that are on their way to a current one.
+func TestBranches_NoLanesMoveBesideAnOlderRelay(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		first := w.node(nil, branched(branchTo("a")))
+		time.Sleep(time.Second)
+		old := w.node(nil, w.older(false), routed(relay.Route{Topic: "other"}))
+		time.Sleep(time.Minute)
+		w.node(nil, branched(branchTo("a")))
+		if time.Sleep(time.Minute); first.lanes() != 256 || moved(old) != 0 {
+			t.Fatalf("lanes %v, of which the older relay has %d", lanesOf(w.db), old.lanes())
+		}
+		old.stop()
+		w.wantLanes(time.Minute, 128, 128)
+	})
+}
