@@ -69,6 +69,8 @@ type laneEvents interface {
 	// lanesLost is called for lanes that are lost or about to be released.
 	lanesLost(Lanes)
 	leaseLost()
+	// leaseRevived is called when a lease that had expired is renewed, because nobody has evicted it.
+	leaseRevived()
 	// idleLanes returns those of the lanes that have no row whose outcome is worth waiting for.
 	idleLanes(lanes Lanes, now time.Time) Lanes
 	// renewal returns the lines for [Leaser].Renew, or false if the lease must not be renewed.
@@ -235,6 +237,9 @@ func (m *membership) renew(now time.Time) {
 			m.attendance.failed(now)
 			m.nextRenew = now.Add(min(m.tick()/4, resumeWithin))
 			return
+		}
+		if m.owned != (Lanes{}) && !time.Now().Before(m.goodUntil) {
+			m.events.leaseRevived()
 		}
 		m.goodUntil = now.Add(m.cfg.Lease)
 		m.tenure.extend(m.loop.publishCtx, m.goodUntil)

@@ -104,6 +104,40 @@ func TestPause_WaitsOutTheLeaseOfAKilledRelay(t *testing.T) {
 	})
 }
 
+func TestPause_HoldsWhenAnExpiredLeaseIsRenewed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		for i := range 100 {
+			w.put("orders", fmt.Sprint(i), fmt.Sprint(i))
+		}
+		n := w.node(nil, func(c *relay.Config) { c.Lease, c.MaxRate = 4*time.Second, 10 })
+		time.Sleep(time.Second)
+		n.in.Use(func(c fault.Call) (f fault.Fault) {
+			if c.Method != "Publish" {
+				f.Err = errDown
+			}
+			return f
+		})
+		_, err := w.pauseAndAwait(ordersTopic)
+		testutil.Must(t, err)
+		sent := len(w.accepted())
+		n.in.Use(func(c fault.Call) (f fault.Fault) {
+			if c.Method == "Fetch" {
+				f.Before = time.Second
+			}
+			return f
+		})
+		if time.Sleep(10 * time.Second); len(w.accepted()) != sent || sent == 100 {
+			t.Errorf("%d events were sent before the confirmation and %d after it", sent, len(w.accepted())-sent)
+		}
+		_, err = operate.New(w.db.OperatorBackend(), false).Resume(t.Context(), ordersTopic, operator)
+		testutil.Must(t, err)
+		w.drained(time.Minute)
+		n.stop()
+	})
+}
+
 func TestPause_NamesARelayOfAnEarlierRelease(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

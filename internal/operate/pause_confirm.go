@@ -19,7 +19,7 @@ import (
 // A relay learns of a pause with its next read, and sends from its buffer until then. Once it has
 // read the pause and its batches with paused events have returned, it says so in its lease. The
 // operator waits for that from every relay that delivers. No other relay can send a paused event:
-// a standby reads the outbox before it sends, and a relay whose lease is over sends nothing.
+// a standby reads the outbox before it sends, and so does a relay whose lease has expired.
 
 // Confirmation waits until the relays obey a pause.
 type Confirmation struct {
