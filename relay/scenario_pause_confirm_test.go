@@ -155,5 +155,9 @@ func TestPause_NamesARelayOfAnEarlierRelease(t *testing.T) {
 		if older, err := w.pauseAndAwait(ordersTopic); err != nil || fmt.Sprint(older) != `[relay old on "h"]` || time.Since(began) != 2*time.Second {
 			t.Errorf("after %v: %v, %v", time.Since(began), older, err)
 		}
+		time.Sleep(2 * time.Minute) // its lease may be longer than the operator's
+		if older, err := w.pauseAndAwait(ordersTopic); err != nil || len(older) != 1 {
+			t.Errorf("after a long silence: %v, %v", older, err)
+		}
 	})
 }

@@ -26,7 +26,7 @@ type Confirmation struct {
 	// Outbox has the pause, and Hub is the schema of its leases where that is another.
 	Outbox Outbox
 	Hub    string
-	// Lease is the lease time of a relay that does not announce its own.
+	// Lease is the lease time of a relay that has not renewed yet.
 	Lease time.Duration
 	// ReadEvery is the longest time between two reads of a relay.
 	ReadEvery time.Duration
@@ -93,6 +93,8 @@ func (c Confirmation) delivering(ctx context.Context) ([]Lease, error) {
 		lease := c.Lease
 		if fleet := l.report().Fleet; fleet != nil {
 			lease = cmp.Or(time.Duration(fleet.LeaseMillis)*time.Millisecond, lease)
+		} else if l.Beat != 0 { // an earlier release does not announce its lease, so no silence proves its end
+			lease = 0
 		}
 		return lease > 0 && l.Silent > lease || !slices.Contains(active, l.Instance) && !strings.HasPrefix(l.Claim, relay.ClaimCompeting)
 	})
