@@ -90,6 +90,25 @@ func TestPause_FailsWithoutTheRelaysConfirmation(t *testing.T) {
 	})
 }
 
+func TestPause_WaitsForABatchWithinItsTimeout(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 30 * time.Second
+		w := newWorld(t, memory.ServerConfig{})
+		w.put("orders", "k", "slow")
+		slow := fault.Script{{Method: "Publish", Fault: fault.Fault{Before: timeout - time.Second}}}
+		n := w.node(slow.Plan(), func(c *relay.Config) { c.PublishTimeout = timeout })
+		time.Sleep(time.Second)
+		o := operate.New(w.db.OperatorBackend(), false)
+		_, err := o.Pause(t.Context(), ordersTopic, operator)
+		testutil.Must(t, err)
+		if _, err := (operate.Confirmation{Outbox: o, PublishTimeout: timeout}).Await(t.Context(), ordersTopic); err != nil || !w.has("slow") {
+			t.Errorf("accepted %v: %v", w.accepted(), err)
+		}
+		n.stop()
+	})
+}
+
 func TestPause_WaitsOutTheLeaseOfAKilledRelay(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -30,7 +30,9 @@ type Confirmation struct {
 	Lease time.Duration
 	// ReadEvery is the longest time between two reads of a relay.
 	ReadEvery time.Duration
-	// Within is how long a relay may take beyond ReadEvery. The least is 20s.
+	// PublishTimeout is how long a batch may be in flight.
+	PublishTimeout time.Duration
+	// Within is how long a relay may take beyond ReadEvery. The least is 20s, and twice PublishTimeout.
 	Within time.Duration
 }
 
@@ -38,7 +40,7 @@ type Confirmation struct {
 // confirm that in time. A relay of an earlier release cannot confirm. It is given ReadEvery to read
 // the pause, and is named in older.
 func (c Confirmation) Await(ctx context.Context, t Target) (older []string, err error) {
-	began, limit := time.Now(), c.ReadEvery+max(c.Within, confirmWithin)
+	began, limit := time.Now(), c.ReadEvery+max(c.Within, confirmWithin, 2*c.PublishTimeout)
 	for {
 		waited := time.Since(began)
 		silent, older, err := c.unconfirmed(ctx, t)

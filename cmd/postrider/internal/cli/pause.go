@@ -104,7 +104,7 @@ func (c *pauseResumeCommand) run(cmd *cobra.Command, _ []string) error {
 		})
 	})
 	if c.verb == "pause" && !c.dryRun { // every database has its pause before any is waited for
-		err = cmp.Or(err, c.confirm(cmd.Context(), databases, time.Duration(cfg.Relay.Lease), target, changes))
+		err = cmp.Or(err, c.confirm(cmd.Context(), databases, cfg.Relay, target, changes))
 	}
 	if !c.asJSON {
 		c.printPauses(changes, target)
@@ -133,7 +133,8 @@ func setPause(ctx context.Context, o operate.Outbox, t operate.Target, by operat
 }
 
 // confirm waits until the relays obey the pauses that were stored.
-func (c *pauseResumeCommand) confirm(ctx context.Context, databases []config.Database, lease time.Duration, t operate.Target, changes []pauseChange) error {
+func (c *pauseResumeCommand) confirm(ctx context.Context, databases []config.Database, relays config.Relay, t operate.Target, changes []pauseChange) error {
+	lease := time.Duration(relays.Lease)
 	return eachDatabase(c.term, databases, func(d config.Database) error {
 		at := slices.IndexFunc(changes, func(change pauseChange) bool { return change.Name == d.Name })
 		if at < 0 {
@@ -141,7 +142,9 @@ func (c *pauseResumeCommand) confirm(ctx context.Context, databases []config.Dat
 		}
 		return c.conn.withOutbox(ctx, d, func(o operate.Outbox) error {
 			readEvery := time.Duration(max(d.PollInterval, d.SweepInterval))
-			older, err := operate.Confirmation{Outbox: o, Hub: d.Hub, Lease: lease, ReadEvery: readEvery, Within: 2 * lease}.Await(ctx, t)
+			older, err := operate.Confirmation{
+				Outbox: o, Hub: d.Hub, Lease: lease, ReadEvery: readEvery, PublishTimeout: time.Duration(relays.PublishTimeout), Within: 2 * lease,
+			}.Await(ctx, t)
 			for _, name := range older {
 				fmt.Fprintf(c.term.stderr, "warning: %s: %s is of an earlier release and cannot confirm the pause, so events that it has read may still arrive\n", d.Name, name)
 			}
