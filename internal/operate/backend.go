@@ -239,6 +239,12 @@ type LossFinder interface {
 	Losses(ctx context.Context) ([]relay.Finding, error)
 }
 
+// HubFinder is an optional interface of a [Monitor].
+type HubFinder interface {
+	// Hub returns the schema of the hub that the outbox is attached to, or "" if there is none.
+	Hub(ctx context.Context) (string, error)
+}
+
 // Lease is a relay's lease. Unreachable has all lines of its last renewal. Lanes and Read are not used.
 type Lease struct {
 	relay.Member

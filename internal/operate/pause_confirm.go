@@ -45,8 +45,10 @@ func (c Confirmation) Await(ctx context.Context, t Target) (older []string, err 
 		waited := time.Since(began)
 		silent, older, err := c.unconfirmed(ctx, t)
 		switch {
-		case err != nil:
+		case errors.Is(err, errResumed):
 			return nil, fmt.Errorf("confirm the pause of %s: %w", t, err)
+		case err != nil:
+			return nil, fmt.Errorf("the pause of %s is stored, but not confirmed: %w", t, err)
 		case len(silent) == 0 && (len(older) == 0 || waited >= c.ReadEvery):
 			return older, nil
 		case waited >= limit:
@@ -64,6 +66,11 @@ func (c Confirmation) Await(ctx context.Context, t Target) (older []string, err 
 // unconfirmed names the relays that deliver and have not confirmed the pause.
 func (c Confirmation) unconfirmed(ctx context.Context, t Target) (silent, older []string, err error) {
 	leases, err := c.delivering(ctx)
+	if finder, ok := c.Outbox.Backend.Monitor().(HubFinder); ok && err == nil && len(leases) == 0 && c.Hub == "" {
+		if c.Hub, err = finder.Hub(ctx); err == nil && c.Hub != "" { // the operator's configuration lacks the pattern
+			leases, err = c.delivering(ctx)
+		}
+	}
 	if err != nil || len(leases) == 0 {
 		return nil, nil, err
 	}

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/store/postgres"
 )
 
 // The relay and the operator must read the same name and time of a pause in every database.
@@ -16,5 +18,21 @@ func TestPause_IsConfirmedByARunningRelay(t *testing.T) {
 		ok(w.Pause(w.t.Context(), orders, ann))(w)
 		older := ok(operate.Confirmation{Outbox: w.Outbox, Within: 4 * time.Minute}.Await(w.t.Context(), orders))(w)
 		w.equal("older relays", older, "[]")
+	})
+}
+
+func TestPause_OfATenantFindsTheRelaysInItsHub(t *testing.T) {
+	on(t, "postgres", func(w *world) {
+		w.exec("CREATE SCHEMA hub; GRANT USAGE ON SCHEMA hub TO " + w.role)
+		for _, table := range []string{"outbox", "outbox_control", "outbox_relay", "outbox_lane"} {
+			w.exec("CREATE TABLE hub." + table + " (LIKE " + table + " INCLUDING DEFAULTS); GRANT SELECT ON hub." + table + " TO " + w.role)
+		}
+		w.exec(`INSERT INTO hub.outbox_relay (instance, epoch, beat, host, version) VALUES ('old', 1, 1, 'h', 'v');
+			INSERT INTO hub.outbox_lane (lane, owner) VALUES (0, 'old');` + postgres.AttachSQL(outbox.Names{Schema: "hub"}, "hub"))
+		ok(w.Pause(w.t.Context(), orders, ann))(w)
+		confirmation := operate.Confirmation{Outbox: w.Outbox}
+		w.equal("the relays of an outbox beside a hub", ok(confirmation.Await(w.t.Context(), orders))(w), "[]")
+		w.exec(postgres.AttachSQL(w.Names, "hub"))
+		w.equal("the relays of a tenant", ok(confirmation.Await(w.t.Context(), orders))(w), `[relay old on "h"]`)
 	})
 }
