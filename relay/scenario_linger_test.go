@@ -2,6 +2,7 @@ package relay_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -51,6 +52,27 @@ func TestLinger_BoundsTheWaitAndSavesRoundTrips(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestLinger_UnsettledRowsDoNotHoldUpAStream(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		n := w.node(nil, func(cfg *relay.Config) { cfg.Memory, cfg.Databases[0].Read = 1<<20, relay.ReadTail })
+		time.Sleep(10 * time.Second)
+		payload := strings.Repeat("x", 30_000) // half a second of these is more than the memory
+		for i := range 300 {
+			w.put("orders", fmt.Sprint(i), payload)
+			time.Sleep(10 * time.Millisecond)
+		}
+		w.drained(2 * time.Second)
+		for _, a := range w.broker.Log() {
+			if waited := a.At.Sub(a.Created); waited > 100*time.Millisecond {
+				t.Fatalf("event %s waited for %v", a.Key, waited)
+			}
+		}
+		n.stop()
+	})
 }
 
 func TestLinger_AnIdleRelaySendsAtOnce(t *testing.T) {
