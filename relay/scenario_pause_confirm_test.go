@@ -132,12 +132,8 @@ func TestPause_HoldsWhenAnExpiredLeaseIsRenewed(t *testing.T) {
 		}
 		n := w.node(nil, func(c *relay.Config) { c.Lease, c.MaxRate = 4*time.Second, 10 })
 		time.Sleep(time.Second)
-		n.in.Use(func(c fault.Call) (f fault.Fault) {
-			if c.Method != "Publish" {
-				f.Err = errDown
-			}
-			return f
-		})
+		n.in.Use(fault.Script{{Method: "Renew", Fault: fault.Fault{Err: errDown}}}.Plan())
+		time.Sleep(2500 * time.Millisecond) // it stops reading and sending with rows in its buffer
 		_, err := w.pauseAndAwait(ordersTopic)
 		testutil.Must(t, err)
 		sent := len(w.accepted())
