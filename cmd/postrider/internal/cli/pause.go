@@ -86,6 +86,9 @@ func (c *pauseResumeCommand) run(cmd *cobra.Command, _ []string) error {
 	if err := c.conn.checkBranch(cmd.Context(), databases, cfg, c.topic, c.branch); err != nil {
 		return err
 	}
+	if c.verb == "pause" && meansWholeBroker(c.destination, cfg.Brokers) {
+		fmt.Fprintf(c.term.stderr, "warning: this pauses only a destination that is named exactly %q. To stop a whole broker, pause each of its topics or destinations\n", c.destination)
+	}
 	changes := []pauseChange{}
 	err = eachDatabase(c.term, databases, func(d config.Database) error {
 		return c.conn.withOutbox(cmd.Context(), d, func(o operate.Outbox) error {
@@ -130,6 +133,11 @@ func setPause(ctx context.Context, o operate.Outbox, t operate.Target, by operat
 		change.Changed, err = o.Resume(ctx, t, by)
 	}
 	return change, err
+}
+
+// meansWholeBroker reports whether a destination looks like a broker or a pattern. It can still be a real name.
+func meansWholeBroker(destination string, brokers []config.Broker) bool {
+	return strings.Contains(destination, "*") || slices.ContainsFunc(brokers, func(b config.Broker) bool { return b.Name == destination })
 }
 
 // confirm waits until the relays obey the pauses that were stored.

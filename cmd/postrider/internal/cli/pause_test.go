@@ -13,3 +13,14 @@ func TestPause_IsConfirmedOrNamesAnOlderRelay(t *testing.T) {
 	contains(t, r.out, `topic "bills" is paused, but not every relay has confirmed it`)
 	contains(t, r.errors, `relay old on "h" is of an earlier release`)
 }
+
+func TestPause_WarnsOfADestinationThatLooksLikeABroker(t *testing.T) {
+	t.Parallel()
+	env := append(newFileDB(t).migrated(t).env(), "POSTRIDER_BROKERS__0__URL=stdout:")
+	for _, name := range []string{"default", "default/*"} {
+		contains(t, exits(t, exitFine, env, "pause", "--destination", name).errors, "To stop a whole broker")
+	}
+	if r := exits(t, exitFine, env, "pause", "--destination", "default/orders"); r.errors != "" {
+		t.Errorf("a destination of one broker: %s", r.errors)
+	}
+}
