@@ -151,10 +151,15 @@ func TestTail_S63_ALostStreamLosesAndReordersNothing(t *testing.T) {
 			server.Run(t, "admin", bson.D{{Key: "configureFailPoint", Value: "failCommand"}, {Key: "mode", Value: bson.M{"times": 1}}, {Key: "data", Value: data}})
 		}
 	}
+	// A reset between two requests loses no reply, so the cursor goes on over a new connection.
+	reset := func() {
+		present := store.tail.Load()
+		testutil.Eventually(t, "a reset ends a request of the stream", func() bool { proxy.Cut(); return present == nil || store.tail.Load() != present })
+	}
 	for name, fault := range map[string]func(){
 		"the cursor is gone":        fail(43),  // CursorNotFound
 		"the oplog has moved on":    fail(286), // ChangeStreamHistoryLost
-		"the connections are reset": proxy.Cut,
+		"the connections are reset": reset,
 		"the connections go silent": func() { proxy.Mute(func([]byte) bool { return false }) },
 		"the server crashes":        func() { server.Kill(); server.Start() },
 	} {
