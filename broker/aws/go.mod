@@ -11,7 +11,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/sns v1.50.2
 	github.com/aws/aws-sdk-go-v2/service/sqs v1.55.2
 	github.com/aws/smithy-go v1.31.2
-	github.com/postrider/postrider v0.0.0-20261231134130-594f3249c0f3
+	github.com/postrider/postrider v0.0.0-20261231165842-e470a52f810f
 	github.com/postrider/postrider/outbox v0.0.0-20261231115754-61110e9288fa
 )
 
