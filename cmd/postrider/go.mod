@@ -21,8 +21,8 @@ require (
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
 	github.com/postrider/postrider v0.0.0-20261231165842-e470a52f810f
-	github.com/postrider/postrider/broker/aws v0.0.0-20261231134138-13c19b00854e
-	github.com/postrider/postrider/broker/pubsub v0.0.0-20261231134138-13c19b00854e
+	github.com/postrider/postrider/broker/aws v0.0.0-20261231165915-615cca3d5045
+	github.com/postrider/postrider/broker/pubsub v0.0.0-20261231165915-615cca3d5045
 	github.com/postrider/postrider/outbox v0.0.0-20261231115754-61110e9288fa
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
