@@ -21,3 +21,10 @@ func TestVersionFence_HousekeepingRestoresIt(t *testing.T) {
 		s.CheckLostFence(t, s.open(t))
 	})
 }
+
+func TestHeldCopies_AreStoredAsBlocked(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{Prefix: "heldcopies"})
+		s.CheckHeldCopies(t, s.open(t))
+	})
+}

@@ -194,7 +194,7 @@ SELECT (SELECT COUNT(*) FROM (SELECT 1 FROM {{outbox}} o FORCE INDEX ({{name:out
 		WHERE o.topic = ? AND o.state = 0 AND o.held_key = '' ? ORDER BY o.id LIMIT ?), UTC_TIMESTAMP(6));
 SELECT COUNT(*), TIMESTAMPDIFF(MICROSECOND, MIN(h.since), UTC_TIMESTAMP(6)), COUNT(DISTINCT h.blocked) FROM (
 	SELECT GREATEST(o.queued_at, COALESCE(o.available_at, o.queued_at)) AS since,
-		CASE WHEN o.held = 'blocked' AND o.held_key <> '' THEN o.held_key END AS blocked
+		CASE WHEN NOT ` + sendable + ` AND o.held_key <> '' THEN o.held_key END AS blocked
 	FROM {{outbox}} o FORCE INDEX ({{name:outbox_hot}}) WHERE o.topic = ? AND o.state = 2 ORDER BY o.held_key, o.id LIMIT ?
 ) h`
 

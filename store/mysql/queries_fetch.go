@@ -1,5 +1,7 @@
 package mysql
 
+import "github.com/postrider/postrider/internal/sql/schema"
+
 // rowColumns are the columns of an event in the order that decoder.row reads, and then the
 // size of its largest part. A part that exceeds the limit is not sent: see within.
 const rowColumns = "o.id, o.event_id, o.generation, o.topic, o.`key`, IF(LENGTH(o.type) > " + noLimit + ", NULL, o.type), " +
@@ -120,10 +122,10 @@ SELECT TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), (SELECT MIN(o.due_at) FROM {
 // topics to leave out, lanes; longest backoff, topics to leave out, lanes.
 const queryDue = `
 SELECT o.topic, o.held_key FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
-WHERE o.state = 2 AND o.due_at <= UTC_TIMESTAMP(6) AND o.held <> 'blocked' AND o.topic NOT IN (?) ? AND ` + headOfKey + `
+WHERE o.state = 2 AND o.due_at <= UTC_TIMESTAMP(6) AND ` + sendable + ` AND o.topic NOT IN (?) ? AND ` + headOfKey + `
 ORDER BY o.due_at LIMIT 500;
 SELECT o.topic, o.held_key FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
-WHERE o.state = 2 AND o.due_at > UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND AND o.held <> 'blocked' AND o.topic NOT IN (?) ? AND ` + headOfKey + `
+WHERE o.state = 2 AND o.due_at > UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND AND ` + sendable + ` AND o.topic NOT IN (?) ? AND ` + headOfKey + `
 ORDER BY o.due_at LIMIT 100`
 
 // headOfKey spells the whole index as its order: MySQL sorts the rows of the key otherwise.
@@ -162,7 +164,7 @@ const queryPause = "\nINSERT INTO {{control}} (kind, name, `by`, reason) VALUES 
 //
 // topic, key, limit.
 const queryHeldRows = `
-SELECT o.id, o.held = 'blocked', TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), o.retry_at), ` + largestPart + `
+SELECT o.id, NOT ` + sendable + `, TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), o.retry_at), ` + largestPart + `
 FROM {{outbox}} o FORCE INDEX ({{name:outbox_hot}})
 WHERE o.topic = ? AND o.state = 2 AND o.held_key = ? ORDER BY o.id LIMIT ?`
 
@@ -181,8 +183,8 @@ ORDER BY o.id LIMIT ?`
 //
 // topic.
 const queryKeylessState = `
-SELECT COUNT(*), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), MIN(CASE WHEN h.held <> 'blocked' THEN h.retry_at END)) FROM (
-	SELECT o.held, o.retry_at FROM {{outbox}} o FORCE INDEX ({{name:outbox_hot}})
+SELECT COUNT(*), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), MIN(h.retry_at)) FROM (
+	SELECT CASE WHEN ` + sendable + ` THEN o.retry_at END AS retry_at FROM {{outbox}} o FORCE INDEX ({{name:outbox_hot}})
 	WHERE o.topic = ? AND o.state = 2 AND o.held_key = '' ORDER BY o.id LIMIT 1000
 ) h`
 
@@ -218,8 +220,11 @@ FROM (
 	WHERE ? AND state = 2 GROUP BY topic, state, held_key ORDER BY topic, state, held_key LIMIT ?
 ) k`
 
+// sendable is true of a held row that needs no operator.
+const sendable = `(` + schema.HeldState + ` <> 'blocked')`
+
 // maySend is the condition that a held row waits for nothing. It takes the longest backoff.
-const maySend = `o.held <> 'blocked'
+const maySend = sendable + `
 	AND COALESCE(o.retry_at <= UTC_TIMESTAMP(6) OR o.retry_at > UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND, TRUE)`
 
 // Competing claims. Each kind of row has a statement with the index that has both its
@@ -237,7 +242,7 @@ const maySend = `o.held <> 'blocked'
 const queryClaimRetries = `
 SELECT /columns/ FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
 WHERE o.state = 2 AND (o.due_at <= UTC_TIMESTAMP(6) OR o.due_at > UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND)
-	AND o.held <> 'blocked' AND o.topic NOT IN (?)
+	AND ` + sendable + ` AND o.topic NOT IN (?)
 ORDER BY o.due_at LIMIT ? FOR UPDATE SKIP LOCKED`
 
 // queryClaimScheduled claims scheduled rows that fell due. Index: outbox_retry.

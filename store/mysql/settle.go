@@ -12,6 +12,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
@@ -161,20 +162,22 @@ func (se *settler) statements(batch relay.Settlement, history bool) (statements 
 // at all: the late mark of another relay must not free a blocked row.
 func markValues(m relay.Mark) string {
 	tried := bind("o.attempts = ?, o.last_error = NULLIF(?, '')", int64(rules.Saturate(m.Attempts)), errorText(m.Error))
+	const behind = "o.available_at = IF(o.held IS NULL AND " + schema.IsCopy + ", TIMESTAMP '1970-01-01 00:00:00', o.available_at), " +
+		"o.held = COALESCE(o.held, " + schema.StoredBehind + ")"
 	switch {
 	case m.Held == relay.HeldBehind && m.Keep:
-		return "o.held = COALESCE(o.held, 'behind')"
+		return behind
 	case m.Held == relay.HeldBehind:
 		return bind("o.attempts = IF(o.held IS NULL, ?, o.attempts), o.last_error = IF(o.held IS NULL, NULLIF(?, ''), o.last_error), "+
-			"o.held = COALESCE(o.held, 'behind')", int64(rules.Saturate(m.Attempts)), errorText(m.Error))
+			behind, int64(rules.Saturate(m.Attempts)), errorText(m.Error))
 	case m.Held == "" && m.Keep:
 		return "o.held = o.held"
 	case m.Held == "":
 		return tried
 	}
-	held := "o.retry_at = NULL, o.held = 'blocked'"
+	held := "o.retry_at = NULL, o.available_at = " + schema.AvailableWhenBlocked + ", o.held = 'blocked'"
 	if m.Held == relay.HeldRetry {
-		held = bind("o.retry_at = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND, o.held = 'retry'", micros(m.After))
+		held = bind("o.retry_at = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND, o.held = "+schema.StoredRetry, micros(m.After))
 	}
 	if m.Keep {
 		return held

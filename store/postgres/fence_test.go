@@ -30,3 +30,9 @@ func TestSchemas_HousekeepingRestoresAFence(t *testing.T) {
 		t.Errorf("the tenant is fenced %v, the hub %v; %v", a.Fenced(t), e.hub.Fenced(t), err)
 	}
 }
+
+func TestHeldCopies_AreStoredAsBlocked(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t, option{})
+	s.CheckHeldCopies(t, s.open(t))
+}

@@ -3,6 +3,7 @@ package postgres
 import (
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -39,7 +40,8 @@ func (d *decoder) exceeds(text string, limit int) bool {
 func (open *opened) decoder() decoder { return decoder{converted: !open.utf8} }
 
 // sendable is true of a held row that needs no operator. An unknown value of held counts as blocked.
-const sendable = `held IN ('retry', 'behind')`
+// It spells out [schema.HeldState], because the planner has no estimate for a CASE.
+const sendable = `(held IN ('retry', 'behind') OR held = 'blocked' AND ` + schema.IsCopy + ` AND coalesce(retry_at, available_at) IS NOT NULL)`
 
 // unindexable is true of a row that may not fit into outbox_held, because a B-tree entry has at
 // most 2,704 bytes. Holding it would fail the statement for all rows, on every try.

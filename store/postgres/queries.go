@@ -242,8 +242,8 @@ states AS (
 	) c WHERE c.n > 0
 	UNION ALL
 	SELECT t.topic, 2, c.* FROM closed t CROSS JOIN LATERAL (
-		SELECT count(*), min(at), count(*) >= $1, count(DISTINCT key) FILTER (WHERE NOT /sendable/) FROM (
-			SELECT greatest(o.queued_at, o.available_at) AS at, o.key, o.held FROM {{outbox}} o
+		SELECT count(*), min(at), count(*) >= $1, count(DISTINCT key) FILTER (WHERE blocked) FROM (
+			SELECT greatest(o.queued_at, o.available_at) AS at, o.key, NOT /sendable/ AS blocked FROM {{outbox}} o
 			WHERE o.topic >= t.topic AND o.topic <= t.topic AND o.held IS NOT NULL ORDER BY o.topic, o.key, o.id LIMIT $1
 		) s
 	) c WHERE t.topic IS NOT NULL

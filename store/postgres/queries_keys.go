@@ -28,7 +28,7 @@ held AS MATERIALIZED (
 	SELECT k.place, k.floor, r.*, row_number() OVER (PARTITION BY k.place ORDER BY r.id) AS n
 	FROM keys k CROSS JOIN LATERAL (
 		SELECT /columns/, o.held,
-			CASE WHEN NOT o./sendable/ THEN true
+			CASE WHEN NOT /sendable/ THEN true
 				ELSE coalesce(o.retry_at > statement_timestamp()
 					AND o.retry_at <= statement_timestamp() + $4::bigint * interval '1 microsecond', false) END AS waits, o.retry_at
 		FROM (SELECT h.* ` + heldRowsOf("k", "$8") + ` LIMIT $3::int + 1) o
@@ -57,12 +57,12 @@ stops AS MATERIALIZED (
 loose AS MATERIALIZED (
 	SELECT k.place, r.* FROM keys k CROSS JOIN LATERAL (
 		(SELECT /columns/ FROM {{outbox}} o
-		WHERE o.held IS NOT NULL AND o./sendable/ AND o.topic = k.topic AND o.key = ''
+		WHERE o.held IS NOT NULL AND /sendable/ AND o.topic = k.topic AND o.key = ''
 			AND o.retry_at >= $9::timestamptz AND o.retry_at <= statement_timestamp()
 		ORDER BY o.retry_at LIMIT $3 + 1)
 		UNION ALL
 		(SELECT /columns/ FROM {{outbox}} o
-		WHERE o.held IS NOT NULL AND o./sendable/ AND o.topic = k.topic AND o.key = ''
+		WHERE o.held IS NOT NULL AND /sendable/ AND o.topic = k.topic AND o.key = ''
 			AND o.retry_at > statement_timestamp() + $4 * interval '1 microsecond'
 		ORDER BY o.retry_at DESC LIMIT $3 + 1)
 	) r
@@ -89,11 +89,11 @@ UNION ALL
 SELECT 2, k.place::int,
 	(SELECT count(*) FROM rows r WHERE r.place = k.place)::int,
 	(SELECT true ` + heldRowsOf("k", "$8") + ` LIMIT 1) IS NULL,
-	CASE WHEN k.key <> '' THEN (SELECT NOT h./sendable/ FROM held h WHERE h.place = k.place AND h.n = 1)
-		ELSE (SELECT true FROM (SELECT h.held ` + heldRowsOf("k", "$8") + ` OFFSET 0) o WHERE o./sendable/ LIMIT 1) IS NULL END,
+	CASE WHEN k.key <> '' THEN (SELECT NOT /sendable/ FROM held h WHERE h.place = k.place AND h.n = 1)
+		ELSE (SELECT true FROM (SELECT /sendable/ AS sendable ` + heldRowsOf("k", "$8") + ` OFFSET 0) o WHERE sendable LIMIT 1) IS NULL END,
 	ceil(extract(epoch FROM CASE WHEN k.key <> ''
-		THEN (SELECT h.retry_at FROM held h WHERE h.place = k.place AND h.n = 1 AND h.waits AND h./sendable/)
-		ELSE (SELECT o.retry_at FROM {{outbox}} o WHERE o.held IS NOT NULL AND o./sendable/ AND o.topic = k.topic AND o.key = ''
+		THEN (SELECT h.retry_at FROM held h WHERE h.place = k.place AND h.n = 1 AND h.waits AND /sendable/)
+		ELSE (SELECT o.retry_at FROM {{outbox}} o WHERE o.held IS NOT NULL AND /sendable/ AND o.topic = k.topic AND o.key = ''
 			AND o.retry_at > statement_timestamp() AND o.retry_at <= statement_timestamp() + $4 * interval '1 microsecond'
 			ORDER BY o.retry_at LIMIT 1)
 		END - statement_timestamp()) * 1000000)::bigint,
@@ -120,10 +120,10 @@ WITH RECURSIVE heads(looked, found, topic, key, ready) AS (
 	UNION ALL
 	SELECT h.looked + 1, h.found + n.ready::int, n.topic, n.key, n.ready FROM heads h CROSS JOIN LATERAL (
 		SELECT o.topic, o.key, CASE
-			WHEN o.key = '' THEN EXISTS (SELECT FROM {{outbox}} e WHERE e.held IS NOT NULL AND e./sendable/
+			WHEN o.key = '' THEN EXISTS (SELECT FROM {{outbox}} e WHERE e.held IS NOT NULL AND /sendable/
 				AND e.topic = o.topic AND e.key = '' AND (e.retry_at <= statement_timestamp()
 					OR e.retry_at > statement_timestamp() + $4::bigint * interval '1 microsecond'))
-			WHEN NOT o./sendable/ THEN false
+			WHEN NOT /sendable/ THEN false
 			ELSE coalesce(o.retry_at <= statement_timestamp()
 				OR o.retry_at > statement_timestamp() + $4 * interval '1 microsecond', true) END AS ready
 		FROM {{outbox}} o

@@ -18,7 +18,7 @@ import (
 // removes them, and the fence with them, without waiting for an event.
 //
 // The guards of copies are in the hub too. A relay of an earlier release learns a schema's pauses
-// only when it fetches from that schema, and may retry held copies before that.
+// only when it fetches from that schema, and may read held copies before that.
 
 // errNoOutbox is about a schema that was dropped or renamed.
 var errNoOutbox = errors.New("it has no outbox any more")

@@ -18,3 +18,9 @@ func TestVersionFence_HousekeepingRestoresIt(t *testing.T) {
 	name, db := newFile(t)
 	storetest.SQL{DB: db, Dialect: outbox.SQLite}.CheckLostFence(t, openStore(t, name))
 }
+
+func TestHeldCopies_AreStoredAsBlocked(t *testing.T) {
+	t.Parallel()
+	name, db := newFile(t)
+	storetest.SQL{DB: db, Dialect: outbox.SQLite}.CheckHeldCopies(t, openStore(t, name))
+}

@@ -107,7 +107,7 @@ const (
 	// outbox_retry, and one look-up in outbox_held to see that the row is the
 	// head of its key. Rows without a key are heads each.
 	selectDue = `SELECT r.topic, r.key, r.id FROM {{outbox}} r INDEXED BY {{name:outbox_retry}}
-		WHERE r.held IS NOT NULL AND r.retry_at > ?1 AND r.retry_at <= ?2 AND r.held = 'retry' AND r.` + notParked + `
+		WHERE r.held IS NOT NULL AND r.retry_at > ?1 AND r.retry_at <= ?2 AND ` + schema.HeldState + ` = 'retry' AND r.` + notParked + `
 		AND (r.key = '' OR r.id = (SELECT h.id FROM {{outbox}} h INDEXED BY {{name:outbox_held}}
 			WHERE h.held IS NOT NULL AND h.topic = r.topic AND h.key = r.key ORDER BY h.id LIMIT 1))
 		ORDER BY r.retry_at`
@@ -130,17 +130,17 @@ const (
 // Closed keys: all read.
 const (
 	// outbox_held, in its order.
-	selectKey = `SELECT ` + row + `, o.held, CAST(coalesce(o.retry_at, 0) AS INTEGER)
+	selectKey = `SELECT ` + row + `, ` + schema.HeldState + `, CAST(coalesce(o.retry_at, 0) AS INTEGER)
 		FROM {{outbox}} o INDEXED BY {{name:outbox_held}}
 		WHERE o.held IS NOT NULL AND o.topic = ?1 AND o.key = ?2 ORDER BY o.id`
 
 	// The same for events without a key: those that may be sent now.
-	selectKeyless = `SELECT ` + row + `, o.held, CAST(coalesce(o.retry_at, 0) AS INTEGER)
+	selectKeyless = `SELECT ` + row + `, ` + schema.HeldState + `, CAST(coalesce(o.retry_at, 0) AS INTEGER)
 		FROM {{outbox}} o INDEXED BY {{name:outbox_held}}
 		WHERE o.held IS NOT NULL AND o.topic = ?1 AND o.key = ''
-		AND o.held <> 'blocked' AND coalesce(o.retry_at <= ?2 OR o.retry_at > ?3, true) AND o.` + notParked + ` ORDER BY o.id`
-	selectKeylessState = `SELECT count(*), min(CASE WHEN held = 'retry' THEN retry_at END) FROM (
-		SELECT held, retry_at FROM {{outbox}} INDEXED BY {{name:outbox_held}}
+		AND ` + schema.HeldState + ` <> 'blocked' AND coalesce(o.retry_at <= ?2 OR o.retry_at > ?3, true) AND o.` + notParked + ` ORDER BY o.id`
+	selectKeylessState = `SELECT count(*), min(CASE WHEN state = 'retry' THEN retry_at END) FROM (
+		SELECT ` + schema.HeldState + ` AS state, retry_at FROM {{outbox}} INDEXED BY {{name:outbox_held}}
 		WHERE held IS NOT NULL AND topic = ?1 AND key = '' AND ` + notParked + ` ORDER BY id LIMIT 1000)`
 
 	// outbox_hot up to an id. A row is marked behind only when it is the lowest
@@ -150,19 +150,19 @@ const (
 
 	// A loose scan of outbox_held: one step of the index per closed key, ?6 of
 	// them at most. The last one is in the result, found or not.
-	selectHeldKeys = `WITH RECURSIVE k(looked, found, topic, key, ready) AS (
+	selectHeldKeys = `WITH RECURSIVE k(looked, found, name, key, ready) AS (
 		SELECT 0, 0, ?1, ?2, 0
 		UNION ALL
 		SELECT k.looked + 1, k.found + k.ready, o.topic, o.key, CASE
 			WHEN o.key = '' THEN EXISTS (SELECT 1 FROM {{outbox}} h INDEXED BY {{name:outbox_held}}
 				WHERE h.held IS NOT NULL AND h.topic = o.topic AND h.key = ''
-				AND h.held <> 'blocked' AND coalesce(h.retry_at <= ?4 OR h.retry_at > ?5, true))
-			ELSE o.held <> 'blocked' AND coalesce(o.retry_at <= ?4 OR o.retry_at > ?5, true) END
+				AND ` + schema.HeldState + ` <> 'blocked' AND coalesce(h.retry_at <= ?4 OR h.retry_at > ?5, true))
+			ELSE ` + schema.HeldState + ` <> 'blocked' AND coalesce(o.retry_at <= ?4 OR o.retry_at > ?5, true) END
 		FROM k JOIN {{outbox}} o ON o.id = (
 			SELECT h.id FROM {{outbox}} h INDEXED BY {{name:outbox_held}}
-			WHERE h.held IS NOT NULL AND (h.topic, h.key) > (k.topic, k.key) ORDER BY h.topic, h.key, h.id LIMIT 1)
+			WHERE h.held IS NOT NULL AND (h.topic, h.key) > (k.name, k.key) ORDER BY h.topic, h.key, h.id LIMIT 1)
 		WHERE k.looked < ?6 AND k.found + k.ready < ?3
-	) SELECT topic, key, ready, looked = ?6 OR found + ready = ?3 FROM k WHERE looked > 0 AND (ready OR looked = ?6)`
+	) SELECT name, key, ready, looked = ?6 OR found + ready = ?3 FROM k WHERE looked > 0 AND (ready OR looked = ?6)`
 )
 
 // Settle: under the write lock, each by primary key.
@@ -184,9 +184,13 @@ const (
 
 	updateTried = `UPDATE {{outbox}} SET attempts = ?2, last_error = ?3 WHERE id = ?1`
 	// A row that is held already keeps its state: behind is the weakest.
-	updateBehind = `UPDATE {{outbox}} SET held = 'behind', retry_at = NULL WHERE id = ?1 AND held IS NULL`
-	updateHeld   = `UPDATE {{outbox}} SET held = ?2, retry_at = ` + now + ` + ?3 WHERE id = ?1`
-	updateMark   = `UPDATE {{outbox}} SET held = ?2, retry_at = ` + now + ` + ?3, attempts = ?4, last_error = ?5 WHERE id = ?1`
+	updateBehind = updateHeld + ` AND held IS NULL`
+	updateHeld   = `UPDATE {{outbox}} SET ` + setHeld + ` WHERE id = ?1`
+	updateMark   = `UPDATE {{outbox}} SET ` + setHeld + `, attempts = ?4, last_error = ?5 WHERE id = ?1`
+	// ?2 is the state, and ?3 the milliseconds until a retry, or NULL.
+	setHeld = `held = CASE WHEN ` + schema.IsCopy + ` THEN 'blocked' ELSE ?2 END, retry_at = ` + now + ` + ?3,
+		available_at = CASE WHEN ?2 = 'behind' AND ` + schema.IsCopy + ` THEN 0
+			WHEN ?2 = 'blocked' THEN ` + schema.AvailableWhenBlocked + ` ELSE available_at END`
 
 	insertDead = `INSERT OR REPLACE INTO {{dead}} (id, event_id, generation, topic, key, type, schema_version,
 		subject_version, payload, content_type, headers, created_at, queued_at, available_at, held, retry_at,
@@ -300,7 +304,7 @@ const (
 	// claimable: due, and not held, or its retry or another's claim has run out. ?3 is
 	// NULL for a claim without retries.
 	claimable = `((o.held IS NULL AND (o.available_at IS NULL OR o.available_at <= ?2))
-		OR (o.held = 'retry' AND ?3 IS NOT NULL AND (o.retry_at <= ?2 OR o.retry_at > ?3)))`
+		OR (` + schema.HeldState + ` = 'retry' AND ?3 IS NOT NULL AND (o.retry_at <= ?2 OR o.retry_at > ?3)))`
 
 	// The table by its primary key, since the oldest of all topics are wanted:
 	// held and scheduled rows in front of them are passed over.
@@ -309,9 +313,9 @@ const (
 
 	selectClaim = `SELECT ` + row + `, o.held, CAST(coalesce(o.retry_at, 0) AS INTEGER)
 		FROM json_each(?1) j CROSS JOIN {{outbox}} o ON o.id = j.value WHERE ` + claimable
-	updateClaimed = `UPDATE {{outbox}} SET held = 'retry', retry_at = ?2 WHERE id IN (SELECT value FROM json_each(?1))`
+	updateClaimed = `UPDATE {{outbox}} SET held = ` + schema.StoredRetry + `, retry_at = ?2 WHERE id IN (SELECT value FROM json_each(?1))`
 	selectClaimed = `SELECT o.id FROM json_each(?1) j CROSS JOIN {{outbox}} o ON o.id = j.value
-		WHERE o.held = 'retry' AND o.retry_at = ?2`
+		WHERE ` + schema.HeldState + ` = 'retry' AND o.retry_at = ?2`
 	updateRestore = `UPDATE {{outbox}} SET held = ?2, retry_at = ?3 WHERE id = ?1`
 )
 
@@ -323,7 +327,7 @@ const (
 		WHERE ` + hot + ` AND topic = ?1 AND ` + notParked + ` LIMIT ?2)`
 	selectHotOldest = `SELECT CAST(queued_at AS INTEGER) FROM {{outbox}} INDEXED BY {{name:outbox_hot}}
 		WHERE ` + hot + ` AND topic = ?1 AND ` + notParked + ` ORDER BY id LIMIT 1`
-	selectHeldRows = `SELECT topic, key, held, CAST(max(queued_at, coalesce(available_at, 0)) AS INTEGER)
+	selectHeldRows = `SELECT topic, key, ` + schema.HeldState + `, CAST(max(queued_at, coalesce(available_at, 0)) AS INTEGER)
 		FROM {{outbox}} INDEXED BY {{name:outbox_held}} WHERE held IS NOT NULL AND ` + notParked + ` ORDER BY topic, key, id LIMIT ?1`
 	selectScheduledRows = `SELECT topic, CAST(available_at AS INTEGER) FROM {{outbox}} INDEXED BY {{name:outbox_scheduled}}
 		WHERE ` + scheduled + ` AND ` + notParked + ` ORDER BY available_at, id LIMIT ?1`

@@ -215,7 +215,7 @@ func (se *settler) mark(ctx context.Context, tx transaction, marks []relay.Mark,
 		case m.Held == "":
 			err = run(updateTried, id, m.Attempts, nullable(relay.CleanText(m.Error, maxError)))
 		case m.Keep && m.Held == relay.HeldBehind:
-			err = run(updateBehind, id)
+			err = run(updateBehind, id, held, after)
 		case m.Keep:
 			err = run(updateHeld, id, held, after)
 		default:

@@ -127,6 +127,7 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 		{"Split", splitCases},
 		{"SplitOrder", splitOrderCases},
 		{"Branches", branchCases},
+		{"Held copies", heldCopyCases},
 		{"Version fence", fenceCases},
 		{"Scheduled", scheduledCases},
 		{"Keep", keepCases},

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -211,7 +212,7 @@ func (o ownTables) narrow(s operate.Search) (where string, args []any) {
 	}
 	and(s.Named(), "(id IN (NULL%s) OR event_id IN (NULL%s)%s)", &rows, &ids, copies)
 	and(s.State == operate.Held, "held IS NOT NULL")
-	and(s.Heads, "held <> 'behind'")
+	and(s.Heads, "%s <> 'behind'", schema.HeldState)
 	and(s.State == operate.Scheduled, "held IS NULL AND available_at > queued_at")
 	and(s.FromRow != 0 && !o.copies, "id >= %d", s.FromRow)
 	and(s.ToRow != 0 && !o.copies, "id <= %d", s.ToRow)
@@ -231,7 +232,7 @@ func (o ownTables) narrow(s operate.Search) (where string, args []any) {
 // blocked. heldState and heldCause read held and last_error accordingly.
 const (
 	whenHeldUnknown = "CASE WHEN held NOT IN ('retry', 'blocked', 'behind') THEN "
-	heldState       = whenHeldUnknown + "'blocked' ELSE coalesce(held, '') END"
+	heldState       = whenHeldUnknown + "'blocked' ELSE coalesce(" + schema.HeldState + ", '') END"
 	heldCause       = whenHeldUnknown + "'its writer set the column held, which only relays may set' ELSE last_error END"
 )
 
@@ -424,7 +425,7 @@ func (o ownTables) change(ctx context.Context, tx *sql.Tx, op operate.Operation,
 	copied := int64(len(refs))
 	switch op.Action {
 	case operate.Retry:
-		_, err = o.exec(ctx, tx, "UPDATE {{outbox}} SET held = 'retry', retry_at = "+o.sql().Now+where)
+		_, err = o.exec(ctx, tx, "UPDATE {{outbox}} SET held = "+schema.StoredRetry+", retry_at = "+o.sql().Now+where)
 		return err
 	case operate.Erase:
 		_, err = o.exec(ctx, tx, "UPDATE "+table+" SET payload = NULL, headers = "+omitted+where)
