@@ -76,3 +76,17 @@ func TestVersionFence_OnlyBranchesNeedThePrivilege(t *testing.T) {
 		t.Errorf("back to a plain route: %v, controls %v", err, s.controls(t))
 	}
 }
+
+func TestHeldCopies_AreStoredWithTheNextLane(t *testing.T) {
+	s := newSetup(t)
+	store := s.open(t)
+	rows := s.write(t, relay.Row{Key: relay.Key{Topic: "t", Key: "k"}}, relay.Row{Key: relay.Key{Topic: relay.CopyTopic("t", "a"), Key: "k"}})
+	for _, held := range []relay.Held{relay.HeldBehind, relay.HeldRetry, relay.HeldBlocked} {
+		_, err := store.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: rows[0].Ref, Held: held}, {Ref: rows[1].Ref, Held: held}}})
+		testutil.Must(t, err)
+		lane, stored := relay.LaneOf("k", rows[0].EventID), s.events(t, s.Outbox)
+		if stored[0].Lane != int(lane) || stored[1].Lane != int(lane+1) {
+			t.Errorf("%s: the event has the lane %d and its copy %d, but the key has %d", held, stored[0].Lane, stored[1].Lane, lane)
+		}
+	}
+}

@@ -270,7 +270,7 @@ func (e *Event) Verify() {
 	e.require(e.ID != relay.RowID{}, "seq")
 	e.require(e.identified, "event_id")
 	e.require(e.Topic != "", "topic")
-	if lane := int(relay.LaneOf(e.Key.Key, e.EventID)); e.Lane != lane {
+	if lane := int(relay.LaneOf(e.Key.Key, e.EventID)); e.Lane != lane && !e.shifted(lane) {
 		e.flaw(fmt.Sprintf("its lane must be %d, the first byte of the SHA-256 of its key, or of its event_id if the key is empty", lane))
 	}
 }

@@ -1,0 +1,36 @@
+package mongobase
+
+import (
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// # Held copies
+//
+// A release without branches reads held events without the pauses that guard copies, but it sends no
+// event with a wrong lane. So a held copy is stored with the lane after its own.
+
+// LaneWhenHeld is the expression for the lane of a document that an update holds.
+func LaneWhenHeld() bson.M {
+	shifts := bson.M{"$and": bson.A{
+		bson.M{"$not": "$held"},
+		bson.M{"$isNumber": "$lane"},
+		bson.M{"$regexMatch": bson.M{"input": "$topic", "regex": relay.CopyTopic("", ".")}},
+	}}
+	return bson.M{"$cond": bson.A{shifts, bson.M{"$mod": bson.A{bson.M{"$add": bson.A{"$lane", 1}}, 256}}, "$lane"}}
+}
+
+// LanesWhenHeld returns the lanes with which the held events of some lanes may be stored.
+func LanesWhenHeld(lanes relay.Lanes) relay.Lanes {
+	for _, lane := range lanes.List() {
+		lanes.Add(lane + 1)
+	}
+	return lanes
+}
+
+// shifted reports whether the event is a held copy of a lane.
+func (e *Event) shifted(lane int) bool {
+	_, branch := relay.CutBranch(e.Topic)
+	return branch != "" && e.Held != "" && e.Lane == (lane+1)%256
+}
