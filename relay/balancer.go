@@ -69,7 +69,7 @@ func (b *balancer) hear(members []Member, reports []selfreport.Report, now time.
 func (b *balancer) others() []peer { return b.live[min(1, len(b.live)):] }
 
 // members returns this relay and the live ones with which it may share the lanes. With branches,
-// an earlier release gets none: with new lanes, it can send held copies before it reads their guards.
+// an earlier release gets none: with new lanes, it can send held events before it reads their topic's guard.
 func (b *balancer) members() (all []lanes.Member) {
 	for i, p := range b.live {
 		if i == 0 || !b.agreement.barred[p.Instance] && (p.Says != nil || !b.branched()) {

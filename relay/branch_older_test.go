@@ -124,7 +124,7 @@ func TestBranches_ARefusedRecordIsAnnouncedUntilItIsWritten(t *testing.T) {
 }
 
 // A relay that was frozen while the first record was written joins again without opening the outbox.
-// With new lanes, it would read held copies before the guards.
+// With new lanes, it would read held events before the guards.
 func TestBranches_AnOlderRelayThatComesLaterGetsNoLanes(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})

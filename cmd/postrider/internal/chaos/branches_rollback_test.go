@@ -59,26 +59,50 @@ func TestBranches_TheLastReleaseSendsNoCopy(t *testing.T) {
 	})
 }
 
-// rollBackWithHeldCopies begins with an empty outbox. where tells the operator's commands which schema to use.
+// switchover runs releases in turn on an outbox that begins empty, with a file as their broker.
+type switchover struct {
+	*testing.T
+	databases, config, sent string
+	where                   []string // tells the operator's commands which schema to use
+}
+
+func newSwitchover(t *testing.T, databases string, where ...string) switchover {
+	t.Helper()
+	dir := t.TempDir()
+	return switchover{t, databases, filepath.Join(dir, "postrider.yaml"), filepath.Join(dir, "sent.jsonl"), where}
+}
+
+func (s switchover) route(route string) {
+	text := fmt.Sprintf("%s\nbrokers: [{url: %q}]\nroutes: [%s]\nadmin: {listen: \"off\"}\n", s.databases, "file:"+s.sent, route)
+	testutil.Must(s, os.WriteFile(s.config, []byte(text), 0o600))
+}
+
+func (s switchover) operate(args ...string) string {
+	return postrider(s, append(append(args, "--config", s.config), s.where...)...)
+}
+
+// once runs a relay until it is idle, and checks how many events the file has then.
+func (s switchover) once(program, says string, events int) {
+	s.Helper()
+	out, _ := exec.CommandContext(s.Context(), program, "relay", "--once", "--config", s.config).CombinedOutput() // it exits with 1 if something is left
+	lines, _ := os.ReadFile(s.sent)
+	if !strings.Contains(string(out), says) || strings.Count(string(lines), "\n") != events || strings.Contains(string(lines), `\u001f`) {
+		s.Fatalf("want %q and %d events, but it says:\n%s\nand the file has:\n%s", says, events, out, lines)
+	}
+}
+
+// order returns the field n of each payload in the file that begins with a prefix.
+func (s switchover) order(prefix string) string {
+	lines, err := os.ReadFile(s.sent)
+	testutil.Must(s, err)
+	return strings.ReplaceAll(strings.Join(regexp.MustCompile(`"n":`+prefix+`\d`).FindAllString(string(lines), -1), " "), `"n":`, "")
+}
+
+// rollBackWithHeldCopies follows the manual's two ways back to an earlier release.
 func rollBackWithHeldCopies(t *testing.T, released, databases string, removeFence func(), where ...string) {
 	t.Helper()
-	dir, current := t.TempDir(), testenv.Command(t)
-	config, sent := filepath.Join(dir, "postrider.yaml"), filepath.Join(dir, "sent.jsonl")
-	route := func(route string) {
-		text := fmt.Sprintf("%s\nbrokers: [{url: %q}]\nroutes: [%s]\nadmin: {listen: \"off\"}\n", databases, "file:"+sent, route)
-		testutil.Must(t, os.WriteFile(config, []byte(text), 0o600))
-	}
-	operate := func(args ...string) string {
-		return postrider(t, append(append(args, "--config", config), where...)...)
-	}
-	once := func(program, says string, events int) {
-		t.Helper()
-		out, _ := exec.CommandContext(t.Context(), program, "relay", "--once", "--config", config).CombinedOutput() // it exits with 1 if something is left
-		lines, _ := os.ReadFile(sent)
-		if !strings.Contains(string(out), says) || strings.Count(string(lines), "\n") != events || strings.Contains(string(lines), `\u001f`) {
-			t.Fatalf("want %q and %d events, but it says:\n%s\nand the file has:\n%s", says, events, out, lines)
-		}
-	}
+	s, current := newSwitchover(t, databases, where...), testenv.Command(t)
+	route, operate, once := s.route, s.operate, s.once
 
 	route(`{branches: [{name: b, destination: "{header.none}"}]}`)
 	for range 2 {
@@ -126,10 +150,8 @@ func rollBackWithHeldCopies(t *testing.T, released, databases string, removeFenc
 	operate("dead", "retry", "--topic", "orders", "--cause", "cancelled", "--since", "1h", "--yes")
 	route(`{branches: [{name: b}]}`)
 	once(current, "delivered 5", 9)
-	lines, err := os.ReadFile(sent)
-	testutil.Must(t, err)
-	if got := strings.Join(regexp.MustCompile(`"n":\d`).FindAllString(string(lines), -1), " "); got != `"n":0 "n":1 "n":2 "n":3 "n":4` {
-		t.Errorf("the events are out of order:\n%s", lines)
+	if got := s.order(""); got != "0 1 2 3 4" {
+		t.Errorf("the events are out of order: %s", got)
 	}
 }
 
