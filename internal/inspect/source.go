@@ -37,7 +37,7 @@ func (s *Status) atSource() (concerns []Concern) {
 	} else if backlog > 0 {
 		concerns = append(concerns, Concern{
 			Kind: "note", Text: fmt.Sprintf("Messages that wait in the broker: %d", backlog),
-			Hint: "The consumer reads them while it has fewer than max_backlog undelivered events.",
+			Hint: "The consumer reads them unless its backlog is full. The limits are max_backlog and, with branches, max_stored.",
 		})
 	}
 	return concerns
@@ -80,7 +80,7 @@ func (s *Status) rewinds() []Concern {
 	}
 	c := Concern{
 		Kind: "late", Text: fmt.Sprintf("A rewind is unfinished in %s, such as %q", counted(int64(len(s.Rewinding)), "partition", "partitions"), s.Rewinding[0]),
-		Hint: "The consumer reads the rest while it reaches the broker's log and has fewer than max_backlog undelivered events.",
+		Hint: "The consumer reads the rest while it reaches the broker's log and its backlog is not full.",
 	}
 	if s.RelaysRead && !slices.ContainsFunc(s.Relays, func(r Relay) bool { return !r.expired }) {
 		c.Kind, c.Hint = "stuck", "It cannot finish while no consumer runs. Start one before the broker removes the messages."

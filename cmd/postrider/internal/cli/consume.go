@@ -45,7 +45,7 @@ func newConsumeCommand(a *app) *cobra.Command {
 	flags.BoolVar(&c.migrate, "migrate", false, "create or upgrade the consumer's tables first")
 	flags.Var(&c.settings.Timeout, "timeout", "time limit of one request")
 	flags.IntVar(&c.settings.MaxAttempts, "max-attempts", c.settings.MaxAttempts, "rejections after which an event becomes a dead letter; 0 means no limit")
-	flags.IntVar(&c.settings.MaxBacklog, "max-backlog", c.settings.MaxBacklog, "stop reading while this many events are undelivered, with branches for each handler")
+	flags.IntVar(&c.settings.MaxBacklog, "max-backlog", c.settings.MaxBacklog, "stop reading while every handler has this many undelivered events")
 	flags.StringVar(&c.settings.Start, "start", c.settings.Start, "where a new consumer starts: beginning, end or a `TIME`")
 	return cmd
 }

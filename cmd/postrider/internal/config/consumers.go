@@ -27,7 +27,7 @@ type Consumer struct {
 	KeyFrom    string   `yaml:"key_from" doc:"What orders messages: header:NAME, json:PATH, subject or none. Default: the broker's key, or else the partitionkey or the subject."`
 	TypeFrom   string   `yaml:"type_from" doc:"Where a message's type is: header:NAME or json:PATH. Default: the CloudEvents type, or else the topic."`
 	Timeout    Duration `yaml:"timeout" default:"30s" doc:"The time limit of one request. It replaces relay.publish_timeout."`
-	MaxBacklog int      `yaml:"max_backlog" default:"100000" doc:"The number of stored, undelivered events at which the consumer stops reading. With branches, it stops when each of them has that many."`
+	MaxBacklog int      `yaml:"max_backlog" default:"100000" doc:"The number of stored, undelivered events at which the consumer stops reading. With branches, it stops when every handler has that many."`
 	MaxStored  int      `yaml:"max_stored" doc:"With branches: the number of undelivered copies, for all branches together, at which the consumer stops reading. Default: ten times max_backlog, and at least 1,000,000."`
 
 	InboxRetention Duration `yaml:"inbox_retention" doc:"How long the consumer recognizes a redelivered message, at least 1h. Default: a week beyond the oldest message of Kafka, JetStream or Redis, and forever for other sources."`
