@@ -42,7 +42,7 @@ func newStatusCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "status", Args: cobra.NoArgs, RunE: c.run}
 	jsonFlag(cmd, &c.asJSON)
 	cmd.Flags().StringVar(&c.maxAge, "max-age", "", "exit with 1 if a pending event or a left-out row is older than this `duration`")
-	cmd.Flags().StringVar(&c.branch, "branch", "", "count only the copies for this branch, and the events that are still to be split for it")
+	cmd.Flags().StringVar(&c.branch, "branch", "", "count only the copies for this branch, and its topics' events that have no copies yet")
 	return cmd
 }
 
