@@ -41,7 +41,7 @@ type Config struct {
 	RecordOnly bool
 	// Consumer is the name under which the inbox records events. Two brokers or branches that send
 	// the same events to one database need different names, or each skips what the other has
-	// applied. Default "postrider".
+	// applied. Default "postrider", but for "postrider consume" the consumer's name.
 	Consumer string
 	// Schema is the schema of the inbox table and the function. Default "public" in
 	// PostgreSQL, the URL's database in MySQL and "main" in SQLite.

@@ -173,13 +173,14 @@ func (c *Config) options() options.Set {
 		"receipt":     options.Bool(&c.Receipt),
 		"token_file":  options.Text(&c.TokenFile),
 		// The private networks that the relay may connect to, such as "10.1.0.0/16, 127.0.0.1", or
-		// true for all of them. Default: none.
+		// true for all of them. Default: none, but loopback for a consumer.
 		"allow_private": c.networks,
 		"proxy":         options.Text(&c.Proxy),
 		"concurrency":   options.Number(&c.Concurrency),
 		"rate":          options.Number(&c.Rate),
 		// Further statuses that count as an attempt of the event, such as "500, 409", unless the
 		// response has Retry-After. An outage that causes them uses up attempts too. Default: none.
+		// A consumer always adds 500.
 		"reject_statuses":    c.statuses,
 		"suspect_unanswered": options.Bool(&c.SuspectUnanswered),
 		options.Other: func(string) error { // the name may be a secret of the receiver's own query
