@@ -45,6 +45,7 @@ func TestGuides_ProductionAndUpgrade(t *testing.T) {
 	putFile(t, dir, "postrider.yaml", strings.ReplaceAll(codeBlock(t, page, "databases:"), "/run/secrets", dir))
 	putFile(t, dir, "broker-url", "stdout:")
 	putFile(t, dir, "admin-token", "a-long-random-text")
+	putFile(t, dir, "read-token", "another-long-random-text")
 	for _, steps := range []string{page, "docs/compatibility.md"} {
 		writerURL, relayURL := pasteWithGrants(t, d, t.TempDir(), codeBlock(t, steps, "migrate up"))
 		putFile(t, dir, "database-url", relayURL)
