@@ -118,3 +118,12 @@ func TestWrite_RefusesTheTopicOfACopy(t *testing.T) {
 		t.Errorf("exit %d, and the rows %v", r.code, d.texts(t, "SELECT id FROM outbox"))
 	}
 }
+
+func TestWhy_SaysThatCopiesHaveOtherRowNumbers(t *testing.T) {
+	t.Parallel()
+	d := newFileDB(t).migrated(t)
+	contains(t, fails(t, d.env(), "why", "1"), "use its UUID")
+	if said := fails(t, d.env(), "why", "01a2c9df-837f-7bf5-b1a2-46ca5aa760be"); strings.Contains(said, "use its UUID") {
+		t.Errorf("for a UUID, it says %s", said)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -114,7 +115,11 @@ func hideKeys(all []finding, l config.Log) {
 
 func unknown(args []string) error {
 	if len(args) == 1 {
-		return relay.Hint(errors.New("no event of this id is known"), inspect.UnknownHint)
+		hint := inspect.UnknownHint
+		if _, err := strconv.ParseUint(args[0], 10, 64); err == nil {
+			hint += "; if its route has branches, use its UUID, because its copies have other row numbers"
+		}
+		return relay.Hint(errors.New("no event of this id is known"), hint)
 	}
 	return relay.Hint(errors.New("the key has no pending and no dead event"), `"postrider events --state delivered --key KEY" lists what was delivered`)
 }
