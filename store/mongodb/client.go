@@ -17,7 +17,7 @@ import (
 
 var (
 	errClosed = errors.New("the store is closed")
-	errLeft   = errors.New("the URL leads to another server")
+	errLeft   = errors.New("the connection was closed, because it failed the check for a switchover")
 )
 
 // client owns the driver's client, and replaces it when its connections cannot be trusted.
@@ -54,7 +54,7 @@ type connection struct {
 	*mongobase.DB
 	tracker *switchover.Tracker
 	calls   int
-	// left ends when the URL leads to another server.
+	// left ends when the connection reaches another server than the URL, or does not answer.
 	left context.Context //nolint:containedctx // it ends the calls in flight
 }
 
