@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -140,7 +141,7 @@ func (a actions) abort(ctx context.Context, r request) (any, error) {
 }
 
 // control makes the route that pauses, or the one that resumes.
-func (a actions) control(action string, do func(operatorSession, context.Context, operate.Target, operate.Actor) (object, error)) answerFunc {
+func (a actions) control(action string, do func(context.Context, operatorSession, operate.Target, operate.Actor) (object, error)) answerFunc {
 	return func(ctx context.Context, r request) (any, error) {
 		by, err := r.actor()
 		if err != nil {
@@ -150,7 +151,7 @@ func (a actions) control(action string, do func(operatorSession, context.Context
 		if err != nil {
 			return nil, err
 		}
-		answer, err := do(r.outbox, ctx, target, by)
+		answer, err := do(ctx, r.outbox, target, by)
 		if answer["changed"] == true {
 			a.logAction(r, by, action)
 		}
@@ -171,22 +172,38 @@ func (r request) target(ctx context.Context) (operate.Target, error) {
 }
 
 // pause stores a pause, and waits until the relays obey it.
-func (o operatorSession) pause(ctx context.Context, t operate.Target, by operate.Actor) (object, error) {
+func (s *Server) pause(ctx context.Context, o operatorSession, t operate.Target, by operate.Actor) (object, error) {
 	changed, err := o.Pause(ctx, t, by)
 	if err != nil {
 		return nil, err
 	}
-	older, err := operate.Confirmation{Outbox: o.Outbox, Hub: o.inspect.Hub, Lease: o.inspect.Lease}.Await(ctx, t)
-	return object{"changed": changed, "confirmed": err == nil && len(older) == 0}, err
+	evidence, err := operate.Confirmation{Outbox: o.Outbox, Hub: o.inspect.Hub, Lease: o.inspect.Lease}.Await(ctx, t)
+	warnings := evidence.Warnings()
+	if warning := s.nameCheck(o).Warning(ctx, t); warning != "" {
+		warnings = append(warnings, warning)
+	}
+	return object{"changed": changed, "confirmed": evidence.Confirmed, "no_relay": evidence.NoRelay, "warnings": list(warnings)}, err
+}
+
+func (s *Server) nameCheck(o operatorSession) operate.NameCheck {
+	check := operate.NameCheck{Outbox: o.Outbox, Hub: o.inspect.Hub, Brokers: slices.Collect(maps.Keys(s.inventory.Load().brokerURLs))}
+	for _, x := range exitsOf(s.relayRoutes()) {
+		check.Topics, check.Brokers = append(check.Topics, x.Topic), append(check.Brokers, x.Broker)
+	}
+	return check
 }
 
 // resume ends a pause, or else the wait of a destination that is down.
-func (o operatorSession) resume(ctx context.Context, t operate.Target, by operate.Actor) (object, error) {
+func (a actions) resume(ctx context.Context, o operatorSession, t operate.Target, by operate.Actor) (object, error) {
 	changed, err := o.Resume(ctx, t, by)
 	if !changed && err == nil {
 		changed, err = operate.Waits{Outbox: o.Outbox, Hub: o.inspect.Hub, Lease: o.inspect.Lease}.End(ctx, t, by)
 	}
-	return object{"changed": changed}, err
+	warnings := []string{}
+	if still := operate.CheckResumed(ctx, o.Outbox, o.inspect.Hub, t); still != nil {
+		warnings = append(warnings, a.cfg.Scrub(still.Error()))
+	}
+	return object{"changed": changed, "warnings": warnings}, err
 }
 
 func (a actions) logAction(r request, by operate.Actor, action string) {

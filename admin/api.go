@@ -42,8 +42,8 @@ func (s *Server) routes() map[string]answerFunc {
 		"POST /api/start":     s.searching(s.actions.start),
 		"POST /api/abort":     s.withOutbox(s.actions.abort),
 		"POST /api/continue":  s.withOutbox(s.actions.goOn),
-		"POST /api/pause":     s.withOutbox(s.actions.control("pause", operatorSession.pause)),
-		"POST /api/resume":    s.withOutbox(s.actions.control("resume", operatorSession.resume)),
+		"POST /api/pause":     s.withOutbox(s.actions.control("pause", s.pause)),
+		"POST /api/resume":    s.withOutbox(s.actions.control("resume", s.actions.resume)),
 	}
 }
 

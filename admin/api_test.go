@@ -156,6 +156,27 @@ func TestAPI_RefusesWhatWouldSelectTooMuch(t *testing.T) {
 	w.get("audit").has("entries", "[]")
 }
 
+func TestAPI_WarnsOfAPauseWithoutEvidence(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "memory")
+	w.serve(admin.Config{Actions: true})
+	warns := func(target, evidence, want string) {
+		t.Helper()
+		got := w.post("pause?"+target, `{"by":"ann"}`).has("confirmed no_relay", evidence).at("warnings.*")
+		if !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: warnings %q, want %q", target, got, want)
+		}
+	}
+	warns("kind=topic&name=bills", "false true", "no relay")
+	w.write("orders", "k", "placed")
+	w.runRelay()
+	w.await("events?state=delivered", "events.*.topic", "orders")
+	warns("kind=topic&name=orders", "true false", "")
+	warns("kind=topic&name=ordres", "true false", "check the name")
+	warns("kind=destination&name=default", "true false", "To stop a whole broker")
+	warns("kind=destination&name=default/orders", "true false", "")
+}
+
 func TestAPI_LeavesAnAdoptedStoreItsConnections(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "postgres-adopted")

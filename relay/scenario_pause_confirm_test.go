@@ -18,9 +18,9 @@ import (
 var ordersTopic = operate.TopicTarget("orders", "")
 
 // pauseAndAwait does what "postrider pause" does.
-func (w *world) pauseAndAwait(t operate.Target) (older []string, err error) {
+func (w *world) pauseAndAwait(t operate.Target) (operate.Evidence, error) {
 	o := operate.New(w.db.OperatorBackend(), false)
-	_, err = o.Pause(w.t.Context(), t, operator)
+	_, err := o.Pause(w.t.Context(), t, operator)
 	testutil.Must(w.t, err)
 	return operate.Confirmation{Outbox: o, Lease: time.Minute, ReadEvery: 2 * time.Second}.Await(w.t.Context(), t)
 }
@@ -57,10 +57,10 @@ func TestPause_NothingIsSentOnceItIsConfirmed(t *testing.T) {
 					for range 2 { // the confirmation of the first pause is none of the second
 						before := len(w.accepted())
 						w.until(time.Minute, "events flow", func() bool { return len(w.accepted()) > before })
-						older, err := w.pauseAndAwait(target)
+						e, err := w.pauseAndAwait(target)
 						sent := len(w.accepted())
-						if time.Sleep(10 * time.Second); err != nil || len(older) > 0 || len(w.accepted()) != sent || sent == 1000 {
-							t.Fatalf("%d events were sent before the confirmation and %d after it: %v, %v", sent, len(w.accepted())-sent, older, err)
+						if time.Sleep(10 * time.Second); err != nil || !e.Confirmed || len(w.accepted()) != sent || sent == 1000 {
+							t.Fatalf("%d events were sent before the confirmation and %d after it: %v, %v", sent, len(w.accepted())-sent, e, err)
 						}
 						_, err = operate.New(w.db.OperatorBackend(), false).Resume(t.Context(), target, operator)
 						testutil.Must(t, err)
@@ -158,8 +158,8 @@ func TestPause_NamesARelayOfAnEarlierRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		began, store := time.Now(), w.db.Connect()
-		if older, err := w.pauseAndAwait(ordersDestination); err != nil || len(older) > 0 || time.Since(began) > 0 {
-			t.Errorf("without a relay, after %v: %v, %v", time.Since(began), older, err)
+		if e, err := w.pauseAndAwait(ordersDestination); err != nil || e.Confirmed || !e.NoRelay || time.Since(began) > 0 {
+			t.Errorf("without a relay, after %v: %v, %v", time.Since(began), e, err)
 		}
 		fence, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "old"}, Host: "h", Claim: relay.ClaimLanes})
 		testutil.Must(t, err)
@@ -167,12 +167,40 @@ func TestPause_NamesARelayOfAnEarlierRelease(t *testing.T) {
 		testutil.Must(t, err)
 		_, err = store.Claim(t.Context(), fence, relay.AllLanes)
 		testutil.Must(t, err)
-		if older, err := w.pauseAndAwait(ordersTopic); err != nil || fmt.Sprint(older) != `[relay old on "h"]` || time.Since(began) != 2*time.Second {
-			t.Errorf("after %v: %v, %v", time.Since(began), older, err)
+		if e, err := w.pauseAndAwait(ordersTopic); err != nil || e.Confirmed || fmt.Sprint(e.Older) != `[relay old on "h"]` || time.Since(began) != 2*time.Second {
+			t.Errorf("after %v: %v, %v", time.Since(began), e, err)
 		}
 		time.Sleep(2 * time.Minute) // its lease may be longer than the operator's
-		if older, err := w.pauseAndAwait(ordersTopic); err != nil || len(older) != 1 {
-			t.Errorf("after a long silence: %v, %v", older, err)
+		if e, err := w.pauseAndAwait(ordersTopic); err != nil || len(e.Older) != 1 {
+			t.Errorf("after a long silence: %v, %v", e, err)
 		}
+	})
+}
+
+func TestPause_KnowsATopicFromTheRoutesOfARelay(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		defer w.node(nil, func(c *relay.Config) { c.Routes[0].Topic = "orders" }).stop()
+		time.Sleep(time.Second)
+		check := operate.NameCheck{Outbox: operate.New(w.db.OperatorBackend(), false)}
+		if right, wrong := check.Warning(t.Context(), ordersTopic), check.Warning(t.Context(), operate.TopicTarget("ordres", "")); right != "" || wrong == "" {
+			t.Errorf("warnings: %q for the route's topic, %q for another", right, wrong)
+		}
+	})
+}
+
+func TestPause_NamesAnInboxByItsBrokerAndASlash(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, keys := newInboxWorld(t, memory.Config{}), keys(2)
+		w.run(w.blue)
+		w.deliver(keys, 1)
+		e, err := w.pauseAndAwait(operate.Target{Kind: "destination", Name: "default/"})
+		if w.add(keys, 1); err != nil || !e.Confirmed {
+			t.Errorf("%+v, %v", e, err)
+		}
+		time.Sleep(time.Minute)
+		w.blue.want(keys, 1)
 	})
 }

@@ -40,8 +40,6 @@ const pauseEffects = {
   resume: "Delivery of the waiting events starts within 30 seconds.",
 };
 
-const unconfirmed = "The pause is stored, but a relay of an earlier release cannot confirm it. Events that it has read may still arrive.";
-
 function targetName({ kind, name, branch }) {
   if (!branch) return `${kind} ${name}`;
   return name ? `branch ${branch} of topic ${name}` : `branch ${branch}`;
@@ -61,8 +59,8 @@ export function confirm(route, title, effect, params) {
   const dialog = openDialog();
   draw(dialog, `${title}?`, h("p", {}, effect), facts(place(params)),
     confirmation(dialog, capital(route), { paced: route === "continue" }, async (body) => {
-      const answer = await post(route, params, body);
-      if (answer.confirmed === false) draw(dialog, title, h("p", { role: "alert" }, unconfirmed), closer(dialog));
+      const { warnings = [] } = await post(route, params, body);
+      if (warnings.length > 0) draw(dialog, title, h("div", { role: "alert" }, warnings.map((text) => h("p", {}, `Done, with a warning: ${text}.`))), closer(dialog));
       else dialog.close();
     }));
 }

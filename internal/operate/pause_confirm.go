@@ -20,6 +20,8 @@ import (
 // read the pause and its batches with paused events have returned, it says so in its lease. The
 // operator waits for that from every relay that delivers. No other relay can send a paused event:
 // a standby reads the outbox before it sends, and so does a relay whose lease has expired.
+//
+// Seeing no relay confirms nothing, because the leases may be where the operator does not look.
 
 // Confirmation waits until the relays obey a pause.
 type Confirmation struct {
@@ -36,57 +38,79 @@ type Confirmation struct {
 	Within time.Duration
 }
 
-// Await returns once nothing more of a paused target is sent, and fails if a relay does not
-// confirm that in time. A relay of an earlier release cannot confirm. It is given ReadEvery to read
-// the pause, and is named in older.
-func (c Confirmation) Await(ctx context.Context, t Target) (older []string, err error) {
+// Evidence is what the leases have shown of a pause.
+type Evidence struct {
+	// Confirmed says that some relay delivers, and that each one obeys the pause.
+	Confirmed bool `json:"confirmed,omitempty"`
+	// NoRelay says that no relay that delivers was seen.
+	NoRelay bool `json:"no_relay,omitempty"`
+	// Older names the relays of an earlier release, which cannot confirm.
+	Older []string `json:"-"`
+}
+
+// Warnings says why a pause that has not failed is not confirmed either.
+func (e Evidence) Warnings() (all []string) {
+	if e.NoRelay {
+		all = append(all, "no relay that delivers was seen, so none has confirmed the pause. A relay that starts later obeys it. "+
+			"If one is running now, check that you named its database, and its pattern of schemas if it has one")
+	}
+	for _, name := range e.Older {
+		all = append(all, name+" is of an earlier release and cannot confirm the pause, so events that it has read may still arrive")
+	}
+	return all
+}
+
+// Await waits for every relay that delivers, and fails if one does not confirm the pause in time.
+// A relay of an earlier release is given ReadEvery to read it.
+func (c Confirmation) Await(ctx context.Context, t Target) (Evidence, error) {
 	began, limit := time.Now(), c.ReadEvery+max(c.Within, confirmWithin, 2*c.PublishTimeout)
 	for {
 		waited := time.Since(began)
-		silent, older, err := c.unconfirmed(ctx, t)
+		silent, e, err := c.look(ctx, t)
 		switch {
 		case errors.Is(err, errResumed):
-			return nil, fmt.Errorf("confirm the pause of %s: %w", t, err)
+			return Evidence{}, fmt.Errorf("confirm the pause of %s: %w", t, err)
 		case err != nil:
-			return nil, fmt.Errorf("the pause of %s is stored, but not confirmed: %w", t, err)
-		case len(silent) == 0 && (len(older) == 0 || waited >= c.ReadEvery):
-			return older, nil
+			return Evidence{}, fmt.Errorf("the pause of %s is stored, but not confirmed: %w", t, err)
+		case len(silent) == 0 && (len(e.Older) == 0 || waited >= c.ReadEvery):
+			return e, nil
 		case waited >= limit:
-			return older, relay.Hint(fmt.Errorf("the pause of %s is stored, but its events may still be sent: no confirmation within %v from %s",
+			return e, relay.Hint(fmt.Errorf("the pause of %s is stored, but its events may still be sent: no confirmation within %v from %s",
 				t, limit, strings.Join(silent, ", ")), `see "postrider status", and pause again to wait longer`)
 		}
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("the pause of %s is stored, but not confirmed: %w", t, ctx.Err())
+			return Evidence{}, fmt.Errorf("the pause of %s is stored, but not confirmed: %w", t, ctx.Err())
 		case <-time.After(confirmEvery):
 		}
 	}
 }
 
-// unconfirmed names the relays that deliver and have not confirmed the pause.
-func (c Confirmation) unconfirmed(ctx context.Context, t Target) (silent, older []string, err error) {
+// look reads the leases once. silent names the relays that deliver and have yet to confirm the pause.
+func (c Confirmation) look(ctx context.Context, t Target) (silent []string, e Evidence, err error) {
 	leases, err := c.delivering(ctx)
-	if finder, ok := c.Outbox.Backend.Monitor().(HubFinder); ok && err == nil && len(leases) == 0 && c.Hub == "" {
-		if c.Hub, err = finder.Hub(ctx); err == nil && c.Hub != "" { // the operator's configuration lacks the pattern
+	if err == nil && len(leases) == 0 && c.Hub == "" {
+		if c.Hub, err = HubOf(ctx, c.Outbox, ""); err == nil && c.Hub != "" {
 			leases, err = c.delivering(ctx)
 		}
 	}
 	if err != nil || len(leases) == 0 {
-		return nil, nil, err
+		return nil, Evidence{NoRelay: true}, err
 	}
 	names, err := c.names(ctx, t)
 	if err != nil {
-		return nil, nil, err
+		return nil, e, err
 	}
 	for _, l := range leases {
 		name := fmt.Sprintf("relay %s on %q", l.Instance, l.Host)
 		if fleet := l.report().Fleet; fleet == nil && l.Beat != 0 { // before its first renewal, no relay announces anything
-			older = append(older, name)
+			e.Older = append(e.Older, name)
 		} else if fleet == nil || !slices.ContainsFunc(names, fleet.Obeys.Has) {
 			silent = append(silent, name)
 		}
 	}
-	return silent, older, nil
+	e.Confirmed = len(silent)+len(e.Older) == 0
+	return silent, e, nil
 }
 
 // delivering returns the live relays that own lanes or compete.

@@ -1,6 +1,7 @@
 package operate_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -16,8 +17,8 @@ func TestPause_IsConfirmedByARunningRelay(t *testing.T) {
 		w.relay()
 		w.awaitPending("[]")
 		ok(w.Pause(w.t.Context(), orders, ann))(w)
-		older := ok(operate.Confirmation{Outbox: w.Outbox, Within: 4 * time.Minute}.Await(w.t.Context(), orders))(w)
-		w.equal("older relays", older, "[]")
+		evidence := ok(operate.Confirmation{Outbox: w.Outbox, Within: 4 * time.Minute}.Await(w.t.Context(), orders))(w)
+		w.equal("confirmed, with warnings", fmt.Sprint(evidence.Confirmed, evidence.Warnings()), "true []")
 	})
 }
 
@@ -31,8 +32,8 @@ func TestPause_OfATenantFindsTheRelaysInItsHub(t *testing.T) {
 			INSERT INTO hub.outbox_lane (lane, owner) VALUES (0, 'old');` + postgres.AttachSQL(outbox.Names{Schema: "hub"}, "hub"))
 		ok(w.Pause(w.t.Context(), orders, ann))(w)
 		confirmation := operate.Confirmation{Outbox: w.Outbox}
-		w.equal("the relays of an outbox beside a hub", ok(confirmation.Await(w.t.Context(), orders))(w), "[]")
+		w.equal("no relay for an outbox beside a hub", ok(confirmation.Await(w.t.Context(), orders))(w).NoRelay, "true")
 		w.exec(postgres.AttachSQL(w.Names, "hub"))
-		w.equal("the relays of a tenant", ok(confirmation.Await(w.t.Context(), orders))(w), `[relay old on "h"]`)
+		w.equal("the relays of a tenant", ok(confirmation.Await(w.t.Context(), orders))(w).Older, `[relay old on "h"]`)
 	})
 }

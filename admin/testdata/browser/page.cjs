@@ -235,6 +235,17 @@ const steps = {
     await see("Class: cancelled");
   },
 
+  async "a pause that no relay confirms leaves a warning on the screen"() {
+    await page.goto(`${ORIGIN}/branched/#activity`);
+    await still("Activity");
+    await page.getByLabel("Name").fill("orders");
+    await page.keyboard.press("Enter");
+    const dialog = page.getByRole("dialog");
+    await dialog.getByRole("button", { name: "Pause" }).click();
+    await dialog.getByRole("alert").getByText("no relay that delivers was seen").waitFor();
+    await confirm("Close");
+  },
+
   async "the policy refuses markup, and other sites get nothing"() {
     assert.deepEqual(faults, []);
     await assert.rejects(page.evaluate(() => (document.body.innerHTML = "<b></b>")), /TrustedHTML/);

@@ -29,8 +29,7 @@ type pauseChange struct {
 	Changed bool   `json:"changed"`
 	// WaitEnded says that the change is the end of a destination's wait, and not of a pause.
 	WaitEnded bool `json:"wait_ended,omitempty"`
-	// Confirmed says that nothing more of the paused target is sent.
-	Confirmed bool `json:"confirmed,omitempty"`
+	operate.Evidence
 
 	before []string // what was paused
 }
@@ -45,10 +44,12 @@ type pauseResumeCommand struct {
 	topic, branch, destination string
 	by                         func() operate.Actor
 	dryRun, asJSON             bool
+
+	warnings []string // printed so far
 }
 
 func newPauseResumeCommand(a *app, verb string) *cobra.Command {
-	c := &pauseResumeCommand{term: a.term, loader: a.loader, conn: a.conn, verb: verb}
+	c := &pauseResumeCommand{term: a.term, loader: a.loader, conn: a.conn, verb: verb, warnings: []string{}}
 	cmd := &cobra.Command{Use: c.verb + " --topic TOPIC | " + c.verb + " --branch NAME | " + c.verb + " --destination NAME", Args: cobra.NoArgs}
 	c.by = actorFlags(cmd)
 	jsonFlag(cmd, &c.asJSON)
@@ -86,26 +87,30 @@ func (c *pauseResumeCommand) run(cmd *cobra.Command, _ []string) error {
 	if err := c.conn.checkBranch(cmd.Context(), databases, cfg, c.topic, c.branch); err != nil {
 		return err
 	}
-	if c.verb == "pause" && meansWholeBroker(c.destination, cfg.Brokers) {
-		fmt.Fprintf(c.term.stderr, "warning: this pauses only a destination that is named exactly %q. To stop a whole broker, pause each of its topics or destinations\n", c.destination)
-	}
 	changes := []pauseChange{}
 	err = eachDatabase(c.term, databases, func(d config.Database) error {
 		return c.conn.withOutbox(cmd.Context(), d, func(o operate.Outbox) error {
 			change, err := setPause(cmd.Context(), o, target, c.by(), c.verb == "pause", c.dryRun)
-			if err == nil && c.verb == "resume" && !change.Changed {
-				change.WaitEnded, err = c.endWait(cmd.Context(), operate.Waits{Outbox: o, Hub: d.Hub, Lease: time.Duration(cfg.Relay.Lease)}, target)
+			hub, resumes := d.Hub, c.verb == "resume"
+			if err == nil && resumes {
+				hub, err = operate.HubOf(cmd.Context(), o, hub)
+			}
+			if err == nil && resumes && !change.Changed {
+				change.WaitEnded, err = c.endWait(cmd.Context(), operate.Waits{Outbox: o, Hub: hub, Lease: time.Duration(cfg.Relay.Lease)}, target)
 				change.Changed = change.WaitEnded
 			}
 			if change.Name = d.Name; err == nil {
 				changes = append(changes, change)
 			}
-			if err == nil && c.verb == "resume" {
-				return pausedInHub(cmd.Context(), o, d.Hub, target)
+			if err == nil && resumes {
+				return operate.CheckResumed(cmd.Context(), o, hub, target)
 			}
 			return err
 		})
 	})
+	if c.verb == "pause" && err == nil {
+		c.checkName(cmd.Context(), databases, cfg, target)
+	}
 	if c.verb == "pause" && !c.dryRun { // every database has its pause before any is waited for
 		err = cmp.Or(err, c.confirm(cmd.Context(), databases, cfg.Relay, target, changes))
 	}
@@ -115,7 +120,7 @@ func (c *pauseResumeCommand) run(cmd *cobra.Command, _ []string) error {
 	if err == nil && c.verb == "resume" {
 		err = notPaused(changes, target)
 	}
-	return cmp.Or(err, c.term.printJSONIf(c.asJSON, map[string]any{"target": target, "dry_run": c.dryRun, "databases": changes}))
+	return cmp.Or(err, c.term.printJSONIf(c.asJSON, map[string]any{"target": target, "dry_run": c.dryRun, "databases": changes, "warnings": c.warnings}))
 }
 
 func setPause(ctx context.Context, o operate.Outbox, t operate.Target, by operate.Actor, pause, dryRun bool) (change pauseChange, err error) {
@@ -135,9 +140,34 @@ func setPause(ctx context.Context, o operate.Outbox, t operate.Target, by operat
 	return change, err
 }
 
-// meansWholeBroker reports whether a destination looks like a broker or a pattern. It can still be a real name.
-func meansWholeBroker(destination string, brokers []config.Broker) bool {
-	return strings.Contains(destination, "*") || slices.ContainsFunc(brokers, func(b config.Broker) bool { return b.Name == destination })
+func (c *pauseResumeCommand) warn(text string) {
+	c.warnings = append(c.warnings, text)
+	fmt.Fprintf(c.term.stderr, "warning: %s\n", text)
+}
+
+// checkName warns of a name that is likely a mistake in every database.
+func (c *pauseResumeCommand) checkName(ctx context.Context, databases []config.Database, cfg *config.Config, t operate.Target) {
+	var check operate.NameCheck
+	for _, r := range cfg.Routes {
+		check.Topics = append(check.Topics, r.Topic)
+	}
+	for _, b := range cfg.Brokers {
+		check.Brokers = append(check.Brokers, b.Name)
+	}
+	for i, d := range databases {
+		var warning string
+		err := c.conn.withOutbox(ctx, d, func(o operate.Outbox) error {
+			check.Outbox, check.Hub = o, d.Hub
+			warning = check.Warning(ctx, t)
+			return nil
+		})
+		if err != nil || warning == "" {
+			return
+		}
+		if i == len(databases)-1 {
+			c.warn(warning)
+		}
+	}
 }
 
 // confirm waits until the relays obey the pauses that were stored.
@@ -150,13 +180,13 @@ func (c *pauseResumeCommand) confirm(ctx context.Context, databases []config.Dat
 		}
 		return c.conn.withOutbox(ctx, d, func(o operate.Outbox) error {
 			readEvery := time.Duration(max(d.PollInterval, d.SweepInterval))
-			older, err := operate.Confirmation{
+			evidence, err := operate.Confirmation{
 				Outbox: o, Hub: d.Hub, Lease: lease, ReadEvery: readEvery, PublishTimeout: time.Duration(relays.PublishTimeout), Within: 2 * lease,
 			}.Await(ctx, t)
-			for _, name := range older {
-				fmt.Fprintf(c.term.stderr, "warning: %s: %s is of an earlier release and cannot confirm the pause, so events that it has read may still arrive\n", d.Name, name)
+			for _, text := range evidence.Warnings() {
+				c.warn(d.Name + ": " + text)
 			}
-			changes[at].Confirmed = err == nil && len(older) == 0
+			changes[at].Evidence = evidence
 			return err
 		})
 	})
@@ -169,18 +199,6 @@ func (c *pauseResumeCommand) endWait(ctx context.Context, waits operate.Waits, t
 	return waits.End(ctx, t, c.by())
 }
 
-// pausedInHub fails the resume of a tenant whose events go on waiting.
-func pausedInHub(ctx context.Context, o operate.Outbox, hub string, t operate.Target) error {
-	if hub == "" || hub == o.Backend.Traits().Schema {
-		return nil
-	}
-	controls, err := o.Backend.InSchema(hub).Monitor().Controls(ctx)
-	if slices.ContainsFunc(operate.Pauses(controls), func(p relay.Control) bool { return operate.TargetOf(p) == t }) {
-		return relay.Hint(fmt.Errorf("%s is still paused for all schemas", t), "resume it in the hub: --schema "+hub)
-	}
-	return err
-}
-
 func (c *pauseResumeCommand) printPauses(changes []pauseChange, t operate.Target) {
 	for _, change := range changes {
 		switch {
@@ -190,6 +208,8 @@ func (c *pauseResumeCommand) printPauses(changes []pauseChange, t operate.Target
 			fmt.Fprintf(c.term.stdout, "%s: the wait of %s is ended\n", change.Name, t)
 		case change.Changed && c.dryRun:
 			fmt.Fprintf(c.term.stdout, "%s: %s would be %sd\n", change.Name, t, c.verb)
+		case change.NoRelay:
+			fmt.Fprintf(c.term.stdout, "%s: %s is paused, but no relay was seen\n", change.Name, t)
 		case c.verb == "pause" && !c.dryRun && !change.Confirmed:
 			fmt.Fprintf(c.term.stdout, "%s: %s is paused, but not every relay has confirmed it\n", change.Name, t)
 		case change.Changed:

@@ -48,10 +48,14 @@ func TestPage_SettingsAndManySchemas(t *testing.T) {
 	api, tenant := "http://"+adminAddress(t, r)+"/api/", "?database=shop&schema=tenant_a"
 	answers(t, api+"status", `"pause":{"schema":"tenant_a","kind":"topic","name":"t"`)
 	answers(t, api+"event"+tenant+"&id=1", "topic_paused")
+	eventually(t, func() bool { // the relay has its lanes
+		return strings.Contains(must(t, env, "pause", "--schema", "tenant_a", "--topic", "t", "--json"), `"confirmed": true`)
+	}, func() string { return "no relay confirms the pause" })
 	for _, schema := range []string{"tenant_a", "postrider"} { // the relay knows these pauses under other names
 		contains(t, must(t, env, "pause", "--schema", schema, "--topic", "other", "--json"), `"confirmed": true`)
-		must(t, env, "resume", "--schema", schema, "--topic", "other")
 	}
+	contains(t, post(t, api+"resume"+tenant+"&kind=topic&name=other", "{}"), `"changed":true`, "still paused for all schemas")
+	must(t, env, "resume", "--schema", "postrider", "--topic", "other")
 	answers(t, api+"events"+tenant+"&state=pending", `"key":"k"`)
 	answers(t, api+"content"+tenant+"&id=1", `"YWJj"`)
 	answers(t, api+"events?database=shop&schema=public&state=pending", "does not serve")

@@ -58,6 +58,7 @@ routes: [{database: shop, schema: "*_a", destination: "{schema}.{topic}"}, {sche
 	d.exec(t, `UPDATE postrider.outbox_lane SET owner = 'one'`)
 	contains(t, must(t, relayer, "status"), "paused: topic orders, topic orders in schema tenant_a\n")
 	contains(t, fails(t, relayer, "resume", "--schema", "tenant_a", "--topic", "orders"), "still paused", "--schema postrider")
+	contains(t, fails(t, d.env(), "resume", "--schema", "tenant_a", "--topic", "orders"), "still paused", "--schema postrider") // without the pattern
 	contains(t, program(t, relayer, "doctor", "--only", "shop/tenant_a", "--topic", "orders").shown(), `topic "orders"`)
 	d.exec(t, `DELETE FROM postrider.outbox_control; UPDATE postrider.outbox_lane SET owner = NULL; DELETE FROM postrider.outbox_relay; ALTER TABLE tenant_c.outbox DROP attempts`)
 	contains(t, fails(t, relayer, "status"), "pending 2+", "schema tenant_c")

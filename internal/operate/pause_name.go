@@ -1,0 +1,77 @@
+package operate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// NameCheck finds pauses that probably hold nothing. Relays confirm those like any other.
+//
+// A topic is known if an event has it, or a route matches it. A route for all topics matches every
+// typo too, so it counts only where the events do not tell: the history is empty, or there are too
+// many to read. Only a broker's adapter knows the names of its destinations, so those are checked
+// for their form alone. An unknown branch is refused before it is paused.
+type NameCheck struct {
+	// Outbox has the pause, and Hub is the schema of its leases where that is another.
+	Outbox Outbox
+	Hub    string
+	// Topics are the patterns of the caller's routes. The relays' leases add theirs.
+	Topics []string
+	// Brokers are the names of the caller's brokers.
+	Brokers []string
+}
+
+// Warning returns "" unless the name of a target is likely a mistake. What cannot be read is no
+// sign of one.
+func (n NameCheck) Warning(ctx context.Context, t Target) string {
+	switch {
+	case t.Kind == "destination" && (strings.Contains(t.Name, "*") || slices.Contains(n.Brokers, t.Name)):
+		return fmt.Sprintf("this pauses only a destination that is named exactly %q. To stop a whole broker, pause each of its topics or destinations", t.Name)
+	case t.Kind != "destination" && t.Name != "" && n.unknown(ctx, t.Name):
+		return fmt.Sprintf("no route names the topic %q, and no event of it was found, so check the name", t.Name)
+	}
+	return ""
+}
+
+func (n NameCheck) unknown(ctx context.Context, topic string) bool {
+	patterns, err := n.patterns(ctx)
+	specific := slices.DeleteFunc(slices.Clone(patterns), func(p string) bool { return strings.Trim(p, "*") == "" })
+	if err != nil || slices.ContainsFunc(specific, func(p string) bool { return relay.MatchTopic(p, topic) }) {
+		return false
+	}
+	mayBeRouted := len(patterns) == 0 || len(specific) < len(patterns)
+	for _, state := range []State{Delivered, Pending, Scheduled, Dead} {
+		// With the topic in its query, the database would read a whole table to find nothing.
+		found, examined := false, 0
+		err := n.Outbox.walk(ctx, Search{State: state, Newest: true, Limit: 100}, func(e Event) bool {
+			found, examined = e.Topic == topic, examined+1
+			return !found && examined < examinedRows
+		})
+		if err != nil || found || mayBeRouted && (examined == examinedRows || examined == 0 && state == Delivered) {
+			return false
+		}
+	}
+	return true
+}
+
+// patterns returns the topics of the caller's routes, and of those that relays announce.
+func (n NameCheck) patterns(ctx context.Context) ([]string, error) {
+	hub, err := HubOf(ctx, n.Outbox, n.Hub)
+	if err != nil {
+		return nil, err
+	}
+	leases, err := Waits{Outbox: n.Outbox, Hub: hub}.monitor().Leases(ctx)
+	all := slices.Clone(n.Topics)
+	for _, l := range leases {
+		if fleet := l.report().Fleet; fleet != nil {
+			for _, r := range fleet.Routes {
+				all = append(all, r.Topic)
+			}
+		}
+	}
+	return all, err
+}
