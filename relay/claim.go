@@ -39,6 +39,7 @@ type claim struct {
 	skipped   bool     // nothing was sent, so that the next claim gets the probes
 	troubled  bool     // a retry or a destination failed, a call was slow, or rows were deferred
 	late      bool     // rows were left for lack of time
+	expired   bool     // it got its rows after the lease had expired
 	ended     bool     // rows were left behind a failure
 	doubtful  bool     // a failure that looks like an outage may be the fault of its event
 	retrySoon bool     // an event has failed outside an outage, without using an attempt
@@ -89,6 +90,12 @@ func (cl *claim) uncovered() bool {
 
 func (cl *claim) publish(ctx context.Context, rows []Row) {
 	c := cl.c
+	// "postrider pause" does not wait for an expired lease, so the next claim reads the pauses again.
+	// If that one is as slow, it sends: otherwise a slow database would end all delivery.
+	if cl.expired = !c.admitted(); cl.expired && !c.expired {
+		cl.late = true
+		return
+	}
 	var items []*item
 	expired := 0
 	for i := range rows {

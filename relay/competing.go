@@ -45,6 +45,7 @@ type competitor struct {
 
 	rows    int           // the limit of the next claim
 	passing time.Duration // spent on deferring rows since anything was sent
+	expired bool          // the last claim got its rows after the lease had expired
 }
 
 // claimEvents connect the competitor to the rest of the pump.
@@ -138,7 +139,8 @@ func (c *competitor) claim(ctx context.Context) (*claim, error) {
 	}
 	c.connection.noteClock(peek.Now, time.Now())
 	c.events.pausesRead(peek.Paused)
-	if err = cl.run(ctx); err == nil {
+	err = cl.run(ctx)
+	if c.expired = cl.expired; err == nil {
 		pausing, cancel := silence.Bound(ctx, claimTimeout)
 		defer cancel()
 		err = c.pauses.takeRequested()(pausing)

@@ -153,6 +153,38 @@ func TestPause_HoldsWhenAnExpiredLeaseIsRenewed(t *testing.T) {
 	})
 }
 
+// slowClaims makes each competing claim wait for the database before it gets its rows.
+func slowClaims(wait time.Duration) fault.Plan {
+	return func(c fault.Call) (f fault.Fault) {
+		if c.Method == "Compete" {
+			f.Before = wait
+		}
+		return f
+	}
+}
+
+func TestPause_HoldsWhenAClaimOutlastsItsLease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		n := w.node(nil, func(c *relay.Config) {
+			c.Lease, c.PublishTimeout, c.Databases[0].Claim = 4*time.Second, time.Second, relay.ClaimCompeting
+		})
+		defer n.stop()
+		time.Sleep(time.Second)
+		n.in.Use(slowClaims(15 * time.Second))
+		time.Sleep(3 * time.Second)
+		w.put("orders", "k", "paused")
+		_, err := w.pauseAndAwait(ordersTopic)
+		if time.Sleep(time.Minute); err != nil || w.has("paused") {
+			t.Errorf("accepted %v after the pause: %v", w.accepted(), err)
+		}
+		_, err = operate.New(w.db.OperatorBackend(), false).Resume(t.Context(), ordersTopic, operator)
+		testutil.Must(t, err)
+		w.drained(2 * time.Minute) // although every claim is that slow
+	})
+}
+
 func TestPause_NamesARelayOfAnEarlierRelease(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
