@@ -181,7 +181,7 @@ func (s *Schemas) line(r *round) []*tenant {
 	now, reviving := time.Now(), false
 	line := s.where(func(t *tenant) bool {
 		if !t.down {
-			return t.notes != "" && !t.hasAnswered(r.question(t), now)
+			return t.notes != "" && (t.untold || !t.hasAnswered(r.question(t), now))
 		}
 		if reviving || now.Before(t.until) {
 			return false
@@ -259,11 +259,9 @@ func (s *Schemas) fetchFrom(ctx context.Context, r *round, t *tenant, store *Sto
 	if f.Next > 0 {
 		t.dueAt = began.Add(f.Next)
 	}
-	if t.schema == s.cfg.Hub { // the glance has its pauses
-		f.Paused = slices.DeleteFunc(f.Paused, func(c relay.Control) bool { return !isBranchRecord(c) })
-	}
-	t.paused = qualifyPauses(t.prefix, f.Paused)
+	t.paused = t.ownControls(s.cfg.Hub, f.Paused)
 	s.locked(func() {
+		t.untold = false
 		t.records = slices.DeleteFunc(slices.Clone(t.paused), func(c relay.Control) bool { return !isBranchRecord(c) })
 	})
 	if !f.More && !f.Scheduled && len(f.Due)+len(f.Closed) == 0 {
@@ -281,7 +279,7 @@ func (s *Schemas) sumUp(r *round) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.tenants {
-		r.out.Paused = append(r.out.Paused, t.paused...)
+		r.out.Paused, t.told = append(r.out.Paused, t.paused...), t.paused
 		if t.notes == "" && t.paused == nil {
 			r.out.Paused = append(r.out.Paused, t.records...)
 		}
@@ -295,6 +293,14 @@ func (s *Schemas) sumUp(r *round) {
 			r.wakeIn(time.Until(t.dueAt))
 		}
 	}
+}
+
+// ownControls names the controls of a tenant's table as a fetch does. The glance has the hub's pauses.
+func (t *tenant) ownControls(hub string, all []relay.Control) []relay.Control {
+	if t.schema == hub {
+		all = slices.DeleteFunc(all, func(c relay.Control) bool { return !isBranchRecord(c) })
+	}
+	return qualifyPauses(t.prefix, all)
 }
 
 // qualifyPauses leaves destinations as they are: they belong to no schema.

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"slices"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/rules"
@@ -23,7 +24,7 @@ func (s *Schemas) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]
 		var reads []relay.KeyRead
 		if bytes <= rules.ReadKeysBytes {
 			_, err := s.use(ctx, t, func(store *Store) (err error) {
-				reads, err = store.ReadKeys(ctx, written[schema], limit)
+				reads, err = s.readKeysOf(ctx, t, store, written[schema], limit)
 				return err
 			})
 			if err != nil {
@@ -42,6 +43,46 @@ func (s *Schemas) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]
 		}
 	}
 	return out, nil
+}
+
+// readKeysOf keeps a tenant's rows back while it has a pause or a record that no fetch has told.
+// A fetch visits only some tenants, so the relay could otherwise send what is paused.
+func (s *Schemas) readKeysOf(ctx context.Context, t *tenant, store *Store, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
+	var told, controls []relay.Control
+	s.locked(func() { told = t.told })
+	reads, err := store.ReadKeys(ctx, keys, limit)
+	if err != nil || !slices.ContainsFunc(reads, func(r relay.KeyRead) bool { return len(r.Rows) > 0 }) {
+		return reads, err
+	}
+	err = store.db.run(ctx, fetchSettings, statement{sql: store.db.cfg.expand(queryControlNames), row: func(v [][]byte) error {
+		controls = append(controls, relay.Control{Kind: string(v[0]), Name: string(v[1])})
+		return nil
+	}})
+	if err != nil {
+		return nil, wrap("read keys", err)
+	}
+	if includes(told, t.ownControls(s.cfg.Hub, controls)) {
+		return reads, nil
+	}
+	s.locked(func() { t.untold = true })
+	for i, k := range keys {
+		reads[i] = relay.KeyRead{Key: k, More: true}
+	}
+	return reads, nil
+}
+
+// queryControlNames lists the controls that a fetch would.
+//
+// Index: none, the table is small. Locks: ACCESS SHARE.
+const queryControlNames = `SELECT c.kind, c.name FROM ` + toldControls
+
+// includes reports whether all has a control of the same kind and name for each of some.
+func includes(all, some []relay.Control) bool {
+	has := make(map[[2]string]bool, len(all))
+	for _, c := range all {
+		has[[2]string{c.Kind, c.Name}] = true
+	}
+	return !slices.ContainsFunc(some, func(c relay.Control) bool { return !has[[2]string{c.Kind, c.Name}] })
 }
 
 // HeldKeys implements relay.Store, schema by schema. A topic that is a schema's prefix

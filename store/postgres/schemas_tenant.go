@@ -52,6 +52,8 @@ type tenant struct {
 	sequence  []relay.Finding // housekeeping renews these
 	keepErr   error
 	records   []relay.Control // of branches, as last seen
+	told      []relay.Control // its pauses and records in the result of the last fetch
+	untold    bool            // it has others, so the next fetch must visit it
 
 	err   error // why it last went down
 	down  bool
