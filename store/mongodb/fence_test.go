@@ -3,6 +3,7 @@ package mongodb
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -89,4 +90,48 @@ func TestHeldCopies_AreStoredWithTheNextLane(t *testing.T) {
 			t.Errorf("%s: the event has the lane %d and its copy %d, but the key has %d", held, stored[0].Lane, stored[1].Lane, lane)
 		}
 	}
+}
+
+// The retries of another relay stay due while it is down, or while their destination is.
+func TestHeldCopies_RetriesOfOtherLanesHideNone(t *testing.T) {
+	s := newSetup(t)
+	store := s.open(t)
+	keyIn := func(lane uint8) (key string) {
+		for i := 0; key == "" || relay.LaneOf(key, [16]byte{}) != lane; i++ {
+			key = fmt.Sprint(i)
+		}
+		return key
+	}
+	hold := func(topic string, lane uint8, n int) relay.Key {
+		key := relay.Key{Topic: topic, Key: keyIn(lane)}
+		var batch relay.Settlement
+		for _, r := range s.write(t, slices.Repeat([]relay.Row{{Key: key}}, n)...) {
+			batch.Marks = append(batch.Marks, relay.Mark{Ref: r.Ref, Held: relay.HeldRetry})
+		}
+		_, err := store.Settle(t.Context(), batch)
+		testutil.Must(t, err)
+		return key
+	}
+	var lanes relay.Lanes
+	lanes.Add(255)
+	fetch := func(want ...relay.Key) (examined int64) {
+		t.Helper()
+		s.profile(t, func() {
+			f, err := store.Fetch(t.Context(), relay.FetchQuery{Lanes: &lanes, Rows: 10, Bytes: 1 << 20})
+			if err != nil || len(f.Due) != len(want) || slices.ContainsFunc(want, func(k relay.Key) bool { return !slices.Contains(f.Due, k) }) {
+				t.Errorf("due %q, want %q: %v", f.Due, want, err)
+			}
+		}, func(operation bson.Raw) {
+			documents, _ := operation.Lookup("docsExamined").AsInt64OK()
+			examined += documents
+		})
+		return examined
+	}
+	hold("t", 0, maxDue)
+	event := hold("t", 255, 1)
+	if examined := fetch(event); examined > maxDue/8 {
+		t.Errorf("without copies, a fetch examined %d documents", examined)
+	}
+	hold(relay.CopyTopic("t", "a"), 254, maxDue)
+	fetch(event, hold(relay.CopyTopic("t", "a"), 255, 1))
 }

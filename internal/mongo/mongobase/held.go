@@ -11,22 +11,25 @@ import (
 // A release without branches reads held events without the pauses that guard copies, but it sends no
 // event with a wrong lane. So a held copy is stored with the lane after its own.
 
+// CopyPattern matches the topic of a copy.
+func CopyPattern() bson.Regex { return bson.Regex{Pattern: relay.CopyTopic("", ".")} }
+
 // LaneWhenHeld is the expression for the lane of a document that an update holds.
 func LaneWhenHeld() bson.M {
 	shifts := bson.M{"$and": bson.A{
 		bson.M{"$not": "$held"},
 		bson.M{"$isNumber": "$lane"},
-		bson.M{"$regexMatch": bson.M{"input": "$topic", "regex": relay.CopyTopic("", ".")}},
+		bson.M{"$regexMatch": bson.M{"input": "$topic", "regex": CopyPattern()}},
 	}}
 	return bson.M{"$cond": bson.A{shifts, bson.M{"$mod": bson.A{bson.M{"$add": bson.A{"$lane", 1}}, 256}}, "$lane"}}
 }
 
-// LanesWhenHeld returns the lanes with which the held events of some lanes may be stored.
-func LanesWhenHeld(lanes relay.Lanes) relay.Lanes {
+// LanesOfHeldCopies returns the lanes with which the held copies of some lanes are stored.
+func LanesOfHeldCopies(lanes relay.Lanes) (stored relay.Lanes) {
 	for _, lane := range lanes.List() {
-		lanes.Add(lane + 1)
+		stored.Add(lane + 1)
 	}
-	return lanes
+	return stored
 }
 
 // shifted reports whether the event is a held copy of a lane.
