@@ -17,6 +17,9 @@ var (
 	createAny   = regexp.MustCompile(`(?m)^(CREATE (?:TABLE|VIEW|TRIGGER|(?:UNIQUE )?INDEX)) \{\{`)
 )
 
+// storedVersion is the schema version. The row 1000 stands for version 5 if it is alone.
+const storedVersion = "(SELECT coalesce(max(nullif(version, 1000)), max(CASE version WHEN 1000 THEN 5 END)) FROM {{version}})"
+
 // keepVersion keeps a repeated migration from lowering the schema version or adding a second row.
 // It also hides the row 1000, which is no version: it keeps earlier releases from an outbox with branches.
 func keepVersion(up string) string {
@@ -100,7 +103,7 @@ func (s *repeatable) unlessApplied(statements string) string {
 			statements = keepLeftovers(statements, last[1])
 		}
 	case s.version != "" && !strings.Contains(statements, "{{inbox"): // The version says nothing about an inbox.
-		applied = "(SELECT max(version) FROM {{version}} WHERE version < 1000) > " + s.version
+		applied = storedVersion + " > " + s.version
 	default:
 		return statements
 	}

@@ -15,10 +15,10 @@ import (
 // record locks the version table's rows until its commit, so it sees all earlier changes. A split
 // needs no such lock, because its own record cannot be removed meanwhile.
 
-// queryCountGuards is queryCountPauses, followed by the version and the number of fences.
+// queryCountGuards is queryCountPauses, followed by the version and schema.Raised.
 //
 // topics.
-const queryCountGuards = "\nSELECT (" + queryCountPauses + "), " + schema.Version + ", " + schema.Fences + " FROM {{version}}"
+const queryCountGuards = "\nSELECT (" + queryCountPauses + "), " + schema.Version + ", " + schema.Raised + " FROM {{version}}"
 
 // queryOtherRecords says whether another topic has a record. As part of a DELETE, it would lock them.
 //
@@ -28,11 +28,11 @@ const queryCountGuards = "\nSELECT (" + queryCountPauses + "), " + schema.Versio
 const queryOtherRecords = "\nSELECT EXISTS (SELECT 1 FROM {{control}} WHERE kind = '" + relay.ControlBranches + "' AND name <> ?)"
 
 const (
-	queryLockFence  = "\nSELECT " + schema.Fences + " FROM {{version}} FOR UPDATE"
-	queryRaiseFence = "\nINSERT IGNORE " + schema.IntoFence
+	queryLockFence  = "\nSELECT " + schema.Fences + ", " + schema.Raised + " FROM {{version}} FOR UPDATE"
+	queryRaiseFence = "\n" + schema.DeleteReplaced + ";\nINSERT IGNORE " + schema.IntoFence
 )
 
-// missingFence takes a row of queryCountGuards. If the fence is missing, it adds the statement that writes it.
+// missingFence takes a row of queryCountGuards. If the fence is missing, it adds the statements that write it.
 func (sp *splitter) missingFence(v row, writes *[]statement) error {
 	if integer(v[2]) > 0 {
 		return nil
@@ -54,13 +54,13 @@ func (sp *splitter) moveFence(ctx context.Context, c *conn, topic string, branch
 	case err != nil:
 		return err
 	}
-	var stands, others bool
+	var stands, raised, others bool
 	err = c.queryAll(ctx, "", []statement{
-		{x(queryLockFence), func(v row) error { stands = integer(v[0]) > 0; return nil }},
+		{x(queryLockFence), func(v row) error { stands, raised = integer(v[0]) > 0, integer(v[1]) > 0; return nil }},
 		{bind(x(queryOtherRecords), bytesValue(topic)), func(v row) error { others = integer(v[0]) > 0; return nil }},
 	})
 	switch {
-	case err == nil && branched && !stands:
+	case err == nil && branched && !raised:
 		return c.query(ctx, x(queryRaiseFence))
 	case err == nil && !branched && stands && !others:
 		return c.query(ctx, x(schema.KeepVersion+";\n"+schema.DeleteFence))

@@ -15,6 +15,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -150,7 +151,7 @@ func (s *setup) leave(t testing.TB) {
 	}
 	for _, statement := range []string{
 		"DELETE FROM {{outbox}}", "DELETE FROM {{delivered}}", "DELETE FROM {{dead}}", "DELETE FROM {{relay}}", "DELETE FROM {{control}}",
-		"UPDATE {{lane}} SET owner = NULL, epoch = 0", "DELETE FROM {{version}} WHERE version = 1000",
+		"UPDATE {{lane}} SET owner = NULL, epoch = 0", schema.KeepVersion, schema.DeleteFence,
 	} {
 		if _, err := s.DB.ExecContext(context.Background(), s.names.Expand(outbox.MySQL, statement)); err != nil {
 			t.Errorf("%s: %v", statement, err)

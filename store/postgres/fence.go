@@ -17,31 +17,31 @@ import (
 // With a pattern, each schema has its own fence: an earlier release checks a schema's version
 // before it first reads there.
 
-// queryFence returns the version, the number of fences, and whether the role may write one.
+// queryFence returns the version, the number of fences, schema.Raised, and whether the role may write a fence.
 //
 // Locks: ACCESS SHARE.
-const queryFence = `SELECT ` + schema.Version + `::int, ` + schema.Fences + `,
+const queryFence = `SELECT ` + schema.Version + `::int, ` + schema.Fences + `, ` + schema.Raised + `,
 	coalesce(bool_and(has_table_privilege(tableoid, 'INSERT') AND has_table_privilege(tableoid, 'DELETE')), false) FROM {{version}}`
 
 const (
 	queryRaiseFence = `INSERT ` + schema.IntoFence + ` ON CONFLICT DO NOTHING`
 	queryLockFence  = `LOCK TABLE {{version}} IN SHARE ROW EXCLUSIVE MODE`
-	queryLowerFence = schema.DeleteFence + ` AND NOT EXISTS (SELECT FROM {{control}} WHERE kind = '` + relay.ControlBranches + `')`
+	withoutRecords  = ` AND NOT EXISTS (SELECT FROM {{control}} WHERE kind = '` + relay.ControlBranches + `')`
 )
 
 // fenceState is the result of queryFence.
 type fenceState struct {
-	version          int
-	stands, writable bool
+	version                  int
+	stands, raised, writable bool
 }
 
 func (sp *splitter) readFence(then func(fenceState) error) statement {
 	return statement{sql: sp.db.sql.fence, row: func(v [][]byte) error {
-		return then(fenceState{int(int4Value(v[0])), int8Value(v[1]) > 0, boolValue(v[2])})
+		return then(fenceState{int(int4Value(v[0])), int8Value(v[1]) > 0, boolValue(v[2]), boolValue(v[3])})
 	}}
 }
 
-// raiseFence adds the statement that writes the fence.
+// raiseFence adds the statements that write the fence.
 func (sp *splitter) raiseFence(f fenceState, writes *[]statement) error {
 	if err := schema.CheckBranches(f.version); err != nil {
 		return err
@@ -49,14 +49,14 @@ func (sp *splitter) raiseFence(f fenceState, writes *[]statement) error {
 	if !f.writable {
 		return schema.FenceDenied(sp.db.cfg.expand("{{version}}"))
 	}
-	*writes = append(*writes, statement{sql: sp.db.cfg.expand(queryRaiseFence)})
+	*writes = append(*writes, statement{sql: sp.db.cfg.expand(schema.DeleteReplaced)}, statement{sql: sp.db.cfg.expand(queryRaiseFence)})
 	return nil
 }
 
-// findFence looks for the fence. If that is missing, it adds the statement that writes it.
+// findFence looks for the fence. If that is missing, it adds the statements that write it.
 func (sp *splitter) findFence(writes *[]statement) statement {
 	return sp.readFence(func(f fenceState) error {
-		if f.stands {
+		if f.raised {
 			return nil
 		}
 		return sp.raiseFence(f, writes)
@@ -71,7 +71,7 @@ func (sp *splitter) moveFence(send sender, branched bool, writes *[]statement) e
 			return sp.raiseFence(f, writes)
 		}
 		if f.stands && f.writable {
-			for _, query := range []string{queryLockFence, schema.KeepVersion, queryLowerFence} {
+			for _, query := range []string{queryLockFence, schema.KeepVersion + withoutRecords, schema.DeleteFence + withoutRecords} {
 				*writes = append(*writes, statement{sql: sp.db.cfg.expand(query)})
 			}
 		}

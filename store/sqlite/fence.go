@@ -13,25 +13,27 @@ import (
 // The version fence (package schema) stands while the outbox has a record of branches. It changes
 // only under the write lock.
 const (
-	selectVersionFence = `SELECT ` + schema.Version + `, ` + schema.Fences + `,
+	selectVersionFence = `SELECT ` + schema.Version + `, ` + schema.Fences + `, ` + schema.Raised + `,
 		EXISTS (SELECT 1 FROM {{control}} WHERE kind = '` + relay.ControlBranches + `') FROM {{version}}`
-	insertVersionFence = `INSERT ` + schema.IntoFence
+	insertVersionFence = `INSERT OR IGNORE ` + schema.IntoFence
 )
 
 // moveFence makes the fence agree with the records.
 func (sp *splitter) moveFence(ctx context.Context, tx transaction) error {
 	var version int
-	var stands, recorded bool
-	err := tx.QueryRowContext(ctx, sp.db.sql(selectVersionFence)).Scan(&version, &stands, &recorded)
+	var stands, raised, recorded bool
+	err := tx.QueryRowContext(ctx, sp.db.sql(selectVersionFence)).Scan(&version, &stands, &raised, &recorded)
+	var statements []string
 	switch {
-	case err != nil || stands == recorded:
-	case recorded:
-		if err = schema.CheckBranches(version); err == nil {
-			_, err = tx.ExecContext(ctx, sp.db.sql(insertVersionFence))
-		}
-	default:
-		if _, err = tx.ExecContext(ctx, sp.db.sql(schema.KeepVersion)); err == nil {
-			_, err = tx.ExecContext(ctx, sp.db.sql(schema.DeleteFence))
+	case err != nil:
+	case recorded && !raised:
+		statements, err = []string{schema.DeleteReplaced, insertVersionFence}, schema.CheckBranches(version)
+	case !recorded && stands:
+		statements = []string{schema.KeepVersion, schema.DeleteFence}
+	}
+	for _, statement := range statements {
+		if err == nil {
+			_, err = tx.ExecContext(ctx, sp.db.sql(statement))
 		}
 	}
 	return err

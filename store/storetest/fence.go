@@ -20,11 +20,11 @@ func (s SQL) Fenced(t testing.TB) bool {
 // RemoveFence is [Caps].RemoveFence.
 func (s SQL) RemoveFence(t testing.TB) {
 	t.Helper()
-	s.Exec(t, `DELETE FROM {{version}} WHERE version = 1000`)
+	s.Exec(t, `UPDATE {{version}} SET version = 5 WHERE version = 1000`)
 }
 
-// CheckOtherVersions checks the fence on tables of version 4, and after an earlier release's library
-// has repeated the migration that keeps only the highest version. store is open on s.
+// CheckOtherVersions checks the fence on tables of version 4, and beside the row 5, as a restore of
+// data into migrated tables leaves it. store is open on s.
 func (s SQL) CheckOtherVersions(t testing.TB, store relay.Store) {
 	t.Helper()
 	splitter := store.(relay.Splitter)
@@ -37,8 +37,8 @@ func (s SQL) CheckOtherVersions(t testing.TB, store relay.Store) {
 	s.Exec(t, `UPDATE {{version}} SET version = 5`)
 	setBranches(t, splitter, []string{"a"})
 
-	s.Exec(t, `DELETE FROM {{version}} WHERE version = 5`)
 	for _, branches := range [][]string{{"a"}, nil} {
+		s.Exec(t, `INSERT INTO {{version}} (version) VALUES (5)`)
 		setBranches(t, splitter, branches)
 		if server, err := store.Open(t.Context()); err != nil || server.Schema != 5 || s.Fenced(t) != (branches != nil) {
 			t.Errorf("with the branches %v: version %d, %v", branches, server.Schema, err)
@@ -46,12 +46,28 @@ func (s SQL) CheckOtherVersions(t testing.TB, store relay.Store) {
 	}
 }
 
-// CheckLostFence checks that housekeeping writes the fence again, without any new event. A restore of
-// data into migrated tables loses it, because the other row of its table is there already.
+// CheckLostFence checks that housekeeping writes the fence again, without any new event. It also
+// checks that the fence is its table's only row, so that it survives a restore into migrated tables.
 func (s SQL) CheckLostFence(t testing.TB, store relay.Store) {
 	t.Helper()
+	alone := func(when string, err error) {
+		t.Helper()
+		if sum := s.Count(t, `SELECT sum(version) FROM {{version}}`); err != nil || sum != 1000 {
+			t.Errorf("%s: the versions add up to %d, %v", when, sum, err)
+		}
+	}
+	splitter := store.(relay.Splitter)
+	record(t, splitter, "t", "a")
+	alone("after the first record", nil)
+	record(t, splitter, "u", "a")
+	record(t, splitter, "u")
+	alone("after the removal of another record", nil)
+	s.Exec(t, `INSERT INTO {{version}} (version) VALUES (5)`)
+	_, err := store.Keep(t.Context())
+	alone("after a restore and housekeeping", err)
+
 	for _, branches := range [][]string{{"a", "b"}, nil} {
-		setBranches(t, store.(relay.Splitter), branches)
+		setBranches(t, splitter, branches)
 		s.RemoveFence(t)
 		if _, err := store.Keep(t.Context()); err != nil || s.Fenced(t) != (branches != nil) {
 			t.Errorf("with the branches %v: fenced %v, %v", branches, s.Fenced(t), err)
@@ -94,7 +110,7 @@ func (s SQL) CheckFencePrivileges(t testing.TB, store relay.Store, revoke func()
 	}
 }
 
-var namesPrivilege = regexp.MustCompile(`INSERT.*_version|_version.*INSERT`)
+var namesPrivilege = regexp.MustCompile(`(INSERT|DELETE).*_version|_version.*INSERT`)
 
 // fencing skips the test unless the store keeps a version fence.
 func (d *desk) fencing(t testing.TB) relay.Splitter {

@@ -8,11 +8,11 @@ import (
 
 // # The version fence
 //
-// While an outbox has a record of branches, its version table has a second row, 1000. A release
-// without branches takes the highest row for the version, and so refuses the outbox.
+// While an outbox has a record of branches, its version table has the row 1000. A release without
+// branches takes the highest row for the version, and so refuses the outbox.
 //
-// The fence is written only on version 5 and later, so it counts as version 5 here. That matters
-// because an earlier release's library can repeat migration 9, which deletes all rows but the highest.
+// The fence replaces the row 5, and counts as that version. In a restore of data into migrated
+// tables, the row 5 would be a duplicate, and the fence would fail together with it.
 
 // Expressions over {{version}}, and statements for all dialects.
 const (
@@ -20,17 +20,20 @@ const (
 	Version = `coalesce(max(CASE version WHEN 1000 THEN 5 ELSE version END), 0)`
 	// Fences is 1 if the fence stands, and otherwise 0.
 	Fences = `count(CASE version WHEN 1000 THEN 1 END)`
-	// VersionRows counts the rows other than the fence.
-	VersionRows = `(SELECT count(*) AS n FROM {{version}} WHERE version < 1000)`
+	// Raised is true if the fence stands and has replaced the row 5.
+	Raised = `(` + Fences + ` > count(CASE version WHEN 5 THEN 1 END))`
 
-	// Unfenced finds the topic and the reason of one record of branches, if the fence is missing.
+	// Unfenced finds the topic and the reason of one record of branches, unless the fence is [Raised].
 	Unfenced = `SELECT name, reason FROM {{control}} WHERE kind = '` + relay.ControlBranches + `'
-		AND NOT EXISTS (SELECT 1 FROM {{version}} WHERE version = 1000) LIMIT 1`
+		AND NOT (SELECT ` + Raised + ` FROM {{version}}) LIMIT 1`
 
 	// IntoFence completes an INSERT of the fence.
 	IntoFence = `INTO {{version}} (version) VALUES (1000)`
-	// KeepVersion comes before DeleteFence, in case the fence is the only row.
-	KeepVersion = `INSERT INTO {{version}} (version) SELECT 5 FROM ` + VersionRows + ` AS versions WHERE n = 0`
+	// DeleteReplaced comes before that INSERT, so that rows are locked in their order.
+	DeleteReplaced = `DELETE FROM {{version}} WHERE version = 5`
+	// KeepVersion comes before DeleteFence, and brings back the row 5.
+	KeepVersion = `INSERT INTO {{version}} (version) SELECT 5
+		FROM (SELECT count(*) AS n FROM {{version}} WHERE version < 1000) AS versions WHERE n = 0`
 	// DeleteFence removes the fence.
 	DeleteFence = `DELETE FROM {{version}} WHERE version = 1000`
 )

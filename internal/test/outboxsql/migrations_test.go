@@ -352,6 +352,22 @@ func TestMigrations_RunBesideTheVersionFence(t *testing.T) {
 					t.Fatalf("after migrations that were %s, the rows add up to %d", state, sum)
 				}
 			}
+
+			// Alone, it stands for version 5, so the migrations up to that one are skipped.
+			db.exec(t, db.spell(`DELETE FROM {{version}} WHERE version < 1000`))
+			const functions = `SELECT sum(xmin::text::bigint)::bigint FROM pg_proc WHERE proname = 'outbox_ring'`
+			var before int64
+			if name == "postgres" {
+				before = db.count(t, functions)
+			}
+			must(t, db.run(t, half(t, db, outbox.MigrationOptions{}, false)))
+			if sum := db.count(t, `SELECT sum(CASE version WHEN 1000 THEN 5 ELSE version END) FROM {{version}}`); sum != outbox.SchemaVersion ||
+				db.count(t, `SELECT max(version) FROM {{version}}`) != 1000 {
+				t.Errorf("the migrations have left the version %d, or no fence", sum)
+			}
+			if name == "postgres" && db.count(t, functions) != before {
+				t.Error("an earlier migration has replaced a function")
+			}
 		})
 	}
 }

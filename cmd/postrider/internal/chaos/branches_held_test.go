@@ -34,7 +34,11 @@ func TestBranches_EarlierReleasesSendNoHeldCopy(t *testing.T) {
 		settings, err := os.ReadFile(s.relays[0].config)
 		testutil.Must(s, err)
 		sw := newSwitchover(s.T, string(regexp.MustCompile(`databases: .*`).Find(settings)))
-		keepsHeldCopies(sw, releases, s.mongo != nil, func() { s.removeFence(); s.removeControls() })
+		tried := releases
+		if s.mongo == nil && s.maria == nil { // on PostgreSQL, "relay --once" of the third waits two minutes for such a retry
+			tried = releases[1:]
+		}
+		keepsHeldCopies(sw, tried, s.mongo != nil, func() { s.removeFence(); s.removeControls() })
 	})
 	t.Run("SQLite", func(t *testing.T) {
 		t.Parallel()
@@ -44,7 +48,7 @@ func TestBranches_EarlierReleasesSendNoHeldCopy(t *testing.T) {
 			db, err := sql.Open("sqlite", file)
 			testutil.Must(t, err)
 			defer db.Close()
-			_, err = db.ExecContext(t.Context(), deleteFence+"; "+deleteControls)
+			_, err = db.ExecContext(t.Context(), lowerFence+"; "+deleteControls)
 			testutil.Must(t, err)
 		})
 	})

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	deleteFence = "DELETE FROM outbox_version WHERE version = 1000"
-	noneHeld    = "no held events\n"
+	lowerFence = "UPDATE outbox_version SET version = 5 WHERE version = 1000"
+	noneHeld   = "no held events\n"
 )
 
 // The release gets one route for all topics, to a file, which accepts whatever it is given.
@@ -44,7 +44,7 @@ func TestBranches_TheLastReleaseSendsNoCopy(t *testing.T) {
 			db, err := sql.Open("sqlite", file)
 			testutil.Must(t, err)
 			defer db.Close()
-			_, err = db.ExecContext(t.Context(), deleteFence)
+			_, err = db.ExecContext(t.Context(), lowerFence)
 			testutil.Must(t, err)
 		})
 	})
@@ -54,7 +54,7 @@ func TestBranches_TheLastReleaseSendsNoCopy(t *testing.T) {
 		url := pg.Database(t)
 		pg.Exec(t, url, "CREATE SCHEMA tenant_a")
 		postrider(t, "migrate", "up", "--database", url, "--schema", "tenant_*")
-		removeFence := func() { pg.Exec(t, url, "SET search_path = tenant_a; "+deleteFence) }
+		removeFence := func() { pg.Exec(t, url, "SET search_path = tenant_a; "+lowerFence) }
 		rollBackWithHeldCopies(t, released, fmt.Sprintf(`databases: [{url: %q, schema: "tenant_*"}]`, url), removeFence, "--schema", "tenant_a")
 	})
 }
@@ -208,9 +208,9 @@ func (s *stage) removeFence() {
 	case s.mongo != nil:
 		_, err = s.mongo.Version.UpdateOne(s.Context(), bson.M{}, bson.M{"$set": bson.M{"version": 1}})
 	case s.maria != nil:
-		_, err = s.maria.db.ExecContext(s.Context(), deleteFence)
+		_, err = s.maria.db.ExecContext(s.Context(), lowerFence)
 	default:
-		s.exec(deleteFence)
+		s.exec(lowerFence)
 	}
 	testutil.Must(s, err)
 }

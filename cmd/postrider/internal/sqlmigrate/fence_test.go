@@ -21,17 +21,22 @@ func TestMigrator_BesideTheVersionFence(t *testing.T) {
 	defer db.Close()
 	ctx, m := t.Context(), sqlmigrate.New(db, outbox.SQLite, outbox.Names{}, outbox.MigrationOptions{})
 	testutil.Must(t, second(m.Up(ctx)))
-	for _, change := range []string{
-		"UPDATE outbox_version SET version = 4; INSERT INTO outbox_version VALUES (1000); DELETE FROM outbox_schema WHERE version = 11",
-		"DELETE FROM outbox_version WHERE version < 1000",
+	for _, step := range []struct {
+		change  string
+		missing bool
+		sum     int
+	}{
+		{"UPDATE outbox_version SET version = 4; INSERT INTO outbox_version VALUES (1000); DELETE FROM outbox_schema WHERE version = 11", true, 1000 + outbox.SchemaVersion},
+		{"DELETE FROM outbox_version WHERE version < 1000", false, 1000},
 	} {
+		change := step.change
 		testutil.Must(t, second(db.ExecContext(ctx, change)))
-		if states, err := m.Status(ctx); err != nil || !slices.ContainsFunc(states, dbapi.Migration.Missing) {
+		if states, err := m.Status(ctx); err != nil || slices.ContainsFunc(states, dbapi.Migration.Missing) != step.missing {
 			t.Errorf("%s: status %v, %v", change, states, err)
 		}
 		testutil.Must(t, second(m.Up(ctx)))
 		var sum int
-		if err := db.QueryRowContext(ctx, "SELECT sum(version) FROM outbox_version").Scan(&sum); err != nil || sum != 1000+outbox.SchemaVersion {
+		if err := db.QueryRowContext(ctx, "SELECT sum(version) FROM outbox_version").Scan(&sum); err != nil || sum != step.sum {
 			t.Errorf("%s: the rows add up to %d, %v", change, sum, err)
 		}
 	}

@@ -105,7 +105,7 @@ func (m *Migrator) missingSeeds(ctx context.Context, f schema.Catalog) (lanes, v
 		return false, false, nil
 	}
 	var laneRows, versionRows int64
-	query := m.names.Expand(m.dialect, "SELECT (SELECT count(*) FROM {{lane}}), "+schema.VersionRows)
+	query := m.names.Expand(m.dialect, "SELECT (SELECT count(*) FROM {{lane}}), (SELECT count(*) FROM {{version}})")
 	if err := m.db.QueryRowContext(ctx, query).Scan(&laneRows, &versionRows); err != nil {
 		return false, false, fmt.Errorf("%s: %w", seedRows, err)
 	}

@@ -15,6 +15,10 @@ _RAISE_VERSION = (
 )
 # The row 1000 is no version: it keeps earlier releases from an outbox with branches.
 _NEWEST = ("AS newest FROM {{version}})", "AS newest FROM {{version}} WHERE version < 1000)")
+# If it is alone, it stands for version 5.
+_STORED = (
+    "(SELECT coalesce(max(nullif(version, 1000)), max(CASE version WHEN 1000 THEN 5 END)) FROM {{version}})"
+)
 _SEED_VERSION = re.compile(r"^INSERT (?:IGNORE )?INTO \{\{version\}\} .*")
 _SEED_ONCE = (
     "INSERT INTO {{version}} (version) "
@@ -66,7 +70,7 @@ def repeatable(dialect: Dialect, statements: list[str], history: str) -> list[st
         applied = f"ARRAY({found}) @> ARRAY{columns}"
         script = "".join(f"{_keep_leftover(sql, name)};\n" for sql in statements)
     elif "{{inbox" not in script and (versions := _SET_VERSION.findall(history)):  # an inbox has no version
-        applied = "(SELECT max(version) FROM {{version}} WHERE version < 1000) > " + versions[-1]
+        applied = f"{_STORED} > {versions[-1]}"
     else:
         return statements
     return [f"DO $postrider_once$ BEGIN\nIF {applied} THEN RETURN; END IF;\n{script}END $postrider_once$"]

@@ -15,8 +15,9 @@ import java.util.regex.Pattern;
 final class MigrationTraces {
   private static final Pattern TABLE = Pattern.compile("CREATE TABLE (?:IF NOT EXISTS )?\\{\\{(\\w+)}}");
   private static final Pattern VERSION = Pattern.compile("UPDATE \\{\\{version}} SET version = (\\d+)");
-  // The row 1000 is no version: it keeps earlier releases from an outbox with branches.
-  private static final String STORED = "(SELECT max(version) FROM {{version}} WHERE version < 1000)";
+  // The row 1000 keeps earlier releases from an outbox with branches. If it is alone, it stands for version 5.
+  private static final String STORED =
+      "(SELECT coalesce(max(nullif(version, 1000)), max(CASE version WHEN 1000 THEN 5 END)) FROM {{version}})";
 
   private final SqlDialect dialect;
   private String version = "1";
