@@ -12,7 +12,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/sqs v1.55.2
 	github.com/aws/smithy-go v1.31.2
 	github.com/postrider/postrider v0.0.0-20261231165842-e470a52f810f
-	github.com/postrider/postrider/outbox v0.0.0-20261231115754-61110e9288fa
+	github.com/postrider/postrider/outbox v0.0.0-20261231184455-da4e8985b82f
 )
 
 require github.com/aws/aws-sdk-go-v2/aws/protocol/eventstream v1.7.27 // indirect

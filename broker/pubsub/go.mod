@@ -6,7 +6,7 @@ require (
 	cloud.google.com/go/iam v1.15.1
 	cloud.google.com/go/pubsub/v2 v2.10.0
 	github.com/postrider/postrider v0.0.0-20261231165842-e470a52f810f
-	github.com/postrider/postrider/outbox v0.0.0-20261231115754-61110e9288fa
+	github.com/postrider/postrider/outbox v0.0.0-20261231184455-da4e8985b82f
 	google.golang.org/api v0.319.0
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20261208174415-ec42e8b014cb
 	google.golang.org/grpc v1.86.0

@@ -23,7 +23,7 @@ require (
 	github.com/postrider/postrider v0.0.0-20261231165842-e470a52f810f
 	github.com/postrider/postrider/broker/aws v0.0.0-20261231165915-615cca3d5045
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261231165915-615cca3d5045
-	github.com/postrider/postrider/outbox v0.0.0-20261231115754-61110e9288fa
+	github.com/postrider/postrider/outbox v0.0.0-20261231184455-da4e8985b82f
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.72.0
