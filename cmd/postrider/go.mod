@@ -20,7 +20,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20261231165842-e470a52f810f
+	github.com/postrider/postrider v0.0.0-20261231184805-444bd2f6ff3a
 	github.com/postrider/postrider/broker/aws v0.0.0-20261231165915-615cca3d5045
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261231165915-615cca3d5045
 	github.com/postrider/postrider/outbox v0.0.0-20261231184455-da4e8985b82f
