@@ -114,6 +114,7 @@ var heldCopyCases = []testcase{
 		if !ok {
 			return
 		}
+		d.settle(t, relay.Settlement{Delivered: refs(rows[1:2])}) // a store may or may not claim a row that is behind
 		var claimed []relay.Row
 		_, err := claimer.Compete(t.Context(), 10, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
 			claimed = rows
