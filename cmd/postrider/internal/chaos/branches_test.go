@@ -85,14 +85,14 @@ func eachStore(t *testing.T, p plan, round func(*stage)) {
 // goesOn returns when one side has n events more than were committed so far.
 func (s *stage) goesOn(side string, read func() []message, n int) {
 	s.Helper()
-	goal := s.ledger.written() + n
+	goal := s.goal(n)
 	s.until(side+" gets new events", func() bool { return distinct(read()).events >= goal })
 }
 
 func TestBranches_EachSideIsDownInTurn(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	eachStore(t, plan{relays: 3, writers: 3}, func(s *stage) {
+	eachStore(t, plan{relays: 3, writers: 3, lead: 1000}, func(s *stage) {
 		s.startRelays()
 		stop := s.write(s.plan.writers)
 		s.flow(200)

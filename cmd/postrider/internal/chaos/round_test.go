@@ -70,7 +70,7 @@ func (s *stage) flow(n int) {
 
 func (s *stage) flowAnyhow(n int) {
 	s.Helper()
-	goal := s.ledger.written() + n
+	goal := s.goal(n)
 	if s.plan.slowWriters {
 		for seen := s.ledger.written(); seen < goal; seen = s.ledger.written() {
 			s.until("a writer commits", func() bool { return s.ledger.written() > seen })

@@ -70,6 +70,9 @@ type plan struct {
 	changes bool
 	// branches sends each event to the stream and to a webhook.
 	branches bool
+	// lead, if set, is how many events the writers may commit beyond what a step waits for.
+	// Without it, the backlog grows from step to step wherever they are faster than the relays.
+	lead int
 	// seed draws faults and transactions. Default: a random one.
 	seed uint64
 }

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -36,6 +37,8 @@ type ledger struct {
 	errors map[string]int // by text, for a report
 	// commits says when the writer learned of each commit.
 	commits map[string]time.Time
+	// quota is the number of committed events at which the writers wait, or 0.
+	quota atomic.Int64
 }
 
 func (l *ledger) put(ids []string, f fate) {
@@ -99,6 +102,15 @@ func (s *stage) write(n int) (stop func()) {
 	return stop
 }
 
+// goal returns the number of committed events after n more, and lets the writers get there.
+func (s *stage) goal(n int) int {
+	goal := s.ledger.written() + n
+	if s.plan.lead > 0 {
+		s.ledger.quota.Store(int64(goal + s.plan.lead))
+	}
+	return goal
+}
+
 // writer is one connection of the application. Servers that break are its
 // business only in that it connects again.
 type writer struct {
@@ -114,6 +126,10 @@ type writer struct {
 func (w *writer) run(ctx context.Context) {
 	defer w.hangUp()
 	for ctx.Err() == nil {
+		if quota := w.stage.ledger.quota.Load(); quota > 0 && int64(w.stage.ledger.written()) >= quota {
+			time.Sleep(20 * time.Millisecond)
+			continue
+		}
 		// What has begun is finished: a stop in the middle of a COMMIT would
 		// only make one more outcome that nobody knows.
 		transaction := w.transaction
