@@ -5,6 +5,8 @@ package languages
 import (
 	"os"
 	"os/exec"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -37,8 +39,13 @@ func (p *program) Start() {
 	cmd := exec.Command(p.args[0], p.args[1:]...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), p.env...), &p.output, &p.output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // also if the test binary is killed
+	started := func() int { return strings.Count(p.output.String(), "consumer started") }
+	before := started()
 	testutil.Must(p.t, cmd.Start())
 	p.cmd = cmd
+	if slices.Contains(p.args, "--migrate") { // the migration fails if the database is killed meanwhile
+		testutil.Eventually(p.t, "the consumer has migrated its tables", func() bool { return started() > before })
+	}
 }
 
 func (p *program) Kill() {
