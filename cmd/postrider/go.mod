@@ -20,7 +20,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20261231184805-444bd2f6ff3a
+	github.com/postrider/postrider v0.0.0-20261231195932-b3eed761f73c
 	github.com/postrider/postrider/broker/aws v0.0.0-20261231184807-6d86f134af85
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261231184807-6d86f134af85
 	github.com/postrider/postrider/outbox v0.0.0-20261231184455-da4e8985b82f
