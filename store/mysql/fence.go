@@ -37,15 +37,20 @@ func (sp *splitter) missingFence(v row, writes *[]statement) error {
 	if integer(v[2]) > 0 {
 		return nil
 	}
-	*writes = append(*writes, statement{text: sp.db.cfg.expand(queryRaiseFence)})
+	*writes = append(*writes, statement{text: "\n" + sp.fenceProbes()}, statement{text: sp.db.cfg.expand(queryRaiseFence)})
 	return schema.CheckBranches(int(integer(v[1])))
+}
+
+// fenceProbes returns statements that change nothing, and fail unless the user may write the fence.
+func (sp *splitter) fenceProbes() string {
+	return fmt.Sprintf(probes["INSERT"]+";\n"+probes["DELETE"], sp.db.cfg.expand("{{version}}"), "version")
 }
 
 // moveFence comes before the change of a topic's record. A user who may not remove the fence
 // leaves it, so that plain routes keep working.
 func (sp *splitter) moveFence(ctx context.Context, c *conn, topic string, branched bool) error {
 	x := sp.db.cfg.expand
-	err := c.query(ctx, fmt.Sprintf(probes["INSERT"]+";\n"+probes["DELETE"], x("{{version}}"), "version"))
+	err := c.query(ctx, sp.fenceProbes())
 	switch denied := mysqlserver.Kind(err) == sqlcode.Denied; {
 	case denied && branched:
 		return schema.FenceDenied(x("{{version}}"))

@@ -110,7 +110,7 @@ func (s SQL) CheckFencePrivileges(t testing.TB, store relay.Store, revoke func()
 	}
 }
 
-var namesPrivilege = regexp.MustCompile(`(INSERT|DELETE).*_version|_version.*INSERT`)
+var namesPrivilege = regexp.MustCompile(`INSERT.*_version|_version.*INSERT`)
 
 // fencing skips the test unless the store keeps a version fence.
 func (d *desk) fencing(t testing.TB) relay.Splitter {
