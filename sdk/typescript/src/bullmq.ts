@@ -7,6 +7,7 @@ import { jobProblem, jobTopic, jobType, type StoredJob } from "./job.js";
 import type { Delivery } from "./listener.js";
 import { kindOf } from "./rules.js";
 import { hasMethod } from "./session.js";
+import { noteForwarded, noteForwarder } from "./tasks.js";
 
 /** A `Queue` of BullMQ. */
 export interface Queue {
@@ -67,11 +68,13 @@ export function forward<Result = true>(queues: readonly Queue[], { otherwise, de
     return added;
   }
 
+  noteForwarder();
   return async (event: ReceivedEvent, delivery: Delivery = webhookDelivery()): Promise<Result | true> => {
     if (event.type !== jobType) {
       if (otherwise) return otherwise(event, delivery);
       throw new Error(`forward: an event of type ${JSON.stringify(event.type)} is not a job (hint: pass a handler as the option otherwise)`);
     }
+    noteForwarded(event);
     const stored = jobOf(event);
     const queue = byName.get(stored.queue);
     if (!queue) throw new Error(`forward: the queue ${JSON.stringify(stored.queue)} is unknown (hint: pass it to forward)`);

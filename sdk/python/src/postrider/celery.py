@@ -19,6 +19,7 @@ from ._event import Event
 from ._failure import causes
 from ._handler_name import name_of
 from ._relay import Handler, is_asynchronous
+from ._tasks import note_forwarded, note_forwarder
 from ._wire import Received
 
 __all__ = ["aenqueue", "enqueue", "forward"]
@@ -81,9 +82,11 @@ def forward(app: Any, *, otherwise: Handler | None = None) -> Handler:
     """
     app.loader.import_default_modules()  # a task's own options, such as its queue, are in its definition
     _require_confirms(app)
+    note_forwarder()
 
     def handle(event: Received) -> object:
         if event.content_type == CONTENT_TYPE:
+            note_forwarded(event)
             _send(app, event)
             return None
         if otherwise is None:
