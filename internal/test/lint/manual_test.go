@@ -45,7 +45,7 @@ func TestManual_StaysShort(t *testing.T) {
 			t.Errorf("%s has %d bytes, want at most %d: shorten or split it", name, len(text), pageLimit)
 		}
 	}
-	for _, name := range []string{"getting-started", "concepts", "guides/writing-events", "guides/consumers", "production", "troubleshooting"} {
+	for _, name := range []string{"tutorial", "concepts", "guides/writing-events", "guides/consumers", "production", "troubleshooting"} {
 		text, exists := files["docs/"+name+".md"]
 		if !exists {
 			t.Errorf("the introductory page docs/%s.md is missing", name)

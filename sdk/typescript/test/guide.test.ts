@@ -1,4 +1,4 @@
-// Runs the tests that docs/guides/typescript-testing.md shows, in the application that they take for granted.
+// Runs the tests that docs/guides/typescript.md shows, in the application that they take for granted.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import express from "express";
@@ -27,7 +27,7 @@ vitest.afterAll(async () => {
   await Promise.all([client.end(), knex.destroy()]);
 });
 
-const guide = readFileSync(join(sdk, "../../docs/guides/typescript-testing.md"), "utf8");
-const snippet = /```ts\n([^]*?)```/m.exec(guide)![1]!;
+const guide = readFileSync(join(sdk, "../../docs/guides/typescript.md"), "utf8");
+const snippet = /```ts\n([^]*?)```/m.exec(guide.split("## Test your code")[1]!)![1]!;
 const scope = { app, client, knex, placeOrder, secret, modules: { vitest, "postrider/testing": testing } };
 new Function(...Object.keys(scope), snippet.replace(/^import (.*) from (".*");/gm, "const $1 = modules[$2];"))(...Object.values(scope));

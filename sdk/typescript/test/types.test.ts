@@ -7,7 +7,7 @@ import { scratch, sdk } from "./world.js";
 test("the guide's snippets, the example and types.ts compile against the built declarations", async () => {
   const directory = scratch();
   symlinkSync(join(sdk, "node_modules"), join(directory, "node_modules"));
-  const pages = ["typescript", "typescript-relay", "typescript-inbox", "typescript-testing", "bullmq"];
+  const pages = ["typescript", "typescript-relay", "typescript-inbox", "bullmq"];
   const guide = pages.map((page) => readFileSync(join(sdk, `../../docs/guides/${page}.md`), "utf8")).join("");
   const snippets = Array.from(guide.matchAll(/^```ts\n([^]*?)^```/gm), ([, code], i) => {
     writeFileSync(join(directory, `snippet${i}.mts`), code!);

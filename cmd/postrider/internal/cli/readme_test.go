@@ -58,14 +58,14 @@ func TestREADME_QuickStartWithoutServers(t *testing.T) {
 
 func TestREADME_QuickStartWithPostgresAndNATS(t *testing.T) {
 	t.Parallel()
-	script := codeBlock(t, "docs/getting-started.md", "postrider init")
+	script := codeBlock(t, "docs/tutorial.md", "postrider relay --once")
 	if n := strings.Count(script, "\n") + 2; n > 5 { // with the install and the export
 		t.Errorf("a first event takes %d commands, want at most 5", n)
 	}
 	d, dir := newPG(t), t.TempDir()
 	env := []string{"DATABASE_URL=" + d.url, "NATS_URL=" + testenv.StartNATS(t, testenv.NATSConfig{}).URL()}
 	contains(t, paste(t, dir, script, env...), "delivered 1 event")
-	contains(t, paste(t, dir, codeBlock(t, "docs/getting-started.md", "postrider status"), env...), "pending 0", "total")
+	contains(t, paste(t, dir, codeBlock(t, "docs/tutorial.md", "postrider status"), env...), "pending 0", "total")
 
 	d.exec(t, "CREATE TABLE orders (id text, state text)")
 	writer, err := pgx.Connect(t.Context(), d.url)
