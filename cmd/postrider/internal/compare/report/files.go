@@ -24,7 +24,7 @@ const figuresText = `![Bars for the latency, the server's CPU and the drain of P
 
 %s
 %s
-[The results](comparison.json) have every round.
+[The results](comparison.json) have every round, the flags of each run, and further figures of Postrider alone.
 `
 
 // Save writes results.json, tables.md and chart.svg into a folder.
@@ -68,7 +68,7 @@ func Publish(repository string, fresh Results) error {
 		files[name] = string(text)
 	}
 	for block, text := range map[string]string{
-		"comparison": fmt.Sprintf(figuresText, all.conditions(), all.tables(comparisonTables(), false)),
+		"comparison": fmt.Sprintf(figuresText, all.conditions(false), all.tables(comparisonTables(), false)),
 		"sustained":  all.tables(sustainedTables(), false),
 	} {
 		var found bool

@@ -10,7 +10,7 @@ import (
 
 // Markdown returns all tables, with the ranges of the rounds and the ratios of the medians.
 func (all Results) Markdown() string {
-	text := all.conditions() + "\n" + all.tables(comparisonTables(), true)
+	text := all.conditions(true) + "\n" + all.tables(comparisonTables(), true)
 	if sustained := all.tables(sustainedTables(), true); sustained != "" {
 		text += "\nSustained load:\n\n" + sustained
 	}
@@ -18,7 +18,7 @@ func (all Results) Markdown() string {
 }
 
 // conditions returns a list with an item for each database.
-func (all Results) conditions() string {
+func (all Results) conditions(detailed bool) string {
 	var b strings.Builder
 	for _, d := range Databases() {
 		m := all[d]
@@ -30,7 +30,7 @@ func (all Results) conditions() string {
 			rounds = fmt.Sprintf("the median of %d rounds", m.Rounds)
 		}
 		fmt.Fprintf(&b, "- %s %s on %d cores: %s, with %d events/s and backlogs of %s.", d.title(), m.Version, m.Cores, rounds, m.Rate, humanize.Comma(int64(m.Events)))
-		if len(m.Flags) > 0 {
+		if detailed && len(m.Flags) > 0 {
 			fmt.Fprintf(&b, " The run had `ARGS='%s'`.", strings.Join(m.Flags, " "))
 		}
 		if len(m.Unfinished) > 0 {
@@ -51,10 +51,14 @@ func (all Results) tables(tables []table, detailed bool) string {
 	return strings.Join(texts, "\n")
 }
 
-// cells returns the heading, and the rows of which something was measured.
+// cells returns the heading, and the rows of which something was measured. A row that has no peer
+// compares nothing, so only the detailed tables show it.
 func (t table) cells(m *Measurement, detailed bool) [][]string {
 	lines := [][]string{{t.title, "Postrider", "Debezium", "Hand-written loop", "Postrider ÷ Debezium", "Postrider ÷ loop"}}
 	for _, r := range t.rows {
+		if !detailed && r.peers == r.peers.ours() {
+			continue
+		}
 		cells, ours := make([]string, len(lines[0])), m.sample(r.peers[0], r.figure)
 		for i, name := range r.peers {
 			s := m.sample(name, r.figure)

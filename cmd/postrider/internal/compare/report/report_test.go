@@ -155,6 +155,16 @@ func TestPublish_ReplacesOnlyTheMeasuredDatabases(t *testing.T) {
 	}
 }
 
+func TestPublish_LeavesRowsWithoutAPeerToTheDetailedTables(t *testing.T) {
+	folder, read := repository(t)
+	testutil.Must(t, Publish(folder, complete()))
+	for _, label := range []string{"estimated wait", "Without triggers: ", "Relays that own lanes"} {
+		if strings.Contains(read(manualPage), label) || !strings.Contains(complete().Markdown(), label) {
+			t.Errorf("%q should be only in the detailed tables", label)
+		}
+	}
+}
+
 func TestPublish_ChangesNothingAfterAnError(t *testing.T) {
 	failed := complete()
 	failed[MySQL].Unfinished = []string{"debezium-mysql/2"}

@@ -62,7 +62,8 @@ func writerRows() []row {
 }
 
 func summaryTables() []table {
-	return []table{{"PostgreSQL to JetStream", Postgres, slices.Concat(headlines(Postgres), []row{memoryRow(Postgres)}, writerRows())}}
+	rows := slices.DeleteFunc(headlines(Postgres), func(r row) bool { return r.figure == P99 || r.figure == CleanRate })
+	return []table{{"PostgreSQL to JetStream", Postgres, append(rows, memoryRow(Postgres))}}
 }
 
 func comparisonTables() []table {
