@@ -89,3 +89,10 @@ func TestHelp_TheReferenceNamesEveryCommand(t *testing.T) {
 		}
 	}
 }
+
+func TestHelp_BeginsWithDemoAndInit(t *testing.T) {
+	t.Parallel()
+	if help := must(t, nil, "--help"); !regexp.MustCompile(`Get started:\n  demo .*\n  init `).MatchString(help) {
+		t.Errorf("other commands come first:\n%s", help)
+	}
+}

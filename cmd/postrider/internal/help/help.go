@@ -18,7 +18,8 @@ var pages embed.FS
 
 // groups orders the top-level commands in the root's help.
 var groups = []struct{ title, commands string }{
-	{"Get started:", "demo init migrate adopt import capture grants config"},
+	{"Get started:", "demo init"},
+	{"Set up:", "migrate adopt import capture grants config"},
 	{"Write and deliver events:", "write relay consume"},
 	{"Inspect:", "status tail events why reconcile doctor audit"},
 	{"Act on events:", "retry skip cancel dead pause resume acknowledge replay rewind prune operations inbox"},
