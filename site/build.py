@@ -22,6 +22,8 @@ REPOSITORY = Path(__file__).resolve().parent.parent
 SOURCE_URL = os.environ.get("SITE_SOURCE_URL", "https://github.com/postrider/postrider/blob/main")
 # These pages only keep a path alive that a released version names.
 STUBS = {"docs/acting.md"}
+# The changelog names every feature, so its hits would push the features' own pages down.
+FRONT_MATTER = {"CHANGELOG.md": "---\nsearch:\n  exclude: true\n---\n"}
 # The address of a script, a style sheet, an image or a frame that begins with a host.
 FOREIGN = re.compile(
     r"""<(?!a\s|link rel="canonical")\w+\s[^>]*?\b(?:src|href)=["']?((?:https?:)?//[^"'\s>]+)"""
@@ -73,7 +75,8 @@ class Site:
             copy = folder / "pages" / name
             copy.parent.mkdir(parents=True, exist_ok=True)
             if name.endswith(".md"):
-                copy.write_text(pages.adapt(name, self.read(name), self.locate), encoding="utf-8")
+                text = pages.adapt(name, self.read(name), self.locate)
+                copy.write_text(FRONT_MATTER.get(name, "") + text, encoding="utf-8")
             else:
                 shutil.copyfile(self.repository / name, copy)
         settings = (own / "mkdocs.yml").read_text(encoding="utf-8")

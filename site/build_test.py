@@ -67,6 +67,15 @@ class BuildTest(unittest.TestCase):
         assert f'href="{build.SOURCE_URL}/main.go#L1"' in html
         assert html.count("<ol") == 1
 
+    def test_the_search_leaves_out_the_changelog(self) -> None:
+        index = FILES["docs/README.md"] + "- [Changelog](../CHANGELOG.md)\n"
+        root = self.repository({"docs/README.md": index, "CHANGELOG.md": "# Changelog\n\nA novelty\n"})
+        assert build.build(root) == []
+        assert "novelty" in (root / "bin/site/html/CHANGELOG/index.html").read_text()
+        searched = (root / "bin/site/html/search.json").read_text()
+        assert "Second" in searched
+        assert "novelty" not in searched
+
     def test_broken_links_fail(self) -> None:
         page = "# B\n\n[file](../../none.go) [page](none.md) [anchor](a.md#none)\n"
         (report,) = build.build(self.repository({"docs/guides/b.md": page}))
