@@ -18,7 +18,7 @@ conda=$(command -v micromamba || command -v mamba || command -v conda || true)
 need() {
 	for name; do
 		case $name in
-		all) need ci postgis writers spring avro deploy packaging old-go ;;
+		all) need ci postgis pg-upgrade writers spring avro deploy packaging old-go ;;
 		ci) need cc servers cloudevents browser lint apidiff site ;;
 		servers) need clients postgres pgbouncer mariadb mysql mongodb kafka nats rabbitmq artemis valkey mosquitto moto ;;
 		soak)
@@ -31,6 +31,7 @@ need() {
 			;;
 		cc) debian "$(go env CC)" gcc libc6-dev ;; # the race detector links with it
 		postgres) for version in $POSTGRES; do postgres "$version"; done; debian ipcrm util-linux ;;
+		pg-upgrade) postgres "$POSTGRES_UPGRADE" ;;
 		postgis) # it fits only Debian's own PostgreSQL 15
 			if [ -e /usr/share/postgresql/15/extension/postgis.control ]; then
 				continue

@@ -5,6 +5,7 @@ package cli
 import (
 	"net/http"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -98,7 +99,8 @@ func TestGuides_Adopting(t *testing.T) {
 			status text DEFAULT 'PENDING' CHECK (status IN ('PENDING', 'PROCESSING', 'SENT', 'FAILED')),
 			created_at timestamp NOT NULL DEFAULT CURRENT_TIMESTAMP, sent_at timestamp);
 		INSERT INTO outbox (id, aggregate_type, aggregate_id, event_type, payload) VALUES ('e1', 'orders', '17', 'placed', '{}')`)
-	contains(t, paste(t, dir, codeBlock(t, page, "--dry-run"), d.env()...), "e1", "placed")
+	commands := regexp.MustCompile(`(?m)^(\$ |.*\n)`).ReplaceAllString(codeBlock(t, page, "--dry-run"), "")
+	contains(t, paste(t, dir, commands, d.env()...), "e1", "placed")
 
 	putFile(t, dir, "postrider.yaml", codeBlock(t, page, "columns:"))
 	contains(t, paste(t, dir, "postrider relay --once --broker stdout:", d.env()...), "delivered 1 event")
