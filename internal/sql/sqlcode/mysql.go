@@ -14,7 +14,7 @@ var numbers = map[uint16]Kind{
 	1969: Timeout, 3024: Timeout, 1317: Interrupted, 1290: ReadOnly, 1792: ReadOnly, 1836: ReadOnly,
 	1053: Stopping, 1927: Disconnected, 3169: Disconnected, 4031: IdleTimeout,
 	1142: Denied, 1143: Denied, 1370: Denied, 1044: DatabaseDenied, 1227: GlobalDenied,
-	1049: NoDatabase, 1146: NoTable, 1054: NoColumn, 1305: NoFunction, 1364: NoDefault,
+	1049: NoDatabase, 1146: NoTable, 1054: NoColumn, 1305: NoFunction, 1364: NoDefault, 1141: NoObject,
 	1064: Syntax, 1267: WrongType, 1235: Unsupported, 1105: Internal,
 	3819: CheckFailed, 4025: CheckFailed, 1366: BadValue, 1172: SeveralRows, 1242: SeveralRows, 1643: Raised, 1644: Raised,
 	// What no stored function may do, a definer that is gone, and ambiguous or miscounted columns.

@@ -56,6 +56,8 @@ type kind struct {
 	mayHaveReader string
 	// seesTriggers is the query for whether the user can see a table's triggers, if not all users can.
 	seesTriggers string
+	// children is the query of eachChild, if tables can inherit.
+	children string
 	// position is the query for the end of the log, if caughtUp needs it.
 	position string
 	// parseDefault fills in the Default or Computed of a column from the catalog's expression.
@@ -84,6 +86,10 @@ type kind struct {
 	// change returns the statements of a step. abort ends the locks after one has failed.
 	change func(outbox TableName, s step) []string
 	abort  string
+	// account reads a definer, and installer the current user. definerNeeds is the hint if neither can run a trigger.
+	account      func(ctx context.Context, db *sql.DB, outbox TableName, name string) (account, error)
+	installer    func(ctx context.Context, db *sql.DB, outbox TableName) (installer, error)
+	definerNeeds string
 	// polls reports whether a statement asks for locks without waiting, so that its caller has to repeat it.
 	polls func(statement string) bool
 	// localNames says that a trigger finds unqualified names in its table's schema. A copy of
@@ -109,6 +115,8 @@ type trigger struct {
 	table      TableName
 	name, body string
 	enabled    bool
+	// definer is the account that it runs as. It is empty for a new trigger that runs as its creator.
+	definer string
 	// shared says of a trigger to drop that its name stays in use, as after a table was copied with its trigger.
 	shared bool
 }
@@ -160,7 +168,7 @@ func (d *Database) installed(ctx context.Context, schema string) ([]trigger, err
 	err := sqldialect.Each(ctx, d.db, d.kind.triggers, nil, func(scan sqldialect.Scan) error {
 		var t trigger
 		var home string
-		err := scan(&t.table.Schema, &t.table.Name, &t.name, &t.body, &t.enabled, &home)
+		err := scan(&t.table.Schema, &t.table.Name, &t.name, &t.body, &t.enabled, &home, &t.definer)
 		if err == nil && d.kind.writesTo(t.body, home, TableName{schema, d.names.Table}) {
 			own = append(own, t)
 		}
@@ -224,8 +232,12 @@ func (d *Database) rowOf(ctx context.Context, schema string, c config.Capture) (
 // wanted returns the trigger that copies a row into the outbox in a schema.
 func (d *Database) wanted(schema string, r row) trigger {
 	body := d.kind.body(TableName{schema, d.names.Table}, d.outboxFrom(r.table, schema), r)
-	sum := crc32.ChecksumIEEE([]byte(body)) // each version has its own name
-	return trigger{table: r.table, name: fmt.Sprintf("postrider_capture_%08x", sum), body: body, enabled: true}
+	return trigger{table: r.table, body: body, enabled: true}
+}
+
+// triggerName differs for each version and each definer, whose function the next one may not replace.
+func triggerName(body, definer string) string {
+	return fmt.Sprintf("postrider_capture_%08x", crc32.ChecksumIEEE([]byte(body+definer)))
 }
 
 // isPlain reports whether t is the trigger that an earlier release installs for a row.
@@ -235,9 +247,9 @@ func (d *Database) isPlain(t trigger, schema string, r row) bool {
 
 // difference is what separates the installed triggers from the wanted ones.
 type difference struct {
-	schema                   string
-	wanted, surplus, missing []trigger
-	rows                     map[TableName]row
+	schema                         string
+	wanted, kept, surplus, missing []trigger
+	rows                           map[TableName]row
 	// uses counts the installed triggers by name.
 	uses map[string]int
 }
@@ -266,6 +278,7 @@ func (d *Database) compare(ctx context.Context, tables []config.Capture) (diff d
 		}
 		diff.wanted = append(diff.wanted, t)
 		if i := slices.IndexFunc(diff.surplus, func(own trigger) bool { return own.fits(t) }); i >= 0 {
+			diff.kept = append(diff.kept, diff.surplus[i])
 			diff.surplus = slices.Delete(diff.surplus, i, i+1)
 		} else {
 			diff.missing = append(diff.missing, t)
@@ -279,8 +292,7 @@ func (t trigger) sameTable(other trigger) bool { return t.table == other.table }
 // Printed returns a statement of [Database.Installation] as a part of a script for the database's client.
 func (d *Database) Printed(statement string) string { return d.kind.printed(statement) }
 
-// CheckOutbox returns an error unless this user can insert into the outbox. A trigger runs with
-// the privileges of the user who has created it.
+// CheckOutbox returns an error unless this user can insert into the outbox.
 func (d *Database) CheckOutbox(ctx context.Context) error {
 	_, err := d.db.ExecContext(ctx, d.names.Expand(d.dialect, "INSERT INTO {{outbox}} (topic, content_type) SELECT '', '' FROM {{version}} WHERE 1 = 0"))
 	if err != nil {
@@ -327,7 +339,8 @@ func (d *Database) Losses(ctx context.Context, tables []config.Capture) (found [
 		if visible {
 			found = append(found, relay.Finding{Problem: fmt.Sprintf("table %s has no active trigger, so its new rows are not sent", table), Hint: install})
 		} else {
-			hidden = unseen{fmt.Errorf("the trigger of table %s is missing, or is hidden because this user lacks the privilege TRIGGER on the table", table)}
+			hidden = relay.Hint(unseen{fmt.Errorf("the trigger of table %s is missing, or is hidden because this user lacks the privilege TRIGGER on the table", table)},
+				"run doctor as a user with that privilege, above all before you drop a user: the application's inserts fail without the one that the trigger runs as")
 		}
 	}
 	return found, hidden

@@ -20,7 +20,8 @@ func (d *Database) CopyRows(ctx context.Context, c config.Capture, where, order 
 	if err != nil {
 		return "", err
 	}
-	return d.kind.copyRows(TableName{schema, d.names.Table}.quoted(d.sql), tableOf(c, schema).quoted(d.sql), r, where, order), nil
+	from, err := ownRows(ctx, d, r.table)
+	return d.kind.copyRows(TableName{schema, d.names.Table}.quoted(d.sql), from, r, where, order), err
 }
 
 // selectRows calls the table NEW, so that a trigger's expressions apply to it. It names each value,

@@ -20,7 +20,7 @@ type Health struct {
 	Uncaptured []relay.Finding
 	// Missed has a finding for each other table with a gap on record.
 	Missed []relay.Finding
-	// Misfits are the findings of [Database.Misfits].
+	// Misfits are the actions of [Coverage.Definers], and the findings of [Database.Misfits].
 	Misfits []relay.Finding
 	// Unchecked says what this user cannot see, or is nil.
 	Unchecked error
@@ -29,6 +29,8 @@ type Health struct {
 	records []string
 	open    []TableName
 	schema  string
+	// definers has all findings of [Coverage.Definers].
+	definers doctor.Findings
 }
 
 // mostFindings keeps the report on hundreds of tenants readable.
@@ -72,8 +74,17 @@ func (d Coverage) Health(ctx context.Context, entries []config.Capture) (h Healt
 	if err = unlessDenied(err); err != nil {
 		return h, err
 	}
+	h.definers, err = d.Definers(ctx)
+	if err != nil {
+		return h, err
+	}
+	for _, f := range h.definers {
+		if f.Severity == doctor.Action {
+			h.Misfits = slices.Insert(h.Misfits, 0, relay.Finding{Problem: f.Problem, Hint: f.Hint})
+		}
+	}
 	for _, table := range s.Unlisted {
-		h.Uncaptured = append(h.Uncaptured, finding(unlisted(table)))
+		h.Uncaptured = append(h.Uncaptured, finding(s.WhyUnlisted(table)))
 	}
 	if len(s.unmatched) > 0 && d.kind.visibility != "" {
 		h.Unchecked = cmp.Or(h.Unchecked, fmt.Errorf("the pattern %.200q matches no table%s", s.unmatched[0], d.kind.visibility))
@@ -181,10 +192,14 @@ func (d Coverage) Examine(ctx context.Context, entries []config.Capture) (doctor
 			found = append(found, f)
 		}
 	}
-	return found, cmp.Or(checkErr, err, h.Unchecked)
+	return append(found, h.definers...), cmp.Or(checkErr, err, h.Unchecked)
 }
 
-func unlisted(table TableName) error {
+// WhyUnlisted explains a table of Unlisted.
+func (s *Selection) WhyUnlisted(table TableName) error {
+	if parent, ok := s.parents[table]; ok {
+		return uncapturedChild(parent, table)
+	}
 	return relay.Hint(errors.New("table "+table.String()+" matches a pattern that names no columns, so its rows are not sent"),
 		`import the connector again, or list the table under capture and `+install)
 }

@@ -17,6 +17,7 @@ func rollOut(t *testing.T, d capturetest.Database, entries ...config.Capture) ca
 	t.Helper()
 	r, err := d.Coverage().Rollout(t.Context(), entries, true)
 	testutil.Must(t, err)
+	testutil.Must(t, r.Refusal)
 	testutil.Must(t, d.Apply(t.Context(), r.Statements))
 	return r
 }

@@ -4,6 +4,7 @@ package capture
 // either as it was or finished, and the next run goes on where a stopped one has ended.
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -34,29 +35,33 @@ type step struct {
 // an outbox that captures other tables too, because their events would be encoded wrongly or,
 // without their triggers, be lost. With prune, it drops those triggers.
 func (d *Database) Installation(ctx context.Context, tables []config.Capture, prune bool) ([]string, error) {
-	return d.installation(ctx, tables, prune, nil, nil)
+	r, err := d.installation(ctx, tables, prune, nil, nil)
+	return r.Statements, cmp.Or(err, r.Refusal)
 }
 
 // installation leaves the triggers of the spared tables as they are. gaps has the statements that record a table's gap.
-func (d *Database) installation(ctx context.Context, tables []config.Capture, prune bool, spared map[TableName]bool, gaps map[TableName][]string) ([]string, error) {
+func (d *Database) installation(ctx context.Context, tables []config.Capture, prune bool, spared map[TableName]bool, gaps map[TableName][]string) (r Rollout, _ error) {
 	diff, err := d.compare(ctx, tables)
 	if err != nil {
-		return nil, err
+		return r, err
 	}
 	diff.surplus = slices.DeleteFunc(diff.surplus, func(t trigger) bool { return spared[t.table] })
 	for _, t := range diff.surplus {
 		if _, listed := diff.rows[t.table]; !listed && !prune {
-			return nil, relay.Hint(fmt.Errorf("the outbox also captures table %s, which the configuration does not list", t.table),
+			return r, relay.Hint(fmt.Errorf("the outbox also captures table %s, which the configuration does not list", t.table),
 				`give each configuration its own --prefix, or drop that trigger with "postrider capture install --prune"`)
 		}
 	}
 	var unmapped []relay.Finding
 	if len(diff.wanted) > 0 {
 		if unmapped, err = d.Unmapped(ctx); err != nil {
-			return nil, err
+			return r, err
+		}
+		r.Refusal, err = newDefiners(d, diff.schema).assign(ctx, &diff)
+		if err != nil {
+			return r, err
 		}
 	}
-	var statements []string
 	outbox := TableName{diff.schema, d.names.Table}
 	unchanged := step{written: []TableName{outbox}}
 	for _, s := range diff.steps() {
@@ -71,12 +76,12 @@ func (d *Database) installation(ctx context.Context, tables []config.Capture, pr
 		if gap := gaps[s.table]; gap != nil {
 			s.writes, s.written = append(s.writes, gap...), append(s.written, TableName{diff.schema, sqldialect.BareName(d.names, "outbox_tracked")})
 		}
-		statements = append(statements, d.kind.change(outbox, s)...)
+		r.Statements = append(r.Statements, d.kind.change(outbox, s)...)
 	}
 	if len(unchanged.writes) > 0 {
-		statements = append(statements, d.kind.change(outbox, unchanged)...)
+		r.Statements = append(r.Statements, d.kind.change(outbox, unchanged)...)
 	}
-	return statements, nil
+	return r, nil
 }
 
 // steps returns a step for each wanted table, and then one for each table that only loses triggers.

@@ -26,7 +26,7 @@ SELECT table_schema, table_name, column_name, ordinal_position, CONCAT(IF(data_t
        NULL
 FROM information_schema.columns WHERE table_schema IN ({schemas}) AND table_name IN ({names})`,
 	triggers: `
-SELECT event_object_schema, event_object_table, trigger_name, COALESCE(action_statement, ''), TRUE, trigger_schema
+SELECT event_object_schema, event_object_table, trigger_name, COALESCE(action_statement, ''), TRUE, trigger_schema, COALESCE(definer, '')
 FROM information_schema.triggers WHERE trigger_name LIKE 'postrider_capture_%' ORDER BY 1, 2`,
 	seesTriggers: `
 SELECT COUNT(*) > 0 FROM (
@@ -54,6 +54,9 @@ SELECT COALESCE(state, '') LIKE '%has sent all binlog%' FROM information_schema.
 	printed:       mysqlPrinted,
 	copyRows:      mysqlCopyRows,
 	change:        mysqlChange,
+	account:       mysqlAccount,
+	installer:     mysqlInstaller,
+	definerNeeds:  "grant TRIGGER and SELECT on the table and INSERT on the outbox, to the user itself; on MariaDB, its default role may have all three instead",
 	abort:         "UNLOCK TABLES",
 	polls:         func(statement string) bool { return strings.HasSuffix(statement, mysqlNoWait) },
 	localNames:    true,
@@ -186,8 +189,12 @@ func mysqlChange(outbox TableName, s step) []string {
 		"LOCK TABLES " + strings.Join(locks, ", ") + mysqlNoWait,
 	}, s.writes...)
 	for _, t := range s.create {
+		create := "CREATE"
+		if t.definer != "" {
+			create += " DEFINER = " + mysqlQuoteAccount(t.definer)
+		}
 		statements = append(statements, "USE "+mysql.Quote(t.table.Schema),
-			"CREATE TRIGGER "+mysql.Quote(t.name)+" AFTER INSERT ON "+mysql.Quote(t.table.Name)+" FOR EACH ROW\n"+t.body)
+			create+" TRIGGER "+mysql.Quote(t.name)+" AFTER INSERT ON "+mysql.Quote(t.table.Name)+" FOR EACH ROW\n"+t.body)
 	}
 	for _, t := range s.drop {
 		statements = append(statements, "DROP TRIGGER "+TableName{t.table.Schema, t.name}.quoted(mysql))

@@ -36,7 +36,7 @@ WHERE n.nspname IN ({schemas}) AND c.relname IN ({names}) AND c.relkind IN ('r',
 	triggers: `
 SELECT n.nspname, c.relname, t.tgname, p.prosrc,
        NOT EXISTS (SELECT FROM pg_trigger WHERE tgfoid = t.tgfoid AND tgenabled NOT IN ('O', 'A')),
-       (SELECT nspname FROM pg_namespace WHERE oid = p.pronamespace)
+       (SELECT nspname FROM pg_namespace WHERE oid = p.pronamespace), pg_get_userbyid(p.proowner)
 FROM pg_trigger t JOIN pg_proc p ON p.oid = t.tgfoid JOIN pg_class c ON c.oid = t.tgrelid JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE t.tgname ~ '^postrider_capture_' AND t.tgparentid = 0 ORDER BY 1, 2`,
 	newest: `
@@ -63,6 +63,10 @@ SELECT EXISTS (SELECT FROM pg_replication_slots WHERE database = current_databas
 	printed:      func(statement string) string { return statement + ";" },
 	copyRows:     postgresCopyRows,
 	change:       postgresChange,
+	children:     postgresChildren,
+	account:      postgresAccount,
+	installer:    postgresInstaller,
+	definerNeeds: `run the command as a member of the outbox's owner, or apply what "postrider grants --writer ROLE" prints`,
 	abort:        "ROLLBACK",
 	polls:        func(string) bool { return false },
 	privileges:   "run the command as the owner of the captured tables, with CREATE on the outbox's schema",
@@ -207,8 +211,12 @@ func postgresChange(outbox TableName, s step) []string {
 	}
 	for _, t := range s.drop {
 		statements = append(statements, "DROP TRIGGER IF EXISTS "+postgres.Quote(t.name)+" ON "+table)
+		drop := "DROP FUNCTION IF EXISTS " + function(t) + "()"
+		if len(s.create) > 0 { // another login's function stays, unused, until DROP OWNED
+			drop = "DO " + postgresDollarQuoted("postrider", " BEGIN "+drop+"; EXCEPTION WHEN insufficient_privilege THEN NULL; END ")
+		}
 		if !t.shared {
-			statements = append(statements, "DROP FUNCTION IF EXISTS "+function(t)+"()")
+			statements = append(statements, drop)
 		}
 	}
 	for _, t := range s.create {
@@ -217,6 +225,9 @@ func postgresChange(outbox TableName, s step) []string {
 				"    SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET extra_float_digits = 1 AS "+postgresDollarQuoted("postrider", t.body),
 			"REVOKE ALL ON FUNCTION "+function(t)+"() FROM PUBLIC",
 			"CREATE TRIGGER "+postgres.Quote(t.name)+" AFTER INSERT ON "+table+"\n    FOR EACH ROW EXECUTE FUNCTION "+function(t)+"("+postgresArguments(s.row)+")")
+		if t.definer != "" {
+			statements = append(statements, "ALTER FUNCTION "+function(t)+"() OWNER TO "+postgres.Quote(t.definer))
+		}
 	}
 	return append(append(statements, s.writes...), "COMMIT")
 }

@@ -13,9 +13,11 @@ import (
 type Rollout struct {
 	// Statements are for [Database.Apply]. They are empty if the triggers need no change.
 	Statements []string
+	// Refusal says why this user must not apply the statements, or is nil.
+	Refusal error
 	// Tables are the tables that are captured afterwards.
 	Tables []config.Capture
-	// Skipped has an error for each table that a pattern selects, but that cannot be captured.
+	// Skipped has an error for each table that a pattern or a parent selects, but that cannot be captured.
 	// Such a table keeps the trigger that it has, and does not keep the others from theirs.
 	Skipped []error
 }
@@ -31,7 +33,7 @@ func (d Coverage) Rollout(ctx context.Context, entries []config.Capture, prune b
 		return r, err
 	}
 	for _, table := range s.Unlisted {
-		r.Skipped = append(r.Skipped, unlisted(table))
+		r.Skipped = append(r.Skipped, s.WhyUnlisted(table))
 	}
 	r.Tables = slices.Clone(s.Tables[:s.listed])
 	d.Database = d.withColumns(ctx, s.schema, s.Tables)
@@ -58,13 +60,14 @@ func (d Coverage) Rollout(ctx context.Context, entries []config.Capture, prune b
 		gaps[table] = d.recordOwed(s.schema, table)
 	}
 	change, err := d.installation(ctx, r.Tables, prune, spared, gaps)
-	if err != nil || len(change) == 0 {
+	if err != nil || len(change.Statements) == 0 {
 		return r, err
 	}
 	ids := slices.Sorted(maps.Keys(s.patterns))
 	for _, c := range r.Tables {
 		ids = append(ids, s.Name(c).In(s.schema))
 	}
-	r.Statements = slices.Concat(change, d.recordBegun(s, begun, ids))
+	r.Refusal = change.Refusal
+	r.Statements = slices.Concat(change.Statements, d.recordBegun(s, begun, ids))
 	return r, nil
 }

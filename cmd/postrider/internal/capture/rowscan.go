@@ -83,9 +83,10 @@ func newRowScan(ctx context.Context, d *Database, table TableName, c config.Capt
 	if payload := columns[c.Payload]; withDigest && payload != nil {
 		digest = s.payloadDigest(payload)
 	}
+	from, err := ownRows(ctx, d, table)
 	r.query = fmt.Sprintf("SELECT %s AS postrider_address, %s AS postrider_id, %s AS postrider_key, %s AS postrider_digest FROM %s AS NEW WHERE %s ORDER BY %s",
-		cmp.Or(r.address.of, "''"), text(c.ID), text(c.Key), digest, table.quoted(d.sql), r.where, r.order)
-	return r, nil
+		cmp.Or(r.address.of, "''"), text(c.ID), text(c.Key), digest, from, r.where, r.order)
+	return r, err
 }
 
 func nonEmpty(texts ...string) (kept []string) {

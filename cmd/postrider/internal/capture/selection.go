@@ -25,13 +25,15 @@ func (d *Database) Coverage() Coverage { return Coverage{d} }
 type Selection struct {
 	// Tables has an entry without a pattern for each table to capture.
 	Tables []config.Capture
-	// Unlisted tables match only a pattern that names no columns.
+	// Unlisted tables match only a pattern that names no columns, or inherit from a captured table.
 	Unlisted []TableName
 
 	schema string
 	exists map[TableName]bool
 	// patterns has the tables that each pattern matches, by the pattern's digest.
 	patterns map[string][]TableName
+	// parents has a captured ancestor of each unlisted table that inherits.
+	parents map[TableName]TableName
 	// unmatched has the patterns that match no table.
 	unmatched []string
 	// listed is the number of Tables that the setting names one by one. They come first.
@@ -41,7 +43,7 @@ type Selection struct {
 // Select resolves the patterns of the setting capture. An entry that names a table wins over a
 // pattern, and otherwise the first pattern with columns wins. A partition stands for its whole table.
 func (d Coverage) Select(ctx context.Context, entries []config.Capture) (*Selection, error) {
-	s := &Selection{exists: map[TableName]bool{}, patterns: map[string][]TableName{}}
+	s := &Selection{exists: map[TableName]bool{}, patterns: map[string][]TableName{}, parents: map[TableName]TableName{}}
 	var err error
 	if s.schema, err = d.Schema(ctx); err != nil {
 		return nil, err
@@ -77,6 +79,9 @@ func (d Coverage) Select(ctx context.Context, entries []config.Capture) (*Select
 				s.Tables, taken[table] = append(s.Tables, c), true
 			}
 		}
+	}
+	if err := d.addChildren(ctx, s, entries, taken); err != nil {
+		return nil, err
 	}
 	s.Unlisted = slices.DeleteFunc(s.Unlisted, func(t TableName) bool {
 		seen := taken[t]

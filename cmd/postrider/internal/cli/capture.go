@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,12 +57,13 @@ func (c *captureCommand) run(ctx context.Context, remove bool) error {
 		err = db.checkRouters(ctx, cfg, rollout.Tables)
 	}
 	if err == nil && !remove && !c.onlyPrint {
-		err = db.triggers.CheckOutbox(ctx)
+		err = cmp.Or(rollout.Refusal, db.triggers.CheckOutbox(ctx))
 	}
 	if err == nil && c.onlyPrint {
 		db.printStatements(c.term, rollout.Statements)
 	} else if err == nil {
 		if err = db.change(ctx, c.term.stdout, rollout.Statements); err == nil && !remove {
+			db.noteDefiners(ctx, c.term)
 			db.warnOfMissedRows(ctx, c.term, d.Capture)
 		}
 	}
@@ -72,6 +74,14 @@ func (c *captureCommand) run(ctx context.Context, remove bool) error {
 		rollout.Skipped[i] = explain(d, skipped)
 	}
 	return errors.Join(rollout.Skipped...)
+}
+
+// noteDefiners follows an installation, and names the logins that the application now depends on.
+func (db *captureConnection) noteDefiners(ctx context.Context, term *terminal) {
+	found, _ := db.triggers.Coverage().Definers(ctx) // the installation has succeeded, and doctor checks again
+	for _, f := range found {
+		fmt.Fprintln(term.stderr, "note:", oneLine(withHint(f.Problem, term.scoped(f.Hint))))
+	}
 }
 
 // warnOfMissedRows follows an installation, which ends a gap but sends none of its rows.

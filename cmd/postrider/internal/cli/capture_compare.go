@@ -116,7 +116,7 @@ func (db *captureConnection) checkTriggers(ctx context.Context) (time.Time, erro
 		return time.Time{}, err
 	}
 	if len(selected.Unlisted) > 0 {
-		return time.Time{}, relay.Hint(fmt.Errorf("table %s is not captured", selected.Unlisted[0]), "import the connector again")
+		return time.Time{}, selected.WhyUnlisted(selected.Unlisted[0])
 	}
 	findings, err := db.triggers.Check(ctx, selected.Tables)
 	if len(findings) > 0 {

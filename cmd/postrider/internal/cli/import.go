@@ -79,7 +79,10 @@ func (c *importCommand) run(ctx context.Context, file string) error {
 	}
 	rollout, err := db.triggers.Coverage().Rollout(ctx, plan.Capture, false)
 	if err == nil {
-		err = errors.Join(rollout.Skipped...) // a table has appeared since the plan was made
+		err = errors.Join(rollout.Skipped...) // a table has appeared since the plan was made, or inherits
+	}
+	if err == nil && c.apply {
+		err = rollout.Refusal
 	}
 	if err != nil {
 		return explain(d, err)
@@ -101,6 +104,7 @@ func (c *importCommand) run(ctx context.Context, file string) error {
 	} else if err := c.install(ctx, db, rollout.Statements); err != nil {
 		return explain(d, err)
 	}
+	db.noteDefiners(ctx, c.term)
 	db.warnOfMissedRows(ctx, c.term, plan.Capture)
 	fmt.Fprintf(c.term.stderr, "Keep the connector running and the relay stopped until this command succeeds:\n\n  postrider capture compare --config %s\n",
 		escape.Shell(cmp.Or(c.path, "FILE")))

@@ -26,6 +26,7 @@ type Database struct {
 	URL string
 	// Connect opens another pool, which is closed with the test.
 	Connect func() *sql.DB
+	open    func(url string) (*sql.DB, error)
 	t       testing.TB
 }
 
@@ -44,6 +45,7 @@ func Open(t testing.TB, server string) (d Database) {
 		tier.Full(t)
 		d.URL = testenv.MySQL(t).Database(t)
 	}
+	d.open = open
 	d.Connect = func() *sql.DB {
 		db, err := open(d.URL)
 		testutil.Must(t, err)
@@ -58,6 +60,18 @@ func Open(t testing.TB, server string) (d Database) {
 	d.SQL.SetMaxOpenConns(1)
 	d.Database, err = capture.New(d.SQL, dialect, names)
 	testutil.Must(t, err)
+	return d
+}
+
+// As returns the database with a new session of a user who has [testenv.Password].
+func (d Database) As(user string) Database {
+	d.t.Helper()
+	db, err := d.open(testenv.As(d.t, d.URL, user))
+	testutil.Must(d.t, err)
+	d.t.Cleanup(func() { testutil.Must(d.t, db.Close()) })
+	d.SQL = db
+	d.Database, err = capture.New(db, d.Dialect(), outbox.Names{Prefix: "postrider"})
+	testutil.Must(d.t, err)
 	return d
 }
 

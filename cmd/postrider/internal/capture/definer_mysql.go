@@ -1,0 +1,173 @@
+package capture
+
+// The server checks a definer's privileges only when the trigger fires, and the catalog omits
+// those of roles. So they are read from SHOW GRANTS. A user may ask that about itself, on MariaDB
+// also about its current role, and about others only with SELECT on the database mysql.
+//
+// On MariaDB, a user as a definer has nothing of its roles, but a role has all of its own roles.
+// On MySQL, a role has nothing of its roles. A user has its default roles, but not their grants
+// on a pattern of databases, such as shop\_eu, while the writer uses that database.
+
+import (
+	"context"
+	"database/sql"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
+)
+
+// mysqlQuoteAccount quotes a name of the catalog: USER@HOST, or ROLE@ on MariaDB.
+func mysqlQuoteAccount(name string) string {
+	at := strings.LastIndexByte(name, '@')
+	if at < 0 || at == len(name)-1 {
+		return mysql.Quote(strings.TrimSuffix(name, "@"))
+	}
+	return mysql.Quote(name[:at]) + "@" + mysql.Quote(name[at+1:])
+}
+
+func mysqlAccount(ctx context.Context, db *sql.DB, outbox TableName, name string) (account, error) {
+	a := account{name: name, role: strings.HasSuffix(name, "@")}
+	grants, err := mysqlDefinerGrants(ctx, db, &a)
+	if sqlcode.Of(err) == sqlcode.NoObject {
+		a.fault = func(TableName) string { return "does not exist" }
+	}
+	if len(grants) > 0 {
+		a.fault = func(table TableName) string {
+			switch {
+			case !grants.allow("TRIGGER", table):
+				return "lacks TRIGGER on the table"
+			case !grants.allow("SELECT", table):
+				return "lacks SELECT on the table"
+			case !grants.allow("INSERT", outbox):
+				return "lacks INSERT on the outbox"
+			}
+			return ""
+		}
+	}
+	return a, unlessRefused(err)
+}
+
+// unlessRefused drops the error of a server that does not tell this user, or that has no grant tables.
+func unlessRefused(err error) error {
+	if kind := sqlcode.Of(err); kind == sqlcode.ReadOnly || kind != sqlcode.None && !kind.Unavailable() {
+		return nil
+	}
+	return err
+}
+
+// mysqlDefinerGrants returns what an account may do as a definer, or nothing if that is not known.
+// On MySQL, it also finds out whether the account is a role.
+func mysqlDefinerGrants(ctx context.Context, db *sql.DB, a *account) (mysqlGrants, error) {
+	var user string
+	var mariaDB bool
+	if err := db.QueryRowContext(ctx, `SELECT CURRENT_USER(), VERSION() LIKE '%MariaDB%'`).Scan(&user, &mariaDB); err != nil {
+		return nil, err
+	}
+	grants, err := showGrants(ctx, db, " FOR "+mysqlQuoteAccount(a.name))
+	if err != nil {
+		return nil, err
+	}
+	if mariaDB {
+		public, err := showGrants(ctx, db, " FOR PUBLIC") // since MariaDB 10.11
+		return append(grants, public...), unlessRefused(err)
+	}
+	if a.name == user {
+		all, err := showGrants(ctx, db, "")
+		for i := range all {
+			all[i].on = all[i].literally
+		}
+		return append(grants, all...), err
+	}
+	const query = `
+SELECT account_locked = 'Y' AND password_expired = 'Y' AND COALESCE(authentication_string, '') = '',
+       @@mandatory_roles <> '' OR EXISTS (SELECT 1 FROM mysql.role_edges WHERE to_user = u.user AND to_host = u.host)
+FROM mysql.user u WHERE CONCAT(user, '@', host) = ?`
+	var hasRoles bool
+	if err := db.QueryRowContext(ctx, query, a.name).Scan(&a.role, &hasRoles); err != nil || hasRoles && !a.role {
+		return nil, err
+	}
+	return grants, nil
+}
+
+func mysqlInstaller(ctx context.Context, db *sql.DB, _ TableName) (user installer, _ error) {
+	var mariaDB, needsSuper bool
+	const self = `SELECT CURRENT_USER(), VERSION() LIKE '%MariaDB%', @@log_bin AND NOT @@log_bin_trust_function_creators`
+	if err := db.QueryRowContext(ctx, self).Scan(&user.name, &mariaDB, &needsSuper); err != nil {
+		return user, err
+	}
+	grants, err := showGrants(ctx, db, "")
+	global := func(privilege string) bool { return grants.allow(privilege, TableName{}) }
+	var roles []string
+	switch {
+	case err != nil:
+	case mariaDB:
+		roles, err = sqldialect.Collect(ctx, db, `SELECT CONCAT(CURRENT_ROLE(), '@') FROM DUAL WHERE CURRENT_ROLE() IS NOT NULL`, nil, sqldialect.Value[string])
+	case global("SUPER") || global("SET_USER_ID") || global("SET_ANY_DEFINER"):
+		roles, err = sqldialect.Collect(ctx, db, `SELECT CONCAT(role_name, '@', role_host) FROM information_schema.enabled_roles ORDER BY 1`, nil, sqldialect.Value[string])
+	}
+	user.roles = func(TableName) []string { return roles }
+	user.mayReplace = func(t TableName) bool { return grants.allow("LOCK TABLES", t) && (!needsSuper || global("SUPER")) }
+	return user, unlessRefused(err)
+}
+
+// mysqlGrants has the privileges that SHOW GRANTS lists.
+type mysqlGrants []mysqlGrant
+
+type mysqlGrant struct {
+	privileges []string
+	// on matches a table's schema and name, with a NUL between them. literally does so without wildcards.
+	on, literally *regexp.Regexp
+}
+
+// The quotes of a name depend on the session's settings.
+const mysqlGrantName = "(`(?:[^`]|``)+`" + `|"(?:[^"]|"")+"|[^ .]+)`
+
+var (
+	mysqlGrantLine    = regexp.MustCompile(`(?s)^GRANT (.+?) ON ` + mysqlGrantName + `\.` + mysqlGrantName + ` TO `)
+	mysqlGrantColumns = regexp.MustCompile(` \([^)]*\)`)
+	// mysqlWildcards translates the name of a whole database after regexp.QuoteMeta.
+	mysqlWildcards = strings.NewReplacer(`\\_`, "_", `\\%`, "%", "_", ".", "%", ".*")
+)
+
+// showGrants takes a privilege on some columns for one on their table.
+func showGrants(ctx context.Context, db *sql.DB, of string) (grants mysqlGrants, _ error) {
+	lines, err := sqldialect.Collect(ctx, db, "SHOW GRANTS"+of, nil, sqldialect.Value[string])
+	if err != nil {
+		return nil, err
+	}
+	for _, line := range lines {
+		m := mysqlGrantLine.FindStringSubmatch(line)
+		if m == nil { // it grants a role, or a privilege on a routine
+			continue
+		}
+		schema, table := mysqlGrantPattern(m[2]), mysqlGrantPattern(m[3])
+		matcher := func() *regexp.Regexp { return regexp.MustCompile("(?is)^" + schema + "\x00" + table + "$") }
+		literally := matcher()
+		if m[3] == "*" {
+			schema = mysqlWildcards.Replace(schema)
+		}
+		list := strings.ReplaceAll(mysqlGrantColumns.ReplaceAllString(m[1], ""), ", ", ",")
+		grants = append(grants, mysqlGrant{strings.Split(list, ","), matcher(), literally})
+	}
+	return grants, nil
+}
+
+func mysqlGrantPattern(name string) string {
+	if name == "*" {
+		return ".*"
+	}
+	if quote := name[:1]; len(name) > 2 && (quote == "`" || quote == `"`) {
+		name = strings.ReplaceAll(name[1:len(name)-1], quote+quote, quote)
+	}
+	return regexp.QuoteMeta(strings.ToValidUTF8(name, "?"))
+}
+
+// allow reports whether a privilege holds for a table. The zero table stands for the whole server.
+func (g mysqlGrants) allow(privilege string, table TableName) bool {
+	return slices.ContainsFunc(g, func(one mysqlGrant) bool {
+		return (slices.Contains(one.privileges, privilege) || one.privileges[0] == "ALL PRIVILEGES") && one.on.MatchString(table.Schema+"\x00"+table.Name)
+	})
+}

@@ -1,0 +1,30 @@
+package capture_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/capture/capturetest"
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/test/testutil"
+)
+
+func TestSelect_ReportsEachChildUntilItIsCapturedOrLeftOut(t *testing.T) {
+	t.Parallel()
+	d := capturetest.Open(t, "postgres")
+	d.Exec("CREATE TABLE events" + eventColumns + "; CREATE TABLE events_may () INHERITS (events)")
+	if r := rollOut(t, d, events()); len(r.Skipped) != 1 || !strings.Contains(r.Skipped[0].Error(), "events_may inherits from public.events") {
+		t.Errorf("the installation reports %v", r.Skipped)
+	}
+	d.Exec("CREATE TABLE archive () INHERITS (events_may); INSERT INTO events_may VALUES ('1', 't', 'k', 'missed')")
+	testutil.Must(t, d.Coverage().Record(t.Context(), wantHealth(t, d, 2, 0, events())))
+
+	entries := []config.Capture{pattern(t, d, "events.*"), {Pattern: `public\.archive`, Except: `public\.archive`}}
+	rollOut(t, d, entries...)
+	wantHealth(t, d, 0, 1, entries...)
+	d.Exec("INSERT INTO events_may VALUES ('2', 't', 'k', 'p')")
+	ofParent, err := d.CopyRows(t.Context(), events(), "TRUE", "id")
+	testutil.Must(t, err)
+	d.Exec(ofParent) // the parent has no row of its own
+	captured(t, d, 1)
+}
