@@ -11,7 +11,7 @@ import (
 
 var (
 	setVersion  = regexp.MustCompile(`(?m)^UPDATE \{\{version\}\} SET version = (\d+).*;$`)
-	seedVersion = regexp.MustCompile(`(?m)^INSERT (?:IGNORE )?INTO \{\{version\}\} .*;$`)
+	seedVersion = regexp.MustCompile(`(?m)^INSERT (?:IGNORE )?INTO \{\{version\}\} .*VALUES \(1\);$`)
 	createTable = regexp.MustCompile(`(?ms)^CREATE TABLE (?:IF NOT EXISTS )?(\{\{\w+\}\}) \((.*?)^\)`)
 	columnName  = regexp.MustCompile(`(?m)^ {4}[a-z_]+ `)
 	createAny   = regexp.MustCompile(`(?m)^(CREATE (?:TABLE|VIEW|TRIGGER|(?:UNIQUE )?INDEX)) \{\{`)

@@ -87,6 +87,8 @@ func TestPrint(t *testing.T) {
 					t.Errorf("%s of %s lacks %q", f, d, w)
 				}
 			}
+			// SQLite has no other way to replace a view.
+			text = strings.Replace(text, `DROP VIEW IF EXISTS "main"."outbox_health";`+"\nCREATE VIEW", "", 1)
 			if f != FormatGoose && (strings.Contains(text, "+goose") || strings.Contains(text, "DROP ")) {
 				t.Errorf("%s of %s has goose's parts", f, d)
 			}

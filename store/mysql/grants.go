@@ -67,6 +67,9 @@ func Grants(names outbox.Names, roles Roles) []string {
 	if roles.Monitor != "" {
 		grant("SELECT", "health", roles.Monitor)
 	}
+	if roles.Relay != "" { // This comes last, because it fails on the tables of an earlier release.
+		grant("SELECT", "outbox_release", roles.Relay)
+	}
 	return out
 }
 

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
@@ -43,6 +44,12 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	if err != nil {
 		return relay.Server{}, wrap("open", err)
 	}
+	unchecked, err := schema.CheckRelease(version, func(query string, into *int) error {
+		return s.db.run(ctx, work, s.db.cfg.expand(query), func(v row) error { *into = int(integer(v[0])); return nil })
+	})
+	if err != nil {
+		return relay.Server{}, wrap("open", err)
+	}
 	s.db.opened.Store(&f)
 	return relay.Server{
 		Identity: f.identity,
@@ -50,7 +57,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 		Schema:   version,
 		Lanes:    true,
 		Remote:   true,
-		Findings: append(f.findings(), seeds.Lanes(s.db.cfg.expand("{{lane}}"), lanes, 256)...),
+		Findings: slices.Concat(unchecked, f.findings(), seeds.Lanes(s.db.cfg.expand("{{lane}}"), lanes, 256)),
 	}, nil
 }
 

@@ -62,6 +62,10 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	if err != nil {
 		return relay.Server{}, err
 	}
+	unchecked, err := s.catalog.checkRelease(ctx, version)
+	if err != nil {
+		return relay.Server{}, wrap("open", err)
+	}
 	identity, expression, err := s.catalog.identify(ctx)
 	if err != nil {
 		return relay.Server{}, wrap("open", err)
@@ -94,7 +98,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 		Schema:   version,
 		Lanes:    open.utf8,
 		Remote:   true,
-		Findings: slices.Concat(lookups, sequence, s.catalog.findings(facts, table, open), seeds.Lanes(s.db.cfg.expand("{{lane}}"), lanes, 256)),
+		Findings: slices.Concat(unchecked, lookups, sequence, s.catalog.findings(facts, table, open), seeds.Lanes(s.db.cfg.expand("{{lane}}"), lanes, 256)),
 	}, nil
 }
 
@@ -131,6 +135,15 @@ func (ca *catalog) schemaVersion(ctx context.Context) (version int, lanes int64,
 		return 0, 0, wrap("open", err)
 	}
 	return version, lanes, schema.CheckVersion(version)
+}
+
+func (ca *catalog) checkRelease(ctx context.Context, version int) ([]relay.Finding, error) {
+	return schema.CheckRelease(version, func(query string, into *int) error {
+		return ca.db.run(ctx, nil, statement{sql: ca.db.cfg.expand(query), row: func(v [][]byte) error {
+			*into = int(int4Value(v[0]))
+			return nil
+		}})
+	})
 }
 
 // identify finds the first of the identities that the role may ask for.

@@ -41,11 +41,17 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 		if err != nil {
 			return err
 		}
+		unchecked, err := schema.CheckRelease(version, func(query string, into *int) error {
+			return tx.QueryRowContext(ctx, s.db.sql(query)).Scan(into)
+		})
+		if err != nil {
+			return err
+		}
 		var lanes int64
 		if err := tx.QueryRowContext(ctx, s.db.sql(selectLaneCount)).Scan(&lanes); err != nil {
 			return err
 		}
-		server.Schema, server.Findings = version, seeds.Lanes(s.db.sql("{{lane}}"), lanes, 1)
+		server.Schema, server.Findings = version, append(unchecked, seeds.Lanes(s.db.sql("{{lane}}"), lanes, 1)...)
 		var encoding string
 		if err := tx.QueryRowContext(ctx, "PRAGMA encoding").Scan(&encoding); err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -20,7 +21,8 @@ func (s SQL) Fenced(t testing.TB) bool {
 // RemoveFence is [Caps].RemoveFence.
 func (s SQL) RemoveFence(t testing.TB) {
 	t.Helper()
-	s.Exec(t, `UPDATE {{version}} SET version = 5 WHERE version = 1000`)
+	s.Exec(t, schema.KeepVersion)
+	s.Exec(t, schema.DeleteFence)
 }
 
 // CheckOtherVersions checks the fence on tables of version 4, and beside the row 5, as a restore of
@@ -47,24 +49,25 @@ func (s SQL) CheckOtherVersions(t testing.TB, store relay.Store) {
 }
 
 // CheckLostFence checks that housekeeping writes the fence again, without any new event. It also
-// checks that the fence is its table's only row, so that it survives a restore into migrated tables.
+// checks that the fence replaces the row 5, and leaves the row of a later version.
 func (s SQL) CheckLostFence(t testing.TB, store relay.Store) {
 	t.Helper()
-	alone := func(when string, err error) {
+	later := s.Count(t, `SELECT coalesce(max(version), 0) FROM {{version}} WHERE version > 5`)
+	raised := func(when string, err error) {
 		t.Helper()
-		if sum := s.Count(t, `SELECT sum(version) FROM {{version}}`); err != nil || sum != 1000 {
+		if sum := s.Count(t, `SELECT sum(version) FROM {{version}}`); err != nil || sum != 1000+later {
 			t.Errorf("%s: the versions add up to %d, %v", when, sum, err)
 		}
 	}
 	splitter := store.(relay.Splitter)
 	record(t, splitter, "t", "a")
-	alone("after the first record", nil)
+	raised("after the first record", nil)
 	record(t, splitter, "u", "a")
 	record(t, splitter, "u")
-	alone("after the removal of another record", nil)
+	raised("after the removal of another record", nil)
 	s.Exec(t, `INSERT INTO {{version}} (version) VALUES (5)`)
 	_, err := store.Keep(t.Context())
-	alone("after a restore and housekeeping", err)
+	raised("after a restore and housekeeping", err)
 
 	for _, branches := range [][]string{{"a", "b"}, nil} {
 		setBranches(t, splitter, branches)

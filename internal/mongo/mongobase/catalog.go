@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/postrider/postrider/internal/release"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -18,6 +19,8 @@ type Format struct {
 	Version int `bson:"version"`
 	// Outbox identifies the outbox. The first migration chooses it.
 	Outbox bson.ObjectID `bson:"outbox"`
+	// LowestRelease is the lowest release that may serve the outbox: see package release.
+	LowestRelease int `bson:"lowest_release,omitempty"`
 	// Fenced says that releases without branches see another version: see fence.go.
 	Fenced bool `bson:"-"`
 }
@@ -32,7 +35,7 @@ func (f Format) Check() error {
 	case f.Version > FormatVersion+1:
 		return refuse("use a newer release", "collections of version %d are too new for this release", f.Version)
 	}
-	return nil
+	return release.Check(f.LowestRelease)
 }
 
 // Format reads the version of the collections, which is 0 before the first migration.
@@ -93,8 +96,9 @@ type collection struct {
 	Name    string `bson:"name"`
 	Type    string `bson:"type"`
 	Options struct {
-		ViewOn    string `bson:"viewOn"`
-		Capped    bool   `bson:"capped"`
+		ViewOn    string     `bson:"viewOn"`
+		Pipeline  []bson.Raw `bson:"pipeline"`
+		Capped    bool       `bson:"capped"`
 		Collation struct {
 			Locale string `bson:"locale"`
 		} `bson:"collation"`

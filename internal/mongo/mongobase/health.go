@@ -2,9 +2,33 @@ package mongobase
 
 import (
 	"context"
+	"slices"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/postrider/postrider/relay"
 )
+
+// hasEarlierHealth reports whether the health view is that of a release without the field branch.
+func (db *DB) hasEarlierHealth(c catalog) bool {
+	view := c[db.Health.Name()].Options
+	return view.ViewOn == db.Outbox.Name() && !slices.ContainsFunc(view.Pipeline, func(stage bson.Raw) bool {
+		return !stage.Lookup("$set", "branch").IsZero()
+	})
+}
+
+// completeHealth creates the health view or replaces an earlier one, and reports whether it did.
+// It drops the view because the role readWrite lacks collMod. Privileges go by name, so they stay.
+func (db *DB) completeHealth(ctx context.Context, c catalog) (changed bool, err error) {
+	if db.hasEarlierHealth(c) {
+		if err := db.Health.Drop(ctx); err != nil {
+			return false, err
+		}
+	} else if _, exists := c[db.Health.Name()]; exists {
+		return false, nil
+	}
+	return true, db.createHealth(ctx)
+}
 
 // createHealth creates the view with the columns of SQL's health view. A role that may only read
 // the view sees the backlog of each topic, and no event.
@@ -27,11 +51,14 @@ func (db *DB) createHealth(ctx context.Context) error {
 	for _, column := range []string{"pending_events", "oldest_pending_seconds", "held_events", "scheduled_events", "dead_events"} {
 		sums[column] = bson.M{"$sum": bson.M{"$max": bson.A{"$" + column, 0}}}
 	}
+	stored := bson.M{"$convert": bson.M{"input": "$_id", "to": "string", "onError": "", "onNull": ""}}
+	parts := bson.M{"$split": bson.A{stored, relay.CopyTopic("", "")}}
+	branch := bson.M{"$ifNull": bson.A{bson.M{"$arrayElemAt": bson.A{parts, 1}}, ""}}
 	err := db.CreateView(ctx, db.Health.Name(), db.Outbox.Name(), bson.A{
 		bson.M{"$group": counts},
 		bson.M{"$unionWith": bson.M{"coll": db.Dead.Name(), "pipeline": dead}},
 		bson.M{"$group": sums},
-		bson.M{"$set": bson.M{"topic": bson.M{"$convert": bson.M{"input": "$_id", "to": "string", "onError": "", "onNull": ""}}}},
+		bson.M{"$set": bson.M{"topic": bson.M{"$first": parts}, "branch": branch}},
 		bson.M{"$unset": "_id"},
 	})
 	if HasCode(err, CodeNamespaceExists) { // another migration was faster

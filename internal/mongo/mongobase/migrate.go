@@ -75,11 +75,12 @@ func (db *DB) up(ctx context.Context, migrations ...migration) (ran []string, er
 			}
 			changed = changed || did
 		}
-		if _, exists := catalog[db.Health.Name()]; m.version == 1 && !exists {
-			if err := db.createHealth(ctx); err != nil {
-				return ran, err
+		if m.version == 1 {
+			did, err := db.completeHealth(ctx, catalog)
+			if err != nil {
+				return ran, fmt.Errorf("view %q: %w", db.Health.Name(), err)
 			}
-			changed = true
+			changed = changed || did
 		}
 		if m.version == 1 && format.Version == 0 {
 			first := bson.M{"$setOnInsert": Format{Version: FormatVersion, Outbox: bson.NewObjectID()}}
@@ -150,7 +151,7 @@ func (db *DB) Status(ctx context.Context) ([]Migration, error) {
 		if err != nil && !relay.IsMisconfigured(err) {
 			return nil, Wrap("list the indexes", err)
 		}
-		applied := err == nil && len(catalog.unguarded(m.layouts)) == 0 && (m.version != 1 || format.Version > 0)
+		applied := err == nil && len(catalog.unguarded(m.layouts)) == 0 && (m.version != 1 || format.Version > 0 && !db.hasEarlierHealth(catalog))
 		all = append(all, Migration{m.name, applied})
 	}
 	return all, nil

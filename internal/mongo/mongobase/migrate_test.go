@@ -11,6 +11,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/postrider/postrider/internal/release"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -132,6 +133,18 @@ func TestUp_RefusesANewerFormat(t *testing.T) {
 		_, err = db.Up(t.Context())
 		wantRefusal(t, err, "newer than this release")
 		if _, _, err := db.Check(t.Context()); relay.IsMisconfigured(err) != (ahead == 2) {
+			t.Errorf("%d ahead: %v", ahead, err)
+		}
+	}
+}
+
+func TestCheck_RefusesAnOutboxThatNeedsALaterRelease(t *testing.T) {
+	db := fresh(t)
+	up(t, db)
+	for _, ahead := range []int{0, 1} {
+		_, err := db.Version.UpdateByID(t.Context(), formatID, bson.M{"$set": bson.M{"lowest_release": release.Number + ahead}})
+		must(t, err)
+		if _, _, err := db.Check(t.Context()); relay.IsMisconfigured(err) != (ahead == 1) {
 			t.Errorf("%d ahead: %v", ahead, err)
 		}
 	}

@@ -64,6 +64,7 @@ func (m monitor) Controls(ctx context.Context) ([]relay.Control, error) {
 // topicHealth is a document of the health view.
 type topicHealth struct {
 	Topic     string  `bson:"topic"`
+	Branch    string  `bson:"branch"`
 	Pending   int64   `bson:"pending_events"`
 	Oldest    float64 `bson:"oldest_pending_seconds"`
 	Held      int64   `bson:"held_events"`
@@ -72,6 +73,9 @@ type topicHealth struct {
 }
 
 func (t topicHealth) report() relay.TopicReport {
+	if t.Branch != "" {
+		t.Topic = relay.CopyTopic(t.Topic, t.Branch)
+	}
 	return relay.TopicReport{
 		Topic: t.Topic, PendingEvents: t.Pending, OldestPendingSeconds: t.Oldest, HeldEvents: t.Held, ScheduledEvents: t.Scheduled, DeadEvents: t.Dead,
 	}
@@ -81,7 +85,7 @@ func (t topicHealth) report() relay.TopicReport {
 func (m monitor) Health(ctx context.Context) (relay.Report, error) {
 	source := m.unchecked.requiring(new(mongoapp.Presence), func(db *mongobase.DB) string { return db.Health.Name() })
 	return with(ctx, source, "health view", func(db *mongobase.DB) (r relay.Report, err error) {
-		cursor, err := db.Health.Find(ctx, bson.M{}, options.Find().SetSort(bson.M{"topic": 1}))
+		cursor, err := db.Health.Find(ctx, bson.M{}, options.Find().SetSort(bson.D{{Key: "topic", Value: 1}, {Key: "branch", Value: 1}}))
 		r.Topics, err = all(ctx, cursor, err, topicHealth.report)
 		for _, t := range r.Topics {
 			r.PendingEvents += t.PendingEvents

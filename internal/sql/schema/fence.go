@@ -11,8 +11,8 @@ import (
 // While an outbox has a record of branches, its version table has the row 1000. A release without
 // branches takes the highest row for the version, and so refuses the outbox.
 //
-// The fence replaces the row 5, and counts as that version. In a restore of data into migrated
-// tables, the row 5 would be a duplicate, and the fence would fail together with it.
+// The fence replaces the row 5, and counts as that version. From version 6 on, it stands beside
+// the row of the version. Later features need no fence: see [CheckRelease].
 
 // Expressions over {{version}}, and statements for all dialects.
 const (

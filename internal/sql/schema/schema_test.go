@@ -35,6 +35,8 @@ type database struct {
 	store   func(outbox.Names) (postrider.Store, error)
 	// columns lists all columns of all tables.
 	columns string
+	// server is set for MySQL and MariaDB.
+	server *testenv.MySQLServer
 }
 
 func each(t *testing.T, test func(t *testing.T, open func() database)) {
@@ -59,13 +61,19 @@ func openPostgres(t *testing.T) database {
 			return postgres.New(postgres.Config{URL: url, Names: n})
 		},
 		`SELECT table_name, column_name, data_type FROM information_schema.columns WHERE table_schema = 'public' ORDER BY 1, 2`,
+		nil,
 	}
 }
 
 func openMariaDB(t *testing.T) database { return openOn(t, testenv.MariaDB(t)) }
 
 func openOn(t *testing.T, server *testenv.MySQLServer) database {
-	url := server.Database(t)
+	d := connectMySQL(t, server.Database(t))
+	d.server = server
+	return d
+}
+
+func connectMySQL(t *testing.T, url string) database {
 	cfg, err := mysql.ParseURL(url)
 	testutil.Must(t, err)
 	cfg.MultiStatements = true
@@ -74,6 +82,7 @@ func openOn(t *testing.T, server *testenv.MySQLServer) database {
 	return database{
 		sql.OpenDB(connector), outbox.MySQL, url, func(n outbox.Names) (postrider.Store, error) { return mysql.New(mysql.Config{URL: url, Names: n}) },
 		`SELECT TABLE_NAME, COLUMN_NAME, COLUMN_TYPE, COALESCE(COLLATION_NAME, '') FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() ORDER BY 1, 2`,
+		nil,
 	}
 }
 
@@ -85,6 +94,7 @@ func openSQLite(t *testing.T) database {
 	return database{
 		db, outbox.SQLite, "sqlite:" + file, func(n outbox.Names) (postrider.Store, error) { return sqlite.New(sqlite.Config{URL: file, Names: n}) },
 		`SELECT m.name, coalesce(p.name, ''), coalesce(p.type, '') FROM sqlite_master m LEFT JOIN pragma_table_info(m.name) p ORDER BY 1, 2`,
+		nil,
 	}
 }
 
@@ -120,7 +130,7 @@ func (d database) describe(t *testing.T) string {
 			WHERE TABLE_SCHEMA = DATABASE() ORDER BY 1, 2, SEQ_IN_INDEX`)
 	}
 	return d.rows(t, d.columns) + indexes + d.rows(t, "SELECT version FROM outbox_schema ORDER BY 1") +
-		d.rows(t, "SELECT version, (SELECT count(*) FROM outbox_lane) FROM outbox_version")
+		d.rows(t, "SELECT version, (SELECT count(*) FROM outbox_lane) FROM outbox_version WHERE version < 1000")
 }
 
 func TestUp_IsInterchangeableWithTheCommand(t *testing.T) {

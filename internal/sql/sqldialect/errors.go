@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -66,6 +67,13 @@ func IsInvalidRow(err error) bool {
 	return sqlcode.Of(err).In(sqlcode.CheckFailed, sqlcode.TooLarge) ||
 		strings.Contains(err.Error(), "CHECK constraint failed") // SQLite
 }
+
+// IsMissing reports whether a statement has named a table or a column that does not exist.
+func IsMissing(err error) bool {
+	return sqlcode.Of(err).In(sqlcode.NoTable, sqlcode.NoColumn) || err != nil && missingOnSQLite.MatchString(err.Error())
+}
+
+var missingOnSQLite = regexp.MustCompile(`no such (table|column)`)
 
 // wrapsText reports whether err, or an error that it wraps, has exactly this text.
 func wrapsText(err error, text string) bool {

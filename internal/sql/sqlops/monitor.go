@@ -2,6 +2,7 @@ package sqlops
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
@@ -80,16 +81,28 @@ func (m monitor) Controls(ctx context.Context) ([]relay.Control, error) {
 // selectHealth reads the view that monitoring with SQL alone uses. It counts
 // everything, without a bound.
 const selectHealth = `
-SELECT topic, pending_events, oldest_pending_seconds, held_events, scheduled_events, dead_events
-FROM {{health}} ORDER BY topic`
+SELECT topic, %s, pending_events, oldest_pending_seconds, held_events, scheduled_events, dead_events
+FROM {{health}} ORDER BY 1, 2`
 
 // Health reports from the health view, which needs no right but to read it and
 // works on a standby. Blocked keys are not in it.
 func (m monitor) Health(ctx context.Context) (relay.Report, error) {
+	report, err := m.health(ctx, "branch")
+	if sqldialect.IsMissing(err) { // Before schema version 6, the branch is part of the topic.
+		return m.health(ctx, "''")
+	}
+	return report, err
+}
+
+func (m monitor) health(ctx context.Context, branchColumn string) (relay.Report, error) {
 	report := relay.Report{Topics: []relay.TopicReport{}}
-	err := m.each(ctx, "health view", selectHealth, nil, func(scan sqldialect.Scan) error {
+	err := m.each(ctx, "health view", fmt.Sprintf(selectHealth, branchColumn), nil, func(scan sqldialect.Scan) error {
 		var t relay.TopicReport
-		err := scan(&t.Topic, &t.PendingEvents, &t.OldestPendingSeconds, &t.HeldEvents, &t.ScheduledEvents, &t.DeadEvents)
+		var branch string
+		err := scan(&t.Topic, &branch, &t.PendingEvents, &t.OldestPendingSeconds, &t.HeldEvents, &t.ScheduledEvents, &t.DeadEvents)
+		if branch != "" {
+			t.Topic = relay.CopyTopic(t.Topic, branch)
+		}
 		report.Topics = append(report.Topics, t)
 		report.PendingEvents += t.PendingEvents
 		report.OldestPendingSeconds = max(report.OldestPendingSeconds, t.OldestPendingSeconds)

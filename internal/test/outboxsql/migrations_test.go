@@ -361,7 +361,7 @@ func TestMigrations_RunBesideTheVersionFence(t *testing.T) {
 				before = db.count(t, functions)
 			}
 			must(t, db.run(t, half(t, db, outbox.MigrationOptions{}, false)))
-			if sum := db.count(t, `SELECT sum(CASE version WHEN 1000 THEN 5 ELSE version END) FROM {{version}}`); sum != outbox.SchemaVersion ||
+			if sum := db.count(t, `SELECT sum(version) FROM {{version}} WHERE version < 1000`); sum != outbox.SchemaVersion ||
 				db.count(t, `SELECT max(version) FROM {{version}}`) != 1000 {
 				t.Errorf("the migrations have left the version %d, or no fence", sum)
 			}

@@ -155,6 +155,11 @@ def test_a_tool_and_the_command_take_turns(db, conn, tool):
     assert_current()
     move(4, LATEST)
     assert_current()
+    move(LATEST, 11)
+    db.sql("UPDATE turns_version SET version = 1000")  # as a relay with branches leaves schema 5
+    move(11, LATEST)
+    current = db.column("SELECT version FROM outbox_version")
+    assert db.column("SELECT version FROM turns_version ORDER BY 1") == [*current, 1000]
     move(LATEST, 0)
     assert table_names(conn) == before
 

@@ -26,8 +26,10 @@ func TestMigrator_BesideTheVersionFence(t *testing.T) {
 		missing bool
 		sum     int
 	}{
-		{"UPDATE outbox_version SET version = 4; INSERT INTO outbox_version VALUES (1000); DELETE FROM outbox_schema WHERE version = 11", true, 1000 + outbox.SchemaVersion},
+		{"UPDATE outbox_version SET version = 4; INSERT INTO outbox_version VALUES (1000); DELETE FROM outbox_schema WHERE version >= 11", true, 1000 + outbox.SchemaVersion},
 		{"DELETE FROM outbox_version WHERE version < 1000", false, 1000},
+		{"DROP TABLE outbox_release; DELETE FROM outbox_schema WHERE version > 11", true, 1000 + outbox.SchemaVersion},
+		{"DELETE FROM outbox_version WHERE version < 1000; DROP TABLE outbox_release; DROP TABLE outbox_schema", true, 1000 + outbox.SchemaVersion},
 	} {
 		change := step.change
 		testutil.Must(t, second(db.ExecContext(ctx, change)))

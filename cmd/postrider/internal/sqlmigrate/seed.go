@@ -26,6 +26,7 @@ var traces = []trace{
 	{5, "outbox_tracked", 3},
 	{9, "", 4},
 	{11, "", 5},
+	{12, "outbox_release", 6},
 }
 
 type trace struct {

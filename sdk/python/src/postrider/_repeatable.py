@@ -19,7 +19,7 @@ _NEWEST = ("AS newest FROM {{version}})", "AS newest FROM {{version}} WHERE vers
 _STORED = (
     "(SELECT coalesce(max(nullif(version, 1000)), max(CASE version WHEN 1000 THEN 5 END)) FROM {{version}})"
 )
-_SEED_VERSION = re.compile(r"^INSERT (?:IGNORE )?INTO \{\{version\}\} .*")
+_SEED_VERSION = re.compile(r"^INSERT (?:IGNORE )?INTO \{\{version\}\} .*VALUES \(1\)")
 _SEED_ONCE = (
     "INSERT INTO {{version}} (version) "
     "SELECT 1 FROM (SELECT count(*) AS n FROM {{version}}) AS versions WHERE n = 0"

@@ -36,6 +36,7 @@ TAILS = (
     "tracked_place",
     "tracked_unsent",
     "json_text",
+    "release",
     "write",
     "write_row",
     "bell",
