@@ -14,9 +14,13 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/reconnect"
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/rules"
+	"github.com/postrider/postrider/store/internal/sqlscan"
+	"github.com/postrider/postrider/store/internal/written"
 )
 
 var _ relay.Resolver = (*Store)(nil)
@@ -27,13 +31,41 @@ var _ relay.Resolver = (*Store)(nil)
 // from the one that stands for the ids.
 func (s *Store) Resolve(ctx context.Context, query string, ids []relay.RowID, row func(relay.RowID, []byte) error) (string, error) {
 	list := rules.Integers(ids)
-	return s.resolve(ctx, query, list, func(id any, payload []byte) error {
-		n, ok := id.(int64)
-		if !ok {
-			return relay.Hint(errors.New("its first column is no id"), "select the id first: an integer")
-		}
-		return row(relay.IntID(n), payload)
+	return writtenOutbox(ctx, s.db, ids).Resolve(query, row, func(query string, row written.Row) (string, error) {
+		return s.resolve(ctx, query, list, func(id any, payload []byte) error {
+			n, ok := id.(int64)
+			if !ok {
+				return relay.Hint(errors.New("its first column is no id"), "select the id first: an integer")
+			}
+			return row(relay.IntID(n), payload)
+		})
 	})
+}
+
+// queryColumnsForCopies lists the outbox's schema and columns if one of the ids is that of a copy.
+//
+// Index: the primary key. Locks: none.
+//
+// ids (idList).
+const queryColumnsForCopies = `
+SELECT TABLE_SCHEMA, COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = {{text:schema}} AND TABLE_NAME = {{text:outbox}}
+	AND EXISTS (SELECT 1 FROM ` + withIDs + ` WHERE ` + schema.IsCopy + `) ORDER BY ORDINAL_POSITION`
+
+func writtenOutbox(ctx context.Context, db *client, ids []relay.RowID) written.Outbox {
+	return written.Outbox{
+		Dialect: sqldialect.MySQL, Syntax: sqlscan.MySQL, Table: db.cfg.Names.Table, Topic: "SUBSTRING_INDEX(topic, x'1f40', 1)",
+		Describe: func() (database string, columns []string, err error) {
+			refs := make([]*relay.Ref, len(ids))
+			for i, id := range ids {
+				refs[i] = &relay.Ref{ID: id}
+			}
+			err = db.run(ctx, work, bind(db.cfg.expand(queryColumnsForCopies), idList(refs)), func(v row) error {
+				database, columns = text(v[0]), append(columns, text(v[1]))
+				return nil
+			})
+			return database, columns, wrap("resolve payloads", err)
+		},
+	}
 }
 
 // ResolveUUIDs is Resolve for a table beside ours whose ids are uuids, as texts or as

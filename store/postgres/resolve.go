@@ -14,9 +14,13 @@ import (
 
 	"github.com/postrider/postrider/internal/connpool"
 	"github.com/postrider/postrider/internal/sql/reconnect"
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/sqlscan"
+	"github.com/postrider/postrider/store/internal/written"
 )
 
 // Resolve implements relay.Resolver.
@@ -27,7 +31,31 @@ import (
 // Names without a schema are looked for in the outbox's schema and then by the
 // role's own search_path, as in psql.
 func (s *Store) Resolve(ctx context.Context, query string, ids []relay.RowID, row func(relay.RowID, []byte) error) (server string, err error) {
-	return s.resolve(ctx, query, int8Array(len(ids), func(i int) int64 { return ids[i].Int() }), &resolved{row: row})
+	list := int8Array(len(ids), func(i int) int64 { return ids[i].Int() })
+	return writtenOutbox(ctx, s.db, list).Resolve(query, row, func(query string, row written.Row) (string, error) {
+		return s.resolve(ctx, query, list, &resolved{row: row})
+	})
+}
+
+// queryColumnsForCopies lists the outbox's columns if one of the ids $1 is that of a copy.
+//
+// Index: outbox_pkey. Locks: ACCESS SHARE.
+const queryColumnsForCopies = `
+SELECT attname::text FROM pg_attribute WHERE attrelid = $name${{outbox}}$name$::regclass AND attnum > 0 AND NOT attisdropped
+	AND EXISTS (SELECT FROM {{outbox}} WHERE id = ANY ($1::bigint[]) AND ` + schema.IsCopy + `) ORDER BY attnum`
+
+func writtenOutbox(ctx context.Context, db *client, ids param) written.Outbox {
+	return written.Outbox{
+		Dialect: sqldialect.Postgres, Syntax: sqlscan.Postgres, Table: db.cfg.Names.Table, Inline: "NOT MATERIALIZED",
+		Topic: "split_part(topic, chr(31) || '@', 1)",
+		Describe: func() (_ string, columns []string, err error) {
+			err = db.run(ctx, settleSettings, statement{sql: db.cfg.expand(queryColumnsForCopies), params: []param{ids}, row: func(v [][]byte) error {
+				columns = append(columns, string(v[0]))
+				return nil
+			}})
+			return db.cfg.Names.Schema, columns, explain(err)
+		},
+	}
 }
 
 // ResolveUUIDs is Resolve for a table beside ours whose ids are uuids.
@@ -51,9 +79,9 @@ func (s *Store) resolve(ctx context.Context, query string, ids param, answer *re
 	}
 	var refusal error // with the code that withoutData removes
 	defer func() { s.db.release(conn, cmp.Or(refusal, err)) }()
-	written, primary := s.db.lineage.reached(), false
+	reached, primary := s.db.lineage.reached(), false
 	asks := statement{sql: "SELECT NOT pg_is_in_recovery(), " + open.identity, row: func(v [][]byte) error {
-		primary, server = boolValue(v[0]), s.db.lineage.identity(string(v[1]), written)
+		primary, server = boolValue(v[0]), s.db.lineage.identity(string(v[1]), reached)
 		return nil
 	}}
 	path := statement{sql: queryResolvePath, params: []param{textParam(s.db.cfg.Names.Schema)}}

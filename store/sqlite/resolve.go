@@ -11,22 +11,46 @@ import (
 
 	sqlite3 "modernc.org/sqlite/lib"
 
+	"github.com/postrider/postrider/internal/sql/schema"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/rules"
+	"github.com/postrider/postrider/store/internal/sqlscan"
+	"github.com/postrider/postrider/store/internal/written"
 )
 
 // Resolve implements [relay.Resolver]. The operator's queries have connections of
 // their own, which can only read, and are not tried again here: a row that was
 // passed on cannot be taken back.
 func (s *Store) Resolve(ctx context.Context, query string, ids []relay.RowID, row func(relay.RowID, []byte) error) (string, error) {
-	list := rules.Integers(ids)
-	return s.resolve(ctx, query, intList(list), func(id any, payload []byte) error {
-		n, ok := id.(int64)
-		if !ok {
-			return relay.Hint(errors.New("its first column is no id"), "select the id first: an integer")
-		}
-		return row(relay.IntID(n), payload)
+	list := intList(rules.Integers(ids))
+	return writtenOutbox(ctx, s.db, list).Resolve(query, row, func(query string, row written.Row) (string, error) {
+		return s.resolve(ctx, query, list, func(id any, payload []byte) error {
+			n, ok := id.(int64)
+			if !ok {
+				return relay.Hint(errors.New("its first column is no id"), "select the id first: an integer")
+			}
+			return row(relay.IntID(n), payload)
+		})
 	})
+}
+
+// selectColumnsForCopies lists the columns of the table ?2 if one of the ids ?1 is that of a copy.
+const selectColumnsForCopies = `SELECT name FROM pragma_table_xinfo(?2)
+	WHERE EXISTS (SELECT 1 FROM {{outbox}} WHERE id IN (SELECT value FROM json_each(?1)) AND ` + schema.IsCopy + `) ORDER BY cid`
+
+func writtenOutbox(ctx context.Context, db *client, ids string) written.Outbox {
+	return written.Outbox{
+		Dialect: sqldialect.SQLite, Syntax: sqlscan.SQLite, Table: db.cfg.Names.Table, Inline: "NOT MATERIALIZED",
+		Topic: "CAST(substr(topic, 1, instr(topic || char(31, 64), char(31, 64)) - 1) AS TEXT)",
+		Describe: func() (_ string, columns []string, err error) {
+			err = db.read(ctx, func(tx transaction) (err error) {
+				columns, err = readStrings(ctx, tx, db.sql(selectColumnsForCopies), ids, db.cfg.Names.Table)
+				return err
+			})
+			return db.cfg.Names.Schema, columns, db.explain("resolve payloads of outbox", err)
+		},
+	}
 }
 
 // ResolveUUIDs is Resolve for a table beside ours whose ids are uuids, as texts. The
