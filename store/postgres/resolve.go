@@ -90,7 +90,9 @@ func (s *Store) resolve(ctx context.Context, query string, ids param, answer *re
 	if deadline, ok := ctx.Deadline(); ok { // the server gives up first: its answer says why
 		limit.value = milliseconds(min(s.db.cfg.StatementTimeout, time.Until(deadline)*9/10))
 	}
-	err = pipeline(ctx, conn.Value, []statement{beginReading, s.db.configure(silence.Of(ctx), []setting{limit}), asks, path, resolve, commit})
+	err = s.hidden.run(ctx, conn.Value, query, answer, func(rowSecurity setting) []statement {
+		return []statement{beginReading, s.db.configure(silence.Of(ctx), []setting{limit, rowSecurity}), asks, path, resolve}
+	})
 	if err == nil && !primary {
 		s.db.distrust()
 		return "", explain(errNotPrimary)
@@ -114,6 +116,7 @@ type resolved struct {
 	row         func(relay.RowID, []byte) error
 	uuids       bool
 	id, payload uint32 // types
+	begun       bool   // a row has been passed on
 }
 
 func (r *resolved) look(fields []pgconn.FieldDescription) error {
@@ -154,6 +157,7 @@ func (r *resolved) read(v [][]byte) error {
 	if r.payload == pgtype.JSONBOID && payload != nil {
 		payload = payload[1:] // a version stands before it
 	}
+	r.begun = true
 	return r.row(id, payload)
 }
 
@@ -175,6 +179,8 @@ func withoutData(err error) error {
 		return relay.Hint(errors.New(pg.Message), "the query may only read")
 	case kind.In(sqlcode.Timeout, sqlcode.TransactionTimeout):
 		return relay.Hint(errors.New(pg.Message), slow)
+	case meetsPolicy(err):
+		return relay.Hint(errors.New(pg.Message), "if this lasts, give BYPASSRLS to the role that reads the table")
 	case kind == sqlcode.Denied:
 		return relay.Hint(errors.New(pg.Message), "grant the relay's role SELECT on what the query reads")
 	case strings.HasPrefix(pg.Code, "42"), strings.HasPrefix(pg.Code, "53"), strings.HasPrefix(pg.Code, "55"): // of names, of resources

@@ -21,6 +21,7 @@ type Store struct {
 	leaser   *leaser
 	pruner   *pruner
 	notifier *notifier
+	hidden   hiddenRows
 }
 
 // opened is what Open learned about the server.
