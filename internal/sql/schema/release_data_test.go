@@ -3,6 +3,7 @@
 package schema_test
 
 import (
+	"cmp"
 	"compress/gzip"
 	"context"
 	"database/sql"
@@ -32,11 +33,14 @@ const scripts = "../../../scripts/"
 // release is a line of scripts/releases.txt.
 type release struct {
 	name, commit string
-	schema       int
+	// number counts the releases from 1.
+	number, schema int
 }
 
 // recorded returns the folder of the databases that the release wrote.
 func (r release) recorded() string { return "testdata/" + r.name + "release/" }
+
+func (r release) hasBranches() bool { return r.number >= 5 }
 
 func releases(t *testing.T) (all []release) {
 	t.Helper()
@@ -44,7 +48,7 @@ func releases(t *testing.T) (all []release) {
 	testutil.Must(t, err)
 	for line := range strings.Lines(string(text)) {
 		if !strings.HasPrefix(line, "#") {
-			var r release
+			r := release{number: len(all) + 1}
 			_, err := fmt.Sscan(line, &r.name, &r.schema, &r.commit)
 			testutil.Must(t, err)
 			all = append(all, r)
@@ -73,7 +77,7 @@ func opensWhole(t *testing.T, program string, r release) {
 			if r.hasMongoDB() {
 				t.Run("mongodb", func(t *testing.T) {
 					t.Parallel()
-					opensWholeOnMongoDB(t, program, recorded, upgrade)
+					opensWholeOnMongoDB(t, program, r, upgrade)
 				})
 			}
 			each(t, func(t *testing.T, open func() database) {
@@ -87,6 +91,9 @@ func opensWhole(t *testing.T, program string, r release) {
 					testutil.Must(t, fresh.migrate(t, outbox.Names{}))
 					if got, want := d.describe(t), fresh.describe(t); got != want {
 						t.Errorf("upgraded tables:\n%s\nnew tables:\n%s", got, want)
+					}
+					if r.hasBranches() {
+						d.showsRecordedBranches(t)
 					}
 				}
 				d.recognizesDuplicates(t)
@@ -197,9 +204,23 @@ func byTopic(t *testing.T, file string) map[string][]string {
 	testutil.Must(t, err)
 	topics := map[string][]string{}
 	for line := range strings.Lines(string(text)) {
-		var event struct{ Topic string }
+		var event struct{ Topic, Destination string }
 		testutil.Must(t, json.Unmarshal([]byte(line), &event))
-		topics[event.Topic] = append(topics[event.Topic], line)
+		name := cmp.Or(event.Destination, event.Topic) // Each branch has its own destination.
+		topics[name] = append(topics[name], line)
 	}
 	return topics
+}
+
+// recordedBranches has the branch and its pending, held and dead events for the topic "branched".
+const recordedBranches = "[[ 3 0 0] [blocked 3 3 0] [dead 0 0 3] [paused 3 0 0] [retried 3 3 0]]"
+
+// showsRecordedBranches checks the fence and the health view of a recorded database after its upgrade.
+func (d database) showsRecordedBranches(t *testing.T) {
+	t.Helper()
+	d.requireVersions(t, outbox.SchemaVersion, fence)
+	got := d.rows(t, "SELECT branch, pending_events, held_events, dead_events FROM outbox_health WHERE topic = 'branched' ORDER BY 1")
+	if got != recordedBranches {
+		t.Errorf("the health view has %s, want %s", got, recordedBranches)
+	}
 }

@@ -4,6 +4,7 @@ package schema_test
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -25,7 +26,8 @@ func (r release) hasMongoDB() bool { return r.schema >= 4 }
 
 // opensWholeOnMongoDB restores the recorded collections, migrates them with the current command if
 // upgrade is set, and checks that the program publishes what the release did.
-func opensWholeOnMongoDB(t *testing.T, program, recorded string, upgrade bool) {
+func opensWholeOnMongoDB(t *testing.T, program string, r release, upgrade bool) {
+	recorded := r.recorded()
 	url := testenv.MongoDB(t).Database(t)
 	db := mongotest.Open(t, url)
 	restoreCollections(t, db, recorded+"mongodb.json.gz")
@@ -33,6 +35,18 @@ func opensWholeOnMongoDB(t *testing.T, program, recorded string, upgrade bool) {
 		keepsDocuments(t, db, map[string]bson.M{
 			"outbox": {}, "outbox_delivered": {}, "outbox_dead": {}, "outbox_control": {}, "outbox_audit": {}, "inbox": {},
 		}, testenv.Command(t), "migrate", "up", "--database", url)
+	}
+	if upgrade && r.hasBranches() {
+		var got [][]any
+		for _, doc := range mongotest.Documents(t, db, "outbox_health", "branch") {
+			if doc.Lookup("topic").StringValue() == "branched" {
+				count := func(state string) int64 { return doc.Lookup(state + "_events").AsInt64() }
+				got = append(got, []any{doc.Lookup("branch").StringValue(), count("pending"), count("held"), count("dead")})
+			}
+		}
+		if fmt.Sprint(got) != recordedBranches {
+			t.Errorf("the health view has %v, want %s", got, recordedBranches)
+		}
 	}
 
 	in, err := mongoinbox.New(db, inbox.Config{})

@@ -32,7 +32,7 @@ func TestReleases_RunOnTheCurrentTables(t *testing.T) {
 func runsOnTheCurrentTables(t *testing.T, r release) {
 	released := testenv.ReleasedCommand(t, r.commit)
 	if r.hasMongoDB() {
-		t.Run("mongodb", func(t *testing.T) { opensWholeOnMongoDB(t, released, r.recorded(), true) })
+		t.Run("mongodb", func(t *testing.T) { opensWholeOnMongoDB(t, released, r, true) })
 	}
 	t.Run("own outbox", func(t *testing.T) {
 		each(t, func(t *testing.T, open func() database) {

@@ -52,12 +52,30 @@ cat >"$tmp/postrider.yaml" <<YAML
 brokers:
   - {name: inbox, url: "sql+$receiver", options: {record_only: true, consumer: billing}}
   - {name: refusing, url: "sql+$receiver", options: {record_only: true, inbox: refusing}}
+  - {name: blocking, url: "sql+$receiver", options: {record_only: true, inbox: refusing, consumer: blocking}}
+  - {name: killing, url: "sql+$receiver", options: {record_only: true, inbox: refusing, consumer: killing}}
+  - {name: unused, url: "file:$tmp/unused.jsonl"}
 routes:
   - {topic: delivered, broker: inbox}
   - {topic: retried, broker: refusing}
   - {topic: blocked, broker: refusing, max_attempts: 1, on_failure: block}
   - {topic: dead, broker: refusing, max_attempts: 1, on_failure: dead_letter}
 YAML
+branched=
+# From the fifth release on, one topic has a branch for each state of a copy.
+if "$postrider" pause --help | grep -q -e --branch; then
+	branched=branched
+	cat >>"$tmp/postrider.yaml" <<YAML
+  - topic: branched
+    branches:
+      - {name: delivered, broker: inbox}
+      - {name: paused, broker: unused}
+      - {name: retried, broker: refusing}
+      - {name: blocked, broker: blocking, max_attempts: 1, on_failure: block}
+      - {name: dead, broker: killing, max_attempts: 1, on_failure: dead_letter}
+YAML
+	"$postrider" pause --config "$tmp/postrider.yaml" --topic branched --branch paused --by operator
+fi
 
 # write TOPIC FLAG... writes three events of one key: JSON with every attribute, bytes, and a tombstone.
 write() {
@@ -67,12 +85,12 @@ write() {
 	printf '\000\377\n' | "$postrider" "$@" --content-type application/octet-stream
 	"$postrider" "$@" --tombstone
 }
-for topic in delivered retried blocked dead; do write $topic; done
+for topic in delivered retried blocked dead $branched; do write $topic; done
 "$postrider" relay --once --config "$tmp/postrider.yaml" || [ $? = 1 ] # 1: the refused events are left
 sql 'DROP TABLE refusing'
 "$postrider" pause --topic paused --by operator --reason maintenance
 write paused
-write pending
+for topic in pending $branched; do write $topic; done
 write scheduled --at 2126-01-01T00:00:00Z
 write due --at 2s
 sleep 3

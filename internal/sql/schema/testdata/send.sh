@@ -4,6 +4,11 @@
 set -eu
 export POSTRIDER_DATABASE="$2" POSTRIDER_BROKER="file:$3" POSTRIDER_ADMIN__LISTEN=off
 export POSTRIDER_DATABASES__0__RETENTION=876000h # the recorded history must not expire
+if "$1" events --topic branched | grep -q order.placed; then
+	export POSTRIDER_CONFIG="${0%/*}/branches.yaml"
+	"$1" resume --topic branched --branch paused
+	"$1" retry --topic branched --branch blocked --yes
+fi
 "$1" resume --topic paused
 "$1" retry --topic blocked --key größe/blocked --yes
 "$1" dead retry --all --yes

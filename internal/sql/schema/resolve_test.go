@@ -1,0 +1,77 @@
+//go:build unix
+
+package schema_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+func TestResolve_SeesTheWrittenTopicOfACopy(t *testing.T) {
+	t.Parallel()
+	t.Run("postgres", func(t *testing.T) {
+		closing(t, openPostgres(t)).resolvesCopies(t, "public", "= ANY($1)",
+			`SELECT o.id, row_to_json(o) ->> 'topic' FROM outbox o WHERE o.id ASKED`,
+			`SELECT o.id, to_jsonb(o.*) ->> 'topic' FROM ONLY outbox AS o WHERE o.id ASKED`,
+			`SELECT id, left(E'\'' || $$'$$, 0) || "topic" FROM "public" . "outbox" WHERE id ASKED`,
+			`SELECT o.id, o.type || left(count(*)::text, 0) FROM outbox o WHERE o.id ASKED GROUP BY o.id`)
+	})
+	t.Run("sqlite", func(t *testing.T) {
+		closing(t, openSQLite(t)).resolvesCopies(t, "main", "IN (SELECT value FROM json_each(?))",
+			"SELECT id, [topic] FROM `main`.OUTBOX WHERE id ASKED",
+			"SELECT rowid, type FROM outbox WHERE id ASKED")
+	})
+	eachMySQL(t, func(t *testing.T, d database) {
+		d.resolvesCopies(t, strings.Trim(d.rows(t, "SELECT DATABASE()"), "[]"), "IN (SELECT id FROM JSON_TABLE(?, '$[*]' COLUMNS (id BIGINT PATH '$')) a)",
+			"# it's\nSELECT id, CONCAT(LEFT('\\'', 0), `topic`) FROM `HOME`.`outbox` WHERE id ASKED",
+			"SELECT id, type FROM outbox FORCE INDEX (PRIMARY) WHERE id ASKED")
+	})
+}
+
+// resolvesCopies requires that each query returns "größe" for an event of that topic and for its copy.
+func (d database) resolvesCopies(t *testing.T, home, asked string, queries ...string) {
+	d.atVersion5(t) // A relay needs no migration for this.
+	d.exec(t, "ALTER TABLE outbox ADD COLUMN added integer",
+		"INSERT INTO outbox (topic, type) VALUES ('größe', 'größe'), ('"+relay.CopyTopic("größe", "a")+"', 'größe')",
+		"CREATE TABLE kinds AS SELECT topic, type AS kind FROM outbox WHERE id = 1",
+		"CREATE VIEW built AS SELECT id, type, CASE topic WHEN 'other' THEN type END AS payload FROM outbox")
+	store, err := d.store(outbox.Names{})
+	testutil.Must(t, err)
+	defer store.Close()
+	opensChecked(t, store, true)
+	resolve := func(query string, id int64) (got string, err error) {
+		query = strings.NewReplacer("HOME", home, "ASKED", asked).Replace(query)
+		_, err = store.(relay.Resolver).Resolve(t.Context(), query, []relay.RowID{relay.IntID(id)}, func(_ relay.RowID, payload []byte) error {
+			got += string(payload)
+			return nil
+		})
+		return got, err
+	}
+	for _, query := range append(queries,
+		"SELECT o.id, CASE o.topic WHEN 'größe' THEN o.type END FROM outbox o WHERE o.id ASKED AND o.added IS NULL;",
+		"-- it's\nSELECT id, HOME.outbox.TOPIC FROM HOME.outbox WHERE id ASKED AND 'HOME.outbox' LIKE '%.%' -- end",
+		"/* first */ with o AS (SELECT * FROM outbox WHERE id ASKED) SELECT id, topic FROM o",
+		"WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 2) SELECT id, topic FROM outbox JOIN n ON i = id WHERE id ASKED",
+		"SELECT a.id, b.topic FROM outbox a, HOME.outbox b WHERE a.id = b.id AND a.id ASKED",
+		"SELECT id, kind FROM outbox NATURAL LEFT JOIN kinds WHERE id ASKED",
+		"SELECT id, type FROM built WHERE id ASKED",
+	) {
+		for _, id := range []int64{1, 2} {
+			if got, err := resolve(query, id); err != nil || got != "größe" {
+				t.Errorf("%s\nrow %d: %q, %v", query, id, got, err)
+			}
+		}
+	}
+	const indirect = "SELECT id, payload FROM built WHERE id ASKED"
+	if _, err := resolve(indirect, 1); err != nil {
+		t.Errorf("a view's tombstone for an event: %v", err)
+	}
+	if _, err := resolve(indirect, 2); !strings.Contains(fmt.Sprint(err), "through a view") {
+		t.Errorf("a view's tombstone for a copy: %v", err)
+	}
+}

@@ -1,0 +1,10 @@
+# The routes of send.sh for a recorded database with branches.
+routes:
+  - topic: branched
+    branches:
+      - {name: delivered, destination: branched.delivered}
+      - {name: paused, destination: branched.paused}
+      - {name: retried, destination: branched.retried}
+      - {name: blocked, destination: branched.blocked}
+      - {name: dead, destination: branched.dead}
+  - topic: "*"
