@@ -12,6 +12,7 @@ import (
 
 var mysqlChecks = []check{
 	{name: "rights", run: (*exam).mysqlRights, ofTables: true},
+	{name: "view", run: (*exam).mysqlDefiner, ofTables: true},
 	{name: "indexes", run: (*exam).mysqlIndexes, ofTables: true},
 	{name: "alter", run: (*exam).mysqlAlter},
 	{name: "backup", run: (*exam).mysqlBackup, ofTables: true},

@@ -35,6 +35,9 @@ WITH RECURSIVE family(oid) AS (
 
 // postgresRights looks at those without which a relay starts all the same.
 func (e *exam) postgresRights(ctx context.Context) error {
+	if err := e.postgresOwners(ctx); err != nil {
+		return err
+	}
 	const query = postgresFamily + `
 SELECT current_user, current_setting('is_superuser')::bool,
 	bool_and(relispartition OR has_table_privilege(oid, 'INSERT')),

@@ -31,6 +31,8 @@ type kind struct {
 	fitsVersion5 func(ctx context.Context, m *Migrator, applied map[int64]bool) (bool, error)
 	// triggerState describes the step that removes or restores the triggers.
 	triggerState func(s triggerSwitch, ctx context.Context) (dbapi.Migration, error)
+	// takeOverView keeps the health view working after a rotation of logins.
+	takeOverView func(ctx context.Context, m *Migrator) (changed bool, err error)
 	// afterDown removes what the numbered migrations did not create.
 	afterDown func(m *Migrator, ctx context.Context) error
 	// exposure finds the roles that have privileges on the tables by default.

@@ -75,6 +75,13 @@ func (m *Migrator) Up(ctx context.Context) (ran []string, err error) {
 		if ran, err = m.up(ctx); restored {
 			ran = slices.Insert(ran, 0, seedRows)
 		}
+		if err == nil && m.kind.takeOverView != nil {
+			var changed bool
+			changed, err = m.kind.takeOverView(ctx, m)
+			if changed {
+				ran = append(ran, viewDefiner)
+			}
+		}
 		if err == nil && m.triggers.want != dbapi.KeepTriggers {
 			ran, err = m.triggers.apply(ctx, ran)
 		}

@@ -17,6 +17,7 @@ var mysqlKind = kind{
 	exclusively:  (*Migrator).exclusivelyMySQL,
 	explain:      mysqlserver.Explain,
 	fitsVersion5: hasKeyIndex,
+	takeOverView: takeOverView,
 }
 
 func hasKeyIndex(ctx context.Context, m *Migrator, _ map[int64]bool) (found bool, err error) {
