@@ -16,6 +16,8 @@ func TestMigrations_ToolsFollowEachOther(t *testing.T) {
 	orders := [][]string{
 		{"command", "flyway", "flyway"},
 		{"command", "liquibase", "liquibase"},
+		{"fenced", "flyway"},
+		{"fenced", "liquibase", "only-flyway"},
 		{"old-flyway", "flyway"},
 		{"old-flyway", "liquibase", "only-flyway"},
 		{"old-liquibase", "liquibase"},

@@ -31,6 +31,11 @@ public final class Migrate {
             Flyway.configure().dataSource(source).callbacks(PostriderFlyway.callback()).load().migrate();
         case "old-flyway" -> Flyway.configure().dataSource(source).table("postrider_flyway_history")
             .locations("db/postrider/flyway/" + step[1].split(":", 3)[1]).target("4").load().migrate();
+        case "fenced" -> { // Schema 5 as a relay with branches leaves it.
+          Flyway.configure().dataSource(source).table("postrider_flyway_history")
+              .locations("db/postrider/flyway/" + step[1].split(":", 3)[1]).target("11").load().migrate();
+          new JdbcTemplate(source).update("UPDATE outbox_version SET version = 1000");
+        }
         case "only-flyway" -> FlywayMigrations.migrate(source);
         case "liquibase" -> liquibase("update", step[1]).execute();
         case "old-liquibase" -> {
@@ -40,7 +45,9 @@ public final class Migrate {
         case "check" -> {
           var jdbc = new JdbcTemplate(source);
           assertThat(jdbc.queryForList("SELECT * FROM orders")).isEmpty();
-          assertThat(jdbc.queryForObject("SELECT version FROM outbox_version", Integer.class)).isGreaterThan(4);
+          assertThat(jdbc.queryForList("SELECT branch FROM outbox_health")).isEmpty();
+          assertThat(jdbc.queryForObject("SELECT version FROM outbox_version WHERE version < 1000", Integer.class))
+              .isGreaterThan(5);
         }
         default -> throw new IllegalArgumentException("unknown step " + step[0]);
       }
