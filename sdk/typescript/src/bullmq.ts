@@ -4,6 +4,8 @@ import type { ReceivedEvent } from "./cloudevent.js";
 import { NeverRetryError, RetryLaterError } from "./errors.js";
 import type { OutboxEvent } from "./event.js";
 import { jobProblem, jobTopic, jobType, type StoredJob } from "./job.js";
+import { endLapsedWindow, keyOf } from "./job-deduplication.js";
+import { inWritersTrace, telemetryOf } from "./job-trace.js";
 import type { Delivery } from "./listener.js";
 import { kindOf } from "./rules.js";
 import { hasMethod } from "./session.js";
@@ -12,6 +14,7 @@ import { noteForwarded, noteForwarder } from "./tasks.js";
 /** A `Queue` of BullMQ. */
 export interface Queue {
   readonly name: string;
+  readonly qualifiedName?: string;
   readonly defaultJobOptions?: object;
   add(name: never, data: never, opts?: never): Promise<unknown>;
 }
@@ -23,16 +26,20 @@ export interface Queue {
 export function job<Q extends Queue>(queue: Q, ...args: Parameters<Q["add"]>): OutboxEvent;
 export function job(queue: string, name: string, data: unknown, opts?: object): OutboxEvent;
 export function job(queue: Queue | string, ...[name, data, opts = {}]: unknown[]): OutboxEvent {
-  const { name: queueName, defaultJobOptions } = typeof queue === "string" ? { name: queue, defaultJobOptions: {} } : queue;
-  const payload = { queue: queueName, name, data, opts: kindOf(opts) === "Object" ? withDefaults(defaultJobOptions, opts as object) : opts };
+  const target: Omit<Queue, "add"> = typeof queue === "string" ? { name: queue } : queue;
+  const options = kindOf(opts) === "Object" ? withDefaults(target.defaultJobOptions, opts as object) : opts;
+  const payload = { queue: target.name, qualifiedName: target.qualifiedName, name, data, opts: options } as StoredJob;
   const problem = jobProblem(payload);
   if (problem) throw new TypeError(`job ${JSON.stringify(name)}: ${problem}`);
-  return { topic: jobTopic, type: jobType, payload };
+  payload.opts.telemetry = telemetryOf(target, payload);
+  return { topic: jobTopic, type: jobType, key: keyOf(payload), payload };
 }
 
-// As in BullMQ, a queue's defaults never give a job its id.
+// As in BullMQ, a queue's defaults never give a job its id, and a negative delay is none.
 function withDefaults(defaults: object | undefined, opts: { jobId?: unknown }): StoredJob["opts"] {
-  return { ...defaults, ...opts, jobId: opts.jobId };
+  const merged: StoredJob["opts"] = { ...defaults, ...opts, jobId: opts.jobId };
+  if (typeof merged.delay === "number" && merged.delay < 0) merged.delay = 0;
+  return merged;
 }
 
 /** Configures `forward`. */
@@ -52,18 +59,21 @@ export function forward<Result = true>(queues: readonly Queue[], { otherwise, de
   if (!Array.isArray(queues) || queues.length === 0 || !queues.every((queue) => hasMethod(queue, "add"))) {
     throw new TypeError("forward: no queues (hint: pass an array of BullMQ's Queue objects)");
   }
-  const byName = new Map(queues.map((queue: Queue) => [queue.name, queue]));
-  if (byName.size < new Set(queues).size) throw new TypeError("forward: two queues have the same name");
+  const queueOf = finder(queues);
   if (!Number.isSafeInteger(deduplicateFor) || deduplicateFor < 0) throw new RangeError(`deduplicateFor ${deduplicateFor}: not a number of milliseconds`);
   // A client may keep commands until Redis is back. A retry then waits for its earlier command, so that they do not pile up.
   const adding = new Map<string, Promise<unknown>>();
 
-  function add(queue: Queue, { name, data, opts }: StoredJob, event: ReceivedEvent): Promise<unknown> {
+  function add(queue: Queue, stored: StoredJob, event: ReceivedEvent): Promise<unknown> {
+    const { name, data, opts } = stored;
     opts.jobId ??= event.id;
     opts.timestamp ??= event.created?.getTime(); // BullMQ counts the delay from it.
+    const prepared = endLapsedWindow(queue, stored);
     // The id alone recognizes a duplicate only until the job is removed.
     if (deduplicateFor > 0) opts.deduplication ??= { id: event.id, ttl: deduplicateFor };
-    const added = queue.add(name as never, data as never, opts as never).finally(() => adding.delete(event.id));
+    const added = prepared
+      .then(() => inWritersTrace(queue, stored, event, () => queue.add(name as never, data as never, opts as never)))
+      .finally(() => adding.delete(event.id));
     adding.set(event.id, added);
     return added;
   }
@@ -76,8 +86,7 @@ export function forward<Result = true>(queues: readonly Queue[], { otherwise, de
     }
     noteForwarded(event);
     const stored = jobOf(event);
-    const queue = byName.get(stored.queue);
-    if (!queue) throw new Error(`forward: the queue ${JSON.stringify(stored.queue)} is unknown (hint: pass it to forward)`);
+    const queue = queueOf(stored);
     stored.opts = withDefaults(queue.defaultJobOptions, stored.opts);
     refuse(jobProblem(stored));
     // The job is valid, so any failure is the queue's. The answer must come before the relay's timeout, which can use an attempt.
@@ -87,6 +96,23 @@ export function forward<Result = true>(queues: readonly Queue[], { otherwise, de
       throw new RetryLaterError(`add a job to the queue ${JSON.stringify(queue.name)}: ${String(cause)}`, { cause });
     }
     return true;
+  };
+}
+
+// Returns a function that finds a job's queue, or throws. Prefixes are compared where both sides know theirs.
+function finder(queues: readonly Queue[]): (stored: StoredJob) => Queue {
+  const byName = new Map<string, Map<string | undefined, Queue>>();
+  for (const queue of new Set(queues)) {
+    const namesakes = byName.get(queue.name) ?? new Map<string | undefined, Queue>();
+    if (namesakes.has(queue.qualifiedName)) throw new TypeError("forward: two queues have the same name and prefix");
+    byName.set(queue.name, namesakes.set(queue.qualifiedName, queue));
+  }
+  return ({ queue: name, qualifiedName }) => {
+    const namesakes = byName.get(name);
+    const [queue, another] = qualifiedName ? [namesakes?.get(qualifiedName) ?? namesakes?.get(undefined)] : (namesakes?.values() ?? []);
+    if (!queue) throw new Error(`forward: the queue ${JSON.stringify(qualifiedName ?? name)} is unknown (hint: pass it to forward)`);
+    if (another) throw new Error(`forward: several queues are named ${JSON.stringify(name)}, and the job has no prefix (hint: pass the Queue object to job)`);
+    return queue;
   };
 }
 

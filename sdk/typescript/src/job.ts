@@ -9,6 +9,8 @@ export const jobType = "bullmq.job";
 /** An event's payload: the queue's name, and the arguments of `queue.add`. */
 export interface StoredJob {
   queue: string;
+  /** The queue's name with its prefix. It is missing if the writer knew only the name. */
+  qualifiedName?: string | undefined;
   name: string;
   data: unknown;
   opts: Record<string, unknown>;

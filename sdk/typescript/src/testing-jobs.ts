@@ -4,7 +4,7 @@ import { jobType, type StoredJob } from "./job.js";
 import type { WrittenEvent } from "./testing.js";
 
 /** A job as it was written. */
-export interface WrittenJob extends StoredJob {
+export interface WrittenJob extends Omit<StoredJob, "qualifiedName"> {
   /** The id that the job will have in BullMQ. */
   id: string;
 }

@@ -60,6 +60,39 @@ test("a worker gets the job's id and options, and a repeat of a removed job does
   expect(await mail.getDelayed()).toMatchObject([{ id: "order-17", delay: 3_600_000, timestamp: written }]);
 });
 
+test("after a backlog, a debounce keeps the last job of each prefix", async () => {
+  const queues = ["a", "b"].map((prefix) => new Queue("index", { connection: connect(), prefix }));
+  onTestFinished(async () => void (await Promise.all(queues.map((queue) => queue.close()))));
+  const opts = { delay: 300_000, deduplication: { id: "document", ttl: 300_000, extend: true, replace: true } };
+  await client.query("BEGIN");
+  await new Outbox().write(client, queues.flatMap((queue) => Array.from({ length: 40 }, (_, version) => job(queue, queue.qualifiedName, { version }, opts))));
+  await client.query("COMMIT");
+  const relay = await startRelay({ database, handler: forward(queues), binary: setting("BINARY"), log: () => {} });
+  onTestFinished(() => relay.stop());
+  await drained();
+  for (const queue of queues) expect(await queue.getDelayed()).toMatchObject([{ name: queue.qualifiedName, data: { version: 39 } }]);
+});
+
+test.each([false, true])("after a backlog, a throttle goes by the times of writing (removeOnComplete: %s)", async (removeOnComplete) => {
+  const connection = connect();
+  const queue = new Queue(`throttled-${removeOnComplete}`, { connection });
+  const worker = new Worker(queue.name, null, { connection });
+  onTestFinished(async () => void (await Promise.all([worker.close(), queue.close()])));
+  const ran = [];
+  for (const minute of [0, 5, 11, 20, 22]) {
+    const created = new Date(Date.UTC(2020, 0, 1, 0, minute));
+    const time = created.getTime().toString(16).padStart(12, "0");
+    const id = `${time.slice(0, 8)}-${time.slice(8)}-7000-8000-000000000000`;
+    const { type, payload } = job(queue, "digest", { minute }, { removeOnComplete, deduplication: { id: "user", ttl: 600_000 } });
+    await forward([queue])({ id, type, created, headers: {}, json: () => payload } as never);
+    const next = await worker.getNextJob("token", { block: false });
+    if (!next) continue;
+    ran.push(next.data.minute);
+    await next.moveToCompleted(null, "token", false);
+  }
+  expect(ran).toEqual([0, 11, 22]);
+});
+
 test.each(["false", "true"])("exactly the committed jobs run, though everything is killed (enableOfflineQueue: %s)", async (offline) => {
   vi.stubEnv("OFFLINE_QUEUE", offline);
   onTestFinished(() => void vi.unstubAllEnvs());

@@ -1,4 +1,5 @@
 // The parts of postrider/bullmq that need no Redis. bullmq.test.ts has real queues and workers.
+import { AsyncLocalStorage } from "node:async_hooks";
 import { NeverRetryError, type OutboxEvent, type ReceivedEvent, RetryLaterError } from "postrider";
 import { Outbox } from "postrider/better-sqlite3";
 import { forward, job } from "postrider/bullmq";
@@ -14,12 +15,12 @@ function written(...events: OutboxEvent[]) {
 }
 
 function received(event: OutboxEvent): ReceivedEvent {
-  const { id, type, payload } = written(event)[0]!;
-  return { id, type, created: new Date(1234), json: () => JSON.parse(payload!.toString()) } as ReceivedEvent;
+  const { id, type, payload, headers } = written(event)[0]!;
+  return { id, type, headers, created: new Date(1234), json: () => JSON.parse(payload!.toString()) } as ReceivedEvent;
 }
 
 test.each([
-  { jobId: "17" }, { jobId: 17 }, { jobId: "a:b" }, { jobId: "" }, { priority: 1.5 }, { priority: 2 ** 21 }, { delay: NaN }, { delay: -1 }, { delay: "5s" },
+  { jobId: "17" }, { jobId: 17 }, { jobId: "a:b" }, { jobId: "" }, { priority: 1.5 }, { priority: 2 ** 21 }, { delay: NaN }, { delay: "5s" },
   { attempts: Infinity }, { backoff: { delay: 1 } }, { backoff: { type: "fixed", jitter: 2 } }, { deduplication: {} }, { deduplication: { id: "a", ttl: 0.5 } },
   { removeOnFail: "yes" }, { sizeLimit: 10 }, { parent: { id: "a", queue: "b" } }, { repeat: { every: 1 } }, { debounce: { id: "a" } },
 ])("job refuses %o", (opts) => {
@@ -79,6 +80,60 @@ test("a queue that fails or hangs is an outage, and retries do not pile up in it
   }
   expect(outcomes).toEqual(["RetryLaterError", "RetryLaterError", true]);
   expect(mail.add).toHaveBeenCalledTimes(2);
+});
+
+test("a delay that has passed is none", () => {
+  expect(assertJob(written(job("mail", "reminder", {}, { delay: -5 }))).opts).toEqual({ delay: 0 });
+});
+
+const tenantQueue = (prefix: string) => ({ ...queueOf("mail"), qualifiedName: `${prefix}:mail` });
+
+test("jobs that can replace or suppress each other share a key", () => {
+  const key = (opts: object, queue = tenantQueue("bull")) => written(job(queue, "index", {}, opts))[0]!.key;
+  expect(key({})).toBeFalsy();
+  expect(key({ jobId: "a" })).toBe("bull:mail:a");
+  expect(key({ jobId: "b", deduplication: { id: "a" } })).toBe("bull:mail:a");
+  expect(job("mail", "index", {}, { jobId: "a" }).key).toBe("bull:mail:a");
+  expect(key({ jobId: "a" }, tenantQueue("other"))).toBe("other:mail:a");
+  const long = "x".repeat(10_240);
+  expect(key({ jobId: long })).toBe(key({ jobId: long }));
+  expect(key({ jobId: long })).not.toBe(key({ jobId: `${long}y` }));
+});
+
+test("a job reaches only the queue with its prefix", async () => {
+  const [a, b] = [tenantQueue("a"), tenantQueue("b")];
+  await expect(forward([a])(received(job(b, "of b", {})))).rejects.toThrow('"b:mail" is unknown');
+  await expect(forward([a, b])(received(job("mail", "of either", {})))).rejects.toThrow("the job has no prefix");
+  await forward([a, b])(received(job(b, "of b", {})));
+  await forward([a])(received(job("mail", "by name", {})));
+  expect([a, b].map((queue) => queue.add.mock.calls.map(([name]) => name))).toEqual([["by name"], ["of b"]]);
+});
+
+test("a job is added in its writer's trace", async () => {
+  const context = new AsyncLocalStorage<object>();
+  const contextManager = {
+    active: () => context.getStore() ?? {},
+    getMetadata: JSON.stringify,
+    fromMetadata: (_: object, metadata: string) => JSON.parse(metadata),
+    with: context.run.bind(context),
+  };
+  const mail = { ...queueOf("mail"), opts: { telemetry: { contextManager } } };
+  const seen: unknown[] = [];
+  mail.add.mockImplementation(async () => seen.push(context.getStore()));
+  const traceparent = `00-${"1".repeat(32)}-${"2".repeat(16)}-01`;
+  const trace = { traceparent, baggage: "tenant=a" };
+  const events = context.run(trace, () => [
+    job(mail, "receipt", {}),
+    { ...job("mail", "receipt", {}), headers: { traceparent } },
+    { ...job(mail, "receipt", {}, { telemetry: { omitContext: true } }), headers: { traceparent } },
+    job("mail", "receipt", {}, { telemetry: { metadata: "unreadable" } }),
+  ]);
+  for (const event of events) await forward([mail])(received(event));
+  expect(seen).toEqual([trace, { traceparent }, undefined, undefined]);
+
+  const untraced = queueOf("mail");
+  await forward([untraced])(received(events[0]!));
+  expect(untraced.add.mock.calls[0]![2]).toMatchObject({ telemetry: { metadata: JSON.stringify(trace) } });
 });
 
 test("the helpers assert a job", () => {
