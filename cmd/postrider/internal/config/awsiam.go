@@ -25,6 +25,22 @@ func (d Database) withAWSIAM(text string, err error) (string, error) {
 	return WithQuery(text, settings), nil
 }
 
+// dropAWSIAMForPassword is for a URL that replaces the configured one. With a password, it is
+// another login, such as the owner's for a migration, to which the IAM settings do not apply.
+func (d *Database) dropAWSIAMForPassword() {
+	if !d.AWSIAM {
+		return
+	}
+	text, _ := databaseURL(d.URL, d.URLFile) // the check reports a URL that cannot be read
+	parsed, err := url.Parse(text)
+	if err != nil {
+		return
+	}
+	if password, _ := parsed.User.Password(); password != "" {
+		d.AWSIAM, d.AWSRegion, d.AWSProfile = false, "", ""
+	}
+}
+
 // WithQuery appends parameters to a URL, and leaves the rest of its text as it is.
 func WithQuery(text string, parameters url.Values) string {
 	switch {

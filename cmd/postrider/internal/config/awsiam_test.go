@@ -22,6 +22,17 @@ func TestAWSIAM_FieldsReachBothURLs(t *testing.T) {
 	}
 }
 
+func TestAWSIAM_AnotherLoginKeepsItsPassword(t *testing.T) {
+	t.Parallel()
+	for flag, query := range map[string]string{"postgres://owner:secret@host/d": "", "postgres://owner@host/d": "?aws_iam=true&aws_region=eu-west-1"} {
+		c := Config{Databases: []Database{{URL: "postgres://relay@host/d", AWSIAM: true, AWSRegion: "eu-west-1"}}}
+		c.overlay(Sources{Database: flag}, Known{}, func(string) (string, bool) { return "", false }, &Problems{})
+		if got, err := c.Databases[0].Connect(); got != flag+query {
+			t.Errorf("--database %s connects to %s, %v", flag, got, err)
+		}
+	}
+}
+
 // A masked user named postrider would garble every hint that names the command.
 func TestAWSIAM_ADatabaseUserWithoutAPasswordIsNoSecret(t *testing.T) {
 	t.Parallel()

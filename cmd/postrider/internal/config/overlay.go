@@ -44,6 +44,7 @@ func (c *Config) overlay(s Sources, known Known, lookup func(string) (string, bo
 		if database != "" {
 			d.URL, d.URLFile = urlOrFile(database)
 			d.DirectURL, d.DirectURLFile = "", ""
+			d.dropAWSIAMForPassword()
 			problems.replaced("databases[0]", "url", "url_file", "direct_url", "direct_url_file")
 		}
 		for field, flag := range map[string]string{"schema": s.Schema, "table": s.Table, "prefix": s.Prefix} {
