@@ -110,6 +110,11 @@ func TestDeploy_TheDashboardAsksForWhatIsServed(t *testing.T) {
 	t.Parallel()
 	text := shipped(t, "deploy/grafana/postrider.json")
 	requireServed(t, text)
+	for _, m := range regexp.MustCompile(`max by \(([^)]*)\) \((outbox_\w+_events)`).FindAllStringSubmatch(text, -1) {
+		if slices.Contains(admin.MetricNames()[m[2]], "branch") && !strings.Contains(m[1], "branch") {
+			t.Errorf("a panel counts only the largest branch of %s", m[2])
+		}
+	}
 	var dashboard struct {
 		Panels []struct{ Targets []struct{ Expr string } }
 	}
