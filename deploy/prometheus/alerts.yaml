@@ -202,6 +202,16 @@ groups:
           summary: "{{ $labels.consumer }} cannot read its source."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations-consumers.md#consumersourcedown
 
+      - alert: ConsumerAbsent
+        expr: |
+          max by (job, consumer) (last_over_time(inbox_source_up[1d]))
+            unless on (job, consumer) inbox_source_up
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "No process of {{ $labels.consumer }} reports: its events may be waiting in the broker."
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations-consumers.md#consumerabsent
+
       - alert: ConsumerDatabaseDown
         expr: min by (job, consumer) (inbox_database_up) == 0
         for: 5m

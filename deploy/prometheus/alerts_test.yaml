@@ -308,6 +308,20 @@ tests:
           - {labels: '{alertname="ConsumerSourceDown"}', value: 1}
           - {labels: '{alertname="ConsumerDatabaseDown"}', value: 1}
 
+  - name: the processes of a consumer end one after the other
+    interval: 1m
+    input_series:
+      - {series: 'inbox_source_up{consumer="billing", instance="a"}', values: 1+0x5 stale}
+      - {series: 'inbox_source_up{consumer="billing", instance="b"}', values: 1+0x30 stale}
+    promql_expr_test:
+      - eval_time: 35m
+        expr: count by (alertname) (ALERTS{alertstate="firing", alertname!="OutboxNoRelay"})
+        exp_samples: []
+      - eval_time: 45m
+        expr: count by (alertname) (ALERTS{alertstate="firing", alertname!="OutboxNoRelay"})
+        exp_samples:
+          - {labels: '{alertname="ConsumerAbsent"}', value: 1}
+
   - name: a consumer falls behind
     interval: 1m
     input_series:
