@@ -5,12 +5,12 @@ kind: NetworkPolicy
 metadata:
   name: postrider
   labels:
-    app.kubernetes.io/name: postrider
+    app.kubernetes.io/name: "postrider"
     app.kubernetes.io/instance: "postrider"
 spec:
   podSelector:
     matchLabels:
-      app.kubernetes.io/name: postrider
+      app.kubernetes.io/name: "postrider"
       app.kubernetes.io/instance: "postrider"
   policyTypes: [Ingress]
   ingress:
@@ -27,7 +27,7 @@ kind: PodDisruptionBudget
 metadata:
   name: postrider
   labels:
-    app.kubernetes.io/name: postrider
+    app.kubernetes.io/name: "postrider"
     app.kubernetes.io/instance: "postrider"
 spec:
   maxUnavailable: 1
@@ -35,30 +35,8 @@ spec:
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
-      app.kubernetes.io/name: postrider
+      app.kubernetes.io/name: "postrider"
       app.kubernetes.io/instance: "postrider"
-
----
-# Source: postrider/templates/configmap.yaml
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: postrider
-  labels:
-    app.kubernetes.io/name: postrider
-    app.kubernetes.io/instance: "postrider"
-data:
-  postrider.yaml: |
-    admin:
-      insecure_http: true
-      listen: :9464
-      token_file: /run/secrets/postrider/admin-token
-    brokers:
-    - url_file: /run/secrets/postrider/broker-url
-    databases:
-    - url_file: /run/secrets/postrider/database-url
-    log:
-      format: json
 
 ---
 # Source: postrider/templates/service.yaml
@@ -67,7 +45,7 @@ kind: Service
 metadata:
   name: postrider
   labels:
-    app.kubernetes.io/name: postrider
+    app.kubernetes.io/name: "postrider"
     app.kubernetes.io/instance: "postrider"
 spec:
   # Each relay has metrics of its own, also one that is not ready.
@@ -76,7 +54,7 @@ spec:
   ports:
     - {name: admin, port: 9464, targetPort: admin}
   selector:
-    app.kubernetes.io/name: postrider
+    app.kubernetes.io/name: "postrider"
     app.kubernetes.io/instance: "postrider"
 
 ---
@@ -86,7 +64,7 @@ kind: Deployment
 metadata:
   name: postrider
   labels:
-    app.kubernetes.io/name: postrider
+    app.kubernetes.io/name: "postrider"
     app.kubernetes.io/instance: "postrider"
 spec:
   replicas: 2
@@ -96,12 +74,12 @@ spec:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
   selector:
     matchLabels:
-      app.kubernetes.io/name: postrider
+      app.kubernetes.io/name: "postrider"
       app.kubernetes.io/instance: "postrider"
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: postrider
+        app.kubernetes.io/name: "postrider"
         app.kubernetes.io/instance: "postrider"
       annotations:
         checksum/config: "a170f097ec4d97415be22a3e690d381387c31ffca1192266bc949c7bd1442ab7"
@@ -110,25 +88,26 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
+        seccompProfile:
+          type: RuntimeDefault
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels:
-              app.kubernetes.io/name: postrider
+              app.kubernetes.io/name: "postrider"
               app.kubernetes.io/instance: "postrider"
       containers:
         - name: relay
           args: [relay]
           ports:
             - {name: admin, containerPort: 9464}
-          # Neither probe fails in an outage of a database or broker, which no restart
-          # would mend. Each may take 5 s to answer.
+          # Liveness does not fail in an outage of a database or broker, which no restart
+          # would end. Each probe may take 5 s to answer.
           livenessProbe:
             httpGet: {path: /healthz, port: admin}
             timeoutSeconds: 7
@@ -155,6 +134,31 @@ spec:
             - {name: secrets, mountPath: /run/secrets/postrider, readOnly: true}
       volumes:
         - name: config
-          configMap: {name: postrider}
+          configMap: {name: postrider-a170f097ec}
         - name: secrets
           secret: {secretName: "postrider"}
+---
+# Source: postrider/templates/configmap.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: postrider-a170f097ec
+  labels:
+    app.kubernetes.io/name: "postrider"
+    app.kubernetes.io/instance: "postrider"
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade,pre-rollback
+    helm.sh/resource-policy: keep
+data:
+  postrider.yaml: |
+    admin:
+      insecure_http: true
+      listen: :9464
+      token_file: /run/secrets/postrider/admin-token
+    brokers:
+    - url_file: /run/secrets/postrider/broker-url
+    databases:
+    - url_file: /run/secrets/postrider/database-url
+    log:
+      format: json
+

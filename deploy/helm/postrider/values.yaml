@@ -3,10 +3,14 @@ image:
   repository: postrider
   # Default: the chart's appVersion.
   tag: ""
+  # Pins the image, as sha256:HASH.
+  digest: ""
+  pullPolicy: ""
   # The names of Secrets, as [regcred] or [{name: regcred}].
   pullSecrets: []
 
-# What the pods run: relay, consume, or reconcile (with --watch). Install a release for each.
+# What the pods run: relay, consume, or reconcile (with --watch). Install a release for each,
+# or make this chart a dependency of yours under an alias for each.
 command: relay
 
 # The consumer's name. consume and reconcile need it.
@@ -60,7 +64,8 @@ networkPolicy:
   # Rules for DNS, databases and brokers. Empty: the relay may connect to anything.
   egress: []
 
-# For the Prometheus Operator.
+# For the Prometheus Operator. Here and for prometheusRule, set the labels that your Prometheus
+# selects: {release: NAME_OF_ITS_RELEASE} for kube-prometheus-stack.
 podMonitor:
   enabled: false
   labels: {}
@@ -93,10 +98,22 @@ sidecars: []
 extraVolumes: []
 extraVolumeMounts: []
 
+# Objects are named RELEASE-NAME, where NAME is nameOverride or else the chart's name or alias.
+# fullnameOverride replaces the whole name.
+nameOverride: ""
+fullnameOverride: ""
+
+# Added to runAsNonRoot and the default seccomp profile. Empty: user and group 65532.
+# On OpenShift, which assigns the user, set {runAsNonRoot: true}.
+podSecurityContext: {}
+
 # A service account of yours, for a cloud's workload identity.
 serviceAccountName: ""
 env: []
+envFrom: []
+podLabels: {}
 podAnnotations: {}
+priorityClassName: ""
 nodeSelector: {}
 tolerations: []
 affinity: {}

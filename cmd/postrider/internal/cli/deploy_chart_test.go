@@ -2,7 +2,9 @@ package cli
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -18,7 +20,12 @@ type manifests map[string]any
 
 func renderChart(t *testing.T, kubeVersion, values string) manifests {
 	t.Helper()
-	text := runTool(t, "kubernetes-helm/bin/helm", "template", "postrider", "deploy/helm/postrider",
+	return renderChartAt(t, "deploy/helm/postrider", kubeVersion, values)
+}
+
+func renderChartAt(t *testing.T, chart, kubeVersion, values string) manifests {
+	t.Helper()
+	text := runTool(t, "kubernetes-helm/bin/helm", "template", "postrider", chart,
 		"--kube-version", kubeVersion, "--values", putFile(t, t.TempDir(), "values.yaml", values))
 	all := manifests{}
 	for document := range strings.SplitSeq(text, "\n---\n") {
@@ -79,6 +86,74 @@ affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{t
 	m.expect(t, deployment, pod+"containers.name", "[relay proxy]")
 }
 
+// configMap names the ConfigMap that the pods mount.
+func (m manifests) configMap() string {
+	return fmt.Sprint("ConfigMap/", valueAt(m["Deployment/postrider"], "spec.template.spec.volumes.configMap.name").([]any)[0])
+}
+
+func TestChart_AnUpgradeLeavesTheOldPodsTheirConfiguration(t *testing.T) {
+	t.Parallel()
+	old, next := renderChart(t, "1.27.0", "{}"), renderChart(t, "1.27.0", "config: {relay: {max_rate: 500}}")
+	next.expect(t, old.configMap(), "kind", "<nil>")
+	contains(t, fmt.Sprint(next[next.configMap()]), "max_rate: 500")
+	old.expect(t, old.configMap(), "metadata.annotations", "map[helm.sh/hook:pre-install,pre-upgrade,pre-rollback helm.sh/resource-policy:keep]")
+	if strings.Contains(fmt.Sprint(next["Deployment/postrider"]), "max_rate") {
+		t.Error("whoever may read pods can read the configuration")
+	}
+}
+
+func TestChart_TwiceInOneApplication(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	putFile(t, dir, "Chart.yaml", `{apiVersion: v2, name: shop, version: 1.0.0, dependencies: [
+  {name: postrider, version: "*", alias: relay}, {name: postrider, version: "*", alias: billing_EU}]}`)
+	if err := os.CopyFS(filepath.Join(dir, "charts/postrider"), os.DirFS(repository+"/deploy/helm/postrider")); err != nil {
+		t.Fatal(err)
+	}
+	m := renderChartAt(t, dir, "1.27.0", "billing_EU: {command: consume, consumer: billing}")
+	if want := 2 * len(renderChart(t, "1.27.0", "{}")); len(m) != want {
+		t.Errorf("%d objects have a name of their own, want %d", len(m), want)
+	}
+	for _, name := range []string{"relay", "billing-eu"} {
+		m.expect(t, "Deployment/postrider-"+name, "spec.selector.matchLabels", "map[app.kubernetes.io/instance:postrider app.kubernetes.io/name:"+name+"]")
+	}
+}
+
+func TestChart_ValuesOfOrdinaryClusters(t *testing.T) {
+	t.Parallel()
+	const deployment, pod = "Deployment/outbox", "spec.template.spec."
+	digest := "sha256:" + strings.Repeat("a", 64)
+	m := renderChart(t, "1.27.0", `
+{fullnameOverride: outbox, migrateSecret: owner, priorityClassName: high, envFrom: [{secretRef: {name: more}}],
+ podLabels: {identity: true}, podSecurityContext: {runAsNonRoot: true}, unknown: 1, replicas: "3", tolerations: {},
+ image: {tag: v1, pullPolicy: Always, digest: "`+digest+`"}}`)
+	if label := valueAt(m[deployment], "spec.template.metadata.labels.identity"); label != "true" {
+		t.Errorf("the label is %#v, and Kubernetes takes only text", label)
+	}
+	m.expect(t, deployment, pod+"priorityClassName", "high")
+	m.expect(t, deployment, pod+"securityContext", "map[runAsNonRoot:true seccompProfile:map[type:RuntimeDefault]]")
+	for _, containers := range []string{"containers.", "initContainers."} {
+		m.expect(t, deployment, pod+containers+"image", "[postrider:v1@"+digest+"]")
+		m.expect(t, deployment, pod+containers+"imagePullPolicy", "[Always]")
+		m.expect(t, deployment, pod+containers+"envFrom.secretRef.name", "[[more]]")
+	}
+}
+
+func TestChart_TheSchemaHasEveryValue(t *testing.T) {
+	t.Parallel()
+	var values, schema map[string]any
+	for name, into := range map[string]any{"values.yaml": &values, "values.schema.json": &schema} {
+		if err := yaml.Unmarshal([]byte(shipped(t, "deploy/helm/postrider/"+name)), into); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name := range values {
+		if valueAt(schema, "properties."+name) == nil {
+			t.Errorf("values.schema.json lacks %s", name)
+		}
+	}
+}
+
 // checkConfig runs "config check" on the rendered configuration, with the keys of the Secret.
 func (m manifests) checkConfig(t *testing.T, secret map[string]string) {
 	t.Helper()
@@ -86,7 +161,7 @@ func (m manifests) checkConfig(t *testing.T, secret map[string]string) {
 	for name, text := range secret {
 		putFile(t, dir, name, text)
 	}
-	text := valueAt(m["ConfigMap/postrider"], "data").(map[string]any)["postrider.yaml"].(string)
+	text := valueAt(m[m.configMap()], "data").(map[string]any)["postrider.yaml"].(string)
 	must(t, nil, "config", "check", "--config", putFile(t, dir, "postrider.yaml", strings.ReplaceAll(text, "/run/secrets/postrider", dir)))
 }
 
@@ -119,7 +194,7 @@ func TestChart_ScrapesWithTheReadOnlyToken(t *testing.T) {
 	secret["reader"] = canary + "-reader"
 	m = renderChart(t, "1.27.0", "{podMonitor: {enabled: true}, readTokenKey: reader}")
 	m.expect(t, monitor, key, "[reader]")
-	contains(t, fmt.Sprint(m["ConfigMap/postrider"]), "read_token_file: /run/secrets/postrider/reader\n")
+	contains(t, fmt.Sprint(m[m.configMap()]), "read_token_file: /run/secrets/postrider/reader\n")
 	m.checkConfig(t, secret)
 }
 
@@ -131,13 +206,14 @@ func TestChart_RunsConsumeAndReconcile(t *testing.T) {
  config: {consumers: [{name: billing, from: {url_file: /run/secrets/postrider/source-url}, to: {url: "stdout:"}}]}}
 `)
 	m.expect(t, deployment, pod+"containers.args", "[[consume --name billing --max-backlog 2000000]]")
+	m.expect(t, deployment, pod+"containers.env", "[[map[name:POSTRIDER_CONSUMER value:billing]]]")
 	m.expect(t, deployment, pod+"initContainers.args", "[[migrate up --database @/run/secrets/owner/database-url --consumer billing]]")
 	m.checkConfig(t, map[string]string{"database-url": newFileDB(t).url, "source-url": "nats://nats.invalid?stream=orders", "admin-token": canary})
 
 	m = renderChart(t, "1.27.0", `{command: reconcile, consumer: billing, extraArgs: [--topic, "orders.*"]}`)
 	m.expect(t, deployment, pod+"containers.args", "[[reconcile --watch --consumer billing --topic orders.*]]")
 	m.expect(t, deployment, "spec.replicas", "1")
-	if config := fmt.Sprint(m["ConfigMap/postrider"]); strings.Contains(config, "broker-url") {
+	if config := fmt.Sprint(m[m.configMap()]); strings.Contains(config, "broker-url") {
 		t.Errorf("reconcile does not start without a broker's URL, which it never uses: %s", config)
 	}
 	m = renderChart(t, "1.27.0", `{command: reconcile, consumer: billing, config: {routes: [{source: /shop}]}}`)
@@ -161,6 +237,8 @@ ingress: {enabled: true, host: ops.test, className: edge, tlsSecret: cert, annot
 	m.expect(t, "Service/postrider-web", "spec.ports", "[map[name:web port:9464 targetPort:admin]]")
 	m.expect(t, "NetworkPolicy/postrider", "spec.ingress.from.ipBlock.cidr", "[[10.1.0.0/16 10.2.0.0/16]]")
 	renderChart(t, "1.27.0", "ingress: {enabled: true, host: ops.test}").expect(t, ingress, "spec.rules.http.paths.path", "[[/]]")
+	renderChart(t, "1.27.0", "{command: consume, consumer: billing, ingress: {enabled: true, host: ops.test}}").
+		expect(t, "Service/postrider-web", "spec.publishNotReadyAddresses", "true")
 }
 
 func TestChart_PrometheusRuleHasTheShippedAlerts(t *testing.T) {
@@ -184,6 +262,7 @@ func TestChart_RefusesValuesThatCannotWork(t *testing.T) {
 	for values, want := range map[string]string{
 		"ingress.enabled=true": "ingress.host", "sidecars[0].name=proxy,migrateSecret=owner": "1.29 or later",
 		"networkPolicy.enabled=maybe": "not true or false", "command=tail": "not relay, consume or reconcile",
+		"replicas=two": "/replicas", "image.pullPolicy=always": "/image/pullPolicy", "env.A=b": "/env",
 		"command=consume": "name the consumer", "consumer=billing": "a relay has none",
 		"command=reconcile,consumer=billing,migrateSecret=owner": "unset migrateSecret",
 	} {

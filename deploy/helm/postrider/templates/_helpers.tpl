@@ -1,9 +1,25 @@
+{{/* In an application's chart, .Chart.Name is the dependency's alias. */}}
+{{- define "postrider.app" -}}
+{{ .Values.nameOverride | default .Chart.Name | toString | lower | replace "_" "-" }}
+{{- end }}
+
 {{- define "postrider.name" -}}
-{{ ternary .Release.Name (printf "%s-postrider" .Release.Name) (contains "postrider" .Release.Name) }}
+{{- $app := include "postrider.app" . -}}
+{{- if .Values.fullnameOverride -}}
+{{ .Values.fullnameOverride }}
+{{- else if and (eq $app "postrider") (contains $app .Release.Name) -}}
+{{ .Release.Name }}
+{{- else -}}
+{{ .Release.Name }}-{{ $app }}
+{{- end -}}
+{{- end }}
+
+{{- define "postrider.configName" -}}
+{{ include "postrider.name" . }}-{{ include "postrider.config" . | sha256sum | trunc 10 }}
 {{- end }}
 
 {{- define "postrider.labels" -}}
-app.kubernetes.io/name: postrider
+app.kubernetes.io/name: {{ include "postrider.app" . | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
@@ -72,8 +88,20 @@ true
 {{/* What the relay and the migration share. It ends in the mounts, to which one adds. */}}
 {{- define "postrider.container" -}}
 {{- /* A tag of digits is a float, which would be printed with an exponent. */ -}}
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion | toJson | trimAll "\"" }}"
-{{- with .Values.env }}
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion | toJson | trimAll "\"" }}{{ with .Values.image.digest }}@{{ . }}{{ end }}"
+{{- with .Values.image.pullPolicy }}
+imagePullPolicy: {{ . }}
+{{- end }}
+{{- with .Values.envFrom }}
+envFrom:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- $env := .Values.env | default list }}
+{{- if and (eq (include "postrider.command" .) "consume") (not (contains `"POSTRIDER_CONSUMER"` (toJson $env))) }}
+{{- /* "kubectl exec" then runs status and the other commands on the consumer's outbox. */}}
+{{- $env = append $env (fromYaml (printf "{name: POSTRIDER_CONSUMER, value: %s}" (include "postrider.consumer" .))) }}
+{{- end }}
+{{- with $env }}
 env:
   {{- toYaml . | nindent 2 }}
 {{- end }}

@@ -23,6 +23,9 @@ spec:
     metadata:
       labels:
         {{- include "postrider.labels" . | nindent 8 }}
+        {{- range $name, $value := omit (.Values.podLabels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
+        {{ quote $name }}: {{ include "postrider.text" $value }}
+        {{- end }}
       annotations:
         checksum/config: {{ include "postrider.config" . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}
@@ -36,16 +39,15 @@ spec:
       {{- range .Values.image.pullSecrets }}
       {{- $pullSecrets = append $pullSecrets (ternary . (dict "name" (toString .)) (kindIs "map" .)) }}
       {{- end }}
-      {{- range $field, $value := dict "serviceAccountName" .Values.serviceAccountName "imagePullSecrets" $pullSecrets "nodeSelector" .Values.nodeSelector "tolerations" .Values.tolerations "affinity" .Values.affinity }}
+      {{- range $field, $value := dict "serviceAccountName" .Values.serviceAccountName "priorityClassName" .Values.priorityClassName "imagePullSecrets" $pullSecrets "nodeSelector" .Values.nodeSelector "tolerations" .Values.tolerations "affinity" .Values.affinity }}
       {{- if $value }}
       {{ $field }}: {{ toJson $value }}
       {{- end }}
       {{- end }}
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
+        {{- $restricted := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
+        {{- $given := .Values.podSecurityContext | default (dict "runAsUser" 65532 "runAsGroup" 65532) }}
+        {{- mergeOverwrite $restricted $given | toYaml | nindent 8 }}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -70,8 +72,8 @@ spec:
           args: [{{ include "postrider.args" . }}]
           ports:
             - {name: admin, containerPort: 9464}
-          # Neither probe fails in an outage of a database or broker, which no restart
-          # would mend. Each may take 5 s to answer.
+          # Liveness does not fail in an outage of a database or broker, which no restart
+          # would end. Each probe may take 5 s to answer.
           livenessProbe:
             httpGet: {path: {{ include "postrider.basePath" . }}/healthz, port: admin}
             timeoutSeconds: 7
@@ -87,7 +89,7 @@ spec:
         {{- end }}
       volumes:
         - name: config
-          configMap: {name: {{ include "postrider.name" . }}}
+          configMap: {name: {{ include "postrider.configName" . }}}
         - name: secrets
           secret: {secretName: {{ required "secret: name the Secret that has admin-token and the URLs" .Values.secret | quote }}}
         {{- with .Values.migrateSecret }}

@@ -9,6 +9,10 @@ metadata:
   labels:
     {{- include "postrider.labels" . | nindent 4 }}
 spec:
+  {{- if eq (include "postrider.command" .) "consume" }}
+  # All pods of a consumer are unready in its broker's outage, when the page is needed most.
+  publishNotReadyAddresses: true
+  {{- end }}
   ports:
     - {name: web, port: 9464, targetPort: admin}
   selector:
