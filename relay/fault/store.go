@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -197,6 +198,17 @@ func (s *store) WaitingBranches(ctx context.Context, topic string) ([]string, er
 		return nil, errors.ErrUnsupported
 	}
 	return do(ctx, s.in, "WaitingBranches", 0, func(ctx context.Context) ([]string, error) { return splitter.WaitingBranches(ctx, topic) })
+}
+
+func (s *store) CheckBranches(ctx context.Context) error {
+	checker, ok := s.inner.(ability.BranchChecker)
+	_, err := do(ctx, s.in, "CheckBranches", 0, func(ctx context.Context) (none, error) {
+		if !ok {
+			return none{}, nil
+		}
+		return none{}, checker.CheckBranches(ctx)
+	})
+	return err
 }
 
 func (s *store) Report(ctx context.Context) (relay.Report, error) {

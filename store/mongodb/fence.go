@@ -64,3 +64,14 @@ func anyRecord(ctx context.Context, db *mongobase.DB) (record relay.Control, _ e
 	})
 	return record, err
 }
+
+// CheckBranches returns an error if a privilege is missing that branches need. It changes nothing.
+func (s *Store) CheckBranches(ctx context.Context) error {
+	return s.db.run(ctx, "check branches", func(ctx context.Context, db *mongobase.DB) error {
+		may, err := mongobase.MaySetFence(ctx, db)
+		if err == nil && !may {
+			return mongobase.FenceDenied(db)
+		}
+		return err
+	})
+}

@@ -67,6 +67,10 @@ func TestVersionFence_OnlyBranchesNeedThePrivilege(t *testing.T) {
 	server.Run(t, "shop", bson.D{{Key: "createUser", Value: "relay"}, {Key: "pwd", Value: testenv.Password}, {Key: "roles", Value: bson.A{"relay"}}})
 	store := s.open(t, func(c *Config) { c.URL = server.URL("relay", "shop") })
 
+	if err := store.CheckBranches(t.Context()); !relay.IsMisconfigured(err) {
+		t.Errorf("the check: %v", err)
+	}
+	testutil.Must(t, s.open(t).CheckBranches(t.Context()))
 	_, err := store.SetBranches(t.Context(), "t", []string{"a"})
 	if !strings.Contains(fmt.Sprint(err), "action update") || relay.HintOf(err) != `run "postrider grants"` || len(s.controls(t)) > 0 {
 		t.Errorf("%v, controls %v", err, s.controls(t))

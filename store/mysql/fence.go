@@ -85,3 +85,19 @@ func restoreFence(ctx context.Context, s *Store) error {
 	}
 	return branches.RestoreFence(ctx, s, topic, record)
 }
+
+// CheckBranches returns an error if a migration or a privilege is missing that branches need. It changes nothing.
+func (s *Store) CheckBranches(ctx context.Context) error {
+	return wrap("check branches", s.splitter.transact(ctx, func(ctx context.Context, c *conn) error {
+		err := c.query(ctx, s.splitter.fenceProbes())
+		if mysqlserver.Kind(err) == sqlcode.Denied {
+			return schema.FenceDenied(s.db.cfg.expand("{{version}}"))
+		}
+		if err != nil {
+			return err
+		}
+		return c.query(ctx, s.db.cfg.expand("SELECT "+schema.Version+" FROM {{version}}"), func(v row) error {
+			return schema.CheckBranches(int(integer(v[0])))
+		})
+	}))
+}

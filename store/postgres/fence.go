@@ -91,3 +91,12 @@ func restoreFence(ctx context.Context, s *Store) error {
 	}
 	return branches.RestoreFence(ctx, s, topic, record)
 }
+
+// CheckBranches returns an error if a migration or a privilege is missing that branches need. It changes nothing.
+func (s *Store) CheckBranches(ctx context.Context) error {
+	var unused []statement
+	return wrap("check branches", s.db.run(ctx, nil, s.splitter.readFence(func(f fenceState) error { return s.splitter.raiseFence(f, &unused) })))
+}
+
+// CheckBranches is [Store.CheckBranches] for the hub. One tenant's fault must not hold up the others.
+func (s *Schemas) CheckBranches(ctx context.Context) error { return s.hub.CheckBranches(ctx) }

@@ -53,3 +53,15 @@ func restoreFence(ctx context.Context, s *Store) error {
 	}
 	return branches.RestoreFence(ctx, s, topic, record)
 }
+
+// CheckBranches returns an error if a migration is missing that branches need. It changes nothing.
+func (s *Store) CheckBranches(ctx context.Context) error {
+	var version int
+	err := s.db.read(ctx, func(tx transaction) error {
+		return tx.QueryRowContext(ctx, s.db.sql(`SELECT `+schema.Version+` FROM {{version}}`)).Scan(&version)
+	})
+	if err != nil {
+		return s.db.explain("check branches in outbox", err)
+	}
+	return schema.CheckBranches(version)
+}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -36,7 +37,14 @@ func (s SQL) CheckOtherVersions(t testing.TB, store relay.Store) {
 	if relay.HintOf(err) != `run "postrider migrate up"` || s.Fenced(t) || len(s.Look(t).Controls) > 0 {
 		t.Fatalf("on version 4: %v, controls %v", err, s.Look(t).Controls)
 	}
+	checker := store.(ability.BranchChecker)
+	if err := checker.CheckBranches(t.Context()); !relay.IsMisconfigured(err) {
+		t.Errorf("the check on version 4: %v", err)
+	}
 	s.Exec(t, `UPDATE {{version}} SET version = 5`)
+	if err := checker.CheckBranches(t.Context()); err != nil || s.Fenced(t) {
+		t.Errorf("the check on version 5: %v, fenced %v", err, s.Fenced(t))
+	}
 	setBranches(t, splitter, []string{"a"})
 
 	for _, branches := range [][]string{{"a"}, nil} {
@@ -96,6 +104,7 @@ func (s SQL) CheckFencePrivileges(t testing.TB, store relay.Store, revoke func()
 			t.Errorf("%s: %v (hint: %s)", what, err, relay.HintOf(err))
 		}
 	}
+	denied("the check", store.(ability.BranchChecker).CheckBranches(t.Context()))
 	_, err := splitter.SetBranches(t.Context(), "u", []string{"a"})
 	denied("a record beside the fence", err)
 	setBranches(t, splitter, nil) // it cannot remove the fence

@@ -40,9 +40,14 @@ func SetFence(ctx context.Context, db *DB, f Format, stands bool) error {
 	update["$inc"] = bson.M{"transactions": int64(1)}
 	_, err := db.Version.UpdateOne(ctx, TheFormat(), update)
 	if HasCode(err, CodeUnauthorized) {
-		return refuse(`run "postrider grants"`, "collection %q: the user lacks the action update, which branches need", db.Version.Name())
+		return FenceDenied(db)
 	}
 	return err
+}
+
+// FenceDenied is the error for a user who may not write the fence.
+func FenceDenied(db *DB) error {
+	return refuse(`run "postrider grants"`, "collection %q: the user lacks the action update, which branches need", db.Version.Name())
 }
 
 // MaySetFence tries the update on no document. ctx must not be that of a transaction.
