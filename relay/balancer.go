@@ -1,8 +1,10 @@
 package relay
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/postrider/postrider/internal/selfreport"
@@ -11,19 +13,24 @@ import (
 )
 
 // balancer gives package lanes what it needs to know, and turns its numbers into sets of lanes. It
-// owns what the live relays have said in their last renewals.
+// owns what the relays have said in their last renewals.
 type balancer struct {
 	*env
 	connection *connection
 	detector   *liveness.Detector
-	agreement  *agreement
-	branched   func() bool // the routes or the outbox have branches
-	planner    lanes.Planner
-	demand     lanes.Demand
+	// describe adds this relay's routes, and what it cannot do, to an announcement.
+	describe func(*selfreport.Announcement)
+	arbiter  lanes.Arbiter
+	planner  lanes.Planner
+	demand   lanes.Demand
 
-	live       []peer // this relay first
-	older      string // the host, in quotes, of an earlier release's relay that has a lease, live or not
-	testable   bool   // events can come to this relay, or it has failed with some
+	// These have this relay first.
+	all     []lanes.Member
+	live    []peer
+	sharing []lanes.Member
+
+	conflicts  map[string]string // the description of each, by the other relay's instance
+	testable   bool              // events can come to this relay, or it has failed with some
 	handingOff bool
 	enough     bool // what this relay last announced about its load
 }
@@ -31,7 +38,6 @@ type balancer struct {
 // peer is a relay with its report.
 type peer struct {
 	lanes.Member
-	host   string
 	report selfreport.Report
 }
 
@@ -41,43 +47,99 @@ const (
 	sharedRenewal = 2 * time.Second
 	// hurriedRenewal is that time while lanes are about to move.
 	hurriedRenewal = 250 * time.Millisecond
+	// announceWithin is that time when this relay begins or ceases to stand by.
+	announceWithin = 10 * time.Millisecond
 )
-
-func newBalancer(e *env, c *connection, d *liveness.Detector, a *agreement, branched func() bool) *balancer {
-	return &balancer{env: e, connection: c, detector: d, agreement: a, branched: branched, planner: lanes.Planner{Lease: e.cfg.Lease}, enough: true}
-}
 
 // hear takes the relays of a renewal, this one first. A relay that has only joined has said nothing yet.
 func (b *balancer) hear(members []Member, reports []selfreport.Report, now time.Time) {
-	b.live, b.older = nil, ""
+	b.forget()
 	for i, m := range members {
-		if i > 0 && m.Beat > 0 && reports[i].Fleet == nil {
-			b.older = strconv.Quote(m.Host)
-		}
-		if i > 0 && (m.Beat == 0 || !b.detector.LooksAlive(vitals(m), now)) {
+		if i > 0 && m.Beat == 0 {
 			continue
 		}
-		tails := m.Read != ReadPoll && (reports[i].Fleet == nil || !reports[i].Fleet.TailIsOptional)
-		b.live = append(b.live, peer{host: m.Host, report: reports[i], Member: lanes.Member{
-			Instance: m.Instance, Beat: m.Beat, Lanes: m.Lanes.Len(), Tails: tails,
-			Unreachable: m.Unreachable, Says: reports[i].Fleet,
-		}})
+		says := reports[i].Fleet
+		if i == 0 { // a reload may have overtaken the renewal
+			says = cmp.Or(says, &selfreport.Announcement{Active: b.cfg.Active})
+			b.describe(says)
+		}
+		member := lanes.Member{
+			Instance: m.Instance, Host: m.Host, Beat: m.Beat, Lanes: m.Lanes.Len(), Unreachable: m.Unreachable, Says: says,
+			Late: i > 0 && !b.detector.LooksAlive(vitals(m), now), Silent: m.Silent,
+			Tails: m.Read != ReadPoll && says != nil && !says.TailIsOptional, Unrouted: len(reports[i].NoRoute) > 0,
+		}
+		b.all = append(b.all, member)
+		if !member.Late {
+			b.live = append(b.live, peer{member, reports[i]})
+		}
 	}
+	b.logConflicts()
+	before := b.arbiter.Standby
+	b.sharing = slices.Concat(b.all[:1], b.arbiter.Judge(b.all, now))
+	b.decided(before)
+}
+
+func (b *balancer) forget() { b.all, b.live, b.sharing = nil, nil, nil }
+
+// rerouted is told of a reload before its routes are used.
+func (b *balancer) rerouted() {
+	if len(b.all) > 0 {
+		before, former := b.arbiter.Standby, *b.all[0].Says
+		b.describe(b.all[0].Says)
+		b.arbiter.Rerouted(former, b.all)
+		b.decided(before)
+	}
+}
+
+func (b *balancer) decided(before selfreport.Standby) {
+	b.health.inForce.Store(!b.standsBy())
+	switch err := b.standby(); {
+	case b.arbiter.Standby.Reason == before.Reason:
+	case err == nil:
+		b.log.Info("no longer standing by")
+	default:
+		b.log.Warn("standing by", "cause", safeError(err), hintAttr(HintOf(err)))
+	}
+}
+
+// standby returns why this relay stands by, or nil.
+func (b *balancer) standby() error {
+	if b.arbiter.Standby.Reason == "" {
+		return nil
+	}
+	cause, hint := b.arbiter.Standby.Explain(CutBranch)
+	return Hint(errors.New(cause), hint)
+}
+
+// standsBy reports whether this relay must not deliver. That lasts until its lease no longer says
+// so, because a rival that starts meanwhile would take its own routes for those in force.
+func (b *balancer) standsBy() bool {
+	return b.arbiter.Standby.Reason != "" || len(b.all) > 0 && b.all[0].StandsBy()
+}
+
+// logConflicts logs each conflict once. Other branches are no error, because rollouts bring them.
+func (b *balancer) logConflicts() {
+	conflicts := map[string]string{}
+	for _, o := range b.all[1:] {
+		conflict, found := b.all[0].Says.Conflict(o.Says, MatchTopic)
+		if !found {
+			continue
+		}
+		text := CleanText(fmt.Sprintf("this relay and the one on %s send %s", o.Host, conflict), maxErrorBytes)
+		conflicts[o.Instance] = text
+		if b.conflicts[o.Instance] != text && !conflict.Branches {
+			b.log.Error("relays conflict: each event reaches only one place", "instance", o.Instance, "cause", text,
+				hintAttr("give all relays of an outbox the same handler or routes, or stop one of the two"))
+		}
+	}
+	if len(conflicts) == 0 && len(b.conflicts) > 0 {
+		b.log.Info("relays no longer conflict")
+	}
+	b.conflicts = conflicts
 }
 
 // others returns the live relays except this one.
 func (b *balancer) others() []peer { return b.live[min(1, len(b.live)):] }
-
-// members returns this relay and the live ones with which it may share the lanes. With branches,
-// an earlier release gets none: with new lanes, it can send held events before it reads their topic's guard.
-func (b *balancer) members() (all []lanes.Member) {
-	for i, p := range b.live {
-		if i == 0 || !b.agreement.barred[p.Instance] && (p.Says != nil || !b.branched()) {
-			all = append(all, p.Member)
-		}
-	}
-	return all
-}
 
 // laneState is who has which lanes, as a plan needs it.
 type laneState struct {
@@ -95,23 +157,20 @@ func (b *balancer) plan(s laneState, now time.Time) (claim, giveUp Lanes, next t
 	case s.shared && b.db.Claim != ClaimCompeting:
 		next = sharedRenewal
 	}
-	if b.agreement.yields() != slices.Contains(b.live[0].Unreachable, selfreport.Yields) {
-		next = hurriedRenewal // the others go by its last renewal
+	if (b.standby() != nil) != slices.Contains(b.live[0].Unreachable, selfreport.Yields) {
+		next = announceWithin
 	}
-	if b.agreement.yields() {
+	if b.standsBy() {
 		b.testable = false
-		return Lanes{}, s.owned.Minus(s.releasing), next
+		return Lanes{}, Lanes{}, next
 	}
 	if b.db.Claim == ClaimCompeting { // the lanes only choose the relay that does maintenance
 		return s.free, Lanes{}, next
 	}
 	plan := b.planner.Plan(lanes.View{
-		Members: b.members(), Free: s.free.Len(), Releasing: s.releasing.Len(), Active: b.cfg.Active,
+		Members: b.sharing, Free: s.free.Len(), Releasing: s.releasing.Len(),
 		Indivisible: !b.connection.server.Lanes, Inherits: b.detector.TakeInheritance(),
 	}, now)
-	if b.older != "" && b.branched() && !plan.HandsOff {
-		plan.GiveUp = 0 // the earlier release would claim lanes that are meant for a current relay
-	}
 	from := s.owned.Minus(s.releasing)
 	if plan.Trial {
 		from = from.Minus(AllLanes.Minus(s.failing))

@@ -1,9 +1,11 @@
 package relay_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -171,49 +173,32 @@ func TestBranches_AReloadDrainsARemovedBranchOrIsRefused(t *testing.T) {
 	})
 }
 
-func TestBranches_TheNewerOfTwoRelaysKeepsTheRecord(t *testing.T) {
-	t.Parallel()
-	one, two, plain := branched(branchTo("a")), branched(branchTo("a"), branchTo("b")), routed(relay.Route{Destination: "a", Formerly: []string{"a"}})
-	for name, routes := range map[string][2]func(*relay.Config){"add": {one, two}, "remove": {two, one}, "branch": {plain, one}, "plain": {one, plain}} {
-		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				w, written := newWorld(t, memory.ServerConfig{}), 0
-				write := func(rounds int) {
-					for range rounds {
-						for _, k := range keys(10) {
-							w.put("orders", k, fmt.Sprint(k, " ", written))
-						}
-						written++
-						time.Sleep(2 * time.Second)
-					}
-				}
-				older := w.node(nil, routes[0])
-				write(2)
-				newer := w.node(nil, routes[1])
-				write(5)
-				calls := func() int { return older.in.Calls("SetBranches") + newer.in.Calls("SetBranches") }
-				before, delivered := calls(), newer.relay.Delivered()
-				write(30)
-				waits := older.status().BranchWaits
-				most := 6
-				if name == "plain" { // it announces its routes only when it has heard of branches, one renewal later
-					most = 14
-				}
-				if calls() != before || before > most || newer.relay.Delivered() == delivered || len(waits) != 1 || !strings.Contains(waits[0].Problem, "newer routes") {
-					t.Errorf("%d and then %d calls, waits %+v", before, calls(), waits)
-				}
-				if !slices.ContainsFunc(w.db.Members(), func(m relay.Member) bool {
-					_, encoded := selfreport.Detach(m.Unreachable)
-					return strings.Contains(selfreport.Decode(encoded).Error, "newer routes")
-				}) {
-					t.Error("no lease tells of the wait")
-				}
-				newer.stop() // a rollback
-				w.drained(10 * time.Second)
-				w.checkAt("a", keys(10), written)
-			})
-		})
-	}
+func TestBranches_ARefusedRecordIsAnnouncedUntilItIsWritten(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		var granted atomic.Bool
+		w.node(func(c fault.Call) fault.Fault {
+			if c.Method == "SetBranches" && !granted.Load() {
+				return fault.Fault{Err: relay.Misconfigured(errors.New("the role lacks INSERT"))}
+			}
+			return fault.Fault{}
+		}, branched(branchTo("a")))
+		announced := func() bool {
+			_, encoded := selfreport.Detach(w.db.Members()[0].Unreachable)
+			report := selfreport.Decode(encoded)
+			return report.Fleet.Branches.Refused && strings.Contains(report.Error, "lacks INSERT")
+		}
+		w.put("orders", "k", "1")
+		if time.Sleep(defaultLease); !announced() {
+			t.Error("the lease does not tell of the refusal")
+		}
+		granted.Store(true)
+		w.drained(5 * time.Second)
+		if time.Sleep(defaultLease); announced() {
+			t.Error("the refusal has outlived its cause")
+		}
+		w.wantAt("a", "1")
+	})
 }
 
 // A read of held keys lists no record, and may come before the fetch that does.

@@ -66,7 +66,7 @@ func (c *competitor) run(ctx context.Context) (ending, error) {
 			return givenUp, nil
 		}
 		c.breaker.step(time.Now())
-		if wait = jitter(c.db.PollInterval); c.membership.agreement.yields() {
+		if wait = jitter(c.db.PollInterval); c.membership.balancer.standsBy() {
 			if c.loop.once {
 				c.pass.awaitOthers(time.Now())
 			}

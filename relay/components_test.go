@@ -61,6 +61,7 @@ func wired(t *testing.T, store Store, routes ...Route) *pump {
 	p := r.topology.Load().pumps[0]
 	t.Cleanup(p.loop.begin(t.Context(), false))
 	p.wire()
+	p.rerouter.step(time.Now())
 	return p
 }
 

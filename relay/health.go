@@ -27,6 +27,11 @@ type health struct {
 	// unopened is why the first Open has not succeeded yet, or nil. Status reads it.
 	unopened atomic.Pointer[string]
 
+	// The other databases' loops read whether this one was ever opened, and whether its lease is being written.
+	opened, leased atomic.Bool
+	// inForce says that the relay's routes are those in force. The resenders read it.
+	inForce atomic.Bool
+
 	// vacancy is why some lanes cannot be served by any relay, or nil. Ready reads it.
 	vacancy atomic.Pointer[string]
 
@@ -71,6 +76,7 @@ func (h *health) noteFirstOpen(err error) {
 	h.note("open", err)
 	if err == nil {
 		h.unopened.Store(nil)
+		h.opened.Store(true)
 		return
 	}
 	h.unopened.Store(new(safeError(err)))

@@ -92,8 +92,8 @@ func (p *pump) hindrance() string {
 	switch {
 	case p.pass.err != nil:
 		return causeOf(p.pass.err)
-	case m.agreement.yields():
-		return causeOf(m.agreement.err)
+	case m.balancer.standby() != nil:
+		return causeOf(m.balancer.standby())
 	case len(m.members) > 1:
 		return "the outbox is shared with " + plural(len(m.members)-1, "other relay", "other relays")
 	case p.db.Claim == ClaimCompeting:

@@ -40,7 +40,6 @@ type membership struct {
 	connection *connection
 	detector   *liveness.Detector
 	attendance *attendance
-	agreement  *agreement
 	balancer   *balancer
 	leaser     Leaser // nil if the store has no leases
 
@@ -194,6 +193,7 @@ func (m *membership) write(statement func(context.Context, Fence) error, then fu
 			case err == nil && m.err != nil:
 				m.log.Info("lease written again")
 			}
+			m.health.leased.Store(err == nil)
 			if m.err = err; err != nil {
 				m.events.heard(time.Now())
 			}
@@ -271,8 +271,8 @@ func (m *membership) renewed(members []Member, now time.Time) {
 		return
 	}
 	dead, lookAgain := m.detector.Look(alive[1:], now)
-	m.agreement.hear(members, reports, now)
 	m.balancer.hear(members, reports, now)
+	m.standBy()
 	defer func() { // after the plan
 		if m.events.heard(now) {
 			m.nextRenew = earliest(m.nextRenew, now.Add(hurriedRenewal))
@@ -286,13 +286,32 @@ func (m *membership) renewed(members []Member, now time.Time) {
 		free: m.unowned(), owned: m.owned, releasing: m.releasing, failing: m.events.failingLanes(), shared: len(members) > 1,
 	}, now)
 	m.nextRenew = earliest(m.nextRenew, now.Add(next))
-	switch {
-	case claim != Lanes{}:
+	m.giveUp(giveUp)
+	if claim != (Lanes{}) {
 		m.claim(claim)
-	case giveUp != Lanes{}:
-		m.releasing, m.nextRelease = m.releasing.Union(giveUp), time.Time{}
-		m.events.lanesLost(giveUp)
 	}
+}
+
+func (m *membership) giveUp(lanes Lanes) {
+	if lanes != (Lanes{}) {
+		m.releasing, m.nextRelease = m.releasing.Union(lanes), time.Time{}
+		m.events.lanesLost(lanes)
+	}
+}
+
+// standBy gives up all lanes if this relay must not deliver.
+func (m *membership) standBy() {
+	if m.balancer.standsBy() {
+		m.giveUp(m.owned.Minus(m.releasing))
+	}
+}
+
+// rerouted is told of a reload before its routes are used.
+func (m *membership) rerouted(now time.Time) {
+	m.balancer.rerouted()
+	m.standBy()
+	m.renewSoon()
+	m.loop.wakeBy(now)
 }
 
 // unowned returns the lanes that no relay is known to own. It returns none before the first renewal.
@@ -374,6 +393,7 @@ func (m *membership) claim(lanes Lanes) {
 				m.log.Warn("missing lanes restored")
 			}
 			m.setOwned(m.owned.Union(got))
+			m.standBy() // after a reload during the claim
 		}
 	})
 }
@@ -422,7 +442,7 @@ func (m *membership) endTerm() {
 	m.term++
 	m.busy, m.goodUntil, m.tenure = false, time.Time{}, tenure{} // no later lease extends the batches in flight
 	m.owned, m.releasing, m.members = Lanes{}, Lanes{}, nil
-	m.balancer.hear(nil, nil, time.Now())
+	m.balancer.forget()
 	m.renewSoon()
 }
 

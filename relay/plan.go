@@ -13,6 +13,7 @@ type plan struct {
 	share  share
 	// announced are the routes as the other relays see them.
 	announced []selfreport.Route
+	branches  selfreport.Branches
 
 	applied     chan struct{} // closed when no earlier plan is in use
 	markApplied func()
@@ -28,7 +29,7 @@ func newPlan(cfg *Config, database string, all []*route) *plan {
 	applied := make(chan struct{})
 	return &plan{
 		routes: routes, share: shareOf(cfg, routes), announced: announcedRoutes(cfg, database, routes),
-		applied: applied, markApplied: sync.OnceFunc(func() { close(applied) }),
+		branches: announcedBranches(cfg, routes), applied: applied, markApplied: sync.OnceFunc(func() { close(applied) }),
 	}
 }
 

@@ -56,7 +56,7 @@ func (r *reach) unreachable(now time.Time) []string {
 	fails := func(broker string, s contactState) bool {
 		return !s.failingSince.IsZero() && r.accepted[broker].Before(s.failingSince)
 	}
-	down, members := map[string]bool{}, r.balancer.members()
+	down, members := map[string]bool{}, r.balancer.sharing
 	var brokers, destinations []string
 	for _, d := range r.router.destinations {
 		if d.isClosed() || r.breaker.pauses.destination(d) { // no peer tries a paused one either

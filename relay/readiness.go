@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,8 +13,9 @@ import (
 )
 
 // Ready returns an error while this relay should not replace another one. That is so while it has
-// never reached a broker or a destination that another relay of the same outbox reaches, and
-// if each database has lanes that are missing and cannot be restored. It asks no database.
+// never reached a broker, a destination or a database that another relay of the same outbox reaches,
+// while it lacks a route or a privilege for that relay's events, and if each database has lanes that
+// are missing and cannot be restored. It asks no database.
 func (r *Relay) Ready() error {
 	var missing error
 	complete := false
@@ -64,17 +66,34 @@ func (r *readiness) heard(now time.Time) (hurry bool) {
 		if r.trialEnds.IsZero() || !r.hadLanes && self.Lanes > 0 && now.Before(r.trialEnds) {
 			r.trialEnds, r.hadLanes = now.Add(r.cfg.Lease), self.Lanes > 0
 		}
+		found = append(found, r.lacks(self, others)...)
 		for _, entry := range self.Unreachable {
 			found = append(found, r.doubtsAbout(strings.TrimPrefix(entry, lanes.ProbeMark), others)...)
 		}
 		trials := r.trials(others, now)
 		found, r.onTrial = append(found, trials...), len(trials) > 0 && len(self.Unreachable) == 0
 	}
-	if r.doubts.replace(found) {
+	first := r.doubts.replace(found)
+	if first && !r.balancer.arbiter.Standby.Unfit() { // the balancer logs that
 		r.log.Warn("not ready", "cause", r.doubts.proven(),
 			hintAttr("compare this relay's network rules, addresses and secrets with those of the other relay"))
 	}
 	return r.onTrial && now.Before(r.trialEnds) || was && !r.onTrial
+}
+
+// lacks returns a doubt if package lanes has found this relay unfit, or awaits an answer for that.
+func (r *readiness) lacks(self peer, others []peer) []doubt {
+	if r.balancer.arbiter.Standby.Unfit() {
+		return []doubt{{proven: true, err: r.balancer.standby()}}
+	}
+	for _, name := range self.Says.Unopened {
+		for _, other := range others {
+			if other.Says.OwesAnswer(name) {
+				return []doubt{{err: fmt.Errorf("database %q not opened yet, and the relay on %s may serve it", name, other.Host)}}
+			}
+		}
+	}
+	return nil
 }
 
 // doubtsAbout weighs the answers to a name that this relay lists as unreachable.
@@ -90,12 +109,12 @@ func (r *readiness) doubtsAbout(name string, others []peer) (found []doubt) {
 	for _, other := range others {
 		switch reaches, _ := other.Answer(name); {
 		case reaches || other.deliversTo(t.broker):
-			err := fmt.Errorf("%s not reached yet, although the relay on %s reaches it", what, other.host)
+			err := fmt.Errorf("%s not reached yet, although the relay on %s reaches it", what, other.Host)
 			if found = append(found, doubt{checked, true, err}); reaches && t.destination != nil {
 				r.refuted[t.broker] = refutation{other.Instance, err}
 			}
 		case other.Owes(name):
-			found = append(found, doubt{checked, false, fmt.Errorf("%s not reached yet, and the relay on %s is still checking it", what, other.host)})
+			found = append(found, doubt{checked, false, fmt.Errorf("%s not reached yet, and the relay on %s is still checking it", what, other.Host)})
 		}
 	}
 	return found
@@ -169,12 +188,10 @@ func (p *pump) unready() error {
 		}
 		return nil
 	}
-	if _, shared := p.db.Store.(Leaser); shared && p.health.unopened.Load() == nil {
-		for _, broker := range brokersOf(p.plans.latest.Load().routes) {
-			if unreached(broker) {
-				return fmt.Errorf("broker %q not reached yet, and the other relays have not been asked", broker)
-			}
-		}
+	_, shared := p.db.Store.(Leaser)
+	doubtful := p.health.opened.Load() || slices.ContainsFunc(brokersOf(p.plans.latest.Load().routes), unreached)
+	if shared && doubtful && p.health.unopened.Load() == nil {
+		return errors.New("the other relays have not been asked yet")
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ func (c *recordCheck) admit(reads []KeyRead, take func()) {
 }
 
 func (c *recordCheck) mayOvertakeCopy(k Key) bool {
-	if _, splitter := c.db.Store.(Splitter); !splitter || k.Key == "" || c.membership.leaser != nil && c.records.known[k.Topic] == nil {
+	if _, splitter := c.db.Store.(Splitter); !splitter || k.Key == "" || c.membership.leaser != nil && !c.records.knows(k.Topic) {
 		return false
 	}
 	t := c.router.topic(k.Topic)

@@ -19,50 +19,35 @@ import (
 //	or Split is refused                      a fetch lists the route's record
 //	───────────────────────► the topic waits ────────────────────────────────►
 //	                           │          ▲
-//	                           └──────────┘ copies of former branches wait, or a newer relay has other routes
+//	                           └──────────┘ copies of former branches wait
 //
-// Relays whose routes differ would overwrite each other's records for as long as they run. So a
-// relay leaves a record to one with newer routes (seniority.go). Where relays do not hear of each
-// other, the time between two changes of a record grows.
+// Only a relay whose routes are in force changes a record (package lanes).
 //
 // A branch may take over from one that has already left the record, so that the store sees no change.
 // A topic whose branches name former ones therefore also waits until this relay has seen that their
 // copies are gone.
-//
-// A record makes releases without branches refuse the outbox, but only when they open it. While a
-// relay of such a release has a lease, every topic with branches therefore waits, and gets no record.
 type records struct {
 	*env
 	router     *router
 	buffer     *buffer
 	membership *membership
-	seniority  *seniority
 	readAgain  func(now time.Time)
 
 	listed  map[string]string        // by topic, as of the last read or the last change
-	known   map[string]*recordPace   // the topics that have had a record during this run
+	known   map[string]time.Time     // the topics that have had a record during this run, and when this relay last wrote it
 	cleared map[string]*route        // by topic, the route whose former branches had no copies under the listed record
 	changes map[string]*recordChange // the topics that wait
 	next    time.Time                // of the first call that is due
-	older   string                   // the host of an earlier release's relay, as of the last renewal
 	running bool
 	failing bool
 }
 
-// recordPace spaces this relay's changes of one record.
-type recordPace struct {
-	next   time.Time
-	pauses backoff
-}
-
 // recordChange is a topic that waits for its record.
 type recordChange struct {
-	due      time.Time
-	pauses   backoff
-	waiting  []string // the former branches whose copies wait
-	yieldsTo string   // the host of the relay with newer routes, or of an earlier release
-	toOlder  bool     // it is the latter
-	err      error
+	due     time.Time
+	pauses  backoff
+	waiting []string // the former branches whose copies wait
+	err     error
 	// finished is the number of events that had left the outbox before the last call, or -1.
 	finished int64
 }
@@ -70,12 +55,12 @@ type recordChange struct {
 const (
 	// recordRound bounds the calls whose results are applied together.
 	recordRound = 250 * time.Millisecond
-	// yieldFor is how soon a relay looks again whether the newer one is still there.
-	yieldFor = 500 * time.Millisecond
+	// recordPause spaces the changes of one record, because relays without leases do not hear of each other.
+	recordPause = 500 * time.Millisecond
 )
 
 func (r *records) reset() {
-	r.listed, r.known, r.changes = map[string]string{}, map[string]*recordPace{}, map[string]*recordChange{}
+	r.listed, r.known, r.changes = map[string]string{}, map[string]time.Time{}, map[string]*recordChange{}
 	r.cleared, r.running, r.failing = map[string]*route{}, false, false
 }
 
@@ -124,35 +109,19 @@ func (r *records) list(topic, record string) {
 	if r.listed[topic] = record; record == "" {
 		delete(r.listed, topic)
 	}
-	if r.known[topic] == nil {
-		r.known[topic] = &recordPace{pauses: backoff{base: 100 * time.Millisecond, cap: 30 * time.Second}}
+	if !r.knows(topic) {
+		r.known[topic] = time.Time{}
 	}
 }
 
-// rerouted is told that other routes are in force.
+// knows reports whether a topic has had a record during this run.
+func (r *records) knows(topic string) bool {
+	_, known := r.known[topic]
+	return known
+}
+
+// rerouted is told that the router has other routes.
 func (r *records) rerouted(now time.Time) {
-	r.seniority.rerouted(r.router.routes, now)
-	for _, pace := range r.known {
-		pace.restart()
-	}
-	r.reviewAll(now)
-}
-
-// heard follows each renewal.
-func (r *records) heard(now time.Time) {
-	if older := r.seniority.olderRelay(); older != r.older {
-		r.older = older
-		r.reviewAll(now)
-	}
-}
-
-// branched reports whether the routes have branches, or the outbox may still have copies.
-func (r *records) branched() bool { return r.seniority.digest != "" || len(r.listed) > 0 }
-
-// barred reports whether the topics of a route wait for an earlier release's relay.
-func (r *records) barred(rt *route) bool { return r.older != "" && rt.record != "" }
-
-func (r *records) reviewAll(now time.Time) {
 	for _, c := range r.changes {
 		c.restart(now)
 	}
@@ -166,7 +135,7 @@ func (r *records) review(topics []string) {
 	began, ended := false, false
 	for _, name := range topics {
 		switch t, record := r.router.topic(name), r.listed[name]; {
-		case t.route == nil || !t.fits() || record == t.route.record && !r.barred(t.route) && !r.inherits(t):
+		case t.route == nil || !t.fits() || record == t.route.record && !r.inherits(t):
 			ended = r.end(name) || ended
 		case record != "":
 			began = true
@@ -190,7 +159,7 @@ func (r *records) inherits(t *topic) bool {
 // meet is told of each topic with branches of which a read has brought a row. It saves the
 // first split of a new topic, which would fail.
 func (r *records) meet(t *topic) {
-	if r.known[t.name] == nil && t.fits() {
+	if !r.knows(t.name) && t.fits() {
 		r.begin(t.name, time.Now())
 	}
 }
@@ -199,7 +168,7 @@ func (r *records) meet(t *topic) {
 func (r *records) refused(t *topic) {
 	due := time.Now()
 	if r.listed[t.name] == t.route.record {
-		due = due.Add(yieldFor)
+		due = due.Add(recordPause)
 	}
 	r.begin(t.name, due)
 }
@@ -208,9 +177,7 @@ func (r *records) begin(topic string, due time.Time) {
 	if r.changes[topic] != nil {
 		return
 	}
-	if pace := r.known[topic]; pace != nil {
-		due = latest(due, pace.next)
-	}
+	due = latest(due, r.known[topic].Add(recordPause))
 	r.changes[topic] = &recordChange{due: due, finished: -1, pauses: backoff{base: 50 * time.Millisecond, cap: r.db.SweepInterval}}
 	r.next = earliest(r.next, due)
 	r.router.setWait(topic, forRecord, true)
@@ -222,7 +189,7 @@ func (r *records) end(topic string) bool {
 	if c == nil {
 		return false
 	}
-	if len(c.waiting) > 0 || c.yieldsTo != "" {
+	if len(c.waiting) > 0 {
 		r.log.Info("topic no longer waits for a change of its branches", "topic", topic)
 	}
 	delete(r.changes, topic)
@@ -241,7 +208,9 @@ func (r *records) noteHealth(err error) {
 }
 
 // active reports whether this relay reads the outbox. What a standby knows is stale.
-func (r *records) active() bool { return r.db.Claim == ClaimCompeting || r.membership.serves() }
+func (r *records) active() bool {
+	return !r.membership.balancer.standsBy() && (r.db.Claim == ClaimCompeting || r.membership.serves())
+}
 
 // step writes the records that are due.
 func (r *records) step(now time.Time) {
@@ -250,21 +219,10 @@ func (r *records) step(now time.Time) {
 		return
 	}
 	var calls []*recordCall
-	newer := r.seniority.newerRelay(r.membership.unowned())
 	r.next = now.Add(time.Hour)
 	for name, c := range r.changes {
-		rt := r.router.topic(name).route
-		switch {
-		case r.barred(rt):
-			if c.yield(r.older, true, now) {
-				r.logWaits(name, c)
-			}
-		case now.Before(c.due):
-		case newer != "" && r.known[name] != nil && r.listed[name] != rt.record:
-			if c.yield(newer, false, now) {
-				r.logWaits(name, c)
-			}
-		default:
+		if !now.Before(c.due) {
+			rt := r.router.topic(name).route
 			calls = append(calls, &recordCall{topic: name, route: rt, first: rt.beforeMerge(strings.Split(r.listed[name], ","))})
 		}
 		r.next = earliest(r.next, c.due)
@@ -329,11 +287,8 @@ func (r *records) written(calls []*recordCall, finished int64, rest time.Duratio
 		c := r.changes[call.topic]
 		switch {
 		case call.err == nil && len(call.waiting) == 0:
-			if r.listed[call.topic] == "" { // an earlier release may have opened the outbox since the last renewal
-				r.membership.renewSoon()
-			}
 			r.list(call.topic, call.route.record)
-			r.known[call.topic].changed(now)
+			r.known[call.topic] = now
 			r.cleared[call.topic] = call.route
 			recorded = append(recorded, call.topic)
 		case c == nil || r.router.topic(call.topic).route != call.route: // the answer is outdated
@@ -351,33 +306,15 @@ func (r *records) written(calls []*recordCall, finished int64, rest time.Duratio
 	r.noteHealth(failure)
 }
 
-func (p *recordPace) restart() {
-	p.next = time.Time{}
-	p.pauses.reset()
-}
-
-func (p *recordPace) changed(now time.Time) {
-	if now.Sub(p.next) > 2*p.pauses.cap {
-		p.pauses.reset()
-	}
-	p.next = now.Add(p.pauses.next())
-}
-
 func (c *recordChange) restart(now time.Time) {
 	c.due, c.waiting, c.finished = now, nil, -1
 	c.pauses.reset()
 }
 
-// yield reports whether the wait is new.
-func (c *recordChange) yield(host string, older bool, now time.Time) bool {
-	first := c.yieldsTo == "" || c.toOlder != older
-	c.due, c.yieldsTo, c.toOlder, c.waiting, c.err = now.Add(yieldFor), host, older, nil, nil
-	return first
-}
-
 // postpone reports whether the wait is for other copies than before.
 func (c *recordChange) postpone(call *recordCall, finished int64, now time.Time, rest time.Duration) bool {
-	if c.yieldsTo, c.err = "", call.err; c.err != nil {
+	c.err = call.err
+	if c.err != nil {
 		c.due = now.Add(min(c.pauses.next(), resumeWithin))
 		return false
 	}
@@ -389,7 +326,7 @@ func (c *recordChange) postpone(call *recordCall, finished int64, now time.Time,
 // busy reports whether a Drain must wait for another call: events have left the outbox since the last.
 func (r *records) busy() bool {
 	for _, c := range r.changes {
-		if c.err != nil || c.yieldsTo == "" && c.finished != r.metrics.finished() {
+		if c.err != nil || c.finished != r.metrics.finished() {
 			return true
 		}
 	}

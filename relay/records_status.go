@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-
-	"github.com/postrider/postrider/internal/selfreport"
 )
 
 // This file says why events wait after a change of branches.
@@ -32,20 +30,6 @@ func (r *records) waits() (all []BranchWait) {
 
 // waitsOf describes what a topic waits for.
 func (r *records) waitsOf(topic string, c *recordChange) (all []BranchWait) {
-	if c.yieldsTo != "" && c.toOlder {
-		return []BranchWait{{
-			Topic: topic, HoldsTopic: true,
-			Problem: fmt.Sprintf("events of topic %q wait, because the relay on %s is of an earlier release, which cannot serve branches", topic, c.yieldsTo),
-			Hint:    "replace that relay with the current release, or stop it",
-		}}
-	}
-	if c.yieldsTo != "" {
-		return []BranchWait{{
-			Topic: topic, HoldsTopic: true,
-			Problem: fmt.Sprintf("events of topic %q wait, because the relay on %s has newer routes with other branches", topic, c.yieldsTo),
-			Hint:    "give all relays of the outbox the same routes",
-		}}
-	}
 	for _, branch := range c.waiting {
 		w := BranchWait{
 			Topic: topic, Branch: branch, HoldsTopic: true,
@@ -67,36 +51,21 @@ func (r *records) logWaits(topic string, c *recordChange) {
 	}
 	for _, w := range r.waitsOf(topic, c) {
 		log := r.log.Warn
-		if w.Branch != "" && !w.NoRoute {
+		if !w.NoRoute {
 			log = r.log.Info
 		}
 		log("topic waits for a change of its branches", "topic", topic, branchAttr(w.Branch), "cause", w.Problem, hintAttr(w.Hint))
 	}
 }
 
-// conflict describes a topic that waits for another relay, if there is one.
-func (r *records) conflict() (f Finding) {
-	first := ""
-	for name, c := range r.changes {
-		if c.yieldsTo != "" && r.active() && (first == "" || name < first) {
-			w := r.waitsOf(name, c)[0]
-			first, f = name, Finding{Problem: CleanText(w.Problem, maxErrorBytes), Hint: w.Hint}
+// misconfigured reports whether a topic waits because the database refuses its record.
+func (r *records) misconfigured() bool {
+	for _, c := range r.changes {
+		if IsMisconfigured(c.err) {
+			return r.active()
 		}
 	}
-	return f
-}
-
-// announcement is the seniority's, and also says whether a topic waits for an operator.
-func (r *records) announcement() *selfreport.Branches {
-	a := r.seniority.announcement()
-	if a == nil || !r.active() {
-		return a
-	}
-	for _, c := range r.changes {
-		a.Barred = a.Barred || c.yieldsTo != "" && c.toOlder
-		a.Refused = a.Refused || IsMisconfigured(c.err)
-	}
-	return a
+	return false
 }
 
 // leftovers lists the waits for a Drain's report.

@@ -17,7 +17,9 @@ import (
 // whose route or Broker value changes is paused until its batches in flight have returned.
 //
 // A branch that the new routes lack still delivers the copies that wait for it, while its Broker
-// value stays configured. If that goes too and such copies wait, Reload fails.
+// value stays configured. If that goes too and such copies wait, Reload fails. It also fails if the
+// new routes need a privilege that an open database refuses. A relay whose branches or kinds of
+// target change stands by until no other relay has the former ones.
 //
 // Reload does not wait for any of that. It closes released when the caller may close the stores
 // and brokers that are no longer configured. The next Reload waits until then before it calls load.
@@ -62,6 +64,9 @@ func (r *Relay) reconcile(next Config) (finish func(), err error) {
 	routes, err := old.compile(&cfg)
 	if err == nil {
 		err = old.checkStranded(&cfg, routes)
+	}
+	if err == nil {
+		err = old.checkPrivileges(&cfg, routes)
 	}
 	if err != nil {
 		return nil, err

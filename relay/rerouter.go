@@ -21,6 +21,7 @@ type rerouter struct {
 	breaker    *breaker
 	dispatcher *dispatcher
 	records    *records
+	membership *membership
 	readAgain  func(now time.Time)
 
 	plan *plan // the latest that it has seen
@@ -31,6 +32,7 @@ func (r *rerouter) step(now time.Time) {
 		r.plan = next
 		r.share.replace(next.share)
 		r.router.beginMove(next.routes)
+		r.membership.rerouted(now)
 		r.buffer.dropWhere(func(q *queue) bool { return q.topic.moving })
 	}
 	if !r.router.moving || r.awaitsBatch() {

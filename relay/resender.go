@@ -124,7 +124,8 @@ func (r *resender) round(ctx context.Context, d demand, periodic bool) error {
 		}
 	}
 	open := len(r.record.Spans) > 0
-	if !d.used && (!open || !periodic && !d.gained && !d.missed) {
+	// A standby's routes could omit events of a span, which would then count as repeated.
+	if !d.used && (!open || !r.health.inForce.Load() || !periodic && !d.gained && !d.missed) {
 		return nil
 	}
 	var checked time.Time

@@ -46,30 +46,27 @@ func moved(nodes ...*node) (lanes int64) {
 	return lanes
 }
 
-// older is the store of a relay whose renewals have no announcement, and which claims no lanes
-// beyond a share of its own.
-type older struct {
-	*memory.Store
-	standsBy bool
-}
+// older is the store of a relay whose renewals have no announcement, and which stands by for no other.
+type older struct{ *memory.Store }
 
 func (s older) Renew(ctx context.Context, f relay.Fence, lines []string) ([]relay.Member, error) {
-	lines, encoded := selfreport.Detach(lines)
-	report := selfreport.Decode(encoded)
-	report.Fleet = nil
-	return s.Store.Renew(ctx, f, report.Attach(slices.DeleteFunc(lines, func(line string) bool { return line == "=poll" || line[0] == '@' })))
-}
-
-func (s older) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (relay.Lanes, error) {
-	if s.standsBy {
-		lanes = relay.Lanes{}
+	lines = announcing(lines, func(r *selfreport.Report) { r.Fleet = nil })
+	members, err := s.Store.Renew(ctx, f, slices.DeleteFunc(lines, selfreport.IsBroker))
+	for i, m := range members {
+		members[i].Unreachable = announcing(m.Unreachable, func(r *selfreport.Report) { r.Fleet = &selfreport.Announcement{} })
 	}
-	return s.Store.Claim(ctx, f, lanes)
+	return members, err
 }
 
-func (w *world) older(standsBy bool) func(*relay.Config) {
-	return func(c *relay.Config) { c.Databases[0].Store = older{w.db.Connect(), standsBy} }
+// announcing returns the lines of a renewal with a changed report.
+func announcing(lines []string, change func(*selfreport.Report)) []string {
+	lines, encoded := selfreport.Detach(slices.Clone(lines))
+	report := selfreport.Decode(encoded)
+	change(&report)
+	return report.Attach(slices.DeleteFunc(lines, func(line string) bool { return line == "=poll" }))
 }
+
+func (w *world) older(c *relay.Config) { c.Databases[0].Store = older{w.db.Connect()} }
 
 func TestFleet_OneRelayDeliversUntilABacklogNeedsMore(t *testing.T) {
 	t.Parallel()
@@ -140,21 +137,6 @@ func TestFleet_SettingsDecideTheShares(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestFleet_LanesThatAnOlderRelayLeavesFreeGetAnOwner(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, memory.ServerConfig{})
-		a := w.node(nil, byDefault)
-		time.Sleep(time.Second)
-		w.node(nil, active(1), w.older(true))
-		w.until(defaultLease, "a metric of the free lanes", func() bool { return a.status().UnownedLanes == 128 })
-		w.wantLanes(defaultLease, 256)
-		if vacant := longestVacancy(5*time.Minute, a); vacant > 0 || a.status().UnownedLanes > 0 {
-			t.Errorf("lanes had no owner again, for %v", vacant)
-		}
-	})
 }
 
 func TestFleet_OutboxesAreSpreadOverTheRelays(t *testing.T) {

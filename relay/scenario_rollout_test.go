@@ -65,7 +65,7 @@ func TestRollout_ARelayThatNeverReachedTheBrokerIsNotReady(t *testing.T) {
 					}
 					old := []func(*relay.Config){both, func(c *relay.Config) { c.Host = "old" }}
 					if peer == "older" {
-						old = append(old, w.older(false))
+						old = append(old, w.older)
 					}
 					healthy := w.node(nil, old...)
 					time.Sleep(time.Second)
@@ -165,7 +165,7 @@ func TestRollout_ABrokerThatIsDownForAllBlocksNothing(t *testing.T) {
 					var down atomic.Bool
 					settings := []func(*relay.Config){byDefault}
 					if peer == "busy and older" {
-						settings = append(settings, w.older(false))
+						settings = append(settings, w.older)
 					}
 					running := []*node{w.node(cut(&down), settings...), w.node(cut(&down), settings...)}
 					if peer != "idle" {

@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/internal/selfreport"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -54,12 +53,12 @@ func TestTargets_ANewcomerWithAnotherTargetStandsBy(t *testing.T) {
 					if a, b := first.status().ConflictingRelays, second.status().ConflictingRelays; a != 1 || b != 1 {
 						t.Errorf("the relays count %d and %d conflicts", a, b)
 					}
-					if strings.Count(log.String(), "the one on first send topic") != 1 || strings.Count(log.String(), "standing by") != 1 {
+					if strings.Count(log.String(), "the one on first send topic") != 2 || strings.Count(log.String(), "standing by") != 1 {
 						t.Errorf("log:\n%s", &log)
 					}
 
 					first.stop() // the end of a rolling update
-					w.until(2*defaultLease, "a takeover", func() bool { return second.in.Calls("Publish") > 0 })
+					w.until(defaultLease/2, "a takeover", func() bool { return second.in.Calls("Publish") > 0 })
 					rounds := written()
 					w.drained(time.Second)
 					if w.firsts(keys(20), rounds); second.status().ConflictingRelays > 0 {
@@ -162,38 +161,6 @@ func TestTargets_AnotherDestinationIsOnlyReported(t *testing.T) {
 	})
 }
 
-func TestTargets_AHandlerDoesNotShareWithAnOlderRelay(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, memory.ServerConfig{})
-		handler := w.node(nil, to(shopHandler))
-		time.Sleep(time.Second)
-		store := w.db.Connect()
-		fence, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "older"}, Claim: relay.ClaimLanes})
-		testutil.Must(t, err)
-		// The older relay claims what is free, and leaves no lanes to a relay that lists something.
-		seenByOlder := func() (members []relay.Member) {
-			for range 20 {
-				members, err = store.Renew(t.Context(), fence, nil)
-				testutil.Must(t, err)
-				_, err = store.Claim(t.Context(), fence, relay.AllLanes)
-				testutil.Must(t, err)
-				time.Sleep(time.Second)
-			}
-			return members
-		}
-		if members := seenByOlder(); members[0].Lanes.Len() > 0 || handler.status().ConflictingRelays != 1 {
-			t.Errorf("the older relay got %d lanes", members[0].Lanes.Len())
-		}
-		handler.stop()
-		seenByOlder()
-		handler = w.node(nil, to(shopHandler))
-		if members := seenByOlder(); !slices.Contains(members[1].Unreachable, selfreport.Yields) || moved(handler) > 0 {
-			t.Errorf("the handler's relay lists %q", members[1].Unreachable)
-		}
-	})
-}
-
 // With competing claims, an older relay delivers although it gets no lane.
 func TestTargets_AHandlerDoesNotCompeteWithAnOlderRelay(t *testing.T) {
 	t.Parallel()
@@ -275,11 +242,12 @@ func TestTargets_BranchesAreComparedAsAWhole(t *testing.T) {
 	for name, c := range map[string]struct {
 		other     func(*relay.Config)
 		conflicts int
+		lanes     []int
 	}{
-		"the same in another order": {branches("to-", "b", "a"), 0},
-		"other destinations":        {branches("elsewhere-", "a", "b"), 1},
-		"a plain route":             {func(*relay.Config) {}, 1},
-		"a route that drops":        {func(c *relay.Config) { c.Routes[0].Drop = true }, 1},
+		"the same in another order": {branches("to-", "b", "a"), 0, []int{128, 128}},
+		"other destinations":        {branches("elsewhere-", "a", "b"), 1, []int{128, 128}},
+		"a plain route":             {func(*relay.Config) {}, 1, []int{256}},
+		"a route that drops":        {func(c *relay.Config) { c.Routes[0].Drop = true }, 1, []int{256}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -290,7 +258,7 @@ func TestTargets_BranchesAreComparedAsAWhole(t *testing.T) {
 				if a, b := first.status().ConflictingRelays, second.status().ConflictingRelays; a != c.conflicts || b != c.conflicts {
 					t.Errorf("the relays count %d and %d conflicts, want %d", a, b, c.conflicts)
 				}
-				w.wantLanes(defaultLease, 128, 128)
+				w.wantLanes(0, c.lanes...)
 			})
 		})
 	}

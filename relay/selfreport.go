@@ -6,42 +6,40 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/relay/internal/lanes"
 )
 
 // selfReporter describes, for each renewal, this relay's settings and what keeps it from
 // delivering. It has no state.
 type selfReporter struct {
 	*env
-	balancer  *balancer
-	agreement *agreement
-	reach     *reach
-	readiness *readiness
-	router    *router
-	buffer    *buffer
-	breaker   *breaker
-	plans     *plans
-	records   *records
-	obedience *obedience
+	balancer   *balancer
+	privileges *privileges
+	topology   *topology
+	reach      *reach
+	readiness  *readiness
+	router     *router
+	buffer     *buffer
+	breaker    *breaker
+	plan       *plan
+	records    *records
+	obedience  *obedience
 }
 
 const (
 	// reportedKeys bounds the keys of one topic and destination in a report.
 	reportedKeys = 100
 	// routedTopics bounds [selfreport.Announcement].Routed.
-	routedTopics = 20
+	routedTopics = 32
 )
 
 // lines returns the lines of a renewal. read is how this relay reads, and optional says that
 // it asks for no lanes in order to tail.
 func (s selfReporter) lines(read string, optional bool, now time.Time) []string {
-	lines := withRead(s.agreement.marked(s.reach.unreachable(now)), read)
+	lines := withRead(s.marked(s.reach.unreachable(now)), read)
 	r := selfreport.Report{Error: safeError(s.health.err), Hint: CleanText(HintOf(s.health.err), maxErrorBytes)}
 	r.ShortLease, r.Fleet = s.cfg.Lease < 2*s.cfg.PublishTimeout, s.announcement(now)
 	r.Fleet.TailIsOptional = optional
-	if r.Fleet.Branches = s.records.announcement(); r.Error == "" {
-		conflict := s.records.conflict()
-		r.Error, r.Hint = conflict.Problem, conflict.Hint
-	}
 	r.Outages, r.Partial = s.outages(now)
 	for _, f := range s.breaker.failing() {
 		r.Failing = append(r.Failing, selfreport.Failing(f))
@@ -61,19 +59,69 @@ func (s selfReporter) announcement(now time.Time) *selfreport.Announcement {
 		Active: s.cfg.Active, LeaseMillis: s.cfg.Lease.Milliseconds(),
 		OneIsEnough: s.balancer.oneIsEnough(s.router.routes, now) && !s.readiness.onTrial,
 		Spread:      s.share.databases > 1, Reaches: s.reach.answers(now), Delivers: s.reach.delivers(now),
-		Routes: s.plans.latest.Load().announced, Obeys: s.obedience.obeyed,
+		Routed: s.routed(now), Serves: map[string]bool{}, Obeys: s.obedience.obeyed,
 	}
 	for _, d := range s.router.destinations { // a hash must not bring lanes back to a relay that has failed with them
 		a.Spread = a.Spread && d.isClosed()
 	}
 	for _, other := range s.balancer.others() {
-		for _, name := range other.report.NoRoute {
-			if len(a.Routed) < routedTopics && !slices.Contains(a.Routed, name) && s.router.match(s.router.routes, s.router.parse(name)) != nil {
-				a.Routed = append(a.Routed, name)
-			}
+		if other.Says == nil {
+			continue
+		}
+		for _, name := range other.Says.Unopened {
+			p := s.topology.pump(name)
+			a.Serves[name] = p != nil && p.health.leased.Load()
 		}
 	}
+	s.describe(a)
 	return a
+}
+
+// describe is [balancer].describe. A database that a reload has added may stay unopened.
+func (s selfReporter) describe(a *selfreport.Announcement) {
+	a.Routes, a.Branches, a.Standby = s.plan.announced, s.plan.branches, s.balancer.arbiter.Standby
+	a.Branches.Refused, a.Denied, a.Unopened = s.records.misconfigured(), safeError(s.privileges.denied), nil
+	for _, p := range s.topology.pumps {
+		if p.added.IsZero() && !p.health.opened.Load() && len(a.Unopened) < lanes.MaxUnreachable {
+			a.Unopened = append(a.Unopened, p.db.Name)
+		}
+	}
+}
+
+// routes reports whether the latest routes take a stored topic.
+func (s selfReporter) routes(topic string) bool {
+	return s.router.match(s.plan.routes, s.router.parse(topic)) != nil
+}
+
+// routed returns [selfreport.Announcement].Routed. What others lack comes first, so that it is not cut.
+func (s selfReporter) routed(now time.Time) (names []string) {
+	busy := s.router.busyTopics(s.records.active(), now)
+	var lacked []string
+	for _, other := range s.balancer.others() {
+		lacked = append(lacked, other.report.NoRoute...)
+		if other.Says != nil && slices.Contains(busy, other.Says.Standby.Subject) {
+			lacked = append(lacked, other.Says.Standby.Subject)
+		}
+	}
+	for _, name := range slices.Concat(lacked, busy) {
+		if len(names) < routedTopics && !slices.Contains(names, name) && s.routes(name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// marked adds to the list of what this relay cannot reach that it stands by, if it does. An older
+// release would still leave it lanes during an outage, unless the list is full.
+func (s selfReporter) marked(unreachable []string) []string {
+	if s.balancer.standby() == nil {
+		return unreachable
+	}
+	unreachable, marks := unreachable[:min(len(unreachable), lanes.MaxUnreachable-1)], 1
+	if slices.ContainsFunc(s.balancer.all, func(m lanes.Member) bool { return m.Says == nil }) {
+		marks = lanes.MaxUnreachable - len(unreachable)
+	}
+	return append(slices.Repeat([]string{selfreport.Yields}, marks), unreachable...)
 }
 
 // outages lists the destinations that are down, the longest outage first.

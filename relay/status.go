@@ -224,7 +224,7 @@ func (p *pump) describe(d *DatabaseStatus) {
 	}
 	p.tailer.describe(d)
 	d.Instance, d.Relays, d.Lanes = m.fence.Instance, m.members, m.owned.Len()
-	d.ConflictingRelays = len(m.agreement.conflicts)
+	d.ConflictingRelays = len(m.balancer.conflicts)
 	if m.leaser == nil {
 		d.Lanes = AllLanes.Len()
 	} else if p.db.Claim != ClaimCompeting {

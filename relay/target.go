@@ -1,6 +1,8 @@
 package relay
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"slices"
 
@@ -41,8 +43,7 @@ func announcedRoutes(cfg *Config, database string, routes []*route) (all []selfr
 }
 
 // placeOf returns where a route sends. One with branches or drop has no single kind, and its
-// destination stands for all its branches. A difference is then only reported, because the topic's
-// record keeps relays with other branches from sharing its events.
+// destination stands for all its branches.
 func placeOf(cfg *Config, r *route) selfreport.Route {
 	if !r.given.sends() {
 		places := map[string]selfreport.Route{}
@@ -56,4 +57,28 @@ func placeOf(cfg *Config, r *route) selfreport.Route {
 		t = Target{Kind: selfreport.HandlerKind + t.Handler}
 	}
 	return selfreport.Route{Kind: CleanText(t.Kind, maxKindBytes), Path: HashKey(t.Path), Destination: HashKey(r.Broker + "\x00" + r.Destination)}
+}
+
+// announcedBranches covers the routes up to the last that splits or drops, because earlier ones can
+// take its topics. The text under Digest is that of the fifth release.
+func announcedBranches(cfg *Config, routes []*route) selfreport.Branches {
+	all, names, rules := selfreport.Branches{Rules: "plain"}, sha256.New(), sha256.New()
+	for _, r := range routes {
+		if !r.isConfigured() {
+			break
+		}
+		fmt.Fprintf(names, "%q %q %q\n", r.Schema, r.Topic, r.record)
+		fmt.Fprintf(rules, "%q %q %t\n", r.Schema, r.Topic, r.Drop)
+		for _, name := range r.names {
+			b := r.takers[name]
+			fmt.Fprintf(rules, "%q %q %q %t %t %q\n", name, b.rule.typ, b.rule.headers, b.rule.retired, b.Drop, placeOf(cfg, b).Kind)
+		}
+		if r.record != "" {
+			all.Digest = hex.EncodeToString(names.Sum(nil)[:8])
+		}
+		if !r.given.sends() {
+			all.Rules = hex.EncodeToString(rules.Sum(nil)[:8])
+		}
+	}
+	return all
 }

@@ -133,51 +133,15 @@ func (s *Status) strandedCopies() (all []Concern) {
 	return all
 }
 
-// knowsBranches reports whether the relay can serve a topic with branches. The releases that cannot
-// also announce nothing to other relays.
-func (r Relay) knowsBranches() bool { return r.report.Fleet != nil }
-
-const replaceHint = "replace it with the current release; do not resume the pauses that it shows, which keep it from sending events to the wrong place"
-
-// barred reports whether the relay splits nothing, because one of an earlier release has a lease.
-func (r Relay) barred() bool {
-	return !r.expired && r.knowsBranches() && r.report.Fleet.Branches != nil && r.report.Fleet.Branches.Barred
-}
-
 // refusedBranches is about relays that cannot record a topic's branches until an operator acts.
 func (s *Status) refusedBranches() (all []Concern) {
 	for _, r := range s.Relays {
-		if r.delivers() && r.knowsBranches() && r.report.Fleet.Branches != nil && r.report.Fleet.Branches.Refused {
+		if r.delivers() && r.report.Fleet != nil && r.report.Fleet.Branches.Refused {
 			all = append(all, Concern{
 				Kind: "stuck", Text: "The outbox is not set up for the branches of the relay on " + r.Host + ", so their events wait",
 				Cause: r.report.Error, Hint: `Run "postrider migrate up", and apply "postrider grants" again.`,
 			})
 		}
-	}
-	return all
-}
-
-// outdatedRelays is about relays that keep the events of topics with branches waiting.
-func (s *Status) outdatedRelays() (all []Concern) {
-	barred := slices.ContainsFunc(s.Relays, Relay.barred)
-	waiting := barred || slices.ContainsFunc(s.Topics, func(t relay.TopicReport) bool {
-		return t.PendingEvents > 0 && (t.Branch != "" || len(s.Branches.Recorded(t.Topic)) > 0)
-	})
-	if !waiting && !slices.ContainsFunc(s.Branches, func(b operate.Branch) bool { return b.Recorded }) {
-		return nil
-	}
-	for _, r := range s.Relays {
-		if r.expired || r.knowsBranches() || r.Lanes == 0 && !r.competes() && !barred {
-			continue
-		}
-		c := Concern{
-			Kind: "note", Hint: capital(replaceHint) + ".",
-			Text: fmt.Sprintf("The relay on %s is of an earlier release, so the events of topics with branches wait until it is replaced", r.Host),
-		}
-		if waiting {
-			c.Kind = "stuck"
-		}
-		all = append(all, c)
 	}
 	return all
 }
@@ -196,11 +160,6 @@ func branchReasons(e Event, branches operate.Branches, relays []Relay, owner str
 	}
 	if e.Branch == "" {
 		reasons = append(reasons, Reason{Code: "unsplit", Text: "waits to be split among the branches " + strings.Join(recorded, ", ")})
-	}
-	if i >= 0 && !relays[i].knowsBranches() {
-		reasons = append(reasons, Reason{
-			Code: "relay_outdated", Text: "its relay is of an earlier release, which cannot serve branches", Hint: replaceHint, Relay: relays[i].Instance,
-		})
 	}
 	return reasons
 }

@@ -41,10 +41,7 @@ func concernsOf(s *Status) string {
 func TestVerdict_SaysWhatBranchesWaitFor(t *testing.T) {
 	copies, whole := relay.TopicReport{Topic: "orders", Branch: "old", PendingEvents: 1}, relay.TopicReport{Topic: "orders", PendingEvents: 1}
 	stranded := current(selfreport.Report{NoRoute: []string{relay.CopyTopic("orders", "old")}})
-	const (
-		missing  = `stuck: Events of topic "orders" wait for the branch "old", which no route has`
-		outdated = "The relay on h is of an earlier release, so the events of topics with branches wait until it is replaced"
-	)
+	const missing = `stuck: Events of topic "orders" wait for the branch "old", which no route has`
 	for name, c := range map[string]struct {
 		status *Status
 		want   string
@@ -55,10 +52,7 @@ func TestVerdict_SaysWhatBranchesWaitFor(t *testing.T) {
 			branchedStatus("old", stranded, copies, whole),
 			missing + `; stuck: The new events of topic "orders" wait until its former branch "old" has no events left`, 2,
 		},
-		"its copies are cancelled":          {branchedStatus("new", stranded, whole), "", 0},
-		"an earlier release":                {branchedStatus("old", Relay{}, whole), "stuck: " + outdated, 1},
-		"an earlier release, and no events": {branchedStatus("old", Relay{}), "note: " + outdated, 0},
-		"an earlier release, and no branch": {branchedStatus("", Relay{}, whole), "", 0},
+		"its copies are cancelled": {branchedStatus("new", stranded, whole), "", 0},
 	} {
 		if got := concernsOf(c.status); got != c.want || len(c.status.Unassigned()) != c.fails {
 			t.Errorf("%s: %q with %d failures, want %q with %d", name, got, len(c.status.Unassigned()), c.want, c.fails)
@@ -86,9 +80,8 @@ func TestNarrow_LeavesOutWhatOtherBranchesSufferFrom(t *testing.T) {
 
 func TestWhy_SaysWhatAnUnsplitEventWaitsFor(t *testing.T) {
 	for want, r := range map[string]Relay{
-		"unsplit":                current(selfreport.Report{}),
-		"unsplit relay_outdated": {},
-		"former_branch":          current(selfreport.Report{NoRoute: []string{relay.CopyTopic("orders", "old")}}),
+		"unsplit":       current(selfreport.Report{}),
+		"former_branch": current(selfreport.Report{NoRoute: []string{relay.CopyTopic("orders", "old")}}),
 	} {
 		s := branchedStatus("old", r)
 		var got []string

@@ -114,8 +114,7 @@ func (s *Status) Unassigned() []Concern {
 			}
 		}
 	}
-	outdated := slices.DeleteFunc(s.outdatedRelays(), func(c Concern) bool { return c.Kind == "note" })
-	return slices.Concat(all, s.strandedCopies(), s.refusedBranches(), outdated)
+	return slices.Concat(all, s.strandedCopies(), s.refusedBranches())
 }
 
 // routing returns a live relay that has a route for a topic which another relay lacks, or nil.

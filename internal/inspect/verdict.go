@@ -72,7 +72,7 @@ func (a *Assessment) Add(database string, concerns ...Concern) {
 
 // AddStatus adds what a database's tables say, with the reports of its relays.
 func (a *Assessment) AddStatus(s *Status) {
-	a.Add(s.Name, slices.Concat(s.unserved(), s.Unassigned(), s.outdatedRelays(), s.drains(a.LateAfter), s.waiting(a.LateAfter), s.pauses(), s.fullIntake(a.LateAfter), s.atSource(), s.rewinds())...)
+	a.Add(s.Name, slices.Concat(s.unserved(), s.Unassigned(), s.standbys(), s.drains(a.LateAfter), s.waiting(a.LateAfter), s.pauses(), s.fullIntake(a.LateAfter), s.atSource(), s.rewinds())...)
 	a.AddReport(s.Name, selfreport.Report{NoRoute: s.unrouted()})
 	for _, r := range s.Relays {
 		if r.source != "" && !r.expired {

@@ -19,7 +19,7 @@ import (
 type Reason struct {
 	// Code is for programs: delivered, dropped, dead, scheduled, head_blocked, head_retry,
 	// behind, topic_paused, branch_paused, destination_paused, no_route, no_relay, lane_free,
-	// lane_owned, destination_down, relay_failing, relay_outdated, unsplit, former_branch,
+	// lane_owned, destination_down, relay_failing, unsplit, former_branch,
 	// no_copy, unmarked, unknown.
 	Code string `json:"code"`
 	// Text is the sentence for people.

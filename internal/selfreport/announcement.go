@@ -12,8 +12,14 @@ func IsBroker(name string) bool { return strings.HasPrefix(name, BrokerMark) }
 // Announcement is what a relay tells the other relays of its outbox, so that all compute the same
 // shares of the lanes. Older releases send none.
 type Announcement struct {
-	// Branches is nil while no relay of the outbox has a route with branches.
-	Branches *Branches `json:"branches,omitempty"`
+	Branches Branches `json:"branches,omitzero"`
+	Standby  Standby  `json:"standby,omitzero"`
+	// Denied is the database's refusal of a statement that the routes need.
+	Denied string `json:"denied,omitempty"`
+	// Unopened lists the configured databases that this process has never opened. Serves answers
+	// the lists of the other relays.
+	Unopened []string        `json:"unopened,omitempty"`
+	Serves   map[string]bool `json:"serves,omitempty"`
 	// Active is the setting of that name, and LeaseMillis the length of the lease.
 	Active      int   `json:"active,omitempty"`
 	LeaseMillis int64 `json:"lease_ms,omitempty"`
@@ -28,10 +34,20 @@ type Announcement struct {
 	Reaches map[string]bool `json:"reaches,omitempty"`
 	// Delivers lists, with the [BrokerMark], the brokers that have just accepted an event of this relay.
 	Delivers []string `json:"delivers,omitempty"`
-	// Routed lists the topics for which this relay has a route and another relay has none.
+	// Routed lists topics for which this relay has a route: those for which another relay has none,
+	// and some of those that have events.
 	Routed []string `json:"routed,omitempty"`
 	// Routes are its first routes for this outbox, in the order in which they are matched.
 	Routes []Route `json:"routes,omitempty"`
 	// Obeys is for an operator who has paused something. It is nil while nothing is paused.
 	Obeys *Obeyed `json:"obeys,omitempty"`
+}
+
+// OwesAnswer reports whether the relay has yet to say if it serves a database. a may be nil.
+func (a *Announcement) OwesAnswer(database string) bool {
+	if !a.IsCurrent() {
+		return false
+	}
+	_, answered := a.Serves[database]
+	return !answered
 }

@@ -24,7 +24,7 @@ type Route struct {
 const (
 	// HandlerKind begins the kind of a function in the application that runs the relay.
 	HandlerKind = "handler "
-	// Yields is listed as unreachable by a relay that stands by because of a [Conflict]. So older
+	// Yields is listed as unreachable by a relay that stands by: see [Standby]. So older
 	// releases leave it no lanes either.
 	Yields = "!target"
 	// routeBytes bounds the JSON of the routes. A report that is shortened keeps them.
@@ -43,20 +43,14 @@ func FirstRoutes(routes []Route) []Route {
 	return routes
 }
 
-// Routes returns the routes of the relay. An older one may send any topic anywhere.
-func (r Report) Routes() []Route {
-	if r.Fleet == nil {
-		return []Route{{Topic: "*"}}
-	}
-	return r.Fleet.Routes
-}
-
 // Conflict is a topic that two relays send to different places. Each event reaches only one of them.
 type Conflict struct {
 	// Topic and Schema have an asterisk where any text can stand.
 	Topic, Schema string
 	// Kinds are those of the two relays' routes.
 	Kinds [2]string
+	// Branches says that the relays differ in [Branches]. The other fields are then empty.
+	Branches bool
 }
 
 // Exclusive reports whether the places are certain to differ, so that the relays must not share
@@ -64,11 +58,14 @@ type Conflict struct {
 func (c Conflict) Exclusive() bool {
 	a, b := c.Kinds[0], c.Kinds[1]
 	// A relay that does not tell its kind is not run by a library, so it has no handler.
-	return a != b && (a != "" && b != "" || strings.HasPrefix(a+b, HandlerKind))
+	return c.Branches || a != b && (a != "" && b != "" || strings.HasPrefix(a+b, HandlerKind))
 }
 
 // String describes the conflict, as the object of "two relays send".
 func (c Conflict) String() string {
+	if c.Branches {
+		return "events by routes that differ in their branches or in what they drop"
+	}
 	topic := fmt.Sprintf("topic %q", c.Topic)
 	if c.Schema != "*" {
 		topic += fmt.Sprintf(" of schema %q", c.Schema)

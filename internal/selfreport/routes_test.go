@@ -15,22 +15,22 @@ type routes = []selfreport.Route
 
 func TestCompare(t *testing.T) {
 	kafka, handler := routes{{Topic: "*", Kind: "kafka", Destination: "d"}}, routes{{Topic: "*", Kind: "handler shop", Destination: "d"}}
-	older := selfreport.Report{}.Routes()
+	embedded := routes{{Topic: "*"}}
 	const elsewhere = `topic "*" to different places (another broker name, URL path or destination)`
 	for name, c := range map[string]struct {
 		a, b routes
 		want string
 	}{
-		"replicas":                    {handler, handler, ""},
-		"a route that only one has":   {routes{{Topic: "a", Kind: "nats"}}, routes{{Topic: "b", Kind: "kafka"}}, ""},
-		"a route that is hidden":      {slices.Concat(kafka, handler), kafka, ""},
-		"other tenants":               {routes{{Topic: "*", Schema: "eu_*", Kind: "nats"}}, routes{{Topic: "*", Schema: "us_*", Kind: "kafka"}}, ""},
-		"an older relay and a broker": {older, kafka, ""},
-		"a kind that is not told":     {routes{{Topic: "*", Destination: "d"}}, routes{{Topic: "*", Kind: "file", Path: "p", Destination: "d"}}, ""},
-		"another path":                {kafka, routes{{Topic: "*", Kind: "kafka", Path: "p", Destination: "d"}}, elsewhere},
-		"another destination":         {kafka, routes{{Topic: "*", Destination: "e"}}, elsewhere},
-		"an older relay and a handler": {
-			handler, older, `topic "*" to different places (handler shop, and a broker that is not announced)`,
+		"replicas":                       {handler, handler, ""},
+		"a route that only one has":      {routes{{Topic: "a", Kind: "nats"}}, routes{{Topic: "b", Kind: "kafka"}}, ""},
+		"a route that is hidden":         {slices.Concat(kafka, handler), kafka, ""},
+		"other tenants":                  {routes{{Topic: "*", Schema: "eu_*", Kind: "nats"}}, routes{{Topic: "*", Schema: "us_*", Kind: "kafka"}}, ""},
+		"an embedded relay and a broker": {embedded, kafka, ""},
+		"a kind that is not told":        {routes{{Topic: "*", Destination: "d"}}, routes{{Topic: "*", Kind: "file", Path: "p", Destination: "d"}}, ""},
+		"another path":                   {kafka, routes{{Topic: "*", Kind: "kafka", Path: "p", Destination: "d"}}, elsewhere},
+		"another destination":            {kafka, routes{{Topic: "*", Destination: "e"}}, elsewhere},
+		"an embedded relay and a handler": {
+			handler, embedded, `topic "*" to different places (handler shop, and a broker that is not announced)`,
 		},
 		"a kind comes before a destination": {
 			routes{{Topic: "a", Kind: "kafka", Destination: "e"}, {Topic: "b", Kind: "nats"}}, kafka, `topic "b" to different places (nats, and kafka)`,
@@ -86,7 +86,7 @@ func TestFirstRoutes_SurviveALargeReport(t *testing.T) {
 	first := selfreport.FirstRoutes(all)
 	report := selfreport.Report{NoRoute: slices.Repeat([]string{"topic"}, 50_000), Fleet: &selfreport.Announcement{Routes: first}}
 	_, encoded := selfreport.Detach(report.Attach(nil))
-	if got := selfreport.Decode(encoded).Routes(); len(encoded) > 40_000 || len(got) == 0 || !slices.Equal(got, first) {
+	if got := selfreport.Decode(encoded).Fleet.Routes; len(encoded) > 40_000 || len(got) == 0 || !slices.Equal(got, first) {
 		t.Errorf("%d bytes, with %d of %d routes", len(encoded), len(got), len(first))
 	}
 }

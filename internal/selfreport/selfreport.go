@@ -128,6 +128,10 @@ func (r Report) encode() string {
 		switch {
 		case len(text) <= maxBytes:
 			return base64.RawStdEncoding.EncodeToString(text)
+		case r.Fleet != nil && len(r.Fleet.Routed) > 1:
+			r.Fleet = new(*r.Fleet)
+			r.Fleet.Routed = r.Fleet.Routed[:len(r.Fleet.Routed)/2]
+			continue
 		case len(r.Failing) > 0:
 			r.Failing = r.Failing[:len(r.Failing)/2]
 			continue
@@ -141,9 +145,9 @@ func (r Report) encode() string {
 		case len(r.Outages) == 1 && len(r.Outages[0].AllTopics()) > 0:
 			r.Outages = slices.Clone(r.Outages)
 			r.Outages[0].Topics, r.Outages[0].Keys = nil, nil
-		case r.Fleet != nil && len(r.Fleet.Reaches)+len(r.Fleet.Routed) > 0:
+		case r.Fleet != nil && len(r.Fleet.Reaches)+len(r.Fleet.Serves)+len(r.Fleet.Unopened) > 0:
 			settings := *r.Fleet
-			settings.Reaches, settings.Routed, r.Fleet = nil, nil, &settings
+			settings.Reaches, settings.Serves, settings.Unopened, r.Fleet = nil, nil, nil, &settings
 		default:
 			r = Report{Fleet: r.Fleet}
 		}

@@ -216,7 +216,7 @@ func (s *Store) Resolve(ctx context.Context, query string, ids []relay.RowID, ro
 	if err != nil {
 		return "", err
 	}
-	if s.cfg.Resolve != nil {
+	if s.cfg.Resolve != nil && len(rows) > 0 {
 		return server, s.cfg.Resolve(ctx, query, rows, row)
 	}
 	for _, r := range rows {

@@ -1,6 +1,7 @@
 package modeltest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -120,6 +121,7 @@ func (v version) remedied() *version {
 type rerouting struct {
 	world    *world
 	versions []*version
+	given    *version // what relays get in place of the latest version, or nil
 	has      map[*process]*version
 	configs  map[*process]relay.Config
 }
@@ -139,10 +141,11 @@ func (o *rerouting) add(v *version) {
 	o.versions = append(o.versions, v)
 }
 
-// configure gives a relay the latest routes.
+// configure gives a relay its routes.
 func (o *rerouting) configure(p *process, cfg relay.Config) relay.Config {
-	cfg.Routes = o.latest().routes()
-	o.has[p], o.configs[p] = o.latest(), cfg
+	v := cmp.Or(o.given, o.latest())
+	cfg.Routes = v.routes()
+	o.has[p], o.configs[p] = v, cfg
 	return cfg
 }
 

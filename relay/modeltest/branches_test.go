@@ -123,6 +123,9 @@ func (o *rerouting) check() (breaches []string) {
 		}
 	}
 	outcomes := o.outcomes(events, first, breach)
+	if w.deploy != nil {
+		breaches = append(breaches, w.deploy.holes(first, outcomes)...)
+	}
 	for _, e := range w.model.events {
 		out := outcomes[e.body()]
 		carriedOut := func(v *version) bool {

@@ -26,12 +26,12 @@ type releasedStore struct {
 }
 
 func (s *releasedStore) Renew(ctx context.Context, f relay.Fence, lines []string) ([]relay.Member, error) {
-	members, err := s.Store.Renew(ctx, f, releasedLines(lines))
+	members, err := s.Store.Renew(ctx, f, releasedLines(lines, nil))
 	if err != nil {
 		return nil, err
 	}
 	for i := range members {
-		members[i].Unreachable = releasedLines(members[i].Unreachable)
+		members[i].Unreachable = releasedLines(members[i].Unreachable, &selfreport.Announcement{Active: s.setup.Active, LeaseMillis: lease.Milliseconds()})
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,13 +65,14 @@ func (s *releasedStore) Claim(ctx context.Context, f relay.Fence, lanes relay.La
 
 // releasedLines leaves of a renewal what the release knows. It also drops the relay's error, which
 // can only be about the claims that Claim has cut short, and would pass for a warning in the status.
-func releasedLines(lines []string) []string {
+// assumed stands in for the announcement, without which today's code would stand by.
+func releasedLines(lines []string, assumed *selfreport.Announcement) []string {
 	lines, encoded := selfreport.Detach(lines)
 	if last := len(lines) - 1; last >= 0 && lines[last] == "="+relay.ReadPoll {
 		lines = lines[:last]
 	}
 	r := selfreport.Decode(encoded)
-	known := selfreport.Report{Outages: r.Outages, Failing: r.Failing, NoRoute: r.NoRoute, Partial: r.Partial, ShortLease: r.ShortLease}
+	known := selfreport.Report{Outages: r.Outages, Failing: r.Failing, NoRoute: r.NoRoute, Partial: r.Partial, ShortLease: r.ShortLease, Fleet: assumed}
 	return known.Attach(slices.Clone(lines))
 }
 
@@ -108,7 +109,9 @@ func (s *releasedStore) share(members []relay.Member) (lanes int, shares bool) {
 func releasedCandidates(live []relay.Member) (sharing, probing []relay.Member) {
 	probes := func(name string) bool { return strings.HasPrefix(name, "?") }
 	reached := func(name string) bool {
-		return !probes(name) && slices.ContainsFunc(live, func(m relay.Member) bool { return !slices.Contains(m.Unreachable, name) })
+		return !probes(name) && slices.ContainsFunc(live, func(m relay.Member) bool {
+			return len(m.Unreachable) < 64 && !slices.Contains(m.Unreachable, name)
+		})
 	}
 	for _, m := range live {
 		switch {

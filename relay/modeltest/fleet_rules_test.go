@@ -206,7 +206,7 @@ func (w *watch) allowed(e *healthyWait, owner *pod) bool {
 func (w *watch) undeliverable(e *healthyWait, owner *pod) bool {
 	switch {
 	case owner == nil:
-		return !w.anyLive(func(p *pod) bool { return !p.Released })
+		return w.anyLive(func(p *pod) bool { return p.Released }) // released relays may never agree, and the others stand by
 	case owner.Unrouted && e.key.Topic == "audit":
 		return true
 	case !w.broker.reachedBy(owner, e.destination):
@@ -224,7 +224,7 @@ func (w *watch) keepsQuiet(p *pod) bool {
 
 // expectCalm is told that the fleet has had the time to settle.
 func (w *watch) expectCalm() {
-	if !w.anyLive(func(p *pod) bool { return !p.Released }) { // released relays may never agree
+	if w.anyLive(func(p *pod) bool { return p.Released }) { // released relays may never agree
 		return
 	}
 	w.settled = new(w.owners)

@@ -125,6 +125,12 @@ func (w *world) start(ctx context.Context) {
 		Logger:    slog.New(slog.NewTextHandler(&w.log, nil)).With("relay", len(w.relays)),
 		PlainKeys: true,
 	}
+	if w.h.inbox {
+		cfg.Brokers["default"] = &inboxClient{Broker: cfg.Brokers["default"], inbox: &w.inbox}
+	}
+	if w.h.oneActive {
+		cfg.Active = 0
+	}
 	if w.routes != nil {
 		if w.h.tails {
 			cfg.Databases[0].Read = relay.ReadTail // or a reload would end it

@@ -51,6 +51,9 @@ type history struct {
 	tails       bool   // relays start with read: tail
 	floors      bool   // fetches are slow, so that relays use floors
 	branches    uint64 // the seed of the first routes with branches; 0 for none
+	rollouts    bool   // a deployer changes those routes
+	oneActive   bool   // the relays decide how many of them deliver
+	inbox       bool   // the broker is a SQL inbox that can move
 	steps       []step
 	open        func(*testing.T) database // nil: in memory
 }
@@ -64,6 +67,8 @@ type world struct {
 	model  model
 	admin  administrator
 	routes *rerouting // nil without branches
+	deploy *deployer  // nil without rollouts
+	inbox  inbox
 
 	mu      sync.Mutex
 	answers map[string]int       // answers given, by payload
@@ -111,7 +116,7 @@ func (h history) run(t *testing.T) []string {
 	w := &world{
 		h:       h,
 		answers: map[string]int{}, fates: map[string]fate{}, down: map[string]time.Time{},
-		txs: map[int]*openTx{},
+		txs: map[int]*openTx{}, inbox: inbox{servers: [][]arrival{nil}, accepted: map[arrival]bool{}},
 	}
 	w.db = inMemory{memory.New(memory.Config{Name: "model", Resolve: w.resolve, Hook: w.admin.hook, CheckCopy: w.checkCopy}).Database}
 	w.admin.world = w
@@ -126,6 +131,9 @@ func (h history) run(t *testing.T) []string {
 	if h.branches != 0 {
 		w.routes = newRerouting(w, h.branches)
 		cfg.Verdict = w.routes.answer
+	}
+	if h.rollouts {
+		w.deploy = newDeployer(w.routes, h.branches)
 	}
 	w.server = memory.NewBroker(cfg).Server
 	for range h.relays {
@@ -196,6 +204,7 @@ func (w *world) settleDown(ctx context.Context) (breaches []string) {
 	} else {
 		breaches = append(breaches, w.model.check(w.db, w.server)...)
 	}
+	breaches = append(breaches, w.inbox.check(w.model.events)...)
 	if len(breaches) > 0 {
 		breaches = append(breaches, "the last lines of the relays' logs:\n"+w.log.last(40))
 	}
@@ -272,6 +281,10 @@ func (w *world) play(ctx context.Context, s step) {
 		w.admin.play(s)
 	case "edit routes", "roll":
 		w.routes.play(ctx, s)
+	case "surge", "reload", "replace", "kill", "undo", "relapse":
+		w.deploy.play(ctx, s)
+	case "switchover":
+		w.inbox.switchOver()
 	case "hang up":
 		w.db.(inMemory).HangUp()
 	case "start":

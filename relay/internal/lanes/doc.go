@@ -1,20 +1,21 @@
-// Package lanes decides how many of an outbox's lanes a relay claims or gives up. It reads no
-// clock and no database.
+// Package lanes decides whether a relay delivers, and how many of an outbox's lanes it claims or
+// gives up. Every relay applies the same rule to the same lease rows, so none has to lead. The
+// package reads no clock and no database.
 //
-// # The rule
+// # Who delivers
 //
-// Every relay computes the same shares from the same lease rows, so none has to lead. The lanes
-// are divided equally among the live relays that reach all that any other reaches, up to a limit:
-// the lowest "active" that a relay announces, or one while all announce that one is enough. A relay
-// below its share claims free lanes. A relay above it gives up the excess once those that are to
-// get it have seen the new shares. Lanes that stay free despite that go to any relay that sees them.
+// One set of routes is in force, and stays so while a relay that does not stand by has it. A relay
+// whose branches or kinds of target differ from that set stands by, and so does every relay beside
+// a release that announces nothing. When the last relay with those routes has left or was reloaded,
+// the routes of the oldest standby come into force: at once, or after a crash when the lease is
+// over. A new relay that cannot do what another does stands by too, and is not ready.
 //
-// # Older releases
+// # Shares
 //
-// An older relay announces nothing, and computes the shares from its own settings. Beside it, one
-// relay is never enough, so default settings give the shares that it expects. With other settings it
-// may leave lanes free, which the last sentence of the rule covers. The relay that takes them keeps
-// them until the shares change, because nobody else would claim them.
+// The lanes are divided equally among the remaining relays that reach all that any other reaches, up
+// to a limit: the lowest "active" that a relay announces, or one while all announce that one is enough.
+// A relay below its share claims free lanes. A relay above it gives up the excess once those that are
+// to get it have seen the new shares. Lanes that stay free despite that go to any relay that sees them.
 //
 // A wrong belief moves too many or too few lanes for a while. It never breaks the order of events,
 // which does not rest on leases.

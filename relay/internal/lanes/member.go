@@ -3,6 +3,7 @@ package lanes
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/postrider/postrider/internal/selfreport"
 )
@@ -19,9 +20,12 @@ const (
 	MaxUnreachable = 64
 )
 
-// Member is a live relay, as its last renewal describes it.
+// Member is a relay, as its last renewal describes it.
 type Member struct {
-	Instance string
+	Instance, Host string
+	// Late says that it may have crashed. Silent is the time since its last renewal, if that is known.
+	Late   bool
+	Silent time.Duration
 	// Beat changes with each renewal.
 	Beat int64
 	// Lanes is how many lanes it owns.
@@ -29,8 +33,15 @@ type Member struct {
 	// Tails says that it is configured to read the database's log, which only one relay can.
 	Tails       bool
 	Unreachable []string
+	// Unrouted says that it has met a topic for which it has no route.
+	Unrouted bool
 	// Says is nil for a relay of an older release.
 	Says *selfreport.Announcement
+}
+
+// StandsBy reports whether the relay leaves all events to others.
+func (m Member) StandsBy() bool {
+	return slices.Contains(m.Unreachable, selfreport.Yields) || m.Says != nil && m.Says.Standby.Reason != ""
 }
 
 // Lists reports whether the relay has said that it cannot reach a broker or a destination.
@@ -81,5 +92,3 @@ func isProbe(name string) bool { return strings.HasPrefix(name, ProbeMark) }
 func all(members []Member, is func(Member) bool) bool {
 	return !slices.ContainsFunc(members, func(m Member) bool { return !is(m) })
 }
-
-func announces(m Member) bool { return m.Says != nil }

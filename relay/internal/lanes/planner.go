@@ -22,7 +22,7 @@ type Plan struct {
 	Hurry bool
 }
 
-// Planner applies the rule for one relay. It is not safe for concurrent use.
+// Planner applies the rule of the shares for one relay. It is not safe for concurrent use.
 type Planner struct {
 	// Lease is the length of this relay's lease.
 	Lease time.Duration
@@ -39,7 +39,6 @@ type round struct {
 	beats    map[string]int64
 	renewals map[string]int // that each relay was seen to make
 	tried    time.Time      // when the trial began
-	kept     int            // the lanes that this relay owned after it adopted some
 }
 
 const (
@@ -63,9 +62,6 @@ func (p *Planner) Plan(v View, now time.Time) Plan {
 
 	self, lease := v.Members[0], min(p.Lease, longestLease)
 	share, patience := shares[self.Instance], lease/2
-	if !all(v.Members, announces) {
-		share = max(share, p.round.kept)
-	}
 	if !fit { // a fit relay goes first
 		patience = lease
 	}
@@ -80,7 +76,7 @@ func (p *Planner) Plan(v View, now time.Time) Plan {
 	case v.Free > 0 && v.Inherits && fit: // its peers may have died too, so no lane waits for them
 		plan.Claim = v.Free
 	case v.Free > max(share-self.Lanes, 0) && now.Sub(p.freeSince) >= patience:
-		plan.Claim, p.round.kept = v.Free, self.Lanes+v.Free
+		plan.Claim = v.Free
 	case self.Lanes < share:
 		plan.Claim = min(v.Free, share-self.Lanes)
 	case excess <= 0 || !p.round.known(v.Members) || recent && awaitsAnswer(v.Members):

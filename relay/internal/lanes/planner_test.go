@@ -15,7 +15,7 @@ const (
 	tick  = 250 * time.Millisecond
 )
 
-// relay is a process of a simulated fleet. Without Says, it is of an older release.
+// relay is a process of a simulated fleet.
 type relay struct {
 	Member
 	active  int
@@ -31,9 +31,7 @@ type fleet struct {
 }
 
 func (f *fleet) join(active int, says *selfreport.Announcement, unreachable ...string) *relay {
-	if says != nil {
-		says.Active = active
-	}
+	says.Active = active
 	f.joined++
 	r := &relay{Member: Member{Instance: fmt.Sprintf("%04d", f.joined), Says: says, Unreachable: unreachable}, active: active, planner: Planner{Lease: lease}}
 	f.relays = append(f.relays, r)
@@ -77,16 +75,13 @@ func (f *fleet) run(d time.Duration) (vacant time.Duration) {
 
 func (f *fleet) renew(r *relay) {
 	r.Beat++
-	v := View{Members: []Member{r.Member}, Free: f.free(), Active: r.active}
+	v := View{Members: []Member{r.Member}, Free: f.free()}
 	for _, other := range f.relays {
 		if other != r && other.Beat > 0 {
 			v.Members = append(v.Members, other.Member)
 		}
 	}
-	plan := releasedPlan(v)
-	if r.Says != nil {
-		plan = r.planner.Plan(v, f.now)
-	}
+	plan := r.planner.Plan(v, f.now)
 	if plan.Trial {
 		plan.GiveUp = 1
 	}
@@ -102,12 +97,9 @@ func newFleet() *fleet { return &fleet{now: time.Unix(1e9, 0)} }
 func enough() *selfreport.Announcement { return &selfreport.Announcement{OneIsEnough: true} }
 func shared() *selfreport.Announcement { return &selfreport.Announcement{} }
 
-func (f *fleet) joinAny(rng *rand.Rand, older bool) {
+func (f *fleet) joinAny(rng *rand.Rand) {
 	active := []int{0, 0, 0, 1, 2, 3, Count}[rng.IntN(7)]
-	var says *selfreport.Announcement
-	if !older {
-		says = &selfreport.Announcement{OneIsEnough: active == 0 && rng.IntN(4) > 0, Spread: rng.IntN(2) == 0}
-	}
+	says := &selfreport.Announcement{OneIsEnough: active == 0 && rng.IntN(4) > 0, Spread: rng.IntN(2) == 0}
 	unreachable := [][]string{nil, nil, nil, nil, {"x"}, {"y"}, {ProbeMark + "x"}}[rng.IntN(7)]
 	f.join(active, says, unreachable...).Tails = rng.IntN(5) == 0
 }
@@ -116,13 +108,13 @@ func TestPlanner_EachLaneSoonHasAnOwnerAndStaysThere(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(120) {
 		rng, f := rand.New(rand.NewPCG(seed, 1)), newFleet()
-		f.joinAny(rng, false) // older releases cannot mend a fleet that has only their kind
+		f.joinAny(rng)
 		for change := range 8 {
 			if len(f.relays) > 1 && rng.IntN(3) == 0 {
 				i := 1 + rng.IntN(len(f.relays)-1)
 				f.relays = slices.Delete(f.relays, i, i+1)
 			} else {
-				f.joinAny(rng, seed%2 == 0 && rng.IntN(2) == 0)
+				f.joinAny(rng)
 			}
 			if vacant := f.run(6 * lease); vacant > 2*lease || f.free() != 0 {
 				t.Fatalf("seed %d, change %d: lanes had no owner for %v, and are now %v", seed, change, vacant, f.owned())
@@ -131,7 +123,7 @@ func TestPlanner_EachLaneSoonHasAnOwnerAndStaysThere(t *testing.T) {
 				t.Fatalf("seed %d, change %d: %d lanes moved in a fleet that did not change", seed, change, f.moved-before)
 			}
 			for _, r := range f.relays {
-				if seed%2 == 1 && r.active > 0 && f.owners() > r.active {
+				if r.active > 0 && f.owners() > r.active {
 					t.Fatalf("seed %d, change %d: lanes %v, although a relay has active: %d", seed, change, f.owned(), r.active)
 				}
 			}
@@ -150,8 +142,6 @@ func TestPlanner_Shares(t *testing.T) {
 	}{
 		"one is enough":                    {func(f *fleet) { f.join(0, enough()); f.join(0, enough()) }, []int{256, 0, 0}},
 		"one relay needs help":             {func(f *fleet) { f.join(0, shared()); f.join(0, enough()) }, []int{86, 85, 85}},
-		"an older relay shares":            {func(f *fleet) { f.join(0, nil) }, []int{128, 128}},
-		"an older standby":                 {func(f *fleet) { f.join(1, nil) }, []int{256, 0}},
 		"the lowest limit holds":           {func(f *fleet) { f.join(3, shared()); f.join(2, shared()) }, []int{128, 128, 0}},
 		"a peer reaches more":              {func(f *fleet) { f.join(0, enough()); f.relays[0].Unreachable = []string{"x"} }, []int{0, 256}},
 		"nobody reaches it":                {func(f *fleet) { f.join(0, shared(), "x"); f.relays[0].Unreachable = []string{"x"} }, []int{128, 128}},
@@ -169,7 +159,7 @@ func TestPlanner_Shares(t *testing.T) {
 	}
 }
 
-func TestPlanner_LanesAreFreeOnlyBrieflyAmongRelaysThatAnnounce(t *testing.T) {
+func TestPlanner_LanesAreFreeOnlyBriefly(t *testing.T) {
 	t.Parallel()
 	for phase := time.Duration(0); phase < 2*time.Second; phase += tick {
 		f := newFleet()

@@ -11,14 +11,12 @@ import (
 
 // View is an outbox as one relay sees it at a renewal.
 type View struct {
-	// Members are the live relays, this one first.
+	// Members are this relay, and the partners that [Arbiter.Judge] has returned.
 	Members []Member
 	// Free is the number of lanes that no relay owns, live or not.
 	Free int
 	// Releasing is the number of its lanes that this relay is already giving up.
 	Releasing int
-	// Active is this relay's setting of that name.
-	Active int
 	// Indivisible says that one relay must own all lanes.
 	Indivisible bool
 	// Inherits says that this relay has just freed the lanes of a dead one.
@@ -53,7 +51,7 @@ func (v View) shares() (shares map[string]int, fit bool) {
 // admitsHelp reports whether this relay would get lanes if it announced that one is not enough.
 func (v View) admitsHelp() bool {
 	v.Members = slices.Clone(v.Members)
-	v.Members[0].Says = &selfreport.Announcement{}
+	v.Members[0].Says = &selfreport.Announcement{Active: v.Members[0].Says.Active}
 	shares, _ := v.shares()
 	return shares[v.Members[0].Instance] > 0
 }
@@ -81,15 +79,13 @@ func candidates(members []Member) (sharing, probing []Member) {
 
 // limit returns how many relays may own lanes, and the order in which they are admitted.
 func (v View) limit() (limit int, order func(a, b Member) int) {
-	limit, order = cmp.Or(v.Active, Count), byLanes
+	limit, order = Count, byLanes
 	for _, m := range v.Members {
-		if m.Says == nil {
-			order = ownersFirst
-		} else if m.Says.Active > 0 {
+		if m.Says.Active > 0 {
 			limit = min(limit, m.Says.Active)
 		}
 	}
-	enough := all(v.Members, func(m Member) bool { return m.Says != nil && m.Says.OneIsEnough })
+	enough := all(v.Members, func(m Member) bool { return m.Says.OneIsEnough })
 	if enough && all(v.Members, func(m Member) bool { return m.Says.Spread }) {
 		order = byHash
 	}
@@ -103,11 +99,6 @@ func byName(a, b Member) int { return cmp.Compare(a.Instance, b.Instance) }
 
 // byLanes moves the fewest lanes.
 func byLanes(a, b Member) int { return cmp.Or(cmp.Compare(b.Lanes, a.Lanes), byName(a, b)) }
-
-// ownersFirst is the order of older releases.
-func ownersFirst(a, b Member) int {
-	return cmp.Or(cmp.Compare(min(b.Lanes, 1), min(a.Lanes, 1)), byName(a, b))
-}
 
 // byHash spreads outboxes over processes, because a process has another instance name in each
 // outbox. The names themselves begin with their time.

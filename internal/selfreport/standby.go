@@ -1,0 +1,51 @@
+package selfreport
+
+import "fmt"
+
+// Reason is why a relay leaves all events to another.
+type Reason string
+
+// A relay that stands by for OlderRelease or OtherRoutes is ready. The other reasons say what it lacks.
+const (
+	OlderRelease Reason = "older_release"
+	OtherRoutes  Reason = "other_routes"
+	NoRoute      Reason = "no_route"
+	NoDatabase   Reason = "no_database"
+	NoPrivilege  Reason = "no_privilege"
+)
+
+// Standby says for which relay another one stands by, and why. It is zero for a relay that may deliver.
+type Standby struct {
+	Reason Reason `json:"reason"`
+	Host   string `json:"host"`
+	// Subject is the conflict, the stored topic, the name of the database, or the database's refusal.
+	Subject string `json:"subject,omitempty"`
+}
+
+// Unfit reports whether the relay cannot do what the other one does, and so is not ready.
+func (s Standby) Unfit() bool {
+	return s.Reason == NoRoute || s.Reason == NoDatabase || s.Reason == NoPrivilege
+}
+
+// Explain returns the cause and the next step. cutBranch is relay.CutBranch.
+func (s Standby) Explain(cutBranch func(stored string) (topic, branch string)) (cause, hint string) {
+	switch topic, branch := cutBranch(s.Subject); {
+	case s.Reason == OlderRelease:
+		return fmt.Sprintf("the relay on %s is of an earlier release, which cannot share the outbox with this one", s.Host),
+			"finish the upgrade: the current relays take over when the last earlier one has stopped"
+	case s.Reason == NoRoute && branch != "":
+		return fmt.Sprintf("no route has the branch %q of topic %q, for which the relay on %s has events", branch, topic, s.Host),
+			`name the branch in "formerly", or set "retired: true" and remove it once its events are delivered`
+	case s.Reason == NoRoute:
+		return fmt.Sprintf("no route matches topic %q, for which the relay on %s has events and a route", topic, s.Host),
+			`correct the routes; to stop delivering the topic on purpose, give it a route with "drop: true"`
+	case s.Reason == NoDatabase:
+		return fmt.Sprintf("database %q not opened yet, although the relay on %s serves it", s.Subject, s.Host),
+			"compare the database's URL, login and network rules with those of the other relay"
+	case s.Reason == NoPrivilege:
+		return "the database refuses what the routes need: " + s.Subject,
+			`grant the privilege; for branches, run "postrider migrate up" and apply "postrider grants" again`
+	}
+	return fmt.Sprintf("this relay and the one on %s send %s", s.Host, s.Subject),
+		"it takes over when the last relay with the other routes has stopped or was reloaded"
+}

@@ -1,0 +1,141 @@
+package lanes
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/internal/selfreport"
+)
+
+// Arbiter decides whether one relay delivers or stands by. Its methods take all relays that have
+// renewed a lease, this one first. It is not safe for concurrent use.
+type Arbiter struct {
+	Lease time.Duration
+	// Match reports whether a topic matches a pattern, and Routes whether this relay has a route for it.
+	Match  func(pattern, topic string) bool
+	Routes func(topic string) bool
+	// Competes says that each relay claims only the topics that it has routes for.
+	Competes bool
+
+	// Standby is the decision.
+	Standby selfreport.Standby
+
+	until  time.Time // when the lease of a crashed rival is over
+	lacked string    // what this relay was last found to lack
+	missed time.Time // when another relay last named a topic that has no route here
+}
+
+// Judge takes the result of a renewal. It returns the other relays with which this one may share the lanes.
+func (a *Arbiter) Judge(members []Member, now time.Time) (partners []Member) {
+	rivals := a.rivals(members)
+	rival, barred := rivals[members[0].Instance]
+	if barred && rival.Late { // it may still be sending, or be about to restart
+		a.until = now.Add(a.Lease - max(rival.Silent, 0))
+	} else if barred {
+		a.until = now
+	}
+	switch lack := a.lack(members[0], members[1:], now); {
+	case lack.Unfit():
+		a.Standby, a.lacked = lack, lack.Subject
+	case barred:
+		a.Standby = a.conflict(members[0], rival)
+	case !now.Before(a.until):
+		a.Standby = selfreport.Standby{}
+	}
+	return slices.DeleteFunc(slices.Clone(members[1:]), func(m Member) bool {
+		_, barred := rivals[m.Instance]
+		return barred || m.Late || m.StandsBy()
+	})
+}
+
+// Rerouted is told that this relay has other routes than its former ones, which stay in force
+// if another relay has them.
+func (a *Arbiter) Rerouted(former selfreport.Announcement, members []Member) {
+	for _, m := range members[1:] {
+		if !m.StandsBy() && a.conflict(Member{Says: &former}, m).Reason == "" {
+			a.Standby = cmp.Or(a.Standby, a.conflict(members[0], m))
+		}
+	}
+}
+
+// conflict returns why m cannot deliver beside other, or the zero value.
+func (a *Arbiter) conflict(m, other Member) selfreport.Standby {
+	if m.Says != nil && other.Says == nil {
+		return selfreport.Standby{Reason: selfreport.OlderRelease, Host: other.Host}
+	}
+	if c, _ := m.Says.Conflict(other.Says, a.Match); c.Exclusive() {
+		return selfreport.Standby{Reason: selfreport.OtherRoutes, Host: other.Host, Subject: c.String()}
+	}
+	return selfreport.Standby{}
+}
+
+// rivals returns, for each relay whose routes are not in force, a relay whose routes are.
+func (a *Arbiter) rivals(members []Member) map[string]Member {
+	rivals := map[string]Member{}
+	var inForce []Member
+	for _, m := range slices.SortedFunc(slices.Values(members), byPrecedence) {
+		if i := slices.IndexFunc(inForce, func(o Member) bool { return a.conflict(m, o).Reason != "" }); i >= 0 {
+			rivals[m.Instance] = inForce[i]
+		} else if !slices.ContainsFunc(inForce, func(o Member) bool { return m.Says.SameRoutes(o.Says) }) {
+			inForce = append(inForce, m)
+		}
+	}
+	return rivals
+}
+
+// byPrecedence keeps the events going where they have gone. A release that cannot stand by comes
+// before one that can, and instance names begin with their time.
+func byPrecedence(a, b Member) int {
+	last := func(is func(Member) bool) int {
+		switch {
+		case is(a) == is(b):
+			return 0
+		case is(a):
+			return 1
+		}
+		return -1
+	}
+	return cmp.Or(
+		last(func(m Member) bool { return m.Says != nil }),
+		last(func(m Member) bool { return m.Says != nil && m.Says.Standby.Unfit() }),
+		last(Member.StandsBy),
+		last(func(m Member) bool { return m.Lanes == 0 }),
+		last(func(m Member) bool { return m.Says.IsCurrent() }),
+		byName(a, b),
+	)
+}
+
+// lack returns what this relay cannot do although another does. Only a relay that came earlier can
+// be the first to show a missing route or database, so that a rollout which adds one leaves the old
+// relays at work.
+func (a *Arbiter) lack(self Member, others []Member, now time.Time) (found selfreport.Standby) {
+	for _, m := range others {
+		if self.Says.Denied != "" && (m.Says == nil || m.Says.Denied == "" && !m.Says.Branches.Refused) {
+			return selfreport.Standby{Reason: selfreport.NoPrivilege, Host: m.Host, Subject: self.Says.Denied}
+		}
+		if m.Says == nil || m.StandsBy() {
+			continue
+		}
+		shows := func(subject string) bool { return m.Instance < self.Instance || subject == a.lacked }
+		for _, name := range self.Says.Unopened {
+			if m.Says.Serves[name] && shows(name) {
+				return selfreport.Standby{Reason: selfreport.NoDatabase, Host: m.Host, Subject: name}
+			}
+		}
+		if a.Competes && m.Unrouted { // the two divide the topics between them
+			continue
+		}
+		for _, topic := range m.Says.Routed {
+			if !a.Routes(topic) && shows(topic) {
+				a.missed = now
+				return selfreport.Standby{Reason: selfreport.NoRoute, Host: m.Host, Subject: topic}
+			}
+		}
+		// A relay that has just taken over has yet to meet the topic.
+		if a.Standby.Reason == selfreport.NoRoute && now.Sub(a.missed) < a.Lease && !a.Routes(a.Standby.Subject) {
+			found = a.Standby
+		}
+	}
+	return found
+}
