@@ -20,6 +20,8 @@ type receiver struct {
 	*testenv.FaultProxy
 	// bypassed counts the events that a round has sent by a route without branches.
 	bypassed int
+	// temporary says that its branch was not there for the whole round.
+	temporary bool
 
 	mu       sync.Mutex
 	messages []message
@@ -62,7 +64,7 @@ func (r *receiver) check(o *offences, facts map[string]fact) {
 		seen[m.id] = true
 	}
 	for id, f := range facts {
-		if !seen[id] {
+		if !seen[id] && !r.temporary {
 			o.add("lost at the webhook", "event %s, topic %s, key %q, version %d", id, f.topic, f.key, f.version)
 		}
 	}

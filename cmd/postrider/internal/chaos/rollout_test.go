@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -10,8 +11,11 @@ import (
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
-// fourthRelease is the one that the round rolls from and back to.
-const fourthRelease = "968f0876e9b6d3f46a70e58060c42036bd307c02"
+// The releases that the rounds roll from and back to.
+const (
+	fourthRelease = "968f0876e9b6d3f46a70e58060c42036bd307c02"
+	fifthRelease  = "618293f9d0fccab52322906ded1dc7438a1bf156"
+)
 
 // takeoverBound is the longest takeover that docs/guarantees.md names, on an overloaded machine.
 func (s *stage) takeoverBound() time.Duration {
@@ -21,40 +25,49 @@ func (s *stage) takeoverBound() time.Duration {
 	return 2800 * time.Millisecond
 }
 
-// Two relays with default settings are replaced one at a time, under load. The round does not ask
-// which of them owns lanes. Each mixture runs for longer than a lease, so that the relays have
-// shared the lanes in their way before the next one is stopped.
+// The webhook is down through both rollouts, so each release takes over the copies that the other has left.
 func TestRollout_FromTheLastReleaseAndBack(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	released, current := testenv.ReleasedCommand(t, fourthRelease), testenv.Command(t)
-	for name, p := range map[string]plan{"PostgreSQL": {}, "MariaDB": {maria: true}, "MongoDB": {mongoMembers: 1}} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			p.relays, p.writers, p.defaults = 2, 3, true
-			s := newStage(t, p)
-			for _, r := range s.relays {
-				r.program = released
-				r.start()
-			}
-			s.awaitShared(2)
-			stop := s.write(s.plan.writers)
-			s.flow(200)
-			for _, step := range []struct{ name, program string }{{"the current code", current}, {"the release", released}} {
-				for _, r := range s.relays {
-					s.note("%s is replaced by %s", r.name, step.name)
-					s.stop(r)
-					r.program = step.program
-					r.start()
-					r.awaitLine("relay started")
-					time.Sleep(s.plan.lease * 3 / 2)
-					s.flow(200)
-				}
-			}
-			s.finish(stop)
-			s.checkWaits(s.takeoverBound())
-		})
-	}
+	released := revision{testenv.ReleasedCommand(t, fifthRelease), withHook}
+	eachStore(t, rolloutPlan, func(s *stage) {
+		d := newDeployment(s, released)
+		stop := s.write(s.plan.writers)
+		s.flow(50)
+		s.broken = true
+		for _, to := range []revision{{route: withHook}, released} {
+			s.hook.Refuse()
+			s.goesOn("the stream", s.read, 50)
+			d.roll(to)
+			s.hook.Resume()
+			s.goesOn("the webhook", s.hook.read, 50)
+		}
+		s.finish(stop)
+		s.checkWaits(s.takeoverBound())
+	})
+}
+
+// The current relays stand by for as long as one of that release runs.
+func TestRollout_FromTheFourthReleaseAndBack(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	released := revision{program: testenv.ReleasedCommand(t, fourthRelease)}
+	eachStore(t, rolloutPlan, func(s *stage) {
+		s.hook.temporary = true // no route leads there
+		d := newDeployment(s, released)
+		stop := s.write(s.plan.writers)
+		s.flow(50)
+		d.replace(0, revision{})
+		current := d.pods[1]
+		current.awaitLine("is of an earlier release")
+		if slices.ContainsFunc(s.read(), func(m message) bool { return m.relay == current.name }) {
+			s.Error("a current relay has delivered beside the release")
+		}
+		d.replace(0, revision{})
+		d.roll(released)
+		s.finish(stop)
+		s.checkWaits(s.takeoverBound())
+	})
 }
 
 // checkWaits fails if an event was first delivered more than bound after it was committed and due.

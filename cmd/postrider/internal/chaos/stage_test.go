@@ -33,6 +33,8 @@ type plan struct {
 	writers int
 	// transaction is when a writer to PostgreSQL gives up a transaction. Default 10s.
 	transaction time.Duration
+	// rest is a writer's pause before each transaction. Default: none.
+	rest time.Duration
 	// slowWriters demands only progress of the writers, not a number of commits in time.
 	slowWriters bool
 	// lease and publish are their lease and publish_timeout. Default 2s and 1s.

@@ -130,6 +130,7 @@ func (w *writer) run(ctx context.Context) {
 			time.Sleep(20 * time.Millisecond)
 			continue
 		}
+		time.Sleep(w.stage.plan.rest)
 		// What has begun is finished: a stop in the middle of a COMMIT would
 		// only make one more outcome that nobody knows.
 		transaction := w.transaction
