@@ -107,7 +107,7 @@ func (cl *claim) publish(ctx context.Context, rows []Row) {
 			cl.failed++
 		}
 		t := c.router.route(&rows[i])
-		if t == nil || t.branch != "" && c.pauses.topic(t) { // it stays as it is
+		if t == nil || c.pauses.topic(t) { // it stays as it is
 			continue
 		}
 		d := c.router.destination(t, &rows[i])

@@ -15,6 +15,8 @@ import (
 type obedience struct {
 	*env
 	pauses     *pauses
+	shared     *sharedPauses
+	router     *router
 	dispatcher *dispatcher
 	membership *membership
 
@@ -22,20 +24,32 @@ type obedience struct {
 	version int // of the pauses that obeyed describes
 }
 
-// step needs no timer, because a step follows each read and each batch.
+// step needs no timer, because a step follows each read, each batch and each renewal.
 func (o *obedience) step(now time.Time) {
-	if o.version == o.pauses.version || o.dispatcher.sends(o.paused) {
+	if !o.reads() && !o.loop.stopping {
+		o.shared.forget()
+	}
+	if o.version == o.pauses.version || o.dispatcher.sends(o.paused) || o.shared.sends(o.pauses.holds) {
 		return
 	}
 	all := make([]selfreport.Pause, 0, len(o.pauses.active))
 	for p, since := range o.pauses.active {
-		all = append(all, selfreport.Pause{Kind: p.kind, Name: p.name, Since: since})
+		known := p.kind == "destination" && o.router.hasDestination(p.name)
+		all = append(all, selfreport.Pause{Kind: p.kind, Name: p.name, Since: since, OfDestination: known})
 	}
 	o.obeyed, o.version = selfreport.Obey(all), o.pauses.version
 	if len(all) > 0 { // nobody waits for the end of a pause
 		o.membership.renewSoon()
 		o.loop.wakeBy(now)
 	}
+}
+
+// reads reports whether this relay will learn of a new pause.
+func (o *obedience) reads() bool {
+	if o.db.Claim == ClaimCompeting {
+		return !o.membership.keptOut() && !o.membership.balancer.standsBy()
+	}
+	return o.membership.serves()
 }
 
 func (o *obedience) paused(it *item) bool {

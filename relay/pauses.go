@@ -80,15 +80,21 @@ func (p *pauses) has(kind, name string) bool {
 	return ok
 }
 
-// topic reports whether a topic is paused. The pause of a topic holds its copies too.
+// topic reports whether a topic is paused. The pause of a topic holds its copies too. The pause
+// of a branch holds its rows under all their names, so that a rename ends no pause.
 func (p *pauses) topic(t *topic) bool {
 	switch {
 	case len(p.active) == 0:
 		return false
 	case p.has("topic", t.base) || t.schema != "" && p.has("topic", EverySchema+t.written):
 		return true
+	case t.branch != "" && (p.has("topic", t.name) || p.branch(t, t.branch)):
+		return true
+	case t.route == nil:
+		return false
 	}
-	return t.branch != "" && (p.has("topic", t.name) || p.branch(t, t.branch) || t.route != nil && p.branch(t, t.route.rule.owner))
+	paused := func(name string) bool { return name != "" && p.branch(t, name) }
+	return paused(t.route.rule.owner) || slices.ContainsFunc(t.route.given.Formerly, paused)
 }
 
 // branch reports whether a branch is paused for a topic, or for all topics.

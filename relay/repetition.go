@@ -16,6 +16,7 @@ type repetition struct {
 	*env
 	broker string
 	routes []*route
+	pauses *sharedPauses
 	site   string
 
 	mu      sync.Mutex
@@ -105,6 +106,16 @@ func (p *repetition) send(ctx context.Context, t *topic, row Row) error {
 	if p.skips(t, row.Key) {
 		return nil
 	}
+	way := &repeatedEvent{t, &destination{name: t.destinationName(p.db.Name, &row), brokerName: p.broker}}
+	err := p.pauses.begin(way)
+	if errors.Is(err, errRepeatPaused) {
+		p.postpone(row.Key)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer p.pauses.end(way)
 	var sent *Row
 	events := publisher{env: p.env}
 	e, err := events.serializedEvent(ctx, &batch{}, &item{row: row, queue: &queue{topic: t}}, &sent)
@@ -128,6 +139,16 @@ func (p *repetition) send(ctx context.Context, t *topic, row Row) error {
 		return err
 	}
 	return nil
+}
+
+// postpone leaves a paused event, and the later ones of its key, to a later repetition.
+func (p *repetition) postpone(key Key) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.refusal = cmp.Or(p.refusal, errRepeatPaused)
+	if key.Key != "" {
+		p.refused[key] = ErrNotSent
+	}
 }
 
 func (p *repetition) skips(t *topic, key Key) bool {

@@ -23,6 +23,8 @@ import (
 // relays' keys, nothing passes the gate until the server has the events of all spans. Other relays
 // may go on sending to the old server until their spans end, so those are repeated once they have.
 //
+// A paused event is treated like one that the server refuses: it holds its key, and its span stays.
+//
 // A round without spans and without a batch asks the destination nothing, so an idle one can sleep.
 // A failure at any point leaves the spans on record, for the next round of any relay.
 type resender struct {
@@ -30,6 +32,7 @@ type resender struct {
 	name    string // of the broker
 	logger  *slog.Logger
 	plans   *plans
+	pauses  *sharedPauses
 	archive Archive
 	gate    *gate
 	// settled waits until the outcomes of the broker's batches so far have committed.
@@ -74,7 +77,8 @@ func (r *resender) run(ctx context.Context) {
 			return
 		}
 		r.gate.finish(err)
-		if failures++; err == nil {
+		failures++
+		if err == nil || errors.Is(err, errPausesUnread) {
 			failures = 0
 		}
 		if failures == 3 { // other work reports a short outage
@@ -233,6 +237,9 @@ func (r *resender) countGaps(n int) {
 const lateOutcomes = time.Hour
 
 func (r *resender) catchUp(ctx context.Context, routes []*route) error {
+	if !r.pauses.known() {
+		return errPausesUnread
+	}
 	// What the old server has accepted must be in the history first.
 	if err := r.gate.drain(func() error { return r.settled(ctx) }); err != nil {
 		return Unavailable(fmt.Errorf("wait for outcomes before a switchover: %w", err))
@@ -260,7 +267,7 @@ func (r *resender) finishClosed(ctx context.Context, routes []*route) (err error
 	if !r.refused {
 		spans, beyond = slices.DeleteFunc(spans, func(s checkpoint.Span) bool { return r.now.Sub(s.Until) < r.grace() }), r.grace()
 	}
-	if len(spans) > 0 && !time.Now().Before(r.restsTo) {
+	if len(spans) > 0 && r.pauses.known() && !time.Now().Before(r.restsTo) {
 		_, err = r.repeat(ctx, routes, spans, beyond)
 	}
 	return err
@@ -269,8 +276,12 @@ func (r *resender) finishClosed(ctx context.Context, routes []*route) (err error
 // repeat sends the events of some spans to the present server, and records the outcome.
 func (r *resender) repeat(ctx context.Context, routes []*route, spans []checkpoint.Span, beyond time.Duration) (sent int, err error) {
 	all, began := checkpoint.Join(spans...), time.Now()
-	p := &repetition{env: r.env, broker: r.name, routes: routes, site: r.site.ID, refused: map[Key]error{}}
-	if err := p.run(ctx, r.archive, RecallQuery{Since: all.From, Until: all.Until.Add(beyond), Lowest: all.Lowest}); err != nil {
+	p := &repetition{env: r.env, broker: r.name, routes: routes, pauses: r.pauses, site: r.site.ID, refused: map[Key]error{}}
+	err = p.run(ctx, r.archive, RecallQuery{Since: all.From, Until: all.Until.Add(beyond), Lowest: all.Lowest})
+	if errors.Is(err, errPausesUnread) {
+		return 0, err
+	}
+	if err != nil {
 		r.missed = r.missed || errors.Is(err, ErrOtherSite)
 		r.noteFailure(ctx, spans, err)
 		return 0, Unavailable(fmt.Errorf("send events again after a switchover: %w", err))
@@ -279,7 +290,7 @@ func (r *resender) repeat(ctx context.Context, routes []*route, spans []checkpoi
 	outcome := checkpoint.Repetition{Spans: spans, To: checkpoint.Server(r.site), Closed: r.now.Add(-r.grace()), Missing: p.missing}
 	if p.refusal != nil {
 		outcome.Refusal, r.restsTo = safeError(p.refusal), time.Now().Add(max(5*time.Since(began), r.cfg.Lease/4))
-		if !r.refused {
+		if !r.refused && !errors.Is(p.refusal, errRepeatPaused) {
 			r.logger.Error("the new server refuses an event that the old one has accepted", "error", outcome.Refusal, hintAttr(gapHint))
 		}
 	}

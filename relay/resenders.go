@@ -13,7 +13,8 @@ import (
 // resenders runs a resender for each [Locator] that a pump's routes use. It is safe for concurrent use.
 type resenders struct {
 	*env
-	plans *plans
+	plans  *plans
+	pauses sharedPauses
 	// flush runs in the loop. It reports whether a broker's batches from before a time have
 	// returned, and then arranges for done to be called when their outcomes have committed.
 	flush func(broker string, before time.Time, done func()) bool
@@ -73,7 +74,7 @@ func (s *resenders) of(rt *route) *resender {
 		archive = store.Archive()
 	}
 	r := &resender{
-		env: s.env, name: name, logger: s.log.With("broker", name), plans: s.plans, archive: archive, gate: newGate(),
+		env: s.env, name: name, logger: s.log.With("broker", name), plans: s.plans, pauses: &s.pauses, archive: archive, gate: newGate(),
 		settled: func(ctx context.Context) error { return s.settled(ctx, name) }, unkept: s.metrics.historyLost.Load(),
 	}
 	if s.all[name] = r; s.ctx.Err() == nil {

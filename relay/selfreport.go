@@ -61,6 +61,7 @@ func (s selfReporter) announcement(now time.Time) *selfreport.Announcement {
 		Spread:      s.share.databases > 1, Reaches: s.reach.answers(now), Delivers: s.reach.delivers(now),
 		Routed: s.routed(now), Serves: map[string]bool{}, Obeys: s.obedience.obeyed,
 	}
+	a.Names = s.router.announcedNames()
 	for _, d := range s.router.destinations { // a hash must not bring lanes back to a relay that has failed with them
 		a.Spread = a.Spread && d.isClosed()
 	}

@@ -39,6 +39,8 @@ type Announcement struct {
 	Routed []string `json:"routed,omitempty"`
 	// Routes are its first routes for this outbox, in the order in which they are matched.
 	Routes []Route `json:"routes,omitempty"`
+	// Names are those of the first routes in use.
+	Names []RouteNames `json:"names,omitempty"`
 	// Obeys is for an operator who has paused something. It is nil while nothing is paused.
 	Obeys *Obeyed `json:"obeys,omitempty"`
 }

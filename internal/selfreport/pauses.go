@@ -13,6 +13,8 @@ type Pause struct {
 	Kind, Name string
 	// Since is when it was written, in microseconds of the database's clock.
 	Since int64
+	// OfDestination says that the relay has a destination of this name.
+	OfDestination bool
 }
 
 func (p Pause) digest() string {
@@ -26,6 +28,8 @@ type Obeyed struct {
 	Newest []string `json:"newest"`
 	// UpTo is the time of the latest pause that is left out of Newest, or 0 if none is.
 	UpTo int64 `json:"up_to,omitempty"`
+	// Destinations has a digest of each name in Newest that is that of a destination of this relay.
+	Destinations []string `json:"destinations,omitempty"`
 }
 
 // listedPauses bounds [Obeyed].Newest.
@@ -44,6 +48,9 @@ func Obey(pauses []Pause) *Obeyed {
 			break
 		}
 		o.Newest = append(o.Newest, p.digest())
+		if p.OfDestination {
+			o.Destinations = append(o.Destinations, Pause{Name: p.Name}.digest())
+		}
 	}
 	return o
 }
@@ -51,4 +58,9 @@ func Obey(pauses []Pause) *Obeyed {
 // Has reports whether a pause is obeyed. o may be nil.
 func (o *Obeyed) Has(p Pause) bool {
 	return o != nil && (o.UpTo != 0 && p.Since <= o.UpTo || slices.Contains(o.Newest, p.digest()))
+}
+
+// HasDestination reports whether the relay has a paused destination of a name. o may be nil.
+func (o *Obeyed) HasDestination(name string) bool {
+	return o != nil && slices.Contains(o.Destinations, Pause{Name: name}.digest())
 }
