@@ -179,14 +179,14 @@ func (s *Server) pause(ctx context.Context, o operatorSession, t operate.Target,
 	}
 	evidence, err := operate.Confirmation{Outbox: o.Outbox, Hub: o.inspect.Hub, Lease: o.inspect.Lease}.Await(ctx, t)
 	warnings := evidence.Warnings()
-	if warning := s.nameCheck(o).Warning(ctx, t); warning != "" {
+	if warning := s.nameCheck(o, evidence.Confirmed).Warning(ctx, t); warning != "" {
 		warnings = append(warnings, warning)
 	}
 	return object{"changed": changed, "confirmed": evidence.Confirmed, "no_relay": evidence.NoRelay, "warnings": list(warnings)}, err
 }
 
-func (s *Server) nameCheck(o operatorSession) operate.NameCheck {
-	check := operate.NameCheck{Outbox: o.Outbox, Hub: o.inspect.Hub, Brokers: slices.Collect(maps.Keys(s.inventory.Load().brokerURLs))}
+func (s *Server) nameCheck(o operatorSession, confirmed bool) operate.NameCheck {
+	check := operate.NameCheck{Outbox: o.Outbox, Confirmed: confirmed, Brokers: slices.Collect(maps.Keys(s.inventory.Load().brokerURLs))}
 	for _, x := range exitsOf(s.relayRoutes()) {
 		check.Topics, check.Brokers = append(check.Topics, x.Topic), append(check.Brokers, x.Broker)
 	}

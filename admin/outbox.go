@@ -116,7 +116,7 @@ func (s *Server) withOutbox(next answerFunc) answerFunc {
 		if r.outbox, err = s.inventory.Load().outbox(r.Get("database")).session(r.Get("schema")); err != nil {
 			return nil, err
 		}
-		r.outbox.Configured = s.configuredBranches(r.Get("database"))
+		r.outbox.Configure(r.outbox.inspect.Hub, s.configuredNames(r.Get("database")))
 		return next(ctx, r)
 	}
 }

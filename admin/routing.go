@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/selfreport"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -119,12 +119,20 @@ func (s *Server) relayRoutes() []relay.Route {
 	return nil
 }
 
-// configuredBranches returns the branches of the routes that may take events of a database.
-func (s *Server) configuredBranches(database string) (all operate.Branches) {
-	for _, x := range exitsOf(s.relayRoutes()) {
-		if x.Name != "" && cmp.Or(x.Database, database) == database {
-			all = append(all, operate.Branch{Topic: x.Topic, Name: x.Name})
+// configuredNames returns the names of the routes that may take events of a database.
+func (s *Server) configuredNames(database string) (all []selfreport.RouteNames) {
+	for _, r := range s.relayRoutes() {
+		if cmp.Or(r.Database, database) != database {
+			continue
 		}
+		names := selfreport.RouteNames{Topic: r.Topic, Schema: r.Schema}
+		for _, b := range r.Branches {
+			names.Exits = append(names.Exits, selfreport.Exit{Name: b.Name, Formerly: b.Formerly})
+		}
+		if names.Exits == nil {
+			names.Exits = []selfreport.Exit{{Formerly: r.Formerly}}
+		}
+		all = append(all, names)
 	}
 	return all
 }

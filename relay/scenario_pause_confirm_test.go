@@ -185,7 +185,7 @@ func TestPause_HoldsWhenAClaimOutlastsItsLease(t *testing.T) {
 	})
 }
 
-func TestPause_NamesARelayOfAnEarlierRelease(t *testing.T) {
+func TestPause_IsNotConfirmedByARelayThatAnnouncesNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
@@ -199,12 +199,9 @@ func TestPause_NamesARelayOfAnEarlierRelease(t *testing.T) {
 		testutil.Must(t, err)
 		_, err = store.Claim(t.Context(), fence, relay.AllLanes)
 		testutil.Must(t, err)
-		if e, err := w.pauseAndAwait(ordersTopic); err != nil || e.Confirmed || fmt.Sprint(e.Older) != `[relay old on "h"]` || time.Since(began) != 2*time.Second {
-			t.Errorf("after %v: %v, %v", time.Since(began), e, err)
-		}
-		time.Sleep(2 * time.Minute) // its lease may be longer than the operator's
-		if e, err := w.pauseAndAwait(ordersTopic); err != nil || len(e.Older) != 1 {
-			t.Errorf("after a long silence: %v, %v", e, err)
+		e, err := w.pauseAndAwait(ordersTopic)
+		if e.Confirmed || err == nil || !strings.Contains(err.Error(), `relay old on "h"`) {
+			t.Errorf("%v, %v", e, err)
 		}
 	})
 }

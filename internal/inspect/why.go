@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/selfreport"
 	"github.com/postrider/postrider/internal/waitnote"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -71,7 +72,14 @@ func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, erro
 	if err != nil {
 		return nil, err
 	}
-	reasons = append(reasons, pauseReasons(e, paused)...)
+	own := operate.New(o.Backend, false)
+	own.Configure(o.Hub, nil)
+	names, err := own.Names(ctx)
+	if err != nil {
+		return nil, err
+	}
+	exit, _ := names.Of(e.Topic).Resolve(e.Branch)
+	reasons = append(reasons, pauseReasons(e, exit, paused)...)
 	relays, lanes, err := o.Relays(ctx)
 	if err != nil {
 		return nil, err
@@ -154,11 +162,11 @@ func failures(attempts int) string {
 	return fmt.Sprintf("failed %d times", attempts)
 }
 
-func pauseReasons(e Event, paused []relay.Control) []Reason {
+func pauseReasons(e Event, exit selfreport.Exit, paused []relay.Control) []Reason {
 	var reasons []Reason
 	for _, c := range paused {
 		t := operate.TargetOf(c)
-		if t.Kind == "topic" && t.Name != e.Topic || t.Branch != "" && (t.Branch != e.Branch || t.Name != "" && t.Name != e.Topic) {
+		if t.Kind == "topic" && t.Name != e.Topic || t.Branch != "" && (t.Branch != e.Branch && !exit.Has(t.Branch) || t.Name != "" && t.Name != e.Topic) {
 			continue
 		}
 		by := c.By

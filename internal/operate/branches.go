@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -29,8 +30,7 @@ type Branch struct {
 // Branches are in no particular order, and may repeat.
 type Branches []Branch
 
-// BranchesOf returns the branches that the records, guards and pauses of an outbox name. The guards
-// remain when a branch is removed.
+// BranchesOf returns the branches that the records and pauses of an outbox name.
 func BranchesOf(controls []relay.Control) (all Branches) {
 	for _, c := range controls {
 		topic, name := relay.CutBranch(c.Name)
@@ -39,7 +39,7 @@ func BranchesOf(controls []relay.Control) (all Branches) {
 			for name := range strings.SplitSeq(c.Reason, ",") {
 				all = append(all, Branch{c.Name, name, true})
 			}
-		case name == "":
+		case name == "" || c.IsGuard():
 		case topic == "":
 			all = append(all, Branch{Topic: "*", Name: name})
 		default:
@@ -87,17 +87,14 @@ func (all Branches) Check(pattern, name string) error {
 	return Refuse(hint, "no branch%s is called %s", where, input.Quote(name))
 }
 
-// Branches returns those of the outbox, and the configured ones.
+// Branches is [Names.Branches].
 func (r Reader) Branches(ctx context.Context) (Branches, error) {
-	if r.backend.Traits().Adopted {
-		return nil, nil
-	}
-	controls, err := r.backend.Monitor().Controls(ctx)
-	return append(BranchesOf(controls), r.Configured...), err
+	names, err := r.Names(ctx)
+	return names.Branches(), err
 }
 
-// CheckBranch is [Branches.Check] for the outbox. It also accepts the branch of a copy that has
-// lost its guard, unless that lies far back in the history.
+// CheckBranch is [Branches.Check] for the outbox. It also accepts a branch of which only copies are
+// left, and so reads the whole history before it refuses a name.
 func (r Reader) CheckBranch(ctx context.Context, pattern, name string) error {
 	if name == "" {
 		return nil
@@ -110,13 +107,15 @@ func (r Reader) CheckBranch(ctx context.Context, pattern, name string) error {
 	if unknown == nil || r.backend.Traits().Adopted {
 		return unknown
 	}
-	for _, state := range []State{Scheduled, Pending, Dead, Delivered} {
-		page, err := r.NewestEvents(ctx, state, Filter{Topic: pattern, Branch: name}, "", 1)
-		if err != nil || len(page.Events) > 0 {
-			return err
-		}
+	copies := Filter{Topic: pattern, Branch: name}
+	if err := copies.validate(); err != nil {
+		return err
 	}
-	return unknown
+	err = r.everywhere(ctx, copies, func(Event) bool {
+		unknown = nil
+		return false
+	})
+	return cmp.Or(err, unknown)
 }
 
 // StoredTopic returns the topic under which a [Backend] has the events of a topic and a branch.

@@ -224,7 +224,7 @@ func TestBranches_ACopyReturnsToItsBranchBehindItsGuard(t *testing.T) {
 		w.check(w.settle(relay.Settlement{Delivered: w.waitingIn("stream")}).History)
 		w.bury()
 		w.removeControls()
-		w.equal("former branches", ok(w.Plan(w.t.Context(), operate.Replay, all))(w).FormerBranches, "[stream]")
+		w.Configure("", exits(twoBranches...))
 		w.do(operate.Replay, all, 1)
 		w.equal("guards", w.pausesAndGuards(), "[topic:orders/stream=guard]")
 		w.do(operate.RetryDead, all, 1)

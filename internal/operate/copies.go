@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
-	"time"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -18,11 +16,8 @@ import (
 
 // includeOtherCopies makes a filter that names the row of a copy select all copies of its event.
 func (r Reader) includeOtherCopies(ctx context.Context, f *Filter) error {
-	if len(f.Rows) == 0 || f.Branch != "" {
+	if len(f.Rows) == 0 || f.Branch != "" || r.backend.Traits().Adopted {
 		return nil
-	}
-	if branches, err := r.Branches(ctx); err != nil || len(branches) == 0 {
-		return err
 	}
 	f.EventIDs = slices.Clip(f.EventIDs)
 	return r.everywhere(ctx, Filter{Rows: f.Rows}, func(e Event) bool {
@@ -57,61 +52,6 @@ func (pl Planner) countUnsplit(ctx context.Context, p *Plan) error {
 		}
 	}
 	return nil
-}
-
-// findSendable finds the events of a replay or of a retry of dead letters.
-//
-// A copy returns to its branch at once, whereas an event from before the branches must be split
-// first, and its copies then join the end of the outbox. One replay of both would reorder their key.
-func (pl Planner) findSendable(ctx context.Context, p *Plan) error {
-	branches, err := pl.reader.Branches(ctx)
-	if err != nil {
-		return err
-	}
-	split, former := map[string]bool{}, map[string]bool{}
-	for _, b := range branches {
-		split[b.Topic] = split[b.Topic] || b.Recorded
-	}
-	whole, copied := map[relay.Key]time.Time{}, map[relay.Key]bool{}
-	err = pl.find(ctx, p, func(e Event) {
-		p.add(e)
-		if e.Branch != "" && !slices.Contains(branches, Branch{e.Topic, e.Branch, true}) {
-			former[e.Branch] = true
-		}
-		switch key := (relay.Key{Topic: e.Topic, Key: e.Key}); {
-		case e.Key == "" || e.State != Delivered || !split[e.Topic] || p.wanted != nil:
-		case e.Branch == "":
-			whole[key] = e.At
-		case !whole[key].IsZero():
-			copied[key] = true
-		}
-	})
-	if err != nil {
-		return err
-	}
-	p.FormerBranches = slices.Sorted(maps.Keys(former))
-	if len(copied) > 0 {
-		last := slices.MaxFunc(slices.Collect(maps.Values(whole)), time.Time.Compare).Add(time.Microsecond)
-		return Refuse(fmt.Sprintf("replay with --until %s first, wait for the delivery, and then replay the later period with its own --since and --until", last.Format(time.RFC3339Nano)),
-			"some keys have events from before and after their topic got branches, and one replay of both would reorder them")
-	}
-	return pl.refuseBackfill(ctx, p)
-}
-
-// refuseBackfill explains an empty replay for a branch. Only a relay knows which events a branch
-// takes, so a command that made copies for it could send events where they must not go.
-func (pl Planner) refuseBackfill(ctx context.Context, p *Plan) error {
-	f := p.filter
-	if p.Action != Replay || f.Branch == "" || p.Total > 0 || p.wanted != nil {
-		return nil
-	}
-	f.Branch = ""
-	others, _, err := pl.reader.Events(ctx, Delivered, f, "", 1)
-	if err != nil || len(others) == 0 {
-		return err
-	}
-	return Refuse("to fill a new branch, write the events again, or replay without --branch what was delivered before the topic had branches; both reach every branch",
-		"branch %q has delivered none of the selected events, and a replay does not backfill: it sends a branch only what that branch had before", p.filter.Branch)
 }
 
 // eachItem visits the frozen set of an operation.
@@ -170,14 +110,11 @@ func (o Outbox) CancelCopies(ctx context.Context, op Operation, by Actor, pace P
 	return o.Run(ctx, next.ID, by, pace)
 }
 
-// namesBranch finds the branch in a [Filter.String], outside its quoted texts.
-var namesBranch = regexp.MustCompile(`^(?:[^"]|"(?:[^"\\]|\\.)*")*\bbranch="`)
-
 // CheckErased returns an error if a finished erasure, which was not limited to one branch, has left
 // the payload in a copy of one of its events. A copy can escape the plan by moving between two of its
 // queries. For any other action, it returns nil.
 func (o Outbox) CheckErased(ctx context.Context, op Operation) error {
-	if op.Action != Erase || op.Stage != Finished || namesBranch.MatchString(op.Selection) {
+	if op.Action != Erase || op.Stage != Finished || op.Selected("branch") != "" {
 		return nil
 	}
 	copied := map[outbox.ID]bool{}

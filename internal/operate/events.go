@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/selfreport"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -76,6 +77,9 @@ type Ref struct {
 	// Spelled is the ID as it stands in an adopted table.
 	Spelled string `json:"r,omitempty"`
 	Bytes   int64  `json:"b,omitempty"`
+	// SendAs is the stored topic under which a frozen set sends the row, if that is not its own. A
+	// [Backend] gets it from [Operation.TopicOf].
+	SendAs string `json:"t,omitempty"`
 }
 
 func (r Ref) encode() string {
@@ -106,10 +110,10 @@ func checkLimit(limit int) error {
 
 // Reader lists and finds events.
 type Reader struct {
-	// Configured are the branches of the caller's routes, which the outbox may not know yet.
-	Configured Branches
-
 	backend Backend
+	// hub and configured are the arguments of [Outbox.Configure].
+	hub        string
+	configured []selfreport.RouteNames
 }
 
 // Now is the database's clock, from which "an hour ago" counts.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -43,8 +42,13 @@ type Operation struct {
 	// Remainder is the [Search], in JSON, for the events that a prune has left.
 	Remainder string `json:"-"`
 
-	claimsHold bool // set for [Tx.Apply]
+	// These are set for [Tx.Apply].
+	claimsHold bool
+	sendAs     map[Ref]string
 }
+
+// TopicOf returns the stored topic under which [Tx.Apply] sends a row, or "" for the row's own.
+func (op Operation) TopicOf(ref Ref) string { return op.sendAs[ref] }
 
 // Takes repeats the check of [Planner.Takes] for an event that [Tx.Apply] has locked.
 func (op Operation) Takes(e Event) bool { return op.Action.takes(e, op.claimsHold) }
@@ -60,8 +64,7 @@ func (op Operation) MayHavePruned(since time.Time) bool {
 	if op.Action != Prune || op.Done == 0 || op.Updated.Before(since) {
 		return false
 	}
-	const field = "until=" // the last of [Filter.String], and a prune always has it
-	until, err := time.Parse(time.RFC3339Nano, op.Selection[min(strings.LastIndex(op.Selection, field)+len(field), len(op.Selection)):])
+	until, err := time.Parse(time.RFC3339Nano, op.Selected("until"))
 	return err != nil || until.After(since)
 }
 
@@ -194,7 +197,7 @@ func (it Item) Decoded() Item {
 }
 
 // Items returns up to limit events of an operation in their order, without the first
-// after ones, and with their outcomes as of op. It fails for a prune, and for an
+// after ones, and with their outcomes as of op. It fails for most prunes, and for an
 // operation whose set has been removed.
 func (j Journal) Items(ctx context.Context, op Operation, after, limit int64) ([]Item, error) {
 	upTo := max(min(after+limit, op.Total), after)
@@ -203,7 +206,7 @@ func (j Journal) Items(ctx context.Context, op Operation, after, limit int64) ([
 		return nil, fmt.Errorf("set of operation %d: %w", op.ID, err)
 	}
 	if int64(len(items)) != upTo-after {
-		return nil, relay.Hint(fmt.Errorf("operation %d has no list of its events", op.ID), "a prune has none; the others' are kept for 7 days after their end")
+		return nil, relay.Hint(fmt.Errorf("operation %d has no list of its events", op.ID), "a prune without --key has none; the others' are kept for 7 days after their end")
 	}
 	for i := range items {
 		items[i] = items[i].Decoded()

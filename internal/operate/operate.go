@@ -33,6 +33,7 @@ package operate
 import (
 	"fmt"
 
+	"github.com/postrider/postrider/internal/selfreport"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -55,6 +56,12 @@ func New(b Backend, competing bool) Outbox {
 		Planner: Planner{reader: reader, competing: competing, claimsHold: claimsHold},
 		Runner:  Runner{reader: reader, journal: journal, writer: b.Writer(), singleWriter: traits.SingleWriter, claimsHold: claimsHold},
 	}
+}
+
+// Configure gives the outbox the caller's routes, and the schema of its leases if that is known to be another.
+func (o *Outbox) Configure(hub string, routes []selfreport.RouteNames) {
+	o.hub, o.configured = hub, routes
+	o.Planner.reader = o.Reader
 }
 
 // Actor says who acts and why, for the audit. Name is required.

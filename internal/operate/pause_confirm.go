@@ -1,7 +1,6 @@
 package operate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,8 +43,6 @@ type Evidence struct {
 	Confirmed bool `json:"confirmed,omitempty"`
 	// NoRelay says that no relay that delivers was seen.
 	NoRelay bool `json:"no_relay,omitempty"`
-	// Older names the relays of an earlier release, which cannot confirm.
-	Older []string `json:"-"`
 }
 
 // Warnings says why a pause that has not failed is not confirmed either.
@@ -54,14 +51,10 @@ func (e Evidence) Warnings() (all []string) {
 		all = append(all, "no relay that delivers was seen, so none has confirmed the pause. A relay that starts later obeys it. "+
 			"If one is running now, check that you named its database, and its pattern of schemas if it has one")
 	}
-	for _, name := range e.Older {
-		all = append(all, name+" is of an earlier release and cannot confirm the pause, so events that it has read may still arrive")
-	}
 	return all
 }
 
 // Await waits for every relay that delivers, and fails if one does not confirm the pause in time.
-// A relay of an earlier release is given ReadEvery to read it.
 func (c Confirmation) Await(ctx context.Context, t Target) (Evidence, error) {
 	began, limit := time.Now(), c.ReadEvery+max(c.Within, confirmWithin, 2*c.PublishTimeout)
 	for {
@@ -72,7 +65,7 @@ func (c Confirmation) Await(ctx context.Context, t Target) (Evidence, error) {
 			return Evidence{}, fmt.Errorf("confirm the pause of %s: %w", t, err)
 		case err != nil:
 			return Evidence{}, fmt.Errorf("the pause of %s is stored, but not confirmed: %w", t, err)
-		case len(silent) == 0 && (len(e.Older) == 0 || waited >= c.ReadEvery):
+		case len(silent) == 0:
 			return e, nil
 		case waited >= limit:
 			return e, relay.Hint(fmt.Errorf("the pause of %s is stored, but its events may still be sent: no confirmation within %v from %s",
@@ -102,14 +95,11 @@ func (c Confirmation) look(ctx context.Context, t Target) (silent []string, e Ev
 		return nil, e, err
 	}
 	for _, l := range leases {
-		name := fmt.Sprintf("relay %s on %q", l.Instance, l.Host)
-		if fleet := l.report().Fleet; fleet == nil && l.Beat != 0 { // before its first renewal, no relay announces anything
-			e.Older = append(e.Older, name)
-		} else if fleet == nil || !slices.ContainsFunc(names, fleet.Obeys.Has) {
-			silent = append(silent, name)
+		if fleet := l.report().Fleet; fleet == nil || !slices.ContainsFunc(names, fleet.Obeys.Has) {
+			silent = append(silent, fmt.Sprintf("relay %s on %q", l.Instance, l.Host))
 		}
 	}
-	e.Confirmed = len(silent)+len(e.Older) == 0
+	e.Confirmed = len(silent) == 0
 	return silent, e, nil
 }
 
@@ -123,13 +113,7 @@ func (c Confirmation) delivering(ctx context.Context) ([]Lease, error) {
 	leases, err := monitor.Leases(ctx)
 	active := slices.Collect(maps.Values(owners))
 	leases = slices.DeleteFunc(leases, func(l Lease) bool {
-		lease := c.Lease
-		if fleet := l.report().Fleet; fleet != nil {
-			lease = cmp.Or(time.Duration(fleet.LeaseMillis)*time.Millisecond, lease)
-		} else if l.Beat != 0 { // an earlier release does not announce its lease, so no silence proves its end
-			lease = 0
-		}
-		return lease > 0 && l.Silent > lease || !slices.Contains(active, l.Instance) && !strings.HasPrefix(l.Claim, relay.ClaimCompeting)
+		return l.expired(c.Lease) || !slices.Contains(active, l.Instance) && !strings.HasPrefix(l.Claim, relay.ClaimCompeting)
 	})
 	// A competing relay that yields to a rival reads nothing. Without a rival, it may have taken over.
 	yields := func(l Lease) bool {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/selfreport"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/postgres"
 )
@@ -34,6 +35,10 @@ func TestPause_OfATenantFindsTheRelaysInItsHub(t *testing.T) {
 		confirmation := operate.Confirmation{Outbox: w.Outbox}
 		w.equal("no relay for an outbox beside a hub", ok(confirmation.Await(w.t.Context(), orders))(w).NoRelay, "true")
 		w.exec(postgres.AttachSQL(w.Names, "hub"))
-		w.equal("the relays of a tenant", ok(confirmation.Await(w.t.Context(), orders))(w).Older, `[relay old on "h"]`)
+		since := ok(w.Backend.Monitor().Controls(w.t.Context()))(w)[0].Since
+		obeys := selfreport.Obey([]selfreport.Pause{{Kind: orders.Kind, Name: orders.Name, Since: since.UnixMicro()}})
+		line := selfreport.Report{Fleet: &selfreport.Announcement{Obeys: obeys}}.Attach(nil)[0]
+		w.exec("UPDATE hub.outbox_relay SET unreachable = '" + line + "'")
+		w.equal("confirmed by the relay of a tenant", ok(confirmation.Await(w.t.Context(), orders))(w).Confirmed, "true")
 	})
 }

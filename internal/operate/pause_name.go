@@ -13,16 +13,16 @@ import (
 //
 // A topic is known if an event has it, or a route matches it. A route for all topics matches every
 // typo too, so it counts only where the events do not tell: the history is empty, or there are too
-// many to read. Only a broker's adapter knows the names of its destinations, so those are checked
-// for their form alone. An unknown branch is refused before it is paused.
+// many to read. Only the relays know the names of their destinations, and tell when they confirm a
+// pause. A branch is resolved by [Names].
 type NameCheck struct {
-	// Outbox has the pause, and Hub is the schema of its leases where that is another.
 	Outbox Outbox
-	Hub    string
 	// Topics are the patterns of the caller's routes. The relays' leases add theirs.
 	Topics []string
 	// Brokers are the names of the caller's brokers.
 	Brokers []string
+	// Confirmed says that the relays have confirmed the pause.
+	Confirmed bool
 }
 
 // Warning returns "" unless the name of a target is likely a mistake. What cannot be read is no
@@ -33,8 +33,29 @@ func (n NameCheck) Warning(ctx context.Context, t Target) string {
 		return fmt.Sprintf("this pauses only a destination that is named exactly %q. To stop a whole broker, pause each of its topics or destinations", t.Name)
 	case t.Kind != "destination" && t.Name != "" && n.unknown(ctx, t.Name):
 		return fmt.Sprintf("no route names the topic %q, and no event of it was found, so check the name", t.Name)
+	case t.Kind == "destination" && n.Confirmed && n.lacksDestination(ctx, t.Name):
+		return fmt.Sprintf("no relay reports a destination named %q, so this pause may hold nothing. "+
+			`The name can differ from a route's "destination": on NATS, MQTT and Redis it is the topic. To be sure, pause the topic or the branch`, t.Name)
+	case t.Branch != "" && n.lacksBranch(ctx, t):
+		return fmt.Sprintf("no route in use is known to have %s, so this pause may hold no new event. Pause the topic, or the branch that gets its events now", t)
 	}
 	return ""
+}
+
+func (n NameCheck) lacksDestination(ctx context.Context, name string) bool {
+	leases, err := n.Outbox.inForce(ctx)
+	return err == nil && !slices.ContainsFunc(leases, func(l Lease) bool { return l.report().Fleet.Obeys.HasDestination(name) })
+}
+
+func (n NameCheck) lacksBranch(ctx context.Context, t Target) bool {
+	names, err := n.Outbox.Names(ctx)
+	return err == nil && !names.Any(t.Name, func(r Routing) bool {
+		if names.unannounced { // such a relay does not apply the pause of a former name to its successor
+			return slices.Contains(r.Recorded, t.Branch)
+		}
+		_, ok := r.Resolve(t.Branch)
+		return ok
+	})
 }
 
 func (n NameCheck) unknown(ctx context.Context, topic string) bool {
@@ -60,17 +81,11 @@ func (n NameCheck) unknown(ctx context.Context, topic string) bool {
 
 // patterns returns the topics of the caller's routes, and of those that relays announce.
 func (n NameCheck) patterns(ctx context.Context) ([]string, error) {
-	hub, err := HubOf(ctx, n.Outbox, n.Hub)
-	if err != nil {
-		return nil, err
-	}
-	leases, err := Waits{Outbox: n.Outbox, Hub: hub}.monitor().Leases(ctx)
+	leases, err := n.Outbox.inForce(ctx)
 	all := slices.Clone(n.Topics)
 	for _, l := range leases {
-		if fleet := l.report().Fleet; fleet != nil {
-			for _, r := range fleet.Routes {
-				all = append(all, r.Topic)
-			}
+		for _, r := range l.report().Fleet.Routes {
+			all = append(all, r.Topic)
 		}
 	}
 	return all, err

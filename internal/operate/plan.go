@@ -93,8 +93,10 @@ type Plan struct {
 	Total    int64            `json:"total"`
 	Topics   map[string]int64 `json:"topics"`
 	Branches map[string]int64 `json:"branches,omitempty"`
-	// FormerBranches are those of Branches that a topic no longer has, if the action sends.
+	// FormerBranches are those of Branches that no route is known to have, if the action sends.
 	FormerBranches []string `json:"former_branches,omitempty"`
+	// Unrouted counts, by branch, the copies that such an action leaves out because no route takes them.
+	Unrouted map[string]int64 `json:"unrouted,omitempty"`
 	// Unsplit counts the events that a [Cancel] for one branch leaves, because they have no copies yet.
 	Unsplit int64 `json:"unsplit,omitempty"`
 	// Omitted counts the events that are left out because their payload is gone.
@@ -150,7 +152,7 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 		return nil, err
 	}
 	p := &Plan{
-		Action: a, Selection: f.String(), Topics: map[string]int64{}, Branches: map[string]int64{},
+		Action: a, Selection: f.String(), Topics: map[string]int64{}, Branches: map[string]int64{}, Unrouted: map[string]int64{},
 		Sample: []Event{}, filter: f, wanted: wanted, at: now,
 	}
 	if err := cmp.Or(f.validate(), p.validate(), pl.reader.allows(a)); err != nil {
@@ -211,9 +213,13 @@ func (p *Plan) states() []State {
 }
 
 func (pl Planner) find(ctx context.Context, p *Plan, add func(Event)) error {
+	return pl.findAmong(ctx, p, p.filter, p.wanted, add)
+}
+
+func (pl Planner) findAmong(ctx context.Context, p *Plan, f Filter, wanted func(Event) bool, add func(Event)) error {
 	for _, state := range p.states() {
-		err := pl.reader.walk(ctx, Search{State: state, Filter: p.filter, Limit: pageRows}, func(e Event) bool {
-			if p.wanted != nil && !p.wanted(e) {
+		err := pl.reader.walk(ctx, Search{State: state, Filter: f, Limit: pageRows}, func(e Event) bool {
+			if wanted != nil && !wanted(e) {
 				return true
 			}
 			if pl.Takes(p.Action, e) {
@@ -322,8 +328,13 @@ func (p *Plan) add(e Event) {
 	if len(p.Sample) < 10 {
 		p.Sample = append(p.Sample, e)
 	}
-	if p.Action != Prune {
-		p.set = append(p.set, member{ref: e.Ref, identity: StoredTopic(e.Identity, e.Branch), place: e.Place})
+	m := member{ref: e.Ref, identity: StoredTopic(e.Identity, e.Branch), place: e.Place}
+	switch {
+	case p.Action != Prune:
+		p.set = append(p.set, m)
+	case p.filter.Key != "" && len(p.set) < mostEvents: // only for the record: see [Operation.ErasesKey]
+		m.place = p.Total // the order in which a prune meets them
+		p.set = append(p.set, m)
 	}
 }
 

@@ -253,6 +253,7 @@ func (r Runner) Run(ctx context.Context, id int64, by Actor, pace Pace) (Operati
 // batch is the next events of an operation.
 type batch struct {
 	refs      []Ref
+	sendAs    map[Ref]string
 	bytes     int64
 	last      bool
 	remainder string
@@ -297,13 +298,23 @@ func (r Runner) step(ctx context.Context, id int64, size int, by Actor) (op Oper
 
 func (r Runner) nextOfSet(ctx context.Context, op Operation, size int) (b batch, err error) {
 	items, err := r.journal.Items(ctx, op, op.passed(), int64(size))
+	b.sendAs = map[Ref]string{}
 	for _, it := range items {
 		var ref Ref
 		if err := json.Unmarshal([]byte(it.Ref), &ref); err != nil {
 			return b, err
 		}
+		// A backend sends a batch in the order of its rows, from which a set with renamed copies can differ.
+		if len(b.sendAs) > 0 && ref.ID.Int() < b.refs[len(b.refs)-1].ID.Int() {
+			break
+		}
+		topic := ref.SendAs
+		ref.SendAs = ""
 		if !b.add(ref) {
 			break
+		}
+		if topic != "" {
+			b.sendAs[ref] = topic
 		}
 	}
 	b.last = int64(len(b.refs)) == op.Left
@@ -347,7 +358,7 @@ func (r Runner) apply(ctx context.Context, tx Tx, op Operation, b batch, by Acto
 			refs = append(refs, ref)
 		}
 	}
-	op.claimsHold = r.claimsHold
+	op.claimsHold, op.sendAs = r.claimsHold, b.sendAs
 	done, err := tx.Apply(ctx, op, refs)
 	if err != nil {
 		return err

@@ -1,6 +1,9 @@
 package operate
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 // Walk calls visit for each selected event of a state, until it returns false. It reads page by
 // page, so it can meet an event twice that moves meanwhile, or not at all.
@@ -19,4 +22,14 @@ func (pl Planner) PlanReplayOf(ctx context.Context, f Filter, selection string, 
 		p.Selection = selection
 	}
 	return p, err
+}
+
+// Identities returns the ids of the plan's events, sorted and without repeats.
+func (p *Plan) Identities() []string {
+	ids := make([]string, len(p.set))
+	for i, m := range p.set {
+		ids[i] = Item{Identity: m.identity}.Decoded().Identity
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }

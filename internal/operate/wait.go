@@ -44,14 +44,14 @@ type waitID struct{ instance, broker, destination string }
 
 // Exist reports whether End would have a wait to end.
 func (w Waits) Exist(ctx context.Context, t Target) (bool, error) {
-	waits, _, err := w.find(ctx, t)
+	waits, err := w.find(ctx, t)
 	return len(waits) > 0, err
 }
 
 // End makes the relays probe a destination now. ended says that they waited, and have all reported
 // that this wait is over. It is an error if the destination has failed again by then.
 func (w Waits) End(ctx context.Context, t Target, by Actor) (ended bool, err error) {
-	waits, older, err := w.find(ctx, t)
+	waits, err := w.find(ctx, t)
 	switch {
 	case err != nil || t.Kind != "destination":
 	case len(waits) == 0:
@@ -61,26 +61,21 @@ func (w Waits) End(ctx context.Context, t Target, by Actor) (ended bool, err err
 			err = w.request(ctx, t, by, waits)
 		}
 	}
-	if err == nil && older {
-		err = relay.Hint(fmt.Errorf("%s is down for a relay of an earlier release, which does not report its wait", t),
-			"to end that wait, pause the destination, and resume it a few seconds later")
-	}
 	return err == nil && len(waits) > 0, err
 }
 
-// find returns the waits of the relays that deliver. A standby reads no request. older says that
-// the destination is down for a relay that does not report waits.
-func (w Waits) find(ctx context.Context, t Target) (waits map[waitID]selfreport.Outage, older bool, err error) {
+// find returns the waits of the relays that deliver. A standby reads no request.
+func (w Waits) find(ctx context.Context, t Target) (waits map[waitID]selfreport.Outage, err error) {
 	if t.Kind != "destination" {
-		return nil, false, nil
+		return nil, nil
 	}
 	leases, err := w.monitor().Leases(ctx)
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	owners, err := w.monitor().LaneOwners(ctx)
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	waits, active := map[waitID]selfreport.Outage{}, slices.Collect(maps.Values(owners))
 	for _, l := range leases {
@@ -91,12 +86,12 @@ func (w Waits) find(ctx context.Context, t Target) (waits map[waitID]selfreport.
 			if t.Name != o.Destination && t.Name != o.FullName() {
 				continue
 			}
-			if older = older || o.WaitID == 0; o.RetrySeconds > 0 {
+			if o.RetrySeconds > 0 {
 				waits[waitID{l.Instance, o.Broker, o.Destination}] = o
 			}
 		}
 	}
-	return waits, older, nil
+	return waits, nil
 }
 
 func (w Waits) monitor() Monitor {

@@ -2,12 +2,10 @@ package operate_test
 
 import (
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/selfreport"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -36,18 +34,5 @@ func TestWaits_EndTheWaitOfARunningRelay(t *testing.T) {
 		w.equal("requests", len(w.controls()), "0")
 		entry := ok(w.Audit(ctx, 0, 1))(w)[0]
 		w.equal("audit", entry.Action+" "+entry.Detail+" "+entry.Reason, `resume destination "orders" ticket 17`)
-	})
-}
-
-func TestWaits_AreNotEndedInAnOlderRelay(t *testing.T) {
-	on(t, "memory", func(w *world) {
-		ctx, leaser := w.t.Context(), w.open().(relay.Leaser)
-		fence := ok(leaser.Join(ctx, relay.Member{Fence: relay.Fence{Instance: "old"}, Claim: relay.ClaimLanes}))(w)
-		ok(leaser.Claim(ctx, fence, relay.AllLanes))(w)
-		ok(leaser.Renew(ctx, fence, selfreport.Report{Outages: []selfreport.Outage{{Broker: "default", Destination: "orders"}}}.Attach(nil)))(w)
-		ended, err := operate.Waits{Outbox: w.Outbox}.End(ctx, orders, ann)
-		if ended || err == nil || !strings.Contains(err.Error(), "earlier release") {
-			w.t.Errorf("%v, %v", ended, err)
-		}
 	})
 }

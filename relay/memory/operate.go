@@ -483,6 +483,7 @@ func (tx *operatorTx) NotMissed(_ context.Context, id, after, upTo int64) ([]ope
 func (tx *operatorTx) Apply(_ context.Context, op operate.Operation, refs []operate.Ref) (done []operate.Ref, _ error) {
 	for _, ref := range refs {
 		if e, found := tx.tables.lookUp(ref); found && op.Action.RefOf(e.Event) == ref && op.Takes(e.Event) {
+			e.row.Topic = cmp.Or(op.TopicOf(ref), e.row.Topic)
 			tx.changes = append(tx.changes, func() { tx.tables.act(op.Action, e.row, time.Now()) })
 			done = append(done, ref)
 		}

@@ -39,6 +39,9 @@ func (t transaction) Apply(ctx context.Context, op operate.Operation, refs []ope
 			continue
 		}
 		slices.SortFunc(events, func(a, b stored) int { return cmp.Compare(a.Place, b.Place) })
+		for i, e := range events {
+			events[i].row.Topic = cmp.Or(op.TopicOf(e.Ref), e.row.Topic)
+		}
 		if err := t.change(ctx, op.Action, h, events, now); err != nil {
 			return nil, err
 		}

@@ -440,7 +440,7 @@ func (o ownTables) change(ctx context.Context, tx *sql.Tx, op operate.Operation,
 		copied, err = o.exec(ctx, tx, "INSERT INTO {{dead}} ("+columns+", cause_class, cause) SELECT "+columns+
 			", '"+class+"', coalesce("+heldCause+", '"+cause+"') FROM {{outbox}}"+where)
 	case operate.Replay, operate.RetryDead:
-		copied, err = o.requeue(ctx, tx, table, refs)
+		copied, err = o.requeue(ctx, tx, op, table, refs)
 	case operate.Discard, operate.Prune:
 	default: // of a newer release
 		return operate.UnknownAction(op.Action)
@@ -460,10 +460,12 @@ const valuesRows = 10
 
 // requeue copies locked rows of a table into the outbox, in the order of their ids. An event
 // that was cancelled before it fell due keeps its schedule.
-func (o ownTables) requeue(ctx context.Context, tx *sql.Tx, table string, refs []operate.Ref) (copied int64, err error) {
+func (o ownTables) requeue(ctx context.Context, tx *sql.Tx, op operate.Operation, table string, refs []operate.Ref) (copied int64, err error) {
 	const insert = "INSERT INTO {{outbox}} (" + carried + ", available_at, generation) "
 	values := append(strings.Split(carried, ", "), "CASE WHEN available_at > "+o.sql().Now+" THEN available_at END")
+	topic := slices.Index(values, "topic")
 	if !o.sql().InsertSelectBlocks {
+		values[topic] = o.sentTopic(op, refs...)
 		return o.exec(ctx, tx, insert+"SELECT "+strings.Join(values, ", ")+", generation + 1 FROM "+table+" WHERE "+o.among(refs...)+" ORDER BY id")
 	}
 	refs = slices.SortedFunc(slices.Values(refs), func(a, b operate.Ref) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
@@ -471,6 +473,7 @@ func (o ownTables) requeue(ctx context.Context, tx *sql.Tx, table string, refs [
 		rows := make([]string, len(some))
 		for i, r := range some {
 			var row strings.Builder
+			values[topic] = o.sentTopic(op, r)
 			for _, value := range values {
 				fmt.Fprintf(&row, "(SELECT %s FROM %s WHERE %s), ", value, table, o.among(r))
 			}
@@ -483,6 +486,27 @@ func (o ownTables) requeue(ctx context.Context, tx *sql.Tx, table string, refs [
 		copied += n
 	}
 	return copied, nil
+}
+
+// sentTopic is the expression for the topics under which rows return to the outbox.
+func (o ownTables) sentTopic(op operate.Operation, refs ...operate.Ref) string {
+	var cases strings.Builder
+	for _, r := range refs {
+		if topic := op.TopicOf(r); topic != "" {
+			// In hexadecimal, no topic can pass for a placeholder or a table's token.
+			fmt.Fprintf(&cases, " WHEN %s THEN "+textFromHex[o.Dialect], o.among(r), topic)
+		}
+	}
+	if cases.Len() == 0 {
+		return "topic"
+	}
+	return "CASE" + cases.String() + " ELSE topic END"
+}
+
+var textFromHex = map[outbox.Dialect]string{
+	outbox.Postgres: "convert_from(decode('%x', 'hex'), 'UTF8')",
+	outbox.MySQL:    "_utf8mb4 x'%x'",
+	outbox.SQLite:   "CAST(x'%x' AS TEXT)",
 }
 
 // namedPage is Page for delivered events that are named by their ids or rows.

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,21 +12,29 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/selfreport"
 	"github.com/postrider/postrider/relay"
 )
 
 // This file has what the operators' commands share about branches.
 
-// configuredBranches returns the branches of the routes that may take events of a database. An
-// operator can name them before a relay has recorded them, and pause one before it starts.
-func configuredBranches(cfg *config.Config, d config.Database) (all operate.Branches) {
-	name, _, _ := strings.Cut(d.Name, "/") // without the schema of a pattern
+// configuredNames returns the names of the routes that may take events of a database. An operator
+// can use them before a relay has, and pause a branch before it starts.
+func configuredNames(cfg *config.Config, d config.Database) (all []selfreport.RouteNames) {
+	database, _, _ := strings.Cut(d.Name, "/") // without the schema of a pattern
 	for _, r := range cfg.Routes {
-		for _, b := range r.Branches {
-			if r.Serves(name) {
-				all = append(all, operate.Branch{Topic: r.Topic, Name: b.Name})
-			}
+		if !r.Serves(database) || r.Schema != "" && d.Hub == "" {
+			continue
 		}
+		names := selfreport.RouteNames{Topic: r.Topic, Schema: r.Schema}
+		for _, b := range r.Branches {
+			selective := b.Type != "" || len(b.WhenHeaders) > 0
+			names.Exits = append(names.Exits, selfreport.Exit{Name: b.Name, Formerly: b.Formerly, Retired: b.Retired, Selective: selective})
+		}
+		if names.Exits == nil {
+			names.Exits = []selfreport.Exit{{Formerly: r.Formerly}}
+		}
+		all = append(all, names)
 	}
 	return all
 }
@@ -65,7 +74,7 @@ func (c connector) checkBranch(ctx context.Context, databases []config.Database,
 	for _, d := range databases {
 		found := false
 		err := c.withOutbox(ctx, d, func(o operate.Outbox) error {
-			o.Configured = configuredBranches(cfg, d)
+			o.Configure(d.Hub, configuredNames(cfg, d))
 			branches, err := o.Branches(ctx)
 			known, found = append(known, branches...), err == nil && o.CheckBranch(ctx, topic, branch) == nil
 			return err
@@ -109,6 +118,10 @@ func withoutEmptyBranches(rows [][]any) [][]any {
 func branchNotes(p *operate.Plan, f operate.Filter) (notes []string) {
 	for _, branch := range p.FormerBranches {
 		notes = append(notes, fmt.Sprintf(`%q is no longer a branch of its topic; its copies will wait unless a route names it in "formerly"`, branch))
+	}
+	for _, branch := range slices.Sorted(maps.Keys(p.Unrouted)) {
+		notes = append(notes, fmt.Sprintf(`%s left out, because no route is known to have the branch %q or to name it in "formerly"`,
+			english.Plural(int(p.Unrouted[branch]), "copy is", "copies are"), branch))
 	}
 	if p.Unsplit > 0 {
 		notes = append(notes, fmt.Sprintf("%s not split yet; if the branch still takes new events, pause it and repeat the command, or leave out --branch",

@@ -59,7 +59,7 @@ func TestBranches_OperatorsSeeOneEventInASchemaOfAPattern(t *testing.T) {
 	b := branchedOutbox{t: t, env: d.env(), dir: t.TempDir(), database: `, schema: "tenant_*"`, scope: []string{"--schema", "tenant_a"}}
 	seeOneEvent(b)
 	b.scope = []string{"--schema", "postrider"}
-	b.configure(`{name: stream}`)
+	b.configure(threeBranches) // a hub has no records, and no relay runs
 	b.run(exitFine, "pause --branch search", `branch "search" is paused`)
 	b.run(exitMistake, "pause --branch serach", "eu, search, stream")
 }

@@ -37,9 +37,13 @@ func (l *configLoader) withSession(cmd *cobra.Command, do func(context.Context, 
 	if err != nil {
 		return err
 	}
-	return l.conn.withOutbox(cmd.Context(), d, func(o operate.Outbox) error {
-		o.Configured = configuredBranches(cfg, d)
-		return do(cmd.Context(), operatorSession{o, d, cfg.Log.Keys == "plain", l.flags})
+	return l.withSessionOn(cmd.Context(), d, cfg, do)
+}
+
+func (l *configLoader) withSessionOn(ctx context.Context, d config.Database, cfg *config.Config, do func(context.Context, operatorSession) error) error {
+	return l.conn.withOutbox(ctx, d, func(o operate.Outbox) error {
+		o.Configure(d.Hub, configuredNames(cfg, d))
+		return do(ctx, operatorSession{o, d, cfg.Log.Keys == "plain", l.flags})
 	})
 }
 
@@ -252,27 +256,32 @@ func nothingNamed(p *operate.Plan, f operate.Filter) error {
 	return relay.Hint(fmt.Errorf("%s: no event of this id or key is in a state for it", p.Action), hint)
 }
 
-func (c *actionCommand) printPlan(p *operate.Plan, f operate.Filter) {
-	fmt.Fprintf(c.term.stdout, "%s: %d selected (%s)\n", p.Action, p.Total, p.Selection)
+// printSelected describes the events of a plan.
+func printSelected(term *terminal, verb string, p *operate.Plan, dryRun bool) {
+	fmt.Fprintf(term.stdout, "%s: %d selected (%s)\n", verb, p.Total, p.Selection)
 	if !p.First.IsZero() {
-		fmt.Fprintf(c.term.stdout, "  from %s to %s\n", p.First.Format(time.RFC3339), p.Last.Format(time.RFC3339))
+		fmt.Fprintf(term.stdout, "  from %s to %s\n", p.First.Format(time.RFC3339), p.Last.Format(time.RFC3339))
 	}
 	for i, topic := range slices.Sorted(maps.Keys(p.Topics)) {
 		if i == 20 {
-			fmt.Fprintf(c.term.stdout, "  and %d more topics\n", len(p.Topics)-i)
+			fmt.Fprintf(term.stdout, "  and %d more topics\n", len(p.Topics)-i)
 			break
 		}
-		fmt.Fprintf(c.term.stdout, "  topic %q: %d\n", topic, p.Topics[topic])
+		fmt.Fprintf(term.stdout, "  topic %q: %d\n", topic, p.Topics[topic])
 	}
 	for _, branch := range slices.Sorted(maps.Keys(p.Branches)) {
-		fmt.Fprintf(c.term.stdout, "  copies for branch %q: %d\n", branch, p.Branches[branch])
+		fmt.Fprintf(term.stdout, "  copies for branch %q: %d\n", branch, p.Branches[branch])
 	}
 	if p.Omitted > 0 {
-		fmt.Fprintf(c.term.stdout, "  left out: %d whose payload was erased or not kept\n", p.Omitted)
+		fmt.Fprintf(term.stdout, "  left out: %d whose payload was erased or not kept\n", p.Omitted)
 	}
-	if p.Total > 0 && (c.dryRun || p.Total == int64(len(p.Sample))) {
-		printEvents(c.term, p.Sample)
+	if p.Total > 0 && (dryRun || p.Total == int64(len(p.Sample))) {
+		printEvents(term, p.Sample)
 	}
+}
+
+func (c *actionCommand) printPlan(p *operate.Plan, f operate.Filter) {
+	printSelected(c.term, string(p.Action), p, c.dryRun)
 	if p.Total > 0 && p.Action == operate.Replay {
 		fmt.Fprintln(c.term.stdout, `note: consumers' inboxes absorb a replay; to apply events again, "postrider inbox forget" (inbox.Forget) comes first`)
 	}

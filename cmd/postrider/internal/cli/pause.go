@@ -108,11 +108,11 @@ func (c *pauseResumeCommand) run(cmd *cobra.Command, _ []string) error {
 			return err
 		})
 	})
-	if c.verb == "pause" && err == nil {
-		c.checkName(cmd.Context(), databases, cfg, target)
-	}
 	if c.verb == "pause" && !c.dryRun { // every database has its pause before any is waited for
 		err = cmp.Or(err, c.confirm(cmd.Context(), databases, cfg.Relay, target, changes))
+	}
+	if c.verb == "pause" && len(changes) == len(databases) {
+		c.checkName(cmd.Context(), databases, cfg, target, slices.ContainsFunc(changes, func(change pauseChange) bool { return change.Confirmed }))
 	}
 	if !c.asJSON {
 		c.printPauses(changes, target)
@@ -146,8 +146,8 @@ func (c *pauseResumeCommand) warn(text string) {
 }
 
 // checkName warns of a name that is likely a mistake in every database.
-func (c *pauseResumeCommand) checkName(ctx context.Context, databases []config.Database, cfg *config.Config, t operate.Target) {
-	var check operate.NameCheck
+func (c *pauseResumeCommand) checkName(ctx context.Context, databases []config.Database, cfg *config.Config, t operate.Target, confirmed bool) {
+	check := operate.NameCheck{Confirmed: confirmed}
 	for _, r := range cfg.Routes {
 		check.Topics = append(check.Topics, r.Topic)
 	}
@@ -157,7 +157,8 @@ func (c *pauseResumeCommand) checkName(ctx context.Context, databases []config.D
 	for i, d := range databases {
 		var warning string
 		err := c.conn.withOutbox(ctx, d, func(o operate.Outbox) error {
-			check.Outbox, check.Hub = o, d.Hub
+			o.Configure(d.Hub, configuredNames(cfg, d))
+			check.Outbox = o
 			warning = check.Warning(ctx, t)
 			return nil
 		})

@@ -3,21 +3,29 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 func TestPause_SaysWhyItIsNotConfirmed(t *testing.T) {
 	t.Parallel()
 	d := newFileDB(t).migrated(t)
-	env := append(d.env(), "POSTRIDER_DATABASES__0__POLL_INTERVAL=10ms", "POSTRIDER_DATABASES__0__SWEEP_INTERVAL=10ms")
+	env := d.env()
 	if out := must(t, env, "pause", "--topic", "orders", "--json"); !strings.Contains(out, `"no_relay": true`) || strings.Contains(out, `"confirmed"`) {
 		t.Errorf("without a relay: %s", out)
 	}
 	contains(t, must(t, env, "pause", "--topic", "mails"), `topic "mails" is paused, but no relay was seen`)
+}
+
+func TestPause_FailsIfARelayDoesNotConfirm(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	d := newFileDB(t).migrated(t)
 	d.exec(t, `INSERT INTO outbox_relay (instance, epoch, beat, host, version) VALUES ('old', 1, 1, 'h', 'v');
 		UPDATE outbox_lane SET owner = 'old'`)
-	r := exits(t, exitFine, env, "pause", "--topic", "bills")
+	r := exits(t, exitFailed, d.env(), "pause", "--topic", "bills")
 	contains(t, r.out, `topic "bills" is paused, but not every relay has confirmed it`)
-	contains(t, r.errors, `relay old on "h" is of an earlier release`)
+	contains(t, r.errors, "is stored", `from relay old on "h"`)
 }
 
 func TestPause_WarnsOfADestinationThatLooksLikeABroker(t *testing.T) {

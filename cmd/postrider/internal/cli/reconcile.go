@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -16,40 +15,33 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/cmd/postrider/internal/reconcile"
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
 
 // reconcileCommand compares a producer's events with a consumer's records, and replays the missing ones.
 type reconcileCommand struct {
-	term   *terminal
+	consumerSide
 	loader *configLoader
-	conn   connector
 	runner *operationRunner
 
-	name, database, schema, inbox string // of the consumer
-	selected                      selection
-	options                       reconcile.Options
-	grace                         config.Duration
-	repair, yes, watch            bool
+	selected           selection
+	options            reconcile.Options
+	grace              config.Duration
+	repair, yes, watch bool
 }
 
 func newReconcileCommand(a *app) *cobra.Command {
-	c := &reconcileCommand{term: a.term, loader: a.loader, conn: a.conn, grace: config.Duration(time.Minute)}
+	c := &reconcileCommand{consumerSide: consumerSide{term: a.term, conn: a.conn}, loader: a.loader, grace: config.Duration(time.Minute)}
 	cmd := &cobra.Command{Use: "reconcile --consumer NAME", Args: cobra.NoArgs, RunE: c.run}
 	c.selected.cmd, c.runner = cmd, newOperationRunner(a.term, cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&c.name, "consumer", "", "`NAME` of a \"postrider consume\", or of a consumer in the inbox (required)")
-	flags.StringVar(&c.database, "consumer-database", "", "the consumer's database: a `URL`, @FILE, or a name in the configuration (default: the configured consumer's, or else the producer's)")
-	flags.StringVar(&c.schema, "consumer-schema", "", "database schema that contains the consumer's tables")
-	flags.StringVar(&c.inbox, "inbox-table", "", "name of the inbox table (default: inbox)")
+	c.addFlags(cmd, "`NAME` of a \"postrider consume\", or of a consumer in the inbox (required)")
 	flags.StringArrayVar(&c.options.Topics, "topic", nil, "check this `TOPIC`; * matches any text (repeatable)")
-	flags.StringVar(&c.options.Branch, "branch", "", "check the copies for this branch; required if a topic has several")
+	flags.StringVar(&c.options.Branch, "branch", "", "check the events of this branch, also under its former and later names")
 	flags.StringVar(&c.selected.filter.Type, "type", "", "check this event type")
 	flags.StringVar(&c.selected.since, "since", "", "leave out events that were delivered or dead-lettered before this `time`: 2026-01-31T15:04:05Z, 2026-01-31, or 90m for 90 minutes ago")
 	flags.StringVar(&c.selected.until, "until", "", "leave out events that were written at or after this `time`")
@@ -63,22 +55,14 @@ func newReconcileCommand(a *app) *cobra.Command {
 }
 
 func (c *reconcileCommand) checkFlags(cmd *cobra.Command) error {
-	switch c.name = strings.TrimPrefix(c.name, reconcile.IntakePrefix); {
-	case c.name == "":
-		return wrongWithHint(`it is the --name of "postrider consume", or the name that the consumer gives to its inbox`, "--consumer is missing")
-	case strings.Contains(c.name, "://"):
-		return wrongWithHint("give the URL to --consumer-database", "--consumer is a URL, not a name")
+	c.name = strings.TrimPrefix(c.name, reconcile.IntakePrefix)
+	switch {
 	case slices.Contains(c.options.Topics, ""):
 		return wrongWithHint("is a variable of the shell not set?", "--topic is empty")
-	case c.database == "" && cmd.Flags().Changed("consumer-database"):
-		return wrongWithHint("is a variable of the shell not set?", "--consumer-database is empty")
 	case c.options.Limit < 0:
 		return wrong("--limit is negative")
 	}
-	if err := inbox.Check(c.name); err != nil {
-		return mistake{err}
-	}
-	return nil
+	return c.check(cmd)
 }
 
 func (c *reconcileCommand) run(cmd *cobra.Command, _ []string) error {
@@ -150,7 +134,7 @@ func (c *reconcileCommand) withSides(ctx context.Context, d config.Database, cfg
 		hint += `, and that the user of "to" may read the function's inbox`
 	}
 	err = c.conn.withOutbox(ctx, d, func(o operate.Outbox) error {
-		o.Configured = configuredBranches(cfg, d)
+		o.Configure(d.Hub, configuredNames(cfg, d))
 		session := operatorSession{Outbox: o, database: d, plainKeys: cfg.Log.Keys == "plain", flags: c.loader.flags}
 		return do(ctx, sides{session, reconcile.Producer{Outbox: o, Retention: time.Duration(d.Retention), Sources: sources}, consumer})
 	})
@@ -167,83 +151,6 @@ func collectSooner(env []string) {
 	if !slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, "GOGC=") || strings.HasPrefix(v, "GOMEMLIMIT=") }) {
 		debug.SetGCPercent(50)
 	}
-}
-
-// configured returns the settings of the consumer, if the configuration has it.
-func (c *reconcileCommand) configured(cfg *config.Config) config.Consumer {
-	if i := slices.IndexFunc(cfg.Consumers, func(one config.Consumer) bool { return one.Name == c.name }); i >= 0 {
-		return cfg.Consumers[i]
-	}
-	return config.Consumer{}
-}
-
-// consumerDatabase returns the settings of the database that has the consumer's tables.
-func (c *reconcileCommand) consumerDatabase(producer config.Database, cfg *config.Config) (config.Database, error) {
-	given := cmp.Or(c.database, c.configured(cfg).Database)
-	if i := slices.IndexFunc(cfg.Databases, func(d config.Database) bool { return d.Name == cmp.Or(given, producer.Name) }); i >= 0 {
-		return cfg.Databases[i], nil
-	}
-	d, err := c.databaseAt(given, "consumer")
-	if err != nil {
-		return d, wrongWithHint("give a URL, @FILE, or the name of a database in the configuration", "--consumer-database: %w", err)
-	}
-	return d, nil
-}
-
-// databaseAt returns the default settings for a URL. The file and the environment describe the
-// producer, so they do not apply.
-func (c *reconcileCommand) databaseAt(url, name string) (config.Database, error) {
-	alone, err := config.Load(config.Sources{File: os.DevNull, Database: url, Secrets: c.term.secrets}, plugins.Known())
-	if err != nil {
-		return config.Database{}, err
-	}
-	d := alone.Databases[0]
-	d.Name = name
-	return d, nil
-}
-
-// openFunction connects to the database of the SQL function that a consumer calls, and adds its inbox to the consumer.
-func (c *reconcileCommand) openFunction(ctx context.Context, one config.Consumer, to *reconcile.Consumer) (*connection, error) {
-	at, err := plugins.FunctionInboxOf(one)
-	if err != nil {
-		return nil, wrong("consumer %q: to: %w", one.Name, err)
-	}
-	d, err := c.databaseAt(at.URL, "function")
-	if err != nil {
-		return nil, wrong("consumer %q: to: %w", one.Name, err)
-	}
-	d = d.WithSchema(at.Schema)
-	d.Inbox = at.Table
-	db, err := c.conn.open(ctx, d, false)
-	if err != nil {
-		return nil, err
-	}
-	if to.Function, err = optional[dbapi.InboxReader](db, `"postrider reconcile"`); err != nil {
-		return nil, errors.Join(err, db.Close())
-	}
-	to.FunctionName = at.Consumer
-	return db, nil
-}
-
-func (c *reconcileCommand) openConsumer(ctx context.Context, producer config.Database, cfg *config.Config) (*connection, error) {
-	d, err := c.consumerDatabase(producer, cfg)
-	if err != nil {
-		return nil, err
-	}
-	if d = d.WithSchema(c.schema); d.IsPattern() {
-		return nil, wrongWithHint("name one with --consumer-schema", "the consumer's schema %q is a pattern", d.Schema)
-	}
-	d.Prefix, d.Table, d.Columns = config.Consumer{Name: c.name}.Prefix(), "", nil
-	names := plugins.NamesOf(d)
-	names.Inbox = cmp.Or(c.inbox, d.Inbox)
-	_, plugin, err := c.conn.pluginOf(d)
-	if err != nil {
-		return nil, err
-	}
-	if err := plugin.CheckNames(names); err != nil {
-		return nil, wrong("--consumer-schema or --inbox-table: %w", err)
-	}
-	return c.conn.openWith(ctx, d, plugins.OpenOptions{Names: names})
 }
 
 // readOptions completes the options. Times such as "90m" count from the producer's clock.

@@ -96,7 +96,7 @@ func (c *statusCommand) narrow(ctx context.Context, databases []config.Database,
 	all := make([]*inspect.Status, len(statuses))
 	for i, d := range databases {
 		all[i] = &statuses[i].Status
-		all[i].Branches = append(all[i].Branches, configuredBranches(cfg, d)...)
+		all[i].Branches = append(all[i].Branches, operate.BranchesIn(configuredNames(cfg, d))...)
 	}
 	unread := slices.ContainsFunc(all, func(s *inspect.Status) bool { return s.Error != "" }) // which fails the command
 	if err := inspect.CheckBranch(c.branch, all...); err != nil && !unread {

@@ -1,0 +1,126 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/cmd/postrider/internal/reconcile"
+	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/outbox/inbox"
+)
+
+// consumerSide finds a consumer's tables, for the commands whose own database is the producer's.
+type consumerSide struct {
+	term *terminal
+	conn connector
+
+	name, database, schema, inbox string
+}
+
+func (c *consumerSide) addFlags(cmd *cobra.Command, nameUsage string) {
+	flags := cmd.Flags()
+	flags.StringVar(&c.name, "consumer", "", nameUsage)
+	flags.StringVar(&c.database, "consumer-database", "", "the consumer's database: a `URL`, @FILE, or a name in the configuration (default: the configured consumer's, or else the producer's)")
+	flags.StringVar(&c.schema, "consumer-schema", "", "database schema that contains the consumer's tables")
+	flags.StringVar(&c.inbox, "inbox-table", "", "name of the inbox table (default: inbox)")
+}
+
+func (c *consumerSide) check(cmd *cobra.Command) error {
+	switch {
+	case c.name == "":
+		return wrongWithHint(`it is the --name of "postrider consume", or the name that the consumer gives to its inbox`, "--consumer is missing")
+	case strings.Contains(c.name, "://"):
+		return wrongWithHint("give the URL to --consumer-database", "--consumer is a URL, not a name")
+	case c.database == "" && cmd.Flags().Changed("consumer-database"):
+		return wrongWithHint("is a variable of the shell not set?", "--consumer-database is empty")
+	}
+	if err := inbox.Check(c.name); err != nil {
+		return mistake{err}
+	}
+	return nil
+}
+
+// configured returns the settings of the consumer, if the configuration has it.
+func (c *consumerSide) configured(cfg *config.Config) config.Consumer {
+	if i := slices.IndexFunc(cfg.Consumers, func(one config.Consumer) bool { return one.Name == c.name }); i >= 0 {
+		return cfg.Consumers[i]
+	}
+	return config.Consumer{}
+}
+
+// consumerDatabase returns the settings of the database that has the consumer's tables.
+func (c *consumerSide) consumerDatabase(producer config.Database, cfg *config.Config) (config.Database, error) {
+	given := cmp.Or(c.database, c.configured(cfg).Database)
+	if i := slices.IndexFunc(cfg.Databases, func(d config.Database) bool { return d.Name == cmp.Or(given, producer.Name) }); i >= 0 {
+		return cfg.Databases[i], nil
+	}
+	d, err := c.databaseAt(given, "consumer")
+	if err != nil {
+		return d, wrongWithHint("give a URL, @FILE, or the name of a database in the configuration", "--consumer-database: %w", err)
+	}
+	return d, nil
+}
+
+// databaseAt returns the default settings for a URL. The file and the environment describe the
+// producer, so they do not apply.
+func (c *consumerSide) databaseAt(url, name string) (config.Database, error) {
+	alone, err := config.Load(config.Sources{File: os.DevNull, Database: url, Secrets: c.term.secrets}, plugins.Known())
+	if err != nil {
+		return config.Database{}, err
+	}
+	d := alone.Databases[0]
+	d.Name = name
+	return d, nil
+}
+
+// openFunction connects to the database of the SQL function that a consumer calls, and adds its inbox to the consumer.
+func (c *consumerSide) openFunction(ctx context.Context, one config.Consumer, to *reconcile.Consumer) (*connection, error) {
+	at, err := plugins.FunctionInboxOf(one)
+	if err != nil {
+		return nil, wrong("consumer %q: to: %w", one.Name, err)
+	}
+	d, err := c.databaseAt(at.URL, "function")
+	if err != nil {
+		return nil, wrong("consumer %q: to: %w", one.Name, err)
+	}
+	d = d.WithSchema(at.Schema)
+	d.Inbox = at.Table
+	db, err := c.conn.open(ctx, d, false)
+	if err != nil {
+		return nil, err
+	}
+	if to.Function, err = optional[dbapi.InboxReader](db, `"postrider reconcile"`); err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	to.FunctionName = at.Consumer
+	return db, nil
+}
+
+func (c *consumerSide) openConsumer(ctx context.Context, producer config.Database, cfg *config.Config) (*connection, error) {
+	d, err := c.consumerDatabase(producer, cfg)
+	if err != nil {
+		return nil, err
+	}
+	if d = d.WithSchema(c.schema); d.IsPattern() {
+		return nil, wrongWithHint("name one with --consumer-schema", "the consumer's schema %q is a pattern", d.Schema)
+	}
+	d.Prefix, d.Table, d.Columns = config.Consumer{Name: c.name}.Prefix(), "", nil
+	names := plugins.NamesOf(d)
+	names.Inbox = cmp.Or(c.inbox, d.Inbox)
+	_, plugin, err := c.conn.pluginOf(d)
+	if err != nil {
+		return nil, err
+	}
+	if err := plugin.CheckNames(names); err != nil {
+		return nil, wrong("--consumer-schema or --inbox-table: %w", err)
+	}
+	return c.conn.openWith(ctx, d, plugins.OpenOptions{Names: names})
+}
