@@ -35,9 +35,9 @@ func operationsSince(ctx context.Context, o operate.Outbox, action operate.Actio
 	}
 }
 
-// prunedUntil returns the upper bound of a prune. A finished one has it only as the last part of its selection.
+// prunedUntil returns the upper bound of a prune.
 func prunedUntil(op operate.Operation) time.Time {
-	until, err := time.Parse(time.RFC3339Nano, op.Selection[strings.LastIndexByte(op.Selection, '=')+1:])
+	until, err := time.Parse(time.RFC3339Nano, op.Selected("until"))
 	if err != nil {
 		return op.Planned
 	}
@@ -47,21 +47,16 @@ func prunedUntil(op operate.Operation) time.Time {
 // prunesAll reports whether a prune has no condition but its upper bound.
 func prunesAll(op operate.Operation) bool { return strings.HasPrefix(op.Selection, "until=") }
 
-// visitDiscarded visits the dead letters that an operator has removed, as far as the
-// operations still list them.
-func visitDiscarded(ctx context.Context, o operate.Outbox, since time.Time, visit func(operate.Item)) error {
-	discards, err := operationsSince(ctx, o, operate.Discard, since)
-	for _, op := range discards {
-		for after, passed := int64(0), op.Done+op.Missed; after < passed; after += pageRows {
-			items, err := o.Backend.Journal().Items(ctx, op.ID, after, min(after+pageRows, passed))
-			if err != nil {
-				return fmt.Errorf("events of operation %d: %w", op.ID, err)
-			}
-			for _, item := range items {
-				if !item.Missed {
-					visit(item.Decoded())
-				}
-			}
+// visitRemoved visits the dead letters that an operator has discarded, or the delivered events of
+// the keys that were erased, as far as the operations still list them.
+func visitRemoved(ctx context.Context, o operate.Outbox, action operate.Action, since time.Time, visit func(operate.Item)) error {
+	ops, err := operationsSince(ctx, o, action, since)
+	for _, op := range ops {
+		if action == operate.Prune && !op.ErasesKey() {
+			continue
+		}
+		if err := o.EachDone(ctx, op, visit); err != nil {
+			return err
 		}
 	}
 	return err

@@ -12,6 +12,8 @@ import (
 // tracked is an event that a watch remembers from round to round.
 type tracked struct {
 	identity, topic string
+	// sentBy is the branch that has last delivered it, if any has.
+	sentBy string
 	// written is when it was written or fell due, first when it took the place in which the watch
 	// first met it, and delivered when it last left the outbox.
 	written, first, delivered time.Time
@@ -99,7 +101,7 @@ func (l *ledger) meet(e operate.Event, proven time.Time) bool {
 		l.events[consume.RowEventID(e.Identity)] = t
 	}
 	if t.marks &^= unsent | producerDead; e.State == operate.Delivered {
-		t.delivered = e.At
+		t.delivered, t.sentBy = e.At, e.Branch
 	} else {
 		t.marks, t.delivered, t.pending = t.marks|unsent, time.Time{}, true
 	}
@@ -120,16 +122,29 @@ func (l *ledger) noteDepartures(now time.Time) {
 	}
 }
 
+// endsIn reports whether the end of a row in a branch is the end of the event: no other copy waits
+// or was delivered. t may be nil.
+func (t *tracked) endsIn(branch string) bool {
+	return t != nil && !t.has(unsent) && (t.sentBy == "" || t.sentBy == branch)
+}
+
+// erase forgets an event whose key an operator has erased, even a missing one.
+func (l *ledger) erase(identity, branch string) {
+	if id := consume.RowEventID(identity); l.events[id].endsIn(branch) {
+		delete(l.events, id)
+	}
+}
+
 // drop forgets an event that its route has dropped. A missing one is still missing.
 func (l *ledger) drop(e operate.Event) {
-	if t := l.find(e); t != nil && t.alarm != missing && !t.has(unsent) {
+	if t := l.find(e); t.endsIn(e.Branch) && t.alarm != missing {
 		delete(l.events, consume.RowEventID(e.Identity))
 	}
 }
 
 // markDead records that an event which has left the outbox is a dead letter of the producer.
-func (l *ledger) markDead(identity string) {
-	if t := l.events[consume.RowEventID(identity)]; t != nil && !t.has(unsent) {
+func (l *ledger) markDead(identity, branch string) {
+	if t := l.events[consume.RowEventID(identity)]; t.endsIn(branch) {
 		t.marks |= producerDead
 	}
 }

@@ -1,9 +1,11 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/consume"
@@ -41,11 +43,11 @@ func written(e operate.Event) time.Time {
 // filter is the part of the selection that the database can check in the history and the dead letters.
 func (c *check) filter(since time.Time) operate.Filter {
 	f := c.pendingFilter()
-	f.Since, f.Branch = since, c.Branch
+	f.Since = since
 	return f
 }
 
-// pendingFilter is that part for the outbox, where events wait that have no branch yet.
+// pendingFilter is that part for the outbox.
 func (c *check) pendingFilter() operate.Filter {
 	f := operate.Filter{Type: c.Type}
 	if len(c.Topics) == 1 {
@@ -56,7 +58,12 @@ func (c *check) pendingFilter() operate.Filter {
 
 // selects is the rest of the selection.
 func (c *check) selects(e operate.Event) bool {
-	return e.State != operate.Dropped && (c.Until.IsZero() || written(e).Before(c.Until)) && c.selectsTopic(e.Topic) && c.selectsBranch(e)
+	return e.State != operate.Dropped && c.covers(e) && c.scope.selects(e)
+}
+
+// covers is selects for the rows of all branches.
+func (c *check) covers(e operate.Event) bool {
+	return (c.Until.IsZero() || written(e).Before(c.Until)) && c.selectsTopic(e.Topic)
 }
 
 func (c *check) selectsTopic(topic string) bool {
@@ -88,7 +95,7 @@ func (b blockedKeys) mark(e operate.Event) marks {
 
 // readProducer fills the set. It reads the outbox twice, because a replay moves events back there.
 func (c *check) readProducer(ctx context.Context) error {
-	numbers, copies := map[string]int32{}, copiesByTopic{}
+	numbers := map[string]int32{}
 	for _, table := range []struct {
 		state  operate.State
 		filter operate.Filter
@@ -102,10 +109,12 @@ func (c *check) readProducer(ctx context.Context) error {
 		keys := blockedKeys{}
 		err := c.walk(ctx, "producer", c.producer.Outbox, table.state, table.filter, func(e operate.Event) {
 			held := keys.mark(e)
+			if c.covers(e) {
+				c.scope.meet(e)
+			}
 			if !c.selects(e) {
 				return
 			}
-			copies.add(e)
 			number, known := numbers[e.Topic]
 			if !known {
 				number = int32(len(c.topics))
@@ -122,7 +131,11 @@ func (c *check) readProducer(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := copies.check(); err != nil {
+	if c.scope.misjudged {
+		c.events, c.topics, c.scope.misjudged = eventSet{}, nil, false
+		return c.readProducer(ctx)
+	}
+	if err := c.checkCopies(); err != nil {
 		return err
 	}
 	c.events.seal()
@@ -158,7 +171,7 @@ func (c *check) checkHistory(ctx context.Context) error {
 		return err
 	}
 	// The period is the whole history. A prune of all its oldest events only moves the beginning.
-	prunes, err := operationsSince(ctx, c.producer.Outbox, operate.Prune, earlier(oldest[0].At, c.keptSince()))
+	prunes, err := c.prunesSince(ctx, earlier(oldest[0].At, c.keptSince()))
 	for _, op := range prunes {
 		if until := prunedUntil(op); !prunesAll(op) && until.After(c.keptSince()) || until.After(oldest[0].At) {
 			c.report.doubt("history_pruned", "%s", describePrune(op))
@@ -183,11 +196,54 @@ func (c *check) findGaps(ctx context.Context, since time.Time) (gaps []string, _
 			gaps = append(gaps, "the period is longer than the producer's retention: events that were delivered before "+stamp(c.keptSince())+" may have expired, and cannot be checked")
 		}
 	}
-	prunes, err := operationsSince(ctx, c.producer.Outbox, operate.Prune, since)
+	prunes, err := c.prunesSince(ctx, since)
 	if i := slices.IndexFunc(prunes, func(op operate.Operation) bool { return prunedUntil(op).After(since) }); i >= 0 {
 		gaps = append(gaps, describePrune(prunes[i]))
 	}
 	return gaps, err
+}
+
+// prunesSince returns the prunes that may have removed selected events, which nobody then accounts
+// for. An operator who erases a key wants its events to arrive nowhere, so that only gets a note.
+func (c *check) prunesSince(ctx context.Context, since time.Time) (prunes []operate.Operation, _ error) {
+	all, err := operationsSince(ctx, c.producer.Outbox, operate.Prune, since)
+	erased := false
+	for _, op := range all {
+		switch {
+		case !c.mayOverlap(op):
+		case op.ErasesKey():
+			erased = true
+		default:
+			prunes = append(prunes, op)
+		}
+	}
+	if erased {
+		c.report.note("erased", `the events of erased keys are not checked; "postrider operations list" shows the prunes with a key`)
+	}
+	return prunes, err
+}
+
+// mayOverlap reports whether an operation and the check may select the same row.
+func (c *check) mayOverlap(op operate.Operation) bool {
+	topic, branch, eventType := cmp.Or(op.Selected("topic"), "*"), op.Selected("branch"), op.Selected("type")
+	sameBranch := func(r operate.Routing) bool { return r.Selects(c.Branch, branch) }
+	switch {
+	case eventType != "" && c.Type != "" && eventType != c.Type:
+		return false
+	case branch != "" && c.Branch != "" && branch != c.Branch && !c.scope.names.Any(topic, sameBranch):
+		return false
+	}
+	return len(c.Topics) == 0 || slices.ContainsFunc(c.Topics, func(pattern string) bool { return patternsOverlap(pattern, topic) })
+}
+
+// patternsOverlap reports whether some topic matches both patterns.
+func patternsOverlap(p, q string) bool {
+	if !strings.Contains(p, "*") || !strings.Contains(q, "*") {
+		return relay.MatchTopic(p, q) || relay.MatchTopic(q, p)
+	}
+	a, b := strings.Split(p, "*"), strings.Split(q, "*")
+	aEnd, bEnd := a[len(a)-1], b[len(b)-1]
+	return (strings.HasPrefix(a[0], b[0]) || strings.HasPrefix(b[0], a[0])) && (strings.HasSuffix(aEnd, bEnd) || strings.HasSuffix(bEnd, aEnd))
 }
 
 func describePrune(op operate.Operation) string {

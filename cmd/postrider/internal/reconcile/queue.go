@@ -36,15 +36,21 @@ func (r *records) byQueueClock(t time.Time) time.Time {
 	return t
 }
 
-// readOutcomes reads the discarded dead letters and the history.
+// readOutcomes reads the history, and what operators have removed from it or from the dead letters.
 func (r *records) readOutcomes(ctx context.Context, since time.Time) error {
-	err := visitDiscarded(ctx, r.Queue, since, func(it operate.Item) {
-		if event := r.find(it.Identity); event != nil && (event.has(received) || !event.has(otherSource)) {
-			event.marks |= queueDead
+	for _, action := range []operate.Action{operate.Discard, operate.Prune} {
+		err := visitRemoved(ctx, r.Queue, action, since, func(it operate.Item) {
+			switch event := r.find(it.Identity); {
+			case event == nil || !event.has(received) && event.has(otherSource):
+			case action == operate.Discard:
+				event.marks |= queueDead
+			case !event.has(queued | queueDead):
+				event.marks |= handled
+			}
+		})
+		if err != nil {
+			return err
 		}
-	})
-	if err != nil {
-		return err
 	}
 	return r.readRows(ctx, operate.Delivered, since)
 }

@@ -47,7 +47,7 @@ type Options struct {
 	Since, Until time.Time
 	// Topics are patterns. Without any, all topics are selected.
 	Topics []string
-	// Branch selects the copies for one branch. It is required if a selected topic has several.
+	// Branch selects the events of one branch, as branches.go explains.
 	Branch string
 	Type   string
 	// Grace is how long an event may take from the broker to the consumer's database.
@@ -61,6 +61,7 @@ type Options struct {
 
 	// standing says that a [Watch] repeats the check.
 	standing bool
+	starts   branchStarts
 }
 
 // ConsumerError is a failure of one of the consumer's databases. Other errors are the producer's.
@@ -73,11 +74,11 @@ type check struct {
 	Options
 	producer Producer
 	// began is the start by the producer's clock, to which the consumer's times are converted.
-	began    time.Time
-	branches operate.Branches
-	events   eventSet
-	topics   []topic
-	report   Report
+	began  time.Time
+	scope  *branchScope
+	events eventSet
+	topics []topic
+	report Report
 	// rows counts the rows that were read.
 	rows int
 
@@ -119,9 +120,6 @@ func begin(ctx context.Context, p Producer, consumer Consumer, o Options) (*chec
 	}
 	c := &check{Options: o, producer: p, report: newReport(consumer.Name)}
 	c.report.check, c.report.Branch = c, o.Branch
-	if err := c.checkBranch(ctx); err != nil {
-		return nil, nil, err
-	}
 	records, err := openRecords(ctx, c, consumer)
 	if err != nil {
 		return nil, nil, ConsumerError{err}
@@ -132,7 +130,8 @@ func begin(ctx context.Context, p Producer, consumer Consumer, o Options) (*chec
 	if o.Since.After(c.began) {
 		return nil, nil, operate.Refuse("a time without an offset is in UTC", "--since %s is in the future", stamp(o.Since))
 	}
-	return c, records, nil
+	// A change of routes after this read concerns only deliveries that a watch reads again in its next round.
+	return c, records, c.readNames(ctx)
 }
 
 // compare reads all of the consumer's records, and judges the events.
@@ -147,20 +146,22 @@ func (c *check) compare(ctx context.Context, r *records) error {
 // somebody else has replayed since the check.
 func (r *Report) PlanRepair(ctx context.Context) (*operate.Plan, error) {
 	c := r.check
-	defer func() {
-		for record := range c.events.all() {
-			record.marks &^= planned
-		}
-	}()
-	step := c.progress("the missing events")
-	return c.producer.PlanReplayOf(ctx, c.filter(c.Since), fmt.Sprintf("missing at consumer %q", r.Consumer), func(e operate.Event) bool {
+	type row struct {
+		*record
+		branch string
+	}
+	planned := map[row]bool{} // the history can hold an event twice
+	step, f := c.progress("the missing events"), c.filter(c.Since)
+	f.Branch = c.Branch
+	return c.producer.PlanReplayOf(ctx, f, fmt.Sprintf("missing at consumer %q", r.Consumer), func(e operate.Event) bool {
 		step()
-		record := c.recordOf(e)
-		if record == nil || record.verdict != missing || record.at != e.At.UnixMicro() || record.has(planned) {
+		found := row{c.recordOf(e), e.Branch}
+		if found.record == nil || found.verdict != missing || planned[found] {
 			return false
 		}
-		record.marks |= planned // the history can hold an event twice
-		return true
+		// The record has the last delivery, which can be that of another branch.
+		planned[found] = e.At.UnixMicro() == found.at || e.Branch != "" && e.At.UnixMicro() < found.at
+		return planned[found]
 	})
 }
 

@@ -75,6 +75,9 @@ func (s *search) run(ctx context.Context, p Producer, consumer Consumer) error {
 	if err := c.readProducer(ctx); err != nil {
 		return err
 	}
+	if err := c.requireNewEvents(); err != nil {
+		return err
+	}
 	if s.debt.exists() {
 		since := s.debt.since
 		if since.IsZero() {

@@ -26,7 +26,6 @@ const (
 	blocked                        // in either outbox, with a key that waits for an operator
 	original                       // received, and not as a replay
 	reread                         // to be read from the history again
-	planned                        // in the replay that is being planned
 
 	arrived = claimed | inboxDead | received | queued | queueDead | withdrawn | handled
 )

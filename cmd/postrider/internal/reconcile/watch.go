@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/consume"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/outbox"
 )
@@ -66,7 +67,7 @@ type Watch struct {
 
 // NewWatch returns a watch that has proven nothing. [Options.Limit] bounds the events that a search logs.
 func NewWatch(o Options, log *slog.Logger) *Watch {
-	o.standing = true
+	o.standing, o.starts = true, newBranchStarts()
 	return &Watch{
 		options: o, log: log, gap: operate.Latest, debt: debt{since: o.Since},
 		ledger:   ledger{events: map[outbox.ID]*tracked{}, most: mostTracked, mostPending: mostPending},
@@ -90,6 +91,9 @@ func (w *Watch) Round(ctx context.Context, p Producer, consumer Consumer, repair
 	}
 	c, records, err := begin(ctx, p, consumer, w.options)
 	if err != nil {
+		return err
+	}
+	if err := c.requireNewEvents(); err != nil {
 		return err
 	}
 	read, since := time.Now(), c.began
@@ -128,7 +132,8 @@ func (w *Watch) readProducer(ctx context.Context, c *check, since time.Time) err
 	meet := func(state operate.State, f operate.Filter) error {
 		step := c.progress("the producer's new events")
 		return c.producer.Walk(ctx, state, f, func(e operate.Event) bool {
-			if step(); e.State == operate.Dropped {
+			step()
+			if e.State == operate.Dropped && c.scope.selects(e) {
 				w.ledger.drop(e)
 			}
 			if !c.selects(e) {
@@ -139,7 +144,10 @@ func (w *Watch) readProducer(ctx context.Context, c *check, since time.Time) err
 				w.ledger.lacksPending = w.ledger.lacksPending || state == operate.Pending
 				return false
 			}
-			w.ledger.find(e).unsplit = c.unsplit(e)
+			w.ledger.find(e).unsplit = c.scope.unsplit(e)
+			if state == operate.Delivered && c.Branch != "" {
+				lower(c.starts.watched, e.Topic, e.At)
+			}
 			return true
 		})
 	}
@@ -148,22 +156,38 @@ func (w *Watch) readProducer(ctx context.Context, c *check, since time.Time) err
 		return err
 	}
 	w.ledger.noteDepartures(c.began)
-	err := c.walk(ctx, "producer", c.producer.Outbox, operate.Dead, c.filter(from), func(e operate.Event) { w.ledger.markDead(e.Identity) })
-	if err != nil {
-		return err
-	}
-	err = visitDiscarded(ctx, c.producer.Outbox, from, func(it operate.Item) {
-		if c.Branch == "" || it.Branch == c.Branch {
-			w.ledger.markDead(it.Identity)
-		}
-	})
-	if err != nil {
+	if err := w.readGivenUp(ctx, c, from); err != nil {
 		return err
 	}
 	if err := meet(operate.Delivered, c.filter(from)); err != nil {
 		return err
 	}
 	return w.checkHistory(ctx, c, since)
+}
+
+// readGivenUp finds the ledger's events that the producer or its operator has given up since a time.
+func (w *Watch) readGivenUp(ctx context.Context, c *check, since time.Time) error {
+	o := c.producer.Outbox
+	err := c.walk(ctx, "producer", o, operate.Dead, c.filter(since), func(e operate.Event) {
+		if c.scope.selects(e) {
+			w.ledger.markDead(e.Identity, e.Branch)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	selected := func(then func(identity, branch string)) func(operate.Item) {
+		return func(it operate.Item) {
+			t := w.ledger.events[consume.RowEventID(it.Identity)]
+			if t != nil && c.scope.selectsCopy(t.topic, it.Branch) {
+				then(it.Identity, it.Branch)
+			}
+		}
+	}
+	if err := visitRemoved(ctx, o, operate.Discard, since, selected(w.ledger.markDead)); err != nil {
+		return err
+	}
+	return visitRemoved(ctx, o, operate.Prune, since, selected(w.ledger.erase))
 }
 
 // checkHistory notices deliveries that have left the history before they were read.
