@@ -18,9 +18,10 @@ import (
 
 // Backfill writes the events of the rows that capture has missed.
 //
-// A row counts as missed unless its id is that of a waiting, delivered or dead event. So a row may be
-// sent again, but none is skipped. After a missed row, the later rows of its key are written again
-// too, so that the key ends with its newest event. If their events still wait, exact copies replace them.
+// A row counts as missed unless its id is that of a waiting, delivered or dead event, or of one that an
+// operator has removed. So a row may be sent again, but none is skipped. After a missed row, the later
+// rows of its key are written again too, so that the key ends with its newest event. These repeats get a
+// new generation, or a broker would drop them. If their events still wait, the repeats replace them.
 //
 // The missed rows of a table have one transaction, which also closes its gap. A run that is stopped at any step
 // therefore leaves a table either done, or untouched and still reported.
@@ -38,6 +39,10 @@ type Backfill struct {
 	names  []TableName
 	gaps   map[string]record
 	misses map[TableName][]string
+
+	removed removals
+	// generation is higher than that of any earlier repeat.
+	generation int
 }
 
 // Filled is what a backfill does in one table.
@@ -45,6 +50,13 @@ type Filled struct {
 	Table TableName
 	// Rows is the number of rows that were read. Missed of them have no known event, and Later follow one of those in its key.
 	Rows, Missed, Later int
+	// Removed is the number of rows that are left out because an operator has discarded or erased their events.
+	Removed int
+	// Unmatched says that operators have removed events, and that some missed rows have no UUID to compare with them.
+	Unmatched bool
+	// Overtaken is the number of keys that end with a repeat, which an inbox may skip. Stale is the
+	// number of those whose newest sent event was removed, and cannot be repeated.
+	Overtaken, Stale int
 	// Gone is the number of misses that a trigger has recorded, and whose rows were not found. Their records stay.
 	Gone int
 	// Emptied says that the table has a gap and no row, so whatever it got in the gap was deleted. The gap stays.
@@ -120,6 +132,17 @@ func (b *Backfill) each(ctx context.Context, write bool, report func(Filled)) er
 	if err != nil {
 		return err
 	}
+	// After the events, so that one which is removed meanwhile is found in either.
+	b.removed, err = readRemovals(ctx, b.db.Database)
+	if err != nil {
+		return err
+	}
+	var earlier int // their repeats may have left the history
+	err = b.db.db.QueryRowContext(ctx, b.db.expand("SELECT count(*) FROM {{outbox_audit}} WHERE action = 'backfill'")).Scan(&earlier)
+	if err != nil {
+		return fmt.Errorf("earlier backfills: %w", err)
+	}
+	b.generation = max(b.generation, 1+earlier*(1+catchUpRounds))
 	var errs []error
 	for _, table := range b.names {
 		switch i := slices.IndexFunc(b.selection.Tables, func(c config.Capture) bool { return b.selection.Name(c) == table }); {
@@ -127,7 +150,7 @@ func (b *Backfill) each(ctx context.Context, write bool, report func(Filled)) er
 			return errors.Join(append(errs, ctx.Err())...)
 		case i < 0:
 			errs = append(errs, relay.Hint(fmt.Errorf("table %s is not among the captured tables", table),
-				"check its name; if it was renamed, backfill it under its new name, and close this gap with --dismiss"))
+				"check its name; if it was renamed, backfill it under its new name, and end this report with --dismiss"))
 		case !active[table]:
 			errs = append(errs, relay.Hint(fmt.Errorf("table %s has no active trigger, so it would miss further rows", table), install+" first"))
 		default:
@@ -148,8 +171,8 @@ type knownEvent struct {
 	dead bool
 }
 
-// knownEvents returns the events by table and id. An event that moves meanwhile can be
-// overlooked, which only repeats its row.
+// knownEvents returns the events by table and id, and raises the generation above theirs. An event
+// that moves meanwhile can be overlooked, which only repeats its row.
 func (b *Backfill) knownEvents(ctx context.Context) (map[TableName]map[string]knownEvent, error) {
 	d, known := b.db, map[TableName]map[string]knownEvent{}
 	for _, table := range b.names {
@@ -157,10 +180,12 @@ func (b *Backfill) knownEvents(ctx context.Context) (map[TableName]map[string]kn
 	}
 	copies := branchCopies{}
 	for _, token := range eventTables {
-		query := d.expand("SELECT " + d.sql.Header.Of(SourceHeader) + ", topic, " + d.surveyor().text("event_id") + " FROM {{" + token + "}}")
+		query := d.expand("SELECT " + d.sql.Header.Of(SourceHeader) + ", topic, generation, " + d.surveyor().text("event_id") + " FROM {{" + token + "}}")
 		err := sqldialect.Each(ctx, d.db, query, nil, func(scan sqldialect.Scan) error {
 			var source, topic, id string
-			err := scan(&source, &topic, &id)
+			var generation int
+			err := scan(&source, &topic, &generation, &id)
+			b.generation = max(b.generation, generation+1)
 			table := b.selection.sourceTable(source)
 			events := known[table]
 			if _, branch := relay.CutBranch(topic); events != nil && branch != "" {
@@ -181,7 +206,7 @@ func (b *Backfill) knownEvents(ctx context.Context) (map[TableName]map[string]kn
 // chunkRows bounds a statement, during which MariaDB lets no other session insert into the outbox.
 const chunkRows = 1000
 
-// placeholder stands for the condition in the statement that copies rows, which is built before the transaction.
+// placeholder stands for the generation and the condition in the statement that copies rows, which is built before the transaction.
 const placeholder = "\x00"
 
 func (b *Backfill) fill(ctx context.Context, c config.Capture, known map[string]knownEvent, write bool) (Filled, error) {
@@ -194,13 +219,13 @@ func (b *Backfill) fill(ctx context.Context, c config.Capture, known map[string]
 	if err != nil {
 		return Filled{}, err
 	}
-	copyRows, err := d.CopyRows(ctx, c, placeholder, scan.order)
+	copyRows, err := d.CopyRows(ctx, c, placeholder, placeholder, scan.order)
 	if err != nil {
 		return Filled{}, err
 	}
 	var chosen choice
 	err = b.transact(ctx, !write, func(tx *sql.Tx) (err error) {
-		chosen, err = scan.choose(ctx, tx, known, func(id, _, payload string) bool {
+		chosen, err = scan.choose(ctx, tx, known, b.removed, func(id, _, payload string) bool {
 			event := strings.ToLower(id)
 			e := known[event]
 			if e.count > 0 { // one event does not answer for two rows with the same id
@@ -213,6 +238,9 @@ func (b *Backfill) fill(ctx context.Context, c config.Capture, known map[string]
 			return err
 		}
 		if b.Where == "" {
+			if err := chosen.refuseRemovedKeys(b.removed); err != nil {
+				return err
+			}
 			chosen.Gone = len(b.misses[table]) - len(misses.found)
 			_, hasGap := b.gaps[table.String()]
 			chosen.Emptied = hasGap && chosen.Rows == 0
@@ -220,7 +248,7 @@ func (b *Backfill) fill(ctx context.Context, c config.Capture, known map[string]
 		if !write || chosen.Emptied {
 			return nil
 		}
-		if err := b.write(ctx, tx, scan, copyRows, chosen); err != nil {
+		if err := b.write(ctx, tx, scan, copyRows, chosen, b.generation); err != nil {
 			return err
 		}
 		detail := fmt.Sprintf("table %s: %d missed rows and %d later rows", table, chosen.Missed, chosen.Later)
@@ -235,15 +263,15 @@ func (b *Backfill) fill(ctx context.Context, c config.Capture, known map[string]
 	return b.catchUp(ctx, scan, copyRows, known, chosen)
 }
 
-func (b *Backfill) write(ctx context.Context, tx *sql.Tx, scan *rowScan, copyRows string, chosen choice) error {
-	if len(chosen.addresses) == 0 {
+func (b *Backfill) write(ctx context.Context, tx *sql.Tx, scan *rowScan, copyRows string, chosen choice, generation int) error {
+	if len(chosen.rows) == 0 {
 		return nil
 	}
 	var newest int64
 	if err := tx.QueryRowContext(ctx, b.db.expand("SELECT coalesce(max(id), 0) FROM {{outbox}}")).Scan(&newest); err != nil {
 		return err
 	}
-	if err := scan.copy(ctx, tx, copyRows, chosen); err != nil || chosen.Later == 0 {
+	if err := scan.copy(ctx, tx, copyRows, chosen, generation); err != nil || chosen.Later == 0 {
 		return err
 	}
 	return b.dropWaiting(ctx, tx, newest)
@@ -263,7 +291,7 @@ func (b *Backfill) catchUp(ctx context.Context, scan *rowScan, copyRows string, 
 		}
 		before := last
 		err := b.transact(ctx, false, func(tx *sql.Tx) (err error) {
-			last, err = scan.choose(ctx, tx, known, func(id, key, _ string) bool {
+			last, err = scan.choose(ctx, tx, known, b.removed, func(id, key, _ string) bool {
 				row := [2]string{key, id}
 				before.seen[row]--
 				return before.keys[key] && before.seen[row] < 0
@@ -272,7 +300,10 @@ func (b *Backfill) catchUp(ctx context.Context, scan *rowScan, copyRows string, 
 				return err
 			}
 			last.Missed, last.Later = 0, last.Missed+last.Later // all of them have an event
-			return b.write(ctx, tx, scan, copyRows, last)
+			for i := range last.rows {
+				last.rows[i].repeat = true
+			}
+			return b.write(ctx, tx, scan, copyRows, last, b.generation+1+round)
 		})
 		if err != nil {
 			return filled, relay.Hint(fmt.Errorf("its missed rows were written, but a newer row may precede them: %v", err), //nolint:errorlint // the hint of err no longer applies
@@ -355,20 +386,23 @@ type content struct {
 func (b *Backfill) dropWaiting(ctx context.Context, tx *sql.Tx, newest int64) error {
 	d, s := b.db, b.db.surveyor()
 	copies, stopped := map[content]int{}, map[[2]string]bool{}
+	generations := map[content]int{} // a broker could drop a lower one
 	var ids []string
 	query := d.expand("SELECT id, " + s.text("event_id") + ", topic, " + d.sql.Quote("key") + ", content_type, coalesce(" + s.text("headers") +
-		", ''), type, " + s.digest.Of("payload") + ", held IS NULL AND generation = 0 FROM {{outbox}} ORDER BY id DESC")
+		", ''), type, " + s.digest.Of("payload") + ", held IS NULL, generation FROM {{outbox}} ORDER BY id DESC")
 	err := sqldialect.Each(ctx, tx, query, nil, func(scan sqldialect.Scan) error {
 		var id int64
 		var c content
 		var free bool
-		if err := scan(&id, &c.event, &c.topic, &c.key, &c.contentType, &c.headers, &c.eventType, &c.payload, &free); err != nil {
+		var generation int
+		if err := scan(&id, &c.event, &c.topic, &c.key, &c.contentType, &c.headers, &c.eventType, &c.payload, &free, &generation); err != nil {
 			return err
 		}
 		switch key := [2]string{c.topic, c.key}; {
 		case id > newest:
 			copies[c]++
-		case stopped[key] || !free || copies[c] == 0:
+			generations[c] = generation
+		case stopped[key] || !free || copies[c] == 0 || generation > generations[c]:
 			stopped[key] = true
 		default:
 			copies[c]--

@@ -82,7 +82,7 @@ type kind struct {
 	// printed returns a statement in the form that the database's client reads.
 	printed func(statement string) string
 	// copyRows returns the statement of [Database.CopyRows].
-	copyRows func(into, from string, r row, where, order string) string
+	copyRows func(into, from string, r row, generation, where, order string) string
 	// change returns the statements of a step. abort ends the locks after one has failed.
 	change func(outbox TableName, s step) []string
 	abort  string

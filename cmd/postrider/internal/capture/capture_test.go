@@ -131,7 +131,7 @@ func TestCopyRows_WritesTheEventsOfTheTrigger(t *testing.T) {
 		d.Exec("CREATE TABLE events (n int, id text, t text, k text, p text)")
 		d.Install(events("n", "k"))
 		d.Exec(fmt.Sprintf("INSERT INTO events VALUES (10, '%s1', 'a', 'b', 'c'), (9, '%[1]s2', NULL, NULL, NULL), (1, '%[1]s3', 'a', 'b', 'd')", id))
-		statement, err := d.CopyRows(t.Context(), events("n", "k"), "n > 1", "n")
+		statement, err := d.CopyRows(t.Context(), events("n", "k"), "0", "n > 1", "n")
 		testutil.Must(t, err)
 		d.Exec(statement)
 		all := captured(t, d, 5)

@@ -23,7 +23,7 @@ func TestSelect_ReportsEachChildUntilItIsCapturedOrLeftOut(t *testing.T) {
 	rollOut(t, d, entries...)
 	wantHealth(t, d, 0, 1, entries...)
 	d.Exec("INSERT INTO events_may VALUES ('2', 't', 'k', 'p')")
-	ofParent, err := d.CopyRows(t.Context(), events(), "TRUE", "id")
+	ofParent, err := d.CopyRows(t.Context(), events(), "0", "TRUE", "id")
 	testutil.Must(t, err)
 	d.Exec(ofParent) // the parent has no row of its own
 	captured(t, d, 1)

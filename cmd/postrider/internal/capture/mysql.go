@@ -140,8 +140,8 @@ func mysqlValues(r row, from reader) []string {
 	}
 }
 
-func mysqlCopyRows(into, from string, r row, where, order string) string {
-	return "INSERT INTO " + into + " " + mysqlColumns + "\n" + selectRows(mysqlValues(r, mysqlNew(r)), from, where, order)
+func mysqlCopyRows(into, from string, r row, generation, where, order string) string {
+	return insertRows(into, mysqlColumns, mysqlValues(r, mysqlNew(r)), from, generation, where, order)
 }
 
 func mysqlPlainBody(into string, r row) string {

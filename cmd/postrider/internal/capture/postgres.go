@@ -146,8 +146,8 @@ func postgresValues(r row, from reader) []string {
 	}
 }
 
-func postgresCopyRows(into, from string, r row, where, order string) string {
-	return "INSERT INTO " + into + " " + postgresColumns + "\n" + selectRows(postgresValues(r, postgresNew(r)), from, where, order)
+func postgresCopyRows(into, from string, r row, generation, where, order string) string {
+	return insertRows(into, postgresColumns, postgresValues(r, postgresNew(r)), from, generation, where, order)
 }
 
 func postgresPlainBody(into string, r row) string {

@@ -3,16 +3,13 @@ package capture
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
 )
 
 // rowScan reads the rows of a captured table in the order of their insertion.
@@ -21,6 +18,8 @@ type rowScan struct {
 	address address
 	// query returns the address, the id, the key and, if it is needed, the payload's digest of each row that meets where.
 	query, where string
+	// id is the expression for the text of a row's id.
+	id string
 	// order is the SQL of the order, and described says it in words. That is "" if the order is unknown.
 	order, described string
 }
@@ -79,6 +78,7 @@ func newRowScan(ctx context.Context, d *Database, table TableName, c config.Capt
 		}
 		return "coalesce(" + s.text(d.sql.Quote(column)) + ", '')"
 	}
+	r.id = text(c.ID)
 	digest := "''"
 	if payload := columns[c.Payload]; withDigest && payload != nil {
 		digest = s.payloadDigest(payload)
@@ -96,77 +96,4 @@ func nonEmpty(texts ...string) (kept []string) {
 		}
 	}
 	return kept
-}
-
-// choice is the rows that a backfill writes.
-type choice struct {
-	Filled
-	addresses []string
-	// keys says of each key whether it has a chosen row, and seen counts the rows by their key and id.
-	keys map[string]bool
-	seen map[[2]string]int
-}
-
-const sampleIDs = 5
-
-// choose takes each row for which isMissed holds, and all later rows of its key whose events are not dead.
-func (r *rowScan) choose(ctx context.Context, tx *sql.Tx, known map[string]knownEvent, isMissed func(id, key, payload string) bool) (choice, error) {
-	rows, chosen := map[string]int{}, map[string]bool{} // by key; rows only if the order is unknown
-	c := choice{Filled: Filled{Table: r.table, Order: r.described}, keys: chosen, seen: map[[2]string]int{}}
-	err := sqldialect.Each(ctx, tx, r.query, nil, func(scan sqldialect.Scan) error {
-		var address, id, key, payload string
-		if err := scan(&address, &id, &key, &payload); err != nil {
-			return err
-		}
-		if c.Rows++; r.described == "" {
-			rows[key]++
-		}
-		switch c.seen[[2]string{key, id}]++; {
-		case isMissed(id, key, payload):
-			if c.Missed++; id != "" && len(c.Sample) < sampleIDs {
-				c.Sample = append(c.Sample, id)
-			}
-			chosen[key] = key != "" // events without a key have no order
-		case chosen[key] && !known[strings.ToLower(id)].dead:
-			c.Later++
-		default:
-			return nil
-		}
-		c.addresses = append(c.addresses, address)
-		return nil
-	})
-	for key, ordered := range chosen {
-		if err == nil && ordered && rows[key] > 1 {
-			err = relay.Hint(errors.New("a key has several rows, and no column is known to give their order"),
-				"name one with --order-by; if the table has none, naming its id sends the rows in an arbitrary order")
-		}
-	}
-	if r.address.among == nil && c.Missed > 0 { // all rows are written, because none can be singled out
-		c.Later = c.Rows - c.Missed
-	}
-	return c, err
-}
-
-// copy writes the chosen rows with a statement of [Database.CopyRows] whose condition is the placeholder.
-func (r *rowScan) copy(ctx context.Context, tx *sql.Tx, statement string, c choice) error {
-	run := func(condition string, rows int) error {
-		result, err := tx.ExecContext(ctx, strings.Replace(statement, placeholder, condition, 1))
-		if err != nil {
-			return err
-		}
-		n, err := result.RowsAffected()
-		if err == nil && n < int64(rows) {
-			err = relay.Hint(errors.New("rows were deleted or changed while they were copied, so none was written"), "run the command again")
-		}
-		return err
-	}
-	if r.address.among == nil && c.Missed > 0 {
-		return run(r.where, c.Rows)
-	}
-	for chunk := range slices.Chunk(c.addresses, chunkRows) {
-		if err := run(r.address.among(chunk), len(chunk)); err != nil {
-			return err
-		}
-	}
-	return nil
 }

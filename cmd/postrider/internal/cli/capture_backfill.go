@@ -33,7 +33,7 @@ func newCaptureBackfillCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "backfill [TABLE...]", Args: cobra.ArbitraryArgs, RunE: c.run}
 	c.by = actorFlags(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&c.where, "where", "", "look only at the rows that meet this `SQL` condition, and keep the gap on record")
+	flags.StringVar(&c.where, "where", "", "look only at the rows that meet this `SQL` condition, and keep reporting the table")
 	flags.StringVar(&c.orderBy, "order-by", "", "the `COLUMNS` that give the order of the rows, as in SQL (default: a serial column, or the time of creation)")
 	flags.BoolVar(&c.dryRun, "dry-run", false, "show what would be sent, and change nothing")
 	flags.BoolVarP(&c.yes, "yes", "y", false, "do not ask for confirmation")
@@ -105,6 +105,9 @@ func (c *captureBackfillCommand) fill(ctx context.Context, b *capture.Backfill) 
 		if len(f.Sample) > 0 {
 			fmt.Fprintf(out, "  first ids: %.40q\n", f.Sample)
 		}
+		for _, line := range backfillCaveats(f) {
+			fmt.Fprintln(out, "  "+line)
+		}
 	})
 	if len(ready) == 0 {
 		return previewErr
@@ -135,6 +138,23 @@ func (c *captureBackfillCommand) fill(ctx context.Context, b *capture.Backfill) 
 		fmt.Fprintln(out, c.term.scoped("If the condition covered all missed rows, end the report with "+dismissal(done...)+"."))
 	}
 	return errors.Join(slices.Concat(config.SplitErrors(previewErr), config.SplitErrors(err), gone)...)
+}
+
+// backfillCaveats says what a backfill leaves out, and where a key can still end on an older event.
+func backfillCaveats(f capture.Filled) (lines []string) {
+	if f.Removed > 0 {
+		lines = append(lines, "left out: "+english.Plural(f.Removed, "row", "")+" that an operator has discarded or erased")
+	}
+	if f.Overtaken > 0 {
+		lines = append(lines, "warning: an inbox skips a repeat that it has applied, so "+english.Plural(f.Overtaken, "key", "")+" can end on an older event there; see docs/guides/backfill.md#order")
+	}
+	if f.Stale > 0 {
+		lines = append(lines, "warning: "+english.Plural(f.Stale, "key", "")+" will end on an older event, because the newest was erased or discarded after it was sent; --where can leave such a key out")
+	}
+	if f.Unmatched {
+		lines = append(lines, "warning: rows without a UUID cannot be compared with the events that operators have discarded; leave those out with --where")
+	}
+	return lines
 }
 
 // dismissal names the tables, because the command would otherwise dismiss the gaps of all others too.
