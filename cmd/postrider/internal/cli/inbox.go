@@ -23,7 +23,7 @@ type inboxCommand struct {
 func newInboxCommand(a *app) *cobra.Command {
 	c := &inboxCommand{term: a.term, loader: a.loader, conn: a.conn}
 	cmd := &cobra.Command{Use: "inbox"}
-	cmd.AddCommand(c.pruneCommand(), c.forgetCommand())
+	cmd.AddCommand(c.pruneCommand(), newForgetCommand(c))
 	return cmd
 }
 
@@ -32,7 +32,7 @@ func (c *inboxCommand) pruneCommand() *cobra.Command {
 	var keep inbox.Retention
 	cmd := &cobra.Command{Use: "prune --consumer NAME --redelivery TIME", Args: cobra.NoArgs}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return c.withInbox(cmd, consumer, func(box dbapi.Inbox) error {
+		return c.withInbox(cmd, consumer, func(_ *connection, box dbapi.Inbox) error {
 			removed, err := box.PruneInbox(cmd.Context(), consumer, keep)
 			fmt.Fprintf(c.term.stdout, "removed %d\n", removed)
 			return err
@@ -46,25 +46,8 @@ func (c *inboxCommand) pruneCommand() *cobra.Command {
 	return cmd
 }
 
-func (c *inboxCommand) forgetCommand() *cobra.Command {
-	var consumer string
-	cmd := &cobra.Command{Use: "forget --consumer NAME ID...", Args: cobra.MinimumNArgs(1)}
-	cmd.RunE = func(cmd *cobra.Command, ids []string) error {
-		return c.withInbox(cmd, consumer, func(box dbapi.Inbox) error {
-			forgotten, err := box.ForgetInInbox(cmd.Context(), consumer, ids)
-			if err != nil {
-				return err
-			}
-			fmt.Fprintf(c.term.stdout, "forgot %d of %d\n", forgotten, len(ids))
-			return nil
-		})
-	}
-	cmd.Flags().StringVar(&consumer, "consumer", "", "name of the consumer in the inbox (required)")
-	return cmd
-}
-
 // withInbox does something with the inbox of the one database.
-func (c *inboxCommand) withInbox(cmd *cobra.Command, consumer string, do func(dbapi.Inbox) error) error {
+func (c *inboxCommand) withInbox(cmd *cobra.Command, consumer string, do func(*connection, dbapi.Inbox) error) error {
 	if consumer == "" {
 		return wrongWithHint("it is the name that the consumer gives to inbox.Process", "--consumer is missing")
 	}
@@ -81,7 +64,7 @@ func (c *inboxCommand) withInbox(cmd *cobra.Command, consumer string, do func(db
 	if err != nil {
 		return err
 	}
-	return inboxError(d, do(box))
+	return inboxError(d, do(db, box))
 }
 
 func inboxError(d config.Database, err error) error {

@@ -1,0 +1,192 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/cmd/postrider/internal/reconcile"
+	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/relay"
+)
+
+// forgetCommand removes entries from an inbox: those that its arguments name, or those of the events
+// that a replay with the same selection would send.
+type forgetCommand struct {
+	consumerSide
+	parent           *inboxCommand
+	selected         *selection
+	dryRun, yes, all bool
+}
+
+// forgetEntries bounds a transaction.
+const forgetEntries = 500
+
+func newForgetCommand(parent *inboxCommand) *cobra.Command {
+	c := &forgetCommand{consumerSide: consumerSide{term: parent.term, conn: parent.conn}, parent: parent}
+	cmd := &cobra.Command{Use: "forget --consumer NAME [ID...]", Args: cobra.ArbitraryArgs, RunE: c.run}
+	c.selected = selectionFlags(cmd)
+	c.addFlags(cmd, "name of the consumer in the inbox (required)")
+	flags := cmd.Flags()
+	flags.BoolVar(&c.all, "all", false, "select all events of the producer's history")
+	flags.BoolVar(&c.dryRun, "dry-run", false, "show what is selected, and change nothing")
+	flags.BoolVarP(&c.yes, "yes", "y", false, "do not ask for confirmation")
+	return cmd
+}
+
+func (c *forgetCommand) run(cmd *cobra.Command, args []string) error {
+	selects := slices.ContainsFunc(strings.Fields(filterFlags+" id all consumer-database consumer-schema inbox-table"), cmd.Flags().Changed)
+	switch {
+	case !selects && len(args) == 0:
+		return wrongWithHint(`name the inbox's entries, or select events as for "postrider replay"`, "nothing is selected")
+	case !selects:
+		return c.parent.withInbox(cmd, c.name, func(db *connection, box dbapi.Inbox) error { return c.forgetNamed(cmd.Context(), db, box, args) })
+	}
+	if err := errors.Join(c.check(cmd), noBareNumbers(cmd, args)); err != nil {
+		return err
+	}
+	loader := c.parent.loader
+	if err := loader.takeSchemaOff(cmd.Context(), &c.selected.filter.Topic); err != nil {
+		return err
+	}
+	d, cfg, err := loader.oneDatabase()
+	if err != nil {
+		return err
+	}
+	var filter operate.Filter
+	var plan *operate.Plan
+	err = loader.withSessionOn(cmd.Context(), d, cfg, func(ctx context.Context, session operatorSession) (err error) {
+		filter, err = c.selected.read(ctx, session, args)
+		if err == nil {
+			plan, err = session.plan(ctx, operate.Replay, filter, c.all || c.dryRun)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	printSelected(c.term, "forget", plan, c.dryRun)
+	if plan.Total == 0 {
+		return nothingNamed(plan, filter)
+	}
+	if err := c.forgetPlanned(cmd.Context(), d, cfg, plan); err != nil || c.dryRun {
+		return err
+	}
+	fmt.Fprintln(c.term.stdout, oneLine(c.term.scoped(`Now send the same events again with "postrider replay `+c.replayFlags(cmd, filter, args)+`".`)))
+	return nil
+}
+
+func (c *forgetCommand) forgetNamed(ctx context.Context, db *connection, box dbapi.Inbox, entries []string) error {
+	if !c.dryRun {
+		return c.forget(ctx, box, c.name, entries, len(entries))
+	}
+	reader, err := optional[dbapi.InboxReader](db, plugins.InboxCommand)
+	if err != nil {
+		return err
+	}
+	found := 0
+	for some := range slices.Chunk(entries, forgetEntries) {
+		page, err := reader.InboxEntries(ctx, dbapi.InboxPage{Consumer: c.name, Among: some, Limit: len(some)})
+		if err != nil {
+			return err
+		}
+		found += len(page)
+	}
+	fmt.Fprintf(c.term.stdout, "the inbox of %q has %d of %d\ndry run: nothing was changed\n", c.name, found, len(entries))
+	return nil
+}
+
+func (c *forgetCommand) forgetPlanned(ctx context.Context, producer config.Database, cfg *config.Config, plan *operate.Plan) error {
+	sources, err := eventSources(producer.Name, cfg.Targets())
+	if err != nil {
+		return err
+	}
+	db, name, err := c.openInbox(ctx, producer, cfg)
+	if err != nil {
+		return err
+	}
+	defer db.Close() //nolint:errcheck // the work is done or has failed
+	box, err := optional[interface {
+		dbapi.Inbox
+		dbapi.InboxReader
+	}](db, plugins.InboxCommand)
+	if err != nil {
+		return err
+	}
+	ids := plan.Identities()
+	entries, err := reconcile.EntriesOf(ctx, box, name, sources, ids)
+	if _, refused := errors.AsType[operate.Refusal](err); refused {
+		return mistake{err}
+	}
+	if err != nil {
+		return relay.Hint(explain(db.cfg, err), "check --consumer-database, --consumer-schema and --inbox-table")
+	}
+	fmt.Fprintf(c.term.stdout, "the inbox of %q has %d of %d\n", name, len(entries), len(ids))
+	switch {
+	case c.dryRun:
+		fmt.Fprintln(c.term.stdout, "dry run: nothing was changed")
+		return nil
+	case len(entries) > 0 && !c.yes && attended(c.term.stdin) && !c.term.confirm(&operate.Plan{Action: "forget", Total: int64(len(entries))}):
+		return errors.New("not confirmed: nothing was changed")
+	}
+	return inboxError(db.cfg, c.forget(ctx, box, name, entries, forgetEntries))
+}
+
+// openInbox returns the database whose inbox says what the consumer has applied, and its name there.
+func (c *forgetCommand) openInbox(ctx context.Context, producer config.Database, cfg *config.Config) (*connection, string, error) {
+	if one := c.configured(cfg); one.CallsFunction() && len(one.Branches) == 0 && c.database == "" {
+		var consumer reconcile.Consumer
+		db, err := c.openFunction(ctx, one, &consumer)
+		return db, consumer.FunctionName, err
+	}
+	db, err := c.openConsumer(ctx, producer, cfg)
+	return db, c.name, err
+}
+
+// forget removes entries in transactions of a given size. It also prints its count if a later one fails.
+func (c *forgetCommand) forget(ctx context.Context, box dbapi.Inbox, name string, entries []string, size int) (err error) {
+	var forgotten int64
+	for some := range slices.Chunk(entries, size) {
+		var n int64
+		n, err = box.ForgetInInbox(ctx, name, some)
+		if err != nil {
+			break
+		}
+		forgotten += n
+	}
+	if err == nil || forgotten > 0 {
+		fmt.Fprintf(c.term.stdout, "forgot %d of %d\n", forgotten, len(entries))
+	}
+	return err
+}
+
+// replayFlags returns the selection with fixed times. An age such as "1h" would select other events
+// by the time of the replay.
+func (c *forgetCommand) replayFlags(cmd *cobra.Command, f operate.Filter, args []string) string {
+	var words []string
+	fixed := map[string]time.Time{"since": f.Since, "until": f.Until}
+	for name := range strings.FieldsSeq(filterFlags) {
+		switch flag := cmd.Flag(name); {
+		case !fixed[name].IsZero():
+			words = append(words, "--"+name, fixed[name].UTC().Format(time.RFC3339Nano))
+		case flag.Changed:
+			words = append(words, "--"+name, escape.Shell(flag.Value.String()))
+		}
+	}
+	for _, id := range slices.Concat(c.selected.ids, args) {
+		words = append(words, "--id", escape.Shell(id))
+	}
+	if words == nil {
+		return "--all"
+	}
+	return strings.Join(words, " ")
+}
