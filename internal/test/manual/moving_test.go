@@ -46,6 +46,13 @@ func TestMoving(t *testing.T) {
 	r.followUpTo("config check")
 	onlyOld := write()
 	awaitNumber("billing.jsonl", onlyOld)
+	watch := testenv.UnusedAddr(t)
+	r.run("POSTRIDER_ADMIN__LISTEN=" + watch + " postrider reconcile --watch --consumer billing --topic orders --grace 2s >watch.log 2>&1 &")
+	awaitProof := func() {
+		r.run("now=$(date +%s)")
+		r.await(`curl -s ` + watch + `/metrics | awk -v now=$now '/^postrider_reconcile_proven/ && $2 > now + 1 { proven = 1 } END { exit !proven }'`)
+	}
+	awaitProof()
 	changeRoutes(1)
 	write()
 	r.followUpTo("backlog")
@@ -56,6 +63,7 @@ func TestMoving(t *testing.T) {
 
 	awaitNumber("billing.jsonl", write())
 	awaitCopies("old", 0)
+	awaitProof()
 	old.Kill()
 	lastOld := write()
 	awaitCopies("old", 50)
@@ -74,6 +82,7 @@ func TestMoving(t *testing.T) {
 	write()
 	next.Start()
 	r.follow()
+	awaitProof()
 
 	// What each broker holds, as a new consumer reads it.
 	for _, name := range []string{"old", "new"} {

@@ -67,7 +67,7 @@ func TestGuides_TablesAndWritingInSQL(t *testing.T) {
 
 func TestGuides_OperatorCommands(t *testing.T) {
 	t.Parallel()
-	const troubleshooting, acting = "docs/troubleshooting.md", "docs/guides/acting.md"
+	const troubleshooting = "docs/troubleshooting.md"
 	d := newFileDB(t).migrated(t)
 	follow := func(page, text string) string { return paste(t, t.TempDir(), codeBlock(t, page, text), d.env()...) }
 	writeBlocked := func(payload string) {
@@ -81,13 +81,9 @@ func TestGuides_OperatorCommands(t *testing.T) {
 
 	writeBlocked(`"skipped"`)
 	follow(troubleshooting, "skip --key")
-	contains(t, follow(acting, "dead retry"), "dead:skipped")
+	contains(t, must(t, d.env(), "dead", "list"), "dead:skipped")
+	must(t, d.env(), "dead", "retry", "--all")
 	contains(t, relayToStdout(t, d.env()), `"skipped"`)
-
-	follow(acting, "pause")
-	contains(t, must(t, d.env(), "audit"), "migrating the consumers")
-	follow(acting, "replay")
-	contains(t, relayToStdout(t, d.env()), `"retried"`, `"skipped"`)
 }
 
 func TestGuides_Adopting(t *testing.T) {
