@@ -66,7 +66,7 @@ func crashCelery(t *testing.T, broker, backend string, actions map[string]func()
 	}
 }
 
-// BenchmarkCelery compares one forwarding process with one that calls delay. Each case runs for
+// BenchmarkCelery compares a plain delay with a stored one, and with forwarding. Each case runs for
 // a fixed number of tasks, so pass -benchtime 1x.
 func BenchmarkCelery(b *testing.B) {
 	for _, name := range []string{"Valkey", "ValkeyWithResults", "RabbitMQ"} {
@@ -81,12 +81,14 @@ func BenchmarkCelery(b *testing.B) {
 				backend = broker
 			}
 			out := run(b, b.TempDir(), celeryEnv(b, broker, backend), "", tools(b), "-B", inRepository(b, "sdk/python/tools/benchmark_celery.py"))
-			var delayed, forwarded float64
-			if _, err := fmt.Sscan(out, &delayed, &forwarded); err != nil {
+			var delayed, stored, committed, forwarded float64
+			if _, err := fmt.Sscan(out, &delayed, &stored, &committed, &forwarded); err != nil {
 				b.Fatalf("%v: %q", err, out)
 			}
 			b.ReportMetric(0, "ns/op")
 			b.ReportMetric(delayed, "delay/s")
+			b.ReportMetric(stored, "stored/s")
+			b.ReportMetric(committed, "committed/s")
 			b.ReportMetric(forwarded, "forward/s")
 			b.ReportMetric(forwarded/delayed, "ratio")
 		})

@@ -18,8 +18,9 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "src"))
 import psycopg
 from celery import chord, group
 
-from celery_shop import DATABASE, add, echo, outbox, place_orders, total
-from postrider.celery import enqueue
+from celery_shop import DATABASE, add, echo, place_orders, second_try, total
+from postrider import Outbox
+from postrider.celery import enqueue, using
 from processes import PATIENCE, alive, lines, python, until
 
 conn = psycopg.connect(DATABASE, autocommit=True)
@@ -73,11 +74,15 @@ def check_workflows():
         (group(add.s(n, n) for n in range(3)), [0, 2, 4]),
         (chord([add.s(1, 1), add.s(2, 2)], total.s()), 6),
         (add.s(1, 1) | group(add.s(1), add.s(2)) | total.s() | add.s(1), 8),
-        (add.chunks(((n, n) for n in range(3)), 2), [[0, 2], [4]]),
+        (add.chunks([(n, n) for n in range(3)], 2), [[0, 2], [4]]),
+        (group(add.s(1, 1), add.s(1, 2) | group(add.s(1), add.s(2))), [2, [4, 5]]),
+        (second_try.s(), 42),
     ]
-    with conn.transaction():
-        results = [enqueue(outbox, conn, signature) for signature, _ in workflows]
-    for result, (signature, want) in zip(results, workflows, strict=True):
+    with conn.transaction(), using(conn):
+        results = [enqueue(Outbox(), conn, signature) for signature, _ in workflows]
+        results += [signature.delay() for signature, _ in workflows]
+    # In reverse, most tasks have finished before anybody waits for them.
+    for result, (signature, want) in reversed(list(zip(results, workflows * 2, strict=True))):
         assert (got := result.get(PATIENCE)) == want, f"{signature} gave {got!r}"
 
 
@@ -103,8 +108,8 @@ def kill_the_server():
             server("kill")
             grows("outbox")
             place_orders(conn)
-            with conn.transaction():
-                result = enqueue(outbox, conn, chord([add.s(1, 1), add.s(2, 2)], total.s()))
+            with conn.transaction(), using(conn):
+                result = chord([add.s(1, 1), add.s(2, 2)])(total.s())
             server("start")
         with worker():
             check_orders(process)

@@ -8,12 +8,12 @@ from uuid import uuid4
 import psycopg
 from celery import Celery
 
-from postrider import Outbox, Relay
-from postrider.celery import enqueue, forward
+from postrider import Relay
+from postrider.celery import forward, install, using
 
 DATABASE = os.environ["SHOP_DATABASE"]
 app = Celery("celery_shop", broker=os.environ["SHOP_BROKER"], backend=os.environ["SHOP_BACKEND"])
-outbox = Outbox()
+install(app, strict=True)
 
 
 @app.task(name="ship")
@@ -37,11 +37,20 @@ def echo(self, value):
     return value, self.request.id, self.request.delivery_info["routing_key"]
 
 
+@app.task(name="second_try", bind=True)
+def second_try(self):
+    with psycopg.connect(DATABASE, autocommit=True) as conn, conn.transaction(), using(conn):
+        if not self.request.retries:
+            ship.delay("rolled back")
+            raise self.retry(countdown=0)
+        raise self.replace(add.s(20, 22))
+
+
 def place_orders(conn):
     for commit in (True, False, True):
-        with conn.transaction(force_rollback=not commit):
+        with conn.transaction(force_rollback=not commit), using(conn):
             conn.execute("INSERT INTO orders VALUES (%s)", [order := str(uuid4())])
-            enqueue(outbox, conn, ship.s(order))
+            ship.delay(order)
 
 
 if __name__ == "__main__":

@@ -1,15 +1,16 @@
 """Celery tasks, on a broker in memory. celery_crashes.py has real servers and a worker."""
 
 import asyncio
+import json
 import socket
 from contextlib import suppress
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from uuid import uuid4
 
 import pytest
 from amqp.exceptions import MessageNacked, PreconditionFailed
-from celery import Celery, chain, chord, group
+from celery import Celery, Signature, Task, chord, group
 from celery.exceptions import QueueNotFound
 from kombu.exceptions import OperationalError
 from redis.exceptions import OutOfMemoryError
@@ -55,10 +56,24 @@ def closed_port():
 def stored(outbox_events):
     def store(signature):
         result = enqueue(Outbox(), tx := FakeTransaction(), signature)
-        (e,) = outbox_events.written(tx)
-        return Received(id=e.id, payload=e.payload, content_type=e.content_type), result
+        return received(outbox_events.written(tx)), result
 
     return store
+
+
+def received(events):
+    return [Received(id=e.id, type=e.type, payload=e.payload, content_type=e.content_type) for e in events]
+
+
+def hand_over(app, events):
+    for event in received(events):
+        forward(app)(event)
+
+
+def earlier_event(signature):
+    """Return the event that releases up to 618293f9 stored."""
+    payload = json.dumps(signature).encode()
+    return Received(id="1", payload=payload, content_type="application/vnd.celery.signature+json")
 
 
 def messages(app, queue=None):
@@ -86,9 +101,9 @@ def test_only_committed_tasks_reach_the_queue(app, shop):
 def test_arguments_and_options_are_kept(app, stored):
     values, queue = [LATER, Decimal("1.10"), uuid4(), b"\xff"], str(uuid4())
     signature = app.add.s(values, b=2).set(queue=queue, priority=3, eta=LATER, link=app.add.s(1))
-    (event, result), (_, other) = stored(signature), stored(signature)
+    (events, result), (_, other) = stored(signature), stored(signature)
     for _ in range(2):
-        forward(app)(event)
+        hand_over(app, events)
     first, second = messages(app, queue)
     args, kwargs, embedded = first.decode()
     assert (args, kwargs, first.properties["priority"]) == ([values], {"b": 2}, 3)
@@ -98,26 +113,26 @@ def test_arguments_and_options_are_kept(app, stored):
 
 
 def test_a_workflow_keeps_the_ids_of_its_results(app, stored):
-    event, result = stored((app.add.s(1, 2) | app.add.s(3)).set(task_id="last"))
-    forward(app)(event)
+    events, result = stored((app.add.s(1, 2) | app.add.s(3)).set(task_id="last"))
+    hand_over(app, events)
     (first,) = messages(app)
     assert (first.headers["id"], result.id) == (result.parent.id, "last")
     assert first.decode()[2]["chain"][0]["options"]["task_id"] == "last"
 
-    event, result = stored(group(app.add.s(n, n) for n in range(3)))
-    forward(app)(event)
+    events, result = stored(group(app.add.s(n, n) for n in range(3)))
+    hand_over(app, events)
     sent = [(m.headers["group"], m.headers["id"]) for m in messages(app)]
     assert sent == [(result.id, result.results[n].id) for n in range(3)]
 
-    event, result = stored(chord([app.add.s(1, 1)], app.total.s()))
-    forward(app)(event)
+    events, result = stored(chord([app.add.s(1, 1)], app.total.s()))
+    hand_over(app, events)
     assert [m.decode()[2]["chord"]["options"]["task_id"] for m in messages(app)] == [result.id]
 
 
 def test_maps_and_chunks_follow_the_route_of_their_task(stored):
     app = new_app(task_routes={"add": {"queue": (queue := str(uuid4()))}})
     for signature in (app.add.starmap((n, n) for n in range(2)), app.add.chunks([(2, 2), (3, 3)], 1)):
-        forward(app)(stored(signature)[0])
+        hand_over(app, stored(signature)[0])
     assert [m.decode()[1]["it"] for m in messages(app, queue)] == [[[0, 0], [1, 1]], [[2, 2]], [[3, 3]]]
 
 
@@ -134,7 +149,6 @@ def test_maps_and_chunks_follow_the_route_of_their_task(stored):
         (lambda app: group(app.add.s(1, 2), app.add.s(1)), TypeError),
         (lambda app: chord([app.add.s(1, 2)], app.total.s(1)), TypeError),
         (lambda app: chord([app.add.s(1, 2)]), TypeError),
-        (lambda app: chain(app=app), ValueError),
         (lambda app: app.add.s(1, 2).set(countdown="5"), TypeError),
         (lambda app: app.add.s(1, 2).set(eta=5), TypeError),
         (lambda app: app.add.s(1, 2).set(priority="high"), TypeError),
@@ -160,10 +174,10 @@ def test_an_outage_stops_no_write_and_uses_no_attempt(stored, closed_port, schem
     app = new_app(broker_url=scheme + url, result_backend="redis" + url, task_publish_retry=False)
     stored(group(app.add.s(1, 2), app.add.s(3, 4)))
     stored(app.add.s(1, 2) | group(app.add.s(1), app.add.s(2)) | app.total.s())
-    event, _ = stored(app.add.s(1, 2).set(ignore_result=True))
+    events, _ = stored(app.add.s(1, 2).set(ignore_result=True))
     app.conf.broker_transport_options["max_retries"] = 0
     with pytest.raises(RetryLaterError):
-        forward(app)(event)
+        hand_over(app, events)
 
 
 @pytest.mark.parametrize(
@@ -180,9 +194,9 @@ def test_only_a_tasks_own_fault_uses_an_attempt(app, stored, monkeypatch, error,
         raise error
 
     monkeypatch.setattr("kombu.Producer.publish", publish)
-    event, _ = stored(app.add.s(1, 2))
+    events, _ = stored(app.add.s(1, 2))
     with pytest.raises((RetryLaterError, OperationalError, TypeError)) as caught:
-        forward(app)(event)
+        hand_over(app, events)
     assert error in causes(caught.value)
     assert (verdict(caught.value) is not None) == outage
 
@@ -205,7 +219,7 @@ def test_other_events_need_a_handler(app, stored):
     with pytest.raises(ValueError, match="otherwise="):
         forward(app)(other)
     forward(app, otherwise=got.append)(other)
-    for event in (other, stored(app.add.s(1, 2))[0]):
+    for event in (other, *stored(app.add.s(1, 2))[0]):
         asyncio.run(forward(app, otherwise=handle)(event))
     assert (got, len(messages(app))) == ([other, other], 1)
 
@@ -223,3 +237,99 @@ def test_the_helpers_assert_tasks(app, outbox_events):
         events.assert_no_task(other)
         with pytest.raises(AssertionError, match="0 of 2 enqueued"):
             events.assert_task(other)
+
+
+def test_the_helpers_list_each_task_of_a_workflow_once(app, outbox_events):
+    first = app.add.s(1, 1).set(countdown=5, link_error=app.total.s(), compression="gzip")
+    body = app.total.s().set(link=app.add.s(9)) | app.add.s(4)
+    enqueue(Outbox(), tx := FakeTransaction(), chord([first, app.add.s(2, 2) | app.add.s(3)], body))
+    events = outbox_events.written(tx)
+    assert [each["args"] for each in events.tasks()] == [[1, 1], [2, 2], [3], [], [9], [4]]
+    events.assert_task(first)
+    events.assert_no_task(first.clone(countdown=6))
+
+
+def test_a_workflow_can_be_enqueued_twice(app, stored):
+    workflow = chord([app.add.s(1, 1), app.add.s(2, 2)], app.total.s())
+    (_, first), (_, second) = stored(workflow), stored(workflow)
+    assert (
+        len({each.id for result in (first, second) for each in (result, result.parent, *result.parent)}) == 8
+    )
+
+
+def test_a_task_class_works_in_the_caller(app, stored):
+    class ForAccount(Task):
+        def apply_async(self, args=None, kwargs=None, **options):
+            if args[0] < 0:
+                raise PermissionError
+            return super().apply_async([*args, "added"], kwargs, **options)
+
+    task = app.task(add, name="report", base=ForAccount, shared=False)
+    hand_over(new_app(), stored(task.s(1))[0])
+    assert [m.decode()[0] for m in messages(app)] == [[1, "added"]]
+    with pytest.raises(PermissionError):
+        stored(task.s(-1))
+    with pytest.raises(PermissionError):  # not RetryLaterError, so it uses an attempt
+        forward(app)(earlier_event(task.s(-1)))
+
+
+def test_an_eager_task_runs_at_once(stored):
+    events, result = stored(new_app(task_always_eager=True).add.s(1, 2))
+    assert (events, result.get()) == ([], 3)
+
+
+def test_seconds_count_from_the_handover(app, stored):
+    app.now = lambda: datetime(2000, 1, 1, tzinfo=timezone.utc)
+    events, _ = stored(app.add.s(1, 2).set(countdown=60, expires=120))
+    began = datetime.now(timezone.utc)
+    hand_over(app, events)
+    (message,) = messages(app)
+    for header, seconds in ("eta", 60), ("expires", 120):
+        start = datetime.fromisoformat(message.headers[header]) - timedelta(seconds=seconds)
+        assert began <= start <= datetime.now(timezone.utc)
+
+
+def test_a_scheduled_chord_keeps_its_order(app, shop):
+    def handle(event):
+        send(event)
+        sent.append(event.id)
+
+    send, sent = forward(app), []
+    with shop.conn:
+        shop.sql("BEGIN IMMEDIATE")
+        workflow = chord([app.add.s(n, n) for n in range(20)], app.total.s())
+        enqueue(
+            Outbox(), shop.conn, workflow, available_at=datetime.now(timezone.utc) + timedelta(seconds=0.3)
+        )
+    written = shop.ids()
+    with Relay(f"sqlite:{shop.url}", handle):
+        until(lambda: not shop.ids())
+    assert sent == written
+
+
+def test_the_events_of_earlier_releases_are_forwarded(app, closed_port):
+    event = earlier_event(app.add.s(1, 2).set(task_id="first") | app.add.s(3))
+    forward(app)(event)
+    assert [(m.headers["id"], len(m.decode()[2]["chain"])) for m in messages(app)] == [("first", 1)]
+    down = new_app(broker_url=f"redis://127.0.0.1:{closed_port}", task_publish_retry=False)
+    down.conf.broker_transport_options = {"max_retries": 0}
+    with pytest.raises(RetryLaterError):
+        forward(down)(event)
+
+
+def test_an_earlier_forwarder_takes_each_event_for_an_outage(app, stored):
+    events, _ = stored(chord([app.add.s(1, 2)], app.total.s()))
+    assert [event.content_type for event in events] == [earlier_event({}).content_type] * 3
+    for event in events:
+        signature = Signature.from_dict(event.json(), app=app)
+        with pytest.raises(AttributeError):  # which it does not count among the faults of a task
+            signature.apply_async()
+    assert messages(app) == []
+
+
+def test_storing_does_not_prevent_confirmations(closed_port, stored):
+    app = new_app(broker_url=f"amqp://127.0.0.1:{closed_port}")
+    stored(group(app.add.s(1, 2), app.add.s(3, 4)))
+    forward(app)
+    with app.producer_or_acquire() as producer:
+        assert producer.connection.transport_options["confirm_publish"]

@@ -97,10 +97,12 @@ def test_the_page_on_celery(sqlite, outbox_events):
             app_label, db_table = "tasks", "orders"
 
     sqlite.sql("CREATE TABLE orders (id integer PRIMARY KEY, state text)")
-    page = run_snippets(
-        GUIDES / "celery.md", {"app": new_app(), "Order": Order, "credit": (credit := Mock())}
-    )
+    names = {"app": new_app(), "Order": Order, "credit": (credit := Mock())}
+    page = run_snippets(GUIDES / "celery.md", names)
     page["test_paying_sends_a_receipt"](outbox_events)
+    engine = sqlalchemy.create_engine(sqlite.alchemy_url(), poolclass=sqlalchemy.NullPool)
+    page["pay_in"](orm.Session(engine), Order(id=18))
+    assert len(sqlite.ids()) == 2
     for _ in range(2):
         page["refund"].apply([17], task_id="same").get()
     sqlite.sql("DROP TABLE orders")

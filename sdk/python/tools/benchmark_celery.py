@@ -1,10 +1,11 @@
-"""Print the tasks a second of plain delay(), and of one process that forwards a backlog.
+"""Print the tasks a second of a plain delay(), of a stored one, and of one process that forwards a backlog.
 
 Run it with its servers: go test ./internal/test/sdkpython -run xxx -bench Celery -benchtime 1x
 
 SHOP_DATABASE is a PostgreSQL database with an empty outbox, SHOP_BROKER and SHOP_BACKEND are
 Celery's, and TASKS is the number of tasks on each side. No worker runs. Both sides use the same
-Celery application, so on RabbitMQ both wait for confirmations.
+Celery application, so on RabbitMQ both wait for confirmations. A stored call is measured in an open
+transaction, and then with a commit of its own.
 """
 
 import os
@@ -18,8 +19,8 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "src"))
 import psycopg
 from celery import Celery
 
-from postrider import Outbox, Received, Relay
-from postrider.celery import enqueue, forward
+from postrider import Received, Relay
+from postrider.celery import forward, using
 
 TASKS, DATABASE = int(os.getenv("TASKS", "10000")), os.environ["SHOP_DATABASE"]
 app = Celery(broker=os.environ["SHOP_BROKER"], backend=os.getenv("SHOP_BACKEND") or None)
@@ -39,11 +40,20 @@ def delayed() -> float:
     return TASKS / (perf_counter() - began)
 
 
+def stored(in_each_transaction: int) -> float:
+    """Leave a backlog of TASKS tasks."""
+    with psycopg.connect(DATABASE, autocommit=True) as conn, using(conn):
+        conn.execute("TRUNCATE outbox")
+        began = perf_counter()
+        for _ in range(TASKS // in_each_transaction):
+            with conn.transaction():
+                for order in range(in_each_transaction):
+                    receipt.delay(order, "a@example.com")
+        return TASKS / (perf_counter() - began)
+
+
 def forwarded() -> float:
-    outbox, sent, done = Outbox(), set[str](), threading.Event()
-    with psycopg.connect(DATABASE) as conn, conn.transaction():
-        for order in range(TASKS):
-            enqueue(outbox, conn, receipt.s(order, "a@example.com"))
+    sent, done = set[str](), threading.Event()
 
     def handle(event: Received) -> None:
         send(event)
@@ -59,7 +69,7 @@ def forwarded() -> float:
 
 
 if __name__ == "__main__":
-    rates = delayed(), forwarded()
+    rates = delayed(), stored(TASKS), stored(1), forwarded()
     with app.connection_for_write() as connection:
         queued = connection.default_channel.queue_declare("celery", passive=True).message_count
     if queued <= 2 * TASKS:

@@ -77,7 +77,7 @@ def from_sqs(message: Mapping[str, Any], *, topic: str = "") -> Received:
 def from_webhook(
     headers: Headers, body: bytes | None, *, secret: str | bytes = "", unsigned: bool = False, topic: str = ""
 ) -> Received:
-    """Verify the signature of a request and decode it. This needs the extra `postrider[webhooks]`.
+    """Verify the signature of a request and decode it. This needs the package standardwebhooks.
 
     `body` must be the raw bytes. During a rotation, separate the secrets with whitespace.
     SignatureError means that the request must be refused. `unsigned=True` instead of a secret

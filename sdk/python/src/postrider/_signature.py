@@ -21,7 +21,7 @@ def verifiers(secret: str | bytes | None, unsigned: bool) -> list[Any]:
     try:
         from standardwebhooks.webhooks import EmptyWebhookSecretError, Webhook
     except ModuleNotFoundError as error:
-        raise ModuleNotFoundError(f"{error} (hint: install postrider with the extra [webhooks])") from error
+        raise ModuleNotFoundError(f"{error} (hint: install the package standardwebhooks)") from error
     try:
         return [Webhook(one) for one in secrets]
     except (ValueError, EmptyWebhookSecretError):

@@ -8,7 +8,7 @@ def warn(message: str) -> None:
     """Issue a RuntimeWarning that points at the application's line."""
     frame, level = inspect.currentframe(), 1
     while frame and frame.f_globals.get("__name__", "").startswith(
-        ("postrider.", "sqlalchemy.", "contextlib", "json.")
+        ("postrider.", "sqlalchemy.", "celery.", "contextlib", "json.")
     ):
         frame, level = frame.f_back, level + 1
     warnings.warn(f"postrider: {message}", RuntimeWarning, stacklevel=level)

@@ -1,60 +1,160 @@
-"""Celery tasks that commit together with your data. This needs the extra `postrider[celery]`.
+"""Celery tasks that commit together with your data. This needs Celery 5.3 or later.
 
-`enqueue` writes a signature to the outbox, and a Relay with the handler `forward(app)` sends it
-with Celery's own client. The workers stay as they are. A task can run twice, under the same id.
+After `install(app)`, calls such as `delay()` write their messages to the outbox, and a Relay with the
+handler `forward(app)` publishes them. The workers stay as they are. A task can run twice, under the same id.
 """
 
 import asyncio
-from collections.abc import Awaitable, Coroutine
+import logging
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
+from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
+from dataclasses import replace
 from datetime import datetime
-from typing import Any, Protocol
+from typing import Any
 
-from amqp.exceptions import PreconditionFailed
-from celery import Signature
+from celery import Celery, Signature
 from kombu.exceptions import EncodeError
 
-from ._canvas import CONTENT_TYPE, Freezer, decode, encode
-from ._errors import RetryLaterError
+from ._celery.calls import attach_hooks
+from ._celery.forwarding import Forwarder
+from ._celery.messages import CONTENT_TYPE
+from ._celery.options import AnyOutbox, Options, record
+from ._celery.scope import Block, Uncommitted, entered
+from ._celery.signatures import checked_copy
+from ._celery.transactions import never, outbox_of, watch
+from ._drivers import adapt_async
+from ._errors import TransactionEndedError
 from ._event import Event
-from ._failure import causes
 from ._handler_name import name_of
 from ._relay import Handler, is_asynchronous
 from ._tasks import note_forwarded, note_forwarder
 from ._wire import Received
 
-__all__ = ["aenqueue", "enqueue", "forward"]
-
-# Transports and result backends have too many exceptions to list, so any other counts as an outage.
-_FAULTS_OF_A_TASK = TypeError, ValueError, KeyError, NotImplementedError, EncodeError
+__all__ = ["aenqueue", "ausing", "direct", "enqueue", "forward", "install", "using"]
 
 
-class _Outbox(Protocol):
-    """The Outbox for SQL or for MongoDB."""
+def install(
+    app: Any,
+    outbox: AnyOutbox | None = None,
+    *,
+    databases: Sequence[str] = (),
+    begin: Callable[[], AbstractContextManager[Any]] | None = None,
+    topic: str = "celery",
+    strict: bool = False,
+    allow_pickle: bool = False,
+) -> None:
+    """Store the application's tasks in the outbox. Call this where the application is created.
 
-    def write(self, tx: Any, /, *events: Event) -> list[str]: ...
+    A task commits with the transaction that `using` names, or else with Django's open transaction.
+    `databases` lists the aliases that have an outbox, by default that of the project's relay.
 
-    def awrite(self, tx: Any, /, *events: Event) -> Awaitable[list[str]]: ...
+    Any other task gets a transaction of its own, from Django or from `begin`, which is a function
+    such as SQLAlchemy's `engine.begin`. If that is impossible, the task goes straight to the broker,
+    with one warning. With `strict`, or Celery's setting `postrider_strict`, every call outside a
+    transaction raises NoTransactionError instead.
+    """
+    _require_application(app)
+    if outbox is not None and not hasattr(outbox, "awrite"):
+        raise TypeError(f"a {type(outbox).__name__} is not an Outbox (hint: pass transactions to using)")
+    if isinstance(databases, str):
+        raise TypeError(f"databases is a list of aliases (hint: pass [{databases!r}])")
+    if begin is not None and (not callable(begin) or isinstance(begin, AbstractContextManager)):
+        raise TypeError("begin is not a function (hint: pass engine.begin, without calling it)")
+    attach_hooks()
+    record(app, Options(outbox, tuple(databases), begin, topic, strict, allow_pickle))
+
+
+def _require_application(app: Any) -> None:
+    if not isinstance(app, Celery):
+        raise TypeError(f"a {type(app).__name__} is not a Celery application (hint: pass the Celery object)")
+
+
+@contextmanager
+def direct() -> Iterator[None]:
+    """Send the block's tasks straight to the broker, so that they run even after a rollback."""
+    with entered(Block(None)):
+        yield
+
+
+@contextmanager
+def using(tx: Any) -> Iterator[None]:
+    """Store the block's tasks in the open transaction of `tx`, which is a connection or a session."""
+
+    def store(app: Any, events: Sequence[Event]) -> Uncommitted:
+        outbox_of(app).write(tx, *events)
+        return watch(tx, lambda: block.is_open)
+
+    attach_hooks()
+    block = Block(store)
+    with entered(block):
+        yield
+
+
+@asynccontextmanager
+async def ausing(tx: Any) -> AsyncIterator[None]:
+    """Like `using`, for an asynchronous connection or session.
+
+    `delay()` cannot await, so the tasks are written when the block ends. Put the block inside its
+    transaction, and inside any savepoint that should undo its tasks.
+    """
+
+    def store(app: Any, events: Sequence[Event]) -> Uncommitted:
+        writes.append(outbox_of(app).awrite(tx, *events))  # until it is awaited, a session refuses to commit
+        return lambda: block.is_open
+
+    async def finish() -> None:
+        if writes and await _transaction_id(tx) != began:
+            raise TransactionEndedError(
+                "the tasks of ausing were not stored, because no transaction spans the block "
+                "(hint: begin before the block, and commit after it)"
+            )
+        for write in writes:
+            await write
+
+    attach_hooks()
+    writes: list[Any] = []
+    block, began = Block(store), await _transaction_id(tx)
+    try:
+        with entered(block):
+            yield
+    except Exception:
+        try:  # the caller can catch the exception, and commit
+            await finish()
+        except Exception as error:
+            logging.getLogger("postrider").warning("the tasks of a failed block were not stored: %s", error)
+        raise
+    else:
+        await finish()
+    finally:
+        for write in writes:
+            write.close()
+
+
+async def _transaction_id(tx: Any) -> object:
+    if type(tx).__module__.startswith("pymongo."):
+        return tx._transaction.opts  # PyMongo makes a new object for each transaction
+    return await adapt_async(tx).transaction_id()
 
 
 def enqueue(
-    outbox: _Outbox, tx: Any, signature: Any, *, available_at: datetime | None = None, topic: str = "celery"
+    outbox: AnyOutbox, tx: Any, signature: Any, *, available_at: datetime | None = None, topic: str = "celery"
 ) -> Any:
     """Write a task, chain, group or chord in the open transaction of `tx`, and return its result object.
 
-    This connects neither to Celery's broker nor to its result backend. Wrong arguments raise
-    before anything is written. Until `available_at`, the task waits in the outbox.
+    This needs no `install`, and connects neither to Celery's broker nor to its result backend. Wrong
+    arguments raise before anything is written. Until `available_at`, the task waits in the outbox.
     """
-    event, result = _event(signature, available_at, topic)
-    outbox.write(tx, event)
+    events, result = _events(signature, available_at, topic, watch(tx, never))
+    outbox.write(tx, *events)
     return result
 
 
 def aenqueue(
-    outbox: _Outbox, tx: Any, signature: Any, *, available_at: datetime | None = None, topic: str = "celery"
+    outbox: AnyOutbox, tx: Any, signature: Any, *, available_at: datetime | None = None, topic: str = "celery"
 ) -> Coroutine[Any, Any, Any]:
     """Like `enqueue`, for an asynchronous connection or session."""
-    event, result = _event(signature, available_at, topic)
-    write = outbox.awrite(tx, event)  # called at once, so that a session notices a missing await
+    events, result = _events(signature, available_at, topic, never)
+    write = outbox.awrite(tx, *events)  # called at once, so that a session notices a missing await
 
     async def finish() -> Any:
         await write
@@ -63,31 +163,41 @@ def aenqueue(
     return finish()
 
 
-def _event(signature: Any, available_at: datetime | None, topic: str) -> tuple[Event, Any]:
+def _events(
+    signature: Any, available_at: datetime | None, topic: str, uncommitted: Uncommitted
+) -> tuple[list[Event], Any]:
+    def collect(_: Any, events: Sequence[Event]) -> Uncommitted:
+        collected.extend(replace(event, topic=topic, available_at=available_at) for event in events)
+        return uncommitted
+
     if not isinstance(signature, Signature):
         raise TypeError(f"a {type(signature).__name__} is not a signature (hint: pass task.s(...))")
-    frozen, result = Freezer(signature.app).freeze(signature)
-    # Workers keep no order, so a key would only slow the forwarding down.
-    event = Event(
-        topic, encode(frozen), type=frozen["task"], content_type=CONTENT_TYPE, available_at=available_at
-    )
-    return event, result
+    attach_hooks()
+    collected: list[Event] = []
+    try:
+        with entered(Block(collect, is_enqueue=True)):
+            return collected, checked_copy(signature, signature.app).apply_async()
+    except EncodeError as error:
+        raise TypeError(str(error)) from error
 
 
-def forward(app: Any, *, otherwise: Handler | None = None) -> Handler:
-    """Return a Relay's handler that sends the tasks of `enqueue` through the Celery application.
+def forward(app: Any, *others: Any, otherwise: Handler | None = None) -> Handler:
+    """Return a Relay's handler that publishes the stored tasks through the Celery application.
 
-    Events that are not tasks go to the handler `otherwise`, and fail if there is none. As beat
-    does, this imports the application's task modules. On RabbitMQ, it turns on `confirm_publish`.
+    The application needs the settings of the broker and the result backend, but no tasks. `others`
+    are applications with other brokers that write to the same outbox. Events that are not tasks go
+    to the handler `otherwise`, and fail if there is none. On RabbitMQ, this turns on `confirm_publish`.
     """
-    app.loader.import_default_modules()  # a task's own options, such as its queue, are in its definition
-    _require_confirms(app)
+    for each in app, *others:
+        _require_application(each)
+    attach_hooks()
+    forwarder = Forwarder([app, *others])
     note_forwarder()
 
     def handle(event: Received) -> object:
         if event.content_type == CONTENT_TYPE:
             note_forwarded(event)
-            _send(app, event)
+            forwarder.send(event)
             return None
         if otherwise is None:
             raise ValueError(
@@ -104,27 +214,3 @@ def forward(app: Any, *, otherwise: Handler | None = None) -> Handler:
     targets = app.main, None if otherwise is None else name_of(otherwise)
     handle.__qualname__ = ahandle.__qualname__ = f"forward({', '.join(filter(None, targets))})"  # for name_of
     return ahandle if is_asynchronous(otherwise) else handle
-
-
-def _require_confirms(app: Any) -> None:
-    """Without confirmations, a publish succeeds even if RabbitMQ never stores the message."""
-    if app.connection_for_write().transport.driver_type != "amqp":
-        return
-    app.conf.broker_transport_options["confirm_publish"] = True
-    if not app.producer_pool.connections.connection.transport_options.get("confirm_publish"):
-        raise ValueError(
-            "the Celery application already publishes without confirmations "
-            '(hint: put "confirm_publish": True into its broker_transport_options)'
-        )
-
-
-def _send(app: Any, event: Received) -> None:
-    signature = Signature.from_dict(decode(event.payload), app=app)
-    try:
-        signature.apply_async()
-    except _FAULTS_OF_A_TASK:
-        raise
-    except Exception as error:
-        if any(isinstance(cause, PreconditionFailed) for cause in causes(error)):  # such as a message's size
-            raise
-        raise RetryLaterError(f"Celery cannot send task {event.type}") from error

@@ -1,6 +1,6 @@
 """The outbox and the inbox on MongoDB, with PyMongo's synchronous or asynchronous client.
 
-This module needs the extra `postrider[mongodb]`. It sends plain commands, so the application's
+This module needs PyMongo 4.13 or later. It sends plain commands, so the application's
 codec options cannot alter a document.
 """
 

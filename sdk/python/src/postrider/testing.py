@@ -54,10 +54,9 @@ class Events(list[Event]):
 
         `task` selects by a name, a task, or a signature with its arguments and the options that it sets.
         """
-        from ._canvas import CONTENT_TYPE, decode, matches, tasks_in
+        from ._celery.listing import matches, tasks_of
 
-        stored = (decode(e.payload) for e in self if e.content_type == CONTENT_TYPE)
-        return [each for one in stored for each in tasks_in(one) if task is None or matches(each, task)]
+        return [each for each in tasks_of(self) if task is None or matches(each, task)]
 
     def assert_task(self, task: Any) -> dict[str, Any]:
         """Fail the test unless exactly one Celery task matches, and return its signature."""
