@@ -14,16 +14,21 @@ sdk=$root/sdk/python venv=$cache/sdk-python
 die() { echo "sdk-python: $*" >&2; exit 1; }
 current() { cmp -s "$sdk/tools/requirements.txt" "$venv/requirements.txt" && "$venv/bin/python3" -c '' 2>/dev/null; }
 need_tools() { current || die 'the Python tools are missing or out of date; run "make deps"'; }
+pip() { "$venv/bin/python3" -m pip -q --disable-pip-version-check "$@" --only-binary :all:; }
+oldest_celery() {
+	[ -d "$venv/celery-5.3" ] ||
+		pip install --no-deps --target "$venv/celery-5.3" celery==5.3.0 kombu==5.3.0 redis==4.6.0 async-timeout==4.0.3
+}
 
 case ${1:-} in
 deps)
-	! current || exit 0
+	! current || { oldest_celery; exit; }
 	echo "deps: will install the Python library's tools and drivers (PyPI) into the cache"
 	rm -rf "$venv"; "${PYTHON:-python3}" -m venv "$venv"
-	pip() { "$venv/bin/python3" -m pip -q --disable-pip-version-check "$@" --only-binary :all:; }
 	pip install -r "$sdk/tools/requirements.txt"
 	# The tests install these two into empty environments, without a network.
 	pip download --no-deps -d "$venv/wheels" $(grep -E '^(flit_core|standardwebhooks)==' "$sdk/tools/requirements.txt")
+	oldest_celery
 	cp "$sdk/tools/requirements.txt" "$venv"
 	;;
 lint)

@@ -26,11 +26,18 @@ func TestPytest_Variations(t *testing.T) {
 	pytest(t, variations)
 }
 
+func TestPytest_OldestCelery(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	oldest := testenv.Cached(t, "sdk-python/celery-5.3/bin/celery")
+	pytest(t, "celery and not full_tier", "PYTHONPATH="+filepath.Dir(filepath.Dir(oldest)))
+}
+
 // variations selects the slow tests that repeat another with a different server or tool,
 // and those with the mark full_tier.
 const variations = "(take_turns and not postgres-django and not sqlite-alembic) or full_tier"
 
-func pytest(t *testing.T, selection string) {
+func pytest(t *testing.T, selection string, moreEnv ...string) {
 	t.Helper()
 	python := tools(t)
 	env := []string{
@@ -40,7 +47,7 @@ func pytest(t *testing.T, selection string) {
 		"POSTRIDER_PYTEST_MYSQL=" + testenv.MySQL(t).Database(t),
 		"POSTRIDER_PYTEST_MONGODB=" + mongotest.MigratedURL(t),
 	}
-	t.Log(run(t, inRepository(t, "sdk/python"), env, "", python, "-m", "pytest", "-q", "--tb=short", "-k", selection, "--basetemp", t.TempDir()))
+	t.Log(run(t, inRepository(t, "sdk/python"), append(env, moreEnv...), "", python, "-m", "pytest", "-q", "--tb=short", "-k", selection, "--basetemp", t.TempDir()))
 }
 
 func TestWheels_WriteRelayAndConsumeInAnEmptyEnvironment(t *testing.T) {
