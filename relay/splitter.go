@@ -24,7 +24,6 @@ type Splitter interface {
 	// and removes the rows without adding them to the history. A copy has a new id, no attempts,
 	// no last error and no hold, is not scheduled, and otherwise equals its row but for the topic. A row
 	// that is not as its Ref names it is passed over, because another relay or an operator has taken it.
-	// No copy is visible without the [BranchGuards], which Split writes again if they are missing.
 	//
 	// A row stays if the outbox has an earlier ready or held row of its topic and non-empty key that
 	// does not precede it in s.Rows, as after a restore that has undone a split. Split looks for such
@@ -40,9 +39,8 @@ type Splitter interface {
 	// and [ErrBehindRefused] for later rows of its key, unless the key is empty. All others are split.
 	Split(ctx context.Context, s Split) (refused []error, err error)
 
-	// SetBranches records the branches of a topic, in ascending order, and writes their
-	// [BranchGuards]. Without branches, it removes the record and the guard of the topic itself.
-	// The guards of copies stay, because an operator may still retry or replay one.
+	// SetBranches records the branches of a topic, in ascending order. Without branches, it
+	// removes the record, and the first of the [BranchGuards] if that is stored.
 	//
 	// A new branch or a plain route may send to the place of a branch that is gone. So if branches
 	// is empty or has a name that the record lacks, and the outbox has copies of the topic for
@@ -116,9 +114,8 @@ func BranchRecord(topic string, branches []string) Control {
 	return Control{Kind: ControlBranches, Name: topic, By: GuardAuthor, Reason: strings.Join(branches, ",")}
 }
 
-// BranchGuards returns the pauses that keep relays of releases without branches from a topic and its
-// copies. Such a relay would send a copy by any route that matches, and an event to only one
-// place. Relays that know branches ignore these pauses. A guard never replaces an operator's pause.
+// BranchGuards returns the pauses that an earlier release stores for a topic and its copies, to keep
+// releases without branches from them. A store need not write them, and relays ignore them.
 func BranchGuards(topic string, branches []string) []Control {
 	guards := []Control{{
 		Kind: "topic", Name: topic, By: GuardAuthor,

@@ -179,8 +179,7 @@ type Writer interface {
 	AddItems(ctx context.Context, id int64, items []Item) error
 	DropItems(ctx context.Context, id, after, upTo int64) error
 	// Pause and Resume report whether they changed anything, and then add an audit entry. A guard
-	// is no pause: Pause replaces it, and Resume leaves it. After the pause of a topic that has a
-	// record of branches, Resume writes the [TopicGuard].
+	// is no pause: Pause replaces it, and Resume leaves it.
 	Pause(ctx context.Context, t Target, by Actor) (changed bool, err error)
 	Resume(ctx context.Context, t Target, by Actor) (changed bool, err error)
 	// RequestProbe writes a probe request for a destination, in place of an earlier one, and adds
@@ -210,8 +209,7 @@ type Tx interface {
 	// NotMissed returns Identity and Place of the other items of a range.
 	NotMissed(ctx context.Context, id, after, upTo int64) ([]Item, error)
 	// Apply does op.Action to each event for which [Action.RefOf] is still one of refs and
-	// [Operation.Takes] holds. It returns their references. An action that sends also writes the
-	// missing [CopyGuards].
+	// [Operation.Takes] holds. It returns their references.
 	Apply(ctx context.Context, op Operation, refs []Ref) ([]Ref, error)
 }
 

@@ -149,17 +149,3 @@ func DescribeTopic(topic, branch string) string {
 	}
 	return fmt.Sprintf("branch %q of topic %q", branch, topic)
 }
-
-// CopyGuards returns the guards that must exist before rows of these stored topics enter the outbox.
-// Without them, a relay of an earlier release would send a copy by any route that matches.
-func CopyGuards(stored ...string) (guards []relay.Control) {
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(stored))) {
-		if topic, branch := relay.CutBranch(name); branch != "" {
-			guards = append(guards, relay.BranchGuards(topic, []string{branch})[1:]...)
-		}
-	}
-	return guards
-}
-
-// TopicGuard returns the guard that takes the place of an operator's pause of a topic with branches.
-func TopicGuard(topic string) relay.Control { return relay.BranchGuards(topic, nil)[0] }

@@ -69,11 +69,11 @@ func (w *world) pausesAndGuards() (all []string) {
 	return all
 }
 
-// removeControls does what "resume" of an earlier release does to a guard, and also removes the record.
+// removeControls removes all pauses and records of branches.
 func (w *world) removeControls() {
 	switch {
 	case w.memory != nil:
-		for _, c := range ok(w.Backend.Monitor().Controls(w.t.Context()))(w) { // the records come first
+		for _, c := range ok(w.Backend.Monitor().Controls(w.t.Context()))(w) {
 			w.memory.Resume(c.Kind, c.Name)
 		}
 	case w.mongo != nil:
@@ -217,7 +217,7 @@ func TestBranches_ACancellationFollowsAnEventThatIsSplit(t *testing.T) {
 	})
 }
 
-func TestBranches_ACopyReturnsToItsBranchBehindItsGuard(t *testing.T) {
+func TestBranches_ACopyReturnsToItsBranch(t *testing.T) {
 	on(t, backends, func(w *world) {
 		w.write("orders", "a1")
 		w.split("orders", twoBranches...)
@@ -226,9 +226,8 @@ func TestBranches_ACopyReturnsToItsBranchBehindItsGuard(t *testing.T) {
 		w.removeControls()
 		w.Configure("", exits(twoBranches...))
 		w.do(operate.Replay, all, 1)
-		w.equal("guards", w.pausesAndGuards(), "[topic:orders/stream=guard]")
 		w.do(operate.RetryDead, all, 1)
-		w.equal("guards", w.pausesAndGuards(), "[topic:orders/search=guard topic:orders/stream=guard]")
+		w.equal("guards", w.pausesAndGuards(), "[]")
 		w.equal("pending", w.places(operate.Pending, all), "[orders/search:a1 orders/stream:a1]")
 	})
 }
@@ -302,12 +301,16 @@ func TestBranches_AGuardIsNoPause(t *testing.T) {
 	on(t, backends, func(w *world) {
 		ctx, orders, search := w.t.Context(), operate.TopicTarget("orders", ""), operate.TopicTarget("orders", "search")
 		w.setBranches("orders", "search")
+		w.equal("written guards", w.pausesAndGuards(), "[]")
+		for _, guard := range relay.BranchGuards("orders", []string{"search"}) { // as the fifth release stores them
+			w.check(w.open().(relay.Pauser).SetPaused(ctx, guard))
+		}
 		const guards = "topic:orders/=guard topic:orders/search=guard"
 		w.equal("pauses", ok(inspect.Outbox{Backend: w.Backend}.Paused(ctx))(w), "[]")
 		w.equal("resumed", fmt.Sprint(ok(w.Resume(ctx, orders, ann))(w), ok(w.Resume(ctx, search, ann))(w), w.pausesAndGuards()), "false false ["+guards+"]")
 		w.equal("paused", fmt.Sprint(ok(w.Pause(ctx, orders, ann))(w), ok(w.Pause(ctx, orders, bob))(w), ok(w.Pause(ctx, search, bob))(w)), "true false true")
 		w.equal("controls", w.pausesAndGuards(), "[branch:orders/search=bob topic:orders/=ann topic:orders/search=guard]")
-		w.equal("resumed", fmt.Sprint(ok(w.Resume(ctx, orders, ann))(w), ok(w.Resume(ctx, search, ann))(w), w.pausesAndGuards()), "true true ["+guards+"]")
+		w.equal("resumed", fmt.Sprint(ok(w.Resume(ctx, orders, ann))(w), ok(w.Resume(ctx, search, ann))(w), w.pausesAndGuards()), "true true [topic:orders/search=guard]")
 		w.equal("audit", w.audit()[1], `bob pause branch "search" of topic "orders"`)
 
 		ok(w.Pause(ctx, orders, ann))(w)

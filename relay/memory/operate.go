@@ -125,7 +125,6 @@ func (t *tables) act(a operate.Action, row relay.Row, now time.Time) {
 		}
 	}
 	if a.Sends() {
-		t.addControls(operate.CopyGuards(row.Topic)...)
 		t.requeue(row, now)
 	}
 }

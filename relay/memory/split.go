@@ -23,7 +23,6 @@ func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
 			return nil, fmt.Errorf("topic %q: %w", split.Topic, relay.ErrOtherBranches)
 		}
 		defer s.logAbove(t.sequence)
-		t.addControls(relay.BranchGuards(split.Topic, split.Branches)...)
 		stopped := map[string]error{} // the result of a key's later rows
 		for i, row := range split.Rows {
 			err := stopped[row.Key]
@@ -99,7 +98,7 @@ func (s *Store) SetBranches(ctx context.Context, topic string, branches []string
 		}
 		t.controls = filter(t.controls, func(c relay.Control) bool { return !c.IsGuard() || c.Name != topic })
 		if len(branches) > 0 {
-			t.addControls(append(relay.BranchGuards(topic, branches), relay.BranchRecord(topic, branches))...)
+			t.addControls(relay.BranchRecord(topic, branches))
 		}
 		return nil, nil
 	})
@@ -150,12 +149,8 @@ func (t *tables) isPaused(kind, name string) bool {
 	return at >= 0 && !t.controls[at].IsGuard()
 }
 
-// setPause replaces a row of the control table by a pause or by none. In the second case, a topic
-// with branches gets its guard back.
+// setPause replaces a row of the control table by a pause or by none.
 func (t *tables) setPause(kind, name string, pause ...relay.Control) {
 	t.controls = filter(t.controls, func(c relay.Control) bool { return c.Kind != kind || c.Name != name })
 	t.addControls(pause...)
-	if branches := t.branches(name); branches != nil {
-		t.addControls(relay.BranchGuards(name, branches)...)
-	}
 }

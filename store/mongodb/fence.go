@@ -12,25 +12,13 @@ import (
 // The version fence (package mongobase) stands while the outbox has a record of branches. Each change
 // of a record writes it, so the changes of all topics commit one after the other.
 
-// countGuards counts the controls with the given ids, and writes the fence if that is missing. One
-// command reads both.
-func (sp splitter) countGuards(ctx context.Context, ids bson.A) (n int64, err error) {
-	var format mongobase.Format
-	cursor, err := sp.db.Version.Aggregate(ctx, bson.A{
-		bson.M{"$match": mongobase.TheFormat()},
-		bson.M{"$lookup": bson.M{"from": sp.db.Control.Name(), "as": "guards", "pipeline": bson.A{bson.M{"$match": bson.M{"_id": bson.M{"$in": ids}}}}}},
-		bson.M{"$set": bson.M{"guards": bson.M{"$size": "$guards"}}},
-	})
-	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
-		version, _ := doc.Lookup("version").AsInt64OK()
-		format = mongobase.Format{Version: int(version)}.Unfenced(doc)
-		n, _ = doc.Lookup("guards").AsInt64OK()
-		return true
-	})
+// restoreFence writes the fence if it is missing.
+func (sp splitter) restoreFence(ctx context.Context) error {
+	format, err := sp.db.Format(ctx)
 	if err != nil || format.Fenced {
-		return n, err
+		return err
 	}
-	return n, mongobase.SetFence(ctx, sp.db, format, true)
+	return mongobase.SetFence(ctx, sp.db, format, true)
 }
 
 // movesFence reports whether a change to these branches is followed by moveFence. A user who may not

@@ -77,7 +77,7 @@ func TestVersionFence_OnlyBranchesNeedThePrivilege(t *testing.T) {
 	}
 	_, err = s.open(t).SetBranches(t.Context(), "t", []string{"a"})
 	testutil.Must(t, err)
-	if _, err = store.SetBranches(t.Context(), "t", nil); err != nil || len(s.controls(t)) != 1 || !s.fenced(t) {
+	if _, err = store.SetBranches(t.Context(), "t", nil); err != nil || len(s.controls(t)) != 0 || !s.fenced(t) {
 		t.Errorf("back to a plain route: %v, controls %v", err, s.controls(t))
 	}
 }

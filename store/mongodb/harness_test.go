@@ -113,10 +113,6 @@ func (s *setup) harness() storetest.Harness {
 		Caps: storetest.Caps{
 			Lanes: true, Writers: true, AnyKey: true, Probes: true, Floors: true, RefuseCopies: s.refuseCopies,
 			Fenced: s.fenced, RemoveFence: s.removeFence,
-			RemovePause: func(t testing.TB, kind, name string) {
-				_, err := s.Control.DeleteOne(t.Context(), bson.M{"_id": mongobase.PauseID{Kind: kind, Name: name}})
-				testutil.Must(t, err)
-			},
 			ShortRetention: with(func(c *Config) { c.Retention, c.DeadRetention = time.Second, time.Second }),
 			NoRetention:    with(func(c *Config) { c.Retention = NoRetention }),
 		},

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
-	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
@@ -73,7 +72,7 @@ func (sp splitter) split(ctx context.Context, fl *floorer, part relay.Split) (do
 	if result.MatchedCount == 0 {
 		return 0, relay.ErrOtherBranches
 	}
-	if err := sp.guard(ctx, part.Topic, part.Branches); err != nil {
+	if err := sp.restoreFence(ctx); err != nil {
 		return 0, err
 	}
 	found, err := sp.read(ctx, part)
@@ -179,21 +178,6 @@ func (c copyOf) appendTo(dst []byte, key string) []byte {
 	return dst
 }
 
-// guard writes the guards that are missing, and the fence.
-func (sp splitter) guard(ctx context.Context, topic string, names []string) error {
-	guards := relay.BranchGuards(topic, names)
-	ids, writes := make(bson.A, len(guards)), make([]mongo.WriteModel, len(guards))
-	for i, c := range guards {
-		ids[i] = mongobase.PauseID{Kind: c.Kind, Name: c.Name}
-		writes[i] = mongo.NewUpdateOneModel().SetFilter(bson.M{"_id": ids[i]}).SetUpdate(mongobase.PauseUpdate(c.By, c.Reason)).SetUpsert(true)
-	}
-	n, err := sp.countGuards(ctx, ids)
-	if err == nil && n < int64(len(guards)) {
-		_, err = sp.db.Control.BulkWrite(ctx, writes)
-	}
-	return err
-}
-
 // SetBranches implements relay.Splitter.
 func (s *Store) SetBranches(ctx context.Context, topic string, names []string) (waiting []string, err error) {
 	err = s.db.run(ctx, "record branches", func(ctx context.Context, db *mongobase.DB) error {
@@ -243,12 +227,10 @@ func (sp splitter) setBranches(ctx context.Context, control mongobase.Existing, 
 	case len(names) == 0:
 		guard := bson.M{"_id": mongobase.PauseID{Kind: "topic", Name: topic}, "by": relay.GuardAuthor}
 		_, err = sp.db.Control.DeleteMany(ctx, bson.M{"$or": bson.A{record, guard}})
-	default:
-		if err = sp.guard(ctx, topic, names); err == nil && reason != branches.Record(names) {
-			_, err = sp.db.Control.UpdateOne(ctx, record, bson.M{
-				"$set": bson.M{"by": relay.GuardAuthor, "reason": branches.Record(names)}, "$currentDate": bson.M{"since": true},
-			})
-		}
+	case reason != branches.Record(names):
+		_, err = sp.db.Control.UpdateOne(ctx, record, bson.M{
+			"$set": bson.M{"by": relay.GuardAuthor, "reason": branches.Record(names)}, "$currentDate": bson.M{"since": true},
+		})
 	}
 	return waiting, err
 }

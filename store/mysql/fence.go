@@ -15,10 +15,8 @@ import (
 // record locks the version table's rows until its commit, so it sees all earlier changes. A split
 // needs no such lock, because its own record cannot be removed meanwhile.
 
-// queryCountGuards is queryCountPauses, followed by the version and schema.Raised.
-//
-// topics.
-const queryCountGuards = "\nSELECT (" + queryCountPauses + "), " + schema.Version + ", " + schema.Raised + " FROM {{version}}"
+// queryReadFence returns the version and schema.Raised. Locks: none.
+const queryReadFence = "\nSELECT " + schema.Version + ", " + schema.Raised + " FROM {{version}}"
 
 // queryOtherRecords says whether another topic has a record. As part of a DELETE, it would lock them.
 //
@@ -32,13 +30,15 @@ const (
 	queryRaiseFence = "\n" + schema.DeleteReplaced + ";\nINSERT IGNORE " + schema.IntoFence
 )
 
-// missingFence takes a row of queryCountGuards. If the fence is missing, it adds the statements that write it.
-func (sp *splitter) missingFence(v row, writes *[]statement) error {
-	if integer(v[2]) > 0 {
-		return nil
-	}
-	*writes = append(*writes, statement{text: "\n" + sp.fenceProbes()}, statement{text: sp.db.cfg.expand(queryRaiseFence)})
-	return schema.CheckBranches(int(integer(v[1])))
+// findFence adds the statements that write the fence, if there are branches and it is missing.
+func (sp *splitter) findFence(names []string, writes *[]statement) statement {
+	return statement{sp.db.sql.readFence, func(v row) error {
+		if len(names) == 0 || integer(v[1]) > 0 {
+			return nil
+		}
+		*writes = append(*writes, statement{text: "\n" + sp.fenceProbes()}, statement{text: sp.db.cfg.expand(queryRaiseFence)})
+		return schema.CheckBranches(int(integer(v[0])))
+	}}
 }
 
 // fenceProbes returns statements that change nothing, and fail unless the user may write the fence.

@@ -22,7 +22,7 @@ func TestVersionFence_HousekeepingRestoresIt(t *testing.T) {
 	})
 }
 
-func TestHeldCopies_AreStoredAsBlocked(t *testing.T) {
+func TestHeldCopies_AreReadInBothForms(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		s := newSetup(t, d, outbox.Names{Prefix: "heldcopies"})
 		s.CheckHeldCopies(t, s.open(t))

@@ -37,7 +37,7 @@ type queries struct {
 	version, closedKey, untilScheduled  string
 	anyHeld                             string
 	shareRecord, setRecord, dropRecord  string
-	countPauses, nextTopic              string
+	readFence, nextTopic                string
 	lockSplit, insertCopies             string
 	loadContent                         string
 	removeRange, removeSingles          string
@@ -72,7 +72,7 @@ func newQueries(c Config) queries {
 		newTopics: x(queryNewTopics), heldTopics: x(queryHeldTopics), allFresh: x(queryAllFresh),
 		readyUpTo: x(queryReadyUpTo), firstOfKey: x(queryFirstOfKey), needKeyIndex: x(queryNeedKeyIndex),
 		version: x(queryVersion), shareRecord: x(queryShareRecord), setRecord: x(querySetRecord), dropRecord: x(queryDropRecord),
-		countPauses: x(queryCountGuards), nextTopic: x(queryNextTopic), insertCopies: x(insertCopies), loadContent: x(queryLoadContent),
+		readFence: x(queryReadFence), nextTopic: x(queryNextTopic), insertCopies: x(insertCopies), loadContent: x(queryLoadContent),
 		lockSplit: x(strings.ReplaceAll(queryLockSplit, "/inline/", strconv.Itoa(inlineBytes))),
 
 		earlierReady: x(queryEarlierReady), earlierHeld: x(queryEarlierHeld), earlierOfKeys: x(queryEarlierOfKeys),

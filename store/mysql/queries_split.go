@@ -26,12 +26,6 @@ UPDATE {{control}} SET reason = ?, since = UTC_TIMESTAMP(6) WHERE kind = '` + re
 DELETE FROM {{control}} WHERE kind IN ('` + relay.ControlBranches + "', 'topic') AND name = ? AND `by` = '" + relay.GuardAuthor + "'"
 )
 
-// queryCountPauses counts the paused topics in a list. Index: the primary key. Locks: none.
-//
-// topics.
-const queryCountPauses = `
-SELECT COUNT(*) FROM {{control}} WHERE kind = 'topic' AND name IN (?)`
-
 // queryNextTopic finds the first topic between two others that has ready or held rows.
 //
 // Index: outbox_hot. Locks: none.

@@ -162,8 +162,7 @@ func (se *settler) statements(batch relay.Settlement, history bool) (statements 
 // at all: the late mark of another relay must not free a blocked row.
 func markValues(m relay.Mark) string {
 	tried := bind("o.attempts = ?, o.last_error = NULLIF(?, '')", int64(rules.Saturate(m.Attempts)), errorText(m.Error))
-	const behind = "o.available_at = IF(o.held IS NULL AND " + schema.IsCopy + ", TIMESTAMP '1970-01-01 00:00:00', o.available_at), " +
-		"o.held = COALESCE(o.held, " + schema.StoredBehind + ")"
+	const behind = "o.held = COALESCE(o.held, 'behind')"
 	switch {
 	case m.Held == relay.HeldBehind && m.Keep:
 		return behind
@@ -177,7 +176,7 @@ func markValues(m relay.Mark) string {
 	}
 	held := "o.retry_at = NULL, o.available_at = " + schema.AvailableWhenBlocked + ", o.held = 'blocked'"
 	if m.Held == relay.HeldRetry {
-		held = bind("o.retry_at = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND, o.held = "+schema.StoredRetry, micros(m.After))
+		held = bind("o.retry_at = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND, o.held = 'retry'", micros(m.After))
 	}
 	if m.Keep {
 		return held

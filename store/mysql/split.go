@@ -63,7 +63,7 @@ func (sp *splitter) split(ctx context.Context, c *conn, part relay.Split, byKey 
 	locked, earlier := map[relay.Ref]original{}, branches.Earlier{}
 	err = c.queryAll(ctx, beginWrite, append([]statement{
 		sp.readRecord(part.Topic, &record),
-		sp.findGuards(part.Topic, part.Branches, &writes),
+		sp.findFence(part.Branches, &writes),
 		{bind(sp.db.sql.lockSplit, idList(splitRefs(part.Rows)), bytesValue(part.Topic)), func(v row) error {
 			id, err := outbox.ParseID(text(v[2]))
 			locked[relay.Ref{ID: relay.IntID(integer(v[0])), EventID: id, Generation: int(integer(v[3]))}] = readOriginal(v)
@@ -256,22 +256,6 @@ func (sp *splitter) readRecord(topic string, into *string) statement {
 	return statement{bind(sp.db.sql.shareRecord, bytesValue(topic)), func(v row) error { *into = text(v[0]); return nil }}
 }
 
-// findGuards looks for a topic's guards and for the fence, and adds the statements that write what is missing.
-func (sp *splitter) findGuards(topic string, names []string, writes *[]statement) statement {
-	guards := relay.BranchGuards(topic, names)
-	return statement{bind(sp.db.sql.countPauses, bytesList(branches.Names(guards))), func(v row) error {
-		if integer(v[0]) < int64(len(guards)) {
-			for _, c := range guards {
-				*writes = append(*writes, sp.ensure(c))
-			}
-		}
-		if len(names) == 0 {
-			return nil
-		}
-		return sp.missingFence(v, writes)
-	}}
-}
-
 // ensure writes a control unless there is one of its kind and name, and locks it in both cases.
 func (sp *splitter) ensure(c relay.Control) statement {
 	return statement{text: bind(sp.db.sql.pause, bytesValue(c.Kind), bytesValue(c.Name), textValue(c.By), textValue(c.Reason))}
@@ -294,7 +278,7 @@ func (sp *splitter) setBranches(ctx context.Context, c *conn, topic string, name
 	var writes []statement
 	// Where there is no record to lock, an empty one stands in until it is filled or taken back.
 	err = c.queryAll(ctx, beginWrite, []statement{
-		sp.ensure(relay.BranchRecord(topic, nil)), sp.readRecord(topic, &record), sp.findGuards(topic, names, &writes),
+		sp.ensure(relay.BranchRecord(topic, nil)), sp.readRecord(topic, &record), sp.findFence(names, &writes),
 	})
 	if err != nil {
 		return nil, err

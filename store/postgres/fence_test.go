@@ -31,7 +31,7 @@ func TestSchemas_HousekeepingRestoresAFence(t *testing.T) {
 	}
 }
 
-func TestHeldCopies_AreStoredAsBlocked(t *testing.T) {
+func TestHeldCopies_AreReadInBothForms(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t, option{})
 	s.CheckHeldCopies(t, s.open(t))

@@ -165,7 +165,7 @@ func (s *setup) harness(t testing.TB) storetest.Harness {
 		Begin:   s.Begin, Look: s.Look, Pause: s.Pause,
 		Caps: storetest.Caps{
 			Lanes: utf8, Writers: true, AnyKey: utf8, Probes: true, Floors: true, LockDead: s.LockDead,
-			TellsCopies: true, RefuseCopies: s.RefuseCopies, RemovePause: s.RemovePause,
+			TellsCopies: true, RefuseCopies: s.RefuseCopies,
 			Fenced: s.Fenced, RemoveFence: s.RemoveFence,
 			Resolve: `SELECT id, payload FROM ` + s.names.Expand(outbox.Postgres, "{{name:outbox}}") + ` WHERE id = ANY($1)`,
 			NoRetention: func(t testing.TB) relay.Store {

@@ -31,7 +31,6 @@ type queries struct {
 	heldFloor, fence                     string
 	split, shareRecord, ownRecord        string
 	setRecord, dropRecord, topicsFrom    string
-	countPauses, guard                   string
 }
 
 func newQueries(c Config) queries {
@@ -54,7 +53,7 @@ func newQueries(c Config) queries {
 		report: x(queryReport), writers: x(queryWriters), observation: x(queryObservation), floors: x(queryFloors),
 		sequence: x(querySequence), heldFloor: x(queryHeldFloor), fence: x(queryFence),
 		split: x(querySplit), shareRecord: x(queryShareRecord), ownRecord: x(queryOwnRecord), setRecord: x(querySetRecord),
-		dropRecord: x(queryDropRecord), topicsFrom: x(queryTopicsFrom), countPauses: x(queryCountPauses), guard: x(queryGuard),
+		dropRecord: x(queryDropRecord), topicsFrom: x(queryTopicsFrom),
 	}
 }
 

@@ -82,10 +82,8 @@ DELETE FROM {{outbox}} o USING ` + inRuns
 // $6 attempts, $7 keep attempts and error, $8 error.
 const queryMark = `
 UPDATE {{outbox}} o SET
-	held = CASE WHEN s.held = '' OR (s.held = 'behind' AND o.held IS NOT NULL) THEN o.held
-		WHEN ` + schema.IsCopy + ` THEN 'blocked' ELSE s.held END,
-	available_at = CASE WHEN s.held = 'behind' AND o.held IS NULL AND ` + schema.IsCopy + ` THEN 'epoch'
-		WHEN s.held = 'blocked' THEN ` + schema.AvailableWhenBlocked + ` ELSE o.available_at END,
+	held = CASE WHEN s.held = '' OR (s.held = 'behind' AND o.held IS NOT NULL) THEN o.held ELSE s.held END,
+	available_at = CASE WHEN s.held = 'blocked' THEN ` + schema.AvailableWhenBlocked + ` ELSE o.available_at END,
 	retry_at = CASE WHEN s.held = 'retry' THEN clock_timestamp() + s.after * interval '1 microsecond'
 		WHEN s.held = 'blocked' THEN NULL ELSE o.retry_at END,
 	attempts = CASE WHEN s.keep OR (s.held = 'behind' AND o.held IS NOT NULL) THEN o.attempts ELSE s.attempts END,

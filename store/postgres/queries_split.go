@@ -29,19 +29,6 @@ const (
 	queryDropRecord = `DELETE FROM {{control}} WHERE kind = ANY ('{` + relay.ControlBranches + `,topic}') AND name = $1::text AND by = '` + relay.GuardAuthor + `'`
 )
 
-// queryCountPauses counts the paused topics among $1. Index: primary key. Locks: ACCESS SHARE.
-const queryCountPauses = `SELECT count(*) FROM {{control}} WHERE kind = 'topic' AND name = ANY ($1::text[])`
-
-// queryGuard writes the guards that are missing.
-//
-// Index: primary key. Locks: the new rows.
-//
-// $1 names, $2 reasons.
-const queryGuard = `
-INSERT INTO {{control}} (kind, name, by, reason)
-SELECT 'topic', name, '` + relay.GuardAuthor + `', reason FROM unnest($1::text[], $2::text[]) AS g(name, reason)
-ON CONFLICT DO NOTHING`
-
 // queryTopicsFrom lists the topics that begin with $1 and have ready or held rows. It visits every
 // topic, because those of one prefix are not adjacent in most collations.
 //

@@ -12,13 +12,10 @@ import (
 
 // # Branches in many schemas
 //
-// A topic's record and guards are in its own schema, so a fetch reads them in the snapshot of the
-// rows. They alone keep no note alive, or no schema that ever had a branch would be idle again.
+// A topic's record is in its own schema, so a fetch reads it in the snapshot of the
+// rows. Records alone keep no note alive, or no schema that ever had a branch would be idle again.
 // While a schema is idle, fetches list its records as they were last seen. So a plain route
 // removes them, and the fence with them, without waiting for an event.
-//
-// The guards of copies are in the hub too. A relay of an earlier release learns a schema's pauses
-// only when it fetches from that schema, and may read held copies before that.
 
 // errNoOutbox is about a schema that was dropped or renamed.
 var errNoOutbox = errors.New("it has no outbox any more")

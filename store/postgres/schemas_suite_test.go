@@ -36,7 +36,7 @@ func TestSchemas_Suite_S51(t *testing.T) {
 			Connect: keeping(0, 0), Begin: a.Begin, Look: a.Look, Pause: pause,
 			Caps: storetest.Caps{
 				Lanes: true, Writers: true, AnyKey: true, Probes: true,
-				TellsCopies: true, RefuseCopies: a.RefuseCopies, RemovePause: a.RemovePause,
+				TellsCopies: true, RefuseCopies: a.RefuseCopies,
 				Fenced: a.Fenced, RemoveFence: a.RemoveFence,
 				NoRetention: keeping(NoRetention, 0), ShortRetention: keeping(time.Second, time.Second),
 			},

@@ -134,7 +134,7 @@ func (s *Schemas) storeOf(ctx context.Context, t *tenant) (*Store, error) {
 	store.db.always = []setting{{"lock_timeout", milliseconds(s.cfg.LockTimeout)}}
 	store.db.sql.bury = strings.ReplaceAll(store.db.sql.bury, c.expand("{{relay}}"), s.hub.db.cfg.expand("{{relay}}"))
 	if t.schema != s.cfg.Hub {
-		store.splitter.hub = &s.hub.db.sql
+		store.splitter.ofTenant = true
 	}
 	server, err := store.Open(ctx)
 	if err != nil {

@@ -37,8 +37,7 @@ type splitter struct {
 	db       *client
 	policies *policyChecker
 	fetcher  *fetcher
-	// hub is set for the outbox of a tenant, whose copies are guarded in the hub too.
-	hub *queries
+	ofTenant bool
 }
 
 // Split implements relay.Splitter.
@@ -58,17 +57,17 @@ func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
 
 func (sp *splitter) split(send sender, part relay.Split, floors *horizon.Floors) error {
 	var record, added string
-	look, missing := sp.guards(part.Topic, part.Branches)
-	err := send(append(look,
+	var fence []statement
+	err := send(sp.findFence(&fence),
 		statement{sql: sp.db.sql.shareRecord, params: []param{textParam(part.Topic)}, row: readText(&record)},
-		statement{sql: sp.db.sql.added, params: []param{texts(outboxColumns)}, row: readText(&added)})...)
+		statement{sql: sp.db.sql.added, params: []param{texts(outboxColumns)}, row: readText(&added)})
 	if err != nil {
 		return err
 	}
 	if record == "" || record != branches.Record(part.Branches) {
 		return relay.ErrOtherBranches
 	}
-	err = sp.move(send, missing(), part, added, floors)
+	err = sp.move(send, fence, part, added, floors)
 	if err == nil {
 		err = send(commit) // a deferred constraint refuses only now
 	}
@@ -119,7 +118,7 @@ func (sp *splitter) move(send sender, first []statement, part relay.Split, added
 // toPrepare returns querySplit for an outbox without added columns, because planning it costs more
 // than splitting a few rows. The plans of many tenants would only displace each other.
 func (sp *splitter) toPrepare() []statement {
-	if sp.hub != nil {
+	if sp.ofTenant {
 		return nil
 	}
 	return []statement{sp.moveStatement(relay.Split{}, "", nil)}
@@ -156,29 +155,6 @@ func (sp *splitter) moveStatement(part relay.Split, added string, floors *horizo
 	return statement{sql: strings.ReplaceAll(sp.db.sql.split, "/*added*/", added), params: params}
 }
 
-// guards returns the statements that look for a topic's guards and for the fence. Once they have run,
-// missing returns those that write what is lacking. A write of no row would still leave a note in a hub.
-func (sp *splitter) guards(topic string, names []string) (look []statement, missing func() []statement) {
-	var writes []statement
-	ensure := func(in *queries, guards []relay.Control) {
-		paused := texts(branches.Names(guards))
-		look = append(look, statement{sql: in.countPauses, params: []param{paused}, row: func(v [][]byte) error {
-			if int8Value(v[0]) < int64(len(guards)) {
-				writes = append(writes, statement{sql: in.guard, params: []param{paused, textArray(len(guards), func(i int) string { return guards[i].Reason })}})
-			}
-			return nil
-		}})
-	}
-	guards := relay.BranchGuards(topic, names)
-	if ensure(&sp.db.sql, guards); sp.hub != nil {
-		ensure(sp.hub, slices.DeleteFunc(slices.Clone(guards), func(c relay.Control) bool { return c.Name == topic }))
-	}
-	if len(names) > 0 {
-		look = append(look, sp.findFence(&writes))
-	}
-	return look, func() []statement { return writes }
-}
-
 // SetBranches implements relay.Splitter.
 func (s *Store) SetBranches(ctx context.Context, topic string, names []string) (waiting []string, err error) {
 	err = s.db.converse(ctx, settleSettings, nil, func(send sender) (err error) {
@@ -194,8 +170,12 @@ func (s *Store) SetBranches(ctx context.Context, topic string, names []string) (
 func (sp *splitter) setBranches(send sender, topic string, names []string) (waiting []string, err error) {
 	var record string
 	of := textParam(topic)
-	look, missing := sp.guards(topic, names)
-	if err := send(append([]statement{{sql: sp.db.sql.ownRecord, params: []param{of}, row: readText(&record)}}, look...)...); err != nil {
+	var changes []statement
+	look := []statement{{sql: sp.db.sql.ownRecord, params: []param{of}, row: readText(&record)}}
+	if len(names) > 0 {
+		look = append(look, sp.findFence(&changes))
+	}
+	if err := send(look...); err != nil {
 		return nil, err
 	}
 	if branches.NeedsDrain(record, names) {
@@ -209,7 +189,6 @@ func (sp *splitter) setBranches(send sender, topic string, names []string) (wait
 		}
 		waiting = branches.Others(topic, names, stored)
 	}
-	changes := missing()
 	switch reason := branches.Record(names); {
 	case len(names) == 0:
 		changes = []statement{{sql: sp.db.sql.dropRecord, params: []param{of}}}

@@ -140,13 +140,12 @@ func TestSchemas_BranchesBelongToOneSchemaAndLeaveItIdle(t *testing.T) {
 	}
 }
 
-func TestSchemas_ASplitGuardsCopiesInTheHubAndFailsOnlyItself(t *testing.T) {
+func TestSchemas_ASplitFailsOnlyItself(t *testing.T) {
 	e, a, b := twoTenants(t)
 	s := e.open(t, impatient)
 	a.put(t, "a")
 	split := splitOf(await(t, s, "a"))
 	eventually(t, "branches", func() bool { _, err := s.SetBranches(t.Context(), split.Topic, split.Branches); return err == nil })
-	e.hub.Exec(t, `DELETE FROM {{control}}`)
 
 	unlock := a.lockOutbox(t)
 	defer unlock()
@@ -162,8 +161,8 @@ func TestSchemas_ASplitGuardsCopiesInTheHubAndFailsOnlyItself(t *testing.T) {
 		return err == nil
 	})
 	await(t, s, "a", "a", "b")
-	if got, want := describeControls(e.hub.Look(t).Controls), describeControls(relay.BranchGuards("t", split.Branches)[1:]); !slices.Equal(got, want) {
-		t.Errorf("the hub has %q, want %q", got, want)
+	if got := e.hub.Look(t).Controls; len(got) > 0 {
+		t.Errorf("the hub has the controls %v", got)
 	}
 }
 

@@ -19,7 +19,7 @@ func TestVersionFence_HousekeepingRestoresIt(t *testing.T) {
 	storetest.SQL{DB: db, Dialect: outbox.SQLite}.CheckLostFence(t, openStore(t, name))
 }
 
-func TestHeldCopies_AreStoredAsBlocked(t *testing.T) {
+func TestHeldCopies_AreReadInBothForms(t *testing.T) {
 	t.Parallel()
 	name, db := newFile(t)
 	storetest.SQL{DB: db, Dialect: outbox.SQLite}.CheckHeldCopies(t, openStore(t, name))

@@ -188,9 +188,8 @@ const (
 	updateHeld   = `UPDATE {{outbox}} SET ` + setHeld + ` WHERE id = ?1`
 	updateMark   = `UPDATE {{outbox}} SET ` + setHeld + `, attempts = ?4, last_error = ?5 WHERE id = ?1`
 	// ?2 is the state, and ?3 the milliseconds until a retry, or NULL.
-	setHeld = `held = CASE WHEN ` + schema.IsCopy + ` THEN 'blocked' ELSE ?2 END, retry_at = ` + now + ` + ?3,
-		available_at = CASE WHEN ?2 = 'behind' AND ` + schema.IsCopy + ` THEN 0
-			WHEN ?2 = 'blocked' THEN ` + schema.AvailableWhenBlocked + ` ELSE available_at END`
+	setHeld = `held = ?2, retry_at = ` + now + ` + ?3,
+		available_at = CASE WHEN ?2 = 'blocked' THEN ` + schema.AvailableWhenBlocked + ` ELSE available_at END`
 
 	insertDead = `INSERT OR REPLACE INTO {{dead}} (id, event_id, generation, topic, key, type, schema_version,
 		subject_version, payload, content_type, headers, created_at, queued_at, available_at, held, retry_at,
@@ -313,7 +312,7 @@ const (
 
 	selectClaim = `SELECT ` + row + `, o.held, CAST(coalesce(o.retry_at, 0) AS INTEGER)
 		FROM json_each(?1) j CROSS JOIN {{outbox}} o ON o.id = j.value WHERE ` + claimable
-	updateClaimed = `UPDATE {{outbox}} SET held = ` + schema.StoredRetry + `, retry_at = ?2 WHERE id IN (SELECT value FROM json_each(?1))`
+	updateClaimed = `UPDATE {{outbox}} SET held = 'retry', retry_at = ?2 WHERE id IN (SELECT value FROM json_each(?1))`
 	selectClaimed = `SELECT o.id FROM json_each(?1) j CROSS JOIN {{outbox}} o ON o.id = j.value
 		WHERE ` + schema.HeldState + ` = 'retry' AND o.retry_at = ?2`
 	updateRestore = `UPDATE {{outbox}} SET held = ?2, retry_at = ?3 WHERE id = ?1`

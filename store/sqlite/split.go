@@ -52,7 +52,7 @@ func (sp *splitter) split(ctx context.Context, tx transaction, part relay.Split)
 	if record == "" || record != branches.Record(part.Branches) {
 		return 0, relay.ErrOtherBranches
 	}
-	if err := sp.guard(ctx, tx, part.Topic, part.Branches); err != nil {
+	if err := sp.moveFence(ctx, tx); err != nil {
 		return 0, err
 	}
 	if part.Rows, done, err = sp.choose(ctx, tx, part); err != nil {
@@ -177,16 +177,6 @@ func (sp *splitter) setRecord(ctx context.Context, tx transaction, topic string,
 	}
 	if _, err := tx.ExecContext(ctx, sp.db.sql(upsertRecord), topic, branches.Record(names)); err != nil {
 		return err
-	}
-	return sp.guard(ctx, tx, topic, names)
-}
-
-// guard writes the guards that are missing, and the fence.
-func (sp *splitter) guard(ctx context.Context, tx transaction, topic string, names []string) error {
-	for _, c := range relay.BranchGuards(topic, names) {
-		if _, err := tx.ExecContext(ctx, sp.db.sql(insertControl), c.Kind, c.Name, c.By, c.Reason); err != nil {
-			return err
-		}
 	}
 	return sp.moveFence(ctx, tx)
 }

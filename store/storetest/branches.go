@@ -18,25 +18,24 @@ func copiesWaitFor(t testing.TB, s relay.Splitter, branches ...string) {
 }
 
 var branchCases = []testcase{
-	{"SetBranches writes the record and the guards, and those of copies stay", func(t *testing.T, d *desk) {
+	{"SetBranches writes, changes and removes the record", func(t *testing.T, d *desk) {
 		s := d.branched(t)
 		d.hasControls(t)
 		for range 2 {
 			setBranches(t, s, []string{"a", "b"})
-			d.hasControls(t, recordAndGuards("a", "b")...)
+			d.hasControls(t, recordOf("a", "b"))
 		}
 		setBranches(t, s, []string{"b", "c"})
-		guards := relay.BranchGuards("t", []string{"a", "b", "c"})
-		d.hasControls(t, append(guards, relay.BranchRecord("t", []string{"b", "c"}))...)
+		d.hasControls(t, recordOf("b", "c"))
 		setBranches(t, s, nil)
-		d.hasControls(t, guards[1:]...)
+		d.hasControls(t)
 	}},
 	{"every fetch after a split lists the record", func(t *testing.T, d *desk) {
 		s, other := d.branched(t, "a", "b"), &desk{Harness: d.Harness, Store: d.Connect(t)}
 		split(t, s, toAll(d.write(t, event("t", "k", 0)), "a", "b"))
 		for _, peek := range []bool{true, true, false, false} {
 			paused := other.fetch(t, relay.FetchQuery{Peek: peek}).Paused
-			paused = slices.DeleteFunc(paused, func(c relay.Control) bool { return c.Kind == "topic" && c.IsGuard() })
+			paused = slices.DeleteFunc(paused, isGuard)
 			if len(paused) != 1 {
 				t.Fatalf("peek %v: paused %+v", peek, paused)
 			}
@@ -55,7 +54,7 @@ var branchCases = []testcase{
 		}
 		setBranches(t, s, nil, "a", "b", "c")
 		setBranches(t, s, []string{"c", "d"}, "a", "b")
-		d.hasControls(t, recordAndGuards("a", "b", "c")...)
+		d.hasControls(t, recordOf("a", "b", "c"))
 
 		setBranches(t, s, []string{"a", "b", "c", "d"}) // only adds
 		setBranches(t, s, []string{"c"})                // only removes
@@ -73,25 +72,31 @@ var branchCases = []testcase{
 		setBranches(t, s, []string{"b"}, "a")
 		d.hasControls(t)
 	}},
-	{"a guard never replaces an operator's pause, and the pause outlasts the branches", func(t *testing.T, d *desk) {
+	{"an operator's pause outlasts the branches", func(t *testing.T, d *desk) {
 		s, pause := d.branched(t), relay.Control{Kind: "topic", Name: "t", By: "me", Reason: "mine"}
 		d.Pause(t, pause)
 		setBranches(t, s, []string{"a"})
 		split(t, s, toAll(d.write(t, event("t", "k", 0)), "a"))
-		d.hasControls(t, append(recordAndGuards("a")[1:], pause)...)
+		d.hasControls(t, recordOf("a"), pause)
 		d.settle(t, relay.Settlement{Delivered: refs(d.pending(t))})
 		setBranches(t, s, nil)
-		d.hasControls(t, relay.BranchGuards("t", []string{"a"})[1], pause)
+		d.hasControls(t, pause)
 	}},
-	{"a split writes the guards again that somebody has removed", func(t *testing.T, d *desk) {
-		s := d.branched(t, "a", "b")
-		if d.Caps.RemovePause == nil {
-			t.Skip("this harness removes no pause")
+	{"stored guards hinder no split, and that of the topic goes with its record", func(t *testing.T, d *desk) {
+		s, guards := d.branched(t), relay.BranchGuards("t", []string{"a"})
+		for _, guard := range guards {
+			d.Pause(t, guard)
 		}
-		for i, guard := range relay.BranchGuards("t", []string{"a", "b"}) {
-			d.Caps.RemovePause(t, guard.Kind, guard.Name)
-			split(t, s, toAll(d.write(t, event("t", "k", i)), "a", "b"))
-			d.hasControls(t, recordAndGuards("a", "b")...)
+		setBranches(t, s, []string{"a"})
+		split(t, s, toAll(d.write(t, event("t", "k", 0)), "a"))
+		copies := d.pending(t)
+		if len(copies) != 1 || copies[0].Topic != guards[1].Name {
+			t.Fatalf("pending %v", copies)
+		}
+		d.settle(t, relay.Settlement{Delivered: refs(copies)})
+		setBranches(t, s, nil)
+		if left := d.Look(t).Controls; slices.ContainsFunc(left, func(c relay.Control) bool { return c.Name == "t" }) {
+			t.Errorf("controls %v", left)
 		}
 	}},
 	{"the copies of an event are held, kept and dead-lettered each by itself", func(t *testing.T, d *desk) {

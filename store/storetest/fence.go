@@ -108,8 +108,9 @@ func (s SQL) CheckFencePrivileges(t testing.TB, store relay.Store, revoke func()
 	_, err := splitter.SetBranches(t.Context(), "u", []string{"a"})
 	denied("a record beside the fence", err)
 	setBranches(t, splitter, nil) // it cannot remove the fence
-	if s.RemoveFence(t); len(s.Look(t).Controls) != 1 {
-		t.Errorf("controls %v, want only the guard of the copies", s.Look(t).Controls)
+	s.RemoveFence(t)
+	if len(s.Look(t).Controls) > 0 {
+		t.Errorf("controls %v, want none", s.Look(t).Controls)
 	}
 	setBranches(t, splitter, nil) // it has no fence to remove
 	_, err = splitter.SetBranches(t.Context(), "t", []string{"a"})

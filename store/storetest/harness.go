@@ -58,7 +58,7 @@ type Caps struct {
 	// RefuseCopies, if set, makes the database refuse the copy for the branch b, which is the second,
 	// of each event of the type [RefusedType], until the test ends.
 	RefuseCopies func(t testing.TB)
-	// RemovePause, if set, deletes a control and does nothing else, as an earlier release does.
+	// RemovePause, if set, deletes a control and does nothing else. No case needs it any more.
 	RemovePause func(t testing.TB, kind, name string)
 	// Fenced, if set, reports whether a release without branches would refuse the stored version.
 	// RemoveFence then undoes that and nothing else, as an operator does.

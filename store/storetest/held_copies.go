@@ -12,19 +12,30 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// A store may keep held copies in a form of their own, which releases without branches do not send.
-// The cases check that no caller can tell.
+// A store may keep held copies in a form of their own. The cases check that no caller can tell.
 
-// CheckHeldCopies checks that a release without branches takes every held copy for blocked.
+// CheckHeldCopies checks that a held copy is stored with its true state, and that the store also
+// reads the form of the fifth release, in which every held copy is blocked.
 func (s SQL) CheckHeldCopies(t testing.TB, store relay.Store) {
 	t.Helper()
 	d := &desk{Harness: Harness{Begin: s.Begin}, Store: store}
 	rows := d.write(t, copiesFor("a", events("t", "k", 3)...)...)
 	for i, held := range []relay.Held{relay.HeldRetry, relay.HeldBehind, relay.HeldBlocked} {
 		d.mark(t, rows[i], held, 0)
+		if n := s.Count(t, `SELECT count(*) FROM {{outbox}} WHERE available_at IS NULL AND held = '`+string(held)+`'`); n != 1 {
+			t.Errorf("%d copies are stored as %s, want 1", n, held)
+		}
 	}
-	if n := s.Count(t, `SELECT count(*) FROM {{outbox}} WHERE held = 'blocked'`); n != len(rows) {
-		t.Errorf("%d of %d held copies are stored as blocked", n, len(rows))
+	want := d.heldView(t, rows[0].Topic)
+	s.Exec(t, `UPDATE {{outbox}} SET available_at = queued_at WHERE held = 'behind'`)
+	s.Exec(t, `UPDATE {{outbox}} SET held = 'blocked'`)
+	if got := d.heldView(t, rows[0].Topic); got != want {
+		t.Errorf("in the earlier form:\n%s\nwant:\n%s", got, want)
+	}
+	d.settle(t, relay.Settlement{Delivered: refs(rows[:1])})
+	d.mark(t, rows[1], relay.HeldBlocked, 0)
+	if k := d.readKey(t, rows[0].Topic, "k", 10); !k.Blocked || len(k.Rows) > 0 {
+		t.Errorf("a copy in the earlier form was not blocked: %+v", k)
 	}
 }
 

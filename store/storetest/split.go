@@ -79,7 +79,7 @@ func (d *desk) pending(t testing.TB) (rows []relay.Row) {
 	return rows
 }
 
-// hasControls checks the control table, apart from the times.
+// hasControls checks the control table, apart from the times. A store may write guards.
 func (d *desk) hasControls(t testing.TB, want ...relay.Control) {
 	t.Helper()
 	describe := func(controls []relay.Control) (lines []string) {
@@ -89,14 +89,15 @@ func (d *desk) hasControls(t testing.TB, want ...relay.Control) {
 		slices.Sort(lines)
 		return lines
 	}
-	if g, w := describe(d.Look(t).Controls), describe(want); !slices.Equal(g, w) {
+	if g, w := describe(slices.DeleteFunc(d.Look(t).Controls, isGuard)), describe(want); !slices.Equal(g, w) {
 		t.Errorf("controls:\n%s\nwant:\n%s", strings.Join(g, "\n"), strings.Join(w, "\n"))
 	}
 }
 
-func recordAndGuards(branches ...string) []relay.Control {
-	return append(relay.BranchGuards("t", branches), relay.BranchRecord("t", branches))
-}
+// isGuard tells a guard from a record, which has the same author.
+func isGuard(c relay.Control) bool { return c.Kind == "topic" && c.IsGuard() }
+
+func recordOf(branches ...string) relay.Control { return relay.BranchRecord("t", branches) }
 
 // refusing makes the database refuse copies, and records the branches a and b.
 func (d *desk) refusing(t testing.TB) relay.Splitter {
@@ -339,7 +340,7 @@ var splitCases = []testcase{
 		for _, branch := range branches {
 			hasCopies(t, got, branch, rows...)
 		}
-		d.hasControls(t, recordAndGuards(branches...)...)
+		d.hasControls(t, recordOf(branches...))
 		setBranches(t, s, nil, branches...)
 	}},
 	{"large payloads between small ones are copied whole and in order", func(t *testing.T, d *desk) {

@@ -8,8 +8,7 @@ import (
 
 // # Held copies
 //
-// A release without branches reads held events without the pauses that guard copies, but it sends no
-// event with a wrong lane. So a held copy is stored with the lane after its own.
+// A held copy is stored with the lane after its own, because the fifth release looks for it there.
 
 // CopyPattern matches the topic of a copy.
 func CopyPattern() bson.Regex { return bson.Regex{Pattern: relay.CopyTopic("", ".")} }

@@ -110,10 +110,9 @@ func (t transaction) bury(ctx context.Context, a operate.Action, events []stored
 // requeue inserts events in their order as a writer does, with the next generation. That also
 // corrects a wrong lane. An event that was cancelled before it fell due keeps its schedule.
 func (t transaction) requeue(ctx context.Context, events []stored, now time.Time) error {
-	docs, topics := make([]bson.D, len(events)), make([]string, len(events))
+	docs := make([]bson.D, len(events))
 	for i, e := range events {
 		r := e.row
-		topics[i] = r.Topic
 		again := outbox.Event{
 			ID: r.EventID, Topic: r.Topic, Key: r.Key.Key, Type: r.Type, Payload: r.Payload, ContentType: r.ContentType,
 			Headers: r.Headers, SchemaVersion: r.SchemaVersion, SubjectVersion: r.SubjectVersion,
@@ -125,11 +124,6 @@ func (t transaction) requeue(ctx context.Context, events []stored, now time.Time
 			added = append(added, bson.E{Key: "queued_at", Value: now})
 		}
 		docs[i] = append(mongoapp.Document(again, r.Created), added...)
-	}
-	for _, guard := range operate.CopyGuards(topics...) {
-		if _, err := t.insertControl(ctx, guard); err != nil {
-			return err
-		}
 	}
 	_, err := t.db.Outbox.InsertMany(ctx, docs)
 	return err

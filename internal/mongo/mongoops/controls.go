@@ -43,23 +43,9 @@ func (w writer) Resume(ctx context.Context, target operate.Target, by operate.Ac
 		if changed = err == nil && result.DeletedCount > 0; !changed {
 			return err
 		}
-		if target.Kind == "topic" {
-			if err := t.restoreGuard(ctx, target.Name); err != nil {
-				return err
-			}
-		}
 		return t.Record(ctx, by, "resume", 0, target.String())
 	})
 	return changed, err
-}
-
-// restoreGuard writes the guard of a topic if it has a record of branches.
-func (t transaction) restoreGuard(ctx context.Context, topic string) error {
-	records, err := t.db.Control.CountDocuments(ctx, bson.M{"_id": mongobase.PauseID{Kind: relay.ControlBranches, Name: topic}})
-	if records > 0 {
-		_, err = t.insertControl(ctx, operate.TopicGuard(topic))
-	}
-	return err
 }
 
 func (w writer) RequestProbe(ctx context.Context, target operate.Target, by operate.Actor) error {

@@ -2,9 +2,8 @@ package schema
 
 // # Held copies
 //
-// A release without branches reads held rows without the pauses that guard copies, and passes over
-// only the blocked ones. So the column held of a held copy always says 'blocked', and two other
-// columns tell its state:
+// The fifth release stores every held copy as 'blocked', and tells its state by two other columns.
+// This release reads that form, and writes it only for a copy that is blocked:
 //
 //	retry    retry_at is set
 //	behind   only available_at is set, to a time in the past, which schedules nothing
@@ -17,9 +16,6 @@ const (
 	// HeldState is the relay.Held of a row, or NULL.
 	HeldState = `(CASE WHEN held = 'blocked' AND ` + IsCopy + ` THEN CASE WHEN retry_at IS NOT NULL THEN 'retry'
 		WHEN available_at IS NOT NULL THEN 'behind' ELSE held END ELSE held END)`
-	// StoredRetry and StoredBehind are what the column held says in these states.
-	StoredRetry  = `CASE WHEN ` + IsCopy + ` THEN 'blocked' ELSE 'retry' END`
-	StoredBehind = `CASE WHEN ` + IsCopy + ` THEN 'blocked' ELSE 'behind' END`
 	// AvailableWhenBlocked is the available_at of a row that is being blocked.
 	AvailableWhenBlocked = `CASE WHEN ` + IsCopy + ` THEN NULL ELSE available_at END`
 )

@@ -43,13 +43,16 @@ func runsOnTheCurrentTables(t *testing.T, r release) {
 		})
 	})
 	t.Run("during the migration", func(t *testing.T) {
-		each(t, func(t *testing.T, open func() database) { open().relaysDuringMigration(t, released) })
+		each(t, func(t *testing.T, open func() database) { open().relaysDuringMigration(t, plainRoute, released) })
 		t.Run("mysql", func(t *testing.T) {
 			d := openOn(t, testenv.MySQL(t))
 			defer d.Close()
-			d.relaysDuringMigration(t, released)
+			d.relaysDuringMigration(t, plainRoute, released)
 		})
 	})
+	if r.hasBranches() {
+		t.Run("branches", func(t *testing.T) { servesBranches(t, released) })
+	}
 	t.Run("adopted table", func(t *testing.T) {
 		current := testenv.Command(t)
 		each(t, func(t *testing.T, open func() database) {
@@ -61,14 +64,16 @@ func runsOnTheCurrentTables(t *testing.T, r release) {
 	})
 }
 
-// relaysDuringMigration upgrades a release's tables while its relay and a writer run.
-func (d database) relaysDuringMigration(t *testing.T, released string) {
+// relaysDuringMigration upgrades a release's tables while a writer, its relay and those of other programs run.
+func (d database) relaysDuringMigration(t *testing.T, route, released string, others ...string) {
 	run(t, released, "migrate", "up", "--database", d.url)
 	file := filepath.Join(t.TempDir(), "events.jsonl")
-	relay := exec.CommandContext(t.Context(), released, "relay", "--database", d.url, "--broker", "file:"+file)
-	relay.Env, relay.Stderr = []string{"POSTRIDER_ADMIN__LISTEN=off"}, t.Output()
-	testutil.Must(t, relay.Start())
-	t.Cleanup(func() { _ = relay.Wait() }) // The end of the test kills it.
+	for _, program := range append(others, released) {
+		relay := exec.CommandContext(t.Context(), program, "relay", "--config", configure(t, d.url, file, route))
+		relay.Env, relay.Stderr = []string{}, t.Output()
+		testutil.Must(t, relay.Start())
+		t.Cleanup(func() { _ = relay.Wait() }) // The end of the test kills it.
+	}
 
 	written := 0
 	write := func() {

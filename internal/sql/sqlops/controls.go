@@ -12,7 +12,6 @@ import (
 const (
 	deleteGuard        = "DELETE FROM {{control}} WHERE kind = $1 AND name = $2 AND by = $3"
 	deletePause        = "DELETE FROM {{control}} WHERE kind = $1 AND name = $2 AND by <> $3"
-	countControl       = "SELECT count(*) FROM {{control}} WHERE kind = $1 AND name = $2"
 	deleteProbeRequest = "DELETE FROM {{control}} WHERE kind = '" + selfreport.ProbeRequest + "' AND name = $1"
 )
 
@@ -22,16 +21,7 @@ func (db Database) insertControl(ctx context.Context, tx *sql.Tx, c relay.Contro
 	return rows > 0, err
 }
 
-func (db Database) writeGuards(ctx context.Context, tx *sql.Tx, guards ...relay.Control) error {
-	for _, guard := range guards {
-		if _, err := db.insertControl(ctx, tx, guard); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Pause tries twice, because a relay may write the guard between the two statements.
+// Pause tries twice, because a relay of the fifth release may write a guard between the two statements.
 func (w writer) Pause(ctx context.Context, t operate.Target, by operate.Actor) (changed bool, err error) {
 	pause := relay.Control{Kind: t.Kind, Name: t.StoredName(), By: by.Name, Reason: by.Reason}
 	return w.control(ctx, "pause", t, by, func(ctx context.Context, tx *sql.Tx) (inserted bool, err error) {
@@ -47,14 +37,7 @@ func (w writer) Pause(ctx context.Context, t operate.Target, by operate.Actor) (
 func (w writer) Resume(ctx context.Context, t operate.Target, by operate.Actor) (changed bool, err error) {
 	return w.control(ctx, "resume", t, by, func(ctx context.Context, tx *sql.Tx) (bool, error) {
 		rows, err := w.exec(ctx, tx, deletePause, t.Kind, t.StoredName(), relay.GuardAuthor)
-		if rows == 0 || t.Kind != "topic" {
-			return rows > 0, err
-		}
-		var records int
-		if err := w.on(tx).Row(ctx, countControl, relay.ControlBranches, t.Name)(&records); err != nil || records == 0 {
-			return true, err
-		}
-		return true, w.writeGuards(ctx, tx, operate.TopicGuard(t.Name))
+		return rows > 0, err
 	})
 }
 

@@ -362,7 +362,7 @@ func (o ownTables) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, 
 		size = 1
 	}
 	for some := range slices.Chunk(refs, max(size, 1)) {
-		locked, topics, err := o.lock(ctx, tx, op, some)
+		locked, err := o.lock(ctx, tx, op, some)
 		if err != nil {
 			return nil, err
 		}
@@ -370,9 +370,7 @@ func (o ownTables) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, 
 			continue
 		}
 		if op.Action.Sends() {
-			if err = o.writeGuards(ctx, tx, operate.CopyGuards(topics...)...); err == nil {
-				locked, err = o.sendValid(ctx, tx, op, locked)
-			}
+			locked, err = o.sendValid(ctx, tx, op, locked)
 		} else {
 			err = o.change(ctx, tx, op, locked)
 		}
@@ -407,16 +405,16 @@ func (o ownTables) sendValid(ctx context.Context, tx *sql.Tx, op operate.Operati
 	return sent, nil
 }
 
-// lock returns the rows that are still as named, with their stored topics, and keeps them so.
-func (o ownTables) lock(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (locked []operate.Ref, topics []string, err error) {
+// lock returns the rows that are still as named, and keeps them so.
+func (o ownTables) lock(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (locked []operate.Ref, err error) {
 	table, _ := home(refs[0].State)
 	events, err := o.read(ctx, tx, "SELECT "+o.columns(refs[0].State)+" FROM "+table+" WHERE "+o.among(refs...)+o.sql().ForUpdate)
 	for _, e := range events {
 		if ref := op.Action.RefOf(e); slices.Contains(refs, ref) && op.Takes(e) {
-			locked, topics = append(locked, ref), append(topics, e.Topic)
+			locked = append(locked, ref)
 		}
 	}
-	return locked, topics, err
+	return locked, err
 }
 
 func (o ownTables) change(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (err error) {
@@ -425,7 +423,7 @@ func (o ownTables) change(ctx context.Context, tx *sql.Tx, op operate.Operation,
 	copied := int64(len(refs))
 	switch op.Action {
 	case operate.Retry:
-		_, err = o.exec(ctx, tx, "UPDATE {{outbox}} SET held = "+schema.StoredRetry+", retry_at = "+o.sql().Now+where)
+		_, err = o.exec(ctx, tx, "UPDATE {{outbox}} SET held = 'retry', retry_at = "+o.sql().Now+where)
 		return err
 	case operate.Erase:
 		_, err = o.exec(ctx, tx, "UPDATE "+table+" SET payload = NULL, headers = "+omitted+where)

@@ -41,15 +41,6 @@ func Range(topic string) (above, below string) {
 	return above, above[:last] + string(above[last]+1)
 }
 
-// Names returns the names of some controls.
-func Names(controls []relay.Control) []string {
-	names := make([]string, len(controls))
-	for i, c := range controls {
-		names[i] = c.Name
-	}
-	return names
-}
-
 // Copies are the copies that a split makes for one branch.
 type Copies struct {
 	// Topic is the stored topic.

@@ -18,8 +18,6 @@ import (
 // receiver is a webhook behind a proxy, which records what it accepts.
 type receiver struct {
 	*testenv.FaultProxy
-	// bypassed counts the events that a round has sent by a route without branches.
-	bypassed int
 	// temporary says that its branch was not there for the whole round.
 	temporary bool
 

@@ -152,7 +152,7 @@ func (s *stage) check() tally {
 		s.checkTeamTable(&o, stored)
 	case s.plan.branches:
 		s.hook.check(&o, facts)
-		s.checkTables(&o, len(facts)+distinct(s.hook.read()).events+s.hook.bypassed)
+		s.checkTables(&o, len(facts)+distinct(s.hook.read()).events)
 	default:
 		s.checkTables(&o, len(facts))
 	}
