@@ -90,7 +90,7 @@ func TestBranches_AFilterFindsEveryCopyAndNoOtherTopic(t *testing.T) {
 			w.split(topic, "se_rch", "search")
 		}
 		w.write("or_ers!%", "a2")
-		id := w.fetch()[0].EventID
+		id := w.waitingIn("search")[0].EventID
 		for want, f := range map[string]operate.Filter{
 			"[or_ers!%/:a2 or_ers!%/se_rch:a1 or_ers!%/search:a1]": {Topic: "or_ers!%"},
 			"[or_ers!%/search:a1]":                                 {Topic: "or_ers!%", Branch: "search"},
