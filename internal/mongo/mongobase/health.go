@@ -10,7 +10,7 @@ import (
 )
 
 // hasEarlierHealth reports whether the health view is that of a release without the field branch.
-func (db *DB) hasEarlierHealth(c catalog) bool {
+func (c catalog) hasEarlierHealth(db *DB) bool {
 	view := c[db.Health.Name()].Options
 	return view.ViewOn == db.Outbox.Name() && !slices.ContainsFunc(view.Pipeline, func(stage bson.Raw) bool {
 		return !stage.Lookup("$set", "branch").IsZero()
@@ -19,8 +19,8 @@ func (db *DB) hasEarlierHealth(c catalog) bool {
 
 // completeHealth creates the health view or replaces an earlier one, and reports whether it did.
 // It drops the view because the role readWrite lacks collMod. Privileges go by name, so they stay.
-func (db *DB) completeHealth(ctx context.Context, c catalog) (changed bool, err error) {
-	if db.hasEarlierHealth(c) {
+func (c catalog) completeHealth(ctx context.Context, db *DB) (changed bool, err error) {
+	if c.hasEarlierHealth(db) {
 		if err := db.Health.Drop(ctx); err != nil {
 			return false, err
 		}

@@ -76,7 +76,7 @@ func (db *DB) up(ctx context.Context, migrations ...migration) (ran []string, er
 			changed = changed || did
 		}
 		if m.version == 1 {
-			did, err := db.completeHealth(ctx, catalog)
+			did, err := catalog.completeHealth(ctx, db)
 			if err != nil {
 				return ran, fmt.Errorf("view %q: %w", db.Health.Name(), err)
 			}
@@ -151,7 +151,7 @@ func (db *DB) Status(ctx context.Context) ([]Migration, error) {
 		if err != nil && !relay.IsMisconfigured(err) {
 			return nil, Wrap("list the indexes", err)
 		}
-		applied := err == nil && len(catalog.unguarded(m.layouts)) == 0 && (m.version != 1 || format.Version > 0 && !db.hasEarlierHealth(catalog))
+		applied := err == nil && len(catalog.unguarded(m.layouts)) == 0 && (m.version != 1 || format.Version > 0 && !catalog.hasEarlierHealth(db))
 		all = append(all, Migration{m.name, applied})
 	}
 	return all, nil
