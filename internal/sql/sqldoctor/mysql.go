@@ -16,6 +16,7 @@ var mysqlChecks = []check{
 	{name: "indexes", run: (*exam).mysqlIndexes, ofTables: true},
 	{name: "alter", run: (*exam).mysqlAlter},
 	{name: "backup", run: (*exam).mysqlBackup, ofTables: true},
+	{name: "outboxes", run: otherOutboxes(mysqlOutboxes)},
 	{name: "transactions", run: (*exam).mysqlTransactions},
 	{name: "durability", run: (*exam).mysqlDurability},
 	{name: "replication", run: (*exam).mysqlReplication},

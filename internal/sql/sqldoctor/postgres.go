@@ -17,6 +17,7 @@ var postgresChecks = []check{
 	{name: "triggers", run: (*exam).postgresTriggers, ofTables: true},
 	{name: "doorbell", run: (*exam).postgresDoorbell, ofTables: true},
 	{name: "locks", run: (*exam).postgresLocks},
+	{name: "outboxes", run: otherOutboxes(postgresOutboxes)},
 	{name: "transactions", run: (*exam).postgresTransactions},
 	{name: "slots", run: (*exam).postgresSlots},
 	{name: "durability", run: (*exam).postgresDurability},

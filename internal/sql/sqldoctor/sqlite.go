@@ -9,6 +9,7 @@ import (
 
 // Rights, indexes and the journal mode are the store's: it does not open without them.
 var sqliteChecks = []check{
+	{name: "outboxes", run: otherOutboxes(sqliteOutboxes)},
 	{name: "transactions", run: (*exam).sqliteTransactions, ofTables: true},
 	{name: "durability", run: (*exam).sqliteDurability},
 }
