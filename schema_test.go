@@ -3,6 +3,7 @@
 package postrider_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -19,6 +20,8 @@ import (
 	"github.com/postrider/postrider/database/postgres"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/internal/test/vectors"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -77,6 +80,33 @@ func needsASchema[T any](t *testing.T, open func(url string) app[T]) {
 		stop := start(t, svc)
 		testutil.Within(t, time.Minute, "the event at the broker", func() bool { return len(broker.Log()) == 1 })
 		testutil.Must(t, stop())
+	}
+}
+
+func TestService_SchemaVectors(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	pg := testenv.Postgres(t)
+	url := pg.Database(t)
+	pg.Exec(t, url, "CREATE SCHEMA shop; CREATE SCHEMA billing")
+	for _, c := range vectors.Load[vectors.SchemaCase](t, "schemas.json") {
+		t.Run(c.Name, func(t *testing.T) {
+			a := pgxApp(t, poolConfig(t, withSearchPath(url, cmp.Or(c.SearchPath, "public")), 1))
+			svc, _ := relayingService(t, a, c.Schema, slog.New(slog.DiscardHandler))
+			err := svc.Migrate(patient(t))
+			if (err == nil) != (c.Migration == "accept") {
+				t.Fatalf("Migrate: %v, and the verdict is %s", err, c.Migration)
+			}
+			if err != nil {
+				return
+			}
+			tx, end := a.begin()
+			testutil.Must(t, svc.WriteJSON(t.Context(), tx, "orders", c.Name, "order.placed", order{1}))
+			end(true)
+			if a.count("SELECT count(*) FROM "+c.Writes+".outbox WHERE key = '"+c.Name+"'") != 1 {
+				t.Errorf("the event is not in schema %s", c.Writes)
+			}
+		})
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/schemachoice"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -193,7 +194,7 @@ func (e *exam) setup(ctx context.Context) (found Findings, _ error) {
 	adviser, advises := e.Store.(interface{ IsAdvice(relay.Finding) bool })
 	for _, f := range server.Findings {
 		severity := Action
-		if advises && adviser.IsAdvice(f) {
+		if schemachoice.IsWarning(f) || advises && adviser.IsAdvice(f) {
 			severity = Note
 		}
 		found.add(severity, f.Hint, "%s", f.Problem)

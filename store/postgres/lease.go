@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,16 +48,19 @@ func (le *leaser) join(ctx context.Context, m relay.Member) (relay.Fence, error)
 func (le *leaser) insertLease(ctx context.Context, m relay.Member) (epoch int64, rivals []relay.Member, err error) {
 	read := func(v [][]byte) error { rivals = append(rivals, leaseRow(v)); return nil }
 	name, claim := textParam(m.Instance), textParam(m.Claim)
-	err = le.db.runLease(ctx,
-		statement{sql: le.db.sql.pair, params: []param{name, name}},
-		statement{sql: le.db.sql.lockLanes},
-		statement{sql: le.db.sql.evictLanes, params: []param{name, boolParam(true)}},
-		statement{sql: le.db.sql.rivals, params: []param{name, claim}, row: read},
-		statement{
+	join := []statement{
+		{sql: le.db.sql.pair, params: []param{name, name}},
+		{sql: le.db.sql.lockLanes},
+		{sql: le.db.sql.evictLanes, params: []param{name, boolParam(true)}},
+		{sql: le.db.sql.rivals, params: []param{name, claim}, row: read},
+		{
 			sql: le.db.sql.join, params: []param{name, textParam(m.Host), textParam(m.Version), claim},
 			row: func(v [][]byte) error { epoch = int8Value(v[0]); return nil },
-		})
-	return epoch, rivals, wrap("join", err)
+		},
+	}
+	var refusal error
+	err = le.db.runLease(ctx, append(join, le.recordHome(name, &refusal)...)...)
+	return epoch, rivals, cmp.Or(wrap("join", err), refusal)
 }
 
 // Renew implements relay.Leaser.

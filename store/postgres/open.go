@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/postrider/postrider/internal/connpool"
+	"github.com/postrider/postrider/internal/schemachoice"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/seeds"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
@@ -25,7 +26,8 @@ const minVersion = 140000
 
 // catalog inspects the server and the tables for anything that keeps a relay from working.
 type catalog struct {
-	db *client
+	db     *client
+	choice schemachoice.Choice
 }
 
 // Open implements relay.Store.
@@ -53,6 +55,10 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	tables, err := s.catalog.describeTables(ctx)
 	if err != nil {
 		return relay.Server{}, wrap("open", err)
+	}
+	home, doubts, err := s.catalog.judgeSchema(ctx, facts, tables) // first, because a migration would not help
+	if err != nil {
+		return relay.Server{}, err
 	}
 	if err := s.catalog.checkTables(facts, tables); err != nil {
 		s.db.pool.Refresh(connpool.Work) // the login may have been rotated
@@ -85,6 +91,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 		utf8:  facts.Encoding == "UTF8",
 
 		sequence: sequence,
+		home:     home,
 	}
 	for _, t := range tables {
 		open.secured = open.secured || t.secured
@@ -98,7 +105,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 		Schema:   version,
 		Lanes:    open.utf8,
 		Remote:   true,
-		Findings: slices.Concat(unchecked, lookups, sequence, s.catalog.findings(facts, table, open), seeds.Lanes(s.db.cfg.expand("{{lane}}"), lanes, 256)),
+		Findings: slices.Concat(doubts, unchecked, lookups, sequence, s.catalog.findings(facts, table, open), seeds.Lanes(s.db.cfg.expand("{{lane}}"), lanes, 256)),
 	}, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/schemachoice"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -41,6 +42,8 @@ type opened struct {
 	sequence []relay.Finding
 	// secured says that row-level security applies to one of the tables.
 	secured bool
+	// home is what the lease row records as home_schema, or "".
+	home string
 }
 
 var (
@@ -60,12 +63,16 @@ var (
 // New makes a Store. It connects to nothing; Open does. An error is
 // [relay.Misconfigured] and names every bad field.
 func New(c Config) (*Store, error) {
+	choice := schemachoice.Choice{Schema: c.Names.Schema}
+	if choice.Schema == "" {
+		choice = schemachoice.Choice{Schema: schemachoice.Default, Source: schemachoice.Unnamed}
+	}
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
 	s := &Store{db: &client{cfg: c, sql: newQueries(c), pool: newPool(c)}}
-	s.catalog = &catalog{db: s.db}
+	s.catalog = &catalog{db: s.db, choice: choice}
 	s.policies = &policyChecker{db: s.db}
 	s.fetcher = &fetcher{db: s.db, catalog: s.catalog, policies: s.policies}
 	s.settler = &settler{db: s.db, policies: s.policies}

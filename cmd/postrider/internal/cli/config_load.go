@@ -24,6 +24,8 @@ type configLoader struct {
 	notes notes
 	// manySchemas says that the command accepts a pattern of schemas.
 	manySchemas bool
+	// ofApplication says that a library runs the command.
+	ofApplication bool
 	// ambient says when the command takes its database from DATABASE_URL or PG variables.
 	ambient config.Ambient
 	// consumerFlags applies the flags of "postrider consume". It is nil for other commands.
@@ -59,6 +61,8 @@ func (l *configLoader) loadFile(read *config.File) (*config.Config, error) {
 		Note:     l.notes.add,
 		Secrets:  l.term.secrets,
 		Read:     read,
+
+		OfApplication: l.ofApplication,
 
 		Consumer: l.flags.consumer, Only: l.flags.only, ConsumerFlags: l.consumerFlags,
 	}, known)

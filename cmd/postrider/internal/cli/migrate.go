@@ -129,6 +129,9 @@ func (c *migrateCommand) eachMigrator(create bool, do func(*cobra.Command, dbapi
 			if err := do(cmd, db.Migrator(options), d.Name); err != nil {
 				return explain(d, err)
 			}
+			if create {
+				warnOfSchemaChoice(cmd.Context(), c.term, c.conn, db)
+			}
 			return nil
 		})
 	}

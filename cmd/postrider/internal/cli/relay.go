@@ -29,6 +29,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/cmd/postrider/internal/telemetry"
 	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/schemachoice"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -45,6 +46,7 @@ type relayCommand struct {
 	logFormat string
 	dry       *dryRun
 	child     *childMode
+	parent    schemachoice.Application
 }
 
 func newRelayCommand(a *app) *cobra.Command {
@@ -53,6 +55,7 @@ func newRelayCommand(a *app) *cobra.Command {
 	cmd.Flags().BoolVar(&c.once, "once", false, "deliver the events that are due, then exit; exit with 1 if any are left")
 	cmd.Flags().StringVar(&c.logFormat, "log-format", "", "log format: text or json (overrides log.format)")
 	cmd.Flags().StringVar(&c.assembler.handler, "handler-name", "", "tell other relays that the default broker is the parent's handler of this `name`")
+	addApplicationFlags(cmd, &c.parent)
 	c.dry, c.child = newDryRun(a, cmd), newChildMode(a.term, cmd)
 	return cmd
 }
@@ -63,6 +66,9 @@ func (c *relayCommand) run(cmd *cobra.Command, _ []string) error {
 	}
 	if err := c.child.check(!c.once && !c.dry.on); err != nil {
 		return err
+	}
+	if c.child.untilStdinCloses {
+		c.loader.ofApplication, c.assembler.application = true, &c.parent
 	}
 	reloads := &reloader{loader: c.loader, assembler: c.assembler}
 	if !c.once && !c.dry.on {

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/cmd/postrider/internal/schemaregistry"
+	"github.com/postrider/postrider/internal/schemachoice"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -24,6 +25,8 @@ type assembler struct {
 	version string
 	schemas *schemaregistry.Pool
 	handler string // the name of the application's handler behind the broker "default", if there is one
+
+	application *schemachoice.Application // nil unless a library runs the relay
 }
 
 // assembled is a relay with what it was made of.
@@ -114,6 +117,10 @@ func (a assembler) newAdapters(cfg *config.Config, previous *adapters) (*adapter
 		problems.Add("brokers", "none (name one with --broker URL, with POSTRIDER_BROKER, or in postrider.yaml)")
 	}
 	options := plugins.StoreOptions{PublishTimeout: time.Duration(cfg.Relay.PublishTimeout), Lease: time.Duration(cfg.Relay.Lease), Remember: a.conn.remember}
+	options.Delivers, options.Application = true, a.application
+	if a.application != nil && len(cfg.Databases) > 1 { // its current schema is that of only one
+		options.Application = &schemachoice.Application{Writers: a.application.Writers}
+	}
 	for i, d := range cfg.Databases {
 		if old, from := previous.databases[d.Name], d.Fingerprint(); old != nil && old.from.Equal(from) {
 			next.databases[d.Name] = old

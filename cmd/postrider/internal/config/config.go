@@ -56,7 +56,7 @@ type Database struct {
 
 	Capture []Capture `yaml:"capture" doc:"PostgreSQL, MySQL and MariaDB: the tables whose new rows a trigger copies into the outbox. \"capture install\" applies this setting."`
 
-	lingerSet, readSet bool
+	lingerSet, readSet, schemaFromURL bool
 }
 
 // LingerIsSet reports whether the user chose Linger. Only the default yields to the read budget.

@@ -22,6 +22,9 @@ type Sources struct {
 	Database, Broker string
 	// Schema, Table and Prefix are flags for the names of the only database.
 	Schema, Table, Prefix string
+	// OfApplication says that a library has passed its application's database and names. A file
+	// with several databases then keeps its URLs, and has those names as its defaults.
+	OfApplication bool
 	// Consumer narrows the configuration to the consumer of this name. Only, the value of
 	// --only, then names its database.
 	Consumer, Only string

@@ -33,6 +33,13 @@ func (c *Config) overlay(s Sources, known Known, lookup func(string) (string, bo
 	names := s.Schema + s.Table + s.Prefix
 	switch {
 	case database == "" && names == "":
+	case len(c.Databases) > 1 && s.OfApplication:
+		if database != "" {
+			s.note(Note{Text: "using the file's databases in place of the application's, because it lists several"})
+		}
+		for i, d := range c.Databases {
+			c.Databases[i] = d.withDefaultNames(s)
+		}
 	case len(c.Databases) > 1:
 		if database == "" {
 			from = "--schema, --table or --prefix"
@@ -56,6 +63,15 @@ func (c *Config) overlay(s Sources, known Known, lookup func(string) (string, bo
 		d.Table = cmp.Or(s.Table, d.Table)
 		d.Prefix = cmp.Or(s.Prefix, d.Prefix)
 	}
+}
+
+// withDefaultNames takes from the flags the names that the file does not set.
+func (d Database) withDefaultNames(s Sources) Database {
+	d.Schema = cmp.Or(d.Schema, s.Schema)
+	if d.Table == "" && d.Columns == nil && d.Prefix == defaults[Database]().Prefix {
+		d.Table, d.Prefix = s.Table, cmp.Or(s.Prefix, d.Prefix)
+	}
+	return d
 }
 
 // firstOf returns a flag's value or else a variable's, and where it is from.

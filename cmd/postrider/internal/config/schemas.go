@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/schemachoice"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -14,6 +15,18 @@ const defaultHub = "postrider"
 // IsPattern reports whether the database stands for many schemas. One that does not and
 // has a Hub is a single schema of a pattern.
 func (d Database) IsPattern() bool { return strings.Contains(d.Schema, "*") }
+
+// SchemaSource says where the schema comes from. The URL's counts as named where no library
+// writes the events, or where it is a pattern.
+func (d Database) SchemaSource() schemachoice.Source {
+	switch {
+	case d.Schema == "":
+		return schemachoice.Unnamed
+	case d.schemaFromURL && d.Columns == nil && len(d.Capture) == 0 && d.Hub == "":
+		return schemachoice.FromURL
+	}
+	return schemachoice.Named
+}
 
 // IsHub reports whether the database stands for the hub of a pattern.
 func (d Database) IsHub() bool { return d.Hub != "" && d.Hub == d.Schema }

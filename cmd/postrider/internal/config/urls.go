@@ -55,6 +55,7 @@ func (c *Config) readURLs(s Sources, problems *Problems) {
 		d, path := &c.Databases[i], index("databases", i)
 		schema := read(connstr.Database, d.URL, d.URLFile, path+".url").Schema
 		read(connstr.Database, d.DirectURL, d.DirectURLFile, path+".direct_url")
+		d.schemaFromURL = d.Schema == "" && schema != ""
 		if d.Schema = cmp.Or(d.Schema, schema); schema != "" && d.Schema != schema {
 			s.note(Note{Text: path + ".url: the schema in the URL is ignored, because the schema is set to " + printable(d.Schema)})
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/pgconnector"
 	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/schemachoice"
 	"github.com/postrider/postrider/internal/sql/pgcatalog"
 	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/internal/sql/pgtext"
@@ -71,7 +72,16 @@ func newPostgres(d config.Database, s StoreOptions) (relay.Store, error) {
 	if d.IsPattern() {
 		return postgres.NewSchemas(postgres.SchemasConfig{Config: cfg, Hub: d.Hub})
 	}
-	return postgres.New(cfg)
+	store, err := postgres.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	choice := schemachoice.Choice{Schema: cmp.Or(d.Schema, schemachoice.Default), Source: d.SchemaSource(), Delivers: s.Delivers}
+	if d.Columns == nil && len(d.Capture) == 0 { // otherwise the events do not come from the library's writers
+		choice.Application = s.Application
+	}
+	store.ExplainSchema(choice)
+	return store, nil
 }
 
 // checkPostgres does not pass on pgx's own text, which quotes the URL.

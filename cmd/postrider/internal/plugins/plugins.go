@@ -30,6 +30,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/existing"
 	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/schemachoice"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
@@ -188,6 +189,9 @@ type StoreOptions struct {
 	// Remember is told each URL that was read, so that its password is removed
 	// from whatever is printed. May be nil.
 	Remember func(url string, err error)
+	// Delivers says that the store is a relay's. Application is nil unless a library runs that relay.
+	Delivers    bool
+	Application *schemachoice.Application
 }
 
 // ReadURL reads a URL for a new connection.

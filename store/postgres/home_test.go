@@ -1,0 +1,48 @@
+package postgres_test
+
+import (
+	"net/url"
+	"testing"
+
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/postgres"
+)
+
+func TestJoin_AdmitsOneHomeOfThoseThatOpenedTogether(t *testing.T) {
+	t.Parallel()
+	pg := testenv.Postgres(t)
+	database := pg.Database(t, testenv.Migrated(outbox.Names{}))
+	pg.Exec(t, database, "CREATE SCHEMA shop; CREATE SCHEMA billing")
+	open := func(path, schema string) *postgres.Store {
+		u, err := url.Parse(database)
+		testutil.Must(t, err)
+		query := u.Query()
+		query.Set("search_path", path)
+		u.RawQuery = query.Encode()
+		store, err := postgres.New(postgres.Config{URL: u.String(), Names: outbox.Names{Schema: schema}})
+		testutil.Must(t, err)
+		t.Cleanup(func() { store.Close() })
+		_, err = store.Open(t.Context())
+		testutil.Must(t, err)
+		return store
+	}
+	join := func(store *postgres.Store) (relay.Fence, error) {
+		return store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: outbox.NewID().String()}, Claim: relay.ClaimLanes})
+	}
+	shop, billing := open("shop", ""), open("billing,public", "")
+	first, err := join(shop)
+	testutil.Must(t, err)
+	_, err = join(billing)
+	if leases := pg.Query(t, database, "SELECT instance FROM outbox_relay"); !relay.IsMisconfigured(err) || len(leases) != 1 {
+		t.Fatalf("the second home got %v, and the leases are %v", err, leases)
+	}
+
+	testutil.Must(t, shop.Leave(t.Context(), first))
+	for _, store := range []*postgres.Store{billing, open("missing,billing", ""), open("shop", "public")} {
+		_, err = join(store)
+		testutil.Must(t, err)
+	}
+}
