@@ -52,7 +52,7 @@ func TestLibrary(t *testing.T) {
 	t.Run("Vitest with all variations", func(t *testing.T) {
 		tier.Full(t)
 		t.Parallel()
-		vitest(t, "all", "failure", "migrations", "relay")
+		vitest(t, "all", "failure", "migrations", "relay", "schemas")
 	})
 
 	t.Run("Vitest with Mongoose", func(t *testing.T) {

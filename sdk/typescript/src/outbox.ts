@@ -4,6 +4,7 @@ import { type Insert, inserter } from "./insert.js";
 import { type Dialect, tablesOf } from "./names.js";
 import type { Key } from "./rules.js";
 import { type Open, perDialect, type Session } from "./session.js";
+import { noteWriter } from "./writers.js";
 
 /** The method by which a stand-in for a transaction receives rows. See testing.ts. */
 export const record = Symbol.for("postrider.record");
@@ -19,6 +20,7 @@ export class Writer {
       const tables = tablesOf(each, options);
       return { table: tables.outbox, inserts: inserter(tables) };
     });
+    noteWriter(options.schema);
   }
 
   inserts(dialect: Dialect, rows: Row[]): Insert[] {

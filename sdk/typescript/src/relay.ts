@@ -6,6 +6,7 @@ import { applicationName } from "./application-name.js";
 import { type Handler, Listener } from "./listener.js";
 import { Supervisor } from "./supervisor.js";
 import { unknownNames } from "./warnings.js";
+import { writerArguments } from "./writers.js";
 
 export { RelayError } from "./errors.js";
 export type { Delivery, Handler } from "./listener.js";
@@ -132,7 +133,7 @@ function argumentsOf({ config, schema, table, prefix, handler, handlerName }: Re
     schema, table, prefix,
     "handler-name": handler && (handlerName || applicationName(process)),
   };
-  return ["relay", "--until-stdin-closes", "--report-start", ...Object.entries(flags).flatMap(([name, value]) => (value ? [`--${name}=${value}`] : []))];
+  return ["relay", "--until-stdin-closes", "--report-start", ...writerArguments(), ...Object.entries(flags).flatMap(([name, value]) => (value ? [`--${name}=${value}`] : []))];
 }
 
 // URLs contain secrets, and every user of the machine can read a process's arguments.

@@ -14,6 +14,7 @@ from ._drivers.guard import awaited_before_commit
 from ._errors import RowsError
 from ._event import JSON, Event, new_id, to_json
 from ._names import Dialect, Names, render
+from ._schema import note_writer
 from ._validate import check, given_id, header_bytes, header_problem
 
 Trace = Callable[[dict[str, str]], None]
@@ -84,6 +85,7 @@ class Outbox:
         if max_payload <= 0 or max_headers <= 0:
             raise ValueError("max_payload and max_headers must be positive")
         self.names = names or Names()
+        note_writer(self.names)
         self._max_payload, self._max_headers = max_payload, max_headers
         self._trace = _opentelemetry() if trace is True else trace or None
         self._inserts: dict[tuple[str, str], str] = {}

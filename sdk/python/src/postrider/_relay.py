@@ -19,6 +19,7 @@ from ._inbox import require_finished
 from ._listener import Listener
 from ._names import Names
 from ._process import Supervisor, find_command
+from ._schema import writer_arguments
 from ._wire import Received
 
 Handler = Callable[[Received], object]
@@ -166,7 +167,7 @@ class Relay:
             args.append(f"--handler-name={self._handler_name or name_of(self._handler)}")
         if names := self._names:
             args += [f"--{field}={name}" for field in _NAMES if (name := getattr(names, field))]
-        return args
+        return args + writer_arguments()
 
     def _environment(self, broker: str | None) -> dict[str, str]:
         """The URLs contain secrets, which other users could read in the arguments."""

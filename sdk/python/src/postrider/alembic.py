@@ -9,6 +9,7 @@ from sqlalchemy import text
 
 from ._drivers.orm import dialect_of
 from ._names import Names
+from ._schema import warn_if_elsewhere
 from .migrations import Doorbell, statements, tables
 
 __all__ = ["downgrade", "include_object", "upgrade"]
@@ -25,6 +26,9 @@ def upgrade(
 
     Write both as literal numbers, so that the revision does the same with a later release.
     """
+    context = op.get_context()
+    if context.dialect.name == "postgresql" and not context.as_sql and not (names and names.schema):
+        warn_if_elsewhere(op.get_bind().scalar(text("SELECT current_schema()")), "the argument names")
     _run(range(start + 1, end + 1), names=names, doorbell=doorbell, inbox_only=inbox_only)
 
 

@@ -5,6 +5,7 @@ from django.core import checks
 from django.db.models.signals import pre_migrate
 
 from ._checks import sqlite_transaction_mode
+from ._schema import check_schema
 from ._tables import create_without_migrations
 
 
@@ -13,5 +14,6 @@ class PostriderConfig(AppConfig):  # type: ignore[misc]
     label = "postrider"
 
     def ready(self) -> None:
+        pre_migrate.connect(check_schema, sender=self)
         pre_migrate.connect(create_without_migrations, sender=self)
         checks.register(sqlite_transaction_mode, self.label)

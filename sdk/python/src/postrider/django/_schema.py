@@ -1,0 +1,56 @@
+"""Checks, before a migration, that the project does not join another application's outbox."""
+
+from typing import Any
+
+from django.conf import settings
+from django.core.management import CommandError
+from django.db import connections
+
+from .._names import Names, expand
+from .._schema import hint, warn_if_elsewhere
+from ._tables import has_app
+
+_SETTING = 'POSTRIDER["names"]'
+_CURRENT = "SELECT current_schema(), source = 'session' FROM pg_settings WHERE name = 'search_path'"
+_SEES_HOMES = """
+    SELECT 1 FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
+    WHERE relnamespace = to_regnamespace('public') AND relname = %s AND attname = 'home_schema'
+        AND has_schema_privilege(relnamespace, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')"""
+_RIVAL = "SELECT min(home_schema) FROM {{relay}} WHERE home_schema <> current_schema()"
+
+
+def check_schema(using: str, plan: Any = None, **_: Any) -> None:
+    """Refuse a new project whose relay would be refused, because by then it has written events."""
+    project, connection = getattr(settings, "POSTRIDER", {}), connections[using]
+    names = project.get("names") or Names()
+    steps = [step for step, backwards in plan or () if step.app_label == "postrider" and not backwards]
+    if not steps or names.schema or connection.vendor != "postgresql" or not has_app(connection):
+        return
+    with connection.cursor() as cursor:
+        cursor.execute(_CURRENT)
+        current, switched = cursor.fetchone()  # a tenant's schema is switched to with SET
+        is_new = not steps[0].dependencies and not switched
+        rival = _rival(cursor, names) if is_new and _relays_through(project.get("relay"), using) else None
+    if rival:
+        raise CommandError(
+            f'the outbox in schema "public" has a relay whose search_path selects "{rival}", '
+            f"and this project's selects \"{current}\": two applications would get each other's events "
+            + hint(_SETTING, "NAME" if current == "public" else current)
+        )
+    warn_if_elsewhere(current, _SETTING)
+
+
+def _relays_through(relay: dict[str, Any] | None, alias: str) -> bool:
+    """Say whether the project's relay connects as this alias does, and names no schema itself."""
+    if not relay or any(relay.get(option) for option in ("database", "config", "names")):
+        return False
+    return alias == (relay.get("using") or "default")
+
+
+def _rival(cursor: Any, names: Names) -> str | None:
+    cursor.execute(_SEES_HOMES, [f"{names.prefix}_relay"])
+    if not cursor.fetchone():
+        return None
+    cursor.execute(expand(_RIVAL, names, "postgres"))
+    home: str | None = cursor.fetchone()[0]
+    return home
