@@ -1,5 +1,6 @@
 package io.github.postrider;
 
+import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
@@ -17,9 +18,11 @@ import org.flywaydb.core.api.configuration.Configuration;
 import org.flywaydb.core.api.configuration.FluentConfiguration;
 import org.jspecify.annotations.Nullable;
 
-/** Creates and upgrades the tables with Flyway, also where another tool came first. It uses the default names. */
+/** Creates and upgrades the tables with Flyway, also where another tool came first. */
 public final class FlywayMigrations {
   private static final String PLACEHOLDER = "Postrider placeholder";
+  private static final String HISTORY = "postrider_flyway_history";
+  private static final System.Logger LOG = System.getLogger("io.github.postrider");
 
   private FlywayMigrations() {}
 
@@ -28,39 +31,62 @@ public final class FlywayMigrations {
    * history table. Call this after the application's migrations.
    */
   public static void migrate(DataSource source) throws SQLException {
+    migrate(source, Names.DEFAULT);
+  }
+
+  /** Is {@link #migrate(DataSource)} for other names. It creates their schema if that is missing. */
+  public static void migrate(DataSource source, Names names) throws SQLException {
     SqlDialect dialect;
     try (Connection connection = source.getConnection()) {
       dialect = SqlDialect.of(connection);
+      if (dialect == SqlDialect.POSTGRES) {
+        SchemaChoice.warning(names, connection.getSchema()).ifPresent(text -> LOG.log(Level.WARNING, text));
+      }
+      if (dialect == SqlDialect.H2 && !names.equals(Names.DEFAULT)) { // Flyway would keep the case of a schema.
+        Testing.createTables(connection, names);
+        return;
+      }
     }
-    Flyway flyway = configure(source, dialect).load();
+    Flyway flyway = configure(source, dialect, names).load();
     List<String> pending = Stream.of(flyway.info().pending()).map(info -> info.getVersion().getVersion()).toList();
-    Set<String> applied = pending.isEmpty() ? Set.of() : applied(source);
+    Set<String> applied = pending.isEmpty() ? Set.of() : applied(source, names);
     // One run either executes or records its migrations, so each stretch of one kind gets a run.
     for (int i = 0; i < pending.size(); i++) {
       boolean skip = applied.contains(pending.get(i));
       boolean skipNext = i + 1 < pending.size() && applied.contains(pending.get(i + 1));
       if (skip != skipNext) {
-        configure(source, dialect).target(pending.get(i)).skipExecutingMigrations(skip).load().migrate();
+        configure(source, dialect, names).target(pending.get(i)).skipExecutingMigrations(skip).load().migrate();
       }
     }
     flyway.migrate();
   }
 
-  private static Set<String> applied(DataSource source) throws SQLException {
+  private static Set<String> applied(DataSource source, Names names) throws SQLException {
     try (Connection connection = source.getConnection()) {
-      return Migrations.applied(connection);
+      return Migrations.applied(connection, names);
     }
   }
 
-  private static FluentConfiguration configure(DataSource source, SqlDialect dialect) {
-    return Flyway.configure(SqlDialect.class.getClassLoader())
+  private static FluentConfiguration configure(DataSource source, SqlDialect dialect, Names names) {
+    FluentConfiguration flyway = Flyway.configure(SqlDialect.class.getClassLoader())
         .dataSource(source)
-        .locations("classpath:db/postrider/flyway/" + Migrations.vendors(dialect).get(0))
         .failOnMissingLocations(true)
-        .placeholderReplacement(false)
-        .table("postrider_flyway_history")
         .baselineOnMigrate(true)
         .baselineVersion("0");
+    if (names.equals(Names.DEFAULT)) {
+      return flyway.locations("classpath:db/postrider/flyway/" + Migrations.vendors(dialect).get(0))
+          .placeholderReplacement(false)
+          .table(HISTORY);
+    }
+    // Each set of names has its own history. That of the default names is in the connection's schema, and would
+    // claim that the tables exist there.
+    int hash = String.join("\n", names.schema(), names.table(), names.prefix(), names.inbox()).hashCode();
+    return flyway.locations("classpath:" + Migrations.templatesResource(dialect))
+        .placeholderPrefix("{{")
+        .placeholderSuffix("}}")
+        .placeholders(names.placeholders(dialect, Migrations.read(Migrations.resource(dialect))))
+        .defaultSchema(names.schema().isEmpty() ? null : names.schema())
+        .table(HISTORY + "_" + Integer.toHexString(hash));
   }
 
   /**

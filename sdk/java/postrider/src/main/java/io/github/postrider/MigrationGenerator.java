@@ -24,12 +24,21 @@ final class MigrationGenerator {
               http://www.liquibase.org/xml/ns/dbchangelog/dbchangelog-4.0.xsd">
       """;
 
+  private static final String NEEDS_SCHEMA = """
+        <preConditions onFailMessage="set the changelog parameter postrider.schema">
+          <changeLogPropertyDefined property="postrider.schema"/>
+        </preConditions>
+      """;
+  // Names refuses the syntax of a parameter, so this schema stands for it until the end.
+  private static final Names IN_SCHEMA = new Names("postrider_schema_parameter", "", "", "");
+
   private MigrationGenerator() {}
 
   /** Takes the folders of the migrations, of the classes and of H2's migrations. */
   public static void main(String[] args) throws IOException {
     Path target = Path.of(args[1]);
     var changelog = new StringBuilder(CHANGELOG);
+    var inSchema = new StringBuilder(CHANGELOG + NEEDS_SCHEMA);
     for (SqlDialect dialect : SqlDialect.values()) {
       List<String> all = new ArrayList<>();
       var traces = new MigrationTraces(dialect);
@@ -39,36 +48,46 @@ final class MigrationGenerator {
         String name = file.getFileName().toString();
         List<String> up = Files.readString(file).replace("{{doorbell}}", "auto").lines()
             .takeWhile(line -> !line.equals("-- +goose Down")).toList();
+        String versioned = name.replaceFirst("0*(\\d+)_", "V$1__");
+        write(target.resolve(Migrations.templatesResource(dialect) + "/" + versioned), template(up));
         for (String vendor : Migrations.vendors(dialect)) {
-          String versioned = name.replaceFirst("0*(\\d+)_", "V$1__");
           write(target.resolve("db/postrider/flyway/" + vendor + "/" + versioned), flyway(dialect, up));
         }
         String trace = traces.next(split(up));
         queries.append(name.replaceFirst("0*(\\d+)_.*", "$1") + " " + trace + "\n");
-        changelog.append(changeSet(dialect, name.replace(".sql", ""), trace, split(up)));
+        changelog.append(changeSet(dialect, Names.DEFAULT, name.replace(".sql", ""), trace, split(up)));
+        if (dialect == SqlDialect.POSTGRES || dialect == SqlDialect.MYSQL) {
+          inSchema.append(changeSet(dialect, IN_SCHEMA, name.replace(".sql", "-" + IN_SCHEMA.schema()), trace, split(up)));
+        }
         all.addAll(split(up));
       }
       write(target.resolve(Migrations.tracesResource(dialect)), queries.toString());
       write(target.resolve(Migrations.resource(dialect)), String.join(Migrations.SEPARATOR, all));
     }
     write(target.resolve("db/postrider/liquibase/changelog.xml"), changelog + "</databaseChangeLog>\n");
+    write(target.resolve("db/postrider/liquibase/changelog-schema.xml"),
+        inSchema.toString().replace(IN_SCHEMA.schema(), "${postrider.schema}") + "</databaseChangeLog>\n");
   }
 
   /** Returns the same text as "postrider migrate print --format flyway". */
   private static String flyway(SqlDialect dialect, List<String> up) {
-    String text = up.stream().filter(line -> !line.startsWith("-- +goose")).collect(Collectors.joining("\n"));
-    return Names.DEFAULT.expand(dialect, text.stripTrailing() + "\n");
+    return Names.DEFAULT.expand(dialect, template(up));
   }
 
-  private static String changeSet(SqlDialect dialect, String name, String trace, List<String> statements) {
+  private static String template(List<String> up) {
+    String text = up.stream().filter(line -> !line.startsWith("-- +goose")).collect(Collectors.joining("\n"));
+    return text.stripTrailing() + "\n";
+  }
+
+  private static String changeSet(SqlDialect dialect, Names names, String name, String trace, List<String> statements) {
     var xml = new StringBuilder("  <changeSet id=\"%s-%s\" author=\"postrider\" dbms=\"%s\">\n"
         .formatted(Texts.lower(dialect.name()), name, String.join(",", Migrations.vendors(dialect))));
     // A precondition is no part of the checksum.
     xml.append("    <preConditions onFail=\"MARK_RAN\" onSqlOutput=\"IGNORE\">\n")
-        .append("      <sqlCheck expectedResult=\"0\">" + escape(trace) + "</sqlCheck>\n")
+        .append("      <sqlCheck expectedResult=\"0\">" + escape(names.expand(dialect, trace)) + "</sqlCheck>\n")
         .append("    </preConditions>\n");
     for (String statement : statements) {
-      String sql = escape(Names.DEFAULT.expand(dialect, statement));
+      String sql = escape(names.expand(dialect, statement));
       xml.append("    <sql splitStatements=\"false\" stripComments=\"false\">" + sql + "</sql>\n");
     }
     return xml + "  </changeSet>\n";

@@ -26,10 +26,10 @@ final class MigrationTraces {
     this.dialect = dialect;
   }
 
-  /** Returns the query for the dialect's next migration. */
+  /** Returns the query for the dialect's next migration, with tokens for the names. */
   String next(List<String> statements) {
     List<String> conditions = new ArrayList<>();
-    last(TABLE, statements).ifPresent(token -> conditions.add(exists(Names.DEFAULT.bare(token))));
+    last(TABLE, statements).ifPresent(token -> conditions.add(exists(token)));
     Optional<String> set = last(VERSION, statements);
     version = set.orElse(version);
     // MySQL's DDL has no transactions, so a migration can have stopped after its last table.
@@ -40,15 +40,15 @@ final class MigrationTraces {
       conditions.add("1 = 0"); // The version says nothing about an inbox.
     }
     String applied = conditions.isEmpty() ? STORED + " > " + version : String.join(" AND ", conditions);
-    return Names.DEFAULT.expand(dialect, "SELECT CASE WHEN " + applied + " THEN 1 ELSE 0 END");
+    return "SELECT CASE WHEN " + applied + " THEN 1 ELSE 0 END";
   }
 
-  private String exists(String table) {
+  private String exists(String token) {
     return switch (dialect) {
-      case POSTGRES -> "to_regclass('public." + table + "') IS NOT NULL";
+      case POSTGRES -> "to_regclass($name${{" + token + "}}$name$) IS NOT NULL";
       case MYSQL -> "EXISTS (SELECT 1 FROM information_schema.tables"
-          + " WHERE table_schema = DATABASE() AND table_name = '" + table + "')";
-      case SQLITE -> "EXISTS (SELECT 1 FROM sqlite_master WHERE name = '" + table + "')";
+          + " WHERE table_schema = {{text:schema}} AND table_name = {{text:" + token + "}})";
+      case SQLITE -> "EXISTS (SELECT 1 FROM {{schema}}.sqlite_master WHERE name = CAST({{text:" + token + "}} AS TEXT))";
       case H2 -> "1 = 0"; // Its migration is repeatable.
     };
   }

@@ -18,7 +18,8 @@ import java.util.Set;
  *
  * <ul>
  *   <li>Flyway: {@code db/postrider/flyway/} and then postgresql, mysql, mariadb, sqlite or h2
- *   <li>Liquibase: {@code db/postrider/liquibase/changelog.xml}
+ *   <li>Liquibase: {@code db/postrider/liquibase/changelog.xml}, or {@code changelog-schema.xml} for the schema in the
+ *       parameter {@code postrider.schema}
  * </ul>
  */
 public final class Migrations {
@@ -36,15 +37,14 @@ public final class Migrations {
   }
 
   /** Returns the numbers of the migrations that the tables show, whichever tool has applied them. */
-  static Set<String> applied(Connection connection) throws SQLException {
+  static Set<String> applied(Connection connection, Names names) throws SQLException {
     SqlDialect dialect = SqlDialect.of(connection);
-    String versionTable = Names.DEFAULT.expand(dialect, "{{version}}"); // The first migration creates it.
     Set<String> applied = new HashSet<>();
     for (String line : read(tracesResource(dialect)).lines().toList()) {
-      if (line.contains(versionTable) && !applied.contains("1")) {
+      if (line.contains("FROM {{version}}") && !applied.contains("1")) { // The first migration creates that table.
         continue;
       }
-      String[] trace = line.split(" ", 2);
+      String[] trace = names.expand(dialect, line).split(" ", 2);
       try (Statement statement = connection.createStatement(); ResultSet row = statement.executeQuery(trace[1])) {
         if (row.next() && row.getInt(1) == 1) {
           applied.add(trace[0]);
@@ -54,7 +54,7 @@ public final class Migrations {
     return applied;
   }
 
-  private static String read(String resource) {
+  static String read(String resource) {
     try (InputStream in = Migrations.class.getResourceAsStream("/" + resource)) {
       if (in == null) {
         throw new IllegalStateException(resource + " is missing from the class path");
@@ -78,6 +78,11 @@ public final class Migrations {
   /** Names the file that has a line for each migration, with its number and the query that recognizes it. */
   static String tracesResource(SqlDialect dialect) {
     return "io/github/postrider/" + Texts.lower(dialect.name()) + ".traces";
+  }
+
+  /** Names the folder of Flyway's files that have tokens for the names. */
+  static String templatesResource(SqlDialect dialect) {
+    return "io/github/postrider/flyway/" + Texts.lower(dialect.name());
   }
 
   static String resource(SqlDialect dialect) {

@@ -6,9 +6,12 @@ import java.util.Collections;
 import java.util.HashSet;
 import java.util.HexFormat;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
+import java.util.regex.MatchResult;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 
 /**
  * The names of the tables, which must match the relay's configuration. An empty name selects the default.
@@ -82,6 +85,12 @@ public record Names(String schema, String table, String prefix, String inbox) {
     }
     return TOKEN.matcher(sql).replaceAll(match -> Matcher.quoteReplacement("text:".equals(match.group(1))
         ? mysqlText(match.group(2)) : render(dialect, match.group(2), match.group(1) == null)));
+  }
+
+  /** Returns what {@link #expand} makes of each token in the text, by the token without its braces. */
+  Map<String, String> placeholders(SqlDialect dialect, String sql) {
+    return TOKEN.matcher(sql).results().map(MatchResult::group).distinct()
+        .collect(Collectors.toMap(token -> token.substring(2, token.length() - 2), token -> expand(dialect, token)));
   }
 
   /** Makes a name a string without escapes, which depend on sql_mode. Only the schema can be empty. */

@@ -34,6 +34,7 @@ public final class Outbox {
     names = builder.names;
     rules = new EventRules(builder.maxPayload, builder.maxHeaders);
     trace = builder.trace;
+    SchemaChoice.OF_PROCESS.noteWriter(names);
   }
 
   public static Builder builder() {

@@ -40,6 +40,7 @@ public final class Relay implements AutoCloseable {
   private Relay(Builder settings) throws IOException {
     command = settings.command;
     options = settings.options();
+    options.addAll(SchemaChoice.OF_PROCESS.relayOptions());
     stopLimit = settings.timeout.plus(STOP_MARGIN);
     listener = settings.handler == null ? null : new RelayListener(settings.handler);
     variables = settings.variables(listener);
@@ -136,6 +137,7 @@ public final class Relay implements AutoCloseable {
     private @Nullable String command;
     private @Nullable Integer maxAttempts;
     private @Nullable Names names;
+    private @Nullable String currentSchema;
     // A handler usually needs a connection, and HikariCP's default of 10 must also serve the application.
     private int concurrency = 8;
     private Duration timeout = Duration.ofSeconds(30);
@@ -190,6 +192,15 @@ public final class Relay implements AutoCloseable {
     /** Sets the names of the tables, in place of the defaults or those of the configuration file. */
     public Builder names(Names names) {
       this.names = requireNonNull(names, "names is null");
+      return this;
+    }
+
+    /**
+     * Tells the current schema of the application's PostgreSQL connections, if its pool sets that. This selects no
+     * outbox. It keeps two applications that name no schema from sharing one by mistake.
+     */
+    public Builder currentSchema(String schema) {
+      currentSchema = requireNonNull(schema, "schema is null");
       return this;
     }
 
@@ -253,6 +264,9 @@ public final class Relay implements AutoCloseable {
       // Without a file, the relay would look for one that may be meant for another relay.
       String empty = File.separatorChar == '/' ? "/dev/null" : "NUL";
       List<String> all = new ArrayList<>(List.of("--config=" + (config == null ? empty : config)));
+      if (currentSchema != null) {
+        all.add("--current-schema=" + currentSchema);
+      }
       if (names != null) {
         all.addAll(List.of("--schema=" + names.schema(), "--table=" + names.table(), "--prefix=" + names.prefix()));
       }

@@ -10,7 +10,7 @@ import java.util.List;
 import org.junit.jupiter.api.Test;
 
 class RelayBuilderTest {
-  // The flags would replace the file's names, and the command refuses them beside several databases.
+  // The flags would replace the file's names.
   @Test
   void aConfigurationFileKeepsItsOwnNames() {
     Relay.Builder builder = Relay.builder().config(Path.of("relay.yaml"));

@@ -1,6 +1,5 @@
 package io.github.postrider.spring;
 
-import io.github.postrider.Names;
 import io.github.postrider.Outbox;
 import org.flywaydb.core.api.callback.Callback;
 import org.springframework.beans.factory.BeanFactory;
@@ -81,12 +80,7 @@ public final class PostriderAutoConfiguration {
   static class FlywayMigrations {
     @Bean
     Callback postriderFlywayCallback(PostriderProperties properties) {
-      if (!properties.names().equals(Names.DEFAULT)) {
-        throw new IllegalStateException(
-            "postrider.flyway creates only tables with the default names (hint: turn it off, and add the"
-                + " output of \"postrider migrate print --format flyway\" to your migrations)");
-      }
-      return PostriderFlyway.callback();
+      return PostriderFlyway.callback(properties.names());
     }
   }
 }

@@ -1,6 +1,7 @@
 package io.github.postrider.spring;
 
 import io.github.postrider.FlywayMigrations;
+import io.github.postrider.Names;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
@@ -20,18 +21,24 @@ public final class PostriderFlyway {
 
   /** Returns a callback for the application's Flyway. The property {@code postrider.flyway} registers one. */
   public static Callback callback() {
-    // The signatures of Callback differ between Flyway's versions, so no compiled class fits them all.
-    Class<?>[] types = {Callback.class};
-    return (Callback) Proxy.newProxyInstance(Callback.class.getClassLoader(), types, PostriderFlyway::invoke);
+    return callback(Names.DEFAULT);
   }
 
-  private static @Nullable Object invoke(Object proxy, Method method, Object[] arguments) throws Throwable {
+  /** Returns a callback that creates the tables with these names. */
+  public static Callback callback(Names names) {
+    // The signatures of Callback differ between Flyway's versions, so no compiled class fits them all.
+    Class<?>[] types = {Callback.class};
+    InvocationHandler handler = (proxy, method, arguments) -> invoke(names, proxy, method, arguments);
+    return (Callback) Proxy.newProxyInstance(Callback.class.getClassLoader(), types, handler);
+  }
+
+  private static @Nullable Object invoke(Names names, Object proxy, Method method, Object[] arguments) throws Throwable {
     return switch (method.getName()) {
       // Validation is the only event before Flyway checks that a new schema is empty.
       case "supports" -> arguments[0] == Event.BEFORE_VALIDATE || arguments[0] == Event.AFTER_MIGRATE;
       case "canHandleInTransaction" -> false;
       case "handle" -> {
-        handle((Event) arguments[0], (Context) arguments[1]);
+        handle(names, (Event) arguments[0], (Context) arguments[1]);
         yield null;
       }
       case "getCallbackName", "toString" -> "postrider";
@@ -41,12 +48,12 @@ public final class PostriderFlyway {
     };
   }
 
-  private static void handle(Event event, Context context) {
+  private static void handle(Names names, Event event, Context context) {
     try {
       if (event == Event.BEFORE_VALIDATE) {
         FlywayMigrations.prepare(context.getConfiguration());
       } else {
-        FlywayMigrations.migrate(context.getConfiguration().getDataSource());
+        FlywayMigrations.migrate(context.getConfiguration().getDataSource(), names);
       }
     } catch (SQLException e) {
       throw new FlywayException("cannot inspect the database for Postrider's migrations", e);

@@ -1,29 +1,21 @@
 package io.github.postrider.spring;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
-import io.github.postrider.Dialect;
 import io.github.postrider.Names;
 import io.github.postrider.Received;
 import io.github.postrider.Relay;
 import java.lang.reflect.AnnotatedElement;
-import java.net.URLEncoder;
 import java.nio.file.Path;
-import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
-import javax.sql.DataSource;
 import org.apache.commons.logging.LogFactory;
 import org.jspecify.annotations.Nullable;
 import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.DisposableBean;
-import org.springframework.boot.jdbc.DataSourceBuilder;
 import org.springframework.context.SmartLifecycle;
 import org.springframework.core.annotation.AnnotatedElementUtils;
-import org.springframework.jdbc.datasource.SimpleDriverDataSource;
 import org.springframework.scheduling.annotation.Async;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.util.ClassUtils;
@@ -61,11 +53,13 @@ final class RelayLifecycle implements SmartLifecycle, DisposableBean {
     if (settings.maxAttempts() != null) {
       builder.maxAttempts(settings.maxAttempts());
     }
-    String database = settings.database().isEmpty() ? applicationDatabase() : settings.database();
-    if (database.startsWith("jdbc:h2:")) {
+    ApplicationDatabase database = database();
+    ifSet(database.url(), builder::database);
+    ifSet(database.currentSchema(), builder::currentSchema);
+    if (database.url().startsWith("jdbc:h2:")) {
       LogFactory.getLog(RelayLifecycle.class).warn("no relay is started, because the database is H2");
     } else {
-      relay = builder.database(database).start();
+      relay = builder.start();
     }
   }
 
@@ -87,15 +81,22 @@ final class RelayLifecycle implements SmartLifecycle, DisposableBean {
     }
   }
 
-  private String applicationDatabase() {
-    DataSource source = TransactionManagers.dataSource(manager.get());
-    if (source == null) {
-      throw new IllegalStateException("the relay needs MongoDB's URI (hint: set postrider.relay.database)");
+  /** The command prefers the configuration file's databases if there are several, or if it gets no URL. */
+  private ApplicationDatabase database() {
+    if (!settings.database().isEmpty()) {
+      return new ApplicationDatabase(settings.database(), "");
     }
     try {
-      return JdbcUrl.of(source);
+      return ApplicationDatabase.of(manager.get());
     } catch (SQLException e) {
       throw new IllegalStateException("cannot start the relay, because the data source gives no connection", e);
+    } catch (RuntimeException e) {
+      if (settings.config().isEmpty()) {
+        throw new IllegalStateException("the relay needs the database's URL, and the application does not tell one"
+            + " (hint: set postrider.relay.database, or list several databases in postrider.relay.config)", e);
+      }
+      LogFactory.getLog(RelayLifecycle.class).info("the relay uses the databases of its file: " + e.getMessage());
+      return new ApplicationDatabase("", "");
     }
   }
 
@@ -117,29 +118,5 @@ final class RelayLifecycle implements SmartLifecycle, DisposableBean {
   @Override
   public boolean isRunning() {
     return relay != null;
-  }
-
-  /** Asks the data source, because a test may have replaced the one that the properties describe. */
-  private static final class JdbcUrl {
-    static String of(DataSource source) throws SQLException {
-      String url;
-      try (Connection connection = source.getConnection()) {
-        url = connection.getMetaData().getURL();
-        if (H2Tables.isH2(connection) || Dialect.of(connection) == Dialect.SQLITE) {
-          return url;
-        }
-      }
-      var copy = DataSourceBuilder.derivedFrom(source).type(SimpleDriverDataSource.class).build();
-      String configured = copy.getUrl();
-      url = configured == null ? url : configured;
-      return with(with(url, "user", copy.getUsername()), "password", copy.getPassword());
-    }
-
-    private static String with(String url, String name, @Nullable String value) {
-      if (value == null || value.isEmpty() || url.matches(".*[?&]" + name + "=.*")) {
-        return url;
-      }
-      return url + (url.contains("?") ? "&" : "?") + name + "=" + URLEncoder.encode(value, UTF_8).replace("+", "%20");
-    }
   }
 }

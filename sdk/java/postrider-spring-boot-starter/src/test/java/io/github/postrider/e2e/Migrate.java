@@ -5,11 +5,15 @@ import static org.assertj.core.api.Assertions.assertThat;
 import ch.qos.logback.classic.Level;
 import ch.qos.logback.classic.Logger;
 import io.github.postrider.FlywayMigrations;
+import io.github.postrider.Names;
 import io.github.postrider.spring.PostriderFlyway;
 import java.io.OutputStream;
+import java.util.Map;
 import liquibase.command.CommandScope;
+import liquibase.integration.spring.SpringLiquibase;
 import org.flywaydb.core.Flyway;
 import org.slf4j.LoggerFactory;
+import org.springframework.core.io.DefaultResourceLoader;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 
@@ -42,6 +46,15 @@ public final class Migrate {
           liquibase("updateSql", step[1]).setOutput(OutputStream.nullOutputStream()).execute();
           liquibase("updateCount", step[1]).addArgumentValue("count", 5).execute();
         }
+        case "flyway-in-schema" -> FlywayMigrations.migrate(source, new Names(schemaOf(step[1]), "", "", ""));
+        case "liquibase-in-schema" -> {
+          var liquibase = new SpringLiquibase();
+          liquibase.setDataSource(source);
+          liquibase.setResourceLoader(new DefaultResourceLoader());
+          liquibase.setChangeLog("classpath:db/postrider/liquibase/changelog-schema.xml");
+          liquibase.setChangeLogParameters(Map.of("postrider.schema", schemaOf(step[1])));
+          liquibase.afterPropertiesSet();
+        }
         case "check" -> {
           var jdbc = new JdbcTemplate(source);
           assertThat(jdbc.queryForList("SELECT * FROM orders")).isEmpty();
@@ -52,6 +65,11 @@ public final class Migrate {
         default -> throw new IllegalArgumentException("unknown step " + step[0]);
       }
     }
+  }
+
+  /** Derives a schema from the database's name, because all tests share MySQL's schemas. */
+  private static String schemaOf(String url) {
+    return url.replaceFirst(".*/(\\w+)\\?.*", "$1_Shop");
   }
 
   private static CommandScope liquibase(String command, String url) throws Exception {

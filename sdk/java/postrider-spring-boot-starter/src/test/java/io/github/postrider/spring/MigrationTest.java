@@ -1,11 +1,11 @@
 package io.github.postrider.spring;
 
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import java.util.List;
 import javax.sql.DataSource;
 import org.flywaydb.core.Flyway;
+import org.flywaydb.core.api.callback.Callback;
 import org.junit.jupiter.api.Test;
 
 class MigrationTest {
@@ -31,12 +31,16 @@ class MigrationTest {
   }
 
   @Test
-  void flywayRefusesOtherNames() {
+  void flywayCreatesOtherNames() {
     try (var context = new SmallContext()) {
       context.addManager("manager", Shop.JDBC.bean(DataSource.class));
       context.set("postrider.flyway", "true");
-      context.set("postrider.table", "events");
-      assertThatThrownBy(context::refresh).hasMessageContaining("postrider migrate print");
+      context.set("postrider.prefix", "other");
+      context.set("postrider.table", "other events");
+      context.refresh();
+      Flyway.configure().dataSource(Shop.JPA.bean(DataSource.class)).callbacks(context.getBean(Callback.class))
+          .load().migrate();
+      assertThat(Shop.JPA.jdbc().queryForList("SELECT * FROM other_health")).isEmpty();
     }
   }
 
