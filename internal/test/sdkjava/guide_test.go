@@ -21,7 +21,7 @@ func TestGuides_ShowCodeThatRuns(t *testing.T) {
 		{"java.md", "Your first event", core + "example/FirstEvent.java"},
 		{"java.md", "Test your code", core + "WrittenEventsTest.java"},
 		{"spring.md", "Your first event", starter + "first/Shop.java"},
-		{"spring-testing.md", "Test your code", starter + "guide/PaymentTest.java"},
+		{"spring.md", "Test your code", starter + "guide/PaymentTest.java"},
 	} {
 		if !strings.Contains(words(read(t, c.source)), words(guideBlock(t, c.guide, c.section, "java"))) {
 			t.Errorf("the code under %q in %s is not part of %s", c.section, c.guide, c.source)
