@@ -28,6 +28,9 @@ func (d Database) SchemaSource() schemachoice.Source {
 	return schemachoice.Named
 }
 
+// IsConsumer reports whether the tables are those of a "postrider consume".
+func (d Database) IsConsumer() bool { return strings.HasPrefix(d.Prefix, "consume_") }
+
 // IsHub reports whether the database stands for the hub of a pattern.
 func (d Database) IsHub() bool { return d.Hub != "" && d.Hub == d.Schema }
 

@@ -127,6 +127,10 @@ func mysqlGrants(d config.Database, roles Roles, tail bool) ([]string, error) {
 		}
 		statements = append(statements, grant)
 	}
+	if roles.Relay != "" {
+		statements = append(statements, consumerGrants(outbox.MySQL, d, mysqlAccount(roles.Relay))...)
+		statements = append(statements, mysqlCaptureGrants(d, mysqlAccount(roles.Relay))...)
+	}
 	if tail && roles.Relay != "" {
 		statements = append(statements, "-- Lets the relay read the changes of every table on the server.\n"+mysql.TailGrant(roles.Relay))
 	}
