@@ -52,7 +52,7 @@ final class RelayProcess {
   /** Returns when the relay has opened a database, and otherwise throws with the relay's reason. */
   void awaitReady() {
     String first = report
-        .applyToEither(end.thenApply(exit -> exit + ":\n" + String.join("\n", lastLines)), text -> text)
+        .applyToEither(end.thenApply(exit -> exit + ": " + String.join("\n", lastLines)), text -> text)
         .completeOnTimeout("the relay did not report within " + REPORT_SECONDS + " s", REPORT_SECONDS, TimeUnit.SECONDS)
         .join();
     if (!first.equals(READY)) {
@@ -88,6 +88,9 @@ final class RelayProcess {
   private void log(String line) {
     boolean problem = line.contains("level=ERROR") || line.contains("level=WARN") || line.startsWith("error: ");
     Relay.LOG.log(problem ? Level.WARNING : Level.INFO, line);
+    if (line.startsWith("error: ")) { // The cause of an exit must lead the exception's message.
+      lastLines.removeIf(earlier -> earlier.startsWith("time="));
+    }
     lastLines.add(line);
     if (lastLines.size() > KEPT_LINES) {
       lastLines.remove();

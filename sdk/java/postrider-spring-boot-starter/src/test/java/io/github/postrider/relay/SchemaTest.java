@@ -33,7 +33,8 @@ class SchemaTest {
   @Test
   void aSchemaInTheUrlMustBeNamed() throws Exception {
     String url = "--spring.datasource.url=" + database("shop") + "&currentSchema=shop";
-    assertThatThrownBy(() -> application().run(url)).cause().hasMessageContaining("postrider.schema");
+    assertThatThrownBy(() -> application().run(url))
+        .cause().hasMessageContainingAll("status 1: error: ", "postrider.schema");
     for (String schema : List.of("public", "shop")) {
       try (var context = application().run(url, "--postrider.schema=" + schema)) {
         assertHandled(context);
