@@ -174,7 +174,8 @@ func TestAPI_WarnsOfAPauseWithoutEvidence(t *testing.T) {
 	warns("kind=topic&name=orders", "true false", "")
 	warns("kind=topic&name=ordres", "true false", "check the name")
 	warns("kind=destination&name=default", "true false", "To stop a whole broker")
-	warns("kind=destination&name=default/orders", "true false", "")
+	warns("kind=destination&name=default/orders", "true false", "may hold nothing")
+	warns("kind=destination&name=default/", "true false", "") // the only destination of this broker has no name
 }
 
 func TestAPI_LeavesAnAdoptedStoreItsConnections(t *testing.T) {
