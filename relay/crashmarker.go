@@ -34,10 +34,15 @@ func (m crashMarker) String() string {
 // sudden is how many of the last sends in a row the relay did not outlive.
 func (m crashMarker) sudden() int { return m.sends - m.survived }
 
-func hasCrashMarker(r *Row) bool { return strings.HasPrefix(r.LastError, markerPrefix) }
+func hasCrashMarker(r *Row) bool {
+	return strings.HasPrefix(r.LastError, markerPrefix) || r.LastError == errCrashed.Error()
+}
 
 // crashMarkerOf returns the zero marker for a row that has none.
 func crashMarkerOf(r *Row) (m crashMarker) {
+	if r.LastError == errCrashed.Error() {
+		return crashMarker{sends: handlerTrialAfter}
+	}
 	if parts := markerText.FindStringSubmatch(r.LastError); parts != nil {
 		m.sends, _ = strconv.Atoi(parts[1])
 		m.survived, _ = strconv.Atoi(parts[2])

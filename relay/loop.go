@@ -40,6 +40,10 @@ type loop struct {
 	cancelPublishes, cancelQueries context.CancelFunc
 	stopping                       bool      // no new work starts
 	stopBy                         time.Time // when batches in flight are cancelled
+
+	// activeCtx tells work in flight that the loop is stopping.
+	activeCtx context.Context //nolint:containedctx // it lasts for a run
+	endActive context.CancelFunc
 }
 
 // begin prepares a run. The caller must call end when the run is over.
@@ -49,6 +53,7 @@ func (l *loop) begin(ctx context.Context, once bool) (end func()) {
 	l.done, l.abandoned, l.running = make(chan func(), 64), make(chan struct{}), 0
 	l.publishCtx, l.cancelPublishes = context.WithCancel(context.WithoutCancel(ctx))
 	l.publishCtx = context.WithValue(l.publishCtx, runKey{}, ctx)
+	l.activeCtx, l.endActive = context.WithCancel(l.publishCtx)
 	l.queryCtx, l.cancelQueries = context.WithCancel(context.WithoutCancel(ctx))
 	l.workers = newWorkers(l.done, l.abandoned, l.queryCtx.Done())
 	return func() { l.cancelQueries(); l.cancelPublishes() }

@@ -27,6 +27,7 @@ import (
 //	crashes, but no sudden one      from the second on it is held for a while, so other keys go first
 //
 // A suspect never becomes a dead letter and its attempts do not change, because no broker refused it.
+// An application's handler differs (handlercrash.go).
 type slowStart struct {
 	*env
 	settler *settler
@@ -135,7 +136,7 @@ func (s *slowStart) sentence(it *item) (m Mark, held bool) {
 func (s *slowStart) mark(b *batch, wanted func() bool, send func()) {
 	marker := crashMarkerOf(&b.items[0].row)
 	s.marked[b] = &markedSend{marker: crashMarker{sends: marker.sends + 1, survived: marker.survived}, wanted: wanted, send: send}
-	if marker.sudden() == 0 {
+	if marker.sudden() == 0 || s.isHandler(b.dests[0]) && marker.sudden() < handlerTrialAfter {
 		s.note(b)
 		return
 	}
@@ -162,7 +163,7 @@ func (s *slowStart) withholds(b *batch) bool { return s.marked[b] != nil && s.ma
 // step notes the sends that the relay has outlived, and conducts the trials.
 func (s *slowStart) step(now time.Time, inFlight map[*batch]time.Time) {
 	for b, m := range s.marked {
-		if !m.sent.IsZero() && s.loop.reached(m.sent.Add(survivalTime), now) {
+		if !m.sent.IsZero() && s.outlived(b, m.sent, now) {
 			delete(s.marked, b)
 			m.marker.survived = m.marker.sends
 			s.settler.mark(nil, lastError(b.items[0], m.marker.String()), func() { s.endTrial(b) })
@@ -186,7 +187,7 @@ func (s *slowStart) step(now time.Time, inFlight map[*batch]time.Time) {
 // quiet reports whether the relay has outlived all other sends.
 func (s *slowStart) quiet(now time.Time, inFlight map[*batch]time.Time) bool {
 	for b, sent := range inFlight {
-		if m := s.marked[b]; m != nil && m.noted || m == nil && !s.loop.reached(sent.Add(survivalTime), now) {
+		if m := s.marked[b]; m != nil && m.noted || m == nil && !s.outlived(b, sent, now) {
 			return false
 		}
 	}

@@ -24,7 +24,10 @@ import (
 const gracePeriod = 500 * time.Millisecond
 
 // stop begins the drain.
-func (l *loop) stop(drain time.Duration) { l.stopping, l.stopBy = true, time.Now().Add(drain) }
+func (l *loop) stop(drain time.Duration) {
+	l.stopping, l.stopBy = true, time.Now().Add(drain)
+	l.endActive()
+}
 
 // shutDown cancels the batches in flight and waits for all work. During the grace period it
 // calls settle, which reports whether all outcomes have committed. It returns false if it
