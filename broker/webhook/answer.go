@@ -78,6 +78,14 @@ var errInternal = errors.New("answered 500 Internal Server Error")
 // errDeclined is a handler's "never retry". Its status is one that relays without the header do not retry either.
 var errDeclined = errors.New("answered 413: the handler refused the event permanently")
 
+// reasons explain a 503 of the libraries' handlers.
+var reasons = map[string]error{
+	webhooksig.RetryHung: relay.Hint(errors.New("answered 503: hung calls take all places of the handler"),
+		"restart the application, and give a timeout to whatever the handler waits for"),
+	webhooksig.RetryUnforwarded: relay.Hint(errors.New("answered 503: the handler does not forward tasks or jobs"),
+		"pass them to the library's forward, or route their topic to an application that does"),
+}
+
 // errUnanswered marks a request after which the receiver closed the connection or stayed silent.
 var errUnanswered = errors.New("failed after the request was sent")
 
@@ -118,9 +126,12 @@ func classify(answer *http.Response, now time.Time, rejects []int) error {
 		return nil
 	}
 	wait, err := retryAfter(answer.Header, now), fmt.Errorf("answered %d %s", status, http.StatusText(status))
+	reason := reasons[answer.Header.Get(webhooksig.HeaderRetry)]
 	switch {
 	case status == http.StatusRequestEntityTooLarge && strings.EqualFold(answer.Header.Get(webhooksig.HeaderRetry), webhooksig.RetryNever):
 		return relay.Declined(relay.Hint(errDeclined, "see the receiver's log"))
+	case status == http.StatusServiceUnavailable && reason != nil:
+		err = reason
 	case wait == 0 && slices.Contains(rejects, status):
 		return relay.Rejected(err)
 	case wait == 0 && status == http.StatusInternalServerError:

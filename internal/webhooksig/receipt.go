@@ -6,10 +6,14 @@ import "strconv"
 const (
 	// HeaderReceipt proves that the holder of the secret gave an answer.
 	HeaderReceipt = "Postrider-Receipt"
-	// HeaderRetry has the value RetryNever in a 413 by which a handler declines an event.
+	// HeaderRetry says why a handler has answered 413 or 503.
 	HeaderRetry = "Postrider-Retry"
-	// RetryNever is the only value of HeaderRetry.
+	// RetryNever declines an event.
 	RetryNever = "never"
+	// RetryHung explains a 503: calls that have exceeded their timeout take all places of a handler.
+	RetryHung = "hung"
+	// RetryUnforwarded explains a 503: the event is a task, and the handler gave it to no forwarder.
+	RetryUnforwarded = "unforwarded"
 )
 
 // Receipt signs "receipt.<id>.<timestamp>.<status>" in the way of a request.
