@@ -2,17 +2,21 @@ package cli
 
 import (
 	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
 	"os"
 	"os/signal"
+	"strings"
 	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/sql/pgtext"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -82,7 +86,8 @@ func (c *childMode) configure(rc *relay.Config) {
 }
 
 // startReport prints at most two lines: "waiting: CAUSE" and "ready". Unlike the log, they do not
-// depend on the configuration. It is safe for concurrent use.
+// depend on the configuration. The libraries wait out a CAUSE that ends in "[outage]", and fail
+// for any other. It is safe for concurrent use.
 type startReport struct {
 	term      *terminal
 	databases int
@@ -105,14 +110,32 @@ func (s *startReport) opened(database string, err error) {
 	if s.failures[database] = err; s.waiting || len(s.failures) < s.databases {
 		return
 	}
+	var cause string
 	for name, err := range s.failures {
-		if s.waiting = !relay.IsMisconfigured(err); s.waiting { // if all are misconfigured, the relay exits
-			cause := fmt.Sprintf("database %q: %v", name, err)
-			if hint := relay.HintOf(err); hint != "" {
-				cause += " (hint: " + hint + ")"
-			}
-			fmt.Fprintln(s.term.stdout, "waiting: "+s.term.secrets.Scrub(oneLine(cause)))
-			return
+		if relay.IsMisconfigured(err) { // if all are, the relay exits
+			continue
+		}
+		cause = fmt.Sprintf("database %q: %v", name, err)
+		if hint := relay.HintOf(err); hint != "" {
+			cause += " (hint: " + hint + ")"
+		}
+		cause = s.term.secrets.Scrub(oneLine(cause))
+		if !showsWrongSetting(err) {
+			cause += " [outage]"
+			break
 		}
 	}
+	if cause != "" {
+		s.waiting = true
+		fmt.Fprintln(s.term.stdout, "waiting: "+cause)
+	}
+}
+
+// showsWrongSetting reports whether a database has answered in a way that waiting is unlikely to
+// change. A wrong address cannot be told from an outage.
+func showsWrongSetting(err error) bool {
+	what := relay.TroubleOf(err)
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	return untrusted || pgtext.RefusedTLS(err) || strings.HasPrefix(what, "database: missing ") ||
+		strings.HasSuffix(what, ": login refused") || strings.HasSuffix(what, ": no such database")
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 )
@@ -96,7 +97,7 @@ func TestRelayChild_ReportsAFailedStart(t *testing.T) {
 
 	c = startChild(t, "POSTRIDER_DATABASE=postgres://app:"+canary+"@"+closedPort(t)+"/shop")
 	line := c.line()
-	contains(t, line, `waiting: database "default": `)
+	contains(t, line, `waiting: database "default": `, " [outage]\n")
 	silentOn(t, "the report", line)
 	testutil.Must(t, c.stdin.Close())
 	testutil.Must(t, c.Wait())
@@ -116,8 +117,24 @@ func TestRelayChild_ReportsOnceForSeveralDatabases(t *testing.T) {
 	report.opened("a", down)
 	report.opened("a", nil)
 	report.opened("b", nil)
-	if want := "waiting: database \"a\": down\nready\n"; out.String() != want {
+	if want := "waiting: database \"a\": down [outage]\nready\n"; out.String() != want {
 		t.Errorf("%q, want %q", &out, want)
+	}
+}
+
+func TestRelayChild_TellsAnOutageFromAWrongSetting(t *testing.T) {
+	t.Parallel()
+	for kind, outage := range map[sqlcode.Kind]bool{
+		sqlcode.Stopping: true, sqlcode.NoConnectionLeft: true, sqlcode.Timeout: true, sqlcode.ReadOnly: true,
+		sqlcode.LoginRefused: false, sqlcode.DatabaseDenied: false, sqlcode.NoDatabase: false, sqlcode.Denied: false,
+	} {
+		var out strings.Builder
+		report := startReport{term: &terminal{stdout: &out, secrets: new(config.Scrubber)}, databases: 1, failures: map[string]error{}}
+		what, _ := kind.Trouble()
+		report.opened("a", relay.Trouble(errors.New("failed"), what))
+		if !strings.HasPrefix(out.String(), "waiting: ") || strings.HasSuffix(out.String(), " [outage]\n") != outage {
+			t.Errorf("%s: %q", what, &out)
+		}
 	}
 }
 
