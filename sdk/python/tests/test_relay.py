@@ -18,6 +18,7 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from postrider import Event, Names, NeverRetryError, Outbox, Relay, RelayError, RetryLaterError
+from postrider._calls import Calls
 from postrider._handler_name import name_of
 from postrider._listener import Listener, receipt, sign
 from processes import PATIENCE, alive, lines, python, until
@@ -86,15 +87,6 @@ def test_failures_use_attempts_and_outages_do_not(shop):
         "never": 8,
         "down": 0,
     }
-
-
-def test_an_event_is_sent_again_after_the_timeout(shop):
-    got, finish = SimpleQueue(), threading.Event()
-    ids = write(shop, Event("orders", b"1"))
-    with Relay(url(shop), lambda event: (got.put(event.id), finish.wait()), timeout=0.5):
-        calls = [got.get(timeout=PATIENCE) for _ in range(2)]
-        finish.set()
-    assert calls == ids * 2
 
 
 def test_the_command_beside_python_needs_no_path(shop, command, monkeypatch, tmp_path):
@@ -224,7 +216,7 @@ def test_a_first_start_that_fails_raises(command, tmp_path):
             ("sqlite:shop.db", {"command": tmp_path / "absent"}, "absent"),
         ):
             with pytest.raises(RelayError, match=cause) as caught:
-                (relay := Relay(database, print, **options)).start()
+                (relay := Relay(database, print, **options)).run()
             assert "hunter2" not in str(caught.value)
             assert relay.pid is None
     until(lambda: not any(thread.name.startswith("postrider") for thread in threading.enumerate()))
@@ -341,7 +333,7 @@ def test_only_the_relay_can_call_the_handler(request):
         connection.close()
         return answer.status, answer.getheader("postrider-receipt") is not None
 
-    listeners = [Listener((got := []).append), Listener(print)]
+    listeners = [Listener((got := []).append, Calls(1, PATIENCE)), Listener(print, Calls(1, PATIENCE))]
     for listener in listeners:
         request.addfinalizer(listener.close)
     ours, other = (urlsplit(listener.url(1).replace("{destination}", "t")) for listener in listeners)

@@ -1,5 +1,6 @@
 // The HTTP answers by which a handler tells a relay whether to retry.
 import { NeverRetryError, type RetryLaterError } from "./errors.js";
+import { NotForwardedError } from "./tasks.js";
 
 export type Answer = [status: number, text?: string, headers?: Record<string, string>];
 
@@ -8,6 +9,7 @@ const longestDelaySeconds = 3600; // A relay waits no longer.
 export function answerTo(verdict: RetryLaterError | NeverRetryError): Answer {
   // The header tells this 413 from that of a size limit.
   if (verdict instanceof NeverRetryError) return [413, "webhook: the handler refused the event permanently", { "postrider-retry": "never" }];
+  if (verdict instanceof NotForwardedError) return [503, `webhook: ${verdict.message}`, { "postrider-retry": "unforwarded" }];
   const seconds = Math.min(Math.ceil((verdict.delay ?? 0) / 1000), longestDelaySeconds);
   return [503, "webhook: the event cannot be applied now", seconds > 0 ? { "retry-after": String(seconds) } : {}];
 }

@@ -7,6 +7,7 @@ import { idsOf, isMany, recorderOf, Writer } from "./outbox.js";
 import { reportProgress } from "./progress.js";
 import { type Key, kindOf } from "./rules.js";
 import { entryPointHint, hasMethod, type Statement } from "./session.js";
+import { noteProcessed } from "./tasks.js";
 
 interface Prepared {
   run(...args: unknown[]): { changes: number };
@@ -88,6 +89,7 @@ export class Inbox {
       while (!step.done) step = claim.next(run(db, step.value));
       if (step.value && hasMethod(handler(), "then")) throw new TypeError(asyncHandler);
       if (!db.inTransaction) throw new TransactionEndedError("while the handler ran");
+      noteProcessed(message, step.value);
       reportProgress(step.value ? "applied" : "skipped");
       return step.value;
     } catch (error) {

@@ -24,6 +24,14 @@ export interface ReceivedEvent {
   json(): unknown;
 }
 
+/** An event as the handler of `startRelay` receives it. */
+export interface RelayedEvent extends ReceivedEvent {
+  /** The writer's topic, or the destination if a route names one. */
+  topic: string;
+  /** The same as `replay`, under the name that the other libraries use. */
+  generation: number;
+}
+
 export type Fields = Map<string, string>;
 
 const attributes = new Set(

@@ -4,6 +4,7 @@ import { type Dialect, type Names, type Tables, tablesOf } from "./names.js";
 import { reportProgress } from "./progress.js";
 import { type Key, keyProblem, maxInt64, requiredProblem, textProblem, versionProblem } from "./rules.js";
 import { type Open, perDialect, type Statement } from "./session.js";
+import { noteProcessed } from "./tasks.js";
 import { warnOfUnknownOptions } from "./warnings.js";
 
 /** Configures an `Inbox`. */
@@ -185,6 +186,7 @@ export class AsyncInbox<Tx> {
       }
       applied = step.value;
       if (applied) await handler();
+      noteProcessed(message, applied);
     };
     const finish = session.pending?.addHandler();
     try {

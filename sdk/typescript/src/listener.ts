@@ -7,18 +7,21 @@ import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
+import { unescape } from "node:querystring";
 import { inspect, types } from "node:util";
 import { type Answer, answerTo } from "./answer.js";
-import type { ReceivedEvent } from "./cloudevent.js";
+import { Calls } from "./calls.js";
+import type { ReceivedEvent, RelayedEvent } from "./cloudevent.js";
 import { decodeWebhook, type WebhookVerifier } from "./decode.js";
 import { SignatureError } from "./errors.js";
 import { verdictOf } from "./failure.js";
 import { type Progress, requestProgress } from "./progress.js";
 import { hasMethod } from "./session.js";
+import { requireForwarding } from "./tasks.js";
 
 /** Describes one call of a handler. */
 export interface Delivery {
-  /** Aborts when the relay no longer waits for this call, and will deliver the event again. */
+  /** Aborts when the relay no longer waits for this call. If the call then fails, the event is retried. */
   readonly signal: AbortSignal;
   /** How many milliseconds the relay waits. */
   readonly timeout: number;
@@ -26,6 +29,9 @@ export interface Delivery {
 
 /** Handles an event at least once. The event is delivered when it returns or its promise resolves, and is retried if it throws. */
 export type Handler = (event: ReceivedEvent, delivery: Delivery) => unknown;
+
+/** A `Handler` that also reads the fields that only a relay gives. */
+export type RelayHandler = (event: RelayedEvent, delivery: Delivery) => unknown;
 
 const toleranceSeconds = 300;
 
@@ -53,9 +59,9 @@ function verifierOf(key: Buffer): WebhookVerifier {
   };
 }
 
-function deliveryOf(response: ServerResponse, timeout: number): Delivery {
+function deliveryOf(response: ServerResponse, timeout: number): { delivery: Delivery; aborted: () => boolean } {
   let controller: AbortController | undefined; // Most handlers never ask for the signal, which is costly to make.
-  return {
+  const delivery = {
     timeout,
     get signal() {
       if (controller) return controller.signal;
@@ -66,6 +72,7 @@ function deliveryOf(response: ServerResponse, timeout: number): Delivery {
       return made.signal;
     },
   };
+  return { delivery, aborted: () => controller?.signal.aborted ?? false };
 }
 
 /** Refuses a result that does its work only when it is read, or the event would count as delivered. */
@@ -81,25 +88,27 @@ export class Listener {
   readonly #key = randomBytes(32);
   readonly #verifier = verifierOf(this.#key);
   // A signature can be checked only after the whole body is in memory. The path refuses strangers before that.
-  readonly #path = `/${randomBytes(16).toString("hex")}`;
+  readonly #path = `/${randomBytes(16).toString("hex")}/`;
   // Node's own refusals have no receipt, so the relay would repeat such a request for ever. Hence the limits are lifted.
   readonly #server = createServer({ maxHeaderSize: 64 << 20, requestTimeout: 0, keepAliveTimeout: 0 });
+  readonly #calls: Calls;
 
-  constructor(private readonly handler: Handler, private readonly timeout: number, private readonly log: (line: string) => void) {
+  constructor(private readonly handler: RelayHandler, private readonly limits: { concurrency: number; timeout: number }, private readonly log: (line: string) => void) {
+    this.#calls = new Calls(limits.concurrency, limits.timeout);
     this.#server.maxHeadersCount = 0;
     this.#server.on("request", (request, response) => this.#receive(request, response));
   }
 
-  /** Starts to listen, and returns the URL of the relay's broker. It contains the secret. */
-  async open(concurrency: number | undefined): Promise<string> {
+  /** Starts to listen, and returns the URL of the relay's broker. It contains the secret, and its path carries the topic. */
+  async open(): Promise<string> {
     // Without `exclusive`, the workers of a cluster would share one port, which their primary holds.
     await once(this.#server.listen({ host: "127.0.0.1", port: 0, exclusive: true }), "listening");
     this.#server.on("error", (error) => this.log(`postrider: listener: ${error.message}`));
     const options = new URLSearchParams({
       allow_private: "127.0.0.1", receipt: "true", reject_statuses: "500", suspect_unanswered: "true", secret: `whsec_${this.#key.toString("base64")}`,
     });
-    if (concurrency !== undefined) options.set("concurrency", String(concurrency));
-    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}${this.#path}?${options}`;
+    options.set("concurrency", String(this.limits.concurrency));
+    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}${this.#path}{destination}?${options}`;
   }
 
   /** Frees the port. Call it only after the relay has exited. */
@@ -109,38 +118,45 @@ export class Listener {
 
   #receive(request: IncomingMessage, response: ServerResponse): void {
     if (request.method !== "POST") return void response.writeHead(405, { allow: "POST", connection: "close" }).end();
-    if (!same(request.url, this.#path)) return void response.writeHead(401, { connection: "close" }).end();
+    if (!same(request.url?.slice(0, this.#path.length), this.#path)) return void response.writeHead(401, { connection: "close" }).end();
     const chunks: Buffer[] = [];
     request.on("data", (chunk: Buffer) => chunks.push(chunk)).on("end", () => {
       this.#answer(request, Buffer.concat(chunks), response).catch(() => response.destroy());
     });
   }
 
-  async #answer({ headers }: IncomingMessage, body: Buffer, response: ServerResponse): Promise<void> {
+  async #answer({ headers, url = "" }: IncomingMessage, body: Buffer, response: ServerResponse): Promise<void> {
     const reply = ([status, text, more]: Answer) => {
       const receipt = receiptOf(this.#key, String(headers["webhook-id"]), String(headers["webhook-timestamp"]), status);
       response.writeHead(status, { ...more, "postrider-receipt": receipt }).end(text);
     };
-    let event;
+    let event: RelayedEvent;
     try {
-      event = decodeWebhook({ headers, body }, this.#verifier);
+      const received = decodeWebhook({ headers, body }, this.#verifier);
+      const topic = unescape(unescape(url.slice(this.#path.length))); // A relay encodes it twice.
+      event = { ...received, topic, generation: received.replay };
     } catch (error) {
       if (error instanceof SignatureError) return void response.writeHead(401).end();
       this.log(`postrider: ${String(error)} (hint: a handler's route needs the format cloudevents or structured)`);
       return reply([400, String(error)]);
     }
-    reply(await this.#call(event, deliveryOf(response, this.timeout)));
+    // A handler that blocks the event loop delays both this request and the news that the relay has given it up.
+    const leastAge = Math.max(Date.now() - (Number(headers["webhook-timestamp"]) + 1) * 1000, 0);
+    const deadline = performance.now() + this.limits.timeout - leastAge;
+    reply(await this.#calls.answer({ event, awaited: () => !response.destroyed && performance.now() < deadline, handle: () => this.#call(event, response) }));
   }
 
-  async #call(event: ReceivedEvent, delivery: Delivery): Promise<Answer> {
+  async #call(event: RelayedEvent, response: ServerResponse): Promise<Answer | undefined> {
+    const { delivery, aborted } = deliveryOf(response, this.limits.timeout);
     const progress: Progress = {};
     try {
-      requireFinished(await requestProgress.run(progress, this.handler, event, delivery));
+      requireFinished(await requireForwarding(event, () => requestProgress.run(progress, this.handler, event, delivery)));
       if (progress.state === "started") throw new TypeError("inbox.process failed or is still running (hint: await the transaction, and let errors propagate)");
       return [204];
     } catch (error) {
       const verdict = verdictOf(error);
       this.log(`postrider: event ${JSON.stringify(event.id)} failed: ${verdict ? String(error) : inspect(error)}`);
+      if (!verdict && aborted()) return undefined;
       // The relay stores the answer's text, so it gets no message that could quote the event.
       return verdict ? answerTo(verdict) : [500, "the handler failed; see the application's log"];
     }

@@ -9,6 +9,7 @@ import { collectionsOf } from "./names.js";
 import { idsOf, isMany, recorderOf } from "./outbox.js";
 import { reportProgress } from "./progress.js";
 import type { Key } from "./rules.js";
+import { noteProcessed } from "./tasks.js";
 
 /** What differs between the driver and Mongoose. */
 export interface Source<S> {
@@ -158,6 +159,7 @@ export class MongoInbox<S extends Session> {
     return tx.handle(async () => {
       const apply = await tx.enqueue(() => this.#claim(tx, entry));
       if (apply) await handler(session);
+      noteProcessed(message, apply);
       return apply;
     });
   }

@@ -3,20 +3,21 @@ import cluster from "node:cluster";
 import { createRequire } from "node:module";
 import { resolve } from "node:path";
 import { applicationName } from "./application-name.js";
-import { type Handler, Listener } from "./listener.js";
+import { Listener, type RelayHandler } from "./listener.js";
 import { Supervisor } from "./supervisor.js";
 import { unknownNames } from "./warnings.js";
 import { writerArguments } from "./writers.js";
 
+export type { RelayedEvent } from "./cloudevent.js";
 export { RelayError } from "./errors.js";
-export type { Delivery, Handler } from "./listener.js";
+export type { Delivery, Handler, RelayHandler } from "./listener.js";
 
 /** Configures `startRelay`. It needs a `database` with a `handler` or a `broker`, or else a `config`. */
 export interface RelayOptions {
   /** The database's URL, such as `sqlite:shop.db`. */
   database?: string | undefined;
   /** Gets each event at least once, and those of a key in order. */
-  handler?: Handler | undefined;
+  handler?: RelayHandler | undefined;
   /**
    * The name by which relays compare handlers. A relay stands by while one with another target serves
    * the outbox. Default the package's name and the entry script, such as `shop/dist/server`.
@@ -41,6 +42,8 @@ export interface RelayOptions {
   /** What follows the last attempt. Default `dead_letter` for a handler. */
   onFailure?: "dead_letter" | "block" | undefined;
   /** The path of the command. Default that of the package postrider-bin, or else `postrider` in PATH. */
+  command?: string | undefined;
+  /** Another name for `command`. */
   binary?: string | undefined;
   /** Gets each line of the relay's log, and the handler's failures. Default `console.error`. */
   log?: ((line: string) => void) | undefined;
@@ -58,21 +61,22 @@ const defaultTimeout = 30_000;
 const exitTime = 2000; // A relay records its last outcomes after it has drained.
 
 const warnOfUnknown = unknownNames("option", [
-  "database", "handler", "handlerName", "broker", "config", "schema", "table", "prefix", "timeout", "concurrency", "maxAttempts", "onFailure", "binary", "log",
+  "database", "handler", "handlerName", "broker", "config", "schema", "table", "prefix", "timeout", "concurrency", "maxAttempts", "onFailure", "command", "binary", "log",
 ]);
 
 /**
- * Starts a relay that delivers to a function or publishes to a broker, and resolves once it has opened
- * the database. The relay is restarted if it exits, and ends with this process, even after SIGKILL.
+ * Starts a relay that delivers to a function or publishes to a broker. It rejects for a wrong setting,
+ * but not for an unreachable database. The relay is restarted if it exits, and ends with this process,
+ * even after SIGKILL.
  */
 export async function startRelay(options: RelayOptions): Promise<Relay> {
   validate(options);
-  const { handler, timeout = defaultTimeout, log = (line) => console.error(line) } = options;
-  const listener = handler && new Listener(handler, timeout, log);
+  const { handler, concurrency = 32, timeout = defaultTimeout, log = (line) => console.error(line) } = options;
+  const listener = handler && new Listener(handler, { concurrency, timeout }, log);
   let supervisor: Supervisor;
   try {
-    const env = environmentOf(options, (await listener?.open(options.concurrency)) ?? options.broker);
-    supervisor = await Supervisor.start({ binary: options.binary ?? findBinary(), args: argumentsOf(options), env, cwd: process.cwd(), grace: timeout + exitTime, log });
+    const env = environmentOf(options, (await listener?.open()) ?? options.broker);
+    supervisor = await Supervisor.start({ binary: options.command ?? options.binary ?? findBinary(), args: argumentsOf(options), env, cwd: process.cwd(), grace: timeout + exitTime, log });
   } catch (error) {
     await listener?.close();
     throw error;

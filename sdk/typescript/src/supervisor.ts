@@ -21,6 +21,8 @@ export interface Command {
   log: (line: string) => void;
 }
 
+const outage = " [outage]";
+const startTimeout = 10_000;
 const firstPause = 250;
 const longestPause = 30_000;
 
@@ -55,7 +57,7 @@ class Child {
       report = (line) => resolve(line === "ready" ? undefined : line.replace(/^waiting: /, ""));
     });
     this.ended = this.#run((line) => report(line)).catch((error: NodeJS.ErrnoException) =>
-      error.code === "ENOENT" ? `${command.binary} was not found (hint: put postrider in PATH, install postrider-bin, or set the option binary)` : error.message);
+      error.code === "ENOENT" ? `${command.binary} was not found (hint: put postrider in PATH, install postrider-bin, or set the option command)` : error.message);
     this.started = Promise.race([reported, this.ended]);
   }
 
@@ -95,11 +97,14 @@ export class Supervisor {
     this.#child = new Child(command);
   }
 
-  /** Resolves once the relay has opened a database. If its first start fails, no process is left. */
+  /** Resolves once the relay has opened a database, or waits for one. If its first start fails, no process is left. */
   static async start(command: Command): Promise<Supervisor> {
     const supervisor = new Supervisor(command);
-    const problem = await supervisor.#child.started;
-    if (problem !== undefined) {
+    const silence = sleep(startTimeout, `no answer within ${startTimeout} ms${outage}`, { ref: false });
+    const problem = await Promise.race([supervisor.#child.started, silence]);
+    if (problem?.endsWith(outage)) {
+      command.log(`postrider: the relay waits for its database: ${problem.slice(0, -outage.length)}`);
+    } else if (problem !== undefined) {
       await supervisor.stop();
       throw new RelayError(problem);
     }

@@ -36,8 +36,7 @@ export function noteForwarded({ id }: { id: string }): void {
 }
 
 /** An inbox calls this while it can still undo its record, because a forwarder may be behind it. */
-export function noteProcessed(message: string | { id: string }, applied: boolean): void {
-  const id = typeof message === "string" ? message : message.id;
+export function noteProcessed({ id }: { id: string }, applied: boolean): void {
   if (tasksOf(id).length === 0) return;
   if (applied && !hasForwarder) throw new NotForwardedError(); // The next release would skip the job as a duplicate.
   if (!applied && hasForwarder && !ignoredLastTask) noteForwarded({ id });

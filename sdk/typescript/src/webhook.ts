@@ -8,6 +8,7 @@ import { ForeignMessageError, SignatureError } from "./errors.js";
 import { verdictOf } from "./failure.js";
 import { type Progress, requestProgress } from "./progress.js";
 import { hasMethod } from "./session.js";
+import { requireForwarding } from "./tasks.js";
 
 type Verifiers = WebhookVerifier | WebhookVerifier[] | "unsigned";
 
@@ -40,7 +41,7 @@ function receiver(verifiers: Verifiers, apply: Apply, maxBody: number, log: Opti
     const progress: Progress = {};
     let applied: unknown;
     try {
-      applied = await requestProgress.run(progress, async () => apply(event));
+      applied = await requestProgress.run(progress, () => requireForwarding(event, () => apply(event)));
     } catch (cause) {
       // Both frameworks would answer with the error's own status, which the relay could take as a rejection.
       const error = new Error(`webhook: event ${JSON.stringify(event.id)} failed: ${String(cause)}`, { cause });

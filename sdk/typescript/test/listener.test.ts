@@ -4,14 +4,15 @@ import { Webhook } from "standardwebhooks";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { type Handler, Listener, receiptOf } from "../src/listener.js";
 import { reportProgress } from "../src/progress.js";
+import { noteForwarded, noteForwarder, noteProcessed } from "../src/tasks.js";
 import { vectors } from "./world.js";
 
 const keyOf = (secret: string) => Buffer.from(secret.slice("whsec_".length), "base64");
 
 async function listen(handler: Handler) {
   const log = vi.fn();
-  const listener = new Listener(handler, 1000, log);
-  const url = new URL(await listener.open(undefined));
+  const listener = new Listener(handler, { concurrency: 2, timeout: 600_000 }, log);
+  const url = new URL(await listener.open());
   onTestFinished(() => listener.close());
   const own = url.searchParams.get("secret")!;
   async function post({ secret = own, path = url.pathname, time = new Date(), headers = {}, ...init }: RequestInit & { secret?: string; path?: string; time?: Date } = {}) {
@@ -70,4 +71,28 @@ test("the signal aborts when the relay gives up, and not after an answer", async
   await expect(post({ signal: relay.signal })).rejects.toThrow();
   if (!signals[1]!.aborted) await once(signals[1]!, "abort");
   expect(signals.map(({ aborted }) => aborted)).toEqual([false, true]);
+});
+
+test("a call that fails after its signal has aborted is repeated, and uses no attempt", async () => {
+  const relay = new AbortController();
+  const handler = vi.fn<Handler>().mockImplementationOnce(async (_, { signal }) => {
+    relay.abort();
+    await once(signal, "abort");
+    signal.throwIfAborted();
+  });
+  const { post } = await listen(handler);
+  await expect(post({ signal: relay.signal })).rejects.toThrow();
+  expect([(await post()).status, handler.mock.calls.length]).toEqual([204, 2]);
+});
+
+test("a job is acknowledged only if it has reached a forwarder, now or behind an inbox", async () => {
+  const status = async (handler: Handler) => (await (await listen(handler)).post({ headers: { "ce-type": "bullmq.job" } })).status;
+  const commit = vi.fn();
+  expect(await status((event) => (noteProcessed(event, true), commit()))).toBe(503);
+  expect(commit).not.toHaveBeenCalled();
+  noteForwarder();
+  const duplicate: Handler = (event) => noteProcessed(event, false);
+  expect([await status(() => {}), await status(duplicate)]).toEqual([503, 503]);
+  expect([await status((event) => noteForwarded({ ...event })), await status(duplicate)]).toEqual([204, 204]);
+  expect(await status((event) => (noteForwarded(event), Promise.reject(new Error("an unknown queue"))))).toBe(500);
 });

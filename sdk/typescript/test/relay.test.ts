@@ -58,13 +58,19 @@ test.each<[string, RelayOptions, RegExp]>([
   ["missing tables", {}, /exited with code 1\nerror: [^]*migrate up/],
   ["a missing command", { binary: "/nonexistent/postrider" }, /was not found \(hint/],
   ["a wrong broker", { handler: undefined, broker: "nothing://x" }, /exited with code 2\nerror: /],
-  ["an unreachable database", { database: "postgres://app:hunter2@/shop?host=/nonexistent" }, /^(?![^]*hunter2).*database "[^]*nonexistent/],
 ])("the first start fails with %s", async (_, options, message) => {
   const path = join(scratch(), "empty.db");
   new Database(path).exec("CREATE TABLE orders (id integer)").close();
   const started = start({ database: `sqlite:${path}`, handler: () => {}, ...options });
   await expect(started).rejects.toThrow(RelayError);
   await expect(started).rejects.toThrow(message);
+});
+
+test("an unreachable database is logged without its password, and the relay waits for it", async () => {
+  const log = new Feed<string>();
+  const relay = await start({ database: "postgres://app:hunter2@/shop?host=/nonexistent", handler: () => {}, log: log.push });
+  expect(log.all.join()).toMatch(/^(?![^]*hunter2)[^]*waits for its database: database "[^]*nonexistent/);
+  expect(isRunning(relay.pid!)).toBe(true);
 });
 
 test.each<[RelayOptions, string]>([
@@ -83,7 +89,7 @@ test.each<[RelayOptions, string]>([
 variation("a killed relay is restarted, and repeats the event that was in flight", async () => {
   const { database, write } = shop();
   const calls = new Feed<string>();
-  const relay = await start({ database, handler: ({ id }, { signal }) => (calls.push(id), calls.all.length === 1 && once(signal, "abort")) });
+  const relay = await start({ database, handler: ({ id }, { signal }) => (calls.push(id), calls.all.length === 1 && once(signal, "abort").then(() => signal.throwIfAborted())) });
   const [id] = write({});
   await calls.until((all) => all.length === 1);
   const first = relay.pid!;

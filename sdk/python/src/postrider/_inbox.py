@@ -10,6 +10,7 @@ from ._drivers.base import Args, AsyncDriver, Driver, exclusive
 from ._drivers.guard import awaited_before_commit
 from ._errors import GapError, RowsError, ValidationError
 from ._names import Names, render
+from ._tasks import note_processed
 from ._validate import text_problem
 from ._wire import Received
 
@@ -98,6 +99,7 @@ class Inbox(BaseInbox):
                         step = steps.send(_changed(rows))
                 if step:
                     require_finished(handler(tx, event))
+                note_processed(event, step)
         return step
 
     @awaited_before_commit
@@ -122,6 +124,7 @@ class Inbox(BaseInbox):
                         step = steps.send(_changed(rows))
                 if step:
                     require_finished(await handler(tx, event))
+                note_processed(event, step)
         return step
 
     def _check(self, driver: Driver | AsyncDriver, event: Received) -> None:

@@ -19,9 +19,11 @@ from contextlib import suppress
 from io import BufferedReader
 from urllib.parse import unquote, urlencode
 
+from ._calls import Answer, Calls
 from ._errors import DecodeError
 from ._forks import close_in_forks, no_fork
 from ._receive import from_webhook
+from ._tasks import require_forwarding
 from ._wire import Received
 from .webhooks import _failure_response
 
@@ -46,8 +48,8 @@ def receipt(key: bytes, id: str, timestamp: str, status: int) -> str:
 class Listener:
     """Serves each connection in a thread of its own, from its creation until `close`."""
 
-    def __init__(self, handler: Callable[[Received], object]) -> None:
-        self._handler = handler
+    def __init__(self, handler: Callable[[Received], object], calls: Calls) -> None:
+        self._handler, self._calls = handler, calls
         self._key, self._path = secrets.token_bytes(32), f"/{secrets.token_hex(16)}/"
         self._connections: set[socket.socket] = set()
         self._closed = False
@@ -125,19 +127,23 @@ class Listener:
             return _refuse(connection, 401)
         topic = unquote(unquote(path[len(self._path) :]))  # a relay encodes it twice
         status, answer = self._handle(headers, body, topic)
-        answer["postrider-receipt"] = receipt(self._key, id, timestamp, status)
-        _respond(connection, status, answer)
+        proof = {"postrider-receipt": receipt(self._key, id, timestamp, status)}
+        _respond(connection, status, answer | proof)
         return True
 
-    def _handle(self, headers: dict[str, str], body: bytes, topic: str) -> tuple[int, dict[str, str]]:
+    def _handle(self, headers: dict[str, str], body: bytes, topic: str) -> Answer:
         try:
             event = from_webhook(headers, body, unsigned=True, topic=topic)
         except DecodeError as error:
             _log.error("%s (hint: give the route the format cloudevents or structured)", error)
             return 400, {}
+        return self._calls.answer(event, self._call)
+
+    def _call(self, event: Received) -> Answer:
         try:
             try:
-                self._handler(event)
+                with require_forwarding(event):
+                    self._handler(event)
             except Exception as error:
                 return _failure_response(error)
         except BaseException:  # also SystemExit, which would end only this thread

@@ -2,11 +2,16 @@
 
 The child stops when its standard input closes. Only this process has the other end of that
 pipe, and the system closes it however this process ends. So a relay never outlives its parent.
+
+Under gevent, threads are greenlets, and one blocking call stops them all. So every wait uses a class
+that gevent replaces, and looks it up late: a server may patch only after it has imported this module.
 """
 
 import json
 import logging
 import os
+import queue
+import selectors
 import shutil
 import subprocess
 import sys
@@ -14,15 +19,16 @@ import sysconfig
 import threading
 import time
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from io import BufferedReader, FileIO
-from queue import Empty, SimpleQueue
+from io import FileIO
 
 from ._errors import RelayError
 from ._forks import close_in_forks, no_fork
 
 _START_TIMEOUT = 120  # seconds; a relay gives up on opening a database much sooner
+_SERVER_START_TIMEOUT = 10  # seconds; gunicorn kills a worker that is silent for 30
+_OUTAGE = " [outage]"
 _FIRST_DELAY, _LONGEST_DELAY = 0.25, 30.0
 _LEVELS = {"DEBUG": logging.DEBUG, "INFO": logging.INFO, "WARN": logging.WARNING}
 
@@ -44,7 +50,7 @@ class _Process:
     """One run of the command. Its log goes to the logger "postrider.relay"."""
 
     def __init__(self, args: Sequence[str], env: Mapping[str, str], cwd: str) -> None:
-        self._reports: SimpleQueue[str] = SimpleQueue()
+        self._reports: queue.SimpleQueue[str] = queue.SimpleQueue()
         self._last_words: deque[str] = deque(maxlen=20)
         self._ready = False
         with no_fork, ExitStack() as theirs, ExitStack() as ours:
@@ -73,19 +79,23 @@ class _Process:
         for reader in self._readers:
             reader.start()
 
-    def require_ready(self) -> None:
-        """Wait until the relay has opened a database, or raise with the reason why it has not."""
+    def require_ready(self, in_server: bool) -> None:
+        """Wait until the relay has opened a database, or raise. A server goes on during an outage."""
+        timeout = _SERVER_START_TIMEOUT if in_server else _START_TIMEOUT
         try:
-            report = self._reports.get(timeout=_START_TIMEOUT)
-        except Empty:
-            report = f"no answer within {_START_TIMEOUT} s"
+            report = self._reports.get(timeout=timeout).removeprefix("waiting: ")
+        except queue.Empty:
+            report = f"no answer within {timeout} s{_OUTAGE}"
+        if in_server and report.endswith(_OUTAGE):
+            _log.warning("the relay waits for its database: %s", report.removesuffix(_OUTAGE))
+            return
         if not report:
             code = self.wait()
             report = "\n".join(self._last_words).removeprefix("error: ") or f"exit code {code}"
             if "unknown flag" in report:
                 report += '\nhint: install the command "postrider" of the same release as this library'
         if report != "ready":
-            raise RelayError(f"the relay cannot start: {report.removeprefix('waiting: ')}")
+            raise RelayError(f"the relay cannot start: {report.removesuffix(_OUTAGE)}")
 
     def wait(self) -> int:
         code = self._popen.wait()
@@ -105,25 +115,44 @@ class _Process:
         self.wait()
 
     def _read_output(self, pipe: FileIO) -> None:
-        with BufferedReader(pipe) as lines:
-            for line in lines:
-                text = line.decode(errors="replace")
-                if self._ready:  # from the broker "stdout:"
-                    with suppress(OSError, ValueError):
-                        print(text, end="", flush=True)
-                elif text.strip():
-                    self._ready = text.strip() == "ready"
-                    self._reports.put(text.strip())
+        for line in _lines(pipe):
+            if self._ready:  # from the broker "stdout:"
+                with suppress(OSError, ValueError):
+                    print(line + "\n", end="", flush=True)
+            elif line.strip():
+                self._ready = line.strip() == "ready"
+                self._reports.put(line.strip())
         self._reports.put("")
 
     def _read_log(self, pipe: FileIO) -> None:
-        with BufferedReader(pipe) as lines:
-            for line in lines:
-                level, text = _log_entry(line.decode(errors="replace").rstrip())
-                if level >= logging.ERROR:
-                    self._last_words.append(text)
-                with suppress(Exception):  # if this thread ended, the application would lose the log
-                    _log.log(level, "%s", text)
+        for line in _lines(pipe):
+            level, text = _log_entry(line.rstrip())
+            if level >= logging.ERROR:
+                self._last_words.append(text)
+            with suppress(Exception):  # if this thread ended, the application would lose the log
+                _log.log(level, "%s", text)
+
+
+def _lines(pipe: FileIO) -> Iterator[str]:
+    """Yield the lines of a pipe until it ends, and close it."""
+    unread = bytearray()
+    with pipe:
+        while chunk := _read(pipe):
+            unread += chunk
+            if b"\n" in chunk:
+                *lines, unread = unread.split(b"\n")
+                yield from (line.decode(errors="replace") for line in lines)
+    if unread:
+        yield unread.decode(errors="replace")
+
+
+def _read(pipe: FileIO) -> bytes:
+    if os.name == "posix":  # Windows can select only sockets
+        # Unlike epoll, poll needs no file descriptor. Some patches remove it.
+        with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
+            selector.register(pipe, selectors.EVENT_READ)
+            selector.select()
+    return pipe.read(1 << 16)
 
 
 def _pipe(closes_reader: ExitStack, closes_writer: ExitStack) -> tuple[FileIO, FileIO]:
@@ -145,7 +174,9 @@ def _log_entry(line: str) -> tuple[int, str]:
 class Supervisor:
     """Keeps one relay running. Only the first start can fail: later ones are repeated without limit."""
 
-    def __init__(self, args: Sequence[str], env: Mapping[str, str], stop_timeout: float) -> None:
+    def __init__(
+        self, args: Sequence[str], env: Mapping[str, str], stop_timeout: float, in_server: bool
+    ) -> None:
         self._launch = args, env, os.getcwd()  # relative paths must mean the same after a restart
         self._stop_timeout = stop_timeout
         self._lock, self._stopping = threading.Lock(), threading.Event()
@@ -154,7 +185,7 @@ class Supervisor:
         except OSError as error:
             raise RelayError(f"the relay cannot start: {error}") from error
         try:
-            self.process.require_ready()
+            self.process.require_ready(in_server)
             threading.Thread(target=self._watch, name="postrider-supervisor", daemon=True).start()
         except BaseException:
             self.stop()

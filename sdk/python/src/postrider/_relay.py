@@ -5,14 +5,15 @@ import atexit
 import inspect
 import math
 import os
+import queue
 import signal
 import threading
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import timedelta
-from queue import Empty, SimpleQueue
 from typing import Literal
 
+from ._calls import Calls
 from ._errors import RelayError, RetryLaterError
 from ._handler_name import name_of
 from ._inbox import require_finished
@@ -35,10 +36,12 @@ class Relay:
     ends with this process. Call `run`, or use `with` or `async with`. Do not start it at import.
 
     The handler gets each event at least once, in order for each key. It runs in up to
-    `concurrency` threads, or on the event loop if it is an `async def`. After `timeout` seconds,
-    the event is sent again. An exception uses one of `max_attempts` (10 by default, 0 for no
-    limit), unless it is an outage or a RetryLaterError. After the last attempt or a
-    NeverRetryError, the event becomes a dead letter, or with `on_failure="block"` holds its key.
+    `concurrency` threads, or on the event loop if it is an `async def`. A call that exceeds
+    `timeout` seconds (30 by default) keeps its thread, and its outcome still counts.
+
+    An exception uses one of `max_attempts` (10 by default, 0 for no limit), unless it is an outage
+    or a RetryLaterError. After the last attempt or a NeverRetryError, the event becomes a dead
+    letter, or with `on_failure="block"` holds its key.
 
     The relay stands by while one with another target serves the outbox. Relays compare handlers by
     `handler_name`, which is the handler's dotted path by default.
@@ -56,7 +59,7 @@ class Relay:
         broker: str | None = None,
         config: str | os.PathLike[str] | None = None,
         names: Names | None = None,
-        timeout: float | timedelta = 30,
+        timeout: float | timedelta | None = None,
         concurrency: int = 8,
         max_attempts: int | None = None,
         on_failure: Literal["dead_letter", "block"] | None = None,
@@ -74,6 +77,8 @@ class Relay:
             raise ValueError("pass a database and either a handler or a broker, or pass config=")
         if config and (max_attempts is not None or on_failure is not None):
             raise ValueError("with config=, set max_attempts and on_failure in the file's routes")
+        self._sets_timeout = handler is not None or timeout is not None  # a broker has the relay's default
+        timeout = 30 if timeout is None else timeout
         self._timeout = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
         if not 0 < self._timeout < math.inf or concurrency < 1:
             raise ValueError("timeout and concurrency must be positive")
@@ -91,18 +96,19 @@ class Relay:
 
     def run(self) -> None:
         """Run the relay until SIGTERM, SIGINT or a call of `stop`. A second signal has its usual effect."""
-        ended: SimpleQueue[None] = SimpleQueue()  # unlike an Event, it is safe in a signal handler
+        # Unlike an Event, it is safe in a signal handler.
+        ended: queue.SimpleQueue[None] = queue.SimpleQueue()
         with _on_first_signal(lambda: ended.put(None)):
-            self._start(None, on_stop=lambda: ended.put(None))
+            self._start(None, on_stop=lambda: ended.put(None), in_server=False)
             try:
                 while True:
-                    with suppress(Empty):  # on Windows, a signal does not interrupt the wait
+                    with suppress(queue.Empty):  # on Windows, a signal does not interrupt the wait
                         return ended.get(timeout=1)
             finally:
                 self.stop()
 
     def start(self) -> None:
-        """Return when the relay has opened its database, or raise RelayError."""
+        """Start the relay. A wrong setting raises RelayError, but an unreachable database does not."""
         self._start(None)
 
     def stop(self) -> None:
@@ -136,7 +142,10 @@ class Relay:
         return run if run and run.owner == os.getpid() and not run.closed else None
 
     def _start(
-        self, loop: asyncio.AbstractEventLoop | None, on_stop: Callable[[], None] = lambda: None
+        self,
+        loop: asyncio.AbstractEventLoop | None,
+        on_stop: Callable[[], None] = lambda: None,
+        in_server: bool = True,
     ) -> None:
         if self._current():
             raise RelayError("the relay is already running")
@@ -148,11 +157,12 @@ class Relay:
             if self._handler is not None:
                 if loop is None and is_asynchronous(self._handler):
                     loop = undo.enter_context(_own_loop())
-                listener = Listener(_finishing(self._handler, loop))
+                calls = Calls(self._concurrency, self._timeout)
+                listener = Listener(_finishing(self._handler, loop), calls)
                 undo.callback(listener.close)  # last, because a stopping relay waits for its answers
                 broker = listener.url(self._concurrency)
             run.supervisor = Supervisor(
-                self._arguments(), self._environment(broker), self._timeout + _STOP_MARGIN
+                self._arguments(), self._environment(broker), self._timeout + _STOP_MARGIN, in_server
             )
             undo.callback(run.supervisor.stop)
             atexit.register(run.close)
@@ -173,9 +183,10 @@ class Relay:
         """The URLs contain secrets, which other users could read in the arguments."""
         settings: dict[str, object] = {"DATABASE": self._database, "BROKER": broker}
         attempts, on_failure = self._max_attempts, self._on_failure
-        if self._handler is not None:
+        if self._sets_timeout:
             duration = f"{math.ceil(self._timeout * 1000)}ms"
             settings |= {"RELAY__PUBLISH_TIMEOUT": duration, "RELAY__DRAIN_TIMEOUT": duration}
+        if self._handler is not None:
             attempts, on_failure = 10 if attempts is None else attempts, on_failure or "dead_letter"
         if self._config:  # the file can expand or override any other variable
             ours = "POSTRIDER_DATABASE", "POSTRIDER_BROKER", "POSTRIDER_CONFIG"

@@ -24,6 +24,7 @@ from ._errors import GapError, NoTransactionError, RowsError, ValidationError
 from ._event import Event
 from ._inbox import CommittingInbox, require_finished
 from ._names import Names
+from ._tasks import note_processed
 from ._validate import text_problem
 from ._wire import Received
 
@@ -192,6 +193,7 @@ class Inbox(CommittingInbox):
         with tx.call():
             if apply := self._collections.run(tx, steps):
                 require_finished(handler(session, event))
+            note_processed(event, apply)
         return apply
 
     @_awaited_before_commit
@@ -207,6 +209,7 @@ class Inbox(CommittingInbox):
         with tx.call():
             if apply := await self._collections.arun(tx, steps):
                 require_finished(await handler(session, event))
+            note_processed(event, apply)
         return apply
 
     def _check(self, tx: Transaction, event: Received) -> bool:

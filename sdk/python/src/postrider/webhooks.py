@@ -20,9 +20,10 @@ from typing import Any, TypeVar
 from ._commit import aapply_and_commit, apply_and_commit
 from ._errors import DecodeError, NeverRetryError, SignatureError
 from ._failure import verdict
-from ._inbox import CommittingInbox, Inbox
+from ._inbox import CommittingInbox, Inbox, require_finished
 from ._receive import Headers, from_webhook
 from ._signature import verifiers
+from ._tasks import NotForwardedError, require_forwarding
 from ._wire import Received
 
 __all__ = ["django_view", "fastapi_view", "flask_view"]
@@ -163,24 +164,32 @@ class _Receiver:
         if isinstance(event := self._event_or_status(headers, body), int):
             return event
         if isinstance(self.inbox, CommittingInbox):
-            self.inbox.process_and_commit(event, self.handler)
+            self.inbox.process_and_commit(event, self._apply)
         elif self.commits:
             with self._begin(AbstractContextManager) as tx:
-                self.inbox.process(tx, event, self.handler)
+                self.inbox.process(tx, event, self._apply)
         else:
-            apply_and_commit(lambda: self._begin(AbstractContextManager), self.inbox, event, self.handler)
+            apply_and_commit(lambda: self._begin(AbstractContextManager), self.inbox, event, self._apply)
         return 204
 
     async def aanswer(self, headers: Headers, body: bytes) -> int:
         if isinstance(event := self._event_or_status(headers, body), int):
             return event
         if isinstance(self.inbox, CommittingInbox):
-            await self.inbox.aprocess_and_commit(event, self.handler)
+            await self.inbox.aprocess_and_commit(event, self._aapply)
         else:
             await aapply_and_commit(
-                lambda: self._begin(AbstractAsyncContextManager), self.inbox, event, self.handler
+                lambda: self._begin(AbstractAsyncContextManager), self.inbox, event, self._aapply
             )
         return 204
+
+    def _apply(self, tx: Any, event: Received) -> None:
+        with require_forwarding(event):
+            require_finished(self.handler(tx, event))
+
+    async def _aapply(self, tx: Any, event: Received) -> None:
+        with require_forwarding(event):
+            require_finished(await self.handler(tx, event))
 
     def _begin(self, kind: type) -> Any:
         if not isinstance(block := self.transaction and self.transaction(), kind):
@@ -206,6 +215,9 @@ def _failure_response(error: Exception) -> tuple[int, dict[str, str]]:
     if isinstance(found, NeverRetryError):
         log.error("the handler refused an event permanently", exc_info=error)
         return 413, {"Postrider-Retry": "never"}  # the header tells it from a proxy's size limit
+    if isinstance(found, NotForwardedError):
+        log.warning("%s", found, exc_info=found.__cause__)
+        return 503, {"Postrider-Retry": "unforwarded"}
     log.warning("an event cannot be applied now and will be retried", exc_info=error)
     delay = min(found.delay or 0, _LONGEST_DELAY)
     return 503, {"Retry-After": str(math.ceil(delay))} if delay > 0 else {}

@@ -107,6 +107,11 @@ public final class Received {
     return intAttribute("generation");
   }
 
+  /** Reports whether this is a Celery task or a BullMQ job, which only its forwarder may acknowledge. */
+  public boolean isTask() {
+    return contentType.startsWith("application/vnd.celery.") || type().equals("bullmq.job");
+  }
+
   /** Leaves out the key, the headers and the payload, which can hold personal data. */
   @Override
   public String toString() {

@@ -42,7 +42,8 @@ public final class Relay implements AutoCloseable {
     options = settings.options();
     options.addAll(SchemaChoice.OF_PROCESS.relayOptions());
     stopLimit = settings.timeout.plus(STOP_MARGIN);
-    listener = settings.handler == null ? null : new RelayListener(settings.handler);
+    var calls = new RelayCalls(settings.concurrency, settings.timeout);
+    listener = settings.handler == null ? null : new RelayListener(settings.handler, calls);
     variables = settings.variables(listener);
   }
 
@@ -51,6 +52,14 @@ public final class Relay implements AutoCloseable {
   public interface Handler {
     /** A normal return counts as a delivery. {@link FailureResponse} describes what an exception does. */
     void handle(Received event) throws Exception;
+  }
+
+  /** What follows an event's last attempt. */
+  public enum OnFailure {
+    /** The event becomes a dead letter, and its key goes on. */
+    DEAD_LETTER,
+    /** The event stays in the outbox, and holds back its key. */
+    BLOCK
   }
 
   /** Returns a builder, which needs a database with a handler or a broker, or else a configuration file. */
@@ -136,11 +145,13 @@ public final class Relay implements AutoCloseable {
     private @Nullable Path config;
     private @Nullable String command;
     private @Nullable Integer maxAttempts;
+    private @Nullable OnFailure onFailure;
     private @Nullable Names names;
     private @Nullable String currentSchema;
     // A handler usually needs a connection, and HikariCP's default of 10 must also serve the application.
     private int concurrency = 8;
     private Duration timeout = Duration.ofSeconds(30);
+    private boolean hasTimeout;
 
     private Builder() {}
 
@@ -210,16 +221,17 @@ public final class Relay implements AutoCloseable {
       return this;
     }
 
-    /** Sets how long the relay waits for a handler before it sends the event again. The default is 30 s. */
+    /** Sets how long the relay waits for a delivery before it asks again. The default for a handler is 30 s. */
     public Builder timeout(Duration timeout) {
       if (timeout.toMillis() <= 0) {
         throw new IllegalArgumentException("timeout " + timeout + ": less than a millisecond");
       }
       this.timeout = timeout;
+      hasTimeout = true;
       return this;
     }
 
-    /** Sets after how many failures of the handler an event is a dead letter. The default is 10, and 0 is no limit. */
+    /** Sets how often an event may fail. The default for a handler is 10, and 0 is no limit. */
     public Builder maxAttempts(int attempts) {
       if (attempts < 0) {
         throw new IllegalArgumentException("maxAttempts " + attempts + ": negative");
@@ -228,8 +240,14 @@ public final class Relay implements AutoCloseable {
       return this;
     }
 
+    /** Sets what follows the last attempt. The default for a handler is a dead letter. */
+    public Builder onFailure(OnFailure policy) {
+      onFailure = requireNonNull(policy, "policy is null");
+      return this;
+    }
+
     /**
-     * Starts the relay, and returns when it has opened the database.
+     * Starts the relay. If the database is unreachable, the relay waits for it in the background.
      *
      * @throws PostriderException if the command is missing, a setting is wrong, or the tables cannot be used
      */
@@ -254,9 +272,9 @@ public final class Relay implements AutoCloseable {
       if (config == null && (database == null || (handler == null && broker == null))) {
         throw new IllegalStateException("the relay needs a database with a handler or a broker, or a configuration file");
       }
-      if (maxAttempts != null && (handler == null || config != null)) {
+      if (config != null && (maxAttempts != null || onFailure != null)) {
         throw new IllegalStateException(
-            "the limit of attempts is for a handler without a configuration file (hint: set max_attempts in a route)");
+            "maxAttempts and onFailure are not valid with a configuration file (hint: set them in the file's routes)");
       }
     }
 
@@ -288,6 +306,8 @@ public final class Relay implements AutoCloseable {
       }
       if (listener != null) {
         all.put("POSTRIDER_BROKER", listener.url() + "&concurrency=" + concurrency);
+      }
+      if (listener != null || hasTimeout) {
         all.put("POSTRIDER_RELAY__PUBLISH_TIMEOUT", timeout.toMillis() + "ms");
         all.put("POSTRIDER_RELAY__DRAIN_TIMEOUT", timeout.toMillis() + "ms");
       }
@@ -295,8 +315,14 @@ public final class Relay implements AutoCloseable {
         all.put("POSTRIDER_ADMIN__LISTEN", "off");
       }
       if (config == null && listener != null) {
-        all.put("POSTRIDER_ROUTES__0__MAX_ATTEMPTS", Integer.toString(maxAttempts == null ? DEFAULT_ATTEMPTS : maxAttempts));
+        all.put("POSTRIDER_ROUTES__0__MAX_ATTEMPTS", Integer.toString(DEFAULT_ATTEMPTS));
         all.put("POSTRIDER_ROUTES__0__ON_FAILURE", "dead_letter");
+      }
+      if (maxAttempts != null) {
+        all.put("POSTRIDER_ROUTES__0__MAX_ATTEMPTS", maxAttempts.toString());
+      }
+      if (onFailure != null) {
+        all.put("POSTRIDER_ROUTES__0__ON_FAILURE", Texts.lower(onFailure.name()));
       }
       return all;
     }

@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.sun.net.httpserver.HttpExchange;
 import com.sun.net.httpserver.HttpServer;
+import io.github.postrider.RelayCalls.Answer;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.net.InetSocketAddress;
@@ -32,13 +33,15 @@ final class RelayListener implements AutoCloseable {
   private final String secret = "whsec_" + Base64.getEncoder().encodeToString(random(32));
   private final String path = "/" + HexFormat.of().formatHex(random(16)) + "/";
   private final Webhook webhook = Webhook.signed(secret);
-  // The relay limits the number of concurrent requests.
+  // The relay limits the number of concurrent requests, and RelayCalls that of the calls that outlast theirs.
   private final ExecutorService threads = Executors.newCachedThreadPool(task -> Relay.daemon("postrider-handler", task));
   private final Relay.Handler handler;
+  private final RelayCalls calls;
   private final HttpServer server;
 
   @SuppressWarnings("AddressSelection") // The host is an address, which the relay's URL repeats.
-  RelayListener(Relay.Handler handler) throws IOException {
+  RelayListener(Relay.Handler handler, RelayCalls calls) throws IOException {
+    this.calls = calls;
     this.handler = handler;
     server = HttpServer.create(new InetSocketAddress(HOST, 0), 0);
     server.setExecutor(threads);
@@ -84,29 +87,49 @@ final class RelayListener implements AutoCloseable {
     }
     String id = headers.getOrDefault(Webhook.ID, "");
     // The relay escapes a topic once for the route's destination, and again for the URL.
-    int status = handle(exchange, id,
+    Answer answer = answerEvent(id,
         () -> webhook.receive(headers, body).withTopic(Texts.percentDecode(target.substring(path.length()))));
+    int status = answer.status();
+    answer.headers().forEach(exchange.getResponseHeaders()::set);
     exchange.getResponseHeaders()
         .set("postrider-receipt", webhook.receipt(id, headers.getOrDefault(Webhook.TIMESTAMP, ""), status));
     return status;
   }
 
-  private int handle(HttpExchange exchange, String id, Supplier<Received> event) {
+  private Answer answerEvent(String id, Supplier<Received> decode) {
     try {
-      handler.handle(event.get());
-      return 204;
+      Received event = decode.get();
+      return calls.answer(event, () -> call(event));
+    } catch (InterruptedException closing) {
+      return new Answer(503, Map.of());
+    } catch (RuntimeException failure) {
+      return failed(id, failure);
+    }
+  }
+
+  private Answer call(Received event) {
+    if (event.isTask()) {
+      Relay.LOG.log(Level.WARNING, "event " + event.id() + " waits for a forwarder of Celery or BullMQ");
+      return new Answer(503, Map.of("Postrider-Retry", "unforwarded"));
+    }
+    try {
+      handler.handle(event);
+      return new Answer(204, Map.of());
     } catch (Throwable failure) {
-      FailureResponse response = FailureResponse.of(failure);
-      if (response.status() == 503) {
-        Relay.LOG.log(Level.WARNING, "event " + id + " will be retried: " + failure);
-      } else {
-        Relay.LOG.log(Level.ERROR, "event " + id + " failed", failure);
-      }
-      response.headers().forEach(exchange.getResponseHeaders()::set);
-      return response.status();
+      return failed(event.id(), failure);
     } finally {
       Thread.interrupted(); // If the handler left this flag set, writing the answer would close the connection.
     }
+  }
+
+  private static Answer failed(String id, Throwable failure) {
+    FailureResponse response = FailureResponse.of(failure);
+    if (response.status() == 503) {
+      Relay.LOG.log(Level.WARNING, "event " + id + " will be retried: " + failure);
+    } else {
+      Relay.LOG.log(Level.ERROR, "event " + id + " failed", failure);
+    }
+    return new Answer(response.status(), response.headers());
   }
 
   private static byte[] random(int length) {

@@ -26,9 +26,9 @@ import java.util.function.Consumer;
 final class RelayProcess {
   private static final String READY = "ready";
   private static final String WAITING = "waiting: ";
+  private static final String OUTAGE = " [outage]";
   private static final int KEPT_LINES = 10;
-  // The relay reports within the timeout of its first connection. This limit is for a command that hangs.
-  private static final int REPORT_SECONDS = 120;
+  private static final int REPORT_SECONDS = 10;
 
   private final Process process;
   private final CompletableFuture<String> report = new CompletableFuture<>();
@@ -49,13 +49,16 @@ final class RelayProcess {
         .thenApply(unused -> "the relay exited with status " + process.onExit().join().exitValue());
   }
 
-  /** Returns when the relay has opened a database, and otherwise throws with the relay's reason. */
+  /** Returns when the relay has opened a database or waits out its outage, and otherwise throws with the relay's reason. */
   void awaitReady() {
     String first = report
         .applyToEither(end.thenApply(exit -> exit + ": " + String.join("\n", lastLines)), text -> text)
-        .completeOnTimeout("the relay did not report within " + REPORT_SECONDS + " s", REPORT_SECONDS, TimeUnit.SECONDS)
+        .completeOnTimeout(WAITING + "no answer within " + REPORT_SECONDS + " s" + OUTAGE, REPORT_SECONDS, TimeUnit.SECONDS)
         .join();
-    if (!first.equals(READY)) {
+    if (first.startsWith(WAITING) && first.endsWith(OUTAGE)) {
+      String cause = first.substring(WAITING.length(), first.length() - OUTAGE.length());
+      Relay.LOG.log(Level.WARNING, "the relay waits for its database: " + cause);
+    } else if (!first.equals(READY)) {
       throw new PostriderException(first.replaceFirst("^" + WAITING, "the relay cannot open its "));
     }
   }

@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 
@@ -19,6 +20,15 @@ class RelayBuilderTest {
   }
 
   @Test
+  void aBrokerGetsOnlyTheLimitsThatAreSet() {
+    Relay.Builder builder = Relay.builder().broker("stdout:");
+    assertEquals(2, builder.variables(null).size());
+    var variables = builder.timeout(Duration.ofSeconds(2)).maxAttempts(3).variables(null);
+    assertEquals("2000ms", variables.get("POSTRIDER_RELAY__PUBLISH_TIMEOUT"));
+    assertEquals("3", variables.get("POSTRIDER_ROUTES__0__MAX_ATTEMPTS"));
+  }
+
+  @Test
   void aHandlerHasTheSameNameInEachRun() {
     Relay.Builder builder = Relay.builder().handler(event -> {});
     assertTrue(builder.options().contains("--handler-name=io.github.postrider.RelayBuilderTest"));
@@ -27,7 +37,7 @@ class RelayBuilderTest {
 
   @Test
   void handlersLeaveConnectionsOfADefaultPoolToTheApplication() throws IOException {
-    try (var listener = new RelayListener(event -> {})) {
+    try (var listener = new RelayListener(event -> {}, new RelayCalls(1, Duration.ofMinutes(5)))) {
       Relay.Builder builder = Relay.builder();
       assertEquals(listener.url() + "&concurrency=8", builder.variables(listener).get("POSTRIDER_BROKER"));
       assertEquals(listener.url() + "&concurrency=2", builder.concurrency(2).variables(listener).get("POSTRIDER_BROKER"));

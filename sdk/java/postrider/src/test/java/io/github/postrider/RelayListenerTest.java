@@ -39,7 +39,7 @@ class RelayListenerTest {
         case "interrupt" -> Thread.currentThread().interrupt();
         default -> {}
       }
-    });
+    }, new RelayCalls(1, Duration.ofMinutes(5)));
     secret = secretOf(listener);
   }
 
@@ -83,7 +83,7 @@ class RelayListenerTest {
 
   @Test
   void onlyItsOwnRelayReachesTheHandler() throws Exception {
-    try (var other = new RelayListener(event -> {})) {
+    try (var other = new RelayListener(event -> {}, new RelayCalls(1, Duration.ofMinutes(5)))) {
       for (var response : List.of(
           post(address(), Map.of(), "ok"),
           post(address(), signed("ok", secretOf(other)), "ok"),

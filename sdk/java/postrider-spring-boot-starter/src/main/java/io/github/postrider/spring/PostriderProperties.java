@@ -1,6 +1,7 @@
 package io.github.postrider.spring;
 
 import io.github.postrider.Names;
+import io.github.postrider.Relay.OnFailure;
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
 import org.jspecify.annotations.Nullable;
@@ -32,7 +33,8 @@ record PostriderProperties(
       @DefaultValue("") String config,
       @DefaultValue("") String database,
       @DefaultValue("") String command,
-      @DefaultValue("30s") @DurationUnit(ChronoUnit.SECONDS) Duration timeout,
+      @DurationUnit(ChronoUnit.SECONDS) @Nullable Duration timeout,
+      @Nullable OnFailure onFailure,
       @Nullable Integer maxAttempts) {}
 
   Names names() {

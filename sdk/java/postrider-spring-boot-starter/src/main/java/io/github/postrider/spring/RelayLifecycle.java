@@ -44,12 +44,18 @@ final class RelayLifecycle implements SmartLifecycle, DisposableBean {
     if (!settings.enabled() || Stream.of(settings.handler(), settings.broker(), settings.config()).allMatch(String::isEmpty)) {
       return;
     }
-    Relay.Builder builder = Relay.builder().names(names).timeout(settings.timeout()).concurrency(settings.concurrency());
+    Relay.Builder builder = Relay.builder().names(names).concurrency(settings.concurrency());
     ifSet(settings.handler(), name -> deliverToBean(builder, name));
     ifSet(settings.handlerName(), builder::handlerName);
     ifSet(settings.broker(), builder::broker);
     ifSet(settings.config(), file -> builder.config(Path.of(file)));
     ifSet(settings.command(), builder::command);
+    if (settings.timeout() != null) {
+      builder.timeout(settings.timeout());
+    }
+    if (settings.onFailure() != null) {
+      builder.onFailure(settings.onFailure());
+    }
     if (settings.maxAttempts() != null) {
       builder.maxAttempts(settings.maxAttempts());
     }

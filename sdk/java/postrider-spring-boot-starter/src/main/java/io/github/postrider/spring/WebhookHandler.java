@@ -96,6 +96,10 @@ public final class WebhookHandler implements HandlerFunction<ServerResponse> {
     } catch (DecodeException e) {
       return refuse(400, e.getMessage());
     }
+    if (event.isTask()) {
+      LOG.warn("webhook: event " + event.id() + " waits for a forwarder of Celery or BullMQ");
+      return ServerResponse.status(503).header("Postrider-Retry", "unforwarded").build();
+    }
     inbox.processAndCommit(named(event), handler);
     return ServerResponse.noContent().build();
   }

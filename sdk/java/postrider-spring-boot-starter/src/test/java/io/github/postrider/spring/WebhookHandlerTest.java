@@ -74,6 +74,12 @@ class WebhookHandlerTest {
   }
 
   @Test
+  void leavesAJobToItsForwarder() throws Exception {
+    assertThat(post(Testing.received(Event.builder("bullmq").type("bullmq.job").payload("{}").build()))).isEqualTo(503);
+    assertThat(applied).isEmpty();
+  }
+
+  @Test
   void appliesOnceAndAcknowledgesADuplicate() throws Exception {
     assertThat(post(event)).isEqualTo(204);
     assertThat(Shop.JPA.state(id)).isEqualTo("paid");

@@ -1,0 +1,244 @@
+//go:build unix
+
+package handlercases
+
+import (
+	"bytes"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	_ "modernc.org/sqlite" // the outbox's driver
+
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/outbox"
+)
+
+// patience is how long only a failing test waits.
+const patience = 5 * time.Minute
+
+type testCase struct {
+	Name, Log, Status string
+	Usual, Refused    bool
+	Options           map[string]string
+	Events            []script
+	TotalCalls        int `json:"total_calls"`
+}
+
+type script struct {
+	Row                       map[string]any
+	Calls                     []string
+	Always, Ends, Error       string
+	Times, Timeouts, Attempts int
+}
+
+type event struct {
+	script
+	calls atomic.Int32
+}
+
+// Run tests the application that the command line starts. Call it from a sibling of this package.
+func Run(t *testing.T, commandLine ...string) {
+	t.Helper()
+	text, err := os.ReadFile("../../../sdk/vectors/handlers.json")
+	testutil.Must(t, err)
+	var cases []testCase
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	testutil.Must(t, decoder.Decode(&cases))
+	for _, c := range cases {
+		t.Run(c.Name, func(t *testing.T) {
+			if !c.Usual {
+				tier.Full(t)
+			}
+			t.Parallel()
+			w := newWorld(t, c.Events)
+			w.launch(commandLine, c.Options)
+			w.check(c)
+		})
+	}
+}
+
+// world is the outbox and the application of one case.
+type world struct {
+	t            *testing.T
+	dir, command string
+	db           *sql.DB
+	events       map[string]*event // by id
+	app          *application
+}
+
+func newWorld(t *testing.T, scripts []script) *world {
+	t.Helper()
+	w := &world{t: t, dir: t.TempDir(), command: testenv.Command(t), events: map[string]*event{}}
+	_, err := w.postrider("migrate", "up")
+	testutil.Must(t, err)
+	w.db, err = sql.Open("sqlite", filepath.Join(w.dir, "shop.db")+"?_pragma=busy_timeout(180000)")
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, w.db.Close()) })
+	for _, s := range scripts {
+		for range max(s.Times, 1) {
+			w.events[w.insert(s.Row)] = &event{script: s}
+		}
+	}
+	return w
+}
+
+func (w *world) postrider(args ...string) (string, error) {
+	cmd := exec.CommandContext(w.t.Context(), w.command, append(args, "--database=sqlite:shop.db")...)
+	cmd.Dir = w.dir
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+func (w *world) insert(given map[string]any) (id string) {
+	id = outbox.NewID().String()
+	row := map[string]any{"event_id": id, "topic": "orders", "payload": "{}"}
+	maps.Copy(row, given)
+	text, err := json.Marshal(row)
+	testutil.Must(w.t, err)
+	columns := slices.Collect(maps.Keys(row))
+	statement := fmt.Sprintf("INSERT INTO outbox (%s) VALUES (?1 ->> '%s')", strings.Join(columns, ", "), strings.Join(columns, "', ?1 ->> '"))
+	_, err = w.db.ExecContext(w.t.Context(), statement, string(text))
+	testutil.Must(w.t, err)
+	return id
+}
+
+func (w *world) launch(commandLine []string, given map[string]string) {
+	w.app = &application{t: w.t, dir: w.dir}
+	server := httptest.NewServer(http.HandlerFunc(w.handle))
+	w.t.Cleanup(server.Close)
+	options := map[string]string{"database": "sqlite:shop.db", "command": w.command}
+	maps.Copy(options, given)
+	w.app.args = append(slices.Clone(commandLine), server.URL)
+	for name, value := range options {
+		w.app.args = append(w.app.args, name+"="+value)
+	}
+	w.app.start()
+	w.t.Cleanup(func() {
+		w.app.kill(true)
+		if w.t.Failed() {
+			w.t.Logf("the application printed:\n%s", &w.app.output)
+		}
+	})
+}
+
+// handle plays one call of the application's handler.
+func (w *world) handle(answer http.ResponseWriter, r *http.Request) {
+	var fields map[string]any
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return // the application was killed
+	}
+	err = json.Unmarshal(body, &fields)
+	id := fmt.Sprint(fields["id"])
+	e := w.events[id]
+	if err != nil || e == nil || fields["source"] == "" || fields["created"] == nil {
+		w.t.Errorf("the handler got %s (error: %v)", body, err)
+		return
+	}
+	for name, want := range e.Row {
+		if !reflect.DeepEqual(fields[name], want) {
+			w.t.Errorf("the handler got the %s %v, want %v", name, fields[name], want)
+		}
+	}
+	action, n := e.Always, int(e.calls.Add(1))
+	if n <= len(e.Calls) {
+		action = e.Calls[n-1]
+	}
+	for r.Context().Err() == nil && w.state(id).failures() < e.Timeouts {
+		time.Sleep(10 * time.Millisecond)
+	}
+	switch action {
+	case "hang":
+		<-r.Context().Done()
+	case "kill", "kill_both":
+		w.app.kill(action == "kill_both")
+	default:
+		fmt.Fprint(answer, action)
+	}
+}
+
+type state struct {
+	place, lastError string
+	attempts         int
+}
+
+func (w *world) state(id string) (s state) {
+	const query = `
+		SELECT iif(held = 'blocked', held, 'waiting'), coalesce(last_error, ''), attempts FROM outbox WHERE event_id = ?1
+		UNION ALL SELECT 'dead', cause, attempts FROM outbox_dead WHERE event_id = ?1
+		UNION ALL SELECT 'delivered', '', attempts FROM outbox_delivered WHERE event_id = ?1`
+	if err := w.db.QueryRow(query, id).Scan(&s.place, &s.lastError, &s.attempts); err != nil {
+		s.lastError = err.Error()
+	}
+	return s
+}
+
+// failures returns how many failures have used no attempt.
+func (s state) failures() (n int) {
+	_, _ = fmt.Sscanf(strings.Replace(s.lastError, "once", "1", 1), "failed %d", &n) // any other text means none
+	return n
+}
+
+func (w *world) check(c testCase) {
+	t := w.t
+	started := func() bool { return strings.Contains(w.app.output.String(), "application started") }
+	if len(w.events) == 0 {
+		testutil.Within(t, patience, "the start", func() bool { return started() || w.app.hasExited() })
+		if started() == c.Refused || !strings.Contains(w.app.output.String(), c.Log) {
+			t.Errorf("started: %t, want %t and the text %q", started(), !c.Refused, c.Log)
+		}
+	}
+	if c.Status != "" {
+		testutil.Within(t, patience, "status says "+c.Status, func() bool {
+			time.Sleep(200 * time.Millisecond) // each look starts a process
+			out, _ := w.postrider("status")    // it fails once it has found a problem
+			return strings.Contains(out, c.Status)
+		})
+	}
+	for id, e := range w.events {
+		w.awaitEnd(id, e)
+	}
+	total := 0
+	for id, e := range w.events {
+		s, calls := w.state(id), int(e.calls.Load())
+		total += calls
+		if s.place != e.Ends || s.attempts != e.Attempts || e.Always == "" && calls != len(e.Calls) {
+			t.Errorf("%+v after %d calls, want %+v", s, calls, e.script)
+		}
+	}
+	if c.TotalCalls > 0 && total != c.TotalCalls {
+		t.Errorf("%d calls, want %d", total, c.TotalCalls)
+	}
+}
+
+// awaitEnd restarts the application until an event has reached its state.
+func (w *world) awaitEnd(id string, e *event) {
+	testutil.Within(w.t, patience, fmt.Sprintf("%+v", e.script), func() bool {
+		if w.app.hasExited() {
+			w.app.start()
+		}
+		s := w.state(id)
+		reached := s.place == e.Ends && strings.Contains(s.lastError, e.Error)
+		if !reached && s.place != "waiting" {
+			w.t.Fatalf("%+v, want %+v", s, e.script)
+		}
+		return reached && int(e.calls.Load()) >= len(e.Calls)
+	})
+}

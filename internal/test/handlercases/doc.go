@@ -1,0 +1,7 @@
+// Package handlercases runs sdk/vectors/handlers.json against a library, with a real relay on SQLite.
+//
+// Each library has a small application for this. Its arguments are a URL and the relay's options as
+// name=value. It starts a relay, prints "application started" and runs until it is killed. Its
+// handler posts the event's fields to the URL as JSON, and ends as the answer says: "return",
+// "error", "retry_later" or "never_retry".
+package handlercases

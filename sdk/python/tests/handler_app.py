@@ -1,0 +1,29 @@
+"""The application for sdk/vectors/handlers.json. The Go package handlercases describes it."""
+
+import json
+import sys
+import threading
+from dataclasses import asdict
+from typing import Any
+from urllib.request import ProxyHandler, build_opener
+
+from postrider import NeverRetryError, Received, Relay, RetryLaterError
+
+ERRORS = {"error": ValueError, "retry_later": RetryLaterError, "never_retry": NeverRetryError}
+NUMBERS = {"timeout": lambda text: int(text) / 1000, "concurrency": int, "max_attempts": int}
+client = build_opener(ProxyHandler({}))
+
+
+def handle(event: Received) -> None:
+    fields = asdict(event) | {"payload": (event.payload or b"").decode()}
+    with client.open(sys.argv[1], json.dumps(fields, default=str).encode()) as answer:
+        action = answer.read().decode()
+    if action in ERRORS:
+        raise ERRORS[action]
+
+
+given = (argument.split("=", 1) for argument in sys.argv[2:])
+options: dict[str, Any] = {name: NUMBERS.get(name, str)(value) for name, value in given}
+with Relay(handler=handle, **options):
+    print("application started", flush=True)
+    threading.Event().wait()

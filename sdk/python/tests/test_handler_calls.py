@@ -1,0 +1,110 @@
+"""What sdk/vectors/handlers.json cannot show: kept answers, wrapped forwarders, and gevent."""
+
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from subprocess import PIPE
+
+import pytest
+
+from postrider import Event, Inbox, NeverRetryError, Outbox, Received
+from postrider._calls import Calls
+from postrider._tasks import NotForwardedError, note_forwarded, note_forwarder, require_forwarding
+from postrider.webhooks import flask_view
+from processes import PATIENCE, python
+
+TASK = Received(id="1", content_type="application/vnd.celery.signature+json")
+
+
+@pytest.fixture(autouse=True)
+def new_process(monkeypatch):
+    monkeypatch.setattr("postrider._tasks._Process.has_forwarder", False)
+    monkeypatch.setattr("postrider._tasks._Process.ignored_last_task", False)
+
+
+@pytest.mark.parametrize(
+    ("status", "took", "repeats"),
+    [(204, 31, [204, 204]), (204, 29, [204, 204]), (204, 1, [0, 0]), (500, 31, [500, 0]), (500, 29, [0, 0])],
+)
+def test_a_late_answer_serves_only_its_event_and_for_ten_minutes(monkeypatch, status, took, repeats):
+    def first(_):
+        seconds.append(took)
+        return status, {}
+
+    def kept(event):
+        return calls.answer(event, lambda _: (0, {}))[0]
+
+    seconds, calls, event = [], Calls(1, 30), Received(id="1")
+    monkeypatch.setattr("postrider._calls.monotonic", lambda: sum(seconds))
+    calls.answer(event, first)
+    others = replace(event, generation=1), replace(event, topic="a branch")
+    assert [kept(each) for each in (*others, event, event)] == [0, 0, *repeats]
+    calls.answer(event, first)
+    seconds.append(600)
+    assert kept(event) == 0
+
+
+def test_a_forwarder_counts_in_any_thread_and_keeps_its_errors():
+    with pytest.raises(KeyError), require_forwarding(TASK), ThreadPoolExecutor() as pool:
+        raise KeyError(pool.submit(note_forwarded, replace(TASK)).result())
+    with pytest.raises(NeverRetryError), require_forwarding(TASK):
+        raise NeverRetryError
+
+
+def through_inbox(shop, handler):
+    with require_forwarding(TASK), shop.conn:
+        shop.sql("BEGIN IMMEDIATE")
+        return Inbox("billing").process(shop.conn, TASK, lambda _, event: handler(event))
+
+
+def test_an_inbox_keeps_a_task_for_the_release_that_forwards_it(shop):
+    with pytest.raises(NotForwardedError):
+        through_inbox(shop, id)
+    note_forwarder()
+    assert [through_inbox(shop, note_forwarded) for _ in range(2)] == [True, False]
+
+
+def test_an_ignored_task_does_not_pass_as_a_duplicate(shop):
+    note_forwarder()
+    for _ in range(2):
+        with pytest.raises(NotForwardedError):
+            through_inbox(shop, id)
+
+
+def test_a_view_acknowledges_only_a_forwarded_task(shop):
+    from flask import Flask
+
+    def begin():
+        shop.sql("BEGIN IMMEDIATE")
+        return shop.conn
+
+    handlers, app = [id, note_forwarded], Flask("shop")
+    view = flask_view(Inbox("billing"), lambda _, e: handlers.pop(0)(e), transaction=begin, unsigned=True)
+    app.post("/")(view)
+    headers = {"ce-specversion": "1.0", "ce-id": "1", "content-type": TASK.content_type}
+    answers = [app.test_client().post("/", headers=headers, data="{}") for _ in range(3)]
+    assert ([each.status_code for each in answers], handlers) == ([503, 204, 204], [])
+    assert answers[0].headers["Postrider-Retry"] == "unforwarded"
+
+
+GEVENT = """
+from gevent import monkey
+monkey.patch_all()
+import os, postrider
+
+def handle(event):
+    print(event.id)
+    os.kill(os.getpid(), 15)
+
+postrider.Relay("sqlite:shop.db", handle).run()
+"""
+
+
+@pytest.mark.full_tier
+@pytest.mark.parametrize("preload", ["", "import postrider; postrider.Relay"])
+def test_a_relay_runs_and_stops_under_gevent(shop, tmp_path, preload):
+    with shop.conn:
+        shop.sql("BEGIN IMMEDIATE")
+        ids = Outbox().write(shop.conn, Event("orders", b"1"))
+    with python("-c", preload + GEVENT, cwd=tmp_path, stdout=PIPE) as app:
+        assert app.communicate(timeout=PATIENCE)[0].split() == ids
+    assert (app.returncode, shop.ids()) == (0, [])
