@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"html"
 	"io"
-	"math"
 	"net/http"
 	"net/http/httptrace"
 	"regexp"
@@ -17,6 +16,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/retryafter"
 	"github.com/postrider/postrider/internal/webhooksig"
 	"github.com/postrider/postrider/relay"
 )
@@ -161,25 +161,7 @@ func classify(answer *http.Response, now time.Time, rejects []int) error {
 // say so in a valid way. A date is compared with the receiver's own clock, where it
 // tells that.
 func retryAfter(h http.Header, now time.Time) time.Duration {
-	text := strings.TrimSpace(h.Get("Retry-After"))
-	if text == "" {
-		return 0
-	}
-	if strings.Trim(text, "0123456789") == "" {
-		seconds := 0
-		for _, digit := range text {
-			seconds = min(10*seconds+int(digit-'0'), math.MaxInt32)
-		}
-		return min(time.Duration(seconds)*time.Second, longestWait)
-	}
-	at, err := http.ParseTime(text)
-	if err != nil {
-		return 0
-	}
-	if theirs, err := http.ParseTime(h.Get("Date")); err == nil {
-		now = theirs
-	}
-	return min(max(at.Sub(now), 0), longestWait)
+	return retryafter.Parse(h, now, longestWait)
 }
 
 const (

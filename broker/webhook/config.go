@@ -51,8 +51,9 @@ type Config struct {
 	// Token returns the bearer token, instead of TokenFile. It is called for each request, also
 	// concurrently, so it should cache the token. Its error is an outage, and must hold no secret.
 	Token func(ctx context.Context) (string, error)
-	// TokenRefused is told a token from Token that was answered with 401, so that a revoked
-	// token can be replaced. It must not block. Default: none.
+	// TokenRefused is told a token from Token that was answered with 401 or 403, so that it can be
+	// replaced. It is called for each such answer, so it should space its renewals. It must not block.
+	// Default: none.
 	TokenRefused func(token string)
 
 	// TLS is needed for a private authority or a client certificate.

@@ -41,7 +41,8 @@ func (c *call) authorize(ctx context.Context, t *target) error {
 
 // reportRefusal tells the source of a token that the receiver did not accept it.
 func (c *call) reportRefusal(t *target, status int) {
-	if refused := c.Broker.cfg.TokenRefused; status == http.StatusUnauthorized && t.token != "" && refused != nil {
+	denied := status == http.StatusUnauthorized || status == http.StatusForbidden
+	if refused := c.Broker.cfg.TokenRefused; denied && t.token != "" && refused != nil {
 		refused(t.token)
 	}
 }

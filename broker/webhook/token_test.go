@@ -77,6 +77,12 @@ func TestToken_GoesOnlyToTheBrokersURL(t *testing.T) {
 		t.Errorf("refused: %q", refused)
 	}
 
+	far.answer = func(*request) int { return http.StatusForbidden }
+	b.Publish(t.Context(), []relay.Event{own, foreign})
+	if len(refused) != 2 {
+		t.Errorf("refused after 403: %q", refused)
+	}
+
 	failure, asked, far.answer = errors.New("no token today"), 0, func(*request) int { return http.StatusOK }
 	errs := b.Publish(t.Context(), []relay.Event{own, own, foreign})
 	if !relay.IsUnavailable(errs[0]) || !relay.IsUnavailable(errs[1]) || errs[2] != nil || asked != 1 {

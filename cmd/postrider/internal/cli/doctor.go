@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/cmd/postrider/internal/schemaregistry"
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/outbox"
@@ -164,8 +165,9 @@ func examineBroker(ctx context.Context, cfg *config.Config, b config.Broker, bro
 	if _, found.checksDestinations = broker.(relay.DestinationChecker); found.checksDestinations {
 		all = addSampled(all, inUse, b.Name)
 	}
+	var schemas schemaregistry.Pool // so that all topics share an OAuth token
 	for _, a := range all {
-		found.Topics = append(found.Topics, a.examineWithSchema(ctx, broker, send))
+		found.Topics = append(found.Topics, a.examineWithSchema(ctx, broker, &schemas, send))
 	}
 	if found.checksDestinations && len(all) > 0 { // the broker now knows which streams the topics go to
 		if err := found.checkServer(ctx, broker); err != nil {

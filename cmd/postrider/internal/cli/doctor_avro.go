@@ -10,7 +10,7 @@ import (
 )
 
 // examineWithSchema is examine followed by a check of the topic's Avro schema, if it has one.
-func (a address) examineWithSchema(ctx context.Context, broker relay.Broker, send bool) topicCheckup {
+func (a address) examineWithSchema(ctx context.Context, broker relay.Broker, schemas *schemaregistry.Pool, send bool) topicCheckup {
 	if !a.route.Avro.Registry.IsSet() {
 		return a.examine(ctx, broker, send)
 	}
@@ -19,7 +19,7 @@ func (a address) examineWithSchema(ctx context.Context, broker relay.Broker, sen
 		found.Findings = append(found.Findings, advice{"no test event was sent, because it would not fit the Avro schema", "leave out --send"})
 	}
 	if e, static, err := a.event(broker); err == nil {
-		found.Findings = appendProblem(found.Findings, schemaregistry.Check(ctx, a.route.Avro, e, static))
+		found.Findings = appendProblem(found.Findings, schemas.Check(ctx, a.route.Avro, e, static))
 	}
 	if len(found.Findings) > 0 {
 		found.State = "findings"

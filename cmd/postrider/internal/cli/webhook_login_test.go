@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"testing"
 )
@@ -73,9 +74,13 @@ func TestWebhookLogin_Mistakes(t *testing.T) {
 	for broker, want := range map[string]string{
 		"https://hook.invalid?client_secret=" + canary:            "token_url: missing",
 		"https://hook.invalid?token_url=http%3A%2F%2Fidp.invalid": "must use https",
+		"https://hook.invalid?client=a":                           "client_id, client_secret,",
+		"kafka://kafka.invalid?client=a":                          "client_id, client_secret,",
+		"https://hook.invalid?allow_http_login=perhaps":           "not true or false",
 		"https://hook.invalid" + login + "&token_file=f":          "only one of them",
 		"https://app:" + canary + "@hook.invalid" + login:         "only one of them",
 	} {
 		contains(t, exits(t, exitMistake, newFileDB(t).env(), "config", "check", "--broker", broker).shown(), want)
 	}
+	must(t, newFileDB(t).env(), "config", "check", "--broker", "https://hook.invalid"+strings.Replace(login, "https", "http", 1)+"&allow_http_login=true&resource=urn:api")
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/oauthclient"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -32,10 +33,36 @@ type Registry struct {
 	Password       string `yaml:"password" doc:"The password or API secret."`
 	PasswordFile   string `yaml:"password_file" doc:"A file that holds the password."`
 	TokenFile      string `yaml:"token_file" doc:"A file that holds a bearer token."`
-	LogicalCluster string `yaml:"logical_cluster" doc:"With token_file, for Confluent Cloud: the registry's id, such as lsrc-abc123."`
-	IdentityPool   string `yaml:"identity_pool" doc:"With token_file, for Confluent Cloud: the identity pool's id, such as pool-abc1."`
+	OAuth          OAuth  `yaml:"oauth" doc:"Gets and renews the bearer token with the client credentials grant, instead of token_file."`
+	LogicalCluster string `yaml:"logical_cluster" doc:"With a bearer token, for Confluent Cloud: the registry's id, such as lsrc-abc123."`
+	IdentityPool   string `yaml:"identity_pool" doc:"With a bearer token, for Confluent Cloud: the identity pool's id, such as pool-abc1."`
 	IgnoreRules    string `yaml:"ignore_rules" doc:"The names of the schemas' rules that may be skipped, separated by commas. Any other rule makes its schema unusable."`
 	TLS            TLS    `yaml:"tls" doc:"The PEM files of the connection."`
+}
+
+// OAuth is a registry's OAuth client. Its settings have the names of a broker's options.
+type OAuth struct {
+	TokenURL         string `yaml:"token_url" doc:"The token endpoint."`
+	TokenCAFile      string `yaml:"token_ca_file" doc:"The CA certificates of the token endpoint. Default: the system's."`
+	ClientID         string `yaml:"client_id" doc:"The client id."`
+	ClientSecret     string `yaml:"client_secret" doc:"The client secret."`
+	ClientSecretFile string `yaml:"client_secret_file" doc:"A file that holds the client secret."`
+	Scope            string `yaml:"scope" doc:"The scopes to request, separated by spaces."`
+	Audience         string `yaml:"audience" doc:"The audience of the token request."`
+	Resource         string `yaml:"resource" doc:"The resources of the token request (RFC 8707), separated by spaces."`
+	AllowHTTPLogin   bool   `yaml:"allow_http_login" doc:"Allows a token_url with plain HTTP, which exposes the client secret to the network."`
+}
+
+// IsSet reports whether any of its settings is given.
+func (o OAuth) IsSet() bool { return o != OAuth{} }
+
+// NewSource checks the settings, and returns a source of tokens.
+func (o OAuth) NewSource() (*oauthclient.Source, error) {
+	return oauthclient.New(oauthclient.Config{
+		TokenURL: o.TokenURL, CAFile: o.TokenCAFile, AllowHTTP: o.AllowHTTPLogin,
+		ClientID: o.ClientID, Secret: o.ClientSecret, SecretFile: o.ClientSecretFile,
+		Scopes: strings.Fields(o.Scope), Audience: o.Audience, Resources: strings.Fields(o.Resource),
+	})
 }
 
 // SubjectOf fills in the subject's template.
@@ -86,6 +113,9 @@ func (r *Registry) redact() {
 	}
 	if r.URL = strings.Join(servers, ","); r.Password != "" {
 		r.Password = mask
+	}
+	if r.OAuth.ClientSecret != "" {
+		r.OAuth.ClientSecret = mask
 	}
 }
 
@@ -154,13 +184,20 @@ func (r Registry) check(path string, problems *Problems) {
 	switch hasPassword := r.Password+r.PasswordFile != ""; {
 	case r.Password != "" && r.PasswordFile != "", r.TokenFile != "" && hasPassword:
 		problems.add(path, "only one of password, password_file and token_file can be set")
+	case r.OAuth.IsSet() && (hasPassword || r.TokenFile != ""):
+		problems.add(path, "oauth cannot be combined with a password or token_file")
 	case hasPassword != (r.Username != ""):
 		problems.add(path, "username goes together with password or password_file")
 	}
-	if ids := r.LogicalCluster + r.IdentityPool; ids != "" && r.TokenFile == "" {
-		problems.add(path, "logical_cluster and identity_pool need token_file")
+	if ids := r.LogicalCluster + r.IdentityPool; ids != "" && r.TokenFile == "" && !r.OAuth.IsSet() {
+		problems.add(path, "logical_cluster and identity_pool need token_file or oauth")
 	} else if strings.ContainsFunc(ids, func(c rune) bool { return c < ' ' || c > '~' }) {
 		problems.add(path, "logical_cluster and identity_pool must be printable ASCII")
+	}
+	if _, err := r.OAuth.NewSource(); err != nil && r.OAuth.IsSet() {
+		for _, err := range SplitErrors(err) {
+			problems.add(path+".oauth", "%v", err)
+		}
 	}
 	checkFile(r.PasswordFile, path+".password_file", problems)
 	checkFile(r.TokenFile, path+".token_file", problems)

@@ -35,7 +35,7 @@ func briefNode(v reflect.Value) *yaml.Node {
 		for _, f := range fieldsOf(v.Type()) {
 			switch slot := v.FieldByIndex(f.index); {
 			case slot.IsZero() || isEmpty(slot) || fmt.Sprint(slot) == f.byDefault:
-			case f.url, v.Type() == reflect.TypeFor[Registry]() && slot.Kind() == reflect.String: // it may refer to a variable
+			case f.url, (v.Type() == reflect.TypeFor[Registry]() || v.Type() == reflect.TypeFor[OAuth]()) && slot.Kind() == reflect.String: // it may refer to a variable
 				n.Content = append(n.Content, text(f.name), text(slot.String()))
 			default:
 				n.Content = append(n.Content, text(f.name), briefNode(slot))

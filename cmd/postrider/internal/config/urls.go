@@ -72,6 +72,7 @@ func (c *Config) readURLs(s Sources, problems *Problems) {
 		if s.Secrets != nil {
 			s.Secrets.AddURL(r.URL)
 			s.Secrets.Add(r.Password)
+			s.Secrets.Add(r.OAuth.ClientSecret)
 		}
 	}
 }

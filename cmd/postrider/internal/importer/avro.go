@@ -87,7 +87,17 @@ func readRegistry(o options, part string) (r config.Registry) {
 	}
 	switch source := strings.ToUpper(client("basic.auth.credentials.source")); {
 	case client("bearer.auth.credentials.source")+client("bearer.auth.token") != "":
-		r.TokenFile = variable("token_file")
+		issuer, bearer := client("bearer.auth.issuer.endpoint.url"), strings.ToUpper(client("bearer.auth.credentials.source"))
+		if bearer == "OAUTHBEARER" && issuer != "" {
+			r.OAuth = config.OAuth{
+				TokenURL: public("token_url", issuer), AllowHTTPLogin: strings.HasPrefix(issuer, "http:"),
+				ClientID: public("client_id", client("bearer.auth.client.id")), ClientSecret: variable("client_secret"),
+				Scope: public("scope", client("bearer.auth.scope")),
+			}
+		} else {
+			r.TokenFile = variable("token_file")
+			o.warn("nothing renews the token in that file: if it expires, set %s_avro.registry.oauth instead", part)
+		}
 		r.LogicalCluster = public("logical_cluster", client("bearer.auth.logical.cluster"))
 		r.IdentityPool = public("identity_pool", client("bearer.auth.identity.pool.id"))
 	case source != "" && source != "URL":

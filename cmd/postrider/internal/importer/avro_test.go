@@ -25,6 +25,10 @@ func TestPlan_TakesTheSettingsOfAvroConverter(t *testing.T) {
 		"#basic.auth.credentials.source=USER_INFO;#schema.registry.basic.auth.user.info=key:hunter2": {
 			Registry: config.Registry{URL: "http://r", Username: "${KEY_REGISTRY_USERNAME}", Password: "${KEY_REGISTRY_PASSWORD}"}, Schema: config.RegisterSchema,
 		},
+		"#bearer.auth.credentials.source=OAUTHBEARER;#bearer.auth.issuer.endpoint.url=https://idp/token;#bearer.auth.client.id=connect;#bearer.auth.client.secret=hunter2;#bearer.auth.scope=read": {
+			Registry: config.Registry{URL: "http://r", OAuth: config.OAuth{TokenURL: "https://idp/token", ClientID: "connect", ClientSecret: "${KEY_REGISTRY_CLIENT_SECRET}", Scope: "read"}},
+			Schema:   config.RegisterSchema,
+		},
 		"#bearer.auth.token=hunter2;#bearer.auth.logical.cluster=lsrc-1;#bearer.auth.identity.pool.id=pool-1": {
 			Registry: config.Registry{URL: "http://r", TokenFile: "${KEY_REGISTRY_TOKEN_FILE}", LogicalCluster: "lsrc-1", IdentityPool: "pool-1"}, Schema: config.RegisterSchema,
 		},

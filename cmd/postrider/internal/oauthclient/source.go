@@ -3,6 +3,7 @@
 package oauthclient
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -10,13 +11,9 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
-	"golang.org/x/oauth2"
-	"golang.org/x/oauth2/clientcredentials"
 	"golang.org/x/sync/singleflight"
 
 	"github.com/postrider/postrider/internal/endpoint"
@@ -27,9 +24,12 @@ import (
 const (
 	// assumedLifetime is that of a token whose response has no expires_in.
 	assumedLifetime = time.Minute
-	// shortestUse keeps a server that refuses every token from causing a token request for each
-	// of its own.
-	shortestUse = 5 * time.Second
+	// A refused token is kept for shortestUse. That time doubles with each new token that is refused
+	// within trialTime, up to longestUse, because providers count tokens against a quota or bill them.
+	// An accepted request proves nothing: a receiver may refuse only some events, again and again.
+	shortestUse, longestUse, trialTime = 5 * time.Second, time.Hour, time.Minute
+	// After a failed request, the next one waits for firstPause, which doubles up to longestPause.
+	firstPause, longestPause = time.Second, 30 * time.Second
 )
 
 // Source returns a cached token, and requests a new one after four fifths of its
@@ -39,12 +39,22 @@ type Source struct {
 	now      func() time.Time
 	requests singleflight.Group
 
+	// Only the renewal in flight uses these. secretInBody says that the last token was issued
+	// that way, and failure is the result of every renewal before pausedUntil.
+	secretInBody bool
+	failure      error
+	pause        time.Duration
+	pausedUntil  time.Time
+
 	mu              sync.Mutex
 	token           string
 	refresh, expiry time.Time
 	issued          time.Time
 	// nextTry spaces the renewals of a token that is still valid.
 	nextTry time.Time
+	// refused says that a server has refused the token, and leastUse how long it is kept all the same.
+	refused  bool
+	leastUse time.Duration
 }
 
 // New checks the configuration and returns a source. It requests no token yet.
@@ -83,11 +93,10 @@ func (s *Source) Token(ctx context.Context) (string, error) {
 	if token, _ := s.cached(); token != "" {
 		return token, nil
 	}
-	if err == nil {
-		err = errors.New("the token endpoint returned an expired token")
-	}
-	return "", fmt.Errorf("get an OAuth token: %w", err)
+	return "", fmt.Errorf("get an OAuth token: %w", cmp.Or(err, errExpired))
 }
+
+var errExpired = errors.New("the token endpoint returned an expired token")
 
 // takeTurn reports whether the caller should renew a token that is still valid.
 func (s *Source) takeTurn() bool {
@@ -101,12 +110,20 @@ func (s *Source) takeTurn() bool {
 	return true
 }
 
-// Refused ends the life of a token that a server did not accept, perhaps because it was revoked.
+// Refused brings forward the renewal of a token that a server did not accept. It may have been
+// revoked, or lack a permission that a new one has.
 func (s *Source) Refused(token string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if end := s.issued.Add(shortestUse); token == s.token && end.Before(s.expiry) {
-		s.refresh, s.expiry = end, end
+	if token != s.token || s.refused {
+		return
+	}
+	if s.now().Sub(s.issued) >= trialTime {
+		s.leastUse = 0
+	}
+	s.refused, s.leastUse = true, min(max(2*s.leastUse, shortestUse), longestUse)
+	if end := s.issued.Add(s.leastUse); end.Before(s.refresh) {
+		s.refresh = end
 	}
 }
 
@@ -126,18 +143,26 @@ func (s *Source) renew(ctx context.Context) error {
 		return nil
 	}
 	start := s.now()
-	token, err := s.cfg.request(ctx)
-	if err != nil {
-		return err
+	if start.Before(s.pausedUntil) {
+		return s.failure
 	}
+	token, err := s.request(ctx)
 	lifetime := assumedLifetime
-	if !token.Expiry.IsZero() {
+	if err == nil && !token.Expiry.IsZero() {
 		lifetime = time.Until(token.Expiry)
+	}
+	if err != nil || lifetime <= 0 {
+		s.failure, s.pause = cmp.Or(err, errExpired), min(max(2*s.pause, firstPause), longestPause)
+		s.pausedUntil = s.now().Add(max(s.pause, waitOf(err)))
+		return s.failure
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !s.refused {
+		s.leastUse = 0
+	}
 	s.token, s.refresh, s.expiry = token.AccessToken, start.Add(lifetime-lifetime/5), start.Add(lifetime)
-	s.issued, s.nextTry = start, time.Time{}
+	s.issued, s.nextTry, s.refused, s.pause = start, time.Time{}, false, 0
 	return nil
 }
 
@@ -148,6 +173,8 @@ const requestTimeout = 10 * time.Second
 type Config struct {
 	// TokenURL is the token endpoint. It must use HTTPS, except on loopback.
 	TokenURL string
+	// AllowHTTP allows plain HTTP to any host.
+	AllowHTTP bool
 	// CAFile holds the certificates that the endpoint is verified with. Default: the system's.
 	CAFile string
 	// ClientID identifies the client.
@@ -160,6 +187,8 @@ type Config struct {
 	Scopes []string
 	// Audience is the parameter of that name, which some providers require. Default: none.
 	Audience string
+	// Resources are the values of the parameter resource (RFC 8707). Default: none.
+	Resources []string
 }
 
 func (c Config) validate() error {
@@ -169,8 +198,8 @@ func (c Config) validate() error {
 		errs = append(errs, errors.New("token_url: missing"))
 	case err != nil || u.Hostname() == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http":
 		errs = append(errs, errors.New("token_url: not of the form https://HOST/PATH"))
-	case u.Scheme == "http" && u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback():
-		errs = append(errs, errors.New("token_url: must use https, because the request carries the client secret"))
+	case u.Scheme == "http" && !c.AllowHTTP && u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback():
+		errs = append(errs, errors.New("token_url: must use https, because the request carries the client secret; in a trusted network, set allow_http_login: true"))
 	}
 	if c.ClientID == "" {
 		errs = append(errs, errors.New("client_id: missing"))
@@ -214,50 +243,4 @@ func (c Config) client() (*http.Client, error) {
 		Transport:     transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}, nil
-}
-
-// request asks the endpoint for a token.
-func (c Config) request(ctx context.Context) (*oauth2.Token, error) {
-	secret, err := c.secret()
-	if err != nil {
-		return nil, err
-	}
-	client, err := c.client()
-	if err != nil {
-		return nil, err
-	}
-	grant := clientcredentials.Config{ClientID: c.ClientID, ClientSecret: secret, TokenURL: c.TokenURL, Scopes: c.Scopes}
-	if c.Audience != "" {
-		grant.EndpointParams = url.Values{"audience": {c.Audience}}
-	}
-	ctx, cancel := context.WithTimeout(context.WithValue(ctx, oauth2.HTTPClient, client), requestTimeout)
-	defer cancel()
-	token, err := grant.Token(ctx)
-	if err != nil {
-		return nil, explain(err)
-	}
-	return token, nil
-}
-
-// errorCodes are those of RFC 6749, and invalid_target of RFC 8707.
-var errorCodes = []string{
-	"invalid_request", "invalid_client", "invalid_grant", "unauthorized_client", "unsupported_grant_type",
-	"invalid_scope", "invalid_target", "access_denied", "server_error", "temporarily_unavailable",
-}
-
-// explain replaces the library's error, which quotes the response. A response may repeat
-// the secret or hold a token, so only its status and a standard error code are passed on.
-func explain(err error) error {
-	if refusal, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
-		text := fmt.Sprintf("the token endpoint answered with status %d", refusal.Response.StatusCode)
-		if slices.Contains(errorCodes, refusal.ErrorCode) {
-			text += " (" + refusal.ErrorCode + ")"
-		}
-		return relay.Hint(errors.New(text), "check token_url, client_id, the client secret, scope and audience")
-	}
-	if failure, ok := errors.AsType[*url.Error](err); ok {
-		cause, _, _ := strings.Cut(failure.Err.Error(), ` "`) // net/http quotes a malformed response
-		return relay.Hint(errors.New("the token endpoint cannot be reached: "+cause), "check token_url and token_ca_file")
-	}
-	return relay.Hint(errors.New("the token endpoint's response has no readable access token"), "check that token_url is the provider's token endpoint")
 }

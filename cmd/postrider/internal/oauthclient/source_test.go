@@ -83,6 +83,7 @@ func TestToken_IsCachedAndRefreshed(t *testing.T) {
 	now = now.Add(10 * time.Minute)
 	expect("")
 	down.Store(false)
+	now = now.Add(longestPause)
 	expect("3-rotated")
 }
 
@@ -234,4 +235,81 @@ func TestRefused_ReplacesTheTokenButNotAtOnce(t *testing.T) {
 	expectToken(t.Context(), t, s, "2")
 	s.Refused("2")
 	expectToken(t.Context(), t, s, "3")
+}
+
+func TestRefused_ALastingRefusalBuysOneTokenAnHour(t *testing.T) {
+	var issued atomic.Int64
+	s, advance := agingSource(t, func(w http.ResponseWriter, n int64) {
+		issued.Store(n)
+		answer(w, http.StatusOK, fmt.Sprintf(`{"access_token":"%d","expires_in":86400}`, n))
+	})
+	const probe = 15 * time.Second
+	for range 10 * longestUse / probe {
+		token, err := s.Token(t.Context())
+		testutil.Must(t, err)
+		advance(probe) // other requests may pass meanwhile
+		s.Refused(token)
+	}
+	n := issued.Load()
+	if n != 19 { // ten while the pause grows, which takes 85 minutes
+		t.Errorf("%d tokens in ten hours, want 19", n)
+	}
+	advance(longestUse)
+	expectToken(t.Context(), t, s, fmt.Sprint(n+1))
+	advance(trialTime)
+	s.Refused(fmt.Sprint(n + 1)) // it has worked, and is now revoked
+	expectToken(t.Context(), t, s, fmt.Sprint(n+2))
+}
+
+func TestToken_PausesAfterAFailedRequest(t *testing.T) {
+	for retryAfter, want := range map[string]int64{"": 14, "60": 5, "36000": 1} {
+		var asked atomic.Int64
+		s, advance := agingSource(t, func(w http.ResponseWriter, _ int64) {
+			asked.Add(1)
+			w.Header().Set("Retry-After", retryAfter)
+			answer(w, http.StatusTooManyRequests, "")
+		})
+		advance(time.Hour)
+		for range 10 * longestPause / time.Second {
+			if _, err := s.Token(t.Context()); err == nil || !strings.Contains(err.Error(), "429") {
+				t.Fatal(err)
+			}
+			advance(time.Second)
+		}
+		advance(longestUse) // no pause is longer
+		expectToken(t.Context(), t, s, "")
+		if asked.Load() != want+1 {
+			t.Errorf("Retry-After %q: %d requests, want %d", retryAfter, asked.Load(), want+1)
+		}
+	}
+}
+
+func TestToken_ReportsTheCauseHoweverTheProviderTakesTheSecret(t *testing.T) {
+	for _, takesBasic := range []bool{true, false} {
+		for _, code := range []string{"invalid_scope", "access_denied", ""} {
+			var wrongWay atomic.Int64
+			s := newSource(t, func(w http.ResponseWriter, r *http.Request) {
+				switch _, _, basic := r.BasicAuth(); {
+				case basic != takesBasic:
+					wrongWay.Add(1)
+					answer(w, http.StatusUnauthorized, `{"error":"invalid_client"}`)
+				case code != "":
+					answer(w, http.StatusBadRequest, `{"error":"`+code+`"}`)
+				default:
+					answer(w, http.StatusOK, `{"access_token":"`+r.FormValue("resource")+`"}`)
+				}
+			})
+			s.cfg.Resources = []string{"urn:api"}
+			if _, err := s.Token(t.Context()); !strings.Contains(fmt.Sprint(err), code) {
+				t.Errorf("Basic %t: %v, want %s", takesBasic, err, code)
+			}
+			if code == "" {
+				s.now = func() time.Time { return time.Now().Add(time.Hour) }
+				expectToken(t.Context(), t, s, "urn:api")
+			}
+			if wrongWay.Load() > 1 {
+				t.Errorf("Basic %t: the way that worked was forgotten", takesBasic)
+			}
+		}
+	}
 }

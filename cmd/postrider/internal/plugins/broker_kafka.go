@@ -14,7 +14,7 @@ func kafkaConfig(b config.Broker, options map[string]string) (kafka.Config, erro
 	login, options := splitLogin(kafkaLoginOptions, options)
 	cfg, err := kafka.Parse(inlineURL(b), options)
 	if err != nil {
-		return cfg, err
+		return cfg, listLoginOptions(err, kafka.Options(), kafkaLoginOptions)
 	}
 	cfg.URLFile = b.URLFile
 	cfg.TLS.CAFile, cfg.TLS.CertFile, cfg.TLS.KeyFile = b.TLS.CAFile, b.TLS.CertFile, b.TLS.KeyFile

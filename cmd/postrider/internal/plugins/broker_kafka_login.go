@@ -38,6 +38,10 @@ var kafkaLoginOptions = []string{
 	"scope",
 	// The audience of the token request, which some providers require.
 	"audience",
+	// The resources of the token request (RFC 8707), as a list or separated by spaces or commas.
+	"resource",
+	// Allows a token_url with plain HTTP, which exposes the client secret to the network. Default false.
+	"allow_http_login",
 }
 
 // kafkaLogin holds the options of a Kafka broker that the command handles itself.

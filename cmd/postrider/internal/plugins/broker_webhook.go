@@ -12,7 +12,7 @@ import (
 func newWebhook(b config.Broker, options map[string]string, _ io.Writer) (relay.Broker, error) {
 	login, options := splitLogin(webhookLoginOptions, options)
 	cfg, err := webhook.Parse(inlineURL(b), options)
-	if err := errors.Join(err, useWebhookLogin(&cfg, login)); err != nil {
+	if err := errors.Join(listLoginOptions(err, webhook.Options(), webhookLoginOptions), useWebhookLogin(&cfg, login)); err != nil {
 		return nil, err
 	}
 	cfg.URLFile = b.URLFile

@@ -27,6 +27,10 @@ var webhookLoginOptions = []string{
 	"scope",
 	// The audience of the token request, which some providers require.
 	"audience",
+	// The resources of the token request (RFC 8707), as a list or separated by spaces or commas.
+	"resource",
+	// Allows a token_url with plain HTTP, which exposes the client secret to the network. Default false.
+	"allow_http_login",
 }
 
 // useWebhookLogin takes the bearer token from a token endpoint, if the options name one.

@@ -8,10 +8,12 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/oauthclient"
 	"github.com/postrider/postrider/internal/endpoint"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/relay"
@@ -24,6 +26,8 @@ type registry struct {
 	cfg config.Registry
 	// served has the name of a record's schema that was loaded, for each subject.
 	served sync.Map
+	// tokens is set by the first request, if the registry has an OAuth client.
+	tokens atomic.Pointer[oauthclient.Source]
 }
 
 func (r *registry) fetch(ctx context.Context, name schemaName) (found *schema, err error) {
@@ -53,6 +57,14 @@ func (r *registry) ask(question func(client) error) (err error) {
 	web := &http.Client{
 		Transport: limitedTransport{transport}, Timeout: requestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // credentials go nowhere else
+	}
+	if r.cfg.OAuth.IsSet() {
+		tokens, err := r.cfg.OAuth.NewSource()
+		if err != nil {
+			return err
+		}
+		r.tokens.CompareAndSwap(nil, tokens)
+		web.Transport = bearerTransport{web.Transport, r.tokens.Load()}
 	}
 	for _, server := range r.cfg.Servers() {
 		c := client{cfg: r.cfg}
@@ -87,6 +99,26 @@ func authorize(r *http.Request, cfg config.Registry) (err error) {
 		r.Header.Set("Confluent-Identity-Pool-Id", cfg.IdentityPool)
 	}
 	return nil
+}
+
+// bearerTransport logs in with OAuth tokens.
+type bearerTransport struct {
+	next   http.RoundTripper
+	tokens *oauthclient.Source
+}
+
+func (t bearerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	token, err := t.tokens.Token(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	r = r.Clone(r.Context())
+	r.Header.Set("Authorization", "Bearer "+token)
+	response, err := t.next.RoundTrip(r)
+	if err == nil && (response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden) {
+		t.tokens.Refused(token)
+	}
+	return response, err
 }
 
 // limitedTransport bounds the responses, which the library reads whole.

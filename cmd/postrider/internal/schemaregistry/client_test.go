@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/sr"
@@ -121,4 +122,25 @@ func TestDeserializer_IgnoresAnInvalidDefault(t *testing.T) {
 	if err != nil || string(text) != `{"default":1}` {
 		t.Errorf("got %s, %v", text, err)
 	}
+}
+
+func TestFetch_GetsOneOAuthTokenForAllSubjects(t *testing.T) {
+	var issued atomic.Int64
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if _, password, _ := r.BasicAuth(); password != secret {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		fmt.Fprintf(w, `{"access_token":"token-%d","expires_in":3600}`, issued.Add(1))
+	}))
+	defer provider.Close()
+	mock, pool := newMock(t, srfake.WithAuth("Bearer token-1")), new(Pool)
+	mock.SeedSchema("other", 1, 2, sr.Schema{Schema: `"long"`})
+	settings := settingsFor(config.Registry{URL: mock.URL(), OAuth: config.OAuth{TokenURL: provider.URL, ClientID: "relay", ClientSecret: secret}})
+	encodes(t, pool.Serializer(settings), "1", "\x01\x02")
+	settings.Subject = "other"
+	encodes(t, pool.Serializer(settings), "1", "\x02\x02")
+	settings.Registry.OAuth.ClientSecret = "wrong"
+	refuses(t, pool.Serializer(settings), "1", relay.IsUnavailable, "token endpoint answered with status 401")
 }

@@ -34,8 +34,8 @@ func (p *Pool) Serializer(settings config.Avro) relay.Serializer {
 
 // Check reports why a route could not load the schema for an event like e. If the subject varies
 // within the topic, it checks only that the registry answers.
-func Check(ctx context.Context, settings config.Avro, e relay.Event, fixedDestination bool) error {
-	err := new(Pool).cache(settings.Registry).get(ctx, nameOf(settings, e), 0, requestTimeout).err
+func (p *Pool) Check(ctx context.Context, settings config.Avro, e relay.Event, fixedDestination bool) error {
+	err := p.cache(settings.Registry).get(ctx, nameOf(settings, e), 0, requestTimeout).err
 	varies := strings.Contains(settings.Subject, "{type}") || !fixedDestination && strings.Contains(settings.Subject, "{destination}")
 	if varies && isDefinite(err) {
 		return nil
