@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/postrider/postrider/internal/amqp10conn"
+	"github.com/postrider/postrider/internal/passive"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -17,7 +18,7 @@ func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 }
 
 // CheckDestination implements [relay.DestinationChecker]. It attaches a link, which makes
-// Artemis create the queue if its settings allow that.
+// Artemis create the queue if its settings allow that. "postrider doctor" therefore attaches none there.
 func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]relay.Finding, error) {
 	b.dialer.enter()
 	defer b.dialer.leave()
@@ -31,7 +32,7 @@ func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]re
 	}
 	done := make(chan report, 1)
 	go func() {
-		findings, err := examine(conn.Conn, destination)
+		findings, err := examine(conn.Conn, destination, !passive.Is(ctx) || conn.Server == amqp10conn.RabbitMQ || conn.Server == amqp10conn.ServiceBus)
 		done <- report{findings, err}
 	}()
 	select {
@@ -42,19 +43,21 @@ func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]re
 	}
 }
 
-func examine(conn *amqp10conn.Conn, destination string) ([]relay.Finding, error) {
+func examine(conn *amqp10conn.Conn, destination string, attach bool) ([]relay.Finding, error) {
 	finding := func(problem, hint string) ([]relay.Finding, error) {
 		return []relay.Finding{{Problem: fmt.Sprintf("address %q: %s", destination, problem), Hint: hint}}, nil
 	}
-	sender, err := conn.NewSender(destination)
-	if err != nil {
-		if conn.Ended() {
-			return nil, outage(err)
+	if attach {
+		sender, err := conn.NewSender(destination)
+		if err != nil {
+			if conn.Ended() {
+				return nil, outage(err)
+			}
+			err = amqp10conn.Explain(err)
+			return finding(err.Error(), relay.HintOf(err))
 		}
-		err = amqp10conn.Explain(err)
-		return finding(err.Error(), relay.HintOf(err))
+		sender.Discard()
 	}
-	sender.Discard()
 	address, err := conn.Address(destination)
 	switch {
 	case err != nil:
@@ -62,6 +65,8 @@ func examine(conn *amqp10conn.Conn, destination string) ([]relay.Finding, error)
 	case conn.Server == amqp10conn.Artemis && address.Queue == "":
 		return finding("Artemis accepts and drops a message that no subscription of the topic matches",
 			"create durable subscriptions first, and set send-to-dla-on-no-route with a dead-letter-address")
+	case !attach:
+		return nil, errors.ErrUnsupported
 	case conn.Server != amqp10conn.RabbitMQ:
 		return nil, nil
 	}

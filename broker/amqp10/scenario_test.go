@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/broker/amqp10"
 	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/internal/errclass"
+	"github.com/postrider/postrider/internal/passive"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -66,6 +67,9 @@ func TestArtemis_OutagesAreNotTheEventsFault(t *testing.T) {
 	b := newBroker(t, amqp10.Config{URL: s.url})
 	wantClass(t, publishTo(t, b, "fixed.missing"), errclass.Unavailable, "create the queue")
 	wantFinding(t, b, "fixed.missing", "create the queue")
+	if found, err := b.CheckDestination(passive.With(t.Context()), "fixed.missing"); !errors.Is(err, errors.ErrUnsupported) {
+		t.Errorf("a passive check has attached a link, which can create a queue: %v, %v", found, err)
+	}
 
 	queue := s.queue(t, "fixed.", nil)
 	testutil.Must(t, publishTo(t, b, queue))

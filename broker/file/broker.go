@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
+	"github.com/postrider/postrider/internal/passive"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -169,14 +170,20 @@ func (b *Broker) Destination(relay.Event) string {
 }
 
 // Check implements [relay.Checker].
-func (b *Broker) Check(context.Context) ([]relay.Finding, error) {
+func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 	if b.cfg.Writer != nil {
 		return []relay.Finding{{
 			Problem: "events are only written to an output stream, so they are lost unless its reader stores them",
 			Hint:    "stdout: is meant for trying Postrider; in production, use a broker that stores events",
 		}}, nil
 	}
-	if _, err := b.open(); err != nil {
+	_, err := os.Stat(b.cfg.Path)
+	if errors.Is(err, os.ErrNotExist) && passive.Is(ctx) {
+		err = checkFolder(b.cfg.Path)
+	} else {
+		_, err = b.open()
+	}
+	if err != nil {
 		return nil, relay.Unavailable(relay.Hint(fmt.Errorf("open file %s: %w", b.cfg.Path, err), hintFor(err)))
 	}
 	if b.cfg.NoSync {

@@ -43,3 +43,9 @@ func syncFolder(path string) {
 		_ = dir.Close()
 	}
 }
+
+// checkFolder returns an error unless this user could create the file.
+func checkFolder(path string) error {
+	const writeAndSearch = 0o3
+	return syscall.Access(filepath.Dir(path), writeAndSearch)
+}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/mqtt"
+	"github.com/postrider/postrider/internal/passive"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
@@ -121,5 +122,21 @@ func TestMissingURLFile(t *testing.T) {
 	b := newBroker(t, mqtt.Config{URLFile: filepath.Join(os.TempDir(), "no", "such", "file")})
 	if err := publishOne(t, b, event("e", "x", nil)); !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "url_file") {
 		t.Errorf("%v, want unavailable and the option's name", err)
+	}
+}
+
+func TestAccess_APassiveCheckLeavesTheClientIDToTheRelay(t *testing.T) {
+	t.Parallel()
+	s := testenv.StartMosquitto(t, testenv.MosquittoConfig{})
+	proxy := testenv.Proxy(t, s.Addr())
+	claimed := proxy.PauseBefore(func(request []byte) bool { return strings.Contains(string(request), "the-relay") })
+	_, err := newBroker(t, mqtt.Config{URL: proxy.URL(t, s.URL()), ClientID: "the-relay"}).Check(passive.With(t.Context()))
+	select {
+	case <-claimed:
+		t.Error("the check has used the relay's client id")
+	default:
+		if err != nil {
+			t.Error(err)
+		}
 	}
 }

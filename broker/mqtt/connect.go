@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/dial"
 	"github.com/postrider/postrider/internal/endpoint"
+	"github.com/postrider/postrider/internal/passive"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -45,7 +46,7 @@ func (b *Broker) connect(ctx context.Context) (*link, error) {
 	if ctx.Err() != nil {
 		return nil, connectError(context.Cause(ctx))
 	}
-	d := b.current()
+	d := b.current(ctx)
 	if d == nil {
 		return nil, relay.Unavailable(errClosed)
 	}
@@ -67,7 +68,7 @@ func (b *Broker) connect(ctx context.Context) (*link, error) {
 
 // current is the try whose outcome holds: the last one, unless it is over and the
 // time has come for another. It is nil after Close.
-func (b *Broker) current() *attempt {
+func (b *Broker) current(ctx context.Context) *attempt {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
@@ -81,7 +82,7 @@ func (b *Broker) current() *attempt {
 		}
 		b.dial.cancel()
 	}
-	life, cancel := context.WithCancel(context.Background())
+	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	d := &attempt{cancel: cancel, done: make(chan struct{}), began: time.Now(), failed: failed, spread: 0.5 + rand.Float64()/2}
 	b.dial = d
 	go func() {
@@ -146,7 +147,11 @@ func (b *Broker) dialServer(life context.Context) (*link, error) {
 		// of ten seconds would hide them.
 		PacketTimeout: time.Hour,
 	})
-	ack, err := l.client.Connect(ctx, b.hello(addr))
+	hello := b.hello(addr)
+	if passive.Is(ctx) { // the server would disconnect the relay that has the configured id
+		hello.ClientID = "postrider-" + randomID()
+	}
+	ack, err := l.client.Connect(ctx, hello)
 	switch {
 	case ack != nil && ack.ReasonCode >= 0x80:
 		return nil, &refusal{ack.ReasonCode, true}

@@ -2,7 +2,7 @@ package nats
 
 import (
 	"context"
-	"encoding/json"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/postrider/postrider/relay"
@@ -98,6 +97,8 @@ func obstacle(account *jetstream.AccountInfo, info *jetstream.StreamInfo, subjec
 	size := max(state.Bytes/max(state.Msgs, 1), recordOverhead)
 	subjectFull := exceeds(state.Subjects[subject]+1, c.MaxMsgsPerSubject)
 	switch {
+	case info.Cluster != nil && info.Cluster.Leader == "":
+		return report("has no leader", "start the servers that hold its replicas")
 	case c.NoAck:
 		return report("acknowledges nothing, so no event counts as delivered", "turn no_ack off")
 	case c.Sealed:
@@ -153,10 +154,8 @@ func (b *Broker) judge(info *jetstream.StreamInfo) []relay.Finding {
 }
 
 const (
-	// noStreamName is the name of no stream: it holds a character that none may have.
-	noStreamName = "postrider/none"
-	// errStreamNotMatch is JetStream's refusal of a message for another stream.
-	errStreamNotMatch = 10060
+	// reservedReply begins the reply subjects that the server keeps for itself.
+	reservedReply = "_R_.postrider-doctor."
 	// answerTime is how long an answer is waited for: there is none from a stream
 	// without a leader.
 	answerTime = 10 * time.Second
@@ -186,11 +185,18 @@ func (b *Broker) CheckDestination(ctx context.Context, subject string) ([]relay.
 	if b.createsByToken() && denied(lookup) {
 		return finding("create_stream needs the JetStream API, which the broker's user may not use", apiHint), nil
 	}
-	found, err = b.probe(ctx, l, subject)
-	if len(found) == 0 && err == nil && lookup != nil {
-		return nil, errors.ErrUnsupported // the stream may be full
+	if errors.Is(lookup, context.DeadlineExceeded) && ctx.Err() == nil {
+		return finding("no answer from the stream", "look whether it has a leader"), nil
 	}
-	return found, err
+	switch err := l.checkPermission(waiting, subject); {
+	case denied(err):
+		return finding("the broker's user may not publish there", "allow the user to publish the topic's subjects"), nil
+	case err != nil:
+		return nil, relay.Unavailable(fmt.Errorf("ask nats for a subject: %w", err))
+	case lookup != nil:
+		return nil, errors.ErrUnsupported // the stream may be missing or full
+	}
+	return nil, nil
 }
 
 func (b *Broker) createsByToken() bool { return b.cfg.CreateStream && len(b.cfg.Stream.Subjects) == 0 }
@@ -198,8 +204,8 @@ func (b *Broker) createsByToken() bool { return b.cfg.CreateStream && len(b.cfg.
 // checkStreamOf looks at the stream that takes a subject, or that would be created for it.
 func (b *Broker) checkStreamOf(ctx context.Context, js jetstream.JetStream, subject string) ([]relay.Finding, error) {
 	name, err := js.StreamNameBySubject(ctx, subject)
-	if errors.Is(err, jetstream.ErrStreamNotFound) && b.createsByToken() {
-		return checkCreation(ctx, js, subject)
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		return b.checkMissingStream(ctx, js, subject)
 	}
 	if err != nil {
 		return nil, err
@@ -218,6 +224,30 @@ func (b *Broker) checkStreamOf(ctx context.Context, js jetstream.JetStream, subj
 		return nil, err
 	}
 	return obstacle(account, info, subject), nil
+}
+
+// checkMissingStream judges a subject that no stream takes yet.
+func (b *Broker) checkMissingStream(ctx context.Context, js jetstream.JetStream, subject string) ([]relay.Finding, error) {
+	switch {
+	case b.createsByToken():
+		return checkCreation(ctx, js, subject)
+	case !b.cfg.CreateStream:
+		return finding("no stream takes the subject", "create a stream that does, or set create_stream: true; if the server maps or imports the subject, check it with --send"), nil
+	}
+	_, err := js.Stream(ctx, b.cfg.Stream.Name)
+	if errors.Is(err, jetstream.ErrStreamNotFound) && slices.ContainsFunc(b.cfg.Stream.Subjects, func(filter string) bool { return filterTakes(filter, subject) }) {
+		return nil, nil // a relay creates it
+	}
+	return finding("no stream takes the subject", "add the subject to the stream and to the option subjects"), nil
+}
+
+// filterTakes reports whether a subject with wildcards matches one without.
+func filterTakes(filter, subject string) bool {
+	wanted, tokens := strings.Split(filter, "."), strings.Split(subject, ".")
+	if wanted[len(wanted)-1] == ">" {
+		tokens = tokens[:min(len(tokens), len(wanted))]
+	}
+	return slices.EqualFunc(wanted, tokens, func(w, token string) bool { return w == token || w == "*" || w == ">" })
 }
 
 // checkCreation reports a stream that has the name or a subject of the stream to be created.
@@ -239,43 +269,24 @@ func checkCreation(ctx context.Context, js jetstream.JetStream, subject string) 
 	return finding(fmt.Sprintf("no stream takes the subject, and a new one would conflict with stream %q", name), "add the subject to that stream"), nil
 }
 
-// probe publishes a message that expects a stream of an impossible name. Whichever stream
-// takes the subject refuses it, which shows that the stream answers and may be written to.
-func (b *Broker) probe(ctx context.Context, l *link, subject string) ([]relay.Finding, error) {
-	msg := natsgo.NewMsg(subject)
-	msg.Header.Set(natsgo.ExpectedStreamHdr, noStreamName)
-	waiting, stop := context.WithTimeout(ctx, answerTime)
-	defer stop()
-	var answer *natsgo.Msg
-	err := l.requests.run(waiting, func(ctx context.Context, announce func(string)) (err error) {
+// checkPermission finds out whether the user may publish on a subject, without a message reaching a
+// stream or a subscriber. The server refuses every message with a reserved reply subject, but
+// checks the permission first, and its refusal names the subject that was at fault.
+//
+// Message tracing and $SYS.REQ.USER.INFO need permissions that a restricted user lacks.
+func (l *link) checkPermission(ctx context.Context, subject string) error {
+	reply := reservedReply + rand.Text()
+	return l.requests.run(ctx, func(ofSubject context.Context, announce func(string)) error {
 		announce(subject)
-		answer, err = l.nc.RequestMsgWithContext(ctx, msg)
-		return err
+		return l.requests.run(ofSubject, func(ofReply context.Context, announce func(string)) error {
+			announce(reply)
+			if err := l.nc.PublishRequest(subject, reply, nil); err != nil {
+				return err
+			}
+			<-ofReply.Done()
+			return ofSubject.Err()
+		})
 	})
-	switch {
-	case denied(err):
-		return finding("the broker's user may not publish there", "allow the user to publish the topic's subjects"), nil
-	case errors.Is(err, natsgo.ErrNoResponders) && b.createsByToken():
-		return nil, nil // it is made for the first event
-	case errors.Is(err, natsgo.ErrNoResponders) && b.cfg.CreateStream:
-		return finding("no stream takes the subject", "add the subject to the stream and to the option subjects"), nil
-	case errors.Is(err, natsgo.ErrNoResponders):
-		return finding("no stream takes the subject", "create a stream that does, or set create_stream: true"), nil
-	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
-		return finding("no answer from the stream", "look whether it has a leader"), nil
-	case err != nil:
-		return nil, relay.Unavailable(fmt.Errorf("ask nats for a subject: %w", err))
-	}
-	var ack struct {
-		Error *apiError `json:"error"`
-	}
-	if err := json.Unmarshal(answer.Data, &ack); err != nil {
-		return finding("something else than a stream answers there", "choose a subject that only a stream takes"), nil
-	}
-	if ack.Error != nil && ack.Error.ErrCode != errStreamNotMatch {
-		return finding("the stream refuses events: "+ack.Error.Description, "look at the stream's limits"), nil
-	}
-	return nil, nil
 }
 
 func finding(problem, hint string) []relay.Finding {

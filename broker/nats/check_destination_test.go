@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// TestCheckDestination: a subject is judged without a message in its stream.
+// TestCheckDestination: a subject is judged without a message in its stream, or to a subscriber.
 func TestCheckDestination(t *testing.T) {
 	t.Parallel()
 	s := testenv.StartNATS(t, testenv.NATSConfig{Extra: `authorization { timeout: 60, users: [
@@ -23,6 +23,8 @@ func TestCheckDestination(t *testing.T) {
 	url := func(user string) string { return "nats://" + user + ":x@" + s.Addr() }
 	js := connect(t, url("owner"))
 	makeStream(t, js, jetstream.StreamConfig{Name: "orders", Subjects: []string{"orders.>"}})
+	plain, err := js.Conn().SubscribeSync("orders.>")
+	testutil.Must(t, errors.Join(err, js.Conn().Flush()))
 	b := newBroker(t, nats.Config{URL: url("app")})
 	for subject, want := range map[string]string{
 		"orders.created": "", "bills": "no stream takes", "orders.secret": "may not publish", "orders.*": "wildcard",
@@ -39,6 +41,10 @@ func TestCheckDestination(t *testing.T) {
 	stream, err := js.Stream(t.Context(), "orders")
 	if err != nil || stream.CachedInfo().State.Msgs != 0 {
 		t.Errorf("%v: a check left a message", err)
+	}
+	testutil.Must(t, publishOne(t, b, event("e", "orders.created", []byte("real"))))
+	if first, err := plain.NextMsgWithContext(patient(t)); err != nil || string(first.Data) != "real" {
+		t.Errorf("a subscriber first got %v, %v", first, err)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/postrider/postrider/internal/passive"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -70,7 +71,7 @@ func (s *streams) names() []string {
 
 // createConfigured makes the stream that the configuration names.
 func (s *streams) createConfigured(ctx context.Context, b *Broker, l *link) error {
-	if !b.cfg.CreateStream || len(b.cfg.Stream.Subjects) == 0 {
+	if !b.cfg.CreateStream || len(b.cfg.Stream.Subjects) == 0 || passive.Is(ctx) {
 		return nil
 	}
 	return b.withAPI(ctx, l, func(ctx context.Context, js jetstream.JetStream) error {

@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/schemaregistry"
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/passive"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
@@ -148,6 +149,9 @@ func connectAndExamine(ctx context.Context, term *terminal, cfg *config.Config, 
 		return checkup{}, mistake{fmt.Errorf("broker %q: %w", b.Name, err)}
 	}
 	defer broker.Close(context.WithoutCancel(ctx)) //nolint:errcheck // everything was answered
+	if !send {
+		ctx = passive.With(ctx)
+	}
 	return examineBroker(ctx, cfg, b, broker, topics, send, inUse...), nil
 }
 
