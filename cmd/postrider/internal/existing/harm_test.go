@@ -128,3 +128,16 @@ func TestSummary_DoubtsThatAllIsSentWithoutASample(t *testing.T) {
 		}
 	}
 }
+
+func TestPropose_AsksBeforeItLeavesOutTheKindOfEvent(t *testing.T) {
+	t.Parallel()
+	with := func(columns ...string) *Table { return events(append(columns, "sent_at timestamp")...) }
+	checkShapes(t, map[string]shape{
+		"a type by its name": {with("NotificationType text!"), "--type NotificationType", has("type: NotificationType")},
+		"a number":           {with("operation integer!"), "--type operation | --unused operation", has("!type:")},
+		"an indexed column":  {with("operation text!").index("", "operation"), "--type operation", nil},
+		"an unknown word":    {with("ereignis varchar(40)!"), "--type ereignis", nil},
+		"half of the type":   {with("type text!", "operation text!"), "--type '{type}.{operation}'", has("{type}.{operation}")},
+		"other facts":        {table: with("created_by text", "last_error text"), has: has("!type:")},
+	})
+}

@@ -38,6 +38,11 @@ func askAboutLeftovers(t *Table, p Proposal, a Answers) Questions {
 		// Anything but a JSON object would turn the event into a dead letter.
 		l.ask("Which column holds the headers?", l.headers, func(c *Column) bool { return c.kind == kindJSON && split(c.Name).has(headerWords) })
 	}
+	if l.m.Type == "" {
+		l.ask("Which column is the event's type? Consumers do not get a column that is left out.", l.eventType, always)
+	} else if a.Type == "" && t.column(l.m.Type) != nil {
+		l.ask("Is another column part of the event's type? Consumers do not get a column that is left out.", l.partOfType, always)
+	}
 	return l.questions
 }
 
@@ -87,7 +92,7 @@ func (l *leftovers) key(c *Column) (Option, bool) {
 	named := w.has(idWords, subjectWords, names("key ref reference")) || strings.HasSuffix(plain(c.Name), "key") || strings.HasSuffix(plain(c.Name), "id")
 	other := l.couldBeEventID(c) || l.role(c) != roleNone || l.isTime(c) || w.has(counterWords, names("type version trace span"))
 	return option("Events with the same "+c.Name+" must stay in order.", "--key", c.Name),
-		(isWord(c) || c.kind == kindBytes) && !other && (named || c.kind == kindUUID || l.searched(c))
+		(isWord(c) || c.kind == kindBytes) && !other && (named || c.kind == kindUUID || l.searched(c) && !w.has(changeWords, kindWords))
 }
 
 var counterWords = names("seq seqno sequence serial position offset ordinal ordering sort counter index")
@@ -108,4 +113,29 @@ func (l *leftovers) headers(c *Column) (Option, bool) {
 	named := split(c.Name).has(headerWords, names("meta metadata attributes attrs properties props"))
 	return option(c.Name+" is a JSON object of header names and values.", "--headers", c.Name),
 		l.role(c) == roleNone && (c.kind == kindJSON || named && is(kindText, kindBytes)(c))
+}
+
+var (
+	changeWords = names("operation op action verb change")
+	kindWords   = names("type kind class name command method discriminator dtype")
+	// otherFacts are what a short text says if it is not the kind of event.
+	otherFacts = names("by user tenant source host trace span correlation causation version content mime encoding format " +
+		"recipient email subject remark note comment description")
+)
+
+// eventType takes any text that has no other meaning, and a number only by its name.
+func (l *leftovers) eventType(c *Column) (Option, bool) {
+	w := split(c.Name)
+	named := w.has(changeWords) || w.has(kindWords) && !w.has(otherFacts, subjectWords)
+	unexplained := !w.has(idWords, otherFacts, subjectWords, payloadWords) && !l.unique(c.Name) && !l.isYesNo(c) && c.Default == "" &&
+		(len(l.Sample.rows()) == 0 || l.Sample.any(isSet(c)))
+	return option(c.Name+" says what has happened.", "--type", c.Name),
+		l.role(c) == roleNone && !l.isTime(c) && (is(kindText, kindOther)(c) && (named || unexplained) || c.kind == kindInt && named)
+}
+
+// partOfType is for a table whose type names only what has changed, such as Team, and not how.
+func (l *leftovers) partOfType(c *Column) (Option, bool) {
+	_, possible := l.eventType(c)
+	return option(l.m.Type+" and "+c.Name+" together say what has happened.", "--type", "{"+l.m.Type+"}.{"+c.Name+"}"),
+		possible && split(c.Name).has(changeWords, names("kind")) && !split(c.Name).has(idWords, otherFacts)
 }

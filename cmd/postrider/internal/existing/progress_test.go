@@ -204,7 +204,7 @@ func TestPropose_Message(t *testing.T) {
 		"a mail's subject":   {table: table("mail_outbox", "id bigint", "recipient text", "subject text", "body text", sent), has: has(`topic: "=mail"`)},
 		"an empty exchange":  {table("outbox", "id bigint", "exchange text", "routing_key text!", "payload text", sent).rows("3"), "--topic routing_key", nil},
 		"a payload by words": {table: table("outbox", "id bigint", "type text", "SerializedMessage text", sent), has: has("payload: SerializedMessage")},
-		"an event's name":    {table: table("outbox", "id bigint", "event varchar(80)", "args jsonb", sent), has: has("payload: args")},
+		"an event's name":    {table("outbox", "id bigint", "event varchar(80)", "args jsonb", sent), "--type event", has("payload: args", "type: event")},
 		"an unknown payload": {table("outbox", "id bigint", "type text", "inhalt text", sent), "--payload inhalt", nil},
 		"two images":         {table: table("outbox", "id bigint", "old_row jsonb", "new_row jsonb", sent), has: has("payload: [old_row, new_row]")},
 		"a payload elsewhere": {
