@@ -26,6 +26,8 @@ type configLoader struct {
 	manySchemas bool
 	// ofApplication says that a library runs the command.
 	ofApplication bool
+	// namesConsumers says that the command could work on a consumer, and none is selected.
+	namesConsumers bool
 	// ambient says when the command takes its database from DATABASE_URL or PG variables.
 	ambient config.Ambient
 	// consumerFlags applies the flags of "postrider consume". It is nil for other commands.
@@ -69,6 +71,7 @@ func (l *configLoader) loadFile(read *config.File) (*config.Config, error) {
 	if err != nil {
 		return nil, mistake{err}
 	}
+	l.noteConsumers(cfg)
 	for _, b := range cfg.Brokers {
 		l.term.secrets.AddOptions(b.Options)
 	}

@@ -177,6 +177,7 @@ func (a *app) mark(sub *cobra.Command) {
 	if body := sub.RunE; body != nil {
 		sub.RunE = func(cmd *cobra.Command, args []string) error {
 			a.started = true
+			a.loader.defaultConsumer(cmd)
 			if a.loader.flags.consumer != "" && slices.Contains(strings.Fields(producerCommands), sub.Name()) {
 				return wrongWithHint(`only "postrider consume" fills and delivers a consumer's tables`, "--consumer does not apply to %s", cmd.CommandPath())
 			}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/connstr"
+	"github.com/postrider/postrider/internal/input"
 )
 
 // Note tells the user what Load assumed or ignored.
@@ -129,7 +130,15 @@ func libpqVariables(lookup func(string) (string, bool)) (names []string, query u
 }
 
 // plainVariables are the POSTRIDER_ variables that are not the path of a field.
-var plainVariables = []string{"POSTRIDER_DATABASE", "POSTRIDER_BROKER", "POSTRIDER_CONFIG", secretVariable}
+var plainVariables = []string{"POSTRIDER_DATABASE", "POSTRIDER_BROKER", "POSTRIDER_CONFIG", consumerVariable, secretVariable}
+
+const consumerVariable = "POSTRIDER_CONSUMER"
+
+// ConsumerIn returns the consumer that an environment selects for the operator's commands, or "".
+func ConsumerIn(env []string) string {
+	name, _ := lookupIn(env)(consumerVariable)
+	return input.Clean(name)
+}
 
 // otherVariables matches what Kubernetes sets for a service whose name begins with postrider,
 // and the variables of the project's tests.
