@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io/fs"
 	"log/slog"
 	"regexp"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
@@ -19,6 +21,8 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/sourcereport"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -129,10 +133,12 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 	}
 	defer a.close()
 	defer otlp.Stop()
+	var unmigrated error
 	if c.migrate {
-		if err := c.migrateUp(ctx, d, log); err != nil {
-			return err
-		}
+		unmigrated = c.migrateUp(ctx, d, log)
+	}
+	if unmigrated != nil && !isOutage(unmigrated) {
+		return unmigrated
 	}
 	otlp.Measure(ctx, a.relay, admin.Config{Aliases: aliases(cfg.Metrics.Aliases), MaxLabelValues: cfg.Metrics.MaxLabelValues})
 	ready := func() error { return c.intakeError(intake.current.Load().Status()) }
@@ -142,6 +148,9 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 		return err
 	}
 	defer stopAdmin()
+	if err := c.retryMigration(ctx, d, log, unmigrated); err != nil || ctx.Err() != nil {
+		return err
+	}
 
 	log.Info("consumer started", "version", c.assembler.version, "name", one.Name, "tables", d.Prefix, "inspect", c.term.scope.Command("postrider status"))
 	report := func() sourcereport.State {
@@ -254,6 +263,28 @@ func (c *consumeCommand) migrateUp(ctx context.Context, d config.Database, log *
 		warnOfExposure(ctx, c.term, m, d.Name)
 	}
 	return nil
+}
+
+// retryMigration repeats a migration that has failed with err, for as long as the database is down.
+// The health checks must answer meanwhile, or a liveness probe would end the wait.
+func (c *consumeCommand) retryMigration(ctx context.Context, d config.Database, log *slog.Logger, err error) error {
+	for pause := 250 * time.Millisecond; err != nil && isOutage(err); pause = min(2*pause, 5*time.Second) {
+		log.Warn("waiting for the database to migrate the tables", "error", err, "hint", relay.HintOf(err))
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(pause):
+		}
+		err = c.migrateUp(ctx, d, log)
+	}
+	return err
+}
+
+// isOutage tells a server that is down, starting or full from a wrong login or file.
+func isOutage(err error) bool {
+	_, ofFile := errors.AsType[*fs.PathError](err)
+	// MySQL's classes include those of PostgreSQL and of the network.
+	return !ofFile && sqlcode.Of(err) != sqlcode.LoginRefused && sqldialect.MySQL.Classify(err) == sqldialect.Unavailable
 }
 
 // storedIDs lets an operator name a consumer's events by their original ids.
