@@ -114,6 +114,11 @@ func (o ownTables) ring(s operate.State) bool {
 // Page reads the outbox and the history along their primary keys, and the dead letters
 // along outbox_dead_died. It locks nothing.
 func (o ownTables) Page(ctx context.Context, s operate.Search) ([]operate.Event, error) {
+	if table, _ := home(s.State); s.After == nil {
+		if err := o.checkVisible(ctx, table); err != nil {
+			return nil, err
+		}
+	}
 	byHeader := o.copies && len(s.Rows)+len(s.Texts) > 0
 	if s.State == operate.Delivered && s.Named() && !byHeader {
 		return o.namedPage(ctx, s)

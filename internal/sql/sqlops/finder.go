@@ -46,6 +46,9 @@ FROM {{dead}}`
 }
 
 func (f finder) Find(ctx context.Context, named operate.Filter) ([]operate.EventStatus, error) {
+	if err := f.checkVisible(ctx, "{{outbox}}", "{{dead}}"); err != nil {
+		return nil, err
+	}
 	var arg any
 	where := " WHERE event_id = " + f.sql().Cast("$1", "uuid")
 	if len(named.Rows) > 0 {
@@ -67,6 +70,9 @@ func (f finder) Find(ctx context.Context, named operate.Filter) ([]operate.Event
 		events = append(events, found...)
 		return len(events) > 0, err
 	})
+	if err == nil && len(events) == 0 {
+		err = f.checkVisible(ctx, "{{delivered}}")
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -85,6 +91,9 @@ func (f finder) Head(ctx context.Context, topic, key string) (head operate.Event
 }
 
 func (f finder) TopicsOf(ctx context.Context, key string) ([]string, error) {
+	if err := f.checkVisible(ctx, "{{outbox}}", "{{dead}}"); err != nil {
+		return nil, err
+	}
 	var topics []string
 	err := f.each(ctx, "topics of a key", `
 		SELECT topic FROM {{outbox}} WHERE key = $1 UNION SELECT topic FROM {{dead}} WHERE key = $1 ORDER BY 1 LIMIT 1000`,
@@ -98,6 +107,9 @@ func (f finder) TopicsOf(ctx context.Context, key string) ([]string, error) {
 }
 
 func (f finder) Waiting(ctx context.Context, topic, key string) (pending, dead int64, err error) {
+	if err := f.checkVisible(ctx, "{{outbox}}", "{{dead}}"); err != nil {
+		return 0, 0, err
+	}
 	err = f.on(f.DB).Row(ctx, `
 		SELECT (SELECT count(*) FROM (SELECT 1 FROM {{outbox}} WHERE topic = $1 AND key = $2 LIMIT 10000) p),
 		       (SELECT count(*) FROM (SELECT 1 FROM {{dead}} WHERE topic = $1 AND key = $2 LIMIT 10000) d)`, topic, key)(&pending, &dead)

@@ -15,6 +15,11 @@ func (db Database) InboxEntries(ctx context.Context, p dbapi.InboxPage) ([]dbapi
 	if p.Dead {
 		table, at = "{{inbox_dead}}", "died_at"
 	}
+	if p.After == "" {
+		if err := db.checkVisible(ctx, table); err != nil {
+			return nil, err
+		}
+	}
 	q, done, err := db.alongIndex(ctx)
 	if err != nil {
 		return nil, err
@@ -41,7 +46,15 @@ func inboxPageQuery(from string, p dbapi.InboxPage) (text string, args []any) {
 
 // NextInboxConsumer implements [dbapi.InboxReader].
 func (db Database) NextInboxConsumer(ctx context.Context, after string) (string, error) {
+	if err := db.CheckInboxVisible(ctx); err != nil {
+		return "", err
+	}
 	var name sql.NullString
 	err := db.on(db.DB).Row(ctx, "SELECT min(consumer) FROM {{inbox}} WHERE consumer > $1", after)(&name)
 	return name.String, err
+}
+
+// CheckInboxVisible returns an error if row-level security may hide entries from this user.
+func (db Database) CheckInboxVisible(ctx context.Context) error {
+	return db.checkVisible(ctx, "{{inbox}}")
 }

@@ -25,6 +25,9 @@ FROM {{relay}} ORDER BY started_at, instance`
 }
 
 func (m monitor) Leases(ctx context.Context) (leases []operate.Lease, err error) {
+	if err := m.checkVisible(ctx, "{{relay}}", "{{lane}}", "{{control}}"); err != nil {
+		return nil, err
+	}
 	err = m.each(ctx, "relays", m.selectRelays(), nil, func(scan sqldialect.Scan) error {
 		var l operate.Lease
 		var lines string
@@ -87,6 +90,9 @@ FROM {{health}} ORDER BY 1, 2`
 // Health reports from the health view, which needs no right but to read it and
 // works on a standby. Blocked keys are not in it.
 func (m monitor) Health(ctx context.Context) (relay.Report, error) {
+	if err := m.checkVisible(ctx, "{{health}}"); err != nil {
+		return relay.Report{}, err
+	}
 	report, err := m.health(ctx, "branch")
 	if sqldialect.IsMissing(err) { // Before schema version 6, the branch is part of the topic.
 		return m.health(ctx, "''")

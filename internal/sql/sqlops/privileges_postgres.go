@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/postrider/postrider/internal/heartbeat"
+	"github.com/postrider/postrider/internal/sql/pgpolicy"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -36,4 +37,16 @@ func (m monitor) Privileges(ctx context.Context, f relay.Fence) (role, lacks str
 	err = m.DB.QueryRowContext(ctx, selectPrivileges, heartbeat.LockKey(f.Instance, f.Epoch),
 		table("{{outbox}}"), table("{{relay}}"), table("{{lane}}"), table("{{control}}"), table("{{dead}}")).Scan(&role, &lacks)
 	return role, lacks, notFound(err)
+}
+
+// checkVisible keeps rows that a policy hides from passing for rows that do not exist.
+func (db Database) checkVisible(ctx context.Context, tokens ...string) error {
+	if db.Dialect != outbox.Postgres {
+		return nil
+	}
+	names := make([]string, len(tokens))
+	for i, token := range tokens {
+		names[i] = db.Names.Expand(db.Dialect, token)
+	}
+	return pgpolicy.CheckVisible(ctx, db.DB, names...)
 }

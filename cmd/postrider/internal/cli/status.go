@@ -18,6 +18,7 @@ import (
 	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/sql/pgpolicy"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -263,8 +264,8 @@ func (c *statusCommand) reportOf(ctx context.Context, d config.Database, db *con
 	if d.Columns != nil { // the view knows nothing of their table
 		return relay.Report{}, err
 	}
-	if report, viewErr := db.outbox().Health(ctx); viewErr == nil {
-		return report, nil
+	if report, viewErr := db.outbox().Health(ctx); viewErr == nil || errors.Is(viewErr, pgpolicy.ErrHidden) {
+		return report, viewErr
 	}
 	return relay.Report{}, err
 }
@@ -482,7 +483,8 @@ const (
 	screenConcerns = 8
 	screenSchemas  = 10 // of one concern
 	// exampleTimeout bounds the search for an event to explain, which may scan a backlog.
-	exampleTimeout = 5 * time.Second
+	exampleTimeout    = 5 * time.Second
+	exampleCandidates = 500
 )
 
 func (a adviser) print(ctx context.Context, v inspect.Verdict) {
@@ -511,13 +513,14 @@ func (a adviser) printConcern(ctx context.Context, indent string, c inspect.Conc
 	defer cancel()
 	targets := a.locate(c)
 	var steps []string
+	cause := c.Cause
 	for _, t := range targets[:min(len(targets), screenSchemas)] {
 		c.Topic = t.topic
 		if c.Topic == "" && c.State != "" && c.State != "scheduled" { // only due events are split
 			c.Branch = cmp.Or(c.Branch, a.branch)
 		}
 		example := a.example(ctx, t.database, c)
-		c.Cause = cmp.Or(c.Cause, example.Cause)
+		cause = cmp.Or(cause, example.Cause)
 		for _, step := range nextSteps(c, example) {
 			steps = append(steps, t.scope.Command(step))
 		}
@@ -528,8 +531,8 @@ func (a adviser) printConcern(ctx context.Context, indent string, c inspect.Conc
 	if a.several && c.Database != "" {
 		c.Text = c.Database + ": " + c.Text
 	}
-	if c.Cause != "" {
-		c.Text += ": " + c.Cause
+	if cause != "" {
+		c.Text += ": " + cause
 	}
 	if say(indent, c.Text); c.Hint != "" {
 		say("  ", targets[0].scope.Hint(c.Hint))
@@ -602,23 +605,38 @@ func schemasWith(state string, topics []relay.TopicReport) (schemas []string) {
 // example returns the first failed or waiting event of a concern, or the zero Event. An outage of
 // one topic has an example too, because a poison event at a quiet destination looks the same.
 func (a adviser) example(ctx context.Context, d config.Database, c inspect.Concern) operate.Event {
-	if c.State != "held" && c.Kind != "late" && (c.Broker == "" || c.Topic == "") {
+	if c.State != "held" && (c.Topic == "" || c.Kind != "late" && c.Broker == "") {
 		return operate.Event{}
 	}
 	var events []operate.Event
 	err := a.conn.withOutbox(ctx, d, func(o operate.Outbox) (err error) {
 		if c.State == "held" {
-			events, _, err = o.FailedEvents(ctx, 100)
-			events = slices.DeleteFunc(events, func(e operate.Event) bool { return c.Branch != "" && e.Branch != "" && e.Branch != c.Branch })
+			events, _, err = o.FailedEvents(ctx, exampleCandidates)
 		} else {
-			events, _, err = o.Events(ctx, operate.Pending, operate.Filter{Topic: c.Topic, Branch: c.Branch}, "", 1)
+			limit := 1
+			if strings.Contains(c.Topic, "*") { // the filter takes it for a pattern
+				limit = exampleCandidates
+			}
+			events, _, err = o.Events(ctx, operate.Pending, operate.Filter{Topic: c.Topic, Branch: c.Branch}, "", limit)
 		}
 		return err
 	})
+	events = slices.DeleteFunc(events, func(e operate.Event) bool { return !isAbout(c, e) })
 	if err != nil || len(events) == 0 { // a role for monitoring may not read events
 		return operate.Event{}
 	}
 	return events[max(slices.IndexFunc(events, func(e operate.Event) bool { return e.Held == relay.HeldBlocked }), 0)]
+}
+
+// isAbout reports whether a concern speaks of an event. A failing destination has no topic but that in its error.
+func isAbout(c inspect.Concern, e operate.Event) bool {
+	switch {
+	case c.Branch != "" && e.Branch != "" && e.Branch != c.Branch:
+		return false
+	case c.Topic != "":
+		return e.Topic == c.Topic
+	}
+	return c.Cause == "" || c.Cause == e.Cause || strings.Contains(c.Cause, fmt.Sprintf("topic %q", e.Topic))
 }
 
 // nextSteps returns lines that each give a purpose, and end in a command.

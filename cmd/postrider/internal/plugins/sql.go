@@ -215,8 +215,17 @@ func (c *sqlConn) TryProposal(ctx context.Context, table *existing.Table, p exis
 	})
 }
 
-func (c *sqlConn) PruneInbox(ctx context.Context, consumer string, keep inbox.Retention) (int64, error) {
+// wholeInbox refuses an inbox of which a command would change only the visible entries.
+func (c *sqlConn) wholeInbox(ctx context.Context) (*inbox.Inbox, error) {
 	box, err := inbox.New(c.driver.dialect, inbox.Config{Names: c.names})
+	if err != nil {
+		return nil, err
+	}
+	return box, sqlops.New(c.db, c.driver.dialect, c.names).CheckInboxVisible(ctx)
+}
+
+func (c *sqlConn) PruneInbox(ctx context.Context, consumer string, keep inbox.Retention) (int64, error) {
+	box, err := c.wholeInbox(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -224,7 +233,7 @@ func (c *sqlConn) PruneInbox(ctx context.Context, consumer string, keep inbox.Re
 }
 
 func (c *sqlConn) ForgetInInbox(ctx context.Context, consumer string, ids []string) (int64, error) {
-	box, err := inbox.New(c.driver.dialect, inbox.Config{Names: c.names})
+	box, err := c.wholeInbox(ctx)
 	if err != nil {
 		return 0, err
 	}

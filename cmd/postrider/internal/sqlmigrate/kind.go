@@ -37,6 +37,8 @@ type kind struct {
 	afterDown func(m *Migrator, ctx context.Context) error
 	// exposure finds the roles that have privileges on the tables by default.
 	exposure func(ctx context.Context, db *sql.DB, names outbox.Names) ([]doctor.Finding, error)
+	// checkVisible refuses tables that only look empty to this user. It may be nil.
+	checkVisible func(ctx context.Context, db *sql.DB, tables ...string) error
 }
 
 var kinds = map[outbox.Dialect]kind{outbox.Postgres: postgresKind, outbox.MySQL: mysqlKind, outbox.SQLite: sqliteKind}

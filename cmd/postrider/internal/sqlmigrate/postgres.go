@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sql/pgpolicy"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/sql/sqldoctor"
@@ -21,6 +22,7 @@ var postgresKind = kind{
 	fitsVersion5: hasAllLater,
 	triggerState: triggerSwitch.state,
 	afterDown:    (*Migrator).unpublish,
+	checkVisible: pgpolicy.CheckVisible,
 	exposure:     sqldoctor.Exposure,
 }
 

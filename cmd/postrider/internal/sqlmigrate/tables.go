@@ -29,7 +29,10 @@ func (m *Migrator) count(ctx context.Context, token string) (n int64, err error)
 	if err := m.db.QueryRowContext(ctx, query).Scan(&n); err != nil {
 		return 0, fmt.Errorf("events in %s: %w", m.bare(token), err)
 	}
-	return n, nil
+	if n == 0 && m.kind.checkVisible != nil {
+		err = m.kind.checkVisible(ctx, m.db, m.names.Expand(m.dialect, "{{"+token+"}}"))
+	}
+	return n, err
 }
 
 // hidden reports whether the user's privileges keep it from knowing if a table exists.
