@@ -190,7 +190,7 @@ func explainQuery(err error) error {
 	case code.In(sqlcode.Timeout, sqlcode.Interrupted):
 		return relay.Hint(errors.New(err.Error()), slow)
 	case code == sqlcode.Denied:
-		return relay.Hint(errors.New(err.Error()), "grant the relay's user SELECT on what the query reads")
+		return relay.Misconfigured(relay.Hint(errors.New(err.Error()), "grant the relay's user SELECT on what the query reads"))
 	case code.In(sqlcode.NoTable, sqlcode.NoColumn, sqlcode.Syntax, sqlcode.WrongType):
 		return errors.New(err.Error())
 	}

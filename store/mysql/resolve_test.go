@@ -56,6 +56,10 @@ func TestResolve_BuildsPayloadsAndOnlyReads(t *testing.T) {
 				t.Errorf("%s: %v (hint: %s)", query, err, relay.HintOf(err))
 			}
 		}
+		_, err = resolve(t.Context(), "SELECT s.id, 'x' FROM secrets s WHERE s.id IN "+askedIDs)
+		if !relay.IsMisconfigured(err) {
+			t.Errorf("a relay would take a missing privilege for an outage: %v", err)
+		}
 		eventually(t, "the hint for a slow query", func() bool { // on a slow machine the time may be over before it begins
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()

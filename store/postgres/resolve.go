@@ -182,7 +182,7 @@ func withoutData(err error) error {
 	case meetsPolicy(err):
 		return relay.Hint(errors.New(pg.Message), "if this lasts, give BYPASSRLS to the role that reads the table")
 	case kind == sqlcode.Denied:
-		return relay.Hint(errors.New(pg.Message), "grant the relay's role SELECT on what the query reads")
+		return relay.Misconfigured(relay.Hint(errors.New(pg.Message), "grant the relay's role SELECT on what the query reads"))
 	case strings.HasPrefix(pg.Code, "42"), strings.HasPrefix(pg.Code, "53"), strings.HasPrefix(pg.Code, "55"): // of names, of resources
 		return errors.New(pg.Message)
 	}

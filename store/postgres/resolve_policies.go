@@ -126,7 +126,8 @@ func (r securedRead) check() statement {
 		if boolValue(v[0]) {
 			return nil
 		}
-		return relay.Hint(fmt.Errorf("row-level security can hide rows of table %s from role %q, and they would be sent as deleted", r.Table, r.Role),
+		hidden := fmt.Errorf("row-level security can hide rows of table %s from role %q, and they would be sent as deleted", r.Table, r.Role)
+		return relay.Hint(relay.Misconfigured(hidden),
 			fmt.Sprintf("CREATE POLICY postrider ON %s FOR SELECT TO %s USING (true), with no restrictive policy for that role; or ALTER ROLE … BYPASSRLS",
 				r.Table, identifier(r.Role)))
 	}}

@@ -65,7 +65,7 @@ func TestResolve_AHiddenRowIsNotDeleted(t *testing.T) {
 				got = append(got, string(payload))
 				return nil
 			})
-			refused := strings.Contains(fmt.Sprint(err), "row-level security can hide rows of table app.orders")
+			refused := relay.IsMisconfigured(err) && strings.Contains(fmt.Sprint(err), "row-level security can hide rows of table app.orders")
 			if c.whole && (err != nil || fmt.Sprint(got) != "[whole ]") || !c.whole && !refused {
 				t.Errorf("%+v: %q, %v", c, got, err)
 			}

@@ -41,6 +41,29 @@ func TestResolve_BuildsPayloads(t *testing.T) {
 	}
 }
 
+// A relay asks for an id that no row has, at its start and before a reload.
+func TestResolve_ReportsAMissingPrivilegeWithoutAnEvent(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t, option{})
+	store, role := s.open(t), identifier(s.relayRole)
+	const query = "SELECT o.id, r.id FROM outbox o LEFT JOIN public.orders r ON r.id = o.key WHERE o.id = ANY($1)"
+	for _, step := range []struct {
+		statement string
+		refused   bool
+	}{
+		{"CREATE TABLE public.orders (id text)", true},
+		{"GRANT SELECT ON public.orders TO " + role, false},
+		{"ALTER TABLE public.orders ENABLE ROW LEVEL SECURITY", true},
+		{"CREATE POLICY open ON public.orders USING (true)", false},
+	} {
+		s.Exec(t, step.statement)
+		_, err := store.Resolve(t.Context(), query, []relay.RowID{{}}, func(relay.RowID, []byte) error { return nil })
+		if step.refused && !relay.IsMisconfigured(err) || !step.refused && err != nil {
+			t.Errorf("after %s: %v", step.statement, err)
+		}
+	}
+}
+
 func answers(t *testing.T, store *Store, query string, rows []relay.Row) map[relay.RowID]string {
 	t.Helper()
 	got := map[relay.RowID]string{}
