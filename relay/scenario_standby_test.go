@@ -249,6 +249,27 @@ func TestStandby_CompetingRelaysMayDivideTheTopics(t *testing.T) {
 	})
 }
 
+func TestStandby_ACompetingRelayMayDropWhatNoOtherSends(t *testing.T) {
+	t.Parallel()
+	for dropped, delivers := range map[string]bool{"debug": true, "orders": false} {
+		t.Run(dropped, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w := newWorld(t, memory.ServerConfig{})
+				w.node(nil, claiming(relay.ClaimCompeting), routed(relay.Route{Topic: "orders"}))
+				w.put("audit", "k", "1")
+				time.Sleep(defaultLease)
+				added := w.node(nil, claiming(relay.ClaimCompeting), routed(relay.Route{Topic: "audit"}), func(c *relay.Config) {
+					c.Routes = append(c.Routes, relay.Route{Topic: dropped, Drop: true})
+				})
+				time.Sleep(defaultLease)
+				if (added.relay.Delivered() == 1) != delivers {
+					t.Errorf("it has delivered %d events", added.relay.Delivered())
+				}
+			})
+		})
+	}
+}
+
 func TestStandby_ARelayThatCannotOpenADatabaseIsNotReady(t *testing.T) {
 	t.Parallel()
 	for _, end := range []string{"it opens", "it is down for all"} {

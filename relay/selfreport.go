@@ -82,6 +82,7 @@ func (s selfReporter) announcement(now time.Time) *selfreport.Announcement {
 func (s selfReporter) describe(a *selfreport.Announcement) {
 	a.Routes, a.Branches, a.Standby = s.plan.announced, s.plan.branches, s.balancer.arbiter.Standby
 	a.Branches.Refused, a.Denied, a.Unopened = s.records.misconfigured(), safeError(s.privileges.denied), nil
+	a.Competes = s.db.Claim == ClaimCompeting
 	for _, p := range s.topology.pumps {
 		if p.added.IsZero() && !p.health.opened.Load() && len(a.Unopened) < lanes.MaxUnreachable {
 			a.Unopened = append(a.Unopened, p.db.Name)

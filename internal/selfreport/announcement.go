@@ -14,6 +14,8 @@ func IsBroker(name string) bool { return strings.HasPrefix(name, BrokerMark) }
 type Announcement struct {
 	Branches Branches `json:"branches,omitzero"`
 	Standby  Standby  `json:"standby,omitzero"`
+	// Competes says that the relay claims only the topics that it has routes for. It has no branches.
+	Competes bool `json:"competes,omitempty"`
 	// Denied is the database's refusal of a statement that the routes need.
 	Denied string `json:"denied,omitempty"`
 	// Unopened lists the configured databases that this process has never opened. Serves answers

@@ -30,6 +30,9 @@ func (a *Announcement) Conflict(o *Announcement, match func(pattern, topic strin
 		return c, false
 	}
 	c, found = Compare(a.Routes, o.Routes, match)
+	if !found && a.Competes && o.Competes { // one may drop a topic for which the other has no route
+		return c, false
+	}
 	differ := a.Branches.Digest != o.Branches.Digest || a.IsCurrent() && o.IsCurrent() && a.Branches.Rules != o.Branches.Rules
 	if differ && !c.Exclusive() {
 		return Conflict{Branches: true}, true

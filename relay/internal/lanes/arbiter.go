@@ -15,8 +15,6 @@ type Arbiter struct {
 	// Match reports whether a topic matches a pattern, and Routes whether this relay has a route for it.
 	Match  func(pattern, topic string) bool
 	Routes func(topic string) bool
-	// Competes says that each relay claims only the topics that it has routes for.
-	Competes bool
 
 	// Standby is the decision.
 	Standby selfreport.Standby
@@ -123,7 +121,7 @@ func (a *Arbiter) lack(self Member, others []Member, now time.Time) (found selfr
 				return selfreport.Standby{Reason: selfreport.NoDatabase, Host: m.Host, Subject: name}
 			}
 		}
-		if a.Competes && m.Unrouted { // the two divide the topics between them
+		if self.Says.Competes && m.Unrouted { // the two divide the topics between them
 			continue
 		}
 		for _, topic := range m.Says.Routed {
