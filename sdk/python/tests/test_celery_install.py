@@ -4,14 +4,17 @@ import asyncio
 import gc
 import pickle
 import socket
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from contextvars import copy_context
 from unittest.mock import Mock, patch
 from uuid import uuid4
 
+import asyncpg
 import celery
+import psycopg
 import pytest
 import sqlalchemy
+from asgiref.sync import async_to_sync, sync_to_async
 from celery import Celery, Task, chord, group, signals
 from celery.app.trace import build_tracer
 from celery.beat import ScheduleEntry, Scheduler
@@ -21,7 +24,7 @@ from django.test import override_settings
 from kombu import Exchange, Queue, binding
 from pymongo import AsyncMongoClient
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
-from sqlalchemy.orm import Session
+from sqlalchemy.orm import Session, registry
 
 from postrider import Names, NoTransactionError, RetryLaterError, TransactionEndedError, ValidationError
 from postrider import mongodb as documents
@@ -183,6 +186,38 @@ def test_a_call_outside_a_transaction_gets_its_own(app, db):
     with rolled_back(db.name):
         asyncio.run(view())
     assert (len(db.ids()), messages(app)) == (3, [])
+
+
+def test_a_coroutine_joins_the_transaction_around_async_to_sync(app, db):
+    @async_to_sync
+    async def send(then=lambda _: None):
+        await sync_to_async(then)(result := app.add.delay(1, 2))
+        return result
+
+    install(app, databases=[db.name])
+    with rolled_back(db.name):
+        send()
+    with transaction.atomic(db.name):
+        send(lambda _: transaction.set_rollback(True, db.name))
+    assert db.ids() == []
+    install(app, databases=[db.name], strict=True)
+    with transaction.atomic(db.name):
+        with pytest.raises(RuntimeError, match="never end"):
+            send().get(timeout=1)
+        with pytest.raises(RuntimeError, match="never end"):
+            send(lambda result: result.get(timeout=1))
+    assert (len(db.ids()), messages(app)) == (2, [])
+
+
+def test_another_thread_under_async_to_sync_is_reported(app, postgres):
+    def send():
+        app.add.delay(1, 2)
+        connections["postgres"].close()
+
+    install(app, databases=["postgres"])
+    with rolled_back("postgres"), pytest.warns(RuntimeWarning, match="async_to_sync"):
+        async_to_sync(asyncio.to_thread)(send)
+    assert len(postgres.ids()) == 1
 
 
 def test_without_autocommit_a_lone_call_commits_and_another_joins(app, db):
@@ -386,6 +421,57 @@ def test_an_asynchronous_block_must_be_inside_its_transaction(app, postgres):
 
     asyncio.run(main())
     assert (len(postgres.ids()), messages(app)) == (2, [])
+
+
+def test_a_savepoint_of_a_session_undoes_its_tasks(app, postgres):
+    class Change:
+        def __init__(self):
+            self.n = 1
+
+    async def main():
+        engine = create_async_engine(postgres.alchemy_url("asyncpg"), poolclass=sqlalchemy.NullPool)
+        async with AsyncSession(engine) as session, session.begin(), ausing(session):
+            app.send_task("before")
+            async with session.begin_nested():
+                app.send_task("released")
+                async with session.begin_nested() as savepoint:
+                    async with session.begin_nested():
+                        app.send_task("undone by its parent")
+                    await savepoint.rollback()
+                with suppress(sqlalchemy.exc.IntegrityError):
+                    async with session.begin_nested():
+                        app.send_task("undone by a flush")
+                        session.add(Change())
+            app.send_task("after")
+
+    column = sqlalchemy.Column("n", sqlalchemy.Integer, primary_key=True)
+    registry().map_imperatively(Change, sqlalchemy.Table("changes", sqlalchemy.MetaData(), column))
+    postgres.sql("INSERT INTO changes VALUES (1)")
+    asyncio.run(main())
+    assert postgres.column("SELECT type FROM outbox ORDER BY id") == ["before", "released", "after"]
+
+
+@pytest.mark.parametrize("driver", ["sqlalchemy", "psycopg", "asyncpg"])
+def test_a_savepoint_of_a_connection_needs_its_own_block(app, postgres, driver):
+    async def send(inner):
+        if driver == "sqlalchemy":
+            engine = create_async_engine(postgres.alchemy_url("asyncpg"), poolclass=sqlalchemy.NullPool)
+            conn = await engine.connect()
+            begin, savepoint = conn.begin, conn.begin_nested
+        else:
+            conn = await (asyncpg if driver == "asyncpg" else psycopg.AsyncConnection).connect(postgres.url)
+            begin = savepoint = conn.transaction
+        async with begin(), ausing(conn):
+            with suppress(KeyError):
+                async with savepoint(), inner(conn):
+                    app.add.delay(1, 2)
+                    raise KeyError
+        await conn.close()
+
+    asyncio.run(send(ausing))
+    assert postgres.ids() == []
+    with pytest.warns(RuntimeWarning, match="savepoint"):
+        asyncio.run(send(nullcontext))
 
 
 def test_mongodb(app, mongodb):

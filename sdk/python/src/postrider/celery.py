@@ -19,6 +19,7 @@ from ._celery.calls import attach_hooks
 from ._celery.forwarding import Forwarder
 from ._celery.messages import CONTENT_TYPE
 from ._celery.options import AnyOutbox, Options, record
+from ._celery.savepoints import Savepoints
 from ._celery.scope import Block, Uncommitted, entered
 from ._celery.signatures import checked_copy
 from ._celery.transactions import never, outbox_of, watch
@@ -95,11 +96,12 @@ async def ausing(tx: Any) -> AsyncIterator[None]:
     """Like `using`, for an asynchronous connection or session.
 
     `delay()` cannot await, so the tasks are written when the block ends. Put the block inside its
-    transaction, and inside any savepoint that should undo its tasks.
+    transaction. A SQLAlchemy session's savepoints undo their tasks. With a connection, enter the
+    block again inside the savepoint.
     """
 
     def store(app: Any, events: Sequence[Event]) -> Uncommitted:
-        writes.append(outbox_of(app).awrite(tx, *events))  # until it is awaited, a session refuses to commit
+        writes.append(savepoints.write(app, events))
         return lambda: block.is_open
 
     async def finish() -> None:
@@ -110,12 +112,14 @@ async def ausing(tx: Any) -> AsyncIterator[None]:
             )
         for write in writes:
             await write
+        savepoints.report()
 
     attach_hooks()
     writes: list[Any] = []
     block, began = Block(store), await _transaction_id(tx)
+    savepoints = Savepoints(tx)
     try:
-        with entered(block):
+        with entered(block), savepoints.watched():
             yield
     except Exception:
         try:  # the caller can catch the exception, and commit

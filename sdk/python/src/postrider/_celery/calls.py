@@ -16,7 +16,8 @@ from .hooks import Hook, Method, attach
 from .messages import Recorder, broker_of, call_options, refuse_pickle
 from .options import is_strict, options_of, report_not_installed, report_unprotected
 from .scope import Block, Call, current_block, current_call, entered, idle_connection, is_storing
-from .transactions import open_database, unnamed_store
+from .transactions import atomic_databases, open_database, unnamed_store
+from .waiting import waiting
 
 _POSITIONAL = list(inspect.signature(Celery.send_task).parameters)[2:]
 # These modules only pass a call on. The next one on the stack has made it.
@@ -57,7 +58,16 @@ def _attach_once() -> None:
 
         for name in "delay", "apply_async":
             hooks.append((DjangoTask, f"{name}_on_commit", partial(_on_commit, name)))
+    with suppress(ImportError):
+        from asgiref.sync import AsyncToSync
+
+        hooks.append((AsyncToSync, "__call__", _async_to_sync))
     attach(hooks)
+
+
+def _async_to_sync(original: Method, /, *args: Any, **kwargs: Any) -> Any:
+    with waiting(atomic_databases()):
+        return original(*args, **kwargs)
 
 
 def _directly(original: Method, /, *args: Any, **kwargs: Any) -> Any:

@@ -4,13 +4,13 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
-from threading import get_ident
 from typing import Any
 from uuid import uuid4
 
 from .._event import Event
 from .messages import CONTENT_TYPE, Data, broker_of, payload_of
 from .options import is_installed, options_of
+from .waiting import committing_thread
 
 Uncommitted = Callable[[], bool]  # says whether the writer is still in the transaction of its events
 Store = Callable[[Any, Sequence[Event]], Uncommitted]  # writes the events of an application
@@ -34,7 +34,7 @@ class Call:
     is_open: bool = True
     _events: list[Event] = field(default_factory=list)
     _key: str = ""
-    _thread: int = field(default_factory=get_ident)
+    _thread: int = field(default_factory=committing_thread)
     _uncommitted: Uncommitted | None = None
 
     def add(self, type: str, record: Data) -> None:
@@ -56,7 +56,7 @@ class Call:
 
     def awaits_commit(self) -> bool:
         """Say whether this thread has yet to commit the call."""
-        return self._thread == get_ident() and self._uncommitted is not None and self._uncommitted()
+        return self._thread == committing_thread() and self._uncommitted is not None and self._uncommitted()
 
 
 _scopes: ContextVar[tuple[Block | Call, ...]] = ContextVar("postrider_celery", default=())

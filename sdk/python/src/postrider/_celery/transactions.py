@@ -21,6 +21,7 @@ from .forwarding import perform
 from .messages import decode
 from .options import AnyOutbox, is_strict, options_of, report_unprotected
 from .scope import Store, Uncommitted
+from .waiting import Waiter, current_waiter, waiter_of_coroutine
 
 # Celery itself has no limit. This much fits into a statement on each database with its default settings.
 _MAX_PAYLOAD = 7 << 20
@@ -90,10 +91,27 @@ def open_database(app: Any) -> Any:
         return next(filter(_is_open, _databases(app)), None)
 
 
+def atomic_databases() -> dict[str, Any]:
+    """Return this thread's Django connections that are in an atomic block, by alias."""
+    if (settings := _django_settings()) is None or not settings.configured:
+        return {}
+    from django.db import connections
+
+    return {
+        db.alias: db
+        for db in connections.all(initialized_only=True)
+        if not all(block._from_testcase for block in db.atomic_blocks)
+    }
+
+
 def unnamed_store(app: Any, task: str) -> Store | None:
     """Return the store for a call outside all blocks, or None if Celery has to send it."""
     if (db := open_database(app)) is not None:
         return partial(_join, db)
+    if (waiter := waiter_of_coroutine()) and waiter.databases:
+        for db in _databases(app):
+            if db.alias in waiter.databases:
+                return partial(_join_later, waiter, waiter.databases[db.alias])
     if is_strict(app):
         raise NoTransactionError(
             f"task {task} is sent outside a transaction of the outbox's database "
@@ -109,15 +127,36 @@ def unnamed_store(app: Any, task: str) -> Store | None:
     return None
 
 
-def _join(db: Any, app: Any, events: Sequence[Event]) -> Uncommitted:
+def _require_usable(db: Any) -> None:
     if db.needs_rollback:
         raise TransactionEndedError(
             "the transaction has failed, so its task would never run "
             "(hint: send it after the atomic block, or in direct())"
         )
+
+
+def _join(db: Any, app: Any, events: Sequence[Event]) -> Uncommitted:
+    _require_usable(db)
     with _outside_event_loop():
         outbox_of(app).write(db, *events)
     return watch(db, never)
+
+
+def _join_later(waiter: Waiter, db: Any, app: Any, events: Sequence[Event]) -> Uncommitted:
+    from django.db.transaction import atomic
+
+    uncommitted: Uncommitted = never
+
+    def write() -> None:
+        nonlocal uncommitted
+        if not db.needs_rollback:
+            with atomic(db.alias, savepoint=False):  # the call has returned, so a failure prevents the commit
+                uncommitted = _join(db, app, events)
+
+    _require_usable(db)
+    if not waiter.defer(write):
+        return _store_alone(app, events)
+    return lambda: waiter.is_waiting or uncommitted()
 
 
 def _store_alone(app: Any, events: Sequence[Event]) -> Uncommitted:
@@ -139,17 +178,18 @@ def _store_alone(app: Any, events: Sequence[Event]) -> Uncommitted:
 
 
 def _report_other_databases(app: Any) -> None:
-    if _django_settings() is None:
-        return
-    from django.db import connections
-
-    for db in connections.all(initialized_only=True):
-        if not all(block._from_testcase for block in db.atomic_blocks):
-            report_unprotected(
-                app,
-                f"a task does not commit with the open transaction of the database {db.alias!r} "
-                "(hint: give that database an outbox, and list it in databases= of install)",
-            )
+    for alias in atomic_databases():
+        report_unprotected(
+            app,
+            f"a task does not commit with the open transaction of the database {alias!r} "
+            "(hint: give that database an outbox, and list it in databases= of install)",
+        )
+    if (waiter := current_waiter()) and waiter.databases:
+        report_unprotected(
+            app,
+            "a task does not commit with the transaction around async_to_sync "
+            "(hint: send it from the coroutine, not from another thread, and check databases= of install)",
+        )
 
 
 @contextmanager
