@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/internal/schemachoice"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/lease"
 )
 
 // A relay that names no schema records its current schema, its home, in its lease row. Relays
@@ -19,15 +20,19 @@ const queryOwnPath = `SELECT set_config('search_path', reset_val, true) FROM pg_
 
 const queryHome = `SELECT pg_catalog.current_schema()`
 
+// rivalLives says that the lease row "rival" was written within $2 milliseconds. The row of a
+// relay that was killed stays until another relay has joined and evicts it.
+const rivalLives = `greatest(rival.beat / 2, extract(epoch FROM rival.started_at) * 1000) > ` + nowMillis + ` - $2::bigint`
+
 // queryRivalHome finds a relay whose home is not $1.
-const queryRivalHome = `SELECT home_schema FROM {{relay}} WHERE home_schema <> $1::text LIMIT 1`
+const queryRivalHome = `SELECT home_schema FROM {{relay}} rival WHERE home_schema <> $1::text AND ` + rivalLives + ` LIMIT 1`
 
 // queryRecordHome and queryYieldToRival follow queryJoin, under its lock.
 const (
 	queryRecordHome   = `UPDATE {{relay}} SET home_schema = $2::text WHERE instance = $1::text`
 	queryYieldToRival = `
 DELETE FROM {{relay}} own USING {{relay}} rival
-WHERE own.instance = $1::text AND rival.home_schema <> own.home_schema RETURNING rival.home_schema`
+WHERE own.instance = $1::text AND rival.home_schema <> own.home_schema AND ` + rivalLives + ` RETURNING rival.home_schema`
 )
 
 // queryAlternative finds an outbox named $2 in the schemas $1, and tells whether the table with
@@ -61,7 +66,7 @@ func (ca *catalog) judgeSchema(ctx context.Context, server serverFacts, tables m
 		home = facts.Home
 	}
 	if home != "" && ca.choice.Delivers {
-		reads = append(reads, statement{sql: ca.db.cfg.expand(queryRivalHome), params: []param{textParam(home)}, row: textInto(&facts.Rival)})
+		reads = append(reads, statement{sql: ca.db.cfg.expand(queryRivalHome), params: []param{textParam(home), rivalAge()}, row: textInto(&facts.Rival)})
 	}
 	if schemas := ca.choice.Alternatives(); len(schemas) > 0 {
 		name := ca.db.cfg.Names.Table
@@ -105,12 +110,14 @@ func (le *leaser) recordHome(instance param, refusal *error) []statement {
 	}
 	return []statement{
 		{sql: le.db.cfg.expand(queryRecordHome), params: []param{instance, textParam(open.home)}},
-		{sql: le.db.cfg.expand(queryYieldToRival), params: []param{instance}, row: func(v [][]byte) error {
+		{sql: le.db.cfg.expand(queryYieldToRival), params: []param{instance, rivalAge()}, row: func(v [][]byte) error {
 			*refusal = schemachoice.Shared(open.home, string(v[0]))
 			return nil
 		}},
 	}
 }
+
+func rivalAge() param { return int8Param(lease.RivalAge.Milliseconds()) }
 
 func textInto(text *string) func([][]byte) error {
 	return func(v [][]byte) error {

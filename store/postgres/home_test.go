@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"testing"
 
+	"github.com/postrider/postrider/internal/schemachoice"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
@@ -45,4 +46,26 @@ func TestJoin_AdmitsOneHomeOfThoseThatOpenedTogether(t *testing.T) {
 		_, err = join(store)
 		testutil.Must(t, err)
 	}
+}
+
+func TestJoin_IgnoresTheHomeOfARelayThatWasKilled(t *testing.T) {
+	t.Parallel()
+	pg := testenv.Postgres(t)
+	database := pg.Database(t, testenv.Migrated(outbox.Names{}))
+	pg.Exec(t, database, `INSERT INTO outbox_relay (instance, epoch, beat, host, version, claim, started_at, home_schema)
+		VALUES ('other', 1, extract(epoch FROM now()) * 2000, '', '', 'lanes', now() - interval '1 day', 'shop')`)
+	store, err := postgres.New(postgres.Config{URL: database})
+	testutil.Must(t, err)
+	t.Cleanup(func() { store.Close() })
+	store.ExplainSchema(schemachoice.Choice{Schema: schemachoice.Default, Source: schemachoice.Unnamed, Delivers: true})
+	_, err = store.Open(t.Context())
+	if !relay.IsMisconfigured(err) {
+		t.Fatalf("beside a relay that renews its lease, Open returned %v", err)
+	}
+
+	pg.Exec(t, database, "UPDATE outbox_relay SET beat = extract(epoch FROM now() - interval '61 seconds') * 2000")
+	_, err = store.Open(t.Context())
+	testutil.Must(t, err)
+	_, err = store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: outbox.NewID().String()}, Claim: relay.ClaimLanes})
+	testutil.Must(t, err)
 }
