@@ -63,6 +63,19 @@ func TestDefiner_PostgresUsesTheOwnerOfTheOutbox(t *testing.T) {
 	captured(t, d, 1)
 }
 
+func TestDefiner_TheOwnerAddsPartitionsAfterATakeover(t *testing.T) {
+	t.Parallel()
+	app := testenv.Postgres(t).Role(t, "LOGIN")
+	d := capturetest.Open(t, "postgres")
+	d.Exec("GRANT ALL ON SCHEMA public TO " + app + "; GRANT ALL ON ALL TABLES IN SCHEMA public TO " + app)
+	owner := d.As(app)
+	owner.Exec("CREATE TABLE events" + eventColumns + " PARTITION BY LIST (t)")
+	rollOut(t, owner, events())
+	rollOut(t, d, events())
+	owner.Exec("CREATE TABLE part PARTITION OF events DEFAULT; " + insertEvent)
+	captured(t, d, 1)
+}
+
 // onMySQL gives a test the table events, and a way to give an account what an installation needs.
 func onMySQL(t *testing.T, test func(t *testing.T, d capturetest.Database, server *testenv.MySQLServer, empower func(string), mariaDB bool)) {
 	t.Parallel()

@@ -197,8 +197,20 @@ BEGIN
     END LOOP;
 END `
 
+// postgresAllowPartitions lets a table's owner go on adding partitions. The server copies the
+// trigger to each new one, and only for a user who may execute the function.
+const postgresAllowPartitions = `
+DECLARE
+    lacking regrole := (SELECT relowner FROM pg_class
+        WHERE oid = %[1]s::regclass AND relkind = 'p' AND NOT has_function_privilege(relowner, %[2]s, 'EXECUTE'));
+BEGIN
+    IF lacking IS NOT NULL THEN
+        EXECUTE 'GRANT EXECUTE ON FUNCTION ' || %[2]s || ' TO ' || lacking::text;
+    END IF;
+END `
+
 // postgresChange makes functions that run as their owner, so the application needs no privilege
-// on the outbox. Nobody else may attach them to a table.
+// on the outbox. Nobody else may attach them to a table, except the owner of a partitioned one.
 func postgresChange(outbox TableName, s step) []string {
 	table, mode := s.table.quoted(postgres), "SHARE ROW EXCLUSIVE"
 	function := func(t trigger) string { return TableName{outbox.Schema, t.name}.quoted(postgres) }
@@ -228,6 +240,8 @@ func postgresChange(outbox TableName, s step) []string {
 		if t.definer != "" {
 			statements = append(statements, "ALTER FUNCTION "+function(t)+"() OWNER TO "+postgres.Quote(t.definer))
 		}
+		allow := fmt.Sprintf(postgresAllowPartitions, postgresLiteral(table), postgresLiteral(function(t)+"()"))
+		statements = append(statements, "DO "+postgresDollarQuoted("postrider", allow))
 	}
 	return append(append(statements, s.writes...), "COMMIT")
 }
