@@ -42,10 +42,10 @@ function withDefaults(defaults: object | undefined, opts: { jobId?: unknown }): 
   return merged;
 }
 
-/** Configures `forward`. */
-export interface ForwardOptions<Result> {
+/** Configures `forward`. In the handler of a relay, `Event` is RelayedEvent. */
+export interface ForwardOptions<Result, Event extends ReceivedEvent = ReceivedEvent> {
   /** Handles the events that are not jobs. Without it, they fail. */
-  otherwise?: (event: ReceivedEvent, delivery: Delivery) => Result | PromiseLike<Result>;
+  otherwise?: (event: Event, delivery: Delivery) => Result | PromiseLike<Result>;
   /** For how many milliseconds Redis recognizes a repeated job that has been removed, or 0 for not at all. Default 10 minutes. */
   deduplicateFor?: number;
 }
@@ -55,7 +55,10 @@ const longestWait = 5000;
 const webhookDelivery = (): Delivery => ({ signal: new AbortController().signal, timeout: 5000 });
 
 /** Returns a handler for `startRelay`, or for a webhook receiver, that adds each job to its queue. */
-export function forward<Result = true>(queues: readonly Queue[], { otherwise, deduplicateFor = 600_000 }: ForwardOptions<Result> = {}) {
+export function forward<Result = true, Event extends ReceivedEvent = ReceivedEvent>(
+  queues: readonly Queue[],
+  { otherwise, deduplicateFor = 600_000 }: ForwardOptions<Result, Event> = {},
+) {
   if (!Array.isArray(queues) || queues.length === 0 || !queues.every((queue) => hasMethod(queue, "add"))) {
     throw new TypeError("forward: no queues (hint: pass an array of BullMQ's Queue objects)");
   }
@@ -78,8 +81,7 @@ export function forward<Result = true>(queues: readonly Queue[], { otherwise, de
     return added;
   }
 
-  noteForwarder();
-  return async (event: ReceivedEvent, delivery: Delivery = webhookDelivery()): Promise<Result | true> => {
+  const handle = async (event: Event, delivery: Delivery = webhookDelivery()): Promise<Result | true> => {
     if (event.type !== jobType) {
       if (otherwise) return otherwise(event, delivery);
       throw new Error(`forward: an event of type ${JSON.stringify(event.type)} is not a job (hint: pass a handler as the option otherwise)`);
@@ -97,6 +99,8 @@ export function forward<Result = true>(queues: readonly Queue[], { otherwise, de
     }
     return true;
   };
+  noteForwarder(queues, (event) => handle(event as Event)); // Only `otherwise` needs more than a ReceivedEvent.
+  return handle;
 }
 
 // Returns a function that finds a job's queue, or throws. Prefixes are compared where both sides know theirs.

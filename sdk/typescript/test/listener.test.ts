@@ -4,7 +4,7 @@ import { Webhook } from "standardwebhooks";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { type Handler, Listener, receiptOf } from "../src/listener.js";
 import { reportProgress } from "../src/progress.js";
-import { noteForwarded, noteForwarder, noteProcessed } from "../src/tasks.js";
+import { forgetForwarders, noteForwarded, noteForwarder, noteProcessed } from "../src/tasks.js";
 import { vectors } from "./world.js";
 
 const keyOf = (secret: string) => Buffer.from(secret.slice("whsec_".length), "base64");
@@ -15,13 +15,13 @@ async function listen(handler: Handler) {
   const url = new URL(await listener.open());
   onTestFinished(() => listener.close());
   const own = url.searchParams.get("secret")!;
-  async function post({ secret = own, path = url.pathname, time = new Date(), headers = {}, ...init }: RequestInit & { secret?: string; path?: string; time?: Date } = {}) {
+  async function post({ id = "1", secret = own, path = url.pathname, time = new Date(), headers = {}, ...init }: RequestInit & { id?: string; secret?: string; path?: string; time?: Date } = {}) {
     const timestamp = String(Math.floor(time.getTime() / 1000));
     const response = await fetch(url.origin + path, { method: "POST", body: "{}", ...init, headers: {
-      "ce-specversion": "1.0", "ce-id": "1", "webhook-id": "1", "webhook-timestamp": timestamp, "webhook-signature": new Webhook(secret).sign("1", time, "{}"), ...headers,
+      "ce-specversion": "1.0", "ce-id": id, "webhook-id": id, "webhook-timestamp": timestamp, "webhook-signature": new Webhook(secret).sign(id, time, "{}"), ...headers,
     } });
     const receipt = response.headers.get("postrider-receipt");
-    return { status: response.status, text: await response.text(), proven: receipt && receipt === receiptOf(keyOf(own), "1", timestamp, response.status), headers: Object.fromEntries(response.headers) };
+    return { status: response.status, text: await response.text(), proven: receipt && receipt === receiptOf(keyOf(own), id, timestamp, response.status), headers: Object.fromEntries(response.headers) };
   }
   return { post, log, url, secret: own };
 }
@@ -86,12 +86,18 @@ test("a call that fails after its signal has aborted is repeated, and uses no at
 });
 
 test("a job is acknowledged only if it has reached a forwarder, now or behind an inbox", async () => {
-  const status = async (handler: Handler) => (await (await listen(handler)).post({ headers: { "ce-type": "bullmq.job" } })).status;
+  const status = async (handler: Handler, id = "1") => (await (await listen(handler)).post({ id, headers: { "ce-type": "bullmq.job" } })).status;
   const commit = vi.fn();
+  forgetForwarders();
+  onTestFinished(forgetForwarders);
   expect(await status((event) => (noteProcessed(event, true), commit()))).toBe(503);
   expect(commit).not.toHaveBeenCalled();
-  noteForwarder();
+  const send = vi.fn(noteForwarded);
+  noteForwarder(["mail"], send);
   const duplicate: Handler = (event) => noteProcessed(event, false);
+  expect([await status(duplicate, "from-before-a-restart"), send.mock.calls.length]).toEqual([204, 1]);
+  expect([await status((event) => (noteProcessed(event, false), noteForwarded(event)), "2"), send.mock.calls.length]).toEqual([204, 1]);
+  noteForwarder(["another queue"], send);
   expect([await status(() => {}), await status(duplicate)]).toEqual([503, 503]);
   expect([await status((event) => noteForwarded({ ...event })), await status(duplicate)]).toEqual([204, 204]);
   expect(await status((event) => (noteForwarded(event), Promise.reject(new Error("an unknown queue"))))).toBe(500);

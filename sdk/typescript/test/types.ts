@@ -9,7 +9,7 @@ import type { Connection } from "mongoose";
 import type mysql from "mysql2/promise";
 import type pg from "pg";
 import type { Sql } from "postgres";
-import type { OutboxEvent } from "postrider";
+import type { OutboxEvent, ReceivedEvent } from "postrider";
 import * as forSqlite from "postrider/better-sqlite3";
 import { forward, job } from "postrider/bullmq";
 import * as forDrizzle from "postrider/drizzle";
@@ -21,6 +21,7 @@ import * as forMysql2 from "postrider/mysql2";
 import * as forPg from "postrider/pg";
 import * as forPostgres from "postrider/postgres";
 import * as forPrisma from "postrider/prisma";
+import { type RelayedEvent, startRelay } from "postrider/relay";
 import * as forSequelize from "postrider/sequelize";
 import { writtenDocuments } from "postrider/testing";
 import * as forTypeOrm from "postrider/typeorm";
@@ -109,4 +110,15 @@ export function jobs(mail: import("bullmq").Queue<{ order: number }, void, "rece
   // @ts-expect-error The data has the queue's type.
   job(mail, "receipt", { order: "17" });
   return [events, expressWebhook("unsigned", forward([mail]))];
+}
+
+export function otherEvents(mail: import("postrider/bullmq").Queue) {
+  const received = forward([mail], { otherwise: (event: ReceivedEvent) => event.id !== "" });
+  const inferred = forward([mail], { otherwise: (event) => event.id !== "" });
+  const relayed = forward([mail], { otherwise: (event: RelayedEvent) => event.topic !== "" });
+  for (const handler of [received, inferred, forward<boolean>([mail])]) expressWebhook("unsigned", handler);
+  // @ts-expect-error A webhook has no topic.
+  expressWebhook("unsigned", relayed);
+  for (const handler of [received, inferred, relayed]) void startRelay({ database: "", handler });
+  return startRelay({ database: "", handler: forward([mail], { otherwise: (event) => event.topic }) });
 }
