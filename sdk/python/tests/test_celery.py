@@ -273,9 +273,22 @@ def test_a_task_class_works_in_the_caller(app, stored):
         forward(app)(earlier_event(task.s(-1)))
 
 
-def test_an_eager_task_runs_at_once(stored):
-    events, result = stored(new_app(task_always_eager=True).add.s(1, 2))
-    assert (events, result.get()) == ([], 3)
+@pytest.mark.parametrize("kind", ["task", "chain", "chord"])
+def test_an_eager_task_runs_once_and_is_listed(outbox_events, kind):
+    app, ran = new_app(task_always_eager=True), []
+
+    @app.task(shared=False)
+    def note(value):
+        ran.append(value)
+        return value
+
+    first, last = app.add.s(1, 2), note.si(3)
+    signature = {"task": last, "chain": first | last, "chord": chord([first], last)}[kind]
+    result = enqueue(Outbox(), tx := FakeTransaction(), signature)
+    events = outbox_events.written(tx)
+    assert (events.assert_task(note.s(3))["options"]["task_id"], result.get()) == (result.id, 3)
+    hand_over(app, events)
+    assert (ran, messages(app)) == ([3], [])
 
 
 def test_seconds_count_from_the_handover(app, stored):

@@ -26,10 +26,17 @@ from pymongo import AsyncMongoClient
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session, registry
 
-from postrider import Names, NoTransactionError, RetryLaterError, TransactionEndedError, ValidationError
+from postrider import (
+    Names,
+    NoTransactionError,
+    Outbox,
+    RetryLaterError,
+    TransactionEndedError,
+    ValidationError,
+)
 from postrider import mongodb as documents
 from postrider._celery.hooks import attach
-from postrider.celery import ausing, direct, forward, install, using
+from postrider.celery import ausing, direct, enqueue, forward, install, using
 from postrider.django.relay import create_relay
 from postrider.testing import FakeTransaction
 from processes import until
@@ -528,6 +535,19 @@ def test_a_task_goes_only_to_the_broker_of_its_application(outbox_events):
     forward(shop, mail)(event)
     forward(renamed)(event)
     assert arguments(mail) == [[1, 2]] * 2
+
+
+@pytest.mark.parametrize(("prefix", "enqueued"), [("mail:", False), ("", False), ("mail:", True)])
+def test_a_task_keeps_the_prefix_of_its_application(outbox_events, prefix, enqueued):
+    shop, mail = (new_app(broker_transport_options={"global_keyprefix": each}) for each in ("shop:", prefix))
+    shop.producer_or_acquire = Mock(side_effect=SystemExit)
+    with using(tx := FakeTransaction()):
+        enqueue(Outbox(), tx, mail.add.s(1, 2)) if enqueued else mail.add.delay(1, 2)
+    (event,) = received(outbox_events.written(tx))
+    with pytest.raises(RetryLaterError, match="broker_transport_options"):
+        forward(shop)(event)
+    forward(shop, mail)(event)
+    assert arguments(mail) == [[1, 2]]
 
 
 def test_the_copy_in_a_spawned_worker_is_installed_too(app, written):

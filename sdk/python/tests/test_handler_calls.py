@@ -1,8 +1,10 @@
 """What sdk/vectors/handlers.json cannot show: kept answers, wrapped forwarders, and gevent."""
 
+from collections import deque
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from subprocess import PIPE
+from unittest.mock import Mock
 
 import pytest
 
@@ -17,8 +19,9 @@ TASK = Received(id="1", content_type="application/vnd.celery.signature+json")
 
 @pytest.fixture(autouse=True)
 def new_process(monkeypatch):
-    monkeypatch.setattr("postrider._tasks._Process.has_forwarder", False)
-    monkeypatch.setattr("postrider._tasks._Process.ignored_last_task", False)
+    monkeypatch.setattr("postrider._tasks._Process.targets", None)
+    monkeypatch.setattr("postrider._tasks._Process.send", None)
+    monkeypatch.setattr("postrider._tasks._Process.acknowledged", deque())
 
 
 @pytest.mark.parametrize(
@@ -59,12 +62,37 @@ def through_inbox(shop, handler):
 def test_an_inbox_keeps_a_task_for_the_release_that_forwards_it(shop):
     with pytest.raises(NotForwardedError):
         through_inbox(shop, id)
-    note_forwarder()
+    note_forwarder("shop", pytest.fail)
     assert [through_inbox(shop, note_forwarded) for _ in range(2)] == [True, False]
 
 
-def test_an_ignored_task_does_not_pass_as_a_duplicate(shop):
-    note_forwarder()
+def test_a_recorded_task_is_forwarded_after_a_restart(shop, monkeypatch):
+    from celery import Celery
+
+    from postrider.celery import forward
+
+    with shop.conn:
+        shop.sql("BEGIN IMMEDIATE")
+        Inbox("billing").process(shop.conn, TASK, lambda *_: None)
+    monkeypatch.setattr("postrider.celery.Forwarder.send", send := Mock(side_effect=[KeyError, None]))
+    forward(Celery(broker="memory://", set_as_current=False, fixups=[]))
+    with pytest.raises(KeyError):
+        through_inbox(shop, pytest.fail)
+    assert ([through_inbox(shop, pytest.fail) for _ in range(2)], send.call_count) == ([False, False], 2)
+
+
+def test_a_handler_can_forward_after_its_inbox(shop):
+    note_forwarder("shop", pytest.fail)
+    for is_new in True, False:
+        with require_forwarding(TASK), shop.conn:
+            shop.sql("BEGIN IMMEDIATE")
+            assert Inbox("billing").process(shop.conn, TASK, lambda *_: None) == is_new
+            note_forwarded(TASK)
+
+
+def test_an_ignored_task_waits_if_there_are_several_forwarders(shop):
+    note_forwarder("shop", note_forwarded)
+    note_forwarder("mail", note_forwarded)
     for _ in range(2):
         with pytest.raises(NotForwardedError):
             through_inbox(shop, id)

@@ -2,9 +2,13 @@
 
 A handler can wrap a forwarder in any way, so only its call shows whether it passes a task on.
 The forwarder reports each task that it gets. Without that report, the task stays in the outbox.
+
+An inbox's record does not prove that a task was forwarded, and it hides the task from a forwarder
+behind the inbox. So a task that an inbox skips goes straight to the process's forwarder.
 """
 
-from collections.abc import Iterator
+from collections import deque
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
@@ -22,20 +26,25 @@ class NotForwardedError(RetryLaterError):
 class _Task:
     id: str
     forwarded: bool = False
+    skipped: bool = False
 
 
 class _Process:
-    has_forwarder = False
-    ignored_last_task = False
+    targets: object = None  # of the first forwarder
+    send: Callable[[Received], object] | None = None  # None if forwarders have different targets
+    acknowledged: deque[str] = deque(maxlen=1000)  # noqa: RUF012
 
 
 # A context variable would not follow a handler into another thread.
 _in_handlers: set[_Task] = set()
 
 
-def note_forwarder() -> None:
+def note_forwarder(targets: object, send: Callable[[Received], object]) -> None:
     """Record that the application has built a forwarder."""
-    _Process.has_forwarder = True
+    if _Process.targets is None:
+        _Process.targets, _Process.send = targets, send
+    elif _Process.targets != targets:
+        _Process.send = None
 
 
 def note_forwarded(event: Received) -> None:
@@ -46,12 +55,10 @@ def note_forwarded(event: Received) -> None:
 
 def note_processed(event: Received, applied: bool) -> None:
     """An inbox calls this while it can still undo its record, because a forwarder may be behind it."""
-    if not _tasks_of(event):
-        return
-    if applied and not _Process.has_forwarder:  # the next release would skip the task as a duplicate
-        raise NotForwardedError
-    if not applied and _Process.has_forwarder and not _Process.ignored_last_task:
-        note_forwarded(event)
+    for task in _tasks_of(event):
+        if applied and _Process.targets is None:  # the next release would skip the task as a duplicate
+            raise NotForwardedError
+        task.skipped |= not applied
 
 
 @contextmanager
@@ -64,15 +71,19 @@ def require_forwarding(event: Received) -> Iterator[None]:
     _in_handlers.add(task)
     try:
         yield
+        if task.skipped and not task.forwarded:
+            task.forwarded = task.id in _Process.acknowledged
+            if not task.forwarded and _Process.send:
+                _Process.send(event)
     except Exception as error:
         if task.forwarded or verdict(error):
             raise
         raise NotForwardedError from error  # many handlers raise for an unknown type
     finally:
         _in_handlers.remove(task)
-    _Process.ignored_last_task = not task.forwarded
     if not task.forwarded:
         raise NotForwardedError
+    _Process.acknowledged.append(task.id)
 
 
 def _tasks_of(event: Received) -> list[_Task]:

@@ -17,7 +17,7 @@ from kombu.exceptions import EncodeError
 
 from ._celery.calls import attach_hooks
 from ._celery.forwarding import Forwarder
-from ._celery.messages import CONTENT_TYPE
+from ._celery.messages import CONTENT_TYPE, payload_of
 from ._celery.options import AnyOutbox, Options, record
 from ._celery.savepoints import Savepoints
 from ._celery.scope import Block, Uncommitted, entered
@@ -180,7 +180,12 @@ def _events(
     collected: list[Event] = []
     try:
         with entered(Block(collect, is_enqueue=True)):
-            return collected, checked_copy(signature, signature.app).apply_async()
+            app = signature.app
+            copy = checked_copy(signature, app)
+            if app.conf.task_always_eager and copy.task in app.tasks:  # Celery sends an unknown task
+                payload = payload_of({"eager": copy})
+                collect(app, [Event(topic, payload, type=copy.task, content_type=CONTENT_TYPE)])
+            return collected, copy.apply_async()
     except EncodeError as error:
         raise TypeError(str(error)) from error
 
@@ -196,7 +201,6 @@ def forward(app: Any, *others: Any, otherwise: Handler | None = None) -> Handler
         _require_application(each)
     attach_hooks()
     forwarder = Forwarder([app, *others])
-    note_forwarder()
 
     def handle(event: Received) -> object:
         if event.content_type == CONTENT_TYPE:
@@ -215,6 +219,7 @@ def forward(app: Any, *others: Any, otherwise: Handler | None = None) -> Handler
         result: Any = handle(event)
         return await result
 
+    note_forwarder((app, *others), lambda event: event.content_type == CONTENT_TYPE and handle(event))
     targets = app.main, None if otherwise is None else name_of(otherwise)
     handle.__qualname__ = ahandle.__qualname__ = f"forward({', '.join(filter(None, targets))})"  # for name_of
     return ahandle if is_asynchronous(otherwise) else handle

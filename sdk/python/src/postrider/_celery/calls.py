@@ -13,7 +13,7 @@ from celery.result import GroupResult
 
 from . import results
 from .hooks import Hook, Method, attach
-from .messages import Recorder, broker_of, call_options, refuse_pickle
+from .messages import Recorder, broker_of, call_options, namespace_of, refuse_pickle
 from .options import is_strict, options_of, report_not_installed, report_unprotected
 from .scope import Block, Call, current_block, current_call, entered, idle_connection, is_storing
 from .transactions import atomic_databases, open_database, unnamed_store
@@ -142,6 +142,8 @@ def _names_another_broker(app: Any, options: dict[str, Any]) -> bool:
     if not connection:
         return False
     own = idle_connection(app)
+    if namespace_of(connection) != namespace_of(own):
+        return True
     if own.alt and connection.alt:  # each can have failed over to another of these URLs
         return set(own.alt).isdisjoint(connection.alt)
     return broker_of(connection) != broker_of(own)

@@ -15,7 +15,7 @@ from kombu.exceptions import EncodeError
 from .._errors import RetryLaterError
 from .._failure import causes
 from .._wire import Received
-from .messages import Data, body_of, broker_of, decode, entity_of, refuse_pickle
+from .messages import Data, body_of, broker_of, decode, entity_of, namespace_of, refuse_pickle
 from .options import options_of
 from .scope import Block, Call, entered
 
@@ -29,6 +29,7 @@ class Forwarder:
     def __init__(self, apps: Sequence[Any]) -> None:
         self._apps = apps
         self._brokers = [(app, broker_of(app.connection_for_write())) for app in apps]
+        self._namespaces = [(app, namespace_of(app.connection_for_write())) for app in apps]
         self._import_lock, self._has_tasks = threading.Lock(), False
         for app in apps:
             _require_confirms(app)
@@ -39,6 +40,8 @@ class Forwarder:
             self._send_signature(stored, event)
             return
         record = stored["postrider"]
+        if "eager" in record:  # the task has run
+            return
         app = self._app_for(record)
         if not options_of(app).allow_pickle:
             for message in record.get("publish", ()):
@@ -53,14 +56,26 @@ class Forwarder:
     def _app_for(self, record: Data) -> Any:
         """Either of the name and the broker's address can differ from the sender's, but not both."""
         name, broker = record.get("app"), record.get("broker")
-        same_broker = [app for app, own in self._brokers if own == broker]
-        for app in *same_broker, *self._apps:
-            if app.main == name:
+        apps = self._apps_in_namespace(record)
+        same_broker = [app for app, own in self._brokers if own == broker and app in apps]
+        for app in *same_broker, *apps:
+            if "app" in record and app.main == name:
                 return app
-        if same_broker or not name or not self._apps[0].main:
-            return (same_broker or self._apps)[0]
+        if same_broker or not name or not apps[0].main:
+            return (same_broker or apps)[0]
         raise RetryLaterError(
             f"the task is from the Celery application {name!r}, which has the broker {broker} "
+            "(hint: pass that application to forward too)"
+        )
+
+    def _apps_in_namespace(self, record: Data) -> Sequence[Any]:
+        namespace = record.get("namespace", {})
+        if apps := [app for app, own in self._namespaces if own == namespace]:
+            return apps
+        if not namespace and "app" not in record:  # the caller of enqueue needs no settings of the broker
+            return self._apps
+        raise RetryLaterError(
+            f"the task is from a Celery application with other broker_transport_options, {namespace} "
             "(hint: pass that application to forward too)"
         )
 

@@ -30,6 +30,8 @@ def tasks_of(events: Iterable[Event]) -> list[Data]:
 
 
 def _signature(name: str, record: Data) -> Data:
+    if "eager" in record:
+        return dict(record["eager"])
     message = record["publish"][0]
     options, body = message["options"], body_of(message)
     if compression := options["headers"].get("compression"):

@@ -8,6 +8,8 @@ An event's payload is a JSON object, whose member "postrider" is a record with t
     from_handover  True if the call's `countdown` and `expires` count from the handover.
     backend        In place of those three: a method of the result backend, and its arguments.
     app, broker    The name and the broker of the sending application.
+    namespace      Its transport options that separate applications on one broker.
+    eager          Alone: the signature of a task that `enqueue` ran in eager mode, for the test helpers.
 
 Earlier releases stored a bare signature. Their forwarders would pass another content type to the
 application's handler, which might ignore it. So the content type is the same, and the rest of the
@@ -31,6 +33,7 @@ Data = dict[str, Any]
 _UNSENDABLE = {"task": "postrider", "args": [], "kwargs": {}, "options": {"router": "upgrade the forwarder"}}
 _OPTIONS_OF_AN_ATTEMPT = {"retry", "retry_policy", "timeout", "confirm_timeout"}
 _OPTIONS_IN_THE_BODY = {"args", "kwargs", "chain", "chord", "link", "link_error"}
+_NAMESPACE = "global_keyprefix", "queue_name_prefix", "master_name", "region"
 _OBJECTS = {"connection", "producer", "publisher", "result_cls", "router", "task_type"}
 
 
@@ -52,6 +55,12 @@ def broker_of(connection: Any) -> str:
     host = str(info["hostname"]).rpartition("@")[2].partition("?")[0]  # some transports keep a URL here
     host = host.replace("localhost", "127.0.0.1")
     return f"{connection.transport.driver_type}://{host}:{info['port'] or ''}/{info['virtual_host']}"
+
+
+def namespace_of(connection: Any) -> Data:
+    """Return the transport options with which one address leads to different queues."""
+    options = connection.transport_options
+    return {name: str(options[name]) for name in _NAMESPACE if options.get(name)}
 
 
 def refuse_pickle(message: Data, task: str) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 from uuid import uuid4
 
 from .._event import Event
-from .messages import CONTENT_TYPE, Data, broker_of, payload_of
+from .messages import CONTENT_TYPE, Data, broker_of, namespace_of, payload_of
 from .options import is_installed, options_of
 from .waiting import committing_thread
 
@@ -43,7 +43,9 @@ class Call:
         if self.is_enqueue:
             record["from_handover"] = True
         else:
-            record |= {"app": self.app.main, "broker": broker_of(idle_connection(self.app))}
+            record["app"] = self.app.main
+        connection = idle_connection(self.app)
+        record |= {"broker": broker_of(connection), "namespace": namespace_of(connection)}
         topic = options_of(self.app).topic
         self._events.append(Event(topic, payload_of(record), type=type, content_type=CONTENT_TYPE))
 

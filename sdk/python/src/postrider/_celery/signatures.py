@@ -49,6 +49,8 @@ def checked_copy(signature: Any, app: Any, received: int | None = 0) -> Any:
             parts["body"] = checked_copy(parts["body"], app, 1)
         case _:
             _check_options(copy["task"], options, app.amqp)
+            if app.conf.task_always_eager:  # no message will tell the id
+                options.setdefault("task_id", str(uuid4()))
             if task := app.tasks.get(copy["task"]):
                 _check_arguments(task, copy, 0 if copy.get("immutable") else received)
                 copy["args"], copy["kwargs"] = arguments(task, copy)
