@@ -3,6 +3,7 @@ package nats
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/postrider/postrider/relay"
@@ -176,7 +178,7 @@ func (b *Broker) CheckDestination(ctx context.Context, subject string) ([]relay.
 	defer stop()
 	var found []relay.Finding
 	lookup := b.withAPI(waiting, l, func(ctx context.Context, js jetstream.JetStream) (err error) {
-		found, err = b.checkStreamOf(ctx, js, subject)
+		found, err = b.checkStreamOf(ctx, l, js, subject)
 		return err
 	})
 	if len(found) > 0 {
@@ -202,10 +204,10 @@ func (b *Broker) CheckDestination(ctx context.Context, subject string) ([]relay.
 func (b *Broker) createsByToken() bool { return b.cfg.CreateStream && len(b.cfg.Stream.Subjects) == 0 }
 
 // checkStreamOf looks at the stream that takes a subject, or that would be created for it.
-func (b *Broker) checkStreamOf(ctx context.Context, js jetstream.JetStream, subject string) ([]relay.Finding, error) {
+func (b *Broker) checkStreamOf(ctx context.Context, l *link, js jetstream.JetStream, subject string) ([]relay.Finding, error) {
 	name, err := js.StreamNameBySubject(ctx, subject)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		return b.checkMissingStream(ctx, js, subject)
+		return b.checkMissingStream(ctx, l, js, subject)
 	}
 	if err != nil {
 		return nil, err
@@ -226,19 +228,65 @@ func (b *Broker) checkStreamOf(ctx context.Context, js jetstream.JetStream, subj
 	return obstacle(account, info, subject), nil
 }
 
-// checkMissingStream judges a subject that no stream takes yet.
-func (b *Broker) checkMissingStream(ctx context.Context, js jetstream.JetStream, subject string) ([]relay.Finding, error) {
-	switch {
-	case b.createsByToken():
+// checkMissingStream judges a subject that no stream of the account lists.
+func (b *Broker) checkMissingStream(ctx context.Context, l *link, js jetstream.JetStream, subject string) ([]relay.Finding, error) {
+	if b.createsByToken() {
 		return checkCreation(ctx, js, subject)
-	case !b.cfg.CreateStream:
-		return finding("no stream takes the subject", "create a stream that does, or set create_stream: true; if the server maps or imports the subject, check it with --send"), nil
 	}
-	_, err := js.Stream(ctx, b.cfg.Stream.Name)
-	if errors.Is(err, jetstream.ErrStreamNotFound) && slices.ContainsFunc(b.cfg.Stream.Subjects, func(filter string) bool { return filterTakes(filter, subject) }) {
-		return nil, nil // a relay creates it
+	hint := "create a stream that does, or set create_stream: true"
+	if b.cfg.CreateStream {
+		hint = "add the subject to the stream and to the option subjects"
+		_, err := js.Stream(ctx, b.cfg.Stream.Name)
+		if errors.Is(err, jetstream.ErrStreamNotFound) && slices.ContainsFunc(b.cfg.Stream.Subjects, func(filter string) bool { return filterTakes(filter, subject) }) {
+			return nil, nil // a relay creates it
+		}
 	}
-	return finding("no stream takes the subject", "add the subject to the stream and to the option subjects"), nil
+	if !l.reachesNoStream(ctx, subject) {
+		return nil, errors.ErrUnsupported
+	}
+	return finding("no stream takes the subject", hint), nil
+}
+
+// reachesNoStream reports whether it is certain that no mapping, import or other server leads a
+// subject to a stream. It has the server trace a message without delivering it, which needs the
+// permission to publish on the inbox. A server before 2.11 would deliver the message.
+func (l *link) reachesNoStream(ctx context.Context, subject string) bool {
+	if !atLeast(l.nc.ConnectedServerVersion(), 2, 11, 0) {
+		return false
+	}
+	reports, err := l.nc.SubscribeSync(l.nc.NewInbox())
+	if err != nil {
+		return false
+	}
+	defer reports.Unsubscribe() //nolint:errcheck // it fails only if the connection has ended
+	var trace struct {
+		Events []traceStep `json:"events"`
+	}
+	err = l.requests.run(ctx, func(ctx context.Context, announce func(string)) error {
+		announce(reports.Subject)
+		header := natsgo.Header{"Nats-Trace-Dest": {reports.Subject}, "Nats-Trace-Only": {"true"}}
+		if err := l.nc.PublishMsg(&natsgo.Msg{Subject: subject, Header: header}); err != nil {
+			return err
+		}
+		report, err := reports.NextMsgWithContext(ctx)
+		if err != nil {
+			return err
+		}
+		return json.Unmarshal(report.Data, &trace)
+	})
+	return err == nil && !slices.ContainsFunc(trace.Events, traceStep.mayLeadToStream)
+}
+
+// traceStep is one thing that a server would do with a message.
+type traceStep struct {
+	Type  string `json:"type"`
+	Kind  int    `json:"kind"` // of the connection, 0 for a client
+	Error string `json:"error"`
+}
+
+func (s traceStep) mayLeadToStream() bool {
+	const ingress, mapping, egress = "in", "sm", "eg"
+	return s.Kind != 0 || s.Error != "" || !slices.Contains([]string{ingress, mapping, egress}, s.Type)
 }
 
 // filterTakes reports whether a subject with wildcards matches one without.

@@ -117,3 +117,34 @@ func TestCheck_WithoutTheAPI(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckDestination_MappedAndImportedSubjects(t *testing.T) {
+	t.Parallel()
+	s := testenv.StartNATS(t, testenv.NATSConfig{Extra: `accounts {
+		A { jetstream: on, mappings: { mapped: "orders.own", astray: nowhere }
+			imports: [{ service: { account: B, subject: "orders.far" }, to: imported }]
+			users: [{ user: app, password: x }, { user: limited, password: x, permissions: { publish: { deny: "_INBOX.>" } } }] }
+		B { jetstream: on, exports: [{ service: "orders.far" }], users: [{ user: other, password: x }] } }`})
+	url := func(user string) string { return "nats://" + user + ":x@" + s.Addr() }
+	app, limited := newBroker(t, nats.Config{URL: url("app")}), newBroker(t, nats.Config{URL: url("limited")})
+	for subject, owner := range map[string]string{"mapped": "app", "imported": "other"} {
+		js := connect(t, url(owner))
+		makeStream(t, js, jetstream.StreamConfig{Name: "orders", Subjects: []string{"orders.own", "orders.far"}})
+		plain, err := js.Conn().SubscribeSync("orders.>")
+		testutil.Must(t, errors.Join(err, js.Conn().Flush()))
+		for _, b := range []*nats.Broker{app, limited} {
+			if found, err := b.CheckDestination(patient(t), subject); !errors.Is(err, errors.ErrUnsupported) {
+				t.Errorf("%s: %v, %v, want no verdict", subject, found, err)
+			}
+		}
+		expectFinding(t, app, "orders.unstored", "no stream takes")
+		testutil.Must(t, publishOne(t, limited, event("e", subject, []byte("real"))))
+		if first, err := plain.NextMsgWithContext(patient(t)); err != nil || string(first.Data) != "real" {
+			t.Errorf("%s: a subscriber first got %v, %v", subject, first, err)
+		}
+		if stream, err := js.Stream(t.Context(), "orders"); err != nil || stream.CachedInfo().State.Msgs != 1 {
+			t.Errorf("%s: %v, want only the event in the stream", subject, err)
+		}
+	}
+	expectFinding(t, app, "astray", "no stream takes")
+}
