@@ -140,3 +140,14 @@ func TestAccess_APassiveCheckLeavesTheClientIDToTheRelay(t *testing.T) {
 		}
 	}
 }
+
+func TestAccess_APassiveCheckOfAServerThatRequiresTheClientID(t *testing.T) {
+	t.Parallel()
+	s := testenv.StartMosquitto(t, testenv.MosquittoConfig{Extra: "clientid_prefixes the-relay"})
+	for id, works := range map[string]bool{"the-relay": true, "another": false} {
+		_, err := newBroker(t, mqtt.Config{URL: s.URL(), ClientID: id}).Check(passive.With(t.Context()))
+		if (err == nil) != works {
+			t.Errorf("client id %q: %v", id, err)
+		}
+	}
+}

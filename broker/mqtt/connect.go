@@ -87,7 +87,7 @@ func (b *Broker) current(ctx context.Context) *attempt {
 	b.dial = d
 	go func() {
 		defer close(d.done)
-		d.link, d.err = b.dialServer(life)
+		d.link, d.err = b.logIn(life)
 	}()
 	return d
 }
@@ -113,7 +113,7 @@ func (d *attempt) over() (over bool, failed int) {
 	return time.Since(d.began) >= time.Duration(d.spread*float64(pause)), d.failed + 1
 }
 
-func (b *Broker) dialServer(life context.Context) (*link, error) {
+func (b *Broker) dialServer(life context.Context, clientID string) (*link, error) {
 	addr, err := b.cfg.address()
 	if err != nil {
 		return nil, err
@@ -147,11 +147,7 @@ func (b *Broker) dialServer(life context.Context) (*link, error) {
 		// of ten seconds would hide them.
 		PacketTimeout: time.Hour,
 	})
-	hello := b.hello(addr)
-	if passive.Is(ctx) { // the server would disconnect the relay that has the configured id
-		hello.ClientID = "postrider-" + randomID()
-	}
-	ack, err := l.client.Connect(ctx, hello)
+	ack, err := l.client.Connect(ctx, b.hello(addr, clientID))
 	switch {
 	case ack != nil && ack.ReasonCode >= 0x80:
 		return nil, &refusal{ack.ReasonCode, true}
@@ -167,11 +163,24 @@ func (b *Broker) dialServer(life context.Context) (*link, error) {
 	return l, nil
 }
 
+// logIn connects with the configured client id. That disconnects a relay with the same id, so a
+// passive check does it only if the server refuses another, which looks like a wrong password.
+func (b *Broker) logIn(life context.Context) (*link, error) {
+	if passive.Is(life) {
+		l, err := b.dialServer(life, "postrider-"+randomID())
+		r, refused := errors.AsType[*refusal](err)
+		if !refused || r.code != codeBadClientID && r.code != codeBadLogin && r.code != codeNotAuthorized {
+			return l, err
+		}
+	}
+	return b.dialServer(life, b.cfg.ClientID)
+}
+
 // hello asks for a clean start and a session that ends with the connection.
-func (b *Broker) hello(addr address) *paho.Connect {
+func (b *Broker) hello(addr address, clientID string) *paho.Connect {
 	nothing := uint16(1) // the server has nothing to send
 	return &paho.Connect{
-		ClientID:     b.cfg.ClientID,
+		ClientID:     clientID,
 		CleanStart:   true,
 		KeepAlive:    uint16(b.cfg.KeepAlive / time.Second),
 		UsernameFlag: addr.user != "",
