@@ -20,6 +20,8 @@ type account struct {
 	name string
 	// role says that nobody logs in as it. owner says that it owns the outbox, and so lasts as long.
 	role, owner bool
+	// permanent says that it cannot be dropped, like PostgreSQL's bootstrap superuser.
+	permanent bool
 	// fault says why the account cannot run a table's trigger, or "". It is nil if its privileges are hidden.
 	fault func(TableName) string
 }
@@ -158,7 +160,7 @@ func (a account) findings(tables []TableName) doctor.Findings {
 			Hint:     install + " as a user who has the privileges",
 		}}
 	}
-	if a.role {
+	if a.role || a.permanent {
 		return nil
 	}
 	hint := "before you retire that login, " + install + " as its successor"

@@ -34,6 +34,9 @@ func mysqlAccount(ctx context.Context, db *sql.DB, outbox TableName, name string
 	if sqlcode.Of(err) == sqlcode.NoObject {
 		a.fault = func(TableName) string { return "does not exist" }
 	}
+	if err == nil && len(grants) > 0 && !a.role && !strings.HasSuffix(name, "@%") {
+		grants, err = withWiderHosts(ctx, db, outbox, name, grants)
+	}
 	if len(grants) > 0 {
 		a.fault = func(table TableName) string {
 			switch {
@@ -48,6 +51,34 @@ func mysqlAccount(ctx context.Context, db *sql.DB, outbox TableName, name string
 		}
 	}
 	return a, unlessRefused(err)
+}
+
+// withWiderHosts adds the grants on databases and tables that an account such as u@127.0.0.1 has
+// through u@%, which SHOW GRANTS omits. It returns nothing if there are such grants, but they are hidden.
+func withWiderHosts(ctx context.Context, db *sql.DB, outbox TableName, name string, grants mysqlGrants) (mysqlGrants, error) {
+	const query = `SELECT CONCAT(user, '@', host) FROM mysql.user WHERE user = ? AND host <> ? AND ? LIKE host`
+	at := strings.LastIndexByte(name, '@')
+	user, host := name[:max(at, 0)], name[at+1:]
+	others, err := sqldialect.Collect(ctx, db, query, []any{user, host, host}, sqldialect.Value[string])
+	if sqlcode.Of(err) == sqlcode.Denied { // so the account is the session's own
+		const mayInsert = `
+SELECT COALESCE(CURRENT_ROLE(), 'NONE') = 'NONE' AND EXISTS (
+    SELECT 1 FROM information_schema.columns WHERE table_schema = ? AND table_name = ? AND privileges LIKE '%insert%')`
+		var inserts bool
+		err = db.QueryRowContext(ctx, mayInsert, outbox.Schema, outbox.Name).Scan(&inserts)
+		if inserts && !grants.allow("INSERT", outbox) {
+			return nil, nil
+		}
+	}
+	for _, other := range others {
+		more, err := showGrants(ctx, db, " FOR "+mysqlQuoteAccount(other))
+		if err != nil {
+			return nil, err
+		}
+		global := func(g mysqlGrant) bool { return g.literally.MatchString("\x00") }
+		grants = append(grants, slices.DeleteFunc(more, global)...)
+	}
+	return grants, err
 }
 
 // unlessRefused drops the error of a server that does not tell this user, or that has no grant tables.

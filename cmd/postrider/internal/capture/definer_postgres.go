@@ -12,9 +12,10 @@ const postgresOutbox = `
 WITH o AS (SELECT c.* FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE n.nspname = $1 AND c.relname = $2)`
 
 // A role without LOGIN and without members may be a login that is being retired.
+// The bootstrap superuser always has the OID 10.
 const postgresAccountQuery = postgresOutbox + `
 SELECT NOT r.rolcanlogin AND ((r.oid = o.relowner) IS TRUE OR EXISTS (SELECT FROM pg_auth_members WHERE roleid = r.oid AND NOT admin_option)),
-       (r.oid = o.relowner) IS TRUE,
+       (r.oid = o.relowner) IS TRUE, r.oid = 10,
        CASE WHEN NOT has_schema_privilege(r.oid, o.relnamespace, 'USAGE') THEN 'lacks USAGE on the schema of the outbox'
             WHEN NOT has_any_column_privilege(r.oid, o.oid, 'INSERT') THEN 'lacks INSERT on the outbox'
             WHEN o.relrowsecurity AND NOT (r.rolsuper OR r.rolbypassrls) AND (o.relforcerowsecurity OR NOT pg_has_role(r.oid, o.relowner, 'USAGE'))
@@ -27,7 +28,7 @@ FROM pg_roles r LEFT JOIN o ON TRUE WHERE r.rolname = $3`
 func postgresAccount(ctx context.Context, db *sql.DB, outbox TableName, name string) (account, error) {
 	var fault string
 	a := account{name: name, fault: func(TableName) string { return fault }}
-	err := db.QueryRowContext(ctx, postgresAccountQuery, outbox.Schema, outbox.Name, name).Scan(&a.role, &a.owner, &fault)
+	err := db.QueryRowContext(ctx, postgresAccountQuery, outbox.Schema, outbox.Name, name).Scan(&a.role, &a.owner, &a.permanent, &fault)
 	return a, err
 }
 

@@ -171,3 +171,29 @@ func TestDefiner_MariaDBRefusesPrivilegesThatAreSplitBetweenUserAndRole(t *testi
 	d.Exec(insertEvent)
 	captured(t, d, 1)
 }
+
+func TestDefiner_TheBootstrapSuperuserNeedsNoSuccessor(t *testing.T) {
+	t.Parallel()
+	d := capturetest.Open(t, "postgres")
+	d.Exec("CREATE TABLE events" + eventColumns)
+	rollOut(t, d, events())
+	wantDefiner(t, d, "", "")
+}
+
+func TestDefiner_HasTheGrantsOfAWiderHost(t *testing.T) {
+	onMySQL(t, func(t *testing.T, d capturetest.Database, server *testenv.MySQLServer, _ func(string), _ bool) {
+		user := server.User(t)
+		local := user + "@'127.0.0.1'"
+		d.Exec("CREATE USER " + local + " IDENTIFIED BY '" + testenv.Password + "'; GRANT SUPER ON *.* TO " + local + "; GRANT ALL ON * TO " + user)
+		rollOut(t, d.As(user), events())
+		d.Exec(insertEvent)
+		captured(t, d, 1)
+		wantDefiner(t, d, doctor.Note, user+"@127.0.0.1")
+		wantDefiner(t, d.As(user), doctor.Note, user+"@127.0.0.1")
+
+		d.Exec("REVOKE INSERT ON * FROM " + user + "; GRANT INSERT ON *.* TO " + user) // a global grant is not shared
+		wantDefiner(t, d, doctor.Action, "lacks INSERT")
+		wantDefiner(t, d.As(user), doctor.Action, "lacks")
+		d.Exec("DROP USER " + local)
+	})
+}
