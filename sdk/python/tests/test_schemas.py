@@ -14,6 +14,7 @@ from sqlalchemy import NullPool, create_engine, text
 from databases import Database
 from postrider import Event, Names, Outbox, Relay, RelayError, _schema
 from postrider.alembic import upgrade
+from postrider.django._schema import _rival
 from processes import PATIENCE, TESTS, python, until
 
 CASES = json.loads((TESTS.parents[1] / "vectors" / "schemas.json").read_text("utf-8"))
@@ -105,3 +106,14 @@ def test_django_migrates_beside_a_relay(empty, command, tmp_path, path, project,
             assert process.wait() == code, output
     assert message in output
     assert ('POSTRIDER["names"]' in output) == bool(message)
+
+
+@pytest.mark.parametrize(("silence", "rival"), [(0, "billing"), (61, None)])
+def test_django_ignores_a_relay_that_was_killed(empty, silence, rival):
+    empty.migrate()
+    empty.sql(f"""
+        INSERT INTO outbox_relay (instance, epoch, beat, host, version, claim, started_at, home_schema)
+        VALUES ('other', 1, (extract(epoch FROM now()) - {silence}) * 2000,
+            '', '', 'lanes', 'epoch', 'billing')""")
+    with empty.conn.cursor() as cursor:
+        assert _rival(cursor, Names()) == rival

@@ -16,7 +16,10 @@ _SEES_HOMES = """
     SELECT 1 FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
     WHERE relnamespace = to_regnamespace('public') AND relname = %s AND attname = 'home_schema'
         AND has_schema_privilege(relnamespace, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')"""
-_RIVAL = "SELECT min(home_schema) FROM {{relay}} WHERE home_schema <> current_schema()"
+# A killed relay's row stays, so a row counts for a minute. A beat is twice the time in milliseconds.
+_RIVAL = """
+    SELECT min(home_schema) FROM {{relay}} WHERE home_schema <> current_schema()
+        AND greatest(beat / 2000, extract(epoch FROM started_at)) > extract(epoch FROM now()) - 60"""
 
 
 def check_schema(using: str, plan: Any = None, **_: Any) -> None:
