@@ -355,3 +355,11 @@ def test_another_listener_on_the_port_gets_no_delivery(shop, monkeypatch):
     with Relay(url(shop), lambda _: None, max_attempts=1):
         assert [answered.get(timeout=PATIENCE) for _ in range(2)] == ids * 2
     assert shop.ids() == ids
+
+
+def test_an_older_command_must_be_upgraded(tmp_path):
+    older = tmp_path / "postrider"
+    older.write_text("#!/bin/sh\necho 'error: unknown flag: --writer-schema' >&2\nexit 2\n")
+    older.chmod(0o700)
+    with pytest.raises(RelayError, match="upgrade the command"):
+        Relay("sqlite:shop.db", print, command=str(older)).start()

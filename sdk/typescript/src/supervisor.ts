@@ -106,7 +106,8 @@ export class Supervisor {
       command.log(`postrider: the relay waits for its database: ${problem.slice(0, -outage.length)}`);
     } else if (problem !== undefined) {
       await supervisor.stop();
-      throw new RelayError(problem);
+      const hint = problem.includes("unknown flag") ? '\nhint: upgrade the command "postrider" to the release of this library' : "";
+      throw new RelayError(problem + hint);
     }
     void supervisor.#restartOnExit();
     return supervisor;

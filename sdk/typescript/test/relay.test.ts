@@ -66,6 +66,12 @@ test.each<[string, RelayOptions, RegExp]>([
   await expect(started).rejects.toThrow(message);
 });
 
+test("an older command must be upgraded", async () => {
+  const command = join(scratch(), "postrider");
+  writeFileSync(command, "#!/bin/sh\necho 'error: unknown flag: --writer-schema' >&2\nexit 2\n", { mode: 0o700 });
+  await expect(start({ command, database: "sqlite:shop.db", handler: () => {} })).rejects.toThrow("upgrade the command");
+});
+
 test("an unreachable database is logged without its password, and the relay waits for it", async () => {
   const log = new Feed<string>();
   const relay = await start({ database: "postgres://app:hunter2@/shop?host=/nonexistent", handler: () => {}, log: log.push });

@@ -93,7 +93,7 @@ class _Process:
             code = self.wait()
             report = "\n".join(self._last_words).removeprefix("error: ") or f"exit code {code}"
             if "unknown flag" in report:
-                report += '\nhint: install the command "postrider" of the same release as this library'
+                report += '\nhint: upgrade the command "postrider" to the release of this library'
         if report != "ready":
             raise RelayError(f"the relay cannot start: {report.removesuffix(_OUTAGE)}")
 

@@ -58,6 +58,8 @@ final class RelayProcess {
     if (first.startsWith(WAITING) && first.endsWith(OUTAGE)) {
       String cause = first.substring(WAITING.length(), first.length() - OUTAGE.length());
       Relay.LOG.log(Level.WARNING, "the relay waits for its database: " + cause);
+    } else if (first.contains("unknown flag")) {
+      throw new PostriderException(first + "\nhint: upgrade the command \"postrider\" to the release of this library");
     } else if (!first.equals(READY)) {
       throw new PostriderException(first.replaceFirst("^" + WAITING, "the relay cannot open its "));
     }

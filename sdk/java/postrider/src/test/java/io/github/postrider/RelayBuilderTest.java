@@ -5,10 +5,13 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 class RelayBuilderTest {
   // The flags would replace the file's names.
@@ -26,6 +29,15 @@ class RelayBuilderTest {
     var variables = builder.timeout(Duration.ofSeconds(2)).maxAttempts(3).variables(null);
     assertEquals("2000ms", variables.get("POSTRIDER_RELAY__PUBLISH_TIMEOUT"));
     assertEquals("3", variables.get("POSTRIDER_ROUTES__0__MAX_ATTEMPTS"));
+  }
+
+  @Test
+  void anOlderCommandMustBeUpgraded(@TempDir Path directory) throws IOException {
+    Path older = directory.resolve("postrider");
+    Files.writeString(older, "#!/bin/sh\necho 'error: unknown flag: --writer-schema' >&2\nexit 2\n");
+    assertTrue(older.toFile().setExecutable(true));
+    var process = new RelayProcess(older.toString(), List.of(), Map.of());
+    assertTrue(assertThrows(PostriderException.class, process::awaitReady).getMessage().contains("upgrade the command"));
   }
 
   @Test
