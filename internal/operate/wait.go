@@ -67,7 +67,7 @@ func (w Waits) End(ctx context.Context, t Target, by Actor) (ended bool, err err
 // find returns the waits of the relays that deliver. A standby reads no request.
 func (w Waits) find(ctx context.Context, t Target) (waits map[waitID]selfreport.Outage, err error) {
 	if t.Kind != "destination" {
-		return nil, nil
+		return nil, nil //nolint:nilnil // only destinations have waits
 	}
 	leases, err := w.monitor().Leases(ctx)
 	if err != nil {

@@ -51,7 +51,8 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 		if err := tx.QueryRowContext(ctx, s.db.sql(selectLaneCount)).Scan(&lanes); err != nil {
 			return err
 		}
-		server.Schema, server.Findings = version, append(unchecked, seeds.Lanes(s.db.sql("{{lane}}"), lanes, 1)...)
+		server.Schema, server.Findings = version, unchecked
+		server.Findings = append(server.Findings, seeds.Lanes(s.db.sql("{{lane}}"), lanes, 1)...)
 		var encoding string
 		if err := tx.QueryRowContext(ctx, "PRAGMA encoding").Scan(&encoding); err != nil {
 			return err

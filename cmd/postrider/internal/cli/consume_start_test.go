@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -61,7 +62,7 @@ func TestConsume_MigrateDoesNotWaitForAMistake(t *testing.T) {
 func TestStatus_SelectsOrNamesTheConsumerOfItsEnvironment(t *testing.T) {
 	t.Parallel()
 	env := append(newFileDB(t).migrated(t).env(), "POSTRIDER_CONFIG="+consumerFile(t, "max_attempts: 3"))
-	pod := append(env[:len(env):len(env)], "POSTRIDER_CONSUMER=billing")
+	pod := append(slices.Clone(env), "POSTRIDER_CONSUMER=billing")
 	must(t, env, "migrate", "up", "--consumer", "billing")
 	must(t, pod, "write", "--topic", "orders", "--payload", "1") // to the application's outbox
 	for _, command := range []string{"status", "doctor", "events", "dead list"} {

@@ -24,7 +24,7 @@ func (d database) withParameter(name, value string) database {
 
 // finish stops the relay, and returns its log and whether it exited with 0.
 func (c child) finish() (log string, fine bool) {
-	c.stdin.Close()
+	_ = c.stdin.Close()
 	text, _ := io.ReadAll(c.stderr)
 	return string(text), c.Wait() == nil
 }

@@ -159,7 +159,7 @@ func placeOrders(t *testing.T, d database, placed *atomic.Int64) (stop func()) {
 			}
 		}
 	})
-	stop = func() { cancel(); writing.Wait(); db.Close() }
+	stop = func() { cancel(); writing.Wait(); _ = db.Close() }
 	t.Cleanup(stop)
 	return stop
 }
