@@ -23,7 +23,7 @@ require (
 	github.com/postrider/postrider v0.0.0-20261231202205-4685ef72ddf6
 	github.com/postrider/postrider/broker/aws v0.0.0-20261231202212-2f5ab0de0b27
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20261231202212-2f5ab0de0b27
-	github.com/postrider/postrider/outbox v0.0.0-20261231184455-da4e8985b82f
+	github.com/postrider/postrider/outbox v0.0.0-20270101020343-18c530a8242a
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.72.0
