@@ -22,7 +22,7 @@ type Store struct {
 	leaser   *leaser
 	pruner   *pruner
 	notifier *notifier
-	hidden   hiddenRows
+	hidden   *hiddenRows
 }
 
 // opened is what Open learned about the server.
@@ -71,7 +71,7 @@ func New(c Config) (*Store, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	s := &Store{db: &client{cfg: c, sql: newQueries(c), pool: newPool(c)}}
+	s := &Store{db: &client{cfg: c, sql: newQueries(c), pool: newPool(c)}, hidden: &hiddenRows{}}
 	s.catalog = &catalog{db: s.db, choice: choice}
 	s.policies = &policyChecker{db: s.db}
 	s.fetcher = &fetcher{db: s.db, catalog: s.catalog, policies: s.policies}
