@@ -21,7 +21,8 @@ var errBrokenConnection = relay.Ambiguous(relay.Unavailable(errors.New("EOF")))
 type application struct {
 	*memory.Broker
 	child     *node
-	container bool // the child dies with it
+	container bool          // the child dies with it
+	started   chan struct{} // closed once child is set
 	dead      chan struct{}
 	once      sync.Once
 }
@@ -35,8 +36,9 @@ func handlerRoute(maxAttempts int) func(*relay.Config) {
 }
 
 func (w *world) application(container bool, maxAttempts int) *application {
-	a := &application{Broker: w.broker.Connect(), container: container, dead: make(chan struct{})}
+	a := &application{Broker: w.broker.Connect(), container: container, started: make(chan struct{}), dead: make(chan struct{})}
 	a.child = w.node(nil, handlerRoute(maxAttempts), func(c *relay.Config) { c.Brokers["default"] = a })
+	close(a.started)
 	synctest.Wait()
 	return a
 }
@@ -59,6 +61,7 @@ func (a *application) Publish(ctx context.Context, events []relay.Event) []error
 }
 
 func (a *application) kill() {
+	<-a.started
 	a.once.Do(func() {
 		if a.container {
 			a.child.kill()
