@@ -26,6 +26,15 @@ const (
 	exitTime = time.Second
 )
 
+func hasHandler(targets map[string]Target) bool {
+	for _, t := range targets {
+		if t.Handler != "" {
+			return true
+		}
+	}
+	return false
+}
+
 func (s *slowStart) isHandler(d *destination) bool { return s.cfg.Targets[d.brokerName].Handler != "" }
 
 // outlived reports whether a crash from now on says nothing against a batch in flight.

@@ -26,6 +26,10 @@ type Member struct {
 
 // Detector owns what this relay has seen of the other relays. It is not safe for concurrent use.
 type Detector struct {
+	// Wary asks for a slow start whenever lanes are gained beside other relays. They may pass on
+	// the lanes of a relay whose crash this one has not seen.
+	Wary bool
+
 	lease  time.Duration
 	seen   map[string]*heartbeat
 	looked time.Time
@@ -153,7 +157,7 @@ func (d *Detector) Forget(instance string) { delete(d.seen, instance) }
 // TakeCrash reports, once, that lanes which were just gained call for a slow start.
 func (d *Detector) TakeCrash() (crashed bool) {
 	crashed, d.crashed = d.crashed, false
-	return crashed
+	return crashed || d.Wary && len(d.seen) > 0
 }
 
 // TakeInheritance reports, once, that this relay has freed the lanes of a dead one.
