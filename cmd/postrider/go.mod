@@ -20,7 +20,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20270101021933-5352ec310f05
+	github.com/postrider/postrider v0.0.0-20270101022743-62e781a63921
 	github.com/postrider/postrider/broker/aws v0.0.0-20270101021953-d967f94752ee
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270101021953-d967f94752ee
 	github.com/postrider/postrider/outbox v0.0.0-20270101020343-18c530a8242a
