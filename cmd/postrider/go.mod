@@ -21,8 +21,8 @@ require (
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
 	github.com/postrider/postrider v0.0.0-20270101022743-62e781a63921
-	github.com/postrider/postrider/broker/aws v0.0.0-20270101021953-d967f94752ee
-	github.com/postrider/postrider/broker/pubsub v0.0.0-20270101021953-d967f94752ee
+	github.com/postrider/postrider/broker/aws v0.0.0-20270101022755-354ab5c445b8
+	github.com/postrider/postrider/broker/pubsub v0.0.0-20270101022755-354ab5c445b8
 	github.com/postrider/postrider/outbox v0.0.0-20270101020343-18c530a8242a
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
