@@ -10,29 +10,41 @@ import (
 )
 
 // A healthy outbox is empty when autovacuum looks at it. To the planner every plan then costs
-// the same, and a session keeps the one that it chose when a burst comes.
+// the same, and a session keeps the one that it chose when a burst comes. In a backlog, the same
+// is true of the indexes of held and scheduled rows.
 func TestS22_PlansMadeForAnEmptyOutboxBearABurst(t *testing.T) {
 	t.Parallel()
 	const burst, batch = 5000, 20
-	for _, look := range []string{"ANALYZE", "VACUUM ANALYZE"} {
-		t.Run(look, func(t *testing.T) {
+	for name, look := range map[string]struct {
+		command string
+		backlog int
+		retries int // of the held rows; the others wait behind them
+	}{
+		"analyzed": {"ANALYZE", 0, burst}, "vacuumed": {"VACUUM ANALYZE", 0, burst}, "vacuumed in a backlog": {"VACUUM ANALYZE", 1000, 10},
+	} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSetup(t, option{})
 			s.Exec(t, `ALTER TABLE {{outbox}} SET (autovacuum_enabled = off)`)
 			s.fillMixed(t, 100, 100)
 			s.Exec(t, `DELETE FROM {{outbox}}`)
-			s.Exec(t, look+` {{outbox}}`)
+			s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' FROM generate_series(1, $1::int)`, look.backlog) // one topic makes outbox_held look cheap
+			s.Exec(t, look.command+` {{outbox}}`)
+			s.Exec(t, `DELETE FROM {{outbox}}`)
 			store := s.open(t)
 			s.rowsRead(t, store, batch)
 
 			s.Exec(t, `INSERT INTO {{outbox}} (topic, key, held, retry_at)
-				SELECT 't', 'held' || i, 'retry', now() + interval '1 hour' FROM generate_series(1, $1::int) i`, burst)
+				SELECT 't', 'held' || i % $2::int, CASE WHEN i <= $2 THEN 'retry' ELSE 'behind' END, CASE WHEN i <= $2 THEN now() + interval '1 hour' END
+				FROM generate_series(1, $1::int) i`, burst, look.retries)
 			s.Exec(t, `INSERT INTO {{outbox}} (topic, key) SELECT 't', 'k' || i FROM generate_series(1, $1::int) i`, burst)
 			s.Exec(t, `INSERT INTO {{outbox}} (topic, queued_at, available_at)
 				SELECT 't', now() - interval '1 day', now() - i * interval '1 second' FROM generate_series(1, $1::int) i`, burst)
-			for name, rows := range s.rowsRead(t, store, batch) {
-				if rows >= burst/2 {
-					t.Errorf("%s reads %d rows for %d", name, rows, batch)
+			for session, store := range map[string]*Store{"old": store, "new": s.open(t)} {
+				for name, rows := range s.rowsRead(t, store, batch) {
+					if rows >= burst/2 {
+						t.Errorf("%s session: %s reads %d rows for %d", session, name, rows, batch)
+					}
 				}
 			}
 		})
@@ -64,7 +76,7 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 		q.Rows = batch
 		run(name, fetchSettings, store.fetcher.fetchStatement(t.Context(), q, open, generalForm))
 		run("plain "+name, fetchSettings, store.fetcher.fetchStatement(t.Context(), q, open, plainFormOf(q)))
-		run(name+" by ranges", rangeSettings, store.fetcher.fetchStatement(t.Context(), q, open, rangesForm))
+		run(name+" by ranges", fetchSettings, store.fetcher.fetchStatement(t.Context(), q, open, rangesForm))
 	}
 	run("read keys", readKeysSettings, store.readKeysStatement(t.Context(), nil, []relay.Key{{Topic: "t", Key: "held7"}}, batch))
 	ref := relay.Ref{ID: relay.IntID(200)}
@@ -76,6 +88,7 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 		}
 	}
 	limit := int4Param(int32(batch))
+	run("report", fetchSettings, store.fetcher.count(int32(batch), nil, nil))
 	run("compete", settleSettings, store.claimStatement(t.Context(), batch, nil))
 	run("copy", settleSettings, store.settler.copyStatement(all))
 	run("split", splitSettings, store.splitter.moveStatement(splitOf([]relay.Row{{Ref: ref, Key: relay.Key{Topic: "t"}}}), "", nil))
@@ -83,7 +96,7 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 	run("promote", settleSettings, statement{sql: store.db.sql.promote, params: []param{limit}})
 	_, err := store.Fetch(t.Context(), storetest.RaiseFloors(t, store, relay.FetchQuery{}, relay.IntID(1)))
 	must(t, err)
-	run("schedule floor", rangeSettings, store.fetcher.raiseSchedule(store.fetcher.inUse.Load(), nil))
+	run("schedule floor", fetchSettings, store.fetcher.raiseSchedule(store.fetcher.inUse.Load(), nil))
 	run("promote with floors", settleSettings, store.fetcher.promotion(int32(batch)))
 	return read
 }

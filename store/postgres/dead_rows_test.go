@@ -72,7 +72,7 @@ func TestFloors_KeepEveryReadOffTheDeletedRows(t *testing.T) {
 		for name, p := range map[string]plan{
 			"fetch":  store.explainFetch(t, q),
 			"peek":   store.explain(t, fetchSettings, store.fetcher.fetchStatement(t.Context(), q, store.db.opened.Load(), peekForm)),
-			"floors": store.explain(t, rangeSettings, statement{sql: store.db.sql.floors, params: floorParams(relay.FloorQuery{Floors: q.Floors, High: q.High}, deleted+4)}),
+			"floors": store.explain(t, fetchSettings, statement{sql: store.db.sql.floors, params: floorParams(relay.FloorQuery{Floors: q.Floors, High: q.High}, deleted+4)}),
 			"retry":  store.explain(t, readKeysSettings, store.readKeysStatement(t.Context(), floors, []relay.Key{{Topic: "t1", Key: "k"}}, 10)),
 			"report": store.explain(t, fetchSettings, store.fetcher.count(reportRows, floors, nil)),
 		} {

@@ -54,7 +54,7 @@ func (fe *fetcher) floors(ctx context.Context, q relay.FloorQuery) (map[string]r
 	if fromScratch {
 		list = append(list, fe.db.sql.findHeldFloor(next, proven, starts, held))
 	}
-	if err := fe.db.run(ctx, rangeSettings, append(list, fe.db.sql.observe(last.ID, &atLast))...); err != nil {
+	if err := fe.db.run(ctx, fetchSettings, append(list, fe.db.sql.observe(last.ID, &atLast))...); err != nil {
 		return nil, relay.RowID{}, wrap("floors", err)
 	}
 	if last.ID > 0 && !fe.proof.Check(last, atLast) || !fe.proof.Accept(next, atNext) {

@@ -120,7 +120,7 @@ func TestFloors_CostIsLinearInTopics(t *testing.T) {
 		t.Fatalf("%d floors, that of t700 is %v", len(q.Floors), q.Floors["t700"])
 	}
 	floors := statement{sql: store.db.sql.floors, params: floorParams(relay.FloorQuery{Floors: q.Floors, High: q.High}, topics)}
-	for _, p := range []plan{store.explain(t, rangeSettings, floors), store.explainFetch(t, q)} {
+	for _, p := range []plan{store.explain(t, fetchSettings, floors), store.explainFetch(t, q)} {
 		p.walk(func(n plan) {
 			if rows := (n.Rows + n.Removed) * n.Loops; rows > 3*topics {
 				t.Errorf("%s reads %.0f rows for %d topics", n.NodeType, rows, topics)

@@ -90,7 +90,7 @@ func TestFloors_PassOverTheBacklogOfOtherLanes(t *testing.T) {
 	if err != nil || len(f.Rows) != 10 {
 		t.Errorf("%d rows of 10, %v", len(f.Rows), err)
 	}
-	again := store.explain(t, rangeSettings, statement{sql: store.db.sql.floors, params: floorParams(q, q.High.Int())})
+	again := store.explain(t, fetchSettings, statement{sql: store.db.sql.floors, params: floorParams(q, q.High.Int())})
 	if n := again.buffers(); n > 100 {
 		t.Errorf("%d buffers for moving the floors up", n)
 	}

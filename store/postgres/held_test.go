@@ -30,7 +30,7 @@ func TestFloors_KeepFetchesOffTheRetriedRows(t *testing.T) {
 	entries := func(q relay.FetchQuery) map[string]int64 {
 		out := map[string]int64{"keys": s.entriesRead(t, store, readKeysSettings, store.readKeysStatement(t.Context(), horizon.FloorsOf(q), keys, 10))}
 		for name, form := range map[string]fetchForm{"general": generalForm, "plain": plainForm, "peek": peekForm, "ranges": rangesForm} {
-			out[name] = s.entriesRead(t, store, form.settings(), store.fetcher.fetchStatement(t.Context(), q, store.db.opened.Load(), form))
+			out[name] = s.entriesRead(t, store, fetchSettings, store.fetcher.fetchStatement(t.Context(), q, store.db.opened.Load(), form))
 		}
 		return out
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
-// readKeysSettings: as rangeSettings, but hash joins are wanted: the keys of a
+// readKeysSettings: as fetchSettings, but hash joins are wanted: the keys of a
 // batch against the front of the queue.
 var readKeysSettings = []setting{
 	{"enable_seqscan", "off"},

@@ -60,10 +60,10 @@ func TestFloors_KeepEveryReadOffThePromotedRows(t *testing.T) {
 		}
 	}
 	for name, form := range map[string]fetchForm{"general": generalForm, "plain": plainForm, "ranges": rangesForm} {
-		entries(name, form.settings(), store.fetcher.fetchStatement(t.Context(), q, store.db.opened.Load(), form))
+		entries(name, fetchSettings, store.fetcher.fetchStatement(t.Context(), q, store.db.opened.Load(), form))
 	}
 	entries("report", fetchSettings, store.fetcher.count(reportRows, store.fetcher.forReport(), new(relay.Report)))
-	entries("floor", rangeSettings, store.fetcher.raiseSchedule(store.fetcher.inUse.Load(), new(scheduleFloor)))
+	entries("floor", fetchSettings, store.fetcher.raiseSchedule(store.fetcher.inUse.Load(), new(scheduleFloor)))
 	s.Exec(t, scheduleDue, "due", 2002)
 	entries("promote", settleSettings, store.fetcher.promotion(10))
 	if got := promoteAll(t, store, q); got != "due" {

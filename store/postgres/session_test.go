@@ -64,7 +64,7 @@ func TestSession_EveryCallHasTheSettingsOfItsOwnTransaction(t *testing.T) {
 				if store.db.poll(ctx, plannerSettings, failing) == nil {
 					t.Fatal("the poll succeeded")
 				}
-				for _, settings := range [][]setting{rangeSettings, plannerSettings, fetchSettings, plannerSettings} {
+				for _, settings := range [][]setting{fetchSettings, plannerSettings, fetchSettings, plannerSettings} {
 					same(longer, store.db.run, nil)
 					same(ctx, store.db.poll, settings)
 				}

@@ -33,6 +33,7 @@ var settleSettings = []setting{
 	{"enable_hashjoin", "off"},
 	{"enable_mergejoin", "off"},
 	{"enable_memoize", "off"},
+	{"enable_sort", "off"}, // for claims, as in plannerSettings
 	{"max_parallel_workers_per_gather", "0"},
 	{"jit", "off"},
 	{"lock_timeout", "2000"},

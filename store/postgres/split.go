@@ -26,8 +26,8 @@ import (
 // splitCopies bounds the copies of one transaction.
 const splitCopies = 20000
 
-// splitSettings keep the sort of the copies in memory. enable_sort is as in rangeSettings.
-var splitSettings = append(slices.Clip(settleSettings), setting{"work_mem", "32MB"}, setting{"enable_sort", "off"})
+// splitSettings keep the sort of the copies in memory.
+var splitSettings = append(slices.Clip(settleSettings), setting{"work_mem", "32MB"})
 
 // errFloorsRevoked makes a split begin again without floors.
 var errFloorsRevoked = errors.New("the floors no longer hold")

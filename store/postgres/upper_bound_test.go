@@ -27,7 +27,7 @@ func TestScansUpToAnID_ReadNoBacklog(t *testing.T) {
 			keys := store.readKeysStatement(t.Context(), nil, []relay.Key{{Topic: "t", Key: "k"}}, bound-backlog)
 			for _, statistics := range []string{"of the empty table", "of the full table"} {
 				for name, p := range map[string]plan{
-					"floors":    store.explain(t, rangeSettings, floors),
+					"floors":    store.explain(t, fetchSettings, floors),
 					"read keys": store.explain(t, readKeysSettings, keys),
 				} {
 					if n := p.buffers(); n > 60 {
