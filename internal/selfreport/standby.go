@@ -44,7 +44,7 @@ func (s Standby) Explain(cutBranch func(stored string) (topic, branch string)) (
 			"compare the database's URL, login and network rules with those of the other relay"
 	case s.Reason == NoPrivilege:
 		return "the database refuses what the routes need: " + s.Subject,
-			`grant the privilege; for branches, run "postrider migrate up" and apply "postrider grants" again`
+			`correct the query or grant the privilege; for branches, run "postrider migrate up" and apply "postrider grants" again`
 	}
 	return fmt.Sprintf("this relay and the one on %s send %s", s.Host, s.Subject),
 		"it takes over when the last relay with the other routes has stopped or was reloaded"

@@ -51,6 +51,16 @@ const queryColumnsForCopies = `
 SELECT TABLE_SCHEMA, COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = {{text:schema}} AND TABLE_NAME = {{text:outbox}}
 	AND EXISTS (SELECT 1 FROM ` + withIDs + ` WHERE ` + schema.IsCopy + `) ORDER BY ORDINAL_POSITION`
 
+// queryDefinitions returns the application's views and functions that a list names.
+//
+// Index: none, in the catalog. Locks: none.
+//
+// names, names.
+const queryDefinitions = `
+SELECT VIEW_DEFINITION FROM information_schema.VIEWS WHERE TABLE_SCHEMA NOT IN ('sys', 'mysql') AND FIND_IN_SET(CAST(LOWER(TABLE_NAME) AS BINARY), ?)
+UNION ALL
+SELECT ROUTINE_DEFINITION FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA <> 'sys' AND FIND_IN_SET(CAST(LOWER(ROUTINE_NAME) AS BINARY), ?)`
+
 func writtenOutbox(ctx context.Context, db *client, ids []relay.RowID) written.Outbox {
 	return written.Outbox{
 		Dialect: sqldialect.MySQL, Syntax: sqlscan.MySQL, Table: db.cfg.Names.Table, Topic: "SUBSTRING_INDEX(topic, x'1f40', 1)",
@@ -64,6 +74,13 @@ func writtenOutbox(ctx context.Context, db *client, ids []relay.RowID) written.O
 				return nil
 			})
 			return database, columns, wrap("resolve payloads", err)
+		},
+		Definitions: func(names string) (found []string, err error) {
+			err = db.run(ctx, work, bind(queryDefinitions, bytesValue(names), bytesValue(names)), func(v row) error {
+				found = append(found, text(v[0]))
+				return nil
+			})
+			return found, wrap("resolve payloads", err)
 		},
 	}
 }
@@ -192,7 +209,7 @@ func explainQuery(err error) error {
 	case code == sqlcode.Denied:
 		return relay.Misconfigured(relay.Hint(errors.New(err.Error()), "grant the relay's user SELECT on what the query reads"))
 	case code.In(sqlcode.NoTable, sqlcode.NoColumn, sqlcode.Syntax, sqlcode.WrongType):
-		return errors.New(err.Error())
+		return relay.Misconfigured(errors.New(err.Error()))
 	}
 	return relay.Hint(errors.New(plain(err).Error()), "run the query by hand: the server's message is left out here, since it may quote data")
 }

@@ -44,6 +44,15 @@ const queryColumnsForCopies = `
 SELECT attname::text FROM pg_attribute WHERE attrelid = $name${{outbox}}$name$::regclass AND attnum > 0 AND NOT attisdropped
 	AND EXISTS (SELECT FROM {{outbox}} WHERE id = ANY ($1::bigint[]) AND ` + schema.IsCopy + `) ORDER BY attnum`
 
+// queryDefinitions returns the application's views and functions that the list $1 names.
+//
+// Index: none, in the catalog. Locks: ACCESS SHARE.
+const queryDefinitions = `
+SELECT pg_get_viewdef(oid) FROM pg_class WHERE oid >= 16384 AND relkind = 'v' AND lower(relname) = ANY (string_to_array($1, ','))
+UNION ALL
+SELECT coalesce(nullif(prosrc, ''), pg_get_functiondef(oid)) FROM pg_proc
+WHERE oid >= 16384 AND prokind = 'f' AND lower(proname) = ANY (string_to_array($1, ','))`
+
 func writtenOutbox(ctx context.Context, db *client, ids param) written.Outbox {
 	return written.Outbox{
 		Dialect: sqldialect.Postgres, Syntax: sqlscan.Postgres, Table: db.cfg.Names.Table, Inline: "NOT MATERIALIZED",
@@ -54,6 +63,13 @@ func writtenOutbox(ctx context.Context, db *client, ids param) written.Outbox {
 				return nil
 			}})
 			return db.cfg.Names.Schema, columns, explain(err)
+		},
+		Definitions: func(names string) (found []string, err error) {
+			err = db.run(ctx, settleSettings, statement{sql: queryDefinitions, params: []param{textParam(names)}, row: func(v [][]byte) error {
+				found = append(found, string(v[0]))
+				return nil
+			}})
+			return found, explain(err)
 		},
 	}
 }
@@ -183,7 +199,9 @@ func withoutData(err error) error {
 		return relay.Hint(errors.New(pg.Message), "if this lasts, give BYPASSRLS to the role that reads the table")
 	case kind == sqlcode.Denied:
 		return relay.Misconfigured(relay.Hint(errors.New(pg.Message), "grant the relay's role SELECT on what the query reads"))
-	case strings.HasPrefix(pg.Code, "42"), strings.HasPrefix(pg.Code, "53"), strings.HasPrefix(pg.Code, "55"): // of names, of resources
+	case strings.HasPrefix(pg.Code, "42"): // of syntax and names
+		return relay.Misconfigured(errors.New(pg.Message))
+	case strings.HasPrefix(pg.Code, "53"), strings.HasPrefix(pg.Code, "55"): // of resources
 		return errors.New(pg.Message)
 	}
 	return relay.Hint(fmt.Errorf("SQLSTATE %s", pg.Code), "run the query by hand: the server's message is left out here, since it may quote data")

@@ -39,6 +39,9 @@ func (s *Store) Resolve(ctx context.Context, query string, ids []relay.RowID, ro
 const selectColumnsForCopies = `SELECT name FROM pragma_table_xinfo(?2)
 	WHERE EXISTS (SELECT 1 FROM {{outbox}} WHERE id IN (SELECT value FROM json_each(?1)) AND ` + schema.IsCopy + `) ORDER BY cid`
 
+// selectDefinitions returns the views that the list ?1 names.
+const selectDefinitions = `SELECT sql FROM sqlite_master WHERE type = 'view' AND instr(',' || ?1 || ',', ',' || lower(name) || ',')`
+
 func writtenOutbox(ctx context.Context, db *client, ids string) written.Outbox {
 	return written.Outbox{
 		Dialect: sqldialect.SQLite, Syntax: sqlscan.SQLite, Table: db.cfg.Names.Table, Inline: "NOT MATERIALIZED",
@@ -49,6 +52,13 @@ func writtenOutbox(ctx context.Context, db *client, ids string) written.Outbox {
 				return err
 			})
 			return db.cfg.Names.Schema, columns, db.explain("resolve payloads of outbox", err)
+		},
+		Definitions: func(names string) (found []string, err error) {
+			err = db.read(ctx, func(tx transaction) (err error) {
+				found, err = readStrings(ctx, tx, selectDefinitions, names)
+				return err
+			})
+			return found, db.explain("resolve payloads of outbox", err)
 		},
 	}
 }
@@ -129,6 +139,9 @@ func answers(ctx context.Context, tx transaction, query, ids string, row func(id
 
 // explainQuery says what to do about a query that failed.
 func explainQuery(err error) error {
+	if errorCode(err) == sqlite3.SQLITE_ERROR {
+		return relay.Misconfigured(err)
+	}
 	if errorCode(err)&0xff == sqlite3.SQLITE_READONLY {
 		return relay.Hint(err, "the query may only read")
 	}

@@ -16,25 +16,28 @@ func TestResolve_SeesTheWrittenTopicOfACopy(t *testing.T) {
 	t.Parallel()
 	t.Run("postgres", func(t *testing.T) {
 		closing(t, openPostgres(t)).resolvesCopies(t, "public", "= ANY($1)",
+			"CREATE FUNCTION %s(n bigint) RETURNS text LANGUAGE sql AS 'SELECT type FROM outbox WHERE id = n AND %s IS NULL'",
 			`SELECT o.id, row_to_json(o) ->> 'topic' FROM outbox o WHERE o.id ASKED`,
 			`SELECT o.id, to_jsonb(o.*) ->> 'topic' FROM ONLY outbox AS o WHERE o.id ASKED`,
 			`SELECT id, left(E'\'' || $$'$$, 0) || "topic" FROM "public" . "outbox" WHERE id ASKED`,
 			`SELECT o.id, o.type || left(count(*)::text, 0) FROM outbox o WHERE o.id ASKED GROUP BY o.id`)
 	})
 	t.Run("sqlite", func(t *testing.T) {
-		closing(t, openSQLite(t)).resolvesCopies(t, "main", "IN (SELECT value FROM json_each(?))",
+		closing(t, openSQLite(t)).resolvesCopies(t, "main", "IN (SELECT value FROM json_each(?))", "",
 			"SELECT id, [topic] FROM `main`.OUTBOX WHERE id ASKED",
 			"SELECT rowid, type FROM outbox WHERE id ASKED")
 	})
 	eachMySQL(t, func(t *testing.T, d database) {
 		d.resolvesCopies(t, strings.Trim(d.rows(t, "SELECT DATABASE()"), "[]"), "IN (SELECT id FROM JSON_TABLE(?, '$[*]' COLUMNS (id BIGINT PATH '$')) a)",
+			"CREATE FUNCTION %s(n bigint) RETURNS text READS SQL DATA RETURN (SELECT type FROM outbox WHERE id = n AND %s IS NULL)",
 			"# it's\nSELECT id, CONCAT(LEFT('\\'', 0), `topic`) FROM `HOME`.`outbox` WHERE id ASKED",
 			"SELECT id, type FROM outbox FORCE INDEX (PRIMARY) WHERE id ASKED")
 	})
 }
 
 // resolvesCopies requires that each query returns "größe" for an event of that topic and for its copy.
-func (d database) resolvesCopies(t *testing.T, home, asked string, queries ...string) {
+// function is the format of one that compares a column of the outbox and returns NULL.
+func (d database) resolvesCopies(t *testing.T, home, asked, function string, queries ...string) {
 	d.atVersion5(t) // A relay needs no migration for this.
 	d.exec(t, "ALTER TABLE outbox ADD COLUMN added integer",
 		"INSERT INTO outbox (topic, type) VALUES ('größe', 'größe'), ('"+relay.CopyTopic("größe", "a")+"', 'größe')",
@@ -67,11 +70,28 @@ func (d database) resolvesCopies(t *testing.T, home, asked string, queries ...st
 			}
 		}
 	}
-	const indirect = "SELECT id, payload FROM built WHERE id ASKED"
-	if _, err := resolve(indirect, 1); err != nil {
-		t.Errorf("a view's tombstone for an event: %v", err)
+	d.exec(t, "CREATE VIEW gone AS SELECT id, NULLIF(type, type) AS payload FROM outbox",
+		"CREATE VIEW over_gone AS SELECT * FROM gone", "CREATE VIEW over_built AS SELECT * FROM built")
+	readsTopic := map[string]bool{
+		"payload FROM built": true, "payload FROM over_built": true, "payload FROM gone": false, "payload FROM over_gone": false,
 	}
-	if _, err := resolve(indirect, 2); !strings.Contains(fmt.Sprint(err), "through a view") {
-		t.Errorf("a view's tombstone for a copy: %v", err)
+	if function != "" {
+		d.exec(t, fmt.Sprintf(function, "by_topic", "topic"), fmt.Sprintf(function, "by_type", "type"))
+		readsTopic["by_topic(id) FROM gone"], readsTopic["by_type(id) FROM gone"] = true, false
+	}
+	for source, refused := range readsTopic {
+		query := "SELECT id, " + source + " WHERE id ASKED"
+		if _, err := resolve(query, 1); err != nil {
+			t.Errorf("%s: an event's tombstone: %v", source, err)
+		}
+		if _, err := resolve(query, 2); (err != nil) != refused || refused && !strings.Contains(err.Error(), "through a view") {
+			t.Errorf("%s: a copy's tombstone: %v", source, err)
+		}
+	}
+	// A relay probes its queries with an id that no row has, and this mark stops a rollout.
+	for _, typo := range []string{"SELECT id, tpye FROM outbox", "SELECT id, type FROM otubox", "SELCT id, type FROM outbox"} {
+		if _, err := resolve(typo+" WHERE id ASKED", 0); !relay.IsMisconfigured(err) {
+			t.Errorf("%s: %v", typo, err)
+		}
 	}
 }

@@ -32,13 +32,16 @@ type Outbox struct {
 	Inline string
 	// Describe returns the table's schema and columns if the batch has a copy, and otherwise no columns.
 	Describe func() (schema string, columns []string, err error)
+	// Definitions returns the SQL of the views and functions that have one of some names, which are in
+	// lower case and separated by commas. A definition that the relay may not read is empty.
+	Definitions func(names string) ([]string, error)
 }
 
 // Row takes a row of the query's result.
 type Row = func(id relay.RowID, payload []byte) error
 
 var errIndirect = relay.Hint(
-	errors.New("it returned NULL for a branch's copy through a view or a function, which cannot see the written topic"),
+	errors.New("it returned NULL for a branch's copy through a view or a function, which may have read the copy's topic in place of the written one"),
 	"select from the outbox table in the query itself, and pass its columns to your function or join them to your view")
 
 // Resolve gives run the query in the form that the batch needs.
@@ -60,7 +63,8 @@ func (o Outbox) Resolve(query string, row Row, run func(query string, row Row) (
 	return run(query, row)
 }
 
-// resolveIndirect runs a query that does not name the outbox, and refuses its tombstones for copies.
+// resolveIndirect runs a query that does not name the outbox, and refuses tombstones that a copy's
+// topic may have caused.
 func (o Outbox) resolveIndirect(query string, row Row, run func(string, Row) (string, error)) (server string, err error) {
 	var tombstones bool
 	server, err = run(query, func(id relay.RowID, payload []byte) error {
@@ -71,10 +75,42 @@ func (o Outbox) resolveIndirect(query string, row Row, run func(string, Row) (st
 		return server, err
 	}
 	_, columns, err := o.Describe()
-	if len(columns) > 0 {
-		return server, errIndirect
+	if len(columns) == 0 {
+		return server, err
 	}
-	return server, err
+	return server, o.checkDefinitions(o.Syntax.Scan(query))
+}
+
+// checkDefinitions follows a query's views and functions. It returns errIndirect unless it finds
+// the outbox in them, and none reads its topic.
+func (o Outbox) checkDefinitions(tokens sqlscan.Tokens) error {
+	asked, result := map[string]bool{}, errIndirect
+	for len(tokens) > 0 {
+		var names []string
+		for _, token := range tokens {
+			if !asked[token.Text] {
+				asked[token.Text] = true
+				names = append(names, token.Text)
+			}
+		}
+		definitions, err := o.Definitions(strings.Join(names, ","))
+		if err != nil {
+			return err
+		}
+		tokens = nil
+		for _, definition := range definitions {
+			body := o.Syntax.Scan(definition)
+			uses := o.namesIn(body)
+			if len(body) == 0 || len(uses) > 0 && mayReadTopic(body, uses) {
+				return errIndirect
+			}
+			if len(uses) > 0 {
+				result = nil
+			}
+			tokens = append(tokens, body...)
+		}
+	}
+	return result
 }
 
 // namesIn returns the outbox's name and the word after each of its uses, which may be an alias.
