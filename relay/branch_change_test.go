@@ -189,12 +189,14 @@ func TestBranches_ARefusedRecordIsAnnouncedUntilItIsWritten(t *testing.T) {
 			return report.Fleet.Branches.Refused && strings.Contains(report.Error, "lacks INSERT")
 		}
 		w.put("orders", "k", "1")
-		if time.Sleep(defaultLease); !announced() {
+		time.Sleep(defaultLease)
+		if !announced() {
 			t.Error("the lease does not tell of the refusal")
 		}
 		granted.Store(true)
 		w.drained(5 * time.Second)
-		if time.Sleep(defaultLease); announced() {
+		time.Sleep(defaultLease)
+		if announced() {
 			t.Error("the refusal has outlived its cause")
 		}
 		w.wantAt("a", "1")
