@@ -11,6 +11,7 @@ import javax.sql.DataSource;
 import org.jspecify.annotations.Nullable;
 import org.springframework.beans.BeanWrapperImpl;
 import org.springframework.boot.jdbc.DataSourceBuilder;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.SimpleDriverDataSource;
 import org.springframework.transaction.PlatformTransactionManager;
 
@@ -43,9 +44,13 @@ record ApplicationDatabase(String url, String currentSchema) {
         schema = Dialect.of(connection) == Dialect.POSTGRES ? connection.getSchema() : null;
       } catch (SQLException outage) {
         // The relay waits for the database. A wrong guess of the schema would set it against its own kind.
-        url = Objects.requireNonNullElse(setting(source, "jdbcUrl"), "");
-        schema = setting(source, "schema");
-        if (url.isEmpty() || setting(source, "connectionInitSql") != null) {
+        while (source instanceof DelegatingDataSource wrapper) {
+          source = Objects.requireNonNull(wrapper.getTargetDataSource());
+        }
+        url = setting(source, "jdbcUrl", "url");
+        schema = setting(source, "schema", "defaultSchema");
+        String initSql = setting(source, "connectionInitSql", "initSQL", "connectionInitSqls");
+        if (url.isEmpty() || initSql.matches("(?is).*(search_path|schema).*")) {
           throw outage;
         }
       }
@@ -55,10 +60,15 @@ record ApplicationDatabase(String url, String currentSchema) {
       return new ApplicationDatabase(url, Objects.requireNonNullElse(schema, ""));
     }
 
-    /** Reads a setting of HikariCP, which the application need not have. */
-    private static @Nullable String setting(DataSource source, String name) {
+    /** Reads a setting by the names that it has in the usual pools, which need not be on the class path. */
+    private static String setting(DataSource source, String... names) {
       var pool = new BeanWrapperImpl(source);
-      return pool.isReadableProperty(name) && pool.getPropertyValue(name) instanceof String value ? value : null;
+      for (String name : names) {
+        if (pool.isReadableProperty(name)) {
+          return Objects.toString(pool.getPropertyValue(name), "");
+        }
+      }
+      return "";
     }
 
     private static String with(String url, String name, @Nullable String value) {

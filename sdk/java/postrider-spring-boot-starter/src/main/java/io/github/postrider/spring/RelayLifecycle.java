@@ -95,7 +95,8 @@ final class RelayLifecycle implements SmartLifecycle, DisposableBean {
     try {
       return ApplicationDatabase.of(manager.get());
     } catch (SQLException e) {
-      throw new IllegalStateException("cannot start the relay, because the data source gives no connection", e);
+      throw new IllegalStateException("cannot start the relay, because the data source gives no connection"
+          + " (hint: set postrider.relay.database, so that the relay can wait for it)", e);
     } catch (RuntimeException e) {
       if (settings.config().isEmpty()) {
         throw new IllegalStateException("the relay needs the database's URL, and the application does not tell one"

@@ -4,9 +4,12 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.zaxxer.hikari.HikariDataSource;
+import java.sql.Connection;
 import java.sql.SQLException;
 import org.junit.jupiter.api.Test;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
+import org.springframework.jdbc.datasource.SimpleDriverDataSource;
 
 class ApplicationDatabaseTest {
   @Test
@@ -15,6 +18,7 @@ class ApplicationDatabaseTest {
     pool.setJdbcUrl("jdbc:postgresql://127.0.0.1/shop");
     pool.setUsername("app");
     pool.setSchema("sales");
+    pool.setConnectionInitSql("SET TIME ZONE 'UTC'");
     pool.close(); // It now fails without connecting.
     var manager = new DataSourceTransactionManager(pool);
     assertThat(ApplicationDatabase.of(manager))
@@ -22,5 +26,18 @@ class ApplicationDatabaseTest {
 
     pool.setConnectionInitSql("SET search_path = billing");
     assertThatThrownBy(() -> ApplicationDatabase.of(manager)).isInstanceOf(SQLException.class);
+  }
+
+  @Test
+  void soDoesAnotherDataSourceBehindAWrapper() throws SQLException {
+    var source = new SimpleDriverDataSource(new org.postgresql.Driver(), "jdbc:postgresql://127.0.0.1/shop", "app", "") {
+      @Override
+      public Connection getConnection() throws SQLException {
+        throw new SQLException("down");
+      }
+    };
+    source.setSchema("sales");
+    assertThat(ApplicationDatabase.of(new DataSourceTransactionManager(new DelegatingDataSource(source))))
+        .isEqualTo(new ApplicationDatabase("jdbc:postgresql://127.0.0.1/shop?user=app", "sales"));
   }
 }
