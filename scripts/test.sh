@@ -73,9 +73,12 @@ area)
 	race "$run" "$@" $packages
 	;;
 all)
-	# The race detector has nothing to find in the lint tests or the chaos rounds, whose relays are
-	# other processes. The model test repeats the engine's paths many thousand times.
-	race "all modules" -skip "$simulations" "$@" $(go list -e $slowest work | grep -Ev '/(test/lint|internal/chaos|relay/modeltest)$')
+	# These packages run other programs, or repeat concurrent code that its own package tests under
+	# the race detector. Their areas use the detector, and so does the argument -race.
+	drivers='/examples/|/internal/test/|/internal/(cli|capture|compare|e2e|existing|importer|operate|sql/schema|sqlmigrate)$'
+	packages=$(go list -e $slowest work | grep -Ev '/(test/lint|internal/chaos|relay/modeltest)$')
+	gotest "the commands, the libraries and the examples" env "$@" $(echo "$packages" | grep -E "$drivers")
+	race "all other packages" -skip "$simulations" "$@" $(echo "$packages" | grep -Ev "$drivers")
 	gotest "chaos, the model and the project's rules" env "$@" ./cmd/postrider/internal/chaos ./relay/modeltest ./internal/test/lint
 	gotest "the long simulations" env -run "$simulations" "$@" ./relay
 	# Arguments may select tests.
