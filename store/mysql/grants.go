@@ -67,7 +67,8 @@ func Grants(names outbox.Names, roles Roles) []string {
 	if roles.Monitor != "" {
 		grant("SELECT", "health", roles.Monitor)
 	}
-	if roles.Relay != "" { // This comes last, because it fails on the tables of an earlier release.
+	if roles.Relay != "" { // These come last, because they fail on the tables of an earlier release.
+		grant("SELECT,INSERT,UPDATE", "outbox_history_gap", roles.Relay)
 		grant("SELECT", "outbox_release", roles.Relay)
 	}
 	return out

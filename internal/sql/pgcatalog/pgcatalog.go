@@ -11,19 +11,19 @@ const PlainNames = `set_config('quote_all_identifiers', 'off', true) IS NOT NULL
 // GrantSequence lets a role read the sequence of a column, if it has one. table and role are quoted.
 // The server looks up the sequence's name, which a table that was renamed or swapped in does not tell.
 func GrantSequence(table, column, role string) string {
-	return grantSelect("SEQUENCE", "pg_get_serial_sequence("+literal(table)+", "+literal(column)+")", role)
+	return grant("SELECT", "SEQUENCE", "pg_get_serial_sequence("+literal(table)+", "+literal(column)+")", role)
 }
 
-// GrantIfExists lets a role read a table that earlier schema versions lack. table and role are quoted.
-func GrantIfExists(table, role string) string {
-	return grantSelect("TABLE", "to_regclass("+literal(table)+")", role)
+// GrantIfExists grants privileges on a table that earlier schema versions lack. table and role are quoted.
+func GrantIfExists(rights, table, role string) string {
+	return grant(rights, "TABLE", "to_regclass("+literal(table)+")", role)
 }
 
 func literal(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
 
-// grantSelect grants nothing if the expression for the object's name is NULL.
-func grantSelect(kind, name, role string) string {
-	body := "BEGIN EXECUTE coalesce('GRANT SELECT ON " + kind + " ' || " + name + " || " + literal(" TO "+role) + ", ''); END"
+// grant grants nothing if the expression for the object's name is NULL.
+func grant(rights, kind, name, role string) string {
+	body := "BEGIN EXECUTE coalesce('GRANT " + rights + " ON " + kind + " ' || " + name + " || " + literal(" TO "+role) + ", ''); END"
 	quote := "$$"
 	for strings.Contains(body, quote) {
 		quote = "$_" + quote[1:]

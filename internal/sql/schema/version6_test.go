@@ -7,8 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	current "github.com/postrider/postrider/internal/release"
+	"github.com/postrider/postrider/internal/sql/schema"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/sql/sqlops"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -135,6 +138,13 @@ func TestVersion6_PostgresKeepsGrantsAndOutlastsItsLogin(t *testing.T) {
 	testutil.Must(t, err)
 	defer store.Close()
 	opensChecked(t, store, true)
+	record := outbox.Names{}.Expand(outbox.Postgres, schema.RecordGap(sqldialect.Postgres, time.Hour))
+	const sizes = "SELECT pg_total_relation_size('outbox_history_gap')"
+	before := d.rows(t, sizes)
+	d.exec(t, "SET ROLE "+courier, record, record, "RESET ROLE")
+	if after := d.rows(t, sizes); after != before {
+		t.Errorf("the record of a gap needs space: %s bytes, and before %s", after, before)
+	}
 	d.exec(t, "SELECT outbox_write('t', 'k', 'made', '{}'::jsonb)", "SET ROLE "+monitor)
 	const query = "SELECT topic, branch, reloptions::text FROM outbox_health, pg_class WHERE relname = 'outbox_health'"
 	if got := d.rows(t, query); got != "[[t  {security_barrier=true}]]" {
@@ -148,7 +158,7 @@ func TestVersion6_MySQLNeedsNoNewGrants(t *testing.T) {
 		upgrade := d.atVersion5(t)
 		courier, monitor := d.server.User(t), d.server.User(t)
 		grants := mysql.Grants(outbox.Names{}, mysql.Roles{Relay: courier, Monitor: monitor})
-		d.exec(t, grants[:len(grants)-1]...)
+		d.exec(t, grants[:len(grants)-2]...)
 		d.exec(t, upgrade, "INSERT INTO outbox (topic) VALUES ('t')")
 		if got := closing(t, connectMySQL(t, testenv.As(t, d.url, monitor))).rows(t, "SELECT topic, branch FROM outbox_health"); got != "[[t ]]" {
 			t.Errorf("the monitor reads %s", got)

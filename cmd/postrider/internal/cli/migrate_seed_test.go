@@ -58,8 +58,9 @@ func TestMigrateStatus_OfPrintedMigrations(t *testing.T) {
 		}
 		d.exec(t, later)
 		must(t, d.env(), "migrate", "status")
-		d.exec(t, emptySeeds)
+		d.exec(t, emptySeeds+"DELETE FROM outbox_history_gap")
 		contains(t, must(t, d.env(), "migrate", "up"), "seed rows")
+		contains(t, valueOf(t, d.connect(t), "SELECT count(*) FROM outbox_history_gap"), "1")
 		d.deliversAnEvent(t)
 	})
 }

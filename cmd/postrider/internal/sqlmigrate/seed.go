@@ -132,6 +132,11 @@ func (m *Migrator) restoreSeeds(ctx context.Context) (restored bool, err error) 
 			return false, err
 		}
 	}
+	if version && f.Has("outbox_history_gap") {
+		if _, err := m.db.ExecContext(ctx, m.names.Expand(m.dialect, m.sql.InsertIgnore.Of(schema.IntoGapSeed))); err != nil {
+			return false, fmt.Errorf("%s of %s: %w", seedRows, m.bare("outbox_history_gap"), err)
+		}
+	}
 	if version {
 		_, newest, err := m.traced(ctx, f)
 		if err != nil {

@@ -37,6 +37,7 @@ TAILS = (
     "tracked_unsent",
     "json_text",
     "release",
+    "history_gap",
     "write",
     "write_row",
     "bell",

@@ -1,5 +1,5 @@
 -- Schema version 6: the health view shows a branch's copies under the topic that was written,
--- and a table records the lowest release that may serve the outbox.
+-- and two tables record the gaps in the history and the lowest release that may serve the outbox.
 -- Writers wait for no statement here, and each can be repeated. Run them in one session.
 -- +goose NO TRANSACTION
 
@@ -30,6 +30,15 @@ FROM (
 GROUP BY marked, written;
 SET SESSION lock_wait_timeout = @postrider_lock_wait;
 
+-- Periods in which delivered events could not enter the history, in seconds since 1970. A fixed
+-- number of slots is reused. They fit into one page, so that they can be written on a full disk.
+CREATE TABLE IF NOT EXISTS {{outbox_history_gap}} (
+    slot         INT    NOT NULL PRIMARY KEY,
+    first_second BIGINT NOT NULL,
+    last_second  BIGINT NOT NULL,
+    kept_until   BIGINT NOT NULL
+) ENGINE=InnoDB ROW_FORMAT=DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
+
 -- A feature that earlier relays would get wrong has a row here while it is in use. A relay
 -- refuses the outbox if the number of its release is below the value of lowest in any row.
 CREATE TABLE IF NOT EXISTS {{outbox_release}} (
@@ -45,6 +54,7 @@ SELECT 6 FROM (SELECT min(version) AS oldest FROM {{version}}) AS versions WHERE
 -- +goose Down
 -- The view suits every earlier version, so it stays.
 DROP TABLE IF EXISTS {{outbox_release}};
+DROP TABLE IF EXISTS {{outbox_history_gap}};
 DELETE FROM {{version}} WHERE version < 1000;
 INSERT INTO {{version}} (version)
 SELECT 5 FROM (SELECT count(*) AS n FROM {{version}}) AS versions WHERE n = 0;

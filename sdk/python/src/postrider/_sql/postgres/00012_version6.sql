@@ -1,9 +1,43 @@
 -- Schema version 6: the health view shows a branch's copies under the topic that was written,
--- and a table records the lowest release that may serve the outbox.
+-- and two tables record the gaps in the history and the lowest release that may serve the outbox.
 -- Large payloads also cost less. No row is rewritten, and each statement can be repeated.
 
 -- +goose Up
 SET LOCAL lock_timeout = '3s';
+
+-- Periods in which delivered events could not enter the history, in seconds since 1970. A fixed
+-- number of slots is reused. They fit into one page, so that they can be written on a full disk.
+-- The readers of the history may read the table, and the roles that deliver may write it.
+-- +goose StatementBegin
+DO $postrider$
+DECLARE
+    keeper regrole := (SELECT relowner FROM pg_class WHERE oid = to_regclass($name${{version}}$name$));
+    holder text;
+    rights text;
+BEGIN
+    CREATE TABLE IF NOT EXISTS {{outbox_history_gap}} (
+        slot         integer PRIMARY KEY,
+        first_second bigint  NOT NULL,
+        last_second  bigint  NOT NULL,
+        kept_until   bigint  NOT NULL
+    );
+    -- This row is no gap. It allocates the first pages of the table and its index.
+    INSERT INTO {{outbox_history_gap}} (slot, first_second, last_second, kept_until) VALUES (0, 0, 0, 0) ON CONFLICT DO NOTHING;
+    FOR holder, rights IN SELECT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END,
+            CASE a.privilege_type WHEN 'SELECT' THEN 'SELECT' ELSE 'SELECT, INSERT, UPDATE' END
+        FROM pg_class c, aclexplode(c.relacl) a
+        WHERE c.oid = to_regclass($name${{delivered}}$name$) AND a.privilege_type = 'SELECT'
+           OR c.oid = to_regclass($name${{outbox}}$name$) AND a.privilege_type = 'DELETE'
+    LOOP
+        EXECUTE format('GRANT %s ON %s TO %s', rights, $name${{outbox_history_gap}}$name$, holder);
+    END LOOP;
+    BEGIN
+        EXECUTE format('ALTER TABLE %s OWNER TO %s', $name${{outbox_history_gap}}$name$, keeper);
+    EXCEPTION WHEN insufficient_privilege THEN
+        EXECUTE format('GRANT SELECT, INSERT, UPDATE ON %s TO %s', $name${{outbox_history_gap}}$name$, keeper);
+    END;
+END $postrider$;
+-- +goose StatementEnd
 
 -- A feature that earlier relays would get wrong has a row here while it is in use. A relay
 -- refuses the outbox if the number of its release is below the value of lowest in any row.
@@ -116,6 +150,7 @@ SELECT 6 FROM (SELECT min(version) AS oldest FROM {{version}}) AS versions WHERE
 -- The view, the column and the storage parameters suit every earlier version, so they stay.
 SET LOCAL lock_timeout = '3s';
 DROP TABLE IF EXISTS {{outbox_release}};
+DROP TABLE IF EXISTS {{outbox_history_gap}};
 DELETE FROM {{version}} WHERE version < 1000;
 INSERT INTO {{version}} (version)
 SELECT 5 FROM (SELECT count(*) AS n FROM {{version}}) AS versions WHERE n = 0;

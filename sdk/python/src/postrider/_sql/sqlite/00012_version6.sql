@@ -1,5 +1,5 @@
 -- Schema version 6: the health view shows a branch's copies under the topic that was written,
--- and a table records the lowest release that may serve the outbox.
+-- and two tables record the gaps in the history and the lowest release that may serve the outbox.
 
 -- +goose Up
 -- The stored topic of a copy ends with U+001F, an at sign and the name of its branch.
@@ -23,6 +23,15 @@ FROM (
 )
 GROUP BY marked;
 
+-- Periods in which delivered events could not enter the history, in seconds since 1970. A fixed
+-- number of slots is reused. They fit into one page, so that they can be written on a full disk.
+CREATE TABLE {{outbox_history_gap}} (
+    slot         INTEGER PRIMARY KEY,
+    first_second INTEGER NOT NULL,
+    last_second  INTEGER NOT NULL,
+    kept_until   INTEGER NOT NULL
+);
+
 -- A feature that earlier relays would get wrong has a row here while it is in use. A relay
 -- refuses the outbox if the number of its release is below the value of lowest in any row.
 CREATE TABLE {{outbox_release}} (
@@ -38,6 +47,7 @@ SELECT 6 FROM (SELECT min(version) AS oldest FROM {{version}}) AS versions WHERE
 -- +goose Down
 -- The view suits every earlier version, so it stays.
 DROP TABLE IF EXISTS {{outbox_release}};
+DROP TABLE IF EXISTS {{outbox_history_gap}};
 DELETE FROM {{version}} WHERE version < 1000;
 INSERT INTO {{version}} (version)
 SELECT 5 FROM (SELECT count(*) AS n FROM {{version}}) AS versions WHERE n = 0;
