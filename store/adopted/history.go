@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
@@ -127,7 +128,23 @@ func (w *settlement) keepHistory(ctx context.Context, rows []*settledRow) error 
 		return nil
 	}
 	rows = slices.SortedStableFunc(slices.Values(rows), func(a, b *settledRow) int { return query.Compare(&a.Row, &b.Row) })
-	return w.copyAll(ctx, rows, retention, whole)
+	if err := w.copyAll(ctx, rows, retention, whole); err != nil || w.unkept == nil {
+		return err
+	}
+	return w.recordGap(ctx, retention)
+}
+
+// recordGap records that the history misses events of this transaction.
+func (w *settlement) recordGap(ctx context.Context, retention time.Duration) error {
+	d := sqldialect.For(w.table.Dialect.Name)
+	err := w.savepoint(ctx, func() error {
+		_, err := w.tx.ExecContext(ctx, w.table.Expand(schema.RecordGap(d, retention)))
+		return err
+	})
+	if schema.CannotRecordGap(d, err) && !errors.Is(err, errBroken) {
+		return nil
+	}
+	return err
 }
 
 // copyAll copies rows, and in halves if the history refuses one of them.

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/rules"
@@ -35,7 +36,7 @@ type settler struct {
 // If the history cannot be written (no rights, no space, locked by somebody), the
 // same settlement is made once more without it: an event that was delivered and stays
 // in the outbox is sent again for ever, which is worse than an event that is missing
-// in the history.
+// in the history. The same transaction records the gap.
 func (s *Store) Settle(ctx context.Context, batch relay.Settlement) (relay.Settled, error) {
 	return s.settler.settle(ctx, batch)
 }
@@ -63,10 +64,13 @@ func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Se
 		if err == nil || !history || !blamesHistory(err) {
 			return err
 		}
-		again := c.query(ctx, "ROLLBACK")
-		if again == nil {
-			out, again = se.attempt(ctx, c, batch, false)
-		}
+		again := se.recordingGap(func(record ...statement) error {
+			err := c.query(ctx, "ROLLBACK")
+			if err == nil {
+				out, err = se.attempt(ctx, c, batch, false, record...)
+			}
+			return err
+		})
 		if again != nil {
 			return errors.Join(again, err)
 		}
@@ -74,6 +78,16 @@ func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Se
 		return nil
 	})
 	return out, wrap("settle", err)
+}
+
+// recordingGap calls settle with the statement that records a gap in the history, and again
+// without it if the table or the privilege is missing.
+func (se *settler) recordingGap(settle func(record ...statement) error) error {
+	err := settle(statement{text: "\n" + se.db.cfg.expand(schema.RecordGap(sqldialect.MySQL, se.db.cfg.Retention))})
+	if schema.CannotRecordGap(sqldialect.MySQL, err) {
+		return settle()
+	}
+	return err
 }
 
 func isEmpty(s relay.Settlement) bool { return len(s.Delivered)+len(s.Marks)+len(s.Dead) == 0 }
@@ -98,8 +112,8 @@ func blamesHistory(err error) bool {
 	return refused && !isStale(err) && mysqlserver.Kind(err) != sqlcode.Deadlock
 }
 
-func (se *settler) attempt(ctx context.Context, c *conn, batch relay.Settlement, history bool) (out relay.Settled, _ error) {
-	if plan, ok := planRanges(batch); ok {
+func (se *settler) attempt(ctx context.Context, c *conn, batch relay.Settlement, history bool, last ...statement) (out relay.Settled, _ error) {
+	if plan, ok := planRanges(batch); ok && len(last) == 0 {
 		if settled, err := plan.run(ctx, c, &se.db.sql, history); settled || err != nil {
 			return relay.Settled{}, err
 		}
@@ -115,7 +129,7 @@ func (se *settler) attempt(ctx context.Context, c *conn, batch relay.Settlement,
 		}
 	}
 	statements, left := se.statements(batch, history)
-	statements = append(statements, statement{text: "\nCOMMIT"})
+	statements = slices.Concat(statements, last, []statement{{text: "\nCOMMIT"}})
 	if err := c.queryAll(ctx, begin, statements); err != nil {
 		return relay.Settled{}, err
 	}
@@ -258,5 +272,7 @@ func (se *settler) settleClaimed(ctx context.Context, c *conn, settled relay.Set
 		return err
 	}
 	statements, _ = se.statements(settled, false)
-	return c.queryAll(ctx, "ROLLBACK TO SAVEPOINT settle;", append(statements, end))
+	return se.recordingGap(func(record ...statement) error {
+		return c.queryAll(ctx, "ROLLBACK TO SAVEPOINT settle;", slices.Concat(statements, record, []statement{end}))
+	})
 }

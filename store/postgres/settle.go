@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/internal/sql/reconnect"
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
@@ -60,7 +61,7 @@ type settler struct {
 // If the history cannot be written (no rights, no space, locked by somebody),
 // the same settlement is made once more without it: an event that was delivered
 // and stays in the outbox is sent again for ever, which is worse than an event
-// that is missing in the history.
+// that is missing in the history. The same transaction records the gap.
 func (s *Store) Settle(ctx context.Context, batch relay.Settlement) (relay.Settled, error) {
 	s.db.pool.Settling(outcomes(&batch))
 	return s.settler.settle(ctx, batch)
@@ -76,12 +77,19 @@ func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Se
 	if err == nil || !history || len(batch.Delivered) == 0 || !blamesHistory(err) {
 		return out, wrap("settle", err)
 	}
-	without, again := se.attempt(ctx, batch, false)
+	without, again := se.attempt(ctx, batch, false, se.recordGap())
+	if schema.CannotRecordGap(sqldialect.Postgres, again) {
+		without, again = se.attempt(ctx, batch, false)
+	}
 	if again != nil {
 		return relay.Settled{}, wrap("settle", again)
 	}
 	without.History = fmt.Errorf("%w: %w", relay.ErrNoHistory, redact(err))
 	return without, nil
+}
+
+func (se *settler) recordGap() statement {
+	return statement{sql: se.db.cfg.expand(schema.RecordGap(sqldialect.Postgres, se.db.cfg.Retention))}
 }
 
 // postponeLockedDead keeps a settlement from waiting for a lock on the table of dead letters.
@@ -106,7 +114,7 @@ func blamesHistory(err error) bool {
 	return !isStale(err) && !kind.In(sqlcode.None, sqlcode.Deadlock, sqlcode.Serialization, sqlcode.Conflict, sqlcode.Timeout, sqlcode.Interrupted)
 }
 
-func (se *settler) attempt(ctx context.Context, batch relay.Settlement, history bool) (relay.Settled, error) {
+func (se *settler) attempt(ctx context.Context, batch relay.Settlement, history bool, last ...statement) (relay.Settled, error) {
 	open := se.db.opened.Load()
 	if open == nil {
 		return relay.Settled{}, errNotOpen
@@ -121,7 +129,7 @@ func (se *settler) attempt(ctx context.Context, batch relay.Settlement, history 
 			settings = bulkSettings
 		}
 	}
-	if err := se.db.run(ctx, settings, statements...); err != nil {
+	if err := se.db.run(ctx, settings, append(statements, last...)...); err != nil {
 		return relay.Settled{}, err
 	}
 	missed := len(batch.Delivered) + len(batch.Marks) + len(batch.Dead)
@@ -221,7 +229,14 @@ func (se *settler) settleClaimed(ctx context.Context, pg *pgconn.PgConn, settled
 		err = pipeline(ctx, pg, append(history, statements...))
 	}
 	if history != nil && copied < 0 && blamesHistory(err) {
-		err = pipeline(ctx, pg, append([]statement{{sql: "ROLLBACK TO history"}, {sql: "RELEASE history"}}, statements...))
+		undo, release := statement{sql: "ROLLBACK TO history"}, statement{sql: "RELEASE history"}
+		err = pipeline(ctx, pg, []statement{undo, se.recordGap(), release})
+		if schema.CannotRecordGap(sqldialect.Postgres, err) {
+			err = pipeline(ctx, pg, []statement{undo, release})
+		}
+		if err == nil {
+			err = pipeline(ctx, pg, statements)
+		}
 	}
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -61,6 +62,9 @@ func (se *settler) settle(ctx context.Context, st relay.Settlement, only func(co
 				return err
 			}
 			out, err = se.settleIn(ctx, tx, st, history)
+			if err == nil && !history && se.db.cfg.Retention != NoRetention {
+				return se.recordGap(ctx, tx)
+			}
 			return err
 		})
 	}
@@ -76,6 +80,15 @@ func (se *settler) settle(ctx context.Context, st relay.Settlement, only func(co
 		out.History = fmt.Errorf("%w: %w", relay.ErrNoHistory, failed.error)
 	}
 	return out, nil
+}
+
+// recordGap records that the history misses the events of this transaction.
+func (se *settler) recordGap(ctx context.Context, tx transaction) error {
+	_, err := tx.ExecContext(ctx, se.db.sql(schema.RecordGap(sqldialect.SQLite, se.db.cfg.Retention)))
+	if schema.CannotRecordGap(sqldialect.SQLite, err) {
+		return nil
+	}
+	return err
 }
 
 // settleIn settles inside the caller's transaction.

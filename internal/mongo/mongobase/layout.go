@@ -19,7 +19,7 @@ import (
 //	session         {_id: the UUID of a session, user, beat_at}: see heartbeat.go
 //	control         a pause: see [Pause]
 //	version         {_id: "format", version, outbox}; outbox is an ObjectId that identifies this outbox;
-//	                see also fence.go
+//	                see also fence.go and history_gaps.go
 //	operation       {_id: int64, action, state, selection, actor, reason, total, done, missed,
 //	                remainder, planned_at, updated_at, locks}
 //	operation_item  {operation, place, identity, ref, missed}
