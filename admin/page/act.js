@@ -71,7 +71,7 @@ async function operate(params) {
   draw(dialog, "Preview", quiet("Searching. Nothing has been changed yet."), closer(dialog));
   try {
     const { plan, digest, since = params.since, until = params.until } = await post("preview", params);
-    if (plan.total === 0) return draw(dialog, "Nothing to do", quiet(`No ${action.noun} matches.`), closer(dialog));
+    if (plan.total === 0) return draw(dialog, "Nothing to do", quiet(`No ${action.noun} matches. ${missingPeriods(plan) ?? ""}`.trim()), closer(dialog));
     const title = `${action.verb} ${plural(plan.total, action.noun)}`;
     draw(dialog, `${title}?`, h("p", {}, action.effect), preview(plan, params),
       confirmation(dialog, title, action, async (body) => {
@@ -85,6 +85,12 @@ async function operate(params) {
 }
 
 const place = ({ database, schema }) => [["Database", database], ["Schema", schema]];
+
+/** @param {{ history_gaps?: { from: string, until: string }[] }} plan */
+function missingPeriods(plan) {
+  const periods = plan.history_gaps?.map((gap) => `between ${moment(gap.from)} and ${moment(gap.until)}`);
+  return periods && `The history lacks events that were delivered ${periods.join(", and ")}. They cannot be replayed.`;
+}
 
 function preview(plan, params) {
   const sample = (some) => table("Some of the events", some, [
@@ -105,6 +111,7 @@ function preview(plan, params) {
       ["Not split yet", plan.unsplit && `${plural(plan.unsplit, "further event")} can still reach the branch`],
       ["In flight", plan.maybe_in_flight && `${plural(plan.maybe_in_flight, "event")} may already be in flight, and can still arrive`],
       ["Left out", plan.payload_omitted && `${plural(plan.payload_omitted, "event")} without a stored payload`],
+      ["Incomplete", missingPeriods(plan)],
     ]),
     folded(plan.sample, 3, sample),
   ];

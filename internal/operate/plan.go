@@ -113,6 +113,8 @@ type Plan struct {
 	// KeptWaiting and KeptDead count the undelivered events of the key that a [Prune] selects.
 	KeptWaiting int64 `json:"kept_waiting,omitempty"`
 	KeptDead    int64 `json:"kept_dead,omitempty"`
+	// Coverage is that of the period of a [Replay].
+	Coverage
 
 	filter Filter
 	wanted func(Event) bool // narrows the filter, and may be nil
@@ -175,6 +177,9 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 		}
 	default:
 		err = pl.find(ctx, p, p.add)
+	}
+	if err == nil {
+		err = pl.findGaps(ctx, p)
 	}
 	if err != nil {
 		return nil, err

@@ -242,10 +242,7 @@ func (r Runner) Run(ctx context.Context, id int64, by Actor, pace Pace) (Operati
 		if op.Stage != Running {
 			return op, nil
 		}
-		r.yield(ctx, began)
-		if pace.Rate > 0 {
-			wait(ctx, time.Duration(events)*time.Second/time.Duration(pace.Rate)-time.Since(began))
-		}
+		r.rest(ctx, began, events, pace.Rate)
 	}
 	return r.journal.Abort(context.WithoutCancel(ctx), id, by)
 }
@@ -380,6 +377,14 @@ func (r Runner) apply(ctx context.Context, tx Tx, op Operation, b batch, by Acto
 	}
 	op.Missed, op.Left = op.Total-op.Done, 0 // a prune does not meet what others removed
 	return enter(ctx, tx, op, Finished, by)
+}
+
+// rest waits after a batch that began at the given time, so that the rate holds.
+func (r Runner) rest(ctx context.Context, began time.Time, events, rate int) {
+	r.yield(ctx, began)
+	if rate > 0 {
+		wait(ctx, time.Duration(events)*time.Second/time.Duration(rate)-time.Since(began))
+	}
 }
 
 // yield lets the application write after a transaction that began at the given time:

@@ -7,6 +7,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/postrider/postrider/internal/historygap"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
@@ -61,5 +62,13 @@ func (h history) Tallies(ctx context.Context, since time.Time) ([]operate.Tally,
 		) operate.Tally {
 			return operate.Tally{Second: t.Second.Unix(), Rows: t.Rows, Checksum: t.Checksum}
 		})
+	})
+}
+
+// GapRecords implements [operate.GapReader].
+func (h history) GapRecords(ctx context.Context) ([]historygap.Record, error) {
+	return with(ctx, h.source, "gaps in the history", func(db *mongobase.DB) ([]historygap.Record, error) {
+		records, err := mongobase.HistoryGaps(ctx, db)
+		return records, unsupported(err)
 	})
 }

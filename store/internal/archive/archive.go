@@ -238,5 +238,9 @@ func (r *recall) checkRemovals(ctx context.Context) error {
 			r.missing = fmt.Sprintf("operation %d has pruned the history", op.ID)
 		}
 	}
-	return nil
+	coverage, err := r.outbox.Coverage(ctx, r.query.Since, r.query.Until)
+	if len(coverage.HistoryGaps) > 0 {
+		r.missing = coverage.HistoryGaps[0].String()
+	}
+	return err
 }

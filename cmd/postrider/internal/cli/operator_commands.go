@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -216,15 +217,35 @@ func (c *actionCommand) run(cmd *cobra.Command, args []string) error {
 			c.printPlan(plan, filter)
 		}
 		if c.dryRun || plan.Total == 0 {
-			return errors.Join(c.term.printJSONIf(c.runner.asJSON, report), nothingNamed(plan, filter))
+			return errors.Join(c.term.printJSONIf(c.runner.asJSON, report), cmp.Or(plan.Incomplete(), nothingNamed(plan, filter)))
 		}
 		if !c.yes && attended(c.term.stdin) && !c.term.confirm(plan) {
 			return errors.New("not confirmed: nothing was changed")
 		}
-		return c.runner.run(ctx, session, report, func(ctx context.Context) (operate.Operation, error) {
+		err = c.runner.run(ctx, session, report, func(ctx context.Context) (operate.Operation, error) {
 			return session.Start(ctx, plan, c.runner.by())
 		})
+		if session.PruneLacksSpace(plan, err) {
+			return c.pruneOnFullDisk(ctx, session, plan, report)
+		}
+		return cmp.Or(err, plan.Incomplete())
 	})
+}
+
+func (c *actionCommand) pruneOnFullDisk(ctx context.Context, session operatorSession, plan *operate.Plan, report map[string]any) error {
+	fmt.Fprintln(c.term.stderr, "warning: the disk has no space for the operation, so the prune goes on without one")
+	pruned, err := session.PruneOnFullDisk(ctx, plan, c.runner.by(), int(c.runner.rate), time.Duration(session.database.Retention))
+	if pruned.Removed > 0 && !pruned.Audited {
+		fmt.Fprintln(c.term.stderr, "warning: the audit has no entry for this prune; only its period is recorded, as a gap in the history")
+	}
+	if err != nil {
+		return err
+	}
+	report["full_disk"] = pruned
+	if !c.runner.asJSON {
+		fmt.Fprintf(c.term.stdout, "prune finished: done=%d\n", pruned.Removed)
+	}
+	return c.term.printJSONIf(c.runner.asJSON, report)
 }
 
 func (s operatorSession) plan(ctx context.Context, action operate.Action, f operate.Filter, all bool) (*operate.Plan, error) {
@@ -274,6 +295,12 @@ func printSelected(term *terminal, verb string, p *operate.Plan, dryRun bool) {
 	}
 	if p.Omitted > 0 {
 		fmt.Fprintf(term.stdout, "  left out: %d whose payload was erased or not kept\n", p.Omitted)
+	}
+	for _, gap := range p.HistoryGaps {
+		fmt.Fprintf(term.stdout, "  incomplete: %s\n", gap)
+	}
+	if p.GapsUnknown {
+		fmt.Fprintln(term.stdout, "note: "+operate.GapsUnknownNote)
 	}
 	if p.Total > 0 && (dryRun || p.Total == int64(len(p.Sample))) {
 		printEvents(term, p.Sample)

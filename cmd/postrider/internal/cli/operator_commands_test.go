@@ -225,3 +225,17 @@ func TestDeadRetry_PassesOverAnInvalidLetter(t *testing.T) {
 		}
 	})
 }
+
+func TestReplay_FailsOverAGapInTheHistory(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, d database) {
+		must(t, d.env(), "migrate", "up")
+		d.deliversAnEvent(t)
+		d.exec(t, "INSERT INTO outbox_history_gap VALUES (1, 1700000000, 1700000009, 99999999999)")
+		const period = "between 2023-11-14T22:13:20Z and 2023-11-14T22:13:30Z"
+		must(t, d.env(), "replay", "--since", "1h", "--dry-run")
+		contains(t, exits(t, exitFailed, d.env(), "replay", "--dry-run", "--json").out, `"history_gaps"`, `"from": "2023-11-14T22:13:20Z"`)
+		contains(t, exits(t, exitFailed, d.env(), "replay", "--all").out, period, "done=1")
+		contains(t, exits(t, exitFailed, d.env(), "replay", "--all").errors, period)
+	})
+}

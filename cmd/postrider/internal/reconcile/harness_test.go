@@ -251,7 +251,7 @@ func (f *fixture) expect(want Counts, notes ...string) *Report {
 		f.Fatalf("got %+v with %v\nwant %+v with %v", r.Counts, r.Notes, want, notes)
 	}
 	doubts := want.Unknown > 0 || slices.ContainsFunc(notes, func(code string) bool {
-		return code == "history_pruned" || code == "no_history" || code == "overdue" || code == "blocked" || code == "branch_ended"
+		return code == "history_pruned" || code == "history_gap" || code == "no_history" || code == "overdue" || code == "blocked" || code == "branch_ended"
 	})
 	if r.Conclusive == doubts {
 		f.Errorf("conclusive is %t with %v", r.Conclusive, r.Notes)

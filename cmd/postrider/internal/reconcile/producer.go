@@ -153,6 +153,13 @@ const startupSlack = 10 * time.Second
 // checkHistory reports the parts of the period that the history may have lost. It runs after the
 // history was read, so that it also notices a cleanup during the check.
 func (c *check) checkHistory(ctx context.Context) error {
+	unkept, err := c.recordedGaps(ctx, c.Since)
+	if err != nil {
+		return err
+	}
+	for _, gap := range unkept {
+		c.report.doubt("history_gap", "%s", gap)
+	}
 	oldest, _, err := c.producer.Events(ctx, operate.Delivered, operate.Filter{}, "", 1)
 	switch {
 	case err != nil:
@@ -164,7 +171,7 @@ func (c *check) checkHistory(ctx context.Context) error {
 		c.report.note("history_begins", "the producer's history begins at %s", stamp(oldest[0].At))
 	}
 	if !c.Since.IsZero() {
-		gaps, err := c.findGaps(ctx, c.Since)
+		gaps, err := c.findRemovals(ctx, c.Since)
 		for _, gap := range gaps {
 			c.report.doubt("history_pruned", "%s", gap)
 		}
@@ -185,7 +192,30 @@ func (c *check) checkHistory(ctx context.Context) error {
 func (c *check) keptSince() time.Time { return c.began.Add(-c.producer.Retention) }
 
 // findGaps describes what the history may have lost of the deliveries since a time.
-func (c *check) findGaps(ctx context.Context, since time.Time) (gaps []string, _ error) {
+func (c *check) findGaps(ctx context.Context, since time.Time) ([]string, error) {
+	recorded, err := c.recordedGaps(ctx, later(since.Add(-overlap), c.Since)) // a record commits after its time
+	if err != nil {
+		return nil, err
+	}
+	removals, err := c.findRemovals(ctx, since)
+	return append(recorded, removals...), err
+}
+
+// recordedGaps describes the gaps on record since a time. One that begins after the period counts
+// too, because its events may have been written in the period.
+func (c *check) recordedGaps(ctx context.Context, since time.Time) (gaps []string, _ error) {
+	coverage, err := c.producer.Coverage(ctx, since, time.Time{})
+	if coverage.GapsUnknown {
+		c.report.note("history_gaps_unknown", "%s", operate.GapsUnknownNote)
+	}
+	for _, gap := range coverage.HistoryGaps {
+		gaps = append(gaps, gap.String()+": those events cannot be checked")
+	}
+	return gaps, err
+}
+
+// findRemovals describes what the retention and prunes may have removed of the deliveries since a time.
+func (c *check) findRemovals(ctx context.Context, since time.Time) (gaps []string, _ error) {
 	// Without a retention, only the application removes the rows of its table. A watch follows too closely for that.
 	if since.Before(c.keptSince().Add(-startupSlack)) && (c.producer.Retention > 0 || !c.standing) {
 		before, _, err := c.producer.Events(ctx, operate.Delivered, operate.Filter{Until: since.Add(time.Millisecond)}, "", 1)

@@ -293,6 +293,27 @@ func TestCheck_SaysWhatTheHistoryLacks(t *testing.T) {
 	f.expect(Counts{Applied: 1}, "history_pruned")
 }
 
+// recordGap records that the history has missed a second.
+func (f *fixture) recordGap(age time.Duration) {
+	at := f.now.Add(-age)
+	f.exec("INSERT INTO outbox_history_gap VALUES (1, ?1, ?1, ?2)", at.Unix(), at.Add(day).Unix())
+}
+
+func TestCheck_IsInconclusiveOverARecordedGap(t *testing.T) {
+	f := newFixture(t).established()
+	f.deliver("orders", 5*time.Hour, 1)
+	f.deliver("orders", 2*time.Hour, 2)
+	f.apply(time.Hour, 1, 2)
+	f.recordGap(4 * time.Hour)
+	f.expect(Counts{Applied: 2}, "history_gap")
+	f.Since = f.now.Add(-6 * time.Hour)
+	f.expect(Counts{Applied: 2}, "history_gap")
+	f.Since = f.now.Add(-3 * time.Hour)
+	f.expect(Counts{Applied: 1})
+	f.exec("DROP TABLE outbox_history_gap")
+	f.expect(Counts{Applied: 1}, "history_gaps_unknown")
+}
+
 func TestCheck_APruneOfAllOldEventsMovesTheBeginning(t *testing.T) {
 	f := newFixture(t).established()
 	f.deliver("orders", 5*time.Hour, 1)

@@ -179,6 +179,10 @@ func TestWatch_StopsAtAGapInTheHistory(t *testing.T) {
 			f.now = f.now.Add(time.Second)
 			f.act(f.producer.Outbox, operate.Prune, operate.Filter{Until: f.now})
 		},
+		"a recorded gap": func(f *watched) {
+			f.exec("DELETE FROM outbox_delivered WHERE event_id = ?", id(2))
+			f.recordGap(0)
+		},
 		"a restore": func(f *watched) { f.exec("DELETE FROM outbox_delivered") },
 		"an outage longer than the retention": func(f *watched) {
 			f.now = f.now.Add(2 * day)

@@ -1,0 +1,112 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/internal/historygap"
+	"github.com/postrider/postrider/internal/instant"
+	"github.com/postrider/postrider/relay"
+)
+
+// GapReader is an optional interface of a [HistoryReader] whose history can miss events.
+type GapReader interface {
+	// GapRecords returns the records in any order. The error is [errors.ErrUnsupported] if a
+	// migration or a privilege is missing.
+	GapRecords(ctx context.Context) ([]historygap.Record, error)
+}
+
+// HistoryGap is a period of which the history lacks some or all deliveries, of any topic. Until is
+// not part of it.
+type HistoryGap struct {
+	From  time.Time `json:"from"`
+	Until time.Time `json:"until"`
+}
+
+func (g HistoryGap) String() string {
+	return fmt.Sprintf("the history lacks events that were delivered between %s and %s", g.From.Format(time.RFC3339), g.Until.Format(time.RFC3339))
+}
+
+// Coverage says what the history is known to lack of a period.
+type Coverage struct {
+	// HistoryGaps are sorted by time.
+	HistoryGaps []HistoryGap `json:"history_gaps,omitempty"`
+	// GapsUnknown says that a migration or a privilege is missing, as [GapsUnknownNote] explains.
+	GapsUnknown bool `json:"history_gaps_unknown,omitempty"`
+}
+
+// GapsUnknownNote is the text for [Coverage.GapsUnknown].
+const GapsUnknownNote = "the record of gaps in the history cannot be read; " + CheckpointHint
+
+// gapsApart is the least distance at which two gaps are shown separately. One long gap has several records.
+const gapsApart = time.Minute
+
+// Coverage returns the gaps that overlap a period. A zero time is no bound.
+func (r Reader) Coverage(ctx context.Context, since, until time.Time) (c Coverage, _ error) {
+	stored, ok := r.backend.History().(GapReader)
+	if !ok {
+		return c, nil
+	}
+	records, err := stored.GapRecords(ctx)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return Coverage{GapsUnknown: true}, nil
+	}
+	records = slices.DeleteFunc(records, func(g historygap.Record) bool {
+		return g.Last < since.Unix() || !until.IsZero() && !time.Unix(g.First, 0).Before(until)
+	})
+	if err == nil && len(records) > 0 {
+		records, err = r.withoutExpired(ctx, records)
+	}
+	slices.SortFunc(records, func(a, b historygap.Record) int { return cmp.Compare(a.First, b.First) })
+	for _, record := range records {
+		c.addGap(HistoryGap{time.Unix(record.First, 0).UTC(), time.Unix(record.Last+1, 0).UTC()})
+	}
+	return c, err
+}
+
+// withoutExpired removes the gaps that are past their retention and lie before the whole history.
+func (r Reader) withoutExpired(ctx context.Context, records []historygap.Record) ([]historygap.Record, error) {
+	now, err := r.Now(ctx)
+	var oldest []Event
+	if err == nil && r.HasHistoryTable() { // an adopted table is not ordered by time
+		oldest, _, err = r.Events(ctx, Delivered, Filter{}, "", 1)
+	}
+	return slices.DeleteFunc(records, func(g historygap.Record) bool {
+		return g.KeptUntil < now.Unix() && (len(oldest) == 0 || g.Last < oldest[0].At.Unix())
+	}), err
+}
+
+// addGap must get the gaps in the order of their beginnings.
+func (c *Coverage) addGap(g HistoryGap) {
+	last := len(c.HistoryGaps) - 1
+	if last < 0 || g.From.Sub(c.HistoryGaps[last].Until) >= gapsApart {
+		c.HistoryGaps = append(c.HistoryGaps, g)
+		return
+	}
+	c.HistoryGaps[last].Until = instant.Later(c.HistoryGaps[last].Until, g.Until)
+}
+
+// findGaps gives a replay the gaps of its period, unless it has found every event that it names.
+func (pl Planner) findGaps(ctx context.Context, p *Plan) (err error) {
+	f := p.filter
+	named := len(f.Rows) + max(len(f.EventIDs), len(f.Texts)) // a text that is a UUID is in both lists
+	if p.Action != Replay || f.Named() && len(p.Identities()) >= named {
+		return nil
+	}
+	p.Coverage, err = pl.reader.Coverage(ctx, f.Since, f.Until)
+	return err
+}
+
+// Incomplete returns an error if a gap in the history may hide events that the plan should have.
+func (p *Plan) Incomplete() error {
+	if len(p.HistoryGaps) == 0 {
+		return nil
+	}
+	all := HistoryGap{p.HistoryGaps[0].From, p.HistoryGaps[len(p.HistoryGaps)-1].Until}
+	return relay.Hint(fmt.Errorf("the replay may be incomplete: %s", all),
+		"repeating it cannot send those events; if a consumer needs them, write them again from your own data")
+}
