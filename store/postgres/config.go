@@ -70,6 +70,10 @@ type Config struct {
 	Retention time.Duration
 	// History is what is kept of a delivered row. Default HistoryFull.
 	History History
+	// TruncateWithReplicas truncates expired history even if the server has a physical replica,
+	// which writes less WAL than deleting it. A replica may then cancel a transaction that has
+	// read the history, such as a dump. Default false.
+	TruncateWithReplicas bool
 	// DeadRetention is how long dead letters are kept. Default 0, for ever.
 	DeadRetention time.Duration
 	// DurableSettle settles delivered rows as durably as the server's synchronous_commit

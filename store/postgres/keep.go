@@ -50,7 +50,7 @@ func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
 
 // Keep implements relay.Store. One call empties at most one part of the history
 // and removes at most 5,000 dead letters. Where the server has standbys, it deletes
-// about 5,000 expired rows of each part instead.
+// about 5,000 expired rows of each part instead, unless Config.TruncateWithReplicas is set.
 //
 // Kept.Removed counts the rows of an emptied part by the server's estimate.
 func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
@@ -73,18 +73,25 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	return out, wrap("keep", errors.Join(err, deadErr, lanesErr, sequenceErr, s.leaser.removeGone(ctx), restoreFence(ctx, s)))
 }
 
-// pruneHistory empties the part of the history that has been past its retention
-// for longest. The parts are looked at first and locked only if one is due; under
-// the lock it is looked at again, because a settle may have filled it meanwhile.
+// pruneHistory removes some of the history that is past its retention.
 func (pr *pruner) pruneHistory(ctx context.Context) (relay.Kept, error) {
 	retention := max(pr.db.cfg.Retention, 0) // NoRetention: whatever an earlier configuration kept
-	age := int8Param(retention.Microseconds())
 	switch standbys, err := pr.hasStandbys(ctx); {
 	case err != nil:
 		return relay.Kept{}, err
+	case standbys && pr.db.cfg.TruncateWithReplicas:
+		return pr.truncateBesideStandbys(ctx, retention)
 	case standbys:
-		return pr.deleteHistory(ctx, age)
+		return pr.deleteHistory(ctx, retention)
 	}
+	return pr.truncateHistory(ctx, retention)
+}
+
+// truncateHistory empties the part of the history that has been past its retention
+// for longest. The parts are looked at first and locked only if one is due; under
+// the lock it is looked at again, because a settle may have filled it meanwhile.
+func (pr *pruner) truncateHistory(ctx context.Context, retention time.Duration) (relay.Kept, error) {
+	age := int8Param(retention.Microseconds())
 	slot := -1
 	look := statement{sql: pr.db.sql.ringState, params: []param{age}, row: func(v [][]byte) error {
 		slot = int(int4Value(v[0]))
@@ -159,7 +166,7 @@ func (pr *pruner) pruneDead(ctx context.Context) (relay.Kept, error) {
 
 // TRUNCATE takes an ACCESS EXCLUSIVE lock, and a hot standby replays that lock. The primary
 // cannot see the standby's readers, so replay waits for them and finally cancels them. Where
-// there are standbys, expired history is therefore removed with DELETE.
+// there are standbys, expired history is therefore removed with DELETE by default.
 
 // queryStandbys looks for a physical replication slot or walsender. The walsender of a logical
 // slot is connected to a database. Every role may read these columns.
@@ -198,8 +205,12 @@ func (pr *pruner) hasStandbys(ctx context.Context) (bool, error) {
 	return pr.standbys.Load(), err
 }
 
+// ringSettings keep a statement on the primary keys of the parts, and from waiting for them.
+var ringSettings = []setting{{"lock_timeout", "100"}, {"synchronous_commit", "off"}, {"enable_seqscan", "off"}, {"enable_sort", "off"}, {"jit", "off"}}
+
 // deleteHistory removes a batch of expired rows from each part.
-func (pr *pruner) deleteHistory(ctx context.Context, age param) (relay.Kept, error) {
+func (pr *pruner) deleteHistory(ctx context.Context, retention time.Duration) (relay.Kept, error) {
+	age := int8Param(retention.Microseconds())
 	var removed [8]int
 	list := make([]statement, len(removed))
 	for slot := range list {
@@ -207,8 +218,7 @@ func (pr *pruner) deleteHistory(ctx context.Context, age param) (relay.Kept, err
 			sql: pr.db.cfg.expand(fmt.Sprintf(queryRingDelete, slot)), params: []param{age, int4Param(keepBatch)}, affected: &removed[slot],
 		}
 	}
-	settings := []setting{{"lock_timeout", "100"}, {"synchronous_commit", "off"}, {"enable_seqscan", "off"}, {"enable_sort", "off"}, {"jit", "off"}}
-	err := pr.db.run(ctx, settings, list...)
+	err := pr.db.run(ctx, ringSettings, list...)
 	if sqlcode.Postgres(err) == sqlcode.LockTimeout { // another relay is removing the same rows
 		return relay.Kept{}, nil
 	}
@@ -236,7 +246,7 @@ WHERE h.inhparent = $1::bigint::oid AND x.relname = ANY ($2::text[])`
 // history is then emptied with DELETE, new rows go to pages that have a summary already, and
 // each of them rewrites that summary.
 func (pr *pruner) costlyLookups(ctx context.Context, history table) ([]relay.Finding, error) {
-	if pr.db.cfg.Retention < 0 {
+	if pr.db.cfg.Retention < 0 || pr.db.cfg.TruncateWithReplicas {
 		return nil, nil
 	}
 	names := make([]string, len(pr.db.sql.ring))

@@ -14,6 +14,7 @@ var postgresChecks = []check{
 	{name: "rights", run: (*exam).postgresRights, ofTables: true},
 	{name: "indexes", run: (*exam).postgresIndexes, ofTables: true},
 	{name: "vacuum", run: (*exam).postgresVacuum, ofTables: true},
+	{name: "history", run: (*exam).postgresTruncation, ofTables: true},
 	{name: "triggers", run: (*exam).postgresTriggers, ofTables: true},
 	{name: "doorbell", run: (*exam).postgresDoorbell, ofTables: true},
 	{name: "locks", run: (*exam).postgresLocks},

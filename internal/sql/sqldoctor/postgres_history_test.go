@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 func TestPostgres_PrintsTheMissingIndexesOfALargeHistory(t *testing.T) {
@@ -30,4 +31,18 @@ func TestPostgres_PrintsTheMissingIndexesOfALargeHistory(t *testing.T) {
 	if got := definitions(); got != migrated {
 		t.Errorf("doctor makes %s, the migration %s", got, migrated)
 	}
+}
+
+func TestPostgres_KnowsWhetherTheHistoryIsTruncatedBesideAReplica(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	p := onPostgres(t, testenv.StartPostgres(t, testenv.PGConfig{}))
+	p.exec("DROP INDEX outbox_lookup_1", "UPDATE pg_class SET relpages = 10000 WHERE relname = 'outbox_delivered_1'")
+	p.passes("history")
+	p.exec("SELECT pg_create_physical_replication_slot('standby')")
+	p.finds("history", doctor.Note, "row by row", "truncate_with_replicas: true")
+	p.passes("indexes")
+	p.TruncateWithReplicas = true
+	p.finds("history", doctor.Note, "cancel", "hot_standby_feedback")
+	p.finds("indexes", doctor.Note, "1 of the history's partitions")
 }

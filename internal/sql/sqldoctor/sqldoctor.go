@@ -28,6 +28,8 @@ type Server struct {
 	// History says that delivered events are to be kept, Doorbell that an idle relay is
 	// to be woken.
 	History, Doorbell bool
+	// TruncateWithReplicas is the setting of that name.
+	TruncateWithReplicas bool
 }
 
 // check is one question to a database.

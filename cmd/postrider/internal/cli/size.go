@@ -39,6 +39,7 @@ func newSizeCommand(a *app) *cobra.Command {
 	flags.IntVar(&c.workload.Relays, "relays", 1, "number of relays that share the lanes, without standbys, for the time between fetches")
 	flags.StringVar(&c.workload.Read, "read", "", "how the relays find new events: poll; tail, with which only one of them reads; or stream, as by default on MongoDB (default: as the configured database does, or else poll)")
 	flags.Var((*config.Duration)(&c.workload.Fetch), "fetch", "time that the database needs for a fetch that finds few events")
+	flags.BoolVar(&c.workload.WAL, "wal", false, "also estimate PostgreSQL's WAL, with and without a replica and truncate_with_replicas")
 	jsonFlag(cmd, &c.asJSON)
 	return cmd
 }

@@ -35,6 +35,12 @@ func TestSize_FollowsTheLingerTimeAndTheReadBudget(t *testing.T) {
 	contains(t, must(t, nil, "size", "--fetch", "1s"), "at most every 500 ms")
 }
 
+func TestSize_EstimatesTheWAL(t *testing.T) {
+	t.Parallel()
+	contains(t, must(t, nil, "size", "--wal", "--row", "500B"), "33.7 GB a day, or 22.5 GB with truncate_with_replicas")
+	contains(t, must(t, nil, "size", "--wal", "--row", "500B", "--retention", "0s", "--json"), `"deleted_bytes_per_day": 11232000000`)
+}
+
 func TestSize_AtTheEdges(t *testing.T) {
 	t.Parallel()
 	contains(t, must(t, nil, "size", "--rate", "1000"), "unbounded", "never")

@@ -50,6 +50,7 @@ const (
 	CapturedTables  Feature = "capturing a table"
 	AWSIAM          Feature = "aws_iam"
 	ConnectionLimit Feature = "max_connections"
+	Truncation      Feature = "truncate_with_replicas"
 )
 
 // require reports whether a kind of database has a feature, and adds a problem if not.
@@ -112,6 +113,9 @@ func (c *Config) checkDatabases(known Known, problems *Problems) {
 				problems.add(path+".direct_url", "another kind of database than url")
 			}
 			known.require(scheme, DirectURL, path+".direct_url", problems)
+		}
+		if d.TruncateWithReplicas {
+			known.require(scheme, Truncation, path+".truncate_with_replicas", problems)
 		}
 		if d.Doorbell == "on" {
 			known.require(scheme, Doorbell, path+".doorbell", problems)

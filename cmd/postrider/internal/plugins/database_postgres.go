@@ -42,7 +42,7 @@ var postgresDatabase = Postgres.complete(Database{
 	Grants:     postgresGrants,
 	Attachment: postgresAttachment,
 	NewBroker:  newSQLInbox,
-	Features:   []config.Feature{config.AdoptedTables, config.AWSIAM, config.CapturedTables, config.DirectURL, config.Doorbell, config.SchemaPatterns, config.Tail, config.ConnectionLimit},
+	Features:   []config.Feature{config.AdoptedTables, config.AWSIAM, config.CapturedTables, config.DirectURL, config.Doorbell, config.SchemaPatterns, config.Tail, config.ConnectionLimit, config.Truncation},
 
 	connections: postgresConnections,
 })
@@ -60,6 +60,7 @@ func newPostgres(d config.Database, s StoreOptions) (relay.Store, error) {
 		PublishTimeout: s.PublishTimeout,
 	}
 	cfg.MaxConnections = ownLimit(d)
+	cfg.TruncateWithReplicas = d.TruncateWithReplicas
 	if d.Retention == 0 {
 		cfg.Retention = postgres.NoRetention
 	}

@@ -183,6 +183,7 @@ func (c *sqlConn) Checker() doctor.Checker {
 		server.Names.Schema, server.Schemas = d.Hub, d.Schema
 	}
 	if d.Columns == nil {
+		server.TruncateWithReplicas = d.TruncateWithReplicas
 		server.History, server.Doorbell = d.Retention > 0, d.Doorbell != "off" && d.Claim != relay.ClaimCompeting
 	}
 	tail := d.Read == relay.ReadTail
