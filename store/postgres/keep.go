@@ -97,7 +97,7 @@ func (pr *pruner) truncateHistory(ctx context.Context, retention time.Duration) 
 		slot = int(int4Value(v[0]))
 		return nil
 	}}
-	if err := pr.db.run(ctx, nil, look); err != nil || slot < 0 {
+	if err := pr.db.run(ctx, ringPlans, look); err != nil || slot < 0 {
 		return relay.Kept{}, err
 	}
 	removed, err := pr.emptyPart(ctx, slot, look.params)
@@ -123,7 +123,7 @@ func (pr *pruner) emptyPart(ctx context.Context, slot int, age []param) (removed
 
 	due := false
 	err = pipeline(ctx, pg, beginOn(pg,
-		pr.db.configure(silence.Of(ctx), []setting{{"lock_timeout", "100"}, {"synchronous_commit", "off"}}),
+		pr.db.configure(silence.Of(ctx), ringSettings),
 		statement{sql: pr.db.sql.ring[slot].size, row: func(v [][]byte) error { removed = int8Value(v[0]); return nil }},
 		statement{sql: pr.db.sql.ring[slot].lock},
 		statement{sql: pr.db.sql.ring[slot].due, params: age, row: func([][]byte) error { due = true; return nil }},
@@ -205,8 +205,12 @@ func (pr *pruner) hasStandbys(ctx context.Context) (bool, error) {
 	return pr.standbys.Load(), err
 }
 
-// ringSettings keep a statement on the primary keys of the parts, and from waiting for them.
-var ringSettings = []setting{{"lock_timeout", "100"}, {"synchronous_commit", "off"}, {"enable_seqscan", "off"}, {"enable_sort", "off"}, {"jit", "off"}}
+var (
+	// ringPlans keep a statement on the parts' primary keys, although their statistics say that they are empty.
+	ringPlans = []setting{{"enable_seqscan", "off"}, {"enable_sort", "off"}, {"jit", "off"}}
+	// ringSettings also keep it from waiting for a lock or for the disk.
+	ringSettings = append([]setting{{"lock_timeout", "100"}, {"synchronous_commit", "off"}}, ringPlans...)
+)
 
 // deleteHistory removes a batch of expired rows from each part.
 func (pr *pruner) deleteHistory(ctx context.Context, retention time.Duration) (relay.Kept, error) {
