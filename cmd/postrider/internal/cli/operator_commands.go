@@ -233,7 +233,7 @@ func (c *actionCommand) run(cmd *cobra.Command, args []string) error {
 }
 
 func (c *actionCommand) pruneOnFullDisk(ctx context.Context, session operatorSession, plan *operate.Plan, report map[string]any) error {
-	fmt.Fprintln(c.term.stderr, "warning: the disk has no space for the operation, so the prune goes on without one")
+	fmt.Fprintln(c.term.stderr, "warning: the disk has no space for the record of the operation")
 	pruned, err := session.PruneOnFullDisk(ctx, plan, c.runner.by(), int(c.runner.rate), time.Duration(session.database.Retention))
 	if pruned.Removed > 0 && !pruned.Audited {
 		fmt.Fprintln(c.term.stderr, "warning: the audit has no entry for this prune; only its period is recorded, as a gap in the history")
