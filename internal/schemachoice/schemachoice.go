@@ -46,6 +46,17 @@ type Choice struct {
 	Application *Application
 }
 
+// Slot lets a store that embeds it take a [Choice] without an exported method.
+type Slot struct{ into *Choice }
+
+// SlotFor returns a slot that writes to into.
+func SlotFor(into *Choice) Slot { return Slot{into} }
+
+func (s Slot) fill(c Choice) { *s.into = c }
+
+// Explain tells a store with a [Slot] how its schema was chosen. It must come before the store's Open.
+func Explain(store interface{ fill(Choice) }, c Choice) { store.fill(c) }
+
 // Alternatives returns the schemas that writers may be using in place of the chosen one.
 func (c Choice) Alternatives() []string {
 	var writers []string

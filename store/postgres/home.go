@@ -46,8 +46,8 @@ FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace JOIN pg_attribute 
 WHERE n.nspname = ANY($1::text[]) AND c.relname = $2::text AND c.relkind IN ('r', 'p') AND a.attname = 'queued_at'
 ORDER BY 1 LIMIT 1`
 
-// ExplainSchema tells the store how its schema was chosen. The postrider command calls it before Open.
-func (s *Store) ExplainSchema(c schemachoice.Choice) { s.catalog.choice = c }
+// schemaSlot keeps the embedded field unexported. The postrider command fills it.
+type schemaSlot = schemachoice.Slot
 
 // judgeSchema applies the rule of package schemachoice. It returns the home for the lease row,
 // which is empty if a schema is named or the tables are older than version 6.

@@ -57,7 +57,7 @@ func TestJoin_IgnoresTheHomeOfARelayThatWasKilled(t *testing.T) {
 	store, err := postgres.New(postgres.Config{URL: database})
 	testutil.Must(t, err)
 	t.Cleanup(func() { store.Close() })
-	store.ExplainSchema(schemachoice.Choice{Schema: schemachoice.Default, Source: schemachoice.Unnamed, Delivers: true})
+	schemachoice.Explain(store, schemachoice.Choice{Schema: schemachoice.Default, Source: schemachoice.Unnamed, Delivers: true})
 	_, err = store.Open(t.Context())
 	if !relay.IsMisconfigured(err) {
 		t.Fatalf("beside a relay that renews its lease, Open returned %v", err)

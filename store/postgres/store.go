@@ -12,6 +12,8 @@ import (
 // Store is a relay.Store of one outbox in PostgreSQL, with leases, a doorbell,
 // competing claims and a report. Safe for concurrent use.
 type Store struct {
+	schemaSlot
+
 	// Each part depends only on parts above it, and none knows the Store.
 	db       *client
 	catalog  *catalog
@@ -73,6 +75,7 @@ func New(c Config) (*Store, error) {
 	}
 	s := &Store{db: &client{cfg: c, sql: newQueries(c), pool: newPool(c)}, hidden: &hiddenRows{}}
 	s.catalog = &catalog{db: s.db, choice: choice}
+	s.schemaSlot = schemachoice.SlotFor(&s.catalog.choice)
 	s.policies = &policyChecker{db: s.db}
 	s.fetcher = &fetcher{db: s.db, catalog: s.catalog, policies: s.policies}
 	s.settler = &settler{db: s.db, policies: s.policies}

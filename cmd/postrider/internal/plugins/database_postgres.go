@@ -81,7 +81,7 @@ func newPostgres(d config.Database, s StoreOptions) (relay.Store, error) {
 	if d.Columns == nil && len(d.Capture) == 0 { // otherwise the events do not come from the library's writers
 		choice.Application = s.Application
 	}
-	store.ExplainSchema(choice)
+	schemachoice.Explain(store, choice)
 	return store, nil
 }
 
