@@ -78,6 +78,7 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 		run("plain "+name, fetchSettings, store.fetcher.fetchStatement(t.Context(), q, open, plainFormOf(q)))
 		run(name+" by ranges", fetchSettings, store.fetcher.fetchStatement(t.Context(), q, open, rangesForm))
 	}
+	run("short fetch", fetchSettings, store.fetcher.fetchStatement(t.Context(), relay.FetchQuery{Rows: batch}, open, shortForm))
 	run("read keys", readKeysSettings, store.readKeysStatement(t.Context(), nil, []relay.Key{{Topic: "t", Key: "held7"}}, batch))
 	ref := relay.Ref{ID: relay.IntID(200)}
 	all := relay.Settlement{Delivered: []relay.Ref{ref}, Marks: []relay.Mark{{Ref: ref}}, Dead: []relay.Death{{Ref: ref}}}

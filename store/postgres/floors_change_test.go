@@ -143,7 +143,7 @@ func TestFetch_SaysHowLongTheServerTook(t *testing.T) {
 // The server fills the status row's columns before it searches for due keys.
 func TestFetch_TookIncludesTheSearchForDueKeys(t *testing.T) {
 	t.Parallel()
-	reader := fetchReader{out: relay.Fetched{Took: time.Millisecond}, status: []byte(`{"primary": true, "took": 30000}`)}
+	reader := fetchReader{out: relay.Fetched{Took: time.Millisecond}, status: &fetchStatusRow{Primary: true, Took: 30000}}
 	must(t, reader.finish(nil))
 	if reader.out.Took != 30*time.Millisecond {
 		t.Errorf("took %v, want 30ms", reader.out.Took)

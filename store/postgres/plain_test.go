@@ -48,7 +48,7 @@ func TestFetch_AllStatementsBringTheSameRows(t *testing.T) {
 		FROM generate_series(1, 200) i`)
 	q := relay.FetchQuery{Rows: 1000, Bytes: 1 << 20, Skip: []relay.RowID{relay.IntID(9)}}
 	var results [][2][]relay.Row
-	for _, form := range []fetchForm{generalForm, plainForm, peekForm, rangesForm} {
+	for _, form := range []fetchForm{generalForm, plainForm, peekForm, rangesForm, shortForm} {
 		f, err := store.fetcher.fetchBy(t.Context(), q, store.db.opened.Load(), form)
 		must(t, err)
 		rows := [2][]relay.Row{f.out.Rows, f.out.Closed}

@@ -3,7 +3,6 @@ package postgres
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"math"
 	"slices"
@@ -149,10 +148,9 @@ func (s *Schemas) glance(ctx context.Context, r *round) error {
 		return errNotOpen
 	}
 	noted, reader := notes{}, fetchReader{written: s.hub.db.lineage.reached()}
-	var said struct{ Server string }
 	status := statement{sql: s.statusSQL, params: []param{open.arming(r.query)}, row: func(v [][]byte) error {
-		reader.out.Now, reader.status = timestamp(v[0]), slices.Clone(v[1])
-		return json.Unmarshal(v[1], &said)
+		reader.out.Now = timestamp(v[0])
+		return reader.readJSON(v[1])
 	}}
 	if err := s.hub.db.run(ctx, fetchSettings, status, s.readNotes(noted, true)); err != nil {
 		return err
@@ -163,7 +161,7 @@ func (s *Schemas) glance(ctx context.Context, r *round) error {
 	if err := s.meet(ctx, noted); err != nil {
 		return err
 	}
-	r.server, _, _ = strings.Cut(said.Server, "@")
+	r.server, _, _ = strings.Cut(reader.status.Server, "@")
 	r.out = reader.out
 	r.out.Paused = qualifyPauses(relay.EverySchema, slices.DeleteFunc(r.out.Paused, isBranchRecord))
 	s.mu.Lock()

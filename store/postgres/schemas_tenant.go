@@ -146,7 +146,7 @@ func (s *Schemas) storeOf(ctx context.Context, t *tenant) (*Store, error) {
 	open := store.db.opened.Load()
 	open.fetch = fetchSQL(c.Names, "to_regclass("+literal(c.expand("{{outbox}}"))+")::oid || ' ' || split_part("+hub.identity+", '@', 1)")
 	// The texts are long, and each of thousands of tenants would keep its own.
-	maps.DeleteFunc(open.fetch, func(v fetchVariant, _ string) bool { return v.floors || v.form == peekForm || v.form == rangesForm })
+	maps.DeleteFunc(open.fetch, func(v fetchVariant, _ string) bool { return v.floors || v.short() || v.form == rangesForm })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t.store, t.sequence = store, open.sequence
