@@ -219,13 +219,16 @@ func (le *leaser) missingLanes(ctx context.Context) (findings []relay.Finding, e
 // and frees lanes whose relay has no lease row.
 func (le *leaser) removeGone(ctx context.Context) error {
 	var rows []relay.Member
+	var orphans int
 	err := le.db.run(ctx, nil,
-		statement{sql: le.db.sql.allLanes},
-		statement{sql: le.db.sql.orphanLanes},
+		statement{sql: le.db.cfg.expand(queryAnyOrphan), affected: &orphans},
 		statement{sql: le.db.sql.beats, row: func(v [][]byte) error {
 			rows = append(rows, leaseRow(v))
 			return nil
 		}})
+	if err == nil && orphans > 0 {
+		err = le.db.run(ctx, nil, statement{sql: le.db.sql.allLanes}, statement{sql: le.db.sql.orphanLanes})
+	}
 	if err != nil {
 		return err
 	}
@@ -307,13 +310,27 @@ func (le *leaser) checkLocks(ctx context.Context, f relay.Fence, watched []relay
 			}
 		}))
 	}
-	if pg := conn.Value; len(list) > 0 {
-		err = pipeline(ctx, pg, append(beginOn(pg, list...), commit))
+	if len(list) > 0 {
+		err = le.sendLocks(ctx, conn.Value, direct, list)
 	}
 	if locks[f] {
 		conn.Keep()
 	}
 	return direct && locks[f], absent, err
+}
+
+// sendLocks runs statements about advisory locks. They read no table, so no setting concerns them.
+// Only a pooler needs BEGIN, because it may send a lone SELECT to a replica.
+func (le *leaser) sendLocks(ctx context.Context, pg *pgconn.PgConn, direct bool, list []statement) error {
+	if !direct {
+		return pipeline(ctx, pg, append(beginOn(pg, list...), commit))
+	}
+	err := le.db.nameOnce(ctx, pg, list)
+	if err == nil {
+		err = pipeline(ctx, pg, list)
+	}
+	le.db.noteNames(err)
+	return err
 }
 
 // onLock is a statement about the lock of a lease, which answers with a boolean.

@@ -202,6 +202,9 @@ const queryOrphanLanes = `
 UPDATE {{lane}} l SET owner = NULL, epoch = l.epoch + 1
 WHERE l.owner IS NOT NULL AND NOT EXISTS (SELECT FROM {{relay}} r WHERE r.instance = l.owner)`
 
+// queryAnyOrphan nearly always spares queryAllLanes, whose locks are written to the log. Locks: ACCESS SHARE.
+const queryAnyOrphan = `SELECT 1 FROM {{lane}} WHERE owner IS NOT NULL AND owner NOT IN (SELECT instance FROM {{relay}}) LIMIT 1`
+
 // queryAllLanes locks all lanes in order, for queryOrphanLanes.
 const queryAllLanes = `SELECT lane FROM {{lane}} WHERE owner IS NOT NULL ORDER BY lane FOR UPDATE`
 

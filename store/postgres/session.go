@@ -61,11 +61,10 @@ func (db *client) poll(ctx context.Context, settings []setting, list ...statemen
 	}
 	s, limits := sessionOf(pg), silence.Of(ctx)
 	all := slices.Concat(beyondSession(settings), list, db.guards)
-	if !named(pg, all) {
-		if err := name(ctx, pg, db.configure(limits, nil), all); err != nil {
-			db.noteNames(err)
-			return err
-		}
+	err = db.nameOnce(ctx, pg, all)
+	if err != nil {
+		db.noteNames(err)
+		return err
 	}
 	if !s.ready || s.limits != limits {
 		apply := statement{sql: selectSettings(db.withCommon(sessionSettings), false) + limits.PostgresSession()}
@@ -75,6 +74,14 @@ func (db *client) poll(ctx context.Context, settings []setting, list ...statemen
 	s.ready, s.limits = err == nil, limits // an error may have rolled the settings back
 	db.noteNames(err)
 	return err
+}
+
+// nameOnce is [name] for statements that are sent without a transaction's settings.
+func (db *client) nameOnce(ctx context.Context, pg *pgconn.PgConn, list []statement) error {
+	if named(pg, list) {
+		return nil
+	}
+	return name(ctx, pg, db.configure(silence.Of(ctx), nil), list)
 }
 
 // beyondSession returns the statement for the settings that are not the session's, if there are any.
