@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
+
+	"github.com/postrider/postrider/internal/sighting"
 )
 
 // Follower is implemented by a [Store] or a [Broker] that notices a switchover: its address
@@ -103,6 +105,7 @@ func followBroker(ctx context.Context, cfg *Config, name string, f Follower) (st
 type storeFollower struct {
 	*env
 	connection *connection
+	sightings  *sighting.Board // of the whole relay
 	moved      atomic.Bool
 	noticed    time.Time // when a fetch last came from another server
 }
@@ -113,6 +116,9 @@ func (f *storeFollower) start(ctx context.Context) (stop func()) {
 	if !ok || f.loop.once {
 		return func() {}
 	}
+	// A shared answer may be this old, and the wait for the next as long. With half a lease between
+	// two checks, a move is still noticed within a lease.
+	ctx = sighting.With(ctx, f.sightings, f.cfg.Lease/5)
 	return background(ctx, func(ctx context.Context) {
 		keepFollowing(ctx, store, f.cfg.Lease, f.log, f.note)
 	})

@@ -2,12 +2,14 @@ package relay_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/sighting"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -98,7 +100,10 @@ type timedStore struct {
 	checked atomic.Int64
 }
 
-func (s *timedStore) Follow(context.Context) (relay.Switchover, error) {
+func (s *timedStore) Follow(ctx context.Context) (relay.Switchover, error) {
+	if _, ok := sighting.From(ctx); !ok {
+		return relay.Switchover{}, errors.New("the check cannot be shared with other databases")
+	}
 	s.checked.Store(time.Now().UnixNano())
 	return relay.Switchover{}, nil
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/postrider/postrider/internal/sighting"
 	"github.com/postrider/postrider/relay/internal/admit"
 )
 
@@ -17,6 +18,7 @@ type Relay struct {
 	cfg      Config // without the fields that Reload replaces
 	topology atomic.Pointer[topology]
 	contact
+	sightings sighting.Board
 	limit     admit.RateLimit
 	delivered atomic.Int64 // over all databases, removed ones included
 

@@ -118,8 +118,9 @@ var errClosed = errors.New("closed")
 type Tracker struct {
 	dial       func(context.Context) (Probe, error)
 	unattended bool
-	pool       Pool          // nil unless the tracker is [Pooled]
-	offered    chan struct{} // signals a new spare
+	pool       Pool                        // nil unless the tracker is [Pooled]
+	offered    chan struct{}               // signals a new spare
+	route      func(context.Context) Route // nil unless the tracker is [Tracker.Sharing]
 
 	mu        sync.Mutex
 	links     map[*Link]struct{}
@@ -132,6 +133,7 @@ type Tracker struct {
 	turn       chan struct{}
 	witness    witness
 	former     formerServer
+	own        ownProbe
 	answer     string // the ID that all probes have reached since agreed
 	agreed     time.Time
 	described  Server               // the last that was asked for its Data
@@ -228,7 +230,7 @@ func (t *Tracker) CheckOutbox(ctx context.Context, o Outbox) (Result, error) {
 	if t.isClosed() {
 		return Result{}, errClosed
 	}
-	probe, err := t.probe(ctx)
+	probe, err := t.probeOrShare(ctx)
 	if err != nil {
 		return Result{}, err
 	}
@@ -269,7 +271,9 @@ func (t *Tracker) reserve(ctx context.Context) (release func(), err error) {
 	return t.pool.Reserve(ctx)
 }
 
-func (t *Tracker) probe(ctx context.Context) (witness, error) {
+// probe opens a connection. With a route, it records what other trackers may confirm.
+func (t *Tracker) probe(ctx context.Context, route Route) (witness, error) {
+	t.own = ownProbe{}
 	release, err := t.reserve(ctx)
 	if err != nil {
 		return witness{}, err
@@ -292,6 +296,9 @@ func (t *Tracker) probe(ctx context.Context) (witness, error) {
 	}
 	if server.ID != t.answer {
 		t.answer, t.agreed = server.ID, time.Now()
+	}
+	if p, ok := conn.(DirectProbe); ok && route.Address != "" && server.Writable && server.ID != Unidentified {
+		t.own = ownProbe{route, p.Process(ctx), time.Now()}
 	}
 	w := witness{t.describe(ctx, server, conn), conn}
 	if t.pool != nil || time.Since(t.crowded) < crowdedFor {
@@ -365,8 +372,8 @@ func (t *Tracker) confirm(ctx context.Context, id string, others map[string]bool
 		}
 	}
 	for range confirmations {
-		again, err := t.probe(ctx)
-		if again.close(); err != nil || again.ID != id {
+		again, err := t.probe(ctx, Route{})
+		if again.close(); err != nil || again.ID != id || !again.Writable {
 			return false, err
 		}
 	}

@@ -154,12 +154,17 @@ func (c *client) acquire(ctx context.Context) (*connection, error) {
 	return conn, err
 }
 
-func (c *client) connect(ctx context.Context) (db *mongobase.DB, err error) {
-	url := c.cfg.URL
+func (c *client) url(ctx context.Context) (string, error) {
 	if c.cfg.URLFunc != nil {
-		if url, err = c.cfg.URLFunc(ctx); err != nil {
-			return nil, err
-		}
+		return c.cfg.URLFunc(ctx)
+	}
+	return c.cfg.URL, nil
+}
+
+func (c *client) connect(ctx context.Context) (*mongobase.DB, error) {
+	url, err := c.url(ctx)
+	if err != nil {
+		return nil, err
 	}
 	return mongobase.Connect(ctx, url, mongobase.Options{
 		Names: c.cfg.Names, ConnectTimeout: c.cfg.ConnectTimeout, NoRetries: true, MaxConns: c.cfg.pooledConns(),
@@ -221,7 +226,7 @@ func (c *client) share(fresh *mongobase.DB) (*connection, error) {
 	}
 	if c.current == nil && fresh != nil {
 		if c.tracker == nil {
-			c.tracker = switchover.Pooled(mongobase.Dialer(c.connect), c)
+			c.tracker = switchover.Pooled(mongobase.Dialer(c.connect), c).Sharing(mongobase.Router(c.url))
 		}
 		left, leave := context.WithCancel(context.Background())
 		conn := &connection{DB: fresh, tracker: c.tracker, left: left}

@@ -49,6 +49,9 @@ func newPool(c Config) *pool {
 		Work: c.MaxConns - 1, Limit: c.MaxConnections,
 	})
 	p.tracker = switchover.Pooled(pgserver.Dialer(c.connConfig), p.Pool)
+	if c.ConnConfigFunc == nil { // an application's own dialer may lead anywhere
+		p.tracker.Sharing(pgserver.Router(c.connConfig))
+	}
 	return p
 }
 

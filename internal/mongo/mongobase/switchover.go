@@ -43,6 +43,21 @@ func Dialer(connect func(context.Context) (*DB, error)) func(context.Context) (s
 	}
 }
 
+// Router returns the function for [switchover.Tracker.Sharing]. The hosts and the options select the server.
+func Router(url func(context.Context) (string, error)) func(context.Context) switchover.Route {
+	return func(ctx context.Context) switchover.Route {
+		text, err := url(ctx)
+		if err != nil {
+			return switchover.Route{} // the probe reports it
+		}
+		scheme, text, _ := strings.Cut(text, "://")
+		authority, text, _ := strings.Cut(text, "/")
+		database, query, _ := strings.Cut(text, "?")
+		hosts := authority[strings.LastIndex(authority, "@")+1:]
+		return switchover.Route{Address: scheme + "://" + hosts + "?" + query, Login: database}
+	}
+}
+
 type probe struct{ db *DB }
 
 // Identify takes the primary's process for the ID, because a clone has the same set and host names.
@@ -50,6 +65,14 @@ func (p probe) Identify(ctx context.Context) (switchover.Server, error) {
 	h, err := p.db.hello(ctx)
 	slices.Sort(h.Hosts)
 	return switchover.Server{ID: h.Topology.Process.Hex(), Name: h.SetName + "/" + strings.Join(h.Hosts, ","), Writable: h.Writable}, err
+}
+
+func (p probe) Process(ctx context.Context) string {
+	server, err := p.Identify(ctx)
+	if err != nil {
+		return ""
+	}
+	return server.ID
 }
 
 func (p probe) Count(ctx context.Context, collection string) (int64, error) {

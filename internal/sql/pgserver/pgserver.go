@@ -24,6 +24,8 @@ const queryServer = `SELECT ` + ID + `,
 	pg_catalog.concat(pg_catalog.host(pg_catalog.inet_server_addr()), ':', pg_catalog.current_setting('port'), '/', pg_catalog.current_database()),
 	pg_catalog.current_setting('transaction_read_only')`
 
+const queryProcess = `SELECT EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()), pg_catalog.pg_backend_pid()`
+
 // queryData reads the system identifier and the timeline, which a promotion changes at once.
 const queryData = `SELECT pg_catalog.concat_ws('/', system_identifier,
 	pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn()), 8), pg_catalog.current_database())
@@ -111,6 +113,21 @@ func Dialer(settings func(context.Context) (*pgconn.Config, error)) func(context
 	}
 }
 
+// Router returns the function for [switchover.Tracker.Sharing].
+func Router(settings func(context.Context) (*pgconn.Config, error)) func(context.Context) switchover.Route {
+	return func(ctx context.Context) switchover.Route {
+		cc, err := settings(ctx)
+		if err != nil {
+			return switchover.Route{} // the probe reports it
+		}
+		address := fmt.Sprintln(cc.Host, cc.Port, cc.RuntimeParams["options"]) // some providers name the server in the options
+		for _, f := range cc.Fallbacks {
+			address += fmt.Sprintln(f.Host, f.Port)
+		}
+		return switchover.Route{Address: address, Login: cc.User + "@" + cc.Database}
+	}
+}
+
 type probe struct{ pg *pgconn.PgConn }
 
 var _ switchover.SQLProbe = probe{}
@@ -124,6 +141,15 @@ func (p probe) Identify(ctx context.Context) (switchover.Server, error) {
 		return switchover.IfRefused(err)
 	}
 	return switchover.Server{ID: string(row[0]), Name: string(row[1]), Writable: string(row[2]) == "off"}, nil
+}
+
+// Process tells a pooler by the process id, which it makes up for its clients.
+func (p probe) Process(ctx context.Context) string {
+	row, err := p.row(ctx, queryProcess, 2)
+	if err != nil || string(row[1]) != fmt.Sprint(p.pg.PID()) {
+		return ""
+	}
+	return string(row[0])
 }
 
 // Count names its isolation level, because a serializable read could abort the application's writes.
