@@ -14,6 +14,7 @@ const (
 	accounts    = 10_000
 	writers     = 16
 	payloadSize = 300
+	largeSize   = 8000
 )
 
 // An event is the nth of its account, which is its key.
@@ -31,6 +32,19 @@ func (e event) payload() []byte {
 		b = append(b, 'a'+byte(rand.IntN(26)))
 	}
 	return append(b, `"}`...)
+}
+
+// payload returns the event of a business transaction. A large one lists an order's lines, because
+// PostgreSQL compresses it, and random letters would not show what that costs.
+func (c contestant) payload(e event) []byte {
+	if !c.large {
+		return e.payload()
+	}
+	b := fmt.Appendf(make([]byte, 0, largeSize+100), `{"account":%d,"nth":%d,"lines":[`, e.Account, e.Nth)
+	for len(b) < largeSize {
+		b = fmt.Appendf(b, `{"id":"%016x","sku":"%08x","quantity":%d,"cents":%d},`, rand.Uint64(), rand.Uint32(), 1+rand.IntN(9), rand.IntN(100_000))
+	}
+	return append(b[:len(b)-1], "]}"...)
 }
 
 // A database holds the tables of one run, and speaks its server's language.

@@ -26,7 +26,7 @@ var (
 	postriderFlag = flag.String("postrider", "", "`binary` to measure (default: built from this checkout)")
 	onlyFlag      = flag.String("only", "", "comma-separated `names` of contestants (default: all)")
 	databasesFlag = flag.String("databases", "", "comma-separated `names` out of postgres, mysql and mongodb (default: all)")
-	phasesFlag    = flag.String("phases", "", "comma-separated `names` out of drain, steady, sustained and saturation (default: all)")
+	phasesFlag    = flag.String("phases", "", "comma-separated `names` out of drain, steady, sustained, saturation and life (default: all)")
 	outFlag       = flag.String("out", "", "`folder` for results.json, tables.md and chart.svg (default: none)")
 	roundsFlag    = flag.Int("rounds", 3, "number of rounds")
 	eventsFlag    = flag.Int("events", 200_000, "number of events in a backlog")
@@ -168,7 +168,7 @@ func build(t *testing.T, pkg string, flags ...string) string {
 func TestMeasure_GivesEveryFigure(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	chosen, err := choose("loop,postrider,postrider-0s", "", "")
+	chosen, err := choose("loop,postrider,postrider-0s,postrider-8k,postrider-standby", "", "")
 	testutil.Must(t, err)
 	s := newStage(t, sizes{events: 300, steady: 200 * time.Millisecond, sustain: 300 * time.Millisecond, saturate: 100 * time.Millisecond}, chosen...)
 	s.postrider = testenv.Command(t)
@@ -179,7 +179,7 @@ func TestMeasure_GivesEveryFigure(t *testing.T) {
 				// So short a load may have no fetch, and a share of the CPU or of the log may be zero.
 				value, ok := got[f]
 				optional := strings.HasSuffix(string(f), string(report.FetchTime)) || strings.HasSuffix(string(f), string(report.Estimate))
-				positive := slices.Contains([]report.Figure{report.P50, report.P99, report.DrainRate, report.CleanRate, report.PeakMemory, report.BusinessRatio}, f)
+				positive := slices.Contains([]report.Figure{report.P50, report.P99, report.DrainRate, report.CleanRate, report.PeakMemory, report.BusinessRatio, report.WALOverLife}, f)
 				if !ok && !optional || positive && value <= 0 {
 					t.Errorf("%s is missing or zero in %v", f, got)
 				}

@@ -28,6 +28,8 @@ type contestant struct {
 	// ours is set for Postrider, which runs several relays and has metrics.
 	ours    bool
 	deleter deleter
+	// large gives the business transactions events of largeSize, and tails is set with read: tail.
+	large, tails bool
 	// columns are those for topic, key, type and payload. payloadType is the SQL type of the last.
 	columns, payloadType string
 	create               func(*run)
@@ -37,10 +39,11 @@ type contestant struct {
 func contestants() []contestant {
 	standard, noTriggers, toKafka := postrider("postrider", ""), postrider("postrider-no-triggers", "", "--no-triggers"), postrider("postrider-kafka", "")
 	engine, connect := debezium("debezium", debeziumEngine), debezium("debezium-kafka", debeziumConnect)
-	standard.phases, engine.phases, noTriggers.phases = allPhases(), allPhases(), []phase{drain, steady, saturation}
+	standard.phases, engine.phases, noTriggers.phases = timedPhases(), timedPhases(), []phase{drain, steady, saturation}
 	toKafka.kafka, connect.kafka = true, true
 	return slices.Concat([]contestant{
 		standard, loop(), engine, noTriggers, withoutHistory("postrider-0s", ""), withCleanup(engine),
+		withLargeEvents(standard), withLargeEvents(engine), besideStandby(standard), besideStandby(engine),
 		toKafka, connect, postriderExpanded(), debeziumExpanded(),
 	}, onMySQL(), onMongoDB())
 }
@@ -49,6 +52,11 @@ func contestants() []contestant {
 func withoutHistory(name, settings string) contestant {
 	c := postrider(name, settings+"retention: 0s")
 	c.phases, c.deleter = []phase{drain}, byRelay
+	return c
+}
+
+func withLargeEvents(c contestant) contestant {
+	c.name, c.phases, c.large = c.name+"-8k", []phase{steady}, true
 	return c
 }
 
@@ -79,7 +87,7 @@ func postrider(name, setting string, migrate ...string) contestant {
 
 func loop() contestant {
 	return contestant{
-		name: "loop", database: report.Postgres, phases: allPhases(), deleter: byRelay,
+		name: "loop", database: report.Postgres, phases: timedPhases(), deleter: byRelay,
 		columns: "topic, key, type, payload", payloadType: "bytea",
 		create: func(r *run) {
 			r.exec(`CREATE TABLE outbox (id bigserial PRIMARY KEY, topic text NOT NULL, key text NOT NULL, type text NOT NULL,

@@ -25,12 +25,15 @@
 //     to JetStream (testdata/Engine.java), and Kafka Connect to Kafka. It deletes no rows,
 //     so a further entry on each database has a clean-up job.
 //
+// Events have 300 bytes. In the steady load of the two "8k" contestants, they are orders of 8 kB.
+//
 // The two "expanded" contestants drain Debezium's table to Kafka with table.expand.json.payload.
 // Postrider runs the configuration that it has imported from the same connector. TestSwitch, which
 // "make test-debezium" runs, moves from one to the other and back while an application writes.
 //
 // Postrider and the embedded engine also run from MySQL to JetStream, without the saturation
-// phase. There Postrider has read: tail, so both follow the binary log.
+// phase. There Postrider has read: tail, so both follow the binary log. A further entry has the
+// default mode.
 //
 // All three run from a replica set of MongoDB with one member, also without that phase. Every write
 // has write concern majority. The loop finds 1,000 documents by _id and deletes them with one
@@ -59,6 +62,11 @@
 //     "postrider size" gets the mean fetch time of the part that it estimates.
 //   - Saturation: 16 writers commit as fast as they can, first with events and the relay, then
 //     with neither. The difference in the log's growth is the cost of an event.
+//
+// The two "standby" contestants have only the phase "life". Beside a streaming standby, a backlog is
+// delivered, removed from the history or by Debezium's job, and vacuumed, with checkpoints in between.
+// The figure is all WAL of that time. It includes a few megabytes for the accounts and the catalogs, so
+// it needs a large backlog.
 //
 // Postrider's relays are restarted before each phase after the drain, because they would share the
 // lanes for a minute after its backlog. They also share them for a few seconds after their start, while

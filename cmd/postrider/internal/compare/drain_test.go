@@ -47,9 +47,7 @@ func (r *run) deliverBacklog(backlog int) (emptied time.Time) {
 	switch r.c.deleter {
 	case byJob: // it starts with the first message, as the drain's clock does
 		r.await("the first event to reach the broker", func() bool { return r.sink.count() > before })
-		if deleted := r.database.deleteEvents(); deleted != int64(r.events) {
-			r.t.Fatalf("the clean-up deleted %d of %d rows", deleted, r.events)
-		}
+		r.cleanUp()
 		emptied = time.Now()
 	case byRelay:
 		r.awaitDelivery()
@@ -60,4 +58,12 @@ func (r *run) deliverBacklog(backlog int) (emptied time.Time) {
 	}
 	r.catchUp()
 	return emptied
+}
+
+// cleanUp runs the job that deletes one backlog.
+func (r *run) cleanUp() {
+	deleted := r.database.deleteEvents()
+	if deleted != int64(r.events) {
+		r.t.Fatalf("the clean-up deleted %d of %d rows", deleted, r.events)
+	}
 }

@@ -45,10 +45,12 @@ func mysqlVersion(t *testing.T, server *testenv.MySQLServer) (version string) {
 func onMySQL() []contestant {
 	standard, noHistory := postrider("postrider-mysql", "read: tail"), withoutHistory("postrider-mysql-0s", "read: tail, ")
 	standard.phases = []phase{drain, steady, sustained}
-	for _, c := range []*contestant{&standard, &noHistory} {
+	standard.tails, noHistory.tails = true, true
+	polling := postrider("postrider-mysql-poll", "")
+	for _, c := range []*contestant{&standard, &noHistory, &polling} {
 		c.database, c.columns = report.MySQL, "topic, `key`, type, payload"
 	}
-	return []contestant{standard, debeziumOnMySQL(), noHistory, withCleanup(debeziumOnMySQL())}
+	return []contestant{standard, debeziumOnMySQL(), polling, noHistory, withCleanup(debeziumOnMySQL())}
 }
 
 // debeziumOnMySQL starts before the first backlog, because MySQL has no slot to keep its position.

@@ -20,9 +20,13 @@ const (
 	steady     phase = "steady"
 	sustained  phase = "sustained"
 	saturation phase = "saturation"
+	life       phase = "life"
 )
 
-func allPhases() []phase { return []phase{drain, steady, sustained, saturation} }
+func allPhases() []phase { return []phase{drain, steady, sustained, saturation, life} }
+
+// timedPhases leave out the one that needs a standby.
+func timedPhases() []phase { return []phase{drain, steady, sustained, saturation} }
 
 func (c contestant) plays(p phase) bool { return slices.Contains(c.phases, p) }
 
@@ -100,7 +104,7 @@ func TestPlan_HasTheChosenContestantsAndPhases(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ names, databases, phases, want string }{
 		{"loop,postrider-0s,loop", "", "", "loop/1[drain steady sustained saturation] postrider-0s/1[drain] postrider-0s/2[drain] loop/2[drain steady saturation]"},
-		{"", "mysql", "steady", "postrider-mysql/1[steady] debezium-mysql/1[steady] debezium-mysql/2[steady] postrider-mysql/2[steady]"},
+		{"", "mysql", "steady", "postrider-mysql/1[steady] debezium-mysql/1[steady] postrider-mysql-poll/1[steady] postrider-mysql-poll/2[steady] debezium-mysql/2[steady] postrider-mysql/2[steady]"},
 		{"", "mongodb", "sustained,saturation", "postrider-mongodb/1[sustained] loop-mongodb/1[sustained] debezium-mongodb/1[sustained]"},
 		{"loop,lop", "", "", `-only: "lop" is not one of`},
 		{"", "mongo", "", `-databases: "mongo" is not one of`},

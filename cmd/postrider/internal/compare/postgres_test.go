@@ -46,7 +46,7 @@ func (d postgresDatabase) placeOrder(e *event, events int64) (committing time.Ti
 		}
 		if err == nil && events > 0 {
 			_, err = tx.Exec(ctx, "INSERT INTO outbox ("+d.c.columns+") VALUES ($1, $2, 'OrderPlaced', $3)",
-				d.topic, strconv.Itoa(e.Account), e.payload())
+				d.topic, strconv.Itoa(e.Account), d.c.payload(*e))
 		}
 		committing = time.Now()
 		return err

@@ -45,9 +45,12 @@ func (s *stage) measure(t *testing.T, c contestant) report.Figures {
 	r := s.newRun(t, c)
 	var counted int
 	var emptied time.Time
-	if c.plays(drain) {
+	switch {
+	case c.plays(drain):
 		counted, emptied = r.drain()
-	} else if c.jvm {
+	case c.plays(life):
+		r.wholeLife()
+	case c.jvm:
 		r.deliverBacklog(1) // so that it compiles its code
 	}
 	if c.plays(steady) {
@@ -209,7 +212,7 @@ func (r *run) steadyLoad(warm, measured time.Duration) report.Figures {
 func (r *run) warmUp(d time.Duration) {
 	const step, longestTrial = 500 * time.Millisecond, 15 * time.Second
 	r.arrive(d)
-	if d < step || !r.c.ours || r.c.database == report.MySQL { // there, tail mode leaves the trial out
+	if d < step || !r.c.ours || r.c.tails { // on MySQL, tail mode leaves the trial out
 		return
 	}
 	for settled := false; !settled && d < longestTrial; d += step {

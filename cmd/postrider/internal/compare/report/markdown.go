@@ -51,15 +51,15 @@ func (all Results) tables(tables []table, detailed bool) string {
 	return strings.Join(texts, "\n")
 }
 
-// cells returns the heading, and the rows of which something was measured. A row that has no peer
-// compares nothing, so only the detailed tables show it.
+// cells returns the heading, and the rows of which something was measured. A row that lacks Postrider
+// or a peer compares nothing, so only the detailed tables show it.
 func (t table) cells(m *Measurement, detailed bool) [][]string {
 	lines := [][]string{{t.title, "Postrider", "Debezium", "Hand-written loop", "Postrider ÷ Debezium", "Postrider ÷ loop"}}
 	for _, r := range t.rows {
-		if !detailed && r.peers == r.peers.ours() {
+		cells, ours := make([]string, len(lines[0])), m.sample(r.peers[0], r.figure)
+		if !detailed && (r.peers == r.peers.ours() || len(ours) == 0) {
 			continue
 		}
-		cells, ours := make([]string, len(lines[0])), m.sample(r.peers[0], r.figure)
 		for i, name := range r.peers {
 			s := m.sample(name, r.figure)
 			cells[1+i] = s.text(detailed)

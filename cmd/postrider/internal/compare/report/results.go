@@ -34,7 +34,7 @@ func (d Database) title() string {
 // A Figure names one result of a contestant's round.
 type Figure string
 
-// These are the figures of the drain, the steady load and the saturation.
+// These are the figures of the drain, the steady load, the saturation and an event's whole life.
 const (
 	DrainRate     Figure = "drain_per_second"
 	CleanRate     Figure = "drain_and_delete_per_second"
@@ -49,6 +49,7 @@ const (
 	BusinessRatio Figure = "business_ratio"
 	Behind        Figure = "behind_percent"
 	WALPerEvent   Figure = "wal_bytes_per_event"
+	WALOverLife   Figure = "wal_bytes_over_life"
 )
 
 // A Part is one setup of the sustained load, which has the figures of the steady load.

@@ -37,16 +37,19 @@ func cleaning(d Database) peers {
 	return peers{p[0] + "-0s", p[1] + "-cleanup", p[2]}
 }
 
-// headlines are the rows of the chart.
-func headlines(d Database) []row {
-	p := standard(d)
+func steadyRows(p peers) []row {
 	return []row{
 		{"Commit to consumer, p50 in ms", P50, p},
 		{"Commit to consumer, p99 in ms", P99, p},
 		{"The server's CPU, writers included, % of a core", DatabaseCPU, p},
-		{"Drain, events/s", DrainRate, p},
-		{"Drain with clean-up and without history, events/s", CleanRate, cleaning(d)},
 	}
+}
+
+// headlines are the rows of the chart.
+func headlines(d Database) []row {
+	return append(steadyRows(standard(d)),
+		row{"Drain, events/s", DrainRate, standard(d)},
+		row{"Drain with clean-up and without history, events/s", CleanRate, cleaning(d)})
 }
 
 func memoryRow(d Database) row {
@@ -73,18 +76,22 @@ func comparisonTables() []table {
 			row{"Relays that own lanes in the steady load", Delivering, standard(d).ours()})
 	}
 	noTriggers, kafka := peers{"postrider-no-triggers"}, peers{"postrider-kafka", "debezium-kafka"}
+	large, polling := peers{"postrider-8k", "debezium-8k"}, peers{"postrider-mysql-poll", "debezium-mysql"}
 	return []table{
 		{"PostgreSQL to JetStream", Postgres, slices.Concat(common(Postgres), writerRows(), []row{
+			{"WAL bytes for each event until it is removed, beside a standby", WALOverLife, peers{"postrider-standby", "debezium-standby"}},
 			{"Events not yet delivered when the 16 writers stop, %", Behind, standard(Postgres)},
 			{"Without triggers: the server's CPU, % of a core", DatabaseCPU, noTriggers},
 			{"Without triggers: relative commit rate of 16 writers", BusinessRatio, noTriggers},
 		})},
+		{"PostgreSQL to JetStream, events of 8 kB", Postgres, steadyRows(large)},
 		{"PostgreSQL to Kafka", Postgres, []row{
 			{"Commit to consumer, p50 in ms", P50, kafka},
 			{"Commit to consumer, p99 in ms", P99, kafka},
 			{"Drain, events/s", DrainRate, kafka},
 			{"Drain of a captured table with expanded JSON, events/s", DrainRate, peers{"postrider-expanded", "debezium-expanded"}},
 		}},
+		{"MySQL to JetStream, default mode", MySQL, append(steadyRows(polling), row{"Drain, events/s", DrainRate, polling})},
 		{"MySQL to JetStream, `read: tail`", MySQL, common(MySQL)},
 		{"MongoDB to JetStream", MongoDB, common(MongoDB)},
 	}
