@@ -382,7 +382,7 @@ func TestRequeue_BlocksNoWriter(t *testing.T) {
 }
 
 func TestRun_WaitsForNoOpenWriter(t *testing.T) {
-	on(t, "mariadb mariadb-adopted mysql-adopted", func(w *world) {
+	on(t, "mariadb mysql mariadb-adopted mysql-adopted", func(w *world) {
 		w.write("orders", "a1 a2 a3 a4 a5 a6 a7 a8 a9 b1 b2 b3 b4 b5 b6 b7 b8 b9")
 		w.bury()
 		table := "outbox"
@@ -394,6 +394,18 @@ func TestRun_WaitsForNoOpenWriter(t *testing.T) {
 		ok(writer.ExecContext(w.t.Context(), "INSERT INTO "+table+" (topic) VALUES ('orders')"))(w)
 		w.DB.SetMaxOpenConns(1)
 		ok(w.DB.ExecContext(w.t.Context(), "SET SESSION innodb_lock_wait_timeout = 1"))(w)
+		w.do(operate.RetryDead, all, 18)
+		w.do(operate.Cancel, all, 18)
+		w.do(operate.RetryDead, all, 18)
+		var failed relay.Settlement
+		var named operate.Filter
+		for _, r := range w.fetch() {
+			failed.Marks = append(failed.Marks, relay.Mark{Ref: r.Ref, Held: relay.HeldBlocked, Attempts: 1})
+			named.Rows = append(named.Rows, r.ID.Int())
+		}
+		w.settle(failed)
+		w.do(operate.Retry, all, 18)
+		w.do(operate.Skip, named, 18)
 		w.do(operate.RetryDead, all, 18)
 		w.deliver()
 		w.do(operate.Replay, all, 18)

@@ -154,22 +154,21 @@ func errUnchanged() error { return relay.Hint(errSilent, "see the triggers and r
 // lockMarked locks and returns those of the rows that selectEvents selects for the state
 // and that meet a further condition.
 func (o *operated) lockMarked(ctx context.Context, tx *sql.Tx, state operate.State, also string, refs []operate.Ref) (locked []operate.Event, err error) {
-	size := max(len(refs), 1)
-	if o.table.Dialect.ScansLists {
-		size = 1
+	if len(refs) == 0 {
+		return nil, nil
 	}
-	for some := range slices.Chunk(refs, size) {
-		st := o.selectEvents(state).Add(" AND ", also)
-		if st.Add(" AND ", o.table.ID.Among(st, relayRefs(some))); o.cursor == nil { // else the lock on the progress serves
-			st.Add(o.table.Dialect.ForUpdate)
-		}
-		events, err := o.events(ctx, tx, st, state, time.Time{})
-		if err != nil {
+	st := o.selectEvents(state).Add(" AND ", also)
+	st.Add(" AND ", o.table.ID.Among(st, relayRefs(refs)))
+	switch join := o.table.ID.JoinList("SELECT 1", relayRefs(refs)); {
+	case o.cursor != nil: // the lock on the progress serves
+	case join != nil: // locking by a list may scan the table, and wait for each open writer
+		if _, err := tx.ExecContext(ctx, join.Add(o.table.Dialect.LockJoined.Of("t")).String(), join.Args...); err != nil {
 			return nil, err
 		}
-		locked = append(locked, events...)
+	default:
+		st.Add(o.table.Dialect.ForUpdate)
 	}
-	return locked, nil
+	return o.events(ctx, tx, st, state, time.Time{})
 }
 
 // lockSent returns the rows that are still delivered as named, and keeps them so.

@@ -97,6 +97,10 @@ type Dialect struct {
 	// blocks updates and deletes, and ForShare blocks deletes. SkipLocked is ForUpdate for the
 	// rows of the alias t that nobody else has locked. All are empty if SingleWriter is set.
 	ForUpdate, ForChange, ForShare, SkipLocked string
+	// JoinIDs is the table {table}, under the alias o, limited to a list of ids. It is set where a
+	// condition with such a list may scan a short table, and so wait for each open writer.
+	// LockJoined is ForUpdate for an alias of such a join.
+	JoinIDs, LockJoined Template
 	// TryLock takes a writer's lock on a table, and fails within a second if another session's
 	// lock is in the way. It is empty if SingleWriter is set.
 	TryLock Template

@@ -36,7 +36,7 @@ func TestTime_IsInUTC(t *testing.T) {
 // A field that is not listed as optional must be set, so a new database cannot forget one.
 func TestDialects_AreComplete(t *testing.T) {
 	optional := []string{
-		"timeLayout", "Returning", "ForUpdate", "ForChange", "ForShare", "SkipLocked", "TryLock", "LimitSilence", "SessionReset",
+		"timeLayout", "Returning", "ForUpdate", "ForChange", "ForShare", "SkipLocked", "JoinIDs", "LockJoined", "TryLock", "LimitSilence", "SessionReset",
 		"WriteSetup", "IndexScanSetup", "HeldTopics", "SuspendAutocommit", "RestoreAutocommit", "DropSnapshot", "IsDuplicate", "classify",
 	}
 	for name, d := range dialects {

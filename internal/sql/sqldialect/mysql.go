@@ -45,6 +45,9 @@ var MySQL = &Dialect{
 		return " ON DUPLICATE KEY UPDATE " + assignments("`", "{} = VALUES({})", columns)
 	},
 
+	JoinIDs: "JSON_TABLE('[{}]', '$[*]' COLUMNS (wanted BIGINT PATH '$')) ids STRAIGHT_JOIN {table} o FORCE INDEX (PRIMARY) ON id = wanted",
+	// MySQL refuses to lock a JSON_TABLE. MariaDB has no OF, and ignores the comment.
+	LockJoined: " FOR UPDATE /*!80000 OF {} */",
 	// MySQL's NOWAIT applies to rows only, and MariaDB ignores the hint.
 	TryLock:   "SELECT /*+ SET_VAR(lock_wait_timeout = 1) */ 1 FROM {} LIMIT 0 FOR UPDATE NOWAIT",
 	ForUpdate: " FOR UPDATE", ForChange: " FOR UPDATE", ForShare: " LOCK IN SHARE MODE", SkipLocked: " FOR UPDATE SKIP LOCKED",

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -359,15 +360,13 @@ func (ownTables) Allows(operate.Action) error { return nil }
 
 // Apply finds rows by their primary keys, and locks those alone.
 func (o ownTables) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (done []operate.Ref, err error) {
-	size := len(refs)
-	switch op.Action {
-	case operate.Retry, operate.Skip, operate.Cancel: // for a list MySQL may scan the outbox, and wait for each open writer
-		size = 1
-	case operate.Erase: // its rows are of two tables
-		size = 1
+	byTable := map[string][]operate.Ref{} // the rows of an erasure are of two
+	for _, r := range refs {
+		table, _ := home(r.State)
+		byTable[table] = append(byTable[table], r)
 	}
-	for some := range slices.Chunk(refs, max(size, 1)) {
-		locked, err := o.lock(ctx, tx, op, some)
+	for _, table := range slices.Sorted(maps.Keys(byTable)) {
+		locked, err := o.lock(ctx, tx, op, byTable[table])
 		if err != nil {
 			return nil, err
 		}
@@ -399,7 +398,7 @@ func (o ownTables) sendValid(ctx context.Context, tx *sql.Tx, op operate.Operati
 	if _, err := tx.ExecContext(ctx, "ROLLBACK TO SAVEPOINT sending"); err != nil || len(refs) == 1 {
 		return nil, err
 	}
-	slices.SortStableFunc(refs, func(a, b operate.Ref) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
+	slices.SortStableFunc(refs, byID)
 	for half := range slices.Chunk(refs, (len(refs)+1)/2) {
 		some, err := o.sendValid(ctx, tx, op, half)
 		if err != nil {
@@ -410,10 +409,40 @@ func (o ownTables) sendValid(ctx context.Context, tx *sql.Tx, op operate.Operati
 	return sent, nil
 }
 
+func byID(a, b operate.Ref) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) }
+
+// rowSet has the parts of a statement that reaches some rows by their primary keys.
+type rowSet struct{ from, where, alias, lock string }
+
+func (r rowSet) update(assignments string) string {
+	return "UPDATE " + r.from + " SET " + assignments + r.where
+}
+
+func (r rowSet) remove() string { return "DELETE " + r.alias + " FROM " + r.from + r.where }
+
+func (o ownTables) rows(table string, refs []operate.Ref) rowSet {
+	set := rowSet{from: table, where: " WHERE " + o.among(refs...), lock: o.sql().ForUpdate}
+	if source, _ := home(refs[0].State); source != "{{outbox}}" { // elsewhere, ids repeat
+		return set
+	}
+	ids := make([]string, len(refs))
+	for i, r := range slices.SortedFunc(slices.Values(refs), byID) {
+		ids[i] = strconv.FormatInt(r.ID.Int(), 10)
+	}
+	list := strings.Join(slices.Compact(ids), ", ")
+	if join := o.sql().JoinIDs; join != "" {
+		// IS TRUE keeps the planner from making ranges of the condition.
+		return rowSet{strings.Replace(join.Of(list), "{table}", table, 1), set.where + " IS TRUE", "o", o.sql().LockJoined.Of("o")}
+	}
+	set.where += " AND id IN (" + list + ")"
+	return set
+}
+
 // lock returns the rows that are still as named, and keeps them so.
 func (o ownTables) lock(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (locked []operate.Ref, err error) {
 	table, _ := home(refs[0].State)
-	events, err := o.read(ctx, tx, "SELECT "+o.columns(refs[0].State)+" FROM "+table+" WHERE "+o.among(refs...)+o.sql().ForUpdate)
+	rows := o.rows(table, refs)
+	events, err := o.read(ctx, tx, "SELECT "+o.columns(refs[0].State)+" FROM "+rows.from+rows.where+" ORDER BY id"+rows.lock)
 	for _, e := range events {
 		if ref := op.Action.RefOf(e); slices.Contains(refs, ref) && op.Takes(e) {
 			locked = append(locked, ref)
@@ -424,24 +453,24 @@ func (o ownTables) lock(ctx context.Context, tx *sql.Tx, op operate.Operation, r
 
 func (o ownTables) change(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (err error) {
 	table, _ := home(refs[0].State)
-	where := " WHERE " + o.among(refs...)
+	rows := o.rows(table, refs)
 	copied := int64(len(refs))
 	switch op.Action {
 	case operate.Retry:
-		_, err = o.exec(ctx, tx, "UPDATE {{outbox}} SET held = 'retry', retry_at = "+o.sql().Now+where)
+		_, err = o.exec(ctx, tx, rows.update("held = 'retry', retry_at = "+o.sql().Now))
 		return err
 	case operate.Erase:
-		_, err = o.exec(ctx, tx, "UPDATE "+table+" SET payload = NULL, headers = "+omitted+where)
+		_, err = o.exec(ctx, tx, rows.update("payload = NULL, headers = "+omitted))
 		return err
 	case operate.Skip, operate.Cancel:
 		class, cause := op.Action.DeadLetter()
 		const columns = carried + ", id, generation, queued_at, available_at, held, retry_at, attempts, last_error"
 		// A restore of the outbox can bring back a row that is a dead letter already.
-		if _, err := o.exec(ctx, tx, "DELETE FROM {{dead}}"+where); err != nil {
+		if _, err := o.exec(ctx, tx, o.rows("{{dead}}", refs).remove()); err != nil {
 			return err
 		}
 		copied, err = o.exec(ctx, tx, "INSERT INTO {{dead}} ("+columns+", cause_class, cause) SELECT "+columns+
-			", '"+class+"', coalesce("+heldCause+", '"+cause+"') FROM {{outbox}}"+where)
+			", '"+class+"', coalesce("+heldCause+", '"+cause+"') FROM "+rows.from+rows.where)
 	case operate.Replay, operate.RetryDead:
 		copied, err = o.requeue(ctx, tx, op, table, refs)
 	case operate.Discard, operate.Prune:
@@ -451,7 +480,7 @@ func (o ownTables) change(ctx context.Context, tx *sql.Tx, op operate.Operation,
 	if err != nil {
 		return err
 	}
-	removed, err := o.exec(ctx, tx, "DELETE FROM "+table+where)
+	removed, err := o.exec(ctx, tx, rows.remove())
 	if err == nil && removed != copied { // a trigger or a policy of somebody else's
 		err = fmt.Errorf("%d rows would be removed in place of %d", removed, copied)
 	}
@@ -471,7 +500,7 @@ func (o ownTables) requeue(ctx context.Context, tx *sql.Tx, op operate.Operation
 		values[topic] = o.sentTopic(op, refs...)
 		return o.exec(ctx, tx, insert+"SELECT "+strings.Join(values, ", ")+", generation + 1 FROM "+table+" WHERE "+o.among(refs...)+" ORDER BY id")
 	}
-	refs = slices.SortedFunc(slices.Values(refs), func(a, b operate.Ref) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
+	refs = slices.SortedFunc(slices.Values(refs), byID)
 	for some := range slices.Chunk(refs, valuesRows) {
 		rows := make([]string, len(some))
 		for i, r := range some {

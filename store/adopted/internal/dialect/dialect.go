@@ -37,7 +37,6 @@ type Features struct {
 	TypedConstants   bool // a quoted constant gets the type of its column
 	OrderedUUIDs     bool // UUIDs are ordered by their bytes
 	LocksLists       bool // a SELECT of a list of ids locks only those rows
-	ScansLists       bool // such a SELECT may scan the table and wait for each open writer
 	ZeroDates        bool // IS NULL finds the zero date in a column that is NOT NULL
 	AutoTimestamps   bool // an UPDATE may set a time column by itself
 	CompressedSizes  bool // Size may be that of a compressed value
