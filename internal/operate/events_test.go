@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
@@ -28,6 +29,7 @@ func TestEvents_FiltersSelectAndPruneTakesOnlyWhatWasDelivered(t *testing.T) {
 			"[A1 a1 a2 b1 b2]": {Until: time.Date(2199, 1, 1, 0, 0, 0, 0, time.UTC)},
 			"[A1 a1 a2]":       {Topic: "orders.*"},
 			"[a1 a2]":          {Key: "a"},
+			"[A1]":             {Topic: "*d*.eu", Key: "A"},
 			"[b2]":             {Topic: "b*", Type: "t2"},
 			"[b1 b2]":          {Since: between},
 			"[a2]":             {Until: between, Type: "t2"},
@@ -283,5 +285,39 @@ func TestNewestEvents_ASearchForARareEventStopsAndCanGoOn(t *testing.T) {
 		first := ok(w.NewestEvents(w.t.Context(), operate.Delivered, rare, "", 50))(w)
 		second := ok(w.NewestEvents(w.t.Context(), operate.Delivered, rare, first.Next, 50))(w)
 		w.equal("pages", fmt.Sprint(len(first.Events), first.StoppedAfter, len(second.Events), second.StoppedAfter, second.Next == ""), "0 10000 1 0 true")
+	})
+}
+
+// A backend reads the rows of a state in one way if they are few, and in another if they are many.
+func TestEvents_APageHasOnlyItsStateBesideManyOthers(t *testing.T) {
+	tier.Full(t)
+	on(t, ownTables+" mysql mongodb", func(w *world) {
+		page := func(state operate.State) (keys []string) {
+			search := operate.Search{State: state, Limit: 3, Now: ok(w.Now(w.t.Context()))(w)}
+			for _, e := range ok(w.Backend.Events().Page(w.t.Context(), search))(w) {
+				keys = append(keys, e.Key)
+			}
+			return keys
+		}
+		w.insert(slices.Repeat([]outbox.Event{{Topic: "t", Key: "later", Payload: []byte("1"), AvailableAt: time.Now().AddDate(0, 1, 0)}}, 5100)...)
+		w.write("t", "a1")
+		w.equal("few", page(operate.Pending), "[a]")
+		w.write("t", strings.Repeat("b1 ", 5100))
+		w.equal("many", [][]string{page(operate.Pending), page(operate.Scheduled), page(operate.Held)}, "[[a b b] [later later later] []]")
+	})
+}
+
+func TestAdopted_APageHasOnlyItsState(t *testing.T) {
+	on(t, "postgres mariadb", func(w *world) {
+		at := w.spell("timestamptz", "datetime(6)", "")
+		w.adopt(w.serial()+", sent "+at+", due "+at, "", adopted.Mapping{Sent: adopted.Sent{Column: "sent"}, AvailableAt: "due"})
+		w.write("orders", "a1 b1")
+		w.exec("UPDATE theirs SET due = '2099-01-01' WHERE id = 1")
+		for _, state := range []operate.State{operate.Pending, operate.Scheduled} {
+			page := ok(w.Backend.Events().Page(w.t.Context(), operate.Search{State: state, Limit: 3, Now: time.Now()}))(w)
+			if len(page) != 1 || page[0].State != state {
+				w.t.Errorf("%s: %+v", state, page)
+			}
+		}
 	})
 }

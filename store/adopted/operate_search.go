@@ -22,9 +22,7 @@ func (o *operated) narrow(st *dialect.Stmt, s operate.Search) {
 			st.Add(" AND ", c[0], " = ", d.Literal(c[1]))
 		}
 	}
-	if s.State == operate.Held {
-		st.Add(" AND ", o.holds.Lookup("h.held"), " IS NOT NULL")
-	}
+	o.addState(st, s)
 	for _, bound := range []struct {
 		is   string
 		row  int64
@@ -44,6 +42,25 @@ func (o *operated) narrow(st *dialect.Stmt, s operate.Search) {
 			", ", d.TimeValue(c.Kind, st.Arg(o.table.Zone.Micros(*c, time.UnixMicro(s.After.Created)))), ")")
 	default:
 		st.Add(" AND (", o.sortable(), ") ", sqlops.Beyond(s), " (", o.sortKey(s.After), ")")
+	}
+}
+
+// addState leaves out most of the unsent rows that are in another state.
+func (o *operated) addState(st *dialect.Stmt, s operate.Search) {
+	available, held := o.table.Mapping.AvailableAt, o.holds.Lookup("h.held")+" IS NOT NULL"
+	switch {
+	case s.State == operate.Held:
+		st.Add(" AND ", held)
+	case s.State == operate.Scheduled && available == "":
+		st.Add(" AND 1 = 0")
+	case s.State == operate.Scheduled:
+		st.Add(" AND ", o.table.Ref(available), " IS NOT NULL")
+	case s.State == operate.Pending && available != "":
+		// The caller may count two more kinds of time as past: a local time in the hour that
+		// repeats, and a time too distant to parse.
+		o.times.AddPast(st.Add(" AND ("), available, s.Now.Add(time.Hour))
+		o.times.AddPast(st.Add(" OR NOT "), available, s.Now.AddDate(100, 0, 0))
+		st.Add(" OR ", held, ")")
 	}
 }
 

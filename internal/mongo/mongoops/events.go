@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -141,16 +142,43 @@ func (h home) narrow(s operate.Search) bson.M {
 	and(s.Key != "", bson.M{"key": s.Key})
 	and(s.Type != "", bson.M{"type": s.Type})
 	and(s.Named(), named(s.Filter))
-	and(s.State == operate.Held, mongobase.Held())
+	cause := bson.Regex{Pattern: regexp.QuoteMeta(s.Cause)}
+	and(s.Cause != "" && s.State == operate.Dead, bson.M{"$or": bson.A{bson.M{"cause_class": s.Cause}, bson.M{"cause": cause}}})
+	and(s.Cause != "" && s.State != operate.Dead, bson.M{"$or": bson.A{bson.M{"last_error": cause}, bson.M{"held": true}}}) // see [mongobase.Oversized]
+	and(s.State == operate.Pending, pending(s.Now))
+	and(s.State == operate.Held, anyTopic(mongobase.Held()))
 	and(s.Heads, bson.M{"held": bson.M{"$ne": relay.HeldBehind}})
-	and(s.State == operate.Scheduled, bson.M{"$or": bson.A{mongobase.Unsorted(), mongobase.Parked()}})
-	and(s.State == operate.Scheduled, bson.M{"available_at": bson.M{"$gt": s.Now}})
+	and(s.State == operate.Scheduled, scheduled(s.Now))
 	and(h.at != "" && !s.Since.IsZero(), bson.M{h.at: bson.M{"$gte": s.Since}})
 	and(h.at != "" && !s.Until.IsZero(), bson.M{h.at: bson.M{"$lte": s.Until}})
 	if s.After != nil {
 		conditions = append(conditions, h.beyond(*s.After, s.Newest))
 	}
 	return bson.M{"$and": conditions}
+}
+
+// anyTopic lets the server use an index that begins with the topic.
+func anyTopic(filter bson.M) bson.M {
+	filter["topic"] = bson.M{"$gte": bson.MinKey{}}
+	return filter
+}
+
+// pending selects the events that are not scheduled, with an alternative for each index.
+func pending(now time.Time) bson.M {
+	future := bson.M{"$gt": now}
+	hot, parked := anyTopic(mongobase.Hot()), mongobase.Parked()
+	hot["$nor"] = bson.A{bson.M{"available_at": future, "queued_at": nil}}
+	parked["available_at"] = bson.M{"$not": future}
+	return bson.M{"$or": bson.A{hot, anyTopic(mongobase.Held()), parked}}
+}
+
+// scheduled selects at least the events that pending does not. Its alternatives share no condition:
+// the server would factor that out, and then find no partial index for the rest.
+func scheduled(now time.Time) bson.M {
+	unsorted := mongobase.Unsorted()
+	unsorted["available_at"] = bson.M{"$type": "date", "$gt": now}
+	parked := bson.M{"scheduled": bson.M{"$exists": true}, "available_at": bson.M{"$gte": now}}
+	return bson.M{"$or": bson.A{unsorted, parked}}
 }
 
 // storedTopics returns the names and patterns of the topics that a filter can select, or none for all.
@@ -162,8 +190,11 @@ func storedTopics(f operate.Filter) (topics bson.A) {
 	if prefix != "" {
 		topics = append(topics, bson.Regex{Pattern: "^" + regexp.QuoteMeta(prefix)})
 	}
-	if suffix != "" {
-		topics = append(topics, bson.Regex{Pattern: regexp.QuoteMeta(suffix) + "$"})
+	if exact == "" && f.Topic+suffix != "" {
+		// With a wildcard for each *, the server's matching could backtrack for long.
+		first, _, _ := strings.Cut(f.Topic, "*")
+		last := f.Topic[strings.LastIndexByte(f.Topic, '*')+1:]
+		topics = append(topics, bson.Regex{Pattern: "^" + regexp.QuoteMeta(first) + ".*" + regexp.QuoteMeta(last+suffix), Options: "s"})
 	}
 	return topics
 }

@@ -80,6 +80,10 @@ type Dialect struct {
 	Header Template
 	// HeadersOmitted is the condition that the column headers holds the marker of an erased payload.
 	HeadersOmitted string
+	// InQuery follows a column, and looks up in its index the values that a query returns.
+	InQuery Template
+	// States are the conditions that the outbox's indexes serve.
+	States StateIndexes
 	// SessionUser is the name of the user who logged in.
 	SessionUser string
 
@@ -142,6 +146,9 @@ type Dialect struct {
 	// InsertSelectBlocks says that INSERT … SELECT can make every other insert into the table
 	// wait until the statement ends, whereas INSERT … VALUES does not.
 	InsertSelectBlocks bool
+	// ImplicitKeyOrder says that an index orders equal entries by the primary key, but may not serve
+	// an ORDER BY that says so.
+	ImplicitKeyOrder bool
 	// DynamicTypes says that any column can hold a value of any type.
 	DynamicTypes bool
 	// CaseSensitiveNames says that table names are case-sensitive on every platform.
@@ -157,6 +164,13 @@ type Dialect struct {
 	IsDenied func(err error) bool
 	// classify recognizes the errors of a driver that have no SQLState method. It may be nil.
 	classify func(err error) (class Class, known bool)
+}
+
+// StateIndexes has a condition for each of the three parts of the outbox, which do not overlap.
+type StateIndexes struct {
+	Ready, Held string
+	// Timed selects the rows that wait for their promotion, and ends with the column of their time.
+	Timed string
 }
 
 // Quote makes an identifier of a name.
@@ -191,6 +205,12 @@ func BareName(names outbox.Names, token string) string {
 }
 
 // The following spellings are shared by PostgreSQL and SQLite.
+
+var partialIndexes = StateIndexes{
+	Ready: "held IS NULL AND (available_at IS NULL OR available_at <= queued_at)",
+	Held:  "held IS NOT NULL",
+	Timed: "held IS NULL AND available_at > queued_at AND available_at",
+}
 
 func concatWithPipes(texts []string) string { return "(" + strings.Join(texts, " || ") + ")" }
 

@@ -35,6 +35,8 @@ var MySQL = &Dialect{
 	// MariaDB's JSON_UNQUOTE loses characters of four bytes, and only MariaDB runs the comment.
 	Header:         `coalesce(/*M! JSON_VALUE(headers, '$."{}"'), */ JSON_UNQUOTE(JSON_EXTRACT(headers, '$."{}"')), '')`,
 	HeadersOmitted: "JSON_TYPE(headers) = 'STRING'",
+	InQuery:        " IN (SELECT * FROM ({}) listed)",
+	States:         StateIndexes{Ready: "state = 0", Held: "state = 2", Timed: "state = 1 AND due_at"},
 	SessionUser:    "USER()",
 
 	InsertIgnore: "INSERT IGNORE {}",
@@ -69,6 +71,7 @@ WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATABASE()) GROUP BY TABLE_NAME`,
 
 	// InnoDB holds the AUTO-INC lock for it unless innodb_autoinc_lock_mode is 2. MariaDB's default is 1.
 	InsertSelectBlocks: true,
+	ImplicitKeyOrder:   true,
 
 	IsLockTimeout: isKind(sqlcode.LockTimeout),
 	IsDenied:      isKind(sqlcode.Denied, sqlcode.DatabaseDenied, sqlcode.GlobalDenied),

@@ -32,6 +32,8 @@ var Postgres = &Dialect{
 	JSONText:       "{}::text",
 	Header:         "coalesce(headers ->> '{}', '')",
 	HeadersOmitted: "jsonb_typeof(headers) = 'string'",
+	InQuery:        " = ANY (ARRAY({}))",
+	States:         partialIndexes,
 	SessionUser:    "session_user",
 
 	InsertIgnore: "INSERT {} ON CONFLICT DO NOTHING",

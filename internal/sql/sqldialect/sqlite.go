@@ -30,6 +30,8 @@ var SQLite = &Dialect{
 	JSONText:       "{}",
 	Header:         "coalesce(headers ->> '{}', '')",
 	HeadersOmitted: `headers = '"omitted"'`,
+	InQuery:        " IN ({})",
+	States:         partialIndexes,
 	SessionUser:    "''",
 
 	InsertIgnore: "INSERT {} ON CONFLICT DO NOTHING",

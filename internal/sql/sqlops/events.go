@@ -70,7 +70,7 @@ func (db Database) Copies() Table { return ownTables{Database: db, copies: true}
 
 // PageQuery returns the statement for a search without texts, so that its plan can be examined.
 func (db Database) PageQuery(s operate.Search) string {
-	text, _, _ := db.on(db.DB).Render(ownTables{Database: db}.pageQuery(s))
+	text, _, _ := db.on(db.DB).Render(ownTables{Database: db}.pageQuery(s, ""))
 	return text
 }
 
@@ -124,19 +124,56 @@ func (o ownTables) Page(ctx context.Context, s operate.Search) ([]operate.Event,
 	if s.State == operate.Delivered && s.Named() && !byHeader {
 		return o.namedPage(ctx, s)
 	}
-	text, args := o.pageQuery(s)
-	if !s.Newest || s.State != operate.Delivered || s.Named() {
-		return o.read(ctx, o.DB, text, args...)
+	var q sqldialect.Conn = o.DB
+	var inState string
+	if len(s.Rows) == 0 && !o.byHeldTopic(s) { // else the filter has a better index than the order
+		ordered, done, err := o.alongIndex(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer done()
+		q = ordered
+		inState, err = o.ifFewInState(ctx, q, s)
+		if err != nil {
+			return nil, err
+		}
 	}
-	q, done, err := o.alongIndex(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
+	text, args := o.pageQuery(s, inState)
 	return o.read(ctx, q, text, args...)
 }
 
-func (o ownTables) pageQuery(s operate.Search) (string, []any) {
+// fewRows is the most rows that a page sorts.
+const fewRows = 5000
+
+// ifFewInState returns a further condition, which finds the rows of a state of the outbox by their
+// indexes. Pages are in the order of ids, which those indexes do not have. So the condition is empty
+// if the rows are many, and the page then passes over the other states. The planners cannot make that
+// choice, because the states change faster than any statistics.
+func (o ownTables) ifFewInState(ctx context.Context, q sqldialect.Conn, s operate.Search) (condition string, err error) {
+	indexes, now := o.sql().States, o.sql().Time(s.Now)
+	parts := map[operate.State][]string{
+		operate.Pending:   {indexes.Ready, indexes.Held, indexes.Timed + " <= " + now},
+		operate.Held:      {indexes.Held},
+		operate.Scheduled: {indexes.Timed + " > " + now},
+	}[s.State]
+	if parts == nil {
+		return "", nil
+	}
+	var queries, counts []string
+	for _, part := range parts {
+		query := "SELECT id FROM {{outbox}} WHERE " + part
+		queries = append(queries, query)
+		counts = append(counts, fmt.Sprintf("(SELECT count(*) FROM (%s LIMIT %d) counted)", query, fewRows))
+	}
+	var rows int
+	err = o.on(q).Row(ctx, "SELECT "+strings.Join(counts, " + "))(&rows)
+	if err != nil || rows >= fewRows {
+		return "", err
+	}
+	return " AND id" + o.sql().InQuery.Of(strings.Join(queries, " UNION ALL ")), nil
+}
+
+func (o ownTables) pageQuery(s operate.Search, also string) (string, []any) {
 	table, at := home(s.State)
 	where, args := o.narrow(s)
 	order := []string{"id"}
@@ -144,10 +181,13 @@ func (o ownTables) pageQuery(s operate.Search) (string, []any) {
 	case operate.Delivered:
 		order = []string{at, "id"}
 	case operate.Dead: // those of an adopted table with uuids all have the id 0
-		order = []string{at, "id", "event_id"}
+		order = []string{at, "id"}
+		if o.copies || !o.sql().ImplicitKeyOrder {
+			order = append(order, "event_id")
+		}
 	}
 	tail := OrderBy(s, order...) + " LIMIT " + strconv.Itoa(s.Limit)
-	return "SELECT " + o.columns(s.State) + " FROM " + o.ordered(s.State, table+" WHERE "+where, tail), args
+	return "SELECT " + o.columns(s.State) + " FROM " + o.ordered(s.State, table+" WHERE "+where+also, tail), args
 }
 
 // ordered joins a table with its condition and the ORDER BY and LIMIT in tail. The key of
@@ -166,11 +206,16 @@ func (o ownTables) ordered(s operate.State, from, tail string) string {
 // likeEscaper avoids the backslash, whose meaning depends on the session's settings.
 var likeEscaper = strings.NewReplacer("!", "!!", "%", "!%", "_", "!_")
 
+// byHeldTopic reports whether a search is served by [sqldialect.Dialect.HeldTopics].
+func (o ownTables) byHeldTopic(s operate.Search) bool {
+	return s.State == operate.Held && s.ExactTopic() != "" && o.sql().HeldTopics != ""
+}
+
 // topicOrCopies is the condition for the topic $1 and those that match $2. Only the index of held
 // rows can serve it.
-func (o ownTables) topicOrCopies(s operate.State) string {
-	if names := o.sql().HeldTopics; names != "" && s == operate.Held {
-		return "topic IN (" + names + " SELECT name FROM names WHERE name = $1 OR name LIKE $2 ESCAPE '!')"
+func (o ownTables) topicOrCopies(s operate.Search) string {
+	if o.byHeldTopic(s) {
+		return "topic" + o.sql().InQuery.Of(o.sql().HeldTopics+" SELECT name FROM names WHERE name = $1 OR name LIKE $2 ESCAPE '!'")
 	}
 	return "(topic = $1 OR topic LIKE $2 ESCAPE '!')"
 }
@@ -186,12 +231,12 @@ func (o ownTables) narrow(s operate.Search) (where string, args []any) {
 	}
 	if exact, prefix, suffix := s.StoredTopics(); prefix != "" {
 		args = append(args, exact, likeEscaper.Replace(prefix)+"%")
-		and(true, "%s", o.topicOrCopies(s.State))
+		and(true, "%s", o.topicOrCopies(s))
 	} else if exact != "" {
 		args = append(args, exact)
 		and(true, "topic = $1")
-	} else if suffix != "" {
-		args = append(args, "%"+likeEscaper.Replace(suffix))
+	} else if s.Topic != "" || suffix != "" {
+		args = append(args, strings.ReplaceAll(likeEscaper.Replace(s.Topic), "*", "%")+"%"+likeEscaper.Replace(suffix))
 		and(true, "topic LIKE $1 ESCAPE '!'")
 	}
 	for _, c := range [][2]string{{"key", s.Key}, {"type", s.Type}} {
@@ -200,26 +245,42 @@ func (o ownTables) narrow(s operate.Search) (where string, args []any) {
 			and(true, "%s = $%d", c[0], len(args))
 		}
 	}
-	var rows, ids strings.Builder
+	if s.Cause != "" {
+		cause := heldCause
+		if s.State == operate.Dead {
+			cause = o.sql().Concat([]string{"cause_class", "cause"})
+		}
+		args = append(args, "%"+likeEscaper.Replace(s.Cause)+"%")
+		and(true, "%s LIKE $%d ESCAPE '!'", cause, len(args))
+	}
+	var rows, ids, texts, named []string
 	for _, row := range s.Rows {
-		fmt.Fprintf(&rows, ", %d", row)
+		rows = append(rows, strconv.FormatInt(row, 10))
 	}
 	for _, id := range s.EventIDs {
-		fmt.Fprintf(&ids, ", '%s'", id)
+		ids = append(ids, "'"+id.String()+"'")
 	}
-	copies := ""
-	if o.copies && len(s.Rows)+len(s.Texts) > 0 { // a copy has another number than its row
-		var texts strings.Builder
+	if o.copies { // a copy has another number than its row
 		for _, text := range idTexts(s.Filter) {
 			args = append(args, text)
-			fmt.Fprintf(&texts, ", $%d", len(args))
+			texts = append(texts, "$"+strconv.Itoa(len(args)))
 		}
-		copies = fmt.Sprintf(" OR %s IN (NULL%s) OR %s IN (NULL%[2]s)", o.header(operate.RowHeader), &texts, o.header(operate.IdentityHeader))
 	}
-	and(s.Named(), "(id IN (NULL%s) OR event_id IN (NULL%s)%s)", &rows, &ids, copies)
+	in := func(column string, list []string) {
+		if len(list) > 0 { // an empty list would cost the others their index
+			named = append(named, column+" IN ("+strings.Join(list, ", ")+")")
+		}
+	}
+	in("id", rows)
+	in("event_id", ids)
+	in(o.header(operate.RowHeader), texts)
+	in(o.header(operate.IdentityHeader), texts)
+	and(named != nil, "(%s)", strings.Join(named, " OR "))
+	due := "(held IS NOT NULL OR available_at IS NULL OR available_at <= " + o.sql().Time(s.Now) + ")"
+	and(s.State == operate.Pending, "%s", due)
 	and(s.State == operate.Held, "held IS NOT NULL")
 	and(s.Heads, "%s <> 'behind'", schema.HeldState)
-	and(s.State == operate.Scheduled, "held IS NULL AND available_at > queued_at")
+	and(s.State == operate.Scheduled, "available_at > queued_at AND NOT %s", due)
 	and(s.FromRow != 0 && !o.copies, "id >= %d", s.FromRow)
 	and(s.ToRow != 0 && !o.copies, "id <= %d", s.ToRow)
 	and(!s.Since.IsZero(), "%s >= %s", at, o.sql().Time(s.Since))
