@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -235,8 +236,8 @@ func (r Reader) page(ctx context.Context, s Search) ([]Event, error) {
 	return events, err
 }
 
-// Content reads the payload and headers of a listed event, which nothing else here
-// returns. It is nil if they were omitted or the event has moved on.
+// Content reads the payload and headers of a listed event.
+// It is nil if they were omitted or the event has moved on.
 func (r Reader) Content(ctx context.Context, e Event) (*Content, error) {
 	c, err := r.backend.Events().Content(ctx, e.Ref)
 	switch {
@@ -246,6 +247,30 @@ func (r Reader) Content(ctx context.Context, e Event) (*Content, error) {
 		return nil, fmt.Errorf("content of event %s: %w", e.Identity, err)
 	}
 	return &c, nil
+}
+
+// Contents is [Reader.Content] for events of one list, in few round trips if the backend can.
+func (r Reader) Contents(ctx context.Context, refs []Ref) (map[Ref]Content, error) {
+	events, contents := r.backend.Events(), map[Ref]Content{}
+	if bulk, ok := events.(BulkReader); ok {
+		for some := range slices.Chunk(refs, batchRows) {
+			found, err := bulk.Contents(ctx, some)
+			if err != nil {
+				return nil, err
+			}
+			maps.Copy(contents, found)
+		}
+		return contents, nil
+	}
+	for _, ref := range refs {
+		c, err := events.Content(ctx, ref)
+		if err == nil {
+			contents[ref] = c
+		} else if !errors.Is(err, ErrNotFound) {
+			return nil, fmt.Errorf("content of event %s: %w", ref.EventID, err)
+		}
+	}
+	return contents, nil
 }
 
 // Listing is one page of [Reader.NewestEvents].

@@ -249,22 +249,29 @@ func (h home) among(refs ...operate.Ref) bson.M {
 }
 
 func (r eventReader) Content(ctx context.Context, ref operate.Ref) (operate.Content, error) {
-	return with(ctx, r.source, "read the content", func(db *mongobase.DB) (c operate.Content, _ error) {
-		h := homeOf(db, ref.State)
-		found, err := h.read(ctx, time.Time{}, true, h.among(ref))
-		if err != nil {
-			return c, err
-		}
+	contents, err := r.Contents(ctx, []operate.Ref{ref})
+	if err == nil && len(contents) == 0 {
+		err = operate.ErrNotFound
+	}
+	return contents[ref], err
+}
+
+// Contents implements [operate.BulkReader].
+func (r eventReader) Contents(ctx context.Context, refs []operate.Ref) (map[operate.Ref]operate.Content, error) {
+	return with(ctx, r.source, "read the content", func(db *mongobase.DB) (map[operate.Ref]operate.Content, error) {
+		h, contents := homeOf(db, refs[0].State), map[operate.Ref]operate.Content{}
+		found, err := h.read(ctx, time.Time{}, true, h.among(refs...))
 		for _, e := range found {
-			if e.Ref.EventID != ref.EventID || e.Generation != ref.Generation || e.Omitted {
-				continue
+			c := operate.Content{ContentType: e.row.ContentType, Payload: e.row.Payload, SchemaVersion: e.row.SchemaVersion, SubjectVersion: e.row.SubjectVersion}
+			if e.row.Headers != nil {
+				c.Headers, _ = json.Marshal(e.row.Headers) // texts cannot fail
 			}
-			c.SchemaVersion, c.SubjectVersion = e.row.SchemaVersion, e.row.SubjectVersion
-			if c.ContentType, c.Payload = e.row.ContentType, e.row.Payload; e.row.Headers != nil {
-				c.Headers, err = json.Marshal(e.row.Headers)
+			for _, ref := range refs {
+				if ref.ID == e.Ref.ID && ref.EventID == e.Ref.EventID && ref.Generation == e.Generation && !e.Omitted {
+					contents[ref] = c
+				}
 			}
-			return c, err
 		}
-		return c, operate.ErrNotFound
+		return contents, err
 	})
 }

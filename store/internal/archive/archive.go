@@ -191,19 +191,7 @@ func nextRefs(entries []entry) (refs []operate.Ref) {
 func (r *recall) load(ctx context.Context, refs []operate.Ref) (map[operate.Ref]operate.Content, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	events := r.outbox.Backend.Events()
-	if bulk, ok := events.(operate.BulkReader); ok {
-		return bulk.Contents(ctx, refs)
-	}
-	contents := map[operate.Ref]operate.Content{}
-	for _, ref := range refs {
-		if c, err := events.Content(ctx, ref); err == nil {
-			contents[ref] = c
-		} else if !errors.Is(err, operate.ErrNotFound) {
-			return nil, err
-		}
-	}
-	return contents, nil
+	return r.outbox.Contents(ctx, refs)
 }
 
 func (r *recall) row(e entry, c operate.Content) relay.Row {

@@ -84,12 +84,21 @@ func (c *listCommand) run(cmd *cobra.Command, args []string) error {
 		}
 		session.plainKeys = session.plainKeys || c.plainKeys
 		session.hideKeys(events)
+		var refs []operate.Ref
+		if c.payload {
+			for _, e := range events {
+				refs = append(refs, e.Ref)
+			}
+		}
+		contents, err := session.Contents(ctx, refs)
+		if err != nil {
+			return err
+		}
 		listed := make([]listedEvent, len(events))
 		for i, e := range events {
-			if listed[i].Event = e; c.payload {
-				if listed[i].Content, err = session.Content(ctx, e); err != nil {
-					return err
-				}
+			listed[i].Event = e
+			if content, found := contents[e.Ref]; found {
+				listed[i].Content = &content
 			}
 		}
 		switch {
