@@ -121,7 +121,8 @@ func (c *doctorCommand) run(cmd *cobra.Command, _ []string) error {
 		if len(c.topics) == 0 && len(cfg.Brokers) > 0 && outboxes[i].Server != "" && !d.IsPattern() {
 			// The database's own checks report why its events cannot be read.
 			_ = c.conn.withOutbox(cmd.Context(), d, func(o operate.Outbox) error {
-				inUse = append(inUse, sampleAddresses(cmd.Context(), cfg, d, o)...)
+				found, late := sampleAddresses(cmd.Context(), cfg, d, o)
+				inUse, outboxes[i].Findings = append(inUse, found...), append(outboxes[i].Findings, late...)
 				return nil
 			})
 		}
@@ -497,20 +498,37 @@ func (a address) examine(ctx context.Context, broker relay.Broker, send bool) to
 
 // The bounds of doctor's search for the topics that an outbox uses.
 const (
-	sampleEvents = 500 // of each list
-	sampleTopics = 100 // for each broker
-	sampleTime   = 10 * time.Second
+	sampleEvents = 500              // of each list
+	sampleTopics = 100              // for each broker
+	sampleTime   = 10 * time.Second // for each list
 )
 
 // sampleAddresses returns where the oldest pending events and the newest events of an outbox
 // go. It skips a list that it cannot read: the relay's role may have no access to the history.
-func sampleAddresses(ctx context.Context, cfg *config.Config, d config.Database, o operate.Outbox) (found []address) {
-	ctx, cancel := context.WithTimeout(ctx, sampleTime)
-	defer cancel()
-	events, _, _ := o.Events(ctx, operate.Pending, operate.Filter{}, "", sampleEvents)
+// late has the lists that took too long.
+func sampleAddresses(ctx context.Context, cfg *config.Config, d config.Database, o operate.Outbox) (found []address, late []doctor.Finding) {
+	var events []operate.Event
+	sample := func(name string, read func(context.Context) ([]operate.Event, error)) {
+		ctx, cancel := context.WithTimeout(ctx, sampleTime)
+		defer cancel()
+		some, err := read(ctx)
+		events = append(events, some...)
+		if err != nil && ctx.Err() != nil {
+			late = append(late, doctor.Finding{
+				Check: "destinations", Severity: doctor.Unknown, Hint: `check each topic with "postrider doctor --topic NAME"`,
+				Problem: fmt.Sprintf("the destinations of the %s events are not checked: listing them took over %s", name, sampleTime),
+			})
+		}
+	}
+	sample("oldest pending", func(ctx context.Context) ([]operate.Event, error) {
+		oldest, _, err := o.Events(ctx, operate.Pending, operate.Filter{}, "", sampleEvents)
+		return oldest, err
+	})
 	for _, state := range []operate.State{operate.Delivered, operate.Pending, operate.Scheduled} {
-		page, _ := o.NewestEvents(ctx, state, operate.Filter{}, "", sampleEvents)
-		events = append(events, page.Events...)
+		sample("newest "+string(state), func(ctx context.Context) ([]operate.Event, error) {
+			page, err := o.NewestEvents(ctx, state, operate.Filter{}, "", sampleEvents)
+			return page.Events, err
+		})
 	}
 	seen := map[string]bool{}
 	for _, e := range events {
@@ -522,7 +540,7 @@ func sampleAddresses(ctx context.Context, cfg *config.Config, d config.Database,
 			found = append(found, address{e.Topic, d, target})
 		}
 	}
-	return found
+	return found, late
 }
 
 // addSampled adds the sampled addresses that lead to a broker and are not listed yet.
