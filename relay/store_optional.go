@@ -71,7 +71,7 @@ type Pauser interface {
 // Reporter is implemented by a [Store] that can describe its outbox.
 type Reporter interface {
 	// Report counts with bounded work: no count reads more than a fixed number
-	// of rows, and a count that was cut says so.
+	// of rows, and a count that was cut says so. It is the oldest dead letters that are cut.
 	Report(ctx context.Context) (Report, error)
 }
 

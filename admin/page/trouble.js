@@ -75,5 +75,5 @@ function causes(scope, { causes, more }) {
     session.actions && ["Action", (c) => actionButtons(["dead retry", "dead discard"], filter(c), `dead letters of ${topicName(c)}`), "actions"],
   ]);
   const grouped = causes.reduce((sum, c) => sum + c.events, 0);
-  return [folded(causes, 5, draw), more && quiet(`The groups cover only the oldest ${number(grouped)} dead letters.`)];
+  return [folded(causes, 5, draw), more && quiet(`The groups cover only the newest ${number(grouped)} dead letters.`)];
 }

@@ -149,6 +149,22 @@ tests:
           - {labels: '{alertname="OutboxDeadLetters"}', value: 1}
           - {labels: '{alertname="OutboxTopicWithoutRoute"}', value: 1}
 
+  - name: a new dead letter fires although the gauge is at its bound
+    interval: 1m
+    input_series:
+      - {series: 'outbox_dead_events{database="shop", topic="orders"}', values: 10000+0x40}
+      - {series: 'outbox_dead_total{database="shop"}', values: 7+0x10 8+0x30}
+    promql_expr_test:
+      - eval_time: 12m
+        expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~".*DeadLetters"})
+        exp_samples:
+          - {labels: '{alertname="OutboxDeadLetters"}', value: 1}
+          - {labels: '{alertname="OutboxNewDeadLetters"}', value: 1}
+      - eval_time: 30m
+        expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~".*DeadLetters"})
+        exp_samples:
+          - {labels: '{alertname="OutboxDeadLetters"}', value: 1}
+
   - name: rows that stay left out fire, and rows that are left out briefly do not
     interval: 1m
     input_series:

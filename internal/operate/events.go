@@ -362,12 +362,12 @@ type Cause struct {
 // a size or an id all differ, and would each make a group of one.
 const mostTexts = 5
 
-// Causes groups the oldest dead letters, up to limit of them, the largest group first.
+// Causes groups the newest dead letters, up to limit of them, the largest group first.
 // more says that there are others.
 func (r Reader) Causes(ctx context.Context, limit int) (causes []Cause, more bool, err error) {
-	events, next, err := r.Events(ctx, Dead, Filter{}, "", limit)
+	page, err := r.NewestEvents(ctx, Dead, Filter{}, "", limit)
 	classes := map[[2]string][]Cause{}
-	for _, e := range events {
+	for _, e := range slices.Backward(page.Events) {
 		class := [2]string{e.StoredTopic(), e.CauseClass}
 		groups := classes[class]
 		i := slices.IndexFunc(groups, func(c Cause) bool { return c.Various || c.Text == e.Cause })
@@ -392,5 +392,5 @@ func (r Reader) Causes(ctx context.Context, limit int) (causes []Cause, more boo
 		return cmp.Or(cmp.Compare(b.Events, a.Events), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Branch, b.Branch),
 			cmp.Compare(a.Class, b.Class), cmp.Compare(a.Text, b.Text))
 	})
-	return causes, next != "", err
+	return causes, page.Next != "", err
 }

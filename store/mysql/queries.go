@@ -198,9 +198,10 @@ SELECT COUNT(*), TIMESTAMPDIFF(MICROSECOND, MIN(h.since), UTC_TIMESTAMP(6)), COU
 	FROM {{outbox}} o FORCE INDEX ({{name:outbox_hot}}) WHERE o.topic = ? AND o.state = 2 ORDER BY o.held_key, o.id LIMIT ?
 ) h`
 
-// queryReportRest counts scheduled rows, those that fell due apart, and dead letters.
+// queryReportRest counts scheduled rows, those that fell due apart, and the newest dead letters.
 //
-// Index: outbox_retry, the primary key of the dead letters. Locks: none.
+// Index: outbox_retry, and outbox_dead_died, which the server prefers only if it covers a query.
+// Locks: none.
 //
 // limit; limit.
 const queryReportRest = `
@@ -208,7 +209,9 @@ SELECT s.topic, s.due, COUNT(*), TIMESTAMPDIFF(MICROSECOND, MIN(s.due_at), UTC_T
 	SELECT topic, due_at, due_at <= UTC_TIMESTAMP(6) AS due FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}})
 	WHERE state = 1 ORDER BY due_at LIMIT ?
 ) s GROUP BY s.topic, s.due;
-SELECT d.topic, COUNT(*) FROM (SELECT topic FROM {{dead}} LIMIT ?) d GROUP BY d.topic`
+SELECT d.topic, COUNT(*) FROM (
+	SELECT id, event_id, generation FROM {{dead}} ORDER BY died_at DESC LIMIT ?
+) n STRAIGHT_JOIN {{dead}} d ON d.id = n.id AND d.event_id = n.event_id AND d.generation = n.generation GROUP BY d.topic`
 
 // queryDiskBytes adds up tables and indexes. MySQL would give the same answer for a day;
 // MariaDB does not, and reads past a comment of that version. Locks: none.

@@ -31,17 +31,23 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 	if err != nil {
 		return relay.Report{}, wrap("report", err)
 	}
+	var timed, dead int64 // their limits are for all topics together
 	err = s.db.run(ctx, report, bind(s.db.sql.reportRest, reportRows, reportRows),
 		func(v row) error {
+			timed += integer(v[2])
 			if integer(v[1]) != 0 { // due, and promoted at the next poll
 				r.pending(text(v[0]), integer(v[2]), v[3])
 				return nil
 			}
-			r.topic(text(v[0])).ScheduledEvents = r.count(integer(v[2]))
+			r.topic(text(v[0])).ScheduledEvents = integer(v[2])
 			return nil
 		},
-		func(v row) error { r.topic(text(v[0])).DeadEvents = r.count(integer(v[1])); return nil })
-	r.Estimated = r.Estimated || len(names) == reportTopics
+		func(v row) error {
+			dead += integer(v[1])
+			r.topic(text(v[0])).DeadEvents = integer(v[1])
+			return nil
+		})
+	r.Estimated = max(timed, dead) >= reportRows || len(names) == reportTopics
 	if err == nil && len(names) > 0 {
 		err = s.reportTopicsOf(ctx, names, floors, &fresh, r)
 	}

@@ -221,7 +221,7 @@ const heldTopics = `closed(topic) AS (
 
 // queryReport counts per topic, at most $1 rows per topic and state; a count that
 // reached it says so. Rows get their time with their id, so the oldest of a backlog is among
-// its first, and the rest is counted in the index alone.
+// its first, and the rest is counted in the index alone. Of the dead letters it counts the newest.
 //
 // Index: outbox_hot, outbox_held, outbox_scheduled and outbox_dead_died for the
 // counts, loose scans of the first two for the topics. Locks: ACCESS SHARE.
@@ -262,7 +262,7 @@ waiting AS MATERIALIZED (
 	ORDER BY o.available_at, o.id LIMIT $1
 ),
 buried AS MATERIALIZED (
-	SELECT topic FROM {{dead}} ORDER BY died_at, id LIMIT $1
+	SELECT topic FROM {{dead}} ORDER BY died_at DESC, id DESC LIMIT $1
 )
 SELECT topic,
 	coalesce(sum(n) FILTER (WHERE kind IN (1, 2)), 0)::bigint,

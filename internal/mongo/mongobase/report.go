@@ -140,6 +140,8 @@ func (c count) once(ctx context.Context) (tallies []tally, err error) {
 	pipeline := bson.A{bson.M{"$match": c.filter}}
 	if c.byTopic {
 		pipeline = append(pipeline, bson.M{"$sort": Ascending("topic")})
+	} else if c.index == IndexTime { // old dead letters must not hide a new one
+		pipeline = append(pipeline, bson.M{"$sort": bson.M{"died_at": -1}})
 	}
 	pipeline = append(pipeline,
 		bson.M{"$limit": reportRows},

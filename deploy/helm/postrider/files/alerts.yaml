@@ -144,6 +144,13 @@ groups:
           summary: "{{ $value }} events of {{ $labels.topic }} in {{ $labels.database }} are dead letters."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxdeadletters
 
+      - alert: OutboxNewDeadLetters
+        expr: sum by (job, database) (increase(outbox_dead_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A relay has given up on events of {{ $labels.database }} in the last 15 minutes."
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxnewdeadletters
+
       - alert: OutboxOverDiskBudget
         expr: max by (job, database) (outbox_disk_bytes / outbox_disk_budget_bytes) > 1
         for: 5m
