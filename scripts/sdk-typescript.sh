@@ -3,15 +3,16 @@
 #
 #   deps                installs the locked tools and drivers into the cache, and builds
 #   build               compiles src into dist, unless dist is current
-#   prepare             builds without "deps"; npm runs it when a project installs the library by path
 #   lint                runs ESLint and tsc --strict
 #   generate [FILE]     copies the tables' names from the Go source into src/generated.ts, or into FILE
-#   package DIR BINARY  writes two npm tarballs into DIR: the library, and postrider-bin with BINARY
+#   package DIR BINARY...
+#                       writes the npm tarballs of the library, and of each binary for its platform
 #
-# VERSION=1.2.3 sets the version of the tarballs. BINARY must be for this platform.
+# VERSION=1.2.3 sets the version of the tarballs.
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/versions.sh"
+. "$root/scripts/platforms.sh"
 sdk=$root/sdk/typescript
 die() { echo "sdk-typescript: $*" >&2; exit 1; }
 digest() { cat "$@" | cksum | cut -d' ' -f1; }
@@ -54,36 +55,9 @@ install() {
 	[ -d "$1" ] || mv "$new" "$1"
 }
 
-# The code is compiled once, as CommonJS, and the ES modules export it again. A program that
-# loads both therefore has one class for each error and one counter for ids.
-# The arguments are the command that runs tsc. It loads no @types, which a fresh clone lacks.
-compile() {
-	cd "$sdk"
-	stamp=$(digest src/*.ts tsconfig.build.json package.json "$root/scripts/sdk-typescript.sh")
-	current() { [ "$(cat dist/.stamp 2>/dev/null)" = "$stamp" ]; }
-	! current || return 0
-	"$@" -p tsconfig.build.json --noCheck --types null --typeRoots src --outDir "dist.$$"
-	for entry in $(sed -n 's,.*"./dist/\(.*\)\.mjs".*,\1,p' package.json); do
-		echo "export * from \"./$entry.js\";" | tee "dist.$$/$entry.d.mts" >"dist.$$/$entry.mjs"
-	done
-	chmod +x "dist.$$/migrations.js"
-	echo "$stamp" >"dist.$$/.stamp"
-	if current; then rm -rf "dist.$$"; else rm -rf dist; mv "dist.$$" dist; fi # another test may have built it meanwhile
-}
-
 build() {
 	link
-	compile node_modules/.bin/tsc
-}
-
-# npm installs no development dependencies for a linked folder. It fetches the compiler here, unless the folder has it.
-prepare() {
-	cd "$sdk"
-	if [ -x node_modules/.bin/tsc ]; then
-		compile node_modules/.bin/tsc
-	else
-		compile npm exec --yes --package "typescript@$(node -p 'require("./package.json").devDependencies.typescript')" -- tsc
-	fi
+	node "$sdk/tools/build.mjs"
 }
 
 generate() {
@@ -101,33 +75,12 @@ generate() {
 }
 
 package() {
-	[ -f "$2" ] || die "$2 is not a file"
+	[ $# -ge 2 ] || die "usage: $0 package DIR BINARY..."
+	out=$1; shift
 	version=${VERSION:-0.0.0}; version=${version#v}; version=${version%%+*} # npm drops build metadata
-	mkdir -p "$1"
-	out=$(cd "$1" && pwd) tmp=$(mktemp -d)
-	trap 'rm -rf "$tmp"' EXIT
-	mkdir "$tmp/sdk" "$tmp/bin"
-	cp "$2" "$tmp/bin/postrider"
-	chmod 755 "$tmp/bin/postrider"
+	for binary; do platform=$(platform_of "$binary"); set -- "$@" "$platform=$binary"; shift; done
 	build
-	cp -R dist README.md "$root/LICENSE" "$root/NOTICE" "$tmp/sdk"
-	cp "$root/LICENSE" "$root/NOTICE" "$tmp/bin"
-	rm "$tmp/sdk/dist/.stamp"
-	# npm links the binary itself, so no wrapper stands between it and its signals.
-	platform=$(node -e '
-		const [tmp, version] = process.argv.slice(1);
-		const { devDependencies, scripts, ...sdk } = require("./package.json");
-		const save = (name, fields) => fs.writeFileSync(`${tmp}/${name}/package.json`, JSON.stringify({ ...fields, version }, null, 2) + "\n");
-		save("sdk", sdk);
-		save("bin", {
-			name: "postrider-bin", description: "The postrider command", license: sdk.license,
-			os: [process.platform], cpu: [process.arch], bin: { postrider: "postrider" },
-		});
-		console.log(`${process.platform}-${process.arch}`);' "$tmp" "$version")
-	cd "$tmp"
-	npm pack --ignore-scripts --loglevel=error ./sdk ./bin >/dev/null
-	mv "postrider-$version.tgz" "$out"
-	mv "postrider-bin-$version.tgz" "$out/postrider-bin-$version-$platform.tgz"
+	node "$sdk/tools/package.mjs" "$out" "$version" "$@"
 }
 
 case ${1:-}:$# in
@@ -139,7 +92,6 @@ deps:1)
 	build
 	;;
 build:1) build ;;
-prepare:1) prepare ;;
 lint:1)
 	link
 	cd "$sdk"
@@ -151,6 +103,6 @@ lint:1)
 	exit $failed
 	;;
 generate:[12]) generate "${2:-$sdk/src/generated.ts}" ;;
-package:3) package "$2" "$3" ;;
-*) die "usage: $0 deps | build | prepare | lint | generate [FILE] | package DIR BINARY" ;;
+package:*) shift; package "$@" ;;
+*) die "usage: $0 deps | build | lint | generate [FILE] | package DIR BINARY..." ;;
 esac

@@ -73,7 +73,7 @@ func TestLibrary(t *testing.T) {
 	})
 }
 
-func TestInstallByPath_BuildsTheLibrary(t *testing.T) {
+func TestInstallByPath_BuildsTheLibraryAndTheCommand(t *testing.T) {
 	tier.Full(t)
 	testenv.Cached(t, "sdk-typescript")
 	sdk, script := paths(t)
@@ -82,15 +82,33 @@ func TestInstallByPath_BuildsTheLibrary(t *testing.T) {
 	// The clone has no dist. It is given the compiler and nothing else, so that npm needs no registry.
 	clone, project := t.TempDir(), t.TempDir()
 	library := filepath.Join(clone, "sdk", "typescript")
-	bin := filepath.Join(library, "node_modules", ".bin")
-	run(t, command(t, sdk, "mkdir", "-p", bin))
-	run(t, command(t, sdk, "cp", "-R", filepath.Dir(script), clone))
-	run(t, command(t, sdk, "cp", "-R", "src", "package.json", "tsconfig.build.json", library))
-	run(t, command(t, sdk, "ln", "-s", filepath.Join(sdk, "node_modules", ".bin", "tsc"), bin))
+	modules, source := filepath.Join(library, "node_modules"), filepath.Join(clone, "cmd", "postrider")
+	run(t, command(t, sdk, "mkdir", "-p", modules, source))
+	run(t, command(t, sdk, "cp", "-R", "src", "tools", "package.json", "tsconfig.build.json", library))
+	run(t, command(t, sdk, "cp", "-R", filepath.Join("node_modules", "typescript"), modules))
+	// Its command is a small program, which compiles quickly.
+	write(t, filepath.Join(clone, "go.work"), []byte("go 1.26\nuse ./cmd/postrider\n"))
+	write(t, filepath.Join(source, "go.mod"), []byte("module small\ngo 1.26\n"))
+	write(t, filepath.Join(source, "main.go"), []byte(`package main; import "os"; func main() { os.Stdout.WriteString("built") }`))
 
 	write(t, filepath.Join(project, "package.json"), []byte(`{"private": true}`))
 	run(t, command(t, project, "npm", "install", "--offline", "--no-audit", library))
 	run(t, command(t, project, "diff", "-r", filepath.Join(sdk, "dist"), filepath.Join("node_modules", "postrider", "dist")))
+	if got := run(t, command(t, project, "node_modules/.bin/postrider")); got != "built" {
+		t.Errorf("the command printed %q", got)
+	}
+
+	// Without a new command, the install succeeds and leaves no stale one.
+	bin := filepath.Join(library, "bin")
+	for _, setting := range []string{"PATH=" + t.TempDir(), "GOFLAGS=-nosuchflag", "SKIP_POSTRIDER_COMMAND=1"} {
+		run(t, command(t, sdk, "mkdir", "-p", bin))
+		prepare := command(t, library, "node", "tools/build.mjs", "--command")
+		prepare.Env = append(prepare.Env, setting)
+		run(t, prepare)
+		if _, err := os.Stat(bin); err == nil {
+			t.Errorf("with %s, the earlier command remains", setting)
+		}
+	}
 }
 
 // install returns an npm project outside the checkout that has both tarballs, and no need

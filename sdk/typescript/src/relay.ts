@@ -1,8 +1,7 @@
 // Runs the relay with the application, as a supervised child process.
 import cluster from "node:cluster";
-import { createRequire } from "node:module";
-import { resolve } from "node:path";
 import { applicationName } from "./application-name.js";
+import { findCommand } from "./command.js";
 import { Listener, type RelayHandler } from "./listener.js";
 import { Supervisor } from "./supervisor.js";
 import { unknownNames } from "./warnings.js";
@@ -41,7 +40,7 @@ export interface RelayOptions {
   maxAttempts?: number | undefined;
   /** What follows the last attempt. Default `dead_letter` for a handler. */
   onFailure?: "dead_letter" | "block" | undefined;
-  /** The path of the command. Default that of the package postrider-bin, or else `postrider` in PATH. */
+  /** The path of the command. Default the one that was installed with the library, or else `postrider` in PATH. */
   command?: string | undefined;
   /** Another name for `command`. */
   binary?: string | undefined;
@@ -76,7 +75,7 @@ export async function startRelay(options: RelayOptions): Promise<Relay> {
   let supervisor: Supervisor;
   try {
     const env = environmentOf(options, (await listener?.open()) ?? options.broker);
-    supervisor = await Supervisor.start({ binary: options.command ?? options.binary ?? findBinary(), args: argumentsOf(options), env, cwd: process.cwd(), grace: timeout + exitTime, log });
+    supervisor = await Supervisor.start({ binary: options.command ?? options.binary ?? findCommand() ?? "postrider", args: argumentsOf(options), env, cwd: process.cwd(), grace: timeout + exitTime, log });
   } catch (error) {
     await listener?.close();
     throw error;
@@ -116,18 +115,6 @@ function validate(options: RelayOptions): void {
       throw new RangeError(`startRelay: ${name} ${value}: not an integer from ${least} to ${most}`);
     }
   }
-}
-
-// The search starts at the application, because this library may be a link or part of a bundle.
-function findBinary(): string {
-  for (const from of [process.argv[1] ?? "index.js", "index.js"]) {
-    try {
-      return createRequire(resolve(from)).resolve("postrider-bin/postrider");
-    } catch {
-      // The package is optional.
-    }
-  }
-  return "postrider";
 }
 
 function argumentsOf({ config, schema, table, prefix, handler, handlerName }: RelayOptions): string[] {

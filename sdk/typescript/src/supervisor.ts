@@ -7,6 +7,7 @@ import { existsSync } from "node:fs";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
+import { installHint } from "./command.js";
 import { RelayError } from "./errors.js";
 
 /** How to run the relay. */
@@ -57,7 +58,7 @@ class Child {
       report = (line) => resolve(line === "ready" ? undefined : line.replace(/^waiting: /, ""));
     });
     this.ended = this.#run((line) => report(line)).catch((error: NodeJS.ErrnoException) =>
-      error.code === "ENOENT" ? `${command.binary} was not found (hint: put postrider in PATH, install postrider-bin, or set the option command)` : error.message);
+      error.code === "ENOENT" ? `${command.binary} was not found (hint: ${installHint}, or set the option command)` : error.message);
     this.started = Promise.race([reported, this.ended]);
   }
 

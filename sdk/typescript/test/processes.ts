@@ -34,13 +34,17 @@ export class Feed<T> {
   }
 }
 
-/** Returns a new project with the library and some packages, and with the command in its folder bin. */
+/** Returns a new project with the library, the command's package and some others. Its folder bin has the command too. */
 export function project(...packages: string[]): string {
   const directory = scratch();
-  for (const folder of ["node_modules", "bin"]) mkdirSync(join(directory, folder));
+  for (const folder of ["bin", `node_modules/@postrider/bin-${process.platform}-${process.arch}`]) {
+    mkdirSync(join(directory, folder), { recursive: true });
+    symlinkSync(setting("BINARY"), join(directory, folder, "postrider"));
+  }
+  mkdirSync(join(directory, "node_modules/.bin"));
+  symlinkSync(join(sdk, "dist/postrider-launcher.js"), join(directory, "node_modules/.bin/postrider"));
   symlinkSync(sdk, join(directory, "node_modules/postrider"));
   for (const name of packages) symlinkSync(join(sdk, "node_modules", name), join(directory, "node_modules", name));
-  symlinkSync(setting("BINARY"), join(directory, "bin/postrider"));
   return directory;
 }
 

@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { mkdirSync, readFileSync, symlinkSync, unlinkSync, writeFileSync } from "node:fs";
+import { readFileSync, renameSync, unlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { NeverRetryError, type OutboxEvent, type ReceivedEvent } from "postrider";
@@ -192,8 +192,7 @@ test("a relay ends with its killed parent, although another child lives on", asy
 variation("a broker gets the events, the command comes from postrider-bin, and the process ends after stop", async () => {
   const { directory, database, write } = application('const relay = await run(); process.stdin.on("end", relay.stop).resume();', 'broker: "stdout:"');
   unlinkSync(join(directory, "bin/postrider"));
-  mkdirSync(join(directory, "node_modules/postrider-bin"));
-  symlinkSync(setting("BINARY"), join(directory, "node_modules/postrider-bin/postrider"));
+  renameSync(join(directory, `node_modules/@postrider/bin-${process.platform}-${process.arch}`), join(directory, "node_modules/postrider-bin"));
   writeFileSync(join(directory, "postrider.yaml"), "this file is not read");
   const [id] = write({});
   const app = launch(directory, "node", "app.mjs");

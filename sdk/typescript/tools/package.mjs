@@ -1,0 +1,60 @@
+// Writes the tarball of the built library, and one for each platform's command. The library has
+// those as optional dependencies, of which npm installs the one that fits.
+//
+//   node package.mjs DIR VERSION OS/ARCH=BINARY...
+import { execFileSync } from "node:child_process";
+import { chmodSync, cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+const [out, version, ...commands] = process.argv.slice(2);
+const sdk = fileURLToPath(new URL("..", import.meta.url));
+const library = JSON.parse(readFileSync(join(sdk, "package.json"), "utf8"));
+
+/**
+ * @param {string} tarball
+ * @param {object} manifest
+ * @param {(folder: string) => void} addFiles
+ */
+function pack(tarball, manifest, addFiles) {
+  const folder = mkdtempSync(join(tmpdir(), "postrider-"));
+  try {
+    for (const name of ["LICENSE", "NOTICE"]) cpSync(join(sdk, "../..", name), join(folder, name));
+    writeFileSync(join(folder, "package.json"), `${JSON.stringify({ ...manifest, version }, null, 2)}\n`);
+    addFiles(folder);
+    const packed = execFileSync("npm", ["pack", "--loglevel=error"], { cwd: folder, encoding: "utf8" });
+    cpSync(join(folder, packed.trim()), join(out, tarball));
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+}
+
+const optionalDependencies = {};
+for (const command of commands) {
+  const [, goos, goarch, binary] = /^(\w+)\/(\w+)=(.*)/.exec(command);
+  const os = goos.replace("windows", "win32");
+  const cpu = goarch.replace("amd64", "x64");
+  // The command is static, so the package names no libc. Yarn must unpack it to run it.
+  const manifest = {
+    name: `@postrider/bin-${os}-${cpu}`,
+    description: `The postrider command for ${os} on ${cpu}`,
+    license: library.license,
+    repository: library.repository,
+    os: [os],
+    cpu: [cpu],
+    preferUnplugged: true,
+  };
+  pack(`postrider-bin-${version}-${os}-${cpu}.tgz`, manifest, (folder) => {
+    const program = join(folder, os === "win32" ? "postrider.exe" : "postrider");
+    cpSync(binary, program, { dereference: true });
+    chmodSync(program, 0o755);
+  });
+  optionalDependencies[manifest.name] = version;
+}
+
+const published = { ...library, files: ["dist", "NOTICE"], scripts: undefined, devDependencies: undefined, optionalDependencies };
+pack(`postrider-${version}.tgz`, published, (folder) => {
+  for (const name of ["dist", "README.md"]) cpSync(join(sdk, name), join(folder, name), { recursive: true });
+  rmSync(join(folder, "dist/.stamp"));
+});
