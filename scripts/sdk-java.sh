@@ -5,9 +5,9 @@
 #   lint             runs Error Prone on all modules and their tests, and NullAway on the main source
 #   mvn ARGUMENT...  runs Maven in the current folder, with that repository
 #   copy DIR         copies what a build reads, so that DIR/sdk/java builds outside the checkout
-#   package DIR [BINARY]
+#   package DIR [BINARY...]
 #                    writes the jars, and an archive that holds them in the layout of a Maven repository;
-#                    BINARY is the command for this platform, which the archive then has as postrider-bin
+#                    postrider-bin has all the binaries, and a jar with a classifier for each one's platform
 #   classpath [KIND] builds the starter's tests if needed, and prints a class path: "service" (the default)
 #                    for io.github.postrider.e2e.OrderService, or "boot3" or "boot4" for the test suite
 #   bench URL...     compares a write with a hand-written INSERT; each JDBC URL names an empty database
@@ -16,6 +16,7 @@
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/versions.sh"
+. "$root/scripts/platforms.sh"
 die() { echo "sdk-java: $*" >&2; exit 1; }
 resolved=$cache/sdk-java/$(cat "$root"/sdk/java/pom.xml "$root"/sdk/java/*/pom.xml | cksum | cut -d' ' -f1)
 
@@ -30,6 +31,35 @@ copy() { tar -cf - -C "$root" --exclude target LICENSE outbox/migrations outbox/
 enter_copy() { tmp=$(mktemp -d); trap 'rm -rf "$tmp"' EXIT; copy "$tmp"; cd "$tmp/sdk/java"; }
 # quietly COMMAND... shows the output only if the command fails. Maven's -q would hide the warnings.
 quietly() { "$@" >"$tmp/log" 2>&1 || { sed "/^\[INFO\]/d; s,$tmp/,," "$tmp/log" >&2; exit 1; }; }
+
+# start_artifact NAME POM makes an artifact's folder, and sets $stem to the start of its files' names.
+start_artifact() { stem=$tmp/io/github/postrider/$1/$version/$1-$version; mkdir -p "${stem%/*}"; cp "$2" "$stem.pom"; }
+# add_jar SUFFIX ARGUMENT... adds a jar to that artifact.
+add_jar() { suffix=$1; shift; jar --create --file "$stem$suffix.jar" --date 2026-01-01T00:00:00Z "$@"; }
+
+package_library() {
+	start_artifact "$1" "$1/pom.xml"
+	cp "$1/target/$1-$version.jar" "$stem.jar"; cp "$stem.jar" "$out"
+	add_jar -sources -C "$1/src/main/java" .
+	quietly javadoc -J-XX:TieredStopAtLevel=1 -quiet -notimestamp -encoding UTF-8 -Xdoclint:none -d "$1/target/javadoc" \
+		-classpath "$(cat "$1/target/classpath")" -sourcepath "$1/src/main/java" $(find "$1/src/main/java" -name '*.java')
+	add_jar -javadoc -C "$1/target/javadoc" .
+}
+
+package_command() {
+	start_artifact postrider-bin postrider-bin.pom
+	mkdir -p bin/META-INF; cp "$root/LICENSE" "$root/NOTICE" bin/META-INF
+	for binary; do
+		platform=$(platform_of "$binary"); platform=${platform%/*}-${platform#*/}
+		case $platform in windows-*) program=postrider.exe ;; *) program=postrider ;; esac
+		mkdir -p "bin/postrider-bin/$platform"; cp "$binary" "bin/postrider-bin/$platform/$program"
+		add_jar "-$platform" -C bin META-INF -C bin "postrider-bin/$platform"
+	done
+	add_jar "" -C bin .
+	# Maven Central requires these two even of an artifact without Java code.
+	echo "The command is written in Go. Its source and manual are at https://github.com/postrider/postrider." >README.txt
+	add_jar -sources README.txt; add_jar -javadoc README.txt
+}
 
 case ${1:-} in
 deps)
@@ -58,28 +88,17 @@ copy)
 	copy "${2:?usage: $0 copy DIR}"
 	;;
 package)
-	out=$(mkdir -p "${2:?usage: $0 package DIR [BINARY]}" && cd "$2" && pwd)
+	out=$(mkdir -p "${2:?usage: $0 package DIR [BINARY...]}" && cd "$2" && pwd)
 	version=${VERSION:-0.0.0-devel}; version=${version%%+*}
-	binary=${3:+$(cd "$(dirname "$3")" && pwd)/${3##*/}}
+	shift 2
+	for binary; do set -- "$@" "$(cd "$(dirname "$binary")" && pwd)/${binary##*/}"; shift; done
 	need_deps; enter_copy
 	sed -i.bak "s/0\.0\.0-SNAPSHOT/$version/" pom.xml */pom.xml postrider-bin.pom
-	quietly mvn -B -o -Dmaven.test.skip package
-	# lay_out ARTIFACT FILE EXTENSION
-	lay_out() { dir=$tmp/io/github/postrider/$1/$version; mkdir -p "$dir"; cp "$2" "$dir/$1-$version.$3"; }
-	lay_out postrider-parent pom.xml pom
-	for pom in */pom.xml; do
-		module=${pom%/*}; jar=$module/target/$module-$version.jar
-		lay_out "$module" "$pom" pom; lay_out "$module" "$jar" jar
-		cp "$jar" "$out"
-	done
-	if [ -n "$binary" ]; then
-		platform=bin/postrider-bin/$(go env GOHOSTOS)-$(go env GOHOSTARCH)
-		mkdir -p "$platform" bin/META-INF
-		cp "$binary" "$platform/postrider"; cp "$root/LICENSE" "$root/NOTICE" bin/META-INF
-		jar --create --file bin.jar --date 2026-01-01T00:00:00Z -C bin .
-		lay_out postrider-bin postrider-bin.pom pom; lay_out postrider-bin bin.jar jar
-	fi
-	tar -czf "$out/postrider-maven-$version.tar.gz" -C "$tmp" io/github/postrider
+	quietly mvn -B -o -Dmaven.test.skip package dependency:build-classpath -Dmdep.outputFile=target/classpath
+	start_artifact postrider-parent pom.xml
+	for pom in */pom.xml; do package_library "${pom%/*}"; done
+	[ $# = 0 ] || package_command "$@"
+	COPYFILE_DISABLE=1 tar -czf "$out/postrider-maven-$version.tar.gz" -C "$tmp" io/github/postrider
 	;;
 classpath)
 	kind=${2:-service}
@@ -117,5 +136,5 @@ bench)
 	quietly mvn -B -o test-compile dependency:build-classpath -Dmdep.outputFile=classpath
 	for url; do java -cp "target/classes:target/test-classes:$(cat classpath)" io.github.postrider.WriteBenchmark "$url"; done
 	;;
-*) die "usage: $0 deps|lint|mvn ARGUMENT...|copy DIR|package DIR [BINARY]|classpath [KIND]|bench URL..." ;;
+*) die "usage: $0 deps|lint|mvn ARGUMENT...|copy DIR|package DIR [BINARY...]|classpath [KIND]|bench URL..." ;;
 esac

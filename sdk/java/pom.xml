@@ -7,13 +7,28 @@
   <!-- "scripts/sdk-java.sh package" puts the release's version here and in each module. -->
   <version>0.0.0-SNAPSHOT</version>
   <packaging>pom</packaging>
+  <name>Postrider parent</name>
   <description>The Java libraries of Postrider, a transactional outbox</description>
+  <url>https://github.com/postrider/postrider</url>
 
   <licenses>
     <license>
       <name>Apache-2.0</name>
+      <url>https://www.apache.org/licenses/LICENSE-2.0.txt</url>
     </license>
   </licenses>
+  <developers>
+    <developer>
+      <name>The Postrider authors</name>
+      <url>https://github.com/postrider</url>
+    </developer>
+  </developers>
+  <scm child.scm.connection.inherit.append.path="false" child.scm.developerConnection.inherit.append.path="false"
+      child.scm.url.inherit.append.path="false">
+    <connection>scm:git:https://github.com/postrider/postrider.git</connection>
+    <developerConnection>scm:git:ssh://git@github.com/postrider/postrider.git</developerConnection>
+    <url>https://github.com/postrider/postrider</url>
+  </scm>
 
   <modules>
     <module>postrider</module>

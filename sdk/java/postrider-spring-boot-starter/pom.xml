@@ -8,7 +8,9 @@
     <version>0.0.0-SNAPSHOT</version>
   </parent>
   <artifactId>postrider-spring-boot-starter</artifactId>
+  <name>Postrider Spring Boot starter</name>
   <description>Postrider's outbox and inbox in the transactions of Spring Boot 3.5 and 4</description>
+  <url>https://github.com/postrider/postrider</url>
 
   <properties>
     <spring-boot.version>3.5.16</spring-boot.version>

@@ -8,7 +8,9 @@
     <version>0.0.0-SNAPSHOT</version>
   </parent>
   <artifactId>postrider</artifactId>
+  <name>Postrider</name>
   <description>Writes events to Postrider's outbox and applies them once, over JDBC or on MongoDB</description>
+  <url>https://github.com/postrider/postrider</url>
 
   <dependencies>
     <!-- Only MongoOutbox and MongoInbox use the driver, which the application brings. -->

@@ -1,38 +1,54 @@
 package io.github.postrider;
 
+import java.io.File;
 import java.io.IOException;
 import java.io.InputStream;
+import java.lang.System.Logger.Level;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.nio.file.attribute.PosixFilePermissions;
 import java.util.List;
 import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /** The postrider command: from the artifact postrider-bin if that is on the class path, or else from PATH. */
 public final class Command implements AutoCloseable {
-  private final @Nullable Path folder;
+  private final @Nullable Path copy;
 
-  private Command(@Nullable Path folder) {
-    this.folder = folder;
+  private Command(@Nullable Path copy) {
+    this.copy = copy;
   }
 
-  /** Finds the command. If it is in a jar, this copies it into a private folder, which {@link #close} removes. */
+  /**
+   * Finds the command. If it is in a jar, this copies it into a private folder, which {@link #close} removes.
+   * If the temporary folder is read-only or forbids programs, the command comes from PATH.
+   */
   public static Command find() throws IOException {
-    try (InputStream packed = Command.class.getResourceAsStream("/postrider-bin/" + platform() + "/postrider")) {
+    String resource = resource(System.getProperty("os.name", ""), System.getProperty("os.arch", ""));
+    try (InputStream packed = Command.class.getResourceAsStream(resource)) {
       if (packed == null) {
         return new Command(null);
       }
-      var command = new Command(Files.createTempDirectory("postrider"));
-      try {
-        Path file = Path.of(command.path());
-        Files.copy(packed, file);
-        Files.setPosixFilePermissions(file, PosixFilePermissions.fromString("rwx------"));
-        return command;
-      } catch (IOException e) {
-        command.close();
-        throw e;
+      String name = resource.substring(resource.lastIndexOf('/') + 1);
+      return unpack(packed, Path.of(System.getProperty("java.io.tmpdir")), name);
+    }
+  }
+
+  static Command unpack(InputStream packed, Path temporary, String name) throws IOException {
+    var command = new Command(null);
+    try {
+      Path file = Files.createTempDirectory(temporary, "postrider").resolve(name);
+      command = new Command(file);
+      Files.copy(packed, file);
+      file.toFile().setExecutable(true);
+      if (!Files.isExecutable(file)) {
+        throw new IOException(temporary + " does not allow programs to run");
       }
+      return command;
+    } catch (IOException e) {
+      command.close();
+      Relay.LOG.log(Level.WARNING, "cannot unpack postrider-bin, so the command must be on PATH: " + e
+          + " (hint: set java.io.tmpdir to a writable folder that is not mounted with noexec)");
+      return new Command(null);
     }
   }
 
@@ -50,20 +66,28 @@ public final class Command implements AutoCloseable {
 
   /** Returns the program's name for a {@link ProcessBuilder}. */
   public String path() {
-    return folder == null ? "postrider" : folder.resolve("postrider").toString();
+    return copy == null ? "postrider" : copy.toString();
   }
 
   @Override
   public void close() throws IOException {
-    if (folder != null) {
-      Files.deleteIfExists(Path.of(path()));
-      Files.deleteIfExists(folder);
+    if (copy == null) {
+      return;
+    }
+    File file = copy.toFile();
+    File folder = file.getParentFile();
+    file.delete();
+    folder.delete();
+    if (folder.exists()) { // Windows cannot remove a running program.
+      folder.deleteOnExit();
+      file.deleteOnExit();
     }
   }
 
-  /** Returns Go's names for this system and processor, such as "linux-amd64". */
-  private static String platform() {
-    String system = Texts.lower(System.getProperty("os.name", "")).replace("mac os x", "darwin");
-    return system + "-" + System.getProperty("os.arch", "").replace("x86_64", "amd64").replace("aarch64", "arm64");
+  /** Returns the command's path in postrider-bin, which uses Go's names for the system and the processor. */
+  static String resource(String osName, String osArch) {
+    String system = Texts.lower(osName).replace("mac os x", "darwin").replaceFirst("^windows.*", "windows");
+    String processor = osArch.replace("x86_64", "amd64").replace("aarch64", "arm64");
+    return "/postrider-bin/" + system + "-" + processor + (system.equals("windows") ? "/postrider.exe" : "/postrider");
   }
 }
