@@ -4,12 +4,14 @@
 #   deps                installs the pinned tools and drivers into the cache
 #   lint                runs ruff on all Python files, and mypy --strict on the source
 #   generate            copies outbox/migrations into the package; run it after adding a migration
-#   package DIR BINARY  writes the wheels of postrider and of postrider-bin, which carries BINARY
+#   package DIR BINARY...
+#                       writes a wheel for the platform of each binary, and a source archive
 #
 # PYTHON names the interpreter, and VERSION=1.2.3 the version of the wheels.
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/versions.sh"
+. "$root/scripts/platforms.sh"
 sdk=$root/sdk/python venv=$cache/sdk-python
 die() { echo "sdk-python: $*" >&2; exit 1; }
 current() { cmp -s "$sdk/tools/requirements.txt" "$venv/requirements.txt" && "$venv/bin/python3" -c '' 2>/dev/null; }
@@ -33,17 +35,19 @@ deps)
 	;;
 lint)
 	need_tools; cd "$sdk"
-	"$venv/bin/ruff" check -q --no-cache .
-	"$venv/bin/ruff" format -q --no-cache --diff .
-	"$venv/bin/python3" -m mypy --strict --no-error-summary --cache-dir "$venv/mypy" src tests/usage_types.py
+	"$venv/bin/ruff" check -q --no-cache . "$root/scripts"
+	"$venv/bin/ruff" format -q --no-cache --diff . "$root/scripts"
+	"$venv/bin/python3" -m mypy --strict --no-error-summary --cache-dir "$venv/mypy" src tests/usage_types.py \
+		tools/package.py tools/postrider_build.py "$root"/scripts/*.py "$root"/scripts/rehearsal/*.py
 	;;
 generate)
 	"${PYTHON:-python3}" -B "$sdk/tools/generate.py"
 	;;
 package)
-	[ $# = 3 ] || die "usage: $0 package DIR BINARY"
-	need_tools
-	"$venv/bin/python3" -B "$sdk/tools/package.py" "$2" "$3" "${VERSION:-0.0.0-devel}"
+	[ $# -ge 3 ] || die "usage: $0 package DIR BINARY..."
+	need_tools; out=$2; shift 2
+	for binary; do platform=$(platform_of "$binary"); set -- "$@" "$platform=$binary"; shift; done
+	"$venv/bin/python3" -B "$sdk/tools/package.py" "$out" "${VERSION:-0.0.0-devel}" "$@"
 	;;
-*) die "usage: $0 deps|lint|generate|package DIR BINARY" ;;
+*) die "usage: $0 deps|lint|generate|package DIR BINARY..." ;;
 esac

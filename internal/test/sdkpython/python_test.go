@@ -57,15 +57,19 @@ func TestWheels_WriteRelayAndConsumeInAnEmptyEnvironment(t *testing.T) {
 	binary, dist := testenv.Command(t), filepath.Join(dir, "dist")
 	version := []string{"VERSION=1.2.3-0.20260102030405-0123456789ab+dirty"}
 	wheels := strings.Split(strings.TrimSpace(run(t, dir, version, "", inRepository(t, "scripts/sdk-python.sh"), "package", dist, binary)), "\n")
-	if len(wheels) != 2 || filepath.Base(wheels[0]) != "postrider-1.2.3.dev20260102030405+g0123456789ab.dirty-py3-none-any.whl" {
+	const stem = "postrider_outbox-1.2.3.dev20260102030405+g0123456789ab.dirty"
+	if len(wheels) != 1 || !strings.HasPrefix(filepath.Base(wheels[0]), stem+"-py3-none-") {
 		t.Fatalf("wheels: %q", wheels)
 	}
 
-	bin := install(t, python, wheels[0]+"[webhooks]", wheels[1])
+	bin := install(t, python, wheels[0]+"[webhooks]")
 	out := run(t, dir, []string{"PATH=" + bin}, "", filepath.Join(bin, "python3"), "-I", inRepository(t, "sdk/python/tests/installed.py"))
 	if want := `True '\xe9 17' placed b'\xff\x00' ' \xe9'` + "\n"; out != want {
 		t.Errorf("applied %q, want %q", out, want)
 	}
+
+	// A platform without a wheel gets the library from the source archive.
+	checkLibrary(t, install(t, python, filepath.Join(dist, stem+".tar.gz")))
 }
 
 // The repository is made from the working tree, so that the test sees uncommitted changes.
@@ -86,7 +90,7 @@ func TestGitURL_InstallsTheLibraryWithoutDependencies(t *testing.T) {
 postrider.Outbox()
 print([(d.name, [(e.group, e.value) for e in d.entry_points]) for d in m.distributions()], "outbox" in postrider.migrations.tables())`
 	out := run(t, bin, nil, "", filepath.Join(bin, "python3"), "-I", "-c", check)
-	if want := "[('postrider', [('pytest11', 'postrider.testing')])] True\n"; out != want {
+	if want := "[('postrider-outbox', [('pytest11', 'postrider.testing')])] True\n"; out != want {
 		t.Errorf("printed %q, want %q", out, want)
 	}
 }
@@ -102,10 +106,19 @@ func install(t *testing.T, python string, requirements ...string) string {
 	t.Helper()
 	dir := t.TempDir()
 	run(t, dir, nil, "", python, "-m", "venv", "--without-pip", dir)
+	bin := filepath.Join(dir, "bin")
+	if len(requirements) > 0 {
+		pip(t, bin, nil, append([]string{"install"}, requirements...)...)
+	}
+	return bin
+}
+
+// pip runs pip without a network, for the environment whose folder of programs is bin.
+func pip(t *testing.T, bin string, env []string, args ...string) {
+	t.Helper()
 	offline := []string{"PIP_NO_INDEX=1", "PIP_FIND_LINKS=" + testenv.Cached(t, "sdk-python/wheels"), "PIP_DISABLE_PIP_VERSION_CHECK=1"}
-	pip := []string{"-m", "pip", "--python", filepath.Join(dir, "bin", "python3"), "install", "-q", "--no-cache-dir"}
-	run(t, dir, offline, "", python, append(pip, requirements...)...)
-	return filepath.Join(dir, "bin")
+	options := []string{"-m", "pip", "--python", filepath.Join(bin, "python3"), "-q", "--no-cache-dir"}
+	run(t, bin, append(offline, env...), "", tools(t), append(options, args...)...)
 }
 
 func inRepository(t testing.TB, name string) string {

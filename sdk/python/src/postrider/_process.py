@@ -37,12 +37,17 @@ _log = logging.getLogger("postrider.relay")
 
 def find_command() -> str:
     """Return the command that is installed with this Python, whose environment need not be active."""
-    beside = os.pathsep.join([sysconfig.get_path("scripts"), os.path.dirname(sys.executable)])
+    packages = os.path.dirname(os.path.dirname(__file__))
+    user = sysconfig.get_paths(sysconfig.get_preferred_scheme("user"))
+    # These two folders are those of "pip install --user" and "pip install --target".
+    own = user["scripts"] if packages == user["purelib"] else os.path.join(packages, "bin")
+    beside = os.pathsep.join([own, sysconfig.get_path("scripts"), os.path.dirname(sys.executable)])
     if found := shutil.which("postrider", path=beside) or shutil.which("postrider"):
         return found
     raise RelayError(
         'the command "postrider" is not installed '
-        "(hint: put it into the virtual environment or on the PATH, or pass its path as command=)"
+        "(hint: put it on the PATH, or pass its path as command=; an install from a clone builds it "
+        'with Go 1.26, and "pip install -v" shows any error of that build)'
     )
 
 
