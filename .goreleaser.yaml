@@ -1,5 +1,5 @@
-# The archives and Linux packages of a release. "make package" uses this file for one
-# platform; docs/contributing/releasing.md describes a release.
+# The binaries, archives, SBOMs and Linux packages. "make package" runs goreleaser with this file,
+# and adds the other packages. docs/contributing/releasing.md describes a release.
 version: 2
 project_name: postrider
 
@@ -9,15 +9,14 @@ before:
 builds:
   - dir: cmd/postrider
     env: [CGO_ENABLED=0]
-    goos: [linux, darwin, windows]
-    goarch: [amd64, arm64]
+    targets: [linux_amd64] # scripts/package.sh puts its platforms here
     flags: [-trimpath]
     tags: [grpcnotrace] # gRPC's debug pages use templates, which keep the linker from dropping unused methods
     ldflags: ['-s -w -X main.release=v{{ .Version }}{{ if ne .FullCommit "none" }} -X main.commit={{ .FullCommit }}{{ end }}']
     mod_timestamp: "{{ .CommitTimestamp }}"
 
 snapshot:
-  version_template: '{{ envOrDefault "PACKAGE_VERSION" "0.0.0-devel" }}'
+  version_template: '{{ envOrDefault "VERSION" "0.0.0-devel" }}'
 
 archives:
   - formats: [tar.gz]
@@ -67,13 +66,13 @@ nfpms:
 
 sboms:
   - artifacts: archive # by syft
+    env: [SYFT_CHECK_FOR_APP_UPDATE=false]
 
 checksum:
-  name_template: checksums.txt
+  disable: true # scripts/package.sh lists all packages
 
 changelog:
   disable: true # the release notes are in CHANGELOG.md
 
 release:
-  github: {owner: postrider, name: postrider}
-  draft: true
+  disable: true # the workflow "release" publishes

@@ -12,7 +12,7 @@ RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/go/cache \
 RUN mkdir /empty && mkdir -m 1777 /empty/tmp
 
 # The program is static, so it needs only CA certificates and time zones.
-# scripts/image.sh builds the same layout without a container engine.
+# scripts/image.py builds the same layout without a container engine.
 FROM scratch
 COPY --from=build /empty /
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/

@@ -3,7 +3,8 @@
 # the binary into bin/, and every library, used by the binary or not.
 set -eu
 cd "$(dirname "$0")/.."
-[ $# -gt 0 ] || set -- linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
+. scripts/platforms.sh
+[ "${1:-all}" != all ] || set -- $all_platforms
 for platform in "$@"; do
 	export CGO_ENABLED=0 GOOS="${platform%/*}" GOARCH="${platform#*/}"
 	out=$PWD/bin/postrider-$GOOS-$GOARCH; [ "$GOOS" != windows ] || out=$out.exe

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Checks what "make package" wrote into dist/. It unpacks each package outside the
-# checkout, checks its contents, and runs the demo from the .deb and from the image.
+# Checks what "make package" wrote into dist/ for this platform. It unpacks each package
+# outside the checkout, checks its contents, and runs the demo from the .deb and from the image.
 # It installs nothing.
 set -eu
 cd "$(dirname "$0")/.."
@@ -8,8 +8,8 @@ dist=$PWD/dist
 PATH=$PATH:/usr/sbin
 die() { echo "package-check: $*" >&2; exit 1; }
 for tool in dpkg-deb rpm umoci jq readelf; do command -v $tool >/dev/null || die "$tool is missing; run \"make deps\""; done
-set -- "$dist"/postrider_*.deb
-[ -f "$1" ] || die 'dist/ has no packages; run "make package"'
+set -- "$dist"/postrider_*_"$(go env GOHOSTARCH)".deb
+[ -f "$1" ] || die 'dist/ has no packages for this platform; run "make package"'
 name=${1%.deb}
 version=${name#"$dist"/postrider_}; version=${version%%_*}
 (cd "$dist" && sha256sum --quiet -c checksums.txt)
@@ -69,16 +69,16 @@ mkdir tar; tar -xzf "$name.tar.gz" -C tar
 
 echo "== wheels, npm tarballs and jars"
 mkdir wheel npm
-python3 -m zipfile -e "$dist"/postrider_bin-*.whl wheel
-cmp wheel/*.data/scripts/postrider "$binary" || die "the wheel of postrider-bin does not hold the executable of the .deb"
-tar -xzf "$dist"/postrider-bin-*.tgz -C npm
-cmp npm/package/postrider "$binary" || die "the tarball of postrider-bin does not hold the executable of the .deb"
-has "the Python library" "$(python3 -m zipfile -l "$dist"/postrider-*-py3-none-any.whl)" '^postrider/py\.typed '
+python3 -m zipfile -e "$dist"/postrider_outbox-*linux*_"$(uname -m)".whl wheel
+cmp wheel/*.data/scripts/postrider "$binary" || die "the wheel does not hold the executable of the .deb"
+[ -f wheel/postrider/py.typed ] || die "the wheel does not hold the Python library"
+tar -xzf "$dist"/postrider-bin-*-linux-"$(node -p process.arch)".tgz -C npm
+cmp npm/package/postrider "$binary" || die "the platform's npm tarball does not hold the executable of the .deb"
 has "the TypeScript library" "$(tar -tzf "$dist/postrider-${version%%+*}.tgz")" '^package/dist/index\.d\.ts$'
 has "the Java library" "$(python3 -m zipfile -l "$dist/postrider-${version%%+*}.jar")" '^db/postrider/liquibase/changelog\.xml '
 has "the Maven repository" "$(tar -tzf "$dist"/postrider-maven-*.tar.gz)" '/postrider-parent-.*\.pom$'
 mkdir maven; tar -xzf "$dist"/postrider-maven-*.tar.gz -C maven
-jars=$dist/postrider-${version%%+*}.jar:$(echo maven/io/github/postrider/postrider-bin/*/*.jar)
+jars=$dist/postrider-${version%%+*}.jar:$(echo maven/io/github/postrider/postrider-bin/*/"postrider-bin-${version%%+*}.jar")
 java -cp "$jars" io.github.postrider.Command version | grep -F "v$version" || die "the jar of postrider-bin does not run version $version"
 
 echo "== image"

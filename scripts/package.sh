@@ -1,17 +1,25 @@
 #!/bin/sh
-# Writes the packages for this platform into dist/: a .tar.gz, the wheels, npm tarballs and jars
-# and, on Linux, a .deb, an .rpm and an OCI image archive. It needs no tag, container engine
-# or registry.
-# VERSION=1.2.3 overrides the version, which otherwise names the tag or the commit.
+# Writes all packages into dist/, or into the new folder that the argument names: archives with their
+# SBOMs, wheels, npm tarballs, jars and the chart and, for Linux, a .deb, an .rpm and an OCI image.
+# It needs no tag, container engine or registry.
+#
+#   PLATFORMS  "all", or a list such as "linux/arm64 darwin/arm64". The default is this machine's.
+#   VERSION    the version of every package. The default names the tag or the commit.
+#   REGISTRY   makes REGISTRY/postrider the chart's default image.
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/versions.sh
 . scripts/siblings.sh
+. scripts/platforms.sh
 die() { echo "package: $*" >&2; exit 1; }
-os=$(go env GOHOSTOS) arch=$(go env GOHOSTARCH)
-PATH=$cache/tools/goreleaser/bin:$PATH
-command -v goreleaser >/dev/null || die 'goreleaser is missing; run "make deps"'
-[ "$os" != linux ] || command -v umoci >/dev/null || die 'umoci is missing; run "make deps"'
+out=${1:-dist} platforms=${PLATFORMS:-$(go env GOHOSTOS)/$(go env GOHOSTARCH)}
+[ $# = 0 ] || [ ! -e "$out" ] || die "$out exists already; name a new folder"
+[ "$platforms" != all ] || platforms=$all_platforms
+for platform in $platforms; do
+	case " $all_platforms " in *" $platform "*) ;; *) die "unknown platform $platform; use \"all\" or some of: $all_platforms" ;; esac
+done
+PATH=$cache/tools/goreleaser/bin:$cache/tools/syft/bin:$cache/tools/kubernetes-helm/bin:$PATH
+for tool in goreleaser syft helm; do command -v $tool >/dev/null || die "$tool is missing; run \"scripts/deps.sh packaging\""; done
 
 # describe prints HEAD's release tag, or a version in the form of Go's pseudo-versions.
 describe() {
@@ -27,18 +35,32 @@ version=${VERSION:-$(describe)}; version=${version#v}
 echo "$version" | grep -qE '^[0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.+-]+)?$' || die "VERSION=$version is not a version such as 1.2.3"
 
 tmp=$(mktemp -d); trap 'rm -rf "$tmp"' EXIT
-# "goreleaser release" has no flag for one platform, so a copy of its file names only this one.
-{
-	sed "s/goos: \[.*/goos: [$os]/; s/goarch: \[.*/goarch: [$arch]/" .goreleaser.yaml
-	echo "dist: $tmp/dist"
-} >"$tmp/goreleaser.yaml"
-PACKAGE_VERSION=$version goreleaser release --snapshot --skip=sbom --timeout 2h --config "$tmp/goreleaser.yaml" >"$tmp/log" 2>&1 ||
-	{ cat "$tmp/log" >&2; die "goreleaser failed"; }
-[ "$os" != linux ] || scripts/image.sh "$tmp"/dist/*/postrider "$version" "$tmp/dist/postrider_${version}_${os}_$arch.oci.tar"
+SOURCE_DATE_EPOCH=$(git log -1 --format=%ct 2>/dev/null || date +%s)
+export SOURCE_DATE_EPOCH VERSION="$version"
 
-rm -rf dist; mkdir dist
-mv "$tmp/dist/postrider_${version}_${os}_$arch".* dist/
-for library in python typescript; do VERSION=$version "scripts/sdk-$library.sh" package "$PWD/dist" "$tmp"/dist/*/postrider >/dev/null; done
-VERSION=$version scripts/sdk-java.sh package dist "$tmp"/dist/*/postrider
-(cd dist && { sha256sum postrider* 2>/dev/null || shasum -a 256 postrider*; } >checksums.txt)
-ls -1 dist/*
+# "goreleaser release" has no flag for the platforms, so a copy of its file names them.
+{
+	sed "s/targets: \[.*/targets: [$(echo $platforms | tr '/ ' _,)]/" .goreleaser.yaml
+	echo "dist: $tmp/built"
+} >"$tmp/goreleaser.yaml"
+goreleaser release --snapshot --timeout 4h --config "$tmp/goreleaser.yaml" >"$tmp/log" 2>&1 ||
+	{ cat "$tmp/log" >&2; die "goreleaser failed"; }
+dist=$tmp/dist; mkdir "$dist"
+mv "$tmp/built/postrider_${version}_"* "$dist"
+
+set -- "$tmp"/built/postrider_*/postrider*
+for library in python typescript java; do "scripts/sdk-$library.sh" package "$dist" "$@" >/dev/null; done
+for binary; do
+	platform=$(platform_of "$binary"); arch=${platform#*/}
+	[ "${platform%/*}" != linux ] || python3 scripts/image.py "$binary" "$arch" "$version" "$dist/postrider_${version}_linux_$arch.oci.tar"
+done
+
+# Helm's own name for the chart's archive is that of the npm tarball.
+cp -RL deploy/helm/postrider "$tmp/chart"
+sed "s,^  repository: ,&${REGISTRY:+$REGISTRY/}," deploy/helm/postrider/values.yaml >"$tmp/chart/values.yaml"
+helm package "$tmp/chart" --version "$version" --app-version "$(echo "v$version" | tr + -)" --destination "$tmp" >/dev/null
+mv "$tmp/postrider-$version.tgz" "$dist/postrider-chart-$version.tar.gz"
+
+(cd "$dist" && { sha256sum postrider* 2>/dev/null || shasum -a 256 postrider*; } >checksums.txt)
+rm -rf "$out"; mv "$dist" "$out"
+ls -1 "$out"/*
