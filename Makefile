@@ -25,7 +25,7 @@ test-race: ## run every test outside the soak, most of them under the race detec
 
 test-all: ## lint, API check, the site, two cross builds, installs, packages and test-race (after "make deps")
 	@mkdir -p bin; failed=0; \
-	GOGC=400 nice $(MAKE) -k api-check site-check cross install-check package-check release-rehearsal PLATFORMS="windows/amd64 darwin/arm64" >bin/builds.log 2>&1 & \
+	GOGC=400 nice $(MAKE) -k api-check site-check cross install-check package-check CROSS="windows/amd64 darwin/arm64" >bin/builds.log 2>&1 & \
 	$(MAKE) -k lint test-race || failed=1; wait $$! || failed=1; cat bin/builds.log; exit $$failed
 
 SOAK_PARTS = soak-brokers soak-adopted soak-tail soak-chaos soak-adopted-store soak-mongodb soak-mysql soak-postgres soak-commands soak-stores soak-model
@@ -94,7 +94,7 @@ build: ## build bin/postrider
 	CGO_ENABLED=0 go build -trimpath -tags grpcnotrace -ldflags "-X main.commit=$$(git rev-parse HEAD 2>/dev/null)" -o bin/postrider ./cmd/postrider
 
 cross: ## build for linux, darwin and windows on amd64 and arm64 (or PLATFORMS="windows/amd64 …")
-	@scripts/cross.sh $(PLATFORMS)
+	@scripts/cross.sh $(or $(CROSS),$(PLATFORMS))
 
 .PHONY: tidy pin install-check package package-check
 
@@ -107,13 +107,15 @@ pin: ## make the modules require each other's current code, and commit the resul
 install-check: ## run "go install" and "go get" at main against a temporary clone of HEAD
 	@scripts/install-check.sh
 
-package: ## write a .tar.gz, a .deb, an .rpm, an OCI image, wheels, npm tarballs and jars for this platform into dist/
+package: ## write the archives, Linux packages, image, wheels, npm tarballs, jars and chart into dist/, for this platform or PLATFORMS=all
 	@scripts/package.sh
 
 package-check: package ## unpack the packages, check their contents and run the demo from them
 	@scripts/package-check.sh
 
-release-rehearsal: ## tag and install every module in a temporary clone of HEAD
+release-rehearsal: ## publish everything on loopback, and use it in new projects; it installs its tools (not for CI)
+	@scripts/deps.sh rehearsal
+	@scripts/rehearse.sh
 	@scripts/release.sh rehearse
 
 clean: ## remove what was built (what deps installed stays)

@@ -18,7 +18,7 @@ conda=$(command -v micromamba || command -v mamba || command -v conda || true)
 need() {
 	for name; do
 		case $name in
-		all) need ci postgis pg-upgrade writers spring avro deploy packaging old-go ;;
+		all) need ci postgis pg-upgrade writers spring avro deploy rehearsal old-go ;;
 		ci) need cc servers cloudevents browser lint apidiff site ;;
 		servers) need clients postgres pgbouncer mariadb mysql mongodb kafka nats rabbitmq artemis valkey mosquitto moto ;;
 		soak)
@@ -85,9 +85,18 @@ need() {
 			fi
 			;;
 		packaging)
-			need java
-			debian umoci; debian rpm; debian jq; debian readelf binutils
-			[ -d /usr/share/ca-certificates/mozilla ] || ! have apt-get || packages="$packages ca-certificates" # for the image
+			need python typescript java
+			forge goreleaser "$GORELEASER"; forge syft "$SYFT"; forge kubernetes-helm "$HELM"
+			[ "$(uname -s)" != Linux ] || { debian umoci; debian rpm; debian jq; debian readelf binutils; } # for package-check
+			;;
+		publishing)
+			forge crane "$CRANE"; forge kubernetes-helm "$HELM"
+			debian curl; debian gpg-agent gnupg; debian jq; debian openssl; debian shasum perl; debian zip
+			;;
+		rehearsal)
+			need packaging publishing
+			forge maven "$MAVEN" rehearsal/maven; npm_tools rehearsal/npm scripts/rehearsal
+			cached rehearsal/python "$(digest scripts/rehearsal/requirements.txt)" from_pypi -r scripts/rehearsal/requirements.txt
 			;;
 		site) need venv; cached site "$(digest site/requirements.txt)" from_pypi --only-binary :all: -r site/requirements.txt ;;
 		actionlint) forge actionlint "$ACTIONLINT" ;;

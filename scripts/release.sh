@@ -2,7 +2,7 @@
 # Makes the commits and tags of a release in a temporary clone of HEAD, and installs
 # the result as users do.
 #
-#   scripts/release.sh rehearse [VERSION]   then discards them ("make test-all" runs this)
+#   scripts/release.sh rehearse [VERSION]   then discards them ("make release-rehearsal" runs this)
 #   scripts/release.sh tag [VERSION]        then fetches them into this repository
 #
 # Each module is tagged after its go.mod requires the new tags of its siblings.
@@ -15,7 +15,8 @@ die() { echo "release: $*" >&2; exit 1; }
 
 here=$PWD mode=${1:-} version=${2:-$(next_version)}
 case $mode in rehearse | tag) ;; *) die "usage: release.sh rehearse|tag [VERSION]" ;; esac
-echo "$version" | grep -qE '^v[01]\.[0-9]+\.[0-9]+(-[0-9A-Za-z.-]+)?$' || die "$version is not a version such as v0.1.0"
+# PyPI has no other kinds of prerelease.
+echo "$version" | grep -qE '^v[01]\.[0-9]+\.[0-9]+(-(alpha|beta|rc)\.?[0-9]+)?$' || die "$version is not a version such as v0.1.0 or v0.1.0-rc.1"
 tags=$(for dir in $released; do printf ' %s' "$(tag_name "$dir" "$version")"; done)
 for tag in $tags; do
 	! git rev-parse -q --verify "refs/tags/$tag" >/dev/null || die "the tag $tag exists already"
