@@ -79,6 +79,11 @@ func (b *balancer) hear(members []Member, reports []selfreport.Report, now time.
 	b.decided(before)
 }
 
+// hearsEarlierRelease reports whether the last renewal has shown a relay of an earlier release.
+func (b *balancer) hearsEarlierRelease() bool {
+	return slices.ContainsFunc(b.all, func(m lanes.Member) bool { return !m.Says.IsCurrent() })
+}
+
 func (b *balancer) forget() { b.all, b.live, b.sharing = nil, nil, nil }
 
 // rerouted is told of a reload before its routes are used.

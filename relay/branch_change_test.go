@@ -238,7 +238,7 @@ func TestBranches_AnEventIsDroppedBeforeLaterOnesAreSplit(t *testing.T) {
 
 func TestBranches_AFailoverThatLosesSplitsReordersNothing(t *testing.T) {
 	t.Parallel()
-	for _, failing := range []int{8, 9} { // a batch makes one call for each topic
+	for _, failing := range []int{2, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			w, topics := newWorld(t, memory.ServerConfig{}), keys(2)
 			for _, topic := range topics {

@@ -449,7 +449,7 @@ func TestBranches_ManyBranchesAndManyTopics(t *testing.T) {
 				for _, b := range branches {
 					w.checkAt(b.Name, keys(size.topics), size.events)
 				}
-				if in.Calls("SetBranches") != size.topics || in.Calls("Split") > size.topics*size.events || in.Calls("Fetch") > 100 {
+				if in.Calls("SetBranches") > 2 || in.Calls("Split") > 10 || in.Calls("Fetch") > 100 {
 					t.Errorf("%d records, %d splits, %d fetches", in.Calls("SetBranches"), in.Calls("Split"), in.Calls("Fetch"))
 				}
 			})

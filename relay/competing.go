@@ -138,6 +138,7 @@ func (c *competitor) claim(ctx context.Context) (*claim, error) {
 		return nil, nil //nolint:nilnil // no claim is no error
 	}
 	c.connection.noteClock(peek.Now, time.Now())
+	c.records.read(peek.Paused)
 	c.events.pausesRead(peek.Paused)
 	err = cl.run(ctx)
 	if c.expired = cl.expired; err == nil {

@@ -11,6 +11,7 @@ import (
 type env struct {
 	cfg     *Config
 	db      Database
+	bulk    bulk
 	share   *share
 	log     *slog.Logger
 	loop    *loop
@@ -21,7 +22,7 @@ type env struct {
 
 func newEnv(cfg *Config, db Database, s share, logger *slog.Logger, delivered *atomic.Int64) *env {
 	log, l := logger.With("database", db.Name), &loop{share: &s, commands: make(chan func()), nudged: make(chan struct{}, 1)}
-	return &env{cfg: cfg, db: db, share: &s, log: log, loop: l, metrics: &metrics{relayDelivered: delivered}, health: &health{log: log, loop: l}, pass: &pass{}}
+	return &env{cfg: cfg, db: db, bulk: bulkOf(db.Store), share: &s, log: log, loop: l, metrics: &metrics{relayDelivered: delivered}, health: &health{log: log, loop: l}, pass: &pass{}}
 }
 
 // safeKey returns a key as a log may show it. Keys can be personal data, so they are hashed

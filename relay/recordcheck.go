@@ -15,8 +15,10 @@ type recordCheck struct {
 	records    *records
 	poller     *poller
 
-	informed bool   // a fetch has returned that was sent with all present lanes
-	take     func() // of the read that waits
+	informed bool     // a fetch has returned that was sent with all present lanes
+	take     func()   // of the read that waits
+	topics   []string // of that read
+	partial  bool     // the last fetch has not listed the records
 	// These say what the fetch in flight will do.
 	informs, checks bool
 }
@@ -28,7 +30,10 @@ func (c *recordCheck) gained() { c.informed, c.informs = false, false }
 func (c *recordCheck) admit(reads []KeyRead, take func()) {
 	for i := range reads {
 		if r := &reads[i]; len(r.Rows) > 0 && (!c.informed || c.mayOvertakeCopy(r.Key)) {
-			c.take = take
+			c.take, c.topics = take, make([]string, len(reads))
+			for i := range reads {
+				c.topics[i] = reads[i].Topic
+			}
 			c.poller.fetchSoon()
 			return
 		}
@@ -44,13 +49,28 @@ func (c *recordCheck) mayOvertakeCopy(k Key) bool {
 	return t.branch == "" && (t.moving || t.route != nil && t.route.broker != splits) // a split checks the record itself
 }
 
-func (c *recordCheck) beginFetch() { c.informs, c.checks = true, c.take != nil }
+// beginFetch decides how a fetch learns the records. The first one with new lanes lists them all.
+func (c *recordCheck) beginFetch() *recordRead {
+	c.informs, c.checks, c.partial = true, c.take != nil, c.informed && c.records.many
+	if c.partial {
+		return c.records.beginLookUp(c.topics)
+	}
+	return &recordRead{}
+}
+
+// beginStream does that for a read of the stream, which may rely on the controls of the last fetch.
+func (c *recordCheck) beginStream() *recordRead {
+	if c.partial || c.records.many {
+		return c.records.beginLookUp(nil)
+	}
+	return &recordRead{}
+}
 
 // fetched follows a fetch whose controls and rows have been taken in.
 func (c *recordCheck) fetched() {
 	c.informed = c.informs
 	if take := c.take; take != nil && c.checks {
-		c.take, c.checks = nil, false
+		c.take, c.topics, c.checks = nil, nil, false
 		take()
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/sql/silence"
 )
 
@@ -38,16 +39,18 @@ type records struct {
 	cleared map[string]*route        // by topic, the route whose former branches had no copies under the listed record
 	changes map[string]*recordChange // the topics that wait
 	next    time.Time                // of the first call that is due
+	many    bool                     // the last whole list had more than fewRecords, and no new one is wanted
 	running bool
 	failing bool
 }
 
 // recordChange is a topic that waits for its record.
 type recordChange struct {
-	due     time.Time
-	pauses  backoff
-	waiting []string // the former branches whose copies wait
-	err     error
+	due      time.Time
+	pauses   backoff
+	waiting  []string // the former branches whose copies wait
+	err      error
+	failures int
 	// finished is the number of events that had left the outbox before the last call, or -1.
 	finished int64
 }
@@ -57,17 +60,19 @@ const (
 	recordRound = 250 * time.Millisecond
 	// recordPause spaces the changes of one record, because relays without leases do not hear of each other.
 	recordPause = 500 * time.Millisecond
+	// recordsPerCall bounds the records of one transaction.
+	recordsPerCall = 500
 )
 
 func (r *records) reset() {
 	r.listed, r.known, r.changes = map[string]string{}, map[string]time.Time{}, map[string]*recordChange{}
-	r.cleared, r.running, r.failing = map[string]*route{}, false, false
+	r.cleared, r.running, r.failing, r.many = map[string]*route{}, false, false, false
 }
 
-// read takes the controls of a read, before its rows. A store that is no [Splitter] has no copies,
-// although it may share its controls with one.
+// read takes the controls of a read that lists all records, before its rows. A store that is no [Splitter]
+// has no copies, although it may share its controls with one.
 func (r *records) read(controls []Control) {
-	if _, ok := r.db.Store.(Splitter); !ok {
+	if r.bulk.splitter == nil {
 		return
 	}
 	var changed []string
@@ -90,8 +95,25 @@ func (r *records) read(controls []Control) {
 		}
 		r.listed = now
 	}
+	r.many = len(r.listed) > fewRecords && r.bulk.Records != nil
 	r.review(changed)
 }
+
+// readSome takes what a look-up has found for some topics (records_read.go).
+func (r *records) readSome(topics []string, controls []Control) {
+	var changed []string
+	found := recordsOf(controls)
+	for _, name := range topics {
+		if r.listed[name] != found[name] {
+			r.list(name, found[name])
+			changed = append(changed, name)
+		}
+	}
+	r.review(changed)
+}
+
+// listAgain makes the next fetch list all records.
+func (r *records) listAgain() { r.many = false }
 
 // recordsOf returns the records among some controls, by topic.
 func recordsOf(controls []Control) map[string]string {
@@ -126,6 +148,7 @@ func (r *records) rerouted(now time.Time) {
 		c.restart(now)
 	}
 	r.next = now
+	r.listAgain()
 	r.review(slices.AppendSeq(slices.Collect(maps.Keys(r.listed)), maps.Keys(r.changes)))
 }
 
@@ -212,18 +235,22 @@ func (r *records) active() bool {
 	return !r.membership.balancer.standsBy() && (r.db.Claim == ClaimCompeting || r.membership.serves())
 }
 
+func (r *records) mayWrite(now time.Time) bool {
+	return !r.loop.stopping && !r.router.moving && r.active() && r.membership.mayPublish(now)
+}
+
 // step writes the records that are due.
 func (r *records) step(now time.Time) {
-	if len(r.changes) == 0 || r.running || r.loop.stopping || r.router.moving || !r.active() ||
-		!r.membership.mayPublish(now) || !r.loop.reached(r.next, now) {
+	if len(r.changes) == 0 || r.running || !r.mayWrite(now) || !r.loop.reached(r.next, now) {
 		return
 	}
 	var calls []*recordCall
 	r.next = now.Add(time.Hour)
 	for name, c := range r.changes {
 		if !now.Before(c.due) {
-			rt := r.router.topic(name).route
-			calls = append(calls, &recordCall{topic: name, route: rt, first: rt.beforeMerge(strings.Split(r.listed[name], ","))})
+			t := r.router.topic(name)
+			first := t.route.beforeMerge(strings.Split(r.listed[name], ","))
+			calls = append(calls, &recordCall{topic: name, route: t.route, group: r.bulk.groupOf(t, c.failures), first: first})
 		}
 		r.next = earliest(r.next, c.due)
 	}
@@ -239,27 +266,42 @@ func (r *records) step(now time.Time) {
 type recordCall struct {
 	topic string
 	route *route
+	group callGroup
 	first []string // a record to write before the route's
 
 	waiting []string
 	err     error
 }
 
-func (c *recordCall) run(ctx context.Context, store Splitter, timeout time.Duration) {
-	ctx, cancel := context.WithTimeout(silence.WithServer(ctx, timeout), timeout)
+// call writes the records of one group. It runs outside the loop.
+func (r *records) call(ctx context.Context, group []*recordCall) {
+	ctx, cancel := context.WithTimeout(silence.WithServer(ctx, r.cfg.PublishTimeout), r.cfg.PublishTimeout)
 	defer cancel()
-	if c.first != nil {
-		_, c.err = store.SetBranches(ctx, c.topic, c.first)
+	first, final, inherits := map[string][]string{}, map[string][]string{}, false
+	for _, c := range group {
+		if c.first != nil {
+			first[c.topic] = c.first
+		}
+		final[c.topic], inherits = c.route.names, inherits || len(c.route.former) > 0
 	}
-	if c.err == nil {
-		c.waiting, c.err = store.SetBranches(ctx, c.topic, c.route.names)
+	var results map[string]ability.RecordResult
+	_, err := r.bulk.setBranches(ctx, first, false)
+	if err == nil {
+		results, err = r.bulk.setBranches(ctx, final, inherits)
 	}
-	if c.err == nil && len(c.waiting) == 0 && len(c.route.former) > 0 { // no split adds to them any more
-		c.waiting, c.err = store.WaitingBranches(ctx, c.topic)
-		c.waiting = slices.DeleteFunc(c.waiting, func(name string) bool { return !slices.Contains(c.route.former, name) })
+	for _, c := range group {
+		c.answer(results[c.topic], err)
 	}
-	if c.err != nil {
-		c.err = fmt.Errorf("record the branches of topic %q: %w", c.topic, c.err)
+}
+
+func (c *recordCall) answer(result ability.RecordResult, err error) {
+	switch {
+	case err != nil:
+		c.err = fmt.Errorf("record the branches of topic %q: %w", c.topic, err)
+	case len(result.Waiting) > 0:
+		c.waiting = result.Waiting
+	default: // no split adds to these any more
+		c.waiting = slices.DeleteFunc(result.WithCopies, func(name string) bool { return !slices.Contains(c.route.former, name) })
 	}
 }
 
@@ -268,14 +310,18 @@ func (r *records) write(calls []*recordCall, now time.Time) {
 	r.running = true
 	finished := r.metrics.finished()
 	r.loop.query(maintenanceTimeout, func(ctx context.Context) func() {
-		made := 0
-		for ; made < len(calls) && (made == 0 || time.Since(now) < recordRound); made++ {
-			calls[made].run(ctx, r.db.Store.(Splitter), r.cfg.PublishTimeout) // only a Splitter has changes
+		var made []*recordCall
+		for _, group := range grouped(calls, recordsPerCall, func(c *recordCall) callGroup { return c.group }) {
+			r.call(ctx, group)
+			made = append(made, group...)
+			if time.Since(now) >= recordRound {
+				break
+			}
 		}
 		return func() {
 			r.running = false
 			// Topics that keep waiting get a tenth of a connection's time together.
-			r.written(calls[:made], finished, 10*time.Since(now)/time.Duration(made)*time.Duration(len(r.changes)))
+			r.written(made, finished, 10*time.Since(now)/time.Duration(len(made))*time.Duration(len(r.changes)))
 		}
 	})
 }
@@ -315,9 +361,11 @@ func (c *recordChange) restart(now time.Time) {
 func (c *recordChange) postpone(call *recordCall, finished int64, now time.Time, rest time.Duration) bool {
 	c.err = call.err
 	if c.err != nil {
+		c.failures++
 		c.due = now.Add(min(c.pauses.next(), resumeWithin))
 		return false
 	}
+	c.failures = 0
 	news := !slices.Equal(c.waiting, call.waiting)
 	c.due, c.waiting, c.finished = now.Add(max(c.pauses.next(), rest)), call.waiting, finished
 	return news

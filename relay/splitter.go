@@ -40,7 +40,8 @@ type Splitter interface {
 	Split(ctx context.Context, s Split) (refused []error, err error)
 
 	// SetBranches records the branches of a topic, in ascending order. Without branches, it
-	// removes the record, and the first of the [BranchGuards] if that is stored.
+	// removes the record, and the first of the [BranchGuards] if that is stored. It may remove any
+	// guard of the topic.
 	//
 	// A new branch or a plain route may send to the place of a branch that is gone. So if branches
 	// is empty or has a name that the record lacks, and the outbox has copies of the topic for

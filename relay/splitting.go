@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/sql/silence"
 )
 
@@ -34,9 +35,10 @@ type splitting struct {
 }
 
 type rest struct {
-	until  time.Time
-	over   bool // until is then the time from which the failure is forgotten
-	pauses backoff
+	until    time.Time
+	over     bool // until is then the time from which the failure is forgotten
+	pauses   backoff
+	failures int
 }
 
 // splitFailure is the result of an event whose call of Split has failed.
@@ -50,10 +52,25 @@ var errReadAgain = fmt.Errorf("%w: %w", ErrNotSent, ErrBehindEarlier)
 
 func (s *splitting) reset() { s.rests = map[string]*rest{} }
 
-// topicSplit is the part of a batch that one call of Split takes.
+// splitTerms is what the loop knows when a batch begins.
+type splitTerms struct {
+	failures     map[string]int // by topic
+	earlierRelay bool
+}
+
+func (s *splitting) terms() splitTerms {
+	terms := splitTerms{make(map[string]int, len(s.rests)), s.records.membership.balancer.hearsEarlierRelease()}
+	for name, r := range s.rests {
+		terms.failures[name] = r.failures
+	}
+	return terms
+}
+
+// topicSplit is one topic's part of a batch.
 type topicSplit struct {
 	Split
-	at []int // the indexes of its rows in the batch
+	topic *topic
+	at    []int // the indexes of its rows in the batch
 }
 
 // publish returns one result for each item of the batch. It runs outside the loop.
@@ -64,14 +81,19 @@ func (s *splitting) publish(ctx context.Context, b *batch) []error {
 	if len(untaken) > 0 && !s.drop(ctx, untaken) {
 		return sameResult(ErrNotSent, len(errs))
 	}
+	if b.split.earlierRelay {
+		ctx = ability.WithEarlierRelay(ctx)
+	}
 	began, healthy := time.Now(), true
-	for _, call := range calls {
+	for _, group := range grouped(calls, len(calls), func(c *topicSplit) callGroup { return s.bulk.groupOf(c.topic, b.split.failures[c.Topic]) }) {
 		if healthy && time.Since(began) < s.cfg.PublishTimeout/2 && ctx.Err() == nil {
-			healthy = s.split(ctx, b, call, errs)
+			healthy = s.split(ctx, b, group, errs)
 			continue
 		}
-		for _, i := range call.at {
-			errs[i] = ErrNotSent
+		for _, call := range group {
+			for _, i := range call.at {
+				errs[i] = ErrNotSent
+			}
 		}
 	}
 	return errs
@@ -93,7 +115,7 @@ func planSplits(items []*item, errs []error) (calls []*topicSplit, untaken []*it
 		default:
 			call := byTopic[t.name]
 			if call == nil {
-				call = &topicSplit{Split: Split{Topic: t.name, Branches: t.route.names}}
+				call = &topicSplit{Split: Split{Topic: t.name, Branches: t.route.names}, topic: t}
 				byTopic[t.name], calls = call, append(calls, call)
 			}
 			call.add(i, SplitRow{Ref: it.row.Ref, Key: it.row.Key.Key, Branches: branches})
@@ -117,10 +139,21 @@ func (s *splitting) drop(ctx context.Context, items []*item) bool {
 }
 
 // split makes one call, and reports whether the database has answered it.
-func (s *splitting) split(ctx context.Context, b *batch, call *topicSplit, errs []error) bool {
+func (s *splitting) split(ctx context.Context, b *batch, group []*topicSplit, errs []error) bool {
 	deadline, _ := ctx.Deadline() // a batch always has one
-	// Config.validate has checked that the store is a Splitter.
-	refusals, err := s.db.Store.(Splitter).Split(silence.WithServer(ctx, time.Until(deadline)), call.Split)
+	all, answered := make([]Split, len(group)), true
+	for i, call := range group {
+		all[i] = call.Split
+	}
+	for i, result := range s.bulk.split(silence.WithServer(ctx, time.Until(deadline)), all) {
+		s.noteResult(b, group[i], result, errs)
+		answered = answered && (result.Err == nil || errors.Is(result.Err, ErrOtherBranches))
+	}
+	return answered
+}
+
+func (s *splitting) noteResult(b *batch, call *topicSplit, result ability.SplitResult, errs []error) {
+	refusals, err := result.Refused, result.Err
 	if err == nil && refusals != nil && len(refusals) != len(call.Rows) {
 		err = fmt.Errorf("store answered %d rows with %d results", len(call.Rows), len(refusals))
 	}
@@ -138,7 +171,6 @@ func (s *splitting) split(ctx context.Context, b *batch, call *topicSplit, errs 
 			errs[i] = s.withhold(refusedCopy(refusals[j]), it.queue.topic.route, &it.row)
 		}
 	}
-	return err == nil || errors.Is(err, ErrOtherBranches)
 }
 
 func refusedCopy(cause error) error {
@@ -165,7 +197,12 @@ func (s *splitting) returned(b *batch, errs []error) {
 		default:
 			s.rest(t, it.dest, failure.cause)
 		}
-		seen[t] = seen[t] || isFailure
+		if isFailure {
+			seen[t] = true
+		}
+	}
+	if len(seen) > 0 {
+		s.buffer.dropWhere(s.router.waits)
 	}
 }
 
@@ -179,10 +216,10 @@ func (s *splitting) rest(t *topic, d *destination, cause error) {
 		r = &rest{pauses: resumeBackoff()}
 		s.rests[t.name] = r
 	}
+	r.failures++
 	r.begin(time.Now())
 	s.next = earliest(s.next, r.until)
 	s.router.setWait(t.name, forRest, true)
-	s.buffer.dropWhere(s.router.waits)
 }
 
 func (r *rest) begin(now time.Time)    { r.until, r.over = now.Add(r.pauses.next()), false }

@@ -3,6 +3,7 @@ package fault
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay"
@@ -190,6 +191,35 @@ func (s *store) SetBranches(ctx context.Context, topic string, branches []string
 		return nil, errors.ErrUnsupported
 	}
 	return do(ctx, s.in, "SetBranches", 0, func(ctx context.Context) ([]string, error) { return splitter.SetBranches(ctx, topic, branches) })
+}
+
+// Bulk has nothing for a [relay.MultiSchema]. The wrapper is none, so a relay would mix the schemas.
+func (s *store) Bulk() any {
+	inner := ability.BulkOf[relay.Split, relay.Control](s.inner)
+	if _, many := s.inner.(relay.MultiSchema); many || inner.Records == nil {
+		return nil
+	}
+	outer := inner
+	outer.Split = func(ctx context.Context, splits []relay.Split) []ability.SplitResult {
+		rows := 0
+		for _, split := range splits {
+			rows += len(split.Rows)
+		}
+		results, err := do(ctx, s.in, "Split", rows, func(ctx context.Context) ([]ability.SplitResult, error) { return inner.Split(ctx, splits), nil })
+		if err != nil {
+			return slices.Repeat([]ability.SplitResult{{Err: err}}, len(splits))
+		}
+		return results
+	}
+	outer.SetBranches = func(ctx context.Context, wanted map[string][]string) (map[string]ability.RecordResult, error) {
+		return do(ctx, s.in, "SetBranches", 0, func(ctx context.Context) (map[string]ability.RecordResult, error) {
+			return inner.SetBranches(ctx, wanted)
+		})
+	}
+	outer.Records = func(ctx context.Context, topics []string) ([]relay.Control, error) {
+		return do(ctx, s.in, "Records", len(topics), func(ctx context.Context) ([]relay.Control, error) { return inner.Records(ctx, topics) })
+	}
+	return outer
 }
 
 func (s *store) WaitingBranches(ctx context.Context, topic string) ([]string, error) {

@@ -15,9 +15,9 @@ const maxDue = 256
 // fetch reads one snapshot: the candidates are the ready rows that the query
 // asks for, ranked within their topic; the bounds cut them in the order of
 // rank, so that no topic waits for another's backlog.
-func (d *Database) fetch(q relay.FetchQuery, v view) relay.Fetched {
+func (d *Database) fetch(ctx context.Context, q relay.FetchQuery, v view) relay.Fetched {
 	now := v.now
-	out := relay.Fetched{Server: d.identity, Now: now, Paused: slices.Clone(d.tables.controls)}
+	out := relay.Fetched{Server: d.identity, Now: now, Paused: d.tables.told(ctx)}
 	heads := d.tables.heads()
 	out.Probed = d.tables.probe(q.Probe)
 	if q.High.Hi != d.rewrites {

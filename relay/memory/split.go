@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -15,34 +16,58 @@ var _ relay.Splitter = (*Store)(nil)
 // topicBytes bounds the topic of a copy, as in the other stores.
 const topicBytes = 255
 
+// Bulk returns calls for many topics at once. It is for Postrider's own use, and its result may change.
+func (s *Store) Bulk() any {
+	return ability.Bulk[relay.Split, relay.Control]{Split: bulk{s}.splitAll, SetBranches: bulk{s}.setAll, Records: bulk{s}.records, Retention: s.cfg.Retention}
+}
+
+// bulk has the calls for many topics.
+type bulk struct{ *Store }
+
 // Split implements [relay.Splitter].
 func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
-	return call(ctx, s, "Split", func() (refused []error, _ error) {
-		t := &s.tables
-		if !slices.Equal(t.branches(split.Topic), split.Branches) {
-			return nil, fmt.Errorf("topic %q: %w", split.Topic, relay.ErrOtherBranches)
+	return call(ctx, s, "Split", func() ([]error, error) { return bulk{s}.split(split) })
+}
+
+func (s bulk) splitAll(ctx context.Context, splits []relay.Split) []ability.SplitResult {
+	results, err := call(ctx, s.Store, "Split", func() ([]ability.SplitResult, error) {
+		results := make([]ability.SplitResult, len(splits))
+		for i, split := range splits {
+			results[i].Refused, results[i].Err = s.split(split)
 		}
-		defer s.logAbove(t.sequence)
-		stopped := map[string]error{} // the result of a key's later rows
-		for i, row := range split.Rows {
-			err := stopped[row.Key]
-			if err == nil && t.hasEarlier(row.Ref) {
-				err, stopped[row.Key] = relay.ErrBehindEarlier, relay.ErrBehindEarlier
-			} else if err == nil {
-				if err = s.replace(row); err != nil && row.Key != "" {
-					stopped[row.Key] = relay.ErrBehindRefused
-				}
-			}
-			if err == nil {
-				continue
-			}
-			if refused == nil {
-				refused = make([]error, len(split.Rows))
-			}
-			refused[i] = err
-		}
-		return refused, nil
+		return results, nil
 	})
+	if err != nil {
+		return slices.Repeat([]ability.SplitResult{{Err: err}}, len(splits))
+	}
+	return results
+}
+
+func (s bulk) split(split relay.Split) (refused []error, _ error) {
+	t := &s.tables
+	if !slices.Equal(t.branches(split.Topic), split.Branches) {
+		return nil, fmt.Errorf("topic %q: %w", split.Topic, relay.ErrOtherBranches)
+	}
+	defer s.logAbove(t.sequence)
+	stopped := map[string]error{} // the result of a key's later rows
+	for i, row := range split.Rows {
+		err := stopped[row.Key]
+		if err == nil && t.hasEarlier(row.Ref) {
+			err, stopped[row.Key] = relay.ErrBehindEarlier, relay.ErrBehindEarlier
+		} else if err == nil {
+			if err = s.replace(row); err != nil && row.Key != "" {
+				stopped[row.Key] = relay.ErrBehindRefused
+			}
+		}
+		if err == nil {
+			continue
+		}
+		if refused == nil {
+			refused = make([]error, len(split.Rows))
+		}
+		refused[i] = err
+	}
+	return refused, nil
 }
 
 // hasEarlier reports whether a row is in the outbox behind a ready or held row of its key.
@@ -88,20 +113,47 @@ func (d *Database) replace(row relay.SplitRow) error {
 
 // SetBranches implements [relay.Splitter].
 func (s *Store) SetBranches(ctx context.Context, topic string, branches []string) ([]string, error) {
-	return call(ctx, s, "SetBranches", func() ([]string, error) {
-		t := &s.tables
-		recorded := t.branches(topic)
-		if len(branches) == 0 || slices.ContainsFunc(branches, func(name string) bool { return !slices.Contains(recorded, name) }) {
-			if waiting := t.copiesOutside(topic, branches); len(waiting) > 0 {
-				return waiting, nil
-			}
+	return call(ctx, s, "SetBranches", func() ([]string, error) { return s.tables.setBranches(topic, branches), nil })
+}
+
+func (s bulk) setAll(ctx context.Context, wanted map[string][]string) (map[string]ability.RecordResult, error) {
+	return call(ctx, s.Store, "SetBranches", func() (map[string]ability.RecordResult, error) {
+		results := map[string]ability.RecordResult{}
+		for topic, branches := range wanted {
+			results[topic] = ability.RecordResult{Waiting: s.tables.setBranches(topic, branches), WithCopies: s.tables.copiesOutside(topic, nil)}
 		}
-		t.controls = filter(t.controls, func(c relay.Control) bool { return !c.IsGuard() || c.Name != topic })
-		if len(branches) > 0 {
-			t.addControls(relay.BranchRecord(topic, branches))
-		}
-		return nil, nil
+		return results, nil
 	})
+}
+
+func (s bulk) records(ctx context.Context, topics []string) ([]relay.Control, error) {
+	return call(ctx, s.Store, "Records", func() ([]relay.Control, error) {
+		return filter(s.tables.controls, func(c relay.Control) bool {
+			return c.Kind == relay.ControlBranches && (topics == nil || slices.Contains(topics, c.Name))
+		}), nil
+	})
+}
+
+// told returns the controls that a read lists.
+func (t *tables) told(ctx context.Context) []relay.Control {
+	return filter(t.controls, func(c relay.Control) bool { return c.Kind != relay.ControlBranches || ability.ListsRecords(ctx) })
+}
+
+func (t *tables) setBranches(topic string, branches []string) (waiting []string) {
+	recorded := t.branches(topic)
+	if len(branches) == 0 || slices.ContainsFunc(branches, func(name string) bool { return !slices.Contains(recorded, name) }) {
+		if waiting := t.copiesOutside(topic, branches); len(waiting) > 0 {
+			return waiting
+		}
+	}
+	guards := relay.BranchGuards(topic, recorded) // the first has the name of the record
+	t.controls = filter(t.controls, func(c relay.Control) bool {
+		return !c.IsGuard() || !slices.ContainsFunc(guards, func(g relay.Control) bool { return g.Name == c.Name })
+	})
+	if len(branches) > 0 {
+		t.addControls(relay.BranchRecord(topic, branches))
+	}
+	return nil
 }
 
 // WaitingBranches implements [relay.Splitter].

@@ -141,7 +141,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 
 // Fetch implements [relay.Store].
 func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
-	return call(ctx, s, "Fetch", func() (relay.Fetched, error) { return s.fetch(q, viewOf(ctx)), nil })
+	return call(ctx, s, "Fetch", func() (relay.Fetched, error) { return s.fetch(ctx, q, viewOf(ctx)), nil })
 }
 
 // ReadKeys implements [relay.Store].

@@ -109,10 +109,10 @@ func (d *Database) visible(tx *Tx) bool {
 
 // Next implements [relay.Stream].
 func (st *stream) Next(ctx context.Context, rows int, bytes int64) (relay.Tailed, error) {
-	return call(ctx, st.store, "Next", func() (relay.Tailed, error) { return st.next(rows, bytes), nil })
+	return call(ctx, st.store, "Next", func() (relay.Tailed, error) { return st.next(ctx, rows, bytes), nil })
 }
 
-func (st *stream) next(rows int, bytes int64) (out relay.Tailed) {
+func (st *stream) next(ctx context.Context, rows int, bytes int64) (out relay.Tailed) {
 	d := st.store.Database
 	if st.gap {
 		st.missed = slices.DeleteFunc(st.missed, d.visible)
@@ -122,7 +122,7 @@ func (st *stream) next(rows int, bytes int64) (out relay.Tailed) {
 	if len(st.entries) == 0 {
 		return out
 	}
-	out.Now, out.Paused = time.Now(), slices.Clone(d.tables.controls)
+	out.Now, out.Paused = time.Now(), d.tables.told(ctx)
 	heads, taken := d.tables.heads(), 0
 	st.entries = slices.DeleteFunc(st.entries, func(e entry) bool {
 		if !d.visible(e.tx) {

@@ -52,7 +52,7 @@ func (w *world) disturb(ctx context.Context, p *process, s step) {
 	case "errors": // without effect, which is no fault that excuses a duplicate
 		// Leases are left alone: a lost one does excuse a duplicate.
 		p.in.Use(w.watch(fault.Random(s.seed, fault.Rates{Fail: 0.2, Hang: 0.05, Err: errors.New("connection refused"), Methods: []string{
-			"Fetch", "ReadKeys", "HeldKeys", "Settle", "Promote", "Keep", "Listen", "Arm", "Publish", "Resolve", "Tail", "Next", "Split", "SetBranches",
+			"Fetch", "ReadKeys", "HeldKeys", "Settle", "Promote", "Keep", "Listen", "Arm", "Publish", "Resolve", "Tail", "Next", "Split", "SetBranches", "Records",
 		}})))
 		time.AfterFunc(s.lasts, func() { p.in.Use(p.calm) })
 	case "losses":

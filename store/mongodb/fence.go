@@ -4,9 +4,11 @@ import (
 	"context"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
 )
 
 // The version fence (package mongobase) stands while the outbox has a record of branches. Each change
@@ -23,9 +25,11 @@ func (sp splitter) restoreFence(ctx context.Context) error {
 
 // movesFence reports whether a change to these branches is followed by moveFence. A user who may not
 // remove the fence leaves it, so that plain routes keep working.
-func (sp splitter) movesFence(ctx context.Context, names []string) (bool, error) {
-	if len(names) > 0 {
-		return true, nil
+func (sp splitter) movesFence(ctx context.Context, wanted branches.Wanted) (bool, error) {
+	for _, names := range wanted {
+		if len(names) > 0 {
+			return true, nil
+		}
 	}
 	return mongobase.MaySetFence(ctx, sp.db)
 }
@@ -36,7 +40,7 @@ func (sp splitter) moveFence(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	records, err := sp.db.Control.CountDocuments(ctx, bson.M{"_id.kind": relay.ControlBranches})
+	records, err := sp.db.Control.CountDocuments(ctx, bson.M{"_id.kind": relay.ControlBranches}, options.Count().SetLimit(1))
 	if err != nil || records == 0 && !format.Fenced {
 		return err
 	}

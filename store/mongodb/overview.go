@@ -32,7 +32,7 @@ func readOverview(ctx context.Context, db *mongobase.DB, probe []relay.RowID) (o
 		bson.M{"$limit": 1},
 		bson.M{"$project": bson.M{"_id": 0, "held": 1}},
 		union(db.Version.Name(), bson.M{"$set": bson.M{"now": "$$NOW"}}),
-		union(db.Control.Name(), bson.M{"$match": withoutGuards()}),
+		union(db.Control.Name(), bson.M{"$match": toldControls(ctx)}),
 	}
 	if len(probe) > 0 {
 		o.probed = make(map[relay.RowID]relay.Ref, len(probe))
@@ -76,7 +76,7 @@ func decodePause(doc bson.Raw) relay.Control {
 
 // readPauses is the cheapest read of [overview].paused alone.
 func readPauses(ctx context.Context, db *mongobase.DB) (paused []relay.Control, err error) {
-	cursor, err := db.Control.Find(ctx, withoutGuards())
+	cursor, err := db.Control.Find(ctx, toldControls(ctx))
 	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
 		paused = append(paused, decodePause(doc))
 		return true

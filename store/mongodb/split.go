@@ -7,6 +7,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
@@ -18,10 +19,10 @@ import (
 // relay from inserting copies after the topic's record has changed, or take back the first copy of
 // an event whose second is refused.
 //
-// Only writes conflict, so a split and a change of the branches both begin by writing the record.
-// The transactions of one topic thus commit one after the other, and each sees all earlier ones.
-// The server draws seq at the insert, so the copies of a later split lie behind those of an earlier
-// one. A fetch sees a split only when a majority has it, so no failover undoes one whose copies were sent.
+// Two splits of one key conflict on a row, or else the later one finds the other's rows gone or in
+// its way. The server draws seq at the insert, so the copies of the later one lie behind. Splits of
+// different keys run side by side, and records.go says how a change of the branches excludes them.
+// A fetch sees a split only when a majority has it, so no failover undoes one whose copies were sent.
 
 // splitCopies and splitBytes bound the copies of one transaction, which the server keeps in its cache.
 const (
@@ -37,9 +38,22 @@ const (
 
 var _ relay.Splitter = (*Store)(nil)
 
+// Bulk returns calls for many topics at once. It is for Postrider's own use, and its result may change.
+func (s *Store) Bulk() any {
+	return branches.Bulk{Split: bulk{s}.splitAll, SetBranches: bulk{s}.setAll, Records: bulk{s}.records, Retention: s.db.cfg.Retention}
+}
+
 // Split implements relay.Splitter.
 func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
-	return branches.Split(split, splitCopies, func(part relay.Split) (done int, err error) {
+	result := bulk{s}.splitAll(ctx, []relay.Split{split})[0]
+	return result.Refused, result.Err
+}
+
+// bulk begins the transactions in which a [splitter] works.
+type bulk struct{ *Store }
+
+func (s bulk) splitAll(ctx context.Context, splits []relay.Split) []ability.SplitResult {
+	return branches.Split(splits, splitCopies, func(part branches.Part) (done int, err error) {
 		err = s.db.run(ctx, "split", func(ctx context.Context, db *mongobase.DB) error {
 			return db.Transact(ctx, func(ctx context.Context) (err error) {
 				done, err = splitter{db}.split(ctx, &s.floorer, part)
@@ -57,20 +71,9 @@ func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
 // transaction has found a document, so it creates none.
 type splitter struct{ db *mongobase.DB }
 
-func recordID(topic string) mongobase.PauseID {
-	return mongobase.PauseID{Kind: relay.ControlBranches, Name: topic}
-}
-
-// lockRecord is an update that always writes.
-func lockRecord() bson.M { return bson.M{"$inc": bson.M{"transactions": int64(1)}} }
-
-func (sp splitter) split(ctx context.Context, fl *floorer, part relay.Split) (done int, err error) {
-	result, err := sp.db.Control.UpdateOne(ctx, bson.M{"_id": recordID(part.Topic), "reason": branches.Record(part.Branches)}, lockRecord())
-	if err != nil {
+func (sp splitter) split(ctx context.Context, fl *floorer, part branches.Part) (done int, err error) {
+	if err := sp.shareRecords(ctx, part); err != nil {
 		return 0, err
-	}
-	if result.MatchedCount == 0 {
-		return 0, relay.ErrOtherBranches
 	}
 	if err := sp.restoreFence(ctx); err != nil {
 		return 0, err
@@ -92,7 +95,7 @@ func (sp splitter) split(ctx context.Context, fl *floorer, part relay.Split) (do
 	return done, sp.insertCopies(ctx, part, contents)
 }
 
-func splitIDs(rows []relay.SplitRow) []relay.RowID {
+func splitIDs(rows []branches.Row) []relay.RowID {
 	ids := make([]relay.RowID, len(rows))
 	for i, row := range rows {
 		ids[i] = row.ID
@@ -100,11 +103,17 @@ func splitIDs(rows []relay.SplitRow) []relay.RowID {
 	return ids
 }
 
+// storedRow names a row together with its topic.
+type storedRow struct {
+	ref   relay.Ref
+	topic string
+}
+
 // read returns what the copies of each row have in common.
-func (sp splitter) read(ctx context.Context, part relay.Split) (map[relay.Ref]bson.Raw, error) {
-	found := make(map[relay.Ref]bson.Raw, len(part.Rows))
+func (sp splitter) read(ctx context.Context, part branches.Part) (map[storedRow]bson.Raw, error) {
+	found := make(map[storedRow]bson.Raw, len(part.Rows))
 	var failed error
-	cursor, err := sp.db.Outbox.Find(ctx, and(bySeq(splitIDs(part.Rows)).filter, bson.M{"topic": part.Topic}),
+	cursor, err := sp.db.Outbox.Find(ctx, bySeq(splitIDs(part.Rows)).filter,
 		options.Find().SetHint(mongobase.IndexSeq).SetBatchSize(wholeBatch))
 	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
 		e := mongobase.Decode(doc)
@@ -113,7 +122,7 @@ func (sp splitter) read(ctx context.Context, part relay.Split) (map[relay.Ref]bs
 		}
 		// Without these two fields, a copy would take its times from its new seq.
 		times := bson.D{{Key: "created_at", Value: e.Created}, {Key: "queued_at", Value: e.Queued}}
-		found[relay.Ref{ID: e.ID, EventID: e.EventID, Generation: e.Generation}], failed = mongobase.Rewrite(doc, times,
+		found[storedRow{relay.Ref{ID: e.ID, EventID: e.EventID, Generation: e.Generation}, e.Topic}], failed = mongobase.Rewrite(doc, times,
 			"_id", "seq", "topic", "held", "retry_at", "attempts", "last_error", "scheduled")
 		return failed == nil
 	})
@@ -125,10 +134,10 @@ func (sp splitter) read(ctx context.Context, part relay.Split) (map[relay.Ref]bs
 
 // chooseFound looks at as many rows as one transaction may copy. It returns those that were found,
 // and how many it has looked at.
-func chooseFound(rows []relay.SplitRow, found map[relay.Ref]bson.Raw) (chosen []relay.SplitRow, contents []bson.Raw, looked int) {
+func chooseFound(rows []branches.Row, found map[storedRow]bson.Raw) (chosen []branches.Row, contents []bson.Raw, looked int) {
 	var bytes int
 	for i, row := range rows {
-		content, ok := found[relay.Ref{ID: row.ID, EventID: row.EventID, Generation: row.Generation}]
+		content, ok := found[storedRow{relay.Ref{ID: row.ID, EventID: row.EventID, Generation: row.Generation}, row.Key.Topic}]
 		if !ok {
 			continue
 		}
@@ -142,7 +151,7 @@ func chooseFound(rows []relay.SplitRow, found map[relay.Ref]bson.Raw) (chosen []
 
 // insertCopies inserts in order, and in pieces, because the driver holds each several times in memory.
 // Its own command spares the driver's work on each document.
-func (sp splitter) insertCopies(ctx context.Context, part relay.Split, contents []bson.Raw) error {
+func (sp splitter) insertCopies(ctx context.Context, part branches.Part, contents []bson.Raw) error {
 	var piece []copyOf
 	var bytes int
 	flush := func() error {
@@ -157,7 +166,7 @@ func (sp splitter) insertCopies(ctx context.Context, part relay.Split, contents 
 					return err
 				}
 			}
-			piece, bytes = append(piece, copyOf{contents[i], copies.Topic}), bytes+len(contents[i])
+			piece, bytes = append(piece, copyOf{contents[i], part.Rows[i].Key.Topic + copies.Suffix}), bytes+len(contents[i])
 		}
 	}
 	return flush()
@@ -176,87 +185,6 @@ func (c copyOf) appendTo(dst []byte, key string) []byte {
 	dst = bsoncore.AppendStringElement(dst, "topic", c.topic)
 	dst, _ = bsoncore.AppendDocumentEnd(append(dst, c.content[4:len(c.content)-1]...), start) // start is valid
 	return dst
-}
-
-// SetBranches implements relay.Splitter.
-func (s *Store) SetBranches(ctx context.Context, topic string, names []string) (waiting []string, err error) {
-	err = s.db.run(ctx, "record branches", func(ctx context.Context, db *mongobase.DB) error {
-		sp := splitter{db}
-		moves, err := sp.movesFence(ctx, names)
-		if err != nil {
-			return err
-		}
-		return db.Into(ctx, db.Control, func(control mongobase.Existing) error {
-			return db.Transact(ctx, func(ctx context.Context) (err error) {
-				if waiting, err = sp.setBranches(ctx, control, topic, names); err != nil || len(waiting) > 0 || !moves {
-					return err
-				}
-				return sp.moveFence(ctx)
-			})
-		})
-	})
-	if err != nil {
-		return nil, err
-	}
-	return waiting, nil
-}
-
-func (sp splitter) setBranches(ctx context.Context, control mongobase.Existing, topic string, names []string) (waiting []string, err error) {
-	// Where there is no record to write, an empty one stands in until it is filled or removed.
-	record := bson.M{"_id": recordID(topic)}
-	lock, err := control.UpdateOne(ctx, record, lockRecord(), options.UpdateOne().SetUpsert(true))
-	if err != nil {
-		return nil, err
-	}
-	doc, err := sp.db.Control.FindOne(ctx, record).Raw()
-	if err != nil {
-		return nil, err
-	}
-	reason, _ := doc.Lookup("reason").StringValueOK()
-	if branches.NeedsDrain(reason, names) {
-		stored, err := sp.topicsOfCopies(ctx, topic)
-		if err != nil {
-			return nil, err
-		}
-		waiting = branches.Others(topic, names, stored)
-	}
-	switch {
-	case len(waiting) > 0 && lock.UpsertedCount > 0:
-		_, err = sp.db.Control.DeleteOne(ctx, record)
-	case len(waiting) > 0:
-	case len(names) == 0:
-		guard := bson.M{"_id": mongobase.PauseID{Kind: "topic", Name: topic}, "by": relay.GuardAuthor}
-		_, err = sp.db.Control.DeleteMany(ctx, bson.M{"$or": bson.A{record, guard}})
-	case reason != branches.Record(names):
-		_, err = sp.db.Control.UpdateOne(ctx, record, bson.M{
-			"$set": bson.M{"by": relay.GuardAuthor, "reason": branches.Record(names)}, "$currentDate": bson.M{"since": true},
-		})
-	}
-	return waiting, err
-}
-
-// topicsOfCopies lists the topics that have ready or held copies of a topic, with one descent for each.
-func (sp splitter) topicsOfCopies(ctx context.Context, topic string) (stored []string, err error) {
-	for index, rows := range map[string]bson.M{mongobase.IndexHot: mongobase.Hot(), mongobase.IndexHeld: mongobase.Held()} {
-		for above, below := branches.Range(topic); ; {
-			next := query{index: index, filter: and(rows, bson.M{"topic": bson.M{"$gt": above, "$lt": below}}), limit: 1}
-			found, err := next.fields(ctx, sp.db, "topic")
-			if err != nil {
-				return nil, err
-			}
-			if len(found) == 0 || found[0].Topic == "" { // a malformed topic is read as empty
-				break
-			}
-			above = found[0].Topic
-			stored = append(stored, above)
-		}
-	}
-	return stored, nil
-}
-
-// withoutGuards is the filter that leaves out the pauses which only earlier releases obey.
-func withoutGuards() bson.M {
-	return bson.M{"$nor": bson.A{bson.M{"_id.kind": "topic", "by": relay.GuardAuthor}}}
 }
 
 // noteDropped gives dropped events their note in the history. It comes between their copy and their

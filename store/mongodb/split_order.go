@@ -16,8 +16,8 @@ import (
 
 // checkOrder fails if a row of a part is behind an earlier one. The transaction has deleted the
 // rows of the part, so it finds only others.
-func (sp splitter) checkOrder(ctx context.Context, fl *floorer, part relay.Split) error {
-	of := branches.KeysOf(part)
+func (sp splitter) checkOrder(ctx context.Context, fl *floorer, part branches.Part) error {
+	of := branches.KeysOf(part.Rows)
 	if len(of.Keys) == 0 {
 		return nil
 	}
@@ -27,14 +27,14 @@ func (sp splitter) checkOrder(ctx context.Context, fl *floorer, part relay.Split
 		return err
 	}
 	for k, id := range first {
-		earlier.Note(k.Key, id.Int())
+		earlier.Note(k, id.Int())
 	}
 	held, err := firstHeld(ctx, sp.db, keys, 1)
 	if err != nil {
 		return err
 	}
 	for k, events := range held {
-		earlier.Note(k.Key, events[0].ID.Int())
+		earlier.Note(k, events[0].ID.Int())
 	}
 	return earlier.Check(part.Rows)
 }
@@ -56,8 +56,8 @@ func (sp splitter) firstReady(ctx context.Context, fl *floorer, keys []relay.Key
 // floors returns floors for the transaction while fetches use some, and otherwise nil.
 //
 // The server does not tell the time of a transaction's snapshot, but that of its last reply is no
-// earlier. Floors that hold then hide only rows which have left since, and no split has taken
-// those, or this one would have met it at the record.
+// earlier. Floors that hold then hide only rows which have left since. If a split has taken
+// those, their copies have their places already.
 func (sp splitter) floors(ctx context.Context, fl *floorer) (*horizon.Floors, error) {
 	replied := mongo.SessionFromContext(ctx).OperationTime()
 	if replied == nil || !fl.wanted.Load() {

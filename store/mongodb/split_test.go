@@ -3,6 +3,7 @@ package mongodb
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -11,10 +12,12 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/storetest"
 )
 
@@ -117,7 +120,7 @@ func (r cancelRace) splitBetween(t *testing.T, before, after func()) {
 			}
 			before()
 			defer after()
-			_, err := splitter{db}.split(ctx, &r.store.floorer, r.split)
+			_, err := splitter{db}.split(ctx, &r.store.floorer, branches.PartOf(r.split))
 			return err
 		})
 	}))
@@ -140,6 +143,49 @@ func TestSplit_CopiesNoEventThatIsCancelledAfterItsSnapshot(t *testing.T) {
 	if x := r.look(t); cancelled != 1 || len(x.Dead) != 1 || len(x.Pending) != 0 {
 		t.Errorf("%d cancelled: %+v", cancelled, x)
 	}
+}
+
+func TestSplit_OtherKeysOfTheTopicAreSplitMeanwhile(t *testing.T) {
+	r := newCancelRace(t)
+	other := splitForA(t, r.store, r.write(t, event("l", "2"))[0])
+	r.splitBetween(t, func() {}, func() {
+		refused, err := r.open(t).Split(t.Context(), other)
+		testutil.Must(t, errors.Join(append(refused, err)...))
+	})
+	if n := r.count(t, bson.M{"topic": relay.CopyTopic(other.Topic, "a")}); n != 2 {
+		t.Errorf("%d copies", n)
+	}
+}
+
+func TestSetBranches_WaitsForASplitThatHasNotSeenItsAnnouncement(t *testing.T) {
+	r := newCancelRace(t)
+	r.splitBetween(t, func() {}, func() {
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		if _, err := r.open(t).SetBranches(ctx, r.split.Topic, nil); err == nil {
+			t.Error("the record was removed under a split")
+		}
+	})
+	if waiting, err := r.store.SetBranches(t.Context(), r.split.Topic, nil); err != nil || !slices.Equal(waiting, []string{"a"}) {
+		t.Errorf("waits for %v, %v", waiting, err)
+	}
+}
+
+func TestSplit_WritesTheRecordOnlyIfItMayChange(t *testing.T) {
+	r := newCancelRace(t)
+	writes := func(ctx context.Context, want int64) {
+		t.Helper()
+		_, err := r.store.Split(ctx, r.split)
+		testutil.Must(t, err)
+		doc, err := r.Control.FindOne(ctx, recordsOf([]string{r.split.Topic})).Raw()
+		if n, _ := doc.Lookup("transactions").AsInt64OK(); err != nil || n != want {
+			t.Errorf("%d writes, want %d; %v", n, want, err)
+		}
+	}
+	writes(t.Context(), 0)
+	writes(ability.WithEarlierRelay(t.Context()), 1)
+	testutil.Must(t, splitter{r.DB}.announce(t.Context(), branches.Wanted{r.split.Topic: nil}, bson.NewObjectID()))
+	writes(t.Context(), 2)
 }
 
 func TestSplit_BesideTheTailWaitsForFloorsOnlyIfItsBudgetIsSpent(t *testing.T) {

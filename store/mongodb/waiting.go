@@ -12,7 +12,7 @@ func (s *Store) WaitingBranches(ctx context.Context, topic string) ([]string, er
 	var stored []string
 	err := s.db.run(ctx, "look for copies", func(ctx context.Context, db *mongobase.DB) error {
 		return db.Transact(ctx, func(ctx context.Context) (err error) { // a copy that becomes held moves to another index
-			stored, err = splitter{db}.topicsOfCopies(ctx, topic)
+			stored, err = splitter{db}.topicsOfCopies(ctx, []string{topic})
 			return err
 		})
 	})

@@ -22,18 +22,18 @@ const queryReadFence = "\nSELECT " + schema.Version + ", " + schema.Raised + " F
 //
 // Index: the primary key. Locks: none.
 //
-// topic.
-const queryOtherRecords = "\nSELECT EXISTS (SELECT 1 FROM {{control}} WHERE kind = '" + relay.ControlBranches + "' AND name <> ?)"
+// topics.
+const queryOtherRecords = "\nSELECT EXISTS (SELECT 1 FROM {{control}} WHERE kind = '" + relay.ControlBranches + "' AND name NOT IN (?))"
 
 const (
 	queryLockFence  = "\nSELECT " + schema.Fences + ", " + schema.Raised + " FROM {{version}} FOR UPDATE"
 	queryRaiseFence = "\n" + schema.DeleteReplaced + ";\nINSERT IGNORE " + schema.IntoFence
 )
 
-// findFence adds the statements that write the fence, if there are branches and it is missing.
-func (sp *splitter) findFence(names []string, writes *[]statement) statement {
+// findFence adds the statements that write the fence, if it is missing.
+func (sp *splitter) findFence(writes *[]statement) statement {
 	return statement{sp.db.sql.readFence, func(v row) error {
-		if len(names) == 0 || integer(v[1]) > 0 {
+		if integer(v[1]) > 0 {
 			return nil
 		}
 		*writes = append(*writes, statement{text: "\n" + sp.fenceProbes()}, statement{text: sp.db.cfg.expand(queryRaiseFence)})
@@ -46,9 +46,9 @@ func (sp *splitter) fenceProbes() string {
 	return fmt.Sprintf(probes["INSERT"]+";\n"+probes["DELETE"], sp.db.cfg.expand("{{version}}"), "version")
 }
 
-// moveFence comes before the change of a topic's record. A user who may not remove the fence
+// moveFence comes before the change of some records. A user who may not remove the fence
 // leaves it, so that plain routes keep working.
-func (sp *splitter) moveFence(ctx context.Context, c *conn, topic string, branched bool) error {
+func (sp *splitter) moveFence(ctx context.Context, c *conn, dropped []string, branched bool) error {
 	x := sp.db.cfg.expand
 	err := c.query(ctx, sp.fenceProbes())
 	switch denied := mysqlserver.Kind(err) == sqlcode.Denied; {
@@ -60,12 +60,17 @@ func (sp *splitter) moveFence(ctx context.Context, c *conn, topic string, branch
 		return err
 	}
 	var stands, raised, others bool
+	var version int
 	err = c.queryAll(ctx, "", []statement{
+		{sp.db.sql.readFence, func(v row) error { version = int(integer(v[0])); return nil }},
 		{x(queryLockFence), func(v row) error { stands, raised = integer(v[0]) > 0, integer(v[1]) > 0; return nil }},
-		{bind(x(queryOtherRecords), bytesValue(topic)), func(v row) error { others = integer(v[0]) > 0; return nil }},
+		{bind(x(queryOtherRecords), bytesList(dropped)), func(v row) error { others = integer(v[0]) > 0; return nil }},
 	})
 	switch {
 	case err == nil && branched && !raised:
+		if err := schema.CheckBranches(version); err != nil {
+			return err
+		}
 		return c.query(ctx, x(queryRaiseFence))
 	case err == nil && !branched && stands && !others:
 		return c.query(ctx, x(schema.KeepVersion+";\n"+schema.DeleteFence))

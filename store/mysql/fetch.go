@@ -252,11 +252,11 @@ func (f *fetch) look(ctx context.Context, c *conn, last []statement) error {
 	}
 	listsPauses := f.cursor.short.paused.Load()
 	statements := []statement{{
-		bind(f.db.sql.state, rawSQL(identityOf(f.db.opened.Load().server)), scheduled, held),
-		func(v row) error { return f.readState(v, listsPauses, f.db.cfg.longestWait(ctx)) },
+		bind(controlsFor(ctx, f.db.sql.state), rawSQL(identityOf(f.db.opened.Load().server)), scheduled, held),
+		func(v row) error { return f.readState(ctx, v, listsPauses, f.db.cfg.longestWait(ctx)) },
 	}}
 	if listsPauses {
-		statements = append(statements, statement{f.db.sql.paused, f.readPaused})
+		statements = append(statements, f.listControls(ctx))
 	}
 	if f.out.Probed = horizon.Absent(f.q.Probe); len(f.q.Probe) > 0 {
 		statements = append(statements, statement{bind(f.db.sql.probe, hasID(f.q.Probe)), readProbed(f.out.Probed)})
@@ -291,14 +291,14 @@ func (f *fetch) completeTopics(ctx context.Context, c *conn, outside rawSQL, nam
 }
 
 // readState reads the answer of queryState, and asks for the details of what there is.
-func (f *fetch) readState(v row, listsPauses bool, backoff int64) error {
+func (f *fetch) readState(ctx context.Context, v row, listsPauses bool, backoff int64) error {
 	f.out.Now, f.out.Server = moment(v[0]), text(v[1])
 	if isReadOnly(variable(v[2])) {
 		return errReadOnly
 	}
 	f.held = integer(v[5]) != 0
 	if paused := integer(v[3]) != 0; paused && !listsPauses {
-		f.later = append(f.later, statement{f.db.sql.paused, f.readPaused})
+		f.later = append(f.later, f.listControls(ctx))
 	}
 	if f.q.Peek {
 		return nil
@@ -318,11 +318,8 @@ func (f *fetch) readState(v row, listsPauses bool, backoff int64) error {
 	return nil
 }
 
-func (f *fetch) readPaused(v row) error {
-	f.out.Paused = append(f.out.Paused, relay.Control{
-		Kind: text(v[0]), Name: text(v[1]), By: text(v[2]), Reason: text(v[3]), Since: moment(v[4]),
-	})
-	return nil
+func (f *fetch) listControls(ctx context.Context) statement {
+	return statement{controlsFor(ctx, f.db.sql.paused), readControl(&f.out.Paused)}
 }
 
 func (f *fetch) readDue(v row) error {

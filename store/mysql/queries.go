@@ -36,7 +36,8 @@ type queries struct {
 	readyUpTo, firstOfKey, needKeyIndex string
 	version, closedKey, untilScheduled  string
 	anyHeld                             string
-	shareRecord, setRecord, dropRecord  string
+	records, ownRecords                 string
+	setRecords, dropControls            string
 	readFence, nextTopic                string
 	lockSplit, insertCopies             string
 	loadContent                         string
@@ -71,7 +72,8 @@ func newQueries(c Config) queries {
 		edge: x(queryEdge), ids: x(queryIDs), fresh: x(queryFresh), firstReady: x(queryFirstReady),
 		newTopics: x(queryNewTopics), heldTopics: x(queryHeldTopics), allFresh: x(queryAllFresh),
 		readyUpTo: x(queryReadyUpTo), firstOfKey: x(queryFirstOfKey), needKeyIndex: x(queryNeedKeyIndex),
-		version: x(queryVersion), shareRecord: x(queryShareRecord), setRecord: x(querySetRecord), dropRecord: x(queryDropRecord),
+		version: x(queryVersion), records: x(queryRecords), ownRecords: x(queryOwnRecords),
+		setRecords: x(querySetRecords), dropControls: x(queryDropControls),
 		readFence: x(queryReadFence), nextTopic: x(queryNextTopic), insertCopies: x(insertCopies), loadContent: x(queryLoadContent),
 		lockSplit: x(strings.ReplaceAll(queryLockSplit, "/inline/", strconv.Itoa(inlineBytes))),
 

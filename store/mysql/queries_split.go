@@ -5,25 +5,34 @@ import "github.com/postrider/postrider/relay"
 // isGuard is true of a pause c that only earlier releases obey.
 const isGuard = "(c.kind = 'topic' AND c.`by` = '" + relay.GuardAuthor + "')"
 
-// queryShareRecord reads a topic's record, and keeps it from changing until the commit.
+// queryRecords reads all records, or with ofTopics those of a list of topics.
 //
-// Index: the primary key. Locks: the record, shared.
-//
-// topic.
-const queryShareRecord = `
-SELECT reason FROM {{control}} WHERE kind = '` + relay.ControlBranches + `' AND name = ? LOCK IN SHARE MODE`
+// Index: the primary key.
+const (
+	queryRecords = "\nSELECT kind, name, `by`, reason, since FROM {{control}} FORCE INDEX (PRIMARY) WHERE kind = '" + relay.ControlBranches + "'"
+	ofTopics     = " AND name IN (?)"
+)
 
-// querySetRecord and queryDropRecord change a record that the transaction has locked. The second
-// also removes the guard of the topic itself.
+// queryOwnRecords locks records for a change. Where there is none, an empty one stands in until it is
+// filled or taken back.
+//
+// Index: the primary key. Locks: the records.
+//
+// a list of emptyRecord, by ascending topic.
+const (
+	queryOwnRecords = "\nINSERT INTO {{control}} (kind, name, `by`, reason) VALUES ? ON DUPLICATE KEY UPDATE kind = {{control}}.kind"
+	emptyRecord     = "('" + relay.ControlBranches + "', ?, '" + relay.GuardAuthor + "', _utf8mb4 X'')"
+)
+
+// querySetRecords and queryDropControls change what queryOwnRecords has locked.
 //
 // Index: the primary key.
 //
-// reason and topic; topic.
+// reason and topics; kind and names.
 const (
-	querySetRecord = `
-UPDATE {{control}} SET reason = ?, since = UTC_TIMESTAMP(6) WHERE kind = '` + relay.ControlBranches + `' AND name = ?`
-	queryDropRecord = `
-DELETE FROM {{control}} WHERE kind IN ('` + relay.ControlBranches + "', 'topic') AND name = ? AND `by` = '" + relay.GuardAuthor + "'"
+	querySetRecords = `
+UPDATE {{control}} FORCE INDEX (PRIMARY) SET reason = ?, since = UTC_TIMESTAMP(6) WHERE kind = '` + relay.ControlBranches + `'` + ofTopics
+	queryDropControls = "\nDELETE c FROM {{control}} c FORCE INDEX (PRIMARY) WHERE kind = ? AND name IN (?) AND `by` = '" + relay.GuardAuthor + "'"
 )
 
 // queryNextTopic finds the first topic between two others that has ready or held rows.
@@ -48,16 +57,16 @@ const (
 )
 
 // queryLockSplit locks the rows to split, which may be other events by now. It returns their id and
-// size, and then the values of insertCopies. The last four are NULL for a row above inlineBytes.
+// size, and then the values of insertCopies. The four before the topic are NULL for a row above inlineBytes.
 //
 // Index: the primary key. Locks: the named rows, in their order and without SKIP LOCKED, as in
 // queryLockDue.
 //
-// ids (idList), topic.
+// ids (idList).
 const queryLockSplit = "\nSELECT o.id, " + contentSize + ", o.event_id, o.generation, o.`key`, o.schema_version, o.subject_version,\n" +
 	"	o.created_at, GREATEST(o.queued_at, COALESCE(o.available_at, o.queued_at)), o.available_at,\n" +
-	"	" + ifInline + "o.payload END, " + ifInline + "o.headers END, " + ifInline + "o.type END, " + ifInline + "o.content_type END\n" +
-	"FROM " + withIDs + " WHERE o.topic = ?" + lockNamed
+	"	" + ifInline + "o.payload END, " + ifInline + "o.headers END, " + ifInline + "o.type END, " + ifInline + "o.content_type END, o.topic\n" +
+	"FROM " + withIDs + lockNamed
 
 const (
 	contentSize = "COALESCE(LENGTH(o.payload), 0) + COALESCE(LENGTH(o.headers), 0) + COALESCE(LENGTH(o.type), 0) + LENGTH(o.content_type)"

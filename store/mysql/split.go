@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -17,7 +18,7 @@ import (
 
 // A split is one transaction, usually of two round trips:
 //
-//	share the lock of the topic's record, lock and read the rows, look for earlier ones ─► insert the copies, delete, commit
+//	share the locks of the topics' records, lock and read the rows, look for earlier ones ─► insert the copies, delete, commit
 //
 // The rows pass through the relay, because INSERT … SELECT would make every writer wait. Only the
 // content of a large row stays on the server, in session variables, so that no statement exceeds
@@ -32,20 +33,32 @@ const (
 )
 
 // splitter replaces events by their copies, and keeps the records of branches.
-type splitter struct{ db *client }
+type splitter struct {
+	db      *client
+	floorer *floorer
+}
+
+// Bulk returns calls for many topics at once. It is for Postrider's own use, and its result may change.
+func (s *Store) Bulk() any {
+	return branches.Bulk{Split: s.splitter.splitAll, SetBranches: s.splitter.setAll, Records: s.splitter.records, Retention: s.db.cfg.Retention}
+}
 
 // Split implements relay.Splitter.
 func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
-	refused, err := branches.Split(split, splitCopies, func(part relay.Split) (done int, err error) {
-		err = s.floorer.read(s.floorer.inUse.Load(), func(floors *horizon.Floors) error {
-			return s.splitter.transact(ctx, func(ctx context.Context, c *conn) (err error) {
-				done, err = s.splitter.split(ctx, c, part, floors != nil)
+	result := s.splitter.splitAll(ctx, []relay.Split{split})[0]
+	return result.Refused, result.Err
+}
+
+func (sp *splitter) splitAll(ctx context.Context, splits []relay.Split) []ability.SplitResult {
+	return branches.Split(splits, splitCopies, func(part branches.Part) (done int, err error) {
+		err = sp.floorer.read(sp.floorer.inUse.Load(), func(floors *horizon.Floors) error {
+			return sp.transact(ctx, func(ctx context.Context, c *conn) (err error) {
+				done, err = sp.split(ctx, c, part, floors != nil)
 				return err
 			})
 		})
-		return done, err
+		return done, wrap("split", err)
 	})
-	return refused, wrap("split", err)
 }
 
 func (sp *splitter) transact(ctx context.Context, f func(context.Context, *conn) error) error {
@@ -57,24 +70,21 @@ func (sp *splitter) transact(ctx context.Context, f func(context.Context, *conn)
 	return sp.db.on(ctx, work, f)
 }
 
-func (sp *splitter) split(ctx context.Context, c *conn, part relay.Split, byKey bool) (done int, err error) {
-	var record string
+func (sp *splitter) split(ctx context.Context, c *conn, part branches.Part, byKey bool) (done int, err error) {
+	var records []relay.Control
 	var writes []statement
 	locked, earlier := map[relay.Ref]original{}, branches.Earlier{}
 	err = c.queryAll(ctx, beginWrite, append([]statement{
-		sp.readRecord(part.Topic, &record),
-		sp.findFence(part.Branches, &writes),
-		{bind(sp.db.sql.lockSplit, idList(splitRefs(part.Rows)), bytesValue(part.Topic)), func(v row) error {
+		sp.shareRecords(part.Topics(), &records),
+		sp.findFence(&writes),
+		{bind(sp.db.sql.lockSplit, idList(splitRefs(part.Rows))), func(v row) error {
 			id, err := outbox.ParseID(text(v[2]))
 			locked[relay.Ref{ID: relay.IntID(integer(v[0])), EventID: id, Generation: int(integer(v[3]))}] = readOriginal(v)
 			return err
 		}},
 	}, sp.findEarlier(part, byKey, earlier)...))
-	if err != nil {
+	if err := cmp.Or(err, part.CheckRecords(records)); err != nil {
 		return 0, err
-	}
-	if record == "" || record != branches.Record(part.Branches) {
-		return 0, relay.ErrOtherBranches
 	}
 	var originals []original
 	all := len(part.Rows)
@@ -99,7 +109,7 @@ func (sp *splitter) split(ctx context.Context, c *conn, part relay.Split, byKey 
 
 // removal returns the statements that delete locked rows. The scan of a range ends at one of the
 // single rows, so it meets no row of a writer as long as those are deleted last.
-func (sp *splitter) removal(rows []relay.SplitRow) string {
+func (sp *splitter) removal(rows []branches.Row) string {
 	var text strings.Builder
 	singles, refs := splitRefs(rows), make([]relay.Ref, len(rows))
 	for i, ref := range singles {
@@ -115,9 +125,9 @@ func (sp *splitter) removal(rows []relay.SplitRow) string {
 }
 
 // splitRefs returns the references of some rows, in the order in which they are locked.
-func splitRefs(rows []relay.SplitRow) []*relay.Ref {
+func splitRefs(rows []branches.Row) []*relay.Ref {
 	refs := make([]*relay.Ref, len(rows))
-	for i, row := range rules.LockOrder(rows, func(r *relay.SplitRow) *relay.Ref { return &r.Ref }) {
+	for i, row := range rules.LockOrder(rows, func(r *branches.Row) *relay.Ref { return &r.Ref }) {
 		refs[i] = &row.Ref
 	}
 	return refs
@@ -134,6 +144,7 @@ func idList(refs []*relay.Ref) rawSQL {
 // original is a locked row.
 type original struct {
 	id, size int64
+	topic    string
 	// values are those of insertCopies up to the topic, each followed by a comma.
 	values string
 }
@@ -141,10 +152,10 @@ type original struct {
 // readOriginal reads a row of queryLockSplit.
 func readOriginal(v row) original {
 	const key, payload = 4, 10 // the columns that are no text
-	o := original{id: integer(v[0]), size: integer(v[1])}
+	o := original{id: integer(v[0]), size: integer(v[1]), topic: text(v[len(v)-1])}
 	var b strings.Builder
 	b.Grow(2*int(min(o.size, inlineBytes)) + 384) // with the other columns of a usual row
-	for i := 2; i < len(v); i++ {
+	for i := 2; i < len(v)-1; i++ {
 		if i == payload && o.size > inlineBytes {
 			b.WriteString(contentVariables + ",")
 			break
@@ -184,11 +195,11 @@ func writeText(b *strings.Builder, text []byte) {
 
 // chooseLocked looks at as many rows as one transaction may copy. It returns those that are
 // locked, and how many it has looked at.
-func chooseLocked(rows []relay.SplitRow, locked map[relay.Ref]original) (chosen []relay.SplitRow, originals []original, looked int) {
+func chooseLocked(rows []branches.Row, locked map[relay.Ref]original) (chosen []branches.Row, originals []original, looked int) {
 	var bytes int64
 	for i, row := range rows {
 		o, ok := locked[relay.Ref{ID: row.ID, EventID: row.EventID, Generation: row.Generation}]
-		if !ok {
+		if !ok || o.topic != row.Key.Topic {
 			continue
 		}
 		if bytes += o.size * int64(len(row.Branches)); bytes > splitBytes && len(chosen) > 0 {
@@ -207,10 +218,13 @@ type copyWriter struct {
 	bytes   int             // of both
 }
 
-func (w *copyWriter) copyAll(ctx context.Context, c *conn, part relay.Split, originals []original) error {
+func (w *copyWriter) copyAll(ctx context.Context, c *conn, part branches.Part, originals []original) error {
 	for _, copies := range branches.ByBranch(part) {
-		topic := bind("?)", bytesValue(copies.Topic))
-		for _, i := range copies.Rows {
+		var topic string
+		for n, i := range copies.Rows {
+			if n == 0 || originals[i].topic != originals[copies.Rows[n-1]].topic {
+				topic = bind("?)", bytesValue(originals[i].topic+copies.Suffix))
+			}
 			if w.add(originals[i], topic); w.bytes < maxText/2 {
 				continue
 			}
@@ -250,73 +264,4 @@ func (w *copyWriter) flush(ctx context.Context, c *conn, last ...statement) erro
 	w.endInsert()
 	last, w.pending, w.bytes = slices.Concat(w.pending, last), nil, 0
 	return c.queryAll(ctx, "", last)
-}
-
-func (sp *splitter) readRecord(topic string, into *string) statement {
-	return statement{bind(sp.db.sql.shareRecord, bytesValue(topic)), func(v row) error { *into = text(v[0]); return nil }}
-}
-
-// ensure writes a control unless there is one of its kind and name, and locks it in both cases.
-func (sp *splitter) ensure(c relay.Control) statement {
-	return statement{text: bind(sp.db.sql.pause, bytesValue(c.Kind), bytesValue(c.Name), textValue(c.By), textValue(c.Reason))}
-}
-
-// SetBranches implements relay.Splitter.
-func (s *Store) SetBranches(ctx context.Context, topic string, names []string) (waiting []string, err error) {
-	err = s.splitter.transact(ctx, func(ctx context.Context, c *conn) (err error) {
-		waiting, err = s.splitter.setBranches(ctx, c, topic, names)
-		return err
-	})
-	if err != nil {
-		return nil, wrap("record branches", err)
-	}
-	return waiting, nil
-}
-
-func (sp *splitter) setBranches(ctx context.Context, c *conn, topic string, names []string) (waiting []string, err error) {
-	var record string
-	var writes []statement
-	// Where there is no record to lock, an empty one stands in until it is filled or taken back.
-	err = c.queryAll(ctx, beginWrite, []statement{
-		sp.ensure(relay.BranchRecord(topic, nil)), sp.readRecord(topic, &record), sp.findFence(names, &writes),
-	})
-	if err != nil {
-		return nil, err
-	}
-	if branches.NeedsDrain(record, names) {
-		stored, err := sp.topicsOfCopies(ctx, c, topic)
-		if err != nil {
-			return nil, err
-		}
-		if waiting = branches.Others(topic, names, stored); len(waiting) > 0 {
-			return waiting, c.query(ctx, "ROLLBACK")
-		}
-	}
-	if err := sp.moveFence(ctx, c, topic, len(names) > 0); err != nil {
-		return nil, err
-	}
-	switch reason := branches.Record(names); {
-	case len(names) == 0:
-		writes = []statement{{text: bind(sp.db.sql.dropRecord, bytesValue(topic))}}
-	case reason != record:
-		writes = append(writes, statement{text: bind(sp.db.sql.setRecord, textValue(reason), bytesValue(topic))})
-	}
-	return nil, c.queryAll(ctx, "", append(writes, statement{text: "\nCOMMIT"}))
-}
-
-// topicsOfCopies takes one descent for each topic. The server's own plan for DISTINCT may read a
-// whole backlog.
-func (sp *splitter) topicsOfCopies(ctx context.Context, c *conn, topic string) (stored []string, err error) {
-	above, below := branches.Range(topic)
-	for {
-		known := len(stored)
-		err := c.query(ctx, bind(sp.db.sql.nextTopic, bytesValue(above), bytesValue(below)), func(v row) error {
-			above = text(v[0])
-			stored = append(stored, above)
-			return nil
-		})
-		if err != nil || len(stored) == known {
-			return stored, err
-		}
-	}
 }

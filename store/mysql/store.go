@@ -48,7 +48,7 @@ func New(c Config) (*Store, error) {
 	s.keys = &keyReader{db: s.db, floorer: s.floorer}
 	s.settler = &settler{db: s.db, leaser: s.leaser}
 	s.claimer = &claimer{db: s.db, settler: s.settler}
-	s.splitter = &splitter{db: s.db}
+	s.splitter = &splitter{db: s.db, floorer: s.floorer}
 	s.pruner = &pruner{db: s.db}
 	s.tailer = &tailer{db: s.db}
 	return s, nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/storetest"
 )
 
@@ -92,8 +93,8 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 	run("report", fetchSettings, store.fetcher.count(int32(batch), nil, nil))
 	run("compete", settleSettings, store.claimStatement(t.Context(), batch, nil))
 	run("copy", settleSettings, store.settler.copyStatement(all))
-	run("split", splitSettings, store.splitter.moveStatement(splitOf([]relay.Row{{Ref: ref, Key: relay.Key{Topic: "t"}}}), "", nil))
-	run("topics of copies", settleSettings, statement{sql: store.db.sql.topicsFrom, params: []param{textParam("t")}})
+	run("split", splitSettings, store.splitter.moveStatement(branches.PartOf(splitOf([]relay.Row{{Ref: ref, Key: relay.Key{Topic: "t"}}})), "", nil))
+	run("topics of copies", settleSettings, store.splitter.topicsOfCopies([]string{"t"}, new([]string)))
 	run("promote", settleSettings, statement{sql: store.db.sql.promote, params: []param{limit}})
 	_, err := store.Fetch(t.Context(), storetest.RaiseFloors(t, store, relay.FetchQuery{}, relay.IntID(1)))
 	must(t, err)

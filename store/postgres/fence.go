@@ -65,18 +65,16 @@ func (sp *splitter) findFence(writes *[]statement) statement {
 
 // moveFence adds the statements that must follow the change of a record. A role that may not remove
 // the fence leaves it, so that its plain routes keep working.
-func (sp *splitter) moveFence(send sender, branched bool, writes *[]statement) error {
-	return send(sp.readFence(func(f fenceState) error {
-		if branched {
-			return sp.raiseFence(f, writes)
+func (sp *splitter) moveFence(f fenceState, change branches.Change, writes *[]statement) error {
+	switch branched := len(change.Set) > 0; {
+	case change.Differs || branched && !f.raised:
+		return sp.raiseFence(f, writes)
+	case !branched && f.stands && f.writable:
+		for _, query := range []string{queryLockFence, schema.KeepVersion + withoutRecords, schema.DeleteFence + withoutRecords} {
+			*writes = append(*writes, statement{sql: sp.db.cfg.expand(query)})
 		}
-		if f.stands && f.writable {
-			for _, query := range []string{queryLockFence, schema.KeepVersion + withoutRecords, schema.DeleteFence + withoutRecords} {
-				*writes = append(*writes, statement{sql: sp.db.cfg.expand(query)})
-			}
-		}
-		return nil
-	}))
+	}
+	return nil
 }
 
 // restoreFence writes the fence again if a record lacks it, as after a restore.

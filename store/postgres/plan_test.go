@@ -220,7 +220,7 @@ func (s *setup) forbidAll(t testing.TB, store *Store) {
 	forbid(t, "held floor", s, store.explain(t, fetchSettings, store.db.sql.findHeldFloor(horizon.Horizon{}, true, nil, nil)), floorKeys)
 	forbid(t, "compete", s, store.explain(t, settleSettings, store.claimStatement(t.Context(), batch, nil)), 2*batch)
 	forbid(t, "copy", s, store.explain(t, settleSettings, store.settler.copyStatement(relay.Settlement{Delivered: refs})), batch)
-	forbid(t, "topics of copies", s, store.explain(t, settleSettings, statement{sql: store.db.sql.topicsFrom, params: []param{textParam("t")}}), batch)
+	forbid(t, "topics of copies", s, store.explain(t, settleSettings, store.splitter.topicsOfCopies([]string{"t"}, new([]string))), batch)
 	forbid(t, "ring", s, store.explain(t, nil, statement{sql: store.db.sql.ringState, params: []param{int8Param(1)}}), batch)
 	forbid(t, "report", s, store.explain(t, fetchSettings, store.fetcher.count(batch, nil, nil)), 5*batch)
 }

@@ -12,25 +12,27 @@ import (
 // are made by Open. Their texts are in queries*.go, by theme, each with the
 // index it uses and the lock it takes.
 type queries struct {
-	readKeys, heldKeys                   string
-	keep, copy, drop, mark, bury         string
-	promote, added, buryUnpromotable     string
-	promoteAbove, scheduleFloor          string
-	join, rivals, members, renew, fenced string
-	evict, evictLanes, claim, release    string
-	ringState                            string
-	ring                                 [8]ringQueries
-	pruneDead, beats, forget, lockLanes  string
-	allLanes, pair                       string
-	forgetBeat                           string
-	orphanLanes                          string
-	compete, arm, pause                  string
-	report, lookUp                       string
-	sequence                             string
-	writers, observation, floors         string
-	heldFloor, fence                     string
-	split, shareRecord, ownRecord        string
-	setRecord, dropRecord, topicsFrom    string
+	readKeys, heldKeys                       string
+	keep, copy, drop, mark, bury             string
+	promote, added, buryUnpromotable         string
+	promoteAbove, scheduleFloor              string
+	join, rivals, members, renew, fenced     string
+	evict, evictLanes, claim, release        string
+	ringState                                string
+	ring                                     [8]ringQueries
+	pruneDead, beats, forget, lockLanes      string
+	allLanes, pair                           string
+	forgetBeat                               string
+	orphanLanes                              string
+	compete, arm, pause                      string
+	report, lookUp                           string
+	sequence                                 string
+	writers, observation, floors             string
+	heldFloor, fence                         string
+	split, shareRecords, ownRecords          string
+	setRecords, dropControls, topicsOfCopies string
+
+	records, allRecords, toldControls, toldPauses string
 }
 
 func newQueries(c Config) queries {
@@ -52,8 +54,9 @@ func newQueries(c Config) queries {
 		compete: x(queryCompete), arm: x(queryArm), pause: x(queryPause), lookUp: x(queryLookUp),
 		report: x(queryReport), writers: x(queryWriters), observation: x(queryObservation), floors: x(queryFloors),
 		sequence: x(querySequence), heldFloor: x(queryHeldFloor), fence: x(queryFence),
-		split: x(querySplit), shareRecord: x(queryShareRecord), ownRecord: x(queryOwnRecord), setRecord: x(querySetRecord),
-		dropRecord: x(queryDropRecord), topicsFrom: x(queryTopicsFrom),
+		split: x(querySplit), shareRecords: x(queryShareRecords), ownRecords: x(queryOwnRecords), setRecords: x(querySetRecords),
+		dropControls: x(queryDropControls), topicsOfCopies: x(queryTopicsOfCopies),
+		records: x(queryRecords), allRecords: x(queryAllRecords), toldControls: x(toldControls), toldPauses: x(toldPauses),
 	}
 }
 

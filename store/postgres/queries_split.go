@@ -2,65 +2,93 @@ package postgres
 
 import "github.com/postrider/postrider/relay"
 
-// isRecord is true of the control that records the branches of the topic $1.
-const isRecord = `kind = '` + relay.ControlBranches + `' AND name = $1::text`
-
 // isGuard is true of a pause that only earlier releases obey.
 const isGuard = `kind = 'topic' AND by = '` + relay.GuardAuthor + `'`
 
-// queryShareRecord reads a topic's record, and keeps it from changing until the commit.
-//
-// Index: primary key. Locks: FOR SHARE on the record.
-const queryShareRecord = `SELECT reason FROM {{control}} WHERE ` + isRecord + ` FOR SHARE`
+// toldPauses is toldControls without the records. Its two scans of the primary key pass none.
+const toldPauses = `(SELECT * FROM {{control}} WHERE kind < '` + relay.ControlBranches + `'
+	UNION ALL SELECT * FROM {{control}} WHERE kind > '` + relay.ControlBranches + `') c WHERE NOT (` + isGuard + `)`
 
-// queryOwnRecord is queryShareRecord for a change. Where there is no record to lock, it inserts
-// one without branches, which the transaction must fill in or take back.
-//
-// Index: primary key. Locks: the record.
-const queryOwnRecord = `
-INSERT INTO {{control}} AS c (kind, name, by) VALUES ('` + relay.ControlBranches + `', $1::text, '` + relay.GuardAuthor + `')
-ON CONFLICT (kind, name) DO UPDATE SET reason = c.reason RETURNING reason`
-
-// querySetRecord and queryDropRecord change the record that queryOwnRecord has locked.
-//
-// Index: primary key. $1 the topic, $2 the reason.
 const (
-	querySetRecord  = `UPDATE {{control}} SET reason = $2::text, since = clock_timestamp() WHERE ` + isRecord
-	queryDropRecord = `DELETE FROM {{control}} WHERE kind = ANY ('{` + relay.ControlBranches + `,topic}') AND name = $1::text AND by = '` + relay.GuardAuthor + `'`
+	recordColumns = `name, reason, since`
+	isRecord      = `kind = '` + relay.ControlBranches + `'`
+	// inLockOrder lists the topics $1. All transactions that lock records pass them in ascending order.
+	inLockOrder = `unnest($1::text[]) AS t(topic)`
+	// recordOfTopic is one descent. With "= ANY", the planner may scan all records and filter them.
+	recordOfTopic = `SELECT c.* FROM ` + inLockOrder + ` CROSS JOIN LATERAL (` + queryAllRecords + ` AND name = t.topic`
 )
 
-// queryTopicsFrom lists the topics that begin with $1 and have ready or held rows. It visits every
-// topic, because those of one prefix are not adjacent in most collations.
+// These read all records, or those of the topics $1. queryShareRecords keeps them from
+// changing until the commit.
+//
+// Index: primary key. Locks: ACCESS SHARE, or FOR SHARE on the records.
+const (
+	queryAllRecords   = `SELECT ` + recordColumns + ` FROM {{control}} WHERE ` + isRecord
+	queryRecords      = recordOfTopic + ` OFFSET 0) c`
+	queryShareRecords = recordOfTopic + ` FOR SHARE) c`
+)
+
+// queryOwnRecords is queryShareRecords for a change. Where there is no record to lock, it inserts
+// one without branches, which the transaction must fill in or take back.
+//
+// Index: primary key. Locks: the records.
+const queryOwnRecords = `
+INSERT INTO {{control}} AS c (kind, name, by) SELECT '` + relay.ControlBranches + `', topic, '` + relay.GuardAuthor + `' FROM ` + inLockOrder + `
+ON CONFLICT (kind, name) DO UPDATE SET reason = c.reason RETURNING ` + recordColumns
+
+// querySetRecords and queryDropControls change what queryOwnRecords has locked.
+//
+// Index: primary key. $1 the topics and $2 the reason; $1 the kind and $2 the names.
+const (
+	querySetRecords   = `UPDATE {{control}} SET reason = $2::text, since = clock_timestamp() WHERE ` + isRecord + ` AND name = ANY ($1::text[])`
+	queryDropControls = `DELETE FROM {{control}} WHERE kind = $1::text AND name = ANY ($2::text[]) AND by = '` + relay.GuardAuthor + `'`
+)
+
+// queryTopicsOfCopies lists the stored topics that have ready or held copies of the topics $1, and
+// perhaps a few more. It visits every topic, because those of one prefix are not adjacent in most collations.
 //
 // Index: loose scans of outbox_hot and outbox_held. Locks: ACCESS SHARE.
-const queryTopicsFrom = `
+const queryTopicsOfCopies = `
 WITH RECURSIVE ` + topicHeads + `,
 ` + heldTopics + `
-SELECT topic FROM (SELECT topic FROM heads UNION ALL SELECT topic FROM closed) t WHERE starts_with(topic COLLATE "C", $1::text)`
+SELECT topic FROM (SELECT topic FROM heads UNION ALL SELECT topic FROM closed) t
+WHERE CASE WHEN strpos(topic COLLATE "C", chr(31)) > 0
+	THEN split_part(topic COLLATE "C", chr(31), 1) IN (SELECT split_part(unnest($1::text[]), chr(31), 1)) END`
+
+// topicNumber is the place in $7, from 0, of the topic that a split names for a row. hasTopic looks
+// it up in a jsonb, because a subscript of an array of texts passes all earlier elements.
+const (
+	topicNumber = `($16::int[])[` + runSubscript + `]`
+	hasTopic    = `(o.topic = (SELECT to_jsonb($7::text[])) ->> ` + topicNumber + `) IS TRUE`
+)
 
 // earlierRows finds the keys of a split that have a ready or held row which it does not name, before
 // their last named row. Keys meet their last ids in a jsonb, which is searched by halves.
-// It is built only if a row is held, or one of those keys has a row that is not named.
+// It is built only if one of those keys has a row that is not named.
 //
-// Index: outbox_pkey as querySplit; outbox_hot from the topic's floor, bounded as in queryRanges;
+// Index: outbox_pkey as querySplit; outbox_hot from each topic's floor, bounded as in queryRanges;
 // one descent of outbox_held for each key, unless nothing is held.
 //
-// $13 the floor, $14 and $15 the id and askFirst of the heldFloor.
+// $13 the floors of the topics, $14 and $15 the id and askFirst of the heldFloor.
 var earlierRows = `
-named AS MATERIALIZED (SELECT o.id, o.key FROM {{outbox}} o, ` + inRuns + ` AND o.topic = $7::text AND o.key <> ''),
-last AS MATERIALIZED (SELECT jsonb_object_agg(key, id ORDER BY id) AS of_key FROM named),
+named AS MATERIALIZED (
+	SELECT o.id, o.topic, o.key, ` + topicNumber + ` AS n FROM {{outbox}} o, ` + inRuns + ` AND ` + hasTopic + ` AND o.key <> ''
+),
+last AS MATERIALIZED (SELECT jsonb_object_agg(n || ' ' || key, id ORDER BY id) AS of_key FROM named),
 earlier AS MATERIALIZED (
-	SELECT key, min(id) AS id FROM (
-		(SELECT o.key, o.id FROM {{outbox}} o
-		WHERE o.topic = ANY (ARRAY[$7::text]) AND o.id >= $13::bigint AND o.id < (SELECT max(id) FROM named) AND /hot/
-		ORDER BY o.topic, o.id OFFSET 0)
+	SELECT topic, key, min(id) AS id FROM (
+		SELECT t.topic, t.n, o.key, o.id FROM (SELECT topic, n, max(id) AS id FROM named GROUP BY topic, n) t CROSS JOIN LATERAL (
+			SELECT o.key, o.id FROM {{outbox}} o
+			WHERE o.topic = ANY (ARRAY[t.topic]) AND o.id >= ($13::bigint[])[t.n + 1] AND o.id < t.id AND /hot/
+			ORDER BY o.topic, o.id OFFSET 0
+		) o
 		UNION ALL
-		SELECT k.key, h.id FROM (SELECT $7::text AS topic, jsonb_object_keys(of_key) AS key FROM last) k CROSS JOIN LATERAL (
+		SELECT k.topic, k.n, k.key, h.id FROM (SELECT DISTINCT topic, n, key FROM named) k CROSS JOIN LATERAL (
 			SELECT id FROM (SELECT h.id ` + heldRowsOf("k", "$14") + ` OFFSET 0) h WHERE id NOT IN (SELECT id FROM named) LIMIT 1
 		) h WHERE NOT ($15::bool AND ` + nothingHeld + `)
 	) o WHERE CASE WHEN id NOT IN (SELECT id FROM named) AND key IN (SELECT key FROM named)
-		THEN id < ((SELECT of_key FROM last) ->> key)::bigint END
-	GROUP BY key
+		THEN id < ((SELECT of_key FROM last) ->> (n || ' ' || key))::bigint END
+	GROUP BY topic, key
 )`
 
 // querySplit replaces rows by their copies, and says whether all copies were inserted. If there are
@@ -74,26 +102,26 @@ earlier AS MATERIALIZED (
 //
 // Index: outbox_pkey, one look-up per run (settleSettings). Locks: the removed rows.
 //
-// $1 to $6 as inRuns, $7 the topic, $8 the topics of the copies. The rest have the subscripts of
+// $1 to $6 as inRuns, $7 the topics, $8 the suffixes of the copies. The rest have the subscripts of
 // $4: $9 the row's place in the order, $10 and $11 the bounds of its slice of $12, which has
-// subscripts of $8.
+// subscripts of $8, and $16 its topicNumber.
 var querySplit = `
 WITH ` + earlierRows + `,
 gone AS (
-	DELETE FROM {{outbox}} o USING ` + inRuns + ` AND o.topic = $7::text AND NOT EXISTS (SELECT FROM earlier)
+	DELETE FROM {{outbox}} o USING ` + inRuns + ` AND ` + hasTopic + ` AND NOT EXISTS (SELECT FROM earlier)
 	RETURNING ` + runSubscript + `::int AS postrider_at, o.*
 ),
 made AS (
 	INSERT INTO {{outbox}} (event_id, generation, topic, key, type, schema_version, subject_version,
 		payload, content_type, headers, created_at, queued_at, available_at /*added*/)
 	OVERRIDING SYSTEM VALUE
-	SELECT event_id, generation, ($8::text[])[postrider_branch], key, type, schema_version, subject_version,
+	SELECT event_id, generation, topic || ($8::text[])[postrider_branch], key, type, schema_version, subject_version,
 		payload, content_type, headers, created_at, greatest(queued_at, available_at), available_at /*added*/
 	FROM (
 		SELECT *, unnest(($12::int[])[($10::int[])[postrider_at]:($11::int[])[postrider_at]]) AS postrider_branch FROM gone
 	) copies ORDER BY postrider_branch, ($9::int[])[postrider_at]
 	RETURNING 1
 )
-SELECT count(*), (SELECT count(*) FROM made) = coalesce(sum(($11::int[])[postrider_at] - ($10::int[])[postrider_at] + 1), 0), NULL::text FROM gone
+SELECT count(*), (SELECT count(*) FROM made) = coalesce(sum(($11::int[])[postrider_at] - ($10::int[])[postrider_at] + 1), 0), NULL::text, NULL::text FROM gone
 UNION ALL
-SELECT id, NULL, key FROM earlier`
+SELECT id, NULL, key, topic FROM earlier`

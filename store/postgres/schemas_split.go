@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
 )
 
 // # Branches in many schemas
@@ -20,47 +23,88 @@ import (
 // errNoOutbox is about a schema that was dropped or renamed.
 var errNoOutbox = errors.New("it has no outbox any more")
 
+// Bulk is [Store.Bulk]. Fetches always list the records, because they read only those of busy schemas.
+func (s *Schemas) Bulk() any {
+	return branches.Bulk{Split: tenantSplitter{s}.splitAll, SetBranches: tenantSplitter{s}.setAll}
+}
+
+// tenantSplitter passes a call for the topics of one schema to the splitter of that schema.
+type tenantSplitter struct{ *Schemas }
+
 // Split implements relay.Splitter. It fails while the schema is down: if it kept the rows for later,
 // as Settle does, it could not say which of them are refused. Rows of a schema that is gone are
 // passed over.
 func (s *Schemas) Split(ctx context.Context, split relay.Split) (refused []error, err error) {
-	err = s.inSchemaOf(ctx, split.Topic, func(t *tenant, store *Store, topic string) (err error) {
-		split.Topic, split.Rows = topic, slices.Clone(split.Rows)
-		for i := range split.Rows {
-			if row := &split.Rows[i]; row.ID.Hi != t.number { // of an earlier table of this name
-				row.Ref = relay.Ref{}
+	result := tenantSplitter{s}.splitAll(ctx, []relay.Split{split})[0]
+	return result.Refused, result.Err
+}
+
+func (s tenantSplitter) splitAll(ctx context.Context, splits []relay.Split) []ability.SplitResult {
+	results := make([]ability.SplitResult, len(splits))
+	err := s.inSchemaOf(ctx, splits[0].Topic, func(t *tenant, store *Store, _ string) error {
+		own := make([]relay.Split, len(splits))
+		for i, split := range splits {
+			own[i] = t.ownSplit(split)
+		}
+		results = store.splitter.splitAll(ctx, own)
+		for i, result := range results {
+			if result.Err != nil {
+				results[i].Err = fmt.Errorf("schema %q: %w", t.schema, result.Err)
 			}
 		}
-		if refused, err = store.Split(ctx, split); err == nil && !t.attached.Load() { // in place of its trigger
+		if !t.attached.Load() { // in place of its trigger
 			return s.tidy(ctx, store)
 		}
-		return err
+		return nil
 	})
-	switch {
-	case errors.Is(err, errNoOutbox):
-		return nil, nil
-	case err != nil:
-		return nil, err
+	if err != nil && !errors.Is(err, errNoOutbox) {
+		return slices.Repeat([]ability.SplitResult{{Err: err}}, len(splits))
 	}
-	return refused, nil
+	return results
+}
+
+// ownSplit returns a split as the tenant's store takes it.
+func (t *tenant) ownSplit(split relay.Split) relay.Split {
+	split.Topic, split.Rows = strings.TrimPrefix(split.Topic, t.prefix), slices.Clone(split.Rows)
+	for i := range split.Rows {
+		if row := &split.Rows[i]; row.ID.Hi != t.number { // of an earlier table of this name
+			row.Ref = relay.Ref{}
+		}
+	}
+	return split
 }
 
 // SetBranches implements relay.Splitter. A schema that is gone has no copies and needs no record.
 // If another takes its name, the first split there asks for one.
 func (s *Schemas) SetBranches(ctx context.Context, topic string, names []string) (waiting []string, err error) {
-	err = s.inSchemaOf(ctx, topic, func(t *tenant, store *Store, topic string) (err error) {
-		if waiting, err = store.SetBranches(ctx, topic, names); err != nil || len(waiting) > 0 {
-			return err
+	results, err := tenantSplitter{s}.setAll(ctx, branches.Wanted{topic: names})
+	return results[topic].Waiting, err
+}
+
+func (s tenantSplitter) setAll(ctx context.Context, wanted branches.Wanted) (branches.Results, error) {
+	results := branches.Results{}
+	err := s.inSchemaOf(ctx, slices.Collect(maps.Keys(wanted))[0], func(t *tenant, store *Store, _ string) error {
+		own, written := branches.Wanted{}, branches.Wanted{}
+		for topic, names := range wanted {
+			own[strings.TrimPrefix(topic, t.prefix)] = names
 		}
-		if s.locked(func() { t.noteRecord(topic, names) }); !t.attached.Load() {
+		answers, err := store.splitter.setAll(ctx, own)
+		for topic, result := range answers {
+			results[t.prefix+topic] = result
+			if len(result.Waiting) == 0 {
+				written[t.prefix+topic] = own[topic]
+			}
+		}
+		s.locked(func() { t.noteRecords(written) })
+		if len(written) > 0 && !t.attached.Load() {
 			return s.tidy(ctx, store)
 		}
-		return nil
+		return err
 	})
 	if errors.Is(err, errNoOutbox) {
-		return nil, nil
+		err = nil
 	}
-	return waiting, err
+	return results, err
 }
 
 // inSchemaOf calls do with the outbox of a topic, and the topic as it was written. An error of do
@@ -105,11 +149,16 @@ func (t *tenant) readRecords(store *Store, into *[]relay.Control) statement {
 	}}
 }
 
-// noteRecord is told what a topic's record is now. Another relay may remove the note of the change
-// before this one has looked, and there is no note if nothing has changed.
-func (t *tenant) noteRecord(topic string, names []string) {
-	t.records = slices.DeleteFunc(t.records, func(c relay.Control) bool { return c.Name == t.prefix+topic })
-	if len(names) > 0 {
-		t.records = append(t.records, relay.BranchRecord(t.prefix+topic, names))
+// noteRecords is told what some records are now. Another relay may remove the note of the change
+// before this one has looked.
+func (t *tenant) noteRecords(written branches.Wanted) {
+	t.records = slices.DeleteFunc(t.records, func(c relay.Control) bool {
+		_, replaced := written[c.Name]
+		return replaced
+	})
+	for topic, names := range written {
+		if len(names) > 0 {
+			t.records = append(t.records, relay.BranchRecord(topic, names))
+		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
@@ -17,9 +18,9 @@ import (
 
 // A split is one transaction of three round trips:
 //
-//	share the lock of the topic's record ─► replace the rows in one statement ─► commit
+//	share the locks of the topics' records ─► replace the rows in one statement ─► commit
 //
-// A change of the branches locks that record alone, and only then looks for copies. The commit is
+// A change of the branches locks its records alone, and only then looks for copies. The commit is
 // as durable as the server makes an application's, so no crash undoes a split whose copies were sent.
 // Neither locks anything that an insert waits for.
 
@@ -40,32 +41,39 @@ type splitter struct {
 	ofTenant bool
 }
 
+// Bulk returns calls for many topics at once. It is for Postrider's own use, and its result may change.
+func (s *Store) Bulk() any {
+	return branches.Bulk{Split: s.splitter.splitAll, SetBranches: s.splitter.setAll, Records: s.splitter.records, Retention: s.db.cfg.Retention}
+}
+
 // Split implements relay.Splitter.
 func (s *Store) Split(ctx context.Context, split relay.Split) ([]error, error) {
-	refused, err := branches.Split(split, splitCopies, func(part relay.Split) (int, error) {
+	result := s.splitter.splitAll(ctx, []relay.Split{split})[0]
+	return result.Refused, result.Err
+}
+
+func (sp *splitter) splitAll(ctx context.Context, splits []relay.Split) []ability.SplitResult {
+	return branches.Split(splits, splitCopies, func(part branches.Part) (int, error) {
 		try := func(floors *horizon.Floors) error {
-			return s.db.converse(ctx, splitSettings, s.splitter.toPrepare(), func(send sender) error { return s.splitter.split(send, part, floors) })
+			return sp.db.converse(ctx, splitSettings, sp.toPrepare(), func(send sender) error { return sp.split(send, part, floors) })
 		}
-		err := try(s.fetcher.inUse.Load().ForKeys(branches.KeysOf(part).Keys))
+		err := try(sp.fetcher.inUse.Load().ForKeys(branches.KeysOf(part.Rows).Keys))
 		if errors.Is(err, errFloorsRevoked) {
 			err = try(nil)
 		}
-		return len(part.Rows), err
+		return len(part.Rows), wrap("split", err)
 	})
-	return refused, wrap("split", err)
 }
 
-func (sp *splitter) split(send sender, part relay.Split, floors *horizon.Floors) error {
-	var record, added string
+func (sp *splitter) split(send sender, part branches.Part, floors *horizon.Floors) error {
+	var added string
+	var records []relay.Control
 	var fence []statement
 	err := send(sp.findFence(&fence),
-		statement{sql: sp.db.sql.shareRecord, params: []param{textParam(part.Topic)}, row: readText(&record)},
+		statement{sql: sp.db.sql.shareRecords, params: []param{texts(part.Topics())}, row: readRecord(&records)},
 		statement{sql: sp.db.sql.added, params: []param{texts(outboxColumns)}, row: readText(&added)})
-	if err != nil {
+	if err := cmp.Or(err, part.CheckRecords(records)); err != nil {
 		return err
-	}
-	if record == "" || record != branches.Record(part.Branches) {
-		return relay.ErrOtherBranches
 	}
 	err = sp.move(send, fence, part, added, floors)
 	if err == nil {
@@ -78,7 +86,7 @@ func (sp *splitter) split(send sender, part relay.Split, floors *horizon.Floors)
 }
 
 // move runs some statements and then querySplit. It fails unless the transaction may commit.
-func (sp *splitter) move(send sender, first []statement, part relay.Split, added string, floors *horizon.Floors) error {
+func (sp *splitter) move(send sender, first []statement, part branches.Part, added string, floors *horizon.Floors) error {
 	var (
 		observed horizon.Observation
 		observe  []statement
@@ -94,7 +102,7 @@ func (sp *splitter) move(send sender, first []statement, part relay.Split, added
 	move := sp.moveStatement(part, added, floors)
 	move.row = func(v [][]byte) error {
 		if v[2] != nil {
-			earlier.Note(string(v[2]), int8Value(v[0]))
+			earlier.Note(relay.Key{Topic: string(v[3]), Key: string(v[2])}, int8Value(v[0]))
 		} else {
 			moved, complete = int8Value(v[0]), boolValue(v[1])
 		}
@@ -121,11 +129,11 @@ func (sp *splitter) toPrepare() []statement {
 	if sp.ofTenant {
 		return nil
 	}
-	return []statement{sp.moveStatement(relay.Split{}, "", nil)}
+	return []statement{sp.moveStatement(branches.Part{}, "", nil)}
 }
 
 // moveStatement returns querySplit. added is the result of queryAdded. floors may be nil.
-func (sp *splitter) moveStatement(part relay.Split, added string, floors *horizon.Floors) statement {
+func (sp *splitter) moveStatement(part branches.Part, added string, floors *horizon.Floors) statement {
 	groups, numbers := branches.ByBranch(part), make([][]int32, len(part.Rows))
 	for n, copies := range groups {
 		for _, i := range copies.Rows {
@@ -138,73 +146,25 @@ func (sp *splitter) moveStatement(part relay.Split, added string, floors *horizo
 	}
 	r := runsOf(refs)
 	place, first, last := make([]int32, len(r.guards)), make([]int32, len(r.guards)), make([]int32, len(r.guards))
+	topics, topic := part.Topics(), make([]int32, len(r.guards))
 	var all []int32
 	for i, ref := range r.guards {
 		if ref != nil {
 			place[i], first[i] = places[*ref], int32(len(all)+1)
 			all = append(all, numbers[place[i]]...)
-			last[i] = int32(len(all))
+			at, _ := slices.BinarySearch(topics, part.Rows[place[i]].Key.Topic)
+			last[i], topic[i] = int32(len(all)), int32(at)
 		}
 	}
-	params := append(r.params(), textParam(part.Topic), textArray(len(groups), func(i int) string { return groups[i].Topic }))
+	params := append(r.params(), texts(topics), textArray(len(groups), func(i int) string { return groups[i].Suffix }))
 	for _, list := range [][]int32{place, first, last, all} {
 		params = append(params, int4Array(len(list), func(i int) int32 { return list[i] }))
 	}
 	held := sp.fetcher.held.Load().under(floors)
-	params = append(params, int8Param(floors.Of(part.Topic)), int8Param(held.id), boolParam(held.askFirst || sp.fetcher.heldRead.Load() > fewRetried))
+	params = append(params, int8Array(len(topics), func(i int) int64 { return floors.Of(topics[i]) }),
+		int8Param(held.id), boolParam(held.askFirst || sp.fetcher.heldRead.Load() > fewRetried),
+		int4Array(len(topic), func(i int) int32 { return topic[i] }))
 	return statement{sql: strings.ReplaceAll(sp.db.sql.split, "/*added*/", added), params: params}
-}
-
-// SetBranches implements relay.Splitter.
-func (s *Store) SetBranches(ctx context.Context, topic string, names []string) (waiting []string, err error) {
-	err = s.db.converse(ctx, settleSettings, nil, func(send sender) (err error) {
-		waiting, err = s.splitter.setBranches(send, topic, names)
-		return err
-	})
-	if err != nil {
-		return nil, wrap("record branches", err)
-	}
-	return waiting, nil
-}
-
-func (sp *splitter) setBranches(send sender, topic string, names []string) (waiting []string, err error) {
-	var record string
-	of := textParam(topic)
-	var changes []statement
-	look := []statement{{sql: sp.db.sql.ownRecord, params: []param{of}, row: readText(&record)}}
-	if len(names) > 0 {
-		look = append(look, sp.findFence(&changes))
-	}
-	if err := send(look...); err != nil {
-		return nil, err
-	}
-	if branches.NeedsDrain(record, names) {
-		var stored []string
-		err := send(statement{sql: sp.db.sql.topicsFrom, params: []param{textParam(relay.CopyTopic(topic, ""))}, row: func(v [][]byte) error {
-			stored = append(stored, string(v[0]))
-			return nil
-		}})
-		if err != nil {
-			return nil, err
-		}
-		waiting = branches.Others(topic, names, stored)
-	}
-	switch reason := branches.Record(names); {
-	case len(names) == 0:
-		changes = []statement{{sql: sp.db.sql.dropRecord, params: []param{of}}}
-	case reason != record:
-		changes = append(changes, statement{sql: sp.db.sql.setRecord, params: []param{of, textParam(reason)}})
-	}
-	if len(waiting) > 0 || len(changes) == 0 {
-		return waiting, send(statement{sql: "ROLLBACK"})
-	}
-	if err := sp.moveFence(send, len(names) > 0, &changes); err != nil {
-		return nil, err
-	}
-	if err := send(append(changes, sp.db.guards...)...); err != nil {
-		return nil, err
-	}
-	return nil, send(commit)
 }
 
 // sender runs statements in one round trip.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
@@ -22,8 +23,8 @@ func TestSplit_PassesNeitherDeletedRowsNorTheBacklog(t *testing.T) {
 	q := provenFloors(t, store, relay.FetchQuery{Rows: 10})
 	f, err := store.Fetch(t.Context(), q)
 	must(t, err)
-	with := s.entriesRead(t, store, splitSettings, store.splitter.moveStatement(splitOf(f.Rows[:5]), "", horizon.FloorsOf(q)))
-	without := s.entriesRead(t, store, splitSettings, store.splitter.moveStatement(splitOf(f.Rows[5:]), "", nil))
+	with := s.entriesRead(t, store, splitSettings, store.splitter.moveStatement(branches.PartOf(splitOf(f.Rows[:5])), "", horizon.FloorsOf(q)))
+	without := s.entriesRead(t, store, splitSettings, store.splitter.moveStatement(branches.PartOf(splitOf(f.Rows[5:])), "", nil))
 	if left := s.Count(t, `SELECT count(*) FROM {{outbox}} WHERE topic = 't' AND key = 'k'`); with > 100 || without < 2*many || left != many-10 {
 		t.Errorf("%d index entries with floors, %d without; %d rows left", with, without, left)
 	}
@@ -55,7 +56,7 @@ func TestSplit_GathersNoLastIDsForRowsOfOtherKeys(t *testing.T) {
 	f, err := fetchAll(t.Context(), store)
 	must(t, err)
 	var plan []string
-	move := store.splitter.moveStatement(splitOf(f.Rows[10:]), "", nil)
+	move := store.splitter.moveStatement(branches.PartOf(splitOf(f.Rows[10:])), "", nil)
 	move.sql = "EXPLAIN (ANALYZE, COSTS OFF) " + move.sql
 	move.row = func(v [][]byte) error { plan = append(plan, string(v[0])); return nil }
 	must(t, store.db.run(t.Context(), splitSettings, move))

@@ -203,7 +203,7 @@ func TestSplit_IsPlannedOnceForAConnection(t *testing.T) {
 	var reused, planned int64
 	must(t, store.db.run(t.Context(), nil, statement{
 		sql:    "SELECT generic_plans, custom_plans FROM pg_prepared_statements WHERE statement = $1::text",
-		params: []param{textParam(store.splitter.moveStatement(splitOf(f.Rows), "", nil).sql)},
+		params: []param{textParam(store.splitter.moveStatement(branches.PartOf(splitOf(f.Rows)), "", nil).sql)},
 		row:    func(v [][]byte) error { reused, planned = int8Value(v[0]), int8Value(v[1]); return nil },
 	}))
 	if reused != splits || planned != 0 {

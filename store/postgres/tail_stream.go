@@ -203,7 +203,7 @@ func lookUp(ctx context.Context, db *client, rows []logged) (lookedUp, error) {
 		Snapshot string
 	}
 	ids := int8Array(len(rows), func(i int) int64 { return rows[i].ID.Int() })
-	err := db.poll(ctx, lookUpSettings, statement{sql: db.sql.lookUp, params: []param{ids}, row: func(v [][]byte) error {
+	err := db.poll(ctx, lookUpSettings, statement{sql: db.sql.controlsFor(ctx, db.sql.lookUp), params: []param{ids}, row: func(v [][]byte) error {
 		if v[0] == nil {
 			out.now = timestamp(v[6])
 			return json.Unmarshal(v[5], &status)

@@ -4,17 +4,13 @@ import (
 	"context"
 	"errors"
 
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
 )
 
 // WaitingBranches implements relay.Splitter.
 func (s *Store) WaitingBranches(ctx context.Context, topic string) ([]string, error) {
 	var stored []string
-	look := statement{sql: s.db.sql.topicsFrom, params: []param{textParam(relay.CopyTopic(topic, ""))}, row: func(v [][]byte) error {
-		stored = append(stored, string(v[0]))
-		return nil
-	}}
+	look := s.splitter.topicsOfCopies([]string{topic}, &stored)
 	err := s.db.converse(ctx, settleSettings, nil, func(send sender) error { return send(look, commit) })
 	return branches.Others(topic, nil, stored), wrap("look for copies", err)
 }

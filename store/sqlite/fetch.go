@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/limits"
@@ -330,12 +331,10 @@ func (s *Store) SetPaused(ctx context.Context, c relay.Control) error {
 }
 
 func (fe *fetcher) paused(ctx context.Context, tx transaction) ([]relay.Control, error) {
-	return collect(ctx, tx, fe.db.sql(selectControl), nil, func(rows *sql.Rows) (c relay.Control, err error) {
-		var since int64
-		err = rows.Scan(&c.Kind, &c.Name, &c.By, &c.Reason, &since)
-		c.Since = fromMillis(since)
-		return c, err
-	})
+	if !ability.ListsRecords(ctx) {
+		return readControls(ctx, tx, fe.db.sql(selectPauses))
+	}
+	return readControls(ctx, tx, fe.db.sql(selectControl))
 }
 
 // Probe implements [relay.Prober].

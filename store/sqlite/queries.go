@@ -122,8 +122,9 @@ const (
 			WHERE ` + scheduled + ` AND available_at <= ?1 AND ` + notParked + `)`
 
 	// The guards of branches are left out, because only earlier releases obey them.
-	selectControl = `SELECT kind, name, by, reason, since FROM {{control}}
-		WHERE kind <> 'topic' OR by <> '` + relay.GuardAuthor + `' ORDER BY kind, name`
+	toldControls  = `SELECT kind, name, by, reason, since FROM {{control}} WHERE (kind <> 'topic' OR by <> '` + relay.GuardAuthor + `')`
+	selectControl = toldControls + ` ORDER BY kind, name`
+	selectPauses  = toldControls + ` AND kind < '` + relay.ControlBranches + `' UNION ALL ` + toldControls + ` AND kind > '` + relay.ControlBranches + `'`
 	insertControl = `INSERT INTO {{control}} (kind, name, by, reason) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING`
 )
 
@@ -202,12 +203,15 @@ const (
 	selectFence = `SELECT EXISTS (SELECT 1 FROM {{relay}} WHERE instance = ?1 AND epoch = ?2)`
 )
 
-// Split and SetBranches: under the write lock, by primary key. ?1 is the topic, or the ids.
+// Split and SetBranches: under the write lock, by primary key. ?1 is the topic, a nameList, or the ids.
 const (
-	selectRecord = `SELECT reason FROM {{control}} WHERE kind = '` + relay.ControlBranches + `' AND name = ?1`
-	upsertRecord = `INSERT INTO {{control}} (kind, name, by, reason) VALUES ('` + relay.ControlBranches + `', ?1, '` + relay.GuardAuthor + `', ?2)
-		ON CONFLICT (kind, name) DO UPDATE SET reason = excluded.reason, since = excluded.since WHERE reason <> excluded.reason`
-	deleteRecord = `DELETE FROM {{control}} WHERE kind IN ('` + relay.ControlBranches + `', 'topic') AND name = ?1 AND by = '` + relay.GuardAuthor + `'`
+	listedNames      = `(SELECT value AS name FROM json_each(?1))`
+	selectAllRecords = toldControls + ` AND kind = '` + relay.ControlBranches + `'`
+	selectRecords    = selectAllRecords + ` AND name IN ` + listedNames
+	deleteControls   = `DELETE FROM {{control}} WHERE kind = ?2 AND name IN ` + listedNames + ` AND by = '` + relay.GuardAuthor + `'`
+	upsertRecords    = `INSERT INTO {{control}} (kind, name, by, reason)
+		SELECT '` + relay.ControlBranches + `', name, '` + relay.GuardAuthor + `', ?2 FROM ` + listedNames + ` WHERE true
+		ON CONFLICT (kind, name) DO UPDATE SET reason = excluded.reason, since = excluded.since`
 
 	// The rows that a split of the ids ?2 leaves: the ready ones below the id ?3, from outbox_hot, and
 	// the first held one for the key of each id in ?4, from outbox_held.
@@ -222,7 +226,7 @@ const (
 	// CROSS JOIN keeps the order of the given ids.
 	insertCopies = `INSERT INTO {{outbox}} (event_id, generation, topic, key, type, schema_version, subject_version,
 		payload, content_type, headers, created_at, queued_at, available_at)
-		SELECT o.event_id, o.generation, ?2, o.key, o.type, o.schema_version, o.subject_version, o.payload, o.content_type,
+		SELECT o.event_id, o.generation, o.topic || ?2, o.key, o.type, o.schema_version, o.subject_version, o.payload, o.content_type,
 		o.headers, o.created_at, max(o.queued_at, coalesce(o.available_at, o.queued_at)), o.available_at
 		FROM json_each(?1) j CROSS JOIN {{outbox}} o ON o.id = j.value`
 

@@ -125,6 +125,7 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 		{"Closed keys", keyCases},
 		{"Settle", settleCases},
 		{"Split", splitCases},
+		{"Bulk", bulkCases},
 		{"SplitOrder", splitOrderCases},
 		{"Branches", branchCases},
 		{"Held copies", heldCopyCases},

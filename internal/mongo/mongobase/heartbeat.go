@@ -104,16 +104,30 @@ func olderThan(age time.Duration) bson.M {
 }
 
 func (db *DB) killDead(ctx context.Context) error {
-	cursor, err := db.heartbeats().Find(ctx, olderThan(deadAfter))
+	dead, err := db.sessionsWith(ctx, olderThan(deadAfter))
 	if err != nil {
 		return err
 	}
-	var dead []struct {
-		ID   bson.Binary `bson:"_id"`
-		User string      `bson:"user"`
+	return db.killAll(ctx, dead)
+}
+
+// beatingSession is a session that has written a heartbeat.
+type beatingSession struct {
+	ID   bson.Binary `bson:"_id"`
+	User string      `bson:"user"`
+}
+
+func (db *DB) sessionsWith(ctx context.Context, filter any) (sessions []beatingSession, err error) {
+	cursor, err := db.heartbeats().Find(ctx, filter)
+	if err == nil {
+		err = cursor.All(ctx, &sessions)
 	}
-	if err := cursor.All(ctx, &dead); err != nil || len(dead) == 0 {
-		return err
+	return sessions, err
+}
+
+func (db *DB) killAll(ctx context.Context, dead []beatingSession) error {
+	if len(dead) == 0 {
+		return nil
 	}
 	// A session without a uid is the caller's. That of another user needs the action
 	// killAnySession, without which the server refuses the whole command.

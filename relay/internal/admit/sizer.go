@@ -69,6 +69,18 @@ func (s *Sizer) Learn(events, turns int, took, timeout time.Duration) {
 	s.size = max(1, min(2*max(s.size, 1), 1+int(s.rate*left.Seconds()), maxBatchSize))
 }
 
+// atomicGrowth is how fast the batches of [Sizer.LearnAtomic] grow at most.
+const atomicGrowth = 64
+
+// LearnAtomic is Learn for a batch that is one transaction. Its time is mostly round trips and waits,
+// so a slow one is no reason for a smaller one. The size grows by what would fit even if all of that
+// time were the events', and only [Sizer.Forget] lowers it.
+func (s *Sizer) LearnAtomic(events int, took, timeout time.Duration) {
+	fits := min(0.8*timeout.Seconds()/max(took, time.Microsecond).Seconds(), atomicGrowth)
+	s.size = min(max(s.size, 1+int(fits*float64(events))), maxBatchSize)
+	s.turns = s.size
+}
+
 // Splitter limits the calls of a competing claim, which has no [Sizer], after a call that one of its
 // events may have crashed. Smaller calls find that event.
 type Splitter struct {

@@ -6,20 +6,12 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
-	"strings"
 
 	"github.com/postrider/postrider/relay"
 )
 
 // Record returns the reason that the record of these branches has.
 func Record(branches []string) string { return relay.BranchRecord("", branches).Reason }
-
-// NeedsDrain reports whether a change of a topic's record must wait for the copies of other
-// branches. record is the present reason, or "" if there is none.
-func NeedsDrain(record string, branches []string) bool {
-	recorded := strings.Split(record, ",")
-	return len(branches) == 0 || slices.ContainsFunc(branches, func(name string) bool { return !slices.Contains(recorded, name) })
-}
 
 // Others returns, in ascending order, the names outside branches for which stored has a copy of
 // the topic. stored may repeat topics, and list unrelated ones.
@@ -39,30 +31,6 @@ func Range(topic string) (above, below string) {
 	above = relay.CopyTopic(topic, "")
 	last := len(above) - 1
 	return above, above[:last] + string(above[last]+1)
-}
-
-// Copies are the copies that a split makes for one branch.
-type Copies struct {
-	// Topic is the stored topic.
-	Topic string
-	// Rows are ascending indexes of the split's rows.
-	Rows []int
-}
-
-// ByBranch groups the copies of a split. A store inserts one group after the other, so that the
-// copies of a branch get consecutive ids, which are the cheapest to fetch and to settle.
-func ByBranch(s relay.Split) []Copies {
-	groups, places := make([]Copies, len(s.Branches)), make(map[string]int, len(s.Branches))
-	for i, name := range s.Branches {
-		groups[i].Topic, places[name] = relay.CopyTopic(s.Topic, name), i
-	}
-	for i, row := range s.Rows {
-		for _, name := range row.Branches {
-			group := &groups[places[name]]
-			group.Rows = append(group.Rows, i)
-		}
-	}
-	return slices.DeleteFunc(groups, func(c Copies) bool { return len(c.Rows) == 0 })
 }
 
 // Digest returns the [relay.Ref].Digest of a row with a stored topic: for a copy the first eight

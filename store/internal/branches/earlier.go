@@ -13,22 +13,22 @@ import (
 // again without the rows that must wait. That happens only after a restore or a late commit.
 
 // Earlier has, by key, the lowest id of the ready or held rows that a part leaves in the outbox.
-type Earlier map[string]int64
+type Earlier map[relay.Key]int64
 
 // Note adds such a row. It ignores one without a key.
-func (e Earlier) Note(key string, id int64) {
-	if lowest, known := e[key]; key != "" && (!known || id < lowest) {
+func (e Earlier) Note(key relay.Key, id int64) {
+	if lowest, known := e[key]; key.Key != "" && (!known || id < lowest) {
 		e[key] = id
 	}
 }
 
-func (e Earlier) stops(row relay.SplitRow) bool {
+func (e Earlier) stops(row Row) bool {
 	lowest, known := e[row.Key]
 	return known && lowest < row.ID.Int()
 }
 
 // Check returns the error for a [Try] if one of its rows must wait, and otherwise nil.
-func (e Earlier) Check(rows []relay.SplitRow) error {
+func (e Earlier) Check(rows []Row) error {
 	if slices.ContainsFunc(rows, e.stops) {
 		return overtakingError{e}
 	}
@@ -48,18 +48,18 @@ type Keys struct {
 	Highest relay.RowID
 }
 
-// KeysOf returns the keys of a part.
-func KeysOf(part relay.Split) (k Keys) {
-	seen := make(map[string]bool, len(part.Rows))
-	for _, row := range slices.Backward(part.Rows) {
-		if row.Key == "" || seen[row.Key] {
+// KeysOf returns the keys of some rows.
+func KeysOf(rows []Row) (k Keys) {
+	seen := make(map[relay.Key]bool, len(rows))
+	for _, row := range slices.Backward(rows) {
+		if row.Key.Key == "" || seen[row.Key] {
 			continue
 		}
 		if len(seen) == 0 || row.ID.Int() > k.Highest.Int() {
 			k.Highest = row.ID
 		}
 		seen[row.Key] = true
-		k.Keys, k.Last = append(k.Keys, relay.Key{Topic: part.Topic, Key: row.Key}), append(k.Last, row.ID)
+		k.Keys, k.Last = append(k.Keys, row.Key), append(k.Last, row.ID)
 	}
 	return k
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 )
@@ -21,8 +22,8 @@ import (
 
 // Try splits the first rows of a part in one transaction, and returns their number, which is at
 // least one if the part has rows. After an error it has split none, or else the error is
-// neither [Refused] nor that of [Earlier.Check].
-type Try func(part relay.Split) (done int, err error)
+// not from [Refused], [Earlier.Check] or [Part.CheckRecords].
+type Try func(part Part) (done int, err error)
 
 type refusal struct{ error }
 
@@ -41,61 +42,96 @@ var ErrSuppressed = errors.New("a trigger or a conflict clause of the outbox has
 // maxTopicBytes is the limit of every outbox. Not all of them enforce it.
 const maxTopicBytes = 255
 
-// Split implements [relay.Splitter].Split. A part has at most maxCopies copies, or a single row.
-func Split(s relay.Split, maxCopies int, try Try) (refused []error, err error) {
-	sp := &split{Split: s, maxCopies: maxCopies, firstRefused: map[string]int{}}
-	if err := sp.check(); err != nil {
-		return nil, err
-	}
-	sp.stopDescending()
-	for next, size, begun := 0, len(s.Rows), false; ; {
-		part, places := sp.part(next, size)
-		if len(places) == 0 && begun { // even without rows, the first part checks the record
-			return sp.result(), nil
+// maxTopics bounds the topics of one transaction, and so the size of its statements.
+const maxTopics = 500
+
+// Split implements [Bulk].Split. A part has at most maxCopies copies, or a single row.
+func Split(splits []relay.Split, maxCopies int, try Try) []ability.SplitResult {
+	s := &split{Part: PartOf(splits...), maxCopies: maxCopies, firstRefused: map[relay.Key]int{}, failed: map[string]error{}}
+	at := 0
+	for _, one := range splits {
+		if err := s.check(one, at); err != nil {
+			s.failed[one.Topic] = err
+		} else if len(one.Rows) == 0 {
+			s.rowless = append(s.rowless, one.Topic)
 		}
-		done, err := try(part)
-		cause, isRefusal := errors.AsType[refusal](err)
-		overtaking, overtakes := errors.AsType[overtakingError](err)
-		switch {
-		case overtakes:
-			sp.stop(places, overtaking.earlier)
-		case isRefusal && len(places) > 1:
-			size = len(places) / 2
-		case isRefusal && len(places) == 1:
-			sp.refuse(places[0], cause.error)
-			next, size = places[0]+1, 1
-		case errors.Is(err, relay.ErrOtherBranches) && next > 0: // that error would promise that nothing has changed
-			return nil, fmt.Errorf("the branches of topic %q were changed during the split", s.Topic)
-		case err != nil:
-			return nil, err
-		case done > 0:
-			next, size = places[done-1]+1, 2*done
-		}
-		begun = true
+		at += len(one.Rows)
 	}
+	s.stopDescending()
+	if err := s.run(try); err != nil {
+		for _, topic := range s.rowless {
+			s.failed[topic] = err
+		}
+		for _, row := range s.Rows[s.next:] {
+			s.failed[row.Key.Topic] = err
+		}
+	}
+	return s.results(splits)
 }
 
 // split is one call of [Split].
 type split struct {
-	relay.Split
+	Part
 	maxCopies    int
-	refused      []error // nil until a row is
-	firstRefused map[string]int
+	next         int      // the first row that is not decided
+	rowless      []string // topics without rows, whose records have yet to be checked
+	refused      []error  // nil until a row is
+	firstRefused map[relay.Key]int
+	failed       map[string]error // by topic
+}
+
+func (s *split) run(try Try) error {
+	for size := len(s.Rows); ; {
+		part, places := s.part(size)
+		if len(part.Records) == 0 {
+			return nil
+		}
+		done, err := try(part)
+		cause, isRefusal := errors.AsType[refusal](err)
+		overtaking, overtakes := errors.AsType[overtakingError](err)
+		others, differs := errors.AsType[otherRecordsError](err)
+		switch {
+		case differs:
+			s.leaveOut(others.topics)
+		case overtakes:
+			s.stop(places, overtaking.earlier)
+		case isRefusal && len(places) > 1:
+			size = len(places) / 2
+		case isRefusal && len(places) == 1:
+			s.refuse(places[0], cause.error)
+			s.next, size = places[0]+1, 1
+		case err != nil:
+			return err
+		case done > 0:
+			s.next, size = places[done-1]+1, 2*done
+		}
+		s.rowless = nil
+	}
+}
+
+// leaveOut fails the topics that have other records.
+func (s *split) leaveOut(topics []string) {
+	for _, topic := range topics {
+		s.failed[topic] = relay.ErrOtherBranches
+		if s.next > 0 && s.Rows[s.next-1].Key.Topic == topic { // that error would promise that nothing has changed
+			s.failed[topic] = fmt.Errorf("the branches of topic %q were changed during the split", topic)
+		}
+	}
 }
 
 // check refuses the rows whose copies would have too long a topic. It fails if a row would vanish
-// without a copy, or get one that no guard covers.
-func (s *split) check() error {
-	for i, row := range s.Rows {
+// without a copy, or get one that the record does not cover. at is the index of the topic's first row.
+func (s *split) check(one relay.Split, at int) error {
+	for i, row := range one.Rows {
 		if len(row.Branches) == 0 {
-			return fmt.Errorf("event %s of topic %q: no branch is named", row.EventID, s.Topic)
+			return fmt.Errorf("event %s of topic %q: no branch is named", row.EventID, one.Topic)
 		}
 		for _, name := range row.Branches {
-			if _, ok := slices.BinarySearch(s.Branches, name); !ok {
-				return fmt.Errorf("event %s of topic %q: branch %q is not among those of the route", row.EventID, s.Topic, name)
+			if _, ok := slices.BinarySearch(one.Branches, name); !ok {
+				return fmt.Errorf("event %s of topic %q: branch %q is not among those of the route", row.EventID, one.Topic, name)
 			}
-			if room := maxTopicBytes - len(relay.CopyTopic("", "")); len(s.Topic)+len(name) > room {
-				s.refuse(i, relay.Hint(fmt.Errorf("the topic and the name of branch %q have more than %d bytes together", name, room),
+			if room := maxTopicBytes - len(relay.CopyTopic("", "")); len(one.Topic)+len(name) > room {
+				s.refuse(at+i, relay.Hint(fmt.Errorf("the topic and the name of branch %q have more than %d bytes together", name, room),
 					"shorten the name of the branch"))
 			}
 		}
@@ -108,7 +144,7 @@ func (s *split) refuse(i int, cause error) {
 		s.refused = make([]error, len(s.Rows))
 	}
 	s.refused[i] = cause
-	if key := s.Rows[i].Key; key != "" && !s.behind(i) {
+	if key := s.Rows[i].Key; key.Key != "" && !s.behind(i) {
 		s.firstRefused[key] = i
 	}
 }
@@ -118,22 +154,43 @@ func (s *split) behind(i int) bool {
 	return ok && first < i
 }
 
-// part returns up to size rows that may be split, beginning at next, and their indexes.
-func (s *split) part(next, size int) (part relay.Split, places []int) {
-	part = relay.Split{Topic: s.Topic, Branches: s.Branches}
-	for i, copies := next, 0; i < len(s.Rows) && len(places) < size; i++ {
-		if s.refused != nil && (s.refused[i] != nil || s.behind(i)) {
+// part returns up to size of the next rows that may be split, and their indexes.
+func (s *split) part(size int) (part Part, places []int) {
+	part = Part{Records: map[string]string{}, Rows: make([]Row, 0, min(size, len(s.Rows)-s.next))}
+	for i, copies := s.next, 0; i < len(s.Rows) && len(places) < size; i++ {
+		topic := s.Rows[i].Key.Topic
+		if s.failed[topic] != nil || s.refused != nil && (s.refused[i] != nil || s.behind(i)) {
 			continue
 		}
-		if copies += len(s.Rows[i].Branches); copies > s.maxCopies && len(places) > 0 {
+		copies += len(s.Rows[i].Branches)
+		if copies > s.maxCopies && len(places) > 0 || len(part.Records) == maxTopics && part.Records[topic] == "" {
 			break
 		}
+		part.Records[topic] = s.Records[topic]
 		part.Rows, places = append(part.Rows, s.Rows[i]), append(places, i)
+	}
+	for _, topic := range s.rowless {
+		part.Records[topic] = s.Records[topic]
 	}
 	return part, places
 }
 
-func (s *split) result() []error {
+func (s *split) results(splits []relay.Split) []ability.SplitResult {
+	results, refused := make([]ability.SplitResult, len(splits)), s.refusals()
+	for i, one := range splits {
+		results[i].Err = s.failed[one.Topic]
+		if refused == nil {
+			continue
+		}
+		if results[i].Err == nil {
+			results[i].Refused = refused[:len(one.Rows)]
+		}
+		refused = refused[len(one.Rows):]
+	}
+	return results
+}
+
+func (s *split) refusals() []error {
 	for i := range s.refused {
 		switch {
 		case !s.behind(i):

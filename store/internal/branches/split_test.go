@@ -21,10 +21,10 @@ type table struct {
 	largest     int // in copies
 }
 
-func (x *table) try(part relay.Split) (int, error) {
-	x.tries, x.rows, x.largest = x.tries+1, x.rows+len(part.Rows), max(x.largest, len(part.Rows)*len(part.Branches))
+func (x *table) try(part Part) (int, error) {
+	x.tries, x.rows, x.largest = x.tries+1, x.rows+len(part.Rows), max(x.largest, len(part.Rows)*2)
 	rows := part.Rows[:min(len(part.Rows), x.most)]
-	if slices.ContainsFunc(rows, func(r relay.SplitRow) bool { return x.bad[r.ID] }) {
+	if slices.ContainsFunc(rows, func(r Row) bool { return x.bad[r.ID] }) {
 		return 0, Refused(errConstraint)
 	}
 	for _, r := range rows {
@@ -39,6 +39,11 @@ func batch(n int, key func(int) string) relay.Split {
 		s.Rows = append(s.Rows, relay.SplitRow{Ref: relay.Ref{ID: relay.IntID(int64(i))}, Key: key(i), Branches: s.Branches})
 	}
 	return s
+}
+
+func splitOne(s relay.Split, maxCopies int, try Try) ([]error, error) {
+	result := Split([]relay.Split{s}, maxCopies, try)[0]
+	return result.Refused, result.Err
 }
 
 func keyless(int) string { return "" }
@@ -64,7 +69,7 @@ func TestSplit_EqualsSplittingRowByRow(t *testing.T) {
 		if errors.Join(want...) == nil {
 			want = nil
 		}
-		refused, err := Split(s, maxCopies, x.try)
+		refused, err := splitOne(s, maxCopies, x.try)
 		if err != nil || !slices.Equal(refused, want) || !slices.Equal(x.split, wantSplit) || x.largest > maxCopies {
 			t.Fatalf("seed %d: refused %v, want %v; split %v, want %v; %d copies at once; %v", seed, refused, want, x.split, wantSplit, x.largest, err)
 		}
@@ -78,7 +83,7 @@ func TestSplit_RefusalsCostLinearWork(t *testing.T) {
 		for i := every - 1; i < n; i += every {
 			x.bad[relay.IntID(int64(i))] = true
 		}
-		if _, err := Split(batch(n, keyless), 2*n, x.try); err != nil || len(x.split) != n-len(x.bad) || x.tries > tries || x.rows > 8*n {
+		if _, err := splitOne(batch(n, keyless), 2*n, x.try); err != nil || len(x.split) != n-len(x.bad) || x.tries > tries || x.rows > 8*n {
 			t.Errorf("one row in %d refused: %d split, in %d transactions over %d rows, %v", every, len(x.split), x.tries, x.rows, err)
 		}
 	}
@@ -87,9 +92,9 @@ func TestSplit_RefusalsCostLinearWork(t *testing.T) {
 func TestSplit_OtherBranchesMeansThatNothingHasChanged(t *testing.T) {
 	for _, failAt := range []int{1, 2} {
 		tries := 0
-		_, err := Split(batch(2, keyless), 2, func(relay.Split) (int, error) {
+		_, err := splitOne(batch(2, keyless), 2, func(part Part) (int, error) {
 			if tries++; tries == failAt {
-				return 0, relay.ErrOtherBranches
+				return 0, part.CheckRecords(nil)
 			}
 			return 1, nil
 		})
@@ -103,7 +108,7 @@ func TestSplit_RefusesToLoseARowOrToLeaveACopyUnguarded(t *testing.T) {
 	for _, names := range [][]string{nil, {"a", "c"}} {
 		s, x := batch(2, keyless), &table{most: 2}
 		s.Rows[1].Branches = names
-		if _, err := Split(s, 100, x.try); err == nil || x.tries > 0 {
+		if _, err := splitOne(s, 100, x.try); err == nil || x.tries > 0 {
 			t.Errorf("branches %v: %d transactions, %v", names, x.tries, err)
 		}
 	}
@@ -127,11 +132,11 @@ func TestSplit_NoRowOvertakesAnEarlierOne(t *testing.T) {
 				want = append(want, row.ID)
 			}
 		}
-		results, err := Split(s, 2+random.IntN(300), func(part relay.Split) (int, error) {
+		results, err := splitOne(s, 2+random.IntN(300), func(part Part) (int, error) {
 			earlier := Earlier{}
 			for _, r := range all {
-				if !slices.Contains(x.split, r.ID) && !slices.ContainsFunc(part.Rows, func(p relay.SplitRow) bool { return p.ID == r.ID }) {
-					earlier.Note(r.Key, r.ID.Int())
+				if !slices.Contains(x.split, r.ID) && !slices.ContainsFunc(part.Rows, func(p Row) bool { return p.ID == r.ID }) {
+					earlier.Note(relay.Key{Topic: s.Topic, Key: r.Key}, r.ID.Int())
 				}
 			}
 			if err := earlier.Check(part.Rows); err != nil {
@@ -146,6 +151,26 @@ func TestSplit_NoRowOvertakesAnEarlierOne(t *testing.T) {
 			if stays := results != nil && results[i] != nil; stays == slices.Contains(want, row.ID) {
 				t.Fatalf("seed %d: row %d has the wrong result in %v", seed, i, results)
 			}
+		}
+	}
+}
+
+func TestSplit_AFailureSparesTheTopicsOfEarlierTransactions(t *testing.T) {
+	splits, tries := make([]relay.Split, 10*maxTopics), 0
+	for i := range splits {
+		splits[i] = batch(2, keyless)
+		splits[i].Topic = fmt.Sprint("t", i)
+	}
+	results := Split(splits, 100*maxTopics, func(part Part) (int, error) {
+		tries++
+		if tries == 10 {
+			return 0, errConstraint
+		}
+		return len(part.Rows), nil
+	})
+	for i, result := range results {
+		if (result.Err == nil) != (i < 9*maxTopics) {
+			t.Fatalf("topic %d: %v", i, result.Err)
 		}
 	}
 }

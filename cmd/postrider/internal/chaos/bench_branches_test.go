@@ -16,16 +16,20 @@ import (
 )
 
 // BenchmarkBranches drains the same backlog, in turns, by a plain route and by two branches, into
-// JetStream. If POSTRIDER_BENCH_BASELINE names another build of the command, that build drains by
-// a plain route too.
+// JetStream. The branches also drain it from 100 topics. If POSTRIDER_BENCH_BASELINE names another
+// build of the command, that build drains by a plain route too.
 func BenchmarkBranches(b *testing.B) {
 	const rounds, events = 3, 40_000
-	var backlog strings.Builder
-	for n := range events {
-		fmt.Fprintf(&backlog, `{"topic": "orders", "key": "key-%d", "payload": %q}`+"\n", n%10_000, strings.Repeat("x", 300))
+	const branches = "{branches: [{name: a, destination: a}, {name: b, destination: b}]}"
+	inputOf := func(topics int) string {
+		var backlog strings.Builder
+		for n := range events {
+			fmt.Fprintf(&backlog, `{"topic": "orders%d", "key": "key-%d", "payload": %q}`+"\n", n%topics, n%10_000, strings.Repeat("x", 300))
+		}
+		input := filepath.Join(b.TempDir(), "events.jsonl")
+		testutil.Must(b, os.WriteFile(input, []byte(backlog.String()), 0o600))
+		return input
 	}
-	input := filepath.Join(b.TempDir(), "events.jsonl")
-	testutil.Must(b, os.WriteFile(input, []byte(backlog.String()), 0o600))
 	for _, store := range []struct {
 		name     string
 		database func(*testing.B) string
@@ -37,7 +41,8 @@ func BenchmarkBranches(b *testing.B) {
 	} {
 		b.Run(store.name, func(b *testing.B) {
 			broker := testenv.StartNATS(b, testenv.NATSConfig{}).URL()
-			drainer := func(program, name, route string, messages int) func() time.Duration {
+			drainer := func(program, name, route string, topics, messages int) func() time.Duration {
+				input := inputOf(topics)
 				file := filepath.Join(b.TempDir(), name+".yaml")
 				testutil.Must(b, os.WriteFile(file, fmt.Appendf(nil, "databases: [{url: %q}]\nbrokers: [{url: %q, options: {create_stream: true}}]\nroutes: [%s]\n",
 					store.database(b), broker, route), 0o600))
@@ -53,11 +58,12 @@ func BenchmarkBranches(b *testing.B) {
 				}
 			}
 			drains := []func() time.Duration{
-				drainer(testenv.Command(b), "plain", "{destination: plain}", events),
-				drainer(testenv.Command(b), "branches", "{branches: [{name: a, destination: a}, {name: b, destination: b}]}", 2*events),
+				drainer(testenv.Command(b), "plain", "{destination: plain}", 1, events),
+				drainer(testenv.Command(b), "branches", branches, 1, 2*events),
+				drainer(testenv.Command(b), "topics", branches, 100, 2*events),
 			}
 			if baseline := os.Getenv("POSTRIDER_BENCH_BASELINE"); baseline != "" {
-				drains = append(drains, drainer(baseline, "baseline", "{destination: baseline}", events))
+				drains = append(drains, drainer(baseline, "baseline", "{destination: baseline}", 1, events))
 			}
 			seconds := make([]float64, len(drains))
 			for round := range rounds {
@@ -68,8 +74,9 @@ func BenchmarkBranches(b *testing.B) {
 			}
 			b.ReportMetric(rounds*events/seconds[0], "plain-events/s")
 			b.ReportMetric(seconds[0]/seconds[1], "branches/plain")
-			if len(drains) > 2 {
-				b.ReportMetric(seconds[2]/seconds[0], "plain/baseline")
+			b.ReportMetric(seconds[1]/seconds[2], "100-topics/branches")
+			if len(drains) > 3 {
+				b.ReportMetric(seconds[3]/seconds[0], "plain/baseline")
 			}
 		})
 	}

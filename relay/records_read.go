@@ -1,0 +1,63 @@
+package relay
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/postrider/postrider/internal/ability"
+)
+
+// fewRecords is the number of records that may come with every read. Beyond it, a read lists none, and
+// the relay then looks up those of the topics that the read has brought. That is as good as one
+// snapshot: a record that is gone by then had no copies left.
+const fewRecords = 32
+
+// recordRead is how one read learns the records. It belongs to the read's goroutine until that returns.
+type recordRead struct {
+	lookUp func(context.Context, []string) ([]Control, error) // nil if the read lists them all
+	topics []string
+	found  []Control
+}
+
+// beginLookUp returns a read that also asks for the topics that wait, and for the given ones.
+func (r *records) beginLookUp(topics []string) *recordRead {
+	return &recordRead{lookUp: r.bulk.Records, topics: append(slices.Collect(maps.Keys(r.changes)), topics...)}
+}
+
+// context returns the context for the read itself.
+func (rr *recordRead) context(ctx context.Context) context.Context {
+	if rr.lookUp == nil {
+		return ctx
+	}
+	return ability.WithoutRecords(ctx)
+}
+
+// complete follows a read that has succeeded.
+func (rr *recordRead) complete(ctx context.Context, f *Fetched) (err error) {
+	if rr.lookUp == nil {
+		return nil
+	}
+	for _, rows := range [][]Row{f.Rows, f.Closed} {
+		for i := range rows {
+			if topic, branch := CutBranch(rows[i].Topic); branch == "" && (i == 0 || topic != rows[i-1].Topic) {
+				rr.topics = append(rr.topics, topic)
+			}
+		}
+	}
+	slices.Sort(rr.topics)
+	rr.topics = slices.Compact(rr.topics)
+	if len(rr.topics) > 0 {
+		rr.found, err = rr.lookUp(ctx, rr.topics)
+	}
+	return err
+}
+
+// take takes the records of a read, before its rows. listed says whether the read has any controls.
+func (r *records) take(rr *recordRead, controls []Control, listed bool) {
+	if rr.lookUp != nil {
+		r.readSome(rr.topics, rr.found)
+	} else if listed {
+		r.read(controls)
+	}
+}

@@ -1,0 +1,105 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/branches"
+)
+
+// SetBranches implements relay.Splitter.
+func (s *Store) SetBranches(ctx context.Context, topic string, names []string) (waiting []string, err error) {
+	results, err := s.splitter.setAll(ctx, branches.Wanted{topic: names})
+	return results[topic].Waiting, err
+}
+
+func (sp *splitter) setAll(ctx context.Context, wanted branches.Wanted) (branches.Results, error) {
+	var change branches.Change
+	err := sp.db.write(ctx, true, func(tx transaction) error {
+		records, err := sp.readRecords(ctx, tx, slices.Collect(maps.Keys(wanted)))
+		if err != nil {
+			return err
+		}
+		var stored []string
+		for topic := range wanted {
+			above, below := branches.Range(topic)
+			some, err := readStrings(ctx, tx, sp.db.sql(selectTopicsBetween), above, below)
+			if err != nil {
+				return err
+			}
+			stored = append(stored, some...)
+		}
+		change = branches.Plan(wanted, records, stored)
+		return sp.apply(ctx, tx, change)
+	})
+	if err != nil {
+		return nil, sp.db.explain("record branches in outbox", err)
+	}
+	return change.Results, nil
+}
+
+func (sp *splitter) apply(ctx context.Context, tx transaction, change branches.Change) error {
+	if change.Waits {
+		return nil
+	}
+	for kind, names := range map[string][]string{relay.ControlBranches: change.Drop, "topic": change.Guards} {
+		if _, err := tx.ExecContext(ctx, sp.db.sql(deleteControls), nameList(names), kind); err != nil {
+			return err
+		}
+	}
+	for reason, topics := range change.Set {
+		if _, err := tx.ExecContext(ctx, sp.db.sql(upsertRecords), nameList(topics), reason); err != nil {
+			return err
+		}
+	}
+	return sp.moveFence(ctx, tx)
+}
+
+func (sp *splitter) records(ctx context.Context, topics []string) (records []relay.Control, err error) {
+	err = sp.db.read(ctx, func(tx transaction) (err error) {
+		records, err = sp.readRecords(ctx, tx, topics)
+		return err
+	})
+	return records, sp.db.explain("read records of branches in outbox", err)
+}
+
+// readRecords reads all records if topics is nil.
+func (sp *splitter) readRecords(ctx context.Context, tx transaction, topics []string) ([]relay.Control, error) {
+	if topics == nil {
+		return readControls(ctx, tx, sp.db.sql(selectAllRecords))
+	}
+	return readControls(ctx, tx, sp.db.sql(selectRecords), nameList(topics))
+}
+
+func readControls(ctx context.Context, tx transaction, query string, args ...any) ([]relay.Control, error) {
+	return collect(ctx, tx, query, args, func(rows *sql.Rows) (c relay.Control, err error) {
+		var since int64
+		err = rows.Scan(&c.Kind, &c.Name, &c.By, &c.Reason, &since)
+		c.Since = fromMillis(since)
+		return c, err
+	})
+}
+
+// nameList is the JSON array for listedNames. Package json would change a topic that is not valid UTF-8.
+func nameList(names []string) string {
+	list := []byte{'['}
+	for i, name := range names {
+		if i > 0 {
+			list = append(list, ',')
+		}
+		list = append(list, '"')
+		for _, c := range []byte(name) {
+			if c < ' ' || c == '"' || c == '\\' {
+				list = fmt.Appendf(list, `\u%04x`, c)
+			} else {
+				list = append(list, c)
+			}
+		}
+		list = append(list, '"')
+	}
+	return string(append(list, ']'))
+}
