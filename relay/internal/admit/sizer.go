@@ -1,22 +1,32 @@
 package admit
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Sizer learns how many events a batch to one destination may hold.
 //
 // A batch starts with one event and doubles while the destination answers, up to what the measured
-// rate sends in half the publish timeout. So a batch to a slow destination does not time out
-// with most of its events unsent, and a destination that recovers is not flooded.
+// rate sends in a second, or in half the publish timeout. So a batch to a slow destination does not
+// time out with most of its events unsent, and a destination that recovers is not flooded.
 type Sizer struct {
 	size    int           // events of the next batch
 	rate    float64       // events a second, apart from the latency
 	latency time.Duration // the time that any batch takes
+	span    span
 	turn    time.Duration // the time that one more event of the same key takes
 	turns   int           // events of one key in the next batch
 	fitting int           // events whose resolved payloads fit in memory; 0 if not known
 }
 
-const maxBatchSize = 8192
+const (
+	maxBatchSize = 8192
+	// batchSpan bounds the time of a batch, because a new key waits for those in flight. A distant
+	// destination gets spanLatencies times its latency, so that most of that time is the events'.
+	batchSpan     = time.Second
+	spanLatencies = 4
+)
 
 // Size is the learned size of a batch. It is 0 until the destination has answered.
 func (s *Sizer) Size() int { return s.size }
@@ -50,24 +60,46 @@ func (s *Sizer) Restart() { s.size = 1 }
 // The events of one key may each wait for the acknowledgement of the one before. A batch
 // then lasts as long as its longest key, so that limit is learned separately.
 func (s *Sizer) Learn(events, turns int, took, timeout time.Duration) {
-	if turns > 0 {
-		turn := max(took/time.Duration(turns), time.Microsecond)
-		s.turn = max(turn, s.turn-(s.turn-turn)/4)
-		s.turns = min(2*max(s.turns, 1), max(int(timeout/2/s.turn), 1))
-	}
 	took = max(took, time.Microsecond)
 	s.latency += s.latency / 64 // the destination may have become slower
 	if s.latency == 0 || took < s.latency {
 		s.latency = took
+	}
+	span := min(timeout/2, s.span.next(events, took))
+	if turns > 0 {
+		turn := max(took/time.Duration(turns), time.Microsecond)
+		s.turn = max(turn, s.turn-(s.turn-turn)/4)
+		s.turns = min(2*max(s.turns, 1), max(int(span/s.turn), 1))
 	}
 	rate := float64(events) / max(took-s.latency, took/16).Seconds()
 	if s.rate == 0 || rate < s.rate { // believed at once, because a batch that is too large times out
 		s.rate = rate
 	}
 	s.rate = 0.7*s.rate + 0.3*rate
-	left := max(timeout/2-s.latency, timeout/16)
+	left := max(span-s.latency, span/8)
 	s.size = max(1, min(2*max(s.size, 1), 1+int(s.rate*left.Seconds()), maxBatchSize))
 }
+
+// span learns how long a batch should last.
+type span struct {
+	quickest time.Duration
+	overlong int // the most events in the present run of batches that have lasted longer
+}
+
+func (s *span) next(events int, took time.Duration) time.Duration {
+	s.quickest = min(cmp.Or(s.quickest, took), took)
+	switch {
+	case took <= s.length():
+		s.overlong = 0
+	case events <= (s.overlong+1)/2: // half the events are no quicker, so the latency has grown
+		s.quickest, s.overlong = took, 0
+	default:
+		s.overlong = max(s.overlong, events)
+	}
+	return s.length()
+}
+
+func (s *span) length() time.Duration { return max(batchSpan, spanLatencies*s.quickest) }
 
 // atomicGrowth is how fast the batches of [Sizer.LearnAtomic] grow at most.
 const atomicGrowth = 64

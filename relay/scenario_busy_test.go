@@ -1,0 +1,107 @@
+package relay_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+// paced is a broker that takes some time for each call, for each event, and for each event of
+// the longest key, as JetStream does.
+type paced struct {
+	*memory.Broker
+	call, event, turn time.Duration
+	concurrency       int
+}
+
+func (d paced) Concurrency() int { return d.concurrency }
+
+func (d paced) Publish(ctx context.Context, events []relay.Event) []error {
+	ofKey, turns := map[string]time.Duration{}, time.Duration(0)
+	for _, e := range events {
+		ofKey[e.Key]++
+		turns = max(turns, ofKey[e.Key])
+	}
+	time.Sleep(d.call + d.event*time.Duration(len(events)) + d.turn*turns)
+	return d.Broker.Publish(ctx, events)
+}
+
+// through makes a relay send to a paced broker, from a database that takes time too.
+func (w *world) through(d paced, change func(*relay.Config)) *node {
+	return w.node(func(fault.Call) fault.Fault { return fault.Fault{Before: 10 * time.Millisecond} }, change, func(c *relay.Config) {
+		d.Broker = w.broker.Connect()
+		c.Brokers["default"] = d
+	})
+}
+
+func TestBusyKeysDelayNoOtherKey(t *testing.T) {
+	t.Parallel()
+	const backlog = 18_000
+	usual, acknowledging := func(*relay.Config) {}, paced{turn: 20 * time.Millisecond, event: time.Millisecond}
+	for name, c := range map[string]struct {
+		broker paced
+		change func(*relay.Config)
+	}{
+		"in turns":     {acknowledging, usual},
+		"one by one":   {paced{event: 4 * time.Millisecond}, usual},
+		"webhook":      {paced{call: 100 * time.Millisecond, concurrency: 64}, usual},
+		"long timeout": {acknowledging, func(c *relay.Config) { c.PublishTimeout = time.Minute }},
+		"by header":    {acknowledging, func(c *relay.Config) { c.Routes[0].Destination = "to{type}" }},
+		"branch":       {acknowledging, branched(branchTo("a"))},
+		"max_rate":     {paced{call: time.Millisecond}, func(c *relay.Config) { c.MaxRate = 1000 }},
+	} {
+		for _, busy := range []int{2, 20, 600} {
+			t.Run(fmt.Sprint(name, "/", busy), func(t *testing.T) {
+				if name != "in turns" || busy != 20 {
+					tier.Full(t)
+				}
+				inBubble(t, func(t *testing.T) {
+					var others atomic.Int64
+					w := newWorld(t, memory.ServerConfig{Verdict: func(e relay.Event) error {
+						if strings.HasPrefix(e.Key, "other") {
+							others.Add(1)
+						}
+						return nil
+					}})
+					w.write("orders", keys(busy), backlog/busy)
+					w.through(c.broker, c.change)
+					for i := range int64(5) {
+						w.write("orders", []string{fmt.Sprint("other", i)}, 1)
+						w.until(5*time.Second, fmt.Sprint("other key ", i), func() bool { return others.Load() > i })
+						time.Sleep(700 * time.Millisecond)
+					}
+					if repeated := w.firsts(nil, 0); repeated > 0 {
+						t.Errorf("%d duplicates", repeated)
+					}
+				})
+			})
+		}
+	}
+}
+
+// Holding costs a write for each event, and gets them out of the way no sooner than this broker does.
+func TestBusyKeysOfAFastBrokerAreNotHeld(t *testing.T) {
+	t.Parallel()
+	for _, busy := range []int{1, 20} {
+		t.Run(fmt.Sprint(busy), func(t *testing.T) {
+			tier.Full(t)
+			inBubble(t, func(t *testing.T) {
+				w := newWorld(t, memory.ServerConfig{})
+				w.write("orders", keys(busy), 30_000/busy)
+				n := w.through(paced{call: 5 * time.Millisecond, event: 120 * time.Microsecond}, func(*relay.Config) {})
+				w.drained(5 * time.Second)
+				if reads := n.in.Calls("ReadKeys"); reads > 0 {
+					t.Errorf("%d reads of held keys", reads)
+				}
+			})
+		})
+	}
+}
