@@ -11,7 +11,8 @@ import (
 type Bulk[S, C any] struct {
 	// Split has one result for each split. Their topics differ.
 	Split func(ctx context.Context, splits []S) []SplitResult
-	// SetBranches takes the branches by topic. It also renews the time of a record that stays the same.
+	// SetBranches takes the branches by topic. A store with Records also renews the time of a record
+	// that stays the same.
 	SetBranches func(ctx context.Context, branches map[string][]string) (map[string]RecordResult, error)
 	// Records returns the records of some topics, or all records for nil. Its snapshot is no older than
 	// that of any read which has returned. If Records is nil, reads must not use [WithoutRecords].

@@ -40,7 +40,8 @@ func (sp *splitter) setAll(ctx context.Context, wanted branches.Wanted) (branche
 
 // apply ends the transaction of a change.
 func (sp *splitter) apply(send sender, change branches.Change, fence fenceState) error {
-	if change.Waits {
+	onlyRenews := !change.Differs && len(change.Drop) == 0 && fence.raised
+	if change.Waits || onlyRenews && sp.ofTenant { // a tenant's records do not expire, and a write would make it busy
 		return send(statement{sql: "ROLLBACK"})
 	}
 	writes := []statement{
