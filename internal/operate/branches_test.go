@@ -315,7 +315,7 @@ func TestBranches_AGuardIsNoPause(t *testing.T) {
 
 		ok(w.Pause(ctx, orders, ann))(w)
 		w.setBranches("orders")
-		w.equal("resumed without branches", fmt.Sprint(ok(w.Resume(ctx, orders, ann))(w), w.pausesAndGuards()), "true [topic:orders/search=guard]")
+		w.equal("resumed without branches", fmt.Sprint(ok(w.Resume(ctx, orders, ann))(w), w.pausesAndGuards()), "true []")
 
 		_, stored := w.Pause(ctx, operate.TopicTarget(relay.CopyTopic("orders", "search"), ""), ann)
 		_, posing := w.Pause(ctx, orders, operate.Actor{Name: relay.GuardAuthor})
