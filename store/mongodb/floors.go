@@ -36,6 +36,9 @@ type floorer struct {
 
 // Floors implements relay.Floorer. There are none without the privilege for change streams.
 func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (floors map[string]relay.RowID, upTo relay.RowID, err error) {
+	if s.pace.crowded.Load() { // the search would cost a query for each topic
+		return nil, relay.RowID{}, nil
+	}
 	err = s.db.run(ctx, "floors", func(ctx context.Context, db *mongobase.DB) (err error) {
 		var found *horizon.Floors
 		if tailed := s.floorer.tailed(db); tailed != nil {

@@ -23,10 +23,7 @@ type overview struct {
 
 // readOverview also looks up some ids in flight. They can be reused after a restore, while the
 // cluster time is ahead of the clock and seq therefore counts like a sequence.
-func readOverview(ctx context.Context, db *mongobase.DB, probe []relay.RowID) (o overview, err error) {
-	union := func(collection string, stages ...any) bson.M {
-		return bson.M{"$unionWith": bson.M{"coll": collection, "pipeline": stages}}
-	}
+func readOverview(ctx context.Context, db *mongobase.DB, probe []relay.RowID, also ...*lookup) (o overview, err error) {
 	pipeline := bson.A{
 		bson.M{"$match": mongobase.Held()},
 		bson.M{"$limit": 1},
@@ -43,8 +40,10 @@ func readOverview(ctx context.Context, db *mongobase.DB, probe []relay.RowID) (o
 		pipeline = append(pipeline, union(db.Outbox.Name(),
 			bson.M{"$match": bySeq(probe).filter}, bson.M{"$project": bson.M{"_id": 0, "seq": 1, "event_id": 1}}))
 	}
+	pipeline = append(pipeline, lookups(also).unions(db)...)
 	cursor, err := db.Outbox.Aggregate(ctx, pipeline, options.Aggregate().SetHint(mongobase.IndexHeld).SetBatchSize(wholeBatch))
-	if err := each(ctx, cursor, err, o.add); err != nil {
+	add := func(doc bson.Raw) bool { return lookups(also).add(doc) || o.add(doc) }
+	if err := each(ctx, cursor, err, add); err != nil {
 		return o, err
 	}
 	return o, o.format.Check()

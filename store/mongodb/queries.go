@@ -45,6 +45,26 @@ func (q query) options() *options.FindOptionsBuilder {
 	return o
 }
 
+// stages returns the query as a pipeline.
+func (q query) stages() bson.A {
+	pipeline := bson.A{bson.M{"$match": q.filter}, bson.M{"$sort": orders[q.index]}}
+	if q.limit > 0 {
+		pipeline = append(pipeline, bson.M{"$limit": q.limit})
+	}
+	return pipeline
+}
+
+// aggregate runs a pipeline that begins with the stages of the query.
+func (q query) aggregate(ctx context.Context, db *mongobase.DB, pipeline bson.A) (*mongo.Cursor, error) {
+	return db.Outbox.Aggregate(ctx, pipeline, options.Aggregate().SetHint(q.index).SetBatchSize(wholeBatch))
+}
+
+// union returns the stage that adds the results of another pipeline, which saves a round trip. It
+// takes no hint, so a query's order has to select its index.
+func union(collection string, stages ...any) bson.M {
+	return bson.M{"$unionWith": bson.M{"coll": collection, "pipeline": stages}}
+}
+
 // fields returns some fields of the documents.
 func (q query) fields(ctx context.Context, db *mongobase.DB, names ...string) ([]mongobase.Event, error) {
 	return decodeAll(ctx, db, q.filter, q.options(), names...)
@@ -69,19 +89,26 @@ func (q query) exists(ctx context.Context, db *mongobase.DB) (bool, error) {
 // maxDocument is the size of MongoDB's largest document.
 const maxDocument = 16 << 20
 
-// load calls take for each whole event until it returns false. It returns a [*brokenError] if it
-// has met documents that the relay could not settle.
-func (q query) load(ctx context.Context, db *mongobase.DB, take func(*relay.Row) bool) error {
+// load calls take for each whole event of q and then of the other queries, until it returns false.
+// It returns a [*brokenError] if it has met documents that the relay could not settle.
+func (q query) load(ctx context.Context, db *mongobase.DB, take func(*relay.Row) bool, others ...query) error {
 	var (
 		cursor *mongo.Cursor
 		err    error
 		broken brokenError
 	)
 	limit := relay.LimitsOf(ctx).RowBytes
-	if limit >= maxDocument {
+	if limit >= maxDocument && len(others) == 0 {
 		cursor, err = db.Outbox.Find(ctx, q.filter, q.options())
 	} else {
-		cursor, err = db.Outbox.Aggregate(ctx, q.withoutLargeParts(limit), options.Aggregate().SetHint(q.index).SetBatchSize(wholeBatch))
+		pipeline := q.stages()
+		for _, other := range others {
+			pipeline = append(pipeline, union(db.Outbox.Name(), other.stages()...))
+		}
+		if limit < maxDocument {
+			pipeline = append(pipeline, withoutLargeParts(limit))
+		}
+		cursor, err = q.aggregate(ctx, db, pipeline)
 	}
 	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
 		e, size := mongobase.Decode(doc), int64(len(doc))
@@ -102,9 +129,9 @@ func (q query) load(ctx context.Context, db *mongobase.DB, take func(*relay.Row)
 	return err
 }
 
-// withoutLargeParts returns the query as a pipeline that measures each document and its largest
-// part, and leaves the parts out if that one is above limit.
-func (q query) withoutLargeParts(limit int64) bson.A {
+// withoutLargeParts returns the stage that measures each document and its largest part, and leaves
+// the parts out if that one is above limit.
+func withoutLargeParts(limit int64) bson.M {
 	var sizes bson.A
 	parts := bson.M{}
 	for name, measure := range map[string]string{"payload": "$binarySize", "type": "$binarySize", "content_type": "$binarySize", "headers": "$bsonSize"} {
@@ -118,11 +145,7 @@ func (q query) withoutLargeParts(limit int64) bson.A {
 		parts[name] = bson.M{"$cond": bson.A{bson.M{"$gt": bson.A{size, limit}}, "$$REMOVE", "$" + name}}
 	}
 	parts["largest"], parts["size"] = bson.M{"$max": sizes}, bson.M{"$bsonSize": "$$ROOT"}
-	pipeline := bson.A{bson.M{"$match": q.filter}, bson.M{"$sort": orders[q.index]}}
-	if q.limit > 0 {
-		pipeline = append(pipeline, bson.M{"$limit": q.limit})
-	}
-	return append(pipeline, bson.M{"$set": parts})
+	return bson.M{"$set": parts}
 }
 
 // each calls f for the documents of a query's result until f returns false. A document is valid

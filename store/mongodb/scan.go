@@ -24,6 +24,9 @@ import (
 // query. The topics that filled a share then divide the rest. If the walk itself uses up the
 // fetch, the next one goes on where it stopped.
 //
+// A query for each share would cost as many round trips. So after the first full share, one command
+// finds the topics at which the next shares end, and another reads them all (spans.go).
+//
 // With floors, one query along the index (seq) replaces the walk, because the server notices the
 // end of a topic only after the deleted entries of the next. It reads the topics that have nothing
 // below the floors' High, and the others divide the rest.
@@ -31,18 +34,13 @@ import (
 // shares is into how many parts the walk divides a fetch.
 const shares = 16
 
-// longSkip is from how many rows on it pays to avoid a query that lists them.
-const longSkip = 500
-
-// cachedBytes is how much of the rows in flight a query may read again. They are likely to be in
-// the server's cache, which has at least 256 MB.
-const cachedBytes = 32 << 20
-
 // pace is what one fetch leaves for the next.
 type pace struct {
-	after   atomic.Pointer[string] // the topic after which the walk begins
-	rowSize atomic.Int64           // the mean of the last fetch
-	timed   atomic.Bool            // a scan has met an event that may be scheduled
+	after   atomic.Pointer[string]                 // the topic after which the walk begins
+	rowSize atomic.Int64                           // the mean of the last fetch
+	timed   atomic.Bool                            // a scan has met an event that may be scheduled
+	crowded atomic.Bool                            // the last walk had too many long topics for floors to be of use
+	topics  atomic.Pointer[map[relay.RowID]string] // of some rows in flight
 }
 
 // otherLanes returns the lanes that a fetch leaves out, or nil. Naming these instead of its own
@@ -74,6 +72,9 @@ func scanLanes(ctx context.Context, db *mongobase.DB, q relay.FetchQuery, p *pac
 		if after := p.after.Load(); after != nil {
 			s.after = *after
 		}
+		if topics := p.topics.Load(); topics != nil {
+			s.topics = *topics
+		}
 		if len(strays) > 0 {
 			s.filter["$or"] = bson.A{bson.M{"lane": bson.M{"$nin": others}}, bson.M{"key": bson.M{"$in": strays}}}
 		} else if others != nil {
@@ -96,6 +97,8 @@ func scanLanes(ctx context.Context, db *mongobase.DB, q relay.FetchQuery, p *pac
 		if strays = append(strays, found...); len(found) == 0 {
 			p.after.Store(&s.after)
 			p.rowSize.Store(s.rowSize)
+			p.crowded.Store(s.crowded)
+			p.topics.Store(new(s.topicsInFlight()))
 			return s.rows, s.more, nil
 		}
 	}
@@ -141,12 +144,15 @@ type scan struct {
 	after   string
 	rowSize int64
 	bytes   rules.Budget
+	topics  map[relay.RowID]string // as in [pace]
 
-	rows  []relay.Row
-	total int64 // bytes of rows
-	spent bool  // a row did not fit
-	timed bool  // a row had an available_at
-	more  bool
+	rows    []relay.Row
+	total   int64 // bytes of rows
+	spent   bool  // a row did not fit
+	timed   bool  // a row had an available_at
+	joined  bool  // a command has read several spans
+	crowded bool  // as in [pace]
+	more    bool
 }
 
 // unfinished is a topic that may have more rows after the one with this id.
@@ -158,13 +164,14 @@ type unfinished struct {
 func (s *scan) run(ctx context.Context, floors *horizon.Floors) error {
 	deep, err := s.begin(ctx, floors)
 	for err == nil && len(deep) > 0 && s.room() > 0 {
-		next := deep[0]
-		topic, share := bson.M{"$eq": next.topic}, (s.room()+len(deep)-1)/len(deep)
-		var full bool
-		if full, err = s.take(ctx, mongobase.IndexHot, topic, next.last, share); full {
-			deep = append(deep, s.position())
+		share := divideUp(s.room(), len(deep))
+		spans := make([]span, min(len(deep), s.spansAtOnce(share)))
+		for i, next := range deep[:len(spans)] {
+			spans[i] = restOf(next)
 		}
-		deep = deep[1:]
+		var full []unfinished
+		full, err = s.take(ctx, mongobase.IndexHot, share, spans...)
+		deep = append(deep[len(spans):], full...)
 	}
 	s.more = s.more || s.spent || len(deep) > 0
 	if len(s.rows) > 0 {
@@ -190,7 +197,9 @@ func (s *scan) begin(ctx context.Context, floors *horizon.Floors) (deep []unfini
 	if s.q.Peek {
 		share = s.room()
 	}
-	if s.more, err = s.take(ctx, mongobase.IndexSeq, topics, floors.High, share); s.more && !s.q.Peek {
+	full, err := s.take(ctx, mongobase.IndexSeq, share, span{topics: topics, above: floors.High})
+	s.more = len(full) > 0
+	if s.more && !s.q.Peek {
 		*s = before
 		return s.walk(ctx)
 	}
@@ -202,11 +211,11 @@ func (s *scan) begin(ctx context.Context, floors *horizon.Floors) (deep []unfini
 
 // walk takes a share at each topic, once around, and returns the topics that have more.
 func (s *scan) walk(ctx context.Context) (deep []unfinished, err error) {
-	share := max(s.q.Rows/shares, 1)
+	share := max(divideUp(s.q.Rows, shares), 1)
 	if s.q.Peek {
 		share = s.room()
 	}
-	began, wrapped := s.after, false
+	began, wrapped, next := s.after, false, s.step
 	for s.room() > 0 {
 		// With $not, the range includes the topics that are not strings.
 		topics := bson.M{"$not": bson.M{"$lte": s.after}}
@@ -222,21 +231,17 @@ func (s *scan) walk(ctx context.Context) (deep []unfinished, err error) {
 		if len(s.q.Without) > 0 {
 			topics["$nin"] = s.q.Without
 		}
-		// A long list of rows in flight costs the server more than a look whether any topic is left.
-		full := true
-		if len(deep) > 0 && len(s.q.Skip) > longSkip {
-			full, err = query{index: mongobase.IndexHot, filter: and(s.filter, bson.M{"topic": topics})}.exists(ctx, s.db)
+		full, finished, err := next(ctx, topics, share)
+		if err != nil {
+			return nil, err
 		}
-		if full && err == nil {
-			full, err = s.take(ctx, mongobase.IndexHot, topics, relay.RowID{}, share)
+		deep = append(deep, full...)
+		next = s.step // a leap cannot pass rows in flight as quickly
+		if len(full) > 0 {
+			next = s.leap
 		}
 		switch {
-		case err != nil:
-			return nil, err
-		case full:
-			deep = append(deep, s.position())
-			s.after = s.position().topic
-		case s.spent:
+		case !finished || s.spent:
 		case wrapped || began == "":
 			s.after = ""
 			return deep, nil
@@ -244,8 +249,49 @@ func (s *scan) walk(ctx context.Context) (deep []unfinished, err error) {
 			s.after, wrapped = "", true
 		}
 	}
-	s.more = true
+	s.more, s.crowded = true, len(deep) > shares/2
 	return deep, nil
+}
+
+// step takes the first share of some topics, and reports whether the walk has passed them all.
+func (s *scan) step(ctx context.Context, topics bson.M, share int) (full []unfinished, finished bool, err error) {
+	full, err = s.take(ctx, mongobase.IndexHot, share, span{topics: topics})
+	if len(full) > 0 {
+		s.after = full[0].topic
+	}
+	return full, len(full) == 0, err
+}
+
+// leap makes several steps in two commands.
+func (s *scan) leap(ctx context.Context, topics bson.M, share int) (full []unfinished, finished bool, err error) {
+	steps := s.spansAtOnce(share)
+	if steps == 1 {
+		return s.step(ctx, topics, share)
+	}
+	ends, err := query{mongobase.IndexHot, and(s.filter, bson.M{"topic": topics}), share}.ends(ctx, s.db, steps)
+	if err != nil || len(ends) == 0 {
+		return nil, true, err
+	}
+	if slices.Contains(ends, "") {
+		return s.step(ctx, topics, share)
+	}
+	spans := make([]span, len(ends))
+	for i, end := range ends {
+		spans[i] = between(s.after, end, s.q.Without)
+		s.after = end
+	}
+	full, err = s.take(ctx, mongobase.IndexHot, share, spans...)
+	// A share can end early, as the last of a fetch does. The rest of its span is then still unread.
+	for _, u := range full {
+		s.more = s.more || !slices.Contains(ends, u.topic)
+		if spans[len(spans)-1].has(u.topic) {
+			s.after = u.topic
+		}
+	}
+	if s.spent {
+		s.after = s.rows[len(s.rows)-1].Topic
+	}
+	return full, len(ends) < steps, err
 }
 
 func (s *scan) room() int {
@@ -255,51 +301,4 @@ func (s *scan) room() int {
 	return max(s.q.Rows, 1) - len(s.rows)
 }
 
-func (s *scan) position() unfinished {
-	last := &s.rows[len(s.rows)-1]
-	return unfinished{last.Topic, last.ID}
-}
-
-// take appends up to n rows of some topics, above an id if that is not zero. It reports whether it
-// has added rows and the topic of the last one may have more.
-func (s *scan) take(ctx context.Context, index string, topics bson.M, above relay.RowID, n int) (full bool, err error) {
-	n = min(n, s.room())
-	if s.rowSize > 0 { // the server would send rows that do not fit
-		n = int(min(int64(n-1), max(s.bytes.Left, 0)/s.rowSize)) + 1
-	}
-	filter, seq := and(s.filter, nil), bson.M{}
-	if len(topics) > 0 {
-		filter["topic"] = topics
-	}
-	from, _ := slices.BinarySearchFunc(s.q.Skip, above, func(a, b relay.RowID) int { return cmp.Compare(a.Lo, b.Lo) })
-	if skip := s.q.Skip[from:]; len(skip) > longSkip && int64(len(skip))*s.rowSize <= cachedBytes {
-		filterOut(filter, skip)
-	} else if len(skip) > 0 {
-		seq["$nin"] = seqs(skip)
-	}
-	if above != (relay.RowID{}) {
-		seq["$gt"] = mongobase.SeqOf(above)
-	}
-	if len(seq) > 0 {
-		filter["seq"] = seq
-	}
-	before := len(s.rows)
-	err = query{index, filter, n}.load(ctx, s.db, func(r *relay.Row) bool {
-		s.timed = s.timed || !r.Available.IsZero()
-		size := rules.RowSize(r)
-		if s.spent = !s.bytes.Take(size); !s.spent {
-			s.rows, s.total = append(s.rows, *r), s.total+size
-		}
-		return !s.spent
-	})
-	added := len(s.rows) - before
-	return err == nil && added > 0 && (added == n || s.spent), err
-}
-
-// filterOut adds a condition that means the same as $nin on seq. For $nin, the server builds an
-// index range between each two ids, whatever their topics, and seeks each range. Testing the cached
-// documents is cheaper. Every document has an _id, and that clause keeps the list out of the index.
-func filterOut(filter bson.M, ids []relay.RowID) {
-	others, _ := filter["$nor"].(bson.A)
-	filter["$nor"] = append(bson.A{and(bySeq(ids).filter, bson.M{"_id": bson.M{"$exists": true}})}, others...)
-}
+func divideUp(n, parts int) int { return (n-1)/parts + 1 }
