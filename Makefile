@@ -52,7 +52,7 @@ soak-adopted-store: ## the store of adopted tables on every database, and under 
 soak-adopted: ## the chaos rounds on adopted tables, on PostgreSQL, MariaDB and SQLite
 soak-postgres: ## the conformance suites on older versions of PostgreSQL
 soak-mysql: ## the conformance suites on older versions of MySQL
-soak-mongodb: ## the chaos rounds on MongoDB, failovers of three members, and the suites on its older version
+soak-mongodb: ## the chaos rounds on MongoDB, failovers of three members, a sharded cluster, and the suites on its older version
 $(SOAK_PARTS): soak-deps
 	@scripts/soak.sh $(@:soak-%=%) $(ARGS)
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/test/mongotest"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/wire"
@@ -62,6 +63,38 @@ func TestHandler_AnElectionOrARestartUsesNoAttempt(t *testing.T) {
 		server.Run(t, "admin", bson.D{{Key: "replSetStepDown", Value: 1}, {Key: "force", Value: true}})
 	}
 	faults := map[string]func(){"commits": elect, "writes": elect, "hides the error": elect, "commits after a restart": server.Restart}
+	w.useNoAttempt(faults)
+}
+
+func TestShardedCluster_AnElectionUsesNoAttempt(t *testing.T) {
+	tier.Soak(t)
+	cluster := testenv.StartMongoDBCluster(t, 1)
+	w := worldAt(t, cluster.Database())
+	cluster.Shard(w.db.Name()+".totals", 0)
+	elect := func(shard int) func() {
+		return func() {
+			cluster.Shards[shard].Primary().Run(t, "admin", bson.D{{Key: "replSetStepDown", Value: 1}, {Key: "force", Value: true}})
+			cluster.Shards[shard].Primary()
+		}
+	}
+	w.useNoAttempt(map[string]func(){"commits": elect(1), "writes": elect(1), "hides the error": elect(1), "loses the inbox's shard": elect(0)})
+
+	q := w.queue(wire.Event{Identity: "fails"}, wire.Event{Identity: "hides a failed write"})
+	w.start(q, func(ctx context.Context, _ *mongo.Session, e consumer.Event) error {
+		if e.ID != "fails" {
+			_, _ = w.db.Collection("totals").InsertOne(ctx, bson.M{"_id": 1})
+		}
+		return errors.New("cannot count")
+	})
+	w.drain(q)
+	if len(w.dead()) != 2 {
+		t.Errorf("dead letters of the handler's own failures: %v", w.dead())
+	}
+}
+
+// useNoAttempt strikes each of four faults once, in the transaction of the event with its name.
+func (w *world) useNoAttempt(faults map[string]func()) {
+	t := w.t
 	var events []wire.Event
 	for id := range faults {
 		events = append(events, wire.Event{Identity: id, Key: "k"})

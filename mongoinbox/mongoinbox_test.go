@@ -53,14 +53,18 @@ func newWorld(t *testing.T) *world {
 func newPrivateWorld(t *testing.T, flags ...string) (*world, *testenv.MongoDBServer) {
 	t.Parallel()
 	server := testenv.StartMongoDB(t, testenv.MongoDBConfig{Options: flags})
-	w := &world{t: t, url: server.Database(t)}
+	return worldAt(t, server.Database(t)), server
+}
+
+func worldAt(t *testing.T, url string) *world {
+	w := &world{t: t, url: url}
 	w.db = mongotest.Open(t, w.url)
 	for _, name := range []string{"inbox", "inbox_dead"} {
 		testutil.Must(t, w.db.CreateCollection(t.Context(), name))
 	}
 	_, err := w.db.Collection("totals").InsertOne(t.Context(), bson.M{"_id": 1, "n": 0})
 	testutil.Must(t, err)
-	return w, server
+	return w
 }
 
 func (w *world) count(ctx context.Context, _ *mongo.Session, _ consumer.Event) error {

@@ -2,8 +2,11 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/internal/ability"
 )
 
 // doorbell owns the connection for wake-up notifications, and their arming.
@@ -102,7 +105,7 @@ func (d *doorbell) inLoop(ctx context.Context, do func()) {
 }
 
 func (d *doorbell) disconnected(err error) {
-	if d.err == nil && err != nil {
+	if d.err == nil && err != nil && !errors.Is(err, ability.ErrPollingOnly) {
 		d.log.Warn("no wake-up: polling", "error", err, hintAttr(HintOf(err)))
 	}
 	d.listening, d.err = false, err

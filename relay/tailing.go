@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/selfreport"
 )
 
@@ -167,7 +168,9 @@ func (t *tailer) end(why error) {
 
 func (t *tailer) noteObstacle(err error) {
 	if t.obstacle == nil || TroubleOf(t.obstacle) != TroubleOf(err) { // the texts differ in ports and pids
-		t.log.Warn("not tailing: polling", "error", safeError(err), hintAttr(HintOf(err)))
+		if !t.expected(err) {
+			t.log.Warn("not tailing: polling", "error", safeError(err), hintAttr(HintOf(err)))
+		}
 		t.membership.renewSoon()
 	}
 	t.obstacle = err
@@ -198,6 +201,11 @@ func (t *tailer) fallback() error {
 	return errStarting
 }
 
+// expected reports whether polling for this reason is what the configuration asks for.
+func (t *tailer) expected(why error) bool {
+	return errors.Is(why, errSharing) || t.wanted.optional() && errors.Is(why, ability.ErrPollingOnly)
+}
+
 // state is [DatabaseStatus].Read.
 func (t *tailer) state() string {
 	switch why := t.fallback(); {
@@ -220,7 +228,7 @@ func (t *tailer) describe(d *DatabaseStatus) {
 	if t.up {
 		d.Wakeup = "log"
 	}
-	if why := t.fallback(); why != nil && !errors.Is(why, errSharing) {
+	if why := t.fallback(); why != nil && !t.expected(why) {
 		d.TailFallback = TroubleOf(why)
 	}
 }

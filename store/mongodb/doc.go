@@ -1,6 +1,5 @@
-// Package mongodb is the relay's store for a replica set of MongoDB 7.0 or later. It reads the
-// outbox, moves delivered events into the history, keeps the relays' leases and runs background
-// maintenance.
+// Package mongodb is the relay's store for MongoDB 7.0 or later. It reads the outbox, moves
+// delivered events into the history, keeps the relays' leases and runs background maintenance.
 //
 // # Order
 //
@@ -50,4 +49,7 @@
 //
 // MongoDB has no SKIP LOCKED and no lock that ends with a connection. The store therefore offers
 // no competing claims, and a takeover after a crash waits for the lease.
+//
+// On a sharded cluster, the outbox must be unsharded. The store opens no change stream there, so it
+// has no tail mode, wake-ups or floors.
 package mongodb

@@ -34,12 +34,15 @@ type floorer struct {
 	watch *floorWatch // nil if there are no floors, or if the tail has them
 }
 
-// Floors implements relay.Floorer. There are none without the privilege for change streams.
+// Floors implements relay.Floorer. There are none without a change stream.
 func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (floors map[string]relay.RowID, upTo relay.RowID, err error) {
 	if s.pace.crowded.Load() { // the search would cost a query for each topic
 		return nil, relay.RowID{}, nil
 	}
 	err = s.db.run(ctx, "floors", func(ctx context.Context, db *mongobase.DB) (err error) {
+		if routed, err := db.Routed(ctx); routed || err != nil {
+			return err
+		}
 		var found *horizon.Floors
 		if tailed := s.floorer.tailed(db); tailed != nil {
 			found, err = tailed.renew(ctx, db)

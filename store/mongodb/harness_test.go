@@ -46,15 +46,19 @@ func setupAt(t testing.TB, url string) *setup {
 // pool lends emptied databases to the subtests of one test, because a migration takes longer than
 // most cases.
 type pool struct {
-	owner *testing.T
-	mu    sync.Mutex
-	idle  []*setup
+	owner   *testing.T
+	cluster *testenv.MongoDBCluster // nil for the shared server
+	mu      sync.Mutex
+	idle    []*setup
 }
 
 func (p *pool) take(t *testing.T) *setup {
 	t.Helper()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if len(p.idle) == 0 && p.cluster != nil {
+		p.idle = append(p.idle, acrossRouters(p.owner, p.cluster))
+	}
 	if len(p.idle) == 0 {
 		p.idle = append(p.idle, newSetup(p.owner))
 	}

@@ -10,7 +10,18 @@ import (
 var _ relay.Pinger = (*Store)(nil)
 
 // Ping implements relay.Pinger. An ordinary fetch reads the overview and the rows. The check of the
-// floors runs beside them.
+// floors runs beside them. Through a router, a snapshot takes one more trip.
 func (s *Store) Ping(ctx context.Context) (fetchTrips int, err error) {
-	return 2, s.db.run(ctx, "ping", func(ctx context.Context, db *mongobase.DB) error { return db.Client().Ping(ctx, nil) })
+	fetchTrips = 2
+	err = s.db.run(ctx, "ping", func(ctx context.Context, db *mongobase.DB) error {
+		routed, err := db.Routed(ctx)
+		if err != nil {
+			return err
+		}
+		if routed {
+			fetchTrips++
+		}
+		return db.Client().Ping(ctx, nil)
+	})
+	return fetchTrips, err
 }

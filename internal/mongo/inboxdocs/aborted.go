@@ -21,6 +21,9 @@ import (
 // would wait for ever. Each election, including that after a restart, gives the primary a new
 // electionId. A failure therefore counts only if that id is the same as before the transaction.
 // A stalled network also uses up the time limit, so an event is blamed only at its second abort.
+//
+// The router of a sharded cluster has no electionId, and any shard's election can abort a
+// transaction. There the second abort alone decides, also if the handler has hidden the error.
 
 // abortedError says that the server has ended the transaction.
 type abortedError struct {
@@ -52,8 +55,9 @@ var errNewPrimary = errors.New("the primary has changed")
 
 // election is the primary's electionId at some time.
 type election struct {
-	id bson.ObjectID
-	at time.Time
+	id     bson.ObjectID
+	at     time.Time
+	routed bool // a router has answered
 }
 
 // electionAge is how long an electionId is reused, which saves most transactions a round trip.
@@ -77,7 +81,8 @@ func (e *elections) current(ctx context.Context, db *mongo.Database) (bson.Objec
 		return bson.NilObjectID, err
 	}
 	id, _ := hello.Lookup("electionId").ObjectIDOK()
-	e.latest.Store(&election{id, time.Now()})
+	message, _ := hello.Lookup("msg").StringValueOK()
+	e.latest.Store(&election{id, time.Now(), message == mongobase.RouterMessage})
 	return id, nil
 }
 
@@ -91,4 +96,17 @@ func (t *transaction[E]) requireSamePrimary(ctx context.Context) error {
 		return relay.Unavailable(errNewPrimary)
 	}
 	return nil
+}
+
+// hiddenAbort returns the error with which a sharded cluster has ended the transaction, if the
+// handler has failed without passing one on.
+func (t *transaction[E]) hiddenAbort(ctx context.Context) error {
+	if !t.unexplained || !t.elections.latest.Load().routed {
+		return nil
+	}
+	_, err := t.Version(ctx, "", "") // any read will do
+	if isAborted(err) {
+		return t.aborted(err)
+	}
+	return err
 }

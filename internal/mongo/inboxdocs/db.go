@@ -1,6 +1,7 @@
 package inboxdocs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,8 +69,9 @@ const (
 )
 
 // outageCodes are the errors of a server that is not the primary, shuts down, is out of time or
-// disk space, or refuses a login whose password may be in rotation.
-var outageCodes = []int{6, 7, 18, 50, 64, 89, 91, 134, 189, 262, 9001, 10107, 11600, 11601, 11602, 13435, 13436, 14031, noSuchTransaction, lifetimeExceeded}
+// disk space, or refuses a login whose password may be in rotation. A router also reports a
+// shard without a primary, and a database that moves.
+var outageCodes = []int{6, 7, 18, 50, 64, 89, 91, 133, 134, 189, 262, 319, 9001, 10107, 11600, 11601, 11602, 13435, 13436, 14031, noSuchTransaction, lifetimeExceeded}
 
 func (*database[E]) Classify(err error) inboxdb.Class { return Classify(err) }
 
@@ -107,6 +109,8 @@ type transaction[E any] struct {
 	session    *mongo.Session
 	electionID bson.ObjectID // from before the transaction began
 	event      string
+	// unexplained says that the handler has panicked, or has returned an error that is not the server's.
+	unexplained bool
 }
 
 func (t *transaction[E]) in(ctx context.Context) context.Context {
@@ -133,7 +137,9 @@ func (t *transaction[E]) Guard(ctx context.Context, fn func(context.Context) err
 
 // Apply blames the handler for an aborted transaction. After an election, Rollback overrules that.
 func (t *transaction[E]) Apply(ctx context.Context, e E) error {
+	t.unexplained = true
 	err := t.apply(t.in(ctx), t.db, e)
+	t.unexplained = err != nil && mongobase.Code(err) == 0
 	if isAborted(err) {
 		return t.aborted(err)
 	}
@@ -158,8 +164,9 @@ func (t *transaction[E]) Commit(ctx context.Context) error {
 // Rollback reports whether the same primary answers. The driver hides the errors of an abort, but
 // the consumer must learn of an outage that the handler has disguised as its own error.
 func (t *transaction[E]) Rollback(ctx context.Context) error {
+	hidden := t.hiddenAbort(ctx)
 	t.session.EndSession(ctx)
-	return t.requireSamePrimary(ctx)
+	return cmp.Or(t.requireSamePrimary(ctx), hidden)
 }
 
 func (t *transaction[E]) crashes() *mongo.Collection { return t.db.Collection(t.inbox.name + "_crash") }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -23,7 +24,8 @@ import (
 type DB struct {
 	*mongo.Database
 	Collections
-	incarnations sync.Map // for [DB.Into], by the names of collections
+	incarnations sync.Map             // for [DB.Into], by the names of collections
+	routed       atomic.Pointer[bool] // nil until a server has answered hello
 	closed       chan struct{}
 	closing      sync.Once
 }
@@ -121,6 +123,7 @@ type Server struct {
 	// Version is as in "8.0.23".
 	Version string
 	// Members counts the members that can become the primary or hold data, Arbiters the others.
+	// A router tells neither.
 	Members, Arbiters int
 }
 
@@ -144,10 +147,15 @@ type hello struct {
 
 func (db *DB) hello(ctx context.Context) (h hello, err error) {
 	err = db.RunCommand(ctx, bson.D{{Key: "hello", Value: 1}}).Decode(&h)
+	if err == nil {
+		db.routed.Store(new(h.isRouter()))
+	}
 	return h, err
 }
 
-// Now returns the time of the primary's clock.
+func (h hello) isRouter() bool { return h.Message == RouterMessage }
+
+// Now returns the time of the primary's clock, or of a router's.
 func (db *DB) Now(ctx context.Context) (time.Time, error) {
 	h, err := db.hello(ctx)
 	return h.LocalTime, err
@@ -167,8 +175,8 @@ func (db *DB) User(ctx context.Context) (string, error) {
 	return status.Info.Users[0].User + "@" + status.Info.Users[0].DB, nil
 }
 
-// Server describes the server. It returns a [relay.Misconfigured] error for a standalone server,
-// a sharded cluster and a version before 7.0.
+// Server describes the server. It returns a [relay.Misconfigured] error for a standalone server
+// and a version before 7.0.
 func (db *DB) Server(ctx context.Context) (Server, error) {
 	h, err := db.hello(ctx)
 	if err == nil {
@@ -186,10 +194,7 @@ func (db *DB) Server(ctx context.Context) (Server, error) {
 
 func (h hello) unfit() error {
 	switch {
-	case h.Message == "isdbgrid":
-		return refuse("keep the outbox, and the data that its transactions change, in a replica set that is not part of a sharded cluster",
-			"the server is the router of a sharded cluster, where events have no common order and a snapshot can miss a commit")
-	case h.SetName == "" && !h.Ghost:
+	case h.SetName == "" && !h.Ghost && !h.isRouter():
 		return refuse("restart mongod with --replSet rs0 and run rs.initiate() once; one member is enough",
 			"the server is standalone, and transactions, snapshots and change streams need a replica set")
 	case h.Wire < oldestWire:

@@ -85,7 +85,7 @@ func TestConnect_AFailedLookUpIsTriedAgain(t *testing.T) {
 
 func TestHello_RefusesWhatCannotKeepTheGuarantees(t *testing.T) {
 	for want, h := range map[string]hello{
-		"sharded":    {Message: "isdbgrid", Writable: true, Wire: oldestWire},
+		"7.0":        {Message: RouterMessage, Writable: true, Wire: oldestWire - 1},
 		"standalone": {Writable: true, Wire: oldestWire},
 		"older":      {SetName: "rs0", Writable: true, Wire: oldestWire - 1},
 	} {

@@ -32,6 +32,7 @@ const (
 	CodeWriteConflict   = 112
 	CodeInvalidDocument = 121
 	CodeNoTransaction   = 251
+	CodeDatabaseMoves   = 319
 	CodeDuplicateKey    = 11000
 	CodeInterrupted     = 11601
 	CodeNoSpace         = 14031
@@ -92,6 +93,7 @@ var troubles = map[int]trouble{
 	64:                  tooSlow,                                                                                                                // WriteConcernTimeout
 	262:                 tooSlow,                                                                                                                // ExceededTimeLimit
 	91:                  noPrimary,                                                                                                              // ShutdownInProgress
+	133:                 noPrimary,                                                                                                              // FailedToSatisfyReadPreference, from a router
 	189:                 noPrimary,                                                                                                              // PrimarySteppedDown
 	10107:               noPrimary,                                                                                                              // NotWritablePrimary
 	11600:               noPrimary,                                                                                                              // InterruptedAtShutdown
@@ -99,6 +101,7 @@ var troubles = map[int]trouble{
 	13435:               noPrimary,                                                                                                              // NotPrimaryNoSecondaryOk
 	13436:               noPrimary,                                                                                                              // NotPrimaryOrSecondary
 	13297:               {"database: statement refused", "a database of this name exists in another letter case: spell it the same in the URL"}, // DatabaseDifferCase
+	CodeDatabaseMoves:   {locked.what, "movePrimary refuses writes to unsharded collections: wait until it has finished"},
 	CodeNoSpace:         noSpace,
 }
 

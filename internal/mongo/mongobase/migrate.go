@@ -53,6 +53,9 @@ func (db *DB) up(ctx context.Context, migrations ...migration) (ran []string, er
 	if _, err := db.Server(ctx); err != nil {
 		return nil, err
 	}
+	if _, err := db.OutboxShard(ctx); err != nil {
+		return nil, err
+	}
 	catalog, err := db.catalog(ctx)
 	if err != nil {
 		return nil, err

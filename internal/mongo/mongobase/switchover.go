@@ -2,6 +2,7 @@ package mongobase
 
 import (
 	"context"
+	"encoding/hex"
 	"slices"
 	"strings"
 
@@ -63,6 +64,9 @@ type probe struct{ db *DB }
 // Identify takes the primary's process for the ID, because a clone has the same set and host names.
 func (p probe) Identify(ctx context.Context) (switchover.Server, error) {
 	h, err := p.db.hello(ctx)
+	if h.isRouter() {
+		return p.identifyCluster(ctx)
+	}
 	slices.Sort(h.Hosts)
 	return switchover.Server{ID: h.Topology.Process.Hex(), Name: h.SetName + "/" + strings.Join(h.Hosts, ","), Writable: h.Writable}, err
 }
@@ -73,6 +77,19 @@ func (p probe) Process(ctx context.Context) string {
 		return ""
 	}
 	return server.ID
+}
+
+// identifyCluster takes the outbox's UUID for the ID, because all routers must give the same answer.
+func (p probe) identifyCluster(ctx context.Context) (switchover.Server, error) {
+	cluster := switchover.Server{ID: switchover.Unidentified, Name: "a sharded cluster", Writable: true}
+	found, err := p.db.ListCollectionSpecifications(ctx, bson.M{"name": p.db.Outbox.Name()})
+	if err != nil && !HasCode(err, CodeUnauthorized) {
+		return switchover.Server{}, err
+	}
+	if len(found) > 0 && found[0].UUID != nil {
+		cluster.ID = hex.EncodeToString(found[0].UUID.Data)
+	}
+	return cluster, nil
 }
 
 func (p probe) Count(ctx context.Context, collection string) (int64, error) {

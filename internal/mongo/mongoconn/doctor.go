@@ -2,11 +2,13 @@ package mongoconn
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/relay"
@@ -55,6 +57,13 @@ func (e *exam) find(s doctor.Severity, hint, format string, args ...any) {
 }
 
 func (e *exam) members(ctx context.Context) error {
+	routed, err := e.db.Routed(ctx)
+	if err != nil {
+		return err
+	}
+	if routed {
+		return e.shard(ctx)
+	}
 	switch server, err := e.db.Server(ctx); {
 	case err != nil:
 		return err
@@ -63,6 +72,20 @@ func (e *exam) members(ctx context.Context) error {
 			"the replica set has an arbiter: while a member that holds data is down, no write may reach a majority, and delivery then waits")
 	case server.Members < 3:
 		e.find(doctor.Note, "use three members in production", "the replica set has fewer than three members, so it cannot fail over")
+	}
+	return nil
+}
+
+// shard is members for a sharded cluster.
+func (e *exam) shard(ctx context.Context) error {
+	shard, err := e.db.OutboxShard(ctx)
+	if shard.Name == "" {
+		return err
+	}
+	e.find(doctor.Note, "size that shard for all events, and stop the writers before a movePrimary",
+		"shard %s has the outbox: a transaction that writes an event and data of another shard needs a two-phase commit", shard.Name)
+	if shard.Members < 3 {
+		e.find(doctor.Note, "use three members in production", "shard %s has fewer than three members, so it cannot fail over", shard.Name)
 	}
 	return nil
 }
@@ -83,6 +106,12 @@ func (e *exam) tail(ctx context.Context, asked bool) error {
 	if err == nil {
 		changes.Close(ctx)
 	}
+	if errors.Is(err, ability.ErrPollingOnly) {
+		if asked {
+			e.find(doctor.Action, `remove "read: tail"`, "%v", err)
+		}
+		return nil
+	}
 	if !mongobase.HasCode(err, mongobase.CodeUnauthorized) {
 		return err
 	}
@@ -102,7 +131,15 @@ func (e *exam) durability(ctx context.Context) error {
 			Journaled bool `bson:"writeConcernMajorityJournalDefault"`
 		}
 	}
-	for _, command := range []string{"getDefaultRWConcern", "replSetGetConfig"} {
+	routed, err := e.db.Routed(ctx)
+	if err != nil {
+		return err
+	}
+	commands := []string{"getDefaultRWConcern"}
+	if !routed { // a router cannot read that, and a shard without a journaled majority refuses transactions
+		commands = append(commands, "replSetGetConfig")
+	}
+	for _, command := range commands {
 		err := e.db.Client().Database("admin").RunCommand(ctx, bson.M{command: 1}).Decode(&settings)
 		if mongobase.HasCode(err, mongobase.CodeUnauthorized) {
 			err = relay.Hint(err, "run doctor once as a user who also has the role clusterMonitor")
@@ -111,7 +148,7 @@ func (e *exam) durability(ctx context.Context) error {
 			return err
 		}
 	}
-	if !settings.Config.Journaled {
+	if !routed && !settings.Config.Journaled {
 		e.find(doctor.Action, "set it to true with rs.reconfig()",
 			"writeConcernMajorityJournalDefault is off: if most members crash, commits whose events were published can be lost")
 	}

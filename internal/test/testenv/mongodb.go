@@ -26,6 +26,7 @@ import (
 type MongoDBServer struct {
 	server
 	admin url.URL // the superuser's URL, without a database
+	set   string  // the name of its replica set
 }
 
 // MongoDBConfig describes a private server.
@@ -36,9 +37,11 @@ type MongoDBConfig struct {
 	Auth bool
 	// Options are added to the command line.
 	Options []string
+
+	set string // replaces mongoSetName
 }
 
-// mongoSetName is the name of every replica set.
+// mongoSetName is the name of every replica set outside a sharded cluster.
 const mongoSetName = "rs0"
 
 var mongoDB = &kind[*MongoDBServer]{
@@ -126,14 +129,14 @@ func newMongod(cfg MongoDBConfig) (*MongoDBServer, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &MongoDBServer{admin: url.URL{Scheme: "mongodb", Host: loopback(port), Path: "/"}}
+	s := &MongoDBServer{admin: url.URL{Scheme: "mongodb", Host: loopback(port), Path: "/"}, set: cmp.Or(cfg.set, mongoSetName)}
 	args := []string{
 		bin, "--dbpath", dir, "--port", strconv.Itoa(port), "--bind_ip", "127.0.0.1", "--nounixsocket", "--quiet",
 		"--wiredTigerCacheSizeGB", "1", "--setParameter", "enableTestCommands=1",
 		"--setParameter", "diagnosticDataCollectionEnabled=false",
 	}
 	if !cfg.Standalone {
-		args = append(args, "--replSet", mongoSetName, "--oplogSize", "256",
+		args = append(args, "--replSet", s.set, "--oplogSize", "256",
 			"--setParameter", "shutdownTimeoutMillisForSignaledShutdown=0")
 	}
 	if cfg.Auth {
@@ -158,7 +161,7 @@ func (s *MongoDBServer) initiate(settings bson.M, members ...*MongoDBServer) err
 	for i, m := range members {
 		list = append(list, bson.M{"_id": i, "host": m.Addr()})
 	}
-	config := bson.M{"_id": mongoSetName, "members": list}
+	config := bson.M{"_id": members[0].set, "members": list}
 	if settings != nil {
 		config["settings"] = settings
 	}

@@ -10,23 +10,27 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 )
 
-// MongoDBSet is a private replica set of three members, which elect a new primary within a few
-// seconds. Kill, start and pause them one by one.
+// MongoDBSet is a private replica set. Kill, start and pause its members one by one.
 type MongoDBSet struct {
 	Members []*MongoDBServer
 	tb      testing.TB
 }
 
 // StartMongoDBSet starts a replica set for this test alone, and returns when it has a primary.
+// Its three members elect a new one within a few seconds.
 func StartMongoDBSet(t testing.TB) *MongoDBSet {
+	t.Helper()
+	return startMongoDBSet(t, 3, MongoDBConfig{}, bson.M{"electionTimeoutMillis": 2000, "heartbeatIntervalMillis": 500})
+}
+
+func startMongoDBSet(t testing.TB, members int, cfg MongoDBConfig, settings bson.M) *MongoDBSet {
 	t.Helper()
 	mongoDB.need(t)
 	set := &MongoDBSet{tb: t}
-	for range 3 {
-		s, err := newMongod(MongoDBConfig{})
+	for range members {
+		s, err := newMongod(cfg)
 		set.Members = append(set.Members, mongoDB.private(t, s, err))
 	}
-	settings := bson.M{"electionTimeoutMillis": 2000, "heartbeatIntervalMillis": 500}
 	if err := set.Members[0].initiate(settings, set.Members...); err != nil {
 		t.Fatalf("initiate the replica set: %v", err)
 	}
@@ -36,11 +40,18 @@ func StartMongoDBSet(t testing.TB) *MongoDBSet {
 
 // Database returns the URL of a new, empty database. It names all members.
 func (s *MongoDBSet) Database() string {
+	return "mongodb://" + hostList(s.Members) + "/test_" + unique() + "?replicaSet=" + s.Name()
+}
+
+// Name is the name of the replica set, and of its shard if it is one.
+func (s *MongoDBSet) Name() string { return s.Members[0].set }
+
+func hostList(servers []*MongoDBServer) string {
 	var hosts []string
-	for _, m := range s.Members {
-		hosts = append(hosts, m.Addr())
+	for _, s := range servers {
+		hosts = append(hosts, s.Addr())
 	}
-	return "mongodb://" + strings.Join(hosts, ",") + "/test_" + unique() + "?replicaSet=" + mongoSetName
+	return strings.Join(hosts, ",")
 }
 
 // Primary waits until a member accepts writes, and returns it.

@@ -97,6 +97,9 @@ type mongodb struct {
 	url string
 	one *testenv.MongoDBServer
 	set *testenv.MongoDBSet // in its place
+	// cluster is nil unless set is a shard. routers are then a client for each of its routers.
+	cluster *testenv.MongoDBCluster
+	routers []*mongobase.DB
 	// alone makes the writers commit with w: 1, and unreplicated counts those commits.
 	alone        atomic.Bool
 	unreplicated atomic.Int64
@@ -105,10 +108,14 @@ type mongodb struct {
 func newMongoDB(s *stage) *mongodb {
 	s.Helper()
 	m := &mongodb{}
-	if s.plan.mongoMembers > 1 {
+	switch {
+	case s.plan.sharded:
+		m.cluster = testenv.StartMongoDBCluster(s.T, s.plan.mongoMembers)
+		m.set, m.url = m.cluster.Shards[0], m.cluster.Database()
+	case s.plan.mongoMembers > 1:
 		m.set = testenv.StartMongoDBSet(s.T)
 		m.url = m.set.Database()
-	} else {
+	default:
 		m.one = testenv.StartMongoDB(s.T, testenv.MongoDBConfig{})
 		m.url = m.one.Database(s.T)
 	}
@@ -125,6 +132,9 @@ func newMongoDB(s *stage) *mongodb {
 	_, err = m.Collection("account").InsertMany(s.Context(), all)
 	if err := errors.Join(err, m.CreateCollection(s.Context(), "truth")); err != nil {
 		s.Fatal(err)
+	}
+	if m.cluster != nil {
+		m.spreadAccounts(s)
 	}
 	return m
 }
@@ -231,7 +241,11 @@ func (w *writer) transactionMongoDB(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	m := w.stage.mongo
-	session, err := m.Client().StartSession()
+	db := m.DB
+	if len(m.routers) > 0 {
+		db = m.routers[w.rng.IntN(len(m.routers))]
+	}
+	session, err := db.Client().StartSession()
 	if err != nil {
 		return err
 	}
@@ -248,11 +262,11 @@ func (w *writer) transactionMongoDB(ctx context.Context) error {
 		return err
 	}
 	ctx = mongo.NewSessionContext(ctx, session)
-	changes, err := w.changesMongoDB(ctx)
+	changes, err := w.changesMongoDB(ctx, db)
 	if err != nil {
 		return err
 	}
-	ids, err := w.insertMongoDB(ctx, changes)
+	ids, err := w.insertMongoDB(ctx, db, changes)
 	if w.linger(); err != nil || w.rng.IntN(10) == 0 {
 		return err
 	}
@@ -268,12 +282,12 @@ func (w *writer) transactionMongoDB(ctx context.Context) error {
 	return nil
 }
 
-func (w *writer) changesMongoDB(ctx context.Context) (changes []change, err error) {
+func (w *writer) changesMongoDB(ctx context.Context, db *mongobase.DB) (changes []change, err error) {
 	for _, n := range w.accounts() {
 		name, events := fmt.Sprint("account-", n), 1+w.rng.Int64N(3)
 		var before struct{ Version int64 }
 		raise := bson.M{"$inc": bson.M{"version": events}}
-		if err := w.stage.mongo.Collection("account").FindOneAndUpdate(ctx, bson.M{"_id": name}, raise).Decode(&before); err != nil {
+		if err := db.Collection("account").FindOneAndUpdate(ctx, bson.M{"_id": name}, raise).Decode(&before); err != nil {
 			return nil, err
 		}
 		for i := range events {
@@ -292,7 +306,7 @@ func (w *writer) changesMongoDB(ctx context.Context) (changes []change, err erro
 }
 
 // insertMongoDB writes events with the plain insert of the manual, and notes them in the truth.
-func (w *writer) insertMongoDB(ctx context.Context, changes []change) (ids []string, err error) {
+func (w *writer) insertMongoDB(ctx context.Context, db *mongobase.DB, changes []change) (ids []string, err error) {
 	var events, truths []any
 	for _, c := range changes {
 		e := c.event
@@ -307,8 +321,8 @@ func (w *writer) insertMongoDB(ctx context.Context, changes []change) (ids []str
 		ids, events, truths = append(ids, truth.ID), append(events, doc), append(truths, truth)
 	}
 	w.stage.ledger.put(ids, rolledBack)
-	if _, err = w.stage.mongo.Outbox.InsertMany(ctx, events); err == nil {
-		_, err = w.stage.mongo.Collection("truth").InsertMany(ctx, truths)
+	if _, err = db.Outbox.InsertMany(ctx, events); err == nil {
+		_, err = db.Collection("truth").InsertMany(ctx, truths)
 	}
 	return ids, err
 }

@@ -58,6 +58,8 @@ type plan struct {
 	maria bool
 	// mongoMembers puts the outbox into a replica set of MongoDB with one or three members.
 	mongoMembers int
+	// sharded makes that replica set one of two shards, over which the accounts are spread.
+	sharded bool
 	// table is an adopted table that takes the outbox's place. Default: none.
 	table *teamTable
 	// sqlite puts the adopted table into a SQLite file; there is no server to break.

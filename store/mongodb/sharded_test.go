@@ -1,0 +1,161 @@
+package mongodb
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/mongo/mongoconn"
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/storetest"
+)
+
+// acrossRouters returns a database that the test writes through one router, and stores read through the other.
+func acrossRouters(t *testing.T, c *testenv.MongoDBCluster) *setup {
+	t.Helper()
+	name, err := mongobase.ParseURL(c.Database())
+	testutil.Must(t, err)
+	s := setupAt(t, c.Routers[0].URL("", name))
+	s.change = func(cfg *Config) { cfg.URL = c.Routers[1].URL("", name) }
+	return s
+}
+
+// withoutWakeUps is a store that is no relay.Waker.
+type withoutWakeUps struct{ *Store }
+
+func (withoutWakeUps) Listen() {}
+
+func TestShardedCluster(t *testing.T) {
+	tier.Soak(t)
+	cluster := testenv.StartMongoDBCluster(t, 1)
+	databases := &pool{owner: t, cluster: cluster}
+	t.Run("suite", func(t *testing.T) {
+		storetest.Run(t, func(t *testing.T) storetest.Harness {
+			s := databases.take(t)
+			h := s.harness()
+			h.Connect = func(t testing.TB) relay.Store { return withoutWakeUps{s.open(t)} }
+			h.Caps.Floors = false
+			return h
+		})
+	})
+	for _, c := range []struct {
+		name string
+		run  func(*testing.T, *testenv.MongoDBCluster, *setup)
+	}{
+		{"a fetch sees the other router's last write", fetchSeesTheOtherRouter},
+		{"a relay polls", relayPollsACluster},
+		{"another router is no switchover", routersAreOneServer},
+		{"doctor describes the shard", doctorDescribesTheShard},
+		{"a dead command's transaction is ended", func(t *testing.T, _ *testenv.MongoDBCluster, s *setup) {
+			s.settleBesideADeadCommand(t, s.open(t))
+		}},
+		// These two change the database for good.
+		{"a move keeps the order", moveKeepsTheOrder},
+		{"a sharded outbox is refused", shardedOutboxIsRefused},
+	} {
+		t.Run(c.name, func(t *testing.T) { c.run(t, cluster, databases.take(t)) })
+	}
+}
+
+func fetchSeesTheOtherRouter(t *testing.T, _ *testenv.MongoDBCluster, s *setup) {
+	store := s.open(t)
+	var want []string
+	for i := range 20 {
+		want = append(want, fmt.Sprint(i))
+		s.write(t, event("k", want[i]))
+		wantFetched(t, store, relay.FetchQuery{Rows: 100}, want...)
+	}
+	if _, high, err := store.Floors(t.Context(), relay.FloorQuery{}); err != nil || high != (relay.RowID{}) {
+		t.Errorf("floors up to %v: %v", high, err)
+	}
+}
+
+func relayPollsACluster(t *testing.T, _ *testenv.MongoDBCluster, s *setup) {
+	var log testutil.Buffer
+	r := runRelay(t, s.store(t), func(c *relay.Config) { c.Logger = log.Logger() })
+	testutil.Eventually(t, "the reason for polling", func() bool { return strings.Contains(r.status(t).Read, "sharded cluster") })
+	s.write(t, event("k", "1"))
+	r.await(t, "1")
+	if d := r.status(t); d.Tailing || d.TailFallback != "" || strings.Contains(log.String(), "sharded") {
+		t.Errorf("polling is reported as a fault: %+v\n%s", d, log.String())
+	}
+	testutil.Must(t, r.relay.SetRead("shop", relay.ReadTail))
+	testutil.Eventually(t, "a fallback", func() bool { return r.status(t).TailFallback == "sharded cluster" })
+}
+
+func routersAreOneServer(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
+	proxy := testenv.Proxy(t, c.Routers[0].Addr())
+	store := s.open(t, func(cfg *Config) { cfg.URL = proxy.URL(t, s.url) })
+	first := store.db.current.DB
+	for _, router := range c.Routers {
+		proxy.Redirect(router.Addr())
+		if news, err := store.Follow(t.Context()); err != nil || store.db.replaced(first) {
+			t.Errorf("%+v, %v", news, err)
+		}
+	}
+}
+
+func doctorDescribesTheShard(t *testing.T, _ *testenv.MongoDBCluster, s *setup) {
+	conn := mongoconn.New(func() (string, error) { return s.url, nil }, outbox.Names{})
+	defer conn.Close()
+	conn.Read = relay.ReadTail
+	checks, err := conn.Checker().Checks(doctor.Database{Branched: true})
+	testutil.Must(t, err)
+	var all doctor.Findings
+	for _, check := range checks {
+		findings, err := check.Run(t.Context())
+		testutil.Must(t, err)
+		all = append(all, findings...)
+	}
+	want := []string{"shard0 has the outbox", "shard0 has fewer than three members", "can only be polled"}
+	if !slices.EqualFunc(all, want, func(f doctor.Finding, text string) bool { return strings.Contains(f.Problem, text) }) {
+		t.Errorf("found %+v, want %q", all, want)
+	}
+}
+
+func moveKeepsTheOrder(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
+	store := s.open(t)
+	settle := func(r relay.Row) {
+		t.Helper()
+		if out, err := store.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{r.Ref}}); err != nil || out != (relay.Settled{}) {
+			t.Errorf("%+v, %v", out, err)
+		}
+	}
+	rows := s.write(t, event("k", "0"), event("k", "1"))
+	settle(rows[0])
+	c.Admin(bson.D{{Key: "movePrimary", Value: s.Name()}, {Key: "to", Value: c.Shards[1].Name()}})
+	s.smuggle(t, event("k", "2"), nil)
+	wantFetched(t, store, relay.FetchQuery{Rows: 10}, "1", "2")
+	settle(rows[1])
+	if shard, err := s.OutboxShard(t.Context()); err != nil || shard.Name != c.Shards[1].Name() {
+		t.Errorf("the outbox is on %+v: %v", shard, err)
+	}
+}
+
+func shardedOutboxIsRefused(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
+	store, namespace := s.open(t), s.Name()+".outbox"
+	c.Admin(bson.D{{Key: "shardCollection", Value: namespace}, {Key: "key", Value: bson.M{"seq": 1}}})
+	_, opened := store.Open(t.Context())
+	_, kept := store.Keep(t.Context())
+	for _, err := range []error{opened, kept, store.Migrate(t.Context())} {
+		if !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), `"outbox" is sharded`) {
+			t.Errorf("got %v", err)
+		}
+	}
+	if strings.HasPrefix(testenv.MongoDBVersion(), "7.") {
+		testutil.Must(t, s.Outbox.Drop(t.Context()))
+	} else {
+		c.Admin(bson.D{{Key: "unshardCollection", Value: namespace}, {Key: "toShard", Value: c.Shards[1].Name()}})
+	}
+	testutil.Must(t, store.Migrate(t.Context()))
+	s.open(t)
+}
