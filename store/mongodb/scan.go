@@ -119,18 +119,23 @@ func findStrays(ctx context.Context, db *mongobase.DB, floors *horizon.Floors, r
 		}
 	}
 	for some := range slices.Chunk(ordered(keys), keysPerQuery) {
-		filter := and(mongobase.Hot(), among(some))
 		seq := bson.M{"$not": bson.M{"$gte": mongobase.SeqOf(relay.RowID{Lo: highest})}}
-		index := aboveFloors(floors, some, seq)
-		filter["lane"], filter["seq"] = bson.M{"$in": others}, seq
-		found, err := query{index, filter, len(some)}.fields(ctx, db, "key")
-		if err != nil {
-			return nil, err
-		}
-		for _, e := range found {
-			if len(e.Broken) == 0 {
+		wanted := among(some)
+		// The limit keeps the keys and lanes out of the index's ranges. With them, the server would
+		// seek each entry, which costs twice as much as reading it.
+		earlier := query{aboveFloors(floors, some, seq), and(mongobase.Hot(), bson.M{"topic": wanted["topic"], "seq": seq}), math.MaxInt32}
+		cursor, err := earlier.aggregate(ctx, db, append(earlier.stages(),
+			bson.M{"$project": bson.M{"_id": 0, "key": 1, "lane": 1}},
+			bson.M{"$match": bson.M{"key": wanted["key"], "lane": bson.M{"$in": others}}},
+			bson.M{"$limit": len(some)}))
+		err = each(ctx, cursor, err, func(doc bson.Raw) bool {
+			if e := mongobase.Decode(doc); len(e.Broken) == 0 {
 				strays = append(strays, e.Key.Key)
 			}
+			return true
+		})
+		if err != nil {
+			return nil, err
 		}
 	}
 	return strays, nil

@@ -181,3 +181,23 @@ func TestFloors_AreNotSoughtWhileTopicsTakeTurns(t *testing.T) {
 	fetchAll(t, store, relay.FetchQuery{Rows: 64})
 	s.floorsAbove(t, store)
 }
+
+func TestFindStrays_ReadsOnlyTheIndex(t *testing.T) {
+	s := full(t)
+	s.backlog(t, 500, func(int) int { return 0 })
+	last := s.write(t, relay.Row{Key: relay.Key{Topic: "t0", Key: "k"}})
+	others := relay.AllLanes
+	others.Remove(relay.LaneOf("k", last[0].EventID))
+	var documents int64
+	s.profile(t, func() {
+		if strays, err := findStrays(t.Context(), s.DB, nil, last, laneList(others), nil); len(strays) > 0 || err != nil {
+			t.Errorf("%q, %v", strays, err)
+		}
+	}, func(operation bson.Raw) {
+		n, _ := operation.Lookup("docsExamined").AsInt64OK()
+		documents += n
+	})
+	if documents > 0 {
+		t.Errorf("%d documents were read", documents)
+	}
+}
