@@ -40,7 +40,7 @@ func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (floors map[stri
 		return nil, relay.RowID{}, nil
 	}
 	err = s.db.run(ctx, "floors", func(ctx context.Context, db *mongobase.DB) (err error) {
-		if routed, err := db.Routed(ctx); routed || err != nil {
+		if routed, err := mongobase.Routed(ctx, db); routed || err != nil {
 			return err
 		}
 		var found *horizon.Floors

@@ -14,7 +14,7 @@ var _ relay.Pinger = (*Store)(nil)
 func (s *Store) Ping(ctx context.Context) (fetchTrips int, err error) {
 	fetchTrips = 2
 	err = s.db.run(ctx, "ping", func(ctx context.Context, db *mongobase.DB) error {
-		routed, err := db.Routed(ctx)
+		routed, err := mongobase.Routed(ctx, db)
 		if err != nil {
 			return err
 		}

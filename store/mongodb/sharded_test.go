@@ -136,7 +136,7 @@ func moveKeepsTheOrder(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
 	s.smuggle(t, event("k", "2"), nil)
 	wantFetched(t, store, relay.FetchQuery{Rows: 10}, "1", "2")
 	settle(rows[1])
-	if shard, err := s.OutboxShard(t.Context()); err != nil || shard.Name != c.Shards[1].Name() {
+	if shard, err := mongobase.OutboxShard(t.Context(), s.DB); err != nil || shard.Name != c.Shards[1].Name() {
 		t.Errorf("the outbox is on %+v: %v", shard, err)
 	}
 }

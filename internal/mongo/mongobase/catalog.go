@@ -65,7 +65,7 @@ func (db *DB) storedFormat(ctx context.Context, c catalog) (Format, error) {
 // Check returns a [relay.Misconfigured] error if a relay cannot work on the collections, and
 // findings for what only weakens them. It needs the privileges listCollections and listIndexes.
 func (db *DB) Check(ctx context.Context) (Format, []relay.Finding, error) {
-	if _, err := db.OutboxShard(ctx); err != nil {
+	if _, err := OutboxShard(ctx, db); err != nil {
 		return Format{}, nil, err
 	}
 	catalog, err := db.catalog(ctx)

@@ -72,7 +72,7 @@ type ChangeBatch struct {
 
 // OpenChanges opens the stream of the database, or that of the outbox if the server refuses it.
 func OpenChanges(ctx context.Context, db *DB, q ChangeQuery) (*Changes, error) {
-	if err := db.RequireStreams(ctx); err != nil {
+	if err := RequireStreams(ctx, db); err != nil {
 		return nil, err
 	}
 	session, err := db.Client().StartSession(options.Session().SetCausalConsistency(false))

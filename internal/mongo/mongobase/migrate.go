@@ -53,7 +53,7 @@ func (db *DB) up(ctx context.Context, migrations ...migration) (ran []string, er
 	if _, err := db.Server(ctx); err != nil {
 		return nil, err
 	}
-	if _, err := db.OutboxShard(ctx); err != nil {
+	if _, err := OutboxShard(ctx, db); err != nil {
 		return nil, err
 	}
 	catalog, err := db.catalog(ctx)

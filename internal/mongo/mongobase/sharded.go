@@ -29,7 +29,7 @@ const RouterMessage = "isdbgrid"
 var errRouted = relay.Trouble(fmt.Errorf("a sharded cluster %w", ability.ErrPollingOnly), "sharded cluster")
 
 // Routed reports whether the client talks to the routers of a sharded cluster. It asks only once.
-func (db *DB) Routed(ctx context.Context) (bool, error) {
+func Routed(ctx context.Context, db *DB) (bool, error) {
 	if routed := db.routed.Load(); routed != nil {
 		return *routed, nil
 	}
@@ -38,8 +38,8 @@ func (db *DB) Routed(ctx context.Context) (bool, error) {
 }
 
 // RequireStreams returns an [ability.ErrPollingOnly] error on a sharded cluster.
-func (db *DB) RequireStreams(ctx context.Context) error {
-	routed, err := db.Routed(ctx)
+func RequireStreams(ctx context.Context, db *DB) error {
+	routed, err := Routed(ctx, db)
 	if routed {
 		return errRouted
 	}
@@ -49,8 +49,8 @@ func (db *DB) RequireStreams(ctx context.Context) error {
 // catchUp makes the next snapshot include what the outbox's shard has committed. A router takes a
 // snapshot at the latest time that it has heard of, which can precede a write through another
 // router. Any reply of the shard has its time, and the driver passes that on to all routers.
-func (db *DB) catchUp(ctx context.Context) error {
-	routed, err := db.Routed(ctx)
+func catchUp(ctx context.Context, db *DB) error {
+	routed, err := Routed(ctx, db)
 	if !routed {
 		return err
 	}
@@ -70,8 +70,8 @@ type Shard struct {
 // OutboxShard returns the shard that has the outbox, or a [relay.Misconfigured] error if the outbox
 // is sharded. The Shard is zero without routers, and before the database exists. It comes from the
 // plan of a query, because the cluster's catalog needs further privileges.
-func (db *DB) OutboxShard(ctx context.Context) (Shard, error) {
-	routed, err := db.Routed(ctx)
+func OutboxShard(ctx context.Context, db *DB) (Shard, error) {
+	routed, err := Routed(ctx, db)
 	if !routed {
 		return Shard{}, err
 	}

@@ -17,7 +17,7 @@ import (
 // Any other read concern lets a scan pass an uncommitted event and then return its successor. A
 // transaction would not do either, because it can see an event that a failover then loses.
 func (db *DB) Snapshot(ctx context.Context, read func(context.Context) error) error {
-	if err := db.catchUp(ctx); err != nil {
+	if err := catchUp(ctx, db); err != nil {
 		return err
 	}
 	session, err := db.Client().StartSession(options.Session().SetSnapshot(true))

@@ -57,7 +57,7 @@ func (e *exam) find(s doctor.Severity, hint, format string, args ...any) {
 }
 
 func (e *exam) members(ctx context.Context) error {
-	routed, err := e.db.Routed(ctx)
+	routed, err := mongobase.Routed(ctx, e.db)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (e *exam) members(ctx context.Context) error {
 
 // shard is members for a sharded cluster.
 func (e *exam) shard(ctx context.Context) error {
-	shard, err := e.db.OutboxShard(ctx)
+	shard, err := mongobase.OutboxShard(ctx, e.db)
 	if shard.Name == "" {
 		return err
 	}
@@ -131,7 +131,7 @@ func (e *exam) durability(ctx context.Context) error {
 			Journaled bool `bson:"writeConcernMajorityJournalDefault"`
 		}
 	}
-	routed, err := e.db.Routed(ctx)
+	routed, err := mongobase.Routed(ctx, e.db)
 	if err != nil {
 		return err
 	}
