@@ -77,7 +77,7 @@ mysql)
 	;;
 mongodb)
 	run POSTRIDER_SOAK=1 -run 'TestChaos_MongoDB' ./cmd/postrider/internal/chaos
-	run POSTRIDER_SOAK=1 -run 'TestShardedCluster' ./store/mongodb ./mongoinbox
+	long "store/mongodb mongoinbox"
 	for m in $MONGODB_SOAK; do
 		version=POSTRIDER_TEST_MONGODB_VERSION=$m
 		run "$version" ./store/mongodb ./internal/mongo/...
