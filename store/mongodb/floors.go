@@ -80,7 +80,7 @@ func (fl *floorer) renew(ctx context.Context, db *mongobase.DB, fromScratch bool
 // snapshot. It returns floors to start from, or nil, and the time at which floors were last found.
 func searchFloors(ctx context.Context, db *mongobase.DB, last func(context.Context, bson.Timestamp) (*horizon.Floors, bson.Timestamp)) (found *horizon.Floors, at bson.Timestamp, err error) {
 	err = db.Snapshot(ctx, func(ctx context.Context) error {
-		if _, err := readOverview(ctx, db, nil); err != nil { // takes the snapshot
+		if _, err := readClock(ctx, db); err != nil { // takes the snapshot
 			return err
 		}
 		at = mongo.SessionFromContext(ctx).SnapshotTime()

@@ -74,11 +74,11 @@ type keyReader struct {
 
 func (s *Store) readHeld(ctx context.Context, what string, f func(context.Context, keyReader) error) error {
 	return s.read(ctx, what, func(ctx context.Context, db *mongobase.DB) error {
-		o, err := readOverview(ctx, db, nil)
+		now, err := readClock(ctx, db)
 		if err != nil {
 			return err
 		}
-		return f(ctx, keyReader{db, o.now, limits.LongestWait(ctx, s.db.cfg.MaxBackoff)})
+		return f(ctx, keyReader{db, now, limits.LongestWait(ctx, s.db.cfg.MaxBackoff)})
 	})
 }
 

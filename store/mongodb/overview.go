@@ -7,6 +7,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/relay"
 )
@@ -47,6 +48,12 @@ func readOverview(ctx context.Context, db *mongobase.DB, probe []relay.RowID, al
 		return o, err
 	}
 	return o, o.format.Check()
+}
+
+// readClock is readOverview for a caller that needs only its snapshot, its check and the time.
+func readClock(ctx context.Context, db *mongobase.DB) (time.Time, error) {
+	o, err := readOverview(ability.WithoutRecords(ctx), db, nil)
+	return o.now, err
 }
 
 // add tells the parts of the union apart by their fields. Those of the outbox have no _id.
