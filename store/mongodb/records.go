@@ -168,7 +168,7 @@ func (sp splitter) announce(ctx context.Context, wanted branches.Wanted, id bson
 	if err != nil || result.MatchedCount == 0 {
 		return err
 	}
-	return sp.db.AwaitTransactions(ctx)
+	return mongobase.AwaitTransactions(ctx, sp.db)
 }
 
 func (sp splitter) setBranches(ctx context.Context, control mongobase.Existing, wanted branches.Wanted, id bson.ObjectID) (change branches.Change, err error) {

@@ -17,21 +17,21 @@ const (
 
 // AwaitTransactions returns when every transaction that [DB.Transact] has begun so far, in any process,
 // has ended, and a majority has its writes. It kills those whose heartbeat has stopped.
-func (db *DB) AwaitTransactions(ctx context.Context) error {
-	all, err := db.sessionsWith(ctx, bson.M{})
+func AwaitTransactions(ctx context.Context, db *DB) error {
+	all, err := sessionsWith(ctx, db, bson.M{})
 	if err != nil || len(all) == 0 {
 		return err
 	}
 	for {
 		// In this order, a heartbeat that stops or resumes between the two reads is still waited for.
-		stopped, err := db.sessionsWith(ctx, bson.M{"$and": bson.A{bson.M{"_id": bson.M{"$in": idsOf(all)}}, olderThan(deadAfter)}})
+		stopped, err := sessionsWith(ctx, db, bson.M{"$and": bson.A{bson.M{"_id": bson.M{"$in": idsOf(all)}}, olderThan(deadAfter)}})
 		if err != nil {
 			return err
 		}
-		if err := db.end(ctx, stopped); err != nil {
+		if err := endSessions(ctx, db, stopped); err != nil {
 			return err
 		}
-		all, err = db.sessionsWith(ctx, bson.M{"_id": bson.M{"$in": idsOf(all), "$nin": idsOf(stopped)}})
+		all, err = sessionsWith(ctx, db, bson.M{"_id": bson.M{"$in": idsOf(all), "$nin": idsOf(stopped)}})
 		if err != nil {
 			return err
 		}
@@ -47,9 +47,9 @@ func (db *DB) AwaitTransactions(ctx context.Context) error {
 	}
 }
 
-// end kills some sessions. If it may not kill those of another user, it fails until they have expired.
-func (db *DB) end(ctx context.Context, sessions []beatingSession) error {
-	denied := db.killAll(ctx, sessions)
+// endSessions kills some sessions. If it may not kill those of another user, it fails until they have expired.
+func endSessions(ctx context.Context, db *DB, sessions []beatingSession) error {
+	denied := killAll(ctx, db, sessions)
 	if !HasCode(denied, CodeUnauthorized) {
 		return denied
 	}
@@ -57,7 +57,7 @@ func (db *DB) end(ctx context.Context, sessions []beatingSession) error {
 	if err != nil {
 		return err
 	}
-	left, err := db.sessionsWith(ctx, bson.M{
+	left, err := sessionsWith(ctx, db, bson.M{
 		"_id": bson.M{"$in": idsOf(sessions)}, "user": bson.M{"$ne": user}, "$nor": bson.A{olderThan(expiredAfter)},
 	})
 	if len(left) > 0 {

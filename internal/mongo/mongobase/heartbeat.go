@@ -104,11 +104,11 @@ func olderThan(age time.Duration) bson.M {
 }
 
 func (db *DB) killDead(ctx context.Context) error {
-	dead, err := db.sessionsWith(ctx, olderThan(deadAfter))
+	dead, err := sessionsWith(ctx, db, olderThan(deadAfter))
 	if err != nil {
 		return err
 	}
-	return db.killAll(ctx, dead)
+	return killAll(ctx, db, dead)
 }
 
 // beatingSession is a session that has written a heartbeat.
@@ -117,7 +117,7 @@ type beatingSession struct {
 	User string      `bson:"user"`
 }
 
-func (db *DB) sessionsWith(ctx context.Context, filter any) (sessions []beatingSession, err error) {
+func sessionsWith(ctx context.Context, db *DB, filter any) (sessions []beatingSession, err error) {
 	cursor, err := db.heartbeats().Find(ctx, filter)
 	if err == nil {
 		err = cursor.All(ctx, &sessions)
@@ -125,7 +125,7 @@ func (db *DB) sessionsWith(ctx context.Context, filter any) (sessions []beatingS
 	return sessions, err
 }
 
-func (db *DB) killAll(ctx context.Context, dead []beatingSession) error {
+func killAll(ctx context.Context, db *DB, dead []beatingSession) error {
 	if len(dead) == 0 {
 		return nil
 	}
