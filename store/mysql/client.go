@@ -41,8 +41,7 @@ const workConns = 2
 func newClient(c Config) *client {
 	db := &client{cfg: c, sql: newQueries(c)}
 	db.pool = db.newPool(workConns)
-	settings := connector{cfg: c}.settings
-	db.tracker = switchover.Pooled(mysqlserver.Dialer(settings), db.pool).Sharing(mysqlserver.Router(settings))
+	db.tracker = switchover.Pooled(mysqlserver.Dialer(connector{cfg: c}.settings), db.pool)
 	return db
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -18,14 +17,7 @@ import (
 
 // ID is the expression for [switchover.Server.ID]. A clone can share all of these variables, so it
 // includes the end of a UUID, which is the host's hardware address or is drawn at the server's start.
-const ID = `CAST(CONCAT_WS('/', ` + process + `, DATABASE()) AS BINARY)`
-
-const process = `@@global.hostname, @@global.port, @@global.server_id /*!80000 , @@global.server_uuid */, RIGHT(UUID(), 12)`
-
-const queryProcess = `SELECT CONCAT_WS('/', ` + process + `), CONCAT(':', @@global.port), @@global.socket, @@global.version_comment`
-
-// queryProduct is spelled as the mysql client sends it, because ProxySQL answers that by itself.
-const queryProduct = `select @@version_comment limit 1`
+const ID = `CAST(CONCAT_WS('/', @@global.hostname, @@global.port, @@global.server_id /*!80000 , @@global.server_uuid */, RIGHT(UUID(), 12), DATABASE()) AS BINARY)`
 
 const queryServer = `SELECT ` + ID + `, CONCAT(@@global.hostname, ':', @@global.port, '/', COALESCE(DATABASE(), '')),
 	IF(CAST(@@global.read_only AS CHAR) IN ('0', 'OFF') AND NOT @@global.innodb_read_only, 'writable', '')`
@@ -56,10 +48,6 @@ func (c Connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.open(ctx, cfg)
-}
-
-func (c Connector) open(ctx context.Context, cfg *mysql.Config) (driver.Conn, error) {
 	newConnector := mysqlurl.NewConnector
 	if c.KeepIsolation {
 		newConnector = mysql.NewConnector
@@ -80,46 +68,12 @@ func (c Connector) open(ctx context.Context, cfg *mysql.Config) (driver.Conn, er
 // Dialer returns the function with which a tracker opens its probes.
 func Dialer(settings func(context.Context) (*mysql.Config, error)) func(context.Context) (switchover.Probe, error) {
 	return func(ctx context.Context) (switchover.Probe, error) {
-		cfg, err := settings(ctx)
+		conn, err := Connector{Settings: settings}.Connect(ctx)
 		if err != nil {
 			return nil, err
 		}
-		conn, err := Connector{}.open(ctx, cfg)
-		if err != nil {
-			return nil, err
-		}
-		return dialed{probe{conn.(session)}, cfg.Addr}, nil
+		return probe{conn.(session)}, nil
 	}
-}
-
-// Router returns the function for [switchover.Tracker.Sharing].
-func Router(settings func(context.Context) (*mysql.Config, error)) func(context.Context) switchover.Route {
-	return func(ctx context.Context) switchover.Route {
-		cfg, err := settings(ctx)
-		if err != nil {
-			return switchover.Route{} // the probe reports it
-		}
-		return switchover.Route{Address: cfg.Net + " " + cfg.Addr, Login: cfg.User + "@" + cfg.DBName}
-	}
-}
-
-// dialed is a probe that knows the address of its URL.
-type dialed struct {
-	probe
-	address string
-}
-
-// Process tells a proxy by its port, or by an answer that is not the server's.
-func (d dialed) Process(ctx context.Context) string {
-	server, err := d.row(ctx, queryProcess, 4)
-	if err != nil || !strings.HasSuffix(d.address, server[1]) && d.address != server[2] {
-		return ""
-	}
-	product, err := d.Value(ctx, queryProduct)
-	if err != nil || product != server[3] {
-		return ""
-	}
-	return server[0]
 }
 
 // session is what a connection of the driver can do.

@@ -120,6 +120,9 @@ func Router(settings func(context.Context) (*pgconn.Config, error)) func(context
 		if err != nil {
 			return switchover.Route{} // the probe reports it
 		}
+		if cc.ValidateConnect != nil { // with target_session_attrs, a database that turns read-only moves alone
+			return switchover.Route{}
+		}
 		address := fmt.Sprintln(cc.Host, cc.Port, cc.RuntimeParams["options"]) // some providers name the server in the options
 		for _, f := range cc.Fallbacks {
 			address += fmt.Sprintln(f.Host, f.Port)
