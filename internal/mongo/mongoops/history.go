@@ -2,9 +2,11 @@ package mongoops
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/historygap"
@@ -69,6 +71,9 @@ func (h history) Tallies(ctx context.Context, since time.Time) ([]operate.Tally,
 func (h history) GapRecords(ctx context.Context) ([]historygap.Record, error) {
 	return with(ctx, h.source, "gaps in the history", func(db *mongobase.DB) ([]historygap.Record, error) {
 		records, err := mongobase.HistoryGaps(ctx, db)
+		if errors.Is(err, mongo.ErrNoDocuments) { // a migration restores the document
+			return nil, errors.ErrUnsupported
+		}
 		return records, unsupported(err)
 	})
 }
