@@ -119,7 +119,7 @@ func TestHistoryGap_OfATableWhoseSentRowsAreDeleted(t *testing.T) {
 
 func TestHistoryGap_NoEventLeavesWithoutItsRecord(t *testing.T) {
 	tier.Full(t)
-	on(t, ownTables, func(w *world) {
+	on(t, "mariadb sqlite", func(w *world) {
 		w.write("t", "a1")
 		batch := allDelivered(w.t.Context(), w.fetch())
 		w.refuseInserts("outbox_delivered")
@@ -128,6 +128,47 @@ func TestHistoryGap_NoEventLeavesWithoutItsRecord(t *testing.T) {
 			w.t.Error("settled")
 		}
 		w.equal("pending", payloads(w.fetch()), "[a1]")
+	})
+}
+
+// Beside an old snapshot, the versions of the record fill its page.
+func TestHistoryGap_ARecordWithoutSpaceIsWrittenLater(t *testing.T) {
+	t.Parallel()
+	check := func(w *world) {
+		w.open()
+		keep := func() { ok(w.open().Keep(w.t.Context()))(w) }
+		deliver := func() {
+			w.write("t", "a1")
+			w.deliver()
+		}
+		for _, c := range []struct{ lose, goOn func() }{{w.lose, deliver}, {w.claimAndLose, keep}} {
+			w.refuseInserts("outbox_delivered")
+			w.refuseInserts("outbox_history_gap")
+			before := ok(w.Now(w.t.Context()))(w)
+			c.lose()
+			c.lose()
+			keep()
+			w.exec("DROP FUNCTION refuse CASCADE")
+			c.goOn()
+			w.equal("gaps", len(w.gaps(operate.Filter{Since: before})), "1")
+			w.exec("DELETE FROM outbox_history_gap")
+			c.goOn()
+			w.equal("gaps that were recorded twice", w.gaps(all), "[]")
+		}
+	}
+	t.Run("own", func(t *testing.T) { on(t, "postgres", check) })
+	t.Run("adopted", func(t *testing.T) {
+		on(t, "postgres", func(w *world) {
+			w.adopt(w.serial(), "", adopted.Mapping{Sent: adopted.Sent{As: adopted.SentDelete}})
+			check(w)
+		})
+	})
+}
+
+func TestHistoryGap_IsUnknownWithoutTheVersionDocument(t *testing.T) {
+	on(t, "mongodb", func(w *world) {
+		ok(w.mongo.Collection("outbox_version").DeleteMany(w.t.Context(), bson.M{}))(w)
+		w.equal("coverage", ok(w.Plan(w.t.Context(), operate.Replay, all))(w).Coverage, "{[] true}")
 	})
 }
 

@@ -93,7 +93,8 @@ type historyKeeper interface {
 // history numbers the copies of rows that have no integer id. A replay sends copies in
 // the order of these numbers.
 type history struct {
-	own historyKeeper // nil unless sent rows are deleted
+	own  historyKeeper // nil unless sent rows are deleted
+	late schema.LateGap
 
 	mu   sync.Mutex
 	last int64
@@ -141,10 +142,21 @@ func (w *settlement) recordGap(ctx context.Context, retention time.Duration) err
 		_, err := w.tx.ExecContext(ctx, w.table.Expand(schema.RecordGap(d, retention)))
 		return err
 	})
-	if schema.CannotRecordGap(d, err) && !errors.Is(err, errBroken) {
+	postponed := w.history.late.Postpone(err)
+	if (postponed || schema.CannotRecordGap(d, err)) && !errors.Is(err, errBroken) {
 		return nil
 	}
 	return err
+}
+
+func (sess *session) recordLateGap(ctx context.Context) {
+	retention, _ := sess.history.policy()
+	sess.history.late.Record(retention, func(statement string) error {
+		ctx, cancel := context.WithTimeout(ctx, time.Second) // a lock must not hold up the caller
+		defer cancel()
+		_, err := sess.pool.DB.ExecContext(ctx, sess.table.Expand(statement))
+		return err
+	})
 }
 
 // copyAll copies rows, and in halves if the history refuses one of them.

@@ -33,6 +33,7 @@ func (s *Store) Settle(ctx context.Context, batch relay.Settlement) (relay.Settl
 		return relay.Settled{}, err
 	}
 	s.pool.Settling(len(batch.Delivered) + len(batch.Marks) + len(batch.Dead))
+	sess.recordLateGap(ctx)
 	batch, replayed, err := s.replays.settle(ctx, batch)
 	if err != nil || len(batch.Delivered)+len(batch.Marks)+len(batch.Dead) == 0 {
 		return replayed, err

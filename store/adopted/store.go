@@ -132,6 +132,7 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	if err != nil {
 		return relay.Kept{}, err
 	}
+	sess.recordLateGap(ctx)
 	kept, err := s.cfg.Own.Keep(ctx)
 	if err != nil {
 		return kept, err

@@ -67,6 +67,7 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	dead, deadErr := s.pruner.pruneDead(ctx)
 	out.Removed += dead.Removed
 	out.More = history.More || dead.More
+	s.settler.recordLateGap(ctx)
 	lanes, lanesErr := s.leaser.missingLanes(ctx)
 	sequence, sequenceErr := s.catalog.sequenceFindings(ctx, s.fetcher.floorsRefused.Load())
 	out.Findings = slices.Concat(out.Findings, lanes, sequence)

@@ -286,6 +286,7 @@ func (s *Schemas) Keep(ctx context.Context) (relay.Kept, error) {
 			dead, deadErr := store.pruner.pruneDead(ctx)
 			sequence, sequenceErr := store.catalog.sequenceFindings(ctx, store.fetcher.floorsRefused.Load())
 			fenceErr := restoreFence(ctx, store)
+			store.settler.recordLateGap(ctx)
 			out.Findings = append(out.Findings, history.Findings...)
 			more := history.More || dead.More
 			out.Removed, out.More = out.Removed+history.Removed+dead.Removed, out.More || more

@@ -54,6 +54,7 @@ const bulkRows = 1000
 type settler struct {
 	db       *client
 	policies *policyChecker
+	late     schema.LateGap
 }
 
 // Settle implements relay.Store.
@@ -68,6 +69,7 @@ func (s *Store) Settle(ctx context.Context, batch relay.Settlement) (relay.Settl
 }
 
 func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Settled, error) {
+	se.recordLateGap(ctx)
 	batch = se.postponeLockedDead(ctx, batch)
 	history := se.db.cfg.Retention != NoRetention
 	out, err := se.attempt(ctx, batch, history)
@@ -78,7 +80,8 @@ func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Se
 		return out, wrap("settle", err)
 	}
 	without, again := se.attempt(ctx, batch, false, se.recordGap())
-	if schema.CannotRecordGap(sqldialect.Postgres, again) {
+	postponed := se.late.Postpone(again)
+	if postponed || schema.CannotRecordGap(sqldialect.Postgres, again) {
 		without, again = se.attempt(ctx, batch, false)
 	}
 	if again != nil {
@@ -90,6 +93,12 @@ func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Se
 
 func (se *settler) recordGap() statement {
 	return statement{sql: se.db.cfg.expand(schema.RecordGap(sqldialect.Postgres, se.db.cfg.Retention))}
+}
+
+func (se *settler) recordLateGap(ctx context.Context) {
+	se.late.Record(se.db.cfg.Retention, func(sql string) error {
+		return se.db.run(ctx, []setting{{"lock_timeout", "100"}}, statement{sql: se.db.cfg.expand(sql)})
+	})
 }
 
 // postponeLockedDead keeps a settlement from waiting for a lock on the table of dead letters.
@@ -231,7 +240,8 @@ func (se *settler) settleClaimed(ctx context.Context, pg *pgconn.PgConn, settled
 	if history != nil && copied < 0 && blamesHistory(err) {
 		undo, release := statement{sql: "ROLLBACK TO history"}, statement{sql: "RELEASE history"}
 		err = pipeline(ctx, pg, []statement{undo, se.recordGap(), release})
-		if schema.CannotRecordGap(sqldialect.Postgres, err) {
+		postponed := se.late.Postpone(err)
+		if postponed || schema.CannotRecordGap(sqldialect.Postgres, err) {
 			err = pipeline(ctx, pg, []statement{undo, release})
 		}
 		if err == nil {

@@ -57,7 +57,7 @@ func gapStatement(d *sqldialect.Dialect, slot int64, first, last string, retenti
 }
 
 // CannotRecordGap reports whether the record has to wait for a migration or a grant. Delivery then
-// goes on without it. After any other error the settlement fails, and the relay repeats it.
+// goes on without it. Any other error fails the settlement, unless a [LateGap] takes the record.
 func CannotRecordGap(d *sqldialect.Dialect, err error) bool {
 	return err != nil && (d.IsDenied(err) || sqldialect.IsMissing(err))
 }
