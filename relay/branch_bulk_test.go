@@ -121,6 +121,38 @@ func TestBranches_RecordsThatNothingNeedsExpire(t *testing.T) {
 	})
 }
 
+// An earlier release renews no record, and neither does a relay that runs only briefly.
+func TestBranches_AnOldRecordStaysWhileTheHistoryMayNeedIt(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		faults fault.Script
+		left   int
+	}{
+		"readable history": {nil, 33},
+		"long history":     {fault.Script{{Method: "Recall", Fault: fault.Fault{Before: time.Minute}}}, 321},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w := newWorld(t, memory.ServerConfig{})
+				w.db = memory.New(memory.Config{Name: "db", Retention: 24 * time.Hour})
+				_, err := w.db.SetBranches(t.Context(), "used", []string{"a"})
+				testutil.Must(t, err)
+				time.Sleep(time.Hour)
+				w.silentTopics()
+				time.Sleep(30 * 24 * time.Hour)
+				_, err = w.db.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{w.put(relay.CopyTopic("used", "a"), "k", "0").Ref}})
+				testutil.Must(t, err)
+				w.node(c.faults.Plan(), branched(branchTo("a")))
+				time.Sleep(2 * time.Minute)
+				left := w.db.Controls()
+				if len(left) != c.left || !slices.ContainsFunc(left, func(c relay.Control) bool { return c.Name == "used" }) {
+					t.Errorf("%d records are left, want %d with that of the delivered event", len(left), c.left)
+				}
+			})
+		})
+	}
+}
+
 // lockedTopic fails every call of Split that has the topic "locked".
 type lockedTopic struct{ *memory.Store }
 

@@ -15,8 +15,11 @@ import (
 // It stays while the store reports any event or dead letter of its topic. The newest fewRecords always
 // stay, and with them the version fence.
 //
-// A mistaken removal costs only time: the store refuses it while copies wait, and a relay of any
-// release writes the record again before its next split.
+// An earlier release renews nothing, and neither does a short run. So before its first removal, a relay
+// renews the records of the topics in the history. If it cannot read all of it, it waits for the retention.
+//
+// A mistaken removal costs delivery only time: the store refuses it while copies wait, and a relay
+// of any release writes the record again before its next split.
 type recordExpiry struct {
 	*env
 	records    *records
@@ -25,6 +28,8 @@ type recordExpiry struct {
 	used    map[string]bool // the topics with branches that were read since the last round
 	next    time.Time
 	running bool
+	// trusted is when the times of the records cover the history. It is zero until that has been read.
+	trusted time.Time
 }
 
 const (
@@ -34,10 +39,13 @@ const (
 	// A round follows firstExpiry after a start or an unfinished round, and otherwise expiryEvery.
 	firstExpiry = time.Minute
 	expiryEvery = time.Hour
+	// historyWithin bounds the read of the history.
+	historyWithin = maintenanceTimeout / 3
 )
 
 func (e *recordExpiry) reset() {
 	e.used, e.next, e.running = map[string]bool{}, time.Now().Add(firstExpiry), false
+	e.trusted = time.Time{}
 }
 
 // meet is told of the topic of each row that a read has brought.
@@ -51,12 +59,12 @@ func (e *recordExpiry) step(now time.Time) {
 	if !e.records.many || e.running || !e.records.mayWrite(now) || !e.loop.reached(e.next, now) {
 		return
 	}
-	round := expiryRound{e.env, e.used, e.connection.now(), e.records.membership.ownsLane(0)}
+	round := expiryRound{e.env, e.used, e.connection.now(), e.records.membership.ownsLane(0), e.trusted}
 	e.used, e.running = map[string]bool{}, true
 	e.loop.query(maintenanceTimeout, func(ctx context.Context) func() {
 		more, err := round.run(ctx)
 		return func() {
-			e.running, e.next = false, time.Now().Add(expiryEvery)
+			e.running, e.next, e.trusted = false, time.Now().Add(expiryEvery), round.trusted
 			e.records.listAgain()
 			if err != nil {
 				e.log.Warn("old records of branches were not removed", "error", safeError(err))
@@ -77,10 +85,11 @@ type expiryRound struct {
 	used    map[string]bool
 	now     time.Time // by the database's clock
 	removes bool      // this relay does the housekeeping
+	trusted time.Time
 }
 
 // run reports whether it has left work for lack of time.
-func (r expiryRound) run(ctx context.Context) (more bool, _ error) {
+func (r *expiryRound) run(ctx context.Context) (more bool, _ error) {
 	due, err := r.due(ctx)
 	deadline, _ := ctx.Deadline() // a query always has one
 	half := time.Until(deadline) / 2
@@ -101,15 +110,18 @@ func (r expiryRound) run(ctx context.Context) (more bool, _ error) {
 }
 
 // due returns the records to renew or to remove.
-func (r expiryRound) due(ctx context.Context) ([]Control, error) {
+func (r *expiryRound) due(ctx context.Context) ([]Control, error) {
 	all, err := r.bulk.Records(ctx, nil)
 	slices.SortFunc(all, func(a, b Control) int { return b.Since.Compare(a.Since) })
+	if err == nil && r.trusted.IsZero() && len(all) > fewRecords && r.mayRemove(all[len(all)-1]) {
+		r.readHistory(ctx)
+	}
 	var renewed, expired []Control
 	for i, c := range all {
-		switch age := r.now.Sub(c.Since); {
-		case r.used[c.Name] && age > renewAfter:
+		switch {
+		case r.used[c.Name] && r.now.Sub(c.Since) > renewAfter:
 			renewed = append(renewed, c)
-		case r.removes && i >= fewRecords && age-recordLife > r.bulk.Retention:
+		case i >= fewRecords && r.mayRemove(c):
 			expired = append(expired, c)
 		}
 	}
@@ -124,4 +136,30 @@ func (r expiryRound) due(ctx context.Context) ([]Control, error) {
 		needed[topic] = true
 	}
 	return append(renewed, slices.DeleteFunc(expired, func(c Control) bool { return needed[c.Name] })...), err
+}
+
+func (r *expiryRound) mayRemove(record Control) bool {
+	return r.removes && !r.now.Before(r.trusted) && r.now.Sub(record.Since)-recordLife > r.bulk.Retention
+}
+
+// readHistory counts the topics of the delivered copies as used. It loads no payload.
+func (r *expiryRound) readHistory(ctx context.Context) {
+	r.trusted = r.now
+	since := r.now.Add(maintenanceTimeout - r.bulk.Retention) // older events may leave during the read
+	store, ok := r.db.Store.(Archiver)
+	if !ok || since.After(r.now) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, historyWithin)
+	defer cancel()
+	note := func(stored string) bool {
+		if topic, branch := CutBranch(stored); branch != "" {
+			r.used[topic] = true
+		}
+		return false
+	}
+	missing, err := store.Archive().Recall(ctx, RecallQuery{Since: since, Until: r.now, Topic: note}, func(Row) error { return nil })
+	if err != nil || missing != "" {
+		r.trusted = r.now.Add(r.bulk.Retention)
+	}
 }
