@@ -98,6 +98,14 @@ func TestInstallByPath_BuildsTheLibraryAndTheCommand(t *testing.T) {
 		t.Errorf("the command printed %q", got)
 	}
 
+	// A packed or copied library can end up on another platform, where its command must not hide that in PATH.
+	const elsewhere = `Object.defineProperty(process, "arch", { value: "other" });
+		process.env.PATH = "";
+		require("./node_modules/postrider/dist/command.js").findCommand()`
+	if got := run(t, command(t, project, "node", "--print", elsewhere)); strings.TrimSpace(got) != "undefined" {
+		t.Errorf("another platform would run %s", got)
+	}
+
 	// Without a new command, the install succeeds and leaves no stale one.
 	bin := filepath.Join(library, "bin")
 	for _, setting := range []string{"PATH=" + t.TempDir(), "GOFLAGS=-nosuchflag", "SKIP_POSTRIDER_COMMAND=1"} {

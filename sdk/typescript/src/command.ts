@@ -4,6 +4,7 @@ import { accessSync, constants, readFileSync, statSync } from "node:fs";
 import { createRequire } from "node:module";
 import { delimiter, join, resolve } from "node:path";
 
+const platform = `${process.platform}-${process.arch}`;
 const program = process.platform === "win32" ? "postrider.exe" : "postrider";
 
 export const installHint = "install the library with its optional dependencies, or from a clone with Go 1.26, or put postrider in PATH";
@@ -13,9 +14,9 @@ export function findCommand(): string | undefined {
   const starts = [...(typeof __filename === "string" ? [__filename] : []), process.argv[1] ?? "index.js", "index.js"];
   const libraries = locate("postrider/package.json", starts);
   return [
-    ...locate(`@postrider/bin-${process.platform}-${process.arch}/${program}`, [...libraries, ...starts]),
+    ...locate(`@postrider/bin-${platform}/${program}`, [...libraries, ...starts]),
     ...locate(`postrider-bin/${program}`, starts), // the package's name in earlier releases
-    ...libraries.map((manifest) => join(manifest, "../bin", program)),
+    ...libraries.map((manifest) => join(manifest, "../bin", platform, program)),
     ...(process.env.PATH ?? "").split(delimiter).filter(Boolean).map((folder) => resolve(folder, program)),
   ].find(isCommand);
 }

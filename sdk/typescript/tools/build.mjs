@@ -55,7 +55,8 @@ function compile() {
  */
 function buildCommand() {
   if (process.env.SKIP_POSTRIDER_COMMAND) return false;
-  const binary = resolve("bin", process.platform === "win32" ? "postrider.exe" : "postrider");
+  // The folder names the platform, because the library may be packed or copied for another.
+  const binary = resolve("bin", `${process.platform}-${process.arch}`, process.platform === "win32" ? "postrider.exe" : "postrider");
   const { status, error } = spawnSync("go", ["build", "-trimpath", "-tags", "grpcnotrace", "-ldflags", "-s -w", "-o", binary], {
     cwd: "../../cmd/postrider",
     env: { ...process.env, CGO_ENABLED: "0", GOOS: "", GOARCH: "", GOWORK: resolve("../../go.work") },
