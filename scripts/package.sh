@@ -5,7 +5,7 @@
 #
 #   PLATFORMS  "all", or a list such as "linux/arm64 darwin/arm64". The default is this machine's.
 #   VERSION    the version of every package. The default names the tag or the commit.
-#   REGISTRY   makes REGISTRY/postrider the chart's default image.
+#   REGISTRY   makes REGISTRY/postrider the chart's default image, and marks the npm packages as to be published.
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/versions.sh

@@ -119,6 +119,30 @@ func TestInstallByPath_BuildsTheLibraryAndTheCommand(t *testing.T) {
 	}
 }
 
+func TestPackage_NeedsARegistryOnlyIfItWasBuiltForOne(t *testing.T) {
+	tier.Full(t)
+	testenv.Cached(t, "sdk-typescript")
+	sdk, script := paths(t)
+	run(t, command(t, sdk, script, "build"))
+	pack := func(registry string) string {
+		dist := t.TempDir()
+		cmd := command(t, sdk, "node", "tools/package.mjs", dist, "1.2.3", "linux/amd64="+script)
+		cmd.Env = append(cmd.Env, "REGISTRY="+registry)
+		run(t, cmd)
+		return filepath.Join(dist, "postrider-1.2.3.tgz")
+	}
+
+	project := t.TempDir()
+	write(t, filepath.Join(project, "package.json"), []byte(`{"private": true}`))
+	run(t, command(t, project, "npm", "install", "--offline", "--no-audit", pack("")))
+	run(t, command(t, project, "npm", "ci", "--offline", "--no-audit"))
+
+	manifest := run(t, command(t, sdk, "tar", "-xzOf", pack("registry.invalid"), "package/package.json"))
+	if !strings.Contains(manifest, `"@postrider/bin-linux-x64": "1.2.3"`) {
+		t.Errorf("a release does not depend on its command:\n%s", manifest)
+	}
+}
+
 // install returns an npm project outside the checkout that has both tarballs, and no need
 // for a registry.
 func install(t *testing.T, binary string) (project string) {

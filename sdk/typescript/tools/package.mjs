@@ -1,5 +1,6 @@
-// Writes the tarball of the built library, and one for each platform's command. The library has
-// those as optional dependencies, of which npm installs the one that fits.
+// Writes the tarball of the built library, and one for each platform's command. With several
+// platforms, or in a release, which sets REGISTRY, the library has those as optional dependencies.
+// Otherwise it has none, because "npm ci" fails on an optional dependency that no registry has.
 //
 //   node package.mjs DIR VERSION OS/ARCH=BINARY...
 import { execFileSync } from "node:child_process";
@@ -50,7 +51,7 @@ for (const command of commands) {
     cpSync(binary, program, { dereference: true });
     chmodSync(program, 0o755);
   });
-  optionalDependencies[manifest.name] = version;
+  if (commands.length > 1 || process.env.REGISTRY) optionalDependencies[manifest.name] = version;
 }
 
 const published = { ...library, files: ["dist", "NOTICE"], scripts: undefined, devDependencies: undefined, optionalDependencies };
