@@ -141,13 +141,8 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 24 # Trusted publishing needs npm 11.5.1.
-      # Only a package that exists can have a trusted publisher, so the first release needs a token.
-      - run: |
-          url=$(npm config get registry)
-          [ -z "$NPM_TOKEN" ] || npm config set "${url#https:}:_authToken" "$NPM_TOKEN"
-          scripts/publish.sh npm dist "$VERSION" "$url"
+      - run: scripts/publish.sh npm dist "$VERSION" "$(npm config get registry)"
         env:
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
           NPM_CONFIG_PROVENANCE: "true"
 
   maven:
