@@ -34,7 +34,7 @@ const abortTime = time.Second
 // Transact runs f in a transaction of the session, and commits with write concern majority.
 //
 // Where a SQL database waits for a lock, MongoDB fails the transaction at once. Transact therefore
-// calls f again after a conflict or a kill, until ctx ends. It repeats nothing after any other error.
+// calls f again after a conflict, a kill or outdated routing, until ctx ends, and after no other error.
 // Unlike the driver's WithTransaction, it also gives up a commit when ctx ends.
 func Transact(ctx context.Context, session *mongo.Session, f func(context.Context) error) error {
 	ctx = mongo.NewSessionContext(ctx, session)
@@ -63,9 +63,21 @@ func Transact(ctx context.Context, session *mongo.Session, f func(context.Contex
 	}
 }
 
+// routingCodes abort a transaction on a sharded cluster if a collection has moved, or if a shard has
+// yet to learn where it is.
+var routingCodes = []int{
+	150,   // StaleEpoch
+	246,   // SnapshotUnavailable
+	249,   // StaleDbVersion
+	250,   // StaleChunkHistory
+	272,   // MigrationConflict
+	343,   // ShardCannotRefreshDueToLocksHeld
+	13388, // StaleConfig
+}
+
 // killed reports whether the server has aborted the transaction. Without the label, another
 // member may have committed it.
 func killed(err error) bool {
 	e, ok := errors.AsType[mongo.ServerError](err)
-	return ok && e.HasErrorCode(CodeNoTransaction) && e.HasErrorLabel("TransientTransactionError")
+	return ok && (e.HasErrorCode(CodeNoTransaction) || HasCode(err, routingCodes...)) && e.HasErrorLabel("TransientTransactionError")
 }
