@@ -1,16 +1,19 @@
 package mongodb
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/mongo/mongoconn"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -133,6 +136,15 @@ func moveKeepsTheOrder(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
 	rows := s.write(t, event("k", "0"), event("k", "1"))
 	settle(rows[0])
 	c.Admin(bson.D{{Key: "movePrimary", Value: s.Name()}, {Key: "to", Value: c.Shards[1].Name()}})
+	// The shard learns a collection's place at its first use, and aborts a running transaction for that.
+	testutil.Must(t, s.Transact(t.Context(), func(ctx context.Context) error {
+		for _, collection := range []*mongo.Collection{s.Operation, s.OperationItem, s.Audit, s.Dead} {
+			if _, err := collection.DeleteMany(ctx, bson.M{}); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
 	s.smuggle(t, event("k", "2"), nil)
 	wantFetched(t, store, relay.FetchQuery{Rows: 10}, "1", "2")
 	settle(rows[1])
@@ -143,6 +155,10 @@ func moveKeepsTheOrder(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
 
 func shardedOutboxIsRefused(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
 	store, namespace := s.open(t), s.Name()+".outbox"
+	monitor := store.OperatorBackend().Monitor().(operate.LossFinder)
+	if losses, err := monitor.Losses(t.Context()); err != nil || len(losses) > 0 {
+		t.Errorf("status reports %+v for an unsharded outbox: %v", losses, err)
+	}
 	c.Admin(bson.D{{Key: "shardCollection", Value: namespace}, {Key: "key", Value: bson.M{"seq": 1}}})
 	_, opened := store.Open(t.Context())
 	_, kept := store.Keep(t.Context())
@@ -150,6 +166,9 @@ func shardedOutboxIsRefused(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
 		if !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), `"outbox" is sharded`) {
 			t.Errorf("got %v", err)
 		}
+	}
+	if losses, err := monitor.Losses(t.Context()); err != nil || len(losses) != 1 || !strings.Contains(losses[0].Hint, "unshardCollection") {
+		t.Errorf("status reports %+v: %v", losses, err)
 	}
 	if strings.HasPrefix(testenv.MongoDBVersion(), "7.") {
 		testutil.Must(t, s.Outbox.Drop(t.Context()))

@@ -16,6 +16,7 @@ import (
 // # Sharded clusters
 //
 // The outbox must be unsharded, because only one shard's clock gives each event a seq of its own.
+// A router would also place an event by its empty seq, and the shard would then take it for an orphan.
 //
 // Change streams are not used. A transaction over several shards is visible from its commit
 // timestamp, but each shard logs the commit later, when the decision reaches it. A stream that has
@@ -93,8 +94,9 @@ func OutboxShard(ctx context.Context, db *DB) (Shard, error) {
 	case err != nil || len(shards) == 0:
 		return Shard{}, err
 	case len(shards) > 1 || strings.Contains(shards[0].Plan.String(), `"SHARDING_FILTER"`):
-		return Shard{}, refuse(`undo that with unshardCollection (MongoDB 8.0) or drop the collection if it is empty, and `+MigrateUp,
-			"collection %q is sharded, so its events have no common order", db.Outbox.Name())
+		return Shard{}, refuse(`stop the writers, and export the collection from each shard directly, because routers can hide events; `+
+			`then undo the sharding with unshardCollection (MongoDB 8.0) or drop the collection if it is empty, and `+MigrateUp,
+			"collection %q is sharded, so its events have no common order and can be lost", db.Outbox.Name())
 	}
 	return Shard{shards[0].Name, 1 + strings.Count(shards[0].Hosts, ",")}, nil
 }

@@ -102,7 +102,18 @@ func (monitor) Privileges(context.Context, relay.Fence) (role, lacks string, err
 	return "", "", errors.ErrUnsupported
 }
 
-// Losses implements [operate.LossFinder].
+// Losses implements [operate.LossFinder]. A running relay goes on after its outbox was sharded, so
+// nothing else would make status fail for that.
 func (m monitor) Losses(ctx context.Context) ([]relay.Finding, error) {
-	return with(ctx, m.unchecked, "indexes", func(db *mongobase.DB) ([]relay.Finding, error) { return db.ExpiringIndexes(ctx) })
+	return with(ctx, m.unchecked, "indexes", func(db *mongobase.DB) ([]relay.Finding, error) {
+		findings, err := db.ExpiringIndexes(ctx)
+		if err != nil {
+			return findings, err
+		}
+		_, err = mongobase.OutboxShard(ctx, db)
+		if relay.IsMisconfigured(err) {
+			return append(findings, relay.Finding{Problem: err.Error(), Hint: relay.HintOf(err)}), nil
+		}
+		return findings, err
+	})
 }
