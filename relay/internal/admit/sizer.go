@@ -18,6 +18,7 @@ type Sizer struct {
 	turn    time.Duration // the time that one more event of the same key takes
 	turns   int           // events of one key in the next batch
 	fitting int           // events whose resolved payloads fit in memory; 0 if not known
+	failed  int           // the size at the last failure; 0 if there was none
 }
 
 const (
@@ -46,7 +47,7 @@ func (s *Sizer) EventsPerKey() int { return max(s.turns, 1) }
 func (s *Sizer) Limit(events int) { s.fitting = events }
 
 // Forget discards the measurements after a failure.
-func (s *Sizer) Forget() { *s = Sizer{fitting: s.fitting} }
+func (s *Sizer) Forget() { *s = Sizer{fitting: s.fitting, failed: cmp.Or(s.size, s.failed)} }
 
 // Restart makes the next batch hold one event.
 func (s *Sizer) Restart() { s.size = 1 }
@@ -101,15 +102,23 @@ func (s *span) next(events int, took time.Duration) time.Duration {
 
 func (s *span) length() time.Duration { return max(batchSpan, spanLatencies*s.quickest) }
 
-// atomicGrowth is how fast the batches of [Sizer.LearnAtomic] grow at most.
-const atomicGrowth = 64
+const (
+	// atomicStart is so few events that they add little to the time of a transaction.
+	atomicStart = 256
+	// atomicGrowth is how fast larger batches grow at most.
+	atomicGrowth = 64
+)
 
 // LearnAtomic is Learn for a batch that is one transaction. Its time is mostly round trips and waits,
-// so a slow one is no reason for a smaller one. The size grows by what would fit even if all of that
-// time were the events', and only [Sizer.Forget] lowers it.
+// so a slow one is no reason for a smaller one. The size starts at atomicStart, or at a quarter of
+// one that has failed. It then grows by what would fit even if all of that time were the events'.
 func (s *Sizer) LearnAtomic(events int, took, timeout time.Duration) {
 	fits := min(0.8*timeout.Seconds()/max(took, time.Microsecond).Seconds(), atomicGrowth)
-	s.size = min(max(s.size, 1+int(fits*float64(events))), maxBatchSize)
+	start := atomicStart
+	if s.failed > 0 {
+		start = min(start, s.failed/4)
+	}
+	s.size = min(max(s.size, start, 1+int(fits*float64(events))), maxBatchSize)
 	s.turns = s.size
 }
 

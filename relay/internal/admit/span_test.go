@@ -34,3 +34,15 @@ func TestFlow_OneStallIsNotSlow(t *testing.T) {
 		}
 	}
 }
+
+func TestSizer_SlowTransactionsAreLargeUntilTheyFail(t *testing.T) {
+	var s Sizer
+	for _, want := range []int{atomicStart, atomicStart / 4, atomicStart / 16} {
+		s.LearnAtomic(s.Events(), 4*time.Second, 5*time.Second)
+		if s.Events() != want {
+			t.Errorf("%d events after the first, want %d", s.Events(), want)
+		}
+		s.Forget()
+		s.Forget() // the other batch in flight
+	}
+}
