@@ -58,12 +58,12 @@ type splitTerms struct {
 	earlierRelay bool
 }
 
-func (s *splitting) terms() splitTerms {
-	terms := splitTerms{make(map[string]int, len(s.rests)), s.records.membership.balancer.hearsEarlierRelease()}
+func (s *splitting) prepare(b *batch) {
+	failures := make(map[string]int, len(s.rests))
 	for name, r := range s.rests {
-		terms.failures[name] = r.failures
+		failures[name] = r.failures
 	}
-	return terms
+	b.split = splitTerms{failures, s.records.membership.balancer.hearsEarlierRelease()}
 }
 
 // topicSplit is one topic's part of a batch.
@@ -216,13 +216,16 @@ func (s *splitting) rest(t *topic, d *destination, cause error) {
 		r = &rest{pauses: resumeBackoff()}
 		s.rests[t.name] = r
 	}
-	r.failures++
 	r.begin(time.Now())
 	s.next = earliest(s.next, r.until)
 	s.router.setWait(t.name, forRest, true)
 }
 
-func (r *rest) begin(now time.Time)    { r.until, r.over = now.Add(r.pauses.next()), false }
+func (r *rest) begin(now time.Time) {
+	r.failures++
+	r.until, r.over = now.Add(r.pauses.next()), false
+}
+
 func (r *rest) end(forgetAt time.Time) { r.until, r.over = forgetAt, true }
 
 // release lets go of the rows that were split or dropped, and has their copies fetched.
