@@ -23,7 +23,7 @@ require (
 	github.com/postrider/postrider v0.0.0-20270101022743-62e781a63921
 	github.com/postrider/postrider/broker/aws v0.0.0-20270101022755-354ab5c445b8
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270101022755-354ab5c445b8
-	github.com/postrider/postrider/outbox v0.0.0-20270101020343-18c530a8242a
+	github.com/postrider/postrider/outbox v0.0.0-20270101054208-45b75af94789
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.72.0
