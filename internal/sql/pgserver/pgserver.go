@@ -123,11 +123,11 @@ func Router(settings func(context.Context) (*pgconn.Config, error)) func(context
 		if cc.ValidateConnect != nil { // with target_session_attrs, a database that turns read-only moves alone
 			return switchover.Route{}
 		}
-		address := fmt.Sprintln(cc.Host, cc.Port, cc.RuntimeParams["options"]) // some providers name the server in the options
+		address := fmt.Appendln(nil, cc.Host, cc.Port, cc.RuntimeParams["options"]) // some providers name the server in the options
 		for _, f := range cc.Fallbacks {
-			address += fmt.Sprintln(f.Host, f.Port)
+			address = fmt.Appendln(address, f.Host, f.Port)
 		}
-		return switchover.Route{Address: address, Login: cc.User + "@" + cc.Database}
+		return switchover.Route{Address: string(address), Login: cc.User + "@" + cc.Database}
 	}
 }
 
