@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.zaxxer.hikari.HikariDataSource;
 import java.sql.Connection;
+import java.sql.DriverManager;
 import java.sql.SQLException;
 import org.junit.jupiter.api.Test;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
@@ -30,7 +31,8 @@ class ApplicationDatabaseTest {
 
   @Test
   void soDoesAnotherDataSourceBehindAWrapper() throws SQLException {
-    var source = new SimpleDriverDataSource(new org.postgresql.Driver(), "jdbc:postgresql://127.0.0.1/shop", "app", "") {
+    String url = "jdbc:postgresql://127.0.0.1/shop";
+    var source = new SimpleDriverDataSource(DriverManager.getDriver(url), url, "app", "") {
       @Override
       public Connection getConnection() throws SQLException {
         throw new SQLException("down");
