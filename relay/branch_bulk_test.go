@@ -28,6 +28,12 @@ type listCounter struct {
 	listed *atomic.Int64
 }
 
+func (s listCounter) Bulk() any {
+	b := ability.BulkOf[relay.Split, relay.Control](s.Store)
+	b.Of = s
+	return b
+}
+
 func (s listCounter) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
 	f, err := s.Store.Fetch(ctx, q)
 	s.listed.Add(int64(len(f.Paused)))
@@ -158,6 +164,7 @@ type lockedTopic struct{ *memory.Store }
 
 func (s lockedTopic) Bulk() any {
 	b := ability.BulkOf[relay.Split, relay.Control](s.Store)
+	b.Of = s
 	split := b.Split
 	b.Split = func(ctx context.Context, all []relay.Split) []ability.SplitResult {
 		if slices.ContainsFunc(all, func(s relay.Split) bool { return s.Topic == "locked" }) {
@@ -171,8 +178,6 @@ func (s lockedTopic) Bulk() any {
 
 // topicByTopic is a Splitter of another author.
 type topicByTopic struct{ *memory.Store }
-
-func (topicByTopic) Bulk() any { return nil }
 
 func TestBranches_ManyTopicsAreDelivered(t *testing.T) {
 	t.Parallel()
@@ -195,4 +200,33 @@ func TestBranches_ManyTopicsAreDelivered(t *testing.T) {
 			})
 		})
 	}
+}
+
+// splitCounter overrides methods of the store that it embeds, as a user's instrumented store does.
+type splitCounter struct {
+	*memory.Store
+	rows, records atomic.Int64
+}
+
+func (s *splitCounter) Split(ctx context.Context, split relay.Split) ([]error, error) {
+	s.rows.Add(int64(len(split.Rows)))
+	return s.Store.Split(ctx, split)
+}
+
+func (s *splitCounter) SetBranches(ctx context.Context, topic string, branches []string) ([]string, error) {
+	s.records.Add(1)
+	return s.Store.SetBranches(ctx, topic, branches)
+}
+
+func TestBranches_AStoreThatEmbedsAnotherGetsItsCalls(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		store := &splitCounter{Store: w.db.Connect()}
+		w.write("orders", keys(3), 5)
+		w.node(nil, branched(branchTo("a")), func(c *relay.Config) { c.Databases[0].Store = store })
+		w.drained(10 * time.Second)
+		if store.rows.Load() != 15 || store.records.Load() == 0 {
+			t.Errorf("it has split %d of 15 rows and written %d records", store.rows.Load(), store.records.Load())
+		}
+	})
 }

@@ -9,6 +9,8 @@ import (
 // relay.Control, which this package cannot import. The zero value means that the store has none.
 // In a store of many schemas, the topics of one call must be of one schema.
 type Bulk[S, C any] struct {
+	// Of is the store whose methods these calls replace.
+	Of any
 	// Split has one result for each split. Their topics differ.
 	Split func(ctx context.Context, splits []S) []SplitResult
 	// SetBranches takes the branches by topic. A store with Records also renews the time of a record
@@ -31,12 +33,15 @@ type SplitResult struct {
 type RecordResult struct{ Waiting, WithCopies []string }
 
 // BulkOf returns the Bulk of a store. The store's method returns any, so that the public API does
-// not freeze this type.
-func BulkOf[S, C any](store any) (b Bulk[S, C]) {
+// not freeze this type. A type that merely embeds a store has none, because the calls would bypass
+// the methods that it overrides.
+func BulkOf[S, C any](store any) Bulk[S, C] {
 	if s, ok := store.(interface{ Bulk() any }); ok {
-		b, _ = s.Bulk().(Bulk[S, C])
+		if b, _ := s.Bulk().(Bulk[S, C]); b.Of == store {
+			return b
+		}
 	}
-	return b
+	return Bulk[S, C]{}
 }
 
 type (

@@ -193,13 +193,16 @@ func (s *store) SetBranches(ctx context.Context, topic string, branches []string
 	return do(ctx, s.in, "SetBranches", 0, func(ctx context.Context) ([]string, error) { return splitter.SetBranches(ctx, topic, branches) })
 }
 
-// Bulk has nothing for a [relay.MultiSchema]. The wrapper is none, so a relay would mix the schemas.
-func (s *store) Bulk() any {
+func (s *store) Bulk() any { return s.bulk(s) }
+
+// bulk has nothing for a [relay.MultiSchema]. The wrapper is none, so a relay would mix the schemas.
+func (s *store) bulk(wrapper relay.Store) any {
 	inner := ability.BulkOf[relay.Split, relay.Control](s.inner)
 	if _, many := s.inner.(relay.MultiSchema); many || inner.Records == nil {
 		return nil
 	}
 	outer := inner
+	outer.Of = wrapper
 	outer.Split = func(ctx context.Context, splits []relay.Split) []ability.SplitResult {
 		rows := 0
 		for _, split := range splits {
@@ -278,6 +281,8 @@ type leasingStore struct {
 	*store
 	leaser relay.Leaser
 }
+
+func (s *leasingStore) Bulk() any { return s.bulk(s) }
 
 func (s *leasingStore) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
 	return do(ctx, s.in, "Join", 0, func(ctx context.Context) (relay.Fence, error) { return s.leaser.Join(ctx, m) })

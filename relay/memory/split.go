@@ -18,7 +18,7 @@ const topicBytes = 255
 
 // Bulk returns calls for many topics at once. It is for Postrider's own use, and its result may change.
 func (s *Store) Bulk() any {
-	return ability.Bulk[relay.Split, relay.Control]{Split: bulk{s}.splitAll, SetBranches: bulk{s}.setAll, Records: bulk{s}.records, Retention: s.cfg.Retention}
+	return ability.Bulk[relay.Split, relay.Control]{Of: s, Split: bulk{s}.splitAll, SetBranches: bulk{s}.setAll, Records: bulk{s}.records, Retention: s.cfg.Retention}
 }
 
 // bulk has the calls for many topics.

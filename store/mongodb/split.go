@@ -40,7 +40,7 @@ var _ relay.Splitter = (*Store)(nil)
 
 // Bulk returns calls for many topics at once. It is for Postrider's own use, and its result may change.
 func (s *Store) Bulk() any {
-	return branches.Bulk{Split: bulk{s}.splitAll, SetBranches: bulk{s}.setAll, Records: bulk{s}.records, Retention: s.db.cfg.Retention}
+	return branches.Bulk{Of: s, Split: bulk{s}.splitAll, SetBranches: bulk{s}.setAll, Records: bulk{s}.records, Retention: s.db.cfg.Retention}
 }
 
 // Split implements relay.Splitter.

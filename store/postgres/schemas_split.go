@@ -25,7 +25,7 @@ var errNoOutbox = errors.New("it has no outbox any more")
 
 // Bulk is [Store.Bulk]. Fetches always list the records, because they read only those of busy schemas.
 func (s *Schemas) Bulk() any {
-	return branches.Bulk{Split: tenantSplitter{s}.splitAll, SetBranches: tenantSplitter{s}.setAll}
+	return branches.Bulk{Of: s, Split: tenantSplitter{s}.splitAll, SetBranches: tenantSplitter{s}.setAll}
 }
 
 // tenantSplitter passes a call for the topics of one schema to the splitter of that schema.

@@ -30,7 +30,7 @@ type splitter struct {
 
 // Bulk returns calls for many topics at once. It is for Postrider's own use, and its result may change.
 func (s *Store) Bulk() any {
-	return branches.Bulk{Split: s.splitter.splitAll, SetBranches: s.splitter.setAll, Records: s.splitter.records, Retention: s.db.cfg.Retention}
+	return branches.Bulk{Of: s, Split: s.splitter.splitAll, SetBranches: s.splitter.setAll, Records: s.splitter.records, Retention: s.db.cfg.Retention}
 }
 
 // Split implements [relay.Splitter]. It is as durable as the settlement of a delivered event: a
