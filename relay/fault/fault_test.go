@@ -150,3 +150,17 @@ func TestRandom_DependsOnSeedMethodAndNumberAlone(t *testing.T) {
 		t.Error("another seed made the same faults")
 	}
 }
+
+type pingingStore struct{ relay.Store }
+
+func (pingingStore) Ping(context.Context) (int, error) { return 3, nil }
+
+func TestStore_PassesOnPing(t *testing.T) {
+	plain := memory.New(memory.Config{})
+	if trips, err := fault.WithoutLeases(pingingStore{plain}).(relay.Pinger).Ping(t.Context()); trips != 3 || err != nil {
+		t.Errorf("%d round trips, %v", trips, err)
+	}
+	if _, err := fault.WithoutLeases(plain).(relay.Pinger).Ping(t.Context()); !errors.Is(err, errors.ErrUnsupported) {
+		t.Errorf("a store without Ping: %v", err)
+	}
+}

@@ -152,6 +152,14 @@ func (s *store) Floors(ctx context.Context, q relay.FloorQuery) (floors map[stri
 	return floors, upTo, err
 }
 
+func (s *store) Ping(ctx context.Context) (int, error) {
+	p, ok := s.inner.(relay.Pinger)
+	if !ok {
+		return 0, errors.ErrUnsupported
+	}
+	return do(ctx, s.in, "Ping", 0, p.Ping)
+}
+
 func (s *store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (int, error) {
 	c, ok := s.inner.(relay.Claimer)
 	if !ok {
