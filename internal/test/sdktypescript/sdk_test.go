@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -140,6 +141,22 @@ func TestPackage_NeedsARegistryOnlyIfItWasBuiltForOne(t *testing.T) {
 	manifest := run(t, command(t, sdk, "tar", "-xzOf", pack("registry.invalid"), "package/package.json"))
 	if !strings.Contains(manifest, `"@postrider/bin-linux-x64": "1.2.3"`) {
 		t.Errorf("a release does not depend on its command:\n%s", manifest)
+	}
+}
+
+func TestPackage_TheCommandInstallsAlone(t *testing.T) {
+	tier.Full(t)
+	testenv.Cached(t, "sdk-typescript")
+	sdk, script := paths(t)
+	run(t, command(t, sdk, script, "build"))
+	project := t.TempDir()
+	program := filepath.Join(project, "program")
+	write(t, program, []byte("#!/bin/sh\nprintf alone\n"))
+	write(t, filepath.Join(project, "package.json"), []byte(`{"private": true}`))
+	run(t, command(t, sdk, "node", "tools/package.mjs", project, "1.2.3", runtime.GOOS+"/"+runtime.GOARCH+"="+program))
+	run(t, command(t, project, "sh", "-c", "npm install --offline --no-audit ./postrider-bin-*.tgz"))
+	if got := run(t, command(t, project, "node_modules/.bin/postrider")); got != "alone" {
+		t.Errorf("the command printed %q", got)
 	}
 }
 

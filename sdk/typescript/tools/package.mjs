@@ -1,6 +1,7 @@
 // Writes the tarball of the built library, and one for each platform's command. With several
 // platforms, or in a release, which sets REGISTRY, the library has those as optional dependencies.
-// Otherwise it has none, because "npm ci" fails on an optional dependency that no registry has.
+// Otherwise it has none, because "npm ci" fails on an optional dependency that no registry has,
+// and the command's tarball can also be installed alone.
 //
 //   node package.mjs DIR VERSION OS/ARCH=BINARY...
 import { execFileSync } from "node:child_process";
@@ -31,11 +32,13 @@ function pack(tarball, manifest, addFiles) {
   }
 }
 
+const asDependencies = commands.length > 1 || Boolean(process.env.REGISTRY);
 const optionalDependencies = {};
 for (const command of commands) {
   const [, goos, goarch, binary] = /^(\w+)\/(\w+)=(.*)/.exec(command);
   const os = goos.replace("windows", "win32");
   const cpu = goarch.replace("amd64", "x64");
+  const file = os === "win32" ? "postrider.exe" : "postrider";
   // The command is static, so the package names no libc. Yarn must unpack it to run it.
   const manifest = {
     name: `@postrider/bin-${os}-${cpu}`,
@@ -45,13 +48,14 @@ for (const command of commands) {
     os: [os],
     cpu: [cpu],
     preferUnplugged: true,
+    bin: asDependencies ? undefined : { postrider: file },
   };
   pack(`postrider-bin-${version}-${os}-${cpu}.tgz`, manifest, (folder) => {
-    const program = join(folder, os === "win32" ? "postrider.exe" : "postrider");
+    const program = join(folder, file);
     cpSync(binary, program, { dereference: true });
     chmodSync(program, 0o755);
   });
-  if (commands.length > 1 || process.env.REGISTRY) optionalDependencies[manifest.name] = version;
+  if (asDependencies) optionalDependencies[manifest.name] = version;
 }
 
 const published = { ...library, files: ["dist", "NOTICE"], scripts: undefined, devDependencies: undefined, optionalDependencies };
