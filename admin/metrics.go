@@ -46,7 +46,7 @@ var metrics = []metric{
 		func(t relay.TopicReport) float64 { return float64(t.PendingEvents) }),
 	peak(byTopic("outbox_oldest_pending_seconds", "Time since the oldest pending event became due. Alert on this metric first.",
 		func(t relay.TopicReport) float64 { return t.OldestPendingSeconds })),
-	byTopic("outbox_held_events", "Pending events whose key waits for a retry or an operator.",
+	byTopic("outbox_held_events", "Pending events whose key waits for a retry, an operator or a slow destination.",
 		func(t relay.TopicReport) float64 { return float64(t.HeldEvents) }),
 	byTopic("outbox_scheduled_events", "Events that their writer scheduled for a later time.",
 		func(t relay.TopicReport) float64 { return float64(t.ScheduledEvents) }),

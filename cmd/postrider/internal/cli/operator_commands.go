@@ -274,7 +274,7 @@ func nothingNamed(p *operate.Plan, f operate.Filter) error {
 	if p.Action == operate.Skip {
 		hint += `; skip takes only failed events, so use "postrider cancel" for one that is pending or scheduled`
 	}
-	return relay.Hint(fmt.Errorf("%s: no event of this id or key is in a state for it", p.Action), hint)
+	return relay.Hint(fmt.Errorf("%s: the command applies to no event with this id or key", p.Action), hint)
 }
 
 // printSelected describes the events of a plan.

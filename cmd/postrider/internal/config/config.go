@@ -52,7 +52,7 @@ type Database struct {
 	DeadRetention Duration `yaml:"dead_retention" default:"0s" doc:"How long dead letters are kept. 0s keeps them forever."`
 	DiskBudget    Size     `yaml:"disk_budget" doc:"The combined size of outbox, history and dead letters above which the log, doctor and an alert warn. Nothing is deleted or refused. The size is measured about once a minute; it is an estimate in MySQL, and the whole file in SQLite."`
 
-	TruncateWithReplicas bool `yaml:"truncate_with_replicas" default:"false" doc:"PostgreSQL: truncate expired history even if the server has a standby. That saves about a third of an event's WAL, but can cancel a dump or another reader of the history on the standby."`
+	TruncateWithReplicas bool `yaml:"truncate_with_replicas" default:"false" doc:"PostgreSQL: truncate expired history even if the server has a replica. That saves about a third of an event's WAL, but can cancel a dump or another reader of the history on the replica."`
 
 	MaxConnections int `yaml:"max_connections" default:"0" doc:"The most connections that one relay opens to this database under load: at least 4, or 7 with \"columns\". 0 means as many as it can use. An idle relay holds fewer."`
 
