@@ -25,7 +25,19 @@ func artifact(name string, fill func(dir string) error) (string, error) {
 			return "", err
 		}
 	}
-	dir := filepath.Join(base, name)
+	return fillOnce(filepath.Join(base, name), func(dir string) error {
+		if err := who.own(dir); err != nil {
+			return err
+		}
+		return fill(dir)
+	})
+}
+
+// fillOnce creates dir and has it filled, unless this or another process has done so.
+func fillOnce(dir string, fill func(dir string) error) (string, error) {
+	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+		return "", err
+	}
 	lock, err := os.Create(dir + ".lock")
 	if err != nil {
 		return "", err
@@ -37,7 +49,7 @@ func artifact(name string, fill func(dir string) error) (string, error) {
 	if _, err := os.Stat(dir + ".done"); err == nil {
 		return dir, nil
 	}
-	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o755), who.own(dir)); err != nil {
+	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o755)); err != nil {
 		return "", err
 	}
 	if err := fill(dir); err != nil {

@@ -34,11 +34,12 @@ func Command(t testing.TB) string {
 	return filepath.Join(dir, "postrider")
 }
 
-// ReleasedCommand builds the command of a commit in scripts/releases.txt once for a run, and returns its path.
+// ReleasedCommand returns the path of the command of a commit in scripts/releases.txt. Its build
+// takes minutes, so it stays in the user's cache.
 func ReleasedCommand(t testing.TB, commit string) string {
 	t.Helper()
 	errNoCommit := errors.New("extract it")
-	dir, err := artifact("release-"+commit, func(dir string) error {
+	dir, err := fillOnce(inCache("releases", commit), func(dir string) error {
 		root, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
 		if err != nil {
 			return fmt.Errorf("%w: %w", errNoCommit, err)
