@@ -1,8 +1,10 @@
 package mongodb
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,8 +17,12 @@ import (
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
-// floorTopics bounds the topics that have a floor of their own. Each costs a query.
-const floorTopics = 64
+const (
+	// floorTopics bounds the topics that have a floor of their own.
+	floorTopics = 64
+	// fewTopics is how many a search expects at first. The server works for each that it expects.
+	fewTopics = 4
+)
 
 var errNoFloors = errors.New("the outbox has too many waiting topics or a malformed document")
 
@@ -36,7 +42,7 @@ type floorer struct {
 
 // Floors implements relay.Floorer. There are none without a change stream.
 func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (floors map[string]relay.RowID, upTo relay.RowID, err error) {
-	if s.pace.crowded.Load() { // the search would cost a query for each topic
+	if s.pace.crowded.Load() { // no fetch would use them
 		return nil, relay.RowID{}, nil
 	}
 	err = s.db.run(ctx, "floors", func(ctx context.Context, db *mongobase.DB) (err error) {
@@ -209,42 +215,87 @@ func (fl *floorer) advance(ctx context.Context, db *mongobase.DB, to bson.Timest
 // which may be nil. It passes events that were scheduled beyond the second of their insert, since
 // those get a new seq before they are ready.
 func findFloors(ctx context.Context, db *mongobase.DB, old *horizon.Floors, high relay.RowID) (*horizon.Floors, error) {
-	floors, topics := &horizon.Floors{Topics: map[string]relay.RowID{}, High: high}, []string{}
-	var last mongobase.Event
-	first := func(index string, where bson.M) (bool, error) {
-		where["$nor"] = bson.A{scheduledAhead()}
-		found, err := query{index, and(mongobase.Hot(), where), 1}.fields(ctx, db, "topic", "seq")
-		if err != nil || len(found) == 0 {
-			return false, err
-		}
-		if last = found[0]; last.ID == (relay.RowID{}) || last.Topic == "" || len(topics) == floorTopics || slices.Contains(topics, last.Topic) {
-			return false, errNoFloors
-		}
-		floors.Topics[last.Topic], topics = last.ID, append(topics, last.Topic)
-		return true, nil
-	}
+	// With $not, the range includes values of a wrong type.
+	upToHigh := bson.M{"$not": bson.M{"$gt": mongobase.SeqOf(high)}}
 	from := func(id int64) bson.M {
 		return bson.M{"$gte": mongobase.SeqOf(relay.IntID(id)), "$lte": mongobase.SeqOf(high)}
 	}
-	if old == nil { // with $not, the ranges include values of a wrong type
-		where := bson.M{"seq": bson.M{"$not": bson.M{"$gt": mongobase.SeqOf(high)}}}
-		for {
-			if found, err := first(mongobase.IndexHot, where); !found {
-				return floors, err
-			}
-			where["topic"] = bson.M{"$not": bson.M{"$lte": last.Topic}}
-		}
-	}
-	for _, topic := range old.Behind(nil) {
-		if _, err := first(mongobase.IndexHot, bson.M{"topic": topic, "seq": from(old.Of(topic))}); err != nil {
+	floors, ranges := &horizon.Floors{Topics: map[string]relay.RowID{}, High: high}, map[string]bson.M{}
+	if old == nil {
+		topics, err := waitingTopics(ctx, db, upToHigh)
+		if err != nil {
 			return nil, err
 		}
-	}
-	for after := old.High; ; after = last.ID {
-		if found, err := first(mongobase.IndexSeq, bson.M{"topic": bson.M{"$nin": topics}, "seq": from(after.Int() + 1)}); !found {
-			return floors, err
+		for _, topic := range topics {
+			ranges[topic] = upToHigh
 		}
+		return floors, addKnownTopics(ctx, db, floors, ranges)
 	}
+	for _, topic := range old.Behind(nil) {
+		ranges[topic] = from(old.Of(topic))
+	}
+	if err := addKnownTopics(ctx, db, floors, ranges); err != nil {
+		return nil, err
+	}
+	return floors, addOtherTopics(ctx, db, floors, from(old.High.Int()+1))
+}
+
+// needingFloors matches the events in a range of seq that floors must not hide.
+func needingFloors(seq bson.M) bson.M {
+	return and(mongobase.Hot(), bson.M{"seq": seq, "$nor": bson.A{scheduledAhead()}})
+}
+
+// waitingTopics returns the topics that have events in a range of seq.
+func waitingTopics(ctx context.Context, db *mongobase.DB, seq bson.M) ([]string, error) {
+	first := query{mongobase.IndexHot, needingFloors(seq), 1}
+	topics, err := first.ends(ctx, db, fewTopics+1)
+	if len(topics) > fewTopics {
+		topics, err = first.ends(ctx, db, floorTopics+1)
+	}
+	if len(topics) > floorTopics || slices.Contains(topics, "") {
+		return nil, errNoFloors
+	}
+	return topics, err
+}
+
+// addKnownTopics adds the floors of some topics, each of which has its own range of seq.
+func addKnownTopics(ctx context.Context, db *mongobase.DB, floors *horizon.Floors, ranges map[string]bson.M) error {
+	var firsts lookups
+	for topic, seq := range ranges {
+		firsts = append(firsts, &lookup{query: query{mongobase.IndexHot, and(needingFloors(seq), bson.M{"topic": topic}), 1}})
+	}
+	err := firsts.read(ctx, db)
+	for _, first := range firsts {
+		err = cmp.Or(err, addFloors(floors, first.found))
+	}
+	return err
+}
+
+// addOtherTopics reads a range of seq, and adds the floors of the topics that have none yet.
+func addOtherTopics(ctx context.Context, db *mongobase.DB, floors *horizon.Floors, seq bson.M) error {
+	known := slices.AppendSeq([]string{}, maps.Keys(floors.Topics))
+	others := query{index: mongobase.IndexSeq, filter: and(needingFloors(seq), bson.M{"topic": bson.M{"$nin": known}})}
+	cursor, err := others.aggregate(ctx, db, append(others.stages(),
+		bson.M{"$group": bson.M{"_id": "$topic", "seq": bson.M{"$first": "$seq"}}},
+		bson.M{"$limit": floorTopics + 1},
+		bson.M{"$project": bson.M{"_id": 0, "topic": "$_id", "seq": 1}}))
+	var firsts []mongobase.Event
+	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
+		firsts = append(firsts, mongobase.Decode(doc))
+		return true
+	})
+	return cmp.Or(err, addFloors(floors, firsts))
+}
+
+// addFloors takes the first events of some topics.
+func addFloors(floors *horizon.Floors, firsts []mongobase.Event) error {
+	for _, e := range firsts {
+		if e.ID == (relay.RowID{}) || e.Topic == "" || len(floors.Topics) == floorTopics {
+			return errNoFloors
+		}
+		floors.Topics[e.Topic] = e.ID
+	}
+	return nil
 }
 
 // scheduledAhead matches the events that [mongobase.Unpromoted] matches at any time.

@@ -2,7 +2,9 @@ package mongodb
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +19,7 @@ import (
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/storetest"
 )
 
@@ -196,6 +199,38 @@ func TestFloors_AreGivenUpForTooManyTopics(t *testing.T) {
 		wantFetched(t, store, q, make([]string, len(rows))...)
 		_, _, err := store.Floors(t.Context(), relay.FloorQuery{Floors: q.Floors, High: q.High})
 		testutil.Must(t, err)
+	}
+}
+
+func TestFindFloors_TakesFewRoundTripsForManyTopics(t *testing.T) {
+	s := full(t)
+	for _, topics := range []int{1, fewTopics, floorTopics, floorTopics + 1, 10 * floorTopics} {
+		_, err := s.Outbox.DeleteMany(t.Context(), bson.M{})
+		testutil.Must(t, err)
+		s.backlog(t, 2000, func(i int) int { return i * topics / 2000 })
+		all, want := s.events(t, s.Outbox), map[string]relay.RowID{}
+		for _, e := range slices.Backward(all) {
+			want[e.Topic] = e.ID
+		}
+		high := all[len(all)-1].ID
+		check := func(name string, old *horizon.Floors, mostExamined int) {
+			var got *horizon.Floors
+			commands, examined := s.work(t, func() { got, err = findFloors(t.Context(), s.DB, old, high) })
+			if commands > 3 || examined > mostExamined {
+				t.Errorf("%d %s: %d commands examined %d entries", topics, name, commands, examined)
+			}
+			if topics > floorTopics && errors.Is(err, errNoFloors) {
+				return
+			}
+			if err != nil || topics > floorTopics || !maps.Equal(got.Topics, want) {
+				t.Errorf("%d %s: %v, %v", topics, name, got, err)
+			}
+		}
+		check("topics from scratch", nil, 10*min(topics, floorTopics))
+		check("new topics", &horizon.Floors{High: relay.IntID(all[0].ID.Int() - 1)}, 2*len(all))
+		if topics <= floorTopics {
+			check("known topics", &horizon.Floors{Topics: want, High: high}, 10*topics)
+		}
 	}
 }
 
