@@ -68,14 +68,15 @@ func (db *DB) Check(ctx context.Context) (Format, []relay.Finding, error) {
 	if _, err := OutboxShard(ctx, db); err != nil {
 		return Format{}, nil, err
 	}
+	indexes := surveyIndexes(db)
 	catalog, err := db.catalog(ctx)
 	if err == nil {
-		err = catalog.check(ctx, db.relayLayouts())
+		err = catalog.check(ctx, indexes, db.relayLayouts())
 	}
 	if err != nil {
 		return Format{}, nil, err
 	}
-	findings, err := db.harmfulIndexes(ctx)
+	findings, err := indexes.harmful(ctx)
 	if err != nil {
 		return Format{}, nil, err
 	}
@@ -162,7 +163,7 @@ func (c collection) unfit() error {
 
 // check returns a [relay.Misconfigured] error for the first collection that is missing, unfit or
 // without one of its indexes.
-func (c catalog) check(ctx context.Context, layouts []layout) error {
+func (c catalog) check(ctx context.Context, indexes indexSurvey, layouts []layout) error {
 	for _, l := range layouts {
 		found, exists := c[l.Name()]
 		if !exists {
@@ -171,7 +172,7 @@ func (c catalog) check(ctx context.Context, layouts []layout) error {
 		if err := found.unfit(); err != nil {
 			return err
 		}
-		missing, hidden, err := l.unusableIndexes(ctx)
+		missing, hidden, err := indexes.unusable(ctx, l)
 		if err != nil {
 			return err
 		}
@@ -197,7 +198,7 @@ func (db *DB) admit(ctx context.Context, c catalog, m migration, migrated bool) 
 		if found.ours() || migrated && m.version == 1 && l.Collection != db.Outbox {
 			continue
 		}
-		if ours, err := l.recognize(ctx); err != nil {
+		if ours, err := l.recognize(ctx, db); err != nil {
 			return err
 		} else if !ours {
 			return refuse(m.otherNames+", or drop that collection if it is empty and unused", "collection %q exists, and is not one of Postrider's", l.Name())
@@ -207,8 +208,8 @@ func (db *DB) admit(ctx context.Context, c catalog, m migration, migrated bool) 
 }
 
 // recognize reports whether a collection has all our indexes, or a document in our format.
-func (l layout) recognize(ctx context.Context) (bool, error) {
-	if missing, _, err := l.unusableIndexes(ctx); err != nil || len(l.indexes) > 0 && len(missing) == 0 {
+func (l layout) recognize(ctx context.Context, db *DB) (bool, error) {
+	if missing, _, err := surveyIndexes(db).unusable(ctx, l); err != nil || len(l.indexes) > 0 && len(missing) == 0 {
 		return err == nil, err
 	}
 	sample := bson.A{bson.M{"$limit": 100}, bson.M{"$match": bson.M{"$jsonSchema": l.validator["$jsonSchema"]}}, bson.M{"$project": bson.M{"_id": 1}}}

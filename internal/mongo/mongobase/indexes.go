@@ -19,25 +19,40 @@ type storedIndex struct {
 	TTL    any    `bson:"expireAfterSeconds"`
 }
 
-func listIndexes(ctx context.Context, c *mongo.Collection) (all []storedIndex, err error) {
+// indexSurvey answers questions about indexes, and lists those of each collection only once.
+type indexSurvey struct {
+	db     *DB
+	listed map[string][]storedIndex
+}
+
+func surveyIndexes(db *DB) indexSurvey { return indexSurvey{db, map[string][]storedIndex{}} }
+
+func (s indexSurvey) list(ctx context.Context, c *mongo.Collection) ([]storedIndex, error) {
+	all, known := s.listed[c.Name()]
+	if known {
+		return all, nil
+	}
 	cursor, err := c.Indexes().List(ctx)
 	if err == nil {
 		err = cursor.All(ctx, &all)
 	}
+	if err == nil {
+		s.listed[c.Name()] = all
+	}
 	return all, err
 }
 
-// unusableIndexes returns the indexes of the layout that no query can use.
-func (l layout) unusableIndexes(ctx context.Context) (missing, hidden []index, err error) {
+// unusable returns the indexes of a layout that no query can use.
+func (s indexSurvey) unusable(ctx context.Context, l layout) (missing, hidden []index, err error) {
 	if len(l.indexes) == 0 {
 		return nil, nil, nil
 	}
-	have, err := listIndexes(ctx, l.Collection)
+	have, err := s.list(ctx, l.Collection)
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, want := range l.indexes {
-		if i := slices.IndexFunc(have, func(s storedIndex) bool { return s.Name == want.Name }); i < 0 {
+		if i := slices.IndexFunc(have, func(i storedIndex) bool { return i.Name == want.Name }); i < 0 {
 			missing = append(missing, want)
 		} else if have[i].Hidden {
 			hidden = append(hidden, want)
@@ -48,7 +63,7 @@ func (l layout) unusableIndexes(ctx context.Context) (missing, hidden []index, e
 
 // completeIndexes makes all indexes of a layout usable, and reports whether one was not.
 func (db *DB) completeIndexes(ctx context.Context, l layout) (changed bool, err error) {
-	missing, hidden, err := l.unusableIndexes(ctx)
+	missing, hidden, err := surveyIndexes(db).unusable(ctx, l)
 	for _, index := range hidden {
 		unhide := bson.D{{Key: "collMod", Value: l.Name()}, {Key: "index", Value: bson.M{"name": index.Name, "hidden": false}}}
 		if err := db.command(ctx, unhide); err != nil {
@@ -64,28 +79,32 @@ func (db *DB) completeIndexes(ctx context.Context, l layout) (changed bool, err 
 	return len(missing)+len(hidden) > 0, err
 }
 
-// harmfulIndexes finds the indexes that somebody has added, and that lose events or fail
+// harmful finds the indexes that somebody has added, and that lose events or fail
 // transactions. They are no reason to stop a relay, because a TTL index would then lose more.
-func (db *DB) harmfulIndexes(ctx context.Context) ([]relay.Finding, error) {
-	expiring, err := db.ExpiringIndexes(ctx)
+func (s indexSurvey) harmful(ctx context.Context) ([]relay.Finding, error) {
+	expiring, err := s.expiring(ctx)
 	if err != nil {
 		return nil, err
 	}
-	unique, err := findIndexes(ctx, "the unique index %q of collection %q can refuse an event that is written, replayed or delivered twice",
-		func(i storedIndex) bool { return i.Unique && i.Name != IndexSeq }, db.Outbox, db.Delivered, db.Dead)
+	unique, err := s.find(ctx, "the unique index %q of collection %q can refuse an event that is written, replayed or delivered twice",
+		func(i storedIndex) bool { return i.Unique && i.Name != IndexSeq }, s.db.Outbox, s.db.Delivered, s.db.Dead)
 	return append(expiring, unique...), err
 }
 
 // ExpiringIndexes finds the TTL indexes that delete undelivered events.
 func (db *DB) ExpiringIndexes(ctx context.Context) ([]relay.Finding, error) {
-	return findIndexes(ctx, "the TTL index %q of collection %q deletes the documents of events that were never delivered",
-		func(i storedIndex) bool { return i.TTL != nil }, db.Outbox, db.Dead)
+	return surveyIndexes(db).expiring(ctx)
 }
 
-// findIndexes formats problem with the names of each harmful index and of its collection.
-func findIndexes(ctx context.Context, problem string, harmful func(storedIndex) bool, in ...*mongo.Collection) (findings []relay.Finding, _ error) {
+func (s indexSurvey) expiring(ctx context.Context) ([]relay.Finding, error) {
+	return s.find(ctx, "the TTL index %q of collection %q deletes the documents of events that were never delivered",
+		func(i storedIndex) bool { return i.TTL != nil }, s.db.Outbox, s.db.Dead)
+}
+
+// find formats problem with the names of each harmful index and of its collection.
+func (s indexSurvey) find(ctx context.Context, problem string, harmful func(storedIndex) bool, in ...*mongo.Collection) (findings []relay.Finding, _ error) {
 	for _, c := range in {
-		indexes, err := listIndexes(ctx, c)
+		indexes, err := s.list(ctx, c)
 		if err != nil {
 			return findings, err
 		}

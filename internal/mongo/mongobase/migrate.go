@@ -150,7 +150,7 @@ func (db *DB) Status(ctx context.Context) ([]Migration, error) {
 	}
 	var all []Migration
 	for _, m := range []migration{db.outboxMigration(), db.inboxMigration()} {
-		err := catalog.check(ctx, m.layouts)
+		err := catalog.check(ctx, surveyIndexes(db), m.layouts)
 		if err != nil && !relay.IsMisconfigured(err) {
 			return nil, Wrap("list the indexes", err)
 		}
