@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -61,6 +62,7 @@ func TestShardedCluster(t *testing.T) {
 		{"a dead command's transaction is ended", func(t *testing.T, _ *testenv.MongoDBCluster, s *setup) {
 			s.settleBesideADeadCommand(t, s.open(t))
 		}},
+		{"a lease's age ignores the router's clock", leaseAgesByTheShardsClock},
 		// These two change the database for good.
 		{"a move keeps the order", moveKeepsTheOrder},
 		{"a sharded outbox is refused", shardedOutboxIsRefused},
@@ -122,6 +124,22 @@ func doctorDescribesTheShard(t *testing.T, _ *testenv.MongoDBCluster, s *setup) 
 	want := []string{"shard0 has the outbox", "shard0 has fewer than three members", "can only be polled"}
 	if !slices.EqualFunc(all, want, func(f doctor.Finding, text string) bool { return strings.Contains(f.Problem, text) }) {
 		t.Errorf("found %+v, want %q", all, want)
+	}
+}
+
+// The servers share a clock, so a delay on the shard tells which of them has read it.
+func leaseAgesByTheShardsClock(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
+	const delay = time.Second
+	_, err := s.open(t).Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}})
+	testutil.Must(t, err)
+	slow := bson.M{
+		"failCommands": bson.A{"find", "aggregate"}, "namespace": s.Name() + "." + s.Relay.Name(), "failInternalCommands": true,
+		"blockConnection": true, "blockTimeMS": delay.Milliseconds(),
+	}
+	c.Shards[0].Members[0].Run(t, "admin", bson.D{{Key: "configureFailPoint", Value: "failCommand"}, {Key: "mode", Value: bson.M{"times": 1}}, {Key: "data", Value: slow}})
+	all, err := leases(t.Context(), s.DB)
+	if err != nil || len(all) != 1 || all[0].Member().Silent < delay {
+		t.Errorf("%+v, %v", all, err)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -26,9 +27,11 @@ type Lease struct {
 	Now time.Time `bson:"now"`
 }
 
-// Leases returns all leases, oldest first.
+// Leases returns all leases, oldest first. It must use find: see "Sharded clusters".
 func (db *DB) Leases(ctx context.Context) (leases []Lease, err error) {
-	cursor, err := db.Relay.Aggregate(ctx, bson.A{bson.M{"$sort": Ascending("started_at", "_id")}, bson.M{"$set": bson.M{"now": "$$NOW"}}})
+	stored := Ascending("epoch", "beat", "host", "version", "claim", "lanes", "unreachable", "started_at", "renewed_at")
+	fields := append(stored, bson.E{Key: "now", Value: "$$NOW"})
+	cursor, err := db.Relay.Find(ctx, bson.M{}, options.Find().SetSort(Ascending("started_at", "_id")).SetProjection(fields))
 	if err != nil {
 		return nil, err
 	}

@@ -23,6 +23,9 @@ import (
 // passed a snapshot's time can therefore lack one of its events, and can report an event before its
 // predecessor. A snapshot waits for such a transaction. A router also holds changes back until it
 // has heard from every shard, which is too late for a wake-up.
+//
+// $currentDate is the shard's clock, and so is $$NOW in a find. In other commands, $$NOW can be the
+// router's. The ages of leases and heartbeats are therefore read with find.
 
 // RouterMessage is the field msg in a router's reply to hello.
 const RouterMessage = "isdbgrid"
