@@ -63,6 +63,7 @@ func TestShardedCluster(t *testing.T) {
 			s.settleBesideADeadCommand(t, s.open(t))
 		}},
 		{"a lease's age ignores the router's clock", leaseAgesByTheShardsClock},
+		{"the outbox cannot be sharded", outboxCannotBeSharded},
 		// These two change the database for good.
 		{"a move keeps the order", moveKeepsTheOrder},
 		{"a sharded outbox is refused", shardedOutboxIsRefused},
@@ -171,12 +172,44 @@ func moveKeepsTheOrder(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
 	}
 }
 
+func outboxCannotBeSharded(t *testing.T, _ *testenv.MongoDBCluster, s *setup) {
+	const invalidOptions = 72
+	store := s.open(t)
+	tryKeys := func() {
+		t.Helper()
+		for _, key := range []bson.M{{"seq": 1}, {"seq": "hashed"}, {"_id": 1}, {"_id": "hashed"}, {"unsharded": 1}} {
+			command := bson.D{{Key: "shardCollection", Value: s.Name() + ".outbox"}, {Key: "key", Value: key}}
+			err := s.Client().Database("admin").RunCommand(t.Context(), command).Err()
+			if !mongobase.HasCode(err, invalidOptions) {
+				t.Fatalf("sharding by %v: %v", key, err)
+			}
+		}
+	}
+	tryKeys()
+
+	// A replica set that has become a shard lacks the index.
+	s.write(t, event("k", "1"), event("k", "2"))
+	testutil.Must(t, s.Outbox.Indexes().DropOne(t.Context(), "unsharded"))
+	_, err := store.Open(t.Context())
+	if !relay.IsMisconfigured(err) || !strings.Contains(relay.HintOf(err), mongobase.MigrateUp) {
+		t.Errorf("opened without the index: %v", err)
+	}
+	testutil.Must(t, store.Migrate(t.Context()))
+	tryKeys()
+	server, err := store.Open(t.Context())
+	if err != nil || len(server.Findings) > 0 {
+		t.Errorf("%+v, %v", server.Findings, err)
+	}
+	wantFetched(t, store, relay.FetchQuery{Rows: 10}, "1", "2")
+}
+
 func shardedOutboxIsRefused(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
 	store, namespace := s.open(t), s.Name()+".outbox"
 	monitor := store.OperatorBackend().Monitor().(operate.LossFinder)
 	if losses, err := monitor.Losses(t.Context()); err != nil || len(losses) > 0 {
 		t.Errorf("status reports %+v for an unsharded outbox: %v", losses, err)
 	}
+	testutil.Must(t, s.Outbox.Indexes().DropOne(t.Context(), "unsharded"))
 	c.Admin(bson.D{{Key: "shardCollection", Value: namespace}, {Key: "key", Value: bson.M{"seq": 1}}})
 	_, opened := store.Open(t.Context())
 	_, kept := store.Keep(t.Context())

@@ -51,7 +51,14 @@ func (s indexSurvey) unusable(ctx context.Context, l layout) (missing, hidden []
 	if err != nil {
 		return nil, nil, err
 	}
+	routed, err := Routed(ctx, s.db)
+	if err != nil {
+		return nil, nil, err
+	}
 	for _, want := range l.indexes {
+		if want.Name == indexUnsharded && !routed {
+			continue
+		}
 		if i := slices.IndexFunc(have, func(i storedIndex) bool { return i.Name == want.Name }); i < 0 {
 			missing = append(missing, want)
 		} else if have[i].Hidden {
@@ -87,7 +94,7 @@ func (s indexSurvey) harmful(ctx context.Context) ([]relay.Finding, error) {
 		return nil, err
 	}
 	unique, err := s.find(ctx, "the unique index %q of collection %q can refuse an event that is written, replayed or delivered twice",
-		func(i storedIndex) bool { return i.Unique && i.Name != IndexSeq }, s.db.Outbox, s.db.Delivered, s.db.Dead)
+		func(i storedIndex) bool { return i.Unique && i.Name != IndexSeq && i.Name != indexUnsharded }, s.db.Outbox, s.db.Delivered, s.db.Dead)
 	return append(expiring, unique...), err
 }
 

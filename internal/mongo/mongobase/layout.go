@@ -158,6 +158,7 @@ func (c Collections) relayLayouts() []layout {
 			{Name: IndexRetry, Keys: Ascending("retry_at", "topic", "lane"), Partial: stable(Retrying())},
 			{Name: IndexUnsorted, Keys: Ascending("available_at", "seq"), Partial: stable(Unsorted())},
 			{Name: IndexParked, Keys: Ascending("available_at", "seq"), Partial: stable(bson.M{"scheduled": bson.M{"$exists": true}})},
+			{Name: indexUnsharded, Keys: Ascending("unsharded"), Unique: true, Partial: stable(bson.M{"unsharded": true})},
 		}},
 		{c.Delivered, requires("delivered_at"), []index{{Name: IndexTime, Keys: Ascending("delivered_at", "seq")}, event}},
 		{c.Dead, requires("died_at", "cause_class"), []index{{Name: IndexTime, Keys: Ascending("died_at", "seq")}, event}},

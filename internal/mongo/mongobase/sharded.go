@@ -27,6 +27,11 @@ import (
 // $currentDate is the shard's clock, and so is $$NOW in a find. In other commands, $$NOW can be the
 // router's. The ages of leases and heartbeats are therefore read with find.
 
+// indexUnsharded makes the server refuse to shard the outbox. A shard key must be a prefix of each
+// unique index, and this one has no field in common with [IndexSeq]. No event has an entry in it.
+// Only clusters get it, because earlier releases, which refuse clusters, would report it as harmful.
+const indexUnsharded = "unsharded"
+
 // RouterMessage is the field msg in a router's reply to hello.
 const RouterMessage = "isdbgrid"
 

@@ -102,8 +102,8 @@ func (monitor) Privileges(context.Context, relay.Fence) (role, lacks string, err
 	return "", "", errors.ErrUnsupported
 }
 
-// Losses implements [operate.LossFinder]. A running relay goes on after its outbox was sharded, so
-// nothing else would make status fail for that.
+// Losses implements [operate.LossFinder]. The outbox can be sharded after one of its unique indexes
+// was dropped, and nothing else would make status fail for that.
 func (m monitor) Losses(ctx context.Context) ([]relay.Finding, error) {
 	return with(ctx, m.unchecked, "indexes", func(db *mongobase.DB) ([]relay.Finding, error) {
 		findings, err := db.ExpiringIndexes(ctx)
