@@ -42,7 +42,7 @@ type floorer struct {
 
 // Floors implements relay.Floorer. There are none without a change stream.
 func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (floors map[string]relay.RowID, upTo relay.RowID, err error) {
-	if s.pace.crowded.Load() { // no fetch would use them
+	if s.pace.crowded.Load() || s.pace.earlyInDrain() && !s.floorer.hasStream() { // they would cost more than they save
 		return nil, relay.RowID{}, nil
 	}
 	err = s.db.run(ctx, "floors", func(ctx context.Context, db *mongobase.DB) (err error) {
@@ -133,6 +133,13 @@ func (fl *floorer) replace(ctx context.Context, watch *floorWatch) {
 	if old != nil {
 		closeStream(ctx, old.stream)
 	}
+}
+
+// hasStream reports whether the server already reads its oplog for this store.
+func (fl *floorer) hasStream() bool {
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	return fl.watch != nil || fl.tail.Load() != nil
 }
 
 // tailed returns the floors of the tail, or nil if the relay does not tail over this client.

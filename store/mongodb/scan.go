@@ -41,6 +41,27 @@ type pace struct {
 	timed   atomic.Bool                            // a scan has met an event that may be scheduled
 	crowded atomic.Bool                            // the last walk had too many long topics for floors to be of use
 	topics  atomic.Pointer[map[relay.RowID]string] // of some rows in flight
+	drained atomic.Int64                           // how many large fetches in a row have left rows behind
+}
+
+// The server needs about as long to stream the settlement of one event as to pass 150 deleted
+// entries. So in a drain, floors pay for their stream only after many fetches.
+const (
+	longDrain  = 100 // fetches
+	largeFetch = 500 // rows
+)
+
+func (p *pace) noteFetch(f *relay.Fetched) {
+	if f.More && len(f.Rows) >= largeFetch {
+		p.drained.Add(1)
+	} else {
+		p.drained.Store(0)
+	}
+}
+
+func (p *pace) earlyInDrain() bool {
+	n := p.drained.Load()
+	return 0 < n && n < longDrain
 }
 
 // otherLanes returns the lanes that a fetch leaves out, or nil. Naming these instead of its own

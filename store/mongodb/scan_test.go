@@ -182,6 +182,29 @@ func TestFloors_AreNotSoughtWhileTopicsTakeTurns(t *testing.T) {
 	s.floorsAbove(t, store)
 }
 
+func TestFloors_OpenNoStreamEarlyInADrain(t *testing.T) {
+	s := full(t)
+	s.backlog(t, largeFetch+1, func(int) int { return 0 })
+	want := func(store *Store, rows int, floors bool) {
+		t.Helper()
+		f := fetchAll(t, store, relay.FetchQuery{Rows: rows})
+		_, high, err := store.Floors(t.Context(), relay.FloorQuery{})
+		if err != nil || (high != relay.RowID{}) != floors || store.floorer.hasStream() != floors {
+			t.Errorf("floors up to %v after %d rows: %v", high, len(f.Rows), err)
+		}
+	}
+	short, long := s.open(t), s.open(t)
+	want(short, largeFetch, false)
+	want(short, 10*largeFetch, true) // the backlog ends
+	want(short, largeFetch, true)    // the next one keeps the floors
+
+	batch := relay.Fetched{Rows: make([]relay.Row, largeFetch), More: true}
+	for range 10 * longDrain {
+		long.pace.noteFetch(&batch)
+	}
+	want(long, largeFetch, true)
+}
+
 func TestFindStrays_ReadsOnlyTheIndex(t *testing.T) {
 	s := full(t)
 	s.backlog(t, 500, func(int) int { return 0 })
