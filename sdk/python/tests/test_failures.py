@@ -67,6 +67,17 @@ def test_django_without_its_database(postgres, closed_port, monkeypatch, atomic_
     assert postgres.column("SELECT identity FROM inbox") == ["1"]
 
 
+@pytest.mark.parametrize(("code", "outage"), [(133, True), (319, True), (14031, True), (11000, False)])
+def test_the_code_of_a_mongodb_error_decides(code, outage):
+    for error in (
+        pymongo.errors.OperationFailure("planned", code),
+        pymongo.errors.WriteError("planned", code),
+        pymongo.errors.BulkWriteError({"writeErrors": [{"code": code}]}),
+        pymongo.errors.BulkWriteError({"writeErrors": [], "writeConcernErrors": [{"code": code}]}),
+    ):
+        assert isinstance(verdict(error), RetryLaterError) == outage
+
+
 def test_without_mongodb(databases, closed_port):
     with pymongo.MongoClient("127.0.0.1", closed_port, serverSelectionTimeoutMS=1) as client:
         view = webhooks.django_view(postrider.mongodb.Inbox(client.d, "c"), print, secret=SECRET)

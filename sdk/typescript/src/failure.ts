@@ -21,6 +21,12 @@ const mysqlNumbers = new Set([
 ]);
 
 const names = /^(KnexTimeout|SequelizeConnection\w*|Mongo(ose)?ServerSelection|Mongo(Network\w*|PoolCleared|WaitQueueTimeout|OperationTimeout|WriteConcern))Error$/;
+const mongoCodes = new Set<unknown>([
+  6, 7, 18, 89, 9001, // no connection or no login
+  91, 133, 134, 189, 10107, 11600, 11602, 13435, 13436, // no primary, also of a shard
+  50, 64, 262, 290, 11601, // a timeout or a kill
+  319, 14031, // a database that moves to another shard, or a full disk
+]);
 const mongoLabels = ["TransientTransactionError", "UnknownTransactionCommitResult", "RetryableWriteError"];
 
 // These failures have no code of their own.
@@ -40,6 +46,7 @@ function isOutage(error: Fields): boolean {
   return matches(codes, error.code, error.errorCode, error.originalCode, error.kind) ||
     matches([names], error.name) || matches(messages, message) ||
     mysqlNumbers.has(Number(error.errno ?? error.originalCode)) || error.syscall === "connect" ||
+    ("errmsg" in error && mongoCodes.has(error.code)) || // Other libraries use these numbers too.
     [error.errorLabels].flat().some((label) => mongoLabels.includes(label as string));
 }
 

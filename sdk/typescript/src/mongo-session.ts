@@ -56,10 +56,10 @@ function codeOf(error: unknown): unknown {
 }
 
 /** Returns the server's error without what it quotes of the event. */
-function concealed(what: string, { code, errmsg }: Failure): Error {
+export function concealed(what: string, { code, errmsg }: Failure): Error {
   const reason = code === UNAUTHORIZED ? "not authorized (hint: a writer needs the action insert, and an inbox also find and update)"
     : errmsg.replace(/ dup key:.*/s, "");
-  return Object.assign(new Error(`${what}: ${reason}`), { code });
+  return Object.assign(new Error(`${what}: ${reason}`), { code, errmsg: reason });
 }
 
 /** Makes BSON values with the application's copy of `bson`. The driver refuses those of another major version. */

@@ -2,11 +2,12 @@
 import { EventEmitter, once } from "node:events";
 import { createRequire } from "node:module";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
-import { MongoClient } from "mongodb";
+import { MongoClient, MongoServerError } from "mongodb";
 import { RetryLaterError } from "postrider";
 import { Inbox } from "postrider/mongodb";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { verdictOf } from "../src/failure.js";
+import { concealed } from "../src/mongo-session.js";
 import { database, drivers } from "./drivers.js";
 import { setting, tiered } from "./world.js";
 
@@ -69,6 +70,14 @@ test("MongoDB cannot be reached", async () => {
   const client = new MongoClient(proxy.url, { serverSelectionTimeoutMS: 1 });
   onTestFinished(() => client.close());
   expectOutage(await failureOf(new Inbox(client.db()).processAndCommit("outage", { id: "1" }, () => {})));
+});
+
+test.each([[133, true], [319, true], [14031, true], [11000, false]])("MongoDB's error %i is an outage: %s", (code, outage) => {
+  const failure = { code, errmsg: "planned" };
+  for (const error of [new MongoServerError(failure), concealed("insert", failure)]) {
+    expect(verdictOf(error) instanceof RetryLaterError).toBe(outage);
+  }
+  expect(verdictOf(Object.assign(new Error("of another library"), { code }))).toBeUndefined();
 });
 
 test("anything can be thrown", () => {

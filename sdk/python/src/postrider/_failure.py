@@ -33,6 +33,12 @@ _CLASSES = {
     "sqlalchemy.DisconnectionError",
     "sqlalchemy.TimeoutError",
 }
+_MONGODB_CODES = {
+    *(6, 7, 18, 89, 9001),  # no connection or no login
+    *(91, 133, 134, 189, 10107, 11600, 11602, 13435, 13436),  # no primary, also of a shard
+    *(50, 64, 262, 290, 11601),  # a timeout or a kill
+    *(319, 14031),  # a database that moves to another shard, or a full disk
+}
 _MONGODB_LABELS = "TransientTransactionError", "UnknownTransactionCommitResult", "RetryableWriteError"
 _UNREACHABLE = errno.EHOSTUNREACH, errno.EHOSTDOWN, errno.ENETUNREACH, errno.ENETDOWN, errno.EADDRNOTAVAIL
 
@@ -71,7 +77,14 @@ def _is_outage(error: BaseException) -> bool:
     if "sqlite3.OperationalError" in kinds:
         return bool(_SQLITE_MESSAGES.search(str(error)))
     if has_label := getattr(error, "has_error_label", None):
-        return any(map(has_label, _MONGODB_LABELS))
+        return any(map(has_label, _MONGODB_LABELS)) or _mongodb_code(error) in _MONGODB_CODES
     # Without a SQLSTATE, the server has not answered.
     unanswered = bool(kinds & {"psycopg.OperationalError", "psycopg2.OperationalError"})
     return unanswered or getattr(error, "connection_invalidated", False) is True
+
+
+def _mongodb_code(error: BaseException) -> object:
+    """Return the server's code. A bulk write has it in its first failure."""
+    details = getattr(error, "details", None) or {}
+    failures = details.get("writeErrors") or details.get("writeConcernErrors")
+    return failures[0].get("code") if failures else getattr(error, "code", None)

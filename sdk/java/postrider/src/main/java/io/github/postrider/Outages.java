@@ -60,6 +60,9 @@ final class Outages {
       if (CLASSES.contains(type.getName())) {
         return true;
       }
+      if (type.getName().equals("com.mongodb.MongoException")) {
+        return MongoOutages.isOutage(failure);
+      }
     }
     // Its subclass, for an unsupported nested transaction, is a mistake of the application.
     return failure.getClass().getName().equals("org.springframework.transaction.CannotCreateTransactionException");

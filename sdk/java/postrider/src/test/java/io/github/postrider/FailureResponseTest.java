@@ -3,14 +3,20 @@ package io.github.postrider;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import com.mongodb.MongoBulkWriteException;
 import com.mongodb.MongoException;
 import com.mongodb.MongoSocketReadException;
 import com.mongodb.ServerAddress;
+import com.mongodb.bulk.BulkWriteError;
+import com.mongodb.bulk.BulkWriteResult;
 import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.sql.SQLTransientConnectionException;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import org.bson.BsonDocument;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -32,6 +38,16 @@ class FailureResponseTest {
     assertEquals(500, FailureResponse.of(new MongoException(11000, "duplicate key")).status());
     var failure = assertThrows(SQLException.class, () -> DriverManager.getConnection("jdbc:sqlite:target"));
     assertEquals(503, FailureResponse.of(failure).status());
+  }
+
+  @ParameterizedTest
+  @CsvSource({"133, 503", "319, 503", "14031, 503", "121, 500"})
+  void theCodeOfAMongoDbErrorDecides(int code, int status) {
+    assertEquals(status, FailureResponse.of(new MongoException(code, "planned")).status());
+    var errors = List.of(new BulkWriteError(code, "planned", new BsonDocument(), 0));
+    var bulk =
+        new MongoBulkWriteException(BulkWriteResult.unacknowledged(), errors, null, new ServerAddress(), Set.of());
+    assertEquals(status, FailureResponse.of(bulk).status());
   }
 
   @Test
