@@ -290,6 +290,18 @@ func (c *conn) queryAll(ctx context.Context, begin string, statements []statemen
 	return nil
 }
 
+// queryAlone runs reads outside a transaction, as the only request of a call. The server can then
+// wait for the relay only while it writes the answer. That one limit stays in the session, because
+// it does not concern an idle connection, and a guard would add a fifth to the cost of a peek.
+func (c *conn) queryAlone(ctx context.Context, statements ...statement) error {
+	begin := ""
+	if limit := c.guard.limits.Relay; limit > 0 {
+		begin = bind("SET SESSION net_write_timeout = ?;", max(int(limit.Seconds()), 1))
+	}
+	c.guard = guard{}
+	return c.queryAll(ctx, begin, statements)
+}
+
 // Close implements relay.Store.
 func (s *Store) Close() error {
 	return s.db.close()

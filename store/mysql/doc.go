@@ -5,9 +5,9 @@
 // # How it talks to the server
 //
 // Each method is one short transaction. It is nearly always sent as one multi-statement
-// request, from START TRANSACTION to COMMIT. No method leaves session settings or an open
-// transaction behind, even after an error or an empty result. A session that kept its
-// first snapshot would never see a new event.
+// request, from START TRANSACTION to COMMIT. No method leaves an open transaction behind,
+// even after an error or an empty result. A session that kept its first snapshot would
+// never see a new event.
 //
 // Writes run at READ COMMITTED, where InnoDB locks rows but not the gaps between them.
 // They lock rows by primary key, in ascending order or without waiting. So writers neither

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/horizon"
@@ -15,13 +16,21 @@ import (
 // So does a fetch that leaves out topics or lanes, whose rows only outbox_hot can skip.
 //
 // A peek nearly always needs no more than that, so its first round trip also ends the snapshot. If it
-// does need more, the fetch starts again.
+// does need more, the fetch starts again. The usual peek is even a single statement (fetch_single.go).
 
 // shortRows bounds the rows of a short read.
 const shortRows = 500
 
+// quickPeek is the time of a peek in one round trip that the read budget does not count. A healthy
+// outbox is then read as often as the linger time says, and only slower peeks become rarer.
+const quickPeek = time.Millisecond
+
 // shortGuess predicts from the last fetch whether a short read will succeed.
-type shortGuess struct{ backlog, held, paused atomic.Bool }
+type shortGuess struct {
+	backlog, held, paused atomic.Bool
+	// unusual says that a single statement was not enough, and lasts until the next full fetch.
+	unusual atomic.Bool
+}
 
 // plan returns the short read for a fetch, or nil if none is worth trying.
 func (g *shortGuess) plan(q relay.FetchQuery, floors *horizon.Floors) *shortRead {
@@ -29,10 +38,14 @@ func (g *shortGuess) plan(q relay.FetchQuery, floors *horizon.Floors) *shortRead
 	if partial || g.backlog.Load() || floors != nil && len(floors.Behind(nil)) > 0 {
 		return nil
 	}
-	return &shortRead{held: g.held.Load(), commits: q.Peek && floors == nil}
+	commits := q.Peek && floors == nil
+	return &shortRead{held: g.held.Load(), commits: commits, single: commits && !g.paused.Load() && !g.unusual.Load()}
 }
 
-func (g *shortGuess) learn(f *relay.Fetched, held bool) {
+func (g *shortGuess) learn(f *relay.Fetched, held, peek bool) {
+	if !peek {
+		g.unusual.Store(false)
+	}
 	g.backlog.Store(f.More || len(f.Rows) > shortRows/2)
 	g.held.Store(held)
 	g.paused.Store(len(f.Paused) > 0)
@@ -42,6 +55,7 @@ func (g *shortGuess) learn(f *relay.Fetched, held bool) {
 type shortRead struct {
 	held     bool // it looks up whether keys are closed
 	commits  bool // its round trip ends the snapshot
+	single   bool // it is one statement
 	taken    topicRead
 	overflow bool
 }
@@ -55,18 +69,23 @@ func (f *fetch) readShort(ctx context.Context, outside rawSQL) []statement {
 			query = f.db.sql.allFresh
 		}
 	}
-	short, share, left := f.short, f.bytes, min(shortRows-1, f.rows)+1
-	query = bind(within(ctx, query), f.closedKey(short.held), outside, left)
-	statements := []statement{{query, func(v row) error {
-		left--
-		err := f.take(v, &short.taken, share)
-		short.overflow = left == 0 || short.taken.full
-		return err
-	}}}
-	if short.commits {
+	limit, take := f.takeShort()
+	statements := []statement{{bind(within(ctx, query), f.closedKey(f.short.held), outside, limit), take}}
+	if f.short.commits {
 		statements = append(statements, statement{text: "COMMIT"})
 	}
 	return statements
+}
+
+// takeShort returns the limit of the short read, and the reader of its rows.
+func (f *fetch) takeShort() (limit int, take func(row) error) {
+	short, share, left := f.short, f.bytes, min(shortRows-1, f.rows)+1
+	return left, func(v row) error {
+		left--
+		err := f.take(v, &short.taken, share)
+		short.overflow = left <= 0 || short.taken.full
+		return err
+	}
 }
 
 // acceptShort reports whether a short read has found all rows, and otherwise discards them.

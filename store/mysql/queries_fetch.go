@@ -1,6 +1,10 @@
 package mysql
 
-import "github.com/postrider/postrider/internal/sql/schema"
+import (
+	"strings"
+
+	"github.com/postrider/postrider/internal/sql/schema"
+)
 
 // rowColumns are the columns of an event in the order that decoder.row reads, and then the
 // size of its largest part. A part that exceeds the limit is not sent: see within.
@@ -139,6 +143,16 @@ const headOfKey = `(o.held_key = '' OR o.id = (SELECT h.id FROM {{outbox}} h FOR
 // the server's identity, untilScheduled or NULL, anyHeld or a guess.
 const queryState = `
 SELECT UTC_TIMESTAMP(6), ?, @@global.read_only, EXISTS (SELECT 1 FROM {{control}} c WHERE NOT ` + isGuard + `), ?, ?`
+
+// queryPeek is queryState, queryAllRows and queryProbe in one statement. The join gives the answer
+// a row even if no event is ready.
+//
+// Index: outbox_retry. Locks: none.
+//
+// the values of queryState, the ids that need no payload, closedKey or 0, conditions on the id, limit.
+var queryPeek = queryState + ", " + strings.Replace(rowColumns, "IF(LENGTH(o.payload)", "IF(o.id IN (?) OR LENGTH(o.payload)", 1) + `, ?
+FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}}) RIGHT JOIN (SELECT 1) AS always_one
+ON o.state = 0 AND o.due_at IS NULL ? LIMIT ?`
 
 // anyHeld passes the deleted rows that were held, so a peek with floors guesses instead.
 const anyHeld = `EXISTS (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}}) WHERE state = 2)`
