@@ -67,6 +67,8 @@ type Config struct {
 	// MaxConnections caps all connections of the store, also those of the log, Resolve and
 	// the switchover check. At least 4. Default 0, no further limit.
 	MaxConnections int
+	// NoDoorbell turns off the wake-up by GTIDs, and saves its connection.
+	NoDoorbell bool
 }
 
 func (c Config) withDefaults() Config {

@@ -44,11 +44,10 @@
 //
 // # Limits
 //
-// Neither server can notify a client of a new row, so an idle relay polls unless it tails
-// the binary log (tail.go).
+// Neither server can notify a client of a new row. For a minute after an event, any commit on a
+// server with GTIDs wakes the relay (wake.go). Otherwise it polls, unless it tails the binary log
+// (tail.go).
 //
 // Tailing is not the default. It needs a privilege that reveals every table, and a large
-// write to any table delays the wake-up. Polling relays do not watch GTIDs either: those
-// are off by default, take another connection, and would cause a fetch for unrelated
-// commits.
+// write to any table delays the wake-up.
 package mysql

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/horizon"
@@ -20,10 +19,6 @@ import (
 
 // shortRows bounds the rows of a short read.
 const shortRows = 500
-
-// quickPeek is the time of a peek in one round trip that the read budget does not count. A healthy
-// outbox is then read as often as the linger time says, and only slower peeks become rarer.
-const quickPeek = time.Millisecond
 
 // shortGuess predicts from the last fetch whether a short read will succeed.
 type shortGuess struct {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
@@ -30,7 +31,7 @@ func TestPeek_OneStatementFindsWhatIsCommitted(t *testing.T) {
 			t.Helper()
 			f, selects := peekAfter(t, store, inFlight...)
 			wantIDs(t, f.Rows, want...)
-			if selects != 1 || f.Server == "" || f.Exempt != quickPeek || len(f.Probed) != len(inFlight) {
+			if selects != 1 || f.Server == "" || f.Exempt != mysqlserver.QuickPeek || len(f.Probed) != len(inFlight) {
 				t.Errorf("%d statements gave %+v", selects, f)
 			}
 			return f

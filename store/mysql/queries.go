@@ -86,7 +86,7 @@ func newQueries(c Config) queries {
 const queryServer = `
 SELECT VERSION();
 SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'binlog_format', 'read_only', 'auto_increment_increment', 'innodb_flush_log_at_trx_commit', 'sync_binlog',
-	'wsrep_on', 'group_replication_single_primary_mode')`
+	'wsrep_on', 'group_replication_single_primary_mode', 'gtid_mode', 'group_replication_group_name')`
 
 // queryVersion is the version of our tables, and the number of lanes.
 const queryVersion = `

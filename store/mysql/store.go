@@ -20,6 +20,7 @@ type Store struct {
 	splitter *splitter
 	pruner   *pruner
 	tailer   *tailer
+	waker    *waker
 	topics   topicCursor // what one fetch leaves for the next
 }
 
@@ -32,6 +33,7 @@ var (
 	_ relay.Reporter = (*Store)(nil)
 	_ relay.Floorer  = (*Store)(nil)
 	_ relay.Splitter = (*Store)(nil)
+	_ relay.Waker    = (*Store)(nil)
 	_ relay.Tailer   = (*Store)(nil)
 )
 
@@ -51,6 +53,7 @@ func New(c Config) (*Store, error) {
 	s.splitter = &splitter{db: s.db, floorer: s.floorer}
 	s.pruner = &pruner{db: s.db}
 	s.tailer = &tailer{db: s.db}
+	s.waker = &waker{db: s.db, tailer: s.tailer, signal: make(chan struct{}, 1)}
 	return s, nil
 }
 

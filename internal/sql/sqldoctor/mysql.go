@@ -14,6 +14,7 @@ var mysqlChecks = []check{
 	{name: "rights", run: (*exam).mysqlRights, ofTables: true},
 	{name: "view", run: (*exam).mysqlDefiner, ofTables: true},
 	{name: "indexes", run: (*exam).mysqlIndexes, ofTables: true},
+	{name: "doorbell", run: (*exam).mysqlDoorbell, ofTables: true},
 	{name: "alter", run: (*exam).mysqlAlter},
 	{name: "backup", run: (*exam).mysqlBackup, ofTables: true},
 	{name: "outboxes", run: otherOutboxes(mysqlOutboxes)},

@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/sql/sqldoctor"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/store/mysql"
 )
 
@@ -75,6 +76,15 @@ func mysqlStory(p *patient) {
 	p.finds("indexes", doctor.Action, "outbox_dead_died is missing")
 	must(p.DB.Exec("SET timestamp = UNIX_TIMESTAMP() - 3600"))
 	p.finds("clock", doctor.Action, "differ by")
+}
+
+func TestMariaDB_Doorbell(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	with, without := onMySQL(t, testenv.MariaDB(t)), onMySQL(t, testenv.StartMariaDB(t, testenv.MySQLConfig{Options: []string{"--skip-log-bin"}}))
+	with.Doorbell, without.Doorbell = true, true
+	with.passes("doorbell")
+	without.finds("doorbell", doctor.Note, "GTIDs", "log_bin")
 }
 
 func TestMySQL_Tail(t *testing.T) {

@@ -71,15 +71,20 @@ func (c *sizeCommand) run(cmd *cobra.Command, _ []string) error {
 func (c *sizeCommand) readAsConfigured() error {
 	c.loader.ambient, c.loader.manySchemas = config.AmbientIfValid, true
 	d, _, err := c.loader.oneDatabase()
-	if err != nil || d.Read == relay.ReadPoll || d.Claim == relay.ClaimCompeting {
+	if err != nil || d.Claim == relay.ClaimCompeting {
 		return err
 	}
+	var plugin plugins.Database
 	text, err := d.Connect()
-	if err != nil {
-		return err
+	if err == nil {
+		plugin, err = plugins.DatabaseOf(text)
 	}
-	plugin, err := plugins.DatabaseOf(text)
+	if d.Columns == nil {
+		c.workload.Quick = plugin.QuickFetch
+	}
 	switch {
+	case d.Read == relay.ReadPoll: // which the estimate assumes anyway
+		return nil
 	case err != nil:
 	case plugin.Require(config.DefaultTail) != nil:
 		c.workload.Read = relay.ReadTail

@@ -27,6 +27,7 @@ func TestSize_FollowsTheLingerTimeAndTheReadBudget(t *testing.T) {
 	contains(t, must(t, nil, "size", "--rate", "1000", "--relays", "3"), "at most every 24 ms")
 	contains(t, must(t, nil, "size", "--rate", "1000", "--relays", "3", "--fetch", "0.25ms"), "at most every 12.5 ms")
 	contains(t, must(t, nil, "size", "--relays", "3", "--fetch", "2ms"), "at most every 48 ms", "after 26 ms")
+	contains(t, must(t, nil, "size", "--fetch", "2ms", "--database", "mysql://relay@db.invalid/shop"), "at most every 8 ms")
 	contains(t, must(t, nil, "size", "--relays", "3", "--fetch", "2ms", "--read", "tail"), "at most every 16 ms", "after 10 ms")
 	contains(t, must(t, nil, "size", "--fetch", "8ms", "--read", "stream"), "gather for 5 ms", "waits for 2.5 ms")
 	contains(t, must(t, nil, "size", "--relays", "3", "--fetch", "2ms", "--read", "stream"), "at most every 48 ms", "after 26 ms")

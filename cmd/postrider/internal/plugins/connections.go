@@ -40,13 +40,18 @@ func PeakConnections(d config.Database, resolves bool) int {
 
 func postgresConnections(d config.Database) int {
 	if d.Columns != nil {
-		return 1 + count(d.Read == relay.ReadTail)
+		return 1 + wakeUps(d)
 	}
-	return 2 + count(d.Read == relay.ReadTail || d.Doorbell != "off" && d.Claim != relay.ClaimCompeting)
+	return 2 + wakeUps(d)
+}
+
+// wakeUps counts the connection of the log or the doorbell.
+func wakeUps(d config.Database) int {
+	return count(d.Read == relay.ReadTail || d.Columns == nil && d.Doorbell != "off" && d.Claim != relay.ClaimCompeting)
 }
 
 // mysqlConnections has two for delivery and one for counts.
-func mysqlConnections(d config.Database) int { return 3 + count(d.Read == relay.ReadTail) }
+func mysqlConnections(d config.Database) int { return 3 + wakeUps(d) }
 
 // mongodbConnections has four for delivery, one for counts, and the change stream.
 func mongodbConnections(config.Database) int { return 6 }

@@ -21,16 +21,17 @@ import (
 var MySQL = SQLDriver{dialect: outbox.MySQL, Open: openMySQL, pool: poolMySQL, ownStore: newMySQL}
 
 var mysqlDatabase = MySQL.complete(Database{
-	Name:      "MySQL",
-	Schemes:   []string{"mysql"},
-	CheckURL:  checkUnsigned(checkMySQL),
-	Hint:      mysqlHint,
-	Grants:    mysqlGrants,
-	NewBroker: newSQLInbox,
-	Features:  []config.Feature{config.AdoptedTables, config.AWSIAM, config.CapturedTables, config.Tail, config.ConnectionLimit},
+	Name:       "MySQL",
+	Schemes:    []string{"mysql"},
+	CheckURL:   checkUnsigned(checkMySQL),
+	Hint:       mysqlHint,
+	Grants:     mysqlGrants,
+	QuickFetch: mysqlserver.QuickPeek,
+	NewBroker:  newSQLInbox,
+	Features:   []config.Feature{config.AdoptedTables, config.AWSIAM, config.CapturedTables, config.Tail, config.ConnectionLimit},
 	Refusals: map[config.Feature]string{
-		config.DirectURL:      "is for PostgreSQL's doorbell; MySQL has none",
-		config.Doorbell:       "on is for PostgreSQL; in MySQL, read: tail wakes an idle relay",
+		config.DirectURL:      "is for PostgreSQL's doorbell; MySQL needs none",
+		config.Doorbell:       "on is for PostgreSQL; in MySQL, auto wakes a relay by GTIDs, and read: tail by the binary log",
 		config.SchemaPatterns: patternsNeedPostgres,
 	},
 	connections: mysqlConnections,
@@ -43,6 +44,7 @@ func newMySQL(d config.Database, s StoreOptions) (relay.Store, error) {
 		Retention:      time.Duration(d.Retention),
 		History:        mysql.History(d.History),
 		DeadRetention:  time.Duration(d.DeadRetention),
+		NoDoorbell:     d.Doorbell == "off",
 		PublishTimeout: s.PublishTimeout,
 	}
 	cfg.MaxConnections = ownLimit(d)

@@ -99,6 +99,8 @@ type Database struct {
 	Hint func(url string, err error) string
 	// Grants returns the statements that give roles their privileges.
 	Grants func(d config.Database, roles Roles, tail bool) ([]string, error)
+	// QuickFetch is the time of a fetch that the read budget does not count while one relay has all lanes.
+	QuickFetch time.Duration
 	// PrintMigrations prints the migrations for another tool to apply.
 	PrintMigrations func(w io.Writer, d config.Database, format outbox.Format, o dbapi.MigrateOptions) error
 	// Attachment returns the script that attaches a schema to a hub.

@@ -1,0 +1,154 @@
+package mysql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+// listening is a running Listen of a store with the least privileges.
+type listening struct {
+	*setup
+	opened *Store
+	rings  atomic.Int64
+	ended  chan error
+}
+
+func listen(t *testing.T, d *database) *listening {
+	t.Helper()
+	l := &listening{setup: newSetup(t, d, outbox.Names{}), ended: make(chan error, 1)}
+	l.opened = l.open(t)
+	if !l.opened.db.opened.Load().numbersCommits() {
+		t.Skip("this version has no GTIDs by default")
+	}
+	l.opened.db.pool.Close()
+	l.opened.db.pool = l.opened.db.newPool(0) // so any second session is the waker's
+	var running sync.WaitGroup
+	running.Go(func() { l.ended <- l.opened.Listen(t.Context(), func() { l.rings.Add(1) }) })
+	t.Cleanup(running.Wait)
+	return l
+}
+
+func (l *listening) arm(t *testing.T) bool {
+	return fetchRows(t, l.opened, relay.FetchQuery{Arm: time.Second}).Armed
+}
+
+func (l *listening) deliver(t *testing.T) {
+	l.Exec(t, insertEvent)
+	settleRows(t, l.opened, fetchRows(t, l.opened, relay.FetchQuery{}).Rows)
+}
+
+func (l *listening) ringsAfter(t *testing.T, what string, do func()) {
+	t.Helper()
+	before := l.rings.Load()
+	do()
+	eventually(t, what, func() bool { return l.rings.Load() > before })
+}
+
+func (l *listening) sessions(t *testing.T, what string) int {
+	return l.Count(t, bind("SELECT "+what+" FROM information_schema.PROCESSLIST WHERE USER = ?", textValue(l.relayUser)))
+}
+
+func TestListen_WatchesOnlyAfterAnEvent(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		l := listen(t, d)
+		if l.arm(t) {
+			t.Error("an outbox without events is watched")
+		}
+		l.deliver(t)
+		l.ringsAfter(t, "the start", func() { l.arm(t) })
+		fetchRows(t, l.opened, relay.FetchQuery{Peek: true, Disarm: true})
+		l.ringsAfter(t, "a commit after a needless ring", func() { l.Exec(t, insertEvent) })
+		if l.arm(t) || l.opened.waker.armed.Load() {
+			t.Error("armed after a fetch with rows")
+		}
+		l.deliver(t)
+		l.ringsAfter(t, "the end", func() {
+			l.arm(t)
+			l.opened.waker.lastEvent.Store(new(time.Now().Add(-10 * watchFor)))
+		})
+		eventually(t, "the connection closes", func() bool { return l.sessions(t, "COUNT(*)") == 1 })
+		if l.arm(t) {
+			t.Error("an idle outbox is watched")
+		}
+	})
+}
+
+func TestListen_BoundsTheRingsForUnrelatedCommits(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		l, began := listen(t, d), time.Now()
+		l.Exec(t, "CREATE TABLE other (n INT)")
+		l.opened.waker.lastEvent.Store(new(began.Add(-10 * time.Second)))
+		l.arm(t)
+		eventually(t, "three rings", func() bool {
+			l.Exec(t, "INSERT INTO other VALUES (1)")
+			return l.rings.Load() >= 3
+		})
+		if rings, most := l.rings.Load(), int64(time.Since(began)/longestRest)+1; rings > most {
+			t.Errorf("%d rings, want at most %d", rings, most)
+		}
+	})
+}
+
+func TestListen_LeavesAServerThatTheStoreHasLeft(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		l := listen(t, d)
+		l.deliver(t)
+		l.ringsAfter(t, "the start", func() { l.arm(t) })
+		moved := *l.opened.db.opened.Load()
+		moved.identity = "another"
+		l.opened.db.opened.Store(&moved)
+		eventually(t, "the end", func() bool { return l.arm(t) && len(l.ended) > 0 })
+		if err := <-l.ended; !errors.Is(err, errElsewhere) {
+			t.Errorf("ended with %v", err)
+		}
+	})
+}
+
+func TestListen_ReportsALostConnection(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		l := listen(t, d)
+		l.deliver(t)
+		l.ringsAfter(t, "the start", func() { l.arm(t) })
+		l.Exec(t, fmt.Sprint("KILL ", l.sessions(t, "MAX(ID)")))
+		if err := receive(t, "the end", l.ended); err == nil || errors.Is(err, ability.ErrPollingOnly) {
+			t.Errorf("ended with %v", err)
+		}
+	})
+}
+
+func TestListen_NeedsGTIDsAndTheDoorbell(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, c := range []struct {
+		log, mode, group string
+		maria, off, want bool
+	}{
+		{log: "ON", mode: "ON", want: true},
+		{log: "ON", maria: true, want: true},
+		{log: "ON", mode: "ON", off: true},
+		{log: "OFF", maria: true},
+		{log: "ON", mode: "OFF_PERMISSIVE"},
+		{log: "ON", mode: "ON", group: "g"},
+	} {
+		store, err := New(Config{URL: "mysql://relay@db.invalid/shop", NoDoorbell: c.off})
+		must(t, err)
+		store.db.opened.Store(&facts{
+			server:    mysqlserver.Version{MariaDB: c.maria},
+			variables: map[string]string{"log_bin": c.log, "gtid_mode": c.mode, "group_replication_group_name": c.group},
+		})
+		if err := store.Listen(ctx, nil); errors.Is(err, ability.ErrPollingOnly) == c.want {
+			t.Errorf("%+v: %v", c, err)
+		}
+		must(t, store.Close())
+	}
+}
