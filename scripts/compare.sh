@@ -11,6 +11,7 @@
 #   -only NAMES         contestants, such as postrider,debezium; a wrong name lists all
 #   -out FOLDER         an absolute path for the results; by default a new one in bin/compare
 #   -postrider BINARY   an absolute path; by default this checkout is built
+#   -beside BINARIES    absolute paths of further builds, with distinct file names, for paired runs
 #
 # COMPARE_TEST names another test that needs Debezium.
 set -eu

@@ -5,6 +5,7 @@ package compare
 import (
 	"cmp"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -55,6 +56,21 @@ func choose(names, databases, phases string) ([]contestant, error) {
 		return nil, fmt.Errorf("no contestant has one of the phases %q on one of the databases %q", chosenPhases, chosenDatabases)
 	}
 	return chosen, nil
+}
+
+// withBinaries follows each contestant of Postrider with a copy for each of the comma-separated binaries.
+func withBinaries(chosen []contestant, binaries string) (all []contestant) {
+	for _, c := range chosen {
+		all = append(all, c)
+		for binary := range strings.SplitSeq(binaries, ",") {
+			if c.ours && binary != "" {
+				other := c
+				other.name, other.binary = c.name+"@"+filepath.Base(binary), binary
+				all = append(all, other)
+			}
+		}
+	}
+	return all
 }
 
 func pick[T ~string](flag, list string, known []T) (picked []T, _ error) {

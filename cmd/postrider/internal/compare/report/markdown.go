@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -15,6 +16,25 @@ func (all Results) Markdown() string {
 		text += "\nSustained load:\n\n" + sustained
 	}
 	return text
+}
+
+// ByContestant returns a table with the main figures of every contestant, also of those that no
+// other table shows.
+func (all Results) ByContestant() string {
+	lines := [][]string{{"Contestant", "Median, ms", "p99, ms", "Database's CPU, %", "Relays' CPU, %", "Drain, events/s"}}
+	for _, d := range Databases() {
+		if all[d] == nil {
+			continue
+		}
+		for _, name := range slices.Sorted(maps.Keys(all[d].Contestants)) {
+			cells := []string{name}
+			for _, f := range []Figure{P50, P99, DatabaseCPU, RelayCPU, DrainRate} {
+				cells = append(cells, all[d].sample(name, f).text(true))
+			}
+			lines = append(lines, cells)
+		}
+	}
+	return markdown(lines)
 }
 
 // conditions returns a list with an item for each database.
