@@ -90,7 +90,8 @@ func TestConnections_OfAnActiveRelayAndAStandbyWhileIdle(t *testing.T) {
 		"postgres adopted":     {newPG, adopted, theirs, loadOld, 2, 1, false},
 		"postgres schemas":     {newPG, `, schema: "tenant_*"`, "CREATE SCHEMA tenant_a; CREATE SCHEMA tenant_b", "SET search_path = tenant_a; " + load, 2, 1, false},
 		"postgres tail":        {logical, ", read: tail", "", load, 2, 1, false},
-		"mariadb":              {newMariaDB, "", "", load, 1, 1, true},
+		"mariadb":              {newMariaDB, ", doorbell: off", "", load, 1, 1, true},
+		"mariadb doorbell":     {newMariaDB, "", "", load, 2, 1, false}, // for a minute after an event
 		"mariadb adopted at 7": {newMariaDB, adopted + ", max_connections: 7", theirs, loadOld, 2, 1, false},
 		"mariadb tail":         {logged, ", read: tail", "", load, 2, 1, false},
 		"mongodb at 4":         {mongo, ", max_connections: 4", "", "", 3, 2, false}, // one monitors the server
@@ -172,7 +173,8 @@ func TestDoctor_AddsUpTheConnectionsOfAServer(t *testing.T) {
 				text := fmt.Sprintf("databases: [{name: a, url: %q, max_connections: %d}, {name: b, url: %q, max_connections: %[2]d}]", a.url, limit, b.url)
 				return program(t, nil, "doctor", "--config", putFile(t, t.TempDir(), "postrider.yaml", text)).shown()
 			}
-			contains(t, doctor(0), "action (connections): under load, 2 relays could take 20 of this server's 36 connections for 2 databases")
+			peak := map[string]string{"postgres": "20", "mariadb": "24"}[name]
+			contains(t, doctor(0), "action (connections): under load, 2 relays could take "+peak+" of this server's 36 connections for 2 databases")
 			if out := doctor(4); strings.Contains(out, "(connections)") || !strings.Contains(out, ", connections") {
 				t.Error(out)
 			}
