@@ -11,6 +11,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/mongo/mongoconn"
@@ -37,6 +38,12 @@ func acrossRouters(t *testing.T, c *testenv.MongoDBCluster) *setup {
 type withoutWakeUps struct{ *Store }
 
 func (withoutWakeUps) Listen() {}
+
+func (s withoutWakeUps) Bulk() any {
+	b := ability.BulkOf[relay.Split, relay.Control](s.Store)
+	b.Of = s
+	return b
+}
 
 func TestShardedCluster(t *testing.T) {
 	tier.Soak(t)
