@@ -55,6 +55,9 @@ const (
 	// streamPatience is the age at which a row is left to fetches. It may never become visible, or
 	// may have been edited.
 	streamPatience = 100 * time.Millisecond
+	// sweepEvery is the default poll interval. A row that the log misses or delays, as behind a large
+	// transaction, waits no longer than that.
+	sweepEvery = 500 * time.Millisecond
 	// soonest is the least wait for a fetch that the stream asks for.
 	soonest = 5 * time.Millisecond
 )
@@ -83,8 +86,9 @@ func (st *stream) isGiven(id relay.RowID, event outbox.ID) bool {
 
 // Next implements relay.Stream.
 func (st *stream) Next(ctx context.Context, rows int, bytes int64) (out relay.Tailed, err error) {
+	out.Next = sweepEvery
 	if !st.gapAt.IsZero() { // the fetches since may have come before the commit
-		out.Next = 2*time.Since(st.gapAt) + soonest
+		out.Next = min(out.Next, 2*time.Since(st.gapAt)+soonest)
 	}
 	ok, err := st.decode(ctx, st.log.take())
 	ok = ok && st.given != nil && st.sift(&out)
@@ -127,7 +131,7 @@ func (st *stream) sift(out *relay.Tailed) bool {
 	st.offers = slices.DeleteFunc(st.offers, func(o offer) bool {
 		if o.Available.After(o.Queued) {
 			wait := max(min(time.Until(o.Available), limits.LongestNext)-st.skew, soonest)
-			out.Next = min(cmp.Or(out.Next, wait), wait)
+			out.Next = min(out.Next, wait)
 			return true
 		}
 		size += rules.RowSize(&o.Row)

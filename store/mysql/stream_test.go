@@ -125,8 +125,11 @@ func TestStream_KnowsWhatTheRelayHas(t *testing.T) {
 		r := startStream(t, newTailSetup(t, d))
 		wantTailed(t, r.after(t, keyed("a")), "a")
 		wantTailed(t, r.after(t, keyed("b")), "b")
-		if out := r.after(t, "INSERT INTO {{outbox}} (topic, available_at) VALUES ('t', UTC_TIMESTAMP() + INTERVAL 1 HOUR)"); len(out.Rows) > 0 || out.Next < time.Hour/2 {
+		if out := r.after(t, "INSERT INTO {{outbox}} (topic, available_at) VALUES ('t', UTC_TIMESTAMP() + INTERVAL 1 HOUR)"); len(out.Rows) > 0 || out.Next != sweepEvery {
 			t.Errorf("a scheduled row gave %+v", out)
+		}
+		if out := r.after(t, "INSERT INTO {{outbox}} (topic, queued_at, available_at) VALUES ('t', '2020-01-01', '2020-01-02')"); len(out.Rows) > 0 || out.Next != soonest {
+			t.Errorf("a scheduled row that is due gave %+v", out)
 		}
 		// The first row takes an id that the relay has for another event.
 		wantTailed(t, r.after(t, "TRUNCATE {{outbox}}", "SET sql_log_bin = 0", keyed("c"), "SET sql_log_bin = 1", keyed("d")), "gap")
@@ -134,8 +137,8 @@ func TestStream_KnowsWhatTheRelayHas(t *testing.T) {
 		fetchRows(t, r.opened, relay.FetchQuery{Tailing: true})
 		out := r.after(t, "INSERT INTO {{control}} (kind, name) VALUES ('topic', 't')", keyed("e"))
 		wantTailed(t, out, "e")
-		if len(out.Paused) != 2 || out.Now.IsZero() || out.Next == 0 {
-			t.Errorf("after a gap and a second pause: %+v", out)
+		if len(out.Paused) != 2 || out.Now.IsZero() {
+			t.Errorf("after a second pause: %+v", out)
 		}
 
 		out = r.after(t, insertRows("'t'", 101))
