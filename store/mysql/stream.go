@@ -64,6 +64,9 @@ const (
 
 // fetched notes which rows the relay has after a fetch. If it drops any, it fetches again before Next.
 func (st *stream) fetched(q relay.FetchQuery, f *relay.Fetched) {
+	if q.Sweep && !f.More && st.log.holds(f.Rows) {
+		f.Rows = nil // or the relay would take the log to be late, and poll
+	}
 	given := make(map[relay.RowID]outbox.ID, len(q.Skip)+len(f.Rows))
 	for _, id := range q.Skip {
 		if event, ok := st.given[id]; ok {
@@ -109,7 +112,7 @@ func (st *stream) Next(ctx context.Context, rows int, bytes int64) (out relay.Ta
 // decode adds a batch to the offers. It reports false for a gap.
 func (st *stream) decode(ctx context.Context, b logBatch) (bool, error) {
 	d := newDecoder(ctx)
-	for _, t := range b.transactions {
+	for i, t := range b.transactions {
 		own, err := st.layout.isOwn(ctx, st.db, string(t.Table[:]))
 		if !own {
 			return false, err
@@ -119,7 +122,7 @@ func (st *stream) decode(ctx context.Context, b logBatch) (bool, error) {
 			if !ok {
 				return false, nil
 			}
-			st.offers = append(st.offers, offer{r, b.since})
+			st.offers = append(st.offers, offer{r, b.times[i]})
 		}
 	}
 	return !b.missed, nil

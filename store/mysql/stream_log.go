@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -22,7 +23,7 @@ type logQueue struct {
 // logBatch is what the log has told between two reads of the stream.
 type logBatch struct {
 	transactions []binlog.Transaction
-	since        time.Time // when the first came
+	times        []time.Time // when each came
 	rows         int
 	bytes        int64
 	missed       bool // there were other inserts too
@@ -33,9 +34,7 @@ func (q *logQueue) add(t binlog.Transaction) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	b := &q.waiting
-	if b.rows == 0 {
-		b.since = time.Now()
-	}
+	b.times = append(b.times, time.Now())
 	b.transactions, b.rows, b.bytes = append(b.transactions, t), b.rows+len(t.Rows), b.bytes+t.Bytes
 	if b.missed || b.rows > streamRows || b.bytes > q.limit {
 		*b = logBatch{missed: true}
@@ -48,6 +47,20 @@ func (q *logQueue) miss() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting = logBatch{missed: true}
+}
+
+// holds reports whether all the rows are waiting.
+func (q *logQueue) holds(rows []relay.Row) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	ids := map[int64]bool{}
+	for _, t := range q.waiting.transactions {
+		for _, values := range t.Rows {
+			id, _ := binlog.Text(t.Types[0], values[0]) // another layout is a gap at the next read
+			ids[integer(id)] = true
+		}
+	}
+	return !slices.ContainsFunc(rows, func(r relay.Row) bool { return !ids[r.ID.Int()] })
 }
 
 func (q *logQueue) take() (b logBatch) {

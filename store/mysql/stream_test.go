@@ -151,6 +151,19 @@ func TestStream_KnowsWhatTheRelayHas(t *testing.T) {
 	})
 }
 
+func TestStream_ASweepReturnsRowsOnlyIfTheLogLacksOne(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		r, sweep := startStream(t, newTailSetup(t, d)), relay.FetchQuery{Tailing: true, Sweep: true}
+		r.Exec(t, keyed("a"))
+		r.rung(t, "the first row", 1)
+		wantIDs(t, fetchRows(t, r.opened, sweep).Rows)
+		r.inSession(t, "SET sql_log_bin = 0", keyed("b"))
+		wantIDs(t, fetchRows(t, r.opened, sweep).Rows, 1, 2)
+		r.stream.log.waiting.times[0] = time.Now().Add(-10 * r.stream.patience) // which must not age the next row
+		wantTailed(t, r.after(t, keyed("c")), "c")
+	})
+}
+
 func TestStream_EndsWhenItSavesNothing(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		r := startStream(t, newTailSetup(t, d))
