@@ -35,7 +35,7 @@ type queries struct {
 	newTopics, heldTopics, allFresh     string
 	readyUpTo, firstOfKey, needKeyIndex string
 	version, closedKey, untilScheduled  string
-	anyHeld, peek, checkKeys, checkIDs  string
+	anyHeld, peek                       string
 	records, ownRecords                 string
 	setRecords, dropControls            string
 	readFence, nextTopic                string
@@ -52,7 +52,6 @@ func newQueries(c Config) queries {
 	}
 	return queries{
 		closedKey: x(closedKey), untilScheduled: x(untilScheduled), anyHeld: x(anyHeld), peek: x(queryPeek),
-		checkKeys: x(queryCheckKeys), checkIDs: x(queryCheckIDs),
 		next: x(queryNext), due: x(queryDue), paused: x(queryPaused), topics: x(queryTopics), rows: x(queryRows),
 		readyRows: x(queryReadyRows), wantedTopics: x(queryWantedTopics),
 		pause: x(queryPause), probe: x(queryProbe), state: x(queryState), allRows: x(queryAllRows),

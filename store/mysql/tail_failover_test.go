@@ -24,7 +24,7 @@ func TestTail_FollowsAFailover(t *testing.T) {
 		r := startRelay(t, old.store(t, func(c *Config) {
 			c.URL, c.URLFunc = "", func(context.Context) (string, error) { return address.Load().URL(old.relayUser, old.name), nil }
 		}))
-		r.streams(t)
+		r.reads(t, "tail: wake-up only")
 		r.delivers(t, old)
 
 		promoted := *old
@@ -40,7 +40,7 @@ func TestTail_FollowsAFailover(t *testing.T) {
 		eventually(t, "the reader has moved", func() bool {
 			return promoted.Count(t, "SELECT COUNT(*)"+readersOf) == 1 && old.Count(t, "SELECT COUNT(*)"+readersOf) == 0
 		})
-		r.streams(t)
+		r.reads(t, "tail: wake-up only")
 		r.delivers(t, &promoted)
 		if n := len(r.broker.Log()); n != 2 {
 			t.Errorf("%d deliveries of 2 events", n)

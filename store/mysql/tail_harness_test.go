@@ -102,7 +102,7 @@ func startTail(t *testing.T, store *Store, timeout time.Duration) *tailing {
 	var running sync.WaitGroup
 	running.Go(func() {
 		l.ended <- store.Tail(ctx, relay.Tail{
-			Bytes: 8 << 20, Timeout: timeout, Ring: func() { l.rings.Add(1) },
+			Bytes: 1, Timeout: timeout, Ring: func() { l.rings.Add(1) },
 			Started: func(relay.Stream) { close(l.started) },
 			Waiting: func(why error) {
 				select {
@@ -189,11 +189,6 @@ func (r tailingRelay) status(t *testing.T) relay.DatabaseStatus {
 func (r tailingRelay) reads(t *testing.T, text string) {
 	t.Helper()
 	eventually(t, "read: "+text, func() bool { return strings.Contains(r.status(t).Read, text) })
-}
-
-func (r tailingRelay) streams(t *testing.T) {
-	t.Helper()
-	eventually(t, "read: tail", func() bool { return r.status(t).Read == relay.ReadTail })
 }
 
 // delivers writes an event, and waits for a wake-up and for the event's settle.

@@ -94,7 +94,7 @@ func TestTail_ARelayGetsOverARefusalAndAKilledConnection(t *testing.T) {
 		r := startRelay(t, s.store(t))
 		r.reads(t, "poll: the user lacks REPLICATION SLAVE")
 		s.Exec(t, TailGrant(d.relayUser))
-		r.streams(t)
+		r.reads(t, "tail: wake-up only")
 		r.delivers(t, s)
 		s.Exec(t, fmt.Sprint("KILL ", s.Count(t, "SELECT ID"+readersOf)))
 		eventually(t, "a second start", func() bool { return r.status(t).Counts.TailStarts == 2 })
@@ -106,14 +106,14 @@ func TestTail_OneOfTwoRelaysTailsAndTheOtherStandsBy(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		s := newTailSetup(t, d)
 		a := startRelay(t, s.store(t))
-		a.streams(t)
+		a.reads(t, "tail: wake-up only")
 		b := startRelay(t, s.store(t))
 		eventually(t, "both have renewed", func() bool { return s.Count(t, "SELECT COUNT(*) FROM {{relay}} WHERE beat > 0") == 2 })
 		for range 2 { // each relay has then acted on the other's row
 			newest := s.Count(t, "SELECT MAX(beat) FROM {{relay}}")
 			eventually(t, "more renewals", func() bool { return s.Count(t, "SELECT MIN(beat) FROM {{relay}}") > newest })
 		}
-		if a, b := a.status(t).Read, b.status(t).Read; a != relay.ReadTail || b != "tail: standing by" {
+		if a, b := a.status(t).Read, b.status(t).Read; a != "tail: wake-up only" || b != "tail: standing by" {
 			t.Fatalf("the relays read %q and %q", a, b)
 		}
 		a.delivers(t, s)
@@ -269,7 +269,7 @@ func testSemisync(t *testing.T, s *setup, p product) {
 		s.Exec(t, "INSTALL PLUGIN rpl_semi_sync_master SONAME 'semisync_master.so'")
 	}
 	s.Exec(t, "DELETE FROM {{outbox}}")
-	l := startStream(t, s)
+	l := tail(t, s.open(t))
 	s.inSession(t, variable+"wait_point = AFTER_SYNC", variable+"timeout = 600000", variable+"enabled = ON")
 	written := make(chan error, 1)
 	go func() { _, err := s.db.Exec(s.names.Expand(outbox.MySQL, insertEvent)); written <- err }()
@@ -278,13 +278,11 @@ func testSemisync(t *testing.T, s *setup, p product) {
 	if n := s.Count(t, "SELECT COUNT(*) FROM {{outbox}}"); n != 0 || len(written) > 0 {
 		t.Fatalf("the commit has not waited: %d rows", n)
 	}
-	wantTailed(t, l.next(t), "waiting")
 	s.Exec(t, variable+"enabled = OFF")
 	must(t, receive(t, "the commit", written))
-	wantTailed(t, l.next(t), "x") // which MariaDB has compressed here
 
 	r := startRelay(t, s.store(t))
-	r.streams(t)
+	r.reads(t, "tail: wake-up only")
 	eventually(t, "the first event", func() bool { return s.Count(t, "SELECT COUNT(*) FROM {{outbox}}") == 0 })
 	s.inSession(t, variable+"timeout = 300", variable+"enabled = ON")
 	r.delivers(t, s)

@@ -67,11 +67,6 @@ func (s statements) commitsXA(verb, id string, inserted bool) bool {
 	return false
 }
 
-func isSavepoint(kind byte, head []byte) bool {
-	_, text := cutQuery(kind, head)
-	return bytes.HasPrefix(text, []byte("SAVEPOINT "))
-}
-
 // cutQuery returns the session's default schema and the beginning of the statement. They
 // follow a fixed part and the session's variables.
 func cutQuery(kind byte, head []byte) (schema, text []byte) {
