@@ -29,8 +29,8 @@ type Lease struct {
 
 // Leases returns all leases, oldest first. It must use find: see "Sharded clusters".
 func (db *DB) Leases(ctx context.Context) (leases []Lease, err error) {
-	stored := Ascending("epoch", "beat", "host", "version", "claim", "lanes", "unreachable", "started_at", "renewed_at")
-	fields := append(stored, bson.E{Key: "now", Value: "$$NOW"})
+	fields := Ascending("epoch", "beat", "host", "version", "claim", "lanes", "unreachable", "started_at", "renewed_at")
+	fields = append(fields, bson.E{Key: "now", Value: "$$NOW"})
 	cursor, err := db.Relay.Find(ctx, bson.M{}, options.Find().SetSort(Ascending("started_at", "_id")).SetProjection(fields))
 	if err != nil {
 		return nil, err
