@@ -42,6 +42,7 @@ func restAfter(quiet time.Duration) time.Duration { return min(commitRest+quiet/
 var (
 	errNoDoorbell = fmt.Errorf("with the doorbell off, the outbox %w", ability.ErrPollingOnly)
 	errNoGTIDs    = fmt.Errorf("a server without a binary log and GTIDs of its own %w", ability.ErrPollingOnly)
+	errRationed   = fmt.Errorf("under max_user_connections, an outbox without its own max_connections %w", ability.ErrPollingOnly)
 	errElsewhere  = fmt.Errorf("an address that leads to several servers %w", ability.ErrPollingOnly)
 )
 
@@ -81,7 +82,8 @@ func (w *waker) fetched(q relay.FetchQuery, f *relay.Fetched) bool {
 		w.armed.Store(false)
 		return false
 	}
-	if q.Arm <= 0 || !w.wanted() {
+	shares := q.Lanes != nil && *q.Lanes != relay.AllLanes // a ring would cost each relay a whole fetch
+	if q.Arm <= 0 || shares || !w.wanted() {
 		return false
 	}
 	w.armed.Store(true)
@@ -116,12 +118,18 @@ func (w *waker) watch(ctx context.Context, server *facts, ring func()) error {
 	}
 	defer c.Close() //nolint:errcheck // it has only read
 	commits := &commitWatch{conn: &conn{driver: c.(session)}, facts: *server}
-	err = commits.conn.query(ctx, "SELECT "+identityOf(server.server), func(v row) error {
-		if text(v[0]) != server.identity {
+	err = commits.conn.query(ctx, "SELECT "+identityOf(server.server)+", @@max_user_connections", func(v row) error {
+		switch {
+		case text(v[0]) != server.identity:
 			return errElsewhere
+		case integer(v[1]) > 0 && w.db.cfg.MaxConnections == 0: // this may be the connection that delivery needs next
+			return errRationed
 		}
 		return nil
 	})
+	if err == nil { // The waits are no slow queries. A server that refuses the setting only logs them.
+		_ = commits.conn.query(ctx, "SET SESSION long_query_time = 10")
+	}
 	for err == nil && w.wanted() && w.db.opened.Load() == server && c.(driver.Validator).IsValid() {
 		if !w.armed.Load() {
 			select {

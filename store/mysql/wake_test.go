@@ -65,6 +65,9 @@ func TestListen_WatchesOnlyAfterAnEvent(t *testing.T) {
 			t.Error("an outbox without events is watched")
 		}
 		l.deliver(t)
+		if fetchRows(t, l.opened, relay.FetchQuery{Arm: time.Second, Lanes: &relay.Lanes{7}}).Armed {
+			t.Error("a relay that shares the lanes watches")
+		}
 		l.ringsAfter(t, "the start", func() { l.arm(t) })
 		fetchRows(t, l.opened, relay.FetchQuery{Peek: true, Disarm: true})
 		l.ringsAfter(t, "a commit after a needless ring", func() { l.Exec(t, insertEvent) })
@@ -109,6 +112,18 @@ func TestListen_LeavesAServerThatTheStoreHasLeft(t *testing.T) {
 		l.opened.db.opened.Store(&moved)
 		eventually(t, "the end", func() bool { return l.arm(t) && len(l.ended) > 0 })
 		if err := <-l.ended; !errors.Is(err, errElsewhere) {
+			t.Errorf("ended with %v", err)
+		}
+	})
+}
+
+func TestListen_LeavesALimitedUserItsConnections(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		l := listen(t, d)
+		l.Exec(t, "ALTER USER "+account(l.relayUser)+" WITH MAX_USER_CONNECTIONS 5")
+		l.deliver(t)
+		l.arm(t)
+		if err := receive(t, "the end", l.ended); !errors.Is(err, errRationed) {
 			t.Errorf("ended with %v", err)
 		}
 	})

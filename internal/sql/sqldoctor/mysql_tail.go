@@ -19,7 +19,7 @@ func (e *exam) mysqlDoorbell(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	stop()
 	if err := waker.Listen(ctx, func() {}); errors.Is(err, ability.ErrPollingOnly) {
-		e.find(doctor.Note, "turn on log_bin and, on MySQL, gtid_mode; in a replication group use read: tail; or set doorbell: off",
+		e.find(doctor.Note, "turn on log_bin and, on MySQL, gtid_mode, and restart the relays; in a replication group use read: tail; or set doorbell: off",
 			"%v: an event after a quiet time waits up to poll_interval", err)
 	}
 	return nil

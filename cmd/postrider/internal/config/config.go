@@ -46,7 +46,7 @@ type Database struct {
 	Batch         int      `yaml:"batch" default:"0" doc:"The most events that one query reads. 0 means 2000, or 100 with competing claims."`
 	WhenFull      string   `yaml:"when_full" default:"again" enum:"again,wait" doc:"With competing claims: after a full batch, claim again at once, or wait for poll_interval."`
 	OnError       string   `yaml:"on_error" default:"stop" enum:"stop,continue" doc:"With competing claims: whether a failed event stops the batch. \"stop\" sends one event at a time, so it is slower. With either value, other destinations do not wait for a slow one."`
-	Doorbell      string   `yaml:"doorbell" default:"auto" enum:"auto,on,off" doc:"Whether a commit wakes an idle relay, by NOTIFY on PostgreSQL or GTIDs on MySQL, and whether \"migrate up\" installs PostgreSQL's trigger."`
+	Doorbell      string   `yaml:"doorbell" default:"auto" enum:"auto,on,off" doc:"Whether a commit wakes an idle relay, by NOTIFY on PostgreSQL or, for a minute after an event, by GTIDs on MySQL, and whether \"migrate up\" installs PostgreSQL's trigger."`
 	Retention     Duration `yaml:"retention" default:"24h" doc:"How long delivered events are kept. 0s keeps none, which is fastest but leaves nothing to replay. Rows that are marked as sent in an adopted table expire only with \"sent.prune\"."`
 	History       string   `yaml:"history" default:"full" enum:"full,head" doc:"What is kept of a delivered event. \"head\" omits the payload and headers, so the event cannot be replayed."`
 	DeadRetention Duration `yaml:"dead_retention" default:"0s" doc:"How long dead letters are kept. 0s keeps them forever."`
