@@ -37,6 +37,7 @@ func TestSpring(t *testing.T) {
 			t.Run(boot+"/"+driver, func(t *testing.T) {
 				if boot != "boot4" || driver == "mysql" {
 					tier.Full(t)
+					t.Parallel()
 				}
 				if driver == "mongodb" {
 					runJUnit(t, boot, jdbcLibraries, "io.github.postrider.mongodb", "POSTRIDER_JAVA_MONGODB="+mongotest.MigratedURL(t))
@@ -47,22 +48,26 @@ func TestSpring(t *testing.T) {
 		}
 		t.Run(boot+"/h2", func(t *testing.T) {
 			tier.Full(t)
+			t.Parallel()
 			runJUnit(t, boot, unusedByPlainJDBC, "io.github.postrider.guide")
 		})
 		t.Run(boot+"/without a JDBC driver", func(t *testing.T) {
 			tier.Full(t)
+			t.Parallel()
 			runJUnit(t, boot, optionalSQLLibraries, "io.github.postrider.driverless", "POSTRIDER_JAVA_MONGODB="+mongotest.MigratedURL(t))
 		})
 	}
 	t.Run("without optional libraries", runOrderService)
 	t.Run("with a relay", func(t *testing.T) {
 		tier.Full(t)
+		t.Parallel()
 		_, jdbc := springDatabase(t, "postgresql")
 		runJUnit(t, "boot4", unusedByPlainJDBC, "io.github.postrider.relay",
 			"SPRING_DATASOURCE_URL="+jdbc, "POSTRIDER_RELAY_COMMAND="+testenv.Command(t))
 	})
 	t.Run("with SQL and MongoDB", func(t *testing.T) {
 		tier.Full(t)
+		t.Parallel()
 		postgres := testenv.Postgres(t).Database(t, testenv.Migrated(outbox.Names{}))
 		runJUnit(t, "boot4", "r2dbc|^h2-", "io.github.postrider.mixed",
 			"POSTRIDER_JDBC_POSTGRES="+jdbcURL(t, "postgresql", postgres), "POSTRIDER_JAVA_MONGODB="+mongotest.MigratedURL(t))
