@@ -100,7 +100,7 @@ func newDatabase(t testing.TB, o databaseOption) *database {
 	if o.pooler != nil {
 		d.through = testenv.PgBouncer(t, d.pg, *o.pooler).URL
 	}
-	db, err := sql.Open("pgx", d.admin)
+	db, err := sql.Open("pgx", d.admin+"&client_encoding=UTF8") // pgx sends UTF-8 without saying so
 	must(t, err)
 	t.Cleanup(func() { db.Close() })
 	d.db = db
