@@ -50,7 +50,7 @@ func (e *exam) mysqlRights(ctx context.Context) error {
 
 func (e *exam) mysqlIndexes(ctx context.Context) error {
 	const query = `SELECT INDEX_NAME FROM information_schema.STATISTICS WHERE ` + mysqlSchema
-	if err := e.requireIndexes(ctx, query, "hot", "retry", "dead_died"); err != nil || e.Adopted != nil {
+	if err := requireIndexes(ctx, e, query, "hot", "retry", "dead_died"); err != nil || e.Adopted != nil {
 		return err
 	}
 	// Tables before schema version 5 lack this index, and a relay runs without it.

@@ -70,7 +70,7 @@ const (
 )
 
 func (e *exam) postgresIndexes(ctx context.Context) error {
-	err := e.requireIndexes(ctx, `SELECT indexname FROM pg_indexes WHERE schemaname = $1`, "hot", "held", "retry", "scheduled", "dead_died")
+	err := requireIndexes(ctx, e, `SELECT indexname FROM pg_indexes WHERE schemaname = $1`, "hot", "held", "retry", "scheduled", "dead_died")
 	if err != nil {
 		return err
 	}

@@ -124,7 +124,7 @@ func clock(query string) func(*exam, context.Context) error {
 
 // requireIndexes finds which of ours, by the ends of their names, are not among those
 // that a query lists.
-func (e *exam) requireIndexes(ctx context.Context, query string, suffixes ...string) error {
+func requireIndexes(ctx context.Context, e *exam, query string, suffixes ...string) error {
 	var name string
 	have := map[string]bool{}
 	if err := e.each(ctx, query, []any{e.Names.Schema}, []any{&name}, func() { have[name] = true }); err != nil {
