@@ -201,5 +201,5 @@ func TestCancel_RefusesAnUnclearSelection(t *testing.T) {
 	} {
 		contains(t, exits(t, exitMistake, d.env(), strings.Fields("cancel "+args)...).errors, want)
 	}
-	contains(t, fails(t, d.env(), "cancel", "--key", "nobody"), "no event of this id or key")
+	contains(t, fails(t, d.env(), "cancel", "--key", "nobody"), "applies to no event with this id or key")
 }
