@@ -102,7 +102,7 @@ func TestBranches_EachSideIsDownInTurn(t *testing.T) {
 			strike, heal func()
 			readOther    func() []message
 		}{
-			{"the webhook", "the stream", s.hook.Refuse, s.hook.Resume, s.read},
+			{"the webhook", "the stream", s.hook.Refuse, s.hook.Resume, s.follow},
 			{"the stream", "the webhook", s.nats.Kill, s.nats.Start, s.hook.read},
 		} {
 			s.note("%s is down", side.down)

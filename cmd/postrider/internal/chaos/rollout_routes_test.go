@@ -54,7 +54,7 @@ func (d *deployment) replace(i int, to revision) {
 	d.note("%s stops", d.pods[i].name)
 	d.stop(d.pods[i])
 	d.pods = slices.Delete(d.pods, i, i+1)
-	d.goesOn("the stream", d.read, 50)
+	d.goesOn("the stream", d.follow, 50)
 }
 
 func (d *deployment) roll(to revision) {

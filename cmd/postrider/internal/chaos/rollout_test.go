@@ -37,7 +37,7 @@ func TestRollout_FromTheLastReleaseAndBack(t *testing.T) {
 		s.broken = true
 		for _, to := range []revision{{route: withHook}, released} {
 			s.hook.Refuse()
-			s.goesOn("the stream", s.read, 50)
+			s.goesOn("the stream", s.follow, 50)
 			d.roll(to)
 			s.hook.Resume()
 			s.goesOn("the webhook", s.hook.read, 50)

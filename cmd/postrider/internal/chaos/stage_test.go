@@ -131,6 +131,7 @@ type stage struct {
 	broken bool // something was broken: duplicates may be there
 
 	administrator *administrator
+	followed      []message // see follow
 
 	began    time.Time
 	mu       sync.Mutex

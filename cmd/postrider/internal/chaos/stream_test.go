@@ -28,7 +28,20 @@ func (m message) String() string {
 }
 
 // read returns the whole stream.
-func (s *stage) read() (all []message) {
+func (s *stage) read() []message { return s.readAfter(0) }
+
+// follow is read for a caller that polls. It asks only for the messages that it has not seen yet,
+// because reading all of them again would starve the relays.
+func (s *stage) follow() []message {
+	var seen uint64
+	if n := len(s.followed); n > 0 {
+		seen = s.followed[n-1].seq
+	}
+	s.followed = append(s.followed, s.readAfter(seen)...)
+	return s.followed
+}
+
+func (s *stage) readAfter(seq uint64) (all []message) {
 	s.Helper()
 	s.withStream(func(ctx context.Context, js jetstream.JetStream) error {
 		stream, err := js.Stream(ctx, streamName)
@@ -36,10 +49,13 @@ func (s *stage) read() (all []message) {
 			return err
 		}
 		last := stream.CachedInfo().State.LastSeq
-		if last == 0 {
+		if last <= seq {
 			return nil
 		}
-		consumer, err := js.OrderedConsumer(ctx, streamName, jetstream.OrderedConsumerConfig{HeadersOnly: true})
+		consumer, err := js.OrderedConsumer(ctx, streamName, jetstream.OrderedConsumerConfig{
+			HeadersOnly: true, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: seq + 1,
+			InactiveThreshold: 10 * time.Second, // the server limits the number of consumers
+		})
 		if err != nil {
 			return err
 		}
