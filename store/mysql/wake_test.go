@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"sync"
@@ -26,10 +27,15 @@ type listening struct {
 func listen(t *testing.T, d *database) *listening {
 	t.Helper()
 	l := &listening{setup: newSetup(t, d, outbox.Names{}), ended: make(chan error, 1)}
-	l.opened = l.open(t)
-	if !l.opened.db.opened.Load().numbersCommits() {
+	var name, mode string // MariaDB has no such variable, and always has GTIDs
+	err := d.db.QueryRowContext(t.Context(), "SHOW GLOBAL VARIABLES LIKE 'gtid_mode'").Scan(&name, &mode)
+	if !errors.Is(err, sql.ErrNoRows) {
+		must(t, err)
+	}
+	if mode == "OFF" {
 		t.Skip("this version has no GTIDs by default")
 	}
+	l.opened = l.open(t)
 	l.opened.db.pool.Close()
 	l.opened.db.pool = l.opened.db.newPool(0) // so any second session is the waker's
 	var running sync.WaitGroup
