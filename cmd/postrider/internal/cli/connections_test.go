@@ -90,8 +90,8 @@ func TestConnections_OfAnActiveRelayAndAStandbyWhileIdle(t *testing.T) {
 		"postgres adopted":     {newPG, adopted, theirs, loadOld, 2, 1, false},
 		"postgres schemas":     {newPG, `, schema: "tenant_*"`, "CREATE SCHEMA tenant_a; CREATE SCHEMA tenant_b", "SET search_path = tenant_a; " + load, 2, 1, false},
 		"postgres tail":        {logical, ", read: tail", "", load, 2, 1, false},
-		"mariadb":              {newMariaDB, ", doorbell: off", "", load, 1, 1, true},
-		"mariadb doorbell":     {newMariaDB, "", "", load, 2, 1, false}, // for a minute after an event
+		"mariadb":              {newMariaDB, "", "", load, 2, 1, true}, // for a minute after an event
+		"mariadb doorbell off": {newMariaDB, ", doorbell: off", "", load, 1, 1, false},
 		"mariadb adopted at 7": {newMariaDB, adopted + ", max_connections: 7", theirs, loadOld, 2, 1, false},
 		"mariadb tail":         {logged, ", read: tail", "", load, 2, 1, false},
 		"mongodb at 4":         {mongo, ", max_connections: 4", "", "", 3, 2, false}, // one monitors the server
