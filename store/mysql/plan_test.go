@@ -49,9 +49,15 @@ func TestS22_S53_PlansOfTheHotStatements(t *testing.T) {
 		refs := refList([]*relay.Ref{{ID: relay.IntID(1)}, {ID: relay.IntID(2)}})
 		topic, closed := bytesValue("bench"), rawSQL(store.db.sql.closedKey)
 		first := func(text string) string { before, _, _ := strings.Cut(text, ";"); return before }
+		peek := func(probes []int64, outside rawSQL) string {
+			return bind(controlsFor(t.Context(), store.db.sql.peek), rawSQL("''"), rawSQL("NULL"), rawSQL(store.db.sql.anyHeld), intList(probes), closed, outside, 100)
+		}
 		plans := map[string]struct{ query, key string }{
 			"fetch":            {bind(store.db.sql.rows, closed, topic, notInFlight(nil), rawSQL(""), 100), "hot"},
 			"fetch in flight":  {bind(store.db.sql.rows, closed, topic, notInFlight(skip), inLanes(&relay.Lanes{7}), 100), "hot"},
+			"peek":             {peek(nil, ""), "retry"},
+			"peek in flight":   {peek([]int64{1}, skipping(skip[1:3])), "retry"},
+			"peek, scattered":  {peek([]int64{1}, skipping(skip[1:])), "retry"},
 			"short fetch":      {bind(store.db.sql.allRows, closed, rawSQL(""), 100), "retry"},
 			"short in flight":  {bind(store.db.sql.allRows, closed, notInFlight(skip[:3]), 100), "retry"},
 			"short with floor": {bind(store.db.sql.allFresh, closed, notInFlight(skip[:3])+" AND o.id > 1", 100), "PRIMARY"},
