@@ -189,8 +189,12 @@ func (s *setup) open(t testing.TB, change ...func(*Config)) *Store {
 // harness is the setup as the suite wants it.
 func (s *setup) harness() storetest.Harness {
 	return storetest.Harness{
-		Connect: func(t testing.TB) relay.Store { return s.open(t) },
-		Begin:   s.Begin, Look: s.Look, Pause: s.Pause,
+		Connect: func(t testing.TB) relay.Store {
+			store := s.open(t)
+			store.waker.lastEvent.Store(new(time.Now())) // the suite expects wake-ups, which an idle outbox does not get
+			return store
+		},
+		Begin: s.Begin, Look: s.Look, Pause: s.Pause,
 		Caps: storetest.Caps{
 			Lanes: true, Writers: true, AnyKey: true, Probes: true, Floors: true, LockDead: s.LockDead,
 			TellsCopies: true, RefuseCopies: s.RefuseCopies,

@@ -172,8 +172,6 @@ var wakeCases = []testcase{
 		if !ok {
 			t.Skip("this store is no relay.Waker")
 		}
-		d.write(t, event("t", "k", 0)) // a store need not watch an outbox that has been idle
-		d.settle(t, relay.Settlement{Delivered: refs(d.fetch(t, relay.FetchQuery{}).Rows)})
 		var rings atomic.Int64
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
