@@ -22,6 +22,7 @@ type doorbell struct {
 	signal    chan struct{}
 	listening bool
 	err       error // why the last connection ended
+	declined  bool  // the store was not armed by the last empty fetch that asked for it
 	asleep    bool
 	armedAt   time.Time
 
@@ -111,6 +112,13 @@ func (d *doorbell) disconnected(err error) {
 	d.listening, d.err = false, err
 }
 
+// fetched records whether the store lets itself be armed. MySQL does not while the outbox is idle.
+func (d *doorbell) fetched(q FetchQuery, f Fetched) {
+	if q.Arm > 0 && !q.Disarm && len(f.Rows)+len(f.Closed) == 0 {
+		d.declined = !f.Armed
+	}
+}
+
 // sleep records that a fetch has armed the store.
 func (d *doorbell) sleep(now time.Time) { d.asleep, d.armedAt = true, now }
 func (d *doorbell) wake()               { d.asleep = false }
@@ -135,6 +143,8 @@ func (d *doorbell) extend(now time.Time, failed func()) {
 // state is [DatabaseStatus].Wakeup while the log is not tailed.
 func (d *doorbell) state() string {
 	switch {
+	case d.listening && d.declined:
+		return "poll"
 	case d.listening:
 		return "bell"
 	case d.connect != nil && d.disconnect == nil:

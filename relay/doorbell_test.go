@@ -17,6 +17,7 @@ type watchedBell struct {
 	*memory.Store
 	listeners, armings atomic.Int64
 	deaf               atomic.Bool // Listen fails after a while, as behind a pooler
+	declines           atomic.Bool // no fetch arms it, as on an idle MySQL
 }
 
 func (b *watchedBell) Listen(ctx context.Context, ring func()) error {
@@ -35,6 +36,9 @@ func (b *watchedBell) Listen(ctx context.Context, ring func()) error {
 func (b *watchedBell) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
 	if q.Arm > 0 {
 		b.armings.Add(1)
+	}
+	if b.declines.Load() {
+		q.Arm = 0
 	}
 	return b.Store.Fetch(ctx, q)
 }
@@ -77,6 +81,26 @@ func TestDoorbell_ARelayListensOnlyWhileItOwnsLanes(t *testing.T) {
 			delete(bells, active)
 			check()
 		}
+	})
+}
+
+func TestDoorbell_TheStatusSaysPollWhileTheStoreIsNotArmed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		n, b := w.watchedNode(false, 0)
+		for _, want := range []string{"bell", "poll", "bell"} {
+			b.declines.Store(want == "poll")
+			time.Sleep(time.Minute)
+			for range 100 { // also between a notification and the next arming
+				if got := n.status().Wakeup; got != want {
+					t.Fatalf("wake-up %q, want %q", got, want)
+				}
+				w.put("orders", "", "")
+				time.Sleep(time.Millisecond)
+			}
+		}
+		n.stop()
 	})
 }
 
