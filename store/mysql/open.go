@@ -144,6 +144,7 @@ type facts struct {
 	server    mysqlserver.Version
 	version   string
 	identity  string
+	userLimit int64 // max_user_connections, of the account or else of the server
 	variables map[string]string
 }
 
@@ -159,7 +160,10 @@ func (s *Store) facts(ctx context.Context) (f facts, err error) {
 	if err := f.server.Check(); err != nil {
 		return f, relay.Misconfigured(err)
 	}
-	err = s.db.run(ctx, work, "SELECT "+identityOf(f.server), func(v row) error { f.identity = text(v[0]); return nil })
+	err = s.db.run(ctx, work, "SELECT "+identityOf(f.server)+", @@max_user_connections", func(v row) error {
+		f.identity, f.userLimit = text(v[0]), integer(v[1])
+		return nil
+	})
 	return f, err
 }
 

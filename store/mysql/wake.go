@@ -41,9 +41,11 @@ func restAfter(quiet time.Duration) time.Duration { return min(commitRest+quiet/
 
 var (
 	errNoDoorbell = fmt.Errorf("with the doorbell off, the outbox %w", ability.ErrPollingOnly)
-	errNoGTIDs    = fmt.Errorf("a server without a binary log and GTIDs of its own %w", ability.ErrPollingOnly)
-	errRationed   = fmt.Errorf("under max_user_connections, an outbox without its own max_connections %w", ability.ErrPollingOnly)
-	errElsewhere  = fmt.Errorf("an address that leads to several servers %w", ability.ErrPollingOnly)
+	errNoGTIDs    = relay.Hint(fmt.Errorf("a server without a binary log and GTIDs of its own %w", ability.ErrPollingOnly),
+		"turn on log_bin and, on MySQL, gtid_mode, and restart the relays; in a replication group use read: tail; or set doorbell: off")
+	errRationed = relay.Hint(fmt.Errorf("under max_user_connections, an outbox without its own max_connections %w", ability.ErrPollingOnly),
+		"set max_connections in the relay's databases, so that all relays stay within the user's limit; or set doorbell: off")
+	errElsewhere = fmt.Errorf("an address that leads to several servers %w", ability.ErrPollingOnly)
 )
 
 // Listen implements relay.Waker. It needs no privilege, but the server must write a binary log with
@@ -57,6 +59,8 @@ func (s *Store) Listen(ctx context.Context, ring func()) error {
 			return errNotOpen
 		case !opened.numbersCommits():
 			return errNoGTIDs
+		case w.rationed(opened.userLimit):
+			return errRationed
 		case w.armed.Load() && w.wanted():
 			if err := w.watch(ctx, opened, ring); err != nil {
 				return wrap("watch commits", err)
@@ -82,8 +86,11 @@ func (w *waker) fetched(q relay.FetchQuery, f *relay.Fetched) bool {
 		w.armed.Store(false)
 		return false
 	}
-	shares := q.Lanes != nil && *q.Lanes != relay.AllLanes // a ring would cost each relay a whole fetch
-	if q.Arm <= 0 || shares || !w.wanted() {
+	if q.Lanes != nil && *q.Lanes != relay.AllLanes { // a ring would cost each relay a whole fetch
+		w.armed.Store(false)
+		return false
+	}
+	if q.Arm <= 0 || !w.wanted() {
 		return false
 	}
 	w.armed.Store(true)
@@ -96,6 +103,9 @@ func (w *waker) fetched(q relay.FetchQuery, f *relay.Fetched) bool {
 
 // wanted reports whether watching is worth a connection. A Tail rings by itself.
 func (w *waker) wanted() bool { return w.quiet() < watchFor && w.tailer.running.Load() == 0 }
+
+// rationed reports whether watching might take the connection that delivery needs next.
+func (w *waker) rationed(userLimit int64) bool { return userLimit > 0 && w.db.cfg.MaxConnections == 0 }
 
 func (w *waker) quiet() time.Duration {
 	if last := w.lastEvent.Load(); last != nil {
@@ -122,7 +132,7 @@ func (w *waker) watch(ctx context.Context, server *facts, ring func()) error {
 		switch {
 		case text(v[0]) != server.identity:
 			return errElsewhere
-		case integer(v[1]) > 0 && w.db.cfg.MaxConnections == 0: // this may be the connection that delivery needs next
+		case w.rationed(integer(v[1])): // the limit was set after Open
 			return errRationed
 		}
 		return nil

@@ -92,6 +92,18 @@ func TestListen_WatchesOnlyAfterAnEvent(t *testing.T) {
 	})
 }
 
+func TestListen_StopsOnceTheLanesAreShared(t *testing.T) {
+	w := &waker{tailer: &tailer{}}
+	w.lastEvent.Store(new(time.Now()))
+	if !w.fetched(relay.FetchQuery{Arm: time.Second}, &relay.Fetched{}) {
+		t.Fatal("not armed with all lanes")
+	}
+	w.fetched(relay.FetchQuery{Peek: true, Lanes: &relay.Lanes{7}}, &relay.Fetched{})
+	if w.armed.Load() {
+		t.Error("still armed with some lanes")
+	}
+}
+
 func TestListen_BoundsTheRingsForUnrelatedCommits(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		l, began := listen(t, d), time.Now()
@@ -131,6 +143,15 @@ func TestListen_LeavesALimitedUserItsConnections(t *testing.T) {
 		l.arm(t)
 		if err := receive(t, "the end", l.ended); !errors.Is(err, errRationed) {
 			t.Errorf("ended with %v", err)
+		}
+		must(t, l.opened.Close())
+		ended, cancel := context.WithCancel(t.Context()) // so it cannot connect to find out
+		cancel()
+		for own, want := range map[int]error{0: errRationed, 4: context.Canceled} {
+			store := l.open(t, func(c *Config) { c.MaxConnections = own })
+			if err := store.Listen(ended, nil); !errors.Is(err, want) {
+				t.Errorf("opened under the limit, with MaxConnections %d: %v", own, err)
+			}
 		}
 	})
 }
