@@ -5,22 +5,17 @@ import (
 	"context"
 	"errors"
 
-	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/relay"
 )
 
-// mysqlDoorbell asks the store whether the server has GTIDs, which it knows without listening.
+// mysqlDoorbell says why GTIDs cannot wake a relay.
 func (e *exam) mysqlDoorbell(ctx context.Context) error {
-	waker, ok := e.Store.(relay.Waker)
-	if !ok || !e.Doorbell || e.Tail != nil {
+	if !e.Doorbell || e.Tail != nil {
 		return nil
 	}
-	ctx, stop := context.WithCancel(ctx)
-	stop()
-	if err := waker.Listen(ctx, func() {}); errors.Is(err, ability.ErrPollingOnly) {
-		e.find(doctor.Note, "turn on log_bin and, on MySQL, gtid_mode, and restart the relays; in a replication group use read: tail; or set doorbell: off",
-			"%v: an event after a quiet time waits up to poll_interval", err)
+	if why := doctor.WhyPollingOnly(ctx, e.Store); why != nil {
+		e.find(doctor.Note, relay.HintOf(why), "%v: an event after a quiet time waits up to poll_interval", why)
 	}
 	return nil
 }

@@ -154,16 +154,20 @@ func TestConnections_ALimitThatCannotWorkIsRefused(t *testing.T) {
 
 func TestDoctor_AddsUpTheConnectionsOfAServer(t *testing.T) {
 	t.Parallel()
+	mariaDB := func(options ...string) func(*testing.T) func() database {
+		return func(t *testing.T) func() database {
+			tier.Full(t)
+			my := testenv.StartMariaDB(t, testenv.MySQLConfig{Options: append(options, "--max-connections=36")})
+			return func() database { return database{url: my.Database(t), my: my} }
+		}
+	}
 	for name, newDatabase := range map[string]func(*testing.T) func() database{
 		"postgres": func(t *testing.T) func() database {
 			pg := testenv.StartPostgres(t, testenv.PGConfig{Settings: map[string]string{"max_connections": "36"}})
 			return func() database { return database{url: pg.Database(t), pg: pg} }
 		},
-		"mariadb": func(t *testing.T) func() database {
-			tier.Full(t)
-			my := testenv.StartMariaDB(t, testenv.MySQLConfig{Options: []string{"--max-connections=36"}})
-			return func() database { return database{url: my.Database(t), my: my} }
-		},
+		"mariadb":               mariaDB(),
+		"mariadb without GTIDs": mariaDB("--skip-log-bin"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -173,7 +177,7 @@ func TestDoctor_AddsUpTheConnectionsOfAServer(t *testing.T) {
 				text := fmt.Sprintf("databases: [{name: a, url: %q, max_connections: %d}, {name: b, url: %q, max_connections: %[2]d}]", a.url, limit, b.url)
 				return program(t, nil, "doctor", "--config", putFile(t, t.TempDir(), "postrider.yaml", text)).shown()
 			}
-			peak := map[string]string{"postgres": "20", "mariadb": "24"}[name]
+			peak := map[string]string{"postgres": "20", "mariadb": "24", "mariadb without GTIDs": "20"}[name]
 			contains(t, doctor(0), "action (connections): under load, 2 relays could take "+peak+" of this server's 36 connections for 2 databases")
 			if out := doctor(4); strings.Contains(out, "(connections)") || !strings.Contains(out, ", connections") {
 				t.Error(out)

@@ -312,7 +312,7 @@ func examineDatabase(ctx context.Context, conn connector, cfg *config.Config, d 
 		patient.Adopted = &doctor.Adopted{Table: d.Table, Faults: func(ctx context.Context) (doctor.Findings, error) { return faultsOf(ctx, d, db) }}
 	}
 	found := databaseCheckup{Name: d.Name, State: "fine", Checkup: doctor.Examine(ctx, patient)}
-	found.noteDemand(readDemand(ctx, cfg, d, db))
+	found.noteDemand(readDemand(ctx, cfg, d, db, store))
 	if found.Actions() > 0 {
 		found.State = "findings"
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // readDemand asks a database for its server's limit and for its live relays.
-func readDemand(ctx context.Context, cfg *config.Config, d config.Database, db *connection) (doctor.Demand, error) {
+func readDemand(ctx context.Context, cfg *config.Config, d config.Database, db *connection, store relay.Store) (doctor.Demand, error) {
 	reader, ok := db.Conn.(doctor.CapacityReader)
 	if !ok {
 		return doctor.Demand{}, nil
@@ -21,8 +21,11 @@ func readDemand(ctx context.Context, cfg *config.Config, d config.Database, db *
 	ctx, cancel := context.WithTimeout(ctx, doctor.CheckTime)
 	defer cancel()
 	capacity, err := reader.Capacity(ctx)
-	if err != nil {
+	if err != nil || capacity.Server == "" {
 		return doctor.Demand{}, err
+	}
+	if doctor.WhyPollingOnly(ctx, store) != nil {
+		d.Doorbell = "off" // so its connection does not count
 	}
 	resolves := slices.ContainsFunc(cfg.Targets(), func(t config.Target) bool { return t.Resolve != "" && t.Route.Serves(d.Name) })
 	demand := doctor.Demand{Capacity: capacity, PerRelay: plugins.PeakConnections(d, resolves), Pooled: d.DirectURL != "" || d.DirectURLFile != ""}
