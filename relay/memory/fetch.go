@@ -35,10 +35,13 @@ func (d *Database) fetch(ctx context.Context, q relay.FetchQuery, v view) relay.
 	var candidates []candidate
 	ranks := map[string]int{}
 	for _, r := range d.tables.rows {
-		if !r.ready() || skip[r.ID] || !wanted(q, r) || belowFloor(q, r) {
+		if !r.ready() || !wanted(&q, r) {
 			continue
 		}
-		rank := ranks[r.Topic]
+		rank := ranks[r.Topic] // one row beyond the bound shows that there are more
+		if rank > max(q.Rows, 1) || skip[r.ID] || belowFloor(q, r) {
+			continue
+		}
 		ranks[r.Topic]++
 		candidates = append(candidates, candidate{r, rank})
 	}
@@ -58,7 +61,7 @@ func (d *Database) fetch(ctx context.Context, q relay.FetchQuery, v view) relay.
 		}
 	}
 
-	out.Due, out.Next = due(q, d.tables.waiting(), v)
+	out.Due, out.Next = d.tables.due(q, heads, v)
 	for _, r := range d.tables.rows {
 		if !r.scheduled() {
 			continue
@@ -95,8 +98,8 @@ func belowFloor(q relay.FetchQuery, r *record) bool {
 }
 
 // wanted: of a lane and a topic that the query asks for.
-func wanted(q relay.FetchQuery, r *record) bool {
-	if q.Lanes != nil && !q.Lanes.Has(r.lane()) {
+func wanted(q *relay.FetchQuery, r *record) bool {
+	if q.Lanes != nil && !q.Lanes.Has(r.lane) {
 		return false
 	}
 	return !slices.Contains(q.Without, r.Topic)
@@ -105,7 +108,13 @@ func wanted(q relay.FetchQuery, r *record) bool {
 // heads returns the lowest held row of each closed key. The empty key is never
 // closed.
 func (t *tables) heads() map[relay.Key]*record {
-	heads := map[relay.Key]*record{}
+	failed := 0
+	for _, r := range t.rows {
+		if r.held == relay.HeldRetry {
+			failed++
+		}
+	}
+	heads := make(map[relay.Key]*record, failed) // growing it would cost more than filling it
 	for _, r := range t.rows {
 		if r.held != "" && r.Row.Key.Key != "" && heads[r.Row.Key] == nil {
 			heads[r.Row.Key] = r
@@ -114,30 +123,23 @@ func (t *tables) heads() map[relay.Key]*record {
 	return heads
 }
 
-// waiting returns the rows whose retry_at is what their key waits for: the
-// heads, and each held row without a key.
-func (t *tables) waiting() []*record {
-	heads := t.heads()
-	var out []*record
+// due returns the keys whose turn has come, the earliest first, and how long until the next
+// one's. A key waits for the retry of its head, and the empty key for that of any row.
+func (t *tables) due(q relay.FetchQuery, heads map[relay.Key]*record, v view) (keys []relay.Key, next time.Duration) {
+	var rows []*record
 	for _, r := range t.rows {
-		if r.held == relay.HeldRetry && (r.Row.Key.Key == "" || heads[r.Row.Key] == r) {
-			out = append(out, r)
-		}
-	}
-	slices.SortStableFunc(out, func(a, b *record) int { return a.retryAt.Compare(b.retryAt) })
-	return out
-}
-
-// due returns the keys whose turn has come, the earliest first, and how long
-// until the next one's.
-func due(q relay.FetchQuery, waiting []*record, v view) (keys []relay.Key, next time.Duration) {
-	for _, r := range waiting {
-		if !wanted(q, r) {
+		if r.held != relay.HeldRetry || !wanted(&q, r) || r.Row.Key.Key != "" && heads[r.Row.Key] != r {
 			continue
 		}
 		if wait := r.wait(v); wait > 0 {
 			next = sooner(next, wait)
-		} else if len(keys) < maxDue && !slices.Contains(keys, r.Row.Key) {
+		} else {
+			rows = append(rows, r)
+		}
+	}
+	slices.SortFunc(rows, func(a, b *record) int { return cmp.Or(a.retryAt.Compare(b.retryAt), byID(a, b.ID)) })
+	for _, r := range rows {
+		if len(keys) < maxDue && (r.Row.Key.Key != "" || !slices.Contains(keys, r.Row.Key)) {
 			keys = append(keys, r.Row.Key)
 		}
 	}
@@ -187,7 +189,7 @@ func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (map[string]rela
 				floors[r.Topic] = floor
 				continue
 			}
-			if q.Lanes == nil || q.Lanes.Has(r.lane()) {
+			if q.Lanes == nil || q.Lanes.Has(r.lane) {
 				floor = relay.IntID(min(floor.Int(), r.ID.Int()))
 			}
 			floors[r.Topic] = floor

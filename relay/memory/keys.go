@@ -28,12 +28,21 @@ func (b *budget) fits(r relay.Row) bool {
 // readKeys reads closed keys from one snapshot.
 func (t *tables) readKeys(keys []relay.Key, limit int, v view) []relay.KeyRead {
 	out := make([]relay.KeyRead, len(keys))
+	rows := make(map[relay.Key][]*record, len(keys))
+	for _, k := range keys {
+		rows[k] = nil
+	}
+	for _, r := range t.rows {
+		if earlier, asked := rows[r.Row.Key]; asked {
+			rows[r.Row.Key] = append(earlier, r)
+		}
+	}
 	var b budget
 	for i, k := range keys {
 		if k.Key == "" {
-			out[i] = t.readKeyless(k, limit, v, &b)
+			out[i] = readKeyless(k, rows[k], limit, v, &b)
 		} else {
-			out[i] = t.readKey(k, limit, v, &b)
+			out[i] = readKey(k, rows[k], limit, v, &b)
 		}
 	}
 	return out
@@ -45,13 +54,10 @@ func (t *tables) readKeys(keys []relay.Key, limit int, v view) []relay.KeyRead {
 //     must be marked and read first;
 //   - before a later row that waits by itself: a transaction with lower ids
 //     committed after that row had failed.
-func (t *tables) readKey(k relay.Key, limit int, v view, b *budget) relay.KeyRead {
+func readKey(k relay.Key, rows []*record, limit int, v view, b *budget) relay.KeyRead {
 	out := relay.KeyRead{Key: k, Open: true}
 	cut := false
-	for _, r := range t.rows {
-		if r.Row.Key != k {
-			continue
-		}
+	for _, r := range rows {
 		if r.ready() {
 			cut = true
 		}
@@ -77,10 +83,10 @@ func (t *tables) readKey(k relay.Key, limit int, v view, b *budget) relay.KeyRea
 
 // readKeyless reads the held rows without a key, each on its own: those whose
 // turn has come.
-func (t *tables) readKeyless(k relay.Key, limit int, v view, b *budget) relay.KeyRead {
+func readKeyless(k relay.Key, rows []*record, limit int, v view, b *budget) relay.KeyRead {
 	out := relay.KeyRead{Key: k, Open: true, Blocked: true}
-	for _, r := range t.rows {
-		if r.Row.Key != k || r.held == "" {
+	for _, r := range rows {
+		if r.held == "" {
 			continue
 		}
 		out.Open = false

@@ -34,7 +34,8 @@ type record struct {
 	relay.Row
 	held    relay.Held
 	retryAt time.Time
-	claimed bool // by a Compete that is under way
+	claimed bool  // by a Compete that is under way
+	lane    uint8 // set when the row enters the table
 }
 
 // Delivered is a row of the history.
@@ -128,8 +129,6 @@ func (r *record) within(v view) relay.Row {
 	return row
 }
 
-func (r *record) lane() uint8 { return relay.LaneOf(r.Key.Key, r.EventID) }
-
 func (r *record) copy() relay.Row {
 	row := r.Row
 	row.Payload = slices.Clone(row.Payload)
@@ -148,13 +147,17 @@ func (r *record) size() int64 {
 func byID(r *record, id relay.RowID) int { return cmp.Compare(r.ID.Int(), id.Int()) }
 
 func (t *tables) add(r *record) {
+	r.lane = relay.LaneOf(r.Key.Key, r.EventID)
 	i, _ := slices.BinarySearchFunc(t.rows, r.ID, byID)
 	t.rows = slices.Insert(t.rows, i, r)
 }
 
+// remove moves the rows before r, because a backlog lies after it.
 func (t *tables) remove(r *record) {
 	if i, found := slices.BinarySearchFunc(t.rows, r.ID, byID); found {
-		t.rows = slices.Delete(t.rows, i, i+1)
+		copy(t.rows[1:], t.rows[:i])
+		t.rows[0] = nil
+		t.rows = t.rows[1:]
 	}
 }
 
