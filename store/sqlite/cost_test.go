@@ -22,7 +22,7 @@ var costExceptions = []costtest.Exception{
 
 // SQLite has no round trips, and its driver counts no rows. The meter takes pages for rows instead,
 // in a file whose pages hold about five events.
-func TestCost(t *testing.T) {
+func TestCost_SQLite(t *testing.T) {
 	tier.CI(t)
 	t.Parallel()
 	costtest.Run(t, func(t *testing.T) costtest.Outbox {

@@ -11,7 +11,8 @@ import (
 	"github.com/postrider/postrider/store/storetest"
 )
 
-func TestSuite(t *testing.T) {
+// CI selects the tests with servers by their names, so it would run a TestSuite a second time.
+func TestSuite_UsualSettings(t *testing.T) {
 	t.Parallel()
 	storetest.Run(t, func(t *testing.T) storetest.Harness { return harness(t) })
 }
