@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -138,18 +139,29 @@ func newSQLite(t testing.TB) *database {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "app.db")
 	connect := func(t testing.TB) *sql.DB {
-		db, err := sql.Open("sqlite", "file:"+name+"?_txlock=immediate&_pragma=busy_timeout(180000)&_pragma=journal_mode(WAL)")
+		db, err := sql.Open("sqlite", "file:"+name+"?_txlock=immediate&_pragma=busy_timeout(180000)&_pragma=journal_mode(WAL)&_pragma=synchronous(NORMAL)")
 		must(t, err)
 		return db
 	}
 	d := &database{
-		DB: connect(t), dialect: outbox.SQLite, names: outbox.Names{Prefix: "postrider"}.WithDefaults(outbox.SQLite),
+		DB: connect(t), dialect: outbox.SQLite, names: sqliteNames,
 		url: "sqlite:" + name, quote: sqldialect.SQLite.Quote, connect: connect,
 	}
 	t.Cleanup(func() { d.Close() })
-	d.migrate(t)
+	script, err := sqliteMigration()
+	must(t, err)
+	d.exec(t, script)
 	return d
 }
+
+var sqliteNames = outbox.Names{Prefix: "postrider"}.WithDefaults(outbox.SQLite)
+
+// sqliteMigration is printed once, because that takes as long as running it.
+var sqliteMigration = sync.OnceValues(func() (string, error) {
+	var script strings.Builder
+	err := outbox.Print(&script, outbox.FormatSQL, outbox.SQLite, sqliteNames, outbox.MigrationOptions{})
+	return script.String(), err
+})
 
 // create makes a team's table, with the rights on it that a relay needs; %s is its
 // name.

@@ -1,7 +1,6 @@
 package sqlite
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
 	"errors"
@@ -10,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -46,11 +46,18 @@ func newFile(t testing.TB, pragmas ...string) (string, *sql.DB) {
 		must(t, first.Close())
 	}
 	db := application(t, name)
-	var script bytes.Buffer
-	must(t, outbox.Print(&script, outbox.FormatSQL, outbox.SQLite, outbox.Names{}, outbox.MigrationOptions{}))
-	mustExec(t, db, script.String())
+	script, err := migrationScript()
+	must(t, err)
+	mustExec(t, db, script)
 	return name, db
 }
+
+// migrationScript is printed once, because that takes as long as running it.
+var migrationScript = sync.OnceValues(func() (string, error) {
+	var script strings.Builder
+	err := outbox.Print(&script, outbox.FormatSQL, outbox.SQLite, outbox.Names{}, outbox.MigrationOptions{})
+	return script.String(), err
+})
 
 // application opens a file as another program would: with settings of its own.
 func application(t testing.TB, name string) *sql.DB {
