@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/buildid"
 	"github.com/postrider/postrider/internal/test/leaktest"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 )
 
@@ -131,9 +132,7 @@ func listen(t *testing.T) net.Listener {
 // closedPort returns a loopback address at which nothing listens.
 func closedPort(t *testing.T) string {
 	t.Helper()
-	listener := listen(t)
-	defer listener.Close()
-	return listener.Addr().String()
+	return testenv.UnusedAddr(t)
 }
 
 func writeFile(t *testing.T, path, text string) {
