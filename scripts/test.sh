@@ -43,10 +43,15 @@ simulations='RejectedKeysStarve|Paused_ByABroker|Memory_IsBounded|S44_NoError|Do
 simulations=$simulations'|Takeover_WrongEvidence|CannotReachABrokerGives|APeerThatNeverTried|S102_AnOutageCounts'
 simulations=$simulations'|OnlyASlowKeysBacklog|Partial_MoreFailingKeys|Partial_ASearchInAnOutage|Partial_AReceiverThatRefusesBursts|Ambiguous_PoisonEventsUseUp|S72_EveryVectorOfOutcomes'
 simulations=$simulations'|Tenants_ManyBusyOnes|Tenants_ABacklogBeyond|Tenants_SkippedRowsStayInOrder'
+simulations=$simulations'|BusyKeysDelayNoOtherKey|BusyKeysOfAFastBroker|S94_GonePausesTheURL|Concurrency_FailuresOnTheSameHost'
 # CI also runs these without the race detector, under which it runs other tests of the same mechanisms.
 variations='RetryAfter_DelaysOnlyTheLimited|RetryAfter_OfOneInstance|Rollout_ABrokerThatIsDown|Rollout_TheLanesReturn|Resender_TheNextRelaySends'
 variations=$variations'|Branches_ASplitWaitsForTheSettlement|Branches_OneInTrouble|Expiry_AnOutageOrARefusal|Skipped_ALookThatTheStore'
-variations=$variations'|Tenants_AHealthyWait|Fleet_ARelayThatIsCutOff'
+variations=$variations'|Tenants_AHealthyWait|Fleet_ARelayThatIsCutOff|HandlerCrash_UsesTheAttempts'
+# These count a database's work, or repeat a store's suite with other settings or columns. Only
+# their areas run them under the race detector.
+repetitions='^TestCost($|_)|S22_HotQueriesUse|^TestSuite_(S51_Empty|TimeZones|UnusualSettings|Latin1)'
+repetitions=$repetitions'|^TestSuite_SQLite$/^(status|text_id|untouched)$|^TestSuite_Postgres$/^status$'
 
 case $tier in
 quick)
@@ -78,9 +83,10 @@ all)
 	drivers='/examples/|/internal/test/|/internal/(cli|capture|compare|e2e|existing|importer|operate|sql/schema|sqlmigrate)$'
 	packages=$(go list -e $slowest work | grep -Ev '/(test/lint|internal/chaos|relay/modeltest)$')
 	gotest "the commands, the libraries and the examples" env "$@" $(echo "$packages" | grep -E "$drivers")
-	race "all other packages" -skip "$simulations" "$@" $(echo "$packages" | grep -Ev "$drivers")
+	race "all other packages" -skip "$simulations|$repetitions" "$@" $(echo "$packages" | grep -Ev "$drivers")
 	gotest "chaos, the model and the project's rules" env "$@" ./cmd/postrider/internal/chaos ./relay/modeltest ./internal/test/lint
-	gotest "the long simulations" env -run "$simulations" "$@" ./relay
+	gotest "the long simulations and the stores' repetitions" env -run "$simulations|$repetitions" "$@" \
+		./store/postgres ./store/mysql ./store/adopted ./relay ./store/mongodb ./store/sqlite ./broker/webhook
 	# Arguments may select tests.
 	[ $# -gt 0 ] || "$tiers" audit "$results"/* || failed="$failed\n  some tests are in no tier"
 	top=$PWD
