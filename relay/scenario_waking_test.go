@@ -1,6 +1,7 @@
 package relay_test
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -221,4 +222,34 @@ func TestS06_ALateCommitIsNotOvertakenByItsKey(t *testing.T) {
 		w.inOrder(map[string]int{"late": 2})
 		n.stop()
 	})
+}
+
+// The rows of a key cannot be taken until its marks have committed, however often they are fetched.
+func TestFetches_SlowDownWhileAKeyWaitsForItsSettlement(t *testing.T) {
+	t.Parallel()
+	for name, trouble := range map[string]fault.Fault{
+		"refused": {Err: errors.New("permission denied")},
+		"locked":  {Before: 15 * time.Second},
+	} {
+		for _, read := range []string{relay.ReadPoll, relay.ReadTail} {
+			t.Run(name+"/"+read, func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
+					w := newWorld(t, memory.ServerConfig{PerCall: 10 * time.Millisecond})
+					w.write("orders", keys(1), 50)
+					healed := time.Now().Add(15 * time.Second)
+					n := w.node(func(c fault.Call) fault.Fault {
+						if c.Method == "Settle" && time.Now().Before(healed) {
+							return trouble
+						}
+						return fault.Fault{}
+					}, func(c *relay.Config) { c.Databases[0].Batch, c.Databases[0].Read = 10, read })
+					time.Sleep(time.Until(healed))
+					if fetches := n.in.Calls("Fetch"); fetches > 200 {
+						t.Errorf("%d fetches in 15 s", fetches)
+					}
+					w.drained(3 * time.Second)
+				})
+			})
+		}
+	}
 }
