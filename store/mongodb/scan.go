@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/horizon"
+	"github.com/postrider/postrider/store/internal/inflight"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
@@ -36,12 +37,12 @@ const shares = 16
 
 // pace is what one fetch leaves for the next.
 type pace struct {
-	after   atomic.Pointer[string]                 // the topic after which the walk begins
-	rowSize atomic.Int64                           // the mean of the last fetch
-	timed   atomic.Bool                            // a scan has met an event that may be scheduled
-	crowded atomic.Bool                            // the last walk had too many long topics for floors to be of use
-	topics  atomic.Pointer[map[relay.RowID]string] // of some rows in flight
-	drained atomic.Int64                           // how many large fetches in a row have left rows behind
+	after   atomic.Pointer[string]          // the topic after which the walk begins
+	rowSize atomic.Int64                    // the mean of the last fetch
+	timed   atomic.Bool                     // a scan has met an event that may be scheduled
+	crowded atomic.Bool                     // the last walk had too many long topics for floors to be of use
+	topics  atomic.Pointer[inflight.Topics] // of some rows in flight
+	drained atomic.Int64                    // how many large fetches in a row have left rows behind
 }
 
 // The server needs about as long to stream the settlement of one event as to pass 150 deleted
@@ -170,7 +171,7 @@ type scan struct {
 	after   string
 	rowSize int64
 	bytes   rules.Budget
-	topics  map[relay.RowID]string // as in [pace]
+	topics  inflight.Topics // as in [pace]
 
 	rows    []relay.Row
 	total   int64 // bytes of rows

@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/inflight"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
@@ -118,7 +119,7 @@ func (s *scan) take(ctx context.Context, index string, share int, spans ...span)
 // add appends a row unless it is in flight, and reports false if it does not fit.
 func (s *scan) add(r *relay.Row) bool {
 	s.timed = s.timed || !r.Available.IsZero()
-	if _, inFlight := slices.BinarySearchFunc(s.q.Skip, r.ID, compareIDs); inFlight { // its topic has changed
+	if inflight.Has(s.q.Skip, r.ID) { // its topic has changed
 		return true
 	}
 	size := rules.RowSize(r)
@@ -172,18 +173,9 @@ func filterOut(filter bson.M, ids []relay.RowID) {
 
 // topicsInFlight returns the known topics of the rows that the next fetch may skip, so that each of
 // its spans lists only its own rows. It returns nil if that fetch is unlikely to need them.
-func (s *scan) topicsInFlight() map[relay.RowID]string {
+func (s *scan) topicsInFlight() inflight.Topics {
 	if !s.joined {
 		return nil
 	}
-	topics := make(map[relay.RowID]string, len(s.q.Skip)+len(s.rows))
-	for _, id := range s.q.Skip {
-		if topic, known := s.topics[id]; known {
-			topics[id] = topic
-		}
-	}
-	for i := range s.rows {
-		topics[s.rows[i].ID] = s.rows[i].Topic
-	}
-	return topics
+	return s.topics.After(s.q.Skip, s.rows)
 }

@@ -1,0 +1,66 @@
+// Package inflight remembers the topics of the rows that a relay has in flight.
+//
+// A fetch names those rows by id alone. A store that reads each topic with a query of its own would
+// repeat the whole list in each, at a cost of topics times rows. With the topics, each query lists
+// only its own rows.
+//
+// After a restore, an id can belong to a row of another topic. The store must therefore still drop
+// each row of a reply for which [Has] is true.
+package inflight
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// Topics has the topic of some rows. It may be nil, and is never changed.
+type Topics map[relay.RowID]string
+
+// After returns the topics of the rows that the next fetch may skip. Those are the rows that a
+// fetch has skipped, and those that it has returned.
+func (t Topics) After(skip []relay.RowID, returned ...[]relay.Row) Topics {
+	size := len(skip)
+	for _, rows := range returned {
+		size += len(rows)
+	}
+	next := make(Topics, size)
+	for _, id := range skip {
+		if topic, known := t[id]; known {
+			next[id] = topic
+		}
+	}
+	for _, rows := range returned {
+		for i := range rows {
+			next[rows[i].ID] = rows[i].Topic
+		}
+	}
+	return next
+}
+
+// Divide returns a function that gives the part of skip that may be of a topic, in ascending order.
+func (t Topics) Divide(skip []relay.RowID) (of func(topic string) []relay.RowID) {
+	var unknown []relay.RowID
+	known := map[string][]relay.RowID{}
+	for _, id := range skip {
+		if topic, ok := t[id]; ok {
+			known[topic] = append(known[topic], id)
+		} else {
+			unknown = append(unknown, id)
+		}
+	}
+	return func(topic string) []relay.RowID {
+		ids := slices.Concat(known[topic], unknown)
+		slices.SortFunc(ids, compare)
+		return ids
+	}
+}
+
+// Has reports whether an id is in skip, which is ascending.
+func Has(skip []relay.RowID, id relay.RowID) bool {
+	_, found := slices.BinarySearchFunc(skip, id, compare)
+	return found
+}
+
+func compare(a, b relay.RowID) int { return cmp.Or(cmp.Compare(a.Hi, b.Hi), cmp.Compare(a.Lo, b.Lo)) }
