@@ -207,6 +207,8 @@ func (fe *fetcher) visit(ctx context.Context, tx transaction) (topics []string, 
 // lowest returns the lowest ids of each topic that are not in flight, at most
 // q.Rows together, the topics taking turns.
 func (fe *fetcher) lowest(ctx context.Context, tx transaction, q relay.FetchQuery, topics []string) (ids []int64, more bool, err error) {
+	tx, release := prepareOnce(tx)
+	defer release()
 	skip := rules.Integers(q.Skip)
 	found := make([][]int64, len(topics))
 	after := make([]int64, len(topics))

@@ -46,6 +46,8 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 func (kr *keyReader) read(ctx context.Context, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
 	var out []relay.KeyRead
 	err := kr.db.read(ctx, func(tx transaction) error {
+		tx, release := prepareOnce(tx)
+		defer release()
 		out = make([]relay.KeyRead, len(keys))
 		var ms int64
 		if err := tx.QueryRowContext(ctx, selectNow).Scan(&ms); err != nil {

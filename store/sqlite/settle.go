@@ -2,7 +2,6 @@ package sqlite
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 
@@ -194,21 +193,10 @@ func (se *settler) keepHistory(ctx context.Context, tx transaction, ids, note st
 }
 
 func (se *settler) mark(ctx context.Context, tx transaction, marks []relay.Mark, found rowsFound) (done int, err error) {
-	prepared := map[string]*sql.Stmt{}
-	defer func() {
-		for _, stmt := range prepared {
-			_ = stmt.Close()
-		}
-	}()
+	tx, release := prepareOnce(tx)
+	defer release()
 	run := func(query string, args ...any) error {
-		stmt := prepared[query]
-		if stmt == nil {
-			if stmt, err = tx.PrepareContext(ctx, se.db.sql(query)); err != nil {
-				return err
-			}
-			prepared[query] = stmt
-		}
-		_, err := stmt.ExecContext(ctx, args...)
+		_, err := tx.ExecContext(ctx, se.db.sql(query), args...)
 		return err
 	}
 	for _, m := range marks {

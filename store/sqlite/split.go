@@ -115,6 +115,8 @@ func splitIDs(rows []branches.Row) []int64 {
 
 // checkOrder fails if a row of a part is behind an earlier one.
 func (sp *splitter) checkOrder(ctx context.Context, tx transaction, part branches.Part) error {
+	tx, release := prepareOnce(tx)
+	defer release()
 	earlier := branches.Earlier{}
 	for own := range branches.ByTopics(part.Rows, 1) {
 		topic, keys := own[0].Key.Topic, branches.KeysOf(own)
