@@ -2,6 +2,7 @@ package relay_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -100,6 +101,42 @@ func TestBusyKeysOfAFastBrokerAreNotHeld(t *testing.T) {
 				w.drained(5 * time.Second)
 				if reads := n.in.Calls("ReadKeys"); reads > 0 {
 					t.Errorf("%d reads of held keys", reads)
+				}
+			})
+		})
+	}
+}
+
+// A fetch is in vain if marks of its key commit meanwhile. Were the next one a peek, its few marks
+// would commit during the next whole fetch, and so on.
+func TestBusyKeysAreHeldByWholeBatches(t *testing.T) {
+	t.Parallel()
+	const batch, backlog = 1000, 20_000
+	for name, refusal := range map[string]error{"slow": nil, "failing": relay.Rejected(errors.New("refused"))} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				var arrived atomic.Bool
+				w := newWorld(t, memory.ServerConfig{Verdict: func(e relay.Event) error {
+					if e.Key != "other" {
+						return refusal
+					}
+					arrived.Store(true)
+					return nil
+				}})
+				w.write("orders", keys(2), backlog/2)
+				w.write("orders", []string{"other"}, 1)
+				n := w.node(func(c fault.Call) fault.Fault {
+					if c.Method == "Fetch" {
+						return fault.Fault{Before: 50 * time.Millisecond}
+					}
+					return fault.Fault{Before: 10 * time.Millisecond}
+				}, func(c *relay.Config) {
+					c.Databases[0].Batch = batch
+					c.Brokers["default"] = paced{Broker: w.broker.Connect(), turn: 20 * time.Millisecond}
+				})
+				w.until(5*time.Second, "the other key", arrived.Load)
+				if fetches := n.in.Calls("Fetch"); fetches > 3*backlog/batch {
+					t.Errorf("%d fetches for %d batches", fetches, backlog/batch)
 				}
 			})
 		})
