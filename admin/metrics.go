@@ -83,7 +83,7 @@ var metrics = []metric{
 	number("outbox_lanes", "Lanes that this relay owns, of 256.", func(d relay.DatabaseStatus) float64 { return float64(d.Lanes) }),
 	number("outbox_unowned_lanes", "Lanes that had no owner when this relay last renewed its lease. Their events wait.",
 		func(d relay.DatabaseStatus) float64 { return float64(d.UnownedLanes) }),
-	number("outbox_conflicting_relays", "Other relays that send a topic to another place than this one does. Each event reaches only one of those places.",
+	number("outbox_conflicting_relays", "Other relays that send a topic to another place than this one does. Unless the later relay stands by, each event reaches only one of those places.",
 		func(d relay.DatabaseStatus) float64 { return float64(d.ConflictingRelays) }),
 	number("outbox_tailing", "1 while this relay reads the database's log.", func(d relay.DatabaseStatus) float64 { return truth(d.Tailing) }),
 	{

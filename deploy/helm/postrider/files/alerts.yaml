@@ -50,7 +50,7 @@ groups:
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: "Relays of {{ $labels.database }} send a topic to different places: each event reaches only one."
+          summary: "Relays of {{ $labels.database }} send a topic to different places: one stands by, or each event reaches only one place."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxrelaysconflict
 
       - alert: OutboxKeysBlocked
