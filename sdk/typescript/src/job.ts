@@ -3,7 +3,7 @@ import { kindOf } from "./rules.js";
 import { unknownNames } from "./warnings.js";
 
 export const jobTopic = "bullmq";
-/** A handler is not told an event's topic, so the type marks a job. */
+/** The type that marks an event as a job. */
 export const jobType = "bullmq.job";
 
 /** An event's payload: the queue's name, and the arguments of `queue.add`. */

@@ -35,7 +35,7 @@ var sqliteDatabase = SQLite.complete(Database{
 	Refusals: map[config.Feature]string{
 		config.ConnectionLimit: "SQLite has no server whose connections could run out (remove it)",
 		config.DirectURL:       "SQLite has no pooler to go past",
-		config.Doorbell:        "on is for PostgreSQL; SQLite wakes relays of the same process by itself",
+		config.Doorbell:        "on is for PostgreSQL; on SQLite, a relay notices commits by itself",
 		config.SchemaPatterns:  patternsNeedPostgres,
 		config.Tail:            "SQLite has no log to tail (say poll)",
 		GrantsCommand:          "SQLite has no roles and no grants: whoever may open the file may do everything",
