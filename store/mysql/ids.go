@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/inflight"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
@@ -28,6 +29,17 @@ func skipping(skip []relay.RowID) rawSQL {
 		return "AND o.id + 0 NOT IN (" + intList(ids) + ")"
 	}
 	return notInFlight(skip)
+}
+
+// skippingOwn is skipping for one topic, given its own ids and those of unknown topics. It returns
+// the condition for all topics unless that is much longer. Topics that alternate have scattered ids
+// each, but consecutive ones together.
+func skippingOwn(own, unknown []relay.RowID, ofAll rawSQL) rawSQL {
+	const idBytes = 8
+	if 2*idBytes*(len(own)+len(unknown)) >= len(ofAll) {
+		return ofAll
+	}
+	return skipping(inflight.Merge(own, unknown))
 }
 
 // notInFlight is the condition for the rows that are not in skip, which is ascending. It names

@@ -183,31 +183,38 @@ func TestHeldKeys_PagesWithinAndAcrossTopics(t *testing.T) {
 	})
 }
 
-func TestManyTopics_EachStatementSkipsOnlyItsOwnRows(t *testing.T) {
+func TestManyTopics_RowsInFlightAddLittleToAFetch(t *testing.T) {
+	const rows = 1600
 	onBoth(t, func(t *testing.T, d *database) {
-		const topics, depth = 100, 20
-		s := newSetup(t, d, outbox.Names{})
-		store := s.open(t)
-		var events []outbox.Event
-		for i := range topics * depth {
-			events = append(events, outbox.Event{Topic: fmt.Sprint("customer.", i/depth)})
-		}
-		s.write(t, events...)
-		q := relay.FetchQuery{Rows: len(events) / 2}
-		var f relay.Fetched
-		fetch := func() { f = fetchRows(t, store, q) }
-		alone := counted(t, store, "Bytes_received", fetch)
-		q.Skip = sortedIDs(f.Rows)
-		beside := counted(t, store, "Bytes_received", fetch)
-		if all := slices.Compact(sortedIDs(f.Rows, q.Skip...)); len(all) != len(events) || beside > 2*alone {
-			t.Errorf("two fetches brought %d of %d rows, and sent %d and %d bytes", len(all), len(events), alone, beside)
-		}
+		for name, topicOf := range map[string]func(row int) int{
+			"one after the other": func(row int) int { return row / 16 },
+			"alternating":         func(row int) int { return row % 2 },
+		} {
+			t.Run(name, func(t *testing.T) {
+				s := newSetup(t, d, outbox.Names{})
+				store := s.open(t)
+				events := make([]outbox.Event, rows)
+				for i := range events {
+					events[i].Topic = fmt.Sprint("customer.", topicOf(i))
+				}
+				s.write(t, events...)
+				q := relay.FetchQuery{Rows: rows / 2}
+				var f relay.Fetched
+				fetch := func() { f = fetchRows(t, store, q) }
+				alone := counted(t, store, "Bytes_received", fetch)
+				q.Skip = sortedIDs(f.Rows)
+				beside := counted(t, store, "Bytes_received", fetch)
+				if all := slices.Compact(sortedIDs(f.Rows, q.Skip...)); len(all) != rows || beside > 2*alone {
+					t.Errorf("two fetches brought %d of %d rows, and sent %d and %d bytes", len(all), rows, alone, beside)
+				}
 
-		// A restore can give an id in flight to a row of another topic.
-		s.Exec(t, fmt.Sprintf("UPDATE {{outbox}} SET topic = 'restored' WHERE id = %d", q.Skip[0].Int()))
-		q.Rows = len(events)
-		if fetch(); len(f.Rows) != len(events)-len(q.Skip) || slices.Contains(sortedIDs(f.Rows), q.Skip[0]) {
-			t.Errorf("%d rows, want the %d that are not in flight", len(f.Rows), len(events)-len(q.Skip))
+				// A restore can give an id in flight to a row of another topic.
+				s.Exec(t, fmt.Sprintf("UPDATE {{outbox}} SET topic = 'restored' WHERE id = %d", q.Skip[0].Int()))
+				q.Rows = 2 * rows
+				if fetch(); len(f.Rows) != rows-len(q.Skip) || slices.Contains(sortedIDs(f.Rows), q.Skip[0]) {
+					t.Errorf("%d rows, want the %d that are not in flight", len(f.Rows), rows-len(q.Skip))
+				}
+			})
 		}
 	})
 }

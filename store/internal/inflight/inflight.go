@@ -39,10 +39,9 @@ func (t Topics) After(skip []relay.RowID, returned ...[]relay.Row) Topics {
 	return next
 }
 
-// Divide returns a function that gives the part of skip that may be of a topic, in ascending order.
-func (t Topics) Divide(skip []relay.RowID) (of func(topic string) []relay.RowID) {
-	var unknown []relay.RowID
-	known := map[string][]relay.RowID{}
+// Divide sorts the ids of skip by their topics, and keeps their order. An unknown id may be of any topic.
+func (t Topics) Divide(skip []relay.RowID) (known map[string][]relay.RowID, unknown []relay.RowID) {
+	known = map[string][]relay.RowID{}
 	for _, id := range skip {
 		if topic, ok := t[id]; ok {
 			known[topic] = append(known[topic], id)
@@ -50,11 +49,14 @@ func (t Topics) Divide(skip []relay.RowID) (of func(topic string) []relay.RowID)
 			unknown = append(unknown, id)
 		}
 	}
-	return func(topic string) []relay.RowID {
-		ids := slices.Concat(known[topic], unknown)
-		slices.SortFunc(ids, compare)
-		return ids
-	}
+	return known, unknown
+}
+
+// Merge returns the ids of two lists in ascending order.
+func Merge(a, b []relay.RowID) []relay.RowID {
+	ids := slices.Concat(a, b)
+	slices.SortFunc(ids, compare)
+	return ids
 }
 
 // Has reports whether an id is in skip, which is ascending.

@@ -30,9 +30,9 @@ func TestAfter_ForgetsTheRowsThatAreNoLongerSkipped(t *testing.T) {
 
 func TestDivide_GivesEachTopicItsOwnRowsAndTheUnknownOnes(t *testing.T) {
 	topics := Topics(nil).After(nil, []relay.Row{row(1, "a"), row(2, "b"), row(4, "a"), row(6, "a")})
-	of := topics.Divide(ids(1, 2, 3, 4, 5))
+	known, unknown := topics.Divide(ids(1, 2, 3, 4, 5))
 	for topic, want := range map[string][]relay.RowID{"a": ids(1, 3, 4, 5), "b": ids(2, 3, 5), "c": ids(3, 5)} {
-		if got := of(topic); !slices.Equal(got, want) {
+		if got := Merge(known[topic], unknown); !slices.Equal(got, want) {
 			t.Errorf("topic %s: got %v, want %v", topic, got, want)
 		}
 	}
