@@ -42,6 +42,14 @@ func (p preparing) QueryContext(ctx context.Context, query string, args ...any) 
 	return stmt.QueryContext(ctx, args...)
 }
 
+func (p preparing) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
+	stmt, err := p.statement(ctx, query)
+	if err != nil { // only package sql can put an error into a row
+		return p.transaction.QueryRowContext(ctx, query, args...)
+	}
+	return stmt.QueryRowContext(ctx, args...)
+}
+
 func (p preparing) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
 	stmt, err := p.statement(ctx, query)
 	if err != nil {

@@ -32,8 +32,12 @@ func TestPrepareOnce_CompilesEachStatementOnce(t *testing.T) {
 		if must(t, err); len(ids) != 1 || ids[0] != n+1 {
 			t.Fatalf("ids above %d: %v", n, ids)
 		}
+		var count int64
+		if must(t, tx.QueryRowContext(t.Context(), "SELECT count(*) FROM outbox").Scan(&count)); count != n+1 {
+			t.Fatalf("%d rows after %d inserts", count, n+1)
+		}
 	}
-	if counting.prepares != 2 {
-		t.Errorf("two statements were compiled %d times", counting.prepares)
+	if counting.prepares != 3 {
+		t.Errorf("three statements were compiled %d times", counting.prepares)
 	}
 }

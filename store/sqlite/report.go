@@ -101,6 +101,8 @@ func (re *reporter) countReady(ctx context.Context, tx transaction, r *report) e
 		return err
 	}
 	r.Estimated = r.Estimated || len(topics) == maxTopics
+	tx, release := prepareOnce(tx)
+	defer release()
 	left := int64(reportRows)
 	for _, topic := range topics {
 		var n, since int64
