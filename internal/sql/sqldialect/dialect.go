@@ -80,8 +80,12 @@ type Dialect struct {
 	Header Template
 	// HeadersOmitted is the condition that the column headers holds the marker of an erased payload.
 	HeadersOmitted string
-	// InQuery follows a column, and looks up in its index the values that a query returns.
+	// InQuery follows a column, and looks up in its index the values that a query returns. Only
+	// dialects with HeldTopics need it.
 	InQuery Template
+	// FromListed follows FROM, and a condition follows it. It looks up the rows of the outbox whose
+	// ids a query returns as the column wanted, whatever the statistics say.
+	FromListed Template
 	// States are the conditions that the outbox's indexes serve.
 	States StateIndexes
 	// SessionUser is the name of the user who logged in.

@@ -33,6 +33,7 @@ var Postgres = &Dialect{
 	Header:         "coalesce(headers ->> '{}', '')",
 	HeadersOmitted: "jsonb_typeof(headers) = 'string'",
 	InQuery:        " = ANY (ARRAY({}))",
+	FromListed:     "{{outbox}} WHERE id = ANY (ARRAY({})) AND ",
 	States:         partialIndexes,
 	SessionUser:    "session_user",
 

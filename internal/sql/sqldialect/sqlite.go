@@ -31,6 +31,7 @@ var SQLite = &Dialect{
 	Header:         "coalesce(headers ->> '{}', '')",
 	HeadersOmitted: `headers = '"omitted"'`,
 	InQuery:        " IN ({})",
+	FromListed:     "{{outbox}} WHERE id IN ({}) AND ",
 	States:         partialIndexes,
 	SessionUser:    "''",
 

@@ -145,11 +145,11 @@ func (o ownTables) Page(ctx context.Context, s operate.Search) ([]operate.Event,
 // fewRows is the most rows that a page sorts.
 const fewRows = 5000
 
-// ifFewInState returns a further condition, which finds the rows of a state of the outbox by their
-// indexes. Pages are in the order of ids, which those indexes do not have. So the condition is empty
-// if the rows are many, and the page then passes over the other states. The planners cannot make that
-// choice, because the states change faster than any statistics.
-func (o ownTables) ifFewInState(ctx context.Context, q sqldialect.Conn, s operate.Search) (condition string, err error) {
+// ifFewInState returns a query that finds the ids of a state of the outbox by their indexes. Pages
+// are in the order of ids, which those indexes do not have. So the query is empty if the rows are
+// many, and the page then passes over the other states. The planners cannot make that choice,
+// because the states change faster than any statistics.
+func (o ownTables) ifFewInState(ctx context.Context, q sqldialect.Conn, s operate.Search) (ids string, err error) {
 	indexes, now := o.sql().States, o.sql().Time(s.Now)
 	parts := map[operate.State][]string{
 		operate.Pending:   {indexes.Ready, indexes.Held, indexes.Timed + " <= " + now},
@@ -161,7 +161,7 @@ func (o ownTables) ifFewInState(ctx context.Context, q sqldialect.Conn, s operat
 	}
 	var queries, counts []string
 	for _, part := range parts {
-		query := "SELECT id FROM {{outbox}} WHERE " + part
+		query := "SELECT id AS wanted FROM {{outbox}} WHERE " + part
 		queries = append(queries, query)
 		counts = append(counts, fmt.Sprintf("(SELECT count(*) FROM (%s LIMIT %d) counted)", query, fewRows))
 	}
@@ -170,11 +170,16 @@ func (o ownTables) ifFewInState(ctx context.Context, q sqldialect.Conn, s operat
 	if err != nil || rows >= fewRows {
 		return "", err
 	}
-	return " AND id" + o.sql().InQuery.Of(strings.Join(queries, " UNION ALL ")), nil
+	return strings.Join(queries, " UNION ALL "), nil
 }
 
-func (o ownTables) pageQuery(s operate.Search, also string) (string, []any) {
+// pageQuery takes the result of ifFewInState.
+func (o ownTables) pageQuery(s operate.Search, inState string) (string, []any) {
 	table, at := home(s.State)
+	from := table + " WHERE "
+	if inState != "" {
+		from = o.sql().FromListed.Of(inState)
+	}
 	where, args := o.narrow(s)
 	order := []string{"id"}
 	switch s.State {
@@ -187,7 +192,7 @@ func (o ownTables) pageQuery(s operate.Search, also string) (string, []any) {
 		}
 	}
 	tail := OrderBy(s, order...) + " LIMIT " + strconv.Itoa(s.Limit)
-	return "SELECT " + o.columns(s.State) + " FROM " + o.ordered(s.State, table+" WHERE "+where+also, tail), args
+	return "SELECT " + o.columns(s.State) + " FROM " + o.ordered(s.State, from+where, tail), args
 }
 
 // ordered joins a table with its condition and the ORDER BY and LIMIT in tail. The key of
