@@ -20,6 +20,8 @@ type Standby struct {
 	Host   string `json:"host"`
 	// Subject is the conflict, the stored topic, the name of the database, or the database's refusal.
 	Subject string `json:"subject,omitempty"`
+	// InForce says that the other relay has the same routes, and only finishes a branch that a reload has removed.
+	InForce bool `json:"in_force,omitempty"`
 }
 
 // Unfit reports whether the relay cannot do what the other one does, and so is not ready.

@@ -59,6 +59,23 @@ func TestModel_Found(t *testing.T) {
 				{op: "write", topic: "a", key: "k", count: 1},
 			},
 		},
+		// One relay drains a removed branch, and the others stand by for it although they have its routes.
+		"the routes stay in force when the relay that drains a removed branch is reloaded": {
+			relays: 3, leases: true, batch: 2, perCall: 300 * ms, perEvent: ms, perTopic: true, branches: 514, rollouts: true,
+			steps: []step{
+				{op: "surge", wait: 4 * time.Second},
+				{op: "replace", slot: 1, wait: time.Second},
+				{op: "reload", slot: 1, wait: time.Second},
+				{op: "write", topic: "b", count: 2, fate: fate{kind: "rejected", times: 4}, wait: 4 * time.Second},
+				{op: "replace", wait: 4001 * ms},
+				{op: "surge", wait: 2 * ms},
+				{op: "undo", wait: time.Second},
+				{op: "reload", slot: 2},
+				{op: "reload"},
+				{op: "write", topic: "b", key: "k", wait: ms},
+				{op: "write", topic: "b", key: "k", wait: 150 * ms},
+			},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

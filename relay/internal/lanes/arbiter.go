@@ -50,8 +50,9 @@ func (a *Arbiter) Judge(members []Member, now time.Time) (partners []Member) {
 // Rerouted is told that this relay has other routes than its former ones, which stay in force
 // if another relay has them.
 func (a *Arbiter) Rerouted(former selfreport.Announcement, members []Member) {
+	a.Standby.InForce = a.Standby.InForce && former.SameRoutes(members[0].Says)
 	for _, m := range members[1:] {
-		if !m.StandsBy() && a.conflict(Member{Says: &former}, m).Reason == "" {
+		if !m.yields() && a.conflict(Member{Says: &former}, m).Reason == "" {
 			a.Standby = cmp.Or(a.Standby, a.conflict(members[0], m))
 		}
 	}
@@ -96,8 +97,8 @@ func byPrecedence(a, b Member) int {
 	}
 	return cmp.Or(
 		last(func(m Member) bool { return m.Says != nil }),
-		last(func(m Member) bool { return m.Says != nil && m.Says.Standby.Unfit() }),
-		last(Member.StandsBy),
+		last(func(m Member) bool { return m.yields() && m.Says != nil && m.Says.Standby.Unfit() }),
+		last(Member.yields),
 		last(func(m Member) bool { return m.Lanes == 0 }),
 		last(func(m Member) bool { return m.Says.IsCurrent() }),
 		byName(a, b),
@@ -127,12 +128,13 @@ func (a *Arbiter) lack(self Member, others []Member, now time.Time) (found selfr
 		for _, topic := range m.Says.Routed {
 			if !a.Routes(topic) && shows(topic) {
 				a.missed = now
-				return selfreport.Standby{Reason: selfreport.NoRoute, Host: m.Host, Subject: topic}
+				return selfreport.Standby{Reason: selfreport.NoRoute, Host: m.Host, Subject: topic, InForce: self.Says.SameRoutes(m.Says)}
 			}
 		}
 		// A relay that has just taken over has yet to meet the topic.
 		if a.Standby.Reason == selfreport.NoRoute && now.Sub(a.missed) < a.Lease && !a.Routes(a.Standby.Subject) {
 			found = a.Standby
+			found.InForce = self.Says.SameRoutes(m.Says)
 		}
 	}
 	return found

@@ -44,6 +44,9 @@ func (m Member) StandsBy() bool {
 	return slices.Contains(m.Unreachable, selfreport.Yields) || m.Says != nil && m.Says.Standby.Reason != ""
 }
 
+// yields reports whether the relay stands by and does not keep its routes in force.
+func (m Member) yields() bool { return m.StandsBy() && (m.Says == nil || !m.Says.Standby.InForce) }
+
 // Lists reports whether the relay has said that it cannot reach a broker or a destination.
 func (m Member) Lists(name string) bool {
 	return len(m.Unreachable) >= MaxUnreachable || slices.Contains(m.Unreachable, name)
