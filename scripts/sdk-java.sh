@@ -22,6 +22,8 @@ resolved=$cache/sdk-java/$(cat "$root"/sdk/java/pom.xml "$root"/sdk/java/*/pom.x
 
 # A build ends before the optimizing compiler would pay off. Error Prone uses the internals of javac.
 export MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dmaven.repo.local=$cache/sdk-java/repository ${MAVEN_OPTS:-}"
+# Verifying the bytecode of Maven and its plugins only slows its start. Tests run in another JVM, which verifies.
+MAVEN_OPTS="-XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote $MAVEN_OPTS"
 for package in api code comp file main model parser processing tree util; do
 	MAVEN_OPTS="$MAVEN_OPTS --add-opens=jdk.compiler/com.sun.tools.javac.$package=ALL-UNNAMED"
 done
@@ -104,7 +106,9 @@ classpath)
 	kind=${2:-service}
 	case $kind in service | boot3 | boot4) ;; *) die "usage: $0 classpath [service|boot3|boot4]" ;; esac
 	need_deps; enter_copy
-	# A build is named after its sources and appears by one rename, so concurrent callers need no lock.
+	# A build is named after its sources and appears by one rename, so it is safe without a lock.
+	# The lock only keeps concurrent callers from each making the same build.
+	if command -v flock >/dev/null; then exec 9>"$cache/sdk-java/builds.lock"; flock 9; fi
 	builds=$cache/sdk-java/builds; starter=postrider-spring-boot-starter
 	sum=$(find ../.. -type f -exec cksum {} + | sort | cksum | cut -d' ' -f1); build=$builds/$sum
 	if [ ! -d "$build" ]; then
