@@ -8,19 +8,26 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 )
 
 func TestCore(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(checkout(t), "postrider")
-	t.Log(maven(t, dir, databases(t), "test", "-DfailIfNoTests"))
+	t.Log(maven(t, dir, usualDatabases(t), "test", "-DfailIfNoTests"))
 
 	for vendor, dialect := range map[string]outbox.Dialect{
 		"postgresql": outbox.Postgres, "mysql": outbox.MySQL, "mariadb": outbox.MySQL, "sqlite": outbox.SQLite,
 	} {
 		checkFlywayFiles(t, filepath.Join(dir, "target/classes/db/postrider/flyway", vendor), dialect)
 	}
+}
+
+func TestCore_OnEveryDatabase(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	t.Log(maven(t, filepath.Join(checkout(t), "postrider"), databases(t), "test", "-DfailIfNoTests"))
 }
 
 // checkFlywayFiles requires the built files to be those that "postrider migrate print" prints.

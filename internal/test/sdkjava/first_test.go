@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 const firstEventHandled = "handled order.placed: {\"total\":42}\n"
@@ -27,6 +28,7 @@ func TestFirstEvent_Java(t *testing.T) {
 }
 
 func TestFirstEvent_SpringAndItsRelayEndTogether(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	args := withSQLite(t, springArguments(t, "service", mongoLibraries), "io.github.postrider.first.Shop")
 	dir := t.TempDir()

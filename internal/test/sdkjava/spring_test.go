@@ -35,7 +35,7 @@ func TestSpring(t *testing.T) {
 	for _, boot := range []string{"boot4", "boot3"} {
 		for _, driver := range []string{"postgresql", "mysql", "mongodb"} {
 			t.Run(boot+"/"+driver, func(t *testing.T) {
-				if boot != "boot4" || driver == "mysql" {
+				if boot != "boot4" || driver != "postgresql" {
 					tier.Full(t)
 					t.Parallel()
 				}
@@ -100,6 +100,7 @@ func runJUnit(t *testing.T, boot, without, pkg string, env ...string) {
 
 // runOrderService runs the starter without Jackson, Micrometer Tracing, JPA, Flyway and Spring MVC.
 func runOrderService(t *testing.T) {
+	tier.Full(t)
 	pg := testenv.Postgres(t)
 	database := pg.Database(t, testenv.Migrated(outbox.Names{}))
 	pg.Exec(t, database, `CREATE TABLE orders AS SELECT 'a' AS id, 0 AS version, 25 AS last`)
