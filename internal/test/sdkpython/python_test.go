@@ -23,19 +23,30 @@ func TestPytest(t *testing.T) {
 func TestPytest_Variations(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	pytest(t, variations)
+	pytest(t, variations, mysqlServers(t)...)
 }
 
 func TestPytest_OldestCelery(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	oldest := testenv.Cached(t, "sdk-python/celery-5.3/bin/celery")
-	pytest(t, "celery and not full_tier", "PYTHONPATH="+filepath.Dir(filepath.Dir(oldest)))
+	pytest(t, "celery and not full_tier", append(mysqlServers(t), "PYTHONPATH="+filepath.Dir(filepath.Dir(oldest)))...)
 }
 
-// variations selects the slow tests that repeat another with a different server or tool,
-// and those with the mark full_tier.
-const variations = "(take_turns and not postgres-django and not sqlite-alembic) or full_tier"
+// variations selects the tests that repeat another with a different server or tool, and those with
+// the mark full_tier. A test that needs MySQL or MariaDB must name it, in its name or its parameters.
+// The vectors of names need no server.
+const variations = "((mysql or mariadb) and not (test_vectors.py and test_names))" +
+	" or (take_turns and not postgres-django and not sqlite-alembic) or full_tier"
+
+// mysqlServers returns the environment variables for the servers that only the variations use.
+func mysqlServers(t *testing.T) []string {
+	t.Helper()
+	return []string{
+		"POSTRIDER_PYTEST_MARIADB=" + testenv.MariaDB(t).Database(t),
+		"POSTRIDER_PYTEST_MYSQL=" + testenv.MySQL(t).Database(t),
+	}
+}
 
 func pytest(t *testing.T, selection string, moreEnv ...string) {
 	t.Helper()
@@ -43,8 +54,6 @@ func pytest(t *testing.T, selection string, moreEnv ...string) {
 	env := []string{
 		"POSTRIDER_PYTEST_COMMAND=" + testenv.Command(t),
 		"POSTRIDER_PYTEST_POSTGRES=" + testenv.Postgres(t).Database(t),
-		"POSTRIDER_PYTEST_MARIADB=" + testenv.MariaDB(t).Database(t),
-		"POSTRIDER_PYTEST_MYSQL=" + testenv.MySQL(t).Database(t),
 		"POSTRIDER_PYTEST_MONGODB=" + mongotest.MigratedURL(t),
 	}
 	t.Log(run(t, inRepository(t, "sdk/python"), append(env, moreEnv...), "", python, "-m", "pytest", "-q", "--tb=short", "-k", selection, "--basetemp", t.TempDir()))

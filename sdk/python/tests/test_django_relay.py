@@ -50,6 +50,7 @@ def visit(url):
         return response.read()
 
 
+@pytest.mark.full_tier
 def test_a_new_project_handles_an_event_after_two_commands(project):
     url, log = project
     until(lambda: visit(url + "order"))
