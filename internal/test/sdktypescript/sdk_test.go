@@ -40,8 +40,10 @@ func TestLibrary(t *testing.T) {
 		cmd.Env = append(cmd.Env, "SDK_TEST_BINARY="+binary, "SDK_TEST_DIR="+t.TempDir(), "SDK_TEST_VARIATIONS="+variations,
 			"SDK_TEST_POSTGRES="+postgres.Database(t),
 			"SDK_TEST_MARIADB="+testenv.MariaDB(t).Database(t),
-			"SDK_TEST_MONGODB="+mongotest.MigratedURL(t),
-			"SDK_TEST_MYSQL="+testenv.MySQL(t).Database(t))
+			"SDK_TEST_MONGODB="+mongotest.MigratedURL(t))
+		if variations != "" {
+			cmd.Env = append(cmd.Env, "SDK_TEST_MYSQL="+testenv.MySQL(t).Database(t))
+		}
 		t.Log(run(t, cmd))
 	}
 
@@ -53,7 +55,7 @@ func TestLibrary(t *testing.T) {
 	t.Run("Vitest with all variations", func(t *testing.T) {
 		tier.Full(t)
 		t.Parallel()
-		vitest(t, "all", "failure", "migrations", "relay", "schemas")
+		vitest(t, "all", "drivers", "failure", "migrations", "relay", "schemas", "types")
 	})
 
 	t.Run("Vitest with Mongoose", func(t *testing.T) {

@@ -7,12 +7,15 @@ import { writtenEvents } from "postrider/testing";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { type Driver, drivers } from "./drivers.js";
 import { checkInbox, checkRows, largeBatch } from "./shared.js";
-import type { Case } from "./world.js";
+import { type Case, fullTier, tiered } from "./world.js";
 
 const event = { topic: "orders", key: "17", type: "order.placed", payload: { id: 17 } };
 const failure = new Error("the application fails");
 
-describe.each(drivers)("$name on $server", ({ name, server, dialect, open }) => {
+// CI tries each entry point of the library once.
+const usual = /^(pg|postgres\.js|Drizzle and pg|Kysely|Prisma|Knex|TypeORM|Sequelize|MikroORM) on POSTGRES$|^mysql2 on MARIADB$/;
+
+describe.each(tiered(drivers, ({ name, server }) => usual.test(`${name} on ${server}`)))("$name on $server", ({ name, server, dialect, open }) => {
   let d: Driver;
   const outbox = (options = {}) => new d.library.Outbox({ dialect, ...options });
   const inbox = (options = {}) => new d.library.Inbox({ dialect, ...options });
@@ -43,7 +46,7 @@ describe.each(drivers)("$name on $server", ({ name, server, dialect, open }) => 
     expect(await written()).toEqual([]);
   });
 
-  test("a batch beyond the limit on parameters keeps its order", async () => {
+  test.runIf(fullTier || name === "pg")("a batch beyond the limit on parameters keeps its order", async () => {
     const ids = await d.transaction((tx) => outbox().write(tx, largeBatch));
     const stored = await rows("SELECT event_id FROM outbox ORDER BY id");
     expect(stored.map((row: { event_id: string }) => row.event_id).join()).toBe(ids.join());

@@ -10,7 +10,7 @@ import mysql from "mysql2/promise";
 import pg from "pg";
 import { tableNames } from "postrider";
 import { expect, onTestFinished, test } from "vitest";
-import { postrider, scratch, sdk, setting, tiered, vectors } from "./world.js";
+import { fullTier, postrider, scratch, sdk, setting, tiered, vectors } from "./world.js";
 
 const load = createRequire(import.meta.url);
 
@@ -72,7 +72,7 @@ function expectOnlyOrders(output: string): void {
   expect(output).not.toMatch(/DROP|outbox|inbox/i);
 }
 
-test("Drizzle creates the tables in a PostgreSQL schema of their own, and push leaves them alone", async () => {
+test.runIf(fullTier)("Drizzle creates the tables in a PostgreSQL schema of their own, and push leaves them alone", async () => {
   const [url, directory] = [await emptyDatabase("POSTGRES"), drizzleProject("postgresql")];
   addInTwoSteps("drizzle", directory, "postgres", "--schema", "postrider");
   const pool = droppablePool(url);
@@ -81,7 +81,7 @@ test("Drizzle creates the tables in a PostgreSQL schema of their own, and push l
   postrider("relay", "--dry-run", "--database", url, "--schema", "postrider", "--broker", `file:${directory}/out`);
 });
 
-test("Drizzle creates the tables in MariaDB", async () => {
+test.runIf(fullTier)("Drizzle creates the tables in MariaDB", async () => {
   const [url, directory] = [await emptyDatabase("MARIADB"), drizzleProject("mysql")];
   add("drizzle", directory, postrider("migrate", "print", "--dialect", "mysql"));
   const pool = mysql.createPool(url);
@@ -89,7 +89,7 @@ test("Drizzle creates the tables in MariaDB", async () => {
   postrider("relay", "--dry-run", "--database", url, "--broker", `file:${directory}/out`);
 });
 
-test("Drizzle creates the tables in SQLite, and generate leaves them alone", async () => {
+test.runIf(fullTier)("Drizzle creates the tables in SQLite, and generate leaves them alone", async () => {
   const directory = drizzleProject("sqlite");
   const url = join(directory, "test.db");
   add("drizzle", directory, postrider("migrate", "print", "--dialect", "sqlite"));
@@ -145,7 +145,7 @@ test.each(vectors("consumers"))("tableNames has the tables of a consumer: $name"
   expect(new Set(tableNames({}, { consumers: [consumer] }))).toEqual(new Set([...tableNames(), ...tableNames({ prefix })]));
 });
 
-test("Prisma gets the migrations, and proposes to drop the tables only without tables.external", async () => {
+test.runIf(fullTier)("Prisma gets the migrations, and proposes to drop the tables only without tables.external", async () => {
   const directory = scratch();
   addInTwoSteps("prisma", directory, "postgres");
   const content = readFileSync(join(sdk, "test/schema.prisma"), "utf8");

@@ -2,9 +2,10 @@ import { execFile } from "node:child_process";
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { scratch, sdk } from "./world.js";
+import { fullTier, scratch, sdk } from "./world.js";
 
-test("the guide's snippets, the example and types.ts compile against the built declarations", async () => {
+// The compiler reads the declarations of every driver, which is slow.
+test.runIf(fullTier)("the guide's snippets, the example and types.ts compile against the built declarations", async () => {
   const directory = scratch();
   symlinkSync(join(sdk, "node_modules"), join(directory, "node_modules"));
   const pages = ["typescript", "typescript-relay", "typescript-inbox", "bullmq"];

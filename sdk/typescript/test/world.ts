@@ -11,9 +11,12 @@ export function setting(name: string): string {
   return value;
 }
 
+/** Whether the variations run too. The launcher lists the files that have some. */
+export const fullTier = process.env.SDK_TEST_VARIATIONS === "all";
+
 /** Returns the usual cases, or all of them in the full tier. */
 export function tiered<T>(cases: readonly T[], usual: (each: T) => boolean): T[] {
-  return cases.filter((each) => process.env.SDK_TEST_VARIATIONS === "all" || usual(each));
+  return cases.filter((each) => fullTier || usual(each));
 }
 
 export const sdk = fileURLToPath(new URL("..", import.meta.url));
