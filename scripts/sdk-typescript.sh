@@ -60,6 +60,22 @@ build() {
 	node "$sdk/tools/build.mjs"
 }
 
+# build_once DIR keeps each build in DIR, so that a new clone of the same source need not compile.
+# The build still compares the stamp in dist with the source.
+build_once() {
+	kept=$1/dist-$(digest "$sdk"/src/* "$sdk/tsconfig.build.json" "$sdk/package.json" "$sdk/tools/build.mjs").tar
+	if [ ! -d "$sdk/dist" ] && [ -f "$kept" ]; then
+		mkdir "$sdk/dist.$$"
+		tar -xf "$kept" -C "$sdk/dist.$$"
+		mv "$sdk/dist.$$" "$sdk/dist"
+	fi
+	build
+	[ ! -f "$kept" ] || return 0
+	find "$1" -maxdepth 1 -name 'dist-*' -mtime +7 -exec rm -f {} +
+	tar -cf "$kept.$$" -C "$sdk/dist" .
+	mv "$kept.$$" "$kept"
+}
+
 generate() {
 	list() { echo; echo "export const $1 = ["; sed 's/.*/  "&",/'; echo "];"; }
 	tails() { awk -v name="$1" '$2 == name { on = 1 } on { print } on && /}/ { exit }' "$root/outbox/names_rules.go" | grep -o '"[a-z0-9_]*"' | tr -d '"'; }
@@ -89,17 +105,18 @@ deps:1)
 	[ "${found%%.*}" -ge 20 ] || die "Node.js $found is too old; install version 20 or later, and put it first in PATH"
 	dir=$(tools)
 	[ -d "$dir" ] || install "$dir"
-	build
+	build_once "$dir"
 	;;
 build:1) build ;;
 lint:1)
 	link
 	cd "$sdk"
 	failed=0
+	roomy=--max-semi-space-size=64 # the linters then collect garbage less often
 	echo "== sdk/typescript: eslint"
-	node_modules/.bin/eslint --max-warnings 0 . || failed=1
+	node $roomy node_modules/.bin/eslint --max-warnings 0 . || failed=1
 	echo "== sdk/typescript: tsc --strict"
-	node_modules/.bin/tsc -p tsconfig.build.json --noEmit || failed=1
+	node $roomy node_modules/.bin/tsc -p tsconfig.build.json --noEmit || failed=1
 	exit $failed
 	;;
 generate:[12]) generate "${2:-$sdk/src/generated.ts}" ;;
