@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/admin"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
@@ -67,6 +68,7 @@ func TestTraffic_ComesFromTheHistory(t *testing.T) {
 }
 
 func TestTraffic_ReadsABoundedNumberOfRows(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t, "postgres")
 	w.serve(admin.Config{})

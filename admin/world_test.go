@@ -22,6 +22,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -75,6 +76,9 @@ func eachWorld(t *testing.T, test func(*testing.T, *world), kinds ...string) {
 	t.Parallel()
 	for _, kind := range append(kinds, "postgres", "mariadb", "sqlite", "postgres-adopted") {
 		t.Run(kind, func(t *testing.T) {
+			if kind == "postgres-adopted" {
+				tier.Full(t)
+			}
 			t.Parallel()
 			test(t, newWorld(t, kind))
 		})

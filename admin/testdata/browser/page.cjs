@@ -27,6 +27,9 @@ async function press(target) {
   await page.keyboard.press("Enter");
 }
 
+// axe-core is slow, so CI runs it only on these views, and only in the light scheme.
+const usualViews = ["overview", "event", "dialog"];
+
 // audit finds faults of accessibility, of any impact, and what sticks out sideways.
 async function audit(name) {
   if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe.source);
@@ -36,7 +39,7 @@ async function audit(name) {
     const look = `${name}-${colorScheme}-${width}`;
     await page.emulateMedia({ colorScheme });
     await page.setViewportSize({ width, height: 800 });
-    const variation = POSTRIDER_TEST_TIER === "ci" && colorScheme === "dark"; // axe-core is slow, so CI leaves this one to the full tier
+    const variation = POSTRIDER_TEST_TIER === "ci" && (colorScheme === "dark" || !(POSTRIDER_SOAK || usualViews.includes(name)));
     const violations = variation ? [] : await page.evaluate(async () => (await axe.run({ preload: false, resultTypes: ["violations"] })).violations);
     faults.push(...violations.map((v) => `${look}: ${v.id}: ${v.nodes[0].html}: ${v.nodes[0].failureSummary}`));
     if (await page.evaluate(() => [...document.querySelectorAll("html, dialog")].some((e) => e.scrollWidth > e.clientWidth))) faults.push(`${look}: too wide`);
