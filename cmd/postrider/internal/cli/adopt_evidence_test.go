@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/buildid"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // relayProposal relays once with a printed configuration and returns the messages.
@@ -127,6 +128,7 @@ func TestAdopt_Prompts(t *testing.T) {
 }
 
 func TestAdopt_FindsLargeObjectsInAText(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	d.exec(t, `CREATE TABLE outbox (id serial PRIMARY KEY, payload text, sent_at timestamptz);
@@ -141,6 +143,7 @@ func TestAdopt_FindsLargeObjectsInAText(t *testing.T) {
 }
 
 func TestAdopt_ProposesTheZoneOfTheDatabase(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	d.exec(t, `DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET timezone = %L', current_database(), 'Asia/Tokyo'); END $$;
@@ -154,6 +157,7 @@ func TestAdopt_ProposesTheZoneOfTheDatabase(t *testing.T) {
 }
 
 func TestAdopt_ProposesATablePartitionedByItsMark(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for mark, c := range map[string]struct{ definition, sent string }{
 		"published": {"boolean DEFAULT false", "true"},

@@ -160,7 +160,7 @@ func TestAdopt_ProposesAWorkingMapping(t *testing.T) {
 	for name, f := range foundTables {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			eachKind(t, func(t *testing.T, d database) {
+			eachKindWith(t, "postgres mariadb", func(t *testing.T, d database) {
 				create := f.sqlite
 				switch {
 				case d.pg != nil:

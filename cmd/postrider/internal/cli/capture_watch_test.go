@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // capturing installs the trigger of a table, and returns the flag for its configuration.
@@ -21,6 +22,7 @@ func capturing(t *testing.T, d database) string {
 }
 
 func TestStatus_FailsIfTheCheckOfCaptureDoesNotFinish(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	flag := capturing(t, d)
@@ -39,6 +41,7 @@ func TestStatus_FailsIfTheCheckOfCaptureDoesNotFinish(t *testing.T) {
 }
 
 func TestCaptureWatch_KeepsItsAlertThroughAnOutage(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	must(t, d.env(), "capture", "remove", capturing(t, d))

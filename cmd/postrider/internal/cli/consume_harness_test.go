@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // inflow is a JetStream stream of one test.
@@ -123,10 +125,14 @@ func startConsumer(t *testing.T, env []string, name, from, to string, flags ...s
 }
 
 // eachIntake runs a test on the migrated tables of the consumer "billing", in each kind of database.
-func eachIntake(t *testing.T, test func(t *testing.T, env []string, table dbapi.Intake)) {
+// CI runs it on SQLite and on the servers that inCI names.
+func eachIntake(t *testing.T, inCI string, test func(t *testing.T, env []string, table dbapi.Intake)) {
 	run := func(t *testing.T, d database) { test(t, d.env(), openIntake(t, d)) }
-	eachKind(t, run)
+	eachKindWith(t, inCI, run)
 	t.Run("mongodb", func(t *testing.T) {
+		if !strings.Contains(inCI, "mongodb") {
+			tier.Full(t)
+		}
 		t.Parallel()
 		run(t, database{url: testenv.MongoDB(t).Database(t)})
 	})

@@ -29,7 +29,7 @@ func TestConsume_ARefusedMessageHoldsItsKeyUntilTheSettingIsCorrected(t *testing
 
 func TestConsume_EventsThatWaitDuringAnUpgradeKeepTheirOrder(t *testing.T) {
 	t.Parallel()
-	eachIntake(t, func(t *testing.T, env []string, table dbapi.Intake) {
+	eachIntake(t, "postgres", func(t *testing.T, env []string, table dbapi.Intake) {
 		// This is the claim and the row of a version that ordered by the subject.
 		_, err := table.Store(t.Context(), dbapi.Batch{Consumer: "consume:billing", Messages: []dbapi.Message{{ID: "urn:shop 1", Rows: []dbapi.Row{{Event: outbox.Event{
 			ID: outbox.NewID(), Topic: "received", Key: "invoice", ContentType: "text/plain", Payload: []byte("old"),

@@ -367,7 +367,7 @@ func TestConsume_ContinuesWithoutAccessToPositions(t *testing.T) {
 
 func TestConsume_APositionCommitsWithItsMessages(t *testing.T) {
 	t.Parallel()
-	eachIntake(t, func(t *testing.T, _ []string, table dbapi.Intake) {
+	eachIntake(t, "postgres mariadb mongodb", func(t *testing.T, _ []string, table dbapi.Intake) {
 		m := dbapi.Message{ID: "1", Again: true, Rows: []dbapi.Row{{Event: outbox.Event{ID: outbox.NewID(), Topic: "received", Headers: map[string]string{}}}}}
 		for _, c := range []struct {
 			from, to int64

@@ -112,7 +112,7 @@ func TestConsume_OnlyARefusedValueIsTheEventsFault(t *testing.T) {
 
 func TestConsume_RivalsStoreEachEventOnceAndInOrder(t *testing.T) {
 	t.Parallel()
-	eachServer(t, func(t *testing.T, d database) {
+	eachServerWith(t, "postgres mariadb", func(t *testing.T, d database) {
 		const keys, events = 50, 400
 		rivals := []intakeRun{startIntake(t, d.migrated(t)), startIntake(t, d)}
 		for i := range events {

@@ -12,12 +12,13 @@ import (
 
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/internal/webhooksig"
 )
 
 func TestConsume_DeliversEachEventOnceAsItWasSent(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d database) {
+	eachKindWith(t, "postgres mariadb", func(t *testing.T, d database) {
 		const uuid, trace = "0190C8E2-0000-7000-8000-00000000000A", "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 		secret := "whsec_" + base64.StdEncoding.EncodeToString([]byte(canary+canary))
 		in, h := newInflow(t), newRecordingHandler(t, acceptAll)
@@ -148,6 +149,7 @@ func TestConsume_ProcessesShareANameAndKeepKeysInOrder(t *testing.T) {
 }
 
 func TestConsume_TwoNamesOfOneFileCallASQLFunction(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d, in := newPG(t), newInflow(t)
 	d.exec(t, `CREATE TABLE applied (line text);

@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -17,6 +18,9 @@ const withIAM = "&aws_iam=true&aws_region=eu-west-1"
 func eachRDS(t *testing.T, test func(*testing.T, database, *mockRDS)) {
 	for name, newDatabase := range map[string]func(*testing.T) database{"postgres": newPG, "mariadb": newMariaDB} {
 		t.Run(name, func(t *testing.T) {
+			if name != "postgres" {
+				tier.Full(t)
+			}
 			d := newDatabase(t)
 			test(t, d, newMockRDS(t, d))
 		})

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // The checks themselves are tested in package doctor.
@@ -28,7 +30,7 @@ func TestDoctor_ExitCodesOfADatabase(t *testing.T) {
 
 func TestDoctor_AnAdoptedTable(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d database) {
+	eachKindWith(t, "postgres", func(t *testing.T, d database) {
 		d.createFile(t)
 		d.exec(t, `CREATE TABLE theirs (id bigint PRIMARY KEY, body text, sent_at timestamp NULL)`)
 		const text = `databases: [{name: shop, table: theirs, disk_budget: 1kB, columns: {id: id, topic: =t, payload: body, sent: {column: sent_at}}}]`
@@ -53,6 +55,7 @@ func TestDoctor_AnAdoptedTable(t *testing.T) {
 }
 
 func TestDoctor_ThePartitionsOfAnAdoptedTable(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	d.exec(t, `CREATE TABLE theirs (id bigserial PRIMARY KEY, body text, sent_at timestamptz) PARTITION BY RANGE (id);

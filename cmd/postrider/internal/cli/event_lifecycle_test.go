@@ -14,7 +14,7 @@ import (
 
 func TestAnEventFromWriteToDelivered(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d database) {
+	eachKindWith(t, "postgres mariadb", func(t *testing.T, d database) {
 		out := filepath.Join(t.TempDir(), "events.jsonl")
 		env := append(d.env(), "POSTRIDER_BROKER=file:"+out)
 

@@ -106,6 +106,7 @@ func TestGuides_Adopting(t *testing.T) {
 }
 
 func TestGuides_Resolve(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t).migrated(t)
 	writeOrder(t, d.env(), "{}")
@@ -114,6 +115,7 @@ func TestGuides_Resolve(t *testing.T) {
 }
 
 func TestGuides_Schemas(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const page = "docs/guides/schemas.md"
 	d, dir := newPG(t), t.TempDir()

@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // database is one that a test has for itself.
@@ -26,21 +27,33 @@ func (d database) file() string { return strings.TrimPrefix(d.url, "sqlite:") }
 
 func (d database) env() []string { return []string{"POSTRIDER_DATABASE=" + d.url} }
 
-// eachServer runs a test on PostgreSQL and on MariaDB.
+// eachServer runs a test on PostgreSQL, and in the full tier on MariaDB.
 func eachServer(t *testing.T, test func(t *testing.T, d database)) {
-	t.Run("postgres", func(t *testing.T) {
-		t.Parallel()
-		test(t, newPG(t))
-	})
-	t.Run("mariadb", func(t *testing.T) {
-		t.Parallel()
-		test(t, newMariaDB(t))
-	})
+	eachServerWith(t, "postgres", test)
 }
 
-// eachKind runs a test on every kind of database.
+// eachServerWith runs a test on PostgreSQL and on MariaDB. CI runs it on those that inCI names.
+func eachServerWith(t *testing.T, inCI string, test func(t *testing.T, d database)) {
+	for name, open := range map[string]func(*testing.T) database{"postgres": newPG, "mariadb": newMariaDB} {
+		t.Run(name, func(t *testing.T) {
+			if !strings.Contains(inCI, name) {
+				tier.Full(t)
+			}
+			t.Parallel()
+			test(t, open(t))
+		})
+	}
+}
+
+// eachKind runs a test on SQLite, and in the full tier on every kind of database.
 func eachKind(t *testing.T, test func(t *testing.T, d database)) {
-	eachServer(t, test)
+	eachKindWith(t, "", test)
+}
+
+// eachKindWith is eachKind for a guarantee or the usual case of a command, which CI also runs on
+// the servers that inCI names.
+func eachKindWith(t *testing.T, inCI string, test func(t *testing.T, d database)) {
+	eachServerWith(t, inCI, test)
 	t.Run("sqlite", func(t *testing.T) {
 		t.Parallel()
 		test(t, newFileDB(t))

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 func TestImport_FromTheConnectorsFileToTheRemovalOfItsTrigger(t *testing.T) {
@@ -81,6 +82,7 @@ func TestImport_FromTheConnectorsFileToTheRemovalOfItsTrigger(t *testing.T) {
 }
 
 func TestDoctor_OnlyNotesTheRisksOfDebeziumsTable(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	d.exec(t, "CREATE TABLE events (id uuid PRIMARY KEY, aggregatetype text NOT NULL, aggregateid text NOT NULL, type text, payload jsonb)")

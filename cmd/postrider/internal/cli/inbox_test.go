@@ -8,7 +8,7 @@ import (
 
 func TestInbox_PruneAndForget(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d database) {
+	eachKindWith(t, "postgres", func(t *testing.T, d database) {
 		must(t, d.env(), "migrate", "up")
 		long, now := "(unixepoch() - 8 * 86400) * 1000", "unixepoch() * 1000"
 		switch {

@@ -167,6 +167,7 @@ func TestIncident_EventScheduledByMistake(t *testing.T) {
 }
 
 func TestIncident_RevokedPrivilege(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for revoked, named := range map[string]string{"DELETE ON outbox": "DELETE on outbox$", "ALL ON ALL TABLES IN SCHEMA public": "UPDATE.* on outbox_relay"} {
 		t.Run(revoked, func(t *testing.T) {

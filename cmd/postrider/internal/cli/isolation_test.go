@@ -6,6 +6,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 const serializableByDefault = `DO $$ BEGIN
@@ -57,6 +58,7 @@ func TestPostgres_ConnectionsRunAtReadCommitted(t *testing.T) {
 // The writer reads a price that another transaction then changes. A serializable reader of the
 // outbox would complete the pattern for which the server aborts the writer.
 func TestAdopted_PollingAbortsNoSerializableWriter(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	d.exec(t, `CREATE TABLE ev (id bigserial PRIMARY KEY, topic text, payload jsonb, published_at timestamptz);

@@ -62,7 +62,7 @@ func TestMigratePrint_NoFormatHarmsExistingTables(t *testing.T) {
 
 func TestMigratePrint_PlainSQLUpgradesAndCanBeRepeated(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d database) {
+	eachKindWith(t, "postgres", func(t *testing.T, d database) {
 		d.createFile(t)
 		script := must(t, d.env(), "migrate", "print", "--format", "sql")
 		firstRelease, _, _ := strings.Cut(script, "-- file: 00005_")

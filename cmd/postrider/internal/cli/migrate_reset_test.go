@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // dropTables drops the tables and leaves the functions, as an ORM's reset does.
@@ -44,6 +46,7 @@ func TestMigrateUp_AfterAToolDroppedTheTables(t *testing.T) {
 }
 
 func TestMigrateUp_KeepsAnApplicationsFunctionOfTheSameName(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	for _, function := range []string{"outbox_ring()", "inbox_claim(text, text)"} {

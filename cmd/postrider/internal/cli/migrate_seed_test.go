@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // emptySeeds leaves the tables as a schema-only dump or a test cleaner does.
@@ -67,7 +68,7 @@ func TestMigrateStatus_OfPrintedMigrations(t *testing.T) {
 
 func TestMigrateUp_FromSchema4WithoutARecord(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d database) {
+	eachKindWith(t, "postgres mariadb", func(t *testing.T, d database) {
 		d.createFile(t)
 		earlier, _, _ := strings.Cut(must(t, d.env(), "migrate", "print", "--format", "sql"), "-- file: 00011_")
 		d.exec(t, earlier)
@@ -87,6 +88,7 @@ func TestMigrateUp_FromSchema4WithoutARecord(t *testing.T) {
 
 // The relay's role has no privilege on the record of migrations or on the inbox.
 func TestMigrateStatus_AsTheRelaysRole(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, d database) {
 		d.migrated(t)
@@ -121,6 +123,7 @@ func TestMigrateStatus_AsTheRelaysRole(t *testing.T) {
 }
 
 func TestMigrateUp_NamesRolesWithDefaultPrivileges(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	d.exec(t, `DO $$ BEGIN CREATE ROLE anon; EXCEPTION WHEN duplicate_object THEN NULL; END $$;

@@ -6,11 +6,13 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 func TestMigrate_TwiceAtOnceRunsOnce(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d database) {
+	eachKindWith(t, "postgres mariadb", func(t *testing.T, d database) {
 		var wg sync.WaitGroup
 		results := make([]result, 6)
 		for i := range results {
@@ -48,6 +50,7 @@ func TestMigrate_SeveralOutboxesInOneDatabase(t *testing.T) {
 }
 
 func TestMigrate_NamesThatNeedQuotes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	d.exec(t, `CREATE SCHEMA "My Tenant"`)
@@ -74,7 +77,7 @@ func TestMigrate_TablesOfAnotherTool(t *testing.T) {
 
 func TestMigrate_DownRefusesToLoseEvents(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d database) {
+	eachKindWith(t, "postgres", func(t *testing.T, d database) {
 		must(t, d.env(), "migrate", "up")
 		must(t, d.env(), "write", "--topic", "t", "--payload", "x")
 		complains(t, d.env(), exitFailed, []string{"1 undelivered and 0 dead events would be lost", "hint: "}, "migrate", "down")
@@ -168,6 +171,7 @@ func TestMigrateDown_KeepsAnInboxThatRemembersSomething(t *testing.T) {
 // A schema for each tenant: one that cannot be migrated does not keep the others from
 // being so.
 func TestMigrate_OverAPatternOfSchemas(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	d.exec(t, `CREATE SCHEMA tenant_a; CREATE SCHEMA "tenant_B"; CREATE SCHEMA tenant_broken; CREATE SCHEMA other;

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 const bothTriggers = "outbox_bell outbox_check"
@@ -49,6 +50,7 @@ func TestNoTriggers_LastsUntilItIsUndone(t *testing.T) {
 }
 
 func TestNoTriggers_IsPrinted(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	d.exec(t, `CREATE SCHEMA "100%'s"`)
@@ -103,6 +105,7 @@ SELECT r.* FROM (SELECT string_agg(md5(n::text), '') FROM generate_series(1, 300
 UPDATE outbox SET queued_at = now() - interval '1 hour', available_at = now() WHERE available_at IS NOT NULL`
 
 func TestNoTriggers_ARunningRelayHoldsInvalidRows(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, claim := range []string{"lanes", "competing"} {
 		t.Run(claim, func(t *testing.T) {

@@ -261,6 +261,7 @@ func TestMongoDB_TailsUnlessReadIsSet(t *testing.T) {
 }
 
 func TestMongoDB_ATTLIndexFailsStatusAndDoctor(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	db, url := mongotest.Migrated(t)
 	env := mongoEnv(url)[:1]
@@ -279,6 +280,7 @@ func TestMongoDB_ATTLIndexFailsStatusAndDoctor(t *testing.T) {
 }
 
 func TestMongoDB_TakesAURLOfCompass(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	db, _ := mongotest.Migrated(t)
 	env := mongoEnv("mongodb://" + testenv.MongoDB(t).Addr() + "/?authMechanism=DEFAULT&directConnection=true")

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"unicode"
+
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // controls has a C0 control, DEL, a C1 control and a direction override.
@@ -121,6 +123,7 @@ func TestCommands_TimesBeyondRFC3339(t *testing.T) {
 		})
 	})
 	t.Run("adopted", func(t *testing.T) {
+		tier.Full(t)
 		t.Parallel()
 		d := newPG(t)
 		d.exec(t, `CREATE TABLE jobs (id bigserial PRIMARY KEY, topic text, k text, payload text, created_at timestamptz, available_at timestamptz, sent_at timestamptz)`)

@@ -35,7 +35,7 @@ func act(t *testing.T, env []string, args ...string) (a acted) {
 // Key, payload and header are the canary, which program fails for wherever it is shown.
 func TestActing_FromABlockedKeyToItsErasure(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d database) {
+	eachKindWith(t, "postgres mariadb", func(t *testing.T, d database) {
 		env := append(d.env(), "POSTRIDER_BROKER=file:"+t.TempDir()+"/out")
 		must(t, env, "migrate", "up")
 		id := strings.TrimSpace(must(t, env, "write", "--topic", "orders", "--key", canary, "--payload", canary, "--header", "h="+canary))

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 func TestPrintedCommands_SelectTheSameOutbox(t *testing.T) {
@@ -29,6 +31,7 @@ func TestPrintedCommands_SelectTheSameOutbox(t *testing.T) {
 }
 
 func TestPrintedCommands_CoverEachSchema(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	env := schemasEnv(t, d.url, `databases: [{name: shop, schema: "tenant_*"}]`)

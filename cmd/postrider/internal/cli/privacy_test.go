@@ -81,7 +81,7 @@ func TestS69_Guarantee10_NothingSecretIsShown(t *testing.T) {
 	server := testenv.StartNATS(t, testenv.NATSConfig{User: "app", Password: canary, MaxPayload: 8192})
 	for _, format := range []string{"text", "json"} {
 		t.Run(format, func(t *testing.T) {
-			eachKind(t, func(t *testing.T, d database) {
+			eachKindWith(t, "postgres", func(t *testing.T, d database) {
 				if format == "text" && !d.isFile() {
 					tier.Full(t)
 				}
@@ -213,7 +213,7 @@ func TestS69_Guarantee10_NothingSecretIsShownInAnOutage(t *testing.T) {
 	})
 	t.Run("refused by the table", func(t *testing.T) {
 		t.Parallel()
-		eachKind(t, func(t *testing.T, d database) {
+		eachKindWith(t, "postgres mariadb", func(t *testing.T, d database) {
 			must(t, d.env(), "migrate", "up")
 			d.exec(t, "ALTER TABLE outbox RENAME TO theirs")
 			d.exec(t, "CREATE TABLE outbox (event_id varchar(3) CHECK (event_id = 'x'), topic text, key text, payload text)")

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 func TestMigrateTail_MakesMendsAndRemovesThePublication(t *testing.T) {
@@ -52,6 +53,7 @@ func TestMigrateTail_PrintsThePublication(t *testing.T) {
 }
 
 func TestMigrateTail_APatternHasOnePublication(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	d.exec(t, "CREATE SCHEMA tenant_a")
@@ -62,6 +64,7 @@ func TestMigrateTail_APatternHasOnePublication(t *testing.T) {
 }
 
 func TestMigrateTail_SaysWhichRightItLacks(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	role := d.pg.Role(t, "")
@@ -71,6 +74,7 @@ func TestMigrateTail_SaysWhichRightItLacks(t *testing.T) {
 }
 
 func TestGrantsTail_ATableWithoutReplicaIdentityCanStillBeChanged(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	role := d.pg.Role(t, "")

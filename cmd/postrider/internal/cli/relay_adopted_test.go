@@ -298,6 +298,7 @@ func TestAdopted_MariaDB(t *testing.T) {
 
 // A payload in a database that is not in UTF-8 is sent in UTF-8, as its writer gave it.
 func TestAdopted_TextsAreInUTF8(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	url := testenv.Postgres(t).Database(t, testenv.Encoding("LATIN1"))
 	db, err := plugins.Postgres.Pool(func() (string, error) { return url, nil }, plugins.SilenceLimit)

@@ -193,6 +193,7 @@ func TestDryRun_NamesRefusalsAndShowsNoSecret(t *testing.T) {
 }
 
 func TestDryRun_APatternOfSchemas(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	env := schemasEnv(t, d.url, `databases: [{name: shop, schema: "tenant_*"}]`+"\n"+`routes: [{destination: "{schema}.{topic}"}]`)

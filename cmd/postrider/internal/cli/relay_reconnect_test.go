@@ -105,6 +105,7 @@ func followsLogin(t *testing.T, d database, table, settings, route string) {
 
 // The settle is the first statement to meet the rotation, and must not blame the history.
 func TestStores_KeepTheHistoryOverARotatedLogin(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, d database) {
 		file := filepath.Join(t.TempDir(), "url")

@@ -5,13 +5,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // A route with resolve sends what the database makes of an event when it is sent,
 // also for one of which nothing is there any more.
 func TestRelay_Resolve(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d database) {
+	eachKindWith(t, "postgres", func(t *testing.T, d database) {
 		must(t, d.env(), "migrate", "up")
 		d.exec(t, `CREATE TABLE features (id varchar(20) PRIMARY KEY, shape text, version int)`)
 		d.exec(t, `INSERT INTO features VALUES ('f1', 'old', 1), ('f2', 'gone', 1)`)
@@ -60,6 +62,7 @@ routes:
 // Map features on a team's own table, which holds no geometry: two relays claim
 // disjoint batches, and the database adds the shape when an event is sent.
 func TestRelay_S117_ResolveForATableWithoutPayload(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, claim := range []string{"competing", "lanes"} {
 		t.Run(claim, func(t *testing.T) {

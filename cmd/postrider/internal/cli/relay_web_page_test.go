@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // post sends JSON as the web page does behind an ingress, and returns the answer.
@@ -36,6 +38,7 @@ func answers(t *testing.T, address, want string) {
 }
 
 func TestPage_SettingsAndManySchemas(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newPG(t)
 	d.exec(t, `CREATE SCHEMA tenant_a`)

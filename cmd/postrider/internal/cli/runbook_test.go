@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // These tests take the steps of the tasks in docs/operations.md and docs/guides/adopting.md.
@@ -44,6 +45,7 @@ func (d database) insert(t *testing.T, table, payload string) {
 }
 
 func TestRunbook_RestoreFromABackup(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for table, yaml := range map[string]string{"outbox": "", "legacy": legacyConfig} {
 		t.Run(table, func(t *testing.T) {
@@ -78,6 +80,7 @@ func TestRunbook_RestoreFromABackup(t *testing.T) {
 }
 
 func TestRunbook_MoveFromAnAdoptedTableToOurOwn(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d, out := newPG(t), filepath.Join(t.TempDir(), "out")
 	before := schemasEnv(t, d.url, legacyConfig)

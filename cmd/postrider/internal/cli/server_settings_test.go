@@ -82,6 +82,7 @@ func adoptedTableStory(t *testing.T, d database) {
 }
 
 func TestMariaDB_DangerousSQLModes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	my := testenv.StartMariaDB(t, testenv.MySQLConfig{})
 	d, other := database{url: my.Database(t), my: my}, database{url: my.Database(t), my: my}

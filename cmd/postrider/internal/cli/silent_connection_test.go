@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // A pool's connection stays open and answers no more, during calls that have no deadline.
 func TestPools_ReplaceASilentConnection(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, d database) {
 		server, err := url.Parse(d.url)

@@ -55,6 +55,9 @@ func TestVerify_KillsCountsAndLeavesTheOutboxAlone(t *testing.T) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
+			if name == "redis" {
+				tier.Full(t)
+			}
 			t.Parallel()
 			d := c.database(t)
 			must(t, d.env(), "migrate", "up")
@@ -100,6 +103,7 @@ func TestVerify_ReadsBackWithTheBrokersTLS(t *testing.T) {
 }
 
 func TestVerify_CleansUpWhenInterrupted(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d, dir := newPG(t), t.TempDir()
 	ctx, interrupt := context.WithCancel(t.Context())
