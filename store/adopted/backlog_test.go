@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -34,6 +35,7 @@ func backlog(t *testing.T, d *database, rows int, analyzed bool) Config {
 
 // Else the time to drain a backlog grows with its square.
 func TestS22_AFetchReadsTheHeadOfABacklogOnly(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	var half relay.Lanes
 	for lane := range 128 {
@@ -67,6 +69,7 @@ func TestS22_AFetchReadsTheHeadOfABacklogOnly(t *testing.T) {
 }
 
 func TestS22_APartialIndexThatHasTheSentRowsIsNotFollowed(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := migratedPostgres(t)
 	d.create(t, "events", `CREATE TABLE %s (id uuid PRIMARY KEY, at timestamptz, payload text, sent_at timestamptz, deleted_at timestamptz);
@@ -81,6 +84,7 @@ func TestS22_APartialIndexThatHasTheSentRowsIsNotFollowed(t *testing.T) {
 }
 
 func TestS22_QueriesAreNotCompiled(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := migratedPostgres(t)
 	d.exec(t, "ALTER ROLE "+d.role+" SET jit = on")
@@ -107,6 +111,7 @@ func TestS22_QueriesAreNotCompiled(t *testing.T) {
 
 // The statistics of a healthy table say that nothing is unsent, also when a burst has come.
 func TestS22_RowsOfACompositeKeyAreFoundWithoutAJoin(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := migratedPostgres(t)
 	for table, key := range map[string]string{"by_id": "id, at", "by_time": "at, id"} {
@@ -170,6 +175,7 @@ func (n planNode) most() float64 {
 // By the statistics of a healthy system nothing is unsent and nothing held, so that reading
 // all of the one for each of the other seems free.
 func TestS22_ABurstOfHeldRowsIsNotComparedEachWithEach(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const burst = 600
 	server := newPostgres(t)
@@ -225,6 +231,7 @@ func TestS22_ABurstOfHeldRowsIsNotComparedEachWithEach(t *testing.T) {
 
 // PostgreSQL hashes the list only if it fits into work_mem. Otherwise this fetch takes many minutes.
 func TestFetch_PassesOverALongListOfSkippedRows(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const skipped = 128_000
 	f := newFlooredTable(t, "time", fmt.Sprintf(`INSERT INTO %%s (payload) SELECT n FROM generate_series(1, %d) n`, skipped+1))

@@ -12,7 +12,7 @@ import (
 // twice the publish timeout at most. Then another one takes the rows.
 func TestCompete_AFrozenRelayLetsGo(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d *database) {
+	eachKindWith(t, "postgres mariadb", func(t *testing.T, d *database) {
 		d.create(t, "events", plain, "SELECT, UPDATE")
 		d.insert(t, "events", 1)
 		c := Config{Table: "events", Mapping: plainMapping, PublishTimeout: 500 * time.Millisecond}

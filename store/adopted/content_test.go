@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/query"
@@ -17,7 +18,7 @@ import (
 func TestContent_HeadersPathsAndContentType(t *testing.T) {
 	t.Parallel()
 	const document = `{"order": {"id": "o😀1", "lines": [7, 8]}, "a.b": "dotted", "none": null, "Content-Type": "text/csv", "tenant": "t1"}`
-	everyKind(t, func(t *testing.T, d *database) {
+	everyKindWith(t, "postgres mariadb", func(t *testing.T, d *database) {
 		types := map[outbox.Dialect][]string{
 			outbox.Postgres: {"text", "json", "jsonb", "bytea"}, outbox.MySQL: {"text CHARACTER SET utf8mb4", "json", "blob"}, outbox.SQLite: {"TEXT", "BLOB"},
 		}[d.dialect]
@@ -65,7 +66,7 @@ func TestContent_LargeObjectsAreRead(t *testing.T) {
 func TestSettle_ARowThatChangedInFlightIsSentAgain(t *testing.T) {
 	t.Parallel()
 	large := strings.Repeat("x", 2*keptPayload)
-	everyKind(t, func(t *testing.T, d *database) {
+	everyKindWith(t, "postgres mariadb", func(t *testing.T, d *database) {
 		text := map[outbox.Dialect]string{outbox.MySQL: "medium"}[d.dialect] + "text"
 		eachMode(t, d, `CREATE TABLE %s (id INTEGER PRIMARY KEY, at int, payload `+text+`, headers text, note text, sent int DEFAULT 0)`, func(m Mapping) {
 			m.ID, m.CreatedAt, m.Headers = "id", "at", "headers"
@@ -142,6 +143,7 @@ func TestContent_AnEmptyPayloadInALargeDocumentIsSentOnce(t *testing.T) {
 }
 
 func TestContent_ATextThatNamesALargeObject(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := migratedPostgres(t)
 	d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload text, sent int)`, "SELECT, UPDATE")

@@ -48,7 +48,7 @@ func join(t *testing.T, s *Store) {
 
 func TestCursor_Starts(t *testing.T) {
 	t.Parallel()
-	everyKind(t, func(t *testing.T, d *database) {
+	everyKindWith(t, "postgres mariadb", func(t *testing.T, d *database) {
 		c := logTable(t, d, Start{})
 		for _, test := range []struct {
 			start  Start
@@ -109,7 +109,7 @@ func TestCursor_ALowerIDThatCommitsLateIsSentAtOnce(t *testing.T) {
 
 func TestCursor_ASweepFindsARowBehindTheWatermark(t *testing.T) {
 	t.Parallel()
-	everyKind(t, func(t *testing.T, d *database) {
+	everyKindWith(t, "postgres", func(t *testing.T, d *database) {
 		s := d.open(t, logTable(t, d, Start{From: StartBeginning}))
 		d.fill(t, "id, payload", "100, 'a'")
 		deliver(t, s)
@@ -191,6 +191,7 @@ func TestCursor_OrderedByTransaction(t *testing.T) {
 
 // The key of a table that is partitioned by time has the time too, so an id can repeat.
 func TestCursor_AnIDThatIsUniqueOnlyWithItsTime(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, d := range []*database{migratedPostgres(t), newMariaDB(t)} {
 		d.create(t, "events", `CREATE TABLE %s (id int, at `+d.timeType()+`, payload text, PRIMARY KEY (id, at))`, "SELECT")

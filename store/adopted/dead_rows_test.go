@@ -9,12 +9,14 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
 // Beside an old snapshot, an index of unsent or held rows keeps all that have ended since. The
 // statistics still say that it is empty, so reading all of it seems free.
 func TestS22_ASettlementReadsOnlyTheRowsThatItNames(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const dead, named = 1000, 20
 	d := migratedPostgres(t)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -57,6 +58,7 @@ func TestSettle_AUUIDOfAnySpellingIsSentOnce(t *testing.T) {
 }
 
 func TestSettle_PartitionedTablesWithCompositeKeys(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for d, rest := range map[*database]string{
 		migratedPostgres(t): "at timestamptz, PRIMARY KEY (id, at)) PARTITION BY RANGE (at); CREATE TABLE rest PARTITION OF %s DEFAULT",
@@ -157,6 +159,7 @@ func TestOpen_ATableThatCompetingClaimsEmptiedIsServedAgain(t *testing.T) {
 }
 
 func TestSettle_ATriggerMayRelyOnADeferredConstraint(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := migratedPostgres(t)
 	d.create(t, "audit", "CREATE TABLE %s (id bigint PRIMARY KEY, parent bigint REFERENCES %s INITIALLY DEFERRED)", "INSERT")

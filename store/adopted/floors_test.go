@@ -181,7 +181,7 @@ func TestS22_ReadsWithAFloorPassNoDeadRows(t *testing.T) {
 	t.Parallel()
 	const dead, few = 6000, 6 * horizon.EdgeIDs
 	for kind := range flooredKinds {
-		variation(t, kind, kind == "time" || kind == "status", func(t *testing.T) {
+		variation(t, kind, kind == "time", func(t *testing.T) {
 			f := newFlooredTable(t, kind, "")
 			f.deliver(2000)
 			f.exec("ANALYZE %s")
@@ -302,6 +302,7 @@ func TestAHeldRowBelowTheFloorKeepsItsPlace(t *testing.T) {
 }
 
 func TestAFloorStopsAtTooManyStragglers(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const n = 10 * maxStragglers
 	f := newFlooredTable(t, "time", fmt.Sprintf(`INSERT INTO %%s (payload, due, sent_at)

@@ -244,26 +244,29 @@ func (d *database) open(t testing.TB, c Config) *Store {
 	return s
 }
 
-// eachKind runs a test on every kind of database, with the name of its table quoted.
+// eachKind runs a test on SQLite, and in the full tier on every kind of database, with the name
+// of its table quoted.
 func eachKind(t *testing.T, test func(t *testing.T, d *database)) {
-	t.Run("postgres", func(t *testing.T) {
-		t.Parallel()
-		test(t, migratedPostgres(t))
-	})
-	t.Run("mariadb", func(t *testing.T) {
-		t.Parallel()
-		test(t, newMariaDB(t))
-	})
-	t.Run("sqlite", func(t *testing.T) {
-		t.Parallel()
-		test(t, newSQLite(t))
-	})
+	eachKindWith(t, "", test)
+}
+
+// eachKindWith is eachKind for a guarantee or the usual case of a feature, which CI also runs on
+// the servers that inCI names.
+func eachKindWith(t *testing.T, inCI string, test func(t *testing.T, d *database)) {
+	variation(t, "postgres", strings.Contains(inCI, "postgres"), func(t *testing.T) { test(t, migratedPostgres(t)) })
+	variation(t, "mariadb", strings.Contains(inCI, "mariadb"), func(t *testing.T) { test(t, newMariaDB(t)) })
+	variation(t, "sqlite", true, func(t *testing.T) { test(t, newSQLite(t)) })
 }
 
 // everyKind is eachKind for a test that needs nothing of MariaDB's own. The long tests run
 // it on MySQL too.
 func everyKind(t *testing.T, test func(t *testing.T, d *database)) {
-	eachKind(t, test)
+	everyKindWith(t, "", test)
+}
+
+// everyKindWith is everyKind with servers for CI, as in eachKindWith.
+func everyKindWith(t *testing.T, inCI string, test func(t *testing.T, d *database)) {
+	eachKindWith(t, inCI, test)
 	if tier.Soaking() {
 		t.Run("mysql", func(t *testing.T) {
 			t.Parallel()

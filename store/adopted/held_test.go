@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -53,6 +54,7 @@ func (r *rowsRead) TraceQueryEnd(_ context.Context, _ *pgx.Conn, end pgx.TraceQu
 
 // A key with a long backlog fails: what follows its held rows is not read each time.
 func TestReadKeys_ReadsNothingBehindTheHeldRows(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := migratedPostgres(t)
 	d.create(t, "events", `CREATE TABLE %s (id uuid PRIMARY KEY, payload text, at timestamptz, sent boolean DEFAULT false)`, "SELECT, UPDATE")

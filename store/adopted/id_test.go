@@ -106,7 +106,7 @@ func TestIDs_AnyTextArrivesAsWritten(t *testing.T) {
 		"cm4x00001a9f7e97965d6cf79", `a"b'c\d,{e} ?$1`, "01JFZ8R4Q7X2M5N9P3T6V8W0YB", "007", "NULL", "grüße/😀",
 		"000001a292e4d8e8-0242ac1200050000", strings.Repeat("long", 50), "0190c8e2-0000-7000-8000-000000000001",
 	}
-	everyKind(t, func(t *testing.T, d *database) {
+	everyKindWith(t, "postgres", func(t *testing.T, d *database) {
 		charset := map[outbox.Dialect]string{outbox.MySQL: " CHARACTER SET utf8mb4"}[d.dialect]
 		eachMode(t, d, `CREATE TABLE %s (id varchar(255)`+charset+` PRIMARY KEY, seq int NOT NULL, payload text, sent int DEFAULT 0)`, func(m Mapping) {
 			for i, id := range ids {
@@ -209,6 +209,7 @@ func TestIDs_TwoSpellingsOfAUUIDAreTwoRows(t *testing.T) {
 }
 
 func TestIDs_AnUnsignedIDBeyondTheRangeIsLeftOut(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newMariaDB(t)
 	d.create(t, "events", `CREATE TABLE %s (id bigint unsigned PRIMARY KEY, payload text, sent int)`, "SELECT, UPDATE")
@@ -223,6 +224,7 @@ var compositeMapping = Mapping{ID: "id", Topic: "=t", Payload: "payload", Create
 // The first is what a Go program writes that forgot the time. Those that are no time
 // of the calendar cannot name their rows, which are left out.
 func TestSettle_NoTimeInACompositeKeyMakesAnEventGoOutForEver(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, d := range []*database{migratedPostgres(t), newMariaDB(t)} {
 		typ, none := "timestamp", "'infinity'"
@@ -246,6 +248,7 @@ func TestSettle_NoTimeInACompositeKeyMakesAnEventGoOutForEver(t *testing.T) {
 }
 
 func TestSettle_ADeleteByACompositeKeyWaitsForNoWriter(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newMariaDB(t)
 	d.create(t, "events", "CREATE TABLE %s (id int, payload text, at datetime(6), n serial, PRIMARY KEY (n), UNIQUE (id, at))", "SELECT, UPDATE, DELETE")

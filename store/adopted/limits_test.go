@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
 	"github.com/postrider/postrider/store/adopted/internal/query"
@@ -27,6 +28,7 @@ func leaveAll(context.Context, []relay.Row) relay.Settlement { return relay.Sett
 
 // A scan marks the index entries of dead rows, so that the next one does not visit them.
 func TestCompete_ClaimsDoNotVisitSettledRows(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := migratedPostgres(t)
 	d.create(t, "events", plain+` WITH (autovacuum_enabled = off); CREATE INDEX ON %s (id) WHERE sent = 0;
@@ -194,6 +196,7 @@ func TestSQLite_AHugeRowIsHeldWithoutLoadingIt(t *testing.T) {
 }
 
 func TestFetch_TimesFarAway(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := migratedPostgres(t)
 	d.create(t, "events", `CREATE TABLE %s (id int PRIMARY KEY, subject text, payload text, sent int NOT NULL DEFAULT 0, at timestamptz, number bigint);

@@ -61,9 +61,10 @@ func (n *numbered) reset(t *testing.T, as SentAs, createdAt string) {
 }
 
 // everyMark runs a test for each way of marking rows, with and without created_at.
-func everyMark(t *testing.T, test func(t *testing.T, n *numbered)) {
+// CI runs it on SQLite and on the servers that inCI names.
+func everyMark(t *testing.T, inCI string, test func(t *testing.T, n *numbered)) {
 	t.Parallel()
-	everyKind(t, func(t *testing.T, d *database) {
+	everyKindWith(t, inCI, func(t *testing.T, d *database) {
 		n := newNumbered(t, d)
 		for _, as := range []SentAs{SentDelete, SentCursor, SentFlag, SentTime, SentStatus} {
 			for _, createdAt := range []string{"at", ""} {
@@ -138,7 +139,7 @@ func (n *numbered) deliver(s *Store, want string) {
 }
 
 func TestNaming_IDsStayPlainUntilTheyAreReused(t *testing.T) {
-	everyMark(t, func(t *testing.T, n *numbered) {
+	everyMark(t, "", func(t *testing.T, n *numbered) {
 		s := n.relay()
 		n.write(2, "b")
 		n.write(1_000_000, "imported")
@@ -154,7 +155,7 @@ func TestNaming_IDsStayPlainUntilTheyAreReused(t *testing.T) {
 }
 
 func TestNaming_ReusedIDsNameNewEvents(t *testing.T) {
-	everyMark(t, func(t *testing.T, n *numbered) {
+	everyMark(t, "postgres mariadb", func(t *testing.T, n *numbered) {
 		s := n.relay()
 		n.write(1, "a b c")
 		n.deliver(s, "a b c")
@@ -181,7 +182,7 @@ func TestNaming_ReusedIDsNameNewEvents(t *testing.T) {
 }
 
 func TestNaming_AnIDIsUsedOnceItIsFetched(t *testing.T) {
-	everyMark(t, func(_ *testing.T, n *numbered) {
+	everyMark(t, "", func(_ *testing.T, n *numbered) {
 		s := n.relay()
 		n.write(1, "a")
 		n.deliver(s, "a")
@@ -194,7 +195,7 @@ func TestNaming_AnIDIsUsedOnceItIsFetched(t *testing.T) {
 }
 
 func TestNaming_AnEditedRowKeepsItsID(t *testing.T) {
-	everyMark(t, func(t *testing.T, n *numbered) {
+	everyMark(t, "", func(t *testing.T, n *numbered) {
 		s := n.relay()
 		n.write(1, "a b c")
 		rows := n.fetch(s, "a b c")
@@ -248,7 +249,7 @@ func TestNaming_AFetchShowsThatAnIDInFlightWasReused(t *testing.T) {
 }
 
 func TestNaming_KnowsWhatWasSentBeforeTheLedger(t *testing.T) {
-	everyMark(t, func(t *testing.T, n *numbered) {
+	everyMark(t, "", func(t *testing.T, n *numbered) {
 		n.write(1, "a b")
 		earlier := n.open(t, n.config) // it records nothing, because it has not joined
 		n.deliver(earlier, "a b")
@@ -263,7 +264,7 @@ func TestNaming_KnowsWhatWasSentBeforeTheLedger(t *testing.T) {
 }
 
 func TestNaming_CompetingClaims(t *testing.T) {
-	everyMark(t, func(t *testing.T, n *numbered) {
+	everyMark(t, "", func(t *testing.T, n *numbered) {
 		for _, words := range []string{"a b", "c d e"} {
 			n.removeFrom(1)
 			n.write(1, words)
@@ -279,7 +280,7 @@ func TestNaming_CompetingClaims(t *testing.T) {
 }
 
 func TestNaming_NewRowsInheritNoHoldAndNoDeadLetter(t *testing.T) {
-	everyMark(t, func(t *testing.T, n *numbered) {
+	everyMark(t, "", func(t *testing.T, n *numbered) {
 		s := n.relay()
 		n.write(1, "a b")
 		rows := n.fetch(s, "a b")
@@ -298,7 +299,7 @@ func TestNaming_NewRowsInheritNoHoldAndNoDeadLetter(t *testing.T) {
 }
 
 func TestNaming_ARestoreTakesTheLedgerBackToo(t *testing.T) {
-	everyMark(t, func(t *testing.T, n *numbered) {
+	everyMark(t, "", func(t *testing.T, n *numbered) {
 		s := n.relay()
 		n.write(1, "a")
 		n.deliver(s, "a")
@@ -319,7 +320,7 @@ func TestNaming_ARestoreTakesTheLedgerBackToo(t *testing.T) {
 }
 
 func TestNaming_RelaysAgree(t *testing.T) {
-	everyMark(t, func(t *testing.T, n *numbered) {
+	everyMark(t, "postgres", func(t *testing.T, n *numbered) {
 		stores := []*Store{n.relay(), n.relay(), n.relay()}
 		for _, words := range []string{"a b c", "d e f"} {
 			n.removeFrom(1)
@@ -340,7 +341,7 @@ func TestNaming_RelaysAgree(t *testing.T) {
 }
 
 func TestNaming_FoldedIDsStayUsed(t *testing.T) {
-	everyMark(t, func(t *testing.T, n *numbered) {
+	everyMark(t, "", func(t *testing.T, n *numbered) {
 		for _, words := range []string{"a b", "c d", "e f"} {
 			s := n.relay()
 			n.write(127, words)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	mystore "github.com/postrider/postrider/store/mysql"
@@ -18,6 +19,7 @@ import (
 // A relay exits on a final error. The connection breaks at each request of Open in turn, which
 // includes the requests of the store for Postrider's own tables.
 func TestOpen_ABrokenConnectionIsNoFinalError(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for kind, database := range map[string]func(testing.TB) *database{
 		"postgres": migratedPostgres,
@@ -62,6 +64,7 @@ func TestOpen_ABrokenConnectionIsNoFinalError(t *testing.T) {
 }
 
 func TestAltered_AWidenedIDNeedsNoRestart(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, d := range []*database{migratedPostgres(t), newMariaDB(t)} {
 		alter := map[outbox.Dialect]string{outbox.Postgres: "ALTER TABLE %s ALTER id TYPE %s", outbox.MySQL: "ALTER TABLE %s MODIFY id %s NOT NULL"}[d.dialect]
@@ -128,6 +131,7 @@ func TestOpen_RefusesAPoolThatCannotReadBytes(t *testing.T) {
 }
 
 func TestOpen_ReportsATableWithoutTransactions(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newMariaDB(t)
 	d.create(t, "events", strings.Replace(suiteMySQL, "InnoDB", "MyISAM", 1), "SELECT, UPDATE")
@@ -146,7 +150,7 @@ func TestUpgrade_AMappingKeepsItsDigest(t *testing.T) {
 
 func TestUpgrade_HeldRowsOutliveTheMigrationToSchema3(t *testing.T) {
 	t.Parallel()
-	everyKind(t, func(t *testing.T, d *database) {
+	everyKindWith(t, "postgres mariadb", func(t *testing.T, d *database) {
 		files, err := outbox.Migrations(d.dialect, d.names, outbox.MigrationOptions{})
 		must(t, err)
 		migration, err := fs.ReadFile(files, "00005_progress.sql")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -123,7 +124,7 @@ func TestS14_AClaimNeverTakesMoreThanItsLimit(t *testing.T) {
 // S22: the unsent rows are found by the index that the table has for them.
 func TestS22_TheIndexOfUnsentRowsIsUsed(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d *database) {
+	eachKindWith(t, "postgres", func(t *testing.T, d *database) {
 		on := map[outbox.Dialect]struct{ rows, index, analyze, explain, limit, used string }{
 			outbox.Postgres: {
 				`generate_series(1, 20000) n`, `ON %s (at) WHERE sent_at IS NULL`, `ANALYZE`,
@@ -237,7 +238,7 @@ func TestS65_S67_S68_PayloadsArriveAsWritten(t *testing.T) {
 		`{"zebra":1,"a":2,"a":3, "n":1.0e2 }`, `{"id":9007199254740993,"x":1e400,"y":0.1000000000000000055}`,
 		`{"a":"\u0000"}`, `"\ud800"`, ``, `{"large": "` + strings.Repeat("é", 30000) + `"}`,
 	}
-	eachKind(t, func(t *testing.T, d *database) {
+	eachKindWith(t, "postgres mariadb", func(t *testing.T, d *database) {
 		types := []string{"text", "bytea", "varchar(70000)"}
 		if d.dialect == outbox.SQLite {
 			types = []string{"TEXT", "BLOB", "JSON"}
@@ -303,6 +304,7 @@ func TestFetch_LanesAreThoseOfTheRelay(t *testing.T) {
 // Where a table has an event_id that is not filled in, or is no uuid, a row without a key
 // is in the lane of its id. One of two relays must have it.
 func TestFetch_ARowWithoutAnEventIDHasALane(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for name, d := range map[string]*database{"postgres": migratedPostgres(t), "mariadb": newMariaDB(t)} {
 		for i, typ := range []string{"varchar(40)", "uuid"} {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -46,7 +47,7 @@ var triggers = map[outbox.Dialect]string{
 
 func TestSettle_ARowThatCannotBeMarkedIsSentOnce(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d *database) {
+	eachKindWith(t, "postgres", func(t *testing.T, d *database) {
 		d.create(t, "events", plain, "SELECT, UPDATE")
 		d.insert(t, "events", 20)
 		d.exec(t, strings.ReplaceAll(strings.ReplaceAll(triggers[d.dialect], "%%", "%"), "%s", d.names.Schema))
@@ -214,6 +215,7 @@ func TestSettle_ADeadLetterThatCannotBeKeptIsBlocked(t *testing.T) {
 
 // What a broker says need not be in the encoding of the database.
 func TestSettle_ErrorsThatTheDatabaseCannotSpell(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pg := testenv.Postgres(t)
 	admin, role := pg.Database(t, testenv.Encoding("LATIN1")), pg.Role(t, "")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
@@ -27,7 +28,7 @@ func deletingTable(t *testing.T, d *database) Config {
 
 func TestDelete_AReplayIsTheSameEvent(t *testing.T) {
 	t.Parallel()
-	everyKind(t, func(t *testing.T, d *database) {
+	everyKindWith(t, "postgres mariadb", func(t *testing.T, d *database) {
 		s := d.open(t, deletingTable(t, d))
 		d.fill(t, "id, payload, headers", `7, 'small', '{"a": "b", "Content-Type": "text/plain"}'`, "8, '', NULL", "9, NULL, NULL", "10, '"+strings.Repeat("x", 2*keptPayload)+"', NULL")
 		describe := func(rows []relay.Row) string {
@@ -144,6 +145,7 @@ func TestDelete_AnOlderDeadLetterKeepsItsIdentity(t *testing.T) {
 }
 
 func TestDelete_GoesOnWithoutThePrivilegeForTheHistory(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, d := range []*database{migratedPostgres(t), newMariaDB(t)} {
 		s := d.store(t, deletingTable(t, d))

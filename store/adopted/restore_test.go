@@ -92,6 +92,7 @@ func TestRestore_ALoneDrainWarnsAndGoesOn(t *testing.T) {
 }
 
 func TestRestore_OptimizeTableIsNoRestore(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	n := newNumbered(t, newMariaDB(t))
 	n.reset(t, SentFlag, "at")

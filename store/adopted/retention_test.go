@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/retention"
@@ -56,7 +57,7 @@ func bury(t testing.TB, s *Store, payload string) {
 
 func TestKeep_S31_RemovesOnlyWhatIsDeliveredAndOlderThanTheRetention(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d *database) {
+	eachKindWith(t, "postgres mariadb", func(t *testing.T, d *database) {
 		stamp := "datetime"
 		if d.dialect == outbox.Postgres {
 			stamp = "timestamp"
@@ -311,6 +312,7 @@ func TestKeep_S34_APartitionIsCheckedAgainUnderItsLock(t *testing.T) {
 
 // The first rows of all partitions have the same id, and the same ctid.
 func TestKeep_S30_RowsOfPartitionsAreDeletedByTheirWholeKey(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d, s := partitioned(t, PruneRows, "'unsent', NULL", "'expired', '2020-01-03'", "'young', now()")
 	if kept, left := keep(t, s), d.left(t, "events"); kept.Removed != 1 || left != "unsent young" {
@@ -319,6 +321,7 @@ func TestKeep_S30_RowsOfPartitionsAreDeletedByTheirWholeKey(t *testing.T) {
 }
 
 func TestKeep_S34_APartitionThatCannotBeDroppedHoldsUpNoLaterOne(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d, s := partitioned(t, PrunePartitions, "'viewed', '2020-01-02'", "'foreign', '2020-01-03'", "'expired', '2020-01-04'")
 	d.exec(t, "CREATE VIEW "+d.table("report")+" AS SELECT payload FROM "+d.table("Day's 1"))

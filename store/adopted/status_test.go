@@ -124,7 +124,7 @@ func die(row relay.Row) relay.Settlement {
 func TestStatus_EachKindOfColumn(t *testing.T) {
 	t.Parallel()
 	words := []string{"new", "busy", "done", "failed", "cancelled", "odd"}
-	everyKind(t, func(t *testing.T, d *database) {
+	everyKindWith(t, "postgres mariadb", func(t *testing.T, d *database) {
 		types := map[string][]string{"varchar(20)": words, "smallint": {"0", "1", "2", "3", "-1", "9"}, "char(1)": {"N", "P", "S", "F", "C", "?"}}
 		labels := "('" + strings.Join(words, "', '") + "')"
 		switch d.dialect {

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/test/silencetest"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
 	mystore "github.com/postrider/postrider/store/mysql"
@@ -119,6 +120,7 @@ func TestSilence_Postgres(t *testing.T) {
 }
 
 func TestSilence_MariaDB(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	silencetest.Run(t, func(t *testing.T) silencetest.Outbox {
 		connect := func(t testing.TB, url string) *sql.DB { return openMySQL(t, url, false) }
@@ -142,6 +144,7 @@ func silentOutbox(t *testing.T, d *database, connect func(testing.TB, string) *s
 
 // The server is the test's own: a slot waits for the open transactions of all databases.
 func TestTail_AnInsertIntoAPartitionRings(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := postgresOn(t, testenv.StartPostgres(t, testenv.PGConfig{})).schema(t)
 	d.create(t, "events", "CREATE TABLE %s (id int, payload text, at timestamp, UNIQUE (id, at)) PARTITION BY RANGE (at)", "SELECT, UPDATE, DELETE")

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
@@ -35,6 +36,7 @@ func TestFetch_TimesAsIntegersOfAnyUnit(t *testing.T) {
 
 // What the database makes of a time of its own is no example of the team's integers.
 func TestSettle_AnIntegerBesideATimestampIsInMilliseconds(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := migratedPostgres(t)
 	d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload TEXT, at timestamptz DEFAULT now(), sent_at BIGINT)`, "SELECT, UPDATE")
@@ -50,6 +52,7 @@ func TestSettle_AnIntegerBesideATimestampIsInMilliseconds(t *testing.T) {
 
 // Teams park events by a time that never comes. They are not overdue.
 func TestReport_ATimeThatNeverComesIsScheduled(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := migratedPostgres(t)
 	d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload TEXT, at timestamptz, ready timestamptz, sent_at timestamptz)`, "SELECT, UPDATE")
@@ -93,7 +96,7 @@ func TestZone_RefusesUnknownNames(t *testing.T) {
 
 func TestZone_TimesAreReadAndWrittenInIt(t *testing.T) {
 	t.Parallel()
-	everyKind(t, func(t *testing.T, d *database) {
+	everyKindWith(t, "postgres", func(t *testing.T, d *database) {
 		local := map[outbox.Dialect]string{outbox.Postgres: "timestamp", outbox.MySQL: "datetime", outbox.SQLite: "text"}[d.dialect]
 		d.create(t, "events", strings.ReplaceAll("CREATE TABLE %s (id INTEGER PRIMARY KEY, payload text, at ?, due ?, sent ?)", "?", local), "SELECT, UPDATE, DELETE")
 		for name, offset := range map[string]time.Duration{"-08:00": -8 * time.Hour, "Asia/Tokyo": 9 * time.Hour} {
@@ -122,6 +125,7 @@ func TestZone_TimesAreReadAndWrittenInIt(t *testing.T) {
 }
 
 func TestZone_OpenNamesTheZoneOfADefault(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := migratedPostgres(t)
 	d.exec(t, "ALTER ROLE "+d.role+" SET timezone = 'America/New_York'")

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/cursor"
@@ -126,6 +127,7 @@ func TestCursor_SQLiteKeepsAnythingInAnInteger(t *testing.T) {
 
 // All rows of an import have one time, and get their entries at once.
 func TestCursor_AFetchReadsTheHeadOfAnImportOnly(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := migratedPostgres(t)
 	looks := d.table("looks")
