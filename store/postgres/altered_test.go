@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
 func TestDoorbell_RingsAfterItsSchemaIsRenamed(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{})
 	s.Exec(t, `ALTER SCHEMA {{schema}} RENAME TO "New name"`)
@@ -27,6 +29,7 @@ func TestDoorbell_RingsAfterItsSchemaIsRenamed(t *testing.T) {
 
 // The function names its sequence by the old schema, which may since belong to another outbox.
 func TestDoorbell_IgnoresASequenceUnderItsOldName(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{})
 	s.Exec(t, `ALTER SCHEMA {{schema}} RENAME TO "New name"; CREATE SCHEMA {{schema}}; CREATE SEQUENCE {{bell}}`)
@@ -98,6 +101,7 @@ func TestDoorbell_FailsNoWriterWhenItsSequenceIsOutOfReach(t *testing.T) {
 }
 
 func TestFetch_GoesOnOrNamesAColumnWhoseTypeChanged(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{})
 	store := s.open(t)
@@ -148,6 +152,7 @@ func TestListen_NoticesASilentConnection(t *testing.T) {
 }
 
 func TestKeep_TakesNoExclusiveLockWhereThereIsAStandby(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pg := testenv.StartPostgres(t, testenv.PGConfig{})
 	s := newSetup(t, option{in: newDatabase(t, databaseOption{pg: pg}), change: func(c *Config) { c.Retention = time.Hour }})

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	_ "github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -153,6 +154,7 @@ func TestS46_TheTriggerRingsOnlyWhileARelaySleeps(t *testing.T) {
 // measures the ratio; here it must not be that of a NOTIFY with each insert, 0.08
 // to 0.21.
 func TestS46_WritersAreAsFastWithARelayAwake(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newDatabase(t, databaseOption{})
 	with, without := newSetup(t, option{in: d}), newSetup(t, option{in: d, doorbell: outbox.DoorbellOff})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
@@ -14,6 +15,7 @@ import (
 // the same, and a session keeps the one that it chose when a burst comes. In a backlog, the same
 // is true of the indexes of held and scheduled rows.
 func TestS22_PlansMadeForAnEmptyOutboxBearABurst(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const burst, batch = 5000, 20
 	for name, look := range map[string]struct {

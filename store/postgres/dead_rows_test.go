@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/horizon"
@@ -58,6 +59,7 @@ func TestFetch_PassesOverDeletedRowsOnce(t *testing.T) {
 }
 
 func TestFloors_KeepEveryReadOffTheDeletedRows(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const deleted = 20000
 	s := newSetup(t, option{})
@@ -90,6 +92,7 @@ func TestFloors_KeepEveryReadOffTheDeletedRows(t *testing.T) {
 }
 
 func TestReport_SkipsDeletedRowsWithFloorsOfSomeLanes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const deleted = 5000
 	s := newSetup(t, option{})

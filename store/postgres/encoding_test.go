@@ -4,10 +4,12 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
 func TestFetch_TextsComeInUTF8(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for name, o := range map[string]databaseOption{
 		"a database in LATIN1":      {encoding: "LATIN1"},

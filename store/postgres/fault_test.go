@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -95,6 +96,7 @@ func TestRestart_TheStoreWorksAgain(t *testing.T) {
 }
 
 func TestS41_AReadOnlyServerIsLeft(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := newDatabase(t, databaseOption{pg: testenv.StartPostgres(t, testenv.PGConfig{})})
 	s := newSetup(t, option{in: d})

@@ -3,6 +3,7 @@ package postgres
 import (
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -21,6 +22,7 @@ func TestVersionFence_HousekeepingRestoresIt(t *testing.T) {
 }
 
 func TestSchemas_HousekeepingRestoresAFence(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	e := newEstate(t, newDatabase(t, databaseOption{}))
 	a := e.tenant(t, "a")

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -19,6 +20,7 @@ func comparableFetch(f relay.Fetched) relay.Fetched {
 }
 
 func TestFetch_AQuietRelayLearnsWhatTheGeneralStatementTells(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const (
 		ready     = `INSERT INTO {{outbox}} (topic, key, payload) `

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/storetest"
@@ -110,6 +111,7 @@ func TestFloors_AreUsedUntilTheCacheIsRaised(t *testing.T) {
 }
 
 func TestFloors_CostIsLinearInTopics(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const topics = 1000
 	s := newSetup(t, option{})
@@ -202,6 +204,7 @@ func TestSequence_AMissingGrantIsNamedOnceFloorsAreWanted(t *testing.T) {
 }
 
 func TestSchemas_NoticeReusedIDsAndASequenceThatIsBehind(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	e := newEstate(t, newDatabase(t, databaseOption{}))
 	a := e.tenant(t, "a")
@@ -225,6 +228,7 @@ func TestSchemas_NoticeReusedIDsAndASequenceThatIsBehind(t *testing.T) {
 }
 
 func TestListen_FollowsATableThatIsSwappedIn(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{})
 	store := s.open(t)

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
@@ -59,6 +60,7 @@ func TestFloors_S03_AnUnrelatedTransactionDoesNotMatter(t *testing.T) {
 // The rows of other relays' lanes are told apart one by one: 200,000 that a peer
 // cannot send took each fetch of the others a second.
 func TestFloors_PassOverTheBacklogOfOtherLanes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{})
 	store := s.open(t)
@@ -102,6 +104,7 @@ func TestFloors_PassOverTheBacklogOfOtherLanes(t *testing.T) {
 
 // Under a held snapshot the highest ids are those of removed rows.
 func TestFloors_S03_DoNotWalkOverWhatWasRemoved(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{})
 	store := s.open(t)

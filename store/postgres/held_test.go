@@ -15,6 +15,7 @@ import (
 const insertRetry = `INSERT INTO {{outbox}} (topic, key, held, retry_at) VALUES ('t', $1, 'retry', clock_timestamp())`
 
 func TestFloors_KeepFetchesOffTheRetriedRows(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const deleted = 6000
 	s := newSetup(t, option{})

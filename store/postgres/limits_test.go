@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -45,6 +46,7 @@ func (l limitedTailer) Tail(ctx context.Context, t relay.Tail) error {
 }
 
 func TestTimesAtTheEndsOfTheRangeFailNothing(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, at := range []string{"294276-12-31", "infinity", "4713-01-01 BC", "-infinity"} {
 		s := newSetup(t, option{})
@@ -78,6 +80,7 @@ func deliverClaimed(_ context.Context, rows []relay.Row) relay.Settlement {
 
 // A scan marks the index entries of dead rows, so that the next one does not visit them.
 func TestCompete_ClaimsDoNotVisitSettledRows(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const rows = 2000
 	s := newSetup(t, option{})

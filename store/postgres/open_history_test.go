@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -24,6 +25,7 @@ func (s *setup) lookupMigration(t *testing.T) (up, down string) {
 const countLookups = `SELECT count(*) FROM pg_class WHERE relname LIKE 'outbox\_lookup\__'`
 
 func TestLookups_TheMigrationLeavesOutLargeAndLockedParts(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{})
 	up, down := s.lookupMigration(t)
@@ -45,6 +47,7 @@ func TestLookups_TheMigrationLeavesOutLargeAndLockedParts(t *testing.T) {
 }
 
 func TestLookups_AreUnwantedWhereThereIsAStandby(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{in: newDatabase(t, databaseOption{pg: testenv.StartPostgres(t, testenv.PGConfig{})})})
 	drops := func() (statements []string) {

@@ -8,11 +8,13 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
 func TestFetch_ThePlainStatementServesTheCommonCases(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		topic, size string // SQL of the row's number i, which runs to 300

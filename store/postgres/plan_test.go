@@ -120,7 +120,7 @@ func TestS22_HotQueriesUseTheirIndexes(t *testing.T) {
 		for _, percent := range []int{1, 99} {
 			for _, statistics := range []string{"fresh", "none", "of an empty table", "of a full table"} {
 				t.Run(fmt.Sprintf("%d rows, %d percent pending, statistics %s", rows, percent, statistics), func(t *testing.T) {
-					if rows == 1 || statistics == "of a full table" || rows > 1000 && (percent != 99 || statistics != "of an empty table") {
+					if rows != 1000 || percent != 99 || statistics == "of a full table" {
 						tier.Full(t)
 					}
 					s := newSetup(t, option{in: d})
@@ -226,6 +226,7 @@ func (s *setup) forbidAll(t testing.TB, store *Store) {
 }
 
 func TestS21_DeadRowsUnderAHeldSnapshot(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{})
 	store := s.open(t)
@@ -262,6 +263,7 @@ func TestS21_DeadRowsUnderAHeldSnapshot(t *testing.T) {
 }
 
 func TestS24_AnotherTopicsBacklogCostsNothing(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{})
 	store := s.open(t)
@@ -283,6 +285,7 @@ func TestS24_AnotherTopicsBacklogCostsNothing(t *testing.T) {
 }
 
 func TestS18_HeldRowsBesideHealthyOnes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{})
 	store := s.open(t)
@@ -308,6 +311,7 @@ func TestS18_HeldRowsBesideHealthyOnes(t *testing.T) {
 // Three million blocked keys took longer than a statement may, and then no key
 // that waited for nobody was found any more.
 func TestPlan_S18_APageOfHeldKeysIsBounded(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{})
 	store := s.open(t)

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -70,6 +71,7 @@ func (s *setup) deliverAll(t *testing.T, store *Store, n int) {
 }
 
 func TestSchemas_NoticeAPolicyThatStopsShowingEveryRow(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	e := newEstate(t, newDatabase(t, databaseOption{}))
 	a, b := e.tenant(t, "a"), e.tenant(t, "b")

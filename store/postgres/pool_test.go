@@ -118,6 +118,7 @@ const querySessionState = `SELECT concat_ws(' ', (SELECT string_agg(c, ',') FROM
 	(SELECT string_agg('lock', ',') FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()))`
 
 func TestPooler_SessionsAreLeftAsTheyWereFound(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pg := testenv.StartPostgres(t, testenv.PGConfig{Settings: map[string]string{"wal_level": "logical"}})
 	for _, roundRobin := range []string{"0", "1"} {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -75,6 +76,7 @@ func TestFetch_RangesBringTheRowsOfThePlainStatement(t *testing.T) {
 
 // The plan is made for an empty table, where every index costs the same.
 func TestFetch_DoesNotReadALongRunOfRowsInFlight(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const batch, inFlight = 50, 2000
 	for _, deep := range []string{"a", "z"} {
@@ -98,6 +100,7 @@ func TestFetch_DoesNotReadALongRunOfRowsInFlight(t *testing.T) {
 }
 
 func TestFetch_ManyTopicsNeedLongerRuns(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for topics, ranges := range map[int]int{1: 2, 100: 1} {
 		s := newSetup(t, option{})

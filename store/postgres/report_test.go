@@ -27,6 +27,7 @@ func TestS25_AReportReadsNoHistoryAndABoundedBacklog(t *testing.T) {
 }
 
 func TestDiskBytes_CountsEachPartOfTheHistory(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{})
 	store := s.open(t)

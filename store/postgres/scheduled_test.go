@@ -38,6 +38,7 @@ func promoteAll(t *testing.T, store *Store, q relay.FetchQuery) string {
 }
 
 func TestFloors_KeepEveryReadOffThePromotedRows(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const deleted = 5000
 	s := newSetup(t, option{})

@@ -166,6 +166,7 @@ func (o oneOf) Report(ctx context.Context) (relay.Report, error) {
 
 // The schemas are also unknown while the store opens another server.
 func TestSchemas_RecallFailsWhileTheSchemasAreUnknown(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newEstate(t, newDatabase(t, databaseOption{})).open(t)
 	s.locked(func() { s.tenants = nil })

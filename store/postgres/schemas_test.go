@@ -76,6 +76,7 @@ func TestSchemas_S48_IdleSchemasCostWhatOneCosts(t *testing.T) {
 }
 
 func TestSchemas_PreparedStatementsAreBounded(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	store := newSetup(t, option{}).open(t, func(c *Config) { c.MaxConns = 1 })
 	var plans int64
@@ -145,6 +146,7 @@ func TestSchemas_ALockedOneHoldsNobodyAndRepeatsNothing(t *testing.T) {
 }
 
 func TestSchemas_LockedDeadLettersStopNoOtherOutcome(t *testing.T) {
+	tier.Full(t)
 	e, a, _ := twoTenants(t)
 	s := e.open(t, impatient)
 	a.put(t, "a1")
@@ -246,6 +248,7 @@ func TestSchemas_LosingNotesLosesNoEvent(t *testing.T) {
 }
 
 func TestSchemas_DeadLettersOfAnIdleOneAreCounted(t *testing.T) {
+	tier.Full(t)
 	e, a, _ := twoTenants(t)
 	s := e.open(t)
 	a.put(t, "a")
@@ -259,6 +262,7 @@ func TestSchemas_DeadLettersOfAnIdleOneAreCounted(t *testing.T) {
 }
 
 func TestSchemas_AnotherPatternStandsBy(t *testing.T) {
+	tier.Full(t)
 	e, _, _ := twoTenants(t)
 	if _, err := e.open(t).Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "all"}}); err != nil {
 		t.Fatal(err)
@@ -270,6 +274,7 @@ func TestSchemas_AnotherPatternStandsBy(t *testing.T) {
 }
 
 func TestSchemas_WritersOutliveTheHub(t *testing.T) {
+	tier.Full(t)
 	e, a, _ := twoTenants(t)
 	s := e.open(t)
 	for _, harm := range []string{
@@ -285,6 +290,7 @@ func TestSchemas_WritersOutliveTheHub(t *testing.T) {
 
 // Notes pile up while no relay runs, in a table that the planner knows as empty.
 func TestSchemas_S24_APileOfNotesIsNotReadThrough(t *testing.T) {
+	tier.Full(t)
 	e, a, _ := twoTenants(t)
 	s := e.open(t)
 	e.hub.Exec(t, `VACUUM ANALYZE {{outbox_note}}`)
@@ -297,6 +303,7 @@ func TestSchemas_S24_APileOfNotesIsNotReadThrough(t *testing.T) {
 
 // A relay that runs for a moment each time calls Keep once.
 func TestSchemas_TheFirstKeepEmptiesTheHistory(t *testing.T) {
+	tier.Full(t)
 	e, a, _ := twoTenants(t)
 	s := e.open(t)
 	a.put(t, "a")
@@ -308,6 +315,7 @@ func TestSchemas_TheFirstKeepEmptiesTheHistory(t *testing.T) {
 }
 
 func TestSchemas_ARightThatComesLaterStallsNobody(t *testing.T) {
+	tier.Full(t)
 	e, a, _ := twoTenants(t)
 	a.Exec(t, `REVOKE EXECUTE ON FUNCTION pg_control_system() FROM PUBLIC`)
 	s := e.open(t)
@@ -319,6 +327,7 @@ func TestSchemas_ARightThatComesLaterStallsNobody(t *testing.T) {
 }
 
 func TestSchemas_ATopicThatIsPausedForAllIsNotFetched(t *testing.T) {
+	tier.Full(t)
 	e, a, b := twoTenants(t)
 	a.put(t, "a")
 	b.Exec(t, `INSERT INTO {{outbox}} (topic, payload) VALUES ('t', 'b'), ('u', 'u')`)
@@ -330,6 +339,7 @@ func TestSchemas_ATopicThatIsPausedForAllIsNotFetched(t *testing.T) {
 }
 
 func TestSchemas_ANoteThatAnotherRelayHeldIsTidiedLater(t *testing.T) {
+	tier.Full(t)
 	e, a, _ := twoTenants(t)
 	s := e.open(t)
 	e.rest(t, s)

@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // The server is not idle here: it waits for room to write the rest of a result.
 func TestSilence_TheServerEndsATransactionWhoseResultIsNotRead(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{})
 	ctx := silence.With(t.Context(), silence.Limits{Relay: time.Second})

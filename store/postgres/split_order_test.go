@@ -5,12 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
 func TestSplit_PassesNeitherDeletedRowsNorTheBacklog(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const many = 5000
 	s := newSetup(t, option{})

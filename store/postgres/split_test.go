@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
 )
@@ -40,6 +41,7 @@ func describeControls(controls []relay.Control) (out []string) {
 }
 
 func TestSplit_OnAnAlteredTable(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{})
 	s.asOwner(t, `ALTER TABLE {{outbox}} ADD "Tenant" text, ADD n int GENERATED ALWAYS AS IDENTITY;
@@ -141,6 +143,7 @@ func TestSchemas_BranchesBelongToOneSchemaAndLeaveItIdle(t *testing.T) {
 }
 
 func TestSchemas_ASplitFailsOnlyItself(t *testing.T) {
+	tier.Full(t)
 	e, a, b := twoTenants(t)
 	s := e.open(t, impatient)
 	a.put(t, "a")
@@ -168,6 +171,7 @@ func TestSchemas_ASplitFailsOnlyItself(t *testing.T) {
 
 // A relay repeats a failed change of branches, and reports it, for as long as it runs.
 func TestSchemas_ASchemaThatIsGoneNeedsNoRecord(t *testing.T) {
+	tier.Full(t)
 	e, a, _ := twoTenants(t)
 	s := e.open(t)
 	a.put(t, "a")
@@ -190,6 +194,7 @@ func TestSchemas_ASchemaThatIsGoneNeedsNoRecord(t *testing.T) {
 }
 
 func TestSplit_IsPlannedOnceForAConnection(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const splits = 3
 	s := newSetup(t, option{})

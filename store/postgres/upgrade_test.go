@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -52,6 +53,7 @@ func TestUpgrade_AHubGetsTheCurrentFunction(t *testing.T) {
 }
 
 func TestHub_CanBeRenamed(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	e := newEstate(t, newDatabase(t, databaseOption{}))
 	tenant := e.tenant(t, "a")

@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
 // Servers before version 18 do not end an index scan at a row comparison, so one of them is
 // tested too. A scan of the primary key would end there, but it would read the other topic.
 func TestScansUpToAnID_ReadNoBacklog(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const backlog, bound = 40000, 40010
 	for _, version := range []int{15, testenv.DefaultPostgres()} {
