@@ -7,6 +7,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -108,6 +109,7 @@ func TestPeek_TheServerWaitsNoLongerThanInATransaction(t *testing.T) {
 }
 
 func TestPeek_IgnoresTheServersDefaults(t *testing.T) {
+	tier.Full(t)
 	onOwnServers(t, false, func(t *testing.T, p product) {
 		server := p.start(t, testenv.MySQLConfig{})
 		s := newSetup(t, newDatabase(t, server), outbox.Names{Prefix: "outbox"})

@@ -69,7 +69,7 @@ func (s *setup) stalled(t *testing.T, script string) (finish func()) {
 }
 
 func TestFloors_S06_StayBelowAnIDThatHasNoRowYet(t *testing.T) {
-	onBoth(t, func(t *testing.T, d *database) {
+	onBothWith(t, "MariaDB MySQL", func(t *testing.T, d *database) {
 		s := newSetup(t, d, outbox.Names{})
 		store := s.watching(t)
 		s.write(t, outbox.Event{Topic: "t"})

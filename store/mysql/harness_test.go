@@ -19,6 +19,7 @@ import (
 	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/storetest"
@@ -42,12 +43,29 @@ func eventually(t testing.TB, what string, holds func() bool) {
 // servers are the two that every test here runs on.
 var servers = map[string]func(testing.TB) *testenv.MySQLServer{"MariaDB": testenv.MariaDB, "MySQL": testenv.MySQL}
 
-// onBoth runs a test on both servers.
+// skipVariation leaves a test on the named server to the full tier, unless inCI names the server. A
+// run that selects a version of MySQL is about that version, so there MySQL is no variation.
+func skipVariation(t *testing.T, server, inCI string) {
+	t.Helper()
+	selected := server == "MySQL" && os.Getenv("POSTRIDER_TEST_MYSQL_VERSION") != ""
+	if !selected && !strings.Contains(inCI, server) {
+		tier.Full(t)
+	}
+}
+
+// onBoth runs a test on MariaDB, which makes tables faster, and in the full tier on MySQL.
 func onBoth(t *testing.T, test func(t *testing.T, d *database)) {
+	t.Helper()
+	onBothWith(t, "MariaDB", test)
+}
+
+// onBothWith runs a test on both servers. CI runs it on those that inCI names.
+func onBothWith(t *testing.T, inCI string, test func(t *testing.T, d *database)) {
 	t.Helper()
 	t.Parallel()
 	for name, server := range servers {
 		t.Run(name, func(t *testing.T) {
+			skipVariation(t, name, inCI)
 			t.Parallel()
 			test(t, newDatabase(t, server(t)))
 		})

@@ -39,7 +39,7 @@ func (s *setup) explain(t testing.TB, query string) (steps []map[string]string) 
 // S22: every hot statement uses an index that has both its condition and its order, on
 // a short table as on a long one, with fresh statistics and with none.
 func TestS22_S53_PlansOfTheHotStatements(t *testing.T) {
-	onBoth(t, func(t *testing.T, d *database) {
+	onBothWith(t, "MariaDB MySQL", func(t *testing.T, d *database) {
 		s := newSetup(t, d, outbox.Names{})
 		store := s.open(t)
 		var skip []relay.RowID

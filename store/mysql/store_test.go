@@ -18,6 +18,7 @@ import (
 // A server that becomes read-only, as the old primary of a failover does, is named as
 // that by every method, and served again when it takes writes.
 func TestStore_NamesAReadOnlyServer(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	server := testenv.StartMariaDB(t, testenv.MySQLConfig{})
 	s := newSetup(t, newDatabase(t, server), outbox.Names{Prefix: "outbox"})

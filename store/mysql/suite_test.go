@@ -9,9 +9,10 @@ import (
 	"github.com/postrider/postrider/store/storetest"
 )
 
-// Each case has an outbox of its own beside the others'.
+// Each case has an outbox of its own beside the others'. CI runs the suite on MySQL, because it
+// runs most other tests on MariaDB.
 func TestSuite(t *testing.T) {
-	onBoth(t, func(t *testing.T, d *database) {
+	onBothWith(t, "MySQL", func(t *testing.T, d *database) {
 		storetest.Run(t, func(t *testing.T) storetest.Harness { return newSetup(t, d, outbox.Names{}).harness() })
 	})
 }

@@ -10,10 +10,12 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // The old primary lives on, read-only, and keeps sending heartbeats to whoever reads its log.
 func TestTail_FollowsAFailover(t *testing.T) {
+	tier.Full(t)
 	onOwnServers(t, false, func(t *testing.T, p product) {
 		primary := p.start(t, testenv.MySQLConfig{})
 		replica := p.start(t, testenv.MySQLConfig{Options: []string{"--server-id=2", "--relay-log=relay"}})

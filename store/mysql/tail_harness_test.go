@@ -38,6 +38,7 @@ func onOwnServers(t *testing.T, mysqlToo bool, test func(*testing.T, product)) {
 			if !p.maria() && !mysqlToo {
 				tier.Soak(t)
 			}
+			skipVariation(t, p.name, "MariaDB")
 			t.Parallel()
 			test(t, p)
 		})

@@ -20,7 +20,7 @@ import (
 
 // The rings are counted from the start, so one too many fails every later step.
 func TestTail_RingsForInsertsIntoTheOutboxOnly(t *testing.T) {
-	onBoth(t, func(t *testing.T, d *database) {
+	onBothWith(t, "MariaDB MySQL", func(t *testing.T, d *database) {
 		s := newTailSetup(t, d)
 		twin := newDatabase(t, d.server).name + ".Outbox"
 		s.inSession(t, "CREATE TABLE other (n INT, text LONGBLOB)", "CREATE TABLE "+twin+" (n INT)", "CREATE TABLE orders (n INT)",
