@@ -48,6 +48,7 @@ func TestChaos_StandbysBesideACrash(t *testing.T) {
 
 // The history's ring is emptied while it is written: nothing else may go.
 func TestChaos_HousekeepingBesideACrash(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	newStage(t, plan{retention: time.Second}).play(faults[0])
 }

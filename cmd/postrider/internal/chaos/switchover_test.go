@@ -17,6 +17,7 @@ import (
 
 // These rounds follow "Planned switchover" in the runbook. The old server stays up and writable.
 func TestChaos_Switchover(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for name, round := range map[string]struct {
 		plan plan
@@ -29,9 +30,6 @@ func TestChaos_Switchover(t *testing.T) {
 		"MariaDB":            {plan{maria: true}, (*stage).replicateMariaDB},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name != "PostgreSQL" {
-				tier.Full(t)
-			}
 			t.Parallel()
 			round.plan.relays = 2
 			s := newStage(t, round.plan)

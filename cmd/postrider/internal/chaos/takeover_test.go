@@ -20,6 +20,9 @@ func TestTakeover_DoesNotWaitForTheLease(t *testing.T) {
 		"adopted, SQLite": {sqlite: true, table: &teamTables[0]},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "PostgreSQL" {
+				tier.Full(t)
+			}
 			t.Parallel()
 			p.relays, p.lease, p.publish = 2, time.Hour, 5*time.Second
 			s := newStage(t, p)
