@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/test/cloudeventstest"
 	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -43,6 +44,7 @@ func harness() brokertest.Harness {
 func newFaulty(t testing.TB) *brokertest.Faulty {
 	server, restart := testenv.Kafka(t), func() { t.Error("the shared server cannot be restarted") }
 	if strings.Contains(t.Name(), "restarted") {
+		tier.Full(t)
 		own := testenv.StartKafka(t)
 		server, restart = own, func() { own.Kill(); own.Start() }
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -36,6 +37,7 @@ func harness() brokertest.Harness {
 			return f
 		},
 		Restartable: func(t testing.TB) *brokertest.Faulty {
+			tier.Full(t) // each start takes seconds of a processor
 			server := testenv.StartRabbitMQ(t, testenv.RabbitMQConfig{})
 			f := newFaulty(t, server)
 			server.Sync(t)
