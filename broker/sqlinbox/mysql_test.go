@@ -147,6 +147,7 @@ func TestMySQL_TheFunctionOfTheDocs(t *testing.T) {
 // TestS75_MySQL_ServerIsChanged: over TLS, events wait for a login, a function and a
 // primary, and no cure needs a restart.
 func TestS75_MySQL_ServerIsChanged(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	server := testenv.StartMariaDB(t, testenv.MySQLConfig{TLS: true, Options: []string{"--max-allowed-packet=1M"}})
 	s := newMySQLShard(t, server, mysqlShard)

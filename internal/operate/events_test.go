@@ -79,6 +79,7 @@ func TestParseTime_RefusesAbsurdDates(t *testing.T) {
 }
 
 func TestEvents_APageOfTheHistoryIsReadByItsIndex(t *testing.T) {
+	tier.Full(t)
 	on(t, "postgres", func(w *world) {
 		w.exec(`INSERT INTO outbox_delivered (slot, delivered_at, id, event_id, generation, topic, key, content_type, created_at, queued_at, attempts)
 			SELECT (n / 2000 + 5) % 8, timestamptz '2020-01-01' + n / 7 * interval '1s', n, gen_random_uuid(), 0, 't', '', '', now(), now(), 0
@@ -272,6 +273,7 @@ func TestNewestEvents_CrossFromRowsToReplayedCopies(t *testing.T) {
 }
 
 func TestNewestEvents_ASearchForARareEventStopsAndCanGoOn(t *testing.T) {
+	tier.Full(t)
 	on(t, "postgres postgres-adopted", func(w *world) {
 		w.write("rare", "a1")
 		w.deliver()

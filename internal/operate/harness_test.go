@@ -207,7 +207,9 @@ func on(t *testing.T, servers string, test func(*world)) {
 	t.Parallel()
 	for name := range strings.FieldsSeq(servers) {
 		t.Run(name, func(t *testing.T) {
-			if name == "mysql" || name == "mariadb-adopted" {
+			// MariaDB is a variation of a test that also has PostgreSQL's own tables.
+			second := name == "mariadb" && slices.Contains(strings.Fields(servers), "postgres")
+			if second || name == "mysql" || name == "mariadb-adopted" {
 				tier.Full(t)
 			}
 			t.Parallel()

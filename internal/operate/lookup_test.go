@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -70,6 +71,7 @@ func TestLookUp_APageSpansTheRecentAndTheOlderHistory(t *testing.T) {
 }
 
 func TestLookUp_ReadsLittleOfALargeHistory(t *testing.T) {
+	tier.Full(t)
 	on(t, "postgres", func(w *world) {
 		const rows = 40_000
 		id := outbox.NewID()

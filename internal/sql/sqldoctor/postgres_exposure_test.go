@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/sql/sqldoctor"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 func TestPostgres_RolesThatCanUseTheTables(t *testing.T) {
@@ -56,6 +57,7 @@ func (p *patient) revokeExposure(texts ...string) {
 }
 
 func TestPostgres_RolesThatReachTheTablesThroughAGroup(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pg := testenv.StartPostgres(t, testenv.PGConfig{}) // memberships hold in every database of a server
 	p := onPostgres(t, pg)

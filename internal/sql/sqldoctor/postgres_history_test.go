@@ -12,6 +12,7 @@ import (
 )
 
 func TestPostgres_PrintsTheMissingIndexesOfALargeHistory(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	p := onPostgres(t, testenv.Postgres(t))
 	definitions := func() (all string) {

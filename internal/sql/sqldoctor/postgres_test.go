@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 func TestPostgres_HealthyThenBroken(t *testing.T) {
@@ -57,6 +58,7 @@ func TestS03_DoctorNamesThePidOfAnOldTransaction(t *testing.T) {
 }
 
 func TestS26_LeftoversOfReindexAndBloat(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	p := onPostgres(t, testenv.Postgres(t))
 	tx, _ := p.begin("INSERT INTO outbox (topic) VALUES ('t')") // REINDEX waits for it
@@ -102,6 +104,7 @@ func TestS35_DoctorNoticesAPooler(t *testing.T) {
 }
 
 func TestPostgres_SlotsStandbysAndTwoPhaseCommit(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	pg := testenv.StartPostgres(t, testenv.PGConfig{Settings: map[string]string{"max_prepared_transactions": "2"}})
 	p := onPostgres(t, pg)

@@ -80,7 +80,7 @@ func each(t *testing.T, open map[string]func(*testing.T, outbox.Names) *database
 	t.Parallel()
 	for name, open := range open {
 		t.Run(name, func(t *testing.T) {
-			if strings.Contains(name, " with ") || name == "mysql" { // another mode or server of a driver that CI runs
+			if strings.Contains(name, " with ") || name == "mysql" || name == "pgx stdlib" { // another mode or server of a driver that CI runs
 				tier.Full(t)
 			}
 			t.Parallel()

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/sqlbench"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -24,6 +25,9 @@ func onEach(t *testing.T, test func(*testing.T, capturetest.Database)) {
 	t.Parallel()
 	for _, server := range servers {
 		t.Run(server, func(t *testing.T) {
+			if server == "mysql" { // MariaDB has the same dialect
+				tier.Full(t)
+			}
 			t.Parallel()
 			test(t, capturetest.Open(t, server))
 		})

@@ -81,6 +81,9 @@ func onMySQL(t *testing.T, test func(t *testing.T, d capturetest.Database, serve
 	t.Parallel()
 	for name, server := range map[string]func(testing.TB) *testenv.MySQLServer{"mariadb": testenv.MariaDB, "mysql": testenv.MySQL} {
 		t.Run(name, func(t *testing.T) {
+			if name == "mysql" {
+				tier.Full(t)
+			}
 			t.Parallel()
 			d := capturetest.Open(t, name)
 			schema, err := d.Schema(t.Context())
