@@ -20,7 +20,8 @@ type Standby struct {
 	Host   string `json:"host"`
 	// Subject is the conflict, the stored topic, the name of the database, or the database's refusal.
 	Subject string `json:"subject,omitempty"`
-	// InForce says that the other relay has the same routes, and only finishes a branch that a reload has removed.
+	// InForce says that this relay keeps its routes in force although it stands by. The other relay
+	// has the same routes, and also delivers the copies of a branch that a reload has removed.
 	InForce bool `json:"in_force,omitempty"`
 }
 

@@ -35,6 +35,7 @@ func (a *Arbiter) Judge(members []Member, now time.Time) (partners []Member) {
 	}
 	switch lack := a.lack(members[0], members[1:], now); {
 	case lack.Unfit():
+		lack.InForce = lack.Reason == selfreport.NoRoute && hasRoutesInForce(members)
 		a.Standby, a.lacked = lack, lack.Subject
 	case barred:
 		a.Standby = a.conflict(members[0], rival)
@@ -45,6 +46,13 @@ func (a *Arbiter) Judge(members []Member, now time.Time) (partners []Member) {
 		_, barred := rivals[m.Instance]
 		return barred || m.Late || m.StandsBy()
 	})
+}
+
+// hasRoutesInForce reports whether a relay that delivers has the same routes as the first. An earlier
+// release would take the first for any other standby, and so could come to another decision.
+func hasRoutesInForce(members []Member) bool {
+	return all(members, func(m Member) bool { return m.Says.IsCurrent() }) &&
+		slices.ContainsFunc(members[1:], func(m Member) bool { return !m.StandsBy() && members[0].Says.SameRoutes(m.Says) })
 }
 
 // Rerouted is told that this relay has other routes than its former ones, which stay in force
@@ -128,13 +136,12 @@ func (a *Arbiter) lack(self Member, others []Member, now time.Time) (found selfr
 		for _, topic := range m.Says.Routed {
 			if !a.Routes(topic) && shows(topic) {
 				a.missed = now
-				return selfreport.Standby{Reason: selfreport.NoRoute, Host: m.Host, Subject: topic, InForce: self.Says.SameRoutes(m.Says)}
+				return selfreport.Standby{Reason: selfreport.NoRoute, Host: m.Host, Subject: topic}
 			}
 		}
 		// A relay that has just taken over has yet to meet the topic.
 		if a.Standby.Reason == selfreport.NoRoute && now.Sub(a.missed) < a.Lease && !a.Routes(a.Standby.Subject) {
 			found = a.Standby
-			found.InForce = self.Says.SameRoutes(m.Says)
 		}
 	}
 	return found

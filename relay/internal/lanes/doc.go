@@ -8,8 +8,9 @@
 // whose branches or kinds of target differ from that set stands by, and so does every relay beside
 // a release that announces nothing. When the last relay with those routes has left or was reloaded,
 // the routes of the oldest standby come into force: at once, or after a crash when the lease is
-// over. A new relay that cannot do what another does stands by too, and is not ready. It still keeps
-// the routes in force if it has them, and lacks only a branch that the other knows from before a reload.
+// over. A new relay that cannot do what another does stands by too, and is not ready. If the two have
+// the same routes, the other is finishing a branch that a reload has removed, and both keep those
+// routes in force.
 //
 // # Shares
 //
