@@ -17,7 +17,7 @@ var SQLite = &Dialect{
 	Bind:        func(text string, args []any) (string, []any) { return strings.ReplaceAll(text, "$", "?"), args },
 	placeholder: "?{}",
 	quoteMark:   `"`,
-	Literal:     func(text string) string { return quote("'", text) },
+	Literal:     func(text string) string { return strings.ReplaceAll(quote("'", text), "\x00", "'||char(0)||'") },
 
 	Now:          "CAST(" + sqliteNow + " AS INTEGER)",
 	Micros:       "CAST({} * 1000 AS INTEGER)",
