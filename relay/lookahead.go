@@ -35,6 +35,7 @@ type lookahead struct {
 	lines  map[*destination][]*skippedKey // in the order of their turns, with some that are forgotten
 	topics map[string]int                 // the number of keys of each
 	rows   int
+	added  int       // counts the rows that were ever skipped
 	next   time.Time // of the next look
 
 	failures int       // of the latest looks, one after the other
@@ -167,8 +168,16 @@ func (l *lookahead) key(row *Row, t *topic, d *destination) *skippedKey {
 func (k *skippedKey) bytes() int64 { return skippedKeyBytes + int64(len(k.name.Key.Key)) }
 
 func (l *lookahead) count(rows int) {
-	l.rows += rows
+	l.rows, l.added = l.rows+rows, l.added+max(rows, 0)
 	l.buffer.lend(int64(rows) * skippedRowBytes)
+}
+
+// rowsOf returns the number of a key's skipped rows.
+func (l *lookahead) rowsOf(key Key) int {
+	if k := l.keys[skipName{Key: key}]; k != nil {
+		return len(k.rows)
+	}
+	return 0
 }
 
 // touched is told of a key that was held, released or dropped from the buffer.

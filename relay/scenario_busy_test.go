@@ -88,6 +88,67 @@ func TestBusyKeysDelayNoOtherKey(t *testing.T) {
 	}
 }
 
+// Marking these backlogs takes 20 s.
+func TestBusyKeysDelayNoOtherKeyWhileTheyAreMarked(t *testing.T) {
+	t.Parallel()
+	const backlog = 200_000
+	byType := func(c *relay.Config) { c.Routes[0].Destination = "to{type}" }
+	for name, c := range map[string]struct {
+		busy     int
+		inTurns  bool
+		refusal  error
+		settings func(*relay.Config)
+	}{
+		"two":                   {busy: 2, inTurns: true},
+		"600":                   {busy: 600, inTurns: true},
+		"20, one after another": {busy: 20},
+		"failing":               {busy: 2, inTurns: true, refusal: relay.Rejected(errors.New("refused"))},
+		"tailing":               {busy: 2, inTurns: true, settings: func(c *relay.Config) { c.Databases[0].Read = relay.ReadTail }},
+		"600 by header":         {busy: 600, inTurns: true, settings: byType},
+		"by header":             {busy: 2, inTurns: true, settings: byType},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if name != "two" {
+				tier.Full(t)
+			}
+			inBubble(t, func(t *testing.T) {
+				var others atomic.Int64
+				w := newWorld(t, memory.ServerConfig{Verdict: func(e relay.Event) error {
+					if !strings.HasPrefix(e.Key, "other") {
+						return c.refusal
+					}
+					others.Add(1)
+					return nil
+				}})
+				if c.inTurns {
+					w.write("orders", keys(c.busy), backlog/c.busy)
+					w.write("orders", []string{"other"}, 4)
+				} else {
+					for i, key := range keys(c.busy) {
+						if i == c.busy-1 {
+							w.write("orders", []string{"other"}, 4)
+						}
+						w.write("orders", []string{key}, backlog/c.busy)
+					}
+				}
+				delays := map[string]time.Duration{"Fetch": 80 * time.Millisecond, "Settle": 400 * time.Millisecond}
+				w.node(func(call fault.Call) fault.Fault { return fault.Fault{Before: delays[call.Method]} }, func(cfg *relay.Config) {
+					cfg.Brokers["default"] = paced{Broker: w.broker.Connect(), turn: 20 * time.Millisecond, event: time.Millisecond}
+					if c.settings != nil {
+						c.settings(cfg)
+					}
+				})
+				w.until(5*time.Second, "the key that was waiting", func() bool { return others.Load() == 4 })
+				w.write("orders", []string{"other, later"}, 4)
+				w.until(5*time.Second, "a later key", func() bool { return others.Load() == 8 })
+				if repeated := w.firsts(nil, 0); repeated > 0 {
+					t.Errorf("%d duplicates", repeated)
+				}
+			})
+		})
+	}
+}
+
 // Holding costs a write for each event, and gets them out of the way no sooner than this broker does.
 func TestBusyKeysOfAFastBrokerAreNotHeld(t *testing.T) {
 	t.Parallel()

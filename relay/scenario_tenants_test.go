@@ -226,10 +226,10 @@ func TestTenants_ABacklogBeyondTheSkippedRowsIsHeld(t *testing.T) {
 			w.serve(batch, 1, 300*time.Millisecond)
 			w.db.Insert(w.events("busy", events, keys)...)
 			w.quietWait()
+			time.Sleep(6 * time.Second)
 			if free := len(w.db.Pending()) - len(w.db.Held()); free > (64+4)*batch {
 				t.Errorf("%d keys: %d rows are not held, more than may be skipped and buffered", keys, free)
 			}
-			time.Sleep(6 * time.Second)
 			w.quietWait()
 			if w.firsts(nil, 0); len(w.broker.At("busy")) < 20 {
 				t.Errorf("%d keys: the busy tenant got %d events in 6 s", keys, len(w.broker.At("busy")))

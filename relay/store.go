@@ -179,6 +179,9 @@ type FetchQuery struct {
 	Probe []RowID
 	// Without are topics to leave out.
 	Without []string
+	// WithoutKeys are keys with backlogs, by topic. A store should leave all their rows out of Rows
+	// and Closed, so that other keys need not wait behind them. It may ignore any of these keys.
+	WithoutKeys map[string][]string
 	// Rows and Bytes bound the result together; at least one row is returned
 	// if there is one. [Limits] bound each row.
 	Rows  int

@@ -28,6 +28,12 @@ func (d *Database) fetch(ctx context.Context, q relay.FetchQuery, v view) relay.
 	for _, id := range q.Skip {
 		skip[id] = true
 	}
+	withoutKeys := map[relay.Key]bool{}
+	for topic, keys := range q.WithoutKeys {
+		for _, key := range keys {
+			withoutKeys[relay.Key{Topic: topic, Key: key}] = true
+		}
+	}
 	type candidate struct {
 		*record
 		rank int
@@ -35,7 +41,7 @@ func (d *Database) fetch(ctx context.Context, q relay.FetchQuery, v view) relay.
 	var candidates []candidate
 	ranks := map[string]int{}
 	for _, r := range d.tables.rows {
-		if !r.ready() || !wanted(&q, r) {
+		if !r.ready() || !wanted(&q, r) || withoutKeys[r.Row.Key] {
 			continue
 		}
 		rank := ranks[r.Topic] // one row beyond the bound shows that there are more

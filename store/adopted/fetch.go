@@ -152,7 +152,7 @@ func (fe *fetcher) lowest(ctx context.Context, now time.Time, q relay.FetchQuery
 		}
 		return err
 	})
-	fe.replaying.Store(anyReplayed(rows))
+	fe.replaying.Store(anyReplayed(rows) || len(q.WithoutKeys) > 0 && fe.replaying.Load())
 	return rows, more, err
 }
 
@@ -205,6 +205,7 @@ func (fe *fetcher) selectPending(way query.Scan, now time.Time, q relay.FetchQue
 		st.Add(" AND ", fe.table.ID.NotIn(st, q.Skip))
 	}
 	fe.table.AddTopics(st, fe.table.Topic(), without)
+	fe.table.AddKeys(st, q.WithoutKeys)
 	if q.Lanes != nil && fe.table.Catalog.Lanes {
 		st.Add(" AND ", fe.table.Lane(), " IN (", laneList(*q.Lanes), ")")
 	}

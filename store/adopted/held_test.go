@@ -88,6 +88,26 @@ func TestReadKeys_ReadsNothingBehindTheHeldRows(t *testing.T) {
 	}
 }
 
+// SQLite stores such a text, but ends a statement at that character.
+func TestKeys_MayContainNULOnSQLite(t *testing.T) {
+	t.Parallel()
+	const key = "a\x00b"
+	d := newSQLite(t)
+	d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY AUTOINCREMENT, k TEXT, payload TEXT, sent_at DATETIME)`, "")
+	d.exec(t, `INSERT INTO events (k, payload) VALUES (?, 'held'), (?, 'behind'), ('a', 'other')`, key, key)
+	s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Key: "k", Payload: "payload", Sent: Sent{Column: "sent_at"}}})
+	first := fetch(t, s, relay.FetchQuery{Rows: 1}).Rows[0]
+	if got := payloads(fetch(t, s, relay.FetchQuery{WithoutKeys: map[string][]string{"t": {first.Key.Key}}}).Rows); !slices.Equal(got, []string{"other"}) {
+		t.Errorf("a fetch without the key %q brings %v", first.Key.Key, got)
+	}
+	if _, err := s.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: first.Ref, Held: relay.HeldRetry}}}); err != nil {
+		t.Fatal(err)
+	}
+	if keys, err := s.ReadKeys(t.Context(), []relay.Key{first.Key}, 100); err != nil || !slices.Equal(payloads(keys[0].Rows), []string{"held"}) {
+		t.Errorf("the read of the key: %+v, %v", keys, err)
+	}
+}
+
 // The first timestamp of a table in MariaDB is set anew by every UPDATE, if nobody said
 // otherwise. A row must still be known as the one that failed.
 func TestSettle_ATimeThatMovesWithEachUpdate(t *testing.T) {

@@ -54,7 +54,7 @@ func (r *replays) query(q relay.FetchQuery) relay.FetchQuery {
 	if r == nil {
 		return relay.FetchQuery{Rows: 1}
 	}
-	own := relay.FetchQuery{Lanes: q.Lanes, Without: q.Without, Rows: max(q.Rows/2, 1), Bytes: (q.Bytes + 1) / 2}
+	own := relay.FetchQuery{Lanes: q.Lanes, Without: q.Without, WithoutKeys: q.WithoutKeys, Rows: max(q.Rows/2, 1), Bytes: (q.Bytes + 1) / 2}
 	for _, id := range q.Skip {
 		if isReplay(id) {
 			own.Skip = append(own.Skip, relay.IntID(id.Int()))

@@ -216,7 +216,7 @@ func suiteHarness(t *testing.T, db *database, create string, v suiteTable) store
 			return out
 		},
 		Caps: storetest.Caps{
-			Adopted: true, AnyKey: true, Lanes: server, Writers: server, LockDead: own.LockDead,
+			Adopted: true, AnyKey: true, WithoutKeys: true, Lanes: server, Writers: server, LockDead: own.LockDead,
 			ShortClaim: func(t testing.TB) relay.Store { return open(t, time.Second) },
 		},
 	}

@@ -115,7 +115,7 @@ func (s *setup) harness() storetest.Harness {
 			testutil.Must(t, err)
 		},
 		Caps: storetest.Caps{
-			Lanes: true, Writers: true, AnyKey: true, Probes: true, Floors: true, RefuseCopies: s.refuseCopies,
+			Lanes: true, Writers: true, AnyKey: true, WithoutKeys: true, Probes: true, Floors: true, RefuseCopies: s.refuseCopies,
 			Fenced: s.fenced, RemoveFence: s.removeFence,
 			ShortRetention: with(func(c *Config) { c.Retention, c.DeadRetention = time.Second, time.Second }),
 			NoRetention:    with(func(c *Config) { c.Retention = NoRetention }),

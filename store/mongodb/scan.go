@@ -91,6 +91,9 @@ func scanLanes(ctx context.Context, db *mongobase.DB, q relay.FetchQuery, p *pac
 		if timed {
 			s.filter = ready()
 		}
+		for topic, keys := range q.WithoutKeys {
+			exclude(s.filter, bson.M{"topic": topic, "key": bson.M{"$in": keys}})
+		}
 		if after := p.after.Load(); after != nil {
 			s.after = *after
 		}

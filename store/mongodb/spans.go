@@ -167,8 +167,13 @@ func (s *scan) filterOf(sp span, alone bool) bson.M {
 // index range between each two ids, whatever their topics, and seeks each range. Testing the cached
 // documents is cheaper. Every document has an _id, and that clause keeps the list out of the index.
 func filterOut(filter bson.M, ids []relay.RowID) {
+	exclude(filter, and(bySeq(ids).filter, bson.M{"_id": bson.M{"$exists": true}}))
+}
+
+// exclude makes a filter refuse what another matches. Copies of the filter stay as they are.
+func exclude(filter, refused bson.M) {
 	others, _ := filter["$nor"].(bson.A)
-	filter["$nor"] = append(bson.A{and(bySeq(ids).filter, bson.M{"_id": bson.M{"$exists": true}})}, others...)
+	filter["$nor"] = append(bson.A{refused}, others...)
 }
 
 // topicsInFlight returns the known topics of the rows that the next fetch may skip, so that each of

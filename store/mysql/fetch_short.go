@@ -12,7 +12,7 @@ import (
 
 // A relay that keeps up finds few ready rows. One statement then reads them all, whatever their
 // topics. If they do not all fit into the fetch, it discards them and reads by topic, which is fair.
-// So does a fetch that leaves out topics or lanes, whose rows only outbox_hot can skip.
+// So does a fetch that leaves out topics, keys or lanes.
 //
 // A peek nearly always needs no more than that, so its first round trip also ends the snapshot. If it
 // does need more, the fetch starts again. The usual peek is even a single statement (fetch_single.go).
@@ -29,7 +29,7 @@ type shortGuess struct {
 
 // plan returns the short read for a fetch, or nil if none is worth trying.
 func (g *shortGuess) plan(q relay.FetchQuery, floors *horizon.Floors) *shortRead {
-	partial := len(q.Without) > 0 || q.Lanes != nil && *q.Lanes != relay.AllLanes
+	partial := len(q.Without)+len(q.WithoutKeys) > 0 || q.Lanes != nil && *q.Lanes != relay.AllLanes
 	if partial || g.backlog.Load() || floors != nil && len(floors.Behind(nil)) > 0 {
 		return nil
 	}

@@ -199,6 +199,17 @@ func (r *round) question(t *tenant) question {
 	return q
 }
 
+// keysOf returns a tenant's part of [relay.FetchQuery].WithoutKeys.
+func (r *round) keysOf(t *tenant) map[string][]string {
+	own := map[string][]string{}
+	for name, keys := range r.query.WithoutKeys {
+		if schema, topic := relay.SplitTopic(name); schema == t.schema {
+			own[topic] = keys
+		}
+	}
+	return own
+}
+
 func (v *sight) hasAnswered(q question, now time.Time) bool {
 	a := v.answered
 	return a != nil && q.notes != manyNotes && (v.dueAt.IsZero() || now.Before(v.dueAt)) &&
@@ -228,10 +239,10 @@ func (s *Schemas) visit(ctx context.Context, r *round, t *tenant, sharers int) e
 }
 
 func (s *Schemas) fetchFrom(ctx context.Context, r *round, t *tenant, store *Store, rows int) error {
-	q, began := r.question(t), time.Now()
+	q, keys, began := r.question(t), r.keysOf(t), time.Now()
 	t.answered = nil
 	f, err := store.Fetch(ctx, relay.FetchQuery{
-		Lanes: r.query.Lanes, Skip: q.skip, Probe: r.probe[t.number], Without: q.without, Rows: rows, Bytes: r.query.Bytes,
+		Lanes: r.query.Lanes, Skip: q.skip, Probe: r.probe[t.number], Without: q.without, WithoutKeys: keys, Rows: rows, Bytes: r.query.Bytes,
 	})
 	if err != nil {
 		return err
@@ -262,7 +273,7 @@ func (s *Schemas) fetchFrom(ctx context.Context, r *round, t *tenant, store *Sto
 		t.untold = false
 		t.records = slices.DeleteFunc(slices.Clone(t.paused), func(c relay.Control) bool { return !isBranchRecord(c) })
 	})
-	if !f.More && !f.Scheduled && len(f.Due)+len(f.Closed) == 0 {
+	if !f.More && !f.Scheduled && len(f.Due)+len(f.Closed)+len(keys) == 0 {
 		for i := range f.Rows {
 			q.skip = append(q.skip, f.Rows[i].ID)
 		}

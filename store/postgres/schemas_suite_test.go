@@ -35,7 +35,7 @@ func TestSchemas_Suite_S51(t *testing.T) {
 		return storetest.Harness{
 			Connect: keeping(0, 0), Begin: a.Begin, Look: a.Look, Pause: pause,
 			Caps: storetest.Caps{
-				Lanes: true, Writers: true, AnyKey: true, Probes: true,
+				Lanes: true, Writers: true, AnyKey: true, WithoutKeys: true, Probes: true,
 				TellsCopies: true, RefuseCopies: a.RefuseCopies,
 				Fenced: a.Fenced, RemoveFence: a.RemoveFence,
 				NoRetention: keeping(NoRetention, 0), ShortRetention: keeping(time.Second, time.Second),
@@ -92,6 +92,12 @@ func (o oneOf) rowOut(r *relay.Row) {
 func (o oneOf) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
 	q.Skip, q.Without = changed(q.Skip, o.idIn), changed(q.Without, o.topicIn)
 	q.Probe = changed(q.Probe, o.idIn)
+	keys := map[string][]string{}
+	for topic, own := range q.WithoutKeys {
+		o.topicIn(&topic)
+		keys[topic] = own
+	}
+	q.WithoutKeys = keys
 	f, err := o.Schemas.Fetch(ctx, q)
 	for _, id := range q.Probe {
 		if ref, ok := f.Probed[id]; ok {

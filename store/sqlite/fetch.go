@@ -3,6 +3,7 @@ package sqlite
 import (
 	"context"
 	"database/sql"
+	"encoding/json"
 	"math"
 	"slices"
 	"sync"
@@ -226,7 +227,7 @@ func (fe *fetcher) lowest(ctx context.Context, tx transaction, q relay.FetchQuer
 				still = append(still, open[n:]...)
 				break
 			}
-			got, err := fe.idsOf(ctx, tx, topics[i], after[i], skip, want)
+			got, err := fe.idsOf(ctx, tx, topics[i], q.WithoutKeys[topics[i]], after[i], skip, want)
 			if err != nil {
 				return nil, false, err
 			}
@@ -252,10 +253,18 @@ func (fe *fetcher) lowest(ctx context.Context, tx transaction, q relay.FetchQuer
 	}
 }
 
-// idsOf returns up to want ids of a topic above after that are not in skip,
-// which is ascending.
-func (fe *fetcher) idsOf(ctx context.Context, tx transaction, topic string, after int64, skip []int64, want int) ([]int64, error) {
-	rows, err := tx.QueryContext(ctx, fe.db.sql(selectIDs), topic, after)
+// idsOf returns up to want ids of a topic above after that are neither of the given keys
+// nor in skip, which is ascending.
+func (fe *fetcher) idsOf(ctx context.Context, tx transaction, topic string, keys []string, after int64, skip []int64, want int) ([]int64, error) {
+	query, args := selectIDs, []any{topic, after}
+	if len(keys) > 0 {
+		list, err := json.Marshal(keys)
+		if err != nil {
+			return nil, err
+		}
+		query, args = selectOtherIDs, append(args, string(list))
+	}
+	rows, err := tx.QueryContext(ctx, fe.db.sql(query), args...)
 	if err != nil {
 		return nil, err
 	}

@@ -94,6 +94,10 @@ const (
 	selectIDs = `SELECT id FROM {{outbox}} INDEXED BY {{name:outbox_hot}}
 		WHERE ` + hot + ` AND topic = ?1 AND id > ?2 ORDER BY id`
 
+	// selectIDs without the keys in ?3. It reads each row that it passes.
+	selectOtherIDs = `SELECT id FROM {{outbox}} INDEXED BY {{name:outbox_hot}}
+		WHERE ` + hot + ` AND topic = ?1 AND id > ?2 AND key NOT IN (SELECT value FROM json_each(?3)) ORDER BY id`
+
 	// By primary key.
 	selectProbed = `SELECT o.id, CAST(o.event_id AS TEXT) FROM json_each(?1) j CROSS JOIN {{outbox}} o ON o.id = j.value`
 

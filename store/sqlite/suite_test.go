@@ -50,7 +50,7 @@ func harness(t testing.TB, pragmas ...string) storetest.Harness {
 	return storetest.Harness{
 		Connect: open(), Begin: tables.Begin, Look: tables.Look, Pause: tables.Pause,
 		Caps: storetest.Caps{
-			AnyKey: true, Probes: true, TellsCopies: true, RefuseCopies: tables.RefuseCopies,
+			AnyKey: true, WithoutKeys: true, Probes: true, TellsCopies: true, RefuseCopies: tables.RefuseCopies,
 			Fenced: tables.Fenced, RemoveFence: tables.RemoveFence,
 			Resolve:        `SELECT id, payload FROM outbox WHERE id IN (SELECT value FROM json_each(?))`,
 			ShortRetention: open(func(c *Config) { c.Retention, c.DeadRetention = time.Second, time.Second }),

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -100,6 +101,30 @@ var fetchCases = []testcase{
 		a := d.write(t, event("a", "k", 1))
 		d.write(t, event("b", "k", 1), event("c", "k", 1))
 		same(t, "without", d.fetch(t, relay.FetchQuery{Without: []string{"b", "c", "none"}}).Rows, a)
+	}},
+	{"WithoutKeys leaves keys out of their own topics, if the store does not ignore it", func(t *testing.T, d *desk) {
+		const odd = `it's "odd" \\`
+		d.mark(t, d.write(t, event("a", "closed", 1))[0], relay.HeldBlocked, 0)
+		d.write(t, slices.Concat(events("a", "busy", 3), events("a", odd, 3), events("a", "closed", 3))...)
+		others := d.write(t, event("a", "other", 1), event("a", "", 1))
+		elsewhere := d.write(t, event("b", "busy", 1))
+		keys := []string{"busy", odd, "closed"}
+		for i := range 6000 {
+			keys = append(keys, fmt.Sprint("absent", i))
+		}
+		without := map[string][]string{"a": keys}
+		for i := range 2000 {
+			without[fmt.Sprint("none", i)] = []string{"other"}
+		}
+		whole, f := d.fetch(t, relay.FetchQuery{}), d.fetch(t, relay.FetchQuery{WithoutKeys: without})
+		if d.Caps.WithoutKeys || len(f.Rows) != len(whole.Rows) {
+			slices.SortStableFunc(f.Rows, func(a, b relay.Row) int { return strings.Compare(a.Topic, b.Topic) })
+			same(t, "rows", f.Rows, slices.Concat(others, elsewhere))
+			same(t, "closed", f.Closed, nil)
+		}
+		if f := d.fetch(t, relay.FetchQuery{}); len(f.Rows) != len(whole.Rows) || len(f.Closed) != len(whole.Closed) {
+			t.Errorf("the next fetch brings %v, want %v", names(f.Rows), names(whole.Rows))
+		}
 	}},
 	{"Peek brings the same rows, Closed and More as a whole fetch", func(t *testing.T, d *desk) {
 		a, b := d.write(t, events("a", "k", 3)...), d.write(t, event("b", "k", 1))

@@ -37,6 +37,8 @@ type Caps struct {
 	AnyKey bool
 	// Probes: a fetch answers [relay.FetchQuery].Probe.
 	Probes bool
+	// WithoutKeys: a fetch does not ignore [relay.FetchQuery].WithoutKeys.
+	WithoutKeys bool
 	// Floors: the store is a [relay.Floorer] that can prove floors here.
 	Floors bool
 	// Adopted: the table is a team's own, with fewer columns than ours. Its rows keep

@@ -32,7 +32,7 @@ func TestMemory(t *testing.T) {
 				s.Database.Pause(c)
 			},
 			Caps: storetest.Caps{
-				Lanes: true, Writers: true, AnyKey: true, Probes: true, Floors: true, Resolve: "the rows' own",
+				Lanes: true, Writers: true, AnyKey: true, WithoutKeys: true, Probes: true, Floors: true, Resolve: "the rows' own",
 				RefuseCopies: func(testing.TB) { refusing.Store(true) },
 			},
 		}

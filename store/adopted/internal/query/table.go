@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
+	"github.com/postrider/postrider/store/adopted/internal/xslices"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
@@ -257,6 +258,20 @@ func (t *Table) AddTopics(st *dialect.Stmt, topic string, without []string) {
 		names[i] = t.Dialect.Literal(name)
 	}
 	st.Add(" AND ", topic, " NOT IN (", strings.Join(names, ", "), ")")
+}
+
+// AddKeys leaves out the rows of some keys, by topic. One CASE serves any number of topics, where
+// SQLite would limit a chain of conditions.
+func (t *Table) AddKeys(st *dialect.Stmt, without map[string][]string) {
+	if len(without) == 0 {
+		return
+	}
+	st.Add(" AND CASE")
+	for topic, keys := range without {
+		list := strings.Join(xslices.Map(keys, t.Dialect.Literal), ", ")
+		st.Add(" WHEN ", t.Topic(), " = ", t.Dialect.Literal(topic), " AND ", t.Key(), " IN (", list, ") THEN 0")
+	}
+	st.Add(" ELSE 1 END <> 0")
 }
 
 // Lane returns SQL for a row's lane. It uses the same event id as [Table.Identify].
