@@ -17,6 +17,8 @@ if [ "$tier" = area ]; then run=area-$1; packages=$(scripts/area.sh packages "$1
 unset POSTRIDER_TEST_TIER
 export POSTRIDER_TEST_REQUIRE="${POSTRIDER_TEST_REQUIRE-all}"
 launcher=env
+# "make test" and CI give the model the same histories each time. The other runs draw new ones.
+case $tier in quick | servers) export RAPID_SEED="${RAPID_SEED:-1}" ;; esac
 
 # SQLite and its C library are C translated to Go, which the race detector makes many
 # times slower and in which it could find nothing of ours. The detector multiplies the memory that
