@@ -49,7 +49,8 @@ simulations=$simulations'|BusyKeysDelayNoOtherKey|BusyKeysOfAFastBroker|S94_Gone
 # CI also runs these without the race detector, under which it runs other tests of the same mechanisms.
 variations='RetryAfter_DelaysOnlyTheLimited|RetryAfter_OfOneInstance|Rollout_ABrokerThatIsDown|Rollout_TheLanesReturn|Resender_TheNextRelaySends'
 variations=$variations'|Branches_ASplitWaitsForTheSettlement|Branches_OneInTrouble|Expiry_AnOutageOrARefusal|Skipped_ALookThatTheStore'
-variations=$variations'|Tenants_AHealthyWait|Fleet_ARelayThatIsCutOff|HandlerCrash_UsesTheAttempts'
+variations=$variations'|Tenants_AHealthyWait|Fleet_ARelayThatIsCutOff|HandlerCrash_UsesTheAttempts|S102_RecoveryBegins|Cancel_AnEventIsNotSentAfter'
+variations=$variations'|TheOneLaneGoesTo|RetryAfter_IsRespected|AwaitsItsCrashTest|BusyKeysAreHeldByWhole|Rollout_WithABrokerForEach|S25_OneOfTenRelays'
 # These count a database's work, or repeat a store's suite with other settings or columns. Only
 # their areas run them under the race detector.
 repetitions='^TestCost($|_)|S22_HotQueriesUse|^TestSuite_(S51_Empty|TimeZones|UnusualSettings|Latin1)'
