@@ -15,13 +15,14 @@ in_copy() (
 	exec 9>"$dir/lock"
 	! command -v flock >/dev/null || flock -n 9 || { echo "waiting for another run in $dir" >&2; flock 9; }
 	rm -rf "$dir/src"; mkdir "$dir/src"
-	git ls-files --cached --others --exclude-standard | while read -r file; do
+	git -c core.quotePath=false ls-files --cached --others --exclude-standard | while read -r file; do
 		[ ! -e "$file" ] || echo "$file"
 	done | tar -cf - -T - | tar -xf - -C "$dir/src"
 	echo "gitdir: $(git rev-parse --absolute-git-dir)" >"$dir/src/.git"
 	cd "$dir/src"
 	export CHECKOUT_COPY="$PWD"
 	("$@") 9>&- # a process that outlives the command must not keep the lock
+	exit $?     # without this, dash would not fork above, and so would release the lock
 )
 
 # quick_goflags prints GOFLAGS with which our packages compile in a third less time, without inlining
