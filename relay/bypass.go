@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -10,9 +11,12 @@ import (
 // skipped rows. It owns the list of those keys.
 //
 // A fetch brings the lowest rows that are not set aside, so a new key would wait until every row
-// before it is. A database scans a row far faster than that. So some fetches, the passes,
-// leave those keys out. If a pass is cut by further such keys, they join the list, and the next pass
-// follows at once. Between such rounds of passes, ordinary fetches get at least as much time.
+// before it is. A database scans a row far faster than that. So some fetches, the passes, leave
+// those keys out. If a pass is cut by further such keys, they join the list, and the next pass
+// follows at once. Between such rounds of passes, the other fetches get at least as much time.
+//
+// A key leaves the list with its round, because it may be healthy by the next. Only a large backlog
+// that a pass has found stays until another fetch reaches it, so that no round has to find it again.
 //
 // A pass takes only the first rows of a key, or none, and counts as a fetch that was cut. So the
 // order of a key does not depend on the list.
@@ -22,9 +26,8 @@ type bypass struct {
 	// lookahead is nil in the bypass of ordinary fetches. Looks read other topics, and so have their own.
 	lookahead *lookahead
 
-	listed  map[Key]bool
-	byTopic map[string][]string
-	bytes   int
+	listed map[Key]bool // true for a key that stays after its round
+	bytes  int          // of listed
 
 	passing bool          // a round is running
 	spent   time.Duration // on its passes
@@ -37,6 +40,8 @@ const (
 	longestRound = 3 * time.Second
 	// keptRows is how many rows a pass takes of a key that it adds to the list.
 	keptRows = 16
+	// largeBacklog is the number of rows in one pass from which a key stays on the list.
+	largeBacklog = 256
 	// listedBytes bounds the list, because one statement has all of it. A full list begins anew.
 	listedBytes = 512 << 10
 	// listedOverhead is what each key adds to that statement beside its text.
@@ -44,7 +49,7 @@ const (
 )
 
 func (b *bypass) reset() {
-	b.forgetKeys()
+	b.listed, b.bytes = nil, 0
 	b.passing, b.spent, b.aside, b.next = false, 0, b.rowsSetAside(), time.Time{}
 }
 
@@ -56,24 +61,32 @@ func (b *bypass) rowsSetAside() int {
 	return b.settler.behind + b.lookahead.added
 }
 
-func (b *bypass) forgetKeys() { b.listed, b.byTopic, b.bytes = nil, nil, 0 }
-
 // apply turns a fetch into a pass during a round.
 func (b *bypass) apply(q *FetchQuery) {
-	if b.passing {
-		q.WithoutKeys, q.Peek, q.Arm = b.byTopic, false, 0
+	if !b.passing {
+		return
+	}
+	q.WithoutKeys, q.Peek, q.Arm = map[string][]string{}, false, 0
+	for k := range b.listed {
+		q.WithoutKeys[k.Topic] = append(q.WithoutKeys[k.Topic], k.Key)
 	}
 }
 
-// fetched is told of a fetch that is no pass. A round begins if a whole batch was set aside since the last.
-// A Drain has none, because nothing waits for one of its events in particular.
+// fetched is told of a fetch that is no pass. A round begins if a whole batch was set aside since
+// the last. A Drain has none, because nothing waits for one of its events in particular.
 func (b *bypass) fetched(f *Fetched, now time.Time) {
-	switch {
-	case !f.More || b.loop.once:
+	if !f.More || b.loop.once {
 		b.reset()
-	case b.next.IsZero():
+		return
+	}
+	if len(b.listed) > 0 {
+		reached := rowsByKey(f)
+		b.forget(func(k Key, _ bool) bool { return reached[k] > 0 })
+	}
+	if b.next.IsZero() {
 		b.next = now.Add(passEvery)
-	case !now.Before(b.next) && b.rowsSetAside()-b.aside >= b.db.Batch:
+	}
+	if !now.Before(b.next) && b.rowsSetAside()-b.aside >= b.db.Batch {
 		b.list(f)
 		b.passing = len(b.listed) > 0
 	}
@@ -81,58 +94,71 @@ func (b *bypass) fetched(f *Fetched, now time.Time) {
 
 // passed is told of a pass, and removes the backlogs of listed keys from its result.
 func (b *bypass) passed(f *Fetched, sent, now time.Time) {
-	found := f.More && b.list(f)
-	rows := map[Key]int{}
-	f.Rows = slices.DeleteFunc(f.Rows, func(r Row) bool {
+	found, rows := f.More && b.list(f), map[Key]int{}
+	excess := func(r Row) bool {
+		_, listed := b.listed[r.Key]
 		rows[r.Key]++
-		return b.listed[r.Key] && rows[r.Key] > keptRows
-	})
-	f.Closed, f.More = slices.DeleteFunc(f.Closed, func(r Row) bool { return b.listed[r.Key] }), true
+		return listed && rows[r.Key] > keptRows
+	}
+	f.Rows, f.Closed, f.More = slices.DeleteFunc(f.Rows, excess), slices.DeleteFunc(f.Closed, excess), true
 	b.endPass(found, sent, now)
 }
 
 // endPass also ends the round, unless the pass has found further keys and the round may go on.
 func (b *bypass) endPass(found bool, sent, now time.Time) {
-	if b.spent += now.Sub(sent); found && b.bytes < listedBytes && b.spent < longestRound {
+	full := b.bytes >= listedBytes
+	if b.spent += now.Sub(sent); found && !full && b.spent < longestRound {
 		return
 	}
-	if b.bytes >= listedBytes {
-		b.forgetKeys()
-	}
+	b.forget(func(_ Key, stays bool) bool { return full || !stays })
 	b.passing, b.spent, b.aside, b.next = false, 0, b.rowsSetAside(), now.Add(max(passEvery, b.spent))
 }
 
 // list adds the closed keys of a cut result, and the open keys with more than keptRows in topics
-// that have closed or skipped rows. It reports whether a key was new.
+// that have listed keys or skipped rows. It reports whether a key was new.
 func (b *bypass) list(f *Fetched) bool {
-	before, rows := len(b.listed), map[Key]int{}
+	before, rows, topics := len(b.listed), rowsByKey(f), map[string]bool{}
 	for i := range f.Closed {
-		b.add(f.Closed[i].Key)
+		b.add(f.Closed[i].Key, rows[f.Closed[i].Key])
 	}
-	for i := range f.Rows {
-		k := f.Rows[i].Key
-		if rows[k]++; k.Key != "" && b.isBacklog(k, rows[k]) {
-			b.add(k)
+	for k := range b.listed {
+		topics[k.Topic] = true
+	}
+	for k, n := range rows {
+		if b.lookahead == nil && topics[k.Topic] && n > keptRows || b.lookahead != nil && n+b.lookahead.rowsOf(k) > keptRows {
+			b.add(k, n)
 		}
 	}
 	return len(b.listed) > before
 }
 
-func (b *bypass) isBacklog(k Key, rows int) bool {
-	if b.lookahead == nil {
-		return rows > keptRows && b.byTopic[k.Topic] != nil
-	}
-	return rows+b.lookahead.rowsOf(k) > keptRows
-}
-
-func (b *bypass) add(k Key) {
-	if b.listed[k] || b.bytes >= listedBytes {
+func (b *bypass) add(k Key, rows int) {
+	if _, listed := b.listed[k]; listed || k.Key == "" || b.bytes >= listedBytes {
 		return
 	}
 	if b.listed == nil {
-		b.listed, b.byTopic = map[Key]bool{}, map[string][]string{}
+		b.listed = map[Key]bool{}
 	}
 	k = Key{strings.Clone(k.Topic), strings.Clone(k.Key)} // a store's strings may share memory with payloads
-	b.listed[k], b.byTopic[k.Topic] = true, append(b.byTopic[k.Topic], k.Key)
-	b.bytes += listedOverhead + len(k.Topic) + len(k.Key)
+	b.listed[k], b.bytes = b.passing && rows >= largeBacklog, b.bytes+listedSize(k)
+}
+
+func (b *bypass) forget(match func(k Key, stays bool) bool) {
+	maps.DeleteFunc(b.listed, match)
+	b.bytes = 0
+	for k := range b.listed {
+		b.bytes += listedSize(k)
+	}
+}
+
+func listedSize(k Key) int { return listedOverhead + len(k.Topic) + len(k.Key) }
+
+func rowsByKey(f *Fetched) map[Key]int {
+	count := map[Key]int{}
+	for _, rows := range [][]Row{f.Rows, f.Closed} {
+		for i := range rows {
+			count[rows[i].Key]++
+		}
+	}
+	return count
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/postrider/postrider/internal/test/tier"
@@ -145,6 +146,34 @@ func TestBusyKeysDelayNoOtherKeyWhileTheyAreMarked(t *testing.T) {
 					t.Errorf("%d duplicates", repeated)
 				}
 			})
+		})
+	}
+}
+
+// The key fails once, and its second event lies among the backlog that is being marked.
+func TestBusyKeysDelayNoKeyThatHasRecovered(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	for _, place := range []int{4_000, 8_000, 12_000, 50_000} {
+		synctest.Test(t, func(t *testing.T) {
+			var tries atomic.Int64
+			w := newWorld(t, memory.ServerConfig{Verdict: func(e relay.Event) error {
+				if e.Key == "other" && tries.Add(1) == 1 {
+					return relay.Rejected(errors.New("refused"))
+				}
+				return nil
+			}})
+			w.write("orders", []string{"other"}, 1)
+			w.write("orders", keys(2), place)
+			w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: "other"}})
+			w.write("orders", keys(2), 100_000)
+			delays := map[string]time.Duration{"Fetch": 80 * time.Millisecond, "Settle": 400 * time.Millisecond}
+			w.node(func(call fault.Call) fault.Fault { return fault.Fault{Before: delays[call.Method]} }, func(cfg *relay.Config) {
+				cfg.Brokers["default"] = paced{Broker: w.broker.Connect(), turn: 20 * time.Millisecond}
+			})
+			w.until(10*time.Second, "the retry and the event behind it", func() bool { return tries.Load() == 3 })
+			w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: "other"}})
+			w.until(5*time.Second, "the key's next event", func() bool { return tries.Load() == 4 })
 		})
 	}
 }
