@@ -59,6 +59,19 @@ func TestModel_Found(t *testing.T) {
 				{op: "write", topic: "a", key: "k", count: 1},
 			},
 		},
+		// The eviction left less than half of the allowance, so a fetch brought the rows back at once.
+		"a slow destination keeps few rows of its keys": {
+			relays: 3, leases: true, policy: "dead_letter", maxAttempts: 3, batch: 50, perEvent: 700 * ms, resolves: true,
+			steps: []step{
+				{op: "write", topic: "a", key: "m", count: 20, wait: ms},
+				{op: "write", topic: "b", key: "k", count: 20, fate: fate{kind: "permanent", times: 3}},
+				{op: "write", topic: "a", count: 1},
+				{op: "write", topic: "a", key: "m", count: 20, fate: fate{kind: "unavailable", times: 4}, schedule: 4 * ms},
+				{op: "write", topic: "a", key: "k", count: 1},
+				{op: "write", topic: "b", key: "k", count: 20},
+				{op: "write", topic: "a", key: "l", count: 2},
+			},
+		},
 		// One relay drains a removed branch, and the others stand by for it although they have its routes.
 		"the routes stay in force when the relay that drains a removed branch is reloaded": {
 			relays: 3, leases: true, batch: 2, perCall: 300 * ms, perEvent: ms, perTopic: true, branches: 514, rollouts: true,
