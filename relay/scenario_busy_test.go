@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/postrider/postrider/internal/test/tier"
@@ -150,32 +149,36 @@ func TestBusyKeysDelayNoOtherKeyWhileTheyAreMarked(t *testing.T) {
 	}
 }
 
-// The key fails once, and its second event lies among the backlog that is being marked.
+// The key fails for some seconds. Its events are spread over the backlog, so each fetch of that time has one.
 func TestBusyKeysDelayNoKeyThatHasRecovered(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
-	for _, place := range []int{4_000, 8_000, 12_000, 50_000} {
-		synctest.Test(t, func(t *testing.T) {
-			var tries atomic.Int64
-			w := newWorld(t, memory.ServerConfig{Verdict: func(e relay.Event) error {
-				if e.Key == "other" && tries.Add(1) == 1 {
-					return relay.Rejected(errors.New("refused"))
-				}
+	inBubble(t, func(t *testing.T) {
+		const events = 100
+		var accepted atomic.Int64
+		recovery := time.Now().Add(4 * time.Second)
+		w := newWorld(t, memory.ServerConfig{Verdict: func(e relay.Event) error {
+			if e.Key != "other" {
 				return nil
-			}})
+			}
+			if time.Now().Before(recovery) {
+				return relay.Rejected(errors.New("refused"))
+			}
+			accepted.Add(1)
+			return nil
+		}})
+		for range events {
 			w.write("orders", []string{"other"}, 1)
-			w.write("orders", keys(2), place)
-			w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: "other"}})
-			w.write("orders", keys(2), 100_000)
-			delays := map[string]time.Duration{"Fetch": 80 * time.Millisecond, "Settle": 400 * time.Millisecond}
-			w.node(func(call fault.Call) fault.Fault { return fault.Fault{Before: delays[call.Method]} }, func(cfg *relay.Config) {
-				cfg.Brokers["default"] = paced{Broker: w.broker.Connect(), turn: 20 * time.Millisecond}
-			})
-			w.until(10*time.Second, "the retry and the event behind it", func() bool { return tries.Load() == 3 })
-			w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: "other"}})
-			w.until(5*time.Second, "the key's next event", func() bool { return tries.Load() == 4 })
+			w.write("orders", keys(2), 250)
+		}
+		w.write("orders", keys(2), 100_000)
+		delays := map[string]time.Duration{"Fetch": 80 * time.Millisecond, "Settle": 400 * time.Millisecond}
+		w.node(func(call fault.Call) fault.Fault { return fault.Fault{Before: delays[call.Method]} }, func(cfg *relay.Config) {
+			cfg.Brokers["default"] = paced{Broker: w.broker.Connect(), turn: 20 * time.Millisecond}
 		})
-	}
+		w.until(20*time.Second, "the retry and the events behind it", func() bool { return accepted.Load() == events })
+		w.write("orders", []string{"other"}, 1)
+		w.until(5*time.Second, "the key's next event", func() bool { return accepted.Load() > events })
+	})
 }
 
 // Holding costs a write for each event, and gets them out of the way no sooner than this broker does.
