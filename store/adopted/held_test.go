@@ -3,6 +3,7 @@ package adopted
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -91,7 +92,7 @@ func TestReadKeys_ReadsNothingBehindTheHeldRows(t *testing.T) {
 // SQLite stores such a text, but ends a statement at that character.
 func TestKeys_MayContainNULOnSQLite(t *testing.T) {
 	t.Parallel()
-	const key = "a\x00b"
+	key := `a\0\1$1` + strings.Repeat("\x00b", 500)
 	d := newSQLite(t)
 	d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY AUTOINCREMENT, k TEXT, payload TEXT, sent_at DATETIME)`, "")
 	d.exec(t, `INSERT INTO events (k, payload) VALUES (?, 'held'), (?, 'behind'), ('a', 'other')`, key, key)

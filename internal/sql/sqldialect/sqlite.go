@@ -17,7 +17,7 @@ var SQLite = &Dialect{
 	Bind:        func(text string, args []any) (string, []any) { return strings.ReplaceAll(text, "$", "?"), args },
 	placeholder: "?{}",
 	quoteMark:   `"`,
-	Literal:     func(text string) string { return strings.ReplaceAll(quote("'", text), "\x00", "'||char(0)||'") },
+	Literal:     sqliteLiteral,
 
 	Now:          "CAST(" + sqliteNow + " AS INTEGER)",
 	Micros:       "CAST({} * 1000 AS INTEGER)",
@@ -72,6 +72,16 @@ func classifySQLite(err error) (class Class, known bool) {
 	default:
 		return Refused, code != 0
 	}
+}
+
+// sqliteLiteral escapes NUL, at which SQLite would end the statement. A concatenation could exceed
+// the depth that it allows an expression.
+func sqliteLiteral(text string) string {
+	if !strings.Contains(text, "\x00") {
+		return quote("'", text)
+	}
+	escaped := strings.NewReplacer("\x00", `\0`, `\`, `\1`).Replace(text)
+	return "replace(replace(" + quote("'", escaped) + `, '\0', char(0)), '\1', '\')`
 }
 
 // SQLiteHistoryTime selects the delivered_at for a settlement, under the write lock: the first
