@@ -20,7 +20,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20270101213539-7200c8d9c4f1
+	github.com/postrider/postrider v0.0.0-20270101221821-3d1015cd8e2c
 	github.com/postrider/postrider/broker/aws v0.0.0-20270101213548-6e3d36ab1d8d
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270101213548-6e3d36ab1d8d
 	github.com/postrider/postrider/outbox v0.0.0-20270101054208-45b75af94789
