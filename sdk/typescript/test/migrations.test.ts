@@ -1,8 +1,9 @@
 // Postrider's migrations join those of Drizzle and Prisma, and neither tool then wants to drop the tables.
-import { execFileSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import { PrismaPg } from "@prisma/adapter-pg";
 import { bindMigrationAwareSqlAdapterFactory, ColumnTypeEnum } from "@prisma/driver-adapter-utils";
 import Database from "better-sqlite3";
@@ -10,19 +11,26 @@ import mysql from "mysql2/promise";
 import pg from "pg";
 import { tableNames } from "postrider";
 import { expect, onTestFinished, test } from "vitest";
-import { fullTier, postrider, scratch, sdk, setting, tiered, vectors } from "./world.js";
+import { fullTier, scratch, sdk, setting, tiered, vectors } from "./world.js";
 
 const load = createRequire(import.meta.url);
 
-function add(tool: string, directory: string, input: string): string[] {
-  return execFileSync("node", [join(sdk, "dist/migrations.js"), tool, directory], { input, encoding: "utf8" }).split("\n").filter(Boolean);
+// Vitest fails a run whose worker is blocked for a minute, which synchronous calls in a row can be.
+const run = promisify(execFile);
+const postrider = async (...args: string[]) => (await run(setting("BINARY"), args)).stdout;
+
+/** Runs a postrider-migrations, and returns the files that it wrote. */
+async function add(tool: string, directory: string, input: string, generator = join(sdk, "dist/migrations.js")): Promise<string[]> {
+  const running = run("node", [generator, tool, directory]);
+  running.child.stdin!.end(input);
+  return (await running).stdout.split("\n").filter(Boolean);
 }
 
 /** Adds an older release's migrations and then this one's, as an upgrade does. */
-function addInTwoSteps(tool: string, directory: string, ...flags: string[]): void {
-  const printed = postrider("migrate", "print", "--dialect", ...flags);
-  add(tool, directory, printed.slice(0, printed.lastIndexOf("-- file: ")));
-  expect(add(tool, directory, printed)).toHaveLength(1);
+async function addInTwoSteps(tool: string, directory: string, ...flags: string[]): Promise<void> {
+  const printed = await postrider("migrate", "print", "--dialect", ...flags);
+  await add(tool, directory, printed.slice(0, printed.lastIndexOf("-- file: ")));
+  expect(await add(tool, directory, printed)).toHaveLength(1);
 }
 
 async function emptyDatabase(server: "POSTGRES" | "MARIADB"): Promise<string> {
@@ -58,13 +66,13 @@ async function drizzleMigrate(flavor: string, client: unknown, migrationsFolder:
 }
 
 /** Runs drizzle-kit for a schema of one table, and returns its output. */
-function drizzleKit(directory: string, core: string, config: object, ...args: string[]): string {
+async function drizzleKit(directory: string, core: string, config: object, ...args: string[]): Promise<string> {
   const module = JSON.stringify(load.resolve(`drizzle-orm/${core}-core`));
   writeFileSync(join(directory, "schema.cjs"), `const c = require(${module}); exports.orders = c.${core}Table("orders", { note: c.text() });`);
   writeFileSync(join(directory, "config.json"), JSON.stringify({ schema: "schema.cjs", ...config }));
   const command = [join(sdk, "node_modules/drizzle-kit/bin.cjs"), ...args, "--config=config.json"];
   // Its loader keeps a cache in the temporary directory, and deletes a directory named tsx there.
-  return execFileSync("node", command, { cwd: directory, encoding: "utf8", env: { ...process.env, TMPDIR: directory } });
+  return (await run("node", command, { cwd: directory, env: { ...process.env, TMPDIR: directory } })).stdout;
 }
 
 function expectOnlyOrders(output: string): void {
@@ -74,28 +82,28 @@ function expectOnlyOrders(output: string): void {
 
 test.runIf(fullTier)("Drizzle creates the tables in a PostgreSQL schema of their own, and push leaves them alone", async () => {
   const [url, directory] = [await emptyDatabase("POSTGRES"), drizzleProject("postgresql")];
-  addInTwoSteps("drizzle", directory, "postgres", "--schema", "postrider");
+  await addInTwoSteps("drizzle", directory, "postgres", "--schema", "postrider");
   const pool = droppablePool(url);
   await drizzleMigrate("node-postgres", pool, directory).finally(() => pool.end());
-  expectOnlyOrders(drizzleKit(directory, "pg", { dialect: "postgresql", dbCredentials: { url } }, "push", "--verbose", "--force"));
-  postrider("relay", "--dry-run", "--database", url, "--schema", "postrider", "--broker", `file:${directory}/out`);
+  expectOnlyOrders(await drizzleKit(directory, "pg", { dialect: "postgresql", dbCredentials: { url } }, "push", "--verbose", "--force"));
+  await postrider("relay", "--dry-run", "--database", url, "--schema", "postrider", "--broker", `file:${directory}/out`);
 });
 
 test.runIf(fullTier)("Drizzle creates the tables in MariaDB", async () => {
   const [url, directory] = [await emptyDatabase("MARIADB"), drizzleProject("mysql")];
-  add("drizzle", directory, postrider("migrate", "print", "--dialect", "mysql"));
+  await add("drizzle", directory, await postrider("migrate", "print", "--dialect", "mysql"));
   const pool = mysql.createPool(url);
   await drizzleMigrate("mysql2", pool, directory).finally(() => pool.end());
-  postrider("relay", "--dry-run", "--database", url, "--broker", `file:${directory}/out`);
+  await postrider("relay", "--dry-run", "--database", url, "--broker", `file:${directory}/out`);
 });
 
 test.runIf(fullTier)("Drizzle creates the tables in SQLite, and generate leaves them alone", async () => {
   const directory = drizzleProject("sqlite");
   const url = join(directory, "test.db");
-  add("drizzle", directory, postrider("migrate", "print", "--dialect", "sqlite"));
+  await add("drizzle", directory, await postrider("migrate", "print", "--dialect", "sqlite"));
   const db = new Database(url);
   await drizzleMigrate("better-sqlite3", db, directory).finally(() => db.close());
-  drizzleKit(directory, "sqlite", { dialect: "sqlite", out: "." }, "generate");
+  await drizzleKit(directory, "sqlite", { dialect: "sqlite", out: "." }, "generate");
   const { entries } = JSON.parse(readFileSync(join(directory, "meta/_journal.json"), "utf8"));
   expectOnlyOrders(readFileSync(join(directory, `${entries.at(-1).tag}.sql`), "utf8"));
 });
@@ -133,7 +141,7 @@ async function prismaEngine(url: string, schema: string) {
 
 test("tableNames lists everything that postrider migrate up creates, also for a consumer and a hub", async () => {
   const url = await emptyDatabase("POSTGRES");
-  for (const flags of [[], ["--consumer", "Billing"], ["--schema", "tenant_*"]]) postrider("migrate", "up", "--database", url, ...flags);
+  for (const flags of [[], ["--consumer", "Billing"], ["--schema", "tenant_*"]]) await postrider("migrate", "up", "--database", url, ...flags);
   const pool = droppablePool(url);
   const { rows } = await pool.query("SELECT DISTINCT table_name FROM information_schema.tables WHERE table_schema IN ('public', 'postrider')");
   await pool.end();
@@ -147,7 +155,7 @@ test.each(vectors("consumers"))("tableNames has the tables of a consumer: $name"
 
 test.runIf(fullTier)("Prisma gets the migrations, and proposes to drop the tables only without tables.external", async () => {
   const directory = scratch();
-  addInTwoSteps("prisma", directory, "postgres");
+  await addInTwoSteps("prisma", directory, "postgres");
   const content = readFileSync(join(sdk, "test/schema.prisma"), "utf8");
   const { pool, engine } = await prismaEngine(await emptyDatabase("POSTGRES"), content);
   // The WebAssembly engine applies a script through the driver adapter, which cuts it at every
@@ -176,33 +184,33 @@ test.each(tiered([
   onTestFinished(async () => void (await ("end" in client ? client.end() : client.close())));
   const command = (...args: string[]) => postrider(...args, "--database", url);
   async function migrate(printed: string) {
-    const files = add(tool, directory, printed);
+    const files = await add(tool, directory, printed);
     if (tool === "drizzle") return drizzleMigrate(flavor, client, directory);
     for (const file of files) await (client as pg.Client).query(readFileSync(file, "utf8"));
   }
 
-  const printed = postrider("migrate", "print", "--dialect", dialect);
-  if (turn === "second") command("migrate", "up");
+  const printed = await postrider("migrate", "print", "--dialect", dialect);
+  if (turn === "second") await command("migrate", "up");
   await migrate(printed.slice(0, printed.indexOf("-- file: 00005_"))); // the first release
-  command("write", "--topic", "t", "--payload", "survivor");
-  command("migrate", "up");
+  await command("write", "--topic", "t", "--payload", "survivor");
+  await command("migrate", "up");
   await migrate(printed);
-  expect(command("relay", "--once", "--broker", "stdout:")).toContain("survivor");
+  expect(await command("relay", "--once", "--broker", "stdout:")).toContain("survivor");
 });
 
 const releases = Array.from(readFileSync(join(sdk, "../../scripts/releases.txt"), "utf8").matchAll(/^(\w+) \d+ (\w+)$/gm), ([, name, commit]) => ({ name: name!, commit: commit! }));
 const generators = new Map<string, string>();
 
 /** Runs the postrider-migrations of a release, and returns the files that it wrote. */
-function addAsReleased(release: string, tool: string, directory: string, input: string): string[] {
+async function addAsReleased(release: string, tool: string, directory: string, input: string): Promise<string[]> {
   if (!generators.has(release)) {
     const tree = scratch();
-    execFileSync(join(sdk, "../../scripts/extract.sh"), [releases.find(({ name }) => name === release)!.commit, tree]);
+    await run(join(sdk, "../../scripts/extract.sh"), [releases.find(({ name }) => name === release)!.commit, tree]);
     const source = readFileSync(join(tree, "sdk/typescript/src/migrations.ts"), "utf8");
     writeFileSync(join(tree, "generator.cjs"), load("typescript").transpile(source, { module: "commonjs", target: "es2022" }));
     generators.set(release, join(tree, "generator.cjs"));
   }
-  return execFileSync("node", [generators.get(release)!, tool, directory], { input, encoding: "utf8" }).split("\n").filter(Boolean);
+  return add(tool, directory, input, generators.get(release));
 }
 
 const releasedCases = releases.slice(1).flatMap(({ name }) => // The first release has no generator.
@@ -216,27 +224,27 @@ test.each(tiered(releasedCases, (each) => each.join() === "third,drizzle,POSTGRE
   if (client instanceof pg.Client) await client.connect();
   onTestFinished(async () => void (await ("end" in client ? client.end() : client.close())));
   const schema = server === "POSTGRES" ? ["--schema", "postrider"] : [];
-  const printed = postrider("migrate", "print", "--dialect", dialect, ...schema);
+  const printed = await postrider("migrate", "print", "--dialect", dialect, ...schema);
 
-  const files = addAsReleased(release, tool, directory, printed);
+  const files = await addAsReleased(release, tool, directory, printed);
   if (tool === "drizzle") await drizzleMigrate(flavor, client, directory);
   else for (const file of files) await (client as pg.Client).query(readFileSync(file, "utf8"));
-  postrider("write", "--database", url, ...schema, "--topic", "t", "--payload", "survivor");
-  expect(postrider("relay", "--once", "--database", url, ...schema, "--broker", "stdout:")).toContain("survivor");
-  expect(add(tool, directory, printed), "files that may have been applied must not change").toEqual([]);
+  await postrider("write", "--database", url, ...schema, "--topic", "t", "--payload", "survivor");
+  expect(await postrider("relay", "--once", "--database", url, ...schema, "--broker", "stdout:")).toContain("survivor");
+  expect(await add(tool, directory, printed), "files that may have been applied must not change").toEqual([]);
 });
 
-test("the files that the third release's generator made of the fourth release's output are repaired, or named", () => {
+test("the files that the third release's generator made of the fourth release's output are repaired, or named", async () => {
   const [broken, sound] = [drizzleProject("postgresql"), drizzleProject("postgresql")];
   const print = (schema: string) => postrider("migrate", "print", "--dialect", "postgres", "--schema", schema);
-  const printed = print("postrider");
-  const files = addAsReleased("third", "drizzle", broken, printed.replaceAll("--  +goose", "-- +goose"));
+  const printed = await print("postrider");
+  const files = await addAsReleased("third", "drizzle", broken, printed.replaceAll("--  +goose", "-- +goose"));
   const contents = (paths: string[]) => paths.map((path) => readFileSync(path, "utf8"));
   const [before, journal] = [contents(files), contents([join(broken, "meta/_journal.json")])];
 
-  expect(() => add("drizzle", broken, print("other"))).toThrow(`${files[0]} cannot run`);
+  await expect(add("drizzle", broken, await print("other"))).rejects.toThrow(`${files[0]} cannot run`);
   expect(contents(files)).toEqual(before);
-  expect(add("drizzle", broken, printed)).toContain(files[0]);
-  expect(contents(files)).toEqual(contents(add("drizzle", sound, printed)));
+  expect(await add("drizzle", broken, printed)).toContain(files[0]);
+  expect(contents(files)).toEqual(contents(await add("drizzle", sound, printed)));
   expect(contents([join(broken, "meta/_journal.json")])).toEqual(journal);
 });
