@@ -66,7 +66,7 @@ compare: ## measure Postrider beside a hand-written loop and Debezium, which it 
 	@scripts/compare.sh $(ARGS)
 
 compare-publish: ## put the RESULTS=FILE of "make compare" into the manual's tables and chart
-	@go run ./cmd/postrider/internal/compare/publish $(RESULTS)
+	@go run ./cmd/postrider/internal/test/compare/publish $(RESULTS)
 
 test-debezium: ## switch from a real Debezium connector to Postrider and back (not for CI)
 	@COMPARE_TEST=TestSwitch scripts/compare.sh $(ARGS)

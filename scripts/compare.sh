@@ -2,7 +2,7 @@
 # Measures Postrider beside a hand-written loop and Debezium on private servers, and
 # prints Markdown tables. It needs Linux, "make deps", Maven and a JDK of version 17
 # or later. The first run installs Debezium's jars into the cache.
-# cmd/postrider/internal/compare describes the method. Arguments go to its test:
+# cmd/postrider/internal/test/compare describes the method. Arguments go to its test:
 #
 #   -rounds 3 -events 200000 -warm 8s -steady 15s -sustain 90s -saturate 6s
 #   -rate N             transactions a second; by default 500, and 200 on MongoDB
@@ -17,7 +17,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/versions.sh
-package=./cmd/postrider/internal/compare
+package=./cmd/postrider/internal/test/compare
 jars=$cache/debezium
 installed=$jars/$DEBEZIUM-$DEBEZIUM_MONGODB-$KAFKA-$JNATS-$(cksum <$package/testdata/pom.xml | cut -d' ' -f1)
 

@@ -38,7 +38,7 @@ model)
 	long "relay"
 	;;
 brokers)
-	long "broker consumer cmd/postrider/internal/e2e"
+	long "broker consumer cmd/postrider/internal/test/e2e"
 	run POSTRIDER_TEST_NATS_VERSION=2.9 -skip Cluster ./broker/nats ./consumer/nats
 	run POSTRIDER_TEST_RABBITMQ_VERSION=3 ./broker/rabbitmq ./consumer/rabbitmq
 	run POSTRIDER_TEST_REDIS_VERSION=7.0 ./broker/redis ./consumer/redis
@@ -50,13 +50,13 @@ chaos | tail) # the tests take turns with the versions
 	if [ "$part" = chaos ]; then tests=-skip='AdoptedTablesSoak|Tail|MongoDB'; else tests=-run=Tail; fi
 	POSTRIDER_TEST_PG_VERSIONS=$(for p in $POSTGRES $POSTGRES_SOAK; do printf '%s ' "${p%%.*}"; done)
 	export POSTRIDER_TEST_PG_VERSIONS
-	long "cmd/postrider/internal/chaos" "$tests"
+	long "cmd/postrider/internal/test/chaos" "$tests"
 	;;
 adopted-store)
 	long "store/adopted" -skip '^TestSuite_(Postgres|SQLite)$|/^(postgres|mariadb|sqlite)$' # those are the same in "make test-all"
 	;;
 adopted)
-	run POSTRIDER_SOAK=1 -run AdoptedTablesSoak ./cmd/postrider/internal/chaos
+	run POSTRIDER_SOAK=1 -run AdoptedTablesSoak ./cmd/postrider/internal/test/chaos
 	;;
 postgres) # every version but the first, which the other tiers run
 	for p in ${POSTGRES#* } $POSTGRES_SOAK; do
@@ -76,12 +76,12 @@ mysql)
 	done
 	;;
 mongodb)
-	run POSTRIDER_SOAK=1 -run 'TestChaos_MongoDB' ./cmd/postrider/internal/chaos
+	run POSTRIDER_SOAK=1 -run 'TestChaos_MongoDB' ./cmd/postrider/internal/test/chaos
 	long "store/mongodb mongoinbox"
 	for m in $MONGODB_SOAK; do
 		version=POSTRIDER_TEST_MONGODB_VERSION=$m
 		run "$version" ./store/mongodb ./internal/mongo/...
-		run "$version POSTRIDER_SOAK=1" -run 'TestChaos_MongoDBFailovers' ./cmd/postrider/internal/chaos
+		run "$version POSTRIDER_SOAK=1" -run 'TestChaos_MongoDBFailovers' ./cmd/postrider/internal/test/chaos
 	done
 	;;
 *)

@@ -36,10 +36,10 @@ versions() {
 }
 
 # Packages start in the order given. The slowest go first, so that they do not run alone at the end.
-slowest='./cmd/postrider/internal/chaos ./cmd/postrider/internal/cli ./store/adopted ./store/postgres ./relay ./relay/modeltest ./store/mysql ./store/sqlite'
+slowest='./cmd/postrider/internal/test/chaos ./cmd/postrider/internal/cli ./store/adopted ./store/postgres ./relay ./relay/modeltest ./store/mysql ./store/sqlite'
 slowest=$slowest' ./internal/test/sdkjava ./internal/test/sdkpython ./internal/test/sdktypescript'
 slowest_with_servers='./cmd/postrider/internal/cli ./store/adopted ./store/mysql ./store/postgres ./internal/operate ./internal/test/sdkjava'
-slowest_with_servers=$slowest_with_servers' ./internal/test/sdkpython ./internal/test/sdktypescript ./store/mongodb ./cmd/postrider/internal/chaos'
+slowest_with_servers=$slowest_with_servers' ./internal/test/sdkpython ./internal/test/sdktypescript ./store/mongodb ./cmd/postrider/internal/test/chaos'
 # These simulations take minutes under the race detector, which only the run of their area uses.
 simulations='RejectedKeysStarve|Paused_ByABroker|Memory_IsBounded|S44_NoError|DownForAllMoves|S97_OneHanging|S98_StopIsNever|Linger_Bounds|Budget_BoundsTheLoad|Failover_DeliveryResumes|Ambiguous_.*UsesNoAttempt|Drain_EndsWhenAStatement'
 simulations=$simulations'|Takeover_WrongEvidence|CannotReachABrokerGives|APeerThatNeverTried|S102_AnOutageCounts'
@@ -83,11 +83,11 @@ area)
 all)
 	# These packages run other programs, or repeat concurrent code that its own package tests under
 	# the race detector. Their areas use the detector, and so does the argument -race.
-	drivers='/examples/|/internal/test/|/internal/(cli|capture|compare|e2e|existing|importer|operate|sql/schema|sqlmigrate)$'
-	packages=$(go list -e $slowest work | grep -Ev '/(test/lint|internal/chaos|relay/modeltest)$')
+	drivers='/examples/|/internal/test/|/internal/(cli|capture|adopt|debezium/importer|operate|sql/schema|migrate)$'
+	packages=$(go list -e $slowest work | grep -Ev '/(test/lint|internal/test/chaos|relay/modeltest)$')
 	gotest "the commands, the libraries and the examples" env "$@" $(echo "$packages" | grep -E "$drivers")
 	race "all other packages" -skip "$simulations|$repetitions" "$@" $(echo "$packages" | grep -Ev "$drivers")
-	gotest "chaos, the model and the project's rules" env "$@" ./cmd/postrider/internal/chaos ./relay/modeltest ./internal/test/lint
+	gotest "chaos, the model and the project's rules" env "$@" ./cmd/postrider/internal/test/chaos ./relay/modeltest ./internal/test/lint
 	gotest "the long simulations and the stores' repetitions" env -run "$simulations|$repetitions" "$@" \
 		./store/postgres ./store/mysql ./store/adopted ./relay ./store/mongodb ./store/sqlite ./broker/webhook
 	# Arguments may select tests.

@@ -68,7 +68,7 @@ func TestArrows_TestServersAreForTests(t *testing.T) {
 
 func TestArrows_TheReferenceGeneratorIsNotShipped(t *testing.T) {
 	for _, p := range packages(t) {
-		if slices.Contains(ours(p), "cmd/postrider/internal/reference") {
+		if slices.Contains(ours(p), "cmd/postrider/internal/test/reference") {
 			t.Errorf("%s reaches the generator of docs/reference outside of its tests", p.path())
 		}
 	}

@@ -18,7 +18,7 @@ var (
 		`^examples/`,        // they use only the public API
 		`^store/storetest/`, // it checks the stores with SQL of its own
 		// "postrider adopt" words its advice for each database.
-		`^cmd/postrider/internal/existing/`,
+		`^cmd/postrider/internal/adopt/`,
 	}, "|"))
 )
 
@@ -64,7 +64,7 @@ var (
 	operatorLogic = regexp.MustCompile(`^(internal/(operate|inspect|doctor)|relay/memory)$`)
 
 	// commandSQL matches the command's adapters for SQL, and the hand-written relay that it is compared with.
-	commandSQL = regexp.MustCompile(`^cmd/postrider/internal/(sqlmigrate|sqlbench|sqlconsume|capture|compare/loop)$`)
+	commandSQL = regexp.MustCompile(`^cmd/postrider/internal/(migrate|bench/sqlbench|consume/sqlconsume|capture|test/compare/loop)$`)
 )
 
 func TestSQL_StaysOutOfThePageTheCommandsAndTheOperatorsLogic(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/adopt"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/existing"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/relay"
@@ -28,7 +28,7 @@ type adoptCommand struct {
 	conn   connector
 
 	flagSet  *pflag.FlagSet // sets the answers
-	answers  existing.Answers
+	answers  adopt.Answers
 	noSample bool
 	prompt   *bufio.Reader // nil if nobody can answer
 }
@@ -69,7 +69,7 @@ func (c *adoptCommand) run(ctx context.Context) error {
 		return err
 	}
 	table, err := adopter.Describe(ctx)
-	if errors.Is(err, existing.ErrNotFound) {
+	if errors.Is(err, adopt.ErrNotFound) {
 		if d.Schema != "" {
 			err = fmt.Errorf("%w in schema %q", err, d.Schema)
 		}
@@ -102,16 +102,16 @@ func (c *adoptCommand) run(ctx context.Context) error {
 }
 
 // decide gathers the evidence and returns a proposal once no question is open.
-func (c *adoptCommand) decide(ctx context.Context, adopter plugins.Adopter, table *existing.Table) (existing.Proposal, error) {
+func (c *adoptCommand) decide(ctx context.Context, adopter plugins.Adopter, table *adopt.Table) (adopt.Proposal, error) {
 	for {
 		if err := c.answers.Check(table); err != nil {
-			return existing.Proposal{}, mistake{err}
+			return adopt.Proposal{}, mistake{err}
 		}
 		if err := adopter.Survey(ctx, table, c.answers, !c.noSample); err != nil {
-			return existing.Proposal{}, relay.Hint(err, "--no-sample decides from the catalog alone")
+			return adopt.Proposal{}, relay.Hint(err, "--no-sample decides from the catalog alone")
 		}
 		proposal, err := table.Propose(c.answers)
-		questions, open := errors.AsType[existing.Questions](err)
+		questions, open := errors.AsType[adopt.Questions](err)
 		if !open {
 			return proposal, err
 		}
@@ -126,7 +126,7 @@ func (c *adoptCommand) decide(ctx context.Context, adopter plugins.Adopter, tabl
 func printableURL(d config.Database) (text, why string, err error) {
 	full, err := d.Connect()
 	if err != nil || config.RedactURL(full) == full {
-		return existing.Text(full), "", err
+		return adopt.Text(full), "", err
 	}
 	why = "The password is not written here: set POSTRIDER_DATABASE to the whole URL, or name a file that holds it as url_file."
 	u, err := url.Parse(full)
@@ -157,7 +157,7 @@ func (c *adoptCommand) say(lines ...string) {
 }
 
 // listQuestions prints the open questions and returns the error that ends the command.
-func (c *adoptCommand) listQuestions(questions existing.Questions) error {
+func (c *adoptCommand) listQuestions(questions adopt.Questions) error {
 	for _, q := range questions {
 		c.say(append(q.Lines(), "")...)
 	}
@@ -166,7 +166,7 @@ func (c *adoptCommand) listQuestions(questions existing.Questions) error {
 
 // askUser prompts until the user picks an option or types flags. There is no default answer. It
 // returns false at the end of the input.
-func (c *adoptCommand) askUser(q existing.Question) bool {
+func (c *adoptCommand) askUser(q adopt.Question) bool {
 	c.say(q.Lines()...)
 	for {
 		fmt.Fprintf(c.term.stderr, "Type a number from 1 to %d, or flags: ", len(q.Options))

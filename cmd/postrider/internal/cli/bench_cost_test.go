@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
-	"github.com/postrider/postrider/cmd/postrider/internal/buildid"
-	"github.com/postrider/postrider/cmd/postrider/internal/sqlbench"
+	"github.com/postrider/postrider/cmd/postrider/internal/bench/sqlbench"
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/buildid"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
-	"github.com/postrider/postrider/cmd/postrider/internal/buildid"
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/buildid"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 )

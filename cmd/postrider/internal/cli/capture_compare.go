@@ -14,7 +14,7 @@ import (
 
 	"github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/crosscheck"
+	"github.com/postrider/postrider/cmd/postrider/internal/debezium/crosscheck"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/relay"
 )

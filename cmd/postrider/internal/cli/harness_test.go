@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/buildid"
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/buildid"
 	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"

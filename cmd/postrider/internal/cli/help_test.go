@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/usage"
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/usage"
 )
 
 var shellWords = regexp.MustCompile(`'[^']*'|"[^"]*"|\S+`)
@@ -73,7 +73,7 @@ func TestHelp_EveryCommandHasExamplesThatParse(t *testing.T) {
 			}
 		}
 		if own == 0 && !strings.HasPrefix(path, "postrider completion") || cmd.Short == "" {
-			t.Errorf("%s needs a summary and an example in internal/help/pages", path)
+			t.Errorf("%s needs a summary and an example in internal/cli/help/pages", path)
 		}
 		contains(t, must(t, nil, argsOf(cmd, "--help")...), cmd.Example, strings.TrimSpace(cmd.Long))
 	}

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/connectorfile"
-	"github.com/postrider/postrider/cmd/postrider/internal/importer"
+	"github.com/postrider/postrider/cmd/postrider/internal/config/setup"
+	"github.com/postrider/postrider/cmd/postrider/internal/debezium/connectorfile"
+	"github.com/postrider/postrider/cmd/postrider/internal/debezium/importer"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
-	"github.com/postrider/postrider/cmd/postrider/internal/setup"
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/input"

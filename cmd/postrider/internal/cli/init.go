@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/setup"
+	"github.com/postrider/postrider/cmd/postrider/internal/config/setup"
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/relay"
 )

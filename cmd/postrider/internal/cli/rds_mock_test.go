@@ -19,7 +19,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/awsauth/awsauthtest"
+	"github.com/postrider/postrider/cmd/postrider/internal/auth/awsauth/awsauthtest"
 )
 
 // mockRDS stands in front of a real server. Like RDS, it asks for a token in clear text

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/reference"
+	"github.com/postrider/postrider/cmd/postrider/internal/test/reference"
 )
 
 var updateReference = flag.Bool("update", false, "rewrite the generated pages of docs/reference")

@@ -20,11 +20,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/buildid"
+	"github.com/postrider/postrider/cmd/postrider/internal/avro/schemaregistry"
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/buildid"
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/help"
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/usage"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/help"
-	"github.com/postrider/postrider/cmd/postrider/internal/schemaregistry"
-	"github.com/postrider/postrider/cmd/postrider/internal/usage"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -128,7 +128,7 @@ func (a *app) root() *cobra.Command {
 	return root
 }
 
-// subcommands lists every command. Their help texts are in internal/help.
+// subcommands lists every command. Their help texts are in internal/cli/help.
 var subcommands = []func(*app) *cobra.Command{
 	newDemoCommand,
 	newDemoRelayCommand,

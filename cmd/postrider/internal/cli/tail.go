@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/tail"
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/tail"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/store/adopted"
 )

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/buildid"
-	"github.com/postrider/postrider/cmd/postrider/internal/usage"
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/buildid"
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/usage"
 )
 
 // commandTree returns a new root command that is not meant to be run.

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/buildid"
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/buildid"
 )
 
 func TestVersion_FlagPrintsTheSameLine(t *testing.T) {

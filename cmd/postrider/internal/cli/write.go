@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/eventinput"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/eventinput"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"

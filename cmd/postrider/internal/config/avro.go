@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/oauthclient"
+	"github.com/postrider/postrider/cmd/postrider/internal/auth/oauthclient"
 	"github.com/postrider/postrider/wire"
 )
 

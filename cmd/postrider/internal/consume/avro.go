@@ -5,7 +5,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/schemaregistry"
+	"github.com/postrider/postrider/cmd/postrider/internal/avro/schemaregistry"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"

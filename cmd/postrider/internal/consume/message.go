@@ -11,7 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/schemaregistry"
+	"github.com/postrider/postrider/cmd/postrider/internal/avro/schemaregistry"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/outbox"

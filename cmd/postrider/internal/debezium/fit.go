@@ -12,7 +12,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/capture"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/connect"
+	"github.com/postrider/postrider/cmd/postrider/internal/debezium/connect"
 	"github.com/postrider/postrider/relay"
 )
 

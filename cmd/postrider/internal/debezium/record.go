@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/cmd/postrider/internal/capture"
-	"github.com/postrider/postrider/cmd/postrider/internal/connect"
+	"github.com/postrider/postrider/cmd/postrider/internal/debezium/connect"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/connect"
+	"github.com/postrider/postrider/cmd/postrider/internal/debezium/connect"
 )
 
 // Router is a [config.Debezium] that has been checked and compiled.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/connect"
+	"github.com/postrider/postrider/cmd/postrider/internal/debezium/connect"
 )
 
 // topics turns the value of the routing column into a topic.

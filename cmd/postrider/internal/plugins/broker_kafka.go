@@ -4,8 +4,8 @@ import (
 	"cmp"
 
 	"github.com/postrider/postrider/broker/kafka"
-	"github.com/postrider/postrider/cmd/postrider/internal/avroconverter"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/debezium/avroconverter"
 	"github.com/postrider/postrider/consumer"
 	source "github.com/postrider/postrider/consumer/kafka"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/broker/kafka"
-	"github.com/postrider/postrider/cmd/postrider/internal/awsauth"
+	"github.com/postrider/postrider/cmd/postrider/internal/auth/awsauth"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 )
 

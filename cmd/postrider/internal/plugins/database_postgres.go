@@ -16,7 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/pgconnector"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins/pgconnector"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/schemachoice"
 	"github.com/postrider/postrider/internal/sql/pgcatalog"

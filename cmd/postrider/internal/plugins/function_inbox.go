@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/broker/sqlinbox"
-	"github.com/postrider/postrider/cmd/postrider/internal/awsauth"
+	"github.com/postrider/postrider/cmd/postrider/internal/auth/awsauth"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/sqlconsume"
+	"github.com/postrider/postrider/cmd/postrider/internal/consume/sqlconsume"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/auth/oauthclient"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/oauthclient"
 	"github.com/postrider/postrider/internal/input"
 )
 

@@ -27,8 +27,8 @@ import (
 	"github.com/postrider/postrider/broker/pubsub"
 	"github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/broker/redis"
+	"github.com/postrider/postrider/cmd/postrider/internal/adopt"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/existing"
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/schemachoice"
 	"github.com/postrider/postrider/outbox"
@@ -178,11 +178,11 @@ type OpenOptions struct {
 // Adopter is a connection that can examine the existing table that its configuration names.
 type Adopter interface {
 	// Describe reads the table's definition.
-	Describe(ctx context.Context) (*existing.Table, error)
+	Describe(ctx context.Context) (*adopt.Table, error)
 	// Survey adds what the rows show.
-	Survey(ctx context.Context, table *existing.Table, answers existing.Answers, sample bool) error
+	Survey(ctx context.Context, table *adopt.Table, answers adopt.Answers, sample bool) error
 	// TryProposal makes sure that a relay could read the table, and counts its rows.
-	TryProposal(ctx context.Context, table *existing.Table, p existing.Proposal, prefix string) (adopted.Preview, error)
+	TryProposal(ctx context.Context, table *adopt.Table, p adopt.Proposal, prefix string) (adopted.Preview, error)
 }
 
 // StoreOptions are what a store has to know of the relay and of the program.

@@ -10,11 +10,11 @@ import (
 	_ "time/tzdata"
 
 	"github.com/postrider/postrider/admin"
+	"github.com/postrider/postrider/cmd/postrider/internal/adopt"
+	"github.com/postrider/postrider/cmd/postrider/internal/bench/sqlbench"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/existing"
-	"github.com/postrider/postrider/cmd/postrider/internal/sqlbench"
-	"github.com/postrider/postrider/cmd/postrider/internal/sqlconsume"
-	"github.com/postrider/postrider/cmd/postrider/internal/sqlmigrate"
+	"github.com/postrider/postrider/cmd/postrider/internal/consume/sqlconsume"
+	"github.com/postrider/postrider/cmd/postrider/internal/migrate"
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/operate"
@@ -64,7 +64,7 @@ func (k SQLDriver) printMigrations(w io.Writer, d config.Database, format outbox
 	options := outbox.MigrationOptions{Doorbell: outbox.Doorbell(o.Doorbell)}
 	err := outbox.Print(w, format, k.dialect, NamesOf(d), options)
 	if err == nil {
-		err = sqlmigrate.PrintTriggers(w, format, o.Triggers, NamesOf(d), options)
+		err = migrate.PrintTriggers(w, format, o.Triggers, NamesOf(d), options)
 	}
 	if publication := k.publicationOf(d, o.Tail); err == nil && publication != nil {
 		return publication.Print(w, format)
@@ -165,7 +165,7 @@ func (c *sqlConn) Close() error { return c.db.Close() }
 func (c *sqlConn) Backend() operate.Backend { return sqlops.New(c.db, c.driver.dialect, c.names) }
 
 func (c *sqlConn) Migrator(o dbapi.MigrateOptions) dbapi.Migrator {
-	m := sqlmigrate.New(c.db, c.driver.dialect, c.names, outbox.MigrationOptions{Doorbell: outbox.Doorbell(o.Doorbell)})
+	m := migrate.New(c.db, c.driver.dialect, c.names, outbox.MigrationOptions{Doorbell: outbox.Doorbell(o.Doorbell)})
 	return captureGuard{m.WithHub(o.Hub).WithTriggers(o.Triggers).WithPublication(c.driver.publicationOf(c.cfg, o.Tail)), c}
 }
 
@@ -174,7 +174,7 @@ func (c *sqlConn) Scratch() dbapi.Scratch {
 }
 
 func (c *sqlConn) Schemas(ctx context.Context) ([]string, error) {
-	return sqlmigrate.Schemas(ctx, c.db)
+	return migrate.Schemas(ctx, c.db)
 }
 
 func (c *sqlConn) Checker() doctor.Checker {
@@ -201,15 +201,15 @@ func (c *sqlConn) Capacity(ctx context.Context) (doctor.Capacity, error) {
 	return sqldoctor.Server{DB: c.db, Dialect: c.driver.dialect}.Capacity(ctx)
 }
 
-func (c *sqlConn) Describe(ctx context.Context) (*existing.Table, error) {
-	return existing.Look(ctx, c.db, c.driver.dialect, c.names.Schema, c.cfg.Table)
+func (c *sqlConn) Describe(ctx context.Context) (*adopt.Table, error) {
+	return adopt.Look(ctx, c.db, c.driver.dialect, c.names.Schema, c.cfg.Table)
 }
 
-func (c *sqlConn) Survey(ctx context.Context, table *existing.Table, answers existing.Answers, sample bool) error {
+func (c *sqlConn) Survey(ctx context.Context, table *adopt.Table, answers adopt.Answers, sample bool) error {
 	return table.Survey(ctx, c.db, answers, sample)
 }
 
-func (c *sqlConn) TryProposal(ctx context.Context, table *existing.Table, p existing.Proposal, prefix string) (adopted.Preview, error) {
+func (c *sqlConn) TryProposal(ctx context.Context, table *adopt.Table, p adopt.Proposal, prefix string) (adopted.Preview, error) {
 	return adopted.Check(ctx, adopted.Config{
 		DB: c.db, Dialect: c.driver.dialect, Names: outbox.Names{Schema: c.cfg.Schema, Prefix: prefix}, Database: table.ConfigName(),
 		Schema: c.cfg.Schema, Table: table.Name, Mapping: p.Mapping, Where: p.Where,

@@ -12,7 +12,7 @@ import (
 
 	_ "modernc.org/sqlite"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/sqlmigrate"
+	"github.com/postrider/postrider/cmd/postrider/internal/migrate"
 	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqlops"
@@ -151,7 +151,7 @@ func namesOf(prefix string) outbox.Names {
 }
 
 func (f *fixture) migrate(prefix string) *fixture {
-	_, err := sqlmigrate.New(f.db, outbox.SQLite, namesOf(prefix), outbox.MigrationOptions{}).Up(f.Context())
+	_, err := migrate.New(f.db, outbox.SQLite, namesOf(prefix), outbox.MigrationOptions{}).Up(f.Context())
 	testutil.Must(f, err)
 	return f
 }

@@ -87,8 +87,8 @@ func printSelection(out io.Writer, tests []test) error {
 
 // launchers are test functions that start something only on request.
 var launchers = []test{
-	{"cmd/postrider/internal/compare", "TestCompare"},
-	{"cmd/postrider/internal/compare", "TestSwitch"},
+	{"cmd/postrider/internal/test/compare", "TestCompare"},
+	{"cmd/postrider/internal/test/compare", "TestSwitch"},
 	{"examples/tickets", "TestServe"},
 }
 

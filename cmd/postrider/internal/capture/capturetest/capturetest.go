@@ -11,7 +11,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/capture"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/cmd/postrider/internal/sqlmigrate"
+	"github.com/postrider/postrider/cmd/postrider/internal/migrate"
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -54,7 +54,7 @@ func Open(t testing.TB, server string) (d Database) {
 	}
 	var err error
 	if d.SQL, d.t = d.Connect(), t; server != "postgres" {
-		_, err = sqlmigrate.New(d.SQL, dialect, names.WithDefaults(dialect), outbox.MigrationOptions{}).Up(t.Context())
+		_, err = migrate.New(d.SQL, dialect, names.WithDefaults(dialect), outbox.MigrationOptions{}).Up(t.Context())
 		testutil.Must(t, err)
 	}
 	d.SQL.SetMaxOpenConns(1)

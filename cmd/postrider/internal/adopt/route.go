@@ -1,0 +1,112 @@
+package adopt
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// The first of these names that a table has is taken. Consumers depend on the result, so a new
+// name belongs in a later rule and not in these lists.
+var (
+	topics = names("topic aggregate_type entity_type stream stream_name channel destination queue exchange category")
+	keys   = names("key partition_key routing_key ordering_key message_key event_key aggregate_id entity_id stream_id group_id")
+	types  = names("event_type type message_type event_name name action")
+)
+
+var isWord = is(kindText, kindInt, kindUUID, kindOther)
+
+// isDestination reports whether a column's name says that it holds a broker's destination.
+func isDestination(c *Column) bool {
+	w := split(c.Name).without(names("name target kafka broker nats amqp rabbit mq sns sqs event message msg"))
+	return is(kindText, kindOther)(c) && w.only(names("topic destination exchange queue subject"))
+}
+
+// routeFinder maps the topic, the key and the type.
+type routeFinder struct {
+	table   *Table
+	answers Answers
+	pool    *columnPool
+	draft   *draft
+	report  *report
+}
+
+func (f *routeFinder) find() {
+	a, m := f.answers, f.draft
+	m.Topic, m.Key, m.Type = cmp.Or(a.Topic, m.Topic), cmp.Or(a.Key, m.Key), cmp.Or(a.Type, m.Type)
+	f.pool.use(m.Topic, m.Key, m.Type)
+	fill(&m.Topic, f.pool.byName(names("topic"), isWord), f.destination, f.pool.byName(topics, isWord))
+	fill(&m.Key, f.pool.byName(keys, isWord), f.pool.byTest(func(c *Column) bool {
+		w := split(c.Name)
+		return (isWord(c) || c.kind == kindBytes) && w.has(names("key")) && w.without(fillers).only(names("key partition partitioning shard sharding group order ordering aggregate entity stream"))
+	}))
+	fill(&m.Type, f.pool.byName(types, is(kindText, kindInt, kindOther)))
+	fill(&m.Key, f.onlyReference, f.pool.byName(names("aggregate_identifier aggregate_root_id aggregate_uuid message_group_id"), isWord))
+	if m.Topic == "" {
+		m.Topic = f.defaultTopic()
+		f.report.note("No column names a destination, so the topic is %s. --topic sets another.", strings.TrimPrefix(m.Topic, "="))
+	}
+	fill(&m.Type, f.pool.byName(names("record_type payload_type event_kind kind event_class type_name"), is(kindText, kindOther)))
+	f.checkTopic()
+}
+
+// destination finds a column that names the broker's destination in every sampled row.
+func (f *routeFinder) destination() string {
+	// The subject of a mail or a CloudEvent is no destination.
+	otherSubject := slices.ContainsFunc(f.table.Columns, func(c Column) bool {
+		return split(c.Name).has(names("recipient recipients email mail source sender html specversion")) || slices.Contains(names("to to_address"), plain(c.Name))
+	})
+	for _, word := range names("topic destination exchange queue subject") {
+		if name := f.pool.takeIf(func(c *Column) bool {
+			return isDestination(c) && slices.Contains(split(c.Name), word) && (word != "subject" || !otherSubject) &&
+				!f.table.Sample.any(func(r Row) bool { return r[c.Name] == "" || strings.ContainsAny(r[c.Name], " @") })
+		}); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+// onlyReference is the one column left that names something else.
+func (f *routeFinder) onlyReference() string {
+	found := f.pool.free(func(c *Column) bool {
+		name := plain(c.Name)
+		return strings.HasSuffix(name, "id") && !slices.Contains(headerTexts, name) && isWord(c) && f.table.role(c) == roleNone && !f.table.couldBeEventID(c)
+	})
+	if len(found) != 1 {
+		return ""
+	}
+	f.pool.use(found[0].Name)
+	return found[0].Name
+}
+
+// defaultTopic is the table's name, where that says more than "outbox", or else the events' type.
+func (f *routeFinder) defaultTopic() string {
+	bare := strings.Trim(strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(f.table.Name), "outbox", ""), "__", "_"), "_- ")
+	if !slices.Contains([]string{"", "event", "events", "message", "messages"}, bare) {
+		return "=" + bare
+	}
+	return cmp.Or(f.draft.Type, "="+f.table.Name)
+}
+
+// checkTopic asks if most rows have no topic, because the relay would leave them out.
+func (f *routeFinder) checkTopic() {
+	c := f.table.column(f.draft.Topic)
+	if c == nil || f.answers.Topic != "" {
+		return
+	}
+	empty := f.table.Sample.count(func(r Row) bool { return r[c.Name] == "" })
+	if empty*2 <= len(f.table.Sample.rows()) {
+		return
+	}
+	var options []Option
+	for _, other := range distinct([]string{f.table.nameOf("routing_key"), f.table.nameOf("aggregate_type"), f.draft.Type}) {
+		if other != "" && other != c.Name {
+			options = append(options, option("The topic is in "+other+".", "--topic", other))
+		}
+	}
+	f.report.ask("What is the topic of an event?", []string{fmt.Sprintf("%s is empty in %d of %d sampled rows", c.Name, empty, len(f.table.Sample.rows()))},
+		append(options, option("All events have one topic.", "--topic", "="+f.table.Name),
+			option("The topic is in "+c.Name+". Rows without one are left out.", "--topic", c.Name))...)
+}
