@@ -8,8 +8,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/internal/sql/sqlops"
 	"github.com/postrider/postrider/outbox"

@@ -11,8 +11,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/postrider/postrider/internal/inspect"
-	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay"
 )
 

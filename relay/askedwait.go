@@ -3,7 +3,7 @@ package relay
 import (
 	"time"
 
-	"github.com/postrider/postrider/internal/waitnote"
+	"github.com/postrider/postrider/internal/stored/waitnote"
 )
 
 // This file holds an event for a Retry-After that is longer than one step of package waitnote.

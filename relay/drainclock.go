@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 )
 
 // drainClock owns the time of the last progress of each drain: a former branch whose copies have a

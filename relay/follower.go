@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/internal/sighting"
+	"github.com/postrider/postrider/internal/conn/sighting"
 )
 
 // Follower is implemented by a [Store] or a [Broker] that notices a switchover: its address

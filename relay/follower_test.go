@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/internal/sighting"
+	"github.com/postrider/postrider/internal/conn/sighting"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"

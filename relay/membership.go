@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/liveness"
 )

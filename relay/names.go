@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 )
 
 // This file has what a relay tells operators about its names (internal/operate/names.go).

@@ -3,7 +3,7 @@ package relay
 import (
 	"time"
 
-	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 )
 
 // obedience owns what this relay's lease says about pauses, which "postrider pause" waits for

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 )
 
 // pauses owns the topics and destinations that are paused in the table, as of the last fetch.

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 )
 
 // plan is what a reload may change about a pump without stopping it.

@@ -3,7 +3,7 @@ package relay
 import (
 	"time"
 
-	"github.com/postrider/postrider/internal/waitnote"
+	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay/internal/judge"
 )
 

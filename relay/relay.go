@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/postrider/postrider/internal/sighting"
+	"github.com/postrider/postrider/internal/conn/sighting"
 	"github.com/postrider/postrider/relay/internal/admit"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/checkpoint"
+	"github.com/postrider/postrider/internal/stored/checkpoint"
 )
 
 // resender keeps the checkpoint of one [Locator] in one outbox, and sends events again when the

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/internal/waitnote"
+	"github.com/postrider/postrider/internal/stored/waitnote"
 )
 
 // screen decides which rows must not go to a broker, for both claim modes. It has no state.

@@ -8,7 +8,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
-	"github.com/postrider/postrider/internal/amqp10conn"
+	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/postrider/postrider/internal/amqp10conn"
-	"github.com/postrider/postrider/internal/passive"
+	"github.com/postrider/postrider/internal/conn/passive"
+	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 	"github.com/postrider/postrider/relay"
 )
 

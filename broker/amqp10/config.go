@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/internal/options"
-	"github.com/postrider/postrider/internal/amqp10conn"
-	"github.com/postrider/postrider/internal/endpoint"
+	"github.com/postrider/postrider/internal/conn/endpoint"
+	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 )
 
 // Config is how to reach a server. The zero value of each field but URL is a documented

@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/dial"
 	"github.com/postrider/postrider/broker/internal/shutdown"
-	"github.com/postrider/postrider/internal/amqp10conn"
+	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 	"github.com/postrider/postrider/relay"
 )
 

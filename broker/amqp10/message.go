@@ -12,7 +12,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/postrider/postrider/internal/amqp10conn"
+	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/postrider/postrider/broker/amqp10"
 	"github.com/postrider/postrider/broker/brokertest"
 	"github.com/postrider/postrider/broker/internal/adaptertest"
-	"github.com/postrider/postrider/internal/amqp10conn"
+	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 	"github.com/postrider/postrider/internal/test/servicebustest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"

@@ -11,7 +11,7 @@ import (
 	"syscall"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
-	"github.com/postrider/postrider/internal/passive"
+	"github.com/postrider/postrider/internal/conn/passive"
 	"github.com/postrider/postrider/relay"
 )
 

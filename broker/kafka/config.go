@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/postrider/postrider/broker/internal/options"
-	"github.com/postrider/postrider/internal/endpoint"
+	"github.com/postrider/postrider/internal/conn/endpoint"
 )
 
 // Config is how to reach a cluster and what to expect of it. The zero value of each

@@ -13,8 +13,8 @@ import (
 	"github.com/eclipse/paho.golang/paho/session/state"
 
 	"github.com/postrider/postrider/broker/internal/dial"
-	"github.com/postrider/postrider/internal/endpoint"
-	"github.com/postrider/postrider/internal/passive"
+	"github.com/postrider/postrider/internal/conn/endpoint"
+	"github.com/postrider/postrider/internal/conn/passive"
 	"github.com/postrider/postrider/relay"
 )
 

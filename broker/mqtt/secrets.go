@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/postrider/postrider/internal/endpoint"
+	"github.com/postrider/postrider/internal/conn/endpoint"
 )
 
 // address is a parsed URL. User and password are kept apart from the rest, so

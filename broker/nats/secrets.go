@@ -8,8 +8,8 @@ import (
 
 	natsgo "github.com/nats-io/nats.go"
 
-	"github.com/postrider/postrider/internal/connstr"
-	"github.com/postrider/postrider/internal/endpoint"
+	"github.com/postrider/postrider/internal/conn/connstr"
+	"github.com/postrider/postrider/internal/conn/endpoint"
 	"github.com/postrider/postrider/internal/input"
 )
 

@@ -15,7 +15,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/postrider/postrider/broker/internal/dial"
-	"github.com/postrider/postrider/internal/endpoint"
+	"github.com/postrider/postrider/internal/conn/endpoint"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/postrider/postrider/internal/amqpqueue"
+	"github.com/postrider/postrider/internal/protocol/amqpqueue"
 	"github.com/postrider/postrider/relay"
 )
 

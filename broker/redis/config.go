@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/internal/options"
-	"github.com/postrider/postrider/internal/endpoint"
+	"github.com/postrider/postrider/internal/conn/endpoint"
 )
 
 // Config is how to reach a server and what to expect of it. The zero value of

@@ -16,7 +16,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/postrider/postrider/broker/internal/dial"
-	"github.com/postrider/postrider/internal/endpoint"
+	"github.com/postrider/postrider/internal/conn/endpoint"
 	"github.com/postrider/postrider/relay"
 )
 

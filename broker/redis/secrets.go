@@ -9,7 +9,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/postrider/postrider/internal/endpoint"
+	"github.com/postrider/postrider/internal/conn/endpoint"
 )
 
 // address is a parsed URL.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/shutdown"
+	"github.com/postrider/postrider/internal/conn/switchover"
 	"github.com/postrider/postrider/internal/sql/reconnect"
-	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/relay"
 )
 

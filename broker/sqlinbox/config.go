@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/broker/internal/options"
-	"github.com/postrider/postrider/internal/connstr"
-	"github.com/postrider/postrider/internal/endpoint"
+	"github.com/postrider/postrider/internal/conn/connstr"
+	"github.com/postrider/postrider/internal/conn/endpoint"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/outbox"
 )

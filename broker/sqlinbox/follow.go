@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/conn/switchover"
 	"github.com/postrider/postrider/internal/sql/reconnect"
-	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/relay"
 )
 

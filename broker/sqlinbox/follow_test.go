@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/sqlinbox"
-	"github.com/postrider/postrider/internal/switchover"
+	"github.com/postrider/postrider/internal/conn/switchover"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"

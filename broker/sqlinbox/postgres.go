@@ -14,13 +14,13 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/postrider/postrider/internal/conn/switchover"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/internal/sql/pgtext"
 	"github.com/postrider/postrider/internal/sql/reconnect"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

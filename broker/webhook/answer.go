@@ -16,8 +16,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/internal/retryafter"
-	"github.com/postrider/postrider/internal/webhooksig"
+	"github.com/postrider/postrider/internal/protocol/retryafter"
+	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/relay"
 )
 

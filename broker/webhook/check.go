@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/postrider/postrider/internal/webhooksig"
+	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/relay"
 )
 

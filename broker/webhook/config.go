@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/broker/internal/options"
-	"github.com/postrider/postrider/internal/endpoint"
+	"github.com/postrider/postrider/internal/conn/endpoint"
 	"github.com/postrider/postrider/internal/input"
-	"github.com/postrider/postrider/internal/webhooksig"
+	"github.com/postrider/postrider/internal/protocol/webhooksig"
 )
 
 // Config is where to send events and how. The zero value of each field but URL is

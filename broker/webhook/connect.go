@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/internal/reconnect"
-	"github.com/postrider/postrider/internal/endpoint"
+	"github.com/postrider/postrider/internal/conn/endpoint"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/postrider/postrider/internal/webhooksig"
+	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )

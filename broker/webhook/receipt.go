@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/postrider/postrider/internal/webhooksig"
+	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/amqp10conn"
 	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 )
 
 // Client receives over AMQP 1.0. It implements [consumer.Client].

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/internal/amqp10conn"
-	"github.com/postrider/postrider/internal/endpoint"
+	"github.com/postrider/postrider/internal/conn/endpoint"
+	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 )
 
 // Config says where to connect and what to receive. URL and Queue are required; the zero value

@@ -13,7 +13,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/amqp10conn"
+	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 )
 
 // link receives from a queue, or from one session of Service Bus.

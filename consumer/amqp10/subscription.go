@@ -11,7 +11,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/amqp10conn"
+	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 	"github.com/postrider/postrider/relay"
 )
 

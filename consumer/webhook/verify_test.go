@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer/webhook"
+	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/internal/webhooksig"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/checkpoint"
 	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/stored/checkpoint"
 )
 
 // Checkpoints is an optional interface of a [Monitor], for the records of package checkpoint.

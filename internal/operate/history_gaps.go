@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/historygap"
 	"github.com/postrider/postrider/internal/instant"
+	"github.com/postrider/postrider/internal/stored/historygap"
 	"github.com/postrider/postrider/relay"
 )
 

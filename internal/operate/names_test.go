@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

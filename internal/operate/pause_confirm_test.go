@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/postgres"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/inspect"
+	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/relay"
 )
 

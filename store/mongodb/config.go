@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/internal/connpool"
+	"github.com/postrider/postrider/internal/conn/connpool"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"

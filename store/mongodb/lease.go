@@ -8,7 +8,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/internal/sourcereport"
+	"github.com/postrider/postrider/internal/stored/sourcereport"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/lease"
 )

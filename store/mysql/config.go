@@ -9,7 +9,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/internal/connpool"
+	"github.com/postrider/postrider/internal/conn/connpool"
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/postrider/postrider/internal/sourcereport"
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/stored/sourcereport"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/lease"
 )

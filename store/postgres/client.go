@@ -18,7 +18,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/postrider/postrider/internal/connpool"
+	"github.com/postrider/postrider/internal/conn/connpool"
 	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/internal/sql/pgtext"
 	"github.com/postrider/postrider/internal/sql/silence"

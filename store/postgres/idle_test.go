@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/sighting"
+	"github.com/postrider/postrider/internal/conn/sighting"
+	"github.com/postrider/postrider/internal/conn/switchover"
 	"github.com/postrider/postrider/internal/sql/pgserver"
-	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )

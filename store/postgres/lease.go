@@ -11,10 +11,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/internal/connpool"
-	"github.com/postrider/postrider/internal/sourcereport"
+	"github.com/postrider/postrider/internal/conn/connpool"
 	"github.com/postrider/postrider/internal/sql/seeds"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/stored/sourcereport"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/lease"
 )

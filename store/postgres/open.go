@@ -12,9 +12,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/postrider/postrider/internal/connpool"
-	"github.com/postrider/postrider/internal/schemachoice"
+	"github.com/postrider/postrider/internal/conn/connpool"
 	"github.com/postrider/postrider/internal/sql/schema"
+	"github.com/postrider/postrider/internal/sql/schemachoice"
 	"github.com/postrider/postrider/internal/sql/seeds"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/outbox"

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/connpool"
+	"github.com/postrider/postrider/internal/conn/connpool"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/postrider/postrider/internal/sourcereport"
+	"github.com/postrider/postrider/internal/stored/sourcereport"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/lease"
 )

@@ -10,7 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
-	"github.com/postrider/postrider/internal/release"
+	"github.com/postrider/postrider/internal/stored/release"
 	"github.com/postrider/postrider/relay"
 )
 

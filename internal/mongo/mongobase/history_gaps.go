@@ -9,7 +9,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
-	"github.com/postrider/postrider/internal/historygap"
+	"github.com/postrider/postrider/internal/stored/historygap"
 )
 
 // The slots of package historygap are in the field history_gaps of the format's document, for

@@ -9,7 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
-	"github.com/postrider/postrider/internal/switchover"
+	"github.com/postrider/postrider/internal/conn/switchover"
 )
 
 // Track adds a client of [Connect] to t. The driver follows elections, but stays with its replica

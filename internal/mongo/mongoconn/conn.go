@@ -10,14 +10,14 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
-	"github.com/postrider/postrider/internal/dbapi"
-	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/conn/switchover"
 	"github.com/postrider/postrider/internal/mongo/inboxdocs"
 	"github.com/postrider/postrider/internal/mongo/mongoapp"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/mongo/mongoops"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/switchover"
+	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"

@@ -9,8 +9,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/relay"
 )
 

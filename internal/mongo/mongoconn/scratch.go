@@ -12,9 +12,9 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
-	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/mongo/mongoapp"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

@@ -6,9 +6,9 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
-	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/mongo/mongoapp"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/mongooutbox"
 	"github.com/postrider/postrider/outbox"
 )

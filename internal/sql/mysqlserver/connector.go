@@ -11,8 +11,8 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/conn/switchover"
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
-	"github.com/postrider/postrider/internal/switchover"
 )
 
 // ID is the expression for [switchover.Server.ID]. A clone can share all of these variables, so it

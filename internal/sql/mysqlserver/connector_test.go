@@ -7,7 +7,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/internal/switchover"
+	"github.com/postrider/postrider/internal/conn/switchover"
 )
 
 // splittingProxy sends queries to a replica, except in a transaction.

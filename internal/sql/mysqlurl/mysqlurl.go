@@ -13,7 +13,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/internal/endpoint"
+	"github.com/postrider/postrider/internal/conn/endpoint"
 	"github.com/postrider/postrider/internal/input"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/internal/switchover"
+	"github.com/postrider/postrider/internal/conn/switchover"
 )
 
 // ID is the expression for [switchover.Server.ID]. A clone has its origin's system identifier and

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/historygap"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/stored/historygap"
 	"github.com/postrider/postrider/outbox"
 )
 

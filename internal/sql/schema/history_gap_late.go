@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/historygap"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/stored/historygap"
 )
 
 // LateGap keeps in memory the period of the losses that PostgreSQL had no space to record. Beside

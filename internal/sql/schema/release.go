@@ -3,9 +3,9 @@ package schema
 import (
 	"fmt"
 
-	"github.com/postrider/postrider/internal/release"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/stored/release"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	current "github.com/postrider/postrider/internal/release"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/sql/sqlops"
+	current "github.com/postrider/postrider/internal/stored/release"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/doctor"
-	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/doctor"
+	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqldoctor"
 	"github.com/postrider/postrider/internal/sql/sqlops"

@@ -3,7 +3,7 @@ package sqldoctor
 import (
 	"context"
 
-	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )

@@ -14,7 +14,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	_ "github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/internal/sql/sqldoctor"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"

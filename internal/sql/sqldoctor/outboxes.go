@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/doctor"
-	"github.com/postrider/postrider/internal/heartbeat"
+	"github.com/postrider/postrider/internal/operate/doctor"
+	"github.com/postrider/postrider/internal/stored/heartbeat"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

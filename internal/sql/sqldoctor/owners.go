@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 )
 

@@ -5,7 +5,7 @@ package sqldoctor_test
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/internal/test/testenv"
 )
 

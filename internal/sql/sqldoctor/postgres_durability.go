@@ -3,7 +3,7 @@ package sqldoctor
 import (
 	"context"
 
-	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/operate/doctor"
 )
 
 // postgresDurability finds the settings of other roles. The store reports those that

@@ -4,7 +4,7 @@ import (
 	"context"
 	"os"
 
-	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/operate/doctor"
 )
 
 // Rights, indexes and the journal mode are the store's: it does not open without them.

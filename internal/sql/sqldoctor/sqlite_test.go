@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/operate/doctor"
 )
 
 func TestSQLite_HealthyThenBroken(t *testing.T) {

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/internal/historygap"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/stored/historygap"
 )
 
 // GapRecords implements [operate.GapReader].

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/heartbeat"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/selfreport"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/stored/heartbeat"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay"
 )
 

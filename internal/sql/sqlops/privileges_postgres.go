@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/postrider/postrider/internal/heartbeat"
 	"github.com/postrider/postrider/internal/sql/pgpolicy"
+	"github.com/postrider/postrider/internal/stored/heartbeat"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

@@ -165,7 +165,7 @@ func TestCode_ReadsFilesWithALimit(t *testing.T) {
 		for _, f := range p.Files {
 			for n := range ast.Preorder(f) {
 				if sel, ok := n.(*ast.SelectorExpr); ok && (sel.Sel.Name == "LoadX509KeyPair" || sel.Sel.Name == "ReadFile" && rootName(sel.X) == "os") {
-					t.Errorf("%s: %s has no size limit: use internal/input or internal/endpoint", at(t, sel), sel.Sel.Name)
+					t.Errorf("%s: %s has no size limit: use internal/input or internal/conn/endpoint", at(t, sel), sel.Sel.Name)
 				}
 			}
 		}

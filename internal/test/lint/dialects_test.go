@@ -61,7 +61,7 @@ var (
 	ownTable = regexp.MustCompile(`\{\{(name:)?[a-z_]+\}\}|\b(FROM|INTO|UPDATE|JOIN|TABLE)\s+(outbox|inbox)(_\w+)?\b`)
 
 	// operatorLogic matches the packages that serve every database, whether it has SQL or not.
-	operatorLogic = regexp.MustCompile(`^(internal/(operate|inspect|doctor)|relay/memory)$`)
+	operatorLogic = regexp.MustCompile(`^(internal/operate(/inspect|/doctor)?|relay/memory)$`)
 
 	// commandSQL matches the command's adapters for SQL, and the hand-written relay that it is compared with.
 	commandSQL = regexp.MustCompile(`^cmd/postrider/internal/(migrate|bench/sqlbench|consume/sqlconsume|capture|test/compare/loop)$`)

@@ -3,6 +3,7 @@ package lint
 import (
 	"encoding/json"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -124,4 +125,18 @@ func lines(out []byte) map[string]bool {
 		set[strings.TrimSpace(line)] = true
 	}
 	return set
+}
+
+// A program may combine a released broker/aws or broker/pubsub with a newer root module, so
+// the internal packages that those releases import must keep their paths.
+func TestModules_PackagesOfReleasedBrokersStay(t *testing.T) {
+	imported := []string{
+		"internal/input", "internal/outage", "internal/property", "internal/replaymark",
+		"broker/internal/keychain", "broker/internal/options", "broker/internal/reconnect", "broker/internal/shutdown",
+	}
+	for _, path := range imported {
+		if !slices.ContainsFunc(packages(t), func(p pkg) bool { return p.path() == path }) {
+			t.Errorf("%s is gone, but released broker modules import it", path)
+		}
+	}
 }

@@ -3,7 +3,7 @@ package vectors
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/webhooksig"
+	"github.com/postrider/postrider/internal/protocol/webhooksig"
 )
 
 func TestReceipts(t *testing.T) {

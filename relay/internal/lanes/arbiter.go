@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 )
 
 // Arbiter decides whether one relay delivers or stands by. Its methods take all relays that have

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/postrider/postrider/internal/heartbeat"
+	"github.com/postrider/postrider/internal/stored/heartbeat"
 	"github.com/postrider/postrider/relay"
 )
 

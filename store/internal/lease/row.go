@@ -3,7 +3,7 @@ package lease
 import (
 	"strings"
 
-	"github.com/postrider/postrider/internal/heartbeat"
+	"github.com/postrider/postrider/internal/stored/heartbeat"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -15,7 +15,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/relay"
 )
 

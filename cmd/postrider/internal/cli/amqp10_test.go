@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
-	"github.com/postrider/postrider/internal/amqp10conn"
+	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 	"github.com/postrider/postrider/internal/test/servicebustest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"

@@ -10,9 +10,9 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/selfreport"
+	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 )
 

@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/internal/webhooksig"
 )
 
 func TestConsume_DeliversEachEventOnceAsItWasSent(t *testing.T) {

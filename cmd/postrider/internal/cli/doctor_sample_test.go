@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/doctor"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/relay/memory"
 )
 

@@ -17,9 +17,9 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/debezium/connectorfile"
 	"github.com/postrider/postrider/cmd/postrider/internal/debezium/importer"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
-	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/wire"
 )
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/inspect"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"

@@ -16,8 +16,8 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/reconcile"
-	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/operate/doctor"
 )
 
 // copyCheckInterval is how soon a database is checked after a reload or an outage.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/inspect"
+	"github.com/postrider/postrider/internal/operate/inspect"
 )
 
 func TestStatus_AnExampleBelongsToItsConcern(t *testing.T) {

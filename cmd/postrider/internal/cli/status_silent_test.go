@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/inspect"
+	"github.com/postrider/postrider/internal/operate/inspect"
 )
 
 func TestStatus_ShowsASilentRelay(t *testing.T) {

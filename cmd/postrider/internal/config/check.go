@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/connpool"
-	"github.com/postrider/postrider/internal/connstr"
+	"github.com/postrider/postrider/internal/conn/connpool"
+	"github.com/postrider/postrider/internal/conn/connstr"
 	"github.com/postrider/postrider/internal/input"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/connstr"
+	"github.com/postrider/postrider/internal/conn/connstr"
 	"github.com/postrider/postrider/internal/input"
 )
 

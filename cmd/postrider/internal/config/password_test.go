@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/internal/connstr"
+	"github.com/postrider/postrider/internal/conn/connstr"
 )
 
 // passwordForms have PW where a password stands unencoded and unquoted.

@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/postrider/postrider/internal/connstr"
+	"github.com/postrider/postrider/internal/conn/connstr"
 	"github.com/postrider/postrider/internal/input"
 )
 

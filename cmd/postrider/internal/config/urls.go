@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/postrider/postrider/internal/connstr"
+	"github.com/postrider/postrider/internal/conn/connstr"
 )
 
 // A configuration keeps each URL as it was typed. Package connstr rewrites it on every use,

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/property"
 	"github.com/postrider/postrider/wire"
 )

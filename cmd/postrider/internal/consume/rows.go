@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/migrate"
-	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 	_ "github.com/postrider/postrider/store/sqlite" // for its driver

@@ -5,8 +5,8 @@ import (
 	"database/sql"
 	"errors"
 
-	"github.com/postrider/postrider/internal/dbapi"
-	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/outbox"
 )
 

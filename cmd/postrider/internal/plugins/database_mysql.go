@@ -8,10 +8,10 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/conn/switchover"
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/internal/switchover"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/mysql"

@@ -9,8 +9,8 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/amqp10conn"
-	"github.com/postrider/postrider/internal/endpoint"
+	"github.com/postrider/postrider/internal/conn/endpoint"
+	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 )
 
 // scratchAMQP10 makes a durable queue on Artemis or RabbitMQ. Other servers, such as Service

@@ -7,8 +7,8 @@ import (
 	"github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/cmd/postrider/internal/capture"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/dbapi"
-	"github.com/postrider/postrider/internal/doctor"
+	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/sql/sqlops"
 )
 

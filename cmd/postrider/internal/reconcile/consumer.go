@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/consume"
-	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/consume"
-	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 )
 
 // EntriesOf returns the entries by which an inbox remembers some events of a producer with the given

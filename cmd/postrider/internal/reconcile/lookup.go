@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/outbox/inbox"
 )
 

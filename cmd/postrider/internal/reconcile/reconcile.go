@@ -15,8 +15,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/internal/dbapi"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 )
 
 // Producer is the outbox whose events are checked.

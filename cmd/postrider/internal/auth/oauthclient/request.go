@@ -13,7 +13,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
-	"github.com/postrider/postrider/internal/retryafter"
+	"github.com/postrider/postrider/internal/protocol/retryafter"
 	"github.com/postrider/postrider/relay"
 )
 

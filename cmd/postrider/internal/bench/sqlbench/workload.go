@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
-	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )

@@ -3,7 +3,7 @@ package sqlconsume
 import (
 	"context"
 
-	"github.com/postrider/postrider/internal/dbapi"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/outbox"
 )
 

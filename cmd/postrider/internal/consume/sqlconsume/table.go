@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/dbapi"
-	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/inbox/inboxdb"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"

@@ -1,0 +1,82 @@
+package inspect
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay"
+)
+
+// conflicts returns a concern for each two live relays that send a topic to different places. Of
+// relays with the same routes, the one with the most lanes stands for all.
+func (s *Status) conflicts() (all []Concern) {
+	var distinct []Relay
+	for _, r := range s.Relays {
+		if r.expired || r.report.Fleet == nil {
+			continue
+		}
+		if i := slices.IndexFunc(distinct, func(o Relay) bool { return r.report.Fleet.SameRoutes(o.report.Fleet) }); i < 0 {
+			distinct = append(distinct, r)
+		} else if r.Lanes > distinct[i].Lanes {
+			distinct[i] = r
+		}
+	}
+	for i, a := range distinct {
+		for _, b := range distinct[i+1:] {
+			conflict, found := a.report.Fleet.Conflict(b.report.Fleet, relay.MatchTopic)
+			if rollout := conflict.Branches && (a.yields() || b.yields()); found && !rollout {
+				all = append(all, Concern{
+					Kind: "loss", Text: fmt.Sprintf("The relays %s and %s send %s", a.describe(), b.describe(), conflict),
+					Hint: "Each event reaches only one of those places. Finish the rollout, stop the wrong relay, or give all relays the same handler or routes.",
+				})
+			}
+		}
+	}
+	return all
+}
+
+// onlyStandbys returns a concern for each live relay if all of them stand by. Their rivals are then
+// gone, and after a crash they leave those a lease for a restart.
+func (s *Status) onlyStandbys() (all []Concern) {
+	for _, r := range s.Relays {
+		switch {
+		case r.expired:
+		case !r.yields():
+			return nil
+		default:
+			all = append(all, Concern{
+				Kind: "down", Text: "The relay on " + r.Host + " stands by for a relay that has stopped, so all events wait",
+				Hint: "It takes over at most one lease after that stop. If the events must not go to its target, stop it, and start the other relay again.",
+			})
+		}
+	}
+	return all
+}
+
+// standbys returns a note for each live relay that says why it stands by.
+func (s *Status) standbys() (all []Concern) {
+	for _, r := range s.Relays {
+		if r.expired || r.report.Fleet == nil || r.report.Fleet.Standby.Reason == "" {
+			continue
+		}
+		cause, hint := r.report.Fleet.Standby.Explain(relay.CutBranch)
+		c := Concern{Kind: "note", Text: "The relay on " + r.Host + " stands by", Cause: cause, Hint: capital(hint) + "."}
+		if r.report.Fleet.Standby.Unfit() {
+			c.Text += ", and is not ready"
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// yields reports whether the relay leaves all events to another.
+func (r Relay) yields() bool { return slices.Contains(r.unreachable, selfreport.Yields) }
+
+// describe names the instance too, because an application and a separate relay often share a host.
+func (r Relay) describe() string {
+	if r.yields() {
+		return r.Instance + " on " + r.Host + " (standing by)"
+	}
+	return r.Instance + " on " + r.Host
+}

@@ -1,0 +1,121 @@
+package inspect_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+func outboxOf(db *memory.Store) inspect.Outbox {
+	return inspect.Outbox{Backend: db.OperatorBackend(), Lease: 10 * time.Second}
+}
+
+func statusOf(t *testing.T, db *memory.Store) *inspect.Status {
+	t.Helper()
+	s := inspect.NewStatus("shop")
+	report, err := db.Report(t.Context())
+	testutil.Must(t, err)
+	s.Report = report.WithBranches()
+	testutil.Must(t, outboxOf(db).Complete(t.Context(), &s))
+	return &s
+}
+
+// concerns returns the verdict of status on a database, a concern to a line.
+func concerns(t *testing.T, db *memory.Store) string {
+	t.Helper()
+	all := inspect.Assessment{LateAfter: time.Hour}
+	all.AddStatus(statusOf(t, db))
+	var lines []string
+	for _, c := range all.Verdict().Concerns {
+		lines = append(lines, c.Kind+": "+c.Text)
+	}
+	return strings.Join(lines, "\n")
+}
+
+// run starts a relay on a host, and gives it the time to join.
+func run(t *testing.T, db *memory.Store, host string, broker relay.Broker, routes ...relay.Route) {
+	t.Helper()
+	runWith(t, relay.Config{
+		Databases: []relay.Database{{Name: "shop", Store: db.Connect()}}, Brokers: map[string]relay.Broker{"default": broker}, Routes: routes, Host: host,
+	})
+}
+
+func runWith(t *testing.T, cfg relay.Config) (stop func()) {
+	t.Helper()
+	r, err := relay.New(cfg)
+	testutil.Must(t, err)
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { ended <- r.Run(ctx) }()
+	t.Cleanup(func() { testutil.Must(t, <-ended) })
+	time.Sleep(10 * time.Second)
+	return func() { cancel(); time.Sleep(time.Second) }
+}
+
+func TestStatus_ShowsLanesThatStayWithoutAnOwner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := memory.New(memory.Config{})
+		fence, err := db.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "older"}, Claim: relay.ClaimLanes})
+		testutil.Must(t, err)
+		_, err = db.Claim(t.Context(), fence, relay.Lanes{^uint64(0), ^uint64(0)})
+		testutil.Must(t, err)
+		if got := concerns(t, db); got != "down: 128 lanes have no owner, so their events wait" {
+			t.Error(got)
+		}
+		time.AfterFunc(2*time.Second, func() { _, _ = db.Claim(t.Context(), fence, relay.AllLanes) })
+		if got := concerns(t, db); got != "" {
+			t.Errorf("lanes that were only moving: %s", got)
+		}
+	})
+}
+
+func TestStatus_GoesByARelaysOwnLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := memory.New(memory.Config{})
+		fence, err := db.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "patient"}, Claim: relay.ClaimLanes, Host: "h"})
+		testutil.Must(t, err)
+		_, err = db.Claim(t.Context(), fence, relay.AllLanes)
+		testutil.Must(t, err)
+		_, err = db.Renew(t.Context(), fence, selfreport.Report{Fleet: &selfreport.Announcement{LeaseMillis: 60000}}.Attach(nil))
+		testutil.Must(t, err)
+		for _, want := range []string{"", "down: The relay on h has been silent for 1m20s"} {
+			time.Sleep(40 * time.Second)
+			if got := concerns(t, db); got != want {
+				t.Errorf("%q, want %q", got, want)
+			}
+		}
+	})
+}
+
+func TestStatus_ShowsARouteThatOnlyAStandbyHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, broker := memory.New(memory.Config{}), memory.NewBroker(memory.ServerConfig{})
+		db.Insert(relay.Row{Key: relay.Key{Topic: "audit"}}, relay.Row{Key: relay.Key{Topic: "typo"}})
+		run(t, db, "old", broker.Connect(), relay.Route{Topic: "orders"})
+		run(t, db, "new", broker.Connect(), relay.Route{Topic: "orders"}, relay.Route{Topic: "aud*"})
+		want := `stuck: No route matches topic "audit" in the relay on old, although the relay on new has one` + "\n" + `stuck: No route matches topic "typo"`
+		if got := concerns(t, db); got != want {
+			t.Error(got)
+		}
+	})
+}
+
+func TestStatus_ShowsAStandbyThatCannotReachItsBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, broker := memory.New(memory.Config{}), memory.NewBroker(memory.ServerConfig{})
+		run(t, db, "old", broker.Connect(), relay.Route{})
+		run(t, db, "new", fault.NewBroker(broker.Connect(), fault.New(fault.Script{{Method: "Check", Fault: fault.Fault{Err: fault.ErrHung}}}.Plan())), relay.Route{})
+		if got := concerns(t, db); got != "note: The relay on new cannot reach a broker" {
+			t.Error(got)
+		}
+	})
+}

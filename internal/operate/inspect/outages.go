@@ -1,0 +1,150 @@
+package inspect
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay"
+)
+
+// outage is a destination that one relay of a database reports as down.
+type outage struct {
+	selfreport.Outage
+	database string
+	partial  bool
+}
+
+// current removes from a report the topics that have no pending event. A relay cannot see that
+// their events were cancelled, because it does not read topics that it cannot send.
+func (s *Status) current(r selfreport.Report) selfreport.Report {
+	pending := map[string]bool{}
+	for _, t := range s.Topics {
+		pending[operate.StoredTopic(t.Topic, t.Branch)] = t.PendingEvents > 0
+	}
+	empty := func(topic string) bool { return !s.Estimated && !pending[topic] || !s.Covers(relay.CutBranch(topic)) }
+	now := selfreport.Report{Partial: r.Partial, NoRoute: slices.DeleteFunc(slices.Clone(r.NoRoute), empty)}
+	for _, o := range r.Outages {
+		topics := o.AllTopics()
+		o.Topics, o.Keys = slices.DeleteFunc(topics, empty), nil
+		if len(o.Topics) > 0 || s.PendingEvents > 0 && (len(topics) == 0 || r.Partial) {
+			now.Outages = append(now.Outages, o)
+		}
+	}
+	if s.PendingEvents > 0 {
+		now.Failing = slices.DeleteFunc(slices.Clone(r.Failing), func(f selfreport.Failing) bool { return s.only != "" && f.Branch != s.only })
+	}
+	return now
+}
+
+// brokersDown returns one concern for each broker.
+func brokersDown(outages []outage) []Concern {
+	byBroker := map[string][]outage{}
+	for _, o := range outages {
+		byBroker[o.Broker] = append(byBroker[o.Broker], o)
+	}
+	if len(byBroker) > 1 { // older relays name no broker, and most likely mean one of the others
+		delete(byBroker, "")
+	}
+	all := []Concern{}
+	for _, some := range byBroker {
+		all = append(all, brokerDown(some))
+	}
+	return all
+}
+
+// askedWait continues a sentence about an outage whose destination has asked for a wait.
+func askedWait(subject string, o selfreport.Outage) string {
+	return fmt.Sprintf(", and %s is tried again in %s, as it asked (Retry-After)", subject, length(float64(o.RetrySeconds)))
+}
+
+// downReason explains that an event waits for an outage which a relay reports.
+func downReason(e Event, o selfreport.Outage, instance string) Reason {
+	text := fmt.Sprintf("destination %q of broker %q has been down for %s", o.Destination, o.Broker, length(float64(o.Seconds)))
+	hint := cmp.Or(o.Hint, "fix the problem at the broker")
+	if o.Asked {
+		text += askedWait("it", o)
+		hint += fmt.Sprintf(`; to try it sooner, "postrider resume --destination %s"`, escape.Shell(o.FullName()))
+	}
+	return Reason{Code: "destination_down", Text: text + ": " + o.Cause, Hint: hint + "; " + cancelHint(e), Relay: instance}
+}
+
+// maxCauses is how many causes one concern lists.
+const maxCauses = 5
+
+var quotedName = regexp.MustCompile(`"(?:\\.|[^"\\])*"`)
+
+// distinctCauses joins the causes of outages, and their hints. Causes that differ only in a
+// quoted name, such as the topic, count as one.
+func distinctCauses(outages []outage) (cause, hint string) {
+	var causes, hints []string
+	seen := map[string]bool{}
+	for _, o := range outages {
+		kind := quotedName.ReplaceAllString(o.Cause, "")
+		if o.Cause == "" || seen[kind] {
+			continue
+		}
+		if seen[kind] = true; len(seen) > maxCauses {
+			continue
+		}
+		causes = append(causes, o.Cause)
+		if o.Hint != "" && !slices.Contains(hints, o.Hint) {
+			hints = append(hints, o.Hint)
+		}
+	}
+	if more := len(seen) - maxCauses; more > 0 {
+		causes = append(causes, fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(causes, "; "), strings.Join(hints, "; ")
+}
+
+// brokerDown describes the outages of one broker, the longest first.
+func brokerDown(outages []outage) Concern {
+	slices.SortStableFunc(outages, func(a, b outage) int { return cmp.Compare(b.Seconds, a.Seconds) })
+	first := outages[0]
+	cause, hint := distinctCauses(outages)
+	c := Concern{
+		Kind: "down", Database: first.database, Broker: first.Broker, Cause: cause,
+		Hint: cmp.Or(hint, "Fix the problem at the broker") + ". The events wait in the outbox without using up attempts, and delivery resumes automatically.",
+	}
+	destinations, topics := map[string]bool{}, map[string]bool{}
+	for _, o := range outages {
+		destinations[o.Destination] = true
+		for _, topic := range o.Topics {
+			topics[topic] = true
+		}
+		if o.database != first.database {
+			c.Database = ""
+		}
+	}
+	switch since := length(float64(first.Seconds)); {
+	case first.Broker == "":
+		c.Text, c.Hint = "A destination is down", "The relay's log has the cause."
+	case len(destinations) > 1:
+		if c.Text = fmt.Sprintf("%d destinations of broker %q have been down for up to %s", len(destinations), first.Broker, since); first.partial {
+			c.Text = "At least " + c.Text
+		}
+	case first.Destination != "":
+		c.Text = fmt.Sprintf("Destination %q of broker %q has been down for %s", first.Destination, first.Broker, since)
+	default:
+		c.Text = fmt.Sprintf("Broker %q has been down for %s", first.Broker, since)
+	}
+	longest := slices.MaxFunc(outages, func(a, b outage) int { return cmp.Compare(a.RetrySeconds, b.RetrySeconds) })
+	if c.RetryInSeconds = longest.RetrySeconds; longest.Asked {
+		subject := "it"
+		if len(destinations) > 1 {
+			subject = fmt.Sprintf("%q", longest.Destination)
+		}
+		c.Text, c.Resume = c.Text+askedWait(subject, longest.Outage), longest.FullName()
+	}
+	if len(topics) == 1 && len(first.Topics) == 1 && c.Database != "" {
+		c.State = "pending"
+		c.Topic, c.Branch = relay.CutBranch(first.Topics[0])
+	}
+	return c
+}

@@ -1,0 +1,89 @@
+package inspect
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/internal/stored/sourcereport"
+	"github.com/postrider/postrider/relay"
+)
+
+// atSource returns what the processes of a consumer report of their broker. Each knows the whole
+// backlog, and a share of the removed messages.
+func (s *Status) atSource() (concerns []Concern) {
+	var backlogs []int64
+	var removed int64
+	for _, r := range s.Relays {
+		if !r.expired {
+			backlogs, removed = append(backlogs, r.report.SourceBacklog), removed+r.report.SourceRemoved
+		}
+	}
+	if len(backlogs) == 0 {
+		return nil
+	}
+	if removed > 0 {
+		concerns = append(concerns, Concern{
+			Kind: "unknown", Text: fmt.Sprintf("Messages that the broker removed before they were read: up to %d", removed),
+			Hint: sourcereport.RemovedHint + " A restart of the consumer clears this report.",
+		})
+	}
+	if backlog := slices.Max(backlogs); backlog < 0 {
+		concerns = append(concerns, Concern{
+			Kind: "note", Text: "Messages that wait in the broker: unknown",
+			Hint: "Pub/Sub and AMQP 1.0 show the number only in their own monitoring. Another broker has not answered yet, or the consumer lacks a privilege.",
+		})
+	} else if backlog > 0 {
+		concerns = append(concerns, Concern{
+			Kind: "note", Text: fmt.Sprintf("Messages that wait in the broker: %d", backlog),
+			Hint: "The consumer reads them unless its backlog is full. The limits are max_backlog and, with branches, max_stored.",
+		})
+	}
+	return concerns
+}
+
+// fullIntake is about a consumer that has stopped reading. It names the branch that has the most
+// events, because the others wait for it. That is normal for a short time, while it catches up.
+func (s *Status) fullIntake(late time.Duration) []Concern {
+	if len(s.allTopics()) == 0 || !slices.ContainsFunc(s.Relays, func(r Relay) bool { return !r.expired && r.report.IntakeFull }) {
+		return nil
+	}
+	t := slices.MaxFunc(s.allTopics(), func(a, b relay.TopicReport) int { // counts stop at a limit, so they can be equal
+		return cmp.Or(cmp.Compare(a.PendingEvents, b.PendingEvents), cmp.Compare(a.OldestPendingSeconds, b.OldestPendingSeconds))
+	})
+	c := Concern{
+		Kind: "note", Text: "The consumer has stopped reading, because it has max_backlog undelivered events",
+		Hint: "Further messages wait in the broker. If that lasts, fix the handler, or raise max_backlog.",
+	}
+	if t.Branch != "" {
+		c.Text = fmt.Sprintf("The consumer has stopped reading for all handlers, because its backlog is full, and %q has the most events", t.Branch)
+		c.Hint = `Further messages wait in the broker while each handler has max_backlog events, or all together have max_stored. ` +
+			`If that lasts, fix that handler, or raise the limit. To go on without it, give its branch "drop: true", and replay its events within the retention.`
+	}
+	if seconds(t.OldestPendingSeconds) >= late {
+		c.Kind = "late"
+	}
+	return []Concern{c}
+}
+
+// rewinds is about events that are still to be read again, which no count of the outbox includes.
+func (s *Status) rewinds() []Concern {
+	if s.RewindUnchecked != "" {
+		return []Concern{{
+			Kind: "note", Text: "Whether a rewind is unfinished cannot be checked", Cause: s.RewindUnchecked,
+			Hint: "The check reads the consumer's positions in inbox_version.",
+		}}
+	}
+	if len(s.Rewinding) == 0 {
+		return nil
+	}
+	c := Concern{
+		Kind: "late", Text: fmt.Sprintf("A rewind is unfinished in %s, such as %q", counted(int64(len(s.Rewinding)), "partition", "partitions"), s.Rewinding[0]),
+		Hint: "The consumer reads the rest while it reaches the broker's log and its backlog is not full.",
+	}
+	if s.RelaysRead && !slices.ContainsFunc(s.Relays, func(r Relay) bool { return !r.expired }) {
+		c.Kind, c.Hint = "stuck", "It cannot finish while no consumer runs. Start one before the broker removes the messages."
+	}
+	return []Concern{c}
+}

@@ -1,0 +1,147 @@
+package inspect
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay"
+)
+
+// Verdict answers "is anything late, lost or stuck, and what do I do?" for "status" and the page.
+type Verdict struct {
+	Headline string `json:"verdict"`
+	// Concerns are in the order of reading: causes before their symptom.
+	Concerns []Concern `json:"concerns"`
+}
+
+// Concern is one part of a [Verdict].
+type Concern struct {
+	// Kind is loss, down, unknown, stuck, late, dead, paused or note.
+	Kind     string `json:"kind"`
+	Database string `json:"database,omitempty"`
+	Text     string `json:"text"`
+	// Cause is the error behind it.
+	Cause string `json:"cause,omitempty"`
+	Hint  string `json:"hint"`
+	// State, Topic and Branch select the events that it is about.
+	State  string `json:"state,omitempty"`
+	Topic  string `json:"topic,omitempty"`
+	Branch string `json:"branch,omitempty"`
+	// Pause is what a resume would end.
+	Pause *Pause `json:"pause,omitempty"`
+	// Broker is the one that is down, and Role the database role that lacks a privilege.
+	Broker string `json:"broker,omitempty"`
+	Role   string `json:"role,omitempty"`
+	// RetryInSeconds is the longest wait for the next probe of a destination that is down. Resume
+	// names that destination if it has asked for the wait.
+	RetryInSeconds int64  `json:"retry_in_seconds,omitempty"`
+	Resume         string `json:"resume,omitempty"`
+}
+
+// What cannot be seen is a concern too, so that no outage looks like calm.
+var (
+	kinds     = []string{"loss", "down", "unknown", "stuck", "late", "dead", "paused", "note"}
+	headlines = map[string]string{
+		"down": "delivery is interrupted", "unknown": "the state is partly unknown", "stuck": "events are stuck",
+		"late": "events are late", "dead": "there are dead letters", "paused": "something is paused", "loss": "events can be lost",
+	}
+)
+
+// Assessment collects what is known of some databases, and gives the verdict on them.
+type Assessment struct {
+	// LateAfter is the age from which an event is late.
+	LateAfter time.Duration
+
+	concerns []Concern
+	outages  []outage
+	failing  failingDestinations
+}
+
+// Add adds concerns that only the caller knows. database is "" for those about no database.
+func (a *Assessment) Add(database string, concerns ...Concern) {
+	for _, c := range concerns {
+		if c.Database = database; !slices.Contains(a.concerns, c) {
+			a.concerns = append(a.concerns, c)
+		}
+	}
+}
+
+// AddStatus adds what a database's tables say, with the reports of its relays.
+func (a *Assessment) AddStatus(s *Status) {
+	a.Add(s.Name, slices.Concat(s.unserved(), s.Unassigned(), s.standbys(), s.drains(a.LateAfter), s.waiting(a.LateAfter), s.pauses(), s.fullIntake(a.LateAfter), s.atSource(), s.rewinds())...)
+	a.AddReport(s.Name, selfreport.Report{NoRoute: s.unrouted()})
+	for _, r := range s.Relays {
+		if r.source != "" && !r.expired {
+			a.Add(s.Name, Concern{
+				Kind: "down", Text: "The consumer on " + r.Host + " takes no messages from its source", Cause: r.source,
+				Hint: "They wait in the broker. Check --from and the consumer's log.",
+			})
+		}
+		report := s.current(r.report)
+		if !r.expired && len(report.Outages) == 0 && slices.ContainsFunc(r.unreachable, selfreport.IsBroker) {
+			a.Add(s.Name, Concern{
+				Kind: "note", Text: "The relay on " + r.Host + " cannot reach a broker",
+				Hint: "It could not send an event there. Its log has the cause.",
+			})
+		}
+		switch {
+		case r.expired:
+		case r.delivers():
+			report.NoRoute = slices.DeleteFunc(report.NoRoute, func(topic string) bool { return !r.competes() && s.routing(topic) != nil })
+			a.AddReport(s.Name, report)
+		case len(report.Outages) > 0:
+			a.Add(s.Name, Concern{
+				Kind: "note", Text: "The standby relay on " + r.Host + " cannot reach a destination", Cause: report.Outages[0].Cause,
+				Hint: "It has handed its lanes to other relays. Check its network and credentials.",
+			})
+		}
+	}
+}
+
+// AddReport adds a relay's outages, its failing destinations and its topics without a route.
+func (a *Assessment) AddReport(database string, r selfreport.Report) {
+	for _, o := range r.Outages {
+		a.outages = append(a.outages, outage{o, database, r.Partial})
+	}
+	for _, f := range r.Failing {
+		a.failing.add(database, f)
+	}
+	for _, stored := range r.NoRoute {
+		topic, branch := relay.CutBranch(stored)
+		if branch != "" {
+			a.Add(database, missingBranch(topic, branch))
+			continue
+		}
+		a.Add(database, Concern{
+			Kind: "stuck", Text: fmt.Sprintf("No route matches topic %q", topic), State: "pending", Topic: topic,
+			Hint: "Its events wait in the outbox. Add a route, or cancel them if the topic is a mistake.",
+		})
+	}
+}
+
+// Verdict has one concern for each broker that is down, however much that affects.
+func (a *Assessment) Verdict() Verdict {
+	all := brokersDown(a.outages)
+	for _, c := range a.concerns {
+		if c.Broker == "" || !slices.ContainsFunc(all, func(down Concern) bool { return down.Broker == c.Broker }) {
+			all = append(all, c)
+		}
+	}
+	all = append(all, a.failing.concerns()...)
+	slices.SortStableFunc(all, func(a, b Concern) int {
+		return cmp.Or(cmp.Compare(slices.Index(kinds, a.Kind), slices.Index(kinds, b.Kind)), cmp.Compare(a.Database, b.Database), cmp.Compare(a.Text, b.Text))
+	})
+	var told []string
+	for _, c := range all {
+		implied := c.Kind == "late" && slices.Contains(told, headlines["stuck"])
+		if text := headlines[c.Kind]; text != "" && len(told) < 2 && !implied && !slices.Contains(told, text) {
+			told = append(told, text)
+		}
+	}
+	text := cmp.Or(strings.Join(told, " and "), "nothing is late, stuck or dead")
+	return Verdict{Headline: strings.ToUpper(text[:1]) + text[1:], Concerns: all}
+}
