@@ -1,16 +1,8 @@
 package relay
 
 import (
-	"cmp"
-	"errors"
-	"fmt"
 	"log/slog"
-	"os"
-	"slices"
-	"strings"
 	"time"
-
-	"github.com/postrider/postrider/internal/sql/silence"
 )
 
 // Config says what a [Relay] moves from where to where. Databases, Brokers and
@@ -186,160 +178,26 @@ const (
 	OnFailureDeadLetter = "dead_letter"
 )
 
-func (c Config) withDefaults() Config {
-	c.Lease = cmp.Or(c.Lease, silence.DefaultLease)
-	c.PublishTimeout = cmp.Or(c.PublishTimeout, 5*time.Second)
-	c.DrainTimeout = cmp.Or(c.DrainTimeout, 20*time.Second)
-	c.Memory = cmp.Or(c.Memory, 64<<20)
-	c.Version = cmp.Or(c.Version, "devel")
-	if c.Host == "" {
-		c.Host, _ = os.Hostname()
-	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
-	databases := make([]Database, len(c.Databases))
-	for i, d := range c.Databases {
-		databases[i] = d.withDefaults()
-		if c.MaxRate > 0 {
-			databases[i].Batch = min(databases[i].Batch, c.MaxRate)
-		}
-	}
-	c.Databases = databases
-	routes := make([]Route, len(c.Routes))
-	for i, r := range c.Routes {
-		r.Topic = cmp.Or(r.Topic, "*")
-		if r.sends() {
-			r.Broker = cmp.Or(r.Broker, "default")
-		}
-		r.Format = cmp.Or(r.Format, "cloudevents")
-		r.Branches = r.branchesWithDefaults()
-		routes[i] = r
-	}
-	c.Routes = routes
-	return c
+// Retry is the schedule on which a route's rejected events are tried again. The zero value of
+// each field is its default. Each wait varies by up to a tenth.
+type Retry struct {
+	// First is the wait after the first rejection. Default 1s, or Longest if that is shorter.
+	First time.Duration
+	// Factor multiplies the wait after each further rejection. At least 1. Default 2.
+	Factor float64
+	// Longest is the longest wait, at most 7 days. Default 1m, or First if that is longer.
+	Longest time.Duration
 }
 
-func (d Database) withDefaults() Database {
-	d.Read = cmp.Or(d.Read, ReadAuto)
-	d.Claim = cmp.Or(d.Claim, ClaimLanes)
-	d.PollInterval = cmp.Or(d.PollInterval, 500*time.Millisecond)
-	d.SweepInterval = cmp.Or(d.SweepInterval, 2*time.Second)
-	if d.Claim == ClaimCompeting {
-		d.Batch = cmp.Or(d.Batch, 100)
-	}
-	d.Batch = cmp.Or(d.Batch, 2000)
-	d.WhenFull = cmp.Or(d.WhenFull, WhenFullAgain)
-	d.OnError = cmp.Or(d.OnError, OnErrorStop)
-	return d
-}
-
-// validate reports every error at once, each with the path of its field.
-func (c Config) validate() error {
-	var errs []error
-	bad := func(path, format string, args ...any) {
-		errs = append(errs, fmt.Errorf("%s: %s", path, fmt.Sprintf(format, args...)))
-	}
-	if len(c.Databases) == 0 {
-		bad("databases", "none given")
-	}
-	if len(c.Routes) == 0 {
-		bad("routes", "none given")
-	}
-	names := map[string]bool{}
-	for i, d := range c.Databases {
-		path := fmt.Sprintf("databases[%d]", i)
-		if d.Name == "" {
-			bad(path+".name", "empty")
-		}
-		if names[d.Name] {
-			bad(path+".name", "%q is used twice", d.Name)
-		}
-		names[d.Name] = true
-		if d.Store == nil {
-			bad(path+".store", "none given")
-		}
-		if d.PollInterval < 0 || d.SweepInterval < 0 || d.Batch < 0 {
-			bad(path, "negative interval or batch")
-		}
-		if d.Linger < 0 && d.Linger != NoLinger {
-			bad(path+".linger", "negative")
-		}
-		if _, ok := d.Store.(Sizer); d.DiskBudget < 0 || d.DiskBudget > 0 && d.Store != nil && !ok {
-			bad(path+".disk_budget", "negative, or this store cannot measure its tables")
-		}
-		if err := d.canRead(d.Read); err != nil {
-			bad(path+".read", "%v", err)
-		}
-		oneOf(bad, path+".claim", d.Claim, ClaimLanes, ClaimCompeting)
-		oneOf(bad, path+".when_full", d.WhenFull, WhenFullAgain, WhenFullWait)
-		oneOf(bad, path+".on_error", d.OnError, OnErrorStop, OnErrorContinue)
-		if _, ok := d.Store.(Claimer); d.Claim == ClaimCompeting && d.Store != nil && !ok {
-			bad(path+".claim", "this store has no competing claims")
-		}
-	}
-	for i, r := range c.Routes {
-		path := fmt.Sprintf("routes[%d]", i)
-		c.validateRoute(bad, path, r)
-		c.validateBranches(bad, path, r)
-	}
-	if c.Lease < 2*c.PublishTimeout && slices.ContainsFunc(c.Databases, func(d Database) bool { return d.Claim == ClaimCompeting }) {
-		bad("relay.lease", "%v is shorter than twice relay.publish_timeout (%v), which competing claims need", c.Lease, c.PublishTimeout)
-	} else if c.Lease < min(2*c.PublishTimeout, time.Second) {
-		bad("relay.lease", "%v is too short to be renewed in time (use at least 1s)", c.Lease)
-	}
-	for path, d := range map[string]time.Duration{
-		"relay.lease": c.Lease, "relay.publish_timeout": c.PublishTimeout, "relay.drain_timeout": c.DrainTimeout,
-	} {
-		if d < 0 {
-			bad(path, "negative")
-		}
-	}
-	if c.Memory < 1<<20 {
-		bad("relay.memory", "%d bytes are less than 1 MiB", c.Memory)
-	}
-	if c.MaxRate < 0 {
-		bad("relay.max_rate", "negative (0 is no ceiling)")
-	}
-	if c.Active < 0 {
-		bad("relay.active", "negative")
-	}
-	return errors.Join(errs...)
-}
-
-// validateRoute checks the settings that a route and a branch have in common.
-func (c Config) validateRoute(bad func(path, format string, args ...any), path string, r Route) {
-	if r.sends() && c.Brokers[r.Broker] == nil {
-		bad(path+".broker", "no broker is named %q", r.Broker)
-	}
-	if r.Database != "" && !slices.ContainsFunc(c.Databases, func(d Database) bool { return d.Name == r.Database }) {
-		bad(path+".database", "no database is named %q", r.Database)
-	}
-	for _, d := range c.Databases {
-		_, ok := d.Store.(Resolver)
-		if r.sends() && r.Resolve != "" && !ok && d.Store != nil && (r.Database == "" || r.Database == d.Name) {
-			bad(path+".resolve", "the store of database %q cannot resolve payloads", d.Name)
-		}
-	}
-	if r.MaxAttempts < 0 {
-		bad(path+".max_attempts", "negative")
-	}
-	if r.Retry.validate(bad, path+".retry"); r.ExpireAfter < 0 {
-		bad(path+".expire_after", "negative")
-	}
-	oneOf(bad, path+".on_failure", r.OnFailure, "", OnFailureBlock, OnFailureDeadLetter)
-	compiled, err := compileRoute(r, c.Brokers[r.Broker])
-	if err == nil {
-		err = compiled.checkSchemas(c.Databases)
-	}
-	if err != nil {
-		bad(path, "%v", err)
-	}
-}
-
-func oneOf(bad func(path, format string, args ...any), path, v string, allowed ...string) {
-	if slices.Contains(allowed, v) {
-		return
-	}
-	bad(path, "%q is not one of %s", v, strings.Trim(strings.Join(allowed, ", "), ", "))
+// Target is what the relays of an outbox compare of their brokers. If two relays send a topic to
+// different targets, each event reaches only one of them. Both report that, and if the kinds or
+// handlers differ, the one that came later stands by.
+type Target struct {
+	// Kind is the plain scheme of the broker's URL, such as "kafka", "nats", "amqp", "http" or "file".
+	Kind string
+	// Path is the path of that URL, without slashes at its ends. Only its hash is stored.
+	Path string
+	// Handler replaces Kind and Path for a function of the application that runs the relay. It is
+	// a name that all replicas of the application share, and no other application has.
+	Handler string
 }

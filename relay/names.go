@@ -1,61 +1,52 @@
 package relay
 
 import (
-	"slices"
-	"strings"
-
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/membership"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/naming"
 )
 
-// This file has what a relay tells operators about its names (internal/operate/names.go).
+// HashKey returns a key as logs show it where plain keys are not allowed: the first six
+// bytes of its SHA-256 in hexadecimal, and "" for the empty key.
+func HashKey(key string) string { return naming.HashKey(key) }
 
-// announcedNames returns the names of the routes in use.
-func (r *router) announcedNames() (all []selfreport.RouteNames) {
-	_, hasSchemas := r.db.Store.(MultiSchema)
-	for _, rt := range r.routes {
-		if !rt.isConfigured() || rt.Schema != "" && !hasSchemas {
-			continue
-		}
-		names := selfreport.RouteNames{Topic: rt.Topic, Schema: rt.Schema}
-		for _, b := range rt.given.Branches {
-			selective := b.Type != "" || len(b.WhenHeaders) > 0
-			names.Exits = append(names.Exits, selfreport.Exit{Name: b.Name, Formerly: b.Formerly, Retired: b.Retired, Selective: selective})
-		}
-		if names.Exits == nil {
-			names.Exits = []selfreport.Exit{{Formerly: rt.given.Formerly}}
-		}
-		all = append(all, names)
-	}
-	return selfreport.FirstNames(all)
-}
+// MatchTopic reports whether a topic matches a pattern, in which * is any text,
+// dots too. The text before the first asterisk must begin the topic, that after the
+// last must end it, and each between must follow in order. Taking the earliest
+// place for each is enough, since an asterisk takes any text.
+func MatchTopic(pattern, topic string) bool { return naming.MatchTopic(pattern, topic) }
 
-// hasDestination reports whether a pause of that name holds a destination that the relay has met,
-// or that a route is certain to have. For a pattern, it tries the topic of the same name.
-func (r *router) hasDestination(name string) bool {
-	named := func(d *destination) bool { return d.brokerName != "" && (d.name == name || d.fullName() == name) }
-	for _, d := range r.destinations {
-		if named(d) {
-			return true
-		}
-	}
-	return slices.ContainsFunc(r.routes, func(rt *route) bool {
-		written := strings.TrimPrefix(name, rt.Broker+"/")
-		if !MatchTopic(rt.Topic, written) || strings.Trim(rt.Topic, "*") == "" { // a route for all topics matches every typo
-			written = rt.Topic
-		}
-		t := &topic{name: written, base: written, written: written, route: rt}
-		return named(&destination{name: t.destinationName(r.db.Name, &Row{}), brokerName: rt.Broker})
-	})
-}
+// EverySchema stands before the name of a topic that is paused in all schemas.
+const EverySchema = naming.EverySchema
 
-// destinationName returns the broker's name for the destination of a row.
-func (t *topic) destinationName(database string, row *Row) string {
-	broker, ok := t.route.broker.(Destinationer)
-	if !ok {
-		return ""
-	}
-	src := t.route.source(database, t, row)
-	// An address that cannot be made fails the event when it is sent.
-	address, _ := t.route.address.Expand(&src, t.route.escaper)
-	return broker.Destination(Event{Destination: address, Topic: t.written, Key: row.Key.Key})
-}
+// SchemaPrefix is what stands before the topics of a schema: its name,
+// percent-encoded, and a slash.
+func SchemaPrefix(schema string) string { return naming.SchemaPrefix(schema) }
+
+// SplitTopic takes the [SchemaPrefix] off a topic.
+func SplitTopic(name string) (schema, topic string) { return naming.SplitTopic(name) }
+
+// CopyTopic returns the topic under which a branch's copies of a topic are stored.
+func CopyTopic(topic, branch string) string { return naming.CopyTopic(topic, branch) }
+
+// CutBranch undoes [CopyTopic]. For any other topic, it returns that topic and no branch.
+func CutBranch(stored string) (topic, branch string) { return naming.CutBranch(stored) }
+
+// LongestWait is the default of [Limits].LongestWait: more than the default retry
+// schedule or a destination's Retry-After ever asks an event to wait.
+const LongestWait = backoff.LongestWait
+
+// MissingBranch describes the copies that wait for a branch which no route has, with the remedies.
+func MissingBranch(topic, branch string) Finding { return routing.MissingBranch(topic, branch) }
+
+// Conceal makes the text of an error about e fit for logs and tables: it loses what
+// it quotes of e's payload, header values and key, and what does not belong in a line.
+// The error's hint follows as " (hint: …)" and is redacted in the same way.
+// For who handles events outside of the relay: its own errors pass through the same.
+func Conceal(err error, e *Event) string { return env.Conceal(err, e) }
+
+// CutRead takes apart the lines that a relay gave to [Leaser].Renew: the destinations that it
+// cannot reach, and how it reads, as [DatabaseStatus].Read says it.
+func CutRead(lines []string) (unreachable []string, read string) { return membership.CutRead(lines) }

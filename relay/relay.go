@@ -2,43 +2,24 @@ package relay
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"sync"
-	"sync/atomic"
 
-	"github.com/postrider/postrider/internal/conn/sighting"
-	"github.com/postrider/postrider/relay/internal/admit"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/spec"
 )
 
 // Relay moves events from its databases to its brokers. Create it with New;
 // Run and Drain may each be called once at a time. All methods are safe for
 // concurrent use.
-type Relay struct {
-	cfg      Config // without the fields that Reload replaces
-	topology atomic.Pointer[topology]
-	contact
-	sightings sighting.Board
-	limit     admit.RateLimit
-	delivered atomic.Int64 // over all databases, removed ones included
-
-	lifecycle    sync.Mutex    // orders changes of the topology against the start and end of a run
-	supervisor   *supervisor   // nil between runs
-	reloading    chan struct{} // held from the start of a Reload until its release
-	reloadFailed atomic.Bool
-}
+type Relay struct{ engine *engine.Relay }
 
 // New makes a relay. It does no network I/O. Its error joins one for each
 // field of cfg that is wrong.
 func New(cfg Config) (*Relay, error) {
-	fixed := cfg.withDefaults()
-	fixed.Databases, fixed.Brokers, fixed.Routes, fixed.Memory = nil, nil, nil, 0
-	r := &Relay{cfg: fixed, limit: admit.RateLimit{Rate: cfg.MaxRate}, reloading: make(chan struct{}, 1)}
-	r.topology.Store(&topology{})
-	if _, err := r.reconcile(cfg); err != nil {
+	e, err := engine.New(toConfig(cfg))
+	if err != nil {
 		return nil, err
 	}
-	return r, nil
+	return &Relay{e}, nil
 }
 
 // Run serves all databases until ctx is done. It then takes no new events,
@@ -52,8 +33,7 @@ func New(cfg Config) (*Relay, error) {
 // only if that is true of all databases before any has been opened: the error is
 // marked by [Misconfigured].
 func (r *Relay) Run(ctx context.Context) error {
-	_, err := r.run(ctx, false)
-	return err
+	return r.engine.Run(ctx)
 }
 
 // Drain moves everything that is due now and returns: when nothing is left but
@@ -65,54 +45,83 @@ func (r *Relay) Run(ctx context.Context) error {
 // A pass that other relays, errors, retries or new events keep from completing gives up after two
 // leases without progress. DrainReport.Left then counts the pending events.
 func (r *Relay) Drain(ctx context.Context) (DrainReport, error) {
-	reports, err := r.run(ctx, true)
-	return reports, errors.Join(err, ctx.Err())
+	report, err := r.engine.Drain(ctx)
+	return fromDrainReport(report), err
 }
 
-func (r *Relay) run(ctx context.Context, once bool) (DrainReport, error) {
-	s := newSupervisor(ctx, r, once)
-	r.lifecycle.Lock()
-	r.supervisor = s
-	s.follow(r.topology.Load())
-	r.lifecycle.Unlock()
-	defer func() {
-		r.lifecycle.Lock()
-		defer r.lifecycle.Unlock()
-		r.supervisor = nil
-	}()
-	return s.wait()
+// Reload takes Databases, Brokers, Routes, Targets and Memory from the configuration that load
+// returns, also while Run is running. All other settings stay as New got them. If load fails, or New
+// would, nothing changes and [Status].ReloadFailed is set. Reload also fails during a Drain.
+//
+// A database keeps its lease and its buffer if it has the same Store value and the same settings,
+// apart from Read. Any other stops as at the end of Run, before its successor starts. A topic
+// whose route or Broker value changes is paused until its batches in flight have returned.
+//
+// A branch that the new routes lack still delivers the copies that wait for it, while its Broker
+// value stays configured. If that goes too and such copies wait, Reload fails. It also fails if the
+// new routes need a privilege that an open database refuses. A relay whose branches or kinds of
+// target change stands by until no other relay has the former ones.
+//
+// Reload does not wait for any of that. It closes released when the caller may close the stores
+// and brokers that are no longer configured. The next Reload waits until then before it calls load.
+func (r *Relay) Reload(load func() (Config, error)) (released <-chan struct{}, err error) {
+	return r.engine.Reload(func() (spec.Config, error) {
+		cfg, err := load()
+		return toConfig(cfg), err
+	})
+}
+
+// SetRead changes [Database].Read, also while the relay runs: no event is lost, repeated
+// or overtaken by that. It fails for an unknown database, and where New would.
+func (r *Relay) SetRead(database, read string) error {
+	return r.engine.SetRead(database, read)
 }
 
 // Alive asks the loop of each database for a sign of life, and returns an error if one gives
 // none before ctx is done. It needs no database and no broker. It finds a loop that hangs,
 // which only a restart cures.
 func (r *Relay) Alive(ctx context.Context) error {
-	for _, p := range r.topology.Load().pumps {
-		if p.loop.serving.Load() && !p.loop.send(ctx, func() {}) && p.loop.serving.Load() {
-			return fmt.Errorf("database %q: the relay's loop does not answer", p.db.Name)
-		}
-	}
-	return nil
+	return r.engine.Alive(ctx)
 }
 
-// DrainReport says what a Drain did and what it left, over all databases.
-type DrainReport struct {
-	Delivered, Dead int64
-	// Dropped counts the events that their routes have dropped.
-	Dropped int64
-	// Left says for each reason why due events are still pending.
-	Left []Leftover
+// Ready returns an error while this relay should not replace another one. That is so while it has
+// never reached a broker, a destination or a database that another relay of the same outbox reaches,
+// while it lacks a route or a privilege for that relay's events, and if each database has lanes that
+// are missing and cannot be restored. It asks no database.
+func (r *Relay) Ready() error {
+	return r.engine.Ready()
 }
 
-// Leftover is a reason for which due events are still pending after a Drain.
-type Leftover struct{ Database, What, Why string }
+// Status asks each database's loop for its state, and the database itself for
+// the counts of its tables. It never fails: what could not be had is said in
+// the fields.
+func (r *Relay) Status(ctx context.Context) Status {
+	return fromStatus(r.engine.Status(ctx))
+}
 
-func (d *DrainReport) add(database string, o DrainReport) {
-	d.Delivered += o.Delivered
-	d.Dead += o.Dead
-	d.Dropped += o.Dropped
-	for _, l := range o.Left {
-		l.Database = database
-		d.Left = append(d.Left, l)
-	}
+// Brokers lists the brokers that can be asked, by name, as they answered since Run
+// began.
+func (r *Relay) Brokers() []BrokerStatus {
+	return each(r.engine.Brokers(), fromBrokerStatus)
+}
+
+// Delivered returns how many events were delivered and settled since New, over
+// all databases.
+func (r *Relay) Delivered() int64 {
+	return r.engine.Delivered()
+}
+
+// Routes returns a copy of the routes in the order in which they are matched, with their
+// defaults filled in. Headers and destinations may contain credentials.
+func (r *Relay) Routes() []Route {
+	return each(r.engine.Routes(), fromRoute)
+}
+
+// Preview shows what the relay would send next, with one result for each database. It
+// takes no lease, records no outcome and connects to no broker, so other relays may run
+// meanwhile. Keys are hashed unless Config.PlainKeys is set.
+//
+// It opens the stores, so it must not be called while this relay runs or drains.
+func (r *Relay) Preview(ctx context.Context, o PreviewOptions) []Preview {
+	return each(r.engine.Preview(ctx, spec.PreviewOptions(o)), fromPreview)
 }

@@ -1,12 +1,48 @@
 package relay
 
-import (
-	"cmp"
-	"context"
-	"slices"
-	"sync"
-	"time"
-)
+import "time"
+
+// DropCount is how many events of a topic were dropped. Branch is empty if their route did that.
+type DropCount struct {
+	Topic  string `json:"topic"`
+	Branch string `json:"branch,omitempty"`
+	Count  int64  `json:"count"`
+}
+
+// BranchWait is a reason for which events wait after the branches of their topic have changed.
+type BranchWait struct {
+	Topic string `json:"topic"`
+	// Branch is the former branch whose copies wait. It is empty if the topic waits for another relay.
+	Branch string `json:"branch,omitempty"`
+	// NoRoute says that no route delivers those copies, so that they wait for an operator.
+	NoRoute bool `json:"no_route,omitempty"`
+	// HoldsTopic says that the topic's new events wait too.
+	HoldsTopic bool   `json:"holds_topic,omitempty"`
+	Problem    string `json:"problem"`
+	Hint       string `json:"hint,omitempty"`
+}
+
+// BrokerStatus says whether a broker has answered since Run began. Brokers that
+// cannot be asked have none.
+type BrokerStatus struct {
+	Name    string `json:"name"`
+	Reached bool   `json:"reached"`
+	// Error is why it has not been reached yet, "" if it has or was not asked yet.
+	Error string `json:"error,omitempty"`
+	Hint  string `json:"hint,omitempty"`
+}
+
+// DrainReport says what a Drain did and what it left, over all databases.
+type DrainReport struct {
+	Delivered, Dead int64
+	// Dropped counts the events that their routes have dropped.
+	Dropped int64
+	// Left says for each reason why due events are still pending.
+	Left []Leftover
+}
+
+// Leftover is a reason for which due events are still pending after a Drain.
+type Leftover struct{ Database, What, Why string }
 
 // Status is what a relay knows of itself and its outboxes. Its report on a
 // database is nil where another relay reports, so that many relays do not count
@@ -158,105 +194,15 @@ type Counts struct {
 	Split   int64 `json:"split,omitempty"`
 }
 
-// Status asks each database's loop for its state, and the database itself for
-// the counts of its tables. It never fails: what could not be had is said in
-// the fields.
-func (r *Relay) Status(ctx context.Context) Status {
-	pumps := r.topology.Load().pumps
-	s := Status{Brokers: r.Brokers(), MaxRate: r.cfg.MaxRate, ReloadFailed: r.reloadFailed.Load(), Databases: make([]DatabaseStatus, len(pumps))}
-	var asking sync.WaitGroup // all at once: one that hangs would use up the others' time
-	for i, p := range pumps {
-		asking.Go(func() { s.Databases[i] = p.status(ctx) })
-	}
-	asking.Wait()
-	return s
+// TypeCount is how many events of a topic and type were delivered.
+type TypeCount struct {
+	Topic string `json:"topic"`
+	// Branch is empty for a route without branches.
+	Branch string `json:"branch,omitempty"`
+	Type   string `json:"type"`
+	Count  int64  `json:"count"`
 }
 
-// status runs outside the loop.
-func (p *pump) status(ctx context.Context) DatabaseStatus {
-	d := DatabaseStatus{Name: p.db.Name, Read: ReadPoll, Added: p.added, OldServerEvents: p.health.onOldServer.Load()}
-	d.InboxGaps = int(p.health.inboxGaps.Load())
-	if p.read.tails() {
-		d.Read = "poll: the database is not open"
-	}
-	if last := p.lastStatus.Load(); last != nil {
-		d.Server, d.Instance, d.Error = last.Server, last.Instance, last.Error
-		d.Destinations, d.NoRoute, d.Paused = slices.Clone(last.Destinations), slices.Clone(last.NoRoute), slices.Clone(last.Paused)
-		d.Failing, d.ConflictingRelays = slices.Clone(last.Failing), last.ConflictingRelays
-		d.BranchWaits = slices.Clone(last.BranchWaits)
-	}
-	p.metrics.describe(&d)
-	if findings := p.health.findings.Load(); findings != nil {
-		for _, f := range *findings {
-			d.Housekeeping = append(d.Housekeeping, f.Problem)
-		}
-	}
-	if cause := p.health.unopened.Load(); cause != nil {
-		d.Error = *cause
-		return d
-	}
-	reports := true // the relay that does the housekeeping also counts the tables
-	p.loop.call(ctx, func() {
-		p.describe(&d)
-		reports = p.membership.ownsLane(0)
-	})
-	if !reports {
-		return d
-	}
-	d.DiskBytes, d.DiskBudgetBytes = p.disk.bytes.Load(), p.db.DiskBudget
-	if reporter, ok := p.db.Store.(Reporter); ok {
-		if report, err := reporter.Report(p.withLimits(ctx)); err == nil {
-			d.Report, d.NoRoute = new(report.WithBranches()), slices.DeleteFunc(d.NoRoute, report.lacks)
-			d.BranchWaits = slices.DeleteFunc(d.BranchWaits, func(w BranchWait) bool { return w.Branch != "" && report.lacks(CopyTopic(w.Topic, w.Branch)) })
-		} else if d.Error == "" {
-			d.Error = safeError(err)
-		}
-	}
-	return d
-}
-
-// describe fills in the state of the components.
-func (p *pump) describe(d *DatabaseStatus) {
-	m := p.membership
-	d.Server, d.Error = p.connection.server.Describe, safeError(cmp.Or(p.health.err, m.err))
-	if cause := p.health.vacancy.Load(); cause != nil {
-		d.Error = cmp.Or(d.Error, *cause)
-	}
-	p.tailer.describe(d)
-	d.Instance, d.Relays, d.Lanes = m.fence.Instance, m.members, m.owned.Len()
-	d.ConflictingRelays = len(m.balancer.conflicts)
-	if m.leaser == nil {
-		d.Lanes = AllLanes.Len()
-	} else if p.db.Claim != ClaimCompeting {
-		d.UnownedLanes = m.unowned().Len()
-	}
-	d.InMemory, d.MemoryBytes = len(p.buffer.items), p.buffer.bytes+p.buffer.reserved
-	d.Destinations, d.Failing = p.breaker.unavailable(), p.breaker.failing()
-	d.BranchWaits = p.records.waits()
-	for name, t := range p.router.topics {
-		if t.route == nil && t.branch == "" {
-			d.NoRoute = append(d.NoRoute, name)
-		}
-	}
-	for paused := range p.pauses.active {
-		d.Paused = append(d.Paused, paused.String())
-	}
-	if m.serves() { // what a standby knows is stale
-		d.DueSince, d.SchemaTroubles = p.reader.dueSince, p.health.schemas
-	}
-}
-
-func (p *pump) betweenClaims() {
-	if p.follower.takeMove() { // no rows are kept between claims
-		p.connection.reopen(resumeBackoff())
-	}
-	p.rerouter.step(time.Now())
-	p.obedience.step(time.Now())
-	var d DatabaseStatus
-	p.describe(&d)
-	p.lastStatus.Store(&d)
-}
-
-// Delivered returns how many events were delivered and settled since New, over
-// all databases.
-func (r *Relay) Delivered() int64 { return r.delivered.Load() }
+// OtherTypes is the topic and the type under which events are counted whose own
+// came too late.
+const OtherTypes = "other"

@@ -1,0 +1,172 @@
+package branches
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/settle"
+	"github.com/postrider/postrider/relay/internal/engine/state"
+	"github.com/postrider/postrider/relay/internal/errclass"
+	"github.com/postrider/postrider/relay/internal/naming"
+)
+
+// RecordExpiry removes the records of silent topics, in an outbox that has more than fewRecords.
+//
+// Each relay renews the time of the records whose topics it reads. A record expires when no relay
+// has done so for recordLife beyond the history's retention, because a replay needs it until then.
+// It stays while the store reports any event or dead letter of its topic. The newest fewRecords always
+// stay, and with them the version fence.
+//
+// An earlier release renews nothing, and neither does a short run. So before its first removal, a relay
+// renews the records of the topics in the history. If it cannot read all of it, it waits for the retention.
+//
+// A mistaken removal costs delivery only time: the store refuses it while copies wait, and a relay
+// of any release writes the record again before its next split.
+type RecordExpiry struct {
+	*env.Env
+	Records    *BranchRegistry
+	Connection *env.Connection
+
+	used    map[string]bool // the topics with branches that were read since the last round
+	next    time.Time
+	running bool
+	// trusted is when the times of the records cover the history. It is zero until that has been read.
+	trusted time.Time
+}
+
+const (
+	recordLife = 7 * 24 * time.Hour
+	// renewAfter is the age from which a record in use is renewed.
+	renewAfter = 24 * time.Hour
+	// A round follows firstExpiry after a start or an unfinished round, and otherwise expiryEvery.
+	firstExpiry = time.Minute
+	expiryEvery = time.Hour
+	// historyWithin bounds the read of the history.
+	historyWithin = settle.MaintenanceTimeout / 3
+)
+
+func (e *RecordExpiry) Reset() {
+	e.used, e.next, e.running = map[string]bool{}, time.Now().Add(firstExpiry), false
+	e.trusted = time.Time{}
+}
+
+// Meet is told of the topic of each row that a read has brought.
+func (e *RecordExpiry) Meet(t *state.Topic) {
+	if e.Records.many && (t.Branch != "" || t.Route.Record != "") {
+		e.used[t.Base] = true
+	}
+}
+
+func (e *RecordExpiry) Step(now time.Time) {
+	if !e.Records.many || e.running || !e.Records.mayWrite(now) || !e.Loop.Reached(e.next, now) {
+		return
+	}
+	round := expiryRound{e.Env, e.used, e.Connection.Now(), e.Records.Membership.OwnsLane(0), e.trusted}
+	e.used, e.running = map[string]bool{}, true
+	e.Loop.Query(settle.MaintenanceTimeout, func(ctx context.Context) func() {
+		more, err := round.run(ctx)
+		return func() {
+			e.running, e.next, e.trusted = false, time.Now().Add(expiryEvery), round.trusted
+			e.Records.listAgain()
+			if err != nil {
+				e.Log.Warn("old records of branches were not removed", "error", errclass.SafeError(err))
+			}
+			if more || err != nil {
+				maps.Copy(e.used, round.used)
+			}
+			if more {
+				e.next = time.Now().Add(firstExpiry)
+			}
+		}
+	})
+}
+
+// expiryRound runs outside the loop.
+type expiryRound struct {
+	*env.Env
+	used    map[string]bool
+	now     time.Time // by the database's clock
+	removes bool      // this relay does the housekeeping
+	trusted time.Time
+}
+
+// run reports whether it has left work for lack of time.
+func (r *expiryRound) run(ctx context.Context) (more bool, _ error) {
+	due, err := r.due(ctx)
+	deadline, _ := ctx.Deadline() // a query always has one
+	half := time.Until(deadline) / 2
+	for some := range slices.Chunk(due, recordsPerCall) {
+		if err != nil || time.Until(deadline) < half {
+			return err == nil, err
+		}
+		wanted := make(map[string][]string, len(some))
+		for _, c := range some {
+			wanted[c.Name] = nil
+			if r.used[c.Name] {
+				wanted[c.Name] = strings.Split(c.Reason, ",")
+			}
+		}
+		_, err = r.Bulk.SetBranches(ctx, wanted)
+	}
+	return false, err
+}
+
+// due returns the records to renew or to remove.
+func (r *expiryRound) due(ctx context.Context) ([]driver.Control, error) {
+	all, err := r.Bulk.Records(ctx, nil)
+	slices.SortFunc(all, func(a, b driver.Control) int { return b.Since.Compare(a.Since) })
+	if err == nil && r.trusted.IsZero() && len(all) > fewRecords && r.mayRemove(all[len(all)-1]) {
+		r.readHistory(ctx)
+	}
+	var renewed, expired []driver.Control
+	for i, c := range all {
+		switch {
+		case r.used[c.Name] && r.now.Sub(c.Since) > renewAfter:
+			renewed = append(renewed, c)
+		case i >= fewRecords && r.mayRemove(c):
+			expired = append(expired, c)
+		}
+	}
+	reporter, ok := r.DB.Store.(driver.Reporter)
+	if err != nil || !ok || len(expired) == 0 {
+		return renewed, err
+	}
+	report, err := reporter.Report(ctx)
+	needed := map[string]bool{}
+	for _, t := range report.Topics {
+		topic, _ := naming.CutBranch(t.Topic)
+		needed[topic] = true
+	}
+	return append(renewed, slices.DeleteFunc(expired, func(c driver.Control) bool { return needed[c.Name] })...), err
+}
+
+func (r *expiryRound) mayRemove(record driver.Control) bool {
+	return r.removes && !r.now.Before(r.trusted) && r.now.Sub(record.Since)-recordLife > r.Bulk.Retention
+}
+
+// readHistory counts the topics of the delivered copies as used. It loads no payload.
+func (r *expiryRound) readHistory(ctx context.Context) {
+	r.trusted = r.now
+	since := r.now.Add(settle.MaintenanceTimeout - r.Bulk.Retention) // older events may leave during the read
+	store, ok := r.DB.Store.(driver.Archiver)
+	if !ok || since.After(r.now) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, historyWithin)
+	defer cancel()
+	note := func(stored string) bool {
+		if topic, branch := naming.CutBranch(stored); branch != "" {
+			r.used[topic] = true
+		}
+		return false
+	}
+	missing, err := store.Archive().Recall(ctx, driver.RecallQuery{Since: since, Until: r.now, Topic: note}, func(driver.Row) error { return nil })
+	if err != nil || missing != "" {
+		r.trusted = r.now.Add(r.Bulk.Retention)
+	}
+}

@@ -1,0 +1,289 @@
+package branches
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/engine/buffer"
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
+	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/poll"
+	"github.com/postrider/postrider/relay/internal/engine/settle"
+	"github.com/postrider/postrider/relay/internal/engine/state"
+	"github.com/postrider/postrider/relay/internal/errclass"
+)
+
+// Splitting replaces the events of a batch by their copies, where another batch would be published.
+// It owns the rests of the topics whose split has failed.
+//
+// A key is in one batch at a time, so its copies are inserted in its order. The results are those
+// of a broker, with three differences:
+//
+//   - An event that was split has left the table, and needs no settlement.
+//   - A failed call is the database's trouble and no event's. It opens no circuit, which all topics
+//     would share. The topic rests for a moment.
+//   - An event that is behind an earlier row of the table has not failed. Its key is read again.
+type Splitting struct {
+	*env.Env
+	Router    *destinations.Router
+	Buffer    *buffer.Buffer
+	Changes   *buffer.Changes
+	Poller    *poll.Poller
+	Settler   *settle.Settler
+	Records   *BranchRegistry
+	ReadAgain func(now time.Time)
+
+	rests map[string]*rest // by topic, until a split of it succeeds
+	next  time.Time        // of the first step of a rest
+}
+
+type rest struct {
+	until    time.Time
+	over     bool // until is then the time from which the failure is forgotten
+	pauses   backoff.Backoff
+	failures int
+}
+
+// splitFailure is the result of an event whose call of Split has failed.
+type splitFailure struct{ cause error }
+
+func (f *splitFailure) Error() string { return f.cause.Error() }
+
+func (f *splitFailure) Unwrap() error { return errclass.ErrNotSent }
+
+// ErrReadAgain is the result of an event for which Split has returned [ErrBehindEarlier].
+var ErrReadAgain = fmt.Errorf("%w: %w", errclass.ErrNotSent, driver.ErrBehindEarlier)
+
+func (s *Splitting) Reset() { s.rests = map[string]*rest{} }
+
+func (s *Splitting) Prepare(b *state.Batch) {
+	failures := make(map[string]int, len(s.rests))
+	for name, r := range s.rests {
+		failures[name] = r.failures
+	}
+	b.Split = state.SplitTerms{failures, s.Records.Membership.Balancer.HearsEarlierRelease()}
+}
+
+// topicSplit is one topic's part of a batch.
+type topicSplit struct {
+	driver.Split
+	topic *state.Topic
+	at    []int // the indexes of its rows in the batch
+}
+
+// Publish returns one result for each item of the batch. It runs outside the loop.
+func (s *Splitting) Publish(ctx context.Context, b *state.Batch) []error {
+	errs := make([]error, len(b.Items))
+	calls, untaken := planSplits(b.Items, errs)
+	// After a crash, other conditions might take a dropped event. It must not follow later ones then.
+	if len(untaken) > 0 && !s.drop(ctx, untaken) {
+		return errclass.SameResult(errclass.ErrNotSent, len(errs))
+	}
+	if b.Split.EarlierRelay {
+		ctx = ability.WithEarlierRelay(ctx)
+	}
+	began, healthy := time.Now(), true
+	for _, group := range env.Grouped(calls, len(calls), func(c *topicSplit) env.CallGroup { return s.Bulk.GroupOf(c.topic, b.Split.Failures[c.Topic]) }) {
+		if healthy && time.Since(began) < s.Cfg.PublishTimeout/2 && ctx.Err() == nil {
+			healthy = s.split(ctx, b, group, errs)
+			continue
+		}
+		for _, call := range group {
+			for _, i := range call.at {
+				errs[i] = errclass.ErrNotSent
+			}
+		}
+	}
+	return errs
+}
+
+// planSplits decides which branches get each event, and fills in the results of those that fail.
+func planSplits(items []*state.Item, errs []error) (calls []*topicSplit, untaken []*state.Item) {
+	byTopic, failed := map[string]*topicSplit{}, map[*state.Queue]bool{}
+	for i, it := range items {
+		t := it.Queue.Topic
+		branches, err := t.BranchesOf(&it.Row)
+		switch {
+		case failed[it.Queue]:
+			errs[i] = errclass.ErrHeld
+		case err != nil:
+			errs[i], failed[it.Queue] = err, true
+		case len(branches) == 0:
+			untaken = append(untaken, it)
+		default:
+			call := byTopic[t.Name]
+			if call == nil {
+				call = &topicSplit{Split: driver.Split{Topic: t.Name, Branches: t.Route.Names}, topic: t}
+				byTopic[t.Name], calls = call, append(calls, call)
+			}
+			call.add(i, driver.SplitRow{Ref: it.Row.Ref, Key: it.Row.Key.Key, Branches: branches})
+		}
+	}
+	return calls, untaken
+}
+
+func (c *topicSplit) add(at int, row driver.SplitRow) {
+	c.at, c.Rows = append(c.at, at), append(c.Rows, row)
+}
+
+// drop settles the events that no branch takes, and reports whether that has committed.
+func (s *Splitting) drop(ctx context.Context, items []*state.Item) bool {
+	committed := make(chan struct{})
+	s.Loop.Send(ctx, func() { s.Settler.DropUntaken(items, func() { close(committed) }) })
+	select {
+	case <-committed:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// split makes one call, and reports whether the database has answered it.
+func (s *Splitting) split(ctx context.Context, b *state.Batch, group []*topicSplit, errs []error) bool {
+	deadline, _ := ctx.Deadline() // a batch always has one
+	all, answered := make([]driver.Split, len(group)), true
+	for i, call := range group {
+		all[i] = call.Split
+	}
+	for i, result := range s.Bulk.SplitGroup(silence.WithServer(ctx, time.Until(deadline)), all) {
+		s.noteResult(b, group[i], result, errs)
+		answered = answered && (result.Err == nil || errors.Is(result.Err, driver.ErrOtherBranches))
+	}
+	return answered
+}
+
+func (s *Splitting) noteResult(b *state.Batch, call *topicSplit, result ability.SplitResult, errs []error) {
+	refusals, err := result.Refused, result.Err
+	if err == nil && refusals != nil && len(refusals) != len(call.Rows) {
+		err = fmt.Errorf("store answered %d rows with %d results", len(call.Rows), len(refusals))
+	}
+	for j, i := range call.at {
+		switch it := b.Items[i]; {
+		case err != nil:
+			errs[i] = &splitFailure{err}
+		case refusals == nil || refusals[j] == nil:
+			s.Metrics.Split.Add(1)
+		case errors.Is(refusals[j], driver.ErrBehindRefused):
+			errs[i] = errclass.ErrHeld
+		case errors.Is(refusals[j], driver.ErrBehindEarlier):
+			errs[i] = ErrReadAgain
+		default:
+			errs[i] = s.Withhold(refusedCopy(refusals[j]), it.Queue.Topic.Route, &it.Row)
+		}
+	}
+}
+
+func refusedCopy(cause error) error {
+	err := fmt.Errorf("the database refuses the event's copy for a branch: %w", cause)
+	if errclass.HintOf(err) == "" {
+		err = errclass.Hint(err, "look for a constraint, a unique index or a trigger of your own on the outbox")
+	}
+	if errclass.IsPermanent(err) {
+		return err
+	}
+	return errclass.Rejected(err)
+}
+
+// Returned takes the results of a batch, before the recorder does.
+func (s *Splitting) Returned(b *state.Batch, errs []error) {
+	seen := map[*state.Topic]bool{}
+	for i, it := range b.Items {
+		t := it.Queue.Topic
+		failure, isFailure := errors.AsType[*splitFailure](errs[i])
+		switch {
+		case seen[t] || !isFailure:
+		case errors.Is(failure.cause, driver.ErrOtherBranches):
+			s.Records.refused(t)
+		default:
+			s.rest(t, it.Dest, failure.cause)
+		}
+		if isFailure {
+			seen[t] = true
+		}
+	}
+	if len(seen) > 0 {
+		s.Buffer.DropWhere(s.Router.Waits)
+	}
+}
+
+func (s *Splitting) rest(t *state.Topic, d *state.Destination, cause error) {
+	s.Health.Note("split", fmt.Errorf("copy events of topic %q for its branches: %w", t.Name, cause))
+	if errors.Is(cause, context.DeadlineExceeded) {
+		d.Sizer.Forget()
+	}
+	r := s.rests[t.Name]
+	if r == nil {
+		r = &rest{pauses: env.ResumeBackoff()}
+		s.rests[t.Name] = r
+	}
+	r.begin(time.Now())
+	s.next = backoff.Earliest(s.next, r.until)
+	s.Router.SetWait(t.Name, state.ForRest, true)
+}
+
+func (r *rest) begin(now time.Time) {
+	r.failures++
+	r.until, r.over = now.Add(r.pauses.Next()), false
+}
+
+func (r *rest) end(forgetAt time.Time) { r.until, r.over = forgetAt, true }
+
+// Release lets go of the rows that were split or dropped, and has their copies fetched.
+func (s *Splitting) Release(items []*state.Item) {
+	if len(items) == 0 {
+		return
+	}
+	for _, it := range items {
+		// With Drop, the row may have left without a split.
+		if r := s.rests[it.Row.Topic]; r != nil && r.over && !it.Queue.Topic.Route.Drop {
+			s.forget(it.Row.Topic)
+		}
+	}
+	s.Buffer.Release(items)
+	s.Changes.Note()
+	s.Poller.FetchWithinBudget()
+}
+
+// Step ends the rests. A failure that does not recur is forgotten, because the topic may have no
+// event left whose split could succeed.
+func (s *Splitting) Step(now time.Time) {
+	if len(s.rests) == 0 || !s.Loop.Reached(s.next, now) {
+		return
+	}
+	s.next = now.Add(time.Hour)
+	for name, r := range s.rests {
+		if !now.Before(r.until) {
+			if r.over {
+				s.forget(name)
+				continue
+			}
+			r.end(now.Add(2 * s.Cfg.PublishTimeout))
+			s.Router.SetWait(name, state.ForRest, false)
+			s.ReadAgain(now)
+		}
+		s.next = backoff.Earliest(s.next, r.until)
+	}
+	s.Loop.WakeBy(s.next)
+}
+
+func (s *Splitting) forget(topic string) {
+	if delete(s.rests, topic); len(s.rests) == 0 {
+		s.Health.Note("split", nil)
+	}
+}
+
+// Resting reports whether a Drain must wait for another try.
+func (s *Splitting) Resting() bool {
+	for _, r := range s.rests {
+		if !r.over {
+			return true
+		}
+	}
+	return false
+}

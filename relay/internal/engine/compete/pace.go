@@ -1,0 +1,110 @@
+package compete
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/poll"
+	"github.com/postrider/postrider/relay/internal/spec"
+)
+
+// ClaimPace decides what follows a competing claim, and when.
+//
+// Retries and the rows of failing or slow destinations are the oldest, so they could fill every
+// claim. After a claim that had such trouble, the next claims are sparing: they take only first
+// attempts for healthy destinations. That lasts while such rows fill the claims, but at most
+// sparingFactor times as long as the trouble took.
+type ClaimPace struct {
+	*env.Env
+	sparing bool
+	until   time.Time
+	slow    []string // the topics that sparing claims leave out because they were slow
+	// troubled is the claim before the sparing ones.
+	troubled struct{ unfinished, advanced bool }
+	ended    bool // the last claim ended at a failure
+	// freshProbes is how many more probes leave out the retries, which have filled a claim.
+	freshProbes int
+	crowded     time.Time // since when failed events have filled the claims; zero if they do not
+	failed      time.Time // when a claim last left an event for an early retry
+}
+
+const sparingFactor = 4
+
+// after is told of a claim that succeeded. It reports whether the next claim follows at once,
+// and whether a Drain is complete.
+func (p *ClaimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) {
+	endedBefore, again := p.ended, p.DB.WhenFull == spec.WhenFullAgain
+	p.ended = cl.ended
+	if cl.retrySoon {
+		p.failed = time.Now()
+	}
+	switch {
+	case cl.skipped, cl.fresh && cl.claimed == 0: // after a wait, the rows that were passed over would be due again
+		p.freshProbes = 0
+		return true, false
+	case cl.fresh:
+		p.freshProbes--
+	case cl.full && 2*cl.retries > cl.claimed:
+		p.freshProbes = sparingFactor
+		// Retries that pass, and rows that an outage has only deferred, are a backlog, which drains.
+		if 2*len(cl.Delivered) > cl.claimed {
+			p.crowded = time.Time{}
+		} else if 2*cl.failed > cl.claimed {
+			p.crowded = cmp.Or(p.crowded, time.Now())
+		}
+	case !cl.sparing && cl.claimed > 0:
+		p.crowded = time.Time{}
+	}
+	advanced := len(cl.Delivered) > 0 || len(cl.Dead) > 0 || cl.decided > 0
+	fullAgain := cl.full && (again || cl.claimed < p.DB.Batch) // the memory bound may have made it smaller than a batch
+	if cl.troubled && !cl.sparing {
+		p.sparing, p.until, p.slow = true, time.Now().Add(sparingFactor*took), cl.slow
+		p.troubled.unfinished = cl.late || cl.ended || cl.uncovered() || fullAgain
+		p.troubled.advanced = advanced
+		return true, false
+	}
+	switch {
+	case cl.uncovered(), cl.late:
+		atOnce = true
+	case !advanced:
+	case fullAgain:
+		atOnce = true
+	case cl.ended: // one failure ends the work until the next poll, but a run of them must not starve the rows behind
+		atOnce = cl.full || endedBefore || p.Loop.Once
+	}
+	if !cl.sparing {
+		return atOnce, !atOnce && !advanced
+	}
+	p.slow = append(p.slow, cl.slow...)
+	p.sparing = atOnce && time.Now().Before(p.until)
+	if p.Loop.Once && !atOnce && !advanced && !p.troubled.advanced {
+		return false, true
+	}
+	return atOnce || p.troubled.unfinished && !(cl.full && !again), false
+}
+
+// For eagerFor after a failure, claims are at most eagerPoll apart. The retries would otherwise lose
+// their random times, and always come in one burst with the new events.
+const (
+	eagerPoll = 100 * time.Millisecond
+	eagerFor  = 2 * time.Second
+)
+
+// pollInterval returns the wait before a claim that does not follow at once.
+func (p *ClaimPace) pollInterval() time.Duration {
+	if time.Since(p.failed) < eagerFor {
+		return poll.Jitter(min(p.DB.PollInterval, eagerPoll))
+	}
+	return poll.Jitter(p.DB.PollInterval)
+}
+
+// leastWait is the shortest back-off of an event that keeps failing. It grows while retries fill the
+// claims, or the oldest would be due again before the youngest were reached.
+func (p *ClaimPace) leastWait() time.Duration {
+	if p.crowded.IsZero() {
+		return 0
+	}
+	return poll.Jitter(min(2*time.Since(p.crowded), backoff.LongestRetry))
+}

@@ -1,0 +1,190 @@
+package compete
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/engine/state"
+)
+
+// claimSearch lets competing claims look behind rows that all fail, and owns the keys that it has
+// passed over.
+//
+// If no probe of a full claim passes, its rows are deferred until after the next probe, which thus
+// comes from the rows behind them. The destination may simply be down, and an outage should reorder
+// no key. So a claim that may lack the deferred rows sends no later row of their keys.
+//
+// Another relay may reach the destination long before that probe. The database therefore holds the
+// rows for at most longestHold, and the claim that meets them too early defers them again.
+//
+// Each full claim that fails also extends the time of the rows before it, so that the search advances.
+// It restarts from the oldest rows when that time runs out: at the end of the outbox, or when
+// deferring them all takes longer than firstRetry. That bounds its writes and its memory.
+type claimSearch struct {
+	keys map[driver.Key]driver.RowID // the first deferred row of each key, which may be probed again
+	due  time.Time                   // of the deferred rows
+	// early has the rows that the database releases before their time.
+	early map[driver.RowID]earlyRow
+}
+
+type earlyRow struct {
+	dest *state.Destination
+	due  time.Time
+	held bool // the database now holds the row until it is due
+}
+
+// longestHold is well below the 5 s for which a healthy event may wait.
+const longestHold = 3 * time.Second
+
+// hold returns the mark that keeps a row out of this relay's probes for a time. A row of a dynamic
+// destination is held for all of it: claims cannot exclude its topic, and would keep meeting it.
+func (s *claimSearch) hold(it *state.Item, wait time.Duration) driver.Mark {
+	m := it.Dest.PassedOver(it)
+	if m.After = min(wait, backoff.LongestRetry); wait > longestHold && !it.Dest.Dynamic {
+		s.early[m.ID], m.After = earlyRow{dest: it.Dest, due: time.Now().Add(wait)}, longestHold
+	}
+	return m
+}
+
+// holdAgain defers the rows that would be probed before their time, and reports whether there were any.
+func (s *claimSearch) holdAgain(cl *claim, items []*state.Item) (held bool) {
+	maps.DeleteFunc(s.early, func(_ driver.RowID, r earlyRow) bool { return time.Until(r.due) <= 0 })
+	for _, it := range items {
+		if r, ok := s.early[it.Row.ID]; ok && !r.held && cl.full && it.Dest.IsHalfOpen() {
+			s.early[it.Row.ID] = earlyRow{dest: r.dest, due: r.due, held: true}
+			cl.Add(state.Verdict{Mark: s.hold(it, max(time.Until(r.due), 0))})
+			held = true
+		}
+	}
+	return held
+}
+
+// extend keeps the rows that were passed over before these events out of the next probes too.
+func (s *claimSearch) extend(sent []*state.Item) {
+	due := map[*state.Destination]time.Time{}
+	for _, it := range sent {
+		due[it.Dest] = time.Now().Add(it.Dest.PassedOver(it).After)
+	}
+	for id, r := range s.early {
+		if at, ok := due[r.dest]; ok {
+			s.early[id], s.due = earlyRow{dest: r.dest, due: at}, backoff.Latest(s.due, at)
+		}
+	}
+}
+
+// skip reports whether a claim should leave the probes to the next, and defers the rows that would
+// fill that one too. Events that have failed would otherwise take round after round, while those
+// that were passed over wait behind them without a try.
+func (s *claimSearch) skip(cl *claim, items []*state.Item) bool {
+	if s.keys == nil || len(items) == 0 {
+		return false
+	}
+	if s.holdAgain(cl, items) {
+		return true
+	}
+	for _, it := range items {
+		if d := it.Dest; !d.IsHalfOpen() || !d.WorthSearching() || d.Judge.Pauses() > state.SearchRounds {
+			return false
+		}
+	}
+	var hopeless []*state.Item
+	failing := outlastedKeys(items)
+	for _, it := range items {
+		switch failures := state.UncountedFailures(&it.Row); {
+		case failing[it.Row.Key], failures > 0 && it.Dest.Judge.Outlasted(it.EventRef(), failures):
+			hopeless = append(hopeless, it)
+		case failures == 0 && it.Standing().Rank == 0:
+			return false
+		}
+	}
+	if !cl.full {
+		return cl.fresh
+	}
+	if 2*len(hopeless) <= len(items) {
+		return false
+	}
+	for _, it := range hopeless {
+		cl.Add(state.Verdict{Mark: state.Deferred(it, max(backoff.FirstRetry, deferFactor*cl.c.passing, cl.c.Pace.leastWait()), nil)})
+	}
+	return true
+}
+
+// outlastedKeys returns the keys with an event that has failed, and has not passed although its
+// destination has answered others since. No key is held, so the untried events of such keys
+// collect at the head of the outbox. They are no better as probes than the event that has failed.
+func outlastedKeys(items []*state.Item) map[driver.Key]bool {
+	keys, seen := map[driver.Key]bool{}, map[*state.Destination]bool{}
+	for _, it := range items {
+		d := it.Dest
+		if failures := state.UncountedFailures(&it.Row); failures > 0 && d.Judge.Outlasted(it.EventRef(), failures) {
+			keys[it.Row.Key] = it.Row.Key.Key != ""
+		}
+		if seen[d] {
+			continue
+		}
+		seen[d] = true
+		for ref := range d.Judge.Failing() {
+			if d.Judge.Outlasted(ref, 0) {
+				keys[ref.Key] = ref.Key.Key != ""
+			}
+		}
+	}
+	return keys
+}
+
+// split returns the events that a claim may send, and those whose keys were passed over.
+func (s *claimSearch) split(cl *claim, items []*state.Item) (free, behind []*state.Item) {
+	late := time.Since(s.due)
+	complete := !cl.sparing && !cl.fresh && late > state.StuckAfter // the wait begins with its mark
+	if complete && cl.retries == 0 || late > backoff.LongestRetry {
+		s.keys, s.early = nil, nil
+	}
+	if complete || s.keys == nil {
+		return items, nil
+	}
+	waiting := map[driver.Key]bool{} // an earlier row may have been locked or held when its key was passed over
+	for _, it := range items {
+		if first, ok := s.keys[it.Row.Key]; ok && (first != it.Row.ID || waiting[it.Row.Key]) {
+			behind, waiting[it.Row.Key] = append(behind, it), true
+		} else {
+			free = append(free, it)
+		}
+	}
+	return free, behind
+}
+
+// passOver returns the marks that take the rows of a claim out of the next one's way.
+func (s *claimSearch) passOver(cl *claim, sent, behind []*state.Item) (marks []driver.Mark) {
+	if !cl.full {
+		return nil
+	}
+	hopeful := func(it *state.Item) bool {
+		return !it.Dest.FailedAgain() || !it.Dest.IsOpen() || !it.Dest.WorthSearching() && (!cl.doubtful || it.Standing().Rank == 0)
+	}
+	if cl.Len() == cl.uncounted && !slices.ContainsFunc(heads(sent), hopeful) {
+		if s.keys == nil {
+			s.keys, s.early = map[driver.Key]driver.RowID{}, map[driver.RowID]earlyRow{}
+		}
+		s.extend(sent)
+		seen := map[driver.Key]bool{}
+		for _, it := range sent {
+			m := it.Dest.PassedOver(it)
+			if it.Standing().Own { // later events of its key have passed it already
+				m.After = max(m.After, cl.c.Pace.leastWait())
+				marks = append(marks, m)
+				continue
+			}
+			marks, s.due = append(marks, s.hold(it, m.After)), backoff.Latest(s.due, time.Now().Add(m.After))
+			if k := it.Row.Key; k.Key != "" && !seen[k] {
+				s.keys[k], seen[k] = it.Row.ID, true
+			}
+		}
+	}
+	for _, it := range behind {
+		marks = append(marks, s.hold(it, max(time.Until(s.due), 0)))
+	}
+	return marks
+}

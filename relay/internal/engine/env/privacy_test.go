@@ -1,0 +1,22 @@
+package env
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/errclass"
+	"github.com/postrider/postrider/relay/internal/naming"
+	"github.com/postrider/postrider/relay/internal/spec"
+)
+
+func TestWithhold_RedactsTheHint(t *testing.T) {
+	t.Parallel()
+	row := &driver.Row{Key: driver.Key{Key: "anna"}, Headers: map[string]string{"h": "s3cret"}}
+	cause := errors.New("refused")
+	err := (&Env{Cfg: new(spec.Config)}).Withhold(errclass.Rejected(errclass.Hint(cause, "allow anna to use s3cret")), new(routing.Route), row)
+	if want := "refused (hint: allow " + naming.HashKey("anna") + " to use ***)"; errclass.CauseOf(err) != want || !errclass.IsRejected(err) || !errors.Is(err, cause) {
+		t.Errorf("got %s of class %s, want %s", errclass.CauseOf(err), errclass.ClassOf(err), want)
+	}
+}

@@ -1,0 +1,43 @@
+package eventloop
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestTimeouts_ASlowStatementThatBlocksTheLeaseGetsItsFullTime(t *testing.T) {
+	t.Parallel()
+	const short, full = 8 * time.Second, 30 * time.Second
+	for between, want := range map[error]time.Duration{nil: full, context.DeadlineExceeded: short} {
+		synctest.Test(t, func(t *testing.T) {
+			limits := timeouts{short: short}
+			for range 2 {
+				began := time.Now()
+				time.Sleep(short)
+				_ = limits.LeaseReturned(began, context.DeadlineExceeded)
+				limits.Returned(began, short)
+				time.Sleep(time.Second)
+				_ = limits.LeaseReturned(time.Now(), between)
+			}
+			if got := limits.Limit(full, time.Now()); got != want {
+				t.Errorf("with the result %v of the renewals between: limit %v, want %v", between, got, want)
+			}
+		})
+	}
+}
+
+// No renewal starts during a competing claim, so none has failed when a silent claim times out.
+func TestTimeouts_OnlyALaterRenewalProvesThatAStatementWasSlow(t *testing.T) {
+	t.Parallel()
+	const short, full = 8 * time.Second, time.Minute
+	for renewal, want := range map[time.Duration]time.Duration{-time.Second: short, short: full} {
+		limits, began := timeouts{short: short}, time.Now()
+		limits.Returned(began, short)
+		_ = limits.LeaseReturned(began.Add(renewal), nil)
+		if got := limits.Limit(full, began.Add(short)); got != want {
+			t.Errorf("with a renewal %v after the statement began: limit %v, want %v", renewal, got, want)
+		}
+	}
+}

@@ -1,0 +1,238 @@
+package membership
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/errclass"
+	"github.com/postrider/postrider/relay/internal/lanes"
+	"github.com/postrider/postrider/relay/internal/liveness"
+	"github.com/postrider/postrider/relay/internal/naming"
+	"github.com/postrider/postrider/relay/internal/spec"
+)
+
+// Balancer gives package lanes what it needs to know, and turns its numbers into sets of lanes. It
+// owns what the relays have said in their last renewals.
+type Balancer struct {
+	*env.Env
+	Connection *env.Connection
+	Detector   *liveness.Detector
+	// Describe adds this relay's routes, and what it cannot do, to an announcement.
+	Describe func(*selfreport.Announcement)
+	Arbiter  lanes.Arbiter
+	Planner  lanes.Planner
+	demand   lanes.Demand
+
+	// These have this relay first.
+	All     []lanes.Member
+	Live    []Peer
+	Sharing []lanes.Member
+
+	Conflicts  map[string]string // the description of each, by the other relay's instance
+	Testable   bool              // events can come to this relay, or it has failed with some
+	handingOff bool
+	Enough     bool // what this relay last announced about its load
+}
+
+// Peer is a relay with its report.
+type Peer struct {
+	lanes.Member
+	Report selfreport.Report
+}
+
+// A relay sees free lanes only when it renews its lease, and their events wait until then.
+const (
+	// sharedRenewal is the longest time between renewals while the outbox has other relays.
+	sharedRenewal = 2 * time.Second
+	// hurriedRenewal is that time while lanes are about to move.
+	hurriedRenewal = 250 * time.Millisecond
+	// announceWithin is that time when this relay begins or ceases to stand by.
+	announceWithin = 10 * time.Millisecond
+)
+
+// hear takes the relays of a renewal, this one first. A relay that has only joined has said nothing yet.
+func (b *Balancer) hear(members []driver.Member, reports []selfreport.Report, now time.Time) {
+	b.forget()
+	for i, m := range members {
+		if i > 0 && m.Beat == 0 {
+			continue
+		}
+		says := reports[i].Fleet
+		if i == 0 { // a reload may have overtaken the renewal
+			says = cmp.Or(says, &selfreport.Announcement{Active: b.Cfg.Active})
+			b.Describe(says)
+		}
+		member := lanes.Member{
+			Instance: m.Instance, Host: m.Host, Beat: m.Beat, Lanes: m.Lanes.Len(), Unreachable: m.Unreachable, Says: says,
+			Late: i > 0 && !b.Detector.LooksAlive(vitals(m), now), Silent: m.Silent,
+			Tails: m.Read != spec.ReadPoll && says != nil && !says.TailIsOptional, Unrouted: len(reports[i].NoRoute) > 0,
+		}
+		b.All = append(b.All, member)
+		if !member.Late {
+			b.Live = append(b.Live, Peer{member, reports[i]})
+		}
+	}
+	b.logConflicts()
+	before := b.Arbiter.Standby
+	b.Sharing = slices.Concat(b.All[:1], b.Arbiter.Judge(b.All, now))
+	b.decided(before)
+}
+
+// HearsEarlierRelease reports whether the last renewal has shown a relay of an earlier release.
+func (b *Balancer) HearsEarlierRelease() bool {
+	return slices.ContainsFunc(b.All, func(m lanes.Member) bool { return !m.Says.IsCurrent() })
+}
+
+func (b *Balancer) forget() { b.All, b.Live, b.Sharing = nil, nil, nil }
+
+// rerouted is told of a reload before its routes are used.
+func (b *Balancer) rerouted() {
+	if len(b.All) > 0 {
+		before, former := b.Arbiter.Standby, *b.All[0].Says
+		b.Describe(b.All[0].Says)
+		b.Arbiter.Rerouted(former, b.All)
+		b.decided(before)
+	}
+}
+
+func (b *Balancer) decided(before selfreport.Standby) {
+	b.Health.InForce.Store(!b.StandsBy())
+	switch err := b.Standby(); {
+	case b.Arbiter.Standby.Reason == before.Reason:
+	case err == nil:
+		b.Log.Info("no longer standing by")
+	default:
+		b.Log.Warn("standing by", "cause", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
+	}
+}
+
+// Standby returns why this relay stands by, or nil.
+func (b *Balancer) Standby() error {
+	if b.Arbiter.Standby.Reason == "" {
+		return nil
+	}
+	cause, hint := b.Arbiter.Standby.Explain(naming.CutBranch)
+	return errclass.Hint(errors.New(cause), hint)
+}
+
+// StandsBy reports whether this relay must not deliver. That lasts until its lease no longer says
+// so, because a rival that starts meanwhile would take its own routes for those in force.
+func (b *Balancer) StandsBy() bool {
+	return b.Arbiter.Standby.Reason != "" || len(b.All) > 0 && b.All[0].StandsBy()
+}
+
+// logConflicts logs each conflict once. Other branches are no error, because rollouts bring them.
+func (b *Balancer) logConflicts() {
+	conflicts := map[string]string{}
+	for _, o := range b.All[1:] {
+		conflict, found := b.All[0].Says.Conflict(o.Says, naming.MatchTopic)
+		if !found {
+			continue
+		}
+		text := errclass.CleanText(fmt.Sprintf("this relay and the one on %s send %s", o.Host, conflict), errclass.MaxErrorBytes)
+		conflicts[o.Instance] = text
+		if b.Conflicts[o.Instance] != text && !conflict.Branches {
+			b.Log.Error("relays conflict: each event reaches only one place", "instance", o.Instance, "cause", text,
+				errclass.HintAttr("give all relays of an outbox the same handler or routes, or stop one of the two"))
+		}
+	}
+	if len(conflicts) == 0 && len(b.Conflicts) > 0 {
+		b.Log.Info("relays no longer conflict")
+	}
+	b.Conflicts = conflicts
+}
+
+// Others returns the live relays except this one.
+func (b *Balancer) Others() []Peer { return b.Live[min(1, len(b.Live)):] }
+
+// laneState is who has which lanes, as a plan needs it.
+type laneState struct {
+	free, owned, releasing driver.Lanes
+	// failing are lanes whose events wait for a destination that this relay lists as unreachable.
+	failing driver.Lanes
+	shared  bool // other relays have a lease, live or not
+}
+
+// plan returns the lanes to claim or to give up, and the longest time until the next renewal.
+func (b *Balancer) plan(s laneState, now time.Time) (claim, giveUp driver.Lanes, next time.Duration) {
+	switch next = b.Cfg.Lease; {
+	case now.Sub(b.Loop.Started) < b.Cfg.Lease && slices.ContainsFunc(b.Live[0].Unreachable, selfreport.IsBroker):
+		next = hurriedRenewal // its first check may be about to pass, and others would believe the list
+	case s.shared && b.DB.Claim != spec.ClaimCompeting:
+		next = sharedRenewal
+	}
+	if (b.Standby() != nil) != slices.Contains(b.Live[0].Unreachable, selfreport.Yields) {
+		next = announceWithin
+	}
+	if b.StandsBy() {
+		b.Testable = false
+		return driver.Lanes{}, driver.Lanes{}, next
+	}
+	if b.DB.Claim == spec.ClaimCompeting { // the lanes only choose the relay that does maintenance
+		return s.free, driver.Lanes{}, next
+	}
+	plan := b.Planner.Plan(lanes.View{
+		Members: b.Sharing, Free: s.free.Len(), Releasing: s.releasing.Len(),
+		Indivisible: !b.Connection.Server.Lanes, Inherits: b.Detector.TakeInheritance(),
+	}, now)
+	from := s.owned.Minus(s.releasing)
+	if plan.Trial {
+		from = from.Minus(driver.AllLanes.Minus(s.failing))
+	}
+	claim, giveUp = firstLanes(s.free, plan.Claim), firstLanes(from, plan.GiveUp)
+	b.Testable = plan.Admitted || plan.HandsOff
+	b.logHandoff(plan)
+	if plan.Hurry && s.shared {
+		next = hurriedRenewal
+	}
+	return claim, giveUp, next
+}
+
+func (b *Balancer) logHandoff(plan lanes.Plan) {
+	switch {
+	case !b.handingOff && plan.HandsOff && plan.GiveUp > 0:
+		b.handingOff = true
+		b.Log.Warn("destination unreachable here and not for another relay: giving lanes up", "instance", b.Live[0].Instance)
+	case b.handingOff && !plan.HandsOff:
+		b.handingOff = false
+		b.Log.Info("destination no longer better served by another relay: lanes shared again")
+	}
+}
+
+// OneIsEnough reports whether further relays would deliver no more than this one. They always would
+// if the limit is this process's: its rate, or its requests to a [Queuer].
+func (b *Balancer) OneIsEnough(routes []*routing.Route, now time.Time) bool {
+	queues := func(r *routing.Route) bool { return routing.ConcurrencyOf(r.Adapter) > 0 }
+	if b.Cfg.Active > 0 || b.Cfg.MaxRate > 0 || b.Loop.Once || slices.ContainsFunc(routes, queues) {
+		return false
+	}
+	ages := b.Metrics.CommitToAck.Snapshot()
+	prompt := ages.Cumulative[lanes.Late]
+	enough := b.demand.OneIsEnough(prompt, ages.Count-prompt, now)
+	if enough != b.Enough && len(b.Live) > 1 {
+		b.Log.Info("load changed", "needs_other_relays", !enough)
+	}
+	b.Enough = enough
+	return enough
+}
+
+func firstLanes(l driver.Lanes, n int) (first driver.Lanes) {
+	for _, lane := range l.List()[:min(n, l.Len())] {
+		first.Add(lane)
+	}
+	return first
+}
+
+// DeliversTo stands in for the answer of an older release, which gives none: it owns lanes, and
+// reports no outage of the broker. The oldest releases list their outages without a broker.
+func (p Peer) DeliversTo(broker string) bool {
+	down := slices.ContainsFunc(p.Report.Outages, func(o selfreport.Outage) bool { return o.Broker == broker })
+	return p.Says == nil && p.Lanes > 0 && !down && (len(p.Unreachable) == 0 || len(p.Report.Outages) > 0)
+}

@@ -1,0 +1,55 @@
+package engine
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/errclass"
+)
+
+// soleLeaser is the lease table of an outbox with one relay.
+type soleLeaser struct {
+	driver.Store
+	driver.Leaser
+	self driver.Member
+	err  error
+}
+
+func (l *soleLeaser) Join(_ context.Context, m driver.Member) (driver.Fence, error) {
+	l.self = m
+	return m.Fence, nil
+}
+
+func (l *soleLeaser) Renew(context.Context, driver.Fence, []string) ([]driver.Member, error) {
+	return []driver.Member{l.self}, l.err
+}
+
+func (l *soleLeaser) Claim(_ context.Context, _ driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
+	l.self.Lanes = lanes
+	return lanes, nil
+}
+
+func TestMembership_PublishesOnlyWithinItsLease(t *testing.T) {
+	t.Parallel()
+	store := &soleLeaser{}
+	p, now := wired(t, store), time.Now()
+	m := p.membership
+	for range 2 { // the join, then a renewal with its claim
+		want(t, "serves", m.Serves(), false)
+		m.Step(now)
+		finish(p)
+	}
+	want(t, "lanes", m.Owned, driver.AllLanes)
+	last := now.Add(p.Cfg.Lease - p.Cfg.PublishTimeout)
+	want(t, "may publish in time", m.MayPublish(last), true)
+	want(t, "may publish too late", m.MayPublish(last.Add(1)), false)
+
+	buffered(p, "ab")
+	store.err = errclass.ErrLeaseLost
+	m.Step(now.Add(m.Tick()))
+	finish(p)
+	want(t, "serves after the eviction", m.Serves(), false)
+	want(t, "buffered", len(p.buffer.Items), 0)
+}

@@ -1,0 +1,75 @@
+package routing
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/errclass"
+	"github.com/postrider/postrider/relay/internal/naming"
+	"github.com/postrider/postrider/relay/internal/spec"
+)
+
+// maxKindBytes leaves room for the routes in an announcement.
+const maxKindBytes = 200
+
+// announcedRoutes returns the routes of one database as the other relays see them.
+func announcedRoutes(cfg *spec.Config, database string, routes []*Route) (all []selfreport.Route) {
+	hasSchemas := slices.ContainsFunc(cfg.Databases, func(d spec.Database) bool {
+		_, many := d.Store.(driver.MultiSchema)
+		return many && d.Name == database
+	})
+	for _, r := range routes {
+		if !r.IsConfigured() || r.Schema != "" && !hasSchemas {
+			continue
+		}
+		place := placeOf(cfg, r)
+		place.Topic, place.Schema = r.Topic, r.Schema
+		all = append(all, place)
+	}
+	return selfreport.FirstRoutes(all)
+}
+
+// placeOf returns where a route sends. One with branches or drop has no single kind, and its
+// destination stands for all its branches.
+func placeOf(cfg *spec.Config, r *Route) selfreport.Route {
+	if !Sends(r.Given) {
+		places := map[string]selfreport.Route{}
+		for _, b := range r.BranchRoutes {
+			places[b.Rule.Name] = placeOf(cfg, b)
+		}
+		return selfreport.Route{Destination: naming.HashKey(fmt.Sprint(r.Given.Drop, places))} // a map prints in order
+	}
+	t := cfg.Targets[r.Broker]
+	if t.Handler != "" {
+		t = spec.Target{Kind: selfreport.HandlerKind + t.Handler}
+	}
+	return selfreport.Route{Kind: errclass.CleanText(t.Kind, maxKindBytes), Path: naming.HashKey(t.Path), Destination: naming.HashKey(r.Broker + "\x00" + r.Destination)}
+}
+
+// announcedBranches covers the routes up to the last that splits or drops, because earlier ones can
+// take its topics. The text under Digest is that of the fifth release.
+func announcedBranches(cfg *spec.Config, routes []*Route) selfreport.Branches {
+	all, names, rules := selfreport.Branches{Rules: "plain"}, sha256.New(), sha256.New()
+	for _, r := range routes {
+		if !r.IsConfigured() {
+			break
+		}
+		fmt.Fprintf(names, "%q %q %q\n", r.Schema, r.Topic, r.Record)
+		fmt.Fprintf(rules, "%q %q %t\n", r.Schema, r.Topic, r.Drop)
+		for _, name := range r.Names {
+			b := r.Takers[name]
+			fmt.Fprintf(rules, "%q %q %q %t %t %q\n", name, b.Rule.Typ, b.Rule.Headers, b.Rule.Retired, b.Drop, placeOf(cfg, b).Kind)
+		}
+		if r.Record != "" {
+			all.Digest = hex.EncodeToString(names.Sum(nil)[:8])
+		}
+		if !Sends(r.Given) {
+			all.Rules = hex.EncodeToString(rules.Sum(nil)[:8])
+		}
+	}
+	return all
+}

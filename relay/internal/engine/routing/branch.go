@@ -1,0 +1,206 @@
+package routing
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/errclass"
+	"github.com/postrider/postrider/relay/internal/naming"
+	"github.com/postrider/postrider/relay/internal/spec"
+)
+
+// # Routes with branches
+//
+// A compiled route holds a compiled route for each name under which it takes copies. A name in
+// Formerly gets one too, which is like a retired branch with its successor's settings. A list of
+// compiled routes has three parts, so that it names every broker that may be sent to:
+//
+//	the configured routes ── those of earlier configurations (outgoing.go) ── the branches of both
+
+// Sink stands in for the broker of a route that sends nothing. Batches keep their order and their
+// limits as for any destination, and the publisher hands them to no adapter.
+type Sink string
+
+const (
+	Splits Sink = "split" // the events are replaced by copies (splitting.go)
+	Drops  Sink = "drop"
+)
+
+func (Sink) Publish(_ context.Context, events []driver.Event) []error {
+	return make([]error, len(events))
+}
+
+func (Sink) Close(context.Context) error { return nil }
+
+// Destination keeps the two sinks apart.
+func (s Sink) Destination(driver.Event) string { return string(s) }
+
+// asSink returns the settings that apply to a route which sends nothing, and its sink. The others
+// are only defaults for its branches.
+func asSink(r spec.Route) (spec.Route, Sink) {
+	own := spec.Route{
+		Topic: r.Topic, Database: r.Database, Schema: r.Schema, Format: "raw",
+		OnFailure: r.OnFailure, MaxAttempts: r.MaxAttempts, Retry: r.Retry, Drop: r.Drop,
+	}
+	if len(r.Branches) > 0 {
+		return own, Splits
+	}
+	return own, Drops
+}
+
+// branchRule says which events a branch takes. It is zero in any other route.
+type branchRule struct {
+	Name    string
+	Owner   string // the branch whose pause holds these copies too: itself, or its successor
+	Typ     string
+	Headers map[string]string
+	Retired bool
+}
+
+func (b *branchRule) Takes(row *driver.Row) bool {
+	if b.Retired || b.Typ != "" && !naming.MatchTopic(b.Typ, row.Type) {
+		return false
+	}
+	for name, pattern := range b.Headers {
+		if value, ok := row.Headers[name]; !ok || !naming.MatchTopic(pattern, value) {
+			return false
+		}
+	}
+	return true
+}
+
+// Fork is a route's branches.
+type Fork struct {
+	BranchRoutes []*Route          // as configured
+	Takers       map[string]*Route // by the name of the copies, former ones included
+	Names        []string          // of branches, in ascending order
+	Former       []string          // the names that they take over
+	Record       string            // the names as the topic's record has them
+	Longest      int               // the length of the longest of them
+}
+
+// Attach compiles the branches of a route. reuse returns an equal route that is in use, or its argument.
+func (r *Route) Attach(brokers map[string]driver.Broker, reuse func(*Route) *Route) error {
+	takers := map[string]*Route{}
+	add := func(settings spec.Route, rule branchRule) error {
+		compiled, err := CompileRoute(settings, brokers[settings.Broker])
+		if err == nil {
+			compiled.limit(rule)
+			takers[rule.Name] = reuse(compiled)
+		}
+		return err
+	}
+	var errs []error
+	for _, former := range r.Given.Formerly {
+		errs = append(errs, add(r.Given, branchRule{Name: former, Owner: former, Retired: true}))
+	}
+	var branches []*Route
+	var names, formers []string
+	longest := 0
+	for _, b := range r.Given.Branches {
+		rule := branchRule{Name: b.Name, Owner: b.Name, Typ: b.Type, Headers: b.WhenHeaders, Retired: b.Retired}
+		errs = append(errs, add(within(b, r.Given), rule))
+		for _, former := range b.Formerly {
+			errs = append(errs, add(within(b, r.Given), branchRule{Name: former, Owner: b.Name, Retired: true}))
+		}
+		formers = append(formers, b.Formerly...)
+		branches, names, longest = append(branches, takers[b.Name]), append(names, b.Name), max(longest, len(b.Name))
+	}
+	slices.Sort(names)
+	r.Fork = Fork{BranchRoutes: branches, Takers: takers, Names: names, Former: formers, Record: driver.BranchRecord("", names).Reason, Longest: longest}
+	return errors.Join(errs...)
+}
+
+func (r *Route) limit(rule branchRule) { r.Rule = rule }
+
+// IsBranch reports whether the route is for copies.
+func (r *Route) IsBranch() bool { return r.Rule.Name != "" }
+
+// IsConfigured reports whether the route is one of [Config].Routes.
+func (r *Route) IsConfigured() bool { return !r.IsBranch() && r.Age == 0 }
+
+// WithBranches appends the branches of some routes to them.
+func WithBranches(routes []*Route) []*Route {
+	all, listed := slices.Clone(routes), map[*Route]bool{nil: true}
+	for _, r := range routes {
+		for _, name := range slices.Sorted(maps.Keys(r.Takers)) {
+			if b := r.Takers[name]; !listed[b] {
+				all, listed[b] = append(all, b), true
+			}
+		}
+	}
+	return all
+}
+
+const topicLengthRule = "a topic and the name of a branch may have 253 bytes together"
+
+// shortestMatch returns the shortest topic that a pattern matches.
+func shortestMatch(pattern string) string { return strings.ReplaceAll(pattern, "*", "") }
+
+var (
+	ErrUntaken = errclass.Permanent(errclass.Hint(errors.New("no branch takes the event"),
+		`add a branch for it, or "drop: true" to its route, and then retry the event`))
+	ErrLongTopic = errclass.Permanent(errclass.Hint(fmt.Errorf("the topic is too long for its branches: %s", topicLengthRule),
+		"shorten the names of the branches, or give the topic a route without branches, and then retry the event"))
+)
+
+// BeforeMerge returns the record to write before the route's own, or nil. A recorded branch may
+// take over from another. The store waits for that one's copies only if the record gains a name, so
+// the successor must leave the record first.
+func (f *Fork) BeforeMerge(recorded []string) []string {
+	rest := slices.Clone(recorded)
+	for _, name := range recorded {
+		if b := f.Takers[name]; b != nil && b.Rule.Owner != name {
+			rest = slices.DeleteFunc(rest, func(other string) bool { return other == b.Rule.Owner })
+		}
+	}
+	if len(rest) == len(recorded) {
+		return nil
+	}
+	return rest
+}
+
+// Sends reports whether the route itself hands events to a broker.
+func Sends(r spec.Route) bool { return len(r.Branches) == 0 && !r.Drop }
+
+// branchesWithDefaults returns the route's branches with the settings that they take from it.
+func branchesWithDefaults(r spec.Route) (branches []spec.Branch) {
+	for _, b := range r.Branches {
+		b.Broker, b.Destination = cmp.Or(b.Broker, r.Broker), cmp.Or(b.Destination, r.Destination)
+		b.Format, b.Source = cmp.Or(b.Format, r.Format), cmp.Or(b.Source, r.Source)
+		b.OnFailure, b.MaxAttempts = cmp.Or(b.OnFailure, r.OnFailure), cmp.Or(b.MaxAttempts, r.MaxAttempts)
+		b.Retry, b.ExpireAfter, b.Resolve = cmp.Or(b.Retry, r.Retry), cmp.Or(b.ExpireAfter, r.ExpireAfter), cmp.Or(b.Resolve, r.Resolve)
+		if b.Headers == nil {
+			b.Headers = r.Headers
+		}
+		if b.Serializer == nil {
+			b.Serializer = r.Serializer
+		}
+		if Sends(b.Route) {
+			b.Broker = cmp.Or(b.Broker, "default")
+		}
+		branches = append(branches, b)
+	}
+	return branches
+}
+
+// within returns a branch's settings as a route for the topics of the enclosing one.
+func within(b spec.Branch, r spec.Route) spec.Route {
+	b.Topic, b.Database, b.Schema, b.Branches = r.Topic, r.Database, r.Schema, nil
+	return b.Route
+}
+
+// MissingBranch describes the copies that wait for a branch which no route has, with the remedies.
+func MissingBranch(topic, branch string) driver.Finding {
+	return driver.Finding{
+		Problem: fmt.Sprintf("events of topic %q wait for the branch %q, which no route has", topic, branch),
+		Hint: fmt.Sprintf(`bring the branch back (with "retired: true" it takes no new events), give its successor "formerly: %s", `+
+			`or remove the events with "postrider cancel --branch %[1]s"`, branch),
+	}
+}
