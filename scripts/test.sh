@@ -36,7 +36,7 @@ versions() {
 }
 
 # Packages start in the order given. The slowest go first, so that they do not run alone at the end.
-slowest='./cmd/postrider/internal/test/chaos ./cmd/postrider/internal/cli ./store/adopted ./store/postgres ./relay ./relay/modeltest ./store/mysql ./store/sqlite'
+slowest='./cmd/postrider/internal/test/chaos ./cmd/postrider/internal/cli ./store/adopted ./store/postgres ./relay/scenariotest ./relay/modeltest ./store/mysql ./store/sqlite'
 slowest=$slowest' ./internal/test/sdkjava ./internal/test/sdkpython ./internal/test/sdktypescript'
 slowest_with_servers='./cmd/postrider/internal/cli ./store/adopted ./store/mysql ./store/postgres ./internal/operate ./internal/test/sdkjava'
 slowest_with_servers=$slowest_with_servers' ./internal/test/sdkpython ./internal/test/sdktypescript ./store/mongodb ./cmd/postrider/internal/test/chaos'
@@ -68,7 +68,7 @@ servers)
 	# The engine's tests run in simulated time, so they can use the processor whenever the others wait.
 	(
 		launcher=nice
-		race "the engine" -short -skip "$simulations|$variations" "$@" ./relay
+		race "the engine" -short -skip "$simulations|$variations" "$@" ./relay/scenariotest ./relay/internal/...
 		[ -z "$failed" ]
 	) >"$POSTRIDER_TEST_RUN/engine.log" 2>&1 &
 	engine=$!
@@ -89,7 +89,7 @@ all)
 	race "all other packages" -skip "$simulations|$repetitions" "$@" $(echo "$packages" | grep -Ev "$drivers")
 	gotest "chaos, the model and the project's rules" env "$@" ./cmd/postrider/internal/test/chaos ./relay/modeltest ./internal/test/lint
 	gotest "the long simulations and the stores' repetitions" env -run "$simulations|$repetitions" "$@" \
-		./store/postgres ./store/mysql ./store/adopted ./relay ./store/mongodb ./store/sqlite ./broker/webhook
+		./store/postgres ./store/mysql ./store/adopted ./relay/scenariotest ./store/mongodb ./store/sqlite ./broker/webhook
 	# Arguments may select tests.
 	[ $# -gt 0 ] || "$tiers" audit "$results"/* || failed="$failed\n  some tests are in no tier"
 	top=$PWD

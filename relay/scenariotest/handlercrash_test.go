@@ -1,0 +1,199 @@
+package scenariotest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+var errBrokenConnection = relay.Ambiguous(relay.Unavailable(errors.New("EOF")))
+
+// application is a process with a handler, and with a relay as its child. A call takes five
+// seconds, and a poison event kills the process after two.
+type application struct {
+	*memory.Broker
+	child     *node
+	container bool          // the child dies with it
+	started   chan struct{} // closed once child is set
+	dead      chan struct{}
+	once      sync.Once
+}
+
+func handlerRoute(maxAttempts int) func(*relay.Config) {
+	return func(c *relay.Config) {
+		c.Targets = map[string]relay.Target{"default": {Handler: "shop"}}
+		c.PublishTimeout, c.DrainTimeout = 30*time.Second, 30*time.Second
+		c.Routes[0].MaxAttempts, c.Routes[0].OnFailure = maxAttempts, relay.OnFailureDeadLetter
+	}
+}
+
+func (w *world) application(container bool, maxAttempts int) *application {
+	a := &application{Broker: w.broker.Connect(), container: container, started: make(chan struct{}), dead: make(chan struct{})}
+	a.child = w.node(nil, handlerRoute(maxAttempts), func(c *relay.Config) { c.Brokers["default"] = a })
+	close(a.started)
+	synctest.Wait()
+	return a
+}
+
+func (*application) Concurrency() int { return 8 }
+
+func (a *application) Publish(ctx context.Context, events []relay.Event) []error {
+	if a.isDead() {
+		return []error{relay.Unavailable(errors.New("connection refused"))}
+	}
+	if isPoison(events[0]) {
+		time.AfterFunc(2*time.Second, a.kill)
+	}
+	select {
+	case <-time.After(5 * time.Second):
+		return a.Broker.Publish(ctx, events)
+	case <-a.dead:
+		return []error{errBrokenConnection}
+	}
+}
+
+func (a *application) kill() {
+	<-a.started
+	a.once.Do(func() {
+		if a.container {
+			a.child.kill()
+		}
+		close(a.dead)
+		time.AfterFunc(500*time.Millisecond, a.child.cancel) // on a busy machine, the end of its input comes late
+	})
+}
+
+func (a *application) isDead() bool {
+	select {
+	case <-a.dead:
+		return true
+	default:
+		return false
+	}
+}
+
+// supervise keeps some instances of the application running for a while, and counts their crashes.
+func (w *world) supervise(instances int, container bool, maxAttempts int) (crashes int) {
+	running := make([]*application, instances)
+	for range 300 {
+		for i, a := range running {
+			if a != nil && a.isDead() {
+				crashes++
+			}
+			if a == nil || a.isDead() {
+				running[i] = w.application(container, maxAttempts)
+			}
+		}
+		time.Sleep(3 * time.Second)
+	}
+	return crashes
+}
+
+func inAndOutOfContainers(t *testing.T, test func(t *testing.T, w *world, container bool)) {
+	t.Helper()
+	for _, container := range []bool{false, true} {
+		t.Run(fmt.Sprint("container=", container), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) { test(t, newWorld(t, memory.ServerConfig{}), container) })
+		})
+	}
+}
+
+func TestHandlerCrash_UsesTheAttemptsOfItsEventOnly(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		poison              []string // keys
+		instances, attempts int
+	}{
+		"one attempt":     {[]string{"bad"}, 1, 1},
+		"without a key":   {[]string{""}, 1, 4},
+		"three events":    {[]string{"bad", "worse", ""}, 1, 2},
+		"three instances": {[]string{"bad"}, 3, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inAndOutOfContainers(t, func(t *testing.T, w *world, container bool) {
+				w.write("orders", keys(5), 1)
+				for _, key := range c.poison {
+					w.put("orders", key, "!kills")
+				}
+				w.put("orders", "bad", "behind")
+				w.write("mail", keys(20), 2)
+				crashes := w.supervise(c.instances, container, c.attempts)
+				if most := len(c.poison) * (c.attempts + 3); crashes > most {
+					t.Errorf("%d crashes, want at most %d", crashes, most)
+				}
+				if len(w.db.Dead()) != len(c.poison) || len(w.db.Delivered()) != 46 {
+					t.Fatalf("%d dead letters, %d delivered, held %+v", len(w.db.Dead()), len(w.db.Delivered()), w.db.Held())
+				}
+				for _, d := range w.db.Dead() {
+					if d.Attempts != c.attempts || !strings.Contains(d.Cause, "the application ended") {
+						t.Errorf("dead letter %+v", d)
+					}
+				}
+				for _, d := range w.db.Delivered() {
+					if d.Attempts > 0 {
+						t.Errorf("an innocent event used %d attempts", d.Attempts)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestHandlerCrash_BlocksItsEventWithoutALimitOfAttempts(t *testing.T) {
+	t.Parallel()
+	inAndOutOfContainers(t, func(t *testing.T, w *world, container bool) {
+		w.put("orders", "bad", "!kills")
+		crashes := w.supervise(1, container, 0)
+		if held := w.db.Held(); crashes > 4 || len(held) != 1 || held[0].State != relay.HeldBlocked {
+			t.Errorf("after %d crashes: %+v", crashes, held)
+		}
+	})
+}
+
+func TestHandlerCrash_AKillDuringAStopUsesNoAttempt(t *testing.T) {
+	t.Parallel()
+	inAndOutOfContainers(t, func(t *testing.T, w *world, container bool) {
+		w.put("orders", "k", "slow")
+		for range 30 {
+			a := w.application(container, 1)
+			w.until(time.Minute, "the lanes", func() bool { return a.child.lanes() > 0 })
+			time.Sleep(time.Second)
+			a.child.cancel()
+			time.Sleep(2 * time.Second)
+			a.kill()
+		}
+		if len(w.db.Pending()) != 1 {
+			t.Fatalf("dead letters: %+v", w.db.Dead())
+		}
+		w.application(container, 1)
+		w.until(time.Hour, "the delivery", func() bool { return w.has("slow") })
+	})
+}
+
+func TestHandlerCrash_ABrokenConnectionAloneIsAnOutage(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		w.put("orders", "k", "innocent")
+		n := w.node(nil, handlerRoute(1), func(c *relay.Config) {
+			c.Brokers["default"] = publishFunc{c.Brokers["default"], func(context.Context, []relay.Event) []error {
+				return []error{errBrokenConnection}
+			}}
+		})
+		time.Sleep(10 * time.Minute)
+		n.stop()
+		if len(w.db.Pending()) != 1 {
+			t.Errorf("dead letters: %+v", w.db.Dead())
+		}
+	})
+}

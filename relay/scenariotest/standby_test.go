@@ -1,0 +1,329 @@
+package scenariotest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+// handover is the longest time until a standby has noticed an orderly stop, without sessions.
+const handover = 2500 * time.Millisecond
+
+var (
+	plainToA = routed(relay.Route{Destination: "a", Formerly: []string{"a"}})
+	toAAndB  = branched(branchTo("a"), branchTo("b"))
+)
+
+// failsWhile makes one method fail while a switch is on.
+func failsWhile(on *atomic.Bool, method string, err error) fault.Plan {
+	return func(c fault.Call) (f fault.Fault) {
+		if c.Method == method && on.Load() {
+			f.Err = err
+		}
+		return f
+	}
+}
+
+func (n *node) wantUnfit(cause string) {
+	n.t.Helper()
+	if err := n.relay.Ready(); !strings.Contains(fmt.Sprint(err), cause) || n.lanes() > 0 {
+		n.t.Errorf("it has %d lanes and says %v, want %q", n.lanes(), err, cause)
+	}
+}
+
+func TestStandby_OtherBranchesComeIntoForceWithTheLastRelay(t *testing.T) {
+	t.Parallel()
+	withB := func(b relay.Branch) func(*relay.Config) {
+		b.Name, b.Destination = "b", "b"
+		return branched(branchTo("a"), b)
+	}
+	for name, routes := range map[string][2]func(*relay.Config){
+		"the first branches": {plainToA, toAAndB},
+		"another branch":     {branched(branchTo("a")), toAAndB},
+		"a retired branch":   {toAAndB, withB(relay.Branch{Retired: true})},
+		"a type":             {toAAndB, withB(relay.Branch{Type: "paid"})},
+		"a header":           {toAAndB, withB(relay.Branch{WhenHeaders: map[string]string{"region": "eu"}})},
+		"a dropped branch":   {toAAndB, withB(relay.Branch{Route: relay.Route{Drop: true}})},
+		"a new name":         {branched(branchTo("a")), branched(successor("c", "a"))},
+		"a plain route":      {branched(branchTo("a")), plainToA},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w := newWorld(t, memory.ServerConfig{})
+				reloaded, last := w.reloading(nil, routes[0]), w.node(nil, routes[0])
+				written := w.steady(keys(10), time.Second)
+				time.Sleep(defaultLease)
+				reloaded.reload(routes[1])
+				added := w.node(nil, routes[1])
+				time.Sleep(2 * defaultLease)
+				if last.lanes() != 256 || moved(added) > 0 || !added.ready() || !reloaded.ready() {
+					t.Fatalf("lanes %v, and the new relays say %v and %v", lanesOf(w.db), added.relay.Ready(), reloaded.relay.Ready())
+				}
+				last.stop()
+				w.until(handover, "a takeover", func() bool { return added.lanes()+reloaded.lanes() == 256 })
+				returned := w.node(nil, routes[0])
+				time.Sleep(2 * defaultLease)
+				rounds := written()
+				w.drained(time.Second)
+				w.checkAt("a", keys(10), rounds)
+				for _, a := range w.broker.Log() {
+					if wait := a.At.Sub(a.Created); wait > handover {
+						t.Fatalf("%s has waited %v", a.Payload, wait)
+					}
+				}
+				if moved(returned) > 0 {
+					t.Errorf("a relay with the former routes got %d lanes", moved(returned))
+				}
+			})
+		})
+	}
+}
+
+func TestStandby_ALoneRelayKeepsItsLanesThroughAReload(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		n := w.reloading(nil, plainToA)
+		time.Sleep(time.Second)
+		n.reload(toAAndB)
+		w.put("orders", "k", "1")
+		w.drained(time.Second)
+		w.wantAt("b", "1")
+		if moved(n.node) != 256 {
+			t.Errorf("%d lanes moved", moved(n.node))
+		}
+	})
+}
+
+func TestStandby_BesideAnOlderRelease(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		var log testutil.Buffer
+		current := w.node(nil, func(c *relay.Config) { c.Logger = log.Logger() })
+		written := w.steady(keys(10), time.Second)
+		time.Sleep(time.Second)
+		old := w.node(nil, w.older, func(c *relay.Config) { c.Host = "old" })
+		time.Sleep(defaultLease)
+		if old.lanes() != 256 || !current.ready() || strings.Count(log.String(), "the relay on old is of an earlier release") != 1 {
+			t.Errorf("lanes %v, readiness %v, and the log:\n%s", lanesOf(w.db), current.relay.Ready(), &log)
+		}
+		old.stop()
+		w.until(handover, "a takeover", func() bool { return current.lanes() == 256 })
+		rounds := written()
+		w.drained(time.Second)
+		w.check(keys(10), rounds)
+	})
+}
+
+// fifth is the store of a relay whose announcements lack what the fifth release does not know.
+type fifth struct{ *memory.Store }
+
+func (s fifth) Renew(ctx context.Context, f relay.Fence, lines []string) ([]relay.Member, error) {
+	return s.Store.Renew(ctx, f, announcing(lines, func(r *selfreport.Report) {
+		r.Fleet.Branches = selfreport.Branches{Digest: "003df12805e2bdd1"} // its digest of toAAndB
+	}))
+}
+
+func TestStandby_TheFifthReleaseIsComparedByTheNamesOfItsBranches(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		w.node(nil, toAAndB, func(c *relay.Config) { c.Databases[0].Store = fifth{w.db.Connect()} })
+		time.Sleep(time.Second)
+		same, other := w.node(nil, toAAndB), w.node(nil, plainToA)
+		time.Sleep(defaultLease)
+		if same.lanes() != 128 || moved(other) > 0 {
+			t.Errorf("%d lanes with the same branches, and %d with others", same.lanes(), moved(other))
+		}
+	})
+}
+
+func TestStandby_ARelayThatLacksARouteIsNotReady(t *testing.T) {
+	t.Parallel()
+	all, typo := routed(relay.Route{}), routed(relay.Route{Topic: "order"})
+	for name, c := range map[string]struct {
+		old, added, both func(*relay.Config)
+		cause            string
+	}{
+		"by default":       {all, typo, byDefault, `no route matches topic "orders"`},
+		"one is active":    {all, typo, active(1), `no route matches topic "orders"`},
+		"competing":        {all, typo, claiming(relay.ClaimCompeting), `no route matches topic "orders"`},
+		"a missing branch": {toAAndB, plainToA, byDefault, `no route has the branch "b" of topic "orders"`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w := newWorld(t, memory.ServerConfig{})
+				first := w.node(nil, c.old, c.both)
+				written := w.steady(keys(10), time.Second)
+				time.Sleep(defaultLease)
+				added := w.node(nil, c.added, c.both)
+				added.neverReady(2 * defaultLease)
+				w.node(nil, c.old, c.both) // the old revision is restarted
+				added.neverReady(time.Second)
+				first.stop()
+				added.neverReady(3 * defaultLease)
+				added.wantUnfit(c.cause)
+				written()
+				w.drained(2 * time.Second)
+				w.until(3*defaultLease, "readiness once the topic is unused", added.ready)
+			})
+		})
+	}
+}
+
+func TestStandby_ARolloutStaysHaltedWhenTheOnlyOldRelayRestarts(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		old := w.node(nil, byDefault)
+		w.steady(keys(10), time.Second)
+		time.Sleep(defaultLease)
+		added := w.node(nil, byDefault, routed(relay.Route{Topic: "order"}))
+		time.Sleep(time.Second)
+		old.stop()
+		time.Sleep(defaultLease)
+		w.node(nil, byDefault)
+		w.drained(defaultLease)
+		added.neverReady(3 * defaultLease)
+	})
+}
+
+func TestStandby_AMissingRouteIsFoundAmongManyTopics(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		w.node(nil)
+		w.steady(keys(20), time.Second)
+		time.Sleep(time.Second)
+		var added *node
+		for round := range 5 {
+			for i := range 320 {
+				w.put(fmt.Sprint("tenant.", i), "", "event")
+			}
+			if round == 0 {
+				time.Sleep(handover)
+				added = w.node(nil, routed(relay.Route{Topic: "tenant.*"}))
+				time.Sleep(defaultLease)
+			}
+			added.neverReady(defaultLease / 2)
+		}
+		added.wantUnfit(`"orders"`)
+	})
+}
+
+func TestStandby_RoutesCanBeAddedAndDroppedOnPurpose(t *testing.T) {
+	t.Parallel()
+	for name, routes := range map[string][2]relay.Route{"added": {{Topic: "other"}, {}}, "dropped": {{}, {Drop: true}}} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w := newWorld(t, memory.ServerConfig{})
+				old := w.node(nil, routed(routes[0]))
+				w.steady(keys(10), time.Second)
+				time.Sleep(defaultLease)
+				added := w.node(nil, routed(routes[1]))
+				time.Sleep(2 * defaultLease)
+				if !added.ready() || !old.ready() || old.lanes() == 0 || added.status().Counts.Dropped > 0 {
+					t.Errorf("lanes %v, and the relays say %v and %v", lanesOf(w.db), old.relay.Ready(), added.relay.Ready())
+				}
+			})
+		})
+	}
+}
+
+func TestStandby_CompetingRelaysMayDivideTheTopics(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		w.node(nil, claiming(relay.ClaimCompeting), routed(relay.Route{Topic: "orders"}))
+		w.steady(keys(10), time.Second)
+		w.put("audit", "k", "1")
+		time.Sleep(defaultLease)
+		added := w.node(nil, claiming(relay.ClaimCompeting), routed(relay.Route{Topic: "audit"}))
+		w.until(handover, "a delivery", func() bool { return added.relay.Delivered() == 1 && added.ready() })
+	})
+}
+
+func TestStandby_ACompetingRelayMayDropWhatNoOtherSends(t *testing.T) {
+	t.Parallel()
+	for dropped, delivers := range map[string]bool{"debug": true, "orders": false} {
+		t.Run(dropped, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w := newWorld(t, memory.ServerConfig{})
+				w.node(nil, claiming(relay.ClaimCompeting), routed(relay.Route{Topic: "orders"}))
+				w.put("audit", "k", "1")
+				time.Sleep(defaultLease)
+				added := w.node(nil, claiming(relay.ClaimCompeting), routed(relay.Route{Topic: "audit"}), func(c *relay.Config) {
+					c.Routes = append(c.Routes, relay.Route{Topic: dropped, Drop: true})
+				})
+				time.Sleep(defaultLease)
+				if (added.relay.Delivered() == 1) != delivers {
+					t.Errorf("it has delivered %d events", added.relay.Delivered())
+				}
+			})
+		})
+	}
+}
+
+func TestStandby_ARelayThatCannotOpenADatabaseIsNotReady(t *testing.T) {
+	t.Parallel()
+	for _, end := range []string{"it opens", "it is down for all"} {
+		t.Run(end, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w, stock := newWorld(t, memory.ServerConfig{}), memory.New(memory.Config{Name: "stock"})
+				withStock := func(plan fault.Plan) func(*relay.Config) {
+					return func(c *relay.Config) {
+						c.Databases = append(c.Databases, relay.Database{Name: "stock", Store: fault.NewStore(stock.Connect(), fault.New(plan))})
+					}
+				}
+				wrong, down := switchedOn(), new(atomic.Bool)
+				w.node(nil, withStock(failsWhile(down, "Renew", errDown)))
+				time.Sleep(time.Second)
+				added := w.node(nil, withStock(failsWhile(wrong, "Open", errDown)))
+				added.neverReady(3 * defaultLease)
+				added.wantUnfit(`database "stock" not opened yet, although`)
+				wrong.Store(end != "it opens")
+				down.Store(wrong.Load())
+				w.until(defaultLease, "readiness", added.ready)
+				w.wantLanes(defaultLease, 128, 128)
+			})
+		})
+	}
+}
+
+func TestStandby_RoutesThatLackAPrivilegeDoNotComeIntoForce(t *testing.T) {
+	t.Parallel()
+	for method, routes := range map[string]func(*relay.Config){"CheckBranches": toAAndB, "Resolve": routed(relay.Route{Resolve: "query"})} {
+		t.Run(method, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w, denied := newWorld(t, memory.ServerConfig{}), switchedOn()
+				role := failsWhile(denied, method, errDenied)
+				old := w.reloading(role)
+				time.Sleep(time.Second)
+				next := old.cfg
+				routes(&next)
+				_, err := old.relay.Reload(func() (relay.Config, error) { return next, nil })
+				if !errors.Is(err, errDenied) {
+					t.Fatalf("the reload returns %v", err)
+				}
+				added := w.node(role, routes)
+				added.neverReady(3 * defaultLease)
+				added.wantUnfit("permission denied")
+				denied.Store(false)
+				w.until(defaultLease, "readiness", added.ready)
+				old.reload(routes)
+
+				denied.Store(true) // now for all
+				third := w.node(role, routes)
+				synctest.Wait()
+				w.until(defaultLease, "readiness without the privilege", third.ready)
+				old.reload(func(c *relay.Config) { c.Memory = 64 << 20 })
+			})
+		})
+	}
+}
