@@ -72,7 +72,7 @@ const dropRecord = "DROP TABLE IF EXISTS {{outbox_schema}};\n"
 // render returns a migration's file name and text. Flyway and Atlas verify the checksums of
 // applied files, so their text of a released migration must never change.
 func (p *printer) render(t template) (file, body string, err error) {
-	up, down, _ := strings.Cut(t.text, gooseDown)
+	up, down := t.up, t.down
 	switch p.format {
 	case FormatGoose:
 		if !isInbox(t.name) {

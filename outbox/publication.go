@@ -93,8 +93,11 @@ const publicationFile = `-- Lets relays tail the log. This migration has no numb
 // Print writes the publication as a migration that follows those of [Print]: tail.sql,
 // which goose and Atlas want a number for, or Flyway's repeatable R__tail.sql.
 func (p Publication) Print(w io.Writer, f Format) error {
-	text := fmt.Sprintf(publicationFile, p.CreateSQL(), p.DropSQL())
-	file, body, err := newPrinter(f, Postgres, Names{}).render(template{"tail.sql", text})
+	t, err := parseTemplate("tail.sql", fmt.Sprintf(publicationFile, p.CreateSQL(), p.DropSQL()))
+	if err != nil {
+		return err
+	}
+	file, body, err := newPrinter(f, Postgres, Names{}).render(t)
 	if err != nil {
 		return err
 	}

@@ -69,14 +69,27 @@ func Migrations(d Dialect, n Names, o MigrationOptions) (fs.FS, error) {
 	}
 	made, ups := memoryDir{}, repeatable{dialect: d}
 	for _, t := range all {
-		up, down, _ := strings.Cut(t.text, gooseDown)
-		made[t.name] = []byte(n.Expand(d, ups.forGoose(up)+gooseDown+down))
+		made[t.name] = []byte(n.Expand(d, ups.forGoose(t.up)+gooseDown+t.down))
 	}
 	return made, nil
 }
 
 // template is a migration file whose names are not expanded yet.
-type template struct{ name, text string }
+type template struct {
+	name     string
+	up, down string // the text before and after the marker Down
+}
+
+// parseTemplate splits a migration file. It fails without the markers, because the Down section,
+// which drops the tables, would then run as part of the Up section.
+func parseTemplate(name, text string) (template, error) {
+	up, down, found := strings.Cut(text, gooseDown)
+	if !found || !strings.Contains(up, gooseUp) {
+		return template{}, fmt.Errorf("migration %s: want the line %q and then the line %q (hint: build from an unchanged clone)",
+			name, strings.TrimSpace(gooseUp), strings.TrimSpace(gooseDown))
+	}
+	return template{name, up, down}, nil
+}
 
 func isInbox(file string) bool { return strings.HasSuffix(file, "_inbox.sql") }
 
@@ -89,6 +102,10 @@ func templates(d Dialect, n Names, o MigrationOptions) ([]template, error) {
 	if err := n.Validate(d); err != nil {
 		return nil, err
 	}
+	return readTemplates(files, d, o)
+}
+
+func readTemplates(files fs.FS, d Dialect, o MigrationOptions) ([]template, error) {
 	dir := path.Join("migrations", string(d))
 	entries, err := fs.ReadDir(files, dir)
 	if err != nil {
@@ -103,10 +120,15 @@ func templates(d Dialect, n Names, o MigrationOptions) ([]template, error) {
 		if err != nil {
 			return nil, fmt.Errorf("embedded migration %s of %s: %w", entry.Name(), d, err)
 		}
+		// A copy of the source may have the line ends of Windows, and must give the same checksums.
+		sql := strings.ReplaceAll(string(text), "\r\n", "\n")
 		// The option goes in first: it cannot stand in a name, so no name is
 		// mistaken for it.
-		sql := strings.ReplaceAll(string(text), "{{doorbell}}", string(o.Doorbell))
-		all = append(all, template{entry.Name(), sql})
+		t, err := parseTemplate(entry.Name(), strings.ReplaceAll(sql, "{{doorbell}}", string(o.Doorbell)))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, t)
 	}
 	return all, nil
 }

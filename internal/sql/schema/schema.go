@@ -99,7 +99,10 @@ func load(d outbox.Dialect, names outbox.Names, o outbox.MigrationOptions) ([]mi
 		if err != nil {
 			return nil, fmt.Errorf("migration %s: %w", file, err)
 		}
-		up, _, _ := strings.Cut(string(text), "\n-- +goose Down\n")
+		up, _, found := strings.Cut(string(text), "\n-- +goose Down\n")
+		if !found {
+			return nil, fmt.Errorf("migration %s: no Down marker", file)
+		}
 		all[i] = migration{version, file, strings.TrimSpace(up)}
 	}
 	return all, nil

@@ -33,6 +33,35 @@ def test_the_generated_files_are_current():
     assert have == TOOL["generate"](TOOL["SOURCE"], package), 'run "scripts/sdk-python.sh generate"'
 
 
+@pytest.fixture
+def sqlite_files(tmp_path, monkeypatch):
+    """The SQLite migrations in a copy of the package, which the library then reads."""
+    shutil.copytree(TOOL["PACKAGE"] / "_sql", tmp_path / "_sql")
+    monkeypatch.setattr("postrider.migrations.files", lambda _: tmp_path)
+    return sorted(tmp_path.glob("_sql/sqlite/*.sql"))
+
+
+def test_the_line_ends_of_windows_change_no_statement(sqlite_files):
+    before = [statements("sqlite", step) for step in range(1, LATEST + 1)]
+    for file in sqlite_files:
+        file.write_bytes(file.read_bytes().replace(b"\n", b"\r\n"))
+    assert [statements("sqlite", step) for step in range(1, LATEST + 1)] == before
+
+
+@pytest.mark.parametrize(
+    ("marker", "replacement", "error"),
+    [
+        ("-- +goose Up\n", "", "00001_outbox.sql: want the line"),
+        ("-- +goose Down\n", "", "00001_outbox.sql: want the line"),
+        ("-- +goose Down\n", "-- +goose StatementBegin\nSELECT 1;\n-- +goose Down\n", "no end: SELECT 1"),
+    ],
+)
+def test_a_missing_marker_is_an_error(sqlite_files, marker, replacement, error):
+    sqlite_files[0].write_text(sqlite_files[0].read_text("utf-8").replace(marker, replacement), "utf-8")
+    with pytest.raises(ValueError, match=error):
+        statements("sqlite", 1)
+
+
 def test_a_late_migration_of_one_dialect_becomes_a_new_step(tmp_path):
     source = shutil.copytree(TOOL["SOURCE"], tmp_path / "migrations")
     shutil.copy(TOOL["SOURCE"].parent / "names_rules.go", tmp_path)

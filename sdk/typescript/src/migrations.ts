@@ -24,6 +24,10 @@ function parse(printed: string): Migration[] {
   }
   return files.map((file) => {
     const [name = "", ...lines] = file.replace(/^-- \+goose Down[^]*/m, "").replace(hiding, "").split(/\r?\n/);
+    // Without its marker, the Down section would drop the tables, or the input was cut off. Only numbered files have one.
+    if (/^\d/.test(name) && !/^-- \+goose Down\r?$/m.test(file)) {
+      throw new Error(`migration ${name}: the line "-- +goose Down" is missing (hint: pass the whole output of "postrider migrate print")`);
+    }
     // The printed SQL expects its schema to exist. Only PostgreSQL's has SET LOCAL.
     const schema = /^0*1_[^]*?\nSET LOCAL [^]*?\nCREATE TABLE ("(?:[^"]|"")+")\./.exec(file)?.[1];
     const statements = schema && schema !== '"public"' ? [`CREATE SCHEMA IF NOT EXISTS ${schema};`] : [];
@@ -37,6 +41,7 @@ function parse(printed: string): Migration[] {
         statement = "";
       }
     }
+    if (marked) throw new Error(`migration ${name}: the line "-- +goose StatementEnd" is missing`);
     return { name: `postrider_${name.replace(/\.sql$/, "")}`, statements };
   });
 }

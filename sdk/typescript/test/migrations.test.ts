@@ -80,6 +80,19 @@ function expectOnlyOrders(output: string): void {
   expect(output).not.toMatch(/DROP|outbox|inbox/i);
 }
 
+const marked = "-- file: 00001_outbox.sql\n-- +goose Up\n-- +goose StatementBegin\nCREATE TABLE t (a int);\n-- +goose StatementEnd\n-- +goose Down\nDROP TABLE t;\n";
+
+test("the line ends of Windows change no migration", async () => {
+  const [file] = await add("prisma", scratch(), marked.replaceAll("\n", "\r\n"));
+  expect(readFileSync(file!, "utf8")).toBe("CREATE TABLE t (a int);\n");
+});
+
+test.each(["Down", "StatementEnd"])("an input without the marker %s is refused, and nothing is written", async (marker) => {
+  const directory = scratch();
+  await expect(add("prisma", directory, marked.replace(`-- +goose ${marker}\n`, ""))).rejects.toThrow(`"-- +goose ${marker}" is missing`);
+  expect(readdirSync(directory)).toEqual([]);
+});
+
 test.runIf(fullTier)("Drizzle creates the tables in a PostgreSQL schema of their own, and push leaves them alone", async () => {
   const [url, directory] = [await emptyDatabase("POSTGRES"), drizzleProject("postgresql")];
   await addInTwoSteps("drizzle", directory, "postgres", "--schema", "postrider");

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
@@ -34,7 +35,10 @@ func (m *Migrator) guarded(dir fs.FS, drop map[int64]bool) (fs.FS, error) {
 		if err != nil {
 			return nil, err
 		}
-		up, way, _ := strings.Cut(string(text), down)
+		up, way, found := strings.Cut(string(text), down)
+		if !found {
+			return nil, fmt.Errorf("migration %s: no Down marker", name)
+		}
 		body := up + down + "SELECT 1;\n" // goose wants a statement
 		if version == 1 {
 			body = up + down + guard + ways + way

@@ -57,7 +57,7 @@ def statements(
         raise ValueError(f'doorbell {doorbell!r}: not "auto", "on" or "off"')
     names = names or Names()
     sections = {
-        number: _read(f"{dialect}/{file}").replace("{{doorbell}}", doorbell).split("-- +goose Down")
+        number: _sections(file, _read(f"{dialect}/{file}").replace("{{doorbell}}", doorbell))
         for number, (file, *dialects) in enumerate(_STEPS[:step], 1)
         if dialect in dialects and (_is_inbox(number) or not inbox_only)
     }
@@ -76,6 +76,17 @@ def _is_inbox(step: int) -> bool:
     return _STEPS[step - 1][0].endswith("_inbox.sql")
 
 
+def _sections(file: str, text: str) -> tuple[str, str]:
+    """Return the Up and the Down section. Without its marker, the Down section would run with the first."""
+    up, marker, down = text.partition("-- +goose Down\n")
+    if not marker or "-- +goose Up\n" not in up:
+        raise ValueError(
+            f'migration {file}: want the line "-- +goose Up" and then the line "-- +goose Down" '
+            "(hint: install the library again)"
+        )
+    return up, down
+
+
 def _split(text: str) -> list[str]:
     """Split as goose does: at a semicolon that ends a line, except in a marked statement."""
     found, lines, marked = [], [], False
@@ -87,6 +98,8 @@ def _split(text: str) -> list[str]:
         if lines and not marked and lines[-1].partition(" --")[0].rstrip().endswith(";"):
             found.append("\n".join(lines).rstrip().removesuffix(";"))
             lines = []
+    if lines:
+        raise ValueError(f"this statement of a migration has no end: {lines[0]}")
     return found
 
 

@@ -46,8 +46,8 @@ final class MigrationGenerator {
       Path folder = dialect == SqlDialect.H2 ? Path.of(args[2]) : Path.of(args[0], Texts.lower(dialect.name()));
       for (Path file : list(folder)) {
         String name = file.getFileName().toString();
-        List<String> up = Files.readString(file).replace("{{doorbell}}", "auto").lines()
-            .takeWhile(line -> !line.equals("-- +goose Down")).toList();
+        List<String> lines = Files.readString(file).replace("{{doorbell}}", "auto").lines().toList();
+        List<String> up = dialect == SqlDialect.H2 ? lines : upSection(name, lines); // H2's files are not for goose.
         String versioned = name.replaceFirst("0*(\\d+)_", "V$1__");
         write(target.resolve(Migrations.templatesResource(dialect) + "/" + versioned), template(up));
         for (String vendor : Migrations.vendors(dialect)) {
@@ -67,6 +67,16 @@ final class MigrationGenerator {
     write(target.resolve("db/postrider/liquibase/changelog.xml"), changelog + "</databaseChangeLog>\n");
     write(target.resolve("db/postrider/liquibase/changelog-schema.xml"),
         inSchema.toString().replace(IN_SCHEMA.schema(), "${postrider.schema}") + "</databaseChangeLog>\n");
+  }
+
+  /** Fails without the markers, because the Down section, which drops the tables, would then be included. */
+  static List<String> upSection(String name, List<String> lines) {
+    List<String> up = lines.subList(0, Math.max(0, lines.indexOf("-- +goose Down")));
+    if (!up.contains("-- +goose Up")) {
+      throw new IllegalArgumentException(
+          "migration " + name + ": want the line \"-- +goose Up\" and then the line \"-- +goose Down\"");
+    }
+    return up;
   }
 
   /** Returns the same text as "postrider migrate print --format flyway". */
