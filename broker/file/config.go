@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/broker/internal/options"
+	"github.com/postrider/postrider/internal/conn/fileurl"
 )
 
 // Config says where the lines go. Exactly one of Path and Writer is needed.
@@ -37,7 +38,7 @@ func Parse(rawURL string, options map[string]string, stdout io.Writer) (Config, 
 	case "stdout":
 		c.Writer = stdout
 	case "file":
-		c.Path = strings.TrimPrefix(path, "//") // file:///var/x and file:/var/x are the same
+		c.Path = fileurl.Path(path)
 	default:
 		return c, errors.New("file broker: url: neither file:PATH nor the word stdout with a colon")
 	}

@@ -15,6 +15,7 @@ import (
 	"modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
 
+	"github.com/postrider/postrider/internal/conn/fileurl"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/sql/sqlitefile"
 	"github.com/postrider/postrider/outbox"
@@ -46,7 +47,7 @@ type sqliteFile struct {
 //     timeout, as a context does not end this wait
 //   - foreign_keys: declared ones hold, as they do for the application
 func (c Config) openSQLite(text string) (target, error) {
-	name, query, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(text, "sql+sqlite:"), "//"), "?")
+	name, query, _ := strings.Cut(fileurl.Path(strings.TrimPrefix(text, "sql+sqlite:")), "?")
 	if name == "" || name == ":memory:" || strings.ContainsRune(name, 0) {
 		return target{}, errURL
 	}

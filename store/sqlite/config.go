@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/conn/fileurl"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/limits"
@@ -123,7 +124,7 @@ func (c Config) validate() error {
 func (c Config) file() string {
 	name, isURL := strings.CutPrefix(c.URL, "sqlite:")
 	if isURL {
-		name, _ = strings.CutPrefix(name, "//")
+		name = fileurl.Path(name)
 	}
 	return name
 }

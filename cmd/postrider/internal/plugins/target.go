@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/conn/fileurl"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -30,7 +31,7 @@ func TargetOf(b config.Broker) relay.Target {
 		if plain, err := url.PathUnescape(path); err == nil {
 			path = plain
 		}
-	} else if absolute, err := filepath.Abs(path); err == nil && path != "" {
+	} else if absolute, err := filepath.Abs(fileurl.Path(path)); err == nil && path != "" {
 		path = filepath.ToSlash(absolute)
 	}
 	return relay.Target{Kind: name, Path: strings.Trim(path, "/")}
