@@ -22,12 +22,16 @@ import (
 const commitRest = 20 * time.Millisecond
 
 // numbersCommits reports whether the next commit gets a GTID that can be foreseen. In a
-// replication group it does not.
+// cluster, MySQL's GTIDs have the cluster's UUID, and another node may give out the next one.
 func (f facts) numbersCommits() bool {
 	if f.variables["log_bin"] != "ON" {
 		return false
 	}
-	return f.server.MariaDB || strings.HasPrefix(f.variables["gtid_mode"], "ON") && f.variables["group_replication_group_name"] == ""
+	if f.server.MariaDB {
+		return true
+	}
+	clustered := f.variables["group_replication_group_name"] != "" || f.variables["wsrep_on"] == "ON"
+	return strings.HasPrefix(f.variables["gtid_mode"], "ON") && !clustered
 }
 
 // commitWatch finds out whether anything has committed since it last said so. Its first

@@ -229,7 +229,7 @@ WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATABASE()) AND TABLE_NAME IN (?, ?
 // the expression for the server's identity.
 const queryLogSettings = `
 SELECT ?, DATABASE();
-SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'gtid_mode', 'group_replication_group_name')`
+SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'gtid_mode', 'wsrep_on', 'group_replication_group_name')`
 
 // queryLogEnd returns the file and the offset at which the binary log ends, and the lists of
 // binlog-do-db and binlog-ignore-db. It needs REPLICATION CLIENT.

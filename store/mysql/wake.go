@@ -42,7 +42,7 @@ func restAfter(quiet time.Duration) time.Duration { return min(commitRest+quiet/
 var (
 	errNoDoorbell = fmt.Errorf("with the doorbell off, the outbox %w", ability.ErrPollingOnly)
 	errNoGTIDs    = relay.Hint(fmt.Errorf("a server without a binary log and GTIDs of its own %w", ability.ErrPollingOnly),
-		"turn on log_bin and, on MySQL, gtid_mode, and restart the relays; in a replication group use read: tail; or set doorbell: off")
+		"turn on log_bin and, on MySQL, gtid_mode, and restart the relays; in a replication group or a Percona XtraDB Cluster use read: tail; or set doorbell: off")
 	errRationed = relay.Hint(fmt.Errorf("under max_user_connections, an outbox without its own max_connections %w", ability.ErrPollingOnly),
 		"set max_connections in the relay's databases, so that all relays stay within the user's limit; or set doorbell: off")
 	errElsewhere = fmt.Errorf("an address that leads to several servers %w", ability.ErrPollingOnly)

@@ -172,8 +172,8 @@ func TestListen_NeedsGTIDsAndTheDoorbell(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for _, c := range []struct {
-		log, mode, group string
-		maria, off, want bool
+		log, mode, group, wsrep string
+		maria, off, want        bool
 	}{
 		{log: "ON", mode: "ON", want: true},
 		{log: "ON", maria: true, want: true},
@@ -181,12 +181,15 @@ func TestListen_NeedsGTIDsAndTheDoorbell(t *testing.T) {
 		{log: "OFF", maria: true},
 		{log: "ON", mode: "OFF_PERMISSIVE"},
 		{log: "ON", mode: "ON", group: "g"},
+		{log: "ON", mode: "ON", wsrep: "ON"},
+		{log: "ON", mode: "ON", wsrep: "OFF", want: true},
+		{log: "ON", maria: true, wsrep: "ON", want: true},
 	} {
 		store, err := New(Config{URL: "mysql://relay@db.invalid/shop", NoDoorbell: c.off})
 		must(t, err)
 		store.db.opened.Store(&facts{
 			server:    mysqlserver.Version{MariaDB: c.maria},
-			variables: map[string]string{"log_bin": c.log, "gtid_mode": c.mode, "group_replication_group_name": c.group},
+			variables: map[string]string{"log_bin": c.log, "gtid_mode": c.mode, "group_replication_group_name": c.group, "wsrep_on": c.wsrep},
 		})
 		if err := store.Listen(ctx, nil); errors.Is(err, ability.ErrPollingOnly) == c.want {
 			t.Errorf("%+v: %v", c, err)
