@@ -173,6 +173,7 @@ func TestDeadLetter_OfARestoredRowReplacesTheEarlierOne(t *testing.T) {
 		restore()
 		w.do(operate.Cancel, keyA, 1)
 		w.equal("cancelled", w.list(operate.Dead, operate.Filter{Cause: operate.CancelledClass}), "[a1]")
+		w.equal("by its cause", w.list(operate.Dead, operate.Filter{Cause: "cancelled by an operator"}), "[a1]")
 		w.equal("all dead letters", w.list(operate.Dead, all), "[a1]")
 		w.equal("pending", payloads(w.fetch()), "[]")
 	})

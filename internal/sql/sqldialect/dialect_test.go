@@ -24,6 +24,16 @@ func TestBind_MySQL(t *testing.T) {
 	}
 }
 
+func TestBind_LeavesLiteralsAlone(t *testing.T) {
+	const literals = `'cancelled by an operator', 'it''s the key', '$1', '$."key"', '\', ` + "'`', -- by a writer's $1\n"
+	for d, want := range map[*Dialect]string{MySQL: "`key`, ?", SQLite: "key, ?1", Postgres: "key, $1"} {
+		query, args := d.Bind(literals+"key, $1", []any{"a"})
+		if query != literals+want || len(args) != 1 {
+			t.Errorf("%s: got %s with %v", d.Name, query, args)
+		}
+	}
+}
+
 func TestTime_IsInUTC(t *testing.T) {
 	at := time.Date(2026, 3, 4, 6, 6, 7, 8000, time.FixedZone("", 3600))
 	for d, want := range map[*Dialect]string{Postgres: "'2026-03-04 05:06:07.000008+00'", MySQL: "'2026-03-04 05:06:07.000008'", SQLite: "1772600767000"} {

@@ -3,8 +3,7 @@ package sqldialect
 import (
 	"database/sql"
 	"encoding/hex"
-	"regexp"
-	"strconv"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/internal/sql/silence"
@@ -78,24 +77,19 @@ WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATABASE()) GROUP BY TABLE_NAME`,
 	classify:      classifyMySQL,
 }
 
-var (
-	// reserved matches the columns of Postrider's tables that are reserved words in MySQL.
-	reserved = regexp.MustCompile(`\b(key|by)\b`)
-	numbered = regexp.MustCompile(`\$([0-9]+)`)
-)
-
-// bindMySQL quotes reserved words and replaces each placeholder with a question mark, which
-// MySQL matches with the arguments by position. A statement that already has quoted names was
-// written for MySQL, so its words are left alone.
+// bindMySQL quotes the columns of Postrider's tables that are reserved words, and replaces each
+// placeholder with a question mark, which MySQL matches with the arguments by position. A statement
+// that already has quoted names was written for MySQL, so its words are left alone.
 func bindMySQL(text string, args []any) (string, []any) {
-	if !strings.Contains(text, "`") {
-		text = reserved.ReplaceAllString(text, "`$1`")
-	}
 	var placed []any
-	text = numbered.ReplaceAllStringFunc(text, func(param string) string {
-		n, err := strconv.Atoi(param[1:])
-		if err != nil || n < 1 || n > len(args) {
-			return param
+	hasQuotedNames := strings.Contains(text, "`") && slices.ContainsFunc(token.FindAllString(text, -1), func(t string) bool { return t[0] == '`' })
+	text = token.ReplaceAllStringFunc(text, func(t string) string {
+		if (t == "key" || t == "by") && !hasQuotedNames {
+			return "`" + t + "`"
+		}
+		n, isPlaceholder := placeholderNumber(t)
+		if !isPlaceholder || n > len(args) {
+			return t
 		}
 		placed = append(placed, args[n-1])
 		return "?"

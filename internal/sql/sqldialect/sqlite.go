@@ -14,7 +14,7 @@ const sqliteNow = "(julianday('now') - 2440587.5) * 86400000"
 var SQLite = &Dialect{
 	Name: outbox.SQLite,
 
-	Bind:        func(text string, args []any) (string, []any) { return strings.ReplaceAll(text, "$", "?"), args },
+	Bind:        bindSQLite,
 	placeholder: "?{}",
 	quoteMark:   `"`,
 	Literal:     sqliteLiteral,
@@ -94,3 +94,13 @@ const SQLiteHistoryTime = `WITH RECURSIVE free(at) AS (
 	UNION ALL
 	SELECT at + 1 FROM free WHERE EXISTS (SELECT 1 FROM {{delivered}} WHERE delivered_at = free.at)
 ) SELECT max(at) FROM free`
+
+// bindSQLite writes each placeholder $n as ?n.
+func bindSQLite(text string, args []any) (string, []any) {
+	return token.ReplaceAllStringFunc(text, func(t string) string {
+		if _, isPlaceholder := placeholderNumber(t); isPlaceholder {
+			return "?" + t[1:]
+		}
+		return t
+	}), args
+}
