@@ -34,7 +34,11 @@ type writer struct {
 }
 
 func (w writer) Write(ctx context.Context, events ...outbox.Event) (dbapi.Tx, error) {
-	tx := &transaction{writer: w, events: events}
+	return w.WriteParts(ctx, dbapi.OnePart(events))
+}
+
+func (w writer) WriteParts(ctx context.Context, parts dbapi.Parts) (dbapi.Tx, error) {
+	tx := &transaction{writer: w, parts: parts}
 	if err := repeat(ctx, tx.begin, isTransient); err != nil {
 		return nil, err
 	}
@@ -75,7 +79,7 @@ func repeat(ctx context.Context, f func(context.Context) error, again func(error
 // transaction implements [dbapi.Tx].
 type transaction struct {
 	writer  writer
-	events  []outbox.Event
+	parts   dbapi.Parts
 	session *mongo.Session // nil unless a transaction is open
 }
 
@@ -84,7 +88,9 @@ func (t *transaction) begin(ctx context.Context) (err error) {
 	if t.session, err = mongoapp.Begin(t.writer.client); err != nil {
 		return err
 	}
-	if err = t.writer.events.Write(mongo.NewSessionContext(ctx, t.session), t.events...); err != nil {
+	ctx = mongo.NewSessionContext(ctx, t.session)
+	err = t.parts.Each(func(events []outbox.Event) error { return t.writer.events.Write(ctx, events...) })
+	if err != nil {
 		t.end()
 	}
 	return err

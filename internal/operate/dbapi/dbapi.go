@@ -4,6 +4,7 @@ package dbapi
 
 import (
 	"context"
+	"iter"
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/doctor"
@@ -79,6 +80,31 @@ type Writer interface {
 	// Write inserts the events in a new transaction, which the caller must end. After an
 	// error no transaction is open. An invalid event is an [outbox.ValidationError].
 	Write(ctx context.Context, events ...outbox.Event) (Tx, error)
+	// WriteParts is Write for more events than memory should hold. The index of a validation error
+	// counts within its part.
+	WriteParts(ctx context.Context, parts Parts) (Tx, error)
+}
+
+// Parts yields events in order, some at a time. A writer may go through it more than once, until
+// its transaction has ended.
+type Parts iter.Seq2[[]outbox.Event, error]
+
+// OnePart returns the events as Parts.
+func OnePart(events []outbox.Event) Parts {
+	return func(yield func([]outbox.Event, error) bool) { yield(events, nil) }
+}
+
+// Each calls write for each part, until the first error.
+func (p Parts) Each(write func(events []outbox.Event) error) error {
+	for events, err := range p {
+		if err == nil {
+			err = write(events)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Tx is an open transaction.

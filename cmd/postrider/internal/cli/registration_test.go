@@ -91,12 +91,18 @@ func (o *memoryOutbox) Empty(context.Context) error {
 	return nil
 }
 
-func (o *memoryOutbox) Write(_ context.Context, events ...outbox.Event) (dbapi.Tx, error) {
+func (o *memoryOutbox) Write(ctx context.Context, events ...outbox.Event) (dbapi.Tx, error) {
+	return o.WriteParts(ctx, dbapi.OnePart(events))
+}
+
+func (o *memoryOutbox) WriteParts(_ context.Context, parts dbapi.Parts) (dbapi.Tx, error) {
 	tx := o.store.Begin()
-	for _, e := range events {
-		tx.Insert(relay.Row{Ref: relay.Ref{EventID: e.ID}, Key: relay.Key{Topic: e.Topic, Key: e.Key}, Type: e.Type, Payload: e.Payload})
-	}
-	return memoryTx{tx}, nil
+	return memoryTx{tx}, parts.Each(func(events []outbox.Event) error {
+		for _, e := range events {
+			tx.Insert(relay.Row{Ref: relay.Ref{EventID: e.ID}, Key: relay.Key{Topic: e.Topic, Key: e.Key}, Type: e.Type, Payload: e.Payload})
+		}
+		return nil
+	})
 }
 
 type memoryTx struct{ *memory.Tx }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/cli/eventinput"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -85,7 +87,10 @@ func (c *writeCommand) writeOne(ctx context.Context, d config.Database, hasPaylo
 			return mistake{err}
 		}
 	}
-	if err := c.commitEvents(ctx, d, []outbox.Event{event}); err != nil {
+	if err := refuseCopy(event); err != nil {
+		return mistake{err}
+	}
+	if err := c.commitEvents(ctx, d, dbapi.OnePart([]outbox.Event{event}), event.ID); err != nil {
 		return err
 	}
 	fmt.Fprintln(c.term.stdout, event.ID)
@@ -117,29 +122,65 @@ func (c *writeCommand) writeLines(ctx context.Context, d config.Database) error 
 		in = file
 	}
 	c.announceStdin(name)
-	batch, err := eventinput.Lines{Defaults: defaults, ParseTime: parseMoment}.Read(in)
+	collectSooner(c.loader.env)
+	warning := ""
+	check := func(line int, e outbox.Event) error {
+		if warning == "" {
+			warning = notJSONWarning(line, e)
+		}
+		return checkLine(ctx, e)
+	}
+	batch, err := eventinput.Lines{Defaults: defaults, ParseTime: parseMoment, Check: check}.Read(in)
 	if err != nil {
 		return wrong("%w; no event was written", err)
 	}
-	err = c.commitEvents(ctx, d, batch.Events)
-	if invalid, ok := errors.AsType[*outbox.ValidationError](err); ok {
-		return wrong("line %d: %s: %s; no event was written", batch.Numbers[invalid.Index], invalid.Field, invalid.Reason)
+	defer batch.Close()
+	var first outbox.ID
+	if batch.Len() > 0 {
+		first = batch.ID(0)
 	}
+	err = c.commitEvents(ctx, d, dbapi.Parts(batch.Parts()), first)
 	if errors.Is(err, errCommitUnknown) {
 		return err
 	}
 	if err != nil {
 		return fmt.Errorf("%w; no event was written", err)
 	}
-	warned := false
-	for i, event := range batch.Events {
-		fmt.Fprintln(c.term.stdout, event.ID)
-		if problem := eventinput.JSONProblem(event); problem != "" && !warned {
-			fmt.Fprintf(c.term.stderr, "warning: line %d is the first whose payload is not valid JSON: %s\nhint: %s\n", batch.Numbers[i], problem, notJSONHint)
-			warned = true
-		}
+	ids := bufio.NewWriter(c.term.stdout)
+	for i := range batch.Len() {
+		fmt.Fprintln(ids, batch.ID(i))
 	}
-	fmt.Fprintf(c.term.stderr, "events written: %d\n", len(batch.Events))
+	_ = ids.Flush() // the events are written all the same
+	fmt.Fprintf(c.term.stderr, "%sevents written: %d\n", warning, batch.Len())
+	return nil
+}
+
+// notJSONWarning returns "" unless the payload should be JSON and is not.
+func notJSONWarning(line int, e outbox.Event) string {
+	problem := eventinput.JSONProblem(e)
+	if problem == "" {
+		return ""
+	}
+	return fmt.Sprintf("warning: line %d is the first whose payload is not valid JSON: %s\nhint: %s\n", line, problem, notJSONHint)
+}
+
+// checkLine applies the writer's rules before the transaction begins.
+func checkLine(ctx context.Context, e outbox.Event) error {
+	err := refuseCopy(e)
+	if err == nil {
+		_, err = outbox.Config{MaxPayload: eventinput.MaxPayload}.Prepare(ctx, e)
+	}
+	if invalid, ok := errors.AsType[*outbox.ValidationError](err); ok {
+		return fmt.Errorf("%s: %s", invalid.Field, invalid.Reason)
+	}
+	return err
+}
+
+// refuseCopy refuses an event that would bypass its route, and reach one branch alone.
+func refuseCopy(e outbox.Event) error {
+	if _, branch := relay.CutBranch(e.Topic); branch != "" {
+		return &outbox.ValidationError{Field: "topic", Reason: "has U+001F before @, which marks a relay's copies for a branch"}
+	}
 	return nil
 }
 
@@ -154,13 +195,8 @@ func (c *writeCommand) announceStdin(source string) {
 // connection was lost.
 var errCommitUnknown = errors.New("the commit failed, and it is unknown whether anything was written")
 
-// commitEvents writes events in one transaction.
-func (c *writeCommand) commitEvents(ctx context.Context, d config.Database, events []outbox.Event) error {
-	for i, e := range events {
-		if _, branch := relay.CutBranch(e.Topic); branch != "" { // it would bypass the route, and reach that branch alone
-			return mistake{&outbox.ValidationError{Field: "topic", Index: i, Reason: "has U+001F before @, which marks a relay's copies for a branch"}}
-		}
-	}
+// commitEvents writes events in one transaction. first is the id of the first, or zero if there is none.
+func (c *writeCommand) commitEvents(ctx context.Context, d config.Database, events dbapi.Parts, first outbox.ID) error {
 	db, err := c.conn.open(ctx, d, false)
 	if err != nil {
 		return err
@@ -170,16 +206,16 @@ func (c *writeCommand) commitEvents(ctx context.Context, d config.Database, even
 	if err != nil {
 		return mistake{err}
 	}
-	tx, err := writer.Write(ctx, events...)
+	tx, err := writer.WriteParts(ctx, events)
 	if err != nil {
 		if _, ok := errors.AsType[*outbox.ValidationError](err); ok {
 			return mistake{err}
 		}
 		return explain(d, err)
 	}
-	if err := tx.Commit(); err != nil && len(events) > 0 {
+	if err := tx.Commit(); err != nil && !first.IsZero() {
 		return explain(d, relay.Hint(fmt.Errorf("%w: %w", errCommitUnknown, err),
-			fmt.Sprintf(`either all events were written or none; "postrider why %s" shows which`, events[0].ID)))
+			fmt.Sprintf(`either all events were written or none; "postrider why %s" shows which`, first)))
 	}
 	return nil
 }

@@ -261,11 +261,15 @@ type sqlWriter struct {
 }
 
 func (w sqlWriter) Write(ctx context.Context, events ...outbox.Event) (dbapi.Tx, error) {
+	return w.WriteParts(ctx, dbapi.OnePart(events))
+}
+
+func (w sqlWriter) WriteParts(ctx context.Context, parts dbapi.Parts) (dbapi.Tx, error) {
 	tx, err := w.db.BeginTx(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	if err := w.writer.Write(ctx, tx, events...); err != nil {
+	if err := parts.Each(func(events []outbox.Event) error { return w.writer.Write(ctx, tx, events...) }); err != nil {
 		tx.Rollback() //nolint:errcheck // the first error says more
 		return nil, err
 	}

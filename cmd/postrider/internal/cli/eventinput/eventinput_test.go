@@ -65,15 +65,15 @@ func TestJSONProblem(t *testing.T) {
 func TestLines_ReadsEveryField(t *testing.T) {
 	id, long := outbox.NewID(), `"`+strings.Repeat("x", 500_000)+`"`
 	shared := map[string]string{"a": "flag", "b": "flag"}
-	batch, err := Lines{Defaults: outbox.Event{Topic: "t", Headers: shared}, ParseTime: parseTime}.Read(strings.NewReader(
-		byteOrderMark + `{"payload": {"n": 12345678901234567890, "s": "<é>"}}` + "\r\n\r\n \t\n" +
-			`{"topic":"u","key":17,"type":"made","payload":null,"headers":{"b":"line"},"id":"` + id.String() +
-			`","at":"2030-01-02T03:04:05Z","schema_version":2,"subject_version":3}` + "\n" +
-			`{"content_type":"text/plain","payload":"a\nb"}` + "\n" +
-			`{"payload_base64":"AP8="}` + "\n" +
-			`{"payload_base64":""}` + "\n" +
-			`{"key":"k","tombstone":true}` + "\n" +
-			`{"payload":` + long + `}`))
+	batch, err := readAll(t, Lines{Defaults: outbox.Event{Topic: "t", Headers: shared}, ParseTime: parseTime}, strings.NewReader(
+		byteOrderMark+`{"payload": {"n": 12345678901234567890, "s": "<é>"}}`+"\r\n\r\n \t\n"+
+			`{"topic":"u","key":17,"type":"made","payload":null,"headers":{"b":"line"},"id":"`+id.String()+
+			`","at":"2030-01-02T03:04:05Z","schema_version":2,"subject_version":3}`+"\n"+
+			`{"content_type":"text/plain","payload":"a\nb"}`+"\n"+
+			`{"payload_base64":"AP8="}`+"\n"+
+			`{"payload_base64":""}`+"\n"+
+			`{"key":"k","tombstone":true}`+"\n"+
+			`{"payload":`+long+`}`))
 	testutil.Must(t, err)
 	want := []outbox.Event{
 		{Topic: "t", Headers: shared, Payload: []byte(`{"n": 12345678901234567890, "s": "<é>"}`)},
@@ -123,7 +123,7 @@ func TestLines_NamesTheBadLineAndQuotesNoValue(t *testing.T) {
 		`{"topic":"t","content_type":"a/b","payload":[1]}`: "payload: must be a string",
 		strings.Repeat("x", maxLine):                       "longer than 8 MiB",
 	} {
-		batch, err := Lines{ParseTime: parseTime}.Read(strings.NewReader(first + "\n\n" + line + "\n"))
+		batch, err := readAll(t, Lines{ParseTime: parseTime}, strings.NewReader(first+"\n\n"+line+"\n"))
 		if err == nil || !strings.HasPrefix(err.Error(), "line 3: "+want) || strings.Contains(err.Error()+relay.HintOf(err), secret) || batch.Events != nil {
 			t.Errorf("%.60s: got %v and %d events, want %q", line, err, len(batch.Events), want)
 		}
@@ -134,7 +134,7 @@ func FuzzLines(f *testing.F) {
 	f.Add(byteOrderMark + `{"payload":{"a":[1]},"key":-17,"headers":{"a":"b"}}` + "\r\n\n" + `{"tombstone":true}`)
 	f.Add(`{"content_type":"text/plain","payload":"\u0000","at":"2030-01-02T03:04:05Z"}`)
 	f.Fuzz(func(t *testing.T, text string) {
-		batch, err := Lines{Defaults: outbox.Event{Topic: "t"}, ParseTime: parseTime}.Read(strings.NewReader(text))
+		batch, err := readAll(t, Lines{Defaults: outbox.Event{Topic: "t"}, ParseTime: parseTime}, strings.NewReader(text))
 		if err != nil && !strings.HasPrefix(err.Error(), "line ") {
 			t.Fatalf("the error names no line: %v", err)
 		}
@@ -153,7 +153,7 @@ func FuzzLines(f *testing.F) {
 
 func TestLines_AtMayBeAUnixTimestamp(t *testing.T) {
 	parse := func(text string) (time.Time, error) { return input.Time(text, time.Now(), input.Future) }
-	batch, err := Lines{ParseTime: parse}.Read(strings.NewReader(`{"topic":"t","payload":1,"at":1798250000}`))
+	batch, err := readAll(t, Lines{ParseTime: parse}, strings.NewReader(`{"topic":"t","payload":1,"at":1798250000}`))
 	if err != nil || batch.Events[0].AvailableAt.Unix() != 1798250000 {
 		t.Errorf("%+v, %v", batch, err)
 	}
