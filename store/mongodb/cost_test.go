@@ -3,6 +3,10 @@ package mongodb
 import (
 	"testing"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/test/costtest"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -16,8 +20,19 @@ func TestCost(t *testing.T) {
 		s := newSetup(t)
 		meter, url := costtest.MongoDB(t, s.Outbox.Database(), s.url)
 		store := s.open(t, func(c *Config) { c.URL = url })
-		return costtest.Outbox{Store: store, Backend: store.OperatorBackend(), Meter: meter, Write: s.writeEvents}
+		return costtest.Outbox{Store: store, Backend: store.OperatorBackend(), Meter: meter, Write: s.writeEvents, MarkBehind: s.markBehind}
 	})
+}
+
+func (s *setup) markBehind(t testing.TB, rows []relay.Row) (rollback func()) {
+	session, err := s.Outbox.Database().Client().StartSession()
+	testutil.Must(t, err)
+	testutil.Must(t, session.StartTransaction())
+	_, err = s.Outbox.UpdateMany(mongo.NewSessionContext(t.Context(), session),
+		bson.M{"seq": bson.M{"$gte": mongobase.SeqOf(rows[0].ID), "$lte": mongobase.SeqOf(rows[len(rows)-1].ID)}},
+		bson.A{bson.M{"$set": bson.M{"held": relay.HeldBehind, "lane": mongobase.LaneWhenHeld()}}})
+	testutil.Must(t, err)
+	return func() { session.EndSession(t.Context()) }
 }
 
 func (s *setup) writeEvents(t testing.TB, events []outbox.Event) {

@@ -36,15 +36,24 @@ func TestCost_MySQL(t *testing.T) {
 	costSuite(t, testenv.StartMySQL(t, testenv.MySQLConfig{}))
 }
 
+// MariaDB caches the results of a subquery, so CI needs this case on MySQL. The test is not parallel,
+// because its counters are those of the shared server.
+func TestCost_MySQLBesideAnOpenSettlement(t *testing.T) {
+	costtest.RunOpenSettlement(t, meteredOutbox(t, testenv.MySQL(t)))
+}
+
 func costSuite(t *testing.T, server *testenv.MySQLServer) {
-	costtest.Run(t, func(t *testing.T) costtest.Outbox {
-		s := newSetup(t, newDatabase(t, server), outbox.Names{Prefix: "outbox"})
-		meter, url := costtest.MySQL(t, s.DB, server.URL(s.relayUser, s.database.name))
-		return costtest.Outbox{
-			Store:   s.open(t, func(c *Config) { c.URL = url }),
-			Backend: sqlops.New(openDB(t, url), outbox.MySQL, s.names),
-			Meter:   meter, Write: costtest.WriteSQL(s.DB, outbox.MySQL, s.names),
-			Analyze: func(t testing.TB) { s.Exec(t, "ANALYZE TABLE {{outbox}}, {{dead}}, {{delivered}}, {{control}}") },
-		}
-	}, costExceptions...)
+	costtest.Run(t, func(t *testing.T) costtest.Outbox { return meteredOutbox(t, server) }, costExceptions...)
+}
+
+func meteredOutbox(t *testing.T, server *testenv.MySQLServer) costtest.Outbox {
+	s := newSetup(t, newDatabase(t, server), outbox.Names{Prefix: "outbox"})
+	meter, url := costtest.MySQL(t, s.DB, server.URL(s.relayUser, s.database.name))
+	return costtest.Outbox{
+		Store:   s.open(t, func(c *Config) { c.URL = url }),
+		Backend: sqlops.New(openDB(t, url), outbox.MySQL, s.names),
+		Meter:   meter, Write: costtest.WriteSQL(s.DB, outbox.MySQL, s.names),
+		MarkBehind: costtest.MarkBehindSQL(s.DB, outbox.MySQL, s.names),
+		Analyze:    func(t testing.TB) { s.Exec(t, "ANALYZE TABLE {{outbox}}, {{dead}}, {{delivered}}, {{control}}") },
+	}
 }

@@ -33,22 +33,20 @@ func (g *shortGuess) plan(q relay.FetchQuery, floors *horizon.Floors) *shortRead
 	if partial || g.backlog.Load() || floors != nil && len(floors.Behind(nil)) > 0 {
 		return nil
 	}
-	commits := q.Peek && floors == nil
-	return &shortRead{held: g.held.Load(), commits: commits, single: commits && !g.paused.Load() && !g.unusual.Load()}
+	commits := q.Peek && floors == nil && !g.held.Load()
+	return &shortRead{commits: commits, single: commits && !g.paused.Load() && !g.unusual.Load()}
 }
 
-func (g *shortGuess) learn(f *relay.Fetched, held, peek bool) {
+func (g *shortGuess) learn(f *relay.Fetched, peek bool) {
 	if !peek {
 		g.unusual.Store(false)
 	}
 	g.backlog.Store(f.More || len(f.Rows) > shortRows/2)
-	g.held.Store(held)
 	g.paused.Store(len(f.Paused) > 0)
 }
 
 // shortRead is one attempt to read all ready rows.
 type shortRead struct {
-	held     bool // it looks up whether keys are closed
 	commits  bool // its round trip ends the snapshot
 	single   bool // it is one statement
 	taken    topicRead
@@ -65,7 +63,7 @@ func (f *fetch) readShort(ctx context.Context, outside rawSQL) []statement {
 		}
 	}
 	limit, take := f.takeShort()
-	statements := []statement{{bind(within(ctx, query), f.closedKey(f.short.held), outside, limit), take}}
+	statements := []statement{{bind(within(ctx, query), outside, limit), take}}
 	if f.short.commits {
 		statements = append(statements, statement{text: "COMMIT"})
 	}
@@ -88,14 +86,13 @@ func (f *fetch) acceptShort() bool {
 	if f.short == nil {
 		return false
 	}
-	if !f.short.overflow && (f.short.held || !f.held) {
-		byID := func(a, b relay.Row) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) }
-		slices.SortFunc(f.out.Rows, byID)
-		slices.SortFunc(f.out.Closed, byID)
+	unchecked := f.short.commits && f.held
+	if !f.short.overflow && !unchecked {
+		slices.SortFunc(f.out.Rows, func(a, b relay.Row) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
 		return true
 	}
-	f.rows += len(f.out.Rows) + len(f.out.Closed)
+	f.rows += len(f.out.Rows)
 	f.bytes += f.short.taken.bytes
-	f.out.Rows, f.out.Closed, f.waste = nil, nil, 0
+	f.out.Rows, f.waste = nil, 0
 	return false
 }

@@ -35,7 +35,7 @@ func (f *fetch) readSingle(ctx context.Context, c *conn) (bool, error) {
 	f.out.Probed = make(map[relay.RowID]relay.Ref, len(probes))
 	limit, take := f.takeShort()
 	query := bind(within(ctx, controlsFor(ctx, f.db.sql.peek)), rawSQL(identityOf(opened.server)), rawSQL("NULL"), rawSQL(f.db.sql.anyHeld),
-		intList(probes), f.closedKey(f.short.held), skipping(slices.DeleteFunc(slices.Clone(f.q.Skip), isProbed)), limit+len(probes))
+		intList(probes), skipping(slices.DeleteFunc(slices.Clone(f.q.Skip), isProbed)), limit+len(probes))
 	usual := false
 	read := func(v row) error {
 		f.out.Now, f.out.Server, f.held = moment(v[0]), text(v[1]), integer(v[5]) != 0

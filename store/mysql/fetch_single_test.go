@@ -64,12 +64,13 @@ func TestPeek_ATransactionDecidesWhatOneStatementCannot(t *testing.T) {
 		s.Exec(t, insertEvent)
 		first := fetchRows(t, store, relay.FetchQuery{}).Rows[0]
 		for _, step := range []struct {
-			change string
-			want   outbox.ID
-		}{{"UPDATE {{outbox}} SET held = 'blocked'", first.EventID}, {"DELETE FROM {{outbox}}", outbox.ID{}}} {
+			change  string
+			want    outbox.ID
+			selects []int // the single statement is tried only once, and not while a row is held
+		}{{"UPDATE {{outbox}} SET held = 'blocked'", first.EventID, []int{3, 3}}, {"DELETE FROM {{outbox}}", outbox.ID{}, []int{4, 3}}} {
 			s.Exec(t, step.change)
 			fetchRows(t, store, relay.FetchQuery{})
-			for _, want := range []int{4, 3} { // the single statement is tried only once
+			for _, want := range step.selects {
 				f, selects := peekAfter(t, store, first)
 				if got, ok := f.Probed[first.ID]; !ok || got.EventID != step.want || selects != want {
 					t.Errorf("%s: probed %v in %d statements, want %d", step.change, f.Probed, selects, want)

@@ -47,21 +47,21 @@ func TestS22_S53_PlansOfTheHotStatements(t *testing.T) {
 			skip = append(skip, relay.IntID(int64(1+2*i)))
 		}
 		refs := refList([]*relay.Ref{{ID: relay.IntID(1)}, {ID: relay.IntID(2)}})
-		topic, closed := bytesValue("bench"), rawSQL(store.db.sql.closedKey)
+		topic := bytesValue("bench")
 		first := func(text string) string { before, _, _ := strings.Cut(text, ";"); return before }
 		peek := func(probes []int64, outside rawSQL) string {
-			return bind(controlsFor(t.Context(), store.db.sql.peek), rawSQL("''"), rawSQL("NULL"), rawSQL(store.db.sql.anyHeld), intList(probes), closed, outside, 100)
+			return bind(controlsFor(t.Context(), store.db.sql.peek), rawSQL("''"), rawSQL("NULL"), rawSQL(store.db.sql.anyHeld), intList(probes), outside, 100)
 		}
 		plans := map[string]struct{ query, key string }{
-			"fetch":            {bind(store.db.sql.rows, closed, topic, notInFlight(nil), rawSQL(""), 100), "hot"},
-			"fetch in flight":  {bind(store.db.sql.rows, closed, topic, notInFlight(skip), inLanes(&relay.Lanes{7}), 100), "hot"},
+			"fetch":            {bind(store.db.sql.rows, topic, notInFlight(nil), rawSQL(""), 100), "hot"},
+			"fetch in flight":  {bind(store.db.sql.rows, topic, notInFlight(skip), inLanes(&relay.Lanes{7}), 100), "hot"},
 			"peek":             {peek(nil, ""), "retry"},
 			"peek in flight":   {peek([]int64{1}, skipping(skip[1:3])), "retry"},
 			"peek, scattered":  {peek([]int64{1}, skipping(skip[1:])), "retry"},
-			"short fetch":      {bind(store.db.sql.allRows, closed, rawSQL(""), 100), "retry"},
-			"short in flight":  {bind(store.db.sql.allRows, closed, notInFlight(skip[:3]), 100), "retry"},
-			"short with floor": {bind(store.db.sql.allFresh, closed, notInFlight(skip[:3])+" AND o.id > 1", 100), "PRIMARY"},
-			"fetch, scattered": {bind(store.db.sql.rows, closed, topic, skipping(skip), inLanes(&relay.Lanes{7}), 100), "hot"},
+			"short fetch":      {bind(store.db.sql.allRows, rawSQL(""), 100), "retry"},
+			"short in flight":  {bind(store.db.sql.allRows, notInFlight(skip[:3]), 100), "retry"},
+			"short with floor": {bind(store.db.sql.allFresh, notInFlight(skip[:3])+" AND o.id > 1", 100), "PRIMARY"},
+			"fetch, scattered": {bind(store.db.sql.rows, topic, skipping(skip), inLanes(&relay.Lanes{7}), 100), "hot"},
 			"claim":            {bind(store.db.sql.claim, topic, 100), "hot"},
 			"claim of retries": {bind(store.db.sql.claimRetries, store.db.cfg.longestWait(t.Context()), bytesList(nil), 100), "retry"},
 			"due":              {first(bind(store.db.sql.due, bytesList(nil), rawSQL(""), int64(1), bytesList(nil), rawSQL(""))), "retry"},
@@ -71,6 +71,7 @@ func TestS22_S53_PlansOfTheHotStatements(t *testing.T) {
 			"split a range":    {bind(store.db.sql.removeRange, inRange([]*relay.Ref{{ID: relay.IntID(1)}, {ID: relay.IntID(1 << 40)}})), "PRIMARY"},
 			"split singles":    {bind(store.db.sql.removeSingles, rawSQL("'[1,2]'")), "PRIMARY"},
 			"probe":            {bind(store.db.sql.probe, hasID(skip[:maxRuns])), "PRIMARY"},
+			"closed keys":      {bind(store.db.sql.closed, hasID(skip[:3])), "PRIMARY"},
 			"first of a key":   {bind(store.db.sql.firstOfKey, rawSQL("0"), hasID(skip[:3])), "PRIMARY"},
 			"mark":             {first(bind(store.db.sql.mark, refs, rawSQL("o.held = 'blocked'"))), "PRIMARY"},
 		}
@@ -123,7 +124,7 @@ func TestS24_ABacklogCostsOtherTopicsNothing(t *testing.T) {
 			return n
 		}
 		before := read()
-		for _, query := range []string{bind(store.db.sql.topics, 100), bind(store.db.sql.rows, rawSQL("0"), bytesValue("small"), rawSQL(""), rawSQL(""), 100)} {
+		for _, query := range []string{bind(store.db.sql.topics, 100), bind(store.db.sql.rows, bytesValue("small"), rawSQL(""), rawSQL(""), 100)} {
 			rows, err := conn.QueryContext(t.Context(), query)
 			must(t, err)
 			for rows.Next() {

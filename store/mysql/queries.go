@@ -35,7 +35,7 @@ type queries struct {
 	newTopics, heldTopics, allFresh     string
 	readyUpTo, firstOfKey, needKeyIndex string
 	version, closedKey, untilScheduled  string
-	anyHeld, peek                       string
+	anyHeld, peek, closed               string
 	records, ownRecords                 string
 	setRecords, dropControls            string
 	readFence, nextTopic                string
@@ -51,7 +51,7 @@ func newQueries(c Config) queries {
 		return c.expand(strings.NewReplacer("/columns/", rowColumns, "/moved/", movedColumns, "/into/", strings.ReplaceAll(movedColumns, "o.", ""), "/payload/", historyPayload(c.History)).Replace(sql))
 	}
 	return queries{
-		closedKey: x(closedKey), untilScheduled: x(untilScheduled), anyHeld: x(anyHeld), peek: x(queryPeek),
+		closedKey: x(closedKey), untilScheduled: x(untilScheduled), anyHeld: x(anyHeld), peek: x(queryPeek), closed: x(queryClosed),
 		next: x(queryNext), due: x(queryDue), paused: x(queryPaused), topics: x(queryTopics), rows: x(queryRows),
 		readyRows: x(queryReadyRows), wantedTopics: x(queryWantedTopics),
 		pause: x(queryPause), probe: x(queryProbe), state: x(queryState), allRows: x(queryAllRows),

@@ -64,10 +64,9 @@ const (
 // Index: outbox_hot in its order, so that it ends at the limit; it also knows the
 // lane. Locks: none.
 //
-// whether the row's key is closed (closedKey, or 0 while nothing is held), topic,
-// ids to leave out (notInFlight), lanes, limit.
+// topic, ids to leave out (notInFlight), lanes, limit.
 const queryRows = `
-SELECT /columns/, ? FROM {{outbox}} o FORCE INDEX ({{name:outbox_hot}})
+SELECT /columns/ FROM {{outbox}} o FORCE INDEX ({{name:outbox_hot}})
 WHERE o.topic = ? AND o.state = 0 AND o.held_key = '' ? ?
 ORDER BY o.id LIMIT ?`
 
@@ -76,9 +75,9 @@ ORDER BY o.id LIMIT ?`
 //
 // Index: outbox_retry. Locks: none.
 //
-// closedKey or 0, conditions on the id, limit.
+// conditions on the id, limit.
 const queryAllRows = `
-SELECT /columns/, ? FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
+SELECT /columns/ FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
 WHERE o.state = 0 AND o.due_at IS NULL ? LIMIT ?`
 
 // queryAllFresh is queryAllRows for the rows above a horizon. A range ends only at a live row, so
@@ -86,7 +85,7 @@ WHERE o.state = 0 AND o.due_at IS NULL ? LIMIT ?`
 //
 // Index: the primary key. Locks: none.
 const queryAllFresh = `
-SELECT /columns/, ? FROM {{outbox}} o FORCE INDEX (PRIMARY) WHERE o.state = 0 ? LIMIT ?`
+SELECT /columns/ FROM {{outbox}} o FORCE INDEX (PRIMARY) WHERE o.state = 0 ? LIMIT ?`
 
 // queryProbe finds the events that have some ids.
 //
@@ -96,7 +95,16 @@ SELECT /columns/, ? FROM {{outbox}} o FORCE INDEX (PRIMARY) WHERE o.state = 0 ? 
 const queryProbe = `
 SELECT o.id, o.event_id FROM {{outbox}} o FORCE INDEX (PRIMARY) WHERE ?`
 
-// closedKey looks up whether a row's key has a held row: one descent of outbox_hot.
+// queryClosed says for some rows whether their keys are closed.
+//
+// Index: the primary key, and closedKey for each row. Locks: none.
+//
+// ids (hasID).
+const queryClosed = `
+SELECT o.id, ` + closedKey + ` FROM {{outbox}} o FORCE INDEX (PRIMARY) WHERE ?`
+
+// closedKey looks up whether a row's key has a held row: one descent of outbox_hot, which passes
+// the key's uncommitted and deleted marks (fetch_keys.go).
 const closedKey = "o.`key` <> '' AND EXISTS (SELECT 1 FROM {{outbox}} h FORCE INDEX ({{name:outbox_hot}}) " +
 	"WHERE h.topic = o.topic AND h.state = 2 AND h.held_key = o.`key`)"
 
@@ -140,7 +148,7 @@ const headOfKey = `(o.held_key = '' OR o.id = (SELECT h.id FROM {{outbox}} h FOR
 //
 // Index: two descents of outbox_retry. Locks: none.
 //
-// the server's identity, untilScheduled or NULL, anyHeld or a guess.
+// the server's identity, untilScheduled or NULL, anyHeld or TRUE.
 const queryState = `
 SELECT UTC_TIMESTAMP(6), ?, @@global.read_only, EXISTS (SELECT 1 FROM {{control}} c WHERE NOT ` + isGuard + `), ?, ?`
 
@@ -149,12 +157,12 @@ SELECT UTC_TIMESTAMP(6), ?, @@global.read_only, EXISTS (SELECT 1 FROM {{control}
 //
 // Index: outbox_retry. Locks: none.
 //
-// the values of queryState, the ids that need no payload, closedKey or 0, conditions on the id, limit.
-var queryPeek = queryState + ", " + strings.Replace(rowColumns, "IF(LENGTH(o.payload)", "IF(o.id IN (?) OR LENGTH(o.payload)", 1) + `, ?
+// the values of queryState, the ids that need no payload, conditions on the id, limit.
+var queryPeek = queryState + ", " + strings.Replace(rowColumns, "IF(LENGTH(o.payload)", "IF(o.id IN (?) OR LENGTH(o.payload)", 1) + `
 FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}}) RIGHT JOIN (SELECT 1) AS always_one
 ON o.state = 0 AND o.due_at IS NULL ? LIMIT ?`
 
-// anyHeld passes the deleted rows that were held, so a peek with floors guesses instead.
+// anyHeld passes the deleted rows that were held, so a peek with floors leaves it out.
 const anyHeld = `EXISTS (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}}) WHERE state = 2)`
 
 // untilScheduled is the microseconds until the earliest scheduled row is due, or NULL if there is

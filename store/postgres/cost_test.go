@@ -22,6 +22,10 @@ var costExceptions = []costtest.Exception{
 		Calls: []string{"SetBranches", "SetBranches none", "WaitingBranches"}, Counts: costtest.Rows, With: costtest.WaitingTopics,
 		Reason: "under the database's collation, the copies of a topic are no range of the index, so it lists the topics",
 	},
+	{
+		Calls: []string{"Fetch", "Fetch peek", "Fetch without a topic"}, Counts: costtest.Rows, With: costtest.OpenMarks,
+		Reason: "its one statement looks up the key of each row, but passes about 20 uncommitted marks with one page",
+	},
 }
 
 var informedChoices = []costtest.Exception{
@@ -79,5 +83,6 @@ func (s *setup) metered(t testing.TB) costtest.Outbox {
 		Store:   s.open(t, func(c *Config) { c.URL, c.DirectURL = url, url }),
 		Backend: sqlops.New(db, outbox.Postgres, s.names),
 		Meter:   meter, Write: costtest.WriteSQL(s.DB, outbox.Postgres, s.names),
+		MarkBehind: costtest.MarkBehindSQL(s.DB, outbox.Postgres, s.names),
 	}
 }

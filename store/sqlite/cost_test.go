@@ -29,9 +29,10 @@ func TestCost_SQLite(t *testing.T) {
 		name, db := newFile(t, "PRAGMA page_size = 512")
 		db.SetMaxOpenConns(1)
 		return costtest.Outbox{
-			Store:   openStore(t, name, func(c *Config) { c.URL, c.DB = "", db }),
-			Backend: sqlops.New(db, outbox.SQLite, outbox.Names{}),
-			Write:   costtest.WriteSQL(db, outbox.SQLite, outbox.Names{}),
+			Store:      openStore(t, name, func(c *Config) { c.URL, c.DB = "", db }),
+			Backend:    sqlops.New(db, outbox.SQLite, outbox.Names{}),
+			Write:      costtest.WriteSQL(db, outbox.SQLite, outbox.Names{}),
+			MarkBehind: costtest.MarkBehindSQL(application(t, name), outbox.SQLite, outbox.Names{}),
 			Meter: func(t testing.TB, f func()) costtest.Cost {
 				before := pagesVisited(t, db)
 				f()

@@ -19,6 +19,9 @@ type Cost struct {
 	Rows int64
 	// Bytes are those of both directions.
 	Bytes int64
+	// Pages are the reads of the database's buffer pool, or 0 if it does not tell. Unlike Rows, they
+	// include the entries that the snapshot cannot see.
+	Pages int64
 	// Worst describes the scan that examined the most rows, if the database tells.
 	Worst string
 

@@ -16,15 +16,26 @@ func MySQL(t testing.TB, admin *sql.DB, url string) (_ Meter, metered string) {
 	_, err := admin.ExecContext(t.Context(), "SET GLOBAL innodb_monitor_enable = 'icp_no_match'")
 	testutil.Must(t, err)
 	first := serverReads(t, admin)
+	pageReads(t, admin)
+	pageReads(t, admin)
 	own := serverReads(t, admin) - first // reading the counters raises them
 	w := &wire{copyReplies: io.Copy}
 	return func(t testing.TB, f func()) Cost {
 		t.Helper()
 		before := serverReads(t, admin)
+		pages := pageReads(t, admin)
 		cost := w.measure(f)
+		cost.Pages = pageReads(t, admin) - pages
 		cost.Rows = max(serverReads(t, admin)-before-own, 0)
 		return cost
 	}, w.listen(t, url, nil)
+}
+
+func pageReads(t testing.TB, admin *sql.DB) (pages int64) {
+	t.Helper()
+	row := admin.QueryRowContext(t.Context(), "SHOW GLOBAL STATUS LIKE 'Innodb_buffer_pool_read_requests'")
+	testutil.Must(t, row.Scan(new(string), &pages))
+	return pages
 }
 
 // serverReads includes the index entries that InnoDB rejects by itself, which no handler sees.

@@ -20,7 +20,7 @@ import (
 const explainAll = `DO $$ DECLARE setting text; BEGIN
 	FOREACH setting IN ARRAY ARRAY['session_preload_libraries = auto_explain', 'auto_explain.log_min_duration = 0',
 		'auto_explain.log_analyze = on', 'auto_explain.log_timing = off', 'auto_explain.log_nested_statements = on',
-		'auto_explain.log_format = json', 'auto_explain.log_level = info']
+		'auto_explain.log_buffers = on', 'auto_explain.log_format = json', 'auto_explain.log_level = info']
 	LOOP EXECUTE format('ALTER DATABASE %I SET %s', current_database(), setting); END LOOP;
 END $$`
 
@@ -42,6 +42,7 @@ func Postgres(t testing.TB, admin *sql.DB, url string) (_ Meter, metered string)
 				Plan planNode
 			}
 			testutil.Must(t, json.NewDecoder(bytes.NewReader(text)).Decode(&statement))
+			cost.Pages += statement.Plan.Hits + statement.Plan.Misses
 			statement.Plan.addTo(&cost, statement.Text)
 		}
 		return cost
@@ -97,6 +98,8 @@ type planNode struct {
 	Returned  float64 `json:"Actual Rows"`
 	Filtered  float64 `json:"Rows Removed by Filter"`
 	Rechecked float64 `json:"Rows Removed by Index Recheck"`
+	Hits      int64   `json:"Shared Hit Blocks"` // includes those of Plans, as Misses does
+	Misses    int64   `json:"Shared Read Blocks"`
 	Plans     []planNode
 }
 

@@ -21,6 +21,9 @@ type Outbox struct {
 	Meter   Meter
 	// Write commits events.
 	Write func(t testing.TB, events []outbox.Event)
+	// MarkBehind holds the given rows as a settlement does, in a transaction that it leaves open until
+	// the caller rolls it back. The rows have consecutive ids.
+	MarkBehind func(t testing.TB, rows []relay.Row) (rollback func())
 	// Analyze, if set, is called after the tables have grown.
 	Analyze func(t testing.TB)
 }
@@ -67,6 +70,7 @@ func Run(t *testing.T, open func(t *testing.T) Outbox, exceptions ...Exception) 
 			compare(t, open(t), g.growth, exceptions)
 		})
 	}
+	t.Run("open settlement", func(t *testing.T) { RunOpenSettlement(t, open(t), exceptions...) })
 }
 
 // repeats is how often the script is played again while a count looks too high. The lowest count

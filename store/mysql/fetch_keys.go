@@ -1,0 +1,97 @@
+package mysql
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// The look-up of a key passes all its index entries that the snapshot cannot see, such as the marks
+// of a settlement that has not committed. MySQL repeats a subquery for each row, so a fetch reads its
+// rows first, and then looks up each of their keys once.
+
+// keysPerLookUp keeps the list of a statement below 1000, which MariaDB would make into a subquery.
+const keysPerLookUp = 900
+
+// checksKeys reports whether the rows count only after their keys were looked up.
+func (f *fetch) checksKeys() bool { return f.held || f.floors != nil }
+
+// end sets the rows of closed keys aside, checks that the floors hid no earlier row of any key, and
+// ends the snapshot.
+func (f *fetch) end(ctx context.Context, c *conn) error {
+	var keys map[int64]relay.Key
+	if f.checksKeys() {
+		keys = oneOfEachKey(f.out.Rows)
+	}
+	closed := map[relay.Key]bool{}
+	var statements []statement
+	for ids := range slices.Chunk(slices.Sorted(maps.Keys(keys)), keysPerLookUp) {
+		statements = append(statements, f.lookUp(ids, keys, closed))
+	}
+	began := time.Now()
+	if err := f.send(ctx, c, append(statements, statement{text: "COMMIT"})...); err != nil {
+		return err
+	}
+	if f.floors != nil && len(keys) > 0 {
+		f.out.Exempt = f.floorer.checks.exempt(len(keys), time.Since(began))
+	}
+	f.setAside(closed)
+	return nil
+}
+
+// lookUp returns the statement that notes in closed whether the keys of some rows are.
+func (f *fetch) lookUp(ids []int64, keys map[int64]relay.Key, closed map[relay.Key]bool) statement {
+	note := func(v row) error {
+		closed[keys[integer(v[0])]] = integer(v[len(v)-1]) != 0
+		return nil
+	}
+	rowIDs, rows := make([]relay.RowID, len(ids)), make(map[relay.Key]int64, len(ids))
+	for i, id := range ids {
+		rowIDs[i] = relay.IntID(id)
+		rows[keys[id]] = id
+	}
+	if f.floors == nil {
+		return statement{bind(f.db.sql.closed, hasID(rowIDs)), note}
+	}
+	isClosed := rawSQL("0")
+	if f.held {
+		isClosed = rawSQL(f.db.sql.closedKey)
+	}
+	check := f.floorer.checkKeys(f.floors, rows, nil, isClosed)
+	return statement{check.text, func(v row) error {
+		if err := check.read(v); err != nil {
+			return err
+		}
+		return note(v)
+	}}
+}
+
+// setAside moves the rows of closed keys to Closed.
+func (f *fetch) setAside(closed map[relay.Key]bool) {
+	open := f.out.Rows[:0]
+	for _, r := range f.out.Rows {
+		if !closed[r.Key] {
+			open = append(open, r)
+			continue
+		}
+		r.Payload, r.Headers = nil, nil // a mark needs neither
+		f.out.Closed = append(f.out.Closed, r)
+	}
+	clear(f.out.Rows[len(open):])
+	f.out.Rows = open
+}
+
+// oneOfEachKey returns each key that is not empty, by the id of one of its rows.
+func oneOfEachKey(rows []relay.Row) map[int64]relay.Key {
+	keys, seen := map[int64]relay.Key{}, map[relay.Key]bool{}
+	for i := range rows {
+		if r := &rows[i]; r.Key.Key != "" && !seen[r.Key] {
+			keys[r.ID.Int()] = r.Key
+			seen[r.Key] = true
+		}
+	}
+	return keys
+}
