@@ -201,11 +201,15 @@ func (b *Circuit) weigh(f failure, c Call, moreProbes bool) (paused, asked bool)
 	case b.state == HalfOpen && b.isProbe(c):
 		b.probes++
 		b.cause, paused = f.err, b.probes >= b.roundSize() || !moreProbes
-		asked = paused && (believed || limited && b.pauses >= selectiveRounds)
-	case b.state == Closed && (!f.own || !b.FailuresLast()) && c.follows(b.opened):
-		paused = believed || !b.answeredIn(c) && (b.run >= b.toleratedRun(c.Now) || !f.own && silent)
+		limitedForLong := limited && b.pauses >= selectiveRounds
+		asked = paused && (believed || limitedForLong)
+	case f.own && b.FailuresLast(): // it says nothing about the destination
+	case b.state == Closed && c.follows(b.opened):
+		looksDown := b.run >= b.toleratedRun(c.Now) || !f.own && silent
+		paused = believed || !b.answeredIn(c) && looksDown
 	}
-	if b.limits.asked(f.retryAfter, c); asked {
+	b.limits.asked(f.retryAfter, c)
+	if asked {
 		b.limits = limits{}
 		b.open(f.err, f.retryAfter, c)
 	} else if paused {

@@ -65,7 +65,8 @@ const (
 )
 
 func (t *crashTest) suspected() bool {
-	return t.after == wentDown || t.after == recovered || t.after == carriedOn && t.failedTest
+	outageFollowed := t.after == wentDown || t.after == recovered
+	return outageFollowed || t.after == carriedOn && t.failedTest
 }
 
 func (t *crashTest) beginRound(c Call, won bool) {
@@ -118,7 +119,9 @@ func (s *controls) admitTest(t *crashTest, down bool, now time.Time) bool {
 		t.calm, t.deadline = rand.N(span), now.Add(span+doubled(time.Second, t.crashes-1, longestHunt))
 	}
 	uptime := s.lastPassed.Sub(latest(s.calmSince, t.upSince))
-	isUp := !down && t.after != wentDown && s.failing == 0 && !s.calmSince.IsZero() && 2*strongRatio*now.Sub(s.lastPassed) <= uptime
+	isCalm := s.failing == 0 && !s.calmSince.IsZero()
+	recentlyUp := isCalm && 2*strongRatio*now.Sub(s.lastPassed) <= uptime
+	isUp := !down && t.after != wentDown && recentlyUp
 	if !isUp || uptime <= t.calm {
 		t.uptime = 0
 		return !now.Before(s.deadline(t))

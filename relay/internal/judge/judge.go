@@ -112,7 +112,8 @@ func (j *Judge[ID]) Observe(r *Result[ID], c Call) {
 	if (rec != nil || r.Failures > 0) && j.State() == Closed {
 		j.retried(r.Kind >= Failed)
 	}
-	if rec == nil && !r.Attempted && r.Failures == 0 && r.Kind != Refused {
+	firstTry := rec == nil && !r.Attempted && r.Failures == 0
+	if firstTry && r.Kind != Refused {
 		if r.Kind == Accepted {
 			j.firstTryPassed(j.controls.failing)
 		}
@@ -145,7 +146,8 @@ func (j *Judge[ID]) Decide(r *Result[ID], c Call, moreProbes bool) (v Verdict) {
 	if v.Paused = paused; paused {
 		j.controls.wentDown()
 	}
-	if v.Paused && probe && known && len(j.records) == 1 && r.Kind == Ambiguous {
+	soleSuspect := known && len(j.records) == 1 && r.Kind == Ambiguous
+	if v.Paused && probe && soleSuspect {
 		j.shortenPause(c.Now)
 	}
 	down := j.State() != Closed
@@ -159,7 +161,8 @@ func (j *Judge[ID]) Decide(r *Result[ID], c Call, moreProbes bool) (v Verdict) {
 	if !down {
 		rec.stalled++
 	}
-	won := r.Kind == Ambiguous && !probe && j.records[r.ID] != nil && j.controls.endRound(rec, c, down)
+	scored := r.Kind == Ambiguous && !probe && j.records[r.ID] != nil
+	won := scored && j.controls.endRound(rec, c, down)
 	rec.crash.endTest()
 
 	v.Wait, v.Failures = rec.wait(), rec.failures
@@ -190,7 +193,8 @@ func (j *Judge[ID]) newRecord(r *Result[ID], c Call, always bool) *record {
 	if r.Kind != Ambiguous && !r.Panicked {
 		room /= 2
 	}
-	if always || len(j.records) < room && (j.State() == Closed || c.Events <= outageRun || r.Panicked) {
+	informative := j.State() == Closed || c.Events <= outageRun || r.Panicked
+	if always || len(j.records) < room && informative {
 		if j.records == nil {
 			j.records = map[ID]*record{}
 		}

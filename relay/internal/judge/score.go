@@ -117,6 +117,7 @@ func (s *controls) endRound(r *record, c Call, down bool) (won bool) {
 
 func (s *controls) points(r *record, c Call, down bool) int {
 	passed, failed := s.passed-r.round.passed, s.failed-r.round.failed
+	healthy := !down && s.failing == 0 && passed >= 9*failed
 	switch after := r.crash.after; {
 	case after == recovered:
 		return r.crash.points(c.Now)
@@ -124,7 +125,7 @@ func (s *controls) points(r *record, c Call, down bool) int {
 		return min(r.crash.points(c.Now), 1)
 	case after == nothingYet && failed == 0:
 		return 0
-	case after == carriedOn && !down && s.failing == 0 && passed >= 9*failed:
+	case after == carriedOn && healthy:
 		return 1
 	case after == carriedOn && r.crash.strong >= 2: // the failures may be from its crash at another relay
 		return 0

@@ -118,7 +118,8 @@ func byPrecedence(a, b Member) int {
 // relays at work.
 func (a *Arbiter) lack(self Member, others []Member, now time.Time) (found selfreport.Standby) {
 	for _, m := range others {
-		if self.Says.Denied != "" && (m.Says == nil || m.Says.Denied == "" && !m.Says.Branches.Refused) {
+		privileged := m.Says == nil || m.Says.Denied == "" && !m.Says.Branches.Refused
+		if self.Says.Denied != "" && privileged {
 			return selfreport.Standby{Reason: selfreport.NoPrivilege, Host: m.Host, Subject: self.Says.Denied}
 		}
 		if m.Says == nil || m.StandsBy() {

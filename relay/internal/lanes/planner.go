@@ -79,7 +79,7 @@ func (p *Planner) Plan(v View, now time.Time) Plan {
 		plan.Claim = v.Free
 	case self.Lanes < share:
 		plan.Claim = min(v.Free, share-self.Lanes)
-	case excess <= 0 || !p.round.known(v.Members) || recent && awaitsAnswer(v.Members):
+	case excess <= 0, !p.round.known(v.Members), recent && awaitsAnswer(v.Members):
 	case !plan.HandsOff || v.Indivisible || confirmed(v.Members):
 		plan.GiveUp = excess
 	case p.round.tried.IsZero():

@@ -100,7 +100,8 @@ func (d *Detector) Look(others []Member, now time.Time) (dead int, again time.Ti
 		if !present[instance] {
 			delete(d.seen, instance)
 			// A relay that leaves in good order beats until then. This one was evicted by a peer.
-			d.crashed = d.crashed || h.hadLanes && (h.abandoned || now.Sub(h.since) > h.lease/2)
+			evicted := h.abandoned || now.Sub(h.since) > h.lease/2
+			d.crashed = d.crashed || h.hadLanes && evicted
 		}
 	}
 	return dead, again

@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/postrider/postrider/wire"
 )
@@ -138,7 +140,8 @@ func (r *redaction) find(v needle) {
 		}
 		from, to := next+at, next+at+len(v.text)
 		partOfWord := r.wordAt(from-1) || r.wordAt(to)
-		if partOfWord && (ordinary || len(v.text) < wordBytes) || ordinary && !cites(r.text[:from], v, r.text[to:]) {
+		byChance := partOfWord && (ordinary || len(v.text) < wordBytes)
+		if byChance || ordinary && !cites(r.text[:from], v, r.text[to:]) {
 			next = from + 1
 			continue
 		}
@@ -151,7 +154,8 @@ func (r *redaction) find(v needle) {
 
 // wordAt reports whether the byte at i remains in the text and belongs to a word.
 func (r *redaction) wordAt(i int) bool {
-	return i >= 0 && i < len(r.text) && !r.covered[i] && inWord(r.text[i])
+	remains := i >= 0 && i < len(r.text) && !r.covered[i]
+	return remains && inWord(r.text[i])
 }
 
 // String applies the cuts. Cuts that overlap become one mask.
@@ -174,7 +178,7 @@ func (r *redaction) String() string {
 }
 
 func inWord(c byte) bool {
-	return c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= 0x80
+	return c >= utf8.RuneSelf || unicode.IsLetter(rune(c)) || unicode.IsDigit(rune(c))
 }
 
 // findPieces cuts out every piece of the payload, as it is and as Go and JSON quote it.

@@ -37,7 +37,7 @@ func cites(before string, v needle, after string) bool {
 		return true
 	}
 	// A compound such as orders-1-eu is cited or not as a whole.
-	inCompound := func(r rune) bool { return r == '-' || r == '_' || r < 0x80 && inWord(byte(r)) }
+	inCompound := func(r rune) bool { return strings.ContainsRune("-_", r) || r < 0x80 && inWord(byte(r)) }
 	left, right := strings.TrimRightFunc(before, inCompound), strings.TrimLeftFunc(after, inCompound)
 	return delimits(byteAt(left, len(left)-1), byteAt(left, len(left)-2)) ||
 		delimits(byteAt(right, 0), byteAt(right, 1)) ||
