@@ -15,7 +15,7 @@ type Relay struct{ engine *engine.Relay }
 // New makes a relay. It does no network I/O. Its error joins one for each
 // field of cfg that is wrong.
 func New(cfg Config) (*Relay, error) {
-	e, err := engine.New(toConfig(cfg))
+	e, err := engine.New(convert[spec.Config](cfg))
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (r *Relay) Run(ctx context.Context) error {
 // leases without progress. DrainReport.Left then counts the pending events.
 func (r *Relay) Drain(ctx context.Context) (DrainReport, error) {
 	report, err := r.engine.Drain(ctx)
-	return fromDrainReport(report), err
+	return convert[DrainReport](report), err
 }
 
 // Reload takes Databases, Brokers, Routes, Targets and Memory from the configuration that load
@@ -67,7 +67,7 @@ func (r *Relay) Drain(ctx context.Context) (DrainReport, error) {
 func (r *Relay) Reload(load func() (Config, error)) (released <-chan struct{}, err error) {
 	return r.engine.Reload(func() (spec.Config, error) {
 		cfg, err := load()
-		return toConfig(cfg), err
+		return convert[spec.Config](cfg), err
 	})
 }
 
@@ -96,13 +96,13 @@ func (r *Relay) Ready() error {
 // the counts of its tables. It never fails: what could not be had is said in
 // the fields.
 func (r *Relay) Status(ctx context.Context) Status {
-	return fromStatus(r.engine.Status(ctx))
+	return convert[Status](r.engine.Status(ctx))
 }
 
 // Brokers lists the brokers that can be asked, by name, as they answered since Run
 // began.
 func (r *Relay) Brokers() []BrokerStatus {
-	return each(r.engine.Brokers(), fromBrokerStatus)
+	return convert[[]BrokerStatus](r.engine.Brokers())
 }
 
 // Delivered returns how many events were delivered and settled since New, over
@@ -114,7 +114,7 @@ func (r *Relay) Delivered() int64 {
 // Routes returns a copy of the routes in the order in which they are matched, with their
 // defaults filled in. Headers and destinations may contain credentials.
 func (r *Relay) Routes() []Route {
-	return each(r.engine.Routes(), fromRoute)
+	return convert[[]Route](r.engine.Routes())
 }
 
 // Preview shows what the relay would send next, with one result for each database. It
@@ -123,5 +123,5 @@ func (r *Relay) Routes() []Route {
 //
 // It opens the stores, so it must not be called while this relay runs or drains.
 func (r *Relay) Preview(ctx context.Context, o PreviewOptions) []Preview {
-	return each(r.engine.Preview(ctx, spec.PreviewOptions(o)), fromPreview)
+	return convert[[]Preview](r.engine.Preview(ctx, spec.PreviewOptions(o)))
 }

@@ -1,3 +1,5 @@
+// Package spec has the engine's copies of the public types of package relay, which documents them.
+// The engine cannot import relay. Add a field to both copies: a test in relay compares them.
 package spec
 
 import (
@@ -7,6 +9,7 @@ import (
 	"github.com/postrider/postrider/relay/driver"
 )
 
+// Config is a copy of relay.Config.
 type Config struct {
 	Databases      []Database
 	Brokers        map[string]driver.Broker
@@ -25,6 +28,7 @@ type Config struct {
 	Opened         func(database string, err error)
 }
 
+// Database is a copy of relay.Database.
 type Database struct {
 	Name          string
 	Store         driver.Store
@@ -39,8 +43,10 @@ type Database struct {
 	DiskBudget    int64
 }
 
+// NoLinger is relay.NoLinger.
 const NoLinger time.Duration = -1
 
+// These have the values of their namesakes in package relay.
 const (
 	ReadPoll        = "poll"
 	ReadTail        = "tail"
@@ -53,6 +59,7 @@ const (
 	OnErrorContinue = "continue"
 )
 
+// Route is a copy of relay.Route.
 type Route struct {
 	Topic       string
 	Database    string
@@ -73,19 +80,31 @@ type Route struct {
 	Formerly    []string
 }
 
+// These have the values of their namesakes in package relay.
 const (
 	OnFailureBlock      = "block"
 	OnFailureDeadLetter = "dead_letter"
 )
 
+// Retry is a copy of relay.Retry.
 type Retry struct {
 	First   time.Duration
 	Factor  float64
 	Longest time.Duration
 }
 
+// Target is a copy of relay.Target.
 type Target struct {
 	Kind    string
 	Path    string
 	Handler string
+}
+
+// Branch is a copy of relay.Branch.
+type Branch struct {
+	Name        string
+	Type        string
+	WhenHeaders map[string]string
+	Retired     bool
+	Route
 }

@@ -2,11 +2,13 @@ package spec
 
 import "github.com/postrider/postrider/relay/driver"
 
+// PreviewOptions is a copy of relay.PreviewOptions.
 type PreviewOptions struct {
 	Limit   int
 	Content bool
 }
 
+// Preview is a copy of relay.Preview.
 type Preview struct {
 	Database       string
 	Messages       []PreviewMessage
@@ -16,8 +18,10 @@ type Preview struct {
 	Err            error
 }
 
+// Outcome is a copy of relay.Outcome.
 type Outcome string
 
+// These have the values of their namesakes in package relay.
 const (
 	OutcomeSend    Outcome = "send"     // the message is handed to the broker, which may still reject it
 	OutcomeRefused Outcome = "refused"  // the route cannot make a message of the event
@@ -27,20 +31,21 @@ const (
 	OutcomeDrop    Outcome = "drop"     // the route or branch settles the event without sending it
 )
 
+// PreviewMessage is a copy of relay.PreviewMessage.
 type PreviewMessage struct {
-	Identity    string            `json:"event_id"`
-	Topic       string            `json:"topic"`
-	Branch      string            `json:"branch,omitempty"`
-	Key         string            `json:"key"`
-	Type        string            `json:"type"`
-	Outcome     Outcome           `json:"outcome"`
-	Reason      string            `json:"reason,omitempty"`
-	Broker      string            `json:"broker,omitempty"`
-	Format      string            `json:"format,omitempty"`
-	Destination string            `json:"destination,omitempty"`
-	ContentType string            `json:"content_type,omitempty"`
-	Headers     map[string]string `json:"headers,omitempty"`
-	Bytes       int               `json:"bytes"`
-	Tombstone   bool              `json:"tombstone,omitempty"`
-	Payload     []byte            `json:"payload_base64,omitempty"`
+	Identity    string
+	Topic       string
+	Branch      string
+	Key         string
+	Type        string
+	Outcome     Outcome
+	Reason      string
+	Broker      string
+	Format      string
+	Destination string
+	ContentType string
+	Headers     map[string]string
+	Bytes       int
+	Tombstone   bool
+	Payload     []byte
 }

@@ -6,142 +6,155 @@ import (
 	"github.com/postrider/postrider/relay/driver"
 )
 
+// Status is a copy of relay.Status.
 type Status struct {
-	Databases    []DatabaseStatus `json:"databases"`
-	Brokers      []BrokerStatus   `json:"brokers,omitempty"`
-	MaxRate      int              `json:"max_rate,omitempty"`
-	ReloadFailed bool             `json:"reload_failed,omitempty"`
+	Databases    []DatabaseStatus
+	Brokers      []BrokerStatus
+	MaxRate      int
+	ReloadFailed bool
 }
 
+// DatabaseStatus is a copy of relay.DatabaseStatus.
 type DatabaseStatus struct {
-	Name              string         `json:"name"`
-	Server            string         `json:"server"`
-	Report            *driver.Report `json:"report,omitempty"`
-	Error             string         `json:"error,omitempty"`
-	Wakeup            string         `json:"wakeup"`
-	Read              string         `json:"read"`
-	Tailing           bool           `json:"tailing"`
-	TailFallback      string         `json:"tail_fallback,omitempty"`
-	Reached           bool           `json:"reached"`
-	Added             time.Time      `json:"added,omitzero"`
-	DiskBytes         int64          `json:"disk_bytes,omitempty"`
-	DiskBudgetBytes   int64          `json:"disk_budget_bytes,omitempty"`
-	Housekeeping      []string       `json:"housekeeping,omitempty"`
-	UnownedLanes      int            `json:"unowned_lanes,omitempty"`
-	ConflictingRelays int            `json:"conflicting_relays,omitempty"`
-	OldServerEvents   int64          `json:"old_server_events,omitempty"`
-	InboxGaps         int            `json:"inbox_gaps,omitempty"`
-	Capture           *CaptureStatus `json:"capture,omitempty"`
+	Name              string
+	Server            string
+	Report            *driver.Report
+	Error             string
+	Wakeup            string
+	Read              string
+	Tailing           bool
+	TailFallback      string
+	Reached           bool
+	Added             time.Time
+	DiskBytes         int64
+	DiskBudgetBytes   int64
+	Housekeeping      []string
+	UnownedLanes      int
+	ConflictingRelays int
+	OldServerEvents   int64
+	InboxGaps         int
+	Capture           *CaptureStatus
 
-	Instance       string                 `json:"instance,omitempty"`
-	Lanes          int                    `json:"lanes"`
-	Relays         []driver.Member        `json:"relays,omitempty"`
-	InMemory       int                    `json:"in_memory_events"`
-	MemoryBytes    int64                  `json:"memory_bytes"`
-	Destinations   []DestinationStatus    `json:"destinations,omitempty"`
-	NoRoute        []string               `json:"no_route,omitempty"`
-	Paused         []string               `json:"paused,omitempty"`
-	BranchWaits    []BranchWait           `json:"branch_waits,omitempty"`
-	Failing        []FailingDestination   `json:"failing_destinations,omitempty"`
-	SchemaTroubles []driver.SchemaTrouble `json:"schema_troubles,omitempty"`
+	Instance       string
+	Lanes          int
+	Relays         []driver.Member
+	InMemory       int
+	MemoryBytes    int64
+	Destinations   []DestinationStatus
+	NoRoute        []string
+	Paused         []string
+	BranchWaits    []BranchWait
+	Failing        []FailingDestination
+	SchemaTroubles []driver.SchemaTrouble
 
-	Counts     Counts      `json:"counts"`
-	Delivered  []TypeCount `json:"delivered,omitempty"`
-	Dropped    []DropCount `json:"dropped,omitempty"`
-	LastSettle time.Time   `json:"last_settle"`
-	LastFetch  time.Time   `json:"last_fetch"`
-	DueSince   time.Time   `json:"due_since"`
+	Counts     Counts
+	Delivered  []TypeCount
+	Dropped    []DropCount
+	LastSettle time.Time
+	LastFetch  time.Time
+	DueSince   time.Time
 
-	PublishSeconds, FetchSeconds, SettleSeconds, CommitToAckSeconds driver.HistogramSnapshot `json:"-"`
+	PublishSeconds, FetchSeconds, SettleSeconds, CommitToAckSeconds driver.HistogramSnapshot
 }
 
+// CaptureStatus is a copy of relay.CaptureStatus.
 type CaptureStatus struct {
-	Uncaptured int              `json:"uncaptured_tables"`
-	Missed     int              `json:"missed_tables"`
-	Misfits    int              `json:"misfits"`
-	Unchecked  string           `json:"unchecked,omitempty"`
-	Failed     bool             `json:"failed,omitempty"`
-	Losses     []driver.Finding `json:"-"`
+	Uncaptured int
+	Missed     int
+	Misfits    int
+	Unchecked  string
+	Failed     bool
+	Losses     []driver.Finding
 }
 
+// DestinationStatus is a copy of relay.DestinationStatus.
 type DestinationStatus struct {
-	Broker   string        `json:"broker"`
-	Name     string        `json:"name"`
-	Branch   string        `json:"branch,omitempty"`
-	State    string        `json:"state"` // paused or probing
-	Since    time.Time     `json:"since"`
-	Retry    time.Duration `json:"retry_in"`
-	Failures int           `json:"failures"`
-	Cause    string        `json:"cause"`
-	Asked    bool          `json:"asked,omitempty"`
+	Broker   string
+	Name     string
+	Branch   string
+	State    string // paused or probing
+	Since    time.Time
+	Retry    time.Duration
+	Failures int
+	Cause    string
+	Asked    bool
 }
 
+// FailingDestination is a copy of relay.FailingDestination.
 type FailingDestination struct {
-	Broker   string `json:"broker"`
-	Name     string `json:"name"`
-	Branch   string `json:"branch,omitempty"`
-	Events   int    `json:"events"`
-	Failed   int    `json:"failed"`
-	AtFault  int    `json:"at_fault"`
-	Crashing int    `json:"crashing"`
-	Cause    string `json:"cause"`
+	Broker   string
+	Name     string
+	Branch   string
+	Events   int
+	Failed   int
+	AtFault  int
+	Crashing int
+	Cause    string
 }
 
+// Counts is a copy of relay.Counts.
 type Counts struct {
-	Delivered   int64 `json:"delivered"`
-	Attempts    int64 `json:"attempts"`
-	Failed      int64 `json:"failed"`
-	Dead        int64 `json:"dead"`
-	Held        int64 `json:"held"`
-	Missed      int64 `json:"missed"`
-	Fetches     int64 `json:"fetches"`
-	Settles     int64 `json:"settles"`
-	Wakeups     int64 `json:"wakeups"`
-	Tailed      int64 `json:"tailed"`
-	TailStarts  int64 `json:"tail_starts"`
-	Kept        int64 `json:"kept"`
-	LanesMoved  int64 `json:"lanes_moved"`
-	LeaseLosses int64 `json:"lease_losses"`
-	HistoryLost int64 `json:"history_lost"`
-	Dropped     int64 `json:"dropped,omitempty"`
-	Split       int64 `json:"split,omitempty"`
+	Delivered   int64
+	Attempts    int64
+	Failed      int64
+	Dead        int64
+	Held        int64
+	Missed      int64
+	Fetches     int64
+	Settles     int64
+	Wakeups     int64
+	Tailed      int64
+	TailStarts  int64
+	Kept        int64
+	LanesMoved  int64
+	LeaseLosses int64
+	HistoryLost int64
+	Dropped     int64
+	Split       int64
 }
 
+// TypeCount is a copy of relay.TypeCount.
 type TypeCount struct {
-	Topic  string `json:"topic"`
-	Branch string `json:"branch,omitempty"`
-	Type   string `json:"type"`
-	Count  int64  `json:"count"`
+	Topic  string
+	Branch string
+	Type   string
+	Count  int64
 }
 
+// OtherTypes is relay.OtherTypes.
 const OtherTypes = "other"
 
+// BrokerStatus is a copy of relay.BrokerStatus.
 type BrokerStatus struct {
-	Name    string `json:"name"`
-	Reached bool   `json:"reached"`
-	Error   string `json:"error,omitempty"`
-	Hint    string `json:"hint,omitempty"`
+	Name    string
+	Reached bool
+	Error   string
+	Hint    string
 }
 
+// DrainReport is a copy of relay.DrainReport.
 type DrainReport struct {
 	Delivered, Dead int64
 	Dropped         int64
 	Left            []Leftover
 }
 
+// Leftover is a copy of relay.Leftover.
 type Leftover struct{ Database, What, Why string }
 
+// DropCount is a copy of relay.DropCount.
 type DropCount struct {
-	Topic  string `json:"topic"`
-	Branch string `json:"branch,omitempty"`
-	Count  int64  `json:"count"`
+	Topic  string
+	Branch string
+	Count  int64
 }
 
+// BranchWait is a copy of relay.BranchWait.
 type BranchWait struct {
-	Topic      string `json:"topic"`
-	Branch     string `json:"branch,omitempty"`
-	NoRoute    bool   `json:"no_route,omitempty"`
-	HoldsTopic bool   `json:"holds_topic,omitempty"`
-	Problem    string `json:"problem"`
-	Hint       string `json:"hint,omitempty"`
+	Topic      string
+	Branch     string
+	NoRoute    bool
+	HoldsTopic bool
+	Problem    string
+	Hint       string
 }

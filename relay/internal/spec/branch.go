@@ -1,9 +1,0 @@
-package spec
-
-type Branch struct {
-	Name        string
-	Type        string
-	WhenHeaders map[string]string
-	Retired     bool
-	Route
-}
