@@ -8,7 +8,7 @@ import (
 
 // Locator is implemented by a [Broker] whose destination drops repeated events, and can move to a
 // server that lacks the latest ones. The relay records where events went, and sends them again
-// from the history when it meets another server (resender.go).
+// from the history when it meets another server.
 type Locator interface {
 	// Moves reports whether the destination can move. It is false for a file, and for a wrapper of
 	// another kind of broker.
@@ -30,7 +30,7 @@ type Site struct {
 }
 
 // ErrOtherSite is reported by a [Locator] for an event that it did not send, because its
-// connections do not reach the server of [WithSite].
+// connections do not reach the server of relay.WithSite.
 var ErrOtherSite = errors.New("the destination's connections reach another server")
 
 // Archiver is implemented by a [Store] that lets relays repeat deliveries to a [Locator]. With any

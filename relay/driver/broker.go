@@ -12,15 +12,15 @@ type Broker interface {
 	// unknown is reported as an error: it is sent again.
 	//
 	// Events that share a Key reach the destination in slice order; after one
-	// fails, the later ones of that key are not sent and report [ErrHeld].
+	// fails, the later ones of that key are not sent and report relay.ErrHeld.
 	// Events with an empty Key are independent of each other.
 	//
 	// Publish does not retry, sleep or log, and keeps no event after it
 	// returns, unless the broker is a [Follower]. A send that outlives ctx
 	// must not let a later event of its key pass.
 	//
-	// Errors say what to do by behaviour: [Unavailable], [Permanent],
-	// [Rejected], [RetryAfter], [Paused], [Ambiguous]. Any other error is of unknown
+	// Errors say what to do by behaviour: relay.Unavailable, relay.Permanent,
+	// relay.Rejected, relay.RetryAfter, relay.Paused, relay.Ambiguous. Any other error is of unknown
 	// cause and is never counted against the event. Each error is about its own
 	// event: only the relay concludes from several that the destination is down.
 	Publish(ctx context.Context, events []Event) []error
@@ -52,9 +52,9 @@ type Mixer interface {
 // at once for each destination. So a slow request delays only its own key.
 //
 // The wait for a turn must not use up a request's timeout. The context of Publish therefore
-// carries a [RequestTimeout], and ends later than that. The broker starts a request only while a
-// whole request timeout is left, and gives it that much time. It reports [ErrNotSent] for the
-// events that it did not start. With [UntilStop], it starts none once the relay is stopping.
+// carries a relay.RequestTimeout, and ends later than that. The broker starts a request only while a
+// whole request timeout is left, and gives it that much time. It reports relay.ErrNotSent for the
+// events that it did not start. With relay.UntilStop, it starts none once the relay is stopping.
 type Queuer interface {
 	// Concurrency is the most requests that one destination gets at once. 0 means that the
 	// broker is no Queuer after all, for wrappers.

@@ -21,7 +21,7 @@ type Event struct {
 	Database string
 	// Topic, Key and Type are as the writer wrote them.
 	Topic, Key, Type string
-	// Branch is the name under which a [Branch] has got the event, and otherwise empty.
+	// Branch is the name under which a relay.Branch has got the event, and otherwise empty.
 	// No call of Publish has events of two branches.
 	Branch string
 	// Destination is the name at the broker, made from the route's template:

@@ -12,16 +12,16 @@ import (
 // each change of it is one transaction that checks the epochs it rests on.
 type Leaser interface {
 	// Join writes the relay's lease row. claim is the claim mode that it was
-	// configured with; an error wraps [ErrClaimMode] if live relays use another.
+	// configured with; an error wraps relay.ErrClaimMode if live relays use another.
 	Join(ctx context.Context, m Member) (Fence, error)
 
 	// Renew raises the beat of the caller's row if its epoch is still the one
 	// in f, writes into it which destinations the caller cannot reach, and
 	// returns all relays with the lanes they own, the caller first. The names of
 	// destinations are not empty and hold no line break; there are at most 64.
-	// One more line may follow them, which a store keeps like a name: see [CutRead].
+	// One more line may follow them, which a store keeps like a name: see relay.CutRead.
 	// It can have 40 KB, and an empty line after it, which a store may drop.
-	// It returns [ErrLeaseLost] if the row is gone or has another epoch.
+	// It returns relay.ErrLeaseLost if the row is gone or has another epoch.
 	Renew(ctx context.Context, f Fence, unreachable []string) ([]Member, error)
 
 	// Evict ends the lease of a relay that is taken as dead: in one transaction
@@ -30,7 +30,7 @@ type Leaser interface {
 	Evict(ctx context.Context, f Fence, dead Member) (bool, error)
 
 	// Claim takes those of the lanes that nobody owns and returns what it took.
-	// It takes nothing and returns [ErrLeaseLost] if the caller's lease is gone.
+	// It takes nothing and returns relay.ErrLeaseLost if the caller's lease is gone.
 	Claim(ctx context.Context, f Fence, lanes Lanes) (Lanes, error)
 
 	// Release gives up lanes of the caller. Lanes that it does not own are left
@@ -83,6 +83,6 @@ type Member struct {
 	Silent time.Duration
 	// Attends says that it attended at its last renewal: see [Attender].
 	Attends bool
-	// Read is its [DatabaseStatus].Read. The relay fills it in, not the store.
+	// Read is its relay.DatabaseStatus.Read. The relay fills it in, not the store.
 	Read string
 }

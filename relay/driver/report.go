@@ -65,7 +65,7 @@ func (r *Report) Add(schema string, one Report) {
 }
 
 // WithBranches returns the report with each topic as it was written. A store lists the copies of a
-// branch under their [CopyTopic].
+// branch under their relay.CopyTopic.
 func (r Report) WithBranches() Report {
 	r.Topics = slices.Clone(r.Topics)
 	for i, t := range r.Topics {

@@ -9,7 +9,7 @@ import (
 )
 
 // Splitter is implemented by a [Store] that can replace an event by one copy for each branch of
-// its route. A copy is an ordinary row whose topic is made by [CopyTopic], so all that goes by
+// its route. A copy is an ordinary row whose topic is made by relay.CopyTopic, so all that goes by
 // topic keeps the branches apart.
 //
 // The store records which branches a topic has, as a control of the kind [ControlBranches]. A
@@ -86,7 +86,7 @@ var (
 const (
 	// ControlBranches is the kind of the record of a topic's branches: see [BranchRecord].
 	ControlBranches = "branches"
-	// ControlBranch is the kind of an operator's pause of a branch. Its name is the [CopyTopic] of
+	// ControlBranch is the kind of an operator's pause of a branch. Its name is the relay.CopyTopic of
 	// the topic as an operator's pause would name it, or of the empty topic for all topics.
 	ControlBranch = "branch"
 	// GuardAuthor is the Control.By of a guard: see [BranchGuards].

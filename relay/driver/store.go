@@ -17,9 +17,9 @@ import (
 // now. No method holds a transaction open after it returns.
 type Store interface {
 	// Open connects, checks that the server, the tables and the rights will do,
-	// and says who the server is. An error marked [Misconfigured] needs an
+	// and says who the server is. An error marked relay.Misconfigured needs an
 	// operator; any other is an unreachable server. Open may be called again after
-	// an error and after a success, also while other methods run (see [Trouble]).
+	// an error and after a success, also while other methods run (see relay.Trouble).
 	// Rows that were fetched from the same server can still be settled afterwards.
 	Open(ctx context.Context) (Server, error)
 
@@ -277,7 +277,7 @@ type Settlement struct {
 	// Marks change the relay's own columns of rows that stay.
 	Marks []Mark
 	// Dead rows leave the outbox for the dead letters. While those are locked, a store
-	// may hold the rows for a retry instead, and then calls [NotePostponed].
+	// may hold the rows for a retry instead, and then calls relay.NotePostponed.
 	Dead []Death
 }
 

@@ -76,7 +76,7 @@ type Reporter interface {
 }
 
 // Resolver is implemented by a [Store] that can have its database make payloads at
-// the moment at which events are published: [Route].Resolve.
+// the moment at which events are published: relay.Route.Resolve.
 //
 // The query is the operator's own. It has one parameter, the ids of rows in no
 // particular order, and returns two columns: such an id, and that event's payload.
@@ -148,7 +148,7 @@ type Sizer interface {
 // MultiSchema is implemented by a [Store] that stands for the outboxes of many
 // schemas, one for each tenant.
 //
-// Each topic that it returns or is given begins with the [SchemaPrefix] of its
+// Each topic that it returns or is given begins with the relay.SchemaPrefix of its
 // schema, and its row ids are unique over all of them. So all that goes by topic or
 // key (order, closed keys, pauses, counts) keeps the schemas apart without knowing of
 // them. Routes and brokers see the topic as it was written.

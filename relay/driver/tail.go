@@ -6,16 +6,16 @@ import (
 )
 
 // Tailer is implemented by a [Store] that can follow its database's log:
-// [Database].Read. The log is a hint, like a wake-up: losing it loses no event.
+// relay.Database.Read. The log is a hint, like a wake-up: losing it loses no event.
 type Tailer interface {
 	// Tail reads the log from now on, until ctx is done or that fails; the error says
-	// why, and its [Trouble] labels a metric. It waits for nobody to take what it has
+	// why, and its relay.Trouble labels a metric. It waits for nobody to take what it has
 	// read, and leaves nothing on the server when it ends. The relay runs one at a time.
 	Tail(ctx context.Context, t Tail) error
 }
 
 // DefaultTailer is a [Tailer] whose log needs no setup, and costs the database no more than
-// polling does. [ReadAuto] tails it.
+// polling does. relay.ReadAuto tails it.
 type DefaultTailer interface {
 	Tailer
 	// TailsByDefault only marks the store.
