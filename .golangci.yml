@@ -28,7 +28,7 @@ linters:
       # internal/test/lint proves the same from the build graph; this points at the line.
       rules:
         relay:
-          files: ["**/relay/*.go", "!$test"]
+          files: ["**/relay/*.go", "**/relay/driver/*.go", "**/relay/internal/**/*.go", "!$test"]
           deny:
             - {pkg: github.com/postrider/postrider/store, desc: the engine knows stores by their interface}
             - {pkg: github.com/postrider/postrider/broker, desc: the engine knows brokers by their interface}

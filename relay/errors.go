@@ -56,7 +56,7 @@ func Ambiguous(err error) error { return errclass.Ambiguous(err) }
 func RetryAfter(err error, d time.Duration) error { return errclass.RetryAfter(err, d) }
 
 // Paused marks err as the wish of a destination to get nothing more until somebody
-// resumes it: the relay writes a pause as an operator would (pauses.go).
+// resumes it: the relay writes a pause as an operator would.
 func Paused(err error) error { return errclass.Paused(err) }
 
 // Misconfigured marks a store's error as one that retrying cannot heal: a

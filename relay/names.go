@@ -2,9 +2,9 @@ package relay
 
 import (
 	"github.com/postrider/postrider/relay/internal/backoff"
-	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/mask"
 	"github.com/postrider/postrider/relay/internal/naming"
 )
 
@@ -45,7 +45,7 @@ func MissingBranch(topic, branch string) Finding { return routing.MissingBranch(
 // it quotes of e's payload, header values and key, and what does not belong in a line.
 // The error's hint follows as " (hint: …)" and is redacted in the same way.
 // For who handles events outside of the relay: its own errors pass through the same.
-func Conceal(err error, e *Event) string { return env.Conceal(err, e) }
+func Conceal(err error, e *Event) string { return mask.Conceal(err, e) }
 
 // CutRead takes apart the lines that a relay gave to [Leaser].Renew: the destinations that it
 // cannot reach, and how it reads, as [DatabaseStatus].Read says it.

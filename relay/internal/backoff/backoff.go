@@ -1,3 +1,4 @@
+// Package backoff has the engine's growing waits, their jitter and their bounds.
 package backoff
 
 import (
@@ -6,7 +7,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
@@ -17,6 +17,13 @@ type Backoff struct {
 	n         int
 }
 
+// ForDatabase is the back-off for a database that cannot be opened or claimed from.
+func ForDatabase() Backoff { return Backoff{Base: 100 * time.Millisecond, Cap: 5 * time.Second} }
+
+// ForResume is the back-off for a statement that delivery waits for.
+func ForResume() Backoff { return Backoff{Base: 50 * time.Millisecond, Cap: ResumeWithin} }
+
+// Next returns the next wait.
 func (b *Backoff) Next() time.Duration {
 	d := b.Cap
 	if b.n < 32 { // later shifts would overflow into the past
@@ -29,8 +36,19 @@ func (b *Backoff) Next() time.Duration {
 	return d + JitterUp(d)
 }
 
+// Reset returns to the first wait.
 func (b *Backoff) Reset() { b.n = 0 }
 
+// JitterDown shortens d by up to a fifth, so that relays do not poll in lockstep and no wait is
+// longer than configured.
+func JitterDown(d time.Duration) time.Duration {
+	if d < 10*time.Millisecond {
+		return d
+	}
+	return d - rand.N(d/5)
+}
+
+// JitterUp returns up to a tenth of d.
 func JitterUp(d time.Duration) time.Duration {
 	if d < 10 {
 		return 0
@@ -38,6 +56,7 @@ func JitterUp(d time.Duration) time.Duration {
 	return rand.N(d / 10)
 }
 
+// FirstRetry and LongestRetry bound the default retry schedule.
 const (
 	FirstRetry   = time.Second
 	LongestRetry = time.Minute
@@ -45,7 +64,7 @@ const (
 	MaxRetryWait = 7 * 24 * time.Hour
 )
 
-// LongestWait is the default of [Limits].LongestWait: more than the default retry
+// LongestWait is the default of Limits.LongestWait: more than the default retry
 // schedule or a destination's Retry-After ever asks an event to wait.
 const LongestWait = max(LongestRetry, errclass.LongestRetryAfter) * 11 / 10
 
@@ -70,10 +89,6 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 		return false
 	}
 }
-
-func Earliest(a, b time.Time) time.Time { return instant.Earlier(a, b) }
-
-func Latest(a, b time.Time) time.Time { return instant.Later(a, b) }
 
 // ResumeWithin is the longest pause before a running relay repeats a statement that delivery
 // waits for. It bounds how long delivery stays down after the database is back.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/pace"
 )
 
@@ -68,3 +69,41 @@ func (b *Budget) FullEvery(relays int) time.Duration { return 4 * pace.Budget(b.
 
 // Next returns the earliest time for the next fetch.
 func (b *Budget) Next() time.Time { return b.paidAt }
+
+const (
+	// PingEvery is how often the network is measured, if the store does not time its fetches.
+	PingEvery = 10 * time.Second
+	// Rarer fetches do not save the time that the rows themselves take, so it is not charged.
+	rowTime  = 4 * time.Microsecond
+	byteTime = 10 * time.Nanosecond
+)
+
+// SetNetwork is [Budget.SetNetwork] for the schedule's budget.
+func (s *Schedule) SetNetwork(d time.Duration) { s.budget.SetNetwork(d) }
+
+// charge books a fetch, and reports whether the network should be measured again. A linger time that
+// the user has set bounds the wait.
+func (s *Schedule) charge(r Result, now time.Time) (ping bool) {
+	if s.cfg.Drain || s.cfg.Linger < 0 {
+		return false
+	}
+	f, took := r.Reply, now.Sub(r.Sent)
+	if f.Took > 0 {
+		took, s.nextPing = f.Took, now.Add(PingEvery)
+		s.budget.SetNetwork(0)
+	}
+	took -= f.Exempt
+	for i := range f.Rows {
+		took -= rowTime + byteTime*time.Duration(len(f.Rows[i].Payload))
+	}
+	limit := now.Add(s.cfg.Poll)
+	if s.cfg.Linger > 0 {
+		limit = instant.Earlier(limit, r.Sent.Add(s.cfg.Linger))
+	}
+	s.budget.Charge(r.Sent, max(took, 0), r.Query.Peek, s.cfg.Relays(), limit)
+	if len(f.Rows) == 0 || now.Before(s.nextPing) {
+		return false
+	}
+	s.nextPing = now.Add(PingEvery)
+	return true
+}

@@ -8,26 +8,30 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/settle"
-	"github.com/postrider/postrider/relay/internal/engine/state"
 	"github.com/postrider/postrider/relay/internal/spec"
 )
 
-// The tests of this package's components call them directly. No relay runs: a test steps the
+// These tests call the components of a pump directly. No relay runs: a test steps the
 // component that it is about, and hands it the results of its queries with finish.
 
-// stubStore answers with its functions. Its fetches fail, and other methods panic.
+// stubStore answers with its functions. Its fetches fail unless fetched is set, and other methods panic.
 type stubStore struct {
 	driver.Store
+	fetched  *driver.Fetched
 	settle   func(driver.Settlement) error
 	readKeys func([]driver.Key) []driver.KeyRead
 	heldKeys func(after driver.Key) ([]driver.Key, driver.Key)
-	promote  func() int
+	promote  func(limit int) int
 	keep     func() driver.Kept
 }
 
-func (*stubStore) Fetch(context.Context, driver.FetchQuery) (driver.Fetched, error) {
-	return driver.Fetched{}, errDown
+func (s *stubStore) Fetch(context.Context, driver.FetchQuery) (driver.Fetched, error) {
+	if s.fetched == nil {
+		return driver.Fetched{}, errDown
+	}
+	return *s.fetched, nil
 }
 
 func (s *stubStore) Settle(_ context.Context, x driver.Settlement) (driver.Settled, error) {
@@ -39,20 +43,31 @@ func (s *stubStore) ReadKeys(_ context.Context, keys []driver.Key, _ int) ([]dri
 }
 
 func (s *stubStore) HeldKeys(_ context.Context, after driver.Key, _ int) ([]driver.Key, driver.Key, error) {
+	if s.heldKeys == nil {
+		return nil, driver.Key{}, nil
+	}
 	keys, next := s.heldKeys(after)
 	return keys, next, nil
 }
 
-func (s *stubStore) Promote(context.Context, int) (int, error) { return s.promote(), nil }
+func (s *stubStore) Promote(_ context.Context, limit int) (int, error) { return s.promote(limit), nil }
 
 func (s *stubStore) Keep(context.Context) (driver.Kept, error) { return s.keep(), nil }
 
 // apart is a broker that accepts everything, and whose topics fail apart from each other.
-type apart struct{ driver.Broker }
+type apart struct {
+	driver.Broker
+	batches chan string // the keys of each
+}
 
-func (apart) Destination(e driver.Event) string { return e.Topic }
+func (*apart) Destination(e driver.Event) string { return e.Topic }
 
-func (apart) Publish(_ context.Context, events []driver.Event) []error {
+func (b *apart) Publish(_ context.Context, events []driver.Event) []error {
+	keys := ""
+	for _, e := range events {
+		keys += e.Key
+	}
+	b.batches <- keys
 	return make([]error, len(events))
 }
 
@@ -64,7 +79,7 @@ func wired(t *testing.T, store driver.Store, routes ...spec.Route) *pump {
 	if routes == nil {
 		routes = []spec.Route{{}}
 	}
-	r, err := New(spec.Config{Databases: []spec.Database{{Name: "db", Store: store, Batch: 8}}, Brokers: map[string]driver.Broker{"default": apart{}}, Routes: routes})
+	r, err := New(spec.Config{Databases: []spec.Database{{Name: "db", Store: store, Batch: 8}}, Brokers: map[string]driver.Broker{"default": &apart{batches: make(chan string, 16)}}, Routes: routes})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,8 +92,9 @@ func wired(t *testing.T, store driver.Store, routes ...spec.Route) *pump {
 
 // finish waits for all work in flight, and runs its results.
 func finish(p *pump) {
-	for p.Loop.Running > 0 {
-		p.Loop.Finish(<-p.Loop.Done)
+	for p.Loop.Running() > 0 {
+		p.Loop.BeginStep()
+		p.Loop.Await(nil)
 	}
 }
 
@@ -87,19 +103,23 @@ func testRow(id int, key string) driver.Row {
 }
 
 // buffered adds one row for each letter, with that letter as its key. The ids begin at 1.
-func buffered(p *pump, keys string) (items []*state.Item) {
+func buffered(p *pump, keys string) (items []*buffer.Item) {
 	for i, key := range strings.Split(keys, "") {
-		items = append(items, &state.Item{Row: testRow(i+1, key)})
+		items = append(items, &buffer.Item{Row: testRow(i+1, key)})
 		p.buffer.Add(items[i], p.router.Topic("t"), false)
 	}
 	return items
 }
 
-func keysOf(items []*state.Item) (keys string) {
-	for _, it := range items {
-		keys += it.Row.Key.Key
+// dispatched steps the dispatcher, and returns the keys of the batches that the broker has got.
+func dispatched(p *pump) string {
+	p.dispatcher.Step(time.Now())
+	finish(p)
+	var all []string
+	for batches := p.router.Routes()[0].Adapter.(*apart).batches; len(batches) > 0; {
+		all = append(all, <-batches)
 	}
-	return keys
+	return strings.Join(all, ",")
 }
 
 // commit writes the settler's outcomes at once.

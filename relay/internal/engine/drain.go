@@ -3,80 +3,84 @@ package engine
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/cadence"
+	"github.com/postrider/postrider/relay/internal/engine/drain"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/naming"
 	"github.com/postrider/postrider/relay/internal/spec"
 )
 
 // drained reports whether a Drain in which relays share lanes is over, and how.
-func (p *pump) drained(now time.Time) (env.Ending, bool) {
+func (p *pump) drained(now time.Time) (drain.Ending, bool) {
 	m := p.membership
+	orphansPending, orphansErr := m.Orphans()
 	switch {
 	case m.KeptOut():
-		return env.GivenUp, true
+		return drain.GivenUp, true
 	case !p.idle(now):
 	case m.Serves() && m.LanesToFetch() == nil:
-		return env.Complete, true
-	case m.Vacancy.Err != nil:
-		return env.GivenUp, true
-	case m.Busy || m.Vacancy.Pending() || len(m.Members) < 2:
-	case p.Pass.Empty:
-		return env.Complete, true
+		return drain.Complete, true
+	case orphansErr != nil:
+		return drain.GivenUp, true
+	case m.Busy() || orphansPending || m.Relays() < 2:
+	case p.progress.Empty():
+		return drain.Complete, true
 	default:
-		p.Pass.AwaitOthers(now)
+		p.progress.AwaitOthers(now)
 	}
-	return env.GivenUp, p.Pass.Exhausted(cmp.Or(m.Err, p.Health.Err), now)
+	return drain.GivenUp, p.progress.Exhausted(cmp.Or(m.Err(), p.Health.Err()), now)
 }
 
 // idle reports whether this relay's lanes need no more work. Nothing is buffered or in flight, and
 // the last fetch, sent after the last change, found nothing.
 func (p *pump) idle(now time.Time) bool {
+	foundNothing, outdated := p.reader.FoundNothing()
 	switch {
-	case len(p.dispatcher.InFlight) > 0 || !p.settler.Idle() || p.changes.Reading() || p.maintenance.Running:
+	case p.awaitsResults() || !p.settler.Idle() || p.maintenance.Running():
 		return false
 	case !p.membership.Serves():
 		return true
-	case p.keyScan.Busy() || p.heldKeys.Busy() || len(p.buffer.Items) > p.evictor.Stranded() || !p.reader.Empty || p.breaker.AwaitsTry():
+	case !foundNothing || p.buffer.Len() > p.evictor.Stranded():
 		return false
-	case p.records.Busy() || p.splitting.Resting():
+	case p.heldKeys.Busy(), p.breaker.AwaitsTry(), p.registry.Busy(), p.splitter.Resting():
 		return false
-	case p.reader.EmptyAt == p.changes.Count || len(p.buffer.Items) > 0: // stranded rows may leave no room for a fetch
+	case !outdated || p.buffer.Len() > 0: // stranded rows may leave no room for a fetch
 		return true
-	case !p.poller.Soon:
-		p.poller.FetchSoon()
+	case !p.poller.Schedule().Requested():
+		p.poller.ReadAgain(cadence.FetchAwaited)
 		p.Loop.WakeBy(now)
 	}
 	return false
 }
 
 // leftovers says why due events remain after a Drain.
-func (p *pump) leftovers(ctx context.Context, end env.Ending) []spec.Leftover {
-	if end == env.Interrupted {
+func (p *pump) leftovers(ctx context.Context, end drain.Ending) []spec.Leftover {
+	if end == drain.Interrupted {
 		return nil
 	}
 	if p.membership.KeptOut() {
-		return []spec.Leftover{{What: "all events", Why: errclass.SafeError(p.membership.Err)}}
+		return []spec.Leftover{{What: "all events", Why: errclass.SafeError(p.membership.Err())}}
 	}
-	left := slices.Concat(p.Obstacles(), unservedSchemas(p.DB.Store))
-	if err := p.membership.Vacancy.Err; err != nil && p.DB.Claim != spec.ClaimCompeting {
+	left := p.Obstacles()
+	for _, t := range p.store.UnservedSchemas() {
+		left = append(left, spec.Leftover{What: "schema " + t.Schema, Why: t.Problem})
+	}
+	if _, err := p.membership.Orphans(); err != nil && !p.competes() {
 		return append(left, spec.Leftover{What: "the events of missing lanes", Why: errclass.CauseOf(err)})
 	}
-	if _, counts := p.DB.Store.(driver.Reporter); !counts && end == env.GivenUp {
+	if p.store.Reporter == nil && end == drain.GivenUp {
 		return append(left, spec.Leftover{What: "an unknown number of events", Why: p.hindrance()})
 	}
-	report, err := env.FinalReport(ctx, p.DB.Store)
+	report, err := p.store.Count(ctx)
 	if err != nil {
 		return append(left, spec.Leftover{What: "held events", Why: "not known: " + errclass.SafeError(err)})
 	}
-	left = append(left, leftInStore(report)...)
+	left = append(left, drain.LeftInStore(report)...)
 	// After a complete pass, the events that were written since are no failure.
-	overlooked := len(left) == 0 && report.OldestPendingSeconds > time.Since(p.Loop.Started).Seconds()
-	if report.PendingEvents > 0 && (end == env.GivenUp || overlooked) {
+	overlooked := len(left) == 0 && report.OldestPendingSeconds > time.Since(p.Loop.Started()).Seconds()
+	if report.PendingEvents > 0 && (end == drain.GivenUp || overlooked) {
 		left = append(left, spec.Leftover{What: naming.Plural(report.PendingEvents, "pending event", "pending events"), Why: p.hindrance()})
 	}
 	return left
@@ -86,13 +90,13 @@ func (p *pump) leftovers(ctx context.Context, end env.Ending) []spec.Leftover {
 func (p *pump) hindrance() string {
 	m := p.membership
 	switch {
-	case p.Pass.Err != nil:
-		return errclass.CauseOf(p.Pass.Err)
-	case m.Balancer.Standby() != nil:
-		return errclass.CauseOf(m.Balancer.Standby())
-	case len(m.Members) > 1:
-		return "the outbox is shared with " + naming.Plural(len(m.Members)-1, "other relay", "other relays")
-	case p.DB.Claim == spec.ClaimCompeting:
+	case p.progress.Err() != nil:
+		return errclass.CauseOf(p.progress.Err())
+	case m.Balancer().Standby() != nil:
+		return errclass.CauseOf(m.Balancer().Standby())
+	case m.Relays() > 1:
+		return "the outbox is shared with " + naming.Plural(m.Relays()-1, "other relay", "other relays")
+	case p.competes():
 		return "rows are locked by another session, or new events or retries kept coming"
 	}
 	return "new events or retries kept coming"
@@ -107,43 +111,13 @@ func (p *pump) Obstacles() (left []spec.Leftover) {
 		}
 		left = append(left, spec.Leftover{What: what, Why: "unavailable: " + d.Cause})
 	}
-	for name, t := range p.router.Topics {
-		if t.Unroutable && t.Branch == "" {
-			left = append(left, spec.Leftover{What: "topic " + name, Why: "no route"})
+	for t := range p.router.Topics() {
+		if t.Unroutable() && t.Branch == "" {
+			left = append(left, spec.Leftover{What: "topic " + t.Name, Why: "no route"})
 		}
 	}
-	for paused := range p.pauses.Active {
+	for paused := range p.pauses.Active() {
 		left = append(left, spec.Leftover{What: paused.String(), Why: "paused until somebody resumes it"})
 	}
-	return append(left, p.records.Leftovers()...)
-}
-
-// leftInStore lists the held events of a store, and the rows that it leaves out.
-func leftInStore(report driver.Report) (left []spec.Leftover) {
-	if report.HeldEvents > 0 {
-		left = append(left, spec.Leftover{
-			What: naming.Plural(report.HeldEvents, "held event", "held events"),
-			Why:  naming.Plural(report.BlockedKeys, "key", "keys") + " blocked, the others wait for a retry",
-		})
-	}
-	for _, l := range report.LeftOut {
-		why := l.Reason
-		if l.Hint != "" {
-			why += " (hint: " + l.Hint + ")"
-		}
-		left = append(left, spec.Leftover{What: naming.Plural(l.Events, "row is", "rows are") + " left out", Why: why})
-	}
-	return left
-}
-
-// unservedSchemas lists the schemas of a store whose events cannot be sent.
-func unservedSchemas(store driver.Store) (left []spec.Leftover) {
-	if schemas, ok := store.(driver.MultiSchema); ok {
-		for _, t := range schemas.Troubles() {
-			if !t.Served {
-				left = append(left, spec.Leftover{What: "schema " + t.Schema, Why: t.Problem})
-			}
-		}
-	}
-	return left
+	return append(left, p.registry.Leftovers()...)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/errclass"
+	"github.com/postrider/postrider/relay/internal/liveness"
 )
 
 // soleLeaser is the lease table of an outbox with one relay.
@@ -41,15 +42,15 @@ func TestMembership_PublishesOnlyWithinItsLease(t *testing.T) {
 		m.Step(now)
 		finish(p)
 	}
-	want(t, "lanes", m.Owned, driver.AllLanes)
-	last := now.Add(p.Cfg.Lease - p.Cfg.PublishTimeout)
+	want(t, "owns all lanes", m.Serves() && m.LanesToFetch() == nil, true)
+	last := now.Add(p.cfg.Lease - p.cfg.PublishTimeout)
 	want(t, "may publish in time", m.MayPublish(last), true)
 	want(t, "may publish too late", m.MayPublish(last.Add(1)), false)
 
 	buffered(p, "ab")
 	store.err = errclass.ErrLeaseLost
-	m.Step(now.Add(m.Tick()))
+	m.Step(now.Add(p.cfg.Lease / liveness.RenewalsPerLease))
 	finish(p)
 	want(t, "serves after the eviction", m.Serves(), false)
-	want(t, "buffered", len(p.buffer.Items), 0)
+	want(t, "buffered", p.buffer.Len(), 0)
 }

@@ -4,13 +4,12 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/dispatch"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
-	"github.com/postrider/postrider/relay/internal/engine/publish"
-	"github.com/postrider/postrider/relay/internal/engine/state"
-	"github.com/postrider/postrider/relay/internal/spec"
+	"github.com/postrider/postrider/relay/internal/engine/resend"
 )
 
 // pauseAck owns what this relay's lease says about pauses, which "postrider pause" waits for
@@ -21,8 +20,9 @@ import (
 // renewal for each change of the pauses.
 type pauseAck struct {
 	*env.Env
+	competes   bool
 	pauses     *destinations.Pauses
-	shared     *publish.SharedPauses
+	shared     *resend.Pauses
 	router     *destinations.Router
 	dispatcher *dispatch.Dispatcher
 	membership *membership.Membership
@@ -32,33 +32,33 @@ type pauseAck struct {
 }
 
 // step needs no timer, because a step follows each read, each batch and each renewal.
-func (o *pauseAck) step(now time.Time) {
-	if !o.reads() && !o.Loop.Stopping {
-		o.shared.Forget()
+func (a *pauseAck) step(now time.Time) {
+	if !a.reads() && !a.Loop.Stopping() {
+		a.shared.Forget()
 	}
-	if o.version == o.pauses.Version || o.dispatcher.Sends(o.paused) || o.shared.Sends(o.pauses.Holds) {
+	if a.version == a.pauses.Version() || a.dispatcher.Sends(a.paused) || a.shared.SendsPaused(a.pauses.Active()) {
 		return
 	}
-	all := make([]selfreport.Pause, 0, len(o.pauses.Active))
-	for p, since := range o.pauses.Active {
-		known := p.Kind == "destination" && o.router.HasDestination(p.Name)
+	all := make([]selfreport.Pause, 0, len(a.pauses.Active()))
+	for p, since := range a.pauses.Active() {
+		known := p.Kind == "destination" && a.router.HasDestination(p.Name)
 		all = append(all, selfreport.Pause{Kind: p.Kind, Name: p.Name, Since: since, OfDestination: known})
 	}
-	o.obeyed, o.version = selfreport.Obey(all), o.pauses.Version
+	a.obeyed, a.version = selfreport.Obey(all), a.pauses.Version()
 	if len(all) > 0 { // nobody waits for the end of a pause
-		o.membership.RenewSoon()
-		o.Loop.WakeBy(now)
+		a.membership.RenewSoon()
+		a.Loop.WakeBy(now)
 	}
 }
 
 // reads reports whether this relay will learn of a new pause.
-func (o *pauseAck) reads() bool {
-	if o.DB.Claim == spec.ClaimCompeting {
-		return !o.membership.KeptOut() && !o.membership.Balancer.StandsBy()
+func (a *pauseAck) reads() bool {
+	if a.competes {
+		return !a.membership.KeptOut() && !a.membership.Balancer().StandsBy()
 	}
-	return o.membership.Serves()
+	return a.membership.Serves()
 }
 
-func (o *pauseAck) paused(it *state.Item) bool {
-	return o.pauses.Topic(it.Queue.Topic) || o.pauses.Destination(it.Dest)
+func (a *pauseAck) paused(it *buffer.Item) bool {
+	return a.pauses.Topic(it.Queue.Topic) || a.pauses.Destination(it.Dest)
 }

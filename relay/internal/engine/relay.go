@@ -1,3 +1,6 @@
+// Package engine puts the relay together. It runs one event loop for each database, the pump, and
+// follows reloads. It owns no mechanism of delivery: those are the packages below it, which
+// docs/architecture.md shows in one picture. Start at wiring.go.
 package engine
 
 import (
@@ -9,18 +12,17 @@ import (
 
 	"github.com/postrider/postrider/internal/conn/sighting"
 	"github.com/postrider/postrider/relay/internal/admit"
-	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/preview"
+	"github.com/postrider/postrider/relay/internal/engine/readiness"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/spec"
 )
 
-// Relay moves events from its databases to its brokers. Create it with New;
-// Run and Drain may each be called once at a time. All methods are safe for
-// concurrent use.
+// Relay implements relay.Relay, which documents its methods.
 type Relay struct {
-	cfg      spec.Config // without the fields that Reload replaces
-	topology atomic.Pointer[topology]
-	env.Contact
+	cfg       spec.Config // without the fields that Reload replaces
+	topology  atomic.Pointer[topology]
+	checks    *readiness.BrokerChecks
 	sightings sighting.Board
 	limit     admit.RateLimit
 	delivered atomic.Int64 // over all databases, removed ones included
@@ -31,12 +33,12 @@ type Relay struct {
 	reloadFailed atomic.Bool
 }
 
-// New makes a relay. It does no network I/O. Its error joins one for each
-// field of cfg that is wrong.
+// New implements relay.New.
 func New(cfg spec.Config) (*Relay, error) {
 	fixed := routing.ConfigWithDefaults(cfg)
 	fixed.Databases, fixed.Brokers, fixed.Routes, fixed.Memory = nil, nil, nil, 0
 	r := &Relay{cfg: fixed, limit: admit.RateLimit{Rate: cfg.MaxRate}, reloading: make(chan struct{}, 1)}
+	r.checks = readiness.NewBrokerChecks(fixed.Logger, fixed.PublishTimeout)
 	r.topology.Store(&topology{})
 	if _, err := r.reconcile(cfg); err != nil {
 		return nil, err
@@ -44,29 +46,13 @@ func New(cfg spec.Config) (*Relay, error) {
 	return r, nil
 }
 
-// Run serves all databases until ctx is done. It then takes no new events,
-// waits up to Config.DrainTimeout for the calls on their way to return and
-// their outcomes to be settled, gives up its lanes and returns nil.
-//
-// Unreachable databases and brokers are tried again for as long as it takes,
-// each without holding up the others. Each broker that is a [Checker] is asked at
-// once and not when the first event is due. A database that answers but cannot
-// be served is reported in the log and by Status, and is tried again too. Run fails
-// only if that is true of all databases before any has been opened: the error is
-// marked by [Misconfigured].
+// Run implements relay.Relay.Run.
 func (r *Relay) Run(ctx context.Context) error {
 	_, err := r.run(ctx, false)
 	return err
 }
 
-// Drain moves everything that is due now and returns: when nothing is left but
-// what waits for a time, an operator, an unavailable destination or another
-// relay. It is one deterministic pass, for tests and for relay --once. A database
-// that fails does not stop the others: Drain returns its error together with the
-// report on the rest. It also fails when ctx is done before the pass is.
-//
-// A pass that other relays, errors, retries or new events keep from completing gives up after two
-// leases without progress. DrainReport.Left then counts the pending events.
+// Drain implements relay.Relay.Drain.
 func (r *Relay) Drain(ctx context.Context) (spec.DrainReport, error) {
 	reports, err := r.run(ctx, true)
 	return reports, errors.Join(err, ctx.Err())
@@ -86,13 +72,11 @@ func (r *Relay) run(ctx context.Context, once bool) (spec.DrainReport, error) {
 	return s.wait()
 }
 
-// Alive asks the loop of each database for a sign of life, and returns an error if one gives
-// none before ctx is done. It needs no database and no broker. It finds a loop that hangs,
-// which only a restart cures.
+// Alive implements relay.Relay.Alive.
 func (r *Relay) Alive(ctx context.Context) error {
 	for _, p := range r.topology.Load().pumps {
-		if p.Loop.Serving.Load() && !p.Loop.Send(ctx, func() {}) && p.Loop.Serving.Load() {
-			return fmt.Errorf("database %q: the relay's loop does not answer", p.DB.Name)
+		if p.Loop.Serving() && !p.Loop.Send(ctx, func() {}) && p.Loop.Serving() {
+			return fmt.Errorf("database %q: the relay's loop does not answer", p.db.Name)
 		}
 	}
 	return nil
@@ -106,4 +90,36 @@ func addReport(d *spec.DrainReport, database string, o spec.DrainReport) {
 		l.Database = database
 		d.Left = append(d.Left, l)
 	}
+}
+
+// Ready implements relay.Relay.Ready.
+func (r *Relay) Ready() error {
+	var missing error
+	complete := false
+	for _, p := range r.topology.Load().pumps {
+		if err := p.doubts.Unready(r.checks, p.Health, p.plans.Latest().Routes, p.store.Leaser != nil); err != nil {
+			return p.named(err)
+		}
+		complete = complete || p.Health.Orphans() == nil
+		missing = fmt.Errorf(`database %q: lanes cannot be claimed: run "postrider migrate up"`, p.db.Name)
+	}
+	if complete {
+		return nil
+	}
+	return missing
+}
+
+// Brokers implements relay.Relay.Brokers.
+func (r *Relay) Brokers() []spec.BrokerStatus { return r.checks.Brokers() }
+
+// Preview implements relay.Relay.Preview.
+func (r *Relay) Preview(ctx context.Context, o spec.PreviewOptions) []spec.Preview {
+	pumps := r.topology.Load().pumps
+	all := make([]spec.Preview, len(pumps))
+	for i, p := range pumps {
+		all[i] = preview.Read(ctx, preview.Settings{
+			Outbox: p.outbox, Plan: p.plans.Latest(), Batch: p.db.Batch, PublishTimeout: p.cfg.PublishTimeout, Competes: p.competes(), Redact: p.Redact,
+		}, p.store, o)
+	}
+	return all
 }

@@ -9,25 +9,14 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/eventloop"
+	"github.com/postrider/postrider/relay/internal/engine/readiness"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/naming"
 	"github.com/postrider/postrider/relay/internal/spec"
 )
 
-// Reload takes Databases, Brokers, Routes, Targets and Memory from the configuration that load
-// returns, also while Run is running. All other settings stay as New got them. If load fails, or New
-// would, nothing changes and [Status].ReloadFailed is set. Reload also fails during a Drain.
-//
-// A database keeps its lease and its buffer if it has the same Store value and the same settings,
-// apart from Read. Any other stops as at the end of Run, before its successor starts. A topic
-// whose route or Broker value changes is paused until its batches in flight have returned.
-//
-// A branch that the new routes lack still delivers the copies that wait for it, while its Broker
-// value stays configured. If that goes too and such copies wait, Reload fails. It also fails if the
-// new routes need a privilege that an open database refuses. A relay whose branches or kinds of
-// target change stands by until no other relay has the former ones.
-//
-// Reload does not wait for any of that. It closes released when the caller may close the stores
-// and brokers that are no longer configured. The next Reload waits until then before it calls load.
+// Reload implements relay.Relay.Reload.
 func (r *Relay) Reload(load func() (spec.Config, error)) (released <-chan struct{}, err error) {
 	r.reloading <- struct{}{}
 	var finish func()
@@ -35,7 +24,8 @@ func (r *Relay) Reload(load func() (spec.Config, error)) (released <-chan struct
 	if err == nil {
 		finish, err = r.reconcile(cfg)
 	}
-	if r.reloadFailed.Store(err != nil); err != nil {
+	r.reloadFailed.Store(err != nil)
+	if err != nil {
 		<-r.reloading
 		return nil, err
 	}
@@ -52,7 +42,7 @@ func (r *Relay) Reload(load func() (spec.Config, error)) (released <-chan struct
 type topology struct {
 	pumps   []*pump // in the order of the configuration
 	brokers map[string]driver.Broker
-	routes  []*routing.Route
+	routes  routing.Table
 }
 
 // reconcile replaces the topology, and keeps what is unchanged. finish waits until the rest is
@@ -66,7 +56,7 @@ func (r *Relay) reconcile(next spec.Config) (finish func(), err error) {
 		return nil, err
 	}
 	old := r.topology.Load()
-	routes, err := old.compile(&cfg)
+	routes, err := old.routes.Next(&cfg)
 	if err == nil {
 		err = old.checkStranded(&cfg, routes)
 	}
@@ -89,14 +79,13 @@ func (r *Relay) reconcile(next spec.Config) (finish func(), err error) {
 	}
 	pumps := make([]*pump, len(cfg.Databases))
 	for i, db := range cfg.Databases {
-		plan := routing.NewPlan(&cfg, db.Name, routes)
-		if p := old.pump(db.Name); p != nil && continuesAs(p.DB, db) {
-			p.plans.Offer(plan)
+		if p := old.pump(db.Name); p != nil && continuesAs(p.db, db) {
+			p.plans.Offer(routing.NewPlan(&cfg, p.outbox, routes))
 			p.Loop.Nudge()
 			p.setRead(db.Read)
 			pumps[i] = p
 		} else {
-			pumps[i] = newPump(r, db, plan, added)
+			pumps[i] = newPump(r, &cfg, db, routes, added)
 		}
 	}
 	t := &topology{pumps: pumps, brokers: cfg.Brokers, routes: routes}
@@ -109,39 +98,10 @@ func (r *Relay) reconcile(next spec.Config) (finish func(), err error) {
 
 // pump returns the pump of a database, or nil.
 func (t *topology) pump(database string) *pump {
-	if i := slices.IndexFunc(t.pumps, func(p *pump) bool { return p.DB.Name == database }); i >= 0 {
+	if i := slices.IndexFunc(t.pumps, func(p *pump) bool { return p.db.Name == database }); i >= 0 {
 		return t.pumps[i]
 	}
 	return nil
-}
-
-// compile returns the routes of cfg, and what follows them in a list of routes (branch_route.go).
-// A route that t has too keeps its address, by which a router recognizes it.
-func (t *topology) compile(cfg *spec.Config) ([]*routing.Route, error) {
-	inUse := map[[2]string][]*routing.Route{}
-	for _, r := range t.routes {
-		name := [2]string{r.Topic, r.Rule.Name}
-		inUse[name] = append(inUse[name], r)
-	}
-	reuse := func(r *routing.Route) *routing.Route {
-		similar := inUse[[2]string{r.Topic, r.Rule.Name}]
-		if at := slices.IndexFunc(similar, r.Equal); at >= 0 {
-			return similar[at]
-		}
-		return r
-	}
-	routes := make([]*routing.Route, len(cfg.Routes))
-	for i, r := range cfg.Routes {
-		compiled, err := routing.CompileRoute(r, cfg.Brokers[r.Broker])
-		if err == nil {
-			err = compiled.Attach(cfg.Brokers, reuse)
-		}
-		if err != nil {
-			return nil, err
-		}
-		routes[i] = reuse(compiled)
-	}
-	return routing.WithBranches(slices.Concat(routes, t.outgoing(cfg, routes))), nil
 }
 
 // continuesAs reports whether the pump of d can serve next.
@@ -150,30 +110,23 @@ func continuesAs(d spec.Database, next spec.Database) bool {
 	return routing.Identical(d, next)
 }
 
-// Routes returns a copy of the routes in the order in which they are matched, with their
-// defaults filled in. Headers and destinations may contain credentials.
+// Routes implements relay.Relay.Routes.
 func (r *Relay) Routes() []spec.Route {
-	current := r.topology.Load().configured()
+	current := r.topology.Load().routes.Configured()
 	routes := make([]spec.Route, len(current))
 	for i, compiled := range current {
-		routes[i] = compiled.Settings()
-		for _, b := range compiled.BranchRoutes {
-			branch := spec.Branch{Name: b.Rule.Name, Type: b.Rule.Typ, WhenHeaders: maps.Clone(b.Rule.Headers), Retired: b.Rule.Retired, Route: b.Settings()}
-			branch.Topic, branch.Database, branch.Schema = "", "", ""
-			routes[i].Branches = append(routes[i].Branches, branch)
-		}
+		routes[i] = compiled.AsConfigured()
 	}
 	return routes
 }
 
-// SetRead changes [Database].Read, also while the relay runs: no event is lost, repeated
-// or overtaken by that. It fails for an unknown database, and where New would.
+// SetRead implements relay.Relay.SetRead.
 func (r *Relay) SetRead(database, read string) error {
 	p := r.topology.Load().pump(database)
 	if p == nil {
 		return fmt.Errorf("no database is named %q", database)
 	}
-	if err := routing.CanRead(p.DB, read); err != nil {
+	if err := routing.CanRead(p.db, read); err != nil {
 		return fmt.Errorf("database %q: read: %w", database, err)
 	}
 	p.setRead(read)
@@ -182,8 +135,51 @@ func (r *Relay) SetRead(database, read string) error {
 
 // setRead runs outside the loop.
 func (p *pump) setRead(read string) {
-	if p.read.Set(p.DB, read) {
+	if p.read.Set(read, p.tailsByDefault()) {
 		p.Log.Info("read changed", "read", read)
 		p.Loop.Call(context.Background(), func() { p.membership.RenewSoon() })
 	}
+}
+
+// checkStranded returns an error if next would leave copies without a route. It asks the databases
+// only if a branch is lost.
+func (t *topology) checkStranded(cfg *spec.Config, next routing.Table) error {
+	if !t.routes.LosesBranches(next) {
+		return nil
+	}
+	for _, d := range cfg.Databases {
+		p := t.pump(d.Name)
+		if p == nil || !p.plans.InUse() {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(p.withLimits(context.Background()), eventloop.FetchTimeout)
+		report, err := p.store.Count(ctx)
+		cancel()
+		if err != nil {
+			return p.named(fmt.Errorf("count the events of the branches that the new routes remove: %w", err))
+		}
+		if stranded := t.routes.Stranded(next, p.outbox, report); stranded != "" {
+			topic, branch := naming.CutBranch(stranded)
+			return p.named(fmt.Errorf(`events of topic %q wait for the branch %q, which the new routes remove together with its broker `+
+				`(keep the broker until they are delivered, or give a successor "formerly: %[2]s")`, topic, branch))
+		}
+	}
+	return nil
+}
+
+// checkPrivileges returns an error if an open database refuses what the next routes need, and not
+// what its present ones do.
+func (t *topology) checkPrivileges(cfg *spec.Config, next routing.Table) error {
+	for _, d := range cfg.Databases {
+		p := t.pump(d.Name)
+		if p == nil || !p.plans.InUse() || !routing.Identical(p.db.Store, d.Store) {
+			continue
+		}
+		ctx := p.withLimits(context.Background())
+		err := readiness.Denial(ctx, p.store, routing.NewPlan(cfg, p.outbox, next).Routes, cfg.PublishTimeout)
+		if err != nil && readiness.Denial(ctx, p.store, p.plans.Latest().Routes, cfg.PublishTimeout) == nil {
+			return p.named(err)
+		}
+	}
+	return nil
 }

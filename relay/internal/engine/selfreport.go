@@ -6,35 +6,18 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay/internal/engine/branches"
-	"github.com/postrider/postrider/relay/internal/engine/buffer"
+	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
-	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
-	"github.com/postrider/postrider/relay/internal/engine/state"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/lanes"
 	"github.com/postrider/postrider/relay/internal/naming"
-	"github.com/postrider/postrider/relay/internal/spec"
 )
 
 // selfReporter describes, for each renewal, this relay's settings and what keeps it from
-// delivering. It has no state.
-type selfReporter struct {
-	*env.Env
-	balancer   *membership.Balancer
-	privileges *privileges
-	topology   *topology
-	reach      *reach
-	readiness  *readiness
-	router     *destinations.Router
-	buffer     *buffer.Buffer
-	breaker    *destinations.Breaker
-	plan       *routing.Plan
-	records    *branches.BranchRegistry
-	obedience  *pauseAck
-}
+// delivering. It only reads the pump's components.
+type selfReporter struct{ *pump }
 
 const (
 	// reportedKeys bounds the keys of one topic and destination in a report.
@@ -43,80 +26,65 @@ const (
 	routedTopics = 32
 )
 
-// lines returns the lines of a renewal. read is how this relay reads, and optional says that
-// it asks for no lanes in order to tail.
-func (s selfReporter) lines(read string, optional bool, now time.Time) []string {
-	lines := membership.WithRead(s.marked(s.reach.unreachable(now)), read)
-	r := selfreport.Report{Error: errclass.SafeError(s.Health.Err), Hint: errclass.CleanText(errclass.HintOf(s.Health.Err), errclass.MaxErrorBytes)}
-	r.ShortLease, r.Fleet = s.Cfg.Lease < 2*s.Cfg.PublishTimeout, s.announcement(now)
-	r.Fleet.TailIsOptional = optional
+// lines returns the lines of a renewal.
+func (s selfReporter) lines(now time.Time) []string {
+	lines := membership.WithRead(s.marked(s.readiness.Unreachable(now)), s.tailer.State())
+	r := selfreport.Report{Error: errclass.SafeError(s.Health.Err()), Hint: errclass.CleanText(errclass.HintOf(s.Health.Err()), errclass.MaxErrorBytes)}
+	r.ShortLease, r.Fleet = s.cfg.Lease < 2*s.cfg.PublishTimeout, s.announcement(now)
+	r.Fleet.TailIsOptional = s.read.Optional()
 	r.Outages, r.Partial = s.outages(now)
 	for _, f := range s.breaker.Failing() {
 		r.Failing = append(r.Failing, selfreport.Failing(f))
 	}
-	for name, t := range s.router.Topics {
+	for t := range s.router.Topics() {
 		if t.Route == nil {
-			r.NoRoute = append(r.NoRoute, name)
+			r.NoRoute = append(r.NoRoute, t.Name)
 		}
 	}
 	slices.Sort(r.NoRoute)
-	r.Drains = s.Metrics.Drains.Watch(s.records.Waits(), now)
+	r.Drains = s.Metrics.Drains.Watch(s.registry.Waits(), now)
 	return r.Attach(lines)
 }
 
 func (s selfReporter) announcement(now time.Time) *selfreport.Announcement {
+	queues := func(r *routing.Route) bool { return adapter.ConcurrencyOf(r.Adapter) > 0 }
+	limited := s.throttle.Limited() || slices.ContainsFunc(s.router.Routes(), queues)
 	a := &selfreport.Announcement{
-		Active: s.Cfg.Active, LeaseMillis: s.Cfg.Lease.Milliseconds(),
-		OneIsEnough: s.balancer.OneIsEnough(s.router.Routes, now) && !s.readiness.onTrial,
-		Spread:      s.Share.Databases > 1, Reaches: s.reach.answers(now), Delivers: s.reach.delivers(now),
-		Routed: s.routed(now), Serves: map[string]bool{}, Obeys: s.obedience.obeyed,
+		Active: s.cfg.Active, LeaseMillis: s.cfg.Lease.Milliseconds(),
+		OneIsEnough: s.membership.Balancer().OneIsEnough(limited, now) && !s.readiness.OnTrial(),
+		Spread:      s.share.Databases > 1,
+		Routed:      s.routed(now), Serves: map[string]bool{}, Obeys: s.pauseAck.obeyed,
 	}
-	a.Names = s.router.AnnouncedNames()
-	for _, d := range s.router.Destinations { // a hash must not bring lanes back to a relay that has failed with them
+	s.readiness.Announce(a, now)
+	a.Names = s.router.Routes().AnnouncedNames(s.outbox)
+	for d := range s.router.Destinations() { // a hash must not bring lanes back to a relay that has failed with them
 		a.Spread = a.Spread && d.IsClosed()
 	}
-	for _, other := range s.balancer.Others() {
+	for _, other := range s.membership.Balancer().Others() {
 		if other.Says == nil {
 			continue
 		}
 		for _, name := range other.Says.Unopened {
-			p := s.topology.pump(name)
-			a.Serves[name] = p != nil && p.Health.Leased.Load()
+			p := s.topology.Load().pump(name)
+			a.Serves[name] = p != nil && p.Health.Leased()
 		}
 	}
-	s.describe(a)
+	events(s).Describe(a)
 	return a
-}
-
-// describe is [balancer].describe. A database that a reload has added may stay unopened.
-func (s selfReporter) describe(a *selfreport.Announcement) {
-	a.Routes, a.Branches, a.Standby = s.plan.Announced, s.plan.Branches, s.balancer.Arbiter.Standby
-	a.Branches.Refused, a.Denied, a.Unopened = s.records.Misconfigured(), errclass.SafeError(s.privileges.denied), nil
-	a.Competes = s.DB.Claim == spec.ClaimCompeting
-	for _, p := range s.topology.pumps {
-		if p.added.IsZero() && !p.Health.Opened.Load() && len(a.Unopened) < lanes.MaxUnreachable {
-			a.Unopened = append(a.Unopened, p.DB.Name)
-		}
-	}
-}
-
-// routes reports whether the latest routes take a stored topic.
-func (s selfReporter) routes(topic string) bool {
-	return s.router.Match(s.plan.Routes, s.router.Parse(topic)) != nil
 }
 
 // routed returns [selfreport.Announcement].Routed. What others lack comes first, so that it is not cut.
 func (s selfReporter) routed(now time.Time) (names []string) {
-	busy := s.router.BusyTopics(s.records.Active(), now)
+	busy := s.router.BusyTopics(s.membership.Delivers(), s.cfg.Lease, now)
 	var lacked []string
-	for _, other := range s.balancer.Others() {
+	for _, other := range s.membership.Balancer().Others() {
 		lacked = append(lacked, other.Report.NoRoute...)
 		if other.Says != nil && slices.Contains(busy, other.Says.Standby.Subject) {
 			lacked = append(lacked, other.Says.Standby.Subject)
 		}
 	}
 	for _, name := range slices.Concat(lacked, busy) {
-		if len(names) < routedTopics && !slices.Contains(names, name) && s.routes(name) {
+		if len(names) < routedTopics && !slices.Contains(names, name) && events(s).Routes(name) {
 			names = append(names, name)
 		}
 	}
@@ -126,11 +94,11 @@ func (s selfReporter) routed(now time.Time) (names []string) {
 // marked adds to the list of what this relay cannot reach that it stands by, if it does. An older
 // release would still leave it lanes during an outage, unless the list is full.
 func (s selfReporter) marked(unreachable []string) []string {
-	if s.balancer.Standby() == nil {
+	if s.membership.Balancer().Standby() == nil {
 		return unreachable
 	}
 	unreachable, marks := unreachable[:min(len(unreachable), lanes.MaxUnreachable-1)], 1
-	if slices.ContainsFunc(s.balancer.All, func(m lanes.Member) bool { return m.Says == nil }) {
+	if slices.ContainsFunc(s.membership.Balancer().All(), func(m lanes.Member) bool { return m.Says == nil }) {
 		marks = lanes.MaxUnreachable - len(unreachable)
 	}
 	return append(slices.Repeat([]string{selfreport.Yields}, marks), unreachable...)
@@ -138,15 +106,15 @@ func (s selfReporter) marked(unreachable []string) []string {
 
 // outages lists the destinations that are down, the longest outage first.
 func (s selfReporter) outages(now time.Time) (all []selfreport.Outage, partial bool) {
-	down := map[*state.Destination]*selfreport.Outage{}
-	for _, d := range s.router.Destinations {
+	down := map[*destinations.Destination]*selfreport.Outage{}
+	for d := range s.router.Destinations() {
 		if d.IsDown() {
 			down[d] = &selfreport.Outage{
-				Broker: d.BrokerName, Destination: s.SafeName(d), Seconds: int64(now.Sub(d.Judge.Since()).Seconds()),
+				Broker: d.BrokerName, Destination: d.SafeName(s.Redact), Seconds: int64(now.Sub(d.Judge.Since()).Seconds()),
 				Cause: errclass.SafeError(d.Judge.Cause()), Hint: errclass.CleanText(errclass.HintOf(d.Judge.Cause()), errclass.MaxErrorBytes), Keys: map[string][]string{},
 				WaitID: d.Judge.Until().UnixMilli(),
 			}
-			if wait := d.Judge.Until().Sub(now); wait > 0 && !s.breaker.Pauses.Destination(d) {
+			if wait := d.Judge.Until().Sub(now); wait > 0 && !s.pauses.Destination(d) {
 				down[d].RetrySeconds, down[d].Asked = int64((wait+time.Second-1)/time.Second), d.Judge.Asked()
 			}
 		}
@@ -154,12 +122,12 @@ func (s selfReporter) outages(now time.Time) (all []selfreport.Outage, partial b
 	if len(down) == 0 {
 		return nil, false
 	}
-	for name, t := range s.router.Topics {
+	for t := range s.router.Topics() {
 		if o := down[t.Dest]; o != nil {
-			o.Topics = append(o.Topics, name)
+			o.Topics = append(o.Topics, t.Name)
 		}
 	}
-	waits := func(d *state.Destination, topic, key string) {
+	waits := func(d *destinations.Destination, topic, key string) {
 		switch keys, hash := down[d].Keys, naming.HashKey(key); {
 		case slices.Contains(keys[topic], hash):
 		case len(keys[topic]) < reportedKeys:
@@ -168,7 +136,7 @@ func (s selfReporter) outages(now time.Time) (all []selfreport.Outage, partial b
 			partial = true
 		}
 	}
-	for _, it := range s.buffer.Items {
+	for it := range s.buffer.Items() {
 		if down[it.Dest] != nil && it.Queue.Topic.Dest == nil {
 			waits(it.Dest, it.Row.Topic, cmp.Or(it.Row.Key.Key, it.Row.EventID.String()))
 		}
@@ -185,4 +153,22 @@ func (s selfReporter) outages(now time.Time) (all []selfreport.Outage, partial b
 		return cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(a.Broker, b.Broker), cmp.Compare(a.Destination, b.Destination))
 	})
 	return all, partial
+}
+
+// Describe adds the routes, and what this relay cannot do.
+// A database that a reload has added may stay unopened.
+func (p events) Describe(a *selfreport.Announcement) {
+	a.Routes, a.Branches, a.Standby = p.rerouter.plan.Announced, p.rerouter.plan.Branches, p.membership.Balancer().Verdict()
+	a.Branches.Refused, a.Denied, a.Unopened = p.registry.Misconfigured(), errclass.SafeError(p.privileges.Denied()), nil
+	a.Competes = p.competes()
+	for _, other := range p.topology.Load().pumps {
+		if other.added.IsZero() && !other.Health.Opened() && len(a.Unopened) < lanes.MaxUnreachable {
+			a.Unopened = append(a.Unopened, other.db.Name)
+		}
+	}
+}
+
+// Routes reports whether the latest routes take a stored topic.
+func (p events) Routes(topic string) bool {
+	return p.outbox.Topic(topic, p.rerouter.plan.Routes).Route != nil
 }

@@ -5,10 +5,8 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/naming"
 	"github.com/postrider/postrider/relay/internal/spec"
@@ -19,9 +17,7 @@ func lacks(r *driver.Report, topic string) bool {
 	return !r.Estimated && !slices.ContainsFunc(r.Topics, func(t driver.TopicReport) bool { return t.Topic == topic && t.PendingEvents > 0 })
 }
 
-// Status asks each database's loop for its state, and the database itself for
-// the counts of its tables. It never fails: what could not be had is said in
-// the fields.
+// Status implements relay.Relay.Status.
 func (r *Relay) Status(ctx context.Context) spec.Status {
 	pumps := r.topology.Load().pumps
 	s := spec.Status{Brokers: r.Brokers(), MaxRate: r.cfg.MaxRate, ReloadFailed: r.reloadFailed.Load(), Databases: make([]spec.DatabaseStatus, len(pumps))}
@@ -35,8 +31,7 @@ func (r *Relay) Status(ctx context.Context) spec.Status {
 
 // status runs outside the loop.
 func (p *pump) status(ctx context.Context) spec.DatabaseStatus {
-	d := spec.DatabaseStatus{Name: p.DB.Name, Read: spec.ReadPoll, Added: p.added, OldServerEvents: p.Health.OnOldServer.Load()}
-	d.InboxGaps = int(p.Health.InboxGaps.Load())
+	d := spec.DatabaseStatus{Name: p.db.Name, Read: spec.ReadPoll, Added: p.added}
 	if p.read.Tails() {
 		d.Read = "poll: the database is not open"
 	}
@@ -47,12 +42,10 @@ func (p *pump) status(ctx context.Context) spec.DatabaseStatus {
 		d.BranchWaits = slices.Clone(last.BranchWaits)
 	}
 	p.Metrics.Describe(&d)
-	if findings := p.Health.Findings.Load(); findings != nil {
-		for _, f := range *findings {
-			d.Housekeeping = append(d.Housekeeping, f.Problem)
-		}
+	for _, f := range p.Health.Findings() {
+		d.Housekeeping = append(d.Housekeeping, f.Problem)
 	}
-	if cause := p.Health.Unopened.Load(); cause != nil {
+	if cause := p.Health.Unopened(); cause != nil {
 		d.Error = *cause
 		return d
 	}
@@ -64,9 +57,9 @@ func (p *pump) status(ctx context.Context) spec.DatabaseStatus {
 	if !reports {
 		return d
 	}
-	d.DiskBytes, d.DiskBudgetBytes = p.disk.Bytes.Load(), p.DB.DiskBudget
-	if reporter, ok := p.DB.Store.(driver.Reporter); ok {
-		if report, err := reporter.Report(p.withLimits(ctx)); err == nil {
+	d.DiskBytes, d.DiskBudgetBytes = p.disk.Bytes(), p.db.DiskBudget
+	if p.store.Reporter != nil {
+		if report, err := p.store.Reporter.Report(p.withLimits(ctx)); err == nil {
 			d.Report, d.NoRoute = new(report.WithBranches()), slices.DeleteFunc(d.NoRoute, func(t string) bool { return lacks(&report, t) })
 			d.BranchWaits = slices.DeleteFunc(d.BranchWaits, func(w spec.BranchWait) bool {
 				return w.Branch != "" && lacks(&report, naming.CopyTopic(w.Topic, w.Branch))
@@ -81,45 +74,27 @@ func (p *pump) status(ctx context.Context) spec.DatabaseStatus {
 // describe fills in the state of the components.
 func (p *pump) describe(d *spec.DatabaseStatus) {
 	m := p.membership
-	d.Server, d.Error = p.connection.Server.Describe, errclass.SafeError(cmp.Or(p.Health.Err, m.Err))
-	if cause := p.Health.Vacancy.Load(); cause != nil {
+	d.Server, d.Error = p.connection.Server().Describe, errclass.SafeError(cmp.Or(p.Health.Err(), m.Err()))
+	if cause := p.Health.Orphans(); cause != nil {
 		d.Error = cmp.Or(d.Error, *cause)
 	}
 	p.tailer.Describe(d)
-	d.Instance, d.Relays, d.Lanes = m.Fence.Instance, m.Members, m.Owned.Len()
-	d.ConflictingRelays = len(m.Balancer.Conflicts)
-	if m.Leaser == nil {
-		d.Lanes = driver.AllLanes.Len()
-	} else if p.DB.Claim != spec.ClaimCompeting {
-		d.UnownedLanes = m.Unowned().Len()
-	}
-	d.InMemory, d.MemoryBytes = len(p.buffer.Items), p.buffer.Bytes+p.buffer.Reserved
+	m.Describe(d)
+	d.InMemory, d.MemoryBytes = p.buffer.Len(), p.buffer.Memory.Used()
 	d.Destinations, d.Failing = p.breaker.Unavailable(), p.breaker.Failing()
-	d.BranchWaits = p.records.Waits()
-	for name, t := range p.router.Topics {
+	d.BranchWaits = p.registry.Waits()
+	for t := range p.router.Topics() {
 		if t.Route == nil && t.Branch == "" {
-			d.NoRoute = append(d.NoRoute, name)
+			d.NoRoute = append(d.NoRoute, t.Name)
 		}
 	}
-	for paused := range p.pauses.Active {
+	for paused := range p.pauses.Active() {
 		d.Paused = append(d.Paused, paused.String())
 	}
 	if m.Serves() { // what a standby knows is stale
-		d.DueSince, d.SchemaTroubles = p.reader.DueSince, p.Health.Schemas
+		d.DueSince, d.SchemaTroubles = p.reader.DueSince(), p.Health.Schemas()
 	}
 }
 
-func (p *pump) BetweenClaims() {
-	if p.follower.TakeMove() { // no rows are kept between claims
-		p.connection.Reopen(env.ResumeBackoff())
-	}
-	p.rerouter.step(time.Now())
-	p.obedience.step(time.Now())
-	var d spec.DatabaseStatus
-	p.describe(&d)
-	p.lastStatus.Store(&d)
-}
-
-// Delivered returns how many events were delivered and settled since New, over
-// all databases.
+// Delivered implements relay.Relay.Delivered.
 func (r *Relay) Delivered() int64 { return r.delivered.Load() }

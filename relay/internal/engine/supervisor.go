@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/backoff"
-	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/engine/storeconn"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/spec"
 )
@@ -27,7 +24,7 @@ type supervisor struct {
 
 	// Relay.lifecycle guards these.
 	pumps    map[*pump]task
-	contacts map[string]brokerTask
+	checked  map[string]brokerTask
 	followed map[string]followedBroker
 	startup  startup
 	tasks    sync.WaitGroup
@@ -58,7 +55,7 @@ func newSupervisor(ctx context.Context, r *Relay, once bool) *supervisor {
 	ctx, cancel := context.WithCancel(ctx)
 	return &supervisor{
 		relay: r, once: once, ctx: ctx, cancel: cancel,
-		pumps: map[*pump]task{}, contacts: map[string]brokerTask{}, followed: map[string]followedBroker{}, errs: map[*pump]error{},
+		pumps: map[*pump]task{}, checked: map[string]brokerTask{}, followed: map[string]followedBroker{}, errs: map[*pump]error{},
 	}
 }
 
@@ -78,7 +75,7 @@ func (s *supervisor) follow(t *topology) (finish func()) {
 		defer cancel()
 		for _, p := range t.pumps {
 			select {
-			case <-p.plans.Latest.Load().Applied:
+			case <-p.plans.Latest().Applied():
 			case <-overdue.Done():
 			}
 		}
@@ -104,7 +101,7 @@ func (s *supervisor) followDatabases(pumps []*pump) (stopped map[*pump]task) {
 		}
 		var predecessors []task
 		for old, stopping := range stopped {
-			if old.DB.Name == p.DB.Name || routing.Identical(old.DB.Store, p.DB.Store) {
+			if old.db.Name == p.db.Name || routing.Identical(old.db.Store, p.db.Store) {
 				predecessors = append(predecessors, stopping)
 			}
 		}
@@ -122,26 +119,26 @@ func (s *supervisor) followDatabases(pumps []*pump) (stopped map[*pump]task) {
 // because a server may disconnect the first of two clients with the same id.
 func (s *supervisor) followBrokers(brokers map[string]driver.Broker, released <-chan struct{}) {
 	replaced := map[string]bool{}
-	for name, old := range s.contacts {
+	for name, old := range s.checked {
 		if !routing.Identical(old.broker, brokers[name]) {
 			old.stop()
-			<-old.done // at once: see Relay.ask
-			delete(s.contacts, name)
+			<-old.done // at once: it waits for no check
+			delete(s.checked, name)
 			replaced[name] = true
 		}
 	}
-	s.relay.Contact.Keep(func(name string) bool { return s.contacts[name].broker != nil })
+	s.relay.checks.Keep(func(name string) bool { return s.checked[name].broker != nil })
 	for name, b := range brokers {
 		c, ok := b.(driver.Checker)
-		if !ok || s.contacts[name].broker != nil {
+		if !ok || s.checked[name].broker != nil {
 			continue
 		}
-		s.relay.Contact.Add(name)
-		s.contacts[name] = brokerTask{broker: b, task: s.start(func(ctx context.Context) {
+		s.relay.checks.Add(name)
+		s.checked[name] = brokerTask{broker: b, task: s.start(func(ctx context.Context) {
 			if replaced[name] {
 				<-released
 			}
-			s.relay.contactBroker(ctx, name, c)
+			s.relay.checks.Run(ctx, name, c)
 		})}
 	}
 }
@@ -150,6 +147,7 @@ func (s *supervisor) followBrokers(brokers map[string]driver.Broker, released <-
 // brokers that are no longer listed.
 func (s *supervisor) followServers(brokers map[string]driver.Broker) (unfollow func()) {
 	var stops []func()
+	cfg := &s.relay.cfg
 	for name, old := range s.followed {
 		if !routing.Identical(old.broker, brokers[name]) {
 			stops = append(stops, old.stop)
@@ -158,7 +156,7 @@ func (s *supervisor) followServers(brokers map[string]driver.Broker) (unfollow f
 	}
 	for name, b := range brokers {
 		if f, ok := b.(driver.Follower); ok && s.followed[name].broker == nil && s.ctx.Err() == nil {
-			s.followed[name] = followedBroker{b, env.FollowBroker(s.ctx, &s.relay.cfg, name, f)}
+			s.followed[name] = followedBroker{b, storeconn.FollowBroker(s.ctx, f, cfg.Logger.With("broker", name), cfg.Lease, min(cfg.PublishTimeout, cfg.DrainTimeout))}
 		}
 	}
 	return func() {
@@ -188,7 +186,7 @@ func (s *supervisor) start(work func(context.Context)) task {
 func (s *supervisor) serve(ctx context.Context, p *pump) {
 	report, err := p.run(ctx, s.once, func(err error) {
 		if opened := s.relay.cfg.Opened; opened != nil && ctx.Err() == nil {
-			opened(p.DB.Name, err)
+			opened(p.db.Name, err)
 		}
 		if all := s.startup.note(p, p.named(err)); all != nil {
 			s.giveUp(all)
@@ -196,7 +194,8 @@ func (s *supervisor) serve(ctx context.Context, p *pump) {
 	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if addReport(&s.report, p.DB.Name, report); err != nil {
+	addReport(&s.report, p.db.Name, report)
+	if err != nil {
 		s.errs[p] = p.named(err)
 	}
 }
@@ -265,70 +264,4 @@ func (s *startup) note(p *pump, err error) error {
 		return nil
 	}
 	return errors.Join(s.refusals...)
-}
-
-// contactBroker checks a broker until ctx is done.
-func (r *Relay) contactBroker(ctx context.Context, name string, c driver.Checker) {
-	b := backoff.Backoff{Base: env.FirstContact, Cap: env.LongestContact}
-	for {
-		began := time.Now()
-		findings, err := r.ask(ctx, c)
-		if ctx.Err() != nil {
-			return
-		}
-		before := r.Contact.Note(name, began, err)
-		r.logContact(before, findings, err)
-		if err == nil {
-			b.Reset()
-			select {
-			case <-before.Again:
-			case <-ctx.Done():
-			}
-		}
-		if wait := b.Next(); !backoff.Sleep(ctx, time.Until(began.Add(wait))) {
-			return
-		}
-	}
-}
-
-func (r *Relay) logContact(before env.ContactState, findings []driver.Finding, err error) {
-	failed := !before.FailingSince.IsZero()
-	switch log := r.cfg.Logger; {
-	case err != nil && (!failed || before.Checked.IsZero()):
-		log.Warn("broker not reached", "broker", before.Name, "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
-	case err == nil && failed:
-		log.Info("broker reached", "broker", before.Name)
-		if !before.Reached {
-			for _, f := range findings {
-				log.Warn("broker finding", "broker", before.Name, "problem", f.Problem, errclass.HintAttr(f.Hint))
-			}
-		}
-	}
-}
-
-// ask does not wait for an answer when ctx is done: a stop must not last as long as
-// a broker that hangs.
-func (r *Relay) ask(ctx context.Context, c driver.Checker) ([]driver.Finding, error) {
-	type answer struct {
-		findings []driver.Finding
-		err      error
-	}
-	answers := make(chan answer, 1)
-	go func() {
-		defer func() {
-			if v := recover(); v != nil {
-				answers <- answer{err: fmt.Errorf("panic in check: %v", v)}
-			}
-		}()
-		ctx, cancel := context.WithTimeout(ctx, r.cfg.PublishTimeout)
-		defer cancel()
-		findings, err := c.Check(ctx)
-		answers <- answer{findings, err}
-	}()
-	select {
-	case a := <-answers:
-		return a.findings, a.err
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
 }

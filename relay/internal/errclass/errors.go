@@ -1,3 +1,5 @@
+// Package errclass has the marks with which adapters classify their errors, and turns errors into
+// text for logs and tables. Package relay documents the marks for adapters.
 package errclass
 
 import (
@@ -10,42 +12,31 @@ import (
 	"github.com/postrider/postrider/relay/internal/judge"
 )
 
-// ErrHeld is reported by a broker for an event that it did not send because an
-// earlier event of the same key failed in the same call.
+// ErrHeld implements relay.ErrHeld.
 var ErrHeld = errors.New("held: an earlier event of the key failed")
 
-// ErrNotSent is reported by a broker for an event that it did not try, and for the later ones of
-// its key. That is no failure: the relay offers the event again at once. So the call must have
-// another result too, or have waited for the event's turn, as a [Queuer] does.
+// ErrNotSent implements relay.ErrNotSent.
 var ErrNotSent = errors.New("not sent: it waited for its turn")
 
 // Postponed reports whether an event was left for a later batch without a try.
 func Postponed(err error) bool { return errors.Is(err, ErrNoRoom) || errors.Is(err, ErrNotSent) }
 
-// ErrLeaseLost is returned by a [Leaser] when the caller's lease row is gone or
-// has another epoch: another relay took it over. The caller owns nothing then.
+// ErrLeaseLost implements relay.ErrLeaseLost.
 var ErrLeaseLost = errors.New("lease lost")
 
-// ErrClaimMode is returned by [Leaser.Join] when live relays of this outbox use
-// another claim mode. The caller stands by and tries again.
+// ErrClaimMode implements relay.ErrClaimMode.
 var ErrClaimMode = errors.New("other relays use another claim mode")
 
-// ErrNoHistory is in [Settled.History] when rows were settled but could not be
-// kept in the history of delivered events.
+// ErrNoHistory implements relay.ErrNoHistory.
 var ErrNoHistory = errors.New("history not writable")
 
-// Unavailable marks err as a failure of the destination, not of the event:
-// unreachable, authentication, quota, unknown destination. No attempt is counted.
-// The event's key waits, and if no other event passes, the destination pauses and is
-// probed. Unavailable(nil) is nil.
+// Unavailable implements relay.Unavailable.
 func Unavailable(err error) error { return mark(err, classUnavailable, 0) }
 
-// Permanent marks err as the broker's final word on this very event (too
-// large, invalid): the route's policy applies at once.
+// Permanent implements relay.Permanent.
 func Permanent(err error) error { return mark(err, ClassPermanent, 0) }
 
-// Declined is [Permanent] for an event that its handler has seen and does not want again. The event
-// becomes a dead letter even if it has a key, unless the route's OnFailure is OnFailureBlock.
+// Declined implements relay.Declined.
 func Declined(err error) error {
 	if err == nil {
 		return nil
@@ -53,19 +44,16 @@ func Declined(err error) error {
 	return &marked{err: err, class: ClassPermanent, declined: true}
 }
 
+// IsDeclined reports whether err was marked by [Declined].
 func IsDeclined(err error) bool {
 	m, ok := errors.AsType[*marked](err)
 	return ok && m.declined
 }
 
-// Rejected marks err as the broker's refusal of this very event that may pass
-// later: its key waits and the attempt counts.
+// Rejected implements relay.Rejected.
 func Rejected(err error) error { return mark(err, classRejected, 0) }
 
-// Ambiguous marks err as an answer to this very event that the event or the destination may
-// have caused, such as HTTP 500. It keeps the other marks of err. The relay counts no attempt
-// until the event has failed many times while other events were accepted. Do not use it
-// for a failure that a part of the destination can cause, such as a partition without a leader.
+// Ambiguous implements relay.Ambiguous.
 func Ambiguous(err error) error {
 	if err == nil {
 		return nil
@@ -77,17 +65,16 @@ type ambiguous struct{ error }
 
 func (a *ambiguous) Unwrap() error { return a.error }
 
+// IsAmbiguous reports whether err was marked by [Ambiguous].
 func IsAmbiguous(err error) bool {
 	_, ok := errors.AsType[*ambiguous](err)
 	return ok && RetryDelay(err) == 0
 }
 
-// RetryAfter is [Unavailable] for a destination that asks for a wait. The event is not tried again
-// before d has passed, which is at most an hour. If no other event passes, they all wait that long.
+// RetryAfter implements relay.RetryAfter.
 func RetryAfter(err error, d time.Duration) error { return mark(err, classUnavailable, d) }
 
-// Paused marks err as the wish of a destination to get nothing more until somebody
-// resumes it: the relay writes a pause as an operator would (pauses.go).
+// Paused implements relay.Paused.
 func Paused(err error) error {
 	if err == nil {
 		return nil
@@ -95,9 +82,7 @@ func Paused(err error) error {
 	return &marked{err: err, class: classUnavailable, after: LongestRetryAfter, paused: true}
 }
 
-// Misconfigured marks a store's error as one that retrying cannot heal: a
-// missing or foreign table, missing rights, row-level security, a schema
-// outside N±1. A relay does not start if all its databases have such an error.
+// Misconfigured implements relay.Misconfigured.
 func Misconfigured(err error) error { return mark(err, classMisconfigured, 0) }
 
 // Hint attaches to err what an operator should do next.
@@ -108,12 +93,7 @@ func Hint(err error, hint string) error {
 	return &hinted{err, hint}
 }
 
-// Trouble attaches to a store's error what is wrong, as it heads a log line:
-// "database: missing table". An error without it is an unreachable database, or
-// one that did not answer in time.
-//
-// After "database: missing …", "database: statement refused" and "database: unexpected answer",
-// as after a [Misconfigured] error, the relay calls [Store].Open again.
+// Trouble implements relay.Trouble.
 func Trouble(err error, what string) error {
 	if err == nil {
 		return nil
@@ -142,6 +122,7 @@ func ConcernsCatalog(err error) bool {
 		what == "database: statement refused" || what == "database: unexpected answer"
 }
 
+// Unreachable is the error category of a database that gives no answer.
 const Unreachable = "database unreachable"
 
 // IsUnavailable reports whether err was marked by Unavailable or RetryAfter.
@@ -174,6 +155,7 @@ func HintOf(err error) string {
 
 type class string
 
+// The classes, as dead letters name them.
 const (
 	ClassUnknown       class = "unknown"
 	classUnavailable   class = "unavailable"
@@ -222,6 +204,7 @@ func mark(err error, c class, after time.Duration) error {
 	return &marked{err: err, class: c, after: after}
 }
 
+// ClassOf returns the class of the outermost mark.
 func ClassOf(err error) class {
 	if m, ok := errors.AsType[*marked](err); ok {
 		return m.class
@@ -232,33 +215,25 @@ func ClassOf(err error) class {
 // Refused reports whether err is the broker's answer about the event itself.
 func Refused(err error) bool { return ClassOf(err) == classRejected || ClassOf(err) == ClassPermanent }
 
+// WantsPause reports whether err was marked by [Paused].
 func WantsPause(err error) bool {
 	m, ok := errors.AsType[*marked](err)
 	return ok && m.paused
 }
 
+// LongestRetryAfter bounds the wait that a destination can ask for.
 const LongestRetryAfter = judge.LongestRetryAfter
 
-// # Events that crash the application
-//
-// A handler ([Target].Handler) runs in the relay's parent, whose end also ends the relay. So the
-// evidence must be in the row, and crash markers (slowstart.go) carry it, with these differences:
-//
-//   - A call can crash the application at any moment. The relay has outlived it only when it
-//     returns, or when it goes on during a stop: a kill that follows belongs to a deployment.
-//   - If the relay is left to stop by itself, it marks the calls that broke off just then. If it
-//     dies too, the next relay starts slowly and marks all calls of that ramp.
-//   - Trials hold up all other calls for long, so they begin only at the second crash.
-//   - A crash in a trial uses an attempt. Without a limit of attempts, the event is blocked.
-
-// ErrCrashed is the last error after such an attempt. It keeps the event on trial.
+// ErrCrashed is the last error of an event whose trial has crashed the application. It keeps the event on trial.
 var ErrCrashed = errors.New("the application ended while it handled only this event")
 
 // ErrPanic marks the failure of a batch in which the broker panicked.
 var ErrPanic = errors.New("panic in publish")
 
+// Panicked reports whether the broker has panicked.
 func Panicked(err error) bool { return errors.Is(err, ErrPanic) }
 
+// SameResult returns err as the result of n events.
 func SameResult(err error, n int) []error { return slices.Repeat([]error{err}, n) }
 
 // ErrNoRoom is the result of an event that was not sent because the payloads of

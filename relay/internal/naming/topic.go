@@ -1,3 +1,4 @@
+// Package naming has the stored names of topics, and the names that logs show for topics and keys.
 package naming
 
 import (
@@ -49,8 +50,7 @@ func MatchTopic(pattern, topic string) bool {
 	return strings.HasSuffix(rest, pieces[last])
 }
 
-// HashKey returns a key as logs show it where plain keys are not allowed: the first six
-// bytes of its SHA-256 in hexadecimal, and "" for the empty key.
+// HashKey implements relay.HashKey.
 func HashKey(key string) string {
 	if key == "" {
 		return ""
@@ -59,6 +59,7 @@ func HashKey(key string) string {
 	return hex.EncodeToString(sum[:6])
 }
 
+// Plural returns a number with its noun.
 func Plural[N int | int64](n N, one, many string) string {
 	if n == 1 {
 		return "1 " + one
@@ -69,8 +70,7 @@ func Plural[N int | int64](n N, one, many string) string {
 // EverySchema stands before the name of a topic that is paused in all schemas.
 const EverySchema = "*/"
 
-// SchemaPrefix is what stands before the topics of a schema: its name,
-// percent-encoded, and a slash.
+// SchemaPrefix implements relay.SchemaPrefix.
 func SchemaPrefix(schema string) string { return url.PathEscape(schema) + "/" }
 
 // SplitTopic takes the [SchemaPrefix] off a topic.

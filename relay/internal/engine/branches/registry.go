@@ -1,28 +1,30 @@
+// Package branches sends the events of a topic to several places. The [Splitter] has the store replace
+// each event by one copy for each branch, and the copies are then delivered like any other event.
+//
+// The [Registry] owns the stored record of each topic's branches. It guarantees that after a change of
+// the routes, no event overtakes an earlier copy of its key.
 package branches
 
 import (
-	"context"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
+	"github.com/postrider/postrider/relay/internal/engine/poll"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
-	"github.com/postrider/postrider/relay/internal/engine/settle"
-	"github.com/postrider/postrider/relay/internal/engine/state"
-	"github.com/postrider/postrider/relay/internal/spec"
+	"github.com/postrider/postrider/relay/internal/engine/storeconn"
 )
 
-// BranchRegistry owns what the relay knows about the records of branches ([Splitter]), and makes them
+// Registry owns what the relay knows about the records of branches ([driver.Splitter]), and makes them
 // agree with its routes. While a topic's record differs, none of its events is sent or split. Its
 // copies are delivered all the same.
 //
@@ -37,12 +39,17 @@ import (
 // A branch may take over from one that has already left the record, so that the store sees no change.
 // A topic whose branches name former ones therefore also waits until this relay has seen that their
 // copies are gone.
-type BranchRegistry struct {
+type Registry struct {
 	*env.Env
-	Router     *destinations.Router
-	Buffer     *buffer.Buffer
-	Membership *membership.Membership
-	ReadAgain  func(now time.Time)
+	bulk    bulk
+	timeout time.Duration // of one call
+	sweep   time.Duration
+	lease   *membership.Lease
+	router  *destinations.Router
+	buffer  *buffer.Buffer
+	poller  *poll.Poller
+	check   *ReadCheck
+	expiry  *recordExpiry
 
 	listed  map[string]string         // by topic, as of the last read or the last change
 	known   map[string]time.Time      // the topics that have had a record during this run, and when this relay last wrote it
@@ -53,6 +60,25 @@ type BranchRegistry struct {
 	running bool
 	failing bool
 }
+
+// Settings are the two that the registry needs.
+type Settings struct{ PublishTimeout, SweepInterval time.Duration }
+
+// NewRegistry returns a registry that knows no record.
+func NewRegistry(cfg Settings, store *adapter.Store, c *storeconn.Connection, lease *membership.Lease,
+	router *destinations.Router, b *buffer.Buffer, poller *poll.Poller,
+) *Registry {
+	r := &Registry{
+		Env: c.Env, bulk: bulk{store.Bulk, store.Splitter}, timeout: cfg.PublishTimeout, sweep: cfg.SweepInterval,
+		lease: lease, router: router, buffer: b, poller: poller,
+	}
+	r.check, r.expiry = &ReadCheck{registry: r}, &recordExpiry{Env: c.Env, store: store, registry: r, connection: c}
+	r.Reset()
+	return r
+}
+
+// Check returns what each read must ask before its rows count.
+func (r *Registry) Check() *ReadCheck { return r.check }
 
 // recordChange is a topic that waits for its record.
 type recordChange struct {
@@ -74,15 +100,18 @@ const (
 	recordsPerCall = 500
 )
 
-func (r *BranchRegistry) Reset() {
+// Reset forgets all records, after a change of the server.
+func (r *Registry) Reset() {
+	r.check.reset()
+	r.expiry.reset()
 	r.listed, r.known, r.changes = map[string]string{}, map[string]time.Time{}, map[string]*recordChange{}
 	r.cleared, r.running, r.failing, r.many = map[string]*routing.Route{}, false, false, false
 }
 
-// Read takes the controls of a read that lists all records, before its rows. A store that is no [Splitter]
+// Read takes the controls of a read that lists all records, before its rows. A store that is no [driver.Splitter]
 // has no copies, although it may share its controls with one.
-func (r *BranchRegistry) Read(controls []driver.Control) {
-	if r.Bulk.Splitter == nil {
+func (r *Registry) Read(controls []driver.Control) {
+	if r.bulk.splitter == nil {
 		return
 	}
 	var changed []string
@@ -91,7 +120,8 @@ func (r *BranchRegistry) Read(controls []driver.Control) {
 		if c.Kind != driver.ControlBranches {
 			continue
 		}
-		if count++; r.listed[c.Name] != c.Reason {
+		count++
+		if r.listed[c.Name] != c.Reason {
 			r.list(c.Name, c.Reason)
 			changed = append(changed, c.Name)
 		}
@@ -105,12 +135,12 @@ func (r *BranchRegistry) Read(controls []driver.Control) {
 		}
 		r.listed = now
 	}
-	r.many = len(r.listed) > fewRecords && r.Bulk.Records != nil
+	r.many = len(r.listed) > fewRecords && r.bulk.Records != nil
 	r.review(changed)
 }
 
-// readSome takes what a look-up has found for some topics (records_read.go).
-func (r *BranchRegistry) readSome(topics []string, controls []driver.Control) {
+// readSome takes what a look-up has found for some topics (lookup.go).
+func (r *Registry) readSome(topics []string, controls []driver.Control) {
 	var changed []string
 	found := RecordsOf(controls)
 	for _, name := range topics {
@@ -123,7 +153,7 @@ func (r *BranchRegistry) readSome(topics []string, controls []driver.Control) {
 }
 
 // listAgain makes the next fetch list all records.
-func (r *BranchRegistry) listAgain() { r.many = false }
+func (r *Registry) listAgain() { r.many = false }
 
 // RecordsOf returns the records among some controls, by topic.
 func RecordsOf(controls []driver.Control) map[string]string {
@@ -136,9 +166,10 @@ func RecordsOf(controls []driver.Control) map[string]string {
 	return all
 }
 
-func (r *BranchRegistry) list(topic, record string) {
+func (r *Registry) list(topic, record string) {
 	delete(r.cleared, topic)
-	if r.listed[topic] = record; record == "" {
+	r.listed[topic] = record
+	if record == "" {
 		delete(r.listed, topic)
 	}
 	if !r.knows(topic) {
@@ -147,13 +178,13 @@ func (r *BranchRegistry) list(topic, record string) {
 }
 
 // knows reports whether a topic has had a record during this run.
-func (r *BranchRegistry) knows(topic string) bool {
+func (r *Registry) knows(topic string) bool {
 	_, known := r.known[topic]
 	return known
 }
 
 // Rerouted is told that the router has other routes.
-func (r *BranchRegistry) Rerouted(now time.Time) {
+func (r *Registry) Rerouted(now time.Time) {
 	for _, c := range r.changes {
 		c.restart(now)
 	}
@@ -163,12 +194,12 @@ func (r *BranchRegistry) Rerouted(now time.Time) {
 }
 
 // review compares the records of some topics with their routes. That a record is not listed proves
-// nothing for a route with branches, because a [MultiSchema] lists none of an idle schema.
-func (r *BranchRegistry) review(topics []string) {
+// nothing for a route with branches, because a [driver.MultiSchema] lists none of an idle schema.
+func (r *Registry) review(topics []string) {
 	began, ended := false, false
 	for _, name := range topics {
-		switch t, record := r.Router.Topic(name), r.listed[name]; {
-		case t.Route == nil || !t.Fits() || record == t.Route.Record && !r.inherits(t):
+		switch t, record := r.router.Topic(name), r.listed[name]; {
+		case t.Route == nil, !t.Fits(), record == t.Route.Record && !r.inherits(t):
 			ended = r.end(name) || ended
 		case record != "":
 			began = true
@@ -176,29 +207,29 @@ func (r *BranchRegistry) review(topics []string) {
 		}
 	}
 	if began {
-		r.Buffer.DropWhere(r.Router.Waits)
+		r.buffer.DropWaitingTopics()
 	}
 	if ended {
-		r.ReadAgain(time.Now())
+		r.poller.ReadAgain(cadence.Unblocked)
 		r.Loop.WakeBy(time.Now())
 	}
 }
 
 // inherits reports whether copies may wait that the branches of a topic take over.
-func (r *BranchRegistry) inherits(t *state.Topic) bool {
+func (r *Registry) inherits(t *destinations.Topic) bool {
 	return len(t.Route.Former) > 0 && r.cleared[t.Name] != t.Route
 }
 
-// Meet is told of each topic with branches of which a read has brought a row. It saves the
-// first split of a new topic, which would fail.
-func (r *BranchRegistry) Meet(t *state.Topic) {
-	if !r.knows(t.Name) && t.Fits() {
+// Meet is told of each topic of which a read has brought a row. It saves the first split of a new
+// topic with branches, which would fail.
+func (r *Registry) Meet(t *destinations.Topic) {
+	if t.Route.Record != "" && !r.knows(t.Name) && t.Fits() {
 		r.begin(t.Name, time.Now())
 	}
 }
 
 // refused is told that a split has met another record. If that is news, a fetch shows it first.
-func (r *BranchRegistry) refused(t *state.Topic) {
+func (r *Registry) refused(t *destinations.Topic) {
 	due := time.Now()
 	if r.listed[t.Name] == t.Route.Record {
 		due = due.Add(recordPause)
@@ -206,18 +237,18 @@ func (r *BranchRegistry) refused(t *state.Topic) {
 	r.begin(t.Name, due)
 }
 
-func (r *BranchRegistry) begin(topic string, due time.Time) {
+func (r *Registry) begin(topic string, due time.Time) {
 	if r.changes[topic] != nil {
 		return
 	}
-	due = backoff.Latest(due, r.known[topic].Add(recordPause))
-	r.changes[topic] = &recordChange{due: due, finished: -1, pauses: backoff.Backoff{Base: 50 * time.Millisecond, Cap: r.DB.SweepInterval}}
-	r.next = backoff.Earliest(r.next, due)
-	r.Router.SetWait(topic, state.ForRecord, true)
+	due = instant.Later(due, r.known[topic].Add(recordPause))
+	r.changes[topic] = &recordChange{due: due, finished: -1, pauses: backoff.Backoff{Base: 50 * time.Millisecond, Cap: r.sweep}}
+	r.next = instant.Earlier(r.next, due)
+	r.router.SetWait(topic, destinations.ForRecord, true)
 }
 
 // end reports whether the topic was waiting.
-func (r *BranchRegistry) end(topic string) bool {
+func (r *Registry) end(topic string) bool {
 	c := r.changes[topic]
 	if c == nil {
 		return false
@@ -226,167 +257,16 @@ func (r *BranchRegistry) end(topic string) bool {
 		r.Log.Info("topic no longer waits for a change of its branches", "topic", topic)
 	}
 	delete(r.changes, topic)
-	r.Router.SetWait(topic, state.ForRecord, false)
+	r.router.SetWait(topic, destinations.ForRecord, false)
 	if len(r.changes) == 0 {
 		r.noteHealth(nil)
 	}
 	return true
 }
 
-func (r *BranchRegistry) noteHealth(err error) {
+func (r *Registry) noteHealth(err error) {
 	if err != nil || r.failing {
 		r.Health.Note("branches", err)
 	}
 	r.failing = err != nil
-}
-
-// Active reports whether this relay reads the outbox. What a standby knows is stale.
-func (r *BranchRegistry) Active() bool {
-	return !r.Membership.Balancer.StandsBy() && (r.DB.Claim == spec.ClaimCompeting || r.Membership.Serves())
-}
-
-func (r *BranchRegistry) mayWrite(now time.Time) bool {
-	return !r.Loop.Stopping && !r.Router.Moving && r.Active() && r.Membership.MayPublish(now)
-}
-
-// Step writes the records that are due.
-func (r *BranchRegistry) Step(now time.Time) {
-	if len(r.changes) == 0 || r.running || !r.mayWrite(now) || !r.Loop.Reached(r.next, now) {
-		return
-	}
-	var calls []*recordCall
-	r.next = now.Add(time.Hour)
-	for name, c := range r.changes {
-		if !now.Before(c.due) {
-			t := r.Router.Topic(name)
-			first := t.Route.BeforeMerge(strings.Split(r.listed[name], ","))
-			calls = append(calls, &recordCall{topic: name, route: t.Route, group: r.Bulk.GroupOf(t, c.failures), first: first})
-		}
-		r.next = backoff.Earliest(r.next, c.due)
-	}
-	if len(calls) == 0 {
-		r.Loop.WakeBy(r.next)
-		return
-	}
-	slices.SortFunc(calls, func(a, b *recordCall) int { return r.changes[a.topic].due.Compare(r.changes[b.topic].due) })
-	r.write(calls, now)
-}
-
-// recordCall is one attempt to write a record.
-type recordCall struct {
-	topic string
-	route *routing.Route
-	group env.CallGroup
-	first []string // a record to write before the route's
-
-	waiting []string
-	err     error
-}
-
-// call writes the records of one group. It runs outside the loop.
-func (r *BranchRegistry) call(ctx context.Context, group []*recordCall) {
-	ctx, cancel := context.WithTimeout(silence.WithServer(ctx, r.Cfg.PublishTimeout), r.Cfg.PublishTimeout)
-	defer cancel()
-	first, final, inherits := map[string][]string{}, map[string][]string{}, false
-	for _, c := range group {
-		if c.first != nil {
-			first[c.topic] = c.first
-		}
-		final[c.topic], inherits = c.route.Names, inherits || len(c.route.Former) > 0
-	}
-	var results map[string]ability.RecordResult
-	_, err := r.Bulk.SetGroup(ctx, first, false)
-	if err == nil {
-		results, err = r.Bulk.SetGroup(ctx, final, inherits)
-	}
-	for _, c := range group {
-		c.answer(results[c.topic], err)
-	}
-}
-
-func (c *recordCall) answer(result ability.RecordResult, err error) {
-	switch {
-	case err != nil:
-		c.err = fmt.Errorf("record the branches of topic %q: %w", c.topic, err)
-	case len(result.Waiting) > 0:
-		c.waiting = result.Waiting
-	default: // no split adds to these any more
-		c.waiting = slices.DeleteFunc(result.WithCopies, func(name string) bool { return !slices.Contains(c.route.Former, name) })
-	}
-}
-
-// write makes as many of the calls as fit into a round. The others stay due.
-func (r *BranchRegistry) write(calls []*recordCall, now time.Time) {
-	r.running = true
-	finished := r.Metrics.Finished()
-	r.Loop.Query(settle.MaintenanceTimeout, func(ctx context.Context) func() {
-		var made []*recordCall
-		for _, group := range env.Grouped(calls, recordsPerCall, func(c *recordCall) env.CallGroup { return c.group }) {
-			r.call(ctx, group)
-			made = append(made, group...)
-			if time.Since(now) >= recordRound {
-				break
-			}
-		}
-		return func() {
-			r.running = false
-			// Topics that keep waiting get a tenth of a connection's time together.
-			r.written(made, finished, 10*time.Since(now)/time.Duration(len(made))*time.Duration(len(r.changes)))
-		}
-	})
-}
-
-func (r *BranchRegistry) written(calls []*recordCall, finished int64, rest time.Duration) {
-	var recorded []string
-	now := time.Now()
-	for _, call := range calls {
-		c := r.changes[call.topic]
-		switch {
-		case call.err == nil && len(call.waiting) == 0:
-			r.list(call.topic, call.route.Record)
-			r.known[call.topic] = now
-			r.cleared[call.topic] = call.route
-			recorded = append(recorded, call.topic)
-		case c == nil || r.Router.Topic(call.topic).Route != call.route: // the answer is outdated
-		case c.postpone(call, finished, now, rest):
-			r.logWaits(call.topic, c)
-		}
-	}
-	r.review(recorded)
-	var failure error
-	for _, c := range r.changes {
-		if c.err != nil {
-			failure = c.err
-		}
-	}
-	r.noteHealth(failure)
-}
-
-func (c *recordChange) restart(now time.Time) {
-	c.due, c.waiting, c.finished = now, nil, -1
-	c.pauses.Reset()
-}
-
-// postpone reports whether the wait is for other copies than before.
-func (c *recordChange) postpone(call *recordCall, finished int64, now time.Time, rest time.Duration) bool {
-	c.err = call.err
-	if c.err != nil {
-		c.failures++
-		c.due = now.Add(min(c.pauses.Next(), backoff.ResumeWithin))
-		return false
-	}
-	c.failures = 0
-	news := !slices.Equal(c.waiting, call.waiting)
-	c.due, c.waiting, c.finished = now.Add(max(c.pauses.Next(), rest)), call.waiting, finished
-	return news
-}
-
-// Busy reports whether a Drain must wait for another call: events have left the outbox since the last.
-func (r *BranchRegistry) Busy() bool {
-	for _, c := range r.changes {
-		if c.err != nil || c.finished != r.Metrics.Finished() {
-			return true
-		}
-	}
-	return r.running
 }

@@ -8,14 +8,16 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/adapter"
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/env"
-	"github.com/postrider/postrider/relay/internal/engine/settle"
-	"github.com/postrider/postrider/relay/internal/engine/state"
+	"github.com/postrider/postrider/relay/internal/engine/eventloop"
+	"github.com/postrider/postrider/relay/internal/engine/storeconn"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/naming"
 )
 
-// RecordExpiry removes the records of silent topics, in an outbox that has more than fewRecords.
+// recordExpiry removes the records of silent topics, in an outbox that has more than fewRecords.
 //
 // Each relay renews the time of the records whose topics it reads. A record expires when no relay
 // has done so for recordLife beyond the history's retention, because a replay needs it until then.
@@ -27,10 +29,11 @@ import (
 //
 // A mistaken removal costs delivery only time: the store refuses it while copies wait, and a relay
 // of any release writes the record again before its next split.
-type RecordExpiry struct {
+type recordExpiry struct {
 	*env.Env
-	Records    *BranchRegistry
-	Connection *env.Connection
+	store      *adapter.Store
+	registry   *Registry
+	connection *storeconn.Connection
 
 	used    map[string]bool // the topics with branches that were read since the last round
 	next    time.Time
@@ -47,32 +50,38 @@ const (
 	firstExpiry = time.Minute
 	expiryEvery = time.Hour
 	// historyWithin bounds the read of the history.
-	historyWithin = settle.MaintenanceTimeout / 3
+	historyWithin = eventloop.MaintenanceTimeout / 3
 )
 
-func (e *RecordExpiry) Reset() {
+func (e *recordExpiry) reset() {
 	e.used, e.next, e.running = map[string]bool{}, time.Now().Add(firstExpiry), false
 	e.trusted = time.Time{}
 }
 
-// Meet is told of the topic of each row that a read has brought.
-func (e *RecordExpiry) Meet(t *state.Topic) {
-	if e.Records.many && (t.Branch != "" || t.Route.Record != "") {
-		e.used[t.Base] = true
+// NoteUsed is told of the topic of each row that the relay will send.
+func (r *Registry) NoteUsed(t *destinations.Topic) {
+	if r.many && (t.Branch != "" || t.Route.Record != "") {
+		r.expiry.used[t.Base] = true
 	}
 }
 
-func (e *RecordExpiry) Step(now time.Time) {
-	if !e.Records.many || e.running || !e.Records.mayWrite(now) || !e.Loop.Reached(e.next, now) {
+// StepExpiry renews and removes records, if that is due.
+func (r *Registry) StepExpiry(now time.Time) { r.expiry.step(now) }
+
+func (e *recordExpiry) step(now time.Time) {
+	if !e.registry.many || e.running {
 		return
 	}
-	round := expiryRound{e.Env, e.used, e.Connection.Now(), e.Records.Membership.OwnsLane(0), e.trusted}
+	if !e.registry.mayWrite(now) || !e.Loop.Reached(e.next, now) {
+		return
+	}
+	round := expiryRound{e.store, e.used, e.connection.Now(), e.registry.lease.OwnsLane(0), e.trusted}
 	e.used, e.running = map[string]bool{}, true
-	e.Loop.Query(settle.MaintenanceTimeout, func(ctx context.Context) func() {
+	e.Loop.Query(eventloop.MaintenanceTimeout, func(ctx context.Context) func() {
 		more, err := round.run(ctx)
 		return func() {
 			e.running, e.next, e.trusted = false, time.Now().Add(expiryEvery), round.trusted
-			e.Records.listAgain()
+			e.registry.listAgain()
 			if err != nil {
 				e.Log.Warn("old records of branches were not removed", "error", errclass.SafeError(err))
 			}
@@ -88,7 +97,7 @@ func (e *RecordExpiry) Step(now time.Time) {
 
 // expiryRound runs outside the loop.
 type expiryRound struct {
-	*env.Env
+	store   *adapter.Store
 	used    map[string]bool
 	now     time.Time // by the database's clock
 	removes bool      // this relay does the housekeeping
@@ -111,16 +120,17 @@ func (r *expiryRound) run(ctx context.Context) (more bool, _ error) {
 				wanted[c.Name] = strings.Split(c.Reason, ",")
 			}
 		}
-		_, err = r.Bulk.SetBranches(ctx, wanted)
+		_, err = r.store.Bulk.SetBranches(ctx, wanted)
 	}
 	return false, err
 }
 
 // due returns the records to renew or to remove.
 func (r *expiryRound) due(ctx context.Context) ([]driver.Control, error) {
-	all, err := r.Bulk.Records(ctx, nil)
+	all, err := r.store.Bulk.Records(ctx, nil)
 	slices.SortFunc(all, func(a, b driver.Control) int { return b.Since.Compare(a.Since) })
-	if err == nil && r.trusted.IsZero() && len(all) > fewRecords && r.mayRemove(all[len(all)-1]) {
+	hasExpired := len(all) > fewRecords && r.mayRemove(all[len(all)-1])
+	if err == nil && r.trusted.IsZero() && hasExpired {
 		r.readHistory(ctx)
 	}
 	var renewed, expired []driver.Control
@@ -132,11 +142,10 @@ func (r *expiryRound) due(ctx context.Context) ([]driver.Control, error) {
 			expired = append(expired, c)
 		}
 	}
-	reporter, ok := r.DB.Store.(driver.Reporter)
-	if err != nil || !ok || len(expired) == 0 {
+	if err != nil || r.store.Reporter == nil || len(expired) == 0 {
 		return renewed, err
 	}
-	report, err := reporter.Report(ctx)
+	report, err := r.store.Reporter.Report(ctx)
 	needed := map[string]bool{}
 	for _, t := range report.Topics {
 		topic, _ := naming.CutBranch(t.Topic)
@@ -146,15 +155,14 @@ func (r *expiryRound) due(ctx context.Context) ([]driver.Control, error) {
 }
 
 func (r *expiryRound) mayRemove(record driver.Control) bool {
-	return r.removes && !r.now.Before(r.trusted) && r.now.Sub(record.Since)-recordLife > r.Bulk.Retention
+	return r.removes && !r.now.Before(r.trusted) && r.now.Sub(record.Since)-recordLife > r.store.Bulk.Retention
 }
 
 // readHistory counts the topics of the delivered copies as used. It loads no payload.
 func (r *expiryRound) readHistory(ctx context.Context) {
 	r.trusted = r.now
-	since := r.now.Add(settle.MaintenanceTimeout - r.Bulk.Retention) // older events may leave during the read
-	store, ok := r.DB.Store.(driver.Archiver)
-	if !ok || since.After(r.now) {
+	since := r.now.Add(eventloop.MaintenanceTimeout - r.store.Bulk.Retention) // older events may leave during the read
+	if r.store.Archiver == nil || since.After(r.now) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, historyWithin)
@@ -165,8 +173,8 @@ func (r *expiryRound) readHistory(ctx context.Context) {
 		}
 		return false
 	}
-	missing, err := store.Archive().Recall(ctx, driver.RecallQuery{Since: since, Until: r.now, Topic: note}, func(driver.Row) error { return nil })
+	missing, err := r.store.Archiver.Archive().Recall(ctx, driver.RecallQuery{Since: since, Until: r.now, Topic: note}, func(driver.Row) error { return nil })
 	if err != nil || missing != "" {
-		r.trusted = r.now.Add(r.Bulk.Retention)
+		r.trusted = r.now.Add(r.store.Bulk.Retention)
 	}
 }

@@ -7,19 +7,20 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/poll"
 	"github.com/postrider/postrider/relay/internal/engine/settle"
-	"github.com/postrider/postrider/relay/internal/engine/state"
 	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
-// Splitting replaces the events of a batch by their copies, where another batch would be published.
+// Splitter replaces the events of a batch by their copies, where another batch would be published.
 // It owns the rests of the topics whose split has failed.
 //
 // A key is in one batch at a time, so its copies are inserted in its order. The results are those
@@ -29,18 +30,26 @@ import (
 //   - A failed call is the database's trouble and no event's. It opens no circuit, which all topics
 //     would share. The topic rests for a moment.
 //   - An event that is behind an earlier row of the table has not failed. Its key is read again.
-type Splitting struct {
+type Splitter struct {
 	*env.Env
-	Router    *destinations.Router
-	Buffer    *buffer.Buffer
-	Changes   *buffer.Changes
-	Poller    *poll.Poller
-	Settler   *settle.Settler
-	Records   *BranchRegistry
-	ReadAgain func(now time.Time)
+	bulk     bulk
+	timeout  time.Duration
+	registry *Registry
+	router   *destinations.Router
+	buffer   *buffer.Buffer
+	poller   *poll.Poller
+	settler  *settle.Settler
 
 	rests map[string]*rest // by topic, until a split of it succeeds
 	next  time.Time        // of the first step of a rest
+}
+
+// NewSplitter returns the splitter for the topics of a registry.
+func NewSplitter(r *Registry, settler *settle.Settler) *Splitter {
+	return &Splitter{
+		Env: r.Env, bulk: r.bulk, timeout: r.timeout, registry: r, router: r.router, buffer: r.buffer, poller: r.poller,
+		settler: settler, rests: map[string]*rest{},
+	}
 }
 
 type rest struct {
@@ -57,41 +66,45 @@ func (f *splitFailure) Error() string { return f.cause.Error() }
 
 func (f *splitFailure) Unwrap() error { return errclass.ErrNotSent }
 
-// ErrReadAgain is the result of an event for which Split has returned [ErrBehindEarlier].
+// ErrReadAgain is the result of an event for which Split has returned [driver.ErrBehindEarlier].
 var ErrReadAgain = fmt.Errorf("%w: %w", errclass.ErrNotSent, driver.ErrBehindEarlier)
 
-func (s *Splitting) Reset() { s.rests = map[string]*rest{} }
+// Reset ends all rests, after a change of the server.
+func (s *Splitter) Reset() { s.rests = map[string]*rest{} }
 
-func (s *Splitting) Prepare(b *state.Batch) {
+// Prepare returns the function that splits some rows outside the loop, with one result for each.
+func (s *Splitter) Prepare(items []*buffer.Item) func(context.Context) []error {
+	buffer.NoteSettling(items)
 	failures := make(map[string]int, len(s.rests))
 	for name, r := range s.rests {
 		failures[name] = r.failures
 	}
-	b.Split = state.SplitTerms{failures, s.Records.Membership.Balancer.HearsEarlierRelease()}
+	earlierRelay := s.registry.lease.Balancer().HearsEarlierRelease()
+	return func(ctx context.Context) []error { return s.splitAll(ctx, items, failures, earlierRelay) }
 }
 
 // topicSplit is one topic's part of a batch.
 type topicSplit struct {
 	driver.Split
-	topic *state.Topic
+	topic *destinations.Topic
 	at    []int // the indexes of its rows in the batch
 }
 
-// Publish returns one result for each item of the batch. It runs outside the loop.
-func (s *Splitting) Publish(ctx context.Context, b *state.Batch) []error {
-	errs := make([]error, len(b.Items))
-	calls, untaken := planSplits(b.Items, errs)
+// splitAll takes the failures of each topic so far, and whether a relay of an earlier release is present.
+func (s *Splitter) splitAll(ctx context.Context, items []*buffer.Item, failures map[string]int, earlierRelay bool) []error {
+	errs := make([]error, len(items))
+	calls, untaken := planSplits(items, errs)
 	// After a crash, other conditions might take a dropped event. It must not follow later ones then.
 	if len(untaken) > 0 && !s.drop(ctx, untaken) {
 		return errclass.SameResult(errclass.ErrNotSent, len(errs))
 	}
-	if b.Split.EarlierRelay {
+	if earlierRelay {
 		ctx = ability.WithEarlierRelay(ctx)
 	}
 	began, healthy := time.Now(), true
-	for _, group := range env.Grouped(calls, len(calls), func(c *topicSplit) env.CallGroup { return s.Bulk.GroupOf(c.topic, b.Split.Failures[c.Topic]) }) {
-		if healthy && time.Since(began) < s.Cfg.PublishTimeout/2 && ctx.Err() == nil {
-			healthy = s.split(ctx, b, group, errs)
+	for _, group := range grouped(calls, len(calls), func(c *topicSplit) callGroup { return s.bulk.groupOf(c.topic, failures[c.Topic]) }) {
+		if healthy && time.Since(began) < s.timeout/2 && ctx.Err() == nil {
+			healthy = s.split(ctx, items, group, errs)
 			continue
 		}
 		for _, call := range group {
@@ -104,8 +117,8 @@ func (s *Splitting) Publish(ctx context.Context, b *state.Batch) []error {
 }
 
 // planSplits decides which branches get each event, and fills in the results of those that fail.
-func planSplits(items []*state.Item, errs []error) (calls []*topicSplit, untaken []*state.Item) {
-	byTopic, failed := map[string]*topicSplit{}, map[*state.Queue]bool{}
+func planSplits(items []*buffer.Item, errs []error) (calls []*topicSplit, untaken []*buffer.Item) {
+	byTopic, failed := map[string]*topicSplit{}, map[*buffer.Queue]bool{}
 	for i, it := range items {
 		t := it.Queue.Topic
 		branches, err := t.BranchesOf(&it.Row)
@@ -133,9 +146,9 @@ func (c *topicSplit) add(at int, row driver.SplitRow) {
 }
 
 // drop settles the events that no branch takes, and reports whether that has committed.
-func (s *Splitting) drop(ctx context.Context, items []*state.Item) bool {
+func (s *Splitter) drop(ctx context.Context, items []*buffer.Item) bool {
 	committed := make(chan struct{})
-	s.Loop.Send(ctx, func() { s.Settler.DropUntaken(items, func() { close(committed) }) })
+	s.Loop.Send(ctx, func() { s.settler.DropUntaken(items, func() { close(committed) }) })
 	select {
 	case <-committed:
 		return true
@@ -145,26 +158,26 @@ func (s *Splitting) drop(ctx context.Context, items []*state.Item) bool {
 }
 
 // split makes one call, and reports whether the database has answered it.
-func (s *Splitting) split(ctx context.Context, b *state.Batch, group []*topicSplit, errs []error) bool {
+func (s *Splitter) split(ctx context.Context, items []*buffer.Item, group []*topicSplit, errs []error) bool {
 	deadline, _ := ctx.Deadline() // a batch always has one
 	all, answered := make([]driver.Split, len(group)), true
 	for i, call := range group {
 		all[i] = call.Split
 	}
-	for i, result := range s.Bulk.SplitGroup(silence.WithServer(ctx, time.Until(deadline)), all) {
-		s.noteResult(b, group[i], result, errs)
+	for i, result := range s.bulk.splitGroup(silence.WithServer(ctx, time.Until(deadline)), all) {
+		s.noteResult(items, group[i], result, errs)
 		answered = answered && (result.Err == nil || errors.Is(result.Err, driver.ErrOtherBranches))
 	}
 	return answered
 }
 
-func (s *Splitting) noteResult(b *state.Batch, call *topicSplit, result ability.SplitResult, errs []error) {
+func (s *Splitter) noteResult(items []*buffer.Item, call *topicSplit, result ability.SplitResult, errs []error) {
 	refusals, err := result.Refused, result.Err
 	if err == nil && refusals != nil && len(refusals) != len(call.Rows) {
 		err = fmt.Errorf("store answered %d rows with %d results", len(call.Rows), len(refusals))
 	}
 	for j, i := range call.at {
-		switch it := b.Items[i]; {
+		switch it := items[i]; {
 		case err != nil:
 			errs[i] = &splitFailure{err}
 		case refusals == nil || refusals[j] == nil:
@@ -174,7 +187,7 @@ func (s *Splitting) noteResult(b *state.Batch, call *topicSplit, result ability.
 		case errors.Is(refusals[j], driver.ErrBehindEarlier):
 			errs[i] = ErrReadAgain
 		default:
-			errs[i] = s.Withhold(refusedCopy(refusals[j]), it.Queue.Topic.Route, &it.Row)
+			errs[i] = it.Queue.Topic.Route.Redacted(refusedCopy(refusals[j]), &it.Row, s.Redact)
 		}
 	}
 }
@@ -190,16 +203,16 @@ func refusedCopy(cause error) error {
 	return errclass.Rejected(err)
 }
 
-// Returned takes the results of a batch, before the recorder does.
-func (s *Splitting) Returned(b *state.Batch, errs []error) {
-	seen := map[*state.Topic]bool{}
-	for i, it := range b.Items {
+// Returned takes the results of a batch, before its keys do.
+func (s *Splitter) Returned(items []*buffer.Item, errs []error) {
+	seen := map[*destinations.Topic]bool{}
+	for i, it := range items {
 		t := it.Queue.Topic
 		failure, isFailure := errors.AsType[*splitFailure](errs[i])
 		switch {
 		case seen[t] || !isFailure:
 		case errors.Is(failure.cause, driver.ErrOtherBranches):
-			s.Records.refused(t)
+			s.registry.refused(t)
 		default:
 			s.rest(t, it.Dest, failure.cause)
 		}
@@ -208,23 +221,23 @@ func (s *Splitting) Returned(b *state.Batch, errs []error) {
 		}
 	}
 	if len(seen) > 0 {
-		s.Buffer.DropWhere(s.Router.Waits)
+		s.buffer.DropWaitingTopics()
 	}
 }
 
-func (s *Splitting) rest(t *state.Topic, d *state.Destination, cause error) {
+func (s *Splitter) rest(t *destinations.Topic, d *destinations.Destination, cause error) {
 	s.Health.Note("split", fmt.Errorf("copy events of topic %q for its branches: %w", t.Name, cause))
 	if errors.Is(cause, context.DeadlineExceeded) {
 		d.Sizer.Forget()
 	}
 	r := s.rests[t.Name]
 	if r == nil {
-		r = &rest{pauses: env.ResumeBackoff()}
+		r = &rest{pauses: backoff.ForResume()}
 		s.rests[t.Name] = r
 	}
 	r.begin(time.Now())
-	s.next = backoff.Earliest(s.next, r.until)
-	s.Router.SetWait(t.Name, state.ForRest, true)
+	s.next = instant.Earlier(s.next, r.until)
+	s.router.SetWait(t.Name, destinations.ForRest, true)
 }
 
 func (r *rest) begin(now time.Time) {
@@ -235,7 +248,7 @@ func (r *rest) begin(now time.Time) {
 func (r *rest) end(forgetAt time.Time) { r.until, r.over = forgetAt, true }
 
 // Release lets go of the rows that were split or dropped, and has their copies fetched.
-func (s *Splitting) Release(items []*state.Item) {
+func (s *Splitter) Release(items []*buffer.Item) {
 	if len(items) == 0 {
 		return
 	}
@@ -245,14 +258,13 @@ func (s *Splitting) Release(items []*state.Item) {
 			s.forget(it.Row.Topic)
 		}
 	}
-	s.Buffer.Release(items)
-	s.Changes.Note()
-	s.Poller.FetchWithinBudget()
+	s.buffer.Release(items)
+	s.poller.ReadAgain(cadence.RowsAdded)
 }
 
 // Step ends the rests. A failure that does not recur is forgotten, because the topic may have no
 // event left whose split could succeed.
-func (s *Splitting) Step(now time.Time) {
+func (s *Splitter) Step(now time.Time) {
 	if len(s.rests) == 0 || !s.Loop.Reached(s.next, now) {
 		return
 	}
@@ -263,23 +275,24 @@ func (s *Splitting) Step(now time.Time) {
 				s.forget(name)
 				continue
 			}
-			r.end(now.Add(2 * s.Cfg.PublishTimeout))
-			s.Router.SetWait(name, state.ForRest, false)
-			s.ReadAgain(now)
+			r.end(now.Add(2 * s.timeout))
+			s.router.SetWait(name, destinations.ForRest, false)
+			s.poller.ReadAgain(cadence.Unblocked)
 		}
-		s.next = backoff.Earliest(s.next, r.until)
+		s.next = instant.Earlier(s.next, r.until)
 	}
 	s.Loop.WakeBy(s.next)
 }
 
-func (s *Splitting) forget(topic string) {
-	if delete(s.rests, topic); len(s.rests) == 0 {
+func (s *Splitter) forget(topic string) {
+	delete(s.rests, topic)
+	if len(s.rests) == 0 {
 		s.Health.Note("split", nil)
 	}
 }
 
 // Resting reports whether a Drain must wait for another try.
-func (s *Splitting) Resting() bool {
+func (s *Splitter) Resting() bool {
 	for _, r := range s.rests {
 		if !r.over {
 			return true

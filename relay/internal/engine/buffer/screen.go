@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/env"
-	"github.com/postrider/postrider/relay/internal/engine/state"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/engine/storeconn"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/naming"
 )
@@ -20,10 +22,16 @@ import (
 //	too large for the memory   held, and looked at again now and then: a larger relay.memory admits it
 //	beyond a fixed limit       blocked until an operator acts, or a dead letter if the store cannot hold it
 //	expired                    a dead letter
-//	asked to wait              held for a further step (askedwait.go)
+//	asked to wait              held for a further step
 type Screen struct {
 	*env.Env
-	Connection *env.Connection
+	connection *storeconn.Connection
+	share      *routing.Share
+}
+
+// NewScreen returns a screen that goes by the clock of a connection's database.
+func NewScreen(c *storeconn.Connection, share *routing.Share) *Screen {
+	return &Screen{Env: c.Env, connection: c, share: share}
 }
 
 const (
@@ -35,55 +43,63 @@ const (
 )
 
 // Stops reports whether a row must not be sent.
-func (s *Screen) Stops(it *state.Item) bool {
+func (s *Screen) Stops(it *Item) bool {
 	return BeyondLimits(&it.Row) || s.Expired(it) || s.waits(it)
 }
 
+// BeyondLimits reports whether a row is too large or has a flaw.
 func BeyondLimits(r *driver.Row) bool {
-	return r.Unloaded > 0 || r.Flaw != "" || len(r.Type) > maxNameBytes || len(r.ContentType) > maxNameBytes
+	longName := len(r.Type) > maxNameBytes || len(r.ContentType) > maxNameBytes
+	return r.Unloaded > 0 || r.Flaw != "" || longName
 }
 
-func (s *Screen) Expired(it *state.Item) bool {
+// Expired reports whether a row is to become a dead letter because of its age.
+func (s *Screen) Expired(it *Item) bool {
 	left, expires := s.TimeLeft(it)
 	return expires && left <= 0 && !BeyondLimits(&it.Row)
 }
 
 // TimeLeft returns the time until a row expires, if it ever does. A replayed row of an adopted
 // table has no time of its replay, and would expire again at once.
-func (s *Screen) TimeLeft(it *state.Item) (left time.Duration, expires bool) {
+func (s *Screen) TimeLeft(it *Item) (left time.Duration, expires bool) {
 	row, after := &it.Row, it.Queue.Topic.Route.ExpireAfter
-	if after == 0 || row.Generation > 0 && (row.Queued.Equal(row.Created) || row.Queued.Equal(row.Available)) {
+	if after == 0 {
 		return 0, false
 	}
-	return backoff.Latest(row.Queued, row.Available).Add(after).Sub(s.Connection.Now()), true
+	undatedReplay := row.Generation > 0 && (row.Queued.Equal(row.Created) || row.Queued.Equal(row.Available))
+	if undatedReplay {
+		return 0, false
+	}
+	return instant.Later(row.Queued, row.Available).Add(after).Sub(s.connection.Now()), true
 }
 
 // Verdict says what to write for a row that the screen stops.
-func (s *Screen) Verdict(it *state.Item) state.Verdict {
+func (s *Screen) Verdict(it *Item) Verdict {
 	row := &it.Row
 	if note, _, ok := waitnote.Cut(row.LastError); ok && !BeyondLimits(row) && !s.Expired(it) {
-		return state.Verdict{Mark: s.HoldUntil(it, note.Until, row.LastError)}
+		return Verdict{Mark: s.HoldUntil(it, note.Until, row.LastError)}
 	}
 	if !BeyondLimits(row) {
 		cause := fmt.Sprintf("not delivered within %v (expire_after)", it.Queue.Topic.Route.ExpireAfter)
 		if row.LastError != "" {
 			cause += "; last error: " + row.LastError
 		}
-		return state.Verdict{Death: &driver.Death{Ref: row.Ref, Attempts: row.Attempts, Class: string(errclass.ClassExpired), Cause: errclass.CleanText(cause, errclass.MaxErrorBytes)}}
+		return Verdict{Death: &driver.Death{Ref: row.Ref, Attempts: row.Attempts, Class: string(errclass.ClassExpired), Cause: errclass.CleanText(cause, errclass.MaxErrorBytes)}}
 	}
 	if row.Unholdable {
 		cause := "the event can be neither sent nor held: " + row.Flaw
 		s.Log.Warn("dead letter", "topic", errclass.CleanText(it.Queue.Topic.Base, 255), naming.BranchAttr(it.Queue.Topic.Branch), "event", row.EventID, "error", cause)
-		return state.Verdict{Death: &driver.Death{Ref: row.Ref, Attempts: row.Attempts, Class: string(errclass.ClassPermanent), Cause: cause}}
+		return Verdict{Death: &driver.Death{Ref: row.Ref, Attempts: row.Attempts, Class: string(errclass.ClassPermanent), Cause: cause}}
 	}
-	m := state.LastError(it, errclass.CauseOf(s.Problem(row)))
-	if m.Held = driver.HeldBlocked; row.Unloaded > 0 {
+	m := it.WithError(errclass.CauseOf(s.Problem(row)))
+	m.Held = driver.HeldBlocked
+	if row.Unloaded > 0 {
 		m.Held, m.After = driver.HeldRetry, recheckSize
 	}
 	if m.Error != row.LastError {
-		s.Log.Warn("event held: beyond a limit", naming.TopicAttr(row.Topic), "key", s.SafeKey(row.Key.Key), "event", row.EventID, "error", m.Error)
+		s.Log.Warn("event held: beyond a limit", naming.TopicAttr(row.Topic), "key", s.Redact.Key(row.Key.Key), "event", row.EventID, "error", m.Error)
 	}
-	return state.Verdict{Mark: m}
+	return Verdict{Mark: m}
 }
 
 // Problem says which limit a row exceeds.
@@ -91,8 +107,8 @@ func (s *Screen) Problem(row *driver.Row) error {
 	flaw := row.Flaw
 	switch {
 	case row.Unloaded > 0:
-		mebibytes := (row.Unloaded + 1<<20 - 1) >> 20 * int64(s.Share.Databases)
-		return errclass.Hint(fmt.Errorf("too large: the event has %d bytes, and relay.memory admits %d", row.Unloaded, s.Share.Limits.RowBytes),
+		mebibytes := (row.Unloaded + 1<<20 - 1) >> 20 * int64(s.share.Databases)
+		return errclass.Hint(fmt.Errorf("too large: the event has %d bytes, and relay.memory admits %d", row.Unloaded, s.share.Limits.RowBytes),
 			fmt.Sprintf("set relay.memory to %dMiB or more, or skip or delete the event", mebibytes))
 	case len(row.Type) > maxNameBytes:
 		flaw = fmt.Sprintf("its type is longer than %d bytes", maxNameBytes)
@@ -109,35 +125,35 @@ func (s *Screen) LogExpired(events int) {
 	}
 }
 
-// This file holds an event for a Retry-After that is longer than one step of package waitnote.
-
 // clockTolerance is how far the estimate of the database's clock may lag.
 const clockTolerance = 2 * time.Second
 
-// HoldUntil returns the mark for the next step of an event's wait. cause is that of an uncounted failure.
-func (s *Screen) HoldUntil(it *state.Item, until time.Time, cause string) driver.Mark {
-	note := waitnote.Note{Until: until, Held: s.Connection.Now()}
+// HoldUntil returns the mark for the next step of a Retry-After that is longer than one step of
+// package waitnote. cause is that of an uncounted failure.
+func (s *Screen) HoldUntil(it *Item, until time.Time, cause string) driver.Mark {
+	note := waitnote.Note{Until: until, Held: s.connection.Now()}
 	wait := note.Due().Sub(note.Held)
 	if left, expires := s.TimeLeft(it); expires {
 		wait = min(wait, left)
 	}
-	m := state.Deferred(it, max(wait, 0), nil)
+	m := it.Deferred(max(wait, 0), nil)
 	m.Error = errclass.CleanText(note.Write(cause), errclass.MaxErrorBytes)
 	return m
 }
 
 // waits reports whether an event's wait needs a further step. An operator ends the wait by retrying
 // the event or by resuming its destination. A clock that steps back ends it as a retry does.
-func (s *Screen) waits(it *state.Item) bool {
+func (s *Screen) waits(it *Item) bool {
 	note, _, ok := waitnote.Cut(it.Row.LastError)
 	if !ok {
 		return false
 	}
-	now := s.Connection.Now()
+	now := s.connection.Now()
 	early := note.Due().Sub(now)
 	if left, expires := s.TimeLeft(it); expires {
 		early = min(early, left)
 	}
-	resumed := time.Since(it.Dest.Resumed) < now.Sub(note.Held)
-	return now.Before(note.Until) && note.Until.Sub(now) <= backoff.LongestWait && early <= clockTolerance && !resumed
+	resumed := time.Since(it.Dest.Resumed()) < now.Sub(note.Held)
+	lasts := now.Before(note.Until) && note.Until.Sub(now) <= backoff.LongestWait
+	return lasts && early <= clockTolerance && !resumed
 }

@@ -3,8 +3,9 @@ package buffer
 import (
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/admit"
+	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
-	"github.com/postrider/postrider/relay/internal/engine/state"
 )
 
 // Freshness drops rows that have waited long in the buffer, so that they are read again before
@@ -13,11 +14,8 @@ import (
 // Rows that have waited out an outage or a pause are read again before the destination's next
 // batch. The backlog of a slow destination is read again after staleAfter.
 type Freshness struct {
-	Buffer    *Buffer
-	Pauses    *destinations.Pauses
-	ReadAgain func(now time.Time)
-
-	Resuming  map[*state.Destination]bool
+	buffer    *Buffer
+	resuming  map[*destinations.Destination]bool
 	nextSweep time.Time
 }
 
@@ -26,31 +24,41 @@ const (
 	staleSweepEvery = time.Second
 )
 
+// NewFreshness returns the guard of a buffer.
+func NewFreshness(b *Buffer) *Freshness {
+	return &Freshness{buffer: b, resuming: map[*destinations.Destination]bool{}}
+}
+
 // Resumes is told that a destination which has kept its rows waiting may get a batch again.
-func (f *Freshness) Resumes(d *state.Destination) {
-	if d.Queued > 0 {
-		f.Resuming[d] = true
+func (f *Freshness) Resumes(d *destinations.Destination) {
+	if d.Queued() > 0 {
+		f.resuming[d] = true
 	}
 }
 
 // Step precedes the dispatcher's step. It needs no timer, because nothing is sent without a step.
 func (f *Freshness) Step(now time.Time) {
-	if f.Buffer.Queued == 0 || len(f.Resuming) == 0 && now.Before(f.nextSweep) {
-		clear(f.Resuming)
+	defer clear(f.resuming)
+	before := f.buffer.queued
+	if before == 0 || len(f.resuming) == 0 && now.Before(f.nextSweep) {
 		return
 	}
 	f.nextSweep = now.Add(staleSweepEvery)
-	before := f.Buffer.Queued
-	f.Buffer.DropWhere(func(q *state.Queue) bool {
-		if len(q.Waiting) == 0 || f.Pauses.Blocks(q.Dest) {
-			return false
-		}
-		age := now.Sub(q.Waiting[0].Added)
-		// The retries without a key are read together, so none may wait long for the judge.
-		awaited := q.Held && q.Key.Key == "" && q.Waiting[0].Standing().Suspected
-		return age >= staleAfter || age >= state.StuckAfter && (f.Resuming[q.Dest] || awaited)
-	})
-	if clear(f.Resuming); f.Buffer.Queued < before {
-		f.ReadAgain(now)
+	f.buffer.DropWhere(func(q *Queue) bool { return f.stale(q, now) })
+	if f.buffer.queued < before {
+		f.buffer.Changes.poller.ReadAgain(cadence.Unblocked)
 	}
+}
+
+func (f *Freshness) stale(q *Queue, now time.Time) bool {
+	if q.Len() == 0 || f.buffer.router.Pauses().Blocks(q.dest) {
+		return false
+	}
+	// The retries without a key are read together, so none may wait long for the judge.
+	awaited := q.held && q.Key.Key == "" && q.First().Standing().Suspected
+	limit := staleAfter
+	if f.resuming[q.dest] || awaited {
+		limit = admit.Silence
+	}
+	return now.Sub(q.First().added) >= limit
 }

@@ -6,40 +6,41 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/admit"
+	"github.com/postrider/postrider/relay/internal/engine/buffer"
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/publish"
-	"github.com/postrider/postrider/relay/internal/engine/state"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/spec"
 )
 
 // claimCalls owns the broker calls of one competing claim.
 //
-// The batches go one after the other, in the claim's order. Once an outlet has taken stuckAfter,
+// The batches go one after the other, in the claim's order. Once an outlet has taken [admit.Silence],
 // the other outlets no longer wait for it. Each outlet and each key still keeps its order. With
-// on_error: continue, a [Queuer] gets the events of different keys concurrently.
+// on_error: continue, a [driver.Queuer] gets the events of different keys concurrently.
 //
 // Each call gets the whole publish timeout. Calls therefore begin only in the first part of a
 // claim, and the rows that are left go to the next claim.
 type claimCalls struct {
-	*env.Env
+	cfg       Settings
 	publisher *publish.Publisher
 	claim     *claim
 
-	pending   []*state.Batch
-	running   map[*state.Batch]struct{}
-	stopped   []*state.Batch // with on_error: stop, those that failed while outlets went apart
+	pending   []*publish.Batch
+	running   map[*publish.Batch]struct{}
+	stopped   []*publish.Batch // with on_error: stop, those that failed while outlets went apart
 	heldBack  map[driver.Key]bool
 	results   chan callResult
 	startBy   time.Time
-	outlet    *state.Outlet // that of the last batch
-	since     time.Time     // when that batch began, or the first of its concurrent ones
-	oneOutlet bool          // all batches have the same
-	apart     bool          // outlets do not wait for each other
+	outlet    *destinations.Outlet // that of the last batch
+	since     time.Time            // when that batch began, or the first of its concurrent ones
+	oneOutlet bool                 // all batches have the same
+	apart     bool                 // outlets do not wait for each other
 }
 
 type callResult struct {
-	batch *state.Batch
+	batch *publish.Batch
 	errs  []error
 	cut   bool // by the timeout
 	took  time.Duration
@@ -47,19 +48,19 @@ type callResult struct {
 
 // run sends the batches. It reports whether it left some for lack of time, and whether it left
 // some because of a failure.
-func (c *claimCalls) run(ctx context.Context, batches []*state.Batch) (late, ended bool) {
-	c.pending, c.running, c.results = batches, map[*state.Batch]struct{}{}, make(chan callResult)
+func (c *claimCalls) run(ctx context.Context, batches []*publish.Batch) (late, ended bool) {
+	c.pending, c.running, c.results = batches, map[*publish.Batch]struct{}{}, make(chan callResult)
 	c.heldBack = map[driver.Key]bool{}
-	c.oneOutlet = !slices.ContainsFunc(batches, func(b *state.Batch) bool { return b.Outlet != batches[0].Outlet })
+	c.oneOutlet = !slices.ContainsFunc(batches, func(b *publish.Batch) bool { return b.Outlet != batches[0].Outlet })
 	// Stores give a claim twice the publish timeout. A query for payloads may take half of one.
-	c.startBy = time.Now().Add(c.Cfg.PublishTimeout / 4)
-	if slices.ContainsFunc(batches, func(b *state.Batch) bool { return b.Resolution != nil }) {
-		c.startBy = c.startBy.Add(c.Cfg.PublishTimeout / 2)
+	c.startBy = time.Now().Add(c.publisher.Timeout() / 4)
+	if slices.ContainsFunc(batches, func(b *publish.Batch) bool { return b.Resolution() != nil }) {
+		c.startBy = c.startBy.Add(c.publisher.Timeout() / 2)
 	}
 	for c.startAll(ctx); len(c.running) > 0; c.startAll(ctx) {
 		var stuck <-chan time.Time
 		if !c.apart {
-			stuck = time.After(min(state.StuckAfter, c.Cfg.PublishTimeout/8) - time.Since(c.since))
+			stuck = time.After(min(admit.Silence, c.publisher.Timeout()/8) - time.Since(c.since))
 		}
 		select {
 		case <-stuck:
@@ -80,7 +81,7 @@ func (c *claimCalls) returned(r callResult) (ended bool) {
 		return false
 	}
 	first := r.batch.Items[0]
-	more := (c.concurrent(r.batch) || first.Dest.WorthSearching()) && slices.ContainsFunc(c.pending, func(b *state.Batch) bool {
+	more := (c.concurrent(r.batch) || first.Dest.WorthSearching()) && slices.ContainsFunc(c.pending, func(b *publish.Batch) bool {
 		return b.Outlet == r.batch.Outlet && (b.Items[0].Row.Key != first.Row.Key || first.Row.Key.Key == "")
 	})
 	// Retries that use no attempt can be many, and would never all get a turn if each ended its claim.
@@ -88,7 +89,7 @@ func (c *claimCalls) returned(r callResult) (ended bool) {
 	if c.claim.record(r, more) || len(c.pending) == 0 {
 		return false
 	}
-	if c.DB.OnError != spec.OnErrorStop || failedBefore && first.Dest.IsClosed() {
+	if c.cfg.OnError != spec.OnErrorStop || failedBefore && first.Dest.IsClosed() {
 		for i, it := range r.batch.Items {
 			if r.errs[i] != nil {
 				c.holdBack(it)
@@ -96,25 +97,26 @@ func (c *claimCalls) returned(r callResult) (ended bool) {
 		}
 		return false
 	}
-	if c.stopped = append(c.stopped, r.batch); !c.apart {
+	c.stopped = append(c.stopped, r.batch)
+	if !c.apart {
 		c.pending = nil
 	}
 	return true
 }
 
 // holdBack leaves the later events of a key to the next claim, as a broker does within one call.
-func (c *claimCalls) holdBack(it *state.Item) {
+func (c *claimCalls) holdBack(it *buffer.Item) {
 	c.heldBack[it.Row.Key] = it.Row.Key.Key != ""
 }
 
 // concurrent reports whether a batch may be in flight beside others of its outlet.
-func (c *claimCalls) concurrent(b *state.Batch) bool {
-	return b.Outlet.PerEvent() && c.DB.OnError != spec.OnErrorStop
+func (c *claimCalls) concurrent(b *publish.Batch) bool {
+	return b.Outlet.PerEvent() && c.cfg.OnError != spec.OnErrorStop
 }
 
 // startAll starts the pending batches that wait for nothing.
 func (c *claimCalls) startAll(ctx context.Context) {
-	ahead := obstacles{outlets: map[*state.Outlet]bool{}, keys: map[driver.Key]bool{}}
+	ahead := obstacles{outlets: map[*destinations.Outlet]bool{}, keys: map[driver.Key]bool{}}
 	for b := range c.running {
 		ahead.add(b)
 	}
@@ -122,17 +124,18 @@ func (c *claimCalls) startAll(ctx context.Context) {
 		ahead.add(b)
 	}
 	now, busy := time.Now(), false
-	c.pending = slices.DeleteFunc(c.pending, func(b *state.Batch) bool {
+	c.pending = slices.DeleteFunc(c.pending, func(b *publish.Batch) bool {
 		if busy { // each result of a large claim would otherwise cost a look at all its events
 			return false
 		}
-		if !c.apart && len(c.running) > 0 && (b.Outlet != c.outlet || !c.concurrent(b)) {
-			if c.DB.OnError != spec.OnErrorStop {
+		joinsRunning := b.Outlet == c.outlet && c.concurrent(b)
+		if !c.apart && len(c.running) > 0 && !joinsRunning {
+			if c.cfg.OnError != spec.OnErrorStop {
 				ahead.add(b)
 			}
 			return false
 		}
-		c.claim.leave(b, func(it *state.Item) bool { return c.heldBack[it.Row.Key] })
+		b.Remove(func(it *buffer.Item) bool { return c.heldBack[it.Row.Key] })
 		if !c.claim.sift(b) {
 			return true
 		}
@@ -141,7 +144,8 @@ func (c *claimCalls) startAll(ctx context.Context) {
 			c.holdBack(b.Items[0])
 			return true
 		}
-		if ahead.add(b); free {
+		ahead.add(b)
+		if free {
 			c.start(ctx, b)
 		}
 		busy = c.oneOutlet && len(c.running) >= max(b.Outlet.Concurrency, 1)
@@ -149,7 +153,7 @@ func (c *claimCalls) startAll(ctx context.Context) {
 	})
 }
 
-func (c *claimCalls) hasRoom(b *state.Batch, ahead obstacles, now time.Time) bool {
+func (c *claimCalls) hasRoom(b *publish.Batch, ahead obstacles, now time.Time) bool {
 	it := b.Items[0]
 	if !c.concurrent(b) || it.Standing().Suspected { // a test must follow the other results
 		return !ahead.outlets[b.Outlet]
@@ -158,31 +162,31 @@ func (c *claimCalls) hasRoom(b *state.Batch, ahead obstacles, now time.Time) boo
 	return ok && !now.Before(at)
 }
 
-func (c *claimCalls) start(ctx context.Context, b *state.Batch) {
+func (c *claimCalls) start(ctx context.Context, b *publish.Batch) {
 	c.running[b] = struct{}{}
 	began := c.claim.begin(b)
 	if b.Outlet != c.outlet || !c.concurrent(b) {
 		c.outlet, c.since = b.Outlet, began
 	}
 	go func() {
-		errs, cut := c.publisher.PublishWithin(ctx, b, c.startBy.Sub(began))
+		errs, cut := c.publisher.Publish(ctx, b, c.startBy.Sub(began))
 		c.results <- callResult{b, errs, cut, time.Since(began)}
 	}()
 }
 
 // obstacles are the outlets and keys of the batches that come before another.
 type obstacles struct {
-	outlets map[*state.Outlet]bool
+	outlets map[*destinations.Outlet]bool
 	keys    map[driver.Key]bool
 }
 
-func (o obstacles) add(b *state.Batch) {
+func (o obstacles) add(b *publish.Batch) {
 	o.outlets[b.Outlet] = true
 	for _, it := range b.Items {
 		o.keys[it.Row.Key] = it.Row.Key.Key != ""
 	}
 }
 
-func (o obstacles) holdKey(b *state.Batch) bool {
-	return slices.ContainsFunc(b.Items, func(it *state.Item) bool { return o.keys[it.Row.Key] })
+func (o obstacles) holdKey(b *publish.Batch) bool {
+	return slices.ContainsFunc(b.Items, func(it *buffer.Item) bool { return o.keys[it.Row.Key] })
 }

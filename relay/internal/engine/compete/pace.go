@@ -6,18 +6,18 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/env"
-	"github.com/postrider/postrider/relay/internal/engine/poll"
 	"github.com/postrider/postrider/relay/internal/spec"
 )
 
-// ClaimPace decides what follows a competing claim, and when.
+// claimPace decides what follows a competing claim, and when.
 //
 // Retries and the rows of failing or slow destinations are the oldest, so they could fill every
 // claim. After a claim that had such trouble, the next claims are sparing: they take only first
 // attempts for healthy destinations. That lasts while such rows fill the claims, but at most
 // sparingFactor times as long as the trouble took.
-type ClaimPace struct {
+type claimPace struct {
 	*env.Env
+	cfg     Settings
 	sparing bool
 	until   time.Time
 	slow    []string // the topics that sparing claims leave out because they were slow
@@ -34,8 +34,8 @@ const sparingFactor = 4
 
 // after is told of a claim that succeeded. It reports whether the next claim follows at once,
 // and whether a Drain is complete.
-func (p *ClaimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) {
-	endedBefore, again := p.ended, p.DB.WhenFull == spec.WhenFullAgain
+func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) {
+	endedBefore, again := p.ended, p.cfg.WhenFull == spec.WhenFullAgain
 	p.ended = cl.ended
 	if cl.retrySoon {
 		p.failed = time.Now()
@@ -49,7 +49,7 @@ func (p *ClaimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 	case cl.full && 2*cl.retries > cl.claimed:
 		p.freshProbes = sparingFactor
 		// Retries that pass, and rows that an outage has only deferred, are a backlog, which drains.
-		if 2*len(cl.Delivered) > cl.claimed {
+		if 2*cl.Delivered() > cl.claimed {
 			p.crowded = time.Time{}
 		} else if 2*cl.failed > cl.claimed {
 			p.crowded = cmp.Or(p.crowded, time.Now())
@@ -57,11 +57,12 @@ func (p *ClaimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 	case !cl.sparing && cl.claimed > 0:
 		p.crowded = time.Time{}
 	}
-	advanced := len(cl.Delivered) > 0 || len(cl.Dead) > 0 || cl.decided > 0
-	fullAgain := cl.full && (again || cl.claimed < p.DB.Batch) // the memory bound may have made it smaller than a batch
+	advanced := cl.Delivered() > 0 || cl.Dead() > 0 || cl.decided > 0
+	fullAgain := cl.full && (again || cl.claimed < p.cfg.Batch) // the memory bound may have made it smaller than a batch
 	if cl.troubled && !cl.sparing {
 		p.sparing, p.until, p.slow = true, time.Now().Add(sparingFactor*took), cl.slow
-		p.troubled.unfinished = cl.late || cl.ended || cl.uncovered() || fullAgain
+		leftRows := cl.late || cl.ended
+		p.troubled.unfinished = leftRows || fullAgain || cl.uncovered()
 		p.troubled.advanced = advanced
 		return true, false
 	}
@@ -72,17 +73,19 @@ func (p *ClaimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 	case fullAgain:
 		atOnce = true
 	case cl.ended: // one failure ends the work until the next poll, but a run of them must not starve the rows behind
-		atOnce = cl.full || endedBefore || p.Loop.Once
+		atOnce = cl.full || endedBefore || p.Loop.IsDrain()
 	}
 	if !cl.sparing {
 		return atOnce, !atOnce && !advanced
 	}
 	p.slow = append(p.slow, cl.slow...)
 	p.sparing = atOnce && time.Now().Before(p.until)
-	if p.Loop.Once && !atOnce && !advanced && !p.troubled.advanced {
+	stalled := !advanced && !p.troubled.advanced
+	if p.Loop.IsDrain() && !atOnce && stalled {
 		return false, true
 	}
-	return atOnce || p.troubled.unfinished && !(cl.full && !again), false
+	waitsWhenFull := cl.full && !again
+	return atOnce || p.troubled.unfinished && !waitsWhenFull, false
 }
 
 // For eagerFor after a failure, claims are at most eagerPoll apart. The retries would otherwise lose
@@ -93,18 +96,18 @@ const (
 )
 
 // pollInterval returns the wait before a claim that does not follow at once.
-func (p *ClaimPace) pollInterval() time.Duration {
+func (p *claimPace) pollInterval() time.Duration {
 	if time.Since(p.failed) < eagerFor {
-		return poll.Jitter(min(p.DB.PollInterval, eagerPoll))
+		return backoff.JitterDown(min(p.cfg.PollInterval, eagerPoll))
 	}
-	return poll.Jitter(p.DB.PollInterval)
+	return backoff.JitterDown(p.cfg.PollInterval)
 }
 
 // leastWait is the shortest back-off of an event that keeps failing. It grows while retries fill the
 // claims, or the oldest would be due again before the youngest were reached.
-func (p *ClaimPace) leastWait() time.Duration {
+func (p *claimPace) leastWait() time.Duration {
 	if p.crowded.IsZero() {
 		return 0
 	}
-	return poll.Jitter(min(2*time.Since(p.crowded), backoff.LongestRetry))
+	return backoff.JitterDown(min(2*time.Since(p.crowded), backoff.LongestRetry))
 }

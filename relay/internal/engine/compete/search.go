@@ -5,9 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/backoff"
-	"github.com/postrider/postrider/relay/internal/engine/state"
+	"github.com/postrider/postrider/relay/internal/engine/buffer"
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
 )
 
 // claimSearch lets competing claims look behind rows that all fail, and owns the keys that it has
@@ -22,7 +25,7 @@ import (
 //
 // Each full claim that fails also extends the time of the rows before it, so that the search advances.
 // It restarts from the oldest rows when that time runs out: at the end of the outbox, or when
-// deferring them all takes longer than firstRetry. That bounds its writes and its memory.
+// deferring them all takes longer than the first retry. That bounds its writes and its memory.
 type claimSearch struct {
 	keys map[driver.Key]driver.RowID // the first deferred row of each key, which may be probed again
 	due  time.Time                   // of the deferred rows
@@ -31,7 +34,7 @@ type claimSearch struct {
 }
 
 type earlyRow struct {
-	dest *state.Destination
+	dest *destinations.Destination
 	due  time.Time
 	held bool // the database now holds the row until it is due
 }
@@ -41,21 +44,24 @@ const longestHold = 3 * time.Second
 
 // hold returns the mark that keeps a row out of this relay's probes for a time. A row of a dynamic
 // destination is held for all of it: claims cannot exclude its topic, and would keep meeting it.
-func (s *claimSearch) hold(it *state.Item, wait time.Duration) driver.Mark {
-	m := it.Dest.PassedOver(it)
-	if m.After = min(wait, backoff.LongestRetry); wait > longestHold && !it.Dest.Dynamic {
+func (s *claimSearch) hold(it *buffer.Item, wait time.Duration) driver.Mark {
+	m := it.PassedOver()
+	m.After = min(wait, backoff.LongestRetry)
+	if wait > longestHold && !it.Dest.Dynamic() {
 		s.early[m.ID], m.After = earlyRow{dest: it.Dest, due: time.Now().Add(wait)}, longestHold
 	}
 	return m
 }
 
 // holdAgain defers the rows that would be probed before their time, and reports whether there were any.
-func (s *claimSearch) holdAgain(cl *claim, items []*state.Item) (held bool) {
+func (s *claimSearch) holdAgain(cl *claim, items []*buffer.Item) (held bool) {
 	maps.DeleteFunc(s.early, func(_ driver.RowID, r earlyRow) bool { return time.Until(r.due) <= 0 })
 	for _, it := range items {
-		if r, ok := s.early[it.Row.ID]; ok && !r.held && cl.full && it.Dest.IsHalfOpen() {
+		r, early := s.early[it.Row.ID]
+		wouldBeProbed := cl.full && it.Dest.IsHalfOpen()
+		if early && !r.held && wouldBeProbed {
 			s.early[it.Row.ID] = earlyRow{dest: r.dest, due: r.due, held: true}
-			cl.Add(state.Verdict{Mark: s.hold(it, max(time.Until(r.due), 0))})
+			cl.Add(buffer.Verdict{Mark: s.hold(it, max(time.Until(r.due), 0))})
 			held = true
 		}
 	}
@@ -63,14 +69,14 @@ func (s *claimSearch) holdAgain(cl *claim, items []*state.Item) (held bool) {
 }
 
 // extend keeps the rows that were passed over before these events out of the next probes too.
-func (s *claimSearch) extend(sent []*state.Item) {
-	due := map[*state.Destination]time.Time{}
+func (s *claimSearch) extend(sent []*buffer.Item) {
+	due := map[*destinations.Destination]time.Time{}
 	for _, it := range sent {
-		due[it.Dest] = time.Now().Add(it.Dest.PassedOver(it).After)
+		due[it.Dest] = time.Now().Add(it.PassedOver().After)
 	}
 	for id, r := range s.early {
 		if at, ok := due[r.dest]; ok {
-			s.early[id], s.due = earlyRow{dest: r.dest, due: at}, backoff.Latest(s.due, at)
+			s.early[id], s.due = earlyRow{dest: r.dest, due: at}, instant.Later(s.due, at)
 		}
 	}
 }
@@ -78,7 +84,7 @@ func (s *claimSearch) extend(sent []*state.Item) {
 // skip reports whether a claim should leave the probes to the next, and defers the rows that would
 // fill that one too. Events that have failed would otherwise take round after round, while those
 // that were passed over wait behind them without a try.
-func (s *claimSearch) skip(cl *claim, items []*state.Item) bool {
+func (s *claimSearch) skip(cl *claim, items []*buffer.Item) bool {
 	if s.keys == nil || len(items) == 0 {
 		return false
 	}
@@ -86,14 +92,14 @@ func (s *claimSearch) skip(cl *claim, items []*state.Item) bool {
 		return true
 	}
 	for _, it := range items {
-		if d := it.Dest; !d.IsHalfOpen() || !d.WorthSearching() || d.Judge.Pauses() > state.SearchRounds {
+		if d := it.Dest; !d.IsHalfOpen() || !d.WorthSearching() || d.Judge.Pauses() > destinations.SearchRounds {
 			return false
 		}
 	}
-	var hopeless []*state.Item
+	var hopeless []*buffer.Item
 	failing := outlastedKeys(items)
 	for _, it := range items {
-		switch failures := state.UncountedFailures(&it.Row); {
+		switch failures := buffer.UncountedFailures(&it.Row); {
 		case failing[it.Row.Key], failures > 0 && it.Dest.Judge.Outlasted(it.EventRef(), failures):
 			hopeless = append(hopeless, it)
 		case failures == 0 && it.Standing().Rank == 0:
@@ -107,7 +113,7 @@ func (s *claimSearch) skip(cl *claim, items []*state.Item) bool {
 		return false
 	}
 	for _, it := range hopeless {
-		cl.Add(state.Verdict{Mark: state.Deferred(it, max(backoff.FirstRetry, deferFactor*cl.c.passing, cl.c.Pace.leastWait()), nil)})
+		cl.Add(buffer.Verdict{Mark: it.Deferred(max(backoff.FirstRetry, deferFactor*cl.c.passing, cl.c.pace.leastWait()), nil)})
 	}
 	return true
 }
@@ -115,11 +121,11 @@ func (s *claimSearch) skip(cl *claim, items []*state.Item) bool {
 // outlastedKeys returns the keys with an event that has failed, and has not passed although its
 // destination has answered others since. No key is held, so the untried events of such keys
 // collect at the head of the outbox. They are no better as probes than the event that has failed.
-func outlastedKeys(items []*state.Item) map[driver.Key]bool {
-	keys, seen := map[driver.Key]bool{}, map[*state.Destination]bool{}
+func outlastedKeys(items []*buffer.Item) map[driver.Key]bool {
+	keys, seen := map[driver.Key]bool{}, map[*destinations.Destination]bool{}
 	for _, it := range items {
 		d := it.Dest
-		if failures := state.UncountedFailures(&it.Row); failures > 0 && d.Judge.Outlasted(it.EventRef(), failures) {
+		if failures := buffer.UncountedFailures(&it.Row); failures > 0 && d.Judge.Outlasted(it.EventRef(), failures) {
 			keys[it.Row.Key] = it.Row.Key.Key != ""
 		}
 		if seen[d] {
@@ -136,9 +142,9 @@ func outlastedKeys(items []*state.Item) map[driver.Key]bool {
 }
 
 // split returns the events that a claim may send, and those whose keys were passed over.
-func (s *claimSearch) split(cl *claim, items []*state.Item) (free, behind []*state.Item) {
+func (s *claimSearch) split(cl *claim, items []*buffer.Item) (free, behind []*buffer.Item) {
 	late := time.Since(s.due)
-	complete := !cl.sparing && !cl.fresh && late > state.StuckAfter // the wait begins with its mark
+	complete := !cl.sparing && !cl.fresh && late > admit.Silence // the wait begins with its mark
 	if complete && cl.retries == 0 || late > backoff.LongestRetry {
 		s.keys, s.early = nil, nil
 	}
@@ -157,12 +163,14 @@ func (s *claimSearch) split(cl *claim, items []*state.Item) (free, behind []*sta
 }
 
 // passOver returns the marks that take the rows of a claim out of the next one's way.
-func (s *claimSearch) passOver(cl *claim, sent, behind []*state.Item) (marks []driver.Mark) {
+func (s *claimSearch) passOver(cl *claim, sent, behind []*buffer.Item) (marks []driver.Mark) {
 	if !cl.full {
 		return nil
 	}
-	hopeful := func(it *state.Item) bool {
-		return !it.Dest.FailedAgain() || !it.Dest.IsOpen() || !it.Dest.WorthSearching() && (!cl.doubtful || it.Standing().Rank == 0)
+	hopeful := func(it *buffer.Item) bool {
+		down := it.Dest.FailedAgain() && it.Dest.IsOpen()
+		eventsMayBeAtFault := it.Dest.WorthSearching() || cl.doubtful && it.Standing().Rank != 0
+		return !down || !eventsMayBeAtFault
 	}
 	if cl.Len() == cl.uncounted && !slices.ContainsFunc(heads(sent), hopeful) {
 		if s.keys == nil {
@@ -171,13 +179,13 @@ func (s *claimSearch) passOver(cl *claim, sent, behind []*state.Item) (marks []d
 		s.extend(sent)
 		seen := map[driver.Key]bool{}
 		for _, it := range sent {
-			m := it.Dest.PassedOver(it)
+			m := it.PassedOver()
 			if it.Standing().Own { // later events of its key have passed it already
-				m.After = max(m.After, cl.c.Pace.leastWait())
+				m.After = max(m.After, cl.c.pace.leastWait())
 				marks = append(marks, m)
 				continue
 			}
-			marks, s.due = append(marks, s.hold(it, m.After)), backoff.Latest(s.due, time.Now().Add(m.After))
+			marks, s.due = append(marks, s.hold(it, m.After)), instant.Later(s.due, time.Now().Add(m.After))
 			if k := it.Row.Key; k.Key != "" && !seen[k] {
 				s.keys[k], seen[k] = it.Row.ID, true
 			}

@@ -2,14 +2,18 @@ package destinations
 
 import (
 	"cmp"
-	"errors"
+	"iter"
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/adapter"
+	"github.com/postrider/postrider/relay/internal/admit"
+	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/env"
-	"github.com/postrider/postrider/relay/internal/engine/state"
+	"github.com/postrider/postrider/relay/internal/engine/poll"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/judge"
 	"github.com/postrider/postrider/relay/internal/naming"
@@ -20,30 +24,35 @@ import (
 // decides about the circuit: it logs outages, ends pauses, and tells the other components.
 //
 // While a circuit is open, fetches exclude the topics that have no other destination. Status
-// Calls an open circuit "paused", and a half-open one "probing".
+// calls an open circuit "paused", and a half-open one "probing".
 type Breaker struct {
 	*env.Env
-	Events circuitEvents
-	Router *Router
-	Pauses *Pauses
+	events CircuitEvents
+	router *Router
+	pauses *Pauses
+	poller *poll.Poller
 
-	Open  map[*state.Destination]struct{}
-	Calls uint64 // counts the batches that have returned ([judge.Call])
+	open  map[*Destination]struct{}
+	calls uint64
 	// retriesDue is when the last retry falls due for which a Drain waits; zero if there is none.
 	retriesDue time.Time
 }
 
-// circuitEvents are told, synchronously, of each change of a circuit.
-type circuitEvents interface {
-	CircuitOpened(d *state.Destination)
-	CircuitHalfOpened(d *state.Destination, now time.Time)
-	CircuitClosed(d *state.Destination)
-	ReadAgain(now time.Time)
+// NewBreaker returns the breaker for the destinations of a router.
+func NewBreaker(r *Router, poller *poll.Poller, events CircuitEvents) *Breaker {
+	return &Breaker{Env: r.Env, events: events, router: r, pauses: r.pauses, poller: poller, open: map[*Destination]struct{}{}}
+}
+
+// CircuitEvents are told, synchronously, of each change of a circuit.
+type CircuitEvents interface {
+	CircuitOpened(d *Destination)
+	CircuitHalfOpened(d *Destination)
+	CircuitClosed(d *Destination)
 }
 
 const (
 	// From manyOpen open circuits on, pauses end at multiples of probeGrid, so that one fetch
-	// brings the probes of many destinations.
+	// brings the probes of many
 	manyOpen  = 8
 	probeGrid = time.Second
 	// From notableWait on, a wait that a destination asks for gets a line in the log.
@@ -52,146 +61,131 @@ const (
 
 // Step makes the circuits whose pause is over half-open.
 func (b *Breaker) Step(now time.Time) {
-	for d := range b.Open {
+	for d := range b.open {
 		switch {
 		case !d.IsOpen():
-			delete(b.Open, d)
-		case b.Loop.Once && d.Judge.Pauses() > state.DrainTries && d.Hangs():
+			delete(b.open, d)
+		case b.Loop.IsDrain() && d.Judge.Pauses() > drainTries && d.Hangs():
 			// Probes of destinations that hang overlap, so the Drain would never be idle.
 		case b.Loop.Reached(d.Judge.Until(), now):
-			delete(b.Open, d)
+			delete(b.open, d)
 			d.Judge.BeginProbes()
-			b.Events.CircuitHalfOpened(d, now)
+			b.events.CircuitHalfOpened(d)
 		}
 	}
 	if !b.retriesDue.IsZero() && b.Loop.Reached(b.retriesDue, now) {
 		b.retriesDue = time.Time{}
-		b.Events.ReadAgain(now)
+		b.poller.ReadAgain(cadence.Unblocked)
 	}
 }
 
-// Observe shows the results of a batch to the judges. Its failures must then go to decide.
-func (b *Breaker) Observe(batch *state.Batch, errs []error) {
-	b.Calls++
-	call := b.call(batch)
-	var failed map[*state.Queue]bool
-	for i, it := range batch.Items {
-		d, err := it.Dest, errs[i]
-		r := it.Result(err)
-		switch {
-		case err == nil:
-			d.Accepted = call.Now
-		case errclass.Postponed(err), errclass.Refused(err) && errclass.Panicked(err): // the destination was not asked
-			continue
-		case failed[it.Queue]:
-			r.Kind = judge.Behind
-		case errors.Is(err, errclass.ErrHeld): // behind a refusal, or behind the same key of another topic
-			continue
-		case !errclass.Refused(err):
-			if failed == nil {
-				failed = map[*state.Queue]bool{}
-			}
-			failed[it.Queue] = true
-		}
-		wasClosed := d.IsClosed()
-		if d.Judge.Observe(&r, call); !wasClosed && d.IsClosed() {
-			b.Log.Info("destination available", "broker", d.BrokerName, "destination", b.SafeName(d), naming.BranchAttr(d.Branch), "after", time.Since(d.Judge.Since()).Round(time.Millisecond))
-			b.Events.CircuitClosed(d)
-		}
-	}
-}
+// Calls counts the batches that have returned. A batch notes it when it begins.
+func (b *Breaker) Calls() uint64 { return b.calls }
 
-// call describes the batch that has just returned.
-func (b *Breaker) call(batch *state.Batch) judge.Call {
-	return judge.Call{Began: batch.Began, Ended: b.Calls, Now: time.Now(), Events: len(batch.Items)}
+// CountCall is told that a batch has returned, before its results are observed.
+func (b *Breaker) CountCall() { b.calls++ }
+
+// Observe shows one result of a batch to a destination's judge. A failure must then go to Decide.
+func (b *Breaker) Observe(d *Destination, r *judge.Result[EventRef], call judge.Call) {
+	if r.Err == nil {
+		d.accepted = call.Now
+	}
+	wasClosed := d.IsClosed()
+	d.Judge.Observe(r, call)
+	if !wasClosed && d.IsClosed() {
+		b.Log.Info("destination available", "broker", d.BrokerName, "destination", d.SafeName(b.Redact), naming.BranchAttr(d.Branch), "after", time.Since(d.Judge.Since()).Round(time.Millisecond))
+		b.events.CircuitClosed(d)
+	}
 }
 
 // Decide returns the verdict on a failure that is no refusal. moreProbes says that other events
 // are ready for the destination.
-func (b *Breaker) Decide(batch *state.Batch, it *state.Item, err error, moreProbes bool) judge.Verdict {
-	d, r, call := it.Dest, it.Result(err), b.call(batch)
+func (b *Breaker) Decide(d *Destination, r *judge.Result[EventRef], call judge.Call, moreProbes bool) judge.Verdict {
+	event, err := r.ID, r.Err
 	wasOpen, wasAsked := d.IsOpen(), d.IsOpen() && d.Judge.Asked()
-	if d.IsClosed() || state.CompareIDs(it.Row.ID, d.Probed) > 0 {
-		d.Probed = it.Row.ID
+	if d.IsClosed() || adapter.CompareIDs(event.ID, d.probed) > 0 {
+		d.probed = event.ID
 	}
-	v := d.Judge.Decide(&r, call, moreProbes)
-	d.Outage.Failed(driver.LaneOf(it.Row.Key.Key, it.Row.EventID), call.Now)
+	v := d.Judge.Decide(r, call, moreProbes)
+	d.Outage.Failed(driver.LaneOf(event.Key.Key, event.EventID), call.Now)
 	switch {
 	case v.Paused && !wasOpen:
-		b.Pauses.request(d, err)
+		b.pauses.request(d, err)
 		b.logOutage(d, err, call.Now)
 		fallthrough
 	case v.Paused:
 		b.paused(d, call.Now)
-	case d.IsClosed() && call.Now.Sub(d.Warned) >= time.Minute:
-		d.Warned = call.Now
+	case d.IsClosed() && call.Now.Sub(d.warned) >= time.Minute:
+		d.warned = call.Now
 		b.warn("events fail and are retried", d, err)
 	}
-	if v.Paused && d.Judge.Asked() && !wasAsked && !errclass.WantsPause(err) {
+	newWait := v.Paused && d.Judge.Asked() && !wasAsked
+	if newWait && !errclass.WantsPause(err) {
 		b.logWait(d, call.Now)
 	}
-	if b.Loop.Once && v.Fault != judge.Outage && v.Failures <= state.DrainTries && (!v.Limited || v.Wait < state.DrainWait) {
-		b.retriesDue = backoff.Latest(b.retriesDue, call.Now.Add(v.Wait+state.StuckAfter)) // the wait begins with its mark
+	retriedSoon := v.Failures <= drainTries && (!v.Limited || v.Wait < drainWait)
+	if b.Loop.IsDrain() && v.Fault != judge.Outage && retriedSoon {
+		b.retriesDue = instant.Later(b.retriesDue, call.Now.Add(v.Wait+admit.Silence)) // the wait begins with its mark
 	}
 	return v
 }
 
-func (b *Breaker) logOutage(d *state.Destination, err error, now time.Time) {
+func (b *Breaker) logOutage(d *Destination, err error, now time.Time) {
 	if !d.FailedAgain() {
 		b.warn("destination unavailable", d, err)
-		d.CauseLog.Begin(err)
-	} else if d.CauseLog.Changed(err, now) {
+		d.causeLog.begin(err)
+	} else if d.causeLog.changed(err, now) {
 		b.warn("cause of the outage changed", d, err)
 	}
 }
 
-func (b *Breaker) logWait(d *state.Destination, now time.Time) {
+func (b *Breaker) logWait(d *Destination, now time.Time) {
 	if wait := d.Judge.Until().Sub(now); wait >= notableWait {
-		b.Log.Warn("destination asked for a wait (Retry-After)", "broker", d.BrokerName, "destination", b.SafeName(d), "retry_in", wait.Round(time.Second),
+		b.Log.Warn("destination asked for a wait (Retry-After)", "broker", d.BrokerName, "destination", d.SafeName(b.Redact), "retry_in", wait.Round(time.Second),
 			"hint", `to try it sooner: "postrider resume --destination BROKER/NAME"`)
 	}
 }
 
-func (b *Breaker) warn(text string, d *state.Destination, err error) {
-	b.Log.Warn(text, "broker", d.BrokerName, "destination", b.SafeName(d), naming.BranchAttr(d.Branch), "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
+func (b *Breaker) warn(text string, d *Destination, err error) {
+	b.Log.Warn(text, "broker", d.BrokerName, "destination", d.SafeName(b.Redact), naming.BranchAttr(d.Branch), "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
 }
 
 // paused follows the opening of a circuit, or a longer pause.
-func (b *Breaker) paused(d *state.Destination, now time.Time) {
-	_, known := b.Open[d]
-	if until := d.Judge.Until(); !known && len(b.Open) >= manyOpen && until.Sub(now) > probeGrid {
+func (b *Breaker) paused(d *Destination, now time.Time) {
+	_, known := b.open[d]
+	if until := d.Judge.Until(); !known && len(b.open) >= manyOpen && until.Sub(now) > probeGrid {
 		d.Judge.Reschedule(until.Add(until.Truncate(probeGrid).Add(probeGrid).Sub(until)))
 	}
-	b.Open[d] = struct{}{}
-	b.Events.CircuitOpened(d)
+	b.open[d] = struct{}{}
+	b.events.CircuitOpened(d)
 }
 
 // MissedProbe is told that a destination's turn did not come. A Drain does not wait for it again.
-func (b *Breaker) MissedProbe(d *state.Destination) {
-	if now := time.Now(); b.Loop.Once && d.IsHalfOpen() && d.Hangs() {
-		d.Judge.Reopen(state.DrainTries, now)
+func (b *Breaker) MissedProbe(d *Destination) {
+	if now := time.Now(); b.Loop.IsDrain() && d.IsHalfOpen() && d.Hangs() {
+		d.Judge.Reopen(drainTries, now)
 		b.paused(d, now)
 	}
 }
 
 // Forget closes the circuit of a destination that no route leads to any more.
-func (b *Breaker) Forget(d *state.Destination) {
+func (b *Breaker) Forget(d *Destination) {
 	d.Judge.Close()
-	delete(b.Open, d)
+	delete(b.open, d)
 }
 
 // EndPause lets a destination be probed at once. The events that it has asked to wait are tried
 // when their current step ends.
-func (b *Breaker) EndPause(d *state.Destination) {
+func (b *Breaker) EndPause(d *Destination) {
 	d.Judge.Reschedule(time.Time{})
-	d.Resumed = time.Now()
+	d.resumed = time.Now()
 }
 
 // EndWaits ends the pauses of the open circuits that operators have named, as status names them.
 func (b *Breaker) EndWaits(names []string) {
 	for _, name := range names {
-		for d := range b.Open {
-			if shown := b.SafeName(d); d.IsOpen() && (name == shown || name == d.BrokerName+"/"+shown) {
+		for d := range b.open {
+			if shown := d.SafeName(b.Redact); d.IsOpen() && (name == shown || name == d.BrokerName+"/"+shown) {
 				b.Log.Info("wait ended by an operator", "broker", d.BrokerName, "destination", shown)
 				b.EndPause(d)
 			}
@@ -199,9 +193,18 @@ func (b *Breaker) EndWaits(names []string) {
 	}
 }
 
+// Blocks reports whether nothing may be sent to d now, because of its circuit or of a pause.
+func (b *Breaker) Blocks(d *Destination) bool { return b.pauses.Blocks(d) }
+
+// Open returns the destinations whose circuits are open.
+func (b *Breaker) Open() iter.Seq[*Destination] { return maps.Keys(b.open) }
+
+// AnyOpen reports whether there is such a destination.
+func (b *Breaker) AnyOpen() bool { return len(b.open) > 0 }
+
 // AwaitsTry reports whether a Drain should still wait for a probe or a retry.
 func (b *Breaker) AwaitsTry() bool {
-	for d := range b.Open {
+	for d := range b.open {
 		if d.WorthWaiting() {
 			return true
 		}
@@ -211,7 +214,7 @@ func (b *Breaker) AwaitsTry() bool {
 
 // Unavailable describes the destinations that are down.
 func (b *Breaker) Unavailable() (all []spec.DestinationStatus) {
-	for _, d := range b.Router.Destinations {
+	for _, d := range b.router.destinations {
 		if !d.IsDown() {
 			continue
 		}
@@ -220,9 +223,9 @@ func (b *Breaker) Unavailable() (all []spec.DestinationStatus) {
 			state = "probing"
 		}
 		all = append(all, spec.DestinationStatus{
-			Broker: d.BrokerName, Name: b.SafeName(d), Branch: d.Branch, State: state, Since: d.Judge.Since(),
+			Broker: d.BrokerName, Name: d.SafeName(b.Redact), Branch: d.Branch, State: state, Since: d.Judge.Since(),
 			Retry: max(0, time.Until(d.Judge.Until())), Failures: d.Judge.Pauses(), Cause: errclass.SafeError(d.Judge.Cause()),
-			Asked: d.IsOpen() && d.Judge.Asked() && !b.Pauses.Destination(d),
+			Asked: d.IsOpen() && d.Judge.Asked() && !b.pauses.Destination(d),
 		})
 	}
 	return all
@@ -231,10 +234,10 @@ func (b *Breaker) Unavailable() (all []spec.DestinationStatus) {
 // Failing describes the destinations at which some events fail, those with the most first.
 func (b *Breaker) Failing() (all []spec.FailingDestination) {
 	now := time.Now()
-	for _, d := range b.Router.Destinations {
+	for _, d := range b.router.destinations {
 		if s, ok := d.Judge.Summary(now); ok {
 			all = append(all, spec.FailingDestination{
-				Broker: d.BrokerName, Name: b.SafeName(d), Branch: d.Branch, Events: s.Events, Failed: s.Failed,
+				Broker: d.BrokerName, Name: d.SafeName(b.Redact), Branch: d.Branch, Events: s.Events, Failed: s.Failed,
 				AtFault: s.AtFault, Crashing: s.Crashing, Cause: errclass.SafeError(s.Cause),
 			})
 		}

@@ -12,9 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
-	"github.com/postrider/postrider/relay/internal/engine/state"
 	"github.com/postrider/postrider/relay/internal/errclass"
-	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // Pauses owns the topics and destinations that are paused in the table, as of the last fetch.
@@ -23,43 +21,55 @@ import (
 // until a person has looked at it, such as a webhook that answers 410 Gone. A pause in memory
 // would end with the process, and other relays would not know of it. The pause names the broker
 // too, because several webhooks may have destinations of the same name. Until the pause has
-// committed, and if the store cannot write it, the circuit stays open for longestRetryAfter.
+// committed, and if the store cannot write it, the circuit stays open for the longest Retry-After.
 type Pauses struct {
 	*env.Env
-	Active    map[Pause]int64  // since when, in microseconds
-	Version   int              // rises when active changes
-	Requested []driver.Control // to be written
+	store driver.Pauser // nil if the store is none
+
+	active    PauseSet
+	version   int
+	requested []driver.Control // to be written
 	// probeRequests are those in the table, which were obeyed already (internal/operate/wait.go).
 	probeRequests []driver.Control
 }
 
-type Pause struct{ Kind, Name string }
+// NewPauses returns an empty list. store may be nil.
+func NewPauses(e *env.Env, store driver.Pauser) *Pauses { return &Pauses{Env: e, store: store} }
 
-func (p Pause) String() string {
-	if p.Kind == "topic" || p.Kind == driver.ControlBranch {
-		return naming.TopicLabel(p.Name)
-	}
-	return p.Kind + " " + p.Name
-}
+// Active returns the pauses.
+func (p *Pauses) Active() PauseSet { return p.active }
 
-func (p *Pauses) Reset() { p.Active, p.Requested, p.Version = nil, nil, p.Version+1 }
+// Version rises when they change.
+func (p *Pauses) Version() int { return p.version }
+
+// Requested reports whether some pauses wait for TakeRequested.
+func (p *Pauses) Requested() bool { return len(p.requested) > 0 }
+
+// Topic reports whether a topic is paused.
+func (p *Pauses) Topic(t *Topic) bool { return p.active.Topic(t.Topic) }
+
+// Destination reports whether a destination is paused.
+func (p *Pauses) Destination(d *Destination) bool { return p.active.Destination(d.BrokerName, d.Name) }
+
+// Reset forgets the pauses.
+func (p *Pauses) Reset() { p.active, p.requested, p.version = nil, nil, p.version+1 }
 
 // Replace takes the pauses from a fetch, and reports whether they have changed.
 func (p *Pauses) Replace(controls []driver.Control) bool {
-	if len(p.Active) == 0 && !slices.ContainsFunc(controls, isPause) {
+	if len(p.active) == 0 && !slices.ContainsFunc(controls, isPause) {
 		return false
 	}
-	before := p.Active
-	p.Active = map[Pause]int64{}
+	before := p.active
+	p.active = PauseSet{}
 	for _, c := range controls {
 		if isPause(c) {
-			p.Active[Pause{c.Kind, c.Name}] = c.Since.UnixMicro()
+			p.active[Pause{c.Kind, c.Name}] = c.Since.UnixMicro()
 		}
 	}
-	if maps.Equal(before, p.Active) {
+	if maps.Equal(before, p.active) {
 		return false
 	}
-	p.Version++
+	p.version++
 	return true
 }
 
@@ -82,44 +92,8 @@ func (p *Pauses) NewProbeRequests(controls []driver.Control) (names []string) {
 	return names
 }
 
-func (p *Pauses) has(kind, name string) bool {
-	_, ok := p.Active[Pause{kind, name}]
-	return ok
-}
-
-// Topic reports whether a topic is paused. The pause of a topic holds its copies too. The pause
-// of a branch holds its rows under all their names, so that a rename ends no pause.
-func (p *Pauses) Topic(t *state.Topic) bool {
-	switch {
-	case len(p.Active) == 0:
-		return false
-	case p.has("topic", t.Base) || t.Schema != "" && p.has("topic", naming.EverySchema+t.Written):
-		return true
-	case t.Branch != "" && (p.has("topic", t.Name) || p.branch(t, t.Branch)):
-		return true
-	case t.Route == nil:
-		return false
-	}
-	paused := func(name string) bool { return name != "" && p.branch(t, name) }
-	return paused(t.Route.Rule.Owner) || slices.ContainsFunc(t.Route.Given.Formerly, paused)
-}
-
-// branch reports whether a branch is paused for a topic, or for all topics.
-func (p *Pauses) branch(t *state.Topic, name string) bool {
-	scopes := []string{t.Base, ""}
-	if t.Schema != "" {
-		scopes = append(scopes, naming.EverySchema+t.Written, naming.EverySchema, naming.SchemaPrefix(t.Schema))
-	}
-	return slices.ContainsFunc(scopes, func(scope string) bool { return p.has(driver.ControlBranch, naming.CopyTopic(scope, name)) })
-}
-
-// Destination reports whether d is paused, by its name alone or together with its broker's.
-func (p *Pauses) Destination(d *state.Destination) bool {
-	return len(p.Active) > 0 && d.BrokerName != "" && (p.has("destination", d.Name) || p.has("destination", d.FullName()))
-}
-
 // Blocks reports whether nothing may be sent to d now.
-func (p *Pauses) Blocks(d *state.Destination) bool { return d.IsOpen() || p.Destination(d) }
+func (p *Pauses) Blocks(d *Destination) bool { return d.IsOpen() || p.Destination(d) }
 
 // pausedDeferral is how long an event is held for a pause that an operator may end at any
 // time. It is short enough for the operator, and long enough for competing claims to pass
@@ -127,7 +101,7 @@ func (p *Pauses) Blocks(d *state.Destination) bool { return d.IsOpen() || p.Dest
 const pausedDeferral = backoff.LongestRetry / 2
 
 // Deferral is how long to hold an event of a blocked destination that a fetch cannot exclude.
-func (p *Pauses) Deferral(d *state.Destination, now time.Time) time.Duration {
+func (p *Pauses) Deferral(d *Destination, now time.Time) time.Duration {
 	if errclass.WantsPause(d.Judge.Cause()) || p.Destination(d) {
 		return pausedDeferral
 	}
@@ -136,24 +110,23 @@ func (p *Pauses) Deferral(d *state.Destination, now time.Time) time.Duration {
 }
 
 // request queues a pause of d, if err asks for one.
-func (p *Pauses) request(d *state.Destination, err error) {
+func (p *Pauses) request(d *Destination, err error) {
 	if errclass.WantsPause(err) && d.Name != "" {
-		p.Requested = append(p.Requested, driver.Control{Kind: "destination", Name: d.FullName(), By: "relay", Reason: errclass.SafeError(err)})
+		p.requested = append(p.requested, driver.Control{Kind: "destination", Name: fullName(d.BrokerName, d.Name), By: "relay", Reason: errclass.SafeError(err)})
 	}
 }
 
 // TakeRequested empties the queue. It returns the function that writes those pauses, which
 // may run outside the loop.
 func (p *Pauses) TakeRequested() (write func(context.Context) error) {
-	requested := p.Requested
-	p.Requested = nil
+	requested := p.requested
+	p.requested = nil
 	return func(ctx context.Context) error {
-		store, ok := p.DB.Store.(driver.Pauser)
-		if !ok {
+		if p.store == nil {
 			return nil
 		}
 		for _, c := range requested {
-			if err := store.SetPaused(ctx, c); errors.Is(err, errors.ErrUnsupported) {
+			if err := p.store.SetPaused(ctx, c); errors.Is(err, errors.ErrUnsupported) {
 				return nil
 			} else if err != nil {
 				return err
@@ -164,11 +137,3 @@ func (p *Pauses) TakeRequested() (write func(context.Context) error) {
 		return nil
 	}
 }
-
-// RepeatedEvent is where a repetition sends an event.
-type RepeatedEvent struct {
-	Topic *state.Topic
-	Dest  *state.Destination
-}
-
-func (p *Pauses) Holds(e *RepeatedEvent) bool { return p.Topic(e.Topic) || p.Destination(e.Dest) }

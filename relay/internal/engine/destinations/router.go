@@ -1,78 +1,132 @@
 package destinations
 
 import (
+	"cmp"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
-	"github.com/postrider/postrider/relay/internal/engine/state"
+	"github.com/postrider/postrider/relay/internal/mask"
 	"github.com/postrider/postrider/relay/internal/naming"
 )
 
-// Router owns the topics, destinations and outlets that a pump has met, and finds them for a row.
+// Router owns the topics, destinations and outlets that it has met, and finds them for a row.
 type Router struct {
 	*env.Env
-	Routes []*routing.Route
-	Pauses *Pauses
+	outbox routing.Outbox
+	routes routing.Table
+	pauses *Pauses
 	// buffered returns the names of the topics that have rows in the buffer.
 	buffered func() map[string]bool
 
-	// While moving is set, next are the routes that will replace routes (rerouter.go).
-	Moving bool
-	next   []*routing.Route
+	// While moving is set, next will replace routes.
+	moving bool
+	next   routing.Table
 
-	Topics       map[string]*state.Topic
-	waiting      map[string]state.TopicWait // the topics that wait for something other than a destination
-	Destinations map[string]*state.Destination
-	Outlets      map[string]*state.Outlet
+	topics       map[string]*Topic
+	waiting      map[string]TopicWait // the topics that wait for something other than a destination
+	destinations map[string]*Destination
+	outlets      map[string]*Outlet
 	brokerLoads  map[string]*admit.Load // by the broker's name
 	// Unused entries are pruned when their number reaches these limits.
 	topicLimit, destinationLimit int
 }
 
-// KeptUnused is how many unused topics, and how many unused destinations, are remembered.
-const KeptUnused = 1000
+// Topic is a topic that the router has met.
+type Topic struct {
+	*routing.Topic
+	Dest *Destination // nil if the destination varies within the topic
 
-func NewRouter(e *env.Env, routes []*routing.Route, p *Pauses, buffered func() map[string]bool) *Router {
+	unroutable bool
+	met        bool      // an event was read since the last call of BusyTopics
+	busy       time.Time // when it was last known to have events
+	moving     bool
+}
+
+// Unroutable reports whether an event without a route was met.
+func (t *Topic) Unroutable() bool { return t.unroutable }
+
+// Moving reports whether the topic is paused until its route is replaced.
+func (t *Topic) Moving() bool { return t.moving }
+
+// TopicWait is a set of reasons for which the events of a topic with branches wait.
+type TopicWait uint8
+
+// The reasons, which package branches explains.
+const (
+	ForRecord TopicWait = 1 << iota
+	ForRest
+)
+
+// keptUnused is how many unused topics, and how many unused destinations, are remembered.
+const keptUnused = 1000
+
+// NewRouter returns a router that has met nothing. It keeps the topics that buffered returns.
+func NewRouter(o routing.Outbox, routes routing.Table, p *Pauses, buffered func() map[string]bool) *Router {
 	return &Router{
-		Env: e, Routes: routes, Pauses: p, buffered: buffered,
-		Topics: map[string]*state.Topic{}, Destinations: map[string]*state.Destination{}, Outlets: map[string]*state.Outlet{},
-		brokerLoads: map[string]*admit.Load{}, waiting: map[string]state.TopicWait{},
+		Env: p.Env, outbox: o, routes: routes, pauses: p, buffered: buffered,
+		topics: map[string]*Topic{}, destinations: map[string]*Destination{}, outlets: map[string]*Outlet{},
+		brokerLoads: map[string]*admit.Load{}, waiting: map[string]TopicWait{},
 	}
 }
 
+// Pauses returns the pauses that the router obeys.
+func (r *Router) Pauses() *Pauses { return r.pauses }
+
+// Routes returns the routes in use.
+func (r *Router) Routes() routing.Table { return r.routes }
+
+// Moving reports whether a move to other routes has begun and not ended.
+func (r *Router) Moving() bool { return r.moving }
+
+// Topics returns the topics that the router remembers.
+func (r *Router) Topics() iter.Seq[*Topic] { return maps.Values(r.topics) }
+
+// Destinations returns the destinations that the router remembers.
+func (r *Router) Destinations() iter.Seq[*Destination] { return maps.Values(r.destinations) }
+
+// Current returns d, or its successor if the router has pruned it and made it again.
+func (r *Router) Current(d *Destination) *Destination { return cmp.Or(r.destinations[d.ID], d) }
+
+// HasRoute reports whether a route takes a stored topic, without remembering it.
+func (r *Router) HasRoute(name string) bool { return r.outbox.Topic(name, r.routes).Route != nil }
+
 // Reset forgets the topics. Destinations stay, because one that is down is still down.
 func (r *Router) Reset() {
-	r.Topics, r.waiting, r.topicLimit = map[string]*state.Topic{}, map[string]state.TopicWait{}, 0
+	r.topics, r.waiting, r.topicLimit = map[string]*Topic{}, map[string]TopicWait{}, 0
 }
 
 // SetWait begins or ends one reason for which a topic waits.
-func (r *Router) SetWait(name string, reason state.TopicWait, waits bool) {
+func (r *Router) SetWait(name string, reason TopicWait, waits bool) {
 	if waits {
 		r.waiting[name] |= reason
-	} else if r.waiting[name] &^= reason; r.waiting[name] == 0 {
+		return
+	}
+	r.waiting[name] &^= reason
+	if r.waiting[name] == 0 {
 		delete(r.waiting, name)
 	}
 }
 
-// Waits reports whether the topic of a queue has such a reason.
-func (r *Router) Waits(q *state.Queue) bool { return r.waiting[q.Topic.Name] != 0 }
+// Waits reports whether a topic has such a reason.
+func (r *Router) Waits(t *Topic) bool { return len(r.waiting) > 0 && r.waiting[t.Name] != 0 }
 
-func (r *Router) Topic(name string) *state.Topic {
-	if t := r.Topics[name]; t != nil {
+// Topic returns a stored topic, and remembers it.
+func (r *Router) Topic(name string) *Topic {
+	if t := r.topics[name]; t != nil {
 		return t
 	}
 	r.pruneTopics()
-	t := r.Parse(name)
-	t.Route = r.Match(r.Routes, t)
-	t.Moving, r.Topics[name] = r.moves(t), t
-	if t.Moving {
+	t := &Topic{Topic: r.outbox.Topic(name, r.routes)}
+	t.moving, r.topics[name] = r.moves(t), t
+	if t.moving {
 		return t
 	}
 	switch {
@@ -82,56 +136,43 @@ func (r *Router) Topic(name string) *state.Topic {
 		r.Log.Warn("no route", "topic", name, "hint", "add a route for the topic; its events wait")
 	case t.Route.Address.Static():
 		t.Dest = r.Destination(t, &driver.Row{Key: driver.Key{Topic: name}})
-		t.Dest.Fixed = true
+		t.Dest.fixed = true
 	}
 	return t
-}
-
-// Parse returns a topic that has only its names.
-func (r *Router) Parse(name string) *state.Topic {
-	base, branch := naming.CutBranch(name)
-	t := &state.Topic{Name: name, Base: base, Branch: branch, Written: base}
-	if _, ok := r.DB.Store.(driver.MultiSchema); ok {
-		t.Schema, t.Written = naming.SplitTopic(base)
-	}
-	return t
-}
-
-// Match returns the first of the routes that takes a topic, or nil.
-func (r *Router) Match(routes []*routing.Route, t *state.Topic) *routing.Route {
-	return state.MatchRoute(routes, r.DB.Name, t)
 }
 
 // Route returns the topic of a row that is due, or nil if the topic has no route.
-func (r *Router) Route(row *driver.Row) *state.Topic {
+func (r *Router) Route(row *driver.Row) *Topic {
 	t := r.Topic(row.Topic)
 	if t.Route == nil {
-		t.Unroutable = true
+		t.unroutable = true
 		return nil
 	}
-	t.Met = true
+	t.met = true
 	return t
 }
 
-// BusyTopics lists the topics with a route that have had events within a lease. While the relay
+// BusyTopics lists the topics with a route that have had events within some time. While the relay
 // reads the outbox, a topic that its reads leave out counts as having some.
-func (r *Router) BusyTopics(reads bool, now time.Time) (names []string) {
-	for name, t := range r.Topics {
-		if t.Met || reads && t.Route != nil && r.Unread(t) {
-			t.Met, t.Busy = false, now
+func (r *Router) BusyTopics(reads bool, within time.Duration, now time.Time) (names []string) {
+	for name, t := range r.topics {
+		leftOut := reads && t.Route != nil && r.Unread(t)
+		if t.met || leftOut {
+			t.met, t.busy = false, now
 		}
-		if now.Sub(t.Busy) < r.Cfg.Lease {
+		if now.Sub(t.busy) < within {
 			names = append(names, name)
 		}
 	}
 	return names
 }
 
-func (r *Router) Destination(t *state.Topic, row *driver.Row) *state.Destination {
+// Destination returns the destination of a row, whose topic must have a route.
+func (r *Router) Destination(t *Topic, row *driver.Row) *Destination {
 	if t.Dest != nil {
 		return t.Dest
 	}
-	rt, name := t.Route, t.DestinationName(r.DB.Name, row)
+	rt, name := t.Route, t.DestinationName(row)
 	id := rt.Broker + "\x00" + name
 	if rt.Resolve != "" { // a failing query must not pause other routes to the same place
 		id += "\x00" + rt.Resolve
@@ -139,22 +180,23 @@ func (r *Router) Destination(t *state.Topic, row *driver.Row) *state.Destination
 	if rt.IsBranch() { // nor must a branch share its circuit or its queue with another
 		id += naming.CopyMark + t.Branch
 	}
-	d := r.Destinations[id]
+	d := r.destinations[id]
 	if d == nil {
 		r.pruneDestinations()
-		d = &state.Destination{ID: id, Name: name, Branch: t.Branch, BrokerName: rt.Broker, Outlet: r.outlet(id, rt)}
-		r.Destinations[id] = d
+		d = &Destination{ID: id, Name: name, Branch: t.Branch, BrokerName: rt.Broker, Outlet: r.outlet(id, rt)}
+		r.destinations[id] = d
 	}
-	d.LastTopic = t
-	d.Dynamic = d.Dynamic || !rt.Address.Static()
-	d.Private = d.Dynamic && (d.Private || rt.Destination != "{header."+env.HeaderTopic+"}")
+	d.lastTopic = t
+	d.dynamic = d.dynamic || !rt.Address.Static()
+	d.private = d.dynamic && (d.private || rt.Destination != "{header."+mask.HeaderTopic+"}")
 	return d
 }
 
-func (r *Router) outlet(id string, rt *routing.Route) *state.Outlet {
+func (r *Router) outlet(id string, rt *routing.Route) *Outlet {
 	broker := rt.Adapter
-	if Mixes(broker) {
-		if id = rt.Broker; rt.Resolve != "" {
+	if adapter.Mixes(broker) {
+		id = rt.Broker
+		if rt.Resolve != "" {
 			id += "\x00\x00" + rt.Resolve
 		}
 		if rt.IsBranch() { // two copies of an event have one identity and one key, so no batch may hold both
@@ -164,36 +206,32 @@ func (r *Router) outlet(id string, rt *routing.Route) *state.Outlet {
 	if r.brokerLoads[rt.Broker] == nil {
 		r.brokerLoads[rt.Broker] = &admit.Load{}
 	}
-	if r.Outlets[id] == nil {
-		load := state.OutletLoad{BrokerLoad: r.brokerLoads[rt.Broker]}
-		r.Outlets[id] = &state.Outlet{Broker: broker, Query: rt.Resolve, Concurrency: routing.ConcurrencyOf(broker), OutletLoad: load}
+	if r.outlets[id] == nil {
+		r.outlets[id] = &Outlet{Broker: broker, Query: rt.Resolve, Concurrency: adapter.ConcurrencyOf(broker), brokerLoad: r.brokerLoads[rt.Broker]}
 	}
-	return r.Outlets[id]
-}
-
-func Mixes(b driver.Broker) bool {
-	m, ok := b.(driver.Mixer)
-	return ok && m.MixesDestinations()
+	return r.outlets[id]
 }
 
 // Paused reports whether no row of a topic may be sent.
-func (r *Router) Paused(t *state.Topic) bool {
-	return t.Route == nil || t.Moving || r.Pauses.Topic(t) || t.Dest != nil && r.Pauses.Blocks(t.Dest) ||
-		len(r.waiting) > 0 && r.waiting[t.Name] != 0
+func (r *Router) Paused(t *Topic) bool {
+	if t.Route == nil || t.moving || r.Waits(t) {
+		return true
+	}
+	return r.pauses.Topic(t) || t.Dest != nil && r.pauses.Blocks(t.Dest)
 }
 
 // Unread reports whether reads leave a topic out.
-func (r *Router) Unread(t *state.Topic) bool { return r.Paused(t) || t.Dest != nil && t.Dest.Evicted }
+func (r *Router) Unread(t *Topic) bool { return r.Paused(t) || t.Dest != nil && t.Dest.excluded }
 
 // Excluded lists the topics that a fetch must leave out.
 func (r *Router) Excluded() (names []string) {
-	for name, t := range r.Topics {
+	for name, t := range r.topics {
 		if r.Unread(t) {
 			names = append(names, name)
 		}
 	}
-	for p := range r.Pauses.Active {
-		if p.Kind == "topic" && r.Topics[p.Name] == nil {
+	for p := range r.pauses.active {
+		if p.Kind == "topic" && r.topics[p.Name] == nil {
 			names = append(names, p.Name)
 		}
 	}
@@ -202,7 +240,7 @@ func (r *Router) Excluded() (names []string) {
 
 // Probing lists the topics whose only destination is half-open.
 func (r *Router) Probing() (names []string) {
-	for name, t := range r.Topics {
+	for name, t := range r.topics {
 		if t.Dest != nil && t.Dest.IsHalfOpen() {
 			names = append(names, name)
 		}
@@ -214,121 +252,102 @@ func (r *Router) Probing() (names []string) {
 // and slow each fetch. A topic stays while fetches must exclude it, or while its destination
 // is not idle.
 func (r *Router) pruneTopics() {
-	if len(r.Topics) < max(KeptUnused, r.topicLimit) {
+	if len(r.topics) < max(keptUnused, r.topicLimit) {
 		return
 	}
-	for _, d := range r.Destinations {
-		d.Fixed = false
+	for _, d := range r.destinations {
+		d.fixed = false
 	}
 	used := r.buffered()
-	for name, t := range r.Topics {
-		if !r.Unread(t) && !used[name] && (t.Dest == nil || t.Dest.Idle()) {
-			delete(r.Topics, name)
+	for name, t := range r.topics {
+		idle := t.Dest == nil || t.Dest.idle()
+		if idle && !r.Unread(t) && !used[name] {
+			delete(r.topics, name)
 		} else if t.Dest != nil {
-			t.Dest.Fixed = true
+			t.Dest.fixed = true
 		}
 	}
-	r.topicLimit = 2 * len(r.Topics)
+	r.topicLimit = 2 * len(r.topics)
 }
 
 func (r *Router) pruneDestinations() {
-	if len(r.Destinations) < max(KeptUnused, r.destinationLimit) {
+	if len(r.destinations) < max(keptUnused, r.destinationLimit) {
 		return
 	}
-	for id, d := range r.Destinations {
-		if d.Fixed || !d.Idle() {
+	for id, d := range r.destinations {
+		if d.fixed || !d.idle() {
 			continue
 		}
-		delete(r.Destinations, id)
-		if o := r.Outlets[id]; o == d.Outlet && o.Batches == 0 && !o.Active {
-			delete(r.Outlets, id)
+		delete(r.destinations, id)
+		if o := r.outlets[id]; o == d.Outlet && o.load.Batches == 0 && !o.inRotation {
+			delete(r.outlets, id)
 		}
 	}
-	r.destinationLimit = 2 * len(r.Destinations)
+	r.destinationLimit = 2 * len(r.destinations)
 }
 
-// BeginMove pauses the topics that have another route in next (rerouter.go).
-func (r *Router) BeginMove(next []*routing.Route) {
-	r.next, r.Moving = next, true
-	for _, t := range r.Topics {
-		t.Moving = r.moves(t)
+// BeginMove pauses the topics that have another route in next.
+func (r *Router) BeginMove(next routing.Table) {
+	r.next, r.moving = next, true
+	for _, t := range r.topics {
+		t.moving = r.moves(t)
 	}
 }
 
-func (r *Router) moves(t *state.Topic) bool {
-	return t.Moving || r.Moving && r.Match(r.next, t) != t.Route
+func (r *Router) moves(t *Topic) bool {
+	return t.moving || r.moving && t.Match(r.next) != t.Route
 }
 
 // EndMove puts the next routes in force, and reports whether any topic has moved. It removes and
 // returns the destinations that only such topics used. Nothing would probe them again, so an
 // outage there would be reported forever.
-func (r *Router) EndMove() (moved bool, unused []*state.Destination) {
-	fixed, outlets := map[*state.Destination]bool{}, map[*state.Outlet]bool{}
-	for name, t := range r.Topics {
-		if t.Moving {
+func (r *Router) EndMove() (moved bool, unused []*Destination) {
+	fixed, outlets := map[*Destination]bool{}, map[*Outlet]bool{}
+	for name, t := range r.topics {
+		if t.moving {
 			moved = true
-			delete(r.Topics, name)
+			delete(r.topics, name)
 		} else {
 			fixed[t.Dest] = true
 		}
 	}
-	for id, d := range r.Destinations {
-		busy := fixed[d] || d.Queued > 0 || d.Load.Batches > 0
-		if !r.moves(d.LastTopic) || busy && r.keepsBroker(d) {
+	for id, d := range r.destinations {
+		busy := fixed[d] || d.queued > 0 || d.Load.Batches > 0
+		if !r.moves(d.lastTopic) || busy && r.keepsBroker(d) {
 			outlets[d.Outlet] = true
 			continue
 		}
-		delete(r.Destinations, id)
+		delete(r.destinations, id)
 		unused = append(unused, d)
 	}
-	maps.DeleteFunc(r.Outlets, func(_ string, o *state.Outlet) bool { return !outlets[o] })
-	r.Routes, r.next, r.Moving = r.next, nil, false
+	maps.DeleteFunc(r.outlets, func(_ string, o *Outlet) bool { return !outlets[o] })
+	r.routes, r.next, r.moving = r.next, nil, false
 	return moved, unused
 }
 
-func (r *Router) keepsBroker(d *state.Destination) bool {
+func (r *Router) keepsBroker(d *Destination) bool {
 	return slices.ContainsFunc(r.next, func(rt *routing.Route) bool {
 		return rt.Broker == d.BrokerName && routing.Identical(rt.Adapter, d.Outlet.Broker)
 	})
 }
 
-// This file has what a relay tells operators about its names (internal/operate/names.go).
-
-// AnnouncedNames returns the names of the routes in use.
-func (r *Router) AnnouncedNames() (all []selfreport.RouteNames) {
-	_, hasSchemas := r.DB.Store.(driver.MultiSchema)
-	for _, rt := range r.Routes {
-		if !rt.IsConfigured() || rt.Schema != "" && !hasSchemas {
-			continue
-		}
-		names := selfreport.RouteNames{Topic: rt.Topic, Schema: rt.Schema}
-		for _, b := range rt.Given.Branches {
-			selective := b.Type != "" || len(b.WhenHeaders) > 0
-			names.Exits = append(names.Exits, selfreport.Exit{Name: b.Name, Formerly: b.Formerly, Retired: b.Retired, Selective: selective})
-		}
-		if names.Exits == nil {
-			names.Exits = []selfreport.Exit{{Formerly: rt.Given.Formerly}}
-		}
-		all = append(all, names)
-	}
-	return selfreport.FirstNames(all)
-}
-
 // HasDestination reports whether a pause of that name holds a destination that the relay has met,
 // or that a route is certain to have. For a pattern, it tries the topic of the same name.
 func (r *Router) HasDestination(name string) bool {
-	named := func(d *state.Destination) bool { return d.BrokerName != "" && (d.Name == name || d.FullName() == name) }
-	for _, d := range r.Destinations {
-		if named(d) {
+	named := func(broker, destination string) bool {
+		return broker != "" && (destination == name || fullName(broker, destination) == name)
+	}
+	for _, d := range r.destinations {
+		if named(d.BrokerName, d.Name) {
 			return true
 		}
 	}
-	return slices.ContainsFunc(r.Routes, func(rt *routing.Route) bool {
+	return slices.ContainsFunc(r.routes, func(rt *routing.Route) bool {
 		written := strings.TrimPrefix(name, rt.Broker+"/")
 		if !naming.MatchTopic(rt.Topic, written) || strings.Trim(rt.Topic, "*") == "" { // a route for all topics matches every typo
 			written = rt.Topic
 		}
-		t := &state.Topic{Name: written, Base: written, Written: written, Route: rt}
-		return named(&state.Destination{Name: t.DestinationName(r.DB.Name, &driver.Row{}), BrokerName: rt.Broker})
+		t := routing.Topic{Database: r.outbox.Database, Name: written, Base: written, Written: written, Route: rt}
+		return named(rt.Broker, t.DestinationName(&driver.Row{}))
 	})
 }

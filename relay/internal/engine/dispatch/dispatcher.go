@@ -1,219 +1,295 @@
+// Package dispatch forms batches from the buffer, sends them, and applies their results to their keys,
+// where relays share lanes. It owns the batches in flight, and the slow start after a crash.
+//
+// While a batch is in flight, no other batch contains one of its keys. That alone keeps each key in order.
 package dispatch
 
 import (
+	"context"
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/engine/branches"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/heldkeys"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
+	"github.com/postrider/postrider/relay/internal/engine/poll"
 	"github.com/postrider/postrider/relay/internal/engine/publish"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/engine/settle"
-	"github.com/postrider/postrider/relay/internal/engine/state"
 	"github.com/postrider/postrider/relay/internal/errclass"
+	"github.com/postrider/postrider/relay/internal/spec"
 )
 
-// Dispatcher sends the batches that the batcher forms. It owns the batches in flight.
+// Dispatcher sends as many batches as may be in flight.
 type Dispatcher struct {
 	*env.Env
-	Membership *membership.Membership
-	Buffer     *buffer.Buffer
-	Rotation   *buffer.Rotation
-	Batcher    *Batcher
-	Freshness  *buffer.Freshness
-	Throttle   *destinations.Throttle
-	SlowStart  *settle.SlowStart
-	Publisher  *publish.Publisher
-	Recorder   *ResultHandler
+	cfg       Settings
+	lease     *membership.Lease
+	buffer    *buffer.Buffer
+	freshness *buffer.Freshness
+	throttle  *destinations.Throttle
+	publisher *publish.Publisher
+	splitter  *branches.Splitter
+	batcher   *batcher
+	slowStart *slowStart
+	results   *resultHandler
 
-	InFlight map[*state.Batch]time.Time // when each was sent
-	// Forgotten counts those from before the last reset. The buffer no longer knows their keys,
+	inFlight map[*batch]time.Time // when each was sent
+	// forgotten counts those from before the last reset. The buffer no longer knows their keys,
 	// so no other batch may start.
-	Forgotten int
+	forgotten int
 	// young counts the batches in flight that began after youngSince.
 	young      int
 	youngSince time.Time
 }
 
-// maxBatches bounds the batches that begin within stuckAfter and have not returned. Older ones
+// Settings are those that the dispatcher needs.
+type Settings struct {
+	PublishTimeout, DrainTimeout time.Duration
+	Targets                      map[string]spec.Target // by broker
+}
+
+// New returns a dispatcher without a batch in flight.
+func New(cfg Settings, lease *membership.Lease, b *buffer.Buffer, screen *buffer.Screen, poller *poll.Poller,
+	breaker *destinations.Breaker, throttle *destinations.Throttle, publisher *publish.Publisher, policy *publish.Policy,
+	splitter *branches.Splitter, heldKeys *heldkeys.HeldKeys, settler *settle.Settler,
+) *Dispatcher {
+	e, slow := lease.Env, newSlowStart(cfg, b.Batch(), settler)
+	return &Dispatcher{
+		Env: e, cfg: cfg, lease: lease, buffer: b, freshness: buffer.NewFreshness(b), throttle: throttle, publisher: publisher,
+		splitter: splitter, slowStart: slow, inFlight: map[*batch]time.Time{},
+		batcher: &batcher{Env: e, lease: lease, buffer: b, breaker: breaker, throttle: throttle, slowStart: slow, taken: buffer.EventSet{}},
+		results: &resultHandler{
+			Env: e, timeout: cfg.PublishTimeout, lease: lease, buffer: b, screen: screen, poller: poller, breaker: breaker,
+			policy: policy, splitter: splitter, heldKeys: heldKeys, settler: settler, slowStart: slow,
+		},
+	}
+}
+
+// InFlight is the number of batches that have not returned.
+func (p *Dispatcher) InFlight() int { return len(p.inFlight) }
+
+// SendsForgotten reports whether some of them began before the last Reset.
+func (p *Dispatcher) SendsForgotten() bool { return p.forgotten > 0 }
+
+// StartSlowly is told that this relay has got lanes from one that may have crashed.
+func (p *Dispatcher) StartSlowly() { p.slowStart.begin() }
+
+// StartsSlowly reports whether batches are still limited after that.
+func (p *Dispatcher) StartsSlowly() bool { return p.slowStart.active() }
+
+// Resumes is told that a destination which has kept its rows waiting may get a batch again.
+func (p *Dispatcher) Resumes(d *destinations.Destination) { p.freshness.Resumes(d) }
+
+// maxBatches bounds the batches that begin within [admit.Silence] and have not returned. Older ones
 // do not count, or destinations that hang could take all places.
 const maxBatches = 256
 
 // Reset withdraws the batches that wait for a crash marker, because the settler forgets those.
-func (s *Dispatcher) Reset() {
-	for b := range s.InFlight {
-		if s.SlowStart.Withholds(b) {
-			s.returned(b)
+func (p *Dispatcher) Reset() {
+	for b := range p.inFlight {
+		if p.slowStart.withholds(b) {
+			p.returned(b)
 		}
 	}
-	s.Forgotten = len(s.InFlight)
+	p.forgotten = len(p.inFlight)
+	p.slowStart.reset()
 }
 
 // Step sends as many batches as may be in flight.
-func (s *Dispatcher) Step(now time.Time) {
-	s.Recorder.recordStopped()
-	s.SlowStart.Step(now, s.InFlight)
-	if s.Loop.Stopping || s.Forgotten > 0 || !s.Membership.Serves() || !s.Throttle.AdmitsBatch(now) || !s.Membership.MayPublish(now) {
+func (p *Dispatcher) Step(now time.Time) {
+	p.freshness.Step(now)
+	p.results.recordStopped()
+	p.slowStart.step(now, p.inFlight)
+	if p.Loop.Stopping() || p.SendsForgotten() || !p.lease.Serves() {
 		return
 	}
-	s.Rotation.Round(func(o *state.Outlet) {
-		for s.admits(o, now) {
-			b := s.Batcher.Form(o, now)
+	if !p.throttle.AdmitsBatch(now) || !p.lease.MayPublish(now) {
+		return
+	}
+	p.buffer.Rotation.Round(func(o *destinations.Outlet) {
+		for p.admits(o, now) {
+			b := p.batcher.form(o, now)
 			if len(b.Items) == 0 {
 				return
 			}
-			s.Throttle.BookBatch(b, now)
-			s.start(b, now)
+			p.throttle.Book(b.Outlet, len(b.Items), now)
+			p.start(b, now)
 		}
 	})
-	s.Recorder.recordStopped()
+	p.results.recordStopped()
 }
 
-func (s *Dispatcher) admits(o *state.Outlet, now time.Time) bool {
-	return s.Throttle.AdmitsBatch(now) && !s.SlowStart.OnTrial() && (o.Query == "" || s.Buffer.CanResolve()) && s.hasPlace(o, now)
+func (p *Dispatcher) admits(o *destinations.Outlet, now time.Time) bool {
+	if !p.throttle.AdmitsBatch(now) || p.slowStart.onTrial() {
+		return false
+	}
+	hasMemory := o.Query == "" || p.buffer.Memory.CanReserve()
+	return hasMemory && p.hasPlace(o, now)
 }
 
 // hasPlace applies maxBatches. An outlet that answers quickly always has a place.
-func (s *Dispatcher) hasPlace(o *state.Outlet, now time.Time) bool {
-	if now.Sub(s.youngSince) >= state.StuckAfter {
-		s.young, s.youngSince = 0, now
+func (p *Dispatcher) hasPlace(o *destinations.Outlet, now time.Time) bool {
+	if now.Sub(p.youngSince) >= admit.Silence {
+		p.young, p.youngSince = 0, now
 	}
-	if s.young < maxBatches || o.Took > 0 && o.Took < state.StuckAfter {
+	if p.young < maxBatches || o.Took() > 0 && o.Took() < admit.Silence {
 		return true
 	}
-	s.Loop.WakeBy(s.youngSince.Add(state.StuckAfter))
+	p.Loop.WakeBy(p.youngSince.Add(admit.Silence))
 	return false
 }
 
-func (s *Dispatcher) start(b *state.Batch, now time.Time) {
-	s.InFlight[b] = now
-	s.young++
-	if b.Outlet.Batches++; b.Retries > 0 {
-		b.Outlet.Retries++
+func (p *Dispatcher) start(b *batch, now time.Time) {
+	p.inFlight[b] = now
+	p.young++
+	b.Outlet.Start(b.retries > 0, now)
+	for _, d := range b.dests {
+		d.Start(b.retries > 0, now)
 	}
-	b.Outlet.BrokerLoad.Start(b.Retries > 0, now)
-	for _, d := range b.Dests {
-		d.Start(b.Retries > 0, now)
+	p.publisher.Prepare(&b.Batch)
+	if b.Resolution() != nil {
+		b.reserved = p.buffer.Memory.Reserve()
 	}
-	if s.Publisher.Prepare(b); b.Resolution != nil {
-		s.Buffer.Reserve(b, s.Share.ResolveRoom)
+	if b.Outlet.Sink() == routing.Splits {
+		b.split = p.splitter.Prepare(b.Items)
 	}
-	if b.Sink() == routing.Splits {
-		s.Buffer.NoteSettling(b.Items)
-		s.Publisher.Splitting.Prepare(b)
-	}
-	if b.Marked {
-		s.sendMarked(b)
+	if b.marked {
+		p.sendMarked(b)
 		return
 	}
-	s.send(b)
+	p.send(b)
 }
 
 // send publishes a batch in its own goroutine, so that encoding does not delay the loop.
-func (s *Dispatcher) send(b *state.Batch) {
-	parent, active, epoch := s.Membership.PublishContext(), s.Loop.ActiveCtx, s.Loop.ResetEpoch
-	if b.Resolution != nil && b.Outlet.PerEvent() {
-		s.freeUnusedRoom(b)
+func (p *Dispatcher) send(b *batch) {
+	parent, active, epoch := p.lease.PublishContext(), p.Loop.ActiveContext(), p.Loop.Epoch()
+	if b.Resolution() != nil && b.Outlet.PerEvent() {
+		p.freeUnusedRoom(b)
 	}
-	s.Loop.Spawn(func() func() {
+	p.Loop.Spawn(func() func() {
 		began := time.Now()
-		errs, _ := s.Publisher.PublishWithin(parent, b, s.Cfg.PublishTimeout/2)
+		errs := p.publish(parent, b)
 		membership.ExcuseExpired(parent, errs)
 		took := time.Since(began)
-		if s.SlowStart.BrokeOff(b, errs[0]) {
-			backoff.Sleep(active, min(settle.ExitTime, s.Cfg.PublishTimeout)) // any longer, and the batch could be overdue
+		if p.slowStart.brokeOff(b, errs[0]) {
+			backoff.Sleep(active, min(exitTime, p.cfg.PublishTimeout)) // any longer, and the batch could be overdue
 		}
 		return func() {
-			b.Outlet.Took = took
-			s.returned(b)
-			s.refresh(b) // before its results prove a destination
-			if s.Loop.ResetEpoch == epoch {
-				s.Recorder.record(b, errs, took)
+			b.Outlet.NoteTook(took)
+			p.returned(b)
+			p.refresh(b) // before its results prove a destination
+			if p.Loop.Epoch() == epoch {
+				p.results.record(b, errs, took)
 			}
-			s.refresh(b)
+			p.refresh(b)
 		}
 	})
+}
+
+// publish runs outside the loop.
+func (p *Dispatcher) publish(ctx context.Context, b *batch) []error {
+	if b.split == nil {
+		errs, _ := p.publisher.Publish(ctx, &b.Batch, p.cfg.PublishTimeout/2)
+		return errs
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.cfg.PublishTimeout)
+	defer cancel()
+	return b.split(ctx)
 }
 
 // freeUnusedRoom lowers a batch's reservation to the size of its payload once that is known. Whole
-// reservations would allow only resolveShare requests at once.
-func (s *Dispatcher) freeUnusedRoom(b *state.Batch) {
-	s.Loop.Spawn(func() func() {
-		<-b.Resolution.Done
-		return func() { s.Buffer.Reserve(b, min(b.Reserved, b.Resolution.Bytes)) }
+// reservations would allow only a few requests at once.
+func (p *Dispatcher) freeUnusedRoom(b *batch) {
+	p.Loop.Spawn(func() func() {
+		<-b.Resolution().Done()
+		return func() { p.buffer.Memory.Shrink(&b.reserved, b.Resolution().Bytes()) }
 	})
 }
 
-func (s *Dispatcher) refresh(b *state.Batch) {
-	for _, d := range b.Dests {
+func (p *Dispatcher) refresh(b *batch) {
+	for _, d := range b.dests {
 		if d.Unproven() {
-			s.Freshness.Resumes(d)
+			p.freshness.Resumes(d)
 		}
 	}
 }
 
-// sendMarked sends a batch of one event after its crash marker has committed (slowstart.go).
-func (s *Dispatcher) sendMarked(b *state.Batch) {
+// sendMarked sends a batch of one event after its crash marker has committed.
+func (p *Dispatcher) sendMarked(b *batch) {
 	it := b.Items[0]
 	withdraw := func() {
-		s.returned(b)
-		s.Buffer.Returned(it.Queue, 1)
+		p.returned(b)
+		p.buffer.Returned(it.Queue, 1)
 	}
-	if s.SlowStart.OwesAttempt(it) {
+	if p.slowStart.owesAttempt(it) {
 		withdraw()
-		s.Recorder.keyFailed(b, b.Items, errclass.Rejected(errclass.ErrCrashed))
+		p.results.keyFailed(b, b.Items, errclass.Rejected(errclass.ErrCrashed))
 		return
 	}
-	if m, held := s.SlowStart.Sentence(it); held {
+	if m, held := p.slowStart.sentence(it); held {
 		withdraw()
-		s.Recorder.HeldKeys.Hold(b.Items, m)
-		s.Loop.WakeBy(time.Now())
+		p.results.heldKeys.Hold(b.Items, m)
+		p.Loop.WakeBy(time.Now())
 		return
 	}
 	// The wait for a trial or for the commit may outlast the lease.
 	wanted := func() bool {
-		return !s.Loop.Stopping && b.Term == s.Membership.Term && s.Membership.MayPublish(time.Now()) && s.Membership.OwnsRow(&it.Row)
+		ours := b.term == p.lease.Term() && p.lease.OwnsRow(&it.Row)
+		return ours && !p.Loop.Stopping() && p.lease.MayPublish(time.Now())
 	}
-	s.SlowStart.Mark(b, wanted, func() {
+	p.slowStart.mark(b, wanted, func() {
 		if wanted() {
-			s.InFlight[b] = time.Now()
-			s.send(b)
-		} else if withdraw(); b.Term == s.Membership.Term {
-			s.Recorder.HeldKeys.SettleFirst(b.Items, state.Verdict{Mark: state.LastError(it, it.Row.LastError)})
+			p.inFlight[b] = time.Now()
+			p.send(b)
+			return
+		}
+		withdraw()
+		if b.term == p.lease.Term() {
+			p.results.heldKeys.SettleFirst(b.Items, buffer.Verdict{Mark: it.WithError(it.Row.LastError)})
 		} else {
-			s.Buffer.Drop(it.Queue, b.Items)
+			p.buffer.Drop(it.Queue, b.Items)
 		}
 	})
 }
 
 // returned records that a batch is no longer in flight.
-func (s *Dispatcher) returned(b *state.Batch) {
-	if !s.InFlight[b].Before(s.youngSince) {
-		s.young = max(s.young-1, 0)
+func (p *Dispatcher) returned(b *batch) {
+	if !p.inFlight[b].Before(p.youngSince) {
+		p.young = max(p.young-1, 0)
 	}
-	delete(s.InFlight, b)
-	s.Forgotten = max(s.Forgotten-1, 0)
-	if b.Outlet.Batches--; b.Retries > 0 {
-		b.Outlet.Retries--
-	}
-	s.Buffer.Reserve(b, 0)
-	if b.Marked && s.Buffer.Items[b.Items[0].Row.ID] == b.Items[0] { // otherwise the pump was reset
-		s.SlowStart.Returned(b)
+	delete(p.inFlight, b)
+	p.forgotten = max(p.forgotten-1, 0)
+	p.buffer.Memory.Shrink(&b.reserved, 0)
+	if b.marked && p.buffer.Item(b.Items[0].Row.ID) == b.Items[0] { // otherwise the pump was reset
+		p.slowStart.returned(b)
 	}
 	now := time.Now()
-	b.Outlet.BrokerLoad.End(b.Retries > 0, now)
-	for _, d := range b.Dests {
-		d.Load.End(b.Retries > 0, now)
+	b.Outlet.End(b.retries > 0, now)
+	for _, d := range b.dests {
+		d.Load.End(b.retries > 0, now)
 	}
 }
 
 // Sends reports whether a batch in flight has an event that matches.
-func (s *Dispatcher) Sends(match func(*state.Item) bool) bool {
-	for b := range s.InFlight {
+func (p *Dispatcher) Sends(match func(*buffer.Item) bool) bool {
+	for b := range p.inFlight {
 		if slices.ContainsFunc(b.Items, match) {
+			return true
+		}
+	}
+	return false
+}
+
+// SendsSince reports whether a batch for a broker is in flight that was sent no later than a time.
+func (p *Dispatcher) SendsSince(broker string, latest time.Time) bool {
+	for b, sent := range p.inFlight {
+		if !sent.After(latest) && b.dests[0].BrokerName == broker {
 			return true
 		}
 	}
@@ -222,10 +298,10 @@ func (s *Dispatcher) Sends(match func(*state.Item) bool) bool {
 
 // Hanging returns the rows of calls that are silent at a destination whose calls time out. Waiting
 // for them would avoid no duplicate, because the next timeout leaves their outcome open too.
-func (s *Dispatcher) Hanging(now time.Time) map[*state.Item]bool {
-	rows := map[*state.Item]bool{}
-	for b, sent := range s.InFlight {
-		if now.Sub(sent) < state.StuckAfter {
+func (p *Dispatcher) Hanging(now time.Time) map[*buffer.Item]bool {
+	rows := map[*buffer.Item]bool{}
+	for b, sent := range p.inFlight {
+		if now.Sub(sent) < admit.Silence {
 			continue
 		}
 		for _, it := range b.Items {
@@ -237,9 +313,9 @@ func (s *Dispatcher) Hanging(now time.Time) map[*state.Item]bool {
 
 // Overdue reports whether a batch has not returned long after its context ended. Its keys
 // are stuck here, so the relay stops renewing its lease.
-func (s *Dispatcher) Overdue(now time.Time) bool {
-	for b, sent := range s.InFlight {
-		if now.Sub(sent) > 3*s.Cfg.PublishTimeout && !s.SlowStart.Withholds(b) {
+func (p *Dispatcher) Overdue(now time.Time) bool {
+	for b, sent := range p.inFlight {
+		if now.Sub(sent) > 3*p.cfg.PublishTimeout && !p.slowStart.withholds(b) {
 			return true
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/branches"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
@@ -15,58 +16,58 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/publish"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/engine/settle"
-	"github.com/postrider/postrider/relay/internal/engine/state"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/judge"
 )
 
-// ResultHandler applies the results of a batch to its keys, where relays share lanes. A key
-// continues, is held, or is dropped from the buffer. The recorder has no state of its own.
-type ResultHandler struct {
+// resultHandler applies the results of a batch to its keys. A key continues, is held, or is dropped
+// from the buffer. It has no state of its own.
+type resultHandler struct {
 	*env.Env
-	Policy     *publish.Policy
-	Breaker    *destinations.Breaker
-	Screen     *buffer.Screen
-	Membership *membership.Membership
-	Buffer     *buffer.Buffer
-	Rotation   *buffer.Rotation
-	Poller     *poll.Poller
-	HeldKeys   *heldkeys.HeldKeys
-	Settler    *settle.Settler
-	SlowStart  *settle.SlowStart
-	Splitting  *branches.Splitting
+	timeout   time.Duration // of a publish
+	lease     *membership.Lease
+	buffer    *buffer.Buffer
+	screen    *buffer.Screen
+	poller    *poll.Poller
+	breaker   *destinations.Breaker
+	policy    *publish.Policy
+	splitter  *branches.Splitter
+	heldKeys  *heldkeys.HeldKeys
+	settler   *settle.Settler
+	slowStart *slowStart
 }
 
-func (r *ResultHandler) record(b *state.Batch, errs []error, took time.Duration) {
+func (r *resultHandler) record(b *batch, errs []error, took time.Duration) {
 	accepted := r.accept(b, errs, took)
 	// A broker knows only keys, so it also holds an event behind the same key of another topic.
 	// ErrHeld is therefore believed if any event of the batch has really failed.
 	explained := slices.ContainsFunc(errs, func(err error) bool { return err != nil && !errors.Is(err, errclass.ErrHeld) })
 	for i := 0; i < len(b.Items); { // the items of one key stand together, in order
 		q, start := b.Items[i].Queue, i
-		var failed []*state.Item
+		var failed []*buffer.Item
 		var first error
 		for ; i < len(b.Items) && b.Items[i].Queue == q; i++ {
 			if errs[i] == nil {
 				continue // also behind a failed event, an accepted one stays accepted
 			}
-			if failed = append(failed, b.Items[i]); first == nil {
+			failed = append(failed, b.Items[i])
+			if first == nil {
 				first = errs[i]
 			}
 		}
-		r.Buffer.Returned(q, i-start)
+		r.buffer.Returned(q, i-start)
 		switch {
 		case first == nil:
-			r.Buffer.Advance(q)
-		case errclass.Postponed(first) && b.Marked: // it was not in flight after all
-			r.HeldKeys.SettleFirst(failed, state.Verdict{Mark: state.LastError(failed[0], failed[0].Row.LastError)})
+			r.buffer.Advance(q)
+		case errclass.Postponed(first) && b.marked: // it was not in flight after all
+			r.heldKeys.SettleFirst(failed, buffer.Verdict{Mark: failed[0].WithError(failed[0].Row.LastError)})
 		case errors.Is(first, branches.ErrReadAgain):
-			r.HeldKeys.ReadAgain(failed)
+			r.heldKeys.GiveBack(failed)
 		case errclass.Postponed(first) || explained && errors.Is(first, errclass.ErrHeld):
-			r.Poller.FetchSoon()
-			r.Buffer.Drop(q, failed)
-		case r.SlowStart.Crashed(b, first) && r.Membership.Decides(&failed[0].Row, b.Term):
-			r.HeldKeys.SettleFirst(failed, state.Verdict{Mark: settle.AfterCrash(b, failed[0])})
+			r.poller.ReadAgain(cadence.RowsReturned)
+			r.buffer.Drop(q, failed)
+		case r.slowStart.crashed(b, first) && r.lease.Decides(&failed[0].Row, b.term):
+			r.heldKeys.SettleFirst(failed, buffer.Verdict{Mark: afterCrash(b, failed[0])})
 		default:
 			r.keyFailed(b, failed, first)
 		}
@@ -75,107 +76,108 @@ func (r *ResultHandler) record(b *state.Batch, errs []error, took time.Duration)
 }
 
 // accept passes on the events of a batch that are done with, and returns their number.
-func (r *ResultHandler) accept(b *state.Batch, errs []error, took time.Duration) int {
-	if b.Sink() != routing.Splits {
-		return r.Policy.Accept(b, errs, took, r.Settler.Deliver)
+func (r *resultHandler) accept(b *batch, errs []error, took time.Duration) int {
+	if b.Outlet.Sink() != routing.Splits {
+		return r.policy.Accept(&b.Batch, errs, took, r.settler.Deliver)
 	}
-	var gone []*state.Item
-	r.Policy.Accept(b, errs, took, func(it *state.Item) { gone = append(gone, it) })
-	r.Splitting.Release(gone)
-	r.Splitting.Returned(b, errs)
+	var gone []*buffer.Item
+	r.policy.Accept(&b.Batch, errs, took, func(it *buffer.Item) { gone = append(gone, it) })
+	r.splitter.Release(gone)
+	r.splitter.Returned(b.Items, errs)
 	return len(gone)
 }
 
 // learn adapts the next batches of a batch's destinations. A refusal or a prompt failure is an
 // answer as much as an acceptance, so keys that fail do not keep the batches small.
-func (r *ResultHandler) learn(b *state.Batch, errs []error, accepted int, took time.Duration) {
+func (r *resultHandler) learn(b *batch, errs []error, accepted int, took time.Duration) {
 	answered, tried := accepted, accepted
 	for i := 0; i < len(errs) && accepted < len(errs); i++ {
-		if err := errs[i]; err != nil && !errclass.Postponed(err) && !errors.Is(err, errclass.ErrHeld) {
-			if tried++; errclass.Refused(err) || took < r.Cfg.PublishTimeout/2 {
+		if err := errs[i]; publish.Failed(err) {
+			tried++
+			if errclass.Refused(err) || took < r.timeout/2 {
 				answered++
 			}
 		}
 	}
-	for _, d := range b.Dests {
-		if b.Resolution != nil {
-			d.Sizer.Limit(b.Resolution.Most())
+	for _, d := range b.dests {
+		if b.Resolution() != nil {
+			d.Sizer.Limit(b.Resolution().Most())
 		}
 		if answered > 0 && d.IsClosed() {
-			if b.Sink() == routing.Splits {
-				d.Sizer.LearnAtomic(answered, took, r.Cfg.PublishTimeout)
+			if b.Outlet.Sink() == routing.Splits {
+				d.Sizer.LearnAtomic(answered, took, r.timeout)
 			} else {
-				d.Sizer.Learn(answered, min(b.Turns, answered), took, r.Cfg.PublishTimeout)
+				d.Sizer.Learn(answered, min(b.turns, answered), took, r.timeout)
 			}
-			r.SlowStart.Answered(d)
+			r.slowStart.answered(d)
 		}
-		if accepted > 0 && b.Sink() == "" && !r.Loop.Once { // a Drain is done sooner without holds
+		if accepted > 0 && b.Outlet.Sink() == "" && !r.Loop.IsDrain() { // a Drain is done sooner without holds
 			d.Flow.Answered(time.Now())
 		}
 		if tried == 0 && errors.Is(errs[0], errclass.ErrNotSent) {
-			r.Breaker.MissedProbe(d)
+			r.breaker.MissedProbe(d)
 		}
 		if b.Outlet.PerEvent() {
-			d.LearnRequest(errs[0], b.Retries > 0, took)
+			d.LearnRequest(errs[0], b.retries > 0, took)
 		}
 		switch {
-		case tried == 0 || b.Retries == 0 || !d.IsClosed():
+		case tried == 0 || b.retries == 0 || !d.IsClosed():
 		case b.Outlet.PerEvent():
-			d.Pace.LearnOne(b.Retries, accepted > 0, took)
+			d.Pace.LearnOne(b.retries, accepted > 0, took)
 		default:
-			d.Pace.Learn(tried, b.Retries, accepted, took)
+			d.Pace.Learn(tried, b.retries, accepted, took)
 		}
-		r.Rotation.Add(d)
+		r.buffer.Offer(d)
 	}
 }
 
 // keyFailed handles the failed events of one key. err is the result of the first. Rows that
 // are dropped come back in order with a later fetch.
-func (r *ResultHandler) keyFailed(b *state.Batch, failed []*state.Item, err error) {
+func (r *resultHandler) keyFailed(b *batch, failed []*buffer.Item, err error) {
 	head := failed[0]
-	decides := r.Membership.Decides(&head.Row, b.Term)
+	decides := r.lease.Decides(&head.Row, b.term)
 	if !decides && (errclass.Refused(err) || errclass.IsAmbiguous(err)) {
-		r.Buffer.Drop(head.Queue, failed)
+		r.buffer.Drop(head.Queue, failed)
 		return
 	}
-	switch v, fault := r.Policy.Fail(b, head, err, head.Dest.ReadyKeys() > 0); {
-	case !decides && !b.Marked: // a mark could shorten a wait that the new owner has set
-		r.Buffer.Drop(head.Queue, failed)
+	switch v, fault := r.policy.Fail(&b.Batch, head, err, r.buffer.Ready.Keys(head.Dest) > 0); {
+	case !decides && !b.marked: // a mark could shorten a wait that the new owner has set
+		r.buffer.Drop(head.Queue, failed)
 	case v.Death != nil, fault == judge.Outage && publish.WorthNoting(head, err):
-		r.HeldKeys.SettleFirst(failed, v)
+		r.heldKeys.SettleFirst(failed, v)
 	case fault != judge.Outage:
-		r.HeldKeys.Hold(failed, v.Mark)
-	case b.Marked: // remove the crash marker
-		r.HeldKeys.SettleFirst(failed, state.Verdict{Mark: state.LastError(head, errclass.CauseOf(err))})
+		r.heldKeys.Hold(failed, v.Mark)
+	case b.marked: // remove the crash marker
+		r.heldKeys.SettleFirst(failed, buffer.Verdict{Mark: head.WithError(errclass.CauseOf(err))})
 	default:
-		r.Buffer.Drop(head.Queue, failed)
+		r.buffer.Drop(head.Queue, failed)
 	}
 }
 
-// recordStopped holds or buries the first rows of keys that the screen has stopped. The expired
+// recordStopped holds or dead-letters the first rows of keys that the screen has stopped. The expired
 // rows at the front of a key become dead letters together.
-func (r *ResultHandler) recordStopped() {
-	screen, expired := r.Screen, 0
-	for _, q := range r.Buffer.TakeStopped() {
-		if q.Ready || q.Sending > 0 || len(q.Waiting) == 0 {
+func (r *resultHandler) recordStopped() {
+	screen, expired := r.screen, 0
+	for _, q := range r.buffer.TakeStopped() {
+		if !q.Stalled() {
 			continue
 		}
-		if !screen.Stops(q.Waiting[0]) { // the database's clock has stepped back
-			r.Buffer.Advance(q)
+		if !screen.Stops(q.First()) { // the database's clock has stepped back
+			r.buffer.Advance(q)
 			continue
 		}
-		rows := r.Buffer.Cut(q, 0)
+		rows := r.buffer.Cut(q, 0)
 		for ; len(rows) > 1 && screen.Expired(rows[0]) && screen.Expired(rows[1]); rows = rows[1:] {
-			r.Settler.Add(rows[0], screen.Verdict(rows[0]), nil)
+			r.settler.Add(rows[0], screen.Verdict(rows[0]), nil)
 			expired++
 		}
 		if screen.Expired(rows[0]) {
 			expired++
 		}
 		if v := screen.Verdict(rows[0]); v.Death != nil {
-			r.HeldKeys.SettleFirst(rows, v)
+			r.heldKeys.SettleFirst(rows, v)
 		} else {
-			r.HeldKeys.Hold(rows, v.Mark)
+			r.heldKeys.Hold(rows, v.Mark)
 		}
 	}
 	screen.LogExpired(expired)

@@ -15,52 +15,73 @@ import (
 	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
-// health owns what is currently wrong with one database. It logs each problem once when it
+// Health owns what is currently wrong with one database. It logs each problem once when it
 // begins, and once when it ends.
-type health struct {
+type Health struct {
 	log  *slog.Logger
 	loop *eventloop.Loop
 
-	Err     error             // the latest, while any work fails
-	failing map[string]string // the error category of each kind of work that fails
-	since   time.Time
-	// Failures counts all failed work since the start.
-	Failures int
-	// refusals counts the failures after which the catalog is to be read again.
-	refusals int
-	// Unopened is why the first Open has not succeeded yet, or nil. Status reads it.
-	Unopened atomic.Pointer[string]
-
-	// The other databases' loops read whether this one was ever opened, and whether its lease is being written.
-	Opened, Leased atomic.Bool
-	// InForce says that the relay's routes are those in force. The resenders read it.
-	InForce atomic.Bool
-
-	// Vacancy is why some lanes cannot be served by any relay, or nil. Ready reads it.
-	Vacancy atomic.Pointer[string]
-
-	// OnOldServer is the last count of the events that a switchover has left behind. Status reads it.
-	OnOldServer atomic.Int64
-	// InboxGaps is the sum of the gaps that the resenders have last read. Status reads it.
-	InboxGaps atomic.Int64
-
+	err          error
+	failing      map[string]string // the error category of each kind of work that fails
+	since        time.Time
+	failures     int
+	refusals     int
 	historyFails bool
-	Schemas      []driver.SchemaTrouble
-	Findings     atomic.Pointer[[]driver.Finding] // of the last housekeeping; Status reads them
+	schemas      []driver.SchemaTrouble
+
+	// Other goroutines read these.
+	opened, leased    atomic.Bool
+	unopened, orphans atomic.Pointer[string]
+	findings          atomic.Pointer[[]driver.Finding]
 }
+
+// Err returns the latest error, while any work fails.
+func (h *Health) Err() error { return h.err }
+
+// Failures counts all failed work since the start.
+func (h *Health) Failures() int { return h.failures }
+
+// Refusals counts the failures after which the catalog is to be read again.
+func (h *Health) Refusals() int { return h.refusals }
+
+// Schemas returns what NoteSchemas was last told.
+func (h *Health) Schemas() []driver.SchemaTrouble { return h.schemas }
+
+// Opened reports whether the database was ever opened. Any goroutine may call it.
+func (h *Health) Opened() bool { return h.opened.Load() }
+
+// Unopened returns why the first Open has not succeeded yet, or nil. Any goroutine may call it.
+func (h *Health) Unopened() *string { return h.unopened.Load() }
+
+// Leased reports whether the last statement about the lease has succeeded. Any goroutine may call it.
+func (h *Health) Leased() bool { return h.leased.Load() }
+
+// Orphans returns why some lanes cannot be served by any relay, or nil. Any goroutine may call it.
+func (h *Health) Orphans() *string { return h.orphans.Load() }
+
+// Findings returns those of the last housekeeping. Any goroutine may call it.
+func (h *Health) Findings() []driver.Finding {
+	if findings := h.findings.Load(); findings != nil {
+		return *findings
+	}
+	return nil
+}
+
+// NoteLease records whether a statement about the lease has succeeded.
+func (h *Health) NoteLease(written bool) { h.leased.Store(written) }
 
 // Note records the result of one kind of work. The kinds are tracked apart, because a
 // successful fetch says nothing about a settle that lacks a privilege.
-func (h *health) Note(work string, err error) {
-	if h.loop.Stopping && errors.Is(err, context.Canceled) {
+func (h *Health) Note(work string, err error) {
+	if h.loop.Stopping() && errors.Is(err, context.Canceled) {
 		return // the stop cancelled it
 	}
 	if err == nil {
 		h.Succeeded(work)
 		return
 	}
-	err = h.loop.Timeouts.Explain(err)
-	h.Failures++
+	err = h.loop.Timeouts().Explain(err)
+	h.failures++
 	if work != "open" && errclass.ConcernsCatalog(err) {
 		h.refusals++
 	}
@@ -69,24 +90,25 @@ func (h *health) Note(work string, err error) {
 	if len(h.failing) == 0 {
 		h.failing, h.since = map[string]string{}, time.Now()
 	}
-	h.failing[work], h.Err = category, err
+	h.failing[work], h.err = category, err
 	if !logged {
 		h.log.Warn(category, "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
 	}
 }
 
-// noteFirstOpen is note for the time before the loop runs and can answer Status.
-func (h *health) noteFirstOpen(err error) {
+// NoteFirstOpen is Note for the time before the loop runs and can answer Status.
+func (h *Health) NoteFirstOpen(err error) {
 	h.Note("open", err)
 	if err == nil {
-		h.Unopened.Store(nil)
-		h.Opened.Store(true)
+		h.unopened.Store(nil)
+		h.opened.Store(true)
 		return
 	}
-	h.Unopened.Store(new(errclass.SafeError(err)))
+	h.unopened.Store(new(errclass.SafeError(err)))
 }
 
-func (h *health) Succeeded(work string) {
+// Succeeded ends the error of one kind of work, and every error that says the database is unreachable.
+func (h *Health) Succeeded(work string) {
 	if len(h.failing) == 0 {
 		return
 	}
@@ -94,7 +116,7 @@ func (h *health) Succeeded(work string) {
 		return other == work || strings.HasPrefix(category, errclass.Unreachable) // the database answered
 	})
 	if len(h.failing) == 0 {
-		h.Err = nil
+		h.err = nil
 		h.log.Info("database reachable", "after", time.Since(h.since).Round(time.Millisecond))
 	}
 }
@@ -102,19 +124,19 @@ func (h *health) Succeeded(work string) {
 // Forget clears all errors. After lanes have moved, the work that failed may belong to
 // another relay, and no success here would clear its error. A problem that persists is
 // logged again.
-func (h *health) Forget() { h.failing, h.Err = nil, nil }
+func (h *Health) Forget() { h.failing, h.err = nil, nil }
 
-// NoteVacancy records whether some lanes cannot be claimed.
-func (h *health) NoteVacancy(err error) {
+// NoteOrphans records whether some lanes cannot be claimed.
+func (h *Health) NoteOrphans(err error) {
 	if err == nil {
-		h.Vacancy.Store(nil)
-	} else if h.Vacancy.Swap(new(errclass.CauseOf(err))) == nil {
+		h.orphans.Store(nil)
+	} else if h.orphans.Swap(new(errclass.CauseOf(err))) == nil {
 		h.log.Error("lanes missing: their events are not delivered", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
 	}
 }
 
 // NoteHistory records whether a settle could write the history of delivered events.
-func (h *health) NoteHistory(err error) {
+func (h *Health) NoteHistory(err error) {
 	if err != nil && !h.historyFails {
 		h.log.Error("history not written: delivered events are removed without being kept", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
 	}
@@ -122,7 +144,7 @@ func (h *health) NoteHistory(err error) {
 }
 
 // LogPostponed follows each announcement of dead letters that the store could not write.
-func (h *health) LogPostponed(events int) {
+func (h *Health) LogPostponed(events int) {
 	if events > 0 {
 		h.log.Warn("dead letters not written yet: their table is locked", "events", events,
 			errclass.HintAttr("the events stay in the outbox, and are tried again until the lock ends"))
@@ -130,8 +152,8 @@ func (h *health) LogPostponed(events int) {
 }
 
 // NoteFindings records the findings of housekeeping.
-func (h *health) NoteFindings(findings []driver.Finding) {
-	before := h.Findings.Swap(&findings)
+func (h *Health) NoteFindings(findings []driver.Finding) {
+	before := h.findings.Swap(&findings)
 	for _, f := range findings {
 		if before == nil || !slices.Contains(*before, f) {
 			h.log.Warn("housekeeping finding", "problem", f.Problem, errclass.HintAttr(f.Hint))
@@ -140,12 +162,12 @@ func (h *health) NoteFindings(findings []driver.Finding) {
 }
 
 // NoteSchemas records the problems of the schemas of a [MultiSchema].
-func (h *health) NoteSchemas(troubles []driver.SchemaTrouble) {
-	if slices.Equal(troubles, h.Schemas) {
+func (h *Health) NoteSchemas(troubles []driver.SchemaTrouble) {
+	if slices.Equal(troubles, h.schemas) {
 		return
 	}
 	before := map[string]driver.SchemaTrouble{}
-	for _, t := range h.Schemas {
+	for _, t := range h.schemas {
 		before[t.Schema] = t
 	}
 	for _, t := range troubles {
@@ -157,5 +179,5 @@ func (h *health) NoteSchemas(troubles []driver.SchemaTrouble) {
 	for schema := range before {
 		h.log.Info("schema no longer in trouble", "schema", schema)
 	}
-	h.Schemas = troubles
+	h.schemas = troubles
 }

@@ -5,95 +5,97 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/engine/state"
-	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/spec"
 )
 
-// metrics owns the counters and histograms of one database. They are atomic, because Status
+// Metrics owns the counters and histograms of one database. They are atomic, because Status
 // reads them from outside the loop. Both claim modes report through the same methods.
-type metrics struct {
-	relayDelivered *atomic.Int64 // the total of all databases
+type Metrics struct {
+	Wakeups, Kept, Split    atomic.Int64
+	LanesMoved, LeaseLosses atomic.Int64
+	Tailed, TailStarts      atomic.Int64
+	OnOldServer             atomic.Int64 // the last count of the events that a switchover has left behind
+	InboxGaps               atomic.Int64 // the sum of the gaps that the resenders have last read
+	CommitToAck             driver.Histogram
+	Drains                  DrainClock
 
-	Delivered, failed, Dead, held, missed, attempts atomic.Int64
-	Fetches, settles, Wakeups, Kept, HistoryLost    atomic.Int64
-	LanesMoved, LeaseLosses, Tailed, TailStarts     atomic.Int64
-	lastSettle, lastFetch                           atomic.Int64 // Unix nanoseconds
-	publishTime, fetchTime, settleTime, CommitToAck driver.Histogram
-	tally, drops                                    tally
-	Dropped, Split                                  atomic.Int64
-	Drains                                          drainClock
+	relayDelivered                     *atomic.Int64 // the total of all databases
+	delivered, dropped, dead, held     atomic.Int64
+	attempts, failed, missed           atomic.Int64
+	fetches, settles, historyLost      atomic.Int64
+	lastSettle, lastFetch              atomic.Int64 // Unix nanoseconds
+	publishTime, fetchTime, settleTime driver.Histogram
+	tally, drops                       tally
+}
+
+// Rows gives access to Len rows, without a copy of them.
+type Rows struct {
+	Len int
+	At  func(i int) *driver.Row
 }
 
 // Fetched records a fetch, or the part of a claim that reads rows.
-func (m *metrics) Fetched(took time.Duration) {
-	m.Fetches.Add(1)
+func (m *Metrics) Fetched(took time.Duration) {
+	m.fetches.Add(1)
 	m.fetchTime.Observe(took)
 	m.Polled()
 }
 
 // Polled records that the relay has just tried to read its outbox.
-func (m *metrics) Polled() { m.lastFetch.Store(time.Now().UnixNano()) }
+func (m *Metrics) Polled() { m.lastFetch.Store(time.Now().UnixNano()) }
 
-// Published records the results of a batch. now is the time by the database's clock, which
-// dated the rows.
-func (m *metrics) Published(items []*state.Item, errs []error, took time.Duration, now time.Time) {
-	var sent, failed int64
-	for i, err := range errs {
-		switch {
-		case err == nil:
-			sent++
-			m.CommitToAck.Observe(max(0, now.Sub(items[i].Row.Queued)))
-		case !errclass.Postponed(err):
-			sent++
-			failed++
-		}
-	}
+// Published records a batch. sent includes the events that have failed.
+func (m *Metrics) Published(sent, failed int, took time.Duration) {
 	m.publishTime.Observe(took)
-	m.attempts.Add(sent)
-	m.failed.Add(failed)
+	m.attempts.Add(int64(sent))
+	m.failed.Add(int64(failed))
 }
 
 // Settled records an attempt to write outcomes.
-func (m *metrics) Settled(o *state.Outcomes, result driver.Settled, postponed int, err error, took time.Duration) {
+func (m *Metrics) Settled(took time.Duration) {
 	m.settles.Add(1)
 	m.settleTime.Observe(took)
-	if err != nil {
-		return
-	}
-	sent, dropped := o.SentAndDropped()
-	m.Drains.left(o.Delivered)
-	m.Delivered.Add(int64(len(sent)))
-	m.relayDelivered.Add(int64(len(sent)))
-	m.tally.add(len(sent), func(i int) *driver.Row { return &sent[i].Row })
-	if len(dropped) > 0 {
-		m.Dropped.Add(int64(len(dropped)))
-		m.drops.add(len(dropped), func(i int) *driver.Row { return &driver.Row{Key: dropped[i].Row.Key} })
-	}
-	for i := range o.Marks {
-		if held := o.Marks[i].Held; held == driver.HeldRetry || held == driver.HeldBlocked {
-			m.held.Add(1)
-		}
-	}
-	m.held.Add(int64(postponed))
-	m.Dead.Add(int64(len(o.Dead) - postponed))
+}
+
+// Committed records the outcomes of a settlement that has succeeded.
+func (m *Metrics) Committed(sent, dropped Rows, held, dead int, result driver.Settled) {
+	m.delivered.Add(int64(sent.Len))
+	m.relayDelivered.Add(int64(sent.Len))
+	m.tally.add(sent.Len, sent.At)
+	m.dropped.Add(int64(dropped.Len))
+	m.drops.add(dropped.Len, func(i int) *driver.Row { return &driver.Row{Key: dropped.At(i).Key} })
+	m.held.Add(int64(held))
+	m.dead.Add(int64(dead))
 	m.missed.Add(int64(result.Missed))
 	if result.History != nil {
-		m.HistoryLost.Add(1)
+		m.historyLost.Add(1)
 	}
 	m.lastSettle.Store(time.Now().UnixNano())
 }
 
-// Finished is the number of rows that have left the outbox for good.
-func (m *metrics) Finished() int64 { return m.Delivered.Load() + m.Dropped.Load() + m.Dead.Load() }
+// Fetches is the number of fetches so far.
+func (m *Metrics) Fetches() int64 { return m.fetches.Load() }
 
-func (m *metrics) Describe(d *spec.DatabaseStatus) {
+// HistoryLost is the number of settlements that could not write the history.
+func (m *Metrics) HistoryLost() int64 { return m.historyLost.Load() }
+
+// Totals returns how many rows have left the outbox in each way.
+func (m *Metrics) Totals() (delivered, dropped, dead int64) {
+	return m.delivered.Load(), m.dropped.Load(), m.dead.Load()
+}
+
+// Finished is the number of rows that have left the outbox for good.
+func (m *Metrics) Finished() int64 { return m.delivered.Load() + m.dropped.Load() + m.dead.Load() }
+
+// Describe fills in the metrics of a status.
+func (m *Metrics) Describe(d *spec.DatabaseStatus) {
+	d.OldServerEvents, d.InboxGaps = m.OnOldServer.Load(), int(m.InboxGaps.Load())
 	d.Counts = spec.Counts{
-		Delivered: m.Delivered.Load(), Failed: m.failed.Load(), Dead: m.Dead.Load(),
-		Held: m.held.Load(), Missed: m.missed.Load(), Fetches: m.Fetches.Load(), Settles: m.settles.Load(),
+		Delivered: m.delivered.Load(), Failed: m.failed.Load(), Dead: m.dead.Load(),
+		Held: m.held.Load(), Missed: m.missed.Load(), Fetches: m.fetches.Load(), Settles: m.settles.Load(),
 		Wakeups: m.Wakeups.Load(), Kept: m.Kept.Load(), LanesMoved: m.LanesMoved.Load(),
-		LeaseLosses: m.LeaseLosses.Load(), HistoryLost: m.HistoryLost.Load(), Attempts: m.attempts.Load(),
-		Tailed: m.Tailed.Load(), TailStarts: m.TailStarts.Load(), Dropped: m.Dropped.Load(), Split: m.Split.Load(),
+		LeaseLosses: m.LeaseLosses.Load(), HistoryLost: m.historyLost.Load(), Attempts: m.attempts.Load(),
+		Tailed: m.Tailed.Load(), TailStarts: m.TailStarts.Load(), Dropped: m.dropped.Load(), Split: m.Split.Load(),
 	}
 	d.Delivered = m.tally.counts()
 	for _, c := range m.drops.counts() {

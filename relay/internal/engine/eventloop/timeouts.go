@@ -6,11 +6,12 @@ import (
 	"errors"
 	"time"
 
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
-// timeouts owns how long a statement on the outbox may take, and explains why one timed out.
+// Timeouts owns how long a statement on the outbox may take, and explains why one timed out.
 //
 // A connection that has gone silent looks like a slow statement. Giving up early is right for the
 // first, but would never let the second finish. So a statement normally gets less than a lease.
@@ -23,7 +24,7 @@ import (
 //
 // In an exhausted pool they also time out, behind the slow statement. So two statements in a row
 // that time out, with an answer about the lease between them, count as slow in any case.
-type timeouts struct {
+type Timeouts struct {
 	short    time.Duration // 0 if the store has no connection that could go silent
 	slowAt   time.Time     // when the latest slow statement began
 	silentAt time.Time     // when a statement about the lease last timed out
@@ -33,20 +34,30 @@ type timeouts struct {
 	cutTwiceAt time.Time // when that last happened twice in a row
 }
 
+// The full times of statements.
+const (
+	FetchTimeout       = 30 * time.Second
+	MaintenanceTimeout = 30 * time.Second
+	// SettleTimeout is long: nothing is lost while a settlement is in flight, and cancelling
+	// it under load would only repeat the work.
+	SettleTimeout = 30 * time.Second
+)
+
 // slowFor is how long statements get their full time after a slow one began.
 const slowFor = 2 * time.Minute
 
 // Limit returns the time for a statement whose full time is longest.
-func (t *timeouts) Limit(longest time.Duration, now time.Time) time.Duration {
+func (t *Timeouts) Limit(longest time.Duration, now time.Time) time.Duration {
 	onlySlow := t.slowAt.After(t.silentAt) && t.answeredAt.After(t.slowAt)
-	if t.short == 0 || now.Sub(t.cutTwiceAt) < slowFor || onlySlow && now.Sub(t.slowAt) < slowFor {
+	wasSlow := onlySlow && now.Sub(t.slowAt) < slowFor
+	if t.short == 0 || wasSlow || now.Sub(t.cutTwiceAt) < slowFor {
 		return longest
 	}
 	return min(t.short, longest)
 }
 
 // Returned is told how long a statement took, whatever its result.
-func (t *timeouts) Returned(began time.Time, took time.Duration) {
+func (t *Timeouts) Returned(began time.Time, took time.Duration) {
 	if end := began.Add(took); took >= t.short/10*9 { // the server gives up a little earlier
 		if began.After(t.cutAt) && began.Sub(t.cutAt) < 2*backoff.ResumeWithin && t.answeredAt.After(t.slowAt) {
 			t.cutTwiceAt = end
@@ -54,12 +65,12 @@ func (t *timeouts) Returned(began time.Time, took time.Duration) {
 		t.cutAt = end
 	}
 	if took > t.short/2 {
-		t.slowAt = backoff.Latest(t.slowAt, began)
+		t.slowAt = instant.Later(t.slowAt, began)
 	}
 }
 
 // LeaseReturned is told the result of a statement about the lease, and explains it.
-func (t *timeouts) LeaseReturned(sent time.Time, err error) error {
+func (t *Timeouts) LeaseReturned(sent time.Time, err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		t.silentAt = time.Now()
 	} else if err == nil {
@@ -69,7 +80,7 @@ func (t *timeouts) LeaseReturned(sent time.Time, err error) error {
 }
 
 // Explain adds the likely cause to the error of a statement that the relay has given up.
-func (t *timeouts) Explain(err error) error {
+func (t *Timeouts) Explain(err error) error {
 	switch {
 	case t.short == 0 || !errors.Is(err, context.DeadlineExceeded):
 		return err

@@ -12,7 +12,7 @@ func TestTimeouts_ASlowStatementThatBlocksTheLeaseGetsItsFullTime(t *testing.T) 
 	const short, full = 8 * time.Second, 30 * time.Second
 	for between, want := range map[error]time.Duration{nil: full, context.DeadlineExceeded: short} {
 		synctest.Test(t, func(t *testing.T) {
-			limits := timeouts{short: short}
+			limits := Timeouts{short: short}
 			for range 2 {
 				began := time.Now()
 				time.Sleep(short)
@@ -33,7 +33,7 @@ func TestTimeouts_OnlyALaterRenewalProvesThatAStatementWasSlow(t *testing.T) {
 	t.Parallel()
 	const short, full = 8 * time.Second, time.Minute
 	for renewal, want := range map[time.Duration]time.Duration{-time.Second: short, short: full} {
-		limits, began := timeouts{short: short}, time.Now()
+		limits, began := Timeouts{short: short}, time.Now()
 		limits.Returned(began, short)
 		_ = limits.LeaseReturned(began.Add(renewal), nil)
 		if got := limits.Limit(full, began.Add(short)); got != want {

@@ -1,402 +1,259 @@
-package fetch
-
-import (
-	"context"
-	"slices"
-	"time"
-
-	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/engine/branches"
-	"github.com/postrider/postrider/relay/internal/engine/buffer"
-	"github.com/postrider/postrider/relay/internal/engine/destinations"
-	"github.com/postrider/postrider/relay/internal/engine/env"
-	"github.com/postrider/postrider/relay/internal/engine/eventloop"
-	"github.com/postrider/postrider/relay/internal/engine/heldkeys"
-	"github.com/postrider/postrider/relay/internal/engine/membership"
-	"github.com/postrider/postrider/relay/internal/engine/poll"
-	"github.com/postrider/postrider/relay/internal/engine/settle"
-	"github.com/postrider/postrider/relay/internal/engine/state"
-)
-
-// Reader brings pending rows into the buffer, by a fetch or from the log stream. It owns
-// what the last read has shown about the outbox.
+// Package fetch brings pending rows into the buffer, by a query or from the database's log. It
+// guarantees that the rows of a key enter the buffer in their order, and none twice.
 //
 // A fetch asks for the lowest pending rows that are not in the buffer. It never asks for
 // the rows above the last id. Ids are drawn at insert and become visible at commit, so a
 // lower id may appear later, and the next event of its key must not overtake it. The only
-// lower bound is one that the store has proven (floor.go).
-type Reader struct {
-	*env.Env
-	Events      readerEvents
-	Connection  *env.Connection
-	Membership  *membership.Membership
-	Poller      *poll.Poller
-	Changes     *buffer.Changes
-	Floors      *poll.Floors
-	Tailer      *Tailer
-	Stream      *StreamPacer
-	Router      *destinations.Router
-	Buffer      *buffer.Buffer
-	Breaker     *destinations.Breaker
-	Evictor     *Evictor
-	Lookahead   *buffer.Lookahead
-	Bypass      *Bypass
-	LookBypass  *Bypass
-	HeldKeys    *heldkeys.HeldKeys
-	Maintenance *settle.Maintenance
-	Records     *branches.BranchRegistry
-	RecordCheck *branches.RecordCheck
-	Expiry      *branches.RecordExpiry
+// lower bound is one that the store has proven ([poll.Floors]).
+//
+// Package cadence decides when to read, and package fairness what to leave out.
+package fetch
 
-	idsReused bool      // the last fetch found another event under a buffered id
-	Failing   bool      // the last fetch failed
-	looked    bool      // the last fetch was a look, so the next is an ordinary one
-	Empty     bool      // the last fetch was sent after the last change, and found nothing
-	EmptyAt   int       // changes.count at that fetch
-	DueSince  time.Time // since when some row of our lanes has always been due; zero if none is
+import (
+	"cmp"
+	"context"
+	"time"
 
-	// futileSince is since when all fetches have brought only rows that must be fetched again, or zero.
-	futileSince time.Time
-	restUntil   time.Time
-}
-
-// readerEvents are the results of a read that concern the whole pump.
-type readerEvents interface {
-	PausesRead(paused []driver.Control)
-	ServerChanged(identity string)
-}
-
-const (
-	// longestFutileRest bounds what a key that waits for a settlement adds to the latency of others.
-	longestFutileRest = 250 * time.Millisecond
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/adapter"
+	"github.com/postrider/postrider/relay/internal/cadence"
+	"github.com/postrider/postrider/relay/internal/engine/branches"
+	"github.com/postrider/postrider/relay/internal/engine/buffer"
+	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/eventloop"
+	"github.com/postrider/postrider/relay/internal/engine/fairness"
+	"github.com/postrider/postrider/relay/internal/engine/membership"
+	"github.com/postrider/postrider/relay/internal/engine/poll"
+	"github.com/postrider/postrider/relay/internal/engine/storeconn"
 )
 
-func (r *Reader) Reset() {
-	r.Empty = false
-	r.ForgetDue()
-	r.Bypass.reset()
-	r.LookBypass.reset()
+// Reader sends one read at a time, and owns what the last one has shown about the outbox.
+type Reader struct {
+	*env.Env
+	store      *adapter.Store
+	events     Events
+	connection *storeconn.Connection
+	lease      *membership.Lease
+	tailer     *Tailer
+	evictor    *fairness.Evictor
+	filter     *fairness.Filter
+	intake     *Intake
+	buffer     *buffer.Buffer
+	poller     *poll.Poller
+	registry   *branches.Registry
+
+	idsReused bool            // the last fetch found another event under a buffered id
+	failing   bool            // the last fetch failed
+	empty     bool            // the last fetch was sent after the last change, and found nothing
+	emptyAt   cadence.Version // of that fetch
+	dueSince  time.Time
 }
 
-func (r *Reader) bypassOf(lk *buffer.Look) *Bypass {
-	if lk != nil {
-		return r.LookBypass
+// Events connect the reader to the rest of the engine. They are called synchronously.
+type Events interface {
+	PausesRead(paused []driver.Control)
+	ServerChanged(identity string)
+	// ScheduledRowsDue is called when a fetch has met scheduled rows that must be promoted.
+	ScheduledRowsDue()
+	// AnyCircuitOpen reports whether some destination is unavailable.
+	AnyCircuitOpen() bool
+}
+
+// read is one query in flight, with what the relay knew when it was sent.
+type read struct {
+	query    driver.FetchQuery
+	sent     time.Time
+	version  cadence.Version
+	view     *buffer.View
+	excluded buffer.Exclusion
+	filtered fairness.Fetch
+	records  *branches.RecordRead
+}
+
+// NewReader returns the reader that fills the buffer of an intake.
+func NewReader(store *adapter.Store, c *storeconn.Connection, in *Intake, tailer *Tailer,
+	evictor *fairness.Evictor, filter *fairness.Filter, events Events,
+) *Reader {
+	return &Reader{
+		Env: c.Env, store: store, events: events, connection: c, lease: tailer.membership.Lease,
+		tailer: tailer, evictor: evictor, filter: filter, intake: in, buffer: in.buffer, poller: in.poller, registry: in.registry,
 	}
-	return r.Bypass
 }
 
-func (r *Reader) ForgetDue() { r.DueSince, r.futileSince = time.Time{}, time.Time{} }
+// Reset forgets the last read, after a change of the server.
+func (r *Reader) Reset() {
+	r.empty = false
+	r.ForgetDue()
+	r.filter.Reset()
+}
+
+// DueSince returns since when some row of this relay's lanes has always been due, or zero if none is.
+func (r *Reader) DueSince() time.Time { return r.dueSince }
+
+// ForgetDue starts that time anew.
+func (r *Reader) ForgetDue() {
+	r.dueSince = time.Time{}
+	r.poller.Schedule().NoteFutile(false, time.Now())
+}
+
+// FoundNothing reports whether the last fetch has shown that no row is due. outdated says that the
+// next fetch might find one.
+func (r *Reader) FoundNothing() (nothing, outdated bool) {
+	return r.empty, r.poller.Schedule().Outdated(r.emptyAt)
+}
 
 // Step starts the next read if it is due and the buffer has room.
 func (r *Reader) Step(now time.Time) {
-	if r.Loop.Stopping || r.Changes.Reading() || !r.Membership.Serves() || !r.Membership.MayPublish(now) {
+	if r.Loop.Stopping() || r.buffer.Changes.Reading() {
 		return
 	}
-	rows, bytes := r.Buffer.Room()
-	if rows == 0 && r.Evictor.MakeRoom(now) {
-		rows, bytes = r.Buffer.Room()
-	}
-	if rows == 0 { // a settle will make room
+	if !r.lease.Serves() || !r.lease.MayPublish(now) {
 		return
 	}
-	if !r.Loop.Reached(r.restUntil, now) {
+	rows, bytes := r.buffer.Room()
+	if rows == 0 && r.evictor.MakeRoom(now) {
+		rows, bytes = r.buffer.Room()
+	}
+	if rows == 0 { // a settlement will make room
 		return
 	}
-	if r.Lookahead.Rows == 0 {
-		r.LookBypass.reset()
+	if !r.Loop.Reached(r.poller.Schedule().RestUntil(), now) {
+		return
 	}
-	due := !r.Failing && r.Lookahead.Due(now) // a look that fails must not hold up other topics
-	if due {
-		r.Poller.FetchSoon()
-	}
-	looks := due && !r.looked
+	q, isLook := driver.FetchQuery{Rows: rows, Bytes: bytes}, r.filter.NextIsLook(r.failing, now)
 	switch {
-	case r.Tailer.Up:
-		r.StepTailing(driver.FetchQuery{Rows: rows, Bytes: bytes}, looks, now)
-	case r.Poller.Due(now):
-		q := driver.FetchQuery{Lanes: r.Membership.LanesToFetch(), Without: r.without(looks, now), Rows: rows, Bytes: bytes}
-		r.Poller.BeginFetch(&q, now)
-		r.Floors.Apply(&q, now)
-		r.fetch(q, looks, now)
+	case r.tailer.up:
+		r.stepTailing(q, isLook, now)
+	case r.poller.Due(now):
+		q.Lanes, q.Without = r.lease.LanesToFetch(), r.filter.ExcludedTopics(isLook, now)
+		r.poller.BeginFetch(&q, now)
+		r.fetch(q, isLook, now)
 	}
 }
 
-// without returns the topics that the next read must leave out.
-func (r *Reader) without(looks bool, now time.Time) []string {
-	if looks {
-		return r.Lookahead.Others(r.Evictor.without(now))
-	}
-	return r.Lookahead.Without(r.Evictor.without(now))
+func (r *Reader) beginRead(q driver.FetchQuery, excluded buffer.Exclusion, now time.Time) *read {
+	return &read{query: q, sent: now, version: r.poller.Schedule().Version(), view: r.buffer.Changes.BeginRead(), excluded: excluded}
 }
 
-func (r *Reader) StepTailing(q driver.FetchQuery, looks bool, now time.Time) {
-	r.Poller.Doorbell.Wake() // the log notifies, so the writers need not
-	if !r.Loop.Reached(r.Stream.NextRead(r.Failing, now), now) {
-		return
-	}
-	if q.Without = r.without(looks, now); looks || r.Failing {
-		r.Changes.Gap() // the stream has passed the skipped rows, or those of a fetch whose reply was lost
-	}
-	if r.Stream.BeginRead(q.Without, now) {
-		r.readStream(q, now)
-		return
-	}
-	if r.Stream.source == nil {
-		r.Poller.BeginQuery(&q, now)
-	} else {
-		q.Tailing, q.Sweep = true, r.Changes.InStep && !r.Poller.Soon
-		r.Poller.BeginSweep()
-	}
-	if !r.Tailer.caughtUp || !r.Stream.needsScan(now) {
-		r.Floors.Apply(&q, now)
-	}
-	r.fetch(q, looks, now)
-}
-
-func (r *Reader) fetch(q driver.FetchQuery, looks bool, now time.Time) {
-	excluded := r.Buffer.Exclusion()
+func (r *Reader) fetch(q driver.FetchQuery, isLook bool, now time.Time) {
+	excluded := r.buffer.Exclusion()
 	q.Skip, q.Probe = excluded.IDs, excluded.Probes()
-	var lk *buffer.Look
-	if looks {
-		lk = r.Lookahead.Begin(&q, r.Evictor.allowances(now), now)
-	}
-	r.bypassOf(lk).apply(&q)
-	v := r.Changes.BeginRead(q, excluded, lk, now)
-	rr := r.RecordCheck.BeginFetch()
+	filtered := r.filter.Begin(&q, isLook, now)
+	rd := r.beginRead(q, excluded, now)
+	rd.filtered, rd.records = filtered, r.registry.Check().BeginFetch()
 	r.Loop.Query(eventloop.FetchTimeout, func(ctx context.Context) func() {
-		f, err := r.DB.Store.Fetch(rr.Context(ctx), q)
+		reply, err := r.store.Fetch(rd.records.Context(ctx), q)
 		if err == nil {
-			err = rr.Complete(ctx, &f)
+			err = rd.records.Complete(ctx, &reply)
 		}
 		return func() {
-			r.Changes.EndRead()
-			r.Fetched(v, rr, f, err)
+			r.buffer.Changes.EndRead()
+			r.returned(rd, &reply, err)
 		}
 	})
 }
 
-func (r *Reader) Fetched(v *buffer.View, rr *branches.RecordRead, f driver.Fetched, err error) {
+func (r *Reader) returned(rd *read, reply *driver.Fetched, err error) {
 	now := time.Now()
-	r.Metrics.Fetched(now.Sub(v.Sent))
+	r.Metrics.Fetched(now.Sub(rd.sent))
 	r.Health.Note("fetch", err)
-	if r.looked = v.Look != nil; r.looked {
-		r.Lookahead.Returned(err != nil, now)
-	}
-	passed := v.Query.WithoutKeys != nil
-	if r.Failing = err != nil; r.Failing {
-		if passed {
-			r.bypassOf(v.Look).endPass(false, v.Sent, now)
-		}
-		r.Empty, r.futileSince = false, time.Time{}
-		r.Poller.Failed(now)
-		if r.Loop.Once {
+	r.failing = err != nil
+	rd.filtered.Returned(r.failing, now)
+	switch {
+	case r.failing:
+		r.empty = false
+		r.poller.Schedule().Failed(now)
+		if r.Loop.IsDrain() {
 			r.Loop.Fail(err)
 		}
-		return
+	case reply.Server != "" && reply.Server != r.connection.Server().Identity:
+		r.events.ServerChanged(reply.Server)
+	default:
+		r.takeControls(rd, reply, now)
+		r.takeReply(rd, reply, now)
+		r.registry.Check().Fetched()
 	}
-	if f.Server != "" && f.Server != r.Connection.Server.Identity {
-		r.Events.ServerChanged(f.Server)
-		return
+}
+
+// takeControls takes what a fetch says beside its rows, which may depend on it.
+func (r *Reader) takeControls(rd *read, reply *driver.Fetched, now time.Time) {
+	r.registry.Take(rd.records, reply.Paused, true)
+	r.events.PausesRead(reply.Paused)
+	if r.store.MultiSchema != nil {
+		r.Health.NoteSchemas(r.store.MultiSchema.Troubles())
 	}
-	r.Records.Take(rr, f.Paused, true)
-	r.Events.PausesRead(f.Paused)
-	if schemas, ok := r.DB.Store.(driver.MultiSchema); ok {
-		r.Health.NoteSchemas(schemas.Troubles())
-	}
-	r.Connection.NoteClock(f.Now, now)
-	if passed { // its time says nothing about the need for floors
-		r.bypassOf(v.Look).passed(&f, v.Sent, now)
-		r.Poller.FetchSoon()
-	} else {
-		r.bypassOf(v.Look).fetched(&f, now)
-		r.Floors.Learn(v.Query, f, r.Poller.Budget.ServerTime(f, v.Sent, now))
+	r.connection.NoteClock(reply.Now, now)
+}
+
+// takeReply takes the rows and the due keys of a fetch, and sets the time of the next.
+func (r *Reader) takeReply(rd *read, reply *driver.Fetched, now time.Time) {
+	isPass := rd.filtered.IsPass()
+	rd.filtered.Trim(reply, now)
+	if !isPass { // its time says nothing about the need for floors
+		r.poller.LearnFloors(&rd.query, reply, rd.sent, now)
 	}
 	taken, dropped := 0, true
-	if r.complete(v, f) {
-		taken, dropped = r.Take(v, f, true)
-		if v.Look != nil {
-			r.Lookahead.End(v.Look, &f, dropped, v.Sent, now)
-			r.Poller.FetchWithinBudget() // a look leaves topics out, and does not arm the store
-		}
+	if r.hidNothing(rd, reply) {
+		taken, dropped = r.intake.take(rd, reply, true)
+		rd.filtered.End(reply, dropped, now)
 	}
-	for _, k := range f.Due {
-		r.HeldKeys.RequestRead(k)
+	for _, k := range reply.Due {
+		r.intake.heldKeys.RequestRead(k)
 	}
-	if f.Scheduled {
-		r.Maintenance.PromoteSoon()
+	if reply.Scheduled {
+		r.events.ScheduledRowsDue()
 	}
-	if v.Look == nil && !passed { // looks and passes leave rows out
-		r.restIfFutile(taken == 0 && dropped, now)
+	if !rd.filtered.IsLook() && !isPass { // looks and passes leave rows out
+		r.poller.Schedule().NoteFutile(taken == 0 && dropped, now)
 	}
-	dropped = dropped || passed // the rows that a pass has left out are still due
-	some := taken > 0 || dropped
-	r.noteDue(v, some, now)
-	r.Empty = !some && !f.More && !f.Scheduled && len(f.Due) == 0 && v.Count == r.Changes.Count && !v.Query.Peek
-	if r.EmptyAt = v.Count; r.Loop.Once && r.Empty && v.Query.Floors != nil {
-		// A fetch with floors may miss a topic for a while, so a Drain ends only on one without.
-		r.Empty = false
-		r.Floors.Suspend()
-		r.Poller.FetchSoon()
-	}
-	r.Poller.Fetched(v.Query, v.Sent, f, taken, dropped, now)
-	r.Tailer.fetched(f.More)
-	r.Stream.Fetched(v, f.More, taken, now)
-	r.RecordCheck.Fetched()
+	dropped = dropped || isPass // the rows that a pass has left out are still due
+	r.noteDue(rd, taken > 0 || dropped, now)
+	r.noteEmpty(rd, reply, taken > 0 || dropped)
+	r.poller.Fetched(cadence.Result{Query: &rd.query, Reply: reply, Sent: rd.sent, Version: rd.version, Taken: taken, Dropped: dropped}, now)
+	r.tailer.fetched(reply.More)
 }
 
-// restIfFutile spaces the fetches whose rows cannot be taken, as while the database refuses the
-// settlement of their key. The rest is an eighth of the time for which that has lasted.
-func (r *Reader) restIfFutile(futile bool, now time.Time) {
-	switch {
-	case !futile:
-		r.futileSince = time.Time{}
-	case r.futileSince.IsZero():
-		r.futileSince = now
-	default:
-		r.restUntil = now.Add(min(now.Sub(r.futileSince)/8, longestFutileRest, r.DB.PollInterval))
-	}
-}
-
-// complete reports whether a fetch has left out only buffered and skipped rows. If ids were
+// hidNothing reports whether a fetch has left out only buffered and skipped rows. If ids were
 // reused, the waiting rows are dropped, and fetches count again once those in flight have left.
-func (r *Reader) complete(v *buffer.View, f driver.Fetched) bool {
-	complete, reused := v.Excluded.Confirm(f.Probed)
-	if v.Look != nil && !r.Lookahead.Confirm(v.Look, f.Probed) {
+func (r *Reader) hidNothing(rd *read, reply *driver.Fetched) bool {
+	complete, reused := rd.excluded.Confirm(reply.Probed)
+	if !rd.filtered.Confirm(reply.Probed) {
 		complete = false
 	}
 	if reused {
 		if !r.idsReused {
 			r.Log.Warn("row ids were reused: reading the outbox again")
 		}
-		r.Buffer.DropWhere(buffer.EveryQueue)
+		r.buffer.DropWhere(buffer.EveryQueue)
 	}
-	if r.idsReused = reused; !complete {
-		r.Changes.Gap()
+	r.idsReused = reused
+	if !complete {
+		r.poller.ReadAgain(cadence.RowsLeftBehind)
 	}
 	return complete
 }
 
-func (r *Reader) readStream(q driver.FetchQuery, now time.Time) {
-	v, source := r.Changes.BeginRead(q, r.Buffer.Exclusion(), nil, now), r.Stream.source
-	rr := r.RecordCheck.BeginStream()
-	r.Loop.Query(eventloop.FetchTimeout, func(ctx context.Context) func() {
-		t, err := source.Next(rr.Context(ctx), q.Rows, q.Bytes)
-		if err == nil {
-			err = rr.Complete(ctx, &t.Fetched)
-		}
-		return func() {
-			r.Changes.EndRead()
-			switch {
-			case r.Stream.source != source: // the stream has ended, which was a gap
-			case err != nil:
-				r.Tailer.end(err)
-			default:
-				r.Records.Take(rr, t.Paused, !t.Now.IsZero())
-				r.streamed(v, t)
-			}
-		}
-	})
-}
-
-func (r *Reader) streamed(v *buffer.View, t driver.Tailed) {
-	now := time.Now()
-	if !t.Now.IsZero() {
-		r.Events.PausesRead(t.Paused)
-	}
-	if slices.ContainsFunc(t.Rows, v.Excluded.ReusedBy) || slices.ContainsFunc(t.Closed, v.Excluded.ReusedBy) {
-		t.Rows, t.Closed, t.Gap = nil, nil, true
-	}
-	excluded := func(row driver.Row) bool { // as a fetch would have
-		_, paused := slices.BinarySearch(v.Query.Without, row.Topic)
-		return paused || v.Excluded.Find(row.ID) != nil
-	}
-	t.Rows, t.Closed = slices.DeleteFunc(t.Rows, excluded), slices.DeleteFunc(t.Closed, excluded)
-	taken, _ := r.Take(v, t.Fetched, false)
-	if taken > 0 {
-		r.Metrics.Tailed.Add(int64(taken))
-		r.noteDue(v, true, now)
-	}
-	r.Stream.Streamed(t, taken, now)
-}
-
 // noteDue maintains dueSince. Rows that wait for an unavailable destination are excluded
 // from the fetch, but still count as due. Rows that an operator paused do not.
-func (r *Reader) noteDue(v *buffer.View, some bool, now time.Time) {
+func (r *Reader) noteDue(rd *read, hadRows bool, now time.Time) {
 	switch {
-	case some && r.DueSince.IsZero():
-		r.DueSince = now
-	case !some && !v.Query.Peek && len(r.Buffer.Items)+r.Lookahead.Rows == 0 && len(r.Breaker.Open) == 0:
-		r.DueSince = time.Time{}
+	case hadRows:
+		r.dueSince = cmp.Or(r.dueSince, now)
+	case rd.query.Peek:
+	case r.buffer.Len()+r.filter.Skipped() == 0 && !r.events.AnyCircuitOpen():
+		r.dueSince = time.Time{}
 	}
 }
 
-// Take puts the rows of a reply into the buffer. It returns their number with the skipped ones,
-// and whether it dropped rows that a later fetch must bring again. confirmed says that the same
-// snapshot has checked the buffered rows.
-func (r *Reader) Take(v *buffer.View, f driver.Fetched, confirmed bool) (taken int, dropped bool) {
-	slab := make([]state.Item, 0, len(f.Rows)+len(f.Closed))
-	newItem := func(row *driver.Row) *state.Item {
-		slab = append(slab, state.Item{Row: *row, Confirmed: confirmed})
-		return &slab[len(slab)-1]
+// noteEmpty records whether a fetch has shown that nothing is left, on which a Drain ends.
+func (r *Reader) noteEmpty(rd *read, reply *driver.Fetched, hadRows bool) {
+	moreToCome := reply.More || reply.Scheduled || len(reply.Due) > 0
+	conclusive := !rd.query.Peek && !r.poller.Schedule().Outdated(rd.version)
+	r.empty, r.emptyAt = conclusive && !hadRows && !moreToCome, rd.version
+	if r.empty && r.Loop.IsDrain() && rd.query.Floors != nil {
+		// A fetch with floors may miss a topic for a while, so a Drain ends only on one without.
+		r.empty = false
+		r.poller.Floors().Suspend()
+		r.poller.ReadAgain(cadence.FetchAwaited)
 	}
-	for i := range f.Rows {
-		row := &f.Rows[i]
-		ok, again := false, true
-		if !r.HeldKeys.Has(row.Key) {
-			ok, again = r.admit(v, row)
-		}
-		if dropped = dropped || again; !ok {
-			continue
-		}
-		t := r.Router.Route(row)
-		if t != nil && t.Route.Record != "" {
-			r.Records.Meet(t)
-		}
-		if t == nil || r.Router.Paused(t) { // it may have been paused since the query
-			continue
-		}
-		r.Expiry.Meet(t)
-		switch r.Lookahead.Place(v.Look, row, t) {
-		case buffer.ToBuffer:
-			r.Buffer.Add(newItem(row), t, false)
-		case buffer.ToSkipped:
-			taken++
-		case buffer.ToHeld:
-			r.HeldKeys.HoldFrom(newItem(row))
-		case buffer.ToTable:
-			v.Touch(row.Key)
-			dropped = true
-		}
-	}
-	// These rows are to be marked as held. They must not wait for the work on their key,
-	// because that work may be waiting for the mark.
-	for i := range f.Closed {
-		row := &f.Closed[i]
-		if r.Router.Paused(r.Router.Topic(row.Topic)) {
-			continue
-		}
-		ok, again := r.admit(v, row)
-		if dropped = dropped || again; ok {
-			r.HeldKeys.MarkBehind(newItem(row))
-		}
-	}
-	if len(slab) < cap(slab) {
-		r.Changes.Gap()
-	}
-	return taken + len(slab), dropped
-}
-
-// admit reports whether a row of a reply may be taken, and if not, whether to fetch it again soon.
-func (r *Reader) admit(v *buffer.View, row *driver.Row) (ok, again bool) {
-	if it := r.Buffer.Items[row.ID]; it != nil {
-		reused := it.Row.EventID != row.EventID
-		if reused {
-			v.Touch(row.Key)
-		}
-		return false, reused
-	}
-	if _, touched := v.Touched[row.Key]; touched {
-		return false, true
-	}
-	return v.Lost == driver.Lanes{} || !v.Lost.Has(driver.LaneOf(row.Key.Key, row.EventID)), false
 }

@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/env"
-	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/engine/storeconn"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/lanes"
 	"github.com/postrider/postrider/relay/internal/liveness"
@@ -22,24 +23,50 @@ import (
 // owns what the relays have said in their last renewals.
 type Balancer struct {
 	*env.Env
-	Connection *env.Connection
-	Detector   *liveness.Detector
-	// Describe adds this relay's routes, and what it cannot do, to an announcement.
-	Describe func(*selfreport.Announcement)
-	Arbiter  lanes.Arbiter
-	Planner  lanes.Planner
-	demand   lanes.Demand
+	cfg        Settings
+	connection *storeconn.Connection
+	detector   *liveness.Detector
+	events     Events
+	arbiter    lanes.Arbiter
+	planner    lanes.Planner
+	demand     lanes.Demand
 
 	// These have this relay first.
-	All     []lanes.Member
-	Live    []Peer
-	Sharing []lanes.Member
+	all     []lanes.Member
+	live    []Peer
+	sharing []lanes.Member
 
-	Conflicts  map[string]string // the description of each, by the other relay's instance
-	Testable   bool              // events can come to this relay, or it has failed with some
+	conflicts  map[string]string // the description of each, by the other relay's instance
+	testable   bool
 	handingOff bool
-	Enough     bool // what this relay last announced about its load
+	enough     bool // what this relay last announced about its load
+	inForce    atomic.Bool
 }
+
+func newBalancer(cfg Settings, c *storeconn.Connection, detector *liveness.Detector, events Events) *Balancer {
+	return &Balancer{
+		Env: c.Env, cfg: cfg, connection: c, detector: detector, events: events, enough: true,
+		arbiter: lanes.Arbiter{Lease: cfg.Lease, Match: naming.MatchTopic, Routes: events.Routes}, planner: lanes.Planner{Lease: cfg.Lease},
+	}
+}
+
+// All returns the relays of the last renewal, this one first.
+func (b *Balancer) All() []lanes.Member { return b.all }
+
+// Live returns those of them that look alive.
+func (b *Balancer) Live() []Peer { return b.live }
+
+// Sharing returns this relay and those with which it shares the lanes.
+func (b *Balancer) Sharing() []lanes.Member { return b.sharing }
+
+// Verdict returns whether this relay stands by and why, as its lease announces that.
+func (b *Balancer) Verdict() selfreport.Standby { return b.arbiter.Standby }
+
+// Testable reports whether events can come to this relay, or it has failed with some.
+func (b *Balancer) Testable() bool { return b.testable }
+
+// InForce reports whether this relay's routes are those in force. Any goroutine may call it.
+func (b *Balancer) InForce() bool { return b.inForce.Load() }
 
 // Peer is a relay with its report.
 type Peer struct {
@@ -66,46 +93,46 @@ func (b *Balancer) hear(members []driver.Member, reports []selfreport.Report, no
 		}
 		says := reports[i].Fleet
 		if i == 0 { // a reload may have overtaken the renewal
-			says = cmp.Or(says, &selfreport.Announcement{Active: b.Cfg.Active})
-			b.Describe(says)
+			says = cmp.Or(says, &selfreport.Announcement{Active: b.cfg.Active})
+			b.events.Describe(says)
 		}
 		member := lanes.Member{
 			Instance: m.Instance, Host: m.Host, Beat: m.Beat, Lanes: m.Lanes.Len(), Unreachable: m.Unreachable, Says: says,
-			Late: i > 0 && !b.Detector.LooksAlive(vitals(m), now), Silent: m.Silent,
+			Late: i > 0 && !b.detector.LooksAlive(vitals(m), now), Silent: m.Silent,
 			Tails: m.Read != spec.ReadPoll && says != nil && !says.TailIsOptional, Unrouted: len(reports[i].NoRoute) > 0,
 		}
-		b.All = append(b.All, member)
+		b.all = append(b.all, member)
 		if !member.Late {
-			b.Live = append(b.Live, Peer{member, reports[i]})
+			b.live = append(b.live, Peer{member, reports[i]})
 		}
 	}
 	b.logConflicts()
-	before := b.Arbiter.Standby
-	b.Sharing = slices.Concat(b.All[:1], b.Arbiter.Judge(b.All, now))
+	before := b.arbiter.Standby
+	b.sharing = slices.Concat(b.all[:1], b.arbiter.Judge(b.all, now))
 	b.decided(before)
 }
 
 // HearsEarlierRelease reports whether the last renewal has shown a relay of an earlier release.
 func (b *Balancer) HearsEarlierRelease() bool {
-	return slices.ContainsFunc(b.All, func(m lanes.Member) bool { return !m.Says.IsCurrent() })
+	return slices.ContainsFunc(b.all, func(m lanes.Member) bool { return !m.Says.IsCurrent() })
 }
 
-func (b *Balancer) forget() { b.All, b.Live, b.Sharing = nil, nil, nil }
+func (b *Balancer) forget() { b.all, b.live, b.sharing = nil, nil, nil }
 
 // rerouted is told of a reload before its routes are used.
 func (b *Balancer) rerouted() {
-	if len(b.All) > 0 {
-		before, former := b.Arbiter.Standby, *b.All[0].Says
-		b.Describe(b.All[0].Says)
-		b.Arbiter.Rerouted(former, b.All)
+	if len(b.all) > 0 {
+		before, former := b.arbiter.Standby, *b.all[0].Says
+		b.events.Describe(b.all[0].Says)
+		b.arbiter.Rerouted(former, b.all)
 		b.decided(before)
 	}
 }
 
 func (b *Balancer) decided(before selfreport.Standby) {
-	b.Health.InForce.Store(!b.StandsBy())
+	b.inForce.Store(!b.StandsBy())
 	switch err := b.Standby(); {
-	case b.Arbiter.Standby.Reason == before.Reason:
+	case b.arbiter.Standby.Reason == before.Reason:
 	case err == nil:
 		b.Log.Info("no longer standing by")
 	default:
@@ -115,42 +142,42 @@ func (b *Balancer) decided(before selfreport.Standby) {
 
 // Standby returns why this relay stands by, or nil.
 func (b *Balancer) Standby() error {
-	if b.Arbiter.Standby.Reason == "" {
+	if b.arbiter.Standby.Reason == "" {
 		return nil
 	}
-	cause, hint := b.Arbiter.Standby.Explain(naming.CutBranch)
+	cause, hint := b.arbiter.Standby.Explain(naming.CutBranch)
 	return errclass.Hint(errors.New(cause), hint)
 }
 
 // StandsBy reports whether this relay must not deliver. That lasts until its lease no longer says
 // so, because a rival that starts meanwhile would take its own routes for those in force.
 func (b *Balancer) StandsBy() bool {
-	return b.Arbiter.Standby.Reason != "" || len(b.All) > 0 && b.All[0].StandsBy()
+	return b.arbiter.Standby.Reason != "" || len(b.all) > 0 && b.all[0].StandsBy()
 }
 
 // logConflicts logs each conflict once. Other branches are no error, because rollouts bring them.
 func (b *Balancer) logConflicts() {
 	conflicts := map[string]string{}
-	for _, o := range b.All[1:] {
-		conflict, found := b.All[0].Says.Conflict(o.Says, naming.MatchTopic)
+	for _, o := range b.all[1:] {
+		conflict, found := b.all[0].Says.Conflict(o.Says, naming.MatchTopic)
 		if !found {
 			continue
 		}
 		text := errclass.CleanText(fmt.Sprintf("this relay and the one on %s send %s", o.Host, conflict), errclass.MaxErrorBytes)
 		conflicts[o.Instance] = text
-		if b.Conflicts[o.Instance] != text && !conflict.Branches {
+		if b.conflicts[o.Instance] != text && !conflict.Branches {
 			b.Log.Error("relays conflict: each event reaches only one place", "instance", o.Instance, "cause", text,
 				errclass.HintAttr("give all relays of an outbox the same handler or routes, or stop one of the two"))
 		}
 	}
-	if len(conflicts) == 0 && len(b.Conflicts) > 0 {
+	if len(conflicts) == 0 && len(b.conflicts) > 0 {
 		b.Log.Info("relays no longer conflict")
 	}
-	b.Conflicts = conflicts
+	b.conflicts = conflicts
 }
 
 // Others returns the live relays except this one.
-func (b *Balancer) Others() []Peer { return b.Live[min(1, len(b.Live)):] }
+func (b *Balancer) Others() []Peer { return b.live[min(1, len(b.live)):] }
 
 // laneState is who has which lanes, as a plan needs it.
 type laneState struct {
@@ -162,32 +189,33 @@ type laneState struct {
 
 // plan returns the lanes to claim or to give up, and the longest time until the next renewal.
 func (b *Balancer) plan(s laneState, now time.Time) (claim, giveUp driver.Lanes, next time.Duration) {
-	switch next = b.Cfg.Lease; {
-	case now.Sub(b.Loop.Started) < b.Cfg.Lease && slices.ContainsFunc(b.Live[0].Unreachable, selfreport.IsBroker):
+	next = b.cfg.Lease
+	switch {
+	case now.Sub(b.Loop.Started()) < b.cfg.Lease && slices.ContainsFunc(b.live[0].Unreachable, selfreport.IsBroker):
 		next = hurriedRenewal // its first check may be about to pass, and others would believe the list
-	case s.shared && b.DB.Claim != spec.ClaimCompeting:
+	case s.shared && !b.cfg.competes():
 		next = sharedRenewal
 	}
-	if (b.Standby() != nil) != slices.Contains(b.Live[0].Unreachable, selfreport.Yields) {
+	if (b.Standby() != nil) != slices.Contains(b.live[0].Unreachable, selfreport.Yields) {
 		next = announceWithin
 	}
 	if b.StandsBy() {
-		b.Testable = false
+		b.testable = false
 		return driver.Lanes{}, driver.Lanes{}, next
 	}
-	if b.DB.Claim == spec.ClaimCompeting { // the lanes only choose the relay that does maintenance
+	if b.cfg.competes() { // the lanes only choose the relay that does maintenance
 		return s.free, driver.Lanes{}, next
 	}
-	plan := b.Planner.Plan(lanes.View{
-		Members: b.Sharing, Free: s.free.Len(), Releasing: s.releasing.Len(),
-		Indivisible: !b.Connection.Server.Lanes, Inherits: b.Detector.TakeInheritance(),
+	plan := b.planner.Plan(lanes.View{
+		Members: b.sharing, Free: s.free.Len(), Releasing: s.releasing.Len(),
+		Indivisible: !b.connection.Server().Lanes, Inherits: b.detector.TakeInheritance(),
 	}, now)
 	from := s.owned.Minus(s.releasing)
 	if plan.Trial {
 		from = from.Minus(driver.AllLanes.Minus(s.failing))
 	}
 	claim, giveUp = firstLanes(s.free, plan.Claim), firstLanes(from, plan.GiveUp)
-	b.Testable = plan.Admitted || plan.HandsOff
+	b.testable = plan.Admitted || plan.HandsOff
 	b.logHandoff(plan)
 	if plan.Hurry && s.shared {
 		next = hurriedRenewal
@@ -199,7 +227,7 @@ func (b *Balancer) logHandoff(plan lanes.Plan) {
 	switch {
 	case !b.handingOff && plan.HandsOff && plan.GiveUp > 0:
 		b.handingOff = true
-		b.Log.Warn("destination unreachable here and not for another relay: giving lanes up", "instance", b.Live[0].Instance)
+		b.Log.Warn("destination unreachable here and not for another relay: giving lanes up", "instance", b.live[0].Instance)
 	case b.handingOff && !plan.HandsOff:
 		b.handingOff = false
 		b.Log.Info("destination no longer better served by another relay: lanes shared again")
@@ -207,19 +235,18 @@ func (b *Balancer) logHandoff(plan lanes.Plan) {
 }
 
 // OneIsEnough reports whether further relays would deliver no more than this one. They always would
-// if the limit is this process's: its rate, or its requests to a [Queuer].
-func (b *Balancer) OneIsEnough(routes []*routing.Route, now time.Time) bool {
-	queues := func(r *routing.Route) bool { return routing.ConcurrencyOf(r.Adapter) > 0 }
-	if b.Cfg.Active > 0 || b.Cfg.MaxRate > 0 || b.Loop.Once || slices.ContainsFunc(routes, queues) {
+// if this process is limited: by its rate, or in its requests to a [driver.Queuer].
+func (b *Balancer) OneIsEnough(limited bool, now time.Time) bool {
+	if limited || b.cfg.Active > 0 || b.Loop.IsDrain() {
 		return false
 	}
 	ages := b.Metrics.CommitToAck.Snapshot()
 	prompt := ages.Cumulative[lanes.Late]
 	enough := b.demand.OneIsEnough(prompt, ages.Count-prompt, now)
-	if enough != b.Enough && len(b.Live) > 1 {
+	if enough != b.enough && len(b.live) > 1 {
 		b.Log.Info("load changed", "needs_other_relays", !enough)
 	}
-	b.Enough = enough
+	b.enough = enough
 	return enough
 }
 
@@ -234,5 +261,6 @@ func firstLanes(l driver.Lanes, n int) (first driver.Lanes) {
 // reports no outage of the broker. The oldest releases list their outages without a broker.
 func (p Peer) DeliversTo(broker string) bool {
 	down := slices.ContainsFunc(p.Report.Outages, func(o selfreport.Outage) bool { return o.Broker == broker })
-	return p.Says == nil && p.Lanes > 0 && !down && (len(p.Unreachable) == 0 || len(p.Report.Outages) > 0)
+	mayBeDown := down || len(p.Unreachable) > 0 && len(p.Report.Outages) == 0
+	return p.Says == nil && p.Lanes > 0 && !mayBeDown
 }

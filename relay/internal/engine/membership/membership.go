@@ -1,31 +1,12 @@
-package membership
-
-import (
-	"context"
-	"errors"
-	"slices"
-	"strings"
-	"time"
-
-	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/backoff"
-	"github.com/postrider/postrider/relay/internal/engine/env"
-	"github.com/postrider/postrider/relay/internal/engine/eventloop"
-	"github.com/postrider/postrider/relay/internal/errclass"
-	"github.com/postrider/postrider/relay/internal/liveness"
-	"github.com/postrider/postrider/relay/internal/spec"
-)
-
-// Membership owns this relay's lease and its lanes, the 256 virtual partitions of the keys.
+// Package membership owns this relay's lease and its lanes, the 256 virtual partitions of the keys.
+// It lets a batch begin only while enough of the lease is left, and cancels batches when it expires.
 //
 //	absent ──Join──► standing by ──Claim──► serving ──Release──► standing by
 //	   ▲                                       │
 //	   └────────── ErrLeaseLost, Leave ────────┘
 //
 // Leases avoid duplicates. The order of events does not rest on them, but on held keys
-// (heldkeys.go), and holds even if two relays believe that they own a lane.
+// (package heldkeys), and holds even if two relays believe that they own a lane.
 //
 // The database decides who owns a lane, and whether the fencing token of a write is current.
 // The process decides whether another relay is dead (package liveness).
@@ -41,34 +22,66 @@ import (
 //	a batch never returns       the relay stops renewing after three publish timeouts
 //	two relays evict one        the row is locked and checked, so one of them does it
 //	slow claim meets a renewal  both name epochs, so the later one finds no row
+package membership
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/internal/instant"
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/adapter"
+	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/engine/eventloop"
+	"github.com/postrider/postrider/relay/internal/engine/storeconn"
+	"github.com/postrider/postrider/relay/internal/errclass"
+	"github.com/postrider/postrider/relay/internal/liveness"
+	"github.com/postrider/postrider/relay/internal/spec"
+)
+
+// Membership keeps the [Lease] up to date: it joins, renews, claims, releases and evicts.
 type Membership struct {
-	*env.Env
-	Events     laneEvents
-	Connection *env.Connection
-	Detector   *liveness.Detector
-	Attendance *sessionWatch
-	Balancer   *Balancer
-	Leaser     driver.Leaser // nil if the store has no leases
+	*Lease
+	events   Events
+	restorer driver.LaneRestorer
+	detector *liveness.Detector
+	sessions *sessionWatch
 
-	Fence     driver.Fence
-	Joined    bool
-	Term      uint64 // rises when a lease ends or the server changes, which makes older results stale
-	Busy      bool   // a statement about the lease is in flight
-	Err       error  // of the last such statement
-	nextRenew time.Time
-	GoodUntil time.Time // by the monotonic clock
-	tenure    leaseDeadline
-
-	Members     []driver.Member // this relay first
-	Owned       driver.Lanes
-	releasing   driver.Lanes // still ours in the table, but no longer fetched
+	nextRenew   time.Time
 	nextRelease time.Time
-	Vacancy     orphanLanes
-	vacantSince time.Time // since when no relay has owned lane 0; zero while one does
 }
 
-// laneEvents connect the membership to the rest of the pump. They are called synchronously.
-type laneEvents interface {
+// Settings are those of the relay and of one database.
+type Settings struct {
+	Lease, PublishTimeout time.Duration
+	Host, Version, Claim  string
+	Active                int
+	// Wary makes takeovers more careful. A crash of a handler that goes unnoticed would end another
+	// instance of the application.
+	Wary bool
+}
+
+func (s *Settings) competes() bool { return s.Claim == spec.ClaimCompeting }
+
+// New returns the membership for one run. It joins at its first step.
+func New(cfg Settings, store *adapter.Store, c *storeconn.Connection, events Events) *Membership {
+	detector := liveness.New(cfg.Lease)
+	detector.Wary = cfg.Wary
+	m := &Membership{
+		Lease:  &Lease{Env: c.Env, cfg: cfg, connection: c, leaser: store.Leaser, balancer: newBalancer(cfg, c, detector, events)},
+		events: events, restorer: store.LaneRestorer, detector: detector, sessions: newSessionWatch(c.Env, cfg, store.Attender, detector),
+	}
+	m.balancer.inForce.Store(store.Leaser == nil)
+	m.Health.NoteOrphans(nil)
+	return m
+}
+
+// Events connect the membership to the rest of the pump. They are called synchronously.
+type Events interface {
 	// LanesGained says whether the relay owned no lanes before, and whether the new lanes may
 	// come from a relay that crashed.
 	LanesGained(first, afterCrash bool)
@@ -79,103 +92,57 @@ type laneEvents interface {
 	LeaseRevived()
 	// IdleLanes returns those of the lanes that have no row whose outcome is worth waiting for.
 	IdleLanes(lanes driver.Lanes, now time.Time) driver.Lanes
-	// Renewal returns the lines for [Leaser].Renew, or false if the lease must not be renewed.
+	// Renewal returns the lines for [driver.Leaser].Renew, or false if the lease must not be renewed.
 	Renewal(now time.Time) (lines []string, ok bool)
 	// Heard follows each renewal, and each statement about the lease that failed. It reports whether
 	// this relay may soon have news for the others.
 	Heard(now time.Time) (hurry bool)
-	// FailingLanes returns [laneState].failing.
+	// FailingLanes returns those whose events wait for a destination that this relay lists as unreachable.
 	FailingLanes() driver.Lanes
+	// Describe adds this relay's routes, and what it cannot do, to an announcement.
+	Describe(*selfreport.Announcement)
+	// Routes reports whether the latest routes take a stored topic.
+	Routes(topic string) bool
 }
 
 const releaseEvery = 5 * time.Millisecond
 
-// Serves reports whether this relay may fetch at all.
-func (m *Membership) Serves() bool {
-	return !m.Connection.Reopening && (m.Leaser == nil || m.Owned != driver.Lanes{})
-}
-
-// MayPublish reports whether enough of the lease is left to send a batch: the publish timeout,
-// or half a lease if that is less.
-func (m *Membership) MayPublish(now time.Time) bool {
-	return m.Leaser == nil || m.GoodUntil.Sub(now) >= min(m.Cfg.PublishTimeout, m.Cfg.Lease/2)
-}
-
-// PublishContext ends when the lease expires, or when a stop cancels the batches in flight.
-func (m *Membership) PublishContext() context.Context {
-	if m.tenure.ctx == nil {
-		return m.Loop.PublishCtx
-	}
-	return m.tenure.ctx
-}
-
-// LanesToFetch returns nil for all lanes.
-func (m *Membership) LanesToFetch() *driver.Lanes {
-	if lanes := m.Owned.Minus(m.releasing); m.Leaser != nil && lanes != driver.AllLanes {
-		return new(lanes)
-	}
-	return nil
-}
-
-func (m *Membership) OwnsLane(lane uint8) bool {
-	return m.Leaser == nil || m.Owned.Has(lane) && !m.releasing.Has(lane)
-}
-
-// Decides reports whether this relay may blame a row that it has sent in some term. Once the lease
-// is lost or the lane released, that is for the lane's new owner.
-func (m *Membership) Decides(r *driver.Row, term uint64) bool {
-	return term == m.Term && (m.Leaser == nil || m.Owned.Has(driver.LaneOf(r.Key.Key, r.EventID)))
-}
-
-func (m *Membership) OwnsRow(r *driver.Row) bool {
-	return m.OwnsLane(driver.LaneOf(r.Key.Key, r.EventID))
-}
-
-// KeptOut reports whether relays of another claim mode serve the outbox.
-func (m *Membership) KeptOut() bool { return errors.Is(m.Err, errclass.ErrClaimMode) }
-
-// StandsIn reports whether this relay does the housekeeping because lane 0 has had no owner
-// for a whole lease. That happens when the lane's row was deleted and cannot be
-// restored. The relay with the lowest instance name stands in.
-func (m *Membership) StandsIn(now time.Time) bool {
-	if m.Loop.Once || m.Connection.Reopening || len(m.Members) == 0 || m.vacantSince.IsZero() || now.Sub(m.vacantSince) < m.Cfg.Lease {
-		return false
-	}
-	return !slices.ContainsFunc(m.Members, func(other driver.Member) bool { return other.Instance < m.Fence.Instance })
-}
-
+// RenewSoon tells the other relays at the next step what has changed.
 func (m *Membership) RenewSoon() { m.nextRenew = time.Now() }
 
-func (m *Membership) Tick() time.Duration { return m.Cfg.Lease / liveness.RenewalsPerLease }
+func (m *Membership) tick() time.Duration { return m.cfg.Lease / liveness.RenewalsPerLease }
 
+// Step joins, renews or releases, one statement at a time.
 func (m *Membership) Step(now time.Time) {
-	if m.Attendance.interrupted(m.Members, now) {
+	if m.sessions.interrupted(m.members, now) {
 		m.nextRenew = now
 	}
 	switch {
-	case m.Leaser == nil || m.Busy || m.Connection.Reopening:
+	case m.leaser == nil || m.busy || m.connection.Reopening():
 	case !m.Loop.Reached(m.nextRenew, now):
-		if m.releaseIdle(now); !m.Busy && m.Attendance.due(m.Members, now) {
+		m.releaseIdle(now)
+		if !m.busy && m.sessions.due(m.members, now) {
 			m.watch(now)
 		}
-	case m.Joined:
+	case m.joined:
 		m.renew(now)
-	case !m.Loop.Stopping:
+	case !m.Loop.Stopping():
 		m.join(now)
 	}
 }
 
 // watch attends between two renewals. Its errors are left to the next renewal to report.
 func (m *Membership) watch(now time.Time) {
-	m.Busy = true
-	attend, fence, term := m.Attendance.prepare(m.Members, now), m.Fence, m.Term
-	m.Loop.Statement(m.Tick(), func(ctx context.Context) func() {
+	m.busy = true
+	attend, fence, term := m.sessions.prepare(m.members, now), m.fence, m.term
+	m.Loop.Statement(m.tick(), func(ctx context.Context) func() {
 		result := attend(ctx, fence)
 		return func() {
-			if m.Term != term {
+			if m.term != term {
 				return
 			}
-			if m.Busy = false; result() {
+			m.busy = false
+			if result() {
 				m.RenewSoon()
 			}
 		}
@@ -185,27 +152,29 @@ func (m *Membership) watch(now time.Time) {
 // write runs a statement about the lease. It calls then unless the lease has ended meanwhile.
 func (m *Membership) write(statement func(context.Context, driver.Fence) error, then func(error)) {
 	sent := time.Now()
-	m.Busy = true
-	fence, term := m.Fence, m.Term
-	m.Loop.Statement(m.Cfg.Lease/2, func(ctx context.Context) func() {
+	m.busy = true
+	fence, term := m.fence, m.term
+	m.Loop.Statement(m.cfg.Lease/2, func(ctx context.Context) func() {
 		err := statement(ctx, fence)
 		return func() {
-			if m.Term != term {
+			if m.term != term {
 				return
 			}
-			m.Busy = false
-			switch err = m.Loop.Timeouts.LeaseReturned(sent, err); {
-			case errors.Is(err, errclass.ErrLeaseLost) && m.Joined:
+			m.busy = false
+			err = m.Loop.Timeouts().LeaseReturned(sent, err)
+			switch {
+			case errors.Is(err, errclass.ErrLeaseLost) && m.joined:
 				m.Lose()
 				return
-			case err != nil && m.Err == nil:
+			case err != nil && m.err == nil:
 				m.Log.Warn("lease not written", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
-			case err == nil && m.Err != nil:
+			case err == nil && m.err != nil:
 				m.Log.Info("lease written again")
 			}
-			m.Health.Leased.Store(err == nil)
-			if m.Err = err; err != nil {
-				m.Events.Heard(time.Now())
+			m.Health.NoteLease(err == nil)
+			m.err = err
+			if err != nil {
+				m.events.Heard(time.Now())
 			}
 			then(err)
 		}
@@ -214,45 +183,46 @@ func (m *Membership) write(statement func(context.Context, driver.Fence) error, 
 
 func (m *Membership) join(now time.Time) {
 	// The name is new for each lease, so a restarted relay never takes its old lease for its own.
-	self := driver.Member{Fence: driver.Fence{Instance: outbox.NewID().String()}, Host: m.Cfg.Host, Version: m.Cfg.Version, Claim: m.DB.Claim}
+	self := driver.Member{Fence: driver.Fence{Instance: outbox.NewID().String()}, Host: m.cfg.Host, Version: m.cfg.Version, Claim: m.cfg.Claim}
 	var fence driver.Fence
 	m.write(func(ctx context.Context, _ driver.Fence) (err error) {
-		fence, err = m.Leaser.Join(ctx, self)
+		fence, err = m.leaser.Join(ctx, self)
 		return err
 	}, func(err error) {
 		if err != nil {
-			m.nextRenew = now.Add(min(m.Tick()/2, backoff.ResumeWithin))
+			m.nextRenew = now.Add(min(m.tick()/2, backoff.ResumeWithin))
 			return
 		}
-		m.Joined, m.Fence, m.nextRenew = true, fence, now // the first renewal tells who else is here
+		m.joined, m.fence, m.nextRenew = true, fence, now // the first renewal tells who else is here
 	})
 }
 
 func (m *Membership) renew(now time.Time) {
-	m.nextRenew = now.Add(m.Tick())
-	lines, ok := m.Events.Renewal(now)
+	m.nextRenew = now.Add(m.tick())
+	lines, ok := m.events.Renewal(now)
 	if !ok {
-		m.Log.Error("publish overdue, lease not renewed", "timeout", m.Cfg.PublishTimeout)
+		m.Log.Error("publish overdue, lease not renewed", "timeout", m.cfg.PublishTimeout)
 		return
 	}
 	var members []driver.Member
 	var attended func() bool
-	attend := m.Attendance.prepare(m.Members, now)
+	attend := m.sessions.prepare(m.members, now)
 	m.write(func(ctx context.Context, fence driver.Fence) (err error) {
 		attended = attend(ctx, fence)
-		members, err = m.Leaser.Renew(ctx, fence, lines)
+		members, err = m.leaser.Renew(ctx, fence, lines)
 		return err
 	}, func(err error) {
-		if attended(); err != nil {
-			m.Attendance.failed(now)
-			m.nextRenew = now.Add(min(m.Tick()/4, backoff.ResumeWithin))
+		attended()
+		if err != nil {
+			m.sessions.failed(now)
+			m.nextRenew = now.Add(min(m.tick()/4, backoff.ResumeWithin))
 			return
 		}
-		if m.Owned != (driver.Lanes{}) && !time.Now().Before(m.GoodUntil) {
-			m.Events.LeaseRevived()
+		if m.owned != (driver.Lanes{}) && !time.Now().Before(m.goodUntil) {
+			m.events.LeaseRevived()
 		}
-		m.GoodUntil = now.Add(m.Cfg.Lease)
-		m.tenure.extend(m.Loop.PublishCtx, m.GoodUntil)
+		m.goodUntil = now.Add(m.cfg.Lease)
+		m.deadline.extend(m.Loop.PublishContext(), m.goodUntil)
 		m.renewed(members, time.Now())
 	})
 }
@@ -263,10 +233,11 @@ func (m *Membership) renewed(members []driver.Member, now time.Time) {
 	for i := range members {
 		_, encoded := selfreport.Detach(members[i].Unreachable)
 		reports[i] = selfreport.Decode(encoded)
-		alive[i].Lease = leaseOf(reports[i], m.Cfg)
+		alive[i].Lease = leaseOf(reports[i], &m.cfg)
 		members[i].Unreachable, members[i].Read = CutRead(members[i].Unreachable)
 	}
-	if m.Members = members; len(members) == 0 {
+	m.members = members
+	if len(members) == 0 {
 		return
 	}
 	if slices.ContainsFunc(members, func(other driver.Member) bool { return other.Lanes.Has(0) }) {
@@ -274,28 +245,31 @@ func (m *Membership) renewed(members []driver.Member, now time.Time) {
 	} else if m.vacantSince.IsZero() {
 		m.vacantSince = now
 	}
-	if m.Vacancy.renewed(members); m.DB.Claim != spec.ClaimCompeting { // competing claims need no lane
-		m.Health.NoteVacancy(m.Vacancy.Err)
+	m.orphans.renewed(members)
+	if !m.cfg.competes() { // competing claims need no lane
+		m.Health.NoteOrphans(m.orphans.err)
 	}
-	if m.setOwned(members[0].Lanes); m.Loop.Stopping {
+	m.setOwned(members[0].Lanes)
+	if m.Loop.Stopping() {
 		return
 	}
-	dead, lookAgain := m.Detector.Look(alive[1:], now)
-	m.Balancer.hear(members, reports, now)
+	dead, lookAgain := m.detector.Look(alive[1:], now)
+	m.balancer.hear(members, reports, now)
 	m.standBy()
 	defer func() { // after the plan
-		if m.Events.Heard(now) {
-			m.nextRenew = backoff.Earliest(m.nextRenew, now.Add(hurriedRenewal))
+		if m.events.Heard(now) {
+			m.nextRenew = instant.Earlier(m.nextRenew, now.Add(hurriedRenewal))
 		}
 	}()
-	if m.nextRenew = backoff.Earliest(m.nextRenew, lookAgain); dead >= 0 {
+	m.nextRenew = instant.Earlier(m.nextRenew, lookAgain)
+	if dead >= 0 {
 		m.evict(members[1+dead])
 		return
 	}
-	claim, giveUp, next := m.Balancer.plan(laneState{
-		free: m.Unowned(), owned: m.Owned, releasing: m.releasing, failing: m.Events.FailingLanes(), shared: len(members) > 1,
+	claim, giveUp, next := m.balancer.plan(laneState{
+		free: m.unowned(), owned: m.owned, releasing: m.releasing, failing: m.events.FailingLanes(), shared: len(members) > 1,
 	}, now)
-	m.nextRenew = backoff.Earliest(m.nextRenew, now.Add(next))
+	m.nextRenew = instant.Earlier(m.nextRenew, now.Add(next))
 	m.giveUp(giveUp)
 	if claim != (driver.Lanes{}) {
 		m.claim(claim)
@@ -305,35 +279,23 @@ func (m *Membership) renewed(members []driver.Member, now time.Time) {
 func (m *Membership) giveUp(lanes driver.Lanes) {
 	if lanes != (driver.Lanes{}) {
 		m.releasing, m.nextRelease = m.releasing.Union(lanes), time.Time{}
-		m.Events.LanesLost(lanes)
+		m.events.LanesLost(lanes)
 	}
 }
 
 // standBy gives up all lanes if this relay must not deliver.
 func (m *Membership) standBy() {
-	if m.Balancer.StandsBy() {
-		m.giveUp(m.Owned.Minus(m.releasing))
+	if m.balancer.StandsBy() {
+		m.giveUp(m.owned.Minus(m.releasing))
 	}
 }
 
 // Rerouted is told of a reload before its routes are used.
 func (m *Membership) Rerouted(now time.Time) {
-	m.Balancer.rerouted()
+	m.balancer.rerouted()
 	m.standBy()
 	m.RenewSoon()
 	m.Loop.WakeBy(now)
-}
-
-// Unowned returns the lanes that no relay is known to own. It returns none before the first renewal.
-func (m *Membership) Unowned() driver.Lanes {
-	if len(m.Members) == 0 {
-		return driver.Lanes{}
-	}
-	free := driver.AllLanes.Minus(m.Owned)
-	for _, other := range m.Members[1:] {
-		free = free.Minus(other.Lanes)
-	}
-	return free
 }
 
 // vitals returns what the detector needs to know of a relay.
@@ -350,16 +312,16 @@ func allVitals(members []driver.Member) []liveness.Member {
 }
 
 func (m *Membership) setOwned(lanes driver.Lanes) {
-	before := m.Owned
-	m.Owned = lanes
+	before := m.owned
+	m.owned = lanes
 	if gained := lanes.Minus(before).Len(); gained > 0 {
 		m.Metrics.LanesMoved.Add(int64(gained))
 		m.Log.Info("lanes gained", "lanes", gained, "owned", lanes.Len())
-		m.Events.LanesGained(before == driver.Lanes{}, m.Detector.TakeCrash())
+		m.events.LanesGained(before == driver.Lanes{}, m.detector.TakeCrash())
 	}
 	if lost := before.Minus(lanes); lost != (driver.Lanes{}) {
 		m.releasing = m.releasing.Minus(lost)
-		m.Events.LanesLost(lost)
+		m.events.LanesLost(lost)
 		m.Health.Forget()
 	}
 }
@@ -367,15 +329,15 @@ func (m *Membership) setOwned(lanes driver.Lanes) {
 func (m *Membership) evict(dead driver.Member) {
 	var done bool
 	m.write(func(ctx context.Context, fence driver.Fence) (err error) {
-		done, err = m.Leaser.Evict(ctx, fence, dead)
+		done, err = m.leaser.Evict(ctx, fence, dead)
 		return err
 	}, func(err error) {
 		if done {
 			m.Log.Warn("relay taken as dead", "instance", dead.Instance, "host", dead.Host, "lanes", dead.Lanes.Len())
-			m.Detector.Evicted(vitals(dead))
+			m.detector.Evicted(vitals(dead))
 		}
 		if err == nil {
-			m.Detector.Forget(dead.Instance)
+			m.detector.Forget(dead.Instance)
 			m.RenewSoon() // its lanes are free
 		}
 	})
@@ -384,25 +346,28 @@ func (m *Membership) evict(dead driver.Member) {
 func (m *Membership) claim(lanes driver.Lanes) {
 	var got, free driver.Lanes
 	var restoreErr error
-	allOrNone, restore := !m.Connection.Server.Lanes, m.Vacancy.overlaps(lanes)
+	allOrNone, restore := !m.connection.Server().Lanes, m.orphans.overlaps(lanes)
 	m.write(func(ctx context.Context, fence driver.Fence) (err error) {
 		if restore {
-			restoreErr = restoreLanes(ctx, m.Leaser)
+			restoreErr = restoreLanes(ctx, m.restorer)
 		}
-		got, err = m.Leaser.Claim(ctx, fence, lanes)
-		if free = got; err == nil && allOrNone && got != driver.AllLanes && got != (driver.Lanes{}) { // two relays raced
-			got, err = driver.Lanes{}, m.Leaser.Release(ctx, fence, got)
+		got, err = m.leaser.Claim(ctx, fence, lanes)
+		free = got
+		partial := got != driver.AllLanes && got != (driver.Lanes{})
+		if err == nil && allOrNone && partial { // two relays raced
+			got, err = driver.Lanes{}, m.leaser.Release(ctx, fence, got)
 		}
 		return err
 	}, func(err error) {
 		if err == nil {
 			if restore {
-				m.Vacancy.restored(restoreErr)
+				m.orphans.restored(restoreErr)
 			}
-			if m.Vacancy.claimed(lanes, free); restore && !m.Vacancy.tried {
+			m.orphans.claimed(lanes, free)
+			if restore && !m.orphans.tried {
 				m.Log.Warn("missing lanes restored")
 			}
-			m.setOwned(m.Owned.Union(got))
+			m.setOwned(m.owned.Union(got))
 			m.standBy() // after a reload during the claim
 		}
 	})
@@ -414,17 +379,17 @@ func (m *Membership) releaseIdle(now time.Time) {
 		return
 	}
 	m.nextRelease = now.Add(releaseEvery)
-	idle := m.Events.IdleLanes(m.releasing, now)
+	idle := m.events.IdleLanes(m.releasing, now)
 	if idle == (driver.Lanes{}) {
 		m.Loop.WakeBy(m.nextRelease)
 		return
 	}
 	m.write(func(ctx context.Context, fence driver.Fence) error {
-		return m.Leaser.Release(ctx, fence, idle)
+		return m.leaser.Release(ctx, fence, idle)
 	}, func(err error) {
 		if err == nil { // otherwise they are still ours, and it is tried again
 			m.Log.Info("lanes released", "lanes", idle.Len())
-			m.Owned, m.releasing = m.Owned.Minus(idle), m.releasing.Minus(idle)
+			m.owned, m.releasing = m.owned.Minus(idle), m.releasing.Minus(idle)
 			m.Health.Forget()
 		}
 	})
@@ -433,26 +398,26 @@ func (m *Membership) releaseIdle(now time.Time) {
 // Lose is called when another relay has evicted this one. Events in flight that the broker
 // accepts are still settled, because their delivery is a fact.
 func (m *Membership) Lose() {
-	if !m.Joined {
+	if !m.joined {
 		return
 	}
-	m.Log.Warn("lease lost", "instance", m.Fence.Instance)
+	m.Log.Warn("lease lost", "instance", m.fence.Instance)
 	m.Metrics.LeaseLosses.Add(1)
-	if now := time.Now(); len(m.Members) > 0 && m.Members[0].Attends && now.Before(m.GoodUntil) {
-		m.Attendance.evictedEarly(now)
+	if now := time.Now(); len(m.members) > 0 && m.members[0].Attends && now.Before(m.goodUntil) {
+		m.sessions.evictedEarly(now)
 	}
-	m.Joined, m.Fence = false, driver.Fence{}
+	m.joined, m.fence = false, driver.Fence{}
 	m.endTerm()
 	m.Health.Forget()
-	m.Events.LeaseLost()
+	m.events.LeaseLost()
 }
 
 // endTerm forgets what the renewals have told.
 func (m *Membership) endTerm() {
-	m.Term++
-	m.Busy, m.GoodUntil, m.tenure = false, time.Time{}, leaseDeadline{} // no later lease extends the batches in flight
-	m.Owned, m.releasing, m.Members = driver.Lanes{}, driver.Lanes{}, nil
-	m.Balancer.forget()
+	m.term++
+	m.busy, m.goodUntil, m.deadline = false, time.Time{}, leaseDeadline{} // no later lease extends the batches in flight
+	m.owned, m.releasing, m.members = driver.Lanes{}, driver.Lanes{}, nil
+	m.balancer.forget()
 	m.RenewSoon()
 }
 
@@ -461,63 +426,23 @@ func (m *Membership) endTerm() {
 // row would lie idle for a lease. If the row is missing, the renewal fails and the relay joins.
 func (m *Membership) ServerChanged() {
 	m.vacantSince = time.Time{}
-	if m.Joined {
+	if m.joined {
 		m.endTerm()
 	}
 }
 
 // Leave gives up the lease at the end of a run.
 func (m *Membership) Leave(ctx context.Context) {
-	if !m.Joined {
+	if !m.joined {
 		return
 	}
-	within := m.Cfg.Lease / 2
-	if !m.Loop.StopBy.IsZero() {
-		within = min(within, max(eventloop.GracePeriod/2, time.Until(m.Loop.StopBy)))
+	within := m.cfg.Lease / 2
+	if !m.Loop.StopBy().IsZero() {
+		within = min(within, max(eventloop.GracePeriod/2, time.Until(m.Loop.StopBy())))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), within)
 	defer cancel()
-	if err := m.Leaser.Leave(ctx, m.Fence); err != nil {
+	if err := m.leaser.Leave(ctx, m.fence); err != nil {
 		m.Log.Warn("lanes not released", "error", errclass.SafeError(err))
 	}
-}
-
-// WithRead appends how this relay reads to the lines of a renewal. The line is ASCII, so
-// that no database encoding can fail the renewal. It shares the lease's column unreachable,
-// because a new column would need a migration.
-func WithRead(lines []string, state string) []string {
-	if state == spec.ReadPoll {
-		return lines
-	}
-	return append(lines, readMark+strings.Map(func(r rune) rune {
-		if r < ' ' || r > '~' {
-			return '?'
-		}
-		return r
-	}, state))
-}
-
-// CutRead takes apart the lines that a relay gave to [Leaser].Renew: the destinations that it
-// cannot reach, and how it reads, as [DatabaseStatus].Read says it.
-func CutRead(lines []string) (unreachable []string, read string) {
-	lines, _ = selfreport.Detach(lines)
-	if n := len(lines) - 1; n >= 0 && strings.HasPrefix(lines[n], readMark) {
-		return lines[:n], lines[n][len(readMark):]
-	}
-	return lines, spec.ReadPoll
-}
-
-// readMark begins the line of a renewal that says how its relay reads.
-const readMark = "="
-
-// leaseOf returns how long the relay with this report may be silent. An older relay does not announce
-// its lease. Unless it reports a short one, it has at least twice the publish timeout.
-func leaseOf(report selfreport.Report, cfg *spec.Config) time.Duration {
-	switch {
-	case report.Fleet != nil:
-		return time.Duration(report.Fleet.LeaseMillis) * time.Millisecond
-	case report.ShortLease:
-		return cfg.Lease
-	}
-	return 2 * cfg.PublishTimeout
 }

@@ -23,18 +23,18 @@ type orphanLanes struct {
 	lanes driver.Lanes // missed by a claim, and free ever since
 	tried bool         // to restore them
 	cause error        // of the last restore
-	Err   error        // set while they are reported
+	err   error        // set while they are reported
 }
 
-// Pending reports whether some lanes may still be restored or reported.
-func (v *orphanLanes) Pending() bool { return v.lanes != driver.Lanes{} && v.Err == nil }
+// pending reports whether some lanes may still be restored or reported.
+func (v *orphanLanes) pending() bool { return v.lanes != driver.Lanes{} && v.err == nil }
 
 // restoreLanes runs before a claim, outside the loop.
-func restoreLanes(ctx context.Context, leaser driver.Leaser) error {
-	if r, ok := leaser.(driver.LaneRestorer); ok {
-		return r.RestoreLanes(ctx)
+func restoreLanes(ctx context.Context, restorer driver.LaneRestorer) error {
+	if restorer == nil {
+		return nil
 	}
-	return nil
+	return restorer.RestoreLanes(ctx)
 }
 
 func (v *orphanLanes) restored(err error) { v.tried, v.cause = true, err }
@@ -59,6 +59,6 @@ func (v *orphanLanes) renewed(members []driver.Member) {
 		*v = orphanLanes{}
 	case v.tried:
 		cause := cmp.Or(v.cause, errors.New("their rows are missing"))
-		v.Err = errclass.Hint(fmt.Errorf("%s cannot be claimed or restored: %w", naming.Plural(v.lanes.Len(), "lane", "lanes"), cause), `run "postrider migrate up"`)
+		v.err = errclass.Hint(fmt.Errorf("%s cannot be claimed or restored: %w", naming.Plural(v.lanes.Len(), "lane", "lanes"), cause), `run "postrider migrate up"`)
 	}
 }

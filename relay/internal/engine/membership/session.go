@@ -6,14 +6,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/liveness"
-	"github.com/postrider/postrider/relay/internal/spec"
 )
 
-// sessionWatch owns the calls of an [Attender]: before each renewal, and often in between while
+// sessionWatch owns the calls of an [driver.Attender]: before each renewal, and often in between while
 // the outbox has other relays. Each call restores this relay's own attendance and checks theirs.
 //
 // A broken connection ends the attendance of a live relay too. If its connections break again and
@@ -27,6 +27,7 @@ import (
 // With competing claims no relay attends, because row locks end with their session anyway.
 type sessionWatch struct {
 	*env.Env
+	lease    time.Duration
 	attender driver.Attender // nil if the store is none
 	detector *liveness.Detector
 
@@ -44,50 +45,50 @@ const (
 	attendTimeout = 2 * time.Second
 )
 
-func NewAttendance(e *env.Env, d *liveness.Detector) *sessionWatch {
-	attender, _ := e.DB.Store.(driver.Attender)
-	if e.DB.Claim == spec.ClaimCompeting {
+func newSessionWatch(e *env.Env, cfg Settings, attender driver.Attender, d *liveness.Detector) *sessionWatch {
+	if cfg.competes() {
 		attender = nil
 	}
-	return &sessionWatch{Env: e, attender: attender, detector: d, rests: backoff.Backoff{Base: 6 * e.Cfg.Lease, Cap: 24 * time.Hour}}
+	return &sessionWatch{Env: e, lease: cfg.Lease, attender: attender, detector: d, rests: backoff.Backoff{Base: 6 * cfg.Lease, Cap: 24 * time.Hour}}
 }
 
-func (a *sessionWatch) enabled(now time.Time) bool {
-	return a.attender != nil && !now.Before(a.restEnds)
+func (w *sessionWatch) enabled(now time.Time) bool {
+	return w.attender != nil && !now.Before(w.restEnds)
 }
 
 // due reports whether a call is due between two renewals. The first member is this relay.
-func (a *sessionWatch) due(members []driver.Member, now time.Time) bool {
-	return a.enabled(now) && len(members) > 1 && slices.ContainsFunc(members, attends) && a.Loop.Reached(a.next, now)
+func (w *sessionWatch) due(members []driver.Member, now time.Time) bool {
+	watched := len(members) > 1 && slices.ContainsFunc(members, attends)
+	return w.enabled(now) && watched && w.Loop.Reached(w.next, now)
 }
 
 // interrupted reports that a renewal is due because peers may be missing this relay. A store may
 // replace all its connections when one breaks, so any database failure counts as a break. The
 // cause may have broken the peers' connections too, so their absence counts for nothing then.
-func (a *sessionWatch) interrupted(members []driver.Member, now time.Time) bool {
-	if a.noticed != a.Health.Failures {
-		a.noticed = a.Health.Failures
-		a.failed(now)
+func (w *sessionWatch) interrupted(members []driver.Member, now time.Time) bool {
+	if w.noticed != w.Health.Failures() {
+		w.noticed = w.Health.Failures()
+		w.failed(now)
 	}
-	if !a.broke || !a.Loop.Reached(a.reassure, now) {
+	if !w.broke || !w.Loop.Reached(w.reassure, now) {
 		return false
 	}
-	a.broke, a.reassure = false, now.Add(watchEvery)
-	return a.enabled(now) && len(members) > 1 && members[0].Attends
+	w.broke, w.reassure = false, now.Add(watchEvery)
+	return w.enabled(now) && len(members) > 1 && members[0].Attends
 }
 
 // failed is told of a database failure of this relay.
-func (a *sessionWatch) failed(now time.Time) {
-	a.broke = true
-	a.detector.Blinded(now)
+func (w *sessionWatch) failed(now time.Time) {
+	w.broke = true
+	w.detector.Blinded(now)
 }
 
 func attends(m driver.Member) bool { return m.Attends }
 
 // prepare returns one call, which may run outside the loop. The loop must run the call's
 // result, which reports whether the detector wants to look at the lease rows.
-func (a *sessionWatch) prepare(members []driver.Member, now time.Time) func(context.Context, driver.Fence) (result func() (news bool)) {
-	if !a.enabled(now) {
+func (w *sessionWatch) prepare(members []driver.Member, now time.Time) func(context.Context, driver.Fence) (result func() (news bool)) {
+	if !w.enabled(now) {
 		return func(context.Context, driver.Fence) func() bool { return func() bool { return false } }
 	}
 	var watched []driver.Member
@@ -97,45 +98,47 @@ func (a *sessionWatch) prepare(members []driver.Member, now time.Time) func(cont
 		}
 	}
 	if len(members) > 0 { // otherwise the others are not known yet, and are watched as soon as they are
-		a.next = now.Add(watchEvery)
+		w.next = now.Add(watchEvery)
 	}
-	attender := a.attender
+	attender := w.attender
 	return func(ctx context.Context, fence driver.Fence) func() bool {
-		ctx, cancel := context.WithTimeout(ctx, min(a.Cfg.Lease/liveness.RenewalsPerLease, attendTimeout))
+		ctx, cancel := context.WithTimeout(ctx, min(w.lease/liveness.RenewalsPerLease, attendTimeout))
 		defer cancel()
 		absent, err := attender.Attend(ctx, fence, watched)
 		if err != nil && ctx.Err() != nil {
 			err = ctx.Err()
 		}
-		return func() bool { return a.returned(watched, absent, err, now) }
+		return func() bool { return w.returned(watched, absent, err, now) }
 	}
 }
 
-func (a *sessionWatch) returned(watched []driver.Member, absent []string, err error, sent time.Time) (news bool) {
-	switch err = a.Loop.Timeouts.LeaseReturned(sent, err); {
+func (w *sessionWatch) returned(watched []driver.Member, absent []string, err error, sent time.Time) (news bool) {
+	err = w.Loop.Timeouts().LeaseReturned(sent, err)
+	switch {
 	case errors.Is(err, errors.ErrUnsupported):
-		a.attender = nil
+		w.attender = nil
 	case errors.Is(err, context.DeadlineExceeded): // such calls would keep the renewals waiting
-		a.detector.Blinded(sent)
-		a.restEnds = backoff.Latest(a.restEnds, sent.Add(a.Cfg.Lease))
+		w.detector.Blinded(sent)
+		w.restEnds = instant.Later(w.restEnds, sent.Add(w.lease))
 	case err != nil:
-		if a.detector.Blinded(sent); !a.failing {
-			a.broke = true
-			a.next = sent // a new connection is needed before the peers give up
+		w.detector.Blinded(sent)
+		if !w.failing {
+			w.broke = true
+			w.next = sent // a new connection is needed before the peers give up
 		}
 	default:
-		news = a.detector.Watched(allVitals(watched), absent, sent)
+		news = w.detector.Watched(allVitals(watched), absent, sent)
 	}
-	a.failing = err != nil
+	w.failing = err != nil
 	return news
 }
 
 // evictedEarly is told that peers have evicted this relay while it attended and its lease was good.
-func (a *sessionWatch) evictedEarly(now time.Time) {
-	if now.Sub(a.restEnds) > a.rests.Base { // a set-up that hides sessions shows right after a rest
-		a.rests.Reset()
+func (w *sessionWatch) evictedEarly(now time.Time) {
+	if now.Sub(w.restEnds) > w.rests.Base { // a set-up that hides sessions shows right after a rest
+		w.rests.Reset()
 	}
-	rest := a.rests.Next()
-	a.restEnds = now.Add(rest)
-	a.Log.Warn("another relay missed this relay's database session: takeovers wait for the lease", "for", rest.Round(time.Second))
+	rest := w.rests.Next()
+	w.restEnds = now.Add(rest)
+	w.Log.Warn("another relay missed this relay's database session: takeovers wait for the lease", "for", rest.Round(time.Second))
 }

@@ -5,10 +5,11 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/engine/state"
+	"github.com/postrider/postrider/relay/internal/adapter"
+	"github.com/postrider/postrider/relay/internal/cadence"
 )
 
-// # Floors
+// Floors owns the low watermarks, at which fetches begin.
 //
 // While an old snapshot is held open the database cannot remove settled rows
 // from its indexes, and a fetch walks over all of them. It also walks over the
@@ -38,8 +39,8 @@ type Floors struct {
 	floored time.Duration // the fastest fetch with the last floors
 	rows    int           // fetched since floors were last asked for
 	busyAsk time.Time     // replaces nextAsk after busyRows
-	Slow    bool
-	NextAsk time.Time
+	slow    bool
+	nextAsk time.Time
 	rescan  time.Time // from when on they are computed from scratch
 	proven  time.Time // when they last were
 	expire  time.Time
@@ -74,25 +75,26 @@ const (
 // Apply sets a query's floors where there are some.
 func (f *Floors) Apply(q *driver.FetchQuery, now time.Time) {
 	if f.inUse && (now.After(f.expire) || now.Sub(f.proven) > firstLife) {
-		f.inUse, f.Slow, f.NextAsk = false, false, time.Time{}
+		f.inUse, f.slow, f.nextAsk = false, false, time.Time{}
 	}
 	if f.inUse {
 		q.Floors, q.High = f.known, f.high
 	}
 }
 
-// Learn notes the highest id and whether a fetch without floors was slow for
+// learn notes the highest id and whether a fetch without floors was slow for
 // what it brought. took is the time without the network.
-func (f *Floors) Learn(q driver.FetchQuery, r driver.Fetched, took time.Duration) {
+func (f *Floors) learn(q *driver.FetchQuery, r *driver.Fetched, took time.Duration) {
 	for i := range r.Rows {
-		if id := r.Rows[i].ID; state.CompareIDs(f.seen, id) < 0 {
+		if id := r.Rows[i].ID; adapter.CompareIDs(f.seen, id) < 0 {
 			f.seen = id
 		}
 	}
 	f.fastest = min(cmp.Or(f.fastest, took), took)
 	rows := len(r.Rows) + len(r.Closed)
-	if f.rows += rows; f.inUse && f.rows >= busyRows && f.busyAsk.Before(f.NextAsk) {
-		f.NextAsk = f.busyAsk
+	f.rows += rows
+	if f.inUse && f.rows >= busyRows && f.busyAsk.Before(f.nextAsk) {
+		f.nextAsk = f.busyAsk
 	}
 	switch {
 	case q.Floors != nil:
@@ -103,8 +105,8 @@ func (f *Floors) Learn(q driver.FetchQuery, r driver.Fetched, took time.Duration
 		} else {
 			f.streak++
 		}
-		f.Slow = f.Slow || f.streak >= slowStreak
-	case !f.Slow:
+		f.slow = f.slow || f.streak >= slowStreak
+	case !f.slow:
 		f.life, f.streak = 0, 0
 	}
 }
@@ -117,19 +119,20 @@ func (f *Floors) slowAbove() time.Duration {
 
 // Gained drops the floors: there may be rows of the new lanes below them.
 func (f *Floors) Gained() {
-	f.known, f.high, f.inUse, f.NextAsk = nil, driver.RowID{}, false, time.Time{}
+	f.known, f.high, f.inUse, f.nextAsk = nil, driver.RowID{}, false, time.Time{}
 	f.lanes++
 }
 
 // Suspend makes fetches do without floors until the store proves new ones.
 func (f *Floors) Suspend() { f.inUse = false }
 
-func (f *Floors) Reset() { *f = Floors{} }
+// NextRequest returns when to ask for new floors. It reports false while fetches are fast without them.
+func (f *Floors) NextRequest() (at time.Time, wanted bool) { return f.nextAsk, f.slow }
 
 // Request returns the query for new floors, and the function that takes its result. The relays of
 // an outbox share the time for these queries.
 func (f *Floors) Request(lanes *driver.Lanes, relays int, now time.Time) (driver.FloorQuery, func(lowest map[string]driver.RowID, upTo driver.RowID)) {
-	f.NextAsk, f.busyAsk, f.rows = now.Add(floorEvery), now.Add(floorEvery), 0
+	f.nextAsk, f.busyAsk, f.rows = now.Add(floorEvery), now.Add(floorEvery), 0
 	gained := f.lanes
 	q := driver.FloorQuery{Seen: f.seen, Lanes: lanes}
 	if f.inUse && now.Before(f.rescan) {
@@ -140,7 +143,7 @@ func (f *Floors) Request(lanes *driver.Lanes, relays int, now time.Time) (driver
 			return
 		}
 		f.proven = time.Now()
-		rest := ScanRest * time.Duration(relays) * f.proven.Sub(now)
+		rest := cadence.ScanRest * time.Duration(relays) * f.proven.Sub(now)
 		f.busyAsk = now.Add(max(busyFloorEvery, rest))
 		if q.Floors == nil {
 			f.rescan = now.Add(max(floorEvery, rest))
@@ -152,6 +155,3 @@ func (f *Floors) Request(lanes *driver.Lanes, relays int, now time.Time) (driver
 		f.known, f.high, f.inUse = lowest, upTo, true
 	}
 }
-
-// After a fetch without floors, the next one waits scanRest times as long as it took.
-const ScanRest = 10

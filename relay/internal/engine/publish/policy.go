@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"errors"
 	"time"
 
 	"github.com/postrider/postrider/internal/stored/waitnote"
@@ -8,9 +9,10 @@ import (
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
+	"github.com/postrider/postrider/relay/internal/engine/drain"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
-	"github.com/postrider/postrider/relay/internal/engine/state"
+	"github.com/postrider/postrider/relay/internal/engine/storeconn"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/judge"
 	"github.com/postrider/postrider/relay/internal/naming"
@@ -27,18 +29,24 @@ import (
 //	otherwise    the destination's judge decides who is at fault
 type Policy struct {
 	*env.Env
-	Connection *env.Connection
-	Breaker    *destinations.Breaker
-	Screen     *buffer.Screen
+	connection *storeconn.Connection
+	breaker    *destinations.Breaker
+	screen     *buffer.Screen
+	progress   *drain.Progress
+}
+
+// NewPolicy returns the policy of one run.
+func NewPolicy(c *storeconn.Connection, breaker *destinations.Breaker, screen *buffer.Screen, progress *drain.Progress) *Policy {
+	return &Policy{Env: c.Env, connection: c, breaker: breaker, screen: screen, progress: progress}
 }
 
 // Accept records the results of a batch, and passes each accepted event to deliver. It returns their number.
-func (p *Policy) Accept(b *state.Batch, errs []error, took time.Duration, deliver func(*state.Item)) (n int) {
-	if b.Sink() == "" {
-		p.Metrics.Published(b.Items, errs, took, p.Connection.Now())
+func (p *Policy) Accept(b *Batch, errs []error, took time.Duration, deliver func(*buffer.Item)) (n int) {
+	if b.Outlet.Sink() == "" {
+		p.countResults(b, errs, took)
 	}
-	p.Pass.Published(b.Items, errs)
-	p.Breaker.Observe(b, errs)
+	p.progress.Published(b.Items, errs)
+	p.observe(b, errs)
 	for i, it := range b.Items {
 		if errs[i] == nil {
 			n++
@@ -48,17 +56,82 @@ func (p *Policy) Accept(b *state.Batch, errs []error, took time.Duration, delive
 	return n
 }
 
+func (p *Policy) countResults(b *Batch, errs []error, took time.Duration) {
+	sent, failed, now := 0, 0, p.connection.Now() // the database's clock has dated the rows
+	for i, err := range errs {
+		switch {
+		case err == nil:
+			sent++
+			p.Metrics.CommitToAck.Observe(max(0, now.Sub(b.Items[i].Row.Queued)))
+		case !errclass.Postponed(err):
+			sent++
+			failed++
+		}
+	}
+	p.Metrics.Published(sent, failed, took)
+}
+
+// observe shows the results of a batch to the judges of its destinations.
+func (p *Policy) observe(b *Batch, errs []error) {
+	p.breaker.CountCall()
+	call := p.call(b)
+	var failed map[*buffer.Queue]bool
+	for i, it := range b.Items {
+		err := errs[i]
+		r := resultOf(it, err)
+		switch {
+		case err == nil:
+		case errclass.Postponed(err), errclass.Refused(err) && errclass.Panicked(err): // the destination was not asked
+			continue
+		case failed[it.Queue]:
+			r.Kind = judge.Behind
+		case errors.Is(err, errclass.ErrHeld): // behind a refusal, or behind the same key of another topic
+			continue
+		case !errclass.Refused(err):
+			if failed == nil {
+				failed = map[*buffer.Queue]bool{}
+			}
+			failed[it.Queue] = true
+		}
+		p.breaker.Observe(it.Dest, &r, call)
+	}
+}
+
+// call describes the batch that has just returned.
+func (p *Policy) call(b *Batch) judge.Call {
+	return judge.Call{Began: b.began, Ended: p.breaker.Calls(), Now: time.Now(), Events: len(b.Items)}
+}
+
+// resultOf describes an event and its error in the terms of package judge.
+func resultOf(it *buffer.Item, err error) judge.Result[destinations.EventRef] {
+	r := judge.Result[destinations.EventRef]{ID: it.EventRef(), Err: err, Attempted: it.Row.Attempts > 0, Failures: buffer.UncountedFailures(&it.Row)}
+	switch {
+	case err == nil:
+		return r
+	case errclass.Refused(err):
+		r.Kind = judge.Refused
+	case errclass.IsAmbiguous(err):
+		r.Kind = judge.Ambiguous
+	default:
+		r.Kind = judge.Failed
+	}
+	r.RetryAfter, r.Halts = errclass.RetryDelay(err), errclass.WantsPause(err)
+	r.Shared, r.Panicked = errclass.ClassOf(err) == errclass.ClassUnknown, errclass.Panicked(err)
+	return r
+}
+
 // Fail decides about an event that was sent and not accepted. In an outage, the verdict's mark
 // holds nothing and need not be written. moreProbes says that other events are ready for the destination.
-func (p *Policy) Fail(b *state.Batch, it *state.Item, err error, moreProbes bool) (state.Verdict, judge.Fault) {
+func (p *Policy) Fail(b *Batch, it *buffer.Item, err error, moreProbes bool) (buffer.Verdict, judge.Fault) {
 	if !errclass.Refused(err) {
-		switch v := p.Breaker.Decide(b, it, err, moreProbes); {
+		r := resultOf(it, err)
+		switch v := p.breaker.Decide(it.Dest, &r, p.call(b), moreProbes); {
 		case v.Fault == judge.Outage:
-			return state.Verdict{Mark: state.LastError(it, errclass.CauseOf(state.Uncounted(v.Failures, err)))}, v.Fault
+			return buffer.Verdict{Mark: it.WithError(errclass.CauseOf(buffer.Uncounted(v.Failures, err)))}, v.Fault
 		case v.Limited && v.Wait > waitnote.Step:
-			return state.Verdict{Mark: p.Screen.HoldUntil(it, p.Connection.Now().Add(v.Wait), errclass.CauseOf(state.Uncounted(v.Failures, err)))}, v.Fault
+			return buffer.Verdict{Mark: p.screen.HoldUntil(it, p.connection.Now().Add(v.Wait), errclass.CauseOf(buffer.Uncounted(v.Failures, err)))}, v.Fault
 		case v.Fault != judge.Proven:
-			return state.Verdict{Mark: state.Deferred(it, p.BeforeExpiry(it, v.Wait), state.Uncounted(v.Failures, err))}, v.Fault
+			return buffer.Verdict{Mark: it.Deferred(p.BeforeExpiry(it, v.Wait), buffer.Uncounted(v.Failures, err))}, v.Fault
 		}
 		err = errclass.Rejected(errclass.Hint(err, "the destination accepts other events, so this one is at fault"))
 	}
@@ -73,32 +146,32 @@ func (p *Policy) Fail(b *state.Batch, it *state.Item, err error, moreProbes bool
 
 // WorthNoting reports whether operators should see a failure in its row although it is taken for
 // an outage. At a quiet destination, a poison event has no other.
-func WorthNoting(it *state.Item, err error) bool {
+func WorthNoting(it *buffer.Item, err error) bool {
 	return errclass.IsAmbiguous(err) && it.Dest.FailedAgain()
 }
 
 // count counts an attempt. The event is tried again after its back-off, unless its attempts
 // have run out or the refusal is permanent.
-func (p *Policy) count(it *state.Item, err error) state.Verdict {
+func (p *Policy) count(it *buffer.Item, err error) buffer.Verdict {
 	row, rt := &it.Row, it.Queue.Topic.Route
 	m := driver.Mark{Ref: row.Ref, Attempts: backoff.Saturated(row.Attempts), Error: errclass.CauseOf(err)}
 	if !errclass.IsPermanent(err) && (rt.MaxAttempts <= 0 || m.Attempts < rt.MaxAttempts) {
 		m.Held, m.After = driver.HeldRetry, p.BeforeExpiry(it, routing.RetryWait(rt.Retry, m.Attempts))
-		return state.Verdict{Mark: m}
+		return buffer.Verdict{Mark: m}
 	}
-	attrs := []any{naming.TopicAttr(row.Topic), "key", p.SafeKey(row.Key.Key), "event", row.EventID, "attempts", m.Attempts, "error", m.Error}
+	attrs := []any{naming.TopicAttr(row.Topic), "key", p.Redact.Key(row.Key.Key), "event", row.EventID, "attempts", m.Attempts, "error", m.Error}
 	if rt.DeadLetters(row.Key.Key) || errclass.IsDeclined(err) && rt.OnFailure == "" {
 		p.Log.Warn("dead letter", attrs...)
-		return state.Verdict{Death: &driver.Death{Ref: row.Ref, Attempts: m.Attempts, Class: string(errclass.ClassOf(err)), Cause: m.Error}}
+		return buffer.Verdict{Death: &driver.Death{Ref: row.Ref, Attempts: m.Attempts, Class: string(errclass.ClassOf(err)), Cause: m.Error}}
 	}
 	p.Log.Warn("key blocked", append(attrs, "hint", `see "postrider why", then "postrider retry" or "postrider skip" with its --id or --key`)...)
 	m.Held = driver.HeldBlocked
-	return state.Verdict{Mark: m}
+	return buffer.Verdict{Mark: m}
 }
 
 // BeforeExpiry shortens a wait that would outlast the event.
-func (p *Policy) BeforeExpiry(it *state.Item, wait time.Duration) time.Duration {
-	if left, expires := p.Screen.TimeLeft(it); expires {
+func (p *Policy) BeforeExpiry(it *buffer.Item, wait time.Duration) time.Duration {
+	if left, expires := p.screen.TimeLeft(it); expires {
 		return min(wait, max(left, 0))
 	}
 	return wait

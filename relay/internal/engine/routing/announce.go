@@ -4,10 +4,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"slices"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/naming"
 	"github.com/postrider/postrider/relay/internal/spec"
@@ -17,20 +15,34 @@ import (
 const maxKindBytes = 200
 
 // announcedRoutes returns the routes of one database as the other relays see them.
-func announcedRoutes(cfg *spec.Config, database string, routes []*Route) (all []selfreport.Route) {
-	hasSchemas := slices.ContainsFunc(cfg.Databases, func(d spec.Database) bool {
-		_, many := d.Store.(driver.MultiSchema)
-		return many && d.Name == database
-	})
+func announcedRoutes(cfg *spec.Config, o Outbox, routes []*Route) (all []selfreport.Route) {
 	for _, r := range routes {
-		if !r.IsConfigured() || r.Schema != "" && !hasSchemas {
-			continue
+		if o.uses(r) {
+			place := placeOf(cfg, r)
+			place.Topic, place.Schema = r.Topic, r.Schema
+			all = append(all, place)
 		}
-		place := placeOf(cfg, r)
-		place.Topic, place.Schema = r.Topic, r.Schema
-		all = append(all, place)
 	}
 	return selfreport.FirstRoutes(all)
+}
+
+// AnnouncedNames returns the names of the routes and their branches, for operators' commands.
+func (t Table) AnnouncedNames(o Outbox) (all []selfreport.RouteNames) {
+	for _, r := range t {
+		if !o.uses(r) {
+			continue
+		}
+		names := selfreport.RouteNames{Topic: r.Topic, Schema: r.Schema}
+		for _, b := range r.Given.Branches {
+			selective := b.Type != "" || len(b.WhenHeaders) > 0
+			names.Exits = append(names.Exits, selfreport.Exit{Name: b.Name, Formerly: b.Formerly, Retired: b.Retired, Selective: selective})
+		}
+		if names.Exits == nil {
+			names.Exits = []selfreport.Exit{{Formerly: r.Given.Formerly}}
+		}
+		all = append(all, names)
+	}
+	return selfreport.FirstNames(all)
 }
 
 // placeOf returns where a route sends. One with branches or drop has no single kind, and its
@@ -55,7 +67,7 @@ func placeOf(cfg *spec.Config, r *Route) selfreport.Route {
 func announcedBranches(cfg *spec.Config, routes []*Route) selfreport.Branches {
 	all, names, rules := selfreport.Branches{Rules: "plain"}, sha256.New(), sha256.New()
 	for _, r := range routes {
-		if !r.IsConfigured() {
+		if !r.isConfigured() {
 			break
 		}
 		fmt.Fprintf(names, "%q %q %q\n", r.Schema, r.Topic, r.Record)

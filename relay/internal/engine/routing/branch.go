@@ -21,21 +21,24 @@ import (
 // Formerly gets one too, which is like a retired branch with its successor's settings. A list of
 // compiled routes has three parts, so that it names every broker that may be sent to:
 //
-//	the configured routes ── those of earlier configurations (outgoing.go) ── the branches of both
+//	the configured routes ── those of earlier configurations (table.go) ── the branches of both
 
 // Sink stands in for the broker of a route that sends nothing. Batches keep their order and their
 // limits as for any destination, and the publisher hands them to no adapter.
 type Sink string
 
+// The two sinks.
 const (
-	Splits Sink = "split" // the events are replaced by copies (splitting.go)
+	Splits Sink = "split" // the events are replaced by copies (package branches)
 	Drops  Sink = "drop"
 )
 
+// Publish accepts every event.
 func (Sink) Publish(_ context.Context, events []driver.Event) []error {
 	return make([]error, len(events))
 }
 
+// Close does nothing.
 func (Sink) Close(context.Context) error { return nil }
 
 // Destination keeps the two sinks apart.
@@ -63,6 +66,7 @@ type branchRule struct {
 	Retired bool
 }
 
+// Takes reports whether the branch gets a copy of a row.
 func (b *branchRule) Takes(row *driver.Row) bool {
 	if b.Retired || b.Typ != "" && !naming.MatchTopic(b.Typ, row.Type) {
 		return false
@@ -85,13 +89,13 @@ type Fork struct {
 	Longest      int               // the length of the longest of them
 }
 
-// Attach compiles the branches of a route. reuse returns an equal route that is in use, or its argument.
-func (r *Route) Attach(brokers map[string]driver.Broker, reuse func(*Route) *Route) error {
+// attach compiles the branches of a route. reuse returns an equal route that is in use, or its argument.
+func (r *Route) attach(brokers map[string]driver.Broker, reuse func(*Route) *Route) error {
 	takers := map[string]*Route{}
 	add := func(settings spec.Route, rule branchRule) error {
-		compiled, err := CompileRoute(settings, brokers[settings.Broker])
+		compiled, err := compileRoute(settings, brokers[settings.Broker])
 		if err == nil {
-			compiled.limit(rule)
+			compiled.Rule = rule
 			takers[rule.Name] = reuse(compiled)
 		}
 		return err
@@ -117,16 +121,14 @@ func (r *Route) Attach(brokers map[string]driver.Broker, reuse func(*Route) *Rou
 	return errors.Join(errs...)
 }
 
-func (r *Route) limit(rule branchRule) { r.Rule = rule }
-
 // IsBranch reports whether the route is for copies.
 func (r *Route) IsBranch() bool { return r.Rule.Name != "" }
 
-// IsConfigured reports whether the route is one of [Config].Routes.
-func (r *Route) IsConfigured() bool { return !r.IsBranch() && r.Age == 0 }
+// isConfigured reports whether the route is one of the present configuration.
+func (r *Route) isConfigured() bool { return !r.IsBranch() && r.Age == 0 }
 
-// WithBranches appends the branches of some routes to them.
-func WithBranches(routes []*Route) []*Route {
+// withBranches appends the branches of some routes to them.
+func withBranches(routes []*Route) []*Route {
 	all, listed := slices.Clone(routes), map[*Route]bool{nil: true}
 	for _, r := range routes {
 		for _, name := range slices.Sorted(maps.Keys(r.Takers)) {
@@ -144,9 +146,9 @@ const topicLengthRule = "a topic and the name of a branch may have 253 bytes tog
 func shortestMatch(pattern string) string { return strings.ReplaceAll(pattern, "*", "") }
 
 var (
-	ErrUntaken = errclass.Permanent(errclass.Hint(errors.New("no branch takes the event"),
+	errUntaken = errclass.Permanent(errclass.Hint(errors.New("no branch takes the event"),
 		`add a branch for it, or "drop: true" to its route, and then retry the event`))
-	ErrLongTopic = errclass.Permanent(errclass.Hint(fmt.Errorf("the topic is too long for its branches: %s", topicLengthRule),
+	errLongTopic = errclass.Permanent(errclass.Hint(fmt.Errorf("the topic is too long for its branches: %s", topicLengthRule),
 		"shorten the names of the branches, or give the topic a route without branches, and then retry the event"))
 )
 

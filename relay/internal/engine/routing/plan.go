@@ -7,56 +7,70 @@ import (
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/backoff"
-	"github.com/postrider/postrider/relay/internal/callctx"
 	"github.com/postrider/postrider/relay/internal/spec"
 )
 
 // Plan is what a reload may change about a pump without stopping it.
 type Plan struct {
-	Routes []*Route // those that may match events of its database
+	Routes Table // those that may match events of its database
 	Share  Share
 	// Announced are the routes as the other relays see them.
 	Announced []selfreport.Route
 	Branches  selfreport.Branches
 
-	Applied     chan struct{} // closed when no earlier plan is in use
-	MarkApplied func()
+	applied     chan struct{}
+	markApplied func()
 }
 
-func NewPlan(cfg *spec.Config, database string, all []*Route) *Plan {
+// NewPlan returns the part of a configuration and of its routes that concerns one database.
+func NewPlan(cfg *spec.Config, o Outbox, all Table) *Plan {
 	var routes []*Route
 	for _, r := range all {
-		if r.Database == "" || r.Database == database {
+		if covers(r.Route, o.Database) {
 			routes = append(routes, r)
 		}
 	}
 	applied := make(chan struct{})
 	return &Plan{
-		Routes: routes, Share: shareOf(cfg, routes), Announced: announcedRoutes(cfg, database, routes),
-		Branches: announcedBranches(cfg, routes), Applied: applied, MarkApplied: sync.OnceFunc(func() { close(applied) }),
+		Routes: routes, Share: shareOf(cfg, routes), Announced: announcedRoutes(cfg, o, routes),
+		Branches: announcedBranches(cfg, routes), applied: applied, markApplied: sync.OnceFunc(func() { close(applied) }),
 	}
 }
 
+// Applied is closed when no earlier plan is in use.
+func (p *Plan) Applied() <-chan struct{} { return p.applied }
+
+// MarkApplied closes Applied. It may be called again.
+func (p *Plan) MarkApplied() { p.markApplied() }
+
 // Plans passes the latest plan to a pump's loop. It is safe for concurrent use.
 type Plans struct {
-	Latest atomic.Pointer[Plan]
-	InUse  atomic.Bool // the pump has opened its store and has not stopped
+	latest atomic.Pointer[Plan]
+	inUse  atomic.Bool
 }
+
+// Latest returns the last plan that was offered.
+func (s *Plans) Latest() *Plan { return s.latest.Load() }
+
+// InUse reports whether the pump has opened its store and has not stopped.
+func (s *Plans) InUse() bool { return s.inUse.Load() }
 
 // Offer makes p the latest plan. A pump that is not in use reads it before it sends anything.
 func (s *Plans) Offer(p *Plan) {
-	if s.Latest.Store(p); !s.InUse.Load() {
+	s.latest.Store(p)
+	if !s.InUse() {
 		p.MarkApplied()
 	}
 }
 
 // Use marks the time in which the pump may send events.
 func (s *Plans) Use() (end func()) {
-	s.InUse.Store(true)
+	s.inUse.Store(true)
 	return func() {
-		s.InUse.Store(false)
-		s.Latest.Load().MarkApplied()
+		s.inUse.Store(false)
+		s.Latest().MarkApplied()
 	}
 }
 
@@ -65,7 +79,7 @@ type Share struct {
 	Limits    driver.Limits
 	Databases int   // the number among which Config.Memory is divided
 	Budget    int64 // the bytes of the buffer, or of one competing claim
-	// ResolveRoom is set aside for each batch that resolves its payloads (resolve.go). Room for
+	// ResolveRoom is set aside for each batch that resolves its payloads. Room for
 	// one such batch is always kept out of the budget.
 	ResolveRoom int64
 }
@@ -86,11 +100,12 @@ func shareOf(cfg *spec.Config, routes []*Route) Share {
 	}
 }
 
+// Replace is called in the loop, after a reload.
 func (s *Share) Replace(next Share) { *s = next }
 
 // Limit returns the context for one call of the store. It holds a copy of the limits, because a
 // store must decode a reply with the limits of its query.
-func (s *Share) Limit(ctx context.Context) context.Context { return callctx.WithLimits(ctx, s.Limits) }
+func (s *Share) Limit(ctx context.Context) context.Context { return adapter.WithLimits(ctx, s.Limits) }
 
 // resolveShare is the part of the memory that is set aside for a call.
 const resolveShare = 8

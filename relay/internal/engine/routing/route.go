@@ -1,3 +1,8 @@
+// Package routing turns a configuration into routes. It owns the defaults and the checks of the
+// settings, the compiled routes with their branches, and the way from a row to a broker's event.
+//
+// A compiled route never changes. A route that a reload leaves equal keeps its address, so comparing
+// two pointers tells whether a topic has moved.
 package routing
 
 import (
@@ -6,8 +11,6 @@ import (
 	"math"
 	"reflect"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay/driver"
@@ -16,8 +19,7 @@ import (
 	"github.com/postrider/postrider/wire"
 )
 
-// Route is a Route made ready: matched by topic, addressed by its template,
-// encoded by its format.
+// Route is a compiled route: its pattern of topics, its template for destinations, and its encoder.
 type Route struct {
 	spec.Route
 	Given   spec.Route // as configured, which differs in a route that sends nothing
@@ -26,12 +28,12 @@ type Route struct {
 	Adapter driver.Broker
 	Escaper wire.Escaper
 
-	Fork            // its branches (branch_route.go)
+	Fork            // its branches
 	Rule branchRule // if it is a branch
-	Age  int        // how many configurations ago it was replaced (outgoing.go)
+	Age  int        // how many configurations ago it was replaced (table.go)
 }
 
-func CompileRoute(r spec.Route, broker driver.Broker) (*Route, error) {
+func compileRoute(r spec.Route, broker driver.Broker) (*Route, error) {
 	if r.Topic == "" {
 		return nil, errors.New("topic: empty pattern")
 	}
@@ -57,38 +59,11 @@ func CompileRoute(r spec.Route, broker driver.Broker) (*Route, error) {
 	return &Route{Route: r, Given: given, Address: address, Encoder: encoder, Adapter: broker, Escaper: escaper}, nil
 }
 
-// Writable returns the zero time, which messages leave out, for a time that RFC 3339 cannot express.
-func Writable(t time.Time) time.Time {
-	if year := t.UTC().Year(); year < 1 || year > 9999 {
-		return time.Time{}
-	}
-	return t
-}
-
-// Settings returns a copy of a route as it was configured, without its branches.
-func (r *Route) Settings() spec.Route {
+// settings returns a copy of a route as it was configured, without its branches.
+func (r *Route) settings() spec.Route {
 	s := r.Given
 	s.Headers, s.Formerly, s.Branches = maps.Clone(s.Headers), slices.Clone(s.Formerly), nil
 	return s
-}
-
-func IdentityOf(r *driver.Row) string {
-	if r.Identity != "" {
-		return r.Identity
-	}
-	return r.EventID.String()
-}
-
-// DedupID returns [Event].DedupID. branch is the name under which a copy is stored, which a
-// rename does not change.
-func DedupID(r *driver.Row, identity, branch string) string {
-	if branch != "" {
-		identity += wire.BranchMark + branch
-	}
-	if r.Generation == 0 {
-		return identity
-	}
-	return identity + "#" + strconv.Itoa(r.Generation)
 }
 
 // RetryWait is how long a key waits after its n-th rejection. Jitter makes no wait shorter than
@@ -103,13 +78,6 @@ func RetryWait(r spec.Retry, n int) time.Duration {
 // RetryDelay is the wait by the default schedule: 1, 2, 4 … s, and at last 54 to 60 s.
 func RetryDelay(n int) time.Duration { return RetryWait(spec.Retry{}, n) }
 
-func ConcurrencyOf(b driver.Broker) int {
-	if q, ok := b.(driver.Queuer); ok {
-		return q.Concurrency()
-	}
-	return 0
-}
-
 // DeadLetters is the route's policy for an event that has failed for good.
 func (r *Route) DeadLetters(key string) bool {
 	if r.OnFailure == "" {
@@ -118,27 +86,28 @@ func (r *Route) DeadLetters(key string) bool {
 	return r.OnFailure == spec.OnFailureDeadLetter
 }
 
-// Equal compares branches by their addresses.
-func (r *Route) Equal(o *Route) bool {
+// AsConfigured returns a copy of a route as it was configured, with its defaults and its branches.
+func (r *Route) AsConfigured() spec.Route {
+	route := r.settings()
+	for _, b := range r.BranchRoutes {
+		branch := spec.Branch{Name: b.Rule.Name, Type: b.Rule.Typ, WhenHeaders: maps.Clone(b.Rule.Headers), Retired: b.Rule.Retired, Route: b.settings()}
+		branch.Topic, branch.Database, branch.Schema = "", "", ""
+		route.Branches = append(route.Branches, branch)
+	}
+	return route
+}
+
+// equal compares branches by their addresses.
+func (r *Route) equal(o *Route) bool {
 	if r.Given.Serializer != nil && !Identical(r.Given.Serializer, o.Given.Serializer) { // DeepEqual must not read its state
 		return false
 	}
-	return r.Database == o.Database && r.Age == o.Age && Identical(r.Adapter, o.Adapter) && reflect.DeepEqual(r.Settings(), o.Settings()) &&
-		reflect.DeepEqual(r.Rule, o.Rule) && slices.Equal(r.BranchRoutes, o.BranchRoutes) && maps.Equal(r.Takers, o.Takers)
+	if r.Database != o.Database || r.Age != o.Age || !Identical(r.Adapter, o.Adapter) {
+		return false
+	}
+	sameBranches := slices.Equal(r.BranchRoutes, o.BranchRoutes) && maps.Equal(r.Takers, o.Takers)
+	return sameBranches && reflect.DeepEqual(r.Rule, o.Rule) && reflect.DeepEqual(r.settings(), o.settings())
 }
 
 // Identical is == without its panic. An adapter that cannot be compared counts as changed.
 func Identical(a, b any) bool { return reflect.ValueOf(a).Comparable() && a == b }
-
-// WithSchema returns headers that name the schema. A writer's own word on it goes, in
-// any spelling, or one tenant could pass for another.
-func WithSchema(headers map[string]string, schema string) map[string]string {
-	out := make(map[string]string, len(headers)+1)
-	for name, value := range headers {
-		if !strings.EqualFold(name, wire.HeaderSchema) {
-			out[name] = value
-		}
-	}
-	out[wire.HeaderSchema] = schema
-	return out
-}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/silence"
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/spec"
 )
@@ -25,7 +25,8 @@ func retryWithDefaults(r spec.Retry) spec.Retry {
 }
 
 func validateRetry(r spec.Retry, bad func(path, format string, args ...any), path string) {
-	switch r = retryWithDefaults(r); {
+	r = retryWithDefaults(r)
+	switch {
 	case r.First < 0 || r.Longest < 0:
 		bad(path, "negative wait")
 	case r.Longest > backoff.MaxRetryWait:
@@ -38,6 +39,7 @@ func validateRetry(r spec.Retry, bad func(path, format string, args ...any), pat
 	}
 }
 
+// ConfigWithDefaults returns a configuration with its defaults filled in.
 func ConfigWithDefaults(c spec.Config) spec.Config {
 	c.Lease = cmp.Or(c.Lease, silence.DefaultLease)
 	c.PublishTimeout = cmp.Or(c.PublishTimeout, 5*time.Second)
@@ -117,7 +119,9 @@ func ValidateConfig(c spec.Config) error {
 		if d.Linger < 0 && d.Linger != spec.NoLinger {
 			bad(path+".linger", "negative")
 		}
-		if _, ok := d.Store.(driver.Sizer); d.DiskBudget < 0 || d.DiskBudget > 0 && d.Store != nil && !ok {
+		store := adapter.StoreOf(d.Store)
+		unmeasurable := d.Store != nil && store.Sizer == nil
+		if d.DiskBudget < 0 || d.DiskBudget > 0 && unmeasurable {
 			bad(path+".disk_budget", "negative, or this store cannot measure its tables")
 		}
 		if err := CanRead(d, d.Read); err != nil {
@@ -126,13 +130,13 @@ func ValidateConfig(c spec.Config) error {
 		oneOf(bad, path+".claim", d.Claim, spec.ClaimLanes, spec.ClaimCompeting)
 		oneOf(bad, path+".when_full", d.WhenFull, spec.WhenFullAgain, spec.WhenFullWait)
 		oneOf(bad, path+".on_error", d.OnError, spec.OnErrorStop, spec.OnErrorContinue)
-		if _, ok := d.Store.(driver.Claimer); d.Claim == spec.ClaimCompeting && d.Store != nil && !ok {
+		if d.Claim == spec.ClaimCompeting && d.Store != nil && store.Claimer == nil {
 			bad(path+".claim", "this store has no competing claims")
 		}
 	}
 	for i, r := range c.Routes {
 		path := fmt.Sprintf("routes[%d]", i)
-		ValidateRoute(c, bad, path, r)
+		validateRoute(c, bad, path, r)
 		validateBranches(c, bad, path, r)
 	}
 	if c.Lease < 2*c.PublishTimeout && slices.ContainsFunc(c.Databases, func(d spec.Database) bool { return d.Claim == spec.ClaimCompeting }) {
@@ -159,8 +163,8 @@ func ValidateConfig(c spec.Config) error {
 	return errors.Join(errs...)
 }
 
-// ValidateRoute checks the settings that a route and a branch have in common.
-func ValidateRoute(c spec.Config, bad func(path, format string, args ...any), path string, r spec.Route) {
+// validateRoute checks the settings that a route and a branch have in common.
+func validateRoute(c spec.Config, bad func(path, format string, args ...any), path string, r spec.Route) {
 	if Sends(r) && c.Brokers[r.Broker] == nil {
 		bad(path+".broker", "no broker is named %q", r.Broker)
 	}
@@ -168,19 +172,20 @@ func ValidateRoute(c spec.Config, bad func(path, format string, args ...any), pa
 		bad(path+".database", "no database is named %q", r.Database)
 	}
 	for _, d := range c.Databases {
-		_, ok := d.Store.(driver.Resolver)
-		if Sends(r) && r.Resolve != "" && !ok && d.Store != nil && (r.Database == "" || r.Database == d.Name) {
+		resolves := Sends(r) && r.Resolve != "" && covers(r, d.Name)
+		if resolves && d.Store != nil && adapter.StoreOf(d.Store).Resolver == nil {
 			bad(path+".resolve", "the store of database %q cannot resolve payloads", d.Name)
 		}
 	}
 	if r.MaxAttempts < 0 {
 		bad(path+".max_attempts", "negative")
 	}
-	if validateRetry(r.Retry, bad, path+".retry"); r.ExpireAfter < 0 {
+	validateRetry(r.Retry, bad, path+".retry")
+	if r.ExpireAfter < 0 {
 		bad(path+".expire_after", "negative")
 	}
 	oneOf(bad, path+".on_failure", r.OnFailure, "", spec.OnFailureBlock, spec.OnFailureDeadLetter)
-	compiled, err := CompileRoute(r, c.Brokers[r.Broker])
+	compiled, err := compileRoute(r, c.Brokers[r.Broker])
 	if err == nil {
 		err = compiled.checkSchemas(c.Databases)
 	}
@@ -196,15 +201,15 @@ func oneOf(bad func(path, format string, args ...any), path, v string, allowed .
 	bad(path, "%q is not one of %s", v, strings.Trim(strings.Join(allowed, ", "), ", "))
 }
 
+// CanRead returns an error if a database cannot be read in some mode.
 func CanRead(d spec.Database, read string) error {
-	_, tails := d.Store.(driver.Tailer)
 	switch {
 	case read == spec.ReadPoll, read == spec.ReadAuto:
 	case read != spec.ReadTail:
 		return fmt.Errorf("%q is not one of poll, tail, auto", read)
 	case d.Claim == spec.ClaimCompeting:
 		return errors.New("tail needs claim: lanes")
-	case !tails && d.Store != nil:
+	case d.Store != nil && adapter.StoreOf(d.Store).Tailer == nil:
 		return errors.New("this store cannot tail a log")
 	}
 	return nil
@@ -214,10 +219,10 @@ func CanRead(d spec.Database, read string) error {
 func (r *Route) checkSchemas(databases []spec.Database) error {
 	some := false
 	for _, d := range databases {
-		if r.Database != "" && r.Database != d.Name {
+		if !covers(r.Route, d.Name) {
 			continue
 		}
-		_, many := d.Store.(driver.MultiSchema)
+		many := adapter.StoreOf(d.Store).MultiSchema != nil
 		if !many && r.Schema == "" && r.Address.NamesSchema() {
 			return fmt.Errorf(`destination: {schema}: database %q has no pattern of schemas (write the name itself, or limit the route with schema: "*")`, d.Name)
 		}

@@ -4,17 +4,17 @@ import (
 	"fmt"
 	"regexp"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/naming"
 	"github.com/postrider/postrider/relay/internal/spec"
 )
 
-// This file has the defaults and the checks of [Branch], [Route].Drop and [Route].Formerly.
+// This file has the defaults and the checks of branches, and of the settings drop and formerly.
 
 var branchName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
-// MaxTopicBytes bounds the topics in every store, those of copies included.
-const MaxTopicBytes = 255
+// maxTopicBytes bounds the topics in every store, those of copies included.
+const maxTopicBytes = 255
 
 // validateBranches checks a route's branches, and the names under which it takes copies.
 func validateBranches(c spec.Config, bad func(path, format string, args ...any), path string, r spec.Route) {
@@ -52,10 +52,10 @@ func validateBranches(c spec.Config, bad func(path, format string, args ...any),
 		if _, unnamed := b.WhenHeaders[""]; unnamed {
 			bad(path+".when_headers", "a header's name is empty")
 		}
-		if over := len(naming.CopyTopic(shortestMatch(r.Topic), b.Name)) - MaxTopicBytes; over > 0 {
+		if over := len(naming.CopyTopic(shortestMatch(r.Topic), b.Name)) - maxTopicBytes; over > 0 {
 			bad(path+".name", "%s too long: %s", naming.Plural(over, "byte", "bytes"), topicLengthRule)
 		}
-		ValidateRoute(c, bad, path, within(b, r))
+		validateRoute(c, bad, path, within(b, r))
 	}
 	validateSplitters(c, bad, path+".branches", r)
 }
@@ -63,11 +63,11 @@ func validateBranches(c spec.Config, bad func(path, format string, args ...any),
 // validateSplitters refuses branches for the databases of a route that cannot have them.
 func validateSplitters(c spec.Config, bad func(path, format string, args ...any), path string, r spec.Route) {
 	for _, d := range c.Databases {
-		_, splits := d.Store.(driver.Splitter)
-		_, schemas := d.Store.(driver.MultiSchema)
+		store := adapter.StoreOf(d.Store)
+		applies := covers(r, d.Name) && (r.Schema == "" || store.MultiSchema != nil)
 		switch {
-		case d.Store == nil || r.Database != "" && r.Database != d.Name || r.Schema != "" && !schemas:
-		case !splits:
+		case d.Store == nil || !applies:
+		case store.Splitter == nil:
 			bad(path, `the store of database %q cannot copy events (for an adopted table, use "postrider capture", `+
 				"whose events are in Postrider's own outbox; or limit the route with database)", d.Name)
 		case d.Claim == spec.ClaimCompeting:

@@ -1,3 +1,10 @@
+// Package settle records in the table what has become of events. It owns the outcomes that have not
+// committed yet.
+//
+// One settlement is in flight at a time, and the next one gathers meanwhile. A failed
+// settlement is repeated unchanged for as long as it takes. It contains only facts and
+// absolute values, so repeating it is harmless. A row leaves the buffer only after its
+// outcome has committed, so no fetch can bring it again before that.
 package settle
 
 import (
@@ -8,42 +15,58 @@ import (
 
 	"github.com/postrider/postrider/internal/pace"
 	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/backoff"
-	"github.com/postrider/postrider/relay/internal/callctx"
+	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/eventloop"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
-	"github.com/postrider/postrider/relay/internal/engine/state"
+	"github.com/postrider/postrider/relay/internal/engine/poll"
 	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
-// Settler owns the outcomes that have not committed yet, and writes them.
-//
-// One settlement is in flight at a time, and the next one gathers meanwhile. A failed
-// settlement is repeated unchanged for as long as it takes. It contains only facts and
-// absolute values, so repeating it is harmless. A row leaves the buffer only after its
-// outcome has committed, so no fetch can bring it again before that.
+// Settler gathers outcomes and writes them.
 type Settler struct {
 	*env.Env
-	Membership *membership.Membership
-	Buffer     *buffer.Buffer
-	Changes    *buffer.Changes
-	// Delivered is told how many delivered rows have committed.
-	Delivered func(rows int)
+	store       driver.Store
+	linger      time.Duration
+	batch       int
+	membership  *membership.Membership
+	buffer      *buffer.Buffer
+	poller      *poll.Poller
+	onDelivered func(rows int)
 
-	Next     pending
+	next     pending
 	firstAt  time.Time // when next got its first outcome
 	writing  bool
 	failed   *pending // to be written again
 	retryAt  time.Time
 	failures backoff.Backoff
-	Behind   int // counts the marks of rows that wait behind another
+	behind   int
 }
+
+// New returns the settler of a buffer. linger is the database's setting.
+func New(store driver.Store, linger time.Duration, m *membership.Membership, b *buffer.Buffer, poller *poll.Poller) *Settler {
+	return &Settler{
+		Env: m.Env, store: store, linger: linger, batch: b.Batch(), membership: m, buffer: b, poller: poller,
+		onDelivered: func(int) {}, failures: backoff.ForResume(),
+	}
+}
+
+// OnDelivered names the one function that is told how many delivered rows have committed.
+func (s *Settler) OnDelivered(do func(rows int)) { s.onDelivered = do }
+
+// MarkedBehind counts the rows that were ever marked as waiting behind another.
+func (s *Settler) MarkedBehind() int { return s.behind }
+
+// FitsOneCommit reports whether the next settlement takes all outcomes that have gathered.
+func (s *Settler) FitsOneCommit() bool { return s.next.Len() <= settleRows }
 
 // pending is one settlement, with what waits for its commit.
 type pending struct {
-	state.Outcomes
-	others []*state.Item // the items of its marks and dead letters
+	Outcomes
+	others []*buffer.Item // the items of its marks and dead letters
 	then   []func()
 }
 
@@ -59,75 +82,74 @@ type Traffic struct {
 
 const (
 	// Outcomes gather for a linger time, because a commit costs more than a row.
-	BusyLinger    = 2 * time.Millisecond
-	SteadyLinger  = 10 * time.Millisecond
-	LongestLinger = 20 * time.Millisecond
-	// A busy relay settles once for readsPerSettle times [Database].Linger, but at least every
-	// SettleWithin. What was sent in that time is sent again after a crash.
+	busyLinger    = 2 * time.Millisecond
+	steadyLinger  = 10 * time.Millisecond
+	longestLinger = 20 * time.Millisecond
+	// A busy relay settles once for readsPerSettle times the linger time, but at least every
+	// settleWithin. What was sent in that time is sent again after a crash.
 	readsPerSettle = 4
-	SettleWithin   = time.Second
+	settleWithin   = time.Second
 	// Beside a stream, it waits up to streamedPatience times as long, until about streamedRows have gathered.
 	streamedPatience = 5
 	streamedRows     = 100
-	SettleRows       = 4000 // the most delivered rows in one settlement
+	settleRows       = 4000 // the most delivered rows in one settlement
 	settleAtOnce     = 500  // so many outcomes do not linger
-	// SettleTimeout is long: nothing is lost while a settlement is in flight, and cancelling
-	// it under load would only repeat the work.
-	SettleTimeout = 30 * time.Second
 )
 
+// Reset forgets all outcomes, after a change of the server.
 func (s *Settler) Reset() {
-	s.Next, s.writing, s.failed = pending{}, false, nil
-	s.failures = env.ResumeBackoff()
+	s.next, s.writing, s.failed = pending{}, false, nil
+	s.failures = backoff.ForResume()
 }
 
 // Idle reports whether all outcomes have committed.
-func (s *Settler) Idle() bool { return !s.writing && s.failed == nil && s.Next.empty() }
+func (s *Settler) Idle() bool { return !s.writing && s.failed == nil && s.next.empty() }
 
-func (s *Settler) Deliver(it *state.Item) {
+// Deliver queues an event that was accepted.
+func (s *Settler) Deliver(it *buffer.Item) {
 	s.noteFirst()
-	s.Buffer.FreeContent(it)
-	s.Next.Deliver(it)
+	it.FreeContent()
+	s.next.Deliver(it)
 }
 
 // DropUntaken queues the events that no branch takes, and calls then after the commit.
-func (s *Settler) DropUntaken(items []*state.Item, then func()) {
+func (s *Settler) DropUntaken(items []*buffer.Item, then func()) {
 	s.AfterCommit(then)
-	s.Next.DropUntaken(items)
+	s.next.untaken = append(s.next.untaken, items...)
 }
 
 // Mark queues a change of a row that stays in the outbox. After the commit, it is released
 // from the buffer and then is called. Both may be nil.
-func (s *Settler) Mark(it *state.Item, m driver.Mark, then func()) {
-	s.Add(it, state.Verdict{Mark: m}, then)
+func (s *Settler) Mark(it *buffer.Item, m driver.Mark, then func()) {
+	s.Add(it, buffer.Verdict{Mark: m}, then)
 }
 
-// Add is mark for any verdict.
-func (s *Settler) Add(it *state.Item, v state.Verdict, then func()) {
+// Add is Mark for any verdict.
+func (s *Settler) Add(it *buffer.Item, v buffer.Verdict, then func()) {
 	s.noteFirst()
-	s.Next.Add(v)
+	s.next.Add(v)
 	if v.Mark.Held == driver.HeldBehind {
-		s.Behind++
+		s.behind++
 	}
 	if it != nil {
-		s.Next.others = append(s.Next.others, it)
+		s.next.others = append(s.next.others, it)
 	}
 	if then != nil {
-		s.Next.then = append(s.Next.then, then)
+		s.next.then = append(s.next.then, then)
 	}
 }
 
 // AfterCommit calls then when the outcomes so far have committed.
 func (s *Settler) AfterCommit(then func()) {
 	s.noteFirst()
-	s.Next.then = append(s.Next.then, then)
+	s.next.then = append(s.next.then, then)
 }
 
-// unmark drops the marks of a row that have not been sent to the store.
-func (s *Settler) unmark(it *state.Item) { s.Next.Unmark(it.Row.ID) }
+// Unmark drops the marks of a row that have not been sent to the store.
+func (s *Settler) Unmark(it *buffer.Item) { s.next.unmark(it.Row.ID) }
 
 func (s *Settler) noteFirst() {
-	if s.Next.empty() {
+	if s.next.empty() {
 		s.firstAt = time.Now()
 		s.Loop.WakeBy(s.firstAt) // the settler's own step may be over
 	}
@@ -135,12 +157,13 @@ func (s *Settler) noteFirst() {
 
 // LeaseLost drops the dead letters that have not been written.
 func (s *Settler) LeaseLost() {
-	s.Next.ForgetDead()
+	s.next.forgetDead()
 	if s.failed != nil {
-		s.failed.ForgetDead()
+		s.failed.forgetDead()
 	}
 }
 
+// Step writes the next settlement, if that is due.
 func (s *Settler) Step(now time.Time, t Traffic) {
 	switch {
 	case s.writing:
@@ -148,47 +171,49 @@ func (s *Settler) Step(now time.Time, t Traffic) {
 		if s.Loop.Reached(s.retryAt, now) {
 			s.write(s.failed, now)
 		}
-	case s.Next.Len() >= settleAtOnce || !s.Next.empty() && s.Loop.Reached(s.firstAt.Add(s.Linger(t)), now):
-		p := s.Next // with all marks: those of a key must commit together
-		s.Next, s.firstAt = pending{Outcomes: p.Split(SettleRows)}, now
+	case s.next.Len() >= settleAtOnce || !s.next.empty() && s.Loop.Reached(s.firstAt.Add(s.gatherTime(t)), now):
+		p := s.next // with all marks: those of a key must commit together
+		s.next, s.firstAt = pending{Outcomes: p.split(settleRows)}, now
 		s.write(&p, now)
 	}
 }
 
-// Linger is how long outcomes gather. It grows with their rate, which leaves the processor
+// gatherTime is how long outcomes gather. It grows with their rate, which leaves the processor
 // to the writers. It is zero if no other outcome is likely to come.
-func (s *Settler) Linger(t Traffic) time.Duration {
-	byRate := min(time.Duration(t.Rate)*5*time.Microsecond, LongestLinger)
+func (s *Settler) gatherTime(t Traffic) time.Duration {
+	byRate := min(time.Duration(t.Rate)*5*time.Microsecond, longestLinger)
 	switch {
-	case len(s.Next.Untaken) > 0: // a split waits for the commit
-	case t.Rate >= pace.BusyRows && !t.Awaited && s.Next.Len() < s.DB.Batch:
-		wait := readsPerSettle * cmp.Or(s.DB.Linger, pace.Linger)
+	case len(s.next.untaken) > 0: // a split waits for the commit
+	case t.Rate >= pace.BusyRows && !t.Awaited && s.next.Len() < s.batch:
+		wait := readsPerSettle * cmp.Or(s.linger, pace.Linger)
 		if t.Streamed {
 			wait = max(wait, min(streamedPatience*wait, streamedRows*time.Second/time.Duration(t.Rate)))
 		}
-		return max(byRate, SteadyLinger, min(wait, SettleWithin))
+		return max(byRate, steadyLinger, min(wait, settleWithin))
 	case t.Busy:
-		return max(byRate, BusyLinger)
+		return max(byRate, busyLinger)
 	}
 	return 0
 }
 
 func (s *Settler) write(p *pending, now time.Time) {
 	s.writing, s.failed = true, nil
-	if s.Membership.Leaser != nil && !s.Membership.Joined {
-		p.ForgetDead() // without a fencing token the store could not refuse them
+	fence, fenced := s.membership.Fence()
+	if !fenced {
+		p.forgetDead() // without a fencing token the store could not refuse them
 	}
-	s.Buffer.NoteSettling(p.Delivered)
-	settlement := p.Settlement(s.Membership.Fence)
-	s.Loop.Query(SettleTimeout, func(ctx context.Context) func() {
-		ctx, postponed := callctx.CountPostponed(ctx)
-		result, err := s.DB.Store.Settle(ctx, settlement)
+	buffer.NoteSettling(p.delivered)
+	settlement := p.Settlement(fence)
+	s.Loop.Query(eventloop.SettleTimeout, func(ctx context.Context) func() {
+		ctx, postponed := adapter.CountPostponed(ctx)
+		result, err := s.store.Settle(ctx, settlement)
 		locked := postponed()
 		return func() {
 			s.writing = false
 			s.Health.Note("settle", err)
-			s.Metrics.Settled(&p.Outcomes, result, locked, err, time.Since(now))
+			s.Metrics.Settled(time.Since(now))
 			if err == nil {
+				p.Count(s.Metrics, result, locked)
 				s.Health.NoteHistory(result.History)
 				s.Health.LogPostponed(locked)
 				s.committed(p)
@@ -196,8 +221,8 @@ func (s *Settler) write(p *pending, now time.Time) {
 			}
 			s.failed, s.retryAt = p, time.Now().Add(s.failures.Next())
 			if errors.Is(err, errclass.ErrLeaseLost) {
-				p.ForgetDead()
-				s.Membership.Lose()
+				p.forgetDead()
+				s.membership.Lose()
 			}
 		}
 	})
@@ -205,14 +230,14 @@ func (s *Settler) write(p *pending, now time.Time) {
 
 func (s *Settler) committed(p *pending) {
 	s.failures.Reset()
-	s.Buffer.Release(p.Delivered)
-	s.Buffer.Release(p.others)
+	s.buffer.Release(p.delivered)
+	s.buffer.Release(p.others)
 	if len(p.others) > 0 {
-		s.Changes.Gap() // they may still be in the table, and only a fetch tells when they are due
+		s.poller.ReadAgain(cadence.RowsLeftBehind) // they may still be in the table, and only a fetch tells when they are due
 	}
-	s.Changes.Note()
+	s.poller.ReadAgain(cadence.RowsSettled)
 	for _, then := range p.then {
 		then()
 	}
-	s.Delivered(len(p.Delivered))
+	s.onDelivered(len(p.delivered))
 }

@@ -1,0 +1,80 @@
+package compete
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/buffer"
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
+	"github.com/postrider/postrider/relay/internal/errclass"
+)
+
+// heads returns the first event of each key. Only those may be tried before all others.
+func heads(items []*buffer.Item) (out []*buffer.Item) {
+	seen := map[driver.Key]bool{}
+	for _, it := range items {
+		if k := it.Row.Key; k.Key == "" || !seen[k] {
+			out, seen[k] = append(out, it), true
+		}
+	}
+	return out
+}
+
+// failingByKey counts the events of each key that are known to fail at the destinations of a claim.
+func failingByKey(items []*buffer.Item) map[driver.Key]int {
+	failing, seen := map[driver.Key]int{}, map[*destinations.Destination]bool{}
+	for _, it := range items {
+		if seen[it.Dest] || it.Row.Key.Key == "" {
+			continue
+		}
+		seen[it.Dest] = true
+		if it.Dest.Judge.Scoring() {
+			continue
+		}
+		for ref := range it.Dest.Judge.Failing() {
+			if ref.Key.Key != "" {
+				failing[ref.Key]++
+			}
+		}
+	}
+	return failing
+}
+
+// failedLast orders the events of a competing claim, in which a failure can end the claim or use up
+// its time. Keys whose first event has failed without a refusal go last. The order within each key stays.
+//
+// No key is held, so a key that always fails keeps bringing untried events. Those would take the
+// probes, so among the untried keys, those with the fewest failing events go first.
+func failedLast(items []*buffer.Item) {
+	ranks, ofKey, failing := make(map[*buffer.Item]uint64, len(items)), map[driver.Key]uint64{}, failingByKey(items)
+	for _, it := range heads(items) {
+		ranks[it] = it.Standing().Rank
+		if it.Row.Key.Key != "" {
+			ofKey[it.Row.Key] = ranks[it]
+		}
+	}
+	rank := func(it *buffer.Item) uint64 { return max(ranks[it], ofKey[it.Row.Key]) }
+	compare := func(a, b *buffer.Item) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(failing[a.Row.Key], failing[b.Row.Key]))
+	}
+	slices.SortStableFunc(items, compare)
+	untried := map[*destinations.Destination][]*buffer.Item{}
+	for _, it := range items {
+		d := it.Dest
+		r, head := ranks[it]
+		searching := d.FailedAgain() && (errclass.IsAmbiguous(d.Judge.Cause()) || d.WorthSearching())
+		some := untried[d]
+		asGoodAsFirst := some == nil || compare(some[0], it) == 0
+		untriedHead := head && r == 0
+		if searching && untriedHead && asGoodAsFirst {
+			untried[d] = append(some, it)
+		}
+	}
+	for d, some := range untried {
+		probe := some[d.Judge.PickProbe(len(some))]
+		first, at := slices.IndexFunc(items, func(it *buffer.Item) bool { return it.Dest == d }), slices.Index(items, probe)
+		copy(items[first+1:], items[first:at])
+		items[first] = probe
+	}
+}

@@ -1,0 +1,172 @@
+// Package destinations knows where events go, and whether they may go there now. It owns the topics
+// and destinations that a database's events have led to, each destination's circuit breaker, the
+// pauses, and the relay's rate limit. A destination that fails affects no other. It holds no rows.
+package destinations
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/admit"
+	"github.com/postrider/postrider/relay/internal/errclass"
+	"github.com/postrider/postrider/relay/internal/judge"
+	"github.com/postrider/postrider/relay/internal/lanes"
+	"github.com/postrider/postrider/relay/internal/mask"
+)
+
+// Destination is a failure domain: a subject, a queue or a URL of one broker. The [Router] creates it.
+type Destination struct {
+	ID         string // unique within the router
+	Name       string
+	Branch     string // whose copies it gets, if any
+	BrokerName string
+	Outlet     *Outlet
+
+	// These rules keep their state here, so that it is forgotten with the destination.
+	Judge    judge.Judge[EventRef] // its circuit, and which events are at fault
+	Outage   lanes.Probe           // what other relays are told of an outage
+	Load     admit.Load
+	Flow     admit.Flow
+	Ramp     admit.Ramp
+	Sizer    admit.Sizer
+	Pace     admit.RetryPace
+	Window   admit.Window // only of a [driver.Queuer]
+	Splitter admit.Splitter
+
+	lastTopic *Topic // the last topic that was routed to it
+	dynamic   bool
+	private   bool // its name may contain a key
+	fixed     bool // it is the only destination of a known topic
+	queued    int
+	inTurn    bool // it is in its outlet's line
+	excluded  bool
+
+	accepted time.Time
+	causeLog causeLog
+	probed   driver.RowID
+	warned   time.Time // when the log last said that some events fail
+	resumed  time.Time
+}
+
+// EventRef identifies an event across fetches.
+type EventRef struct {
+	ID         driver.RowID
+	EventID    [16]byte
+	Generation int
+	Key        driver.Key
+}
+
+const (
+	// drainTries is how often a Drain retries a destination or an event that fails without a refusal.
+	drainTries = 3
+	// drainWait bounds the pause, or the Retry-After of an event, for which a Drain waits.
+	drainWait = 2 * time.Second
+	// SearchRounds ends a search after about a minute if the errors themselves say that the receiver
+	// is unavailable. A search costs writes, and that is then almost certainly so.
+	SearchRounds = 10
+)
+
+// SafeName returns the name as a log may show it. A name that varies within a topic may contain a key.
+func (d *Destination) SafeName(redact mask.Redactor) string {
+	if d.private {
+		return redact.Key(d.Name)
+	}
+	return d.Name
+}
+
+// Dynamic reports whether its topic has other destinations too, so that a fetch cannot leave it out.
+func (d *Destination) Dynamic() bool { return d.dynamic }
+
+// Queued is the number of rows that wait for it in the buffer.
+func (d *Destination) Queued() int { return d.queued }
+
+// CountQueued is how the buffer changes that number.
+func (d *Destination) CountQueued(rows int) { d.queued += rows }
+
+// Excluded reports whether fetches leave its topics out because it has enough rows in the buffer.
+func (d *Destination) Excluded() bool { return d.excluded }
+
+// SetExcluded is how package fairness begins and ends that.
+func (d *Destination) SetExcluded(excluded bool) { d.excluded = excluded }
+
+// Accepted returns when it last accepted an event.
+func (d *Destination) Accepted() time.Time { return d.accepted }
+
+// Probed returns the highest row that has failed in the current outage.
+func (d *Destination) Probed() driver.RowID { return d.probed }
+
+// Resumed returns when an operator last ended its pause.
+func (d *Destination) Resumed() time.Time { return d.resumed }
+
+// idle reports whether nothing is known about a destination that must be remembered.
+func (d *Destination) idle() bool {
+	inUse := d.Load.Batches > 0 || d.queued > 0 || d.inTurn
+	return !inUse && !d.excluded && d.Judge.Idle(time.Now())
+}
+
+// IsClosed reports whether the circuit is closed, which is its healthy state.
+func (d *Destination) IsClosed() bool { return d.Judge.State() == judge.Closed }
+
+// IsOpen reports whether the circuit is open, so that nothing is sent.
+func (d *Destination) IsOpen() bool { return d.Judge.State() == judge.Open }
+
+// IsHalfOpen reports whether the destination is being probed.
+func (d *Destination) IsHalfOpen() bool { return d.Judge.State() == judge.HalfOpen }
+
+// IsDown reports whether operators are told of an outage. A circuit stays half-open if its events
+// were cancelled, so a destination stops counting once a recovery probe has met no failure.
+func (d *Destination) IsDown() bool { return d.IsOpen() || d.IsHalfOpen() && !d.Outage.Recovered() }
+
+// Unproven reports whether a destination has not answered yet, or not since it failed.
+func (d *Destination) Unproven() bool { return !d.IsClosed() || d.Sizer.Size() == 0 }
+
+// FailedAgain reports whether a destination has also failed when it was probed.
+func (d *Destination) FailedAgain() bool { return d.Judge.Pauses() > 1 }
+
+// Hangs reports whether the cause of the outage is a timeout.
+func (d *Destination) Hangs() bool { return errors.Is(d.Judge.Cause(), context.DeadlineExceeded) }
+
+// WorthWaiting reports whether a Drain waits for a circuit: only for its first short pauses.
+func (d *Destination) WorthWaiting() bool {
+	return d.IsOpen() && d.Judge.Pauses() <= drainTries && time.Until(d.Judge.Until()) < drainWait
+}
+
+// WorthSearching reports whether to look for events that pass behind those that were read. A
+// receiver can fail for more consecutive events than one read shows, and then seems to be down.
+func (d *Destination) WorthSearching() bool {
+	doubtful := errclass.IsAmbiguous(d.Judge.Cause()) || !d.Judge.Asked() && d.Judge.Pauses() <= SearchRounds
+	return doubtful && !d.Hangs() && !d.IsClosed()
+}
+
+// NextRequest returns from when a [driver.Queuer] may get another request. It reports false if one must
+// return first. single says that requests should go one at a time, unless they are slow.
+func (d *Destination) NextRequest(single bool) (at time.Time, ok bool) {
+	return d.Window.NextStart(d.Load.Batches, single), d.Load.Batches < d.Outlet.Concurrency
+}
+
+// Contended reports whether retries would take places that first attempts have just used. The
+// destinations of a [driver.Queuer] may share their places, as the URLs of one host do.
+func (d *Destination) Contended(now time.Time) bool {
+	return d.Load.Contended(now) || d.Outlet.PerEvent() && d.Outlet.brokerLoad.Contended(now)
+}
+
+// Start counts a batch that begins.
+func (d *Destination) Start(retries bool, now time.Time) {
+	d.Load.Start(retries, now)
+	d.Window.Start(now)
+}
+
+// LearnRequest takes the result of a request to a [driver.Queuer]. While first tries are sent, only their
+// failures show an overload. Retries get every other place of a small window, and would keep it small.
+func (d *Destination) LearnRequest(err error, retry bool, took time.Duration) {
+	if errclass.Postponed(err) || !d.IsClosed() {
+		return
+	}
+	if err == nil || errclass.Refused(err) || d.Judge.FailuresLast() {
+		d.Window.Answered(took, d.Outlet.Concurrency)
+	} else if !retry || !d.Load.Contended(time.Now()) {
+		d.Window.Failed()
+	}
+}

@@ -1,0 +1,111 @@
+package destinations
+
+import (
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/admit"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
+)
+
+// Outlet is what a batch is sent to: one destination, or all destinations of a [driver.Mixer].
+type Outlet struct {
+	Broker driver.Broker
+	Query  string // that resolves the payloads of its events
+	// Concurrency is that of a [driver.Queuer], and 0 for other brokers.
+	Concurrency int
+
+	waiting    []*Destination // in the order of their turns
+	inRotation bool
+
+	load       admit.Load
+	brokerLoad *admit.Load // shared by all outlets of its broker
+	took       time.Duration
+}
+
+// PerEvent reports whether each batch holds one event, so that its result waits for no other.
+func (o *Outlet) PerEvent() bool { return o.Concurrency > 0 }
+
+// Sink returns "" for an outlet whose batches go to a broker.
+func (o *Outlet) Sink() routing.Sink {
+	s, _ := o.Broker.(routing.Sink)
+	return s
+}
+
+// Waiting is the number of destinations that wait for a turn.
+func (o *Outlet) Waiting() int { return len(o.waiting) }
+
+// FirstAttempts is the number of batches in flight that hold no retries.
+func (o *Outlet) FirstAttempts() int { return o.load.Batches - o.load.Retries }
+
+// Start counts a batch that begins.
+func (o *Outlet) Start(retries bool, now time.Time) {
+	o.load.Start(retries, now)
+	o.brokerLoad.Start(retries, now)
+}
+
+// End counts a batch that has returned or was withdrawn.
+func (o *Outlet) End(retries bool, now time.Time) {
+	o.load.End(retries, now)
+	o.brokerLoad.End(retries, now)
+}
+
+// Took returns how long the last batch took.
+func (o *Outlet) Took() time.Duration { return o.took }
+
+// NoteTook records that time.
+func (o *Outlet) NoteTook(took time.Duration) { o.took = took }
+
+// Rotation owns the round-robin order of the outlets, and of the destinations of each outlet. Its
+// zero value is empty.
+type Rotation struct {
+	outlets []*Outlet // those with a waiting destination
+}
+
+// Reset ends all turns.
+func (r *Rotation) Reset() {
+	for _, o := range r.outlets {
+		for _, d := range o.waiting {
+			d.inTurn = false
+		}
+		o.waiting, o.inRotation = nil, false
+	}
+	r.outlets = nil
+}
+
+// Add gives a destination a turn, unless it waits for one already.
+func (r *Rotation) Add(d *Destination) {
+	if d.inTurn {
+		return
+	}
+	d.inTurn = true
+	d.Outlet.waiting = append(d.Outlet.waiting, d)
+	if !d.Outlet.inRotation {
+		d.Outlet.inRotation = true
+		r.outlets = append(r.outlets, d.Outlet)
+	}
+}
+
+// Next removes and returns the destination of an outlet whose turn it is.
+func (r *Rotation) Next(o *Outlet) *Destination {
+	d := o.waiting[0]
+	o.waiting, d.inTurn = o.waiting[1:], false
+	return d
+}
+
+// Round visits each outlet that has waiting destinations. Each round begins with another outlet.
+func (r *Rotation) Round(visit func(*Outlet)) {
+	for i := 0; i < len(r.outlets); i++ {
+		o := r.outlets[i]
+		visit(o)
+		if len(o.waiting) == 0 {
+			o.inRotation = false
+			r.outlets = slices.Delete(r.outlets, i, i+1)
+			i--
+		}
+	}
+	if len(r.outlets) > 1 {
+		r.outlets = append(r.outlets[1:], r.outlets[0])
+	}
+}

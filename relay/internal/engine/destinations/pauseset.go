@@ -1,0 +1,64 @@
+package destinations
+
+import (
+	"slices"
+
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/naming"
+)
+
+// PauseSet has the time at which each pause began, in microseconds. A set is never changed, so
+// other goroutines may read it.
+type PauseSet map[Pause]int64
+
+// Pause names what is paused, as a [driver.Control] does.
+type Pause struct{ Kind, Name string }
+
+func (p Pause) String() string {
+	if p.Kind == "topic" || p.Kind == driver.ControlBranch {
+		return naming.TopicLabel(p.Name)
+	}
+	return p.Kind + " " + p.Name
+}
+
+func (s PauseSet) has(kind, name string) bool {
+	_, ok := s[Pause{kind, name}]
+	return ok
+}
+
+// Topic reports whether a topic is paused. The pause of a topic holds its copies too. The pause
+// of a branch holds its rows under all their names, so that a rename ends no pause.
+func (s PauseSet) Topic(t *routing.Topic) bool {
+	switch {
+	case len(s) == 0:
+		return false
+	case s.has("topic", t.Base) || t.Schema != "" && s.has("topic", naming.EverySchema+t.Written):
+		return true
+	case t.Branch != "" && (s.has("topic", t.Name) || s.branch(t, t.Branch)):
+		return true
+	case t.Route == nil:
+		return false
+	}
+	paused := func(name string) bool { return name != "" && s.branch(t, name) }
+	return paused(t.Route.Rule.Owner) || slices.ContainsFunc(t.Route.Given.Formerly, paused)
+}
+
+// branch reports whether a branch is paused for a topic, or for all topics.
+func (s PauseSet) branch(t *routing.Topic, name string) bool {
+	scopes := []string{t.Base, ""}
+	if t.Schema != "" {
+		scopes = append(scopes, naming.EverySchema+t.Written, naming.EverySchema, naming.SchemaPrefix(t.Schema))
+	}
+	return slices.ContainsFunc(scopes, func(scope string) bool { return s.has(driver.ControlBranch, naming.CopyTopic(scope, name)) })
+}
+
+// Destination reports whether a destination is paused, by its name alone or together with its broker's.
+func (s PauseSet) Destination(broker, name string) bool {
+	if len(s) == 0 || broker == "" {
+		return false
+	}
+	return s.has("destination", name) || s.has("destination", fullName(broker, name))
+}
+
+func fullName(broker, destination string) string { return broker + "/" + destination }

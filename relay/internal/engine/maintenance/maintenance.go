@@ -1,0 +1,153 @@
+// Package maintenance owns the background work on an outbox, and runs one task at a time. It writes
+// the pauses that destinations have asked for, promotes scheduled rows that are due, does the store's
+// housekeeping, measures the tables and asks for floors.
+//
+// The owner of lane 0 does the housekeeping, so that one relay cleans up at a time.
+package maintenance
+
+import (
+	"context"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/adapter"
+	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/cadence"
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
+	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/eventloop"
+	"github.com/postrider/postrider/relay/internal/engine/membership"
+	"github.com/postrider/postrider/relay/internal/engine/poll"
+)
+
+// Maintenance is the background work of one run.
+type Maintenance struct {
+	*env.Env
+	store  *adapter.Store
+	lease  *membership.Lease
+	pauses *destinations.Pauses
+	poller *poll.Poller
+	disk   *DiskGauge
+
+	running  bool
+	promote  bool
+	nextKeep time.Time
+	stoodIn  bool // the last housekeeping was done without lane 0
+}
+
+// New returns the maintenance of a store.
+func New(store *adapter.Store, lease *membership.Lease, pauses *destinations.Pauses, poller *poll.Poller, disk *DiskGauge) *Maintenance {
+	return &Maintenance{Env: lease.Env, store: store, lease: lease, pauses: pauses, poller: poller, disk: disk}
+}
+
+// Running reports whether a task is in flight.
+func (m *Maintenance) Running() bool { return m.running }
+
+const (
+	promoteRows = 1000
+	keepEvery   = 10 * time.Second
+)
+
+// The kinds of work for [env.Health]. Housekeeping checks more than the other tasks do, such as that all
+// tables exist, so their success does not end its error.
+const (
+	housekeeping = "housekeeping"
+	otherTask    = "maintenance"
+)
+
+// Reset forgets the task in flight, after a change of the server.
+func (m *Maintenance) Reset() {
+	m.running, m.promote, m.nextKeep, m.stoodIn = false, false, time.Time{}, false
+}
+
+// PromoteSoon is told that scheduled rows are due.
+func (m *Maintenance) PromoteSoon() { m.promote = true }
+
+// Step starts the most urgent task that is due.
+func (m *Maintenance) Step(now time.Time) {
+	switch {
+	case m.running || m.Loop.Stopping():
+	case !m.lease.Serves():
+		m.StepHousekeeping(now)
+	case m.pauses.Requested():
+		write := m.pauses.TakeRequested()
+		m.run(otherTask, func(ctx context.Context) (func(), error) {
+			return func() { m.poller.ReadAgain(cadence.FetchAwaited) }, write(ctx)
+		})
+	case m.promote:
+		m.promote = false
+		m.run(otherTask, func(ctx context.Context) (func(), error) {
+			n, err := m.store.Promote(ctx, promoteRows)
+			return func() {
+				m.poller.ReadAgain(cadence.RowsAdded)
+				m.promote = n == promoteRows
+			}, err
+		})
+	case m.Loop.Reached(m.nextKeep, now):
+		m.StepHousekeeping(now)
+	default:
+		m.stepFloors(now)
+	}
+}
+
+// StepHousekeeping starts a piece of housekeeping, if that is due and this relay's task.
+func (m *Maintenance) StepHousekeeping(now time.Time) {
+	if m.running {
+		return
+	}
+	standsIn := m.lease.StandsIn(now)
+	if m.stoodIn && !standsIn { // it may never do housekeeping again, so nothing else would clear these
+		m.stoodIn = false
+		m.Health.NoteFindings(nil)
+		m.Health.Succeeded(housekeeping)
+	}
+	if !m.lease.Serves() && !standsIn || !m.Loop.Reached(m.nextKeep, now) {
+		return
+	}
+	m.nextKeep, m.stoodIn = now.Add(backoff.JitterDown(keepEvery)), standsIn
+	if !m.lease.OwnsLane(0) && !standsIn {
+		m.Health.NoteFindings(nil)
+		return
+	}
+	if m.Loop.IsDrain() { // a Drain ends between two pieces, however long they take
+		m.nextKeep = m.nextKeep.Add(eventloop.MaintenanceTimeout)
+	}
+	m.run(housekeeping, func(ctx context.Context) (func(), error) {
+		m.disk.measure(ctx) // also if housekeeping fails, because the tables grow then
+		kept, err := m.store.Keep(ctx)
+		return func() {
+			m.Health.Succeeded(otherTask) // it may never run again
+			m.Metrics.Kept.Add(kept.Removed)
+			m.Health.NoteFindings(kept.Findings)
+			if kept.More {
+				m.nextKeep = time.Now().Add(100 * time.Millisecond)
+			}
+		}, err
+	})
+}
+
+func (m *Maintenance) stepFloors(now time.Time) {
+	at, wanted := m.poller.Floors().NextRequest()
+	if m.store.Floorer == nil || !wanted || !m.Loop.Reached(at, now) {
+		return
+	}
+	q, proven := m.poller.Floors().Request(m.lease.LanesToFetch(), m.lease.Readers(), now)
+	m.run(otherTask, func(ctx context.Context) (func(), error) {
+		lowest, upTo, err := m.store.Floorer.Floors(ctx, q)
+		return func() { proven(lowest, upTo) }, err
+	})
+}
+
+// run starts a task. If the task succeeds, the loop calls the function that it returns.
+func (m *Maintenance) run(work string, task func(context.Context) (func(), error)) {
+	m.running = true
+	m.Loop.Query(eventloop.MaintenanceTimeout, func(ctx context.Context) func() {
+		then, err := task(ctx)
+		return func() {
+			m.running = false
+			m.Health.Note(work, err)
+			if err == nil {
+				then()
+			}
+		}
+	})
+}

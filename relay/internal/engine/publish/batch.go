@@ -1,0 +1,40 @@
+package publish
+
+import (
+	"slices"
+
+	"github.com/postrider/postrider/relay/internal/engine/buffer"
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
+)
+
+// Batch is one call of [driver.Broker.Publish].
+type Batch struct {
+	Outlet *destinations.Outlet
+	Items  []*buffer.Item
+
+	began      uint64 // the breaker's count of calls at its start
+	probe      bool   // it probes a destination that is down
+	resolution *Resolution
+}
+
+// Add appends events.
+func (b *Batch) Add(items ...*buffer.Item) { b.Items = append(b.Items, items...) }
+
+// Remove takes the events that match out of a batch that has not begun.
+func (b *Batch) Remove(match func(*buffer.Item) bool) { b.Items = slices.DeleteFunc(b.Items, match) }
+
+// Begin is told that the batch is sent now. probe says that a destination of it is half-open.
+func (b *Batch) Begin(breaker *destinations.Breaker, probe bool) {
+	b.began, b.probe = breaker.Calls(), probe
+}
+
+// Resolution returns nil if the payloads are those of the rows.
+func (b *Batch) Resolution() *Resolution { return b.resolution }
+
+// Singles returns a batch for each event.
+func (b *Batch) Singles() (all []*Batch) {
+	for _, it := range b.Items {
+		all = append(all, &Batch{Outlet: b.Outlet, Items: []*buffer.Item{it}, resolution: b.resolution})
+	}
+	return all
+}

@@ -1,0 +1,61 @@
+package readiness
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
+)
+
+// doubt is a reason for which a relay is not ready.
+type doubt struct {
+	broker string // whose first answer ends the doubt; "" for a destination
+	proven bool   // otherwise the evidence is still awaited
+	err    error
+}
+
+// Doubts passes the doubts of one database to other goroutines. It outlives a run.
+type Doubts struct {
+	list atomic.Pointer[[]doubt] // nil until the other relays have been asked
+}
+
+// replace reports whether the new doubts are the first that are proven.
+func (d *Doubts) replace(list []doubt) (first bool) {
+	before := d.proven()
+	d.list.Store(&list)
+	return before == nil && d.proven() != nil
+}
+
+func (d *Doubts) proven() error {
+	if list := d.list.Load(); list != nil {
+		if i := slices.IndexFunc(*list, func(x doubt) bool { return x.proven }); i >= 0 {
+			return (*list)[i].err
+		}
+	}
+	return nil
+}
+
+// Unready returns why a database keeps the relay from being ready. One that cannot be opened tells
+// nothing about other relays, and so does not. shared says that its store has leases.
+func (d *Doubts) Unready(checks *BrokerChecks, health *env.Health, routes routing.Table, shared bool) error {
+	unreached := func(broker string) bool {
+		s := checks.state(broker, time.Time{})
+		return !s.Reached && !s.failingSince.IsZero()
+	}
+	if list := d.list.Load(); list != nil {
+		for _, x := range *list {
+			if x.broker == "" || unreached(x.broker) {
+				return x.err
+			}
+		}
+		return nil
+	}
+	doubtful := health.Opened() || slices.ContainsFunc(routes.Brokers(), unreached)
+	if shared && doubtful && health.Unopened() == nil {
+		return errors.New("the other relays have not been asked yet")
+	}
+	return nil
+}

@@ -1,0 +1,169 @@
+package resend
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/adapter"
+	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/eventloop"
+	"github.com/postrider/postrider/relay/internal/engine/membership"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
+)
+
+// Group runs a resender for each [driver.Locator] that a database's routes use. It is safe for concurrent use.
+type Group struct {
+	*env.Env
+	cfg      Settings
+	archiver driver.Archiver // nil if the store is none
+	plans    *routing.Plans
+	balancer *membership.Balancer
+	events   Events
+	pauses   Pauses
+
+	mu      sync.Mutex
+	ctx     context.Context //nolint:containedctx // the parent of what a reload adds
+	all     map[string]*resender
+	running sync.WaitGroup
+}
+
+// Settings are those of the relay, and the outbox whose history is read.
+type Settings struct {
+	Lease, PublishTimeout, DrainTimeout time.Duration
+	Outbox                              routing.Outbox
+}
+
+// Events are called in the loop.
+type Events interface {
+	// Flush reports whether a broker's batches from before a time have returned. It then arranges
+	// for done to be called when their outcomes have committed.
+	Flush(broker string, before time.Time, done func()) bool
+	// Resending is called during a repetition of a Drain, which must not give up on the events that wait for it.
+	Resending()
+}
+
+// New returns a group that has not started.
+func New(cfg Settings, archiver driver.Archiver, plans *routing.Plans, balancer *membership.Balancer, events Events) *Group {
+	return &Group{Env: balancer.Env, cfg: cfg, archiver: archiver, plans: plans, balancer: balancer, events: events}
+}
+
+// Pauses returns the group's copy of the pauses.
+func (g *Group) Pauses() *Pauses { return &g.pauses }
+
+// Start keeps the resenders running until stop is called, because batches need them while the
+// relay drains. stop makes their last rounds, and returns the errors that fail a Drain.
+func (g *Group) Start(ctx context.Context) (stop func() error) {
+	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	g.ctx, g.all = background, map[string]*resender{}
+	g.Metrics.InboxGaps.Store(0)
+	g.Gain()
+	return func() error {
+		g.mu.Lock()
+		cancel()
+		all := slices.Collect(maps.Values(g.all))
+		g.mu.Unlock()
+		g.running.Wait()
+		if g.Loop.IsDrain() {
+			return lastRounds(ctx, all)
+		}
+		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(g.cfg.PublishTimeout, g.cfg.DrainTimeout))
+		defer cancel()
+		_ = lastRounds(last, all) // they have logged their errors
+		return nil
+	}
+}
+
+func lastRounds(ctx context.Context, all []*resender) error {
+	errs := make([]error, len(all))
+	var rounds sync.WaitGroup
+	for i, r := range all {
+		rounds.Go(func() { errs[i] = r.last(ctx) })
+	}
+	rounds.Wait()
+	return errors.Join(errs...)
+}
+
+// of returns the resender of a route's broker, or nil if it needs none.
+func (g *Group) of(rt *routing.Route) *resender {
+	if l, ok := rt.Adapter.(driver.Locator); !ok || !l.Moves() {
+		return nil
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	name := rt.Broker
+	if r := g.all[name]; r != nil {
+		return r
+	}
+	var archive driver.Archive = noArchive{}
+	if g.archiver != nil {
+		archive = g.archiver.Archive()
+	}
+	r := &resender{Group: g, name: name, logger: g.Log.With("broker", name), archive: archive, gate: newGate(), unkept: g.Metrics.HistoryLost()}
+	g.all[name] = r
+	if g.ctx.Err() == nil {
+		g.running.Go(func() { r.run(g.ctx) })
+	}
+	return r
+}
+
+// Gain is told that the relay has got lanes, whose last events may be on another server.
+func (g *Group) Gain() {
+	for _, rt := range g.plans.Latest().Routes {
+		if r := g.of(rt); r != nil {
+			r.gate.gain()
+		}
+	}
+}
+
+// Publish hands events to the broker of their route. rows are those from which they were made.
+func (g *Group) Publish(ctx context.Context, rt *routing.Route, b driver.Broker, rows []*driver.Row, events []driver.Event) []error {
+	r := g.of(rt)
+	if r == nil {
+		return adapter.Publish(ctx, b, events)
+	}
+	keys, lowest := make([]driver.Key, len(rows)), int64(math.MaxInt64)
+	for i, row := range rows {
+		keys[i], lowest = row.Key, min(lowest, r.archive.Position(row.Ref))
+	}
+	return r.gate.publish(ctx, b, events, keys, lowest)
+}
+
+// settled waits until the outcomes of a broker's batches so far have committed. Competing claims
+// keep no order between claims, and need no such wait.
+func (g *Group) settled(ctx context.Context, broker string) error {
+	ctx, cancel := context.WithTimeout(ctx, eventloop.SettleTimeout)
+	defer cancel()
+	before, done := time.Now(), make(chan struct{})
+	for asked := false; g.Loop.Serving(); {
+		if !asked {
+			g.Loop.Call(ctx, func() { asked = g.events.Flush(broker, before, func() { close(done) }) })
+		}
+		select {
+		case <-done:
+			return nil
+		case <-time.After(10 * time.Millisecond):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// noArchive stands in for the archive of a store that is no [driver.Archiver].
+type noArchive struct{}
+
+func (noArchive) Update(context.Context, string, func(string, time.Time) string) error {
+	return errors.ErrUnsupported
+}
+
+func (noArchive) Position(driver.Ref) int64 { return 0 }
+
+func (noArchive) Recall(context.Context, driver.RecallQuery, func(driver.Row) error) (string, error) {
+	return "this kind of store cannot read its history", nil
+}

@@ -1,0 +1,128 @@
+package settle
+
+import (
+	"slices"
+
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/buffer"
+	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/errclass"
+)
+
+// Outcomes are written together, in one settlement.
+type Outcomes struct {
+	delivered []*buffer.Item
+	untaken   []*buffer.Item // to be dropped, because no branch takes them; their batch releases them
+	marks     []driver.Mark
+	dead      []driver.Death
+}
+
+// Delivered is the number of events that a broker has accepted.
+func (o *Outcomes) Delivered() int { return len(o.delivered) }
+
+// Dead is the number of dead letters.
+func (o *Outcomes) Dead() int { return len(o.dead) }
+
+// Len is the number of all outcomes.
+func (o *Outcomes) Len() int { return len(o.delivered) + len(o.untaken) + len(o.marks) + len(o.dead) }
+
+// Deliver adds an event that was accepted.
+func (o *Outcomes) Deliver(it *buffer.Item) { o.delivered = append(o.delivered, it) }
+
+func isDropped(it *buffer.Item) bool { return it.Queue.Topic.Route.Adapter == routing.Drops }
+
+// sentAndDropped returns the rows that leave for the history, by what has become of them.
+func (o *Outcomes) sentAndDropped() (sent, dropped []*buffer.Item) {
+	if !slices.ContainsFunc(o.delivered, isDropped) {
+		return o.delivered, o.untaken
+	}
+	dropped = slices.Clone(o.untaken)
+	for _, it := range o.delivered {
+		if isDropped(it) {
+			dropped = append(dropped, it)
+		} else {
+			sent = append(sent, it)
+		}
+	}
+	return sent, dropped
+}
+
+// Add adds a mark or a dead letter.
+func (o *Outcomes) Add(v buffer.Verdict) {
+	if v.Death != nil {
+		o.dead = append(o.dead, *v.Death)
+		return
+	}
+	m := v.Mark
+	m.Error = errclass.CleanText(m.Error, errclass.MaxErrorBytes)
+	o.marks = append(o.marks, m)
+}
+
+// unmark drops the marks of a row.
+func (o *Outcomes) unmark(id driver.RowID) {
+	o.marks = slices.DeleteFunc(o.marks, func(m driver.Mark) bool { return m.ID == id })
+}
+
+// forgetDead drops the dead letters after a lost lease: the lanes' new owner decides about those events.
+func (o *Outcomes) forgetDead() { o.dead = nil }
+
+// split keeps the first n delivered rows, and returns the others.
+func (o *Outcomes) split(n int) Outcomes {
+	n = min(n, len(o.delivered))
+	rest := append([]*buffer.Item(nil), o.delivered[n:]...)
+	o.delivered = o.delivered[:n]
+	return Outcomes{delivered: rest}
+}
+
+// Settlement returns the outcomes as a store takes them.
+func (o *Outcomes) Settlement(fence driver.Fence) driver.Settlement {
+	s := driver.Settlement{Fence: fence, Marks: lastMarks(o.marks), Dead: o.dead, Delivered: make([]driver.Ref, len(o.delivered))}
+	for i, it := range o.delivered {
+		s.Delivered[i] = it.Row.Ref
+	}
+	for _, it := range o.untaken {
+		s.Delivered = append(s.Delivered, it.Row.Ref)
+	}
+	_, dropped := o.sentAndDropped()
+	for _, it := range dropped {
+		s.Dropped = append(s.Dropped, it.Row.Ref)
+	}
+	return s
+}
+
+// lastMarks keeps only the last mark of each row. A statement that names a row twice may apply either.
+func lastMarks(marks []driver.Mark) []driver.Mark {
+	if len(marks) < 2 {
+		return marks
+	}
+	at := make(map[driver.RowID]int, len(marks))
+	out := marks[:0:0]
+	for _, m := range marks {
+		if i, ok := at[m.ID]; ok {
+			out[i] = m
+			continue
+		}
+		at[m.ID] = len(out)
+		out = append(out, m)
+	}
+	return out
+}
+
+// Count records outcomes that have committed. postponed is the number of dead letters that the store
+// has held for a retry instead.
+func (o *Outcomes) Count(m *env.Metrics, result driver.Settled, postponed int) {
+	sent, dropped := o.sentAndDropped()
+	held := postponed
+	for i := range o.marks {
+		if how := o.marks[i].Held; how == driver.HeldRetry || how == driver.HeldBlocked {
+			held++
+		}
+	}
+	m.Drains.Left(rowsOf(o.delivered))
+	m.Committed(rowsOf(sent), rowsOf(dropped), held, len(o.dead)-postponed, result)
+}
+
+func rowsOf(items []*buffer.Item) env.Rows {
+	return env.Rows{Len: len(items), At: func(i int) *driver.Row { return &items[i].Row }}
+}
