@@ -4,7 +4,7 @@ import (
 	"net/url"
 	"testing"
 
-	"github.com/postrider/postrider/internal/sql/schemachoice"
+	"github.com/postrider/postrider/internal/conn/schemachoice"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/sql/schemachoice"
+	"github.com/postrider/postrider/internal/conn/schemachoice"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

@@ -16,7 +16,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/sql/schemachoice"
+	"github.com/postrider/postrider/internal/conn/schemachoice"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/avro/schemaregistry"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
-	"github.com/postrider/postrider/internal/sql/schemachoice"
+	"github.com/postrider/postrider/internal/conn/schemachoice"
 	"github.com/postrider/postrider/relay"
 )
 

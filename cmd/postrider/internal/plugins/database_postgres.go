@@ -17,12 +17,12 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins/pgconnector"
+	"github.com/postrider/postrider/internal/conn/schemachoice"
 	"github.com/postrider/postrider/internal/conn/switchover"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/sql/pgcatalog"
 	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/internal/sql/pgtext"
-	"github.com/postrider/postrider/internal/sql/schemachoice"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
