@@ -11,13 +11,20 @@ help: ## show this list
 deps: ## install all servers and tools, or with AREA=kafka only that area's
 	@needs=$(if $(AREA),$$(scripts/area.sh needs $(AREA)),all) && scripts/deps.sh cc $$needs
 
-demo: ## build and run the demonstration, which needs no server
-	go run ./cmd/postrider demo $(ARGS)
+# No target for this machine has a flag that changes how packages compile. So the demo, the quick
+# tests, pip, npm and a plain "go install" share Go's cache. The compiler and the linker are faster
+# with less garbage collection.
+BUILD = GOGC=400 GOMEMLIMIT=2GiB go build -o bin/postrider
 
-test: ## run the tests that need only Go, or with AREA=kafka all tests of that area (scripts/areas.txt)
+demo: ## build and run the demonstration, which needs no server
+	@echo "Compiling Postrider. The first time, this takes about four minutes on two cores."
+	@$(BUILD) -ldflags "-s -w" ./cmd/postrider
+	@bin/postrider demo $(ARGS)
+
+test: ## run the quick tests, which need only Go, or with AREA=kafka all tests of that area (scripts/areas.txt)
 	@scripts/test.sh $(if $(AREA),area $(AREA),quick) $(ARGS)
 
-test-servers: ## after "make test", run what CI adds: real servers, and the engine under the race detector
+test-servers: ## after "make test", run what CI adds: real servers, the long simulations, and the engine under the race detector
 	@scripts/test.sh servers $(ARGS)
 
 test-race: ## run every test outside the soak, most of them under the race detector
@@ -90,8 +97,8 @@ site-check: site ## also test the programs that build the site
 fmt: ## format all code the way lint wants it
 	@scripts/lint.sh fmt
 
-build: ## build bin/postrider
-	CGO_ENABLED=0 go build -trimpath -tags grpcnotrace -ldflags "-X main.commit=$$(git rev-parse HEAD 2>/dev/null)" -o bin/postrider ./cmd/postrider
+build: ## build bin/postrider; with CGO_ENABLED=0 it is static
+	$(BUILD) -ldflags "-X main.commit=$$(git rev-parse HEAD 2>/dev/null)" ./cmd/postrider
 
 cross: ## build for linux, darwin and windows on amd64 and arm64 (or PLATFORMS="windows/amd64 …")
 	@scripts/cross.sh $(or $(CROSS),$(PLATFORMS))

@@ -33,8 +33,8 @@ publish() { git -C "$tmp/origin.git" fetch -q --update-shallow "$PWD" +HEAD:refs
 
 # as_user COMMAND... runs a command outside the workspace, with our module path
 # pointing at the origin. Other modules come from the shared cache or GOPROXY.
-# CGO_ENABLED=0 and -trimpath match "make build" and "make package", so that all
-# of them share most compiled dependencies in the build cache.
+# CGO_ENABLED=0 and -trimpath match "make package", so that both
+# share most compiled dependencies in the build cache.
 as_user() (
 	n=${GIT_CONFIG_COUNT:-0} owner=${root%/*}
 	exec env GIT_CONFIG_COUNT=$((n + 1)) \

@@ -22,7 +22,7 @@ from flit_core import buildapi
 
 ROOT = (Path(__file__).parent / "../../..").resolve()
 
-# The command is static, so one wheel serves glibc and musl. Go itself requires macOS 12.
+# The packaged command is static, so one wheel serves glibc and musl. Go itself requires macOS 12.
 TAGS = {
     "linux/amd64": "manylinux_2_17_x86_64.musllinux_1_1_x86_64",
     "linux/arm64": "manylinux_2_17_aarch64.musllinux_1_1_aarch64",
@@ -50,9 +50,10 @@ def _complete(library: Path) -> Path:
     go, source = shutil.which("go"), ROOT / "cmd" / "postrider"
     if not go or not source.is_dir() or os.environ.get("SKIP_POSTRIDER_COMMAND"):
         return library
-    # The flags are those of "make build", so that both use the same compiled packages.
-    build = [go, "build", "-trimpath", "-tags", "grpcnotrace", "-ldflags", "-s -w"]
-    env = {**os.environ, "CGO_ENABLED": "0", "GOOS": "", "GOARCH": "", "GOWORK": str(ROOT / "go.work")}
+    # The flags are those of "make demo", so that both use the same compiled packages.
+    build = [go, "build", "-ldflags", "-s -w"]
+    faster = {"GOGC": "400", "GOMEMLIMIT": "2GiB"}
+    env = {**faster, **os.environ, "GOOS": "", "GOARCH": "", "GOWORK": str(ROOT / "go.work")}
     with tempfile.TemporaryDirectory() as temporary:
         binary = Path(temporary, "postrider")
         if subprocess.run([*build, "-o", binary], cwd=source, env=env).returncode != 0:

@@ -50,16 +50,16 @@ function compile() {
 }
 
 /**
- * The flags are those of "make build", so that both use the same compiled packages.
+ * The flags are those of "make demo", so that both use the same compiled packages.
  * @returns {boolean} whether bin has the command of this source
  */
 function buildCommand() {
   if (process.env.SKIP_POSTRIDER_COMMAND) return false;
   // The folder names the platform, because the library may be packed or copied for another.
   const binary = resolve("bin", `${process.platform}-${process.arch}`, process.platform === "win32" ? "postrider.exe" : "postrider");
-  const { status, error } = spawnSync("go", ["build", "-trimpath", "-tags", "grpcnotrace", "-ldflags", "-s -w", "-o", binary], {
+  const { status, error } = spawnSync("go", ["build", "-ldflags", "-s -w", "-o", binary], {
     cwd: "../../cmd/postrider",
-    env: { ...process.env, CGO_ENABLED: "0", GOOS: "", GOARCH: "", GOWORK: resolve("../../go.work") },
+    env: { GOGC: "400", GOMEMLIMIT: "2GiB", ...process.env, GOOS: "", GOARCH: "", GOWORK: resolve("../../go.work") },
     stdio: "inherit",
   });
   if (status !== 0 && !error) console.warn("warning: Go could not build the command, so this is only the library");
