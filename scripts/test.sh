@@ -1,8 +1,8 @@
 #!/bin/sh
 # Runs one tier of the tests. It installs nothing.
 #
-#   test.sh quick       all that needs only Go
-#   test.sh servers     what CI adds to quick: real servers, and the engine under the race detector
+#   test.sh quick       the quick tests, which need only Go
+#   test.sh servers     what CI adds to quick: real servers, the long simulations, and the engine under the race detector
 #   test.sh area AREA   one area of areas.txt, under the race detector
 #   test.sh all         everything but the soak, mostly under the race detector
 #
@@ -35,6 +35,14 @@ versions() {
 		echo "$list" | grep -v '^github.com/postrider/' | sort -u
 }
 
+# Linking a test program with the servers' clients takes longer than most packages' quick tests. So
+# quick leaves a package whose tests import testenv to CI, unless it is named here, the slowest first.
+always_quick='./cmd/postrider/internal/cli ./relay/scenariotest ./relay/modeltest ./store/sqlite ./cmd/postrider/internal/demo ./consumer .'
+quick_packages() {
+	list=$(go list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.TestImports}} {{.XTestImports}}{{end}}' work) &&
+		echo "$always_quick" && echo "$list" | grep -v '/internal/test/testenv[] ]' | cut -d' ' -f1
+}
+
 # Packages start in the order given. The slowest go first, so that they do not run alone at the end.
 slowest='./cmd/postrider/internal/test/chaos ./cmd/postrider/internal/cli ./store/adopted ./store/postgres ./relay/scenariotest ./relay/modeltest ./store/mysql ./store/sqlite'
 slowest=$slowest' ./internal/test/sdkjava ./internal/test/sdkpython ./internal/test/sdktypescript'
@@ -46,11 +54,6 @@ simulations=$simulations'|Takeover_WrongEvidence|CannotReachABrokerGives|APeerTh
 simulations=$simulations'|OnlyASlowKeysBacklog|Partial_MoreFailingKeys|Partial_ASearchInAnOutage|Partial_AReceiverThatRefusesBursts|Ambiguous_PoisonEventsUseUp|S72_EveryVectorOfOutcomes'
 simulations=$simulations'|Tenants_ManyBusyOnes|Tenants_ABacklogBeyond|Tenants_SkippedRowsStayInOrder'
 simulations=$simulations'|BusyKeysDelayNo|BusyKeysOfAFastBroker|S94_GonePausesTheURL|Concurrency_FailuresOnTheSameHost|Eviction_RowsAreNot'
-# CI also runs these without the race detector, under which it runs other tests of the same mechanisms.
-variations='RetryAfter_DelaysOnlyTheLimited|RetryAfter_OfOneInstance|Rollout_ABrokerThatIsDown|Rollout_TheLanesReturn|Resender_TheNextRelaySends'
-variations=$variations'|Branches_ASplitWaitsForTheSettlement|Branches_OneInTrouble|Expiry_AnOutageOrARefusal|Skipped_ALookThatTheStore'
-variations=$variations'|Tenants_AHealthyWait|Fleet_ARelayThatIsCutOff|HandlerCrash_UsesTheAttempts|S102_RecoveryBegins|Cancel_AnEventIsNotSentAfter'
-variations=$variations'|TheOneLaneGoesTo|RetryAfter_IsRespected|AwaitsItsCrashTest|BusyKeysAreHeldByWhole|Rollout_WithABrokerForEach|S25_OneOfTenRelays'
 # These count a database's work, or repeat a store's suite with other settings or columns. Only
 # their areas run them under the race detector.
 repetitions='^TestCost($|_)|S22_HotQueriesUse|^TestSuite_(S51_Empty|TimeZones|UnusualSettings|Latin1)'
@@ -59,23 +62,33 @@ repetitions=$repetitions'|^TestSuite_SQLite$/^(status|text_id|untouched)$|^TestS
 case $tier in
 quick)
 	unset POSTRIDER_SOAK
-	gotest "the tests that need only Go" env -short "$@" $slowest work
+	packages=$(quick_packages)
+	echo "Compiling and running the quick tests. On two cores, this takes about two minutes, and four the first time."
+	gotest "the quick tests" env -short "$@" $packages
+	finish
+	"$tiers" ran "$results"/*
+	echo 'The rest need servers or take long. "make deps test AREA=NAME" runs an area of scripts/areas.txt,'
+	echo '".ci/run --pull-request" what each change must pass, and "make deps test-all" everything.'
+	exit
 	;;
 servers)
 	export POSTRIDER_TEST_TIER=ci
-	# The results of quick say which tests it left to this tier.
+	# This tier runs each test of the source that quick skipped for it, or has no result for.
 	left=$("$tiers" left bin/test/quick/*) || { echo 'test: run "make test" first' >&2; exit 1; }
 	# The engine's tests run in simulated time, so they can use the processor whenever the others wait.
+	# -short leaves out the long simulations, which run below without the race detector.
 	(
 		launcher=nice
-		race "the engine" -short -skip "$simulations|$variations" "$@" ./relay/scenariotest ./relay/internal/...
+		race "the engine" -short "$@" ./relay/scenariotest ./relay/internal/...
 		[ -z "$failed" ]
 	) >"$POSTRIDER_TEST_RUN/engine.log" 2>&1 &
 	engine=$!
 	gotest "the tests with servers" env "${left%% *}" $slowest_with_servers ${left#* } "$@"
-	race "the consumer and the admin API" -short -skip "$simulations" "$@" ./consumer ./admin
+	race "the consumer and the admin API" -short "$@" ./consumer ./admin
 	wait $engine || failed="$failed\n  the engine, under the race detector"
 	cat "$POSTRIDER_TEST_RUN/engine.log"
+	# Arguments may select tests.
+	[ $# -gt 0 ] || "$tiers" audit-ci bin/test/quick/* "$results"/* || failed="$failed\n  CI did not reach some tests"
 	;;
 area)
 	race "$run" "$@" $packages

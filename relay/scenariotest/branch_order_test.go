@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
@@ -46,6 +47,7 @@ func TestBranches_ASilentRestoreReordersNothing(t *testing.T) {
 }
 
 func TestBranches_ASplitWaitsForTheSettlementOfAnEarlierEvent(t *testing.T) {
+	tier.CI(t)
 	inBubble(t, func(t *testing.T) {
 		w, recovers := newWorld(t, memory.ServerConfig{}), time.Now().Add(time.Minute)
 		n := w.reloading(func(c fault.Call) fault.Fault {

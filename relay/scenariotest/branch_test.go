@@ -295,6 +295,7 @@ func (s slowAt) Publish(ctx context.Context, events []relay.Event) []error {
 
 // Both branches have one broker, which calls all of its destinations one and mixes them.
 func TestBranches_OneInTroubleDelaysNoOther(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for trouble, takes := range map[string]time.Duration{"down": 0, "paused": 0, "slow": 200 * time.Millisecond, "hangs": time.Hour} {
 		t.Run(trouble, func(t *testing.T) {

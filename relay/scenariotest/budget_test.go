@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -41,6 +42,7 @@ func (d dear) Ping(context.Context) (int, error) {
 }
 
 func TestBudget_BoundsTheLoadOfAllRelays(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	const ms, eighth = time.Millisecond, 0.135 // the rows' own time comes on top
 	// A relay that was woken for another's row pays for two fetches before its next.

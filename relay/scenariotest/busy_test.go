@@ -44,6 +44,7 @@ func (w *world) through(d paced, change func(*relay.Config)) *node {
 }
 
 func TestBusyKeysDelayNoOtherKey(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	const backlog = 18_000
 	usual, acknowledging := func(*relay.Config) {}, paced{turn: 20 * time.Millisecond, event: time.Millisecond}
@@ -90,6 +91,7 @@ func TestBusyKeysDelayNoOtherKey(t *testing.T) {
 
 // Marking these backlogs takes 20 s.
 func TestBusyKeysDelayNoOtherKeyWhileTheyAreMarked(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	const backlog = 200_000
 	byType := func(c *relay.Config) { c.Routes[0].Destination = "to{type}" }
@@ -183,6 +185,7 @@ func TestBusyKeysDelayNoKeyThatHasRecovered(t *testing.T) {
 
 // Holding costs a write for each event, and gets them out of the way no sooner than this broker does.
 func TestBusyKeysOfAFastBrokerAreNotHeld(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for _, busy := range []int{1, 20} {
 		t.Run(fmt.Sprint(busy), func(t *testing.T) {
@@ -203,6 +206,7 @@ func TestBusyKeysOfAFastBrokerAreNotHeld(t *testing.T) {
 // A fetch is in vain if marks of its key commit meanwhile. Were the next one a peek, its few marks
 // would commit during the next whole fetch, and so on.
 func TestBusyKeysAreHeldByWholeBatches(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	const batch, backlog = 1000, 20_000
 	for name, refusal := range map[string]error{"slow": nil, "failing": relay.Rejected(errors.New("refused"))} {

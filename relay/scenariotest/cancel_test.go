@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -22,6 +23,7 @@ func (w *world) cancel(row relay.Row) {
 }
 
 func TestCancel_AnEventIsNotSentAfterAnOutage(t *testing.T) {
+	tier.CI(t)
 	for _, outage := range []string{"refuses", "hangs", "paused"} {
 		for _, address := range []string{"k", "{key}"} {
 			for _, read := range []string{relay.ReadPoll, relay.ReadTail} {

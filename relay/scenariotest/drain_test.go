@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
@@ -81,6 +82,7 @@ func TestDrain_NoticesRowsThatAnotherClaimHolds(t *testing.T) {
 }
 
 func TestDrain_EndsWhenAStatementKeepsFailing(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for _, method := range []string{"Join", "Renew", "Claim", "Settle", "ReadKeys", "Promote"} {
 		t.Run(method, func(t *testing.T) {

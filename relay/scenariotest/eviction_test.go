@@ -61,6 +61,7 @@ func (d stalling) Publish(ctx context.Context, events []relay.Event) []error {
 }
 
 func TestEviction_RowsAreNotFetchedAgainWhileTheirDestinationStalls(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	const leavesBusyKeys, leavesFewRows = 16, 75
 	for seed := range uint64(240) {

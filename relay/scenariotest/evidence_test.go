@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -65,6 +66,7 @@ func (w *world) noAttempts() {
 }
 
 func TestAmbiguous_PoisonEventsUseUpTheirAttempts(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for name, bad := range map[string][]string{"one": {"bad"}, "keyless": {"", "", ""}, "several": keys(12), "many": keys(40)} {
 		inEachClaimMode(t, name, 3, func(t *testing.T, w *world, mode func(*relay.Config)) {
@@ -104,6 +106,7 @@ func TestAmbiguous_APoisonEventIsFoundDespiteNoiseAndItsBacklog(t *testing.T) {
 }
 
 func TestAmbiguous_AFailingReceiverUsesNoAttempt(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	receivers := map[string]func(request int64) bool{}
 	for _, percent := range []int{1, 20, 50, 80, 99, 100} {
@@ -129,6 +132,7 @@ func TestAmbiguous_AFailingReceiverUsesNoAttempt(t *testing.T) {
 }
 
 func TestAmbiguous_APartialOutageUsesNoAttempt(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		err  error

@@ -11,11 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
 
 func TestFailover_DeliveryResumesWithinThreeSeconds(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for mode, change := range map[string]func(*relay.Config){
 		"shared lanes": func(*relay.Config) {},

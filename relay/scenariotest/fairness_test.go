@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -37,6 +38,7 @@ func (w *world) flood(topic, destination string, n int, size int) {
 }
 
 func TestS97_OneHangingDestinationStarvesNobody(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		topicA, topicB, destination string

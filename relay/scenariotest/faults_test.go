@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
@@ -26,6 +27,7 @@ var sqlStates = []string{
 }
 
 func TestS44_NoErrorOfTheDatabaseStopsARelay(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for _, method := range storeMethods {
 		t.Run(method, func(t *testing.T) {

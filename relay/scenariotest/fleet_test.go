@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
@@ -170,6 +171,7 @@ func TestFleet_OutboxesAreSpreadOverTheRelays(t *testing.T) {
 }
 
 func TestFleet_ARelayThatIsCutOffHandsOverWithinTwoLeases(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for name, cut := range outages {
 		for _, n := range []int{0, 1, 256} {
@@ -260,6 +262,7 @@ func TestFleet_AnOutageForAllLeavesTheLanesWhereTheyAre(t *testing.T) {
 
 // A fetch cannot leave out a destination that shares its topic, so the relay holds its events.
 func TestFleet_ARelayThatIsCutOffDoesNotHoldEventsForLong(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -108,6 +109,7 @@ func inAndOutOfContainers(t *testing.T, test func(t *testing.T, w *world, contai
 }
 
 func TestHandlerCrash_UsesTheAttemptsOfItsEventOnly(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		poison              []string // keys

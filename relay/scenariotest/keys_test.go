@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
@@ -136,6 +137,7 @@ func TestMoreThanABatchOfOneKeyStarvesNobody(t *testing.T) {
 
 // Holding a row costs the database more than delivering it, so it pays only for a slow key.
 func TestOnlyASlowKeysBacklogIsHeld(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	const backlog = 20_000
 	for name, c := range map[string]struct {

@@ -13,12 +13,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
 func TestS98_StopIsNeverWorseThanACrash(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for _, drain := range []time.Duration{time.Nanosecond, 100 * time.Millisecond, 5 * time.Second} {
 		for _, latency := range []time.Duration{0, time.Second, 10 * time.Second} {
@@ -247,6 +249,7 @@ func TestS101_OnePoisonIsTriedOnItsScheduleOnly(t *testing.T) {
 }
 
 func TestS102_RecoveryBeginsWithAProbeAndDoubles(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var down atomic.Bool

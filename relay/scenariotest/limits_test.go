@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -193,6 +194,7 @@ func TestRetry_IsValidated(t *testing.T) {
 }
 
 func TestExpiry_AnOutageOrARefusalEndsInDeadLetters(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for name, failure := range map[string]error{"outage": relay.Unavailable(errDown), "refusal": relay.Rejected(errRefused)} {
 		t.Run(name, func(t *testing.T) {
@@ -240,6 +242,7 @@ func TestExpiry_CountsFromWhenAnEventIsDue(t *testing.T) {
 }
 
 func TestIsolation_RejectedKeysStarveNoOther(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	inBothModes(t, func(t *testing.T, mode func(*relay.Config)) {
 		w := newWorld(t, memory.ServerConfig{PerEvent: 10 * time.Millisecond, Verdict: func(e relay.Event) error {

@@ -7,11 +7,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
 
 func TestLinger_BoundsTheWaitAndSavesRoundTrips(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	const ms = time.Millisecond
 	for _, c := range []struct {

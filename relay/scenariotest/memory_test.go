@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
 
 func TestMemory_IsBoundedWhateverTheBacklog(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for name, verdict := range map[string]func(relay.Event) error{
 		"healthy": nil,

@@ -9,12 +9,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
 func TestS72_EveryVectorOfOutcomes(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for class, failure := range map[string]error{
 		"rejected": relay.Rejected(errRefused), "unavailable": relay.Unavailable(errDown), "unknown": errDown,
@@ -126,6 +128,7 @@ func TestS75_FailuresOfTheDestinationCountNothing(t *testing.T) {
 }
 
 func TestRetryAfter_IsRespectedAndCapped(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ asked, least, most time.Duration }{
 		"a moment":  {5 * time.Second, 5 * time.Second, 6 * time.Second},

@@ -35,6 +35,7 @@ func batchOf(rows int) func(*relay.Config) {
 }
 
 func TestPartial_MoreFailingKeysThanOneReadHideNoHealthyEvent(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for failing, err := range map[int]error{400: errInternal, 80: relay.Unavailable(errDown)} {
 		for _, takes := range []time.Duration{10 * time.Millisecond, 400 * time.Millisecond} {
@@ -140,6 +141,7 @@ func TestPartial_StatusAndLeaseGiveTheShareAndTheVerdict(t *testing.T) {
 
 // A crash test follows directly on an accepted event, which is when this receiver fails.
 func TestPartial_AReceiverThatRefusesBurstsUsesNoAttemptAndKeepsUp(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	inEachClaimMode(t, "500", 1, func(t *testing.T, w *world, mode func(*relay.Config)) {
 		var busyUntil atomic.Int64
@@ -160,6 +162,7 @@ func TestPartial_AReceiverThatRefusesBurstsUsesNoAttemptAndKeepsUp(t *testing.T)
 }
 
 func TestPartial_ASearchInAnOutageReordersNoKey(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for _, n := range []int{10, 150} {
 		for _, outage := range []time.Duration{time.Second, 20 * time.Second} {
@@ -222,6 +225,7 @@ func (s claimsInOrder) Compete(ctx context.Context, n int, without []string, pub
 }
 
 func TestCompeting_AnEventThatAwaitsItsCrashTestHoldsItsKeyInTheClaim(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{PerCall: 2 * time.Millisecond})

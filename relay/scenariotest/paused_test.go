@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
@@ -144,6 +145,7 @@ func TestCompeting_APausedDestinationStarvesNoOtherOfItsTopic(t *testing.T) {
 // A destination that wants nothing more is asked once, whichever relay comes next,
 // until somebody resumes it.
 func TestPaused_ByABrokerUntilItIsResumed(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for name, change := range map[string]func(*relay.Config){"lanes": func(*relay.Config) {}, "competing": competing()} {
 		t.Run(name, func(t *testing.T) {

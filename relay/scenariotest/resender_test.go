@@ -171,6 +171,7 @@ func (w *inboxWorld) gaps() []operate.Gap {
 }
 
 func TestResender_TheNextRelaySendsWhatTheOldServerAccepted(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	competing := func(c *relay.Config) { c.Databases[0].Claim, c.Databases[0].Batch = relay.ClaimCompeting, 1 }
 	for name, test := range map[string]struct {

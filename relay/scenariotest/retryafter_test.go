@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -136,6 +137,7 @@ func (l *limiter) limited() (names []string) {
 }
 
 func TestRetryAfter_DelaysOnlyTheLimitedKeys(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for _, asks := range []time.Duration{10 * time.Second, time.Hour} {
 		withLimiter(t, fmt.Sprint(asks), asks, func(l *limiter, options ...func(*relay.Config)) {
@@ -176,6 +178,7 @@ func TestRetryAfter_AtAQuietDestinationOnlyTheFirstAnswerPausesIt(t *testing.T) 
 }
 
 func TestRetryAfter_OfOneInstanceInThreeDelaysOnlyItsEvents(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	withLimiter(t, "", 10*time.Second, func(l *limiter, options ...func(*relay.Config)) {
 		defer l.start(l.relay(options...))()

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
@@ -112,6 +113,7 @@ func TestRollout_ARelayWhoseSendsAreRefusedIsNotReady(t *testing.T) {
 
 // Relays that share the lanes deliver later than one, and cannot tail.
 func TestRollout_TheLanesReturnSoonAfterATrial(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for offset := range 8 { // against the other relay's renewals
 		synctest.Test(t, func(t *testing.T) {
@@ -155,6 +157,7 @@ func TestRollout_AHealthyRelayIsSoonReady(t *testing.T) {
 }
 
 func TestRollout_ABrokerThatIsDownForAllBlocksNothing(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for name, cut := range outages {
 		for _, peer := range []string{"idle", "busy", "busy and older"} {
@@ -209,6 +212,7 @@ func TestRollout_ANewBrokerThatIsDownBlocksNothing(t *testing.T) {
 }
 
 func TestRollout_WithABrokerForEachOfManyTenants(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -69,6 +70,7 @@ func TestSkipped_AKeyContinuesAtTheSpeedOfItsNextDestination(t *testing.T) {
 }
 
 func TestSkipped_ALookThatTheStoreRefusesStallsNothing(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newTenancy(t, memory.ServerConfig{})

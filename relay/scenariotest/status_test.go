@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
@@ -47,6 +48,7 @@ func (g gauged) Report(ctx context.Context) (relay.Report, error) {
 }
 
 func TestS25_OneOfTenRelaysCountsTheTables(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w, g := newWorld(t, memory.ServerConfig{}), new(gauges)

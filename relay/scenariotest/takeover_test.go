@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
@@ -226,6 +227,7 @@ func (m misleading) Renew(ctx context.Context, f relay.Fence, lines []string) ([
 }
 
 func TestTakeover_WrongEvidenceCausesNoEvictionLoop(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		store misleading

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -119,6 +120,7 @@ func (w *tenancy) finish(limit time.Duration) {
 }
 
 func TestTenants_AHealthyWaitDoesNotGrowWithAnotherBacklog(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	const batch = 30
 	for seed := range uint64(12) {
@@ -188,6 +190,7 @@ func TestTenants_AnEventInTheMiddleOfAnImportIsFound(t *testing.T) {
 }
 
 func TestTenants_ManyBusyOnesShareTheBuffer(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for _, c := range []struct {
 		tenants, events, batch int
@@ -218,6 +221,7 @@ func TestTenants_ManyBusyOnesShareTheBuffer(t *testing.T) {
 
 // The relay keeps the ids of 64 fetches, and this backlog is ten times that.
 func TestTenants_ABacklogBeyondTheSkippedRowsIsHeld(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	const batch, events = 4, 640 * 4
 	for _, keys := range []int{10, events} {
@@ -239,6 +243,7 @@ func TestTenants_ABacklogBeyondTheSkippedRowsIsHeld(t *testing.T) {
 }
 
 func TestTenants_SkippedRowsStayInOrderThroughFailuresAndTakeovers(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for seed := range uint64(6) {
 		synctest.Test(t, func(t *testing.T) {

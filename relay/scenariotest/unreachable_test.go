@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
@@ -45,6 +46,7 @@ func (w *world) steady(keys []string, every time.Duration) (stop func() int) {
 func (n *node) lanes() int { return n.status().Lanes }
 
 func TestARelayThatCannotReachABrokerGivesItsLanesUp(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{PerCall: 5 * time.Millisecond})
@@ -82,6 +84,7 @@ func TestARelayThatCannotReachABrokerGivesItsLanesUp(t *testing.T) {
 }
 
 func TestABrokerThatIsDownForAllMovesNoLanes(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{PerCall: 5 * time.Millisecond})
@@ -119,6 +122,7 @@ func TestABrokerThatIsDownForAllMovesNoLanes(t *testing.T) {
 // A relay without a single lane of the destination's events does not name it
 // until it has failed with one.
 func TestAPeerThatNeverTriedIsFoundOutCheaply(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{PerCall: 5 * time.Millisecond})
@@ -163,6 +167,7 @@ func (s oneLane) Open(ctx context.Context) (relay.Server, error) {
 }
 
 func TestTheOneLaneGoesToTheRelayThatReachesTheBroker(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{PerCall: 5 * time.Millisecond})

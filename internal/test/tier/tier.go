@@ -5,6 +5,9 @@
 //	make test-all   also those that call [Full]; so do an area's run and a plain go test
 //	make soak       those that call [Soak], [Soaking] or [Scale], directly or through a helper
 //
+// "make test" builds few of the packages whose tests import testenv: see scripts/test.sh. CI runs
+// all that it leaves out.
+//
 // Put a test in the cheapest tier that can catch its fault. The command in the folder tiers
 // reads the tier of a skipped test from its message.
 package tier
@@ -26,10 +29,14 @@ func CI(t testing.TB) {
 // Full keeps t out of "make test" and CI, because it is slow or varies a test that CI runs.
 func Full(t testing.TB) {
 	t.Helper()
-	if testing.Short() || os.Getenv("POSTRIDER_TEST_TIER") == "ci" {
+	if !InFull() {
 		t.Skip(`left to the tier full: only in its area and in "make test-all"`)
 	}
 }
+
+// InFull reports whether the tests that call [Full] run. A test that starts another language's suite
+// then adds the variations, which is cheaper than a second test that repeats the usual cases.
+func InFull() bool { return !testing.Short() && os.Getenv("POSTRIDER_TEST_TIER") != "ci" }
 
 // Soak skips t outside the soak.
 func Soak(t testing.TB) {

@@ -1,10 +1,12 @@
 // Command tiers serves the scripts that run the tests. It runs in the repository's root. A RESULTS
 // file holds the output of "go test -json".
 //
-//	tiers report RESULTS...   prints the slowest packages and tests, and the counts
-//	tiers left RESULTS...     prints the arguments of "go test" for what a -short run left to CI
-//	tiers long FOLDER...      prints the arguments of "go test" for the soak's tests in these folders
-//	tiers audit RESULTS...    fails if a test neither ran nor belongs to the soak
+//	tiers report RESULTS...     prints the slowest packages and tests, and the counts
+//	tiers ran RESULTS...        prints how many of the source's tests ran
+//	tiers left RESULTS...       prints the arguments of "go test" for what a -short run left to CI
+//	tiers long FOLDER...        prints the arguments of "go test" for the soak's tests in these folders
+//	tiers audit-ci RESULTS...   fails if a test neither ran nor skipped itself for a later tier than CI
+//	tiers audit RESULTS...      fails if a test neither ran nor belongs to the soak
 package main
 
 import (
@@ -26,7 +28,7 @@ func main() {
 
 func run(out io.Writer, repository fs.FS, args []string) error {
 	if len(args) < 2 {
-		return errors.New("usage: tiers report|left|long|audit ARGUMENT")
+		return errors.New("usage: tiers report|ran|left|long|audit-ci|audit ARGUMENT")
 	}
 	if args[0] == "long" {
 		tests, err := longTests(repository, args[1:])
@@ -43,6 +45,10 @@ func run(out io.Writer, repository fs.FS, args []string) error {
 	case "report":
 		report(out, results)
 		return nil
+	case "ran":
+		return printShare(out, repository, results)
+	case "audit-ci":
+		return auditCI(out, repository, results)
 	case "left":
 		declared, err := readTests(repository)
 		if err != nil {
@@ -90,6 +96,52 @@ var launchers = []test{
 	{"cmd/postrider/internal/test/compare", "TestCompare"},
 	{"cmd/postrider/internal/test/compare", "TestSwitch"},
 	{"examples/tickets", "TestServe"},
+}
+
+// printShare prints how many of the source's test functions ran, and in how many packages.
+func printShare(out io.Writer, repository fs.FS, results []result) error {
+	declared, err := readTests(repository)
+	if err != nil {
+		return err
+	}
+	folders, ran, ranIn := map[string]bool{}, map[test]bool{}, map[string]bool{}
+	for t := range declared {
+		folders[t.folder] = true
+	}
+	for _, r := range results {
+		if _, ok := declared[r.test]; ok && r.action != "skip" {
+			ran[r.test], ranIn[r.folder] = true, true
+		}
+	}
+	_, err = fmt.Fprintf(out, "This ran %d of %d test functions, in %d of %d packages.\n", len(ran), len(declared), len(ranIn), len(folders))
+	return err
+}
+
+// auditCI checks the results of "make test" and "make test-servers" against the source code, so
+// that no mistake in the selection of packages or names can hide a test.
+func auditCI(out io.Writer, repository fs.FS, results []result) error {
+	declared, err := readTests(repository)
+	if err != nil {
+		return err
+	}
+	reached := map[test]bool{}
+	for _, r := range results {
+		if r.tier != "ci" {
+			reached[r.test] = true
+		}
+	}
+	var lost []string
+	for t := range declared {
+		if !reached[t] && !slices.Contains(launchers, t) {
+			lost = append(lost, t.String())
+		}
+	}
+	if len(lost) > 0 {
+		slices.Sort(lost)
+		return fmt.Errorf("CI did not reach these tests:\n  %s", strings.Join(lost, "\n  "))
+	}
+	_, err = fmt.Fprintf(out, "each of the %d test functions ran or belongs to a later tier\n", len(declared))
+	return err
 }
 
 // audit checks the results of "make test-all" against the source code.

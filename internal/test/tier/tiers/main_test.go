@@ -49,6 +49,10 @@ func TestCommands(t *testing.T) {
 		"all ran":                {"audit", resultsFile(t, quick, long, tagged), "3 test functions ran, belongs to the soak or is a launcher\n"},
 		"one was not built":      {"audit", resultsFile(t, quick, long), "soak:\n  ab TestTagged"},
 		"one always skips":       {"audit", resultsFile(t, quick, "a TestLong skip", tagged), "soak:\n  a TestLong"},
+		"share that ran":         {"ran", resultsFile(t, quick, "a TestQuick/x pass", long), "1 of 3 test functions, in 1 of 2 packages.\n"},
+		"CI reached all":         {"audit-ci", resultsFile(t, "a TestQuick skip ci", quick, long, "ab TestTagged skip full"), "3 test functions ran or belongs to a later tier\n"},
+		"CI missed a package":    {"audit-ci", resultsFile(t, quick, long), "tests:\n  ab TestTagged"},
+		"CI only skipped one":    {"audit-ci", resultsFile(t, "a TestQuick skip ci", long, tagged), "tests:\n  a TestQuick"},
 		"the soak misses one":    {"audit", resultsFile(t, "a TestQuick/x skip soak", quick, long, tagged), "soak:\n  a TestQuick/x"},
 	} {
 		var out strings.Builder
@@ -58,5 +62,21 @@ func TestCommands(t *testing.T) {
 		if !strings.HasSuffix(out.String(), c.ending) {
 			t.Errorf("%s: got %q, want the ending %q", name, out.String(), c.ending)
 		}
+	}
+}
+
+func TestLeft_HasTheExamplesOfAPackageThatWasNotBuilt(t *testing.T) {
+	examples := fstest.MapFS{"c/example_test.go": {Data: []byte(`package c
+		func Example() {
+			// Output: 1
+		}
+		func ExampleSilent_case() {
+			// Output:
+		}
+		func ExampleOnlyCompiled() {}`)}}
+	var out strings.Builder
+	err := run(&out, examples, []string{"left", resultsFile(t)})
+	if want := "-run=^(Example|ExampleSilent_case)$ ./c\n"; err != nil || out.String() != want {
+		t.Errorf("got %q and the error %v, want %q", out.String(), err, want)
 	}
 }

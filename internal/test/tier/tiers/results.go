@@ -46,6 +46,7 @@ func readResults(files []string) ([]result, error) {
 				}
 			case "pass", "fail", "skip":
 				results = append(results, result{t, e.Action, e.Elapsed, tiers[t]})
+				delete(tiers, t)
 			}
 		}
 	}

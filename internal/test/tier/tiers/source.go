@@ -2,6 +2,7 @@ package main
 
 import (
 	"go/ast"
+	"go/doc"
 	"go/parser"
 	"go/token"
 	"io/fs"
@@ -25,8 +26,8 @@ func longTests(repository fs.FS, folders []string) ([]test, error) {
 	return tests, err
 }
 
-// readTests returns every test function, whatever its build constraints, and whether it has a
-// long form. That is decided by names alone, which can select a test too many but none too few.
+// readTests returns every test function and example, whatever its build constraints, and whether it
+// has a long form. That is decided by names alone, which can select a test too many but none too few.
 func readTests(repository fs.FS) (map[test]bool, error) {
 	declared := map[test]bool{}
 	packages := map[string]references{}
@@ -43,7 +44,7 @@ func readTests(repository fs.FS) (map[test]bool, error) {
 		if err != nil {
 			return err
 		}
-		file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)
+		file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}
@@ -55,6 +56,11 @@ func readTests(repository fs.FS) (map[test]bool, error) {
 			packages[folder].declare(decl)
 			if f, ok := decl.(*ast.FuncDecl); ok && isTest(f) {
 				declared[test{folder, f.Name.Name}] = false
+			}
+		}
+		for _, example := range doc.Examples(file) {
+			if example.Output != "" || example.EmptyOutput { // Go only compiles the others.
+				declared[test{folder, "Example" + example.Name}] = false
 			}
 		}
 		return nil
