@@ -54,15 +54,11 @@ func TestSuite_S51_EmptySearchPathAndQuotedNames(t *testing.T) {
 	})
 }
 
+// This zone is behind UTC. TestSuite_UnusualSettings has one that is ahead, by a fraction of an hour too.
 func TestSuite_TimeZones(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	for _, zone := range []string{"Asia/Kolkata", "America/New_York"} {
-		t.Run(zone, func(t *testing.T) {
-			t.Parallel()
-			suite(t, databaseOption{roles: `ALTER ROLE %[1]s SET timezone = '` + zone + `'; ALTER ROLE %[1]s SET datestyle = 'German'`}, nil)
-		})
-	}
+	suite(t, databaseOption{roles: `ALTER ROLE %[1]s SET timezone = 'America/New_York'; ALTER ROLE %[1]s SET datestyle = 'German'`}, nil)
 }
 
 // The server and the roles have defaults that would break a careless client.

@@ -15,19 +15,17 @@ import (
 func TestCore(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(checkout(t), "postrider")
-	t.Log(maven(t, dir, usualDatabases(t), "test", "-DfailIfNoTests"))
+	servers := usualDatabases
+	if tier.InFull() {
+		servers = databases
+	}
+	t.Log(maven(t, dir, servers(t), "test", "-DfailIfNoTests"))
 
 	for vendor, dialect := range map[string]outbox.Dialect{
 		"postgresql": outbox.Postgres, "mysql": outbox.MySQL, "mariadb": outbox.MySQL, "sqlite": outbox.SQLite,
 	} {
 		checkFlywayFiles(t, filepath.Join(dir, "target/classes/db/postrider/flyway", vendor), dialect)
 	}
-}
-
-func TestCore_OnEveryDatabase(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	t.Log(maven(t, filepath.Join(checkout(t), "postrider"), databases(t), "test", "-DfailIfNoTests"))
 }
 
 // checkFlywayFiles requires the built files to be those that "postrider migrate print" prints.

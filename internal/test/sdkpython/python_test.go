@@ -30,7 +30,7 @@ func TestPytest_OldestCelery(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	oldest := testenv.Cached(t, "sdk-python/celery-5.3/bin/celery")
-	pytest(t, "celery and not full_tier", append(mysqlServers(t), "PYTHONPATH="+filepath.Dir(filepath.Dir(oldest)))...)
+	pytest(t, "celery and not ("+variations+")", "PYTHONPATH="+filepath.Dir(filepath.Dir(oldest)))
 }
 
 // variations selects the tests that repeat another with a different server or tool, and those with

@@ -33,29 +33,17 @@ func TestLibrary(t *testing.T) {
 	run(t, command(t, sdk, script, "build"))
 	binary := testenv.Command(t)
 
-	vitest := func(t *testing.T, variations string, filters ...string) {
-		t.Helper()
-		args := append([]string{"run", "--reporter=dot", "--configLoader=native"}, filters...)
-		cmd := command(t, sdk, filepath.Join(sdk, "node_modules", ".bin", "vitest"), args...)
-		cmd.Env = append(cmd.Env, "SDK_TEST_BINARY="+binary, "SDK_TEST_DIR="+t.TempDir(), "SDK_TEST_VARIATIONS="+variations,
+	t.Run("Vitest", func(t *testing.T) {
+		t.Parallel()
+		cmd := command(t, sdk, filepath.Join(sdk, "node_modules", ".bin", "vitest"), "run", "--reporter=dot", "--configLoader=native")
+		cmd.Env = append(cmd.Env, "SDK_TEST_BINARY="+binary, "SDK_TEST_DIR="+t.TempDir(), "SDK_TEST_VARIATIONS=",
 			"SDK_TEST_POSTGRES="+postgres.Database(t),
 			"SDK_TEST_MARIADB="+testenv.MariaDB(t).Database(t),
 			"SDK_TEST_MONGODB="+mongotest.MigratedURL(t))
-		if variations != "" {
-			cmd.Env = append(cmd.Env, "SDK_TEST_MYSQL="+testenv.MySQL(t).Database(t))
+		if tier.InFull() {
+			cmd.Env = append(cmd.Env, "SDK_TEST_VARIATIONS=all", "SDK_TEST_MYSQL="+testenv.MySQL(t).Database(t))
 		}
 		t.Log(run(t, cmd))
-	}
-
-	t.Run("Vitest", func(t *testing.T) {
-		t.Parallel()
-		vitest(t, "")
-	})
-
-	t.Run("Vitest with all variations", func(t *testing.T) {
-		tier.Full(t)
-		t.Parallel()
-		vitest(t, "all", "drivers", "failure", "migrations", "relay", "schemas", "types")
 	})
 
 	t.Run("Vitest with Mongoose", func(t *testing.T) {

@@ -11,7 +11,7 @@ export function setting(name: string): string {
   return value;
 }
 
-/** Whether the variations run too. The launcher lists the files that have some. */
+/** Whether the variations run too. */
 export const fullTier = process.env.SDK_TEST_VARIATIONS === "all";
 
 /** Returns the usual cases, or all of them in the full tier. */

@@ -42,7 +42,7 @@ func TestAnEventFromWriteToDelivered(t *testing.T) {
 
 func TestWrite_PayloadByteForByteFromTheInput(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d database) {
+	onSQLite(t, func(t *testing.T, d database) {
 		must(t, d.env(), "migrate", "up")
 		payload := "\x00\xff{\n}\r\n"
 		if r := programWith(t, payload, d.env(), "write", "--topic", "t"); r.code != exitFine {
@@ -189,7 +189,7 @@ func TestThroughAPooler(t *testing.T) {
 // TestWhy_SilentRelay: a lane's owner that gives no sign of life is named as one.
 func TestWhy_SilentRelay(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d database) {
+	onSQLite(t, func(t *testing.T, d database) {
 		env := append(d.env(), "POSTRIDER_ADMIN__LISTEN=off", "POSTRIDER_RELAY__LEASE=1s", "POSTRIDER_RELAY__PUBLISH_TIMEOUT=500ms")
 		must(t, env, "migrate", "up")
 		id := strings.TrimSpace(must(t, env, "write", "--topic", "t", "--payload", "x"))

@@ -54,6 +54,11 @@ func eachKind(t *testing.T, test func(t *testing.T, d database)) {
 // the servers that inCI names.
 func eachKindWith(t *testing.T, inCI string, test func(t *testing.T, d database)) {
 	eachServerWith(t, inCI, test)
+	onSQLite(t, test)
+}
+
+// onSQLite is for a test whose work on a server another test covers.
+func onSQLite(t *testing.T, test func(t *testing.T, d database)) {
 	t.Run("sqlite", func(t *testing.T) {
 		t.Parallel()
 		test(t, newFileDB(t))

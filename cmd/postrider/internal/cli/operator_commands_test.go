@@ -228,7 +228,7 @@ func TestDeadRetry_PassesOverAnInvalidLetter(t *testing.T) {
 
 func TestReplay_FailsOverAGapInTheHistory(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d database) {
+	onSQLite(t, func(t *testing.T, d database) {
 		must(t, d.env(), "migrate", "up")
 		d.deliversAnEvent(t)
 		d.exec(t, "INSERT INTO outbox_history_gap VALUES (1, 1700000000, 1700000009, 99999999999)")

@@ -172,7 +172,7 @@ func get(t *testing.T, address string) (int, string) {
 func TestRelay_JetStream(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartNATS(t, testenv.NATSConfig{User: "app", Password: canary})
-	eachKind(t, func(t *testing.T, d database) {
+	onSQLite(t, func(t *testing.T, d database) {
 		must(t, d.env(), "migrate", "up")
 		topic := "t" + strings.ReplaceAll(strings.ReplaceAll(t.Name(), "/", "_"), ".", "_")
 		must(t, d.env(), "write", "--topic", topic, "--key", "k", "--payload", "x")
