@@ -13,6 +13,7 @@ set -- "$dist"/postrider_*_"$(go env GOHOSTARCH)".deb
 name=${1%.deb}
 version=${name#"$dist"/postrider_}; version=${version%%_*}
 (cd "$dist" && sha256sum --quiet -c checksums.txt)
+sizes=$PWD/scripts/package-sizes.sh
 tmp=$(mktemp -d); trap 'rm -rf "$tmp"' EXIT
 cd "$tmp"
 
@@ -44,8 +45,7 @@ has postinst "$(cat deb/DEBIAN/postinst)" "useradd .* $user\$"
 ! dpkg-deb --contents "$name.deb" | grep -vE '^[-d]rw.r-.r-. root/root ' || die "these files of the .deb have a wrong mode or owner"
 sections=$(readelf --wide --sections "$binary")
 ! echo "$sections" | grep -E '\.symtab|debug_info' || die "the binary is not stripped"
-megabytes=$(($(wc -c <"$binary") / 1000000))
-[ "$megabytes" -lt 72 ] || die "the binary has $megabytes MB, want less than 72; see \"The size of the command\" in CONTRIBUTING.md"
+"$sizes" "$dist" "$binary"
 "$binary" version | grep -F "v$version" || die "the binary is not version $version"
 bash -n deb/usr/share/bash-completion/completions/postrider
 has "man page" "$(gzip -dc deb/usr/share/man/man1/postrider.1.gz)" '^\.TH POSTRIDER 1 '
@@ -78,7 +78,7 @@ has "the TypeScript library" "$(tar -tzf "$dist/postrider-${version%%+*}.tgz")" 
 has "the Java library" "$(python3 -m zipfile -l "$dist/postrider-${version%%+*}.jar")" '^db/postrider/liquibase/changelog\.xml '
 has "the Maven repository" "$(tar -tzf "$dist"/postrider-maven-*.tar.gz)" '/postrider-parent-.*\.pom$'
 mkdir maven; tar -xzf "$dist"/postrider-maven-*.tar.gz -C maven
-jars=$dist/postrider-${version%%+*}.jar:$(echo maven/io/github/postrider/postrider-bin/*/"postrider-bin-${version%%+*}.jar")
+jars=$dist/postrider-${version%%+*}.jar:$(echo maven/io/github/postrider/postrider-bin/*/"postrider-bin-${version%%+*}-linux-${name##*_}.jar")
 java -cp "$jars" io.github.postrider.Command version | grep -F "v$version" || die "the jar of postrider-bin does not run version $version"
 
 echo "== image"

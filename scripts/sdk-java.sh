@@ -7,7 +7,7 @@
 #   copy DIR         copies what a build reads, so that DIR/sdk/java builds outside the checkout
 #   package DIR [BINARY...]
 #                    writes the jars, and an archive that holds them in the layout of a Maven repository;
-#                    postrider-bin has all the binaries, and a jar with a classifier for each one's platform
+#                    postrider-bin has a jar with a classifier for each binary, and depends on all of them
 #   classpath [KIND] builds the starter's tests if needed, and prints a class path: "service" (the default)
 #                    for io.github.postrider.e2e.OrderService, or "boot3" or "boot4" for the test suite
 #   bench URL...     compares a write with a hand-written INSERT; each JDBC URL names an empty database
@@ -48,6 +48,7 @@ package_library() {
 	add_jar -javadoc -C "$1/target/javadoc" .
 }
 
+# Each binary is in one jar, because Maven Central limits the bytes that a project publishes.
 package_command() {
 	start_artifact postrider-bin postrider-bin.pom
 	mkdir -p bin/META-INF; cp "$root/LICENSE" "$root/NOTICE" bin/META-INF
@@ -56,8 +57,18 @@ package_command() {
 		case $platform in windows-*) program=postrider.exe ;; *) program=postrider ;; esac
 		mkdir -p "bin/postrider-bin/$platform"; cp "$binary" "bin/postrider-bin/$platform/$program"
 		add_jar "-$platform" -C bin META-INF -C bin "postrider-bin/$platform"
+		cat >>platforms.xml <<-END
+		    <dependency>
+		      <groupId>io.github.postrider</groupId>
+		      <artifactId>postrider-bin</artifactId>
+		      <version>$version</version>
+		      <classifier>$platform</classifier>
+		      <scope>runtime</scope>
+		    </dependency>
+		END
 	done
-	add_jar "" -C bin .
+	sed '/<dependencies>/r platforms.xml' postrider-bin.pom >"$stem.pom"
+	add_jar "" -C bin META-INF
 	# Maven Central requires these two even of an artifact without Java code.
 	echo "The command is written in Go. Its source and manual are at https://github.com/postrider/postrider." >README.txt
 	add_jar -sources README.txt; add_jar -javadoc README.txt

@@ -34,6 +34,7 @@ def metadata(dist: Path, version: str, registries: Registries) -> None:
 
     folder = Path(tempfile.mkdtemp())
     run("tar", "-xzf", dist / f"postrider-maven-{version}.tar.gz", "-C", folder)
+    _each_command_once(folder)
     _poms(folder, version)
 
     chart = [f"oci://{registries.oci}/charts/postrider", "--version", version, "--plain-http"]
@@ -41,6 +42,12 @@ def metadata(dist: Path, version: str, registries: Registries) -> None:
     run("helm", "lint", "--strict", folder / "postrider")
     image = f'image: "{registries.oci}/postrider:v{version}"'
     require(image in run("helm", "template", folder / "postrider"), f"the chart lacks the {image}")
+
+
+def _each_command_once(folder: Path) -> None:
+    names = [name for jar in folder.rglob("*.jar") for name in zipfile.ZipFile(jar).namelist()]
+    commands = [name for name in names if name.startswith("postrider-bin/") and not name.endswith("/")]
+    require(len(commands) == len(set(commands)), f"Maven's bundle has a command twice: {sorted(commands)}")
 
 
 def _poms(folder: Path, version: str) -> None:
@@ -61,8 +68,7 @@ def platform(name: str, dist: Path, version: str, registries: Registries) -> Non
     program = "postrider.exe" if system == "windows" else "postrider"
     commands = [_from_wheel(registries, tag, program) for tag in PIP_PLATFORMS[name]]
     commands.append(_from_npm(registries, version, system, processor, program))
-    for suffix in ("", f"-{system}-{processor}"):
-        commands.append(_from_jar(registries, version, suffix, f"{system}-{processor}/{program}"))
+    commands.append(_from_jar(registries, version, f"{system}-{processor}", program))
     if system == "linux":
         commands.append(_from_image(f"{registries.oci}/postrider:v{version}", name))
 
@@ -97,10 +103,13 @@ def _from_npm(registries: Registries, version: str, system: str, processor: str,
     return packages[0] / program
 
 
-def _from_jar(registries: Registries, version: str, suffix: str, program: str) -> Path:
+def _from_jar(registries: Registries, version: str, classifier: str, program: str) -> Path:
     artifact = f"{registries.maven}/io/github/postrider/postrider-bin/{version}/postrider-bin-{version}"
-    with urlopen(f"{artifact}{suffix}.jar") as response, zipfile.ZipFile(io.BytesIO(response.read())) as jar:
-        return Path(jar.extract(f"postrider-bin/{program}", tempfile.mkdtemp()))
+    with urlopen(f"{artifact}.pom") as pom:
+        require(f">{classifier}<".encode() in pom.read(), f"postrider-bin does not depend on {classifier}")
+    with urlopen(f"{artifact}-{classifier}.jar") as response:
+        jar = zipfile.ZipFile(io.BytesIO(response.read()))
+    return Path(jar.extract(f"postrider-bin/{classifier}/{program}", tempfile.mkdtemp()))
 
 
 def _from_image(image: str, name: str) -> Path:
