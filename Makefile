@@ -32,7 +32,7 @@ test-race: ## run every test outside the soak, most of them under the race detec
 
 test-all: ## lint, API check, the site, two cross builds, installs, packages and test-race (after "make deps")
 	@mkdir -p bin; failed=0; \
-	GOGC=400 nice $(MAKE) -k api-check site-check install-check package-check cross-check >bin/builds.log 2>&1 & \
+	GOGC=400 nice $(MAKE) -k api-check site-check install-check package-check publish-check cross-check >bin/builds.log 2>&1 & \
 	$(MAKE) -k lint test-race || failed=1; wait $$! || failed=1; cat bin/builds.log; exit $$failed
 
 SOAK_PARTS = soak-brokers soak-adopted soak-tail soak-chaos soak-adopted-store soak-mongodb soak-mysql soak-postgres soak-commands soak-stores soak-model
@@ -106,7 +106,7 @@ cross: ## build for linux, darwin and windows on amd64 and arm64 (or PLATFORMS="
 cross-check: ## build for two other platforms without optimization, which is quicker
 	@GOFLAGS="$$(go env GOFLAGS) '-gcflags=all=-N -l -dwarf=false'" scripts/cross.sh windows/amd64 darwin/arm64 && rm bin/postrider-windows-amd64.exe bin/postrider-darwin-arm64
 
-.PHONY: cross-check tidy pin install-check package package-check
+.PHONY: cross-check tidy pin install-check package package-check publish-check
 
 tidy: ## run "go mod tidy" in every module, against the sibling modules' folders
 	@scripts/tidy.sh
@@ -122,6 +122,9 @@ package: ## write the archives, Linux packages, image, wheels, npm tarballs, jar
 
 package-check: package ## unpack the packages, check their contents and run the demo from them
 	@scripts/package-check.sh
+
+publish-check: ## try the registries' rules and refusals on loopback, with stand-in packages
+	@scripts/rehearse.sh rules
 
 release-rehearsal: ## publish everything on loopback, and use it in new projects; it installs its tools (not for CI)
 	@scripts/deps.sh rehearsal

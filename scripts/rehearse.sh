@@ -1,6 +1,7 @@
 #!/bin/sh
 # Rehearses the release of the packages against registries on loopback, and keeps nothing of it.
 # PLATFORMS defaults to all. It must include this machine's, and one of Linux for the image.
+# "rehearse.sh rules" runs only the first part, which builds nothing.
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/versions.sh
@@ -16,4 +17,5 @@ export NPM_CONFIG_UPDATE_NOTIFIER=false NPM_CONFIG_AUDIT=false NO_COLOR=1 MAVEN_
 # The new projects have their own Maven, whose repository keeps only the artifacts of others.
 export POMCHECKER REHEARSAL_MAVEN="$tools/maven/bin/mvn" REHEARSAL_REPOSITORY="$tools/repository"
 rm -rf "$REHEARSAL_REPOSITORY/io/github/postrider"
+[ "${1:-}" != rules ] || exec python3 -B -u scripts/rehearsal/rules.py
 exec python3 -B -u scripts/rehearsal/main.py "${version#v}" $platforms

@@ -1,7 +1,7 @@
 # Tags main, builds all packages and publishes them. docs/contributing/releasing.md lists the set-up.
 #
-# The packages are built once and kept in the draft of the GitHub release. After a failure, start the
-# workflow again with the same version: it takes them from there, and skips what is published.
+# The packages are built once and kept in the GitHub release. After a failure, or to add a registry,
+# start the workflow again with the same version: it takes them from there, and skips what is published.
 name: release
 
 on:
@@ -10,6 +10,10 @@ on:
       version:
         description: The version, such as v0.1.0 or v0.1.0-rc.1
         required: true
+      pypi: {description: Publish to PyPI, type: boolean, default: true}
+      npm: {description: Publish to npm, type: boolean, default: true}
+      maven: {description: Publish to Maven Central, type: boolean, default: true}
+      oci: {description: Publish the image and the chart, type: boolean, default: true}
 
 permissions: {}
 
@@ -33,7 +37,9 @@ jobs:
     steps:
       - if: github.ref != 'refs/heads/main'
         run: echo "::error::Start this workflow on main."; exit 1
-      - run: ': "${REGISTRY:?}" "${CENTRAL_URL:?}" "${CENTRAL_USERNAME:?}" "${CENTRAL_PASSWORD:?}" "${SIGNING_KEY:?}"'
+      - run: ': "${REGISTRY:?}"' # The packages depend on it, whichever registries this run has.
+      - if: inputs.maven
+        run: ': "${CENTRAL_URL:?}" "${CENTRAL_USERNAME:?}" "${CENTRAL_PASSWORD:?}" "${SIGNING_KEY:?}"'
         env:
           CENTRAL_URL: ${{ vars.CENTRAL_URL }}
           CENTRAL_USERNAME: ${{ secrets.CENTRAL_USERNAME }}
@@ -112,6 +118,7 @@ jobs:
 
   pypi:
     needs: build
+    if: inputs.pypi
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     environment: release
@@ -125,11 +132,13 @@ jobs:
         with:
           packages-dir: python
           skip-existing: true
+          verbose: true # shows the reason for a refusal
 
   npm:
     needs: build
+    if: inputs.npm
     runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    timeout-minutes: 200 # The script waits up to three hours for npm's scans.
     environment: release
     permissions:
       contents: read
@@ -144,9 +153,11 @@ jobs:
       - run: scripts/publish.sh npm dist "$VERSION" "$(npm config get registry)"
         env:
           NPM_CONFIG_PROVENANCE: "true"
+          NPM_TOKEN: ${{ secrets.NPM_TOKEN }} # optional, in place of trusted publishing
 
   maven:
     needs: build
+    if: inputs.maven
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     environment: release
@@ -166,6 +177,7 @@ jobs:
 
   oci:
     needs: build
+    if: inputs.oci
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     environment: release
@@ -199,8 +211,10 @@ jobs:
           subject-digest: ${{ steps.push.outputs.digest }}
           push-to-registry: true
 
+  # The tags are public by now, so a registry that refuses or is left out does not hold the release back.
   announce:
-    needs: [pypi, npm, maven, oci]
+    needs: [build, pypi, npm, maven, oci]
+    if: ${{ !cancelled() && needs.build.result == 'success' }}
     runs-on: ubuntu-24.04
     timeout-minutes: 5
     permissions:

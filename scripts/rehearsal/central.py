@@ -1,6 +1,6 @@
 """A Maven repository that takes bundles as Maven Central's portal does, which cannot run locally.
 
-It applies Central's rules for files. pomchecker applies those for POMs, in validate.py.
+It applies Central's rules for files and sizes. pomchecker applies those for POMs, in validate.py.
 """
 
 import base64
@@ -19,6 +19,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 LOGIN = "rehearsal"  # both the user and the password
 API = "/api/v1/publisher/"
+LARGEST_BUNDLE = 10**9
 
 
 class Central(ThreadingHTTPServer):
@@ -26,12 +27,14 @@ class Central(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), partial(Handler, directory=str(repository)))
         self.repository, self.keyring = repository, keyring
         self.deployments: list[list[str]] = []  # the errors of each
+        self.allowance = LARGEST_BUNDLE  # the bytes that are left of the publishing limit
 
     def deploy(self, bundle: bytes) -> int:
         with tempfile.TemporaryDirectory() as staged:
             zipfile.ZipFile(io.BytesIO(bundle)).extractall(staged)
             errors = list(self._check(Path(staged)))
             if not errors:
+                self.allowance -= len(bundle)
                 shutil.copytree(staged, self.repository, dirs_exist_ok=True)
         self.deployments.append(errors)
         return len(self.deployments) - 1
@@ -72,7 +75,7 @@ class Handler(SimpleHTTPRequestHandler):
             self.headers["Authorization"]
             != "Bearer " + base64.b64encode(f"{LOGIN}:{LOGIN}".encode()).decode()
         ):
-            self.send_error(401)
+            self._answer(401, {"error": "the token is not valid"})
             return
         url = urlsplit(self.path)
         query = dict(parse_qsl(url.query))
@@ -83,7 +86,10 @@ class Handler(SimpleHTTPRequestHandler):
             case "POST", "upload":
                 form = self.rfile.read(int(self.headers["Content-Length"]))
                 bundle = form.partition(b"\r\n\r\n")[2].rpartition(b"\r\n--")[0]  # the form's only part
-                self._answer(201, self.server.deploy(bundle))
+                if len(bundle) > self.server.allowance:
+                    self._answer(429, {"error": "the bundle exceeds the publishing limit"})
+                else:
+                    self._answer(201, self.server.deploy(bundle))
             case "POST", "status":
                 errors = self.server.deployments[int(query["id"])]
                 self._answer(200, {"deploymentState": "FAILED" if errors else "PUBLISHED", "errors": errors})

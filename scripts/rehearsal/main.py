@@ -1,12 +1,12 @@
 """Builds the packages, publishes them on loopback, validates them and uses them. rehearse.sh runs this."""
 
-import os
 import sys
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
 import applications
+import rules
 import validate
 from processes import ROOT, run
 from registries import Registries
@@ -15,7 +15,6 @@ from registries import Registries
 def rehearse(version: str, platforms: list[str], stack: ExitStack) -> None:
     tempfile.tempdir = stack.enter_context(tempfile.TemporaryDirectory())
     folder = Path(tempfile.tempdir)
-    os.environ.update(NPM_CONFIG_CACHE=str(folder / "npm-cache"), DOCKER_CONFIG=str(folder / "docker"))
     registries, dist = Registries(folder, stack), folder / "dist"
 
     print(f"== build {version} for {' '.join(platforms)}")
@@ -26,6 +25,7 @@ def rehearse(version: str, platforms: list[str], stack: ExitStack) -> None:
         PLATFORMS=" ".join(platforms),
         REGISTRY=registries.oci,
     )
+    run(ROOT / "scripts/package-sizes.sh", dist)
     print("== publish, twice")
     registries.publish(dist, version)
     print("== validate the metadata and the chart")
@@ -41,6 +41,7 @@ def rehearse(version: str, platforms: list[str], stack: ExitStack) -> None:
 
 
 if __name__ == "__main__":
+    rules.check()
     with ExitStack() as cleanup:
         rehearse(sys.argv[1], sys.argv[2:], cleanup)
     print("rehearsal: passed")

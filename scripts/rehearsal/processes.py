@@ -21,11 +21,15 @@ def require(holds: object, problem: str) -> None:
         raise SystemExit(f"rehearsal: {problem}")
 
 
-def run(*command: str | Path, cwd: Path | None = None, **env: str) -> str:
-    """Return the standard output of a program that must succeed."""
-    result = subprocess.run(
+def attempt(*command: str | Path, cwd: Path | None = None, **env: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
         command, cwd=cwd, env=os.environ | env, stdin=subprocess.DEVNULL, capture_output=True, text=True
     )
+
+
+def run(*command: str | Path, cwd: Path | None = None, **env: str) -> str:
+    """Return the standard output of a program that must succeed."""
+    result = attempt(*command, cwd=cwd, **env)
     require(result.returncode == 0, f"{' '.join(map(str, command))} failed:\n{result.stdout}{result.stderr}")
     return result.stdout.strip()
 
