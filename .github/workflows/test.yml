@@ -1,4 +1,4 @@
-# Runs .ci/run on each pull request, and for main.yml.
+# Runs .ci/run, and the README's first steps on macOS and Windows, on each pull request and for main.yml.
 name: test
 
 on:
@@ -63,3 +63,27 @@ jobs:
         run: .ci/run --pull-request
       - if: inputs.pinned
         run: .ci/run
+
+  first-steps:
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [macos-15, windows-2025]
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 30
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - if: runner.os == 'Windows'
+        run: git config --global core.autocrlf true # the default of Git for Windows
+      - uses: actions/checkout@v5
+        with:
+          ref: ${{ inputs.commit }}
+          persist-credentials: false
+      - uses: actions/setup-go@v6 # It puts the folder of "go install" on PATH.
+        with:
+          go-version: "1.26"
+          cache: false
+      - run: go install ./cmd/postrider
+      - run: scripts/first-steps.sh
