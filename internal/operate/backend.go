@@ -73,6 +73,8 @@ type Search struct {
 	Heads bool      // of held events, those that merely wait behind another are not wanted
 	// Newest reverses the order of the pages.
 	Newest bool `json:",omitempty"`
+	// Except lists the kinds of events that a page may leave out.
+	Except []Kind `json:",omitempty"`
 }
 
 // Finder is an optional interface of an [EventReader] that speeds up "why". Without it, the

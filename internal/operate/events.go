@@ -59,6 +59,8 @@ type Event struct {
 	Ref Ref `json:"-"`
 	// Place orders the events of a key; those of one place are ordered by id.
 	Place int64 `json:"-"`
+	// SchemaVersion is 0 if the event has none.
+	SchemaVersion int `json:"-"`
 }
 
 // Failed reports whether the event is held for a failure of its own.

@@ -61,7 +61,7 @@ func (h home) read(ctx context.Context, now time.Time, whole bool, stages ...bso
 	stages = append(stages, bson.M{"$set": bson.M{payloadBytes: bson.M{"$cond": bson.A{measurable, bson.M{"$binarySize": "$payload"}, 0}}}})
 	if !whole {
 		fields := bounded("seq", "event_id", "generation", "topic", "key", "type", "created_at", "queued_at", "available_at", "scheduled",
-			"held", "retry_at", "attempts", "last_error", "delivered_at", "died_at", "cause_class", "cause", payloadBytes)
+			"held", "retry_at", "attempts", "last_error", "delivered_at", "died_at", "cause_class", "cause", "schema_version", payloadBytes)
 		fields["headers"] = bson.M{"$cond": bson.A{bson.M{"$eq": bson.A{"$headers", mongobase.OmittedHeaders}}, "$headers", "$$REMOVE"}}
 		stages = append(stages, bson.M{"$project": fields})
 	}
@@ -87,6 +87,7 @@ func (h home) describe(doc bson.Raw, now time.Time) stored {
 	e := operate.Event{
 		Row: strconv.FormatInt(d.ID.Int(), 10), Identity: d.EventID.String(), Generation: d.Generation, Topic: d.Topic, Key: d.Key.Key, Type: d.Type,
 		State: h.state, At: d.Ended, Created: operate.Expressible(d.Created), Attempts: d.Attempts, Cause: d.LastError, Omitted: d.Omitted, Place: d.ID.Int(),
+		SchemaVersion: d.SchemaVersion,
 	}
 	e.Bytes, _ = doc.Lookup(payloadBytes).AsInt64OK()
 	switch {
@@ -142,6 +143,7 @@ func (h home) narrow(s operate.Search) bson.M {
 	and(s.Key != "", bson.M{"key": s.Key})
 	and(s.Type != "", bson.M{"type": s.Type})
 	and(s.Named(), named(s.Filter))
+	and(len(s.Except) > 0, except(s.Except))
 	cause := bson.Regex{Pattern: regexp.QuoteMeta(s.Cause)}
 	and(s.Cause != "" && s.State == operate.Dead, bson.M{"$or": bson.A{bson.M{"cause_class": s.Cause}, bson.M{"cause": cause}}})
 	and(s.Cause != "" && s.State != operate.Dead, bson.M{"$or": bson.A{bson.M{"last_error": cause}, bson.M{"held": true}}}) // see [mongobase.Oversized]
@@ -155,6 +157,25 @@ func (h home) narrow(s operate.Search) bson.M {
 		conditions = append(conditions, h.beyond(*s.After, s.Newest))
 	}
 	return bson.M{"$and": conditions}
+}
+
+// except selects the events of all other kinds.
+func except(kinds []operate.Kind) bson.M {
+	orAbsent := func(value any, empty bool) any {
+		if empty {
+			return bson.M{"$in": bson.A{value, nil}}
+		}
+		return value
+	}
+	var listed bson.A
+	for _, k := range kinds {
+		listed = append(listed, bson.M{
+			"topic":          k.StoredTopic,
+			"type":           orAbsent(k.Type, k.Type == ""),
+			"schema_version": orAbsent(k.SchemaVersion, k.SchemaVersion == 0),
+		})
+	}
+	return bson.M{"$nor": listed}
 }
 
 // anyTopic lets the server use an index that begins with the topic.

@@ -250,6 +250,16 @@ func (o ownTables) narrow(s operate.Search) (where string, args []any) {
 			and(true, "%s = $%d", c[0], len(args))
 		}
 	}
+	if len(s.Except) > 0 {
+		// Servers look one text up in a long list, but would compare three columns with each entry.
+		kind := o.sql().Concat([]string{"coalesce(schema_version, 0)", "'|'", "coalesce(type, '')", "'|'", "topic"})
+		var listed []string
+		for _, k := range s.Except {
+			args = append(args, fmt.Sprintf("%d|%s|%s", k.SchemaVersion, k.Type, k.StoredTopic))
+			listed = append(listed, "$"+strconv.Itoa(len(args)))
+		}
+		and(true, "(%s) NOT IN (%s)", kind, strings.Join(listed, ", "))
+	}
 	if s.Cause != "" {
 		cause := heldCause
 		if s.State == operate.Dead {
@@ -332,6 +342,7 @@ func (o ownTables) columns(s operate.State) string {
 	return strings.Join([]string{
 		"id, event_id, generation, topic, key, coalesce(type, ''), attempts, coalesce(" + size + ", 0)",
 		o.isOmitted(), o.micros(at), o.micros("created_at"), slot, standing, o.header(operate.RowHeader), o.header(operate.IdentityHeader),
+		"coalesce(schema_version, 0)",
 	}, ", ")
 }
 
@@ -344,7 +355,7 @@ func (o ownTables) read(ctx context.Context, q sqldialect.Conn, text string, arg
 			instant{&e.Created},
 			&e.Ref.Slot, &e.State, &e.Held,
 			instant{&e.Due},
-			&e.Cause, &e.CauseClass, &e.Ref.Spelled, &e.Row,
+			&e.Cause, &e.CauseClass, &e.Ref.Spelled, &e.Row, &e.SchemaVersion,
 		}
 	}, text, args...)
 	for i := range events {
