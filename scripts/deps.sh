@@ -18,7 +18,7 @@ conda=$(command -v micromamba || command -v mamba || command -v conda || true)
 need() {
 	for name; do
 		case $name in
-		all) need ci postgis pg-upgrade writers spring avro deploy rehearsal old-go ;;
+		all) need ci postgis pg-upgrade writers spring avro asyncapi recipes deploy rehearsal old-go ;;
 		ci) need cc servers cloudevents browser lint apidiff site ;;
 		servers) need clients postgres pgbouncer mariadb mysql mongodb kafka nats rabbitmq artemis valkey mosquitto moto ;;
 		soak)
@@ -59,6 +59,8 @@ need() {
 			cached apicurio "$APICURIO" unpack_apicurio
 			cached confluent-kafka "$CONFLUENT_KAFKA" from_pypi "confluent-kafka[avro]==$CONFLUENT_KAFKA"
 			;;
+		asyncapi) npm_tools asyncapi cmd/postrider/internal/catalog/testdata/asyncapi ;;
+		recipes) need venv; cached recipes "$(digest internal/test/manual/requirements.txt)" from_pypi -r internal/test/manual/requirements.txt ;;
 		python) need venv; library python ;;
 		java) need maven; library java ;;
 		typescript) debian npm; debian c++ g++; library typescript ;;

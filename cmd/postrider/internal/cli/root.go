@@ -161,6 +161,7 @@ var subcommands = []func(*app) *cobra.Command{
 	newWriteCommand,
 	newInboxCommand,
 	newDoctorCommand,
+	newCatalogCommand,
 	newSizeCommand,
 	newVerifyCommand,
 	newVerifyRelayCommand,

@@ -23,7 +23,7 @@ var groups = []struct{ title, commands string }{
 	{"Write and deliver events:", "write relay consume"},
 	{"Inspect:", "status tail events why reconcile doctor audit"},
 	{"Act on events:", "retry skip cancel dead pause resume acknowledge replay rewind prune operations inbox"},
-	{"Plan and test:", "size verify bench"},
+	{"Plan and test:", "catalog size verify bench"},
 }
 
 // Apply gives root and the commands below it their texts. A command without a page keeps

@@ -1,0 +1,63 @@
+package catalog
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/internal/operate"
+)
+
+func TestRead_FindsARareKindBehindABusyOne(t *testing.T) {
+	h := &history{events: append([]event{{version: 1, payload: "1"}}, slices.Repeat([]event{{version: 2, payload: "1"}}, 2*maxListed)...)}
+	contains(t, shown(read(t, h)), "version 1: 1 event", "version 2: 500 events")
+	if h.listed > 5001 || h.read != sampleEvents+1 {
+		t.Errorf("listed %d rows and read %d payloads", h.listed, h.read)
+	}
+
+	h = &history{events: h.events, rows: 10 * maxSearched}
+	contains(t, shown(read(t, h)), "the search stopped after 100000 delivered events")
+	if h.listed != maxListed {
+		t.Errorf("listed %d rows of a huge history", h.listed)
+	}
+}
+
+func TestRead_BoundsTheBytesOfAKind(t *testing.T) {
+	h := &history{events: slices.Repeat([]event{{contentType: "text/plain", payload: strings.Repeat("x", maxPayload)}}, 40)}
+	read(t, h)
+	if h.read != sampleBytes/maxPayload {
+		t.Errorf("read %d payloads", h.read)
+	}
+}
+
+func TestRead_CountlessTopicsLeaveRoomForOtherTypes(t *testing.T) {
+	all := events("1")
+	for i := range 10 * maxTopics {
+		all = append(all, event{topic: "inbox." + letters(i), typ: "mail", payload: "1"})
+	}
+	contains(t, shown(catalogOf(t, all)), "inbox.{id} mail: 500 events", "orders order.placed: 1 event", "500 of one type")
+}
+
+func TestRead_CountsCopiesOnce(t *testing.T) {
+	contains(t, shown(catalogOf(t, []event{{id: "a"}, {id: "a"}, {id: "b"}})), "2 events")
+}
+
+// delivering lists its events as pending too, but has delivered them before their payloads are read.
+type delivering struct{ history }
+
+func (d *delivering) OlderEvents(ctx context.Context, state operate.State, last *operate.Ref, except []operate.Kind) ([]operate.Event, bool, error) {
+	page, more, err := d.history.OlderEvents(ctx, operate.Delivered, last, except)
+	for i := range page {
+		page[i].Ref.State = state
+	}
+	return page, more, err
+}
+
+func (d *delivering) Contents(ctx context.Context, refs []operate.Ref) (map[operate.Ref]operate.Content, error) {
+	return d.history.Contents(ctx, slices.DeleteFunc(refs, func(r operate.Ref) bool { return r.State != operate.Delivered }))
+}
+
+func TestRead_FindsAnEventThatIsDeliveredMeanwhile(t *testing.T) {
+	contains(t, shown(read(t, &delivering{history{events: events(`{"id":1}`)}})), "1 event (application/json): id:number")
+}

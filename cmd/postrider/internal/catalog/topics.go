@@ -1,0 +1,142 @@
+package catalog
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/internal/operate"
+)
+
+const placeholder = "{id}"
+
+var (
+	// A segment is a level of a topic or a type, and a word is a part of a segment.
+	segment = regexp.MustCompile(`[^./:]+`)
+	word    = regexp.MustCompile(`[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|[^./:_-]+`)
+	// numbered matches 7 and user42, but not v12 or s3.
+	numbered = regexp.MustCompile(`^\d+$|^[^vV].*\d\d$`)
+	domain   = regexp.MustCompile(`^[\w-]+\.\pL`)
+	// addressEscaper escapes the characters that have a meaning in an address of AsyncAPI.
+	addressEscaper = strings.NewReplacer(placeholder, placeholder, "%", "%25", "{", "%7B", "}", "%7D", "?", "%3F", "#", "%23")
+)
+
+// kindOf folds the ids that one event shows by itself. A small number in a type is no id, because
+// it is usually a version.
+func kindOf(e operate.Event) Kind {
+	k := Kind{Version: e.SchemaVersion}
+	k.Topic = foldIDs(e.Topic, e.Key, func(w string) bool { return isID(w) || numbered.MatchString(w) })
+	if e.Type != e.Topic {
+		k.Type = foldIDs(e.Type, e.Key, isID)
+	}
+	return k
+}
+
+// foldIDs puts the placeholder for the key, for mail addresses and for the words that are ids.
+func foldIDs(name, key string, isID func(word string) bool) string {
+	name = foldKey(name, key)
+	if before, after, _ := strings.Cut(name, "@"); domain.MatchString(after) {
+		// The dots of an address cannot be told from those between segments.
+		name = before[:strings.IndexAny(before, "./:")+1] + placeholder
+	}
+	if hasDigit(name) {
+		name = word.ReplaceAllStringFunc(name, func(w string) string {
+			if isID(w) {
+				return placeholder
+			}
+			return w
+		})
+	}
+	return addressEscaper.Replace(name)
+}
+
+// foldKey replaces the key where it is a part of name between separators.
+func foldKey(name, key string) string {
+	if key == "" || key == name || !strings.Contains(name, key) {
+		return name
+	}
+	padded := "." + name + "."
+	for at := 1; at+len(key) < len(padded); at++ {
+		end := at + len(key)
+		delimited := isSeparator(padded[at-1]) && isSeparator(padded[end])
+		if delimited && padded[at:end] == key {
+			padded = padded[:at] + placeholder + padded[end:]
+		}
+	}
+	return padded[1 : len(padded)-1]
+}
+
+func isSeparator(c byte) bool { return strings.IndexByte("./:_-", c) >= 0 }
+
+// wider returns the kinds whose topics have the placeholder for one more segment or word.
+func (k Kind) wider() (kinds []Kind) {
+	for _, span := range append(word.FindAllStringIndex(k.Topic, -1), segment.FindAllStringIndex(k.Topic, -1)...) {
+		wide := k
+		wide.Topic = k.Topic[:span[0]] + placeholder + k.Topic[span[1]:]
+		if wide != k && !slices.Contains(kinds, wide) {
+			kinds = append(kinds, wide)
+		}
+	}
+	return kinds
+}
+
+// Topics differ in an id if so many of them differ in one place, and agree in their type and fields.
+// Events without a type need more, because their topics name what happened.
+const (
+	manyTopics        = 5
+	manyUntypedTopics = 20
+)
+
+// family is the topics that differ in one place.
+type family struct {
+	Kind
+	fields string
+}
+
+// folded merges the kinds whose topics differ in an id that looks like a word, such as a tenant's
+// name. The topics of an earlier description take precedence. unsure has the kinds that have
+// similar topics, but too few to tell.
+func (c *Catalog) folded(earlier Description) (samples map[Kind]*sample, unsure map[Kind]bool) {
+	families, sizes := map[Kind][]family{}, map[family]int{}
+	for k, s := range c.samples {
+		fields, _ := fieldNames(&s.payload, true)
+		fields = slices.DeleteFunc(fields, func(name string) bool { return s.payload.members[name].values < s.payload.objects })
+		for _, wide := range k.wider() {
+			f := family{wide, strings.Join(fields, " ")}
+			families[k] = append(families[k], f)
+			sizes[f]++
+		}
+	}
+	patterns := map[Kind]bool{}
+	for f, size := range sizes {
+		if size >= manyUntypedTopics || size >= manyTopics && f.Type != "" {
+			patterns[f.Kind] = true
+		}
+	}
+	known := earlier.versions()
+	samples, unsure = map[Kind]*sample{}, map[Kind]bool{}
+	for _, k := range sortedKinds(c.samples) {
+		name, choices := k, append([]Kind{k}, k.wider()...)
+		if i := slices.IndexFunc(choices, func(k Kind) bool { return known[k.unversioned()] != nil }); i >= 0 {
+			name = choices[i]
+		} else if i := slices.IndexFunc(choices, func(k Kind) bool { return patterns[k] }); i >= 0 {
+			name = choices[i]
+		} else if k.Type != "" {
+			unsure[k] = slices.ContainsFunc(families[k], func(f family) bool { return sizes[f] > 1 })
+		}
+		if samples[name] == nil {
+			samples[name] = newSample()
+		}
+		samples[name].absorb(c.samples[k])
+	}
+	return samples, unsure
+}
+
+func (k Kind) unversioned() Kind { return Kind{Topic: k.Topic, Type: k.Type} }
+
+func (s *sample) absorb(other *sample) {
+	for form, events := range other.forms {
+		s.forms[form] += events
+	}
+	s.payload = *merge(&s.payload, &other.payload)
+}

@@ -1,0 +1,117 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
+)
+
+func writeLines(t *testing.T, env []string, topic, jsonl string) {
+	t.Helper()
+	must(t, env, "write", "--topic", topic, "--jsonl", putFile(t, t.TempDir(), "events.jsonl", jsonl))
+}
+
+// everyStore runs a test on each kind of database with Postrider's tables.
+func everyStore(t *testing.T, test func(t *testing.T, env []string)) {
+	eachKind(t, func(t *testing.T, d database) { test(t, d.migrated(t).env()) })
+	for name, open := range map[string]func(*testing.T) string{
+		"mongodb": func(t *testing.T) string { return testenv.MongoDB(t).Database(t) },
+		"mysql":   func(t *testing.T) string { return testenv.MySQL(t).Database(t) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			tier.Full(t)
+			t.Parallel()
+			env := []string{"POSTRIDER_DATABASE=" + open(t)}
+			must(t, env, "migrate", "up")
+			test(t, env)
+		})
+	}
+}
+
+func TestCatalog_CountsAnEventOnceInEveryState(t *testing.T) {
+	t.Parallel()
+	everyStore(t, func(t *testing.T, env []string) {
+		b := branchedOutbox{t: t, env: env, dir: t.TempDir()}
+		b.configure(`{name: stream}, {name: search}`)
+		const placed = `{"type": "order.placed", "schema_version": 2, "payload": {"id": 1, "note": null}}` + "\n"
+		writeLines(t, env, "orders", placed)
+		b.run(0, "cancel --all --yes")
+		writeLines(t, env, "orders", placed+placed+`{"type": "order.placed", "schema_version": 2, "at": "1h", "payload": {"id": 4}}`)
+		waiting := b.run(0, "catalog --format asyncapi")
+
+		b.run(0, "relay --once")
+		b.run(0, "events --state delivered", "stream", "search")
+		const want = "orders order.placed version 2: 4 events (application/json)\nFIELD  TYPE    ALWAYS\nid     number  yes\nnote   null    no\n"
+		b.run(0, "catalog", want)
+		if delivered := b.run(0, "catalog --format asyncapi"); delivered != waiting {
+			t.Errorf("the delivery changed the file from\n%s\nto\n%s", waiting, delivered)
+		}
+
+		file := putFile(t, b.dir, "asyncapi.json", waiting)
+		b.run(0, "catalog --against "+file, "no breaking change in 1 of 1 type")
+		writeLines(t, env, "orders", strings.Replace(placed, `"id": 1`, `"id": "1"`, 1))
+		b.run(1, "catalog --against "+file, "breaking: orders order.placed version 2: id was number, and is now string or number", "error: 1 breaking change")
+	})
+}
+
+// The busy kinds fill the first page, so the database passes over them afterwards.
+func TestCatalog_FindsRareKindsInAHistory(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	everyStore(t, func(t *testing.T, env []string) {
+		writeLines(t, env, "other", `{"type": "a", "schema_version": 2, "payload": 1}`)
+		writeLines(t, env, "orders", `{"type": "a", "payload": 1}`+"\n"+`{"schema_version": 2, "payload": 1}`)
+		deliver := func() { must(t, env, "relay", "--once", "--broker", "file:"+t.TempDir()+"/out") }
+		deliver()
+		writeLines(t, env, "orders", strings.Repeat(`{"type": "a", "schema_version": 2, "payload": 1}`+"\n"+`{"payload": 1}`+"\n", 2600))
+		deliver()
+		contains(t, must(t, env, "catalog"), "orders: 500 events", "orders version 2: 1 event ", "orders a: 1 event ",
+			"orders a version 2: 500 events", "other a version 2: 1 event ")
+	})
+}
+
+func TestCatalog_NeedsOnlyToRead(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	d := newPG(t).migrated(t)
+	writeLines(t, d.env(), "orders", `{"payload": {"id": 1}}`)
+	reader, relay := d.pg.Role(t, ""), d.pg.Role(t, "")
+	d.exec(t, fmt.Sprintf("GRANT SELECT ON outbox, outbox_delivered, outbox_dead TO %[1]s; ALTER ROLE %[1]s SET default_transaction_read_only = on", reader))
+	d.exec(t, must(t, d.env(), "grants", "--relay", relay))
+	for _, role := range []string{reader, relay} {
+		contains(t, must(t, nil, "catalog", "--database", testenv.As(t, d.url, role)), "orders: 1 event")
+	}
+}
+
+func TestCatalog_DescribesAnAdoptedTable(t *testing.T) {
+	t.Parallel()
+	d := newFileDB(t)
+	d.createFile(t)
+	d.exec(t, `CREATE TABLE events (id INTEGER PRIMARY KEY AUTOINCREMENT, kind TEXT, body TEXT, sent_at TEXT);
+		INSERT INTO events (kind, body, sent_at) VALUES ('a', '{"id":1}', '2026-01-31 10:00:00'), ('b', '{"order":1}', NULL)`)
+	config := putFile(t, t.TempDir(), "postrider.yaml",
+		`databases: [{table: events, columns: {id: id, topic: kind, payload: body, sent: {column: sent_at, as: time}}}]`)
+	must(t, d.env(), "migrate", "up", "--config", config)
+	contains(t, must(t, d.env(), "catalog", "--config", config), "a: 1 event", "b: 1 event", "order  number  yes")
+}
+
+func TestCatalog_RefusesACheckThatWouldProveNothing(t *testing.T) {
+	t.Parallel()
+	env, dir := newFileDB(t).migrated(t).env(), t.TempDir()
+	noEvents := putFile(t, dir, "empty.json", must(t, env, "catalog", "--format", "asyncapi"))
+	other := newFileDB(t).migrated(t).env()
+	writeLines(t, other, "orders", `{"payload": 1}`)
+	good := putFile(t, dir, "good.json", "\ufeff"+must(t, other, "catalog", "--format", "asyncapi"))
+	contains(t, exits(t, exitFailed, env, "catalog", "--against", good).errors, "the outbox has no event to check")
+	for want, args := range map[string][]string{
+		"describes no event":  {"--against", noEvents},
+		"no such file":        {"--against", ""},
+		"prints no AsyncAPI":  {"--against", good, "--format", "asyncapi"},
+		"no format is called": {"--format", "yaml"},
+	} {
+		contains(t, exits(t, exitMistake, other, append([]string{"catalog"}, args...)...).errors, want)
+	}
+}
