@@ -22,8 +22,9 @@ REPOSITORY = Path(__file__).resolve().parent.parent
 SOURCE_URL = os.environ.get("SITE_SOURCE_URL", "https://github.com/postrider/postrider/blob/main")
 # These pages only keep a path alive that a released version names.
 STUBS = {"docs/acting.md"}
-# The changelog names every feature, so its hits would push the features' own pages down.
-FRONT_MATTER = {"CHANGELOG.md": "---\nsearch:\n  exclude: true\n---\n"}
+# These pages name many features, so their hits would push the features' own pages down.
+UNSEARCHED = ("CHANGELOG.md", "docs/internals/")
+NO_SEARCH = "---\nsearch:\n  exclude: true\n---\n"
 # The address of a script, a style sheet, an image or a frame that begins with a host.
 FOREIGN = re.compile(
     r"""<(?!a\s|link rel="canonical")\w+\s[^>]*?\b(?:src|href)=["']?((?:https?:)?//[^"'\s>]+)"""
@@ -76,7 +77,8 @@ class Site:
             copy.parent.mkdir(parents=True, exist_ok=True)
             if name.endswith(".md"):
                 text = pages.adapt(name, self.read(name), self.locate)
-                copy.write_text(FRONT_MATTER.get(name, "") + text, encoding="utf-8")
+                front_matter = NO_SEARCH if name.startswith(UNSEARCHED) else ""
+                copy.write_text(front_matter + text, encoding="utf-8")
             else:
                 shutil.copyfile(self.repository / name, copy)
         settings = (own / "mkdocs.yml").read_text(encoding="utf-8")

@@ -67,9 +67,10 @@ class BuildTest(unittest.TestCase):
         assert f'href="{build.SOURCE_URL}/main.go#L1"' in html
         assert html.count("<ol") == 1
 
-    def test_the_search_leaves_out_the_changelog(self) -> None:
+    def test_the_search_leaves_out_the_changelog_and_the_internals(self) -> None:
         index = FILES["docs/README.md"] + "- [Changelog](../CHANGELOG.md)\n"
-        root = self.repository({"docs/README.md": index, "CHANGELOG.md": "# Changelog\n\nA novelty\n"})
+        unsearched = dict.fromkeys(["CHANGELOG.md", "docs/internals/a.md"], "# A page\n\nA novelty\n")
+        root = self.repository({"docs/README.md": index} | unsearched)
         assert build.build(root) == []
         assert "novelty" in (root / "bin/site/html/CHANGELOG/index.html").read_text()
         searched = (root / "bin/site/html/search.json").read_text()
