@@ -41,7 +41,21 @@ func TestScheduling(t *testing.T) {
 
 func TestSizing(t *testing.T) {
 	t.Parallel()
-	open(t, "docs/guides/sizing.md").follow()
+	r := open(t, "docs/guides/sizing.md")
+	r.follow()
+	r.save("postrider.yaml", r.block("urgent"))
+	r.run(`export POSTRIDER_DATABASE=sqlite:app.db BROKER_URL=stdout:
+		postrider migrate up
+		postrider write --topic payments --payload '{}'
+		postrider relay --dry-run | grep 'broker urgent'`)
+}
+
+func TestCatalog(t *testing.T) {
+	t.Parallel()
+	r := open(t, "docs/guides/catalog.md")
+	r.followUpTo("sed")
+	r.run(strings.ReplaceAll(r.block("- run:"), "- run: ", ""))
+	r.follow()
 }
 
 func TestTroubleshooting(t *testing.T) {

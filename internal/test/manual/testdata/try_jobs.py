@@ -1,0 +1,27 @@
+import dramatiq
+import psycopg
+from delivery import DATABASE_URL, deliver
+from dramatiq.brokers.stub import StubBroker
+from jobs import forward, send
+
+broker = StubBroker()
+dramatiq.set_broker(broker)
+ran: list[str] = []
+
+
+@dramatiq.actor
+def record(name: str) -> None:
+    ran.append(name)
+
+
+with psycopg.connect(DATABASE_URL) as conn:
+    with conn.transaction(force_rollback=True):
+        send(conn, record, "rolled back")
+    with conn.transaction():
+        send(conn, record, "committed")
+deliver(1, forward)
+worker = dramatiq.Worker(broker, worker_timeout=10)
+worker.start()
+broker.join(record.queue_name)
+worker.stop()
+print(ran)
