@@ -88,10 +88,11 @@ func fieldNames(s *shape, top bool) (fields []string, undecided bool) {
 	mostlyOptional := nestedUniform && c.names > 3*c.always
 	noneInCommon := c.uniform && c.always == 0
 	varying := mostlyRare || mostlyOptional || noneInCommon
+	onlyConstant := varying || s.crowded
 	for _, name := range slices.Sorted(maps.Keys(s.members)) {
 		m := s.members[name]
 		optional := m.values < s.objects
-		if m.namedAsKey || optional && (varying || s.crowded) {
+		if m.namedAsKey || optional && onlyConstant {
 			continue
 		}
 		fields = append(fields, name)

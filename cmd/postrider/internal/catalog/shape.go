@@ -170,7 +170,8 @@ func merge(a, b *shape) *shape {
 	both := &shape{
 		types: a.types | b.types, values: a.values + b.values, objects: a.objects + b.objects,
 		members: map[string]*shape{}, rest: merge(a.rest, b.rest), items: merge(a.items, b.items),
-		cut: a.cut || b.cut, crowded: a.crowded || b.crowded, mixed: a.crowded || b.crowded,
+		cut:     a.cut || b.cut,
+		crowded: a.crowded || b.crowded, mixed: a.crowded || b.crowded,
 		namedAsKey: a.namedAsKey || b.namedAsKey, namedAsText: a.namedAsText || b.namedAsText,
 	}
 	maps.Copy(both.members, a.members)
