@@ -61,7 +61,7 @@ func TestGuides_TablesAndWritingInSQL(t *testing.T) {
 	d.exec(t, paste(t, t.TempDir(), codeBlock(t, "docs/guides/tables.md", "migrate print")))
 	d.exec(t, "CREATE TABLE orders (id int, state text)")
 	d.exec(t, codeBlock(t, "docs/guides/writing-events.md", "BEGIN;"))
-	d.exec(t, codeBlock(t, "docs/guides/writing-events.md", "outbox_write"))
+	d.exec(t, codeBlock(t, "docs/guides/writing-events.md", "outbox_write('orders'"))
 	contains(t, relayToStdout(t, d.env()), `"order.paid"`, `"x-tenant":"7"`)
 }
 
