@@ -33,6 +33,7 @@ type Client struct {
 	end       context.CancelFunc // ends its requests
 	quiet     time.Duration      // after which the cluster is asked whether it is there
 	answered  time.Time          // when it last was
+	checked   time.Time          // when it was last asked for the topics
 	problem   error              // came along with messages, and is returned after them
 }
 
@@ -121,6 +122,7 @@ func (c *Client) poll(ctx context.Context, limit int) error {
 	switch {
 	case received:
 		c.answered, c.problem = time.Now(), err
+		c.watchTopics(ctx)
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
@@ -163,6 +165,21 @@ func (c *Client) ask(ctx context.Context) error {
 	if err := c.kafka.Ping(ctx); err != nil {
 		return err
 	}
+	return c.checkTopics(ctx)
+}
+
+// watchTopics notices a missing topic beside a busy one, with which the member is never quiet.
+func (c *Client) watchTopics(ctx context.Context) {
+	if len(c.cfg.Topics) == 1 || time.Since(c.checked) < longest {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, shortest)
+	defer cancel()
+	_ = c.checkTopics(ctx) // the other topics are read on
+}
+
+func (c *Client) checkTopics(ctx context.Context) error {
+	c.checked = time.Now()
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = false
 	for _, name := range c.cfg.Topics {
@@ -175,6 +192,15 @@ func (c *Client) ask(ctx context.Context) error {
 		return err
 	}
 	c.notePartitions(resp)
+	err = topicError(resp)
+	if len(c.cfg.Topics) > 1 {
+		outage.Partial(ctx, err)
+	}
+	return err
+}
+
+// topicError says why the first unusable topic cannot be read.
+func topicError(resp *kmsg.MetadataResponse) error {
 	for _, topic := range resp.Topics {
 		err := kerr.ErrorForCode(topic.ErrorCode)
 		switch {

@@ -3,6 +3,7 @@ package kafka_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,9 @@ import (
 
 	broker "github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/consumer/kafka"
+	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // TestSilence_ConnectionsAreReplaced: connections that stay open while nothing arrives
@@ -51,6 +55,40 @@ func TestTrouble_IsReported(t *testing.T) {
 
 	away := s.open(t, func(c *kafka.Config) { c.Connect = broker.Config{URL: "kafka://127.0.0.1:1"}.ClientOptions })
 	_ = trouble(t, away, "127.0.0.1:1")
+}
+
+func TestTrouble_AMissingTopicBesideABusyOne(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	s := newSource(t, 1)
+	missing := s.topic + "-missing"
+	s.send(t, "k", "0")
+	m := s.open(t, func(c *kafka.Config) { c.Topics = []string{s.topic, missing} })
+	source := outage.Tracker{Log: slog.New(slog.DiscardHandler)}
+	receiveOne := func() {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		ctx, stop := source.Await(ctx)
+		defer stop()
+		for ctx.Err() == nil {
+			if got, err := m.Receive(ctx, 1); err == nil {
+				source.Succeed()
+				ack(t, got...)
+				return
+			}
+		}
+		t.Fatal("the existing topic is not read")
+	}
+	receiveOne()
+	if !strings.Contains(source.Cause(), missing) {
+		t.Errorf("the source's error is %q", source.Cause())
+	}
+	makeTopic(t, s.server, missing, 1)
+	testutil.Eventually(t, "the outage ends", func() bool {
+		s.send(t, "k", "1")
+		receiveOne()
+		return source.Cause() == ""
+	})
 }
 
 // trouble returns the first error of Receive that has a text. Others may come before it:

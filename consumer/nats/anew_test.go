@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -80,5 +82,59 @@ func TestReceive_ReportsTheAnswerOfAnIdleStream(t *testing.T) {
 	defer cancel()
 	if _, err := c.Receive(outage.OnAnswer(ctx, cancel), 1); !errors.Is(ctx.Err(), context.Canceled) {
 		t.Errorf("no answer was reported: %v", err)
+	}
+}
+
+func TestConsumer_CreationIsLoggedAndADeletedOneIsLeftToTheOperator(t *testing.T) {
+	t.Parallel()
+	js, stream := connect(t, testenv.NATS(t).URL()), "S"+rand.Text()
+	var log testutil.Buffer
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	ctx, stop := (&outage.Tracker{Log: log.Logger()}).Await(ctx)
+	defer stop()
+	_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: stream, Subjects: []string{stream + ".orders.*"}})
+	testutil.Must(t, err)
+	_, err = js.Publish(ctx, stream+".orders.placed", nil)
+	testutil.Must(t, err)
+	c, err := nats.New(nats.Config{JetStream: js, Stream: stream, Consumer: "billing", Shared: true})
+	testutil.Must(t, err)
+	defer c.Close(ctx)
+	_, err = c.Receive(ctx, 1)
+	testutil.Must(t, err)
+	if !strings.Contains(log.String(), "durable consumer created") {
+		t.Errorf("the log has %q", log.String())
+	}
+
+	testutil.Must(t, js.DeleteConsumer(ctx, stream, "billing"))
+	for !strings.Contains(fmt.Sprint(err), "events may be lost") {
+		if _, err = c.Receive(ctx, 1); err == nil || ctx.Err() != nil {
+			t.Fatalf("the deletion is not reported: %v", err)
+		}
+	}
+	_, err = js.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{Durable: "billing", AckPolicy: jetstream.AckExplicitPolicy})
+	testutil.Must(t, err)
+	_, err = c.Receive(ctx, 1)
+	testutil.Must(t, err)
+}
+
+func TestConsumer_AMistypedSubjectIsReported(t *testing.T) {
+	t.Parallel()
+	js, stream := connect(t, testenv.NATS(t).URL()), "S"+rand.Text()
+	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: stream, Subjects: []string{stream + ".orders.*"}})
+	testutil.Must(t, err)
+	for subject, mistyped := range map[string]bool{"orders.placed": false, "*.placed": false, ">": false, "odrers.>": true, "orders": true, "orders.a.b": true} {
+		c, err := nats.New(nats.Config{JetStream: js, Stream: stream, Consumer: rand.Text(), Subjects: []string{stream + "." + subject}})
+		testutil.Must(t, err)
+		var log testutil.Buffer
+		ctx, stop := (&outage.Tracker{Log: log.Logger()}).Await(t.Context())
+		ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
+		_, err = c.Receive(outage.OnAnswer(ctx, cancel), 1)
+		stop()
+		refused := ctx.Err() == nil // by a server before 2.10
+		if reported := refused || strings.Contains(log.String(), "no such subject"); reported != mistyped {
+			t.Errorf("%s: %v, and the log has %q", subject, err, log.String())
+		}
+		testutil.Must(t, c.Close(t.Context()))
 	}
 }

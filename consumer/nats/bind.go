@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/outage"
 )
 
-// bind finds the durable consumer, or makes it.
+// bind finds the durable consumer, or creates it.
 func (c *Client) bind(ctx context.Context) error {
 	if c.source != nil {
 		return nil
@@ -22,7 +22,7 @@ func (c *Client) bind(ctx context.Context) error {
 	js := c.cfg.JetStream
 	source, err := js.Consumer(ctx, c.cfg.Stream, c.cfg.Consumer)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
-		source, err = js.CreateConsumer(ctx, c.cfg.Stream, c.cfg.wanted(!c.cfg.Shared && pins(js.Conn().ConnectedServerVersion())))
+		source, err = c.create(ctx)
 	}
 	if err != nil {
 		return err
@@ -36,6 +36,7 @@ func (c *Client) bind(ctx context.Context) error {
 			return fmt.Errorf("apply the changed subjects or ack_wait: %w", err)
 		}
 		info = source.CachedInfo()
+		c.checkSubjects(ctx)
 	}
 	c.source, c.pin = source, "" // the library keeps the pin with the handle
 	c.know(info)

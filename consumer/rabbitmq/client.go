@@ -18,6 +18,7 @@ type Client struct {
 	closed    bool
 	opening   chan opened // a subscription that is being made, nil if none is
 	source    *subscription
+	queue     presence // belongs to the subscription that is being made, if there is one
 }
 
 // opened is what became of a new subscription.
@@ -85,13 +86,18 @@ func (c *Client) connect(ctx context.Context) error {
 	if c.opening == nil {
 		c.opening = make(chan opened, 1)
 		go func(to chan<- opened) {
-			s, err := subscribe(c.cfg)
+			s, err := subscribe(c.cfg, &c.queue)
 			to <- opened{s, err}
 		}(c.opening)
 	}
 	select {
 	case o := <-c.opening:
 		c.opening, c.source = nil, o.source
+		if c.queue.created {
+			c.queue.created = false
+			outage.Logger(ctx).Warn("queue created: it has no bindings", "queue", c.cfg.Queue,
+				"hint", "if the queue should have existed, check its name; if events go to an exchange, bind the queue to it")
+		}
 		return o.err
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -14,9 +14,9 @@ type Config struct {
 	// amqp.DialConfig without Recovery. It is called again for each new one, so it may
 	// read a rotated password or choose another host.
 	Dial func() (*amqp.Connection, error)
-	// Queue is the queue's name. It is made where it does not exist, as a quorum queue
-	// without RabbitMQ 4's delivery limit; one that exists is never altered.
-	// Bindings to exchanges are yours.
+	// Queue is the queue's name. If it is missing at the start, it is created as a quorum queue
+	// without RabbitMQ 4's delivery limit. If it disappears later, Receive fails until it is back.
+	// An existing queue is never altered. Bindings to exchanges are yours.
 	Queue string
 	// Prefetch is how many messages the server sends ahead of their acknowledgements.
 	// Together they must fit into memory. Default 1000, which is as many as a consumer

@@ -11,9 +11,16 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// ensure makes the queue where there is none, and refuses one that would give events of a
-// key to several processes at once.
-func (s *subscription) ensure(cfg Config) error {
+// presence is what a client knows of its queue. One subscription uses it at a time.
+type presence struct {
+	seen    bool // the queue has existed
+	created bool // this client has created it, and has not logged that yet
+}
+
+// ensure creates a queue that the client has never seen, and refuses one that would give events
+// of a key to several processes at once. A queue that has vanished is left to the operator,
+// because a new one would lack its bindings and arguments.
+func (s *subscription) ensure(cfg Config, queue *presence) error {
 	err := s.aside(func(ch *amqp.Channel) error {
 		_, err := ch.QueueDeclarePassive(cfg.Queue, true, false, false, false, nil)
 		return err
@@ -21,19 +28,29 @@ func (s *subscription) ensure(cfg Config) error {
 	wanted := amqpqueue.Declaration{Durable: true, Arguments: amqpqueue.Arguments(s.conn.Properties, amqp.QueueTypeQuorum)}
 	wanted.Arguments[amqp.SingleActiveConsumerArg] = !cfg.Shared
 	declare := func(d amqpqueue.Declaration) error { return s.declare(cfg.Queue, d) }
+	queue.seen = queue.seen || err == nil
 	switch {
+	case code(err) == amqp.NotFound && queue.seen:
+		return fmt.Errorf("the queue has disappeared, so events may be lost: %w (hint: %s)", err, vanishedHint)
 	case code(err) == amqp.NotFound:
-		return declare(wanted)
+		err = declare(wanted)
+		if err == nil {
+			*queue = presence{seen: true, created: true}
+		}
+		return err
 	case err != nil || cfg.Shared:
 		return err
 	}
 	differs, err := amqpqueue.Differs(wanted, amqp.SingleActiveConsumerArg, declare)
 	if differs {
 		return relay.Hint(errors.New("it has no single active consumer, so several processes would break the order of keys"),
-			"make the queue anew with x-single-active-consumer, or let this client make it; or set Shared if order does not matter")
+			"declare the queue again with x-single-active-consumer, or set Shared if order does not matter")
 	}
 	return err
 }
+
+// vanishedHint is a part of the error's text, because a consumer logs a hint only at the start of an outage.
+const vanishedHint = `declare it again with its bindings, and send the lost events again with "postrider replay"`
 
 // consume begins to receive from a queue, and refuses a stream. A stream does not keep
 // track of what is acknowledged: each subscriber gets all that is published after it began.
@@ -46,7 +63,7 @@ func consume(ch *amqp.Channel, queue string) (<-chan amqp.Delivery, error) {
 	// The server names the queue's type last, where a long queue name cuts it off.
 	if refused, ok := errors.AsType[*amqp.Error](err); ok && strings.HasPrefix(refused.Reason, "PRECONDITION_FAILED - invalid arg '"+priorityArg+"'") {
 		return nil, relay.Hint(errors.New("it is a stream (x-queue-type: stream), so events published while the consumer is down would be skipped, and every process would get every event"),
-			"use a quorum or classic queue, or let this client make one")
+			"use a quorum or classic queue")
 	}
 	return messages, err
 }

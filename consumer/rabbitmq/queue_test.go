@@ -16,6 +16,7 @@ import (
 	broker "github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/rabbitmq"
+	"github.com/postrider/postrider/internal/outage"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
@@ -347,4 +348,34 @@ func TestQueue_AStreamIsRefused(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestQueue_CreationIsLoggedAndADeletedOneIsLeftToTheOperator(t *testing.T) {
+	t.Parallel()
+	queue := "q-" + rand.Text()
+	c := open(t, rabbitmq.Config{Queue: queue, Dial: dial(testenv.RabbitMQ(t).URL())})
+	defer closed(t, c)
+	var log testutil.Buffer
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	ctx, stop := (&outage.Tracker{Log: log.Logger()}).Await(ctx)
+	defer stop()
+	subscribed, answered := context.WithCancel(ctx)
+	_, err := c.Receive(outage.OnAnswer(subscribed, answered), 1)
+	if text := log.String(); !strings.Contains(text, "queue created") || !strings.Contains(text, queue) {
+		t.Fatalf("%v, and the log has %q", err, text)
+	}
+
+	admin(t, func(ch *amqp.Channel) error {
+		_, err := ch.QueueDelete(queue, false, false, false)
+		return err
+	})
+	for _, want := range []string{queue, "has disappeared", "has disappeared"} {
+		if _, err := c.Receive(ctx, 1); err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatalf("%v, want %q", err, want)
+		}
+	}
+	declare(t, testenv.RabbitMQ(t), queue, true, false, amqp.Table{amqp.SingleActiveConsumerArg: true, "x-dead-letter-exchange": "amq.fanout"})
+	send(t, queue)
+	receive(t, c)
 }

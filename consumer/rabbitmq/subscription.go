@@ -29,7 +29,7 @@ type subscription struct {
 }
 
 // subscribe opens a connection and begins to receive.
-func subscribe(cfg Config) (*subscription, error) {
+func subscribe(cfg Config, queue *presence) (*subscription, error) {
 	conn, err := cfg.dial()
 	if err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func subscribe(cfg Config) (*subscription, error) {
 		// Messages have numbers that begin anew with each channel.
 		return nil, errors.New("dial: with Recovery an acknowledgement may go to another message (hint: leave it out, the client makes new connections itself)")
 	}
-	if err := s.ask(func() error { return s.begin(cfg) }); err != nil {
+	if err := s.ask(func() error { return s.begin(cfg, queue) }); err != nil {
 		s.hangUp()
 		return nil, err
 	}
@@ -64,8 +64,8 @@ func silence(conn *amqp.Connection) time.Duration {
 	return 15 * time.Second
 }
 
-func (s *subscription) begin(cfg Config) (err error) {
-	if err := s.ensure(cfg); err != nil {
+func (s *subscription) begin(cfg Config, queue *presence) (err error) {
+	if err := s.ensure(cfg, queue); err != nil {
 		return err
 	}
 	if s.channel, err = s.conn.Channel(); err != nil {

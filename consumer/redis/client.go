@@ -55,6 +55,9 @@ func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, e
 		if len(r.entries) > 0 {
 			return c.hold(r), nil
 		}
+		if r.outcome == "created" {
+			c.logCreation(ctx, r.detail)
+		}
 		if err == nil {
 			err = c.wait(ctx, r)
 		}
@@ -69,6 +72,15 @@ func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, e
 		outage.Answered(ctx)
 	}
 	return nil, context.Cause(ctx)
+}
+
+func (c *Client) logCreation(ctx context.Context, what string) {
+	log := outage.Logger(ctx).With("stream", c.cfg.Stream, "group", c.cfg.Group)
+	if what == "stream" {
+		log.Warn("stream and group created", "hint", "if events were sent to the stream already, check its name")
+		return
+	}
+	log.Info("group created")
 }
 
 // read runs read.lua.

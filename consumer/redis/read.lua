@@ -28,8 +28,9 @@ if not state then
   if not mayCreate then return {'deleted', '', {}} end
   -- A group that began beyond the last entry would skip what is added in between.
   local before = ARGV[6] ~= '0' and redis.call('XREVRANGE', stream, ARGV[6], '-', 'COUNT', 1)[1]
+  local created = redis.call('EXISTS', stream) == 0 and 'stream' or 'group'
   redis.call('XGROUP', 'CREATE', stream, group, before and before[1] or '0', 'MKSTREAM')
-  state = findGroup()
+  return {'created', created, {}}
 end
 
 for _, list in ipairs(redis.call('XINFO', 'CONSUMERS', stream, group)) do

@@ -30,7 +30,8 @@ const leasePrefix = "postrider-lease-"
 // reply is the result of read.lua.
 type reply struct {
 	outcome string
-	// detail is the group's position after the outcome "read". For the others, see refusal.
+	// detail is the group's position after the outcome "read", and "stream" or "group" after
+	// "created". For the others, see refusal.
 	detail  string
 	entries []any
 }
@@ -47,7 +48,7 @@ func at[T any](array any, i int) (element T) {
 func (r reply) refusal(stream, group string) error {
 	const replay = `send the lost events again with "postrider replay"`
 	switch r.outcome {
-	case "read", "standby":
+	case "read", "standby", "created":
 		return nil
 	case "version":
 		return errors.New("the server cannot tell whether unread entries were trimmed (hint: use Redis 7 or later, or Valkey)")

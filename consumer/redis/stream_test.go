@@ -11,6 +11,7 @@ import (
 	broker "github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/redis"
+	"github.com/postrider/postrider/internal/outage"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -235,6 +236,19 @@ func TestNew_ReportsEveryMistake(t *testing.T) {
 	for _, field := range []string{"connect:", "stream:", "group:", "lease:"} {
 		if err == nil || !strings.Contains(err.Error(), field) {
 			t.Errorf("no %q in %v", field, err)
+		}
+	}
+}
+
+func TestReceive_LogsWhatItCreates(t *testing.T) {
+	for letters, want := range map[string]string{"": `WARN msg="stream and group created"`, "a": `INFO msg="group created"`} {
+		var log testutil.Buffer
+		ctx, stop := (&outage.Tracker{Log: log.Logger()}).Await(t.Context())
+		ctx, cancel := context.WithTimeout(ctx, time.Minute)
+		_, err := newStream(t, testenv.Redis(t), letters).open().Receive(outage.OnAnswer(ctx, cancel), 1)
+		stop()
+		if !strings.Contains(log.String(), want) {
+			t.Errorf("%v, and the log has %q, want %q", err, log.String(), want)
 		}
 	}
 }

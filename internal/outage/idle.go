@@ -20,7 +20,7 @@ type answeredKey struct{}
 // open a moment after the client has called [Answered], or after a minute. Call stop when it returns.
 func (t *Tracker) Await(ctx context.Context) (_ context.Context, stop func()) {
 	quiet, answered := time.AfterFunc(longestSearch, t.Succeed), false
-	return OnAnswer(ctx, func() {
+	return OnAnswer(context.WithValue(ctx, trackerKey{}, t), func() {
 		if !answered {
 			answered = true
 			quiet.Reset(calm)

@@ -3,6 +3,7 @@ package outage
 import (
 	"errors"
 	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,5 +37,24 @@ func TestAwait_EndsAnOutageOnlyIfNoErrorFollows(t *testing.T) {
 				t.Errorf("%s: the outage has ended: %t", name, ended)
 			}
 		})
+	}
+}
+
+func TestPartial_OutlastsMessagesAndIsLoggedOnce(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	tracker := Tracker{Log: slog.New(slog.NewTextHandler(&log, nil))}
+	ctx, stop := tracker.Await(t.Context())
+	defer stop()
+	for range 2 {
+		Partial(ctx, errors.New("no such topic"))
+		tracker.Succeed()
+	}
+	if tracker.Cause() != "no such topic" || strings.Count(log.String(), "\n") != 1 {
+		t.Errorf("the cause is %q, and the log has %q", tracker.Cause(), log.String())
+	}
+	Partial(ctx, nil)
+	if tracker.Cause() != "" {
+		t.Errorf("the cause is still %q", tracker.Cause())
 	}
 }

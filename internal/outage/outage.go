@@ -2,6 +2,7 @@
 package outage
 
 import (
+	"cmp"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
@@ -21,6 +22,8 @@ type Tracker struct {
 	since time.Time // zero without an outage
 	good  time.Time // of the last success
 	cause string
+	// partial is the cause that [Partial] has reported.
+	partial string
 }
 
 // Fail records the failure of an attempt that started at began. It returns how long to wait,
@@ -58,7 +61,7 @@ func (t *Tracker) Succeed() {
 func (t *Tracker) Cause() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.cause
+	return cmp.Or(t.cause, t.partial)
 }
 
 // Jitter adds up to a tenth, so that attempts that failed together are not repeated together.

@@ -1,0 +1,83 @@
+package nats
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/postrider/postrider/internal/outage"
+)
+
+var errVanished = errors.New("the durable consumer was deleted, so events may be lost " +
+	`(hint: add it again, or restart this process to create it; "postrider reconcile" finds the missing events)`)
+
+// create creates the durable consumer at the start, and in a stream that has replaced the former one.
+// A consumer that was deleted by itself is left to the operator: a new one would lack its settings,
+// and would hide that a stream with interest retention has dropped its messages.
+func (c *Client) create(ctx context.Context) (jetstream.Consumer, error) {
+	js, replaced := c.cfg.JetStream, c.info != nil
+	if replaced {
+		stream, err := js.Stream(ctx, c.cfg.Stream)
+		if err != nil {
+			return nil, fmt.Errorf("the durable consumer is gone: look up its stream: %w", err)
+		}
+		if !stream.CachedInfo().Created.After(c.info.Created) {
+			return nil, errVanished
+		}
+	}
+	source, err := js.CreateConsumer(ctx, c.cfg.Stream, c.cfg.wanted(!c.cfg.Shared && pins(js.Conn().ConnectedServerVersion())))
+	if err != nil {
+		return nil, err
+	}
+	log := outage.Logger(ctx).With("stream", c.cfg.Stream, "durable", c.cfg.Consumer)
+	if replaced {
+		log.Warn("durable consumer created again: its stream was replaced", "hint", `"postrider reconcile" finds the events that were lost with the old stream`)
+	} else {
+		log.Info("durable consumer created")
+	}
+	c.checkSubjects(ctx)
+	return source, nil
+}
+
+// checkSubjects warns of configured subjects that the stream does not take. Servers accept such a
+// filter since 2.10.
+func (c *Client) checkSubjects(ctx context.Context) {
+	if len(c.cfg.Subjects) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // a user without the permission gets no answer
+	defer cancel()
+	stream, err := c.cfg.JetStream.Stream(ctx, c.cfg.Stream)
+	if err != nil {
+		return
+	}
+	have := stream.CachedInfo().Config
+	if have.Mirror != nil || len(have.Sources) > 0 || have.SubjectTransform != nil { // it stores other subjects than it lists
+		return
+	}
+	for _, filter := range c.cfg.Subjects {
+		if !slices.ContainsFunc(have.Subjects, func(subject string) bool { return overlap(filter, subject) }) {
+			outage.Logger(ctx).Warn("the stream takes no such subject", "stream", c.cfg.Stream, "subject", filter,
+				"hint", "check its spelling; the stream takes "+strings.Join(have.Subjects, ", "))
+		}
+	}
+}
+
+// overlap reports whether some subject matches both patterns.
+func overlap(a, b string) bool {
+	x, y := strings.Split(a, "."), strings.Split(b, ".")
+	for i := range min(len(x), len(y)) {
+		switch {
+		case x[i] == ">" || y[i] == ">":
+			return true
+		case x[i] != y[i] && x[i] != "*" && y[i] != "*":
+			return false
+		}
+	}
+	return len(x) == len(y)
+}
