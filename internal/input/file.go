@@ -94,6 +94,20 @@ func Clean(text string) string {
 	}
 }
 
+// Unquote is [Clean] for a free text, in which quotes can have a meaning. It removes one pair, and
+// only if that encloses the whole text, which it does not in "a" = "b".
+func Unquote(text string) string {
+	text = strings.TrimFunc(text, isBlank)
+	for _, pair := range quotes {
+		inner, opens := strings.CutPrefix(text, pair[0])
+		inner, closes := strings.CutSuffix(inner, pair[1])
+		if opens && closes && !strings.Contains(inner, pair[1]) {
+			return inner
+		}
+	}
+	return text
+}
+
 // isBlank matches white space, the byte order mark and the zero-width space.
 func isBlank(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' || r == '\u200b' }
 

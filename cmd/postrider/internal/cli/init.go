@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/config/setup"
+	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/relay"
 )
@@ -41,8 +42,9 @@ func newInitCommand(a *app) *cobra.Command {
 
 func (c *initCommand) run(ctx context.Context) error {
 	next := setup.Next{Topic: c.topic}
-	path := cmp.Or(c.loader.flags.config, c.getenv("POSTRIDER_CONFIG"), setup.DefaultPath)
-	if path != cmp.Or(c.getenv("POSTRIDER_CONFIG"), setup.DefaultPath) {
+	byDefault := cmp.Or(input.Unquote(c.getenv("POSTRIDER_CONFIG")), setup.DefaultPath)
+	path := cmp.Or(c.loader.flags.config, byDefault)
+	if path != byDefault {
 		next.Config = path
 	}
 	if err := config.CheckFileName(path); err != nil {

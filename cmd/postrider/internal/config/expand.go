@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/internal/input"
 )
 
 // Soft is a text that came from a variable: of the environment, of a ${VAR} in
@@ -59,6 +61,9 @@ func expandText(text, path string, lookup func(string) (string, bool), problems 
 		}
 		from = "${" + name + "}"
 		value, set := lookup(name)
+		if !isPartOfSQL(path, text, inside) {
+			value = input.Unquote(value)
+		}
 		switch {
 		case hasFallback && value == "": // as in the shell: :- is for unset and empty
 			value = fallback
@@ -73,6 +78,11 @@ func expandText(text, path string, lookup func(string) (string, bool), problems 
 		return out.String()
 	}
 	return Soft{Text: out.String(), From: from}
+}
+
+// isPartOfSQL reports whether a variable stands inside a SQL condition, where its quotes make a literal.
+func isPartOfSQL(path, text, variable string) bool {
+	return strings.HasSuffix(path, ".where") && text != "${"+variable+"}"
 }
 
 func isVariable(name string) bool {

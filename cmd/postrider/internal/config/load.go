@@ -94,6 +94,7 @@ func (s Sources) read(lookup func(string) (string, bool)) (name string, text []b
 	named := s.File
 	if named == "" {
 		named, _ = lookup("POSTRIDER_CONFIG")
+		named = input.Unquote(named)
 	}
 	if err := CheckFileName(named); err != nil {
 		return "", nil, err
@@ -150,7 +151,7 @@ func variableTree(environ []string) map[string]any {
 			}
 			group = inner
 		}
-		group[steps[len(steps)-1]] = Soft{Text: strings.TrimSuffix(value, "\r"), From: name} // an env file with CRLF leaves the CR
+		group[steps[len(steps)-1]] = Soft{Text: input.Unquote(value), From: name}
 	}
 	return tree
 }

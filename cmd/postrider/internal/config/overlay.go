@@ -80,6 +80,9 @@ func firstOf(flag, flagName, variable string, lookup func(string) (string, bool)
 		return flag, flagName
 	}
 	value, _ = lookup(variable)
+	if input.Clean(value) == "" {
+		return "", variable
+	}
 	return value, variable
 }
 

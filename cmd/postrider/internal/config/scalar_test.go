@@ -44,6 +44,48 @@ func TestLoad_FormsThatToolsWrite(t *testing.T) {
 	}
 }
 
+func TestLoad_IgnoresQuotesAroundEveryVariable(t *testing.T) {
+	t.Parallel()
+	const file = `
+databases: [{url: "sqlite:${NAME}.db", table: "${NAME}_events", where: "${WHERE}", columns: {id: "${NAME}"}}]
+brokers: [{url: "nats://h", options: {name: "${NAME}"}}]
+routes: [{topic: "${NAME}.*", headers: {a: "${NAME}", b: "${EMPTY:-none}"}}]`
+	loadWith := func(quote func(string) string) *Config {
+		var env []string
+		for name, value := range map[string]string{
+			"NAME": "shop", "WHERE": "kind = 1", "EMPTY": "", "POSTRIDER_BROKER": "", "POSTRIDER_RELAY__LEASE": "30s",
+			"POSTRIDER_DATABASES__0__PREFIX": "own", "POSTRIDER_ROUTES__0__DESTINATION": "orders", "POSTRIDER_BROKERS__0__OPTIONS__DOMAIN": "hub",
+		} {
+			env = append(env, name+"="+quote(value))
+		}
+		c, err := load(t, file, withEnv(env...))
+		must(t, err)
+		return c
+	}
+	want := loadWith(func(value string) string { return value })
+	for _, form := range []string{`"%s"`, `'%s'`, " %s ", "\"%s\"\r", "“%s”"} {
+		if got := loadWith(func(value string) string { return fmt.Sprintf(form, value) }); !reflect.DeepEqual(got, want) {
+			t.Errorf("%q:\n got %+v\nwant %+v", form, got, want)
+		}
+	}
+}
+
+func TestLoad_KeepsQuotesThatHaveAMeaning(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ where, variable, want string }{
+		{`"region = ${V}"`, `'eu'`, `region = 'eu'`},
+		{`"${V}"`, `"a" = "b"`, `"a" = "b"`},
+		{`"${V}"`, `'"isReady"'`, `"isReady"`},
+		{`'"isReady"'`, ``, `"isReady"`},
+	} {
+		got, err := load(t, `databases: [{url: "sqlite:a.db", table: t, columns: {id: id}, where: `+c.where+`}]`, withEnv("V="+c.variable))
+		must(t, err)
+		if where := got.Databases[0].Where; where != c.want {
+			t.Errorf("%s with %s is %s, want %s", c.where, c.variable, where, c.want)
+		}
+	}
+}
+
 func TestLoad_RefusesFormsWithSeveralMeanings(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
