@@ -88,6 +88,9 @@ func openSQLite(text string, create bool) (*sql.DB, error) {
 	file := sqliteFile(text)
 	mode := "rw"
 	if create {
+		if err := checkLeftovers(file); err != nil {
+			return nil, err
+		}
 		mode = "rwc"
 	}
 	name := filepath.ToSlash(file)
@@ -105,6 +108,21 @@ func openSQLite(text string, create bool) (*sql.DB, error) {
 	db := sql.OpenDB(patientConnector{connector})
 	db.SetMaxOpenConns(1)
 	return db, nil
+}
+
+// checkLeftovers refuses to create a database beside the WAL files of a removed one. While a
+// process has those open, the new database shares their index, and its first commits can vanish.
+func checkLeftovers(file string) error {
+	exists := func(name string) bool {
+		_, err := os.Stat(name)
+		return err == nil
+	}
+	// Another process creates the database before these files, so the database is looked for last.
+	if !exists(file+"-wal") && !exists(file+"-shm") || exists(file) {
+		return nil
+	}
+	return relay.Hint(fmt.Errorf("%[1]s is missing, but %[1]s-wal or %[1]s-shm is left of it, and a new database beside them could lose its tables", file),
+		"restore the database, or remove both files to start with an empty one")
 }
 
 // patientConnector connects again while the file is busy. If two processes switch a new file to
