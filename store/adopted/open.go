@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -371,17 +372,24 @@ func zoneFindings(ctx context.Context, sess *session) ([]relay.Finding, error) {
 	return nil, nil
 }
 
-// byDefault compares UTC with the database's zone, if the mapping names none and the column's
-// default may be the local time.
+// byDefault compares the database's zone with the mapping's, if the column's default may be the
+// local time. It doubts a zone that was left out, and an offset that daylight saving time has outdated.
 func (z zoneCheck) byDefault(ctx context.Context, c dialect.Column) (sign string, err error) {
-	if z.table.Mapping.TimeZone != "" || !z.table.Dialect.LocalDefault.MatchString(c.Default) {
+	zone := z.table.Mapping.TimeZone
+	isOffset := strings.HasPrefix(zone, "+") || strings.HasPrefix(zone, "-")
+	if zone != "" && !isOffset || !z.table.Dialect.LocalDefault.MatchString(c.Default) {
 		return "", nil
 	}
 	seconds, err := pool.First[int64](ctx, z.pool.DB, z.table.Dialect.LocalOffset)
-	if seconds == nil || *seconds == 0 {
+	if seconds == nil {
 		return "", err
 	}
-	return "the database's time zone is " + offsetName(time.Duration(*seconds)*time.Second), nil
+	local := time.Duration(*seconds) * time.Second
+	difference := (local - z.table.Zone.Offset(z.now)).Abs()
+	if difference == 0 || isOffset && difference != time.Hour {
+		return "", nil
+	}
+	return "the database's time zone is " + offsetName(local), nil
 }
 
 // byNewestRow notices a zone east of the mapping's, whose rows seem to come from the future.

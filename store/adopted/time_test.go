@@ -137,6 +137,18 @@ func TestZone_OpenNamesTheZoneOfADefault(t *testing.T) {
 	}
 }
 
+func TestZone_OpenNoticesAnOffsetThatTheClocksHaveLeft(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	d := migratedPostgres(t)
+	d.exec(t, "ALTER ROLE "+d.role+" SET timezone = 'Asia/Tokyo'")
+	d.create(t, "events", "CREATE TABLE %s (id int PRIMARY KEY, created timestamp DEFAULT now())", "SELECT, DELETE")
+	for zone, want := range map[string]string{"+09:00": "false", "+10:00": "true", "+08:00": "true", "-05:00": "false"} {
+		m := Mapping{ID: "id", Topic: "=t", Payload: "id", CreatedAt: "created", TimeZone: zone, Sent: Sent{As: SentDelete}}
+		expect(t, zone, warnsOfZone(t, d, Config{Table: "events", Mapping: m}), want)
+	}
+}
+
 func TestZone_OpenNoticesLocalDueTimes(t *testing.T) {
 	t.Parallel()
 	everyKind(t, func(t *testing.T, d *database) {

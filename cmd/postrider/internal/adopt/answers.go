@@ -22,7 +22,7 @@ type Answers struct {
 	ID, Topic, Key, Type, Payload string // ID and Payload may be lists, separated by commas
 
 	EventID, Headers, CreatedAt, OrderBy string
-	TimeZone                             string
+	AvailableAt, RetryAt, TimeZone       string
 
 	SentColumn, StatusColumn    string
 	Pending, Processing, Ignore []string
@@ -47,6 +47,8 @@ func (a *Answers) Register(f *pflag.FlagSet) {
 	f.StringVar(&a.Headers, "headers", "", "column that holds the headers as a JSON object")
 	f.StringVar(&a.EventID, "event-id", "", "column with the id by which consumers drop duplicates")
 	f.StringVar(&a.CreatedAt, "created-at", "", "column with the time at which a row was written")
+	f.StringVar(&a.AvailableAt, "available-at", "", "column with the time before which a row must not be sent")
+	f.StringVar(&a.RetryAt, "retry-at", "", "column for the time of a failed row's next attempt")
 	f.StringVar(&a.OrderBy, "order-by", "", "integer column that orders the rows")
 	f.StringVar(&a.TimeZone, "time-zone", "", "zone of times that are stored without one: a name or an offset")
 	f.StringVar(&a.SentColumn, "sent-column", "", "timestamp or boolean column that marks a row as sent")
@@ -90,7 +92,7 @@ func (a Answers) leavesProgress() bool {
 
 // columns are the answers that each name one column. Those that were not given are empty.
 func (a Answers) columns() []string {
-	return append([]string{a.SentColumn, a.StatusColumn, a.EventID, a.Headers, a.CreatedAt, a.OrderBy}, a.Unused...)
+	return append([]string{a.SentColumn, a.StatusColumn, a.EventID, a.Headers, a.CreatedAt, a.AvailableAt, a.RetryAt, a.OrderBy}, a.Unused...)
 }
 
 func (a Answers) hasValues() bool {
@@ -115,6 +117,10 @@ func (a Answers) Check(t *Table) error {
 		return fmt.Errorf("--start: %q is neither beginning nor now (--start-after takes an id)", a.Start)
 	case a.SentColumn != "" && a.SentColumn == a.StatusColumn:
 		return errors.New("--sent-column and --status-column name the same column")
+	case a.AvailableAt != "" && a.AvailableAt == a.RetryAt:
+		return errors.New("--available-at and --retry-at name the same column")
+	case a.readOnly() && a.RetryAt != "":
+		return errors.New("--read-only never changes the table, so it cannot be combined with --retry-at")
 	case a.SentValue == null || a.DeadValue == null:
 		return errors.New("the relay cannot write NULL as a status")
 	}
@@ -132,8 +138,10 @@ func (a Answers) Check(t *Table) error {
 	if c := t.column(a.Headers); c != nil && !is(kindJSON, kindText, kindBytes)(c) && !t.dynamicTypes() {
 		return fmt.Errorf("--headers: %s (%s) cannot hold a JSON object", c.Name, c.Type)
 	}
-	if c := t.column(a.CreatedAt); c != nil && !t.holdsTime(c) {
-		return fmt.Errorf("--created-at: %s (%s) cannot hold a time", c.Name, c.Type)
+	for _, flag := range [][2]string{{"--created-at", a.CreatedAt}, {"--available-at", a.AvailableAt}, {"--retry-at", a.RetryAt}} {
+		if c := t.column(flag[1]); c != nil && !t.holdsTime(c) {
+			return fmt.Errorf("%s: %s (%s) cannot hold a time", flag[0], c.Name, c.Type)
+		}
 	}
 	_, err := findPreset(t, a.Preset)
 	return err
@@ -166,9 +174,13 @@ func (t *Table) noColumn(name string) error {
 	return fmt.Errorf("the table has no column %q (it has %s)", name, strings.Join(all, ", "))
 }
 
-// override puts the given event id and order into a mapping.
+// override puts the given event id, order and times into a mapping.
 func (a Answers) override(t *Table, m *adopted.Mapping) {
 	m.CreatedAt, m.OrderBy = cmp.Or(a.CreatedAt, m.CreatedAt), cmp.Or(a.OrderBy, m.OrderBy)
+	m.AvailableAt, m.RetryAt = cmp.Or(a.AvailableAt, m.AvailableAt), cmp.Or(a.RetryAt, m.RetryAt)
+	if a.RetryAt != "" && m.AvailableAt == a.RetryAt { // a preset's
+		m.AvailableAt = ""
+	}
 	if c := t.column(a.EventID); c != nil {
 		m.EventID, m.IDAs = c.Name, ""
 		if !is(kindUUID, kindBytes)(c) { // the relay would pass over a value that is no uuid

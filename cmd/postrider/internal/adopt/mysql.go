@@ -22,7 +22,12 @@ const (
 	mysqlNeighbours = `SELECT table_name, column_name, column_type FROM information_schema.columns
 		WHERE table_schema = ? AND table_name <> ? ORDER BY table_name, ordinal_position`
 	mysqlZone = `SELECT @@global.time_zone,
-		coalesce(timestampdiff(SECOND, utc_timestamp(), convert_tz(utc_timestamp(), '+00:00', @@global.time_zone)), 0)`
+		coalesce(timestampdiff(SECOND, q0, convert_tz(q0, '+00:00', @@global.time_zone)), 0),
+		coalesce(timestampdiff(SECOND, q1, convert_tz(q1, '+00:00', @@global.time_zone)), 0),
+		coalesce(timestampdiff(SECOND, q2, convert_tz(q2, '+00:00', @@global.time_zone)), 0),
+		coalesce(timestampdiff(SECOND, q3, convert_tz(q3, '+00:00', @@global.time_zone)), 0)
+		FROM (SELECT utc_timestamp() AS q0, utc_timestamp() + INTERVAL 91 DAY AS q1,
+			utc_timestamp() + INTERVAL 182 DAY AS q2, utc_timestamp() + INTERVAL 273 DAY AS q3) quarters`
 	mysqlReferences = `SELECT table_name, referenced_table_name FROM information_schema.referential_constraints
 		WHERE constraint_schema = ? AND ? IN (table_name, referenced_table_name)`
 )

@@ -56,7 +56,9 @@ const (
 		JOIN pg_namespace n ON n.oid = k.connamespace WHERE n.nspname = $1 AND $2 IN (f.relname, p.relname)`
 )
 
-const postgresZone = `SELECT current_setting('TimeZone'), extract(timezone FROM now())::int`
+const postgresZone = `SELECT current_setting('TimeZone'), extract(timezone FROM now())::int,
+	extract(timezone FROM now() + interval '91 days')::int, extract(timezone FROM now() + interval '182 days')::int,
+	extract(timezone FROM now() + interval '273 days')::int`
 
 func lookPostgres(ctx context.Context, db *sql.DB, schema, name string) (*Table, error) {
 	var text string

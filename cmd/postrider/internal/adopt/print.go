@@ -138,6 +138,9 @@ func (t *Table) Summary(p Proposal, counts adopted.Preview) []string {
 	if m.Key != "" {
 		add("key", m.Key)
 	}
+	if m.AvailableAt != "" {
+		add("not before", m.AvailableAt)
+	}
 	if p.Where != "" {
 		add("only where", p.Where)
 	}

@@ -50,7 +50,7 @@ func (t *Table) Propose(a Answers) (Proposal, error) {
 	// An open question may yet give a column its part. A preset knows all columns of its table,
 	// except that applications define Debezium's.
 	if len(questions) == 0 && (framework.name == "" || framework.name == "debezium") {
-		questions = askAboutLeftovers(t, proposal, a)
+		questions = slices.Concat(askAboutSchedule(t, d, a), askAboutLeftovers(t, proposal, a))
 	}
 	if len(questions) > 0 {
 		return Proposal{}, questions

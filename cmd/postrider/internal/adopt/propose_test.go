@@ -17,6 +17,7 @@ import (
 // the type means NOT NULL, and " = " begins a default.
 func table(name string, columns ...string) *Table {
 	t := &Table{Dialect: outbox.Postgres, Schema: "public", Name: name, Rights: []string{"SELECT", "UPDATE", "DELETE"}}
+	t.clock = time.Date(2024, 1, 10, 12, 0, 0, 0, time.UTC)
 	for _, c := range columns {
 		name, typ, _ := strings.Cut(c, " ")
 		typ, initial, _ := strings.Cut(typ, " = ")

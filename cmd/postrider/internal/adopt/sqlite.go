@@ -15,7 +15,7 @@ import (
 const (
 	sqliteNeighbours = `SELECT s.name, c.name, c.type FROM sqlite_schema s JOIN pragma_table_info(s.name, ?1) c
 		WHERE s.type = 'table' AND s.name <> ?2 AND s.name NOT LIKE 'sqlite%' AND s.sql NOT LIKE 'CREATE VIRTUAL%' ORDER BY s.name, c.cid`
-	sqliteZone       = `SELECT 'UTC', 0`
+	sqliteZone       = `SELECT 'UTC', 0, 0, 0, 0`
 	sqliteReferences = `SELECT s.name, k."table" FROM sqlite_schema s JOIN pragma_foreign_key_list(s.name, ?1) k
 		WHERE s.type = 'table' AND ?2 IN (s.name, k."table")`
 )

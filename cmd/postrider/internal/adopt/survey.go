@@ -31,7 +31,7 @@ func (t *Table) Survey(ctx context.Context, db *sql.DB, a Answers, sample bool) 
 		return fmt.Errorf("read the neighbouring tables: %w", err)
 	}
 	var err error
-	if t.clock, err = readClock(ctx, db, catalogs[t.Dialect].zone); err != nil {
+	if t.clock, t.seasons, err = readClock(ctx, db, catalogs[t.Dialect].zone); err != nil {
 		return fmt.Errorf("read the time zone: %w", err)
 	}
 	if !sample || !slices.Contains(t.Rights, "SELECT") {
@@ -271,14 +271,16 @@ func (s *sampler) findLargeObjects(ctx context.Context) {
 }
 
 // readClock returns the current time in the zone that the database gives to new sessions.
-func readClock(ctx context.Context, db *sql.DB, query string) (time.Time, error) {
+func readClock(ctx context.Context, db *sql.DB, query string) (time.Time, *seasons, error) {
 	var name string
-	var offset int
-	if err := db.QueryRowContext(ctx, query).Scan(&name, &offset); err != nil {
-		return time.Time{}, err
+	var seconds [4]int
+	if err := db.QueryRowContext(ctx, query).Scan(&name, &seconds[0], &seconds[1], &seconds[2], &seconds[3]); err != nil {
+		return time.Time{}, nil, err
 	}
-	if location, err := time.LoadLocation(name); err == nil && offsetOf(time.Now().In(location)) == time.Duration(offset)*time.Second {
-		return time.Now().In(location), nil
+	var offsets seasons
+	for i, n := range seconds {
+		offsets[i] = time.Duration(n) * time.Second
 	}
-	return time.Now().In(fixedZone(time.Duration(offset) * time.Second)), nil
+	clock, unnamed := offsets.clock(time.Now(), name)
+	return clock, unnamed, nil
 }

@@ -34,6 +34,8 @@ type Table struct {
 	Sample     *Sample    `json:"-"`
 	// clock is the time of the survey, in the database's zone.
 	clock time.Time
+	// seasons are set if that zone changes its offset and has no known name.
+	seasons *seasons
 }
 
 // Column is a column of a table.
@@ -80,7 +82,7 @@ type catalog struct {
 	// neighbours lists the columns of the other tables, and references the foreign keys to and
 	// from the table. Both take its schema and name.
 	neighbours, references string
-	// zone selects the name and the offset in seconds of the zone of new sessions.
+	// zone selects the name of the zone of new sessions, and its [seasons] in seconds.
 	zone   string
 	kindOf func(typ string) kind
 }

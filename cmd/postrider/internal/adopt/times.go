@@ -34,7 +34,8 @@ func (f *timeFinder) created() {
 }
 
 // schedule finds the time before which an event is not to be sent. If that column defaults to
-// now, no writer sets it: it is what a relay moves ahead when an attempt has failed.
+// now, it is probably what a relay moves ahead when an attempt has failed. [askAboutSchedule]
+// compares these guesses with the rows.
 func (f *timeFinder) schedule() {
 	m := f.draft
 	writes := m.Sent.As != adopted.SentCursor
@@ -57,6 +58,8 @@ func (f *timeFinder) schedule() {
 	}))
 	if c := f.table.column(m.AvailableAt); writes && c != nil && m.RetryAt == "" && !c.Nullable && c.Default != "" {
 		m.RetryAt, m.AvailableAt = m.AvailableAt, ""
+		f.report.note("%s has a default, so it is read as the time of the next attempt. If the application sets it to delay rows, add %s.",
+			c.Name, shell("--available-at", c.Name))
 	}
 }
 
@@ -88,6 +91,8 @@ type zoneEvidence struct {
 	column *Column       // a time without a zone by which the relay decides
 	clock  time.Time     // the database's
 	lead   time.Duration // how far the newest creation time is ahead of UTC
+	// seasons are set if the clock's zone is only today's offset of a zone that changes.
+	seasons *seasons
 }
 
 // newZoneEvidence returns nil if the mapping decides by no time that lacks a zone.
@@ -97,7 +102,7 @@ func newZoneEvidence(t *Table, m adopted.Mapping) *zoneEvidence {
 	if i < 0 {
 		return nil
 	}
-	e := &zoneEvidence{column: t.column(times[i]), clock: t.clock, lead: -2 * maxOffset}
+	e := &zoneEvidence{column: t.column(times[i]), clock: t.clock, seasons: t.seasons, lead: -2 * maxOffset}
 	for _, r := range t.Sample.rows() {
 		at, err := time.Parse(time.DateTime, strings.Replace(r[m.CreatedAt], "T", " ", 1))
 		if lead := at.Sub(t.clock); i == 0 && err == nil && lead <= maxOffset+clockSlack {
@@ -109,8 +114,19 @@ func newZoneEvidence(t *Table, m adopted.Mapping) *zoneEvidence {
 
 // decide returns the zone to map, or a question. Both are empty if nothing speaks against UTC.
 func (e *zoneEvidence) decide() (zone string, _ *Question) {
+	zone, question := e.weigh()
+	local := e.clock.Location().String()
+	offered := question != nil && slices.Contains(question.Options[0].Args, local)
+	if e.seasons != nil && (zone == local || offered) {
+		return "", e.seasons.question(e.column, e.clock)
+	}
+	return zone, question
+}
+
+// weigh is decide for a database whose zone has a name, or never changes its offset.
+func (e *zoneEvidence) weigh() (zone string, _ *Question) {
 	local, offset := e.clock.Location().String(), offsetOf(e.clock)
-	isLocal := offset != 0 || offsetOf(e.clock.AddDate(0, 6, 0)) != 0 // London is at UTC in winter only
+	isLocal := offset != 0 || e.seasons != nil || offsetOf(e.clock.AddDate(0, 6, 0)) != 0 // London is at UTC in winter only
 	possible := func(offset time.Duration) bool { return e.lead <= offset+clockSlack }
 	fresh := func(offset time.Duration) bool { return (e.lead - offset).Abs() <= clockSlack }
 	switch {
@@ -153,7 +169,7 @@ func (f *timeFinder) timeZone() {
 		f.report.ask(question.Text, question.Seen, question.Options...)
 	case zone != "":
 		f.draft.TimeZone = zone
-		f.report.note("%s has no time zone and is read as %s. If the application writes another zone, or if this is an offset that changes in summer, name the zone with --time-zone.", e.column.Name, zone)
+		f.report.note("%s has no time zone and is read as %s. If the application writes another zone, name it with --time-zone.", e.column.Name, zone)
 	}
 }
 
