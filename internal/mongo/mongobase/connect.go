@@ -125,6 +125,8 @@ type Server struct {
 	// Members counts the members that can become the primary or hold data, Arbiters the others.
 	// A router tells neither.
 	Members, Arbiters int
+	// NoMajority says that the primary has writes which do not reach a majority.
+	NoMajority bool
 }
 
 // oldestWire is the version of the wire protocol of MongoDB 7.0.
@@ -140,6 +142,7 @@ type hello struct {
 	Passives  []string  `bson:"passives"`
 	Arbiters  []string  `bson:"arbiters"`
 	LocalTime time.Time `bson:"localTime"`
+	LastWrite lastWrite `bson:"lastWrite"`
 	Topology  struct {
 		Process bson.ObjectID `bson:"processId"`
 	} `bson:"topologyVersion"`
@@ -189,7 +192,9 @@ func (db *DB) Server(ctx context.Context) (Server, error) {
 		Version string `bson:"version"`
 	}
 	err = db.RunCommand(ctx, bson.D{{Key: "buildInfo", Value: 1}}).Decode(&build)
-	return Server{Version: build.Version, Members: len(h.Hosts) + len(h.Passives), Arbiters: len(h.Arbiters)}, err
+	return Server{
+		Version: build.Version, Members: len(h.Hosts) + len(h.Passives), Arbiters: len(h.Arbiters), NoMajority: h.LastWrite.lacksMajority(h.LocalTime),
+	}, err
 }
 
 func (h hello) unfit() error {

@@ -152,7 +152,7 @@ func (c count) once(ctx context.Context) (tallies []tally, err error) {
 		bson.M{"$set": bson.M{"blocked": bson.M{"$size": "$blocked"}}},
 		bson.M{"$sort": Ascending("_id")},
 	)
-	cursor, err := c.collection.Aggregate(ctx, pipeline, options.Aggregate().SetHint(c.index))
+	cursor, err := Latest(c.collection).Aggregate(ctx, pipeline, options.Aggregate().SetHint(c.index))
 	if err != nil {
 		return nil, err
 	}

@@ -67,6 +67,9 @@ func (e *exam) members(ctx context.Context) error {
 	switch server, err := e.db.Server(ctx); {
 	case err != nil:
 		return err
+	case server.NoMajority:
+		e.find(doctor.Action, "check rs.status() for members that are down or behind",
+			"writes do not reach a majority of the replica set, so no new event is delivered")
 	case server.Arbiters > 0:
 		e.find(doctor.Note, "replace the arbiter with a member that holds data",
 			"the replica set has an arbiter: while a member that holds data is down, no write may reach a majority, and delivery then waits")

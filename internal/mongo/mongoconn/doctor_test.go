@@ -1,12 +1,19 @@
 package mongoconn_test
 
 import (
+	"context"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
+	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/mongo/mongoconn"
+	"github.com/postrider/postrider/internal/mongo/mongoops"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/internal/test/testenv"
@@ -45,4 +52,43 @@ func TestChecker_BranchesNeedToUpdateTheVersion(t *testing.T) {
 	if found := problems("reader", "read"); !strings.Contains(found, "outbox_version") {
 		t.Errorf("without the privilege: %q", found)
 	}
+}
+
+func TestWithoutAMajority_EventsAreCountedAndDoctorSaysWhyTheyWait(t *testing.T) {
+	tier.Full(t)
+	set := testenv.StartMongoDBSet(t)
+	url := set.Database()
+	conn := mongoconn.New(func() (string, error) { return url, nil }, outbox.Names{})
+	defer conn.Close()
+	_, err := conn.Migrator(dbapi.MigrateOptions{}).Up(t.Context())
+	testutil.Must(t, err)
+	db, err := mongobase.Connect(t.Context(), url, mongobase.Options{})
+	testutil.Must(t, err)
+	defer db.Close()
+	primary := set.Primary()
+	for _, member := range set.Members {
+		if member != primary { // a locked member still votes, as an arbiter does
+			member.Run(t, "admin", bson.D{{Key: "fsync", Value: 1}, {Key: "lock", Value: true}})
+			defer member.Run(t, "admin", bson.D{{Key: "fsyncUnlock", Value: 1}})
+		}
+	}
+	alone := db.Outbox.Clone(options.Collection().SetWriteConcern(writeconcern.W1()))
+	_, err = alone.InsertOne(t.Context(), bson.M{"seq": bson.Timestamp{}, "topic": "t"}, options.InsertOne().SetBypassDocumentValidation(true))
+	testutil.Must(t, err)
+
+	counted, err := db.Report(t.Context())
+	testutil.Must(t, err)
+	source := func(ctx context.Context, f func(context.Context, *mongobase.DB) error) error { return f(ctx, db) }
+	viewed, err := mongoops.New(source).Monitor().Health(t.Context())
+	testutil.Must(t, err)
+	if counted.PendingEvents != 1 || viewed.PendingEvents != 1 {
+		t.Errorf("the report has %d pending events and the health view %d, want 1", counted.PendingEvents, viewed.PendingEvents)
+	}
+	checks, err := conn.Checker().Checks(doctor.Database{})
+	testutil.Must(t, err)
+	members := checks[slices.IndexFunc(checks, func(c doctor.Check) bool { return c.Name == "members" })]
+	testutil.Eventually(t, "doctor names the majority", func() bool {
+		findings, err := members.Run(t.Context())
+		return err == nil && strings.Contains(fmt.Sprint(findings), "do not reach a majority")
+	})
 }

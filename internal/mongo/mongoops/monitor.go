@@ -85,7 +85,7 @@ func (t topicHealth) report() relay.TopicReport {
 func (m monitor) Health(ctx context.Context) (relay.Report, error) {
 	source := m.unchecked.requiring(new(mongoapp.Presence), func(db *mongobase.DB) string { return db.Health.Name() })
 	return with(ctx, source, "health view", func(db *mongobase.DB) (r relay.Report, err error) {
-		cursor, err := db.Health.Find(ctx, bson.M{}, options.Find().SetSort(bson.D{{Key: "topic", Value: 1}, {Key: "branch", Value: 1}}))
+		cursor, err := mongobase.Latest(db.Health).Find(ctx, bson.M{}, options.Find().SetSort(bson.D{{Key: "topic", Value: 1}, {Key: "branch", Value: 1}}))
 		r.Topics, err = all(ctx, cursor, err, topicHealth.report)
 		for _, t := range r.Topics {
 			r.PendingEvents += t.PendingEvents
