@@ -74,11 +74,14 @@ WHERE extract(epoch FROM clock_timestamp() - prepared) >= $1::float8 ORDER BY pr
 // slotBytes is how much log a slot whose reader is connected may keep.
 const slotBytes = 1 << 30
 
+// postgresSlots leaves out the two slots that Neon's storage keeps on each server.
 func (e *exam) postgresSlots(ctx context.Context) error {
 	const query = `
 SELECT slot_name, coalesce(active_pid, 0), coalesce(age(xmin), 0),
 	coalesce(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - restart_lsn, 0)::bigint
-FROM pg_replication_slots WHERE restart_lsn IS NOT NULL OR xmin IS NOT NULL ORDER BY 4 DESC`
+FROM pg_replication_slots WHERE (restart_lsn IS NOT NULL OR xmin IS NOT NULL)
+	AND NOT (slot_type = 'physical' AND slot_name IN ('wal_proposer_slot', 'wal_retention_slot'))
+ORDER BY 4 DESC`
 	var name string
 	var pid, behind, kept int64
 	return e.each(ctx, query, nil, []any{&name, &pid, &behind, &kept}, func() {
@@ -88,7 +91,7 @@ FROM pg_replication_slots WHERE restart_lsn IS NOT NULL OR xmin IS NOT NULL ORDE
 		}
 		switch {
 		case pid == 0:
-			e.find(doctor.Action, fmt.Sprintf("start its reader, or if there will be none: SELECT pg_drop_replication_slot('%s')", name),
+			e.find(doctor.Action, fmt.Sprintf("start its reader, or if there will be none and the slot is not your provider's: SELECT pg_drop_replication_slot('%s')", name),
 				"replication slot %s has no reader: it %s", name, holds)
 		case kept > slotBytes || behind > oldXIDs:
 			e.blame(doctor.Session{PID: pid}, "find out why it lags; max_slot_wal_keep_size bounds the log", "reads replication slot "+name+", which "+holds)

@@ -114,6 +114,7 @@ func TestPostgres_SlotsStandbysAndTwoPhaseCommit(t *testing.T) {
 	p.exec("BEGIN; SELECT pg_current_xact_id(); PREPARE TRANSACTION '" + canary + "'")
 	p.finds("transactions", doctor.Action, "was prepared")
 	p.exec("ROLLBACK PREPARED '"+canary+"'", "SELECT pg_create_physical_replication_slot('forgotten', true)")
+	p.exec("SELECT pg_create_physical_replication_slot('wal_retention_slot', true)") // Neon's own
 	p.cure(p.finds("slots", doctor.Action, "forgotten has no reader"), "SELECT")
 
 	p.Doorbell = false // its probe commits
