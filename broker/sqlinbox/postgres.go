@@ -114,7 +114,7 @@ func (c Config) parsePostgres(text string) (*pgx.ConnConfig, error) {
 	}
 	cc, err := pgx.ParseConfig(u.String())
 	if err != nil {
-		return nil, errors.New("sql inbox: url: not a PostgreSQL connection string, or it names a certificate that cannot be read")
+		return nil, fmt.Errorf("sql inbox: url: %w", pgtext.ParseCause(err))
 	}
 	if cc.RuntimeParams["application_name"] == "" {
 		cc.RuntimeParams["application_name"] = "postrider"

@@ -3,6 +3,7 @@ package webhook
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"net/url"
 	"path/filepath"
@@ -77,8 +78,11 @@ func (a *access) secretsOf(t *target) ([][]byte, error) {
 	if err == nil {
 		secrets, err = webhooksig.ParseSecrets(text)
 	}
+	if file, ok := errors.AsType[*fs.PathError](err); ok {
+		err = file.Err // the path has the host
+	}
 	if err != nil {
-		return nil, relay.Unavailable(relay.Hint(errors.New("no secrets for the receiver's host"),
+		return nil, relay.Unavailable(relay.Hint(fmt.Errorf("no secrets for the receiver's host: %w", err),
 			"write them to a file with the host's name in the folder secret_dir"))
 	}
 	return secrets, nil

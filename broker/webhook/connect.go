@@ -93,7 +93,7 @@ func (c *Config) transport(roots *x509.CertPool) *http.Transport {
 		}
 	}
 	if proxy, _ := parseProxy(c.Proxy); proxy != nil { // checked by validate
-		t.Proxy = http.ProxyURL(proxy)
+		t.Proxy, t.OnProxyConnectResponse = http.ProxyURL(proxy), endpoint.ProxyRefusal
 		dialer.Control = nil // it would judge the proxy's address
 	}
 	t.DialContext = dialer.DialContext

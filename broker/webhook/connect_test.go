@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -216,6 +217,35 @@ func TestProxy(t *testing.T) {
 	got := proxy.Kept()[0]
 	if got.URI != "http://hooks.example.com/in" || got.Header.Get("Proxy-Authorization") == "" {
 		t.Errorf("%s %v", got.URI, got.Header)
+	}
+}
+
+func TestProxy_ARefusalNamesIt(t *testing.T) {
+	t.Parallel()
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+	defer proxy.Close()
+	address := proxy.Listener.Addr().String()
+	b := newBroker(t, webhook.Config{URL: "https://" + address + "/in", Proxy: "http://app:pa55@" + address})
+	_, checkErr := b.Check(t.Context())
+	for _, err := range []error{post(t, b, relay.Event{}), checkErr} {
+		if !relay.IsUnavailable(err) || !strings.HasSuffix(err.Error(), "the proxy "+address+" refused the connection with 403 Forbidden") {
+			t.Errorf("got %v", err)
+		}
+	}
+}
+
+func TestSecretDir_SaysWhyAFileIsOfNoUse(t *testing.T) {
+	t.Parallel()
+	server, dir := testenv.StartWebhook(t, testenv.WebhookConfig{}), t.TempDir()
+	b := newBroker(t, webhook.Config{URL: server.URL(), SecretDir: dir})
+	missing := post(t, b, relay.Event{})
+	adaptertest.WriteFile(t, dir+"/127.0.0.1", "hunter2")
+	malformed := post(t, b, relay.Event{})
+	if !errors.Is(missing, fs.ErrNotExist) || strings.Contains(missing.Error(), "127.0.0.1") {
+		t.Errorf("a missing file: %v", missing)
+	}
+	if text := fmt.Sprint(malformed); !strings.Contains(text, "whsec_") || strings.Contains(text, "hunter2") {
+		t.Errorf("a malformed secret: %v", malformed)
 	}
 }
 

@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider"
 	"github.com/postrider/postrider/database/internal/sqldb"
+	"github.com/postrider/postrider/internal/sql/pgtext"
 	"github.com/postrider/postrider/outbox"
 	store "github.com/postrider/postrider/store/postgres"
 )
@@ -50,8 +50,8 @@ func SQL(db *sql.DB, dsn string, options ...func(*StoreConfig)) postrider.Databa
 // parseDSN reads a connection string of pgx or of lib/pq.
 func parseDSN(dsn string, libpq bool) (*pgconn.Config, error) {
 	parsed, err := pgxpool.ParseConfig(dsn)
-	if err != nil { // pgx's message quotes the string
-		return nil, errors.New("the DSN is not a valid PostgreSQL connection string, or a file that it names cannot be read")
+	if err != nil {
+		return nil, fmt.Errorf("DSN: %w", pgtext.ParseCause(err))
 	}
 	cc := &parsed.ConnConfig.Config
 	// These options belong to lib/pq. pgx would send them to the server, which refuses them.

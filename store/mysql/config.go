@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
+	"strings"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -143,13 +145,24 @@ func (c Config) longestWait(ctx context.Context) int64 {
 // the connection requires TLS.
 func ParseURL(text string) (*mysql.Config, error) { return mysqlurl.Parse(text) }
 
+// dsnWords matches the driver's own words at the start of its message. The rest may quote a part of the password.
+var dsnWords = regexp.MustCompile(`^(?:invalid DSN: [^:"]*|invalid [^:"]*|unknown time zone|time: invalid duration)`)
+
+// dsnCause returns the driver's reason with a colon before it, or "".
+func dsnCause(err error) string {
+	if words := dsnWords.FindString(err.Error()); words != "" {
+		return ": " + strings.TrimSpace(words)
+	}
+	return ""
+}
+
 // parseDSN takes the address, the login and the TLS settings from a DSN of the Go driver. It
 // leaves out the options that change how values are read and the application's session
 // variables, because the store depends on its own.
 func parseDSN(dsn string) (*mysql.Config, error) {
 	given, err := mysql.ParseDSN(dsn)
-	if err != nil { // the driver's message may quote a part of the password
-		return nil, errors.New("not a valid DSN of go-sql-driver/mysql (write USER:PASSWORD@tcp(HOST:PORT)/DATABASE)")
+	if err != nil {
+		return nil, fmt.Errorf("not a valid DSN of go-sql-driver/mysql%s (write USER:PASSWORD@tcp(HOST:PORT)/DATABASE)", dsnCause(err))
 	}
 	if given.DBName == "" {
 		return nil, errors.New("no database in the DSN (write USER:PASSWORD@tcp(HOST:PORT)/DATABASE)")

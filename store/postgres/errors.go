@@ -99,7 +99,7 @@ func redact(err error) error {
 	// A parse error quotes the string it could not parse, and a broken string may
 	// hold its password where no pattern finds it: nothing of it is repeated.
 	if _, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
-		return errors.New("not a PostgreSQL connection string")
+		return pgtext.ParseCause(err)
 	}
 	err = pgtext.RealCause(err)
 	text := err.Error()

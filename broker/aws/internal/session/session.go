@@ -24,6 +24,7 @@ import (
 	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/aws/internal/resource"
 	"github.com/postrider/postrider/broker/internal/reconnect"
+	"github.com/postrider/postrider/internal/conn/endpoint"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/relay"
 )
@@ -126,7 +127,9 @@ func load(ctx context.Context, c aws.Config) (sdk.Config, *reconnect.Transport, 
 	options := []func(*config.LoadOptions) error{
 		config.WithHTTPClient(awshttp.NewBuildableClient().
 			WithDialerOptions(func(d *net.Dialer) { d.Timeout = c.ConnectTimeout }).
-			WithTransportOptions(func(t *http.Transport) { t.MaxIdleConnsPerHost = 2 * c.Requests }).
+			WithTransportOptions(func(t *http.Transport) {
+				t.MaxIdleConnsPerHost, t.OnProxyConnectResponse = 2*c.Requests, endpoint.ProxyRefusal
+			}).
 			WithTimeout(c.RequestTimeout)),
 		// The relay retries, and it alone: a second retry here would hold its
 		// events for longer than it knows.

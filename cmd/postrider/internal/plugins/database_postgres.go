@@ -94,7 +94,10 @@ func checkPostgres(text string) error {
 		if file, ok := errors.AsType[*fs.PathError](err); ok {
 			return fmt.Errorf("a file that the URL names cannot be read: %w", file)
 		}
-		return errors.New("not a PostgreSQL URL, or a file it names is missing (write postgres://USER:PASSWORD@HOST:PORT/DATABASE)")
+		if cause := pgtext.ParseCause(err); !errors.Is(cause, pgtext.ErrMalformed) {
+			return cause
+		}
+		return errors.New("not a PostgreSQL URL (write postgres://USER:PASSWORD@HOST:PORT/DATABASE)")
 	}
 	return nil
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/feature/rds/auth"
 	"github.com/aws/smithy-go/logging"
 
+	"github.com/postrider/postrider/internal/conn/endpoint"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -116,7 +117,7 @@ func (c *Chain) load(ctx context.Context, scope Scope) (*aws.Config, error) {
 	}
 	// Requests are rare, and a Chain has no Close that could end idle connections.
 	client := awshttp.NewBuildableClient().WithTimeout(timeout).
-		WithTransportOptions(func(t *http.Transport) { t.DisableKeepAlives = true })
+		WithTransportOptions(func(t *http.Transport) { t.DisableKeepAlives, t.OnProxyConnectResponse = true, endpoint.ProxyRefusal })
 	cfg, err := config.LoadDefaultConfig(ctx,
 		config.WithSharedConfigProfile(scope.Profile),
 		config.WithDefaultRegion(scope.Region),

@@ -231,7 +231,7 @@ func (c Config) secret() (string, error) {
 
 // client follows no redirect, because the secret is meant for one endpoint.
 func (c Config) client() (*http.Client, error) {
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, OnProxyConnectResponse: endpoint.ProxyRefusal, DisableKeepAlives: true}
 	if c.CAFile != "" {
 		roots, err := endpoint.LoadRoots("token_ca_file", c.CAFile)
 		if err != nil {

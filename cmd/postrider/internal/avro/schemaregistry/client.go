@@ -49,7 +49,7 @@ func (r *registry) fetch(ctx context.Context, name schemaName) (found *schema, e
 // ask tries the servers in turn, until one has a definite answer. It reads the files of the
 // settings each time and keeps no connection, because requests are rare.
 func (r *registry) ask(question func(client) error) (err error) {
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, OnProxyConnectResponse: endpoint.ProxyRefusal}
 	defer transport.CloseIdleConnections()
 	if transport.TLSClientConfig, err = endpoint.TLS(r.cfg.TLS).Config(""); err != nil {
 		return err
