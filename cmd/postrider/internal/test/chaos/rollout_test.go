@@ -15,6 +15,7 @@ import (
 const (
 	fourthRelease = "968f0876e9b6d3f46a70e58060c42036bd307c02"
 	fifthRelease  = "618293f9d0fccab52322906ded1dc7438a1bf156"
+	sixthRelease  = "eeae02dc922807cfd08a5bbd8f4cdbd447a3e206"
 )
 
 // takeoverBound is the longest takeover that docs/guarantees.md names, on an overloaded machine.
@@ -25,11 +26,22 @@ func (s *stage) takeoverBound() time.Duration {
 	return 2800 * time.Millisecond
 }
 
-// The webhook is down through both rollouts, so each release takes over the copies that the other has left.
 func TestRollout_FromTheLastReleaseAndBack(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	released := revision{testenv.ReleasedCommand(t, fifthRelease), withHook}
+	rollWithBranches(t, sixthRelease)
+}
+
+func TestRollout_FromTheFifthReleaseAndBack(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	rollWithBranches(t, fifthRelease)
+}
+
+// rollWithBranches keeps the webhook down through both rollouts, so each release takes over the
+// copies that the other has left.
+func rollWithBranches(t *testing.T, commit string) {
+	released := revision{testenv.ReleasedCommand(t, commit), withHook}
 	eachStore(t, rolloutPlan, func(s *stage) {
 		d := newDeployment(s, released)
 		stop := s.write(s.plan.writers)
