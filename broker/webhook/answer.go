@@ -58,6 +58,10 @@ func (c *call) post(ctx context.Context, t *target, e *relay.Event) error {
 	}
 	c.reportRefusal(t, answer.StatusCode)
 	err = classify(answer, c.now(), c.Broker.cfg.RejectStatuses)
+	if failure := forwardingFailure(err, t, answer, r, e); failure != nil {
+		_, _ = io.CopyN(io.Discard, answer.Body, answerBytes)
+		return failure
+	}
 	// A validation error is likely to describe the payload, so only these answers are quoted. The
 	// writer of an event must not be able to read from a host of its choice.
 	quoted := errors.Is(err, errInternal) || relay.IsRejected(err) && slices.Contains(c.Broker.cfg.RejectStatuses, answer.StatusCode)

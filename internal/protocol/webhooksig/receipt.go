@@ -8,6 +8,8 @@ const (
 	HeaderReceipt = "Postrider-Receipt"
 	// HeaderRetry says why a handler has answered 413 or 503.
 	HeaderRetry = "Postrider-Retry"
+	// HeaderCause has the error with which a task queue has failed a forwarder.
+	HeaderCause = "Postrider-Cause"
 	// RetryNever declines an event.
 	RetryNever = "never"
 	// RetryHung explains a 503: calls that have exceeded their timeout take all places of a handler.
