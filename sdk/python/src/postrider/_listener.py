@@ -22,8 +22,9 @@ from urllib.parse import unquote, urlencode
 from ._calls import Answer, Calls
 from ._errors import DecodeError
 from ._forks import close_in_forks, no_fork
+from ._queues import without_queue
 from ._receive import from_webhook
-from ._tasks import require_forwarding
+from ._tasks import explanation, require_forwarding
 from ._wire import Received
 from .webhooks import _failure_response
 
@@ -125,7 +126,8 @@ class Listener:
         id, timestamp = headers.get("webhook-id", ""), headers.get("webhook-timestamp", "")
         if not _equal(headers.get("webhook-signature", ""), sign(self._key, id, timestamp, body)):
             return _refuse(connection, 401)
-        topic = unquote(unquote(path[len(self._path) :]))  # a relay encodes it twice
+        destination = without_queue(path[len(self._path) :], headers)
+        topic = unquote(unquote(destination))  # a relay encodes it twice
         status, answer = self._handle(headers, body, topic)
         proof = {"postrider-receipt": receipt(self._key, id, timestamp, status)}
         _respond(connection, status, answer | proof)
@@ -146,9 +148,9 @@ class Listener:
                     self._handler(event)
             except Exception as error:
                 return _failure_response(error)
-        except BaseException:  # also SystemExit, which would end only this thread
+        except BaseException as failure:  # also SystemExit, which would end only this thread
             _log.exception("the handler failed for event %s", event.id)
-            return 500, {}
+            return 500, explanation(failure)
         return 204, {}
 
 

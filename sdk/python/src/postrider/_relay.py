@@ -20,6 +20,7 @@ from ._inbox import require_finished
 from ._listener import Listener
 from ._names import Names
 from ._process import Supervisor, find_command
+from ._queues import routes
 from ._schema import writer_arguments
 from ._wire import Received
 
@@ -193,7 +194,9 @@ class Relay:
             env = {name: value for name, value in os.environ.items() if name not in ours}
         else:
             env = {name: value for name, value in os.environ.items() if not name.startswith("POSTRIDER_")}
-            settings |= {"ROUTES__0__MAX_ATTEMPTS": attempts, "ROUTES__0__ON_FAILURE": on_failure}
+            for number, route in enumerate(routes() if self._handler is not None else [{}]):
+                fields = {**route, "MAX_ATTEMPTS": attempts, "ON_FAILURE": on_failure}
+                settings |= {f"ROUTES__{number}__{name}": value for name, value in fields.items()}
             settings["ADMIN__LISTEN"] = "off"
         return env | {
             f"POSTRIDER_{name}": str(value) for name, value in settings.items() if value is not None

@@ -13,13 +13,25 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from ._errors import RetryLaterError
-from ._failure import verdict
+from ._failure import causes, verdict
 from ._wire import Received
 
 
 class NotForwardedError(RetryLaterError):
     def __init__(self) -> None:
         super().__init__("a task did not reach a forwarder (hint: use forward(app, otherwise=handler))")
+
+
+def explain(error: BaseException, cause: str) -> None:
+    """Give a forwarder's failure the text that the relay shows in place of an HTTP status."""
+    text = cause.encode("ascii", "replace").decode()[:1000]
+    vars(error)["_postrider_cause"] = "".join(each if each.isprintable() else " " for each in text).strip()
+
+
+def explanation(error: BaseException) -> dict[str, str]:
+    """Return the header with that text, if a forwarder has failed."""
+    texts = (vars(cause).get("_postrider_cause") for cause in causes(error))
+    return {"Postrider-Cause": text} if (text := next(filter(None, texts), None)) else {}
 
 
 @dataclass(eq=False)

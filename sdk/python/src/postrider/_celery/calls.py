@@ -11,9 +11,10 @@ from celery import Celery, Task, canvas
 from celery.beat import Scheduler
 from celery.result import GroupResult
 
+from .._warn import warn
 from . import results
 from .hooks import Hook, Method, attach
-from .messages import Recorder, broker_of, call_options, namespace_of, refuse_pickle
+from .messages import Recorder, broker_of, call_options, namespace_of, pickle_problem, refuse_pickle
 from .options import is_strict, options_of, report_not_installed, report_unprotected
 from .scope import Block, Call, current_block, current_call, entered, idle_connection, is_storing
 from .transactions import atomic_databases, open_database, unnamed_store
@@ -129,7 +130,7 @@ def _send_task(original: Method, app: Any, /, name: str, *args: Any, **options: 
             if not options_of(app).allow_pickle:
                 for message in recorder.messages:
                     refuse_pickle(message, name)
-            call.add(name, {"publish": recorder.messages, "call": call_options(options)})
+            call.add(name, {"publish": recorder.messages, "call": call_options(options)}, recorder.queue)
         return result
 
     return _as_call(app, name, record)
@@ -149,15 +150,21 @@ def _names_another_broker(app: Any, options: dict[str, Any]) -> bool:
     return broker_of(connection) != broker_of(own)
 
 
-def _check_eager(app: Any, task: str) -> None:
-    """An eager task is not stored, but strict mode must find the same calls as in production."""
-    if not current_block() and is_strict(app) and not _made_by_celery():
+def _check_eager(app: Any, task: str, serializer: str | None) -> None:
+    """An eager task is not stored, but a test must find the calls that would fail in production."""
+    if _made_by_celery():
+        return
+    if (serializer or app.conf.task_serializer) == "pickle" and not options_of(app).allow_pickle:
+        if is_strict(app):
+            raise ValueError(pickle_problem(f"task {task}"))
+        warn(pickle_problem(f"task {task}"))  # a deployment can be eager too
+    if not current_block() and is_strict(app):
         unnamed_store(app, task)
 
 
 def _apply_task(original: Method, task: Any, /, *args: Any, **options: Any) -> Any:
     if is_storing(task.app) and task.app.conf.task_always_eager:
-        _check_eager(task.app, task.name)
+        _check_eager(task.app, task.name, options.get("serializer") or task.serializer)
     return original(task, *args, **options)
 
 
@@ -173,7 +180,7 @@ def _apply_workflow(original: Method, workflow: Any, /, *args: Any, **options: A
     if not is_storing(app):
         return run()
     if app.conf.task_always_eager:
-        _check_eager(app, workflow.task)
+        _check_eager(app, workflow.task, options.get("serializer"))
         return run()
     if _names_another_broker(app, options):
         report_unprotected(app, _ANOTHER_BROKER)

@@ -1,28 +1,39 @@
 """Hands stored events to Celery's broker and result backend."""
 
-import struct
 import threading
 from collections.abc import Sequence
 from datetime import datetime, timedelta, timezone
 from traceback import walk_tb
 from typing import Any
 
-from amqp.exceptions import FrameSyntaxError, PreconditionFailed
 from celery import Signature
 from celery.result import result_from_tuple
-from kombu.exceptions import EncodeError
+from celery.utils.time import maybe_iso8601, maybe_make_aware
 
 from .._errors import RetryLaterError
 from .._failure import causes
+from .._queues import note_topic
+from .._tasks import explain
 from .._wire import Received
-from .messages import Data, body_of, broker_of, decode, entity_of, namespace_of, refuse_pickle
+from .messages import DELAY, Data, body_of, broker_of, decode, entity_of, namespace_of, refuse_pickle
 from .options import options_of
+from .outages import OutageLog, summary
+from .refusals import Evidence, blames_task
 from .scope import Block, Call, entered
 
-# Transports and result backends have too many exceptions to list, so any other of theirs is an outage.
-_FAULTS_OF_A_TASK = TypeError, ValueError, KeyError, NotImplementedError, EncodeError, struct.error
-_REFUSALS = PreconditionFailed, FrameSyntaxError  # such as a message's size, or a header's type
+# The relay masks every word that the event contains too, so it gets no text that names one.
+_SEE_LOG = "this process lacks the sender's settings or release; see its log"
 _CLIENTS = "kombu.", "celery.backends."
+
+
+class RefusedError(Exception):
+    """The broker keeps failing for one task while it accepts others."""
+
+
+class _OutageError(RetryLaterError):
+    def __init__(self, task: str, cause: str) -> None:
+        super().__init__(f"Celery cannot send task {task}")
+        self.cause = cause
 
 
 class Forwarder:
@@ -31,10 +42,28 @@ class Forwarder:
         self._brokers = [(app, broker_of(app.connection_for_write())) for app in apps]
         self._namespaces = [(app, namespace_of(app.connection_for_write())) for app in apps]
         self._import_lock, self._has_tasks = threading.Lock(), False
+        self._evidence, self._outages = Evidence(), OutageLog()
         for app in apps:
             _require_confirms(app)
+            note_topic(options_of(app).topic)
 
     def send(self, event: Received) -> None:
+        try:
+            self._send(event)
+        except _OutageError as error:
+            self._outages.note(event.type, error.cause)
+            explain(error, error.cause)
+            raise
+        except RetryLaterError as error:
+            reason = f": {summary(error.__cause__)}" if error.__cause__ else ""
+            self._outages.note(event.type, f"{error}{reason}")
+            explain(error, _SEE_LOG)
+            raise
+        except Exception as error:
+            explain(error, summary(error))
+            raise
+
+    def _send(self, event: Received) -> None:
         stored = decode(event.payload)
         if "postrider" not in stored:
             self._send_signature(stored, event)
@@ -46,12 +75,22 @@ class Forwarder:
         if not options_of(app).allow_pickle:
             for message in record.get("publish", ()):
                 refuse_pickle(message, event.type)
+        self._perform(app, record, event)
+
+    def _perform(self, app: Any, record: Data, event: Received) -> None:
+        """Only a failure that is the task's own uses an attempt."""
+        queue = id(app), _address_of(record)
         try:
             perform(app, record)
+        except RetryLaterError:
+            raise
         except Exception as error:
-            if _is_fault_of_task(error):
+            if blames_task(error):
                 raise
-            raise RetryLaterError(f"Celery cannot send task {event.type}") from error
+            if self._evidence.note_failed(queue, event.id):
+                raise RefusedError(summary(error)) from None  # its cause could look like an outage
+            raise _OutageError(event.type, summary(error)) from error
+        self._evidence.note_accepted(queue, event.id)
 
     def _app_for(self, record: Data) -> Any:
         """Either of the name and the broker's address can differ from the sender's, but not both."""
@@ -87,9 +126,9 @@ class Forwarder:
             with entered(Block(None)):
                 Signature.from_dict(stored, app=app).apply_async()
         except Exception as error:
-            if _is_fault_of_task(error) or not _is_from_client(error):  # a Task class can refuse a call
+            if blames_task(error) or not _is_from_client(error):  # a Task class can refuse a call
                 raise
-            raise RetryLaterError(f"Celery cannot send task {event.type}") from error
+            raise _OutageError(event.type, summary(error)) from error
 
     def _import_tasks(self, app: Any) -> None:
         with self._import_lock:
@@ -103,10 +142,12 @@ class Forwarder:
             self._has_tasks = True
 
 
-def _is_fault_of_task(error: Exception) -> bool:
-    return isinstance(error, _FAULTS_OF_A_TASK) or any(
-        isinstance(cause, _REFUSALS) for cause in causes(error)
-    )
+def _address_of(record: Data) -> tuple[str, ...]:
+    """Return what decides the queues of a task. The result backend has the empty address."""
+    if "publish" not in record:
+        return ()
+    options = record["publish"][0]["options"]
+    return options.get("exchange") or "", DELAY.sub("", options.get("routing_key") or "")
 
 
 def _is_from_client(error: Exception) -> bool:
@@ -138,6 +179,7 @@ def perform(app: Any, record: Data) -> None:
         case {"publish": messages}:
             if record.get("from_handover"):
                 _restart_clocks(messages[0]["options"]["headers"], record["call"])
+            _shorten_delay(messages[0]["options"])
             _publish(app, messages)
         case {"backend": ["set_chord_size", group_id, size]}:
             app.backend.ensure_chords_allowed()
@@ -161,6 +203,15 @@ def _restart_clocks(headers: Data, call: Data) -> None:
     for option, header in ("countdown", "eta"), ("expires", "expires"):
         if headers.get(header) and isinstance(seconds := call.get(option), int | float) and seconds:
             headers[header] = (datetime.now(timezone.utc) + timedelta(seconds=seconds)).isoformat()
+
+
+def _shorten_delay(options: Data) -> None:
+    """Ask RabbitMQ to delay a task for a quorum queue only by what is left. Celery never asks for 0 s."""
+    eta, bits = options["headers"].get("eta"), DELAY.match(options.get("routing_key") or "")
+    if eta and bits:
+        left = maybe_make_aware(maybe_iso8601(eta)) - datetime.now(timezone.utc)
+        seconds = min(max(int(left.total_seconds()), 1), int(bits[0].replace(".", ""), 2))
+        options["routing_key"] = DELAY.sub(".".join(f"{seconds:028b}") + ".", options["routing_key"])
 
 
 def _publish(app: Any, messages: list[Data]) -> None:

@@ -17,6 +17,7 @@ payload is a signature with an unusable router. Celery fails on that before it s
 old forwarder takes the failure for an outage, and the event waits without using an attempt.
 """
 
+import re
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
 from typing import Any
@@ -27,6 +28,7 @@ from kombu.serialization import dumps
 from kombu.utils import json
 
 CONTENT_TYPE = "application/vnd.celery.signature+json"
+DELAY = re.compile(r"^([01]\.){28}")  # for a quorum queue, Celery puts these bits before the routing key
 
 Data = dict[str, Any]
 
@@ -65,10 +67,14 @@ def namespace_of(connection: Any) -> Data:
 
 def refuse_pickle(message: Data, task: str) -> None:
     if message["options"]["content_type"] == "application/x-python-serialize":
-        raise ValueError(
-            f"task {task} has the serializer pickle, with which anyone who can write to the outbox can run "
-            'code on your workers (hint: use serializer="json", or install(app, allow_pickle=True))'
-        )
+        raise ValueError(pickle_problem(f"task {task}"))
+
+
+def pickle_problem(subject: str) -> str:
+    return (
+        f"{subject} has the serializer pickle, with which anyone who can write to the outbox can run "
+        'code on your workers (hint: use serializer="json", or install(app, allow_pickle=True))'
+    )
 
 
 def call_options(options: Mapping[str, Any]) -> Data:
@@ -91,6 +97,7 @@ class Recorder(kombu.Producer):  # type: ignore[misc]
         super().__init__(connection, auto_declare=False)
         self.messages: list[Data] = []
         self.reply_queues: list[Any] = []
+        self.queue = ""  # of the first message
 
     def publish(self, body: Any, **given: Any) -> None:
         options = {name: _name(value) for name, value in given.items() if name not in _OPTIONS_OF_AN_ATTEMPT}
@@ -100,10 +107,20 @@ class Recorder(kombu.Producer):  # type: ignore[misc]
             options["content_type"], options["content_encoding"], body = dumps(body, serializer)
         if compression := options.pop("compression", None):
             body, headers["compression"] = compress(body, compression)
-        entities = *self.reply_queues, *(options.pop("declare", None) or ())
+        declared = list(options.pop("declare", None) or ())
+        if not self.messages:
+            self.queue = _queue_of(declared, options)
+        entities = *self.reply_queues, *declared
         stored = {"text": body} if isinstance(body, str) else {"base64": b64encode(body).decode()}
         declare = [_without_none(entity.as_dict(recurse=True)) for entity in entities]
         self.messages.append({**stored, "options": options, "declare": declare})
+
+
+def _queue_of(declared: list[Any], options: Data) -> str:
+    """Return the name of a message's queue, or what comes closest to it."""
+    queues = [entity.name for entity in declared if isinstance(entity, kombu.Queue)]
+    routing_key = DELAY.sub("", options.get("routing_key") or "")
+    return str(queues[0] if queues else routing_key or options.get("exchange") or "")
 
 
 def _name(value: Any) -> Any:

@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import Any, Protocol
+from weakref import WeakSet
 
 from .._errors import NoTransactionError
 from .._event import Event
@@ -32,10 +33,12 @@ class Options:
 
 _DEFAULTS = Options()
 _by_name: dict[str | None, Options] = {}
+installed: "WeakSet[Any]" = WeakSet()
 
 
 def record(app: Any, options: Options) -> None:
     app._postrider = _by_name[app.main] = options
+    installed.add(app)
     if (fixup := f"{__name__}:{mark_copy.__name__}") not in app.fixups:
         app.fixups = type(app.fixups)([*app.fixups, fixup])
 

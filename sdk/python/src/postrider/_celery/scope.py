@@ -1,5 +1,6 @@
 """What the current thread or coroutine does with the tasks that it sends."""
 
+import logging
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -8,6 +9,8 @@ from typing import Any
 from uuid import uuid4
 
 from .._event import Event
+from .._queues import headers_for
+from .._warn import warn
 from .messages import CONTENT_TYPE, Data, broker_of, namespace_of, payload_of
 from .options import is_installed, options_of
 from .waiting import committing_thread
@@ -37,7 +40,7 @@ class Call:
     _thread: int = field(default_factory=committing_thread)
     _uncommitted: Uncommitted | None = None
 
-    def add(self, type: str, record: Data) -> None:
+    def add(self, type: str, record: Data, queue: str = "") -> None:
         if "backend" in record:  # a task that overtook its chord's bookkeeping would never start the body
             self._key = uuid4().hex
         if self.is_enqueue:
@@ -46,8 +49,8 @@ class Call:
             record["app"] = self.app.main
         connection = idle_connection(self.app)
         record |= {"broker": broker_of(connection), "namespace": namespace_of(connection)}
-        topic = options_of(self.app).topic
-        self._events.append(Event(topic, payload_of(record), type=type, content_type=CONTENT_TYPE))
+        topic, payload, headers = options_of(self.app).topic, payload_of(record), headers_for(queue)
+        self._events.append(Event(topic, payload, type=type, content_type=CONTENT_TYPE, headers=headers))
 
     def write(self, store: Store) -> None:
         events, self._events = self._events, []
@@ -72,6 +75,41 @@ def entered(scope: Block | Call) -> Iterator[None]:
     finally:
         scope.is_open = False  # an asyncio task inherits the context, and can outlive the block
         _scopes.set(tuple(_open_scopes()))
+
+
+_UNSEEN = (
+    "a task was sent outside its transaction, because the block of using began and ended in different "
+    'contexts, as in a plain dependency of FastAPI (hint: make the dependency with using an "async def")'
+)
+
+
+_context: ContextVar[None] = ContextVar("postrider_context")
+
+
+class _Process:
+    lone_calls = 0
+
+
+def note_lone_call() -> None:
+    _Process.lone_calls += 1
+
+
+@contextmanager
+def reported_if_unseen() -> Iterator[None]:
+    """Report a block that ran in copies of its caller's context, where no call could find it.
+
+    That shows only at its end. An exception would then roll back a request that may have been answered.
+    """
+    token, before = _context.set(None), _Process.lone_calls
+    try:
+        yield
+    finally:
+        try:
+            _context.reset(token)
+        except ValueError:  # the token is from another context
+            if _Process.lone_calls != before:
+                logging.getLogger("postrider").error(_UNSEEN)  # Python shows a warning only once
+                warn(_UNSEEN)
 
 
 def _open_scopes() -> list[Block | Call]:
