@@ -18,6 +18,7 @@ from asgiref.sync import async_to_sync, sync_to_async
 from celery import Celery, Task, chord, group, signals
 from celery.app.trace import build_tracer
 from celery.beat import ScheduleEntry, Scheduler
+from django.core import checks
 from django.db import connection, connections, transaction
 from django.test import TestCase as DjangoCase
 from django.test import override_settings
@@ -509,6 +510,29 @@ def test_pickle_needs_permission_on_both_sides(written):
         hand_over(new_app(), written())
     hand_over(app, written())
     assert [pickle.loads(m.body)[0] for m in messages(app)] == [({1}, 2)]
+
+
+@pytest.mark.parametrize("name", ["delay", "chain", "chord"])
+def test_pickle_is_found_before_production(name):
+    def reported():
+        return [message.id for message in checks.run_checks(tags=["postrider"]) if "pickle" in message.msg]
+
+    install(app := new_app(task_serializer="pickle", accept_content=["pickle", "json"]))
+    try:
+        assert reported() == ["postrider.E001"]
+        app.conf.task_always_eager = True
+        assert reported() == ["postrider.W001"]
+        with pytest.warns(RuntimeWarning, match="allow_pickle"):
+            CALLS[name](app)
+        install(app, strict=True)
+        with transaction.atomic(), pytest.raises(ValueError, match="allow_pickle"):
+            CALLS[name](app)
+        with direct():
+            CALLS[name](app)
+    finally:
+        install(app, allow_pickle=True)
+    CALLS[name](app)
+    assert reported() == []
 
 
 @pytest.mark.full_tier

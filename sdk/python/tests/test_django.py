@@ -99,6 +99,34 @@ def test_the_tables_are_created_when_migrations_are_disabled(db, request):
     db.migrate(down=True, names=names)
 
 
+DATA_MIGRATION = """
+from django.db import migrations, transaction
+from postrider import Event, Names, Outbox
+
+def announce(apps, editor):
+    with transaction.atomic(editor.connection.alias):
+        Outbox(Names(prefix="early", inbox="early_inbox")).write(editor.connection, Event("orders", b"1"))
+
+class Migration(migrations.Migration):
+    operations = [migrations.RunPython(announce, migrations.RunPython.noop)]
+"""
+
+
+def test_a_data_migration_that_comes_first_can_write(db, tmp_path, monkeypatch):
+    (folder := tmp_path / (name := f"orders_{db.name}") / "migrations").mkdir(parents=True)
+    (folder / "__init__.py").touch()
+    (folder / "0001_announce.py").write_text(DATA_MIGRATION)
+    monkeypatch.syspath_prepend(tmp_path)
+    project = {"names": Names(prefix="early", inbox="early_inbox")}
+    with override_settings(INSTALLED_APPS=["postrider.django", name], POSTRIDER=project):
+        manage("migrate", db)
+        try:
+            assert len(db.ids("early")) == 1
+        finally:
+            for label in name, "postrider":
+                manage("migrate", db, app_label=label, migration_name="zero")
+
+
 def test_deferred_sqlite_transactions_are_reported(sqlite, monkeypatch):
     def reported():
         return [message.obj for message in checks.run_checks(tags=["postrider"])]

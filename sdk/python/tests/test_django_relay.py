@@ -6,10 +6,12 @@ import socket
 from contextlib import suppress
 from queue import SimpleQueue
 from subprocess import PIPE, STDOUT
+from unittest.mock import Mock
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
 from asgiref.sync import sync_to_async
+from django.core.checks.registry import registry
 from django.core.management import CommandError, call_command
 from django.db import connection, connections
 from django.test import override_settings
@@ -113,6 +115,17 @@ def test_the_command_explains_what_is_missing(databases):
     for args, cause in (((), "handler or a broker"), (("no.such.handler",), "No module named")):
         with pytest.raises(CommandError, match=cause):
             call_command("postrider_relay", *args)
+
+
+def test_the_command_starts_whatever_the_projects_checks_do(databases, monkeypatch):
+    def needs_the_broker(**_):
+        raise ConnectionError
+
+    needs_the_broker.tags = ()
+    monkeypatch.setattr(registry, "registered_checks", {*registry.registered_checks, needs_the_broker})
+    monkeypatch.setattr("postrider.Relay.run", run := Mock())
+    call_command("postrider_relay", "builtins.print")
+    run.assert_called_once_with()
 
 
 def test_the_settings_combine_tasks_and_an_asynchronous_handler(databases, shop):

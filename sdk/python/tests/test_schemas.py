@@ -14,8 +14,10 @@ from sqlalchemy import NullPool, create_engine, text
 from databases import Database
 from postrider import Event, Names, Outbox, Relay, RelayError, _schema
 from postrider.alembic import upgrade
+from postrider.celery import forward
 from postrider.django._schema import _rival
 from processes import PATIENCE, TESTS, python, until
+from test_celery import new_app
 
 CASES = json.loads((TESTS.parents[1] / "vectors" / "schemas.json").read_text("utf-8"))
 
@@ -106,6 +108,22 @@ def test_django_migrates_beside_a_relay(empty, command, tmp_path, path, project,
             assert process.wait() == code, output
     assert message in output
     assert ('POSTRIDER["names"]' in output) == bool(message)
+
+
+@pytest.mark.full_tier
+@pytest.mark.parametrize(
+    ("path", "project", "code"),
+    [("shop", {}, 1), ("billing", {}, 0), ("shop", {"names": Names(schema="public")}, 0)],
+)
+def test_django_does_not_give_its_tasks_to_another_forwarder(empty, command, tmp_path, path, project, code):
+    empty.migrate()
+    database = {**empty.django(), "OPTIONS": {"options": f"-c search_path={path}"}}
+    script = MIGRATE.format({"default": database}, project, "SELECT")
+    with Relay(f"{empty.url}?search_path=billing", forward(new_app())):
+        until(lambda: empty.sql("SELECT 1 FROM outbox_relay WHERE unreachable LIKE '%report=%'"))
+        with python("-c", script, cwd=tmp_path, stdout=PIPE, stderr=STDOUT) as process:
+            output = process.stdout.read()
+            assert (process.wait(), "each other's events" in output) == (code, bool(code)), output
 
 
 @pytest.mark.parametrize(("silence", "rival"), [(0, "billing"), (61, None)])

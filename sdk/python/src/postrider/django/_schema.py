@@ -1,5 +1,7 @@
 """Checks, before a migration, that the project does not join another application's outbox."""
 
+import re
+from base64 import b64decode
 from typing import Any
 
 from django.conf import settings
@@ -18,8 +20,12 @@ _SEES_HOMES = """
         AND has_schema_privilege(relnamespace, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')"""
 # A killed relay's row stays, so a row counts for a minute. A beat is twice the time in milliseconds.
 _RIVAL = """
-    SELECT min(home_schema) FROM {{relay}} WHERE home_schema <> current_schema()
-        AND greatest(beat / 2000, extract(epoch FROM started_at)) > extract(epoch FROM now()) - 60"""
+    SELECT home_schema, unreachable FROM {{relay}} WHERE home_schema <> current_schema()
+        AND greatest(beat / 2000, extract(epoch FROM started_at)) > extract(epoch FROM now()) - 60
+    ORDER BY home_schema"""
+# A relay's report is JSON in base64 without padding, and has the name of its handler.
+_REPORT = re.compile("(?:[A-Za-z0-9+/]{4}){8,}")
+_FORWARDER = b"handler postrider.celery.forward("
 
 
 def check_schema(using: str, plan: Any = None, **_: Any) -> None:
@@ -33,7 +39,9 @@ def check_schema(using: str, plan: Any = None, **_: Any) -> None:
         cursor.execute(_CURRENT)
         current, switched = cursor.fetchone()  # a tenant's schema is switched to with SET
         is_new = not steps[0].dependencies and not switched
-        rival = _rival(cursor, names) if is_new and _relays_through(project.get("relay"), using) else None
+        # Without the setting, a project may only write. A forwarder would still take its tasks.
+        only_forwarders = not _relays_through(project.get("relay"), using)
+        rival = _rival(cursor, names, only_forwarders) if is_new else None
     if rival:
         raise CommandError(
             f'the outbox in schema "public" has a relay whose search_path selects "{rival}", '
@@ -50,10 +58,14 @@ def _relays_through(relay: dict[str, Any] | None, alias: str) -> bool:
     return alias == (relay.get("using") or "default")
 
 
-def _rival(cursor: Any, names: Names) -> str | None:
+def _rival(cursor: Any, names: Names, only_forwarders: bool = False) -> str | None:
     cursor.execute(_SEES_HOMES, [f"{names.prefix}_relay"])
     if not cursor.fetchone():
         return None
     cursor.execute(expand(_RIVAL, names, "postgres"))
-    home: str | None = cursor.fetchone()[0]
-    return home
+    homes = (home for home, report in cursor.fetchall() if not only_forwarders or _forwards_tasks(report))
+    return next(homes, None)
+
+
+def _forwards_tasks(report: str) -> bool:
+    return any(_FORWARDER in b64decode(text) for text in _REPORT.findall(report))

@@ -1,9 +1,10 @@
 """Creates and empties Postrider's tables where Django does so for the tables of models."""
 
+from itertools import takewhile
 from typing import Any
 
 from django.conf import settings
-from django.db import connections, router
+from django.db import connections, migrations, router
 from django.db.migrations.loader import MigrationLoader
 
 from .._drivers.orm import DIALECTS
@@ -35,6 +36,23 @@ def create_without_migrations(using: str, plan: Any = None, **_: Any) -> None:
         with connection.schema_editor() as editor:
             for step in range(1, LATEST + 1):
                 Step(step).database_forwards("postrider", editor, None, None)
+
+
+def create_before_data_migrations(using: str, plan: Any = None, **_: Any) -> None:
+    """Create the outbox of a new database first, because another application's migration can write to it.
+
+    Django orders unrelated migrations by name. The first step is repeatable, so it still runs in its turn.
+    """
+    forwards = [step for step, backwards in plan or () if not backwards]
+    earlier = takewhile(lambda step: step.app_label != "postrider", forwards)
+    runs_code = any(isinstance(each, migrations.RunPython) for step in earlier for each in step.operations)
+    connection = connections[using]
+    if not runs_code or not has_app(connection):
+        return
+    module, _explicit = MigrationLoader.migrations_module("postrider")
+    if module is not None and "outbox" not in _existing(connection):
+        with connection.schema_editor() as editor:
+            Step(1).database_forwards("postrider", editor, None, None)
 
 
 def flush_statements(connection: Any) -> list[str]:

@@ -4,9 +4,9 @@ from django.apps import AppConfig
 from django.core import checks
 from django.db.models.signals import pre_migrate
 
-from ._checks import sqlite_transaction_mode
+from ._checks import celery_serializer, sqlite_transaction_mode
 from ._schema import check_schema
-from ._tables import create_without_migrations
+from ._tables import create_before_data_migrations, create_without_migrations
 
 
 class PostriderConfig(AppConfig):  # type: ignore[misc]
@@ -16,4 +16,6 @@ class PostriderConfig(AppConfig):  # type: ignore[misc]
     def ready(self) -> None:
         pre_migrate.connect(check_schema, sender=self)
         pre_migrate.connect(create_without_migrations, sender=self)
+        pre_migrate.connect(create_before_data_migrations, sender=self)
         checks.register(sqlite_transaction_mode, self.label)
+        checks.register(celery_serializer, self.label)

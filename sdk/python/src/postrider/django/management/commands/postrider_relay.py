@@ -13,7 +13,7 @@ from ...relay import create_relay
 
 class Command(BaseCommand):  # type: ignore[misc]
     help = 'Deliver the events of the outbox. The options override those in POSTRIDER["relay"].'
-    requires_system_checks = ()  # they run later, so that the reloader survives an error
+    requires_system_checks = ()  # handle runs Postrider's own
 
     def add_arguments(self, parser: Any) -> None:
         parser.add_argument("handler", nargs="?", help="the dotted path of a function that takes an event")
@@ -35,7 +35,7 @@ class Command(BaseCommand):  # type: ignore[misc]
         if options["runserver"] is not None:
             autoreload.run_with_reloader(self._develop, overrides, options["runserver"])
             return
-        self.check()
+        self.check(tags=["postrider"])  # a check of the project could need the broker, which may be down
         try:
             self._relay(overrides).run()
         except RelayError as error:
