@@ -20,7 +20,7 @@ from ._celery.forwarding import Forwarder
 from ._celery.messages import CONTENT_TYPE, payload_of
 from ._celery.options import AnyOutbox, Options, record
 from ._celery.savepoints import Savepoints
-from ._celery.scope import Block, Uncommitted, entered
+from ._celery.scope import Block, Uncommitted, entered, reported_if_unseen
 from ._celery.signatures import checked_copy
 from ._celery.transactions import never, outbox_of, watch
 from ._drivers import adapt_async
@@ -50,9 +50,9 @@ def install(
     `databases` lists the aliases that have an outbox, by default that of the project's relay.
 
     Any other task gets a transaction of its own, from Django or from `begin`, which is a function
-    such as SQLAlchemy's `engine.begin`. If that is impossible, the task goes straight to the broker,
-    with one warning. With `strict`, or Celery's setting `postrider_strict`, every call outside a
-    transaction raises NoTransactionError instead.
+    such as SQLAlchemy's `engine.begin`. It never waits for Django's or SQLAlchemy's pool. If it
+    cannot be stored, it goes straight to the broker, with one warning. With `strict`, or Celery's
+    setting `postrider_strict`, every call outside a transaction raises NoTransactionError instead.
     """
     _require_application(app)
     if outbox is not None and not hasattr(outbox, "awrite"):
@@ -87,7 +87,7 @@ def using(tx: Any) -> Iterator[None]:
 
     attach_hooks()
     block = Block(store)
-    with entered(block):
+    with reported_if_unseen(), entered(block):
         yield
 
 

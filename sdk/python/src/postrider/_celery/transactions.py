@@ -17,10 +17,11 @@ from .._errors import NoTransactionError, TransactionEndedError
 from .._event import Event
 from .._names import Names
 from .._outbox import Outbox
+from .connections import django_transaction, own_transaction
 from .forwarding import perform
 from .messages import decode
 from .options import AnyOutbox, is_strict, options_of, report_unprotected
-from .scope import Store, Uncommitted
+from .scope import Store, Uncommitted, note_lone_call
 from .waiting import Waiter, current_waiter, waiter_of_coroutine
 
 # Celery itself has no limit. This much fits into a statement on each database with its default settings.
@@ -112,6 +113,7 @@ def unnamed_store(app: Any, task: str) -> Store | None:
         for db in _databases(app):
             if db.alias in waiter.databases:
                 return partial(_join_later, waiter, waiter.databases[db.alias])
+    note_lone_call()
     if is_strict(app):
         raise NoTransactionError(
             f"task {task} is sent outside a transaction of the outbox's database "
@@ -162,9 +164,12 @@ def _join_later(waiter: Waiter, db: Any, app: Any, events: Sequence[Event]) -> U
 def _store_alone(app: Any, events: Sequence[Event]) -> Uncommitted:
     with _outside_event_loop() as in_coroutine:
         _report_other_databases(app)
-        begin = options_of(app).begin or partial(_django_transaction, _databases(app)[0], in_coroutine)
+        if begin := options_of(app).begin:
+            transaction = own_transaction(begin)
+        else:
+            transaction = django_transaction(_databases(app)[0], in_coroutine)
         try:
-            with begin() as tx:
+            with transaction as tx:
                 outbox_of(app).write(tx, *events)
         except Exception as error:  # without an outbox, this call would not need the database
             problem = (
@@ -190,20 +195,6 @@ def _report_other_databases(app: Any) -> None:
             "a task does not commit with the transaction around async_to_sync "
             "(hint: send it from the coroutine, not from another thread, and check databases= of install)",
         )
-
-
-@contextmanager
-def _django_transaction(db: Any, in_coroutine: bool) -> Iterator[Any]:
-    from django.db.transaction import atomic
-
-    try:
-        with atomic(db.alias):
-            yield db
-        if not db.in_atomic_block and not db.get_autocommit():  # atomic has made only a savepoint
-            db.commit()
-    finally:
-        if in_coroutine and not db.in_atomic_block:  # no request ends in the thread of an event loop
-            db.close_if_unusable_or_obsolete()
 
 
 def watch(tx: Any, in_block: Callable[[], bool]) -> Uncommitted:
