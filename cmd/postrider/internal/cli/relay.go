@@ -241,14 +241,18 @@ func (c *relayCommand) progress(r *relay.Relay) (stop func()) {
 // is soft: above it the collector works harder and nothing fails
 // (https://go.dev/doc/gc-guide#Memory_limit).
 func limitMemory(env []string, cfg *config.Config) {
-	if slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, "GOMEMLIMIT=") }) {
-		return
-	}
 	limit := int64(cfg.Relay.Memory) * 3 / 2
 	for _, d := range cfg.Databases {
 		limit += max(16<<20, 4*int64(d.Batch)<<10) // four batches of rows, a KiB each beside its payload
 	}
-	debug.SetMemoryLimit(limit)
+	setMemoryLimit(env, limit)
+}
+
+// setMemoryLimit leaves a limit that the user has set.
+func setMemoryLimit(env []string, limit int64) {
+	if !slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, "GOMEMLIMIT=") }) {
+		debug.SetMemoryLimit(limit)
+	}
 }
 
 // adminListener is the HTTP server of a command that runs a relay.

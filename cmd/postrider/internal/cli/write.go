@@ -102,6 +102,10 @@ func (c *writeCommand) writeOne(ctx context.Context, d config.Database, hasPaylo
 
 const notJSONHint = "for another format, set the content type, as in --content-type text/plain"
 
+// linesMemory is the soft limit of the heap. The longest lines beside a million ids would otherwise
+// bring the process to 150 MiB.
+const linesMemory = 80 << 20
+
 // writeLines reads the whole input before it begins the transaction, so that a slow pipe
 // holds no lock.
 func (c *writeCommand) writeLines(ctx context.Context, d config.Database) error {
@@ -122,7 +126,7 @@ func (c *writeCommand) writeLines(ctx context.Context, d config.Database) error 
 		in = file
 	}
 	c.announceStdin(name)
-	collectSooner(c.loader.env)
+	setMemoryLimit(c.loader.env, linesMemory)
 	warning := ""
 	check := func(line int, e outbox.Event) error {
 		if warning == "" {
