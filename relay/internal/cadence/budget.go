@@ -12,7 +12,8 @@ import (
 // connection. Each relay keeps to an equal part of that, so they need not talk to each other.
 //
 // It is a token bucket. A fetch is charged the median time of the latest fetches of its kind, so
-// that a single stall delays nothing, less its time in the network.
+// that a single stall delays nothing. It is charged no more than its own time, so that the waits end
+// with a slow spell. Its time in the network is free.
 type Budget struct {
 	peeks, full timings
 	fastest     time.Duration
@@ -50,22 +51,29 @@ func (b *Budget) Charge(sent time.Time, took time.Duration, peek bool, relays in
 	if saved := sent.Add(-budgetSaved); b.paidAt.Before(saved) {
 		b.paidAt = saved
 	}
-	if b.paidAt = b.paidAt.Add(pace.Budget(b.cost(*kind), relays)); b.paidAt.After(limit) {
+	if b.paidAt = b.paidAt.Add(pace.Budget(b.cost(min(took, kind.median())), relays)); b.paidAt.After(limit) {
 		b.paidAt = limit
 	}
 }
 
-func (b *Budget) cost(t timings) time.Duration {
+func (t *timings) median() time.Duration {
+	sorted := t.latest
+	slices.Sort(sorted[:])
+	return sorted[len(sorted)/2]
+}
+
+func (b *Budget) cost(took time.Duration) time.Duration {
 	network := b.fastest
 	if b.measured {
 		network = b.network
 	}
-	slices.Sort(t.latest[:])
-	return max(t.latest[len(t.latest)/2]-network, 0)
+	return max(took-network, 0)
 }
 
 // FullEvery returns the time between full fetches that leaves three quarters of the budget to peeks.
-func (b *Budget) FullEvery(relays int) time.Duration { return 4 * pace.Budget(b.cost(b.full), relays) }
+func (b *Budget) FullEvery(relays int) time.Duration {
+	return 4 * pace.Budget(b.cost(b.full.median()), relays)
+}
 
 // Next returns the earliest time for the next fetch.
 func (b *Budget) Next() time.Time { return b.paidAt }
