@@ -26,13 +26,14 @@ import (
 type client struct {
 	cfg  Config
 	sql  queries
-	pool *connpool.Pool[driver.Conn]
+	pool *connpool.Pool[*pooledConn]
 	// wanted is set by the first Open.
 	wanted atomic.Bool
 	// opened is what Open learned; nil until it succeeded.
-	opened  atomic.Pointer[facts]
-	tracker *switchover.Tracker
-	pacers  [connpool.Query + 1]reconnect.Pacer
+	opened    atomic.Pointer[facts]
+	tracker   *switchover.Tracker
+	pacers    [connpool.Query + 1]reconnect.Pacer
+	preparing preparing
 }
 
 // workConns is one connection to fetch and one to settle.
@@ -45,15 +46,21 @@ func newClient(c Config) *client {
 	return db
 }
 
-func (db *client) newPool(forWork int) *connpool.Pool[driver.Conn] {
-	return connpool.New(connpool.Config[driver.Conn]{
-		Open: func(ctx context.Context) (driver.Conn, error) {
-			return mysqlserver.Connector{Settings: connector{cfg: db.cfg}.settings, Tracker: db.tracker}.Connect(ctx)
+func (db *client) newPool(forWork int) *connpool.Pool[*pooledConn] {
+	return connpool.New(connpool.Config[*pooledConn]{
+		Open: func(ctx context.Context) (*pooledConn, error) {
+			c, err := mysqlserver.Connector{Settings: connector{cfg: db.cfg}.settings, Tracker: db.tracker}.Connect(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return &pooledConn{Conn: c, prepared: map[string]driver.Stmt{}}, nil
 		},
 		// The driver looks whether the server has closed the socket, and sends nothing.
-		Usable: func(c driver.Conn) bool { return c.(driver.SessionResetter).ResetSession(context.Background()) == nil },
-		Close: func(c driver.Conn, distrusted bool) {
-			if !distrusted || !mysqlserver.Offer(db.tracker, c, func() error { return releaseLocks(c) }) {
+		Usable: func(c *pooledConn) bool {
+			return c.Conn.(driver.SessionResetter).ResetSession(context.Background()) == nil
+		},
+		Close: func(c *pooledConn, distrusted bool) {
+			if !distrusted || !mysqlserver.Offer(db.tracker, c.Conn, func() error { return releaseLocks(c.Conn) }) {
 				_ = c.Close()
 			}
 		},
@@ -124,6 +131,7 @@ const (
 // conn is a server session while a method has it.
 type conn struct {
 	driver session
+	pooled *pooledConn // nil outside the pool
 	guard  guard
 	keep   func() // see [connpool.Conn.Keep]
 }
@@ -160,7 +168,7 @@ func (db *client) on(ctx context.Context, kind connpool.Kind, f func(context.Con
 	if err != nil {
 		return fmt.Errorf("connection: %w", err)
 	}
-	own := &conn{driver: c.Value.(session), guard: guard{limits: silence.Of(ctx)}, keep: c.Keep}
+	own := &conn{driver: c.Value.Conn.(session), pooled: c.Value, guard: guard{limits: silence.Of(ctx)}, keep: c.Keep}
 	giveBack := c.Discard // also after a panic, which ends the transaction
 	defer func() { giveBack() }()
 	var broken error
@@ -177,7 +185,7 @@ func (db *client) on(ctx context.Context, kind connpool.Kind, f func(context.Con
 	case db.pacers[kind].Due(err):
 		db.pool.Refresh(kind)
 	}
-	if broken == nil && c.Value.(driver.Validator).IsValid() {
+	if broken == nil && c.Value.Conn.(driver.Validator).IsValid() {
 		giveBack = c.Release
 	}
 	return cmp.Or(err, broken)
@@ -207,11 +215,16 @@ func (c *conn) rollback(ctx context.Context) error {
 
 // query runs the statements of a text in one round trip. Those that return rows
 // have a reader each, in their order.
-func (c *conn) query(ctx context.Context, text string, readers ...func(row) error) (err error) {
+func (c *conn) query(ctx context.Context, text string, readers ...func(row) error) error {
 	rows, err := c.driver.QueryContext(ctx, c.guard.wrap(text), nil)
 	if err != nil {
 		return err
 	}
+	return readAnswers(rows, readers...)
+}
+
+// readAnswers reads the answers to a request to their end, and closes them.
+func readAnswers(rows driver.Rows, readers ...func(row) error) (err error) {
 	defer func() {
 		if closing := rows.Close(); err == nil {
 			err = closing
@@ -288,18 +301,6 @@ func (c *conn) queryAll(ctx context.Context, begin string, statements []statemen
 		readers = nil
 	}
 	return nil
-}
-
-// queryAlone runs reads outside a transaction, as the only request of a call. The server can then
-// wait for the relay only while it writes the answer. That one limit stays in the session, because
-// it does not concern an idle connection, and a guard would add a fifth to the cost of a peek.
-func (c *conn) queryAlone(ctx context.Context, statements ...statement) error {
-	begin := ""
-	if limit := c.guard.limits.Relay; limit > 0 {
-		begin = bind("SET SESSION net_write_timeout = ?;", max(int(limit.Seconds()), 1))
-	}
-	c.guard = guard{}
-	return c.queryAll(ctx, begin, statements)
 }
 
 // Close implements relay.Store.

@@ -14,9 +14,10 @@
 // wait for the relay nor deadlock with it. Reads run in a consistent snapshot, because at
 // READ COMMITTED each statement would see a different state.
 //
-// Values are written into the SQL text as numbers and hexadecimal literals, which no
-// server or session setting can reinterpret. The differences between MySQL and MariaDB are
-// in open.go.
+// The usual fetch is the exception: a single SELECT, which is prepared where the server or its proxy
+// allows that (fetch_single.go). All other values are written into the SQL text as numbers and
+// hexadecimal literals, which no server or session setting can reinterpret. The differences between
+// MySQL and MariaDB are in open.go.
 //
 // # Floors
 //

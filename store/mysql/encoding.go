@@ -95,7 +95,7 @@ func bytesList(values []string) rawSQL {
 // inLanes is the condition for rows of these lanes, which outbox_hot can judge
 // without the row; "" for all.
 func inLanes(lanes *relay.Lanes) rawSQL {
-	if lanes == nil || *lanes == relay.AllLanes {
+	if hasAllLanes(lanes) {
 		return ""
 	}
 	all := lanes.List()

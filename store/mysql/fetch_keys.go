@@ -11,7 +11,8 @@ import (
 
 // The look-up of a key passes all its index entries that the snapshot cannot see, such as the marks
 // of a settlement that has not committed. MySQL repeats a subquery for each row, so a fetch reads its
-// rows first, and then looks up each of their keys once.
+// rows first, and then looks up each of their keys once. Only a single statement has a look-up for each
+// row, and is planned only while rows and marks are few and no key recurs (fetch_plan.go).
 
 // keysPerLookUp keeps the list of a statement below 1000, which MariaDB would make into a subquery.
 const keysPerLookUp = 900

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync/atomic"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/internal/horizon"
 )
 
 // A relay that keeps up finds few ready rows. One statement then reads them all, whatever their
@@ -15,43 +13,20 @@ import (
 // So does a fetch that leaves out topics, keys or lanes.
 //
 // A peek nearly always needs no more than that, so its first round trip also ends the snapshot. If it
-// does need more, the fetch starts again. The usual peek is even a single statement (fetch_single.go).
+// does need more, the fetch starts again. The usual read is even a single statement (fetch_single.go).
 
 // shortRows bounds the rows of a short read.
 const shortRows = 500
 
-// shortGuess predicts from the last fetch whether a short read will succeed.
-type shortGuess struct {
-	backlog, held, paused atomic.Bool
-	// unusual says that a single statement was not enough, and lasts until the next full fetch.
-	unusual atomic.Bool
-}
-
-// plan returns the short read for a fetch, or nil if none is worth trying.
-func (g *shortGuess) plan(q relay.FetchQuery, floors *horizon.Floors) *shortRead {
-	partial := len(q.Without)+len(q.WithoutKeys) > 0 || q.Lanes != nil && *q.Lanes != relay.AllLanes
-	if partial || g.backlog.Load() || floors != nil && len(floors.Behind(nil)) > 0 {
-		return nil
-	}
-	commits := q.Peek && floors == nil && !g.held.Load()
-	return &shortRead{commits: commits, single: commits && !g.paused.Load() && !g.unusual.Load()}
-}
-
-func (g *shortGuess) learn(f *relay.Fetched, peek bool) {
-	if !peek {
-		g.unusual.Store(false)
-	}
-	g.backlog.Store(f.More || len(f.Rows) > shortRows/2)
-	g.paused.Store(len(f.Paused) > 0)
-}
-
 // shortRead is one attempt to read all ready rows.
 type shortRead struct {
-	commits  bool // its round trip ends the snapshot
-	single   bool // it is one statement
+	commits  bool        // its round trip ends the snapshot
+	single   *singleRead // nil for a transaction
 	taken    topicRead
 	overflow bool
 }
+
+func (f *fetch) isSingle() bool { return f.short != nil && f.short.single != nil }
 
 // readShort returns the statements of the short read.
 func (f *fetch) readShort(ctx context.Context, outside rawSQL) []statement {

@@ -19,7 +19,7 @@ func TestFetch_ReadsFewRowsOfAllTopicsInOneStatement(t *testing.T) {
 		}
 		s.Exec(t, "DELETE FROM {{outbox}} WHERE topic = 'busy'")
 		// The first fetch still expects a backlog, and reads by topic.
-		for _, want := range []struct{ selects, trips int }{{22, 3}, {2, 2}} {
+		for _, want := range []struct{ selects, trips int }{{22, 3}, {1, 2}} {
 			n := counted(t, store, "Com_select", func() { f = fetchRows(t, store, relay.FetchQuery{}) })
 			trips, err := store.Ping(t.Context())
 			must(t, err)

@@ -1,6 +1,8 @@
 package mysql
 
 import (
+	"math"
+	"slices"
 	"testing"
 	"time"
 
@@ -63,33 +65,168 @@ func TestPeek_ATransactionDecidesWhatOneStatementCannot(t *testing.T) {
 		store := s.open(t)
 		s.Exec(t, insertEvent)
 		first := fetchRows(t, store, relay.FetchQuery{}).Rows[0]
-		for _, step := range []struct {
-			change  string
-			want    outbox.ID
-			selects []int // the single statement is tried only once, and not while a row is held
-		}{{"UPDATE {{outbox}} SET held = 'blocked'", first.EventID, []int{3, 3}}, {"DELETE FROM {{outbox}}", outbox.ID{}, []int{4, 3}}} {
-			s.Exec(t, step.change)
-			fetchRows(t, store, relay.FetchQuery{})
-			for _, want := range step.selects {
+		probe := func(state string, want outbox.ID, statements ...int) {
+			t.Helper()
+			for _, wantSelects := range statements {
 				f, selects := peekAfter(t, store, first)
-				if got, ok := f.Probed[first.ID]; !ok || got.EventID != step.want || selects != want {
-					t.Errorf("%s: probed %v in %d statements, want %d", step.change, f.Probed, selects, want)
+				if got, ok := f.Probed[first.ID]; !ok || got.EventID != want || selects != wantSelects {
+					t.Errorf("%s: probed %v in %d statements, want %d", state, f.Probed, selects, wantSelects)
 				}
 			}
 		}
-
+		s.Exec(t, "UPDATE {{outbox}} SET held = 'blocked'")
 		fetchRows(t, store, relay.FetchQuery{})
+		probe("held", first.EventID, 4, 3, 4, 3, 3, 3, 4) // the single statement is tried ever more rarely
+
+		s.Exec(t, "DELETE FROM {{outbox}}")
+		store = s.open(t)
+		probe("gone", outbox.ID{}, 1, 1)
+
 		opened := store.db.opened.Load()
 		store.db.opened.Store(&facts{server: opened.server, identity: "the primary behind a proxy"})
 		if _, selects := peekAfter(t, store); selects != 3 {
 			t.Errorf("%d statements after an answer from another server", selects)
 		}
-		store.db.opened.Store(opened)
+	})
+}
 
+func TestPeek_OneStatementConfirmsThePausesAndBranches(t *testing.T) {
+	onBothWith(t, "MariaDB MySQL", func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{})
+		store := s.open(t)
+		for _, change := range []string{
+			"INSERT INTO {{control}} (kind, name) VALUES ('topic', 'a'), ('" + relay.ControlBranches + "', 'ü')",
+			"UPDATE {{control}} SET `by` = 'x ', reason = 'y'",
+			"UPDATE {{control}} SET `by` = 'x', reason = ' y'",
+			"UPDATE {{control}} SET reason = ' Y' WHERE name = 'a'",
+			"UPDATE {{control}} SET since = since + INTERVAL 1 MICROSECOND",
+			"UPDATE {{control}} SET name = 'b' WHERE name = 'a'",
+			"DELETE FROM {{control}}",
+		} {
+			s.Exec(t, change)
+			changed, selects := peekAfter(t, store)
+			if selects == 1 || len(changed.Paused) != s.Count(t, "SELECT COUNT(*) FROM {{control}}") {
+				t.Errorf("%s: %v in %d statements", change, changed.Paused, selects)
+			}
+			if again, selects := peekAfter(t, store); selects != 1 || !slices.Equal(again.Paused, changed.Paused) {
+				t.Errorf("%s: then %v in %d statements", change, again.Paused, selects)
+			}
+		}
+	})
+}
+
+func TestPeek_OneStatementLeavesOutLanesAndTopics(t *testing.T) {
+	onBothWith(t, "MariaDB MySQL", func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{})
+		var lanes relay.Lanes
+		for _, key := range []string{"mine", "sent", "closed"} {
+			lanes.Add(relay.LaneOf(key, outbox.ID{}))
+		}
+		const blocked = "INSERT INTO {{outbox}} (topic, `key`, held) VALUES ('t', 'closed', 'blocked')"
+		for name, c := range map[string]struct {
+			before string
+			floors bool
+			closed int
+		}{
+			"nothing waits":       {before: "DO 0"},
+			"a paused backlog":    {before: insertRows("'paused'", 2*shortRows) + "; UPDATE {{outbox}} SET held = 'blocked' LIMIT 1"},
+			"a scheduled row":     {before: "INSERT INTO {{outbox}} (topic, available_at) VALUES ('t', UTC_TIMESTAMP() + INTERVAL 1 DAY)"},
+			"a held row":          {before: blocked, closed: 1},
+			"floors":              {before: "DO 0", floors: true},
+			"floors and held row": {before: blocked, floors: true, closed: 1},
+		} {
+			store, q := s.open(t), relay.FetchQuery{}
+			if c.floors {
+				store, q, _ = s.highFloors(t)
+			}
+			q.Lanes, q.Without = &lanes, []string{"other", "paused"}
+			s.Exec(t, "DELETE FROM {{outbox}}; "+c.before+"; INSERT INTO {{outbox}} (topic, `key`) VALUES ('t', 'sent')")
+			sent := fetchRows(t, store, q).Rows[0]
+			q.Peek, q.Skip, q.Probe = true, []relay.RowID{sent.ID}, []relay.RowID{sent.ID}
+			fetchRows(t, store, q)
+			s.Exec(t, "INSERT INTO {{outbox}} (topic, `key`, payload) VALUES ('t', 'theirs', '1'), ('paused', 'mine', '2'), ('t', 'mine', '3'), ('t', 'closed', '4')")
+			var f relay.Fetched
+			selects := counted(t, store, "Com_select", func() { f = fetchRows(t, store, q) })
+			if selects != 1 || len(f.Rows) != 2-c.closed || len(f.Closed) != c.closed {
+				t.Fatalf("%s: %d statements gave %+v", name, selects, f)
+			}
+			if string(f.Rows[0].Payload) != "3" || f.Probed[sent.ID].EventID != sent.EventID {
+				t.Errorf("%s: %+v", name, f)
+			}
+		}
+	})
+}
+
+func TestFetch_OneStatementNoticesWhatBeginsToWait(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{})
+		store := s.open(t)
+		s.Exec(t, "INSERT INTO {{outbox}} (topic, available_at) VALUES ('t', UTC_TIMESTAMP() + INTERVAL 1 HOUR)")
+		if f := fetchRows(t, store, relay.FetchQuery{Lanes: &relay.Lanes{}}); f.Next <= 0 {
+			t.Errorf("the next row is due in %v", f.Next)
+		}
+		if _, selects := peekAfter(t, store); selects != 1 {
+			t.Errorf("a peek beside a scheduled row takes %d statements", selects)
+		}
+		s.Exec(t, nextRetry+nextEvent)
+		if f, _ := peekAfter(t, store); len(f.Rows) != 0 || len(f.Closed) != 1 {
+			t.Errorf("%d open and %d closed rows behind a new retry", len(f.Rows), len(f.Closed))
+		}
+		s.Exec(t, "DELETE FROM {{outbox}}")
 		fetchRows(t, store, relay.FetchQuery{})
-		must(t, store.SetPaused(t.Context(), relay.Control{Kind: "topic", Name: "t"}))
-		if f, _ := peekAfter(t, store); len(f.Paused) != 1 {
-			t.Errorf("an empty outbox has the pauses %v", f.Paused)
+		if selects := counted(t, store, "Com_select", func() { fetchRows(t, store, relay.FetchQuery{}) }); selects != 1 {
+			t.Errorf("a full fetch takes %d statements after the waiting rows have gone", selects)
+		}
+	})
+}
+
+func TestPlan_LooksUpEachRowsKeyOnlyWhileThatIsCheap(t *testing.T) {
+	keyed := func(keys ...string) (rows []relay.Row) {
+		for i, key := range keys {
+			rows = append(rows, relay.Row{Ref: relay.Ref{ID: relay.IntID(int64(i + 1))}, Key: relay.Key{Topic: "t", Key: key}})
+		}
+		return rows
+	}
+	for name, c := range map[string]struct {
+		last     relay.Fetched
+		bytes    int64
+		inFlight int
+		want     bool
+	}{
+		"distinct keys":  {last: relay.Fetched{Rows: keyed("a", "b", "", "")}, want: true},
+		"a key twice":    {last: relay.Fetched{Closed: keyed("a", "a")}},
+		"many rows":      {last: relay.Fetched{Rows: make([]relay.Row, fewRows)}},
+		"a large row":    {last: relay.Fetched{Rows: keyed("a")}, bytes: fewBytes},
+		"many in flight": {inFlight: fewSkipped + 1},
+	} {
+		var g shortGuess
+		g.waiting.Store(true)
+		g.learn(&fetch{q: relay.FetchQuery{Bytes: c.bytes}, out: c.last, held: true})
+		g.learn(&fetch{held: true}) // an empty fetch changes nothing
+		q := relay.FetchQuery{Peek: true}
+		for id := range int64(c.inFlight) {
+			q.Skip = append(q.Skip, relay.IntID(id+1))
+		}
+		if got := g.planSingle(q, nil, 0) != nil; got != c.want {
+			t.Errorf("%s: a single statement: %t", name, got)
+		}
+	}
+}
+
+func TestFetch_SkipsRowsInFlightWhateverTheirIDs(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{Prefix: "far"})
+		store := s.open(t)
+		ids := []int64{math.MinInt64 + 1, -1, 1, 2, mappedIDs, 10 * mappedIDs, 1<<32 + 1, 1 << 62}
+		for _, id := range ids {
+			s.Exec(t, bind("INSERT INTO {{outbox}} (id, topic) VALUES (?, 't')", id))
+		}
+		for _, skipped := range [][]int64{{1}, {-1, 1}, {1, mappedIDs}, {1, 10 * mappedIDs}, {1 << 62}} {
+			q := relay.FetchQuery{Peek: true}
+			for _, id := range skipped {
+				q.Skip = append(q.Skip, relay.IntID(id))
+			}
+			wantIDs(t, fetchRows(t, store, q).Rows, slices.DeleteFunc(slices.Clone(ids), func(id int64) bool { return slices.Contains(skipped, id) })...)
 		}
 	})
 }

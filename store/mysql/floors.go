@@ -30,6 +30,8 @@ type floorer struct {
 	// first is the first observation of the current table. Nothing is proven until the counter has
 	// moved since, because a restore creates the table with its counter and loads the rows later.
 	first atomic.Pointer[horizon.Observation]
+	// askedAt is the time of the last call of Floors.
+	askedAt atomic.Pointer[time.Time]
 	// inUse are the floors of the last fetch.
 	inUse atomic.Pointer[horizon.Floors]
 	// ofAllLanes are the last floors that were computed from scratch and leave out no lane.
@@ -46,6 +48,7 @@ func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (map[string]rela
 	if open := s.db.opened.Load(); open != nil && open.severalPrimaries() {
 		return nil, relay.RowID{}, nil // a node does not see the open transactions of the others
 	}
+	s.floorer.askedAt.Store(new(time.Now()))
 	ctx, cancel := context.WithTimeout(ctx, s.db.cfg.StatementTimeout)
 	defer cancel()
 	var out horizon.Floors

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/postrider/postrider/store/internal/horizon"
 )
 
 const (
@@ -18,6 +20,8 @@ const (
 	lookPause   = time.Millisecond
 	// listEvery says which looks also read the process list, which costs more.
 	listEvery = 8
+	// labelFor is how long after a call of Floors the fetches without floors count as slow.
+	labelFor = 10 * time.Second
 )
 
 // insertWatch looks for a moment at which no statement can be inserting into the outbox.
@@ -51,6 +55,13 @@ func (w insertWatch) label(statements []statement) []statement {
 		}
 	}
 	return statements
+}
+
+// needsLabel reports whether a fetch may be slow enough to keep proofs from succeeding. It is then
+// sent as a text, because a prepared statement cannot have a label of its own for each execution.
+func (fl *floorer) needsLabel(floors *horizon.Floors) bool {
+	asked := fl.askedAt.Load()
+	return floors == nil && asked != nil && time.Since(*asked) < labelFor
 }
 
 // seesNone reports whether it has seen a moment without an insert.

@@ -21,6 +21,7 @@ func (s *setup) slowFetch(t *testing.T) {
 	t.Helper()
 	peer, alias := s.open(t), rand.Text()
 	peer.db.sql.allRows = s.names.Expand(outbox.MySQL, "\nSELECT BENCHMARK(1000000000000, SHA2(o.id, 256)) AS `"+alias+"`, (SELECT 1 FROM {{outbox}} h WHERE h.id = o.id) FROM {{outbox}} o WHERE TRUE ? LIMIT ?")
+	peer.topics.short.waiting.Store(true) // so that a full fetch is a transaction
 	var fetching sync.WaitGroup
 	fetching.Go(func() { _, _ = peer.Fetch(context.WithoutCancel(t.Context()), relay.FetchQuery{}) })
 	var session int

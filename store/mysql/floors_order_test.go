@@ -60,6 +60,12 @@ func TestFloors_AnImportBelowThem(t *testing.T) {
 			s.Exec(t, importEvent+nextEvent)
 			wantIDs(t, fetchRows(t, store, q).Rows, 7, next)
 		})
+		t.Run("is not overtaken in a peek", func(t *testing.T) {
+			store, q, next := s.highFloors(t)
+			q.Peek = true
+			s.Exec(t, importEvent+nextEvent)
+			wantIDs(t, fetchRows(t, store, q).Rows, 7, next)
+		})
 		t.Run("is not overtaken by a backlog", func(t *testing.T) {
 			store, q, next := s.highFloors(t)
 			s.Exec(t, importEvent+nextEvent+nextEvent+nextEvent)

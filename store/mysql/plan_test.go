@@ -49,15 +49,19 @@ func TestS22_S53_PlansOfTheHotStatements(t *testing.T) {
 		refs := refList([]*relay.Ref{{ID: relay.IntID(1)}, {ID: relay.IntID(2)}})
 		topic := bytesValue("bench")
 		first := func(text string) string { before, _, _ := strings.Cut(text, ";"); return before }
-		peek := func(probes []int64, outside rawSQL) string {
-			return bind(controlsFor(t.Context(), store.db.sql.peek), rawSQL("''"), rawSQL("NULL"), rawSQL(store.db.sql.anyHeld), intList(probes), outside, 100)
+		single := func(r singleRead, q relay.FetchQuery) string {
+			r.inFlight, _ = mapIDs(skip[:3], skip[:1])
+			return r.statement(&store.db.sql, "''", q, 100).bound()
 		}
+		whole, partial := relay.FetchQuery{}, relay.FetchQuery{Lanes: &relay.Lanes{7}, Without: []string{"a", "z"}}
 		plans := map[string]struct{ query, key string }{
 			"fetch":            {bind(store.db.sql.rows, topic, notInFlight(nil), rawSQL(""), 100), "hot"},
 			"fetch in flight":  {bind(store.db.sql.rows, topic, notInFlight(skip), inLanes(&relay.Lanes{7}), 100), "hot"},
-			"peek":             {peek(nil, ""), "retry"},
-			"peek in flight":   {peek([]int64{1}, skipping(skip[1:3])), "retry"},
-			"peek, scattered":  {peek([]int64{1}, skipping(skip[1:])), "retry"},
+			"single":           {single(singleRead{}, whole), "hot"},
+			"single, partial":  {single(singleRead{}, partial), "hot"},
+			"peek":             {single(singleRead{scope: readyRows}, whole), "retry"},
+			"peek with keys":   {single(singleRead{scope: readyRows, looksUp: true}, partial), "retry"},
+			"peek with floors": {single(singleRead{scope: aboveFloors, looksUp: true, lowest: 1}, partial), "PRIMARY"},
 			"short fetch":      {bind(store.db.sql.allRows, rawSQL(""), 100), "retry"},
 			"short in flight":  {bind(store.db.sql.allRows, notInFlight(skip[:3]), 100), "retry"},
 			"short with floor": {bind(store.db.sql.allFresh, notInFlight(skip[:3])+" AND o.id > 1", 100), "PRIMARY"},

@@ -13,37 +13,38 @@ import (
 // are in queries*.go, by theme, each with the index it uses and the lock it takes.
 // A question mark is a value, see bind.
 type queries struct {
-	next, due, paused, topics, rows     string
-	readyRows, wantedTopics             string
-	pause, probe, state, allRows        string
-	heldRows, keyless, keylessState     string
-	unheld, chosen, heldKeys            string
-	keep, drop, mark, bury, lockDead    string
-	lockRange, keepRange, dropRange     string
-	lockSingles, keepSingles            string
-	dropSingles                         string
-	scheduled, lockDue, promote         string
-	oldDelivered, oldDead               string
-	pruneDelivered, pruneDead           string
-	lockRelays, lockMutex, rivals, join string
-	renew, members, fenced              string
-	endLease, freeLanes, beats, orphans string
-	freeOf, take, release               string
-	claimRetries, claimScheduled, claim string
-	reportTopic, reportRest             string
-	edge, ids, fresh, firstReady        string
-	newTopics, heldTopics, allFresh     string
-	readyUpTo, firstOfKey, needKeyIndex string
-	version, closedKey, untilScheduled  string
-	anyHeld, peek, closed               string
-	records, ownRecords                 string
-	setRecords, dropControls            string
-	readFence, nextTopic                string
-	lockSplit, insertCopies             string
-	loadContent                         string
-	removeRange, removeSingles          string
-	earlierReady, earlierHeld           string
-	earlierOfKeys                       string
+	next, due, paused, topics, rows       string
+	readyRows, wantedTopics               string
+	pause, probe, state, allRows          string
+	heldRows, keyless, keylessState       string
+	unheld, chosen, heldKeys              string
+	keep, drop, mark, bury, lockDead      string
+	lockRange, keepRange, dropRange       string
+	lockSingles, keepSingles              string
+	dropSingles                           string
+	scheduled, lockDue, promote           string
+	oldDelivered, oldDead                 string
+	pruneDelivered, pruneDead             string
+	lockRelays, lockMutex, rivals, join   string
+	renew, members, fenced                string
+	endLease, freeLanes, beats, orphans   string
+	freeOf, take, release                 string
+	claimRetries, claimScheduled, claim   string
+	reportTopic, reportRest               string
+	edge, ids, fresh, firstReady          string
+	newTopics, heldTopics, allFresh       string
+	readyUpTo, firstOfKey, needKeyIndex   string
+	version, closedKey, untilScheduled    string
+	anyHeld, single, closed               string
+	hotIndex, retryIndex, firstReadyOfKey string
+	records, ownRecords                   string
+	setRecords, dropControls              string
+	readFence, nextTopic                  string
+	lockSplit, insertCopies               string
+	loadContent                           string
+	removeRange, removeSingles            string
+	earlierReady, earlierHeld             string
+	earlierOfKeys                         string
 }
 
 func newQueries(c Config) queries {
@@ -51,7 +52,8 @@ func newQueries(c Config) queries {
 		return c.expand(strings.NewReplacer("/columns/", rowColumns, "/moved/", movedColumns, "/into/", strings.ReplaceAll(movedColumns, "o.", ""), "/payload/", historyPayload(c.History)).Replace(sql))
 	}
 	return queries{
-		closedKey: x(closedKey), untilScheduled: x(untilScheduled), anyHeld: x(anyHeld), peek: x(queryPeek), closed: x(queryClosed),
+		closedKey: x(closedKey), untilScheduled: x(untilScheduled), anyHeld: x(anyHeld), single: x(querySingle), closed: x(queryClosed),
+		hotIndex: x("{{name:outbox_hot}}"), retryIndex: x("{{name:outbox_retry}}"), firstReadyOfKey: x(firstReadyOfKey),
 		next: x(queryNext), due: x(queryDue), paused: x(queryPaused), topics: x(queryTopics), rows: x(queryRows),
 		readyRows: x(queryReadyRows), wantedTopics: x(queryWantedTopics),
 		pause: x(queryPause), probe: x(queryProbe), state: x(queryState), allRows: x(queryAllRows),

@@ -1,10 +1,6 @@
 package mysql
 
-import (
-	"strings"
-
-	"github.com/postrider/postrider/internal/sql/schema"
-)
+import "github.com/postrider/postrider/internal/sql/schema"
 
 // rowColumns are the columns of an event in the order that decoder.row reads, and then the
 // size of its largest part. A part that exceeds the limit is not sent: see within.
@@ -152,16 +148,6 @@ const headOfKey = `(o.held_key = '' OR o.id = (SELECT h.id FROM {{outbox}} h FOR
 const queryState = `
 SELECT UTC_TIMESTAMP(6), ?, @@global.read_only, EXISTS (SELECT 1 FROM {{control}} c WHERE NOT ` + isGuard + `), ?, ?`
 
-// queryPeek is queryState, queryAllRows and queryProbe in one statement. The join gives the answer
-// a row even if no event is ready.
-//
-// Index: outbox_retry. Locks: none.
-//
-// the values of queryState, the ids that need no payload, conditions on the id, limit.
-var queryPeek = queryState + ", " + strings.Replace(rowColumns, "IF(LENGTH(o.payload)", "IF(o.id IN (?) OR LENGTH(o.payload)", 1) + `
-FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}}) RIGHT JOIN (SELECT 1) AS always_one
-ON o.state = 0 AND o.due_at IS NULL ? LIMIT ?`
-
 // anyHeld passes the deleted rows that were held, so a peek with floors leaves it out.
 const anyHeld = `EXISTS (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}}) WHERE state = 2)`
 
@@ -171,7 +157,11 @@ const untilScheduled = `TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6),
 	(SELECT MIN(o.due_at) FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}}) WHERE o.state = 1))`
 
 // queryPaused lists what operators paused, and the records of branches.
-const queryPaused = "\nSELECT c.kind, c.name, c.`by`, c.reason, c.since FROM {{control}} c WHERE NOT " + isGuard
+const queryPaused = "\nSELECT c.kind, c.name, c.`by`, c.reason, c.since, " + controlDigest + " FROM {{control}} c WHERE NOT " + isGuard
+
+// controlDigest is 60 bits of a hash of the control c. The lengths keep its fields apart.
+const controlDigest = "CAST(CONV(LEFT(SHA2(CONCAT_WS(' ', LENGTH(c.kind), LENGTH(c.name), LENGTH(c.`by`), " +
+	"c.since, c.kind, c.name, c.`by`, c.reason), 256), 15), 16, 10) AS SIGNED)"
 
 // queryPause writes what a broker wants paused, and leaves an operator's pause as it is.
 //

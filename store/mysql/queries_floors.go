@@ -85,9 +85,10 @@ WHERE o.state = 0 AND o.due_at IS NULL AND o.id <= ? LIMIT ?`
 // Index: the primary key, and one descent of outbox_key for each row.
 //
 // closedKey or 0, ids (hasID).
-const queryFirstOfKey = "\nSELECT o.id, (SELECT k.id FROM {{outbox}} k FORCE INDEX ({{name:outbox_key}})\n" +
-	"	WHERE k.`key` = o.`key` AND k.topic = o.topic AND k.state = 0 ORDER BY k.`key`, k.topic, k.state, k.id LIMIT 1), ?\n" +
-	"FROM {{outbox}} o FORCE INDEX (PRIMARY) WHERE ?"
+const queryFirstOfKey = "\nSELECT o.id, " + firstReadyOfKey + ", ?\nFROM {{outbox}} o FORCE INDEX (PRIMARY) WHERE ?"
+
+const firstReadyOfKey = "(SELECT k.id FROM {{outbox}} k FORCE INDEX ({{name:outbox_key}})\n" +
+	"	WHERE k.`key` = o.`key` AND k.topic = o.topic AND k.state = 0 ORDER BY k.`key`, k.topic, k.state, k.id LIMIT 1)"
 
 // queryNeedKeyIndex reads nothing, and fails if outbox_key is missing or invisible.
 const queryNeedKeyIndex = `

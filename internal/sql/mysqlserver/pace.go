@@ -2,6 +2,6 @@ package mysqlserver
 
 import "time"
 
-// QuickPeek is the time of a peek in one round trip that the read budget does not count. A healthy
-// outbox is then read as often as the linger time says, and only slower peeks become rarer.
+// QuickPeek is the time of a fetch in one round trip that the read budget does not count. A healthy
+// outbox is then read as often as the linger time says, and only slower fetches become rarer.
 const QuickPeek = time.Millisecond

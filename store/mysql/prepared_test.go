@@ -1,0 +1,163 @@
+package mysql
+
+import (
+	"errors"
+	"io"
+	"net"
+	"net/url"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+func TestPrepared_OnceForEachConnection(t *testing.T) {
+	onBothWith(t, "MariaDB MySQL", func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{})
+		store := s.open(t)
+		ctx := silence.With(t.Context(), silence.Limits{Relay: time.Minute})
+		const fetches = 5
+		fetch := func() {
+			for i := range fetches {
+				_, err := store.Fetch(ctx, relay.FetchQuery{Rows: 10 + i, Peek: i%2 == 0, Lanes: &relay.Lanes{uint64(i)}, Skip: []relay.RowID{relay.IntID(int64(1 + i))}})
+				must(t, err)
+			}
+		}
+		for variable, want := range map[string]int{"Com_stmt_prepare": 1, "Com_stmt_execute": fetches, "Com_select": fetches, "Com_set_option": 1} {
+			// A new connection has set its own options before the count begins.
+			if got := counted(t, store, variable, fetch); got != want {
+				t.Errorf("%s rose by %d, want %d", variable, got, want)
+			}
+		}
+
+		closed := counted(t, store, "Com_stmt_close", func() {
+			for topics := range 3 * maxPrepared {
+				fetchRows(t, store, relay.FetchQuery{Peek: true, Without: make([]string, topics)})
+			}
+		})
+		if closed != 2*maxPrepared {
+			t.Errorf("%d of %d statements were closed", closed, 3*maxPrepared)
+		}
+
+		_, _, err := store.Floors(t.Context(), relay.FloorQuery{})
+		must(t, err)
+		store.floorer.askedAt.Store(new(time.Now().Add(time.Hour))) // however slow the machine is
+		if prepared := counted(t, store, "Com_stmt_execute", fetch); prepared != 0 {
+			t.Errorf("%d fetches had no label while the relay waited for floors", prepared)
+		}
+	})
+}
+
+// The commands of the client protocol.
+const (
+	commandPrepare = 0x16
+	commandExecute = 0x17
+)
+
+func TestPrepared_AProxyThatCannotPrepareChangesNothing(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{})
+		s.Exec(t, insertEvent)
+		for name, p := range map[string]*limitedProxy{
+			"refuses":  {command: commandPrepare},
+			"forgets":  {command: commandExecute},
+			"hangs up": {command: commandPrepare, hangsUp: true},
+		} {
+			store := s.open(t, func(c *Config) { c.URL = p.listen(t, c.URL) })
+			for range 3 {
+				if f := fetchRows(t, store, relay.FetchQuery{Peek: true}); len(f.Rows) != 1 || string(f.Rows[0].Payload) != "x" {
+					t.Errorf("a proxy that %s: %+v", name, f)
+				}
+			}
+			if _, selects := peekAfter(t, store); selects != 1 || p.met.Load() != 1 {
+				t.Errorf("a proxy that %s met %d attempts, and a peek takes %d statements", name, p.met.Load(), selects)
+			}
+		}
+	})
+}
+
+// limitedProxy forwards all commands but one.
+type limitedProxy struct {
+	command byte
+	hangsUp bool
+	met     atomic.Int64
+}
+
+// listen returns the URL that leads through the proxy.
+func (p *limitedProxy) listen(t *testing.T, serverURL string) string {
+	u, err := url.Parse(serverURL)
+	must(t, err)
+	listener, err := net.Listen("tcp4", "127.0.0.1:0")
+	must(t, err)
+	address := u.Host
+	var running sync.WaitGroup
+	running.Go(func() {
+		for {
+			client, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			defer client.Close()
+			running.Go(func() { p.serve(client, address) })
+		}
+	})
+	t.Cleanup(func() {
+		listener.Close()
+		running.Wait()
+	})
+	u.Host, u.RawQuery = listener.Addr().String(), "ssl-mode=DISABLED"
+	return u.String()
+}
+
+func (p *limitedProxy) serve(client net.Conn, address string) {
+	var replies sync.WaitGroup
+	defer replies.Wait()
+	defer client.Close()
+	server, err := net.Dial("tcp", address)
+	if err != nil {
+		return
+	}
+	defer server.Close()
+	replies.Go(func() { _, _ = io.Copy(client, server) })
+	const unknownCommand = "\xff\x17\x04#08S01Unknown command"
+	for header := make([]byte, 4); ; {
+		if _, err := io.ReadFull(client, header); err != nil {
+			return
+		}
+		body := make([]byte, int(header[0])|int(header[1])<<8|int(header[2])<<16)
+		if _, err := io.ReadFull(client, body); err != nil {
+			return
+		}
+		if isCommand := header[3] == 0 && len(body) > 0; !isCommand || body[0] != p.command {
+			_, _ = server.Write(append(header, body...))
+			continue
+		}
+		p.met.Add(1)
+		if p.hangsUp {
+			return
+		}
+		_, _ = client.Write(append([]byte{byte(len(unknownCommand)), 0, 0, 1}, unknownCommand...))
+	}
+}
+
+func TestPreparing_IsTriedAgainEverMoreRarely(t *testing.T) {
+	var p preparing
+	now := time.Now()
+	fail := func(want time.Duration) {
+		t.Helper()
+		p.note(errPrepared, now)
+		now = now.Add(want)
+		if p.allowed(now.Add(-time.Second)) || !p.allowed(now) {
+			t.Errorf("texts are not sent for %v", want)
+		}
+	}
+	for failures := range 20 {
+		fail(min(firstTextTime<<failures, longestTextTime))
+	}
+	p.note(errors.New("of the answer's reader"), now)
+	fail(firstTextTime)
+}
