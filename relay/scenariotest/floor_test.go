@@ -292,6 +292,40 @@ func TestFloors_DoNotBeginForWorkThatTheyCannotSave(t *testing.T) {
 	}
 }
 
+// advising has slow fetches, and says whether floors would help.
+type advising struct {
+	editedFetch
+	needed *atomic.Bool
+}
+
+func (a advising) NeedsFloors(context.Context) (bool, error) { return a.needed.Load(), nil }
+
+func TestFloors_BeginForAnOldSnapshotAndNotForABusyMachine(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		var given atomic.Int64
+		store := advising{editedFetch{w.db.Connect(), func(q relay.FetchQuery, f *relay.Fetched) {
+			f.Took = 31 * time.Millisecond
+			if q.Floors != nil {
+				given.Add(1)
+			}
+		}}, new(atomic.Bool)}
+		stop := w.start(w.relay(func(c *relay.Config) { c.Databases[0].Store = store }))
+		for _, needed := range []bool{false, true} {
+			store.needed.Store(needed)
+			for range 20 {
+				w.put("orders", "", "filler")
+				time.Sleep(500 * time.Millisecond)
+			}
+			if n := given.Load(); n > 0 != needed {
+				t.Errorf("floors are needed: %t; %d fetches had them", needed, n)
+			}
+		}
+		stop()
+	})
+}
+
 // distant counts the requests for floors of a store that does not say how long its server took.
 type distant struct {
 	dear

@@ -21,6 +21,7 @@ type Store struct {
 	BranchChecker ability.BranchChecker
 	Claimer       driver.Claimer
 	DefaultTailer driver.DefaultTailer
+	FloorAdviser  ability.FloorAdviser
 	Floorer       driver.Floorer
 	Follower      driver.Follower
 	LaneRestorer  driver.LaneRestorer
@@ -47,6 +48,7 @@ func StoreOf(store driver.Store) *Store {
 	s.BranchChecker, _ = store.(ability.BranchChecker)
 	s.Claimer, _ = store.(driver.Claimer)
 	s.DefaultTailer, _ = store.(driver.DefaultTailer)
+	s.FloorAdviser, _ = store.(ability.FloorAdviser)
 	s.Floorer, _ = store.(driver.Floorer)
 	s.Follower, _ = store.(driver.Follower)
 	s.LaneRestorer, _ = store.(driver.LaneRestorer)

@@ -126,6 +126,12 @@ func (f *Floors) Gained() {
 // Suspend makes fetches do without floors until the store proves new ones.
 func (f *Floors) Suspend() { f.inUse = false }
 
+// InUse reports whether fetches have floors.
+func (f *Floors) InUse() bool { return f.inUse }
+
+// Needless is told that the fetches were slow for a reason that floors do not remove.
+func (f *Floors) Needless() { f.slow, f.streak, f.life = false, 0, 0 }
+
 // NextRequest returns when to ask for new floors. It reports false while fetches are fast without them.
 func (f *Floors) NextRequest() (at time.Time, wanted bool) { return f.nextAsk, f.slow }
 

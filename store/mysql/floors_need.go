@@ -1,0 +1,56 @@
+package mysql
+
+import (
+	"context"
+	"time"
+
+	"github.com/postrider/postrider/internal/ability"
+)
+
+// No counter tells a session how many deleted index entries its statement has passed, so the server
+// times a bare scan of them. That leaves out the waits of the relay and of the server's thread for a
+// processor. Load can only lengthen the rest, so one quick scan shows that there is little to pass.
+
+const (
+	// quickScan is the time of a scan of about 4,000 deleted rows, which is what floors add to a fetch.
+	quickScan = 750 * time.Microsecond
+	// No further scan is tried after scanTries, or once all have taken scanTime.
+	scanTries = 5
+	scanTime  = 50 * time.Millisecond
+)
+
+// queryScan passes what a full fetch without floors does, and returns the number of ready rows and the
+// microseconds since its own start. Those are 0 on a server with --sysdate-is-now.
+//
+// Index: outbox_retry. Locks: none.
+//
+// limit.
+const queryScan = `
+SELECT s.ready, TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) FROM (
+	SELECT COUNT(*) AS ready, ` + anyHeld + ` AS held, ` + untilScheduled + ` AS due
+	FROM (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}}) WHERE state = 0 LIMIT ?) r
+) s`
+
+var _ ability.FloorAdviser = (*Store)(nil)
+
+// NeedsFloors reports false if a fetch without floors passes few deleted rows, and no backlog. The
+// relay asks before it turns floors on, because fetches are also slow on a busy machine.
+func (s *Store) NeedsFloors(ctx context.Context) (bool, error) {
+	query, spent := bind(s.db.cfg.expand(queryScan), fewReady), time.Duration(0)
+	for try := 0; try < scanTries && spent < scanTime; try++ {
+		var ready int64
+		var took time.Duration
+		err := s.db.run(ctx, work, beginRead+query+commit, func(v row) error {
+			ready, took = integer(v[0]), time.Duration(integer(v[1]))*time.Microsecond
+			return nil
+		})
+		if err != nil || ready == fewReady || took <= 0 {
+			return true, wrap("time a scan", err)
+		}
+		if took < quickScan {
+			return false, nil
+		}
+		spent += took
+	}
+	return true, nil
+}
