@@ -18,8 +18,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/dustin/go-humanize"
-	"github.com/dustin/go-humanize/english"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
@@ -64,7 +62,7 @@ func (c *relayCommand) run(cmd *cobra.Command, _ []string) error {
 	if err := c.dry.check(cmd); err != nil {
 		return err
 	}
-	if err := c.child.check(!c.once && !c.dry.on); err != nil {
+	if err := c.child.check(c.once, c.dry.on); err != nil {
 		return err
 	}
 	if c.child.untilStdinCloses {
@@ -106,16 +104,24 @@ func (c *relayCommand) run(cmd *cobra.Command, _ []string) error {
 		return err
 	}
 	return untilStopped(ctx, log, func(ctx context.Context) error {
-		defer a.close()
 		watch := newCaptureWatch(c.conn, a, log)
 		otlp.Measure(ctx, watch.relay(), admin.Config{Aliases: aliases(cfg.Metrics.Aliases), MaxLabelValues: cfg.Metrics.MaxLabelValues})
-		defer otlp.Stop()
-		if c.once {
-			watch.check(ctx)
-			newCopyCheck(c.conn, a, log).check(ctx)
-			return errors.Join(c.drain(ctx, a), watch.losses())
+		release := func() {
+			otlp.Stop()
+			a.close()
 		}
-		return c.serve(ctx, a, cfg, log, reloads, watch)
+		if !c.once {
+			defer release()
+			return c.serve(ctx, a, cfg, log, reloads, watch)
+		}
+		watch.check(ctx)
+		newCopyCheck(c.conn, a, log).check(ctx)
+		outcome := c.drain(ctx, a)
+		release() // it can log, and the report must come last
+		if cfg.Log.Format == "json" {
+			return outcome.log(c.term, watch.losses())
+		}
+		return errors.Join(outcome.print(c.term), watch.losses())
 	})
 }
 
@@ -174,34 +180,6 @@ func (c *relayCommand) serve(ctx context.Context, a *assembled, cfg *config.Conf
 	}
 	log.Info("relay stopped")
 	return nil
-}
-
-// drain makes one pass and says what is left and why.
-func (c *relayCommand) drain(ctx context.Context, a *assembled) error {
-	stopProgress := c.progress(a.relay)
-	report, err := a.relay.Drain(ctx)
-	stopProgress()
-	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
-		return errors.New("interrupted before the pass was done")
-	}
-	if err != nil && len(a.adapters.Load().databases) == 1 { // otherwise the report is about the other databases
-		return err
-	}
-	summary := "delivered " + english.Plural(int(report.Delivered), "event", "")
-	if report.Dropped > 0 {
-		summary += ", dropped " + humanize.Comma(report.Dropped)
-	}
-	if report.Dead > 0 {
-		summary += ", " + english.Plural(int(report.Dead), "became a dead letter", "became dead letters")
-	}
-	fmt.Fprintln(c.term.stderr, summary)
-	for _, l := range report.Left {
-		fmt.Fprintln(c.term.stderr, c.term.secrets.Scrub(oneLine(fmt.Sprintf("left: database %q: %s: %s", l.Database, l.What, l.Why))))
-	}
-	if err != nil || len(report.Left) == 0 {
-		return err
-	}
-	return relay.Hint(errors.New("something that is due was not delivered"), `see "postrider status" and "postrider why"`)
 }
 
 // progress shows how a drain goes on, on a terminal only, in one line that it

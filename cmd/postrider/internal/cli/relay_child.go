@@ -37,12 +37,12 @@ func newChildMode(term *terminal, cmd *cobra.Command) *childMode {
 	return c
 }
 
-// check refuses what cannot tell of the parent's end. servesOn says that the relay runs until it is stopped.
-func (c *childMode) check(servesOn bool) error {
+// check refuses what cannot tell of the parent's end.
+func (c *childMode) check(once, dryRun bool) error {
 	switch {
-	case c.untilStdinCloses && !servesOn:
-		return wrong("--until-stdin-closes: not valid with --once or --dry-run")
-	case c.reportStart && !servesOn:
+	case c.untilStdinCloses && dryRun:
+		return wrong("--until-stdin-closes: not valid with --dry-run")
+	case c.reportStart && (once || dryRun):
 		return wrong("--report-start: not valid with --once or --dry-run")
 	case c.untilStdinCloses && !isPipe(c.term.stdin):
 		return wrongWithHint("start the relay with a pipe as its standard input, and keep the pipe open",

@@ -148,7 +148,7 @@ func TestRelayChild_RefusesWhatCannotEndWithAParent(t *testing.T) {
 		t.Errorf("exit %d", code)
 	}
 	contains(t, shown.String(), "not a pipe")
-	for _, flag := range []string{"--until-stdin-closes", "--report-start"} {
-		contains(t, exits(t, exitMistake, nil, "relay", "--once", flag).errors, flag+": not valid with --once")
-	}
+	contains(t, exits(t, exitMistake, nil, "relay", "--once", "--until-stdin-closes").errors, "not a pipe")
+	contains(t, exits(t, exitMistake, nil, "relay", "--once", "--report-start").errors, "--report-start: not valid with --once")
+	contains(t, exits(t, exitMistake, nil, "relay", "--dry-run", "--until-stdin-closes").errors, "--until-stdin-closes: not valid with --dry-run")
 }
