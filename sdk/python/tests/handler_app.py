@@ -1,6 +1,7 @@
 """The application for sdk/vectors/handlers.json. The Go package handlercases describes it."""
 
 import json
+import logging
 import sys
 import threading
 from dataclasses import asdict
@@ -11,6 +12,7 @@ from postrider import NeverRetryError, Received, Relay, RetryLaterError
 
 ERRORS = {"error": ValueError, "retry_later": RetryLaterError, "never_retry": NeverRetryError}
 NUMBERS = {"timeout": lambda text: int(text) / 1000, "concurrency": int, "max_attempts": int}
+logging.basicConfig(level=logging.INFO)
 client = build_opener(ProxyHandler({}))
 
 
@@ -24,6 +26,13 @@ def handle(event: Received) -> None:
 
 given = (argument.split("=", 1) for argument in sys.argv[2:])
 options: dict[str, Any] = {name: NUMBERS.get(name, str)(value) for name, value in given}
-with Relay(handler=handle, **options):
-    print("application started", flush=True)
-    threading.Event().wait()
+if "drain" in options:
+    limit = int(options.pop("drain")) / 1000
+    report = Relay(handler=handle, **options).drain(limit or None)
+    print("report:", report.delivered, report.dropped, report.dead)
+    for left in report.left:
+        print(f"left: {left.database}: {left.what}: {left.why}")
+else:
+    with Relay(handler=handle, **options):
+        print("application started", flush=True)
+        threading.Event().wait()

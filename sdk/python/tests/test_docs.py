@@ -87,6 +87,11 @@ def test_the_relays_page(shop):
     )
     asyncio.run(serve())
     assert shop.column("SELECT order_id FROM invoices, inbox") == [17]
+    shop.sql("DELETE FROM invoices")
+    page["test_an_order_is_billed"](
+        lambda id: shop.sql(f"INSERT INTO outbox (topic, payload) VALUES ('t', '{{\"id\": {id}}}')"),
+        lambda: shop.column("SELECT order_id FROM invoices"),
+    )
 
 
 def test_the_page_on_celery(sqlite, outbox_events):

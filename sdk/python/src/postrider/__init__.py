@@ -4,6 +4,7 @@ The writer and the inbox open no connection. They run their statements in the tr
 you pass to them. `Relay` delivers the events, to a function of yours or to a broker.
 """
 
+from ._drain import DrainReport, Leftover
 from ._drivers import AsyncTransaction, Transaction
 from ._errors import (
     DecodeError,
@@ -29,10 +30,12 @@ from ._wire import Received, decode
 __all__ = [
     "AsyncTransaction",
     "DecodeError",
+    "DrainReport",
     "Error",
     "Event",
     "GapError",
     "Inbox",
+    "Leftover",
     "Names",
     "NeverRetryError",
     "NoTransactionError",

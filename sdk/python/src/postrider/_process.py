@@ -22,6 +22,7 @@ from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from io import FileIO
+from typing import Any
 
 from ._errors import RelayError
 from ._forks import close_in_forks, no_fork
@@ -54,10 +55,13 @@ def find_command() -> str:
 class _Process:
     """One run of the command. Its log goes to the logger "postrider.relay"."""
 
-    def __init__(self, args: Sequence[str], env: Mapping[str, str], cwd: str) -> None:
+    def __init__(
+        self, args: Sequence[str], env: Mapping[str, str], cwd: str | None, reports_start: bool = True
+    ) -> None:
         self._reports: queue.SimpleQueue[str] = queue.SimpleQueue()
         self._last_words: deque[str] = deque(maxlen=20)
-        self._ready = False
+        self._ready = not reports_start
+        self.report_line: dict[str, Any] | None = None  # the last line of a single pass
         with no_fork, ExitStack() as theirs, ExitStack() as ours:
             stdin, self._stdin = _pipe(theirs, ours)
             output, stdout = _pipe(ours, theirs)
@@ -94,13 +98,25 @@ class _Process:
         if in_server and report.endswith(_OUTAGE):
             _log.warning("the relay waits for its database: %s", report.removesuffix(_OUTAGE))
             return
-        if not report:
-            code = self.wait()
-            report = "\n".join(self._last_words).removeprefix("error: ") or f"exit code {code}"
-            if "unknown flag" in report:
-                report += '\nhint: upgrade the command "postrider" to the release of this library'
+        report = report or self.cause_of_exit()
         if report != "ready":
             raise RelayError(f"the relay cannot start: {report.removesuffix(_OUTAGE)}")
+
+    def cause_of_exit(self) -> str:
+        code = self.wait()
+        cause = "\n".join(self._last_words).removeprefix("error: ") or f"exit code {code}"
+        if "unknown flag" in cause or "not valid with --once" in cause:
+            cause += '\nhint: upgrade the command "postrider" to the release of this library'
+        return cause
+
+    def interrupt(self) -> None:
+        """Tell the relay to finish the events in flight and exit."""
+        self._stdin.close()
+
+    def await_exit(self, timeout: float | None) -> None:
+        """Return when the relay has exited, or the time is up."""
+        with suppress(subprocess.TimeoutExpired):
+            self._popen.wait(timeout)
 
     def wait(self) -> int:
         code = self._popen.wait()
@@ -131,11 +147,21 @@ class _Process:
 
     def _read_log(self, pipe: FileIO) -> None:
         for line in _lines(pipe):
+            self.report_line = _report_in(line) or self.report_line
             level, text = _log_entry(line.rstrip())
             if level >= logging.ERROR:
                 self._last_words.append(text)
             with suppress(Exception):  # if this thread ended, the application would lose the log
                 _log.log(level, "%s", text)
+
+
+def launch(
+    args: Sequence[str], env: Mapping[str, str], cwd: str | None, reports_start: bool = True
+) -> _Process:
+    try:
+        return _Process(args, env, cwd, reports_start)
+    except OSError as error:
+        raise RelayError(f"the relay cannot start: {error}") from error
 
 
 def _lines(pipe: FileIO) -> Iterator[str]:
@@ -165,6 +191,13 @@ def _pipe(closes_reader: ExitStack, closes_writer: ExitStack) -> tuple[FileIO, F
     return closes_reader.enter_context(FileIO(reader)), closes_writer.enter_context(FileIO(writer, "w"))
 
 
+def _report_in(line: str) -> dict[str, Any] | None:
+    with suppress(ValueError):
+        if isinstance(fields := json.loads(line), dict) and "report" in fields:
+            return fields
+    return None
+
+
 def _log_entry(line: str) -> tuple[int, str]:
     """Return the level and the text of a line. The command's notes and last words are not JSON."""
     try:
@@ -185,10 +218,7 @@ class Supervisor:
         self._launch = args, env, os.getcwd()  # relative paths must mean the same after a restart
         self._stop_timeout = stop_timeout
         self._lock, self._stopping = threading.Lock(), threading.Event()
-        try:
-            self.process = _Process(*self._launch)
-        except OSError as error:
-            raise RelayError(f"the relay cannot start: {error}") from error
+        self.process = launch(*self._launch)
         try:
             self.process.require_ready(in_server)
             threading.Thread(target=self._watch, name="postrider-supervisor", daemon=True).start()

@@ -9,11 +9,14 @@ import queue
 import signal
 import threading
 from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import timedelta
-from typing import Literal
+from functools import partial
+from typing import Literal, TypeVar
 
 from ._calls import Calls
+from ._drain import DrainReport, Pass
 from ._errors import RelayError, RetryLaterError
 from ._handler_name import name_of
 from ._inbox import require_finished
@@ -25,6 +28,7 @@ from ._schema import writer_arguments
 from ._wire import Received
 
 Handler = Callable[[Received], object]
+_Child = TypeVar("_Child", Supervisor, Pass)
 
 _NAMES = "schema", "prefix", "table"
 _STOP_MARGIN = 5  # seconds in which a relay records its last results
@@ -34,7 +38,8 @@ class Relay:
     """Delivers an outbox's events to `handler(event)`, or publishes them to the URL `broker`.
 
     It runs the command "postrider" as a child process, which it restarts if needed, and which
-    ends with this process. Call `run`, or use `with` or `async with`. Do not start it at import.
+    ends with this process. Call `run` or `drain`, or use `with` or `async with`. Do not start it
+    at import.
 
     The handler gets each event at least once, in order for each key. It runs in up to
     `concurrency` threads, or on the event loop if it is an `async def`. A call that exceeds
@@ -93,7 +98,7 @@ class Relay:
     def pid(self) -> int | None:
         """The id of the relay's latest process, or None unless this process has started the relay."""
         run = self._current()
-        return run.supervisor.process.pid if run and run.supervisor else None
+        return run.child.process.pid if run and run.child else None
 
     def run(self) -> None:
         """Run the relay until SIGTERM, SIGINT or a call of `stop`. A second signal has its usual effect."""
@@ -107,6 +112,38 @@ class Relay:
                         return ended.get(timeout=1)
             finally:
                 self.stop()
+
+    def drain(self, timeout: float | timedelta | None = None) -> DrainReport:
+        """Deliver the events that are committed and due, and return what has happened.
+
+        After `timeout` seconds, it waits only for the events in flight. The report's `left` tells
+        of that, and of failed events. A wrong setting or an unreachable database raises RelayError.
+        """
+        limit = _time_limit(timeout)
+        return _finish(*self._open(None, ["--once"], Pass), limit)
+
+    async def adrain(self, timeout: float | timedelta | None = None) -> DrainReport:
+        """Like `drain`, but an `async def` handler runs on the current event loop."""
+        limit, loop = _time_limit(timeout), asyncio.get_running_loop()
+        run, one_pass = self._open(loop, ["--once"], Pass)  # it does not wait for the relay
+        finished: Future[DrainReport] = Future()
+        finished.set_running_or_notify_cancel()
+
+        def finish() -> None:
+            try:
+                finished.set_result(_finish(run, one_pass, limit))
+            except Exception as error:
+                finished.set_exception(error)
+
+        # The handler may need every thread of the loop's executor.
+        threading.Thread(target=finish, name="postrider-drain", daemon=True).start()
+        try:
+            return await asyncio.wrap_future(finished)
+        except asyncio.CancelledError:
+            one_pass.process.interrupt()
+            with suppress(RelayError):
+                await asyncio.wrap_future(finished)
+            raise
 
     def start(self) -> None:
         """Start the relay. A wrong setting raises RelayError, but an unreachable database does not."""
@@ -148,6 +185,15 @@ class Relay:
         on_stop: Callable[[], None] = lambda: None,
         in_server: bool = True,
     ) -> None:
+        self._open(loop, ["--report-start"], partial(Supervisor, in_server=in_server), on_stop)
+
+    def _open(
+        self,
+        loop: asyncio.AbstractEventLoop | None,
+        flags: list[str],
+        spawn: Callable[[list[str], dict[str, str], float], _Child],
+        on_stop: Callable[[], None] = lambda: None,
+    ) -> "tuple[_Run, _Child]":
         if self._current():
             raise RelayError("the relay is already running")
         run = self._run = _Run()
@@ -162,16 +208,16 @@ class Relay:
                 listener = Listener(_finishing(self._handler, loop), calls)
                 undo.callback(listener.close)  # last, because a stopping relay waits for its answers
                 broker = listener.url(self._concurrency)
-            run.supervisor = Supervisor(
-                self._arguments(), self._environment(broker), self._timeout + _STOP_MARGIN, in_server
-            )
-            undo.callback(run.supervisor.stop)
+            child = spawn(self._arguments(flags), self._environment(broker), self._timeout + _STOP_MARGIN)
+            run.child = child
+            undo.callback(child.stop)
             atexit.register(run.close)
             undo.callback(atexit.unregister, run.close)
             run.undo = undo.pop_all()
+        return run, child
 
-    def _arguments(self) -> list[str]:
-        args = [os.fspath(self._command or find_command()), "relay", "--until-stdin-closes", "--report-start"]
+    def _arguments(self, flags: list[str]) -> list[str]:
+        args = [os.fspath(self._command or find_command()), "relay", "--until-stdin-closes", *flags]
         # An empty file keeps the command from finding one that is meant for another relay.
         args += ["--log-format=json", f"--config={os.fspath(self._config or os.devnull)}"]
         if self._handler is not None:
@@ -209,12 +255,27 @@ class _Run:
     def __init__(self) -> None:
         self.owner, self.closed = os.getpid(), False
         self.lock, self.undo = threading.RLock(), ExitStack()
-        self.supervisor: Supervisor | None = None
+        self.child: Supervisor | Pass | None = None
 
     def close(self) -> None:
         if self.owner == os.getpid():
             with self.lock:  # a second caller also waits for the end
                 self.undo.close()
+
+
+def _time_limit(timeout: float | timedelta | None) -> float | None:
+    seconds = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
+    if seconds is not None and not 0 < seconds < math.inf:
+        raise ValueError("the timeout must be positive (hint: pass None for no limit)")
+    return seconds
+
+
+def _finish(run: _Run, one_pass: Pass, limit: float | None) -> DrainReport:
+    try:
+        one_pass.process.await_exit(limit)
+    finally:
+        run.close()
+    return one_pass.report()
 
 
 def is_asynchronous(handler: object) -> bool:
@@ -246,7 +307,9 @@ def _own_loop() -> Iterator[asyncio.AbstractEventLoop]:
     """Run an event loop in a thread, for an application that has none."""
     with suppress(RuntimeError):
         asyncio.get_running_loop()
-        raise TypeError('the handler could not use this event loop\'s connections (hint: use "async with")')
+        raise TypeError(
+            'the handler could not use this event loop\'s connections (hint: use "async with" or adrain)'
+        )
     loop = asyncio.new_event_loop()
 
     def run() -> None:

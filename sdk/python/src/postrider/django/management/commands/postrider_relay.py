@@ -6,6 +6,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management import BaseCommand, CommandError, call_command
 from django.utils import autoreload
 
+from ...._drain import DrainReport
 from ...._errors import RelayError
 from ...._relay import Relay
 from ...relay import create_relay
@@ -21,7 +22,11 @@ class Command(BaseCommand):  # type: ignore[misc]
         parser.add_argument("--broker", metavar="URL", help="publish to this broker instead")
         parser.add_argument("--config", metavar="FILE", help="the relay's configuration file")
         parser.add_argument("--database", dest="using", metavar="ALIAS", help="the outbox's database")
-        parser.add_argument(
+        mode = parser.add_mutually_exclusive_group()
+        mode.add_argument(
+            "--once", action="store_true", help="deliver the events that are due, and fail if any are left"
+        )
+        mode.add_argument(
             "--runserver",
             nargs="?",
             const="",
@@ -37,9 +42,18 @@ class Command(BaseCommand):  # type: ignore[misc]
             return
         self.check(tags=["postrider"])  # a check of the project could need the broker, which may be down
         try:
-            self._relay(overrides).run()
+            relay = self._relay(overrides)
+            if options["once"]:
+                self._report(relay.drain())
+            else:
+                relay.run()
         except RelayError as error:
             raise CommandError(error) from error
+
+    def _report(self, report: DrainReport) -> None:
+        self.stdout.write(f"delivered {report.delivered}, dropped {report.dropped}, dead {report.dead}")
+        if report.left:
+            raise CommandError("; ".join(f"left {left.what}: {left.why}" for left in report.left))
 
     def _develop(self, overrides: dict[str, Any], address: str) -> None:
         """The reloader calls this only in its child process, which has the current code."""
