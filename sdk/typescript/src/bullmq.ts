@@ -3,7 +3,7 @@
 import type { ReceivedEvent } from "./cloudevent.js";
 import { NeverRetryError, RetryLaterError } from "./errors.js";
 import type { OutboxEvent } from "./event.js";
-import { jobProblem, jobTopic, jobType, type StoredJob } from "./job.js";
+import { jobProblem, jobTopic, jobType, queueHeader, type StoredJob } from "./job.js";
 import { endLapsedWindow, keyOf } from "./job-deduplication.js";
 import { inWritersTrace, telemetryOf } from "./job-trace.js";
 import type { Delivery } from "./listener.js";
@@ -32,7 +32,12 @@ export function job(queue: Queue | string, ...[name, data, opts = {}]: unknown[]
   const problem = jobProblem(payload);
   if (problem) throw new TypeError(`job ${JSON.stringify(name)}: ${problem}`);
   payload.opts.telemetry = telemetryOf(target, payload);
-  return { topic: jobTopic, type: jobType, key: keyOf(payload), payload };
+  return { topic: jobTopic, type: jobType, key: keyOf(payload), headers: { [queueHeader]: labelOf(payload) }, payload };
+}
+
+// The label only separates queues, so it may lose what a header cannot hold.
+function labelOf({ queue, qualifiedName = `bull:${queue}` }: StoredJob): string {
+  return qualifiedName.slice(-256).replace(/[\0\r\n]/g, " ").toWellFormed();
 }
 
 // As in BullMQ, a queue's defaults never give a job its id, and a negative delay is none.

@@ -5,6 +5,11 @@ import { unknownNames } from "./warnings.js";
 export const jobTopic = "bullmq";
 /** The type that marks an event as a job. */
 export const jobType = "bullmq.job";
+/**
+ * The header by which a relay keeps the queues apart. A topic for each queue would miss the routes that name
+ * `jobTopic`, and those relays would send the jobs elsewhere.
+ */
+export const queueHeader = "bullmq_queue";
 
 /** An event's payload: the queue's name, and the arguments of `queue.add`. */
 export interface StoredJob {

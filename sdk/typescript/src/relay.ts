@@ -2,12 +2,16 @@
 import cluster from "node:cluster";
 import { applicationName } from "./application-name.js";
 import { findCommand } from "./command.js";
+import { type DrainReport, runPass } from "./drain.js";
+import { jobTopic, queueHeader } from "./job.js";
 import { Listener, type RelayHandler } from "./listener.js";
-import { Supervisor } from "./supervisor.js";
+import { type Command, Supervisor } from "./supervisor.js";
+import { hasForwarder } from "./tasks.js";
 import { unknownNames } from "./warnings.js";
 import { writerArguments } from "./writers.js";
 
 export type { RelayedEvent } from "./cloudevent.js";
+export type { DrainReport, Leftover } from "./drain.js";
 export { RelayError } from "./errors.js";
 export type { Delivery, Handler, RelayHandler } from "./listener.js";
 
@@ -48,11 +52,17 @@ export interface RelayOptions {
   log?: ((line: string) => void) | undefined;
 }
 
+/** Configures `drainRelay`. */
+export interface DrainOptions extends RelayOptions {
+  /** After how many milliseconds the pass waits only for the events in flight. By default, it has no limit. */
+  timeLimit?: number | undefined;
+}
+
 /** A running relay. It keeps the process alive until it is stopped. */
 export interface Relay {
   /** The id of the relay's process, or undefined between two processes and after `stop`. */
   readonly pid: number | undefined;
-  /** Takes no more events, waits for those in flight, and resolves when the relay has exited. It is safe to call twice. */
+  /** Takes no more events, waits for those in flight, and resolves when the relay has exited. It is safe to call twice. A handler must not await it. */
   stop(): Promise<void>;
 }
 
@@ -69,13 +79,11 @@ const warnOfUnknown = unknownNames("option", [
  * even after SIGKILL.
  */
 export async function startRelay(options: RelayOptions): Promise<Relay> {
-  validate(options);
-  const { handler, concurrency = 32, timeout = defaultTimeout, log = (line) => console.error(line) } = options;
-  const listener = handler && new Listener(handler, { concurrency, timeout }, log);
+  validate("startRelay", options);
+  const listener = listenerOf(options);
   let supervisor: Supervisor;
   try {
-    const env = environmentOf(options, (await listener?.open()) ?? options.broker);
-    supervisor = await Supervisor.start({ binary: options.command ?? options.binary ?? findCommand() ?? "postrider", args: argumentsOf(options), env, cwd: process.cwd(), grace: timeout + exitTime, log });
+    supervisor = await Supervisor.start(commandOf(options, ["--report-start"], await listener?.open()));
   } catch (error) {
     await listener?.close();
     throw error;
@@ -96,11 +104,44 @@ export async function startRelay(options: RelayOptions): Promise<Relay> {
   };
 }
 
-function validate(options: RelayOptions): void {
+/**
+ * Delivers the events that are committed and due, and resolves to what has happened. The report's `left` tells
+ * of failed events, and of a pass that `timeLimit` has ended. It rejects for a wrong setting or an unreachable database.
+ */
+export async function drainRelay({ timeLimit, ...options }: DrainOptions): Promise<DrainReport> {
+  validate("drainRelay", options);
+  requireInteger("drainRelay", "timeLimit", timeLimit, 1);
+  const listener = listenerOf(options);
+  try {
+    return await runPass(commandOf(options, ["--once", "--log-format=json"], await listener?.open()), timeLimit);
+  } finally {
+    await listener?.close();
+  }
+}
+
+const logToConsole = (line: string): void => console.error(line);
+
+function listenerOf({ handler, concurrency = 32, timeout = defaultTimeout, log = logToConsole }: RelayOptions): Listener | undefined {
+  return handler && new Listener(handler, { concurrency, timeout }, log);
+}
+
+function commandOf(options: RelayOptions, flags: string[], listenerUrl: string | undefined): Command {
+  const { timeout = defaultTimeout, log = logToConsole } = options;
+  return {
+    binary: options.command ?? options.binary ?? findCommand() ?? "postrider",
+    args: argumentsOf(options, flags),
+    env: environmentOf(options, listenerUrl ?? options.broker),
+    cwd: process.cwd(),
+    grace: timeout + exitTime,
+    log,
+  };
+}
+
+function validate(caller: string, options: RelayOptions): void {
   warnOfUnknown(options);
   const { database, handler, broker, config, concurrency, maxAttempts, onFailure } = options;
   const refuse = (wrong: unknown, problem: string) => {
-    if (wrong) throw new TypeError(`startRelay: ${problem}`);
+    if (wrong) throw new TypeError(`${caller}: ${problem}`);
   };
   refuse(!database && !config, "no database (hint: pass its URL as database, or a configuration file as config)");
   refuse(!handler && !broker && !config, "no destination (hint: pass a handler, a broker or a config)");
@@ -109,26 +150,30 @@ function validate(options: RelayOptions): void {
   refuse(concurrency !== undefined && !handler, "concurrency is only for a handler");
   refuse(config && (maxAttempts ?? onFailure) !== undefined, "maxAttempts and onFailure are not valid with config (hint: set them in the file's routes)");
   for (const [name, least] of [["timeout", 1], ["concurrency", 1], ["maxAttempts", 0]] as const) {
-    const value = options[name];
-    const most = 2 ** 31 - 1 - exitTime; // A longer timer fires at once.
-    if (value !== undefined && !(Number.isInteger(value) && value >= least && value <= most)) {
-      throw new RangeError(`startRelay: ${name} ${value}: not an integer from ${least} to ${most}`);
-    }
+    requireInteger(caller, name, options[name], least);
   }
 }
 
-function argumentsOf({ config, schema, table, prefix, handler, handlerName }: RelayOptions): string[] {
+function requireInteger(caller: string, name: string, value: number | undefined, least: number): void {
+  const most = 2 ** 31 - 1 - exitTime; // A longer timer fires at once.
+  if (value === undefined) return;
+  const inRange = value >= least && value <= most;
+  if (!Number.isInteger(value) || !inRange) throw new RangeError(`${caller}: ${name} ${value}: not an integer from ${least} to ${most}`);
+}
+
+function argumentsOf({ config, schema, table, prefix, handler, handlerName }: RelayOptions, mode: string[]): string[] {
   const flags = {
     // An empty file keeps the relay from reading a postrider.yaml that happens to be there.
     config: config || (process.platform === "win32" ? "NUL" : "/dev/null"),
     schema, table, prefix,
     "handler-name": handler && (handlerName || applicationName(process)),
   };
-  return ["relay", "--until-stdin-closes", "--report-start", ...writerArguments(), ...Object.entries(flags).flatMap(([name, value]) => (value ? [`--${name}=${value}`] : []))];
+  return ["relay", "--until-stdin-closes", ...mode, ...writerArguments(), ...Object.entries(flags).flatMap(([name, value]) => (value ? [`--${name}=${value}`] : []))];
 }
 
 // URLs contain secrets, and every user of the machine can read a process's arguments.
-function environmentOf({ database, handler, config, timeout, maxAttempts, onFailure }: RelayOptions, broker: string | undefined): NodeJS.ProcessEnv {
+function environmentOf(options: RelayOptions, broker: string | undefined): NodeJS.ProcessEnv {
+  const { database, handler, config, timeout } = options;
   const foreign = config ? /^POSTRIDER_(BROKER|DATABASE|CONFIG)$/i : /^POSTRIDER_/i;
   const milliseconds = timeout ?? (handler && defaultTimeout);
   const duration = milliseconds && `${milliseconds}ms`;
@@ -137,14 +182,26 @@ function environmentOf({ database, handler, config, timeout, maxAttempts, onFail
     BROKER: broker || undefined,
     RELAY__PUBLISH_TIMEOUT: duration,
     RELAY__DRAIN_TIMEOUT: duration,
-    ...(!config && {
-      ROUTES__0__MAX_ATTEMPTS: maxAttempts ?? (handler && 10),
-      ROUTES__0__ON_FAILURE: onFailure ?? (handler && "dead_letter"),
-      ADMIN__LISTEN: "off",
-    }),
+    ...(!config && { ...routesOf(options), ADMIN__LISTEN: "off" }),
   };
   return Object.fromEntries([
     ...Object.entries(process.env).filter(([name]) => !foreign.test(name)),
     ...Object.entries(settings).flatMap(([name, value]) => (value === undefined ? [] : [[`POSTRIDER_${name}`, String(value)]])),
   ]) as NodeJS.ProcessEnv;
+}
+
+// A relay lets no destination delay another, so each queue of BullMQ is one. The fragment is not sent, so the
+// handler sees the plain topic. The route's header stands in for that of a job from an earlier release.
+function routesOf({ handler, maxAttempts, onFailure }: RelayOptions): Record<string, string | number | undefined> {
+  const [attempts, policy] = [maxAttempts ?? (handler && 10), onFailure ?? (handler && "dead_letter")];
+  if (!handler || !hasForwarder()) return { ROUTES__0__MAX_ATTEMPTS: attempts, ROUTES__0__ON_FAILURE: policy };
+  return {
+    ROUTES__0__TOPIC: jobTopic,
+    ROUTES__0__DESTINATION: `{topic}#{header.${queueHeader}}`,
+    [`ROUTES__0__HEADERS__${queueHeader.toUpperCase()}`]: "-",
+    ROUTES__0__MAX_ATTEMPTS: attempts,
+    ROUTES__0__ON_FAILURE: policy,
+    ROUTES__1__MAX_ATTEMPTS: attempts,
+    ROUTES__1__ON_FAILURE: policy,
+  };
 }

@@ -28,9 +28,8 @@ const firstPause = 250;
 const longestPause = 30_000;
 
 /** Reports the lines up to "ready". What follows are the events of the broker `stdout:`, which are passed on. */
-function readReport(stdout: Readable, report: (line: string) => void): void {
+function readReport(stdout: Readable, report: (line: string) => void, ready: boolean): void {
   let unread: Buffer = Buffer.alloc(0);
-  let ready = false;
   stdout.on("data", (chunk: Buffer) => {
     unread = Buffer.concat([unread, chunk]);
     for (let end; !ready && (end = unread.indexOf("\n")) >= 0; unread = unread.subarray(end + 1)) {
@@ -44,8 +43,14 @@ function readReport(stdout: Readable, report: (line: string) => void): void {
   });
 }
 
+/** Returns the error for a relay that could not do its work. */
+export function relayError(problem: string): RelayError {
+  const outdated = /unknown flag|not valid with --once/.test(problem);
+  return new RelayError(problem + (outdated ? '\nhint: upgrade the command "postrider" to the release of this library' : ""));
+}
+
 /** One process of the relay. */
-class Child {
+export class Child {
   /** Resolves to nothing once a database is open, or else to the reason why none is. */
   readonly started: Promise<string | undefined>;
   /** Resolves to the reason why the process ended. */
@@ -79,7 +84,7 @@ class Child {
       const child = (this.#process = spawn(binary, args, { env, cwd: existsSync(cwd) ? cwd : undefined, windowsHide: true }).on("error", reject));
       if (child.pid === undefined) return; // The error follows, and the pipes may be missing.
       let complaint = "";
-      readReport(child.stdout, report);
+      readReport(child.stdout, report, !args.includes("--report-start"));
       createInterface({ input: child.stderr }).on("line", (line) => {
         if (complaint || line.startsWith("error: ")) complaint = `${complaint}\n${line}`.slice(0, 4096);
         log(line);
@@ -107,8 +112,7 @@ export class Supervisor {
       command.log(`postrider: the relay waits for its database: ${problem.slice(0, -outage.length)}`);
     } else if (problem !== undefined) {
       await supervisor.stop();
-      const hint = problem.includes("unknown flag") ? '\nhint: upgrade the command "postrider" to the release of this library' : "";
-      throw new RelayError(problem + hint);
+      throw relayError(problem);
     }
     void supervisor.#restartOnExit();
     return supervisor;

@@ -39,6 +39,11 @@ export function noteForwarder(queues: readonly unknown[], send: Send): void {
   if (queues.some((queue) => !first.queues.includes(queue))) delete first.send;
 }
 
+/** Reports whether the application has built a forwarder. */
+export function hasForwarder(): boolean {
+  return forwarder !== undefined;
+}
+
 /** Restores the state of a new process, for tests. */
 export function forgetForwarders(): void {
   forwarder = undefined;

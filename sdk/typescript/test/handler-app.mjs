@@ -1,16 +1,19 @@
 // The application for sdk/vectors/handlers.json. The Go package handlercases describes it.
 import { NeverRetryError, RetryLaterError } from "postrider";
-import { startRelay } from "postrider/relay";
+import { drainRelay, startRelay } from "postrider/relay";
 
 const [url, ...given] = process.argv.slice(2);
 const errors = { error: Error, retry_later: RetryLaterError, never_retry: NeverRetryError };
+let running = 0;
 
 async function handler(event) {
   const body = JSON.stringify({
     ...event, payload: String(event.payload), content_type: event.contentType, schema_version: event.schemaVersion,
     subject_version: Number(event.subjectVersion), subjectVersion: undefined,
   });
+  running++;
   const action = await (await globalThis.fetch(url, { method: "POST", body })).text();
+  running--;
   if (errors[action]) throw new errors[action]();
 }
 
@@ -18,5 +21,13 @@ const options = given.map((argument) => {
   const [name, value] = argument.split(/=(.*)/);
   return [name.replace(/_(.)/g, (_, letter) => letter.toUpperCase()), /^\d+$/.test(value) ? Number(value) : value];
 });
-await startRelay({ handler, ...Object.fromEntries(options) });
-console.log("application started");
+const { drain, ...settings } = { handler, ...Object.fromEntries(options) };
+if (drain === undefined) {
+  await startRelay(settings);
+  console.log("application started");
+} else {
+  const report = await drainRelay({ ...settings, timeLimit: drain || undefined });
+  console.log(`report: ${report.delivered} ${report.dropped} ${report.dead}`);
+  for (const { database, what, why } of report.left) console.log(`left: ${database}: ${what}: ${why}`);
+  if (running > 0) process.exit(); // Otherwise nothing may keep the process alive.
+}

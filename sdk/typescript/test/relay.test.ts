@@ -1,10 +1,12 @@
 import { once } from "node:events";
 import { readFileSync, renameSync, unlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import Database from "better-sqlite3";
 import { NeverRetryError, type OutboxEvent, type ReceivedEvent } from "postrider";
 import { Outbox } from "postrider/better-sqlite3";
-import { RelayError, type RelayOptions, startRelay } from "postrider/relay";
+import { forward, job } from "postrider/bullmq";
+import { drainRelay, RelayError, type RelayOptions, startRelay } from "postrider/relay";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { ended, Feed, isRunning, launch, migrated, patience, project } from "./processes.js";
 import { postrider, scratch, setting, tiered } from "./world.js";
@@ -247,3 +249,38 @@ variation("a watcher's restart replaces the relay", async () => {
   write({ key: "7" });
   expect(await watcher.numbers("handled")).toContain(7);
 });
+
+const queueOf = (name: string, add: (name: string, data: unknown) => unknown) => ({ name, add: async (job: string, data: unknown) => add(job, data) });
+
+test("a pass forwards the jobs of any queue and of an earlier release, under their topic", async () => {
+  const { database, write } = shop();
+  const added: string[] = [];
+  const queues = ["mail", "../a b#?%/é\n"].map((name) => queueOf(name, (name) => added.push(name)));
+  write(job(queues[0]!, "new", {}), job(queues[1]!, "odd", {}), { ...job(queues[0]!, "old", {}), headers: {} });
+  const topics = new Set<string>();
+  const send = forward(queues);
+  const report = await drainRelay({ database, binary: setting("BINARY"), log: () => {}, handler(event, delivery) {
+    topics.add(event.topic);
+    return send(event, delivery);
+  } });
+  expect([report, added.sort(), [...topics]]).toEqual([{ delivered: 3, dropped: 0, dead: 0, left: [] }, ["new", "odd", "old"], ["bullmq"]]);
+  await expect(drainRelay({ database, handler: send, timeLimit: 0 })).rejects.toThrow("drainRelay: timeLimit 0");
+});
+
+for (const trouble of ["is slow", "is down"]) {
+  variation(`a job passes the backlog of another queue that ${trouble}`, async () => {
+    const { database, write } = shop();
+    const calls = new Feed<string>();
+    const urgent = queueOf("urgent", (name) => calls.push(name));
+    const bulk = queueOf("bulk", async (name) => {
+      calls.push(name);
+      await sleep(50);
+      if (trouble === "is down") throw new Error("no connection");
+    });
+    write(...Array.from({ length: 20_000 }, () => job(bulk, "newsletter", {})), job(urgent, "password", {}));
+    await start({ database, handler: forward([bulk, urgent]), concurrency: 8 });
+    const most = trouble === "is slow" ? 2000 : 200;
+    await calls.until((all) => all.includes("password") || all.length > most);
+    expect(calls.all.includes("password")).toBe(true);
+  });
+}
