@@ -3,9 +3,11 @@ package io.github.postrider;
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.StringJoiner;
 import org.jspecify.annotations.Nullable;
@@ -64,6 +66,21 @@ final class Json {
     }
     scanner.expectEnd();
     return members;
+  }
+
+  /** Returns the elements of an array. */
+  List<Json> elements() {
+    List<Json> elements = new ArrayList<>();
+    var scanner = new JsonScanner(raw);
+    scanner.expect('[');
+    if (!scanner.accept(']')) {
+      do {
+        elements.add(new Json(scanner.value()));
+      } while (scanner.accept(','));
+      scanner.expect(']');
+    }
+    scanner.expectEnd();
+    return elements;
   }
 
   /** Returns a member of an object, or JSON's null if there is none. */

@@ -7,6 +7,7 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -37,9 +38,10 @@ public final class Relay implements AutoCloseable {
   private final CompletableFuture<Boolean> closed = new CompletableFuture<>();
   private @Nullable RelayProcess process;
 
-  private Relay(Builder settings) throws IOException {
+  private Relay(Builder settings, List<String> mode) throws IOException {
     command = settings.command;
-    options = settings.options();
+    options = new ArrayList<>(mode);
+    options.addAll(settings.options());
     options.addAll(SchemaChoice.OF_PROCESS.relayOptions());
     stopLimit = settings.timeout.plus(STOP_MARGIN);
     var calls = new RelayCalls(settings.concurrency, settings.timeout);
@@ -67,9 +69,22 @@ public final class Relay implements AutoCloseable {
     return new Builder();
   }
 
-  /** Waits for the events in flight, and stops the relay. It is safe to call twice. */
+  /**
+   * Waits for the events in flight, and stops the relay. It is safe to call twice. A call from this relay's handler
+   * returns at once, because the handler's own event is in flight.
+   */
   @Override
-  public synchronized void close() {
+  public void close() {
+    if (listener != null && listener.isInHandler()) {
+      var closing = new Thread(this::stop, "postrider-close");
+      closing.setDaemon(false);
+      closing.start();
+    } else {
+      stop();
+    }
+  }
+
+  private synchronized void stop() {
     if (!closed.complete(true)) {
       return;
     }
@@ -90,6 +105,17 @@ public final class Relay implements AutoCloseable {
       close();
       throw failure;
     }
+  }
+
+  private DrainReport drain(Duration limit) throws IOException {
+    RelayProcess pass;
+    try {
+      pass = requireNonNull(launch());
+      pass.awaitExit(limit);
+    } finally {
+      close();
+    }
+    return pass.drainReport();
   }
 
   /** Starts a process, or returns null after {@link #close}. */
@@ -254,14 +280,41 @@ public final class Relay implements AutoCloseable {
     public Relay start() {
       validate();
       try {
-        var relay = new Relay(this);
+        var relay = new Relay(this, RelayProcess.SERVE);
         relay.start();
         return relay;
       } catch (IOException e) {
-        throw new PostriderException(
-            "cannot start the relay: " + e.getMessage()
-                + " (hint: it needs postrider on PATH, or the dependency postrider-bin for this platform)", e);
+        throw cannotStart(e);
       }
+    }
+
+    /**
+     * Delivers the events that are committed and due, and returns what has happened. The report's {@code left} tells
+     * of failed events. If this thread is interrupted, the pass waits only for the events in flight.
+     *
+     * @throws PostriderException if the command is missing, a setting is wrong, or the database cannot be used
+     */
+    public DrainReport drain() {
+      return drain(ChronoUnit.FOREVER.getDuration());
+    }
+
+    /** Is {@link #drain()} with a time after which the pass waits only for the events in flight. */
+    public DrainReport drain(Duration limit) {
+      if (limit.isNegative() || limit.isZero()) {
+        throw new IllegalArgumentException("limit " + limit + ": not positive");
+      }
+      validate();
+      try {
+        return new Relay(this, RelayProcess.ONCE).drain(limit);
+      } catch (IOException e) {
+        throw cannotStart(e);
+      }
+    }
+
+    private static PostriderException cannotStart(IOException cause) {
+      return new PostriderException(
+          "cannot start the relay: " + cause.getMessage()
+              + " (hint: it needs postrider on PATH, or the dependency postrider-bin for this platform)", cause);
     }
 
     private void validate() {

@@ -15,6 +15,8 @@ import java.util.Base64;
 import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.function.Supplier;
@@ -35,6 +37,7 @@ final class RelayListener implements AutoCloseable {
   private final Webhook webhook = Webhook.signed(secret);
   // The relay limits the number of concurrent requests, and RelayCalls that of the calls that outlast theirs.
   private final ExecutorService threads = Executors.newCachedThreadPool(task -> Relay.daemon("postrider-handler", task));
+  private final Set<Thread> inHandler = ConcurrentHashMap.newKeySet();
   private final Relay.Handler handler;
   private final RelayCalls calls;
   private final HttpServer server;
@@ -53,6 +56,11 @@ final class RelayListener implements AutoCloseable {
   String url() {
     return "http://" + HOST + ":" + server.getAddress().getPort() + path + "{destination}?allow_private=" + HOST
         + "&receipt=true&reject_statuses=500&suspect_unanswered=true&secret=" + URLEncoder.encode(secret, UTF_8);
+  }
+
+  /** Reports whether the current thread runs the handler. */
+  boolean isInHandler() {
+    return inHandler.contains(Thread.currentThread());
   }
 
   /** Closes the port, and interrupts the handlers whose answers the relay no longer awaits. */
@@ -112,12 +120,14 @@ final class RelayListener implements AutoCloseable {
       Relay.LOG.log(Level.WARNING, "event " + event.id() + " waits for a forwarder of Celery or BullMQ");
       return new Answer(503, Map.of("Postrider-Retry", "unforwarded"));
     }
+    inHandler.add(Thread.currentThread());
     try {
       handler.handle(event);
       return new Answer(204, Map.of());
     } catch (Throwable failure) {
       return failed(event.id(), failure);
     } finally {
+      inHandler.remove(Thread.currentThread());
       Thread.interrupted(); // If the handler left this flag set, writing the answer would close the connection.
     }
   }

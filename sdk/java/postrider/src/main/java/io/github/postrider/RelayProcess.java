@@ -16,6 +16,8 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
+import java.util.regex.Pattern;
+import org.jspecify.annotations.Nullable;
 
 /**
  * One run of the relay in a child process, whose output goes to the application's log.
@@ -24,6 +26,13 @@ import java.util.function.Consumer;
  * other child process inherits it.
  */
 final class RelayProcess {
+  /** The options of a relay that runs until it is stopped. */
+  static final List<String> SERVE = List.of("--report-start", "--log-format=text");
+  /** The options of a single pass, whose log ends with its report. */
+  static final List<String> ONCE = List.of("--once", "--log-format=json");
+
+  private static final String UPGRADE = "\nhint: upgrade the command \"postrider\" to the release of this library";
+  private static final Pattern PROBLEM = Pattern.compile("level=(ERROR|WARN)|\"level\":\"(ERROR|WARN)\"|^error: ");
   private static final String READY = "ready";
   private static final String WAITING = "waiting: ";
   private static final String OUTAGE = " [outage]";
@@ -34,10 +43,11 @@ final class RelayProcess {
   private final CompletableFuture<String> report = new CompletableFuture<>();
   private final Deque<String> lastLines = new ArrayDeque<>();
   private final CompletableFuture<String> end;
+  private volatile @Nullable Json reportLine;
 
   /** Starts the relay. The variables can hold secrets, because the list of processes does not show them. */
   RelayProcess(String command, List<String> options, Map<String, String> variables) throws IOException {
-    var line = new ArrayList<>(List.of(command, "relay", "--until-stdin-closes", "--report-start", "--log-format=text"));
+    var line = new ArrayList<>(List.of(command, "relay", "--until-stdin-closes"));
     line.addAll(options);
     var builder = new ProcessBuilder(line);
     // These could name another database or broker. Spring's properties also use this prefix.
@@ -59,7 +69,7 @@ final class RelayProcess {
       String cause = first.substring(WAITING.length(), first.length() - OUTAGE.length());
       Relay.LOG.log(Level.WARNING, "the relay waits for its database: " + cause);
     } else if (first.contains("unknown flag")) {
-      throw new PostriderException(first + "\nhint: upgrade the command \"postrider\" to the release of this library");
+      throw new PostriderException(first + UPGRADE);
     } else if (!first.equals(READY)) {
       throw new PostriderException(first.replaceFirst("^" + WAITING, "the relay cannot open its "));
     }
@@ -68,6 +78,27 @@ final class RelayProcess {
   /** Waits until the relay has exited and its output is logged, and describes the exit. */
   String awaitEnd() {
     return end.join();
+  }
+
+  /** Waits until the relay has exited, the time is up or this thread is interrupted. */
+  void awaitExit(Duration limit) {
+    try {
+      process.waitFor(TimeUnit.NANOSECONDS.convert(limit), TimeUnit.NANOSECONDS);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /** Returns the report of a single pass that has ended, or throws with the reason why there is none. */
+  DrainReport drainReport() {
+    String exit = awaitEnd();
+    Json line = reportLine;
+    if (line != null) {
+      return DrainReport.of(line);
+    }
+    String cause = exit + ": " + String.join("\n", lastLines);
+    boolean outdated = cause.contains("unknown flag") || cause.contains("not valid with --once");
+    throw new PostriderException(outdated ? cause + UPGRADE : cause);
   }
 
   /** Lets the relay finish the events in flight, and kills it if that takes longer than the limit. */
@@ -91,14 +122,24 @@ final class RelayProcess {
   }
 
   private void log(String line) {
-    boolean problem = line.contains("level=ERROR") || line.contains("level=WARN") || line.startsWith("error: ");
-    Relay.LOG.log(problem ? Level.WARNING : Level.INFO, line);
+    if (isReport(line)) {
+      reportLine = Json.of(line);
+    }
+    Relay.LOG.log(PROBLEM.matcher(line).find() ? Level.WARNING : Level.INFO, line);
     if (line.startsWith("error: ")) { // The cause of an exit must lead the exception's message.
-      lastLines.removeIf(earlier -> earlier.startsWith("time="));
+      lastLines.removeIf(earlier -> earlier.startsWith("time=") || earlier.startsWith("{"));
     }
     lastLines.add(line);
     if (lastLines.size() > KEPT_LINES) {
       lastLines.remove();
+    }
+  }
+
+  private static boolean isReport(String line) {
+    try {
+      return line.startsWith("{") && !Json.of(line).member("report").isNull();
+    } catch (IllegalArgumentException cutOff) {
+      return false;
     }
   }
 

@@ -3,6 +3,7 @@ package io.github.postrider.relay;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.stream.Collectors.joining;
 
+import io.github.postrider.DrainReport;
 import io.github.postrider.NeverRetryException;
 import io.github.postrider.Received;
 import io.github.postrider.Relay;
@@ -21,6 +22,7 @@ public final class HandlerApplication {
 
   public static void main(String[] arguments) {
     Relay.Builder builder = Relay.builder().handler(event -> handle(URI.create(arguments[0]), event));
+    Duration drain = null;
     for (String argument : List.of(arguments).subList(1, arguments.length)) {
       String[] option = argument.split("=", 2);
       String value = option[1];
@@ -34,11 +36,18 @@ public final class HandlerApplication {
         case "concurrency" -> builder.concurrency(Integer.parseInt(value));
         case "max_attempts" -> builder.maxAttempts(Integer.parseInt(value));
         case "on_failure" -> builder.onFailure(Relay.OnFailure.valueOf(value.toUpperCase(Locale.ROOT)));
+        case "drain" -> drain = Duration.ofMillis(Long.parseLong(value));
         default -> throw new IllegalArgumentException(argument);
       }
     }
-    builder.start();
-    System.out.println("application started");
+    if (drain == null) {
+      builder.start();
+      System.out.println("application started");
+      return;
+    }
+    DrainReport report = drain.isZero() ? builder.drain() : builder.drain(drain);
+    System.out.println("report: " + report.delivered() + " " + report.dropped() + " " + report.dead());
+    report.left().forEach(left -> System.out.println("left: " + left.database() + ": " + left.what() + ": " + left.why()));
   }
 
   private static void handle(URI test, Received event) throws IOException {
