@@ -53,7 +53,7 @@ public final class PostriderFlyway {
       if (event == Event.BEFORE_VALIDATE) {
         FlywayMigrations.prepare(context.getConfiguration());
       } else {
-        FlywayMigrations.migrate(context.getConfiguration().getDataSource(), names);
+        FlywayMigrations.migrate(FlywayConnections.of(context), names);
       }
     } catch (SQLException e) {
       throw new FlywayException("cannot inspect the database for Postrider's migrations", e);

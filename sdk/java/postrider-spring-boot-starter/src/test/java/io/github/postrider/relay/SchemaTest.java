@@ -89,7 +89,7 @@ class SchemaTest {
   }
 
   /** Returns the URL of a new database with these schemas. */
-  private static String database(String... schemas) {
+  static String database(String... schemas) {
     String name = "spring_" + UUID.randomUUID().toString().replace("-", "");
     new JdbcTemplate(new DriverManagerDataSource(SERVER)).execute("CREATE DATABASE " + name);
     String url = SERVER.replaceFirst("/\\w+\\?", "/" + name + "?");
