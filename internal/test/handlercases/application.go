@@ -23,6 +23,7 @@ type application struct {
 	mu     sync.Mutex
 	cmd    *exec.Cmd
 	exited chan struct{}
+	since  int // where the output of the latest run begins
 }
 
 func (a *application) start() {
@@ -30,12 +31,19 @@ func (a *application) start() {
 	defer a.mu.Unlock()
 	cmd, exited := exec.Command(a.args[0], a.args[1:]...), make(chan struct{})
 	cmd.Dir, cmd.Stdout, cmd.Stderr = a.dir, &a.output, &a.output
+	a.since = len(a.output.String())
 	testutil.Must(a.t, cmd.Start())
 	a.cmd, a.exited = cmd, exited
 	go func() {
 		_ = cmd.Wait() // it is killed
 		close(exited)
 	}()
+}
+
+func (a *application) latestOutput() string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.output.String()[a.since:]
 }
 
 func (a *application) hasExited() bool {

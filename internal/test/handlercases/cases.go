@@ -36,6 +36,8 @@ type testCase struct {
 	Name, Log, Status string
 	Usual, Refused    bool
 	Options           map[string]string
+	Config            string
+	Passes            []pass
 	Events            []script
 	TotalCalls        int `json:"total_calls"`
 }
@@ -68,6 +70,7 @@ func Run(t *testing.T, commandLine ...string) {
 			}
 			t.Parallel()
 			w := newWorld(t, c.Events)
+			w.writeFiles(c)
 			w.launch(commandLine, c.Options)
 			w.check(c)
 		})
@@ -167,6 +170,10 @@ func (w *world) handle(answer http.ResponseWriter, r *http.Request) {
 	switch action {
 	case "hang":
 		<-r.Context().Done()
+	case "outlast":
+		for r.Context().Err() == nil && !strings.Contains(w.app.latestOutput(), "standard input closed") {
+			time.Sleep(10 * time.Millisecond)
+		}
 	case "kill", "kill_both":
 		w.app.kill(action == "kill_both")
 	default:
@@ -197,6 +204,24 @@ func (s state) failures() (n int) {
 }
 
 func (w *world) check(c testCase) {
+	if len(c.Passes) > 0 {
+		w.checkPasses(c.Passes)
+	} else {
+		w.awaitRelay(c)
+	}
+	for id, e := range w.events {
+		s, calls := w.state(id), int(e.calls.Load())
+		if s.place != e.Ends || s.attempts != e.Attempts || e.Always == "" && calls != len(e.Calls) {
+			w.t.Errorf("%+v after %d calls, want %+v", s, calls, e.script)
+		}
+	}
+	if total := w.totalCalls(); c.TotalCalls > 0 && total != c.TotalCalls {
+		w.t.Errorf("%d calls, want %d", total, c.TotalCalls)
+	}
+}
+
+// awaitRelay waits until a relay that keeps running has done what the case says.
+func (w *world) awaitRelay(c testCase) {
 	t := w.t
 	started := func() bool { return strings.Contains(w.app.output.String(), "application started") }
 	if len(w.events) == 0 {
@@ -214,17 +239,6 @@ func (w *world) check(c testCase) {
 	}
 	for id, e := range w.events {
 		w.awaitEnd(id, e)
-	}
-	total := 0
-	for id, e := range w.events {
-		s, calls := w.state(id), int(e.calls.Load())
-		total += calls
-		if s.place != e.Ends || s.attempts != e.Attempts || e.Always == "" && calls != len(e.Calls) {
-			t.Errorf("%+v after %d calls, want %+v", s, calls, e.script)
-		}
-	}
-	if c.TotalCalls > 0 && total != c.TotalCalls {
-		t.Errorf("%d calls, want %d", total, c.TotalCalls)
 	}
 }
 
