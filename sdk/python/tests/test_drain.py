@@ -9,6 +9,7 @@ from django.core.management import CommandError, call_command
 from django.test import override_settings
 
 from postrider import DrainReport, Event, NeverRetryError, Relay, RetryLaterError
+from processes import PATIENCE, TESTS, python
 from test_relay import url, write
 
 
@@ -54,3 +55,8 @@ def test_the_django_command_fails_if_an_event_is_left(databases, shop):
         write(shop, Event("later", b"1"))
         with pytest.raises(CommandError, match="left "):
             call_command("postrider_relay", "--once", stdout=out)
+
+
+def test_a_pass_gives_the_committed_tasks_to_a_test_worker(shop, tmp_path):
+    with python(TESTS / "celery_test_worker.py", shop.url, cwd=tmp_path) as process:
+        assert process.wait(PATIENCE) == 0
