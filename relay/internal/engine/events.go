@@ -131,7 +131,7 @@ func (p events) FailingLanes() driver.Lanes { return p.readiness.FailingLanes() 
 // The events of package resend.
 
 func (p events) Flush(broker string, before time.Time, done func()) bool {
-	if p.dispatcher.SendsSince(broker, before) || !p.settler.FitsOneCommit() {
+	if p.dispatcher.AwaitsBroker(broker, before) || !p.settler.FitsOneCommit() {
 		return false
 	}
 	p.settler.AfterCommit(done)

@@ -191,7 +191,7 @@ func (b *Buffer) makeReady(q *Queue) {
 
 // Offer gives a destination a turn, if it has ready keys and may be sent to.
 func (b *Buffer) Offer(d *destinations.Destination) {
-	if b.Ready.Keys(d) > 0 && !b.router.Pauses().Blocks(d) {
+	if !d.InTurn() && b.Ready.Keys(d) > 0 && !b.router.Pauses().Blocks(d) {
 		b.Rotation.Add(d)
 	}
 }

@@ -21,7 +21,7 @@ import (
 // import. If a witness is gone, the reply is discarded and the next fetch looks up every row.
 type Exclusion struct {
 	IDs   []driver.RowID
-	items []*Item // in the order of ids
+	items []*Item // in the order of IDs
 	// witnesses are the rows on which others rely.
 	witnesses []driver.RowID
 }

@@ -36,7 +36,7 @@ func (f *Freshness) Resumes(d *destinations.Destination) {
 	}
 }
 
-// Step precedes the dispatcher's step. It needs no timer, because nothing is sent without a step.
+// Step comes before batches are formed. It needs no timer, because nothing is sent without a step.
 func (f *Freshness) Step(now time.Time) {
 	defer clear(f.resuming)
 	before := f.buffer.queued

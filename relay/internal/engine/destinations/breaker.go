@@ -52,7 +52,7 @@ type CircuitEvents interface {
 
 const (
 	// From manyOpen open circuits on, pauses end at multiples of probeGrid, so that one fetch
-	// brings the probes of many
+	// brings the probes of many destinations.
 	manyOpen  = 8
 	probeGrid = time.Second
 	// From notableWait on, a wait that a destination asks for gets a line in the log.

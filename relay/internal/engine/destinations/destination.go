@@ -85,6 +85,9 @@ func (d *Destination) Queued() int { return d.queued }
 // CountQueued is how the buffer changes that number.
 func (d *Destination) CountQueued(rows int) { d.queued += rows }
 
+// InTurn reports whether it waits for its turn in a [Rotation].
+func (d *Destination) InTurn() bool { return d.inTurn }
+
 // Excluded reports whether fetches leave its topics out because it has enough rows in the buffer.
 func (d *Destination) Excluded() bool { return d.excluded }
 

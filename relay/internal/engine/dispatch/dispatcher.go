@@ -286,8 +286,8 @@ func (p *Dispatcher) Sends(match func(*buffer.Item) bool) bool {
 	return false
 }
 
-// SendsSince reports whether a batch for a broker is in flight that was sent no later than a time.
-func (p *Dispatcher) SendsSince(broker string, latest time.Time) bool {
+// AwaitsBroker reports whether a batch for a broker is in flight that was sent no later than a time.
+func (p *Dispatcher) AwaitsBroker(broker string, latest time.Time) bool {
 	for b, sent := range p.inFlight {
 		if !sent.After(latest) && b.dests[0].BrokerName == broker {
 			return true

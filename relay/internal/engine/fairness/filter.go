@@ -139,7 +139,7 @@ func (x Fetch) Trim(reply *driver.Fetched, now time.Time) {
 		return
 	}
 	x.bypass.passed(reply, x.sent, now)
-	x.filter.evictor.poller.ReadAgain(cadence.RowsReturned)
+	x.filter.evictor.poller.ReadAgain(cadence.FetchAwaited)
 }
 
 // Confirm takes the rows that the store has looked up. It reports false if a look may have hidden a new event.

@@ -147,7 +147,7 @@ func (l *Listener) KeepArmed(now time.Time) {
 	})
 }
 
-// State is [DatabaseStatus].Wakeup while the log is not tailed.
+// State is DatabaseStatus.Wakeup while the log is not tailed.
 func (l *Listener) State() string {
 	switch {
 	case l.listening && l.declined:

@@ -23,7 +23,7 @@ func (b *Batch) Add(items ...*buffer.Item) { b.Items = append(b.Items, items...)
 // Remove takes the events that match out of a batch that has not begun.
 func (b *Batch) Remove(match func(*buffer.Item) bool) { b.Items = slices.DeleteFunc(b.Items, match) }
 
-// Begin is told that the batch is sent now. probe says that a destination of it is half-open.
+// Begin is told that the batch is complete. probe says that a destination of it is half-open.
 func (b *Batch) Begin(breaker *destinations.Breaker, probe bool) {
 	b.began, b.probe = breaker.Calls(), probe
 }

@@ -51,7 +51,7 @@ type Resolution struct {
 	sum      int64 // of all, also of those let go
 }
 
-// Done is closed when the query has ended. The next methods may be called from then on.
+// Done is closed when the query has ended. Bytes, Server and Most may be called from then on.
 func (r *Resolution) Done() <-chan struct{} { return r.done }
 
 // Bytes is the size of the payloads that are kept.
