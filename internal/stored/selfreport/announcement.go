@@ -43,6 +43,8 @@ type Announcement struct {
 	Routes []Route `json:"routes,omitempty"`
 	// Names are those of the first routes in use.
 	Names []RouteNames `json:"names,omitempty"`
+	// Addresses are those of the first routes in use. A relay that has them also obeys the pause of a host.
+	Addresses []Address `json:"addresses,omitempty"`
 	// Obeys is for an operator who has paused something. It is nil while nothing is paused.
 	Obeys *Obeyed `json:"obeys,omitempty"`
 }

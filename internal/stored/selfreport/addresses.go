@@ -1,0 +1,36 @@
+package selfreport
+
+import "encoding/json"
+
+// Address tells operators' commands how a route, or one of its branches, names the destinations of
+// its events. It never has a route's URL, whose path may be a password.
+type Address struct {
+	Topic  string `json:"topic"`
+	Schema string `json:"schema,omitempty"`
+	// Branches are the present and former names of the rows that it sends, with "" for rows that are no copies.
+	Branches []string `json:"branches,omitempty"`
+	Broker   string   `json:"broker,omitempty"`
+	// Name is a template of the broker's name for a destination, and Host the host of a fixed URL.
+	Name string `json:"name,omitempty"`
+	Host string `json:"host,omitempty"`
+	// EventURL is instead the placeholder with which each event supplies its URL.
+	EventURL string `json:"event_url,omitempty"`
+	// Plain says that names are shown without hashing, although they vary within a topic.
+	Plain bool `json:"plain,omitempty"`
+}
+
+// addressBytes bounds the JSON of the addresses. A report that is shortened keeps them.
+const addressBytes = 4 << 10
+
+// FirstAddresses returns as many of the addresses as an announcement can hold.
+func FirstAddresses(all []Address) []Address {
+	size := 0
+	for i, a := range all {
+		text, _ := json.Marshal(a) // it has only texts and booleans
+		size += len(text) + len(",")
+		if size > addressBytes {
+			return all[:i]
+		}
+	}
+	return all
+}
