@@ -1,8 +1,6 @@
 package webhook
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"net/url"
 	"regexp"
@@ -10,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
@@ -38,6 +37,10 @@ type target struct {
 	token string
 	// foreign says that its host is from a route or an event: errors do not show it.
 	foreign bool
+	// written is the URL as the event or the route gave it, with its fragment.
+	written string
+	// secrets sign the request.
+	secrets [][]byte
 }
 
 // resolve finds the URL of an event. A wrong one is the event's failure, or that
@@ -66,7 +69,7 @@ func (a *access) resolve(e *relay.Event) (*target, error) {
 	if !strings.Contains(a.base.text, "//"+u.Host) && !possibleHost(u) {
 		return nil, relay.Permanent(relay.Hint(errHost, "correct the route's destination, or the field of the event that it uses"))
 	}
-	t.url, t.user = u, u.User
+	t.url, t.user, t.written = u, u.User, text
 	if t.own {
 		t.user = a.base.user
 	}
@@ -95,27 +98,29 @@ func isDefault(e *relay.Event) bool {
 // the topic where that is what the URL differs by, and else a hash, behind the host
 // of a URL that the route names.
 func (b *Broker) Destination(e relay.Event) string {
-	whole := strings.HasPrefix(e.Destination, "https://") || strings.HasPrefix(e.Destination, "http://") ||
-		b.cfg.EventURLs && strings.HasPrefix(e.Destination, eventURL)
 	switch {
-	case whole:
-		host := ""
-		if u, err := url.Parse(e.Destination); err == nil {
-			host = u.Host
-		}
-		return host + "#" + hash(e.Destination)
+	case destination.IsURL(e.Destination):
+		return destination.OfRouteURL(e.Destination)
+	case b.cfg.EventURLs && strings.HasPrefix(e.Destination, eventURL):
 	case !isDefault(&e): // also where the url has no place for it: that route alone waits
 	case b.placed.Load():
 		return e.Topic
 	default:
 		return "url"
 	}
-	return "#" + hash(e.Destination)
+	return "#" + destination.Hash(e.Destination)
 }
 
-func hash(text string) string {
-	sum := sha256.Sum256([]byte(text))
-	return hex.EncodeToString(sum[:6])
+// DestinationHost returns the host and port of a URL that a route or an event chooses, and ""
+// for the broker's own URL. Operators' commands show it, and a pause may name it.
+func (b *Broker) DestinationHost(e relay.Event) string {
+	switch {
+	case destination.IsURL(e.Destination):
+		return destination.HostOf(e.Destination)
+	case b.cfg.EventURLs && strings.HasPrefix(e.Destination, eventURL):
+		return destination.HostOf(UnescapeToken(e.Destination))
+	}
+	return ""
 }
 
 // EscapeToken implements [relay.Addresser]. The token stays one piece of a path, or
@@ -128,50 +133,7 @@ func hash(text string) string {
 // they were written.
 func (b *Broker) EscapeToken(token string) string { return escape(token) }
 
-func escape(token string) string {
-	if plain(token) {
-		return token
-	}
-	return strings.ReplaceAll(url.QueryEscape(inner(token)), "+", "%20")
-}
-
-// plain reports a token that is its own encoding, as most are.
-func plain(token string) bool {
-	for i := range len(token) {
-		c := token[i]
-		if (c < '0' || c > '9') && (c|0x20 < 'a' || c|0x20 > 'z') && c != '-' && c != '_' {
-			return false
-		}
-	}
-	return token != ""
-}
-
-func inner(token string) string {
-	if token == "" {
-		return "%"
-	}
-	token = strings.ReplaceAll(token, "%", "%25")
-	if !strings.Contains(token, ".") {
-		return token
-	}
-	var out strings.Builder
-	for rest := token; ; {
-		end := strings.IndexAny(rest, `/\`)
-		piece := rest
-		if end >= 0 {
-			piece = rest[:end]
-		}
-		if strings.Trim(piece, ".") == "" {
-			piece = strings.ReplaceAll(piece, ".", "%2E")
-		}
-		out.WriteString(piece)
-		if end < 0 {
-			return out.String()
-		}
-		out.WriteByte(rest[end])
-		rest = rest[end+1:]
-	}
-}
+func escape(token string) string { return destination.EscapeURLToken(token) }
 
 // UnescapeToken undoes EscapeToken, for receivers: it takes the token as it stands
 // in the URL.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 )
@@ -52,6 +53,8 @@ func FuzzEscapeToken(f *testing.F) {
 		}
 	})
 }
+
+var hash = destination.Hash
 
 func TestResolve(t *testing.T) {
 	t.Parallel()

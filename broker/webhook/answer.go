@@ -31,11 +31,7 @@ const (
 
 // post sends one event and returns what became of it.
 func (c *call) post(ctx context.Context, t *target, e *relay.Event) error {
-	secrets, err := c.secretsOf(t)
-	if err != nil {
-		return err
-	}
-	r, payload, err := c.request(ctx, t, e, secrets)
+	r, payload, err := c.request(ctx, t, e, t.secrets)
 	if err != nil {
 		return err
 	}
@@ -53,7 +49,7 @@ func (c *call) post(ctx context.Context, t *target, e *relay.Event) error {
 	}
 	// What its status says holds, whatever becomes of the rest.
 	defer func() { _ = answer.Body.Close() }()
-	if err := c.Broker.cfg.checkReceipt(secrets, r, answer); err != nil {
+	if err := c.Broker.cfg.checkReceipt(t.secrets, r, answer); err != nil {
 		return err
 	}
 	c.reportRefusal(t, answer.StatusCode)
@@ -62,19 +58,28 @@ func (c *call) post(ctx context.Context, t *target, e *relay.Event) error {
 		_, _ = io.CopyN(io.Discard, answer.Body, answerBytes)
 		return failure
 	}
-	// A validation error is likely to describe the payload, so only these answers are quoted. The
-	// writer of an event must not be able to read from a host of its choice.
-	quoted := errors.Is(err, errInternal) || relay.IsRejected(err) && slices.Contains(c.Broker.cfg.RejectStatuses, answer.StatusCode)
-	if !quoted || t.foreign {
+	if answer.StatusCode == http.StatusGone && c.Broker.cfg.DeadLetterGone {
+		err = relay.Declined(errGone)
+	}
+	if !errors.Is(err, errInternal) && !relay.IsRejected(err) { // only these answers are about the event
 		_, _ = io.CopyN(io.Discard, answer.Body, answerBytes)
 		return err
 	}
 	body, _ := io.ReadAll(io.LimitReader(answer.Body, answerBytes))
+	// The writer of an event must not be able to read from a host of its choice.
+	if t.foreign && !c.Broker.cfg.QuoteResponses {
+		if len(body) > 0 && relay.IsRejected(err) {
+			return relay.Hint(err, "the option quote_responses shows the response")
+		}
+		return err
+	}
 	if text := excerpt(body, r, e); text != "" {
 		return fmt.Errorf("%w: %s", err, text)
 	}
 	return err
 }
+
+var errGone = errors.New("answered 410 Gone: the receiver wants no more events")
 
 // errInternal is the answer of a receiver that is broken, and also of one that fails on a single event.
 var errInternal = errors.New("answered 500 Internal Server Error")
@@ -110,15 +115,20 @@ func (c *call) failure(ctx context.Context, t *target, err error) error {
 		return relay.Unavailable(relay.Hint(fmt.Errorf("not connected: %w", errPrivate),
 			"if the receiver is one of yours, allow its network: allow_private=10.1.0.0/16"))
 	}
-	text := err.Error()
-	for _, before := range []string{"malformed", "debug="} { // the server's own words, which may quote the request
-		text, _, _ = strings.Cut(text, before)
-	}
-	text = strings.TrimRight(text, " ,:")
+	text := withoutServerText(err)
 	if t.foreign {
 		text = strings.ReplaceAll(text, t.url.Hostname(), "the host")
 	}
 	return relay.Unavailable(errors.New(text))
+}
+
+// withoutServerText cuts the server's own words off an error, because they may quote the request.
+func withoutServerText(err error) string {
+	text := err.Error()
+	for _, before := range []string{"malformed", "debug="} {
+		text, _, _ = strings.Cut(text, before)
+	}
+	return strings.TrimRight(text, " ,:")
 }
 
 // classify sorts an answer. Only 2xx accepts. What may be the receiver's trouble is
@@ -141,7 +151,7 @@ func classify(answer *http.Response, now time.Time, rejects []int) error {
 	case wait == 0 && status == http.StatusInternalServerError:
 		return relay.Ambiguous(relay.Unavailable(relay.Hint(errInternal, "see the receiver's log; the option reject_statuses makes each such answer count as an attempt")))
 	case status == http.StatusGone:
-		return relay.Paused(relay.Hint(err, "the receiver wants no events any more: take it out of the routes, or mend it and resume the destination"))
+		return relay.Paused(relay.Hint(err, "the receiver wants no events any more: cancel them, or resume the destination if it returns; the option dead_letter_gone makes them dead letters instead"))
 	case status == http.StatusRequestEntityTooLarge:
 		return relay.Permanent(relay.Hint(err, "see the receiver's log: its handler may have refused the event permanently; otherwise raise the receiver's limit, or make the event smaller"))
 	case status >= 300 && status <= 399:

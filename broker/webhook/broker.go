@@ -22,6 +22,8 @@ type Broker struct {
 	cfg         Config
 	connections connections
 	hosts       hosts
+	openings    *openings
+	lookup      *secretLookup // nil without Config.SecretURL
 	now         func() time.Time
 	// placed says that the URL has a place for the route's destination.
 	placed atomic.Bool
@@ -45,10 +47,14 @@ func New(cfg Config) (*Broker, error) {
 		return nil, err
 	}
 	b := &Broker{
-		cfg:    cfg,
-		hosts:  hosts{concurrency: cfg.Concurrency, rate: cfg.Rate, byName: map[string]*host{}},
-		now:    time.Now,
-		closed: shutdown.New(),
+		cfg:      cfg,
+		hosts:    hosts{concurrency: cfg.Concurrency, rate: cfg.Rate, byName: map[string]*host{}},
+		openings: newOpenings(),
+		now:      time.Now,
+		closed:   shutdown.New(),
+	}
+	if cfg.SecretURL != "" {
+		b.lookup = newSecretLookup(&b.cfg, &b.closed)
 	}
 	if base, err := b.cfg.base(); err == nil { // a file that is missing now is an error of each call
 		b.placed.Store(strings.Contains(base.text, place))
@@ -83,5 +89,8 @@ func (b *Broker) Concurrency() int { return b.cfg.Concurrency }
 func (b *Broker) Close(context.Context) error {
 	b.closed.Raise()
 	b.connections.close()
+	if b.lookup != nil {
+		b.lookup.connections.close()
+	}
 	return nil
 }

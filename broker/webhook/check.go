@@ -50,12 +50,16 @@ func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 	if _, err := a.secretsOf(t); err != nil && !a.cfg.EventURLs { // else it may be that no event goes there
 		found = append(found, relay.Finding{Problem: err.Error(), Hint: relay.HintOf(err)})
 	}
-	return found, nil
+	if b.lookup == nil {
+		return found, nil
+	}
+	ofLookup, err := b.lookup.check(ctx)
+	return append(found, ofLookup...), err
 }
 
 // findings judges the answer to a check. login says that the request had credentials.
 func (a *access) findings(answer *http.Response, login bool) []relay.Finding {
-	status, signs := answer.StatusCode, len(a.secrets) > 0 || a.cfg.SecretDir != ""
+	status, signs := answer.StatusCode, len(a.secrets) > 0 || a.cfg.SecretDir+a.cfg.SecretURL != ""
 	var found []relay.Finding
 	add := func(problem, hint string) { found = append(found, relay.Finding{Problem: problem, Hint: hint}) }
 	switch status {

@@ -42,6 +42,18 @@ type Config struct {
 	// host, so that receivers cannot forge requests to each other. Events for a host without a
 	// file wait. The files are read again for each request.
 	SecretDir string
+	// SecretURL is where the application answers with the secrets of each endpoint. The relay posts
+	// the endpoint's whole URL there. 200 has the secrets, 410 makes the event a dead letter, and
+	// after any other answer it waits. It must use HTTPS except on loopback. TLS, Proxy and
+	// AllowPrivate do not apply to it. Default: none.
+	SecretURL string
+	// SecretTokenFile holds the bearer token for SecretURL. It is read again for each request.
+	SecretTokenFile string
+	// SecretCAFile holds the CA certificates of SecretURL. Default: the system's.
+	SecretCAFile string
+	// AllowHTTPSecretURL allows a SecretURL with plain HTTP, which exposes the secrets to the network.
+	// Default false.
+	AllowHTTPSecretURL bool
 	// Receipt makes the relay believe an answer only if its header postrider-receipt proves that it
 	// comes from the holder of the signing secret. Any other answer is an outage. Default false.
 	Receipt bool
@@ -80,6 +92,13 @@ type Config struct {
 	// SuspectUnanswered treats a timeout or a closed connection like an answer 500: it uses attempts
 	// once the event has kept failing while others were accepted. Default false, but true for a consumer.
 	SuspectUnanswered bool
+	// DeadLetterGone makes an event that is answered with 410 a dead letter, instead of pausing its URL.
+	// Default false.
+	DeadLetterGone bool
+	// QuoteResponses lets an event's cause quote the masked response of a URL that a route or an event
+	// has chosen. Whoever can write events and read causes can then read from each host that the relay
+	// may connect to. Default false.
+	QuoteResponses bool
 }
 
 // TLS names PEM files. They are read again for each new connection.
@@ -111,8 +130,11 @@ func (c Config) validate() error {
 	if c.Secret != "" && c.SecretFile != "" || c.SecretDir != "" && c.Secret+c.SecretFile != "" {
 		bad("secret, secret_file and secret_dir: only one of them")
 	}
-	if c.Receipt && c.Secret+c.SecretFile+c.SecretDir == "" {
-		bad("receipt: needs secret, secret_file or secret_dir")
+	if err := c.validateLookup(); err != nil {
+		bad("%w", err)
+	}
+	if c.Receipt && c.Secret+c.SecretFile+c.SecretDir+c.SecretURL == "" {
+		bad("receipt: needs secret, secret_file or secret_dir, or secret_url")
 	}
 	if _, err := webhooksig.ParseSecrets(c.Secret); err != nil && c.Secret != "" {
 		bad("secret: %w", err)
@@ -166,13 +188,16 @@ func parseProxy(raw string) (*url.URL, error) {
 // options are those of a configuration file and of a URL's query, by name.
 func (c *Config) options() options.Set {
 	return options.Set{
-		"query":       options.Text(&c.Query),
-		"event_urls":  options.Bool(&c.EventURLs),
-		"secret":      options.Text(&c.Secret),
-		"secret_file": options.Text(&c.SecretFile),
-		"secret_dir":  options.Text(&c.SecretDir),
-		"receipt":     options.Bool(&c.Receipt),
-		"token_file":  options.Text(&c.TokenFile),
+		"query":             options.Text(&c.Query),
+		"event_urls":        options.Bool(&c.EventURLs),
+		"secret":            options.Text(&c.Secret),
+		"secret_file":       options.Text(&c.SecretFile),
+		"secret_dir":        options.Text(&c.SecretDir),
+		"secret_url":        options.Text(&c.SecretURL),
+		"secret_token_file": options.Text(&c.SecretTokenFile),
+		"secret_ca_file":    options.Text(&c.SecretCAFile),
+		"receipt":           options.Bool(&c.Receipt),
+		"token_file":        options.Text(&c.TokenFile),
 		// The private networks that the relay may connect to, such as "10.1.0.0/16, 127.0.0.1", or
 		// true for all of them. Default: none, but loopback for a consumer.
 		"allow_private": c.networks,
@@ -184,6 +209,8 @@ func (c *Config) options() options.Set {
 		// A consumer always adds 500.
 		"reject_statuses":    c.statuses,
 		"suspect_unanswered": options.Bool(&c.SuspectUnanswered),
+		"dead_letter_gone":   options.Bool(&c.DeadLetterGone),
+		"quote_responses":    options.Bool(&c.QuoteResponses),
 		options.Other: func(string) error { // the name may be a secret of the receiver's own query
 			return fmt.Errorf("an option, or a name in the query of the url, that is not one of %s (the option query holds what the receiver wants there)",
 				strings.Join(Options(), ", "))

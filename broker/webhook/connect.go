@@ -29,10 +29,17 @@ type connections struct {
 // client returns what to send with. New authorities in the file get new
 // connections.
 func (cs *connections) client(c *Config) (http.RoundTripper, error) {
+	return cs.trusting(c.TLS.CAFile, func(pool *x509.CertPool) http.RoundTripper {
+		return reconnect.New(func() *http.Transport { return c.transport(pool) }, failedAnswer)
+	})
+}
+
+// trusting returns the transport that create has made for the present content of caFile.
+func (cs *connections) trusting(caFile string, create func(*x509.CertPool) http.RoundTripper) (http.RoundTripper, error) {
 	var roots []byte
-	if c.TLS.CAFile != "" {
+	if caFile != "" {
 		var err error
-		if roots, err = endpoint.TLS(c.TLS).ReadCA(); err != nil {
+		if roots, err = (endpoint.TLS{CAFile: caFile}).ReadCA(); err != nil {
 			return nil, err
 		}
 	}
@@ -42,13 +49,13 @@ func (cs *connections) client(c *Config) (http.RoundTripper, error) {
 		return cs.transport, nil
 	}
 	var pool *x509.CertPool // nil: those of the system
-	if c.TLS.CAFile != "" {
+	if caFile != "" {
 		if pool = endpoint.ParseRoots(roots); pool == nil {
 			return nil, errors.New("tls ca_file: no certificate in it")
 		}
 	}
 	cs.closeIdle()
-	cs.transport, cs.roots = reconnect.New(func() *http.Transport { return c.transport(pool) }, failedAnswer), string(roots)
+	cs.transport, cs.roots = create(pool), string(roots)
 	return cs.transport, nil
 }
 
@@ -59,7 +66,7 @@ func (cs *connections) close() {
 }
 
 func (cs *connections) closeIdle() {
-	if t, ok := cs.transport.(*reconnect.Transport); ok {
+	if t, ok := cs.transport.(interface{ CloseIdleConnections() }); ok {
 		t.CloseIdleConnections()
 	}
 }
@@ -98,6 +105,19 @@ func (c *Config) transport(roots *x509.CertPool) *http.Transport {
 	}
 	t.DialContext = dialer.DialContext
 	return t
+}
+
+// lookupTransport reaches Config.SecretURL, which the operator has chosen.
+func lookupTransport(roots *x509.CertPool) http.RoundTripper {
+	return &http.Transport{
+		Proxy:                  http.ProxyFromEnvironment,
+		DialContext:            (&net.Dialer{Timeout: lookupTimeout}).DialContext,
+		TLSClientConfig:        &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
+		TLSHandshakeTimeout:    lookupTimeout,
+		MaxIdleConnsPerHost:    lookupsAtOnce,
+		IdleConnTimeout:        4 * time.Second,
+		MaxResponseHeaderBytes: 64 << 10,
+	}
 }
 
 // # Which addresses may be connected to

@@ -74,7 +74,7 @@ func TestS91_TheAddressThatIsDialledCounts(t *testing.T) {
 	}
 }
 
-// TestAnswers: 2xx accepts, whatever is behind it; nothing of an answer is shown.
+// TestAnswers: 2xx accepts, whatever is behind it; nothing of an outage's answer is shown.
 func TestAnswers(t *testing.T) {
 	t.Parallel()
 	const whisper = "wh1sper"
@@ -87,7 +87,7 @@ func TestAnswers(t *testing.T) {
 			w.Header().Set("Content-Length", "100")
 			fmt.Fprint(w, whisper)
 		}, true},
-		"refused": {func(w http.ResponseWriter, _ *http.Request) { http.Error(w, whisper, http.StatusUnprocessableEntity) }, false},
+		"refused": {func(w http.ResponseWriter, _ *http.Request) { http.Error(w, whisper, http.StatusForbidden) }, false},
 		"cut off": {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -19,12 +19,12 @@
 //     decode a path before they resolve "..".
 //   - The broker checks the IP address that it dials, not the host name.
 //   - Redirects are never followed. If the URL comes from an event, only the status,
-//     Retry-After and Date of a response are used.
+//     Retry-After and Date of a response are used, unless Config.QuoteResponses is set.
 //
 // # Signatures
 //
 // Each request is signed according to Standard Webhooks when it is sent. A retry has a new
-// timestamp and uses the secrets that the file holds at that time.
+// timestamp and uses the secrets that the file or Config.SecretURL has at that time.
 //
 // Each URL is a separate failure domain; see [Broker.Destination].
 package webhook

@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
@@ -31,9 +32,9 @@ func forwardingFailure(kind error, t *target, answer *http.Response, r *http.Req
 }
 
 // failedStep says what the relay was doing when it got err.
-func failedStep(err error) string {
+func failedStep(err error, topic string) string {
 	if _, ok := errors.AsType[*forwardingError](err); ok {
-		return "forward to the task queue"
+		return fmt.Sprintf("forward to the task queue, topic %q", topic)
 	}
-	return "publish to webhook"
+	return "webhook"
 }

@@ -22,8 +22,8 @@ func TestForwardersCause_ReplacesTheStatusAndKeepsTheKindOfFailure(t *testing.T)
 		"an outage":    {status: 503, cause: "OperationalError: refused", want: forwarded + "OperationalError: refused"},
 		"a refusal":    {status: 500, cause: "ClientError: too long", want: forwarded + "ClientError: too long", rejected: true},
 		"an argument":  {status: 503, cause: "cannot send hunter", want: forwarded + "cannot send ***"},
-		"no cause":     {status: 503, want: `publish to webhook, topic "celery": answered 503`},
-		"another host": {status: 503, cause: "private", destination: "https://other.example.com", want: `publish to webhook, topic "celery": answered 503`},
+		"no cause":     {status: 503, want: `webhook: answered 503`},
+		"another host": {status: 503, cause: "private", destination: "https://other.example.com", want: `webhook: answered 503`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -15,14 +15,16 @@ import (
 type hosts struct {
 	concurrency, rate int
 
-	mu     sync.Mutex
-	byName map[string]*host
+	mu      sync.Mutex
+	byName  map[string]*host
+	pruneAt int // twice the hosts that the last pruning left, so that a burst does not scan them for each new one
 }
 
 type host struct {
 	*slots
-	users int       // calls of enter that have not left
-	next  time.Time // when the next request may be sent
+	users    int       // calls of enter that have not left
+	next     time.Time // when the next request may be sent
+	answered time.Time // when its last answer came
 }
 
 // turn is a request that may be sent.
@@ -40,13 +42,8 @@ var errRate = errors.New("not sent: the host's rate leaves no time for it in thi
 // enter waits until a request may be sent to a URL of a host. If startBy is not zero and
 // passes first, or the relay begins to stop, the error is [relay.ErrNotSent].
 func (hs *hosts) enter(ctx context.Context, name, url string, startBy time.Time) (*turn, error) {
-	ctx, release := relay.UntilStop(ctx)
+	ctx, release := untilStart(ctx, startBy)
 	defer release()
-	if !startBy.IsZero() {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadlineCause(ctx, startBy, relay.ErrNotSent)
-		defer cancel()
-	}
 	if ctx.Err() != nil {
 		return nil, notSent(ctx)
 	}
@@ -66,6 +63,19 @@ func (hs *hosts) enter(ctx context.Context, name, url string, startBy time.Time)
 	}
 	<-ctx.Done() // or the relay would offer the event again at once
 	return nil, notSent(ctx)
+}
+
+// untilStart returns the context of a wait before a request.
+func untilStart(ctx context.Context, startBy time.Time) (context.Context, context.CancelFunc) {
+	ctx, release := relay.UntilStop(ctx)
+	if startBy.IsZero() {
+		return ctx, release
+	}
+	ctx, cancel := context.WithDeadlineCause(ctx, startBy, relay.ErrNotSent)
+	return ctx, func() {
+		cancel()
+		release()
+	}
 }
 
 func notSent(ctx context.Context) error {
@@ -93,11 +103,21 @@ func (t *turn) pausedSince(since time.Time) error {
 	return nil
 }
 
+// connected reports whether the request will probably find an open connection.
+func (t *turn) connected() bool {
+	t.hosts.mu.Lock()
+	defer t.hosts.mu.Unlock()
+	return time.Since(t.host.answered) < connectedFor
+}
+
 // leave ends a turn.
 func (t *turn) leave(how ending) {
 	t.hosts.mu.Lock()
 	defer t.hosts.mu.Unlock()
 	t.host.users--
+	if how == answered {
+		t.host.answered = time.Now()
+	}
 	t.host.release(t.slot, how, time.Now())
 }
 
@@ -106,12 +126,13 @@ func (hs *hosts) ask(name, url string) *turn {
 	defer hs.mu.Unlock()
 	h := hs.byName[name]
 	if h == nil {
-		if len(hs.byName) >= manyHosts {
+		if len(hs.byName) >= max(hs.pruneAt, manyHosts) {
 			for other, idle := range hs.byName {
 				if idle.users == 0 && idle.next.Before(time.Now()) {
 					delete(hs.byName, other)
 				}
 			}
+			hs.pruneAt = 2 * len(hs.byName)
 		}
 		h = &host{slots: newSlots(hs.concurrency)}
 		hs.byName[name] = h

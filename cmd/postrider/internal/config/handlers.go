@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -126,6 +127,9 @@ func (e Endpoint) forHandler(consumer, secret string) (Broker, error) {
 	given, err := b.AllOptions()
 	if err != nil {
 		return b, fmt.Errorf("to: %w", err)
+	}
+	if given["secret_url"] != "" {
+		return b, errors.New("to: secret_url is for a relay's webhooks to customers; give a handler secret or secret_file")
 	}
 	options := map[string]any{}
 	switch scheme := b.scheme(); {

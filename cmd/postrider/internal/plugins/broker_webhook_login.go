@@ -6,6 +6,7 @@ import (
 
 	"github.com/postrider/postrider/broker/webhook"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/input"
 )
 
 // webhookLoginOptions are the options that the command handles itself, so that the root module
@@ -29,12 +30,21 @@ var webhookLoginOptions = []string{
 	"audience",
 	// The resources of the token request (RFC 8707), as a list or separated by spaces or commas.
 	"resource",
-	// Allows a token_url with plain HTTP, which exposes the client secret to the network. Default false.
+	// Allows a token_url or secret_url with plain HTTP, which exposes secrets to the network. Default false.
 	"allow_http_login",
 }
 
 // useWebhookLogin takes the bearer token from a token endpoint, if the options name one.
 func useWebhookLogin(cfg *webhook.Config, login map[string]string) error {
+	if text, given := login["allow_http_login"]; given && cfg.SecretURL != "" {
+		var err error
+		if cfg.AllowHTTPSecretURL, err = input.Bool(text); err != nil {
+			return errors.New("webhook broker: allow_http_login: not true or false")
+		}
+		if len(login) == 1 {
+			return nil
+		}
+	}
 	if len(login) == 0 {
 		return nil
 	}
