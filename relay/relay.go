@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/spec"
 )
@@ -115,6 +116,11 @@ func (r *Relay) Delivered() int64 {
 // defaults filled in. Headers and destinations may contain credentials.
 func (r *Relay) Routes() []Route {
 	return convert[[]Route](r.engine.Routes())
+}
+
+// OperatorRoutes serves Postrider's own web page. What it returns is not stable.
+func (r *Relay) OperatorRoutes(database string) []destination.Route {
+	return r.engine.OperatorRoutes(database)
 }
 
 // Preview shows what the relay would send next, with one result for each database. It

@@ -41,7 +41,7 @@ func (p events) PausesRead(paused []driver.Control) {
 	}
 	p.poller.ReadAgain(cadence.Unblocked)
 	for d := range p.router.Destinations() {
-		if before.Destination(d.BrokerName, d.Name) && !p.pauses.Destination(d) {
+		if before.Destination(d.PauseNames()) && !p.pauses.Destination(d) {
 			p.breaker.EndPause(d)
 			p.dispatcher.Resumes(d)
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
 	"github.com/postrider/postrider/relay/internal/engine/readiness"
@@ -108,6 +109,15 @@ func (t *topology) pump(database string) *pump {
 func continuesAs(d spec.Database, next spec.Database) bool {
 	next.Read = d.Read
 	return routing.Identical(d, next)
+}
+
+// OperatorRoutes implements relay.Relay.OperatorRoutes.
+func (r *Relay) OperatorRoutes(database string) []destination.Route {
+	p := r.topology.Load().pump(database)
+	if p == nil {
+		return nil
+	}
+	return p.plans.Latest().Routes.Destinations(p.outbox, p.cfg.PlainKeys)
 }
 
 // Routes implements relay.Relay.Routes.

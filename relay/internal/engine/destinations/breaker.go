@@ -110,7 +110,7 @@ func (b *Breaker) Decide(d *Destination, r *judge.Result[EventRef], call judge.C
 	d.Outage.Failed(driver.LaneOf(event.Key.Key, event.EventID), call.Now)
 	switch {
 	case v.Paused && !wasOpen:
-		b.pauses.request(d, err)
+		b.pauses.request(d, d.SafeName(b.Redact), err)
 		b.logOutage(d, err, call.Now)
 		fallthrough
 	case v.Paused:

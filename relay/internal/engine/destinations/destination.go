@@ -38,6 +38,7 @@ type Destination struct {
 	lastTopic *Topic // the last topic that was routed to it
 	dynamic   bool
 	private   bool // its name may contain a key
+	names     PauseNames
 	fixed     bool // it is the only destination of a known topic
 	queued    int
 	inTurn    bool // it is in its outlet's line
@@ -75,6 +76,9 @@ func (d *Destination) SafeName(redact mask.Redactor) string {
 	}
 	return d.Name
 }
+
+// PauseNames returns the names under which it can be paused.
+func (d *Destination) PauseNames() PauseNames { return d.names }
 
 // Dynamic reports whether its topic has other destinations too, so that a fetch cannot leave it out.
 func (d *Destination) Dynamic() bool { return d.dynamic }

@@ -28,9 +28,15 @@ type Pauses struct {
 
 	active    PauseSet
 	version   int
-	requested []driver.Control // to be written
+	requested []requestedPause
 	// probeRequests are those in the table, which were obeyed already (internal/operate/wait.go).
 	probeRequests []driver.Control
+}
+
+// requestedPause is one that is to be written. shown is its name for the log.
+type requestedPause struct {
+	driver.Control
+	shown string
 }
 
 // NewPauses returns an empty list. store may be nil.
@@ -49,7 +55,7 @@ func (p *Pauses) Requested() bool { return len(p.requested) > 0 }
 func (p *Pauses) Topic(t *Topic) bool { return p.active.Topic(t.Topic) }
 
 // Destination reports whether a destination is paused.
-func (p *Pauses) Destination(d *Destination) bool { return p.active.Destination(d.BrokerName, d.Name) }
+func (p *Pauses) Destination(d *Destination) bool { return p.active.Destination(d.names) }
 
 // Reset forgets the pauses.
 func (p *Pauses) Reset() { p.active, p.requested, p.version = nil, nil, p.version+1 }
@@ -110,9 +116,10 @@ func (p *Pauses) Deferral(d *Destination, now time.Time) time.Duration {
 }
 
 // request queues a pause of d, if err asks for one.
-func (p *Pauses) request(d *Destination, err error) {
+func (p *Pauses) request(d *Destination, safeName string, err error) {
 	if errclass.WantsPause(err) && d.Name != "" {
-		p.requested = append(p.requested, driver.Control{Kind: "destination", Name: fullName(d.BrokerName, d.Name), By: "relay", Reason: errclass.SafeError(err)})
+		c := driver.Control{Kind: "destination", Name: fullName(d.BrokerName, d.Name), By: "relay", Reason: errclass.SafeError(err)}
+		p.requested = append(p.requested, requestedPause{c, fullName(d.BrokerName, safeName)})
 	}
 }
 
@@ -126,12 +133,12 @@ func (p *Pauses) TakeRequested() (write func(context.Context) error) {
 			return nil
 		}
 		for _, c := range requested {
-			if err := p.store.SetPaused(ctx, c); errors.Is(err, errors.ErrUnsupported) {
+			if err := p.store.SetPaused(ctx, c.Control); errors.Is(err, errors.ErrUnsupported) {
 				return nil
 			} else if err != nil {
 				return err
 			}
-			p.Log.Warn("destination paused until somebody resumes it", "destination", c.Name, "reason", c.Reason,
+			p.Log.Warn("destination paused until somebody resumes it", "destination", c.shown, "reason", c.Reason,
 				"hint", `once it takes events again: "postrider resume --destination NAME"`)
 		}
 		return nil

@@ -3,6 +3,7 @@ package destinations
 import (
 	"slices"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/naming"
@@ -53,12 +54,24 @@ func (s PauseSet) branch(t *routing.Topic, name string) bool {
 	return slices.ContainsFunc(scopes, func(scope string) bool { return s.has(driver.ControlBranch, naming.CopyTopic(scope, name)) })
 }
 
-// Destination reports whether a destination is paused, by its name alone or together with its broker's.
-func (s PauseSet) Destination(broker, name string) bool {
-	if len(s) == 0 || broker == "" {
-		return false
+// Destination reports whether a destination is paused, under any of its names.
+func (s PauseSet) Destination(names PauseNames) bool {
+	return len(s) > 0 && slices.ContainsFunc(names, func(name string) bool { return s.has("destination", name) })
+}
+
+// PauseNames are the names under which one destination can be paused.
+type PauseNames []string
+
+// PauseNamesOf returns each name of a row's destination, alone and together with its broker's.
+func PauseNamesOf(t *routing.Topic, row *driver.Row) (all PauseNames) {
+	if t.Route.Broker == "" {
+		return nil
 	}
-	return s.has("destination", name) || s.has("destination", fullName(broker, name))
+	d := destination.Destination{Stored: t.DestinationName(row), Host: t.DestinationHost(row)}
+	for _, name := range append(d.Aliases(), d.Stored) {
+		all = append(all, name, fullName(t.Route.Broker, name))
+	}
+	return all
 }
 
 func fullName(broker, destination string) string { return broker + "/" + destination }

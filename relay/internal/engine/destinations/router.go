@@ -184,6 +184,7 @@ func (r *Router) Destination(t *Topic, row *driver.Row) *Destination {
 	if d == nil {
 		r.pruneDestinations()
 		d = &Destination{ID: id, Name: name, Branch: t.Branch, BrokerName: rt.Broker, Outlet: r.outlet(id, rt)}
+		d.names = PauseNamesOf(t.Topic, row)
 		r.destinations[id] = d
 	}
 	d.lastTopic = t
@@ -338,7 +339,7 @@ func (r *Router) HasDestination(name string) bool {
 		return broker != "" && (destination == name || fullName(broker, destination) == name)
 	}
 	for _, d := range r.destinations {
-		if named(d.BrokerName, d.Name) {
+		if slices.Contains(d.names, name) {
 			return true
 		}
 	}

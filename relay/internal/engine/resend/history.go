@@ -11,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/naming"
@@ -109,7 +110,7 @@ func (p *resendRun) send(ctx context.Context, t *routing.Topic, row driver.Row) 
 	if p.skips(t, row.Key) {
 		return nil
 	}
-	way := &path{t, t.DestinationName(&row)}
+	way := &path{t, destinations.PauseNamesOf(t, &row)}
 	err := p.group.pauses.begin(way)
 	if errors.Is(err, errRepeatPaused) {
 		p.postpone(row.Key)

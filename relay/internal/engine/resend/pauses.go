@@ -23,11 +23,11 @@ type Pauses struct {
 // path is where a repetition sends an event.
 type path struct {
 	topic       *routing.Topic
-	destination string
+	destination destinations.PauseNames
 }
 
 func (p *path) pausedBy(s destinations.PauseSet) bool {
-	return s.Topic(p.topic) || s.Destination(p.topic.Route.Broker, p.destination)
+	return s.Topic(p.topic) || s.Destination(p.destination)
 }
 
 var (

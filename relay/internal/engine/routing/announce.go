@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/naming"
@@ -43,6 +44,37 @@ func (t Table) AnnouncedNames(o Outbox) (all []selfreport.RouteNames) {
 		all = append(all, names)
 	}
 	return selfreport.FirstNames(all)
+}
+
+// Destinations returns the routes and their branches as operators' commands compute destinations from them.
+func (t Table) Destinations(o Outbox, plainKeys bool) (all []destination.Route) {
+	for _, r := range t {
+		if !o.uses(r) {
+			continue
+		}
+		exits := r.BranchRoutes
+		if len(exits) == 0 {
+			exits = []*Route{r}
+		}
+		for _, x := range exits {
+			route := destination.Route{Topic: r.Topic, Schema: r.Schema, Database: o.Database, Branches: append([]string{x.Rule.Name}, x.Given.Formerly...)}
+			if Sends(x.Given) {
+				route.Broker, route.Headers, route.Template, route.PlainKeys = x.Broker, x.Headers, x.Address, plainKeys
+				route.Adapter = func() any { return x.Adapter }
+				_, route.Webhook = x.Adapter.(destination.Hoster)
+			}
+			all = append(all, route)
+		}
+	}
+	return all
+}
+
+// AnnouncedAddresses is Destinations for the commands that have no routes of their own.
+func (t Table) AnnouncedAddresses(o Outbox, plainKeys bool) (all []selfreport.Address) {
+	for _, route := range t.Destinations(o, plainKeys) {
+		all = append(all, route.Announce())
+	}
+	return selfreport.FirstAddresses(all)
 }
 
 // placeOf returns where a route sends. One with branches or drop has no single kind, and its

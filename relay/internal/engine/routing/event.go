@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/mask"
@@ -46,10 +47,24 @@ func (t *Topic) DestinationName(row *driver.Row) string {
 	if !ok {
 		return ""
 	}
+	return broker.Destination(t.addressed(row))
+}
+
+// DestinationHost returns the host of a row's destination, if that is a URL.
+func (t *Topic) DestinationHost(row *driver.Row) string {
+	broker, ok := t.Route.Adapter.(destination.Hoster)
+	if !ok {
+		return ""
+	}
+	return broker.DestinationHost(t.addressed(row))
+}
+
+// addressed returns the fields of an event on which its destination depends.
+func (t *Topic) addressed(row *driver.Row) driver.Event {
 	src := t.source(t.Route, row)
 	// An address that cannot be made fails the event when it is sent.
 	address, _ := t.Route.Address.Expand(&src, t.Route.Escaper)
-	return broker.Destination(driver.Event{Destination: address, Topic: t.Written, Key: row.Key.Key})
+	return driver.Event{Destination: address, Topic: t.Written, Key: row.Key.Key}
 }
 
 func (t *Topic) event(r *Route, row *driver.Row) (driver.Event, error) {
