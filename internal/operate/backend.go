@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -75,6 +76,12 @@ type Search struct {
 	Newest bool `json:",omitempty"`
 	// Except lists the kinds of events that a page may leave out.
 	Except []Kind `json:",omitempty"`
+	// Headers asks for [Event.RawHeaders]. A backend may ignore that, at the price of a query for each event.
+	Headers bool `json:",omitempty"`
+
+	// located says that each event needs its destination, and shown that those with a URL should have it.
+	located, shown bool
+	blocked        bool // only blocked events are wanted
 }
 
 // Finder is an optional interface of an [EventReader] that speeds up "why". Without it, the
@@ -120,6 +127,8 @@ type EventStatus struct {
 	CauseClass string `json:"cause_class,omitempty"`
 	// EndedSeconds is how long ago it was delivered or died.
 	EndedSeconds float64 `json:"ended_seconds,omitempty"`
+	// Destination is not set by a [Finder].
+	Destination destination.Destination `json:"destination,omitzero"`
 
 	Place int64  `json:"-"` // in the order of its key
 	UUID  string `json:"-"` // EventID, or what stands for it where that is no uuid

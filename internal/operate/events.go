@@ -9,8 +9,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -28,6 +30,8 @@ const (
 	Delivered State = "delivered"
 	Dropped   State = "dropped"
 	Dead      State = "dead"
+	// Blocked is only for searches. It finds the held events that wait for an operator.
+	Blocked State = "blocked"
 )
 
 // Event is what is known of an event but its payload and headers.
@@ -55,8 +59,12 @@ type Event struct {
 	Bytes      int64     `json:"payload_bytes"`
 	// Omitted says that payload and headers were erased, or not kept (history: head).
 	Omitted bool `json:"payload_omitted,omitempty"`
+	// Destination is set where it was asked for, and in lists where it may be a URL.
+	Destination destination.Destination `json:"destination,omitzero"`
 
-	Ref Ref `json:"-"`
+	// RawHeaders is a JSON object if the backend has followed [Search.Headers]. No caller of a [Reader] gets it.
+	RawHeaders string `json:"-"`
+	Ref        Ref    `json:"-"`
 	// Place orders the events of a key; those of one place are ordered by id.
 	Place int64 `json:"-"`
 	// SchemaVersion is 0 if the event has none.
@@ -117,6 +125,9 @@ type Reader struct {
 	// hub and configured are the arguments of [Outbox.Configure].
 	hub        string
 	configured []selfreport.RouteNames
+	// routes and showsDestinations are set by [Outbox.UseRoutes].
+	routes            []destination.Route
+	showsDestinations bool
 }
 
 // Now is the database's clock, from which "an hour ago" counts.
@@ -162,9 +173,9 @@ func (r Reader) Events(ctx context.Context, state State, f Filter, cursor string
 
 // listSearch checks the arguments of a list and returns the search for its first page.
 func listSearch(state State, f Filter, cursor string, limit int) (Search, error) {
-	s := Search{State: state, Filter: f, Limit: limit + 1}
-	if !slices.Contains([]State{Pending, Held, Scheduled, Delivered, Dead}, state) {
-		return s, Refuse("there are pending, held, scheduled, delivered and dead", "no state is called %q", state)
+	s := Search{State: state, Filter: f, Limit: limit + 1, shown: true}
+	if !slices.Contains([]State{Pending, Held, Scheduled, Delivered, Dead}, state.stored()) {
+		return s, Refuse("there are pending, held, blocked, scheduled, delivered and dead", "no state is called %q", state)
 	}
 	if err := errors.Join(f.validate(), checkLimit(limit)); err != nil {
 		return s, err
@@ -172,7 +183,7 @@ func listSearch(state State, f Filter, cursor string, limit int) (Search, error)
 	if cursor != "" {
 		s.After = new(Ref)
 		text, err := base64.RawURLEncoding.DecodeString(cursor)
-		if err != nil || json.Unmarshal(text, s.After) != nil || !state.includes(s.After.State) {
+		if err != nil || json.Unmarshal(text, s.After) != nil || !state.stored().includes(s.After.State) {
 			return s, Refuse("pass what the page before printed", "not a cursor of %s events", state)
 		}
 	}
@@ -180,6 +191,14 @@ func listSearch(state State, f Filter, cursor string, limit int) (Search, error)
 }
 
 func (r Ref) cursor() string { return base64.RawURLEncoding.EncodeToString([]byte(r.encode())) }
+
+// stored returns the state that such events have.
+func (s State) stored() State {
+	if s == Blocked {
+		return Held
+	}
+	return s
+}
 
 func (s State) includes(other State) bool {
 	return s == other || s == Pending && other == Held || s == Delivered && other == Dropped
@@ -191,13 +210,28 @@ func (r Reader) walk(ctx context.Context, s Search, visit func(Event) bool) (err
 	if s.Now, err = r.Now(ctx); err != nil {
 		return err
 	}
+	if s.State == Blocked {
+		s.State, s.Heads, s.blocked = Held, true, true
+	}
+	s.located = s.located || s.Destination != ""
+	directory := r.directoryFor(ctx, s)
+	s.Headers = directory != nil
 	for {
 		page, err := r.page(ctx, s)
 		if err != nil {
 			return fmt.Errorf("%s events: %w", s.State, err)
 		}
 		for _, e := range page {
-			if s.State.includes(e.State) && s.selects(e) && !visit(e) {
+			if !s.wants(e) {
+				continue
+			}
+			if s.located || directory != nil && directory.mayBeURL(e.Topic, e.Branch) {
+				if err := r.locate(ctx, directory, &e); err != nil {
+					return err
+				}
+			}
+			e.RawHeaders = ""
+			if s.selectsDestination(e) && !visit(e) {
 				return nil
 			}
 		}
@@ -206,6 +240,14 @@ func (r Reader) walk(ctx context.Context, s Search, visit func(Event) bool) (err
 		}
 		s.After, s.Limit = &page[len(page)-1].Ref, min(2*s.Limit, pageRows)
 	}
+}
+
+// wants checks all of a search but the destination.
+func (s Search) wants(e Event) bool {
+	if s.blocked && e.Held != relay.HeldBlocked {
+		return false
+	}
+	return s.State.includes(e.State) && s.selectsRow(e)
 }
 
 // Earliest and Latest bound the times that RFC 3339, and so JSON, can express. Databases
@@ -226,6 +268,9 @@ func Expressible(t time.Time) time.Time {
 // page is [EventReader.Page] as operators see it: with branches and dropped events told apart, and
 // without the times that are not expressible, which an adopted table may return.
 func (r Reader) page(ctx context.Context, s Search) ([]Event, error) {
+	if strings.Contains(s.Type, "*") { // a backend compares whole types
+		s.Type = ""
+	}
 	events, err := r.backend.Events().Page(ctx, s)
 	for i := range events {
 		e := &events[i]
@@ -296,7 +341,7 @@ func (r Reader) NewestEvents(ctx context.Context, state State, f Filter, cursor 
 	if err != nil {
 		return Listing{}, err
 	}
-	s.Newest = true
+	s.Newest, s.located = true, f.Destination != ""
 	bounded := state == Delivered && !f.Named()
 	if bounded {
 		// The database gets only the conditions that an index serves. With any other it
@@ -327,7 +372,7 @@ func (r Reader) NewestEvents(ctx context.Context, state State, f Filter, cursor 
 // heads of closed keys. more says that there may be others.
 func (r Reader) FailedEvents(ctx context.Context, limit int) (events []Event, more bool, err error) {
 	read := 0
-	err = r.walk(ctx, Search{State: Held, Heads: true, Limit: limit + 1}, func(e Event) bool {
+	err = r.walk(ctx, Search{State: Held, Heads: true, Limit: limit + 1, shown: true}, func(e Event) bool {
 		read++
 		if more = len(events) == limit || read > pageRows; !more && Skip.takes(e, false) {
 			events = append(events, e)
@@ -367,6 +412,7 @@ const mostTexts = 5
 // Causes groups the newest dead letters, up to limit of them, the largest group first.
 // more says that there are others.
 func (r Reader) Causes(ctx context.Context, limit int) (causes []Cause, more bool, err error) {
+	r.showsDestinations = false
 	page, err := r.NewestEvents(ctx, Dead, Filter{}, "", limit)
 	classes := map[[2]string][]Cause{}
 	for _, e := range slices.Backward(page.Events) {

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -30,8 +31,12 @@ type Filter struct {
 	// Topic is a pattern, in which * is any text.
 	Topic string
 	// Branch selects only the copies for that branch.
-	Branch    string `json:",omitempty"`
-	Key, Type string
+	Branch string `json:",omitempty"`
+	Key    string
+	// Type is a pattern too.
+	Type string
+	// Destination is a name, a URL or a host: see [destination.Destination.Is].
+	Destination string `json:",omitempty"`
 	// Cause is the class of a dead letter, or a part of the last error.
 	Cause string
 	// Since, which is included, and Until, which is not, bound [Event.At].
@@ -87,6 +92,9 @@ func (f Filter) ExactTopic() string {
 	return f.Topic
 }
 
+// maxURLBytes is the longest URL that common servers accept.
+const maxURLBytes = 8 << 10
+
 // mostIDs keeps statements and the audit's lines short.
 const mostIDs = 1000
 
@@ -107,7 +115,8 @@ func (f Filter) validate() error {
 		}
 	}
 	return errors.Join(checkText("topic", f.Topic, 255), checkText("branch", f.Branch, 255),
-		checkText("key", f.Key, 1024), checkText("type", f.Type, 1024), checkText("cause", f.Cause, 1000))
+		checkText("key", f.Key, 1024), checkText("type", f.Type, 1024), checkText("cause", f.Cause, 1000),
+		checkText("destination", f.Destination, maxURLBytes))
 }
 
 func checkText(what, text string, limit int) error {
@@ -138,7 +147,14 @@ func errTime(text string) error {
 
 // selects is the one meaning of a filter. What tables put into their queries only saves
 // reading.
-func (f Filter) selects(e Event) bool {
+func (f Filter) selects(e Event) bool { return f.selectsRow(e) && f.selectsDestination(e) }
+
+func (f Filter) selectsDestination(e Event) bool {
+	return f.Destination == "" || e.Destination.Is(f.Destination)
+}
+
+// selectsRow checks what the row itself tells.
+func (f Filter) selectsRow(e Event) bool {
 	row, err := strconv.ParseInt(e.Row, 10, 64)
 	numbered := err == nil
 	return (!f.Named() || slices.Contains(f.EventIDs, e.Ref.EventID) || numbered && f.namesRow(row, e.Identity) ||
@@ -148,7 +164,7 @@ func (f Filter) selects(e Event) bool {
 		(f.Topic == "" || relay.MatchTopic(f.Topic, e.Topic)) &&
 		(f.Branch == "" || f.Branch == e.Branch) &&
 		(f.Key == "" || f.Key == e.Key) &&
-		(f.Type == "" || f.Type == e.Type) &&
+		(f.Type == "" || relay.MatchTopic(f.Type, e.Type)) &&
 		f.selectsCause(e) &&
 		(f.Since.IsZero() || !e.At.Before(f.Since)) &&
 		(f.Until.IsZero() || !e.At.IsZero() && e.At.Before(f.Until))
@@ -189,6 +205,7 @@ func (f Filter) String() string {
 	add(f.Branch != "", "branch=%q", f.Branch)
 	add(f.Key != "", "key=%s", relay.HashKey(f.Key))
 	add(f.Type != "", "type=%q", f.Type)
+	add(f.Destination != "", "destination=%q", destination.Printable(f.Destination))
 	add(f.Cause != "", "cause=%q", f.Cause)
 	add(!f.Since.IsZero(), "since=%s", f.Since.UTC().Format(time.RFC3339Nano))
 	add(!f.Until.IsZero(), "until=%s", f.Until.UTC().Format(time.RFC3339Nano))

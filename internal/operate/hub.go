@@ -23,12 +23,13 @@ func CheckResumed(ctx context.Context, o Outbox, hub string, t Target) error {
 	if hub == "" || hub == o.Backend.Traits().Schema {
 		return nil
 	}
+	shown := Printable(t)
 	controls, err := o.Backend.InSchema(hub).Monitor().Controls(ctx)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%s may still be paused for all schemas, in the hub %q: %w", t, hub, err)
-	case slices.ContainsFunc(Pauses(controls), func(p relay.Control) bool { return TargetOf(p) == t }):
-		return relay.Hint(fmt.Errorf("%s is still paused for all schemas", t), "resume it in the hub: --schema "+hub)
+		return fmt.Errorf("%s may still be paused for all schemas, in the hub %q: %w", shown, hub, err)
+	case slices.ContainsFunc(Pauses(controls), func(p relay.Control) bool { return t.means(TargetOf(p)) }):
+		return relay.Hint(fmt.Errorf("%s is still paused for all schemas", shown), "resume it in the hub: --schema "+hub)
 	}
 	return nil
 }

@@ -78,7 +78,7 @@ func (t Target) Validate() error {
 	case t.Kind != "destination" && marked != "":
 		return Refuse("name the topic with --topic, and its branch with --branch", "the name of the topic has the mark of a copy")
 	}
-	return checkText(t.Kind, t.StoredName(), 1024)
+	return checkText(t.Kind, Printable(t).StoredName(), 1024)
 }
 
 // Pauses returns the controls that pause something for the current release.

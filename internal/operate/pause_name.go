@@ -35,7 +35,7 @@ func (n NameCheck) Warning(ctx context.Context, t Target) string {
 		return fmt.Sprintf("no route names the topic %q, and no event of it was found, so check the name", t.Name)
 	case t.Kind == "destination" && n.Confirmed && n.lacksDestination(ctx, t.Name):
 		return fmt.Sprintf("no relay reports a destination named %q, so this pause may hold nothing. "+
-			`The name can differ from a route's "destination": on NATS, MQTT and Redis it is the topic. To be sure, pause the topic or the branch`, t.Name)
+			`The name can differ from a route's "destination": on NATS, MQTT and Redis it is the topic. To be sure, pause the topic or the branch`, n.Outbox.Directory(ctx).ShownName(t.Name))
 	case t.Branch != "" && n.lacksBranch(ctx, t):
 		return fmt.Sprintf("no route in use is known to have %s, so this pause may hold no new event. Pause the topic, or the branch that gets its events now", t)
 	}

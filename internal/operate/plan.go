@@ -195,12 +195,14 @@ func (p *Plan) validate() error {
 	switch a, f := p.Action, p.filter; {
 	case sources[a] == nil:
 		return UnknownAction(a)
-	case f.Only != "" && !slices.ContainsFunc(sources[a], func(s State) bool { return s.includes(f.Only) }):
+	case f.Only != "" && !slices.ContainsFunc(sources[a], func(s State) bool { return s.includes(f.Only.stored()) }):
 		return Refuse("cancel takes pending, held or scheduled, and the other actions need no state", "%s does not apply to the state %q", a, f.Only)
 	case a == Skip && f.Key == "" && !f.Named():
 		return Refuse(`"postrider events --state held" lists what can be skipped`, "skip needs --key or --id")
 	case a == Erase && !f.Named():
 		return Refuse("name the event with --id", "payloads are erased one by one")
+	case a == Prune && f.Destination != "": // an earlier release that continues it would ignore the destination
+		return Refuse("select by --key or --topic", "prune takes no destination")
 	case a == Prune && f.Until.IsZero():
 		return Refuse("for example --until 720h for what was delivered over 30 days ago", "prune needs --until or --id")
 	case a == Prune && f.Until.After(p.at):

@@ -134,7 +134,7 @@ func (r Reader) Locate(ctx context.Context, id, branch string, seen time.Time) (
 		searches = append(searches, Search{State: state, Filter: named})
 	}
 	for _, s := range append(searches, Search{State: Delivered, Filter: later}) {
-		s.Limit = 1
+		s.Limit, s.shown = 1, true
 		err := r.walkKept(ctx, s, func(first Event) bool {
 			e, found = first, true
 			return false

@@ -32,16 +32,18 @@ type home struct {
 	// at is the field of [operate.Event.At], with which the collection's order begins. The outbox
 	// has none, and is ordered by seq alone.
 	at string
+	// headers says that read returns them even without the rest of the content.
+	headers bool
 }
 
 func homeOf(db *mongobase.DB, s operate.State) home {
 	switch s {
 	case operate.Delivered:
-		return home{db.Delivered, s, "delivered_at"}
+		return home{Collection: db.Delivered, state: s, at: "delivered_at"}
 	case operate.Dead:
-		return home{db.Dead, s, "died_at"}
+		return home{Collection: db.Dead, state: s, at: "died_at"}
 	}
-	return home{db.Outbox, operate.Pending, ""}
+	return home{Collection: db.Outbox, state: operate.Pending}
 }
 
 // stored is an event as operators see it, with its document.
@@ -63,6 +65,9 @@ func (h home) read(ctx context.Context, now time.Time, whole bool, stages ...bso
 		fields := bounded("seq", "event_id", "generation", "topic", "key", "type", "created_at", "queued_at", "available_at", "scheduled",
 			"held", "retry_at", "attempts", "last_error", "delivered_at", "died_at", "cause_class", "cause", "schema_version", payloadBytes)
 		fields["headers"] = bson.M{"$cond": bson.A{bson.M{"$eq": bson.A{"$headers", mongobase.OmittedHeaders}}, "$headers", "$$REMOVE"}}
+		if h.headers {
+			fields["headers"] = "$headers"
+		}
 		stages = append(stages, bson.M{"$project": fields})
 	}
 	cursor, err := h.Aggregate(ctx, stages)
@@ -112,6 +117,7 @@ func (h home) describe(doc bson.Raw, now time.Time) stored {
 func (r eventReader) Page(ctx context.Context, s operate.Search) ([]operate.Event, error) {
 	return with(ctx, r.source, "read a page", func(db *mongobase.DB) ([]operate.Event, error) {
 		h, direction := homeOf(db, s.State), 1
+		h.headers = s.Headers
 		if s.Newest {
 			direction = -1
 		}
@@ -123,6 +129,10 @@ func (r eventReader) Page(ctx context.Context, s operate.Search) ([]operate.Even
 		page := make([]operate.Event, len(found))
 		for i := range found {
 			page[i] = found[i].Event
+			if s.Headers {
+				text, _ := json.Marshal(found[i].row.Headers) // texts cannot fail
+				page[i].RawHeaders = string(text)
+			}
 		}
 		return page, err
 	})

@@ -91,14 +91,18 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 	}
 	if s.BlockedKeys > 0 {
 		all = append(all, Concern{
-			Kind: "stuck", Text: counted(s.BlockedKeys, "key is", "keys are") + " blocked by a failed event", State: "held",
+			Kind: "stuck", Text: counted(s.BlockedKeys, "key is", "keys are") + " blocked by a failed event", State: "held", Held: string(relay.HeldBlocked),
 			Hint: "Fix the cause and retry the failed event, or skip it to release the later events of its key.",
 		})
 	} else if s.HeldEvents > 0 {
-		all = append(all, Concern{
+		c := Concern{
 			Kind: "note", Text: counted(s.HeldEvents, "event is", "events are") + " held for a retry", State: "held",
 			Hint: "The relay retries automatically. If the events stay held, check the cause.",
-		})
+		}
+		if len(s.Pauses) > 0 {
+			c.Hint = "The relay retries those that no pause holds. If the events stay held, check the cause."
+		}
+		all = append(all, c)
 	}
 	const longest = 9e9 // seconds; an absurd date must not overflow into calm
 	if age := time.Duration(min(s.OldestPendingSeconds, longest) * float64(time.Second)); age >= late && len(s.Topics) > 0 {
@@ -122,8 +126,12 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 func (s *Status) pauses() (all []Concern) {
 	const waits = "Its events wait until it is resumed."
 	for _, p := range s.Pauses {
-		text := fmt.Sprintf("The %s was paused by %s", p.Target(), cmp.Or(p.By, "an operator")) + inSchema(p.Schema)
-		all = append(all, Concern{Kind: "paused", Text: text, Cause: p.Reason, Hint: waits, Pause: &p})
+		text := fmt.Sprintf("The %s was paused by %s", DescribeTarget(p.Target(), p.Host), cmp.Or(p.By, "an operator")) + inSchema(p.Schema)
+		c := Concern{Kind: "paused", Text: text, Cause: p.Reason, Hint: waits, Pause: &p}
+		if p.Host != "" {
+			c.Destination, c.Hint = p.Name, "Its events wait until it is resumed, and do not expire."
+		}
+		all = append(all, c)
 	}
 	if len(s.Pauses) == 0 { // without the tables, only the relay tells
 		for _, name := range s.Paused {
@@ -131,6 +139,14 @@ func (s *Status) pauses() (all []Concern) {
 		}
 	}
 	return all
+}
+
+// DescribeTarget names what is paused, with the host of a URL if that is known.
+func DescribeTarget(t operate.Target, host string) string {
+	if host == "" {
+		return t.String()
+	}
+	return t.Kind + " " + withHost(t.Name, host)
 }
 
 func counted(n int64, one, many string) string {

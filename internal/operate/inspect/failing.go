@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 )
 
@@ -13,13 +14,13 @@ type failingDestinations []failingDestination
 
 type failingDestination struct {
 	selfreport.Failing
-	database string
+	database, host string
 }
 
 // maxFailing is how many of them get a concern of their own.
 const maxFailing = 5
 
-func (all *failingDestinations) add(database string, f selfreport.Failing) {
+func (all *failingDestinations) add(database string, f selfreport.Failing, host string) {
 	for i := range *all {
 		if sum := &(*all)[i]; sum.database == database && sum.Broker == f.Broker && sum.Name == f.Name && sum.Branch == f.Branch {
 			sum.Events += f.Events
@@ -29,7 +30,7 @@ func (all *failingDestinations) add(database string, f selfreport.Failing) {
 			return
 		}
 	}
-	*all = append(*all, failingDestination{f, database})
+	*all = append(*all, failingDestination{f, database, host})
 }
 
 // concerns are notes, because events that wait too long are a concern of their own.
@@ -49,7 +50,7 @@ func (all *failingDestinations) concerns() (concerns []Concern) {
 func (f failingDestination) concern() Concern {
 	subject := fmt.Sprintf("Broker %q", f.Broker)
 	if f.Name != "" {
-		subject = fmt.Sprintf("Destination %q of broker %q", f.Name, f.Broker)
+		subject = fmt.Sprintf("Destination %s of broker %q", withHost(f.Name, f.host), f.Broker)
 	}
 	if f.Branch != "" {
 		subject += fmt.Sprintf(" in branch %q", f.Branch)
@@ -59,6 +60,9 @@ func (f failingDestination) concern() Concern {
 		share = fmt.Sprintf("%.0f%%", percent)
 	}
 	c := Concern{Kind: "note", Database: f.database, Cause: f.Cause, State: "held", Branch: f.Branch}
+	if f.host != "" {
+		c.Destination = destination.Join(f.Broker, f.Name)
+	}
 	conclusion := "no event has been shown to be at fault"
 	c.Hint = "The failed events are retried without using attempts, and only their keys wait."
 	switch {

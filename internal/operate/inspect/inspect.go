@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
@@ -22,6 +23,8 @@ type Outbox struct {
 	Hub string
 	// Lease is the relays' lease time. Without it no relay counts as silent.
 	Lease time.Duration
+	// Routes are the caller's, from which the destinations of events follow. There may be none.
+	Routes []destination.Route
 }
 
 // Tenant returns one schema of a pattern, without the pauses of its hub.
@@ -62,6 +65,11 @@ type Status struct {
 	Relays []Relay     `json:"relays"`
 	Lanes  []LaneGroup `json:"lanes"`
 	Paused []string    `json:"paused,omitempty"`
+	// Destinations are the first URLs that have trouble, and MoreDestinations counts the others.
+	// DestinationsPartial says that some events or outages were not seen, so that there may be more.
+	Destinations        []Endpoint `json:"destinations,omitempty"`
+	MoreDestinations    int        `json:"more_destinations,omitempty"`
+	DestinationsPartial bool       `json:"destinations_partial,omitempty"`
 	// UnownedLanes counts the lanes that stay without an owner while relays run.
 	UnownedLanes int `json:"unowned_lanes,omitempty"`
 	// SchemaTroubles are those of a pattern of schemas.
@@ -93,6 +101,7 @@ type Status struct {
 
 	only  string              // the branch of [Status.Narrow]
 	whole []relay.TopicReport // Topics before that
+	hosts map[string]string   // by the name of a destination
 }
 
 // AllLosses returns Losses, and the tables whose rows do not reach the outbox.
@@ -111,6 +120,8 @@ type Pause struct {
 	Branch string `json:"branch,omitempty"`
 	By     string `json:"by"`
 	Reason string `json:"reason"`
+	// Host is that of a paused URL, if it has undelivered events.
+	Host string `json:"host,omitempty"`
 }
 
 // Target returns what is paused.
@@ -122,7 +133,7 @@ func (p Pause) Target() operate.Target {
 func (s *Status) AddPauses(schema string, paused []relay.Control) {
 	for _, c := range paused {
 		t := operate.TargetOf(c)
-		s.Pauses = append(s.Pauses, Pause{schema, t.Kind, t.Name, t.Branch, c.By, c.Reason})
+		s.Pauses = append(s.Pauses, Pause{Schema: schema, Kind: t.Kind, Name: t.Name, Branch: t.Branch, By: c.By, Reason: c.Reason})
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/stored/selfreport"
@@ -18,6 +19,7 @@ type outage struct {
 	selfreport.Outage
 	database string
 	partial  bool
+	host     string
 }
 
 // current removes from a report the topics that have no pending event. A relay cannot see that
@@ -31,7 +33,7 @@ func (s *Status) current(r selfreport.Report) selfreport.Report {
 	now := selfreport.Report{Partial: r.Partial, NoRoute: slices.DeleteFunc(slices.Clone(r.NoRoute), empty)}
 	for _, o := range r.Outages {
 		topics := o.AllTopics()
-		o.Topics, o.Keys = slices.DeleteFunc(topics, empty), nil
+		o.Topics = slices.DeleteFunc(topics, empty) // Keys stays, and tells that a topic has other destinations
 		if len(o.Topics) > 0 || s.PendingEvents > 0 && (len(topics) == 0 || r.Partial) {
 			now.Outages = append(now.Outages, o)
 		}
@@ -40,6 +42,14 @@ func (s *Status) current(r selfreport.Report) selfreport.Report {
 		now.Failing = slices.DeleteFunc(slices.Clone(r.Failing), func(f selfreport.Failing) bool { return s.only != "" && f.Branch != s.only })
 	}
 	return now
+}
+
+// withoutPaused leaves out the outages of paused destinations, because those will not be probed.
+func (s *Status) withoutPaused(outages []selfreport.Outage) []selfreport.Outage {
+	paused := s.pausedNames("")
+	return slices.DeleteFunc(outages, func(o selfreport.Outage) bool {
+		return o.Destination != "" && paused.hold(destination.Destination{Broker: o.Broker, Name: o.Destination, Stored: o.Destination, Host: s.hosts[o.Destination]})
+	})
 }
 
 // brokersDown returns one concern for each broker.
@@ -65,7 +75,7 @@ func askedWait(subject string, o selfreport.Outage) string {
 
 // downReason explains that an event waits for an outage which a relay reports.
 func downReason(e Event, o selfreport.Outage, instance string) Reason {
-	text := fmt.Sprintf("destination %q of broker %q has been down for %s", o.Destination, o.Broker, length(float64(o.Seconds)))
+	text := fmt.Sprintf("destination %s of broker %q has been down for %s", withHost(o.Destination, e.Destination.Host), o.Broker, length(float64(o.Seconds)))
 	hint := cmp.Or(o.Hint, "fix the problem at the broker")
 	if o.Asked {
 		text += askedWait("it", o)
@@ -115,6 +125,7 @@ func brokerDown(outages []outage) Concern {
 	destinations, topics := map[string]bool{}, map[string]bool{}
 	for _, o := range outages {
 		destinations[o.Destination] = true
+		c.Shared = c.Shared || len(o.Keys) > 0
 		for _, topic := range o.Topics {
 			topics[topic] = true
 		}
@@ -130,7 +141,7 @@ func brokerDown(outages []outage) Concern {
 			c.Text = "At least " + c.Text
 		}
 	case first.Destination != "":
-		c.Text = fmt.Sprintf("Destination %q of broker %q has been down for %s", first.Destination, first.Broker, since)
+		c.Text = fmt.Sprintf("Destination %s of broker %q has been down for %s", withHost(first.Destination, first.host), first.Broker, since)
 	default:
 		c.Text = fmt.Sprintf("Broker %q has been down for %s", first.Broker, since)
 	}
@@ -138,9 +149,12 @@ func brokerDown(outages []outage) Concern {
 	if c.RetryInSeconds = longest.RetrySeconds; longest.Asked {
 		subject := "it"
 		if len(destinations) > 1 {
-			subject = fmt.Sprintf("%q", longest.Destination)
+			subject = withHost(longest.Destination, longest.host)
 		}
 		c.Text, c.Resume = c.Text+askedWait(subject, longest.Outage), longest.FullName()
+	}
+	if len(destinations) == 1 && (c.Shared || first.host != "") && c.Database != "" {
+		c.State, c.Destination = "pending", first.FullName()
 	}
 	if len(topics) == 1 && len(first.Topics) == 1 && c.Database != "" {
 		c.State = "pending"

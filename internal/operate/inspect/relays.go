@@ -221,6 +221,9 @@ func reportedReasons(e Event, relays []Relay, owner string) (reasons []Reason) {
 			add(noRoute(e))
 		}
 		own := slices.IndexFunc(r.report.Outages, func(o selfreport.Outage) bool {
+			if d := e.Destination; d.Host != "" {
+				return d.Is(o.FullName())
+			}
 			return slices.Contains(o.Topics, storedTopic(e)) || slices.Contains(o.Keys[storedTopic(e)], relay.HashKey(cmp.Or(e.Key, e.UUID)))
 		})
 		if own >= 0 {

@@ -3,6 +3,7 @@ package inspect
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -31,6 +32,11 @@ type Concern struct {
 	State  string `json:"state,omitempty"`
 	Topic  string `json:"topic,omitempty"`
 	Branch string `json:"branch,omitempty"`
+	// Held narrows State to blocked events, and Destination to one of the destinations of a topic.
+	Held        string `json:"held,omitempty"`
+	Destination string `json:"destination,omitempty"`
+	// Shared says that the topic also has events for destinations that work.
+	Shared bool `json:"-"`
 	// Pause is what a resume would end.
 	Pause *Pause `json:"pause,omitempty"`
 	// Broker is the one that is down, and Role the database role that lacks a privilege.
@@ -59,6 +65,7 @@ type Assessment struct {
 	concerns []Concern
 	outages  []outage
 	failing  failingDestinations
+	hosts    map[string]string // by the name of a destination
 }
 
 // Add adds concerns that only the caller knows. database is "" for those about no database.
@@ -72,6 +79,10 @@ func (a *Assessment) Add(database string, concerns ...Concern) {
 
 // AddStatus adds what a database's tables say, with the reports of its relays.
 func (a *Assessment) AddStatus(s *Status) {
+	if a.hosts == nil {
+		a.hosts = map[string]string{}
+	}
+	maps.Copy(a.hosts, s.hosts)
 	a.Add(s.Name, slices.Concat(s.unserved(), s.Unassigned(), s.standbys(), s.drains(a.LateAfter), s.waiting(a.LateAfter), s.pauses(), s.fullIntake(a.LateAfter), s.atSource(), s.rewinds())...)
 	a.AddReport(s.Name, selfreport.Report{NoRoute: s.unrouted()})
 	for _, r := range s.Relays {
@@ -88,6 +99,7 @@ func (a *Assessment) AddStatus(s *Status) {
 				Hint: "It could not send an event there. Its log has the cause.",
 			})
 		}
+		report.Outages = s.withoutPaused(report.Outages)
 		switch {
 		case r.expired:
 		case r.delivers():
@@ -105,10 +117,10 @@ func (a *Assessment) AddStatus(s *Status) {
 // AddReport adds a relay's outages, its failing destinations and its topics without a route.
 func (a *Assessment) AddReport(database string, r selfreport.Report) {
 	for _, o := range r.Outages {
-		a.outages = append(a.outages, outage{o, database, r.Partial})
+		a.outages = append(a.outages, outage{o, database, r.Partial, a.hosts[o.Destination]})
 	}
 	for _, f := range r.Failing {
-		a.failing.add(database, f)
+		a.failing.add(database, f, a.hosts[f.Name])
 	}
 	for _, stored := range r.NoRoute {
 		topic, branch := relay.CutBranch(stored)

@@ -9,8 +9,6 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -72,14 +70,19 @@ func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, erro
 	if err != nil {
 		return nil, err
 	}
-	own := operate.New(o.Backend, false)
-	own.Configure(o.Hub, nil)
-	names, err := own.Names(ctx)
+	names, err := o.operated().Names(ctx)
 	if err != nil {
 		return nil, err
 	}
 	exit, _ := names.Of(e.Topic).Resolve(e.Branch)
-	reasons = append(reasons, pauseReasons(e, exit, paused)...)
+	ofDestination, err := o.destinationPauses(ctx, &e, paused)
+	if err != nil {
+		return nil, err
+	}
+	isPaused := slices.ContainsFunc(ofDestination, func(r Reason) bool { return r.Code == "destination_paused" })
+	// While a destination is paused, it gets neither a retry nor a probe.
+	promisesTry := func(r Reason) bool { return isPaused && (r.Code == "head_retry" || r.Code == "destination_down") }
+	reasons = slices.Concat(slices.DeleteFunc(reasons, promisesTry), topicPauses(e, exit, paused), ofDestination)
 	relays, lanes, err := o.Relays(ctx)
 	if err != nil {
 		return nil, err
@@ -89,7 +92,7 @@ func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, erro
 		return nil, err
 	}
 	reasons = append(reasons, branchReasons(e, branches, relays, lane.Relay)...)
-	reported := reportedReasons(e, relays, lane.Relay)
+	reported := slices.DeleteFunc(reportedReasons(e, relays, lane.Relay), promisesTry)
 	if i := slices.Index(reported, noRoute(e)); i >= 0 {
 		reasons, reported = append(reasons, noRoute(e)), slices.Delete(reported, i, i+1)
 	} else if routed != nil && !routed(e.Topic, e.Branch) {
@@ -160,27 +163,6 @@ func failures(attempts int) string {
 		return "failed once"
 	}
 	return fmt.Sprintf("failed %d times", attempts)
-}
-
-func pauseReasons(e Event, exit selfreport.Exit, paused []relay.Control) []Reason {
-	var reasons []Reason
-	for _, c := range paused {
-		t := operate.TargetOf(c)
-		if t.Kind == "topic" && t.Name != e.Topic || t.Branch != "" && (t.Branch != e.Branch && !exit.Has(t.Branch) || t.Name != "" && t.Name != e.Topic) {
-			continue
-		}
-		by := c.By
-		if by == "" {
-			by = "an operator"
-		}
-		text := fmt.Sprintf("%s is paused by %s", t, by)
-		if c.Reason != "" {
-			text += ": " + c.Reason
-		}
-		hint := fmt.Sprintf(`run "postrider resume %s"`, t.Flags())
-		reasons = append(reasons, Reason{Code: c.Kind + "_paused", Text: text, Hint: hint})
-	}
-	return reasons
 }
 
 // laneReason says who would send the event.

@@ -139,7 +139,7 @@ func (o ownTables) Page(ctx context.Context, s operate.Search) ([]operate.Event,
 		}
 	}
 	text, args := o.pageQuery(s, inState)
-	return o.read(ctx, q, text, args...)
+	return o.readWith(ctx, q, s.Headers, text, args...)
 }
 
 // fewRows is the most rows that a page sorts.
@@ -192,7 +192,11 @@ func (o ownTables) pageQuery(s operate.Search, inState string) (string, []any) {
 		}
 	}
 	tail := OrderBy(s, order...) + " LIMIT " + strconv.Itoa(s.Limit)
-	return "SELECT " + o.columns(s.State) + " FROM " + o.ordered(s.State, from+where, tail), args
+	columns := o.columns(s.State)
+	if s.Headers {
+		columns += ", headers"
+	}
+	return "SELECT " + columns + " FROM " + o.ordered(s.State, from+where, tail), args
 }
 
 // ordered joins a table with its condition and the ORDER BY and LIMIT in tail. The key of
@@ -347,8 +351,24 @@ func (o ownTables) columns(s operate.State) string {
 }
 
 func (o ownTables) read(ctx context.Context, q sqldialect.Conn, text string, args ...any) ([]operate.Event, error) {
+	return o.readWith(ctx, q, false, text, args...)
+}
+
+// headersText scans headers into [operate.Event.RawHeaders].
+type headersText struct{ into *string }
+
+// Scan implements [sql.Scanner].
+func (h headersText) Scan(value any) error {
+	var text sql.NullString
+	err := text.Scan(value)
+	*h.into = cmp.Or(text.String, "{}")
+	return err
+}
+
+// readWith is read for a query that may have the headers as a further column.
+func (o ownTables) readWith(ctx context.Context, q sqldialect.Conn, headers bool, text string, args ...any) ([]operate.Event, error) {
 	events, err := collect(ctx, o.Database, q, func(e *operate.Event) []any {
-		return []any{
+		fields := []any{
 			&e.Place, &e.Identity, &e.Generation, &e.Topic, &e.Key, &e.Type, &e.Attempts, &e.Bytes,
 			&e.Omitted,
 			instant{&e.At},
@@ -357,6 +377,10 @@ func (o ownTables) read(ctx context.Context, q sqldialect.Conn, text string, arg
 			instant{&e.Due},
 			&e.Cause, &e.CauseClass, &e.Ref.Spelled, &e.Row, &e.SchemaVersion,
 		}
+		if headers {
+			fields = append(fields, headersText{&e.RawHeaders})
+		}
+		return fields
 	}, text, args...)
 	for i := range events {
 		e := &events[i]

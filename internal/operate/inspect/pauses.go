@@ -1,0 +1,94 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay"
+)
+
+// operated returns the outbox with the caller's routes.
+func (o Outbox) operated() operate.Outbox {
+	own := operate.New(o.Backend, false)
+	own.Configure(o.Hub, nil)
+	own.UseRoutes(o.Routes)
+	return own
+}
+
+// AddDestination gives an event its destination, if that may be a URL.
+func (o Outbox) AddDestination(ctx context.Context, e *Event) {
+	own := o.operated()
+	e.Destination, _ = own.DestinationOf(ctx, own.Directory(ctx), *e, false) // an event whose headers cannot be read is still explained
+}
+
+// topicPauses explains the pauses of an event's topic and branch.
+func topicPauses(e Event, exit selfreport.Exit, paused []relay.Control) (reasons []Reason) {
+	for _, c := range paused {
+		t := operate.TargetOf(c)
+		ofTopic := t.Name == e.Topic || t.Name == "" && t.Branch != ""
+		ofBranch := t.Branch == "" || t.Branch == e.Branch || exit.Has(t.Branch)
+		if t.Kind != "destination" && ofTopic && ofBranch {
+			reasons = append(reasons, pauseReason(c, t, ""))
+		}
+	}
+	return reasons
+}
+
+// destinationPauses explains the pauses of an event's destination, which it looks up if there are any.
+func (o Outbox) destinationPauses(ctx context.Context, e *Event, paused []relay.Control) (reasons []Reason, err error) {
+	var directory *operate.Directory
+	doubtful := 0
+	for _, c := range paused {
+		if c.Kind != "destination" {
+			continue
+		}
+		if own := o.operated(); directory == nil {
+			directory = own.Directory(ctx)
+			if e.Destination, err = own.DestinationOf(ctx, directory, *e, true); err != nil {
+				return nil, err
+			}
+		}
+		switch held, known := holds(c.Name, *e, directory); {
+		case held:
+			reasons = append(reasons, pauseReason(c, operate.Target{Kind: c.Kind, Name: directory.ShownName(c.Name)}, e.Destination.Host))
+		case !known:
+			doubtful++
+		}
+	}
+	if reasons == nil && doubtful > 0 {
+		reasons = append(reasons, Reason{
+			Code: "unknown", Text: counted(int64(doubtful), "destination is", "destinations are") + " paused, and the event's own destination is not known",
+			Hint: "pass the relay's configuration with --config",
+		})
+	}
+	return reasons, nil
+}
+
+// holds reports whether the pause of a destination holds an event, and whether that is certain.
+// Without a route, it assumes the default, which names a destination after its topic.
+func holds(pause string, e Event, directory *operate.Directory) (held, known bool) {
+	if e.Destination != (destination.Destination{}) {
+		return e.Destination.Is(pause), true
+	}
+	broker, name := destination.Split(pause)
+	own := directory.BrokerOf(e.Topic, e.Branch)
+	if broker != "" && own != "" && broker != own {
+		return false, true
+	}
+	return name == e.Topic || pause == e.Topic, false
+}
+
+func pauseReason(c relay.Control, t operate.Target, host string) Reason {
+	if _, name := destination.Split(t.Name); name == host {
+		host = ""
+	}
+	text := fmt.Sprintf("%s is paused by %s", DescribeTarget(t, host), cmp.Or(c.By, "an operator"))
+	if c.Reason != "" {
+		text += ": " + c.Reason
+	}
+	return Reason{Code: c.Kind + "_paused", Text: text, Hint: fmt.Sprintf(`run "postrider resume %s"`, t.Flags())}
+}
