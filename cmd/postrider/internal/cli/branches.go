@@ -104,8 +104,11 @@ func inBranch(branch string) string {
 const branchColumn = "BRANCH"
 
 // withoutEmptyBranches removes the column of branches from a table that has no copy.
-func withoutEmptyBranches(rows [][]any) [][]any {
-	at := slices.Index(rows[0], any(branchColumn))
+func withoutEmptyBranches(rows [][]any) [][]any { return withoutEmpty(branchColumn, rows) }
+
+// withoutEmpty removes a column in which no row has a text.
+func withoutEmpty(column string, rows [][]any) [][]any {
+	at := slices.Index(rows[0], any(column))
 	if !slices.ContainsFunc(rows[1:], func(row []any) bool { return row[at] != "" }) {
 		for i := range rows {
 			rows[i] = slices.Delete(rows[i], at, at+1)

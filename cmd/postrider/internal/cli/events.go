@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
@@ -28,7 +29,7 @@ type listCommand struct {
 func newEventsCommand(a *app) *cobra.Command {
 	c := &listCommand{term: a.term, loader: a.loader}
 	cmd := c.bind(&cobra.Command{Use: "events [ID...]", Args: cobra.ArbitraryArgs})
-	cmd.Flags().StringVar(&c.state, "state", "pending", "state to list: pending (includes held), held, scheduled, delivered (includes dropped) or dead")
+	cmd.Flags().StringVar(&c.state, "state", "pending", "state to list: pending (includes held), held, blocked, scheduled, delivered (includes dropped) or dead")
 	return cmd
 }
 
@@ -119,14 +120,22 @@ func (c *listCommand) run(cmd *cobra.Command, args []string) error {
 }
 
 func printEvents(term *terminal, events []operate.Event) {
-	rows := [][]any{{"ROW", "EVENT", "TOPIC", branchColumn, "KEY", "TYPE", "STATE", "SINCE", "ATTEMPTS", "CAUSE"}}
+	rows := [][]any{{"ROW", "EVENT", "TOPIC", branchColumn, "KEY", "TYPE", "DESTINATION", "STATE", "SINCE", "ATTEMPTS", "CAUSE"}}
 	for _, e := range events {
 		rows = append(rows, []any{
 			term.shorten(e.Row, nameWidth), term.shorten(e.Identity, nameWidth), term.shorten(e.Topic, nameWidth), e.Branch,
-			term.shorten(e.Key, nameWidth), term.shorten(e.Type, textWidth), standing(e), e.At, e.Attempts, term.shorten(e.Cause, textWidth),
+			term.shorten(e.Key, nameWidth), term.shorten(e.Type, textWidth), urlLabel(e.Destination), standing(e), e.At, e.Attempts, term.shorten(e.Cause, textWidth),
 		})
 	}
-	term.printRows(withoutEmptyBranches(rows))
+	term.printRows(withoutEmpty("DESTINATION", withoutEmptyBranches(rows)))
+}
+
+// urlLabel shows the name and the host of a destination that is a URL, and is "" for any other.
+func urlLabel(d destination.Destination) string {
+	if d.Host == "" {
+		return ""
+	}
+	return d.Name + " (" + d.Host + ")"
 }
 
 // The widest cells of the table of events, in characters. One wide cell pads every row.
@@ -153,6 +162,9 @@ func (c *listCommand) printDetails(events []listedEvent) {
 		}
 		if e.Branch != "" {
 			rows = append(rows, []any{"branch", e.Branch})
+		}
+		if label := urlLabel(e.Destination); label != "" {
+			rows = append(rows, []any{"destination", label})
 		}
 		rows = append(rows, [][]any{
 			{"key", e.Key},

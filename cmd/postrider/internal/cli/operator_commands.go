@@ -43,7 +43,7 @@ func (l *configLoader) withSession(cmd *cobra.Command, do func(context.Context, 
 
 func (l *configLoader) withSessionOn(ctx context.Context, d config.Database, cfg *config.Config, do func(context.Context, operatorSession) error) error {
 	return l.conn.withOutbox(ctx, d, func(o operate.Outbox) error {
-		o.Configure(d.Hub, configuredNames(cfg, d))
+		configure(&o, cfg, d)
 		return do(ctx, operatorSession{o, d, cfg.Log.Keys == "plain", l.flags})
 	})
 }
@@ -72,7 +72,8 @@ func selectionFlags(cmd *cobra.Command) *selection {
 	flags.StringVar(&s.filter.Topic, "topic", "", "select this topic; * matches any text")
 	flags.StringVar(&s.filter.Branch, "branch", "", "select only the copies for this branch (default: an event with all its copies)")
 	flags.StringVar(&s.filter.Key, "key", "", "select this ordering key")
-	flags.StringVar(&s.filter.Type, "type", "", "select this event type")
+	flags.StringVar(&s.filter.Type, "type", "", "select this event type; * matches any text")
+	flags.StringVar(&s.filter.Destination, "destination", "", "select this destination by its name, its URL or its host")
 	flags.StringVar(&s.filter.Cause, "cause", "", "select a class of dead letters (permanent, rejected, expired, skipped, cancelled, withdrawn), or text in the last error")
 	flags.StringVar(&s.since, "since", "", "select events delivered, dead-lettered or queued at or after this `time`: 2026-01-31T15:04:05Z, 2026-01-31, or 90m for 90 minutes ago")
 	flags.StringVar(&s.until, "until", "", "select events delivered, dead-lettered or queued before this `time`")
@@ -103,6 +104,11 @@ func (s *selection) read(ctx context.Context, session operatorSession, args []st
 	if err == nil {
 		err = session.Select(ctx, &f, ids)
 	}
+	if err == nil && f.Destination != "" {
+		if caveat := session.Directory(ctx).Caveat(); caveat != "" {
+			fmt.Fprintln(s.cmd.ErrOrStderr(), "warning: "+caveat)
+		}
+	}
 	return f, err
 }
 
@@ -124,7 +130,7 @@ func actorFlags(cmd *cobra.Command) func() operate.Actor {
 
 // addStateFlag refuses an empty or repeated --state, which would select other events than were meant.
 func (s *selection) addStateFlag() {
-	s.cmd.Flags().Func("state", "select only events in this `state`: pending (includes held), held or scheduled", func(state string) error {
+	s.cmd.Flags().Func("state", "select only events in this `state`: pending (includes held), held, blocked or scheduled", func(state string) error {
 		if state == "" || s.filter.Only != "" {
 			return errors.New("name one state: pending, held or scheduled")
 		}
@@ -151,6 +157,7 @@ func newReplayCommand(a *app) *cobra.Command {
 
 func newPruneCommand(a *app) *cobra.Command {
 	cmd := newActionCommand(a, operate.Prune, "prune --until TIME | prune --id ID")
+	cmd.Flag("destination").Hidden = true // it is refused
 	cmd.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) > 0 { // "prune 30" reads as days, and an erasure cannot be undone
 			return wrongWithHint("--until 720h removes what is older than 30 days, --id ID erases one event's payload", "prune takes no argument")
@@ -253,7 +260,7 @@ func (s operatorSession) plan(ctx context.Context, action operate.Action, f oper
 	case action == operate.Replay && s.database.Columns == nil && s.database.Retention == 0:
 		return nil, operate.Refuse("set a retention for what is delivered from now on", "retention is 0s: no delivered event is kept")
 	case f.IsZero() && !all:
-		return nil, operate.Refuse("select by --id, --topic, --branch, --key, --type, --cause, --since or --until, or say --all", "nothing is selected")
+		return nil, operate.Refuse("select by --id, --topic, --branch, --key, --type, --destination, --cause, --since or --until, or say --all", "nothing is selected")
 	case action == operate.Prune && f.Named():
 		action = operate.Erase
 	}

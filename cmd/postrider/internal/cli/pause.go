@@ -5,13 +5,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -30,8 +30,11 @@ type pauseChange struct {
 	// WaitEnded says that the change is the end of a destination's wait, and not of a pause.
 	WaitEnded bool `json:"wait_ended,omitempty"`
 	operate.Evidence
+	// Holds counts the waiting events of a pause, if they can be told.
+	Holds *operate.HeldCount `json:"holds,omitempty"`
 
-	before []string // what was paused
+	resolved operate.Resolution
+	before   []string // what was paused
 }
 
 // pauseResumeCommand pauses or resumes a topic, a branch or a destination in every selected database.
@@ -56,7 +59,7 @@ func newPauseResumeCommand(a *app, verb string) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&c.topic, "topic", "", "name of the topic; patterns are not allowed")
 	flags.StringVar(&c.branch, "branch", "", "name of a branch of --topic, or without --topic of every topic")
-	flags.StringVar(&c.destination, "destination", "", "name of the destination: NAME for every broker, or BROKER/NAME for one")
+	flags.StringVar(&c.destination, "destination", "", "name, URL or host of the destination; put BROKER/ before it to mean one broker")
 	flags.BoolVar(&c.dryRun, "dry-run", false, "show what would change, and change nothing")
 	cmd.MarkFlagsMutuallyExclusive("topic", "destination")
 	cmd.MarkFlagsMutuallyExclusive("branch", "destination")
@@ -90,13 +93,17 @@ func (c *pauseResumeCommand) run(cmd *cobra.Command, _ []string) error {
 	changes := []pauseChange{}
 	err = eachDatabase(c.term, databases, func(d config.Database) error {
 		return c.conn.withOutbox(cmd.Context(), d, func(o operate.Outbox) error {
+			configure(&o, cfg, d)
 			change, err := setPause(cmd.Context(), o, target, c.by(), c.verb == "pause", c.dryRun)
+			if change.resolved.Warning != "" {
+				c.warn(d.Name + ": " + change.resolved.Warning)
+			}
 			hub, resumes := d.Hub, c.verb == "resume"
 			if err == nil && resumes {
 				hub, err = operate.HubOf(cmd.Context(), o, hub)
 			}
 			if err == nil && resumes && !change.Changed {
-				change.WaitEnded, err = c.endWait(cmd.Context(), operate.Waits{Outbox: o, Hub: hub, Lease: time.Duration(cfg.Relay.Lease)}, target)
+				change.WaitEnded, err = c.endWait(cmd.Context(), operate.Waits{Outbox: o, Hub: hub, Lease: time.Duration(cfg.Relay.Lease)}, change.resolved)
 				change.Changed = change.WaitEnded
 			}
 			if change.Name = d.Name; err == nil {
@@ -109,13 +116,18 @@ func (c *pauseResumeCommand) run(cmd *cobra.Command, _ []string) error {
 		})
 	})
 	if c.verb == "pause" && !c.dryRun { // every database has its pause before any is waited for
-		err = cmp.Or(err, c.confirm(cmd.Context(), databases, cfg.Relay, target, changes))
+		err = cmp.Or(err, c.confirm(cmd.Context(), databases, cfg.Relay, changes))
 	}
-	if c.verb == "pause" && len(changes) == len(databases) {
-		c.checkName(cmd.Context(), databases, cfg, target, slices.ContainsFunc(changes, func(change pauseChange) bool { return change.Confirmed }))
+	target = operate.Printable(target)
+	if len(changes) > 0 {
+		target = changes[0].resolved.Shown
+	}
+	nameIsProven := slices.ContainsFunc(changes, func(change pauseChange) bool { return change.resolved.Proven })
+	if c.verb == "pause" && len(changes) == len(databases) && !nameIsProven {
+		c.checkName(cmd.Context(), databases, cfg, changes[0].resolved.Last(), slices.ContainsFunc(changes, func(change pauseChange) bool { return change.Confirmed }))
 	}
 	if !c.asJSON {
-		c.printPauses(changes, target)
+		c.printPauses(changes)
 	}
 	if err == nil && c.verb == "resume" {
 		err = notPaused(changes, target)
@@ -124,18 +136,34 @@ func (c *pauseResumeCommand) run(cmd *cobra.Command, _ []string) error {
 }
 
 func setPause(ctx context.Context, o operate.Outbox, t operate.Target, by operate.Actor, pause, dryRun bool) (change pauseChange, err error) {
+	resolve := o.ResolveResume
+	if pause {
+		resolve = o.ResolvePause
+	}
+	if change.resolved, err = resolve(ctx, t); err != nil {
+		return change, err
+	}
 	controls, err := o.Backend.Monitor().Controls(ctx)
+	directory, stored := o.Directory(ctx), map[operate.Target]bool{}
 	for _, p := range operate.Pauses(controls) {
-		change.before = append(change.before, operate.TargetOf(p).String())
+		paused := operate.TargetOf(p)
+		stored[paused] = true
+		if paused.Kind == "destination" {
+			paused.Name = directory.ShownName(paused.Name)
+		}
+		change.before = append(change.before, paused.String())
 	}
 	switch {
 	case err != nil:
 	case dryRun:
-		change.Changed = pause != slices.Contains(change.before, t.String())
+		change.Changed = slices.ContainsFunc(change.resolved.Pauses, func(p operate.Target) bool { return pause != stored[p] })
 	case pause:
-		change.Changed, err = o.Pause(ctx, t, by)
+		change.Changed, err = o.PauseAll(ctx, change.resolved, by)
 	default:
-		change.Changed, err = o.Resume(ctx, t, by)
+		change.Changed, err = o.ResumeAll(ctx, change.resolved, by)
+	}
+	if pause && err == nil {
+		change.Holds, _ = o.CountHeld(ctx, t) // the pause stands without its count
 	}
 	return change, err
 }
@@ -157,7 +185,7 @@ func (c *pauseResumeCommand) checkName(ctx context.Context, databases []config.D
 	for i, d := range databases {
 		var warning string
 		err := c.conn.withOutbox(ctx, d, func(o operate.Outbox) error {
-			o.Configure(d.Hub, configuredNames(cfg, d))
+			configure(&o, cfg, d)
 			check.Outbox = o
 			warning = check.Warning(ctx, t)
 			return nil
@@ -172,7 +200,7 @@ func (c *pauseResumeCommand) checkName(ctx context.Context, databases []config.D
 }
 
 // confirm waits until the relays obey the pauses that were stored.
-func (c *pauseResumeCommand) confirm(ctx context.Context, databases []config.Database, relays config.Relay, t operate.Target, changes []pauseChange) error {
+func (c *pauseResumeCommand) confirm(ctx context.Context, databases []config.Database, relays config.Relay, changes []pauseChange) error {
 	lease := time.Duration(relays.Lease)
 	return eachDatabase(c.term, databases, func(d config.Database) error {
 		at := slices.IndexFunc(changes, func(change pauseChange) bool { return change.Name == d.Name })
@@ -183,7 +211,7 @@ func (c *pauseResumeCommand) confirm(ctx context.Context, databases []config.Dat
 			readEvery := time.Duration(max(d.PollInterval, d.SweepInterval))
 			evidence, err := operate.Confirmation{
 				Outbox: o, Hub: d.Hub, Lease: lease, ReadEvery: readEvery, PublishTimeout: time.Duration(relays.PublishTimeout), Within: 2 * lease,
-			}.Await(ctx, t)
+			}.Await(ctx, changes[at].resolved.Last())
 			for _, text := range evidence.Warnings() {
 				c.warn(d.Name + ": " + text)
 			}
@@ -193,15 +221,21 @@ func (c *pauseResumeCommand) confirm(ctx context.Context, databases []config.Dat
 	})
 }
 
-func (c *pauseResumeCommand) endWait(ctx context.Context, waits operate.Waits, t operate.Target) (bool, error) {
-	if c.dryRun {
-		return waits.Exist(ctx, t)
+func (c *pauseResumeCommand) endWait(ctx context.Context, waits operate.Waits, r operate.Resolution) (bool, error) {
+	if !c.dryRun {
+		return waits.EndAll(ctx, r, c.by())
 	}
-	return waits.End(ctx, t, c.by())
+	for _, t := range r.Waits {
+		if exists, err := waits.Exist(ctx, t); exists || err != nil {
+			return exists, err
+		}
+	}
+	return false, nil
 }
 
-func (c *pauseResumeCommand) printPauses(changes []pauseChange, t operate.Target) {
+func (c *pauseResumeCommand) printPauses(changes []pauseChange) {
 	for _, change := range changes {
+		t := oneLine(inspect.DescribeTarget(change.resolved.Shown, change.resolved.Host))
 		switch {
 		case change.WaitEnded && c.dryRun:
 			fmt.Fprintf(c.term.stdout, "%s: the wait of %s would be ended\n", change.Name, t)
@@ -218,6 +252,9 @@ func (c *pauseResumeCommand) printPauses(changes []pauseChange, t operate.Target
 		case c.verb == "pause":
 			fmt.Fprintf(c.term.stdout, "%s: %s was paused already\n", change.Name, t)
 		}
+		if change.Holds != nil {
+			fmt.Fprintf(c.term.stdout, "  it has %s\n", change.Holds)
+		}
 	}
 }
 
@@ -232,5 +269,5 @@ func notPaused(changes []pauseChange, t operate.Target) error {
 		paused = append(paused, change.before...)
 	}
 	slices.Sort(paused)
-	return relay.Hint(fmt.Errorf("%s is not paused", t), "paused: "+cmp.Or(strings.Join(slices.Compact(paused), ", "), "nothing"))
+	return relay.Hint(fmt.Errorf("%s is not paused", t), "paused: "+cmp.Or(pausedLine(slices.Compact(paused)), "nothing"))
 }

@@ -209,12 +209,12 @@ func (a *app) mark(sub *cobra.Command) {
 const producerCommands = "relay write init adopt debezium install compare remove"
 
 // filterFlags select events, each by one value.
-const filterFlags = "topic branch key type cause since until from-row to-row"
+const filterFlags = "topic branch key type destination cause since until from-row to-row"
 
 // refuseRepeats makes it an error to repeat a flag that says which events are meant.
 // Otherwise the last value wins, and "pause --topic a --topic b" lets a go on.
 func refuseRepeats(cmd *cobra.Command) {
-	for name := range strings.FieldsSeq(filterFlags + " destination") {
+	for name := range strings.FieldsSeq(filterFlags) {
 		if f := cmd.Flags().Lookup(name); f != nil && f.Value.Type() != "stringArray" {
 			f.Value = &singleValue{Value: f.Value, kind: f.Value.Type()}
 		}

@@ -68,6 +68,7 @@ func (c *statusCommand) run(cmd *cobra.Command, _ []string) error {
 	for i, d := range databases {
 		statuses[i] = c.statusOf(cmd.Context(), d, time.Duration(cfg.Relay.Lease))
 		statuses[i].scope, statuses[i].Routed = c.loader.flags.scope(d, cfg), routedBy(cfg, d)
+		c.conn.addDestinations(cmd.Context(), cfg, d, &statuses[i].Status)
 		statuses[i].Hint = c.term.scoped(statuses[i].Hint)
 	}
 	if err := c.narrow(cmd.Context(), databases, cfg, statuses); err != nil {
@@ -369,7 +370,7 @@ func (c *statusCommand) printOne(s outboxStatus) error {
 		fmt.Fprintln(c.term.stdout, "rewinding: "+english.Plural(len(s.Rewinding), "partition", ""))
 	}
 	if len(s.Paused) > 0 {
-		fmt.Fprintln(c.term.stdout, "paused: "+oneLine(strings.Join(s.Paused, ", ")))
+		fmt.Fprintln(c.term.stdout, "paused: "+oneLine(pausedLine(s.Paused)))
 	}
 	for _, t := range s.SchemaTroubles {
 		fmt.Fprintln(c.term.stdout, oneLine(fmt.Sprintf("schema %s: %s", t.Schema, t.Problem)))
@@ -401,6 +402,7 @@ func (c *statusCommand) printOne(s outboxStatus) error {
 		fmt.Fprintf(w, "  %s\t%d\t%s\t%d\t%d\t%d\n", name(t.Topic, t.Branch), t.PendingEvents, span(t.OldestPendingSeconds),
 			t.HeldEvents, t.ScheduledEvents, t.DeadEvents)
 	}
+	printDestinations(w, c.term, &s.Status)
 	switch {
 	case !s.RelaysRead:
 		fmt.Fprintln(w, "\n  relays: unknown to this role")
@@ -488,7 +490,7 @@ const (
 )
 
 func (a adviser) print(ctx context.Context, v inspect.Verdict) {
-	concerns := slices.Clone(v.Concerns)
+	concerns := slices.Clone(foldFailing(foldPauses(v.Concerns)))
 	for _, s := range a.statuses {
 		if s.ScheduledEvents > 0 {
 			concerns = append(concerns, inspect.Concern{Database: s.Name, Text: "Some events are scheduled for later", State: "scheduled"})
@@ -605,6 +607,9 @@ func schemasWith(state string, topics []relay.TopicReport) (schemas []string) {
 // example returns the first failed or waiting event of a concern, or the zero Event. An outage of
 // one topic has an example too, because a poison event at a quiet destination looks the same.
 func (a adviser) example(ctx context.Context, d config.Database, c inspect.Concern) operate.Event {
+	if c.Destination != "" { // its steps list its own events
+		return operate.Event{}
+	}
 	if c.State != "held" && (c.Topic == "" || c.Kind != "late" && c.Broker == "") {
 		return operate.Event{}
 	}
@@ -636,7 +641,7 @@ func isAbout(c inspect.Concern, e operate.Event) bool {
 	case c.Topic != "":
 		return e.Topic == c.Topic
 	}
-	return c.Cause == "" || c.Cause == e.Cause || strings.Contains(c.Cause, fmt.Sprintf("topic %q", e.Topic))
+	return strings.Contains(e.Cause, c.Cause) || strings.Contains(c.Cause, fmt.Sprintf("topic %q", e.Topic))
 }
 
 // nextSteps returns lines that each give a purpose, and end in a command.
@@ -649,23 +654,27 @@ func nextSteps(c inspect.Concern, example operate.Event) (steps []string) {
 	case c.Role != "":
 		return []string{"to print the SQL for the tables' owner: postrider grants --relay " + escape.Shell(c.Role)}
 	case c.Pause != nil:
-		return []string{"to resume it: postrider resume " + c.Pause.Target().Flags()}
+		steps = append(steps, "to resume it: postrider resume "+c.Pause.Target().Flags())
 	case c.Broker != "":
 		steps = append(steps, "to check the broker: postrider doctor"+topic)
 	}
 	if c.Resume != "" {
 		steps = append(steps, "to end the wait: postrider resume --destination "+escape.Shell(c.Resume))
 	}
+	if c.Destination != "" {
+		return append(steps, destinationSteps(c)...)
+	}
 	if example.Identity != "" {
 		steps = append(steps, "to see why: postrider why "+escape.Shell(example.Identity)+inspect.BranchFlag(example.Branch))
 	}
 	if c.State != "" {
-		steps = append(steps, "to list the events: postrider events --state "+c.State+topic+inspect.BranchFlag(c.Branch))
+		steps = append(steps, "to list the events: postrider events --state "+cmp.Or(c.Held, c.State)+topic+inspect.BranchFlag(c.Branch))
 	}
 	switch {
 	case c.State == "scheduled":
 		steps = append(steps, "if one is a mistake: postrider cancel --id ID")
 	case topic == "" || c.Kind == "late" || strings.Contains(c.Topic, "*"): // a pattern would select other topics too
+	case c.Shared: // the topic would select the events of other destinations too
 	case c.Branch != "":
 		steps = append(steps, "only if the branch must not get them: postrider cancel"+topic+inspect.BranchFlag(c.Branch))
 	default:

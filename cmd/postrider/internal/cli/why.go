@@ -125,7 +125,7 @@ func unknown(args []string) error {
 }
 
 func whyIn(ctx context.Context, tables operate.Outbox, d config.Database, cfg *config.Config, args []string, topic, key string) ([]finding, error) {
-	o := inspect.Outbox{Backend: tables.Backend, Hub: d.Hub, Lease: time.Duration(cfg.Relay.Lease)}
+	o := inspect.Outbox{Backend: tables.Backend, Hub: d.Hub, Lease: time.Duration(cfg.Relay.Lease), Routes: destinationRoutes(cfg, d)}
 	if len(args) == 0 {
 		key, err := tables.FullKey(ctx, operate.Filter{Topic: topic, Key: key})
 		if err != nil {
@@ -144,7 +144,8 @@ func whyIn(ctx context.Context, tables operate.Outbox, d config.Database, cfg *c
 	var all []finding
 	why := explainer{o, d, cfg, map[string]bool{}}
 	for i, e := range events {
-		reasons, reasonErr := why.reasonsFor(ctx, e)
+		o.AddDestination(ctx, &events[i])
+		reasons, reasonErr := why.reasonsFor(ctx, events[i])
 		err = errors.Join(err, reasonErr)
 		all = append(all, finding{Database: d.Name, Event: &events[i], Branch: e.Branch, Reasons: reasons})
 	}
@@ -181,6 +182,7 @@ func whyKey(ctx context.Context, o inspect.Outbox, d config.Database, cfg *confi
 			return nil, err
 		}
 		if ok {
+			o.AddDestination(ctx, &head)
 			f.Event = &head
 			if f.Reasons, err = why.reasonsFor(ctx, head); err != nil {
 				return nil, err
@@ -233,6 +235,9 @@ func (c *whyCommand) printFindings(all []finding) {
 			e := f.Event
 			fmt.Fprintln(c.term.stdout, c.term.secrets.Scrub(oneLine(fmt.Sprintf("event %s (row %s of %q, generation %d) of %s: %s",
 				e.EventID, e.ID, f.Database, e.Generation, operate.DescribeTopic(e.Topic, e.Branch), e.State))))
+			if d := e.Destination; d.Host != "" {
+				fmt.Fprintln(c.term.stdout, oneLine(fmt.Sprintf("  for destination %q (%s)", d.Name, d.Host)))
+			}
 		} else {
 			fmt.Fprintln(c.term.stdout, oneLine(fmt.Sprintf("%s of %q", operate.DescribeTopic(f.Topic, f.Branch), f.Database)))
 		}

@@ -1,0 +1,85 @@
+package cli
+
+import (
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/test/testenv"
+)
+
+// The commands have only the database's URL, so they learn the routes from the relay.
+func TestDestination_OneCustomerIsNamedPausedAndCancelled(t *testing.T) {
+	t.Parallel()
+	server := testenv.StartWebhook(t, testenv.WebhookConfig{TLS: true, Answer: func(_ http.ResponseWriter, r testenv.WebhookRequest) int {
+		if r.URI == "/left-hidden" {
+			return http.StatusGone
+		}
+		return http.StatusNoContent
+	}})
+	d := newFileDB(t).migrated(t)
+	config := putFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf(`
+brokers: [{url: %q, tls: {ca_file: %q}, options: {event_urls: true, allow_private: 127.0.0.1}}]
+routes: [{destination: "{header.endpoint}"}]`, server.URL(), server.CAFile()))
+	write := func(path string) {
+		must(t, d.env(), "write", "--topic", "hooks", "--payload", "{}", "--header", "endpoint="+server.URL()+path, "--header", "docs=https://docs.example/")
+	}
+	write("/left-hidden")
+	r := startRelay(t, append(d.env(), "POSTRIDER_CONFIG="+config, "POSTRIDER_RELAY__LEASE=6s", "POSTRIDER_RELAY__PUBLISH_TIMEOUT=3s"))
+	r.waitFor(t, "destination paused")
+	names := regexp.MustCompile(`destination=(?:default/)?(\S+)`).FindAllStringSubmatch(r.errors.String(), -1)
+	name := names[0][1]
+	if last := names[len(names)-1][1]; last != name {
+		t.Errorf("the log has the names %s and %s", name, last)
+	}
+
+	// The pause of a host also holds a URL that it had no event for.
+	contains(t, must(t, d.env(), "pause", "--destination", "127.0.0.1"), "is paused", "1 waiting event")
+	write("/stays-hidden")
+	status := must(t, d.env(), "status")
+	contains(t, status, fmt.Sprintf("%q (%s)", "default/"+name, server.Addr()), "postrider cancel --destination default/"+name)
+	listed, why := must(t, d.env(), "events"), must(t, d.env(), "why", "1")
+	contains(t, listed, name+" ("+server.Addr()+")")
+	contains(t, why, "resume --destination default/"+name, "resume --destination 127.0.0.1")
+	for _, wrong := range []string{"hidden", "resumes automatically", "cancel --topic"} {
+		if strings.Contains(status+listed+why+r.errors.String(), wrong) {
+			t.Errorf("%q in\n%s%s%s%s", wrong, status, listed, why, r.errors)
+		}
+	}
+	contains(t, must(t, d.env(), "cancel", "--destination", name, "--yes"), "total=1 done=1")
+	contains(t, must(t, d.env(), "pause", "--topic", "other"), "is paused") // confirmed after a read that had the second event
+	for _, got := range server.Kept() {
+		if got.Method == http.MethodPost {
+			t.Errorf("%s was sent while its host was paused", got.URI)
+		}
+	}
+	contains(t, must(t, d.env(), "resume", "--destination", "127.0.0.1"), "is resumed")
+	if paused := d.texts(t, "SELECT name FROM outbox_control WHERE kind = 'destination'"); len(paused) > 0 {
+		t.Errorf("still paused: %q", paused)
+	}
+}
+
+func TestStatus_SuggestsNoCancellationOfOtherDestinations(t *testing.T) {
+	t.Parallel()
+	several := inspect.Concern{Kind: "down", Broker: "b", State: "pending", Topic: "hooks", Shared: true}
+	one := several
+	one.Destination = "b/0123456789ab"
+	for concern, want := range map[inspect.Concern][]string{several: nil, one: {"cancel --destination b/0123456789ab"}} {
+		steps := strings.Join(nextSteps(concern, operate.Event{}), "\n")
+		if got := regexp.MustCompile(`cancel .*`).FindAllString(steps, -1); !slices.Equal(got, want) {
+			t.Errorf("%+v: %q, want %q", concern, got, want)
+		}
+	}
+}
+
+func TestConsume_RefusesSecretURL(t *testing.T) {
+	t.Parallel()
+	d := newFileDB(t).migrated(t)
+	contains(t, exits(t, 2, d.env(), "consume", "--name", "c", "--from", "nats://"+closedPort(t), "--to", "http://"+closedPort(t)+"/?secret_url=http://localhost/").shown(),
+		"secret_url is for a relay")
+}
