@@ -173,16 +173,22 @@ func (r request) target(ctx context.Context) (operate.Target, error) {
 
 // pause stores a pause, and waits until the relays obey it.
 func (s *Server) pause(ctx context.Context, o operatorSession, t operate.Target, by operate.Actor) (object, error) {
-	changed, err := o.Pause(ctx, t, by)
+	resolved, err := o.ResolvePause(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	evidence, err := operate.Confirmation{Outbox: o.Outbox, Hub: o.inspect.Hub, Lease: o.inspect.Lease}.Await(ctx, t)
-	warnings := evidence.Warnings()
-	if warning := s.nameCheck(o, evidence.Confirmed).Warning(ctx, t); warning != "" {
-		warnings = append(warnings, warning)
+	changed, err := o.PauseAll(ctx, resolved, by)
+	if err != nil {
+		return nil, err
 	}
-	return object{"changed": changed, "confirmed": evidence.Confirmed, "no_relay": evidence.NoRelay, "warnings": list(warnings)}, err
+	evidence, err := operate.Confirmation{Outbox: o.Outbox, Hub: o.inspect.Hub, Lease: o.inspect.Lease}.Await(ctx, resolved.Last())
+	holds, _ := o.CountHeld(ctx, t) // the pause stands without its count
+	warnings := append(evidence.Warnings(), resolved.Warning)
+	if !resolved.Proven {
+		warnings = append(warnings, s.nameCheck(o, evidence.Confirmed).Warning(ctx, resolved.Last()))
+	}
+	warnings = slices.DeleteFunc(warnings, func(text string) bool { return text == "" })
+	return object{"changed": changed, "holds": holds, "confirmed": evidence.Confirmed, "no_relay": evidence.NoRelay, "warnings": list(warnings)}, err
 }
 
 func (s *Server) nameCheck(o operatorSession, confirmed bool) operate.NameCheck {
@@ -195,9 +201,13 @@ func (s *Server) nameCheck(o operatorSession, confirmed bool) operate.NameCheck 
 
 // resume ends a pause, or else the wait of a destination that is down.
 func (a actions) resume(ctx context.Context, o operatorSession, t operate.Target, by operate.Actor) (object, error) {
-	changed, err := o.Resume(ctx, t, by)
+	resolved, err := o.ResolveResume(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	changed, err := o.ResumeAll(ctx, resolved, by)
 	if !changed && err == nil {
-		changed, err = operate.Waits{Outbox: o.Outbox, Hub: o.inspect.Hub, Lease: o.inspect.Lease}.End(ctx, t, by)
+		changed, err = operate.Waits{Outbox: o.Outbox, Hub: o.inspect.Hub, Lease: o.inspect.Lease}.EndAll(ctx, resolved, by)
 	}
 	warnings := []string{}
 	if still := operate.CheckResumed(ctx, o.Outbox, o.inspect.Hub, t); still != nil {

@@ -53,13 +53,14 @@ func (v eventViews) events(ctx context.Context, r request) (any, error) {
 // filter reads a selection from the query, which may also have the other parameters.
 // One that is misspelled or empty is refused, since it would select everything.
 func (r request) filter(ctx context.Context, others ...string) (f operate.Filter, err error) {
-	known := append(others, "database", "schema", "id", "topic", "branch", "key", "type", "cause", "since", "until") //nolint:gocritic // others is ours
+	known := append(others, "database", "schema", "id", "topic", "branch", "key", "type", "destination", "cause", "since", "until") //nolint:gocritic // others is ours
 	for name, values := range r.Values {
 		if !slices.Contains(known, name) || values[0] == "" || len(values) > 1 && name != "id" {
-			return f, operate.Refuse("select by id, topic, branch, key, type, cause, since and until", "a parameter is unknown, empty, or given twice")
+			return f, operate.Refuse("select by id, topic, branch, key, type, destination, cause, since and until", "a parameter is unknown, empty, or given twice")
 		}
 	}
 	f = operate.Filter{Topic: r.Get("topic"), Branch: r.Get("branch"), Key: r.Get("key"), Type: r.Get("type"), Cause: r.Get("cause")}
+	f.Destination = r.Get("destination")
 	now, err := r.outbox.Now(ctx)
 	if err == nil && r.Has("since") {
 		f.Since, err = operate.ParseTime(r.Get("since"), now)

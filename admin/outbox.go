@@ -117,6 +117,8 @@ func (s *Server) withOutbox(next answerFunc) answerFunc {
 			return nil, err
 		}
 		r.outbox.Configure(r.outbox.inspect.Hub, s.configuredNames(r.Get("database")))
+		r.outbox.inspect.Routes = routesOf(s.relay, r.Get("database"))
+		r.outbox.UseRoutes(r.outbox.inspect.Routes)
 		return next(ctx, r)
 	}
 }

@@ -49,6 +49,7 @@ type monitor struct {
 	inventory *atomic.Pointer[inventory]
 	history   history
 	rates     topicRates
+	surveys   surveys
 	latest    shared[overview]
 }
 
@@ -139,6 +140,8 @@ func (m *monitor) describe(ctx context.Context, live relay.DatabaseStatus) *data
 	} else if err := o.complete(ctx, d); err != nil && d.Error == "" {
 		f := failureOf(err)
 		d.Error, d.Hint = f.Text, f.Hint
+	} else if err == nil {
+		m.surveys.addTo(ctx, &d.Status, o, routesOf(m.relay, d.Name))
 	}
 	return d
 }

@@ -36,6 +36,7 @@ type brokerView struct {
 type downDestination struct {
 	Database string    `json:"database"`
 	Name     string    `json:"name"`
+	Host     string    `json:"host,omitempty"`
 	Since    time.Time `json:"since"`
 	Cause    string    `json:"cause"`
 }
@@ -187,7 +188,7 @@ func (s *Server) brokerViews(routes []relay.Route, databases []*database) map[st
 			if b.State != stateDown {
 				b.State = stateDegraded
 			}
-			b.Down = append(b.Down, downDestination{d.Name, publicDestination(dest.Name), dest.Since, dest.Cause})
+			b.Down = append(b.Down, downDestination{d.Name, publicDestination(dest.Name), d.HostOf(dest.Name), dest.Since, dest.Cause})
 		}
 	}
 	for _, b := range brokers {

@@ -59,8 +59,10 @@ export function confirm(route, title, effect, params) {
   const dialog = openDialog();
   draw(dialog, `${title}?`, h("p", {}, effect), facts(place(params)),
     confirmation(dialog, capital(route), { paced: route === "continue" }, async (body) => {
-      const { warnings = [] } = await post(route, params, body);
-      if (warnings.length > 0) draw(dialog, title, h("div", { role: "alert" }, warnings.map((text) => h("p", {}, `Done, with a warning: ${text}.`))), closer(dialog));
+      const { warnings = [], holds } = await post(route, params, body);
+      const notes = warnings.map((text) => `Done, with a warning: ${text}.`);
+      if (params.kind === "destination" && holds) notes.push(`The pause holds ${holds.at_least ? "at least " : ""}${plural(holds.events, "waiting event")}.`);
+      if (notes.length > 0) draw(dialog, title, h("div", { role: "alert" }, notes.map((text) => h("p", {}, text))), closer(dialog));
       else dialog.close();
     }));
 }

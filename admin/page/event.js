@@ -5,7 +5,7 @@ import { scopeOf, session } from "./api.js";
 import { h, show } from "./dom.js";
 import { capital, plural } from "./format.js";
 import { formattedJSON } from "./json.js";
-import { address, badge, button, card, code, eventLink, facts, heading, keyTitle, link, problem, quiet, row, shortID, table, time } from "./parts.js";
+import { address, badge, button, card, code, destinationName, eventLink, facts, heading, keyTitle, link, problem, quiet, row, shortID, table, time } from "./parts.js";
 
 export async function* event(params, read) {
   const scope = scopeOf(params);
@@ -21,6 +21,7 @@ export async function* event(params, read) {
       card("Timeline", timeline(e)),
       card("Details", facts([
         ["Database", scope.database], ["Schema", scope.schema], ["Topic", e.topic], ["Branch", e.branch], [keyTitle(), e.key && code(e.key)],
+        ["Destination", destinationName(e.destination)],
         ["Type", e.type], ["Row", e.id], ["Trace id", trace_id && code(trace_id)], ["Size", plural(e.payload_bytes, "byte")],
       ]))),
     card("Events of the same key", h("div", {}, others)),

@@ -7,14 +7,14 @@ import { countsNote, tabCount } from "./counts.js";
 import { h } from "./dom.js";
 import { capital, number } from "./format.js";
 import {
-  address, badge, code, eventLink, field, heading, keyTitle, link, problem, quiet, row, scopeFields, searchForm, table, time, topicName,
+  address, badge, code, destinationName, eventLink, field, heading, keyTitle, link, problem, quiet, row, scopeFields, searchForm, table, time, topicName,
 } from "./parts.js";
 import { filterOf, frozenPage, selectionOf } from "./selection.js";
 
-const states = ["pending", "held", "scheduled", "dead", "delivered"];
-const bulkActions = { pending: ["cancel"], scheduled: ["cancel"], held: ["retry", "cancel"], dead: ["dead retry", "dead discard"], delivered: ["replay"] };
-const selectionActions = { ...bulkActions, held: ["retry", "skip", "cancel"] };
-const examples = { topic: "orders.*", branch: "", key: "the key itself", type: "", cause: "error text", since: "90m", until: "2026-01-31" };
+const states = ["pending", "held", "blocked", "scheduled", "dead", "delivered"];
+const bulkActions = { pending: ["cancel"], scheduled: ["cancel"], held: ["retry", "cancel"], blocked: ["retry"], dead: ["dead retry", "dead discard"], delivered: ["replay"] };
+const selectionActions = { ...bulkActions, held: ["retry", "skip", "cancel"], blocked: ["retry", "skip", "cancel"] };
+const examples = { topic: "orders.*", branch: "", key: "the key itself", type: "", destination: "name, URL or host", cause: "error text", since: "90m", until: "2026-01-31" };
 
 const stateOf = (params) => (states.includes(params.state) ? params.state : "delivered");
 const orderOf = (params) => (params.order === "oldest" ? "oldest" : "newest");
@@ -82,6 +82,7 @@ function list(scope, state, filter, page) {
       ["Topic", topicName],
       ["Type", (e) => e.type],
       [keyTitle(), (e) => code(e.key)],
+      page.events.some((e) => e.destination?.host) && ["Destination", (e) => destinationName(e.destination)],
       page.events.some((e) => e.state !== "delivered") && ["State", (e) => [badge(e.held ?? e.state), " ", e.cause]],
       [{ dead: "Dead-lettered", delivered: "Delivered", scheduled: "Due" }[state] ?? "Queued", (e) => time(state === "scheduled" ? e.due_at : e.at), "tight"],
       acts && ["Action", (e) => eventButtons(scope, e), "actions"],

@@ -3,6 +3,7 @@
 import { pauseButton } from "./act.js";
 import { outboxOf, topicScope } from "./api.js";
 import { charts } from "./chart.js";
+import { destinations } from "./destinations.js";
 import { h } from "./dom.js";
 import { clock, duration, plural } from "./format.js";
 import { badge, card, code, finding, folded, heading, link, quiet, table, toneOf } from "./parts.js";
@@ -38,7 +39,9 @@ function concern(c, databases) {
     // A list is of one schema: the first that has such events.
     const first = databases.find((d) => d.name === c.database).topics.find((t) => t[`${c.state}_events`] > 0);
     const { topic, ...scope } = topicScope(c.database, c.topic ?? first?.topic);
-    action = link("events", { ...scope, topic: c.topic && topic, branch: c.branch, state: c.state, order: c.kind === "late" && "oldest" }, `Show ${c.state} events`);
+    const state = c.held ?? c.state;
+    const filter = { topic: c.topic && topic, branch: c.branch, destination: c.destination };
+    action = link("events", { ...scope, ...filter, state, order: c.kind === "late" && "oldest" }, `Show ${state} events`);
   }
   if (c.resume && outboxOf(c.database)) {
     action = pauseButton("resume", { database: c.database, kind: "destination", name: c.resume }) || action;
@@ -51,6 +54,7 @@ function database(d, status, range) {
   if (!d.counted) return card(title, charts(d, status), quiet("The events in this outbox cannot be counted at the moment."));
   return card(title,
     h("div", {}, databaseCharts(d, status, range)),
+    h("div", {}, destinations(d)),
     h("div", {}, details(d)),
     h("h3", {}, "Topics"),
     h("div", {}, topics(d, status)),
@@ -72,7 +76,7 @@ function relays(d) {
       ["Host", (r) => [r.host, " ", r.instance === d.instance && badge("this relay")]],
       ["Instance", (r) => code(r.instance)],
       ["Version", (r) => r.version],
-      d.relays.some((r) => r.read) && ["Reads by", (r) => r.read],
+      d.relays.some((r) => r.read) && ["Reads", (r) => r.read.replace(/^poll/, "the table").replace(/^tail/, "the database log")],
       ["Running for", (r) => duration(r.started_seconds), "number"],
       ["Lanes (partitions)", share, "number"],
       d.relays.some((r) => r.silent) && ["State", (r) => (r.silent ? `silent for ${duration(r.silent_seconds)}` : "")],

@@ -20,7 +20,7 @@ export const refresh = () => dispatchEvent(new Event("refresh"));
 
 const tones = {
   bad: ["loss", "down", "stuck", "late", "blocked", "action", "refused"],
-  warn: ["dead", "paused", "unknown", "retry", "aborted", "degraded"],
+  warn: ["dead", "paused", "unknown", "retry", "failing", "aborted", "degraded"],
   good: ["delivered", "finished", "up"],
 };
 export const toneOf = (word) => Object.keys(tones).find((tone) => tones[tone].includes(word)) ?? "plain";
@@ -91,6 +91,10 @@ export const keyTitle = () => (session.plain_keys ? "Key" : "Key (hashed)");
 // that MySQL and MariaDB make all end alike instead.
 export const shortID = (e) => code(e.event_id[14] === "1" ? `${e.event_id.slice(0, 13)}…` : `…${e.event_id.slice(-12)}`);
 export const eventLink = (scope, e) => link("event", { ...scope, id: e.event_id, branch: e.branch, at: e.at }, shortID(e));
+
+// destinationName shows the host of a URL, and the name that logs and commands have for it.
+/** @type {(destination?: { name: string, host?: string }) => unknown} */
+export const destinationName = (destination) => destination?.host && [destination.host, " ", code(destination.name)];
 
 // topicName names the topic of anything that has one, with the branch if it is about copies.
 /** @type {(of: { topic?: string, branch?: string }) => string | undefined} */

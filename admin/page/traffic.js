@@ -2,6 +2,7 @@
 // schema for a database that has many.
 
 import { get, outboxOf, scopeOf } from "./api.js";
+import { backlogSeries } from "./backlog.js";
 import { charts } from "./chart.js";
 import { h } from "./dom.js";
 import { duration, number, plural } from "./format.js";
@@ -120,31 +121,14 @@ function flowCharts(t) {
 }
 
 /**
- * The history knows only the events that have been delivered, and the relay has samples
- * only since it started. Each step shows the larger of the two values.
  * @param {Traffic} t
  * @param {Database} d
  * @param {Status} status
  * @returns {Node[]}
  */
 function backlogCharts({ seconds, points }, d, status) {
-  const step = seconds / points.length;
-  const last = points.length - 1;
-  const pending = points.map((p) => p.pending_events);
-  const oldest = points.map((p) => p.oldest_pending_seconds);
-  let before = { step: -1, pending: Infinity };
-  for (const sample of [...d.history, { ...d, at: status.at }]) {
-    const at = last - Math.floor(Math.max(Date.parse(status.at) - Date.parse(sample.at), 0) / 1000 / step);
-    // The sample's oldest event was already waiting at earlier steps. Between two samples
-    // the backlog is taken to be the smaller of the two. Before the first sample it is
-    // taken to be that sample's.
-    for (let i = at, age = sample.oldest_pending_seconds; i >= 0 && (i === at || age > 0); i--, age -= step) {
-      const between = i > before.step ? Math.min(before.pending, sample.pending_events) : 0;
-      pending[i] = Math.max(pending[i], i === at ? sample.pending_events : Math.max(between, 1));
-      oldest[i] = Math.max(oldest[i], age);
-    }
-    before = { step: at, pending: sample.pending_events };
-  }
+  const samples = [...d.history, { ...d, at: status.at }].map((s) => ({ ...s, ago: Math.max(Date.parse(status.at) - Date.parse(s.at), 0) / 1000 }));
+  const { pending, oldest } = backlogSeries(points, samples, seconds / points.length);
   // The least scales keep the few events that are always in flight from looking like trouble.
   return [
     figure({ title: "Backlog", current: number(d.pending_events) + (d.estimated ? "+" : ""), series: [pending], seconds, format: number, leastTop: 10 }),

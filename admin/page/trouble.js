@@ -5,7 +5,7 @@ import { actionButtons, eventButtons } from "./act.js";
 import { get, outboxOf, session, topicScope } from "./api.js";
 import { h } from "./dom.js";
 import { number } from "./format.js";
-import { badge, code, eventLink, folded, keyTitle, link, problem, quiet, table, time, topicName } from "./parts.js";
+import { badge, code, destinationName, eventLink, folded, keyTitle, link, problem, quiet, table, time, topicName } from "./parts.js";
 
 const keepFor = 30_000;
 const mostSchemas = 3;
@@ -57,6 +57,7 @@ function heldKeys(scope, { events, more }) {
       ["Failed event", (e) => eventLink(scope, e), "tight"],
       ["Topic", topicName],
       [keyTitle(), (e) => code(e.key)],
+      events.some((e) => e.destination?.host) && ["Destination", (e) => destinationName(e.destination)],
       ["Cause", (e) => [badge(e.held), " ", e.cause], "wide"],
       ["Attempts", (e) => number(e.attempts), "number"],
       session.actions && ["Action", (e) => eventButtons(scope, e), "actions"],

@@ -249,6 +249,15 @@ const steps = {
     await confirm("Close");
   },
 
+  async "a backlog that grows between two samples is drawn as a slope"() {
+    const pending = await page.evaluate(async () => {
+      const { backlogSeries } = await import("./page/backlog.js");
+      const sample = (ago, pending_events) => ({ ago, pending_events, oldest_pending_seconds: 50 - ago });
+      return backlogSeries(Array(6).fill(sample(50, 0)), [sample(40, 100), sample(0, 500)], 10).pending;
+    });
+    assert.deepEqual(pending, [0, 100, 200, 300, 400, 500]);
+  },
+
   async "the policy refuses markup, and other sites get nothing"() {
     assert.deepEqual(faults, []);
     await assert.rejects(page.evaluate(() => (document.body.innerHTML = "<b></b>")), /TrustedHTML/);
