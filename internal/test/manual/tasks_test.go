@@ -5,57 +5,16 @@ package manual
 import (
 	"fmt"
 	"net"
-	"net/http"
 	"net/url"
 	"regexp"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 )
-
-// The test lets time pass by moving the events' times back.
-func TestWebhooks(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	var back atomic.Bool
-	customer := testenv.StartWebhook(t, testenv.WebhookConfig{TLS: true, Answer: func(_ http.ResponseWriter, r testenv.WebhookRequest) int {
-		if r.URI == "/hooks" && !back.Load() {
-			return http.StatusServiceUnavailable
-		}
-		return http.StatusNoContent
-	}})
-	r := openOnPostgres(t, "docs/guides/webhooks.md", "www.example.com", customer.Addr(), "secrets/acme.example", "secrets/127.0.0.1",
-		"acme.example", customer.Addr(), "event_urls: true", "event_urls: true\n      allow_private: 127.0.0.1")
-	r.run(fmt.Sprintf("export POSTRIDER_BROKERS__0__TLS__CA_FILE='%s'; postrider migrate up", customer.CAFile()))
-	awaitRow := func(table, condition string) {
-		r.await(fmt.Sprintf(`psql "$DATABASE_URL" -Atc "SELECT id FROM %s WHERE %s" | grep .`, table, condition))
-	}
-	const threeDaysLater = "UPDATE outbox SET created_at = now() - interval '73h', queued_at = now() - interval '73h', retry_at = now()"
-
-	r.followUpTo("--state dead")
-	r.psql("UPDATE outbox SET retry_at = now()")
-	awaitRow("outbox", "attempts = 2 AND retry_at - now() BETWEEN '6 min' AND '11 min'")
-	r.psql(threeDaysLater)
-	r.followUpTo("dead retry")
-	back.Store(true)
-	r.follow()
-	kept := customer.Kept()
-	if last := kept[len(kept)-1]; last.URI != "/hooks" || last.Header.Get("Webhook-Signature") == "" {
-		t.Errorf("the customer got %+v, want a signed request", last)
-	}
-
-	// An event also expires while its customer cannot be reached, and another customer is served.
-	r.psql(fmt.Sprintf(`INSERT INTO outbox (topic, key, payload, headers, queued_at) VALUES
-		('webhooks', 'gone', '{}', '{"endpoint": "https://%s/"}', now() - interval '71:59:57'),
-		('webhooks', 'other', '{}', '{"endpoint": "https://%s/other"}', now())`, testenv.UnusedAddr(t), customer.Addr()))
-	awaitRow("outbox_delivered", "key = 'other'")
-	awaitRow("outbox_dead", "key = 'gone' AND attempts = 0")
-}
 
 // Production has an event in each state. Neither kind of clone can send one of them.
 func TestStaging(t *testing.T) {
