@@ -109,14 +109,14 @@ func (a *app) root() *cobra.Command {
 	root.SetErr(a.term.stderr)
 	root.CompletionOptions.HiddenDefaultCmd = true
 	flags := root.PersistentFlags()
-	flags.Var((*nameFlag)(&a.loader.flags.config), "config", "configuration `FILE` (default: $POSTRIDER_CONFIG, ./postrider.yaml or /etc/postrider/postrider.yaml)")
+	flags.StringVar(&a.loader.flags.config, "config", "", "configuration `FILE` (default: $POSTRIDER_CONFIG, ./postrider.yaml or /etc/postrider/postrider.yaml)")
 	flags.StringVar(&a.loader.flags.database, "database", "", "database `URL`, or @FILE to read it from a file (also $POSTRIDER_DATABASE)")
 	flags.StringVar(&a.loader.flags.broker, "broker", "", "`URL` of the default broker, or @FILE to read it from a file (also $POSTRIDER_BROKER)")
-	flags.Var((*nameFlag)(&a.loader.flags.schema), "schema", "database schema that contains the tables")
-	flags.Var((*nameFlag)(&a.loader.flags.table), "table", "name of the outbox table")
-	flags.Var((*nameFlag)(&a.loader.flags.prefix), "prefix", "prefix of the names of Postrider's tables (default: outbox)")
-	flags.Var((*nameFlag)(&a.loader.flags.only), "only", "work only on the configured database with this `NAME`; NAME/SCHEMA selects one schema of a pattern")
-	flags.Var((*nameFlag)(&a.loader.flags.consumer), "consumer", "work on the events of the \"postrider consume\" with this `NAME`")
+	flags.StringVar(&a.loader.flags.schema, "schema", "", "database schema that contains the tables")
+	flags.StringVar(&a.loader.flags.table, "table", "", "name of the outbox table")
+	flags.StringVar(&a.loader.flags.prefix, "prefix", "", "prefix of the names of Postrider's tables (default: outbox)")
+	flags.StringVar(&a.loader.flags.only, "only", "", "work only on the configured database with this `NAME`; NAME/SCHEMA selects one schema of a pattern")
+	flags.StringVar(&a.loader.flags.consumer, "consumer", "", "work on the events of the \"postrider consume\" with this `NAME`")
 	for _, build := range subcommands {
 		sub := build(a)
 		a.mark(sub)
@@ -126,18 +126,6 @@ func (a *app) root() *cobra.Command {
 	a.addVersionFlag(root)
 	help.Apply(root)
 	return root
-}
-
-// nameFlag is a string flag that ignores quotes around its value. They arrive where no shell is
-// involved, as in a container's arguments, and would name another outbox.
-type nameFlag string
-
-func (f *nameFlag) String() string { return string(*f) }
-func (*nameFlag) Type() string     { return "string" }
-
-func (f *nameFlag) Set(text string) error {
-	*f = nameFlag(input.Unquote(text))
-	return nil
 }
 
 // subcommands lists every command. Their help texts are in internal/cli/help.
@@ -190,6 +178,7 @@ func (a *app) mark(sub *cobra.Command) {
 	if body := sub.RunE; body != nil {
 		sub.RunE = func(cmd *cobra.Command, args []string) error {
 			a.started = true
+			a.loader.unquoteFlags(cmd)
 			a.loader.defaultConsumer(cmd)
 			if a.loader.flags.consumer != "" && slices.Contains(strings.Fields(producerCommands), sub.Name()) {
 				return wrongWithHint(`only "postrider consume" fills and delivers a consumer's tables`, "--consumer does not apply to %s", cmd.CommandPath())

@@ -4,8 +4,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/postrider/postrider/internal/input"
 )
 
 // Soft is a text that came from a variable: of the environment, of a ${VAR} in
@@ -15,6 +13,8 @@ type Soft struct {
 	Text string
 	// From says where it came from, for problems: ${VAR}.
 	From string
+	// unquoted names a variable in Text that has lost its quotes.
+	unquoted string
 }
 
 // expand replaces ${VAR} and ${VAR:-default} in every text of the tree.
@@ -37,7 +37,7 @@ func expand(value any, path string, lookup func(string) (string, bool), problems
 
 func expandText(text, path string, lookup func(string) (string, bool), problems *Problems) any {
 	var out strings.Builder
-	var from string
+	var from, unquoted string
 	for rest := text; ; {
 		before, after, found := strings.Cut(rest, "${")
 		if escaped, ok := strings.CutSuffix(before, "$"); ok && found {
@@ -61,8 +61,11 @@ func expandText(text, path string, lookup func(string) (string, bool), problems 
 		}
 		from = "${" + name + "}"
 		value, set := lookup(name)
-		if !isPartOfSQL(path, text, inside) {
-			value = input.Unquote(value)
+		if bare, changed := unquoteVariable(value); !isPartOfSQL(path, text, inside) {
+			value = bare
+			if changed {
+				unquoted = from
+			}
 		}
 		switch {
 		case hasFallback && value == "": // as in the shell: :- is for unset and empty
@@ -77,7 +80,7 @@ func expandText(text, path string, lookup func(string) (string, bool), problems 
 	if from == "" {
 		return out.String()
 	}
-	return Soft{Text: out.String(), From: from}
+	return Soft{Text: out.String(), From: from, unquoted: unquoted}
 }
 
 // isPartOfSQL reports whether a variable stands inside a SQL condition, where its quotes make a literal.

@@ -70,6 +70,7 @@ func Load(s Sources, known Known) (*Config, error) {
 	s.Read.describe(name, text, tree)
 	mergeFields(variableTree(s.Env), tree, "", problems)
 	expand(tree, "", lookup, problems)
+	s.warnOfUnquotedNames(tree)
 	c := new(Config)
 	decode(tree, reflect.ValueOf(c).Elem(), "", problems)
 	c.overlay(s, known, lookup, problems)
@@ -151,7 +152,12 @@ func variableTree(environ []string) map[string]any {
 			}
 			group = inner
 		}
-		group[steps[len(steps)-1]] = Soft{Text: input.Unquote(value), From: name}
+		text, changed := unquoteVariable(value)
+		soft := Soft{Text: text, From: name}
+		if changed {
+			soft.unquoted = name
+		}
+		group[steps[len(steps)-1]] = soft
 	}
 	return tree
 }
