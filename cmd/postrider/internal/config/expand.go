@@ -61,7 +61,7 @@ func expandText(text, path string, lookup func(string) (string, bool), problems 
 		}
 		from = "${" + name + "}"
 		value, set := lookup(name)
-		if bare, changed := unquoteVariable(value); !isPartOfSQL(path, text, inside) {
+		if bare, changed := unquoteVariable(value); !isPartOfSQL(path, text, inside) || endsInQuotes(out.String()) {
 			value = bare
 			if changed {
 				unquoted = from
@@ -86,6 +86,20 @@ func expandText(text, path string, lookup func(string) (string, bool), problems 
 // isPartOfSQL reports whether a variable stands inside a SQL condition, where its quotes make a literal.
 func isPartOfSQL(path, text, variable string) bool {
 	return strings.HasSuffix(path, ".where") && text != "${"+variable+"}"
+}
+
+// endsInQuotes reports whether the start of a SQL condition leaves a literal or a quoted name open.
+func endsInQuotes(sql string) bool {
+	var open rune
+	for _, c := range sql {
+		switch {
+		case c == open:
+			open = 0
+		case open == 0 && strings.ContainsRune("'\"`", c):
+			open = c
+		}
+	}
+	return open != 0
 }
 
 func isVariable(name string) bool {

@@ -74,6 +74,12 @@ func TestLoad_KeepsQuotesThatHaveAMeaning(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ where, variable, want string }{
 		{`"region = ${V}"`, `'eu'`, `region = 'eu'`},
+		{`"region = '${V}'"`, `"eu"`, `region = 'eu'`},
+		{`"region LIKE 'it''s ${V}%'"`, `'eu'`, `region LIKE 'it''s eu%'`},
+		{`"a = '${V}' OR b = ${V}"`, `'eu'`, `a = 'eu' OR b = 'eu'`},
+		{`"\"it's\" = ${V}"`, `'eu'`, `"it's" = 'eu'`},
+		{`'"${V}" = 1'`, `"isReady"`, `"isReady" = 1`},
+		{`"region = '${V}'"`, `'"eu"'`, `region = '"eu"'`},
 		{`"${V}"`, `"a" = "b"`, `"a" = "b"`},
 		{`"${V}"`, `'"isReady"'`, `"isReady"`},
 		{`'"isReady"'`, ``, `"isReady"`},
