@@ -96,7 +96,8 @@ func (c *Client) connect(ctx context.Context) error {
 		if c.queue.created {
 			c.queue.created = false
 			outage.Logger(ctx).Warn("queue created: it has no bindings", "queue", c.cfg.Queue,
-				"hint", "if the queue should have existed, check its name; if events go to an exchange, bind the queue to it")
+				"hint", `if the queue should have existed, check its name; if events go to an exchange, bind the queue to it; `+
+					`if it was deleted, send the lost events again with "postrider replay"`)
 		}
 		return o.err
 	case <-ctx.Done():

@@ -50,7 +50,8 @@ func (s *subscription) ensure(cfg Config, queue *presence) error {
 }
 
 // vanishedHint is a part of the error's text, because a consumer logs a hint only at the start of an outage.
-const vanishedHint = `declare it again with its bindings, and send the lost events again with "postrider replay"`
+const vanishedHint = `declare it again with its bindings, and send the lost events again with "postrider replay"; ` +
+	"do that first, because a restart or a new replica creates the queue without bindings, and is then ready but receives nothing from an exchange"
 
 // consume begins to receive from a queue, and refuses a stream. A stream does not keep
 // track of what is acknowledged: each subscriber gets all that is published after it began.

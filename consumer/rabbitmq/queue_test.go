@@ -370,7 +370,7 @@ func TestQueue_CreationIsLoggedAndADeletedOneIsLeftToTheOperator(t *testing.T) {
 		_, err := ch.QueueDelete(queue, false, false, false)
 		return err
 	})
-	for _, want := range []string{queue, "has disappeared", "has disappeared"} {
+	for _, want := range []string{queue, "has disappeared", "has disappeared", "a restart or a new replica creates the queue without bindings"} {
 		if _, err := c.Receive(ctx, 1); err == nil || !strings.Contains(err.Error(), want) {
 			t.Fatalf("%v, want %q", err, want)
 		}
