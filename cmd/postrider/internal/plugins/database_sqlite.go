@@ -110,19 +110,20 @@ func openSQLite(text string, create bool) (*sql.DB, error) {
 	return db, nil
 }
 
-// checkLeftovers refuses to create a database beside the WAL files of a removed one. While a
-// process has those open, the new database shares their index, and its first commits can vanish.
+// checkLeftovers refuses to create a database while a process has a removed one of that name open.
+// The new database would share that one's WAL index, and its first commits could vanish. SQLite
+// itself discards WAL files that no process uses.
 func checkLeftovers(file string) error {
-	exists := func(name string) bool {
-		_, err := os.Stat(name)
-		return err == nil
+	missing := func() bool {
+		_, err := os.Stat(file)
+		return err != nil
 	}
-	// Another process creates the database before these files, so the database is looked for last.
-	if !exists(file+"-wal") && !exists(file+"-shm") || exists(file) {
+	// The last test is for a lock of a process that has just created the database.
+	if inUse := missing() && isLocked(file+"-shm"); !inUse || !missing() {
 		return nil
 	}
-	return relay.Hint(fmt.Errorf("%[1]s is missing, but %[1]s-wal or %[1]s-shm is left of it, and a new database beside them could lose its tables", file),
-		"restore the database, or remove both files to start with an empty one")
+	return relay.Hint(fmt.Errorf("%[1]s was removed, but a process still uses %[1]s-wal and %[1]s-shm, so a new database could lose its tables", file),
+		"stop the relay and every other process that has the removed database open, then try again")
 }
 
 // patientConnector connects again while the file is busy. If two processes switch a new file to
