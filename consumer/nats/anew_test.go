@@ -138,3 +138,38 @@ func TestConsumer_AMistypedSubjectIsReported(t *testing.T) {
 		testutil.Must(t, c.Close(t.Context()))
 	}
 }
+
+func TestConsumer_RecoversInAReplacedStreamThatItMayNotLookUp(t *testing.T) {
+	t.Parallel()
+	server := testenv.StartNATS(t, testenv.NATSConfig{Extra: `authorization { users: [
+		{ user: admin, password: a }, { user: app, password: x, permissions: { publish: { deny: "$JS.API.STREAM.INFO.>" } } } ] }`})
+	admin := connect(t, "nats://admin:a@"+server.Addr())
+	var log testutil.Buffer
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	ctx, stop := (&outage.Tracker{Log: log.Logger()}).Await(ctx)
+	defer stop()
+	c, err := nats.New(nats.Config{URL: "nats://app:x@" + server.Addr(), Stream: "orders", Consumer: "billing", Shared: true})
+	testutil.Must(t, err)
+	defer c.Close(ctx)
+	fill := func(text string) {
+		_, err := admin.CreateStream(ctx, jetstream.StreamConfig{Name: "orders"})
+		testutil.Must(t, err)
+		_, err = admin.Publish(ctx, "orders", []byte(text))
+		testutil.Must(t, err)
+	}
+	fill("old")
+	_, err = c.Receive(ctx, 1)
+	testutil.Must(t, err)
+
+	testutil.Must(t, admin.DeleteStream(ctx, "orders"))
+	fill("fresh")
+	got, err := c.Receive(ctx, 1)
+	for err != nil && ctx.Err() == nil {
+		got, err = c.Receive(ctx, 1)
+	}
+	testutil.Must(t, err)
+	if string(got[0].Payload) != "fresh" || !strings.Contains(log.String(), "STREAM.INFO.orders") {
+		t.Errorf("%s came, and the log has %q", got[0].Payload, log.String())
+	}
+}

@@ -18,15 +18,15 @@ var errVanished = errors.New("the durable consumer was deleted, so events may be
 
 // create creates the durable consumer at the start, and in a stream that has replaced the former one.
 // A consumer that was deleted by itself is left to the operator: a new one would lack its settings,
-// and would hide that a stream with interest retention has dropped its messages.
+// and would hide that a stream with interest retention has dropped its messages. A user who may not
+// read the stream's information cannot tell the two apart, and gets a new consumer in both cases.
 func (c *Client) create(ctx context.Context) (jetstream.Consumer, error) {
-	js, replaced := c.cfg.JetStream, c.info != nil
-	if replaced {
-		stream, err := js.Stream(ctx, c.cfg.Stream)
-		if err != nil {
-			return nil, fmt.Errorf("the durable consumer is gone: look up its stream: %w", err)
-		}
-		if !stream.CachedInfo().Created.After(c.info.Created) {
+	js, again := c.cfg.JetStream, c.info != nil
+	var unknown error // why it is not known whether the stream was replaced
+	if again {
+		var stream *jetstream.StreamInfo
+		stream, unknown = c.streamInfo(ctx, silence)
+		if unknown == nil && !stream.Created.After(c.info.Created) {
 			return nil, errVanished
 		}
 	}
@@ -35,13 +35,28 @@ func (c *Client) create(ctx context.Context) (jetstream.Consumer, error) {
 		return nil, err
 	}
 	log := outage.Logger(ctx).With("stream", c.cfg.Stream, "durable", c.cfg.Consumer)
-	if replaced {
+	switch {
+	case unknown != nil:
+		log.Warn("durable consumer created again: it was deleted, or its stream was replaced", "error", unknown,
+			"hint", `"postrider reconcile" finds lost events; allow publishing to $JS.API.STREAM.INFO.`+c.cfg.Stream+" to tell the two apart")
+	case again:
 		log.Warn("durable consumer created again: its stream was replaced", "hint", `"postrider reconcile" finds the events that were lost with the old stream`)
-	} else {
+	default:
 		log.Info("durable consumer created")
 	}
 	c.checkSubjects(ctx)
 	return source, nil
+}
+
+// streamInfo has a time limit, because a user without the permission gets no answer.
+func (c *Client) streamInfo(ctx context.Context, limit time.Duration) (*jetstream.StreamInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	stream, err := c.cfg.JetStream.Stream(ctx, c.cfg.Stream)
+	if err != nil {
+		return nil, fmt.Errorf("look up the stream: %w", err)
+	}
+	return stream.CachedInfo(), nil
 }
 
 // checkSubjects warns of configured subjects that the stream does not take. Servers accept such a
@@ -50,13 +65,11 @@ func (c *Client) checkSubjects(ctx context.Context) {
 	if len(c.cfg.Subjects) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // a user without the permission gets no answer
-	defer cancel()
-	stream, err := c.cfg.JetStream.Stream(ctx, c.cfg.Stream)
+	stream, err := c.streamInfo(ctx, 2*time.Second)
 	if err != nil {
 		return
 	}
-	have := stream.CachedInfo().Config
+	have := stream.Config
 	if have.Mirror != nil || len(have.Sources) > 0 || have.SubjectTransform != nil { // it stores other subjects than it lists
 		return
 	}
