@@ -45,11 +45,14 @@ func (t *Table) Propose(a Answers) (Proposal, error) {
 	if err := applyGeneralRules(t, rules.answers, rules.known, pool, d, r); err != nil {
 		return Proposal{}, err
 	}
+	// A preset knows all columns of its table, except that applications define Debezium's.
+	guessed := framework.name == "" || framework.name == "debezium"
+	if guessed && newScheduleCheck(t, d, a).isBusinessDate() {
+		d.AvailableAt = ""
+	}
 	proposal := Proposal{Mapping: d.Mapping, Where: d.condition(), Preset: framework.title, Recipe: rules.recipe, Notes: r.notes}
 	questions := r.questions
-	// An open question may yet give a column its part. A preset knows all columns of its table,
-	// except that applications define Debezium's.
-	if len(questions) == 0 && (framework.name == "" || framework.name == "debezium") {
+	if len(questions) == 0 && guessed { // an open question may yet give a column its part
 		questions = slices.Concat(askAboutSchedule(t, d, a), askAboutLeftovers(t, proposal, a))
 	}
 	if len(questions) > 0 {

@@ -18,12 +18,26 @@ type scheduleCheck struct {
 	zone    *time.Location // of the times that have none
 }
 
+func newScheduleCheck(t *Table, d *draft, a Answers) *scheduleCheck {
+	return &scheduleCheck{Table: t, m: d, answers: a, zone: locationOf(d.TimeZone)}
+}
+
+// isBusinessDate reports whether the guessed schedule is only content: --payload names it, and it has
+// not kept rows from being sent. The flag alone does not show that, because a schedule may be sent too.
+func (s *scheduleCheck) isBusinessDate() bool {
+	c := s.column(s.m.AvailableAt)
+	if c == nil || s.answers.AvailableAt != "" {
+		return false
+	}
+	return slices.Contains(strings.Split(s.answers.Payload, ","), c.Name) && s.sentEarly(c) > 0
+}
+
 // askAboutSchedule returns a question if the rows contradict the mapping.
 func askAboutSchedule(t *Table, d *draft, a Answers) Questions {
 	if a.AvailableAt != "" {
 		return nil
 	}
-	s := &scheduleCheck{Table: t, m: d, answers: a, zone: locationOf(d.TimeZone)}
+	s := newScheduleCheck(t, d, a)
 	if q := cmp.Or(s.ignoredByTheOldRelay(), s.delayedWithoutFailure(), s.unmapped()); q != nil {
 		return Questions{*q}
 	}
@@ -80,10 +94,14 @@ func (s *scheduleCheck) ignoredByTheOldRelay() *Question {
 	if c == nil || s.sentEarly(c) == 0 {
 		return nil
 	}
+	options := []Option{waitFor(c)}
+	if slices.Contains(s.m.PayloadOf, c.Name) {
+		options = append(options, s.sendAtOnce(c))
+	}
 	return &Question{
 		Text:    "Must a row wait until " + c.Name + "?",
 		Seen:    []string{fmt.Sprintf("%d sampled rows were sent before their %s", s.sentEarly(c), c.Name)},
-		Options: []Option{waitFor(c), option(c.Name+" does not delay a row, and is not sent.", "--unused", c.Name)},
+		Options: append(options, option(c.Name+" does not delay a row, and is not sent.", "--unused", c.Name)),
 	}
 }
 
@@ -171,9 +189,8 @@ func waitFor(c *Column) Option {
 
 // sendAtOnce keeps a column in the payload if it is a part of it.
 func (s *scheduleCheck) sendAtOnce(c *Column) Option {
-	const meaning = " does not delay a row."
 	if slices.Contains(s.m.PayloadOf, c.Name) {
-		return option(c.Name+meaning, "--payload", strings.Join(s.m.PayloadOf, ",")+",")
+		return option(c.Name+" does not delay a row, and is sent in the payload.", "--payload", strings.Join(s.m.PayloadOf, ",")+",")
 	}
-	return option(c.Name+meaning, "--unused", c.Name)
+	return option(c.Name+" does not delay a row.", "--unused", c.Name)
 }

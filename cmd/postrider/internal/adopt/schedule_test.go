@@ -49,11 +49,31 @@ func TestPropose_ComparesTheScheduleWithTheRows(t *testing.T) {
 			events(sent, "retry_at"+zoned, "attempts integer!").rows("5 sent_at=T attempts=0", "5 attempts=0 retry_at"+soon),
 			"--available-at retry_at", has("available_at: retry_at", "!retry_at: "),
 		},
+		"a due date in the payload": {
+			invoices().rows("5 sent_at=T cents=2 due_at=2021-01-01", "5 cents=3 due_at"+later),
+			"--available-at due_at | --payload cents,due_at,", has("payload: [cents, due_at]", "!available_at"),
+		},
 		"a part of the payload": {
 			withSequence(table("visits", "id bigint", "guests integer", "starts"+zoned, sent), "id").rows("5 sent_at=T guests=2", "5 guests=3 starts"+later),
 			"--available-at starts | --payload guests,starts,", has("payload: [guests, starts]", "!available_at"),
 		},
 	})
+}
+
+func invoices() *Table {
+	return withSequence(table("invoices", "id bigint", "cents integer", "due_at timestamp with time zone", "sent_at timestamp with time zone"), "id")
+}
+
+func TestPropose_KeepsAScheduleThatIsAlsoInThePayload(t *testing.T) {
+	t.Parallel()
+	for sent, args := range map[string][]string{
+		"5 sent_at=T cents=2 due_at=T":          {"--payload", "cents,due_at"},
+		"5 sent_at=T cents=2 due_at=2021-01-01": {"--payload", "cents,due_at", "--available-at", "due_at"},
+	} {
+		if p := follow(t, invoices().rows(sent, "5 cents=3"), args, 0); p.Mapping.AvailableAt != "due_at" {
+			t.Errorf("with %v, the schedule is %q", args, p.Mapping.AvailableAt)
+		}
+	}
 }
 
 func TestPropose_AsksForTheNameOfAZoneThatChanges(t *testing.T) {
