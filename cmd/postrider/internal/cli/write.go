@@ -70,7 +70,7 @@ func (c *writeCommand) run(cmd *cobra.Command, _ []string) error {
 }
 
 func (c *writeCommand) writeOne(ctx context.Context, d config.Database, hasPayload bool) error {
-	event, err := c.event()
+	event, err := c.event(time.Now())
 	switch {
 	case c.topic == "":
 		return wrongWithHint("for example: postrider write --topic orders --key 17 --payload '{}'", "--topic is missing")
@@ -109,7 +109,8 @@ const linesMemory = 80 << 20
 // writeLines reads the whole input before it begins the transaction, so that a slow pipe
 // holds no lock.
 func (c *writeCommand) writeLines(ctx context.Context, d config.Database) error {
-	defaults, err := c.event()
+	now := time.Now() // for all lines, each of which is parsed more than once
+	defaults, err := c.event(now)
 	if err != nil {
 		return err
 	}
@@ -134,7 +135,8 @@ func (c *writeCommand) writeLines(ctx context.Context, d config.Database) error 
 		}
 		return checkLine(ctx, e)
 	}
-	batch, err := eventinput.Lines{Defaults: defaults, ParseTime: parseMoment, Check: check}.Read(in)
+	parseTime := func(text string) (time.Time, error) { return input.Time(text, now, input.Future) }
+	batch, err := eventinput.Lines{Defaults: defaults, ParseTime: parseTime, Check: check}.Read(in)
 	if err != nil {
 		return wrong("%w; no event was written", err)
 	}
@@ -225,7 +227,7 @@ func (c *writeCommand) commitEvents(ctx context.Context, d config.Database, even
 }
 
 // event makes an event without a payload of the flags.
-func (c *writeCommand) event() (outbox.Event, error) {
+func (c *writeCommand) event(now time.Time) (outbox.Event, error) {
 	e := outbox.Event{
 		ID: outbox.NewID(), Topic: c.topic, Key: c.key, Type: c.typ, ContentType: c.contentType,
 		SchemaVersion: c.schemaVersion, SubjectVersion: c.subjectVersion,
@@ -238,7 +240,7 @@ func (c *writeCommand) event() (outbox.Event, error) {
 		e.ID = id
 	}
 	if c.at != "" {
-		at, err := parseMoment(c.at)
+		at, err := input.Time(c.at, now, input.Future)
 		if err != nil {
 			return e, mistake{fmt.Errorf("--at: %w", err)}
 		}
@@ -256,5 +258,3 @@ func (c *writeCommand) event() (outbox.Event, error) {
 	}
 	return e, nil
 }
-
-func parseMoment(text string) (time.Time, error) { return input.Time(text, time.Now(), input.Future) }

@@ -80,3 +80,15 @@ func TestWrite_JSONLinesAreAllOrNothing(t *testing.T) {
 		complains(t, d.env(), exitMistake, []string{"jsonl", "payload"}, "write", "--jsonl", file, "--payload", "1")
 	})
 }
+
+func TestWrite_RelativeTimesOfLinesCountFromOneMoment(t *testing.T) {
+	t.Parallel()
+	d := newFileDB(t).migrated(t)
+	input := strings.Repeat(`{"payload":1}`+"\n"+`{"payload":2,"at":"10m"}`+"\n", 500)
+	if r := programWith(t, input, d.env(), "write", "--topic", "t", "--at", "10m", "--jsonl", "-"); r.code != exitFine {
+		t.Fatalf("exit %d\n%s", r.code, r.errors)
+	}
+	if times := d.texts(t, "SELECT DISTINCT available_at FROM outbox"); len(times) != 1 {
+		t.Errorf("the events are due at %v", times)
+	}
+}

@@ -29,7 +29,7 @@ type Lines struct {
 	// Defaults has the values of the fields that a line leaves out. Its ID and Payload are
 	// not used.
 	Defaults outbox.Event
-	// ParseTime reads the field "at".
+	// ParseTime reads the field "at". It must give the same time whenever it is called for a text.
 	ParseTime func(text string) (time.Time, error)
 	// Check, if set, can refuse the event of a line. Its id is zero unless the line has one.
 	Check func(line int, e outbox.Event) error
