@@ -79,7 +79,7 @@ func (f *fetch) readSingle(ctx context.Context, c *conn) (bool, error) {
 		}
 		return f.readSingleRow(v, &answer, take)
 	})
-	if errors.Is(err, errPrepared) && ctx.Err() == nil {
+	if errors.Is(err, errPrepared) {
 		return false, nil // if preparing was not the cause, the transaction fails too
 	}
 	if err != nil {

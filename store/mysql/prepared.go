@@ -5,14 +5,18 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 )
 
 // Parsing is a third of a small read's cost, so the usual read is a prepared statement. A server at
 // max_prepared_stmt_count refuses to prepare, and a proxy may refuse, forget the statement or hang up.
-// After any failure, the store sends texts for a while.
+// After such a refusal, the store sends texts for a while.
 
 const (
 	// maxPrepared bounds the statements of a connection, because the server's limit is shared with
@@ -114,18 +118,35 @@ func (c *conn) beginAlone(ctx context.Context) error {
 	return nil
 }
 
-// queryPrepared runs a read as a prepared statement. An error before the answer begins is errPrepared.
+// queryPrepared runs a read as a prepared statement. The error of a refusal is errPrepared.
 func (c *conn) queryPrepared(ctx context.Context, t template, read func(row) error) error {
+	_, hasRun := c.pooled.prepared[t.text] // a statement that fails is not kept
 	stmt, err := c.pooled.prepare(ctx, t.text)
 	var rows driver.Rows
 	if err == nil {
 		rows, err = stmt.(driver.StmtQueryContext).QueryContext(ctx, t.arguments())
 	}
-	if err != nil {
-		c.pooled.closeStatements()
+	if err == nil {
+		return readAnswers(rows, read)
+	}
+	c.pooled.closeStatements()
+	if ctx.Err() == nil && isRefusal(err, hasRun) {
 		return fmt.Errorf("%w: %w", errPrepared, err)
 	}
-	return readAnswers(rows, read)
+	return err
+}
+
+// isRefusal reports whether a text might not have had the error that came before a prepared statement's
+// answer. hasRun says that the statement has worked on this connection.
+func isRefusal(err error, hasRun bool) bool {
+	switch mysqlserver.Kind(err) {
+	case sqlcode.LockTimeout, sqlcode.Deadlock, sqlcode.Timeout, sqlcode.Interrupted, sqlcode.Stopping, sqlcode.ReadOnly:
+		return false
+	default:
+		_, ofNetwork := errors.AsType[net.Error](err)
+		broken := ofNetwork || isStale(err)
+		return !broken || !hasRun
+	}
 }
 
 // preparing says when a store uses prepared statements.

@@ -1,6 +1,8 @@
 package mysql
 
 import (
+	"context"
+	"database/sql/driver"
 	"errors"
 	"io"
 	"net"
@@ -9,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/outbox"
@@ -106,7 +110,7 @@ func (p *limitedProxy) listen(t *testing.T, serverURL string) string {
 		}
 	})
 	t.Cleanup(func() {
-		listener.Close()
+		_ = listener.Close()
 		running.Wait()
 	})
 	u.Host, u.RawQuery = listener.Addr().String(), "ssl-mode=DISABLED"
@@ -160,4 +164,58 @@ func TestPreparing_IsTriedAgainEverMoreRarely(t *testing.T) {
 	}
 	p.note(errors.New("of the answer's reader"), now)
 	fail(firstTextTime)
+}
+
+// failingStatement is a connection whose only statement returns what fail does.
+type failingStatement struct {
+	driver.Conn
+	driver.Stmt
+	fail func() error
+}
+
+func (s failingStatement) Close() error { return nil }
+
+func (s failingStatement) PrepareContext(context.Context, string) (driver.Stmt, error) { return s, nil }
+
+func (s failingStatement) QueryContext(context.Context, []driver.NamedValue) (driver.Rows, error) {
+	return nil, s.fail()
+}
+
+func TestPrepared_OnlyARefusalTurnsItOff(t *testing.T) {
+	for name, c := range map[string]struct {
+		err             error
+		hasRun, refusal bool
+	}{
+		"too many statements":     {err: &mysql.MySQLError{Number: 1461}, refusal: true},
+		"forgotten":               {err: &mysql.MySQLError{Number: 1243}, hasRun: true, refusal: true},
+		"hung up at once":         {err: mysql.ErrInvalidConn, refusal: true},
+		"hung up later":           {err: mysql.ErrInvalidConn, hasRun: true},
+		"not sent":                {err: driver.ErrBadConn, hasRun: true},
+		"reset":                   {err: &net.OpError{Op: "write", Err: io.ErrClosedPipe}, hasRun: true},
+		"connection killed":       {err: &mysql.MySQLError{Number: 1927}, hasRun: true},
+		"query killed":            {err: &mysql.MySQLError{Number: 1317}},
+		"shutdown":                {err: &mysql.MySQLError{Number: 1053}},
+		"lock timeout":            {err: &mysql.MySQLError{Number: 1205}},
+		"the context is canceled": {err: context.Canceled},
+	} {
+		ctx, cancel := context.WithCancel(t.Context())
+		stmt := failingStatement{fail: func() error {
+			if errors.Is(c.err, context.Canceled) {
+				cancel()
+			}
+			return c.err
+		}}
+		own := &conn{pooled: &pooledConn{Conn: stmt, prepared: map[string]driver.Stmt{}}}
+		if c.hasRun {
+			own.pooled.prepared["SELECT 1"] = stmt
+		}
+		err := own.queryPrepared(ctx, template{text: "SELECT 1"}, nil)
+		cancel()
+		var p preparing
+		now := time.Now()
+		p.note(err, now)
+		if !errors.Is(err, c.err) || p.allowed(now) == c.refusal {
+			t.Errorf("%s: %v; preparing is allowed: %t", name, err, p.allowed(now))
+		}
+	}
 }
