@@ -4,9 +4,11 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/inflight"
 )
 
 // The look-up of a key passes all its index entries that the snapshot cannot see, such as the marks
@@ -23,23 +25,75 @@ func (f *fetch) checksKeys() bool { return f.held || f.floors != nil }
 // end sets the rows of closed keys aside, checks that the floors hid no earlier row of any key, and
 // ends the snapshot.
 func (f *fetch) end(ctx context.Context, c *conn) error {
-	var keys map[int64]relay.Key
-	if f.checksKeys() {
-		keys = oneOfEachKey(f.out.Rows)
+	ending := statement{text: "COMMIT"}
+	if !f.checksKeys() {
+		return f.send(ctx, c, ending)
 	}
-	closed := map[relay.Key]bool{}
+	closed, unchecked := map[relay.Key]bool{}, f.out.Rows
+	var further []relay.Row
+	if f.held && slices.ContainsFunc(f.topics, (*topicRead).cutByBytes) {
+		err := f.lookUpKeys(ctx, c, f.out.Rows, closed)
+		if err != nil {
+			return err
+		}
+		if further, err = f.readFurther(ctx, c, closed); err != nil {
+			return err
+		}
+		unchecked = further
+	}
+	if err := f.lookUpKeys(ctx, c, unchecked, closed, ending); err != nil {
+		return err
+	}
+	f.setAside(closed)
+	f.out.Closed = append(f.out.Closed, slices.DeleteFunc(further, func(r relay.Row) bool { return !closed[r.Key] })...)
+	return nil
+}
+
+// readFurther continues the topics in which rows of closed keys have used up bytes. A mark needs no
+// payload, so it reads none, and only the fetch's number of rows bounds it.
+func (f *fetch) readFurther(ctx context.Context, c *conn, closed map[relay.Key]bool) (further []relay.Row, _ error) {
+	hasClosed := map[string]bool{}
+	for key, isClosed := range closed {
+		hasClosed[key.Topic] = hasClosed[key.Topic] || isClosed
+	}
+	topics := slices.DeleteFunc(slices.Clone(f.topics), func(t *topicRead) bool { return !t.cutByBytes() || !hasClosed[t.name] })
+	if len(topics) == 0 || f.rows < len(topics) {
+		return nil, nil
+	}
+	read := func(v row) error {
+		if inflight.Has(f.q.Skip, relay.IntID(integer(v[0]))) { // its topic has changed
+			return nil
+		}
+		further = append(further, relay.Row{})
+		return f.decoder.row(v, &further[len(further)-1])
+	}
+	withoutParts := strings.ReplaceAll(f.db.sql.rows, noLimit, "-1")
+	statements := make([]statement, len(topics))
+	for i, t := range topics {
+		statements[i] = statement{f.nextRows(withoutParts, t, f.rows/len(topics)), read}
+	}
+	err := f.send(ctx, c, statements...)
+	return further, err
+}
+
+// lookUpKeys adds to closed the keys of some rows that it lacks, and then runs the last statements.
+func (f *fetch) lookUpKeys(ctx context.Context, c *conn, rows []relay.Row, closed map[relay.Key]bool, last ...statement) error {
+	keys := oneOfEachKey(rows)
+	maps.DeleteFunc(keys, func(_ int64, key relay.Key) bool {
+		_, known := closed[key]
+		return known
+	})
 	var statements []statement
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(keys)), keysPerLookUp) {
 		statements = append(statements, f.lookUp(ids, keys, closed))
 	}
 	began := time.Now()
-	if err := f.send(ctx, c, append(statements, statement{text: "COMMIT"})...); err != nil {
+	if err := f.send(ctx, c, append(statements, last...)...); err != nil {
 		return err
 	}
 	if f.floors != nil && len(keys) > 0 {
-		f.out.Exempt = f.floorer.checks.exempt(len(keys), time.Since(began))
+		f.out.Exempt += f.floorer.checks.exempt(len(keys), time.Since(began))
 	}
-	f.setAside(closed)
 	return nil
 }
 

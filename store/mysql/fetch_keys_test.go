@@ -35,3 +35,29 @@ func TestFetch_ThatGivesUpItsConnectionStillFindsClosedKeys(t *testing.T) {
 		}
 	})
 }
+
+func TestFetch_BytesDoNotBoundTheRowsOfClosedKeys(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{})
+		store := s.open(t)
+		// The key 0 is open. The key 100 is closed, and begins late.
+		s.Exec(t, "INSERT INTO {{outbox}} (topic, `key`, held) VALUES ('t', '1', 'blocked'), ('t', '2', 'blocked'), ('t', '3', 'blocked'), ('t', '100', 'blocked')")
+		for _, key := range []string{"1", "2", "3", "0", "100", "1", "2", "0"} {
+			s.Exec(t, "INSERT INTO {{outbox}} (topic, `key`, payload) SELECT 't', '"+key+"', REPEAT('x', 10000) FROM {{lane}} LIMIT 10")
+		}
+		for _, c := range []struct{ rows, closed int }{{100, 60}, {100, 60}, {45, 35}} { // the second knows the rows' size
+			f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: c.rows, Bytes: 35000})
+			must(t, err)
+			if len(f.Rows) != 0 || len(f.Closed) != c.closed || !f.More {
+				t.Errorf("at most %d rows: %d open and %d closed, more %t", c.rows, len(f.Rows), len(f.Closed), f.More)
+			}
+			for i, r := range f.Closed {
+				ascends := i == 0 || r.ID.Int() > f.Closed[i-1].ID.Int()
+				isMark := r.Key.Key != "0" && r.Payload == nil
+				if !isMark || !ascends {
+					t.Errorf("closed row %d has the key %s, the id %v and %d bytes", i, r.Key.Key, r.ID, len(r.Payload))
+				}
+			}
+		}
+	})
+}
