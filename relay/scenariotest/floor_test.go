@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
@@ -295,25 +296,24 @@ func TestFloors_DoNotBeginForWorkThatTheyCannotSave(t *testing.T) {
 // advising has slow fetches, and says whether floors would help.
 type advising struct {
 	editedFetch
-	needed *atomic.Bool
+	ability.NeedsFloors
 }
-
-func (a advising) NeedsFloors(context.Context) (bool, error) { return a.needed.Load(), nil }
 
 func TestFloors_BeginForAnOldSnapshotAndNotForABusyMachine(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		var given atomic.Int64
+		var advice atomic.Bool
 		store := advising{editedFetch{w.db.Connect(), func(q relay.FetchQuery, f *relay.Fetched) {
 			f.Took = 31 * time.Millisecond
 			if q.Floors != nil {
 				given.Add(1)
 			}
-		}}, new(atomic.Bool)}
+		}}, func(context.Context) (bool, error) { return advice.Load(), nil }}
 		stop := w.start(w.relay(func(c *relay.Config) { c.Databases[0].Store = store }))
 		for _, needed := range []bool{false, true} {
-			store.needed.Store(needed)
+			advice.Store(needed)
 			for range 20 {
 				w.put("orders", "", "filler")
 				time.Sleep(500 * time.Millisecond)

@@ -31,23 +31,37 @@ SELECT s.ready, TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) FROM (
 	FROM (SELECT 1 FROM {{outbox}} FORCE INDEX ({{name:outbox_retry}}) WHERE state = 0 LIMIT ?) r
 ) s`
 
-var _ ability.FloorAdviser = (*Store)(nil)
+type needsFloors = ability.NeedsFloors
 
-// NeedsFloors reports false if a fetch without floors passes few deleted rows, and no backlog. The
+// areNeeded reports false if a fetch without floors passes few deleted rows, and no backlog. The
 // relay asks before it turns floors on, because fetches are also slow on a busy machine.
-func (s *Store) NeedsFloors(ctx context.Context) (bool, error) {
-	query, spent := bind(s.db.cfg.expand(queryScan), fewReady), time.Duration(0)
+func (fl *floorer) areNeeded(ctx context.Context) (bool, error) {
+	if open := fl.db.opened.Load(); open != nil && open.severalPrimaries() {
+		return true, nil // Floors gives none, whatever a scan shows
+	}
+	return fl.scansAreSlow(ctx, quickScan)
+}
+
+// scan runs queryScan.
+func (fl *floorer) scan(ctx context.Context) (ready int64, took time.Duration, _ error) {
+	read := func(v row) error {
+		ready, took = integer(v[0]), time.Duration(integer(v[1]))*time.Microsecond
+		return nil
+	}
+	labelled := fl.inserts.label([]statement{{text: bind(fl.db.cfg.expand(queryScan), fewReady)}})
+	err := fl.db.run(ctx, work, beginRead+labelled[0].text+commit, read)
+	return ready, took, err
+}
+
+// scansAreSlow reports false if a scan finds no backlog, and takes less than quick.
+func (fl *floorer) scansAreSlow(ctx context.Context, quick time.Duration) (bool, error) {
+	var spent time.Duration
 	for try := 0; try < scanTries && spent < scanTime; try++ {
-		var ready int64
-		var took time.Duration
-		err := s.db.run(ctx, work, beginRead+query+commit, func(v row) error {
-			ready, took = integer(v[0]), time.Duration(integer(v[1]))*time.Microsecond
-			return nil
-		})
+		ready, took, err := fl.scan(ctx)
 		if err != nil || ready == fewReady || took <= 0 {
 			return true, wrap("time a scan", err)
 		}
-		if took < quickScan {
+		if took < quick {
 			return false, nil
 		}
 		spent += took

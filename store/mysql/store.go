@@ -10,6 +10,8 @@ import (
 // Store is a relay.Store of one outbox in MySQL or MariaDB, with leases, competing
 // claims and a report. Safe for concurrent use.
 type Store struct {
+	needsFloors
+
 	// Each part depends only on parts above it, and none knows the Store.
 	db       *client
 	floorer  *floorer
@@ -46,6 +48,7 @@ func New(c Config) (*Store, error) {
 	}
 	s := &Store{db: newClient(c)}
 	s.floorer = &floorer{db: s.db, inserts: newInsertWatch(s.db.cfg)}
+	s.needsFloors = s.floorer.areNeeded
 	s.leaser = &leaser{db: s.db}
 	s.keys = &keyReader{db: s.db, floorer: s.floorer}
 	s.settler = &settler{db: s.db, leaser: s.leaser}

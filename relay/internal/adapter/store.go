@@ -21,7 +21,6 @@ type Store struct {
 	BranchChecker ability.BranchChecker
 	Claimer       driver.Claimer
 	DefaultTailer driver.DefaultTailer
-	FloorAdviser  ability.FloorAdviser
 	Floorer       driver.Floorer
 	Follower      driver.Follower
 	LaneRestorer  driver.LaneRestorer
@@ -37,18 +36,18 @@ type Store struct {
 	Tailer        driver.Tailer
 	Waker         driver.Waker
 
-	Bulk ability.Bulk[driver.Split, driver.Control]
+	Bulk        ability.Bulk[driver.Split, driver.Control]
+	NeedsFloors ability.NeedsFloors
 }
 
 // StoreOf resolves the optional interfaces of a store, which may be nil.
 func StoreOf(store driver.Store) *Store {
-	s := &Store{Store: store, Bulk: ability.BulkOf[driver.Split, driver.Control](store)}
+	s := &Store{Store: store, Bulk: ability.BulkOf[driver.Split, driver.Control](store), NeedsFloors: ability.NeedsFloorsOf(store)}
 	s.Archiver, _ = store.(driver.Archiver)
 	s.Attender, _ = store.(driver.Attender)
 	s.BranchChecker, _ = store.(ability.BranchChecker)
 	s.Claimer, _ = store.(driver.Claimer)
 	s.DefaultTailer, _ = store.(driver.DefaultTailer)
-	s.FloorAdviser, _ = store.(ability.FloorAdviser)
 	s.Floorer, _ = store.(driver.Floorer)
 	s.Follower, _ = store.(driver.Follower)
 	s.LaneRestorer, _ = store.(driver.LaneRestorer)
