@@ -34,6 +34,15 @@ func TestBind_LeavesLiteralsAlone(t *testing.T) {
 	}
 }
 
+func TestStatic_LeavesLiteralsAlone(t *testing.T) {
+	const literals = `'$1', 'it''s $2::text', "$1", -- a writer's $1` + "\n"
+	for d, want := range map[*Dialect]string{MySQL: "?, ?", SQLite: "?, ?", Postgres: "$1::text::jsonb, $2"} {
+		if got := d.Static(outbox.Names{}.WithDefaults(d.Name), literals+"$1::text::jsonb, $2"); got != literals+want {
+			t.Errorf("%s: got %s", d.Name, got)
+		}
+	}
+}
+
 func TestTime_IsInUTC(t *testing.T) {
 	at := time.Date(2026, 3, 4, 6, 6, 7, 8000, time.FixedZone("", 3600))
 	for d, want := range map[*Dialect]string{Postgres: "'2026-03-04 05:06:07.000008+00'", MySQL: "'2026-03-04 05:06:07.000008'", SQLite: "1772600767000"} {

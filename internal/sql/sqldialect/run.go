@@ -103,13 +103,19 @@ func (r Runner) Row(ctx context.Context, text string, args ...any) Scan {
 	return r.DB.QueryRowContext(ctx, text, args...).Scan
 }
 
-var typedParam = regexp.MustCompile(`\$[0-9]+(::\w+)*`)
+// typedToken is a token, where a placeholder includes its casts.
+var typedToken = regexp.MustCompile(`\$[0-9]+(?:::\w+)*|` + token.String())
 
 // Static renders a statement once, for use with any driver. Its parameters have the form
 // $1::type, and each must occur once and in order.
 func (d *Dialect) Static(names outbox.Names, text string) string {
 	if !d.casts {
-		text = typedParam.ReplaceAllString(text, "?")
+		text = typedToken.ReplaceAllStringFunc(text, func(t string) string {
+			if t[0] == '$' {
+				return "?"
+			}
+			return t
+		})
 	}
 	text, _ = d.Bind(text, nil)
 	return names.Expand(d.Name, text)
