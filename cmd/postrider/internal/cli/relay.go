@@ -106,19 +106,19 @@ func (c *relayCommand) run(cmd *cobra.Command, _ []string) error {
 	return untilStopped(ctx, log, func(ctx context.Context) error {
 		watch := newCaptureWatch(c.conn, a, log)
 		otlp.Measure(ctx, watch.relay(), admin.Config{Aliases: aliases(cfg.Metrics.Aliases), MaxLabelValues: cfg.Metrics.MaxLabelValues})
-		release := func() {
+		release := sync.OnceFunc(func() {
 			otlp.Stop()
 			a.close()
-		}
+		})
+		defer release()
 		if !c.once {
-			defer release()
 			return c.serve(ctx, a, cfg, log, reloads, watch)
 		}
 		watch.check(ctx)
 		newCopyCheck(c.conn, a, log).check(ctx)
 		outcome := c.drain(ctx, a)
-		release() // it can log, and the report must come last
-		if cfg.Log.Format == "json" {
+		if c.child.untilStdinCloses && cfg.Log.Format == "json" {
+			release() // it can log, and the report must come last
 			return outcome.log(c.term, watch.losses())
 		}
 		return errors.Join(outcome.print(c.term), watch.losses())

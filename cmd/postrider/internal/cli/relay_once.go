@@ -57,7 +57,7 @@ func (p pass) summary() string {
 // print says what is left and why, and returns the command's error.
 func (p pass) print(term *terminal) error {
 	if p.interrupted {
-		return errors.Join(errors.New("interrupted before the pass was done"), p.err)
+		return errors.New("interrupted before the pass was done")
 	}
 	if p.err != nil && len(p.databases) == 1 { // otherwise the report is about the other databases
 		return p.err
@@ -72,7 +72,7 @@ func (p pass) print(term *terminal) error {
 	return relay.Hint(errors.New("something that is due was not delivered"), `see "postrider status" and "postrider why"`)
 }
 
-// passReport is the field "report" of the last line of a JSON log, which the libraries read.
+// passReport is the field "report" of the last line of a child's JSON log, which the libraries read.
 type passReport struct {
 	Delivered int64      `json:"delivered"`
 	Dropped   int64      `json:"dropped"`

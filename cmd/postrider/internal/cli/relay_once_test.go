@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
+
+	"github.com/postrider/postrider/internal/test/testutil"
 )
 
 type reportLine struct {
@@ -20,26 +23,59 @@ func lastLogLine(t *testing.T, log string) (line reportLine) {
 	return line
 }
 
-func TestRelayOnce_EndsAJSONLogWithItsReport(t *testing.T) {
+// childPass runs one pass as a library does.
+func childPass(t *testing.T, code int, env []string) result {
+	t.Helper()
+	stdin, parent, err := os.Pipe()
+	testutil.Must(t, err)
+	defer stdin.Close()
+	defer parent.Close()
+	var out, log testutil.Buffer
+	args := []string{"relay", "--once", "--until-stdin-closes", "--log-format", "json", "--broker", "stdout:"}
+	r := result{run(t.Context(), args, stdin, &out, &log, append(env, sharedHeap)), out.String(), log.String()}
+	if r.code != code {
+		t.Fatalf("exit %d, want %d\n%s", r.code, code, r.shown())
+	}
+	return r
+}
+
+func TestRelayOnce_PrintsTextAfterAJSONLog(t *testing.T) {
+	t.Parallel()
+	d := newFileDB(t).migrated(t)
+	env := append(d.env(), "POSTRIDER_LOG__LEVEL=error", "POSTRIDER_ROUTES__0__TOPIC=routed")
+	for _, topic := range []string{"routed", "other"} {
+		must(t, d.env(), "write", "--topic", topic, "--payload", "1")
+	}
+	got := exits(t, exitFailed, env, "relay", "--once", "--log-format", "json", "--broker", "stdout:").errors
+	want := `delivered 1 event
+left: database "default": topic other: no route
+error: something that is due was not delivered
+hint: see "postrider status" and "postrider why"
+`
+	if !strings.HasSuffix(got, want) || strings.Contains(got, `"report"`) {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
+func TestRelayOnce_EndsAChildsJSONLogWithItsReport(t *testing.T) {
 	t.Parallel()
 	d := newFileDB(t)
 	d.createFile(t)
 	env := append(d.env(), "POSTRIDER_LOG__LEVEL=error", "POSTRIDER_ROUTES__0__TOPIC=routed")
-	once := []string{"relay", "--once", "--log-format", "json", "--broker", "stdout:"}
 
-	failed := lastLogLine(t, exits(t, exitFailed, env, once...).errors)
+	failed := lastLogLine(t, childPass(t, exitFailed, env).errors)
 	contains(t, failed.Level+" "+failed.Error+" "+failed.Hint, `ERROR database "default"`, "migrate up")
 
 	d.migrated(t)
 	must(t, d.env(), "write", "--topic", "routed", "--payload", "first")
-	r := exits(t, exitFine, env, once...)
+	r := childPass(t, exitFine, env)
 	contains(t, r.errors, `"msg":"delivered 1 event","report":{"delivered":1,"dropped":0,"dead":0,"left":[]}}`)
 	if strings.Contains(r.out, "report") {
 		t.Errorf("the report is among the events: %s", r.out)
 	}
 
 	must(t, d.env(), "write", "--topic", "other", "--payload", "second")
-	left := lastLogLine(t, exits(t, exitFailed, env, once...).errors)
+	left := lastLogLine(t, childPass(t, exitFailed, env).errors)
 	if got, want := fmt.Sprint(left.Level, left.Error, left.Report.Left), "WARN[{default topic other no route}]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
