@@ -363,3 +363,20 @@ def test_an_older_command_must_be_upgraded(tmp_path):
     older.chmod(0o700)
     with pytest.raises(RelayError, match="upgrade the command"):
         Relay("sqlite:shop.db", print, command=str(older)).start()
+
+
+@pytest.mark.parametrize("kind", ["plain", "coroutine", "to_thread"])
+def test_a_handler_can_stop_its_relay(shop, kind):
+    def plain(event):
+        relay.stop()
+
+    async def coroutine(event):
+        relay.stop()
+
+    async def to_thread(event):
+        await asyncio.to_thread(relay.stop)
+
+    write(shop, Event("orders", b"1"))
+    relay = Relay(url(shop), {"plain": plain, "coroutine": coroutine, "to_thread": to_thread}[kind])
+    relay.run()
+    assert (shop.ids(), relay.pid) == ([], None)  # had stop waited, the event would have timed out

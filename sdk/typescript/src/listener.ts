@@ -92,6 +92,7 @@ export class Listener {
   // Node's own refusals have no receipt, so the relay would repeat such a request for ever. Hence the limits are lifted.
   readonly #server = createServer({ maxHeaderSize: 64 << 20, requestTimeout: 0, keepAliveTimeout: 0 });
   readonly #calls: Calls;
+  readonly #running = new Set<Progress | undefined>();
 
   constructor(private readonly handler: RelayHandler, private readonly limits: { concurrency: number; timeout: number }, private readonly log: (line: string) => void) {
     this.#calls = new Calls(limits.concurrency, limits.timeout);
@@ -109,6 +110,11 @@ export class Listener {
     });
     options.set("concurrency", String(this.limits.concurrency));
     return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}${this.#path}{destination}?${options}`;
+  }
+
+  /** Reports whether the caller is part of a call of the handler that has not ended. */
+  isInHandler(): boolean {
+    return this.#running.has(requestProgress.getStore());
   }
 
   /** Frees the port. Call it only after the relay has exited. */
@@ -149,6 +155,7 @@ export class Listener {
   async #call(event: RelayedEvent, response: ServerResponse): Promise<Answer | undefined> {
     const { delivery, aborted } = deliveryOf(response, this.limits.timeout);
     const progress: Progress = {};
+    this.#running.add(progress);
     try {
       requireFinished(await requireForwarding(event, () => requestProgress.run(progress, this.handler, event, delivery)));
       if (progress.state === "started") throw new TypeError("inbox.process failed or is still running (hint: await the transaction, and let errors propagate)");
@@ -159,6 +166,8 @@ export class Listener {
       if (!verdict && aborted()) return undefined;
       // The relay stores the answer's text, so it gets no message that could quote the event.
       return verdict ? answerTo(verdict) : [500, "the handler failed; see the application's log"];
+    } finally {
+      this.#running.delete(progress);
     }
   }
 }

@@ -62,7 +62,10 @@ export interface DrainOptions extends RelayOptions {
 export interface Relay {
   /** The id of the relay's process, or undefined between two processes and after `stop`. */
   readonly pid: number | undefined;
-  /** Takes no more events, waits for those in flight, and resolves when the relay has exited. It is safe to call twice. A handler must not await it. */
+  /**
+   * Takes no more events, waits for those in flight, and resolves when the relay has exited. It is safe to call twice.
+   * A call from this relay's handler resolves at once, because the handler's own event is in flight.
+   */
   stop(): Promise<void>;
 }
 
@@ -100,7 +103,10 @@ export async function startRelay(options: RelayOptions): Promise<Relay> {
     get pid() {
       return supervisor.pid;
     },
-    stop,
+    stop() {
+      const exited = stop();
+      return listener?.isInHandler() ? Promise.resolve() : exited;
+    },
   };
 }
 

@@ -56,6 +56,18 @@ test("a handler gets each key in order, failures become dead letters, and stop w
   expect([count("outbox"), count("outbox_dead"), isRunning(pid), relay.pid]).toEqual([0, 2, false, undefined]);
 });
 
+test("a handler can await stop, and what outlives the handler waits for the exit", async () => {
+  const { database, write, count } = shop();
+  const pids = new Feed<number | undefined>();
+  const relay = await start({ database, async handler() {
+    await relay.stop();
+    setImmediate(() => void relay.stop().then(() => pids.push(relay.pid)));
+  } });
+  write({});
+  await pids.until((all) => all.length);
+  expect([pids.all, count("outbox")]).toEqual([[undefined], 0]);
+});
+
 test.each<[string, RelayOptions, RegExp]>([
   ["missing tables", {}, /exited with code 1\nerror: [^]*migrate up/],
   ["a missing command", { binary: "/nonexistent/postrider" }, /was not found \(hint/],

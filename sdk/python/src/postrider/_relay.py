@@ -11,6 +11,7 @@ import threading
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
+from contextvars import ContextVar
 from datetime import timedelta
 from functools import partial
 from typing import Literal, TypeVar
@@ -32,6 +33,9 @@ _Child = TypeVar("_Child", Supervisor, Pass)
 
 _NAMES = "schema", "prefix", "table"
 _STOP_MARGIN = 5  # seconds in which a relay records its last results
+
+# The current call of a handler. A coroutine inherits it, and so does asyncio.to_thread.
+_call: ContextVar[object] = ContextVar("postrider_handler_call", default=None)
 
 
 class Relay:
@@ -150,8 +154,14 @@ class Relay:
         self._start(None)
 
     def stop(self) -> None:
-        """Wait up to `timeout` for the events in flight, and end the relay. In a fork, this does nothing."""
-        if run := self._current():
+        """Wait up to `timeout` for the events in flight, and end the relay. In a fork, this does nothing.
+
+        A call from this relay's handler returns at once, because the handler's own event is in flight.
+        """
+        run = self._current()
+        if run and _call.get() in run.calls:
+            run.close_in_background()
+        elif run:
             run.close()
 
     def __enter__(self) -> "Relay":
@@ -205,7 +215,7 @@ class Relay:
                 if loop is None and is_asynchronous(self._handler):
                     loop = undo.enter_context(_own_loop())
                 calls = Calls(self._concurrency, self._timeout)
-                listener = Listener(_finishing(self._handler, loop), calls)
+                listener = Listener(partial(run.call, _finishing(self._handler, loop)), calls)
                 undo.callback(listener.close)  # last, because a stopping relay waits for its answers
                 broker = listener.url(self._concurrency)
             child = spawn(self._arguments(flags), self._environment(broker), self._timeout + _STOP_MARGIN)
@@ -256,6 +266,24 @@ class _Run:
         self.owner, self.closed = os.getpid(), False
         self.lock, self.undo = threading.RLock(), ExitStack()
         self.child: Supervisor | Pass | None = None
+        self.calls: set[object] = set()  # those that have not returned
+
+    def call(self, handler: Handler, event: Received) -> None:
+        call = object()
+        self.calls.add(call)
+        token = _call.set(call)
+        try:
+            handler(event)
+        finally:
+            _call.reset(token)
+            self.calls.discard(call)
+
+    def close_in_background(self) -> None:
+        try:
+            threading.Thread(target=self.close, name="postrider-close", daemon=False).start()
+        except RuntimeError:
+            if threading.main_thread().is_alive():  # otherwise Python exits, and atexit closes
+                raise
 
     def close(self) -> None:
         if self.owner == os.getpid():
