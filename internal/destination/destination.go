@@ -26,6 +26,8 @@ type Destination struct {
 	Host string `json:"host,omitempty"`
 	// Stored is the broker's own name for it.
 	Stored string `json:"-"`
+	// Whole is the name of the destination of which it is a part, or "": see [WholeOf].
+	Whole string `json:"-"`
 }
 
 // FullName returns the name together with the broker's, if that is known.
@@ -34,6 +36,9 @@ func (d Destination) FullName() string { return Join(d.Broker, d.Name) }
 // Aliases returns the names under which a pause holds the destination, besides Stored.
 func (d Destination) Aliases() []string {
 	names := []string{Hash(d.Stored)}
+	if d.Whole != "" {
+		names = append(names, d.Whole)
+	}
 	if d.Host == "" {
 		return names
 	}
@@ -55,11 +60,12 @@ func (d Destination) Is(text string) bool {
 
 func (d Destination) has(text string) bool {
 	switch {
-	case text == d.Stored:
+	case text == d.Stored, text != "" && text == d.Whole:
 		return true
 	case IsURL(text):
 		return d.Stored == OfEventURL(text) || d.Stored == OfRouteURL(text)
 	}
+	d.Whole = "" // unlike a hash and a host, it is case-sensitive
 	return text != "" && slices.Contains(d.Aliases(), strings.ToLower(text))
 }
 

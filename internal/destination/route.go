@@ -16,6 +16,19 @@ type Hoster interface {
 	DestinationHost(e driver.Event) string
 }
 
+// WholeOf returns the name of the destination that a route divides, or "". A webhook's destination
+// "{topic}" is named after the topic. A parameter or a fragment behind it makes parts of that
+// destination, as the libraries do for the queues of Celery and BullMQ. Its pause holds them all.
+func WholeOf(broker any, template *wire.Template, topic string) string {
+	if _, isWebhook := broker.(Hoster); !isWebhook {
+		return ""
+	}
+	if text := template.String(); strings.HasPrefix(text, "{topic};") || strings.HasPrefix(text, "{topic}#") {
+		return topic
+	}
+	return ""
+}
+
 // Route computes the destinations of one route or branch. Safe for concurrent use if Adapter is.
 type Route struct {
 	// Topic, Schema, Branches and Broker are those of a [selfreport.Address].
@@ -86,7 +99,7 @@ func (r *Route) Of(e wire.Event) Destination {
 	if hoster, ok := adapter.(Hoster); ok {
 		d.Host = hoster.DestinationHost(addressed)
 	}
-	d.Name = d.Stored
+	d.Name, d.Whole = d.Stored, WholeOf(adapter, r.Template, e.Topic)
 	if r.Hashes() && d.Stored != "" {
 		d.Name = Hash(d.Stored)
 	}

@@ -46,3 +46,23 @@ func TestAnnounced_AgreesWithTheBroker(t *testing.T) {
 		}
 	}
 }
+
+func TestWholeOf_OnlyAParameterOrAFragmentDividesAWebhook(t *testing.T) {
+	t.Parallel()
+	broker, err := webhook.New(webhook.Config{URL: "https://own/{destination}"})
+	testutil.Must(t, err)
+	for text, divides := range map[string]bool{"{topic};q={key}": true, "{topic}#{key}": true, "{topic}/{key}": false, "v1/{topic};{key}": false} {
+		template, err := wire.ParseTemplate(text)
+		testutil.Must(t, err)
+		route := destination.Route{Broker: "b", Template: template, Adapter: func() any { return broker }}
+		for topic, other := range map[string]string{"Jobs": "jobs", "jobs": "Jobs"} {
+			d := route.Of(wire.Event{Topic: topic, Key: "k"})
+			if got, want := fmt.Sprint(d.Is(topic), d.Is("b/"+topic), d.Is("c/"+topic), d.Is(other)), fmt.Sprint(divides, divides, false, false); got != want {
+				t.Errorf("%s of %s: %s, want %s", text, topic, got, want)
+			}
+		}
+		if whole := destination.WholeOf(struct{}{}, template, "jobs"); whole != "" {
+			t.Errorf("%s divides %q on another broker", text, whole)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 )
 
 // The commands have only the database's URL, so they learn the routes from the relay.
@@ -62,6 +63,51 @@ routes: [{destination: "{header.endpoint}"}]`, server.URL(), server.CAFile()))
 	if paused := d.texts(t, "SELECT name FROM outbox_control WHERE kind = 'destination'"); len(paused) > 0 {
 		t.Errorf("still paused: %q", paused)
 	}
+}
+
+// The routes are those of the libraries' forwarders.
+func TestDestination_APauseHoldsAllQueuesOfAForwarder(t *testing.T) {
+	t.Parallel()
+	server := testenv.StartWebhook(t, testenv.WebhookConfig{})
+	d := newFileDB(t).migrated(t)
+	config := putFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf(`
+brokers: [{url: %q, options: {allow_private: 127.0.0.1}}]
+routes:
+  - {topic: celery, destination: "{topic};queue={header.queue}", headers: {queue: "-"}}
+  - {topic: bullmq, destination: "{topic}#{header.queue}", headers: {queue: "-"}}
+  - {topic: "*"}`, server.URL()+"/{destination}"))
+	configured := append(d.env(), "POSTRIDER_CONFIG="+config, "POSTRIDER_RELAY__LEASE=6s", "POSTRIDER_RELAY__PUBLISH_TIMEOUT=3s")
+	write := func(topic string, flags ...string) {
+		must(t, d.env(), append([]string{"write", "--topic", topic, "--payload", "{}"}, flags...)...)
+	}
+	pending := func() string { return strings.Join(d.texts(t, "SELECT topic FROM outbox ORDER BY id"), " ") }
+
+	// One pause is stored before the relay starts, and one is confirmed before its queues have a job.
+	must(t, d.env(), "pause", "--destination", "celery")
+	write("celery", "--header", "queue=mail")
+	write("celery")
+	startRelay(t, configured).waitFor(t, "relay started")
+	write("orders")
+	testutil.Eventually(t, "the delivery of the other topic", func() bool { return !strings.Contains(pending(), "orders") })
+	if r := exits(t, exitFine, d.env(), "pause", "--destination", "default/bullmq"); r.errors != "" {
+		t.Errorf("the pause warns: %s", r.errors)
+	}
+	write("bullmq", "--header", "queue=mail")
+	write("bullmq", "--header", "queue=bulk")
+	write("orders")
+	testutil.Eventually(t, "the delivery of the other topic", func() bool { return !strings.Contains(pending(), "orders") })
+	for _, env := range [][]string{d.env(), configured} {
+		contains(t, must(t, env, "why", "1"), "resume --destination celery")
+		contains(t, must(t, env, "why", "5"), "resume --destination default/bullmq")
+	}
+	contains(t, must(t, configured, "pause", "--destination", "celery"), "2 waiting events")
+	if got, want := pending(), "celery celery bullmq bullmq"; got != want {
+		t.Fatalf("pending: %q, want %q", got, want)
+	}
+
+	contains(t, must(t, d.env(), "resume", "--destination", "celery"), "is resumed")
+	contains(t, must(t, configured, "resume", "--destination", "default/bullmq"), "is resumed")
+	testutil.Eventually(t, "the delivery of all queues", func() bool { return pending() == "" })
 }
 
 func TestStatus_SuggestsNoCancellationOfOtherDestinations(t *testing.T) {

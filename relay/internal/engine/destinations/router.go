@@ -335,9 +335,6 @@ func (r *Router) keepsBroker(d *Destination) bool {
 // HasDestination reports whether a pause of that name holds a destination that the relay has met,
 // or that a route is certain to have. For a pattern, it tries the topic of the same name.
 func (r *Router) HasDestination(name string) bool {
-	named := func(broker, destination string) bool {
-		return broker != "" && (destination == name || fullName(broker, destination) == name)
-	}
 	for _, d := range r.destinations {
 		if slices.Contains(d.names, name) {
 			return true
@@ -349,6 +346,6 @@ func (r *Router) HasDestination(name string) bool {
 			written = rt.Topic
 		}
 		t := routing.Topic{Database: r.outbox.Database, Name: written, Base: written, Written: written, Route: rt}
-		return named(rt.Broker, t.DestinationName(&driver.Row{}))
+		return slices.Contains(PauseNamesOf(&t, &driver.Row{}), name)
 	})
 }
