@@ -13,6 +13,7 @@ type Branch struct {
 	// matches the pattern. Default: all events.
 	WhenHeaders map[string]string
 	// Retired makes the branch take no new events. It still delivers those that wait for it.
+	// A branch may be left out of its route only once it was retired, or if Formerly names it.
 	// Default false.
 	Retired bool
 	// Route says where and how the branch sends. Topic, Database, Schema and Branches must be

@@ -87,7 +87,8 @@ func (r *Relay) Alive(ctx context.Context) error {
 
 // Ready returns an error while this relay should not replace another one. That is so while it has
 // never reached a broker, a destination or a database that another relay of the same outbox reaches,
-// while it lacks a route or a privilege for that relay's events, and if each database has lanes that
+// while it lacks a route or a privilege for that relay's events, while the events of a route fail
+// only here, while its routes lack a branch that was not retired, and if each database has lanes that
 // are missing and cannot be restored. It asks no database.
 func (r *Relay) Ready() error {
 	return r.engine.Ready()

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -36,7 +37,7 @@ func BranchesOf(controls []relay.Control) (all Branches) {
 		topic, name := relay.CutBranch(c.Name)
 		switch {
 		case c.Kind == relay.ControlBranches:
-			for name := range strings.SplitSeq(c.Reason, ",") {
+			for _, name := range branchrecord.Names(c.Reason) {
 				all = append(all, Branch{c.Name, name, true})
 			}
 		case name == "" || c.IsGuard():

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -85,6 +86,16 @@ func (v *version) knows(name string) bool {
 	r := v.routes()[0]
 	return slices.Contains(r.Formerly, name) ||
 		slices.ContainsFunc(r.Branches, func(b relay.Branch) bool { return b.Name == name || slices.Contains(b.Formerly, name) })
+}
+
+// lacking returns the topics whose record has a branch that the version ends without naming it.
+func (v *version) lacking(controls []relay.Control) (topics []string) {
+	for _, c := range controls {
+		if c.Kind == relay.ControlBranches && slices.ContainsFunc(branchrecord.Active(c.Reason), func(name string) bool { return !v.knows(name) }) {
+			topics = append(topics, c.Name)
+		}
+	}
+	return topics
 }
 
 // changed returns the version after one of an operator's edits. The first place always has a branch.
@@ -178,7 +189,7 @@ func (o *rerouting) reload(p *process) {
 	}
 }
 
-// finish ends the rollout. Events may then wait only for the copies of a branch that the routes lack,
+// finish ends the rollout. Events may then wait only for a branch that the routes lack,
 // and only until an operator brings that back.
 func (o *rerouting) finish() (breaches []string) {
 	for _, p := range o.world.live() {
@@ -199,6 +210,9 @@ func (o *rerouting) finish() (breaches []string) {
 
 func (o *rerouting) awaitsOperator() bool {
 	stranded, waiting := map[string]bool{}, map[string]bool{}
+	for _, topic := range o.latest().lacking(o.world.db.(inMemory).Controls()) {
+		stranded[topic] = true
+	}
 	for _, row := range o.world.db.Pending() {
 		switch topic, branch := relay.CutBranch(row.Topic); {
 		case branch == "":

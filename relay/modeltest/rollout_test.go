@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/postrider/postrider/relay"
 )
 
 // # Rollouts
@@ -63,11 +65,27 @@ func (d *deployer) without(v *version) []*process {
 	return slices.DeleteFunc(d.world.live(), func(p *process) bool { return d.has[p] == v })
 }
 
+// nextVersion returns a change that ends branches only by name. bad_rollout_test.go has the others.
+func (d *deployer) nextVersion() *version {
+	records := d.world.db.(inMemory).Controls()
+	for _, b := range d.latest().routes()[0].Branches { // its record may be yet to come
+		if !b.Retired {
+			records = append(records, relay.BranchRecord("", []string{b.Name}))
+		}
+	}
+	for range 100 {
+		if v := d.latest().changed(d.random); len(v.lacking(records)) == 0 {
+			return v
+		}
+	}
+	return d.latest().remedied()
+}
+
 func (d *deployer) play(ctx context.Context, s step) {
 	time.Sleep(time.Until(d.resumes))
 	w := d.world
 	if len(d.without(d.target)) == 0 && (s.op == "surge" || s.op == "reload") {
-		d.target, d.former = d.latest().changed(d.random), nil
+		d.target, d.former = d.nextVersion(), nil
 	}
 	outdated, room := d.without(d.target), len(w.live()) < 4
 	d.given = d.target

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
@@ -30,6 +31,23 @@ func copiesWait(t *testing.T) *world {
 	return w
 }
 
+// retire records that some branches of "orders" are retired, as a relay with such routes would.
+func (w *world) retire(names ...string) {
+	w.t.Helper()
+	var entries []string
+	for _, c := range w.db.Controls() {
+		if c.Kind == relay.ControlBranches && c.Name == "orders" {
+			entries = strings.Split(c.Reason, ",")
+		}
+	}
+	for _, name := range names {
+		entries = append(entries, branchrecord.Retired(name))
+	}
+	slices.Sort(entries)
+	_, err := w.db.SetBranches(w.t.Context(), "orders", entries)
+	testutil.Must(w.t, err)
+}
+
 // successor returns a branch that sends to the place of the branch a.
 func successor(name string, formerly ...string) relay.Branch {
 	return relay.Branch{Name: name, Route: relay.Route{Destination: "a", Formerly: formerly}}
@@ -47,6 +65,9 @@ func TestBranches_ASuccessorDeliversTheWaitingCopiesFirst(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				w := copiesWait(t)
+				if name == "plain" || name == "competing" {
+					w.retire("b")
+				}
 				w.broker.Configure(func(c *memory.ServerConfig) { c.Verdict = nil })
 				w.db.Pause(relay.Control{Kind: relay.ControlBranch, Name: relay.CopyTopic("orders", "a")})
 				if report := w.drainWith(change...); len(w.at("a")) > 0 || len(report.Left) != 2 {
@@ -80,6 +101,7 @@ func TestBranches_ALateFormerlyWaitsForTheCopiesToo(t *testing.T) {
 				}
 				w.put("orders", "k", "1")
 				w.drainWith(branched(branchTo("a"), branchTo("b"), branchTo("gone")))
+				w.retire("a", "gone")
 				n := w.reloading(nil, branched(branchTo("b")))
 				time.Sleep(time.Minute)
 				if merged := branched(successor("b", "a")); how == "reload" {
@@ -116,6 +138,7 @@ func TestBranches_CopiesOfAMissingBranchWaitAndAreReported(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				w := copiesWait(t)
+				w.retire("a", "b")
 				report := w.drainWith(test.routes)
 				if len(report.Left) != 1 || !strings.Contains(report.Left[0].Why, "cancel --branch a") {
 					t.Errorf("%+v", report)
@@ -148,6 +171,10 @@ func TestBranches_AReloadDrainsARemovedBranchOrIsRefused(t *testing.T) {
 		a.Broker = "old"
 		n := w.reloading(nil, branched(a, branchTo("b")), func(c *relay.Config) { c.Brokers["old"] = w.broker.Connect() })
 		w.put("orders", "k", "1")
+		time.Sleep(time.Second)
+		retiredA := a
+		retiredA.Retired = true
+		n.reload(branched(retiredA, retired("b")))
 		time.Sleep(time.Second)
 		withoutBroker := func() error {
 			cfg := n.cfg
@@ -208,6 +235,7 @@ func TestBranches_AHeldEventDoesNotOvertakeACopy(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := copiesWait(t)
+		w.retire("b")
 		second := w.db.Pending()[1]
 		_, err := w.db.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: second.Ref, Held: relay.HeldBehind, Keep: true}}})
 		testutil.Must(t, err)

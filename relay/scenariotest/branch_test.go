@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
@@ -464,7 +465,7 @@ func TestBranches_PreviewListsEachCopy(t *testing.T) {
 		for _, e := range [][2]string{{"orders", "paid"}, {"orders", "other"}, {"debug", ""}, {relay.CopyTopic("plain", "gone"), ""}, {"plain", ""}} {
 			w.db.Insert(relay.Row{Key: relay.Key{Topic: e[0], Key: "k"}, Type: e[1]})
 		}
-		w.db.Pause(relay.BranchRecord("plain", []string{"gone"}))
+		w.db.Pause(relay.BranchRecord("plain", []string{"gone", branchrecord.Retired("gone")}))
 		w.db.Pause(relay.Control{Kind: relay.ControlBranch, Name: relay.CopyTopic("", "b")})
 		controls := w.db.Controls()
 		messages := w.preview(relay.PreviewOptions{Limit: 5}, routed(relay.Route{Topic: "debug", Drop: true}, relay.Route{Topic: "plain"},

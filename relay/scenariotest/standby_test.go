@@ -167,13 +167,22 @@ func TestStandby_ARelayThatLacksARouteIsNotReady(t *testing.T) {
 				time.Sleep(defaultLease)
 				added := w.node(nil, c.added, c.both)
 				added.neverReady(2 * defaultLease)
-				w.node(nil, c.old, c.both) // the old revision is restarted
+				second := w.node(nil, c.old, c.both) // the old revision is restarted
 				added.neverReady(time.Second)
 				first.stop()
 				added.neverReady(3 * defaultLease)
 				added.wantUnfit(c.cause)
 				written()
 				w.drained(2 * time.Second)
+				added.neverReady(3 * defaultLease)
+				added.stop()
+				if name == "a missing branch" {
+					second.stop()
+					w.retire("b")
+				}
+				time.Sleep(2 * defaultLease)
+				added = w.node(nil, c.added, c.both)
+				time.Sleep(time.Second)
 				w.until(3*defaultLease, "readiness once the topic is unused", added.ready)
 			})
 		})

@@ -80,7 +80,7 @@ func handOverHeldCopies(t *testing.T, url, released, current string, requireFenc
 		write(3)
 		run(t, taker, "relay", "--once", "--config", configure(t, url, file, branchedRoute))
 		write(4)
-		run(t, taker, "relay", "--once", "--config", configure(t, url, file, plainRoute))
+		run(t, taker, "relay", "--once", "--config", configure(t, url, file, `{topic: orders, formerly: b}`))
 		requireFence(false)
 		got := regexp.MustCompile(`event-\d`).FindAllString(fmt.Sprint(byTopic(t, file)), -1)
 		if fmt.Sprint(got) != "[event-1 event-2 event-3 event-4]" {

@@ -36,6 +36,15 @@ type Announcement struct {
 	Reaches map[string]bool `json:"reaches,omitempty"`
 	// Delivers lists, with the [BrokerMark], the brokers that have just accepted an event of this relay.
 	Delivers []string `json:"delivers,omitempty"`
+	// Proven names the first routes by which this relay has ever delivered, and Refused the last events
+	// whose refusal has used an attempt here. Both are hashes, for a relay that is on trial.
+	Proven  []string `json:"proven,omitempty"`
+	Refused []string `json:"refused,omitempty"`
+	// Failed says how this relay has failed to send where another one succeeded.
+	Failed string `json:"failed,omitempty"`
+	// Lacks lists the first stored topics that this relay is known to need a route for: those of a
+	// recorded branch's copies, and one for which another relay had events.
+	Lacks []string `json:"lacks,omitempty"`
 	// Routed lists topics for which this relay has a route: those for which another relay has none,
 	// and some of those that have events.
 	Routed []string `json:"routed,omitempty"`

@@ -30,6 +30,15 @@ func (s Standby) Unfit() bool {
 	return s.Reason == NoRoute || s.Reason == NoDatabase || s.Reason == NoPrivilege
 }
 
+// ExplainLack returns the cause and the next step for a branch that a topic's record has and a relay's routes lack.
+func ExplainLack(topic, branch string) (cause, hint string) {
+	return fmt.Sprintf("no route has the branch %q of topic %q, which was not retired, so the topic's events wait", branch, topic), endBranch(branch)
+}
+
+func endBranch(branch string) string {
+	return fmt.Sprintf(`bring the branch back; to end it, add "retired: true" to it, or "formerly: %s" to the branch or route that takes over`, branch)
+}
+
 // Explain returns the cause and the next step. cutBranch is relay.CutBranch.
 func (s Standby) Explain(cutBranch func(stored string) (topic, branch string)) (cause, hint string) {
 	switch topic, branch := cutBranch(s.Subject); {
@@ -37,11 +46,10 @@ func (s Standby) Explain(cutBranch func(stored string) (topic, branch string)) (
 		return fmt.Sprintf("the relay on %s is of an earlier release, which cannot share the outbox with this one", s.Host),
 			"finish the upgrade: the current relays take over when the last earlier one has stopped"
 	case s.Reason == NoRoute && branch != "":
-		return fmt.Sprintf("no route has the branch %q of topic %q, for which the relay on %s has events", branch, topic, s.Host),
-			`name the branch in "formerly", or set "retired: true" and remove it once its events are delivered`
+		return fmt.Sprintf("no route has the branch %q of topic %q, which the relay on %s serves", branch, topic, s.Host), endBranch(branch)
 	case s.Reason == NoRoute:
 		return fmt.Sprintf("no route matches topic %q, for which the relay on %s has events and a route", topic, s.Host),
-			`correct the routes; to stop delivering the topic on purpose, give it a route with "drop: true"`
+			`correct the routes, and reload or restart the relay; to stop delivering the topic on purpose, give it a route with "drop: true"`
 	case s.Reason == NoDatabase:
 		return fmt.Sprintf("database %q not opened yet, although the relay on %s serves it", s.Subject, s.Host),
 			"compare the database's URL, login and network rules with those of the other relay"

@@ -53,7 +53,7 @@ func failAlone(p *pump, it *buffer.Item, err error) (buffer.Verdict, judge.Fault
 }
 
 func policyOf(p *pump) *publish.Policy {
-	return publish.NewPolicy(p.connection, p.breaker, buffer.NewScreen(p.connection, &p.share), p.progress)
+	return publish.NewPolicy(p.connection, p.breaker, buffer.NewScreen(p.connection, &p.share), p.progress, p.trial)
 }
 
 // answer records the result of a batch of one event. Unless it is recent, it began before all others.

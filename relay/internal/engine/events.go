@@ -128,6 +128,14 @@ func (p events) Heard(now time.Time) (hurry bool) {
 
 func (p events) FailingLanes() driver.Lanes { return p.readiness.FailingLanes() }
 
+// The registry's event.
+
+func (p events) BranchLacked(err error) {
+	p.doubts.NoteLack(err)
+	p.membership.RenewSoon()
+	p.Loop.WakeBy(time.Now())
+}
+
 // The events of package resend.
 
 func (p events) Flush(broker string, before time.Time, done func()) bool {

@@ -81,6 +81,7 @@ func (p *pump) run(ctx context.Context, once bool, triedOpen func(error)) (repor
 	defer func() { err = errors.Join(err, stopResending()) }()
 	p.rerouter.step(time.Now())
 	p.privileges.Check(ctx)
+	p.registry.Survey(ctx)
 	p.progress.Advanced() // opening may have been slow
 	if p.connection.Server().Remote {
 		p.Loop.ExpectSilence(p.cfg.Lease)

@@ -161,7 +161,10 @@ func (s selfReporter) outages(now time.Time) (all []selfreport.Outage, partial b
 func (p events) Describe(a *selfreport.Announcement) {
 	a.Routes, a.Branches, a.Standby = p.rerouter.plan.Announced, p.rerouter.plan.Branches, p.membership.Balancer().Verdict()
 	a.Branches.Refused, a.Denied, a.Unopened = p.registry.Misconfigured(), errclass.SafeError(p.privileges.Denied()), nil
-	a.Competes = p.competes()
+	a.Competes, a.Lacks = p.competes(), p.registry.Lacks()
+	if unfit := p.membership.Balancer().Unfit(); unfit.Reason == selfreport.NoRoute {
+		a.Lacks = append(slices.Clip(a.Lacks), unfit.Subject)
+	}
 	for _, other := range p.topology.Load().pumps {
 		if other.added.IsZero() && !other.Health.Opened() && len(a.Unopened) < lanes.MaxUnreachable {
 			a.Unopened = append(a.Unopened, other.db.Name)

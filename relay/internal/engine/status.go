@@ -62,7 +62,8 @@ func (p *pump) status(ctx context.Context) spec.DatabaseStatus {
 		if report, err := p.store.Reporter.Report(p.withLimits(ctx)); err == nil {
 			d.Report, d.NoRoute = new(report.WithBranches()), slices.DeleteFunc(d.NoRoute, func(t string) bool { return lacks(&report, t) })
 			d.BranchWaits = slices.DeleteFunc(d.BranchWaits, func(w spec.BranchWait) bool {
-				return w.Branch != "" && lacks(&report, naming.CopyTopic(w.Topic, w.Branch))
+				eventsWait := w.NoRoute && w.HoldsTopic && !lacks(&report, w.Topic)
+				return w.Branch != "" && !eventsWait && lacks(&report, naming.CopyTopic(w.Topic, w.Branch))
 			})
 		} else if d.Error == "" {
 			d.Error = errclass.SafeError(err)

@@ -43,6 +43,7 @@ type components struct {
 	reader      *fetch.Reader
 	progress    *drain.Progress
 	resend      *resend.Group
+	trial       *readiness.Trial
 	dispatcher  *dispatch.Dispatcher
 	competitor  *compete.Competitor // replaces the reader, the dispatcher and the settler
 	readiness   *readiness.Readiness
@@ -93,7 +94,7 @@ func (p *pump) wireRows(screen *buffer.Screen) {
 	p.settler = settle.New(p.store, p.db.Linger, p.membership, p.buffer, p.poller)
 	p.maintenance = maintenance.New(p.store, lease, p.pauses, p.poller, p.disk)
 	p.registry = branches.NewRegistry(branches.Settings{PublishTimeout: p.cfg.PublishTimeout, SweepInterval: p.db.SweepInterval},
-		p.store, p.connection, lease, p.router, p.buffer, p.poller)
+		p.store, p.connection, lease, p.router, p.buffer, p.poller, events{p})
 	p.splitter = branches.NewSplitter(p.registry, p.settler)
 	p.heldKeys = heldkeys.New(p.store, lease, p.router, p.throttle, p.buffer, p.poller, p.settler, p.registry.Check())
 }
@@ -113,7 +114,8 @@ func (p *pump) wireSending(screen *buffer.Screen) {
 		p.store.Archiver, &p.plans, p.membership.Balancer(), events{p})
 	publisher := publish.NewPublisher(publish.Settings{Timeout: cfg.PublishTimeout, Share: &p.share, Trace: cfg.Trace, RowsLocked: p.competes()},
 		p.store, p.connection, p.resend)
-	policy := publish.NewPolicy(p.connection, p.breaker, screen, p.progress)
+	p.trial = readiness.NewTrial(cfg.Lease, p.membership.Balancer(), p.router, p.breaker)
+	policy := publish.NewPolicy(p.connection, p.breaker, screen, p.progress, p.trial)
 	p.dispatcher = dispatch.New(dispatch.Settings{PublishTimeout: cfg.PublishTimeout, DrainTimeout: cfg.DrainTimeout, Targets: cfg.Targets},
 		p.membership.Lease, p.buffer, screen, p.poller, p.breaker, p.throttle, publisher, policy, p.splitter, p.heldKeys, p.settler)
 	p.competitor = compete.New(
@@ -123,7 +125,7 @@ func (p *pump) wireSending(screen *buffer.Screen) {
 
 func (p *pump) wireFleet() {
 	p.readiness = readiness.New(readiness.Settings{Lease: p.cfg.Lease, PublishTimeout: p.cfg.PublishTimeout},
-		p.checks, &p.doubts, p.membership.Balancer(), p.router, p.breaker)
+		p.checks, &p.doubts, p.trial)
 	p.privileges = readiness.NewPrivileges(p.store, p.router, p.cfg.PublishTimeout)
 	p.pauseAck = &pauseAck{
 		Env: p.Env, competes: p.competes(), pauses: p.pauses, shared: p.resend.Pauses(), router: p.router,

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // Arbiter decides whether one relay delivers or stands by. Its methods take all relays that have
@@ -18,10 +19,14 @@ type Arbiter struct {
 
 	// Standby is the decision.
 	Standby selfreport.Standby
+	// Unfit is what another relay has shown this one to lack. It outlasts that relay and its traffic,
+	// and keeps this one from being ready even while it has to deliver for want of a better one.
+	Unfit selfreport.Standby
 
-	until  time.Time // when the lease of a crashed rival is over
-	lacked string    // what this relay was last found to lack
-	missed time.Time // when another relay last named a topic that has no route here
+	witness string    // the instance that has shown it
+	until   time.Time // when the lease of a crashed rival is over
+	lacked  string    // what this relay was last found to lack
+	missed  time.Time // when another relay last named a topic that has no route here
 }
 
 // Judge takes the result of a renewal. It returns the other relays with which this one may share the lanes.
@@ -33,7 +38,9 @@ func (a *Arbiter) Judge(members []Member, now time.Time) (partners []Member) {
 	} else if barred {
 		a.until = now
 	}
-	switch lack := a.lack(members[0], members[1:], now); {
+	lack, witness := a.lack(members[0], members[1:], now)
+	a.remember(lack, witness, members)
+	switch lack = cmp.Or(lack, a.outdone(members[0], members[1:])); {
 	case lack.Unfit():
 		lack.InForce = lack.Reason == selfreport.NoRoute && hasRoutesInForce(members)
 		a.Standby, a.lacked = lack, lack.Subject
@@ -54,6 +61,9 @@ func hasRoutesInForce(members []Member) bool {
 	return all(members, func(m Member) bool { return m.Says.IsCurrent() }) &&
 		slices.ContainsFunc(members[1:], func(m Member) bool { return !m.StandsBy() && members[0].Says.SameRoutes(m.Says) })
 }
+
+// Reloaded forgets what the former configuration was found to lack.
+func (a *Arbiter) Reloaded() { a.Unfit = selfreport.Standby{} }
 
 // Rerouted is told that this relay has other routes than its former ones, which stay in force
 // if another relay has them.
@@ -116,11 +126,11 @@ func byPrecedence(a, b Member) int {
 // lack returns what this relay cannot do although another does. Only a relay that came earlier can
 // be the first to show a missing route or database, so that a rollout which adds one leaves the old
 // relays at work.
-func (a *Arbiter) lack(self Member, others []Member, now time.Time) (found selfreport.Standby) {
+func (a *Arbiter) lack(self Member, others []Member, now time.Time) (found selfreport.Standby, witness string) {
 	for _, m := range others {
 		privileged := m.Says == nil || m.Says.Denied == "" && !m.Says.Branches.Refused
 		if self.Says.Denied != "" && privileged {
-			return selfreport.Standby{Reason: selfreport.NoPrivilege, Host: m.Host, Subject: self.Says.Denied}
+			return selfreport.Standby{Reason: selfreport.NoPrivilege, Host: m.Host, Subject: self.Says.Denied}, m.Instance
 		}
 		if m.Says == nil || m.StandsBy() {
 			continue
@@ -128,22 +138,66 @@ func (a *Arbiter) lack(self Member, others []Member, now time.Time) (found selfr
 		shows := func(subject string) bool { return m.Instance < self.Instance || subject == a.lacked }
 		for _, name := range self.Says.Unopened {
 			if m.Says.Serves[name] && shows(name) {
-				return selfreport.Standby{Reason: selfreport.NoDatabase, Host: m.Host, Subject: name}
+				return selfreport.Standby{Reason: selfreport.NoDatabase, Host: m.Host, Subject: name}, m.Instance
 			}
 		}
 		if self.Says.Competes && m.Unrouted { // the two divide the topics between them
 			continue
 		}
 		for _, topic := range m.Says.Routed {
-			if !a.Routes(topic) && shows(topic) {
-				a.missed = now
-				return selfreport.Standby{Reason: selfreport.NoRoute, Host: m.Host, Subject: topic}
+			if a.Routes(topic) || !shows(topic) {
+				continue
 			}
+			a.missed = now
+			if base, _ := naming.CutBranch(topic); !a.Routes(base) {
+				topic = base
+			}
+			return selfreport.Standby{Reason: selfreport.NoRoute, Host: m.Host, Subject: topic}, m.Instance
 		}
 		// A relay that has just taken over has yet to meet the topic.
 		if a.Standby.Reason == selfreport.NoRoute && now.Sub(a.missed) < a.Lease && !a.Routes(a.Standby.Subject) {
 			found = a.Standby
 		}
 	}
-	return found
+	return found, ""
+}
+
+// remember updates Unfit. A missing route is there until a reload. A database or a privilege can
+// appear, and its witness can find that it has lost it too. The copies of a former branch come to
+// an end, and whether a branch may be left out is for the topic's record to say.
+func (a *Arbiter) remember(found selfreport.Standby, witness string, members []Member) {
+	self, others := members[0].Says, members[1:]
+	withdrawn := !found.Unfit() && slices.ContainsFunc(others, func(m Member) bool { return m.Instance == a.witness })
+	var holds bool
+	switch a.Unfit.Reason {
+	case selfreport.NoRoute:
+		divides := self.Competes && slices.ContainsFunc(others, func(m Member) bool { return m.Unrouted && m.isFit() })
+		holds = !divides && !a.Routes(a.Unfit.Subject)
+	case selfreport.NoDatabase:
+		holds = !withdrawn && slices.Contains(self.Unopened, a.Unfit.Subject)
+	case selfreport.NoPrivilege:
+		holds = !withdrawn && self.Denied != ""
+	default:
+	}
+	if !holds {
+		a.Unfit = selfreport.Standby{}
+	}
+	_, branch := naming.CutBranch(found.Subject)
+	if witness != "" && branch == "" && a.Unfit.Reason != selfreport.NoRoute {
+		a.Unfit, a.witness = found, witness
+	}
+}
+
+// outdone returns why a relay that is known to lack a route or a branch leaves all events to one
+// that is not, whichever came first and whether or not the topic has events.
+func (a *Arbiter) outdone(self Member, others []Member) selfreport.Standby {
+	better := slices.IndexFunc(others, Member.isFit)
+	switch {
+	case better < 0:
+	case a.Unfit.Reason == selfreport.NoRoute:
+		return a.Unfit
+	case len(self.Says.Lacks) > 0:
+		return selfreport.Standby{Reason: selfreport.NoRoute, Host: others[better].Host, Subject: self.Says.Lacks[0]}
+	}
+	return selfreport.Standby{}
 }

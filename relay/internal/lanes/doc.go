@@ -10,7 +10,8 @@
 // the routes of the oldest standby come into force: at once, or after a crash when the lease is
 // over. A new relay that cannot do what another does stands by too, and is not ready. If the two have
 // the same routes, the other is finishing a branch that a reload has removed, and both keep those
-// routes in force.
+// routes in force. A relay that is known to lack a route or a recorded branch stands by for any relay
+// that is not, and delivers its other topics if there is none.
 //
 // # Shares
 //

@@ -47,6 +47,11 @@ func (m Member) StandsBy() bool {
 // yields reports whether the relay stands by and does not keep its routes in force.
 func (m Member) yields() bool { return m.StandsBy() && (m.Says == nil || !m.Says.Standby.InForce) }
 
+// isFit reports whether the relay announces nothing that it lacks.
+func (m Member) isFit() bool {
+	return m.Says != nil && len(m.Says.Lacks) == 0 && !m.Says.Standby.Unfit()
+}
+
 // Lists reports whether the relay has said that it cannot reach a broker or a destination.
 func (m Member) Lists(name string) bool {
 	return len(m.Unreachable) >= MaxUnreachable || slices.Contains(m.Unreachable, name)

@@ -28,7 +28,7 @@ type ReadCheck struct {
 func (c *ReadCheck) reset() { c.informed, c.take, c.informs, c.checks = false, nil, false, false }
 
 // Gained is told that the relay has got lanes.
-func (c *ReadCheck) Gained() { c.informed, c.informs = false, false }
+func (c *ReadCheck) Gained() { c.informed, c.informs, c.registry.current = false, false, false }
 
 // Admit calls take when the rows of some held keys may enter the buffer.
 func (c *ReadCheck) Admit(reads []driver.KeyRead, take func()) {

@@ -34,7 +34,8 @@ import (
 //	                           │          ▲
 //	                           └──────────┘ copies of former branches wait
 //
-// Only a relay whose routes are in force changes a record (package lanes).
+// Only a relay whose routes are in force changes a record (package lanes), and only if they name each
+// branch that it would lose (registry_lack.go).
 //
 // A branch may take over from one that has already left the record, so that the store sees no change.
 // A topic whose branches name former ones therefore also waits until this relay has seen that their
@@ -50,6 +51,7 @@ type Registry struct {
 	poller  *poll.Poller
 	check   *ReadCheck
 	expiry  *recordExpiry
+	events  Events
 
 	listed  map[string]string         // by topic, as of the last read or the last change
 	known   map[string]time.Time      // the topics that have had a record during this run, and when this relay last wrote it
@@ -59,6 +61,13 @@ type Registry struct {
 	many    bool                      // the last whole list had more than fewRecords, and no new one is wanted
 	running bool
 	failing bool
+	current bool // a read has listed the records since this relay last gained lanes
+
+	lacking     map[string]string // by topic, a recorded branch that its route lacks
+	lacks       []string
+	wantsSurvey bool
+	surveying   bool
+	nextSurvey  time.Time
 }
 
 // Settings are the two that the registry needs.
@@ -66,11 +75,11 @@ type Settings struct{ PublishTimeout, SweepInterval time.Duration }
 
 // NewRegistry returns a registry that knows no record.
 func NewRegistry(cfg Settings, store *adapter.Store, c *storeconn.Connection, lease *membership.Lease,
-	router *destinations.Router, b *buffer.Buffer, poller *poll.Poller,
+	router *destinations.Router, b *buffer.Buffer, poller *poll.Poller, events Events,
 ) *Registry {
 	r := &Registry{
 		Env: c.Env, bulk: bulk{store.Bulk, store.Splitter}, timeout: cfg.PublishTimeout, sweep: cfg.SweepInterval,
-		lease: lease, router: router, buffer: b, poller: poller,
+		lease: lease, router: router, buffer: b, poller: poller, events: events,
 	}
 	r.check, r.expiry = &ReadCheck{registry: r}, &recordExpiry{Env: c.Env, store: store, registry: r, connection: c}
 	r.Reset()
@@ -106,6 +115,8 @@ func (r *Registry) Reset() {
 	r.expiry.reset()
 	r.listed, r.known, r.changes = map[string]string{}, map[string]time.Time{}, map[string]*recordChange{}
 	r.cleared, r.running, r.failing, r.many = map[string]*routing.Route{}, false, false, false
+	r.lacking, r.current, r.wantsSurvey, r.surveying = map[string]string{}, false, true, false
+	r.reportLacks()
 }
 
 // Read takes the controls of a read that lists all records, before its rows. A store that is no [driver.Splitter]
@@ -113,6 +124,10 @@ func (r *Registry) Reset() {
 func (r *Registry) Read(controls []driver.Control) {
 	if r.bulk.splitter == nil {
 		return
+	}
+	if !r.current {
+		r.current = true
+		r.Loop.WakeBy(time.Now())
 	}
 	var changed []string
 	count := 0
@@ -191,20 +206,34 @@ func (r *Registry) Rerouted(now time.Time) {
 	r.next = now
 	r.listAgain()
 	r.review(slices.AppendSeq(slices.Collect(maps.Keys(r.listed)), maps.Keys(r.changes)))
+	r.surveyAgain(now)
 }
 
 // review compares the records of some topics with their routes. That a record is not listed proves
 // nothing for a route with branches, because a [driver.MultiSchema] lists none of an idle schema.
 func (r *Registry) review(topics []string) {
-	began, ended := false, false
+	began, ended, news := false, false, false
 	for _, name := range topics {
-		switch t, record := r.router.Topic(name), r.listed[name]; {
+		t, record, lacked := r.router.Topic(name), r.listed[name], ""
+		if t.Route != nil {
+			lacked = t.Route.Lacks(record)
+		}
+		if r.noteLack(name, lacked) { // the wait begins anew, or a record that is no longer listed would be overwritten
+			news, ended = true, r.end(name) || ended
+		}
+		switch {
+		case lacked != "":
+			began = true
+			r.begin(name, time.Now())
 		case t.Route == nil, !t.Fits(), record == t.Route.Record && !r.inherits(t):
 			ended = r.end(name) || ended
 		case record != "":
 			began = true
 			r.begin(name, time.Now())
 		}
+	}
+	if news {
+		r.reportLacks()
 	}
 	if began {
 		r.buffer.DropWaitingTopics()

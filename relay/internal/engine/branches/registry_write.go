@@ -19,11 +19,12 @@ func (r *Registry) mayWrite(now time.Time) bool {
 	if r.Loop.Stopping() || r.router.Moving() {
 		return false
 	}
-	return r.lease.Delivers() && r.lease.MayPublish(now)
+	return r.isCurrent() && r.lease.MayPublish(now)
 }
 
 // Step writes the records that are due.
 func (r *Registry) Step(now time.Time) {
+	r.stepSurvey(now)
 	if len(r.changes) == 0 || r.running {
 		return
 	}
@@ -33,6 +34,9 @@ func (r *Registry) Step(now time.Time) {
 	var calls []*recordCall
 	r.next = now.Add(time.Hour)
 	for name, c := range r.changes {
+		if r.lacking[name] != "" {
+			continue
+		}
 		if !now.Before(c.due) {
 			t := r.router.Topic(name)
 			first := t.Route.BeforeMerge(strings.Split(r.listed[name], ","))
@@ -68,7 +72,7 @@ func (r *Registry) call(ctx context.Context, group []*recordCall) {
 		if c.first != nil {
 			first[c.topic] = c.first
 		}
-		final[c.topic], inherits = c.route.Names, inherits || len(c.route.Former) > 0
+		final[c.topic], inherits = c.route.Entries, inherits || len(c.route.Former) > 0
 	}
 	var results map[string]ability.RecordResult
 	_, err := r.bulk.setGroup(ctx, first, false)
@@ -159,8 +163,8 @@ func (c *recordChange) postpone(call *recordCall, finished int64, now time.Time,
 
 // Busy reports whether a Drain must wait for another call: events have left the outbox since the last.
 func (r *Registry) Busy() bool {
-	for _, c := range r.changes {
-		if c.err != nil || c.finished != r.Metrics.Finished() {
+	for name, c := range r.changes {
+		if r.lacking[name] == "" && (c.err != nil || c.finished != r.Metrics.Finished()) {
 			return true
 		}
 	}

@@ -132,7 +132,7 @@ func planSplits(items []*buffer.Item, errs []error) (calls []*topicSplit, untake
 		default:
 			call := byTopic[t.Name]
 			if call == nil {
-				call = &topicSplit{Split: driver.Split{Topic: t.Name, Branches: t.Route.Names}, topic: t}
+				call = &topicSplit{Split: driver.Split{Topic: t.Name, Branches: t.Route.Entries}, topic: t}
 				byTopic[t.Name], calls = call, append(calls, call)
 			}
 			call.add(i, driver.SplitRow{Ref: it.Row.Ref, Key: it.Row.Key.Key, Branches: branches})

@@ -21,7 +21,7 @@ func (r *Registry) Waits() (all []spec.BranchWait) {
 	}
 	for t := range r.router.Topics() {
 		c := r.changes[t.Base]
-		listed := c != nil && slices.Contains(c.waiting, t.Branch)
+		listed := r.lacking[t.Base] == t.Branch || c != nil && slices.Contains(c.waiting, t.Branch)
 		if t.Route == nil && t.Branch != "" && !listed {
 			f := routing.MissingBranch(t.Base, t.Branch)
 			all = append(all, spec.BranchWait{Topic: t.Base, Branch: t.Branch, NoRoute: true, Problem: f.Problem, Hint: f.Hint})
@@ -35,6 +35,10 @@ func (r *Registry) Waits() (all []spec.BranchWait) {
 
 // waitsOf describes what a topic waits for.
 func (r *Registry) waitsOf(topic string, c *recordChange) (all []spec.BranchWait) {
+	if branch := r.lacking[topic]; branch != "" {
+		err := routing.LackedBranch(topic, branch)
+		return []spec.BranchWait{{Topic: topic, Branch: branch, HoldsTopic: true, NoRoute: true, Problem: err.Error(), Hint: errclass.HintOf(err)}}
+	}
 	for _, branch := range c.waiting {
 		w := spec.BranchWait{
 			Topic: topic, Branch: branch, HoldsTopic: true,

@@ -96,7 +96,10 @@ func (r *Router) Destinations() iter.Seq[*Destination] { return maps.Values(r.de
 func (r *Router) Current(d *Destination) *Destination { return cmp.Or(r.destinations[d.ID], d) }
 
 // HasRoute reports whether a route takes a stored topic, without remembering it.
-func (r *Router) HasRoute(name string) bool { return r.outbox.Topic(name, r.routes).Route != nil }
+func (r *Router) HasRoute(name string) bool { return r.RouteOf(name) != nil }
+
+// RouteOf returns that route, or nil.
+func (r *Router) RouteOf(name string) *routing.Route { return r.outbox.Topic(name, r.routes).Route }
 
 // Reset forgets the topics. Destinations stay, because one that is down is still down.
 func (r *Router) Reset() {

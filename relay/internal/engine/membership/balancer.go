@@ -46,7 +46,8 @@ type Balancer struct {
 func newBalancer(cfg Settings, c *storeconn.Connection, detector *liveness.Detector, events Events) *Balancer {
 	return &Balancer{
 		Env: c.Env, cfg: cfg, connection: c, detector: detector, events: events, enough: true,
-		arbiter: lanes.Arbiter{Lease: cfg.Lease, Match: naming.MatchTopic, Routes: events.Routes}, planner: lanes.Planner{Lease: cfg.Lease},
+		arbiter: lanes.Arbiter{Lease: cfg.Lease, Match: naming.MatchTopic, Routes: events.Routes},
+		planner: lanes.Planner{Lease: cfg.Lease},
 	}
 }
 
@@ -61,6 +62,9 @@ func (b *Balancer) Sharing() []lanes.Member { return b.sharing }
 
 // Verdict returns whether this relay stands by and why, as its lease announces that.
 func (b *Balancer) Verdict() selfreport.Standby { return b.arbiter.Standby }
+
+// Unfit returns what this relay was found to lack, if that still holds. It may deliver all the same.
+func (b *Balancer) Unfit() selfreport.Standby { return b.arbiter.Unfit }
 
 // Testable reports whether events can come to this relay, or it has failed with some.
 func (b *Balancer) Testable() bool { return b.testable }
@@ -121,6 +125,7 @@ func (b *Balancer) forget() { b.all, b.live, b.sharing = nil, nil, nil }
 
 // rerouted is told of a reload before its routes are used.
 func (b *Balancer) rerouted() {
+	b.arbiter.Reloaded()
 	if len(b.all) > 0 {
 		before, former := b.arbiter.Standby, *b.all[0].Says
 		b.events.Describe(b.all[0].Says)

@@ -22,6 +22,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/publish"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/engine/storeconn"
+	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/mask"
 	"github.com/postrider/postrider/relay/internal/naming"
 	"github.com/postrider/postrider/relay/internal/spec"
@@ -98,6 +99,7 @@ func (v *previewer) read(ctx context.Context) error {
 	if err := v.readRetries(ctx); err != nil {
 		return err
 	}
+	v.awaitLackedBranches()
 	if v.store.Reporter != nil {
 		report, err := v.store.Reporter.Report(ctx)
 		if err != nil {
@@ -213,6 +215,19 @@ func sinkOutcome(m *spec.PreviewMessage, t *destinations.Topic, row *driver.Row)
 	return nil
 }
 
+// awaitLackedBranches corrects the messages of the topics whose route lacks a recorded branch.
+func (v *previewer) awaitLackedBranches() {
+	for i, stored := range v.sources {
+		m, rt := &v.out.Messages[i], v.router.RouteOf(stored)
+		if rt == nil || m.Outcome != spec.OutcomeSend && m.Outcome != spec.OutcomeDrop {
+			continue
+		}
+		if branch := rt.Lacks(v.records[stored]); branch != "" {
+			m.Outcome, m.Reason = spec.OutcomeNoRoute, errclass.CauseOf(routing.LackedBranch(stored, branch))
+		}
+	}
+}
+
 // awaitFormerBranches corrects the messages of the topics that would wait for the copies of a former
 // branch, by the rule of [driver.Splitter.SetBranches].
 func (v *previewer) awaitFormerBranches(report driver.Report) {
@@ -225,7 +240,7 @@ func (v *previewer) awaitFormerBranches(report driver.Report) {
 		if rt == nil || rt.Record == v.records[name] || slices.Contains(rt.Names, branch) {
 			continue
 		}
-		adds := slices.ContainsFunc(rt.Names, func(name string) bool { return !slices.Contains(recorded, name) })
+		adds := slices.ContainsFunc(rt.Entries, func(name string) bool { return !slices.Contains(recorded, name) })
 		if len(rt.Names) > 0 && !adds && rt.BeforeMerge(recorded) == nil {
 			continue
 		}

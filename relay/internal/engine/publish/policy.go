@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/drain"
 	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/readiness"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/engine/storeconn"
 	"github.com/postrider/postrider/relay/internal/errclass"
@@ -27,22 +28,27 @@ import (
 //	held         not sent, because an earlier event of its key failed
 //	postponed    not sent, because its turn did not come, or its resolved payload did not fit in memory
 //	otherwise    the destination's judge decides who is at fault
+//
+// While the event's route is on trial ([readiness.Trial]), a refusal goes to that judge too.
 type Policy struct {
 	*env.Env
 	connection *storeconn.Connection
 	breaker    *destinations.Breaker
 	screen     *buffer.Screen
 	progress   *drain.Progress
+	trial      *readiness.Trial
 }
 
 // NewPolicy returns the policy of one run.
-func NewPolicy(c *storeconn.Connection, breaker *destinations.Breaker, screen *buffer.Screen, progress *drain.Progress) *Policy {
-	return &Policy{Env: c.Env, connection: c, breaker: breaker, screen: screen, progress: progress}
+func NewPolicy(c *storeconn.Connection, breaker *destinations.Breaker, screen *buffer.Screen, progress *drain.Progress, trial *readiness.Trial) *Policy {
+	return &Policy{Env: c.Env, connection: c, breaker: breaker, screen: screen, progress: progress, trial: trial}
 }
 
 // Accept records the results of a batch, and passes each accepted event to deliver. It returns their number.
+// It replaces the refusals in errs that count against the relay.
 func (p *Policy) Accept(b *Batch, errs []error, took time.Duration, deliver func(*buffer.Item)) (n int) {
 	if b.Outlet.Sink() == "" {
+		p.weighRefusals(b, errs)
 		p.countResults(b, errs, took)
 	}
 	p.progress.Published(b.Items, errs)
@@ -54,6 +60,22 @@ func (p *Policy) Accept(b *Batch, errs []error, took time.Duration, deliver func
 		}
 	}
 	return n
+}
+
+// weighRefusals shows the trial what was accepted first, because that ends it for the whole batch.
+func (p *Policy) weighRefusals(b *Batch, errs []error) {
+	var last *routing.Route
+	for i, it := range b.Items {
+		if route := it.Queue.Topic.Route; errs[i] == nil && route != last {
+			p.trial.Accepted(route)
+			last = route
+		}
+	}
+	for i, it := range b.Items {
+		if errs[i] != nil && errclass.Refused(errs[i]) {
+			errs[i] = p.trial.Refused(it.Queue.Topic.Route, it.Dest, &it.Row, errs[i])
+		}
+	}
 }
 
 func (p *Policy) countResults(b *Batch, errs []error, took time.Duration) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // doubt is a reason for which a relay is not ready.
@@ -20,7 +21,11 @@ type doubt struct {
 // Doubts passes the doubts of one database to other goroutines. It outlives a run.
 type Doubts struct {
 	list atomic.Pointer[[]doubt] // nil until the other relays have been asked
+	lack atomic.Pointer[error]
 }
+
+// NoteLack is told of a recorded branch that the routes lack, or nil.
+func (d *Doubts) NoteLack(err error) { d.lack.Store(&err) }
 
 // replace reports whether the new doubts are the first that are proven.
 func (d *Doubts) replace(list []doubt) (first bool) {
@@ -31,9 +36,14 @@ func (d *Doubts) replace(list []doubt) (first bool) {
 
 func (d *Doubts) proven() error {
 	if list := d.list.Load(); list != nil {
-		if i := slices.IndexFunc(*list, func(x doubt) bool { return x.proven }); i >= 0 {
-			return (*list)[i].err
-		}
+		return firstProven(*list)
+	}
+	return nil
+}
+
+func firstProven(list []doubt) error {
+	if i := slices.IndexFunc(list, func(x doubt) bool { return x.proven }); i >= 0 {
+		return list[i].err
 	}
 	return nil
 }
@@ -41,6 +51,9 @@ func (d *Doubts) proven() error {
 // Unready returns why a database keeps the relay from being ready. One that cannot be opened tells
 // nothing about other relays, and so does not. shared says that its store has leases.
 func (d *Doubts) Unready(checks *BrokerChecks, health *env.Health, routes routing.Table, shared bool) error {
+	if lack := d.lack.Load(); lack != nil && *lack != nil {
+		return errors.New(errclass.CauseOf(*lack)) // with the line to add
+	}
 	unreached := func(broker string) bool {
 		s := checks.state(broker, time.Time{})
 		return !s.Reached && !s.failingSince.IsZero()

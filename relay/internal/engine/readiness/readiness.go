@@ -4,6 +4,8 @@
 package readiness
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,11 +13,11 @@ import (
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/lanes"
+	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // Readiness finds the reasons for which one database keeps the relay from being ready. A rollout
@@ -24,28 +26,32 @@ import (
 // A check does not show a wrong signing secret or a missing stream. So a relay that has never
 // delivered to a broker is on trial while others do: it asks for a share of the lanes, and is not
 // ready. The trial ends with its first delivery, or after a lease in which its lanes had no event.
-// Once it has failed where another relay succeeded, only a delivery or that relay's end clears it.
+// Once it has failed where another relay succeeded, only a delivery clears it. [Trial] weighs refusals.
 type Readiness struct {
 	*env.Env
 	cfg      Settings
 	balancer *membership.Balancer
 	reach    *reach
 	doubts   *Doubts
+	trial    *Trial
 
 	trialEnds time.Time
 	hadLanes  bool
 	onTrial   bool
-	refuted   map[string]refutation // by broker
+	refuted   map[string]error      // by broker, a failure where another relay succeeded
+	unreached map[string]refutation // by the name that this relay lists as unreachable
+	failed    error                 // the first proven doubt about sending
 }
 
 // Settings are the two that the package needs.
 type Settings struct{ Lease, PublishTimeout time.Duration }
 
 // New returns the readiness of one run, which reports to doubts.
-func New(cfg Settings, checks *BrokerChecks, doubts *Doubts, balancer *membership.Balancer, router *destinations.Router, breaker *destinations.Breaker) *Readiness {
-	e := router.Env
+func New(cfg Settings, checks *BrokerChecks, doubts *Doubts, trial *Trial) *Readiness {
+	e, balancer, router, breaker := trial.router.Env, trial.balancer, trial.router, trial.breaker
+	doubts.NoteLack(nil)
 	return &Readiness{
-		Env: e, cfg: cfg, balancer: balancer, doubts: doubts, refuted: map[string]refutation{},
+		Env: e, cfg: cfg, balancer: balancer, doubts: doubts, trial: trial, refuted: map[string]error{},
 		reach: &reach{Env: e, cfg: cfg, checks: checks, balancer: balancer, router: router, breaker: breaker, accepted: map[string]time.Time{}},
 	}
 }
@@ -62,12 +68,14 @@ func (r *Readiness) FailingLanes() driver.Lanes { return r.reach.failing }
 // Announce adds this relay's answers to the lists of the others.
 func (r *Readiness) Announce(a *selfreport.Announcement, now time.Time) {
 	a.Reaches, a.Delivers = r.reach.answers(now), r.reach.delivers(now)
+	a.Failed = errclass.SafeError(r.failed)
+	r.trial.announce(a)
 }
 
-// refutation is a failure at a destination that another relay reached.
+// refutation says that another relay reaches what this one never has.
 type refutation struct {
 	witness string // that relay's instance
-	err     error
+	doubt
 }
 
 // Heard judges the last renewal. It reports whether the next should come soon, because a trial is
@@ -82,12 +90,15 @@ func (r *Readiness) Heard(now time.Time) (hurry bool) {
 		if r.trialEnds.IsZero() || gotFirstLanes && now.Before(r.trialEnds) {
 			r.trialEnds, r.hadLanes = now.Add(r.cfg.Lease), self.Lanes > 0
 		}
-		found = append(found, r.lacks(self, others)...)
-		for _, entry := range self.Unreachable {
-			found = append(found, r.doubtsAbout(strings.TrimPrefix(entry, lanes.ProbeMark), others)...)
+		for _, broker := range r.trial.heard(now) {
+			delete(r.refuted, broker)
 		}
-		trials := r.trials(others, now)
-		found, r.onTrial = append(found, trials...), len(trials) > 0 && len(self.Unreachable) == 0
+		unreached := r.doubtsAboutList(self, others, now)
+		trials := slices.Concat(r.trial.doubts(), r.trials(others, now))
+		r.failed = firstProven(slices.Concat(unreached, trials))
+		found, r.onTrial = slices.Concat(r.lacks(self, others), unreached, trials), len(trials) > 0 && len(self.Unreachable) == 0
+	} else if lasting := cmp.Or(r.unfit(), r.failed); lasting != nil { // a lost lease changes nothing about them
+		found = append(found, doubt{proven: true, err: lasting})
 	}
 	first := r.doubts.replace(found)
 	if first && !r.balancer.Verdict().Unfit() { // the balancer logs that
@@ -100,10 +111,23 @@ func (r *Readiness) Heard(now time.Time) (hurry bool) {
 	return was
 }
 
+// unfit returns what package lanes has found this relay to lack, or nil.
+func (r *Readiness) unfit() error {
+	verdict := r.balancer.Verdict()
+	if !verdict.Unfit() {
+		verdict = r.balancer.Unfit()
+	}
+	if !verdict.Unfit() {
+		return nil
+	}
+	cause, hint := verdict.Explain(naming.CutBranch)
+	return errclass.Hint(errors.New(cause), hint)
+}
+
 // lacks returns a doubt if package lanes has found this relay unfit, or awaits an answer for that.
 func (r *Readiness) lacks(self membership.Peer, others []membership.Peer) []doubt {
-	if r.balancer.Verdict().Unfit() {
-		return []doubt{{proven: true, err: r.balancer.Standby()}}
+	if err := r.unfit(); err != nil {
+		return []doubt{{proven: true, err: err}}
 	}
 	for _, name := range self.Says.Unopened {
 		for _, other := range others {
@@ -115,23 +139,47 @@ func (r *Readiness) lacks(self membership.Peer, others []membership.Peer) []doub
 	return nil
 }
 
-// doubtsAbout weighs the answers to a name that this relay lists as unreachable.
-func (r *Readiness) doubtsAbout(name string, others []membership.Peer) (found []doubt) {
-	t, never := r.reach.never[name]
-	if !never {
-		return nil
+// doubtsAboutList weighs the answers to what this relay lists as unreachable and has never reached.
+func (r *Readiness) doubtsAboutList(self membership.Peer, others []membership.Peer, now time.Time) (found []doubt) {
+	before := r.unreached
+	r.unreached = map[string]refutation{}
+	for _, entry := range self.Unreachable {
+		name := strings.TrimPrefix(entry, lanes.ProbeMark)
+		t, never := r.reach.never[name]
+		if !never || t.destination != nil && t.destination.Outage.Recovered() {
+			continue
+		}
+		// A witness may take its answer back, but its end changes nothing.
+		old, shown := before[name]
+		if shown && !slices.ContainsFunc(others, func(p membership.Peer) bool { return p.Instance == old.witness }) {
+			r.unreached[name], found = old, append(found, old.doubt)
+		}
+		handedOver := self.Lanes == 0 && !self.Says.Competes && !now.Before(r.trialEnds)
+		found = append(found, r.doubtsAbout(name, t, others, handedOver)...)
 	}
+	return found
+}
+
+// doubtsAbout weighs the answers to one name. No relay answers for a destination that only a wrong
+// route has, so it also counts that another one delivers once this one has handed its lanes over.
+func (r *Readiness) doubtsAbout(name string, t target, others []membership.Peer, handedOver bool) (found []doubt) {
 	what, checked := fmt.Sprintf("broker %q", t.broker), t.broker
 	if t.destination != nil {
 		what, checked = fmt.Sprintf("destination %q of %s", t.destination.SafeName(r.Redact), what), ""
 	}
 	for _, other := range others {
-		switch reaches, _ := other.Answer(name); {
+		reaches, answered := other.Answer(name)
+		unknown := !answered && t.destination != nil
+		if handedOver && unknown && announcesDelivery(other, t.broker) {
+			r.refuted[t.broker] = fmt.Errorf("%s not reached yet, although the relay on %s delivers to that broker", what, other.Host)
+		}
+		switch {
 		case reaches || other.DeliversTo(t.broker):
 			err := fmt.Errorf("%s not reached yet, although the relay on %s reaches it", what, other.Host)
 			found = append(found, doubt{checked, true, err})
+			r.unreached[name] = refutation{other.Instance, doubt{checked, true, err}}
 			if reaches && t.destination != nil {
-				r.refuted[t.broker] = refutation{other.Instance, err}
+				r.refuted[t.broker] = err
 			}
 		case other.Owes(name):
 			found = append(found, doubt{checked, false, fmt.Errorf("%s not reached yet, and the relay on %s is still checking it", what, other.Host)})
@@ -140,17 +188,23 @@ func (r *Readiness) doubtsAbout(name string, others []membership.Peer) (found []
 	return found
 }
 
+// deliversTo reports whether a broker has just accepted an event of another relay.
+func deliversTo(p membership.Peer, broker string) bool {
+	return p.DeliversTo(broker) || announcesDelivery(p, broker)
+}
+
+func announcesDelivery(p membership.Peer, broker string) bool {
+	return p.Says != nil && slices.Contains(p.Says.Delivers, brokerEntry(broker))
+}
+
 // trials returns a doubt for each broker at which this relay is on trial.
 func (r *Readiness) trials(others []membership.Peer, now time.Time) (found []doubt) {
 	for _, broker := range r.reach.router.Routes().Brokers() {
-		refuted := r.refuted[broker]
-		delivers := func(p membership.Peer) bool {
-			return p.DeliversTo(broker) || p.Says != nil && slices.Contains(p.Says.Delivers, brokerEntry(broker))
-		}
+		delivers := func(p membership.Peer) bool { return deliversTo(p, broker) }
 		switch {
 		case !r.reach.accepted[broker].IsZero():
-		case slices.ContainsFunc(others, func(p membership.Peer) bool { return p.Instance == refuted.witness }):
-			found = append(found, doubt{proven: true, err: refuted.err})
+		case r.refuted[broker] != nil:
+			found = append(found, doubt{proven: true, err: r.refuted[broker]})
 		case r.balancer.Testable() && now.Before(r.trialEnds) && slices.ContainsFunc(others, delivers):
 			found = append(found, doubt{err: fmt.Errorf("broker %q has not accepted an event of this relay yet", broker)})
 		}

@@ -95,7 +95,8 @@ func placeOf(cfg *spec.Config, r *Route) selfreport.Route {
 }
 
 // announcedBranches covers the routes up to the last that splits or drops, because earlier ones can
-// take its topics. The text under Digest is that of the fifth release.
+// take its topics. The text under Digest is that of the fifth release. It has the records, so a
+// release whose records do not say what is retired never delivers beside one whose records do.
 func announcedBranches(cfg *spec.Config, routes []*Route) selfreport.Branches {
 	all, names, rules := selfreport.Branches{Rules: "plain"}, sha256.New(), sha256.New()
 	for _, r := range routes {

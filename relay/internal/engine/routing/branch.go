@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/stored/branchrecord"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/naming"
@@ -85,8 +87,9 @@ type Fork struct {
 	Takers       map[string]*Route // by the name of the copies, former ones included
 	Names        []string          // of branches, in ascending order
 	Former       []string          // the names that they take over
-	Record       string            // the names as the topic's record has them
-	Longest      int               // the length of the longest of them
+	Entries      []string          // of the topic's record, for the store
+	Record       string            // as the store has them
+	Longest      int               // the length of the longest name
 }
 
 // attach compiles the branches of a route. reuse returns an equal route that is in use, or its argument.
@@ -105,7 +108,7 @@ func (r *Route) attach(brokers map[string]driver.Broker, reuse func(*Route) *Rou
 		errs = append(errs, add(r.Given, branchRule{Name: former, Owner: former, Retired: true}))
 	}
 	var branches []*Route
-	var names, formers []string
+	var names, formers, entries []string
 	longest := 0
 	for _, b := range r.Given.Branches {
 		rule := branchRule{Name: b.Name, Owner: b.Name, Typ: b.Type, Headers: b.WhenHeaders, Retired: b.Retired}
@@ -113,11 +116,18 @@ func (r *Route) attach(brokers map[string]driver.Broker, reuse func(*Route) *Rou
 		for _, former := range b.Formerly {
 			errs = append(errs, add(within(b, r.Given), branchRule{Name: former, Owner: b.Name, Retired: true}))
 		}
-		formers = append(formers, b.Formerly...)
+		formers, entries = append(formers, b.Formerly...), append(entries, b.Name)
+		if b.Retired {
+			entries = append(entries, branchrecord.Retired(b.Name))
+		}
 		branches, names, longest = append(branches, takers[b.Name]), append(names, b.Name), max(longest, len(b.Name))
 	}
 	slices.Sort(names)
-	r.Fork = Fork{BranchRoutes: branches, Takers: takers, Names: names, Former: formers, Record: driver.BranchRecord("", names).Reason, Longest: longest}
+	slices.Sort(entries)
+	r.Fork = Fork{
+		BranchRoutes: branches, Takers: takers, Names: names, Former: formers,
+		Entries: entries, Record: driver.BranchRecord("", entries).Reason, Longest: longest,
+	}
 	return errors.Join(errs...)
 }
 
@@ -166,6 +176,22 @@ func (f *Fork) BeforeMerge(recorded []string) []string {
 		return nil
 	}
 	return rest
+}
+
+// Lacks returns a branch that takes new events by a topic's record and that the route does not name, or "".
+func (f *Fork) Lacks(record string) string {
+	for _, name := range branchrecord.Active(record) {
+		if f.Takers[name] == nil {
+			return name
+		}
+	}
+	return ""
+}
+
+// LackedBranch returns the error of a relay whose route for a topic lacks a recorded branch.
+func LackedBranch(topic, branch string) error {
+	cause, hint := selfreport.ExplainLack(topic, branch)
+	return errclass.Hint(errors.New(cause), hint)
 }
 
 // Sends reports whether the route itself hands events to a broker.

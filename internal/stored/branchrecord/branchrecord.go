@@ -1,0 +1,28 @@
+// Package branchrecord is the text of the record of a topic's branches: a sorted list of entries with
+// commas between them. Each branch has its name as an entry, and a retired one has a second entry
+// that says so. Stores and earlier releases take that for one more branch, which gets no copies.
+package branchrecord
+
+import (
+	"slices"
+	"strings"
+)
+
+// retiredMark has a character that no name has.
+const retiredMark = ":retired"
+
+// Retired returns the entry which says that a branch is retired.
+func Retired(name string) string { return name + retiredMark }
+
+// Names returns the branches of a record, retired or not.
+func Names(record string) []string {
+	return slices.DeleteFunc(strings.Split(record, ","), func(entry string) bool {
+		return entry == "" || strings.HasSuffix(entry, retiredMark)
+	})
+}
+
+// Active returns the branches of a record that take new events.
+func Active(record string) []string {
+	entries := strings.Split(record, ",")
+	return slices.DeleteFunc(Names(record), func(name string) bool { return slices.Contains(entries, Retired(name)) })
+}

@@ -1,0 +1,188 @@
+package readiness
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
+	"github.com/postrider/postrider/relay/internal/engine/membership"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/errclass"
+	"github.com/postrider/postrider/relay/internal/lanes"
+	"github.com/postrider/postrider/relay/internal/naming"
+)
+
+// Trial decides whether a refusal counts against its event or against this relay. A wrong secret or
+// a wrong destination looks like a poison event, but fails every event of its route.
+//
+// While another relay has delivered by a route and this one never has, a refusal is therefore taken
+// for an outage. It uses no attempt, the relay is not ready, and the lanes go to the other relay.
+//
+//	                  an event of the route is accepted here,
+//	a refusal         or another relay has the same events refused
+//	─────────► suspected ─────────────────────────────────────────► refusals count against events
+//
+// A suspicion also ends with the last relay that has delivered by the route, unless it is firm by then.
+type Trial struct {
+	lease    time.Duration
+	balancer *membership.Balancer
+	router   *destinations.Router
+	breaker  *destinations.Breaker
+
+	proven     map[*routing.Route]bool // an event was accepted; a reload that changes a route makes another
+	brokers    map[string]bool         // the same, by the broker's name
+	suspicions map[*routing.Route]*suspicion
+	counted    []string // the last events whose refusal has counted here
+	poison     []string // the last events that were refused here and for another relay too
+}
+
+// suspicion is what was refused of a route that is on trial.
+type suspicion struct {
+	witness string // the instance that has delivered by the route
+	since   time.Time
+	cause   error
+	events  map[string]*destinations.Destination // the first ones, until another relay has them refused
+	// firm says that poison is no likely cause: there were many events, or others have had time for them.
+	firm bool
+}
+
+const (
+	// firmEvents refusals make a suspicion firm. It remembers no more.
+	firmEvents = 8
+	// keptRefusals bounds the lists of refused events.
+	keptRefusals = 32
+)
+
+// NewTrial returns the trial of one run.
+func NewTrial(lease time.Duration, balancer *membership.Balancer, router *destinations.Router, breaker *destinations.Breaker) *Trial {
+	return &Trial{
+		lease: lease, balancer: balancer, router: router, breaker: breaker,
+		proven: map[*routing.Route]bool{}, brokers: map[string]bool{}, suspicions: map[*routing.Route]*suspicion{},
+	}
+}
+
+// Accepted is told that a broker has accepted an event of a route.
+func (t *Trial) Accepted(route *routing.Route) {
+	if !t.proven[route] {
+		t.proven[route], t.brokers[route.Broker] = true, true
+		delete(t.suspicions, route)
+	}
+}
+
+// Refused returns the result that an event is to have in place of a broker's refusal.
+func (t *Trial) Refused(route *routing.Route, d *destinations.Destination, row *driver.Row, refusal error) error {
+	event := naming.HashKey(row.EventID.String() + row.Topic)
+	failsAsBefore := row.Attempts > 0 && row.LastError == errclass.CauseOf(refusal)
+	s, witness := t.suspicions[route], t.witness(route)
+	onTrial := s != nil || witness != ""
+	if !onTrial || failsAsBefore || slices.Contains(t.poison, event) {
+		t.counted = appendRecent(t.counted, event)
+		return refusal
+	}
+	if s == nil {
+		s = &suspicion{since: time.Now(), witness: witness, events: map[string]*destinations.Destination{}}
+		t.suspicions[route] = s
+	}
+	s.cause = refusal
+	if len(s.events) < firmEvents {
+		s.events[event] = d
+	}
+	s.firm = s.firm || len(s.events) == firmEvents
+	return errclass.Unavailable(errclass.Hint(errors.New(errclass.CauseOf(refusal)), trialHint))
+}
+
+const trialHint = "another relay has delivered such events and this one never has, so compare their routes and secrets"
+
+func appendRecent(events []string, event string) []string {
+	if slices.Contains(events, event) {
+		return events
+	}
+	return append(events[max(len(events)+1-keptRefusals, 0):], event)
+}
+
+// witness returns the instance that puts a route on trial, or "". The sixth release says only to which
+// brokers it delivers.
+func (t *Trial) witness(route *routing.Route) string {
+	if t.proven[route] {
+		return ""
+	}
+	name := routeEntry(route)
+	for _, p := range t.balancer.Others() {
+		if p.Says == nil || p.StandsBy() {
+			continue
+		}
+		knowsBroker := !t.brokers[route.Broker] && announcesDelivery(p, route.Broker)
+		if knowsBroker || slices.Contains(p.Says.Proven, name) {
+			return p.Instance
+		}
+	}
+	return ""
+}
+
+// routeEntry names a route by the events that it takes, whatever it does with them.
+func routeEntry(r *routing.Route) string {
+	return naming.HashKey(r.Schema + "\x00" + r.Topic + "\x00" + r.Rule.Name)
+}
+
+func (t *Trial) announce(a *selfreport.Announcement) {
+	inUse := map[*routing.Route]bool{}
+	for _, route := range t.router.Routes() {
+		inUse[route] = true
+		if t.proven[route] && len(a.Proven) < lanes.MaxUnreachable {
+			a.Proven = append(a.Proven, routeEntry(route))
+		}
+	}
+	maps.DeleteFunc(t.proven, func(route *routing.Route, _ bool) bool { return !inUse[route] })
+	maps.DeleteFunc(t.suspicions, func(route *routing.Route, _ *suspicion) bool { return !inUse[route] })
+	if len(t.balancer.Others()) > 0 {
+		a.Refused = t.counted
+	}
+}
+
+// heard ends the suspicions that a renewal has removed, and returns the brokers of their routes.
+func (t *Trial) heard(now time.Time) (cleared []string) {
+	others := t.balancer.Others()
+	for route, s := range t.suspicions {
+		s.witness = cmp.Or(t.witness(route), s.witness)
+		tested := slices.ContainsFunc(others, func(p membership.Peer) bool { return p.Instance == s.witness && !p.StandsBy() })
+		s.firm = s.firm || tested && now.Sub(s.since) > t.lease
+		for event, d := range s.events {
+			poison := slices.ContainsFunc(others, func(p membership.Peer) bool { return p.Says != nil && slices.Contains(p.Says.Refused, event) })
+			if poison {
+				t.poison = appendRecent(t.poison, event)
+			}
+			if poison || !tested && !s.firm {
+				delete(s.events, event)
+				t.resume(s, d, now)
+			}
+		}
+		if len(s.events) == 0 {
+			delete(t.suspicions, route)
+			cleared = append(cleared, route.Broker)
+		}
+	}
+	return cleared
+}
+
+// resume ends the outage of a destination once nothing that it has refused speaks against this relay.
+func (t *Trial) resume(s *suspicion, d *destinations.Destination, now time.Time) {
+	if !d.IsClosed() && !slices.Contains(slices.Collect(maps.Values(s.events)), d) {
+		d.Outage.BrokerRecovered(now)
+		t.breaker.EndPause(d)
+	}
+}
+
+// doubts returns a doubt for each route that is suspected.
+func (t *Trial) doubts() (found []doubt) {
+	for route, s := range t.suspicions {
+		err := fmt.Errorf("broker %q has accepted no event of this relay's route %q, and some have failed: %s", route.Broker, route.Topic, errclass.SafeError(s.cause))
+		found = append(found, doubt{proven: s.firm, err: err})
+	}
+	return found
+}

@@ -1,0 +1,283 @@
+package scenariotest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+func retired(name string) relay.Branch {
+	b := branchTo(name)
+	b.Retired = true
+	return b
+}
+
+func (n *node) wantUnready(cause string) {
+	n.t.Helper()
+	if err := n.relay.Ready(); !strings.Contains(fmt.Sprint(err), cause) {
+		n.t.Errorf("it says %v, want %q", err, cause)
+	}
+}
+
+// wantNoAttempt fails if an event has used an attempt.
+func (w *world) wantNoAttempt() {
+	w.t.Helper()
+	rows := w.db.Pending()
+	for _, d := range w.db.Delivered() {
+		rows = append(rows, d.Row)
+	}
+	if i := slices.IndexFunc(rows, func(r relay.Row) bool { return r.Attempts > 0 }); i >= 0 || len(w.db.Dead()) > 0 {
+		w.t.Errorf("row %d has used an attempt, and %d are dead", i, len(w.db.Dead()))
+	}
+}
+
+func TestRollout_ABranchEndsOnlyByName(t *testing.T) {
+	t.Parallel()
+	for name, orders := range map[string]relay.Route{
+		"removed": {Branches: []relay.Branch{branchTo("a")}},
+		"renamed": {Branches: []relay.Branch{branchTo("a"), branchTo("c")}},
+		"plain":   {Destination: "a", Formerly: []string{"a"}},
+		"dropped": {Drop: true, Formerly: []string{"a"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w, outdated := newWorld(t, memory.ServerConfig{}), routed(relay.Route{Topic: "audit"}, orders)
+				w.put("orders", "k", "1")
+				w.drainWith(toAAndB)
+				w.put("orders", "k", "2")
+				if report := w.drainWith(outdated); len(report.Left) != 1 || !strings.Contains(report.Left[0].Why, `"formerly: b"`) {
+					t.Errorf("%+v", report)
+				}
+				if m := w.relay(outdated).Preview(t.Context(), relay.PreviewOptions{})[0].Messages; len(m) == 0 || m[0].Outcome != relay.OutcomeNoRoute {
+					t.Errorf("a dry run shows %+v", m)
+				}
+				bad := w.node(nil, outdated)
+				w.put("audit", "k", "another topic")
+				time.Sleep(time.Millisecond)
+				bad.neverReady(defaultLease)
+				bad.wantUnready(`add "retired: true" to it, or "formerly: b"`)
+				if waits := bad.status().BranchWaits; len(waits) != 1 || w.has("2") || !w.has("another topic") {
+					t.Errorf("accepted %q, and the waits are %+v", w.accepted(), waits)
+				}
+				w.node(nil, toAAndB)
+				w.drained(2 * handover)
+				w.wantAt("b", "1", "2")
+				bad.wantUnfit(`no route has the branch "b"`)
+			})
+		})
+	}
+}
+
+func TestRollout_ARetiredBranchCanBeRemoved(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		old := w.node(nil, toAAndB)
+		w.put("orders", "k", "1")
+		time.Sleep(3 * defaultLease)
+		early := w.reloading(nil, branched(branchTo("a")))
+		time.Sleep(time.Millisecond)
+		early.neverReady(defaultLease) // although the topic is quiet
+		early.reload(branched(branchTo("a"), retired("b")))
+		w.until(time.Second, "readiness", early.ready)
+		old.stop()
+		time.Sleep(handover)
+		last := w.node(nil, branched(branchTo("a")))
+		time.Sleep(time.Second)
+		w.until(time.Millisecond, "readiness", last.ready)
+		early.stop()
+		w.put("orders", "k", "2")
+		w.drained(2 * handover)
+		w.wantAt("a", "1", "2")
+		w.wantAt("b", "1")
+	})
+}
+
+// A standby must not write the record that it has planned before another relay changed it.
+func TestRollout_AStandbyReadsTheRecordBeforeItChangesIt(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		slowFetch := func(c fault.Call) (f fault.Fault) {
+			if c.Method == "Fetch" {
+				f.Before = time.Second
+			}
+			return f
+		}
+		standby, other := w.reloading(slowFetch, branched(branchTo("a"))), w.node(nil, branched(branchTo("a")))
+		w.write("orders", keys(10), 1)
+		time.Sleep(defaultLease)
+		standby.reload(toAAndB)
+		time.Sleep(defaultLease)
+		other.kill()
+		time.Sleep(time.Second)
+		if _, err := w.db.SetBranches(t.Context(), "orders", []string{"a", "c"}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * defaultLease)
+		standby.wantUnready(`the branch "c"`)
+	})
+}
+
+func TestRollout_AnUnfitRelayStaysSoWithoutItsWitness(t *testing.T) {
+	t.Parallel()
+	unopened := func(c *relay.Config) {
+		c.Databases[1].Store = fault.NewStore(c.Databases[1].Store, fault.New(failsWhile(switchedOn(), "Open", errDown)))
+	}
+	for name, c := range map[string]struct {
+		plan   fault.Plan
+		change func(*relay.Config)
+	}{
+		"a route":                        {nil, routed(relay.Route{Topic: "order"})},
+		"a database":                     {nil, unopened},
+		"a privilege":                    {failsWhile(switchedOn(), "Resolve", errDenied), routed(relay.Route{Resolve: "query"})},
+		"a broker":                       {outages["refused"](switchedOn()), byDefault},
+		"a destination":                  {cutOff(switchedOn()), byDefault},
+		"a destination that only it has": {cutOff(switchedOn()), routed(relay.Route{Destination: "typo"})},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w, stock := newWorld(t, memory.ServerConfig{}), memory.New(memory.Config{Name: "stock"})
+				withStock := func(c *relay.Config) {
+					c.Databases = append(c.Databases, relay.Database{Name: "stock", Store: stock.Connect()})
+				}
+				old := w.node(nil, withStock)
+				written := w.steady(keys(10), time.Second)
+				time.Sleep(defaultLease)
+				added := w.node(c.plan, withStock, c.change)
+				added.neverReady(2 * defaultLease)
+				written()
+				added.neverReady(4 * defaultLease)
+				old.stop()
+				added.neverReady(4 * defaultLease)
+			})
+		})
+	}
+}
+
+// sixth is the store of a relay whose announcements lack what the sixth release does not know.
+type sixth struct{ *memory.Store }
+
+func (s sixth) Renew(ctx context.Context, f relay.Fence, lines []string) ([]relay.Member, error) {
+	return s.Store.Renew(ctx, f, announcing(lines, func(r *selfreport.Report) { r.Fleet.Proven, r.Fleet.Refused = nil, nil }))
+}
+
+func TestRollout_ARefusalOnTrialCountsAgainstTheRelay(t *testing.T) {
+	t.Parallel()
+	faults := map[string]struct {
+		plan  fault.Plan
+		route relay.Route
+	}{
+		"a secret":      {failsWhile(switchedOn(), "Publish", relay.Rejected(errRefused)), relay.Route{MaxAttempts: 1}},
+		"a destination": {nil, relay.Route{Destination: "{header.tenant}"}},
+	}
+	for name, c := range faults {
+		for _, peer := range []string{"by default", "sharing", "sixth", "competing"} {
+			t.Run(name+", "+peer, func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
+					w, both := newWorld(t, memory.ServerConfig{}), active(256)
+					switch peer {
+					case "by default":
+						both = byDefault
+					case "competing":
+						both = claiming(relay.ClaimCompeting)
+					}
+					old := w.node(nil, both, func(c *relay.Config) {
+						if peer == "sixth" {
+							c.Databases[0].Store = sixth{w.db.Connect()}
+						}
+					})
+					written := w.steady(keys(20), time.Second)
+					time.Sleep(defaultLease)
+					added := w.node(c.plan, both, routed(c.route))
+					if peer == "competing" { // no lanes bring it events, so let it win a claim
+						old.in.Pause()
+						time.Sleep(1500 * time.Millisecond)
+						old.in.Resume()
+						time.Sleep(handover)
+					}
+					added.neverReady(3 * defaultLease)
+					old.stop()
+					added.neverReady(2 * defaultLease)
+					added.stop()
+					w.node(nil, both)
+					rounds := written()
+					w.drained(2 * time.Minute)
+					w.wantNoAttempt()
+					if got := len(w.accepted()); got != 20*rounds {
+						t.Errorf("%d of %d events were accepted", got, 20*rounds)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestRollout_AReloadedRouteIsOnTrialToo(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		w.node(nil)
+		n := w.reloading(nil)
+		written := w.steady(keys(20), time.Second)
+		time.Sleep(defaultLease)
+		n.reload(routed(relay.Route{Destination: "{header.tenant}"}))
+		time.Sleep(2 * defaultLease)
+		n.wantUnready(`broker "default"`)
+		n.reload(routed(relay.Route{}))
+		rounds := written()
+		w.drained(defaultLease)
+		w.wantNoAttempt()
+		w.check(keys(20), rounds)
+		w.until(defaultLease, "readiness", n.ready)
+	})
+}
+
+func TestRollout_APoisonEventKeepsNoGoodRelayOut(t *testing.T) {
+	t.Parallel()
+	for name, refusal := range map[string]error{"rejected": relay.Rejected(errRefused), "permanent": relay.Permanent(errRefused)} {
+		for _, others := range []string{"flow", "are rare", "have no relay left"} {
+			t.Run(name+", other events "+others, func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
+					w := newWorld(t, memory.ServerConfig{Verdict: func(e relay.Event) error {
+						if string(e.Payload) == "poison" {
+							return refusal
+						}
+						return nil
+					}})
+					old := w.node(nil)
+					w.put("orders", "first", "healthy")
+					time.Sleep(time.Second)
+					added := w.node(nil)
+					w.wantLanes(defaultLease, 128, 128)
+					for _, key := range []string{"a", "b", "c", "d", "e", "f"} {
+						w.put("orders", key, "poison")
+					}
+					w.until(time.Second, "a refusal", func() bool { return added.in.Calls("Publish") > 0 })
+					switch others {
+					case "flow":
+						w.steady(keys(20), time.Second)
+					case "have no relay left":
+						old.stop()
+					}
+					time.Sleep(3 * defaultLease / 2)
+					for range 60 {
+						if time.Sleep(time.Second); !added.ready() {
+							t.Fatal(added.relay.Ready())
+						}
+					}
+					for _, row := range w.db.Pending() {
+						if string(row.Payload) == "poison" && row.Attempts == 0 {
+							t.Errorf("the refusal of key %q has not counted", row.Key.Key)
+						}
+					}
+				})
+			})
+		}
+	}
+}
