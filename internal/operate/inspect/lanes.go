@@ -114,7 +114,7 @@ func (s *Status) Unassigned() []Concern {
 			}
 		}
 	}
-	return slices.Concat(all, s.strandedCopies(), s.refusedBranches())
+	return slices.Concat(all, s.strandedCopies(), s.refusedBranches(), s.undeliverable())
 }
 
 // routing returns a live relay that has a route for a topic which another relay lacks, or nil.

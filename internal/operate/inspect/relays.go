@@ -193,7 +193,7 @@ func ofSchema(r selfreport.Report, schema string) selfreport.Report {
 		}
 	}
 	if r.Outages, r.Drains, r.NoRoute = outages, drains, own(r.NoRoute); r.Fleet != nil {
-		r.Fleet.Routed = own(r.Fleet.Routed)
+		r.Fleet.Routed, r.Fleet.Lacks = own(r.Fleet.Routed), own(r.Fleet.Lacks)
 	}
 	return r
 }

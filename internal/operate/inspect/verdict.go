@@ -2,7 +2,6 @@ package inspect
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -128,10 +127,7 @@ func (a *Assessment) AddReport(database string, r selfreport.Report) {
 			a.Add(database, missingBranch(topic, branch))
 			continue
 		}
-		a.Add(database, Concern{
-			Kind: "stuck", Text: fmt.Sprintf("No route matches topic %q", topic), State: "pending", Topic: topic,
-			Hint: "Its events wait in the outbox. Add a route, or cancel them if the topic is a mistake.",
-		})
+		a.Add(database, unroutedTopic(topic))
 	}
 }
 

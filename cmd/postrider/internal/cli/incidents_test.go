@@ -28,6 +28,7 @@ type incident struct {
 	traffic  <-chan time.Time // if set, it paces other events while the test waits for a verdict
 	printed  string
 	commands int
+	exit     int // of "status", once it has the awaited verdict
 }
 
 func newIncident(t *testing.T, d database) *incident {
@@ -61,8 +62,9 @@ func (in *incident) verdict(pattern string) (out string) {
 			<-in.traffic
 			in.write("orders", "", "other")
 		}
-		out = must(in.t, in.env, "status")
-		return regexp.MustCompile(pattern).MatchString(lines(out)[0])
+		r := program(in.t, in.env, "status")
+		out = r.out
+		return r.code == in.exit && regexp.MustCompile(pattern).MatchString(lines(out)[0])
 	}, func() string { return "the first line does not match " + pattern + ":\n" + out })
 	return out
 }
@@ -147,7 +149,9 @@ func TestIncident_MisspeltTopic(t *testing.T) {
 	id := in.write("ordres", "a", "misspelt")
 	in.write("orders", "a", "right")
 	startRelay(t, append(in.env, "POSTRIDER_ROUTES__0__TOPIC=orders"))
+	in.exit = exitFailed
 	in.begin(`^Events are stuck\. No route matches topic "ordres"`)
+	in.exit = exitFine
 	contains(t, in.follow("events"), id)
 	contains(t, in.follow("cancel"), "can still arrive:\n  "+id, "done=1")
 	in.ends(oneDeadLetter, "right")

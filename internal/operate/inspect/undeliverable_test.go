@@ -1,0 +1,35 @@
+package inspect
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay"
+)
+
+func TestStatus_FailsWhileNoLiveRelayCanDeliver(t *testing.T) {
+	outage := []selfreport.Outage{downFor("orders")}
+	for want, report := range map[string]selfreport.Report{
+		`No route has the branch "b" of topic "orders"`: {Fleet: &selfreport.Announcement{Lacks: []string{relay.CopyTopic("orders", "b")}}},
+		`No route matches topic "orders"`:               {Fleet: &selfreport.Announcement{}, NoRoute: []string{"orders"}},
+		"cannot deliver what an earlier relay did":      {Fleet: &selfreport.Announcement{Failed: "400"}, Outages: outage},
+	} {
+		s := branchedStatus("", Relay{report: report}, relay.TopicReport{Topic: "orders", PendingEvents: 1})
+		if got := s.Unassigned(); len(got) != 1 || !strings.Contains(got[0].Text, want) || strings.Count(concernsOf(s), want) != 1 {
+			t.Errorf("%+v and the concerns %q, want %q once", got, concernsOf(s), want)
+		}
+		if got := branchedStatus("", Relay{report: report}, relay.TopicReport{Topic: "bills", PendingEvents: 1}).Unassigned(); len(got) > 0 {
+			t.Errorf("%+v, although no event of the topic waits", got)
+		}
+	}
+
+	s := branchedStatus("", current(selfreport.Report{Outages: outage}), relay.TopicReport{Topic: "orders", PendingEvents: 1})
+	if got := s.Unassigned(); len(got) > 0 {
+		t.Errorf("%+v for a mere outage", got)
+	}
+	s.Relays = append(s.Relays, Relay{Lanes: 1, report: selfreport.Report{Fleet: &selfreport.Announcement{Failed: "400"}, Outages: outage}})
+	if got := s.Unassigned(); len(got) > 0 {
+		t.Errorf("%+v beside a good relay", got)
+	}
+}
