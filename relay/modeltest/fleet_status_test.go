@@ -18,17 +18,22 @@ const stallAfter = time.Minute
 
 // verdictOn does what "postrider status" does with the default configuration.
 func verdictOn(t *testing.T, db *memory.Store) inspect.Verdict {
+	assessment := inspect.Assessment{LateAfter: stallAfter}
+	assessment.AddStatus(statusOf(t, db))
+	return assessment.Verdict()
+}
+
+func statusOf(t *testing.T, db *memory.Store) *inspect.Status {
 	ctx, status := t.Context(), inspect.NewStatus("db")
 	var err error
 	if status.Report, err = db.Report(ctx); err == nil {
+		status.Report = status.WithBranches()
 		err = inspect.Outbox{Backend: statusBackend{db: db}, Lease: lease}.Complete(ctx, &status)
 	}
 	if err != nil {
 		t.Error(err)
 	}
-	assessment := inspect.Assessment{LateAfter: stallAfter}
-	assessment.AddStatus(&status)
-	return assessment.Verdict()
+	return &status
 }
 
 // saysHealthy reports whether the headline of a verdict names no problem.
