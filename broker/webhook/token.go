@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+
+	"github.com/postrider/postrider/relay"
 )
 
 // authorize gives a request to the broker's own URL its bearer token. It runs before the request
@@ -31,7 +33,7 @@ func (c *call) authorize(ctx context.Context, t *target) error {
 		err = errors.New("the OAuth token is empty, or has characters that a header cannot carry")
 	}
 	if err != nil {
-		err = unreadable(err)
+		err = relay.Unavailable(err)
 		c.tokenFailure.Store(&err)
 		return err
 	}

@@ -47,7 +47,7 @@ routes: [{max_attempts: 1, on_failure: dead_letter}]
 	contains(t, program(t, env, "doctor").shown(), "status 400 (invalid_client)", "check token_url, client_id")
 
 	r := startRelay(t, env)
-	r.waitFor(t, `webhook: webhook broker: get an OAuth token`)
+	r.waitFor(t, `webhook: get an OAuth token`)
 	endpoint.up.Store(true)
 	for i, got := range h.await(t, r, 2) {
 		got.expect(t, fmt.Sprint(i+1), "Authorization", "Bearer "+canary+"-1")
