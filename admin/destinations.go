@@ -11,16 +11,6 @@ import (
 	"github.com/postrider/postrider/internal/operate/inspect"
 )
 
-// routesOf returns the routes from which the destinations of a database's events follow.
-func routesOf(r Relay, database string) []destination.Route {
-	if own, ok := r.(interface {
-		OperatorRoutes(string) []destination.Route
-	}); ok {
-		return own.OperatorRoutes(database)
-	}
-	return nil
-}
-
 // surveys caches the URLs that have trouble. A survey reads rows, so it is made less often than the counts.
 type surveys struct {
 	mu     sync.Mutex

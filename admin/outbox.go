@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/sql/silence"
@@ -117,7 +118,7 @@ func (s *Server) withOutbox(next answerFunc) answerFunc {
 			return nil, err
 		}
 		r.outbox.Configure(r.outbox.inspect.Hub, s.configuredNames(r.Get("database")))
-		r.outbox.inspect.Routes = routesOf(s.relay, r.Get("database"))
+		r.outbox.inspect.Routes = destination.RoutesOf(s.relay, r.Get("database"))
 		r.outbox.UseRoutes(r.outbox.inspect.Routes)
 		return next(ctx, r)
 	}

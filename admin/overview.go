@@ -11,6 +11,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay"
@@ -141,7 +142,7 @@ func (m *monitor) describe(ctx context.Context, live relay.DatabaseStatus) *data
 		f := failureOf(err)
 		d.Error, d.Hint = f.Text, f.Hint
 	} else if err == nil {
-		m.surveys.addTo(ctx, &d.Status, o, routesOf(m.relay, d.Name))
+		m.surveys.addTo(ctx, &d.Status, o, destination.RoutesOf(m.relay, d.Name))
 	}
 	return d
 }

@@ -11,7 +11,13 @@ import (
 // Relay moves events from its databases to its brokers. Create it with New;
 // Run and Drain may each be called once at a time. All methods are safe for
 // concurrent use.
-type Relay struct{ engine *engine.Relay }
+type Relay struct {
+	routeSource
+
+	engine *engine.Relay
+}
+
+type routeSource = destination.RouteSource
 
 // New makes a relay. It does no network I/O. Its error joins one for each
 // field of cfg that is wrong.
@@ -20,7 +26,7 @@ func New(cfg Config) (*Relay, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Relay{e}, nil
+	return &Relay{routeSource: destination.NewRouteSource(e), engine: e}, nil
 }
 
 // Run serves all databases until ctx is done. It then takes no new events,
@@ -117,11 +123,6 @@ func (r *Relay) Delivered() int64 {
 // defaults filled in. Headers and destinations may contain credentials.
 func (r *Relay) Routes() []Route {
 	return convert[[]Route](r.engine.Routes())
-}
-
-// OperatorRoutes serves Postrider's own web page. What it returns is not stable.
-func (r *Relay) OperatorRoutes(database string) []destination.Route {
-	return r.engine.OperatorRoutes(database)
 }
 
 // Preview shows what the relay would send next, with one result for each database. It

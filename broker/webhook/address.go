@@ -111,9 +111,9 @@ func (b *Broker) Destination(e relay.Event) string {
 	return "#" + destination.Hash(e.Destination)
 }
 
-// DestinationHost returns the host and port of a URL that a route or an event chooses, and ""
+// hostOf returns the host and port of a URL that a route or an event chooses, and ""
 // for the broker's own URL. Operators' commands show it, and a pause may name it.
-func (b *Broker) DestinationHost(e relay.Event) string {
+func (b *Broker) hostOf(e relay.Event) string {
 	switch {
 	case destination.IsURL(e.Destination):
 		return destination.HostOf(e.Destination)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/shutdown"
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -19,6 +20,8 @@ import (
 // does not answer would hold up the results of the others for the length of a
 // publish timeout.
 type Broker struct {
+	urlHosts
+
 	cfg         Config
 	connections connections
 	hosts       hosts
@@ -30,7 +33,10 @@ type Broker struct {
 	closed shutdown.Signal
 }
 
+type urlHosts = destination.Hosts
+
 var (
+	_ destination.Hoster  = (*Broker)(nil)
 	_ relay.Broker        = (*Broker)(nil)
 	_ relay.Destinationer = (*Broker)(nil)
 	_ relay.Addresser     = (*Broker)(nil)
@@ -53,6 +59,7 @@ func New(cfg Config) (*Broker, error) {
 		now:      time.Now,
 		closed:   shutdown.New(),
 	}
+	b.urlHosts = destination.NewHosts(b.hostOf)
 	if cfg.SecretURL != "" {
 		b.lookup = newSecretLookup(&b.cfg, &b.closed)
 	}

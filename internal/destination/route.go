@@ -13,7 +13,7 @@ import (
 
 // Hoster is implemented by a broker whose destinations can be URLs.
 type Hoster interface {
-	DestinationHost(e driver.Event) string
+	destinationHost(e driver.Event) string
 }
 
 // WholeOf returns the name of the destination that a route divides, or "". A webhook's destination
@@ -96,9 +96,7 @@ func (r *Route) Of(e wire.Event) Destination {
 	if namer, ok := adapter.(driver.Destinationer); ok {
 		d.Stored = namer.Destination(addressed)
 	}
-	if hoster, ok := adapter.(Hoster); ok {
-		d.Host = hoster.DestinationHost(addressed)
-	}
+	d.Host = HostAt(adapter, addressed)
 	d.Name, d.Whole = d.Stored, WholeOf(adapter, r.Template, e.Topic)
 	if r.Hashes() && d.Stored != "" {
 		d.Name = Hash(d.Stored)
@@ -172,14 +170,14 @@ func Announced(a selfreport.Address) Route {
 type announcedName struct{ host string }
 
 func (announcedName) Destination(e driver.Event) string     { return e.Destination }
-func (n announcedName) DestinationHost(driver.Event) string { return n.host }
+func (n announcedName) destinationHost(driver.Event) string { return n.host }
 
 // eventURLs stands for a webhook broker whose events supply their URLs.
 type eventURLs struct{}
 
 func (eventURLs) Destination(e driver.Event) string { return OfEventURL(e.Destination) }
 
-func (eventURLs) DestinationHost(e driver.Event) string {
+func (eventURLs) destinationHost(e driver.Event) string {
 	if !strings.HasPrefix(e.Destination, "https://") {
 		return ""
 	}

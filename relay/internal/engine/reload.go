@@ -111,7 +111,7 @@ func continuesAs(d spec.Database, next spec.Database) bool {
 	return routing.Identical(d, next)
 }
 
-// OperatorRoutes implements relay.Relay.OperatorRoutes.
+// OperatorRoutes implements [destination.RouteLister].
 func (r *Relay) OperatorRoutes(database string) []destination.Route {
 	p := r.topology.Load().pump(database)
 	if p == nil {

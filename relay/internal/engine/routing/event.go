@@ -52,11 +52,10 @@ func (t *Topic) DestinationName(row *driver.Row) string {
 
 // DestinationHost returns the host of a row's destination, if that is a URL.
 func (t *Topic) DestinationHost(row *driver.Row) string {
-	broker, ok := t.Route.Adapter.(destination.Hoster)
-	if !ok {
+	if _, ok := t.Route.Adapter.(destination.Hoster); !ok {
 		return ""
 	}
-	return broker.DestinationHost(t.addressed(row))
+	return destination.HostAt(t.Route.Adapter, t.addressed(row))
 }
 
 // addressed returns the fields of an event on which its destination depends.

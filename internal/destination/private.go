@@ -1,0 +1,43 @@
+package destination
+
+import "github.com/postrider/postrider/relay/driver"
+
+// A public type embeds one of these types under an unexported alias. Their methods are unexported
+// too, so this package can call them while the public API gains nothing.
+
+// Hosts makes the broker that embeds it a [Hoster].
+type Hosts struct{ of func(driver.Event) string }
+
+// NewHosts takes a function that returns the host and port of an event's URL, or "".
+func NewHosts(of func(driver.Event) string) Hosts { return Hosts{of} }
+
+func (h Hosts) destinationHost(e driver.Event) string { return h.of(e) }
+
+// HostAt returns the host to which a broker sends an event, or "" if the broker is no [Hoster].
+func HostAt(broker any, e driver.Event) string {
+	if hoster, ok := broker.(Hoster); ok {
+		return hoster.destinationHost(e)
+	}
+	return ""
+}
+
+// RouteLister has the routes of a relay's databases.
+type RouteLister interface {
+	OperatorRoutes(database string) []Route
+}
+
+// RouteSource makes the relay that embeds it answer [RoutesOf].
+type RouteSource struct{ lister RouteLister }
+
+// NewRouteSource returns the source of a lister's routes.
+func NewRouteSource(l RouteLister) RouteSource { return RouteSource{l} }
+
+func (s RouteSource) routes(database string) []Route { return s.lister.OperatorRoutes(database) }
+
+// RoutesOf returns the routes of a database, or nil if the relay has no [RouteSource].
+func RoutesOf(relay any, database string) []Route {
+	if source, ok := relay.(interface{ routes(database string) []Route }); ok {
+		return source.routes(database)
+	}
+	return nil
+}
